@@ -15,6 +15,8 @@ func (r *basic) tick() {
 		switch {
 		case u.phase == waiting && r.now >= u.at:
 			r.startRound(u)
+		case u.phase == waiting && r.now-u.start >= uint64(r.c.RetransmitTicks) && r.onlyProposer():
+			r.startRound(u) // no other node can finish the slot, so a longer back-off would only stall the cluster
 		case u.phase == preparing && r.disk.durable < u.lsn:
 			u.at = r.now // the first Prepare is still waiting for the disk, so do not repeat it yet
 		case u.phase == preparing && r.now-u.at >= uint64(r.c.RetransmitTicks):
@@ -47,6 +49,21 @@ func (r *basic) hearsQuorum() bool {
 		!r.apply.yielded
 }
 
+// onlyProposer reports whether this replica accepts proposals, and no peer that it hears from has a quorum.
+func (r *basic) onlyProposer() bool {
+	for i := range r.peers {
+		if i != r.self && r.peerEligible(i) {
+			return false
+		}
+	}
+	return r.election.role == Proposer
+}
+
+// peerEligible reports whether peer i has recently announced that it hears from a quorum.
+func (r *basic) peerEligible(i int) bool {
+	return r.peers[i].eligible && r.now-r.peers[i].heard < uint64(r.c.ElectionTicks)
+}
+
 // qualify updates whether this replica accepts proposals. It accepts them only while it hears from a quorum. With
 // BackoffDistinguished, it must also have the lowest ID of all nodes that hear from a quorum. If two nodes each believe
 // that they have the lowest ID, they compete for slots, which is safe.
@@ -55,8 +72,7 @@ func (r *basic) qualify() {
 	role, leader := Follower, wire.NodeID(0)
 	if r.c.Backoff == BackoffDistinguished {
 		for i, n := range r.nodes {
-			if i == r.self && eligible || i != r.self && r.peers[i].eligible &&
-				r.now-r.peers[i].heard < uint64(r.c.ElectionTicks) {
+			if i == r.self && eligible || i != r.self && r.peerEligible(i) {
 				leader = n
 				break
 			}

@@ -1,0 +1,36 @@
+package paxos
+
+import (
+	"slices"
+	"testing"
+)
+
+// TestOnlyProposerEndsBackoff checks that a long back-off ends once no other node reaches a quorum, because nothing
+// would be chosen until then. While other nodes may propose, the back-off must last, or duels would never end.
+func TestOnlyProposerEndsBackoff(t *testing.T) {
+	c := newTestCluster(t, 3, Config{Mode: ModeBasic, Quorums: Quorums{Prepare: 3, Accept: 2}, HoleTicks: 1000})
+	defer c.close()
+	c.settle(10, func() bool { return false })
+	nd := c.node(1)
+	s, outcome := c.propose(nd, "a")
+	if outcome != Taken {
+		t.Fatalf("proposal: %v", outcome)
+	}
+	r := nd.r.mode.(*basic)
+	u, _ := r.find(s)
+	u.phase, u.at = waiting, 1<<40 // as after many lost duels
+	for range 3 * r.c.RetransmitTicks {
+		r.peers[1].eligible, r.peers[1].heard, r.peers[2].heard = true, r.now, r.now
+		if c.tick(nd); u.phase != waiting {
+			t.Fatal("the back-off ended while node 2 could propose")
+		}
+	}
+	// Cut the link between nodes 2 and 3, which leaves only node 1 with a quorum.
+	for range 4 * r.c.ElectionTicks {
+		c.net = slices.DeleteFunc(c.net, func(p packet) bool { return p.from != 1 && p.to != 1 })
+		c.settle(1, func() bool { return false })
+	}
+	if c.where["a"] == 0 {
+		t.Error("the only node with a quorum is still backing off")
+	}
+}
