@@ -178,7 +178,7 @@ func (s *site) newest(id int) *node {
 // heedAlone follows the warning that --start alone is wrong once the cluster has grown.
 func (s *site) heedAlone() {
 	for _, n := range s.those(func(n *node) bool { return slices.Contains(n.usual, "alone") }) {
-		s.note("# following the advice to drop --start alone from the command of node %d", n.id)
-		n.usual = nil
+		s.note("# following the advice to use --start auto on node %d", n.id)
+		n.usual = []string{"--start", "auto"}
 	}
 }

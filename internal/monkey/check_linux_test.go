@@ -25,7 +25,10 @@ type status struct {
 
 func (s *site) status() (st status) {
 	p := s.quietly(patient, s.at(s.those(isMember), "status", "--format", "json")...)
-	_ = json.Unmarshal([]byte(p.stdout.String()), &st) // there is no JSON if no node answers
+	err := json.Unmarshal([]byte(p.stdout.String()), &st) // there is no JSON if no node answers
+	if p.code() == 0 && (err != nil || len(st.Members) == 0 || !s.hasQuorum()) {
+		s.fail(3, "status exits with 0, but lists no members, or a majority is stopped: %s", p.printed())
+	}
 	st.code, st.text = p.code(), p.stderr.String()
 	for _, a := range st.Attention {
 		st.text += a.What + ": " + a.Do + "\n"
@@ -61,6 +64,7 @@ func (s *site) check() {
 	}
 	s.damaged = s.damaged && len(s.mistakes) > 0
 	if s.checkWriters(); len(st.Members) < 3 {
+		s.visitAll(3, "status exited with 0, but", s.ledger, s.those(isMember))
 		return
 	}
 	n := s.pick(isVoter, isUp)

@@ -26,8 +26,16 @@ func (s *site) backUp() bool {
 	if s.saved != nil && s.chance(2) {
 		s.shell("ln -f backup yesterday")
 	}
-	writes := s.ledger.all()
-	p := s.run(s.orInterrupt(brief), s.at([]*node{target}, "backup", "-o", "backup")...)
+	writes, limit := s.ledger.all(), brief
+	healthy := isMember(target) && s.status().code == 0
+	if healthy {
+		limit = patient
+	}
+	interrupt := s.orInterrupt(limit)
+	p := s.run(interrupt, s.at([]*node{target}, "backup", "-o", "backup")...)
+	if healthy && interrupt == limit && p.code() != 0 {
+		s.fail(4, "the cluster is healthy, but backup fails: %s", p.printed())
+	}
 	content, _ := os.ReadFile(s.path("backup"))
 	if s.saved != nil && bytes.Equal(content, s.saved.content) && p.code() != 0 || s.saved == nil && p.code() != 0 {
 		return true
@@ -36,8 +44,8 @@ func (s *site) backUp() bool {
 		s.fail(1, "backup failed, but changed the previous backup from %d to %d bytes", len(s.saved.content), len(content))
 	}
 	s.saved = &backup{content, writes} // a command that was killed may have finished its work
-	n := s.newNode(1)
-	if p := s.run(patient, "restore", "backup", "--to", n.dir, "--node", "1"); p.code() != 0 {
+	n := s.newNode(s.lastID + 1)
+	if p := s.run(patient, "restore", "backup", "--to", n.dir, "--node", fmt.Sprint(n.id)); p.code() != 0 {
 		s.fail(1, "the backup cannot be restored: %s", p.printed())
 	}
 	s.start(n)
@@ -79,7 +87,7 @@ func (s *site) reuse(old []*node, forgotten int, usual ...string) []*node {
 // directory.
 func (s *site) bootstrapAgain() bool {
 	if s.heal(); len(s.mistakes) > 0 {
-		return true
+		return false
 	}
 	old := s.disaster()
 	s.newHistory(nil)
@@ -179,8 +187,9 @@ func (s *site) refound() bool {
 		s.heal()
 	}
 	if s.pending != nil || len(s.mistakes) > 0 {
-		return true
+		return false
 	}
+	intact := !s.damaged
 	old := slices.Clone(s.disaster())
 	s.rand.Shuffle(len(old), func(i, j int) { old[i], old[j] = old[j], old[i] })
 	survivors := old[:oneOf(s, 1, len(old)/2+1, len(old)/2+1, len(old))]
@@ -206,7 +215,11 @@ func (s *site) refound() bool {
 		for _, survivor := range survivors {
 			from = append(from, "--from", survivor.dir)
 		}
-		if p := s.create(n, writes, from...); p.code() == 0 {
+		p := s.create(n, writes, from...)
+		if intact && p.code() != 0 {
+			s.fail(4, "refound refuses the directories of a healthy cluster: %s", p.printed())
+		}
+		if p.code() == 0 {
 			if strings.Contains(p.printed(), "MAY BE MISSING") {
 				s.note("# it warns that writes may be missing")
 				s.newHistory(nil)

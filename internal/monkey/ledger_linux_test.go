@@ -126,10 +126,14 @@ func (s *site) visit(l *ledger, group int, addrs []string, limit time.Duration) 
 		return err
 	}
 	defer c.Close()
+	where := fmt.Sprint("the cluster at ", addrs)
+	var early sync.WaitGroup // a node may refuse writes and still answer reads
+	early.Go(func() { _ = c.audit(ctx, where) })
+	defer early.Wait()
 	if err := c.put(ctx); err != nil {
 		return err
 	}
-	return c.audit(ctx, fmt.Sprint("the cluster at ", addrs))
+	return c.audit(ctx, where)
 }
 
 // visitAll visits every group, and fails the sequence with the given property if one does not serve.

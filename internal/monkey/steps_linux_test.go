@@ -2,6 +2,7 @@ package monkey
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"syscall"
 	"time"
@@ -256,9 +257,8 @@ func (s *site) remove() bool {
 
 // move gives a member a new address. It needs a healthy cluster, because the moved node is unreachable meanwhile.
 func (s *site) move() bool {
-	s.heal()
-	if len(s.mistakes) > 0 {
-		return true
+	if s.heal(); len(s.mistakes) > 0 {
+		return false
 	}
 	n := s.pick(isMember)
 	s.halt(n)
@@ -323,7 +323,11 @@ func (s *site) wipe() bool {
 		s.stop(syscall.SIGKILL, s.nodes...)
 	}
 	s.shell("rm -rf %s", n.dir)
-	oneOf(s, s.firstStart, func(n *node) { s.start(n) })(n)
+	if s.chance(2) && len(n.peers) > 1 { // a node that lists only itself would be told to create a new cluster
+		s.firstStart(n)
+	} else {
+		s.start(n)
+	}
 	if outage { // the nodes that were down already, and know the least, come back first
 		for _, other := range down {
 			if other != n {
@@ -339,7 +343,7 @@ func (s *site) wipe() bool {
 // oldDirectory starts a member on a copy of its directory from before its latest start.
 func (s *site) oldDirectory() bool {
 	if s.heal(); s.damaged || len(s.mistakes) > 0 {
-		return true
+		return false
 	}
 	n := s.pick(isMember)
 	s.halt(n)
@@ -369,9 +373,9 @@ func (s *site) copyDirectory() bool {
 	s.halt(n)
 	if n != other && s.chance(2) && s.mayDamage() {
 		s.halt(other)
-		s.shell("mv %s aside; cp -a %s %[1]s", other.dir, n.dir)
+		s.shell("rm -rf aside; mv %s aside; cp -a %s %[1]s", other.dir, n.dir)
 		s.start(other)
-		s.blunder(other, fmt.Sprintf(`node %d\b`, n.id), func() {
+		s.blunder(other, fmt.Sprintf(`%s.*node %d\b`, other.dir, n.id), func() {
 			s.halt(other)
 			s.shell("rm -rf %s; mv aside %[1]s", other.dir)
 			s.start(other)
@@ -400,7 +404,7 @@ func (s *site) setWrongFlag(n *node) {
 		[]string{"state.machine|--sm", "--sm", "null"},
 		[]string{"groups", "--groups", "2"},
 		[]string{"auxiliary", "--auxiliary", "3"},
-		[]string{"cluster", "--cluster-id", "8"},
+		[]string{"cluster.id|(another|different) cluster|cluster 0*8\\b", "--cluster-id", "8"},
 	)
 	n.wrong = wrong[1:]
 	s.blunder(n, wrong[0], func() {
@@ -430,7 +434,7 @@ func (s *site) wrongAddress() bool {
 		addr = third.addr
 	}
 	n.wrong = []string{"--peer-addrs", fmt.Sprintf("%d=%s", peer.id, addr)}
-	s.blunder(n, "address|--peer|reach|connection", func() {
+	s.blunder(n, regexp.QuoteMeta(addr)+".*(--peer|address)", func() {
 		n.wrong = nil
 		s.restart(n)
 	})
