@@ -91,7 +91,7 @@ func (l *loop) membersEvent(e *paxos.Event) bool {
 		}
 	case paxos.EventRemoved:
 		log := g.log
-		if e.Slot != 0 { // the slot is unknown if the node was told in the handshake
+		if e.Slot != 0 { // e.Slot is 0 if the node learned of its removal in a handshake
 			log = log.With("slot", uint64(e.Slot), "from", uint64(e.To))
 		}
 		log.Warn("removed from the cluster: this node is no member any more and can be stopped")

@@ -114,7 +114,7 @@ func (s *manager) step() (again int64) {
 		s.setActive(false)
 		return never
 	}
-	c.wakeAt = never // any call to c.arm from here on is picked up at the end of this function
+	c.wakeAt = never // c.arm sets c.wakeAt, which this function reads before it returns
 	again = c.expire(now, &lost)
 	if had := len(c.orphans); had > 0 {
 		if c.expireOrphans(now, &again); len(c.orphans) < had {

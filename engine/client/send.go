@@ -265,7 +265,7 @@ type results struct {
 	asked QueriesResult
 }
 
-// block calls the callbacks of b. r is nil if there was no reply.
+// block passes the outcome of block b to its callbacks. The reply r is nil if the node did not answer.
 func (s *results) block(b *block, r *wire.Reply, err error, now int64) {
 	var none wire.Reply
 	if r == nil {

@@ -177,7 +177,7 @@ func (l *leader) resend() {
 	}
 }
 
-// resendFetched resends our proposals for the slots requested by Fetch m that are not chosen yet. sent is the number of
+// resendFetched resends our proposals for the unchosen slots that Fetch m requests. The sent argument is the number of
 // bytes already sent in reply to m.
 func (l *leader) resendFetched(m *wire.Message, from, sent int) {
 	if !l.asks(from) {

@@ -88,8 +88,8 @@ type grant struct {
 // rounding is the error, in nanoseconds, allowed for converting between the clocks of nodes.
 const rounding = 1000
 
-// checkGrants checks that grants cover p's lease l in configuration m: every phase 1 quorum includes p, or a voter whose
-// grant lasts at least as long as the lease.
+// checkGrants checks that no other leader can be elected during p's lease l. Every phase 1 quorum of configuration m
+// must contain either p or a voter whose grant lasts until the lease ends.
 func (o *oracle) checkGrants(p *proc, l paxos.Lease, m *wire.Membership) {
 	end, free := (float64(l.Until)-float64(p.origin))/p.rate, 0
 	for _, x := range m.Members {

@@ -117,7 +117,7 @@ func (w *world) pickChange(m *wire.Membership) (ch paxos.Change) {
 		ch.Move = moved
 	case roll == 0 && !w.allReachable: // the operator mistypes an address
 		ch.Move = wire.Member{Node: x.id, Addr: "nowhere"}
-	case roll == 0: // this change is possible whatever the quorum sizes
+	case roll == 0: // only an address changes, so any quorum sizes allow this
 		ch.Move = wire.Member{Node: x.id, Addr: x.addr}
 	case roll < 12 && len(all) < 6:
 		// An old build supports no read replicas, and the operator knows that.

@@ -13,10 +13,11 @@ import (
 // This file checks that peer connections deliver what is written to them. TCP cannot tell, because a proxy or a tunnel
 // acknowledges bytes itself and may then lose them.
 //
-// The receiver appends one byte, called a receipt, to its answer in the handshake. Released builds never notice that
-// byte, because fastrpc waits for four. A sender that gets it sends a ping at once, and another at every check. After
-// the first ping, the receiver sends a receipt once per check if any bytes have arrived. A slow link therefore stays up
-// even while its pings wait behind a large frame. Either side closes a connection that has been silent for deadChecks.
+// Each side checks its connections once per checkEvery. The receiver announces support by appending one byte, called a
+// receipt, to its handshake answer. Older builds never notice the extra byte, because fastrpc waits for four bytes. A
+// sender that gets this receipt sends a ping at once, and another at every check. After the first ping, the receiver
+// sends one receipt per check if any bytes have arrived. A slow link therefore stays up even while its pings wait
+// behind a large frame. Either side closes a connection that has been silent for deadChecks checks.
 //
 // Time is counted in checks, not read from a clock, so a node that was paused does not blame its peers.
 

@@ -100,9 +100,9 @@ func (m *segmentRepairer) opening() (frames [][]byte) {
 	return frames
 }
 
-// startSlots finds each Paxos group's first vote after the damaged range, and stores that vote's slot in f.after. If a
-// group has no vote before the range, startSlots also sets f.last for it to a slightly lower slot, as a starting point
-// for the search.
+// startSlots finds each Paxos group's first vote after the damaged range, and stores that vote's slot in f.after. If
+// group g has no vote before the range, startSlots also sets f.last[g] slightly below f.after[g], so that the search
+// for the lost votes has a starting point.
 func (f *filler) startSlots() {
 	const near = 1 << 16 // how many bytes to scan after the damaged range
 	for off := f.end; off < min(f.end+near, int64(len(f.w.p))); {
