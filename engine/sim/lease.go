@@ -85,6 +85,38 @@ type grant struct {
 	until  float64 // in virtual time
 }
 
+// leaseRequest identifies a heartbeat that asks for a lease.
+type leaseRequest struct {
+	ballot wire.Ballot
+	stamp  uint64
+}
+
+// noteLeaseRequest is called for each frame that arrives at p.
+func (p *proc) noteLeaseRequest(kind wire.Kind, f *wire.Buffer) {
+	var m wire.Message
+	if p.w.k.Lease == 0 || kind != wire.KindHeartbeat || wire.DecodeMessage(f, &m) != nil {
+		return
+	}
+	if m.Span != 0 && m.Group > 0 && int(m.Group) <= len(p.reps) {
+		r := p.reps[m.Group-1]
+		r.leaseRequests = append(r.leaseRequests, leaseRequest{m.Ballot, m.Stamp})
+	}
+}
+
+// startGrants is called before a loop iteration. A grant runs from the iteration that handles the request, not from the
+// time of the reply, which may be queued behind messages that wait for a stalled disk.
+func (r *replica) startGrants() {
+	for _, q := range r.leaseRequests {
+		if r.grantedAt == nil {
+			r.grantedAt = map[leaseRequest]int64{}
+		}
+		if _, ok := r.grantedAt[q]; !ok {
+			r.grantedAt[q] = r.p.w.now
+		}
+	}
+	r.leaseRequests = r.leaseRequests[:0]
+}
+
 // rounding is the error, in nanoseconds, allowed for converting between the clocks of nodes.
 const rounding = 1000
 
@@ -116,7 +148,13 @@ func (o *oracle) checkLeaseOnSend(p *proc, to wire.NodeID, m *wire.Message) {
 	g := o.grants[p.id]
 	switch {
 	case m.Kind == wire.KindHeartbeatAck && m.Span != 0 && m.Ballot >= g.ballot && !p.lossState.unaware:
-		o.grants[p.id] = grant{m.Ballot, float64(o.w.now) + float64(m.Span)/p.rate}
+		from, ok := p.reps[o.g-1].grantedAt[leaseRequest{m.Ballot, m.Stamp}]
+		if !ok {
+			from = o.w.now
+		}
+		if until := float64(from) + float64(m.Span)/p.rate; m.Ballot > g.ballot || until > g.until {
+			o.grants[p.id] = grant{m.Ballot, until}
+		}
 	case m.Kind == wire.KindResign:
 		o.resigned[p.id] = max(o.resigned[p.id], m.Ballot)
 	case m.Kind == wire.KindProbe, m.Kind == wire.KindProbeAck && m.Granted && to != g.ballot.Node():

@@ -352,6 +352,7 @@ func (n *nemesis) sendBogusFrame(p *proc) {
 	}
 	n.w.injected("senseless frames")
 	r := p.reps[n.w.rng.IntN(len(p.reps))]
+	r.startGrants()
 	r.d.Turn(false)
 	if p.d.Err() != nil {
 		return
@@ -371,6 +372,7 @@ func (n *nemesis) sendBogusFrame(p *proc) {
 	}[n.w.rng.IntN(7)]
 	m.Group, m.From = r.o.g, from
 	p.handler(from, m.Encode(clusterID))
+	r.startGrants()
 	r.d.Turn(false)
 	after := r.d.Status()
 	before.Basic, after.Basic = paxos.BasicStats{}, paxos.BasicStats{}

@@ -142,6 +142,7 @@ func (n *network) arrive(at *packet) {
 	if c := to.copy; c != nil && c.d.Err() == nil && (!c.foreign || n.connected(n.w.proc(p.from), c)) {
 		c.handler(p.from, p.frame.Retain())
 	}
+	to.noteLeaseRequest(h.Kind, p.frame)
 	to.handler(p.from, p.frame)
 	to.pokeGroup(h.Group)
 }

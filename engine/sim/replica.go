@@ -22,6 +22,9 @@ type replica struct {
 	evicted    int64       // bytes that were evicted from memory after the last loop iteration
 	candidacy  wire.Ballot // the ballot that the replica was preparing at that time, or 0
 	leaseReads uint64      // value of d.LeaseReads when it was last read
+
+	leaseRequests []leaseRequest         // requests that arrived since the last loop iteration
+	grantedAt     map[leaseRequest]int64 // time of the first loop iteration after each earlier request arrived
 }
 
 func (p *proc) newReplicas() (reps []*replica) {
@@ -93,6 +96,7 @@ func (r *replica) step(s stage) {
 // turn runs one iteration of the group's event loop.
 func (r *replica) turn(tick bool) {
 	events := r.d.TurnDue()
+	r.startGrants()
 	if r.d.Turn(tick); events { // a tick alone changes neither the promise nor the log, and Status is costly
 		st := r.d.Status()
 		r.checkPromise(&st)
