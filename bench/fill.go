@@ -12,8 +12,8 @@ import (
 
 // These are the values of Config.Fill.
 const (
-	// FillAuto fills a store of up to FillBytesMax. It fills a remote cluster only for a load with reads, because that
-	// cluster keeps the data after the run.
+	// FillAuto fills a store of up to FillBytesMax. It fills a remote cluster only for a load that both reads and
+	// writes, because that cluster keeps the data after the run.
 	FillAuto   = "auto"
 	FillAlways = "always"
 	FillNever  = "never"
@@ -52,7 +52,7 @@ func (c *Config) storeBytes() float64 {
 // wantsFill reports whether the run should fill the store if its size allows.
 func (c *Config) wantsFill() bool {
 	return c.Load.SM == load.KV && c.Fill != FillNever &&
-		(c.Fill == FillAlways || c.Cluster != Remote || c.Load.Reads > 0)
+		(c.Fill == FillAlways || c.Cluster != Remote || c.Load.Reads > 0 && c.Load.Reads < 1)
 }
 
 func (c *Config) tooLargeToFill() bool { return c.Fill != FillAlways && c.storeBytes() > FillBytesMax }
@@ -62,6 +62,10 @@ func (r *run) fill(ctx context.Context, existing map[uint32]uint64) error {
 	c := r.config
 	if !c.wantsFill() || c.tooLargeToFill() {
 		return nil
+	}
+	if c.Cluster == Remote {
+		c.log("filling the store: writing those of the load's %s keys that are missing; they stay in the cluster "+
+			"(--fill never skips this)", result.Count(float64(c.Load.Keys)))
 	}
 	defer c.waiting(func() string { return "the store to be filled" })()
 	begun := time.Now()
@@ -96,6 +100,12 @@ func (r *run) describeStore(out *result.Result) {
 		out.Store = &result.Store{}
 	}
 	out.Store.Full, out.Store.Filled = r.filled.full, r.filled.keys
+	if c.Fill != FillNever && !c.wantsFill() && out.Store.Misses > 0 {
+		out.Validity.Notes = append(out.Validity.Notes, fmt.Sprintf(
+			"%s of %s reads found no value, because a read-only load does not fill a running cluster; "+
+				"--fill always writes the missing keys first",
+			result.Count(float64(out.Store.Misses)), result.Count(float64(out.Store.Hits+out.Store.Misses))))
+	}
 	if c.wantsFill() && c.tooLargeToFill() {
 		out.Validity.Notes = append(out.Validity.Notes, fmt.Sprintf(
 			"the store was not filled first, because its keys and values take %s; use fewer --keys, or --fill always",

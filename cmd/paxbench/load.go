@@ -23,6 +23,9 @@ Nodes may be down, hang, crash or come back during the load. load reports the no
 measuring as long as there is a leader, and reads back from the replicas that it can reach. The report lists the
 replicas that it could not check.
 
+A load that both reads and writes first fills the store: it writes each of its --keys that is missing, and these keys
+stay in the cluster. --fill never skips this. With --reads 1, load writes nothing unless you give --fill always.
+
 No other client should write the load's keys (k00000000, k00000001, ...) during the run, because the audit would count
 those writes as duplicates.`,
 		Example: `  paxbench load --targets 127.0.0.1:7001 --cluster-id 7

@@ -126,7 +126,7 @@ func deriveSettings(fs *pflag.FlagSet, c *bench.Config) {
 func fillFlag(fs *pflag.FlagSet, c *bench.Config) {
 	fs.Var(&choice{value: &c.Fill, choices: bench.Fills}, "fill",
 		"whether to write the missing keys before the warm-up; auto does so if all keys and values take at most "+
-			load.FormatBytes(bench.FillBytesMax)+", but on a running cluster only for a load with --reads")
+			load.FormatBytes(bench.FillBytesMax)+", but on a running cluster only if the load both reads and writes")
 }
 
 func generatorsFlag(fs *pflag.FlagSet, c *bench.Config) {
