@@ -203,7 +203,7 @@ func (s *Sweep) point(ctx context.Context, l *Lab, i int) (row SweepRow, partial
 				row.set(r)
 				return row, false, nil
 			}
-			l.Log("%s: replacing the record, because %s", name, why)
+			l.Log("%s: measuring again, because %s", name, why)
 		}
 	}
 	l.Log("%s", name)
@@ -229,6 +229,9 @@ func (s *Sweep) point(ctx context.Context, l *Lab, i int) (row SweepRow, partial
 	row.set(r)
 	var b bytes.Buffer
 	if err = r.Encode(&b); err == nil {
+		err = moveAside(file, l.Log)
+	}
+	if err == nil {
 		err = output.Write(file, b.Bytes())
 	}
 	if err != nil {
@@ -236,6 +239,28 @@ func (s *Sweep) point(ctx context.Context, l *Lab, i int) (row SweepRow, partial
 	}
 	l.Log("%s: %s", name, row.summary())
 	return row, r.Partial, nil
+}
+
+// moveAside renames an existing record to the first free name of FILE.old1, FILE.old2 and so on. Reports read only
+// *.json files, so they skip it. An interrupted run is not worth keeping, unless it violated safety.
+func moveAside(file string, log func(string, ...any)) error {
+	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
+		return nil // there is no record; writing the file reports any other problem
+	}
+	if r := stored(file); r != nil && r.Partial && !r.Violates() {
+		return nil
+	}
+	for n := 1; ; n++ {
+		aside := fmt.Sprintf("%s.old%d", file, n)
+		if _, err := os.Lstat(aside); err == nil {
+			continue
+		}
+		if err := os.Rename(file, aside); err != nil {
+			return fmt.Errorf("keeping the previous record: %w", err)
+		}
+		log("the previous record is now %s", aside)
+		return nil
+	}
 }
 
 // customBuild identifies a run that this executable made with a custom Lab.Bench, which may describe another program.
@@ -261,13 +286,21 @@ func (s *Sweep) outdated(p *Point, r *result.Result) string {
 
 // recorded returns the run stored in file, or nil unless the file holds exactly one complete run.
 func recorded(file string) *result.Result {
+	if r := stored(file); r != nil && !r.Partial {
+		return r
+	}
+	return nil
+}
+
+// stored returns the run in file, or nil unless the file holds exactly one run.
+func stored(file string) *result.Result {
 	f, err := os.Open(file)
 	if err != nil {
 		return nil
 	}
 	defer f.Close()
 	all, err := result.DecodeAll(f)
-	if err != nil || len(all) > 1 || all[0].Partial {
+	if err != nil || len(all) > 1 {
 		return nil
 	}
 	return all[0]

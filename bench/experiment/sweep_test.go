@@ -166,3 +166,33 @@ func TestResumeReplaces(t *testing.T) {
 		}
 	}
 }
+
+// TestSweepKeepsOldRecords checks that neither another build nor an interrupted run destroys a record.
+func TestSweepKeepsOldRecords(t *testing.T) {
+	p := &Sweep{Points: []Point{{Repeat: 1}}, Dir: t.TempDir()}
+	sweep := func(change func(*result.Result)) {
+		t.Helper()
+		_, err := try[*SweepRecord](t, p, bench.Config{}, func(context.Context, bench.Config) (*result.Result, error) {
+			r := valid()
+			change(r)
+			return r, nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	sweep(func(r *result.Result) { r.Env.Build, r.Safety.Verdict = "other", result.Violated })
+	sweep(func(r *result.Result) { r.Env.Build = "second" })
+	sweep(func(r *result.Result) { r.Partial = true })
+	sweep(func(*result.Result) {})
+	file := filepath.Join(p.Dir, p.Points[0].File())
+	if r := recorded(file + ".old1"); r == nil || !r.Violates() {
+		t.Error("the other build's safety violation is lost")
+	}
+	if r := recorded(file + ".old2"); r == nil || r.Env.Build != "second" {
+		t.Error("an interrupted run destroyed a complete record")
+	}
+	if files, err := os.ReadDir(p.Dir); err != nil || len(files) != 3 || recorded(file) == nil {
+		t.Errorf("want the new record and two old ones, got %v, %v", files, err)
+	}
+}

@@ -30,8 +30,9 @@ func newSweep(a *app) *cobra.Command {
 'value-size=16;list:16,64'.
 
 An interrupted sweep resumes where it stopped: it skips the combinations that this build has already recorded with
-the same settings, unless you give --again. It replaces the records of other builds, and of runs that the machine
-disturbed. If one combination fails, the others still run.`,
+the same settings, unless you give --again. It repeats the runs of other builds, and those that the machine
+disturbed. The previous record is kept as FILE.old1, FILE.old2 and so on.
+If one combination fails, the others still run.`,
 		Example: `  paxbench sweep --vary nodes=1,3,5 --vary batch-bytes=64KiB,1MiB
   paxbench sweep --vary fsync=always,never --repeats 5 --duration 5s -o results/fsync
   paxbench sweep --rate 1000 --vary value-size=16,1KiB,16KiB --format markdown`,
