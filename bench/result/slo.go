@@ -82,12 +82,12 @@ func percentile(name string) *metric {
 	}
 	return &metric{name, true, func(r *Result) (float64, string) {
 		l := &r.Latency.Response
-		if v, ok := map[float64]int64{50: l.P50, 90: l.P90, 99: l.P99, 99.9: l.P999, 100: l.Max}[q]; ok {
-			return float64(v), ""
-		}
-		if need := math.Round(100 / (100 - q)); float64(l.Count) < need {
+		if need := math.Round(100 / (100 - q)); q < 100 && float64(l.Count) < need {
 			return 0, fmt.Sprintf("%s needs %s operations, and the run has %s", name, Count(need),
 				Count(float64(l.Count)))
+		}
+		if v, ok := map[float64]int64{50: l.P50, 90: l.P90, 99: l.P99, 99.9: l.P999, 100: l.Max}[q]; ok {
+			return float64(v), ""
 		}
 		h, err := r.Distribution("response")
 		if h == nil || err != nil {

@@ -60,6 +60,14 @@ func TestObjectivesNeedData(t *testing.T) {
 	check("p99.9<990ms", false, "999 ms")
 	check("p999<2s", true, "999 ms")
 	check("p99.99<1h", false, "needs 10,000 operations")
+	r.Latency.Response.Count = 100
+	check("p99<1h", true, "ms")
+	check("p100<1h", true, "s")
+	check("p99.5<1h", false, "needs 200 operations")
+	check("p99.9<1h", false, "needs 1,000 operations")
+	r.Latency.Response.Count = 99
+	check("p99<1h", false, "needs 100 operations")
+	r.Latency.Response.Count = 1000
 	check("unavailable<1s", false, "3.00 s")
 	check("unavailable<4s", true, "3.00 s")
 	check("recovered<1h", false, "no fault")
