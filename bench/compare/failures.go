@@ -31,9 +31,11 @@ type tally struct {
 }
 
 // worse reports whether B goes wrong more often than A. If A never does, that needs no statistics: it is enough that
-// B certainly does twice, or in every run.
-func worse(a, b tally) bool {
-	return a.runs > 0 && a.bad == 0 && b.certain > 0 && (b.certain >= 2 || b.certain == b.runs) || significant(a, b)
+// B certainly does twice, or in every run. Slices always need statistics, because they do not record whether the machine
+// was busy.
+func worse(a, b tally, sliced bool) bool {
+	obvious := a.runs > 0 && a.bad == 0 && b.certain > 0 && (b.certain >= 2 || b.certain == b.runs)
+	return obvious && !sliced || significant(a, b)
 }
 
 func significant(a, b tally) bool {
@@ -75,7 +77,7 @@ func starved(reason string, rate, other float64, gates []string) bool {
 }
 
 // failedOps describes how B has more failed or unknown operations than A. It returns "" if it does not.
-func (all attempts) failedOps(threshold float64) string {
+func (all attempts) failedOps(threshold float64, sliced bool) string {
 	var t [2]tally
 	var shares [2][]float64
 	var bad, total [2]uint64
@@ -95,7 +97,7 @@ func (all attempts) failedOps(threshold float64) string {
 	}
 	share := func(side int) float64 { return float64(bad[side]) / float64(max(total[side], 1)) }
 	more := stats.Unpaired(shares[0], shares[1], confidence).Lo > threshold*share(0)
-	if share(1) <= share(0) || !more && !worse(t[0], t[1]) {
+	if share(1) <= share(0) || !more && !worse(t[0], t[1], sliced) {
 		return ""
 	}
 	return fmt.Sprintf("operations that failed or have an unknown outcome: %.3g%% of B's, in %d of %d runs; "+
@@ -103,7 +105,7 @@ func (all attempts) failedOps(threshold float64) string {
 }
 
 // conclude completes the verdict that Evaluate reached from the usable runs in s.
-func (r *Report) conclude(s Sets, all attempts, o Options) {
+func (r *Report) conclude(s Sets, all attempts, o Options, sliced bool) {
 	if r.Verdict == Violated {
 		return
 	}
@@ -111,10 +113,10 @@ func (r *Report) conclude(s Sets, all attempts, o Options) {
 	t := all.failedLoad(s.Paired, gates)
 	counts := fmt.Sprintf("B failed the load in %d of %d runs, and A in %d of %d", t[1].bad, t[1].runs, t[0].bad,
 		t[0].runs)
-	if worse(t[0], t[1]) {
+	if worse(t[0], t[1], sliced) {
 		r.fail(Regression, counts+": "+t[1].why)
 	}
-	if why := all.failedOps(o.Threshold); why != "" {
+	if why := all.failedOps(o.Threshold, sliced); why != "" {
 		r.fail(Regression, why)
 	}
 	r.checkObjectives(s, o.SLOs)

@@ -138,3 +138,37 @@ func TestLiveFailures(t *testing.T) {
 		}
 	}
 }
+
+// TestRareFailuresInSlices checks that two bad rounds of B are no regression, since a busy machine may cause them.
+func TestRareFailuresInSlices(t *testing.T) {
+	for _, invalid := range []string{"1 operations failed or have an unknown outcome", behind} {
+		r, err := Run(t.Context(), Config{Options: DefaultOptions(), Rounds: 8, Slices: 3,
+			Live: func(_ context.Context, side int, seed uint64) (Session, error) {
+				s := bench.Slice{Ops: 990, OpsPerSec: 4000, P50: 1, P99: 2, Cost: result.Cost{CPU: 3}}
+				if side == 1 && seed < 2 {
+					s.Invalid = invalid
+				}
+				return fixedSession{slice: s}, nil
+			}})
+		if err != nil || r.Verdict != OK {
+			t.Errorf("%s: %+v, %v", invalid, r, err)
+		}
+	}
+}
+
+// TestRecordedStores checks that a comparison says so if only one side filled its store.
+func TestRecordedStores(t *testing.T) {
+	var sets attempts
+	for side := range sets {
+		r := synthetic(rand.New(rand.NewPCG(1, 1)), 1)
+		r.Config.SM, r.Config.Cluster = "kv", bench.Process
+		sets[side] = []*result.Result{r}
+	}
+	for _, full := range []bool{false, true} {
+		sets[1][0].Store = &result.Store{Full: full}
+		r, err := Recorded(sets[0], sets[1], false, DefaultOptions())
+		if err != nil || strings.Contains(strings.Join(r.Notes, "\n"), "--fill never") != full {
+			t.Errorf("B filled its store: %t: %+v, %v", full, r, err)
+		}
+	}
+}

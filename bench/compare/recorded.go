@@ -86,6 +86,11 @@ func Recorded(a, b []*result.Result, force bool, o Options) (*Report, error) {
 		if d := settingsDiffer(a[0], b[0]); len(d) > 0 {
 			notes = append(notes, "settings differ: "+strings.Join(d, ", "))
 		}
+		if a[0].StartedEmpty() != b[0].StartedEmpty() && a[0].Config.SM == b[0].Config.SM && !a[0].Voided &&
+			!b[0].Voided {
+			notes = append(notes, "only one side started on an empty store, which can look like a change in the "+
+				"program; record the other side with --fill never")
+		}
 		if n := hosts(slices.Concat(a, b)); n > 1 {
 			notes = append(notes, fmt.Sprintf("recorded on %d hosts: differences between machines of the same type would look like a change in the program", n))
 		}
@@ -97,7 +102,7 @@ func Recorded(a, b []*result.Result, force bool, o Options) (*Report, error) {
 	complete := func(runs []*result.Result) []*result.Result {
 		return slices.DeleteFunc(slices.Clone(runs), func(r *result.Result) bool { return r.Partial })
 	}
-	r.conclude(s, attempts{complete(a), complete(b)}, o)
+	r.conclude(s, attempts{complete(a), complete(b)}, o, false)
 	return r, nil
 }
 

@@ -66,7 +66,7 @@ func Run(ctx context.Context, c Config) (*Report, error) {
 	}
 	r := Evaluate(d.sets, c.Options)
 	r.Paired, r.LabelA, r.LabelB, r.Seed, r.Notes = true, c.Labels[0], c.Labels[1], c.Seed, d.notes
-	r.conclude(d.sets, d.attempts, c.Options)
+	r.conclude(d.sets, d.attempts, c.Options, c.Live != nil)
 	if d.crash != nil && r.Verdict != Violated {
 		r.Cause = ""
 		r.fail(Regression, "B crashed or did not start:")

@@ -20,6 +20,7 @@ import (
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/compare"
 	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -170,9 +171,7 @@ func (a *app) compareRecorded(c *compareConfig, paths []string) error {
 		// Remote skips the check of the data directory, which is not needed here
 		return err
 	}
-	if err := a.checkRecordedFlags(c.fs); err != nil {
-		return err
-	}
+	a.ignoreMeasuringFlags(c.fs)
 	c.options.SLOs = c.SLOs
 	if err := checkRendered(c.output.file, "", paths); err != nil {
 		return err
@@ -200,20 +199,13 @@ func (a *app) compareRecorded(c *compareConfig, paths []string) error {
 // recordedFlags lists the flags that apply to a comparison of recorded files.
 var recordedFlags = strings.Fields("name-a name-b threshold gate slo force output format quiet no-color config")
 
-// checkRecordedFlags refuses the flags that describe a measurement. If they come from the environment or a file, which
-// other commands may share, it only warns.
-func (a *app) checkRecordedFlags(fs *pflag.FlagSet) (err error) {
-	fs.Visit(func(f *pflag.Flag) { // visits only the flags on the command line
-		if !slices.Contains(recordedFlags, f.Name) && f.Name != "verbose" {
-			err = usagef("compare: --%s cannot be used when comparing recorded files", f.Name)
-		}
-	})
+// ignoreMeasuringFlags warns about the flags that describe a measurement.
+func (a *app) ignoreMeasuringFlags(fs *pflag.FlagSet) {
 	fs.VisitAll(func(f *pflag.Flag) {
-		if err == nil && f.Changed && !slices.Contains(recordedFlags, f.Name) {
+		if f.Changed && !slices.Contains(recordedFlags, f.Name) {
 			a.ignore(f.Name, "nothing is measured when comparing recorded files")
 		}
 	})
-	return err
 }
 
 // A side describes how to run side A or side B of a comparison.
@@ -226,6 +218,7 @@ type side struct {
 	settings       bench.Config
 	flags          *pflag.FlagSet // the parsed settings
 	fullRun        []string       // the given flags that only a full run can follow
+	ownSeed        bool           // --a or --b contains --seed
 	label          string
 	runs           int // number of profiled runs so far
 }
@@ -261,6 +254,9 @@ func (a *app) compareRuns(c *compareConfig) error {
 	}
 	p.sides[0].settings.SLOs, c.options.SLOs = nil, p.sides[1].settings.SLOs
 	a.runFlags = []*pflag.FlagSet{p.sides[0].flags, p.sides[1].flags}
+	if p.sides[0].ownSeed || p.sides[1].ownSeed {
+		a.ignore("seed", "both runs of a pair share their seed; give it outside --a and --b")
+	}
 	a.chooseSlices(&p)
 	return a.runPlan(c.experimentConfig, &p)
 }
@@ -298,6 +294,7 @@ func (p *comparison) First(bench.Config) (bench.Config, error) { return p.sides[
 // Run implements experiment.Plan.
 func (p *comparison) Run(ctx context.Context, l *experiment.Lab) (experiment.Record, error) {
 	a, b := &p.sides[0], &p.sides[1]
+	notes := p.matchStores()
 	plan := compare.Config{
 		Options: p.options, Rounds: p.rounds, RoundsMax: p.roundsMax, Detect: p.detect, Limit: p.limit,
 		Lockstep: p.lockstep, Seed: p.seed(), Stop: l.Config.Stop, Log: l.Log,
@@ -326,7 +323,42 @@ func (p *comparison) Run(ctx context.Context, l *experiment.Lab) (experiment.Rec
 	if err != nil {
 		return nil, err
 	}
+	r.Notes = append(r.Notes, notes...)
 	return r, nil
+}
+
+// matchStores keeps both stores empty if only one side's build can fill its store, unless --fill asks otherwise. The
+// sides would do different work if one inserted keys and the other replaced them. It returns notes for the report.
+func (p *comparison) matchStores() []string {
+	old := [2]bool{p.sides[0].lacksFill(p.env), p.sides[1].lacksFill(p.env)}
+	if old[0] == old[1] {
+		return nil
+	}
+	i := slices.Index(old[:], false)
+	s := &p.sides[i]
+	if s.settings.Load.SM != load.KV || s.settings.Fill == bench.FillNever {
+		return nil
+	}
+	why := fmt.Sprintf("%c's build cannot fill the store, so ", 'B'-i)
+	if s.settings.Fill == bench.FillAlways {
+		return []string{why + "only that side started on an empty one, which can look like a change in the program"}
+	}
+	const never = "--fill=" + bench.FillNever
+	s.args, s.lockstep = append(s.args, never), append(s.lockstep, never)
+	if s.sliced != nil {
+		s.sliced = append(s.sliced, never)
+	}
+	return []string{why + "both sides started on an empty one"}
+}
+
+// lacksFill reports whether the side's binary starts, but does not know --fill.
+func (s *side) lacksFill(env []string) bool {
+	accepts := func(args ...string) bool {
+		ask := exec.Command(s.binary, args...)
+		ask.Env = env
+		return ask.Run() == nil
+	}
+	return s.binary != cluster.SelfBinary && !accepts("run", "--fill=never", "--help") && accepts("run", "--help")
 }
 
 // runArgs returns the arguments for one complete benchmark run, as opposed to a short slice of load on a running
@@ -435,10 +467,7 @@ func (c *compareConfig) side(i int) (side, error) {
 	}
 	own := runSettings()
 	_ = own.Parse(given) // cannot fail: parseSettings has accepted these arguments
-	if own.Changed("seed") {
-		return s, usagef("--%s: both runs of a pair share their seed; give --seed on its own", name)
-	}
-	s.flags = fs
+	s.flags, s.ownSeed = fs, own.Changed("seed")
 	needs := map[string]bool{"fault": len(settings.Faults) > 0, "ops": settings.Load.Ops > 0,
 		"slo": len(settings.SLOs) > 0, "generators": settings.Generators > 1}
 	for _, flag := range []string{"fault", "ops", "slo", "generators"} {

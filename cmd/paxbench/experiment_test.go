@@ -33,7 +33,7 @@ func TestScenarioUsage(t *testing.T) {
 		{[]string{"compare", "--gate", "p99,thruput"}, `did you mean "throughput"`},
 		{[]string{"compare", "one.json"}, "two recorded files"},
 		{[]string{"compare", empty, empty}, "the directory has no *.json file"},
-		{[]string{"compare", "--rounds", "3", empty, empty}, "--rounds cannot be used when comparing recorded files"},
+		{[]string{"compare", "--rounds", "3", empty, empty}, "--rounds is ignored"},
 		{[]string{"metastability", "--rate", "5"}, "use --peak"},
 		{[]string{"metastability", "--overload", "0.5"}, "--overload 0.5"},
 		{[]string{"metastability", "--after", "1s"}, "--after at least 5s"},
