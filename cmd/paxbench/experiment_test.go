@@ -2,7 +2,6 @@ package main
 
 import (
 	"encoding/json"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -150,12 +149,12 @@ func TestScenarios(t *testing.T) {
 	for round := range 2 {
 		code, out, errs = spawn(t, append([]string{"sweep", "--vary", "window=8,16", "-o", dir, "--profile", profiles},
 			smallLoad(t)...)...)
-		files, _ := os.ReadDir(dir)
+		files, _ := filepath.Glob(filepath.Join(dir, "*.json")) // a repeated run also leaves its old record
 		if code != exitOK && code != exitInvalid || len(files) != 2 || !strings.Contains(out, `"kind": "sweep"`) {
 			t.Errorf("sweep: exit %d, %d files\n%s%s", code, len(files), out, errs)
 		}
 		for _, f := range files {
-			r, err := readAny(filepath.Join(dir, f.Name()))
+			r, err := readAny(f)
 			if round == 0 && err == nil && r.run.Validity.Reason(result.ByMachine) == "" {
 				kept++
 			}
