@@ -365,6 +365,10 @@ func explainOpen(err error, c *serveConfig) error {
 	case errors.As(err, &identity):
 		hint = "check --node, --cluster-id, --peers, --mode, --quorum, --auxiliary, --join and --data-dir"
 		hint += "\n  --peers must keep the IDs from this node's first start, even after the members have changed"
+		if len(c.peers) > 1 {
+			hint += "\n  if the flags match the other nodes', this directory was not created for this cluster: " +
+				"move the directory aside, keep it, and start the node with --start auto"
+		}
 	case errors.As(err, &groups):
 		hint = fmt.Sprintf("start it with --groups %d; to change the number, bootstrap a new cluster and copy the "+
 			"data into it", groups.Founded)

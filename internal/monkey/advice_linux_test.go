@@ -107,6 +107,9 @@ func (s *site) followFor(n *node, advice string, st status) bool {
 	case moveAside.MatchString(advice):
 		s.stop(syscall.SIGTERM, n)
 		s.shell("rm -rf %s", n.dir)
+		if strings.Contains(advice, "--start auto") && !slices.Contains(n.usual, "--start") {
+			n.usual = append(slices.Clip(n.usual), "--start", "auto")
+		}
 		s.start(n)
 	default:
 		return false

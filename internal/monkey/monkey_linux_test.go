@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 }
 
 // fixedSeeds are the sequences that 'make check' runs.
-var fixedSeeds = []uint64{1, 2, 3, 4, 5, 6}
+var fixedSeeds = []uint64{1, 2, 3, 4, 9, 2014}
 
 // TestMonkey runs sequences of operator actions and mistakes. The package comment lists what it checks.
 func TestMonkey(t *testing.T) {
