@@ -32,6 +32,9 @@ type NodeStatus struct {
 
 	// Certificate is nil without TLS, and for nodes that run older builds.
 	Certificate *CertificateStatus `json:"certificate,omitempty"`
+
+	// StartsAlone reports whether the node bootstraps a single-node cluster whenever its directory is empty.
+	StartsAlone bool `json:"starts_alone,omitempty"`
 }
 
 // fileFacts caches the disk space for the status. A separate goroutine refreshes it, and the node's certificate too,
@@ -80,7 +83,7 @@ func (n *Node) about(g *Group) NodeStatus {
 	files := n.wal.Stats()
 	s := NodeStatus{
 		Version: n.c.Version, Groups: n.c.Groups, UptimeNanos: int64(time.Since(n.started)),
-		LogDiskBytes: files.Size,
+		LogDiskBytes: files.Size, StartsAlone: n.fence.alone,
 	}
 	if g != nil {
 		s.SnapshotBytes = g.snapshots.Size()

@@ -189,6 +189,13 @@ func (a *app) members(c *membersConfig) error {
 	if answer.Groups > 1 {
 		answer, err = c.askAllGroups(signals, answer.welcome, a.warnf)
 	}
+	if err == nil && strings.HasPrefix(c.change, "add ") && answer.mayHaveBeenAlone() {
+		if found, err := c.nodes.Find(ctx); err == nil {
+			for _, warning := range aloneWarnings(found) {
+				a.warnf("%s", warning)
+			}
+		}
+	}
 	if c.format == "json" {
 		if err := table.JSON(a.out, answer); err != nil {
 			return err

@@ -294,6 +294,7 @@ func diagnose(c *statusConfig, found *cluster.Found) *statusAnswer {
 	s.Unchecked = s.uncheckedNodes()
 	s.Attention = s.findings(reached)
 	s.Notes = append(s.Notes, s.builds()...)
+	s.Notes = append(s.Notes, aloneWarnings(found)...)
 	s.State = stateOK
 	switch {
 	case leader == 0 || s.refuses() || s.Groups != nil && len(s.Groups.Leaderless) > 0:

@@ -1,0 +1,28 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/engine"
+)
+
+// aloneWarnings returns a warning for each node that still runs with --start alone although its cluster has grown.
+func aloneWarnings(found *cluster.Found) (warnings []string) {
+	nodes := found.All()
+	for _, n := range nodes {
+		if len(nodes) > 1 && n.Err == nil && n.Status.StartsAlone {
+			warnings = append(warnings, fmt.Sprintf("node %d runs with --start alone. Change that to --start auto, or "+
+				"the node will bootstrap a second cluster if it loses its data", n.Node))
+		}
+	}
+	return warnings
+}
+
+// mayHaveBeenAlone reports whether the cluster is so small that the node just added may be its second.
+func (m *membersAnswer) mayHaveBeenAlone() bool {
+	return slices.ContainsFunc(m.Configurations, func(c engine.Membership) bool {
+		return len(c.Members)+len(c.ReadReplicas) <= 2
+	})
+}
