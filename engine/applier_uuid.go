@@ -29,7 +29,10 @@ func (f clusterUUID) session(s wire.Slot, i int) wire.SessionID {
 
 // openSession opens the session that blk asks for, and adds its ID to the reply r.
 func (a *applier) openSession(r *wire.Reply, blk wire.Block) {
-	id := a.clusterUUID.session(r.Slot, int(r.Index)) ^ saltOf(blk)
+	id := a.clusterUUID.session(r.Slot, int(r.Index))
+	if !plant.Is(plant.SessionsAlike) {
+		id ^= saltOf(blk)
+	}
 	for id == 0 || a.sessions.Has(id) { // a salt makes a collision possible, however unlikely
 		id++
 	}

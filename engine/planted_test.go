@@ -7,6 +7,7 @@ import (
 	"flag"
 	"os"
 	"os/exec"
+	"strconv"
 	"testing"
 	"time"
 
@@ -34,22 +35,19 @@ func TestPlanted(t *testing.T) {
 	}
 }
 
-// The -plant flag lets a subprocess run a test with the named bug enabled.
+// The -plant flag lets a subprocess run a test with a bug enabled.
 func init() {
-	flag.Func("plant", "run the tests with the bug of that name", func(name string) error {
-		for b := plant.None; b < plant.SlowApply; b++ {
-			if b.String() == name {
-				plant.Choose(b)
-				return nil
-			}
-		}
-		return errors.New("there is no such bug")
+	flag.Func("plant", "run the tests with the bug of that number", func(number string) error {
+		b, err := strconv.Atoi(number)
+		plant.Choose(plant.Bug(b))
+		return err
 	})
 }
 
 // TestPlantedMistakes checks that certain tests can detect bugs. It runs each test in a subprocess, and expects it to
 // fail with a deliberate bug enabled and to pass without the bug.
 func TestPlantedMistakes(t *testing.T) {
+	t.Setenv("TEST_LONG", "1") // some of these tests are long
 	for bug, test := range map[plant.Bug]string{
 		plant.BackupBehind:         "TestBackupWaitsForSlot",
 		plant.FoundersAdvised:      "TestSituation",
@@ -61,7 +59,7 @@ func TestPlantedMistakes(t *testing.T) {
 		for _, planted := range []plant.Bug{bug, plant.None} {
 			t.Run(test+"/"+planted.String(), func(t *testing.T) {
 				out, err := exec.Command(os.Args[0], "-test.run=^"+test+"$",
-					"-plant="+planted.String()).CombinedOutput()
+					"-plant="+strconv.Itoa(int(planted))).CombinedOutput()
 				var failed *exec.ExitError
 				if found := errors.As(err, &failed); found != (planted != plant.None) || err != nil && !found {
 					t.Errorf("%v\n%s", err, out)

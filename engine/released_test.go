@@ -405,7 +405,7 @@ func TestReleasedNextWireVersion(t *testing.T) {
 	args := []string{"test", "-count", "1", "-vet=off", "-gcflags=-N -l -dwarf=false", "-overlay", overlay, "-run",
 		"^TestReleased$", "."}
 	if plant.Enabled {
-		args = append(args, "-tags", "planted", "-args", "-plant", plant.Chosen().String())
+		args = append(args, "-tags", "planted", "-args", "-plant", fmt.Sprint(int(plant.Chosen())))
 	}
 	if out, err := exec.Command("go", args...).CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
