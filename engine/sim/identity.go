@@ -265,6 +265,12 @@ func (p *proc) wipeAndBootstrap() {
 	p.markDataLoss()
 	// A node whose change is still pending has cast no vote, but the members may refuse it once the change is chosen.
 	p.lossState.unaware, p.lossState.doomed = p.hasVoted(), p.joined()
+	p.lossState.neverVoted = 0
+	for _, o := range p.w.oracles {
+		if !o.hasVoter(p.id) {
+			p.lossState.neverVoted |= 1 << o.g
+		}
+	}
 	p.bootstrapSoon()
 }
 

@@ -147,7 +147,7 @@ func (o *oracle) checkLeaseOnSend(p *proc, to wire.NodeID, m *wire.Message) {
 	}
 	g := o.grants[p.id]
 	switch {
-	case m.Kind == wire.KindHeartbeatAck && m.Span != 0 && m.Ballot >= g.ballot && !p.lossState.unaware:
+	case m.Kind == wire.KindHeartbeatAck && m.Span != 0 && m.Ballot >= g.ballot && !p.lossState.unawareIn(o.g):
 		from, ok := p.reps[o.g-1].grantedAt[leaseRequest{m.Ballot, m.Stamp}]
 		if !ok {
 			from = o.w.now

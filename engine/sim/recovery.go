@@ -24,11 +24,18 @@ type lossState struct {
 	// peers. This happens after a mistaken bootstrap or a rollback.
 	unaware    bool
 	rolledBack bool // the votes were lost by restoring an older copy of the directory; set only with unaware
+	// neverVoted has one bit for each group in which the node had never been a voter when its directory was wiped. It
+	// is meaningful only with unaware.
+	neverVoted uint64
 	// the node gave up its damaged log and must recover from its peers, so AcceptTornTail is not allowed
 	logSetAside bool
 	// doomed means that the node has to be replaced, because the membership has changed or is changing
 	doomed bool
 }
+
+// unawareIn reports whether the node has lost votes in group g without knowing it. A wiped node has lost none in a
+// group in which it had never been a voter, so that group may still add or promote it.
+func (s *lossState) unawareIn(g wire.GroupID) bool { return s.unaware && s.neverVoted>>g&1 == 0 }
 
 // damageLogTail damages the last record of a node's log, whether or not the record was acknowledged. It does nothing if
 // one more damaged node would be more than the cluster can recover from.

@@ -33,7 +33,7 @@ func (n *nemesis) rollBack(p *proc) {
 		p.disk.mem, p.disk.dirty, p.disk.named = image, dirty, named
 		p.markDataLoss()
 		if p.hasVoted() {
-			p.lossState.unaware, p.lossState.rolledBack = true, true
+			p.lossState.unaware, p.lossState.rolledBack, p.lossState.neverVoted = true, true, 0
 		} else { // a node that has never had a vote has lost none, and may be promoted later
 			p.disk.known, p.lossState.doomed = n.w.newDurable(), p.mayVote()
 		}
