@@ -94,11 +94,13 @@ type leaseRequest struct {
 // noteLeaseRequest is called for each frame that arrives at p.
 func (p *proc) noteLeaseRequest(kind wire.Kind, f *wire.Buffer) {
 	var m wire.Message
-	if p.w.k.Lease == 0 || kind != wire.KindHeartbeat || wire.DecodeMessage(f, &m) != nil {
+	if p.w.k.Lease == 0 || kind != wire.KindHeartbeat && kind != wire.KindProbe || wire.DecodeMessage(f, &m) != nil ||
+		m.Group == 0 || int(m.Group) > len(p.reps) {
 		return
 	}
-	if m.Span != 0 && m.Group > 0 && int(m.Group) <= len(p.reps) {
-		r := p.reps[m.Group-1]
+	if r := p.reps[m.Group-1]; kind == wire.KindProbe {
+		r.preVotes = append(r.preVotes, m.Ballot)
+	} else if m.Span != 0 {
 		r.leaseRequests = append(r.leaseRequests, leaseRequest{m.Ballot, m.Stamp})
 	}
 }
@@ -115,6 +117,28 @@ func (r *replica) startGrants() {
 		}
 	}
 	r.leaseRequests = r.leaseRequests[:0]
+	if !r.o.boundByGrant(r.p) {
+		for _, b := range r.preVotes {
+			if r.freePreVotes == nil {
+				r.freePreVotes = map[wire.Ballot]bool{}
+			}
+			r.freePreVotes[b] = true
+		}
+	}
+	r.preVotes = r.preVotes[:0]
+}
+
+// boundByGrant reports whether p's latest grant currently forbids it to support an election.
+func (o *oracle) boundByGrant(p *proc) bool {
+	g := o.grants[p.id]
+	return float64(o.w.now)+rounding < g.until && o.resigned[g.ballot.Node()] < g.ballot && !p.lossState.unaware
+}
+
+// predatesGrant reports whether m answers a pre-vote that was handled while no grant bound the node, and has waited for
+// a sync since. A joining node holds its messages until its first sync, so a later HeartbeatAck can overtake them. That
+// is as harmless as a delay in the network: a pre-vote promises nothing, and the Prepare is checked against the grant.
+func (r *replica) predatesGrant(m *wire.Message) bool {
+	return m.Kind == wire.KindProbeAck && !r.inTurn && r.freePreVotes[m.Ballot]
 }
 
 // rounding is the error, in nanoseconds, allowed for converting between the clocks of nodes.
@@ -158,7 +182,7 @@ func (o *oracle) checkLeaseOnSend(p *proc, to wire.NodeID, m *wire.Message) {
 	case m.Kind == wire.KindResign:
 		o.resigned[p.id] = max(o.resigned[p.id], m.Ballot)
 	case m.Kind == wire.KindProbe, m.Kind == wire.KindProbeAck && m.Granted && to != g.ballot.Node():
-		if float64(o.w.now)+rounding < g.until && o.resigned[g.ballot.Node()] < g.ballot && !p.lossState.unaware {
+		if o.boundByGrant(p) && !p.reps[o.g-1].predatesGrant(m) {
 			o.w.fail("S12", p.id, 0, "supports an election with %v, but its grant for the lease of ballot %v has not expired",
 				m.Kind, g.ballot)
 		}

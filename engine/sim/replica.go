@@ -25,6 +25,9 @@ type replica struct {
 
 	leaseRequests []leaseRequest         // requests that arrived since the last loop iteration
 	grantedAt     map[leaseRequest]int64 // time of the first loop iteration after each earlier request arrived
+	preVotes      []wire.Ballot          // pre-votes that arrived since the last loop iteration
+	freePreVotes  map[wire.Ballot]bool   // earlier pre-votes that were handled while no grant bound the node
+	inTurn        bool                   // whether a loop iteration is running; the syncer sends between iterations
 }
 
 func (p *proc) newReplicas() (reps []*replica) {
@@ -97,7 +100,10 @@ func (r *replica) step(s stage) {
 func (r *replica) turn(tick bool) {
 	events := r.d.TurnDue()
 	r.startGrants()
-	if r.d.Turn(tick); events { // a tick alone changes neither the promise nor the log, and Status is costly
+	r.inTurn = true
+	r.d.Turn(tick)
+	r.inTurn = false
+	if events { // a tick alone changes neither the promise nor the log, and Status is costly
 		st := r.d.Status()
 		r.checkPromise(&st)
 		r.checkEviction(&st)
