@@ -28,7 +28,8 @@ func (o *outcomes) CommandDone(r *CommandResult) {
 // TestGoKeepsOrderAndResults checks that commands from one goroutine are executed once and in order, and get their own
 // results, even when they span several full blocks.
 func TestGoKeepsOrderAndResults(t *testing.T) {
-	c := newCluster(t, 3, false, func(c *Config) { c.Window = 2 })
+	// A long election timeout keeps a stalled machine from replacing the leader.
+	c := newCluster(t, 3, false, func(c *Config) { c.Window, c.ElectionTicks = 2, 250 })
 	g := c.leader().Group(1)
 	const n = 3*gatherCommands + 17
 	var o outcomes

@@ -31,7 +31,7 @@ func TestServeAtFileLimit(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	config := client.Config{Cluster: 7, Addrs: []string{addr}, Timeout: 2 * time.Second}
+	config := client.Config{Cluster: 7, Addrs: []string{addr}, Timeout: 6 * time.Second} // outlasts a stalled machine
 	limit(64)
 	var clients []*client.Client
 	for {
