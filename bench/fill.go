@@ -64,7 +64,7 @@ func (r *run) fill(ctx context.Context, existing map[uint32]uint64) error {
 		return nil
 	}
 	if c.Cluster == Remote {
-		c.log("filling the store: writing those of the load's %s keys that are missing; they stay in the cluster "+
+		c.log("filling the store: writing any of the load's %s keys that are missing; they stay in the cluster "+
 			"(--fill never skips this)", result.Count(float64(c.Load.Keys)))
 	}
 	defer c.waiting(func() string { return "the store to be filled" })()

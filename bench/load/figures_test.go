@@ -262,7 +262,7 @@ func (all knownOps) checkFaults(t *testing.T, r *result.Result) {
 	rounded(t, "longest gap of the run", r.Throughput.LongestGap, back-gapAt)
 	rounded(t, "start of that gap", int64(gapAt), time.Duration(r.Throughput.GapAt))
 	if pause.LongestGap != r.Throughput.LongestGap || pause.GapAt != r.Throughput.GapAt {
-		t.Errorf("the longest gap is not that of the pause: %+v", pause)
+		t.Errorf("the longest gap does not match the pause: %+v", pause)
 	}
 	for _, f := range r.Faults {
 		rounded(t, f.Kind+": unavailable", f.Unavailable, first(time.Duration(f.At)))

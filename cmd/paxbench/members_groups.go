@@ -170,7 +170,7 @@ func (s *groupsChange) change(ctx context.Context, g wire.GroupID) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, s.c.timeout)
 	defer cancel()
 	var why, refused error
-	begun := false // the change may be under way in this group
+	begun := false // the change may be in progress in this group
 	defer func() {
 		if begun && err == nil {
 			s.changed.Store(true)

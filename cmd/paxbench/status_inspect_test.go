@@ -314,7 +314,7 @@ func TestStatusComparesStatesUnderLoad(t *testing.T) {
 	}
 	pollUntil(t, c, mayStopOne)
 	propose(ctx, "new")
-	if s := pollUntil(t, c, "nodes 1, 2 differs from that of node 3"); !strings.Contains(s.text(), "group 2 is inconsistent") {
+	if s := pollUntil(t, c, "nodes 1, 2 differs from the state of node 3"); !strings.Contains(s.text(), "group 2 is inconsistent") {
 		t.Error(s.text())
 	}
 }

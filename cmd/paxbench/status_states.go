@@ -40,7 +40,7 @@ func (s *statusAnswer) divergenceFindings() (all []finding) {
 			sides = append(sides, nodeList(nodes))
 		}
 		f := finding{What: fmt.Sprintf("%s inconsistent: the states have diverged. At slot %d, the state hash of %s",
-			groupList(c.groups), c.slot, strings.Join(sides, " differs from that of ")),
+			groupList(c.groups), c.slot, strings.Join(sides, " differs from the state of ")),
 			Do: "all nodes must run the same deterministic state machine: fix that first. "}
 		voters := slices.DeleteFunc(slices.Clone(c.sides[0]), s.isReadReplica)
 		if odd := slices.Concat(c.sides[1:]...); 2*len(voters) > s.stateHolders() {

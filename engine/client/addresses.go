@@ -64,7 +64,7 @@ func (b *addressBook) note(addr string, w *Welcome) {
 	e.direct = e.advertised == addr && owners == 1
 }
 
-// adopt replaces all advertised addresses, which drops those of moved and removed nodes.
+// adopt replaces all advertised addresses, so the old addresses of moved and removed nodes are dropped.
 func (b *addressBook) adopt(members map[wire.NodeID]string) {
 	b.members = members
 	clear(b.reported)
