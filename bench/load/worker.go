@@ -16,6 +16,11 @@ type worker struct {
 	outstanding int // operations in flight, over all of this worker's clients
 	woken       int64
 	gaveUp      bool
+
+	// In a plain closed loop, a client can send only after one of its operations has completed or its backoff has
+	// ended. Until the time visitAll, step therefore visits only the clients in completed.
+	completed []*driver
+	visitAll  int64
 }
 
 // quantum is the minimum time between two timer wake-ups of a worker. At high rates it delays operations by up to this
@@ -68,19 +73,25 @@ func (w *worker) step() (next int64, over bool) {
 	w.collect()
 	now := w.run.now()
 	w.woken = now
-	next = never
 	var backlog uint64
 	stop := w.run.stop.Load()
-	ended := true
-	for _, d := range w.drivers {
+	next, drivers, ended := int64(never), w.drivers, true
+	if now < min(w.visitAll, stop) {
+		next, drivers, ended = w.visitAll, w.completed, false
+	}
+	for _, d := range drivers {
 		next = min(next, d.issue(now))
 		ended = ended && d.ended
 		if w.run.open {
 			backlog += d.backlog(now, stop)
 		}
 	}
+	w.completed = w.completed[:0]
 	if !w.run.open {
 		backlog = uint64(w.outstanding)
+		if !w.run.limited && !w.run.config.Conflict.On {
+			w.visitAll = next
+		}
 	}
 	w.rec.outstanding.Store(int64(w.outstanding))
 	w.rec.backlog.Store(int64(backlog))
@@ -107,6 +118,9 @@ func (w *worker) collect() {
 		w.historyRecorder.record(f)
 		if !f.query {
 			w.run.ledger.record(f)
+		}
+		if n := len(w.completed); n == 0 || w.completed[n-1] != f.driver {
+			w.completed = append(w.completed, f.driver)
 		}
 		f.driver.finishSubmission(f)
 		f = next

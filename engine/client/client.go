@@ -13,8 +13,8 @@ import (
 
 // Client is a session with one group of a cluster. It is safe for concurrent use.
 //
-// A Client runs two goroutines per connection, and a manager goroutine that dials, enforces timeouts and finds the
-// leader.
+// A Client runs a goroutine that reads its connection, and a manager goroutine that dials, enforces timeouts and finds
+// the leader.
 type Client struct {
 	c Config
 
@@ -52,6 +52,9 @@ type Client struct {
 	// dispatching is the number of goroutines that are running callbacks. While it is nonzero, the client holds back
 	// new commands, so that all commands proposed by the callbacks share one block.
 	dispatching int
+	returning   int           // commands that have completed and that no new command has replaced; see linger.go
+	lingering   bool          // linger holds a token, or the manager is in endLinger
+	linger      chan struct{} // capacity 1
 
 	// queries holds the unfinished query blocks by request ID. Each block is either waiting to be sent (c.asks) or
 	// waiting for its answer (counted by c.asked).
@@ -71,6 +74,8 @@ type Client struct {
 	hint    wire.NodeID
 	lastErr error // why link is nil, for error messages
 	short   shortages
+	scouts  *scouts
+	queued  bool // the client waits for other clients to find the leader
 
 	admission     admission
 	orphans       []orphan // timed-out blocks that the leader has yet to answer; at most Config.Window
@@ -83,7 +88,8 @@ type Client struct {
 	pauseStep time.Duration
 
 	stats   Stats
-	wakeAt  int64         // when the manager's timer fires next
+	timer   *time.Timer   // wakes the manager
+	wakeAt  int64         // when timer fires next
 	wake    chan struct{} // wakes the manager early; capacity 1
 	space   chan struct{} // closed when c.queue has space again; nil if no caller is waiting
 	quit    chan struct{} // closed by Close
@@ -110,6 +116,7 @@ func Dial(ctx context.Context, c Config) (*Client, error) {
 		return nil, err
 	}
 	cl := newClient(c.withDefaults())
+	cl.scouts = joinScouts(&cl.c)
 	cl.running.Add(1)
 	go newManager(cl).run()
 	timeout := time.NewTimer(cl.c.Timeout)
@@ -126,7 +133,8 @@ func Dial(ctx context.Context, c Config) (*Client, error) {
 		err = ErrInvalid
 	}
 	cl.mu.Lock()
-	last, leader, short := cl.lastErr, cl.link, cl.short.cause()
+	last, short := cl.obstacles()
+	leader := cl.link
 	cl.mu.Unlock()
 	_ = cl.Close()
 	if short != nil {
@@ -160,7 +168,8 @@ func newClient(c Config) *Client {
 		queries:   make(map[uint64]*query),
 		links:     make(map[*link]struct{}),
 		pauseStep: c.RetryMin,
-		wakeAt:    never,
+		timer:     time.NewTimer(0),
+		linger:    make(chan struct{}, 1),
 		wake:      make(chan struct{}, 1),
 		quit:      make(chan struct{}),
 		refused:   make(chan struct{}),
@@ -296,7 +305,7 @@ func (c *Client) failAll(lost *failures, cause, sent error) {
 func (c *Client) arm(t int64) {
 	if t < c.wakeAt {
 		c.wakeAt = t
-		c.poke()
+		c.timer.Reset(time.Duration(t - Now()))
 	}
 }
 

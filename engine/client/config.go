@@ -27,7 +27,8 @@ type Config struct {
 	BlockBytes    int
 	BlockCommands int
 	// Pipeline controls batching in Client.Go and Client.Do. While fewer than Pipeline blocks are in flight, a command
-	// is sent immediately. Otherwise it is collected in the next block. The default is 4.
+	// is sent at once, together with those that other callers are submitting at that moment. Otherwise it is collected
+	// in the next block. The default is 4.
 	Pipeline int
 	// Window is the maximum number of blocks in flight, including blocks from Submit. An answered block still counts
 	// until all earlier blocks have been answered. The default and maximum is 128, which is half the number of replies
@@ -45,9 +46,10 @@ type Config struct {
 	Timeout time.Duration
 	// AttemptTimeout is how long the client waits for any reply from a node before it asks the other nodes who the
 	// leader is. It doubles, up to 2 s, each time the slow node confirms that it is still the leader. By default it is
-	// 250 ms, and adapts down to 100 ms if replies are fast.
+	// 250 ms, and follows the reply latency: down to 100 ms if replies are fast, and up to 2 s if they are slow.
 	AttemptTimeout time.Duration
-	// DialTimeout limits each connection attempt. The default is 500 ms.
+	// DialTimeout limits each connection attempt. By default it is 500 ms, or the attempt timeout if slow replies have
+	// made that longer.
 	DialTimeout time.Duration
 	// RetryMin and RetryMax bound the backoff before the client retries a busy or leaderless cluster. The backoff
 	// doubles from RetryMin to RetryMax, with jitter. The defaults are 2 ms and 100 ms.
@@ -64,6 +66,7 @@ type Config struct {
 	Connections *Connections
 
 	adaptiveTimeout bool             // AttemptTimeout adapts to the reply latency
+	adaptiveDial    bool             // so does DialTimeout
 	dialer          transport.Dialer // replaces sockets in tests that run in virtual time
 }
 
@@ -126,6 +129,7 @@ func (c Config) withDefaults() Config {
 	orTime(&c.Timeout, 10*time.Second)
 	c.adaptiveTimeout = c.adaptiveTimeout || c.AttemptTimeout == 0
 	orTime(&c.AttemptTimeout, 250*time.Millisecond)
+	c.adaptiveDial = c.adaptiveDial || c.DialTimeout == 0
 	orTime(&c.DialTimeout, 500*time.Millisecond)
 	orTime(&c.RetryMin, 2*time.Millisecond)
 	orTime(&c.RetryMax, 100*time.Millisecond)
@@ -140,7 +144,7 @@ const attemptTimeoutMin = 100 * time.Millisecond
 // attemptTimeoutFactor is the ratio of the adaptive attempt timeout to the expected reply latency.
 const attemptTimeoutFactor = 8
 
-// attemptTimeoutMax caps the attempt timeout as it doubles for a slow node that confirms it is the leader.
+// attemptTimeoutMax caps the attempt timeout as it grows for a slow leader.
 const attemptTimeoutMax = 2 * time.Second
 
 // resendAfter returns how long the client waits before it resends an unanswered request on the same connection. This is

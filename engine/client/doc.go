@@ -24,7 +24,8 @@
 //
 // Go and Do append commands to an open block. The client sends that block when it is full, or when fewer than
 // Config.Pipeline blocks are in flight. While the pipeline is full the open block grows, so the block size follows the
-// load and no batching timer is needed. Callers that already have a batch of commands can use NewBlock and Submit.
+// load and no batching timer is needed. Concurrent callers whose commands completed together usually share the next
+// block too. Callers that already have a batch of commands can use NewBlock and Submit.
 //
 // The commands of a block are executed in order. Blocks that are in flight at the same time may be executed in any
 // order, because one of them may be refused and resent. To order two blocks, wait for the reply to the first.
@@ -55,6 +56,9 @@
 // connection ends, when the node redirects it, or when the node sends nothing for Config.AttemptTimeout while requests
 // are in flight. In the last case the client asks all nodes, including the unresponsive one, who the leader is. A
 // leader that is merely slow answers that question, and the client stays with it.
+//
+// Of the clients in one process that have the same Config, at most eight search at a time. The others wait for the
+// result and then connect straight to the leader, so thousands of clients don't flood the nodes during an election.
 //
 // The client learns the members' addresses from every node that it asks, and refreshes them about once a second. If an
 // address in Config.Addrs is not a member's own, the client reconnects to it until it reaches the leader, so a TCP load

@@ -5,7 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/wire"
@@ -31,12 +34,32 @@ type Welcome struct {
 	Queries bool `json:"queries,omitempty"`
 }
 
-func parseWelcome(frame []byte) (Welcome, error) {
+// welcomes caches parsed answers by a hash of their text. A node gives the same few answers to all clients and for all
+// groups, and parsing one costs more than a write.
+var welcomes [64]atomic.Pointer[parsedWelcome]
+
+type parsedWelcome struct {
+	text string
+	Welcome
+}
+
+// parseWelcome decodes a Welcome frame. The result is shared, and must not be modified.
+func parseWelcome(frame []byte) (*Welcome, error) {
 	var m wire.Control
 	if err := wire.DecodeControl(frame, &m); err != nil {
-		return Welcome{}, err
+		return nil, err
 	}
-	return parseWelcomeText(m.Status, m.Text)
+	entry := &welcomes[crc32.Checksum(m.Text, wire.Castagnoli)%uint32(len(welcomes))]
+	if p := entry.Load(); p != nil && m.Status == wire.StatusOK && p.text == string(m.Text) {
+		return &p.Welcome, nil
+	}
+	w, err := parseWelcomeText(m.Status, m.Text)
+	if err != nil {
+		return nil, err
+	}
+	p := &parsedWelcome{string(m.Text), w}
+	entry.Store(p)
+	return &p.Welcome, nil
 }
 
 func parseWelcomeText(status wire.Status, text []byte) (Welcome, error) {
@@ -63,6 +86,8 @@ type link struct {
 	fault   error    // the protocol violation that made the reader close the connection
 	welcome *Welcome // the node's latest answer to hello; the manager sets it under Client.mu
 
+	helloAt atomic.Int64 // when the unanswered Hello was sent, or 0 if there is none
+
 	// The following fields are guarded by Client.mu.
 	heardAt        int64 // when the last frame arrived
 	answered       int64 // send time of the newest request that has been answered
@@ -84,14 +109,35 @@ func (c *Client) attemptTimeout() int64 {
 	if !c.c.adaptiveTimeout || c.admission.reply == 0 {
 		return most
 	}
-	return min(most, max(int64(attemptTimeoutMin), attemptTimeoutFactor*c.admission.expected()))
+	expected := c.admission.expected()
+	most = min(max(most, 2*expected), int64(attemptTimeoutMax))
+	return min(most, max(int64(attemptTimeoutMin), attemptTimeoutFactor*expected))
 }
 
-// hello asks the node who the leader is.
+// silentSince returns the time from which the node counts as silent, given that a request has been waiting since sent.
+// A node that answers other groups on a shared connection is slow rather than gone, so it gets more time. mu must be
+// held.
+func (l *link) silentSince(sent int64) int64 {
+	since := max(sent, l.heardAt)
+	if b, ok := l.conn.(*branch); ok {
+		return max(since, min(b.on.heardAt.Load(), since+int64(attemptTimeoutMax)-l.attemptTimeout))
+	}
+	return since
+}
+
+// hello asks the node who the leader is, unless an earlier request is still unanswered. More requests would only slow
+// down a node that is already slow. A node answers every request, so the repeat after a long wait is a safeguard.
 func (l *link) hello() {
+	now := max(Now(), 1)
+	if at := l.helloAt.Load(); at != 0 && now-at < int64(attemptTimeoutMax) {
+		return
+	}
+	l.helloAt.Store(now)
 	f := wire.Get(wire.HeaderSize + 16)
 	wire.AppendControl(f, l.c.c.Cluster, l.c.c.Group, 0, &wire.Control{Kind: wire.KindHello})
-	l.conn.Send(f)
+	if !l.conn.Send(f) {
+		l.helloAt.Store(0)
+	}
 }
 
 // close starts closing the connection. The transport later calls link.Closed, which handles the unanswered blocks.
@@ -125,7 +171,11 @@ func (l *link) Frame(f *wire.Buffer) {
 			l.violation(err)
 			return
 		}
-		l.manager.post(event{kind: eventWelcome, link: l, welcome: w})
+		e := event{kind: eventWelcome, link: l, welcome: w}
+		if at := l.helloAt.Swap(0); at != 0 {
+			e.took = time.Duration(Now() - at)
+		}
+		l.manager.post(e)
 	default:
 		l.violation(fmt.Errorf("client: unexpected %v frame from a node", h.Kind))
 	}

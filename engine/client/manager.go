@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/wire"
 )
 
 // manager is the client's background goroutine. It enforces timeouts and searches for the leader.
@@ -14,12 +13,17 @@ import (
 // else the next configured address. Each later round asks all nodes. Connections stay open until the search ends, so a
 // round costs one small frame per node. Each node is asked at most once per round, so two nodes that name each other as
 // leader cannot cause a busy loop. The client accepts a node as leader only when the node itself says so, because the
-// other nodes may be out of date. poll.go decides which node to believe, and addresses.go where to look.
+// other nodes may be out of date. poll.go decides which node to believe, addresses.go where to look, and
+// scouts.go which clients of a process search.
 type manager struct {
 	c      *Client
 	events chan event
 
-	active bool
+	// A client that needs a leader is in one of three states. It waits for a scout (awaited is set), it searches as a
+	// scout (active), or it asks only the node that a scout has found (active, and guide is set).
+	awaited *finding
+	guide   *finding
+	active  bool
 	// confirmed is set when the current node has confirmed that it is still the leader. The search then continues to
 	// the end of the round, so that the other nodes can report resource shortages.
 	confirmed bool
@@ -27,6 +31,7 @@ type manager struct {
 	round     int
 	roundAt   int64 // when the next round starts
 	pause     time.Duration
+	helloTook time.Duration          // how long the latest answer of this search took
 	contacts  map[string]*contact    // keyed by address
 	next      int                    // index in Config.Addrs of the address that the next search tries first
 	denied    map[string]int         // consecutive permanent rejections of this client, by address
@@ -62,7 +67,8 @@ type event struct {
 	kind    eventKind
 	addr    string
 	link    *link
-	welcome Welcome
+	welcome *Welcome
+	took    time.Duration // how long the node took to send welcome
 	err     error
 }
 
@@ -81,27 +87,39 @@ func (s *manager) post(e event) {
 
 // run is the manager's main loop.
 func (s *manager) run() {
-	defer s.c.running.Done()
+	c := s.c
+	defer c.running.Done()
+	defer c.scouts.leave()
 	defer s.setActive(false)
 	clients.Add(1)
 	defer clients.Add(-1)
-	timer := time.NewTimer(0)
-	defer timer.Stop()
+	defer c.timer.Stop()
 	for {
+		var turn, found chan struct{}
+		if s.awaited != nil {
+			turn, found = c.scouts.turns, s.awaited.done
+		}
 		select {
-		case <-s.c.quit:
+		case <-c.quit:
 			return
-		case <-timer.C:
-		case <-s.c.wake:
+		case <-c.timer.C:
+		case <-c.wake:
+		case <-c.linger:
+			c.endLinger()
+			continue
+		case turn <- struct{}{}:
+			s.takeTurn()
+		case <-found:
+			s.follow(s.awaited)
 		case e := <-s.events:
 			s.handle(e)
 		}
-		timer.Reset(time.Duration(s.step() - Now()))
+		s.step()
 	}
 }
 
-// step handles the expired timeouts, advances the search, and returns the time at which it must run again.
-func (s *manager) step() (again int64) {
+// step handles the expired timeouts, advances the search, and sets the timer for its next call.
+func (s *manager) step() {
 	c := s.c
 	now := Now()
 	if s.active {
@@ -111,11 +129,12 @@ func (s *manager) step() (again int64) {
 	c.mu.Lock()
 	if c.closedErr() != nil {
 		c.mu.Unlock()
+		s.awaited = nil
 		s.setActive(false)
-		return never
+		return
 	}
 	c.wakeAt = never // c.arm sets c.wakeAt, which this function reads before it returns
-	again = c.expire(now, &lost)
+	again := c.expire(now, &lost)
 	if had := len(c.orphans); had > 0 {
 		if c.expireOrphans(now, &again); len(c.orphans) < had {
 			c.flush()
@@ -128,16 +147,26 @@ func (s *manager) step() (again int64) {
 		again = min(again, c.pauseEnd)
 	}
 	unresponsive := c.attemptTimedOut(now, &again)
-	current, hint := c.link, c.hint
+	current := c.link
 	heard := current != nil && current.heardAt > s.since
+	if s.active && s.guide == nil {
+		c.scouts.report(c.obstacles())
+	}
 	c.mu.Unlock()
 	lost.finish(c)
 
 	switch {
+	case s.awaited != nil:
+		if current != nil && !unresponsive {
+			s.await(nil)
+		}
 	case !s.active && (current == nil || unresponsive), s.confirmed && current == nil:
-		s.begin(now, hint)
+		s.seek()
 	case s.active && heard && (now >= s.roundAt || !s.confirmed):
 		s.end(current)
+	case s.guide != nil && now >= s.roundAt: // the scout's node does not serve this client
+		s.closeOthers(current)
+		s.seek()
 	case s.active && now >= s.roundAt:
 		s.ask(now)
 	case s.active && s.confirmed && s.aside != nil:
@@ -151,17 +180,16 @@ func (s *manager) step() (again int64) {
 		again = min(again, s.refresh(current, now))
 	}
 	c.mu.Lock()
-	again = min(again, c.wakeAt)
-	c.wakeAt = again
+	c.wakeAt = min(again, c.wakeAt)
+	c.timer.Reset(time.Duration(c.wakeAt - Now()))
 	c.mu.Unlock()
-	return again
 }
 
 // expire adds the requests whose deadline has passed to the given list of failures. It also resends the requests that
 // appear to have been dropped. It returns the time of the next deadline or resend. mu must be held.
 func (c *Client) expire(now int64, lost *failures) (next int64) {
 	next = never
-	shortage := c.short.cause()
+	_, shortage := c.obstacles()
 	unsent := errLateUnsent
 	if c.link == nil {
 		unsent = errLateNoLeader
@@ -287,7 +315,7 @@ func (c *Client) attemptTimedOut(now int64, next *int64) bool {
 	if oldest == never {
 		return false
 	}
-	due := max(oldest, c.link.heardAt) + c.link.attemptTimeout
+	due := c.link.silentSince(oldest) + c.link.attemptTimeout
 	if due <= now {
 		return true
 	}
@@ -296,8 +324,14 @@ func (c *Client) attemptTimedOut(now int64, next *int64) bool {
 }
 
 // setActive records whether this client is searching for the leader. If the client shares connections, it also updates
-// the shared count of searching clients.
+// the shared count of searching clients. A scout that stops searching gives up its turn.
 func (s *manager) setActive(on bool) {
+	if s.active && !on {
+		if s.guide == nil {
+			<-s.c.scouts.turns
+		}
+		s.guide, s.confirmed = nil, false
+	}
 	switch shared := s.c.c.Connections; {
 	case shared == nil || on == s.active:
 	case on:
@@ -308,14 +342,63 @@ func (s *manager) setActive(on bool) {
 	s.active = on
 }
 
-// begin starts a search for the leader. The hint, if nonzero, is the node to ask first.
-func (s *manager) begin(now int64, hint wire.NodeID) {
-	c, before := s.c, s.since
+// seek starts a search as a scout, or waits for the scouts if there are enough of them.
+func (s *manager) seek() {
+	s.setActive(false)
+	next := s.c.scouts.await()
+	select {
+	case s.c.scouts.turns <- struct{}{}:
+		s.begin(nil)
+	default:
+		s.await(next)
+	}
+}
+
+// await starts waiting for f, or stops waiting if f is nil.
+func (s *manager) await(f *finding) {
+	s.awaited = f
+	s.c.mu.Lock()
+	s.c.queued = f != nil
+	s.c.mu.Unlock()
+}
+
+// takeTurn makes a waiting client a scout, unless the turn is free because a scout has just found the leader.
+func (s *manager) takeTurn() {
+	select {
+	case <-s.awaited.done:
+		<-s.c.scouts.turns
+		s.follow(s.awaited)
+	default:
+		s.await(nil)
+		s.begin(nil)
+	}
+}
+
+// follow acts on the result of a scout's search.
+func (s *manager) follow(f *finding) {
+	c := s.c
+	s.await(nil)
+	c.mu.Lock()
+	l := c.link
+	// After the longest timeout, the client's own connection may be at fault, so it asks the node itself.
+	slow := l != nil && l.addr == f.addr && l.node == f.welcome.Node && l.attemptTimeout < int64(attemptTimeoutMax)
+	if slow {
+		l.waitLonger(Now())
+	}
+	c.mu.Unlock()
+	if !slow {
+		s.begin(f)
+	}
+}
+
+// begin starts a search for the leader. If guide is nil, the client must have a scout's turn.
+func (s *manager) begin(guide *finding) {
+	c, before, now := s.c, s.since, Now()
 	s.setActive(true)
-	s.since, s.round, s.pause, s.confirmed = now, 0, c.c.RetryMin, false
+	s.since, s.round, s.pause, s.helloTook, s.guide = now, 0, c.c.RetryMin, 0, guide
 	s.poll, s.aside = poll{since: now}, nil
 	c.mu.Lock()
-	current := c.link
+	current, hint := c.link, c.hint
 	if current == nil || current.answered > before {
 		// Forget the reported resource shortages. They are kept only if the current node has answered nothing since the
 		// last search.
@@ -331,6 +414,11 @@ func (s *manager) begin(now int64, hint wire.NodeID) {
 	}
 	c.stats.Searches++
 	c.mu.Unlock()
+	if guide != nil {
+		s.round, s.roundAt = 1, now+int64(min(attemptTimeoutMax, c.c.Timeout/4))
+		s.askOne(guide.addr)
+		return
+	}
 	if current != nil { // the current node is unresponsive, so ask all nodes
 		s.ask(now)
 		return
@@ -347,13 +435,16 @@ func (s *manager) begin(now int64, hint wire.NodeID) {
 // schedule starts a round of the leader search, and sets the time of the next round.
 func (s *manager) schedule(now int64) {
 	s.round++
-	shared := min(s.c.c.Connections.searchPause(), s.c.c.Timeout/4) // a command must not time out between two rounds
-	s.roundAt = now + int64(jitter(max(s.pause, roundPauseMin, shared)))
+	// Clients in other processes may be searching too. Back off as the search gets older, and if the nodes answer
+	// slowly.
+	backoff := max(s.c.c.Connections.searchPause(), min(time.Duration(now-s.since)/16, s.c.c.RetryMax), s.helloTook)
+	backoff = min(backoff, s.c.c.Timeout/4) // a command must not time out between two rounds
+	s.roundAt = now + int64(jitter(max(s.pause, roundPauseMin, backoff)))
 	s.pause = min(2*s.pause, s.c.c.RetryMax, roundPauseMax)
 }
 
 // These constants bound the pause between two rounds of a leader search. The minimum gives a nearby node time to
-// answer. The maximum is roughly the delay that the client adds to a failover.
+// answer. The maximum is roughly the delay that the client adds to a normal failover.
 const (
 	roundPauseMin = 5 * time.Millisecond
 	roundPauseMax = 25 * time.Millisecond
@@ -389,7 +480,7 @@ func (s *manager) askOne(addr string) {
 		p = &contact{}
 		s.contacts[addr] = p
 		s.c.running.Add(1)
-		go s.dial(addr)
+		go s.dial(addr, s.guide != nil)
 	}
 	if p.asked == s.round {
 		return
@@ -400,12 +491,27 @@ func (s *manager) askOne(addr string) {
 	}
 }
 
-// dial connects to addr and posts the result to the manager.
-func (s *manager) dial(addr string) {
+// dial connects to addr and posts the result to the manager. If guided is set, it first waits until fewer than dialsMax
+// such dials are in progress.
+func (s *manager) dial(addr string, guided bool) {
 	c := s.c
 	defer c.running.Done()
+	if guided {
+		select {
+		case c.scouts.dials <- struct{}{}:
+			defer func() { <-c.scouts.dials }()
+		case <-c.quit:
+			return
+		}
+	}
+	timeout := c.c.DialTimeout
+	if c.c.adaptiveDial && c.c.adaptiveTimeout {
+		c.mu.Lock()
+		timeout = max(timeout, time.Duration(c.attemptTimeout()))
+		c.mu.Unlock()
+	}
 	l := &link{c: c, manager: s, addr: addr}
-	conn, err := c.c.dial(c.ctx, addr, func(conn connection) transport.ClientHandler {
+	conn, err := c.c.dial(c.ctx, addr, timeout, func(conn connection) transport.ClientHandler {
 		l.conn = conn
 		c.mu.Lock()
 		c.links[l] = struct{}{}
@@ -426,11 +532,18 @@ func (s *manager) handle(e event) {
 	case eventDialed:
 		s.dialed(e)
 	case eventWelcome:
-		s.welcome(e.link, &e.welcome)
+		s.helloTook = e.took
+		s.welcome(e.link, e.welcome)
+		if s.guide != nil {
+			s.roundAt = 0 // the one node has answered
+		}
 	case eventClosed:
 		if p := s.contacts[e.addr]; p != nil && p.link == e.link {
 			delete(s.contacts, e.addr)
 			s.poll.fail(e.addr)
+			if s.guide != nil {
+				s.roundAt = 0
+			}
 		}
 		s.poll.disconnected(e.link)
 		s.noteDenied(e.addr, e.err)
@@ -518,7 +631,7 @@ func (s *manager) welcome(l *link, w *Welcome) {
 	}
 	if !alive {
 		s.poll.disconnected(l)
-	} else if leader := s.book.prefer(w.Leader, w.Members[w.Leader]); leader != "" && w.Leader != w.Node {
+	} else if leader := s.book.prefer(w.Leader, w.Members[w.Leader]); leader != "" && w.Leader != w.Node && s.guide == nil {
 		s.askOne(leader)
 	}
 }
@@ -530,7 +643,11 @@ func (s *manager) confirm(l *link) {
 		s.roundAt = max(s.roundAt, now+l.attemptTimeout/2)
 	}
 	s.confirmed = true
-	// The leader is slow but alive, so wait longer next time.
+	l.waitLonger(now)
+}
+
+// waitLonger restarts and doubles the attempt timeout of a leader that is slow but alive. mu must be held.
+func (l *link) waitLonger(now int64) {
 	l.heardAt = now
 	l.attemptTimeout = min(2*l.attemptTimeout, int64(attemptTimeoutMax))
 }
@@ -538,9 +655,9 @@ func (s *manager) confirm(l *link) {
 // end ends the search, makes l the current connection and closes all others.
 func (s *manager) end(l *link) {
 	c := s.c
-	s.setActive(false)
 	now, pause := Now(), refreshInterval
 	c.mu.Lock()
+	vetted := c.boundUUID() == ""
 	if _, alive := c.links[l]; alive && c.link != l && c.closedErr() == nil && c.join(l.welcome) {
 		c.attach(l, now)
 	}
@@ -549,15 +666,26 @@ func (s *manager) end(l *link) {
 		if c.clusterUUID == "" && !l.welcome.legacy() {
 			pause = refreshMin
 		}
-	}
-	clear(s.contacts)
-	for other := range c.links {
-		if other != l {
-			other.close() // safe under mu, because close does not wait for Closed
+		if s.guide == nil {
+			c.scouts.publish(l.addr, l.welcome, vetted)
 		}
 	}
 	c.mu.Unlock()
+	s.setActive(false)
+	s.closeOthers(l)
 	s.scheduleRefresh(now, pause)
+}
+
+// closeOthers closes all connections except keep, which may be nil.
+func (s *manager) closeOthers(keep *link) {
+	clear(s.contacts)
+	s.c.mu.Lock()
+	defer s.c.mu.Unlock()
+	for other := range s.c.links {
+		if other != keep {
+			other.close() // safe under mu, because close does not wait for Closed
+		}
+	}
 }
 
 // deniedMax is the number of consecutive rejections after which Dial gives up on an address. One is not enough, because

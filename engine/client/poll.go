@@ -147,6 +147,8 @@ func (s *manager) heardEnough(w *Welcome, now int64) bool {
 		addrs = s.book.all()
 	} else if w.legacy() || 2*p.votes(w.Founding, w.Members) > len(addrs) {
 		return true
+	} else if s.guide != nil && s.guide.vetted && s.guide.welcome.Founding == w.Founding {
+		return true
 	}
 	p.waitingSince = cmp.Or(p.waitingSince, now)
 	if p.heardFrom(addrs) || now-p.waitingSince > int64(min(s.c.c.DialTimeout, s.c.c.Timeout/4)) {

@@ -16,6 +16,9 @@ import (
 // Queries have no side effects, so the client simply retries an unanswered one. The possible errors are ErrTimeout,
 // ErrBusy, ErrClosed, ErrInvalid (a *QueryError if it came from the state machine), ErrTooLarge and ctx.Err().
 func (c *Client) Query(ctx context.Context, req []byte, mode wire.QueryMode) ([]byte, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
 	w := waiters.Get().(*waiter)
 	if err := c.GoQuery(req, mode, w); err != nil {
 		waiters.Put(w)

@@ -38,7 +38,7 @@ func (c *Client) flush() {
 	}
 	for c.open != nil && c.queue.count == 0 && !c.paused && c.dispatching == 0 && c.inFlight < c.c.Pipeline &&
 		c.window.count < c.c.Window &&
-		c.admission.open(c.outstanding()) && c.resultsFit(c.open) {
+		c.admission.open(c.outstanding()) && c.resultsFit(c.open) && !c.lingers() {
 		b := c.splitOff(c.open)
 		if b == c.open {
 			c.open = nil
@@ -65,6 +65,7 @@ func (c *Client) sendNew(b *block) {
 	c.window.push(b)
 	c.inFlight++
 	c.commands += b.count
+	c.returning = max(c.returning-b.count, 0)
 	now := Now()
 	b.sent = now
 	c.stats.Blocks++
@@ -249,6 +250,7 @@ func (b *block) outcome(unsent, refused, sent error) error {
 func (c *Client) complete(l *link, b *block, r *wire.Reply, err error, now int64) {
 	c.removeFromWindow(b)
 	c.flush()
+	c.returning += len(b.dones)
 	c.dispatching++
 	c.mu.Unlock()
 	l.results.block(b, r, err, now)

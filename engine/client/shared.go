@@ -52,6 +52,8 @@ type sharedConn struct {
 	conn  *transport.ClientConn
 	err   error
 
+	heardAt atomic.Int64 // when the last frame of any group arrived
+
 	// groups lists every group that has used this connection. A group may not rejoin, because it could receive the
 	// replies to its earlier requests. groups and joined are guarded by Connections.mu.
 	groups []wire.GroupID
@@ -64,8 +66,9 @@ type sharedConn struct {
 }
 
 // dial returns a connection to addr. If c.Connections is set, the underlying connection is shared with other clients.
-func (c *Config) dial(ctx context.Context, addr string, serve func(connection) transport.ClientHandler) (connection, error) {
-	cc := transport.ClientConfig{Cluster: c.Cluster, DialTimeout: c.DialTimeout, TLS: c.TLS, Dialer: c.dialer}
+func (c *Config) dial(ctx context.Context, addr string, timeout time.Duration,
+	serve func(connection) transport.ClientHandler) (connection, error) {
+	cc := transport.ClientConfig{Cluster: c.Cluster, DialTimeout: timeout, TLS: c.TLS, Dialer: c.dialer}
 	if c.Connections == nil {
 		return transport.DialClient(ctx, addr, cc,
 			func(conn *transport.ClientConn) transport.ClientHandler { return serve(conn) })
@@ -164,6 +167,7 @@ func (s *sharedConn) Frame(f *wire.Buffer) {
 	if err != nil {
 		panic("BUG: client: the transport passed on a bad frame: " + err.Error())
 	}
+	s.heardAt.Store(Now())
 	s.mu.Lock()
 	b := s.branches[h.Group]
 	s.mu.Unlock()

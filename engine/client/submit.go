@@ -122,11 +122,14 @@ func (c *Client) Submit(u *Block, done BlockDone) error {
 }
 
 // Do proposes cmd and waits for its result, which the caller then owns. If ctx ends first, the error wraps both
-// ErrUnknown and ctx.Err(), because the command may still be executed. If ctx ends while Do is still waiting for space
-// in the queue, the error is just ctx.Err().
+// ErrUnknown and ctx.Err(), because the command may still be executed. If ctx has already ended, or ends while Do is
+// waiting for space in the queue, the command is not sent and the error is just ctx.Err().
 func (c *Client) Do(ctx context.Context, cmd []byte) ([]byte, error) {
 	if len(cmd) > wire.CommandBytesMax {
 		return nil, errBlockTooLarge
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
 	}
 	w := waiters.Get().(*waiter)
 	for {

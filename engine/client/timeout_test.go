@@ -14,7 +14,9 @@ func TestAttemptTimeoutFollowsReplies(t *testing.T) {
 		{0, 0, 250 * time.Millisecond}, // no reply yet
 		{0, time.Millisecond, attemptTimeoutMin},
 		{0, 20 * time.Millisecond, 160 * time.Millisecond},
-		{0, time.Second, 250 * time.Millisecond},
+		{0, 100 * time.Millisecond, 250 * time.Millisecond},
+		{0, 400 * time.Millisecond, 800 * time.Millisecond},
+		{0, 5 * time.Second, attemptTimeoutMax},
 		{2 * time.Second, time.Millisecond, 2 * time.Second},
 		{10 * time.Millisecond, time.Millisecond, 10 * time.Millisecond},
 	} {

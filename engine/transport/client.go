@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,7 +29,8 @@ type ClientHandler interface {
 }
 
 // ClientConn is either end of a connection between a client and a node. It carries frames in both directions and
-// batches them into few writes. It runs a reader and a writer goroutine, and is safe for concurrent use.
+// batches them into few writes. It runs a reader goroutine, and a writer goroutine while there is something to write. It
+// is safe for concurrent use.
 type ClientConn struct {
 	raw     net.Conn
 	in      input
@@ -44,13 +46,18 @@ type ClientConn struct {
 	total    *atomic.Int64 // queued bytes; shared by all client connections of a node
 	totalMax int64
 
-	handler ClientHandler
-	closing atomic.Bool
-	close1  chan struct{} // closed by Close, to make the writer flush and stop
-	failing sync.Once
-	err     error         // why the connection ended; set once, before stop is closed
-	stop    chan struct{} // closed when the connection has ended
-	done    chan struct{} // closed after the handler's Closed has returned
+	writer      func()      // c.write, stored because a method value allocates at each use
+	writing     atomic.Bool // the writer goroutine is running, or has ended the connection
+	multiplexed atomic.Bool // frames of more than one group have arrived
+	framesMu    sync.Mutex  // held while the writer holds frames
+	frames      []*wire.Buffer
+
+	handler    ClientHandler
+	closing    atomic.Bool
+	closeAsked atomic.Bool // set by Close, to make the writer flush and end the connection
+	failing    sync.Once
+	err        error         // why the connection ended; set once, by fail
+	done       chan struct{} // closed after the handler's Closed has returned
 }
 
 // closeTimeout is how long Close allows for flushing queued frames.
@@ -67,6 +74,7 @@ func (c *ClientConn) Send(f *wire.Buffer) bool {
 	if c.total.Load()+int64(size) <= c.totalMax {
 		c.total.Add(int64(size)) // concurrent senders may each exceed totalMax by one frame
 		if c.queue.Put(f, size) {
+			c.wakeWriter()
 			return true
 		}
 		c.total.Add(int64(-size))
@@ -99,7 +107,8 @@ func (c *ClientConn) Done() <-chan struct{} { return c.done }
 // Close does not wait; use Done for that. It may be called from the handler, and more than once.
 func (c *ClientConn) Close() error {
 	if c.closing.CompareAndSwap(false, true) {
-		close(c.close1)
+		c.closeAsked.Store(true)
+		c.wakeWriter()
 		time.AfterFunc(closeTimeout, func() { c.fail(ErrClosed) })
 	}
 	return nil
@@ -109,31 +118,24 @@ func (c *ClientConn) Close() error {
 // error is always ErrClosed.
 func (c *ClientConn) fail(err error) {
 	c.failing.Do(func() {
-		select {
-		case <-c.close1:
+		if c.closeAsked.Load() {
 			err = ErrClosed
-		default:
 		}
 		c.err = err
 		c.closing.Store(true)
-		close(c.stop)
 		c.raw.Close()
 	})
 }
 
-// start starts the reader and writer goroutines. When the connection has ended, it calls the handler's Closed method,
+// start starts the reader goroutine. When the connection has ended, it calls the handler's Closed method,
 // and then the callback in its last argument.
 func (c *ClientConn) start(serve func(*ClientConn) ClientHandler, gone func()) {
 	c.handler = serve(c)
-	written := make(chan struct{})
-	go func() {
-		defer close(written)
-		c.write()
-	}()
 	go func() {
 		c.fail(c.read())
-		<-written
+		c.framesMu.Lock() // wait for a write in progress, which fails on the closed connection
 		left := c.queue.Close()
+		c.framesMu.Unlock()
 		for _, f := range left {
 			c.total.Add(int64(-f.Len()))
 			c.drop(f, DropDisconnected)
@@ -162,6 +164,7 @@ func (c *ClientConn) reason() error {
 // read passes frames to the handler until the connection ends, and returns the reason.
 func (c *ClientConn) read() error {
 	br := bufio.NewReaderSize(&c.in, readBuffer)
+	var group wire.GroupID
 	for first := true; ; first = false {
 		f, h, err := c.in.frame(br, c.limit, clientStep)
 		if err != nil {
@@ -180,6 +183,11 @@ func (c *ClientConn) read() error {
 		if c.in.strict {
 			c.in.strict, c.in.deadline = false, 0
 			c.raw.SetReadDeadline(time.Time{})
+		}
+		if first {
+			group = h.Group
+		} else if h.Group != group && !c.multiplexed.Load() {
+			c.multiplexed.Store(true)
 		}
 		c.count.clientFramesReceived.Add(1)
 		c.count.clientBytesReceived.Add(uint64(f.Len()))
@@ -209,50 +217,69 @@ func (c *ClientConn) refuse(why Reject) {
 	deny(c.raw, why)
 }
 
-// write writes queued frames until the connection ends. A small batch is copied into one buffer and written at once. A
-// larger batch is written with a vectored write, without copying.
+// wakeWriter starts the writer goroutine unless it is running.
+func (c *ClientConn) wakeWriter() {
+	if !c.writing.Load() && !c.writing.Swap(true) {
+		go c.writer()
+	}
+}
+
+// write is the writer goroutine. It runs only while frames are queued, so that a node with thousands of mostly idle
+// clients reuses a few warm stacks and buffers.
 func (c *ClientConn) write() {
-	var frames []*wire.Buffer
-	flat := make([]byte, 0, writeBuffer)
-	for last := false; !last; {
-		select {
-		case <-c.stop:
-			return
-		case <-c.close1:
-			last = true
-		case <-c.queue.Wait():
+	for {
+		if c.multiplexed.Load() {
+			runtime.Gosched() // let the other groups that are ready to run add their frames to this write
 		}
-		frames = c.queue.Swap(frames)
-		if len(frames) == 0 {
-			continue
-		}
-		size := 0
-		for _, f := range frames {
-			size += f.Len()
-		}
-		var err error
-		if size <= writeBuffer {
-			flat = flat[:0]
-			for _, f := range frames {
-				flat = append(flat, f.Bytes()...)
-			}
-			err = c.out.writeFlat(flat)
-		} else {
-			err = c.out.write(nil, frames)
-		}
-		c.written(frames, size, err)
-		if err != nil {
+		last := c.closeAsked.Load()
+		if err := c.writeQueued(); err != nil {
 			if isTimeout(err) {
 				err = &rejection{RejectOverflow, fmt.Errorf("%w: %w", ErrOverflow, err)}
 			}
 			c.fail(err)
 			return
 		}
+		if last {
+			if half, ok := c.raw.(interface{ CloseWrite() error }); ok {
+				half.CloseWrite() // send FIN, so that our data arrives even if the other side is still sending
+			}
+			c.fail(ErrClosed)
+			return
+		}
+		c.writing.Store(false)
+		if n, _ := c.queue.Len(); n == 0 && !c.closeAsked.Load() || c.writing.Swap(true) {
+			return
+		}
 	}
-	if half, ok := c.raw.(interface{ CloseWrite() error }); ok {
-		half.CloseWrite() // send FIN, so that our data arrives even if the other side is still sending
+}
+
+// writeQueued writes the queued frames. A small batch is copied into one buffer and written at once. A larger batch is
+// written with a vectored write, without copying.
+func (c *ClientConn) writeQueued() (err error) {
+	c.framesMu.Lock()
+	defer c.framesMu.Unlock()
+	c.frames = c.queue.Swap(c.frames)
+	size := 0
+	for _, f := range c.frames {
+		size += f.Len()
 	}
-	c.fail(ErrClosed)
+	switch {
+	case len(c.frames) == 0:
+		return nil
+	case size > writeBuffer:
+		err = c.out.write(nil, c.frames)
+	case len(c.frames) == 1:
+		err = c.out.writeFlat(c.frames[0].Bytes())
+	default:
+		flat := wire.Get(writeBuffer)
+		for _, f := range c.frames {
+			flat.Append(f.Bytes())
+		}
+		err = c.out.writeFlat(flat.Bytes())
+		flat.Release()
+	}
+	c.written(c.frames, size, err)
+	return err
 }
 
 // written releases frames after a write, and counts them as sent or dropped.
@@ -277,16 +304,16 @@ func isTimeout(err error) bool {
 // newClientConn initializes the fields that are common to both ends.
 func newClientConn(raw net.Conn, cluster wire.ClusterID, itemsMax, bytesMax int, frameTimeout,
 	writeTimeout time.Duration) *ClientConn {
-	return &ClientConn{
+	c := &ClientConn{
 		raw:     raw,
 		in:      input{raw: raw, timeout: frameTimeout},
 		out:     output{raw: raw, socket: socketOf(raw), timeout: writeTimeout},
 		cluster: cluster,
 		queue:   batching.NewMailbox[*wire.Buffer](itemsMax, bytesMax),
-		close1:  make(chan struct{}),
-		stop:    make(chan struct{}),
 		done:    make(chan struct{}),
 	}
+	c.writer = c.write
+	return c
 }
 
 // Role returns the client's level of access. It is meaningful only at the node's end.

@@ -67,12 +67,12 @@ type Config struct {
 	ClientsQueueBytesMax int
 
 	// ClientsMax limits the number of client connections, and ClientsPerAddrMax the number from one IP address. Peers
-	// do not count toward these limits; only the newest connection from each peer is kept. The defaults are 4096 and
-	// 1024.
+	// do not count toward these limits; only the newest connection from each peer is kept. The default of ClientsMax
+	// is 65536. ClientsPerAddrMax defaults to ClientsMax, because all clients may be behind one NAT or load balancer.
 	ClientsMax        int
 	ClientsPerAddrMax int
 	// UndecidedMax limits the number of connections that have not yet identified themselves as a peer or a client. At
-	// the limit, a new connection evicts the oldest, so idle connections cannot lock a peer out. The default is 256.
+	// the limit, a new connection evicts the oldest, so idle connections cannot lock a peer out. The default is 4096.
 	UndecidedMax int
 
 	// FilesKept is the number of file descriptors that the program needs for purposes other than connections. The
@@ -156,9 +156,9 @@ func (c Config) withDefaults() Config {
 	orInt(&c.ClientQueueItemsMax, 8192)
 	orInt(&c.ClientQueueBytesMax, 16<<20)
 	orInt(&c.ClientsQueueBytesMax, 256<<20)
-	orInt(&c.ClientsMax, 4096)
-	orInt(&c.ClientsPerAddrMax, 1024)
-	orInt(&c.UndecidedMax, 256)
+	orInt(&c.ClientsMax, 1<<16)
+	orInt(&c.ClientsPerAddrMax, c.ClientsMax)
+	orInt(&c.UndecidedMax, 4096)
 	orTime(&c.DialTimeout, time.Second)
 	orTime(&c.RetryMin, time.Millisecond)
 	orTime(&c.RetryMax, 200*time.Millisecond)

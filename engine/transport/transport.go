@@ -111,9 +111,10 @@ func (r Reject) String() string { return rejectNames[r] }
 func (r Reject) hint() string {
 	switch r {
 	case RejectTotal:
-		return "it has reached its limit of clients: connect to another node, or use fewer connections"
+		return "it has reached its limit of clients: raise it (--max-clients, Config.ClientsMax), or use fewer connections"
 	case RejectAddress:
-		return "it has reached its limit of clients from one IP address: use fewer connections from this host"
+		return "it has reached its limit of clients from one IP address: " +
+			"raise it (--max-clients-per-addr, Config.ClientsPerAddrMax), or use fewer connections from this host"
 	case RejectFiles:
 		return "it may open no more files for clients: " +
 			"raise its limit of open files (ulimit -n, or LimitNOFILE= in systemd), or use fewer connections"

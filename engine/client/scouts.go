@@ -1,0 +1,131 @@
+package client
+
+import (
+	"crypto/tls"
+	"strings"
+	"sync"
+
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// scoutsMax is the number of clients of one group that may search for the leader at the same time in one process.
+const scoutsMax = 8
+
+// dialsMax limits the concurrent dials of the clients that follow a scout. It is well below the length of a listener's
+// backlog, where an overflow delays a connection by a second.
+const dialsMax = 1024
+
+// scouts coordinates the leader searches of the clients in this process that have the same destination. Only a few of
+// them, the scouts, ask all nodes. The others wait until a scout has found the leader, and then ask only that node.
+//
+// When a leader fails, all its clients search at once. Thousands of full searches would need a connection from each
+// client to each node, and would keep the nodes too busy to elect a leader.
+type scouts struct {
+	destination destination
+	turns       chan struct{} // holds one token for each scout
+	dials       chan struct{} // holds one token for each dial in progress
+	users       int           // guarded by allScouts.mu
+
+	mu       sync.Mutex
+	next     *finding
+	lastErr  error // why the scouts have no leader, for the errors of the waiting clients
+	shortage error
+}
+
+// finding is the result of a scout's search. Its fields may be read once done is closed.
+type finding struct {
+	done    chan struct{}
+	addr    string
+	welcome *Welcome
+	vetted  bool // the scout has chosen this node's cluster by a poll, as a new client must
+}
+
+// destination holds the settings that determine the result of a search.
+type destination struct {
+	cluster wire.ClusterID
+	group   wire.GroupID
+	addrs   string
+	tls     *tls.Config
+	shared  *Connections
+	dialer  transport.Dialer
+}
+
+var allScouts struct {
+	mu sync.Mutex
+	by map[destination]*scouts
+}
+
+// joinScouts returns the scouts for the destination of c. The caller must call leave.
+func joinScouts(c *Config) *scouts {
+	d := destination{c.Cluster, c.Group, strings.Join(c.Addrs, " "), c.TLS, c.Connections, c.dialer}
+	if c.Connections != nil {
+		return newScouts(d) // each client has its own group, and Connections paces their searches
+	}
+	allScouts.mu.Lock()
+	defer allScouts.mu.Unlock()
+	s := allScouts.by[d]
+	if s == nil {
+		if allScouts.by == nil {
+			allScouts.by = make(map[destination]*scouts)
+		}
+		s = newScouts(d)
+		allScouts.by[d] = s
+	}
+	s.users++
+	return s
+}
+
+func newScouts(d destination) *scouts {
+	return &scouts{destination: d, turns: make(chan struct{}, scoutsMax), dials: make(chan struct{}, dialsMax),
+		next: &finding{done: make(chan struct{})}}
+}
+
+func (s *scouts) leave() {
+	allScouts.mu.Lock()
+	defer allScouts.mu.Unlock()
+	if s.users--; s.users == 0 {
+		delete(allScouts.by, s.destination)
+	}
+}
+
+// await returns the result of the next successful search.
+func (s *scouts) await() *finding {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.next
+}
+
+// publish passes the result of a search to the waiting clients.
+func (s *scouts) publish(addr string, w *Welcome, vetted bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f := s.next
+	s.next, s.lastErr, s.shortage = &finding{done: make(chan struct{})}, nil, nil
+	f.addr, f.welcome, f.vetted = addr, w, vetted
+	close(f.done)
+}
+
+// report records why a scout has not found a leader yet.
+func (s *scouts) report(lastErr, shortage error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if lastErr != nil {
+		s.lastErr = lastErr
+	}
+	s.shortage = shortage
+}
+
+// obstacles returns the last connection error and the resource shortage that keep the client from being served. A
+// client that waits for the scouts has asked no node, so it takes theirs. mu must be held.
+func (c *Client) obstacles() (lastErr, shortage error) {
+	if !c.queued {
+		return c.lastErr, c.short.cause()
+	}
+	c.scouts.mu.Lock()
+	defer c.scouts.mu.Unlock()
+	if lastErr = c.scouts.lastErr; lastErr == nil || atCapacity(c.lastErr) {
+		lastErr = c.lastErr
+	}
+	return lastErr, c.scouts.shortage
+}
