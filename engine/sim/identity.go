@@ -67,7 +67,6 @@ func (p *proc) identityFor(to *proc, asker transport.Standing) transport.Standin
 	if p.oldBuild {
 		return transport.Standing{}
 	}
-	p.lossState.presented = true
 	return p.d.Tell(to.id, asker)
 }
 

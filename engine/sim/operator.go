@@ -100,7 +100,9 @@ func (w *world) change(o *oracle) {
 		return
 	}
 	h := p.reps[o.g-1].d.Memberships()
-	if ch := w.pickChange(&h[len(h)-1]); ch != (paxos.Change{}) && o.tolerates(nil, &request{Change: ch}) {
+	ch := w.pickChange(&h[len(h)-1])
+	// Removing a node that is gone for good never makes matters worse, and it may be the only way forward.
+	if ch.Remove != 0 && w.proc(ch.Remove).lost || ch != (paxos.Change{}) && o.tolerates(nil, &request{Change: ch}) {
 		w.request(p, o, ch)
 	}
 }

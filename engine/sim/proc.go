@@ -117,7 +117,6 @@ func (p *proc) config(bootstrap bool) engine.Config {
 func (p *proc) start(bootstrap bool) {
 	w := p.w
 	bootstrap = bootstrap || p.bootstraps
-	p.repeatRollback()
 	p.runID++
 	p.due = [stages]bool{}
 	p.lossState.recovering = 0

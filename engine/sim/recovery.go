@@ -24,11 +24,7 @@ type lossState struct {
 	// peers. This happens after a mistaken bootstrap or a rollback.
 	unaware    bool
 	rolledBack bool // the votes were lost by restoring an older copy of the directory; set only with unaware
-	// restoreCopy puts the older copy back, and presented means that the node has shown it to a peer. Both are valid only
-	// with rolledBack. See repeatRollback.
-	restoreCopy func()
-	presented   bool
-	olderCopy   bool // a node that has never had a vote was rolled back, and has not recovered since
+	olderCopy  bool // a node that has never had a vote was rolled back, and has not recovered since
 	// neverVoted has a bit set for each group in which the node had never been a voter at the time its directory was
 	// wiped. It is valid only while the field unaware is true.
 	neverVoted uint64
@@ -211,10 +207,13 @@ type cast struct {
 	knows       incarnationMap // each node's incarnation number, as known to the voter when it voted
 }
 
-// cast adds a node's vote to the round, unless the node has already voted in it.
+// cast adds a node's vote to the round. A repeated vote changes nothing, unless the node has since lost the first one.
 func (r *round) cast(by wire.NodeID, knows incarnationMap) {
 	for i := range r.casts {
-		if r.casts[i].by == by {
+		if c := &r.casts[i]; c.by == by {
+			if knows.of(by) > c.incarnation {
+				*c = cast{by, knows.of(by), knows}
+			}
 			return
 		}
 	}

@@ -30,12 +30,8 @@ func (n *nemesis) rollBack(p *proc) {
 		}
 		n.w.sampleFeatures()
 		p.crash(false)
-		p.lossState.restoreCopy = func() {
-			p.disk.mem, p.disk.dirty, p.disk.named = image.Clone(), maps.Clone(dirty), maps.Clone(named)
-			p.lossState.presented = false
-			p.markDataLoss()
-		}
-		p.lossState.restoreCopy()
+		p.disk.mem, p.disk.dirty, p.disk.named = image, dirty, named
+		p.markDataLoss()
 		if p.hasVoted() {
 			p.lossState.unaware, p.lossState.rolledBack, p.lossState.neverVoted = true, true, 0
 		} else { // a node that has never been a voter has lost no votes, and may be promoted later
@@ -45,15 +41,6 @@ func (n *nemesis) rollBack(p *proc) {
 		p.restartWithin(100 * time.Millisecond)
 	}
 	n.w.after(n.w.between(50*time.Millisecond, 500*time.Millisecond), restore)
-}
-
-// repeatRollback restores the copy again if the node crashed between its first handshake and saving the peer's verdict.
-// That start has been counted, so the peers may no longer notice the copy. docs/faults.md lists this as not survived.
-func (p *proc) repeatRollback() {
-	if s := &p.lossState; s.rolledBack && s.presented {
-		p.w.counts["rollbacks repeated after a lost verdict"]++
-		s.restoreCopy()
-	}
 }
 
 // knownAsOlder reports whether every voter would notice if p restarted from an old copy of its directory. copied is the

@@ -74,3 +74,16 @@ func TestLostVoteCompletesNoQuorum(t *testing.T) {
 		}
 	}
 }
+
+// TestVoteRepeatedAfterRecoveryCounts checks that the oracle counts a lost vote again once the recovered node repeats it.
+func TestVoteRepeatedAfterRecoveryCounts(t *testing.T) {
+	var r round
+	recovered := incarnationMap{2: 1}
+	r.cast(2, nil)
+	if r.cast(1, recovered); r.complete(2) {
+		t.Fatal("the lost vote counts")
+	}
+	if r.cast(2, recovered); !r.complete(2) {
+		t.Error("the repeated vote does not count")
+	}
+}

@@ -82,7 +82,7 @@ func (b *Registry) memberFlags(peer wire.NodeID) (f transport.Flags) {
 	}
 	set(true, flagInvites)
 	set(b.uninvited(), flagUninvited)
-	set(b.uncounted, flagUncounted)
+	set(b.uncounted || b.unjudged, flagUncounted)
 	set(v.Unchanged && !b.empty && !b.recovering && !b.uncounted, flagIntact)
 	set(peer <= v.Members.Last && (votes || v.Members.HasReadReplica(b.c.Node)), flagClaims)
 	set(votes, flagVotes)

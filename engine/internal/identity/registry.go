@@ -63,7 +63,7 @@ type Registry struct {
 	recovering bool
 	copied     bool                               // the directory is a copy, and the peers have not confirmed it yet
 	uncounted  bool                               // the start count does not include this start yet (see postponeCount)
-	unseen     bool                               // no peer has seen this start, so it is not counted yet (see Started)
+	unjudged   bool                               // no peer has judged this start, so it is not counted yet (see Started)
 	heard      map[wire.NodeID]transport.Standing // the identities that peers have presented during this process run
 	refused    map[wire.NodeID]bool               // whether each peer's last handshake was rejected
 	again      map[wire.NodeID]bool               // the peers whose identity Review must check again
@@ -107,8 +107,8 @@ func Open(c Config, runID uint64, fresh bool) (*Registry, error) {
 	return b, err
 }
 
-// Started is called when a node that was opened with Config.Loading has loaded its data. The start is counted when the
-// node first presents its identity to a peer. If failed or isolated starts counted too, they could raise an outdated
+// Started is called when a node that was opened with Config.Loading has loaded its data. The start is counted once a
+// peer has judged it and the verdict is saved. If failed or isolated starts counted too, they could raise an outdated
 // copy's count past the value that the peers remember, and the peers would not notice the rollback.
 func (b *Registry) Started() {
 	if b == nil {
@@ -117,7 +117,7 @@ func (b *Registry) Started() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.uncounted && !b.copied {
-		b.uncounted, b.unseen = false, true
+		b.uncounted, b.unjudged = false, true
 	}
 }
 
@@ -138,6 +138,14 @@ func (b *Registry) countStart() {
 	if b.uncounted && b.put(func(r *record) { r.starts++ }) == nil {
 		b.uncounted, b.copied = false, false
 		markHome(b.c.Home)
+	}
+}
+
+// judged counts the start, if it was waiting for a peer's verdict (see Started).
+func (b *Registry) judged() {
+	if b.unjudged {
+		b.uncounted, b.unjudged = true, false
+		b.countStart()
 	}
 }
 
@@ -193,7 +201,7 @@ func (b *Registry) identity() transport.Standing {
 			s.Flags |= f
 		}
 	}
-	if b.uncounted || b.unseen {
+	if b.uncounted || b.unjudged {
 		s.Starts++
 	}
 	set(b.empty, transport.Empty)
@@ -209,10 +217,6 @@ func (b *Registry) identity() transport.Standing {
 func (b *Registry) IdentityFor(peer wire.NodeID, asker transport.Standing) transport.Standing {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.unseen && peer != b.c.Node {
-		b.uncounted, b.unseen = true, false
-		b.countStart()
-	}
 	s := b.identity()
 	s.Flags |= b.memberFlags(peer)
 	if asker.Tells() {
@@ -445,6 +449,7 @@ func (b *Registry) checkPeer(peer wire.NodeID, s transport.Standing) error {
 			return transport.Refuse(transport.RejectVersion,
 				"node %d runs a build that does not support cluster UUIDs, which this cluster requires: upgrade it", peer)
 		}
+		b.judged() // this build gives no verdict
 		return nil
 	}
 	s = b.recordPeer(peer, s)
@@ -465,10 +470,13 @@ func (b *Registry) checkPeer(peer wire.NodeID, s transport.Standing) error {
 			return err
 		}
 	}
+	if s.Flags&transport.Judges != 0 || !b.knows(peer) { // a non-member's verdict is ignored, so do not wait for it
+		b.judged()
+	}
 	if err := b.checkInvitation(peer, s); err != nil {
 		return err
 	}
-	if b.confirmCopy(); b.uncounted {
+	if b.confirmCopy(); b.uncounted || b.unjudged {
 		return ErrWait
 	}
 	if b.unverified() {

@@ -7,8 +7,9 @@ import (
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 )
 
-// TestFailedStartsDoNotHideRollback starts a node on an older copy several times, and lets only the last start reach a
-// peer. If the other starts were counted, the peers would accept the copy and the node would vote without recovering.
+// TestFailedStartsDoNotHideRollback starts a node on an older copy several times. All starts but the last end before a
+// peer's verdict arrives. If they were counted, the peers would accept the copy and the node would vote without
+// recovering.
 func TestFailedStartsDoNotHideRollback(t *testing.T) {
 	w := newTestNet(t)
 	a, b, c := w.three()
@@ -19,6 +20,10 @@ func TestFailedStartsDoNotHideRollback(t *testing.T) {
 			if i%2 == 1 { // the other starts fail while the node loads its data
 				b.Voted()
 				b.Started()
+				b.IdentityFor(a.id, transport.Standing{})
+				if err := b.Check(c.id, c.IdentityFor(b.id, transport.Standing{})); err != ErrWait {
+					t.Errorf("a peer that connects without a verdict: %v", err)
+				}
 			}
 		}
 		w.meet(a, b, c)
