@@ -201,15 +201,25 @@ func (b *Batcher[W]) Deadline() (nanos int64, ok bool) {
 // Each block is copied once, into a buffer sized for the batch. A compressed batch is copied again into a smaller
 // buffer, because the frame stays in the in-memory log for a long time and should not pin the larger one.
 func (b *Batcher[W]) Take(waiters []W) (accept *wire.Buffer, w []W, oldest int64) {
+	return b.TakeAfter(nil, waiters)
+}
+
+// TakeAfter is like Take, but starts the batch with first, an encoded block without commands, unless it is empty. That
+// block does not count toward the configured limits, and the caller supplies its waiter.
+func (b *Batcher[W]) TakeAfter(first []byte, waiters []W) (accept *wire.Buffer, w []W, oldest int64) {
 	if b.head == len(b.queue) {
 		panic("BUG: batching: Take from an empty queue")
 	}
-	n, raw, cmds := b.cut()
+	extra := min(len(first), 1)
+	n, queuedBytes, cmds := b.cut(min(b.c.BlocksMax, wire.BatchBlocksMax-extra),
+		min(b.c.BytesMax, wire.BatchBytesMax-len(first)))
+	raw := len(first) + queuedBytes
 	accept = wire.NewAccept(wire.BatchHeaderSize + raw)
 	p := accept.Extend(wire.BatchHeaderSize + raw)
-	wire.PutBatchHeader(p, wire.BatchBlocks, wire.CompressNone, n, cmds, raw, raw)
+	wire.PutBatchHeader(p, wire.BatchBlocks, wire.CompressNone, extra+n, cmds, raw, raw)
 	oldest = b.queue[b.head].arrived
 	dst := p[wire.BatchHeaderSize:]
+	dst = dst[copy(dst, first):]
 	for i := b.head; i < b.head+n; i++ {
 		q := &b.queue[i]
 		dst = dst[copy(dst, q.Block.Bytes()):]
@@ -218,23 +228,23 @@ func (b *Batcher[W]) Take(waiters []W) (accept *wire.Buffer, w []W, oldest int64
 		q.Frame.Release()
 		*q = queued[W]{}
 	}
-	b.bytes -= raw
+	b.bytes -= queuedBytes
 	b.cmds -= cmds
 	b.head += n
 	if b.head == len(b.queue) {
 		b.queue, b.head = b.queue[:0], 0
 	}
 	if b.c.Compress && raw >= wire.CompressMin {
-		accept = b.compress(accept, n, cmds, raw)
+		accept = b.compress(accept, extra+n, cmds, raw)
 	}
 	return accept, waiters, oldest
 }
 
 // cut returns the number of blocks, bytes and commands that go into the next batch.
-func (b *Batcher[W]) cut() (n, bytes, cmds int) {
+func (b *Batcher[W]) cut(blocksMax, bytesMax int) (n, bytes, cmds int) {
 	for _, q := range b.queue[b.head:] {
 		size, count := len(q.Block.Bytes()), q.Block.Count()
-		if n > 0 && (n == b.c.BlocksMax || bytes+size > b.c.BytesMax || cmds+count > b.c.CommandsMax) {
+		if n > 0 && (n == blocksMax || bytes+size > bytesMax || cmds+count > b.c.CommandsMax) {
 			break
 		}
 		n, bytes, cmds = n+1, bytes+size, cmds+count

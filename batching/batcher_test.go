@@ -429,3 +429,20 @@ func BenchmarkBatcher(b *testing.B) {
 		}
 	}
 }
+
+// TestBatcherTakeAfter checks that the extra block comes first and leaves the queue's accounting intact.
+func TestBatcherTakeAfter(t *testing.T) {
+	b := New[int](Config{})
+	b.Add(0, item(7, 3, 10))
+	f, waiters, _ := b.TakeAfter(wire.AppendTime(nil, 42), []int{-1})
+	defer f.Release()
+	v := value(t, f)
+	blocks := v.Blocks()
+	first, _ := blocks.Next()
+	if at, ok := first.Time(); !ok || at != 42 || v.BlockCount() != 2 || v.Commands() != 3 || len(waiters) != 2 {
+		t.Errorf("time %d, %d blocks, %d commands, waiters %v", at, v.BlockCount(), v.Commands(), waiters)
+	}
+	if blocks, bytes := b.Len(); blocks != 0 || bytes != 0 {
+		t.Errorf("%d blocks and %d bytes remain queued", blocks, bytes)
+	}
+}

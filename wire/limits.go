@@ -118,8 +118,8 @@ const (
 	_ = uint(FrameMax - (AcceptHeadroom + promiseTail + voteHeaderSize + BatchHeaderSize + BatchBytesMax + incarnationsMax))
 	// a promise of many
 	_ = uint(FrameMax - (AcceptHeadroom + promiseTail + PromiseBytesMax + incarnationsMax))
-	// any block fits a batch
-	_ = uint(BatchBytesMax - (BlockHeaderSize + BlockBytesMax))
+	// any block fits a batch, together with the batch's time
+	_ = uint(BatchBytesMax - (2*BlockHeaderSize + BlockBytesMax))
 	// any command fits a block
 	_ = uint(BlockBytesMax - (3 + CommandBytesMax))
 	// Query, Answer

@@ -14,15 +14,18 @@ import (
 // The session table has the following little-endian layout in a snapshot. Sessions are stored least recently used
 // first, because that order determines eviction.
 //
-//	version u32 | sessions u32 | commands u64
+//	version u32 | sessions u32 | commands u64 | time i64 (version 3 only)
 //	session:  id u64 | acked u64 | blocks u32
 //	  block:  first u64 | slot u64 | index u32 | count u32 | state u32 | length u32 | results
+//
+// Version 3 is written only for a table that has a time, so that older builds can read all others.
 const (
-	version    = 2
-	headSize   = 16
-	entrySize  = 20
-	blockSize  = 32
-	bufferSize = 64 << 10
+	version     = 2
+	versionTime = 3
+	headSize    = 16
+	entrySize   = 20
+	blockSize   = 32
+	bufferSize  = 64 << 10
 )
 
 // ErrMalformed is returned by Decode for an invalid or truncated session table.
@@ -32,6 +35,7 @@ var ErrMalformed = errors.New("engine: malformed session table in a snapshot")
 // only a few words per block.
 type View struct {
 	commands uint64
+	time     int64
 	entries  []entryView
 	blocks   []Block
 }
@@ -44,7 +48,7 @@ type entryView struct {
 
 // View returns a point-in-time copy of the table. The caller must call Release on it.
 func (t *Table) View() *View {
-	v := &View{commands: t.Commands, entries: make([]entryView, 0, len(t.byID))}
+	v := &View{commands: t.Commands, time: t.Time, entries: make([]entryView, 0, len(t.byID))}
 	n := 0
 	for e := t.oldest; e != nil; e = e.newer {
 		n += e.count
@@ -84,7 +88,12 @@ func (v *View) Encode(dst io.Writer) error {
 	le.PutUint32(h[0:], version)
 	le.PutUint32(h[4:], uint32(len(v.entries)))
 	le.PutUint64(h[8:], v.commands)
-	w.Write(h[:headSize]) // bufio keeps the first error for Flush
+	head := h[:headSize]
+	if v.time != 0 {
+		le.PutUint32(h[0:], versionTime)
+		head = le.AppendUint64(head, uint64(v.time))
+	}
+	w.Write(head) // bufio keeps the first error for Flush
 	blocks := v.blocks
 	for _, e := range v.entries {
 		le.PutUint64(h[0:], uint64(e.id))
@@ -128,8 +137,14 @@ func (t *Table) decode(src io.Reader) error {
 	if _, err := io.ReadFull(src, h[:headSize]); err != nil {
 		return fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
-	if v := le.Uint32(h[0:]); v != version {
-		return fmt.Errorf("%w: version %d, this build reads %d", ErrMalformed, v, version)
+	switch v := le.Uint32(h[0:]); v {
+	case version:
+	case versionTime:
+		if err := binary.Read(src, le, &t.Time); err != nil || t.Time <= 0 {
+			return fmt.Errorf("%w: its time is missing", ErrMalformed)
+		}
+	default:
+		return fmt.Errorf("%w: version %d, this build reads %d and %d", ErrMalformed, v, version, versionTime)
 	}
 	n := le.Uint32(h[4:])
 	if uint64(n) > uint64(t.limits.Sessions) {
@@ -183,8 +198,8 @@ func (t *Table) decodeBlock(src io.Reader, e *entry, h []byte) error {
 	return nil
 }
 
-// Digest returns a word-wise FNV-1a hash of everything that Encode writes, except Commands. Replicas that have applied
-// the same slots have the same digest.
+// Digest returns a word-wise FNV-1a hash of everything that Encode writes, except Commands and Time. Replicas that
+// have applied the same slots have the same digest.
 func (t *Table) Digest() uint64 {
 	h := uint64(14695981039346656037)
 	add := func(v uint64) { h = (h ^ v) * 1099511628211 }

@@ -19,6 +19,7 @@ import (
 // one that was lost or rejected as busy can arrive after its successors.
 type Table struct {
 	Commands uint64 // commands executed since the group's first slot, with or without a session
+	Time     int64  // the highest batch time applied so far, in Unix nanoseconds; 0 if no batch had a time
 
 	byID       map[wire.SessionID]*entry
 	oldest     *entry // the least recently used session, in log order

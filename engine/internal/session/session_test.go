@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"strings"
 	"testing"
 
@@ -275,5 +276,23 @@ func TestSessionDecodeMalformed(t *testing.T) {
 	}
 	if n := wire.Outstanding() - held; n != 0 {
 		t.Errorf("%d buffers not released", n)
+	}
+}
+
+// TestSessionTime checks that the replicated time survives a snapshot, and pins format version 3 to its sample.
+func TestSessionTime(t *testing.T) {
+	tb := New(Limits{})
+	tb.Commands, tb.Time = 5, 1_800_000_000_000_000_000
+	tb.Open(9)
+	var encoded bytes.Buffer
+	if err := tb.View().Encode(&encoded); err != nil {
+		t.Fatal(err)
+	}
+	sample, err := os.ReadFile("testdata/sessions-3")
+	if err != nil || !bytes.Equal(sample, encoded.Bytes()) {
+		t.Fatalf("encoded %x, sample %x, %v", encoded.Bytes(), sample, err)
+	}
+	if back := roundTrip(t, tb); back.Time != tb.Time || !back.Has(9) {
+		t.Errorf("time %d after a snapshot, want %d", back.Time, tb.Time)
 	}
 }
