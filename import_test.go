@@ -61,6 +61,7 @@ var layers = map[string]layer{
 	"internal/testlong":    {closed: true},
 	"internal/bounded":     {closed: true},
 	"internal/newdir":      {imports: []string{"engine/wal", "internal/owner"}, closed: true},
+	"internal/backupfile":  {imports: []string{"engine/snapshot", "wire"}, closed: true},
 	"internal/plaintext":   {},
 	"internal/health":      {imports: []string{"wire"}, closed: true},
 	"internal/testlog":     {closed: true},
@@ -74,7 +75,7 @@ var layers = map[string]layer{
 		"bench", "engine", "engine/prom", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv",
 		"engine/client", "engine/history",
 		"engine/sim", "batching", "wire", "internal/bounded", "internal/health", "internal/newdir",
-		"internal/plaintext"}},
+		"internal/plaintext", "internal/backupfile"}},
 
 	"deploy":   {},                                                  // manifests.go has modules of its own
 	"examples": {imports: []string{"engine", "wire"}, closed: true}, // users copy these, so they must be self-contained

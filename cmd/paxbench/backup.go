@@ -1,7 +1,6 @@
 package main
 
 import (
-	"archive/tar"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/output"
+	"github.com/paxbench/paxbench/internal/backupfile"
 	"github.com/spf13/cobra"
 )
 
@@ -121,5 +121,5 @@ func (a *app) copyCluster(ctx context.Context, nodes cluster.Nodes, out io.Write
 		dial:  func(ctx context.Context) ([]*backupSource, error) { return dialSources(ctx, nodes) },
 		warnf: a.warnf, stall: backupStall, quorumWait: electionWait,
 	}
-	return c.copyAll(ctx, &archiveWriter{w: tar.NewWriter(out), at: time.Now().UTC()})
+	return c.copyAll(ctx, backupfile.NewWriter(out))
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/internal/backupfile"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -30,7 +31,7 @@ type copier struct {
 }
 
 // copyAll writes every group to w, and ends the archive.
-func (c *copier) copyAll(ctx context.Context, w *archiveWriter) error {
+func (c *copier) copyAll(ctx context.Context, w *backupfile.Writer) error {
 	defer c.disconnect()
 	groups := 1
 	for g := 1; g <= groups; g++ {
@@ -45,7 +46,7 @@ func (c *copier) copyAll(ctx context.Context, w *archiveWriter) error {
 		groups = b.Groups
 		c.warnf("group %d: slot %d, %d bytes, from node %d", g, b.Slot, b.Size, b.Node)
 	}
-	return w.end(groups)
+	return w.Close()
 }
 
 // connect dials the nodes, and keeps those that belong to the cluster.
@@ -107,11 +108,10 @@ func (c *copier) readPoint(ctx context.Context, g wire.GroupID) (p readPoint, er
 type groupTransfer struct {
 	*copier
 	group wire.GroupID
-	w     *archiveWriter
+	w     *backupfile.Writer
 
-	limit   time.Duration // how long to wait for an answer; doubles in each round
-	started bool          // the archive already has an entry for this group
-	slow    bool          // in this round, a node was still writing its snapshot when the wait for it timed out
+	limit time.Duration // how long to wait for an answer; doubles in each round
+	slow  bool          // in this round, a node was still writing its snapshot when the wait for it timed out
 }
 
 // transferRounds is how many times every node may fail to send a group before the backup gives up.
@@ -132,7 +132,7 @@ func (t *groupTransfer) run(ctx context.Context) (b engine.Backup, err error) {
 		}
 		p.slot = first.slot // keep the first round's slot, or the nodes would have to start a new snapshot
 		t.slow = false
-		if b, err = t.round(ctx, p); err == nil || t.w.err != nil || ctx.Err() != nil {
+		if b, err = t.round(ctx, p); err == nil || t.w.Err() != nil || ctx.Err() != nil {
 			return b, err
 		}
 		if !t.slow {
@@ -154,8 +154,8 @@ func (t *groupTransfer) round(ctx context.Context, p readPoint) (b engine.Backup
 		if b, err = t.download(ctx, p, s); err == errOtherLog {
 			continue
 		}
-		if err == nil || t.w.err != nil {
-			return b, t.w.err
+		if err == nil || t.w.Err() != nil {
+			return b, t.w.Err()
 		}
 		if ctx.Err() != nil {
 			return b, fmt.Errorf("waiting for %v: %w", s, ctx.Err())
@@ -184,22 +184,21 @@ func (t *groupTransfer) download(ctx context.Context, p readPoint, s *backupSour
 	if b.Group != t.group || b.Slot < p.slot {
 		return b, fmt.Errorf("it offers slot %d of group %d, but the backup needs slot %d", b.Slot, b.Group, p.slot)
 	}
-	t.w.beginGroup(&b, t.started)
-	t.started = true
+	t.w.BeginGroup(b.Group, b.Slot, b.Size, &b)
 	if b.Size == 0 {
-		return b, t.w.err
+		return b, t.w.Err()
 	}
 	check := snapshot.NewCheck()
-	for t.w.left > 0 && t.w.err == nil {
+	for t.w.Left() > 0 && t.w.Err() == nil {
 		piece, err := s.ask(ctx, t.limit, t.group, "backup next")
 		if err != nil {
 			return b, err
 		}
-		if len(piece) == 0 || int64(len(piece)) > t.w.left {
+		if len(piece) == 0 || int64(len(piece)) > t.w.Left() {
 			return b, io.ErrUnexpectedEOF
 		}
 		check.Write(piece)
-		t.w.write(piece)
+		t.w.Append(piece)
 	}
 	return b, check.Err()
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"archive/tar"
 	"bytes"
 	"cmp"
 	"context"
@@ -17,6 +16,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/internal/backupfile"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -93,7 +93,7 @@ func copyFakes(t *testing.T, mode string, nodes []fakeNode) string {
 		return sources, nil
 	}
 	var file bytes.Buffer
-	err := c.copyAll(t.Context(), &archiveWriter{w: tar.NewWriter(&file)})
+	err := c.copyAll(t.Context(), backupfile.NewWriter(&file))
 	backups, files, _, unpackErr := unpackBackup(&file, t.TempDir())
 	if err != nil {
 		if unpackErr == nil {

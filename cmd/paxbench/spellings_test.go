@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/paxbench/paxbench/internal/backupfile"
 	"github.com/paxbench/paxbench/internal/testlong"
 )
 
@@ -136,7 +137,7 @@ func TestConfigLimits(t *testing.T) {
 func TestBackupEntryLimit(t *testing.T) {
 	t.Parallel()
 	var archive bytes.Buffer
-	if err := tar.NewWriter(&archive).WriteHeader(&tar.Header{Name: backupEndEntry, Size: 1 << 32}); err != nil {
+	if err := tar.NewWriter(&archive).WriteHeader(&tar.Header{Name: backupfile.EndEntry, Size: 1 << 32}); err != nil {
 		t.Fatal(err)
 	}
 	if _, _, _, err := unpackBackup(&archive, t.TempDir()); err == nil ||
