@@ -114,8 +114,9 @@ func (e *QueryError) Error() string { return fmt.Sprintf("%v: %.200s", ErrInvali
 // Is reports whether target is ErrInvalid or has the same text as the state machine's error.
 func (e *QueryError) Is(target error) bool { return target == ErrInvalid || target.Error() == e.Text }
 
-// MayBeDone reports whether a command that ended with err may have been executed.
-func MayBeDone(err error) bool { return err == nil || errors.Is(err, ErrUnknown) }
+// MayBeDone reports whether a command that failed with err may have been executed all the same. It returns false for a
+// nil error, after which the outcome is known.
+func MayBeDone(err error) bool { return errors.Is(err, ErrUnknown) }
 
 // statusError returns the error for a reply status, or nil for StatusOK.
 func statusError(s wire.Status) error {
