@@ -14,8 +14,9 @@ import (
 	"testing"
 )
 
-// layers lists the allowed imports: cmd -> bench -> engine -> {commit, session, snapshotter} -> {paxos, wal, snapshot,
-// transport} -> batching -> wire. Every import of every package is checked against this table.
+// layers lists the allowed imports: cmd -> bench -> engine -> {replica, server, recovery, sched} -> apply -> {request,
+// commit, session, snapshotter} -> {paxos, wal, snapshot, transport} -> batching -> wire.
+// Every import of every package is checked against this table.
 //
 // A layer is a directory with its subdirectories, except those that are layers themselves. Packages in the same layer
 // may always import each other.
@@ -41,7 +42,24 @@ var layers = map[string]layer{
 		"wire"}, closed: true},
 	"engine/internal/session": {imports: []string{"wire"}, std: slices.Concat(pure, []string{"bufio", "io"}),
 		closed: true},
-	"engine": {imports: []string{"engine/internal", "engine/internal/commit",
+	"engine/internal/aligned":  {},
+	"engine/internal/sched":    {closed: true},
+	"engine/internal/liveness": {imports: []string{"wire"}},
+	"engine/internal/request":  {imports: []string{"engine/internal/aligned", "engine/paxos", "wire"}},
+	"engine/internal/apply": {imports: []string{"engine/internal/request", "engine/internal/session",
+		"engine/internal/snapshotter", "engine/internal/aligned", "engine/paxos", "engine/snapshot", "internal/health",
+		"batching", "wire"}},
+	"engine/internal/replica": {imports: []string{"engine/internal/apply", "engine/internal/request",
+		"engine/internal/commit", "engine/internal/snapshotter", "engine/internal/aligned", "engine/internal/transient",
+		"engine/paxos", "batching", "wire"}},
+	"engine/internal/server": {imports: []string{"engine/internal/request", "engine/internal/aligned", "engine/paxos",
+		"engine/snapshot", "engine/transport", "internal/health", "wire"}},
+	"engine/internal/recovery": {imports: []string{"engine/internal", "engine/internal/apply",
+		"engine/internal/session", "engine/paxos", "engine/wal", "engine/snapshot", "internal/newdir", "wire"},
+		closed: true},
+	"engine": {imports: []string{"engine/internal", "engine/internal/commit", "engine/internal/aligned",
+		"engine/internal/sched", "engine/internal/liveness", "engine/internal/request", "engine/internal/apply",
+		"engine/internal/replica", "engine/internal/server", "engine/internal/recovery",
 		"engine/internal/session", "engine/internal/snapshotter", "engine/paxos", "engine/wal", "engine/snapshot",
 		"engine/transport", "engine/internal/transient", "internal/health", "internal/newdir", "batching", "wire"}},
 	"engine/kv":      {imports: []string{"internal/huge", "engine", "batching", "wire"}},
@@ -151,6 +169,10 @@ func TestImportRulesCanFail(t *testing.T) {
 			unit{"engine/internal/session", false, []string{"io", "time", m + "/wire", m + "/engine/wal"}}, 2},
 		{"the group commit knows Paxos",
 			unit{"engine/internal/commit", false, []string{"sync", m + "/engine/wal", m + "/engine/paxos"}}, 1},
+		{"the applier knows the loop", unit{"engine/internal/apply", false,
+			[]string{m + "/engine/internal/request", m + "/engine/internal/replica", m + "/engine"}}, 2},
+		{"the server reaches into a group", unit{"engine/internal/server", false,
+			[]string{m + "/engine/internal/replica", m + "/engine/internal/apply"}}, 2},
 		{"siblings", unit{"engine/snapshot", false, []string{m + "/engine/wal", m + "/engine/transport"}}, 2},
 		{"the engine knows its load", unit{"engine", false, []string{m + "/engine/wal", m + "/bench/load"}}, 1},
 		{"the engine starts test clusters", unit{"engine", false, []string{m + "/internal/testcluster"}}, 1},

@@ -83,7 +83,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	}
 	for _, name := range regexp.MustCompile("`([a-z_/]+\\.go)`").FindAllStringSubmatch(pages["docs/architecture.md"], -1) {
 		there := false
-		for _, dir := range []string{".", "engine", "cmd/paxbench"} {
+		for _, dir := range []string{".", "engine", "engine/internal", "cmd/paxbench"} {
 			_, err := os.Stat(filepath.Join(dir, name[1]))
 			there = there || err == nil
 		}

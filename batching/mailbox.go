@@ -15,6 +15,7 @@ type Mailbox[T any] struct {
 	itemsMax int
 	bytesMax int
 	wake     chan struct{}
+	notify   func() // if not nil, called instead of sending to wake
 
 	mu     sync.Mutex
 	queue  []T
@@ -31,6 +32,10 @@ func NewMailbox[T any](itemsMax, bytesMax int) *Mailbox[T] {
 	}
 	return &Mailbox[T]{itemsMax: itemsMax, bytesMax: bytesMax, wake: make(chan struct{}, 1)}
 }
+
+// Notify makes the mailbox call fn instead of signalling the channel of Wait, for a consumer that has no goroutine of
+// its own. fn must not block, and must arrange a later call to Swap. Call Notify before the mailbox is used.
+func (m *Mailbox[T]) Notify(fn func()) { m.notify = fn }
 
 // Put adds v, whose size is given by bytes, and wakes the consumer. If the mailbox is full or closed, Put returns false
 // without adding v. It never blocks.
@@ -73,6 +78,10 @@ func (m *Mailbox[T]) PutUrgent(v T) bool {
 // Only a Put that finds the queue empty needs to signal. Swap empties the queue under the lock, so the first Put after
 // it always signals, and a token that is already pending guarantees a Swap after the current Put.
 func (m *Mailbox[T]) signal() {
+	if m.notify != nil {
+		m.notify()
+		return
+	}
 	select {
 	case m.wake <- struct{}{}:
 	default:

@@ -38,7 +38,7 @@ func BenchmarkProposeBlock(b *testing.B) {
 					if r.Status != wire.StatusOK {
 						b.Errorf("%v", r.Status)
 					}
-					latency.record(nanotime() - s.sent)
+					latency.Record(nanotime() - s.sent)
 					free <- s
 				}
 				free <- s

@@ -8,18 +8,19 @@ import (
 	"log/slog"
 	"maps"
 	"net"
-	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/paxbench/paxbench/batching"
+	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -223,8 +224,7 @@ type Config struct {
 	stallTicks       int    // set only by tests
 	limits           Limits // set only by tests
 
-	loggedQuorums  *paxos.Quorums // Quorums exactly as an existing log records them; nil if there is no log
-	spelledQuorums paxos.Quorums  // explicit sizes that Open replaced by the default because they equal a majority
+	spelledQuorums paxos.Quorums // explicit sizes that Open replaced by the default because they equal a majority
 }
 
 // withDefaults returns c with every zero field set to its default.
@@ -287,7 +287,7 @@ func (c *Config) validate() error {
 	fault(c.Unattended && c.Bootstrap &&
 		len(c.Members) > 1, "Unattended with Bootstrap is only for a single-node cluster: remove Bootstrap in a cluster of %d", len(c.Members))
 	fault(c.Unattended && c.Transport != nil, "Unattended needs the TCP transport: remove Transport")
-	fault(c.Rejoin && len(c.Members) < rejoinMinMembers,
+	fault(c.Rejoin && len(c.Members) < recovery.RejoinMinMembers,
 		"Rejoin in a cluster of %d: recovery needs at least 3 nodes, so that the others form a majority",
 		len(c.Members))
 	fault(c.Tick < time.Millisecond || c.Tick > time.Minute, "tick of %v: need 1ms to 1m", c.Tick)
@@ -315,7 +315,7 @@ func (c *Config) validate() error {
 		for id, addr := range c.PeerAddrs {
 			_, _, err := net.SplitHostPort(addr)
 			fault(err != nil, "peer address %q of node %d: %v", addr, id, err)
-			fault(c.Members[id] == "" && !c.changeable(), "peer address %q is for node %d, which is not a member",
+			fault(c.Members[id] == "" && !c.settings().Changeable(), "peer address %q is for node %d, which is not a member",
 				addr, id)
 		}
 	}
@@ -323,32 +323,27 @@ func (c *Config) validate() error {
 	return errors.Join(errs...)
 }
 
-// nodes returns the members' IDs in ascending order.
-func (c *Config) nodes() []wire.NodeID {
-	nodes := make([]wire.NodeID, 0, len(c.Members))
-	for id := range c.Members {
-		nodes = append(nodes, id)
+// settings returns the fields that locate the data directory or are recorded there.
+func (c *Config) settings() *recovery.Settings {
+	return &recovery.Settings{
+		Dir: c.Dir, FS: c.FS, SnapshotFS: c.SnapshotFS, Node: c.Node, Cluster: c.Cluster, Members: c.Members, Join: c.Join,
+		Mode: c.Mode, Quorums: c.Quorums, Learn: c.Learn, Auxiliary: c.Auxiliary, Groups: c.Groups,
+		GroupsFixed: c.GroupsFixed, Lease: c.Lease, StateMachineName: c.StateMachineName,
 	}
-	slices.Sort(nodes)
-	return nodes
 }
 
+func (c *Config) nodes() []wire.NodeID { return c.settings().Nodes() }
+func (c *Config) walDir() string       { return c.settings().WALDir() }
+func (c *Config) snapDir() string      { return c.settings().SnapDir() }
+func (c *Config) dirFS() vfs.FS        { return c.settings().DirFS() }
+
 func (c *Config) paxos(g wire.GroupID) paxos.Config {
-	nodes := c.nodes()
-	addrs := make([]string, len(nodes))
-	for i, n := range nodes {
-		addrs[i] = c.Members[n]
-	}
-	return paxos.Config{
-		Cluster: c.Cluster, Group: g, Self: c.Node, Nodes: nodes, Addrs: addrs, Join: c.Join,
-		Mode: c.Mode, Backoff: c.Backoff, Learn: c.Learn, Quorums: c.Quorums,
-		Auxiliary: slices.Sorted(slices.Values(c.Auxiliary)),
-		Window:    c.Window, HeartbeatTicks: c.HeartbeatTicks, ElectionTicks: c.ElectionTicks,
-		SilenceTicks: c.minElectionTicks, StallTicks: c.stallTicks,
-		Lease: int64(c.Lease), LeaseDrift: int64(c.LeaseDrift), Fresh: c.Bootstrap,
-		Spread: c.Groups > 1 && c.Mode == paxos.ModeMulti, Prefer: c.Prefer,
-		Seed: c.Seed ^ uint64(g)*0x9e3779b97f4a7c15,
-	}
+	pc := c.settings().Paxos(g)
+	pc.Backoff, pc.Window, pc.Prefer, pc.Fresh = c.Backoff, c.Window, c.Prefer, c.Bootstrap
+	pc.HeartbeatTicks, pc.ElectionTicks = c.HeartbeatTicks, c.ElectionTicks
+	pc.SilenceTicks, pc.StallTicks = c.minElectionTicks, c.stallTicks
+	pc.LeaseDrift, pc.Seed = int64(c.LeaseDrift), c.Seed^uint64(g)*0x9e3779b97f4a7c15
+	return pc
 }
 
 func (c *Config) batching() batching.Config {
@@ -356,18 +351,11 @@ func (c *Config) batching() batching.Config {
 		QueueBytesMax: c.QueueBytes}
 }
 
-func (c *Config) walDir() string { return filepath.Join(c.Dir, "wal") }
-
-func (c *Config) snapDir() string { return filepath.Join(c.Dir, "snap") }
-
 func (c *Config) wal() wal.Config {
-	return wal.Config{
-		Dir: c.walDir(), Cluster: c.Cluster, Node: c.Node, Members: c.nodes(), Bootstrap: c.Bootstrap,
-		Protocol: c.protocol(), SegmentBytes: c.SegmentBytes, Policy: c.Fsync, FS: c.FS,
-		// The Heals field is left for Node.openAs to set, because it depends on the contents of the data directory.
-		SuspectTorn: c.Fsync.Mode == wal.Always && !c.AcceptTornTail,
-		HoldMax:     c.holdMax(),
-	}
+	return c.settings().WAL(wal.Config{
+		Bootstrap: c.Bootstrap, SegmentBytes: c.SegmentBytes, Policy: c.Fsync,
+		SuspectTorn: c.Fsync.Mode == wal.Always && !c.AcceptTornTail, HoldMax: c.holdMax(),
+	})
 }
 
 // holdMax returns how many full log segments the node needs at most if all groups are equally busy. A higher count
@@ -381,58 +369,8 @@ func (c *Config) holdMax() int {
 		wal.SegmentBytesDefault))
 }
 
-// changeable reports whether this configuration allows membership changes.
-func (c *Config) changeable() bool {
-	return c.Mode == paxos.ModeMulti && c.Learn == paxos.LearnOne && len(c.Auxiliary) == 0
-}
-
 // auxiliary reports whether this node is an acceptor only.
 func (c *Config) auxiliary() bool { return slices.Contains(c.Auxiliary, c.Node) }
-
-// auxiliaryList returns the IDs of the auxiliary nodes in the syntax of paxos.ParseAuxiliary.
-func (c *Config) auxiliaryList() string {
-	return paxos.FormatAuxiliary(slices.Sorted(slices.Values(c.Auxiliary)))
-}
-
-// protocolJoined is the word that Config.protocol includes for a node that joined the cluster after bootstrap.
-const protocolJoined = "joined"
-
-// protocol returns a string that lists the settings that must never change for a data directory, such as the mode and
-// the quorum sizes. The log stores the string and compares it at every start. It is empty for the default settings.
-func (c *Config) protocol() string {
-	words := []string{c.Mode.String()}
-	if q := *cmp.Or(c.loggedQuorums, &c.Quorums); q != (paxos.Quorums{}) {
-		words = append(words, q.String())
-	}
-	if c.Join {
-		words = append(words, protocolJoined)
-	}
-	if len(c.Auxiliary) > 0 {
-		words = append(words, "aux="+c.auxiliaryList())
-	}
-	if c.GroupsFixed && c.Groups > 1 {
-		words = append(words, protocolGroups+strconv.Itoa(c.Groups))
-	}
-	if len(words) == 1 && c.Mode == paxos.ModeMulti {
-		return ""
-	}
-	return strings.Join(words, " ")
-}
-
-// protocolGroups is the prefix of the word "groups=N" in the result of Config.protocol. That word is present only if
-// GroupsFixed is set and there is more than one group.
-const protocolGroups = "groups="
-
-// groupsOf returns the number of groups recorded in a string from Config.protocol, or 1 if none is recorded.
-func groupsOf(protocol string) int {
-	for _, w := range strings.Fields(protocol) {
-		if n, ok := strings.CutPrefix(w, protocolGroups); ok {
-			groups, _ := strconv.Atoi(n)
-			return groups
-		}
-	}
-	return 1
-}
 
 func (c *Config) tcp() transport.Config {
 	peers := maps.Clone(c.Members)
@@ -447,7 +385,7 @@ func (c *Config) tcp() transport.Config {
 // filesKept returns how many file descriptors to reserve for the files that the log and snapshots open temporarily.
 func (c *Config) filesKept() int {
 	const log = 8 // descriptors for the log: next segment, spare segment, directory, recovery marker file
-	groups := min(c.Groups, snapshotsAtOnce)
+	groups := min(c.Groups, apply.SnapshotsAtOnce)
 	// Each group may be writing one snapshot, receiving one, and sending one to every peer.
 	return log + groups*(2+len(c.Members)-1)
 }

@@ -26,7 +26,7 @@ func TestFsyncFailurePoisonsTheNode(t *testing.T) {
 	id := leader.c.Node
 	// The followers' votes alone may have committed the command "before". Wait until the leader has synced it too, so
 	// that the injected fsync failure hits the next command.
-	eventually(t, "the leader's own vote is durable", func() bool { return leader.Group(1).syncBacklog.Load() == 0 })
+	eventually(t, "the leader's own vote is durable", func() bool { return leader.Group(1).loop.SyncBacklog() == 0 })
 	var failures atomic.Int32
 	disks[id].SetHook(func(op vfs.Op) error {
 		if op.Kind == "datasync" && failures.Add(1) == 1 {

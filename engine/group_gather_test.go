@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/paxbench/paxbench/wire"
@@ -33,7 +34,7 @@ func TestGoKeepsOrderAndResults(t *testing.T) {
 	// A long election timeout keeps a stalled machine from replacing the leader.
 	c := newCluster(t, 3, false, func(c *Config) { c.Window, c.ElectionTicks = 2, 250 })
 	g := c.leader().Group(1)
-	const n = 3*gatherCommands + 17
+	const n = 3*request.GatherCommands + 17
 	var o outcomes
 	o.left.Add(n)
 	for i := range n {
@@ -50,7 +51,7 @@ func TestGoKeepsOrderAndResults(t *testing.T) {
 	if blocks := g.Metrics().Blocks; blocks >= n/10 {
 		t.Errorf("%d blocks for %d commands: nothing was gathered", blocks, n)
 	}
-	if left := g.clientBytes.Load(); left != 0 {
+	if left := g.requests.Bytes(); left != 0 {
 		t.Errorf("%d bytes still count as waiting", left)
 	}
 }
@@ -60,7 +61,7 @@ func TestGoKeepsOrderAndResults(t *testing.T) {
 func TestGoTakesEverySize(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) { c.Fsync = wal.Policy{Mode: wal.Never} })
 	g := c.leader().Group(1)
-	sizes := []int{0, 1, 127, 128, gatherBytes - 100, gatherBytes - 1, gatherBytes, gatherBytes + 1,
+	sizes := []int{0, 1, 127, 128, request.GatherBytes - 100, request.GatherBytes - 1, request.GatherBytes, request.GatherBytes + 1,
 		wire.CommandBytesMax}
 	var o outcomes
 	for _, n := range sizes {

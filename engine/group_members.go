@@ -3,10 +3,10 @@ package engine
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 
+	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -17,15 +17,10 @@ import (
 
 // ErrMembers is returned when a membership change was rejected or abandoned and will never take effect. The error is a
 // *MembersError, which gives the reason.
-var ErrMembers = errors.New("engine: membership not changed")
+var ErrMembers = request.ErrMembers
 
-// MembersError explains why the membership was not changed. It matches ErrMembers.
-type MembersError struct{ Reason string }
-
-func (e *MembersError) Error() string { return ErrMembers.Error() + ": " + e.Reason }
-
-// Is makes errors.Is(err, ErrMembers) true.
-func (e *MembersError) Is(target error) bool { return target == ErrMembers }
+// MembersError explains, in its string field Reason, why the membership was not changed. It matches ErrMembers.
+type MembersError = request.MembersError
 
 // Membership is one configuration of a group. Its members vote in slot From and all later slots, until the next
 // configuration takes effect.
@@ -38,21 +33,10 @@ type Membership struct {
 	ReadReplicas map[wire.NodeID]string `json:"read_replicas,omitempty"`
 }
 
-// publishedMembers holds a group's known configurations, published by the loop for other goroutines.
-type publishedMembers struct {
-	configs   []wire.Membership
-	senders   []wire.NodeID // see paxos.Replica.Senders
-	voters    []wire.NodeID // see paxos.Replica.Voters
-	changed   bool          // see paxos.Replica.Changed
-	installed wire.Slot     // the last snapshot that the core had installed
-}
-
-func (p *publishedMembers) newest() *wire.Membership { return &p.configs[len(p.configs)-1] }
-
 // Members returns the configuration in effect for the next slot, followed by the new configuration if a change has been
 // chosen but is not yet in effect. This is the local replica's view and may be stale.
 func (g *Group) Members() (list []Membership) {
-	for _, c := range g.members.Load().configs {
+	for _, c := range g.loop.Members().Configs {
 		m := Membership{Slot: c.Slot, From: c.From, Members: make(map[wire.NodeID]string, len(c.Members))}
 		for _, n := range c.Members {
 			m.Members[n.Node] = cmp.Or(g.addr(n.Node), n.Addr)
@@ -113,18 +97,17 @@ func (g *Group) changeMembers(ch paxos.Change, done func(error)) error {
 			continue
 		}
 		if _, _, err := net.SplitHostPort(m.Addr); err != nil && g.node.tcp != nil {
-			return &MembersError{fmt.Sprintf("address %q of node %d: %v", m.Addr, m.Node, err)}
+			return &MembersError{Reason: fmt.Sprintf("address %q of node %d: %v", m.Addr, m.Node, err)}
 		}
 		if len(m.Addr) > wire.AddrBytesMax {
-			return &MembersError{fmt.Sprintf("address of %d bytes, limit %d", len(m.Addr), wire.AddrBytesMax)}
+			return &MembersError{Reason: fmt.Sprintf("address of %d bytes, limit %d", len(m.Addr), wire.AddrBytesMax)}
 		}
 	}
-	q := event{kind: eventChange, change: &changeRequest{ch, done}}
 	if ch.Remove == 0 && g.node.tcp != nil && g.ledHere() {
 		if !g.spawn(func() {
 			if err := g.checkChange(ch); err != nil {
 				done(err)
-			} else if !g.mailbox.PutUrgent(q) {
+			} else if !g.loop.ChangeMembers(ch, done) {
 				done(ErrClosed)
 			}
 		}) {
@@ -132,7 +115,7 @@ func (g *Group) changeMembers(ch paxos.Change, done func(error)) error {
 		}
 		return nil
 	}
-	if !g.mailbox.PutUrgent(q) {
+	if !g.loop.ChangeMembers(ch, done) {
 		return ErrClosed
 	}
 	return nil

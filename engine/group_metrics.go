@@ -1,28 +1,6 @@
 package engine
 
-import (
-	"github.com/paxbench/paxbench/engine/internal/aligned"
-	"github.com/paxbench/paxbench/engine/paxos"
-)
-
-// counters holds a group's counters, grouped by the goroutine that writes them. The padding keeps different writers on
-// different cache lines.
-type counters struct {
-	// Written by the loop.
-	peerFrames, peerInvalid, elections, losses, engaged, busyLoop, recoveriesStarted, recoveriesDone,
-	expired aligned.Uint64
-	_ [64]byte
-	prepared, reproposed, holes, fillNanos,
-	reloaded aligned.Uint64
-
-	// Written by the applier.
-	slots, noops, blocks, commands, repeats, refused, malformed, queries, leaseReads, leaseLapses aligned.Uint64
-	_                                                                                             [64]byte
-
-	// Written by connections and by callers' goroutines.
-	peerDropped, busy aligned.Uint64
-	_                 [64]byte
-}
+import "github.com/paxbench/paxbench/engine/paxos"
 
 // stages holds a latency histogram for each stage of a group's pipeline.
 type stages struct {
@@ -106,31 +84,30 @@ func (m *Metrics) add(o Metrics) {
 
 // counts returns a Metrics with only the group's own counters filled in.
 func (g *Group) counts() Metrics {
-	c, s := &g.count, &g.snapshots.Count
+	a, l, r, s := &g.applier.Count, &g.loop.Count, &g.requests.Count, &g.snapshots.Count
 	m := Metrics{
 		Node: g.node.c.Node, Group: g.id,
-		Slots: c.slots.Load(), Noops: c.noops.Load(), Blocks: c.blocks.Load(), Commands: c.commands.Load(),
-		LeaseReads: c.leaseReads.Load(), LeaseLapses: c.leaseLapses.Load(), Reloaded: c.reloaded.Load(),
-		Repeats: c.repeats.Load(), Refused: c.refused.Load(), Malformed: c.malformed.Load(), Queries: c.queries.Load(),
-		Busy: c.busy.Load() + c.busyLoop.Load(), Expired: c.expired.Load(), PeerFrames: c.peerFrames.Load(),
-		PeerDropped: c.peerDropped.Load() + s.Dropped.Load(),
-		PeerInvalid: c.peerInvalid.Load(), Elections: c.elections.Load(), LossesOfLead: c.losses.Load(),
-		Engaged:    c.engaged.Load(),
-		Suspicions: c.recoveriesStarted.Load(), Heals: c.recoveriesDone.Load(),
+		Slots: a.Slots.Load(), Noops: a.Noops.Load(), Blocks: a.Blocks.Load(), Commands: a.Commands.Load(),
+		LeaseReads: a.LeaseReads.Load(), LeaseLapses: a.LeaseLapses.Load(), Reloaded: l.Reloaded.Load(),
+		Repeats: a.Repeats.Load(), Refused: a.Refused.Load(), Malformed: a.Malformed.Load(), Queries: a.Queries.Load(),
+		Busy: r.Busy.Load(), Expired: r.Expired.Load(), PeerFrames: l.PeerFrames.Load(),
+		PeerDropped: l.PeerDropped.Load() + s.Dropped.Load(),
+		PeerInvalid: l.PeerInvalid.Load(), Elections: l.Elections.Load(), LossesOfLead: l.Losses.Load(),
+		Engaged:    l.Engaged.Load(),
+		Suspicions: l.RecoveriesStarted.Load(), Heals: l.RecoveriesDone.Load(),
 		Snapshots: s.Written.Load(), SnapInstalls: s.Installed.Load(), SnapSent: s.Sent.Load(),
 	}
-	g.statusMu.Lock()
-	m.Stale, m.Leads = g.status.Stale, g.status.Role == paxos.Leader && !g.node.down()
+	st := g.loop.Status()
+	m.Stale, m.Leads = st.Stale, st.Role == paxos.Leader && !g.node.down()
 	switch g.node.c.Mode {
 	case paxos.ModeBasic:
-		m.Instances = instances(&g.status.Basic, g.node.c.Tick)
+		m.Instances = instances(&st.Basic, g.node.c.Tick)
 	case paxos.ModeFast:
-		m.Instances = fastRounds(&g.status.Fast, g.node.c.Tick)
+		m.Instances = fastRounds(&st.Fast, g.node.c.Tick)
 	}
 	if g.node.c.Mode != paxos.ModeBasic {
-		m.Takeovers = &Takeovers{c.prepared.Load(), m.Elections, c.reproposed.Load(), c.holes.Load(),
-			c.fillNanos.Load()}
+		m.Takeovers = &Takeovers{l.Prepared.Load(), m.Elections, l.Reproposed.Load(), l.Holes.Load(),
+			l.FillNanos.Load()}
 	}
-	g.statusMu.Unlock()
 	return m
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -15,32 +16,7 @@ func (g *Group) propose(frame *wire.Buffer, blk wire.Block, timeout uint64, done
 	if opensSession(blk) {
 		return g.proposeSession(frame, blk, timeout, done)
 	}
-	return g.enqueue(frame, blk, timeout, done)
-}
-
-// enqueue queues a block for the loop. Unlike propose, it gives no special treatment to a block that opens a session.
-func (g *Group) enqueue(frame *wire.Buffer, blk wire.Block, timeout uint64, done Completion) wire.Status {
-	cost := clientCost(frame)
-	if g.clientBytes.Add(cost) > g.node.limits.ClientBytes {
-		g.clientBytes.Sub(cost)
-		g.count.busy.Inc()
-		return wire.StatusBusy
-	}
-	e := event{kind: eventPropose, frame: frame, block: blk, done: done, at: g.node.nanotime()}
-	e.until = until(e.at, timeout)
-	if !g.mailbox.PutUrgent(e) {
-		g.clientBytes.Sub(cost)
-		return wire.StatusClosed
-	}
-	return wire.StatusOK
-}
-
-// until converts a timeout in nanoseconds to a deadline. It returns 0, meaning no deadline, if the timeout is 0.
-func until(now int64, timeout uint64) int64 {
-	if timeout == 0 {
-		return 0
-	}
-	return now + int64(min(timeout, wire.PatienceMax))
+	return g.loop.Propose(frame, blk, timeout, done)
 }
 
 // ProposeBlock proposes a block of commands. The buffer must contain exactly one encoded wire.Block. ProposeBlock
@@ -67,10 +43,17 @@ func (g *Group) ProposeBlockWithin(block *wire.Buffer, timeout time.Duration, do
 	}
 	if s := g.propose(block, blk, uint64(max(timeout, 0)), done); s != wire.StatusOK {
 		block.Release()
-		return statusError(s, 0, "")
+		return request.StatusError(s, 0, "")
 	}
 	return nil
 }
+
+// Go is the asynchronous form of Propose. It returns immediately, and calls done exactly once unless it returns an
+// error. The caller may reuse cmd after Go returns. A command is executed at most once, and commands submitted by one
+// goroutine are executed in order. Go does not allocate in steady state.
+//
+// It returns ErrTooLarge, ErrBusy or ErrClosed. In all three cases the command is not executed.
+func (g *Group) Go(cmd []byte, done CommandDone) error { return g.loop.Go(cmd, done) }
 
 // proposal holds the state of a blocking Propose call.
 type proposal struct {
@@ -110,35 +93,4 @@ func (g *Group) Propose(ctx context.Context, cmd []byte) ([]byte, error) {
 			return nil, fmt.Errorf("%w: %w", ErrUnknown, ErrClosed)
 		}
 	}
-}
-
-// failInflight completes every block of an in-flight batch with status s.
-func (g *Group) failInflight(f *inflight, s wire.Status) {
-	for _, c := range f.waiters {
-		g.refuse(c, s)
-	}
-	putInflight(f)
-}
-
-// refuse completes a block with status s and no results.
-func (g *Group) refuse(c Completion, s wire.Status) {
-	r := Result{}
-	r.Status, r.Epoch = s, wire.Ballot(g.epoch.Load())
-	if s == wire.StatusNotLeader {
-		r.Leader = wire.NodeID(g.leader.Load())
-		r.Addr = g.addr(r.Leader)
-	}
-	if s == wire.StatusDiskFull {
-		r.Index = g.node.waiting.missing()
-	}
-	c.Complete(&r)
-}
-
-// refuseLogFull rejects a block because the log is full. The client sees ErrLogFull with the given reason.
-func (g *Group) refuseLogFull(c Completion, why string) {
-	g.count.busyLoop.Inc()
-	r := Result{}
-	r.Status, r.Epoch = wire.StatusBusy, wire.Ballot(g.epoch.Load())
-	r.Count, r.Results = 1, []byte(why[:min(len(why), refusalBytesMax)])
-	c.Complete(&r)
 }

@@ -2,132 +2,42 @@ package engine
 
 import (
 	"context"
-	"sync"
 
+	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// query is a pending read-only request, or a block of such requests. Every query is completed exactly once, by either
-// query.finish or query.fail.
-type query struct {
-	frame   *wire.Buffer // buffer that req points into, released when the query ends; nil if req is a copy
-	req     []byte
-	count   int // number of queries encoded in req (wire.Questions), or 0 for a single query
-	covered int // number of queries answered so far, counted from the start of req
-	to      answerer
-	until   int64       // deadline in nanotime, or 0 for none
-	many    *queryBlock // the enclosing block of GoQuery calls, or nil
-
-	// These fields are set for a lease read: the lease's ballot, and the slot that must be applied before the read. See
-	// leaseState.
-	ballot wire.Ballot
-	from   wire.Slot
+// GoQuery is the asynchronous form of Query, QueryLease and QueryStale; mode selects which. It returns immediately, and
+// calls done exactly once unless it returns an error. The caller may reuse req after GoQuery returns. Concurrent
+// queries share one quorum round or one lease check. GoQuery does not allocate in steady state.
+//
+// It returns ErrTooLarge, ErrBusy, or ErrInvalid for an unknown mode.
+func (g *Group) GoQuery(req []byte, mode wire.QueryMode, done CommandDone) error {
+	return g.requests.GoQuery(req, mode, done)
 }
 
-// answerer receives the answer to a query. It is called on one of the engine's goroutines and must not block. The
-// answer is valid only during the call. addr is the leader's address if the status is StatusNotLeader.
-type answerer interface {
-	answered(a *wire.Answer, addr string)
-}
+// GoBarrier is the asynchronous form of Barrier. Unless it returns ErrBusy, it calls done exactly once, with an empty
+// result. It does not allocate in steady state.
+func (g *Group) GoBarrier(done CommandDone) error { return g.requests.GoBarrier(done) }
 
-// answers converts the wire.Answer for a block of queries to a wire.Answers.
-func (q *query) answers(a *wire.Answer) wire.Answers {
-	all := wire.Answers{Answer: *a}
-	if a.Status == wire.StatusOK {
-		all.Count = q.covered
-	}
-	return all
-}
-
-// expired reports whether the query's deadline has passed.
-func (q *query) expired(now int64) bool { return q.until != 0 && now >= q.until }
-
-// cost returns the amount charged against Limits.ClientBytes while the query is pending.
-func (q *query) cost() int64 {
-	if q.many != nil {
-		return q.many.bytes
-	}
-	if q.frame != nil {
-		return clientCost(q.frame)
-	}
-	return int64(max(len(q.req), clientItemBytes))
-}
-
-// clientCost returns the amount charged against Limits.ClientBytes for a client's frame.
-func clientCost(f *wire.Buffer) int64 { return int64(max(f.Cap(), clientItemBytes)) }
-
-func (q *query) finish(g *Group, a *wire.Answer) {
-	q.seal()
-	g.clientBytes.Sub(q.cost())
-	addr := ""
-	if a.Status == wire.StatusNotLeader {
-		a.Leader, a.Epoch = wire.NodeID(g.leader.Load()), wire.Ballot(g.epoch.Load())
-		addr = g.addr(a.Leader)
-	}
-	f := q.frame
-	q.to.answered(a, addr) // q may be recycled during this call, so don't use it afterwards
-	f.Release()
-}
-
-func (q *query) fail(g *Group, s wire.Status) {
-	q.finish(g, &wire.Answer{Status: s})
-}
-
-// readBatch holds queries that wait for the same slot to be applied (their read index).
-type readBatch struct {
-	queries []*query
-	slot    wire.Slot   // the read index, which must be applied before answering
-	epoch   wire.Ballot // ballot of the leader that took the read index
-	byLease bool        // the batch holds a single lease read
-}
-
-var readBatchPool = sync.Pool{New: func() any { return new(readBatch) }}
-
-func getReadBatch() *readBatch { return readBatchPool.Get().(*readBatch) }
-
-func putReadBatch(b *readBatch) {
-	clear(b.queries)
-	*b = readBatch{queries: b.queries[:0]}
-	readBatchPool.Put(b)
-}
-
-func (b *readBatch) fail(g *Group, s wire.Status) {
-	for _, q := range b.queries {
-		q.fail(g, s)
-	}
-	putReadBatch(b)
-}
-
-// ask queues a query, or fails it with StatusBusy if too much client data is already queued.
-func (g *Group) ask(q *query, mode wire.QueryMode) {
-	if g.clientBytes.Add(q.cost()) > g.node.limits.ClientBytes {
-		g.count.busy.Inc()
-		q.fail(g, wire.StatusBusy)
-		return
-	}
-	g.route(q, mode)
-}
-
-// route sends a query to the applier or the loop, depending on mode. The query must already be charged to clientBytes.
-func (g *Group) route(q *query, mode wire.QueryMode) {
+// route sends a query to the applier or the loop, depending on mode. The query must already be charged to g.requests.
+func (g *Group) route(q *request.Query, mode wire.QueryMode) {
 	switch mode {
 	case wire.QueryStale:
 		if g.node.c.auxiliary() { // an auxiliary node has no state to read
-			q.fail(g, wire.StatusNotLeader)
+			q.Fail(g.requests, wire.StatusNotLeader)
 			return
 		}
-		g.applier.put(applyItem{kind: applyQuery, query: q})
+		g.applier.Query(q)
 		return
 	case wire.QueryLease:
 		var ok bool
-		if q.ballot, q.from, ok = g.lease.current(g.node, wire.Slot(g.applied.Load())); ok {
-			g.applier.put(applyItem{kind: applyLease, query: q})
+		if q.Ballot, q.From, ok = g.loop.Lease().Current(g.applier.Applied()); ok {
+			g.applier.LeaseQuery(q)
 			return
 		}
 	}
-	if !g.mailbox.PutUrgent(event{kind: eventQuery, query: q}) {
-		q.fail(g, wire.StatusClosed)
-	}
+	g.loop.Query(q)
 }
 
 // queryCall holds the state of a blocking Query or Barrier call.

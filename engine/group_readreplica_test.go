@@ -10,7 +10,6 @@ import (
 
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/internal/testlong"
-	"github.com/paxbench/paxbench/wire"
 )
 
 // TestReadReplica checks that a read replica catches up and answers stale reads, but never leads or counts toward a
@@ -86,21 +85,4 @@ func TestReadReplica(t *testing.T) {
 	c.propose("c")
 	c.Stop(gone)
 	c.propose("without a founder")
-}
-
-// TestReadReplicasSection checks that read replicas round-trip through a snapshot, under a version that older builds
-// reject.
-func TestReadReplicasSection(t *testing.T) {
-	h := paxos.Memberships{{Slot: 9, From: 20, Last: 4, Members: []wire.Member{{Node: 1, Addr: "a:1"}},
-		ReadReplicas: []wire.Member{{Node: 4, Addr: "b:2"}}}}
-	for _, f := range []clusterUUID{{}, {wire.FoundingMin, true}} {
-		enc := appendMembers(nil, h, f)
-		if enc[0] != membersReplicas {
-			t.Errorf("version %d", enc[0])
-		}
-		got, uuid, err := readMembers(strings.NewReader(string(enc)))
-		if err != nil || fmt.Sprint(got) != fmt.Sprint(h) || uuid != f {
-			t.Errorf("%v, %v, %v", got, uuid, err)
-		}
-	}
 }

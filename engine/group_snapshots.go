@@ -46,12 +46,12 @@ func (c *Config) firstSnapshotBytes() int64 {
 type snapshotHost struct{ g *Group }
 
 func (h snapshotHost) Now() int64                { return h.g.node.nanotime() }
-func (h snapshotHost) Applied() wire.Slot        { return wire.Slot(h.g.applied.Load()) }
-func (h snapshotHost) LogBytes() int64           { return h.g.logBytes.Load() }
+func (h snapshotHost) Applied() wire.Slot        { return h.g.applier.Applied() }
+func (h snapshotHost) LogBytes() int64           { return h.g.loop.LogBytes() }
 func (h snapshotHost) Go(fn func()) bool         { return h.g.spawn(fn) }
 func (h snapshotHost) Stopping() <-chan struct{} { return h.g.node.stopping }
 func (h snapshotHost) Fail(err error)            { h.g.node.fail(err) }
-func (h snapshotHost) Trim(upTo wire.Slot)       { h.g.mailbox.PutUrgent(event{kind: eventTrim, slot: upTo}) }
+func (h snapshotHost) Trim(upTo wire.Slot)       { h.g.loop.Trim(upTo) }
 
 // Send sends a snapshot message directly, bypassing the Paxos core.
 func (h snapshotHost) Send(to wire.NodeID, m *wire.Message) {
@@ -62,8 +62,7 @@ func (h snapshotHost) Send(to wire.NodeID, m *wire.Message) {
 
 // Restore asks the applier to restore the snapshot and waits for the result.
 func (h snapshotHost) Restore(f *snapshot.File) error {
-	done := make(chan error, 1)
-	h.g.applier.put(applyItem{kind: applyRestore, file: f, done: done})
+	done := h.g.applier.Restore(f)
 	if h.g.driver != nil {
 		h.g.driver.applyAll() // a simulation has no applier goroutine
 	}
@@ -72,14 +71,4 @@ func (h snapshotHost) Restore(f *snapshot.File) error {
 		return snapshotter.ErrStopping
 	}
 	return err
-}
-
-// vacate asks the applier to take a snapshot and then discard the group's entire log, so that old log segments can be
-// deleted. It returns false if an earlier snapshot request is still queued.
-func (g *Group) vacate() bool {
-	if g.snapAsked.Swap(true) {
-		return false
-	}
-	g.applier.put(applyItem{kind: applySnapshot, vacate: true})
-	return true
 }

@@ -3,8 +3,8 @@ package engine
 import (
 	"encoding/binary"
 	"encoding/hex"
-	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -87,9 +87,6 @@ type Status struct {
 	NodeStatus
 }
 
-// statusTimeout is how long a status request waits for the state machine.
-const statusTimeout = time.Second
-
 // Status returns the state of this replica. If the state machine is busy for more than a second, Status sets
 // Status.Busy and omits the state hash.
 func (g *Group) Status() Status {
@@ -102,56 +99,27 @@ func (g *Group) Status() Status {
 // block.
 func (g *Group) readStatus(fn func(Status)) {
 	about := g.node.about(g)
-	g.readApplied(func(a *applyState, busy string) { fn(g.statusNow(a, busy).of(about)) })
+	g.applier.ReadState(func(a *apply.State, busy string) { fn(g.statusNow(a, busy).of(about)) })
 }
 
-// readApplied passes the group's applied state to fn. It calls fn exactly once, and fn must not block.
-//
-// Normally the applier calls fn after it has worked through its current queue. Once half of statusTimeout has passed,
-// it skips the queue and calls fn as soon as the running state machine call returns. After the full timeout, another
-// goroutine calls fn with a nil state, and with the name of the state machine call that is stuck.
-func (g *Group) readApplied(fn func(a *applyState, busy string)) {
-	q, a := &statusRequest{}, g.applier
-	late := false
-	q.timer = time.AfterFunc(time.Hour, func() {
-		switch {
-		case !late:
-			late = true
-			a.status.expedite(q)
-			q.timer.Reset(statusTimeout / 2)
-		case a.status.forget(q):
-			fn(nil, a.busyWith())
-		}
-	})
-	q.fn = func(a *applyState) {
-		q.timer.Stop()
-		fn(a, "")
-	}
-	a.status.add(q)
-	a.put(applyItem{kind: applyStatus, status: q})
-	q.timer.Reset(statusTimeout / 2) // start the timer only now, because its callback expects q to be registered
-}
-
-// statusNow builds the group's status without blocking. The applyState is nil if the applier's state is not available.
-func (g *Group) statusNow(a *applyState, busy string) Status {
-	g.statusMu.Lock()
-	c := g.status
-	g.statusMu.Unlock()
+// statusNow builds the group's status without blocking. The argument a is nil if the applier's state is not available.
+func (g *Group) statusNow(a *apply.State, busy string) Status {
+	c := g.loop.Status()
 	s := Status{
 		Node: g.node.c.Node, Group: g.id, Role: c.Role.String(), Leader: c.Leader, Ballot: c.Ballot,
-		Promised: c.Promised, Chosen: c.Chosen, Applied: wire.Slot(g.applied.Load()), Trimmed: c.Trimmed,
-		LastSlot: c.Last, Snapshot: g.snapshots.Newest(), InFlight: c.InFlight, Window: int(g.windowNow.Load()),
+		Promised: c.Promised, Chosen: c.Chosen, Applied: g.applier.Applied(), Trimmed: c.Trimmed,
+		LastSlot: c.Last, Snapshot: g.snapshots.Newest(), InFlight: c.InFlight, Window: g.loop.Window(),
 		LogBytes: c.LogBytes,
 		Ignored:  c.Ignored, Stale: c.Stale, Resent: c.Resent, Mode: g.node.c.Mode.String(),
 		Auxiliary: c.Auxiliary, Engaged: c.Engaged, Waiting: g.node.waiting.String(), Removed: c.Removed,
 		ReadReplica: c.Replica,
 		Suspect:     c.Suspect, Healing: c.Healing, HealQuorum: c.HealQuorum, Incarnation: uint32(c.Incarnation >> 32),
-		Commands: g.commands.Load(), Sessions: int(g.sessions.Load()), Busy: busy,
-		SnapshotError: g.snapshots.Fault(), LogFull: g.logFull.Load(),
+		Commands: g.applier.Commands(), Sessions: g.applier.Sessions(), Busy: busy,
+		SnapshotError: g.snapshots.Fault(), LogFull: g.loop.LogFull(),
 	}
 	core := g.node.c.paxos(g.id).WithDefaults()
 	s.FixedMembers = core.Fixed() != ""
-	if configs := g.members.Load().configs; len(configs) > 0 {
+	if configs := g.loop.Members().Configs; len(configs) > 0 {
 		now := configs[len(configs)-1]
 		q := core.Quorums.Of(len(now.Members))
 		s.LastID, s.Needed = now.Last, max(q.Prepare, q.Accept)
@@ -172,9 +140,9 @@ func (g *Group) statusNow(a *applyState, busy string) Status {
 		s.Role, s.Leader, s.InFlight = "closed", 0, 0
 	}
 	if a != nil {
-		s.Applied, s.Commands, s.Sessions = a.applied, a.commands, a.sessions
-		if a.hashed {
-			s.StateHash = hashString(a.hash)
+		s.Applied, s.Commands, s.Sessions = a.Applied, a.Commands, a.Sessions
+		if a.Hashed {
+			s.StateHash = hashString(a.Hash)
 		}
 	}
 	s.Chosen = max(s.Chosen, s.Applied)

@@ -30,7 +30,7 @@ func behind(t *testing.T, c *cluster, tokens chan struct{}, count int) *Group {
 	c.propose("first")
 	g := c.leader().Group(1)
 	eventually(t, "the leader proposes nothing of its own any more",
-		func() bool { return g.node.registry.Load() == nil || g.uuidConfirmed.Load() })
+		func() bool { return g.node.registry.Load() == nil || g.applier.UUIDConfirmed() })
 	before := learned(g)
 	for i := range count {
 		if err := g.ProposeBlock(encodeBlock(0, 0, 0, fmt.Sprint(i)), CompletionFunc(func(*Result) {})); err != nil {
@@ -44,8 +44,8 @@ func behind(t *testing.T, c *cluster, tokens chan struct{}, count int) *Group {
 // learned returns how many batches proposed by this node have been chosen, whether or not they are applied.
 func learned(g *Group) int { return int(g.stages.quorum.read(false).Count) }
 
-// TestStatusOfASlowStateMachine checks that Status returns while Apply is blocked, and does not wait for a backlog of
-// slots. That is when an operator needs the status most.
+// TestStatusOfASlowStateMachine checks that Status returns while Apply is blocked. That
+// is when an operator needs the status most.
 func TestStatusOfASlowStateMachine(t *testing.T) {
 	testlong.Slow(t)
 	tokens := make(chan struct{}, 100)
@@ -55,14 +55,6 @@ func TestStatusOfASlowStateMachine(t *testing.T) {
 	s := g.Status()
 	if s.Busy != "StateMachine.Apply" || s.Role != "leader" || s.Applied >= s.Chosen {
 		t.Errorf("in a call: %+v", s)
-	}
-	next := make(chan Status)
-	go func() { next <- g.Status() }()
-	eventually(t, "it is asked", g.applier.status.urgent.Load)
-	done := s.Commands
-	tokens <- struct{}{}
-	if s = <-next; s.Busy != "" || s.Commands != done+1 || s.StateHash == "" {
-		t.Errorf("between two slots: %+v", s)
 	}
 }
 
@@ -105,7 +97,7 @@ func TestCloseLeavesAStuckStateMachine(t *testing.T) {
 		t.Errorf("after the next start: %q", got)
 	}
 	close(tokens)
-	<-g.applier.done
+	<-g.applier.Done()
 }
 
 // TestCloseDropsWhatIsFarBehind checks that Close does not wait for a slow state machine to work through its backlog.
@@ -119,12 +111,12 @@ func TestCloseDropsWhatIsFarBehind(t *testing.T) {
 	closed := make(chan error)
 	go func() { closed <- n.Close() }()
 	<-n.stopping
-	n.dropQueued.Store(true) // Close would set this flag itself after a fifth of closeTimeout
+	g.applier.DropQueued() // Close would call this itself after a fifth of closeTimeout
 	tokens <- struct{}{}
 	if err := <-closed; err != nil {
 		t.Error(err)
 	}
-	if at := g.applied.Load(); at > 10 {
+	if at := g.applier.Applied(); at > 10 {
 		t.Errorf("%d slots were executed", at)
 	}
 	close(tokens)

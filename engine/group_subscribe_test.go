@@ -8,11 +8,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -124,7 +121,7 @@ func TestSubscribeToTrimmedSlots(t *testing.T) {
 		if slow = err; err != nil {
 			break
 		}
-		for g.Status().Trimmed <= d.Slot+2*feedSlots { // let the log run far ahead before taking the next slot
+		for g.Status().Trimmed <= d.Slot+128 { // let the log run ahead by more than a subscriber is given at once
 			if _, err := g.Propose(context.Background(), cmd); err != nil {
 				t.Fatal(err)
 			}
@@ -215,65 +212,6 @@ func TestSubscribersThatGiveUp(t *testing.T) {
 	wg.Wait()
 }
 
-// TestSlotsOfAnInstalledSnapshotAreNotDelivered checks that a subscriber gets a *TrimmedError for slots covered by a
-// snapshot from a peer, even if those slots are still in memory. The replica never executed the slots, so it does not
-// know which of their commands are duplicates.
-func TestSlotsOfAnInstalledSnapshotAreNotDelivered(t *testing.T) {
-	testlong.Slow(t)
-	d := soleDriver(t)
-	g := d.Groups()[0]
-	run := func() {
-		for range 5 {
-			g.Turn(true)
-			for d.WriteDue() {
-				d.Write()
-				d.Sync()
-			}
-			g.Turn(false)
-			for g.ApplyDue() {
-				g.Apply()
-			}
-		}
-	}
-	for range 20 {
-		run()
-	}
-	propose := func(id wire.SessionID, first wire.Seq, cmds ...string) (r wire.Reply) {
-		if err := g.Group().ProposeBlock(encodeBlock(id, first, 0, cmds...),
-			CompletionFunc(func(o *Result) { r = o.Reply })); err != nil {
-			t.Fatal(err)
-		}
-		run()
-		return r
-	}
-	id := propose(0, 4711).Session
-	propose(id, 1, "once")
-	propose(id, 1, "once")
-	s := g.g.applier.applied
-	propose(id, 2, "last")
-	// Pretend that the applier restored a snapshot at slot s while the Paxos core already had later slots.
-	g.g.restored.Store(&restored{slot: s})
-	g.g.installed.Store(uint64(s))
-	run()
-	ask := func(from wire.Slot) *feed {
-		f := &feed{next: from, done: make(chan struct{})}
-		g.g.mailbox.PutUrgent(event{kind: eventFeed, feed: f})
-		run()
-		<-f.done
-		for _, c := range f.held {
-			c.Frame.Release()
-		}
-		return f
-	}
-	var trimmed *TrimmedError
-	if f := ask(1); !errors.As(f.err, &trimmed) || trimmed.Oldest != s+1 || len(f.held) > 0 {
-		t.Errorf("from 1 on: %d slots, %v, want the error that slot %d is the oldest", len(f.held), f.err, s+1)
-	}
-	if f := ask(s + 1); f.err != nil || len(f.held) == 0 {
-		t.Errorf("from %d on: %d slots, %v", s+1, len(f.held), f.err)
-	}
-}
-
 // silent is a transport that drops every frame.
 type silent struct{}
 
@@ -281,28 +219,3 @@ func (silent) Send(_ wire.NodeID, f *wire.Buffer) bool     { f.Release(); return
 func (silent) Serve(func(wire.NodeID, *wire.Buffer)) error { return nil }
 func (silent) Close() error                                { return nil }
 func (silent) Stats() transport.Stats                      { return transport.Stats{} }
-
-// soleDriver returns a Driver for a single-node cluster.
-func soleDriver(t *testing.T) *Driver {
-	t.Helper()
-	now := int64(0)
-	clock := func() int64 { now += int64(1e6); return now }
-	d, err := NewDriver(Config{
-		Node: 1, Cluster: 77, Members: map[wire.NodeID]string{1: "node-1"}, Dir: t.TempDir(), Bootstrap: true,
-		NewStateMachine: newTally,
-		Transport:       silent{}, FS: vfs.NewMem(), Fsync: wal.Policy{Mode: wal.Always},
-	}, DriverConfig{
-		Now: clock, Clock: clock, Salt: func() uint64 { return 1 }, Core: func(*paxos.Config) {},
-		Event:  func(wire.GroupID, paxos.Event) {},
-		Chosen: func(wire.GroupID, wire.Slot, wire.Ballot, wire.Batch) {},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := d.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	return d
-}

@@ -2,18 +2,15 @@ package engine
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"strconv"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // ErrTransfer is returned when leadership cannot be transferred to the given node. The error text gives the reason.
 // Nothing has changed.
-var ErrTransfer = errors.New("engine: leadership not transferred")
+var ErrTransfer = request.ErrTransfer
 
 // Transfer transfers leadership to another member, for example before maintenance, and returns once that member is the
 // leader. It must be called on the leader. In-flight commands complete normally, and new ones are not accepted for some
@@ -27,7 +24,7 @@ func (g *Group) Transfer(ctx context.Context, to wire.NodeID) error {
 	tick := time.NewTicker(transferPollInterval)
 	defer tick.Stop()
 	for asked := (time.Time{}); ; {
-		switch now := wire.NodeID(g.leader.Load()); now {
+		switch now := g.loop.Leader(); now {
 		case to:
 			return nil
 		case 0:
@@ -38,7 +35,7 @@ func (g *Group) Transfer(ctx context.Context, to wire.NodeID) error {
 			// This is the first attempt, or the previous one timed out because a message was lost or the target did not
 			// win the election.
 			done := make(chan error, 1)
-			if !g.mailbox.PutUrgent(event{kind: eventTransfer, peer: to, onTransfer: func(err error) { done <- err }}) {
+			if !g.loop.Transfer(to, func(err error) { done <- err }) {
 				return ErrClosed
 			}
 			if err := <-done; err != nil {
@@ -60,47 +57,3 @@ func (g *Group) Transfer(ctx context.Context, to wire.NodeID) error {
 
 // transferPollInterval is how often Transfer checks which node is the leader.
 const transferPollInterval = 2 * time.Millisecond
-
-// transfer asks the core to start a leadership transfer and passes the outcome to the callback.
-func (l *loop) transfer(to wire.NodeID, report func(error)) {
-	outcome, err := l.core.Transfer(to)
-	var no *paxos.TransferError
-	switch {
-	case errors.As(err, &no):
-		report(fmt.Errorf("%w: %s", ErrTransfer, no.Reason))
-	case outcome == paxos.NotLeader:
-		id := wire.NodeID(l.core.Status().Leader)
-		report(&NotLeaderError{Leader: id, Addr: l.g.addr(id)})
-	default:
-		report(nil)
-	}
-}
-
-// transferTimeout limits the duration of the "transfer N" admin operation.
-const transferTimeout = 5 * time.Second
-
-// transferAdmin handles the "transfer N" admin operation. It calls answer exactly once.
-func (g *Group) transferAdmin(arg string, answer func(wire.Status, any)) {
-	refuse := func(s wire.Status, err error) { answer(s, map[string]string{"error": err.Error()}) }
-	to, err := strconv.ParseUint(arg, 10, 32)
-	if err != nil || to == 0 {
-		refuse(wire.StatusInvalid, fmt.Errorf("transfer %.20q: need a node id of 1 or more", arg))
-		return
-	}
-	if !g.spawn(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), transferTimeout)
-		defer cancel()
-		switch err := g.Transfer(ctx, wire.NodeID(to)); {
-		case err == nil:
-			answer(wire.StatusOK, map[string]uint64{"leader": to})
-		case errors.Is(err, ErrNotLeader):
-			refuse(wire.StatusNotLeader, err)
-		case errors.Is(err, ErrTransfer):
-			refuse(wire.StatusInvalid, err)
-		default:
-			refuse(wire.StatusBusy, err)
-		}
-	}) {
-		refuse(wire.StatusClosed, ErrClosed)
-	}
-}

@@ -107,8 +107,9 @@ func TestCloseWhileClientsAsk(t *testing.T) {
 			clients.Go(func() {
 				for closed := false; !closed; {
 					answered := make(chan struct{})
-					g.transferAdmin("1", func(s wire.Status, _ any) { closed = s == wire.StatusClosed; close(answered) })
-					<-answered
+					if closed = !(serverHost{g.node}).Go(func() { close(answered) }); !closed {
+						<-answered
+					}
 				}
 			})
 		}

@@ -1,9 +1,6 @@
 package engine
 
-import (
-	"github.com/paxbench/paxbench/engine/internal/session"
-	"github.com/paxbench/paxbench/wire"
-)
+import "github.com/paxbench/paxbench/wire"
 
 // Limits bounds the engine's internal queues. Limits on network and disk formats are in package wire. The zero value of
 // a field selects its default. Only simulations change these values, using small ones so that the limits are actually
@@ -16,7 +13,7 @@ type Limits struct {
 	PeerBytes int
 
 	// ClientBytes bounds the memory used by blocks queued for a group's loop and by pending queries. Requests beyond it
-	// get ErrBusy. Each request counts as at least clientItemBytes, which also bounds their number (64 MiB / 2 KiB =
+	// get ErrBusy. Each request counts as at least 2 KiB, which also bounds their number (64 MiB / 2 KiB =
 	// 32768). The budget is separate from PeerBytes so that clients cannot starve peers. The default is 64 MiB.
 	ClientBytes int64
 
@@ -62,9 +59,6 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
-// sessionLimits returns the limits for each group's session table.
-func (n *Node) sessionLimits() session.Limits { return session.Limits{Sessions: n.limits.Sessions} }
-
 // snapshotBytesMax returns how much the log may grow between two snapshots. The engine takes large snapshots less
 // often, so the result is a multiple of SnapshotBytes. On an auxiliary node, which takes no snapshots, it is
 // SnapshotBytes itself.
@@ -91,18 +85,9 @@ func (c *Config) logBytesMax(l *Limits) int64 {
 
 // Limits that cannot be configured.
 const (
-	clientItemBytes = 2 << 10 // see Limits.ClientBytes
-
 	// pinFactor bounds the log kept for peers that are receiving a snapshot, as a multiple of Config.RetainBytes.
 	pinFactor = 4
 
 	// snapshotStretch bounds the log growth between two large snapshots, as a multiple of Config.SnapshotBytes.
 	snapshotStretch = 4
-
-	// refusalBytesMax bounds the length of the reason sent with a rejected block.
-	refusalBytesMax = 1 << 10
-
-	// snapshotRetryTicks is how often a group checks for an overdue snapshot when no slots are being applied. A
-	// snapshot can be overdue because the last one failed, or was still being written when the log filled up.
-	snapshotRetryTicks = 50
 )

@@ -175,8 +175,8 @@ func newHistogram() *histogram {
 	return &histogram{}
 }
 
-// record adds one duration in nanoseconds.
-func (h *histogram) record(nanos int64) {
+// Record adds one duration in nanoseconds.
+func (h *histogram) Record(nanos int64) {
 	if h == nil {
 		return
 	}

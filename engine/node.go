@@ -14,8 +14,12 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/engine/internal/commit"
 	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/engine/internal/sched"
+	"github.com/paxbench/paxbench/engine/internal/server"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/internal/transient"
+	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/wire"
@@ -24,17 +28,19 @@ import (
 // Node is one process of a cluster. It owns the write-ahead log, the transport and the groups. Create a Node with Open
 // and stop it with Close. It is safe for concurrent use.
 type Node struct {
-	c       Config
-	log     *slog.Logger
-	wal     *wal.Log
-	net     transport.Transport
-	tcp     *transport.TCP // nil with a custom transport, which serves no clients
-	groups  []*Group       // indexed by group ID - 1
-	syncer  *commit.Syncer
-	started time.Time
-	fsync   *histogram
-	driver  *Driver // set only in a simulation
-	limits  Limits
+	c        Config
+	log      *slog.Logger
+	wal      *wal.Log
+	net      transport.Transport
+	tcp      *transport.TCP // nil with a custom transport, which serves no clients
+	groups   []*Group       // indexed by group ID - 1
+	syncer   *commit.Syncer
+	server   *server.Server
+	appliers sched.Pool // runs the calls to state machines
+	started  time.Time
+	fsync    *histogram
+	driver   *Driver // set only in a simulation
+	limits   Limits
 
 	registry atomic.Pointer[identity.Registry] // nil if the transport has no identity handshake
 	// descriptor holds the cluster's shared settings. Once the registry is open, its lock guards them.
@@ -51,17 +57,13 @@ type Node struct {
 	syncNanos        aligned.Int64  // duration of the last write and sync; 0 if the fsync policy doesn't wait for syncs
 	recoveringGroups atomic.Int32   // number of groups that are recovering
 	snapshotting     atomic.Int32   // snapshots being written
-	backupOpens      requestCount   // backup requests that are waiting for a slot or a snapshot
-	healthReports    requestCount   // health reports in progress
 	invalid          aligned.Uint64 // peer frames that were malformed or misaddressed
 	fewer            atomic.Bool    // set after logging, once, that a peer has more groups than this node
-	clientInvalid    aligned.Uint64 // malformed frames from clients
 
 	// stopping is closed when the node fails or Close is called. stopped is closed when shutdown is complete.
 	stopping     chan struct{}
 	stopped      chan struct{}
 	closeTimeout time.Duration  // the closeTimeout constant, unless a test overrides it
-	dropQueued   atomic.Bool    // shutdown is taking too long, so appliers must discard their queued work
 	background   sync.WaitGroup // background goroutines; none is added once noNewWork is set
 
 	err   atomic.Error // the fatal error that stopped the node, or nil; set under mu
@@ -95,10 +97,11 @@ func Open(c Config) (*Node, error) {
 		stopping: make(chan struct{}), stopped: make(chan struct{}), closeTimeout: closeTimeout,
 	}
 	n.monitor.start(&c)
+	n.server = n.newServer()
 	if c.Groups > groupsLogged {
 		n.routine = slog.LevelDebug
 	}
-	err := errors.Join(c.validate(), checkFinished(c.Dir))
+	err := errors.Join(c.validate(), recovery.CheckFinished(c.Dir))
 	if err == nil {
 		err = n.checkFirstCertificate()
 	}
@@ -156,7 +159,7 @@ func (n *Node) listen() error {
 // mailbox is full.
 func (n *Node) peerGone(id wire.NodeID) {
 	for _, g := range n.groups {
-		g.mailbox.Put(event{kind: eventGone, peer: id}, 1)
+		g.loop.PeerGone(id)
 	}
 }
 
@@ -168,25 +171,26 @@ func (n *Node) abandon() {
 		_ = n.wal.Close()
 	}
 	for _, g := range n.groups {
-		g.applier.sessions.Release()
+		g.applier.Release()
 	}
 }
 
 // start starts the node's goroutines. It begins receiving frames only after the groups are running.
-func (n *Node) start(cores []*core) {
+func (n *Node) start(cores []*paxos.Replica) {
 	n.syncer = commit.New(committer{n}, timedLog{n.wal, &n.writing})
 	go n.syncer.Run()
 	for i, g := range n.groups {
-		g.loop = newLoop(g, cores[i])
 		g.receiver = g.snapshots.Receiver()
-		g.restoredSlot = g.applier.restoredSlot()
-		g.publish(cores[i].Status())
-		g.publishMembers(cores[i].Memberships())
-		go g.applier.serve()
+		g.loop.Start(cores[i], g.applier.BackupSlot())
+		tick := n.c.Tick
+		if n.monitor.canQuiesce { // the monitor ticks the group instead, and only while it is active
+			tick = 0
+			n.monitor.ticker.SetActive(i, true)
+		}
 		go g.receiver.Run()
 		go func() {
 			defer close(g.loopDone)
-			g.loop.run()
+			sched.Run(g.loop, tick, nanotime, n.stopping)
 		}()
 	}
 	listens := n.listensFirst()
@@ -216,7 +220,9 @@ func (n *Node) start(cores []*core) {
 // receive routes a peer's frame to its group and takes over the reference to f. It runs on the connection's goroutine
 // and never blocks.
 func (n *Node) receive(from wire.NodeID, f *wire.Buffer) {
-	n.monitor.heard(from)
+	if n.monitor.canQuiesce {
+		n.monitor.peers.Heard(from)
+	}
 	h, err := wire.ParseHeader(f.Bytes())
 	g := n.Group(h.Group)
 	if err != nil || g == nil || h.From != from {
@@ -250,10 +256,7 @@ func (n *Node) receive(from wire.NodeID, f *wire.Buffer) {
 		}
 		f.Release()
 	default:
-		if !g.mailbox.Put(event{kind: eventFrame, frame: f}, f.Cap()) {
-			g.count.peerDropped.Inc()
-			f.Release()
-		}
+		g.loop.Receive(f)
 	}
 }
 
@@ -337,6 +340,7 @@ func (n *Node) supervise() {
 	if err := n.awaitGoroutines(); err != nil {
 		errs = append(errs, err)
 	}
+	n.appliers.Close()
 	n.syncer.Close()
 	// Close the transport only now, so that it has had time to send the last replies.
 	if err := n.net.Close(); err != nil {
@@ -354,13 +358,17 @@ func (n *Node) supervise() {
 // stuck in application code cannot be killed and is left behind. If the application code ever returns, the goroutine
 // exits without touching the disk or the network.
 func (n *Node) awaitGoroutines() error {
-	drain := time.AfterFunc(n.closeTimeout/5, func() { n.dropQueued.Store(true) })
+	drain := time.AfterFunc(n.closeTimeout/5, func() {
+		for _, g := range n.groups {
+			g.applier.DropQueued()
+		}
+	})
 	defer drain.Stop()
 	quiet := make(chan struct{})
 	go func() {
 		for _, g := range n.groups {
 			<-g.loopDone
-			<-g.applier.done
+			<-g.applier.Done()
 			g.receiver.Close()
 		}
 		n.mu.Lock()
@@ -382,9 +390,9 @@ func (n *Node) awaitGoroutines() error {
 	what := "Snapshot.WriteTo"
 	for _, g := range n.groups {
 		select {
-		case <-g.applier.done:
+		case <-g.applier.Done():
 		default:
-			what = fmt.Sprintf("%s of group %d", g.applier.busyWith(), g.id)
+			what = fmt.Sprintf("%s of group %d", g.applier.BusyWith(), g.id)
 		}
 	}
 	return fmt.Errorf("%w: %s", ErrAbandoned, what)
@@ -421,6 +429,6 @@ func (n *Node) readMetrics(m *Metrics, reset bool) {
 	m.NetBytesSent = t.BytesSent + t.ClientBytesSent
 	m.MessagesSent = t.FramesSent + t.ClientFramesSent
 	m.PeerInvalid += n.invalid.Load()
-	m.ClientInvalid = n.clientInvalid.Load()
+	m.ClientInvalid = n.server.Invalid.Load()
 	m.UptimeNanos = uint64(time.Since(n.started))
 }

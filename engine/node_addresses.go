@@ -141,7 +141,7 @@ func (g *Group) addr(id wire.NodeID) string {
 // addresses returns the addresses at which clients reach the members.
 func (g *Group) addresses() map[wire.NodeID]string {
 	all := make(map[wire.NodeID]string)
-	for _, c := range g.members.Load().configs {
+	for _, c := range g.loop.Members().Configs {
 		for _, m := range c.Members {
 			if a := g.addr(m.Node); a != "" {
 				all[m.Node] = a
@@ -197,5 +197,5 @@ func (n *Node) checkNewAddr(m wire.Member) error {
 	if err == nil || ask(func(ctx context.Context) (transport.Standing, error) { return n.tcp.Ask(ctx, m.Node) }) != nil {
 		return nil
 	}
-	return &MembersError{fmt.Sprintf("node %d does not answer at %q, but does at its current address: %v", m.Node, m.Addr, err)}
+	return &MembersError{Reason: fmt.Sprintf("node %d does not answer at %q, but does at its current address: %v", m.Node, m.Addr, err)}
 }

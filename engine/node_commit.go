@@ -3,7 +3,6 @@ package engine
 import (
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/commit"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -43,18 +42,3 @@ func (c committer) Wait(err error) bool {
 		return false
 	}
 }
-
-// owner implements commit.Owner for a group.
-type owner struct{ g *Group }
-
-func (o owner) LossReports() uint64 { return o.g.lossReports.Load() }
-func (o owner) Done(bytes int64)    { o.g.syncBacklog.Sub(bytes) }
-
-func (o owner) Durable(upTo wire.LSN, nanos int64) {
-	o.g.stages.wal.record(nanos)
-	o.g.durable.Store(uint64(upTo))
-	o.g.nudge()
-}
-
-// newWork returns an empty commit.Work for the caller to fill in and pass to the syncer.
-func (g *Group) newWork() *commit.Work { return commit.NewWork(owner{g}, g.id) }

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/atomic"
 
+	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -29,9 +30,6 @@ import (
 // ErrSecondCluster stops a node that should be a member of an existing cluster, but has started a cluster of its own
 // with the same ID. From then on, Open returns the same error for that data directory.
 var ErrSecondCluster = errors.New("this node runs a second cluster under the same cluster id")
-
-// fenceFile is the file in the data directory that records why the node stopped with ErrSecondCluster.
-const fenceFile = "fenced"
 
 const (
 	// listenFirst is how long a node delays serving if it may have started a second cluster by accident. That gives the
@@ -68,21 +66,21 @@ func (c clusterView) Outgrown(peer wire.NodeID) {
 		return
 	}
 	g.whenCurrent(func() {
-		if p := g.members.Load(); len(p.voters) == 1 && !p.newest().Removes(peer) {
+		if p := g.loop.Members(); len(p.Voters) == 1 && !p.Newest().Removes(peer) {
 			n.stopAsSecond(fmt.Sprintf("node %d is a voter of this cluster, but this data directory is an older copy "+
 				"in which node %d is the only one", peer, n.c.Node))
 		}
 	})
 }
 
-// stopAsSecond stops the node with ErrSecondCluster. It also writes fenceFile, so that the node cannot be restarted on
+// stopAsSecond stops the node with ErrSecondCluster. It also writes recovery.FenceFile, so that the node cannot be restarted on
 // this directory.
 func (n *Node) stopAsSecond(why string) {
 	if n.down() {
 		return
 	}
 	n.fail(n.secondClusterError(why))
-	if err := vfs.ReplaceSmall(n.c.dirFS(), filepath.Join(n.c.Dir, fenceFile), []byte(why+"\n")); err != nil {
+	if err := vfs.ReplaceSmall(n.c.dirFS(), filepath.Join(n.c.Dir, recovery.FenceFile), []byte(why+"\n")); err != nil {
 		n.log.Error("cannot record that this node must not be started again", "err", err)
 	}
 }
@@ -92,12 +90,12 @@ func (n *Node) secondClusterError(why string) error {
 		"If this node's original directory exists, start it on that one. Otherwise leave it stopped, remove it from "+
 		"the other cluster ('paxbench members remove %d') and add a new node; if that cluster has no majority left, "+
 		"use 'paxbench refound'. To keep this cluster instead, stop the other one's nodes and remove %s",
-		ErrSecondCluster, why, n.c.Node, filepath.Join(n.c.Dir, fenceFile))
+		ErrSecondCluster, why, n.c.Node, filepath.Join(n.c.Dir, recovery.FenceFile))
 }
 
 // checkFence returns an error if the node has been stopped as a second cluster on this directory.
 func (n *Node) checkFence() error {
-	why, err := vfs.ReadSmall(n.c.dirFS(), filepath.Join(n.c.Dir, fenceFile), 4<<10)
+	why, err := vfs.ReadSmall(n.c.dirFS(), filepath.Join(n.c.Dir, recovery.FenceFile), 4<<10)
 	if err != nil {
 		return nil // the file is missing or unreadable; opening the log reports an unreadable directory
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/internal/health"
 	"github.com/paxbench/paxbench/wire"
@@ -13,24 +14,6 @@ import (
 
 // linkCheckTimeout is how long a health report waits for a peer to answer on a new connection.
 const linkCheckTimeout = time.Second
-
-// healthReportsMax limits the health reports in progress, because each one opens a connection to every peer.
-const healthReportsMax = 4
-
-// serveHealth handles the "health" admin operation. It calls answer exactly once.
-func (n *Node) serveHealth(answer func(wire.Status, any)) {
-	if !n.healthReports.enter(healthReportsMax) {
-		answer(wire.StatusBusy, map[string]string{"error": "too many health reports are in progress"})
-		return
-	}
-	if !n.groups[0].spawn(func() {
-		r := n.health()
-		n.healthReports.leave()
-		answer(wire.StatusOK, r)
-	}) {
-		answer(wire.StatusClosed, map[string]string{"error": ErrClosed.Error()})
-	}
-}
 
 // health checks the node's links and samples its state hashes. It takes about a second if a peer or a state machine
 // hangs.
@@ -51,15 +34,15 @@ func (n *Node) health() *health.Report {
 		})
 	}
 	for i, g := range n.groups {
-		of, p := &r.Groups[i], g.members.Load()
-		of.Members, of.Changing = p.newest().Slot, len(p.configs) > 1 || g.changing.Load()
+		of, p := &r.Groups[i], g.loop.Members()
+		of.Members, of.Changing = p.Newest().Slot, len(p.Configs) > 1 || g.loop.Changing()
 		// Only voters count, because a read replica always reports that the membership has changed.
-		r.Changed = r.Changed || p.changed && p.newest().Has(n.c.Node)
+		r.Changed = r.Changed || p.Changed && p.Newest().Has(n.c.Node)
 		wait.Add(1)
-		g.readApplied(func(st *applyState, busy string) {
+		g.applier.ReadState(func(st *apply.State, busy string) {
 			defer wait.Done()
-			if of.Busy = busy; st != nil && st.hashed && !n.c.auxiliary() {
-				of.Samples = g.applier.status.hashes.Request(health.Sample{Slot: st.applied, Hash: st.hash})
+			if of.Busy = busy; st != nil && st.Hashed && !n.c.auxiliary() {
+				of.Samples = g.applier.Samples(st)
 			}
 		})
 	}
@@ -85,7 +68,7 @@ func (n *Node) peers() (ids []wire.NodeID) {
 		}
 	}
 	for _, g := range n.groups {
-		for _, c := range g.members.Load().configs {
+		for _, c := range g.loop.Members().Configs {
 			add(c.Members)
 			add(c.ReadReplicas)
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
@@ -13,9 +14,6 @@ import (
 
 // The engine establishes the cluster UUID in three steps: the leader proposes it, the applier learns it from the log,
 // and each node polls its peers' identities until all of them have it. Package identity decides which peers to accept.
-
-// identityFile is the name of the file in the data directory that stores the node's identity.
-const identityFile = "standing"
 
 // homeFile is the name of the file in the data directory that shows whether the directory is a copy.
 const homeFile = "home"
@@ -47,7 +45,7 @@ func (n *Node) openIdentity() error {
 	}
 	c := identity.Config{
 		Node: n.c.Node, Joining: n.c.Join, RecoveryQuorum: min(pc.HealQuorum(), len(pc.Nodes)-1), FS: fsys,
-		File:           filepath.Join(n.c.Dir, identityFile),
+		File:           filepath.Join(n.c.Dir, recovery.IdentityFile),
 		InitialMembers: initialMembers, Member: n.isMember, ReadReplicas: n.hasReadReplicas,
 		StartRecovery: n.startRecovery, Descriptor: n.descriptor, Loading: true,
 	}
@@ -80,7 +78,7 @@ var ErrStandingDamaged = identity.ErrDamaged
 // CheckStanding verifies the identity file, named "standing", in a data directory. It returns nil if the file is valid
 // or absent. Otherwise a node cannot start on the directory.
 func CheckStanding(dir string) error {
-	return identity.Check(vfs.OS(), filepath.Join(dir, identityFile))
+	return identity.Check(vfs.OS(), filepath.Join(dir, recovery.IdentityFile))
 }
 
 // isMember reports whether a node is known to be a voter in any group. It returns false for a read replica, which has
@@ -96,7 +94,7 @@ func (n *Node) hasReadReplicas() bool {
 
 func (n *Node) anyMembership(is func(*wire.Membership) bool) bool {
 	for _, g := range n.groups {
-		for i, configs := 0, g.members.Load().configs; i < len(configs); i++ {
+		for i, configs := 0, g.loop.Members().Configs; i < len(configs); i++ {
 			if is(&configs[i]) {
 				return true
 			}
@@ -112,8 +110,7 @@ func (n *Node) anyMembership(is func(*wire.Membership) bool) bool {
 // the loss was known, and a peer would mistake them for messages from a healthy member.
 func (n *Node) startRecovery(why string) {
 	for _, g := range n.groups {
-		g.lossReports.Inc()
-		g.mailbox.PutUrgent(event{kind: eventVotesLost, why: why})
+		g.loop.VotesLost(why)
 	}
 	if net, ok := n.net.(handshaker); ok {
 		net.Discard()
@@ -184,7 +181,7 @@ func (n *Node) pollIdentitiesOnce(round int, ask func(wire.NodeID) (transport.St
 	if reg.RetrySave() {
 		return
 	}
-	for _, id := range reg.PeersToPoll(idsOf(n.Group(1).members.Load().configs), round%refusedPollEvery == 0) {
+	for _, id := range reg.PeersToPoll(idsOf(n.Group(1).loop.Members().Configs), round%refusedPollEvery == 0) {
 		s, err := ask(id)
 		if err != nil {
 			continue

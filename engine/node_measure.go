@@ -193,33 +193,33 @@ var groupCounters = []struct {
 	value func(*Group) uint64
 	help  string
 }{
-	{"slots_total", func(g *Group) uint64 { return g.count.slots.Load() }, "Slots applied since the start."},
-	{"commands_total", func(g *Group) uint64 { return g.count.commands.Load() }, "Commands executed since the start."},
-	{"repeats_total", func(g *Group) uint64 { return g.count.repeats.Load() },
+	{"slots_total", func(g *Group) uint64 { return g.applier.Count.Slots.Load() }, "Slots applied since the start."},
+	{"commands_total", func(g *Group) uint64 { return g.applier.Count.Commands.Load() }, "Commands executed since the start."},
+	{"repeats_total", func(g *Group) uint64 { return g.applier.Count.Repeats.Load() },
 		"Duplicate blocks of commands answered from the session table."},
-	{"refused_total", func(g *Group) uint64 { return g.count.refused.Load() },
+	{"refused_total", func(g *Group) uint64 { return g.applier.Count.Refused.Load() },
 		"Blocks that were chosen and not executed: their session is gone, or they are invalid."},
-	{"queries_total", func(g *Group) uint64 { return g.count.queries.Load() }, "Reads answered."},
-	{"lease_reads_total", func(g *Group) uint64 { return g.count.leaseReads.Load() },
+	{"queries_total", func(g *Group) uint64 { return g.applier.Count.Queries.Load() }, "Reads answered."},
+	{"lease_reads_total", func(g *Group) uint64 { return g.applier.Count.LeaseReads.Load() },
 		"Reads answered by the leader's lease."},
-	{"busy_total", func(g *Group) uint64 { return g.count.busy.Load() + g.count.busyLoop.Load() },
+	{"busy_total", func(g *Group) uint64 { return g.requests.Count.Busy.Load() },
 		"Commands and reads rejected because a queue was full."},
-	{"expired_total", func(g *Group) uint64 { return g.count.expired.Load() },
+	{"expired_total", func(g *Group) uint64 { return g.requests.Count.Expired.Load() },
 		"Commands and reads rejected because their deadline had passed."},
-	{"elections_won_total", func(g *Group) uint64 { return g.count.elections.Load() },
+	{"elections_won_total", func(g *Group) uint64 { return g.loop.Count.Elections.Load() },
 		"Elections that this node has won."},
-	{"leads_lost_total", func(g *Group) uint64 { return g.count.losses.Load() },
+	{"leads_lost_total", func(g *Group) uint64 { return g.loop.Count.Losses.Load() },
 		"Times that this node has lost leadership."},
-	{"suspicions_total", func(g *Group) uint64 { return g.count.recoveriesStarted.Load() },
+	{"suspicions_total", func(g *Group) uint64 { return g.loop.Count.RecoveriesStarted.Load() },
 		"Recoveries started because this node may have lost votes."},
-	{"heals_total", func(g *Group) uint64 { return g.count.recoveriesDone.Load() },
+	{"heals_total", func(g *Group) uint64 { return g.loop.Count.RecoveriesDone.Load() },
 		"Recoveries completed, after which this node votes again."},
 	{"snapshots_total", func(g *Group) uint64 { return g.snapshots.Count.Written.Load() }, "Snapshots written."},
 	{"snapshots_received_total", func(g *Group) uint64 { return g.snapshots.Count.Installed.Load() },
 		"Snapshots received from another node and installed."},
 	{"snapshots_sent_total", func(g *Group) uint64 { return g.snapshots.Count.Sent.Load() },
 		"Snapshots sent to another node."},
-	{"peer_frames_lost_total", func(g *Group) uint64 { return g.count.peerDropped.Load() + g.snapshots.Count.Dropped.Load() },
+	{"peer_frames_lost_total", func(g *Group) uint64 { return g.loop.Count.PeerDropped.Load() + g.snapshots.Count.Dropped.Load() },
 		"Messages from other nodes dropped because this one is too busy."},
 }
 
@@ -258,7 +258,7 @@ func (n *Node) measureNode(m *measurements) {
 	m.counter("client_sent_bytes_total", net.ClientBytesSent, "Bytes sent to clients.")
 	m.counter("client_received_bytes_total", net.ClientBytesReceived, "Bytes received from clients.")
 	m.counter("dial_errors_total", net.DialErrors, "Connections to other nodes that could not be made.")
-	m.counter("malformed_total", n.clientInvalid.Load()+n.invalid.Load(), "Malformed or misaddressed messages.")
+	m.counter("malformed_total", n.server.Invalid.Load()+n.invalid.Load(), "Malformed or misaddressed messages.")
 	by := func(name, reason string, v uint64, help string) {
 		*m = append(*m, Measurement{Name: name, Help: help, Kind: Counter, Label: "reason", LabelValue: reason,
 			Value: float64(v)})

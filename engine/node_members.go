@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -12,8 +14,8 @@ type clusterView struct{ n *Node }
 
 func (c clusterView) View() identity.View {
 	g := c.n.groups[0]
-	p := g.members.Load()
-	v := identity.View{Members: *p.newest(), Leader: wire.NodeID(g.leader.Load()), Witnesses: 1}
+	p := g.loop.Members()
+	v := identity.View{Members: *p.Newest(), Leader: g.loop.Leader(), Witnesses: 1}
 	if others := len(v.Members.Members); others > 0 {
 		if v.Members.Has(c.n.c.Node) {
 			others--
@@ -21,8 +23,8 @@ func (c clusterView) View() identity.View {
 		q := c.n.c.Quorums.Of(others + 1)
 		v.Witnesses = max(min(others+2-min(q.Prepare, q.Accept), others), min(others, 1))
 	}
-	v.Unchanged = len(v.Members.Members) >= rejoinMinMembers &&
-		!slices.ContainsFunc(c.n.groups, func(g *Group) bool { return g.members.Load().changed })
+	v.Unchanged = len(v.Members.Members) >= recovery.RejoinMinMembers &&
+		!slices.ContainsFunc(c.n.groups, func(g *Group) bool { return g.loop.Members().Changed })
 	return v
 }
 
@@ -32,14 +34,14 @@ func (c clusterView) Knows(id wire.NodeID) bool {
 
 func (c clusterView) Removed(id wire.NodeID) bool {
 	return !slices.ContainsFunc(c.n.groups, func(g *Group) bool {
-		m := &g.members.Load().configs[0]
+		m := &g.loop.Members().Configs[0]
 		return m.Slot == 0 || !m.Removes(id)
 	})
 }
 
 func (c clusterView) Dismiss() {
 	for _, g := range c.n.groups {
-		g.mailbox.PutUrgent(event{kind: eventDismissed})
+		g.loop.Dismiss()
 	}
 }
 
@@ -54,17 +56,17 @@ func (c clusterView) Invite(peer wire.NodeID, directory uint64) {
 	}
 	g := n.groups[i]
 	g.whenCurrent(func() {
-		votes := func(g *Group) bool { return slices.Contains(g.members.Load().voters, peer) }
+		votes := func(g *Group) bool { return slices.Contains(g.loop.Members().Voters, peer) }
 		if !slices.ContainsFunc(n.groups, votes) {
 			m := wire.Message{Kind: wire.KindSeen, Group: g.id, From: n.c.Node, Round: directory,
-				Chosen: wire.Slot(g.applied.Load())}
+				Chosen: g.applier.Applied()}
 			n.net.Send(peer, m.Encode(n.c.Cluster))
 		}
 	})
 }
 
 // hears reports whether the group accepts messages from the given node.
-func (g *Group) hears(id wire.NodeID) bool { return slices.Contains(g.members.Load().senders, id) }
+func (g *Group) hears(id wire.NodeID) bool { return slices.Contains(g.loop.Members().Senders, id) }
 
 // whenCurrent calls fn once a quorum has confirmed that this node leads the group. The published members then include
 // every change that was chosen before the call. If the node does not lead, fn is not called.
@@ -97,4 +99,18 @@ func (n *Node) ignores(g *Group, h wire.Header, f *wire.Buffer) bool {
 		return false
 	}
 	return h.Kind == wire.KindSnapChunk || reg != nil && !reg.Belongs(h.From)
+}
+
+// initialMembers returns the IDs of the cluster's initial members. It returns nil if this node joined later and has not
+// learned them yet.
+func (n *Node) initialMembers() []wire.NodeID {
+	reg := n.registry.Load()
+	switch {
+	case !n.c.Join:
+		return n.c.nodes()
+	case reg == nil:
+		return nil
+	}
+	ids, _ := paxos.ParseAuxiliary(reg.InitialMembers())
+	return ids
 }

@@ -51,7 +51,7 @@ func (c *cluster) resume(cfg Config) *Node {
 func (c *cluster) awaitUUID() {
 	c.T.Helper()
 	for _, n := range c.Nodes {
-		eventually(c.T, "a confirmed UUID", n.Group(1).uuidConfirmed.Load)
+		eventually(c.T, "a confirmed UUID", n.Group(1).applier.UUIDConfirmed)
 	}
 }
 

@@ -129,7 +129,7 @@ func (c *quiescentCluster) deliver(to wire.NodeID, m wire.Message) {
 // trim trims all applied slots from a node's log, as a snapshot would.
 func (c *quiescentCluster) trim(id wire.NodeID) {
 	r := c.replica(id)
-	r.g.mailbox.PutUrgent(event{kind: eventTrim, slot: r.Digest().Applied})
+	r.g.loop.Trim(r.Digest().Applied)
 }
 
 // TestQuiescentFollowersReplaceLeaderOnLiveNode checks that quiescent followers elect a new leader when the old one
@@ -139,7 +139,7 @@ func TestQuiescentFollowersReplaceLeaderOnLiveNode(t *testing.T) {
 		"removed": func(c *quiescentCluster) { c.remove(2) },
 		"suspect": func(c *quiescentCluster) {
 			c.remove(4) // after a membership change, node 2 cannot recover its votes and lead again
-			c.replica(2).g.mailbox.PutUrgent(event{kind: eventVotesLost, why: "a test says so"})
+			c.replica(2).g.loop.VotesLost("a test says so")
 		},
 		"in a dispute": func(c *quiescentCluster) {
 			for _, id := range []wire.NodeID{1, 3, 4} {
@@ -205,11 +205,11 @@ func TestQuiescentLeaderTransfersToPreferred(t *testing.T) {
 	testlong.Slow(t)
 	c := newQuiescentCluster(t, 0)
 	for round := range 4 {
-		c.replica(2).g.mailbox.PutUrgent(event{kind: eventTransfer, peer: 3, onTransfer: func(err error) {
+		c.replica(2).g.loop.Transfer(3, func(err error) {
 			if err != nil {
 				t.Error(err)
 			}
-		}})
+		})
 		if c.run(800); c.leader() == 0 || c.leader() == 2 || !c.replica(c.leader()).Rests() {
 			t.Fatalf("round %d: node %d leads; want a quiescent leader other than node 2", round, c.leader())
 		}

@@ -240,7 +240,7 @@ func TestBusy(t *testing.T) {
 	var g *Group
 	eventually(t, "a leader", func() bool {
 		g = c.Nodes[1].Group(1)
-		return g.leader.Load() == 1
+		return g.loop.Leader() == 1
 	})
 	var taken, ok, busy atomic.Int64
 	big := strings.Repeat("b", 2<<10)
@@ -390,7 +390,7 @@ func TestCloseAnswersAllRequests(t *testing.T) {
 	})
 	n := c.Nodes[1]
 	g := n.Group(1)
-	eventually(t, "a leader", func() bool { return g.leader.Load() == 1 })
+	eventually(t, "a leader", func() bool { return g.loop.Leader() == 1 })
 	const blocks = 200
 	var answers [blocks]atomic.Int32
 	for i := range blocks {

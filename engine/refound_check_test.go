@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/testlong"
@@ -58,7 +59,7 @@ func TestRefoundingOfTwoBootstraps(t *testing.T) {
 			dirs = append(dirs, c.dirOf(wire.NodeID(i+1)))
 		}
 		want := map[bool]string{true: "their cluster UUIDs are", false: "different values in slot"}[tcp]
-		for _, from := range [][]string{dirs, {dirs[0], copyDir(t, dirs[1], identityFile)}} {
+		for _, from := range [][]string{dirs, {dirs[0], copyDir(t, dirs[1], recovery.IdentityFile)}} {
 			if got := planOf(from...); !strings.Contains(got, "from different clusters") || !strings.Contains(got, want) {
 				t.Errorf("want %q, got %q", want, got)
 			}
@@ -107,7 +108,7 @@ func TestRefoundingOfDoubtfulDirectories(t *testing.T) {
 	}
 	for dir, want := range map[string]string{
 		damaged: "torn or damaged", older: "older copy", c.dirOf(2): "remembers it on a different data directory",
-		copyDir(t, c.dirOf(2), identityFile): "holds no votes",
+		copyDir(t, c.dirOf(2), recovery.IdentityFile): "holds no votes",
 	} {
 		if got := planOf(dir, c.dirOf(3)); !strings.Contains(got, want) {
 			t.Errorf("want %q, got %q", want, got)

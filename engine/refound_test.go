@@ -289,7 +289,7 @@ func TestSessionsOfTwoClusters(t *testing.T) {
 		c := newCluster(t, 3, true, nil)
 		eventually(t, "the cluster UUID is confirmed", func() bool {
 			l := c.leader()
-			return l != nil && l.Group(1).uuidConfirmed.Load()
+			return l != nil && l.Group(1).applier.UUIDConfirmed()
 		})
 		for range 20 {
 			id := c.openSession()

@@ -1,68 +1,43 @@
 package engine
 
-import (
-	"fmt"
+import "github.com/paxbench/paxbench/engine/internal/request"
 
-	"github.com/paxbench/paxbench/wire"
-)
+// Result is the outcome of a block. Its fields are:
+//
+//	wire.Reply  // all fields are set except Request, which the receiver may use
+//	Addr string // the address of Leader, if the status is StatusNotLeader and the address is known
+//
+// Results is valid only until Complete returns. The method Err returns the error that corresponds to the status, or nil
+// for StatusOK.
+type Result = request.Result
 
-// Result is the outcome of a block. All fields of the embedded Reply are set except Request, which the receiver may
-// use. Results is valid only until Complete returns.
-type Result struct {
-	wire.Reply
+// Completion receives the outcome of a block passed to ProposeBlock. It is an interface with one method:
+//
+//	Complete(r *Result)
+//
+// Complete is called exactly once, on one of the engine's goroutines, and must not block. The result and everything
+// that it points to are valid only during the call.
+type Completion = request.Completion
 
-	// Addr is the address of Leader if the status is StatusNotLeader and the address is known.
-	Addr string
-}
+// CompletionFunc adapts an ordinary func(r *Result) to the Completion interface.
+type CompletionFunc = request.CompletionFunc
 
-// Err returns the error that corresponds to the status, or nil for StatusOK.
-func (r *Result) Err() error {
-	if r.Status == wire.StatusUnknown && r.Slot != 0 {
-		return ErrResultLost // a slot is set, so the block was chosen and executed
-	}
-	if r.Status == wire.StatusDiskFull && r.Index == wire.MissingFiles {
-		return ErrTooManyFiles
-	}
-	if r.Status == wire.StatusBusy && len(r.Results) > 0 {
-		return fmt.Errorf("%w: %s", ErrLogFull, r.Results)
-	}
-	return statusError(r.Status, r.Leader, r.Addr)
-}
+// CommandResult is the outcome of a call to Group.Go, GoQuery or GoBarrier. Its fields are:
+//
+//	Err    error       // nil if the command was executed
+//	Result []byte      // the state machine's result
+//	Slot   wire.Slot   // the slot in which the command was chosen
+//	Epoch  wire.Ballot // the ballot of the leader that replied; see wire.Reply
+//	Index  int         // position in a series of results that are delivered without a pause, starting at 0
+//
+// ErrUnknown means that the command may have been executed, and any other error that it was not. A caller that measures
+// latency can read the clock once, when Index is 0, and reuse that time for the series. The struct and its Result bytes
+// are valid only until CommandDone returns.
+type CommandResult = request.CommandResult
 
-func statusError(s wire.Status, leader wire.NodeID, addr string) error {
-	switch s {
-	case wire.StatusOK:
-		return nil
-	case wire.StatusNotLeader:
-		return &NotLeaderError{Leader: leader, Addr: addr}
-	case wire.StatusBusy:
-		return ErrBusy
-	case wire.StatusDiskFull:
-		return ErrDiskFull
-	case wire.StatusExpired:
-		return ErrExpired
-	case wire.StatusClosed:
-		return ErrClosed
-	case wire.StatusSessionGone:
-		return ErrSessionGone
-	case wire.StatusInvalid:
-		return ErrInvalid
-	case wire.StatusTooLarge:
-		return ErrTooLarge
-	case wire.StatusUnknown:
-		return ErrUnknown
-	}
-	return fmt.Errorf("engine: status %d: %w", s, ErrUnknown)
-}
-
-// Completion receives the outcome of a block passed to ProposeBlock. Complete is called exactly once, on one of the
-// engine's goroutines, and must not block. The result and everything that it points to are valid only during the call.
-type Completion interface {
-	Complete(r *Result)
-}
-
-// CompletionFunc adapts an ordinary function to the Completion interface.
-type CompletionFunc func(r *Result)
-
-// Complete calls f.
-func (f CompletionFunc) Complete(r *Result) { f(r) }
+// CommandDone receives the outcome of a call to Group.Go, GoQuery or GoBarrier. It is an interface with one method:
+//
+//	CommandDone(r *CommandResult)
+//
+// The method is called exactly once, on one of the engine's goroutines, and must not block. It may call Go.
+type CommandDone = request.CommandDone

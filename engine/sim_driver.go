@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"log/slog"
 
+	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/commit"
+	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
@@ -39,8 +41,8 @@ type Driver struct {
 type GroupDriver struct {
 	d         *Driver
 	g         *Group
-	items     []applyItem // items taken from the applier's mailbox but not yet handled
-	jobs      []func()    // pending snapshot writes
+	applier   *apply.Steps
+	jobs      []func() // pending snapshot writes
 	snapshots *snapshotter.Steps
 	usage     [usedKinds]Usage
 	contacts  int // value of paxos.Replica.Contacts when the limits in d.usage were last computed
@@ -78,6 +80,7 @@ func NewDriver(c Config, dc DriverConfig) (*Driver, error) {
 		stopping: make(chan struct{}), stopped: make(chan struct{}),
 	}
 	d.n.monitor.start(&c)
+	d.n.server = d.n.newServer()
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
@@ -97,18 +100,23 @@ func NewDriver(c Config, dc DriverConfig) (*Driver, error) {
 	n.syncer = commit.New(committer{n}, n.wal)
 	d.disk = n.syncer.Steps()
 	for i, g := range n.groups {
-		g.loop = newLoop(g, cores[i])
 		g.receiver = g.snapshots.Receiver()
-		g.publish(cores[i].Status())
-		g.publishMembers(cores[i].Memberships())
+		g.loop.Start(cores[i], 0)
 	}
 	if err := n.net.Serve(n.receive); err != nil {
 		n.fail(fmt.Errorf("engine: serve: %w", err))
 	}
 	for _, g := range n.groups {
-		g.loop.iterate(false)
+		g.loop.Iterate(false)
 	}
 	return d, nil
+}
+
+// attach connects the driver to its group, and returns the function that receives the core's events.
+func (d *GroupDriver) attach(g *Group) func(paxos.Event) {
+	d.g, d.snapshots = g, g.snapshots.Steps()
+	d.applier = g.applier.Steps(func(c paxos.Chosen) { d.d.c.Chosen(g.id, c.Slot, c.Ballot, c.Value) })
+	return func(e paxos.Event) { d.d.c.Event(g.id, e) }
 }
 
 // Err returns the node's fatal error, or nil. A failed node ignores further steps and should be closed.
@@ -165,84 +173,55 @@ func (d *Driver) Watch() {
 }
 
 // Status returns the Paxos core's status.
-func (d *GroupDriver) Status() paxos.Status { return d.g.loop.core.Status() }
+func (d *GroupDriver) Status() paxos.Status { return d.g.loop.Core().Status() }
 
 // Turn runs one loop iteration. If tick is set, the iteration includes a tick.
 func (d *GroupDriver) Turn(tick bool) {
 	if d.d.Err() == nil {
-		d.g.loop.iterate(tick)
+		d.g.loop.Iterate(tick)
 	}
 }
 
 // Rests reports whether the group is quiescent and so needs no ticks.
-func (d *GroupDriver) Rests() bool { return d.g.loop.quiescent }
+func (d *GroupDriver) Rests() bool { return d.g.loop.Quiescent() }
 
 // HandOver asks the group's leader to transfer leadership to another node. The request may be rejected.
 func (d *GroupDriver) HandOver(to wire.NodeID) {
-	d.g.mailbox.PutUrgent(event{kind: eventTransfer, peer: to, onTransfer: func(error) {}})
+	d.g.loop.Transfer(to, func(error) {})
 }
 
 // Gone reports to the node that a peer's process has exited, as a transport would. The report may be false.
 func (d *Driver) Gone(id wire.NodeID) { d.n.peerGone(id) }
 
 // Lease returns the published lease. Its Until field is a DriverConfig.Clock time.
-func (d *GroupDriver) Lease() paxos.Lease {
-	s := &d.g.lease
-	return paxos.Lease{Ballot: wire.Ballot(s.ballot.Load()), Until: s.until.Load(), From: wire.Slot(s.from.Load())}
-}
+func (d *GroupDriver) Lease() paxos.Lease { return d.g.loop.Lease().Load() }
 
 // LeaseReads returns the number of queries answered under a lease.
-func (d *GroupDriver) LeaseReads() uint64 { return d.g.count.leaseReads.Load() }
+func (d *GroupDriver) LeaseReads() uint64 { return d.g.applier.Count.LeaseReads.Load() }
 
 // TurnDue reports whether the loop has something to do.
-func (d *GroupDriver) TurnDue() bool {
-	items, _ := d.g.mailbox.Len()
-	return items > 0
-}
+func (d *GroupDriver) TurnDue() bool { return d.g.loop.Due() }
 
 // Overlooked reports whether the event loop has missed a wakeup, which is a bug. In that state, commands are ready to
 // be proposed, but nothing will run the loop before the next tick.
-func (d *GroupDriver) Overlooked() bool {
-	l := d.g.loop
-	return l.waits() && l.held == nil && !d.g.overloaded() && !d.TurnDue()
-}
+func (d *GroupDriver) Overlooked() bool { return d.g.loop.Overlooked() }
 
 // Deadline returns the time at which a batch delay expires. Turn must be called then, even if no event has arrived.
-func (d *GroupDriver) Deadline() (nanos int64, ok bool) { return d.g.loop.deadline() }
+func (d *GroupDriver) Deadline() (nanos int64, ok bool) { return d.g.loop.Deadline() }
 
 // ApplyDue reports whether the applier has something to do.
-func (d *GroupDriver) ApplyDue() bool {
-	items, _ := d.g.applier.box.Len()
-	return items+len(d.items) > 0
-}
+func (d *GroupDriver) ApplyDue() bool { return d.applier.Due() }
 
 // Apply handles the applier's next item.
 func (d *GroupDriver) Apply() {
-	a := d.g.applier
-	if len(d.items) == 0 {
-		d.items = a.box.Swap(nil)
-	}
-	if len(d.items) == 0 || d.d.Err() != nil {
-		return
-	}
-	it := d.items[0]
-	d.items = d.items[1:]
-	if it.kind == applyChosen && it.chosen.Slot > a.applied {
-		d.d.c.Chosen(d.g.id, it.chosen.Slot, it.chosen.Ballot, it.chosen.Value)
-	}
-	a.handle(&it)
-	if len(d.items) == 0 && a.g.wantApplied.Swap(false) {
-		a.g.nudge()
+	if d.d.Err() == nil {
+		d.applier.Step()
 	}
 }
 
 // Hang simulates the start or the end of a state machine call that hangs. The caller must not call Apply during the
 // hang.
-func (d *GroupDriver) Hang(stuck bool) {
-	if d.g.applier.turn.Store(0); stuck {
-		d.g.applier.turn.Store(1)
-	}
-}
+func (d *GroupDriver) Hang(stuck bool) { d.applier.Hang(stuck) }
 
 // applyAll handles all of the applier's queued items. A simulation has no applier goroutine, so code that waits for a
 // snapshot to be restored calls applyAll instead.
@@ -292,36 +271,32 @@ type Digest struct {
 
 // Digest returns the digest of the applied state.
 func (d *GroupDriver) Digest() Digest {
-	a := d.g.applier
-	g := Digest{Applied: a.applied, Sessions: a.sessions.Digest(), Commands: a.sessions.Commands}
-	if h, ok := a.sm.(Hasher); ok {
-		g.State = h.StateHash()
-	}
-	return g
+	t := d.applier.Sessions()
+	return Digest{Applied: d.g.applier.Applied(), State: d.applier.StateHash(), Sessions: t.Digest(), Commands: t.Commands}
 }
 
 // Ask submits a query without blocking. fn is called exactly once, either immediately or by a later step. The answer is
 // valid only during that call.
 func (d *GroupDriver) Ask(req []byte, mode wire.QueryMode, fn func(a *wire.Answer)) {
-	d.g.ask(&query{req: append([]byte(nil), req...), to: answerFunc(fn)}, mode)
+	d.g.requests.Ask(&request.Query{Req: append([]byte(nil), req...), To: answerFunc(fn)}, mode)
 }
 
 // AskAll is like Ask, but submits reqs as one block of queries.
 func (d *GroupDriver) AskAll(reqs [][]byte, mode wire.QueryMode, fn func(a *wire.Answers)) {
-	q := &query{count: len(reqs)}
+	q := &request.Query{Count: len(reqs)}
 	for _, req := range reqs {
-		q.req = wire.AppendCommand(q.req, req)
+		q.Req = wire.AppendCommand(q.Req, req)
 	}
-	q.to = answerFunc(func(a *wire.Answer) {
-		all := q.answers(a)
+	q.To = answerFunc(func(a *wire.Answer) {
+		all := q.Answers(a)
 		fn(&all)
 	})
-	d.g.ask(q, mode)
+	d.g.requests.Ask(q, mode)
 }
 
 type answerFunc func(a *wire.Answer)
 
-func (f answerFunc) answered(a *wire.Answer, _ string) { f(a) }
+func (f answerFunc) Answered(a *wire.Answer, _ string) { f(a) }
 
 // Close stops the node in the same order as Node.Close. It fails all pending requests and releases all buffers. Nothing
 // is synced if the disk has failed.
@@ -338,16 +313,8 @@ func (d *Driver) Close() error {
 }
 
 func (d *GroupDriver) close() error {
-	g := d.g
-	g.loop.shutdown()
-	for i := range d.items {
-		g.applier.drop(&d.items[i])
-	}
-	d.items = nil
-	for _, b := range g.applier.waiting {
-		b.fail(g, wire.StatusClosed)
-	}
-	g.applier.sessions.Release()
+	d.g.loop.Shutdown()
+	d.applier.Close()
 	err := d.snapshots.Close()
 	for _, job := range d.jobs {
 		job()
@@ -362,7 +329,7 @@ func (d *GroupDriver) ChangeMembers(ch paxos.Change, done func(error)) error {
 }
 
 // Memberships returns the configurations known to the replica.
-func (d *GroupDriver) Memberships() paxos.Memberships { return d.g.loop.core.Memberships() }
+func (d *GroupDriver) Memberships() paxos.Memberships { return d.g.loop.Core().Memberships() }
 
 // Tell returns the identity that the node presents to a peer in the handshake (see transport.Config.Standing). The
 // node's transport must have a Life method, which returns a random ID for this run of the process.

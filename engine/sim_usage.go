@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -41,27 +42,27 @@ const (
 // until the next call. Used never exceeds Max: if a configured limit may be overshot temporarily, Max includes that
 // overshoot.
 func (d *GroupDriver) Usage() []Usage {
-	if n := d.g.loop.core.Contacts(); n != d.contacts { // the bounds depend on the number of peers
+	if n := d.g.loop.Core().Contacts(); n != d.contacts { // the bounds depend on the number of peers
 		d.contacts = n
 		d.bound()
 	}
 	g, u := d.g, &d.usage
-	items, bytes := g.mailbox.Len()
-	u[usedMailboxItems].Used, u[usedMailboxBytes].Used = int64(items), int64(bytes)
-	items, bytes = d.snapshots.Chunks()
+	loop := g.loop.Usage()
+	u[usedMailboxItems].Used, u[usedMailboxBytes].Used = int64(loop.MailboxItems), int64(loop.MailboxBytes)
+	items, bytes := d.snapshots.Chunks()
 	u[usedChunkItems].Used, u[usedChunkBytes].Used = int64(items), int64(bytes)
-	held := g.loop.core.Held()
+	held := g.loop.Core().Held()
 	u[usedReadsCore].Used, u[usedLog].Used, u[usedPromises].Used = int64(held.Reads), held.LogBytes, held.PromiseBytes
-	u[usedClients].Used = g.clientBytes.Load()
-	u[usedBatcher].Used = int64(g.loop.batcher.Held())
-	u[usedInflights].Used = int64(g.loop.inflights.len())
-	u[usedReadBatches].Used = int64(len(g.loop.reads))
-	u[usedReadsApplied].Used = int64(len(g.applier.waiting))
-	u[usedSync].Used = g.syncBacklog.Load()
-	u[usedApply].Used = g.applyBacklog.Load()
+	u[usedClients].Used = g.requests.Bytes()
+	u[usedBatcher].Used = int64(loop.BatcherBytes)
+	u[usedInflights].Used = int64(loop.Inflights)
+	u[usedReadBatches].Used = int64(loop.ReadBatches)
+	u[usedReadsApplied].Used = int64(d.applier.WaitingReads())
+	u[usedSync].Used = g.loop.SyncBacklog()
+	u[usedApply].Used = g.applier.Backlog()
 	u[usedTransfers].Used = int64(d.snapshots.Peers())
 	u[usedJobs].Used = int64(len(d.jobs))
-	t := g.applier.sessions.Usage()
+	t := d.applier.Sessions().Usage()
 	u[usedSessions].Used, u[usedBlocks].Used, u[usedReplies].Used = int64(t.Sessions), int64(t.Blocks), t.Replies
 	return u[:]
 }
@@ -69,10 +70,10 @@ func (d *GroupDriver) Usage() []Usage {
 // bound computes the Max of every usage entry.
 func (d *GroupDriver) bound() {
 	c, l := &d.d.n.c, &d.d.n.limits
-	pc := d.g.loop.core.Config()
-	t := d.g.applier.sessions.Bounds()
+	pc := d.g.loop.Core().Config()
+	t := d.applier.Sessions().Bounds()
 	peers := int64(d.contacts)
-	clients := l.ClientBytes / clientItemBytes
+	clients := l.ClientBytes / request.ItemBytes
 	frame := l.Frame
 	// a part of a promise may exceed PromiseBytes, because it holds at least one vote
 	promise := frame + 2*int64(pc.PromiseBytes)

@@ -3,6 +3,7 @@ package engine
 import (
 	"io"
 
+	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -45,12 +46,34 @@ type StateMachine interface {
 	Restore(src io.Reader) error
 }
 
-// Snapshot is a point-in-time view of a state machine. WriteTo runs concurrently with Apply. Release is called exactly
-// once when the view is no longer needed, even if WriteTo failed.
-type Snapshot interface {
-	WriteTo(w io.Writer) (int64, error)
-	Release()
-}
+// Snapshot is a point-in-time view of a state machine. It is an interface with two methods:
+//
+//	WriteTo(w io.Writer) (int64, error)
+//	Release()
+//
+// WriteTo runs concurrently with Apply. Release is called exactly once when the view is no longer needed, even if
+// WriteTo failed.
+type Snapshot = apply.Snapshot
+
+// ResultsBytesMax is the limit on the total size of a slot's results that are buffered for clients. Results beyond it
+// are dropped, and their clients get ErrResultLost. Package kv never exceeds it.
+const ResultsBytesMax = apply.ResultsBytesMax
+
+// Replies collects the results of one StateMachine.Apply call, in command order. It belongs to the engine and must not
+// be used after Apply returns. Apply uses these methods:
+//
+//	Append(result []byte) // adds the result of the next command; the bytes are copied
+//	AppendEmpty(n int)    // adds an empty result for each of the next n commands
+//	Len() int             // returns the number of results added so far
+//
+// Apply must add exactly one result per command. Append panics if there are too many, and the engine panics after Apply
+// if there are too few. The total size of the results is limited to [ResultsBytesMax].
+//
+// A test of a state machine can start from the zero value and use two more methods:
+//
+//	Reset(b wire.Batch)                      // prepares for the results of b
+//	Block(i int) (results []byte, count int) // returns the results of block i, each a uvarint length and the bytes
+type Replies = apply.Replies
 
 // Hasher is an optional interface for a StateMachine. StateHash returns a hash of everything applied so far. It must be
 // cheap, and must be equal on replicas that have applied the same slots. Status reports it, so that replicas can be

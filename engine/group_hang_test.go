@@ -1,0 +1,77 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"testing"
+
+	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// hanging wraps a state machine, and calls hang before each command or query so that the test can block it.
+type hanging struct {
+	StateMachine
+	hang func()
+}
+
+func (m hanging) Apply(s wire.Slot, b wire.Batch, out *Replies) {
+	m.hang()
+	m.StateMachine.Apply(s, b, out)
+}
+
+func (m hanging) Query(dst, req []byte) ([]byte, error) {
+	m.hang()
+	return m.StateMachine.Query(dst, req)
+}
+
+// TestHungLeaderStepsDown makes the leader's state machine hang, either in a command or in a query. In the second case,
+// no unapplied slots pile up to reveal the hang. Another node must take over even if the group was quiescent, and the
+// hung node must report that it is not ready.
+func TestHungLeaderStepsDown(t *testing.T) {
+	testlong.Slow(t)
+	for _, groups := range []int{1, 6} {
+		for _, call := range []string{"Apply", "Query"} {
+			t.Run(fmt.Sprint(call, groups), func(t *testing.T) {
+				var victim atomic.Uint32
+				release, id := make(chan struct{}), wire.GroupID(groups)
+				c := newCluster(t, 3, false, func(c *Config) {
+					c.Groups, c.ElectionTicks = groups, 10
+					c.NewStateMachine = func(g wire.GroupID) StateMachine {
+						return hanging{newTally(g), func() {
+							if g == id && victim.Load() == uint32(c.Node) {
+								<-release
+							}
+						}}
+					}
+				})
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				defer close(release)
+				hung := c.leaderOf(id)
+				victim.Store(uint32(hung.c.Node))
+				if call == "Query" {
+					go hung.Group(id).QueryStale(ctx, []byte("x"))
+				} else {
+					eventually(t, "a command is chosen", func() bool {
+						for _, n := range c.Nodes { // another node may lead by now
+							go n.Group(id).Propose(ctx, []byte("x"))
+						}
+						return hung.Group(id).applier.BusyWith() == "StateMachine.Apply"
+					})
+				}
+				eventually(t, "the hang is noticed", func() bool { return hung.Ready() != nil && hung.Group(id).loop.Status().Hung })
+				eventually(t, "another node executes a command", func() bool {
+					for _, n := range c.followers(hung) {
+						if _, err := n.Group(id).Propose(ctx, []byte("y")); err == nil {
+							return true
+						}
+					}
+					return false
+				})
+				victim.Store(0)
+			})
+		}
+	}
+}

@@ -1,0 +1,339 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// faulty is a state machine whose queries fail in every way that a node must survive.
+type faulty struct{ tally }
+
+var errFaulty = errors.New("no such page")
+
+// nilError is an error whose Error method panics on a nil pointer.
+type nilError struct{ text string }
+
+func (e *nilError) Error() string { return e.text }
+
+func (m *faulty) Query(dst, req []byte) ([]byte, error) {
+	switch string(req) {
+	case "panic":
+		return append(dst, req[99]), nil
+	case "error":
+		return nil, fmt.Errorf("page 7: %w", errFaulty)
+	case "nil":
+		return nil, (*nilError)(nil)
+	}
+	return m.tally.Query(dst, req)
+}
+
+func (m *faulty) StateHash() uint64 { panic("no hash") }
+
+func newFaulty(wire.GroupID) StateMachine {
+	return &faulty{tally{counts: map[string]uint64{}}}
+}
+
+// TestQueryFaults checks that a panic in Query does not stop the node, and that the caller can match the state
+// machine's own errors with errors.Is.
+func TestQueryFaults(t *testing.T) {
+	c := newCluster(t, 1, false, func(c *Config) { c.NewStateMachine = newFaulty })
+	ctx, g := context.Background(), c.leader().Group(1)
+	c.propose("a")
+	for name, ask := range map[string]func(context.Context, []byte) ([]byte, error){
+		"linearizable": g.Query, "lease": g.QueryLease, "stale": g.QueryStale,
+	} {
+		if _, err := ask(ctx, []byte("panic")); !errors.Is(err, ErrQueryPanic) {
+			t.Errorf("%s: panic: %v", name, err)
+		}
+		if _, err := ask(ctx, []byte("error")); !errors.Is(err, errFaulty) {
+			t.Errorf("%s: error: %v", name, err)
+		}
+		if _, err := ask(ctx, []byte("nil")); err == nil {
+			t.Errorf("%s: a nil pointer as the error: none", name)
+		}
+		if p, err := ask(ctx, []byte("a")); err != nil || string(p) != "1" {
+			t.Errorf("%s: a query after them: %q, %v", name, p, err)
+		}
+	}
+	if s := g.Status(); s.StateHash != "" || s.Applied == 0 {
+		t.Errorf("status: %+v", s)
+	}
+	if err := c.Nodes[1].Err(); err != nil {
+		t.Error(err)
+	}
+}
+
+// queries sends several queries in one frame. It returns the response and the status and text of each answer.
+func (c *rawClient) queries(g wire.GroupID, q wire.Queries, reqs ...string) (a wire.Answers, told []string) {
+	c.t.Helper()
+	for _, req := range reqs {
+		q.Body = wire.AppendCommand(q.Body, []byte(req))
+	}
+	q.Request, q.Count = 8, len(reqs)
+	f := wire.Get(128)
+	wire.AppendQueries(f, 77, g, &q)
+	c.conn.Send(f)
+	f = c.next(wire.KindAnswers)
+	defer f.Release()
+	if err := wire.DecodeAnswers(f.Bytes(), &a); err != nil || a.Request != 8 {
+		c.t.Fatalf("%+v %v", a, err)
+	}
+	for it := a.Iter(); ; {
+		s, body, ok := it.Next()
+		if !ok {
+			a.Body = nil
+			return a, told
+		}
+		told = append(told, fmt.Sprintf("%v %.40s", s, body))
+	}
+}
+
+// foreseeing is a faulty state machine that also implements Foreseer. Its Foresee method counts the queries, and panics
+// if the first one is "ahead".
+type foreseeing struct {
+	*faulty
+	seen int
+}
+
+func (m *foreseeing) Foresee(reqs [][]byte) {
+	if m.seen += len(reqs); string(reqs[0]) == "ahead" {
+		panic("told to")
+	}
+}
+
+// TestFaultsAmongQueries checks that when one query in a frame panics, the others still get their own answers. It also
+// checks that a rejected frame contains no answers.
+func TestFaultsAmongQueries(t *testing.T) {
+	sm := &foreseeing{faulty: newFaulty(1).(*faulty)}
+	c := newCluster(t, 1, true, func(c *Config) { c.NewStateMachine = func(wire.GroupID) StateMachine { return sm } })
+	c.propose("a")
+	cl := dialRaw(t, c.leader().Addr().String())
+	for _, mode := range []wire.QueryMode{wire.QueryLinearizable, wire.QueryLease, wire.QueryStale} {
+		a, told := cl.queries(1, wire.Queries{Mode: mode}, "a", "panic", "", "error", "a", "panic", "b")
+		want := []string{"ok 1", "invalid engine: the state machine panicked in Qu", "ok 0",
+			"invalid page 7: no such page", "ok 1", "invalid engine: the state machine panicked in Qu", "ok 0"}
+		if a.Status != wire.StatusOK || a.Slot == 0 || a.Epoch == 0 || !slices.Equal(told, want) {
+			t.Errorf("mode %d: %+v %q", mode, a, told)
+		}
+	}
+	if sm.seen != 21 {
+		t.Errorf("the state machine was told of %d queries, want 21", sm.seen)
+	}
+	if _, told := cl.queries(1, wire.Queries{}, "ahead", "a"); len(told) != 2 || told[1] != "ok 1" {
+		t.Errorf("after a panic in Foresee: %q", told)
+	}
+	if a, _ := cl.queries(9, wire.Queries{}, "a", "a"); a.Status != wire.StatusInvalid || a.Count != 0 {
+		t.Errorf("group 9: %+v", a)
+	}
+	if a, _ := cl.queries(1, wire.Queries{Patience: 1}, "a", "a"); a.Status != wire.StatusExpired || a.Count != 0 {
+		t.Errorf("late: %+v", a)
+	}
+	if m := c.leader().Group(1).Metrics(); m.Queries != 23 {
+		t.Errorf("%d queries counted, want 23", m.Queries)
+	}
+}
+
+// slowReader is a state machine that takes a millisecond per query.
+type slowReader struct{ null }
+
+func (m *slowReader) Query(dst, _ []byte) ([]byte, error) {
+	time.Sleep(time.Millisecond)
+	return append(dst, 'x'), nil
+}
+
+// TestSlowQueriesAreCutShort checks that a frame of a thousand slow queries is answered only in part, so that it cannot
+// block commands for long.
+func TestSlowQueriesAreCutShort(t *testing.T) {
+	c := newCluster(t, 1, true, func(c *Config) { c.NewStateMachine = func(wire.GroupID) StateMachine { return &slowReader{} } })
+	cl := dialRaw(t, c.leader().Addr().String())
+	a, told := cl.queries(1, wire.Queries{Mode: wire.QueryStale}, make([]string, 1000)...)
+	if a.Status != wire.StatusOK || a.Count == 0 || a.Count > 200 || len(told) != a.Count {
+		t.Errorf("%d answers at once: %+v", len(told), a)
+	}
+}
+
+// counted is a CommandDone that sends an error on c.told if the query's answer differs from c.want, and nil otherwise.
+type counted struct {
+	want string
+	told chan error
+}
+
+func (c counted) CommandDone(r *CommandResult) {
+	if r.Err != nil || string(r.Result) != c.want {
+		c.told <- fmt.Errorf("%q, want %q: %w", r.Result, c.want, r.Err)
+		return
+	}
+	c.told <- nil
+}
+
+// TestGoQuery checks that concurrent queries that share a block each get their own answer, and that no answer comes
+// from a state older than its query.
+func TestGoQuery(t *testing.T) {
+	c := newCluster(t, 3, false, func(c *Config) { c.Lease = 50 * time.Millisecond })
+	g := c.leader().Group(1)
+	var all sync.WaitGroup
+	for i := range 3 {
+		all.Go(func() {
+			told := make(chan error, 20)
+			for n := range 50 {
+				if _, err := g.Propose(context.Background(), fmt.Append(nil, "key ", i)); err != nil {
+					t.Error(err)
+					return
+				}
+				for j := range cap(told) {
+					mode := []wire.QueryMode{wire.QueryLinearizable, wire.QueryLease}[j%2]
+					req, want := fmt.Append(nil, "key ", i), fmt.Sprint(n+1)
+					if j%5 == 4 {
+						req, want = []byte("nobody"), "0"
+					}
+					if err := g.GoQuery(req, mode, counted{want, told}); err != nil {
+						told <- err
+					}
+					clear(req)
+				}
+				for range cap(told) {
+					if err := <-told; err != nil {
+						t.Error(err)
+					}
+				}
+			}
+		})
+	}
+	all.Wait()
+	if err := g.GoQuery(nil, 3, nil); !errors.Is(err, ErrInvalid) {
+		t.Errorf("mode 3: %v", err)
+	}
+}
+
+// TestSlowGoQueries checks that queries left over when a block hits its time limit are resubmitted, and that each is
+// answered once.
+func TestSlowGoQueries(t *testing.T) {
+	c := newCluster(t, 1, false,
+		func(c *Config) { c.NewStateMachine = func(wire.GroupID) StateMachine { return &slowReader{} } })
+	g := c.leader().Group(1)
+	told := make(chan error, 300)
+	for range cap(told) {
+		if err := g.GoQuery(nil, wire.QueryLinearizable, counted{"x", told}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for range cap(told) {
+		if err := <-told; err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// occupied is a state machine that blocks in the query "wait" until the test releases it.
+type occupied struct {
+	null
+	waits chan struct{}
+}
+
+func (m *occupied) Query(dst, req []byte) ([]byte, error) {
+	if string(req) == "wait" {
+		m.waits <- struct{}{}
+		<-m.waits
+	}
+	return dst, nil
+}
+
+type slotOf chan wire.Slot
+
+func (c slotOf) CommandDone(r *CommandResult) { c <- r.Slot }
+
+// TestGoQueryByLeaseJoins checks that batching does not make a lease read stale. A read that is added to an already
+// queued block of queries must see every slot chosen before that read was submitted.
+func TestGoQueryByLeaseJoins(t *testing.T) {
+	waits := make(chan struct{})
+	c := newCluster(t, 1, false, func(c *Config) {
+		c.Lease, c.NewStateMachine = 50*time.Millisecond,
+			func(wire.GroupID) StateMachine { return &occupied{waits: waits} }
+	})
+	g := c.leader().Group(1)
+	eventually(t, "there is a lease", func() bool { return g.loop.Lease().Holds(g.loop.Epoch()) })
+	slots := make(slotOf, 3)
+	ask := func(req string, mode wire.QueryMode) {
+		t.Helper()
+		if err := g.GoQuery([]byte(req), mode, slots); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ask("wait", wire.QueryStale)
+	<-waits
+	ask("first", wire.QueryLease)
+	before := g.loop.Lease().From()
+	var proposed sync.WaitGroup
+	proposed.Go(func() { _, _ = g.Propose(context.Background(), []byte("a")) })
+	eventually(t, "a slot is chosen", func() bool { return g.loop.Lease().From() > before })
+	now := g.loop.Lease().From()
+	ask("joins", wire.QueryLease)
+	waits <- struct{}{}
+	proposed.Wait()
+	<-slots
+	<-slots
+	if s := <-slots; s < now {
+		t.Errorf("answered from slot %d, and slot %d was chosen before", s, now)
+	}
+}
+
+// unasked is a state machine that fails the test if it is queried.
+type unasked struct {
+	null
+	t *testing.T
+}
+
+func (m *unasked) Query([]byte, []byte) ([]byte, error) {
+	m.t.Error("the state machine was asked")
+	return nil, nil
+}
+
+// TestBarrier checks these properties of Barrier and GoBarrier:
+//
+//   - They never call StateMachine.Query.
+//   - Every call completes, even if thousands are pending, and reports an up-to-date slot.
+//   - Completed calls no longer count against Limits.ClientBytes.
+//   - They fail without a quorum.
+func TestBarrier(t *testing.T) {
+	c := newCluster(t, 3, false, func(c *Config) {
+		c.NewStateMachine = func(wire.GroupID) StateMachine { return &unasked{t: t} }
+	})
+	c.propose("a")
+	leader := c.leader()
+	g := leader.Group(1)
+	if err := g.Barrier(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	before, slots := g.applier.Applied(), make(slotOf, 3*wire.BlockCommandsMax)
+	for range cap(slots) {
+		if err := g.GoBarrier(slots); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for range cap(slots) {
+		if s := <-slots; s < before {
+			t.Fatalf("passed at slot %d, and slot %d was applied before", s, before)
+		}
+	}
+	eventually(t, "nothing counts against the limit", func() bool { return g.requests.Bytes() == 0 })
+	for _, n := range c.followers(leader) {
+		if err := n.Group(1).Barrier(t.Context()); !errors.As(err, new(*NotLeaderError)) {
+			t.Errorf("at a follower: %v", err)
+		}
+		c.Stop(n.c.Node)
+	}
+	if err := g.Barrier(t.Context()); !errors.As(err, new(*NotLeaderError)) {
+		t.Errorf("without a quorum: %v", err)
+	}
+	c.Stop(leader.c.Node)
+	if err := g.Barrier(t.Context()); !errors.Is(err, ErrClosed) {
+		t.Errorf("at a closed node: %v", err)
+	}
+}

@@ -1,0 +1,137 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sync"
+	"testing"
+
+	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// pages is a stateless state machine that returns the same large result for every command.
+type pages struct {
+	null
+	page []byte
+}
+
+func (m *pages) Apply(_ wire.Slot, b wire.Batch, out *Replies) {
+	for range b.Commands() {
+		out.Append(m.page)
+	}
+}
+
+func (m *pages) Restore(io.Reader) error { return nil }
+
+func withPages(size int) func(*Config) {
+	return func(c *Config) {
+		c.NewStateMachine = func(wire.GroupID) StateMachine { return &pages{page: make([]byte, size)} }
+	}
+}
+
+// TestLargeResultsArrive checks that no result is dropped when many Group.Go commands return large results. The engine
+// must put few enough commands in each slot, including the first, to stay within ResultsBytesMax.
+func TestLargeResultsArrive(t *testing.T) {
+	testlong.Slow(t)
+	const count, size = 1000, 256 << 10 // 250 MiB
+	c := newCluster(t, 1, false, withPages(size))
+	g := c.leader().Group(1)
+	var wg sync.WaitGroup
+	var mu sync.Mutex
+	bad := map[string]int{}
+	wg.Add(count)
+	for range count {
+		if err := g.Go([]byte("get"), commandDone(func(r *CommandResult) {
+			if r.Err != nil || len(r.Result) != size {
+				mu.Lock()
+				bad[errors.Join(r.Err).Error()]++
+				mu.Unlock()
+			}
+			wg.Done()
+		})); err != nil {
+			t.Fatal(err)
+		}
+	}
+	wg.Wait()
+	if len(bad) > 0 {
+		t.Errorf("of %d results were lost: %v", count, bad)
+	}
+	if held := g.applier.Steps(nil).ResultBytes(); held > 2*ResultsBytesMax {
+		t.Errorf("%d bytes are held for results", held)
+	}
+}
+
+type commandDone func(*CommandResult)
+
+func (f commandDone) CommandDone(r *CommandResult) { f(r) }
+
+// TestResultsBeyondTheBound checks that a replica survives a block with huge results, both when first applying it and
+// after a restart, and that the client gets ErrResultLost.
+func TestResultsBeyondTheBound(t *testing.T) {
+	testlong.Only(t)
+	const count, size = 600, 1 << 20
+	c := newCluster(t, 1, false, withPages(size))
+	id := c.openSession()
+	cmds := make([]string, count)
+	for _, session := range []wire.SessionID{0, id} {
+		f := encodeBlock(session, 1, 0, cmds...)
+		done := make(chan error, 1)
+		if err := c.leader().Group(1).ProposeBlock(f, CompletionFunc(func(r *Result) { done <- r.Err() })); err != nil {
+			t.Fatal(err)
+		}
+		if err := <-done; !errors.Is(err, ErrResultLost) || !errors.Is(err, ErrUnknown) {
+			t.Errorf("session %d: %v", session, err)
+		}
+	}
+	check := func() {
+		a := c.Nodes[1].Group(1).applier
+		if held := a.Steps(nil).ResultBytes(); held > 2*ResultsBytesMax {
+			t.Errorf("%d bytes are held for results", held)
+		}
+	}
+	check()
+	c.Stop(1)
+	g := c.Start(1).Group(1)
+	eventually(t, "it has caught up", func() bool { return g.Status().Commands == 2*count })
+	check()
+	if o := proposeBlock(t, c.leader().Group(1), id, 1, 0, cmds...); o.Status != wire.StatusUnknown || o.Slot == 0 {
+		t.Errorf("the block again: %v", o)
+	}
+}
+
+// TestLargeResultsOfSessions checks that every session gets its result, even if the results together exceed
+// ResultsBytesMax.
+func TestLargeResultsOfSessions(t *testing.T) {
+	testlong.Slow(t)
+	const size = 7 << 20
+	c := newCluster(t, 1, false, withPages(size))
+	g := c.leader().Group(1)
+	var ids []wire.SessionID
+	for range 20 {
+		ids = append(ids, c.openSession())
+	}
+	done := make(chan error, len(ids))
+	for _, id := range ids {
+		if err := g.ProposeBlock(encodeBlock(id, 1, 0, "get"), CompletionFunc(func(r *Result) {
+			if it := r.Iter(); r.Err() == nil {
+				if p, _ := it.Next(); len(p) != size {
+					done <- errors.New("another result")
+					return
+				}
+			}
+			done <- r.Err()
+		})); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for range ids {
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	}
+	if _, err := g.Propose(context.Background(), []byte("get")); err != nil {
+		t.Error(err)
+	}
+}

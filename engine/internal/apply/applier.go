@@ -1,0 +1,529 @@
+// Package apply runs a group's state machine. An Applier executes chosen slots in order, filters out duplicate commands,
+// answers queries, and takes and restores snapshots.
+//
+// The Applier has no goroutine of its own. It queues its work and asks its Host to schedule a call to Step.
+package apply
+
+import (
+	"fmt"
+	"log/slog"
+	"time"
+
+	"go.uber.org/atomic"
+
+	"github.com/paxbench/paxbench/batching"
+	"github.com/paxbench/paxbench/engine/internal/aligned"
+	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/engine/internal/session"
+	"github.com/paxbench/paxbench/engine/internal/snapshotter"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/wire"
+	"github.com/paxbench/paxbench/wire/plant"
+)
+
+// itemKind is the kind of an item in an applier's mailbox.
+type itemKind uint8
+
+const (
+	itemChosen   itemKind = iota // execute a chosen slot
+	itemReads                    // answer linearizable queries once the slot they wait for is applied
+	itemQuery                    // answer a query from the current state
+	itemLease                    // answer a query under the leader's lease
+	itemRestore                  // replace the state with a snapshot
+	itemStatus                   // report the applier's status
+	itemSnapshot                 // check whether a snapshot is due
+)
+
+// item is one entry of an applier's mailbox.
+type item struct {
+	kind     itemKind
+	chosen   paxos.Chosen      // the slot to execute; the item owns one reference to chosen.Frame
+	inflight *request.Inflight // the local clients waiting for the slot, or nil
+	reads    *request.ReadBatch
+	query    *request.Query
+	file     *snapshot.File
+	done     chan<- error // receives the result of a restore
+	status   *statusRequest
+	asked    bool // take a snapshot even if none is due
+	vacate   bool // take a snapshot that replaces the entire log
+}
+
+// Host is the interface that an Applier needs from its group. Its methods must not block.
+type Host interface {
+	Now() int64 // nanoseconds from any origin
+
+	// Schedule arranges a call to Step. It is called when work arrives for an idle applier.
+	Schedule()
+	// Progressed is called after a snapshot has been restored, and as requested by ReportProgress.
+	Progressed()
+
+	// Epoch returns the highest ballot known to have won an election.
+	Epoch() wire.Ballot
+	// LeaseFrom returns the slot that must be applied before a lease read.
+	LeaseFrom() wire.Slot
+	// LeaseHolds reports whether the lease of ballot b holds now.
+	LeaseHolds(b wire.Ballot) bool
+	// Confirm resubmits a lease read as a read that a quorum must confirm.
+	Confirm(q *request.Query)
+
+	// OwnMembers adapts the configurations in a snapshot to this node; see paxos.Config.Own.
+	OwnMembers(paxos.Memberships) paxos.Memberships
+	// LearnedUUID is called when the cluster UUID changes. It may write to the disk.
+	LearnedUUID(u UUID, newCluster bool)
+}
+
+// Config holds the settings and the collaborators of an Applier. All fields are required.
+type Config struct {
+	Members  paxos.Memberships // the initial configuration
+	Alpha    int               // see paxos.Config.Alpha
+	Sessions session.Limits
+
+	Requests     *request.Tracker
+	Snapshots    *snapshotter.Keeper
+	Snapshotting *atomic.Int32 // number of snapshots being written, shared by all groups of a node
+
+	Log     *slog.Logger
+	Latency interface{ Record(nanos int64) } // time from choosing a slot until its clients are answered
+}
+
+// Counters holds an applier's event counts.
+type Counters struct {
+	Slots, Noops, Blocks, Commands, Repeats, Refused, Malformed, Queries, LeaseReads, LeaseLapses aligned.Uint64
+}
+
+// Applier owns a group's state machine and sessions. It executes chosen slots in order and replies to the waiting
+// clients. It never accesses the Paxos core. Unless noted otherwise, its exported methods are safe for concurrent use.
+type Applier struct {
+	Count Counters
+	Skips SkipTable
+
+	c         Config
+	host      Host
+	log       *slog.Logger
+	requests  *request.Tracker
+	snapshots *snapshotter.Keeper
+	shared    shared
+
+	sm       StateMachine
+	sessions *session.Table
+	box      *batching.Mailbox[item]
+	items    []item
+	turns    uint32 // number of items handled
+	stopped  bool
+	done     chan struct{}
+
+	applied wire.Slot
+	ballot  wire.Ballot       // ballot at which the last applied slot was chosen
+	members paxos.Memberships // the value as of the last applied slot
+
+	uuid  UUID        // the value as of the last applied slot
+	dead  bool        // a restore failed, so the state must not be used
+	epoch wire.Ballot // leader's ballot, reported in the replies for the slot being executed
+
+	run     applyRun
+	replies Replies
+	result  request.Result
+	portion batching.Portion
+	waiting []*request.ReadBatch // reads whose slot is not applied yet
+	answer  []byte               // reusable buffer for a single answer
+	answers []byte               // reusable buffer for the answers to a block of queries
+	coming  [readChunk][]byte
+	out     wire.Answer // the answer being built
+
+	panicAt int64 // nanotime of the last logged panic, or 0
+	status  statusRequests
+	calling atomic.Uint32 // which state machine method is running, as a userCall value
+	// turn changes with each item that the applier handles, so that the loop can detect a hang. It is 0 when idle.
+	turn atomic.Uint32
+}
+
+// applyRun collects the blocks of commands that will be passed to the state machine in one Apply call. Such a "run"
+// consists of consecutive blocks of one batch, none of which is a duplicate.
+type applyRun struct {
+	slot       wire.Slot
+	waiters    []request.Completion // one per block of the batch, or nil if no local client is waiting
+	payload    []byte               // the entire batch's payload
+	start, end int                  // the run's byte range in payload
+	index      int                  // index of the run's first block in the batch
+	commands   int
+	blocks     []runBlock
+}
+
+type runBlock struct {
+	session wire.SessionID
+	first   wire.Seq
+}
+
+// New returns an applier for the empty state machine sm.
+func New(c Config, h Host, sm StateMachine) *Applier {
+	a := &Applier{
+		c: c, host: h, log: c.Log, requests: c.Requests, snapshots: c.Snapshots,
+		sm: sm, sessions: session.New(c.Sessions), members: c.Members, done: make(chan struct{}),
+		// The mailbox's capacity of 1 has no effect, because items are added with PutUrgent, which ignores capacity.
+		// The group's event loop bounds the queue instead (see Backlog).
+		box: batching.NewMailbox[item](1, 1), portion: batching.NewPortion(slotResultBytes),
+	}
+	a.box.Notify(h.Schedule)
+	a.replies.keeper, a.replies.max = a, ResultsBytesMax
+	a.shared.portion.Store(int64(a.portion.Commands()))
+	return a
+}
+
+// Chosen queues a chosen slot and takes over the reference to its frame. f holds the waiting clients, or is nil.
+func (a *Applier) Chosen(c paxos.Chosen, f *request.Inflight) {
+	a.shared.backlog.Add(int64(c.Frame.Len()))
+	a.put(item{kind: itemChosen, chosen: c, inflight: f})
+}
+
+// Reads queues queries that are answered once the slot b.Slot is applied.
+func (a *Applier) Reads(b *request.ReadBatch) { a.put(item{kind: itemReads, reads: b}) }
+
+// Query queues a query that is answered from the current state.
+func (a *Applier) Query(q *request.Query) { a.put(item{kind: itemQuery, query: q}) }
+
+// LeaseQuery queues a query that is answered under the lease of q.Ballot, once the slot q.From is applied.
+func (a *Applier) LeaseQuery(q *request.Query) { a.put(item{kind: itemLease, query: q}) }
+
+// put queues an item and takes ownership of the buffer references in it.
+func (a *Applier) put(it item) {
+	if !a.box.PutUrgent(it) {
+		a.drop(&it)
+	}
+}
+
+// Step handles the queued items. Calls must not overlap. The first call after Close releases the applier's resources.
+func (a *Applier) Step() {
+	if a.stopped {
+		return
+	}
+	a.items = a.box.Swap(a.items)
+	for i := range a.items {
+		if a.shared.dropQueued.Load() {
+			a.drop(&a.items[i])
+			continue
+		}
+		a.turns++
+		a.turn.Store(a.turns)
+		a.handle(&a.items[i])
+		if a.status.urgent.Load() {
+			a.answerStatus(a.state())
+		}
+	}
+	a.turn.Store(0)
+	a.reportProgress()
+	if a.box.Closed() {
+		a.Release()
+	}
+}
+
+func (a *Applier) reportProgress() {
+	if a.shared.wantApplied.Load() && a.shared.wantApplied.Swap(false) {
+		a.host.Progressed()
+	}
+}
+
+// Release fails the waiting requests and frees the sessions. Call it directly only if Step has never run.
+func (a *Applier) Release() {
+	a.stopped = true
+	for _, b := range a.waiting {
+		b.Fail(a.requests, wire.StatusClosed)
+	}
+	a.sessions.Release()
+	a.answerStatus(nil)
+	close(a.done)
+}
+
+// Close drops the queued items and rejects new ones. Items that a running Step has already taken are still handled.
+func (a *Applier) Close() {
+	left := a.box.Close()
+	for i := range left {
+		a.drop(&left[i])
+	}
+}
+
+// DropQueued makes a running Step discard its remaining items, for a shutdown that is taking too long.
+func (a *Applier) DropQueued() { a.shared.dropQueued.Store(true) }
+
+// Done returns a channel that is closed when the applier has stopped.
+func (a *Applier) Done() <-chan struct{} { return a.done }
+
+// drop releases an item without processing it and fails any request that is waiting for it.
+func (a *Applier) drop(it *item) {
+	switch it.kind {
+	case itemChosen:
+		a.shared.backlog.Sub(int64(it.chosen.Frame.Len()))
+		it.chosen.Frame.Release()
+		if it.inflight != nil {
+			a.requests.FailInflight(it.inflight, wire.StatusUnknown)
+		}
+	case itemReads:
+		it.reads.Fail(a.requests, wire.StatusClosed)
+	case itemQuery, itemLease:
+		it.query.Fail(a.requests, wire.StatusClosed)
+	case itemRestore:
+		it.done <- request.ErrClosed
+	case itemStatus:
+		if a.status.forget(it.status) {
+			it.status.fn(nil)
+		}
+	}
+}
+
+func (a *Applier) handle(it *item) {
+	if a.dead {
+		a.drop(it)
+		return
+	}
+	switch it.kind {
+	case itemChosen:
+		a.slot(it)
+	case itemReads:
+		if it.reads.Slot > a.applied {
+			a.waiting = append(a.waiting, it.reads)
+			return
+		}
+		a.answerReads(it.reads)
+	case itemQuery:
+		a.answerQuery(it.query, a.host.Epoch())
+	case itemLease:
+		if it.query.Growing() {
+			// More queries may have been added to this block while it was queued. They must see every slot chosen
+			// before they arrived, so reload the slot to wait for.
+			it.query.Seal()
+			it.query.From = max(it.query.From, a.host.LeaseFrom())
+		}
+		if it.query.From > a.applied {
+			b := request.GetReadBatch()
+			b.Queries, b.Slot, b.ByLease = append(b.Queries, it.query), it.query.From, true
+			a.waiting = append(a.waiting, b)
+			return
+		}
+		a.byLease(it.query)
+	case itemRestore:
+		err := a.restore(it.file)
+		a.dead = err != nil
+		it.done <- err
+	case itemSnapshot:
+		a.shared.snapAsked.Store(false)
+		if it.vacate && a.snapshots.Vacate(a.applied) || it.asked || a.snapshots.Due(a.applied) {
+			a.snapshot()
+		}
+	case itemStatus:
+		if a.status.forget(it.status) {
+			it.status.fn(a.state())
+		}
+	default:
+		panic(fmt.Sprintf("BUG: engine: apply item of kind %d", it.kind))
+	}
+}
+
+// slot executes a chosen slot.
+func (a *Applier) slot(it *item) {
+	c, size := &it.chosen, int64(it.chosen.Frame.Len())
+	a.shared.backlog.Sub(size)
+	if c.Slot <= a.applied {
+		// A snapshot that includes this slot was restored while the slot was waiting in the queue.
+		c.Frame.Release()
+		if it.inflight != nil {
+			a.requests.FailInflight(it.inflight, wire.StatusUnknown)
+		}
+		return
+	}
+	if c.Slot != a.applied+1 {
+		panic(fmt.Sprintf("BUG: engine: slot %d handed to the applier after slot %d", c.Slot, a.applied))
+	}
+	var waiters []request.Completion
+	if it.inflight != nil {
+		waiters, a.epoch = it.inflight.Waiters, it.inflight.Ballot
+	}
+	a.execute(c.Slot, c.Value, waiters)
+	if c.Value.IsMembers() || len(a.members) > 1 {
+		a.members = a.members.After(c.Slot, c.Value, a.c.Alpha)
+	}
+	c.Frame.Release()
+	a.applied, a.ballot = c.Slot, c.Ballot
+	a.published()
+	a.sampleHash()
+	a.Count.Slots.Inc()
+	if it.inflight != nil {
+		a.c.Latency.Record(a.host.Now() - it.inflight.Learned)
+		request.PutInflight(it.inflight)
+	}
+	if len(a.waiting) > 0 {
+		a.answerWaiting()
+	}
+	if a.snapshots.Applied(c.Slot, size) {
+		a.snapshot()
+	}
+}
+
+// published makes the applied slot and the command and session counts visible to other goroutines.
+func (a *Applier) published() {
+	a.shared.commands.Store(a.sessions.Commands)
+	a.shared.sessions.Store(int64(a.sessions.Len()))
+	a.shared.applied.Store(uint64(a.applied))
+}
+
+// execute passes the new blocks of a batch to the state machine, skips duplicates, and replies to every block.
+func (a *Applier) execute(slot wire.Slot, batch wire.Batch, waiters []request.Completion) {
+	if batch.IsNoop() || batch.IsMembers() {
+		a.Count.Noops.Inc()
+		if waiters != nil {
+			panic(fmt.Sprintf("BUG: engine: waiters for the no-op in slot %d", slot))
+		}
+		return
+	}
+	if batch.Compressed() {
+		buf := wire.Get(batch.RawLen())
+		defer buf.Release()
+		plain, err := batch.Plain(buf)
+		if err != nil {
+			// Every replica sees the same malformed bytes, so every replica skips this slot.
+			a.Count.Malformed.Inc()
+			a.Skips.addSlot(slot)
+			for _, w := range waiters {
+				a.requests.Refuse(w, wire.StatusInvalid)
+			}
+			return
+		}
+		batch = plain
+	}
+	if waiters != nil && len(waiters) != batch.BlockCount() {
+		panic(fmt.Sprintf("BUG: engine: %d waiters for the %d blocks of slot %d", len(waiters),
+			batch.BlockCount(), slot))
+	}
+	r := &a.run
+	r.slot, r.waiters, r.payload = slot, waiters, batch.Payload()
+	at, i := 0, 0
+	for it := batch.Blocks(); ; i++ {
+		blk, ok := it.Next()
+		if !ok {
+			break
+		}
+		a.block(i, blk, at)
+		at += len(blk.Bytes())
+	}
+	a.flush()
+	r.waiters, r.payload = nil, nil
+	a.Count.Blocks.Add(uint64(i))
+}
+
+// block handles block i of the batch, which starts at byte offset at in the payload. A new block is queued in a.run for
+// the next Apply call. A duplicate or rejected block is answered without being executed.
+func (a *Applier) block(i int, blk wire.Block, at int) {
+	id := blk.Session()
+	switch {
+	case blk.Count() == 0:
+		a.flush()
+		a.openOrClose(i, blk)
+		return
+	case id == 0:
+		a.join(i, blk, at)
+		return
+	}
+	v, kept, refused := a.sessions.Admit(blk, a.run.slot, i)
+	if v == session.Fresh {
+		a.join(i, blk, at)
+		return
+	}
+	// One Apply call takes only adjacent blocks. This block is skipped, so execute the blocks queued before it now.
+	if len(a.run.blocks) > 0 {
+		a.flush()
+		// Check the block again, because it may be a retry of one of the blocks that were just executed.
+		v, kept, refused = a.sessions.Admit(blk, a.run.slot, i)
+	}
+	a.Skips.add(a.run.slot, uint32(i))
+	r := a.reply(blk)
+	switch v {
+	case session.Repeat:
+		a.Count.Repeats.Inc()
+		kept.Fill(r)
+	case session.Refused:
+		a.Count.Refused.Inc()
+		r.Status, r.Slot, r.Index = refused, a.run.slot, uint32(i)
+	default:
+		panic(fmt.Sprintf("BUG: engine: block %d of session %d judged %d after its run was executed",
+			blk.First(), id, v))
+	}
+	a.complete(i)
+}
+
+// openOrClose handles a block without commands. Such a block opens a session, closes one, or sets the cluster UUID.
+func (a *Applier) openOrClose(i int, blk wire.Block) {
+	r := a.reply(blk)
+	r.Slot, r.Index, r.Empty = a.run.slot, uint32(i), true
+	if blk.Session() == 0 {
+		a.openSession(r, blk)
+	} else if number, step := blk.Founding(); number != 0 {
+		a.applyUUID(UUID{number, step != wire.FoundingOpen}, step == wire.FoundingAnew)
+	} else if !a.sessions.Close(blk.Session()) {
+		r.Status = wire.StatusSessionGone
+	}
+	a.complete(i)
+}
+
+// join adds a block to a.run, the blocks queued for the next Apply call.
+func (a *Applier) join(i int, blk wire.Block, at int) {
+	r := &a.run
+	if len(r.blocks) == 0 {
+		r.start, r.index = at, i
+	}
+	r.end = at + len(blk.Bytes())
+	r.commands += blk.Count()
+	r.blocks = append(r.blocks, runBlock{blk.Session(), blk.First()})
+}
+
+// flush passes the blocks queued in a.run to the state machine and replies to their clients.
+func (a *Applier) flush() {
+	r := &a.run
+	if len(r.blocks) == 0 {
+		return
+	}
+	b := wire.Run(r.payload[r.start:r.end:r.end], len(r.blocks), r.commands)
+	a.replies.Reset(b)
+	a.enter(callApply)
+	a.sm.Apply(r.slot, b, &a.replies)
+	a.enter(callNone)
+	if plant.Is(plant.SlowApply) {
+		busyWait()
+	}
+	if plant.Is(plant.ThrottledApply) {
+		time.Sleep(time.Duration(r.commands) * 25 * time.Microsecond)
+	}
+	a.replies.finish(r.slot)
+	bytes := 0
+	for j, rb := range r.blocks {
+		bytes += a.replies.blocks[j].filled
+		if rb.session != 0 && j >= a.replies.evicted {
+			a.remember(j)
+		}
+		if r.waiters != nil {
+			a.answerBlock(j)
+		}
+	}
+	a.portion.Learn(r.commands, bytes)
+	if n := int64(a.portion.Commands()); n != a.shared.portion.Load() {
+		a.shared.portion.Store(n)
+	}
+	a.sessions.Commands += uint64(r.commands)
+	a.Count.Commands.Add(uint64(r.commands))
+	r.blocks, r.commands = r.blocks[:0], 0
+}
+
+// reply resets a.result to an empty reply for blk and returns the reply.
+func (a *Applier) reply(blk wire.Block) *wire.Reply {
+	a.result = request.Result{Reply: wire.Reply{Count: uint32(blk.Count()), Session: blk.Session(), First: blk.First()}}
+	return &a.result.Reply
+}
+
+// complete delivers a.result to the client waiting for block i, if there is one.
+func (a *Applier) complete(i int) {
+	if a.run.waiters != nil {
+		a.result.Epoch = a.epoch
+		if plant.Is(plant.RepliesSwapped) {
+			i = (i + 1) % len(a.run.waiters)
+		}
+		a.run.waiters[i].Complete(&a.result)
+	}
+}

@@ -1,0 +1,140 @@
+package apply
+
+import (
+	"bytes"
+	"log/slog"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/engine/internal/snapshotter"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// testHost is the surroundings of an applier under test. The embedded interface covers the calls that must not happen.
+type testHost struct {
+	Host
+	leaseHolds bool
+	confirmed  []*request.Query
+}
+
+func (*testHost) Now() int64                    { return 1 }
+func (*testHost) Schedule()                     {}
+func (*testHost) Record(int64)                  {}
+func (*testHost) Epoch() wire.Ballot            { return 0 }
+func (h *testHost) LeaseHolds(wire.Ballot) bool { return h.leaseHolds }
+func (h *testHost) Confirm(q *request.Query)    { h.confirmed = append(h.confirmed, q) }
+
+type keeperHost struct{ snapshotter.Host }
+
+func (keeperHost) Now() int64      { return 1 }
+func (keeperHost) LogBytes() int64 { return 0 }
+
+// counter is a state machine whose results and answers are the number of commands that it has executed.
+type counter struct {
+	StateMachine
+	n    byte
+	gate func() // if set, called at the start of Apply
+}
+
+func (m *counter) Apply(_ wire.Slot, b wire.Batch, out *Replies) {
+	if m.gate != nil {
+		m.gate()
+	}
+	for range b.Commands() {
+		m.n++
+		out.Append([]byte{m.n})
+	}
+}
+
+func (m *counter) Query(dst, _ []byte) ([]byte, error) { return append(dst, m.n), nil }
+
+func newTestApplier(h *testHost, sm StateMachine) *Applier {
+	log := slog.New(slog.DiscardHandler)
+	return New(Config{
+		Requests: request.NewTracker(nil, 1<<20), Log: log, Latency: h,
+		Snapshots: snapshotter.New(snapshotter.Config{First: 1 << 30, Every: 1 << 30, EveryMax: 1 << 30, Log: log}, keeperHost{}),
+	}, h, sm)
+}
+
+// choose queues slot s, which holds one block with the given number of commands. The reply is stored in the result.
+func choose(t *testing.T, a *Applier, s wire.Slot, id wire.SessionID, commands int) *wire.Reply {
+	blk := wire.AppendBlockHeader(nil, id, 1, 0, commands, commands)
+	blk = append(blk, make([]byte, commands)...)
+	enc := make([]byte, wire.BatchHeaderSize)
+	wire.PutBatchHeader(enc, wire.BatchBlocks, wire.CompressNone, 1, commands, len(blk), len(blk))
+	frame := wire.GetCopy(append(enc, blk...))
+	value, err := wire.ParseBatch(frame.Bytes())
+	if err != nil {
+		t.Fatal(err)
+	}
+	reply, f := new(wire.Reply), request.GetInflight()
+	f.Waiters = append(f.Waiters, request.CompletionFunc(func(r *request.Result) {
+		*reply = r.Reply
+		reply.Results = bytes.Clone(r.Results)
+	}))
+	a.Chosen(paxos.Chosen{Slot: s, Value: value, Frame: frame}, f)
+	return reply
+}
+
+// answers records the answers to queries.
+type answers []byte
+
+func (l *answers) Answered(a *wire.Answer, _ string) { *l = append(*l, a.Body...) }
+
+// TestRetryIsExecutedOnce checks that a block that is chosen twice runs once, and that both clients get its result.
+func TestRetryIsExecutedOnce(t *testing.T) {
+	sm := &counter{}
+	a := newTestApplier(&testHost{}, sm)
+	opened := choose(t, a, 1, 0, 0)
+	a.Step()
+	first, retry := choose(t, a, 2, opened.Session, 1), choose(t, a, 3, opened.Session, 1)
+	a.Step()
+	if sm.n != 1 || !bytes.Equal(first.Results, []byte{1, 1}) || !bytes.Equal(retry.Results, first.Results) {
+		t.Errorf("%d commands executed; replies %+v and %+v", sm.n, first, retry)
+	}
+	if a.Applied() != 3 || a.Backlog() != 0 || len(a.Skips.Of(2, 2)[3]) != 1 {
+		t.Errorf("slot %d applied, backlog %d, skipped %v", a.Applied(), a.Backlog(), a.Skips.Of(2, 2))
+	}
+}
+
+// TestLeaseQuery checks that a lease read waits for its slot, and goes to a quorum if the lease has ended.
+func TestLeaseQuery(t *testing.T) {
+	for _, holds := range []bool{true, false} {
+		h := &testHost{leaseHolds: holds}
+		a := newTestApplier(h, &counter{})
+		var got answers
+		a.LeaseQuery(&request.Query{To: &got, From: 1})
+		a.Step()
+		choose(t, a, 1, 0, 7)
+		a.Step()
+		if holds != slices.Equal(got, answers{7}) || holds != (len(h.confirmed) == 0) || !holds && len(got) > 0 {
+			t.Errorf("lease holds: %v; answers %v, %d sent to a quorum", holds, got, len(h.confirmed))
+		}
+	}
+}
+
+// TestStateSkipsTheBacklog checks that a request for the state is answered between two slots once it has waited for a
+// while. An operator needs the status most when the state machine is far behind.
+func TestStateSkipsTheBacklog(t *testing.T) {
+	t.Parallel()
+	sm := &counter{}
+	a := newTestApplier(&testHost{}, sm)
+	for s := range wire.Slot(10) {
+		choose(t, a, s+1, 0, 1)
+	}
+	got := make(chan *State, 1)
+	sm.gate = func() {
+		sm.gate = nil
+		a.ReadState(func(st *State, _ string) { got <- st })
+		for !a.status.urgent.Load() && len(got) == 0 {
+			time.Sleep(time.Millisecond)
+		}
+	}
+	a.Step()
+	if st := <-got; st == nil || st.Applied != 1 {
+		t.Errorf("state %+v, want the one after slot 1", st)
+	}
+}

@@ -1,0 +1,260 @@
+package apply
+
+import (
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// answerWaiting answers the waiting queries whose slot has now been applied.
+func (a *Applier) answerWaiting() {
+	kept := a.waiting[:0]
+	for _, b := range a.waiting {
+		if b.Slot > a.applied {
+			kept = append(kept, b)
+			continue
+		}
+		a.answerReads(b)
+	}
+	clear(a.waiting[len(kept):])
+	a.waiting = kept
+}
+
+func (a *Applier) answerReads(b *request.ReadBatch) {
+	for _, q := range b.Queries {
+		if b.ByLease {
+			a.byLease(q)
+		} else {
+			a.answerQuery(q, b.Epoch)
+		}
+	}
+	request.PutReadBatch(b)
+}
+
+func (a *Applier) answerQuery(q *request.Query, epoch wire.Ballot) {
+	if a.expire(q) {
+		return
+	}
+	a.read(q)
+	a.finish(q, epoch)
+}
+
+// finish completes a query with the answer in a.out. The caller must have called a.read first.
+func (a *Applier) finish(q *request.Query, epoch wire.Ballot) {
+	a.Count.Queries.Add(uint64(max(q.Covered, 1)))
+	a.out.Epoch = epoch
+	q.Finish(a.requests, &a.out)
+	a.out.Body = nil
+}
+
+// expire fails q if its deadline has passed, and reports whether it did so.
+func (a *Applier) expire(q *request.Query) bool {
+	if q.Until == 0 || !q.Expired(a.host.Now()) {
+		return false
+	}
+	a.requests.Count.Expired.Inc()
+	q.Fail(a.requests, wire.StatusExpired)
+	return true
+}
+
+// read queries the state machine and stores the answer in a.out. The answer's body is valid until the next call.
+func (a *Applier) read(q *request.Query) {
+	q.Seal()
+	a.out = wire.Answer{Slot: a.applied}
+	if q.Barrier() {
+		q.Covered = q.Count
+		return
+	}
+	if q.Count > 0 {
+		a.readAll(q)
+		return
+	}
+	body, err := a.query(q.Req)
+	a.out.Status, a.out.Body = outcomeOf(body, err)
+}
+
+// outcomeOf converts the state machine's answer to the status and body sent to the client.
+func outcomeOf(body []byte, err error) (wire.Status, []byte) {
+	status := wire.StatusOK
+	if err != nil {
+		// Use Sprint instead of err.Error(), because Sprint recovers if the Error method panics.
+		status, body = wire.StatusInvalid, []byte(fmt.Sprint(err))
+	}
+	if len(body) > wire.QueryBytesMax { // error texts can be too large as well, e.g. if they quote the query
+		return wire.StatusTooLarge, nil
+	}
+	return status, body
+}
+
+const (
+	// readNanos limits the time spent on one block of queries, so that a thousand slow queries cannot hold up the work
+	// queued behind them. It is generous because a busy machine may deschedule the applier for a while.
+	readNanos = int64(50 * time.Millisecond)
+	// readChunk is the number of queries that the applier answers before it checks the time limit (readNanos) again. It
+	// is also the most queries passed to one Foreseer.Foresee call.
+	readChunk = 32
+)
+
+// readAll answers a block of queries, all from the same state. If that takes too long or the answers grow too large, it
+// answers only a prefix of the block (at least one query), and the client resends the rest.
+func (a *Applier) readAll(q *request.Query) {
+	a.answers, q.Covered = a.answers[:0], 0
+	q.ResetCauses()
+	reqs, begun := wire.Questions(q.Req, q.Count), int64(0)
+	for q.Covered < q.Count && len(a.answers) < wire.AnswersBytes {
+		if q.Covered > 0 {
+			now := a.host.Now()
+			if begun == 0 {
+				begun = now
+			}
+			if now-begun > readNanos {
+				break
+			}
+		}
+		n := 0
+		for ok := true; n < readChunk; n++ {
+			if a.coming[n], ok = reqs.Next(); !ok {
+				break
+			}
+		}
+		begin := q.Covered
+		foreseer, _ := a.sm.(Foreseer)
+		for q.Covered < begin+n && len(a.answers) < wire.AnswersBytes {
+			a.readSome(q, a.coming[q.Covered-begin:n], foreseer)
+			foreseer = nil
+		}
+	}
+	clear(a.coming[:]) // don't keep pointers into q's buffer
+	a.out.Body = a.answers
+	if cap(a.answers) > 2*wire.AnswersBytes { // don't keep an oversized buffer forever
+		a.answers = nil
+	}
+}
+
+var errMalformedQuery = errors.New("engine: malformed query")
+
+// readSome answers reqs in order. It stops early if the state machine panics or the answer buffer is full.
+func (a *Applier) readSome(q *request.Query, reqs [][]byte, foreseer Foreseer) {
+	a.enter(callQuery)
+	defer func() {
+		a.enter(callNone)
+		if err := a.survive(recover()); err != nil {
+			a.appendAnswer(q, nil, err)
+		}
+	}()
+	if foreseer != nil {
+		foreseer.Foresee(reqs)
+	}
+	for _, req := range reqs {
+		if req == nil {
+			a.appendAnswer(q, nil, errMalformedQuery)
+		} else {
+			body, err := a.sm.Query(a.answer[:0], req)
+			if err == nil && len(body) <= wire.QueryBytesMax { // appendAnswer, inlined for the common case
+				a.answers = wire.AppendAnswered(a.answers, wire.StatusOK, body)
+				q.Covered++
+			} else {
+				a.appendAnswer(q, body, err)
+			}
+			a.reuse(body)
+		}
+		if len(a.answers) >= wire.AnswersBytes {
+			return
+		}
+	}
+}
+
+// appendAnswer appends body, or err if it is not nil, as the answer to the first unanswered query in q.
+func (a *Applier) appendAnswer(q *request.Query, body []byte, err error) {
+	status, text := outcomeOf(body, err)
+	if err != nil {
+		q.AddCause(err)
+	}
+	a.answers = wire.AppendAnswered(a.answers, status, text)
+	q.Covered++
+}
+
+// reuse keeps an answer's buffer for the next query.
+func (a *Applier) reuse(body []byte) {
+	if body != nil && cap(body) <= 2*wire.QueryBytesMax { // don't keep an oversized buffer forever
+		a.answer = body[:0]
+	}
+}
+
+// panicLogPause is the minimum interval between logged panics. Without it, a client could flood the log with bad
+// queries.
+const panicLogPause = int64(time.Second)
+
+// query calls the state machine's Query method. A panic fails only this query, because queries don't modify the state
+// and so cannot corrupt it. If the node crashed instead, the client's retries would take down every node in turn.
+func (a *Applier) query(req []byte) (body []byte, err error) {
+	a.enter(callQuery)
+	defer func() {
+		a.enter(callNone)
+		if e := a.survive(recover()); e != nil {
+			body, err = nil, e
+		}
+	}()
+	body, err = a.sm.Query(a.answer[:0], req)
+	a.reuse(body)
+	return body, err
+}
+
+// survive logs the recovered panic value v and converts it to a query error. It returns nil if v is nil.
+func (a *Applier) survive(v any) error {
+	if v == nil {
+		return nil
+	}
+	a.panicked("Query", v)
+	return fmt.Errorf("%w in Query: %v", request.ErrQueryPanic, v)
+}
+
+// stateHash returns the state machine's hash if it implements Hasher. As with queries, a panic is logged and does not
+// stop the node.
+func (a *Applier) stateHash() (hash uint64, ok bool) {
+	h, ok := a.sm.(Hasher)
+	if !ok {
+		return 0, false
+	}
+	a.enter(callHash)
+	defer func() {
+		a.enter(callNone)
+		if v := recover(); v != nil {
+			a.panicked("StateHash", v)
+			hash, ok = 0, false
+		}
+	}()
+	return h.StateHash(), true
+}
+
+// panicked logs a recovered panic, at most once per panicLogPause.
+func (a *Applier) panicked(method string, v any) {
+	now := a.host.Now()
+	if a.panicAt != 0 && now-a.panicAt < panicLogPause {
+		return
+	}
+	a.panicAt = now
+	a.log.Error("the state machine panicked; the node keeps running", "method", method, "panic", fmt.Sprint(v),
+		"stack", string(debug.Stack()))
+}
+
+// byLease answers q from the local state if the leader's lease is still valid after the state has been read. Otherwise
+// it resubmits q as a read that a quorum must confirm. If q holds several queries, one lease check after the last of
+// them is enough.
+func (a *Applier) byLease(q *request.Query) {
+	if a.expire(q) {
+		return
+	}
+	a.read(q)
+	if !a.host.LeaseHolds(q.Ballot) {
+		a.Count.LeaseLapses.Inc()
+		a.host.Confirm(q)
+		return
+	}
+	a.Count.LeaseReads.Add(uint64(max(q.Covered, 1)))
+	a.finish(q, q.Ballot)
+}

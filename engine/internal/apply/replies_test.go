@@ -1,0 +1,96 @@
+package apply
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// testRun returns a batch with one block per argument. Each argument is the number of commands in its block.
+func testRun(counts ...int) wire.Batch {
+	var p []byte
+	total := 0
+	for i, n := range counts {
+		p = wire.AppendBlockHeader(p, 1, wire.Seq(1+i*100), 0, n, 2*n)
+		for range n {
+			p = wire.AppendCommand(p, []byte{'x'})
+		}
+		total += n
+	}
+	return wire.Run(p, len(counts), total)
+}
+
+// TestRepliesBlocks checks that results are assigned to the right blocks. They are matched only by count, so an
+// off-by-one error would give clients each other's results.
+func TestRepliesBlocks(t *testing.T) {
+	var o Replies
+	for range 2 { // the second pass reuses the buffer
+		o.Reset(testRun(2, 3, 1))
+		long := bytes.Repeat([]byte("r"), 300)
+		o.Append([]byte("a"))
+		o.AppendEmpty(2) // crosses a block boundary
+		o.Append(long)
+		o.Append(nil)
+		o.Append([]byte("z"))
+		o.finish(1)
+		want := [][]string{{"a", ""}, {"", string(long), ""}, {"z"}}
+		for i, w := range want {
+			results, count := o.Block(i)
+			if count != len(w) || o.allEmpty(i) {
+				t.Fatalf("block %d: %d results, empty %v", i, count, o.allEmpty(i))
+			}
+			r := wire.Reply{Count: uint32(count), Results: results}
+			it := r.Iter()
+			for j := range w {
+				if got, ok := it.Next(); !ok || string(got) != w[j] {
+					t.Fatalf("block %d result %d: %q", i, j, got)
+				}
+			}
+		}
+	}
+	o.Reset(testRun(4, 4))
+	o.AppendEmpty(8)
+	o.finish(1)
+	if !o.allEmpty(0) || !o.allEmpty(1) || o.Len() != 8 {
+		t.Error("empty results not seen as such")
+	}
+}
+
+// TestRepliesMiscounted checks that too many or too few results cause a panic instead of shifting all later results.
+func TestRepliesMiscounted(t *testing.T) {
+	mustPanic := func(want string, fn func()) {
+		t.Helper()
+		defer func() {
+			if p, _ := recover().(string); !strings.Contains(p, want) {
+				t.Errorf("panic %q, want %q", p, want)
+			}
+		}()
+		fn()
+	}
+	var o Replies
+	o.Reset(testRun(2, 1))
+	o.AppendEmpty(3)
+	mustPanic("more results", func() { o.Append(nil) })
+	o.Reset(testRun(2, 1))
+	o.AppendEmpty(2)
+	mustPanic("gave 2 results for the 3", func() { o.finish(9) })
+}
+
+// TestRepliesAllocs checks that adding results does not allocate.
+func TestRepliesAllocs(t *testing.T) {
+	var o Replies
+	run := testRun(100, 100)
+	result := []byte("0123456789abcdef")
+	if n := testing.AllocsPerRun(100, func() {
+		o.Reset(run)
+		for range 100 {
+			o.Append(result)
+		}
+		o.AppendEmpty(100)
+		o.finish(1)
+	}); n != 0 {
+		t.Errorf("%v allocations per run of 200 commands", n)
+	}
+}

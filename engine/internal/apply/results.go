@@ -1,0 +1,81 @@
+package apply
+
+import (
+	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// The results of an Apply call are sent to the waiting clients, and are also stored in the clients' sessions to answer
+// retries. The engine limits the memory for both, because a state machine may return results of any size. A replica
+// that ran out of memory here would do so again after every restart, when it replays the same commands.
+
+// remember stores the results of block i of the current Apply call in the client's session, to answer retries.
+func (a *Applier) remember(i int) {
+	rb := &a.run.blocks[i]
+	results, _ := a.replies.Block(i)
+	if a.replies.blocks[i].cut {
+		results = nil
+	}
+	a.sessions.Executed(rb.session, rb.first, results, a.replies.allEmpty(i))
+}
+
+// keep implements resultKeeper. If block i belongs to a session, keep moves its results to the session table and
+// returns false. Otherwise it returns true if a local client is waiting for the results.
+func (a *Applier) keep(i int) bool {
+	if a.run.blocks[i].session != 0 {
+		a.remember(i)
+		return false
+	}
+	return a.run.waiters != nil
+}
+
+// fits implements resultKeeper. If block i belongs to a session, the decision depends only on the size of that block's
+// results. The results stored in a session are replicated state, so the decision must not depend on anything local,
+// such as free buffer space.
+func (a *Applier) fits(i int, size, total int) bool {
+	switch {
+	case a.run.blocks[i].session != 0:
+		return int64(size) <= a.sessions.ReplyMax()
+	case a.run.waiters == nil:
+		return false
+	}
+	return total <= a.replies.max
+}
+
+// answerBlock sends the results of block i of the current Apply call to the waiting client.
+func (a *Applier) answerBlock(i int) {
+	r, rb := &a.run, &a.run.blocks[i]
+	results, count := a.replies.Block(i)
+	a.result = request.Result{Reply: wire.Reply{
+		Slot: r.slot, Index: uint32(r.index + i), Count: uint32(count), Session: rb.session, First: rb.first,
+	}}
+	m := &a.replies.blocks[i]
+	_, single := r.waiters[r.index+i].(*request.Gathered)
+	switch {
+	case m.filled == 0:
+		a.result.Empty = true
+	case m.gone:
+		a.recall(rb)
+	case single:
+		a.result.Results = results // a block of Group.Go commands; Gathered.Complete detects dropped results
+	case m.cut || len(results) > wire.SessionReplyBytesMax:
+		// The block was executed, but its results are too large to send. A retry also gets StatusUnknown.
+		a.result.Status = wire.StatusUnknown
+	default:
+		a.result.Results = results
+	}
+	a.complete(r.index + i)
+}
+
+// recall fills in the reply for a block whose results were moved from the Replies buffer to the session table. If the
+// table no longer has the results, the reply's status is StatusUnknown.
+func (a *Applier) recall(rb *runBlock) {
+	a.result.Status = wire.StatusUnknown
+	if b := a.sessions.Find(rb.session, rb.first); b != nil {
+		b.Fill(&a.result.Reply)
+	}
+}
+
+// slotResultBytes is the total size of results that the engine aims for when it decides how many Group.Go commands to
+// put in one slot. It is well below ResultsBytesMax, the size at which results are dropped.
+const slotResultBytes = ResultsBytesMax / 3

@@ -1,0 +1,60 @@
+package apply
+
+import (
+	"go.uber.org/atomic"
+
+	"github.com/paxbench/paxbench/engine/internal/aligned"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// shared holds the state that other goroutines read or set. The applier writes each field, unless noted otherwise.
+type shared struct {
+	applied   aligned.Uint64           // last applied slot
+	installed aligned.Uint64           // slot of the last restored snapshot; stored before applied
+	restored  atomic.Pointer[Restored] // the last restored snapshot; stored before installed
+	commands  aligned.Uint64           // commands executed up to the applied slot
+	sessions  aligned.Int64            // open sessions
+	portion   aligned.Int64            // see Portion
+	backlog   aligned.Int64            // see Backlog; increased by Chosen
+
+	uuidConfirmed atomic.Bool
+	wantApplied   atomic.Bool // set by ReportProgress
+	snapAsked     atomic.Bool // an itemSnapshot is in the mailbox; set by the caller that queues it
+	dropQueued    atomic.Bool // set by DropQueued
+}
+
+// Applied returns the last applied slot.
+func (a *Applier) Applied() wire.Slot { return wire.Slot(a.shared.applied.Load()) }
+
+// Installed returns the last snapshot that Restore has restored, or nil if its slot is not later than the given one. The
+// snapshot is visible here before Applied reaches its slot.
+func (a *Applier) Installed(after wire.Slot) *Restored {
+	if wire.Slot(a.shared.installed.Load()) <= after {
+		return nil
+	}
+	return a.shared.restored.Load()
+}
+
+// Commands returns the number of commands executed up to the applied slot.
+func (a *Applier) Commands() uint64 { return a.shared.commands.Load() }
+
+// Sessions returns the number of open sessions.
+func (a *Applier) Sessions() int { return int(a.shared.sessions.Load()) }
+
+// Portion returns how many single commands to put in one slot, so that their results stay within ResultsBytesMax.
+func (a *Applier) Portion() int { return int(a.shared.portion.Load()) }
+
+// Backlog returns the total size of the chosen slots that are waiting to be applied.
+func (a *Applier) Backlog() int64 { return a.shared.backlog.Load() }
+
+// UUIDConfirmed reports whether the log records that every member has stored the cluster UUID.
+func (a *Applier) UUIDConfirmed() bool { return a.shared.uuidConfirmed.Load() }
+
+// ReportProgress requests one call to Host.Progressed, at the end of the current or the next Step.
+func (a *Applier) ReportProgress() { a.shared.wantApplied.Store(true) }
+
+// Turn returns a number that changes with each item that the applier handles, or 0 if it is idle.
+func (a *Applier) Turn() uint32 { return a.turn.Load() }
+
+// Busy reports whether the applier has work.
+func (a *Applier) Busy() bool { return a.turn.Load() != 0 || a.Backlog() > 0 }

@@ -1,0 +1,168 @@
+package apply
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+
+	"go.uber.org/atomic"
+
+	"github.com/paxbench/paxbench/engine/internal/session"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/wire"
+	"github.com/paxbench/paxbench/wire/plant"
+)
+
+// Snapshot asks the applier to take a snapshot, even if none is due.
+func (a *Applier) Snapshot() { a.put(item{kind: itemSnapshot, asked: true}) }
+
+// Vacate asks the applier to take a snapshot and then discard the group's entire log, so that old log segments can be
+// deleted. It returns false if an earlier snapshot request is still queued.
+func (a *Applier) Vacate() bool {
+	if a.shared.snapAsked.Swap(true) {
+		return false
+	}
+	a.put(item{kind: itemSnapshot, vacate: true})
+	return true
+}
+
+// RetrySnapshot asks the applier to check for an overdue snapshot, which it otherwise does only after applying a slot.
+func (a *Applier) RetrySnapshot(logBytes int64, applied wire.Slot) {
+	if a.snapshots.Overdue(logBytes, applied) && !a.shared.snapAsked.Swap(true) {
+		a.put(item{kind: itemSnapshot})
+	}
+}
+
+// Restore asks the applier to replace its state with a snapshot from a peer. The channel receives the result.
+func (a *Applier) Restore(f *snapshot.File) <-chan error {
+	done := make(chan error, 1)
+	a.put(item{kind: itemRestore, file: f, done: done})
+	return done
+}
+
+// Load restores a snapshot at startup, before the first Step, and returns the configurations in it. Installed does not
+// report the snapshot, because the Paxos core is created from it.
+func (a *Applier) Load(f *snapshot.File) (paxos.Memberships, error) {
+	err := a.restore(f)
+	a.shared.installed.Store(0)
+	return a.members, err
+}
+
+// BackupSlot returns the slot of the loaded snapshot if it came from restoring a backup on several nodes, and otherwise
+// 0. Such a snapshot is recognized by having no ballot and no cluster UUID. Call BackupSlot before the first Step.
+func (a *Applier) BackupSlot() wire.Slot {
+	if a.ballot != 0 || a.uuid.Number != 0 {
+		return 0
+	}
+	return a.applied
+}
+
+// snapshot captures a point-in-time view of the state and writes it in the background while the applier continues.
+func (a *Applier) snapshot() {
+	if a.c.Snapshotting.Inc() > SnapshotsAtOnce {
+		a.c.Snapshotting.Dec()
+		return // the snapshot is attempted again after the next slot, or by RetrySnapshot
+	}
+	j := a.snapshots.Begin()
+	if j == nil {
+		a.c.Snapshotting.Dec()
+		return
+	}
+	a.enter(callSnapshot)
+	view, err := a.sm.Snapshot()
+	a.enter(callNone)
+	if err != nil {
+		a.c.Snapshotting.Dec()
+		j.Failed(a.applied, fmt.Errorf("StateMachine.Snapshot: %w", err))
+		return
+	}
+	j.Write(a.applied, a.ballot, &frozen{AppendMembers(nil, a.members, a.uuid), a.sessions.View(), view, a.c.Snapshotting})
+}
+
+// SnapshotsAtOnce limits how many groups write a snapshot concurrently. Each write needs a file descriptor, and state
+// that changes during the write is held in memory twice.
+const SnapshotsAtOnce = 4
+
+// frozen holds the sections of a snapshot in file order. It implements snapshotter.Body.
+type frozen struct {
+	members  []byte
+	sessions *session.View
+	state    Snapshot
+	writing  *atomic.Int32 // see Config.Snapshotting
+}
+
+func (f *frozen) Encode(w io.Writer) error {
+	if _, err := w.Write(f.members); err != nil {
+		return err
+	}
+	if err := f.sessions.Encode(w); err != nil {
+		return err
+	}
+	_, err := f.state.WriteTo(w)
+	return err
+}
+
+func (f *frozen) Release() {
+	f.state.Release()
+	f.sessions.Release()
+	f.writing.Dec()
+}
+
+// restore replaces the state and the sessions with the contents of a snapshot. After an error, neither may be used.
+func (a *Applier) restore(f *snapshot.File) error {
+	if f.Meta.Slot <= a.applied && !plant.Is(plant.StaleSnapshotInstalled) {
+		return nil // this replica has already applied the snapshot's slot
+	}
+	body, err := a.snapshots.Open(f)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	src := bufio.NewReaderSize(body, 1<<16)
+	members, uuid, err := ReadMembers(src)
+	if err != nil {
+		return fmt.Errorf("%s: %w", f.Path, err)
+	}
+	sessions, err := session.Decode(src, a.c.Sessions)
+	if err != nil {
+		return fmt.Errorf("%s: %w", f.Path, err)
+	}
+	if plant.Is(plant.SessionsNotInSnapshot) {
+		sessions.Release()
+		sessions = session.New(a.c.Sessions)
+	}
+	a.sessions.Release()
+	a.sessions = sessions
+	a.enter(callRestore)
+	err = a.sm.Restore(src)
+	a.enter(callNone)
+	if err != nil {
+		return fmt.Errorf("engine: the state machine failed to restore %s: %w", f.Path, err)
+	}
+	// Read the rest of the file, in case the state machine did not. The checksum is verified only at the end of the
+	// file.
+	if _, err := io.Copy(io.Discard, src); err != nil {
+		return err
+	}
+	members = a.host.OwnMembers(members)
+	a.applied, a.ballot, a.members = f.Meta.Slot, f.Meta.Ballot, members
+	if uuid.Number != 0 {
+		a.applyUUID(uuid, false)
+	}
+	a.snapshots.Restored(a.applied, f.Size)
+	// Keep the stores in this order: restored, installed, then applied (in a.published). The event loop loads them in
+	// the reverse order.
+	a.shared.restored.Store(&Restored{a.applied, members})
+	a.shared.installed.Store(uint64(a.applied))
+	a.published()
+	a.host.Progressed()
+	a.answerWaiting()
+	return nil
+}
+
+// Restored describes the most recently restored snapshot. The applier publishes it for the loop.
+type Restored struct {
+	Slot    wire.Slot
+	Members paxos.Memberships
+}

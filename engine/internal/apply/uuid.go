@@ -1,0 +1,72 @@
+package apply
+
+import (
+	"github.com/paxbench/paxbench/engine/internal/session"
+	"github.com/paxbench/paxbench/wire"
+	"github.com/paxbench/paxbench/wire/plant"
+)
+
+// UUID is the cluster UUID according to a group's log, as of the applied slot. It is part of the replicated
+// state.
+type UUID struct {
+	Number    uint64 // 0 until a UUID is chosen
+	Confirmed bool   // the UUID is confirmed: every member has stored it
+}
+
+// session returns the ID of the session opened by block i of slot s. Once every member has stored the cluster UUID
+// (f.Confirmed), the UUID is XORed into the ID. A client of an earlier cluster then cannot mistake one of this
+// cluster's sessions for its own.
+//
+// Before that, the UUID cannot be used: some members may run older builds that have none, and all members must compute
+// the same IDs. Clusters that never ran an older build mix a random salt into the ID during that time (see
+// SaltMark).
+func (f UUID) session(s wire.Slot, i int) wire.SessionID {
+	id := wire.NewSessionID(s, i)
+	if f.Confirmed && !plant.Is(plant.SessionsAlike) {
+		id ^= wire.SessionID(f.Number)
+	}
+	return max(id, 1)
+}
+
+// openSession opens the session that blk asks for, and adds its ID to the reply r.
+func (a *Applier) openSession(r *wire.Reply, blk wire.Block) {
+	id := a.uuid.session(r.Slot, int(r.Index))
+	if !plant.Is(plant.SessionsAlike) {
+		id ^= saltOf(blk)
+	}
+	for id == 0 || a.sessions.Has(id) { // the random salt can, very rarely, produce an ID that is in use
+		id++
+	}
+	a.sessions.Open(id)
+	r.Session, r.First = id, 0
+}
+
+// applyUUID applies the cluster UUID f, which was read from the log or a snapshot. Normally the first UUID applied
+// stays in effect, except that a confirmed UUID replaces an unconfirmed one. If newCluster is set, the data is being
+// recovered as a new cluster: f always takes effect, and all sessions of the old cluster end.
+func (a *Applier) applyUUID(f UUID, newCluster bool) {
+	switch {
+	case newCluster:
+		commands := a.sessions.Commands
+		a.sessions.Release()
+		a.sessions = session.New(a.c.Sessions)
+		a.sessions.Commands = commands
+	case a.uuid.Confirmed || a.uuid.Number != 0 && !f.Confirmed:
+		return
+	}
+	a.uuid = f
+	a.shared.uuidConfirmed.Store(f.Confirmed)
+	a.host.LearnedUUID(f, newCluster)
+}
+
+// SaltMark marks a session-opening block that carries a salt. It is stored as the block's first sequence number, and
+// the salt is stored in the Acked field.
+const SaltMark wire.Seq = 0x544c415342585000 // "\x00PXBSALT"
+
+// saltOf returns the salt of a block that opens a session, or 0 if it has none.
+func saltOf(blk wire.Block) wire.SessionID {
+	if blk.First() != SaltMark {
+		return 0
+	}
+	return wire.SessionID(blk.Acked())
+}

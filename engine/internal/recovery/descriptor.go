@@ -1,0 +1,168 @@
+package recovery
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/engine/wal/vfs"
+)
+
+// The descriptor holds the settings on which all nodes of a cluster must agree. This file compares it with the Config
+// at every start. Package identity compares it with the peers' descriptors.
+
+// compareDescriptor compares the Config with the data directory, before the log is opened. If they differ and the node
+// has never voted, the Config replaces the stored settings.
+func (l *Loader) compareDescriptor() (*identity.Agreement, error) {
+	c := &l.Settings
+	stored, err := identity.ReadDescriptor(c.DirFS(), c.Dir)
+	if err != nil {
+		return nil, err
+	}
+	a := &identity.Agreement{Dir: c.Dir, Own: c.descriptor(), Stored: stored, Reconnect: l.Host.Reconnect,
+		MarkLog: l.logMarker()}
+	was := stored.Descriptor
+	was[identity.Lease], was[identity.Groups] = "", "" // these may change; checkGroups enforces Config.GroupsFixed
+	id, hasLog := wal.Whose(c.FS, c.WALDir())
+	if hasLog {
+		if id.Cluster != c.Cluster || id.Node != c.Node {
+			return a, nil // the log belongs to another node or cluster, which opening it will report
+		}
+		// The log's identity records some of the settings too. Unlike the descriptor file, it exists for older builds
+		// as well.
+		logged := c.asLogged(id)
+		d := logged.descriptor()
+		was[identity.Mode], was[identity.Quorums] = d[identity.Mode], d[identity.Quorums]
+		was[identity.Auxiliary] = d[identity.Auxiliary]
+		if !logged.Join || !c.Join {
+			// Skip the members if a joined node is started without Join. Opening the log gives a clearer error for
+			// that.
+			was[identity.Members] = d[identity.Members]
+		}
+		if _, differs := was.Differs(a.Own); !differs {
+			c.loggedQuorums = &logged.Quorums
+		}
+	}
+	setting, differs := was.Differs(a.Own)
+	if !differs && (!hasLog || id.Protocol == c.protocol() && slices.Equal(id.Members, c.Nodes())) {
+		return a, nil
+	}
+	if a.Amended, err = l.amend(stored, hasLog); err != nil {
+		return nil, err
+	}
+	switch {
+	case a.Amended:
+		l.Log.Info("the settings have changed since the last start; accepted, because this node has never voted")
+		a.Stored = identity.Stored{}
+	case l.Rejoin && Examine(*c).Changed: // changing a setting would not help; Loader.rejoin reports the real problem
+	case differs:
+		why := fmt.Sprintf("this node has %v %s on disk, but is started with %s", setting, was[setting], a.Own[setting])
+		if setting == identity.Mode && hasLog {
+			why = fmt.Sprintf("this log was written by protocol %q, not by %q", was[setting], a.Own[setting])
+		}
+		remedy := "the setting cannot change any more, so correct " + setting.Source()
+		if setting == identity.Members && stored.Restored {
+			remedy = "if you are restoring a cluster of several nodes, empty this directory and run 'paxbench restore' " +
+				"with --node and --peers on every node; otherwise correct " + setting.Source()
+		}
+		return nil, &wal.IdentityError{Dir: c.Dir, Reason: why + ": " + remedy}
+	}
+	return a, nil // any remaining difference is in the log's identity, and opening the log reports it
+}
+
+// amend replaces the settings recorded in the log with those in the Config, and reports whether it did. That is allowed
+// only if the node has no data, and if the handshake is enabled so that its peers will check the new settings.
+func (l *Loader) amend(stored identity.Stored, hasLog bool) (bool, error) {
+	c := &l.Settings
+	switch {
+	case stored.Restored || len(snapshotGroups(c.SnapshotFS, c.SnapDir())) > 0:
+		return false, nil
+	case !hasLog:
+		return true, nil
+	case !l.Handshake || stored == identity.Stored{}:
+		return false, nil
+	}
+	err := wal.Amend(l.walConfig())
+	if errors.Is(err, wal.ErrHistory) || errors.As(err, new(*wal.CorruptError)) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// storeDescriptor brings the descriptor file up to date, once the log is open and the directory is locked.
+func (l *Loader) storeDescriptor(a *identity.Agreement) error {
+	c, was := &l.Settings, a.Stored
+	if l.Bootstrap { // the log is new, so any descriptor file belongs to an earlier log
+		a.Stored = identity.Stored{}
+	}
+	if (l.Bootstrap || a.Amended) && a.MarkLog != nil {
+		// Mark the log as unreadable by older builds. The first handshake undoes this if the cluster has ever run one.
+		if err := a.MarkLog(true); err != nil {
+			return err
+		}
+	}
+	a.Own.Fill(a.Stored.Descriptor, identity.Members, identity.StateMachine, identity.Origin)
+	if !c.Join {
+		a.Own.Fill(identity.Descriptor{identity.Origin: identity.NoOrigin}, identity.Origin)
+	}
+	if a.Own = a.Own.Normal(); a.Own[identity.Quorums] == identity.Majority {
+		// Use the default sizes, so that the quorums remain a majority on every node after a membership change.
+		l.SpelledQuorums, c.Quorums = c.Quorums, paxos.Quorums{}
+	}
+	// Two changes are stored only after a peer has confirmed them: a longer lease, and a state machine name that the
+	// directory did not have before. Until then, restarting the node is enough to correct a mistake.
+	now := a.Own
+	granted, _ := time.ParseDuration(a.Stored.Descriptor[identity.Lease])
+	if c.Lease > granted {
+		now[identity.Lease] = granted.String()
+	} else if c.Lease < granted && !l.Simulated {
+		l.Log.Info("the lease is shorter than at the last start: waiting until the old one has expired", "wait", granted)
+		time.Sleep(granted)
+	}
+	if !l.Bootstrap && !a.Amended {
+		now[identity.StateMachine] = a.Stored.Descriptor[identity.StateMachine]
+	}
+	a.Stored.Descriptor, l.Descriptor = now, a
+	if a.Stored == was {
+		return nil
+	}
+	if err := c.DirFS().MkdirAll(c.Dir); err != nil {
+		return fmt.Errorf("engine: make directory: %w", err)
+	}
+	err := a.Stored.Write(c.DirFS(), c.Dir)
+	if vfs.IsFull(err) && !l.Bootstrap && !a.Amended {
+		return nil // safe to skip: the log records the essential settings, and the next start tries again
+	}
+	return err
+}
+
+// writeOrigin marks a new data directory as restored from the data whose digest is origin. The state machine's name may
+// be empty. The node adds the other settings at its first start.
+func writeOrigin(dir string, origin uint64, stateMachine string) error {
+	if err := wal.RefuseOlderBuilds(vfs.OS(), (&Settings{Dir: dir}).WALDir(), true); err != nil {
+		return err
+	}
+	d := identity.Descriptor{identity.Origin: fmt.Sprintf("%016x", origin), identity.StateMachine: stateMachine}
+	return identity.Stored{Descriptor: d, Restored: true}.Write(vfs.OS(), dir)
+}
+
+// logMarker returns a function that adds or removes the mark that makes older builds refuse this node's log. The mark
+// must be in place before the log holds a session salt, which those builds would ignore. The function writes to disk
+// only if the mark changes. logMarker returns nil if the node never uses salts.
+func (l *Loader) logMarker() func(salted bool) error {
+	if !l.Handshake || l.Simulated {
+		return nil
+	}
+	var known, marked bool
+	return func(salted bool) (err error) {
+		if !known || marked != salted {
+			err = wal.RefuseOlderBuilds(l.DirFS(), l.WALDir(), salted)
+			known, marked = err == nil, salted
+		}
+		return err
+	}
+}

@@ -1,0 +1,277 @@
+package recovery
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+
+	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Host is the interface that a Loader needs from its node.
+type Host interface {
+	// Paxos returns the configuration of a group's core.
+	Paxos(g wire.GroupID) paxos.Config
+	// NewGroup creates the group with the configuration c, with an empty state machine.
+	NewGroup(c *paxos.Config) (Snapshots, Applier)
+	// RecoveryReason returns why the node's identity shows that it may have lost votes, or "".
+	RecoveryReason() string
+	// Reconnect repeats the handshakes with all members. It is called only after the node has started.
+	Reconnect()
+}
+
+// Snapshots is the part of snapshotter.Keeper that a Loader uses.
+type Snapshots interface {
+	Latest() (*snapshot.File, error)
+	Recovered(slot wire.Slot, intact bool) error
+}
+
+// Applier is the part of apply.Applier that a Loader uses.
+type Applier interface {
+	Load(f *snapshot.File) (paxos.Memberships, error)
+}
+
+// Loader opens a node's data directory. Fill in the inputs, call OpenLog, open the node's identity, and call Load.
+type Loader struct {
+	// These inputs are documented at engine.Config. OpenLog changes Bootstrap and Rejoin to the kind of start that it has
+	// chosen, and may change Quorums.
+	Settings
+	Bootstrap, Rejoin, Unattended, AcceptTornTail bool
+
+	Tuning    wal.Config // the log's configuration; the Loader fills in its location and identity
+	Handshake bool       // the transport performs the identity handshake
+	Simulated bool       // the node has no real clock and never meets older builds
+	Host      Host
+	Log       *slog.Logger
+
+	// OpenLog sets these fields.
+	Descriptor     *identity.Agreement
+	SpelledQuorums paxos.Quorums // explicit sizes that were replaced by the default because they equal a majority
+
+	log    *wal.Log
+	groups []loadedGroup
+}
+
+// MissingError is returned by Open when a group's log was trimmed past its newest valid snapshot. The slots in between
+// are lost on this node. The node refuses to start, because it would serve a state that never existed.
+type MissingError struct {
+	Group    wire.GroupID
+	Trimmed  wire.Slot // the log begins after this slot
+	Snapshot wire.Slot // slot of the newest valid snapshot, or 0 if there is none
+	Err      error     // why newer snapshots were rejected, or nil if there are none
+}
+
+func (e *MissingError) Error() string {
+	s := fmt.Sprintf("engine: group %d: the log was trimmed up to slot %d, the newest good snapshot holds slot %d: slots between are missing; bring the snapshot back",
+		e.Group, e.Trimmed, e.Snapshot)
+	if e.Err != nil {
+		s += ": " + e.Err.Error()
+	}
+	return s
+}
+
+// Unwrap returns e.Err.
+func (e *MissingError) Unwrap() error { return e.Err }
+
+// loadedGroup holds the state read from disk for one group, from which its core is built.
+type loadedGroup struct {
+	state   *paxos.State
+	members memberScan
+	slot    wire.Slot // slot of the loaded snapshot
+	trimmed wire.Slot // the log was trimmed up to this slot
+	refused error     // why newer snapshots were rejected
+}
+
+// Load creates the groups, restores each one's newest valid snapshot, and replays the log. It returns the groups'
+// acceptor states. After an error, it returns the states created so far, which the caller must release.
+func (l *Loader) Load() (states []*paxos.State, err error) {
+	err = l.load()
+	for _, g := range l.groups {
+		states = append(states, g.state)
+	}
+	return states, err
+}
+
+func (l *Loader) load() error {
+	for i := range l.Groups {
+		if err := l.loadSnapshot(wire.GroupID(i + 1)); err != nil {
+			return err
+		}
+	}
+	if err := l.replay(); err != nil {
+		return err
+	}
+	for i := range l.groups {
+		if r := &l.groups[i]; r.trimmed > r.slot && !l.IsAuxiliary() { // auxiliary nodes trim without snapshots
+			return &MissingError{Group: wire.GroupID(i + 1), Trimmed: r.trimmed, Snapshot: r.slot, Err: r.refused}
+		}
+	}
+	if l.log.Lost() && !l.IsAuxiliary() {
+		if err := relyOnSnapshots(l.log, l.groups); err != nil {
+			return err
+		}
+	}
+	if v := l.log.Verdict(); v.Torn {
+		l.Log.Warn("log recovered", "verdict", v.String())
+	}
+	if l.Rejoin {
+		if err := l.log.MarkSuspect(rejoinWhy); err != nil {
+			return err
+		}
+	}
+	if why := l.Host.RecoveryReason(); why != "" {
+		if err := l.log.MarkSuspect(why); err != nil {
+			return err
+		}
+	}
+	return l.applyRecoveryMark()
+}
+
+// loadSnapshot creates a group and restores its newest valid snapshot, if there is one.
+func (l *Loader) loadSnapshot(id wire.GroupID) error {
+	pc := l.Host.Paxos(id).WithDefaults()
+	snapshots, applier := l.Host.NewGroup(&pc)
+	var r loadedGroup
+	members := pc.Founding()
+	if l.IsAuxiliary() {
+		r.state = paxos.NewAuxiliaryState()
+		r.members.begin(members, 0)
+		l.groups = append(l.groups, r)
+		return nil
+	}
+	f, err := snapshots.Latest()
+	if newer := otherVersion(f, err); newer != nil {
+		return newer
+	}
+	var all *snapshot.AllRefusedError
+	switch {
+	case err == nil:
+		r.slot = f.Meta.Slot
+		r.refused = errors.Join(f.Refused...)
+		if members, err = applier.Load(f); err != nil {
+			return err
+		}
+	case errors.As(err, &all):
+		r.refused = err // not fatal if the log is complete; Loader.load checks whether it was trimmed
+	case !errors.Is(err, snapshot.ErrNone):
+		return err
+	}
+	if r.refused != nil {
+		l.Log.Warn("snapshots refused", "group", uint32(id), "slot", uint64(r.slot), "err", r.refused)
+	}
+	if err := snapshots.Recovered(r.slot, r.refused == nil); err != nil {
+		return err
+	}
+	r.state = paxos.NewState(r.slot)
+	if r.slot > 0 {
+		r.state.Members(members)
+	}
+	r.members.begin(members, r.slot)
+	l.groups = append(l.groups, r)
+	return nil
+}
+
+// applyRecoveryMark puts every group into recovery if the log is marked as possibly having lost records
+// (docs/faults.md, "Three rules behind this").
+func (l *Loader) applyRecoveryMark() error {
+	why := l.log.Suspect()
+	switch {
+	case why == "":
+		return nil
+	case l.log.Lost() && l.AcceptTornTail:
+		return errLostAccepted(why)
+	}
+	for _, g := range l.groups {
+		if l.AcceptTornTail {
+			g.state.Vouch()
+		} else {
+			g.state.Suspect(why)
+		}
+	}
+	return nil
+}
+
+// walConfig returns the log's configuration for the kind of start being attempted.
+func (l *Loader) walConfig() wal.Config {
+	wc := l.WAL(l.Tuning)
+	wc.Bootstrap = l.Bootstrap
+	return wc
+}
+
+// relyOnSnapshots is called when a lost log has been replaced by an empty one. For each group, it writes a trim record
+// that says that the log starts after the group's snapshot. If the snapshot is damaged later, that record makes the
+// node refuse to start. Without it, the node would vote in the snapshot's slots a second time.
+func relyOnSnapshots(log *wal.Log, recs []loadedGroup) error {
+	for i := range recs {
+		if r := &recs[i]; r.slot > r.trimmed {
+			if err := log.Trim(wire.GroupID(i+1), r.slot+1); err != nil {
+				return fmt.Errorf("engine: group %d: record that the log starts after the snapshot: %w", i+1, err)
+			}
+			r.trimmed = r.slot
+		}
+	}
+	return nil
+}
+
+// situation returns the node's Situation according to the snapshots and log records loaded so far.
+func (l *Loader) situation() Situation {
+	s := Situation{Node: l.Node, Whole: true}
+	for i := range l.groups {
+		s.addGroup(&l.groups[i].members, l.Host.Paxos(wire.GroupID(i+1)).WithDefaults())
+	}
+	return s
+}
+
+// checkFresh refuses to bootstrap a directory that still has snapshots, even if its log is gone.
+func (l *Loader) checkFresh() error {
+	if !l.Bootstrap {
+		return nil
+	}
+	for id := range l.Groups {
+		_, err := snapshot.Latest(l.SnapshotFS, l.SnapDir(), l.Cluster, wire.GroupID(id+1))
+		switch {
+		case err == nil, errors.As(err, new(*snapshot.AllRefusedError)):
+			return fmt.Errorf("engine: there are snapshots in %s: %w", l.SnapDir(), wal.ErrHistory)
+		case !errors.Is(err, snapshot.ErrNone) && !errors.Is(err, fs.ErrNotExist):
+			return err
+		}
+	}
+	return nil
+}
+
+// otherVersion returns an error if snapshot.Latest, whose results are f and err, skipped a snapshot because of its
+// format version. That snapshot is not damaged, so starting without it would lose data needlessly.
+func otherVersion(f *snapshot.File, err error) error {
+	if f != nil {
+		err = errors.Join(f.Refused...)
+	}
+	if errors.Is(err, snapshot.ErrVersion) {
+		return err
+	}
+	return nil
+}
+
+// replay loads the log's records into the groups' states. If it returns nil, all those records are durable (see
+// wal.Log.Replay).
+func (l *Loader) replay() error {
+	return l.log.Replay(func(rec *wire.Record) error {
+		if rec.Kind == wire.KindRecMembers {
+			return nil
+		}
+		if rec.Group == 0 || int64(rec.Group) > int64(len(l.groups)) {
+			return fmt.Errorf("engine: the log has records of group %d, this node is configured with %d groups",
+				rec.Group, len(l.groups))
+		}
+		r := &l.groups[rec.Group-1]
+		if rec.Kind == wire.KindRecTrim {
+			r.trimmed = max(r.trimmed, rec.Slot)
+		}
+		r.members.load(rec)
+		return r.state.Load(rec)
+	})
+}

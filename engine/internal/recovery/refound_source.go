@@ -1,0 +1,223 @@
+package recovery
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"syscall"
+
+	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// source is one of the old cluster's data directories, or a backup.
+type source struct {
+	dir      string
+	lock     io.Closer // nil if the directory is not locked
+	id       wal.Identity
+	stored   identity.Saved
+	settings identity.Descriptor
+	doubt    string // why this directory may lack votes, judging by its own contents; "" if no reason
+	voted    bool   // the log holds a vote or a learned value
+	states   map[wire.GroupID]*paxos.State
+	snaps    map[wire.GroupID]*snapshot.File
+}
+
+func newSource(dir string) *source {
+	return &source{dir: dir, states: map[wire.GroupID]*paxos.State{}, snaps: map[wire.GroupID]*snapshot.File{}}
+}
+
+func (s *source) close() error {
+	for _, st := range s.states {
+		st.Close()
+	}
+	if s.lock == nil {
+		return nil
+	}
+	return s.lock.Close()
+}
+
+// read locks and reads the data directory. It fails if a node is running on the directory.
+func (s *source) read() error {
+	if err := CheckFinished(s.dir); err != nil {
+		return err
+	}
+	c, fsys := Settings{Dir: s.dir}, vfs.OS()
+	lock, err := wal.Hold(fsys, c.WALDir())
+	switch {
+	case err == nil:
+		s.lock = lock
+	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS), errors.Is(err, fs.ErrNotExist):
+		// Continue without the lock. The directory is read-only, or it has no log, which is reported below.
+	default:
+		return fmt.Errorf("engine: %s: %w", s.dir, err)
+	}
+	rep, err := wal.InspectFS(fsys, c.WALDir(), nil)
+	if errors.Is(err, wal.ErrNotBootstrapped) || errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("engine: %s: %w", s.dir, ErrNoData)
+	}
+	if err != nil {
+		return fmt.Errorf("engine: %s cannot be read completely: %w", s.dir, err)
+	}
+	s.id = rep.Identity
+	s.stored, err = identity.ReadSaved(fsys, filepath.Join(s.dir, IdentityFile))
+	if errors.Is(err, identity.ErrDamaged) {
+		s.doubt = "its file " + IdentityFile + " is damaged"
+	} else if err != nil {
+		return err
+	}
+	if err := s.readSettings(); err != nil {
+		return err
+	}
+	if _, err := os.Stat(filepath.Join(s.dir, FenceFile)); err == nil {
+		s.doubt = "its node was stopped for running a second cluster, and the real cluster has other data"
+	}
+	s.doubt = cmp.Or(tailDoubt(&rep), rep.Suspect, s.stored.RecoveryReason, s.doubt)
+	if err := s.load(&c); err != nil {
+		return fmt.Errorf("engine: %s: %w", s.dir, err)
+	}
+	if s.stored.UUID == 0 {
+		return s.findUUID()
+	}
+	return nil
+}
+
+// readSettings sets s.settings from the log's identity and the descriptor file, which older builds do not write.
+func (s *source) readSettings() error {
+	file, err := identity.ReadDescriptor(vfs.OS(), s.dir)
+	logged := Settings{}.asLogged(s.id)
+	s.settings = logged.descriptor()
+	s.settings[identity.Groups] = strconv.Itoa(groupsOf(s.id.Protocol))
+	s.settings.Fill(file.Descriptor, identity.Members, identity.StateMachine, identity.Origin)
+	return err
+}
+
+// tailDoubt returns the reason why acknowledged records may be missing from the end of a log, or "".
+func tailDoubt(rep *wal.Report) string {
+	switch {
+	case rep.Verdict.Torn:
+		return fmt.Sprintf("the last write of its log is torn or damaged (%s, offset %d)",
+			filepath.Base(rep.Verdict.File), rep.Verdict.Offset)
+	case rep.Segments[len(rep.Segments)-1].Relaxed > 0:
+		return "its node acknowledged writes before it synced them, because the fsync policy was not always"
+	}
+	return ""
+}
+
+// load reads the snapshots and the log of all groups.
+func (s *source) load(c *Settings) error {
+	auxiliary := s.auxiliary()
+	for g := range snapshotGroups(nil, c.SnapDir()) {
+		if _, err := s.state(c, g); err != nil {
+			return err
+		}
+	}
+	_, err := wal.InspectFS(vfs.OS(), c.WALDir(), func(e *wal.Entry) error {
+		r := &e.Record
+		if r.Kind == wire.KindRecMembers {
+			return nil
+		}
+		st, err := s.state(c, r.Group)
+		if err != nil {
+			return err
+		}
+		switch f := s.snaps[r.Group]; {
+		case r.Kind == wire.KindRecPromise:
+		case r.Kind != wire.KindRecTrim, auxiliary:
+			s.voted = true
+		case r.Slot > 0 && f == nil:
+			return &MissingError{Group: r.Group, Trimmed: r.Slot}
+		case r.Slot > 0 && f.Meta.Slot < r.Slot:
+			return &MissingError{Group: r.Group, Trimmed: r.Slot, Snapshot: f.Meta.Slot, Err: errors.Join(f.Refused...)}
+		}
+		return st.Load(r)
+	})
+	return err
+}
+
+// state returns group g's acceptor state. The first call creates it from the group's newest snapshot.
+func (s *source) state(c *Settings, g wire.GroupID) (*paxos.State, error) {
+	if st := s.states[g]; st != nil {
+		return st, nil
+	}
+	if s.auxiliary() {
+		s.states[g] = paxos.NewAuxiliaryState()
+		return s.states[g], nil
+	}
+	switch f, err := snapshot.Latest(nil, c.SnapDir(), s.id.Cluster, g); {
+	case err == nil:
+		s.snaps[g], s.states[g] = f, paxos.NewState(f.Meta.Slot)
+	case errors.Is(err, snapshot.ErrNone), errors.Is(err, fs.ErrNotExist):
+		s.states[g] = paxos.NewState(0)
+	default:
+		return nil, err
+	}
+	return s.states[g], nil
+}
+
+// auxiliary reports whether the directory belongs to an auxiliary node.
+func (s *source) auxiliary() bool {
+	return slices.Contains(Settings{}.asLogged(s.id).Auxiliary, s.id.Node)
+}
+
+// eachChosen calls fn for each slot of group g, from first on, that the directory knows to be chosen.
+func (s *source) eachChosen(g wire.GroupID, first wire.Slot, fn func(wire.Slot, wire.Batch) error) error {
+	if s.states[g] == nil {
+		return nil
+	}
+	return paxos.Salvage(paxos.Config{}, first, []*paxos.State{s.states[g]}, func(at wire.Slot, v paxos.Salvaged) error {
+		if !v.Known {
+			return nil
+		}
+		return fn(at, v.Value)
+	})
+}
+
+// findUUID looks for a confirmed cluster UUID in group 1's snapshot and log. It is for a directory that was copied
+// without its identity file.
+func (s *source) findUUID() error {
+	if s.auxiliary() {
+		return nil
+	}
+	first := wire.Slot(1)
+	if f := s.snaps[1]; f != nil {
+		_, uuid, err := snapshotMembers(f)
+		if err != nil {
+			return err
+		}
+		first, s.stored.UUID, s.stored.Confirmed = f.Meta.Slot+1, uuid.Number, uuid.Confirmed
+	}
+	return s.eachChosen(1, first, func(_ wire.Slot, v wire.Batch) error {
+		if v.IsNoop() || v.IsMembers() {
+			return nil
+		}
+		if v.Compressed() {
+			buf := wire.Get(v.RawLen())
+			defer buf.Release()
+			var err error
+			if v, err = v.Plain(buf); err != nil {
+				return nil // the applier skips this slot too
+			}
+		}
+		for it := v.Blocks(); ; {
+			blk, ok := it.Next()
+			if !ok {
+				return nil
+			}
+			uuid, step := blk.Founding()
+			if step == wire.FoundingAnew || step == wire.FoundingClosed && !s.stored.Confirmed {
+				s.stored.UUID, s.stored.Confirmed = uuid, true
+			}
+		}
+	})
+}

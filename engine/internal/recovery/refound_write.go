@@ -1,0 +1,237 @@
+package recovery
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"path/filepath"
+
+	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/internal/session"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/newdir"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Write creates the new node's data directory, and writes nothing outside it. If Write is interrupted, Open refuses the
+// directory, and Write may be called for it again.
+//
+// Start the node without Bootstrap. Its Config.Members must be RefoundConfig.Members or, if that is empty, list only
+// the node itself.
+func (p *Refounding) Write() error {
+	stage, err := newdir.Begin(p.c.Dir)
+	if err != nil {
+		return fmt.Errorf("engine: %w", err)
+	}
+	defer stage.Close()
+	c := p.newConfig()
+	c.Dir = stage.Data()
+	if err := p.writeDir(&c); err != nil {
+		return err
+	}
+	if err := stage.Commit(); err != nil {
+		return fmt.Errorf("engine: %w", err)
+	}
+	return nil
+}
+
+// CheckFinished returns an error if Write has begun to fill dir, but has not finished.
+func CheckFinished(dir string) error {
+	if err := newdir.CheckFinished(dir); err != nil {
+		return fmt.Errorf("engine: %w", err)
+	}
+	return nil
+}
+
+// newConfig returns the settings of the new node that its data directory records.
+func (p *Refounding) newConfig() Settings {
+	c := Settings{
+		Node: p.Node, Cluster: p.Cluster, Members: p.c.Members, Mode: p.config().Mode, Quorums: p.Quorums,
+		Auxiliary: p.Auxiliary, Groups: len(p.Groups), GroupsFixed: p.Fixed > 1,
+	}
+	if len(c.Members) == 0 {
+		c.Members = map[wire.NodeID]string{p.Node: ""}
+	}
+	return c
+}
+
+// alone reports whether the new cluster has only one member.
+func (p *Refounding) alone() bool { return len(p.c.Members) <= 1 }
+
+// writeDir writes the new node's files to c.Dir.
+func (p *Refounding) writeDir(c *Settings) error {
+	if err := vfs.OS().MkdirAll(c.SnapDir()); err != nil {
+		return fmt.Errorf("engine: make directory: %w", err)
+	}
+	log, err := wal.Open(wal.Config{
+		Dir: c.WALDir(), Cluster: c.Cluster, Node: c.Node, Members: c.Nodes(), Protocol: c.protocol(),
+		Bootstrap: true, SegmentBytes: 4 << 20,
+	})
+	if err != nil {
+		return err
+	}
+	uuid := rand.Uint64() | wire.FoundingMin
+	if err := errors.Join(p.writeGroups(c, log, uuid), log.Close()); err != nil {
+		return err
+	}
+	if !p.alone() {
+		return writeOrigin(c.Dir, p.origin(), p.StateMachineName)
+	}
+	// Record the new UUID as the origin too. That tells nodes that join later to ignore the older UUIDs in the log.
+	return errors.Join(writeOrigin(c.Dir, uuid, p.StateMachineName),
+		identity.Create(vfs.OS(), filepath.Join(c.Dir, IdentityFile), uuid))
+}
+
+// writeGroups writes each group's snapshot and log. It writes uuid only for a single-node cluster. A larger cluster
+// chooses its UUID when it bootstraps (see PlanRestore).
+func (p *Refounding) writeGroups(c *Settings, log *wal.Log, uuid uint64) error {
+	if err := log.Replay(nil); err != nil || c.IsAuxiliary() {
+		return err
+	}
+	for i := range p.Groups {
+		g := &p.Groups[i]
+		if f := p.snapshot(g.Group); f != nil {
+			if err := p.writeSnapshot(c, f); err != nil {
+				return err
+			}
+			// The trim record makes the node refuse to start if the snapshot is lost.
+			if err := log.Trim(g.Group, g.Snapshot+1); err != nil {
+				return err
+			}
+		}
+		if p.alone() {
+			if err := p.writeLog(log, g, uuid); err != nil {
+				return err
+			}
+		}
+	}
+	_, err := log.Sync()
+	return err
+}
+
+// writeSnapshot copies the snapshot f to the new directory, replacing its membership with the new cluster's.
+//
+// For a single-node cluster, the snapshot keeps the old cluster UUID and the client sessions, because replaying the old
+// log needs them. The last entry of that log then replaces the UUID and closes the sessions. The members of a larger
+// cluster start without a log, so their snapshots must contain neither.
+func (p *Refounding) writeSnapshot(c *Settings, f *snapshot.File) error {
+	file, err := f.Open()
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	body := bufio.NewReaderSize(file, 1<<16)
+	_, uuid, err := apply.ReadMembers(body)
+	if err != nil {
+		return err
+	}
+	m := f.Meta
+	m.Cluster = c.Cluster
+	if !p.alone() {
+		uuid, m.Ballot = apply.UUID{}, 0
+	}
+	_, _, err = snapshot.Write(nil, c.SnapDir(), m, func(w io.Writer) error {
+		if _, err := w.Write(apply.AppendMembers(nil, c.Paxos(m.Group).Founding(), uuid)); err != nil {
+			return err
+		}
+		if !p.alone() {
+			if err := dropSessions(w, body); err != nil {
+				return err
+			}
+		}
+		_, err := io.Copy(w, body)
+		return err
+	})
+	return err
+}
+
+// dropSessions reads a session table from r, and writes it to w without its sessions.
+func dropSessions(w io.Writer, r io.Reader) error {
+	old, err := session.Decode(r, session.Limits{})
+	if err != nil {
+		return err
+	}
+	defer old.Release()
+	empty := session.New(session.Limits{})
+	empty.Commands = old.Commands
+	view := empty.View()
+	defer view.Release()
+	return view.Encode(w)
+}
+
+// refoundBytes is the amount of log written between syncs.
+const refoundBytes = 4 << 20
+
+// writeLog appends the slots after the group's snapshot as chosen values, followed by the block that sets the new
+// cluster UUID. The caller must sync the log.
+func (p *Refounding) writeLog(log *wal.Log, g *RefoundedGroup, number uint64) error {
+	var recs []wire.Record
+	size := 0
+	flush := func() error {
+		defer func() {
+			for _, r := range recs {
+				r.Frame.Release()
+			}
+			recs, size = recs[:0], 0
+		}()
+		_, err := log.Append(recs)
+		return err
+	}
+	top := wire.NewBallot(1, p.Node)
+	for _, st := range p.states(g.Group) {
+		if b := st.Promised(); b >= top {
+			top = wire.NewBallot(b.Counter()+1, p.Node)
+		}
+	}
+	learn := func(slot wire.Slot, b wire.Ballot, value wire.Batch) error {
+		m := wire.Message{Kind: wire.KindLearn, Group: g.Group, From: p.Node, Ballot: b, Slot: slot, Chosen: slot - 1,
+			Value: value}
+		f := m.Encode(p.Cluster)
+		recs = append(recs, wire.Record{Kind: wire.KindLearn, Group: g.Group, Ballot: b, Slot: slot, Chosen: slot - 1,
+			Frame: f})
+		if size += f.Len(); size < refoundBytes {
+			return nil
+		}
+		if err := flush(); err != nil {
+			return err
+		}
+		_, err := log.Sync()
+		return err
+	}
+	noop := emptyBatch()
+	err := paxos.Salvage(p.config(), g.Snapshot+1, p.states(g.Group), func(slot wire.Slot, v paxos.Salvaged) error {
+		if v.Ballot == 0 || v.Value.IsMembers() { // slots without a vote, and the old membership changes, become no-ops
+			return learn(slot, top, noop)
+		}
+		return learn(slot, v.Ballot, v.Value)
+	})
+	if err != nil {
+		return err
+	}
+	blk := wire.AppendFounding(nil, number, wire.FoundingAnew)
+	enc := make([]byte, wire.BatchHeaderSize, wire.BatchHeaderSize+len(blk))
+	wire.PutBatchHeader(enc, wire.BatchBlocks, wire.CompressNone, 1, 0, len(blk), len(blk))
+	value, err := wire.ParseBatch(append(enc, blk...))
+	if err != nil {
+		panic("BUG: engine: " + err.Error())
+	}
+	if err := learn(g.Last+1, top, value); err != nil {
+		return err
+	}
+	recs = append(recs, wire.PromiseRecord(p.Cluster, g.Group, p.Node, top, g.Last+1, nil))
+	return flush()
+}
+
+func emptyBatch() wire.Batch {
+	b, err := wire.ParseBatch(wire.AppendNoop(nil))
+	if err != nil {
+		panic("BUG: engine: " + err.Error())
+	}
+	return b
+}

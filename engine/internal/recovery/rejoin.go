@@ -1,0 +1,111 @@
+package recovery
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// rejoinWhy is the recovery reason used when Rejoin is set although the log is intact. The operator may know that the
+// directory is an outdated copy, which the node cannot detect locally.
+const rejoinWhy = "it was told to rejoin"
+
+// RejoinMinMembers is the size of the smallest cluster in which a node can recover from its peers.
+const RejoinMinMembers = 3
+
+// rejoin prepares the data directory for Config.Rejoin. If the log is incomplete or corrupt, it moves the log aside.
+func (l *Loader) rejoin() error {
+	wc := l.walConfig()
+	fsys := l.DirFS()
+	if err := identity.Check(fsys, filepath.Join(l.Dir, IdentityFile)); errors.Is(err, identity.ErrVersion) {
+		return err
+	}
+	for i := range l.Groups {
+		f, err := snapshot.Latest(l.SnapshotFS, l.SnapDir(), l.Cluster, wire.GroupID(i+1))
+		if newer := otherVersion(f, err); newer != nil {
+			return newer
+		}
+		if err != nil {
+			continue // unusableLog decides whether the missing snapshot matters
+		}
+		if _, err := SnapshotMembers(f); errors.Is(err, apply.ErrSnapshotVersion) {
+			return err
+		}
+	}
+	if s := Examine(l.Settings); s.Changed {
+		return fmt.Errorf("engine: Rejoin (--rejoin): %w: replace node %d with a new node "+
+			"whose id is higher than any used before (Group.ChangeMembers, 'paxbench members')",
+			ErrMembersChanged, l.Node)
+	}
+	why, err := l.unusableLog(&wc)
+	if err != nil || why == "" {
+		return err
+	}
+	l.Log.Warn("rejoin: moving the log aside", "reason", why)
+	if err := wal.Rejoin(wc, "its log was put aside: "+why); err != nil {
+		return err
+	}
+	return nil
+}
+
+// unusableLog returns the reason why the node cannot start from its log, or "" if it can. It returns an error for
+// problems that rejoining would not fix.
+func (l *Loader) unusableLog(wc *wal.Config) (why string, err error) {
+	fsys := l.DirFS()
+	trimmed := map[wire.GroupID]wire.Slot{}
+	_, err = wal.InspectFS(fsys, wc.Dir, func(e *wal.Entry) error {
+		if r := &e.Record; r.Kind == wire.KindRecTrim {
+			trimmed[r.Group] = max(trimmed[r.Group], r.Slot)
+		}
+		return nil
+	})
+	var version *wal.VersionError
+	var corrupt *wal.CorruptError
+	var identity *wal.IdentityError
+	switch {
+	case errors.As(err, &version):
+		return "", err
+	case errors.As(err, &corrupt), errors.As(err, &identity), errors.Is(err, wal.ErrNotBootstrapped),
+		errors.Is(err, fs.ErrNotExist):
+		return err.Error(), nil
+	case err != nil:
+		return "", err
+	}
+	for i := range l.Groups {
+		g := wire.GroupID(i + 1)
+		if trimmed[g] == 0 {
+			continue
+		}
+		missing := MissingError{Group: g, Trimmed: trimmed[g]}
+		f, err := snapshot.Latest(l.SnapshotFS, l.SnapDir(), l.Cluster, g)
+		if err == nil {
+			missing.Snapshot = f.Meta.Slot
+		} else {
+			missing.Err = err
+		}
+		if missing.Trimmed > missing.Snapshot {
+			return missing.Error(), nil
+		}
+	}
+	return "", nil
+}
+
+// ErrMembersChanged is returned by Open when Config.Rejoin is set but the membership has changed since bootstrap. The
+// node cannot recover its vote in that case and must be replaced.
+var ErrMembersChanged = errors.New("the membership has changed since bootstrap")
+
+// ErrLogLost is returned by Open when Config.AcceptTornTail is set after Config.Rejoin has moved the log aside. The
+// empty replacement log has certainly lost data, so the node must recover from its peers.
+var ErrLogLost = errors.New("AcceptTornTail (--accept-torn-tail) cannot be used on a log that is known to have lost data")
+
+func errLostAccepted(why string) error {
+	return fmt.Errorf("engine: %w (%s): start the node without it, so that it recovers from the other nodes",
+		ErrLogLost, why)
+}

@@ -1,0 +1,208 @@
+package recovery
+
+import (
+	"errors"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/wire"
+	"github.com/paxbench/paxbench/wire/plant"
+)
+
+// Situation describes a node's role in its cluster, according to its data directory. Use it to decide how a damaged log
+// can be repaired without losing acknowledged writes. Config.Members is not enough for that decision, because the
+// membership may have changed since bootstrap.
+type Situation struct {
+	Node    wire.NodeID
+	Members []wire.NodeID // current and pending voters in ascending order; empty if unknown
+	Changed bool          // the membership has changed since bootstrap, or this node joined later
+	Removed bool          // the node has been removed
+	Whole   bool          // the directory was fully readable; if not, membership changes may be missing
+
+	ReadReplica bool // the node is a read replica and has never voted
+}
+
+// Alone reports whether the node is certainly the only member, so that it has no peer to recover from.
+func (s Situation) Alone() bool {
+	return s.Whole && len(s.Members) == 1 && s.Members[0] == s.Node
+}
+
+// CanRejoin reports whether the node can recover its vote from its peers (see Config.Rejoin), assuming that a majority
+// of the cluster is intact.
+func (s Situation) CanRejoin() bool { return !s.Changed && len(s.Members) >= 3 }
+
+// CanBeReplaced reports whether the other members form a quorum without this node, so that they can replace it using
+// Group.ChangeMembers. It returns true if the members are unknown.
+func (s Situation) CanBeReplaced() bool {
+	return len(s.Members) == 0 || len(s.Members) >= 3 || !slices.Contains(s.Members, s.Node)
+}
+
+// Examine reads the data directory of a stopped node without changing it. The directory may be damaged. Config.Dir is
+// required. Node, Members and Join are used if the directory does not provide them.
+func Examine(c Settings) Situation {
+	groups := map[wire.GroupID]*memberScan{}
+	rep, err := wal.InspectFS(c.DirFS(), c.WALDir(), func(e *wal.Entry) error {
+		if g := e.Record.Group; g != 0 {
+			if groups[g] == nil {
+				groups[g] = &memberScan{}
+			}
+			groups[g].load(&e.Record)
+		}
+		return nil
+	})
+	s := Situation{Node: c.Node, Whole: err == nil}
+	if id := rep.Identity; id.Node != 0 {
+		s.Node, c.Node, c.Cluster = id.Node, id.Node, id.Cluster
+		c.Members = map[wire.NodeID]string{}
+		for _, n := range id.Members {
+			c.Members[n] = ""
+		}
+		c.Join = c.Join || slices.Contains(strings.Fields(id.Protocol), protocolJoined)
+	}
+	for id := range snapshotGroups(c.SnapshotFS, c.SnapDir()) {
+		if groups[id] == nil {
+			groups[id] = &memberScan{}
+		}
+	}
+	pc := c.Paxos(1).WithDefaults()
+	for id, g := range groups {
+		g.begin(pc.Founding(), 0)
+		f, err := snapshot.Latest(c.SnapshotFS, c.SnapDir(), c.Cluster, id)
+		if err == nil {
+			var h paxos.Memberships
+			if h, err = SnapshotMembers(f); err == nil {
+				g.begin(h, f.Meta.Slot)
+			}
+		}
+		s.Whole = s.Whole && (err == nil || errors.Is(err, snapshot.ErrNone) || errors.Is(err, fs.ErrNotExist))
+		s.addGroup(g, pc)
+	}
+	if len(groups) == 0 {
+		s.addGroup(&memberScan{known: pc.Founding()}, pc)
+	}
+	return s
+}
+
+// snapshotGroups returns the set of groups that have snapshots in dir.
+func snapshotGroups(fsys snapshot.FS, dir string) map[wire.GroupID]bool {
+	if fsys == nil {
+		fsys = snapshot.OS()
+	}
+	names, _ := fsys.List(dir)
+	groups := map[wire.GroupID]bool{}
+	for _, n := range names {
+		if g, _, ok := snapshot.ParseName(n); ok {
+			groups[g] = true
+		}
+	}
+	return groups
+}
+
+// SnapshotMembers returns the configurations stored in a snapshot.
+func SnapshotMembers(f *snapshot.File) (paxos.Memberships, error) {
+	body, err := f.Open()
+	if err != nil {
+		return nil, err
+	}
+	defer body.Close()
+	members, _, err := apply.ReadMembers(body)
+	return members, err
+}
+
+// addGroup merges one group's membership into s.
+func (s *Situation) addGroup(g *memberScan, c paxos.Config) {
+	known, open := g.members(c.Alpha)
+	if plant.Is(plant.FoundersAdvised) {
+		known, open = c.Founding(), nil
+	}
+	for _, m := range append(slices.Clone(known), open...) {
+		if len(m.Members) == 0 { // a joining node that has not learned the members yet
+			s.Whole = false
+		}
+		s.Changed = s.Changed || !c.Founded(&m)
+		for _, n := range m.Members {
+			if i, found := slices.BinarySearch(s.Members, n.Node); !found {
+				s.Members = slices.Insert(s.Members, i, n.Node)
+			}
+		}
+	}
+	now := known[len(known)-1]
+	voted := slices.Contains(s.Members, s.Node)
+	s.ReadReplica = !voted && now.HasReadReplica(s.Node)
+	// IDs only increase, so a non-member whose ID is at most now.Last counts as removed
+	s.Removed = now.Last >= s.Node && !voted && !s.ReadReplica
+}
+
+// memberScan reconstructs a group's membership changes from its log. The log records votes, and only rarely states
+// directly that a value was chosen.
+type memberScan struct {
+	known  paxos.Memberships // configurations from the snapshot, or the initial one
+	slot   wire.Slot         // the snapshot's slot
+	votes  map[wire.Slot]changeVote
+	chosen wire.Slot // highest slot up to which any record says that the log is chosen
+}
+
+// changeVote is the latest vote in a slot whose value is a membership change.
+type changeVote struct {
+	ballot wire.Ballot
+	value  wire.Batch
+	chosen bool
+}
+
+func (c *memberScan) begin(h paxos.Memberships, slot wire.Slot) { c.known, c.slot = h, slot }
+
+// load processes the next log record.
+func (c *memberScan) load(r *wire.Record) {
+	switch r.Kind {
+	case wire.KindAccept, wire.KindLearn, wire.KindRecVote:
+		value := wire.TrustedValue(r.Frame)
+		switch was := c.votes[r.Slot]; {
+		case was.chosen:
+		case value.IsMembers():
+			if c.votes == nil {
+				c.votes = map[wire.Slot]changeVote{}
+			}
+			value, _ = wire.ParseBatch(slices.Clone(value.Bytes())) // copy, because the frame is only borrowed
+			c.votes[r.Slot] = changeVote{r.Ballot, value, r.Kind == wire.KindLearn}
+		default:
+			delete(c.votes, r.Slot)
+		}
+	case wire.KindRecPromise:
+	default:
+		return
+	}
+	c.chosen = max(c.chosen, r.Chosen)
+	for s, v := range c.votes {
+		// Mark a vote as chosen by the same rule as paxos.State. The record r must say that the vote's slot is chosen,
+		// and r must either be a promise record or have the same ballot as the vote.
+		if s <= r.Chosen && (r.Kind == wire.KindRecPromise || r.Ballot == v.ballot) {
+			v.chosen = true
+			c.votes[s] = v
+		}
+	}
+}
+
+// members returns the configurations known to be chosen, and those that were voted for and may have been chosen.
+func (c *memberScan) members(alpha int) (known paxos.Memberships, open []wire.Membership) {
+	known = c.known
+	slots := make([]wire.Slot, 0, len(c.votes))
+	for s := range c.votes {
+		if s > c.slot {
+			slots = append(slots, s)
+		}
+	}
+	slices.Sort(slots)
+	for _, s := range slots {
+		if v := c.votes[s]; v.chosen {
+			known = known.After(s, v.value, alpha)
+		} else {
+			open = append(open, v.value.Membership())
+		}
+	}
+	return known.After(max(c.chosen, c.slot), wire.Batch{}, alpha), open
+}

@@ -1,0 +1,109 @@
+package replica
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/paxbench/paxbench/batching"
+	"github.com/paxbench/paxbench/engine/internal/aligned"
+	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/internal/commit"
+	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/engine/internal/snapshotter"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Host is the interface that a Loop needs from its node: the clocks, the network and the log. Its methods must not block.
+type Host interface {
+	Now() int64       // nanoseconds from any origin
+	LeaseTime() int64 // like Now, but keeps running while the machine is suspended
+
+	// Send sends a frame to a peer and takes over the reference to it.
+	Send(to wire.NodeID, f *wire.Buffer)
+	// RoundTrip returns the round-trip time to a peer, if it is known.
+	RoundTrip(to wire.NodeID) (time.Duration, bool)
+
+	// Submit passes work to the syncer, in the order of the calls.
+	Submit(w *commit.Work)
+	// SyncNanos returns the duration of the last write and sync, or 0 if commits don't wait for syncs.
+	SyncNanos() int64
+	// Refusal returns the status with which to reject clients while the log cannot be written, or else StatusOK.
+	Refusal() wire.Status
+
+	// Fail stops the node.
+	Fail(err error)
+}
+
+// Cluster is the node's knowledge of its peers and of its own identity, which all groups share.
+type Cluster interface {
+	// Addr returns the address at which clients reach a node, or "".
+	Addr(id wire.NodeID) string
+	// Contact passes a peer's address to the transport. If trial is set, the group is only testing the address.
+	Contact(id wire.NodeID, addr string, trial bool)
+
+	// CheckChange returns an error if a leader must not begin the membership change.
+	CheckChange(ch paxos.Change) error
+	// MembersChanged is called after new members have been published. was is nil on the first call.
+	MembersChanged(was, now *Members)
+
+	// Voted is called once, when the replica is first seen to have voted.
+	Voted()
+	// Recovering is called when the replica starts or finishes recovering its votes.
+	Recovering(bool)
+	// NextUUID returns the cluster UUID entry that a leader should propose now. The number is 0 if there is none.
+	NextUUID() (number uint64, step wire.FoundingStep)
+}
+
+// Monitor detects failed peers on behalf of a group, so that the group can quiesce when it is idle.
+type Monitor interface {
+	// Up returns the peers that are believed to be up.
+	Up() []wire.NodeID
+	// NeedsHeartbeats reports whether the group must stay active while this node leads it.
+	NeedsHeartbeats() bool
+	// SupportQuiescence reports whether all the given peers tolerate a leader that stops its heartbeats.
+	SupportQuiescence(peers []wire.NodeID) bool
+	// SetActive records whether the group needs ticks.
+	SetActive(bool)
+}
+
+// Config holds the settings and the collaborators of a Loop. Package engine documents the settings.
+type Config struct {
+	Group    wire.GroupID
+	Node     wire.NodeID
+	Join     bool
+	Mode     paxos.Mode
+	Tick     time.Duration
+	Lease    time.Duration
+	Window   int
+	Batching batching.Config
+
+	PeerItems, PeerBytes                 int
+	SyncBacklog, ApplyBacklog, TailBytes int64
+
+	Requests  *request.Tracker
+	Applier   *apply.Applier
+	Snapshots *snapshotter.Keeper
+
+	Log     *slog.Logger
+	Routine slog.Level // log level for leader changes
+	Stages  Stages
+	OnEvent func(paxos.Event) // if not nil, called for every state transition of the core
+}
+
+// Stages holds a recorder for the latency of each stage that the loop measures.
+type Stages struct {
+	Queue, Batch, WAL, Quorum, Learn interface{ Record(nanos int64) }
+}
+
+// Counters holds a loop's event counts.
+type Counters struct {
+	PeerFrames, PeerInvalid, PeerDropped, Reloaded aligned.Uint64
+	Elections, Losses, Engaged                     aligned.Uint64
+	Prepared, Reproposed, Holes, FillNanos         aligned.Uint64
+	RecoveriesStarted, RecoveriesDone              aligned.Uint64
+}
+
+// SnapshotRetryTicks is how often a group checks for an overdue snapshot when no slots are being applied. A snapshot
+// can be overdue because the last one failed, or was still being written when the log filled up.
+const SnapshotRetryTicks = 50

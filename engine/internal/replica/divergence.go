@@ -1,0 +1,39 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/paxbench/paxbench/engine/paxos"
+)
+
+// ErrDiverged stops a node that disagrees with other members about a chosen value. The usual cause is a fault that the
+// engine cannot tolerate, such as a member that voted from an outdated copy of its data directory (see docs/faults.md).
+var ErrDiverged = errors.New("the members' logs have diverged")
+
+// Step runs one iteration. If the core finds that the logs have diverged, it fails the node and returns false.
+// The output of that iteration is not dispatched, and the loop must shut down.
+func (l *Loop) Step(tick bool) (ok bool) {
+	defer func() {
+		if ok {
+			return
+		}
+		x := recover()
+		d, diverged := x.(*paxos.DivergenceError)
+		if !diverged && x != nil {
+			panic(x)
+		}
+		if diverged {
+			remedy := ""
+			if afresh := l.core.Afresh(); !strings.HasSuffix(d.Reason, afresh) {
+				remedy = "; if a majority of the members keeps running, " + afresh +
+					"; otherwise recover as a new cluster from the directory that has the right data ('paxbench refound')"
+			}
+			Discard(l.core.Output())
+			l.host.Fail(fmt.Errorf("engine: group %d: %w: %s%s", l.c.Group, ErrDiverged, d.Reason, remedy))
+		}
+	}()
+	l.Iterate(tick)
+	return true
+}

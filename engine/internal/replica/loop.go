@@ -1,0 +1,433 @@
+// Package replica runs the replication loop of one group. A Loop feeds the Paxos core with frames from peers, batches of
+// commands and ticks, and carries out the core's output:
+//
+//	peers, clients -> mailbox -> core -> messages to the network, records to the syncer, chosen slots to the applier
+//
+// The Loop has no goroutine of its own. A scheduler or the simulator calls it, one iteration at a time.
+package replica
+
+import (
+	"fmt"
+	"log/slog"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/paxbench/paxbench/batching"
+	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/engine/internal/snapshotter"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/wire"
+	"github.com/paxbench/paxbench/wire/plant"
+)
+
+// Loop owns a group's Paxos core and batcher. It never blocks, and hands all slow work to the syncer, the applier or
+// the transport. Each iteration handles every queued event, so under load more work shares one iteration, one write and
+// one fdatasync.
+//
+// The methods in events.go and shared.go are safe for concurrent use. All others belong to the goroutine that runs the
+// loop.
+type Loop struct {
+	Count Counters
+
+	c         Config
+	host      Host
+	cluster   Cluster
+	monitor   Monitor // nil if the group never quiesces
+	log       *slog.Logger
+	requests  *request.Tracker
+	applier   *apply.Applier
+	snapshots *snapshotter.Keeper
+
+	mailbox  *batching.Mailbox[event]
+	gatherer request.Gatherer
+	shared   shared
+	lease    Lease
+
+	core       *paxos.Replica
+	batcher    *batching.Batcher[request.Completion]
+	autoWindow batching.Window // limit on slots in flight, adapted to network and disk latency
+	events     []event
+	handled    int // number of events started so far; an iteration stops short of len(events) only on ErrDiverged
+	msg        wire.Message
+	now        int64 // nanotime at the start of the current iteration
+
+	// Invariant: inflights holds, in slot order, the batches proposed during the current leadership that are not yet
+	// known to be chosen.
+	inflights inflightQueue
+	leading   bool // this node accepts proposals
+
+	voted []voteTime // when this replica voted in each recent slot, indexed by slot modulo the length
+
+	filling   wire.Slot // after an election, the slots below this one must be chosen again; 0 once they are
+	fillSince int64     // nanotime at which this node won the election
+
+	ballot wire.Ballot // this node's ballot while it leads
+
+	// held is a batch that the core rejected as busy. It is proposed again before any other batch.
+	held         *wire.Buffer
+	heldInflight *request.Inflight
+
+	// missed is set if this replica was overloaded and dropped Accept or Learn messages, and has not yet told the Paxos
+	// core. missedBallot is the highest ballot among the dropped Accept messages, and missedSlot is the highest slot at
+	// that ballot. Both are zero if only Learn messages were dropped.
+	missed       bool
+	missedBallot wire.Ballot
+	missedSlot   wire.Slot
+
+	lossReports uint64 // number of eventVotesLost events handled so far; catches up with shared.lossReports
+	// lossReportsAtStart is the value of lossReports when this iteration began. If votes are reported lost after that,
+	// the syncer drops the messages that this iteration gave it.
+	lossReportsAtStart uint64
+
+	reloads reloads
+	watch   applierWatch
+
+	proposingUUID bool // a cluster UUID proposal is in flight
+
+	feeds     []*request.Feed     // waiting subscriber requests
+	changing  *changeRequest      // the membership change in progress, or nil
+	gathering bool                // Group.Go commands may be waiting in l.gatherer or l.gathered
+	gathered  []*request.Gathered // blocks of Group.Go commands that have not yet been given to the batcher
+
+	full      string // why clients are rejected with ErrLogFull, or empty
+	fullSince uint64 // tick at which the log became full, or 0 if it is not full
+
+	late   func(request.Completion)      // rejects an expired block
+	asked  []*request.Query              // queries received in the current iteration
+	reads  map[uint64]*request.ReadBatch // pending read index requests by token; bounded by Limits.ClientBytes
+	token  uint64
+	ticks  uint64
+	tickAt int64 // nanotime of the last tick
+
+	quiescent    bool  // the group is idle and gets no ticks until an event arrives (quiesce.go)
+	skippedUntil int64 // while the group is idle: the core knows of the ticks skipped up to this nanotime
+
+	durable   wire.LSN  // last value reported to the core
+	applied   wire.Slot // last value reported to the core
+	installed wire.Slot // last value reported to the core
+	trimmed   wire.Slot // last trim point sent to the syncer
+
+	backupSlot  wire.Slot // last slot restored from a backup; the slots up to it do not count as votes of this node
+	votedBefore bool      // the node's identity already records that it has voted
+}
+
+// New returns a loop that queues events until Start is called.
+func New(c Config, h Host, cluster Cluster, m Monitor) *Loop {
+	l := &Loop{
+		c: c, host: h, cluster: cluster, monitor: m, log: c.Log,
+		requests: c.Requests, applier: c.Applier, snapshots: c.Snapshots,
+		mailbox: batching.NewMailbox[event](c.PeerItems, c.PeerBytes), lease: Lease{clock: h},
+		batcher: batching.New[request.Completion](c.Batching), autoWindow: batching.NewWindow(c.Window),
+		inflights: newInflightQueue(c.Window), reads: make(map[uint64]*request.ReadBatch),
+		voted: make([]voteTime, 2*c.Window),
+	}
+	l.late = func(c request.Completion) {
+		l.requests.Count.Expired.Inc()
+		l.requests.Refuse(c, wire.StatusExpired)
+	}
+	return l
+}
+
+// Start gives the loop its Paxos core. The slots up to backupSlot came from a backup, and are not votes of this node.
+// The first iteration carries out the work that the core produced while loading the log.
+func (l *Loop) Start(core *paxos.Replica, backupSlot wire.Slot) {
+	l.core, l.backupSlot = core, backupSlot
+	l.publish(core.Status())
+	l.publishMembers(core.Memberships())
+}
+
+// Leading reports whether this node accepts proposals.
+func (l *Loop) Leading() bool { return l.leading }
+
+// Wait returns a channel that receives a token when events may be queued.
+func (l *Loop) Wait() <-chan struct{} { return l.mailbox.Wait() }
+
+// Deadline returns the time at which the oldest queued block's batch delay expires. The loop must run then even if no
+// event arrives.
+func (l *Loop) Deadline() (nanos int64, ok bool) {
+	if !l.leading || l.held != nil || l.inflights.len() >= l.window() || l.core.Yielding() || l.overloaded() {
+		return 0, false
+	}
+	return l.batcher.Deadline()
+}
+
+// Iterate runs one loop iteration: it handles all queued events and dispatches the core's output.
+func (l *Loop) Iterate(tick bool) {
+	l.events = l.mailbox.Swap(l.events)
+	l.now, l.lossReportsAtStart = l.host.Now(), l.lossReports
+	if l.quiescent {
+		l.reportSkippedTicks()
+	}
+	if l.c.Lease > 0 {
+		// read the clock after taking the events, so the time is later than their arrival
+		l.core.Clock(l.host.LeaseTime())
+	}
+	if l.applier.UUIDConfirmed() { // do this in every iteration, not on ticks, because an idle follower gets no ticks
+		l.core.Compare()
+	}
+	for l.handled = 0; l.handled < len(l.events); {
+		l.handled++
+		l.handle(&l.events[l.handled-1])
+	}
+	// The monitor sets tickDue and then wakes the loop, unless a wakeup event is already pending. So read tickDue only
+	// after the events have been handled. Otherwise the loop could miss a tick until its next wakeup.
+	tick = (l.shared.tickDue.Swap(false) || tick) && !l.quiescent
+	l.notices()
+	if tick {
+		l.noteLate()
+		l.checkApplier()
+		l.core.Tick()
+	}
+	l.pump()
+	l.askReads()
+	out := l.core.Output()
+	freed := len(out.Chosen)+len(out.Moved) > 0
+	l.publishLease()
+	l.noteMembers()
+	l.dispatch(out)
+	if freed && l.waits() && !plant.Is(plant.RoomUnnoticed) {
+		// Some in-flight slots have finished, so more batches may be proposed. Schedule another iteration for that
+		// instead of proposing now. The clients that are being answered will soon send more commands, which makes the
+		// next batch larger (see awaitBurst).
+		l.Nudge()
+	}
+	if tick {
+		l.reloads.tick()
+	}
+	l.feedAll()
+	l.evict()
+	if tick {
+		l.afterTick()
+	}
+	l.updateQuiescence(tick)
+}
+
+// afterTick does the periodic work at the end of an iteration that included a tick.
+func (l *Loop) afterTick() {
+	st := l.core.Status()
+	l.publish(st)
+	l.noteApplier(st.Behind, st.Hung)
+	l.shared.windowNow.Store(int64(l.window()))
+	l.ticks++
+	l.proposeUUID()
+	l.checkLogFull()
+	if l.ticks%roundTripTicks == 0 {
+		l.askRoundTrip(st.Leader)
+	}
+	if l.ticks%SnapshotRetryTicks == 0 {
+		l.applier.RetrySnapshot(st.LogBytes, st.Applied)
+	}
+}
+
+func (l *Loop) handle(e *event) {
+	switch e.kind {
+	case eventNudge:
+		l.shared.nudged.Store(false) // clear the flag before l.notices runs, so that any later change wakes the loop again
+	case eventFrame:
+		l.step(e.frame)
+	case eventPropose:
+		l.requests.Release(request.FrameCost(e.frame))
+		l.add(e)
+	case eventQuery:
+		if !l.leading {
+			e.query.Fail(l.requests, wire.StatusNotLeader)
+			return
+		}
+		if e.query.Expired(l.now) {
+			l.requests.Count.Expired.Inc()
+			e.query.Fail(l.requests, wire.StatusExpired)
+			return
+		}
+		if !plant.Is(plant.ReadJoinsEarlier) {
+			e.query.Seal()
+		}
+		l.asked = append(l.asked, e.query)
+	case eventGathered:
+		l.gathering = true
+	case eventFeed:
+		l.feeds = append(l.feeds, e.feed)
+	case eventGone:
+		l.core.PeerGone(e.peer)
+	case eventBack:
+		l.core.PeerBack(e.peer)
+	case eventChange:
+		l.change(e.change)
+	case eventTransfer:
+		l.transfer(e.peer, e.onTransfer)
+	case eventVotesLost:
+		l.lossReports++
+		l.core.Doubt(e.why)
+	case eventDismissed:
+		l.core.Dismiss()
+	case eventUUIDProposed:
+		l.proposingUUID = false
+	case eventTrim:
+		l.trim(e.slot)
+	case eventRead:
+		l.reloaded(e.read)
+	default:
+		panic(fmt.Sprintf("BUG: engine: event of kind %d", e.kind))
+	}
+}
+
+// step decodes a peer's frame and passes it to the core.
+func (l *Loop) step(f *wire.Buffer) {
+	defer f.Release()
+	if err := wire.DecodeMessage(f, &l.msg); err != nil {
+		l.Count.PeerInvalid.Inc()
+		return
+	}
+	if l.addsBacklog() && l.overloaded() && !l.next() {
+		l.Count.PeerDropped.Inc()
+		l.miss()
+		return
+	}
+	if s := l.core.Lacks(&l.msg); s != 0 {
+		l.park(f, s)
+		return
+	}
+	l.Count.PeerFrames.Inc()
+	l.core.Step(&l.msg)
+	l.msg = wire.Message{}
+}
+
+// addsBacklog reports whether l.msg would add work for the disk or the state machine. An overloaded group drops such
+// messages. It makes an exception for the value of the first slot that is not yet chosen (see Loop.next), because no
+// later slot can be applied without that value.
+func (l *Loop) addsBacklog() bool {
+	switch l.msg.Kind {
+	case wire.KindAccept, wire.KindLearn, wire.KindPrepare, wire.KindHealRequest:
+		return true
+	}
+	return false
+}
+
+// miss records that l.msg was dropped because of overload.
+func (l *Loop) miss() {
+	switch m := &l.msg; {
+	case m.Kind != wire.KindAccept && m.Kind != wire.KindLearn:
+		return // the sender retransmits these kinds by itself
+	case m.Kind == wire.KindAccept && m.Ballot > l.missedBallot:
+		l.missedBallot, l.missedSlot = m.Ballot, m.Slot
+	case m.Kind == wire.KindAccept && m.Ballot == l.missedBallot:
+		l.missedSlot = max(l.missedSlot, m.Slot)
+	}
+	l.missed = true
+}
+
+// next reports whether l.msg carries the value of the first slot after the chosen prefix.
+func (l *Loop) next() bool {
+	return (l.msg.Kind == wire.KindAccept || l.msg.Kind == wire.KindLearn) && l.msg.Slot == l.core.Status().Chosen+1
+}
+
+// notices tells the Paxos core which records the syncer has made durable and which slots the applier has applied.
+//
+// After a snapshot is installed, the core must learn of the snapshot before it learns that the snapshot's slot is
+// applied. The applier publishes them in that order, so this function loads them in the opposite order.
+func (l *Loop) notices() {
+	if lsn := wire.LSN(l.shared.durable.Load()); lsn > l.durable {
+		l.durable = lsn
+		l.core.Durable(lsn)
+	}
+	applied := l.applier.Applied()
+	if r := l.applier.Installed(l.installed); r != nil {
+		s := r.Slot
+		l.installed = s
+		l.core.Installed(s, r.Members)
+		l.applier.Skips.Trim(s)
+		l.trimLog(s)
+	}
+	if applied > l.applied {
+		l.applied = applied
+		l.core.Applied(applied)
+	}
+	if l.missed && !l.overloaded() {
+		l.core.Missed(l.missedBallot, l.missedSlot)
+		l.missed, l.missedBallot, l.missedSlot = false, 0, 0
+	}
+}
+
+// trim discards the slots up to s, which a durable local snapshot covers.
+func (l *Loop) trim(s wire.Slot) {
+	l.notices() // the core must first know that the snapshot's slot is applied
+	l.core.Trim(s)
+	l.applier.Skips.Trim(s)
+	l.trimLog(s)
+}
+
+// trimLog asks the syncer to trim the log up to s, after the work that is already queued.
+func (l *Loop) trimLog(s wire.Slot) {
+	if s <= l.trimmed {
+		return
+	}
+	l.trimmed = s
+	w := l.newWork()
+	w.Trim = s
+	l.host.Submit(w)
+}
+
+// Shutdown fails all pending requests and releases all buffers held by the loop.
+func (l *Loop) Shutdown() {
+	for _, e := range slices.Concat(l.events[l.handled:], l.mailbox.Close()) {
+		switch e.kind {
+		case eventFrame:
+			e.frame.Release()
+		case eventPropose:
+			e.frame.Release()
+			l.requests.Refuse(e.done, wire.StatusClosed)
+		case eventQuery:
+			e.query.Fail(l.requests, wire.StatusClosed)
+		case eventFeed:
+			l.feeds = append(l.feeds, e.feed)
+		case eventTransfer:
+			e.onTransfer(request.ErrClosed)
+		case eventChange:
+			e.change.done(request.ErrClosed)
+		case eventRead:
+			e.read.Release()
+		}
+	}
+	for _, p := range l.reloads.parked {
+		p.frame.Release()
+	}
+	l.changed(fmt.Errorf("%w: the node is closing", request.ErrUnknown))
+	l.failFeeds()
+	l.gatherer.Close()
+	for l.gathering = true; l.gathering; {
+		l.gather(math.MaxInt)
+	}
+	l.lost(wire.StatusUnknown, wire.StatusClosed)
+	for _, q := range l.asked {
+		q.Fail(l.requests, wire.StatusClosed)
+	}
+	for _, token := range slices.Sorted(maps.Keys(l.reads)) { // sorted, to keep simulations deterministic
+		l.reads[token].Fail(l.requests, wire.StatusClosed)
+	}
+	l.lease.publish(paxos.Lease{})
+	l.core.Resign("its node stops")
+	out := l.core.Output()
+	for _, m := range out.Messages {
+		if m.Gate == 0 { // messages that would have to wait for a sync are dropped
+			l.host.Send(m.To, m.Frame.Retain())
+		}
+	}
+	Discard(out)
+	l.publish(l.core.Status())
+	l.core.Close()
+	l.applier.Close()
+}
+
+// Discard releases the buffers of a core output that will not be dispatched.
+func Discard(out *paxos.Output) {
+	for _, r := range out.Records {
+		r.Frame.Release()
+	}
+	for _, m := range out.Messages {
+		m.Frame.Release()
+	}
+	for _, c := range out.Chosen {
+		c.Frame.Release()
+	}
+}

@@ -1,0 +1,218 @@
+package replica
+
+import (
+	"errors"
+	"log/slog"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/internal/commit"
+	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/engine/internal/snapshotter"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// fixture is the loop of a single-node group, together with everything that it needs. Nothing runs in the background.
+type fixture struct {
+	*Loop
+	applier *apply.Applier
+	disk    *commit.Steps
+	syncer  *commit.Syncer
+	onClock func()
+	applied int // number of commands executed
+}
+
+// stub answers the calls whose results the tests don't depend on.
+type stub struct{ f *fixture }
+
+func (stub) Now() int64                                  { return 1 }
+func (stub) Send(_ wire.NodeID, f *wire.Buffer)          { f.Release() }
+func (stub) RoundTrip(wire.NodeID) (time.Duration, bool) { return 0, false }
+func (s stub) Submit(w *commit.Work)                     { s.f.syncer.Put(w) }
+func (stub) SyncNanos() int64                            { return 0 }
+func (stub) Refusal() wire.Status                        { return wire.StatusOK }
+func (stub) Fail(err error)                              { panic(err) }
+func (stub) Addr(wire.NodeID) string                     { return "" }
+func (stub) Contact(wire.NodeID, string, bool)           {}
+func (stub) CheckChange(paxos.Change) error              { return nil }
+func (stub) MembersChanged(_, _ *Members)                {}
+func (stub) Voted()                                      {}
+func (stub) Recovering(bool)                             {}
+func (stub) NextUUID() (uint64, wire.FoundingStep)       { return 0, 0 }
+func (stub) Record(int64)                                {}
+func (s stub) LeaseTime() int64                          { return s.f.LeaseTime() }
+func (stub) Leader() wire.NodeID                         { return 1 }
+func (stub) Epoch() wire.Ballot                          { return 0 }
+func (stub) Missing() uint32                             { return 0 }
+func (stub) Route(*request.Query, wire.QueryMode)        {}
+
+func (f *fixture) LeaseTime() int64 {
+	if f.onClock != nil {
+		f.onClock()
+	}
+	return 1
+}
+
+// applierHost schedules nothing, because fixture.run steps the applier.
+type applierHost struct {
+	apply.Host
+	f *fixture
+}
+
+func (applierHost) Now() int64    { return 1 }
+func (applierHost) Schedule()     {}
+func (h applierHost) Progressed() { h.f.Nudge() }
+
+// machine counts commands.
+type machine struct {
+	apply.StateMachine
+	count *int
+}
+
+func (m machine) Apply(_ wire.Slot, b wire.Batch, out *apply.Replies) {
+	*m.count += b.Commands()
+	out.AppendEmpty(b.Commands())
+}
+
+// disk is a log that stores nothing, and the host of its syncer.
+type disk struct {
+	commit.Log
+	commit.Host
+}
+
+func (disk) Append([]wire.Record) (wire.LSN, error) { return 0, nil }
+func (disk) Sync() (wire.LSN, error)                { return 0, nil }
+func (disk) Now() int64                             { return 1 }
+func (disk) Synced(int64)                           {}
+func (disk) Resumed()                               {}
+
+// newFixture returns a fixture whose node leads.
+func newFixture(t *testing.T, lease time.Duration) *fixture {
+	f := &fixture{syncer: commit.New(disk{}, disk{})}
+	f.disk = f.syncer.Steps()
+	s, log := stub{f}, slog.New(slog.DiscardHandler)
+	pc := paxos.Config{Cluster: 1, Group: 1, Self: 1, Nodes: []wire.NodeID{1}, Lease: int64(lease), Fresh: true}.WithDefaults()
+	requests := request.NewTracker(s, 1<<20)
+	snapshots := snapshotter.New(snapshotter.Config{First: 1 << 30, Every: 1 << 30, EveryMax: 1 << 30, Log: log}, keeperHost{})
+	f.applier = apply.New(apply.Config{Members: pc.Founding(), Alpha: pc.Alpha, Requests: requests, Snapshots: snapshots,
+		Log: log, Latency: s}, applierHost{f: f}, machine{count: &f.applied})
+	f.Loop = New(Config{
+		Group: 1, Node: 1, Tick: time.Millisecond, Lease: lease, Window: pc.Window, PeerItems: 64, PeerBytes: 1 << 20,
+		SyncBacklog: 1 << 20, ApplyBacklog: 1 << 20, TailBytes: 1 << 20,
+		Requests: requests, Applier: f.applier, Snapshots: snapshots, Log: log, Stages: Stages{s, s, s, s, s},
+	}, s, s, nil)
+	f.Start(paxos.New(pc, paxos.NewState(0)), 0)
+	for i := 0; !f.Leading(); i++ {
+		if i == 1000 {
+			t.Fatalf("no leader: %+v", f.core.Status())
+		}
+		f.Iterate(true)
+		f.run()
+	}
+	return f
+}
+
+type keeperHost struct{ snapshotter.Host }
+
+func (keeperHost) Now() int64      { return 1 }
+func (keeperHost) LogBytes() int64 { return 0 }
+
+// run steps the disk, the applier and the loop until none of them has work.
+func (f *fixture) run() {
+	for more := true; more; more = f.Due() || f.disk.WriteDue() {
+		f.Iterate(false)
+		if err := errors.Join(f.disk.Write(), f.disk.Sync()); err != nil {
+			panic(err)
+		}
+		f.applier.Step()
+	}
+}
+
+// errorList records the outcomes of commands.
+type errorList []error
+
+func (l *errorList) CommandDone(r *request.CommandResult) { *l = append(*l, r.Err) }
+
+func (f *fixture) submit(t *testing.T, outcomes *errorList) {
+	if err := f.Go([]byte("x"), outcomes); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestReplyWaitsForTheDisk checks that a command is neither executed nor acknowledged before its record is durable.
+func TestReplyWaitsForTheDisk(t *testing.T) {
+	f := newFixture(t, 0)
+	var outcomes errorList
+	f.submit(t, &outcomes)
+	for range 3 {
+		f.Iterate(true)
+		f.applier.Step()
+	}
+	if f.applied > 0 || len(outcomes) > 0 {
+		t.Fatalf("before the sync: %d executed, outcomes %v", f.applied, outcomes)
+	}
+	if f.run(); f.applied != 1 || !slices.Equal(outcomes, errorList{nil}) {
+		t.Errorf("after the sync: %d executed, outcomes %v", f.applied, outcomes)
+	}
+}
+
+// TestShutdownReportsEachOutcome checks that a proposed command ends as unknown and a queued one as not executed. A
+// client that mistook the first for the second would retry a command that may have been chosen.
+func TestShutdownReportsEachOutcome(t *testing.T) {
+	f := newFixture(t, 0)
+	var proposed, queued errorList
+	f.submit(t, &proposed)
+	f.Iterate(false)
+	f.submit(t, &queued)
+	f.Shutdown()
+	if !slices.Equal(proposed, errorList{request.ErrUnknown}) || !slices.Equal(queued, errorList{request.ErrClosed}) {
+		t.Errorf("proposed: %v, queued: %v", proposed, queued)
+	}
+	if n := f.requests.Bytes(); n != 0 {
+		t.Errorf("%d bytes still count as pending", n)
+	}
+}
+
+// TestLeaseClockIsReadAfterArrival checks that the loop reads the lease clock after it has dequeued its events, and
+// before it handles them. If a follower counted its lease grant from an earlier time, the grant could expire while the
+// leader still relies on it.
+func TestLeaseClockIsReadAfterArrival(t *testing.T) {
+	f, inOrder := newFixture(t, time.Second), false
+	f.Nudge() // any event will do; handling this one clears shared.nudged
+	f.onClock = func() { inOrder = inOrder || !f.Due() && f.shared.nudged.Load() }
+	if f.Iterate(false); !inOrder {
+		t.Error("the clock was not read between taking an event and handling it")
+	}
+}
+
+// TestFeedSkipsInstalledSlots checks that slots covered by a peer's snapshot are not delivered, even if the core still
+// has them. The replica did not execute those slots, so it would deliver their duplicate commands too.
+func TestFeedSkipsInstalledSlots(t *testing.T) {
+	f := newFixture(t, 0)
+	for range 3 {
+		f.submit(t, new(errorList))
+		f.run()
+	}
+	s := f.applier.Applied() - 1
+	f.installed = s
+	ask := func(from wire.Slot) *request.Feed {
+		feed := &request.Feed{Next: from, Done: make(chan struct{})}
+		f.Feed(feed)
+		f.run()
+		<-feed.Done
+		for _, c := range feed.Held {
+			c.Frame.Release()
+		}
+		return feed
+	}
+	var trimmed *request.TrimmedError
+	if feed := ask(1); !errors.As(feed.Err, &trimmed) || trimmed.Oldest != s+1 || len(feed.Held) > 0 {
+		t.Errorf("from 1 on: %d slots, %v, want the error that slot %d is the oldest", len(feed.Held), feed.Err, s+1)
+	}
+	if feed := ask(s + 1); feed.Err != nil || len(feed.Held) == 0 {
+		t.Errorf("from %d on: %d slots, %v", s+1, len(feed.Held), feed.Err)
+	}
+}

@@ -1,0 +1,126 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// changeRequest is a requested membership change and the callback that receives its outcome.
+type changeRequest struct {
+	change paxos.Change
+	done   func(error)
+}
+
+// change validates a membership change and submits it to the core.
+func (l *Loop) change(q *changeRequest) {
+	if l.leading {
+		if err := l.cluster.CheckChange(q.change); err != nil {
+			q.done(err)
+			return
+		}
+	}
+	outcome, err := l.core.ChangeMembers(q.change)
+	switch {
+	case err != nil:
+		var no *paxos.ChangeError
+		errors.As(err, &no)
+		q.done(&request.MembersError{Reason: no.Reason})
+	case outcome == paxos.Taken:
+		l.changing = q
+	case outcome == paxos.NotLeader:
+		id := wire.NodeID(l.core.Status().Leader)
+		q.done(&request.NotLeaderError{Leader: id, Addr: l.cluster.Addr(id)})
+	default:
+		q.done(request.ErrBusy)
+	}
+}
+
+// changed completes the membership change in progress, if any, with err.
+func (l *Loop) changed(err error) {
+	if q := l.changing; q != nil {
+		l.changing = nil
+		q.done(err)
+	}
+}
+
+// membersEvent handles a membership event from the core. It returns false for any other kind of event.
+func (l *Loop) membersEvent(e *paxos.Event) bool {
+	switch e.Kind {
+	case paxos.EventContact: // Loop.contacts has already handled this event
+	case paxos.EventChanging:
+		l.log.Info("changing members", "slot", uint64(e.Slot))
+	case paxos.EventMembers:
+		l.log.Info("members chosen", "slot", uint64(e.Slot), "from", uint64(e.To), "members",
+			membersText(l.core.Memberships()))
+	case paxos.EventInForce:
+		l.log.Info("members in force", "slot", uint64(e.Slot), "from", uint64(e.To))
+	case paxos.EventChanged:
+		l.changed(nil)
+	case paxos.EventChangeFailed:
+		l.log.Warn("members not changed", "reason", e.Reason, "slot", uint64(e.Slot))
+		if e.Slot != 0 {
+			l.changed(fmt.Errorf("%w: %s", request.ErrUnknown, e.Reason))
+		} else {
+			l.changed(&request.MembersError{Reason: e.Reason})
+		}
+	case paxos.EventRemoved:
+		log := l.log
+		if e.Slot != 0 { // e.Slot is 0 if the node learned of its removal in a handshake
+			log = log.With("slot", uint64(e.Slot), "from", uint64(e.To))
+		}
+		log.Warn("removed from the cluster: this node is no member any more and can be stopped")
+	default:
+		return false
+	}
+	l.publishMembers(l.core.Memberships())
+	return true
+}
+
+// noteMembers publishes the members if they have changed without an event from the core, for example by installing a
+// snapshot. It must run before messages are sent, because the node drops snapshot chunks from any sender that is not in
+// the published list.
+func (l *Loop) noteMembers() {
+	var ids [wire.NodesMax]wire.NodeID
+	if p := l.shared.members.Load(); p.installed != l.installed || !slices.Equal(p.Senders, l.core.Senders(ids[:0])) ||
+		!slices.Equal(p.Voters, l.core.Voters(ids[:0])) {
+		l.publishMembers(l.core.Memberships())
+	}
+}
+
+// publishMembers makes the core's view of the members available to other goroutines.
+func (l *Loop) publishMembers(h paxos.Memberships) {
+	now := &Members{h, l.core.Senders(nil), l.core.Voters(nil), l.core.Changed(), l.installed}
+	l.cluster.MembersChanged(l.shared.members.Swap(now), now)
+}
+
+func membersText(h paxos.Memberships) string { return h[len(h)-1].String() }
+
+// contacts passes new peer addresses from the core's events to the transport. It must run before messages are sent to
+// those peers.
+func (l *Loop) contacts(events []paxos.Event) {
+	for i := range events {
+		if e := &events[i]; e.Kind == paxos.EventContact {
+			l.cluster.Contact(e.Peer, e.Addr, e.Trial)
+		}
+	}
+}
+
+// transfer asks the core to start a leadership transfer and passes the outcome to the callback.
+func (l *Loop) transfer(to wire.NodeID, report func(error)) {
+	outcome, err := l.core.Transfer(to)
+	var no *paxos.TransferError
+	switch {
+	case errors.As(err, &no):
+		report(fmt.Errorf("%w: %s", request.ErrTransfer, no.Reason))
+	case outcome == paxos.NotLeader:
+		id := wire.NodeID(l.core.Status().Leader)
+		report(&request.NotLeaderError{Leader: id, Addr: l.cluster.Addr(id)})
+	default:
+		report(nil)
+	}
+}

@@ -1,0 +1,215 @@
+package replica
+
+import (
+	"math"
+	"slices"
+
+	"github.com/paxbench/paxbench/batching"
+	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/wire"
+	"github.com/paxbench/paxbench/wire/plant"
+)
+
+// window returns how many slots may be in flight.
+func (l *Loop) window() int {
+	if n := int(l.shared.window.Load()); n > 0 {
+		return n
+	}
+	return l.autoWindow.Size()
+}
+
+// waits reports whether commands are ready to be proposed and the window has space for them.
+func (l *Loop) waits() bool {
+	if !l.leading || l.inflights.len() >= l.window() || l.core.Yielding() {
+		return false
+	}
+	return l.gathering || l.held != nil || l.batcher.Ready(l.now, l.inflights.len(), l.window())
+}
+
+// pump builds batches from the queued commands and proposes them, until no commands are ready or the limit on slots in
+// flight is reached.
+func (l *Loop) pump() {
+	if !l.leading {
+		for l.gathering {
+			l.gather(math.MaxInt)
+		}
+		return
+	}
+	if l.held == nil {
+		l.gatherSlot()
+	}
+	// Reject expired blocks before building a batch, so that they are certain never to execute. The batch in l.held is
+	// not checked, because its blocks had not expired when it was built.
+	l.batcher.Expire(l.now, l.late)
+	if l.core.Yielding() {
+		return // a leadership transfer is in progress
+	}
+	if l.overloaded() {
+		l.applier.ReportProgress() // ask the applier to wake the loop when it advances; the syncer always does
+		return
+	}
+	if l.held != nil {
+		f, accept := l.heldInflight, l.held
+		l.held, l.heldInflight = nil, nil
+		if !l.propose(accept, f) {
+			return
+		}
+	}
+	for ; l.batcher.Ready(l.now, l.inflights.len(), l.window()); l.gatherSlot() {
+		start := l.host.Now()
+		f := request.GetInflight()
+		var accept *wire.Buffer
+		var oldest int64
+		accept, f.Waiters, oldest = l.batcher.Take(f.Waiters)
+		f.Proposed = l.host.Now()
+		blocks, _ := l.batcher.Len()
+		f.Full = blocks > 0
+		l.c.Stages.Queue.Record(start - oldest)
+		l.c.Stages.Batch.Record(f.Proposed - start)
+		if !l.propose(accept, f) {
+			return
+		}
+	}
+}
+
+// gatherSlot moves as many Group.Go commands to the batcher as belong in one slot. It does nothing if the limit on
+// slots in flight is reached.
+func (l *Loop) gatherSlot() {
+	if l.gathering && l.inflights.len() < l.window() {
+		l.gather(l.applier.Portion())
+	}
+}
+
+// propose offers a batch to the core. It returns false if the core cannot accept batches right now.
+func (l *Loop) propose(accept *wire.Buffer, f *request.Inflight) bool {
+	slot, outcome := l.core.Propose(accept)
+	switch outcome {
+	case paxos.Taken:
+		f.Slot, f.Ballot = slot, l.ballot
+		if plant.Is(plant.ReplyBeforeChosen) {
+			for i, c := range f.Waiters {
+				c.Complete(&request.Result{Reply: wire.Reply{Slot: slot, Index: uint32(i), Empty: true}})
+			}
+			f.Waiters = nil
+		}
+		l.inflights.push(f)
+		return true
+	case paxos.Busy:
+		l.held, l.heldInflight = accept, f
+		l.applier.ReportProgress() // if the applier is the bottleneck, retry as soon as it advances
+		return false
+	case paxos.NotLeader:
+		// This node lost leadership during this iteration, and the loop has not yet handled the core's event for that.
+		// The batch was never proposed, so its clients can be told that it was not executed.
+		accept.Release()
+		l.requests.FailInflight(f, wire.StatusNotLeader)
+		return false
+	}
+	panic("BUG: engine: outcome of Propose: " + outcome.String())
+}
+
+// lost fails all pending blocks when this node stops leading. Blocks that were already proposed may still be chosen,
+// and get the status in the argument proposed. Blocks that are still queued will never be executed, and get the status
+// in the argument waiting.
+func (l *Loop) lost(proposed, waiting wire.Status) {
+	l.leading = false
+	for l.inflights.len() > 0 {
+		l.requests.FailInflight(l.inflights.pop(), proposed)
+	}
+	if l.held != nil {
+		l.held.Release()
+		l.requests.FailInflight(l.heldInflight, waiting)
+		l.held, l.heldInflight = nil, nil
+	}
+	l.batcher.Drain(func(c request.Completion) { l.requests.Refuse(c, waiting) })
+}
+
+// fullTicks is how long the log may stay full before clients are rejected. If snapshots are failing, clients are
+// rejected immediately.
+const fullTicks = 500
+
+// checkLogFull rejects queued blocks when the log is full, here or on other nodes, and only a snapshot can free space.
+// Clients get an error with the reason instead of waiting indefinitely.
+func (l *Loop) checkLogFull() {
+	if l.full = ""; !l.core.Choked() {
+		l.fullSince = 0
+		l.shared.logFull.Store(false)
+		return
+	}
+	l.shared.logFull.Store(true)
+	if l.fullSince == 0 {
+		l.fullSince = l.ticks
+	}
+	if why := l.snapshots.Fault(); why != "" {
+		l.full = "snapshots fail: " + why
+	} else if l.ticks-l.fullSince >= fullTicks {
+		l.full = "snapshots are slow, or fail at other nodes: see their status"
+	}
+	if l.full == "" || !l.leading {
+		return
+	}
+	if l.held != nil {
+		l.held.Release()
+		for _, c := range l.heldInflight.Waiters {
+			l.requests.RefuseLogFull(c, l.full)
+		}
+		request.PutInflight(l.heldInflight)
+		l.held, l.heldInflight = nil, nil
+	}
+	l.batcher.Drain(func(c request.Completion) { l.requests.RefuseLogFull(c, l.full) })
+	for l.gathering {
+		l.gather(math.MaxInt)
+	}
+}
+
+// add gives a client's block to the batcher, or rejects it.
+func (l *Loop) add(e *event) {
+	status := wire.StatusNotLeader
+	switch refusal := l.host.Refusal(); {
+	case refusal != wire.StatusOK && (l.leading || l.core.Status().Leader == 0):
+		// The log cannot be written, for example because the disk is full, so reject the new block. A leader keeps the
+		// blocks that it has already queued, and steps down if the problem lasts too long.
+		status = refusal
+	case l.leading && l.full != "":
+		e.frame.Release()
+		l.requests.RefuseLogFull(e.done, l.full)
+		return
+	case l.leading:
+		if plant.Is(plant.ExpiredProposed) && e.until != 0 && l.now >= e.until {
+			l.late(e.done)
+			e.done, e.until = request.CompletionFunc(func(*request.Result) {}), 0
+		}
+		if l.batcher.Add(e.at, batching.Item[request.Completion]{Frame: e.frame, Block: e.block, Waiter: e.done,
+			Expires: e.until}) {
+			return
+		}
+		l.requests.Count.Busy.Inc()
+		status = wire.StatusBusy
+	}
+	e.frame.Release()
+	l.requests.Refuse(e.done, status)
+}
+
+// gather moves up to n commands from the gatherer to the batcher. The commands are rejected if this node is not the
+// leader or has no space for them.
+func (l *Loop) gather(n int) {
+	if len(l.gathered) == 0 {
+		l.gathering = false // clear the flag before draining, so that a command added afterwards sets it again
+		var cost int64
+		l.gathered, cost = l.gatherer.Drain(l.gathered)
+		l.requests.Release(cost)
+	}
+	i := 0
+	for ; i < len(l.gathered) && n > 0; i++ {
+		b := l.gathered[i]
+		if b.Len() > n {
+			b = b.Cut(n)
+			i--
+		}
+		n -= b.Len()
+		l.add(&event{frame: b.Frame, block: b.Seal(), done: b, at: l.now})
+	}
+	l.gathered = slices.Delete(l.gathered, 0, i)
+	l.gathering = l.gathering || len(l.gathered) > 0
+}

@@ -1,0 +1,138 @@
+package replica
+
+import (
+	"slices"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/internal/commit"
+	"github.com/paxbench/paxbench/engine/internal/transient"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// reloads holds the loop's state for reading evicted slots back from disk (see paxos/evict.go). When a peer or a
+// subscriber needs values that are no longer in memory, the syncer reads them from the log.
+type reloads struct {
+	reading   bool
+	parked    []parked
+	keep      int       // ticks left during which nothing is evicted
+	failed    wire.Slot // the last slot that could not be read
+	pause     int       // ticks to wait before reading slot r.failed, or an earlier slot, again
+	warnAfter int64     // nanotime before which further failures are not logged
+}
+
+// parked is a peer's frame that is waiting for evicted slots to be reloaded. It holds one reference to the frame.
+type parked struct {
+	from  wire.NodeID
+	kind  wire.Kind
+	frame *wire.Buffer
+}
+
+func (r *reloads) tick() { r.keep, r.pause = max(r.keep-1, 0), max(r.pause-1, 0) }
+
+// reloadsTick reports whether the group still needs ticks to run down the l.reloads.pause and l.reloads.keep timers.
+// The keep timer is ignored while subscribers are waiting, because they restart it in every iteration.
+func (l *Loop) reloadsTick() bool {
+	return l.reloads.pause > 0 || l.reloads.keep > 0 && len(l.feeds) == 0
+}
+
+const (
+	// These constants limit the number and total size of the peer frames that wait for slots to be read from disk. One
+	// frame may overshoot the size limit. Further frames are dropped, and their senders retransmit them.
+	parkedMax      = 64
+	parkedBytesMax = 8 << 20
+
+	// keepTicks is how long the group stops evicting slots from memory after a peer or subscriber has needed older
+	// slots. New slots then stay in memory until that reader has caught up, and need not be read from disk too.
+	keepTicks = 100
+
+	reloadPauseTicks = 10
+	reloadWarnPause  = int64(10 * time.Second)
+)
+
+// evict drops all but the tail of the log from the core's memory. All records must already have been given to the
+// syncer, so that a later read finds them.
+func (l *Loop) evict() {
+	if r := &l.reloads; !r.reading && r.keep == 0 {
+		l.core.Evict(l.c.TailBytes)
+	}
+}
+
+// park postpones the peer's message l.msg, whose frame is f, until slot s has been read back from disk. If the same
+// peer already has a request of the same kind waiting, the new one replaces it, so that the large response is sent only
+// once.
+func (l *Loop) park(f *wire.Buffer, s wire.Slot) {
+	l.reload(s)
+	r, m, bytes := &l.reloads, &l.msg, 0
+	r.parked = slices.DeleteFunc(r.parked, func(p parked) bool {
+		if p.from == m.From && p.kind == m.Kind && m.Kind != wire.KindAccept {
+			p.frame.Release()
+			return true
+		}
+		bytes += p.frame.Len()
+		return false
+	})
+	if !r.reading || len(r.parked) >= parkedMax || bytes >= parkedBytesMax {
+		l.Count.PeerDropped.Inc()
+		return
+	}
+	r.parked = append(r.parked, parked{m.From, m.Kind, f.Retain()})
+}
+
+// reload asks the syncer to read the evicted slot s and some of the following slots. Only one read runs at a time.
+func (l *Loop) reload(s wire.Slot) {
+	if r := &l.reloads; r.reading || r.pause > 0 && s <= r.failed {
+		return
+	}
+	l.reloads.reading = true
+	w := l.newWork()
+	w.Read = &commit.Read{First: s, Last: l.core.EvictedRun(s), Done: func(read *commit.Read) {
+		if !l.mailbox.PutUrgent(event{kind: eventRead, read: read}) {
+			read.Release()
+		}
+	}}
+	l.host.Submit(w)
+}
+
+// reloaded passes the records of a completed read to the core, followed by the frames that were waiting for them.
+func (l *Loop) reloaded(read *commit.Read) {
+	for i := range read.Records {
+		l.core.Reload(&read.Records[i])
+	}
+	l.Count.Reloaded.Add(uint64(len(read.Records)))
+	read.Release()
+	if s := l.core.Evicted(read.First, read.Last); s != 0 {
+		l.unreadable(s, read.Err)
+	}
+	r := &l.reloads
+	waited := r.parked
+	r.reading, r.parked, r.keep = false, nil, keepTicks
+	for _, p := range waited {
+		l.step(p.frame)
+	}
+}
+
+// unreadable handles a slot that was evicted from memory and could not be read back from disk. No data is lost, because
+// the slot has been applied. The replica replaces its log with a snapshot, and sends that snapshot to any peer that
+// needs the slot. Until then, it does not answer a Prepare message that asks about the slot.
+func (l *Loop) unreadable(s wire.Slot, err error) {
+	if s <= l.trimmed { // a snapshot from a peer has replaced the slot on disk
+		l.trim(l.trimmed)
+		return
+	}
+	r := &l.reloads
+	r.failed, r.pause = s, reloadPauseTicks
+	if transient.Of(err) != transient.None {
+		return
+	}
+	if l.now >= r.warnAfter {
+		r.warnAfter = l.now + reloadWarnPause
+		l.log.Error("the log on disk is corrupt or unreadable; replacing it with a snapshot: check the disk", "slot",
+			uint64(s), "err", err)
+	}
+	if newest := l.snapshots.Newest(); newest >= s {
+		l.trim(min(newest, l.applied))
+		return
+	}
+	r.pause = SnapshotRetryTicks
+	l.applier.Vacate()
+}

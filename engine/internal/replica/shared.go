@@ -1,0 +1,140 @@
+package replica
+
+import (
+	"sync"
+
+	"go.uber.org/atomic"
+
+	"github.com/paxbench/paxbench/engine/internal/aligned"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// shared holds the state that other goroutines read or set. The loop writes each field, unless noted otherwise.
+type shared struct {
+	leader          atomic.Uint32
+	epoch           aligned.Uint64
+	logBytes        aligned.Int64
+	windowNow       aligned.Int64
+	alone           atomic.Bool
+	changing        atomic.Bool
+	logFull         atomic.Bool
+	awaitsPreferred atomic.Bool
+	members         atomic.Pointer[Members]
+
+	durable     aligned.Uint64 // sequence number of the last log record synced to disk; written by the syncer
+	syncBacklog aligned.Int64  // increased by the loop, and decreased by the syncer
+	window      aligned.Int64  // written by SetWindow
+	lossReports aligned.Uint64 // number of calls to VotesLost
+	nudged      atomic.Bool    // an eventNudge is already in the mailbox; set by Nudge
+	tickDue     atomic.Bool    // set by Tick
+	watched     atomic.Bool    // the group must not quiesce until its applier is idle; set by WatchApplier
+
+	mu      sync.Mutex
+	status  paxos.Status // guarded by mu
+	catchUp catchUp      // guarded by mu
+}
+
+// Members holds a group's known configurations. It is never modified once published.
+type Members struct {
+	Configs []wire.Membership
+	Senders []wire.NodeID // see paxos.Replica.Senders
+	Voters  []wire.NodeID // see paxos.Replica.Voters
+	Changed bool          // see paxos.Replica.Changed
+
+	installed wire.Slot // the last snapshot that the core had installed
+}
+
+// Newest returns the latest configuration, which may not be in effect yet.
+func (m *Members) Newest() *wire.Membership { return &m.Configs[len(m.Configs)-1] }
+
+// Members returns the group's configurations. It returns nil before Start.
+func (l *Loop) Members() *Members { return l.shared.members.Load() }
+
+// Leader returns the node that clients are redirected to, or 0.
+func (l *Loop) Leader() wire.NodeID { return wire.NodeID(l.shared.leader.Load()) }
+
+// Epoch returns the highest ballot known to have won an election.
+func (l *Loop) Epoch() wire.Ballot { return wire.Ballot(l.shared.epoch.Load()) }
+
+// Lease returns the leader's lease.
+func (l *Loop) Lease() *Lease { return &l.lease }
+
+// Alone reports whether this node leads but cannot reach a majority.
+func (l *Loop) Alone() bool { return l.shared.alone.Load() }
+
+// Changing reports whether this leader is carrying out a membership change.
+func (l *Loop) Changing() bool { return l.shared.changing.Load() }
+
+// LogFull reports whether the log is at its size limit until a snapshot succeeds.
+func (l *Loop) LogFull() bool { return l.shared.logFull.Load() }
+
+// LogBytes returns the size of the untrimmed log.
+func (l *Loop) LogBytes() int64 { return l.shared.logBytes.Load() }
+
+// SyncBacklog returns the size of the records and messages that are waiting for the disk.
+func (l *Loop) SyncBacklog() int64 { return l.shared.syncBacklog.Load() }
+
+// AwaitsPreferred reports whether this idle leader plans to transfer leadership to the preferred node.
+func (l *Loop) AwaitsPreferred() bool { return l.shared.awaitsPreferred.Load() }
+
+// Window returns the limit on slots in flight at the last tick.
+func (l *Loop) Window() int { return int(l.shared.windowNow.Load()) }
+
+// SetWindow limits the number of slots in flight to n, capped at Config.Window. If n is 0, the limit adapts.
+func (l *Loop) SetWindow(n int) { l.shared.window.Store(int64(max(0, min(n, l.c.Window)))) }
+
+// WatchApplier wakes the loop if its applier is busy. A group may quiesce before its applier has finished, and without
+// ticks it would never notice a hang.
+func (l *Loop) WatchApplier() {
+	if l.applier.Busy() && !l.shared.watched.Swap(true) {
+		l.Nudge()
+	}
+}
+
+// Status returns the core's status at the last tick or state transition.
+func (l *Loop) Status() paxos.Status {
+	l.shared.mu.Lock()
+	defer l.shared.mu.Unlock()
+	return l.shared.status
+}
+
+// Progress returns the slot that the replica must have applied to be ready, and whether its state machine hangs.
+func (l *Loop) Progress() (goal wire.Slot, hung bool) {
+	s := &l.shared
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	// Update the goal here too, because the loop does not do so while the group is quiescent.
+	s.catchUp.update(&s.status, l.c.Mode, l.host.Now())
+	return s.catchUp.goal, s.status.Hung
+}
+
+// overloaded reports whether the disk or the state machine is too far behind. An overloaded group drops peer frames and
+// proposes nothing.
+func (l *Loop) overloaded() bool {
+	return l.SyncBacklog() > l.c.SyncBacklog || l.applier.Backlog() > l.c.ApplyBacklog
+}
+
+// publish makes a copy of the core's status available to other goroutines. Only the loop calls it.
+func (l *Loop) publish(st paxos.Status) {
+	s := &l.shared
+	s.logBytes.Store(st.LogBytes)
+	leader := st.Leader
+	if st.Taking {
+		leader = l.c.Node // this node accepts proposals itself, so don't redirect clients
+	}
+	s.leader.Store(uint32(leader))
+	s.alone.Store(st.Alone)
+	s.changing.Store(l.changing != nil)
+	// A node that joined the cluster later counts a promise as a vote, because it can become a member before it has
+	// accepted any value.
+	voted := st.Voted && max(st.Chosen, st.Last) > l.backupSlot
+	if !l.votedBefore && (voted || l.c.Join && st.Promised != 0) {
+		l.votedBefore = true
+		l.cluster.Voted()
+	}
+	s.mu.Lock()
+	s.status = st
+	s.catchUp.update(&s.status, l.c.Mode, l.host.Now())
+	s.mu.Unlock()
+}

@@ -1,0 +1,27 @@
+package replica
+
+import (
+	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// proposeUUID is called on every tick. On the leader, it proposes a cluster UUID if the log has none yet. Once every
+// member has stored the UUID, it proposes a second entry that confirms it.
+func (l *Loop) proposeUUID() {
+	if !l.leading || l.proposingUUID || l.applier.UUIDConfirmed() {
+		return
+	}
+	number, step := l.cluster.NextUUID()
+	if number == 0 {
+		return
+	}
+	frame := wire.GetCopy(wire.AppendFounding(nil, number, step))
+	blk, _, err := wire.ParseBlock(frame.Bytes())
+	if err != nil {
+		panic("BUG: engine: " + err.Error())
+	}
+	done := request.CompletionFunc(func(*request.Result) { l.mailbox.PutUrgent(event{kind: eventUUIDProposed}) })
+	if l.proposingUUID = l.Propose(frame, blk, 0, done) == wire.StatusOK; !l.proposingUUID {
+		frame.Release()
+	}
+}

@@ -1,0 +1,188 @@
+package request
+
+import (
+	"fmt"
+	"sync"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// queryBlock is a block of GoQuery calls that are answered together.
+type queryBlock struct {
+	Query
+	t            *Tracker
+	queryBatcher *queryBatcher
+	mode         wire.QueryMode
+	dones        []CommandDone
+	causes       []cause
+	bytes        int64 // amount charged against Limits.ClientBytes
+	credit       int64 // bytes already charged but not yet used; saves an atomic add for each small query
+	result       CommandResult
+}
+
+// cause records the error that the state machine returned for the query at index at of a block. The encoded answer
+// holds only the error's text, but local callers need the error value for errors.Is.
+type cause struct {
+	at  int
+	err error
+}
+
+var queryBlockPool = sync.Pool{New: func() any { return new(queryBlock) }}
+
+// queryBlockKeptBytes is the largest request buffer that a pooled queryBlock keeps.
+const queryBlockKeptBytes = 64 << 10
+
+// queryBatcher collects queries of one mode until the loop or the applier picks them up. The busier those goroutines
+// are, the more queries share a block.
+type queryBatcher struct {
+	mu   sync.Mutex
+	open *queryBlock // the block being filled, or nil
+}
+
+// Barrier reports whether q is a block of barriers, which wait for the read index but do not query the state machine.
+func (q *Query) Barrier() bool { return q.many != nil && q.many.queryBatcher == &q.many.t.barriers }
+
+// GoQuery implements Group.GoQuery.
+func (t *Tracker) GoQuery(req []byte, mode wire.QueryMode, done CommandDone) error {
+	if len(req) > wire.QueryBytesMax {
+		return fmt.Errorf("%w: query of %d bytes, limit %d", ErrTooLarge, len(req), wire.QueryBytesMax)
+	}
+	if int(mode) >= len(t.queryBatchers) {
+		return fmt.Errorf("%w: query of mode %d", ErrInvalid, mode)
+	}
+	return t.join(&t.queryBatchers[mode], req, mode, done)
+}
+
+// GoBarrier implements Group.GoBarrier.
+func (t *Tracker) GoBarrier(done CommandDone) error {
+	return t.join(&t.barriers, nil, wire.QueryLinearizable, done)
+}
+
+// Growing reports whether q is a block of GoQuery calls, which may gain queries until it is sealed.
+func (q *Query) Growing() bool { return q.many != nil }
+
+// ResetCauses forgets the errors recorded by AddCause.
+func (q *Query) ResetCauses() {
+	if q.many != nil {
+		q.many.causes = q.many.causes[:0]
+	}
+}
+
+// AddCause records the state machine's error for the first unanswered query, so that a local caller can match it.
+func (q *Query) AddCause(err error) {
+	if q.many != nil {
+		q.many.causes = append(q.many.causes, cause{q.Covered, err})
+	}
+}
+
+// join adds a query to the batcher's open block, starting a new block if necessary.
+func (t *Tracker) join(a *queryBatcher, req []byte, mode wire.QueryMode, done CommandDone) error {
+	a.mu.Lock()
+	q := a.open
+	first := q == nil || q.Count >= wire.BlockCommandsMax || len(q.Req)+len(req) > wire.BlockBytesMax
+	cost := int64(len(req)) + CommandCost
+	var charge int64
+	if first || cost > q.credit {
+		charge = max(cost, ItemBytes)
+		if !t.Admit(charge) {
+			a.mu.Unlock()
+			return ErrBusy
+		}
+	}
+	if first {
+		q = queryBlockPool.Get().(*queryBlock)
+		q.t, q.queryBatcher, q.mode, q.To, q.many = t, a, mode, q, q
+		a.open = q
+	}
+	if a != &t.barriers {
+		q.Req = wire.AppendCommand(q.Req, req)
+	}
+	q.dones = append(q.dones, done)
+	q.bytes, q.credit = q.bytes+charge, q.credit+charge-cost
+	q.Count++
+	a.mu.Unlock()
+	if first {
+		t.host.Route(&q.Query, mode)
+	}
+	return nil
+}
+
+// Seal prevents further queries from being added to q's block. Call it before determining the slot that the block must
+// wait for (the read index). A query added after that point could miss a recent write.
+func (q *Query) Seal() {
+	if q.many == nil {
+		return
+	}
+	a := q.many.queryBatcher
+	a.mu.Lock()
+	if a.open == q.many {
+		a.open = nil
+	}
+	a.mu.Unlock()
+}
+
+// askAgain resubmits the queries in q.dones[first:]. They were left unanswered because the block hit its time or size
+// limit.
+func (q *queryBlock) askAgain(first int) {
+	reqs := wire.Questions(q.Req, q.Count)
+	for i, done := range q.dones {
+		req, _ := reqs.Next()
+		if i < first {
+			continue
+		}
+		if err := q.t.GoQuery(req, q.mode, done); err != nil {
+			done.CommandDone(&CommandResult{Err: err})
+		}
+	}
+}
+
+// Answered implements Answerer.
+func (q *queryBlock) Answered(a *wire.Answer, addr string) {
+	if q.Barrier() && a.Status == wire.StatusOK {
+		for i, done := range q.dones {
+			q.result = CommandResult{Slot: a.Slot, Epoch: a.Epoch, Index: i}
+			done.CommandDone(&q.result)
+		}
+	} else {
+		q.deliver(a, addr)
+	}
+	q.recycle()
+}
+
+// deliver gives each caller its answer or error.
+func (q *queryBlock) deliver(a *wire.Answer, addr string) {
+	all := q.Answers(a)
+	answers, causes, covered := all.Iter(), q.causes, q.dones
+	if a.Status == wire.StatusOK {
+		covered = covered[:q.Covered]
+	}
+	for i, done := range covered {
+		q.result = CommandResult{Slot: a.Slot, Epoch: a.Epoch, Index: i}
+		switch s, body, _ := answers.Next(); {
+		case a.Status != wire.StatusOK:
+			q.result.Err = StatusError(a.Status, a.Leader, addr)
+		case len(causes) > 0 && causes[0].at == i:
+			q.result.Err = fmt.Errorf("engine: query: %w", causes[0].err)
+			causes = causes[1:]
+		case s != wire.StatusOK:
+			q.result.Err = StatusError(s, 0, "")
+		default:
+			q.result.Result = body
+		}
+		done.CommandDone(&q.result)
+	}
+	if len(covered) < q.Count {
+		q.askAgain(len(covered))
+	}
+}
+
+func (q *queryBlock) recycle() {
+	clear(q.dones)
+	clear(q.causes)
+	kept := queryBlock{dones: q.dones[:0], causes: q.causes[:0]}
+	if cap(q.Req) <= queryBlockKeptBytes {
+		kept.Req = q.Req[:0]
+	}
+	*q = kept
+	queryBlockPool.Put(q)
+}

@@ -1,0 +1,101 @@
+// Package request defines what clients submit to a group and what they get back: blocks of commands, queries,
+// subscriptions, results and errors. The server, the replication loop and the applier pass these values to each other.
+//
+// Every request is completed exactly once, by the stage that holds it last.
+package request
+
+import (
+	"github.com/paxbench/paxbench/engine/internal/aligned"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Host is the interface that a Tracker needs from its group. Its methods must not block.
+type Host interface {
+	Leader() wire.NodeID        // the node that clients are redirected to, or 0
+	Epoch() wire.Ballot         // the highest ballot known to have won an election
+	Addr(id wire.NodeID) string // the address at which clients reach a node, or ""
+	Missing() uint32            // the resource that the log lacks: wire.MissingRoom or wire.MissingFiles
+
+	// Route passes an admitted query to the stage that answers it.
+	Route(q *Query, mode wire.QueryMode)
+}
+
+const (
+	// ItemBytes is the least amount that a request is charged, which bounds the number of pending requests.
+	ItemBytes = 2 << 10
+
+	// refusalBytesMax bounds the length of the reason sent with a rejected block.
+	refusalBytesMax = 1 << 10
+)
+
+// Tracker bounds the memory of a group's pending requests, and rejects requests on behalf of every stage. It is safe
+// for concurrent use.
+type Tracker struct {
+	host  Host
+	limit int64
+	bytes aligned.Int64 // total charge of the pending requests
+
+	// Count holds the numbers of rejected requests.
+	Count struct{ Busy, Expired aligned.Uint64 }
+
+	queryBatchers [3]queryBatcher // indexed by wire.QueryMode
+	barriers      queryBatcher
+}
+
+// NewTracker returns a Tracker that admits up to limit bytes.
+func NewTracker(h Host, limit int64) *Tracker { return &Tracker{host: h, limit: limit} }
+
+// Admit charges cost bytes. If that would exceed the limit, it charges nothing, counts a busy request and returns false.
+func (t *Tracker) Admit(cost int64) bool {
+	if t.bytes.Add(cost) > t.limit {
+		t.bytes.Sub(cost)
+		t.Count.Busy.Inc()
+		return false
+	}
+	return true
+}
+
+// Release undoes Admit.
+func (t *Tracker) Release(cost int64) { t.bytes.Sub(cost) }
+
+// Bytes returns the total charge of the pending requests.
+func (t *Tracker) Bytes() int64 { return t.bytes.Load() }
+
+// FailInflight completes every block of an in-flight batch with status s.
+func (t *Tracker) FailInflight(f *Inflight, s wire.Status) {
+	for _, c := range f.Waiters {
+		t.Refuse(c, s)
+	}
+	PutInflight(f)
+}
+
+// Refuse completes a block with status s and no results.
+func (t *Tracker) Refuse(c Completion, s wire.Status) {
+	r := Result{}
+	r.Status, r.Epoch = s, t.host.Epoch()
+	if s == wire.StatusNotLeader {
+		r.Leader = t.host.Leader()
+		r.Addr = t.host.Addr(r.Leader)
+	}
+	if s == wire.StatusDiskFull {
+		r.Index = t.host.Missing()
+	}
+	c.Complete(&r)
+}
+
+// RefuseLogFull rejects a block because the log is full. The client sees ErrLogFull with the given reason.
+func (t *Tracker) RefuseLogFull(c Completion, why string) {
+	t.Count.Busy.Inc()
+	r := Result{}
+	r.Status, r.Epoch = wire.StatusBusy, t.host.Epoch()
+	r.Count, r.Results = 1, []byte(why[:min(len(why), refusalBytesMax)])
+	c.Complete(&r)
+}
+
+// Deadline converts a timeout in nanoseconds to a deadline. It returns 0, meaning no deadline, if the timeout is 0.
+func Deadline(now int64, timeout uint64) int64 {
+	if timeout == 0 {
+		return 0
+	}
+	return now + int64(min(timeout, wire.PatienceMax))
+}

@@ -1,0 +1,55 @@
+package sched
+
+import (
+	"runtime"
+	"sync"
+	"testing"
+
+	"go.uber.org/atomic"
+)
+
+// TestBlockedTasksDelayNoOther wakes many tasks that block, and then one that releases them. The test would hang if the
+// last task had to wait for a worker.
+func TestBlockedTasksDelayNoOther(t *testing.T) {
+	var p Pool
+	defer p.Close()
+	var wg sync.WaitGroup
+	release := make(chan struct{})
+	for range 10 * parkedMax {
+		wg.Add(1)
+		p.NewTask(func() { <-release; wg.Done() }).Wake()
+	}
+	p.NewTask(func() { close(release) }).Wake()
+	wg.Wait()
+}
+
+// TestWakeIsNeverLost checks that every Wake is followed by a run, and that runs of one task don't overlap.
+func TestWakeIsNeverLost(t *testing.T) {
+	const tasks, wakes = 8, 2000
+	var p Pool
+	defer p.Close()
+	var wg sync.WaitGroup
+	for range tasks {
+		var sent, running atomic.Int32
+		seen := make(chan struct{}, wakes)
+		task := p.NewTask(func() {
+			if running.Add(1) > 1 {
+				t.Error("two runs overlap")
+			}
+			if sent.Load() == wakes {
+				seen <- struct{}{}
+			}
+			runtime.Gosched()
+			running.Add(-1)
+		})
+		wg.Go(func() {
+			for range wakes {
+				sent.Add(1)
+				task.Wake()
+				runtime.Gosched()
+			}
+			<-seen
+		})
+	}
+	wg.Wait()
+}

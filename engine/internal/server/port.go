@@ -1,0 +1,165 @@
+package server
+
+import (
+	"sync"
+
+	"go.uber.org/atomic"
+
+	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Conn is the part of transport.ClientConn that a Port uses.
+type Conn interface {
+	Send(f *wire.Buffer) bool
+	Role() certs.Role
+	Close() error
+}
+
+// Port serves one client connection, as a transport.ClientHandler. Frame runs on the connection's reader goroutine. The
+// goroutine that completes a request sends the reply, and replies completed together are written together. Nothing here
+// blocks, because the transport disconnects a client that does not read its replies.
+type Port struct {
+	s    *Server
+	conn Conn
+	feed atomic.Pointer[request.Feed] // the pending subscription request, if any; see deliver
+
+	copies backupRead
+}
+
+// Frame implements transport.ClientHandler.
+func (p *Port) Frame(f *wire.Buffer) {
+	h, err := wire.ParseHeader(f.Bytes())
+	if err != nil {
+		panic("BUG: engine: the transport passed on a bad frame: " + err.Error())
+	}
+	g := p.s.host.Group(h.Group)
+	switch h.Kind {
+	case wire.KindPropose:
+		p.propose(g, h.Group, f)
+	case wire.KindQuery:
+		p.query(g, h.Group, f)
+	case wire.KindQueries:
+		p.queries(g, h.Group, f)
+	case wire.KindHello, wire.KindAdmin:
+		p.control(g, h.Group, f)
+	default: // the client sent a response, although nodes never send requests to clients
+		p.cut(f)
+	}
+}
+
+// cut disconnects a client that sent a malformed frame. No error reply is possible without a valid request.
+func (p *Port) cut(f *wire.Buffer) {
+	p.s.Invalid.Inc()
+	f.Release()
+	_ = p.conn.Close() // never fails
+}
+
+// Closed implements transport.ClientHandler. Pending requests run to completion, and their replies are discarded.
+func (p *Port) Closed(error) {
+	p.undeliver()
+	p.copies.close()
+}
+
+// call tracks a client's block from its arrival until its reply is sent.
+type call struct {
+	port  *Port
+	group wire.GroupID
+	id    uint64
+}
+
+var callPool = sync.Pool{New: func() any { return new(call) }}
+
+// Complete implements Completion. It copies the results into the reply frame, which is the only time they are copied.
+func (c *call) Complete(r *request.Result) {
+	r.Request = c.id
+	f := wire.Get(wire.ReplySize + len(r.Results))
+	wire.AppendReply(f, c.port.s.c.Cluster, c.group, c.port.s.c.Node, &r.Reply)
+	c.port.conn.Send(f)
+	*c = call{}
+	callPool.Put(c)
+}
+
+// propose handles a Propose frame and takes over the reference to f. g is nil if the group does not exist.
+func (p *Port) propose(g Group, group wire.GroupID, f *wire.Buffer) {
+	id, timeout, blk, err := wire.DecodePropose(f.Bytes())
+	if err != nil {
+		p.cut(f)
+		return
+	}
+	c := callPool.Get().(*call)
+	c.port, c.group, c.id = p, group, id
+	status := wire.StatusInvalid
+	if p.conn.Role() < certs.Write {
+		status = wire.StatusForbidden
+	} else if number, _ := blk.Founding(); g != nil && number == 0 { // clients may not propose a cluster UUID
+		if status = g.Propose(f, blk, timeout, c); status == wire.StatusOK {
+			return
+		}
+	}
+	f.Release()
+	r := request.Result{}
+	r.Status = status
+	c.Complete(&r)
+}
+
+// clientQuery is a pending query, or block of queries, from a remote client.
+type clientQuery struct {
+	request.Query
+	port  *Port
+	group wire.GroupID
+	id    uint64
+}
+
+var clientQueryPool = sync.Pool{New: func() any { return new(clientQuery) }}
+
+// Answered implements request.Answerer.
+func (q *clientQuery) Answered(a *wire.Answer, _ string) {
+	a.Request = q.id
+	c := &q.port.s.c
+	f := wire.Get(wire.AnswersSize + len(a.Body))
+	if q.Count == 0 {
+		wire.AppendAnswer(f, c.Cluster, q.group, c.Node, a)
+	} else {
+		all := q.Answers(a)
+		wire.AppendAnswers(f, c.Cluster, q.group, c.Node, &all)
+	}
+	q.port.conn.Send(f)
+	*q = clientQuery{}
+	clientQueryPool.Put(q)
+}
+
+// query handles a Query frame and takes over the reference to f.
+func (p *Port) query(g Group, group wire.GroupID, f *wire.Buffer) {
+	var m wire.Query
+	if err := wire.DecodeQuery(f.Bytes(), &m); err != nil {
+		p.cut(f)
+		return
+	}
+	p.ask(g, group, m.Request, m.Mode, request.Query{Frame: f, Req: m.Body, Until: request.Deadline(p.s.host.Now(), m.Patience)})
+}
+
+// queries handles a Queries frame and takes over the reference to f.
+func (p *Port) queries(g Group, group wire.GroupID, f *wire.Buffer) {
+	var m wire.Queries
+	if err := wire.DecodeQueries(f.Bytes(), &m); err != nil {
+		p.cut(f)
+		return
+	}
+	p.ask(g, group, m.Request, m.Mode,
+		request.Query{Frame: f, Req: m.Body, Count: m.Count, Until: request.Deadline(p.s.host.Now(), m.Patience)})
+}
+
+// ask submits a client's query to g, which is nil if the group does not exist.
+func (p *Port) ask(g Group, group wire.GroupID, id uint64, mode wire.QueryMode, of request.Query) {
+	q := clientQueryPool.Get().(*clientQuery)
+	q.Query, q.port, q.group, q.id = of, p, group, id
+	q.To = q
+	if g == nil {
+		q.Frame.Release()
+		q.Answered(&wire.Answer{Status: wire.StatusInvalid}, "")
+		return
+	}
+	g.Ask(&q.Query, mode)
+}

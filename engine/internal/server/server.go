@@ -1,0 +1,84 @@
+// Package server answers a node's remote clients. It decodes their frames, checks their permissions, passes commands
+// and queries to the groups, encodes the replies, and implements the administrative operations.
+package server
+
+import (
+	"context"
+
+	"github.com/paxbench/paxbench/engine/internal/aligned"
+	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/internal/health"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Host is the interface that a Server needs from its node. Results of type any are sent to the client as JSON.
+type Host interface {
+	Now() int64 // nanoseconds from any origin
+
+	// Go runs fn in the background. It returns false without running fn if the node is stopping.
+	Go(fn func()) bool
+	// Stopping returns a channel that is closed when the node begins to stop.
+	Stopping() <-chan struct{}
+
+	// Group returns the group with the given ID, or nil if there is none.
+	Group(id wire.GroupID) Group
+
+	// Welcome returns the response to a Hello frame for a group, which need not exist.
+	Welcome(id wire.GroupID) any
+	// GroupsStatus returns a summary of all groups.
+	GroupsStatus() any
+	// Health returns the node's health report. It may block.
+	Health() *health.Report
+}
+
+// Group is the interface that a Server needs from one of the node's groups. Only Transfer and Backup may block.
+type Group interface {
+	// Propose queues blk, which points into frame. If it returns StatusOK, it takes over the reference to frame and
+	// completes done later. The timeout is in nanoseconds, and 0 means none.
+	Propose(frame *wire.Buffer, blk wire.Block, timeout uint64, done request.Completion) wire.Status
+	// Ask submits a query, which is then completed exactly once.
+	Ask(q *request.Query, mode wire.QueryMode)
+	// Feed submits a subscriber's request. It returns false if the group has stopped.
+	Feed(f *request.Feed) bool
+
+	// Status calls fn exactly once with the group's status.
+	Status(fn func(any))
+	// Metrics returns the metrics of this group or of all groups, and optionally resets the histograms.
+	Metrics(all, reset bool) any
+	// Members returns the leader and the configurations. With history, it adds the initial members and the highest ID.
+	Members(history bool) any
+
+	// ChangeMembers starts a membership change. It calls done exactly once unless it returns an error.
+	ChangeMembers(ch paxos.Change, done func(error)) error
+	// Transfer transfers leadership and waits for the result.
+	Transfer(ctx context.Context, to wire.NodeID) error
+	// Backup opens a snapshot that covers at least the given slot. The sender is nil if nothing has been applied.
+	// Backup sleeps by calling wait, and gives up if wait returns false.
+	Backup(at wire.Slot, wait func() bool) (description any, s *snapshot.Sender, err error)
+}
+
+// Config describes the node that a Server belongs to.
+type Config struct {
+	Cluster   wire.ClusterID
+	Node      wire.NodeID
+	Groups    int
+	Auxiliary bool // the node has no state machine
+}
+
+// Server holds the state that a node's client connections share.
+type Server struct {
+	Invalid aligned.Uint64 // number of malformed frames from clients
+
+	c             Config
+	host          Host
+	backupOpens   requestCount // backup requests that are waiting for a slot or a snapshot
+	healthReports requestCount // health reports in progress
+}
+
+// New returns a Server.
+func New(c Config, h Host) *Server { return &Server{c: c, host: h} }
+
+// Open returns the port for a new client connection.
+func (s *Server) Open(conn Conn) *Port { return &Port{s: s, conn: conn} }

@@ -1,0 +1,135 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/engine/internal/server"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/health"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Welcome is the JSON response to a client's Hello frame.
+type Welcome struct {
+	Node    wire.NodeID    `json:"node"`
+	Cluster wire.ClusterID `json:"cluster"`
+	// Leader is the leader of the requested group. It is 0 if the leader is unknown, or if this node leads but cannot
+	// reach a majority.
+	Leader  wire.NodeID            `json:"leader"`
+	Members map[wire.NodeID]string `json:"members"`
+	Groups  int                    `json:"groups"`
+
+	// Short names the resource whose shortage keeps the node from voting: "room" for disk space or "files" for file
+	// descriptors. It is empty if there is no shortage.
+	Short string `json:"short,omitempty"`
+
+	// Founding is the cluster UUID in hexadecimal, or empty if none has been chosen yet.
+	Founding string `json:"founding,omitempty"`
+
+	// Queries reports whether the node accepts Queries frames.
+	Queries bool `json:"queries,omitempty"`
+}
+
+// Delivered is the JSON response to "deliver?from=SLOT&after=N". It holds the log's messages in order, starting in slot
+// SLOT and skipping that slot's first N messages. Its fields are:
+//
+//	Next  wire.Slot // to continue, send a request with from=Next and after=After
+//	After int
+//	Slots []DeliveredSlot
+type Delivered = server.Delivered
+
+// DeliveredSlot holds the messages of one slot, or a part of them if the slot is large. Its fields are:
+//
+//	Slot     wire.Slot
+//	Messages []DeliveredMessage
+type DeliveredSlot = server.DeliveredSlot
+
+// DeliveredMessage is the JSON form of a [Message], and has the same fields. The command is in base64.
+type DeliveredMessage = server.DeliveredMessage
+
+// NotHeld is the JSON error response to "deliver", sent for example when the node has trimmed the requested slots or
+// will never receive them. Its fields are:
+//
+//	Error   string
+//	Oldest  wire.Slot // the oldest slot that the node still has
+//	Removed bool      // the node has been removed from the group
+type NotHeld = server.NotHeld
+
+// newServer creates the server for the node's remote clients.
+func (n *Node) newServer() *server.Server {
+	return server.New(server.Config{Cluster: n.c.Cluster, Node: n.c.Node, Groups: n.c.Groups,
+		Auxiliary: n.c.auxiliary()}, serverHost{n})
+}
+
+// serveClient creates the handler for a new client connection.
+func (n *Node) serveClient(c *transport.ClientConn) transport.ClientHandler { return n.server.Open(c) }
+
+// serverHost implements server.Host for a node.
+type serverHost struct{ n *Node }
+
+func (h serverHost) Now() int64                { return h.n.nanotime() }
+func (h serverHost) Go(fn func()) bool         { return h.n.groups[0].spawn(fn) }
+func (h serverHost) Stopping() <-chan struct{} { return h.n.stopping }
+func (h serverHost) GroupsStatus() any         { return h.n.groupsStatus() }
+func (h serverHost) Health() *health.Report    { return h.n.health() }
+
+func (h serverHost) Group(id wire.GroupID) server.Group {
+	if g := h.n.Group(id); g != nil {
+		return servedGroup{g}
+	}
+	return nil
+}
+
+func (h serverHost) Welcome(id wire.GroupID) any {
+	n := h.n
+	w := Welcome{Node: n.c.Node, Cluster: n.c.Cluster, Members: n.c.Members, Groups: n.c.Groups, Queries: true}
+	if g := n.Group(id); g != nil {
+		w.Members = g.addresses()
+		if !g.loop.Alone() {
+			w.Leader = g.loop.Leader()
+		}
+	}
+	w.Founding, w.Short = n.uuidText(), n.waiting.short()
+	return w
+}
+
+// servedGroup implements server.Group.
+type servedGroup struct{ g *Group }
+
+func (s servedGroup) Ask(q *request.Query, mode wire.QueryMode) { s.g.requests.Ask(q, mode) }
+func (s servedGroup) Feed(f *request.Feed) bool                 { return s.g.loop.Feed(f) }
+func (s servedGroup) Status(fn func(any))                       { s.g.readStatus(func(st Status) { fn(st) }) }
+
+func (s servedGroup) Propose(frame *wire.Buffer, blk wire.Block, timeout uint64, done Completion) wire.Status {
+	return s.g.propose(frame, blk, timeout, done)
+}
+
+func (s servedGroup) Metrics(all, reset bool) any {
+	if all {
+		return s.g.metricsOfAll(reset)
+	}
+	return s.g.metrics(reset)
+}
+
+func (s servedGroup) Members(history bool) any {
+	m := map[string]any{"leader": s.g.loop.Leader(), "configurations": s.g.Members()}
+	if history {
+		m["initial"], m["highest"] = s.g.node.initialMembers(), s.g.loop.Members().Newest().Last
+	}
+	return m
+}
+
+func (s servedGroup) ChangeMembers(ch paxos.Change, done func(error)) error {
+	return s.g.changeMembers(ch, done)
+}
+func (s servedGroup) Transfer(ctx context.Context, to wire.NodeID) error {
+	return s.g.Transfer(ctx, to)
+}
+
+func (s servedGroup) Backup(at wire.Slot, wait func() bool) (any, *snapshot.Sender, error) {
+	sender, err := s.g.copyOf(at, wait)
+	return s.g.describeBackup(sender), sender, err
+}

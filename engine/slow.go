@@ -1,5 +1,0 @@
-//go:build !planted || !linux
-
-package engine
-
-func busyWait() {}
