@@ -146,10 +146,11 @@ func (s *manager) redial(addr string, p *contact, now int64) bool {
 // A client asks its node for the member list once per refreshInterval. Otherwise it would have no valid address left if
 // all members were replaced while it stayed connected. Until it has learned the cluster UUID, it asks more often, first
 // after refreshMin. The pauses grow with the number of clients, so that a whole process sends at most about one such
-// request per refreshMin.
+// request per refreshMin. They are also at least refreshFactor times the reply latency, to spare an overloaded node.
 const (
 	refreshMin      = 10 * time.Millisecond
 	refreshInterval = time.Second
+	refreshFactor   = 4
 )
 
 // clients is the number of open clients in this process.
@@ -166,5 +167,8 @@ func (s *manager) refresh(current *link, now int64) (again int64) {
 
 func (s *manager) scheduleRefresh(now int64, pause time.Duration) {
 	s.refreshPause = min(pause, refreshInterval)
-	s.refreshAt = now + int64(jitter(max(s.refreshPause, time.Duration(clients.Load())*refreshMin)))
+	s.c.mu.Lock()
+	slow := refreshFactor * time.Duration(min(s.c.admission.reply, int64(attemptTimeoutMax)))
+	s.c.mu.Unlock()
+	s.refreshAt = now + int64(jitter(max(s.refreshPause, time.Duration(clients.Load())*refreshMin, slow)))
 }

@@ -1,12 +1,15 @@
 package client
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -32,14 +35,14 @@ func (e *echo) Frame(f *wire.Buffer) {
 		if r.Session == 0 {
 			r.Session = wire.NewSessionID(1, 0)
 		}
-		wire.AppendReply(out, testCluster, 1, 1, &r)
+		wire.AppendReply(out, testCluster, h.Group, 1, &r)
 	case wire.KindQuery:
 		var q wire.Query
 		_ = wire.DecodeQuery(f.Bytes(), &q)
-		wire.AppendAnswer(out, testCluster, 1, 1, &wire.Answer{Request: q.Request})
+		wire.AppendAnswer(out, testCluster, h.Group, 1, &wire.Answer{Request: q.Request})
 	default:
-		text, _ := json.Marshal(Welcome{Node: 1, Leader: 1, Groups: 1})
-		wire.AppendControl(out, testCluster, 1, 1, &wire.Control{Kind: wire.KindWelcome, Text: text})
+		text, _ := json.Marshal(Welcome{Node: 1, Leader: 1})
+		wire.AppendControl(out, testCluster, h.Group, 1, &wire.Control{Kind: wire.KindWelcome, Text: text})
 	}
 	e.conn.Send(out)
 }
@@ -205,5 +208,78 @@ func BenchmarkCoalesce(b *testing.B) {
 			s.block(blk, &wire.Reply{Empty: true, Count: 1000}, nil, 0)
 			c.putBlock(blk)
 		}
+	}
+}
+
+// BenchmarkDo measures blocking callers that share a client.
+func BenchmarkDo(b *testing.B) {
+	for _, callers := range []int{1, 64} {
+		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) {
+			c := dial(b, echoServer(b))
+			runCallers(b, slices.Repeat([]*Client{c}, callers))
+			b.ReportMetric(float64(c.Stats().Blocks)/float64(b.N), "blocks/op")
+		})
+	}
+}
+
+// BenchmarkConnections measures many clients with one command in flight each.
+func BenchmarkConnections(b *testing.B) {
+	for _, n := range []int{16, 256} {
+		b.Run(fmt.Sprintf("clients=%d", n), func(b *testing.B) {
+			cfg, all := echoServer(b), make([]*Client, n)
+			for i := range all {
+				all[i] = dial(b, cfg)
+			}
+			runCallers(b, all)
+		})
+	}
+}
+
+// BenchmarkGroups measures the clients of many groups, which share their connections.
+func BenchmarkGroups(b *testing.B) {
+	for _, n := range []int{16, 1024} {
+		b.Run(fmt.Sprintf("groups=%d", n), func(b *testing.B) {
+			cfg, all := echoServer(b), make([]*Client, n)
+			cfg.Connections = &Connections{}
+			for i := range all {
+				cfg.Group = wire.GroupID(i + 1)
+				all[i] = dial(b, cfg)
+			}
+			runCallers(b, all)
+		})
+	}
+}
+
+// runCallers runs b.N commands, with one goroutine for each entry of clients.
+func runCallers(b *testing.B, clients []*Client) {
+	var started atomic.Int64
+	var all sync.WaitGroup
+	cmd := make([]byte, 16)
+	b.ReportAllocs()
+	b.ResetTimer()
+	for _, c := range clients {
+		all.Go(func() {
+			for started.Add(1) <= int64(b.N) {
+				if _, err := c.Do(context.Background(), cmd); err != nil {
+					b.Error(err)
+					return
+				}
+			}
+		})
+	}
+	all.Wait()
+	b.StopTimer()
+}
+
+// BenchmarkDial measures the search for the leader and the opening of a session.
+func BenchmarkDial(b *testing.B) {
+	cfg := echoServer(b)
+	b.ReportAllocs()
+	for b.Loop() {
+		c, err := Dial(context.Background(), cfg)
+		if err != nil {
+			b.Fatal(err)
+		}
+		_ = c.Close()
 	}
 }

@@ -48,8 +48,8 @@ type Config struct {
 	// leader is. It doubles, up to 2 s, each time the slow node confirms that it is still the leader. By default it is
 	// 250 ms, and follows the reply latency: down to 100 ms if replies are fast, and up to 2 s if they are slow.
 	AttemptTimeout time.Duration
-	// DialTimeout limits each connection attempt. By default it is 500 ms, or the attempt timeout if slow replies have
-	// made that longer.
+	// DialTimeout limits each connection attempt. By default it is 500 ms, or 3 s for a leader that another client in
+	// this process has just found.
 	DialTimeout time.Duration
 	// RetryMin and RetryMax bound the backoff before the client retries a busy or leaderless cluster. The backoff
 	// doubles from RetryMin to RetryMax, with jitter. The defaults are 2 ms and 100 ms.
@@ -66,7 +66,7 @@ type Config struct {
 	Connections *Connections
 
 	adaptiveTimeout bool             // AttemptTimeout adapts to the reply latency
-	adaptiveDial    bool             // so does DialTimeout
+	adaptiveDial    bool             // DialTimeout was not set
 	dialer          transport.Dialer // replaces sockets in tests that run in virtual time
 }
 

@@ -22,6 +22,7 @@ type manager struct {
 	// A client that needs a leader is in one of three states. It waits for a scout (awaited is set), it searches as a
 	// scout (active), or it asks only the node that a scout has found (active, and guide is set).
 	awaited *finding
+	found   bool // awaited is done, and the client waits for its turn to ask that node
 	guide   *finding
 	active  bool
 	// confirmed is set when the current node has confirmed that it is still the leader. The search then continues to
@@ -96,7 +97,9 @@ func (s *manager) run() {
 	defer c.timer.Stop()
 	for {
 		var turn, found chan struct{}
-		if s.awaited != nil {
+		if s.found {
+			turn = c.scouts.guided
+		} else if s.awaited != nil {
 			turn, found = c.scouts.turns, s.awaited.done
 		}
 		select {
@@ -110,7 +113,7 @@ func (s *manager) run() {
 		case turn <- struct{}{}:
 			s.takeTurn()
 		case <-found:
-			s.follow(s.awaited)
+			s.follow()
 		case e := <-s.events:
 			s.handle(e)
 		}
@@ -129,7 +132,7 @@ func (s *manager) step() {
 	c.mu.Lock()
 	if c.closedErr() != nil {
 		c.mu.Unlock()
-		s.awaited = nil
+		s.await(nil)
 		s.setActive(false)
 		return
 	}
@@ -165,7 +168,11 @@ func (s *manager) step() {
 	case s.active && heard && (now >= s.roundAt || !s.confirmed):
 		s.end(current)
 	case s.guide != nil && now >= s.roundAt: // the scout's node does not serve this client
-		s.closeOthers(current)
+		if p := s.contacts[s.guide.addr]; current == nil && p != nil {
+			s.closeOthers(p.link) // the node may only be overloaded, and a new connection would add to its load
+		} else {
+			s.closeOthers(current)
+		}
 		s.seek()
 	case s.active && now >= s.roundAt:
 		s.ask(now)
@@ -324,11 +331,13 @@ func (c *Client) attemptTimedOut(now int64, next *int64) bool {
 }
 
 // setActive records whether this client is searching for the leader. If the client shares connections, it also updates
-// the shared count of searching clients. A scout that stops searching gives up its turn.
+// the shared count of searching clients. A client that stops searching gives up its turn.
 func (s *manager) setActive(on bool) {
 	if s.active && !on {
 		if s.guide == nil {
 			<-s.c.scouts.turns
+		} else {
+			<-s.c.scouts.guided
 		}
 		s.guide, s.confirmed = nil, false
 	}
@@ -356,18 +365,24 @@ func (s *manager) seek() {
 
 // await starts waiting for f, or stops waiting if f is nil.
 func (s *manager) await(f *finding) {
-	s.awaited = f
+	s.awaited, s.found = f, false
 	s.c.mu.Lock()
 	s.c.queued = f != nil
 	s.c.mu.Unlock()
 }
 
-// takeTurn makes a waiting client a scout, unless the turn is free because a scout has just found the leader.
+// takeTurn starts the search of a waiting client, which has just got a turn. It gives a scout's turn back if that was
+// free only because a scout has just found the leader.
 func (s *manager) takeTurn() {
+	if f := s.awaited; s.found {
+		s.await(nil)
+		s.begin(f)
+		return
+	}
 	select {
 	case <-s.awaited.done:
 		<-s.c.scouts.turns
-		s.follow(s.awaited)
+		s.follow()
 	default:
 		s.await(nil)
 		s.begin(nil)
@@ -375,9 +390,8 @@ func (s *manager) takeTurn() {
 }
 
 // follow acts on the result of a scout's search.
-func (s *manager) follow(f *finding) {
-	c := s.c
-	s.await(nil)
+func (s *manager) follow() {
+	c, f := s.c, s.awaited
 	c.mu.Lock()
 	l := c.link
 	// After the longest timeout, the client's own connection may be at fault, so it asks the node itself.
@@ -386,12 +400,12 @@ func (s *manager) follow(f *finding) {
 		l.waitLonger(Now())
 	}
 	c.mu.Unlock()
-	if !slow {
-		s.begin(f)
+	if s.found = true; slow {
+		s.await(nil)
 	}
 }
 
-// begin starts a search for the leader. If guide is nil, the client must have a scout's turn.
+// begin starts a search for the leader. The client must have a turn: as a scout if guide is nil.
 func (s *manager) begin(guide *finding) {
 	c, before, now := s.c, s.since, Now()
 	s.setActive(true)
@@ -406,6 +420,8 @@ func (s *manager) begin(guide *finding) {
 	}
 	for l := range c.links {
 		switch {
+		case l != current && guide != nil && l.addr != guide.addr:
+			l.close()
 		case l == current && s.book.mayBalance(l.addr):
 			s.aside = l
 		case l == current || s.contacts[l.addr] == nil:
@@ -415,7 +431,7 @@ func (s *manager) begin(guide *finding) {
 	c.stats.Searches++
 	c.mu.Unlock()
 	if guide != nil {
-		s.round, s.roundAt = 1, now+int64(min(attemptTimeoutMax, c.c.Timeout/4))
+		s.round, s.roundAt = 1, now+int64(guidedTimeout)
 		s.askOne(guide.addr)
 		return
 	}
@@ -491,24 +507,13 @@ func (s *manager) askOne(addr string) {
 	}
 }
 
-// dial connects to addr and posts the result to the manager. If guided is set, it first waits until fewer than dialsMax
-// such dials are in progress.
+// dial connects to addr and posts the result to the manager. guided is set if a scout has just reached addr.
 func (s *manager) dial(addr string, guided bool) {
 	c := s.c
 	defer c.running.Done()
-	if guided {
-		select {
-		case c.scouts.dials <- struct{}{}:
-			defer func() { <-c.scouts.dials }()
-		case <-c.quit:
-			return
-		}
-	}
 	timeout := c.c.DialTimeout
-	if c.c.adaptiveDial && c.c.adaptiveTimeout {
-		c.mu.Lock()
-		timeout = max(timeout, time.Duration(c.attemptTimeout()))
-		c.mu.Unlock()
+	if c.c.adaptiveDial && guided {
+		timeout = guidedTimeout
 	}
 	l := &link{c: c, manager: s, addr: addr}
 	conn, err := c.c.dial(c.ctx, addr, timeout, func(conn connection) transport.ClientHandler {
@@ -580,6 +585,9 @@ func (s *manager) dialed(e event) {
 		// is redialed. Otherwise, if this is the leader's address, the search would never end.
 		delete(s.contacts, e.addr)
 		s.poll.fail(e.addr)
+		if s.guide != nil {
+			s.roundAt = 0
+		}
 		return
 	}
 	p.link, p.asked, p.since = e.link, s.round, Now()
@@ -657,7 +665,7 @@ func (s *manager) end(l *link) {
 	c := s.c
 	now, pause := Now(), refreshInterval
 	c.mu.Lock()
-	vetted := c.boundUUID() == ""
+	polled := c.boundUUID() == ""
 	if _, alive := c.links[l]; alive && c.link != l && c.closedErr() == nil && c.join(l.welcome) {
 		c.attach(l, now)
 	}
@@ -667,7 +675,7 @@ func (s *manager) end(l *link) {
 			pause = refreshMin
 		}
 		if s.guide == nil {
-			c.scouts.publish(l.addr, l.welcome, vetted)
+			c.scouts.publish(l.addr, l.welcome, polled)
 		}
 	}
 	c.mu.Unlock()

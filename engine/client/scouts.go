@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/wire"
@@ -12,9 +13,16 @@ import (
 // scoutsMax is the number of clients of one group that may search for the leader at the same time in one process.
 const scoutsMax = 8
 
-// dialsMax limits the concurrent dials of the clients that follow a scout. It is well below the length of a listener's
-// backlog, where an overflow delays a connection by a second.
-const dialsMax = 1024
+// guidedMax is the number of clients that may be connecting to the node that a scout has found, or waiting for its
+// answer. It is well below the length of a listener's backlog, where an overflow delays a connection by a second.
+const guidedMax = 512
+
+// guidedTimeout is how long a client waits for an answer from the node that a scout has found.
+// It is generous because that node has just answered, and may now be accepting thousands of connections.
+const guidedTimeout = 3 * time.Second
+
+// pollValid is how long the result of one client's poll holds for other new clients.
+const pollValid = 10 * time.Second
 
 // scouts coordinates the leader searches of the clients in this process that have the same destination. Only a few of
 // them, the scouts, ask all nodes. The others wait until a scout has found the leader, and then ask only that node.
@@ -24,13 +32,15 @@ const dialsMax = 1024
 type scouts struct {
 	destination destination
 	turns       chan struct{} // holds one token for each scout
-	dials       chan struct{} // holds one token for each dial in progress
+	guided      chan struct{} // holds one token for each client that is asking the node that a scout has found
 	users       int           // guarded by allScouts.mu
 
 	mu       sync.Mutex
 	next     *finding
 	lastErr  error // why the scouts have no leader, for the errors of the waiting clients
 	shortage error
+	polled   string // the cluster UUID that a new client last chose by a poll
+	polledAt int64
 }
 
 // finding is the result of a scout's search. Its fields may be read once done is closed.
@@ -38,7 +48,7 @@ type finding struct {
 	done    chan struct{}
 	addr    string
 	welcome *Welcome
-	vetted  bool // the scout has chosen this node's cluster by a poll, as a new client must
+	vetted  bool // a recent poll has chosen this node's cluster, so a new client needs no poll of its own
 }
 
 // destination holds the settings that determine the result of a search.
@@ -77,7 +87,7 @@ func joinScouts(c *Config) *scouts {
 }
 
 func newScouts(d destination) *scouts {
-	return &scouts{destination: d, turns: make(chan struct{}, scoutsMax), dials: make(chan struct{}, dialsMax),
+	return &scouts{destination: d, turns: make(chan struct{}, scoutsMax), guided: make(chan struct{}, guidedMax),
 		next: &finding{done: make(chan struct{})}}
 }
 
@@ -96,10 +106,14 @@ func (s *scouts) await() *finding {
 	return s.next
 }
 
-// publish passes the result of a search to the waiting clients.
-func (s *scouts) publish(addr string, w *Welcome, vetted bool) {
+// publish passes the result of a search to the waiting clients. polled is set if the scout had no cluster UUID yet.
+func (s *scouts) publish(addr string, w *Welcome, polled bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if polled {
+		s.polled, s.polledAt = w.Founding, Now()
+	}
+	vetted := s.polledAt != 0 && s.polled == w.Founding && Now()-s.polledAt < int64(pollValid)
 	f := s.next
 	s.next, s.lastErr, s.shortage = &finding{done: make(chan struct{})}, nil, nil
 	f.addr, f.welcome, f.vetted = addr, w, vetted
