@@ -47,10 +47,11 @@ type ClientConn struct {
 	totalMax int64
 
 	writer      func()      // c.write, stored because a method value allocates at each use
-	writing     atomic.Bool // the writer goroutine is running, or has ended the connection
+	writing     atomic.Bool // a flusher or the writer has the right to write, or the writer has ended the connection
 	multiplexed atomic.Bool // frames of more than one group have arrived
 	framesMu    sync.Mutex  // held while the writer holds frames
 	frames      []*wire.Buffer
+	remainder   []byte // bytes that a flusher has left to the writer
 
 	handler    ClientHandler
 	closing    atomic.Bool
@@ -217,15 +218,18 @@ func (c *ClientConn) refuse(why Reject) {
 	deny(c.raw, why)
 }
 
-// wakeWriter starts the writer goroutine unless it is running.
+// wakeWriter makes sure that a goroutine will write the queued frames.
 func (c *ClientConn) wakeWriter() {
-	if !c.writing.Load() && !c.writing.Swap(true) {
+	switch {
+	case c.writing.Load() || c.writing.Swap(true):
+	case c.out.socket != nil && !c.multiplexed.Load():
+		flushers.add(c)
+	default:
 		go c.writer()
 	}
 }
 
-// write is the writer goroutine. It runs only while frames are queued, so that a node with thousands of mostly idle
-// clients reuses a few warm stacks and buffers.
+// write is the writer goroutine. It runs only while frames are queued, and only for writes that a flusher cannot make.
 func (c *ClientConn) write() {
 	for {
 		if c.multiplexed.Load() {
@@ -246,35 +250,47 @@ func (c *ClientConn) write() {
 			c.fail(ErrClosed)
 			return
 		}
-		c.writing.Store(false)
-		if n, _ := c.queue.Len(); n == 0 && !c.closeAsked.Load() || c.writing.Swap(true) {
+		if !c.keepWriting() {
 			return
 		}
 	}
 }
 
-// writeQueued writes the queued frames. A small batch is copied into one buffer and written at once. A larger batch is
-// written with a vectored write, without copying.
-func (c *ClientConn) writeQueued() (err error) {
-	c.framesMu.Lock()
-	defer c.framesMu.Unlock()
+// keepWriting gives up the right to write, and takes it back if there is more to do. It reports whether it did.
+func (c *ClientConn) keepWriting() bool {
+	c.writing.Store(false)
+	n, _ := c.queue.Len()
+	return (n > 0 || c.closeAsked.Load()) && !c.writing.Swap(true)
+}
+
+// takeQueued moves the queued frames to c.frames and returns their size. framesMu must be held.
+func (c *ClientConn) takeQueued() (size int) {
 	c.frames = c.queue.Swap(c.frames)
-	size := 0
 	for _, f := range c.frames {
 		size += f.Len()
 	}
+	return size
+}
+
+// writeQueued writes the queued frames. A small batch is copied into one buffer and written at once. A larger batch is
+// written with a vectored write, without copying.
+func (c *ClientConn) writeQueued() (err error) {
+	if rest := c.remainder; rest != nil {
+		c.remainder = nil
+		if err := c.out.writeFlat(rest); err != nil {
+			return err
+		}
+	}
+	c.framesMu.Lock()
+	defer c.framesMu.Unlock()
+	size := c.takeQueued()
 	switch {
-	case len(c.frames) == 0:
+	case size == 0:
 		return nil
 	case size > writeBuffer:
 		err = c.out.write(nil, c.frames)
-	case len(c.frames) == 1:
-		err = c.out.writeFlat(c.frames[0].Bytes())
 	default:
-		flat := wire.Get(writeBuffer)
-		for _, f := range c.frames {
-			flat.Append(f.Bytes())
-		}
+		flat := flatten(c.frames, size)
 		err = c.out.writeFlat(flat.Bytes())
 		flat.Release()
 	}

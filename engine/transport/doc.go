@@ -42,6 +42,11 @@
 // few KiB of a frame are copied. Invalid bytes close the connection and are counted by reason, and have no other
 // effect.
 //
+// # Sending on a client connection
+//
+// Small writes of all connections are made by a few shared goroutines (see flusher). A connection gets a writer
+// goroutine of its own only while a write may block, or if it carries the frames of many groups.
+//
 // # Workarounds for fastrpc
 //
 //   - Its Client and Server have no Close method. This package wraps and tracks the connections, so that TCP.Close can

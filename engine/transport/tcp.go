@@ -66,7 +66,8 @@ func Listen(c Config) (*TCP, error) {
 	ln := c.Listener
 	if ln == nil {
 		var err error
-		if ln, err = net.Listen("tcp", c.Addr); err != nil {
+		lc := net.ListenConfig{KeepAlive: -1} // tuneSocket sets it
+		if ln, err = lc.Listen(context.Background(), "tcp", c.Addr); err != nil {
 			return nil, fmt.Errorf("transport: node %d: %w", c.Self, err)
 		}
 	}
