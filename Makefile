@@ -35,7 +35,7 @@ RATES       := rate:16:300,rate:16:1000,rate:16:3000,rate:16:10000,rate:16:30000
 # The packages with goroutines or shared buffers; the race detector costs them the most and finds the most there.
 CORE := ./wire/... ./batching/... ./engine/...
 
-.PHONY: help build cross test quick long pages compat race invariants lint actionlint compare compare-demo fuzz sim monkey planted upgrade-test explore bench run check results results-own report groups peers peers-vet peers-quick peers-failover curve clean
+.PHONY: help build cross test quick long pages compat race invariants lint actionlint compare compare-demo fuzz sim monkey planted upgrade-test explore bench run check results results-own report groups peers peers-vet peers-quick peers-scale peers-failover curve clean
 
 help: ## this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-12s %s\n", $$1, $$2}'
@@ -187,7 +187,7 @@ $(WORK)/groups.json: | $(WORK)/paxbench
 # The pages use only the throughput of each sample, so this script drops the fields that follow it.
 THROUGHPUT_ONLY := s/,"latency_ns":[{][^}]*[}][^}]*//g
 
-peers: $(WORK)/peers.json ## the same work on etcd raft, hashicorp raft, dragonboat and here, about 14 minutes; peers-quick: 3; peers-failover: 5 (PEERFLAGS=more flags)
+peers: $(WORK)/peers.json ## the same work on etcd raft, hashicorp raft, dragonboat and here, about 18 minutes; peers-quick: 4; peers-failover: 5 (PEERFLAGS=more flags)
 	$(call publish,peers.json,$(THROUGHPUT_ONLY))
 
 peers-failover: $(WORK)/peers-failover.json
@@ -203,6 +203,10 @@ $(WORK)/curve-open.json: PEERS = curve --cells $(RATES) --length 400ms --session
 $(WORK)/peers.json $(WORK)/peers-failover.json $(WORK)/curve-open.json:
 	cd bench/peers && $(GO) run -buildvcs=true . $(PEERS) --output $(abspath $@).new $(PEERFLAGS)
 	@mv $@.new $@
+
+peers-scale: ## many groups against dragonboat, and many connections against a bare TCP echo, about 8 minutes (PEERFLAGS=more flags)
+	cd bench/peers && $(GO) run -buildvcs=true . run --cells scale --fill 500ms --warmup 500ms --length 2s \
+		--output $(abspath $(WORK))/peers-scale.json $(PEERFLAGS)
 
 peers-quick:
 	cd bench/peers && $(GO) run -buildvcs=true . run --quick --output $(abspath $(WORK))/peers-quick.json $(PEERFLAGS)

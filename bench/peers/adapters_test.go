@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -63,6 +64,9 @@ func drive(t *testing.T, ctx context.Context, k *cluster, outstanding, count, si
 // commands in the same order.
 func TestAdapters(t *testing.T) {
 	for _, e := range engines() {
+		if e.DialOnly {
+			continue
+		}
 		t.Run(e.Name, func(t *testing.T) {
 			t.Parallel()
 			ctx, k := testCluster(t, e, false, true)
@@ -88,10 +92,30 @@ func TestAdapters(t *testing.T) {
 	}
 }
 
+// TestGroupsAndConnections runs the cells that need a cluster of their own. Each must be run by exactly the engines
+// that support it, and a session yields samples only if its replicas hold exactly the acknowledged commands.
+func TestGroupsAndConnections(t *testing.T) {
+	f, err := parseRun([]string{"--cells", "groups:16:4,connections:16:20", "--fill", "0", "--length", "200ms",
+		"--dir", t.TempDir()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := map[string]int{"paxbench": 0, "dragonboat": 0, "dragonboat-pebble": 0, "paxbench-client": 1, "echo": 1}
+	if len(f.engines) != len(want) {
+		t.Errorf("%d engines, want %d", len(f.engines), len(want))
+	}
+	for _, e := range f.engines {
+		samples, err := f.sessions(t.Context(), e, 0)
+		if err != nil || len(samples) != 1 || samples[0].Cell != want[e.Name] || samples[0].Commands == 0 {
+			t.Errorf("%s: %+v, %v", e.Name, samples, err)
+		}
+	}
+}
+
 // TestOneProcessWithoutFsync covers the adapters' code paths for running all replicas in one process and without fsync.
 func TestOneProcessWithoutFsync(t *testing.T) {
 	for _, e := range engines() {
-		if !e.NoFsync {
+		if !e.NoFsync || e.DialOnly {
 			continue
 		}
 		t.Run(e.Name, func(t *testing.T) {
@@ -108,7 +132,7 @@ func TestOneProcessWithoutFsync(t *testing.T) {
 // TestKillLeader checks that each engine elects a new leader after the leader is killed, and that the survivors agree.
 func TestKillLeader(t *testing.T) {
 	for _, e := range engines() {
-		if e.Bare || e.Name == "dragonboat-16" {
+		if e.Bare || strings.HasPrefix(e.Name, "dragonboat-16") {
 			continue // the pipe has no elections, and dragonboat-16 needs node 1 to lead all shards
 		}
 		t.Run(e.Name, func(t *testing.T) {

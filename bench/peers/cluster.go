@@ -42,6 +42,7 @@ type clusterConfig struct {
 	Fsync    bool
 	GOGC     int
 	Fast     bool   // use short election timeouts; see peer.Config
+	Groups   int    // see peer.Config
 	Profile  string // directory for CPU profiles, or "" for no profiling
 
 	// Delay is the one-way latency between replicas, added by proxies in this process. If it is zero, replicas connect
@@ -119,7 +120,8 @@ func startCluster(ctx context.Context, c clusterConfig) (_ *cluster, err error) 
 		}
 	}
 	for _, g := range groups {
-		nc := node.Config{Engine: c.Engine.Name, IDs: g, Addrs: k.seenFrom(g[0], addrs), Dir: k.dir, Fsync: c.Fsync, Fast: c.Fast}
+		nc := node.Config{Engine: c.Engine.Name, IDs: g, Addrs: k.seenFrom(g[0], addrs), Dir: k.dir, Fsync: c.Fsync,
+			Fast: c.Fast, Groups: c.Groups}
 		if c.Profile != "" {
 			nc.Profile = filepath.Join(c.Profile, c.Engine.Name+"-"+node.IDList(g)+".pprof")
 		}
@@ -178,9 +180,11 @@ func (k *cluster) spawn(nc node.Config) (*process, error) {
 	if err := os.Mkdir(work, 0o755); err != nil {
 		return nil, err
 	}
-	for file, text := range k.config.Engine.Files {
-		if err := os.WriteFile(filepath.Join(work, file), []byte(text), 0o644); err != nil {
-			return nil, err
+	if files := k.config.Engine.Files; files != nil {
+		for file, text := range files(nc.Groups) {
+			if err := os.WriteFile(filepath.Join(work, file), []byte(text), 0o644); err != nil {
+				return nil, err
+			}
 		}
 	}
 	program := os.Executable
@@ -313,12 +317,25 @@ func (k *cluster) load(ctx context.Context, l peer.Load) (r peer.Result, used us
 	if err != nil {
 		return r, used, err
 	}
+	return k.account(ctx, l, func() (peer.Result, error) {
+		var r peer.Result
+		if err := leader.ask(ctx, l.Length+loadMargin, "Load", node.Order{Load: l, Base: k.base}, &r); err != nil {
+			return peer.Result{}, err // do not return r, because a late reply may still write to it
+		}
+		return r, nil
+	})
+}
+
+// account calls run, which runs the load l. It counts the acknowledged commands, and returns the resources that the
+// cluster used meanwhile.
+func (k *cluster) account(ctx context.Context, l peer.Load, run func() (peer.Result, error)) (r peer.Result, used usage,
+	err error) {
 	before, err := k.usage(ctx)
 	if err != nil {
 		return r, used, err
 	}
-	if err := leader.ask(ctx, l.Length+loadMargin, "Load", node.Order{Load: l, Base: k.base}, &r); err != nil {
-		return peer.Result{}, used, err // do not return r, because a late reply may still write to it
+	if r, err = run(); err != nil {
+		return r, used, err
 	}
 	after, err := k.usage(ctx)
 	if err != nil {

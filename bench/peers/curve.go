@@ -50,7 +50,7 @@ func curveCommand(ctx context.Context, args []string) error {
 		return err
 	}
 	for _, cell := range rec.Cells {
-		if cell.API == "open" || (cell.PerSecond > 0) != rec.Open() {
+		if cell.API == "open" || cell.API == "connections" || cell.Groups > 0 || (cell.PerSecond > 0) != rec.Open() {
 			return fmt.Errorf("%w: cells %q: want either closed loops (call, block) or rates (rate)", errUsage, *cells)
 		}
 	}

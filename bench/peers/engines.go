@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/bench/peers/dragonboat"
+	"github.com/paxbench/paxbench/bench/peers/echo"
 	"github.com/paxbench/paxbench/bench/peers/etcdraft"
 	"github.com/paxbench/paxbench/bench/peers/hashicorp"
 	"github.com/paxbench/paxbench/bench/peers/paxos"
@@ -15,8 +16,9 @@ import (
 // engines returns all engines in the comparison, starting with paxbench.
 func engines() []peer.Engine {
 	return []peer.Engine{
-		paxos.Engine(), paxos.ClientEngine(), etcdraft.Engine(), etcdRaft37(), hashicorp.Engine(), dragonboat.Engine(1),
-		dragonboat.Engine(16), pipe.Engine(),
+		paxos.Engine(), paxos.ClientEngine(), etcdraft.Engine(), etcdRaft37(), hashicorp.Engine(),
+		dragonboat.Engine(1, dragonboat.Tan), dragonboat.Engine(1, dragonboat.Pebble),
+		dragonboat.Engine(16, dragonboat.Tan), dragonboat.Engine(16, dragonboat.Pebble), pipe.Engine(), echo.Engine(),
 	}
 }
 

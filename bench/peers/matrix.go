@@ -75,6 +75,18 @@ func block(size, outstanding int) cell {
 	return cell{API: "block", Size: size, Outstanding: outstanding, Block: blockOf[outstanding]}
 }
 
+// groupsOutstanding is the number of commands in flight in a cell with many groups, for all groups together.
+const groupsOutstanding = 4096
+
+func groups(size, n int) cell {
+	return cell{API: "call", Size: size, Outstanding: groupsOutstanding, Block: 1, Groups: n}
+}
+
+// connections returns a cell of n client connections with one command in flight each.
+func connections(size, n int) cell {
+	return cell{API: "connections", Size: size, Outstanding: n, Block: 1}
+}
+
 // matrices are the named sets of cells that --cells accepts.
 var matrices = map[string][]cell{
 	"quick": {
@@ -92,7 +104,10 @@ var matrices = map[string][]cell{
 	"reads": {read(1), read(256), read(16384), mix(256), mix(16384)},
 	"heavy": {call(16, 16384), block(16, 16384), block(1024, 16384)},
 	"peak":  {call(16, 4096), call(16, 16384), block(16, 16384)},
-	"all":   allCells(),
+	"scale": {
+		groups(16, 1), groups(16, 16), groups(16, 256), groups(16, 1024), connections(16, 100), connections(16, 1000),
+	},
+	"all": allCells(),
 }
 
 func allCells() []cell {
@@ -110,7 +125,8 @@ func allCells() []cell {
 
 // parseCells parses the name of a matrix or a comma-separated list of cells. For example, "call:16:256" is single
 // 16-byte commands with 256 in flight, and "block:16:16384" is blocks of such commands with 16384 commands in flight.
-// "rate:16:1000" is an open loop of 1,000 single commands per second.
+// "rate:16:1000" is an open loop of 1,000 single commands per second. "groups:16:256" spreads single commands over 256
+// groups, and "connections:16:1000" sends them over 1,000 connections.
 func parseCells(text string) ([]cell, error) {
 	if cells, ok := matrices[text]; ok {
 		return cells, nil
@@ -126,15 +142,18 @@ func parseCells(text string) ([]cell, error) {
 			c.PerSecond = float64(many)
 		case "block":
 			c.Outstanding, c.Block = many, blockOf[many]
-		case "call", "open", "read", "mix":
+		case "groups":
+			c = groups(c.Size, many)
+		case "call", "open", "read", "mix", "connections":
 			c.Outstanding = many
 		default:
 			err = errUsage
 		}
 		if err != nil || c.Size < 8 || many < 1 || c.Block == 0 {
-			return nil, fmt.Errorf("%w: cells %q: want quick, brief, standard, reads, heavy, peak, all, "+
+			return nil, fmt.Errorf("%w: cells %q: want quick, brief, standard, reads, heavy, peak, scale, all, "+
 				"or a list of API:BYTES:OUTSTANDING such as call:16:256,block:16:16384 "+
 				"(API is call, block, open, read or mix; block needs 16, 256, 4096 or 16384 outstanding); "+
+				"groups:BYTES:GROUPS and connections:BYTES:CONNECTIONS; "+
 				"curve also accepts rate:BYTES:PER_SECOND", errUsage, part)
 		}
 		if api == "open" && !slices.Contains(cells, c.Reference()) {

@@ -41,7 +41,7 @@ func parseRun(args []string) (f runFlags, err error) {
 		"a short run of two to three minutes; same as --rounds 3 --cells quick --length 400ms --fill 800ms")
 	names := set.String("engines", "all", "comma-separated engine names; 'go run . engines' lists them")
 	set.StringVar(&f.config.Matrix, "cells", "standard",
-		"quick, brief, standard, reads, heavy, peak, all, or a list like call:16:256,block:16:16384")
+		"quick, brief, standard, reads, heavy, peak, scale, all, or a list like call:16:256,block:16:16384")
 	set.IntVar(&f.config.Rounds, "rounds", 5, "sessions per engine, interleaved")
 	set.IntVar(&f.config.Replicas, "replicas", 3, "replicas per cluster")
 	set.BoolVar(&f.config.Single, "one-process", false, "run all replicas in one process; they still use loopback TCP")
@@ -85,8 +85,12 @@ func parseRun(args []string) (f runFlags, err error) {
 	if f.engines, err = findEngines(*names); err != nil {
 		return f, err
 	}
-	if !f.config.Fsync {
-		f.engines = slices.DeleteFunc(f.engines, func(e peer.Engine) bool { return !e.NoFsync })
+	f.engines = slices.DeleteFunc(f.engines, func(e peer.Engine) bool {
+		return !f.config.Fsync && !e.NoFsync || !slices.ContainsFunc(f.cells, func(c cell) bool { return supports(e, c) })
+	})
+	if len(f.engines) == 0 {
+		return f, fmt.Errorf("%w: none of the engines %q can run the cells %q with these flags", errUsage, *names,
+			f.config.Matrix)
 	}
 	return f, nil
 }
@@ -145,15 +149,24 @@ func (f *runFlags) rounds(ctx context.Context, rec *record) error {
 	return nil
 }
 
-// sessions runs every cell, either all on one cluster or, with --fresh, each on a new cluster.
+// sessions runs every cell that the engine supports. The cells share a cluster, except that a cell with groups or
+// connections gets its own, as every cell does with --fresh.
 func (f *runFlags) sessions(ctx context.Context, e peer.Engine, round int) (samples []sample, err error) {
-	order := cellOrder(f.cells, round, f.config.Rounds)
-	each := len(order)
-	if f.config.Fresh {
-		each = 1
+	sessions := [][]int{nil}
+	for _, i := range cellOrder(f.cells, round, f.config.Rounds) {
+		switch c := f.cells[i]; {
+		case !supports(e, c):
+		case f.config.Fresh || c.Groups > 0 || c.API == "connections":
+			sessions = append(sessions, []int{i})
+		default:
+			sessions[0] = append(sessions[0], i)
+		}
 	}
 	rates := map[cell]float64{}
-	for cells := range slices.Chunk(order, each) {
+	for _, cells := range sessions {
+		if len(cells) == 0 {
+			continue
+		}
 		some, err := f.session(ctx, e, round, cells, rates)
 		if err != nil {
 			return nil, err
@@ -163,36 +176,51 @@ func (f *runFlags) sessions(ctx context.Context, e peer.Engine, round int) (samp
 	return samples, nil
 }
 
+// supports reports whether an engine can run a cell.
+func supports(e peer.Engine, c cell) bool {
+	switch {
+	case c.API == "connections":
+		return e.Dial != nil
+	case c.Groups > 0:
+		return e.ManyGroups
+	case e.Bare:
+		return !e.DialOnly && c.API != "open" && readsOf[c.API] == 0
+	}
+	return true
+}
+
 // session starts a cluster, runs the cells on it, stores their throughput in rates, and verifies the replicas. If it
 // returns an error, the samples must be discarded.
 func (f *runFlags) session(ctx context.Context, e peer.Engine, round int, cells []int,
 	rates map[cell]float64) (samples []sample, err error) {
 	k, err := startCluster(ctx, clusterConfig{
 		Engine: e, Replicas: f.config.Replicas, Single: f.config.Single, Dir: f.dir, Device: f.device,
-		Fsync: f.config.Fsync, GOGC: f.config.GOGC, Profile: f.profile,
+		Fsync: f.config.Fsync, GOGC: f.config.GOGC, Profile: f.profile, Groups: f.cells[cells[0]].Groups,
 	})
 	if err != nil {
 		return nil, err
 	}
 	defer k.stop()
-	if _, _, err := k.load(ctx, connectLoad); err != nil {
-		return nil, err
+	if !e.DialOnly {
+		if _, _, err := k.load(ctx, connectLoad); err != nil {
+			return nil, err
+		}
 	}
-	if f.config.Fill > 0 {
+	if !e.DialOnly && f.config.Fill > 0 {
 		if _, _, err := k.measure(ctx, fillLoad, 0, f.config.Fill); err != nil {
 			return nil, fmt.Errorf("filling the logs: %w", err)
 		}
 	}
 	for _, i := range cells {
 		c := f.cells[i]
-		l := loadOf(c)
-		if e.Bare && (c.API == "open" || l.Reads > 0) {
-			continue
+		l, measure := loadOf(c), k.measure
+		if c.API == "connections" {
+			measure = k.measureRemote
 		}
 		if c.API == "open" {
 			l.Rate, l.Outstanding = rates[c.Reference()]/2, openOutstanding
 		}
-		r, used, err := k.measure(ctx, l, f.config.Warmup, f.config.Length)
+		r, used, err := measure(ctx, l, f.config.Warmup, f.config.Length)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", c, err)
 		}

@@ -91,12 +91,14 @@ type Cell struct {
 	//   - "rate": calls in an open loop, at PerSecond
 	//   - "read": linearizable reads
 	//   - "mix": nine reads for each write
+	//   - "connections": calls from another process, with one connection for each command in flight
 	API         string `json:"api"`
 	Size        int    `json:"size"`        // bytes per command
 	Outstanding int    `json:"outstanding"` // commands in flight
 	Block       int    `json:"block"`       // commands per block; 1 for calls
 
 	PerSecond float64 `json:"commands_per_s,omitempty"` // the offered rate if API is "rate", otherwise 0
+	Groups    int     `json:"groups,omitempty"`         // if set, the commands go round-robin to this many groups
 }
 
 func (c Cell) String() string {
@@ -105,6 +107,9 @@ func (c Cell) String() string {
 	}
 	if c.API == "open" {
 		return fmt.Sprintf("open loop of calls %dB, at half of each engine's own rate at %s", c.Size, c.Reference())
+	}
+	if c.Groups > 0 {
+		return fmt.Sprintf("%s %dB x %d, groups: %d", c.API, c.Size, c.Outstanding, c.Groups)
 	}
 	if c.Block == 1 {
 		return fmt.Sprintf("%s %dB x %d", c.API, c.Size, c.Outstanding)

@@ -58,6 +58,9 @@ func (r *Record) Markdown() string {
 		fmt.Fprintf(&b, "\n**Ratio of %s to the best other engine in each column**, and to the bare replicated pipe\n\n%s",
 			table.Escape(r.ours()), best.Markdown())
 	}
+	if groups := r.groups(); len(groups.Rows) > 0 {
+		fmt.Fprintf(&b, "\n**The cost of many groups**\n\n%s", groups.Markdown())
+	}
 	for at, cell := range r.Cells {
 		t := r.table(at)
 		fmt.Fprintf(&b, "\n**%s**\n\n%s", table.Escape(cell.String()), t.Markdown())
@@ -110,7 +113,7 @@ func (r *Record) table(at int) table.Table {
 			row = append(row, c.show(median(r.values(e.Name, at, c.of))))
 		}
 		t.Add(append(row, result.Count(slices.Min(all))+" - "+result.Count(slices.Max(all)),
-			ratio(r.byRound(r.ours(), e.Name, at, rate)))...)
+			ratio(r.byRound(r.oursAt(at), e.Name, at, rate)))...)
 	}
 	return t
 }
@@ -169,6 +172,33 @@ func (r *Record) ours() string {
 	return ""
 }
 
+// oursAt is like ours, but prefers an engine that has run the given cell.
+func (r *Record) oursAt(at int) string {
+	for _, e := range r.Engines {
+		if Ours(e.Name) && len(r.values(e.Name, at, rate)) > 0 {
+			return e.Name
+		}
+	}
+	return r.ours()
+}
+
+// groups returns a table of the CPU time per command in each cell with many groups, relative to the same cell with one
+// group.
+func (r *Record) groups() table.Table {
+	t := table.Table{Head: []string{"engine", "groups", "commands/s", "CPU per command", "CPU vs. 1 group"}}
+	for _, e := range r.Engines {
+		for at, c := range r.Cells {
+			one := c
+			one.Groups = 1
+			own, base := median(r.values(e.Name, at, cpu)), median(r.values(e.Name, slices.Index(r.Cells, one), cpu))
+			if c.Groups > 0 && own > 0 && base > 0 {
+				t.Add(e.Name, fmt.Sprint(c.Groups), result.Count(r.Rate(e.Name, at)), nanos(own*1e3), ratio(own/base))
+			}
+		}
+	}
+	return t
+}
+
 // Best returns our engine's throughput in a cell divided by the throughput of the fastest other engine, and that
 // engine's name. ok is false if there is nothing to compare.
 func (r *Record) Best(at int) (ratio float64, peer string, ok bool) {
@@ -204,15 +234,18 @@ func median(values []float64) float64 {
 // best other engine.
 const bare = "pipe"
 
+// echo is the name of the baseline for cells with many connections.
+const echo = "echo"
+
 // against returns our engine's ratio to the best other engine on a metric, and that engine's name. The best engine has
 // the highest value if most is true, and the lowest otherwise.
 func (r *Record) against(at int, most bool, what func(Sample) float64) (ratio float64, peer string) {
 	ratio = math.NaN()
 	for _, e := range r.Engines {
-		if Ours(e.Name) || e.Name == bare {
+		if Ours(e.Name) || e.Name == bare || e.Name == echo {
 			continue
 		}
-		v := r.byRound(r.ours(), e.Name, at, what)
+		v := r.byRound(r.oursAt(at), e.Name, at, what)
 		if !math.IsNaN(v) && (math.IsNaN(ratio) || most == (v < ratio)) {
 			ratio, peer = v, e.Name
 		}

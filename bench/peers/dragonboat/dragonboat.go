@@ -1,4 +1,4 @@
-// Package dragonboat is plumbing for the benchmark: it is the adapter for lni/dragonboat v4 with its tan log store.
+// Package dragonboat is plumbing for the benchmark: it is the adapter for lni/dragonboat v4.
 package dragonboat
 
 import (
@@ -32,22 +32,40 @@ const (
 	transferWait = 100 * time.Millisecond
 )
 
-// Engine returns dragonboat with the given number of shards. Operations go to the shards round-robin.
-func Engine(shards int) peer.Engine {
+// LogStore names one of dragonboat's log stores. Neither is faster in every cell, so both are measured.
+type LogStore string
+
+const (
+	Tan    LogStore = "tan"
+	Pebble LogStore = "pebble"
+)
+
+// Engine returns dragonboat with the given number of shards. Operations go to the shards round-robin. In a cell with
+// many groups, the engines with one shard take the cell's number instead.
+func Engine(shards int, store LogStore) peer.Engine {
 	name := "dragonboat"
 	if shards > 1 {
 		name = fmt.Sprintf("dragonboat-%d", shards)
 	}
+	if store != Tan {
+		name += "-" + string(store)
+	}
 	return peer.Engine{
-		Name: name, Module: "github.com/lni/dragonboat/v4",
-		Settings: fmt.Sprintf("tan LogDB, %d shard(s), all led by one node; concurrent state machine, CheckQuorum, PreVote, RTT 10 ms, no-op sessions, 1 exec worker, IncomingProposalQueueLength and IncomingReadIndexQueueLength 65536; results awaited in order by one goroutine per shard; reads: ReadIndex and ReadLocalNode for each", shards),
-		Files: map[string]string{
+		Name: name, Module: "github.com/lni/dragonboat/v4", ManyGroups: shards == 1,
+		Settings: fmt.Sprintf("%s LogDB, %d shard(s), all led by one node; concurrent state machine, CheckQuorum, PreVote, RTT 10 ms, no-op sessions, 1 exec worker, IncomingProposalQueueLength and IncomingReadIndexQueueLength 65536 (less beyond 16 shards); results awaited in order by one goroutine per shard; reads: ReadIndex and ReadLocalNode for each", store, shards),
+		Files: func(groups int) map[string]string {
 			// With the default lengths of 2048 and 4096, larger loads would be rejected as busy.
-			"dragonboat-soft-settings.json": `{"IncomingProposalQueueLength": 65536, "IncomingReadIndexQueueLength": 65536}` + "\n",
+			n := queueLength(max(shards, groups))
+			return map[string]string{"dragonboat-soft-settings.json": fmt.Sprintf(
+				`{"IncomingProposalQueueLength": %d, "IncomingReadIndexQueueLength": %d}`+"\n", n, n)}
 		},
-		Open: func(c peer.Config) (peer.Replica, error) { return open(c, shards) },
+		Open: func(c peer.Config) (peer.Replica, error) { return open(c, max(shards, c.Groups), store) },
 	}
 }
+
+// queueLength returns the length of each shard's request queues. They are allocated in full, so they shrink if there
+// are many shards.
+func queueLength(shards int) int { return max(waitingMax/max(shards/16, 1), 64) }
 
 var quiet sync.Once
 
@@ -76,7 +94,7 @@ type request struct {
 	read  bool
 }
 
-func open(c peer.Config, shards int) (*replica, error) {
+func open(c peer.Config, shards int, store LogStore) (*replica, error) {
 	quiet.Do(func() {
 		for _, name := range []string{"raft", "rsm", "transport", "dragonboat", "raftpb", "grpc", "logdb", "tan", "config", "order", "settings", "utils", "raftlog", "server", "registry"} {
 			logger.GetLogger(name).SetLevel(logger.ERROR)
@@ -88,9 +106,15 @@ func open(c peer.Config, shards int) (*replica, error) {
 	if c.Fast {
 		times = raftTimes{uint64(peer.FastTick.Milliseconds()), uint64(peer.FastElection / peer.FastTick), uint64(peer.FastHeartbeat / peer.FastTick)}
 	}
+	expert := config.ExpertConfig{Engine: workers, LogDB: config.GetDefaultLogDBConfig()}
+	if store == Tan {
+		expert.LogDBFactory = tan.Factory
+	} else {
+		expert.LogDB.Shards = execShards // a worker writes to one pebble database, with one sync for all its shards
+	}
 	host, err := dragonboat.NewNodeHost(config.NodeHostConfig{
 		NodeHostDir: c.Dir, RTTMillisecond: times.rtt, RaftAddress: c.Addrs[c.ID-1],
-		Expert: config.ExpertConfig{LogDBFactory: tan.Factory, Engine: workers, LogDB: config.GetDefaultLogDBConfig()},
+		Expert: expert,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("dragonboat: %w", err)
@@ -100,8 +124,9 @@ func open(c peer.Config, shards int) (*replica, error) {
 	for i, addr := range c.Addrs {
 		members[uint64(i+1)] = addr
 	}
+	queue := queueLength(shards)
 	for i := range shards {
-		if err := r.start(uint64(i+1), members, times); err != nil {
+		if err := r.start(uint64(i+1), members, times, queue); err != nil {
 			host.Close()
 			return nil, fmt.Errorf("dragonboat: shard %d: %w", i+1, err)
 		}
@@ -115,8 +140,8 @@ func open(c peer.Config, shards int) (*replica, error) {
 // raftTimes holds a host's tick length (rtt) in milliseconds, and the election and heartbeat timeouts in ticks.
 type raftTimes struct{ rtt, election, heartbeat uint64 }
 
-func (r *replica) start(id uint64, members map[uint64]dragonboat.Target, times raftTimes) error {
-	s := &shard{id: id, session: r.host.GetNoOPSession(id), waiting: make(chan request, waitingMax), reads: make(chan request, waitingMax)}
+func (r *replica) start(id uint64, members map[uint64]dragonboat.Target, times raftTimes, queue int) error {
+	s := &shard{id: id, session: r.host.GetNoOPSession(id), waiting: make(chan request, queue), reads: make(chan request, queue)}
 	err := r.host.StartConcurrentReplica(members, false,
 		func(uint64, uint64) sm.IConcurrentStateMachine { return &machine{&s.machine} },
 		config.Config{

@@ -24,7 +24,8 @@ func (c Counters) Minus(d Counters) Counters {
 	return Counters{CPUNanos: c.CPUNanos - d.CPUNanos, Mallocs: c.Mallocs - d.Mallocs}
 }
 
-func readCounters() Counters {
+// ReadCounters returns the counters of this process.
+func ReadCounters() Counters {
 	sample := []metrics.Sample{{Name: "/gc/heap/allocs:objects"}, {Name: "/gc/heap/tiny/allocs:objects"}}
 	metrics.Read(sample)
 	return Counters{CPUNanos: int64(env.ProcessCPU()), Mallocs: sample[0].Value.Uint64() + sample[1].Value.Uint64(),

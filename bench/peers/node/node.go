@@ -33,6 +33,7 @@ type Config struct {
 	Dir    string   `json:"dir"`
 	Fsync  bool     `json:"fsync"`
 	Fast   bool     `json:"fast,omitempty"` // use short election timeouts; see peer.Config
+	Groups int      `json:"groups,omitempty"`
 
 	Profile string `json:"profile,omitempty"` // file for a CPU profile of the entire process run
 }
@@ -107,7 +108,7 @@ func (n *Node) open(find func(string) (peer.Engine, error)) error {
 			return err
 		}
 		r, err := e.Open(peer.Config{ID: id, Addrs: n.config.Addrs, Dir: dir, Fsync: n.config.Fsync,
-			Fast: n.config.Fast})
+			Fast: n.config.Fast, Groups: n.config.Groups})
 		if err != nil {
 			return err
 		}
@@ -134,7 +135,7 @@ func (n *Node) State(_ int, out *[]ReplicaState) error {
 
 // Counters returns the resource usage of the process.
 func (n *Node) Counters(_ int, out *Counters) error {
-	*out = readCounters()
+	*out = ReadCounters()
 	return nil
 }
 

@@ -16,12 +16,13 @@ func ClientEngine() peer.Engine {
 	return peer.Engine{
 		Name: "paxbench-client", Module: "github.com/paxbench/paxbench", NoFsync: true,
 		Settings: "defaults; engine/client over loopback TCP from the leader's process: Go per command, Submit per block, exactly-once session; GOMAXPROCS: each process's share of the cores", ShareCores: true,
+		Dial: dialConnections,
 		Open: func(c peer.Config) (peer.Replica, error) {
-			r, err := open(c)
+			all, err := open(c)
 			if err != nil {
 				return nil, err
 			}
-			return &viaClient{replica: r, addrs: c.Addrs}, nil
+			return &viaClient{replica: all[0], addrs: c.Addrs}, nil
 		},
 	}
 }

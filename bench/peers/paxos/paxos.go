@@ -22,7 +22,17 @@ func Engine() peer.Engine {
 		Name: "paxbench", Module: "github.com/paxbench/paxbench", NoFsync: true,
 		Settings:   "defaults (window 32, batch 1 MiB, delay 0, snapshots and trimming on); proposals without a session, in the leader's process; GOMAXPROCS: each process's share of the cores",
 		ShareCores: true,
-		Open:       func(c peer.Config) (peer.Replica, error) { return open(c) },
+		ManyGroups: true,
+		Open: func(c peer.Config) (peer.Replica, error) {
+			all, err := open(c)
+			if err != nil {
+				return nil, err
+			}
+			if len(all) == 1 {
+				return all[0], nil
+			}
+			return newGroups(wire.NodeID(c.ID), all), nil
+		},
 	}
 }
 
@@ -33,7 +43,8 @@ type replica struct {
 	now     atomic.Int64 // one clock reading, shared by commands that complete together
 }
 
-func open(c peer.Config) (*replica, error) {
+// open starts a node and returns its replica of each group.
+func open(c peer.Config) ([]*replica, error) {
 	members := map[wire.NodeID]string{}
 	for i, addr := range c.Addrs {
 		members[wire.NodeID(i+1)] = addr
@@ -42,11 +53,14 @@ func open(c peer.Config) (*replica, error) {
 	if !c.Fsync {
 		policy.Mode = wal.Never
 	}
-	m := new(machine)
+	machines := make([]machine, max(c.Groups, 1))
 	conf := engine.Config{
 		Node: wire.NodeID(c.ID), Cluster: cluster, Members: members, Dir: c.Dir, Bootstrap: true, Fsync: policy,
-		NewStateMachine: func(wire.GroupID) engine.StateMachine { return m },
+		NewStateMachine: func(g wire.GroupID) engine.StateMachine { return &machines[g-1] },
 		Logger:          slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
+	}
+	if c.Groups > 1 {
+		conf.Groups, conf.Prefer = c.Groups, 1
 	}
 	if c.Fast {
 		conf.Tick, conf.ElectionTicks, conf.HeartbeatTicks = peer.FastTick, int(peer.FastElection/peer.FastTick),
@@ -56,8 +70,11 @@ func open(c peer.Config) (*replica, error) {
 	if err != nil {
 		return nil, fmt.Errorf("paxos: %w", err)
 	}
-	r := &replica{node: node, group: node.Group(1), machine: m}
-	return r, nil
+	var all []*replica
+	for i := range machines {
+		all = append(all, &replica{node: node, group: node.Group(wire.GroupID(i + 1)), machine: &machines[i]})
+	}
+	return all, nil
 }
 
 func (r *replica) Leads() bool { return r.group.Status().Role == "leader" }
@@ -79,6 +96,7 @@ func (r *replica) Propose(o *peer.Op) {
 		p = &proposal{r, o}
 		o.Adapter = p
 	}
+	p.r = r // with many groups, an operation goes to a different group each time
 	var err error
 	if o.Count == 1 {
 		err = r.group.Go(o.Payload, p)

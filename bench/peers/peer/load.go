@@ -50,7 +50,7 @@ var ErrStuck = errors.New("peer: some operations never completed")
 
 type load struct {
 	Load
-	replica Replica
+	replica Proposer
 	reader  Reader
 	inbox   inbox
 	ops     []Op
@@ -64,7 +64,7 @@ type load struct {
 
 // Run runs a load on r, which must be the leader, and waits for all operations to complete. Operations are numbered
 // from base. The digest is computed over these numbers, so they should be unique over the lifetime of the cluster.
-func Run(r Replica, l Load, base uint64) (Result, error) {
+func Run(r Proposer, l Load, base uint64) (Result, error) {
 	if loader, ok := r.(Loader); ok {
 		return loader.Load(l)
 	}
@@ -206,10 +206,12 @@ func (g *load) record(o *Op) {
 
 func (g *load) finish() {
 	g.result.PerSecond = float64(g.within) / g.Length.Seconds()
-	g.result.Latency = Times{
-		P50: g.latency.ValueAtQuantile(50), P99: g.latency.ValueAtQuantile(99),
-		P999: g.latency.ValueAtQuantile(99.9), Max: g.latency.Max(),
-	}
+	g.result.Latency = TimesOf(g.latency)
+}
+
+// TimesOf summarizes a histogram of latencies.
+func TimesOf(h *hdrhistogram.Histogram) Times {
+	return Times{P50: h.ValueAtQuantile(50), P99: h.ValueAtQuantile(99), P999: h.ValueAtQuantile(99.9), Max: h.Max()}
 }
 
 // number writes n into the start of an operation's payload to make it unique.

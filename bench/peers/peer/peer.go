@@ -17,6 +17,9 @@ type Config struct {
 	Fsync bool     // may be false only if Engine.NoFsync is set
 	// Fast selects an election timeout between FastElection and twice that, and a heartbeat every FastHeartbeat.
 	Fast bool
+	// Groups is the number of replicated logs, all of which replica 1 must come to lead. It is 0 unless
+	// Engine.ManyGroups is set.
+	Groups int
 }
 
 // These are the timeouts that every engine uses when Config.Fast is set.
@@ -38,11 +41,18 @@ type Engine struct {
 	// that way. Otherwise each process uses all cores.
 	ShareCores bool
 
-	// Files maps file names to contents. They are written to the process's working directory before it starts, for
+	// Files, if set, returns file names and contents, given Config.Groups. They are written to the process's working directory before it starts, for
 	// engines that read their configuration during package initialization.
-	Files map[string]string
+	Files func(groups int) map[string]string
 
 	Open func(Config) (Replica, error)
+
+	// ManyGroups means that Open supports Config.Groups.
+	ManyGroups bool
+	// Dial opens n client connections to a cluster. It is nil for an engine that has no client protocol. If DialOnly is
+	// set, the engine takes no other load.
+	Dial     func(addrs []string, n int) (Proposer, error)
+	DialOnly bool
 
 	// Program returns the path of the program that runs the nodes. If it is nil, the running program is used.
 	Program func() (string, error)
@@ -51,17 +61,22 @@ type Engine struct {
 // Replica is a replica in this process. Its methods may be called from any goroutine, but calls to Propose must not be
 // concurrent.
 type Replica interface {
+	Proposer
+
 	// Leads reports whether this replica is the leader and accepts proposals.
 	Leads() bool
 
+	// State returns this replica's applied state.
+	State() (State, error)
+}
+
+// Proposer is the target of a load: a replica, or a set of clients.
+type Proposer interface {
 	// Propose proposes an operation on the leader. It may block while a queue is full, but must not wait for the
 	// outcome. The replica must call op.Complete exactly once and must not use op.Payload after that.
 	Propose(op *Op)
 
-	// State returns this replica's applied state.
-	State() (State, error)
-
-	// Close stops the replica.
+	// Close stops the replica or the clients.
 	Close() error
 }
 
