@@ -33,6 +33,9 @@ const queueBlocks = 1 << 12
 // dialsMax is the maximum number of sessions that one client opens concurrently.
 const dialsMax = 64
 
+// ownFiles is the number of file descriptors that this process and each node need besides one for each client.
+const ownFiles = 64
+
 // dial concurrently opens one session for each combination of load client and group. The sessions of one client share
 // their connections.
 func dial(ctx context.Context, nodes cluster.Nodes, c load.Config) ([]load.Target, error) {
@@ -50,6 +53,10 @@ func dial(ctx context.Context, nodes cluster.Nodes, c load.Config) ([]load.Targe
 	groups := max(c.Groups, 1)
 	if groups > 1 { // with several groups, only the operation limit bounds the blocks in flight
 		config.QueueBlocks = min(max(c.Inflight, queueBlocks), 1<<20)
+	}
+	if limit := fileLimit(); c.Own()+ownFiles > limit {
+		return nil, fmt.Errorf("bench: %d clients need about %d open files, but the limit is %d: "+
+			"raise it (ulimit -n), or use fewer --clients", c.Own(), c.Own()+ownFiles, limit)
 	}
 	targets := make([]load.Target, c.Targets())
 	errs := make([]error, c.Own())

@@ -132,6 +132,12 @@ type Config struct {
 	TLS      *tls.Config
 	PlainToo bool
 
+	// ClientsMax limits the number of client connections, and ClientsPerAddrMax the number from one IP address. The
+	// default of ClientsMax is 65536. ClientsPerAddrMax defaults to ClientsMax, because all clients may be behind one
+	// NAT or load balancer. The process's open-file limit also applies.
+	ClientsMax        int
+	ClientsPerAddrMax int
+
 	Fsync        wal.Policy  // when the log is synced; the default is always
 	SegmentBytes int64       // maximum size of a log segment; the default is wal.SegmentBytesDefault
 	FS           wal.FS      // file system for the log; the default is the OS's
@@ -298,6 +304,8 @@ func (c *Config) validate() error {
 		"Prefer is set in mode %v: a preferred leader needs mode multi", c.Mode)
 	fault(c.Prefer != 0 && slices.Contains(c.Auxiliary, c.Prefer),
 		"Prefer names node %d, which is auxiliary and never leads", c.Prefer)
+	fault(c.ClientsMax < 0, "ClientsMax %d is negative", c.ClientsMax)
+	fault(c.ClientsPerAddrMax < 0, "ClientsPerAddrMax %d is negative", c.ClientsPerAddrMax)
 	fault(c.SnapshotBytes < 0, "SnapshotBytes %d is negative", c.SnapshotBytes)
 	fault(c.RetainBytes < 0, "RetainBytes %d is negative", c.RetainBytes)
 	if c.TLS != nil {
@@ -379,6 +387,7 @@ func (c *Config) tcp() transport.Config {
 		Self: c.Node, Cluster: c.Cluster, Addr: c.Listen, Listener: c.Listener, Peers: peers,
 		Strangers: c.Mode == paxos.ModeMulti && c.Learn == paxos.LearnOne, Logger: c.Logger,
 		FilesKept: c.filesKept(), TLS: c.TLS, Plain: c.PlainToo, Gather: c.Groups > 1,
+		ClientsMax: c.ClientsMax, ClientsPerAddrMax: c.ClientsPerAddrMax,
 	}
 }
 

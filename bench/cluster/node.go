@@ -92,6 +92,8 @@ type NodeConfig struct {
 	PlainToo       bool        // see engine.Config
 	Disk           *disk.Disk  // optional fault layer between the node and its files
 	Settings       Settings
+
+	ClientsMax, ClientsPerAddrMax int // see engine.Config
 }
 
 // Protocols and Backoffs list the valid values of Settings.Mode and Settings.Backoff.
@@ -201,6 +203,8 @@ func (c NodeConfig) Args() []string {
 			args = append(args, "--"+name, value)
 		}
 	}
+	add("max-clients", strconv.Itoa(c.ClientsMax), c.ClientsMax == 0)
+	add("max-clients-per-addr", strconv.Itoa(c.ClientsPerAddrMax), c.ClientsPerAddrMax == 0)
 	s := c.Settings
 	add("mode", s.Mode, s.Mode == "")
 	add("backoff", s.Backoff, s.Backoff == "")
@@ -248,7 +252,7 @@ func (c NodeConfig) Open(logger *slog.Logger) (*engine.Node, error) {
 	config := engine.Config{
 		Node: c.Node, Cluster: c.Cluster, Members: c.Peers, PeerAddrs: c.PeerAddrs, Listen: c.Listen, Dir: c.Dir,
 		Bootstrap: c.Bootstrap, AcceptTornTail: c.AcceptTornTail, Rejoin: c.Rejoin, Join: c.Join,
-		Unattended: c.Unattended, Prefer: c.Prefer,
+		Unattended: c.Unattended, Prefer: c.Prefer, ClientsMax: c.ClientsMax, ClientsPerAddrMax: c.ClientsPerAddrMax,
 		StateMachineName: cmp.Or(c.Settings.StateMachine, "kv"),
 		NewStateMachine:  machine, Fsync: policy, Window: c.Settings.Window, BatchBytes: c.Settings.BatchBytes,
 		BatchDelay: c.Settings.BatchDelay, Compress: c.Settings.Compress == "s2",

@@ -34,6 +34,8 @@ const (
 // only once the nodes start.
 var bounds = []bound{
 	{"clients", 1, load.ClientsMax, "give the number of clients"},
+	{"max-clients", 1, 1 << 24, "65536 is the default"},
+	{"max-clients-per-addr", 0, 1 << 24, "0 sets no separate limit"},
 	{"inflight", 1, 1 << 22, "give the number of operations in flight per client"},
 	{"keys", 1, load.KeysMax, "tracking acknowledged writes takes memory for each key"},
 	{"generators", 1, bench.GeneratorsMax, "1 generates the load in this process"},

@@ -76,7 +76,7 @@ var helpLayouts = map[string]helpLayout{
 		groups: []flagGroup{
 			section("Node", "node cluster-id peers data-dir listen peer-addrs procs"),
 			section("Starting and recovery", "start bootstrap join rejoin accept-torn-tail"),
-			section("Security", "tls plain-too"),
+			section("Security", "tls plain-too max-clients max-clients-per-addr"),
 			section("Monitoring", "http log-format ready pprof"),
 			section("Cluster", "mode fsync groups sm prefer"),
 			protocolSection, tuningSection, generalSection,

@@ -39,6 +39,8 @@ type serveConfig struct {
 	plainToo   bool
 	settings   cluster.Settings
 	procs      int
+	clients    int
+	perAddr    int
 	ready      string
 	logFormat  string
 	http       string
@@ -130,6 +132,11 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
 			"('paxbench cert' creates them). Only the cluster's own certificates are accepted")
 	fs.BoolVar(&c.plainToo, "plain-too", false,
 		"with --tls, also accept unencrypted connections; for migrating a running cluster to TLS")
+	fs.IntVar(&c.clients, "max-clients", 1<<16,
+		"maximum number of client connections; the limit of open files (ulimit -n) also applies")
+	fs.IntVar(&c.perAddr, "max-clients-per-addr", 0,
+		"maximum number of client connections from one IP address; 0 for no separate limit, which suits clients "+
+			"behind NAT or a load balancer")
 	fs.IntVar(&c.procs, "procs", 0,
 		"GOMAXPROCS of this node; 0 means the GOMAXPROCS environment variable, or else all cores")
 	c.settings = cluster.DefaultSettings()
@@ -241,6 +248,7 @@ func serve(a *app, c *serveConfig) error {
 		Rejoin: c.rejoin,
 		Join:   c.join, Unattended: c.start != "",
 		Settings: c.settings, Prefer: wire.NodeID(c.prefer), TLS: c.tls, PlainToo: c.plainToo,
+		ClientsMax: c.clients, ClientsPerAddrMax: c.perAddr,
 	}
 	if c.withDisk {
 		nc.Disk = disk.New()
