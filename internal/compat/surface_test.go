@@ -166,13 +166,66 @@ func (s *surface) addSource(t *testing.T, dir string) {
 			files = append(files, f)
 		}
 		info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Defs: map[*ast.Ident]types.Object{}}
-		if _, err := config.Check(p.ImportPath, fset, files, info); err != nil {
+		checked, err := config.Check(p.ImportPath, fset, files, info)
+		if err != nil {
 			t.Fatal(err)
+		}
+		if name == "engine" {
+			s.addMembers(checked)
 		}
 		for i, f := range files {
 			s.addFile(name, p.GoFiles[i], f, info)
 		}
 	}
+}
+
+// addMembers adds the signature of every exported name, field and method of pkg, without package names. apidiff reports
+// each use of a type that has become an alias, and does not look inside the alias, so accepting those reports would
+// otherwise hide real changes.
+func (s *surface) addMembers(pkg *types.Package) {
+	add := func(owner string, o types.Object) {
+		if o.Exported() {
+			text := types.TypeString(unnamed(o.Type()), func(*types.Package) string { return "" })
+			s.names = append(s.names, fmt.Sprintf("member %s.%s %s", owner, o.Name(), text))
+		}
+	}
+	for _, name := range pkg.Scope().Names() {
+		o := pkg.Scope().Lookup(name)
+		add(pkg.Name(), o)
+		if _, ok := o.(*types.TypeName); !ok || !o.Exported() {
+			continue
+		}
+		owner, receiver := pkg.Name()+"."+name, types.Type(types.NewPointer(o.Type()))
+		switch u := o.Type().Underlying().(type) {
+		case *types.Struct:
+			for f := range u.Fields() {
+				add(owner, f)
+			}
+		case *types.Interface:
+			receiver = o.Type()
+			// A new method would break the types that implement the interface.
+			s.names = append(s.names, fmt.Sprintf("member %s has %d methods", owner, u.NumMethods()))
+		}
+		for m := range types.NewMethodSet(receiver).Methods() {
+			add(owner, m.Obj())
+		}
+	}
+}
+
+// unnamed returns t without the names of its parameters and results, which callers cannot depend on.
+func unnamed(t types.Type) types.Type {
+	sig, ok := t.(*types.Signature)
+	if !ok {
+		return t
+	}
+	strip := func(list *types.Tuple) *types.Tuple {
+		var vars []*types.Var
+		for v := range list.Variables() {
+			vars = append(vars, types.NewParam(token.NoPos, nil, "", unnamed(v.Type())))
+		}
+		return types.NewTuple(vars...)
+	}
+	return types.NewSignatureType(nil, nil, nil, strip(sig.Params()), strip(sig.Results()), sig.Variadic())
 }
 
 var exitCode = regexp.MustCompile(`^exit[A-Z]`)
