@@ -1,7 +1,9 @@
 package engine
 
 import (
+	"context"
 	"log/slog"
+	"time"
 
 	"go.uber.org/atomic"
 
@@ -55,6 +57,9 @@ func newGroup(n *Node, pc *paxos.Config, sm StateMachine) *Group {
 		Stages: replica.Stages{Queue: g.stages.queue, Batch: g.stages.batch, WAL: g.stages.wal, Quorum: g.stages.quorum,
 			Learn: g.stages.learn},
 	}
+	if _, ok := sm.(Clocked); ok {
+		rc.WallTime = n.wallTime
+	}
 	if n.driver != nil {
 		g.driver = n.driver.groups[id-1]
 		rc.OnEvent = g.driver.attach(g)
@@ -87,6 +92,18 @@ func (g *Group) spawn(fn func()) bool {
 		fn()
 	}()
 	return true
+}
+
+// pause waits briefly before a condition is checked again. It returns ctx.Err() or ErrClosed if the wait should end.
+func (g *Group) pause(ctx context.Context) error {
+	select {
+	case <-time.After(2 * time.Millisecond):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-g.node.stopping:
+		return ErrClosed
+	}
 }
 
 // ID returns the group's ID.

@@ -75,9 +75,13 @@ func (g *Group) Members() (list []Membership) {
 // Membership is per group, so with several groups, repeat the change for each.
 //
 // These errors mean that nothing has changed: *MembersError (the change is impossible or was abandoned),
-// *NotLeaderError, ErrBusy (another change is in progress, or the leader was just elected) and ErrClosed. After
-// ErrUnknown, call Members to find out the outcome. ErrUnknown wraps ctx.Err() if the context ended the wait.
+// *NotLeaderError, ErrBusy (another change is in progress, or the leader was just elected), ErrClosed, and
+// ctx.Err() by itself if the context had ended before the call. After ErrUnknown, call Members to find out the outcome.
+// ErrUnknown wraps ctx.Err() if the context ended the wait.
 func (g *Group) ChangeMembers(ctx context.Context, ch paxos.Change) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
 	done := make(chan error, 1)
 	if err := g.changeMembers(ch, func(err error) { done <- err }); err != nil {
 		return err

@@ -13,6 +13,9 @@ import (
 // is completed later. Otherwise the caller keeps the reference, and done is not called. The timeout is in nanoseconds,
 // and 0 means none.
 func (g *Group) propose(frame *wire.Buffer, blk wire.Block, timeout uint64, done Completion) wire.Status {
+	if _, ok := blk.Time(); ok {
+		return wire.StatusInvalid // a client could otherwise move the replicated time ahead for good
+	}
 	if opensSession(blk) {
 		return g.proposeSession(frame, blk, timeout, done)
 	}
@@ -72,10 +75,13 @@ func (p *proposal) CommandDone(r *CommandResult) {
 // called on the leader. The command is executed at most once. For exactly-once execution across retries, use a session
 // (package engine/client).
 //
-// These errors mean that the command was not executed: ErrTooLarge, ErrBusy, ErrDiskFull, ErrTooManyFiles, ErrClosed
-// and *NotLeaderError. ErrUnknown means that it may have been executed, and wraps ctx.Err() if the context ended the
-// wait.
+// These errors mean that the command was not executed: ErrTooLarge, ErrBusy, ErrDiskFull, ErrTooManyFiles, ErrClosed,
+// *NotLeaderError, and ctx.Err() by itself if the context had ended before the call. ErrUnknown means that it may have
+// been executed, and wraps ctx.Err() if the context ended the wait.
 func (g *Group) Propose(ctx context.Context, cmd []byte) ([]byte, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
 	p := &proposal{done: make(chan struct{})}
 	if err := g.Go(cmd, p); err != nil {
 		return nil, err

@@ -1,12 +1,41 @@
 package engine
 
 import (
+	"cmp"
+	"context"
 	"errors"
 
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/wire"
 )
+
+// SnapshotInfo describes a snapshot file.
+type SnapshotInfo struct {
+	Slot wire.Slot // the last slot that the snapshot covers; 0 if nothing has been applied, and there is no snapshot
+	Size uint64    // in bytes
+}
+
+// Snapshot writes a snapshot of everything that this node has applied, unless it has one, and returns once it is
+// durable. The engine takes snapshots by itself; an extra one shortens the next restart. To copy the state elsewhere,
+// use [Node.Backup].
+func (g *Group) Snapshot(ctx context.Context) (SnapshotInfo, error) {
+	if err := ctx.Err(); err != nil {
+		return SnapshotInfo{}, err
+	}
+	if g.node.c.auxiliary() {
+		return SnapshotInfo{}, ErrAuxiliary
+	}
+	s, err := g.copyOf(0, func() bool { return g.pause(ctx) == nil })
+	if err != nil {
+		return SnapshotInfo{}, cmp.Or(ctx.Err(), err)
+	}
+	b := g.describeBackup(s)
+	if s != nil {
+		s.Close()
+	}
+	return SnapshotInfo{b.Slot, b.Size}, nil
+}
 
 // newSnapshots creates the group's snapshotter.Keeper.
 func (g *Group) newSnapshots() *snapshotter.Keeper {

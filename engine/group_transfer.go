@@ -20,9 +20,10 @@ var ErrTransfer = request.ErrTransfer
 // It returns ErrTransfer, ErrClosed, ctx.Err(), or a *NotLeaderError if a different node is now the leader; the call
 // can be repeated there.
 func (g *Group) Transfer(ctx context.Context, to wire.NodeID) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
 	election := g.node.c.Tick * time.Duration(g.node.c.ElectionTicks)
-	tick := time.NewTicker(transferPollInterval)
-	defer tick.Stop()
 	for asked := (time.Time{}); ; {
 		switch now := g.loop.Leader(); now {
 		case to:
@@ -45,15 +46,8 @@ func (g *Group) Transfer(ctx context.Context, to wire.NodeID) error {
 		default:
 			return &NotLeaderError{Leader: now, Addr: g.addr(now)} // a third node leads
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-g.node.stopping:
-			return ErrClosed
+		if err := g.pause(ctx); err != nil {
+			return err
 		}
 	}
 }
-
-// transferPollInterval is how often Transfer checks which node is the leader.
-const transferPollInterval = 2 * time.Millisecond

@@ -26,3 +26,11 @@ func (n *Node) leaseTime() int64 {
 	}
 	return leaseClock()
 }
+
+// wallTime returns the nanoseconds since the Unix epoch, or the simulated time if the node has a driver.
+func (n *Node) wallTime() int64 {
+	if n.driver != nil {
+		return n.driver.c.Now()
+	}
+	return time.Now().UnixNano()
+}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"io"
+	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/wire"
@@ -80,6 +81,14 @@ type Replies = apply.Replies
 // checked for divergence.
 type Hasher interface {
 	StateHash() uint64
+}
+
+// Clocked is an optional interface for a state machine that needs the time, for example to expire keys. The engine
+// calls SetTime before each Apply. now is the leader's clock when it proposed the batch. It is the same on every
+// replica and in every replay, and it never goes backwards: if a leader's clock is behind, the time does not advance
+// until that clock has caught up. It also advances only with commands.
+type Clocked interface {
+	SetTime(now time.Time)
 }
 
 // Foreseer is an optional interface that lets a StateMachine prefetch data for queries. When many queries arrive

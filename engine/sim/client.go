@@ -190,6 +190,10 @@ func (op *operation) send() {
 	w.after(w.between(timeout/2, timeout), func() {
 		if !op.done && op.attempt == attempt {
 			op.c.guess = w.anyProc().id
+			// After the faults, skip the nodes that are down. A run of unlucky guesses would look like a stuck group.
+			for i := 0; w.faultsOver && w.proc(op.c.guess).d == nil && i < 10; i++ {
+				op.c.guess = w.anyProc().id
+			}
 			op.send()
 		}
 	})

@@ -17,6 +17,9 @@ import (
 // and every reply. It does not trust the nodes' view of what is chosen, and applies the definition instead: a value is
 // chosen once a quorum has durably voted for it at one ballot.
 type oracle struct {
+	times    map[wire.Slot]int64 // the replicated time of each slot that had commands
+	lastTime int64
+
 	w        *world
 	g        wire.GroupID
 	model    model         // reference state after applying the chosen slots

@@ -100,6 +100,9 @@ func (p *proc) config(bootstrap bool) engine.Config {
 		Node: p.id, Cluster: clusterID, Members: members, Join: join, Dir: p.disk.dir(), Bootstrap: bootstrap,
 		NewStateMachine: func(g wire.GroupID) engine.StateMachine {
 			p.reps[g-1].state = kv.New()
+			if p.w.usesTime() {
+				return &clocked{KV: p.reps[g-1].state, r: p.reps[g-1]}
+			}
 			return p.reps[g-1].state
 		},
 		Transport: p.port, FS: p.fs, SnapshotFS: snapFS{p.fs}, SegmentBytes: k.SegmentBytes,

@@ -106,6 +106,7 @@ type Applier struct {
 	shared    shared
 
 	sm       StateMachine
+	clocked  Clocked // sm, or nil if it does not need the time
 	sessions *session.Table
 	box      *batching.Mailbox[item]
 	items    []item
@@ -164,6 +165,7 @@ func New(c Config, h Host, sm StateMachine) *Applier {
 		// The group's event loop bounds the queue instead (see Backlog).
 		box: batching.NewMailbox[item](1, 1), portion: batching.NewPortion(slotResultBytes),
 	}
+	a.clocked, _ = sm.(Clocked)
 	a.box.Notify(h.Schedule)
 	a.replies.keeper, a.replies.max = a, ResultsBytesMax
 	a.shared.portion.Store(int64(a.portion.Commands()))
@@ -449,7 +451,8 @@ func (a *Applier) block(i int, blk wire.Block, at int) {
 	a.complete(i)
 }
 
-// openOrClose handles a block without commands. Such a block opens a session, closes one, or sets the cluster UUID.
+// openOrClose handles a block without commands. Such a block opens a session, closes one, or sets the cluster UUID
+// or the time.
 func (a *Applier) openOrClose(i int, blk wire.Block) {
 	r := a.reply(blk)
 	r.Slot, r.Index, r.Empty = a.run.slot, uint32(i), true
@@ -457,6 +460,8 @@ func (a *Applier) openOrClose(i int, blk wire.Block) {
 		a.openSession(r, blk)
 	} else if number, step := blk.Founding(); number != 0 {
 		a.applyUUID(UUID{number, step != wire.FoundingOpen}, step == wire.FoundingAnew)
+	} else if at, ok := blk.Time(); ok {
+		a.sessions.Time = max(a.sessions.Time, at)
 	} else if !a.sessions.Close(blk.Session()) {
 		r.Status = wire.StatusSessionGone
 	}
@@ -483,6 +488,9 @@ func (a *Applier) flush() {
 	b := wire.Run(r.payload[r.start:r.end:r.end], len(r.blocks), r.commands)
 	a.replies.Reset(b)
 	a.enter(callApply)
+	if a.clocked != nil {
+		a.clocked.SetTime(time.Unix(0, a.sessions.Time).UTC())
+	}
 	a.sm.Apply(r.slot, b, &a.replies)
 	a.enter(callNone)
 	if plant.Is(plant.SlowApply) {

@@ -2,6 +2,7 @@ package apply
 
 import (
 	"io"
+	"time"
 
 	"github.com/paxbench/paxbench/wire"
 )
@@ -25,6 +26,11 @@ type Snapshot interface {
 // Hasher is a StateMachine that can hash its state.
 type Hasher interface {
 	StateHash() uint64
+}
+
+// Clocked is a StateMachine that needs the replicated time.
+type Clocked interface {
+	SetTime(now time.Time)
 }
 
 // Foreseer is a StateMachine that can prefetch data for queries.

@@ -47,10 +47,10 @@ func (a *Applier) openSession(r *wire.Reply, blk wire.Block) {
 func (a *Applier) applyUUID(f UUID, newCluster bool) {
 	switch {
 	case newCluster:
-		commands := a.sessions.Commands
+		commands, now := a.sessions.Commands, a.sessions.Time
 		a.sessions.Release()
 		a.sessions = session.New(a.c.Sessions)
-		a.sessions.Commands = commands
+		a.sessions.Commands, a.sessions.Time = commands, now
 	case a.uuid.Confirmed || a.uuid.Number != 0 && !f.Confirmed:
 		return
 	}

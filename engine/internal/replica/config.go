@@ -77,6 +77,7 @@ type Config struct {
 	Lease    time.Duration
 	Window   int
 	Batching batching.Config
+	WallTime func() int64 // if not nil, gives each batch its time
 
 	PeerItems, PeerBytes                 int
 	SyncBacklog, ApplyBacklog, TailBytes int64

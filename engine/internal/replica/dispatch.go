@@ -35,10 +35,12 @@ func (l *Loop) dispatch(out *paxos.Output) {
 	}
 	// Handle events last, so that clients get results for slots that were chosen before leadership was lost.
 	if len(out.Events) > 0 {
-		l.publish(l.core.Status())
+		st := l.core.Status()
+		l.publish(st)
 		for i := range out.Events {
 			l.event(&out.Events[i])
 		}
+		l.publishLeadership(&st)
 	}
 }
 

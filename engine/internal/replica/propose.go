@@ -61,7 +61,12 @@ func (l *Loop) pump() {
 		f := request.GetInflight()
 		var accept *wire.Buffer
 		var oldest int64
-		accept, f.Waiters, oldest = l.batcher.Take(f.Waiters)
+		var stamp []byte
+		if l.c.WallTime != nil {
+			var buf [wire.BlockHeaderSize]byte
+			stamp, f.Waiters = wire.AppendTime(buf[:0], l.c.WallTime()), append(f.Waiters, noWaiter)
+		}
+		accept, f.Waiters, oldest = l.batcher.TakeAfter(stamp, f.Waiters)
 		f.Proposed = l.host.Now()
 		blocks, _ := l.batcher.Len()
 		f.Full = blocks > 0
@@ -72,6 +77,9 @@ func (l *Loop) pump() {
 		}
 	}
 }
+
+// noWaiter discards the outcome of a block that the loop has added itself.
+var noWaiter request.Completion = request.CompletionFunc(func(*request.Result) {})
 
 // gatherSlot moves as many Group.Go commands to the batcher as belong in one slot. It does nothing if the limit on
 // slots in flight is reached.

@@ -6,6 +6,7 @@ import (
 	"go.uber.org/atomic"
 
 	"github.com/paxbench/paxbench/engine/internal/aligned"
+	"github.com/paxbench/paxbench/engine/internal/notice"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -21,6 +22,7 @@ type shared struct {
 	logFull         atomic.Bool
 	awaitsPreferred atomic.Bool
 	members         atomic.Pointer[Members]
+	leadership      notice.Value[Leadership]
 
 	durable     aligned.Uint64 // sequence number of the last log record synced to disk; written by the syncer
 	syncBacklog aligned.Int64  // increased by the loop, and decreased by the syncer
@@ -53,6 +55,16 @@ func (l *Loop) Members() *Members { return l.shared.members.Load() }
 
 // Leader returns the node that clients are redirected to, or 0.
 func (l *Loop) Leader() wire.NodeID { return wire.NodeID(l.shared.leader.Load()) }
+
+// Leadership is engine.Leadership.
+type Leadership struct {
+	Leader  wire.NodeID
+	Epoch   wire.Ballot
+	Leading bool
+}
+
+// Leadership returns the leadership, and a channel that is closed when it changes.
+func (l *Loop) Leadership() (Leadership, <-chan struct{}) { return l.shared.leadership.Get() }
 
 // Epoch returns the highest ballot known to have won an election.
 func (l *Loop) Epoch() wire.Ballot { return wire.Ballot(l.shared.epoch.Load()) }
@@ -125,6 +137,7 @@ func (l *Loop) publish(st paxos.Status) {
 	}
 	s.leader.Store(uint32(leader))
 	s.alone.Store(st.Alone)
+	l.publishLeadership(&st)
 	s.changing.Store(l.changing != nil)
 	// A node that joined the cluster later counts a promise as a vote, because it can become a member before it has
 	// accepted any value.
@@ -137,4 +150,16 @@ func (l *Loop) publish(st paxos.Status) {
 	s.status = st
 	s.catchUp.update(&s.status, l.c.Mode, l.host.Now())
 	s.mu.Unlock()
+}
+
+// publishLeadership publishes a leader only together with its epoch, which the loop learns from the core's events.
+func (l *Loop) publishLeadership(st *paxos.Status) {
+	now := Leadership{Epoch: l.Epoch()}
+	switch leads := st.Role == paxos.Leader; {
+	case leads && now.Epoch == st.Ballot:
+		now.Leader, now.Leading = l.c.Node, !st.Alone
+	case !leads && now.Epoch.Node() == st.Leader:
+		now.Leader = st.Leader
+	}
+	l.shared.leadership.Set(now)
 }

@@ -1,0 +1,83 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"iter"
+
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Leadership is a node's view of who leads a group. Another node may have been elected without this node's knowledge.
+type Leadership struct {
+	Leader  wire.NodeID // 0 if no leader is known
+	Epoch   wire.Ballot // the highest ballot known to have won an election; it rises with every new leader
+	Leading bool        // this node is the leader, and has recently heard from a quorum
+}
+
+// Leadership yields the current leadership, and then each change, until ctx ends or the node stops. A slow loop body
+// does not delay the group, but misses intermediate changes. Only paxos.ModeMulti, the default, has a stable leader.
+func (g *Group) Leadership(ctx context.Context) iter.Seq[Leadership] {
+	return func(yield func(Leadership) bool) {
+		for ctx.Err() == nil && !g.node.down() {
+			l, changed := g.loop.Leadership()
+			if !yield(Leadership(l)) {
+				return
+			}
+			select {
+			case <-changed:
+			case <-ctx.Done():
+			case <-g.node.stopping:
+			}
+		}
+	}
+}
+
+// WhileLeading calls job each time this node becomes the leader, once it has applied all earlier commands. The job's
+// context is cancelled when the leadership ends. Two calls of job never overlap on one node.
+//
+// A node that is paused or cut off learns late that it has been replaced, so for a moment the job can run on two nodes.
+// epoch is a fencing token: it is higher for each new leader. Pass it along with the job's actions, and have their
+// receiver refuse an epoch lower than one that it has seen.
+//
+// WhileLeading blocks until ctx ends, the node stops, or job fails while its context is live. It then returns
+// ctx.Err(), ErrClosed or the job's error. A job that returns nil runs again when this node is next elected.
+func (g *Group) WhileLeading(ctx context.Context, job func(ctx context.Context, epoch wire.Ballot) error) error {
+	if mode := g.node.c.Mode; mode != paxos.ModeMulti {
+		return fmt.Errorf("engine: mode %v has no stable leader: WhileLeading needs Config.Mode multi", mode)
+	}
+	for ctx.Err() == nil && !g.node.down() {
+		l, changed := g.loop.Leadership()
+		term, end := context.WithCancel(ctx)
+		go func() {
+			defer end()
+			select {
+			case <-changed:
+			case <-g.node.stopping:
+			case <-term.Done():
+			}
+		}()
+		if l.Leading && g.catchUp(term) {
+			if err := job(term, l.Epoch); err != nil && term.Err() == nil && !g.node.down() {
+				end()
+				return err
+			}
+		}
+		<-term.Done()
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return ErrClosed
+}
+
+// catchUp waits until this leader has applied every chosen command. It returns false if ctx ends first.
+func (g *Group) catchUp(ctx context.Context) bool {
+	for g.Barrier(ctx) != nil {
+		if g.pause(ctx) != nil {
+			return false
+		}
+	}
+	return ctx.Err() == nil
+}

@@ -1,0 +1,45 @@
+package sim
+
+import (
+	"time"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// clocked is a key-value store that asks for the replicated time, and shows it to the oracle.
+type clocked struct {
+	*kv.KV
+	r   *replica
+	now int64
+}
+
+// usesTime reports whether the schedule's state machines ask for the replicated time.
+func (w *world) usesTime() bool { return w.o.Seed%3 == 2 }
+
+func (c *clocked) SetTime(now time.Time) { c.now = now.UnixNano() }
+
+func (c *clocked) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
+	if !c.r.p.duplicate {
+		c.r.o.checkTime(c.r.p, s, c.now)
+	}
+	c.KV.Apply(s, b, out)
+}
+
+// checkTime checks that a slot has the same time on every replica, and that the time never goes backwards (S8).
+func (o *oracle) checkTime(p *proc, s wire.Slot, now int64) {
+	switch first, seen := o.times[s]; {
+	case seen && now != first:
+		o.w.fail("S8", p.id, s, "applies the slot at time %d, but another replica did so at %d", now, first)
+	case seen:
+	case now < o.lastTime:
+		o.w.fail("S8", p.id, s, "the replicated time goes back from %d to %d", o.lastTime, now)
+	default:
+		if o.times == nil {
+			o.times = map[wire.Slot]int64{}
+		}
+		o.times[s], o.lastTime = now, now
+		o.w.counts["slots with a time"]++
+	}
+}
