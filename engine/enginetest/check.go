@@ -1,0 +1,82 @@
+package enginetest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/testcluster"
+)
+
+// Check ends the partition, restarts the nodes that are down, and compares the replicas. It then restarts the last node
+// from a snapshot, and compares them again. The test must not be sending commands meanwhile.
+func (c *Cluster) Check() {
+	c.t.Helper()
+	c.Heal()
+	for _, id := range c.ids() {
+		if c.nodes.Nodes[id] == nil {
+			c.Restart(id)
+		}
+	}
+	c.compare()
+	runtime.GC() // clears the weak pointers to commands that no state machine has kept
+	for _, m := range c.machines {
+		m.checkRetained()
+	}
+	if c.t.Failed() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	last := slices.Max(c.ids())
+	for g := range c.logs {
+		if !c.machines[replica{last, g}].takesSnapshots() {
+			continue
+		}
+		if _, err := c.Node(last).Group(g).Snapshot(ctx); err != nil && !errors.Is(err, engine.ErrAuxiliary) {
+			c.t.Fatalf("enginetest: snapshot of group %d on node %d: %v", g, last, err)
+		}
+	}
+	c.Restart(last)
+	c.compare()
+}
+
+// compare waits until every replica is up to date, and then records its hash and its answers to the latest queries.
+func (c *Cluster) compare() {
+	c.t.Helper()
+	for r, m := range c.machines {
+		if s := c.Node(r.node).Group(r.group).Status(); s.Auxiliary || s.Removed {
+			continue
+		}
+		slot := c.Node(c.leader(r.group)).Group(r.group).Status().Applied
+		testcluster.Eventually(c.t, fmt.Sprintf("node %d applies slot %d", r.node, slot), func() bool {
+			return c.Node(r.node).Group(r.group).Status().Applied >= slot
+		})
+		m.probe(slot)
+	}
+}
+
+// repeatCommands executes the latest commands again, and compares the replicas.
+func (c *Cluster) repeatCommands() {
+	if c.t.Failed() {
+		return
+	}
+	for g, log := range c.logs {
+		for _, cmd := range log.commands.all() {
+			c.call(g, "command", (*engine.Group).Propose, []byte(cmd))
+		}
+	}
+	c.compare()
+}
+
+// watch returns a state machine that reports everything that sm does to the group's record.
+func (c *Cluster) watch(r replica, sm engine.StateMachine) engine.StateMachine {
+	if c.logs[r.group] == nil {
+		c.logs[r.group] = &observed{t: c.t, group: r.group, outputs: map[input]output{}}
+	}
+	c.machines[r] = &machine{node: r.node, sm: sm, log: c.logs[r.group]}
+	return c.machines[r]
+}

@@ -1,0 +1,175 @@
+// Package enginetest runs a cluster inside a test, and checks the state machine that it replicates.
+//
+//	c := enginetest.New(t, 3, func(c *engine.Config) {
+//		c.NewStateMachine = func(wire.GroupID) engine.StateMachine { return newStore() }
+//	})
+//	c.Do([]byte("put a 1"))
+//	c.Crash(c.Leader())
+//	c.Do([]byte("put a 2"))
+//
+// The nodes are real engines with real files, on a network in memory. The test fails if the state machine
+//
+//   - returns different results for a command on two nodes, or when a restarted node replays it;
+//   - answers a query differently, or has a different [engine.Hasher] hash, on two nodes;
+//   - behaves differently after it was restored from its own snapshot; or
+//   - keeps the bytes of a command after Apply returns.
+//
+// The checks see only what the test's commands and queries reveal, so read back what you write.
+package enginetest
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/testcluster"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// timeout limits each operation, so that a cluster without a quorum fails the test instead of hanging it.
+const timeout = 30 * time.Second
+
+// Cluster is a cluster of nodes with the IDs 1 to n. Call its methods from the test's goroutine; they fail the test on
+// an error. The nodes and groups that it returns are safe for concurrent use.
+type Cluster struct {
+	t        testing.TB
+	nodes    *testcluster.Cluster[*engine.Node]
+	cutOff   []wire.NodeID              // the nodes that Partition has separated from the others
+	logs     map[wire.GroupID]*observed // what the replicas of each group have done
+	machines map[replica]*machine       // each replica's latest state machine
+}
+
+type replica struct {
+	node  wire.NodeID
+	group wire.GroupID
+}
+
+// New starts a cluster of n nodes, which stops when the test ends. It calls configure at every start of a node, after
+// it has set Node, Cluster, Members, Dir, Transport and Logger. configure must set NewStateMachine.
+//
+// At the end of the test, the cluster runs [Cluster.Check]. It then executes the latest commands once more, because
+// their results may reveal state that a snapshot left out.
+func New(t testing.TB, n int, configure func(*engine.Config)) *Cluster {
+	t.Helper()
+	c := &Cluster{t: t, logs: map[wire.GroupID]*observed{}, machines: map[replica]*machine{}}
+	c.nodes = testcluster.New(t, n, false, func(s testcluster.NodeConfig) (*engine.Node, error) {
+		config := engine.Config{Node: s.Node, Cluster: 1, Members: s.Members, Dir: s.Dir, Bootstrap: s.Bootstrap,
+			Transport: s.Transport, Logger: slog.New(slog.DiscardHandler)}
+		configure(&config)
+		if create := config.NewStateMachine; create != nil {
+			config.NewStateMachine = func(g wire.GroupID) engine.StateMachine {
+				return c.watch(replica{s.Node, g}, create(g))
+			}
+		}
+		return engine.Open(config)
+	})
+	t.Cleanup(func() {
+		if !t.Failed() {
+			c.Check()
+			c.repeatCommands()
+		}
+	})
+	return c
+}
+
+// Node returns a running node.
+func (c *Cluster) Node(id wire.NodeID) *engine.Node {
+	c.t.Helper()
+	n := c.nodes.Nodes[id]
+	if n == nil {
+		c.t.Fatalf("enginetest: node %d is not running", id)
+	}
+	return n
+}
+
+// Leader waits until a quorum confirms a leader of group 1, and returns its ID.
+func (c *Cluster) Leader() wire.NodeID {
+	c.t.Helper()
+	return c.leader(1)
+}
+
+func (c *Cluster) leader(g wire.GroupID) (leader wire.NodeID) {
+	c.t.Helper()
+	testcluster.Eventually(c.t, "a quorum confirms a leader", func() bool {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		confirmed := make(chan wire.NodeID, len(c.nodes.Nodes))
+		for id, n := range c.nodes.Nodes {
+			go func() {
+				if n.Group(g).Barrier(ctx) != nil {
+					id = 0
+				}
+				confirmed <- id
+			}()
+		}
+		for range c.nodes.Nodes {
+			if leader = <-confirmed; leader != 0 {
+				return true
+			}
+		}
+		return false
+	})
+	return leader
+}
+
+// Do executes a command in group 1 and returns its result.
+func (c *Cluster) Do(cmd []byte) []byte {
+	c.t.Helper()
+	return c.call(1, "command", (*engine.Group).Propose, cmd)
+}
+
+// Read returns the answer of group 1 to a linearizable query.
+func (c *Cluster) Read(req []byte) []byte {
+	c.t.Helper()
+	return c.call(1, "query", (*engine.Group).Query, req)
+}
+
+func (c *Cluster) call(g wire.GroupID, what string, method func(*engine.Group, context.Context, []byte) ([]byte, error),
+	arg []byte) []byte {
+	c.t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	result, err := method(c.Node(c.leader(g)).Group(g), ctx, arg)
+	if err != nil {
+		c.t.Fatalf("enginetest: %s %.60q: %v", what, arg, err)
+	}
+	return result
+}
+
+// Partition separates the given nodes from the others. It replaces an earlier partition.
+func (c *Cluster) Partition(ids ...wire.NodeID) {
+	c.cutOff = slices.Clone(ids)
+	others := slices.DeleteFunc(c.ids(), func(id wire.NodeID) bool { return slices.Contains(ids, id) })
+	c.nodes.Net.Partition(ids, others)
+}
+
+// Heal ends the partition.
+func (c *Cluster) Heal() { c.Partition() }
+
+// Crash stops a node without a word to its peers, and discards its state machines. It keeps the node's files as they
+// are, so it does not model a power loss.
+func (c *Cluster) Crash(id wire.NodeID) {
+	c.t.Helper()
+	c.Node(id)
+	c.nodes.Net.Isolate(id, true)
+	c.nodes.Stop(id)
+	c.Partition(c.cutOff...)
+}
+
+// Restart starts a node on its directory, with new state machines. It first crashes the node if it is running.
+func (c *Cluster) Restart(id wire.NodeID) {
+	c.t.Helper()
+	if _, ok := c.nodes.Members[id]; !ok {
+		c.t.Fatalf("enginetest: there is no node %d", id)
+	}
+	if c.nodes.Nodes[id] != nil {
+		c.Crash(id)
+	}
+	c.nodes.Start(id)
+}
+
+func (c *Cluster) ids() []wire.NodeID { return slices.Sorted(maps.Keys(c.nodes.Members)) }

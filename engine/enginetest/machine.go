@@ -1,0 +1,187 @@
+package enginetest
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+	"unsafe"
+	"weak"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// machine passes the engine's calls to the user's state machine, and records what it returns.
+type machine struct {
+	node wire.NodeID
+	log  *observed
+
+	mu       sync.Mutex // lets the test's goroutine call sm too
+	sm       engine.StateMachine
+	at       position // zero until the first command after a start or a restore
+	restored bool
+	replies  engine.Replies
+	lent     []lentBuffer
+}
+
+// lentBuffer is a copy of the commands that one Apply call received. It does not keep them from being collected.
+type lentBuffer struct {
+	first weak.Pointer[byte]
+	size  int
+}
+
+func (m *machine) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.at.slot != s {
+		m.at = position{slot: s}
+	}
+	lent := bytes.Clone(b.Payload())
+	m.lent = append(m.lent, lentBuffer{weak.Make(&lent[0]), len(lent)})
+	m.replies.Reset(b)
+	m.sm.Apply(s, wire.Run(lent, b.BlockCount(), b.Commands()), &m.replies)
+	var results []byte
+	for i := range b.BlockCount() {
+		block, _ := m.replies.Block(i)
+		results = append(results, block...)
+	}
+	for cmd := range b.All() {
+		size, n := binary.Uvarint(results)
+		result := results[n : n+int(size)]
+		results = results[n+int(size):]
+		out.Append(result)
+		m.at.commands++
+		m.log.commands.add(cmd)
+		m.record(m.at, "command", cmd, result)
+	}
+}
+
+func (m *machine) record(at position, what string, arg, result []byte) {
+	m.log.record(input{at, what, string(arg)}, output{string(result), m.node, m.restored})
+}
+
+func (m *machine) Query(dst, req []byte) ([]byte, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.log.queries.add(req)
+	return m.sm.Query(dst, req)
+}
+
+func (m *machine) Snapshot() (engine.Snapshot, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.sm.Snapshot()
+}
+
+func (m *machine) Restore(src io.Reader) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.at, m.restored = position{}, true
+	return m.sm.Restore(src)
+}
+
+func (m *machine) SetTime(now time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if c, ok := m.sm.(engine.Clocked); ok {
+		c.SetTime(now)
+	}
+}
+
+func (m *machine) StateHash() uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.hash()
+}
+
+func (m *machine) hash() uint64 {
+	if h, ok := m.sm.(engine.Hasher); ok {
+		return h.StateHash()
+	}
+	return 0
+}
+
+// probe records the hash and the answers to the latest queries. The replica must have applied the given slot.
+func (m *machine) probe(applied wire.Slot) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	at := m.at
+	if at.slot == 0 {
+		if at = m.log.end(); at.slot > applied {
+			return // commands are still arriving, so the position of this state is unknown
+		}
+	}
+	for _, req := range m.log.queries.all() {
+		answer, err := m.sm.Query(nil, []byte(req))
+		if err != nil {
+			answer = []byte("error: " + err.Error())
+		}
+		m.record(at, "query", []byte(req), answer)
+	}
+	m.record(at, "the call", []byte("StateHash"), fmt.Appendf(nil, "%x", m.hash()))
+}
+
+// checkRetained fails the test if the state depends on commands that Apply has kept. A garbage collection must precede
+// it. A leftover pointer in scratch space does no harm, so checkRetained overwrites the kept commands for a moment,
+// as the engine would, and looks for a change in the snapshot.
+func (m *machine) checkRetained() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var kept [][]byte
+	for _, b := range m.lent {
+		if first := b.first.Value(); first != nil {
+			kept = append(kept, unsafe.Slice(first, b.size))
+		}
+	}
+	if m.lent = nil; len(kept) == 0 {
+		return
+	}
+	before, err := m.countBytes()
+	if err == nil {
+		invert(kept)
+		after, _ := m.countBytes()
+		if invert(kept); before == after {
+			return
+		}
+	}
+	m.log.fail("the state machine on node %d keeps the bytes of a command after Apply has returned, but the engine "+
+		"reuses that memory: copy what you keep, for example with bytes.Clone", m.node)
+}
+
+func invert(buffers [][]byte) {
+	for _, b := range buffers {
+		for i := range b {
+			b[i] = ^b[i]
+		}
+	}
+}
+
+// byteCounts counts how often each byte value is written. Unlike a hash, it does not depend on the order of a map.
+type byteCounts [256]int
+
+func (c *byteCounts) Write(p []byte) (int, error) {
+	for _, b := range p {
+		c[b]++
+	}
+	return len(p), nil
+}
+
+// countBytes returns the byteCounts of a snapshot.
+func (m *machine) countBytes() (c byteCounts, err error) {
+	s, err := m.sm.Snapshot()
+	if err != nil {
+		return c, err
+	}
+	defer s.Release()
+	_, err = s.WriteTo(&c)
+	return c, err
+}
+
+// takesSnapshots reports whether the state machine supports snapshots. They are optional only for engine.Simple.
+func (m *machine) takesSnapshots() bool {
+	s, simple := m.sm.(engine.Simple)
+	return !simple || s.Save != nil
+}
