@@ -8,6 +8,7 @@ import (
 	"go.uber.org/atomic"
 
 	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/internal/forward"
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/sched"
@@ -28,6 +29,7 @@ type Group struct {
 	applier   *apply.Applier
 	snapshots *snapshotter.Keeper
 	receiver  *snapshotter.Receiver
+	session   *forward.Session
 	stages    stages
 
 	applying   *sched.Task // runs the applier; nil in a simulation
@@ -44,6 +46,7 @@ func newGroup(n *Node, pc *paxos.Config, sm StateMachine) *Group {
 	}
 	host := groupHost{g}
 	g.requests = request.NewTracker(host, l.ClientBytes)
+	g.session = forward.NewSession(sessionHost{g}, g.requests)
 	g.snapshots = g.newSnapshots()
 	g.applier = apply.New(apply.Config{
 		Members: pc.Founding(), Alpha: pc.Alpha, Sessions: session.Limits{Sessions: l.Sessions},
@@ -52,7 +55,7 @@ func newGroup(n *Node, pc *paxos.Config, sm StateMachine) *Group {
 	rc := replica.Config{
 		Group: id, Node: c.Node, Join: c.Join, Mode: c.Mode, Tick: c.Tick, Lease: c.Lease, Window: c.Window,
 		Batching: c.batching(), PeerItems: l.PeerItems, PeerBytes: l.PeerBytes, SyncBacklog: l.SyncBacklog,
-		ApplyBacklog: l.ApplyBacklog, TailBytes: l.TailBytes,
+		ApplyBacklog: l.ApplyBacklog, TailBytes: l.TailBytes, FirstToken: n.randomID(),
 		Requests: g.requests, Applier: g.applier, Snapshots: g.snapshots, Log: g.log, Routine: n.routine,
 		Stages: replica.Stages{Queue: g.stages.queue, Batch: g.stages.batch, WAL: g.stages.wal, Quorum: g.stages.quorum,
 			Learn: g.stages.learn},

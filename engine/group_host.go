@@ -55,6 +55,11 @@ func (h groupHost) Contact(id wire.NodeID, addr string, trial bool) {
 	h.g.node.contact(h.g.id, id, addr, trial)
 }
 
+func (h groupHost) ServesFollowers(peer wire.NodeID) bool {
+	ok, _ := h.g.node.servesFollowers(peer)
+	return ok
+}
+
 func (h groupHost) RoundTrip(to wire.NodeID) (time.Duration, bool) {
 	if t, ok := h.g.node.net.(interface {
 		RoundTrip(wire.NodeID) (time.Duration, bool)

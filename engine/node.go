@@ -13,6 +13,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/engine/internal/commit"
+	"github.com/paxbench/paxbench/engine/internal/forward"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/sched"
@@ -36,7 +37,9 @@ type Node struct {
 	groups   []*Group       // indexed by group ID - 1
 	syncer   *commit.Syncer
 	server   *server.Server
-	appliers sched.Pool // runs the calls to state machines
+	relay    *forward.Relay
+	welcomes [8]atomic.Pointer[encodedWelcome] // the latest answers to Hello, by leader
+	appliers sched.Pool                        // runs the calls to state machines
 	started  time.Time
 	fsync    *histogram
 	driver   *Driver // set only in a simulation
@@ -97,7 +100,7 @@ func Open(c Config) (*Node, error) {
 		stopping: make(chan struct{}), stopped: make(chan struct{}), closeTimeout: closeTimeout,
 	}
 	n.monitor.start(&c)
-	n.server = n.newServer()
+	n.server, n.relay = n.newServer(), n.newRelay()
 	if c.Groups > groupsLogged {
 		n.routine = slog.LevelDebug
 	}
@@ -247,6 +250,8 @@ func (n *Node) receive(from wire.NodeID, f *wire.Buffer) {
 			return
 		}
 		g.receiver.Put(f)
+	case wire.KindForward:
+		n.receiveForward(g, from, f)
 	case wire.KindSnapAck:
 		var m wire.Message
 		if err := wire.DecodeMessage(f, &m); err != nil {

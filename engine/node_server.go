@@ -2,6 +2,9 @@ package engine
 
 import (
 	"context"
+	"encoding/json"
+	"maps"
+	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/server"
@@ -31,6 +34,10 @@ type Welcome struct {
 
 	// Queries reports whether the node accepts Queries frames.
 	Queries bool `json:"queries,omitempty"`
+
+	// Forwards reports whether this node does not lead, but can serve a client that cannot reach the leader. See
+	// wire.HelloForward.
+	Forwards bool `json:"forwards,omitempty"`
 }
 
 // Delivered is the JSON response to "deliver?from=SLOT&after=N". It holds the log's messages in order, starting in slot
@@ -83,7 +90,7 @@ func (h serverHost) Group(id wire.GroupID) server.Group {
 	return nil
 }
 
-func (h serverHost) Welcome(id wire.GroupID) any {
+func (h serverHost) Welcome(id wire.GroupID) []byte {
 	n := h.n
 	w := Welcome{Node: n.c.Node, Cluster: n.c.Cluster, Members: n.c.Members, Groups: n.c.Groups, Queries: true}
 	if g := n.Group(id); g != nil {
@@ -91,9 +98,29 @@ func (h serverHost) Welcome(id wire.GroupID) any {
 		if !g.loop.Alone() {
 			w.Leader = g.loop.Leader()
 		}
+		if w.Leader != 0 && w.Leader == g.forwardTo() && !n.c.auxiliary() {
+			st := g.loop.Status()
+			w.Forwards = !st.Removed && st.Suspect == "" && !st.Behind
+		}
 	}
 	w.Founding, w.Short = n.uuidText(), n.waiting.short()
-	return w
+	cached := &n.welcomes[w.Leader%wire.NodeID(len(n.welcomes))]
+	if c := cached.Load(); c != nil && c.Leader == w.Leader && c.Short == w.Short && c.Founding == w.Founding &&
+		c.Forwards == w.Forwards && maps.Equal(c.Members, w.Members) {
+		return c.text
+	}
+	text, err := json.Marshal(w)
+	if err != nil {
+		panic("BUG: engine: " + err.Error())
+	}
+	cached.Store(&encodedWelcome{w, text})
+	return text
+}
+
+// encodedWelcome is a cached answer. During an election, every client of every group asks for one of the same few.
+type encodedWelcome struct {
+	Welcome
+	text []byte
 }
 
 // servedGroup implements server.Group.
@@ -105,6 +132,11 @@ func (s servedGroup) Status(fn func(any))                       { s.g.readStatus
 
 func (s servedGroup) Propose(frame *wire.Buffer, blk wire.Block, timeout uint64, done Completion) wire.Status {
 	return s.g.propose(frame, blk, timeout, done)
+}
+
+func (s servedGroup) Forward(frame *wire.Buffer, blk wire.Block, timeout uint64, wait time.Duration,
+	done Completion) wire.Status {
+	return s.g.proposeAnywhere(frame, blk, timeout, wait, done)
 }
 
 func (s servedGroup) Metrics(all, reset bool) any {

@@ -80,7 +80,7 @@ func NewDriver(c Config, dc DriverConfig) (*Driver, error) {
 		stopping: make(chan struct{}), stopped: make(chan struct{}),
 	}
 	d.n.monitor.start(&c)
-	d.n.server = d.n.newServer()
+	d.n.server, d.n.relay = d.n.newServer(), d.n.newRelay()
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
@@ -280,6 +280,12 @@ func (d *GroupDriver) Digest() Digest {
 func (d *GroupDriver) Ask(req []byte, mode wire.QueryMode, fn func(a *wire.Answer)) {
 	d.g.requests.Ask(&request.Query{Req: append([]byte(nil), req...), To: answerFunc(fn)}, mode)
 }
+
+// Read is the asynchronous form of Group.Read, without its retries.
+func (d *GroupDriver) Read(req []byte, done CommandDone) error { return d.g.requests.GoRead(req, done) }
+
+// ReadBarrier is the asynchronous form of Group.ReadBarrier, without its retries.
+func (d *GroupDriver) ReadBarrier(done CommandDone) error { return d.g.requests.GoReadBarrier(done) }
 
 // AskAll is like Ask, but submits reqs as one block of queries.
 func (d *GroupDriver) AskAll(reqs [][]byte, mode wire.QueryMode, fn func(a *wire.Answers)) {

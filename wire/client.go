@@ -9,6 +9,10 @@ const (
 	PeerPreamble   = "PAXPEER1"
 )
 
+// HelloForward is the text of a Hello with which a client asks a node to serve it even if another node leads. It
+// applies to all later requests for that group on the connection. Older builds ignore it.
+const HelloForward = "forward"
+
 // Status is the outcome of a request. Every status except StatusOK and StatusUnknown means that this attempt was
 // certainly not executed.
 type Status uint8
@@ -337,7 +341,7 @@ func parseAnswer(body []byte) (Answer, error) {
 }
 
 // Control represents Hello, Welcome, Admin and AdminReply frames. They are rare, so they share one layout. Text is
-// empty in Hello, the name of an operation in Admin, and JSON in Welcome and AdminReply.
+// empty or HelloForward in Hello, the name of an operation in Admin, and JSON in Welcome and AdminReply.
 type Control struct {
 	Kind    Kind
 	Request uint64

@@ -45,7 +45,7 @@
 //	0       4               12
 //	| node  | number u64    |
 //
-// # Messages between replicas (kinds 1 to 26)
+// # Messages between replicas (kinds 1 to 29)
 //
 //	32              40              48              56              64
 //	 | ballot        | slot          | chosen        | word          | tail ...
@@ -81,6 +81,11 @@
 //	24 Seen          as in Back       -; ballot 0 if none was seen
 //	25 Held          0                -; ballot 0
 //	26 Sum           checksum         -; ballot 0; bit 32 of the word requests a reply
+//	27 ReadIndex     request number   -; ballot and slot 0
+//	28 ReadIndexAck  as in ReadIndex  -; slot = the read index
+//	29 Forward       0                a Propose or Reply frame of the same group; ballot, slot and chosen 0
+//
+// Kinds 27 to 29 are sent only to a peer that has announced them in the handshake. Older builds do not support them.
 //
 // Votes are concatenated in strictly ascending slot order, and lie between the part's first and last slot:
 //
@@ -130,7 +135,7 @@
 //	32               40
 //	 | request u64    | the rest of the body
 //
-//	32 Hello        status u64 = 0 | text, which no node reads yet
+//	32 Hello        status u64 = 0 | text: empty, or HelloForward
 //	33 Welcome      status u64 | JSON
 //	34 Propose      timeout u64 | one block
 //	35 Reply        status u8 | empty u8 | 0 u16 | leader u32 | slot u64 | index u32 | count u32 | session u64 | first u64

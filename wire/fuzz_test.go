@@ -71,7 +71,8 @@ func FuzzDecodeMessage(f *testing.F) {
 	fuzzBodies(f, KindPrepare, KindPromise, KindReject, KindAccept, KindAccepted, KindHeartbeat, KindHeartbeatAck,
 		KindFetch, KindLearn, KindProbe, KindProbeAck, KindSnapChunk, KindSnapAck, KindHealRequest, KindHealReply,
 		KindMembers,
-		KindAny, KindFastAccepted, KindFastChosen, KindResign, KindLease, KindBack, KindSeen, KindHeld, KindSum)
+		KindAny, KindFastAccepted, KindFastChosen, KindResign, KindLease, KindBack, KindSeen, KindHeld, KindSum,
+		KindReadIndex, KindReadIndexAck, KindForward)
 }
 
 func FuzzDecodeRecord(f *testing.F) {

@@ -125,6 +125,15 @@ func peerVectors(t testing.TB) []vector {
 	vs = append(vs, frameVector("held", "Held up to slot 900", held.Encode(testCluster)))
 	sum := Message{Kind: KindSum, Group: testGroup, From: testNode, Slot: 1024, Chosen: 1030, Round: 1<<32 | 0xa1a2a3a4}
 	vs = append(vs, frameVector("sum", "Sum up to slot 1024, and a question for the other's", sum.Encode(testCluster)))
+	ask := Message{Kind: KindReadIndex, Group: testGroup, From: testNode, Chosen: 999, Round: 0xa1a2a3a4a5a6a7a8}
+	vs = append(vs, frameVector("read-index", "ReadIndex from a follower", ask.Encode(testCluster)))
+	ask.Kind, ask.Ballot, ask.Slot = KindReadIndexAck, b, 1000
+	vs = append(vs, frameVector("read-index-ack", "ReadIndexAck for slot 1000", ask.Encode(testCluster)))
+	inner := Get(ReplySize)
+	defer inner.Release()
+	AppendReply(inner, testCluster, testGroup, testNode, &Reply{Request: 7, Status: StatusBusy})
+	forward := Message{Kind: KindForward, Group: testGroup, From: testNode, Data: inner.Bytes()}
+	vs = append(vs, frameVector("forward", "Forward of the Reply busy to request 7", forward.Encode(testCluster)))
 	change := goldenMembership()
 	change.Slot, change.From = 0, 0
 	f := NewMembersAccept(change)

@@ -37,6 +37,9 @@ const (
 	KindSeen
 	KindHeld
 	KindSum
+	KindReadIndex
+	KindReadIndexAck
+	KindForward
 	kindPeerEnd
 )
 
@@ -103,6 +106,9 @@ var kinds = [kindRecEnd]kindInfo{
 	KindSeen:         {"Seen", MessageSize, MessageSize, true},
 	KindHeld:         {"Held", MessageSize, MessageSize, false},
 	KindSum:          {"Sum", MessageSize, MessageSize, false},
+	KindReadIndex:    {"ReadIndex", MessageSize, MessageSize, false},
+	KindReadIndexAck: {"ReadIndexAck", MessageSize, MessageSize, false},
+	KindForward:      {"Forward", MessageSize + HeaderSize, FrameMax - HeaderSize, false},
 
 	KindHello:      {"Hello", controlSize, controlSize + HelloBytesMax, false},
 	KindWelcome:    {"Welcome", controlSize, controlSize + ControlBytesMax, false},

@@ -46,6 +46,9 @@ const AcceptHeadroom = HeaderSize + MessageSize
 //     sender has seen from the restarted node, or 0 if there is none.
 //   - Held announces that every node that keeps state has durably stored the chosen values up to Slot.
 //   - Sum carries the log checksum up to Slot in Round. Bit 32 of Round requests the receiver's checksum.
+//   - ReadIndex asks the leader which slot a linearizable read must wait for. Round identifies the request.
+//   - ReadIndexAck answers with that Slot and echoes Round. A quorum has confirmed that the sender leads at Ballot.
+//   - Forward carries, in Data, a Propose frame to the leader or a Reply frame back.
 //   - Lease uses Step, Ballot, Life, Owner, Span and Promised. Slot identifies the leased resource. See
 //     engine/paxos/lease.
 //
@@ -64,7 +67,7 @@ type Message struct {
 	Promised Ballot // Reject
 	Count    uint32 // Accepted, Chosen, FastAccepted, FastChosen
 	Tag      uint64 // FastAccepted, FastChosen: Batch.Tag of the first slot; each later slot adds 1
-	Round    uint64 // Heartbeat, HeartbeatAck, Back, Seen
+	Round    uint64 // Heartbeat, HeartbeatAck, Back, Seen, ReadIndex, ReadIndexAck
 	Stamp    uint64 // Heartbeat, HeartbeatAck: timestamp in nanoseconds, with an arbitrary origin
 	Span     uint64 // Heartbeat, HeartbeatAck, Lease: lease duration in nanoseconds, or 0 for no lease
 	Chain    uint32 // Heartbeat, HeartbeatAck
@@ -83,7 +86,7 @@ type Message struct {
 
 	Value   Batch  // Accept, Learn
 	Votes   []byte // Promise, HealReply: see VoteIter
-	Data    []byte // SnapChunk
+	Data    []byte // SnapChunk, Forward
 	Members []byte // Members: see ParseMembership
 
 	Incarnations []byte // see IterIncarnations
@@ -141,7 +144,7 @@ func (m *Message) decodeWord(word uint64) error {
 	case KindAccepted, KindChosen, KindFastAccepted, KindFastChosen:
 		m.Count = uint32(min(word, 1<<32-1)) // a clamped count is still far above the limit, so check rejects it
 		return nil
-	case KindHeartbeat, KindHeartbeatAck, KindBack, KindSeen, KindSum:
+	case KindHeartbeat, KindHeartbeatAck, KindBack, KindSeen, KindSum, KindReadIndex, KindReadIndexAck:
 		m.Round = word
 		return nil
 	case KindFetch:
@@ -177,6 +180,8 @@ func (m *Message) decodeTail(tail []byte) (err error) {
 		m.Total, m.Data = le.Uint64(tail), tail[snapTail:]
 	case KindSnapAck:
 		m.Total = le.Uint64(tail)
+	case KindForward:
+		m.Data = tail
 	case KindMembers:
 		var n int
 		m.Members = tail
@@ -240,7 +245,13 @@ func (m *Message) check() error {
 		ok = m.Slot != 0 && m.Until >= m.Slot
 	case KindMembers:
 		ok = m.Ballot == 0
-	case KindBack:
+	case KindReadIndexAck:
+		ok = m.Ballot != 0 && m.Slot != 0
+	case KindForward:
+		h, err := ParseHeader(m.Data)
+		ok = m.Ballot == 0 && m.Slot == 0 && m.Chosen == 0 && err == nil && h.Size() == len(m.Data) &&
+			h.Group == m.Group && (h.Kind == KindPropose || h.Kind == KindReply)
+	case KindBack, KindReadIndex:
 		ok = m.Ballot == 0 && m.Slot == 0
 	case KindHeld:
 		ok = m.Ballot == 0 && m.Slot != 0
@@ -279,7 +290,7 @@ func (m *Message) word() uint64 {
 		return uint64(m.Scope)
 	case KindAccepted, KindChosen, KindFastAccepted, KindFastChosen:
 		return uint64(m.Count)
-	case KindHeartbeat, KindHeartbeatAck, KindBack, KindSeen, KindSum:
+	case KindHeartbeat, KindHeartbeatAck, KindBack, KindSeen, KindSum, KindReadIndex, KindReadIndexAck:
 		return m.Round
 	case KindFetch:
 		return uint64(m.Until)
@@ -321,6 +332,8 @@ func (m *Message) Encode(c ClusterID) *Buffer {
 		tail = snapTail + len(m.Data)
 	case KindSnapAck:
 		tail = snapTail
+	case KindForward:
+		tail = len(m.Data)
 	case KindMembers:
 		tail = len(m.Members)
 	case KindFastAccepted, KindFastChosen:
@@ -352,6 +365,8 @@ func (m *Message) Encode(c ClusterID) *Buffer {
 		le.PutUint64(rest, m.Total)
 	case KindMembers:
 		copy(rest, m.Members)
+	case KindForward:
+		copy(rest, m.Data)
 	case KindFastAccepted, KindFastChosen:
 		le.PutUint64(rest, m.Tag)
 	case KindHeartbeat, KindHeartbeatAck:

@@ -170,9 +170,14 @@ func genMessage(t *rapid.T) Message {
 		m.Ballot = 0
 	case KindSum:
 		m.Ballot, m.Round = 0, rapid.Uint64Range(1, 1<<32-1).Draw(t, "sum")|rapid.Uint64Range(0, 1).Draw(t, "asks")<<32
-	case KindBack:
+	case KindForward:
+		inner := Get(ReplySize)
+		defer inner.Release()
+		AppendReply(inner, testCluster, m.Group, m.From, &Reply{Request: rapid.Uint64().Draw(t, "request")})
+		m.Ballot, m.Slot, m.Chosen, m.Data = 0, 0, 0, bytes.Clone(inner.Bytes())
+	case KindBack, KindReadIndex:
 		m.Ballot, m.Slot, m.Round = 0, 0, rapid.Uint64().Draw(t, "round")
-	case KindSeen:
+	case KindSeen, KindReadIndexAck:
 		m.Round = rapid.Uint64().Draw(t, "round")
 	case KindMembers:
 		m.Ballot = 0

@@ -64,6 +64,10 @@ func (m *Message) text(value func(Batch) string) string {
 			return fmt.Sprintf("Sum up to slot %d? %08x here", m.Slot, uint32(m.Round))
 		}
 		return fmt.Sprintf("Sum up to slot %d: %08x", m.Slot, uint32(m.Round))
+	case KindReadIndex:
+		return fmt.Sprintf("ReadIndex %d", m.Round)
+	case KindReadIndexAck:
+		return fmt.Sprintf("ReadIndexAck %d at %v: slot %d, chosen %d", m.Round, m.Ballot, m.Slot, m.Chosen)
 	case KindResign:
 		return fmt.Sprintf("Resign %v", m.Ballot)
 	case KindFetch:

@@ -57,6 +57,9 @@
 // are in flight. In the last case the client asks all nodes, including the unresponsive one, who the leader is. A
 // leader that is merely slow answers that question, and the client stays with it.
 //
+// If the leader does not answer for another 100 ms while a follower still hears from it, the client is served through
+// that follower. It tries to reach the leader about once a second, and returns to it when it can.
+//
 // Of the clients in one process that have the same Config, at most eight search at a time. The others wait for the
 // result and then connect straight to the leader, so thousands of clients don't flood the nodes during an election.
 //

@@ -32,6 +32,9 @@ type Welcome struct {
 
 	// Queries reports whether the node accepts several queries in one frame. Older builds don't.
 	Queries bool `json:"queries,omitempty"`
+
+	// Forwards reports whether the node does not lead, but can serve a client that cannot reach the leader.
+	Forwards bool `json:"forwards,omitempty"`
 }
 
 // welcomes caches parsed answers by a hash of their text. A node gives the same few answers to all clients and for all
@@ -88,6 +91,8 @@ type link struct {
 
 	helloAt atomic.Int64 // when the unanswered Hello was sent, or 0 if there is none
 
+	forwarding atomic.Bool // the node has been asked to serve this client even if it does not lead; see relay.go
+
 	// The following fields are guarded by Client.mu.
 	heardAt        int64 // when the last frame arrived
 	answered       int64 // send time of the newest request that has been answered
@@ -101,6 +106,9 @@ type link struct {
 func (l *link) heard(c *Client, now int64) {
 	l.heardAt = now
 	l.attemptTimeout = c.attemptTimeout()
+	if !l.forwarding.Load() && now-c.scouts.heardAt.Load() > int64(time.Millisecond) { // spare the shared cache line
+		c.scouts.heardAt.Store(now)
+	}
 }
 
 // attemptTimeout returns how long the client waits for a reply before it searches for another leader. mu must be held.
@@ -133,8 +141,12 @@ func (l *link) hello() {
 		return
 	}
 	l.helloAt.Store(now)
-	f := wire.Get(wire.HeaderSize + 16)
-	wire.AppendControl(f, l.c.c.Cluster, l.c.c.Group, 0, &wire.Control{Kind: wire.KindHello})
+	f := wire.Get(wire.HeaderSize + 16 + len(wire.HelloForward))
+	m := wire.Control{Kind: wire.KindHello}
+	if l.forwarding.Load() {
+		m.Text = []byte(wire.HelloForward)
+	}
+	wire.AppendControl(f, l.c.c.Cluster, l.c.c.Group, 0, &m)
 	if !l.conn.Send(f) {
 		l.helloAt.Store(0)
 	}

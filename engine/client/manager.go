@@ -45,6 +45,7 @@ type manager struct {
 
 	refreshAt    int64 // when to ask the current node for the members
 	refreshPause time.Duration
+	probeAt      int64 // when a relayed client may next try to reach the leader
 }
 
 // contact is the state of one address during a search for the leader.
@@ -573,7 +574,7 @@ func (s *manager) dialed(e event) {
 		}
 		return
 	}
-	if !s.active || p == nil || p.link != nil {
+	if p == nil || p.link != nil { // outside a search, there are contacts only for a probe
 		e.link.close()
 		return
 	}
@@ -618,9 +619,11 @@ func (s *manager) welcome(l *link, w *Welcome) {
 	switch _, member := w.Members[w.Node]; {
 	case current && s.active && w.Leader == w.Node:
 		s.confirm(l)
-	case current && !member && w.Leader != w.Node: // leave a removed node, because its member list is no longer updated
+	case current && w.Leader != w.Node && !w.Forwards && (!member || l.forwarding.Load()):
+		// Leave a removed node, because its member list is no longer updated, and a follower that has stopped forwarding.
 		c.detach(l, w.Leader)
 	}
+	through := c.link
 	c.mu.Unlock()
 	delete(s.denied, l.addr)
 	delete(s.backoffs, l.addr)
@@ -629,6 +632,9 @@ func (s *manager) welcome(l *link, w *Welcome) {
 	}
 	s.book.note(l.addr, w)
 	if !s.active {
+		if through != nil && through.relayed() && alive {
+			s.probe(through, l, w, uuid)
+		}
 		return
 	}
 	s.poll.add(l, w)

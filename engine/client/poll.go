@@ -106,7 +106,8 @@ func (w *Welcome) rivals(other *Welcome) bool {
 	return w.Founding != "" && !other.belongsTo(w.Founding)
 }
 
-// decide ends the search if the answers so far reveal the leader, or show that the client's cluster is gone.
+// decide ends the search if the answers so far reveal the leader or a follower to use instead, or show
+// that the client's cluster is gone.
 func (s *manager) decide(now int64) {
 	c, p := s.c, &s.poll
 	c.mu.Lock()
@@ -114,14 +115,18 @@ func (s *manager) decide(now int64) {
 	c.mu.Unlock()
 	p.waiting = nil
 	for _, a := range p.answers {
+		relay := a.link != nil && s.settlesFor(a, now)
 		switch {
-		case a.link == nil || a.link == current || a.Leader != a.Node:
+		case !relay && (a.link == nil || a.link == current || a.Leader != a.Node):
 		case uuid != "" && !a.belongsTo(uuid), uuid == "" && p.outvoted(a.Welcome):
-		case current != nil && current.welcome.Node == a.Node && current.welcome.Founding == a.Founding &&
+		case !relay && current != nil && current.welcome.Node == a.Node && current.welcome.Founding == a.Founding &&
 			(s.confirmed || now-s.since < int64(c.c.DialTimeout)):
 			// This is a second connection to a slow leader. Switching would only make the client resend everything.
 		case uuid == "" && !s.heardEnough(a.Welcome, now):
 			p.waiting = cmp.Or(p.waiting, a.link)
+		case relay:
+			s.relayThrough(s.keepRelay(current, a.link), now)
+			return
 		default:
 			s.end(a.link)
 			return

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
@@ -34,6 +35,8 @@ type scouts struct {
 	turns       chan struct{} // holds one token for each scout
 	guided      chan struct{} // holds one token for each client that is asking the node that a scout has found
 	users       int           // guarded by allScouts.mu
+
+	heardAt atomic.Int64 // when a client last got a reply directly from a leader
 
 	mu       sync.Mutex
 	next     *finding

@@ -696,6 +696,16 @@ func (c *simCluster) read(nd *testNode) {
 	c.collect(nd)
 }
 
+// readIndex is like read, for a node that does not lead.
+func (c *simCluster) readIndex(nd *testNode) {
+	c.token++
+	c.reads[c.token] = c.maxSeen
+	if nd.r.ReadIndex(c.token) == Taken {
+		c.stats["follower reads"]++
+	}
+	c.collect(nd)
+}
+
 // now returns the node's clock reading.
 func (nd *testNode) now(c *simCluster) int64 { return nd.clock + int64(float64(c.time)*nd.rate) }
 

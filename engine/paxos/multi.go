@@ -35,6 +35,10 @@ func (r multi) step(m *wire.Message, from int) {
 		r.onAccept(m, from)
 	case wire.KindAccepted:
 		r.onAccepted(m, from)
+	case wire.KindReadIndex:
+		r.onReadIndex(m)
+	case wire.KindReadIndexAck:
+		r.onReadIndexAck(m)
 	default:
 		r.leadershipStep(m, from)
 	}
@@ -138,22 +142,26 @@ func (r multi) tick() {
 	l.balanceTick()
 }
 
-// read queues a read and has the leader confirm, with a heartbeat round, that a quorum still follows it.
 func (r multi) read(token uint64) Outcome {
-	l := r.proposer.leading
-	if l == nil {
+	if r.proposer.leading == nil {
 		return NotLeader
 	}
+	r.confirmRead(pendingRead{token: token})
+	return Taken
+}
+
+// confirmRead queues a read and has the leader confirm, with a heartbeat round, that a quorum still follows it.
+func (r multi) confirmRead(q pendingRead) {
+	l := r.proposer.leading
 	if !r.reads.roundOpen {
 		r.reads.roundOpen = true
 		l.askRound()
 	}
-	slot := l.readSlot()
+	q.slot, q.round = l.readSlot(), l.round
 	if plant.Is(plant.ReadBeforeBarrier) {
-		slot = r.learner.chosen
+		q.slot = r.learner.chosen
 	}
-	r.reads.await(pendingRead{token, slot, l.round})
-	return Taken
+	r.reads.await(q)
 }
 
 // confirms reports whether the nodes that answered form a phase 2 quorum. While such a quorum follows us, no other

@@ -35,12 +35,14 @@ type Chosen struct {
 // If To is 0, its outcome is unknown.
 type Moved struct{ From, To wire.Slot }
 
-// ReadReady is the result of a Read. The read may be served once every slot up to Slot is applied. If OK is false, the
+// ReadReady is the result of a Read or ReadIndex. The read may be served once every slot up to Slot is applied. If OK is false, the
 // read failed because leadership was lost.
 type ReadReady struct {
 	Token uint64
 	Slot  wire.Slot
 	OK    bool
+
+	Ballot wire.Ballot // for ReadIndex, the ballot of the leader that confirmed the read; otherwise 0
 }
 
 // Outcome is the immediate result of a request such as Propose or Read.

@@ -30,7 +30,7 @@ func (r multi) canQuiesce(up []wire.NodeID) bool {
 	if r.proposer.leading != nil {
 		return r.proposer.leading.canQuiesce(up)
 	}
-	if r.election.role != Follower {
+	if r.election.role != Follower || len(r.followerReads.tokens) > 0 {
 		return false
 	}
 	if r.election.leader == 0 && (r.members.removed || len(r.members.current().Members) == 0) {

@@ -137,6 +137,7 @@ func randomSchedule(t testing.TB, mode Mode, seed uint64) map[string]int {
 			c.propose(nd, fmt.Sprint(nd.id, ".", step))
 		case k < 955 && nd.r != nil:
 			c.read(nd)
+			c.readIndex(nd)
 		case k < 960 && nd.r != nil:
 			c.readByLease(nd)
 			if n := len(c.asked); n > 0 {

@@ -26,6 +26,9 @@ type pendingRead struct {
 	token uint64
 	slot  wire.Slot // slot to apply before serving the read; if 0, readSlot picks it after confirmation
 	round uint64    // the confirmation round that the read waits for
+
+	follower wire.NodeID // the node that has asked for a read index (read_index.go), or 0 for a read of our own
+	ballot   wire.Ballot // our ballot, if follower is set
 }
 
 // Read starts a linearizable read. The result appears in Output().Reads with the same token, and names the slot that
@@ -68,7 +71,11 @@ func (rs *reads) confirm() (by nodeSet) {
 		if q.slot == 0 {
 			q.slot = rs.mode.readSlot()
 		}
-		rs.out.Reads = append(rs.out.Reads, ReadReady{Token: q.token, Slot: q.slot, OK: true})
+		if q.follower != 0 {
+			rs.send(q.follower, &wire.Message{Kind: wire.KindReadIndexAck, Ballot: q.ballot, Slot: q.slot, Round: q.token}, 0)
+		} else {
+			rs.out.Reads = append(rs.out.Reads, ReadReady{Token: q.token, Slot: q.slot, OK: true})
+		}
 		n, by = n+1, answered
 	}
 	rs.queue = append(rs.queue[:0], rs.queue[n:]...)
@@ -78,7 +85,9 @@ func (rs *reads) confirm() (by nodeSet) {
 // fail fails every waiting read.
 func (rs *reads) fail() {
 	for _, q := range rs.queue {
-		rs.out.Reads = append(rs.out.Reads, ReadReady{Token: q.token})
+		if q.follower == 0 { // a follower fails its reads when it notices the change of leader
+			rs.out.Reads = append(rs.out.Reads, ReadReady{Token: q.token})
+		}
 	}
 	rs.queue = rs.queue[:0]
 }

@@ -14,19 +14,20 @@ type Replica struct {
 
 	// The following components are in dependency order: each holds pointers only to the components above it. A
 	// component that must call one below it does so through a small interface.
-	log          slotLog
-	ballots      ballots
-	members      membership
-	incarnations incarnations
-	lease        grantor
-	election     election
-	audit        audit
-	learner      learner
-	acceptor     acceptor
-	promises     promises
-	reads        reads
-	proposer     proposer
-	recovery     recovery
+	log           slotLog
+	ballots       ballots
+	members       membership
+	incarnations  incarnations
+	lease         grantor
+	election      election
+	audit         audit
+	learner       learner
+	acceptor      acceptor
+	promises      promises
+	reads         reads
+	followerReads followerReads
+	proposer      proposer
+	recovery      recovery
 
 	mode mode
 }
@@ -85,6 +86,7 @@ func assemble(c Config, st *State) *Replica {
 	}
 	r.promises = promises{env: &r.env, log: &r.log, ballots: &r.ballots, members: &r.members, learner: &r.learner}
 	r.reads = reads{env: &r.env, mode: r.mode}
+	r.followerReads = followerReads{env: &r.env}
 	r.proposer = proposer{
 		env: &r.env, log: &r.log, ballots: &r.ballots, members: &r.members, incarnations: &r.incarnations,
 		lease:    &r.lease,
@@ -103,6 +105,8 @@ func (r *Replica) Output() *Output {
 	r.begin()
 	r.acceptor.endOutput()
 	r.mode.output()
+	r.checkFollowerReads()
+	r.followerReads.request()
 	r.reads.roundOpen = false
 	r.handedOut = true
 	r.out.LastLSN = r.disk.lsn

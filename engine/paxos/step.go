@@ -114,7 +114,8 @@ func (r *Replica) validate(m *wire.Message) bool {
 		}
 	}
 	switch m.Kind {
-	case wire.KindPrepare, wire.KindAccept, wire.KindHeartbeat, wire.KindProbe, wire.KindAny, wire.KindResign:
+	case wire.KindPrepare, wire.KindAccept, wire.KindHeartbeat, wire.KindProbe, wire.KindAny, wire.KindResign,
+		wire.KindReadIndexAck:
 		if m.Ballot.Node() != m.From && m.Scope != wire.ScopeAny {
 			return false
 		}

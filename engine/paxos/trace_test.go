@@ -36,6 +36,7 @@ import (
 //	transfer node=I to=J             transfer leadership from I to J
 //	propose node=I values=(a,b,...)  propose each value in its own slot
 //	read node=I                      start a linearizable read
+//	read-index node=I                start a linearizable read on a follower
 //	sync node=I [records=K]          make K records (default all) durable and send the messages that waited
 //	deliver|drop|repeat [from=I] [to=J] [kind=K] [slot=S] [count=N] [last]
 //	                                 act on the oldest matching frames, or on the newest with last
@@ -223,6 +224,8 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		}
 	case "read":
 		tr.c.read(nd)
+	case "read-index":
+		tr.c.readIndex(nd)
 	case "clock":
 		nd.clock += int64(arg("by", 1))
 	case "resign":

@@ -75,12 +75,15 @@ func (o *oracle) arrival() arrival { return arrival{o.w.events, len(o.configs) -
 // checkRead checks a read that node p has answered in a linearizable mode (S10). The answer must include every slot
 // that any node had applied when the read arrived, because a client may have seen it. It must also include the first
 // slot that the answering leader proposed, because until then that leader cannot know how far its predecessors got.
-// Unless a lease covers the read, a quorum must have confirmed it.
+// Unless a lease covers the read, a quorum must have confirmed it to that leader.
 func (o *oracle) checkRead(p *proc, at arrival, a *wire.Answers, mode wire.QueryMode) {
 	if need := max(at.applied, o.barriers[a.Epoch]); a.Slot < need {
 		o.w.fail("S10", p.id, a.Slot, "answers a read from slot %d, but it must wait for slot %d", a.Slot, need)
 	}
-	if _, holds := p.publishedLease(int(o.g) - 1); mode != wire.QueryLease || !holds {
+	if leader := a.Epoch.Node(); o.w.k.Mode == paxos.ModeMulti && leader != p.id {
+		o.w.counts["reads on followers"]++
+		o.checkConfirmed(o.w.proc(leader), at)
+	} else if _, holds := p.publishedLease(int(o.g) - 1); mode != wire.QueryLease || !holds {
 		o.checkConfirmed(p, at)
 	}
 }

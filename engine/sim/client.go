@@ -46,6 +46,7 @@ type operation struct {
 	block   []byte
 	keys    []string // keys to read; several keys are sent as one request
 	mode    wire.QueryMode
+	anyNode bool        // a linearizable read that a follower or a read replica may answer
 	after   wire.Slot   // highest slot that any client had seen when the operation was first sent
 	epoch   wire.Ballot // highest epoch (leader ballot) that any client had seen when the operation was first sent
 	since   int64
@@ -119,7 +120,8 @@ func (c *client) read() {
 		mode = wire.QueryLease
 	}
 	op := &operation{kind: opRead, keys: []string{c.key()}, mode: mode}
-	for c.w.chance(2) && len(op.keys) < 4 {
+	op.anyNode = mode == wire.QueryLinearizable && c.w.chance(2)
+	for !op.anyNode && c.w.chance(2) && len(op.keys) < 4 {
 		op.keys = append(op.keys, c.key())
 	}
 	c.begin(op)
@@ -176,7 +178,7 @@ func (op *operation) send() {
 	w := op.c.w
 	op.attempt++
 	attempt, to := op.attempt, op.c.guess
-	if op.kind == opRead && !w.net.calm && w.chance(2) {
+	if op.anyNode && attempt%4 != 0 || op.kind == opRead && !w.net.calm && w.chance(2) {
 		// a random node may be a deposed leader that would serve stale data
 		to = w.anyProc().id
 	}
@@ -231,6 +233,10 @@ func (op *operation) arrive(to wire.NodeID) {
 		switch {
 		case len(reqs) > 1:
 			r.d.AskAll(reqs, op.mode, answered)
+		case op.anyNode && op.c.id%3 == 1:
+			err = r.d.ReadBarrier(ownRead{r.state, reqs[0], answered})
+		case op.anyNode:
+			err = r.d.Read(reqs[0], readDone(answered))
 		case op.mode == wire.QueryLinearizable && op.c.id%3 == 1:
 			err = r.d.Group().GoBarrier(ownRead{r.state, reqs[0], answered})
 		default:

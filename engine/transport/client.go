@@ -164,7 +164,7 @@ func (c *ClientConn) reason() error {
 
 // read passes frames to the handler until the connection ends, and returns the reason.
 func (c *ClientConn) read() error {
-	br := bufio.NewReaderSize(&c.in, readBuffer)
+	br := bufio.NewReaderSize(&c.in, firstReadBuffer)
 	var group wire.GroupID
 	for first := true; ; first = false {
 		f, h, err := c.in.frame(br, c.limit, clientStep)
@@ -189,6 +189,9 @@ func (c *ClientConn) read() error {
 			group = h.Group
 		} else if h.Group != group && !c.multiplexed.Load() {
 			c.multiplexed.Store(true)
+		}
+		if br.Size() < readBuffer && f.Len()+br.Buffered() >= firstReadBuffer/2 {
+			br = bufio.NewReaderSize(br, readBuffer) // once the old reader is empty, large reads bypass its buffer
 		}
 		c.count.clientFramesReceived.Add(1)
 		c.count.clientBytesReceived.Add(uint64(f.Len()))

@@ -183,6 +183,8 @@ const (
 	// their frame, whereas the rest of a large frame is read into place. A larger buffer would thus cause more copying,
 	// and a smaller one more reads.
 	readBuffer = 16 << 10
+	// firstReadBuffer replaces readBuffer on a client connection for as long as little data arrives at a time.
+	firstReadBuffer = 1 << 10
 	// writeBuffer is the largest batch of frames that is copied into one buffer for writing. Larger batches use a
 	// vectored write, without copying.
 	writeBuffer = 16 << 10

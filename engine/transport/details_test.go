@@ -39,6 +39,26 @@ func TestDetails(t *testing.T) {
 	}
 }
 
+// TestServesFollowers checks that a peer counts as supporting the newer frames only if its handshake announces them.
+func TestServesFollowers(t *testing.T) {
+	for _, current := range []bool{true, false} {
+		a, _, _, inB := pair(t, func(c *Config) {
+			if current || c.Self == 1 {
+				c.Standing = func(wire.NodeID, Standing) Standing { return Standing{} }
+				c.Admit = func(wire.NodeID, Standing) error { return nil }
+			}
+		})
+		a.Send(2, newFrame(1, 100, 7))
+		inB.next(t)
+		if ok, known := a.ServesFollowers(2); ok != current || !known {
+			t.Errorf("a peer with the current build: %v; got %v, known %v", current, ok, known)
+		}
+		if ok, known := a.ServesFollowers(9); ok || known {
+			t.Errorf("an unknown node: got %v, known %v", ok, known)
+		}
+	}
+}
+
 // TestBadDetails checks that Details that are damaged, too long or unfit for a log line are refused.
 func TestBadDetails(t *testing.T) {
 	good := appendDetails(nil, "key value\n")

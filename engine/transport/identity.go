@@ -31,7 +31,7 @@ const legacyRunID = ^uint64(0)
 // identity returns the identity that this node sends to a peer.
 func (t *TCP) identity(peer wire.NodeID, asker Standing) Standing {
 	s := t.c.Standing(peer, asker)
-	s.Life = t.runID
+	s.Life, s.Flags = t.runID, s.Flags|servesFollowers
 	return s
 }
 
@@ -180,11 +180,11 @@ func (t *TCP) askAt(ctx context.Context, id wire.NodeID, end string) (Standing, 
 		t.identity(id, Standing{}))); err != nil {
 		return Standing{}, err
 	}
-	s, err := readAnswer(raw, t.c.Cluster, id, t.c.Self)
+	o, err := readAnswer(raw, t.c.Cluster, id, t.c.Self)
 	if err != nil && ctx.Err() != nil {
 		err = fmt.Errorf("transport: no answer: %w", ctx.Err())
 	}
-	return s, err
+	return o.identity, err
 }
 
 // Part closes both connections with a peer. They are then reestablished, with a new handshake.
@@ -207,6 +207,7 @@ func (t *TCP) Part(id wire.NodeID) {
 func (c *peerOut) introduce(legacy bool) error {
 	l, t := c.link, c.link.t
 	if t.c.Standing == nil || legacy {
+		l.features.Store(uint32(featuresKnown))
 		if t.c.Admit != nil {
 			if err := t.c.Admit(l.to, Standing{}); err != nil {
 				return err
@@ -218,7 +219,8 @@ func (c *peerOut) introduce(legacy bool) error {
 	if err := c.out.writeFlat(appendIdentity(nil, purposeConnect, t.c.Cluster, t.c.Self, l.to, own)); err != nil {
 		return err
 	}
-	s, err := readAnswer(c.raw, t.c.Cluster, l.to, t.c.Self)
+	o, err := readAnswer(c.raw, t.c.Cluster, l.to, t.c.Self)
+	s := o.identity
 	if err == nil && s.Details != "" {
 		// Send this node's Details before Admit can reject the peer, so that the peer also sees which setting differs.
 		err = c.out.writeFlat(appendDetails(nil, own.Details))
@@ -227,5 +229,17 @@ func (c *peerOut) introduce(legacy bool) error {
 		return err
 	}
 	l.runID.Store(s.Life)
+	l.features.Store(uint32(featuresKnown | o.features))
 	return t.c.Admit(l.to, s)
+}
+
+// ServesFollowers reports whether a peer's build supports the frames ReadIndex and Forward, according to the latest
+// handshake. known is false if there has been none.
+func (t *TCP) ServesFollowers(id wire.NodeID) (ok, known bool) {
+	l := t.link(id)
+	if l == nil {
+		return false, false
+	}
+	f := Flags(l.features.Load())
+	return f&servesFollowers != 0, f != 0
 }

@@ -36,7 +36,9 @@ import (
 // As in version 2, fastrpc's 11 bytes or a denial follow the answer. A node that knows only version 2 rejects version
 // 3, and the sender then redials with version 2.
 //
-// Version 3 is extensible. A node ignores flags that it does not know. A sender that has Details sets flag bit 31. If
+// Version 3 is extensible. A node ignores flags that it does not know. Bit 30 announces the frames ReadIndex,
+// ReadIndexAck and Forward.
+// A sender that has Details sets flag bit 31. If
 // the receiver has Details too, it sets the same bit and appends them to its answer. A sender that wants to send frames
 // then replies with its own:
 //
@@ -88,6 +90,13 @@ const (
 	ReadReplicas // the node's build supports configurations with read replicas
 )
 
+// The transport itself sets the flags that announce frames which older builds don't support. They never appear
+// in Standing.Flags.
+const (
+	servesFollowers Flags = 1 << 30 // see TCP.ServesFollowers
+	featuresKnown   Flags = 1       // set in link.features, and never sent
+)
+
 // Tells reports whether the peer sent an identity. Older builds don't.
 func (s Standing) Tells() bool { return s.Life != 0 }
 
@@ -137,7 +146,8 @@ type opening struct {
 	to       wire.NodeID
 	cluster  wire.ClusterID
 	identity Standing
-	detailed bool // the peer has Details
+	detailed bool  // the peer has Details
+	features Flags // the flags that announce frames
 }
 
 // readOpening reads and validates the first bytes of a connection. It calls known() to decide whether a node may
@@ -208,7 +218,8 @@ func readPeer(r io.Reader, p *[identitySize]byte, have int) (o opening, err erro
 			Starts:    binary.LittleEndian.Uint64(p[47:]), Life: binary.LittleEndian.Uint64(p[55:]),
 		}
 		o.detailed = o.identity.Flags&detailed != 0
-		o.identity.Flags &^= detailed
+		o.features = o.identity.Flags & servesFollowers
+		o.identity.Flags &^= detailed | o.features
 		if o.identity.Life == 0 {
 			return o, damaged
 		}
@@ -220,16 +231,16 @@ func readPeer(r io.Reader, p *[identitySize]byte, have int) (o opening, err erro
 }
 
 // readAnswer reads the answer to a version 3 introduction, and checks that it comes from the expected node.
-func readAnswer(r io.Reader, c wire.ClusterID, from, self wire.NodeID) (Standing, error) {
+func readAnswer(r io.Reader, c wire.ClusterID, from, self wire.NodeID) (opening, error) {
 	var p [identitySize]byte
 	if _, err := io.ReadFull(r, p[:handshakeSize]); err != nil {
-		return Standing{}, fmt.Errorf("transport: handshake: %w", err)
+		return opening{}, fmt.Errorf("transport: handshake: %w", err)
 	}
 	if err := denied(p[:handshakeSize]); err != nil {
-		return Standing{}, err
+		return opening{}, err
 	}
 	if !bytes.HasPrefix(p[:], []byte(wire.PeerPreamble)) {
-		return Standing{}, fmt.Errorf("transport: handshake: peer answers %q", p[:handshakeSize])
+		return opening{}, fmt.Errorf("transport: handshake: peer answers %q", p[:handshakeSize])
 	}
 	o, err := readPeer(r, &p, handshakeSize)
 	if err == nil && o.detailed {
@@ -237,10 +248,10 @@ func readAnswer(r io.Reader, c wire.ClusterID, from, self wire.NodeID) (Standing
 	}
 	switch {
 	case err != nil:
-		return Standing{}, fmt.Errorf("transport: handshake: %w", err)
+		return opening{}, fmt.Errorf("transport: handshake: %w", err)
 	case o.purpose != purposeAnswer || o.cluster != c || o.from != from || o.to != self:
-		return Standing{}, fmt.Errorf("transport: handshake: unexpected answer from node %d of cluster %d, addressed to node %d",
+		return opening{}, fmt.Errorf("transport: handshake: unexpected answer from node %d of cluster %d, addressed to node %d",
 			o.from, uint64(o.cluster), o.to)
 	}
-	return o.identity, nil
+	return o, nil
 }

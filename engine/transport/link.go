@@ -29,6 +29,8 @@ type link struct {
 	state atomic.Int32
 	runID atomic.Uint64 // run ID of the process that last answered at the peer's address, or 0
 
+	features atomic.Uint32 // the flags that tell which frames that process supports, or 0 before the first handshake
+
 	ctx  context.Context // canceled by close
 	stop context.CancelFunc
 	kick chan struct{} // signals that the peer has connected to us, so a redial should not wait

@@ -65,6 +65,7 @@
 //	promise from before a recovery counted       PromiseOfEarlierLife                       core
 //	most common value, not highest ballot        LowestVoteWins; MostCommonWins             sim, explore, core; core
 //	a read point older than its read             ReadJoinsEarlier                           sim
+//	a follower's read takes an old read index    ReadIndexCoversLater, ReadIndexAnyReply    sim
 //	promise omits votes evicted to disk          EvictedIsNoVote                            sim
 //	own votes evicted during phase 1             CandidateEvicts                            sim, core
 //	a non-voter confirms a read                  ReadConfirmedByAnyNode                     sim, core
@@ -280,6 +281,9 @@ const (
 	// Like SlowApply, these two are regressions for `make compare-demo`, not correctness bugs.
 	FailOnePercent // the load's clients fail 1% of their blocks without sending them
 	ThrottledApply // a node applies at most 40,000 commands per second
+
+	ReadIndexCoversLater
+	ReadIndexAnyReply
 )
 
 // newer describes the bugs after SlowApply, in order.
@@ -300,6 +304,8 @@ var newer = []struct {
 	{"read confirmed by the old members alone", false},
 	{"fail one percent", false},
 	{"throttled apply", false},
+	{"read index covers a later read", true},
+	{"any reply confirms a read index", true},
 }
 
 func (b Bug) String() string {

@@ -23,6 +23,8 @@ type Host interface {
 	Send(to wire.NodeID, f *wire.Buffer)
 	// RoundTrip returns the round-trip time to a peer, if it is known.
 	RoundTrip(to wire.NodeID) (time.Duration, bool)
+	// ServesFollowers reports whether a peer is known to answer requests for a read index.
+	ServesFollowers(peer wire.NodeID) bool
 
 	// Submit passes work to the syncer, in the order of the calls.
 	Submit(w *commit.Work)
@@ -78,6 +80,8 @@ type Config struct {
 	Window   int
 	Batching batching.Config
 	WallTime func() int64 // if not nil, gives each batch its time
+
+	FirstToken uint64 // start of the read tokens, which must differ from those of earlier runs; see paxos.ReadIndex
 
 	PeerItems, PeerBytes                 int
 	SyncBacklog, ApplyBacklog, TailBytes int64

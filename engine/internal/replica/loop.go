@@ -121,7 +121,7 @@ func New(c Config, h Host, cluster Cluster, m Monitor) *Loop {
 		mailbox: batching.NewMailbox[event](c.PeerItems, c.PeerBytes), lease: Lease{clock: h},
 		batcher: batching.New[request.Completion](c.Batching), autoWindow: batching.NewWindow(c.Window),
 		inflights: newInflightQueue(c.Window), reads: make(map[uint64]*request.ReadBatch),
-		voted: make([]voteTime, 2*c.Window),
+		voted: make([]voteTime, 2*c.Window), token: c.FirstToken,
 	}
 	l.late = func(c request.Completion) {
 		l.requests.Count.Expired.Inc()
@@ -231,7 +231,7 @@ func (l *Loop) handle(e *event) {
 		l.requests.Release(request.FrameCost(e.frame))
 		l.add(e)
 	case eventQuery:
-		if !l.leading {
+		if !l.leading && !e.query.Anywhere {
 			e.query.Fail(l.requests, wire.StatusNotLeader)
 			return
 		}

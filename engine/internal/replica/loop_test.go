@@ -30,6 +30,7 @@ type stub struct{ f *fixture }
 
 func (stub) Now() int64                                  { return 1 }
 func (stub) Send(_ wire.NodeID, f *wire.Buffer)          { f.Release() }
+func (stub) ServesFollowers(wire.NodeID) bool            { return true }
 func (stub) RoundTrip(wire.NodeID) (time.Duration, bool) { return 0, false }
 func (s stub) Submit(w *commit.Work)                     { s.f.syncer.Put(w) }
 func (stub) SyncNanos() int64                            { return 0 }

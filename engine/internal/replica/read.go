@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"cmp"
+
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
@@ -18,7 +20,12 @@ func (l *Loop) askReads() {
 		return
 	}
 	l.token++
-	outcome := l.core.Read(l.token)
+	outcome := paxos.NotLeader
+	if l.leading {
+		outcome = l.core.Read(l.token)
+	} else if l.host.ServesFollowers(l.core.Status().Leader) { // handle has admitted only queries for any node
+		outcome = l.core.ReadIndex(l.token)
+	}
 	if outcome == paxos.Taken {
 		b := request.GetReadBatch()
 		b.Queries, b.Epoch = append(b.Queries, l.asked...), l.ballot
@@ -47,7 +54,7 @@ func (l *Loop) readReady(r paxos.ReadReady) {
 		b.Fail(l.requests, wire.StatusNotLeader)
 		return
 	}
-	b.Slot = r.Slot
+	b.Slot, b.Epoch = r.Slot, cmp.Or(r.Ballot, b.Epoch)
 	l.applier.Reads(b)
 }
 

@@ -17,6 +17,9 @@ type Query struct {
 	Until   int64       // deadline in nanotime, or 0 for none
 	many    *queryBlock // the enclosing block of GoQuery calls, or nil
 
+	// Anywhere lets a node that does not lead answer a linearizable query, after asking the leader for a read index.
+	Anywhere bool
+
 	// These fields are set for a lease read: the lease's ballot, and the slot that must be applied before the read. See
 	// replica.Lease.
 	Ballot wire.Ballot

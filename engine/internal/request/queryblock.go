@@ -40,13 +40,14 @@ type queryBatcher struct {
 }
 
 // Barrier reports whether q is a block of barriers, which wait for the read index but do not query the state machine.
-func (q *Query) Barrier() bool { return q.many != nil && q.many.queryBatcher == &q.many.t.barriers }
+func (q *Query) Barrier() bool { return q.many != nil && q.many.t.holdsBarriers(q.many.queryBatcher) }
+
+func (t *Tracker) holdsBarriers(a *queryBatcher) bool {
+	return a == &t.barriers || a == &t.readBarriers
+}
 
 // GoQuery implements Group.GoQuery.
 func (t *Tracker) GoQuery(req []byte, mode wire.QueryMode, done CommandDone) error {
-	if len(req) > wire.QueryBytesMax {
-		return fmt.Errorf("%w: query of %d bytes, limit %d", ErrTooLarge, len(req), wire.QueryBytesMax)
-	}
 	if int(mode) >= len(t.queryBatchers) {
 		return fmt.Errorf("%w: query of mode %d", ErrInvalid, mode)
 	}
@@ -56,6 +57,16 @@ func (t *Tracker) GoQuery(req []byte, mode wire.QueryMode, done CommandDone) err
 // GoBarrier implements Group.GoBarrier.
 func (t *Tracker) GoBarrier(done CommandDone) error {
 	return t.join(&t.barriers, nil, wire.QueryLinearizable, done)
+}
+
+// GoRead is like a linearizable GoQuery, but any node may answer it.
+func (t *Tracker) GoRead(req []byte, done CommandDone) error {
+	return t.join(&t.reads, req, wire.QueryLinearizable, done)
+}
+
+// GoReadBarrier is like GoBarrier, but any node may answer it.
+func (t *Tracker) GoReadBarrier(done CommandDone) error {
+	return t.join(&t.readBarriers, nil, wire.QueryLinearizable, done)
 }
 
 // Growing reports whether q is a block of GoQuery calls, which may gain queries until it is sealed.
@@ -77,6 +88,9 @@ func (q *Query) AddCause(err error) {
 
 // join adds a query to the batcher's open block, starting a new block if necessary.
 func (t *Tracker) join(a *queryBatcher, req []byte, mode wire.QueryMode, done CommandDone) error {
+	if len(req) > wire.QueryBytesMax {
+		return fmt.Errorf("%w: query of %d bytes, limit %d", ErrTooLarge, len(req), wire.QueryBytesMax)
+	}
 	a.mu.Lock()
 	q := a.open
 	first := q == nil || q.Count >= wire.BlockCommandsMax || len(q.Req)+len(req) > wire.BlockBytesMax
@@ -92,9 +106,10 @@ func (t *Tracker) join(a *queryBatcher, req []byte, mode wire.QueryMode, done Co
 	if first {
 		q = queryBlockPool.Get().(*queryBlock)
 		q.t, q.queryBatcher, q.mode, q.To, q.many = t, a, mode, q, q
+		q.Anywhere = a == &t.reads || a == &t.readBarriers
 		a.open = q
 	}
-	if a != &t.barriers {
+	if !t.holdsBarriers(a) {
 		q.Req = wire.AppendCommand(q.Req, req)
 	}
 	q.dones = append(q.dones, done)
@@ -130,7 +145,7 @@ func (q *queryBlock) askAgain(first int) {
 		if i < first {
 			continue
 		}
-		if err := q.t.GoQuery(req, q.mode, done); err != nil {
+		if err := q.t.join(q.queryBatcher, req, q.mode, done); err != nil {
 			done.CommandDone(&CommandResult{Err: err})
 		}
 	}

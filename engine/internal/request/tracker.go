@@ -38,8 +38,9 @@ type Tracker struct {
 	// Count holds the numbers of rejected requests.
 	Count struct{ Busy, Expired aligned.Uint64 }
 
-	queryBatchers [3]queryBatcher // indexed by wire.QueryMode
-	barriers      queryBatcher
+	queryBatchers       [3]queryBatcher // indexed by wire.QueryMode
+	barriers            queryBatcher
+	reads, readBarriers queryBatcher // their queries have Anywhere set
 }
 
 // NewTracker returns a Tracker that admits up to limit bytes.

@@ -38,7 +38,13 @@ func (p *Port) control(g Group, group wire.GroupID, f *wire.Buffer) {
 		raw(kind, s, text)
 	}
 	if m.Kind == wire.KindHello {
-		answer(wire.KindWelcome, wire.StatusOK, p.s.host.Welcome(group))
+		if g != nil && string(m.Text) == wire.HelloForward {
+			if p.forwarded == nil {
+				p.forwarded = make(map[wire.GroupID]bool)
+			}
+			p.forwarded[group] = true
+		}
+		raw(wire.KindWelcome, wire.StatusOK, p.s.host.Welcome(group))
 		return
 	}
 	if g == nil {

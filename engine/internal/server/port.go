@@ -2,6 +2,7 @@ package server
 
 import (
 	"sync"
+	"time"
 
 	"go.uber.org/atomic"
 
@@ -25,7 +26,8 @@ type Port struct {
 	conn Conn
 	feed atomic.Pointer[request.Feed] // the pending subscription request, if any; see deliver
 
-	copies backupRead
+	copies    backupRead
+	forwarded map[wire.GroupID]bool // the groups for which the client has sent wire.HelloForward; only Frame uses it
 }
 
 // Frame implements transport.ClientHandler.
@@ -94,7 +96,13 @@ func (p *Port) propose(g Group, group wire.GroupID, f *wire.Buffer) {
 	if p.conn.Role() < certs.Write {
 		status = wire.StatusForbidden
 	} else if number, _ := blk.Founding(); g != nil && number == 0 { // clients may not propose a cluster UUID
-		if status = g.Propose(f, blk, timeout, c); status == wire.StatusOK {
+		if p.forwarded[group] {
+			// If the block or its reply is lost between the nodes, leave the client time to send it again.
+			status = g.Forward(f, blk, timeout, min(max(time.Duration(timeout/2), time.Second), time.Minute), c)
+		} else {
+			status = g.Propose(f, blk, timeout, c)
+		}
+		if status == wire.StatusOK {
 			return
 		}
 	}
@@ -155,7 +163,7 @@ func (p *Port) queries(g Group, group wire.GroupID, f *wire.Buffer) {
 func (p *Port) ask(g Group, group wire.GroupID, id uint64, mode wire.QueryMode, of request.Query) {
 	q := clientQueryPool.Get().(*clientQuery)
 	q.Query, q.port, q.group, q.id = of, p, group, id
-	q.To = q
+	q.To, q.Anywhere = q, p.forwarded[group]
 	if g == nil {
 		q.Frame.Release()
 		q.Answered(&wire.Answer{Status: wire.StatusInvalid}, "")

@@ -4,6 +4,8 @@ package server
 
 import (
 	"context"
+	"sync"
+	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/engine/internal/request"
@@ -25,8 +27,8 @@ type Host interface {
 	// Group returns the group with the given ID, or nil if there is none.
 	Group(id wire.GroupID) Group
 
-	// Welcome returns the response to a Hello frame for a group, which need not exist.
-	Welcome(id wire.GroupID) any
+	// Welcome returns the JSON response to a Hello frame for a group, which need not exist.
+	Welcome(id wire.GroupID) []byte
 	// GroupsStatus returns a summary of all groups.
 	GroupsStatus() any
 	// Health returns the node's health report. It may block.
@@ -38,6 +40,9 @@ type Group interface {
 	// Propose queues blk, which points into frame. If it returns StatusOK, it takes over the reference to frame and
 	// completes done later. The timeout is in nanoseconds, and 0 means none.
 	Propose(frame *wire.Buffer, blk wire.Block, timeout uint64, done request.Completion) wire.Status
+	// Forward is like Propose, but passes the block to the leader if another node leads. If no reply arrives within
+	// wait, it completes done with StatusUnknown.
+	Forward(frame *wire.Buffer, blk wire.Block, timeout uint64, wait time.Duration, done request.Completion) wire.Status
 	// Ask submits a query, which is then completed exactly once.
 	Ask(q *request.Query, mode wire.QueryMode)
 	// Feed submits a subscriber's request. It returns false if the group has stopped.
@@ -75,10 +80,26 @@ type Server struct {
 	host          Host
 	backupOpens   requestCount // backup requests that are waiting for a slot or a snapshot
 	healthReports requestCount // health reports in progress
+
+	peersMu sync.Mutex
+	peers   map[wire.NodeID]*Port // see ServePeer
 }
 
 // New returns a Server.
-func New(c Config, h Host) *Server { return &Server{c: c, host: h} }
+func New(c Config, h Host) *Server { return &Server{c: c, host: h, peers: make(map[wire.NodeID]*Port)} }
 
 // Open returns the port for a new client connection.
 func (s *Server) Open(conn Conn) *Port { return &Port{s: s, conn: conn} }
+
+// ServePeer handles a Propose frame that a peer has forwarded, and takes over the reference to it. It calls open for
+// the connection on which to reply, once for each peer.
+func (s *Server) ServePeer(peer wire.NodeID, propose *wire.Buffer, open func() Conn) {
+	s.peersMu.Lock()
+	p := s.peers[peer]
+	if p == nil {
+		p = s.Open(open())
+		s.peers[peer] = p
+	}
+	s.peersMu.Unlock()
+	p.Frame(propose)
+}

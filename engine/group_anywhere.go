@@ -1,0 +1,191 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/internal/forward"
+	"github.com/paxbench/paxbench/engine/internal/server"
+	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Do executes a command exactly once and returns the state machine's result. It works on any node: a node that does not
+// lead forwards the command to the leader. Do waits through elections, lost messages and a busy leader until ctx ends.
+// Concurrent calls share their round trips.
+//
+// On a node that does not lead, the local state machine may not have applied the command yet when Do returns. Use Read
+// or ReadBarrier to read it back.
+//
+// ErrUnknown means that the command may have been executed: ctx ended or the node stopped while it was in flight. Every
+// other error means that it was not: ctx.Err(), ErrTooLarge, ErrBusy, ErrClosed, ErrRemoved, or a *NotLeaderError if
+// the leader runs an older build that accepts no forwarded commands.
+func (g *Group) Do(ctx context.Context, cmd []byte) ([]byte, error) { return g.session.Do(ctx, cmd) }
+
+// Read is like Query, but works on any node that has a state machine, including a read replica. A node that does not
+// lead asks the leader which slot it must apply first, and then queries its own state machine. Concurrent calls share
+// that request. Read waits through elections until ctx ends.
+//
+// It returns the errors of Query, ErrAuxiliary and ErrRemoved. A *NotLeaderError means that the leader runs an older
+// build that does not support such reads.
+func (g *Group) Read(ctx context.Context, req []byte) ([]byte, error) {
+	return g.readAnywhere(ctx, func(w CommandDone) error { return g.requests.GoRead(req, w) })
+}
+
+// ReadBarrier is like Barrier, but works on any node, as Read does.
+func (g *Group) ReadBarrier(ctx context.Context) error {
+	_, err := g.readAnywhere(ctx, g.requests.GoReadBarrier)
+	return err
+}
+
+// readAnywhere calls start until the read finds a leader.
+func (g *Group) readAnywhere(ctx context.Context, start func(CommandDone) error) ([]byte, error) {
+	if g.node.c.auxiliary() {
+		return nil, ErrAuxiliary
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	for pause := (forward.Backoff{}); ; {
+		w := &queryCall{done: make(chan struct{})}
+		if err := start(w); err != nil {
+			return nil, err
+		}
+		body, err := w.await(ctx, g.node.stopped)
+		if _, again := err.(*NotLeaderError); !again { // not errors.Is: a state machine's error may wrap anything
+			return body, err
+		}
+		if err := g.reachable(); err != nil && !errors.Is(err, forward.ErrNoLeader) {
+			return nil, err
+		}
+		select {
+		case <-pause.Next():
+		case <-ctx.Done():
+			return nil, fmt.Errorf("%w: %v", ctx.Err(), forward.ErrNoLeader)
+		}
+	}
+}
+
+// reachable implements forward.Group.Reachable.
+func (g *Group) reachable() error {
+	select {
+	case <-g.node.stopping:
+		return ErrClosed
+	default:
+	}
+	leader := g.loop.Leader()
+	if leader == g.node.c.Node {
+		return nil
+	}
+	switch ok, known := g.node.servesFollowers(leader); {
+	case g.loop.Status().Removed:
+		return ErrRemoved
+	case !known:
+		return forward.ErrNoLeader
+	case !ok:
+		return &NotLeaderError{Leader: leader, Addr: g.addr(leader)}
+	}
+	return nil
+}
+
+// servesFollowers reports whether a peer's build accepts forwarded blocks and requests for a read index. A transport
+// without a handshake cannot tell. It is safe to send them anyway, because an older node drops an unknown frame.
+func (n *Node) servesFollowers(peer wire.NodeID) (ok, known bool) {
+	if t, is := n.net.(interface {
+		ServesFollowers(wire.NodeID) (ok, known bool)
+	}); is {
+		return t.ServesFollowers(peer)
+	}
+	return peer != 0, peer != 0
+}
+
+// forwardTo returns the node to which this node can forward blocks, or 0 if it leads or has no such leader.
+func (g *Group) forwardTo() wire.NodeID {
+	if leader := g.loop.Leader(); leader != g.node.c.Node {
+		if ok, _ := g.node.servesFollowers(leader); ok {
+			return leader
+		}
+	}
+	return 0
+}
+
+// proposeAnywhere is like propose, but forwards the block if another node leads. wait is as in forward.Relay.Propose.
+func (g *Group) proposeAnywhere(frame *wire.Buffer, blk wire.Block, timeout uint64, wait time.Duration,
+	done Completion) wire.Status {
+	leader := g.forwardTo()
+	if leader == 0 {
+		return g.propose(frame, blk, timeout, done)
+	}
+	status := g.node.relay.Propose(g.id, leader, blk.Bytes(), timeout, wait, done)
+	if status == wire.StatusOK {
+		frame.Release()
+	}
+	return status
+}
+
+// receiveForward handles a Forward frame from a peer, and takes over the reference to f.
+func (n *Node) receiveForward(g *Group, from wire.NodeID, f *wire.Buffer) {
+	propose, err := n.relay.Receive(f)
+	f.Release()
+	switch {
+	case err != nil:
+		n.invalid.Inc()
+	case propose == nil:
+	case g.hears(from):
+		n.server.ServePeer(from, propose, func() server.Conn { return forwardingPeer{n, from} })
+	default:
+		propose.Release()
+	}
+}
+
+// forwardingPeer implements server.Conn for a peer. The peer has checked its own client's certificate.
+type forwardingPeer struct {
+	n  *Node
+	id wire.NodeID
+}
+
+func (p forwardingPeer) Send(f *wire.Buffer) bool { return p.n.relay.Send(p.id, f) }
+func (p forwardingPeer) Role() certs.Role         { return certs.Write }
+func (p forwardingPeer) Close() error             { return nil }
+
+// randomID returns the start of a series of IDs that no earlier run of this node has used. Config.Seed may be the same
+// in every run, so only a simulation relies on it.
+func (n *Node) randomID() uint64 {
+	if n.driver != nil {
+		return rand.New(rand.NewPCG(n.c.Seed, uint64(n.c.Node))).Uint64() >> 1
+	}
+	return rand.Uint64() >> 1
+}
+
+func (n *Node) newRelay() *forward.Relay {
+	return forward.NewRelay(n.c.Cluster, n.c.Node, n.randomID(), relayHost{serverHost{n}})
+}
+
+// relayHost implements forward.Host.
+type relayHost struct{ serverHost }
+
+func (h relayHost) Send(to wire.NodeID, f *wire.Buffer) bool { return h.n.net.Send(to, f) }
+func (h relayHost) Leader(g wire.GroupID) wire.NodeID        { return h.n.Group(g).loop.Leader() }
+
+// sessionHost implements forward.Group.
+type sessionHost struct{ g *Group }
+
+func (h sessionHost) Go(fn func()) bool         { return h.g.spawn(fn) }
+func (h sessionHost) Stopping() <-chan struct{} { return h.g.node.stopping }
+func (h sessionHost) Reachable() error          { return h.g.reachable() }
+
+func (h sessionHost) Propose(block []byte, wait time.Duration, done Completion) wire.Status {
+	frame := wire.GetCopy(block)
+	blk, _, err := wire.ParseBlock(frame.Bytes())
+	if err != nil {
+		panic("BUG: engine: " + err.Error())
+	}
+	status := h.g.proposeAnywhere(frame, blk, 0, wait, done)
+	if status != wire.StatusOK {
+		frame.Release()
+	}
+	return status
+}

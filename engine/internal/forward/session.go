@@ -1,0 +1,331 @@
+package forward
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/paxbench/paxbench/batching"
+	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Group is the interface that a Session needs from its group. Its methods must not block.
+type Group interface {
+	// Go and Stopping are as in Host.
+	Go(fn func()) bool
+	Stopping() <-chan struct{}
+
+	// Reachable returns nil if a leader is known and can be sent blocks, and ErrNoLeader if that may soon be so. Any
+	// other error is final. Once the node is stopping, it is ErrClosed.
+	Reachable() error
+	// Propose passes a copy of an encoded block to the leader. If it returns StatusOK, it completes done later. wait is
+	// as in Relay.Propose.
+	Propose(block []byte, wait time.Duration, done request.Completion) wire.Status
+}
+
+// ErrNoLeader is the cause reported when a context ends during an election.
+var ErrNoLeader = errors.New("no leader is known")
+
+// Backoff is the pause before a request is tried again. The zero value is ready to use.
+type Backoff struct{ pause time.Duration }
+
+// Next returns a channel that receives a value when the pause is over. Each pause is twice as long as the last, up to a
+// limit that is short compared to an election.
+func (b *Backoff) Next() <-chan time.Time {
+	b.pause = min(max(2*b.pause, time.Millisecond), 20*time.Millisecond)
+	return time.After(b.pause)
+}
+
+const (
+	blockBytes    = 64 << 10
+	blockCommands = 4096
+
+	// The wait for a forwarded block's reply doubles from waitMin to waitMax, in case the leader is only slow.
+	waitMin = 500 * time.Millisecond
+	waitMax = 8 * time.Second
+)
+
+// Session executes commands exactly once. It holds one of the group's client sessions, and resends each block unchanged
+// until a leader answers. One block is in flight at a time, and the commands that arrive meanwhile share the next one.
+// It is safe for concurrent use.
+type Session struct {
+	group    Group
+	requests *request.Tracker // bounds the memory of the waiting commands
+
+	mu      sync.Mutex
+	queue   []*call
+	running bool  // the goroutine that runs run is active
+	cause   error // why the commands are waiting, or nil
+
+	// The remaining fields belong to that goroutine.
+	id      wire.SessionID // 0 if no session is open
+	next    wire.Seq
+	wait    time.Duration // for the reply to the next attempt
+	portion batching.Portion
+	sent    []*call
+	block   []byte
+	reply   reply
+}
+
+// call is a command whose caller is waiting. Its fields are guarded by Session.mu until done is closed.
+type call struct {
+	cmd       []byte
+	abandoned bool // the caller has returned, so cmd must not be read
+	done      chan struct{}
+	result    []byte
+	err       error
+}
+
+// reply receives the outcome of one attempt.
+type reply struct {
+	request.Result
+	done chan struct{} // capacity 1
+}
+
+// Complete implements request.Completion.
+func (p *reply) Complete(r *request.Result) {
+	p.Result = *r
+	p.Results = bytes.Clone(r.Results)
+	p.done <- struct{}{}
+}
+
+// NewSession returns a Session. It opens a client session when it has its first command.
+func NewSession(g Group, t *request.Tracker) *Session {
+	return &Session{group: g, requests: t, wait: waitMin, portion: batching.NewPortion(wire.SessionReplyBytesMax / 4),
+		reply: reply{done: make(chan struct{}, 1)}}
+}
+
+// Do implements engine.Group.Do.
+func (s *Session) Do(ctx context.Context, cmd []byte) ([]byte, error) {
+	if len(cmd) > wire.CommandBytesMax {
+		return nil, fmt.Errorf("%w: command of %d bytes, limit %d", request.ErrTooLarge, len(cmd), wire.CommandBytesMax)
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	cost := int64(len(cmd)) + request.CommandCost
+	if !s.requests.Admit(cost) {
+		return nil, request.ErrBusy
+	}
+	defer s.requests.Release(cost)
+	c := &call{cmd: cmd, done: make(chan struct{})}
+	s.mu.Lock()
+	if !s.running && !s.group.Go(s.run) {
+		s.mu.Unlock()
+		return nil, request.ErrClosed
+	}
+	s.running, s.queue = true, append(s.queue, c)
+	s.mu.Unlock()
+	select {
+	case <-c.done:
+		return c.result, c.err
+	case <-ctx.Done():
+		return s.abandon(c, ctx.Err())
+	}
+}
+
+// abandon returns the outcome of a call whose context has ended with err.
+func (s *Session) abandon(c *call, err error) ([]byte, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	select {
+	case <-c.done:
+		return c.result, c.err
+	default:
+	}
+	c.abandoned = true
+	if s.cause != nil {
+		err = fmt.Errorf("%w: %v", err, s.cause) // not wrapped: most causes would imply that nothing was executed
+	}
+	if i := slices.Index(s.queue, c); i >= 0 {
+		s.queue = slices.Delete(s.queue, i, i+1)
+		return nil, err
+	}
+	return nil, fmt.Errorf("%w: %w", request.ErrUnknown, err)
+}
+
+// run executes the queued commands, and returns when there are none.
+func (s *Session) run() {
+	for pause := (Backoff{}); s.more(); {
+		// Commands stay in the queue until there is a leader and a session, so that their callers can withdraw them.
+		err := s.group.Reachable()
+		if err == nil && s.id == 0 {
+			err = s.open()
+		}
+		if err == nil {
+			pause = Backoff{}
+			s.execute()
+		} else if err = s.retry(err, &pause); err != nil {
+			s.failQueued(err)
+		}
+	}
+}
+
+// more reports whether commands are queued. If not, the caller must return.
+func (s *Session) more() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.running = len(s.queue) > 0
+	return s.running
+}
+
+func (s *Session) note(cause error) {
+	s.mu.Lock()
+	s.cause = cause
+	s.mu.Unlock()
+}
+
+// retry pauses after an attempt that has failed with cause. It returns nil if another attempt may succeed, and
+// otherwise the error for the callers.
+func (s *Session) retry(cause error, pause *Backoff) error {
+	if errors.Is(cause, request.ErrInvalid) || errors.Is(cause, request.ErrTooLarge) {
+		return cause
+	}
+	if err := s.group.Reachable(); err != nil && err != ErrNoLeader {
+		return err
+	}
+	s.note(cause)
+	select {
+	case <-pause.Next():
+		return nil
+	case <-s.group.Stopping():
+		return request.ErrClosed
+	}
+}
+
+func (s *Session) failQueued(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.queue {
+		c.err = err
+		close(c.done)
+	}
+	s.queue = nil
+}
+
+// attempt sends a block once and waits for the outcome, which it leaves in s.reply.
+func (s *Session) attempt(block []byte) error {
+	if status := s.group.Propose(block, s.wait, &s.reply); status != wire.StatusOK {
+		s.reply.Result = request.Result{Reply: wire.Reply{Status: status}}
+		return s.reply.Err()
+	}
+	select {
+	case <-s.reply.done:
+		if s.wait = min(2*s.wait, waitMax); s.reply.Status != wire.StatusUnknown {
+			s.wait = waitMin
+		}
+		return s.reply.Err()
+	case <-s.group.Stopping(): // the state machine may hang; s.reply is not used again
+		return request.ErrUnknown
+	}
+}
+
+// open opens a session. If the reply is lost, that session stays unused until the group evicts it.
+func (s *Session) open() error {
+	err := s.attempt(wire.AppendBlockHeader(nil, 0, 0, 0, 0, 0))
+	if err == nil {
+		s.id, s.next = s.reply.Session, 1
+	}
+	return err
+}
+
+// take moves commands from the queue to s.sent, and encodes them in s.block.
+func (s *Session) take() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.block, s.cause = wire.AppendBlockHeader(s.block[:0], 0, 0, 0, 0, 0), nil
+	n := 0
+	for most := min(len(s.queue), s.portion.Commands(), blockCommands); n < most; n++ {
+		cmd := s.queue[n].cmd
+		if n > 0 && len(s.block)+len(cmd) > blockBytes {
+			break
+		}
+		s.block = wire.AppendCommand(s.block, cmd)
+	}
+	s.sent = append(s.sent[:0], s.queue[:n]...)
+	s.queue = slices.Delete(s.queue, 0, n)
+	wire.PutBlockHeader(s.block, s.id, s.next, s.next, n, len(s.block)-wire.BlockHeaderSize)
+	s.next += wire.Seq(n)
+}
+
+// awaited reports whether a caller still waits for the block in flight.
+func (s *Session) awaited() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.sent, func(c *call) bool { return !c.abandoned })
+}
+
+// execute sends the next block until its outcome is known, or until no caller waits for it.
+func (s *Session) execute() {
+	s.take()
+	defer func() {
+		clear(s.sent)
+		if cap(s.block) > 2*blockBytes {
+			s.block = nil
+		}
+	}()
+	maybe := false // an attempt has had no answer, and may have been executed
+	for pause := (Backoff{}); s.awaited(); {
+		err := s.attempt(s.block)
+		switch {
+		case err == nil || errors.Is(err, request.ErrResultLost):
+			s.deliver(err)
+			return
+		case errors.Is(err, request.ErrSessionGone):
+			s.id = 0
+			if !maybe {
+				s.requeue()
+				return
+			}
+		default:
+			maybe = maybe || errors.Is(err, request.ErrUnknown)
+			if err = s.retry(err, &pause); err == nil {
+				continue
+			}
+		}
+		if maybe {
+			err = fmt.Errorf("%w: %v", request.ErrUnknown, err)
+		}
+		s.finish(func(c *call) { c.err = err })
+		return
+	}
+}
+
+// deliver passes the results in s.reply to the callers. err is nil or ErrResultLost.
+func (s *Session) deliver(err error) {
+	size := len(s.reply.Results)
+	if err != nil {
+		size = 2 * wire.SessionReplyBytesMax
+	}
+	s.portion.Learn(len(s.sent), size)
+	results := s.reply.Iter()
+	s.finish(func(c *call) {
+		if c.err = err; err == nil {
+			result, _ := results.Next()
+			c.result = append([]byte(nil), result...)
+		}
+	})
+	s.reply.Results = nil
+}
+
+// finish calls set for each call of the block in flight, in order, and wakes the callers.
+func (s *Session) finish(set func(*call)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.sent {
+		set(c)
+		close(c.done)
+	}
+}
+
+// requeue puts the commands of a block that was not executed back at the head of the queue.
+func (s *Session) requeue() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.queue = slices.Insert(s.queue, 0, slices.DeleteFunc(s.sent, func(c *call) bool { return c.abandoned })...)
+}
