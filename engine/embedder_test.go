@@ -128,7 +128,7 @@ func TestSnapshotAndBackup(t *testing.T) {
 	}
 	c.propose("b")
 	var file bytes.Buffer
-	groups, err := c.leader().Backup(t.Context(), &file)
+	groups, err := c.Nodes[c.leader().c.Node%3+1].Backup(t.Context(), &file)
 	if err != nil || len(groups) != 1 || groups[0].Slot <= info.Slot {
 		t.Fatalf("backup %+v after snapshot %+v: %v", groups, info, err)
 	}

@@ -31,7 +31,7 @@ func (n *Node) Backup(ctx context.Context, w io.Writer) ([]Backup, error) {
 
 // backUp adds the group to a backup.
 func (g *Group) backUp(ctx context.Context, archive *backupfile.Writer) (Backup, error) {
-	if err := g.Barrier(ctx); err != nil {
+	if err := g.ReadBarrier(ctx); err != nil {
 		return Backup{}, err
 	}
 	s, err := g.copyOf(0, func() bool { return g.pause(ctx) == nil })

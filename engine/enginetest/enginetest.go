@@ -119,13 +119,13 @@ func (c *Cluster) leader(g wire.GroupID) (leader wire.NodeID) {
 // Do executes a command in group 1 and returns its result.
 func (c *Cluster) Do(cmd []byte) []byte {
 	c.t.Helper()
-	return c.call(1, "command", (*engine.Group).Propose, cmd)
+	return c.call(1, "command", (*engine.Group).Do, cmd)
 }
 
 // Read returns the answer of group 1 to a linearizable query.
 func (c *Cluster) Read(req []byte) []byte {
 	c.t.Helper()
-	return c.call(1, "query", (*engine.Group).Query, req)
+	return c.call(1, "query", (*engine.Group).Read, req)
 }
 
 func (c *Cluster) call(g wire.GroupID, what string, method func(*engine.Group, context.Context, []byte) ([]byte, error),

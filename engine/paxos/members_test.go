@@ -103,7 +103,6 @@ func randomChanges(t testing.TB, seed uint64) map[string]int {
 			c.randomChange(rng)
 		case k < 960 && nd.r != nil:
 			c.read(nd)
-			c.readIndex(nd)
 		case k < 960+crash && nd.r != nil:
 			c.crash(nd, rng.IntN(4))
 			c.stats["crashes"]++

@@ -194,6 +194,12 @@ type port struct {
 // RoundTrip returns a fixed estimate of the round-trip time, which a real transport would measure.
 func (t *port) RoundTrip(wire.NodeID) (time.Duration, bool) { return t.p.w.k.Delay, true }
 
+// ServesFollowers stands in for the handshake, in which an old build announces no newer frames.
+func (t *port) ServesFollowers(id wire.NodeID) (ok, known bool) {
+	peer := t.p.w.proc(id)
+	return peer != nil && !peer.oldBuild && !t.p.oldBuild, peer != nil
+}
+
 // Send implements transport.Transport.
 func (t *port) Send(to wire.NodeID, f *wire.Buffer) bool {
 	if t.dead {
