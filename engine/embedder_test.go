@@ -19,7 +19,6 @@ import (
 // TestWhileLeading cuts the leader off. Its job must be cancelled, the next leader's job must get a higher epoch, and
 // the other nodes must be told.
 func TestWhileLeading(t *testing.T) {
-	t.Parallel()
 	c := newCluster(t, 3, false, nil)
 	type term struct {
 		node  wire.NodeID
@@ -58,7 +57,6 @@ func TestWhileLeading(t *testing.T) {
 
 // TestWhileLeadingReturnsError checks that a job's failure is not swallowed.
 func TestWhileLeadingReturnsError(t *testing.T) {
-	t.Parallel()
 	g := newCluster(t, 1, false, nil).leader().Group(1)
 	if err := g.WhileLeading(t.Context(), func(context.Context, wire.Ballot) error { return io.EOF }); err != io.EOF {
 		t.Errorf("got %v, want the job's error", err)
@@ -67,7 +65,6 @@ func TestWhileLeadingReturnsError(t *testing.T) {
 
 // TestEndedContext checks that nothing is begun with a context that has ended, and that the error says so.
 func TestEndedContext(t *testing.T) {
-	t.Parallel()
 	c := newCluster(t, 3, false, nil)
 	leader := c.leader()
 	g, other := leader.Group(1), c.followers(leader)[0].c.Node
@@ -102,7 +99,6 @@ func (c *clock) Apply(_ wire.Slot, b wire.Batch, out *Replies) {
 // TestReplicatedTime checks that a batch has the leader's time, and that a client cannot set it. The simulator checks
 // that replicas agree on the time, and that it never goes backwards.
 func TestReplicatedTime(t *testing.T) {
-	t.Parallel()
 	c := newCluster(t, 1, false, func(c *Config) {
 		c.NewStateMachine = func(wire.GroupID) StateMachine { return &clock{} }
 	})
@@ -119,7 +115,6 @@ func TestReplicatedTime(t *testing.T) {
 // TestSnapshotAndBackup checks that both cover the last acknowledged write, and that the backup holds an intact
 // snapshot and is marked as complete.
 func TestSnapshotAndBackup(t *testing.T) {
-	t.Parallel()
 	c := newCluster(t, 3, false, nil)
 	c.propose("a")
 	info, err := c.leader().Group(1).Snapshot(t.Context())
@@ -148,7 +143,6 @@ func TestSnapshotAndBackup(t *testing.T) {
 
 // TestReconfigure takes a node through its life in the cluster, and checks the membership that each step returns.
 func TestReconfigure(t *testing.T) {
-	t.Parallel()
 	c := newCluster(t, 1, false, func(c *Config) { c.Join = c.Node == 2 })
 	g := c.leader().Group(1)
 	c.Members = map[wire.NodeID]string{1: "node-1", 2: "node-2"}
