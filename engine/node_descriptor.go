@@ -49,7 +49,7 @@ func (n *Node) awaitDescriptors() {
 // If m does not answer, it returns nil, and the Paxos core abandons the change later.
 func (n *Node) checkNewMember(m wire.Member) error {
 	reg := n.registry.Load()
-	if reg == nil || m.Node == n.c.Node || n.tcp.PeerAddr(m.Node) != "" { // a connected peer has passed the handshake
+	if reg == nil || m.Node == n.c.Node {
 		return nil
 	}
 	if addr := n.c.PeerAddrs[m.Node]; addr != "" {
@@ -57,6 +57,12 @@ func (n *Node) checkNewMember(m wire.Member) error {
 	}
 	ctx, cancel := n.within(addrCheckTimeout)
 	defer cancel()
+	// Without a UUID, the new node could connect this cluster to a leftover node of another, and mix their logs.
+	for reg.AwaitsUUID() {
+		if n.groups[0].pause(ctx) != nil {
+			return ErrBusy
+		}
+	}
 	s, err := n.tcp.AskAt(ctx, m.Node, m.Addr)
 	if no := (*transport.DeniedError)(nil); err != nil && (!errors.As(err, &no) || no.Reason != transport.RejectVersion) {
 		return nil

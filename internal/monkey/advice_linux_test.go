@@ -107,6 +107,14 @@ func (s *site) followFor(n *node, advice string, st status) bool {
 		if s.change(patient, "remove", fmt.Sprint(n.id)) {
 			s.join(patient)
 		}
+	case replace >= 0 && st.Leader != 0 && strings.Contains(s.refusal, fmt.Sprintf("node %d does not answer", n.id)):
+		s.note("# following the advice to remove node %d, without which the pending change is refused", n.id)
+		pending := s.pending
+		s.stop(syscall.SIGTERM, n)
+		n.signalled = false
+		if s.change(patient, "remove", fmt.Sprint(n.id)) {
+			s.pending = pending
+		}
 	case moveAside.MatchString(advice):
 		s.stop(syscall.SIGTERM, n)
 		s.shell("rm -rf %s", n.dir)
@@ -143,7 +151,7 @@ func (s *site) change(limit time.Duration, args ...string) bool {
 // updates the nodes' roles from the cluster's member list.
 func (s *site) resume(limit time.Duration) bool {
 	p := s.run(limit, s.at(s.those(isMember), s.pending...)...)
-	if strings.Contains(p.printed(), "--start alone") {
+	if s.refusal = p.printed(); strings.Contains(p.printed(), "--start alone") {
 		s.heedAlone()
 	}
 	if n := s.beingAdded(); n != nil && strings.Contains(p.printed(), "--join (Config.Join) on an empty data") {

@@ -45,6 +45,7 @@ type site struct {
 	mistakes []*mistake // the operator's mistakes that have not been undone yet
 	damaged  bool       // a member has lost data since the cluster was last healthy
 	pending  []string   // a members command that has not yet succeeded
+	refusal  string     // what the pending command last printed
 	ledger   *ledger
 	saved    *backup
 	writers  []*writer

@@ -122,3 +122,23 @@ func TestLogIsMarked(t *testing.T) {
 		t.Error("the log is still marked in a cluster with an older build")
 	}
 }
+
+// TestUUIDWithoutAllMembers bootstraps two of three nodes beside a leftover node that they refuse. They must choose a
+// UUID all the same, or a joining node would be accepted by both clusters and could pass the old log to the new one.
+func TestUUIDWithoutAllMembers(t *testing.T) {
+	w := newTestNet(t)
+	a, b := w.start("a", 1, nil, from(NoOrigin)), w.start("b", 2, nil, from(NoOrigin))
+	old := w.start("old", 3, nil, from("a1"))
+	w.meet(a, b)
+	for _, p := range []*testNode{a, b, old} {
+		p.Voted()
+	}
+	w.together(a, old, false)
+	if !a.AwaitsUUID() {
+		t.Error("node 1 would add a member before it has a UUID")
+	}
+	w.bootstrap(a, b)
+	if s := b.Own(); s.Founding == 0 || s.Flags&transport.Closed != 0 || a.AwaitsUUID() {
+		t.Errorf("node 2 has %+v, want a UUID that is not confirmed", s)
+	}
+}

@@ -8,8 +8,8 @@
 // # A node's identity
 //
 //   - The cluster UUID ("founding" on disk) is a random number that distinguishes this cluster from all others, even
-//     with the same cluster ID. The leader of group 1 chooses it through the log once every member has presented its
-//     identity. It is 0 until then.
+//     with the same cluster ID. The leader of group 1 chooses it through the log. It is 0 until then. A cluster that
+//     an older build bootstrapped first waits until every member has presented its identity.
 //   - The UUID is confirmed ("closed" on disk) once every member has it. From then on, a node without the UUID is not a
 //     member, and older builds are rejected.
 //   - The directory ID is a random number picked when the data directory is created. A copy of the directory has the

@@ -90,11 +90,21 @@ func (b *Registry) memberFlags(peer wire.NodeID) (f transport.Flags) {
 	return f
 }
 
-// mayDismiss reports whether this node believes a peer that says it was removed. A node that has data needs evidence
-// that the peer belongs to its cluster. Otherwise a leftover node of an earlier cluster could stop a new one that has no
-// UUID yet. A directory from a build without identity files cannot have such evidence.
+// mayDismiss reports whether this node believes a peer that says it was removed. A leftover node of an earlier cluster
+// must not stop a new one, so this node needs evidence that the peer belongs to its cluster. A node without data or
+// without an identity file cannot have such evidence. An empty initial member instead waits until so many peers agree
+// that it could not bootstrap a cluster without one of them.
 func (b *Registry) mayDismiss(peer wire.NodeID, s transport.Standing) bool {
-	return b.empty || b.older || b.own.uuid != 0 && s.Founding == b.own.uuid || b.own.met[peer].directory == s.Directory
+	if b.own.uuid != 0 && s.Founding == b.own.uuid || b.own.met[peer].directory == s.Directory || b.older {
+		return true
+	}
+	agreeing := 0
+	for _, s := range b.heard {
+		if s.Flags&flagRemoved != 0 {
+			agreeing++
+		}
+	}
+	return b.empty && (b.c.Joining || agreeing >= b.c.RecoveryQuorum)
 }
 
 // checkClaim looks for evidence that this node has accidentally started a second cluster, after losing its data or

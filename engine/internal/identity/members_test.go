@@ -198,6 +198,13 @@ func TestOnlyOwnClusterDismisses(t *testing.T) {
 			t.Errorf("dismissed: %v, want %v (%v)", got, want, err)
 		}
 	}
+	empty := w.start("empty", 2, nil, nil)
+	cluster := empty.sees(1, 2, 3)
+	for i, peer := range []wire.NodeID{1, 3} { // a single peer may be left over from an earlier cluster
+		if err := empty.Check(peer, s); slices.Contains(cluster.calls, "dismiss") != (i == 1) {
+			t.Errorf("after %d peers, the empty node has made the calls %v (%v)", i+1, cluster.calls, err)
+		}
+	}
 }
 
 // TestStartOnFullDisk restarts a node several times while its disk is too full to save the start count. The node must

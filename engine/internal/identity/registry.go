@@ -510,9 +510,10 @@ func (b *Registry) checkPeer(peer wire.NodeID, s transport.Standing) error {
 
 // adoptsUUID reports whether this node takes the cluster UUID from a peer with identity s. A member that presents the
 // UUID from a new directory counts as recovered (see checkHistory). A node that is neither recovering nor joining
-// therefore takes it only from an intact peer that does not remember it on another directory.
+// therefore takes it only from an intact initial member that does not remember it on another directory. A node that
+// joined may have got its UUID from another cluster.
 func (b *Registry) adoptsUUID(s transport.Standing) bool {
-	const flags = transport.Empty | transport.Suspect | transport.Judges | transport.Forgotten
+	const flags = transport.Empty | transport.Suspect | transport.Judges | transport.Forgotten | transport.Joining
 	return b.own.uuid == 0 && s.Founding != 0 && (b.recovering || b.c.Joining || s.Flags&flags == transport.Judges)
 }
 
@@ -520,12 +521,11 @@ func (b *Registry) adoptsUUID(s transport.Standing) bool {
 // node's directory is wiped or outdated. If s has no verdict, an earlier one from the same run of the peer's process is
 // kept.
 func (b *Registry) recordPeer(peer wire.NodeID, s transport.Standing) transport.Standing {
-	const answers = transport.Judges | transport.Forgotten | transport.Older
 	if !b.knows(peer) {
 		s.Flags &^= verdicts
 	}
 	if old := b.heard[peer]; s.Flags&transport.Judges == 0 && old.Life == s.Life {
-		s.Flags |= old.Flags & answers
+		s.Flags |= old.Flags & verdicts
 	}
 	b.heard[peer] = s
 	return s
@@ -700,9 +700,16 @@ func (b *Registry) WithoutReadReplicas(members []wire.NodeID) wire.NodeID {
 	return 0
 }
 
+// AwaitsUUID reports whether the cluster has no UUID yet, but will choose one as soon as it has a leader.
+func (b *Registry) AwaitsUUID() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.own.native && b.own.uuid == 0
+}
+
 // Next returns what the leader should propose now to establish the cluster UUID:
 //
-//   - a new UUID, if there is none yet and every member has presented its identity;
+//   - a new UUID, if there is none yet and no member can be running a build without UUIDs;
 //   - the UUID's confirmation (wire.FoundingClosed), once every member has the UUID;
 //   - otherwise nothing, and the returned UUID is 0.
 func (b *Registry) Next(members []wire.NodeID) (uuid uint64, step wire.FoundingStep) {
@@ -717,7 +724,7 @@ func (b *Registry) Next(members []wire.NodeID) (uuid uint64, step wire.FoundingS
 			continue
 		}
 		s, ok := b.heard[id]
-		if !ok {
+		if !ok && !b.own.native {
 			return 0, 0
 		}
 		if s.Founding != 0 && b.own.uuid == 0 && !b.refused[id] {
