@@ -106,8 +106,8 @@ type link struct {
 func (l *link) heard(c *Client, now int64) {
 	l.heardAt = now
 	l.attemptTimeout = c.attemptTimeout()
-	if !l.forwarding.Load() && now-c.scouts.heardAt.Load() > int64(time.Millisecond) { // spare the shared cache line
-		c.scouts.heardAt.Store(now)
+	if !l.forwarding.Load() {
+		c.scouts.heard(now)
 	}
 }
 

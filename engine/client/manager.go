@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/wire"
 )
 
 // manager is the client's background goroutine. It enforces timeouts and searches for the leader.
@@ -45,7 +46,9 @@ type manager struct {
 
 	refreshAt    int64 // when to ask the current node for the members
 	refreshPause time.Duration
-	probeAt      int64 // when a relayed client may next try to reach the leader
+
+	named   map[wire.NodeID]int64 // when a follower first offered to forward to each leader during this search
+	probeAt int64                 // when a relayed client may next try to reach the leader
 }
 
 // contact is the state of one address during a search for the leader.
@@ -411,7 +414,7 @@ func (s *manager) begin(guide *finding) {
 	c, before, now := s.c, s.since, Now()
 	s.setActive(true)
 	s.since, s.round, s.pause, s.helloTook, s.guide = now, 0, c.c.RetryMin, 0, guide
-	s.poll, s.aside = poll{since: now}, nil
+	s.poll, s.aside, s.named = poll{since: now}, nil, nil
 	c.mu.Lock()
 	current, hint := c.link, c.hint
 	if current == nil || current.answered > before {
@@ -638,6 +641,7 @@ func (s *manager) welcome(l *link, w *Welcome) {
 		return
 	}
 	s.poll.add(l, w)
+	s.noteLeader(w, uuid)
 	if p := s.contacts[l.addr]; p != nil && p.link == l {
 		p.welcome = w
 	} else if !current {

@@ -3,14 +3,16 @@ package client
 import (
 	"slices"
 	"time"
+
+	"github.com/paxbench/paxbench/wire"
 )
 
 // A client that cannot reach the leader is served through a follower, which forwards its commands and answers its
 // queries. That costs an extra hop, so the client does it only after the leader has been silent for a while, and keeps
 // trying to reach the leader.
 
-// relayAfter is how long a search waits for the leader before it settles for a follower. After a crash, the followers
-// have usually elected a new leader by then.
+// relayAfter is how long a search waits for the leader that a follower has named before it settles for that follower.
+// After a crash, the followers have usually given up on the leader by then.
 const relayAfter = 100 * time.Millisecond
 
 // probeInterval is the shortest time between two attempts of a relayed client to reach the leader.
@@ -18,6 +20,19 @@ const probeInterval = 500 * time.Millisecond
 
 // relayed reports whether a follower serves the client on l. mu must be held, unless the caller is the manager.
 func (l *link) relayed() bool { return l.forwarding.Load() && l.welcome.Leader != l.welcome.Node }
+
+// noteLeader records what an answer says about the leader's silence. uuid is the client's cluster UUID, or "".
+func (s *manager) noteLeader(w *Welcome, uuid string) {
+	switch _, before := s.named[w.Leader]; {
+	case w.Leader == w.Node && (uuid == "" || w.belongsTo(uuid)):
+		s.c.scouts.heard(Now())
+	case w.Forwards && !before && len(s.named) < reportedMax:
+		if s.named == nil {
+			s.named = make(map[wire.NodeID]int64)
+		}
+		s.named[w.Leader] = Now()
+	}
+}
 
 // settlesFor reports whether the search should end with the follower that gave the answer a.
 func (s *manager) settlesFor(a answer, now int64) bool {
@@ -33,7 +48,7 @@ func (s *manager) settlesFor(a answer, now int64) bool {
 	c := s.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	since, wait := max(s.since, c.scouts.heardAt.Load()), max(int64(relayAfter), 4*int64(s.helloTook))
+	since, wait := max(s.named[a.Leader], c.scouts.heardAt.Load()), max(int64(relayAfter), 4*int64(s.helloTook))
 	if l := c.link; l != nil && !l.relayed() {
 		since, wait = l.silentSince(since), max(wait, l.attemptTimeout/2)
 	}

@@ -2,6 +2,7 @@ package client
 
 import (
 	"crypto/tls"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -31,12 +32,9 @@ const pollValid = 10 * time.Second
 // When a leader fails, all its clients search at once. Thousands of full searches would need a connection from each
 // client to each node, and would keep the nodes too busy to elect a leader.
 type scouts struct {
-	destination destination
-	turns       chan struct{} // holds one token for each scout
-	guided      chan struct{} // holds one token for each client that is asking the node that a scout has found
-	users       int           // guarded by allScouts.mu
-
-	heardAt atomic.Int64 // when a client last got a reply directly from a leader
+	*cohort
+	turns  chan struct{} // holds one token for each scout
+	guided chan struct{} // holds one token for each client that is asking the node that a scout has found
 
 	mu       sync.Mutex
 	next     *finding
@@ -54,51 +52,73 @@ type finding struct {
 	vetted  bool // a recent poll has chosen this node's cluster, so a new client needs no poll of its own
 }
 
-// destination holds the settings that determine the result of a search.
+// destination identifies a group, and the way in which clients reach it.
 type destination struct {
 	cluster wire.ClusterID
 	group   wire.GroupID
-	addrs   string
+	addrs   string // sorted
 	tls     *tls.Config
 	shared  *Connections
 	dialer  transport.Dialer
 }
 
-var allScouts struct {
+// cohort is the state that the clients with one destination share.
+type cohort struct {
+	destination destination
+	heardAt     atomic.Int64 // when a client last heard directly from a leader
+
+	// These fields are guarded by cohorts.mu. Clients that list the addresses in another order have their own scouts,
+	// because in the modes without a leader the order decides which node a client uses.
+	users  int
+	scouts map[string]*scouts
+}
+
+var cohorts struct {
 	mu sync.Mutex
-	by map[destination]*scouts
+	by map[destination]*cohort
 }
 
-// joinScouts returns the scouts for the destination of c. The caller must call leave.
+// joinScouts returns the scouts for a client with configuration c. The caller must call leave.
 func joinScouts(c *Config) *scouts {
-	d := destination{c.Cluster, c.Group, strings.Join(c.Addrs, " "), c.TLS, c.Connections, c.dialer}
+	d := destination{c.Cluster, c.Group, strings.Join(slices.Sorted(slices.Values(c.Addrs)), " "), c.TLS, c.Connections,
+		c.dialer}
 	if c.Connections != nil {
-		return newScouts(d) // each client has its own group, and Connections paces their searches
+		return newScouts(&cohort{destination: d}) // each client has its own group, and Connections paces their searches
 	}
-	allScouts.mu.Lock()
-	defer allScouts.mu.Unlock()
-	s := allScouts.by[d]
-	if s == nil {
-		if allScouts.by == nil {
-			allScouts.by = make(map[destination]*scouts)
+	cohorts.mu.Lock()
+	defer cohorts.mu.Unlock()
+	k, order := cohorts.by[d], strings.Join(c.Addrs, " ")
+	if k == nil {
+		if cohorts.by == nil {
+			cohorts.by = make(map[destination]*cohort)
 		}
-		s = newScouts(d)
-		allScouts.by[d] = s
+		k = &cohort{destination: d, scouts: make(map[string]*scouts)}
+		cohorts.by[d] = k
 	}
-	s.users++
-	return s
+	if k.scouts[order] == nil {
+		k.scouts[order] = newScouts(k)
+	}
+	k.users++
+	return k.scouts[order]
 }
 
-func newScouts(d destination) *scouts {
-	return &scouts{destination: d, turns: make(chan struct{}, scoutsMax), guided: make(chan struct{}, guidedMax),
+func newScouts(k *cohort) *scouts {
+	return &scouts{cohort: k, turns: make(chan struct{}, scoutsMax), guided: make(chan struct{}, guidedMax),
 		next: &finding{done: make(chan struct{})}}
 }
 
-func (s *scouts) leave() {
-	allScouts.mu.Lock()
-	defer allScouts.mu.Unlock()
-	if s.users--; s.users == 0 {
-		delete(allScouts.by, s.destination)
+func (k *cohort) leave() {
+	cohorts.mu.Lock()
+	defer cohorts.mu.Unlock()
+	if k.users--; k.users == 0 {
+		delete(cohorts.by, k.destination)
+	}
+}
+
+// heard notes a frame from a leader.
+func (k *cohort) heard(now int64) {
+	if now-k.heardAt.Load() > int64(time.Millisecond) { // spare the shared cache line
+		k.heardAt.Store(now)
 	}
 }
 

@@ -72,7 +72,7 @@ func TestWaitingClientsKnowTheCause(t *testing.T) {
 			})
 		}
 		wait.Wait()
-		if n := len(allScouts.by); n != 0 {
+		if n := len(cohorts.by); n != 0 {
 			t.Errorf("%d destinations remain after the last client has closed", n)
 		}
 	})
@@ -139,4 +139,22 @@ func TestOneUnansweredHello(t *testing.T) {
 			t.Errorf("the node received %d frames, want the command and one Hello", got)
 		}
 	})
+}
+
+// TestNewLeaderGetsTimeToAnswer checks that the wait for a leader starts when a follower first names it. If it started
+// with the search, every client would settle for the follower that first reports the end of a long election.
+func TestNewLeaderGetsTimeToAnswer(t *testing.T) {
+	c := newClient(Config{Cluster: testCluster, Addrs: []string{"x:1"}}.withDefaults())
+	c.scouts = newScouts(&cohort{})
+	s := newManager(c)
+	s.since = Now() - int64(time.Minute)
+	a := answer{Welcome: &Welcome{Node: 2, Leader: 3, Forwards: true}, link: &link{}}
+	before := Now()
+	s.noteLeader(a.Welcome, "")
+	if s.settlesFor(a, before+int64(relayAfter)-1) {
+		t.Error("the client settles for the follower at once")
+	}
+	if !s.settlesFor(a, Now()+int64(relayAfter)) {
+		t.Error("the client does not settle for the follower")
+	}
 }

@@ -19,10 +19,11 @@ import (
 )
 
 const (
-	rttMillis    = 10
-	electionRTT  = 50
-	heartbeatRTT = 5
-	timeout      = time.Minute
+	rttMillis       = 10
+	groupsRTTMillis = 50
+	electionRTT     = 50
+	heartbeatRTT    = 5
+	timeout         = time.Minute
 	// execShards is the number of workers that step the shards. With 16 shards on two cores, 1 worker was faster than 4
 	// or the default of 16, because a worker flushes the logs of all its shards together. With one shard it made no
 	// difference.
@@ -103,6 +104,9 @@ func open(c peer.Config, shards int, store LogStore) (*replica, error) {
 	workers := config.GetDefaultEngineConfig()
 	workers.ExecShards, workers.CommitShards, workers.ApplyShards = execShards, execShards, execShards
 	times := raftTimes{rttMillis, electionRTT, heartbeatRTT}
+	if c.Groups > 1 { // few ticks and heartbeats, because each of them costs time in every shard
+		times = raftTimes{groupsRTTMillis, uint64(peer.GroupsElection.Milliseconds()) / groupsRTTMillis, heartbeatRTT}
+	}
 	if c.Fast {
 		times = raftTimes{uint64(peer.FastTick.Milliseconds()), uint64(peer.FastElection / peer.FastTick), uint64(peer.FastHeartbeat / peer.FastTick)}
 	}

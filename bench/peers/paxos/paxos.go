@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"sync/atomic"
+	"time"
 
 	"github.com/paxbench/paxbench/bench/peers/peer"
 	"github.com/paxbench/paxbench/engine"
@@ -61,6 +62,7 @@ func open(c peer.Config) ([]*replica, error) {
 	}
 	if c.Groups > 1 {
 		conf.Groups, conf.Prefer = c.Groups, 1
+		conf.ElectionTicks = int(peer.GroupsElection / (10 * time.Millisecond)) // the default tick
 	}
 	if c.Fast {
 		conf.Tick, conf.ElectionTicks, conf.HeartbeatTicks = peer.FastTick, int(peer.FastElection/peer.FastTick),

@@ -29,6 +29,10 @@ const (
 	FastHeartbeat = peerstable.FastHeartbeat
 )
 
+// GroupsElection is the election timeout of every engine if there is more than one group. It is long because an election
+// under full load would invalidate the session.
+const GroupsElection = 3 * time.Second
+
 // Engine is one contestant in the comparison: a library with a particular configuration.
 type Engine struct {
 	Name     string // the name used in tables and flags
