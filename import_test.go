@@ -45,7 +45,7 @@ var layers = map[string]layer{
 	"engine/internal/aligned":  {},
 	"engine/internal/notice":   {closed: true},
 	"engine/enginetest":        {imports: []string{"engine", "internal/testcluster", "wire"}, closed: true},
-	"engine/internal/sched":    {closed: true},
+	"engine/internal/sched":    {imports: []string{"batching"}, closed: true},
 	"engine/internal/liveness": {imports: []string{"wire"}},
 	"engine/internal/request":  {imports: []string{"engine/internal/aligned", "engine/paxos", "wire"}},
 	"engine/internal/apply": {imports: []string{"engine/internal/request", "engine/internal/session",

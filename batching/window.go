@@ -34,6 +34,7 @@ type Window struct {
 	sync      recentMin // duration of one write and fsync, in nanoseconds
 	sinceFull int       // number of slots chosen since the last full batch
 	size      int
+	anyFull   bool // a full batch has been chosen
 }
 
 // recentMin tracks the minimum of the most recent values. It covers between recentMinSamples and twice that many
@@ -86,12 +87,26 @@ func NewWindow(limit int) Window {
 // Size returns how many slots should be in flight now.
 func (w *Window) Size() int { return w.size }
 
+// Shared is like Size for one of several groups that have slots in flight on the same node. Those groups keep the disks
+// busy together, so unless its batches are full, each gets only its share of the slots. More slots would help only if
+// the network is slow, so the share is at least one slot per 2 ms of roundTrip, which is in nanoseconds.
+func (w *Window) Shared(groups int, roundTrip int64) int {
+	if groups <= 1 || w.anyFull && w.sinceFull < partialStreak {
+		return w.size
+	}
+	partial := min(w.size, partialMax)
+	return int(min(int64(partial), max(int64(partial/groups), 1+roundTrip/sharedRoundTrip)))
+}
+
+// sharedRoundTrip is the round-trip time, in nanoseconds, for which Shared allows one more slot.
+const sharedRoundTrip = 2_000_000
+
 // Chosen records that a slot was chosen. latency is the time since the slot was proposed. sync is the time that this
 // node's disk takes for one write and fsync, or 0 if nothing waits for the disk. Both are in nanoseconds. full is true
 // if the slot's batch was full, which means that more commands were waiting.
 func (w *Window) Chosen(latency, sync int64, full bool) {
 	if w.sinceFull++; full {
-		w.sinceFull = 0
+		w.sinceFull, w.anyFull = 0, true
 	}
 	w.latency.add(max(latency, 1))
 	if sync > 0 {

@@ -2,8 +2,11 @@ package engine
 
 import (
 	"fmt"
+	"log/slog"
 	"testing"
 	"time"
+
+	"go.uber.org/atomic"
 
 	"github.com/paxbench/paxbench/wire"
 )
@@ -69,6 +72,70 @@ func BenchmarkProposeBlock(b *testing.B) {
 			b.ReportMetric(float64(b.N*bc.commands)/b.Elapsed().Seconds(), "commands/s")
 			b.ReportMetric(float64(l.P50), "p50-ns")
 			b.ReportMetric(float64(l.P99), "p99-ns")
+		})
+	}
+}
+
+// closedLoop keeps a fixed number of commands in flight, and sends them to its groups in turn.
+type closedLoop struct {
+	done   chan struct{}
+	failed atomic.Int64
+}
+
+func (l *closedLoop) CommandDone(r *CommandResult) {
+	if r.Err != nil {
+		l.failed.Add(1)
+	}
+	l.done <- struct{}{}
+}
+
+func (l *closedLoop) run(b *testing.B, groups []*Group, commands int) {
+	var cmd [16]byte
+	for i := range commands + cap(l.done) {
+		if i >= cap(l.done) {
+			<-l.done
+		}
+		if i < commands {
+			if err := groups[i%len(groups)].Go(cmd[:], l); err != nil {
+				b.Fatal(err)
+			}
+		}
+	}
+}
+
+// BenchmarkGroups measures the cost of spreading 4096 single commands in flight over many groups. The three nodes run
+// in this process and use TCP and real logs. The CPU time covers all of them.
+func BenchmarkGroups(b *testing.B) {
+	for _, n := range []int{1, 16, 256, 1024} {
+		b.Run(fmt.Sprint("groups=", n), func(b *testing.B) {
+			c := newCluster(b, 3, true, func(c *Config) {
+				c.NewStateMachine = func(wire.GroupID) StateMachine { return &null{} }
+				c.Groups, c.Prefer, c.SegmentBytes, c.Tick, c.ElectionTicks = n, 1, 0, 0, 0
+				c.Logger = slog.New(slog.DiscardHandler)
+			})
+			var groups []*Group
+			for id := range wire.GroupID(n) {
+				groups = append(groups, c.leaderOf(id+1).Group(id+1))
+			}
+			totals := func() (slots, messages, cpu uint64) {
+				for _, node := range c.Nodes {
+					m := node.Group(1).metricsOfAll(false)
+					slots, messages, cpu = max(slots, m.Slots), messages+m.MessagesSent, m.CPUNanos
+				}
+				return slots, messages, cpu
+			}
+			load := &closedLoop{done: make(chan struct{}, 4096)}
+			load.run(b, groups, 8*cap(load.done))
+			slots0, messages0, cpu0 := totals()
+			b.ReportAllocs()
+			b.ResetTimer()
+			load.run(b, groups, max(b.N, cap(load.done)))
+			b.StopTimer()
+			slots, messages, cpu := totals()
+			b.ReportMetric(float64(cpu-cpu0)/float64(b.N), "cpu-ns/op")
+			b.ReportMetric(float64(slots-slots0)/float64(b.N), "slots/op")
+			b.ReportMetric(float64(messages-messages0)/float64(slots-slots0), "messages/slot")
+			b.ReportMetric(float64(load.failed.Load()), "failed")
 		})
 	}
 }

@@ -265,7 +265,7 @@ func def[T comparable](p *T, v T) {
 	}
 }
 
-// GroupsMax is the upper limit for Config.Groups. Every group has its own goroutines and buffers.
+// GroupsMax is the upper limit for Config.Groups. Every group has its own buffers.
 const GroupsMax = 4096
 
 // validate returns all problems with the configuration, joined into one error. Defaults must already be applied.
@@ -387,6 +387,8 @@ func (c *Config) tcp() transport.Config {
 		Self: c.Node, Cluster: c.Cluster, Addr: c.Listen, Listener: c.Listener, Peers: peers,
 		Strangers: c.Mode == paxos.ModeMulti && c.Learn == paxos.LearnOne, Logger: c.Logger,
 		FilesKept: c.filesKept(), TLS: c.TLS, Plain: c.PlainToo, Gather: c.Groups > 1,
+		QueueItemsMax: max(8192, 16*c.Groups), // all groups may have frames for a peer at once
+
 		ClientsMax: c.ClientsMax, ClientsPerAddrMax: c.ClientsPerAddrMax,
 	}
 }

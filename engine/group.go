@@ -32,8 +32,7 @@ type Group struct {
 	session   *forward.Session
 	stages    stages
 
-	applying   *sched.Task // runs the applier; nil in a simulation
-	loopDone   chan struct{}
+	applying   *sched.Task  // runs the applier; nil in a simulation
 	recovering atomic.Bool  // the replica may have lost votes; counted in Node.recoveringGroups
 	driver     *GroupDriver // set only in a simulation
 }
@@ -42,7 +41,7 @@ type Group struct {
 func newGroup(n *Node, pc *paxos.Config, sm StateMachine) *Group {
 	c, l, id := &n.c, &n.limits, pc.Group
 	g := &Group{
-		id: id, node: n, log: n.log.With("group", uint32(id)), stages: n.newStages(), loopDone: make(chan struct{}),
+		id: id, node: n, log: n.log.With("group", uint32(id)), stages: n.newStages(),
 	}
 	host := groupHost{g}
 	g.requests = request.NewTracker(host, l.ClientBytes)
@@ -56,7 +55,7 @@ func newGroup(n *Node, pc *paxos.Config, sm StateMachine) *Group {
 		Group: id, Node: c.Node, Join: c.Join, Mode: c.Mode, Tick: c.Tick, Lease: c.Lease, Window: c.Window,
 		Batching: c.batching(), PeerItems: l.PeerItems, PeerBytes: l.PeerBytes, SyncBacklog: l.SyncBacklog,
 		ApplyBacklog: l.ApplyBacklog, TailBytes: l.TailBytes, FirstToken: n.randomID(),
-		Requests: g.requests, Applier: g.applier, Snapshots: g.snapshots, Log: g.log, Routine: n.routine,
+		Load: &n.busy, Requests: g.requests, Applier: g.applier, Snapshots: g.snapshots, Log: g.log, Routine: n.routine,
 		Stages: replica.Stages{Queue: g.stages.queue, Batch: g.stages.batch, WAL: g.stages.wal, Quorum: g.stages.quorum,
 			Learn: g.stages.learn},
 	}
@@ -67,7 +66,7 @@ func newGroup(n *Node, pc *paxos.Config, sm StateMachine) *Group {
 		g.driver = n.driver.groups[id-1]
 		rc.OnEvent = g.driver.attach(g)
 	} else {
-		g.applying = n.appliers.NewTask(g.applier.Step)
+		g.applying = n.pool.NewTask(g.applier.Step)
 	}
 	var monitor replica.Monitor
 	if n.monitor.canQuiesce {

@@ -33,6 +33,12 @@ func (h groupHost) Progressed()                                 { h.g.loop.Nudge
 func (h groupHost) Confirm(q *request.Query)                    { h.g.loop.Query(q) }
 func (h groupHost) Route(q *request.Query, mode wire.QueryMode) { h.g.route(q, mode) }
 
+func (h groupHost) Wake() {
+	if s := h.g.node.scheduler; s != nil {
+		s.Wake(int(h.g.id - 1))
+	}
+}
+
 func (h groupHost) Schedule() {
 	if h.g.applying != nil {
 		h.g.applying.Wake()
@@ -60,14 +66,7 @@ func (h groupHost) ServesFollowers(peer wire.NodeID) bool {
 	return ok
 }
 
-func (h groupHost) RoundTrip(to wire.NodeID) (time.Duration, bool) {
-	if t, ok := h.g.node.net.(interface {
-		RoundTrip(wire.NodeID) (time.Duration, bool)
-	}); ok {
-		return t.RoundTrip(to)
-	}
-	return 0, false
-}
+func (h groupHost) RoundTrip(to wire.NodeID) (time.Duration, bool) { return h.g.node.roundTrip(to) }
 
 // The members.
 
@@ -107,6 +106,7 @@ func (h groupHost) MembersChanged(was, now *replica.Members) {
 	for _, id := range now.Senders {
 		if !slices.Contains(was.Senders, id) || slices.Contains(now.Voters, id) && !slices.Contains(was.Voters, id) {
 			reg.JudgeAgain(id)
+			h.g.node.notePeerNews()
 		}
 	}
 }
@@ -157,8 +157,7 @@ func (h groupHost) LearnedUUID(u apply.UUID, newCluster bool) {
 
 // The monitor.
 
-func (h groupHost) Up() []wire.NodeID     { return h.g.node.monitor.peers.Up() }
-func (h groupHost) SetActive(active bool) { h.g.node.monitor.ticker.SetActive(int(h.g.id-1), active) }
+func (h groupHost) Up() []wire.NodeID { return h.g.node.monitor.peers.Up() }
 
 func (h groupHost) NeedsHeartbeats() bool {
 	g, w := h.g, &h.g.node.monitor

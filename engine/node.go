@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"runtime"
 	"sync"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/forward"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/internal/sched"
 	"github.com/paxbench/paxbench/engine/internal/server"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
@@ -39,13 +41,18 @@ type Node struct {
 	server   *server.Server
 	relay    *forward.Relay
 	welcomes [8]atomic.Pointer[encodedWelcome] // the latest answers to Hello, by leader
-	appliers sched.Pool                        // runs the calls to state machines
 	started  time.Time
 	fsync    *histogram
 	driver   *Driver // set only in a simulation
 	limits   Limits
 
+	scheduler *sched.Scheduler // runs the loops; nil in a simulation
+	loopsDone chan struct{}    // closed when the loops have shut down
+	pool      sched.Pool       // runs the appliers and the snapshot receivers
+	busy      replica.Load
+
 	registry atomic.Pointer[identity.Registry] // nil if the transport has no identity handshake
+	peerNews chan struct{}                     // see notePeerNews
 	// descriptor holds the cluster's shared settings. Once the registry is open, its lock guards them.
 	descriptor *identity.Agreement
 
@@ -98,6 +105,7 @@ func Open(c Config) (*Node, error) {
 		c: c, log: c.Logger.With("node", uint32(c.Node)), fsync: newHistogram(), started: time.Now(),
 		limits:   c.limits.withDefaults(),
 		stopping: make(chan struct{}), stopped: make(chan struct{}), closeTimeout: closeTimeout,
+		peerNews: make(chan struct{}, 1),
 	}
 	n.monitor.start(&c)
 	n.server, n.relay = n.newServer(), n.newRelay()
@@ -121,6 +129,9 @@ func Open(c Config) (*Node, error) {
 	if err := n.listen(); err != nil {
 		return nil, err
 	}
+	// Leave half of the CPUs to the syncer, the connections and the state machines.
+	n.scheduler = sched.New(sched.Config{Loops: c.Groups, Workers: max(runtime.GOMAXPROCS(0)/2, 1), Now: nanotime, Tick: c.Tick})
+	n.loopsDone = make(chan struct{})
 	cores, err := n.recover()
 	if err != nil {
 		n.abandon()
@@ -182,20 +193,17 @@ func (n *Node) abandon() {
 func (n *Node) start(cores []*paxos.Replica) {
 	n.syncer = commit.New(committer{n}, timedLog{n.wal, &n.writing})
 	go n.syncer.Run()
+	loops := make([]sched.Loop, len(n.groups))
 	for i, g := range n.groups {
-		g.receiver = g.snapshots.Receiver()
+		receiving := n.pool.NewTask(func() { g.receiver.Step() })
+		g.receiver = g.snapshots.Receiver(receiving.Wake)
 		g.loop.Start(cores[i], g.applier.BackupSlot())
-		tick := n.c.Tick
-		if n.monitor.canQuiesce { // the monitor ticks the group instead, and only while it is active
-			tick = 0
-			n.monitor.ticker.SetActive(i, true)
-		}
-		go g.receiver.Run()
-		go func() {
-			defer close(g.loopDone)
-			sched.Run(g.loop, tick, nanotime, n.stopping)
-		}()
+		loops[i] = g.loop
 	}
+	go func() {
+		defer close(n.loopsDone)
+		n.scheduler.Run(loops, n.stopping)
+	}()
 	listens := n.listensFirst()
 	if n.tcp != nil && !listens {
 		n.tcp.ServeClients(n.serveClient)
@@ -345,7 +353,7 @@ func (n *Node) supervise() {
 	if err := n.awaitGoroutines(); err != nil {
 		errs = append(errs, err)
 	}
-	n.appliers.Close()
+	n.pool.Close()
 	n.syncer.Close()
 	// Close the transport only now, so that it has had time to send the last replies.
 	if err := n.net.Close(); err != nil {
@@ -371,8 +379,8 @@ func (n *Node) awaitGoroutines() error {
 	defer drain.Stop()
 	quiet := make(chan struct{})
 	go func() {
+		<-n.loopsDone
 		for _, g := range n.groups {
-			<-g.loopDone
 			<-g.applier.Done()
 			g.receiver.Close()
 		}

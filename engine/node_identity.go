@@ -124,6 +124,7 @@ func (n *Node) identityFor(peer wire.NodeID, asker transport.Standing) transport
 
 // admit returns an error if this node must not exchange frames with the peer.
 func (n *Node) admit(peer wire.NodeID, s transport.Standing) error {
+	defer n.notePeerNews()
 	return n.registry.Load().Admit(peer, s)
 }
 
@@ -149,26 +150,52 @@ func idsOf(configs []wire.Membership) (ids []wire.NodeID) {
 const (
 	identityPollInterval = 100 * time.Millisecond
 	refusedPollEvery     = 50 // a rejected peer is polled once in this many intervals
+	quietPolls           = 20 // after this many rounds with nothing to do, only one round runs in this many intervals
 	identityPollTimeout  = time.Second
 )
 
 // pollIdentities periodically fetches the identities of peers whose last handshake may be outdated. Until the cluster
 // UUID is confirmed, this serves two purposes. It tells the leader when every member has stored the UUID, and it finds
 // peers from another cluster that connected before the UUID was chosen. Afterwards, it polls only peers that are
-// joining or whose role has changed.
+// joining or whose role has changed. It slows down while there are none, to save wakeups on an idle node.
 func (n *Node) pollIdentities() {
-	ticker := time.NewTicker(identityPollInterval)
-	defer ticker.Stop()
+	reg := n.registry.Load()
+	timer := time.NewTimer(identityPollInterval)
+	defer timer.Stop()
+	quiet := 0 // consecutive rounds with nothing to do
+	ask := func(id wire.NodeID) (transport.Standing, error) {
+		quiet = 0
+		return n.askIdentity(id)
+	}
 	for round := 1; ; round++ {
+		var news chan struct{}
+		if quiet >= quietPolls {
+			timer.Reset(quietPolls * identityPollInterval)
+			news = n.peerNews
+		}
 		select {
-		case <-ticker.C:
+		case <-timer.C:
+		case <-news:
+			quiet = 0
 		case <-n.stopping:
 			return
 		}
-		n.pollIdentitiesOnce(round, n.askIdentity, n.tcp.Part)
-		if reg := n.registry.Load(); round == refusedPollEvery && reg.Copied() {
+		timer.Reset(identityPollInterval)
+		if quiet++; reg.Own().Flags&transport.Closed == 0 || reg.Waits() != "" {
+			quiet = 0
+		}
+		n.pollIdentitiesOnce(round, ask, n.tcp.Part)
+		if round == refusedPollEvery && reg.Copied() {
 			n.log.Warn(reg.Waits())
 		}
+	}
+}
+
+// notePeerNews returns pollIdentities to its full rate after a handshake or a change of the members.
+func (n *Node) notePeerNews() {
+	select {
+	case n.peerNews <- struct{}{}:
+	default:
 	}
 }
 

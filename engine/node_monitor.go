@@ -8,27 +8,24 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/liveness"
 	"github.com/paxbench/paxbench/engine/internal/replica"
-	"github.com/paxbench/paxbench/engine/internal/sched"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// monitor is the node-wide failure detector and tick scheduler for a node with several groups. Idle groups quiesce (see
+// monitor is the node-wide failure detector for a node with several groups. Idle groups quiesce (see
 // paxos.Replica.Restful): their loops get no ticks and their leaders send no heartbeats. One monitor goroutine then
 // does the following for all of them:
 //
 //   - It tracks which peers are up. Each node that leads any group keeps one group's heartbeats running as its liveness
 //     signal. That group is called the beacon.
 //   - It wakes the affected groups when a peer fails or comes back.
-//   - It delivers ticks to the active groups, a limited number at a time. Otherwise thousands of simultaneous elections
-//     would overload the node and none would finish.
 type monitor struct {
 	on         bool // the node has more than one group
 	canQuiesce bool // idle groups may stop their heartbeats; requires multi mode and no leases
 
-	peers  *liveness.Detector
-	ticker *sched.Ticker
+	peers *liveness.Detector
 
 	beacon        atomic.Uint32 // ID of the group whose heartbeats show that this node is up; 0 if it leads none
 	uuidConfirmed atomic.Bool   // the cluster UUID is confirmed, so each group's leader must log the confirmation
@@ -41,7 +38,6 @@ func (w *monitor) start(c *Config) {
 	w.on = c.Groups > 1
 	w.canQuiesce = w.on && c.Mode == paxos.ModeMulti && c.Lease == 0
 	w.peers = liveness.New(c.minElectionTicks, c.ElectionTicks+c.ElectionTicks/2)
-	w.ticker = sched.NewTicker(max(c.Groups, 0))
 }
 
 // runMonitor runs the monitor until the node stops.
@@ -52,9 +48,6 @@ func (n *Node) runMonitor() {
 		select {
 		case <-ticker.C:
 			n.monitorTick()
-			if n.monitor.canQuiesce {
-				n.monitor.ticker.Tick(func(i int) { n.groups[i].loop.Tick() })
-			}
 		case <-n.stopping:
 			return
 		}
@@ -70,6 +63,9 @@ func (n *Node) monitorTick() {
 	w.ticks++
 	if w.ticks%vacateTicks == 0 {
 		n.vacate()
+	}
+	if w.ticks%roundTripTicks == 0 {
+		n.measureRoundTrip()
 	}
 	if !w.canQuiesce {
 		return
@@ -113,6 +109,30 @@ func (n *Node) monitorTick() {
 		}
 		w.logLeaders(n.log, now)
 	}
+}
+
+// roundTripTicks is how often the monitor samples the network's round-trip time.
+const roundTripTicks = 50
+
+// measureRoundTrip records the longest round-trip time to a voter, from which the groups derive their windows.
+func (n *Node) measureRoundTrip() {
+	var longest time.Duration
+	for _, id := range n.groups[0].loop.Members().Voters {
+		if d, ok := n.roundTrip(id); ok {
+			longest = max(longest, d)
+		}
+	}
+	n.busy.SetRoundTrip(longest)
+}
+
+// roundTrip returns the round-trip time to a peer, if the transport measures it.
+func (n *Node) roundTrip(to wire.NodeID) (time.Duration, bool) {
+	if t, ok := n.net.(interface {
+		RoundTrip(wire.NodeID) (time.Duration, bool)
+	}); ok {
+		return t.RoundTrip(to)
+	}
+	return 0, false
 }
 
 // Once every vacateTicks ticks, the monitor asks up to vacateMax groups to take a snapshot, so that the oldest log

@@ -19,7 +19,7 @@ import (
 // caller executes the work of each goroutine one step at a time, in any order that it chooses. The steps run the same
 // code as a real Node. Each goroutine in docs/architecture.md has its own method:
 //
-//	loop              GroupDriver.Turn          when TurnDue
+//	loop              GroupDriver.Turn          when TurnDue, and with tick set when TickDue
 //	syncer            Driver.Write, then Sync   when WriteDue, SyncDue
 //	applier           GroupDriver.Apply         when ApplyDue
 //	receiver          GroupDriver.Receive       when ReceiveDue
@@ -100,7 +100,7 @@ func NewDriver(c Config, dc DriverConfig) (*Driver, error) {
 	n.syncer = commit.New(committer{n}, n.wal)
 	d.disk = n.syncer.Steps()
 	for i, g := range n.groups {
-		g.receiver = g.snapshots.Receiver()
+		g.receiver = g.snapshots.Receiver(func() {})
 		g.loop.Start(cores[i], 0)
 	}
 	if err := n.net.Serve(n.receive); err != nil {
@@ -108,6 +108,7 @@ func NewDriver(c Config, dc DriverConfig) (*Driver, error) {
 	}
 	for _, g := range n.groups {
 		g.loop.Iterate(false)
+		g.loop.Flush()
 	}
 	return d, nil
 }
@@ -175,12 +176,17 @@ func (d *Driver) Watch() {
 // Status returns the Paxos core's status.
 func (d *GroupDriver) Status() paxos.Status { return d.g.loop.Core().Status() }
 
-// Turn runs one loop iteration. If tick is set, the iteration includes a tick.
+// Turn runs one loop iteration and flushes its output. If tick is set, the iteration includes a tick.
 func (d *GroupDriver) Turn(tick bool) {
 	if d.d.Err() == nil {
 		d.g.loop.Iterate(tick)
+		d.g.loop.Flush()
 	}
 }
+
+// TickDue reports whether a worker would now run an iteration with a tick. A healthy group needs few of those, and makes
+// up for the other ticks from DriverConfig.Now. Ticking a group more often is harmless.
+func (d *GroupDriver) TickDue() bool { return d.g.loop.TickDue() }
 
 // Rests reports whether the group is quiescent and so needs no ticks.
 func (d *GroupDriver) Rests() bool { return d.g.loop.Quiescent() }
@@ -207,7 +213,7 @@ func (d *GroupDriver) TurnDue() bool { return d.g.loop.Due() }
 func (d *GroupDriver) Overlooked() bool { return d.g.loop.Overlooked() }
 
 // Deadline returns the time at which a batch delay expires. Turn must be called then, even if no event has arrived.
-func (d *GroupDriver) Deadline() (nanos int64, ok bool) { return d.g.loop.Deadline() }
+func (d *GroupDriver) Deadline() (nanos int64, ok bool) { return d.g.loop.BatchDeadline() }
 
 // ApplyDue reports whether the applier has something to do.
 func (d *GroupDriver) ApplyDue() bool { return d.applier.Due() }

@@ -461,7 +461,10 @@ func (r *basic) valid(m *wire.Message) bool {
 	return m.Kind != wire.KindPrepare && m.Kind != wire.KindAccept || m.Scope == wire.ScopeSlot
 }
 
-func (r *basic) status(st *Status) { st.InFlight, st.Last, st.Basic = r.ours, r.lastUsed(), r.stats }
+func (r *basic) status(st Status) Status {
+	st.InFlight, st.Last, st.Basic = r.ours, r.lastUsed(), r.stats
+	return st
+}
 
 func (r *basic) lead([]foundVote) {}
 

@@ -42,7 +42,7 @@ func (e *election) letOthersLead() { e.deadline += 4 * uint64(e.c.ElectionTicks)
 // follow notes a message from the leader of ballot b, and reports whether the leader or its ballot has changed.
 func (e *election) follow(leader wire.NodeID, b wire.Ballot) (changed bool) {
 	if e.leader == leader {
-		e.recordGap(e.now - e.heard)
+		e.recordGap(e.leaderGap())
 	} else {
 		e.adaptiveTimeout.since = e.now
 	}

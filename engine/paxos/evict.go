@@ -30,6 +30,9 @@ type eviction struct {
 // evicts.
 func (r *Replica) Evict(keep int64) {
 	l, ev := &r.log, &r.log.eviction
+	if l.bytes-ev.bytes < keep {
+		return
+	}
 	end := l.get(r.learner.applied)
 	// A candidate must not evict. Phase 1 needs the values of our own votes to compare them with the peers' votes, even
 	// in slots that have been chosen since phase 1 began.

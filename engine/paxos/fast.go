@@ -397,8 +397,9 @@ func (r *fast) valid(m *wire.Message) bool {
 	return true
 }
 
-func (r *fast) status(st *Status) {
+func (r *fast) status(st Status) Status {
 	st.InFlight, st.Last, st.Fast, st.Taking = len(r.offers), r.acceptor.lastVoted(), r.stats, r.offering != 0
+	return st
 }
 
 // close releases the frames that fast rounds hold.

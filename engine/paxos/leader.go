@@ -19,6 +19,7 @@ type leader struct {
 	pending      []*wire.Buffer
 	barrier      wire.Slot // slot of the no-op that this leader proposed on election; reads wait until it is chosen
 	began        uint64    // tick at which this leadership began
+	proposed     uint64    // tick of the last new proposal
 	round        uint64    // current heartbeat round, used to confirm reads; always 0 in ModeFast
 	readQuorum   nodeSet   // first quorum to confirm a read since the last tick, or empty
 	partialRound bool      // the last heartbeat round went only to readQuorum
@@ -145,7 +146,7 @@ func (l *leader) proposeNext(f *wire.Buffer) wire.Slot {
 			e.ballot, e.chosen))
 	}
 	l.acceptor.cast(e, s, b, wire.ScopeRange, l.learner.chosen, f)
-	e.sent = l.now
+	e.sent, l.proposed = l.now, l.now
 	l.sendFrameTo(f, 0, l.asked(s)|l.members.replicas)
 	l.acceptor.acknowledge(l.self, b, s, 0)
 	return s
@@ -227,7 +228,7 @@ func (l *leader) tick() bool {
 		return false
 	}
 	l.readQuorum = 0
-	if l.election.beatDue() || l.partialRound && len(l.reads.queue) > 0 {
+	if l.now >= l.nextHeartbeat() || l.partialRound && len(l.reads.queue) > 0 {
 		l.sendHeartbeat()
 		if l.members.removed && l.inherited { // the remaining members will elect a new leader
 			l.stepDown("it is no longer a member")
@@ -235,6 +236,51 @@ func (l *leader) tick() bool {
 		}
 	}
 	return true
+}
+
+// nextHeartbeat returns the tick at which the next heartbeat is due. An Accept restarts a follower's election timer and
+// announces the chosen prefix, and its reply shows that the follower is up, so an Accept postpones the heartbeat. A busy
+// leader still sends three heartbeats per election timeout, because only they carry the log checksum and only their
+// replies report a full log or a slow state machine.
+func (l *leader) nextHeartbeat() uint64 {
+	every := uint64(l.c.HeartbeatTicks)
+	due := l.election.beat + every
+	if l.idles() {
+		return due + every
+	}
+	if l.proposed <= l.election.beat || !l.onlyKeepsAlive(2) {
+		return due
+	}
+	return max(due, min(l.proposed+every, l.election.beat+uint64(l.c.ElectionTicks/3)))
+}
+
+// idles reports whether the leader sends only every second heartbeat, because it has proposed nothing for an election
+// timeout and all nodes reply. Waking up for heartbeats is most of the cost of an idle node.
+func (l *leader) idles() bool {
+	return l.c.halvesHeartbeats() && l.now-l.proposed >= uint64(l.c.ElectionTicks) && l.inFlight() == 0 &&
+		l.onlyKeepsAlive(3) && cmp.Or(l.c.Prefer, l.c.Self) == l.c.Self
+}
+
+// onlyKeepsAlive reports whether heartbeats have no other purpose right now than to show that the leader is up. Leases,
+// reads, auxiliary nodes and membership changes depend on them, and so does a node that looks for a leader or has not
+// replied within the given number of heartbeat intervals.
+func (l *leader) onlyKeepsAlive(beats int) bool {
+	if !l.steady() || l.c.Lease != 0 {
+		return false
+	}
+	targets := l.members.replicationTargets().without(l.self)
+	for i := range l.peers {
+		if f := &l.followers[i]; targets.has(i) && (f.needsHeartbeat || l.now-f.seen >= uint64(beats*l.c.HeartbeatTicks)) {
+			return false
+		}
+	}
+	return true
+}
+
+// steady reports whether the leader uses its ticks only for heartbeats and retransmissions.
+func (l *leader) steady() bool {
+	return l.c.Mode == ModeMulti && l.aux.nodes == 0 && len(l.reads.queue) == 0 && l.inherited && !l.change.on &&
+		l.members.joining == 0 && !l.members.removed && l.members.stable() && l.leaderTransfer.drainSince == 0
 }
 
 // withLogSpace returns the nodes that have not reported a full log.
@@ -324,6 +370,7 @@ func (l *leader) onHeartbeatAck(m *wire.Message, from int) {
 func (l *leader) heardFrom(m *wire.Message, from int) {
 	f := &l.followers[from]
 	f.seen, f.learned, f.needsHeartbeat = l.now, max(f.learned, m.Chosen), false
+	l.peers[from].chosen = max(l.peers[from].chosen, m.Chosen)
 }
 
 // release releases the frames of the values that have not been proposed yet.

@@ -31,8 +31,8 @@ type mode interface {
 	uncount(i int) // discards the promises and votes of node i, which has lost them
 
 	// These methods produce the replica's outputs.
-	output() // called just before Output returns
-	status(st *Status)
+	output()                 // called just before Output returns
+	status(st Status) Status // by value, because a pointer would escape to the heap
 	heldLease() Lease
 	canQuiesce(up []wire.NodeID) bool
 	close()

@@ -74,6 +74,7 @@ func (r multi) onAccept(m *wire.Message, from int) {
 		r.raise(m.Ballot, "another node leads")
 	}
 	r.follow(m.From, m.Ballot)
+	r.election.adaptiveTimeout.accepted = r.now
 	// Advance the chosen prefix before voting, because that frees space for the vote.
 	r.learner.noteChosen(m.Ballot, m.Chosen)
 	if r.acceptor.vote(m) && !r.members.configOf(m.Slot).replicas.has(r.self) {
@@ -211,12 +212,13 @@ func (r multi) valid(m *wire.Message) bool {
 
 func (r multi) output() {}
 
-func (r multi) status(st *Status) {
+func (r multi) status(st Status) Status {
 	if r.proposer.leading != nil {
 		st.InFlight, st.LeaseUntil = r.proposer.leading.inFlight(), r.heldLease().Until
 		st.Engaged = r.proposer.leading.standby.engaged
 		st.Alone = !r.members.canChoose(r.proposer.leading.heardWithin(aloneBeats * r.c.HeartbeatTicks))
 	}
+	return st
 }
 
 func (r multi) close() {}

@@ -286,8 +286,7 @@ func (r *Replica) Status() Status {
 	st.Behind, st.Hung = r.learner.behind(), r.apply.hung
 	st.Voted = r.acceptor.lastVoted() > 0
 	st.Auxiliary, st.EvictedBytes = r.onlyVotes(), r.log.eviction.bytes
-	r.mode.status(&st)
-	return st
+	return r.mode.status(st)
 }
 
 // Held is a replica's usage of its bounded resources. Status documents the fields.

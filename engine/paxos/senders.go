@@ -36,6 +36,18 @@ func (r *Replica) Voters(dst []wire.NodeID) []wire.NodeID {
 	return dst
 }
 
+// Roster summarizes Senders and Voters cheaply. If it equals an earlier result, and no EventContact has been reported
+// since, then those lists are unchanged too.
+func (r *Replica) Roster() (sets [2]uint64) {
+	for i := range r.nodes {
+		if r.members.hears(i) {
+			sets[0] |= 1 << i
+		}
+	}
+	sets[1] = uint64(r.members.voters)
+	return sets
+}
+
 // Dismiss tells the replica that it has been removed from the group. The caller learns this from a member's connection
 // handshake. A Paxos message might never arrive, because the members may no longer have this node's address.
 func (r *Replica) Dismiss() {

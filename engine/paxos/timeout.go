@@ -22,6 +22,8 @@ type adaptiveTimeout struct {
 	roundTrip uint64 // round-trip time to the leader, in ticks
 	known     bool   // whether roundTrip has been set
 
+	accepted uint64 // tick of the last Accept from a leader
+
 	timedOut wire.NodeID // the last leader that timed out, until we hear from it again
 }
 
@@ -47,6 +49,23 @@ func (e *election) timeout() uint64 {
 		longest = 0
 	}
 	return min(most, max(uint64(e.c.SilenceTicks), timeoutFactor*longest))
+}
+
+// halvesHeartbeats reports whether an idle leader may send only every second heartbeat. The shortest election timeout
+// must leave room for that. With Spread, idle groups quiesce instead, and the node's failure detector needs the full rate.
+func (c *Config) halvesHeartbeats() bool {
+	return c.Mode == ModeMulti && c.Lease == 0 && !c.Spread && c.SilenceTicks >= 5*c.HeartbeatTicks
+}
+
+// leaderGap returns the ticks since the leader's last message, without the heartbeat that an idle leader skips. Counting
+// that interval as a delay would lengthen the election timeout.
+func (e *election) leaderGap() uint64 {
+	gap := e.now - e.heard
+	if e.c.halvesHeartbeats() && e.now-e.adaptiveTimeout.accepted >= uint64(e.c.ElectionTicks) &&
+		gap < uint64(e.c.ElectionTicks) {
+		return gap - min(gap, uint64(e.c.HeartbeatTicks))
+	}
+	return gap
 }
 
 // recordGap records the number of ticks between two messages from the leader. It ignores a gap of ElectionTicks or

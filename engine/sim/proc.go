@@ -269,7 +269,9 @@ func (p *proc) tick(runID int) {
 			w.counts["ticks of resting groups left out"]++
 			w.nemesis.soon(10)
 		}
-		r.turn(true)
+		if r.d.TickDue() {
+			r.turn(true)
+		}
 	}
 	w.step(time.Duration(float64(w.k.Tick)/p.rate), action{p: p, s: stageTick, runID: runID})
 	p.poke()

@@ -13,7 +13,7 @@ import (
 // background lists the functions whose allocations do not depend on the number of operations. An allocation is
 // ignored if the name of any function on its stack contains one of these strings.
 var background = []string{
-	"engine.(*loop).afterTick",
+	"replica.(*Loop).afterTicks",
 	"engine.(*Node).pollIdentities",
 	"transport.(*TCP).accept", // incoming identity polls
 	"transport.(*TCP).decide",

@@ -6,6 +6,7 @@ package replica
 // applierWatch is what the loop knew about the applier at the last tick.
 type applierWatch struct {
 	turn   uint32 // the value of Applier.Turn
+	at     int64  // when turn was read
 	behind bool
 	hung   bool
 }
@@ -14,7 +15,7 @@ type applierWatch struct {
 func (l *Loop) checkApplier() {
 	turn := l.applier.Turn()
 	l.core.Blocked(turn != 0 && turn == l.watch.turn)
-	l.watch.turn = turn
+	l.watch.turn, l.watch.at = turn, l.now
 }
 
 // noteApplier records whether the core considers the state machine to be behind or hung, and logs when a hang begins or

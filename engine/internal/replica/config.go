@@ -19,6 +19,9 @@ type Host interface {
 	Now() int64       // nanoseconds from any origin
 	LeaseTime() int64 // like Now, but keeps running while the machine is suspended
 
+	// Wake arranges a call to Step. It is called when an event arrives for a loop that has none queued.
+	Wake()
+
 	// Send sends a frame to a peer and takes over the reference to it.
 	Send(to wire.NodeID, f *wire.Buffer)
 	// RoundTrip returns the round-trip time to a peer, if it is known.
@@ -65,8 +68,6 @@ type Monitor interface {
 	NeedsHeartbeats() bool
 	// SupportQuiescence reports whether all the given peers tolerate a leader that stops its heartbeats.
 	SupportQuiescence(peers []wire.NodeID) bool
-	// SetActive records whether the group needs ticks.
-	SetActive(bool)
 }
 
 // Config holds the settings and the collaborators of a Loop. Package engine documents the settings.
@@ -86,6 +87,7 @@ type Config struct {
 	PeerItems, PeerBytes                 int
 	SyncBacklog, ApplyBacklog, TailBytes int64
 
+	Load      *Load // shared by all groups of the node
 	Requests  *request.Tracker
 	Applier   *apply.Applier
 	Snapshots *snapshotter.Keeper

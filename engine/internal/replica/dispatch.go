@@ -10,19 +10,19 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// dispatch carries out the Paxos core's output. It first sends the messages that do not depend on a disk sync. It then
-// gives the syncer the new log records, and the messages that must wait until those are durable. Sending comes first
-// because the peers' votes take longer than the local vote, and so determine the latency.
+// dispatch carries out the Paxos core's output. Messages and log records go to the outbox, and chosen slots and
+// confirmed reads go to the applier.
 func (l *Loop) dispatch(out *paxos.Output) {
 	if len(out.Events) > 0 {
 		l.contacts(out.Events)
 	}
 	for _, m := range out.Messages {
 		if m.Gate == 0 {
-			l.host.Send(m.To, m.Frame)
+			l.out.send(m.To, m.Frame)
 		}
 	}
 	if plant.Is(plant.LeasePublishedLate) {
+		l.Flush()
 		l.lease.publish(l.core.Lease())
 	}
 	l.dispatchRecords(out)
@@ -72,7 +72,7 @@ func (l *Loop) dispatchRecords(out *paxos.Output) {
 	}
 	if w != nil {
 		l.shared.syncBacklog.Add(w.Bytes)
-		l.host.Submit(w)
+		l.out.submit(w)
 	}
 }
 
@@ -85,7 +85,21 @@ func (o owner) Done(bytes int64)    { o.l.shared.syncBacklog.Sub(bytes) }
 func (o owner) Durable(upTo wire.LSN, nanos int64) {
 	o.l.c.Stages.WAL.Record(nanos)
 	o.l.shared.durable.Store(uint64(upTo))
-	o.l.Nudge()
+	if o.l.shared.wantDurable.Load() {
+		o.l.Nudge()
+	}
+}
+
+// awaitDurable decides whether the syncer must wake the loop. Usually it need not, which saves an iteration per vote.
+func (l *Loop) awaitDurable() {
+	s, want := &l.shared, l.core.AwaitsDurable() || l.overloaded()
+	if want == s.wantDurable.Load() {
+		return
+	}
+	// Load durable after setting the flag. The syncer does the opposite, so one of the two sees the other's store.
+	if s.wantDurable.Store(want); want && wire.LSN(s.durable.Load()) > l.durable {
+		l.Nudge()
+	}
 }
 
 // newWork returns an empty commit.Work for the caller to fill in and submit.
@@ -243,7 +257,7 @@ func (l *Loop) recoveryEvent(e *paxos.Event) {
 			"reason", e.Reason)
 		w := l.newWork()
 		w.RecoveryReason = e.Reason
-		l.host.Submit(w)
+		l.out.submit(w)
 	case paxos.EventDispute:
 		l.log.Warn("log divergence: another node has different chosen values; "+
 			"this node does not vote until a majority confirms which are right", "slot", uint64(e.Slot))
@@ -264,6 +278,6 @@ func (l *Loop) recoveryEvent(e *paxos.Event) {
 		l.log.Info("recovery complete, the node is healed: it votes again", "ballot", e.Ballot.String())
 		w := l.newWork()
 		w.Recovered = true
-		l.host.Submit(w)
+		l.out.submit(w)
 	}
 }

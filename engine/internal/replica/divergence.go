@@ -12,9 +12,9 @@ import (
 // engine cannot tolerate, such as a member that voted from an outdated copy of its data directory (see docs/faults.md).
 var ErrDiverged = errors.New("the members' logs have diverged")
 
-// Step runs one iteration. If the core finds that the logs have diverged, it fails the node and returns false.
-// The output of that iteration is not dispatched, and the loop must shut down.
-func (l *Loop) Step(tick bool) (ok bool) {
+// Step runs one iteration, with a tick if timer is set and a tick is due. If the core finds that the logs have diverged,
+// Step fails the node and returns false. The output of that iteration is not dispatched, and the loop must shut down.
+func (l *Loop) Step(timer bool) (ok bool) {
 	defer func() {
 		if ok {
 			return
@@ -34,6 +34,6 @@ func (l *Loop) Step(tick bool) (ok bool) {
 			l.host.Fail(fmt.Errorf("engine: group %d: %w: %s%s", l.c.Group, ErrDiverged, d.Reason, remedy))
 		}
 	}()
-	l.Iterate(tick)
+	l.Iterate(timer && l.TickDue())
 	return true
 }

@@ -56,11 +56,10 @@ func (l *Loop) Nudge() {
 	}
 }
 
-// Tick makes the next iteration include a tick. Ticks don't accumulate.
-func (l *Loop) Tick() {
-	if !l.shared.tickDue.Swap(true) {
-		l.Nudge()
-	}
+// Due reports whether events are queued.
+func (l *Loop) Due() bool {
+	items, _ := l.mailbox.Len()
+	return items > 0
 }
 
 // Waiting returns the number of queued events and single commands.

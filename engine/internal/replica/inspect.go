@@ -10,12 +10,6 @@ func (l *Loop) Core() *paxos.Replica { return l.core }
 // Quiescent reports whether the group is idle and so needs no ticks.
 func (l *Loop) Quiescent() bool { return l.quiescent }
 
-// Due reports whether events are queued.
-func (l *Loop) Due() bool {
-	items, _ := l.mailbox.Len()
-	return items > 0
-}
-
 // Overlooked reports whether the loop has missed a wakeup, which is a bug. In that state, commands are ready to be
 // proposed, but nothing will run the loop before the next tick.
 func (l *Loop) Overlooked() bool { return l.waits() && l.held == nil && !l.overloaded() && !l.Due() }

@@ -57,6 +57,7 @@ type Loop struct {
 	// known to be chosen.
 	inflights inflightQueue
 	leading   bool // this node accepts proposals
+	busy      bool // this group is counted in Load.groups
 
 	voted []voteTime // when this replica voted in each recent slot, indexed by slot modulo the length
 
@@ -81,8 +82,10 @@ type Loop struct {
 	// the syncer drops the messages that this iteration gave it.
 	lossReportsAtStart uint64
 
-	reloads reloads
-	watch   applierWatch
+	roster      roster
+	publishedAt int64 // when the status of the quiescent group was last published
+	reloads     reloads
+	watch       applierWatch
 
 	proposingUUID bool // a cluster UUID proposal is in flight
 
@@ -94,12 +97,13 @@ type Loop struct {
 	full      string // why clients are rejected with ErrLogFull, or empty
 	fullSince uint64 // tick at which the log became full, or 0 if it is not full
 
-	late   func(request.Completion)      // rejects an expired block
-	asked  []*request.Query              // queries received in the current iteration
-	reads  map[uint64]*request.ReadBatch // pending read index requests by token; bounded by Limits.ClientBytes
-	token  uint64
-	ticks  uint64
-	tickAt int64 // nanotime of the last tick
+	late  func(request.Completion)      // rejects an expired block
+	asked []*request.Query              // queries received in the current iteration
+	reads map[uint64]*request.ReadBatch // pending read index requests by token; bounded by Limits.ClientBytes
+	token uint64
+
+	clock ticker
+	out   outbox
 
 	quiescent    bool  // the group is idle and gets no ticks until an event arrives (quiesce.go)
 	skippedUntil int64 // while the group is idle: the core knows of the ticks skipped up to this nanotime
@@ -123,6 +127,7 @@ func New(c Config, h Host, cluster Cluster, m Monitor) *Loop {
 		inflights: newInflightQueue(c.Window), reads: make(map[uint64]*request.ReadBatch),
 		voted: make([]voteTime, 2*c.Window), token: c.FirstToken,
 	}
+	l.mailbox.Notify(h.Wake)
 	l.late = func(c request.Completion) {
 		l.requests.Count.Expired.Inc()
 		l.requests.Refuse(c, wire.StatusExpired)
@@ -134,6 +139,7 @@ func New(c Config, h Host, cluster Cluster, m Monitor) *Loop {
 // The first iteration carries out the work that the core produced while loading the log.
 func (l *Loop) Start(core *paxos.Replica, backupSlot wire.Slot) {
 	l.core, l.backupSlot = core, backupSlot
+	l.clock.start(l.host.Now(), l.c.Tick)
 	l.publish(core.Status())
 	l.publishMembers(core.Memberships())
 }
@@ -141,25 +147,29 @@ func (l *Loop) Start(core *paxos.Replica, backupSlot wire.Slot) {
 // Leading reports whether this node accepts proposals.
 func (l *Loop) Leading() bool { return l.leading }
 
-// Wait returns a channel that receives a token when events may be queued.
-func (l *Loop) Wait() <-chan struct{} { return l.mailbox.Wait() }
-
-// Deadline returns the time at which the oldest queued block's batch delay expires. The loop must run then even if no
-// event arrives.
-func (l *Loop) Deadline() (nanos int64, ok bool) {
-	if !l.leading || l.held != nil || l.inflights.len() >= l.window() || l.core.Yielding() || l.overloaded() {
+// BatchDeadline returns the time at which the oldest queued block's batch delay expires.
+func (l *Loop) BatchDeadline() (nanos int64, ok bool) {
+	if l.c.Batching.Delay == 0 || !l.leading || l.held != nil || l.inflights.len() >= l.window() || l.core.Yielding() ||
+		l.overloaded() {
 		return 0, false
 	}
 	return l.batcher.Deadline()
 }
 
-// Iterate runs one loop iteration: it handles all queued events and dispatches the core's output.
+// Deadline returns the time at which the loop must run even if no event arrives, or math.MaxInt64 if there is none.
+func (l *Loop) Deadline() int64 {
+	if at, ok := l.BatchDeadline(); ok {
+		return min(at, l.NextTick())
+	}
+	return l.NextTick()
+}
+
+// Iterate runs one loop iteration: it handles all queued events and dispatches the core's output. The caller must then
+// call Flush. If tick is set, the iteration includes a tick, unless the group is quiescent.
 func (l *Loop) Iterate(tick bool) {
+	l.out.begin(l.shared.lossReports.Load())
 	l.events = l.mailbox.Swap(l.events)
 	l.now, l.lossReportsAtStart = l.host.Now(), l.lossReports
-	if l.quiescent {
-		l.reportSkippedTicks()
-	}
 	if l.c.Lease > 0 {
 		// read the clock after taking the events, so the time is later than their arrival
 		l.core.Clock(l.host.LeaseTime())
@@ -167,22 +177,24 @@ func (l *Loop) Iterate(tick bool) {
 	if l.applier.UUIDConfirmed() { // do this in every iteration, not on ticks, because an idle follower gets no ticks
 		l.core.Compare()
 	}
+	ticks := l.clock.ticks
+	if tick = tick && !l.quiescent; l.quiescent {
+		l.reportSkippedTicks()
+	} else {
+		l.makeUpTicks(tick)
+	}
 	for l.handled = 0; l.handled < len(l.events); {
 		l.handled++
 		l.handle(&l.events[l.handled-1])
 	}
-	// The monitor sets tickDue and then wakes the loop, unless a wakeup event is already pending. So read tickDue only
-	// after the events have been handled. Otherwise the loop could miss a tick until its next wakeup.
-	tick = (l.shared.tickDue.Swap(false) || tick) && !l.quiescent
 	l.notices()
-	if tick {
-		l.noteLate()
-		l.checkApplier()
-		l.core.Tick()
+	if tick { // tick after the events, so that a process that was paused reads its messages before it times out
+		l.tick(1)
 	}
 	l.pump()
 	l.askReads()
 	out := l.core.Output()
+	voted := len(out.Records) > 0 && !l.leading
 	freed := len(out.Chosen)+len(out.Moved) > 0
 	l.publishLease()
 	l.noteMembers()
@@ -193,32 +205,16 @@ func (l *Loop) Iterate(tick bool) {
 		// next batch larger (see awaitBurst).
 		l.Nudge()
 	}
-	if tick {
-		l.reloads.tick()
-	}
 	l.feedAll()
 	l.evict()
-	if tick {
-		l.afterTick()
+	ticked := l.clock.ticks != ticks
+	if ticked {
+		l.afterTicks(ticks)
 	}
-	l.updateQuiescence(tick)
-}
-
-// afterTick does the periodic work at the end of an iteration that included a tick.
-func (l *Loop) afterTick() {
-	st := l.core.Status()
-	l.publish(st)
-	l.noteApplier(st.Behind, st.Hung)
-	l.shared.windowNow.Store(int64(l.window()))
-	l.ticks++
-	l.proposeUUID()
-	l.checkLogFull()
-	if l.ticks%roundTripTicks == 0 {
-		l.askRoundTrip(st.Leader)
-	}
-	if l.ticks%SnapshotRetryTicks == 0 {
-		l.applier.RetrySnapshot(st.LogBytes, st.Applied)
-	}
+	l.updateLoad()
+	l.awaitDurable()
+	l.updateQuiescence(ticked, voted)
+	l.planTick()
 }
 
 func (l *Loop) handle(e *event) {
@@ -323,14 +319,23 @@ func (l *Loop) next() bool {
 }
 
 // notices tells the Paxos core which records the syncer has made durable and which slots the applier has applied.
-//
-// After a snapshot is installed, the core must learn of the snapshot before it learns that the snapshot's slot is
-// applied. The applier publishes them in that order, so this function loads them in the opposite order.
 func (l *Loop) notices() {
 	if lsn := wire.LSN(l.shared.durable.Load()); lsn > l.durable {
 		l.durable = lsn
 		l.core.Durable(lsn)
 	}
+	l.noteApplied()
+	if l.missed && !l.overloaded() {
+		l.core.Missed(l.missedBallot, l.missedSlot)
+		l.missed, l.missedBallot, l.missedSlot = false, 0, 0
+	}
+}
+
+// noteApplied tells the core which slots the applier has applied.
+//
+// After a snapshot is installed, the core must learn of the snapshot before it learns that the snapshot's slot is
+// applied. The applier publishes them in that order, so this function loads them in the opposite order.
+func (l *Loop) noteApplied() {
 	applied := l.applier.Applied()
 	if r := l.applier.Installed(l.installed); r != nil {
 		s := r.Slot
@@ -342,10 +347,6 @@ func (l *Loop) notices() {
 	if applied > l.applied {
 		l.applied = applied
 		l.core.Applied(applied)
-	}
-	if l.missed && !l.overloaded() {
-		l.core.Missed(l.missedBallot, l.missedSlot)
-		l.missed, l.missedBallot, l.missedSlot = false, 0, 0
 	}
 }
 
@@ -365,11 +366,12 @@ func (l *Loop) trimLog(s wire.Slot) {
 	l.trimmed = s
 	w := l.newWork()
 	w.Trim = s
-	l.host.Submit(w)
+	l.out.submit(w)
 }
 
 // Shutdown fails all pending requests and releases all buffers held by the loop.
 func (l *Loop) Shutdown() {
+	l.out.begin(l.shared.lossReports.Load())
 	for _, e := range slices.Concat(l.events[l.handled:], l.mailbox.Close()) {
 		switch e.kind {
 		case eventFrame:
@@ -410,10 +412,12 @@ func (l *Loop) Shutdown() {
 	out := l.core.Output()
 	for _, m := range out.Messages {
 		if m.Gate == 0 { // messages that would have to wait for a sync are dropped
-			l.host.Send(m.To, m.Frame.Retain())
+			l.out.send(m.To, m.Frame.Retain())
 		}
 	}
 	Discard(out)
+	l.Flush()
+	l.updateLoad()
 	l.publish(l.core.Status())
 	l.core.Close()
 	l.applier.Close()

@@ -40,6 +40,7 @@ func (stub) Addr(wire.NodeID) string                     { return "" }
 func (stub) Contact(wire.NodeID, string, bool)           {}
 func (stub) CheckChange(paxos.Change) error              { return nil }
 func (stub) MembersChanged(_, _ *Members)                {}
+func (stub) Wake()                                       {}
 func (stub) Voted()                                      {}
 func (stub) Recovering(bool)                             {}
 func (stub) NextUUID() (uint64, wire.FoundingStep)       { return 0, 0 }
@@ -103,7 +104,7 @@ func newFixture(t *testing.T, lease time.Duration) *fixture {
 	f.Loop = New(Config{
 		Group: 1, Node: 1, Tick: time.Millisecond, Lease: lease, Window: pc.Window, PeerItems: 64, PeerBytes: 1 << 20,
 		SyncBacklog: 1 << 20, ApplyBacklog: 1 << 20, TailBytes: 1 << 20,
-		Requests: requests, Applier: f.applier, Snapshots: snapshots, Log: log, Stages: Stages{s, s, s, s, s},
+		Load: &Load{}, Requests: requests, Applier: f.applier, Snapshots: snapshots, Log: log, Stages: Stages{s, s, s, s, s},
 	}, s, s, nil)
 	f.Start(paxos.New(pc, paxos.NewState(0)), 0)
 	for i := 0; !f.Leading(); i++ {
@@ -125,6 +126,7 @@ func (keeperHost) LogBytes() int64 { return 0 }
 func (f *fixture) run() {
 	for more := true; more; more = f.Due() || f.disk.WriteDue() {
 		f.Iterate(false)
+		f.Flush()
 		if err := errors.Join(f.disk.Write(), f.disk.Sync()); err != nil {
 			panic(err)
 		}
@@ -150,6 +152,7 @@ func TestReplyWaitsForTheDisk(t *testing.T) {
 	f.submit(t, &outcomes)
 	for range 3 {
 		f.Iterate(true)
+		f.Flush()
 		f.applier.Step()
 	}
 	if f.applied > 0 || len(outcomes) > 0 {

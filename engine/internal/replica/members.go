@@ -3,7 +3,6 @@ package replica
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -81,20 +80,25 @@ func (l *Loop) membersEvent(e *paxos.Event) bool {
 	return true
 }
 
+// roster identifies the members that were last published.
+type roster struct {
+	sets      [2]uint64 // see paxos.Replica.Roster
+	installed wire.Slot // the last snapshot that the core had installed
+}
+
 // noteMembers publishes the members if they have changed without an event from the core, for example by installing a
 // snapshot. It must run before messages are sent, because the node drops snapshot chunks from any sender that is not in
 // the published list.
 func (l *Loop) noteMembers() {
-	var ids [wire.NodesMax]wire.NodeID
-	if p := l.shared.members.Load(); p.installed != l.installed || !slices.Equal(p.Senders, l.core.Senders(ids[:0])) ||
-		!slices.Equal(p.Voters, l.core.Voters(ids[:0])) {
+	if l.roster != (roster{l.core.Roster(), l.installed}) {
 		l.publishMembers(l.core.Memberships())
 	}
 }
 
 // publishMembers makes the core's view of the members available to other goroutines.
 func (l *Loop) publishMembers(h paxos.Memberships) {
-	now := &Members{h, l.core.Senders(nil), l.core.Voters(nil), l.core.Changed(), l.installed}
+	l.roster = roster{l.core.Roster(), l.installed}
+	now := &Members{h, l.core.Senders(nil), l.core.Voters(nil), l.core.Changed()}
 	l.cluster.MembersChanged(l.shared.members.Swap(now), now)
 }
 

@@ -16,7 +16,7 @@ func (l *Loop) window() int {
 	if n := int(l.shared.window.Load()); n > 0 {
 		return n
 	}
-	return l.autoWindow.Size()
+	return l.autoWindow.Shared(int(l.c.Load.groups.Load()), l.c.Load.roundTrip.Load())
 }
 
 // waits reports whether commands are ready to be proposed and the window has space for them.
@@ -147,11 +147,11 @@ func (l *Loop) checkLogFull() {
 	}
 	l.shared.logFull.Store(true)
 	if l.fullSince == 0 {
-		l.fullSince = l.ticks
+		l.fullSince = l.clock.ticks
 	}
 	if why := l.snapshots.Fault(); why != "" {
 		l.full = "snapshots fail: " + why
-	} else if l.ticks-l.fullSince >= fullTicks {
+	} else if l.clock.ticks-l.fullSince >= fullTicks {
 		l.full = "snapshots are slow, or fail at other nodes: see their status"
 	}
 	if l.full == "" || !l.leading {

@@ -1,21 +1,29 @@
 package replica
 
-// updateQuiescence decides at the end of an iteration whether the group still needs ticks.
-func (l *Loop) updateQuiescence(tick bool) {
+// publishTicks is how often a quiescent follower publishes its status while it keeps voting.
+const publishTicks = 25
+
+// updateQuiescence decides at the end of an iteration whether the group still needs ticks. tick and voted report
+// whether the iteration included a tick and a follower's vote.
+func (l *Loop) updateQuiescence(tick, voted bool) {
 	if l.monitor == nil {
 		return
 	}
 	if was := l.quiescent; was != l.idle() {
 		l.quiescent, l.skippedUntil = !was, l.now
-		l.monitor.SetActive(was)
+		l.clock.start(l.now, l.c.Tick)
 	}
 	if !l.quiescent {
 		return
 	}
-	l.shared.awaitsPreferred.Store(l.core.AwaitsFavourite())
-	l.tickAt = 0 // keep Loop.noteLate from counting the idle period as a delayed tick
-	if !tick {
-		l.publish(l.core.Status()) // the status is normally published on a tick, but an idle group gets no more ticks
+	if awaits := l.core.AwaitsFavourite(); awaits != l.shared.awaitsPreferred.Load() {
+		l.shared.awaitsPreferred.Store(awaits)
+	}
+	// The status is normally published on a tick, but an idle group gets no more ticks. After a vote, publishing can
+	// usually wait, because another message will announce the outcome.
+	if !tick && (!voted || l.now-l.publishedAt >= publishTicks*int64(l.c.Tick)) {
+		l.publishedAt = l.now
+		l.publish(l.core.Status())
 	}
 }
 

@@ -90,7 +90,7 @@ func (l *Loop) reload(s wire.Slot) {
 			read.Release()
 		}
 	}}
-	l.host.Submit(w)
+	l.out.submit(w)
 }
 
 // reloaded passes the records of a completed read to the core, followed by the frames that were waiting for them.

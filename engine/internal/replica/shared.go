@@ -29,7 +29,8 @@ type shared struct {
 	window      aligned.Int64  // written by SetWindow
 	lossReports aligned.Uint64 // number of calls to VotesLost
 	nudged      atomic.Bool    // an eventNudge is already in the mailbox; set by Nudge
-	tickDue     atomic.Bool    // set by Tick
+	wantDurable atomic.Bool    // the syncer must wake the loop when it advances
+	wasBusy     atomic.Bool    // the applier was busy at the last call to WatchApplier
 	watched     atomic.Bool    // the group must not quiesce until its applier is idle; set by WatchApplier
 
 	mu      sync.Mutex
@@ -43,8 +44,6 @@ type Members struct {
 	Senders []wire.NodeID // see paxos.Replica.Senders
 	Voters  []wire.NodeID // see paxos.Replica.Voters
 	Changed bool          // see paxos.Replica.Changed
-
-	installed wire.Slot // the last snapshot that the core had installed
 }
 
 // Newest returns the latest configuration, which may not be in effect yet.
@@ -96,10 +95,10 @@ func (l *Loop) Window() int { return int(l.shared.windowNow.Load()) }
 // SetWindow limits the number of slots in flight to n, capped at Config.Window. If n is 0, the limit adapts.
 func (l *Loop) SetWindow(n int) { l.shared.window.Store(int64(max(0, min(n, l.c.Window)))) }
 
-// WatchApplier wakes the loop if its applier is busy. A group may quiesce before its applier has finished, and without
-// ticks it would never notice a hang.
+// WatchApplier wakes the loop if its applier is busy, and was also busy at the previous call. A group may quiesce before
+// its applier has finished, and without ticks it would never notice a hang.
 func (l *Loop) WatchApplier() {
-	if l.applier.Busy() && !l.shared.watched.Swap(true) {
+	if busy := l.applier.Busy(); l.shared.wasBusy.Swap(busy) && busy && !l.shared.watched.Swap(true) {
 		l.Nudge()
 	}
 }

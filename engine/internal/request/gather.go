@@ -51,6 +51,7 @@ type Gatherer struct {
 	count  int         // number of commands in blocks
 	cost   int64       // total that the waiting commands count against Limits.ClientBytes
 	closed bool
+	last   int // size of the first block in the last Drain
 }
 
 // Add appends a command. It returns first = true if the gatherer was empty, in which case the caller must notify the
@@ -65,12 +66,22 @@ func (q *Gatherer) Add(cmd []byte, done CommandDone, cost int64) (first, ok bool
 	first = n == 0
 	if first || len(q.blocks[n-1].dones) >= GatherCommands || q.blocks[n-1].Frame.Len()+len(cmd) > GatherBytes {
 		b := gatheredPool.Get().(*Gathered)
-		b.Frame = wire.Get(max(GatherBytes, len(cmd)) + 2*wire.BlockHeaderSize)
+		size := GatherBytes
+		if first { // start small, because thousands of groups with a few commands each would otherwise thrash the caches
+			size = min(q.last, size)
+		}
+		b.Frame = wire.Get(max(size, len(cmd)) + 2*wire.BlockHeaderSize)
 		b.Frame.Extend(wire.BlockHeaderSize)
 		q.blocks = append(q.blocks, b)
 		n++
 	}
 	b := q.blocks[n-1]
+	if need := b.Frame.Len() + binary.MaxVarintLen32 + len(cmd); need > b.Frame.Cap() {
+		larger := wire.Get(max(need, min(4*need, GatherBytes+2*wire.BlockHeaderSize)))
+		larger.Append(b.Frame.Bytes())
+		b.Frame.Release()
+		b.Frame = larger
+	}
 	b.Frame.SetBytes(wire.AppendCommand(b.Frame.Bytes(), cmd))
 	b.dones = append(b.dones, done)
 	q.count++
@@ -81,6 +92,9 @@ func (q *Gatherer) Add(cmd []byte, done CommandDone, cost int64) (first, ok bool
 // Drain appends all blocks to dst and returns the amount that was charged to the Tracker for them.
 func (q *Gatherer) Drain(dst []*Gathered) ([]*Gathered, int64) {
 	q.mu.Lock()
+	if len(q.blocks) > 0 {
+		q.last = q.blocks[0].Frame.Len()
+	}
 	dst = append(dst, q.blocks...)
 	clear(q.blocks)
 	q.blocks, q.count = q.blocks[:0], 0

@@ -62,7 +62,7 @@ func newKeeper(t *testing.T) (*Keeper, *host, *Steps) {
 		ChunkItems: 64, ChunkBytes: 4 << 20, Log: slog.New(slog.DiscardHandler),
 	}, h)
 	p := k.Steps()
-	k.Receiver()
+	k.Receiver(func() {})
 	t.Cleanup(func() {
 		if err := p.Close(); err != nil {
 			t.Error(err)

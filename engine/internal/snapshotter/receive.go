@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Receiver is the goroutine that assembles and installs a snapshot sent by a peer. It does the waiting for the disk and
+// Receiver assembles and installs a snapshot sent by a peer. It does the waiting for the disk and
 // the applier, so that connections and the loop never block.
 //
 // An install is crash-safe because it happens in this order:
@@ -24,6 +24,9 @@ type Receiver struct {
 	box   *batching.Mailbox[*wire.Buffer]
 	parts *snapshot.Receiver
 	done  chan struct{}
+
+	frames  []*wire.Buffer
+	stopped bool
 
 	// The slot and size of the partial snapshot, and when it last grew. They detect a dead sender, which must not block
 	// other senders forever.
@@ -53,8 +56,9 @@ const (
 	pauseMax   = giveUp / 2
 )
 
-// Receiver creates the keeper's only Receiver. Recovered must have been called first.
-func (k *Keeper) Receiver() *Receiver {
+// Receiver creates the keeper's only Receiver. Recovered must have been called first. The Receiver calls schedule when it
+// needs a call to Step.
+func (k *Keeper) Receiver(schedule func()) *Receiver {
 	c := &k.c
 	r := &Receiver{
 		k: k, box: batching.NewMailbox[*wire.Buffer](c.ChunkItems, c.ChunkBytes), done: make(chan struct{}),
@@ -62,6 +66,7 @@ func (k *Keeper) Receiver() *Receiver {
 			FS: c.FS, Dir: c.Dir, Cluster: c.Cluster, Group: c.Group, Have: k.Newest(), TotalMax: c.SizeMax,
 		}),
 	}
+	r.box.Notify(schedule)
 	if k.steps != nil {
 		k.steps.r = r
 	}
@@ -76,28 +81,28 @@ func (r *Receiver) Put(f *wire.Buffer) {
 	}
 }
 
-// Run handles chunks until Close is called.
-func (r *Receiver) Run() {
-	defer close(r.done)
-	var frames []*wire.Buffer
-	for range r.box.Wait() {
-		frames = r.box.Swap(frames)
-		for _, f := range frames {
-			if !r.k.stopping() { // shutdown may have timed out and released the directory
-				r.chunk(f)
-			}
-			f.Release()
+// Step handles the queued chunks. Calls must not overlap.
+func (r *Receiver) Step() {
+	if r.stopped {
+		return
+	}
+	r.frames = r.box.Swap(r.frames)
+	for _, f := range r.frames {
+		if !r.k.stopping() { // shutdown may have timed out and released the directory
+			r.chunk(f)
 		}
-		if r.box.Closed() {
-			break
-		}
+		f.Release()
+	}
+	if r.stopped = r.box.Closed(); !r.stopped {
+		return
 	}
 	if err := r.parts.Close(); err != nil {
 		r.k.c.Log.Warn("cannot keep the partly received snapshot", "err", err)
 	}
+	close(r.done)
 }
 
-// Close stops the receiver and waits for Run to return.
+// Close stops the receiver and waits for its last Step.
 func (r *Receiver) Close() {
 	r.drop()
 	<-r.done
