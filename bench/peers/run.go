@@ -182,7 +182,7 @@ func supports(e peer.Engine, c cell) bool {
 	case c.API == "connections":
 		return e.Dial != nil
 	case c.Groups > 0:
-		return e.ManyGroups
+		return c.Groups <= e.GroupsMax
 	case e.Bare:
 		return !e.DialOnly && c.API != "open" && readsOf[c.API] == 0
 	}

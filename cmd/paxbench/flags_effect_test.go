@@ -120,6 +120,7 @@ var reviewed = map[string]string{
 	"trend":  "format output order threshold force no-color",
 	"verify": "limit format",
 	"serve": `node cluster-id listen peers peer-addrs data-dir accept-torn-tail rejoin bootstrap start join prefer tls
+		max-clients max-clients-per-addr
 		plain-too procs ready log-format http pprof with-parent with-disk-control mode backoff learn quorum auxiliary sm
 		fsync batch-bytes batch-delay window compress snapshot-bytes retain-bytes lease groups segment-bytes`,
 	"status":    "targets cluster-id tls watch format",

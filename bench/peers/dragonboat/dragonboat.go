@@ -51,8 +51,12 @@ func Engine(shards int, store LogStore) peer.Engine {
 	if store != Tan {
 		name += "-" + string(store)
 	}
+	groupsMax := 0
+	if shards == 1 {
+		groupsMax = map[LogStore]int{Tan: 256, Pebble: 4096}[store] // tan keeps a log per shard, and did not start with 1,024
+	}
 	return peer.Engine{
-		Name: name, Module: "github.com/lni/dragonboat/v4", ManyGroups: shards == 1,
+		Name: name, Module: "github.com/lni/dragonboat/v4", GroupsMax: groupsMax,
 		Settings: fmt.Sprintf("%s LogDB, %d shard(s), all led by one node; concurrent state machine, CheckQuorum, PreVote, RTT 10 ms, no-op sessions, 1 exec worker, IncomingProposalQueueLength and IncomingReadIndexQueueLength 65536 (less beyond 16 shards); results awaited in order by one goroutine per shard; reads: ReadIndex and ReadLocalNode for each", store, shards),
 		Files: func(groups int) map[string]string {
 			// With the default lengths of 2048 and 4096, larger loads would be rejected as busy.

@@ -23,7 +23,7 @@ func Engine() peer.Engine {
 		Name: "paxbench", Module: "github.com/paxbench/paxbench", NoFsync: true,
 		Settings:   "defaults (window 32, batch 1 MiB, delay 0, snapshots and trimming on); proposals without a session, in the leader's process; GOMAXPROCS: each process's share of the cores",
 		ShareCores: true,
-		ManyGroups: true,
+		GroupsMax:  engine.GroupsMax,
 		Open: func(c peer.Config) (peer.Replica, error) {
 			all, err := open(c)
 			if err != nil {

@@ -17,8 +17,8 @@ type Config struct {
 	Fsync bool     // may be false only if Engine.NoFsync is set
 	// Fast selects an election timeout between FastElection and twice that, and a heartbeat every FastHeartbeat.
 	Fast bool
-	// Groups is the number of replicated logs, all of which replica 1 must come to lead. It is 0 unless
-	// Engine.ManyGroups is set.
+	// Groups is the number of replicated logs, all of which replica 1 must come to lead. It is 0 outside
+	// the cells with groups.
 	Groups int
 }
 
@@ -51,8 +51,8 @@ type Engine struct {
 
 	Open func(Config) (Replica, error)
 
-	// ManyGroups means that Open supports Config.Groups.
-	ManyGroups bool
+	// GroupsMax is the largest Config.Groups that Open supports.
+	GroupsMax int
 	// Dial opens n client connections to a cluster. It is nil for an engine that has no client protocol. If DialOnly is
 	// set, the engine takes no other load.
 	Dial     func(addrs []string, n int) (Proposer, error)
