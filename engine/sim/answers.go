@@ -27,10 +27,23 @@ func (s nodeSet) voters(m *wire.Membership) (n int) {
 // link is one direction of the connection between two nodes.
 type link struct{ from, to wire.NodeID }
 
-// noteAnswer records the promises and read confirmations that p sends. It skips a node that has lost votes without
+// indexRequest identifies a follower's request for a read index.
+type indexRequest struct {
+	node   wire.NodeID
+	number uint64
+}
+
+// noteAnswer records the promises, read confirmations and read indexes that p sends.
+// It skips a node that has lost votes without
 // knowing it. If a leader relies on such a node's reply, its quorum then comes up short in the oracle's checks.
 func (o *oracle) noteAnswer(p *proc, to wire.NodeID, m *wire.Message) {
 	switch {
+	case m.Kind == wire.KindReadIndex:
+		if request := (indexRequest{p.id, m.Round}); o.indexAsked[request] == 0 {
+			o.indexAsked[request] = o.w.events
+		}
+	case m.Kind == wire.KindReadIndexAck:
+		o.indexGiven[link{p.id, to}] = max(o.indexGiven[link{p.id, to}], o.indexAsked[indexRequest{to, m.Round}])
 	case p.lossState.unawareIn(o.g):
 	case m.Kind == wire.KindPromise && o.w.k.Mode == paxos.ModeMulti:
 		o.promisers[m.Ballot] = o.promisers[m.Ballot].with(p.id)
@@ -82,6 +95,9 @@ func (o *oracle) checkRead(p *proc, at arrival, a *wire.Answers, mode wire.Query
 	}
 	if leader := a.Epoch.Node(); o.w.k.Mode == paxos.ModeMulti && leader != p.id {
 		o.w.counts["reads on followers"]++
+		if o.indexGiven[link{leader, p.id}] < at.event {
+			o.w.fail("S10", p.id, a.Slot, "answers a read with a read index that it requested before the read arrived")
+		}
 		o.checkConfirmed(o.w.proc(leader), at)
 	} else if _, holds := p.publishedLease(int(o.g) - 1); mode != wire.QueryLease || !holds {
 		o.checkConfirmed(p, at)

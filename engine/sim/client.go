@@ -185,7 +185,8 @@ func (op *operation) send() {
 	if w.net.calm || !w.percent(w.k.Drop) {
 		w.net.carry(func() { op.arrive(to) })
 	}
-	if !w.net.calm && w.percent(w.k.Repeat) {
+	// A second copy of a follower's read tends to arrive while the request for the first one's read index is in flight.
+	if !w.net.calm && w.percent(w.k.Repeat) || op.anyNode {
 		w.net.carry(func() { op.arrive(to) })
 	}
 	timeout := 2*time.Duration(w.k.ElectionTicks)*w.k.Tick + 4*w.k.Delay

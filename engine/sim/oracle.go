@@ -46,7 +46,9 @@ type oracle struct {
 	barriers  map[wire.Ballot]wire.Slot   // the first slot that each leader proposed after phase 1
 	resigned  map[wire.NodeID]wire.Ballot // the highest ballot that each node has resigned
 	// confirmed holds the event number of the latest read confirmation that each node sent to each other node.
-	confirmed map[link]int
+	confirmed  map[link]int
+	indexAsked map[indexRequest]int // the event at which a request for a read index was first sent
+	indexGiven map[link]int         // the latest such event among the requests that a leader has answered
 
 	requests  []*request // see openRequests
 	completed int        // index of the newest configuration whose change was reported as done
@@ -82,6 +84,7 @@ func newOracle(w *world, g wire.GroupID) *oracle {
 	o.configs, o.changes = []wire.Membership{w.initialMembers()}, map[uint64][]byte{}
 	o.barriers, o.resigned = map[wire.Ballot]wire.Slot{}, map[wire.NodeID]wire.Ballot{}
 	o.grants, o.promisers, o.confirmed = map[wire.NodeID]grant{}, map[wire.Ballot]nodeSet{}, map[link]int{}
+	o.indexAsked, o.indexGiven = map[indexRequest]int{}, map[link]int{}
 	if w.k.Mode == paxos.ModeFast {
 		o.fast, o.tagged = w.k.Quorums.Of(w.k.Nodes).Fast, map[uint64]uint64{}
 	}
