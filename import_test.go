@@ -59,7 +59,8 @@ var layers = map[string]layer{
 	"engine/internal/server": {imports: []string{"engine/internal/request", "engine/internal/aligned", "engine/paxos",
 		"engine/snapshot", "engine/transport", "internal/health", "wire"}},
 	"engine/internal/recovery": {imports: []string{"engine/internal", "engine/internal/apply",
-		"engine/internal/session", "engine/paxos", "engine/wal", "engine/snapshot", "internal/newdir", "wire"},
+		"engine/internal/session", "engine/internal/snapshotter", "engine/internal/transient", "engine/paxos",
+		"engine/wal", "engine/snapshot", "internal/newdir", "wire"},
 		closed: true},
 	"engine": {imports: []string{"engine/internal", "engine/internal/commit", "engine/internal/aligned",
 		"engine/internal/sched", "engine/internal/liveness", "engine/internal/request", "engine/internal/apply",
@@ -67,13 +68,17 @@ var layers = map[string]layer{
 		"engine/internal/forward",
 		"engine/internal/session", "engine/internal/snapshotter", "engine/paxos", "engine/wal", "engine/snapshot",
 		"engine/transport", "engine/internal/transient", "internal/health", "internal/newdir", "batching", "wire"}},
-	"engine/kv":      {imports: []string{"internal/huge", "engine", "batching", "wire"}},
-	"engine/prom":    {imports: []string{"engine"}},
-	"engine/client":  {imports: []string{"engine/transport", "batching", "wire"}},
-	"engine/history": {imports: []string{"engine/kv", "wire"}},
+	"engine/kv":          {imports: []string{"internal/huge", "engine", "engine/kv/internal", "batching", "wire"}, closed: true},
+	"engine/kv/internal": {closed: true},
+	"engine/kv/diskkv":   {imports: []string{"engine", "engine/kv", "engine/kv/internal"}},
+	"engine/kv/kvclient": {imports: []string{"engine", "engine/kv", "engine/client", "wire"}, closed: true},
+	"internal/kvhttp":    {imports: []string{"engine", "engine/kv/kvclient", "engine/transport", "wire"}, closed: true},
+	"engine/prom":        {imports: []string{"engine"}},
+	"engine/client":      {imports: []string{"engine/transport", "batching", "wire"}},
+	"engine/history":     {imports: []string{"engine/kv", "wire"}},
 	"engine/sim": {imports: []string{
 		"engine", "engine/paxos", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv", "engine/client",
-		"engine/history",
+		"engine/history", "engine/internal/snapshotter",
 		"batching", "wire"}},
 
 	"internal/compat": {imports: []string{"internal/testrelease"}, closed: true},
@@ -92,16 +97,17 @@ var layers = map[string]layer{
 
 	"bench": {imports: []string{
 		"engine", "engine/paxos", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv", "engine/client",
-		"engine/history",
+		"engine/history", "engine/kv/diskkv",
 		"batching", "wire", "internal/bounded", "internal/plaintext"}},
 	"cmd": {imports: []string{
 		"bench", "engine", "engine/prom", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv",
-		"engine/client", "engine/history",
+		"engine/client", "engine/history", "engine/kv/diskkv", "engine/kv/kvclient", "internal/kvhttp",
 		"engine/sim", "batching", "wire", "internal/bounded", "internal/health", "internal/newdir",
 		"internal/plaintext", "internal/backupfile"}},
 
-	"deploy":   {},                                                  // manifests.go has modules of its own
-	"examples": {imports: []string{"engine", "wire"}, closed: true}, // users copy these, so they must be self-contained
+	"deploy":        {},                                                         // manifests.go has modules of its own
+	"examples":      {imports: []string{"engine", "engine/enginetest", "wire"}}, // users copy these, so they must be self-contained
+	"examples/bank": {imports: []string{"bench", "engine", "wire"}, closed: true},
 }
 
 // layer lists what the packages in a directory may import.
@@ -237,6 +243,8 @@ func violations(module string, units []unit) (lines []string) {
 			case strings.Contains(first, "."):
 				if r.closed {
 					bad(u, "imports %s, a package of another module", imp)
+				} else if imp == "go.etcd.io/bbolt" && name != "engine/kv/diskkv" && name != "examples" {
+					bad(u, "imports %s, which is for engine/kv/diskkv", imp)
 				} else if strings.HasPrefix(imp, "github.com/prometheus/client_") && !slices.Contains(monitors, name) {
 					bad(u, "imports %s, which is for %s", imp, strings.Join(monitors, " and "))
 				}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strconv"
@@ -74,6 +75,9 @@ type Config struct {
 	History string
 	// Binary is the program to start for child processes. See cluster.Config.
 	Binary string
+	// NodeBinary, if set, is a program that runs each node with its own state machine; see package custom. It needs a
+	// Process cluster and the null load.
+	NodeBinary string
 	// ProfileDir, if set, receives CPU profiles of the measurement window: one for this process and one for each node
 	// process.
 	ProfileDir string
@@ -160,6 +164,9 @@ func (c *Config) Validate() error {
 		bad(c.byLease() && c.Engine.Mode != "multi" && c.Engine.Mode != "",
 			"--read-mode lease with --mode %s: this mode has no leader to hold a lease; use quorum, log or stale",
 			c.Engine.Mode)
+		errs = append(errs, c.Engine.CheckStore())
+		bad(c.NodeBinary != "" && (c.Cluster != Process || c.Load.SM != load.Null || c.ProfileDir != ""),
+			"--node-binary cannot be used with --cluster inproc, --sm kv or --profile")
 		bad((c.Engine.StateMachine == "null") != (c.Load.SM == load.Null), "--sm: the load and the nodes disagree")
 	}
 	l := c.Load
@@ -246,6 +253,12 @@ func (c *Config) recorded(r *result.Config) {
 	r.Extra["segment_bytes"] = strconv.FormatInt(e.SegmentBytes, 10)
 	if c.Encrypt {
 		r.Extra["encrypt"] = "true"
+	}
+	if e.Store != "" {
+		r.Extra["store"] = e.Store
+	}
+	if c.NodeBinary != "" { // not under the flag's name, because a replay must not run a program that a record names
+		r.Extra["program"] = filepath.Base(c.NodeBinary)
 	}
 	if e.Quorums != "majority" {
 		r.Extra["quorum"] = e.Quorums

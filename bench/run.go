@@ -238,7 +238,7 @@ func (r *run) start(ctx context.Context) error {
 	var err error
 	r.cluster, err = cluster.Start(ctx, cluster.Config{
 		Nodes: c.Nodes, Dir: filepath.Join(r.dir, clusterDir), InProcess: c.Cluster == InProc, Binary: c.Binary,
-		Settings: c.Engine, Procs: c.Procs, Pprof: c.ProfileDir != "", Encrypt: c.Encrypt,
+		NodeBinary: c.NodeBinary, Settings: c.Engine, Procs: c.Procs, Pprof: c.ProfileDir != "", Encrypt: c.Encrypt,
 		Network: cluster.NeedNetwork(c.Faults), Disks: cluster.NeedDisk(c.Faults),
 	})
 	if err != nil {

@@ -108,7 +108,7 @@ func (g *Group) statusNow(a *apply.State, busy string) Status {
 	s := Status{
 		Node: g.node.c.Node, Group: g.id, Role: c.Role.String(), Leader: c.Leader, Ballot: c.Ballot,
 		Promised: c.Promised, Chosen: c.Chosen, Applied: g.applier.Applied(), Trimmed: c.Trimmed,
-		LastSlot: c.Last, Snapshot: g.snapshots.Newest(), InFlight: c.InFlight, Window: g.loop.Window(),
+		LastSlot: c.Last, Snapshot: g.snapshots.Durable(), InFlight: c.InFlight, Window: g.loop.Window(),
 		LogBytes: c.LogBytes,
 		Ignored:  c.Ignored, Stale: c.Stale, Resent: c.Resent, Mode: g.node.c.Mode.String(),
 		Auxiliary: c.Auxiliary, Engaged: c.Engaged, Waiting: g.node.waiting.String(), Removed: c.Removed,

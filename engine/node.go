@@ -181,6 +181,7 @@ func (n *Node) peerGone(id wire.NodeID) {
 func (n *Node) abandon() {
 	_ = n.net.Close() // ignore the error, because Open is already failing with another one
 	n.registry.Load().Close()
+	_ = n.closeStores()
 	if n.wal != nil {
 		_ = n.wal.Close()
 	}
@@ -351,6 +352,8 @@ func (n *Node) supervise() {
 	<-n.stopping
 	var errs []error
 	if err := n.awaitGoroutines(); err != nil {
+		errs = append(errs, err)
+	} else if err := n.closeStores(); n.Err() == nil {
 		errs = append(errs, err)
 	}
 	n.pool.Close()

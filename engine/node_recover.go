@@ -1,8 +1,10 @@
 package engine
 
 import (
+	"errors"
 	"fmt"
 
+	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -31,6 +33,7 @@ var ErrLogLost = recovery.ErrLogLost
 //	Trimmed  wire.Slot // the log begins after this slot
 //	Snapshot wire.Slot // slot of the newest valid snapshot, or 0 if there is none
 //	Err      error     // why newer snapshots were rejected, or nil if there are none; Unwrap returns it
+//	Store    string    // if set, the problem is the DiskStateMachine's store in this directory, and Err describes it
 type MissingError = recovery.MissingError
 
 // GroupsError is returned by Open when Config.GroupsFixed is set and Config.Groups differs from the number of groups
@@ -81,6 +84,7 @@ func (n *Node) load() ([]*paxos.State, error) {
 		Settings: *c.settings(), Bootstrap: c.Bootstrap, Rejoin: c.Rejoin, Unattended: c.Unattended,
 		AcceptTornTail: c.AcceptTornTail, Tuning: n.walConfig(), Handshake: ok && net.Life() != 0,
 		Simulated: n.driver != nil, Host: loaderHost{n}, Log: n.log,
+		NewStateMachine: func(g wire.GroupID) apply.StateMachine { return c.NewStateMachine(g) },
 	}
 	var err error
 	if n.wal, err = l.OpenLog(); err != nil {
@@ -111,6 +115,15 @@ func (n *Node) load() ([]*paxos.State, error) {
 	return states, err
 }
 
+// closeStores closes the groups' DiskStateMachines. It must run before the log is closed, which unlocks the directory.
+func (n *Node) closeStores() error {
+	var errs []error
+	for _, g := range n.groups {
+		errs = append(errs, g.applier.CloseStore())
+	}
+	return errors.Join(errs...)
+}
+
 // loaderHost implements recovery.Host for a node.
 type loaderHost struct{ n *Node }
 
@@ -124,10 +137,16 @@ func (h loaderHost) RecoveryReason() string {
 	return ""
 }
 
-func (h loaderHost) NewGroup(pc *paxos.Config) (recovery.Snapshots, recovery.Applier) {
-	g := newGroup(h.n, pc, h.n.c.NewStateMachine(pc.Group))
+func (h loaderHost) NewGroup(pc *paxos.Config) (recovery.Snapshots, recovery.Applier, error) {
+	sm := h.n.c.NewStateMachine(pc.Group)
+	if simple, ok := sm.(interface{ check() error }); ok {
+		if err := simple.check(); err != nil {
+			return nil, nil, err
+		}
+	}
+	g := newGroup(h.n, pc, sm)
 	h.n.groups = append(h.n.groups, g)
-	return g.snapshots, g.applier
+	return g.snapshots, g.applier, nil
 }
 
 // walConfig returns the log's configuration.

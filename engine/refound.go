@@ -20,6 +20,9 @@ import "github.com/paxbench/paxbench/engine/internal/recovery"
 //	// paxos.ParseAuxiliary. If Members has the same IDs as the old cluster's initial members, both default to the
 //	// values in the backup.
 //	Quorums, Auxiliary string
+//
+//	// NewStore returns the state machine that reads a group's store. It is needed if the nodes ran a DiskStateMachine.
+//	NewStore func(wire.GroupID) DiskStateMachine
 type RefoundConfig = recovery.RefoundConfig
 
 // ErrNoData is returned by PlanRefounding when the directories contain no data from which to create a cluster.
@@ -42,6 +45,7 @@ var ErrNoData = recovery.ErrNoData
 //	Auxiliary []wire.NodeID // the new cluster's Config.Auxiliary
 //
 //	StateMachineName string // the old cluster's Config.StateMachineName, which is kept; empty if it is not recorded
+//	OnDisk           bool   // the state was read from a DiskStateMachine
 //
 //	// Missing describes the acknowledged writes that may be in none of the directories. If it is empty, nothing is
 //	// missing, provided that the directories are not outdated copies.

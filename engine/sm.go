@@ -9,7 +9,8 @@ import (
 )
 
 // StateMachine is the application state that a group replicates. For an easier start, see [Simple], which builds one
-// from plain functions.
+// from plain functions. It must be empty when the node opens, because the node rebuilds it from a snapshot and the log.
+// To keep the state in your own database, implement [DiskStateMachine].
 //
 // The engine calls the methods from a single goroutine, and passes the same commands in the same order on every
 // replica. Apply must be deterministic: it must not depend on the time, random numbers or map iteration order.
@@ -29,8 +30,8 @@ type StateMachine interface {
 	//	}
 	//
 	// b holds consecutive blocks of slot s and is valid only until Apply returns. The engine filters out duplicates, so
-	// Apply may be called several times for one slot, or not at all. Apply cannot fail: report an invalid command in
-	// its result. The total size of results is bounded; see [Replies].
+	// Apply may be called several times for one slot, or not at all. Report an invalid command in its result,
+	// and a failure of this replica with Replies.Fail. The total size of results is bounded; see [Replies].
 	Apply(s wire.Slot, b wire.Batch, out *Replies)
 
 	// Query answers a read-only request from the applied state. It appends the answer to dst and returns the extended
@@ -66,14 +67,16 @@ const ResultsBytesMax = apply.ResultsBytesMax
 //	Append(result []byte) // adds the result of the next command; the bytes are copied
 //	AppendEmpty(n int)    // adds an empty result for each of the next n commands
 //	Len() int             // returns the number of results added so far
+//	Fail(err error)       // stops the node, for example after an error of the disk; Apply should then return
 //
 // Apply must add exactly one result per command. Append panics if there are too many, and the engine panics after Apply
 // if there are too few. The total size of the results is limited to [ResultsBytesMax].
 //
-// A test of a state machine can start from the zero value and use two more methods:
+// A test of a state machine can start from the zero value and use three more methods:
 //
 //	Reset(b wire.Batch)                      // prepares for the results of b
 //	Block(i int) (results []byte, count int) // returns the results of block i, each a uvarint length and the bytes
+//	Err() error                              // returns the error that was passed to Fail
 type Replies = apply.Replies
 
 // Hasher is an optional interface for a StateMachine. StateHash returns a hash of everything applied so far. It must be

@@ -23,7 +23,7 @@ type Simple struct {
 	// Save writes the entire state to w, and Load replaces the state with what Save wrote. Commands are blocked while
 	// Save runs.
 	//
-	// If they are nil, no snapshots are taken. Every restart then replays the entire log, and commands fail with
+	// Open refuses Save without Load. If both are nil, no snapshots are taken. Every restart then replays the entire log, and commands fail with
 	// ErrLogFull once the log reaches its limit, about 1 GiB with the default Config.
 	Save func(w io.Writer) error
 	Load func(r io.Reader) error
@@ -38,6 +38,15 @@ var (
 	errNoSave = errors.New("engine: Simple.Save is not set")
 	errNoLoad = errors.New("engine: Simple.Load is not set")
 )
+
+// check is called by Open, also for types that embed a Simple.
+func (m Simple) check() error {
+	if m.Save != nil && m.Load == nil {
+		return errors.New("engine: Simple.Save is set without Simple.Load, so the node could not start from its " +
+			"snapshots: set both or neither")
+	}
+	return nil
+}
 
 // Apply implements StateMachine.
 func (m Simple) Apply(_ wire.Slot, b wire.Batch, out *Replies) {

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"os"
 	"slices"
@@ -24,8 +25,19 @@ func startChild(ctx context.Context, m *Member, nc NodeConfig) (runner, error) {
 	if m.cluster.config.Pprof {
 		args = append(args, "--pprof", "127.0.0.1:0")
 	}
+	binary := m.cluster.config.Binary
+	if own := m.cluster.config.NodeBinary; own != "" {
+		if m.cluster.config.Disks {
+			nc.Disk = disk.New() // tells the child to create its own
+		}
+		config, err := json.Marshal(nc)
+		if err != nil {
+			return nil, err
+		}
+		binary, args = own, []string{"node", string(config)}
+	}
 	name := fmt.Sprintf("node %d", m.node)
-	p, err := startProcess(name, m.cluster.config.Binary, args,
+	p, err := startProcess(name, binary, args,
 		WithProcs(ChildEnv(os.Environ()), m.cluster.config.Procs), logPath(m), func(p *process) {
 			if p.exitedUnexpectedly() {
 				m.cluster.fail(p.exitError())

@@ -57,6 +57,8 @@ type Config struct {
 	InProcess bool
 	// Binary is the paxbench binary that child processes run. The default is the running program.
 	Binary string
+	// NodeBinary, if set, is a program that calls custom.Main. The nodes run it instead of Binary.
+	NodeBinary string
 	// Settings are the engine settings that all nodes use.
 	Settings Settings
 	// Procs is the GOMAXPROCS of each child process. If it is zero, children inherit it from the environment.

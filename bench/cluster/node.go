@@ -14,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/bench/disk"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/engine/kv/diskkv"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/transport/certs"
@@ -43,6 +44,8 @@ type Settings struct {
 	Lease         time.Duration `json:"lease_ns"`       // leader lease duration; 0 disables leases
 	// Groups is the number of replicated logs that keys are sharded over (see kv.GroupOf). Zero means one.
 	Groups int `json:"groups,omitempty"`
+	// Store is "disk" if the key-value store keeps its state on disk, and empty if it keeps it in memory.
+	Store string `json:"store,omitempty"`
 }
 
 // DefaultSettings returns the settings that the benchmark uses by default. They are the engine's defaults, spelled out
@@ -212,6 +215,7 @@ func (c NodeConfig) Args() []string {
 	add("quorum", s.Quorums, s.Quorums == "")
 	add("auxiliary", s.Auxiliary, s.Auxiliary == "")
 	add("sm", s.StateMachine, s.StateMachine == "")
+	add("store", s.Store, s.Store == "")
 	add("fsync", s.Fsync, s.Fsync == "")
 	add("batch-bytes", strconv.Itoa(s.BatchBytes), s.BatchBytes == 0)
 	add("batch-delay", s.BatchDelay.String(), s.BatchDelay == 0)
@@ -241,11 +245,16 @@ func FormatPeers(peers map[wire.NodeID]string) string {
 
 // Open starts the replica in this process.
 func (c NodeConfig) Open(logger *slog.Logger) (*engine.Node, error) {
-	policy, err := wal.ParsePolicy(c.Settings.Fsync)
+	machine, err := c.Settings.stateMachine()
 	if err != nil {
 		return nil, err
 	}
-	machine, err := stateMachine(c.Settings.StateMachine)
+	return c.OpenWith(machine, logger)
+}
+
+// OpenWith is like Open, but runs the given state machine.
+func (c NodeConfig) OpenWith(machine func(wire.GroupID) engine.StateMachine, logger *slog.Logger) (*engine.Node, error) {
+	policy, err := wal.ParsePolicy(c.Settings.Fsync)
 	if err != nil {
 		return nil, err
 	}
@@ -284,12 +293,29 @@ func (c NodeConfig) Open(logger *slog.Logger) (*engine.Node, error) {
 	return engine.Open(config)
 }
 
-func stateMachine(name string) (func(wire.GroupID) engine.StateMachine, error) {
-	switch name {
+// CheckStore validates Store.
+func (s *Settings) CheckStore() error {
+	switch {
+	case s.Store != "" && s.Store != "disk":
+		return fmt.Errorf("--store %s: choose memory or disk", s.Store)
+	case s.Store != "" && s.StateMachine == "null":
+		return errors.New("--store disk needs --sm kv")
+	}
+	return nil
+}
+
+func (s *Settings) stateMachine() (func(wire.GroupID) engine.StateMachine, error) {
+	if err := s.CheckStore(); err != nil {
+		return nil, err
+	}
+	switch s.StateMachine {
 	case "kv", "":
+		if s.Store != "" {
+			return func(wire.GroupID) engine.StateMachine { return diskkv.New() }, nil
+		}
 		return func(wire.GroupID) engine.StateMachine { return kv.New() }, nil
 	case "null":
 		return func(wire.GroupID) engine.StateMachine { return kv.NewNull() }, nil
 	}
-	return nil, fmt.Errorf("cluster: unknown state machine %q; there are kv and null", name)
+	return nil, fmt.Errorf("cluster: unknown state machine %q; there are kv and null", s.StateMachine)
 }

@@ -28,6 +28,8 @@ type Ready struct {
 	// Pprof is the address at which the node serves profiles, if enabled.
 	Pprof string `json:"pprof,omitempty"`
 	HTTP  string `json:"http,omitempty"` // the address for metrics and health checks, if enabled
+	// KVHTTP is the address of the key-value store's HTTP API, if enabled.
+	KVHTTP string `json:"kv_http,omitempty"`
 }
 
 // answerLimit is how long a node may take to reply to a disk control request. It is generous because a machine can

@@ -72,7 +72,7 @@ var comparedSettings = []string{
 	"faults", "groups", "duration", "warmup", "settle", "ops", "history-keys",
 	// The following settings come from Config.Extra.
 	"segment-bytes", "quorum", "auxiliary", "conflict", "lease", "backoff", "learn", "one-node", "targets", "encrypt",
-	"fill",
+	"fill", "store", "program",
 }
 
 // benchConfig returns the configuration lines for the machine and the settings. The format requires lower-case keys.

@@ -38,6 +38,8 @@ func (c *Config) otherSettings() (flags []string) {
 		case value == usualSettings[name]:
 		case name == "encrypt":
 			flags = append(flags, "encrypted with TLS")
+		case name == "program":
+			flags = append(flags, "commands executed by "+value)
 		case value == "true":
 			flags = append(flags, flag)
 		default:

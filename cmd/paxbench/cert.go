@@ -3,8 +3,10 @@ package main
 import (
 	"fmt"
 	"math"
+	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 
@@ -15,6 +17,7 @@ import (
 
 // certConfig holds the flags of the cert command.
 type certConfig struct {
+	hosts []string
 	dir   string
 	nodes uint32
 	node  uint32
@@ -50,6 +53,8 @@ Anyone who can read ca.key can impersonate any node or client, so do not store i
 		"client roles to create certificates for; any of read, write and admin (default: all three), or none")
 	fs.DurationVar(&c.valid, "valid", 365*24*time.Hour,
 		"lifetime of the certificates; a new authority is valid ten times as long")
+	fs.Var(&parsed[[]string]{kind: "names", value: &c.hosts, parse: parseHosts}, "hosts",
+		"host names and IP addresses to list in the nodes' certificates; only clients of serve --kv-http need them")
 	configFlags(cmd, a, func() error {
 		if c.valid <= 0 {
 			return usagef("--valid %s: it must be above 0s", c.valid)
@@ -61,6 +66,18 @@ Anyone who can read ca.key can impersonate any node or client, so do not store i
 		return a.certify(c)
 	})
 	return cmd
+}
+
+var hostName = regexp.MustCompile(`^(\*\.)?[\w-]+(\.[\w-]+)*$`)
+
+func parseHosts(text string) (hosts []string, err error) {
+	for host := range strings.SplitSeq(text, ",") {
+		if host = strings.TrimSpace(host); net.ParseIP(host) == nil && !hostName.MatchString(host) {
+			return nil, fmt.Errorf("%q is not a host name or an IP address; leave out any port", host)
+		}
+		hosts = append(hosts, host)
+	}
+	return hosts, nil
 }
 
 func parseRoles(text string) (roles []certs.Role, err error) {
@@ -126,18 +143,18 @@ func (a *app) certify(c *certConfig) error {
 	if c.node != 0 {
 		first, last, roles = c.node, c.node, nil
 	}
-	issue := func(name string, who certs.Identity) {
+	issue := func(name string, who certs.Identity, hosts []string) {
 		if err == nil {
-			if err = ca.Issue(name, who, c.valid); err == nil {
+			if err = ca.IssueForHosts(name, who, c.valid, hosts); err == nil {
 				fmt.Fprintf(a.stdout(), "%s  %v\n", filepath.Join(c.dir, name), who)
 			}
 		}
 	}
 	for n := first; n <= last; n++ {
-		issue(fmt.Sprintf("node-%d", n), certs.Identity{Node: wire.NodeID(n)})
+		issue(fmt.Sprintf("node-%d", n), certs.Identity{Node: wire.NodeID(n)}, c.hosts)
 	}
 	for _, r := range roles {
-		issue("client-"+r.String(), certs.Identity{Role: r})
+		issue("client-"+r.String(), certs.Identity{Role: r}, nil)
 	}
 	return err
 }

@@ -22,6 +22,7 @@ const (
 	exitInvalid     = 6
 	exitAttention   = 7 // from status: the cluster works, but something needs attention
 	exitNoWrites    = 8 // from status: the cluster does not accept writes
+	exitNoMatch     = 9 // from kv: the key has no value, or not the expected one
 	exitInterrupted = 130
 )
 

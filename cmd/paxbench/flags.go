@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"strconv"
+	"strings"
 
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/input"
@@ -32,6 +34,9 @@ func engineFlags(fs *pflag.FlagSet, s *cluster.Settings) {
 			"example 3 of three nodes or 4,5 of five, or none (multi mode only)")
 	fs.Var(&choice{value: &s.StateMachine, choices: []string{"kv", "null"}}, "sm",
 		"state machine; kv is a key-value store, and null only counts commands")
+	fs.Var(&parsed[string]{text: cmp.Or(s.Store, stores[0]), kind: "memory|disk", value: &s.Store, parse: parseStore,
+		names: stores}, "store",
+		"where the key-value store keeps its state; disk is slower, but holds more than the memory and restarts quickly")
 	fs.Var(&parsed[string]{text: s.Fsync, kind: "policy", value: &s.Fsync, parse: cluster.ParseFsync}, "fsync",
 		"when the log is synced: always, interval=10ms or never; with always, an acknowledged write is on the "+
 			"disks of a majority")
@@ -58,6 +63,14 @@ func engineFlags(fs *pflag.FlagSet, s *cluster.Settings) {
 			"on all nodes and cannot be changed later")
 	fs.Var(size[int64]{&s.SegmentBytes}, "segment-bytes",
 		"size of a preallocated log segment; the first segments of a new log are smaller")
+}
+
+var stores = []string{"memory", "disk"}
+
+// parseStore converts a value of --store to Settings.Store.
+func parseStore(text string) (store string, err error) {
+	err = (&choice{value: &store, choices: stores}).Set(text)
+	return strings.TrimPrefix(store, "memory"), err
 }
 
 // loadFlags adds the flags that describe the load. The current values in c are the defaults.

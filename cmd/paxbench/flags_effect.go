@@ -50,6 +50,8 @@ var noEffects = []noEffect{
 	{"run load compare sweep groups", "arrival", flagIs("rate", "0"), "a closed loop has no schedule; give --rate"},
 	{"", "read-mode", flagIs("reads", "0"), "the load has no reads; give --reads"},
 	{"", "keys dist history-keys fill", flagIs("sm", "null"), "--sm null has no keys"},
+	{"", "keys dist history-keys fill", func(v flagValues) bool { return v.text("node-binary") != "" },
+		"the program of --node-binary chooses its own keys"},
 	{"run serve compare sweep search failover metastability groups", "backoff", flagIsNot("mode", "basic"),
 		"it applies to --mode basic"},
 	{"run", "retry-for", flagIs("repeat", "1"), "a single run is never repeated; give --repeat"},

@@ -83,7 +83,7 @@ var otherValues = map[string]string{
 	"vary": "window=1,2", "counts": "2", "binary-a": "./other", "binary-b": "./other", "generators": "2",
 	"clients": "10", "fill": "never", "rounds": "9", "rounds-max": "30", "slices": "5", "repeats": "5", "nodes": "5",
 	"rate": "123", "from": "123", "to": "12345", "peak": "123", "overload": "3", "lease": "300ms",
-	"failover fault": "pause:leader", "scenario mode": "basic",
+	"failover fault": "pause:leader", "scenario mode": "basic", "store": "disk",
 }
 
 // otherValue returns a valid value for f that differs from its default.
@@ -122,12 +122,19 @@ var reviewed = map[string]string{
 	"serve": `node cluster-id listen peers peer-addrs data-dir accept-torn-tail rejoin bootstrap start join prefer tls
 		max-clients max-clients-per-addr
 		plain-too procs ready log-format http pprof with-parent with-disk-control mode backoff learn quorum auxiliary sm
-		fsync batch-bytes batch-delay window compress snapshot-bytes retain-bytes lease groups segment-bytes`,
+		fsync batch-bytes batch-delay window compress snapshot-bytes retain-bytes lease groups store kv-http segment-bytes
+		max-clients max-clients-per-addr`,
 	"status":    "targets cluster-id tls watch format",
 	"members":   "targets cluster-id tls group replica timeout format",
 	"transfer":  "to targets cluster-id tls group timeout",
 	"subscribe": "node cluster-id tls group from count format",
-	"cert":      "dir nodes node clients valid",
+	"cert":      "dir nodes node clients valid hosts",
+	"put":       "targets cluster-id tls idempotency-key timeout format",
+	"delete":    "targets cluster-id tls idempotency-key timeout format",
+	"cas":       "targets cluster-id tls absent idempotency-key timeout format",
+	"get":       "targets cluster-id tls timeout format",
+	"scan":      "targets cluster-id tls from-key limit timeout format",
+	"watch":     "targets cluster-id tls limit timeout format",
 	"backup":    "targets cluster-id tls output timeout",
 	"restore":   "to node peers cluster-id quorum auxiliary",
 	"refound":   "from to node cluster-id peers copy yes",

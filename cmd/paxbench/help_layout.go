@@ -28,7 +28,7 @@ func section(title, flags string) flagGroup { return flagGroup{title, strings.Fi
 var (
 	loadSection = section("Load", `rate duration clients inflight value-size reads keys dist read-mode warmup settle ops
 		fill arrival value-ratio seed generators api one-node conflict`)
-	clusterSection  = section("Cluster", "nodes mode fsync groups sm encrypt cluster procs")
+	clusterSection  = section("Cluster", "nodes mode fsync groups sm store node-binary encrypt cluster procs")
 	faultsSection   = section("Faults and checks", "fault slo allow-disturbed history history-keys")
 	outputSection   = section("Output", "output format quiet verbose no-color profile")
 	machineSection  = section("This machine", "data-dir keep-data allow-tmpfs no-probe")
@@ -74,11 +74,11 @@ var helpLayouts = map[string]helpLayout{
 	"paxbench serve": {
 		common: strings.Fields("node cluster-id peers data-dir start bootstrap join listen tls http config"),
 		groups: []flagGroup{
-			section("Node", "node cluster-id peers data-dir listen peer-addrs procs"),
+			section("Node", "node cluster-id peers data-dir listen kv-http peer-addrs procs"),
 			section("Starting and recovery", "start bootstrap join rejoin accept-torn-tail"),
 			section("Security", "tls plain-too max-clients max-clients-per-addr"),
 			section("Monitoring", "http log-format ready pprof"),
-			section("Cluster", "mode fsync groups sm prefer"),
+			section("Cluster", "mode fsync groups sm store prefer"),
 			protocolSection, tuningSection, generalSection,
 		},
 	},

@@ -161,10 +161,8 @@ func TestPrintedConfigIsRead(t *testing.T) {
 			continue
 		}
 		name := cmd.Name()
-		line := []string{name}
-		if name == "scenario" {
-			line = append(line, "duel")
-		}
+		line := commandLine(cmd, strings.Fields(map[string]string{
+			"scenario": "duel", "put": "k", "get": "k", "delete": "k", "cas": "k old new"}[name])...)
 		for _, given := range [][]string{nil, more[name]} {
 			tried++
 			code, first, errs := call(nil, append(append(line[:len(line):len(line)], given...), "--print-config")...)

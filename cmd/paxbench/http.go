@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -99,6 +100,9 @@ func listenAndServe(flag, addr string, server *http.Server) (stop func(), at str
 	}
 	if err != nil {
 		return nil, "", fmt.Errorf("%s: %w", flag, err)
+	}
+	if server.TLSConfig != nil {
+		l = tls.NewListener(l, server.TLSConfig)
 	}
 	ctx, end := context.WithCancel(context.Background())
 	server.BaseContext = func(net.Listener) context.Context { return ctx }

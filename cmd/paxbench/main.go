@@ -66,7 +66,7 @@ func (a *app) warnf(format string, args ...any) {
 
 // packageNames matches the package prefixes in error messages, such as "wal: ". They help a programmer but mean nothing
 // to a user of the command, so they are removed.
-var packageNames = regexp.MustCompile(`(^|: )(?:(?:bench|certs|client|engine|snapshot|transport|wal): )+`)
+var packageNames = regexp.MustCompile(`(^|: )(?:(?:bench|certs|client|engine|kv|snapshot|transport|wal): )+`)
 
 // execute runs one command line and returns its exit code.
 func execute(a *app, args []string) int {
@@ -107,7 +107,7 @@ write was lost or executed twice, and reports throughput and latency.
 Start with 'paxbench run'. It needs no arguments and takes less than a minute.
 
 Exit codes: 0 ok, 1 runtime error, 2 usage error, 3 SLO missed, 4 regression, 5 safety violated, 6 invalid
-measurement, 7 something needs attention, 8 the cluster accepts no writes, 130 interrupted.`,
+measurement, 7 something needs attention, 8 the cluster accepts no writes, 9 no such key or value, 130 interrupted.`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Args:          noSuchCommand,
@@ -115,7 +115,7 @@ measurement, 7 something needs attention, 8 the cluster accepts no writes, 130 i
 		PersistentPreRun: func(cmd *cobra.Command, _ []string) {
 			a.cmd = cmd
 			known := []string{"config", "max-input-mib"} // the second is bounded.LimitVariable
-			for _, sub := range cmd.Root().Commands() {
+			for _, sub := range commands(cmd.Root()) {
 				known = append(known, settingNames(sub.Flags())...)
 			}
 			for _, warning := range unknownEnv(a.environ, known) {
@@ -139,8 +139,8 @@ measurement, 7 something needs attention, 8 the cluster accepts no writes, 130 i
 	}
 	group("Measure:", newRun(a), newLoad(a), newCompare(a), newReplay(a), newSweep(a), newSearch(a), newFailover(a),
 		newMetastability(a), newScenario(a), newGroups(a), newProbe(a), newReport(a), newTrend(a), newVerify(a))
-	group("Operate a cluster:", newServe(a), newStatus(a), newMembers(a), newTransfer(a), newSubscribe(a), newCert(a),
-		newBackup(a), newRestore(a), newRefound(a), newWAL(a))
+	group("Operate a cluster:", newServe(a), newKV(a), newStatus(a), newMembers(a), newTransfer(a), newSubscribe(a),
+		newCert(a), newBackup(a), newRestore(a), newRefound(a), newWAL(a))
 	root.AddCommand(newSim(a), newVersion(a), newFaultHelp(), newSettingsHelp())
 	addCompletionCommand(root)
 	// hidden commands

@@ -16,6 +16,7 @@ import (
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/engine/kv/diskkv"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/newdir"
 	"github.com/paxbench/paxbench/wire"
@@ -83,6 +84,7 @@ func (a *app) refound(ctx context.Context, c *refoundConfig) error {
 	if err := newdir.CheckEmpty(c.Dir); err != nil {
 		return fmt.Errorf("--to: %w", err)
 	}
+	c.NewStore = func(wire.GroupID) engine.DiskStateMachine { return diskkv.New() }
 	p, err := engine.PlanRefounding(c.RefoundConfig)
 	if err != nil {
 		return explainDir(err)
@@ -119,6 +121,9 @@ func (a *app) printServe(p *engine.Refounding, dir, peers, more string) {
 	}
 	if p.StateMachineName == "null" {
 		more += " --sm null"
+	}
+	if p.OnDisk {
+		more += " --store disk"
 	}
 	if p.Fixed > 1 {
 		more += fmt.Sprintf(" --groups %d", p.Fixed)

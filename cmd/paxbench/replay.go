@@ -87,6 +87,10 @@ func replayArgs(r *result.Result) (args, left []string, err error) {
 		return nil, nil, fmt.Errorf("the recorded run used an existing cluster; start a similar one and use: paxbench "+
 			"load --targets ... --cluster-id ... --seed %d", r.Seed)
 	}
+	if program := r.Config.Extra["program"]; program != "" {
+		return nil, nil, fmt.Errorf("the recorded run used the program %q, which replay does not start; use: paxbench "+
+			"run --node-binary ... --seed %d", program, r.Seed)
+	}
 	flags, _, _ := parseSettings([]string{"--seed=" + strconv.FormatUint(r.Seed, 10)})
 	for _, f := range result.Fields(&r.Config) {
 		setting := strings.TrimPrefix(f.Name, "extra.")

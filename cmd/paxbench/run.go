@@ -89,6 +89,8 @@ func settingFlags(fs *pflag.FlagSet, c *bench.Config) {
 		"GOMAXPROCS of each node; 0 means the GOMAXPROCS environment variable, or else all cores. When nodes "+
 			"share cores, 1 saves CPU time but costs some peak throughput")
 	engineFlags(fs, &c.Engine)
+	fs.StringVar(&c.NodeBinary, "node-binary", "",
+		"run the nodes with this program, which has its own state machine (see package bench/custom); implies --sm null")
 	loadFlags(fs, &c.Load)
 	fillFlag(fs, c)
 	generatorsFlag(fs, c)
@@ -126,6 +128,9 @@ func historyFlag(fs *pflag.FlagSet, c *bench.Config) {
 
 // deriveSettings updates the settings that depend on other settings.
 func deriveSettings(fs *pflag.FlagSet, c *bench.Config) {
+	if c.NodeBinary != "" && !fs.Changed("sm") {
+		c.Engine.StateMachine = "null"
+	}
 	c.Load.SM, _ = load.ParseSM(c.Engine.StateMachine) // cannot fail: --sm only accepts what ParseSM accepts
 	if c.Load.Ops > 0 && !fs.Changed("duration") {
 		c.Load.Duration = 0 // the default duration must not end the run before --ops is reached

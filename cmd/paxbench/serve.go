@@ -44,6 +44,7 @@ type serveConfig struct {
 	ready      string
 	logFormat  string
 	http       string
+	kvHTTP     string
 	pprof      string
 	withParent bool
 	withDisk   bool
@@ -148,6 +149,9 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
 	fs.StringVar(&c.http, "http", "",
 		"address for /metrics, /healthz and /readyz; as in 0.0.0.0:7002. Metrics are in Prometheus format, and "+
 			"there is no authentication")
+	fs.StringVar(&c.kvHTTP, "kv-http", "",
+		"address for the key-value store's HTTP API; as in 127.0.0.1:8001. With --tls it uses HTTPS and requires "+
+			"client certificates, and without it anyone who can reach the address can read and write")
 	fs.StringVar(&c.pprof, "pprof", "", "address for pprof profiles over HTTP; keep it on loopback")
 	fs.BoolVar(&c.withParent, "with-parent", false, "exit when standard input is closed")
 	fs.MarkHidden("with-parent")
@@ -187,15 +191,24 @@ func (c *serveConfig) check() error {
 	switch {
 	case c.plainToo && c.tls == "":
 		return usagef("--plain-too requires --tls: without it, all connections are unencrypted")
+	case c.kvHTTP != "" && c.settings.StateMachine != "kv":
+		return usagef("--kv-http needs --sm kv")
+	case c.kvHTTP != "" && slices.Contains(c.settings.AuxiliaryNodes(), wire.NodeID(c.node)):
+		return usagef("--kv-http: node %d is auxiliary and stores no keys; use the flag on the other nodes", c.node)
 	case c.withDisk && !c.withParent:
 		return usagef("--with-disk-control requires --with-parent")
 	case c.dir == "":
 		return usagef("serve needs --data-dir: a directory that only this node uses")
 	}
+	if err := c.settings.CheckStore(); err != nil {
+		return usagef("%v", err)
+	}
 	if c.listen == "" {
 		c.listen, c.listenByPeers = c.peers[wire.NodeID(c.node)], true
 	}
-	for _, f := range []struct{ flag, addr string }{{"--listen", c.listen}, {"--http", c.http}, {"--pprof", c.pprof}} {
+	for _, f := range []struct{ flag, addr string }{
+		{"--listen", c.listen}, {"--http", c.http}, {"--kv-http", c.kvHTTP}, {"--pprof", c.pprof},
+	} {
 		if err := cluster.CheckAddr(f.addr); f.addr != "" && err != nil {
 			return usagef("%s: %v", f.flag, err)
 		}
@@ -274,6 +287,14 @@ func serve(a *app, c *serveConfig) error {
 	if m != nil {
 		m.attach(c, node)
 		ready.HTTP = m.addr
+	}
+	if c.kvHTTP != "" {
+		stop, addr, err := c.serveKV(node, logger)
+		if err != nil {
+			return errors.Join(err, node.Close())
+		}
+		defer stop()
+		ready.KVHTTP = addr
 	}
 	if c.pprof != "" {
 		stop, addr, err := servePprof(c.pprof)
@@ -389,6 +410,10 @@ func explainOpen(err error, c *serveConfig) error {
 		hint = standingFileRemedy(situation())
 	case errors.Is(err, syscall.ENOTDIR):
 		hint = "check --data-dir: the path or one of its parents is a file"
+	case errors.As(err, &missing) && missing.Store != "" && c.settings.Store == "":
+		hint = "to move this node's state into memory instead, " + lostDataRemedy(situation())
+	case errors.As(err, &missing) && missing.Store != "":
+		hint = "put back the store that belongs to this directory, or " + lostDataRemedy(situation())
 	case errors.As(err, &missing):
 		hint = "restore the snapshot, or " + lostDataRemedy(situation())
 	default:

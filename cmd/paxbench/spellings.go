@@ -25,7 +25,7 @@ var shareFlags = []string{"reads", "value-ratio", "usual", "overload"}
 // pathFlags maps the name of each string flag that holds a path to the kind of path: "file" or "dir".
 var pathFlags = map[string]string{
 	"config": "file", "output": "file", "history": "file", "tls": "file", "binary-a": "file", "binary-b": "file",
-	"readme": "file", "family": "file",
+	"node-binary": "file", "readme": "file", "family": "file",
 	"data-dir": "dir", "dir": "dir", "profile": "dir", "from": "dir", "to": "dir", "record": "dir",
 }
 

@@ -218,6 +218,10 @@ func (a *app) verify(dir string) error {
 		}
 		a.printRecovery(dir, report)
 	}
+	if stores, _ := filepath.Glob(filepath.Join(dataDir(dir), "state", "*")); len(stores) > 0 {
+		a.warnf("the store in %s and its checkpoints are not checked; the node checks them when it reads them",
+			filepath.Dir(stores[0]))
+	}
 	var corrupt *wal.CorruptError
 	if errors.As(err, &corrupt) {
 		err = fmt.Errorf("%w\n  %s", err, corruptLogRemedy(situationIn(dir), dir))

@@ -42,6 +42,10 @@ func (c *Cluster) Check() {
 	}
 	c.Restart(last)
 	c.compare()
+	if c.emptyStores(last) {
+		c.Restart(last)
+		c.compare()
+	}
 }
 
 // compare waits until every replica is up to date, and then records its hash and its answers to the latest queries.
@@ -78,5 +82,8 @@ func (c *Cluster) watch(r replica, sm engine.StateMachine) engine.StateMachine {
 		c.logs[r.group] = &observed{t: c.t, group: r.group, outputs: map[input]output{}}
 	}
 	c.machines[r] = &machine{node: r.node, sm: sm, log: c.logs[r.group]}
+	if disk, ok := sm.(engine.DiskStateMachine); ok {
+		return diskMachine{c.machines[r], disk}
+	}
 	return c.machines[r]
 }

@@ -14,6 +14,8 @@
 //   - behaves differently after it was restored from its own snapshot; or
 //   - keeps the bytes of a command after Apply returns.
 //
+// For an [engine.DiskStateMachine], a restart also shows whether it makes writes durable before Commit.
+//
 // The checks see only what the test's commands and queries reveal, so read back what you write.
 package enginetest
 

@@ -23,6 +23,7 @@ type machine struct {
 	sm       engine.StateMachine
 	at       position // zero until the first command after a start or a restore
 	restored bool
+	dir      string // the store's directory, if sm is an engine.DiskStateMachine
 	replies  engine.Replies
 	lent     []lentBuffer
 }
@@ -43,6 +44,10 @@ func (m *machine) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
 	m.lent = append(m.lent, lentBuffer{weak.Make(&lent[0]), len(lent)})
 	m.replies.Reset(b)
 	m.sm.Apply(s, wire.Run(lent, b.BlockCount(), b.Commands()), &m.replies)
+	if err := m.replies.Err(); err != nil {
+		out.Fail(err)
+		return
+	}
 	var results []byte
 	for i := range b.BlockCount() {
 		block, _ := m.replies.Block(i)
@@ -169,8 +174,16 @@ func (c *byteCounts) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// countBytes returns the byteCounts of a snapshot.
+// countBytes returns the byteCounts of a snapshot. A state machine on disk cannot take one between two commits, so its
+// answers to the latest queries are counted instead.
 func (m *machine) countBytes() (c byteCounts, err error) {
+	if _, ok := m.sm.(engine.DiskStateMachine); ok {
+		for _, req := range m.log.queries.all() {
+			answer, _ := m.sm.Query(nil, []byte(req))
+			_, _ = c.Write(answer)
+		}
+		return c, nil
+	}
 	s, err := m.sm.Snapshot()
 	if err != nil {
 		return c, err

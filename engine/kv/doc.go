@@ -1,5 +1,6 @@
 // Package kv provides two state machines. KV is a key-value store. Null executes nothing and only counts commands, so
-// it measures the cost of replication alone.
+// it measures the cost of replication alone. Package diskkv keeps the same store on disk, and package kvclient is a
+// typed client for it.
 //
 // Both are designed to be audited:
 //
@@ -46,10 +47,12 @@
 //	query   request                                           answer
 //	get     op u8 | key                                       status u8 | uvarint version | uvarint slot | value
 //	scan    op u8 | uvarint from | uvarint limit | values u8  see ScanPage
+//	range   op u8 | uvarint limit, length | prefix | from     see RangePage
 //	digest  op u8                                             hash u64 | uvarint slot, rows, commands
 //
 // A scan returns keys in the order of their creation. That order is the same on all replicas and never changes, so
-// consecutive pages contain every key exactly once, even while writes continue.
+// consecutive pages contain every key exactly once, even while writes continue. A range query returns keys in key
+// order.
 //
 // # Memory
 //

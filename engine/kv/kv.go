@@ -21,9 +21,15 @@ type KV struct {
 	commands uint64    // number of commands applied since slot 1, including malformed ones
 	hash     chain
 
+	executor
 	result []byte // buffer for the current command's result
-	part   []byte // buffer for the result of one command within a multi
-	left   int    // bytes still available for the current block's results
+	order  order
+}
+
+// executor holds the part of executing commands that the in-memory and the on-disk store share.
+type executor struct {
+	part []byte // buffer for the result of one command within a multi
+	left int    // bytes still available for the current block's results
 }
 
 var (
@@ -93,7 +99,7 @@ func (m *KV) apply(dst []byte, s wire.Slot, cmd []byte, hash uint32, e *entry) [
 	}
 	switch c.Op {
 	case OpMulti:
-		return m.multi(dst, s, c.Multi)
+		return m.multi(m, dst, s, c.Multi)
 	case OpPut:
 		return m.put(dst, s, e, c.Key, hash, c.Value)
 	case OpGet:
@@ -105,6 +111,13 @@ func (m *KV) apply(dst []byte, s wire.Slot, cmd []byte, hash uint32, e *entry) [
 	default:
 		return m.incr(dst, s, &c, hash, e)
 	}
+}
+
+// applyOne implements store.
+func (m *KV) applyOne(dst []byte, s wire.Slot, cmd []byte) []byte {
+	key := keyOf(cmd)
+	hash := m.index.hash(key)
+	return m.apply(dst, s, cmd, hash, m.index.find(&m.records, key, hash))
 }
 
 // put sets the value of key. e is the key's index entry, or nil if the key is new.
@@ -158,7 +171,7 @@ func (m *KV) get(dst []byte, e *entry) []byte {
 
 // returning appends a result that includes the record's value. If the block's reply has no space for the value, it
 // appends StatusTooLarge instead.
-func (m *KV) returning(dst []byte, status Status, r record) []byte {
+func (m *executor) returning(dst []byte, status Status, r record) []byte {
 	if len(r.value()) > m.left {
 		return appendResult(dst, StatusTooLarge, r.version())
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"iter"
 
 	"github.com/paxbench/paxbench/wire"
 )
@@ -166,15 +167,21 @@ func checkMulti(p []byte) bool {
 // multiResultMax is the maximum size of the result of one command in a multi, excluding its value.
 const multiResultMax = 32
 
+// store is what a multi needs from the in-memory or the on-disk store.
+type store interface {
+	lookup(key []byte) record                            // returns the record of key for reading, or neverWritten
+	applyOne(dst []byte, s wire.Slot, cmd []byte) []byte // executes a command and appends its result to dst
+}
+
 // multi executes a well-formed multi; p holds the bytes after the op. It executes nothing if the block's reply has no
 // space for the results.
-func (m *KV) multi(dst []byte, s wire.Slot, p []byte) []byte {
+func (m *executor) multi(on store, dst []byte, s wire.Slot, p []byte) []byte {
 	n, p, _ := cutCount(p)
 	held := true
 	for range n {
 		var g Guard
 		g, p, _ = cutGuard(p)
-		held = held && m.holds(g)
+		held = held && g.holds(on.lookup(g.Key))
 	}
 	list, p, _ := cutList(p)
 	status := StatusOK
@@ -192,17 +199,14 @@ func (m *KV) multi(dst []byte, s wire.Slot, p []byte) []byte {
 	for range list.n {
 		var c []byte
 		c, rest, _ = cutBytes(rest)
-		key := keyOf(c)
-		hash := m.index.hash(key)
-		m.part = m.apply(m.part[:0], s, c, hash, m.index.find(&m.records, key, hash))
+		m.part = on.applyOne(m.part[:0], s, c)
 		dst = wire.AppendCommand(dst, m.part)
 	}
 	return dst
 }
 
-// holds reports whether a guard is met.
-func (m *KV) holds(g Guard) bool {
-	r := m.lookup(g.Key)
+// holds reports whether r, the record of the guard's key, meets the guard.
+func (g Guard) holds(r record) bool {
 	switch g.Kind {
 	case GuardPresent:
 		return r.present()
@@ -212,5 +216,30 @@ func (m *KV) holds(g Guard) bool {
 		return r.present() && bytes.Equal(r.value(), g.Value)
 	default:
 		return r.version() == g.Version
+	}
+}
+
+// WrittenKeys yields the keys that an encoded command may change. A multi's keys may be yielded more than once.
+func WrittenKeys(cmd []byte) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		c, ok := DecodeCommand(cmd)
+		if !ok || c.Op == OpGet {
+			return
+		}
+		if c.Op != OpMulti {
+			yield(c.Key)
+			return
+		}
+		n, p, _ := cutCount(c.Multi)
+		for range n {
+			_, p, _ = cutGuard(p)
+		}
+		for range 2 {
+			for n, p, _ = cutCount(p); n > 0; n-- {
+				if cmd, p, _ = cutBytes(p); Op(cmd[0]) != OpGet && !yield(keyOf(cmd)) {
+					return
+				}
+			}
+		}
 	}
 }

@@ -13,6 +13,7 @@ const (
 	queryGet = 1 + iota
 	queryScan
 	queryDigest
+	queryRange
 )
 
 // ErrQuery is returned for a malformed or unsupported query.
@@ -173,7 +174,13 @@ func (m *KV) Query(dst, req []byte) ([]byte, error) {
 	}
 	switch req[0] {
 	case queryGet:
-		return m.queryGet(dst, req[1:]), nil
+		return appendGetAnswer(dst, m.lookup(req[1:])), nil
+	case queryRange:
+		q, err := parseRange(req[1:])
+		if err != nil {
+			return dst, err
+		}
+		return m.queryRange(dst, q), nil
 	case queryScan:
 		from, limit, values, err := parseScan(req[1:], m.records.len())
 		if err != nil {
@@ -188,8 +195,7 @@ func (m *KV) Query(dst, req []byte) ([]byte, error) {
 	return dst, ErrQuery
 }
 
-func (m *KV) queryGet(dst, key []byte) []byte {
-	r := m.lookup(key)
+func appendGetAnswer(dst []byte, r record) []byte {
 	status := StatusNotFound
 	if r.present() {
 		status = StatusOK

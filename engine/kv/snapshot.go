@@ -144,7 +144,7 @@ func (m *KV) Restore(src io.Reader) error {
 	if err != nil {
 		return err
 	}
-	next, row := New(), new(rowBuffers)
+	next, row := New(), new(snapRow)
 	for i := range head.rows {
 		if err := next.restoreRow(in, head.slot, row); err != nil {
 			return fmt.Errorf("kv: snapshot's row %d of %d: %w", i, head.rows, err)
@@ -158,19 +158,32 @@ func (m *KV) Restore(src io.Reader) error {
 	return nil
 }
 
-// rowBuffers holds the buffers that restoreRow reuses for every row.
-type rowBuffers struct{ key, value []byte }
-
-// restoreRow reads one row. It checks the lengths against the key and command limits first, so a corrupt length cannot
-// cause a huge allocation.
-func (m *KV) restoreRow(in *bufio.Reader, last wire.Slot, row *rowBuffers) error {
-	key, err := readBytes(in, &row.key, KeyBytesMax)
-	if err != nil {
+// restoreRow reads one row into row, and adds it to the state.
+func (m *KV) restoreRow(in *bufio.Reader, last wire.Slot, row *snapRow) error {
+	if err := row.read(in, last); err != nil {
 		return err
 	}
-	hash := m.index.hash(key)
-	if m.index.find(&m.records, key, hash) != nil || uint64(m.records.len()) >= rowsMax {
-		return fmt.Errorf("%w: key %q twice", ErrMalformed, key)
+	hash := m.index.hash(row.key)
+	if m.index.find(&m.records, row.key, hash) != nil || uint64(m.records.len()) >= rowsMax {
+		return fmt.Errorf("%w: key %q twice", ErrMalformed, row.key)
+	}
+	m.add(row.key, hash, len(row.value)).set(row.version, row.slot, row.present, row.value)
+	return nil
+}
+
+// snapRow is a decoded KV row of a snapshot.
+type snapRow struct {
+	key, value []byte
+	present    bool
+	version    uint64
+	slot       wire.Slot
+}
+
+// read reads the next row of a snapshot whose last slot is last, reusing r's buffers. It checks the lengths against the
+// key and command limits first, so a corrupt length cannot cause a huge allocation.
+func (r *snapRow) read(in *bufio.Reader, last wire.Slot) error {
+	if _, err := readBytes(in, &r.key, KeyBytesMax); err != nil {
+		return err
 	}
 	present, err := in.ReadByte()
 	if err != nil {
@@ -181,14 +194,13 @@ func (m *KV) restoreRow(in *bufio.Reader, last wire.Slot, row *rowBuffers) error
 	if err := errors.Join(verr, serr); err != nil {
 		return noEOF(err)
 	}
-	value, err := readBytes(in, &row.value, wire.CommandBytesMax)
-	if err != nil {
+	if _, err := readBytes(in, &r.value, wire.CommandBytesMax); err != nil {
 		return err
 	}
-	if present > 1 || present == 0 && len(value) != 0 || version == 0 || wire.Slot(slot) > last {
-		return fmt.Errorf("%w: key %q", ErrMalformed, key)
+	if present > 1 || present == 0 && len(r.value) != 0 || version == 0 || wire.Slot(slot) > last {
+		return fmt.Errorf("%w: key %q", ErrMalformed, r.key)
 	}
-	m.add(key, hash, len(value)).set(version, wire.Slot(slot), present == 1, value)
+	r.present, r.version, r.slot = present == 1, version, wire.Slot(slot)
 	return nil
 }
 

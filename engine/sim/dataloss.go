@@ -40,24 +40,34 @@ func (p *proc) markDataLoss() {
 	p.acceptTorn = false
 }
 
-// wipeDir deletes a node's log, and sometimes its snapshots too (docs/faults.md F20, F32). The node then refuses to
-// start, and the operator makes it rejoin.
+// wipeDir deletes a node's log, and sometimes its snapshots too, or only its stores (docs/faults.md F20, F32). The node
+// then refuses to start, and the operator makes it rejoin.
 func (n *nemesis) wipeDir(p *proc) {
 	if n.cannotLoseData(p) {
 		return
 	}
 	p.crash(n.w.chance(2))
 	p.restartLater()
-	p.empty(n.w.chance(2))
+	if p.onDisk() && n.w.chance(2) {
+		p.wipeStores()
+		n.w.counts["stores wiped"]++
+	} else {
+		p.empty(n.w.chance(2))
+	}
 	p.markDataLoss()
 	n.w.injected("directories emptied for good")
 }
 
-// empty deletes the log of a stopped node. If its argument is true, it also deletes the snapshots.
+// empty deletes the log of a stopped node. If its argument is true, it also deletes the snapshots and the stores.
 func (p *proc) empty(everything bool) {
 	dirs := []string{p.disk.walDir()}
 	if everything {
 		dirs = append(dirs, p.disk.snapDir())
+		for _, o := range p.w.oracles {
+			if names, _ := p.disk.mem.List(p.disk.storeDir(o.g)); len(names) > 0 {
+				dirs = append(dirs, p.disk.storeDir(o.g))
+			}
+		}
 	}
 	for _, dir := range dirs {
 		for _, name := range p.w.list(p, dir) {

@@ -71,6 +71,8 @@
 //
 // # Where each fault is tested
 //
+// In a fifth of the schedules, most nodes run a state machine that stores its own state on the simulated disk (store.go).
+//
 // The fault numbers come from docs/faults.md. In the list below, "sim" is this package. "wal" and "snapshot" are the
 // tests in those packages that enumerate failure points. "transport" means the tests in engine/transport, and
 // "processes" means the tests in cmd/paxbench and bench that use real processes and files. Parentheses hold the name of

@@ -39,6 +39,7 @@ const (
 	evictedValues
 	snapshotTransfer
 	recoveringNode
+	diskStore
 )
 
 // features holds the heading and the meaning of each feature, in the order of the constants.
@@ -64,6 +65,7 @@ var features = [...]struct{ heading, meaning string }{
 	{"evicted", "values are evicted from memory"},
 	{"snap", "a snapshot is being sent"},
 	{"recover", "a node is recovering"},
+	{"store", "a state machine stores its own state"},
 }
 
 // fixedMembers is the set of features that rule out membership changes.
@@ -266,6 +268,7 @@ func (w *world) sampleFeatures() {
 		if p.d == nil {
 			continue
 		}
+		use(diskStore, p.onDisk())
 		use(recoveringNode, p.lossState.recovering != 0)
 		for g, r := range p.reps {
 			if r.d == nil {

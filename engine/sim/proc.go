@@ -99,11 +99,7 @@ func (p *proc) config(bootstrap bool) engine.Config {
 	return engine.Config{
 		Node: p.id, Cluster: clusterID, Members: members, Join: join, Dir: p.disk.dir(), Bootstrap: bootstrap,
 		NewStateMachine: func(g wire.GroupID) engine.StateMachine {
-			p.reps[g-1].state = kv.New()
-			if p.w.usesTime() {
-				return &clocked{KV: p.reps[g-1].state, r: p.reps[g-1]}
-			}
-			return p.reps[g-1].state
+			return p.newMachine(g)
 		},
 		Transport: p.port, FS: p.fs, SnapshotFS: snapFS{p.fs}, SegmentBytes: k.SegmentBytes,
 		Tick: k.Tick, HeartbeatTicks: k.HeartbeatTicks, ElectionTicks: k.ElectionTicks,
@@ -114,6 +110,27 @@ func (p *proc) config(bootstrap bool) engine.Config {
 		SnapshotBytes: k.SnapshotBytes, RetainBytes: k.RetainBytes, AcceptTornTail: p.acceptTorn && !p.rejoin,
 		Rejoin: p.rejoin,
 	}
+}
+
+// newMachine returns an empty state machine for group g.
+func (p *proc) newMachine(g wire.GroupID) engine.StateMachine {
+	r := p.reps[g-1]
+	r.state = kv.New()
+	var sm machine = r.state
+	if p.w.usesTime() {
+		sm = &clocked{KV: r.state, r: r}
+	}
+	if !p.onDisk() {
+		return sm
+	}
+	s := &store{machine: sm, fs: p.fs, g: g, lazy: p.id%2 == 0}
+	if c, ok := sm.(engine.Clocked); ok {
+		return struct {
+			*store
+			engine.Clocked
+		}{s, c}
+	}
+	return s
 }
 
 // start starts a process on the node. The process may crash during startup or refuse to start.
@@ -449,7 +466,9 @@ func (p *proc) event(g wire.GroupID, e paxos.Event) {
 
 // failed terminates a process whose node has reported a fatal error, as the real server does.
 func (p *proc) failed(err error) {
-	if !p.disk.injected {
+	if p.onDisk() && p.disk.held && errors.Is(err, errFiles) {
+		p.w.counts["nodes stopped by their store"]++
+	} else if !p.disk.injected {
 		p.w.fail("BUG", p.id, 0, "the node failed without a fault: %v", err)
 	}
 	p.w.note(p.id, 0, "failed", 0, 0, 0)
@@ -561,7 +580,7 @@ func (p *proc) checkRecovered() {
 	was := d.known
 	d.known = p.w.newDurable()
 	for i, o := range p.w.oracles {
-		d.known[i].snap = o.snapshotIn(image, d)
+		d.known[i].snap = max(o.snapshotIn(image, d), d.storeIn(image, o.g))
 	}
 	_, err := wal.InspectFS(image, d.walDir(), func(e *wal.Entry) error {
 		if r, ok := witness(e.Record.Frame.Bytes()); ok {

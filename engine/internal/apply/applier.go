@@ -107,6 +107,7 @@ type Applier struct {
 
 	sm       StateMachine
 	clocked  Clocked // sm, or nil if it does not need the time
+	store    *store  // nil unless sm is an open DiskStateMachine
 	sessions *session.Table
 	box      *batching.Mailbox[item]
 	items    []item
@@ -119,7 +120,7 @@ type Applier struct {
 	members paxos.Memberships // the value as of the last applied slot
 
 	uuid  UUID        // the value as of the last applied slot
-	dead  bool        // a restore failed, so the state must not be used
+	dead  bool        // the state machine failed, so the state must not be used
 	epoch wire.Ballot // leader's ballot, reported in the replies for the slot being executed
 
 	run     applyRun
@@ -308,7 +309,9 @@ func (a *Applier) handle(it *item) {
 		it.done <- err
 	case itemSnapshot:
 		a.shared.snapAsked.Store(false)
-		if it.vacate && a.snapshots.Vacate(a.applied) || it.asked || a.snapshots.Due(a.applied) {
+		if a.store != nil {
+			a.maintainStore(it)
+		} else if it.vacate && a.snapshots.Vacate(a.applied) || it.asked || a.snapshots.Due(a.applied) {
 			a.snapshot()
 		}
 	case itemStatus:
@@ -340,6 +343,13 @@ func (a *Applier) slot(it *item) {
 		waiters, a.epoch = it.inflight.Waiters, it.inflight.Ballot
 	}
 	a.execute(c.Slot, c.Value, waiters)
+	if a.dead { // execute has answered the waiting clients
+		c.Frame.Release()
+		if it.inflight != nil {
+			request.PutInflight(it.inflight)
+		}
+		return
+	}
 	if c.Value.IsMembers() || len(a.members) > 1 {
 		a.members = a.members.After(c.Slot, c.Value, a.c.Alpha)
 	}
@@ -357,6 +367,8 @@ func (a *Applier) slot(it *item) {
 	}
 	if a.snapshots.Applied(c.Slot, size) {
 		a.snapshot()
+	} else if a.store != nil {
+		a.commitIfDue(false)
 	}
 }
 
@@ -415,9 +427,14 @@ func (a *Applier) execute(slot wire.Slot, batch wire.Batch, waiters []request.Co
 // the next Apply call. A duplicate or rejected block is answered without being executed.
 func (a *Applier) block(i int, blk wire.Block, at int) {
 	id := blk.Session()
-	switch {
-	case blk.Count() == 0:
+	if blk.Count() == 0 {
 		a.flush()
+	}
+	switch {
+	case a.dead:
+		a.abandon(i)
+		return
+	case blk.Count() == 0:
 		a.openOrClose(i, blk)
 		return
 	case id == 0:
@@ -431,7 +448,10 @@ func (a *Applier) block(i int, blk wire.Block, at int) {
 	}
 	// One Apply call takes only adjacent blocks. This block is skipped, so execute the blocks queued before it now.
 	if len(a.run.blocks) > 0 {
-		a.flush()
+		if a.flush(); a.dead {
+			a.abandon(i)
+			return
+		}
 		// Check the block again, because it may be a retry of one of the blocks that were just executed.
 		v, kept, refused = a.sessions.Admit(blk, a.run.slot, i)
 	}
@@ -499,6 +519,14 @@ func (a *Applier) flush() {
 	if plant.Is(plant.ThrottledApply) {
 		time.Sleep(time.Duration(r.commands) * 25 * time.Microsecond)
 	}
+	if err := a.replies.Err(); err != nil {
+		a.stopOn(fmt.Errorf("engine: the state machine failed to apply slot %d: %w", r.slot, err))
+		for j := range r.blocks {
+			a.abandon(r.index + j)
+		}
+		r.blocks, r.commands = r.blocks[:0], 0
+		return
+	}
 	a.replies.finish(r.slot)
 	bytes := 0
 	for j, rb := range r.blocks {
@@ -517,6 +545,13 @@ func (a *Applier) flush() {
 	a.sessions.Commands += uint64(r.commands)
 	a.Count.Commands.Add(uint64(r.commands))
 	r.blocks, r.commands = r.blocks[:0], 0
+}
+
+// abandon answers block i after the state machine has failed. The other replicas still execute the block.
+func (a *Applier) abandon(i int) {
+	if a.run.waiters != nil {
+		a.requests.Refuse(a.run.waiters[i], wire.StatusUnknown)
+	}
 }
 
 // reply resets a.result to an empty reply for blk and returns the reply.

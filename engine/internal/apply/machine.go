@@ -16,6 +16,15 @@ type StateMachine interface {
 	Restore(src io.Reader) error
 }
 
+// DiskStateMachine is a StateMachine that stores its own state. Here and in package engine it is an alias, which makes
+// the two types identical.
+type DiskStateMachine = interface {
+	StateMachine
+	Open(dir string) (mark string, err error)
+	Commit(mark string) (durable string, err error)
+	Close() error
+}
+
 // Snapshot is a point-in-time view of a state machine. WriteTo runs concurrently with Apply. Release is called exactly
 // once when the view is no longer needed, even if WriteTo failed.
 type Snapshot interface {

@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"math"
@@ -32,6 +33,8 @@ type Replies struct {
 	limit   int          // if buf would grow beyond this length, Append must call o.reserve first
 	evicted int          // o.keeper.keep has been called for the blocks before this index
 
+	err error // see Fail
+
 	idle int // consecutive Apply calls that used only a small part of buf
 }
 
@@ -58,6 +61,7 @@ type resultKeeper interface {
 // testing a state machine.
 func (o *Replies) Reset(b wire.Batch) {
 	o.shrink()
+	o.err = nil
 	o.buf, o.blocks, o.next, o.left, o.evicted = o.buf[:0], o.blocks[:0], 0, 0, 0
 	for it := b.Blocks(); ; {
 		blk, ok := it.Next()
@@ -103,6 +107,13 @@ func (o *Replies) Append(result []byte) {
 	}
 	o.buf = append(o.buf, result...)
 }
+
+// Fail stops the node because the state machine cannot execute the commands, for example after an error of its disk.
+// Apply should then return. Its results are discarded, and the clients get theirs from another node.
+func (o *Replies) Fail(err error) { o.err = cmp.Or(o.err, err) }
+
+// Err returns the first error that was passed to Fail since Reset.
+func (o *Replies) Err() error { return o.err }
 
 // uvarintLen returns the length in bytes of n encoded as a uvarint.
 func uvarintLen(n int) int { return (bits.Len(uint(n)|1) + 6) / 7 }

@@ -92,11 +92,16 @@ type frozen struct {
 	writing  *atomic.Int32 // see Config.Snapshotting
 }
 
-func (f *frozen) Encode(w io.Writer) error {
+// encodeHead writes the sections that precede the state machine's data.
+func (f *frozen) encodeHead(w io.Writer) error {
 	if _, err := w.Write(f.members); err != nil {
 		return err
 	}
-	if err := f.sessions.Encode(w); err != nil {
+	return f.sessions.Encode(w)
+}
+
+func (f *frozen) Encode(w io.Writer) error {
+	if err := f.encodeHead(w); err != nil {
 		return err
 	}
 	_, err := f.state.WriteTo(w)
@@ -114,6 +119,32 @@ func (a *Applier) restore(f *snapshot.File) error {
 	if f.Meta.Slot <= a.applied && !plant.Is(plant.StaleSnapshotInstalled) {
 		return nil // this replica has already applied the snapshot's slot
 	}
+	err := a.decode(f, func(src io.Reader) error {
+		a.enter(callRestore)
+		defer a.enter(callNone)
+		if a.store != nil {
+			return a.restoreStore(f.Meta.Slot, src)
+		}
+		return a.sm.Restore(src)
+	})
+	if err == nil && a.store != nil {
+		err = a.commit(true)
+	}
+	if err != nil {
+		return err
+	}
+	// Keep the stores in this order: restored, installed, then applied (in a.published). The event loop loads them in
+	// the reverse order.
+	a.shared.restored.Store(&Restored{a.applied, a.members})
+	a.shared.installed.Store(uint64(a.applied))
+	a.published()
+	a.host.Progressed()
+	a.answerWaiting()
+	return nil
+}
+
+// decode loads a snapshot or a checkpoint, and passes the state machine's part of it to state.
+func (a *Applier) decode(f *snapshot.File, state func(io.Reader) error) error {
 	body, err := a.snapshots.Open(f)
 	if err != nil {
 		return err
@@ -134,10 +165,7 @@ func (a *Applier) restore(f *snapshot.File) error {
 	}
 	a.sessions.Release()
 	a.sessions = sessions
-	a.enter(callRestore)
-	err = a.sm.Restore(src)
-	a.enter(callNone)
-	if err != nil {
+	if err := state(src); err != nil {
 		return fmt.Errorf("engine: the state machine failed to restore %s: %w", f.Path, err)
 	}
 	// Read the rest of the file, in case the state machine did not. The checksum is verified only at the end of the
@@ -151,13 +179,6 @@ func (a *Applier) restore(f *snapshot.File) error {
 		a.applyUUID(uuid, false)
 	}
 	a.snapshots.Restored(a.applied, f.Size)
-	// Keep the stores in this order: restored, installed, then applied (in a.published). The event loop loads them in
-	// the reverse order.
-	a.shared.restored.Store(&Restored{a.applied, members})
-	a.shared.installed.Store(uint64(a.applied))
-	a.published()
-	a.host.Progressed()
-	a.answerWaiting()
 	return nil
 }
 

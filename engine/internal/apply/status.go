@@ -97,10 +97,11 @@ const (
 	callHash
 	callSnapshot
 	callRestore
+	callCommit
 )
 
 var callNames = [...]string{"a callback of a command, block or query", "StateMachine.Apply", "StateMachine.Query",
-	"Hasher.StateHash", "StateMachine.Snapshot", "StateMachine.Restore"}
+	"Hasher.StateHash", "StateMachine.Snapshot", "StateMachine.Restore", "DiskStateMachine.Commit"}
 
 // BusyWith returns the name of the application call that the applier is running.
 func (a *Applier) BusyWith() string { return callNames[a.calling.Load()] }
@@ -108,7 +109,7 @@ func (a *Applier) BusyWith() string { return callNames[a.calling.Load()] }
 // enter records which state machine method the applier is about to call. Pass callNone after the method returns.
 func (a *Applier) enter(c userCall) { a.calling.Store(uint32(c)) }
 
-// state returns the applier's state, or nil if a restore has failed.
+// state returns the applier's state, or nil if the state machine has failed.
 func (a *Applier) state() *State {
 	if a.dead {
 		return nil

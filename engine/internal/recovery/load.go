@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"log/slog"
 
+	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
@@ -18,7 +19,7 @@ type Host interface {
 	// Paxos returns the configuration of a group's core.
 	Paxos(g wire.GroupID) paxos.Config
 	// NewGroup creates the group with the configuration c, with an empty state machine.
-	NewGroup(c *paxos.Config) (Snapshots, Applier)
+	NewGroup(c *paxos.Config) (Snapshots, Applier, error)
 	// RecoveryReason returns why the node's identity shows that it may have lost votes, or "".
 	RecoveryReason() string
 	// Reconnect repeats the handshakes with all members. It is called only after the node has started.
@@ -34,6 +35,9 @@ type Snapshots interface {
 // Applier is the part of apply.Applier that a Loader uses.
 type Applier interface {
 	Load(f *snapshot.File) (paxos.Memberships, error)
+	Machine() apply.StateMachine
+	UseStore(node wire.NodeID, syncDir func() error) error
+	LoadCheckpoint(f *snapshot.File, mark string) (paxos.Memberships, error)
 }
 
 // Loader opens a node's data directory. Fill in the inputs, call OpenLog, open the node's identity, and call Load.
@@ -42,6 +46,7 @@ type Loader struct {
 	// chosen, and may change Quorums.
 	Settings
 	Bootstrap, Rejoin, Unattended, AcceptTornTail bool
+	NewStateMachine                               func(wire.GroupID) apply.StateMachine
 
 	Tuning    wal.Config // the log's configuration; the Loader fills in its location and identity
 	Handshake bool       // the transport performs the identity handshake
@@ -64,9 +69,13 @@ type MissingError struct {
 	Trimmed  wire.Slot // the log begins after this slot
 	Snapshot wire.Slot // slot of the newest valid snapshot, or 0 if there is none
 	Err      error     // why newer snapshots were rejected, or nil if there are none
+	Store    string    // if set, the problem is the store in this directory, and Err describes it
 }
 
 func (e *MissingError) Error() string {
+	if e.Store != "" {
+		return fmt.Sprintf("engine: group %d: cannot use the store in %s: %v", e.Group, e.Store, e.Err)
+	}
 	s := fmt.Sprintf("engine: group %d: the log was trimmed up to slot %d, the newest good snapshot holds slot %d: slots between are missing; bring the snapshot back",
 		e.Group, e.Trimmed, e.Snapshot)
 	if e.Err != nil {
@@ -80,11 +89,14 @@ func (e *MissingError) Unwrap() error { return e.Err }
 
 // loadedGroup holds the state read from disk for one group, from which its core is built.
 type loadedGroup struct {
-	state   *paxos.State
-	members memberScan
-	slot    wire.Slot // slot of the loaded snapshot
-	trimmed wire.Slot // the log was trimmed up to this slot
-	refused error     // why newer snapshots were rejected
+	state      *paxos.State
+	members    memberScan
+	configs    paxos.Memberships // as of slot
+	distrusted bool              // the store has a state that a snapshot must overwrite
+	onDisk     bool              // the state machine stores its own state
+	slot       wire.Slot         // slot of the loaded snapshot or checkpoint
+	trimmed    wire.Slot         // the log was trimmed up to this slot
+	refused    error             // why newer snapshots were rejected
 }
 
 // Load creates the groups, restores each one's newest valid snapshot, and replays the log. It returns the groups'
@@ -99,7 +111,7 @@ func (l *Loader) Load() (states []*paxos.State, err error) {
 
 func (l *Loader) load() error {
 	for i := range l.Groups {
-		if err := l.loadSnapshot(wire.GroupID(i + 1)); err != nil {
+		if err := l.loadGroup(wire.GroupID(i + 1)); err != nil {
 			return err
 		}
 	}
@@ -108,7 +120,7 @@ func (l *Loader) load() error {
 	}
 	for i := range l.groups {
 		if r := &l.groups[i]; r.trimmed > r.slot && !l.IsAuxiliary() { // auxiliary nodes trim without snapshots
-			return &MissingError{Group: wire.GroupID(i + 1), Trimmed: r.trimmed, Snapshot: r.slot, Err: r.refused}
+			return l.missing(wire.GroupID(i+1), r)
 		}
 	}
 	if l.log.Lost() && !l.IsAuxiliary() {
@@ -132,47 +144,67 @@ func (l *Loader) load() error {
 	return l.applyRecoveryMark()
 }
 
-// loadSnapshot creates a group and restores its newest valid snapshot, if there is one.
-func (l *Loader) loadSnapshot(id wire.GroupID) error {
+// loadGroup creates a group and loads its state from its store or its newest valid snapshot, if there is one.
+func (l *Loader) loadGroup(id wire.GroupID) error {
 	pc := l.Host.Paxos(id).WithDefaults()
-	snapshots, applier := l.Host.NewGroup(&pc)
-	var r loadedGroup
-	members := pc.Founding()
+	snapshots, applier, err := l.Host.NewGroup(&pc)
+	if err != nil {
+		return err
+	}
+	r := loadedGroup{configs: pc.Founding()}
 	if l.IsAuxiliary() {
 		r.state = paxos.NewAuxiliaryState()
-		r.members.begin(members, 0)
+		r.members.begin(r.configs, 0)
 		l.groups = append(l.groups, r)
 		return nil
 	}
-	f, err := snapshots.Latest()
-	if newer := otherVersion(f, err); newer != nil {
-		return newer
+	restore := true
+	if sm, ok := applier.Machine().(apply.DiskStateMachine); ok {
+		restore, err = l.loadStore(id, sm, applier, &r)
 	}
-	var all *snapshot.AllRefusedError
-	switch {
-	case err == nil:
-		r.slot = f.Meta.Slot
-		r.refused = errors.Join(f.Refused...)
-		if members, err = applier.Load(f); err != nil {
-			return err
-		}
-	case errors.As(err, &all):
-		r.refused = err // not fatal if the log is complete; Loader.load checks whether it was trimmed
-	case !errors.Is(err, snapshot.ErrNone):
+	if restore && err == nil {
+		err = r.loadSnapshot(snapshots, applier)
+	}
+	if err != nil {
 		return err
 	}
 	if r.refused != nil {
 		l.Log.Warn("snapshots refused", "group", uint32(id), "slot", uint64(r.slot), "err", r.refused)
+	}
+	if id == 1 && r.slot == 0 && !r.onDisk && l.FS == nil {
+		l.checkEmpty(applier.Machine())
 	}
 	if err := snapshots.Recovered(r.slot, r.refused == nil); err != nil {
 		return err
 	}
 	r.state = paxos.NewState(r.slot)
 	if r.slot > 0 {
-		r.state.Members(members)
+		r.state.Members(r.configs)
 	}
-	r.members.begin(members, r.slot)
+	r.members.begin(r.configs, r.slot)
 	l.groups = append(l.groups, r)
+	return nil
+}
+
+// loadSnapshot restores the newest valid snapshot, unless the state is newer.
+func (r *loadedGroup) loadSnapshot(snapshots Snapshots, applier Applier) error {
+	f, err := snapshots.Latest()
+	if newer := otherVersion(f, err); newer != nil {
+		return newer
+	}
+	switch {
+	case err == nil:
+		r.slot, r.refused = max(r.slot, f.Meta.Slot), errors.Join(f.Refused...)
+		r.configs, err = applier.Load(f)
+		return err
+	case errors.As(err, new(*snapshot.AllRefusedError)):
+		r.refused = err // not fatal if the log is complete; Loader.load checks whether it was trimmed
+	case !errors.Is(err, snapshot.ErrNone):
+		return err
+	}
+	if r.distrusted { // the snapshot was intact a moment ago
+		return err
+	}
 	return nil
 }
 
@@ -231,6 +263,9 @@ func (l *Loader) situation() Situation {
 func (l *Loader) checkFresh() error {
 	if !l.Bootstrap {
 		return nil
+	}
+	if names, _ := l.DirFS().List(l.StoreDir(1)); len(names) > 0 || l.lastCommit(1) > 0 {
+		return fmt.Errorf("engine: %s has held a state machine's store: %w", l.Dir, wal.ErrHistory)
 	}
 	for id := range l.Groups {
 		_, err := snapshot.Latest(l.SnapshotFS, l.SnapDir(), l.Cluster, wire.GroupID(id+1))

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
@@ -19,11 +20,12 @@ type testHost struct {
 	s *Settings
 }
 
-func (h testHost) Paxos(g wire.GroupID) paxos.Config           { return h.s.Paxos(g) }
-func (h testHost) NewGroup(*paxos.Config) (Snapshots, Applier) { return h, h }
-func (testHost) RecoveryReason() string                        { return "" }
-func (testHost) Latest() (*snapshot.File, error)               { return nil, snapshot.ErrNone }
-func (testHost) Recovered(wire.Slot, bool) error               { return nil }
+func (h testHost) Paxos(g wire.GroupID) paxos.Config                  { return h.s.Paxos(g) }
+func (h testHost) NewGroup(*paxos.Config) (Snapshots, Applier, error) { return h, h, nil }
+func (testHost) Machine() apply.StateMachine                          { return nil }
+func (testHost) RecoveryReason() string                               { return "" }
+func (testHost) Latest() (*snapshot.File, error)                      { return nil, snapshot.ErrNone }
+func (testHost) Recovered(wire.Slot, bool) error                      { return nil }
 
 // start loads the directory of s with the options in l, and returns whether the node must recover its votes.
 func start(s Settings, l Loader) (recovering bool, err error) {

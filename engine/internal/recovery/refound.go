@@ -35,6 +35,9 @@ type RefoundConfig struct {
 	// paxos.ParseAuxiliary. If Members has the same IDs as the old cluster's initial members, both default to the
 	// values in the backup.
 	Quorums, Auxiliary string
+
+	// NewStore returns the state machine that reads a group's store. It is needed if the nodes ran a DiskStateMachine.
+	NewStore func(wire.GroupID) apply.DiskStateMachine
 }
 
 // ErrNoData is returned by PlanRefounding when the directories contain no data from which to create a cluster.
@@ -55,6 +58,7 @@ type Refounding struct {
 	Auxiliary []wire.NodeID // the new cluster's Config.Auxiliary
 
 	StateMachineName string // the old cluster's Config.StateMachineName, which is kept; empty if it is not recorded
+	OnDisk           bool   // the state was read from a DiskStateMachine
 
 	// Missing describes the acknowledged writes that may be in none of the directories. If it is empty, nothing is
 	// missing, provided that the directories are not outdated copies.
@@ -93,11 +97,12 @@ func PlanRefounding(c RefoundConfig) (p *Refounding, err error) {
 	}
 	for _, dir := range c.From {
 		s := newSource(dir)
+		s.newStore = c.NewStore
 		p.dirs = append(p.dirs, s)
 		if err := s.read(); err != nil {
 			return p, err
 		}
-		p.From = append(p.From, s.id.Node)
+		p.From, p.OnDisk = append(p.From, s.id.Node), p.OnDisk || len(s.stores) > 0
 	}
 	if err := p.checkOneCluster(); err != nil {
 		return p, err

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"syscall"
 
+	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
@@ -30,16 +31,23 @@ type source struct {
 	doubt    string // why this directory may lack votes, judging by its own contents; "" if no reason
 	voted    bool   // the log holds a vote or a learned value
 	states   map[wire.GroupID]*paxos.State
-	snaps    map[wire.GroupID]*snapshot.File
+	snaps    map[wire.GroupID]*snapshot.File // the newest snapshot or checkpoint
+
+	newStore func(wire.GroupID) apply.DiskStateMachine // see RefoundConfig.NewStore
+	stores   map[*snapshot.File]apply.DiskStateMachine // the open store of each checkpoint in snaps
 }
 
 func newSource(dir string) *source {
-	return &source{dir: dir, states: map[wire.GroupID]*paxos.State{}, snaps: map[wire.GroupID]*snapshot.File{}}
+	return &source{dir: dir, states: map[wire.GroupID]*paxos.State{}, snaps: map[wire.GroupID]*snapshot.File{},
+		stores: map[*snapshot.File]apply.DiskStateMachine{}}
 }
 
 func (s *source) close() error {
 	for _, st := range s.states {
 		st.Close()
+	}
+	for _, sm := range s.stores {
+		_ = sm.Close() // the store was only read
 	}
 	if s.lock == nil {
 		return nil
@@ -154,7 +162,7 @@ func (s *source) state(c *Settings, g wire.GroupID) (*paxos.State, error) {
 		s.states[g] = paxos.NewAuxiliaryState()
 		return s.states[g], nil
 	}
-	switch f, err := snapshot.Latest(nil, c.SnapDir(), s.id.Cluster, g); {
+	switch f, err := s.newest(c, g); {
 	case err == nil:
 		s.snaps[g], s.states[g] = f, paxos.NewState(f.Meta.Slot)
 	case errors.Is(err, snapshot.ErrNone), errors.Is(err, fs.ErrNotExist):
@@ -163,6 +171,31 @@ func (s *source) state(c *Settings, g wire.GroupID) (*paxos.State, error) {
 		return nil, err
 	}
 	return s.states[g], nil
+}
+
+// newest returns the checkpoint of group g's store, and opens that store. If there is none, or if a snapshot is newer,
+// it returns the snapshot.
+func (s *source) newest(c *Settings, g wire.GroupID) (*snapshot.File, error) {
+	c.Cluster, c.Node = s.id.Cluster, s.id.Node
+	snap, err := snapshot.Latest(nil, c.SnapDir(), c.Cluster, g)
+	if last := c.lastCommit(g); last == 0 || err == nil && snap.Meta.Slot >= last {
+		return snap, err
+	}
+	if s.newStore == nil {
+		return nil, fmt.Errorf("the state is in the store in %s: set RefoundConfig.NewStore to read it", c.StoreDir(g))
+	}
+	sm := s.newStore(g)
+	f, failed := c.openStore(g, sm)
+	if failed != nil {
+		return nil, failed
+	}
+	if f == nil {
+		return snap, err
+	}
+	if s.stores[f] = sm; err == nil && snap.Meta.Slot > f.Meta.Slot {
+		return snap, nil
+	}
+	return f, nil
 }
 
 // auxiliary reports whether the directory belongs to an auxiliary node.

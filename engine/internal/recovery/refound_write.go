@@ -145,10 +145,28 @@ func (p *Refounding) writeSnapshot(c *Settings, f *snapshot.File) error {
 				return err
 			}
 		}
-		_, err := io.Copy(w, body)
-		return err
+		if _, err := io.Copy(w, body); err != nil {
+			return err
+		}
+		return p.writeStore(w, f)
 	})
 	return err
+}
+
+// writeStore writes the state of the store whose checkpoint is f. It does nothing if f is a snapshot.
+func (p *Refounding) writeStore(w io.Writer, f *snapshot.File) error {
+	for _, s := range p.dirs {
+		if sm := s.stores[f]; sm != nil {
+			view, err := sm.Snapshot()
+			if err != nil {
+				return err
+			}
+			defer view.Release()
+			_, err = view.WriteTo(w)
+			return err
+		}
+	}
+	return nil
 }
 
 // dropSessions reads a session table from r, and writes it to w without its sessions.

@@ -44,7 +44,11 @@ func (l *Loader) rejoin() error {
 			"whose id is higher than any used before (Group.ChangeMembers, 'paxbench members')",
 			ErrMembersChanged, l.Node)
 	}
-	why, err := l.unusableLog(&wc)
+	stored, err := l.rejoinStores()
+	if err != nil {
+		return err
+	}
+	why, err := l.unusableLog(&wc, stored)
 	if err != nil || why == "" {
 		return err
 	}
@@ -56,8 +60,8 @@ func (l *Loader) rejoin() error {
 }
 
 // unusableLog returns the reason why the node cannot start from its log, or "" if it can. It returns an error for
-// problems that rejoining would not fix.
-func (l *Loader) unusableLog(wc *wal.Config) (why string, err error) {
+// problems that rejoining would not fix. stored holds the slots of the groups' stores.
+func (l *Loader) unusableLog(wc *wal.Config, stored map[wire.GroupID]wire.Slot) (why string, err error) {
 	fsys := l.DirFS()
 	trimmed := map[wire.GroupID]wire.Slot{}
 	_, err = wal.InspectFS(fsys, wc.Dir, func(e *wal.Entry) error {
@@ -80,7 +84,7 @@ func (l *Loader) unusableLog(wc *wal.Config) (why string, err error) {
 	}
 	for i := range l.Groups {
 		g := wire.GroupID(i + 1)
-		if trimmed[g] == 0 {
+		if trimmed[g] <= stored[g] {
 			continue
 		}
 		missing := MissingError{Group: g, Trimmed: trimmed[g]}

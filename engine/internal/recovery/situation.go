@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
@@ -72,14 +73,16 @@ func Examine(c Settings) Situation {
 	pc := c.Paxos(1).WithDefaults()
 	for id, g := range groups {
 		g.begin(pc.Founding(), 0)
-		f, err := snapshot.Latest(c.SnapshotFS, c.SnapDir(), c.Cluster, id)
-		if err == nil {
-			var h paxos.Memberships
-			if h, err = SnapshotMembers(f); err == nil {
-				g.begin(h, f.Meta.Slot)
+		for _, fsys := range c.fileSets() {
+			f, err := snapshot.Latest(fsys, c.SnapDir(), c.Cluster, id)
+			if err == nil && f.Meta.Slot >= g.slot {
+				var h paxos.Memberships
+				if h, err = SnapshotMembers(f); err == nil {
+					g.begin(h, f.Meta.Slot)
+				}
 			}
+			s.Whole = s.Whole && (err == nil || errors.Is(err, snapshot.ErrNone) || errors.Is(err, fs.ErrNotExist))
 		}
-		s.Whole = s.Whole && (err == nil || errors.Is(err, snapshot.ErrNone) || errors.Is(err, fs.ErrNotExist))
 		s.addGroup(g, pc)
 	}
 	if len(groups) == 0 {
@@ -88,14 +91,15 @@ func Examine(c Settings) Situation {
 	return s
 }
 
-// snapshotGroups returns the set of groups that have snapshots in dir.
+// snapshotGroups returns the set of groups that have snapshots or checkpoints in dir.
 func snapshotGroups(fsys snapshot.FS, dir string) map[wire.GroupID]bool {
 	if fsys == nil {
 		fsys = snapshot.OS()
 	}
 	names, _ := fsys.List(dir)
+	checkpoints, _ := snapshotter.Checkpoints(fsys).List(dir)
 	groups := map[wire.GroupID]bool{}
-	for _, n := range names {
+	for _, n := range append(names, checkpoints...) {
 		if g, _, ok := snapshot.ParseName(n); ok {
 			groups[g] = true
 		}

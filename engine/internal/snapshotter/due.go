@@ -14,7 +14,7 @@ const growth = 4
 // after each slot. After a failed snapshot it returns false until Due is called.
 func (k *Keeper) Applied(s wire.Slot, size int64) (due bool) {
 	k.marks.add(s, size)
-	return !k.failed.Load() && k.due(s)
+	return k.store == nil && !k.failed.Load() && k.due(s)
 }
 
 // Due reports whether a snapshot is due, including a retry of a failed one. The applier calls it periodically rather
@@ -33,6 +33,9 @@ func (k *Keeper) due(applied wire.Slot) bool {
 // Overdue reports whether the applier should call Due even though no slots are being applied. logBytes is the size of
 // the entire log.
 func (k *Keeper) Overdue(logBytes int64, applied wire.Slot) bool {
+	if k.store != nil {
+		return k.failed.Load() || k.Wanted() || k.unused()
+	}
 	return logBytes > k.c.Every || k.failed.Load() || k.replaceable(applied)
 }
 
@@ -40,6 +43,9 @@ func (k *Keeper) Overdue(logBytes int64, applied wire.Slot) bool {
 // snapshot. Otherwise a node whose state is much larger than Config.Every would spend most of its time writing
 // snapshots.
 func (k *Keeper) interval() int64 {
+	if k.store != nil {
+		return k.c.EveryMax // commits are frequent, so the log has this much space left for peers
+	}
 	size := k.size.Load()
 	if size == 0 {
 		return cmp.Or(k.c.First, k.c.Every)
@@ -78,6 +84,9 @@ func (k *Keeper) Size() int64 { return k.size.Load() }
 func (k *Keeper) Restored(s wire.Slot, size int64) {
 	k.marks.restart(s)
 	k.size.Store(size)
+	if k.store != nil {
+		k.store.trimmed.Store(uint64(s))
+	}
 }
 
 // marks is a coarse index from slots to log offsets. It is needed because log retention is configured in bytes but the

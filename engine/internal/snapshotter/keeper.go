@@ -1,6 +1,6 @@
 // Package snapshotter manages a group's snapshots, which keep its log short. It decides when a snapshot is due
 // (due.go), writes it (write.go), receives one from a peer (receive.go), and sends one to peers that need trimmed slots
-// (send.go).
+// (send.go). For a state machine that stores its own state, it schedules commits instead (store.go, checkpoint.go).
 //
 // Package snapshot defines the file format and the chunks that cross the network.
 package snapshotter
@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"sync/atomic"
 
+	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
@@ -72,6 +73,7 @@ type Keeper struct {
 	all   bool   // the next snapshot replaces the entire log (see Vacate); owned by the applier
 	steps *Steps // set only in a simulation
 	sends sends
+	store *store // nil unless the state machine stores its own state
 
 	busy    chan struct{} // holds a token while a snapshot is being written or restored
 	newest  atomic.Uint64 // slot of the newest snapshot on the disk
@@ -107,7 +109,20 @@ func (k *Keeper) Fault() string {
 // Latest returns the newest valid snapshot (see snapshot.Latest). If it finds a damaged one, it schedules a replacement
 // even if the group is idle: the remaining snapshot could be damaged next, and a lagging peer may be waiting for one.
 func (k *Keeper) Latest() (*snapshot.File, error) {
+	if st := k.store; st != nil {
+		st.readers.Add(1)
+		defer st.readers.Add(-1)
+		defer k.used()
+	}
+	newest := k.newest.Load()
 	f, err := snapshot.Latest(k.c.FS, k.c.Dir, k.c.Cluster, k.c.Group)
+	if k.store != nil { // The store makes snapshots dispensable, so just forget a bad one.
+		if transient.Of(err) == transient.None && (err != nil || uint64(f.Meta.Slot) < newest) &&
+			newest <= k.store.durable.Load() {
+			k.newest.CompareAndSwap(newest, 0)
+		}
+		return f, err
+	}
 	var refused []error
 	var all *snapshot.AllRefusedError
 	if errors.As(err, &all) {
@@ -132,6 +147,12 @@ func (k *Keeper) Latest() (*snapshot.File, error) {
 func (k *Keeper) Recovered(s wire.Slot, intact bool) error {
 	if err := snapshot.Clean(k.c.FS, k.c.Dir, k.c.Group, s); err != nil {
 		return err
+	}
+	if st := k.store; st != nil {
+		st.trimmed.Store(uint64(s))
+		if st.durable.Load() >= uint64(s) {
+			return nil
+		}
 	}
 	// A crash may have happened between writing the newest snapshot and removing old ones, and an idle group would
 	// never clean them up. If any snapshot is damaged, remove nothing until it is replaced, because an older one may be
@@ -178,12 +199,18 @@ func (r reader) Read(p []byte) (int, error) {
 
 type writer struct {
 	io.Writer
-	k *Keeper
+	k       *Keeper
+	written int64
 }
 
-func (w writer) Write(p []byte) (int, error) {
+func (w *writer) Write(p []byte) (int, error) {
 	if w.k.stopping() {
 		return 0, ErrStopping
+	}
+	if w.written += int64(len(p)); w.written%spareStep < int64(len(p)) {
+		if err := w.k.checkSpace(w.written); err != nil {
+			return 0, err
+		}
 	}
 	return w.Writer.Write(p)
 }

@@ -131,6 +131,9 @@ func (r *Receiver) chunk(f *wire.Buffer) {
 		k.Count.Dropped.Add(1)
 		return
 	}
+	if k.store != nil && k.steps == nil && m.Offset+uint64(len(m.Data)) == m.Total {
+		defer r.keepSender(m)()
+	}
 	r.parts.SetHave(k.Newest())
 	a, err := r.parts.Chunk(m.Slot, m.Total, m.Offset, m.Data)
 	if a.Ignored && err == nil && r.stuck() {
@@ -154,6 +157,25 @@ func (r *Receiver) chunk(f *wire.Buffer) {
 	if !a.Ignored {
 		r.ack(&m, a.Offset)
 	}
+}
+
+// keepSender repeats the acknowledgement before the last chunk m, until stop is called. Verifying and restoring a large
+// snapshot takes minutes, during which the sender must neither give up nor trim its log.
+func (r *Receiver) keepSender(m wire.Message) (stop func()) {
+	done := make(chan struct{})
+	r.k.host.Go(func() {
+		for {
+			select {
+			case <-time.After(Retry / 2):
+				r.ack(&m, m.Offset)
+			case <-done:
+				return
+			case <-r.k.host.Stopping():
+				return
+			}
+		}
+	})
+	return func() { close(done) }
 }
 
 // wait pauses the transfer after a transient error. offset is the position of the failed chunk, and total is the size
@@ -220,6 +242,7 @@ func (r *Receiver) install(f *snapshot.File, from wire.NodeID) {
 		k.host.Fail(err)
 		return
 	}
+	k.used()
 	k.newest.Store(uint64(f.Meta.Slot))
 	k.Count.Installed.Add(1)
 	log := c.Log.With("slot", uint64(f.Meta.Slot), "peer", uint32(from))

@@ -42,6 +42,7 @@ type sends struct {
 type send struct {
 	peer  wire.NodeID
 	acks  chan Ack
+	need  wire.Slot // with a store, the transfer waits for a snapshot of at least this slot; otherwise 0
 	slot  wire.Slot // the snapshot's slot, or 0 until the file is opened
 	over  bool
 	err   error // the result once over is set; nil if the peer has the snapshot
@@ -79,6 +80,9 @@ func (k *Keeper) Send(peer wire.NodeID, asked wire.Slot) {
 		}
 	}
 	x := &send{peer: peer, acks: make(chan Ack, acksMax)}
+	if k.store != nil {
+		x.need = max(min(asked, k.host.Applied()), wire.Slot(k.store.trimmed.Load()))
+	}
 	t.byPeer[peer] = x
 	if k.steps != nil {
 		k.steps.sends = append(k.steps.sends, x)
@@ -123,6 +127,13 @@ func (k *Keeper) pin(trim wire.Slot) wire.Slot {
 
 // run performs one transfer. It sends the newest valid snapshot, a few chunks at a time, until the peer has all of it.
 func (k *Keeper) run(x *send) error {
+	for k.awaits(x) {
+		select {
+		case <-k.host.Stopping():
+			return ErrStopping
+		case <-time.After(Retry / 10):
+		}
+	}
 	if err := k.open(x); err != nil {
 		return err
 	}
@@ -155,6 +166,9 @@ func (k *Keeper) open(x *send) error {
 	if err != nil {
 		return err
 	}
+	if file.Meta.Slot < x.need {
+		return errOutdated
+	}
 	if x.file, err = snapshot.NewSender(file, 0); err != nil {
 		return err
 	}
@@ -162,7 +176,7 @@ func (k *Keeper) open(x *send) error {
 	x.slot = x.file.Slot()
 	k.sends.mu.Unlock()
 	x.buf = make([]byte, wire.SnapChunkBytes)
-	x.heard = x.began
+	x.heard = k.host.Now() // verifying a large file takes long
 	return nil
 }
 
@@ -214,6 +228,7 @@ func (k *Keeper) retry(x *send) error {
 
 // finish records and logs the outcome of a transfer.
 func (k *Keeper) finish(x *send, err error) {
+	k.used()
 	now := k.host.Now()
 	bytes := uint64(0)
 	if x.file != nil {

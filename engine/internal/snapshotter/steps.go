@@ -43,7 +43,7 @@ func (p *Steps) Peers() int { return len(p.k.sends.byPeer) }
 // SendDue reports whether a transfer has work to do, not counting retries.
 func (p *Steps) SendDue() bool {
 	for _, x := range p.sends {
-		if x.file == nil || len(x.acks) > 0 {
+		if x.file == nil && !p.k.awaits(x) || x.file != nil && len(x.acks) > 0 {
 			return true
 		}
 	}
@@ -66,6 +66,9 @@ func (p *Steps) Send(retry bool) {
 
 func (p *Steps) send(x *send, retry bool) (over bool, err error) {
 	if x.file == nil {
+		if p.k.awaits(x) {
+			return false, nil
+		}
 		if err := p.k.open(x); err != nil {
 			return true, err
 		}

@@ -17,6 +17,7 @@ type Job struct {
 	trim    wire.Slot // trim point for the log once the snapshot is durable, or 0
 	damaged uint64    // slot of the damaged snapshot that this one replaces, or 0
 	all     bool      // trim the log all the way to the snapshot's slot
+	began   int64     // a Host.Now time; set only for a store
 }
 
 // Body is a point-in-time view of the state. Release is called exactly once, even after an error.
@@ -35,6 +36,9 @@ func (k *Keeper) Begin() *Job {
 	case k.busy <- struct{}{}:
 	default:
 		return nil // retried after the next slot
+	}
+	if k.store != nil {
+		return &Job{k: k, began: k.host.Now()}
 	}
 	j := &Job{k: k, damaged: k.damaged.Swap(0), trim: k.marks.taken(k.retained()), all: k.all}
 	k.all = false
@@ -71,7 +75,9 @@ func (j *Job) Write(s wire.Slot, b wire.Ballot, body Body) {
 // run writes the snapshot, and then lets the log be trimmed.
 func (j *Job) run() {
 	k, c := j.k, &j.k.c
-	_, size, err := snapshot.Write(c.FS, c.Dir, j.meta, func(w io.Writer) error { return j.body.Encode(writer{w, k}) })
+	_, size, err := snapshot.Write(c.FS, c.Dir, j.meta, func(w io.Writer) error {
+		return j.body.Encode(&writer{Writer: w, k: k})
+	})
 	j.body.Release()
 	defer func() { <-k.busy }()
 	if errors.Is(err, ErrStopping) {
@@ -86,16 +92,18 @@ func (j *Job) run() {
 	}
 	log := c.Log.With("slot", uint64(j.meta.Slot))
 	k.Count.Written.Add(1)
-	if k.fault.Swap(nil) != nil {
-		log.Info("snapshots no longer fail")
-	}
+	k.clearFault("slot", uint64(j.meta.Slot))
+	k.used()
 	log.Info("snapshot written", "bytes", size, "trim", uint64(j.trim))
 	k.newest.Store(uint64(j.meta.Slot))
 	k.size.Store(size)
-	trim := k.pin(j.trim)
+	trim, oldest := k.pin(j.trim), j.meta.Slot // a store needs no fallback
+	if k.store == nil {
+		oldest = trim
+	}
 	// Keep snapshots at or after the trim point as fallbacks in case a newer one is damaged. Limit their number,
 	// because a long log reaches back to many.
-	if err := errors.Join(snapshot.RemoveOlder(c.FS, c.Dir, c.Group, trim),
+	if err := errors.Join(snapshot.RemoveOlder(c.FS, c.Dir, c.Group, oldest),
 		snapshot.KeepNewest(c.FS, c.Dir, c.Group, Kept)); err != nil {
 		log.Error("old snapshots not removed", "err", err)
 	}
@@ -111,10 +119,28 @@ func (j *Job) fail(err error) {
 	if j.damaged > 0 {
 		k.damaged.Store(j.damaged)
 	}
-	why := err.Error()
-	if k.fault.Swap(&why) == nil {
-		k.c.Log.Error("snapshots fail: the log keeps growing, and commands will be rejected once it is full", "slot",
-			uint64(j.meta.Slot), "err", err)
+	if now := k.host.Now(); k.store != nil {
+		k.store.retryAt.Store(now + 4*(now-j.began)) // a large snapshot that keeps failing must not occupy the disk
+	} else {
+		defer k.failed.Store(true)
 	}
-	k.failed.Store(true)
+	k.noteFault(j.meta.Slot, err)
+}
+
+func (k *Keeper) noteFault(s wire.Slot, err error) {
+	why := err.Error()
+	switch {
+	case k.fault.Swap(&why) != nil:
+	case k.store != nil && !k.failed.Load():
+		k.c.Log.Error("snapshots fail: this node cannot serve backups or lagging peers", "slot", uint64(s), "err", err)
+	default:
+		k.c.Log.Error("snapshots fail: the log keeps growing, and commands will be rejected once it is full", "slot",
+			uint64(s), "err", err)
+	}
+}
+
+func (k *Keeper) clearFault(attrs ...any) {
+	if k.fault.Swap(nil) != nil {
+		k.c.Log.Info("snapshots no longer fail", attrs...)
+	}
 }

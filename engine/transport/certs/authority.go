@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math/big"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -99,6 +100,12 @@ func (a *Authority) create(valid time.Duration) (err error) {
 // authority's directory. It replaces existing files. The certificate expires after the duration valid or together with
 // the authority, whichever is earlier. Issue fails if an existing authority has expired.
 func (a *Authority) Issue(name string, who Identity, valid time.Duration) error {
+	return a.IssueForHosts(name, who, valid, nil)
+}
+
+// IssueForHosts is like Issue, but also lists host names and IP addresses in the certificate. Nodes and their clients
+// ignore them, but HTTPS clients require them.
+func (a *Authority) IssueForHosts(name string, who Identity, valid time.Duration, hosts []string) error {
 	if !a.created && time.Now().After(a.Until()) {
 		return fmt.Errorf("certs: the authority in %s expired at %s: create a new one in an empty directory",
 			filepath.Join(a.dir, "ca.crt"), a.Until().Format(time.RFC3339))
@@ -115,6 +122,13 @@ func (a *Authority) Issue(name string, who Identity, valid time.Duration) error 
 		t.NotAfter = a.Until()
 	}
 	t.URIs = who.urisAt(a.host())
+	for _, host := range hosts {
+		if ip := net.ParseIP(host); ip != nil {
+			t.IPAddresses = append(t.IPAddresses, ip)
+		} else {
+			t.DNSNames = append(t.DNSNames, host)
+		}
+	}
 	t.KeyUsage, t.ExtKeyUsage = x509.KeyUsageDigitalSignature,
 		[]x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth}
 	der, err := x509.CreateCertificate(rand.Reader, t, a.cert, &key.PublicKey, a.key)

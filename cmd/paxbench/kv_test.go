@@ -1,0 +1,135 @@
+package main
+
+import (
+	"bufio"
+	"crypto/tls"
+	"io"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// TestKVCommands runs each subcommand against a node with the store on disk. It then checks that the keys survive a
+// kill, a backup that is restored into memory, and recovery as a new cluster.
+func TestKVCommands(t *testing.T) {
+	t.Parallel()
+	c := founders(t, 1, 1)
+	c.start(1, "--bootstrap", "--store", "disk")
+	expect := func(line string, code int, want string) {
+		t.Helper()
+		got, out, errs := spawn(t, append(strings.Fields("kv "+line), "--targets", c.addrs[1], "--cluster-id", "7")...)
+		if got != code || code == exitOK && out != want || !strings.Contains(out+errs, want) {
+			t.Errorf("kv %.40s: exit %d, %q, %s; want %d, %q", line, got, out, errs, code, want)
+		}
+	}
+	expect("get a", exitNoMatch, "no value")
+	expect("put a 1 --idempotency-key x", exitOK, "version 1\n")
+	expect("cas a 1 2", exitOK, "version 2\n")
+	expect("cas a 1 3", exitNoMatch, "expected value")
+	expect("cas a 3", exitUsage, "--absent")
+	expect("cas --absent b \x1b", exitOK, "version 1\n")
+	for range 2 { // more than the log keeps
+		spawn(t, "kv", "put", "c", strings.Repeat("x", 100<<10), "--targets", c.addrs[1], "--cluster-id", "7")
+	}
+	expect("delete c --format json", exitOK, `{"version":3}`+"\n")
+	c.kill(1)
+	c.start(1, "--store", "disk")
+	expect("put a 1 --idempotency-key x", exitOK, "version 1\n")
+	expect("get a", exitOK, "2")
+	expect("scan --from-key b --format json", exitOK, `{"key":"b","value":"\u001b","version":1}`+"\n")
+	expect("watch a --limit 1", exitOK, "a 2 2\n")
+
+	backup, old := filepath.Join(t.TempDir(), "backup"), c.dirs[1]
+	if code, _, errs := c.admin("backup", "-o", backup); code != exitOK {
+		t.Fatal(errs)
+	}
+	c.kill(1)
+	for _, line := range [][]string{{"restore", backup}, {"refound", "--copy", "--yes", "--from", old}} {
+		c.dirs[1] = filepath.Join(t.TempDir(), "new")
+		if code, _, errs := spawn(t, append(line, "--to", c.dirs[1])...); code != exitOK {
+			t.Fatal(errs)
+		}
+		c.start(1, "--store", map[string]string{"restore": "memory", "refound": "disk"}[line[0]])
+		expect("scan", exitOK, "a 2 2\nb 1 \"\\x1b\"\n")
+		c.kill(1)
+	}
+}
+
+// TestKVOverHTTP checks the HTTP API's answers and roles, with a client that verifies the node's name as curl does.
+func TestKVOverHTTP(t *testing.T) {
+	t.Parallel()
+	c := founders(t, 1, 1)
+	c.certs = t.TempDir()
+	foreign := t.TempDir()
+	for _, dir := range []string{c.certs, foreign} {
+		if code, _, errs := spawn(t, "cert", "--dir", dir, "--nodes", "1", "--hosts", "127.0.0.1"); code != exitOK {
+			t.Fatal(errs)
+		}
+	}
+	c.start(1, "--bootstrap", "--kv-http", "127.0.0.1:0", "--http", "127.0.0.1:0")
+	getUntil(t, c.servers[1].ready.HTTP, "/readyz", http.StatusOK)
+	send := func(cert, method, path, body, id string) (*http.Response, error) {
+		own, err := loadTLS(cert)
+		if err != nil {
+			t.Fatal(err)
+		}
+		config := &tls.Config{RootCAs: c.clientTLS().RootCAs}
+		if own != nil {
+			config.Certificates = own.Certificates
+		}
+		r, _ := http.NewRequestWithContext(t.Context(), method, "https://"+c.servers[1].ready.KVHTTP+"/v1/"+path,
+			strings.NewReader(body))
+		if id != "" {
+			r.Header.Set("Idempotency-Key", id)
+		}
+		return (&http.Transport{TLSClientConfig: config, DisableKeepAlives: true}).RoundTrip(r)
+	}
+	for _, cert := range []string{"", filepath.Join(foreign, "client-admin")} {
+		if r, err := send(cert, "GET", "kv/a", "", ""); err == nil {
+			t.Errorf("certificate %q: %s", cert, r.Status)
+		}
+	}
+	watch, err := send(filepath.Join(c.certs, "client-read"), "GET", "watch?prefix=w", "", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer watch.Body.Close()
+	const read, write = "client-read", "client-write"
+	for _, s := range []struct {
+		cert, method, path, body, id string
+		status                       int
+		want                         string
+	}{
+		{write, "PUT", "kv/a//b", "1", "x", 200, `{"version":1}`},
+		{write, "PUT", "kv/a//b?old=1", "\xff", "", 200, `{"version":2}`},
+		{write, "PUT", "kv/a//b", "1", "x", 200, `{"version":1}`},
+		{write, "PUT", "kv/a//b", "2", "x", 422, `"reused"`},
+		{write, "PUT", "kv/a//b?absent", "", "", 409, `"mismatch"`},
+		{write, "PUT", "kv/a//b?odl=1", "", "", 400, `odl`},
+		{write, "PUT", "kv/big", strings.Repeat("x", 1<<20), "", 413, `"too_large"`},
+		{write, "POST", "kv/a", "", "", 405, `PUT`},
+		{write, "DELETE", "kv/a", "", "", 404, `"not_found"`},
+		{write, "PUT", "kv/w?absent", "", "", 200, `{"version":1}`},
+		{read, "GET", "kv/a//b", "", "", 200, `{"key":"a//b","value_base64":"/w==","version":2}`},
+		{read, "GET", "scan?limit=1", "", "", 200, `"version":2}],"next":"/v1/scan?from=w&limit=1"}`},
+		{read, "DELETE", "kv/w", "", "", 403, `"forbidden"`},
+		{"node-1", "GET", "kv/w", "", "", 403, `"forbidden"`},
+	} {
+		r, err := send(filepath.Join(c.certs, s.cert), s.method, s.path, s.body, s.id)
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, _ := io.ReadAll(r.Body)
+		if r.Body.Close(); r.StatusCode != s.status || !strings.Contains(string(body), s.want) {
+			t.Errorf("%s %s: %s %s", s.method, s.path, r.Status, body)
+		}
+	}
+	if line, err := bufio.NewReader(watch.Body).ReadString('\n'); line != `{"key":"w","value":"","version":1}`+"\n" {
+		t.Errorf("watch: %q, %v", line, err)
+	}
+	if code, out, errs := spawn(t, append([]string{"kv", "scan", "w", "--targets", c.addrs[1], "--cluster-id", "7"},
+		c.as(read)...)...); code != exitOK || out != "w 1 \"\"\n" {
+		t.Errorf("kv scan with the read role: exit %d, %q, %s", code, out, errs)
+	}
+}

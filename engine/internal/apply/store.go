@@ -1,0 +1,150 @@
+package apply
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// store is the applier's state for a DiskStateMachine that is open.
+type store struct {
+	sm      DiskStateMachine
+	syncDir func() error // makes the names of the store's files durable
+
+	last, previous commit // the last two commits; previous is zero after a restore
+	finished       bool   // last is durable
+	commands       uint64 // commands executed up to last.slot
+}
+
+type commit struct {
+	slot wire.Slot
+	mark string
+}
+
+// Machine returns the state machine.
+func (a *Applier) Machine() StateMachine { return a.sm }
+
+// UseStore tells the applier that its DiskStateMachine has been opened. CloseStore must then be called, even after an
+// error. Call UseStore before Load.
+func (a *Applier) UseStore(node wire.NodeID, syncDir func() error) error {
+	a.store = &store{sm: a.sm.(DiskStateMachine), syncDir: syncDir, finished: true}
+	if err := syncDir(); err != nil {
+		return err
+	}
+	return a.snapshots.UseStore(node)
+}
+
+// CloseStore closes the DiskStateMachine, if there is one. The applier and the snapshot writer must have stopped.
+func (a *Applier) CloseStore() error {
+	if a.store == nil {
+		return nil
+	}
+	if err := a.store.sm.Close(); err != nil {
+		return fmt.Errorf("engine: DiskStateMachine.Close: %w", err)
+	}
+	return nil
+}
+
+// LoadCheckpoint is like Load, for the checkpoint f that belongs to the store's mark.
+func (a *Applier) LoadCheckpoint(f *snapshot.File, mark string) (paxos.Memberships, error) {
+	if err := a.decode(f, func(io.Reader) error { return nil }); err != nil {
+		return nil, err
+	}
+	a.published()
+	// Repeat the commit. The last process may have died before its fsync, which would leave it only in the page cache.
+	a.store.last, a.store.commands = commit{a.applied, mark}, a.sessions.Commands
+	if err := a.callCommit(); err != nil {
+		return nil, err
+	}
+	return a.members, a.commit(true)
+}
+
+// commit commits the applied slots. If wait is set, it returns only when they are durable. If the checkpoint cannot be
+// written, nothing is committed, and a retry is scheduled. An error is fatal.
+func (a *Applier) commit(wait bool) error {
+	st := a.store
+	if a.applied > st.last.slot {
+		head := frozen{members: AppendMembers(nil, a.members, a.uuid), sessions: a.sessions.View()}
+		mark, ok := a.snapshots.Checkpoint(a.applied, a.ballot, head.encodeHead)
+		if head.sessions.Release(); !ok {
+			return nil
+		}
+		st.previous, st.last, st.commands = st.last, commit{a.applied, mark.String()}, a.sessions.Commands
+		if err := a.callCommit(); err != nil {
+			return err
+		}
+	}
+	if !wait || st.finished {
+		return nil
+	}
+	if err := a.callCommit(); err != nil || st.finished {
+		return err
+	}
+	return fmt.Errorf("engine: DiskStateMachine.Commit did not return the mark %q when it was called with it again",
+		st.last.mark)
+}
+
+func (a *Applier) callCommit() error {
+	st := a.store
+	a.enter(callCommit)
+	durable, err := st.sm.Commit(st.last.mark)
+	a.enter(callNone)
+	if err != nil {
+		return fmt.Errorf("engine: DiskStateMachine.Commit of slot %d: %w", st.last.slot, err)
+	}
+	if st.finished = durable == st.last.mark; st.finished {
+		a.snapshots.Committed(st.last.slot, false)
+	} else if durable == st.previous.mark && durable != "" {
+		a.snapshots.Committed(st.previous.slot, false)
+	}
+	return nil
+}
+
+// commitIfDue commits if enough has been applied since the last commit. retry permits repeating a failed checkpoint.
+func (a *Applier) commitIfDue(retry bool) {
+	if a.snapshots.CommitDue(a.sessions.Commands-a.store.commands, retry) {
+		a.stopOn(a.commit(false))
+	}
+}
+
+// maintainStore handles an itemSnapshot for a DiskStateMachine.
+func (a *Applier) maintainStore(it *item) {
+	wanted := (it.asked || a.snapshots.Wanted()) && !a.snapshots.Busy()
+	if !wanted && !it.vacate {
+		a.commitIfDue(true)
+		a.snapshots.RemoveUnused()
+		return
+	}
+	if a.stopOn(a.commit(true)); a.dead || a.store.last.slot < a.applied {
+		return
+	}
+	if it.vacate {
+		a.snapshots.Committed(a.applied, true)
+	}
+	if wanted {
+		a.snapshot()
+	}
+}
+
+// restoreStore replaces the store's state with the snapshot of slot s.
+func (a *Applier) restoreStore(s wire.Slot, src io.Reader) error {
+	if err := a.snapshots.DropCheckpoints(s); err != nil {
+		return err
+	}
+	*a.store = store{sm: a.store.sm, syncDir: a.store.syncDir, finished: true}
+	if err := a.sm.Restore(src); err != nil {
+		return err
+	}
+	return a.store.syncDir()
+}
+
+// stopOn stops the node if err, an error of the state machine, is not nil.
+func (a *Applier) stopOn(err error) {
+	if err != nil {
+		a.dead = true
+		a.snapshots.Fail(err)
+	}
+}

@@ -1,0 +1,192 @@
+package recovery
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/internal/snapshotter"
+	"github.com/paxbench/paxbench/engine/internal/transient"
+	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// A "store" is a state machine that stores its own state. It is trusted only if its mark names a checkpoint in this
+// directory. Any other store is overwritten if a snapshot covers its slot, which is how an interrupted restore
+// continues, and is refused otherwise.
+
+// StoreDir returns the directory of group g's store.
+func (c *Settings) StoreDir(g wire.GroupID) string {
+	return filepath.Join(c.Dir, "state", fmt.Sprint(uint32(g)))
+}
+
+// fileSets returns the file systems through which the snapshots and the checkpoints are read. Both hold memberships.
+func (c *Settings) fileSets() []snapshot.FS {
+	return []snapshot.FS{c.SnapshotFS, snapshotter.Checkpoints(c.SnapshotFS)}
+}
+
+// lastCommit returns the slot of group g's newest checkpoint, or 0 if there is none or the directory is unreadable.
+func (c *Settings) lastCommit(g wire.GroupID) wire.Slot {
+	s, _ := snapshotter.NewestName(snapshotter.Checkpoints(c.SnapshotFS), c.SnapDir(), g)
+	return s
+}
+
+// unusableStore returns the error for a store that cannot be used. Transient errors pass unchanged.
+func (c *Settings) unusableStore(g wire.GroupID, why error) error {
+	if transient.Of(why) != transient.None {
+		return why
+	}
+	return &MissingError{Group: g, Store: c.StoreDir(g), Err: why}
+}
+
+// checkpointOf returns the checkpoint that belongs to a store's mark. It returns nil if the store is empty or will be
+// overwritten by a snapshot.
+func (c *Settings) checkpointOf(g wire.GroupID, mark string) (*snapshot.File, error) {
+	if mark == "" {
+		return nil, nil
+	}
+	m := snapshotter.ParseMark(mark)
+	f, own, why := snapshotter.ReadCheckpoint(c.SnapshotFS, c.SnapDir(), c.Node, g, m.Slot)
+	switch last := c.lastCommit(g); {
+	case why == nil && own == m:
+		return f, nil
+	case transient.Of(why) != transient.None, errors.Is(why, snapshot.ErrVersion):
+		return nil, why
+	case m.Cluster != c.Cluster || m.Node != c.Node || m.Group != g:
+		why = fmt.Errorf("it belongs to another node: its mark is %q", mark)
+	case why == nil:
+		why = errors.New("it belongs to an earlier cluster with the same ID")
+	case !errors.Is(why, fs.ErrNotExist): // the checkpoint is damaged, as why says
+	case m.Slot < last:
+		why = fmt.Errorf("it is an outdated copy: it holds slot %d, but had reached slot %d", m.Slot, last)
+	default:
+		why = fmt.Errorf("it holds slot %d, but the rest of the directory knows only slot %d, and may be an outdated copy",
+			m.Slot, last)
+	}
+	snap, err := snapshot.Latest(c.SnapshotFS, c.SnapDir(), c.Cluster, g)
+	if err == nil && snap.Meta.Slot >= m.Slot {
+		return nil, nil
+	}
+	if transient.Of(err) != transient.None {
+		return nil, err
+	}
+	return nil, c.unusableStore(g, why)
+}
+
+// loadStore opens group g's store, and loads the checkpoint of its last commit into r. It reports whether there is a
+// snapshot that must be restored on top of that.
+func (l *Loader) loadStore(g wire.GroupID, sm apply.DiskStateMachine, applier Applier, r *loadedGroup) (bool, error) {
+	dir := l.StoreDir(g)
+	if err := l.DirFS().MkdirAll(dir); err != nil {
+		return false, fmt.Errorf("engine: make directory: %w", err)
+	}
+	mark, err := sm.Open(dir)
+	if err != nil {
+		return false, l.unusableStore(g, err)
+	}
+	r.onDisk = true
+	if err := applier.UseStore(l.Node, func() error { return l.DirFS().SyncDir(dir) }); err != nil {
+		return false, err
+	}
+	f, err := l.checkpointOf(g, mark)
+	switch {
+	case err != nil:
+		return false, err
+	case f != nil:
+		r.slot = f.Meta.Slot
+		if r.configs, err = applier.LoadCheckpoint(f, mark); err != nil {
+			return false, err
+		}
+	case mark != "" || l.lastCommit(g) > 0:
+		r.distrusted = mark != ""
+		l.Log.Warn("the store is empty, incomplete or outdated; rebuilding it", "group", uint32(g), "dir", dir, "mark", mark)
+	}
+	newest, err := snapshotter.NewestName(l.SnapshotFS, l.SnapDir(), g)
+	return newest > r.slot, err
+}
+
+// missing returns the error for group g, whose log begins after the state that was loaded.
+func (l *Loader) missing(g wire.GroupID, r *loadedGroup) error {
+	e := &MissingError{Group: g, Trimmed: r.trimmed, Snapshot: r.slot, Err: r.refused}
+	switch {
+	case r.onDisk && r.refused == nil:
+		e.Store = l.StoreDir(g)
+		e.Err = fmt.Errorf("it is empty or outdated: it holds slot %d, but the log begins after slot %d", r.slot, r.trimmed)
+	case !r.onDisk && l.lastCommit(g) >= r.trimmed:
+		e.Store, e.Err = l.StoreDir(g), errOnDisk
+	}
+	return e
+}
+
+// errOnDisk says that a directory's state is in a store, which the configured state machine cannot read.
+var errOnDisk = errors.New("the state machine is not a DiskStateMachine: use the one that wrote it (--store disk)")
+
+// openStore opens group g's store outside a running node. f is the checkpoint of its last commit, or nil if there is no
+// usable one. Unless f is nil, the caller must close the store.
+func (c *Settings) openStore(g wire.GroupID, sm apply.DiskStateMachine) (f *snapshot.File, err error) {
+	if names, err := c.DirFS().List(c.StoreDir(g)); len(names) == 0 {
+		if errors.Is(err, fs.ErrNotExist) {
+			err = nil
+		}
+		return nil, err
+	}
+	mark, err := sm.Open(c.StoreDir(g))
+	if err != nil {
+		return nil, c.unusableStore(g, err)
+	}
+	if f, err = c.checkpointOf(g, mark); f == nil {
+		err = errors.Join(err, sm.Close())
+	}
+	return f, err
+}
+
+// rejoinStores moves the files of unusable stores aside, and returns the slots of the usable ones.
+func (l *Loader) rejoinStores() (map[wire.GroupID]wire.Slot, error) {
+	slots := map[wire.GroupID]wire.Slot{}
+	if _, err := l.DirFS().List(l.StoreDir(1)); l.IsAuxiliary() || errors.Is(err, fs.ErrNotExist) && l.lastCommit(1) == 0 {
+		return slots, nil
+	}
+	if lock, err := wal.Hold(l.DirFS(), l.WALDir()); err == nil {
+		defer lock.Close()
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	for g := wire.GroupID(1); int(g) <= l.Groups; g++ {
+		sm, ok := l.NewStateMachine(g).(apply.DiskStateMachine)
+		if !ok {
+			continue
+		}
+		f, err := l.openStore(g, sm)
+		if f != nil {
+			slots[g], err = f.Meta.Slot, sm.Close()
+		} else if errors.As(err, new(*MissingError)) {
+			l.Log.Warn("rejoin: moving the store aside", "reason", err)
+			err = l.moveAside(l.StoreDir(g))
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return slots, nil
+}
+
+// moveAside moves the contents of dir to dir.lost. It leaves dir itself, which may be a mount point or a link.
+func (l *Loader) moveAside(dir string) error {
+	fsys, aside := l.DirFS(), dir+".lost"
+	names, err := fsys.List(dir)
+	if err == nil {
+		err = fsys.MkdirAll(aside)
+	}
+	for _, name := range names {
+		if err == nil {
+			err = fsys.Rename(filepath.Join(dir, name), filepath.Join(aside, name))
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("engine: cannot move the store aside: empty %s yourself: %w", dir, err)
+	}
+	return errors.Join(fsys.SyncDir(aside), fsys.SyncDir(dir))
+}

@@ -1,0 +1,193 @@
+package snapshotter
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/wire"
+	"github.com/paxbench/paxbench/wire/plant"
+)
+
+// store is the Keeper's state for a state machine that stores its own state. The log is then trimmed behind the store's
+// commits. A snapshot is written only when a peer or a backup asks for one, and is removed when it is no longer used.
+type store struct {
+	node wire.NodeID
+
+	// These fields are owned by the applier.
+	checkpointBytes int64        // size of the last checkpoint
+	trims           [2]trimPoint // for the last two checkpoints, which are the ones that the store may yet confirm
+
+	durable atomic.Uint64 // slot of the last durable commit
+	trimmed atomic.Uint64 // the log holds the slots after this one
+
+	files   atomic.Bool  // there may be snapshot files
+	readers atomic.Int32 // calls to Latest in progress
+	usedAt  atomic.Int64 // when a snapshot file was last written, opened or sent
+	retryAt atomic.Int64 // no snapshot is written for a peer before this time
+}
+
+// trimPoint says how far the log may be trimmed once the commit of a slot is durable.
+type trimPoint struct{ slot, trim wire.Slot }
+
+// A commit is due after this many commands or bytes of log. That bounds the size of the store's transactions, and the
+// work after a restart.
+const (
+	commitCommands = 16 << 10
+	commitBytes    = 8 << 20
+)
+
+// snapshotIdle is how long an unused snapshot is kept, so that an interrupted transfer can resume.
+const snapshotIdle = time.Minute
+
+// UseStore switches the Keeper to a state machine that stores its own state. Call it before Recovered.
+func (k *Keeper) UseStore(node wire.NodeID) error {
+	k.store = &store{node: node}
+	k.store.usedAt.Store(k.host.Now())
+	newest, err := NewestName(k.c.FS, k.c.Dir, k.c.Group)
+	k.store.files.Store(newest > 0)
+	if err != nil {
+		return err
+	}
+	return snapshot.Clean(Checkpoints(k.c.FS), k.c.Dir, k.c.Group, 0)
+}
+
+// Durable returns the last slot that is stored outside the log, in a snapshot or in the store.
+func (k *Keeper) Durable() wire.Slot {
+	if k.store == nil {
+		return k.Newest()
+	}
+	return max(k.Newest(), wire.Slot(k.store.durable.Load()))
+}
+
+// CommitDue reports whether the store should commit, given the commands since its last commit. After a failed checkpoint,
+// it is true only if retry is set. Only the applier may call it.
+func (k *Keeper) CommitDue(commands uint64, retry bool) bool {
+	if k.failed.Load() {
+		return retry
+	}
+	behind := k.marks.behind()
+	if behind < min(k.store.checkpointBytes, k.c.Every) { // large sessions must not cost more to write than the log
+		return false
+	}
+	return commands >= commitCommands || behind >= min(k.c.Every, commitBytes)
+}
+
+// Committed records that the store has made slot s durable, and trims the log behind it. If all is set, it retains no
+// log for lagging peers. Only the applier may call it.
+func (k *Keeper) Committed(s wire.Slot, all bool) {
+	st := k.store
+	if k.stopping() {
+		return // another process may own the directory by now
+	}
+	if st.durable.Swap(uint64(s)) != uint64(s) {
+		if err := k.DropCheckpoints(s); err != nil {
+			k.c.Log.Error("old checkpoints not removed", "err", err)
+		}
+	}
+	var trim wire.Slot
+	for _, t := range st.trims {
+		if t.slot == s || plant.Is(plant.TrimBeforeSnapshot) {
+			trim = t.trim
+		}
+	}
+	if all {
+		trim = s
+	}
+	if trim = k.pin(trim); uint64(trim) > st.trimmed.Load() || all && trim > 0 {
+		st.trimmed.Store(max(uint64(trim), st.trimmed.Load()))
+		k.host.Trim(trim)
+	}
+}
+
+// wanted reports whether a transfer is waiting for a snapshot to be written.
+func (k *Keeper) wanted() bool {
+	k.sends.mu.Lock()
+	defer k.sends.mu.Unlock()
+	for _, x := range k.sends.byPeer {
+		if !x.over && x.slot == 0 && k.awaits(x) {
+			return true
+		}
+	}
+	return false
+}
+
+// awaits reports whether the transfer x needs a newer snapshot than there is.
+func (k *Keeper) awaits(x *send) bool { return k.Newest() < x.need }
+
+// Wanted reports whether a snapshot should be written now for a peer.
+func (k *Keeper) Wanted() bool { return k.host.Now() >= k.store.retryAt.Load() && k.wanted() }
+
+// unused reports whether there are snapshot files that the node and its peers no longer need.
+func (k *Keeper) unused() bool {
+	st := k.store
+	if !st.files.Load() || st.readers.Load() > 0 || k.host.Now()-st.usedAt.Load() < int64(snapshotIdle) ||
+		uint64(k.Newest()) > st.durable.Load() {
+		return false
+	}
+	k.sends.mu.Lock()
+	defer k.sends.mu.Unlock()
+	for _, x := range k.sends.byPeer {
+		if !x.over {
+			return false
+		}
+	}
+	return true
+}
+
+// RemoveUnused removes unused snapshots in the background. Only the applier may call it.
+func (k *Keeper) RemoveUnused() {
+	if !k.unused() {
+		return
+	}
+	select {
+	case k.busy <- struct{}{}:
+	default:
+		return
+	}
+	k.newest.Store(0)
+	k.store.files.Store(false)
+	covered := wire.Slot(k.store.durable.Load())
+	if !k.host.Go(func() {
+		if err := snapshot.RemoveOlder(k.c.FS, k.c.Dir, k.c.Group, covered+1); err != nil {
+			k.c.Log.Error("old snapshots not removed", "err", err)
+		}
+		<-k.busy
+	}) {
+		<-k.busy
+	}
+}
+
+// used postpones the removal of the snapshot files.
+func (k *Keeper) used() {
+	if st := k.store; st != nil {
+		st.usedAt.Store(k.host.Now())
+		st.files.Store(true)
+	}
+}
+
+// A store stops its node if the disk is full, so a snapshot leaves as much space free as it has written, up to
+// spareBytes. It checks that after every spareStep bytes.
+const (
+	spareBytes = 1 << 30
+	spareStep  = 8 << 20
+)
+
+// checkSpace returns an error if a snapshot that has written the given number of bytes must not grow further.
+func (k *Keeper) checkSpace(written int64) error {
+	if k.store == nil || k.c.Free == nil {
+		return nil
+	}
+	if free := k.c.Free(); free > 0 && free < min(written, spareBytes) {
+		return fmt.Errorf("the disk needs space for a copy of the state: %w", syscall.ENOSPC)
+	}
+	return nil
+}
+
+var errOutdated = errors.New("engine: the newest snapshot is damaged or missing")
+
+// Fail stops the node because of an error of the state machine.
+func (k *Keeper) Fail(err error) { k.host.Fail(err) }

@@ -1,0 +1,179 @@
+package diskkv
+
+import (
+	"bytes"
+	"compress/gzip"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/iotest"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/snapshotter"
+	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/wire"
+)
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func apply(m engine.StateMachine, s wire.Slot, cmds ...[]byte) []byte {
+	var body []byte
+	for _, c := range cmds {
+		body = wire.AppendCommand(body, c)
+	}
+	b := wire.Run(append(wire.AppendBlockHeader(nil, 1, 1, 0, len(cmds), len(body)), body...), 1, len(cmds))
+	var out engine.Replies
+	out.Reset(b)
+	m.Apply(s, b, &out)
+	results, _ := out.Block(0)
+	return results
+}
+
+func snapshot(m engine.StateMachine) []byte {
+	var b bytes.Buffer
+	s := must(m.Snapshot())
+	defer s.Release()
+	must(s.WriteTo(&b))
+	return b.Bytes()
+}
+
+func randomKey(r *rand.Rand) []byte { return fmt.Append(nil, r.IntN(900))[r.IntN(2):] } // sometimes empty
+
+func randomCommand(r *rand.Rand, kinds int) []byte {
+	key, value := randomKey(r), func() []byte { return bytes.Repeat([]byte("v"), 4*r.IntN(3)) }
+	switch r.IntN(kinds) {
+	case 0:
+		return kv.AppendGet(nil, key)
+	case 1:
+		return kv.AppendPut(nil, key, value())
+	case 2:
+		return kv.AppendDelete(nil, key)
+	case 3:
+		return kv.AppendCAS(nil, key, [][]byte{nil, value()}[r.IntN(2)], value())
+	case 4:
+		return kv.AppendIncr(nil, key, 7)
+	case 5:
+		return key // usually malformed
+	}
+	guard := kv.Guard{Kind: kv.GuardKind(r.IntN(4)), Key: key, Value: value(), Version: r.Uint64N(3)}
+	return kv.AppendMulti(nil, []kv.Guard{guard}, [][]byte{randomCommand(r, 5), randomCommand(r, 5)},
+		[][]byte{randomCommand(r, 5)})
+}
+
+// The two stores may serve in one cluster, so any difference between them is a divergence. The test gives both the same
+// random commands and queries, while the disk store commits, reopens and restores.
+func TestEqualsMemoryStore(t *testing.T) {
+	t.Parallel()
+	r, dir, memory, disk := rand.New(rand.NewPCG(1, 2)), t.TempDir(), kv.New(), New()
+	must(disk.Open(dir))
+	defer func() { disk.Close() }()
+	for s := wire.Slot(1); s <= 200; s++ {
+		var cmds [][]byte
+		for range 20 {
+			cmds = append(cmds, randomCommand(r, 7))
+		}
+		if got, want := apply(disk, s, cmds...), apply(memory, s, cmds...); !bytes.Equal(got, want) {
+			t.Fatalf("slot %d: results %q, want %q", s, got, want)
+		}
+		mark := fmt.Sprint(s)
+		if s%5 == 0 {
+			must(disk.Commit(mark))
+		}
+		if s%25 == 0 {
+			if durable := must(disk.Commit(mark)); durable != mark {
+				t.Fatalf("mark %q is durable, want %q", durable, mark)
+			}
+			if !bytes.Equal(snapshot(disk), snapshot(memory)) {
+				t.Fatalf("slot %d: the snapshots differ", s)
+			}
+			apply(disk, s+1, kv.AppendPut(nil, []byte("uncommitted"), nil))
+			must(0, disk.Close())
+			if disk = New(); must(disk.Open(dir)) != mark {
+				t.Fatalf("slot %d: reopened at another mark", s)
+			}
+		}
+		if s%61 == 0 {
+			must(0, disk.Restore(bytes.NewReader(snapshot(memory))))
+		}
+		for _, q := range [][]byte{
+			kv.AppendQueryGet(nil, randomKey(r)), kv.AppendQueryDigest(nil), kv.AppendQueryScan(nil, 0, 0, false),
+			kv.AppendQueryScan(nil, r.Uint64N(800), r.IntN(50), true), kv.AppendQueryRange(nil, nil, nil, 0),
+			kv.AppendQueryRange(nil, randomKey(r), nil, r.IntN(5)), kv.AppendQueryRange(nil, nil, randomKey(r), r.IntN(9)),
+		} {
+			if got, want := must(disk.Query(nil, q)), must(memory.Query(nil, q)); !bytes.Equal(got, want) {
+				t.Fatalf("slot %d, query %q: answer %q, want %q", s, q, got, want)
+			}
+		}
+	}
+}
+
+// An interrupted Restore must not leave rows that a later replay of the log would build on.
+func TestInterruptedRestore(t *testing.T) {
+	t.Parallel()
+	memory, disk, dir := kv.New(), New(), t.TempDir()
+	for s := range wire.Slot(20) {
+		apply(memory, s+1, kv.AppendPut(nil, fmt.Append(nil, s), make([]byte, 1_000_000)))
+	}
+	must(disk.Open(dir))
+	whole := snapshot(memory)
+	if disk.Restore(io.MultiReader(bytes.NewReader(whole[:len(whole)-9]), iotest.ErrReader(io.ErrClosedPipe))) == nil {
+		t.Fatal("no error")
+	}
+	must(0, disk.Close())
+	disk = New()
+	mark := must(disk.Open(dir))
+	defer disk.Close()
+	if a := must(kv.DecodeGetAnswer(must(disk.Query(nil, kv.AppendQueryGet(nil, []byte("1")))))); mark != "" || a.Version != 0 {
+		t.Errorf("mark %q, version %d", mark, a.Version)
+	}
+}
+
+// bbolt does not checksum its pages, so a flipped bit would silently make replicas diverge.
+func TestDamagedValue(t *testing.T) {
+	t.Parallel()
+	disk, dir := New(), t.TempDir()
+	must(disk.Open(dir))
+	apply(disk, 1, kv.AppendPut(nil, []byte("k"), []byte("precious")))
+	must(disk.Commit("1"))
+	must(0, disk.Close())
+	file := filepath.Join(dir, "kv.db")
+	must(0, os.WriteFile(file, bytes.ReplaceAll(must(os.ReadFile(file)), []byte("precious"), []byte("precioys")), 0o600))
+	disk = New()
+	must(disk.Open(dir))
+	defer disk.Close()
+	if _, err := disk.Query(nil, kv.AppendQueryGet(nil, []byte("k"))); err == nil || !strings.Contains(err.Error(), "damaged") {
+		t.Errorf("query: %v", err)
+	}
+	if _, err := disk.Commit("2"); err == nil {
+		t.Error("a damaged store commits")
+	}
+}
+
+// Every later build must read the sample, which has format 1, and must understand its mark.
+func TestFormatSample(t *testing.T) {
+	t.Parallel()
+	dir, disk := t.TempDir(), New()
+	sample := must(gzip.NewReader(bytes.NewReader(must(os.ReadFile("testdata/format1.db.gz")))))
+	must(0, os.WriteFile(filepath.Join(dir, "kv.db"), must(io.ReadAll(sample)), 0o600))
+	mark := snapshotter.ParseMark(must(disk.Open(dir)))
+	defer disk.Close()
+	if mark != (snapshotter.Mark{Cluster: 7, Node: 1, Group: 2, Slot: 3, Sum: 0xab}) {
+		t.Errorf("mark %v", mark)
+	}
+	memory := kv.New()
+	apply(memory, 3, kv.AppendPut(nil, []byte("b"), []byte("value")), kv.AppendIncr(nil, []byte("a"), 5),
+		kv.AppendDelete(nil, []byte("a")))
+	query := kv.AppendQueryRange(nil, nil, nil, 0)
+	if !bytes.Equal(snapshot(disk), snapshot(memory)) || !bytes.Equal(must(disk.Query(nil, query)), must(memory.Query(nil, query))) {
+		t.Error("the sample has another state")
+	}
+}

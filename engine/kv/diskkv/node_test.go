@@ -1,0 +1,250 @@
+package diskkv
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/internal/testcluster"
+	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// cluster runs nodes that commit after every few writes, and counts the increments of one key.
+type cluster struct {
+	*testcluster.Cluster[*engine.Node]
+	machine func() engine.StateMachine // for the next node that starts
+	rejoin  bool
+	client  *client.Client
+	count   int64
+}
+
+func onDisk() engine.StateMachine   { return New() }
+func inMemory() engine.StateMachine { return kv.New() }
+
+func newCluster(t *testing.T, size int, machine func() engine.StateMachine) *cluster {
+	t.Parallel()
+	c, log := &cluster{machine: machine}, testcluster.Logger(t)
+	c.Cluster = testcluster.New(t, size, true, func(n testcluster.NodeConfig) (*engine.Node, error) {
+		return engine.Open(engine.Config{
+			Node: n.Node, Cluster: 7, Members: n.Members, Dir: n.Dir, Bootstrap: n.Bootstrap, Listener: n.Listener,
+			Rejoin: c.rejoin, Logger: log, SnapshotBytes: 1 << 10, RetainBytes: 1 << 10, SegmentBytes: 1 << 20,
+			NewStateMachine: func(wire.GroupID) engine.StateMachine { return c.machine() },
+		})
+	})
+	c.dial()
+	return c
+}
+
+func (c *cluster) dial() {
+	config := client.Config{Cluster: 7}
+	for _, addr := range c.Members {
+		config.Addrs = append(config.Addrs, addr)
+	}
+	own := must(client.Dial(c.T.Context(), config))
+	c.client = own
+	c.T.Cleanup(func() { own.Close() })
+}
+
+// write increments the key n times, checks each result, and waits until all running nodes have the last.
+func (c *cluster) write(n int) {
+	c.T.Helper()
+	for range n {
+		c.count++
+		r := must(kv.DecodeResult(must(c.client.Do(c.T.Context(), kv.AppendIncr(nil, []byte("k"), 1)))))
+		if got, _ := r.Int(); got != c.count {
+			c.T.Fatalf("increment %d returned %d", c.count, got)
+		}
+	}
+	for id, node := range c.Nodes {
+		testcluster.Eventually(c.T, fmt.Sprintf("node %d has version %d", id, c.count), func() bool {
+			p, _ := node.Group(1).QueryStale(c.T.Context(), kv.AppendQueryGet(nil, []byte("k")))
+			a, _ := kv.DecodeGetAnswer(p)
+			return a.Version == uint64(c.count)
+		})
+	}
+}
+
+func (c *cluster) path(id wire.NodeID, name string) string {
+	return filepath.Join(c.Dir, fmt.Sprint(id), name)
+}
+
+func (c *cluster) snapshots(id wire.NodeID) []string {
+	return must(filepath.Glob(c.path(id, "snap/snap-*")))
+}
+
+// replace makes the directory to a copy of the directory from.
+func replace(to, from string) { must(0, errors.Join(os.RemoveAll(to), os.CopyFS(to, os.DirFS(from)))) }
+
+func (c *cluster) refused(id wire.NodeID, why string) {
+	c.T.Helper()
+	_, err := c.Open(id, false, nil)
+	if e, ok := errors.AsType[*engine.MissingError](err); !ok || e.Store == "" || !strings.Contains(err.Error(), why) {
+		c.T.Fatalf("want a refusal because %q, got: %v", why, err)
+	}
+}
+
+// A restart must neither repeat nor lose commands, and must not need a snapshot. Only a peer that lags behind the
+// trimmed log causes one.
+func TestRestartAndCatchUp(t *testing.T) {
+	testlong.Slow(t)
+	c := newCluster(t, 3, onDisk)
+	c.write(60)
+	for id := range c.Members {
+		c.Stop(id)
+		c.Start(id)
+		c.write(1)
+	}
+	for id := range c.Members {
+		if names := c.snapshots(id); len(names) > 0 {
+			t.Errorf("snapshots that nothing needed: %v", names)
+		}
+	}
+	c.Stop(3)
+	c.write(100)
+	c.Start(3)
+	c.write(1)
+	if len(c.snapshots(3)) != 1 {
+		t.Error("node 3 caught up without a snapshot, so the log was not trimmed")
+	}
+	c.Stop(3)
+	c.Start(3)
+	c.write(1)
+}
+
+// A store that does not belong to the log would make the node serve a state that never existed. Each refusal must also
+// leave the directory usable.
+func TestWrongStore(t *testing.T) {
+	testlong.Slow(t)
+	c, old, right, other := newCluster(t, 3, onDisk), t.TempDir(), t.TempDir(), t.TempDir()
+	c.write(40)
+	c.Stop(1)
+	replace(old, c.path(1, ""))
+	c.Start(1)
+	c.write(80)
+	c.Stop(1)
+	c.Stop(2)
+	replace(right, c.path(1, ""))
+	replace(other, c.path(2, "state"))
+	c.Start(2)
+
+	must(0, os.RemoveAll(c.path(1, "state")))
+	c.refused(1, "it is empty")
+	replace(c.path(1, "state"), filepath.Join(old, "state"))
+	c.refused(1, "it is an outdated copy")
+	replace(c.path(1, "state"), other)
+	c.refused(1, "another node")
+	replace(c.path(1, "state"), filepath.Join(right, "state"))
+	c.machine = inMemory
+	c.refused(1, "--store disk")
+	c.machine = onDisk
+	c.Start(1)
+	c.write(1)
+	c.Stop(1)
+
+	for _, name := range []string{"wal", "snap"} {
+		replace(c.path(1, name), filepath.Join(old, name))
+	}
+	c.refused(1, "the rest of the directory")
+	c.rejoin = true
+	c.Start(1)
+	c.write(1)
+	must(os.Stat(c.path(1, "state/1.lost/kv.db")))
+}
+
+// A node that ran in memory continues on disk, and the directory of a node on disk can be recovered as a new cluster.
+func TestConvertAndRefound(t *testing.T) {
+	c := newCluster(t, 1, inMemory)
+	c.write(50)
+	c.Stop(1)
+	c.machine = onDisk
+	c.Start(1)
+	c.write(50)
+	c.Stop(1)
+
+	config := engine.RefoundConfig{From: []string{c.path(1, "")}, Dir: filepath.Join(t.TempDir(), "1")}
+	if _, err := engine.PlanRefounding(config); err == nil || !strings.Contains(err.Error(), "NewStore") {
+		t.Fatalf("without NewStore: %v", err)
+	}
+	config.NewStore = func(wire.GroupID) engine.DiskStateMachine { return New() }
+	plan := must(engine.PlanRefounding(config))
+	must(0, errors.Join(plan.Write(), plan.Close()))
+	c.Dir = filepath.Dir(config.Dir)
+	c.Start(1)
+	c.dial()
+	c.write(1)
+}
+
+// failing fails the method that is named in fault, after it has done its work.
+type failing struct {
+	engine.DiskStateMachine
+	fault *atomic.Value
+}
+
+var errInjected = errors.New("injected")
+
+func (f failing) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
+	if f.DiskStateMachine.Apply(s, b, out); f.fault.CompareAndSwap("Apply", "") {
+		out.Fail(errInjected)
+	}
+}
+
+func (f failing) Commit(mark string) (string, error) {
+	durable, err := f.DiskStateMachine.Commit(mark)
+	if f.fault.CompareAndSwap("Commit", "") {
+		err = errInjected
+	}
+	return durable, err
+}
+
+func (f failing) Restore(src io.Reader) error {
+	err := f.DiskStateMachine.Restore(src)
+	if f.fault.CompareAndSwap("Restore", "") {
+		err = errInjected
+	}
+	return err
+}
+
+// An error of the store must stop its node without a wrong result, and the node must start again afterwards.
+func TestStoreFails(t *testing.T) {
+	testlong.Slow(t)
+	var fault atomic.Value
+	c := newCluster(t, 3, func() engine.StateMachine { return failing{New(), &fault} })
+	c.write(1)
+	for _, method := range []string{"Apply", "Commit", "Restore"} {
+		running := c.Nodes
+		c.Nodes = map[wire.NodeID]*engine.Node{} // keep write from waiting for the node that fails
+		if method == "Restore" {
+			must(0, running[3].Close())
+			c.write(100)
+		}
+		fault.Store(method)
+		if method == "Restore" {
+			running[3] = c.Start(3)
+			clear(c.Nodes)
+		}
+		c.write(30)
+		c.Nodes = running
+		testcluster.Eventually(t, "a node stops", func() bool {
+			for id, node := range running {
+				if node.Err() != nil {
+					if err := node.Close(); !errors.Is(err, errInjected) {
+						t.Fatalf("%s: %v", method, err)
+					}
+					c.Start(id)
+					return true
+				}
+			}
+			return false
+		})
+		c.write(1)
+	}
+}

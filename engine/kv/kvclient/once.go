@@ -1,0 +1,121 @@
+package kvclient
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/kv"
+)
+
+// Errors of writes that have an idempotency key. The write was not executed.
+var (
+	ErrReused   = errors.New("kv: the idempotency key was already used for a different request")
+	ErrOnceBusy = errors.New("kv: too many idempotency keys were used in the last 10 minutes: try again later")
+)
+
+// Once returns a client whose write is identified by the idempotency key id, which the caller must make unique, as a
+// UUID is. If the same write is repeated with the same id, by any process and through any node, it is not executed
+// again, and returns its first result. That makes it safe to retry after an unknown outcome or a crash of the caller.
+//
+// The store remembers an id for at least 10 minutes, and usually until millions of others have followed it. Such a write
+// costs two reads more than a plain one. The returned client shares c's connections.
+func (c *Client) Once(id string) *Client { return &Client{groups: c.groups, id: id} }
+
+// The store remembers idempotency keys in 65,536 reserved keys per group, so they are replicated, saved and bounded
+// without any support from the state machine. Each holds a list of receipts, oldest first. Clients of different builds
+// share these lists, so the layout must never change.
+const (
+	receiptsMax   = 64
+	receiptMinAge = 10 * time.Minute // a full list drops its oldest receipt only at this age
+)
+
+// receipt records the result of one write. It is stored in little endian.
+type receipt struct {
+	ID      [16]byte // hash of the idempotency key
+	Command [8]byte  // hash of the command
+	Time    int64    // seconds since 1970
+	Status  kv.Status
+	Version uint64
+	Sum     [8]byte // the result of an increment
+}
+
+// writeOnce executes cmd and stores its receipt in one atomic command, unless the receipt exists. The result must be
+// known beforehand for that, so writeOnce reads the key, and tries again if the key or the list changes meanwhile.
+func writeOnce(ctx context.Context, g group, id string, cmd []byte) (kv.Result, error) {
+	c, _ := kv.DecodeCommand(cmd)
+	idSum, cmdSum := sha256.Sum256([]byte(id)), sha256.Sum256(cmd)
+	listKey := append([]byte(reserved), idSum[16:18]...)
+	for {
+		r := receipt{ID: [16]byte(idSum[:]), Command: [8]byte(cmdSum[:]), Time: time.Now().Unix()}
+		list, err := get(ctx, g, listKey)
+		if err != nil {
+			return kv.Result{}, err
+		}
+		receipts := make([]receipt, len(list.Value)/binary.Size(r))
+		if _, err := binary.Decode(list.Value, binary.LittleEndian, receipts); err != nil {
+			return kv.Result{}, err
+		}
+		if i := slices.IndexFunc(receipts, func(old receipt) bool { return old.ID == r.ID }); i >= 0 {
+			if receipts[i].Command != r.Command {
+				return kv.Result{}, ErrReused
+			}
+			return receipts[i].result(), nil
+		}
+		if len(receipts) >= receiptsMax {
+			if time.Since(time.Unix(receipts[0].Time, 0)) < receiptMinAge {
+				return kv.Result{}, ErrOnceBusy
+			}
+			receipts = receipts[1:]
+		}
+		now, err := get(ctx, g, c.Key)
+		if err != nil {
+			return kv.Result{}, err
+		}
+		r.predict(&c, &now)
+		value, err := binary.Append(nil, binary.LittleEndian, append(receipts, r))
+		if err != nil {
+			return kv.Result{}, err
+		}
+		outcome, err := do(ctx, g, kv.AppendMulti(nil, []kv.Guard{
+			{Kind: kv.GuardVersion, Key: listKey, Version: list.Version},
+			{Kind: kv.GuardVersion, Key: c.Key, Version: now.Version},
+		}, [][]byte{cmd, kv.AppendPut(nil, listKey, value)}, nil))
+		switch {
+		case err != nil:
+			return kv.Result{}, err
+		case outcome.Status == kv.StatusOK:
+			return r.result(), nil
+		case outcome.Status != kv.StatusGuard:
+			return kv.Result{}, statusError(outcome.Status)
+		}
+	}
+}
+
+// predict fills in the result that c has if its key is in the state now.
+func (r *receipt) predict(c *kv.Command, now *kv.GetAnswer) {
+	present := now.Status == kv.StatusOK
+	r.Version = now.Version
+	switch {
+	case c.Op == kv.OpDelete && !present:
+		r.Status = kv.StatusNotFound
+	case c.Op == kv.OpCAS && (present != c.Expect || !bytes.Equal(now.Value, c.Old)):
+		r.Status = kv.StatusMismatch
+	case c.Op == kv.OpIncr && present && len(now.Value) != 8:
+		r.Status = kv.StatusBadValue
+	default:
+		r.Version++
+	}
+	if c.Op == kv.OpIncr {
+		copy(r.Sum[:], now.Value)
+		binary.LittleEndian.PutUint64(r.Sum[:], binary.LittleEndian.Uint64(r.Sum[:])+uint64(c.Delta))
+	}
+}
+
+func (r *receipt) result() kv.Result {
+	return kv.Result{Status: r.Status, Version: r.Version, Value: r.Sum[:]}
+}
