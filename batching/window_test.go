@@ -59,3 +59,27 @@ func TestWindow(t *testing.T) {
 		t.Errorf("%d slots, bound 1", one.Size())
 	}
 }
+
+// Busy groups must share the slots for partial batches. They must keep them if their batches are full or the network is
+// slow, because one slot per round trip would then limit throughput or add latency.
+func TestWindowShared(t *testing.T) {
+	const us = int64(time.Microsecond)
+	w := NewWindow(32)
+	check := func(groups int, roundTrip int64, want int) {
+		t.Helper()
+		if got := w.Shared(groups, roundTrip); got != want {
+			t.Errorf("%d groups, round trip %d ns: %d slots, want %d", groups, roundTrip, got, want)
+		}
+	}
+	check(1, 0, 32)
+	check(3, 0, 4)
+	check(256, 100*us, 1)
+	check(256, 10_000*us, 6)
+	check(256, 100_000*us, 12)
+	w.Chosen(400*us, 150*us, true)
+	check(256, 0, 16)
+	for range partialStreak {
+		w.Chosen(400*us, 150*us, false)
+	}
+	check(256, 100_000*us, 1) // the slots' own latency shows that one is enough
+}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -13,10 +14,13 @@ import (
 // quiescentCluster is a simulated cluster for testing idle groups. It has as many groups as nodes, and node i leads
 // group i. Time advances only when the test calls the run method.
 type quiescentCluster struct {
-	t     *testing.T
-	nodes []*Driver // indexed by node ID - 1
-	now   int64
-	cut   wire.NodeID // this node is cut off from all others
+	t       *testing.T
+	nodes   []*Driver // indexed by node ID - 1
+	now     int64
+	sent    map[wire.Kind]int // if not nil, counts the frames of the group in the counted field
+	counted wire.GroupID
+	timers  int         // number of iterations that ran only because of a deadline
+	cut     wire.NodeID // this node is cut off from all others
 }
 
 // directLink is a transport that delivers frames synchronously.
@@ -30,18 +34,33 @@ func (l directLink) Send(to wire.NodeID, f *wire.Buffer) bool {
 	if int(to) > len(l.c.nodes) || to == l.c.cut || l.from == l.c.cut {
 		return l.silent.Send(to, f)
 	}
+	if h, _ := wire.ParseHeader(f.Bytes()); l.c.sent != nil && h.Group == l.c.counted {
+		l.c.sent[h.Kind]++
+	}
 	l.c.nodes[to-1].n.receive(l.from, f)
 	return true
 }
 
 // newQuiescentCluster returns a four-node cluster in which node 2 leads group 2 and its followers are quiescent.
 func newQuiescentCluster(t *testing.T, logBytesMax int64) *quiescentCluster {
+	c := newSteppedCluster(t, 4, 4, logBytesMax)
+	if c.leader() != 2 || !c.replica(1).Rests() {
+		t.Fatalf("node %d leads, node 1 is quiescent: %v", c.leader(), c.replica(1).Rests())
+	}
+	return c
+}
+
+// newSteppedCluster returns a cluster that has run long enough to elect its leaders.
+func newSteppedCluster(t *testing.T, nodes, groups int, logBytesMax int64) *quiescentCluster {
 	c := &quiescentCluster{t: t}
 	clock := func() int64 { return c.now }
-	members := map[wire.NodeID]string{1: "node-1", 2: "node-2", 3: "node-3", 4: "node-4"}
+	members := map[wire.NodeID]string{}
+	for id := range wire.NodeID(nodes) {
+		members[id+1] = fmt.Sprint("node-", id+1)
+	}
 	for id := wire.NodeID(1); int(id) <= len(members); id++ {
 		d, err := NewDriver(Config{
-			Node: id, Cluster: 77, Members: members, Groups: len(members), Dir: t.TempDir(), Bootstrap: true,
+			Node: id, Cluster: 77, Members: members, Groups: groups, Dir: t.TempDir(), Bootstrap: true,
 			NewStateMachine: newTally,
 			Transport:       directLink{c: c, from: id}, FS: vfs.NewMem(), SegmentBytes: 1 << 20,
 		}, DriverConfig{
@@ -60,9 +79,6 @@ func newQuiescentCluster(t *testing.T, logBytesMax int64) *quiescentCluster {
 		})
 	}
 	c.run(300)
-	if c.leader() != 2 || !c.replica(1).Rests() {
-		t.Fatalf("node %d leads, node 1 is quiescent: %v", c.leader(), c.replica(1).Rests())
-	}
 	return c
 }
 
@@ -91,9 +107,13 @@ func (c *quiescentCluster) run(ticks int) {
 					d.Watch()
 				}
 				for _, g := range d.Groups() {
-					if g.TurnDue() || tick && !g.Rests() {
+					if g.TurnDue() {
 						busy = true
-						g.Turn(tick)
+						g.Turn(false)
+					}
+					if tick && g.TickDue() {
+						c.timers++
+						g.Turn(true)
 					}
 					g.applyAll()
 				}

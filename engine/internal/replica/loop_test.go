@@ -22,14 +22,16 @@ type fixture struct {
 	disk    *commit.Steps
 	syncer  *commit.Syncer
 	onClock func()
+	sent    int // number of frames sent
+	now     int64
 	applied int // number of commands executed
 }
 
 // stub answers the calls whose results the tests don't depend on.
 type stub struct{ f *fixture }
 
-func (stub) Now() int64                                  { return 1 }
-func (stub) Send(_ wire.NodeID, f *wire.Buffer)          { f.Release() }
+func (s stub) Now() int64                                { return s.f.now }
+func (s stub) Send(_ wire.NodeID, f *wire.Buffer)        { s.f.sent++; f.Release() }
 func (stub) ServesFollowers(wire.NodeID) bool            { return true }
 func (stub) RoundTrip(wire.NodeID) (time.Duration, bool) { return 0, false }
 func (s stub) Submit(w *commit.Work)                     { s.f.syncer.Put(w) }
@@ -218,5 +220,40 @@ func TestFeedSkipsInstalledSlots(t *testing.T) {
 	}
 	if feed := ask(s + 1); feed.Err != nil || len(feed.Held) == 0 {
 		t.Errorf("from %d on: %d slots, %v", s+1, len(feed.Held), feed.Err)
+	}
+}
+
+// TestPauseIsNotMadeUp checks that a loop makes up for the ticks that it planned to sleep through, but not for a pause
+// beyond them. A burst of ticks after a pause would start an election before the leader's messages are read.
+func TestPauseIsNotMadeUp(t *testing.T) {
+	f := newFixture(t, 0)
+	for _, paused := range []bool{false, true} {
+		f.now = f.NextTick()
+		f.Step(true)
+		before, planned := f.clock.ticks, f.clock.slack
+		if f.now = f.NextTick() - 1; f.TickDue() || planned < 2 {
+			t.Fatalf("a tick is due early, or the loop plans to sleep for only %d ticks", planned)
+		}
+		if f.now++; paused {
+			f.now += int64(time.Minute)
+		}
+		if f.Step(true); f.clock.ticks-before != uint64(planned) || f.NextTick() <= f.now {
+			t.Errorf("paused: %v: %d ticks, %d planned", paused, f.clock.ticks-before, planned)
+		}
+	}
+}
+
+// TestLostVotesCancelTheOutbox checks that a frame that was built before the node learned of lost votes is never sent.
+func TestLostVotesCancelTheOutbox(t *testing.T) {
+	f := newFixture(t, 0)
+	for want := range 2 {
+		f.Iterate(false)
+		f.out.send(2, wire.Get(0))
+		if f.sent = 0; want == 0 {
+			f.shared.lossReports.Inc()
+		}
+		if f.Flush(); f.sent != want {
+			t.Errorf("%d frames sent, want %d", f.sent, want)
+		}
 	}
 }

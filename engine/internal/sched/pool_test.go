@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"fmt"
 	"runtime"
 	"sync"
 	"testing"
@@ -52,4 +53,27 @@ func TestWakeIsNeverLost(t *testing.T) {
 		})
 	}
 	wg.Wait()
+}
+
+// BenchmarkPool measures the cost of running a short task, if the given number of them are woken together.
+func BenchmarkPool(b *testing.B) {
+	for _, n := range []int{1, 16, 256, 4096} {
+		b.Run(fmt.Sprint("tasks=", n), func(b *testing.B) {
+			var p Pool
+			defer p.Close()
+			var wg sync.WaitGroup
+			tasks := make([]*Task, n)
+			for i := range tasks {
+				tasks[i] = p.NewTask(wg.Done)
+			}
+			b.ReportAllocs()
+			for i := 0; b.Loop(); i++ {
+				wg.Add(1)
+				if tasks[i%n].Wake(); i%n == n-1 {
+					wg.Wait()
+				}
+			}
+			wg.Wait()
+		})
+	}
 }

@@ -1,0 +1,130 @@
+package engine
+
+import (
+	"maps"
+	"runtime"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// These tests count messages, wakeups and goroutines exactly. No other test would notice extra ones, because the cluster
+// would only be slower.
+
+// count runs fn and returns the numbers of frames that it causes in a group, by kind.
+func (c *quiescentCluster) count(g wire.GroupID, fn func()) map[wire.Kind]int {
+	c.sent, c.counted, c.timers = map[wire.Kind]int{}, g, 0
+	fn()
+	return c.sent
+}
+
+// write submits a command to the leader of a group.
+func (c *quiescentCluster) write(g wire.GroupID) {
+	leader := c.nodes[c.nodes[0].n.Group(g).loop.Leader()-1].n.Group(g)
+	if err := leader.Go(nil, commandDone(func(r *CommandResult) {
+		if r.Err != nil && !leader.node.down() {
+			c.t.Error(r.Err)
+		}
+	})); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func frames(accepts, heartbeats int) map[wire.Kind]int {
+	m := map[wire.Kind]int{wire.KindAccept: accepts, wire.KindAccepted: accepts, wire.KindHeartbeat: heartbeats,
+		wire.KindHeartbeatAck: heartbeats}
+	maps.DeleteFunc(m, func(_ wire.Kind, n int) bool { return n == 0 })
+	return m
+}
+
+// TestMessagesPerWrite checks the frames that three nodes exchange for a write.
+func TestMessagesPerWrite(t *testing.T) {
+	c := newSteppedCluster(t, 3, 6, 0)
+	g := wire.GroupID(2) // node 2 leads groups 2 and 5, and keeps one of them active as its liveness signal
+	if !c.replica(2).Rests() {
+		g = 5
+	}
+	// One heartbeat announces that the slot is chosen, and the group quiesces again.
+	if got := c.count(g, func() { c.write(g); c.run(100) }); !maps.Equal(got, frames(2, 2)) {
+		t.Errorf("one write to a quiescent group: %v", got)
+	}
+	// Accepts replace all heartbeats except three per election timeout.
+	busy := func() {
+		for range 100 {
+			c.write(g)
+			c.run(1)
+		}
+	}
+	busy()
+	if got := c.count(g, busy); !maps.Equal(got, frames(200, 20)) {
+		t.Errorf("a write in each of 100 ticks: %v", got)
+	}
+}
+
+// TestIdleWakeups checks that the leader of an idle cluster wakes up only to send 25 heartbeats a second, and that no
+// deadline of a follower passes.
+func TestIdleWakeups(t *testing.T) {
+	c := newSteppedCluster(t, 3, 1, 0)
+	if got := c.count(1, func() { c.run(100) }); !maps.Equal(got, frames(0, 50)) || c.timers != 25 {
+		t.Errorf("in 100 ticks: %d wakeups by a deadline, frames %v", c.timers, got)
+	}
+}
+
+// TestBusyGroupsKeepOneSlotInFlight checks that small batches wait for their group's previous slot if many groups are
+// busy, unless the network is slow.
+func TestBusyGroupsKeepOneSlotInFlight(t *testing.T) {
+	const groups = 16
+	c := newSteppedCluster(t, 1, groups, 0)
+	d := c.nodes[0]
+	for roundTrip, want := range map[time.Duration]int{100 * time.Microsecond: 1, 5 * time.Millisecond: 3} {
+		d.n.busy.SetRoundTrip(roundTrip)
+		for range 5 { // the disk does not run, so no slot is chosen
+			for _, g := range d.Groups() {
+				c.write(g.Group().ID())
+				g.Turn(false)
+			}
+		}
+		for _, g := range d.Groups() {
+			if n := g.Status().InFlight; n != want {
+				t.Fatalf("round trip %v: group %d has %d slots in flight, want %d", roundTrip, g.Group().ID(), n, want)
+			}
+		}
+		c.run(2)
+	}
+}
+
+// TestBlockedGroupsDelayNoOther blocks the state machines of all groups but one, which must keep working. It also checks
+// that a group without work has no goroutine.
+func TestBlockedGroupsDelayNoOther(t *testing.T) {
+	const groups = 200
+	before, release := runtime.NumGoroutine(), make(chan struct{})
+	defer close(release)
+	var blocked sync.WaitGroup
+	c := newCluster(t, 1, false, func(c *Config) {
+		c.Groups = groups
+		c.NewStateMachine = func(id wire.GroupID) StateMachine {
+			return Simple{Do: func([]byte) []byte {
+				if id > 1 {
+					blocked.Done()
+					<-release
+				}
+				return nil
+			}}
+		}
+	})
+	n := c.Nodes[1]
+	eventually(t, "the node is ready", func() bool { return n.Ready() == nil })
+	eventually(t, "idle groups have no goroutines", func() bool { return runtime.NumGoroutine()-before < groups/2 })
+	for _, g := range n.groups[1:] {
+		blocked.Add(1)
+		if err := g.Go(nil, commandDone(func(*CommandResult) {})); err != nil {
+			t.Fatal(err)
+		}
+	}
+	blocked.Wait()
+	if _, err := n.Group(1).Propose(t.Context(), nil); err != nil {
+		t.Error(err)
+	}
+}
