@@ -148,7 +148,8 @@ type Config struct {
 	//
 	// By default, heartbeats are sent every 20 ms and the election timeout adapts to the network: it starts at 300 to
 	// 600 ms, and shrinks to as little as 100 to 200 ms when messages arrive on time. Setting any of the three fields
-	// turns this adaptation off, so that the timeout is always at least ElectionTicks.
+	// turns this adaptation off, so that the timeout is always at least ElectionTicks. With the defaults, a single group
+	// and no lease, an idle leader sends heartbeats every 40 ms.
 	Tick           time.Duration
 	HeartbeatTicks int
 	ElectionTicks  int

@@ -65,15 +65,15 @@
 // The methods of Node and Group are safe for concurrent use. Internally, a node runs these goroutines, which
 // communicate through mailboxes and single-writer atomics:
 //
-//	loop       one per group   owns the Paxos core and the batcher; never blocks on I/O
-//	syncer     one per node    owns the log; one write and one fdatasync serve all groups
-//	applier    one per group   owns the state machine and the sessions; replies to clients
-//	receiver   one per group   assembles snapshots sent by peers
-//	on demand                  one per snapshot being written, and one per snapshot being sent
+//	workers    one per two CPUs   run the groups' loops, which own the Paxos cores and never block on I/O
+//	syncer     one per node       owns the log; one write and one fdatasync serve all groups
+//	pool       on demand          calls the state machines, replies to clients, and receives snapshots
+//	others     on demand          one per snapshot being written, and one per snapshot being sent
 //
-// State machine methods and callbacks such as [Completion] run on the applier or the loop. They must not block, and
-// must not call Status, Close, or a blocking Propose or Query on the same node. A slow call stalls its group, but
-// delays Status by at most one second and Close by at most five.
+// State machine methods and callbacks such as [Completion] must not block, and must not call Status, Close, or a
+// blocking Propose or Query on the same node. A slow state machine stalls only its group, and delays Status by at most
+// one second and Close by at most five. A callback that reports an error may run on a worker, and then stalls all of
+// that worker's groups.
 //
 // The protocol itself is in engine/paxos, the log in engine/wal, the network in engine/transport and the snapshot
 // format in engine/snapshot. docs/architecture.md follows a command through the code.

@@ -270,7 +270,7 @@ func (n *Node) receive(from wire.NodeID, f *wire.Buffer) {
 		}
 		f.Release()
 	default:
-		g.loop.Receive(f)
+		g.loop.Receive(h.Kind, f)
 	}
 }
 

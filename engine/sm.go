@@ -12,7 +12,7 @@ import (
 // from plain functions. It must be empty when the node opens, because the node rebuilds it from a snapshot and the log.
 // To keep the state in your own database, implement [DiskStateMachine].
 //
-// The engine calls the methods from a single goroutine, and passes the same commands in the same order on every
+// The engine calls one method at a time, and passes the same commands in the same order on every
 // replica. Apply must be deterministic: it must not depend on the time, random numbers or map iteration order.
 //
 // A panic in Query fails only that query, with ErrQueryPanic, and the node keeps running. Query must therefore leave

@@ -103,7 +103,7 @@ func allocate(c int) *Buffer {
 	if n < slabBuffersMin {
 		return &Buffer{b: huge.Make[byte](size)[:0], class: int8(c)}
 	}
-	buffers, bytes := make([]Buffer, n), make([]byte, n*size)
+	buffers, bytes := make([]Buffer, n), huge.Make[byte](n*size)
 	for i := range buffers {
 		b := &buffers[i]
 		b.b, b.class = bytes[i*size:i*size:(i+1)*size], int8(c)

@@ -19,7 +19,7 @@ type Host interface {
 	Now() int64       // nanoseconds from any origin
 	LeaseTime() int64 // like Now, but keeps running while the machine is suspended
 
-	// Wake arranges a call to Step. It is called when an event arrives for a loop that has none queued.
+	// Wake arranges a call to Step. It is called at most once between two iterations.
 	Wake()
 
 	// Send sends a frame to a peer and takes over the reference to it.

@@ -134,7 +134,7 @@ func (l *Loop) dispatchChosen(chosen []paxos.Chosen) {
 		return
 	}
 	now := l.host.Now()
-	if last := chosen[len(chosen)-1].Slot; l.filling != 0 && last+1 >= l.filling {
+	if l.chosen = chosen[len(chosen)-1].Slot; l.filling != 0 && l.chosen+1 >= l.filling {
 		if l.leading {
 			l.Count.FillNanos.Add(uint64(now - l.fillSince))
 		}

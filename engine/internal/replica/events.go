@@ -48,19 +48,75 @@ type event struct {
 	until      int64 // the block's deadline in nanotime, or 0 for none
 }
 
+// put queues an event and wakes the loop. It returns false if the loop has stopped.
+func (l *Loop) put(e event) bool {
+	ok := l.mailbox.PutUrgent(e)
+	l.wake()
+	return ok
+}
+
+// putCommands is like put for an event with new commands. It does not wake a leader whose window is full, which could
+// only queue them. The vote that frees the window wakes it instead.
+func (l *Loop) putCommands(e event) bool {
+	ok := l.mailbox.PutUrgent(e)
+	if !l.shared.windowFull.Load() {
+		l.wake()
+	}
+	return ok
+}
+
+// wake makes sure that an iteration begins after this call.
+func (l *Loop) wake() {
+	if !l.shared.woken.Load() && !l.shared.woken.Swap(true) {
+		l.host.Wake()
+	}
+}
+
+// takeEvents empties the mailbox into l.events. It clears the flags first. A caller that has seen one of them set, and so
+// has not woken the loop, has therefore queued its event in time for this iteration.
+func (l *Loop) takeEvents() {
+	s := &l.shared
+	s.woken.Store(false)
+	if s.windowFull.Load() {
+		s.windowFull.Store(false)
+	}
+	if s.spareVotes.Load() != 0 {
+		s.spareVotes.Store(0)
+	}
+	l.events = l.mailbox.Swap(l.events)
+}
+
+// postponeEvents publishes which events can wait for the next iteration. It does so only for a leader that is not
+// quiescent, which has another iteration when its next heartbeat is due.
+func (l *Loop) postponeEvents() {
+	if !l.leading || l.quiescent || !l.core.Steady() {
+		return
+	}
+	l.shared.spareVotes.Store(uint64(l.chosen))
+	if l.inflights.len() >= l.window() {
+		l.shared.windowFull.Store(true)
+	}
+}
+
+// lastVote returns the last slot that an Accepted frame votes in, or 0 for any other frame.
+func lastVote(kind wire.Kind, f *wire.Buffer) uint64 {
+	var m wire.Message
+	if kind != wire.KindAccepted || wire.DecodeMessage(f, &m) != nil {
+		return 0
+	}
+	return uint64(m.Slot) + uint64(m.Count) - 1
+}
+
 // Nudge wakes the loop, so that it rereads the state that other goroutines write. Several calls may result in a single
 // wakeup.
 func (l *Loop) Nudge() {
 	if !l.shared.nudged.Swap(true) {
-		l.mailbox.PutUrgent(event{kind: eventNudge})
+		l.put(event{kind: eventNudge})
 	}
 }
 
-// Due reports whether events are queued.
-func (l *Loop) Due() bool {
-	items, _ := l.mailbox.Len()
-	return items > 0
-}
+// Due reports whether the loop has been woken since its last iteration began.
+func (l *Loop) Due() bool { return l.shared.woken.Load() }
 
 // Waiting returns the number of queued events and single commands.
 func (l *Loop) Waiting() int {
@@ -68,12 +124,17 @@ func (l *Loop) Waiting() int {
 	return items + l.gatherer.Len()
 }
 
-// Receive queues a peer's frame and takes over the reference to it. It drops the frame if the mailbox is full.
-func (l *Loop) Receive(f *wire.Buffer) {
+// Receive queues a peer's frame of the given kind and takes over the reference to it. It drops the frame if the mailbox
+// is full.
+func (l *Loop) Receive(kind wire.Kind, f *wire.Buffer) {
+	last := lastVote(kind, f)
 	if !l.mailbox.Put(event{kind: eventFrame, frame: f}, f.Cap()) {
 		l.Count.PeerDropped.Inc()
 		f.Release()
+	} else if last != 0 && last <= l.shared.spareVotes.Load() {
+		return // the slots are already chosen, as they usually are when the slower followers vote
 	}
+	l.wake()
 }
 
 // Propose queues blk, which points into frame. If it returns StatusOK, it takes over the reference to frame, and done
@@ -86,7 +147,7 @@ func (l *Loop) Propose(frame *wire.Buffer, blk wire.Block, timeout uint64, done 
 	}
 	e := event{kind: eventPropose, frame: frame, block: blk, done: done, at: l.host.Now()}
 	e.until = request.Deadline(e.at, timeout)
-	if !l.mailbox.PutUrgent(e) {
+	if !l.putCommands(e) {
 		l.requests.Release(cost)
 		return wire.StatusClosed
 	}
@@ -109,48 +170,51 @@ func (l *Loop) Go(cmd []byte, done request.CommandDone) error {
 	}
 	if first {
 		// this fails only during shutdown, and Shutdown then calls done
-		l.mailbox.PutUrgent(event{kind: eventGathered})
+		l.putCommands(event{kind: eventGathered})
 	}
 	return nil
 }
 
 // Query queues a query that a quorum must confirm.
 func (l *Loop) Query(q *request.Query) {
-	if !l.mailbox.PutUrgent(event{kind: eventQuery, query: q}) {
+	if !l.put(event{kind: eventQuery, query: q}) {
 		q.Fail(l.requests, wire.StatusClosed)
 	}
 }
 
 // Feed queues a subscriber's request. It returns false if the loop has stopped.
 func (l *Loop) Feed(f *request.Feed) bool {
-	return l.mailbox.PutUrgent(event{kind: eventFeed, feed: f})
+	return l.put(event{kind: eventFeed, feed: f})
 }
 
 // ChangeMembers queues a membership change. It returns false if the loop has stopped, and otherwise calls done once.
 func (l *Loop) ChangeMembers(ch paxos.Change, done func(error)) bool {
-	return l.mailbox.PutUrgent(event{kind: eventChange, change: &changeRequest{ch, done}})
+	return l.put(event{kind: eventChange, change: &changeRequest{ch, done}})
 }
 
 // Transfer queues a leadership transfer. It returns false if the loop has stopped, and otherwise calls started once.
 func (l *Loop) Transfer(to wire.NodeID, started func(error)) bool {
-	return l.mailbox.PutUrgent(event{kind: eventTransfer, peer: to, onTransfer: started})
+	return l.put(event{kind: eventTransfer, peer: to, onTransfer: started})
 }
 
 // PeerGone reports that a peer's process may have exited. This is only a hint, and is dropped if the mailbox is full.
-func (l *Loop) PeerGone(id wire.NodeID) { l.mailbox.Put(event{kind: eventGone, peer: id}, 1) }
+func (l *Loop) PeerGone(id wire.NodeID) {
+	l.mailbox.Put(event{kind: eventGone, peer: id}, 1)
+	l.wake()
+}
 
 // PeerBack reports that a peer is reachable again.
-func (l *Loop) PeerBack(id wire.NodeID) { l.mailbox.PutUrgent(event{kind: eventBack, peer: id}) }
+func (l *Loop) PeerBack(id wire.NodeID) { l.put(event{kind: eventBack, peer: id}) }
 
 // VotesLost puts the replica into recovery before it handles another frame, and cancels the messages that are waiting
 // for a sync.
 func (l *Loop) VotesLost(why string) {
 	l.shared.lossReports.Inc()
-	l.mailbox.PutUrgent(event{kind: eventVotesLost, why: why})
+	l.put(event{kind: eventVotesLost, why: why})
 }
 
 // Dismiss reports that a member has said in the handshake that this node was removed.
-func (l *Loop) Dismiss() { l.mailbox.PutUrgent(event{kind: eventDismissed}) }
+func (l *Loop) Dismiss() { l.put(event{kind: eventDismissed}) }
 
 // Trim reports that a durable snapshot covers the slots up to s.
-func (l *Loop) Trim(s wire.Slot) { l.mailbox.PutUrgent(event{kind: eventTrim, slot: s}) }
+func (l *Loop) Trim(s wire.Slot) { l.put(event{kind: eventTrim, slot: s}) }

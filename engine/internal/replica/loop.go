@@ -18,6 +18,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/huge"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -108,6 +109,7 @@ type Loop struct {
 	quiescent    bool  // the group is idle and gets no ticks until an event arrives (quiesce.go)
 	skippedUntil int64 // while the group is idle: the core knows of the ticks skipped up to this nanotime
 
+	chosen    wire.Slot // last slot given to the applier
 	durable   wire.LSN  // last value reported to the core
 	applied   wire.Slot // last value reported to the core
 	installed wire.Slot // last value reported to the core
@@ -119,7 +121,8 @@ type Loop struct {
 
 // New returns a loop that queues events until Start is called.
 func New(c Config, h Host, cluster Cluster, m Monitor) *Loop {
-	l := &Loop{
+	l := &huge.Make[Loop](1)[0] // with thousands of groups, huge pages save about a quarter of the CPU time
+	*l = Loop{
 		c: c, host: h, cluster: cluster, monitor: m, log: c.Log,
 		requests: c.Requests, applier: c.Applier, snapshots: c.Snapshots,
 		mailbox: batching.NewMailbox[event](c.PeerItems, c.PeerBytes), lease: Lease{clock: h},
@@ -127,7 +130,7 @@ func New(c Config, h Host, cluster Cluster, m Monitor) *Loop {
 		inflights: newInflightQueue(c.Window), reads: make(map[uint64]*request.ReadBatch),
 		voted: make([]voteTime, 2*c.Window), token: c.FirstToken,
 	}
-	l.mailbox.Notify(h.Wake)
+	l.mailbox.Notify(func() {}) // see Loop.wake
 	l.late = func(c request.Completion) {
 		l.requests.Count.Expired.Inc()
 		l.requests.Refuse(c, wire.StatusExpired)
@@ -168,7 +171,7 @@ func (l *Loop) Deadline() int64 {
 // call Flush. If tick is set, the iteration includes a tick, unless the group is quiescent.
 func (l *Loop) Iterate(tick bool) {
 	l.out.begin(l.shared.lossReports.Load())
-	l.events = l.mailbox.Swap(l.events)
+	l.takeEvents()
 	l.now, l.lossReportsAtStart = l.host.Now(), l.lossReports
 	if l.c.Lease > 0 {
 		// read the clock after taking the events, so the time is later than their arrival
@@ -215,6 +218,7 @@ func (l *Loop) Iterate(tick bool) {
 	l.awaitDurable()
 	l.updateQuiescence(ticked, voted)
 	l.planTick()
+	l.postponeEvents()
 }
 
 func (l *Loop) handle(e *event) {

@@ -86,7 +86,7 @@ func (l *Loop) reload(s wire.Slot) {
 	l.reloads.reading = true
 	w := l.newWork()
 	w.Read = &commit.Read{First: s, Last: l.core.EvictedRun(s), Done: func(read *commit.Read) {
-		if !l.mailbox.PutUrgent(event{kind: eventRead, read: read}) {
+		if !l.put(event{kind: eventRead, read: read}) {
 			read.Release()
 		}
 	}}

@@ -29,6 +29,9 @@ type shared struct {
 	window      aligned.Int64  // written by SetWindow
 	lossReports aligned.Uint64 // number of calls to VotesLost
 	nudged      atomic.Bool    // an eventNudge is already in the mailbox; set by Nudge
+	woken       atomic.Bool    // Host.Wake has been called since the last iteration began
+	windowFull  atomic.Bool    // new commands need not wake the loop; see postponeEvents
+	spareVotes  aligned.Uint64 // votes up to this slot need not wake the loop; see postponeEvents
 	wantDurable atomic.Bool    // the syncer must wake the loop when it advances
 	wasBusy     atomic.Bool    // the applier was busy at the last call to WatchApplier
 	watched     atomic.Bool    // the group must not quiesce until its applier is idle; set by WatchApplier

@@ -20,7 +20,7 @@ func (l *Loop) proposeUUID() {
 	if err != nil {
 		panic("BUG: engine: " + err.Error())
 	}
-	done := request.CompletionFunc(func(*request.Result) { l.mailbox.PutUrgent(event{kind: eventUUIDProposed}) })
+	done := request.CompletionFunc(func(*request.Result) { l.put(event{kind: eventUUIDProposed}) })
 	if l.proposingUUID = l.Propose(frame, blk, 0, done) == wire.StatusOK; !l.proposingUUID {
 		frame.Release()
 	}

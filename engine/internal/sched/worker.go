@@ -32,8 +32,8 @@ type worker struct {
 	c      Config
 	budget int // this worker's share of timersMax
 
-	// ready lists the loops that have events. A loop asks to be woken only when its own mailbox was empty, which bounds
-	// the list.
+	// ready lists the loops that have events. A loop is woken at most once between two of its steps, which bounds the
+	// list.
 	ready *batching.Mailbox[int]
 
 	loops     []Loop
