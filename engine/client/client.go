@@ -87,6 +87,8 @@ type Client struct {
 	pauseEnd  int64
 	pauseStep time.Duration
 
+	idleUntil int64 // when the manager must run even if no request is pending
+
 	stats   Stats
 	timer   *time.Timer   // wakes the manager
 	wakeAt  int64         // when timer fires next
@@ -307,6 +309,17 @@ func (c *Client) arm(t int64) {
 		c.wakeAt = t
 		c.timer.Reset(time.Duration(t - Now()))
 	}
+}
+
+// postpone spares the manager a wakeup that is due soon, if nothing is pending. A client with a steady load then moves
+// its timer instead of waking a goroutine several times a second. mu must be held.
+func (c *Client) postpone(l *link, now int64) {
+	if c.wakeAt-now > l.attemptTimeout/2 || c.wakeAt >= c.idleUntil || c.paused || c.open != nil || c.openID != 0 ||
+		c.inFlight+c.queue.count+len(c.queries)+len(c.orphans)+len(c.late) > 0 {
+		return
+	}
+	c.wakeAt = min(now+l.attemptTimeout, c.idleUntil)
+	c.timer.Reset(time.Duration(c.wakeAt - now))
 }
 
 // poke wakes the manager.

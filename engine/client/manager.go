@@ -185,13 +185,14 @@ func (s *manager) step() {
 		s.askAll(s.book.given, now)
 		again = min(again, now+int64(roundPauseMax))
 	}
+	own := int64(never)
 	if s.active {
-		again = min(again, s.roundAt)
+		own = s.roundAt
 	} else if current != nil {
-		again = min(again, s.refresh(current, now))
+		own = s.refresh(current, now)
 	}
 	c.mu.Lock()
-	c.wakeAt = min(again, c.wakeAt)
+	c.idleUntil, c.wakeAt = own, min(again, own, c.wakeAt)
 	c.timer.Reset(time.Duration(c.wakeAt - Now()))
 	c.mu.Unlock()
 }

@@ -250,6 +250,7 @@ func (b *block) outcome(unsent, refused, sent error) error {
 func (c *Client) complete(l *link, b *block, r *wire.Reply, err error, now int64) {
 	c.removeFromWindow(b)
 	c.flush()
+	c.postpone(l, now)
 	c.returning += len(b.dones)
 	c.dispatching++
 	c.mu.Unlock()
