@@ -53,6 +53,8 @@ type Client struct {
 	// new commands, so that all commands proposed by the callbacks share one block.
 	dispatching int
 	returning   int           // commands that have completed and that no new command has replaced; see linger.go
+	completedAt int64         // when the last block completed
+	peak        int           // recent maximum of commands; it decays by one with each block
 	lingering   bool          // linger holds a token, or the manager is in endLinger
 	linger      chan struct{} // capacity 1
 

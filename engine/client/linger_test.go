@@ -3,15 +3,25 @@ package client
 import (
 	"runtime"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 // TestReturningCallersShareABlock submits commands one by one after as many have completed. If the first of them were
 // sent at once, each round would take several blocks. If fewer commands follow, they must still be sent.
 func TestReturningCallersShareABlock(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // the manager must not run in the middle of a round
+	synctest.Test(t, returningCallers)
+}
+
+func returningCallers(t *testing.T) {
+	t.Cleanup(virtual())
 	const callers = 64
-	f := newFakeCluster(t, 1)
-	c := dial(t, testConfig(f))
+	p := newPipes()
+	f := startFakeCluster(t, 1, p)
+	cfg := testConfig(f)
+	cfg.dialer = p
+	c := dial(t, cfg)
 	x, next := newCollector(), 0
 	round := func(n int) (blocks uint64) {
 		before := c.Stats().Blocks
@@ -19,13 +29,7 @@ func TestReturningCallersShareABlock(t *testing.T) {
 			next++
 			x.propose(t, c, name(next))
 		}
-		eventually(t, "the commands are sent", func() bool { return c.Stats().Commands == uint64(next) })
-		x.wg.Wait()
-		eventually(t, "the client is idle", func() bool {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			return c.dispatching == 0 && !c.lingering
-		})
+		synctest.Wait()
 		return c.Stats().Blocks - before
 	}
 	for range 4 { // the client starts with small blocks, until it knows the size of the results
@@ -35,6 +39,11 @@ func TestReturningCallersShareABlock(t *testing.T) {
 		if blocks := round(n); blocks != 1 {
 			t.Errorf("%d commands took %d blocks, want 1", n, blocks)
 		}
+	}
+	round(callers)
+	time.Sleep(2 * returnWithin)
+	if blocks := round(callers); blocks <= uint64(c.c.Pipeline) {
+		t.Errorf("a burst after a pause took %d blocks: its first commands must go alone", blocks)
 	}
 	x.check(t, f)
 }

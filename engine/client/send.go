@@ -65,7 +65,7 @@ func (c *Client) sendNew(b *block) {
 	c.window.push(b)
 	c.inFlight++
 	c.commands += b.count
-	c.returning = max(c.returning-b.count, 0)
+	c.returning, c.peak = max(c.returning-b.count, 0), max(c.peak-1, c.commands)
 	now := Now()
 	b.sent = now
 	c.stats.Blocks++
@@ -251,7 +251,7 @@ func (c *Client) complete(l *link, b *block, r *wire.Reply, err error, now int64
 	c.removeFromWindow(b)
 	c.flush()
 	c.postpone(l, now)
-	c.returning += len(b.dones)
+	c.returning, c.completedAt = c.returning+len(b.dones), now
 	c.dispatching++
 	c.mu.Unlock()
 	l.results.block(b, r, err, now)
