@@ -95,7 +95,9 @@ func (m *statusMember) cells() []string {
 		return result.Bytes(float64(n))
 	}
 	snapshot := "none"
-	if s.Snapshot > 0 {
+	if s.Snapshot > 0 && s.SnapshotBytes == 0 { // the last commit of a store on disk
+		snapshot = count(uint64(s.Snapshot))
+	} else if s.Snapshot > 0 {
 		snapshot = count(uint64(s.Snapshot)) + ", " + bytes(s.SnapshotBytes)
 	}
 	free := "-"

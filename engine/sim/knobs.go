@@ -309,6 +309,7 @@ var Vital = []string{
 	"leases", "segments rotated", "duels", "batches displaced", "slots of others finished",
 	"collisions", "slots settled",
 	"schedules played twice", "commits of stores", "starts from a store", "stores restored", "nodes stopped by their store",
+	"starts after an interrupted restore", "stores wiped",
 	"auxiliaries engaged", "auxiliaries released", "votes forgotten by auxiliaries",
 	"leaders beside votes of auxiliaries",
 	"changes of members", "changes refused or given up", "changes with an unknown end",

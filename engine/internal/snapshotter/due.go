@@ -77,8 +77,14 @@ func (k *Keeper) Vacate(applied wire.Slot) (due bool) {
 	return k.all
 }
 
-// Size returns the size in bytes of the last snapshot that was written or restored.
-func (k *Keeper) Size() int64 { return k.size.Load() }
+// Size returns the size in bytes of the last snapshot that was written or restored. It is 0 for a store, whose
+// snapshots are temporary.
+func (k *Keeper) Size() int64 {
+	if k.store != nil {
+		return 0
+	}
+	return k.size.Load()
+}
 
 // Restored records that the state has been replaced by the snapshot at slot s. Only the applier may call it.
 func (k *Keeper) Restored(s wire.Slot, size int64) {

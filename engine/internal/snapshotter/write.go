@@ -120,7 +120,7 @@ func (j *Job) fail(err error) {
 		k.damaged.Store(j.damaged)
 	}
 	if now := k.host.Now(); k.store != nil {
-		k.store.retryAt.Store(now + 4*(now-j.began)) // a large snapshot that keeps failing must not occupy the disk
+		k.store.retryAt.Store(now + min(now-j.began, int64(snapshotIdle))) // a large snapshot that keeps failing must not occupy the disk
 	} else {
 		defer k.failed.Store(true)
 	}

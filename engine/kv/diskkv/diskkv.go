@@ -153,9 +153,10 @@ func (v *view) Range(t tables.Table, from []byte, fn func(key, value []byte) boo
 		return nil
 	}
 	defer v.of.explain(&err, debug.SetPanicOnFault(true))
-	c := v.buckets[t].Cursor()
+	c, ahead := v.buckets[t].Cursor(), readAhead{}
 	for key, value := c.Seek(from); key != nil && fn(key, value); key, value = c.Next() {
 		v.of.evictor.touch()
+		ahead.reached(value)
 	}
 	return nil
 }

@@ -22,3 +22,8 @@ func unmapPages(start uintptr, size int64) error {
 	}
 	return nil
 }
+
+// prefetchPages starts reading a part of a file mapping. It is only a hint, so errors are ignored.
+func prefetchPages(start, size uintptr) {
+	_, _, _ = unix.Syscall(unix.SYS_MADVISE, start&^uintptr(os.Getpagesize()-1), size, unix.MADV_WILLNEED)
+}

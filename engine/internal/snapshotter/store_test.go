@@ -1,0 +1,58 @@
+package snapshotter
+
+import (
+	"os"
+	"testing"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// With a store, the log must be trimmed only behind a commit that the store has confirmed. A snapshot must exist only
+// from a peer's request until it has been unused for a while, because it is as large as the state.
+func TestStoreTrimsAndSnapshotsOnDemand(t *testing.T) {
+	k, h, p := newKeeper(t)
+	if err := k.UseStore(1); err != nil {
+		t.Fatal(err)
+	}
+	for h.applied < 30 {
+		if h.applied++; k.Applied(h.applied, 100) {
+			t.Fatal("a periodic snapshot is due")
+		}
+		if k.CommitDue(0, false) {
+			if _, ok := k.Checkpoint(h.applied, 1, text("sessions").Encode); !ok || h.applied%10 != 0 {
+				t.Fatalf("checkpoint of slot %d: %s", h.applied, k.Fault())
+			}
+			k.Committed(h.applied-10, false) // the store lags by one commit
+		}
+	}
+	if h.trimmed != 10 {
+		t.Errorf("trimmed up to slot %d, want the retained log before slot 20", h.trimmed)
+	}
+	k.Committed(30, false)
+
+	k.Send(2, 5)
+	if p.SendDue() || !k.Wanted() {
+		t.Fatal("the transfer does not wait for a snapshot")
+	}
+	h.take(t, k, 30, "state")
+	p.Send(false)
+	files := func(want int) {
+		t.Helper()
+		k.RemoveUnused()
+		h.work()
+		if names, _ := os.ReadDir(k.c.Dir); len(names) != want {
+			t.Fatalf("files %v, want %d", names, want)
+		}
+	}
+	h.now += 2 * int64(snapshotIdle)
+	files(2)
+	m := h.sent[0]
+	k.Acked(2, Ack{Slot: m.Slot, Offset: m.Total, Total: m.Total})
+	p.Send(false)
+	files(2)
+	h.now += int64(snapshotIdle)
+	files(1)
+	if k.Newest() != 0 || k.Durable() != wire.Slot(30) {
+		t.Errorf("newest snapshot %d, durable slot %d", k.Newest(), k.Durable())
+	}
+}
