@@ -134,6 +134,9 @@ func (r *replica) retryTransfers() {
 
 // checkApplied compares the replica's state with the state that other replicas had at the same slot.
 func (r *replica) checkApplied() {
+	if r.p.onDisk() && r.p.d.Err() != nil {
+		return // the store may have failed halfway through a slot or a restore, and its state is never used again
+	}
 	if g := r.d.Digest(); g.Applied != r.applied {
 		r.o.applied(r.p, r.applied, g)
 		r.applied = g.Applied

@@ -131,7 +131,7 @@ func (a *Applier) maintainStore(it *item) {
 
 // restoreStore replaces the store's state with the snapshot of slot s.
 func (a *Applier) restoreStore(s wire.Slot, src io.Reader) error {
-	if err := a.snapshots.DropCheckpoints(s); err != nil {
+	if err := a.snapshots.DropCheckpoints(s + 1); err != nil {
 		return err
 	}
 	*a.store = store{sm: a.store.sm, syncDir: a.store.syncDir, finished: true}

@@ -264,7 +264,7 @@ func (l *Loader) checkFresh() error {
 	if !l.Bootstrap {
 		return nil
 	}
-	if names, _ := l.DirFS().List(l.StoreDir(1)); len(names) > 0 || l.lastCommit(1) > 0 {
+	if names, _ := l.storeFiles(1); len(names) > 0 || l.lastCommit(1) > 0 {
 		return fmt.Errorf("engine: %s has held a state machine's store: %w", l.Dir, wal.ErrHistory)
 	}
 	for id := range l.Groups {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
@@ -127,10 +129,7 @@ var errOnDisk = errors.New("the state machine is not a DiskStateMachine: use the
 // openStore opens group g's store outside a running node. f is the checkpoint of its last commit, or nil if there is no
 // usable one. Unless f is nil, the caller must close the store.
 func (c *Settings) openStore(g wire.GroupID, sm apply.DiskStateMachine) (f *snapshot.File, err error) {
-	if names, err := c.DirFS().List(c.StoreDir(g)); len(names) == 0 {
-		if errors.Is(err, fs.ErrNotExist) {
-			err = nil
-		}
+	if names, err := c.storeFiles(g); len(names) == 0 {
 		return nil, err
 	}
 	mark, err := sm.Open(c.StoreDir(g))
@@ -164,7 +163,7 @@ func (l *Loader) rejoinStores() (map[wire.GroupID]wire.Slot, error) {
 			slots[g], err = f.Meta.Slot, sm.Close()
 		} else if errors.As(err, new(*MissingError)) {
 			l.Log.Warn("rejoin: moving the store aside", "reason", err)
-			err = l.moveAside(l.StoreDir(g))
+			err = l.moveAside(g)
 		}
 		if err != nil {
 			return nil, err
@@ -173,20 +172,29 @@ func (l *Loader) rejoinStores() (map[wire.GroupID]wire.Slot, error) {
 	return slots, nil
 }
 
-// moveAside moves the contents of dir to dir.lost. It leaves dir itself, which may be a mount point or a link.
-func (l *Loader) moveAside(dir string) error {
-	fsys, aside := l.DirFS(), dir+".lost"
-	names, err := fsys.List(dir)
-	if err == nil {
-		err = fsys.MkdirAll(aside)
+const asideSuffix = ".lost"
+
+// storeFiles returns the names in the directory of group g's store, except for those that were moved aside.
+func (c *Settings) storeFiles(g wire.GroupID) ([]string, error) {
+	names, err := c.DirFS().List(c.StoreDir(g))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
 	}
+	return slices.DeleteFunc(names, func(name string) bool {
+		return strings.HasSuffix(name, asideSuffix) || name == "lost+found"
+	}), err
+}
+
+// moveAside renames the files of group g's store. They stay in its directory, which may be a mount point.
+func (l *Loader) moveAside(g wire.GroupID) error {
+	names, err := l.storeFiles(g)
 	for _, name := range names {
-		if err == nil {
-			err = fsys.Rename(filepath.Join(dir, name), filepath.Join(aside, name))
+		if path := filepath.Join(l.StoreDir(g), name); err == nil {
+			err = l.DirFS().Rename(path, path+asideSuffix)
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("engine: cannot move the store aside: empty %s yourself: %w", dir, err)
+		return fmt.Errorf("engine: cannot move the store aside: %w", err)
 	}
-	return errors.Join(fsys.SyncDir(aside), fsys.SyncDir(dir))
+	return l.DirFS().SyncDir(l.StoreDir(g))
 }

@@ -1,6 +1,7 @@
 package snapshotter
 
 import (
+	"encoding/binary"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -113,7 +114,13 @@ func (k *Keeper) Checkpoint(s wire.Slot, b wire.Ballot, encode func(io.Writer) e
 	}
 	c, st := &k.c, k.store
 	meta := snapshot.Meta{Cluster: c.Cluster, Group: c.Group, Slot: s, Ballot: b}
-	_, size, err := snapshot.Write(Checkpoints(c.FS), c.Dir, meta, encode)
+	_, size, err := snapshot.Write(Checkpoints(c.FS), c.Dir, meta, func(w io.Writer) error {
+		if err := encode(w); err != nil {
+			return err
+		}
+		// The time makes the mark unique. A half-restored store may still have an earlier mark of the same slot.
+		return binary.Write(w, binary.LittleEndian, k.host.Now())
+	})
 	if err == nil {
 		_, m, err = ReadCheckpoint(c.FS, c.Dir, st.node, c.Group, s)
 	}
@@ -130,7 +137,7 @@ func (k *Keeper) Checkpoint(s wire.Slot, b wire.Ballot, encode func(io.Writer) e
 }
 
 // DropCheckpoints durably removes the checkpoints before slot s, so that a store that still has one of their marks is
-// no longer trusted. Call it before the snapshot of slot s begins to overwrite the store.
+// no longer trusted. That must precede overwriting the store with a snapshot.
 func (k *Keeper) DropCheckpoints(s wire.Slot) error {
 	return snapshot.RemoveOlder(Checkpoints(k.c.FS), k.c.Dir, k.c.Group, s)
 }

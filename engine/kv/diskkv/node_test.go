@@ -157,7 +157,7 @@ func TestWrongStore(t *testing.T) {
 	c.rejoin = true
 	c.Start(1)
 	c.write(1)
-	must(os.Stat(c.path(1, "state/1.lost/kv.db")))
+	must(os.Stat(c.path(1, "state/1/kv.db.lost")))
 }
 
 // A node that ran in memory continues on disk, and the directory of a node on disk can be recovered as a new cluster.
