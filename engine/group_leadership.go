@@ -13,7 +13,7 @@ import (
 type Leadership struct {
 	Leader  wire.NodeID // 0 if no leader is known
 	Epoch   wire.Ballot // the highest ballot known to have won an election; it rises with every new leader
-	Leading bool        // this node is the leader, and has recently heard from a quorum
+	Leading bool        // this node is the leader
 }
 
 // Leadership yields the current leadership, and then each change, until ctx ends or the node stops. A slow loop body

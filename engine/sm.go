@@ -90,6 +90,9 @@ type Hasher interface {
 // calls SetTime before each Apply. now is the leader's clock when it proposed the batch. It is the same on every
 // replica and in every replay, and it never goes backwards: if a leader's clock is behind, the time does not advance
 // until that clock has caught up. It also advances only with commands.
+//
+// SetTime is not called after Restore, so a state machine that uses the time in Query must save it with its state.
+// Older builds of the engine cannot read such a group's snapshots: upgrade every node before you add SetTime.
 type Clocked interface {
 	SetTime(now time.Time)
 }

@@ -217,6 +217,10 @@ func (b *Registry) identity() transport.Standing {
 func (b *Registry) IdentityFor(peer wire.NodeID, asker transport.Standing) transport.Standing {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if peer != b.c.Node && b.c.Descriptor != nil && !b.refusesOlderBuilds() {
+		// An older build records the count that it is shown, and would take the same count after a crash for a rollback.
+		b.judged()
+	}
 	s := b.identity()
 	s.Flags |= b.memberFlags(peer)
 	if asker.Tells() {
@@ -470,13 +474,14 @@ func (b *Registry) checkPeer(peer wire.NodeID, s transport.Standing) error {
 			return err
 		}
 	}
-	if s.Flags&transport.Judges != 0 || !b.knows(peer) { // a non-member's verdict is ignored, so do not wait for it
+	if s.Flags&transport.Judges != 0 {
 		b.judged()
 	}
 	if err := b.checkInvitation(peer, s); err != nil {
 		return err
 	}
-	if b.confirmCopy(); b.uncounted || b.unjudged {
+	// A non-member's verdict is ignored, so do not wait for it. Review asks again if the peer becomes a member.
+	if b.confirmCopy(); b.uncounted || b.unjudged && b.knows(peer) {
 		return ErrWait
 	}
 	if b.unverified() {

@@ -159,7 +159,7 @@ func (l *Loop) publishLeadership(st *paxos.Status) {
 	now := Leadership{Epoch: l.Epoch()}
 	switch leads := st.Role == paxos.Leader; {
 	case leads && now.Epoch == st.Ballot:
-		now.Leader, now.Leading = l.c.Node, !st.Alone
+		now.Leader, now.Leading = l.c.Node, true
 	case !leads && now.Epoch.Node() == st.Leader:
 		now.Leader = st.Leader
 	}
