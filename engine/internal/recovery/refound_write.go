@@ -145,28 +145,36 @@ func (p *Refounding) writeSnapshot(c *Settings, f *snapshot.File) error {
 				return err
 			}
 		}
-		if _, err := io.Copy(w, body); err != nil {
-			return err
+		for _, s := range p.dirs {
+			if sm := s.stores[f]; sm != nil {
+				return writeStore(w, body, sm)
+			}
 		}
-		return p.writeStore(w, f)
+		_, err := io.Copy(w, body)
+		return err
 	})
 	return err
 }
 
-// writeStore writes the state of the store whose checkpoint is f. It does nothing if f is a snapshot.
-func (p *Refounding) writeStore(w io.Writer, f *snapshot.File) error {
-	for _, s := range p.dirs {
-		if sm := s.stores[f]; sm != nil {
-			view, err := sm.Snapshot()
-			if err != nil {
-				return err
-			}
-			defer view.Release()
-			_, err = view.WriteTo(w)
-			return err
-		}
+// writeStore writes the sessions from the rest of a checkpoint, followed by the state of its store.
+func writeStore(w io.Writer, checkpoint io.Reader, sm apply.StateMachine) error {
+	sessions, err := session.Decode(checkpoint, session.Limits{})
+	if err != nil {
+		return err
 	}
-	return nil
+	defer sessions.Release()
+	head := sessions.View()
+	defer head.Release()
+	if err := head.Encode(w); err != nil {
+		return err
+	}
+	state, err := sm.Snapshot()
+	if err != nil {
+		return err
+	}
+	defer state.Release()
+	_, err = state.WriteTo(w)
+	return err
 }
 
 // dropSessions reads a session table from r, and writes it to w without its sessions.
