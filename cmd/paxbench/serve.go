@@ -411,7 +411,10 @@ func explainOpen(err error, c *serveConfig) error {
 	case errors.Is(err, syscall.ENOTDIR):
 		hint = "check --data-dir: the path or one of its parents is a file"
 	case errors.As(err, &missing) && missing.Store != "" && c.settings.Store == "":
-		hint = "to move this node's state into memory instead, " + lostDataRemedy(situation())
+		hint = "to move the state into memory, restore a backup into a new directory"
+		if situation().CanRejoin() {
+			hint = "to move this node's state into memory, start it once with --rejoin"
+		}
 	case errors.As(err, &missing) && missing.Store != "":
 		hint = "put back the store that belongs to this directory, or " + lostDataRemedy(situation())
 	case errors.As(err, &missing):
