@@ -49,7 +49,7 @@ func (g *Group) readAnywhere(ctx context.Context, start func(CommandDone) error)
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	for pause := (forward.Backoff{}); ; {
+	for {
 		w := &queryCall{done: make(chan struct{})}
 		if err := start(w); err != nil {
 			return nil, err
@@ -61,10 +61,11 @@ func (g *Group) readAnywhere(ctx context.Context, start func(CommandDone) error)
 		if err := g.reachable(); err != nil && !errors.Is(err, forward.ErrNoLeader) {
 			return nil, err
 		}
-		select {
-		case <-pause.Next():
-		case <-ctx.Done():
-			return nil, fmt.Errorf("%w: %v", ctx.Err(), forward.ErrNoLeader)
+		if g.pause(ctx) != nil && ctx.Err() != nil {
+			if why := g.loop.Status().Suspect; why != "" {
+				return nil, fmt.Errorf("%w: this node serves no reads while it recovers: %s", ctx.Err(), why)
+			}
+			return nil, fmt.Errorf("%w: no leader has confirmed the read", ctx.Err())
 		}
 	}
 }

@@ -31,12 +31,12 @@ type Group interface {
 // ErrNoLeader is the cause reported when a context ends during an election.
 var ErrNoLeader = errors.New("no leader is known")
 
-// Backoff is the pause before a request is tried again. The zero value is ready to use.
-type Backoff struct{ pause time.Duration }
+// backoff is the pause before a request is tried again. The zero value is ready to use.
+type backoff struct{ pause time.Duration }
 
-// Next returns a channel that receives a value when the pause is over. Each pause is twice as long as the last, up to a
+// next returns a channel that receives a value when the pause is over. Each pause is twice as long as the last, up to a
 // limit that is short compared to an election.
-func (b *Backoff) Next() <-chan time.Time {
+func (b *backoff) next() <-chan time.Time {
 	b.pause = min(max(2*b.pause, time.Millisecond), 20*time.Millisecond)
 	return time.After(b.pause)
 }
@@ -45,7 +45,7 @@ const (
 	blockBytes    = 64 << 10
 	blockCommands = 4096
 
-	// The wait for a forwarded block's reply doubles from waitMin to waitMax, in case the leader is only slow.
+	// The wait for a block's reply doubles from waitMin to waitMax, in case the leader is only slow.
 	waitMin = 500 * time.Millisecond
 	waitMax = 8 * time.Second
 )
@@ -69,7 +69,7 @@ type Session struct {
 	portion batching.Portion
 	sent    []*call
 	block   []byte
-	reply   reply
+	reply   *reply
 }
 
 // call is a command whose caller is waiting. Its fields are guarded by Session.mu until done is closed.
@@ -87,6 +87,8 @@ type reply struct {
 	done chan struct{} // capacity 1
 }
 
+func newReply() *reply { return &reply{done: make(chan struct{}, 1)} }
+
 // Complete implements request.Completion.
 func (p *reply) Complete(r *request.Result) {
 	p.Result = *r
@@ -97,7 +99,7 @@ func (p *reply) Complete(r *request.Result) {
 // NewSession returns a Session. It opens a client session when it has its first command.
 func NewSession(g Group, t *request.Tracker) *Session {
 	return &Session{group: g, requests: t, wait: waitMin, portion: batching.NewPortion(wire.SessionReplyBytesMax / 4),
-		reply: reply{done: make(chan struct{}, 1)}}
+		reply: newReply()}
 }
 
 // Do implements engine.Group.Do.
@@ -151,14 +153,14 @@ func (s *Session) abandon(c *call, err error) ([]byte, error) {
 
 // run executes the queued commands, and returns when there are none.
 func (s *Session) run() {
-	for pause := (Backoff{}); s.more(); {
+	for pause := (backoff{}); s.more(); {
 		// Commands stay in the queue until there is a leader and a session, so that their callers can withdraw them.
 		err := s.group.Reachable()
 		if err == nil && s.id == 0 {
 			err = s.open()
 		}
 		if err == nil {
-			pause = Backoff{}
+			pause = backoff{}
 			s.execute()
 		} else if err = s.retry(err, &pause); err != nil {
 			s.failQueued(err)
@@ -182,7 +184,7 @@ func (s *Session) note(cause error) {
 
 // retry pauses after an attempt that has failed with cause. It returns nil if another attempt may succeed, and
 // otherwise the error for the callers.
-func (s *Session) retry(cause error, pause *Backoff) error {
+func (s *Session) retry(cause error, pause *backoff) error {
 	if errors.Is(cause, request.ErrInvalid) || errors.Is(cause, request.ErrTooLarge) {
 		return cause
 	}
@@ -191,7 +193,7 @@ func (s *Session) retry(cause error, pause *Backoff) error {
 	}
 	s.note(cause)
 	select {
-	case <-pause.Next():
+	case <-pause.next():
 		return nil
 	case <-s.group.Stopping():
 		return request.ErrClosed
@@ -208,21 +210,26 @@ func (s *Session) failQueued(err error) {
 	s.queue = nil
 }
 
-// attempt sends a block once and waits for the outcome, which it leaves in s.reply.
+// attempt sends a block once and waits for the outcome. It leaves a reply from the leader in s.reply.
 func (s *Session) attempt(block []byte) error {
-	if status := s.group.Propose(block, s.wait, &s.reply); status != wire.StatusOK {
-		s.reply.Result = request.Result{Reply: wire.Reply{Status: status}}
-		return s.reply.Err()
+	if status := s.group.Propose(block, s.wait, s.reply); status != wire.StatusOK {
+		return request.StatusError(status, 0, "")
 	}
+	// This node's own attempts need the timeout too: if its state machine hangs, another node takes over.
+	timeout := time.NewTimer(s.wait)
+	defer timeout.Stop()
+	s.wait = min(2*s.wait, waitMax)
 	select {
 	case <-s.reply.done:
-		if s.wait = min(2*s.wait, waitMax); s.reply.Status != wire.StatusUnknown {
+		if s.reply.Status != wire.StatusUnknown {
 			s.wait = waitMin
 		}
 		return s.reply.Err()
-	case <-s.group.Stopping(): // the state machine may hang; s.reply is not used again
-		return request.ErrUnknown
+	case <-timeout.C:
+	case <-s.group.Stopping():
 	}
+	s.reply = newReply() // the old one may still be completed
+	return request.ErrUnknown
 }
 
 // open opens a session. If the reply is lost, that session stays unused until the group evicts it.
@@ -270,7 +277,7 @@ func (s *Session) execute() {
 		}
 	}()
 	maybe := false // an attempt has had no answer, and may have been executed
-	for pause := (Backoff{}); s.awaited(); {
+	for pause := (backoff{}); s.awaited(); {
 		err := s.attempt(s.block)
 		switch {
 		case err == nil || errors.Is(err, request.ErrResultLost):

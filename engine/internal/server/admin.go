@@ -38,7 +38,9 @@ func (p *Port) control(g Group, group wire.GroupID, f *wire.Buffer) {
 		raw(kind, s, text)
 	}
 	if m.Kind == wire.KindHello {
-		if g != nil && string(m.Text) == wire.HelloForward {
+		if string(m.Text) != wire.HelloForward {
+			delete(p.forwarded, group)
+		} else if g != nil {
 			if p.forwarded == nil {
 				p.forwarded = make(map[wire.GroupID]bool)
 			}

@@ -27,7 +27,7 @@ type Port struct {
 	feed atomic.Pointer[request.Feed] // the pending subscription request, if any; see deliver
 
 	copies    backupRead
-	forwarded map[wire.GroupID]bool // the groups for which the client has sent wire.HelloForward; only Frame uses it
+	forwarded map[wire.GroupID]bool // the groups whose latest Hello was wire.HelloForward; only Frame uses it
 }
 
 // Frame implements transport.ClientHandler.
