@@ -137,8 +137,8 @@ func TestRunNetworkFaults(t *testing.T) {
 	for i := range 3 {
 		wantFailover(t, &r.Faults[i])
 	}
-	if f := &r.Faults[3]; outage(f) < 600*time.Millisecond {
-		t.Errorf("the leader was cut off from its clients for 700 ms: %+v", f)
+	if f := &r.Faults[3]; outage(f) < 150*time.Millisecond {
+		t.Errorf("clients that are cut off from the leader wait 200 ms before they use a follower: %+v", f)
 	}
 	wantSlower(t, r, closed, &r.Faults[4], 40*time.Millisecond) // a vote needs a round trip of 2 x 20 ms
 	wantNote(t, &r.Faults[5], "connections reset")
