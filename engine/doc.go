@@ -6,7 +6,8 @@
 //
 // # Getting started
 //
-// Implement [StateMachine], or fill in a [Simple] with plain functions. Then call [Open] on every node:
+// Implement [StateMachine], or fill in a [Simple] with plain functions. To keep the state in your own database,
+// implement [DiskStateMachine]. Then call [Open] on every node:
 //
 //	node, err := engine.Open(engine.Config{
 //		Node:       1,

@@ -17,7 +17,7 @@ type order struct {
 
 const (
 	orderLeafMax = 512
-	// orderStep is the most rows that one query adds, which takes up to about 20 ms. It bounds the time for which the
+	// orderStep is the most rows that one query adds, which takes tens of milliseconds. It bounds the time for which the
 	// first range query on a large store holds up commands.
 	orderStep = 8192
 )
