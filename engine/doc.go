@@ -23,10 +23,11 @@
 //		return err
 //	}
 //	defer node.Close()
-//	result, err := node.Group(1).Propose(ctx, cmd)
+//	result, err := node.Group(1).Do(ctx, cmd)
 //
-// Write with [Group.Propose] and read with [Group.Query], or use their asynchronous forms, [Group.Go] and
-// [Group.GoQuery]. Only the leader accepts writes and linearizable reads; other nodes return a [*NotLeaderError].
+// On any node, write with [Group.Do] and read with [Group.Read]. [Group.Propose], [Group.Query] and their asynchronous
+// forms, [Group.Go] and [Group.GoQuery], are faster, but only the leader accepts them; other nodes return a
+// [*NotLeaderError].
 // Package engine/client finds the leader, retries safely and works from other processes. docs/embedding.md is a longer
 // guide.
 //
