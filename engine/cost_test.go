@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -126,5 +127,28 @@ func TestBlockedGroupsDelayNoOther(t *testing.T) {
 	blocked.Wait()
 	if _, err := n.Group(1).Propose(t.Context(), nil); err != nil {
 		t.Error(err)
+	}
+}
+
+// TestBusyLeaderKeepsItsTimeouts cuts off a node whose groups are all busy. Its heartbeats must become rare, but it must
+// step down as soon as any other leader would.
+func TestBusyLeaderKeepsItsTimeouts(t *testing.T) {
+	const groups = 120
+	c := newSteppedCluster(t, 3, groups, 0)
+	c.cut = 2
+	var led []*GroupDriver
+	for _, g := range c.nodes[1].Groups() {
+		if g.Rests() && g.Status().Role == paxos.Leader {
+			led = append(led, g)
+			_ = g.Group().Go(nil, commandDone(func(*CommandResult) {}))
+		}
+	}
+	last := led[len(led)-1]
+	// In 29 ticks, there are two heartbeats to each peer instead of 14.
+	if got := c.count(last.Group().ID(), func() { c.run(29) }); got[wire.KindHeartbeat] != 4 {
+		t.Errorf("frames before the timeout: %v", got)
+	}
+	if c.run(2); last.Status().Role == paxos.Leader {
+		t.Error("the node still leads after an election timeout without replies")
 	}
 }

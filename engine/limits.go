@@ -42,6 +42,10 @@ type Limits struct {
 	// TailBytes is how much of a group's applied log stays in memory when no peer or subscriber needs older slots. The
 	// default is 2 MiB.
 	TailBytes int64
+
+	// BusyGroups is the number of groups with slots in flight for which a node lengthens the heartbeat interval of its
+	// leaders by one step. The default is 8.
+	BusyGroups int
 }
 
 // withDefaults returns l with every zero field set to its default.
@@ -56,6 +60,7 @@ func (l Limits) withDefaults() Limits {
 	def(&l.Sessions, wire.SessionsMax)
 	def(&l.Frame, wire.FrameMax)
 	def(&l.TailBytes, 2<<20)
+	def(&l.BusyGroups, 8)
 	return l
 }
 

@@ -64,7 +64,7 @@ func (n *Node) monitorTick() {
 	if w.ticks%vacateTicks == 0 {
 		n.vacate()
 	}
-	if w.ticks%roundTripTicks == 0 {
+	if w.ticks%replica.RoundTripTicks == 0 {
 		n.measureRoundTrip()
 	}
 	if !w.canQuiesce {
@@ -110,9 +110,6 @@ func (n *Node) monitorTick() {
 		w.logLeaders(n.log, now)
 	}
 }
-
-// roundTripTicks is how often the monitor samples the network's round-trip time.
-const roundTripTicks = 50
 
 // measureRoundTrip records the longest round-trip time to a voter, from which the groups derive their windows.
 func (n *Node) measureRoundTrip() {

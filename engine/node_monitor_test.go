@@ -17,7 +17,7 @@ type quiescentCluster struct {
 	t       *testing.T
 	nodes   []*Driver // indexed by node ID - 1
 	now     int64
-	sent    map[wire.Kind]int // if not nil, counts the frames of the group in the counted field
+	sent    map[wire.Kind]int // if not nil, counts the frames of group counted; only node cut's, if it is set
 	counted wire.GroupID
 	timers  int         // number of iterations that ran only because of a deadline
 	cut     wire.NodeID // this node is cut off from all others
@@ -31,11 +31,12 @@ type directLink struct {
 }
 
 func (l directLink) Send(to wire.NodeID, f *wire.Buffer) bool {
+	if h, _ := wire.ParseHeader(f.Bytes()); l.c.sent != nil && h.Group == l.c.counted &&
+		(l.c.cut == 0 || l.c.cut == l.from) {
+		l.c.sent[h.Kind]++
+	}
 	if int(to) > len(l.c.nodes) || to == l.c.cut || l.from == l.c.cut {
 		return l.silent.Send(to, f)
-	}
-	if h, _ := wire.ParseHeader(f.Bytes()); l.c.sent != nil && h.Group == l.c.counted {
-		l.c.sent[h.Kind]++
 	}
 	l.c.nodes[to-1].n.receive(l.from, f)
 	return true

@@ -19,7 +19,8 @@ import (
 // caller executes the work of each goroutine one step at a time, in any order that it chooses. The steps run the same
 // code as a real Node. Each goroutine in docs/architecture.md has its own method:
 //
-//	loop              GroupDriver.Turn          when TurnDue, and with tick set when TickDue
+//	loop              GroupDriver.Step          when TurnDue, and with tick set when TickDue
+//	                  GroupDriver.Flush         when FlushDue
 //	syncer            Driver.Write, then Sync   when WriteDue, SyncDue
 //	applier           GroupDriver.Apply         when ApplyDue
 //	receiver          GroupDriver.Receive       when ReceiveDue
@@ -176,10 +177,26 @@ func (d *Driver) Watch() {
 // Status returns the Paxos core's status.
 func (d *GroupDriver) Status() paxos.Status { return d.g.loop.Core().Status() }
 
-// Turn runs one loop iteration and flushes its output. If tick is set, the iteration includes a tick.
+// Turn is Step followed by Flush.
 func (d *GroupDriver) Turn(tick bool) {
+	d.Step(tick)
+	d.Flush()
+}
+
+// Step runs one loop iteration, whose frames and log records then wait for Flush. If tick is set, the iteration includes
+// a tick.
+func (d *GroupDriver) Step(tick bool) {
 	if d.d.Err() == nil {
 		d.g.loop.Iterate(tick)
+	}
+}
+
+// FlushDue reports whether the output of a Step is waiting.
+func (d *GroupDriver) FlushDue() bool { return d.g.loop.FlushDue() }
+
+// Flush passes the loop's output to the network and the syncer, as a worker does at the end of a round.
+func (d *GroupDriver) Flush() {
+	if d.d.Err() == nil {
 		d.g.loop.Flush()
 	}
 }

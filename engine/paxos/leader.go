@@ -26,6 +26,9 @@ type leader struct {
 	logFullSince uint64    // tick since which our log has been full, or 0 if it is not full
 	followers    [wire.NodesMax]follower
 
+	pace       int    // see Replica.Pace; 0 counts as 1
+	pacedUntil uint64 // tick until which replies may be rare, because pace was above 1
+
 	change      changing // the membership change in progress
 	inherited   bool     // a quorum of the current members has learned the slots that earlier members decided
 	inheritMark wire.LSN // LSN that must be durable before the leader counts itself in that quorum (see checkInherited)
@@ -236,51 +239,6 @@ func (l *leader) tick() bool {
 		}
 	}
 	return true
-}
-
-// nextHeartbeat returns the tick at which the next heartbeat is due. An Accept restarts a follower's election timer and
-// announces the chosen prefix, and its reply shows that the follower is up, so an Accept postpones the heartbeat. A busy
-// leader still sends three heartbeats per election timeout, because only they carry the log checksum and only their
-// replies report a full log or a slow state machine.
-func (l *leader) nextHeartbeat() uint64 {
-	every := uint64(l.c.HeartbeatTicks)
-	due := l.election.beat + every
-	if l.idles() {
-		return due + every
-	}
-	if l.proposed <= l.election.beat || !l.onlyKeepsAlive(2) {
-		return due
-	}
-	return max(due, min(l.proposed+every, l.election.beat+uint64(l.c.ElectionTicks/3)))
-}
-
-// idles reports whether the leader sends only every second heartbeat, because it has proposed nothing for an election
-// timeout and all nodes reply. Waking up for heartbeats is most of the cost of an idle node.
-func (l *leader) idles() bool {
-	return l.c.halvesHeartbeats() && l.now-l.proposed >= uint64(l.c.ElectionTicks) && l.inFlight() == 0 &&
-		l.onlyKeepsAlive(3) && cmp.Or(l.c.Prefer, l.c.Self) == l.c.Self
-}
-
-// onlyKeepsAlive reports whether heartbeats have no other purpose right now than to show that the leader is up. Leases,
-// reads, auxiliary nodes and membership changes depend on them, and so does a node that looks for a leader or has not
-// replied within the given number of heartbeat intervals.
-func (l *leader) onlyKeepsAlive(beats int) bool {
-	if !l.steady() || l.c.Lease != 0 {
-		return false
-	}
-	targets := l.members.replicationTargets().without(l.self)
-	for i := range l.peers {
-		if f := &l.followers[i]; targets.has(i) && (f.needsHeartbeat || l.now-f.seen >= uint64(beats*l.c.HeartbeatTicks)) {
-			return false
-		}
-	}
-	return true
-}
-
-// steady reports whether the leader uses its ticks only for heartbeats and retransmissions.
-func (l *leader) steady() bool {
-	return l.c.Mode == ModeMulti && l.aux.nodes == 0 && len(l.reads.queue) == 0 && l.inherited && !l.change.on &&
-		l.members.joining == 0 && !l.members.removed && l.members.stable() && l.leaderTransfer.drainSince == 0
 }
 
 // withLogSpace returns the nodes that have not reported a full log.

@@ -216,7 +216,7 @@ func (r multi) status(st Status) Status {
 	if r.proposer.leading != nil {
 		st.InFlight, st.LeaseUntil = r.proposer.leading.inFlight(), r.heldLease().Until
 		st.Engaged = r.proposer.leading.standby.engaged
-		st.Alone = !r.members.canChoose(r.proposer.leading.heardWithin(aloneBeats * r.c.HeartbeatTicks))
+		st.Alone = !r.members.canChoose(r.proposer.leading.heardWithin(r.proposer.leading.replyTicks(aloneBeats)))
 	}
 	return st
 }

@@ -64,7 +64,7 @@ func (l *leader) canQuiesce(up []wire.NodeID) bool {
 			continue
 		}
 		if f := &l.followers[i]; f.needsHeartbeat || f.logFull || l.peers[i].prefix != l.learner.chosen ||
-			l.now-f.seen >= uint64(aloneBeats*l.c.HeartbeatTicks) {
+			l.now-f.seen >= uint64(l.replyTicks(aloneBeats)) {
 			return false
 		}
 		here = here.with(i)

@@ -25,6 +25,7 @@ import (
 //	run ticks=K                      tick every node and then settle, K times
 //	trip ticks=K                     tell all nodes the round-trip time
 //	late node=I ticks=K              tell node I that a tick fired K ticks late
+//	pace node=I factor=K             multiply leader I's heartbeat interval by K
 //	patience                         print each node's current election timeout
 //	gone node=I peer=J               tell node I that J's process has exited
 //	hang node=I [query]              make node I's state machine hang, in its next slot or at once in a query
@@ -165,6 +166,8 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		for _, nd := range tr.c.nodes {
 			nd.r.RoundTrip(arg("ticks", 0))
 		}
+	case "pace":
+		nd.r.Pace(arg("factor", 1))
 	case "late":
 		nd.r.Late(arg("ticks", 0))
 	case "hang":

@@ -196,6 +196,6 @@ func (l *leader) couldLead(i int) bool {
 		return false
 	}
 	f := &l.followers[i]
-	return l.now-f.seen <= 3*uint64(l.c.HeartbeatTicks) && !f.logFull && !l.peers[i].behind &&
+	return l.now-f.seen <= uint64(l.replyTicks(3)) && !f.logFull && !l.peers[i].behind &&
 		l.peers[i].chosen+wire.WindowMax >= l.learner.chosen
 }

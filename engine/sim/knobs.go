@@ -238,6 +238,7 @@ func (k *Knobs) pickAdaptive(seed uint64) {
 	if r.IntN(2) == 0 {
 		k.FirstSegment = 8 << 10
 	}
+	k.Limits.BusyGroups = 1 // a schedule has too few groups for the default
 	k.Limits.TailBytes = pick[int64](r, 1, 1, 1<<10, 2<<20)
 }
 

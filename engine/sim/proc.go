@@ -69,11 +69,13 @@ const (
 	stageJob
 	stageTransfer
 	stageDeadline
+	stageOutput
 	stages
 	stageTick // a clock tick, which has no goroutine of its own
 )
 
-var stageNames = [stages]string{"turn", "write", "sync", "apply", "receive", "snapshot job", "transfer", "batch delay"}
+var stageNames = [stages]string{"turn", "write", "sync", "apply", "receive", "snapshot job", "transfer", "batch delay",
+	"output"}
 
 func newProc(w *world, id wire.NodeID) *proc {
 	return &proc{

@@ -48,6 +48,9 @@ func (r *replica) poke() {
 	if !r.due[stageTurn] && d.TurnDue() {
 		r.p.arm(r, stageTurn, k.Turn)
 	}
+	if !r.due[stageOutput] && d.FlushDue() {
+		r.p.arm(r, stageOutput, k.Turn/4)
+	}
 	if !r.due[stageApply] && d.ApplyDue() {
 		r.p.arm(r, stageApply, k.Apply)
 	}
@@ -84,6 +87,8 @@ func (r *replica) step(s stage) {
 	switch s {
 	case stageTurn, stageDeadline:
 		r.turn(false)
+	case stageOutput:
+		r.d.Flush()
 	case stageApply:
 		r.d.Apply()
 		r.checkApplied()
@@ -102,7 +107,12 @@ func (r *replica) step(s stage) {
 func (r *replica) turn(tick bool) {
 	events := r.d.TurnDue()
 	r.startTurn()
-	r.d.Turn(tick)
+	r.d.Step(tick)
+	// A worker steps other groups before it flushes, and anything may happen meanwhile. The lease checks need to know the
+	// iteration that produced a message, so schedules with leases always flush at once.
+	if w := r.p.w; w.k.Lease > 0 || w.o.Seed%2 == 0 {
+		r.d.Flush()
+	}
 	r.endTurn()
 	if events { // Skip the checks after a mere tick, which changes neither the promise nor the log. Status is costly.
 		st := r.d.Status()

@@ -84,7 +84,7 @@ type Config struct {
 
 	FirstToken uint64 // start of the read tokens, which must differ from those of earlier runs; see paxos.ReadIndex
 
-	PeerItems, PeerBytes                 int
+	PeerItems, PeerBytes, BusyGroups     int
 	SyncBacklog, ApplyBacklog, TailBytes int64
 
 	Load      *Load // shared by all groups of the node

@@ -10,6 +10,9 @@ func (l *Loop) Core() *paxos.Replica { return l.core }
 // Quiescent reports whether the group is idle and so needs no ticks.
 func (l *Loop) Quiescent() bool { return l.quiescent }
 
+// FlushDue reports whether output is waiting for Flush.
+func (l *Loop) FlushDue() bool { return len(l.out.frames)+len(l.out.work) > 0 }
+
 // Overlooked reports whether the loop has missed a wakeup, which is a bug. In that state, commands are ready to be
 // proposed, but nothing will run the loop before the next tick.
 func (l *Loop) Overlooked() bool { return l.waits() && l.held == nil && !l.overloaded() && !l.Due() }

@@ -17,16 +17,19 @@ type Load struct {
 // SetRoundTrip records the network's round-trip time to the node's peers.
 func (d *Load) SetRoundTrip(t time.Duration) { d.roundTrip.Store(int64(t)) }
 
-// A tick becomes longer by one Config.Tick for every stretchGroups busy groups, up to stretchMax times its length.
-const (
-	stretchGroups = 8
-	stretchMax    = 8
-)
+// paceMax is the highest factor that pace returns.
+const paceMax = 8
 
-// stretch returns the factor by which steady leaders slow down their ticks. With many busy groups, a slot takes longer
-// than a heartbeat interval. Heartbeats and retransmissions would then add to the load that delays the votes. The
-// followers don't miss the heartbeats, because they rely on the Monitor.
-func (d *Load) stretch() int64 { return min(1+int64(d.groups.Load())/stretchGroups, stretchMax) }
+// pace returns the factor for paxos.Replica.Pace, which grows by one for every Config.BusyGroups busy groups. With many
+// of them, a slot takes longer than a heartbeat interval, and heartbeats would add to the load that delays the votes.
+// Quiescent followers rely on the Monitor instead, and the others still get three heartbeats per election timeout.
+func (l *Loop) pace() int {
+	factor := min(1+int(l.c.Load.groups.Load())/l.c.BusyGroups, paceMax)
+	if factor == 1 || !l.mayPace || l.monitor.NeedsHeartbeats() {
+		return 1
+	}
+	return factor
+}
 
 // updateLoad records whether this group has batches in flight.
 func (l *Loop) updateLoad() {

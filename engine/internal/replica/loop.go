@@ -59,6 +59,7 @@ type Loop struct {
 	inflights inflightQueue
 	leading   bool // this node accepts proposals
 	busy      bool // this group is counted in Load.groups
+	mayPace   bool // at the last tick, all peers tolerated rare heartbeats
 
 	voted []voteTime // when this replica voted in each recent slot, indexed by slot modulo the length
 
@@ -121,7 +122,7 @@ type Loop struct {
 
 // New returns a loop that queues events until Start is called.
 func New(c Config, h Host, cluster Cluster, m Monitor) *Loop {
-	l := &huge.Make[Loop](1)[0] // with thousands of groups, huge pages save about a quarter of the CPU time
+	l := &huge.Make[Loop](1)[0] // with many groups, TLB misses are a noticeable part of the CPU time
 	*l = Loop{
 		c: c, host: h, cluster: cluster, monitor: m, log: c.Log,
 		requests: c.Requests, applier: c.Applier, snapshots: c.Snapshots,

@@ -46,7 +46,7 @@ func (l *Loop) pump() {
 		return // a leadership transfer is in progress
 	}
 	if l.overloaded() {
-		l.applier.ReportProgress() // ask the applier to wake the loop when it advances; the syncer always does
+		l.applier.ReportProgress() // ask the applier to wake the loop when it advances; see also awaitDurable
 		return
 	}
 	if l.held != nil {

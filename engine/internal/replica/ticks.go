@@ -11,15 +11,14 @@ import (
 
 // ticker converts time to ticks.
 type ticker struct {
-	ticks  uint64 // number of ticks given to the core
-	at     int64  // time of the last tick
-	period int64  // current length of a tick, a multiple of Config.Tick
-	slack  int64  // number of ticks after the last one at which the loop must run
+	ticks uint64 // number of ticks given to the core
+	at    int64  // time of the last tick
+	slack int64  // number of ticks after the last one at which the loop must run
 }
 
 // start makes the current tick begin at the last multiple of tick.
 func (t *ticker) start(now int64, tick time.Duration) {
-	t.at, t.period, t.slack = now-now%int64(tick), int64(tick), 1
+	t.at, t.slack = now-now%int64(tick), 1
 }
 
 // NextTick returns the time at which the loop needs an iteration with a tick, or math.MaxInt64 if it is quiescent.
@@ -27,7 +26,7 @@ func (l *Loop) NextTick() int64 {
 	if l.quiescent {
 		return math.MaxInt64
 	}
-	return l.clock.at + l.clock.slack*l.clock.period
+	return l.clock.at + l.clock.slack*int64(l.c.Tick)
 }
 
 // TickDue reports whether the time for NextTick has come.
@@ -42,17 +41,17 @@ func (l *Loop) TickDue() bool {
 // Ticks beyond NextTick are dropped. After a long pause (SIGSTOP, a slow iteration), a burst of them would start an
 // election before the mailbox is read. The core is told of the delay instead, and lengthens its election timeout.
 func (l *Loop) makeUpTicks(tick bool) {
-	t := &l.clock
+	t, period := &l.clock, int64(l.c.Tick)
 	if l.now < t.at {
 		t.start(l.now, l.c.Tick)
 	}
-	if l.now-t.at < t.period {
+	if l.now-t.at < period {
 		return
 	}
-	passed := (l.now - t.at) / t.period
+	passed := (l.now - t.at) / period
 	if late := passed - t.slack; late > 0 {
 		l.core.Late(int(min(late, math.MaxInt32/2)))
-		t.at, passed = t.at+late*t.period, t.slack
+		t.at, passed = t.at+late*period, t.slack
 	}
 	if tick || passed == t.slack {
 		passed--
@@ -74,7 +73,7 @@ func (l *Loop) tick(n int64) {
 		l.reloads.tick()
 	}
 	t.ticks += uint64(n)
-	t.at = min(t.at+n*t.period, l.now) // a simulator may tick ahead of the clock
+	t.at = min(t.at+n*int64(l.c.Tick), l.now) // a simulator may tick ahead of the clock
 }
 
 // planTick decides how long the loop may sleep.
@@ -82,17 +81,14 @@ func (l *Loop) planTick() {
 	if l.quiescent {
 		return
 	}
-	t := &l.clock
-	t.slack, t.period = int64(l.core.Slack()), int64(l.c.Tick)
-	if l.leading && l.monitor != nil && l.core.Steady() {
-		if stretch := l.c.Load.stretch(); stretch > 1 && !l.monitor.NeedsHeartbeats() {
-			t.period *= stretch
-		}
+	if l.leading && l.monitor != nil {
+		l.core.Pace(l.pace())
 	}
+	l.clock.slack = int64(l.core.Slack())
 }
 
-// roundTripTicks is how often the round-trip time to the leader is sampled.
-const roundTripTicks = 50
+// RoundTripTicks is how often the round-trip time to a peer is sampled.
+const RoundTripTicks = 50
 
 // afterTicks does the periodic work at the end of an iteration that included ticks. The argument is the number of ticks
 // before that iteration.
@@ -101,9 +97,10 @@ func (l *Loop) afterTicks(before uint64) {
 	l.publish(st)
 	l.noteApplier(st.Behind, st.Hung)
 	l.shared.windowNow.Store(int64(l.window()))
+	l.mayPace = l.leading && l.monitor != nil && l.monitor.SupportQuiescence(l.monitor.Up())
 	l.proposeUUID()
 	l.checkLogFull()
-	if before/roundTripTicks != l.clock.ticks/roundTripTicks {
+	if before/RoundTripTicks != l.clock.ticks/RoundTripTicks {
 		if d, ok := l.host.RoundTrip(st.Leader); ok { // the election timeout allows for the round trip
 			l.core.RoundTrip(int(d / l.c.Tick))
 		}

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// Loop is a group's replication loop, as seen by the scheduler. No method may block.
+// Loop is a group's replication loop, as seen by the scheduler. A method that waits delays all loops of its
+// worker. Loops wait only in rare cases, such as saving the identity file at the end of a node's recovery.
 type Loop interface {
 	// Step runs one iteration. timer is set if the deadline has passed. Step returns false if the node must stop.
 	Step(timer bool) bool
