@@ -73,7 +73,7 @@ func TestEmptiedJoinedNode(t *testing.T) {
 	first, _, empty := c.halt(1), c.halt(2), c.emptied(4)
 	c.resume(lagging)
 	n := c.resume(empty)
-	eventually(t, "the nodes have met", func() bool { return n.uuidText() != "" })
+	eventually(t, "the nodes have met", func() bool { return n.tcp.PeerAddr(3) != "" })
 	m := wire.Message{Kind: wire.KindPrepare, Group: 1, From: 3, Ballot: wire.NewBallot(99, 3), Slot: 1}
 	n.receive(3, m.Encode(n.c.Cluster))
 	c.resume(first)
