@@ -106,8 +106,8 @@ var layers = map[string]layer{
 		"engine/sim", "batching", "wire", "internal/bounded", "internal/health", "internal/newdir",
 		"internal/plaintext", "internal/backupfile"}},
 
-	"deploy":        {},                                                         // manifests.go has modules of its own
-	"examples":      {imports: []string{"engine", "engine/enginetest", "wire"}}, // users copy these, so they must be self-contained
+	"deploy":        {},                                                                       // manifests.go has modules of its own
+	"examples":      {imports: []string{"engine", "engine/enginetest", "wire"}, closed: true}, // users copy these, so they must be self-contained
 	"examples/bank": {imports: []string{"bench", "engine", "wire"}, closed: true},
 }
 
@@ -242,7 +242,7 @@ func violations(module string, units []unit) (lines []string) {
 				}
 			case u.test:
 			case strings.Contains(first, "."):
-				if r.closed {
+				if r.closed && (name != "examples" || imp != "go.etcd.io/bbolt") {
 					bad(u, "imports %s, a package of another module", imp)
 				} else if imp == "go.etcd.io/bbolt" && name != "engine/kv/diskkv" && name != "examples" {
 					bad(u, "imports %s, which is for engine/kv/diskkv", imp)

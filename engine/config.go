@@ -98,7 +98,8 @@ type Config struct {
 	Groups int
 
 	// NewStateMachine returns an empty state machine for a group. Open calls it once per group, and then brings the
-	// state up to date from the newest snapshot and the log.
+	// state up to date from the newest snapshot and the log. With Rejoin, Open may first call it once more per group to
+	// inspect a DiskStateMachine's store, which it closes again.
 	NewStateMachine func(wire.GroupID) StateMachine
 
 	// StateMachineName names the kind of state machine, in at most 64 printable ASCII characters without spaces. Nodes

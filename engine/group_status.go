@@ -23,9 +23,9 @@ type Status struct {
 	Promised  wire.Ballot `json:"promised"`
 	Chosen    wire.Slot   `json:"chosen"` // all slots up to this one are chosen
 	Applied   wire.Slot   `json:"applied"`
-	Trimmed   wire.Slot   `json:"trimmed"` // slots up to this one are only in a snapshot
+	Trimmed   wire.Slot   `json:"trimmed"` // slots up to this one are only in a snapshot or the store
 	LastSlot  wire.Slot   `json:"last_slot"`
-	Snapshot  wire.Slot   `json:"snapshot"`   // slot of the newest snapshot on disk
+	Snapshot  wire.Slot   `json:"snapshot"`   // slot of the newest snapshot, or of the store's last durable commit if that is later
 	StateHash string      `json:"state_hash"` // hexadecimal; empty if the state machine is not a Hasher
 	Commands  uint64      `json:"commands"`   // commands executed since the group's first slot
 	Sessions  int         `json:"sessions"`

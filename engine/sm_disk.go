@@ -1,5 +1,7 @@
 package engine
 
+import "github.com/paxbench/paxbench/engine/internal/snapshotter"
+
 // DiskStateMachine is a StateMachine that stores its own state, which may be larger than the memory. The node takes no
 // periodic snapshots of it, and a restart replays only the commands since the last commit. Every command is still
 // executed exactly once, with the same result: the engine stores the sessions and the membership for each commit.
@@ -29,3 +31,7 @@ type DiskStateMachine = interface {
 	// Close closes the store and discards the uncommitted writes. The node calls it when it stops, if Open succeeded.
 	Close() error
 }
+
+// ErrStoreFailed lets a DiskStateMachine stop its node from Query or from a snapshot's WriteTo, whose errors otherwise
+// fail only that call. Return an error that wraps it if the store is damaged or unreadable.
+var ErrStoreFailed = snapshotter.ErrStoreFailed

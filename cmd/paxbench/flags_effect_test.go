@@ -122,8 +122,7 @@ var reviewed = map[string]string{
 	"serve": `node cluster-id listen peers peer-addrs data-dir accept-torn-tail rejoin bootstrap start join prefer tls
 		max-clients max-clients-per-addr
 		plain-too procs ready log-format http pprof with-parent with-disk-control mode backoff learn quorum auxiliary sm
-		fsync batch-bytes batch-delay window compress snapshot-bytes retain-bytes lease groups store kv-http segment-bytes
-		max-clients max-clients-per-addr`,
+		fsync batch-bytes batch-delay window compress snapshot-bytes retain-bytes lease groups store kv-http segment-bytes`,
 	"status":    "targets cluster-id tls watch format",
 	"members":   "targets cluster-id tls group replica timeout format",
 	"transfer":  "to targets cluster-id tls group timeout",

@@ -154,7 +154,7 @@ func (d *disk) fail(err error) bool {
 	return d.err != nil
 }
 
-// Query implements engine.StateMachine. After an error of the database, the next command stops the node.
+// Query implements engine.StateMachine. An error of the database stops the node.
 func (d *disk) Query(dst, req []byte) ([]byte, error) {
 	switch {
 	case d.err != nil:
@@ -179,7 +179,7 @@ func (d *disk) Query(dst, req []byte) ([]byte, error) {
 	default:
 		return dst, ErrQuery
 	}
-	return dst, d.err
+	return dst, fatal(d.err)
 }
 
 // scanReadMax bounds the bytes that one page of a scan reads from the disk, because commands wait meanwhile.

@@ -31,10 +31,15 @@ func (d *disk) Open(dir string) (mark string, err error) {
 
 func (d *disk) loadHead() (mark string, err error) {
 	p, err := d.view.Get(tables.Meta, headKey)
-	switch {
+	sum, sumErr := d.view.Get(tables.Meta, sumKey)
+	switch err := cmp.Or(err, sumErr); {
 	case err != nil:
 		return "", err
-	case p == nil: // The database is new, or holds part of a snapshot whose Restore was interrupted.
+	case p == nil:
+		return "", d.checkNew()
+	case sum != nil && !bytes.Equal(sum, headSum(p)):
+		return "", errHeadDamaged
+	case bytes.Equal(p, restoring):
 		return "", d.clear()
 	case !bytes.HasPrefix(p, []byte(diskMagic)):
 		return "", fmt.Errorf("kv: the store has format %.8q, this build reads %q: run the build that wrote it", p, diskMagic)
@@ -43,6 +48,21 @@ func (d *disk) loadHead() (mark string, err error) {
 		return "", err
 	}
 	return string(p[snapHeadSize:]), nil
+}
+
+// checkNew verifies that a database without a head is empty. Every first write includes a head, so any content proves
+// that the head was lost.
+func (d *disk) checkNew() error {
+	for t := range tables.Count {
+		found := false
+		if err := d.view.Range(t, nil, func(_, _ []byte) bool { found = true; return false }); err != nil {
+			return err
+		}
+		if found {
+			return errHeadDamaged
+		}
+	}
+	return nil
 }
 
 // Close implements engine.DiskStateMachine.
@@ -87,7 +107,8 @@ func (d *disk) Commit(mark string) (durable string, err error) {
 	d.flushing, d.dirty, d.mark, d.flushed = records, make(map[string]record, len(records)), mark, done
 	go func() {
 		puts := putsOf(slices.Collect(maps.Values(records)), created)
-		done <- d.db.Write(append(puts, tables.Put{Table: tables.Meta, Key: headKey, Value: head}))
+		done <- d.db.Write(append(puts, tables.Put{Table: tables.Meta, Key: headKey, Value: head},
+			tables.Put{Table: tables.Meta, Key: sumKey, Value: headSum(head)}))
 	}()
 	return d.durable, nil
 }
@@ -95,7 +116,7 @@ func (d *disk) Commit(mark string) (durable string, err error) {
 // putsOf returns the writes that store the records, of which the rows from created on are new. The writes are sorted,
 // which a B-tree handles best.
 func putsOf(records []record, created uint64) []tables.Put {
-	puts := make([]tables.Put, 0, 2*len(records)+1)
+	puts := make([]tables.Put, 0, 2*len(records)+2)
 	slices.SortFunc(records, func(a, b record) int { return cmp.Compare(a.row(), b.row()) })
 	for _, r := range records {
 		le.PutUint32(r[20:], r.checksum())
@@ -143,7 +164,7 @@ func (s *diskSnapshot) WriteTo(w io.Writer) (n int64, err error) {
 	if readErr == nil && err == nil {
 		flush()
 	}
-	return n, cmp.Or(readErr, err)
+	return n, cmp.Or(fatal(readErr), err)
 }
 
 // Release implements engine.Snapshot.
@@ -173,6 +194,9 @@ func (d *disk) Restore(src io.Reader) error {
 		return err
 	}
 	if err := cmp.Or(d.clear(), d.settle()); err != nil {
+		return err
+	}
+	if err := d.db.Write([]tables.Put{{Table: tables.Meta, Key: headKey, Value: restoring}}); err != nil {
 		return err
 	}
 	var records []record

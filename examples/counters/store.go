@@ -26,10 +26,11 @@ type store struct {
 }
 
 func (s *store) Open(dir string) (mark string, err error) {
-	s.dir = dir
-	if s.db, err = bolt.Open(dir+"/db", 0o600, &bolt.Options{InitialMmapSize: 1 << 30}); err != nil {
+	db, err := bolt.Open(dir+"/db", 0o600, &bolt.Options{InitialMmapSize: 1 << 30})
+	if err != nil {
 		return "", err
 	}
+	s.dir, s.db = dir, db
 	if err = s.begin(); err == nil {
 		mark = string(s.meta.Get([]byte("mark")))
 	}
@@ -53,8 +54,9 @@ func (s *store) Commit(mark string) (durable string, err error) {
 	return mark, errors.Join(s.tx.Commit(), s.begin())
 }
 
-func (s *store) Close() error          { return errors.Join(s.tx.Rollback(), s.db.Close()) }
-func (s *store) SetTime(now time.Time) { s.now = now }
+func (s *store) Close() error                          { return errors.Join(s.tx.Rollback(), s.db.Close()) }
+func (s *store) SetTime(now time.Time)                 { s.now = now }
+func (s *store) Query(dst, key []byte) ([]byte, error) { return fmt.Append(dst, s.count(key)), nil }
 
 func (s *store) Apply(_ wire.Slot, batch wire.Batch, out *engine.Replies) {
 	for cmd := range batch.All() {
@@ -97,8 +99,6 @@ func (s *store) count(key []byte) int64 {
 	n, _ := strconv.ParseInt(string(s.counts.Get(key)), 10, 64) // a missing counter is 0
 	return n
 }
-
-func (s *store) Query(dst, key []byte) ([]byte, error) { return fmt.Append(dst, s.count(key)), nil }
 
 // Snapshot returns a read transaction, whose WriteTo copies the database file.
 func (s *store) Snapshot() (engine.Snapshot, error) {

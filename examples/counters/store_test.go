@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/paxbench/paxbench/engine"
@@ -20,4 +21,16 @@ func TestStore(t *testing.T) {
 	if count := c.Read([]byte("tea")); string(count) != "2" {
 		t.Errorf("the count is %s", count)
 	}
+}
+
+// The node closes the store after a failed Restore, which must not panic.
+func TestCloseAfterFailedRestore(t *testing.T) {
+	s := &store{}
+	if _, err := s.Open(t.TempDir()); err != nil {
+		t.Fatal(err)
+	}
+	if s.Restore(strings.NewReader("not a database")) == nil {
+		t.Error("no error")
+	}
+	_ = s.Close()
 }

@@ -112,6 +112,10 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err := h.serve(w, r); err != nil {
 		refused := refusalOf(err)
 		if refused.status == http.StatusServiceUnavailable {
+			if r.Header.Get("Idempotency-Key") != "" {
+				refused.Message = "an earlier request with this Idempotency-Key may have been executed, so keep the key; " +
+					"this one was " + refused.Message
+			}
 			w.Header().Set("Retry-After", "1")
 		}
 		w.WriteHeader(refused.status)

@@ -350,6 +350,9 @@ func (a *Applier) slot(it *item) {
 		}
 		return
 	}
+	if a.store != nil {
+		a.store.rawBytes += int64(c.Value.RawLen())
+	}
 	if c.Value.IsMembers() || len(a.members) > 1 {
 		a.members = a.members.After(c.Slot, c.Value, a.c.Alpha)
 	}

@@ -173,6 +173,7 @@ func (a *Applier) appendAnswer(q *request.Query, body []byte, err error) {
 	status, text := outcomeOf(body, err)
 	if err != nil {
 		q.AddCause(err)
+		a.checkQuery(err)
 	}
 	a.answers = wire.AppendAnswered(a.answers, status, text)
 	q.Covered++
@@ -200,6 +201,7 @@ func (a *Applier) query(req []byte) (body []byte, err error) {
 		}
 	}()
 	body, err = a.sm.Query(a.answer[:0], req)
+	a.checkQuery(err)
 	a.reuse(body)
 	return body, err
 }

@@ -1,9 +1,11 @@
 package apply
 
 import (
+	"errors"
 	"fmt"
 	"io"
 
+	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/wire"
@@ -17,6 +19,7 @@ type store struct {
 	last, previous commit // the last two commits; previous is zero after a restore
 	finished       bool   // last is durable
 	commands       uint64 // commands executed up to last.slot
+	rawBytes       int64  // uncompressed size of the slots after last.slot
 }
 
 type commit struct {
@@ -73,6 +76,7 @@ func (a *Applier) commit(wait bool) error {
 			return nil
 		}
 		st.previous, st.last, st.commands = st.last, commit{a.applied, mark.String()}, a.sessions.Commands
+		st.rawBytes = 0
 		if err := a.callCommit(); err != nil {
 			return err
 		}
@@ -105,7 +109,7 @@ func (a *Applier) callCommit() error {
 
 // commitIfDue commits if enough has been applied since the last commit. retry permits repeating a failed checkpoint.
 func (a *Applier) commitIfDue(retry bool) {
-	if a.snapshots.CommitDue(a.sessions.Commands-a.store.commands, retry) {
+	if !a.dead && a.snapshots.CommitDue(a.sessions.Commands-a.store.commands, a.store.rawBytes, retry) {
 		a.stopOn(a.commit(false))
 	}
 }
@@ -139,6 +143,13 @@ func (a *Applier) restoreStore(s wire.Slot, src io.Reader) error {
 		return err
 	}
 	return a.store.syncDir()
+}
+
+// checkQuery stops the node if err, the result of a query, says that the store has failed.
+func (a *Applier) checkQuery(err error) {
+	if a.store != nil && !a.dead && errors.Is(err, snapshotter.ErrStoreFailed) {
+		a.stopOn(err)
+	}
 }
 
 // stopOn stops the node if err, an error of the state machine, is not nil.

@@ -19,7 +19,7 @@ const emptyFile = "empty-size"
 func (l *Loader) checkEmpty(sm apply.StateMachine) {
 	path := filepath.Join(l.Dir, emptyFile)
 	if l.Bootstrap {
-		if size, ok := snapshotSize(sm, 1<<20); ok {
+		if size, ok := l.snapshotSize(sm, 1<<20); ok {
 			_ = os.WriteFile(path, fmt.Appendln(nil, size), 0o600)
 		}
 		return
@@ -29,15 +29,20 @@ func (l *Loader) checkEmpty(sm apply.StateMachine) {
 	if _, err := fmt.Sscan(string(text), &first); err != nil {
 		return
 	}
-	if size, _ := snapshotSize(sm, first); size > first {
+	if size, _ := l.snapshotSize(sm, first); size > first {
 		l.Log.Error("the state machine does not seem to be empty at startup, so replaying the log will execute commands "+
 			"twice: NewStateMachine must return an empty state, or an engine.DiskStateMachine", "empty_snapshot_bytes", first)
 	}
 }
 
 // snapshotSize returns the size of a snapshot of sm. It stops soon after limit, and ok is then false.
-func snapshotSize(sm apply.StateMachine, limit int64) (size int64, ok bool) {
-	defer func() { _ = recover() }() // a program that never reaches its first snapshot may not have implemented them
+func (l *Loader) snapshotSize(sm apply.StateMachine, limit int64) (size int64, ok bool) {
+	defer func() {
+		if p := recover(); p != nil { // a program that never reaches its first snapshot may not have implemented them
+			l.Log.Error("the state machine panicked in a snapshot of its empty state; if it left a lock held, it will hang",
+				"panic", p)
+		}
+	}()
 	view, err := sm.Snapshot()
 	if err != nil {
 		return 0, false

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/transient"
@@ -47,6 +48,8 @@ type send struct {
 	over  bool
 	err   error // the result once over is set; nil if the peer has the snapshot
 	ended int64 // Host.Now when over was set
+
+	failed atomic.Pointer[error] // why the snapshot that the transfer waited for was not written
 
 	// The remaining fields are owned by the sending goroutine.
 	file     *snapshot.Sender // nil until the file is opened
@@ -162,6 +165,9 @@ func (k *Keeper) run(x *send) error {
 // open opens the newest good snapshot.
 func (k *Keeper) open(x *send) error {
 	x.began = k.host.Now()
+	if err := x.failed.Load(); err != nil {
+		return *err
+	}
 	file, err := k.Latest()
 	if err != nil {
 		return err

@@ -63,13 +63,13 @@ func (k *Keeper) Durable() wire.Slot {
 	return max(k.Newest(), wire.Slot(k.store.durable.Load()))
 }
 
-// CommitDue reports whether the store should commit, given the commands since its last commit. After a failed checkpoint,
-// it is true only if retry is set. Only the applier may call it.
-func (k *Keeper) CommitDue(commands uint64, retry bool) bool {
+// CommitDue reports whether the store should commit, given the commands since its last commit and their
+// uncompressed size. After a failed checkpoint, it is true only if retry is set. Only the applier may call it.
+func (k *Keeper) CommitDue(commands uint64, rawBytes int64, retry bool) bool {
 	if k.failed.Load() {
 		return retry
 	}
-	behind := k.marks.behind()
+	behind := max(k.marks.behind(), rawBytes)
 	if behind < min(k.store.checkpointBytes, k.c.Every) { // large sessions must not cost more to write than the log
 		return false
 	}
@@ -116,7 +116,19 @@ func (k *Keeper) wanted() bool {
 }
 
 // awaits reports whether the transfer x needs a newer snapshot than there is.
-func (k *Keeper) awaits(x *send) bool { return k.Newest() < x.need }
+func (k *Keeper) awaits(x *send) bool { return k.Newest() < x.need && x.failed.Load() == nil }
+
+// failWaiting ends the transfers that wait for a snapshot, because writing one has failed. Otherwise the node would keep
+// writing snapshots for a peer that may be gone. A peer that still needs one asks again.
+func (k *Keeper) failWaiting(err error) {
+	k.sends.mu.Lock()
+	defer k.sends.mu.Unlock()
+	for _, x := range k.sends.byPeer {
+		if !x.over && x.slot == 0 && k.awaits(x) {
+			x.failed.Store(&err)
+		}
+	}
+}
 
 // Wanted reports whether a snapshot should be written now for a peer.
 func (k *Keeper) Wanted() bool { return k.host.Now() >= k.store.retryAt.Load() && k.wanted() }
@@ -186,6 +198,9 @@ func (k *Keeper) checkSpace(written int64) error {
 	}
 	return nil
 }
+
+// ErrStoreFailed is engine.ErrStoreFailed.
+var ErrStoreFailed = errors.New("engine: the store has failed")
 
 var errOutdated = errors.New("engine: the newest snapshot is damaged or missing")
 

@@ -1,7 +1,9 @@
 package snapshotter
 
 import (
+	"errors"
 	"os"
+	"syscall"
 	"testing"
 
 	"github.com/paxbench/paxbench/wire"
@@ -18,7 +20,7 @@ func TestStoreTrimsAndSnapshotsOnDemand(t *testing.T) {
 		if h.applied++; k.Applied(h.applied, 100) {
 			t.Fatal("a periodic snapshot is due")
 		}
-		if k.CommitDue(0, false) {
+		if k.CommitDue(0, 0, false) {
 			if _, ok := k.Checkpoint(h.applied, 1, text("sessions").Encode); !ok || h.applied%10 != 0 {
 				t.Fatalf("checkpoint of slot %d: %s", h.applied, k.Fault())
 			}
@@ -54,5 +56,35 @@ func TestStoreTrimsAndSnapshotsOnDemand(t *testing.T) {
 	files(1)
 	if k.Newest() != 0 || k.Durable() != wire.Slot(30) {
 		t.Errorf("newest snapshot %d, durable slot %d", k.Newest(), k.Durable())
+	}
+}
+
+// A store holds its uncommitted writes uncompressed, so a small log must not postpone the commit. A snapshot must not
+// fill the disk, and a transfer must not keep asking for one that fails.
+func TestStoreLimits(t *testing.T) {
+	k, h, p := newKeeper(t)
+	if err := k.UseStore(1); err != nil {
+		t.Fatal(err)
+	}
+	h.applied = 1
+	if k.Applied(1, 10); k.CommitDue(1, 10, false) || !k.CommitDue(1, commitBytes, false) {
+		t.Error("the uncompressed size does not decide when to commit")
+	}
+	k.c.Free = func() int64 { return 100 }
+	full := k.checkSpace(101)
+	if err := k.checkSpace(100); err != nil || !errors.Is(full, syscall.ENOSPC) {
+		t.Fatalf("with enough space: %v; without: %v", err, full)
+	}
+	k.Send(2, 1)
+	k.Begin().Failed(1, full)
+	if p.Send(false); p.Sends() != 0 || k.wanted() {
+		t.Error("the transfer still waits")
+	}
+	if k.Send(2, 1); k.wanted() {
+		t.Error("the transfer is repeated at once")
+	}
+	h.now += int64(Retry)
+	if k.Send(2, 1); !k.wanted() {
+		t.Error("the peer cannot ask again")
 	}
 }

@@ -121,6 +121,10 @@ func (j *Job) fail(err error) {
 	}
 	if now := k.host.Now(); k.store != nil {
 		k.store.retryAt.Store(now + min(now-j.began, int64(snapshotIdle))) // a large snapshot that keeps failing must not occupy the disk
+		k.failWaiting(err)
+		if errors.Is(err, ErrStoreFailed) {
+			k.Fail(err)
+		}
 	} else {
 		defer k.failed.Store(true)
 	}

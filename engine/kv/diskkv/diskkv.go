@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"runtime/debug"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -44,9 +45,45 @@ func mapBytes() int {
 	return wide << 40
 }
 
-func (d *database) Open(dir string) (err error) {
-	d.path = filepath.Join(dir, "kv.db")
+const fileName = "kv.db"
+
+func (d *database) Open(dir string) error {
+	d.path = filepath.Join(dir, fileName)
+	if _, err := os.Stat(d.path); errors.Is(err, os.ErrNotExist) {
+		entries, _ := os.ReadDir(dir) // open reports an unusable directory
+		for _, e := range entries {
+			if n := e.Name(); !strings.HasPrefix(n, fileName) && !strings.HasSuffix(n, ".lost") && n != "lost+found" {
+				return fmt.Errorf("diskkv: %s holds %s but no %s: use the state machine that wrote it, or move the file away",
+					dir, n, fileName)
+			}
+		}
+	}
+	return d.open()
+}
+
+// create creates an empty database unless the file exists. It uses a temporary name, because a power loss while bbolt
+// initializes a file leaves it invalid. The engine syncs the directory.
+func (d *database) create() error {
+	if _, err := os.Stat(d.path); !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	temp := d.path + ".tmp"
+	_ = os.Remove(temp) // it exists only after a crash
+	db, err := bbolt.Open(temp, 0o600, &bbolt.Options{Timeout: time.Second})
+	if err != nil {
+		return err
+	}
+	if err := db.Close(); err != nil {
+		return err
+	}
+	return os.Rename(temp, d.path)
+}
+
+func (d *database) open() (err error) {
 	defer d.explain(&err, debug.SetPanicOnFault(true))
+	if err := d.create(); err != nil {
+		return err
+	}
 	options := bbolt.Options{Timeout: time.Second, FreelistType: bbolt.FreelistMapType, InitialMmapSize: mapBytes()}
 	if d.db, err = bbolt.Open(d.path, 0o600, &options); errors.Is(err, syscall.ENOMEM) {
 		options.InitialMmapSize = 0
@@ -88,7 +125,7 @@ func (d *database) Clear() error {
 	if err := errors.Join(d.Close(), os.Remove(d.path)); err != nil {
 		return err
 	}
-	return d.Open(filepath.Dir(d.path))
+	return d.open()
 }
 
 func (d *database) Write(puts []tables.Put) (err error) {

@@ -177,3 +177,39 @@ func TestFormatSample(t *testing.T) {
 		t.Error("the sample has another state")
 	}
 }
+
+// A damaged header must neither be trusted nor be taken for an empty store, whose file would be replaced.
+func TestDamagedHead(t *testing.T) {
+	t.Parallel()
+	disk, dir := New(), t.TempDir()
+	must(disk.Open(dir))
+	apply(disk, 1, kv.AppendPut(nil, []byte("k"), []byte("v")))
+	must(disk.Commit("the mark"))
+	must(0, disk.Close())
+	file := filepath.Join(dir, fileName)
+	intact := must(os.ReadFile(file))
+	for from, to := range map[string]string{"head": "heaf", "the mark": "the mask"} {
+		damaged := bytes.ReplaceAll(intact, []byte(from), []byte(to))
+		must(0, os.WriteFile(file, damaged, 0o600))
+		if _, err := New().Open(dir); err == nil || !strings.Contains(err.Error(), "header is damaged") {
+			t.Fatalf("%s: %v", to, err)
+		}
+		if !bytes.Equal(must(os.ReadFile(file)), damaged) {
+			t.Errorf("%s: the file has changed", to)
+		}
+	}
+}
+
+// Open must start over after an interrupted creation, and must leave the directory of another kind of store alone.
+func TestCreate(t *testing.T) {
+	t.Parallel()
+	for name, ok := range map[string]bool{"kv.db.tmp": true, "other.db": false} {
+		disk, dir := New(), t.TempDir()
+		must(0, os.WriteFile(filepath.Join(dir, name), []byte("torn"), 0o600))
+		_, err := disk.Open(dir)
+		must(0, disk.Close())
+		if files := must(os.ReadDir(dir)); (err == nil) != ok || len(files) != 1 {
+			t.Errorf("%s: files %v, error %v", name, files, err)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package diskkv
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -246,5 +247,29 @@ func TestStoreFails(t *testing.T) {
 			return false
 		})
 		c.write(1)
+	}
+}
+
+// A node that has found damage must stop, even if no command follows. Otherwise it stays the leader and fails every read.
+func TestDamageStopsNode(t *testing.T) {
+	t.Parallel()
+	for name, find := range map[string]func(*testing.T, *engine.Group){
+		"read":     func(t *testing.T, g *engine.Group) { _, _ = g.Read(t.Context(), kv.AppendQueryGet(nil, []byte("v"))) },
+		"snapshot": func(t *testing.T, g *engine.Group) { _, _ = g.Snapshot(t.Context()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, 1, onDisk)
+			must(c.client.Do(t.Context(), kv.AppendPut(nil, []byte("v"), bytes.Repeat([]byte("precious"), 300))))
+			c.write(1)
+			c.Stop(1)
+			file := c.path(1, "state/1/kv.db")
+			must(0, os.WriteFile(file, bytes.ReplaceAll(must(os.ReadFile(file)), []byte("precious"), []byte("precioys")), 0o600))
+			node := c.Start(1)
+			delete(c.Nodes, 1)
+			defer node.Close()
+			must(node.Group(1).Do(t.Context(), kv.AppendIncr(nil, []byte("k"), 1)))
+			find(t, node.Group(1))
+			testcluster.Eventually(t, "the node stops", func() bool { return errors.Is(node.Err(), engine.ErrStoreFailed) })
+		})
 	}
 }

@@ -1,12 +1,14 @@
 package kvclient
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"iter"
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
@@ -155,4 +157,49 @@ func TestWatch(t *testing.T) {
 		}
 	}
 	await(map[string]uint64{"w/a": 2, "w/b": 31})
+}
+
+// hooked calls before ahead of each command, and records the last query.
+type hooked struct {
+	group
+	before func()
+	query  []byte
+}
+
+func (h *hooked) do(ctx context.Context, cmd []byte) ([]byte, error) {
+	h.before()
+	return h.group.do(ctx, cmd)
+}
+
+func (h *hooked) read(ctx context.Context, req []byte) ([]byte, error) {
+	h.query = req
+	return h.group.read(ctx, req)
+}
+
+// A write with an idempotency key must give up if other writes always intervene. A scan must not hold a full page for
+// every group.
+func TestBounds(t *testing.T) {
+	cluster, _ := start(t, 1)
+	ctx, g := t.Context(), local{cluster.Nodes[1].Group(1)}
+	h := &hooked{group: g, before: func() { must(g.do(ctx, kv.AppendIncr(nil, []byte("k"), 1))) }}
+	if _, err := (&Client{groups: []group{h}}).Once("id").Add(ctx, "k", 1); !errors.Is(err, engine.ErrBusy) {
+		t.Errorf("on a busy key: %v", err)
+	}
+	for range (&Client{groups: []group{h, g, g, g}}).Scan(ctx, "", "") {
+	}
+	if want := kv.AppendQueryRange(nil, nil, nil, 32); !slices.Equal(h.query, want) {
+		t.Errorf("query %q, want %q", h.query, want)
+	}
+}
+
+// A local watch must not take the silence of a node without a quorum for an idle log.
+func TestMonitorNoticesLostQuorum(t *testing.T) {
+	cluster, _ := start(t, 3)
+	cluster.Stop(2)
+	cluster.Stop(3)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if err := (local{cluster.Nodes[1].Group(1)}).monitor(ctx, 0, 50*time.Millisecond); ctx.Err() != nil {
+		t.Errorf("not noticed: %v", err)
+	}
 }

@@ -53,6 +53,27 @@ func (l local) follow(ctx context.Context, from wire.Slot, fn func(wire.Slot, []
 	return 0, nil
 }
 
+// quorumTime is how long a local watch waits for a quorum.
+const quorumTime = 10 * time.Second
+
+// monitor returns an error when ctx ends, or when the node has not reached a quorum within limit. A node that is cut off
+// would otherwise look like an idle log.
+func (l local) monitor(ctx context.Context, interval, limit time.Duration) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(interval):
+		}
+		probe, cancel := context.WithTimeout(ctx, limit)
+		_, err := lastSlot(probe, l)
+		cancel()
+		if err != nil {
+			return fmt.Errorf("kv: the watch has ended because this node does not reach a quorum: %v", err)
+		}
+	}
+}
+
 // Dial connects to a cluster. It ignores c.Group, because each key determines its group.
 func Dial(ctx context.Context, c client.Config) (*Client, error) {
 	if c.Group = 1; c.Connections == nil {

@@ -6,9 +6,11 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
+	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
 )
 
@@ -23,7 +25,8 @@ var (
 // again, and returns its first result. That makes it safe to retry after an unknown outcome or a crash of the caller.
 //
 // The store remembers an id for at least 10 minutes, and usually until millions of others have followed it. Such a write
-// costs two reads more than a plain one. The returned client shares c's connections.
+// costs two reads more than a plain one, and fails with engine.ErrBusy if other writes to the key keep intervening. The
+// returned client shares c's connections.
 func (c *Client) Once(id string) *Client { return &Client{groups: c.groups, id: id} }
 
 // The store remembers idempotency keys in 65,536 reserved keys per group, so they are replicated, saved and bounded
@@ -33,6 +36,12 @@ const (
 	receiptsMax   = 64
 	receiptMinAge = 10 * time.Minute // a full list drops its oldest receipt only at this age
 )
+
+// onceAttempts bounds how often a write starts again because another write intervened.
+const onceAttempts = 200
+
+var errContended = fmt.Errorf("kv: the key changes too often for a write with an idempotency key: try again later: %w",
+	engine.ErrBusy)
 
 // receipt records the result of one write. It is stored in little endian.
 type receipt struct {
@@ -50,7 +59,7 @@ func writeOnce(ctx context.Context, g group, id string, cmd []byte) (kv.Result, 
 	c, _ := kv.DecodeCommand(cmd)
 	idSum, cmdSum := sha256.Sum256([]byte(id)), sha256.Sum256(cmd)
 	listKey := append([]byte(reserved), idSum[16:18]...)
-	for {
+	for range onceAttempts {
 		r := receipt{ID: [16]byte(idSum[:]), Command: [8]byte(cmdSum[:]), Time: time.Now().Unix()}
 		list, err := get(ctx, g, listKey)
 		if err != nil {
@@ -94,6 +103,7 @@ func writeOnce(ctx context.Context, g group, id string, cmd []byte) (kv.Result, 
 			return kv.Result{}, statusError(outcome.Status)
 		}
 	}
+	return kv.Result{}, errContended
 }
 
 // predict fills in the result that c has if its key is in the state now.

@@ -20,7 +20,8 @@ func (c *Client) Scan(ctx context.Context, prefix, from string) iter.Seq2[Entry,
 	return func(yield func(Entry, error) bool) {
 		var open []*cursor
 		for _, g := range c.groups {
-			open = append(open, &cursor{g: g, prefix: []byte(prefix), page: kv.RangePage{More: true, Next: []byte(from)}})
+			open = append(open, &cursor{g: g, others: len(c.groups) - 1, prefix: []byte(prefix),
+				page: kv.RangePage{More: true, Next: []byte(from)}})
 		}
 		for {
 			for _, cur := range open {
@@ -49,16 +50,17 @@ func entryOf(r kv.Row) Entry {
 // cursor iterates over the rows of one group in key order, including deleted keys.
 type cursor struct {
 	g      group
+	others int // number of other cursors, with which this one shares the page size
 	prefix []byte
 	page   kv.RangePage
-	limit  int // the size of the last page; pages grow, so that a short scan reads little and a long one is fast
+	limit  int // the size of the last page before sharing; pages grow, so that a short scan reads little and a long one is fast
 }
 
 // fill reads pages until the cursor has a row or is done.
 func (c *cursor) fill(ctx context.Context) error {
 	for len(c.page.Rows) == 0 && c.page.More {
 		c.limit = min(max(2*c.limit, 128), 4096)
-		p, err := c.g.read(ctx, kv.AppendQueryRange(nil, c.prefix, c.page.Next, c.limit))
+		p, err := c.g.read(ctx, kv.AppendQueryRange(nil, c.prefix, c.page.Next, max(c.limit/(c.others+1), 1)))
 		if errors.Is(err, kv.ErrQuery) {
 			return fmt.Errorf("kv: the node cannot scan in key order: it runs an older build, or another state machine: %w", err)
 		} else if err != nil {

@@ -12,7 +12,8 @@ import (
 )
 
 // Watch yields the keys that start with prefix, and then the new state of each such key whenever it changes, until ctx
-// ends or an error occurs. It continues through leader changes.
+// ends or an error occurs. It continues through leader changes. With Local, it fails if the node reaches no quorum for
+// 10 seconds.
 //
 // The versions of a key only increase, and its last state is always delivered. A key that changes faster than the
 // caller reads skips versions. The order between different keys is unspecified.
@@ -26,6 +27,9 @@ func (c *Client) Watch(ctx context.Context, prefix string) iter.Seq2[Entry, erro
 		for _, g := range c.groups {
 			w := &watcher{g: g, prefix: []byte(prefix), entries: entries, sent: map[string]wire.Slot{}}
 			running.Go(func() { cancel(w.run(ctx)) })
+			if l, ok := g.(local); ok {
+				running.Go(func() { cancel(l.monitor(ctx, followTime, quorumTime)) })
+			}
 		}
 		for {
 			select {
