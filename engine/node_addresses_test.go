@@ -215,6 +215,7 @@ func TestInitialMembersMoveByConfig(t *testing.T) {
 func TestRemovedFollower(t *testing.T) {
 	c := newCluster(t, 3, true, nil)
 	c.propose("a")
+	c.equal(1) // the follower that stays must be up, or the leader refuses the change
 	gone := c.followers(c.leader())[0]
 	ended := make(chan error, 1)
 	go func() {
