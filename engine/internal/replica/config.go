@@ -82,7 +82,7 @@ type Config struct {
 	Batching batching.Config
 	WallTime func() int64 // if not nil, gives each batch its time
 
-	FirstToken uint64 // start of the read tokens, which must differ from those of earlier runs; see paxos.ReadIndex
+	FirstToken uint64 // start of the read tokens, which must not repeat an earlier run's; see paxos.ReadIndex
 
 	PeerItems, PeerBytes, BusyGroups     int
 	SyncBacklog, ApplyBacklog, TailBytes int64
