@@ -102,6 +102,10 @@ func TestStatusBlamesOddNode(t *testing.T) {
 			m[2].Status.Leader = 0
 			differs("aa", "none", n[2], n[0], n[1])
 		}},
+		{"correct --peers or --peer-addrs on node 1", []wire.NodeID{1}, func(_ members, n nodes) {
+			n[0].report.Links[1] = health.Link{Peer: 3, Error: "no", Addr: "wrong:1"} // so node 1 cannot recover
+			n[2].report.Links[0] = health.Link{Peer: 1, Error: "no", Reason: "forgotten_votes"}
+		}},
 		{"members remove 3", []wire.NodeID{3}, func(_ members, n nodes) {
 			n[0].report.Changed, n[2].report.Waits = true, "why"
 			n[0].report.Links[1] = health.Link{Peer: 3, Error: "no", Reason: "forgotten_votes"}

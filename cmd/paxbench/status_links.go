@@ -29,9 +29,11 @@ func (s *statusAnswer) linkFindings() (all []finding) {
 					continue // readinessFindings says what a waiting node needs
 				}
 				problems = append(problems, fmt.Sprintf("node %d cannot reach node %d: %s", from.Node, to.Node, l.Error))
-				// A node also rejects a peer that it cannot dial back. In that case the real fault is in the opposite
-				// direction, so prefer the advice for that direction.
-				if f.Do == "" || !refusedFor(l, transport.RejectTwin, transport.RejectUnconfirmed) {
+				// A node also rejects a peer that it cannot dial back, or that cannot dial it in order to recover. The
+				// real fault is then in the opposite direction, so prefer the advice for that direction.
+				secondary := refusedFor(l, transport.RejectTwin, transport.RejectUnconfirmed) ||
+					refusedFor(l, transport.RejectForgotten) && linkBetween(to, from).Reason == ""
+				if f.Do == "" || !secondary {
 					f.Node, f.Do = s.linkRemedy(from, to, l)
 				}
 			}
