@@ -234,10 +234,13 @@ func (b *Registry) store(s Stored) error {
 func (b *Registry) CheckNew(peer wire.NodeID, s transport.Standing) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.foreign(s) {
-		return fmt.Errorf("node %d has cluster UUID %016x, but this cluster has %016x: "+
-			"start it with --join (Config.Join) on an empty data directory, with only this cluster's nodes in --peers",
-			peer, s.Founding, b.own.uuid)
+	const remedy = "start it with --join (Config.Join) on an empty data directory, with only this cluster's nodes in --peers"
+	switch {
+	case b.foreign(s):
+		return fmt.Errorf("node %d has cluster UUID %016x, but this cluster has %016x: %s", peer, s.Founding, b.own.uuid,
+			remedy)
+	case s.Flags&transport.Suspect != 0 && !b.knows(peer): // only members get help to recover
+		return fmt.Errorf("node %d believes that it has lost votes, so it cannot be added: %s", peer, remedy)
 	}
 	return b.compare(peer, s)
 }

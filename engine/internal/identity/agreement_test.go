@@ -142,3 +142,19 @@ func TestUUIDWithoutAllMembers(t *testing.T) {
 		t.Errorf("node 2 has %+v, want a UUID that is not confirmed", s)
 	}
 }
+
+// TestRecoveringNodeIsNotAdded covers a new node that a leftover node has mistaken for one of its voters. The new node
+// then waits for a recovery that never comes, so adding it must fail with advice, and not for lack of an answer.
+func TestRecoveringNodeIsNotAdded(t *testing.T) {
+	w := newTestNet(t)
+	a := w.start("a", 1, nil, from(NoOrigin))
+	a.sees(1, 2, 3)
+	s := w.start("new", 4, nil, from(NoOrigin)).Own()
+	if err := a.CheckNew(4, s); err != nil {
+		t.Fatal(err)
+	}
+	s.Flags |= transport.Suspect
+	if err := a.CheckNew(4, s); err == nil || !strings.Contains(err.Error(), "on an empty data directory") {
+		t.Errorf("got %v", err)
+	}
+}
