@@ -139,6 +139,9 @@ func (a *acceptor) cutPromise(from wire.Slot) []promisePart {
 // acknowledging another vote for the chosen value is harmless.
 func (a *acceptor) vote(m *wire.Message) bool {
 	if m.Slot <= a.learner.trimmed {
+		if a.aux.self {
+			a.renew() // records the trimmed slot, or after a restart this vote would look lost (see checkVote)
+		}
 		return true
 	}
 	if e := a.log.get(m.Slot); (e == nil || !e.chosen && e.ballot != m.Ballot) && a.learner.full(m.Slot) &&

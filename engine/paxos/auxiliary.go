@@ -36,7 +36,7 @@ import (
 //   - A3. A main node need not fetch the values up to T either, because the values it holds are the chosen ones (see
 //     heldHere). An auxiliary reports T in its promises and in reply to a Fetch. A main node that holds fewer slots has
 //     lost data and enters recovery.
-//   - A4. An auxiliary that is asked to vote in a slot up to T acknowledges the vote without writing anything. The slot
+//   - A4. An auxiliary that is asked to vote in a slot up to T acknowledges the vote, but records only T. The slot
 //     is already chosen, so any leader proposes the chosen value and another vote for it is harmless. Every node does
 //     the same for slots that it has trimmed into a snapshot.
 //   - A5. T is recorded with each promise and whenever it causes votes to be discarded. After a restart an auxiliary
