@@ -99,12 +99,22 @@ var layers = map[string]layer{
 	"bench": {imports: []string{
 		"engine", "engine/paxos", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv", "engine/client",
 		"engine/history", "engine/kv/diskkv",
-		"batching", "wire", "internal/bounded", "internal/plaintext"}},
+		"batching", "wire", "internal/bounded", "internal/plaintext", "internal/admin", "internal/nodeconfig",
+		"bench/internal/host", "bench/internal/fault", "bench/internal/runner"}},
+	// These three serve every system, so they must not import the engine.
+	"bench/internal/host":   {imports: []string{"bench"}},
+	"bench/internal/fault":  {imports: []string{"bench", "bench/internal/host", "wire"}},
+	"bench/internal/runner": {imports: []string{"bench", "bench/internal/host", "bench/internal/fault"}},
+
+	"internal/admin": {imports: []string{"engine", "engine/client", "engine/paxos", "engine/transport", "wire"},
+		closed: true},
+	"internal/nodeconfig": {imports: []string{"bench", "engine", "engine/kv", "engine/kv/diskkv", "engine/paxos",
+		"engine/snapshot", "engine/transport", "engine/wal", "internal/admin", "wire"}, closed: true},
 	"cmd": {imports: []string{
 		"bench", "engine", "engine/prom", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv",
 		"engine/client", "engine/history", "engine/kv/diskkv", "engine/kv/kvclient", "internal/kvhttp",
 		"engine/sim", "batching", "wire", "internal/bounded", "internal/health", "internal/newdir",
-		"internal/plaintext", "internal/backupfile"}},
+		"internal/plaintext", "internal/backupfile", "internal/admin", "internal/nodeconfig"}},
 
 	"deploy":        {},                                                                       // manifests.go has modules of its own
 	"examples":      {imports: []string{"engine", "engine/enginetest", "wire"}, closed: true}, // users copy these, so they must be self-contained

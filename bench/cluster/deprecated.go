@@ -8,33 +8,13 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
-	"strings"
-	"time"
+	"sync"
+
+	"github.com/paxbench/paxbench/bench/internal/host"
+	"github.com/paxbench/paxbench/bench/internal/launch"
 )
-
-// processList is a linked list. A slice would make Member incomparable, which is an incompatible change.
-type processList struct {
-	p    *process
-	next *processList
-}
-
-// DeadCPU returns the CPU time, user and system, of the member's processes that have exited.
-//
-// Deprecated: Read CPUNanos in the node's metrics.
-func (m *Member) DeadCPU() (sum time.Duration) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for l := m.processes; l != nil; l = l.next {
-		p := l.p
-		p.mu.Lock()
-		if p.state != nil {
-			sum += p.state.UserTime() + p.state.SystemTime()
-		}
-		p.mu.Unlock()
-	}
-	return sum
-}
 
 // Procs is a value of GOMAXPROCS and its source.
 //
@@ -80,7 +60,7 @@ func procsUnlessSet(p Procs) Procs {
 // Deprecated: Use [ReservePort] and [StartPiped].
 type Helpers struct {
 	ports   []*Port
-	running []*process
+	running []*launch.Process
 }
 
 // StartHelpers starts n processes and waits until all are ready. args returns the arguments of process i, counted from
@@ -96,19 +76,19 @@ func StartHelpers(ctx context.Context, binary, dir string, n int, args func(i in
 		}
 		h.ports = append(h.ports, port)
 	}
+	started, errs := make([]*launch.Process, n), make([]error, n)
+	var wait sync.WaitGroup
 	for i := range n {
 		name, log := fmt.Sprintf("helper %d", i+1), filepath.Join(dir, fmt.Sprintf("helper%d.log", i+1))
-		p, err := startProcess(name, cmp.Or(binary, SelfBinary), args(i, h.Addrs()), ChildEnv(os.Environ()), log,
-			func(*process) {})
-		if err != nil {
-			return nil, errors.Join(err, h.Close())
-		}
-		h.running = append(h.running, p)
+		command := host.Command{Path: binary, Args: append([]string{"paxbench"}, args(i, h.Addrs())...), Log: log}
+		wait.Go(func() {
+			started[i], errs[i] = launch.StartProcess(ctx, host.NewLocal(dir), name, command, func(error) {})
+		})
 	}
-	for _, p := range h.running {
-		if _, err := p.waitReady(ctx, readyLimit); err != nil {
-			return nil, errors.Join(err, h.Close())
-		}
+	wait.Wait()
+	h.running = slices.DeleteFunc(started, func(p *launch.Process) bool { return p == nil })
+	if err := cmp.Or(errs...); err != nil {
+		return nil, errors.Join(err, h.Close())
 	}
 	return h, nil
 }
@@ -125,27 +105,10 @@ func (h *Helpers) Addrs() []string {
 // Close kills the processes and releases their ports.
 func (h *Helpers) Close() (err error) {
 	for _, p := range h.running {
-		err = errors.Join(err, p.kill())
+		err = errors.Join(err, p.Kill())
 	}
 	for _, port := range h.ports {
 		port.Release()
 	}
 	return err
-}
-
-// wrapHelp wraps an indented paragraph of WriteFaultHelp at the optional width.
-func wrapHelp(text string, width []int) string {
-	if len(width) == 0 {
-		return text
-	}
-	const indent = "    "
-	var lines []string
-	for word := range strings.FieldsSeq(text) {
-		if last := len(lines) - 1; last >= 0 && len(indent+lines[last]+" "+word) <= width[0] {
-			lines[last] += " " + word
-		} else {
-			lines = append(lines, word)
-		}
-	}
-	return strings.Join(lines, "\n"+indent)
 }

@@ -26,6 +26,9 @@ type Result struct {
 	Env           env.Info  `json:"env"`
 	Seed          uint64    `json:"seed"`
 
+	System *System    `json:"system,omitempty"` // the promises and settings of the system under test; nil in old records
+	Hosts  []env.Host `json:"hosts,omitempty"`  // nil if everything ran directly on this machine
+
 	Validity   Validity   `json:"validity"`
 	Safety     Safety     `json:"safety"`
 	Throughput Throughput `json:"throughput"`
@@ -49,7 +52,8 @@ type Result struct {
 
 // Config holds the settings of a run, named and formatted like the flags. They are enough to repeat the run.
 type Config struct {
-	Cluster       string   `json:"cluster"` // "process", "inproc", or "remote" for a cluster that was already running
+	Cluster       string   `json:"cluster"`          // "process", "inproc", or "remote" for a cluster that was already running
+	System        string   `json:"system,omitempty"` // empty for this project's engine
 	Nodes         int      `json:"nodes"`
 	Procs         int      `json:"procs,omitempty"` // GOMAXPROCS of each node process; 0 if not recorded
 	Mode          string   `json:"mode"`
@@ -84,6 +88,18 @@ type Config struct {
 
 	// Extra holds the settings that have no field of their own.
 	Extra map[string]string `json:"extra,omitempty"`
+}
+
+// System describes the system under test, so that a reader can judge whether a comparison is fair.
+type System struct {
+	Name    string `json:"name"`
+	Version string `json:"version,omitempty"`
+	// Durable is true if the system, as configured, promises that an acknowledged write survives a power loss.
+	Durable bool `json:"durable"`
+	// Linearizable is true if the system, as configured, promises linearizable reads.
+	Linearizable bool `json:"linearizable"`
+	// Settings lists the settings that shape the results, such as "election timeout: 1s".
+	Settings []string `json:"settings,omitempty"`
 }
 
 // These are the verdicts on a run's validity, objectives and safety.

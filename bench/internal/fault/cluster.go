@@ -1,0 +1,43 @@
+// Package fault parses faults and injects them into any system's cluster, by acting on its processes and hosts.
+package fault
+
+import (
+	"context"
+	"time"
+
+	"github.com/paxbench/paxbench/bench/disk"
+	"github.com/paxbench/paxbench/bench/proxy"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Cluster is what the injector needs from a system's nodes, which are numbered from 1. Its methods are called
+// concurrently.
+type Cluster interface {
+	Node(id wire.NodeID) Node
+	// Leader waits until a node leads, and returns it.
+	Leader(ctx context.Context) (wire.NodeID, error)
+	// CaughtUp waits until the node has applied everything that was committed when CaughtUp was called.
+	CaughtUp(ctx context.Context, id wire.NodeID) error
+}
+
+// Node is one node's process, across restarts.
+type Node interface {
+	// Start starts the node on its existing data. It does nothing if the node is running.
+	Start(ctx context.Context) error
+	Kill() error
+	Stop() error
+	Pause() error
+	Resume() error
+}
+
+// Proxied is a Cluster whose links may go through proxies. Without proxies, network faults filter packets on the hosts.
+type Proxied interface {
+	// Mesh returns the proxies, or nil if there are none.
+	Mesh() *proxy.Mesh
+}
+
+// Instrumented is a Node whose process can simulate disk faults.
+type Instrumented interface {
+	BreakDisk(ctx context.Context, c disk.Conditions) (disk.Counts, error)
+	MendDisk(ctx context.Context, limit time.Duration) (counts disk.Counts, lastWords string, err error)
+}

@@ -1,0 +1,102 @@
+package fault
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/paxbench/paxbench/bench/disk"
+	"github.com/paxbench/paxbench/bench/internal/host"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// This file implements the faults that act on a node's volume, and the disk faults that a node simulates itself.
+
+func (n *activeFault) eachVolume(fn func(host.Volume, context.Context) error) error {
+	return forEach(n.Nodes, func(id wire.NodeID) error { return fn(n.i.Site.Nodes[id-1].Volume, n.ctx) })
+}
+
+// powerOff pauses the nodes first, so that none of them sees an I/O error that a real power loss would not show it. It
+// kills them last, because closing a file can start writeback.
+func (n *activeFault) powerOff() error {
+	if err := n.pause(); err != nil {
+		return err
+	}
+	return errors.Join(n.eachVolume(host.Volume.PowerOff), n.kill())
+}
+
+func (n *activeFault) powerOn() error {
+	if err := n.eachVolume(host.Volume.Remount); err != nil {
+		return err
+	}
+	return n.start()
+}
+
+func (n *activeFault) freeze() error {
+	if err := n.eachVolume(host.Volume.Freeze); err != nil {
+		return errors.Join(err, n.thaw())
+	}
+	return nil
+}
+
+func (n *activeFault) thaw() error { return n.eachVolume(host.Volume.Thaw) }
+
+// conditions returns the disk conditions that implement the fault.
+func (n *activeFault) conditions() disk.Conditions {
+	switch n.Kind {
+	case SlowFsync:
+		return disk.Conditions{SyncLatency: n.Params.Latency}
+	case StallFsync:
+		return disk.Conditions{Stall: true}
+	case FailFsync:
+		return disk.Conditions{FailSync: true}
+	case DiskFull:
+		return disk.Conditions{Full: n.Params.Full}
+	}
+	panic("BUG: cluster: " + string(n.Kind) + " is not a disk fault")
+}
+
+func (n *activeFault) breakDisk() error {
+	n.counts = make([]disk.Counts, n.i.Nodes+1)
+	return forEach(n.Nodes, func(id wire.NodeID) (err error) {
+		n.counts[id], err = n.i.Cluster.Node(id).(Instrumented).BreakDisk(n.ctx, n.conditions())
+		return err
+	})
+}
+
+// exitLimit is how long a node may take to exit after an fsync has failed.
+const exitLimit = 10 * time.Second
+
+// repairDisk clears the disk conditions and restarts the nodes that exited because of them. It returns an error if a
+// node kept running after a failed fsync, which is a bug in the engine.
+func (n *activeFault) repairDisk() error {
+	counts, words := make([]disk.Counts, len(n.counts)), make([]string, len(n.counts))
+	err := forEach(n.Nodes, func(id wire.NodeID) (err error) {
+		counts[id], words[id], err = n.i.Cluster.Node(id).(Instrumented).MendDisk(n.ctx, exitLimit)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for _, node := range n.Nodes {
+		n.noteCounts(node, counts[node].Minus(n.counts[node]))
+		if words[node] != "" {
+			n.note("node %d ended: %s", node, words[node])
+		} else if counts[node].Failed > 0 {
+			return fmt.Errorf("node %d kept running after a failed fsync", node)
+		}
+	}
+	return n.start()
+}
+
+func (n *activeFault) noteCounts(node wire.NodeID, c disk.Counts) {
+	for _, w := range []struct {
+		n     uint64
+		words string
+	}{{c.Slowed, "slowed fsyncs"}, {c.Stalled, "fsyncs that hung"}, {c.Refused, "writes rejected for lack of space"}} {
+		if w.n > 0 {
+			n.note("node %d: %d %s", node, w.n, w.words)
+		}
+	}
+}

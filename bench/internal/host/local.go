@@ -1,0 +1,137 @@
+package host
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+
+	"github.com/paxbench/paxbench/bench/env"
+)
+
+// Local is this machine, used without an agent. Its ports are on the loopback interface.
+type Local struct {
+	dir   string
+	mu    sync.Mutex
+	ports []*Port
+}
+
+// NewLocal returns this machine as a host whose files go to dir. Close releases its ports.
+func NewLocal(dir string) *Local { return &Local{dir: dir} }
+
+func (*Local) Name() string  { return "this machine" }
+func (*Local) Direct() bool  { return true }
+func (l *Local) Dir() string { return l.dir }
+
+func (*Local) Install(_ context.Context, local string) (string, error) { return local, nil }
+func (*Local) Forward(_ context.Context, addr string) (string, error)  { return addr, nil }
+func (*Local) Size(_ context.Context, dir string) (int64, error)       { return env.Bytes(dir) }
+
+func (*Local) WriteFile(_ context.Context, path string, data []byte) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	return os.WriteFile(path, data, 0o600)
+}
+
+func (*Local) Open(_ context.Context, path string, tail int64) (io.ReadCloser, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	info, err := f.Stat()
+	if err == nil && tail > 0 && info.Size() > tail {
+		_, err = f.Seek(info.Size()-tail, io.SeekStart)
+	}
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
+func (l *Local) ReservePort(context.Context) (string, error) {
+	port, err := ReservePort()
+	if err != nil {
+		return "", err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.ports = append(l.ports, port)
+	return port.Addr, nil
+}
+
+// Close releases the reserved ports. It is safe to call more than once.
+func (l *Local) Close() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, port := range l.ports {
+		port.Release()
+	}
+}
+
+func (*Local) Start(_ context.Context, c Command) (Process, error) {
+	cmd := exec.Command(cmp.Or(c.Path, SelfBinary))
+	cmd.Args, cmd.Env, cmd.Stderr = c.Args, append(ChildEnv(os.Environ()), c.Env...), os.Stderr
+	if c.Log != "" {
+		log, err := os.OpenFile(c.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+		if err != nil {
+			return nil, err
+		}
+		defer log.Close() // the child has its own descriptor
+		cmd.Stderr = log
+	}
+	piped, err := startPiped(cmd, c.LogOutput)
+	if err != nil {
+		return nil, err
+	}
+	p := &localProcess{piped: piped, exited: make(chan struct{})}
+	go func() {
+		<-piped.Ended // the error adds nothing to ProcessState
+		close(p.exited)
+	}()
+	return p, nil
+}
+
+func startPiped(cmd *exec.Cmd, logOutput bool) (*Piped, error) {
+	if !logOutput {
+		return StartPiped(cmd)
+	}
+	in, err := cmd.StdinPipe()
+	if err != nil {
+		return nil, err
+	}
+	cmd.Stdout = cmd.Stderr
+	ended, err := StartProcess(cmd)
+	return &Piped{in, io.NopCloser(strings.NewReader("")), ended, cmd}, err
+}
+
+type localProcess struct {
+	piped  *Piped
+	exited chan struct{}
+}
+
+func (p *localProcess) In() io.WriteCloser      { return p.piped.In }
+func (p *localProcess) Out() io.ReadCloser      { return p.piped.Out }
+func (p *localProcess) PID() int                { return p.piped.cmd.Process.Pid }
+func (p *localProcess) Exited() <-chan struct{} { return p.exited }
+
+func (p *localProcess) Signal(sig syscall.Signal) error {
+	if err := p.piped.cmd.Process.Signal(sig); !errors.Is(err, os.ErrProcessDone) {
+		return err
+	}
+	return nil
+}
+
+func (p *localProcess) Exit() Exit {
+	s := p.piped.cmd.ProcessState
+	if s == nil {
+		return Exit{Text: "ended"}
+	}
+	return Exit{Success: s.Success(), Text: s.String(), CPU: int64(s.UserTime() + s.SystemTime())}
+}

@@ -1,0 +1,87 @@
+// Package runner performs the steps of a benchmark run that are the same for every system: it prepares the hosts,
+// drives the load, injects faults and assembles the record. A Subject supplies the rest.
+package runner
+
+import (
+	"context"
+	"time"
+
+	"github.com/paxbench/paxbench/bench/internal/fault"
+	"github.com/paxbench/paxbench/bench/internal/host"
+	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/result"
+)
+
+// Subject is the cluster under test. The runner calls Start, Connect, then Watch and Clients.Run for each load, then
+// Audit and Report. It always calls Close, even if Start failed.
+type Subject interface {
+	// Start starts the nodes at site.Nodes, or finds the running cluster if there are none, and waits for a leader.
+	// It may update Config.Nodes and Config.Load.Groups.
+	Start(ctx context.Context, site *host.Site) error
+	// Failed returns a channel that receives an error if a node exits when no fault was meant to stop it.
+	Failed() <-chan error
+	// Nodes returns the handle through which faults are injected. It is called only for a cluster that Start started.
+	Nodes() fault.Cluster
+
+	// Connect prepares the store and opens the load's clients, usually with StartGenerators. The runner never closes
+	// them: Audit and Close do.
+	Connect(ctx context.Context) (Clients, error)
+	// Watch starts to collect the nodes' counters at the start of a measurement window. The runner calls the returned
+	// function after the load, with the number of operations since Watch, and gets their cost.
+	Watch(ctx context.Context) (end func(ctx context.Context, ops uint64) result.Cost)
+
+	// Audit checks that the acknowledged writes of all loads survived. loaded is the last load, with the ledgers of
+	// all loads merged into it. If Audit fails, Report must still show the violations found so far.
+	Audit(ctx context.Context, loaded *load.Result) error
+	// Report adds the subject's settings, counters, safety verdict and notes to out. The runner has filled in the
+	// load's figures, the environment and the faults. It may be called without Audit, or after Audit has failed.
+	Report(out *result.Result)
+
+	// Close stops the clients and nodes. good is false if the run's files are kept because something went wrong.
+	Close(good bool) error
+}
+
+// Clients are the open connections of a load, in this process or in generator processes.
+type Clients interface {
+	// Run generates one load, as load.Run does. It may be called repeatedly, with a new Series each time.
+	Run(ctx context.Context, l load.Config) (*load.Result, error)
+}
+
+// Config holds the settings that apply to every system. The fields are described in bench.Config.
+type Config struct {
+	Name       string
+	Nodes      int
+	Running    bool // the cluster is already running, so the run starts no nodes
+	Load       load.Config
+	Generators int
+	Faults     []fault.Fault
+
+	Hosts, LoadHosts, SSH []string
+	HostDir               string
+	Filter                bool // network faults drop packets with nftables
+	Binary                string
+
+	DataDir     string
+	KeepData    bool
+	AllowMemory bool
+	NoProbe     bool
+
+	Stop     <-chan struct{}
+	Log      func(format string, args ...any) // never nil
+	Debug    func(format string, args ...any) // never nil
+	Progress func(load.Interval)
+
+	// Dir is the run's own directory on this machine. The runner sets it before Subject.Start.
+	Dir string
+}
+
+// Generator is the part of a system that runs in a generator process. Package runner calls its methods one at a time.
+type Generator interface {
+	Clients
+	// Answer handles a request from Generators.Ask.
+	Answer(ctx context.Context, request []byte) ([]byte, error)
+	Close() error
+}
+
+// ConvergeLimit is how long a replica may take to catch up.
+const ConvergeLimit = 120 * time.Second

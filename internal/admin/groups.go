@@ -1,0 +1,222 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// AllGroups returns the IDs of the cluster's groups.
+func (n Nodes) AllGroups() []wire.GroupID {
+	all := make([]wire.GroupID, max(n.Groups, 1))
+	for i := range all {
+		all[i] = wire.GroupID(i + 1)
+	}
+	return all
+}
+
+// EachGroup dials addr once and calls fn for each of the groups, with bounded concurrency. It stops at the first error.
+func (n Nodes) EachGroup(ctx context.Context, addr string, groups []wire.GroupID,
+	fn func(ctx context.Context, at int, node *client.Node) error) error {
+	dialing, cancel := context.WithTimeout(ctx, askLimit)
+	defer cancel()
+	node, err := n.Dial(dialing, addr, 0)
+	if err != nil {
+		return err
+	}
+	defer node.Close()
+	return EachOf(ctx, len(groups), maxConcurrentQueries,
+		func(ctx context.Context, at int) error { return fn(ctx, at, node) })
+}
+
+// maxConcurrentQueries limits the number of requests in flight to one node.
+const maxConcurrentQueries = 32
+
+// EachOf calls fn for each index from 0 to n-1, running at most atOnce calls concurrently. It stops at the first error.
+func EachOf(ctx context.Context, n, atOnce int, fn func(ctx context.Context, at int) error) error {
+	if n == 1 {
+		return fn(ctx, 0)
+	}
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	next := make(chan int)
+	var wait sync.WaitGroup
+	for range min(n, atOnce) {
+		wait.Go(func() {
+			for at := range next {
+				if err := fn(ctx, at); err != nil {
+					fail(err)
+				}
+			}
+		})
+	}
+	for at := 0; at < n && ctx.Err() == nil; at++ {
+		next <- at
+	}
+	close(next)
+	wait.Wait()
+	return context.Cause(ctx)
+}
+
+// StatusesOf queries the node at Addrs[i] for its status in each of the groups. If the query for groups[k] fails,
+// errs[k] holds the error.
+func (n Nodes) StatusesOf(ctx context.Context, i int, groups []wire.GroupID) (all []engine.Status, errs []error) {
+	all, errs = make([]engine.Status, len(groups)), make([]error, len(groups))
+	failed := func(err error) error { return fmt.Errorf("cluster: status of %s: %w", n.Addrs[i], err) }
+	err := n.EachGroup(ctx, n.Addrs[i], groups, func(ctx context.Context, at int, node *client.Node) error {
+		ctx, cancel := context.WithTimeout(ctx, askLimit)
+		defer cancel()
+		text, err := node.AdminOf(ctx, groups[at], "status")
+		if err == nil {
+			err = json.Unmarshal(text, &all[at])
+		}
+		if err != nil {
+			errs[at] = failed(err)
+		}
+		return nil // keep going, because the other groups may still respond
+	})
+	for k := range errs {
+		if err != nil && errs[k] == nil && all[k].Node == 0 {
+			errs[k] = failed(err)
+		}
+	}
+	return all, errs
+}
+
+// GroupStatuses concurrently queries all nodes for their status in each of the groups. all[k][i] is the status of the
+// node at Addrs[i] in groups[k], and errs[k][i] is the error if that query failed.
+func (n Nodes) GroupStatuses(ctx context.Context, groups []wire.GroupID) (all [][]engine.Status, errs [][]error) {
+	all, errs = make([][]engine.Status, len(groups)), make([][]error, len(groups))
+	for k := range all {
+		all[k], errs[k] = make([]engine.Status, len(n.Addrs)), make([]error, len(n.Addrs))
+	}
+	var wait sync.WaitGroup
+	for i := range n.Addrs {
+		wait.Go(func() {
+			of, why := n.StatusesOf(ctx, i, groups)
+			for k := range of {
+				all[k][i], errs[k][i] = of[k], why[k]
+			}
+		})
+	}
+	wait.Wait()
+	return all, errs
+}
+
+// Leaders waits until every group has a leader that a majority follows, and returns the leaders in group order. It is
+// meant for clusters created by Start.
+func (n Nodes) Leaders(ctx context.Context) ([]wire.NodeID, error) {
+	if n.Groups <= 1 {
+		leader, err := n.Leader(ctx)
+		return []wire.NodeID{leader}, err
+	}
+	all, end, err := n.dialAll(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	for {
+		leaders := make([]wire.NodeID, n.Groups)
+		statuses, err := queryGroups(ctx, all)
+		missing := n.Groups
+		for g := range leaders {
+			for _, a := range statuses {
+				followers := 0
+				for _, o := range statuses {
+					if o.Leaders[g] == a.Node {
+						followers++
+					}
+				}
+				if a.Leaders[g] == a.Node && 2*followers > len(all) {
+					leaders[g] = a.Node
+					missing--
+				}
+			}
+		}
+		if missing == 0 {
+			return leaders, nil
+		}
+		if waited := pause(ctx, pollEvery); waited != nil {
+			return leaders, fmt.Errorf("cluster: %d of %d groups have no leader: %w", missing, n.Groups,
+				errors.Join(err, waited))
+		}
+	}
+}
+
+// queryGroups concurrently asks all nodes for the leader of each group. It omits the nodes that do not respond.
+func queryGroups(ctx context.Context, nodes []*client.Node) (statuses []engine.GroupsStatus, err error) {
+	all, errs := make([]engine.GroupsStatus, len(nodes)), make([]error, len(nodes))
+	var wait sync.WaitGroup
+	for i, node := range nodes {
+		wait.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, askLimit)
+			defer cancel()
+			errs[i] = adminJSON(ctx, node, "groups", &all[i])
+		})
+	}
+	wait.Wait()
+	for i := range all {
+		if errs[i] == nil {
+			statuses = append(statuses, all[i])
+		}
+	}
+	return statuses, errors.Join(errs...)
+}
+
+// dialAll connects to every node except without, or to all nodes if without is 0. It assumes that Addrs is ordered by
+// node ID, as in a cluster created by Start.
+func (n Nodes) dialAll(ctx context.Context, without wire.NodeID) (all []*client.Node, end func(), err error) {
+	end = func() {
+		for _, node := range all {
+			node.Close()
+		}
+	}
+	for i, addr := range n.Addrs {
+		if wire.NodeID(i+1) != without {
+			node, err := n.Dial(ctx, addr, 0)
+			if err != nil {
+				end()
+				return nil, nil, err
+			}
+			all = append(all, node)
+		}
+	}
+	return all, end, nil
+}
+
+// LedWithout calls remove, which must take down node gone, and waits until the remaining nodes lead all groups. It is
+// meant for clusters created by Start.
+func (n Nodes) LedWithout(ctx context.Context, gone wire.NodeID, remove func() error) error {
+	all, end, err := n.dialAll(ctx, gone)
+	if err != nil {
+		return err
+	}
+	defer end()
+	if err := remove(); err != nil {
+		return err
+	}
+	for {
+		led := map[int]bool{}
+		statuses, err := queryGroups(ctx, all)
+		for _, a := range statuses {
+			for g, leader := range a.Leaders {
+				if leader == a.Node {
+					led[g] = true
+				}
+			}
+		}
+		if len(led) == max(n.Groups, 1) {
+			return nil
+		}
+		if waited := pause(ctx, pollEvery); waited != nil {
+			return fmt.Errorf("cluster: without node %d, %d of %d groups have no leader: %w", gone,
+				max(n.Groups, 1)-len(led), max(n.Groups, 1), errors.Join(err, waited))
+		}
+	}
+}

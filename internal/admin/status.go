@@ -1,0 +1,258 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// pollEvery is the interval between polls while waiting for the cluster to change.
+const pollEvery = 5 * time.Millisecond
+
+// Values of engine.Status.Role. roleLeader is a node that believes it is the leader. roleProposer is a node that
+// accepts proposals in a leaderless mode.
+const (
+	roleLeader   = "leader"
+	roleProposer = "proposer"
+)
+
+// askLimit is the timeout for one query to one node.
+const askLimit = 2 * time.Second
+
+// Nodes queries the nodes of a cluster.
+type Nodes struct {
+	Cluster wire.ClusterID
+	Addrs   []string
+	TLS     *tls.Config // nil for plain connections
+	Groups  int         // the number of groups in the cluster; 0 means 1
+}
+
+// Dial connects to the node at addr, which need not be in Addrs.
+func (n Nodes) Dial(ctx context.Context, addr string, group wire.GroupID) (*client.Node, error) {
+	return client.NodeConfig{Addr: addr, Cluster: n.Cluster, Group: group, TLS: n.TLS}.Dial(ctx)
+}
+
+func (n Nodes) ask(ctx context.Context, i int, op string, answer any) error {
+	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	defer cancel()
+	node, err := n.Dial(ctx, n.Addrs[i], 0)
+	if err != nil {
+		return fmt.Errorf("cluster: %s of %s: %w", op, n.Addrs[i], err)
+	}
+	defer node.Close()
+	text, err := node.Admin(ctx, op)
+	if err != nil {
+		return fmt.Errorf("cluster: %s of %s: %w", op, n.Addrs[i], err)
+	}
+	if err := json.Unmarshal(text, answer); err != nil {
+		return fmt.Errorf("cluster: %s of %s: %w", op, n.Addrs[i], err)
+	}
+	return nil
+}
+
+// Status returns the status of the node at Addrs[i].
+func (n Nodes) Status(ctx context.Context, i int) (engine.Status, error) {
+	var s engine.Status
+	return s, n.ask(ctx, i, "status", &s)
+}
+
+// Metrics returns the metrics of the node at Addrs[i]. If reset is true, the node's histograms start a new interval.
+// With several groups, the counters are summed over all groups and the histograms come from group 1.
+func (n Nodes) Metrics(ctx context.Context, i int, reset bool) (engine.Metrics, error) {
+	op := "metrics"
+	switch {
+	case n.Groups > 1 && reset:
+		op = "metrics?groups=all&reset=1"
+	case n.Groups > 1:
+		op = "metrics?groups=all"
+	case reset:
+		op = "metrics?reset=1"
+	}
+	var m engine.Metrics
+	return m, n.ask(ctx, i, op, &m)
+}
+
+// Statuses queries all nodes concurrently. If the query to Addrs[i] fails, errs[i] holds the error.
+func (n Nodes) Statuses(ctx context.Context) (all []engine.Status, errs []error) {
+	all, errs = make([]engine.Status, len(n.Addrs)), make([]error, len(n.Addrs))
+	var wait sync.WaitGroup
+	for i := range n.Addrs {
+		wait.Go(func() { all[i], errs[i] = n.Status(ctx, i) })
+	}
+	wait.Wait()
+	return all, errs
+}
+
+// Leader waits until there is a leader that a majority follows, and returns it.
+func (n Nodes) Leader(ctx context.Context) (wire.NodeID, error) {
+	var why error
+	for {
+		all, errs := n.Statuses(ctx)
+		if leader := leaderOf(all, errs); leader != 0 {
+			return leader, nil
+		}
+		if ctx.Err() == nil {
+			why = errors.Join(errs...) // after ctx has ended, the errors would only report the cancellation
+		}
+		if err := pause(ctx, pollEvery); err != nil {
+			return 0, fmt.Errorf("cluster: no leader: %w", errors.Join(why, err))
+		}
+	}
+}
+
+// leaderOf returns the node with the highest ballot that claims to be the leader and is followed by a majority of all
+// nodes, or 0 if there is none. The majority rule excludes a deposed leader that still claims the role.
+//
+// In a leaderless mode, leaderOf returns the first proposer if a majority of the nodes are proposers, and otherwise the
+// distinguished proposer that a majority follows.
+func leaderOf(all []engine.Status, errs []error) wire.NodeID {
+	followers := map[wire.NodeID]int{}
+	for i, s := range all {
+		if errs[i] == nil && s.Leader != 0 {
+			followers[s.Leader]++
+		}
+	}
+	var best engine.Status
+	var proposers []wire.NodeID
+	for i, s := range all {
+		if errs[i] == nil && s.Role == roleProposer {
+			proposers = append(proposers, s.Node)
+		}
+		if errs[i] == nil && s.Role == roleLeader && 2*followers[s.Node] > len(all) && s.Ballot > best.Ballot {
+			best = s
+		}
+	}
+	for _, p := range proposers {
+		if 2*len(proposers) > len(all) || 2*followers[p] > len(all) {
+			return p
+		}
+	}
+	return best.Node
+}
+
+// ErrApart reports that the replicas did not converge in time, because new slots kept arriving or a replica lagged.
+var ErrApart = errors.New("cluster: the replicas have not converged on the same slot")
+
+// Converged waits until there is a leader and, in two consecutive polls, every non-auxiliary node has applied the same
+// final slot. It returns the statuses of those nodes. An error names the node that lags. With several groups, Converged
+// waits for all of them and returns the statuses for group 1.
+func (n Nodes) Converged(ctx context.Context) ([]engine.Status, error) {
+	all, err := n.ConvergedGroups(ctx)
+	return all[0], err
+}
+
+// ConvergedGroups is like Converged but returns the statuses for every group, in group order.
+func (n Nodes) ConvergedGroups(ctx context.Context) ([][]engine.Status, error) {
+	all := make([][]engine.Status, max(n.Groups, 1))
+	still := make([]bool, len(all)) // whether the group's replicas were equal in the previous poll
+	open := n.AllGroups()
+	for {
+		looks, errs := n.GroupStatuses(ctx, open)
+		var why error
+		var left []wire.GroupID
+		for k, g := range open {
+			now, before := looks[k], all[g-1]
+			lag := lagging(now, errs[k])
+			now = slices.DeleteFunc(now, func(s engine.Status) bool { return s.Auxiliary })
+			all[g-1] = now
+			if lag == nil && still[g-1] && before[0].Applied == now[0].Applied {
+				continue
+			}
+			still[g-1] = lag == nil
+			left = append(left, g)
+			if why == nil && lag != nil && len(all) > 1 {
+				lag = fmt.Errorf("group %d: %w", g, lag)
+			}
+			why = cmp.Or(why, lag)
+		}
+		if open = left; len(open) == 0 {
+			return all, nil
+		}
+		if err := pause(ctx, 4*pollEvery); err != nil {
+			return all, fmt.Errorf("%w: %w", ErrApart, errors.Join(why, err))
+		}
+	}
+}
+
+// lagging returns an error that explains why the replicas have not converged, or nil if they have. It ignores slots
+// that a follower holds beyond the chosen prefix, because those votes may never be chosen.
+func lagging(all []engine.Status, errs []error) error {
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	leader := leaderOf(all, errs)
+	if leader == 0 {
+		return errors.New("no leader")
+	}
+	last := wire.Slot(0)
+	for _, s := range all {
+		last = max(last, s.Applied, s.Chosen)
+		if s.Node == leader {
+			last = max(last, s.LastSlot)
+		}
+	}
+	for _, s := range all {
+		if s.Applied != last && !s.Auxiliary {
+			return fmt.Errorf("node %d has applied slot %d of %d", s.Node, s.Applied, last)
+		}
+	}
+	return nil
+}
+
+// CaughtUp waits until node has applied every slot that any node knew to be chosen at the time of the call. An
+// auxiliary node applies nothing, so it only has to respond.
+func (n Nodes) CaughtUp(ctx context.Context, node wire.NodeID) error {
+	open := n.AllGroups()
+	targets := make([]wire.Slot, len(open))
+	looks, errs := n.GroupStatuses(ctx, open)
+	for k := range looks {
+		for i, s := range looks[k] {
+			if errs[k][i] == nil {
+				targets[k] = max(targets[k], s.Chosen)
+			}
+		}
+	}
+	for {
+		all, errs := n.StatusesOf(ctx, int(node-1), open)
+		late := 0 // the number of groups still behind; only those are polled again
+		for k, s := range all {
+			if errs[k] != nil || !s.Auxiliary && s.Applied < targets[k] {
+				open[late], targets[late], all[late], errs[late] = open[k], targets[k], s, errs[k]
+				late++
+			}
+		}
+		if open = open[:late]; late == 0 {
+			return nil
+		}
+		if waited := pause(ctx, pollEvery); waited != nil {
+			if errs[0] != nil {
+				return fmt.Errorf("cluster: node %d could not be confirmed as caught up in %d groups: %w", node, late,
+					errors.Join(errs[0], waited))
+			}
+			return fmt.Errorf("cluster: node %d has applied slot %d of %d in group %d: %w", node, all[0].Applied,
+				targets[0], open[0], waited)
+		}
+	}
+}
+
+// pause sleeps for d. It returns an error if ctx ends first.
+func pause(ctx context.Context, d time.Duration) error {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}

@@ -1,0 +1,307 @@
+// Package nodeconfig turns the settings of `paxbench serve` into a running node of the built-in state machines.
+package nodeconfig
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"github.com/paxbench/paxbench/bench/disk"
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/engine/kv/diskkv"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Settings are the engine settings that all nodes of a cluster share. A zero number means the engine's default.
+type Settings struct {
+	Mode string `json:"mode"` // protocol: "multi" (the default), "basic" or "fast"
+	// Backoff is how dueling proposers back off in leaderless modes: "random", "none" or "distinguished".
+	Backoff string `json:"backoff"`
+	Learn   string `json:"learn"`   // which learners acceptors notify: "one", "all" or "set:N"
+	Quorums string `json:"quorums"` // "majority" or "p1=N,p2=M"
+	// Auxiliary lists the IDs of the acceptor-only nodes, as in "4,5". It is empty or "none" if there are none.
+	Auxiliary     string        `json:"auxiliary,omitempty"`
+	StateMachine  string        `json:"sm"`    // "kv" or "null"
+	Fsync         string        `json:"fsync"` // "always", "never" or "interval=10ms"
+	BatchBytes    int           `json:"batch_bytes"`
+	BatchDelay    time.Duration `json:"batch_delay_ns"`
+	Window        int           `json:"window"`         // slots in flight
+	Compress      string        `json:"compress"`       // "none" or "s2"
+	SnapshotBytes int64         `json:"snapshot_bytes"` // log bytes written between snapshots
+	RetainBytes   int64         `json:"retain_bytes"`   // log bytes kept before a snapshot for lagging followers
+	SegmentBytes  int64         `json:"segment_bytes"`  // maximum size of a log segment
+	Lease         time.Duration `json:"lease_ns"`       // leader lease duration; 0 disables leases
+	// Groups is the number of replicated logs that keys are sharded over (see kv.GroupOf). Zero means one.
+	Groups int `json:"groups,omitempty"`
+	// Store is "disk" if the key-value store keeps its state on disk, and empty if it keeps it in memory.
+	Store string `json:"store,omitempty"`
+}
+
+// DefaultSettings returns the settings that the benchmark uses by default. They are the engine's defaults, spelled out
+// so that a recorded configuration still says what ran after those defaults change.
+func DefaultSettings() Settings {
+	return Settings{
+		Mode: "multi", Backoff: "random", Learn: "one", Quorums: "majority", Auxiliary: "none", StateMachine: "kv",
+		Fsync: "always", BatchBytes: 1 << 20, Window: 32, Compress: "none",
+		SnapshotBytes: 64 << 20, RetainBytes: 64 << 20, SegmentBytes: 64 << 20,
+	}
+}
+
+// LeaseDefault is the lease duration used when lease reads are requested without one. It is shorter than the minimum
+// election timeout of 300 ms, so an election never has to wait for a lease to expire.
+const LeaseDefault = 200 * time.Millisecond
+
+// minGroupLogBytes is the minimum log budget of a group. A smaller one would cause too many snapshots, each of which
+// costs a file and two syncs.
+const minGroupLogBytes = 256 << 10
+
+// share returns one group's share of a node-wide log budget.
+func (s *Settings) share(total int64) int64 {
+	if s.Groups < 2 {
+		return total
+	}
+	return max(total/int64(s.Groups), min(total, minGroupLogBytes))
+}
+
+// NodeConfig is the configuration of one node. It corresponds to the flags of `paxbench serve`.
+type NodeConfig struct {
+	Node    wire.NodeID
+	Cluster wire.ClusterID
+	Listen  string
+	// Peers lists all members, including this node. For a joining node, it lists the node itself and the nodes that may
+	// contact it.
+	Peers     map[wire.NodeID]string
+	PeerAddrs map[wire.NodeID]string // addresses for dialing peers, if they differ from Peers
+	Dir       string
+	Bootstrap bool // initialize an empty data directory
+
+	AcceptTornTail bool        // see engine.Config
+	Rejoin         bool        // see engine.Config
+	Join           bool        // see engine.Config
+	Unattended     bool        // see engine.Config
+	Prefer         wire.NodeID // see engine.Config
+	TLS            string      // path prefix of the node's certificate files (see certs.Beside), or "" for no TLS
+	PlainToo       bool        // see engine.Config
+	Disk           *disk.Disk  // optional fault layer between the node and its files
+	Settings       Settings
+
+	ClientsMax, ClientsPerAddrMax int // see engine.Config
+}
+
+// Protocols and Backoffs list the valid values of Settings.Mode and Settings.Backoff.
+var (
+	Protocols = []string{paxos.ModeMulti.String(), paxos.ModeBasic.String(), paxos.ModeFast.String()}
+	Backoffs  = []string{paxos.BackoffRandom.String(), paxos.BackoffNone.String(), paxos.BackoffDistinguished.String()}
+)
+
+// These functions validate the string fields of Settings. Each returns its input unchanged.
+var (
+	ParseLearn     = checked(paxos.ParseLearn)
+	ParseQuorums   = checked(paxos.ParseQuorums)
+	ParseAuxiliary = checked(paxos.ParseAuxiliary)
+	ParseFsync     = checked(wal.ParsePolicy)
+)
+
+func checked[T any](parse func(string) (T, error)) func(string) (string, error) {
+	return func(text string) (string, error) {
+		_, err := parse(text)
+		return text, err
+	}
+}
+
+// protocol parses the protocol settings into c. An empty setting keeps the default.
+func (s *Settings) protocol(c *engine.Config) (err error) {
+	var errs [5]error
+	if s.Mode != "" {
+		c.Mode, errs[0] = paxos.ParseMode(s.Mode)
+	}
+	if s.Backoff != "" {
+		c.Backoff, errs[1] = paxos.ParseBackoff(s.Backoff)
+	}
+	if s.Learn != "" {
+		c.Learn, errs[2] = paxos.ParseLearn(s.Learn)
+	}
+	if s.Quorums != "" {
+		c.Quorums, errs[3] = paxos.ParseQuorums(s.Quorums)
+	}
+	if s.Auxiliary != "" {
+		c.Auxiliary, errs[4] = paxos.ParseAuxiliary(s.Auxiliary)
+	}
+	return errors.Join(errs[:]...)
+}
+
+// AuxiliaryNodes returns the node IDs in Auxiliary, or nil if it cannot be parsed.
+func (s *Settings) AuxiliaryNodes() []wire.NodeID {
+	nodes, _ := paxos.ParseAuxiliary(s.Auxiliary)
+	return nodes
+}
+
+// CheckAuxiliary validates the auxiliary nodes for a cluster whose node IDs are 1 to nodes.
+func (s *Settings) CheckAuxiliary(nodes int) error {
+	var c engine.Config
+	if err := s.protocol(&c); err != nil {
+		return err
+	}
+	pc := paxos.Config{Mode: c.Mode, Learn: c.Learn, Quorums: c.Quorums, Auxiliary: c.Auxiliary, Lease: int64(s.Lease)}
+	for i := range nodes {
+		pc.Nodes = append(pc.Nodes, wire.NodeID(i+1))
+	}
+	return pc.CheckAuxiliary()
+}
+
+// Check validates the protocol settings for a cluster of the given size.
+func (s *Settings) Check(nodes int) error {
+	var c engine.Config
+	if err := s.protocol(&c); err != nil {
+		return err
+	}
+	return c.Quorums.CheckIn(c.Mode, nodes)
+}
+
+// Args returns the `paxbench serve` flags that are equivalent to c.
+func (c NodeConfig) Args() []string {
+	args := []string{
+		"--node", strconv.FormatUint(uint64(c.Node), 10),
+		"--cluster-id", strconv.FormatUint(uint64(c.Cluster), 10),
+		"--listen", c.Listen,
+		"--peers", admin.FormatPeers(c.Peers),
+		"--data-dir", c.Dir,
+	}
+	switch {
+	case c.Unattended && c.Bootstrap:
+		args = append(args, "--start", "alone")
+	case c.Unattended:
+		args = append(args, "--start", "auto")
+	case c.Bootstrap:
+		args = append(args, "--bootstrap")
+	}
+	if c.Join {
+		args = append(args, "--join")
+	}
+	if c.Prefer != 0 {
+		args = append(args, "--prefer", strconv.FormatUint(uint64(c.Prefer), 10))
+	}
+	if c.TLS != "" {
+		args = append(args, "--tls", c.TLS)
+	}
+	if c.PlainToo {
+		args = append(args, "--plain-too")
+	}
+	if len(c.PeerAddrs) > 0 {
+		args = append(args, "--peer-addrs", admin.FormatPeers(c.PeerAddrs))
+	}
+	add := func(name, value string, zero bool) {
+		if !zero {
+			args = append(args, "--"+name, value)
+		}
+	}
+	add("max-clients", strconv.Itoa(c.ClientsMax), c.ClientsMax == 0)
+	add("max-clients-per-addr", strconv.Itoa(c.ClientsPerAddrMax), c.ClientsPerAddrMax == 0)
+	s := c.Settings
+	add("mode", s.Mode, s.Mode == "")
+	add("backoff", s.Backoff, s.Backoff == "")
+	add("learn", s.Learn, s.Learn == "")
+	add("quorum", s.Quorums, s.Quorums == "")
+	add("auxiliary", s.Auxiliary, s.Auxiliary == "")
+	add("sm", s.StateMachine, s.StateMachine == "")
+	add("store", s.Store, s.Store == "")
+	add("fsync", s.Fsync, s.Fsync == "")
+	add("batch-bytes", strconv.Itoa(s.BatchBytes), s.BatchBytes == 0)
+	add("batch-delay", s.BatchDelay.String(), s.BatchDelay == 0)
+	add("window", strconv.Itoa(s.Window), s.Window == 0)
+	add("compress", s.Compress, s.Compress == "")
+	add("snapshot-bytes", strconv.FormatInt(s.SnapshotBytes, 10), s.SnapshotBytes == 0)
+	add("retain-bytes", strconv.FormatInt(s.RetainBytes, 10), s.RetainBytes == 0)
+	add("lease", s.Lease.String(), s.Lease == 0)
+	add("groups", strconv.Itoa(s.Groups), s.Groups <= 1)
+	add("segment-bytes", strconv.FormatInt(s.SegmentBytes, 10), s.SegmentBytes == 0)
+	return args
+}
+
+// Open starts the replica in this process.
+func (c NodeConfig) Open(logger *slog.Logger) (*engine.Node, error) {
+	machine, err := c.Settings.stateMachine()
+	if err != nil {
+		return nil, err
+	}
+	return c.OpenWith(machine, logger)
+}
+
+// OpenWith is like Open, but runs the given state machine.
+func (c NodeConfig) OpenWith(machine func(wire.GroupID) engine.StateMachine, logger *slog.Logger) (*engine.Node, error) {
+	policy, err := wal.ParsePolicy(c.Settings.Fsync)
+	if err != nil {
+		return nil, err
+	}
+	config := engine.Config{
+		Node: c.Node, Cluster: c.Cluster, Members: c.Peers, PeerAddrs: c.PeerAddrs, Listen: c.Listen, Dir: c.Dir,
+		Bootstrap: c.Bootstrap, AcceptTornTail: c.AcceptTornTail, Rejoin: c.Rejoin, Join: c.Join,
+		Unattended: c.Unattended, Prefer: c.Prefer, ClientsMax: c.ClientsMax, ClientsPerAddrMax: c.ClientsPerAddrMax,
+		StateMachineName: cmp.Or(c.Settings.StateMachine, "kv"),
+		NewStateMachine:  machine, Fsync: policy, Window: c.Settings.Window, BatchBytes: c.Settings.BatchBytes,
+		BatchDelay: c.Settings.BatchDelay, Compress: c.Settings.Compress == "s2",
+		SnapshotBytes: c.Settings.share(c.Settings.SnapshotBytes),
+		RetainBytes:   c.Settings.share(c.Settings.RetainBytes),
+		Groups:        c.Settings.Groups, GroupsFixed: true,
+		SegmentBytes: c.Settings.SegmentBytes, Lease: c.Settings.Lease, Logger: logger, Version: version(),
+	}
+	if err := c.Settings.protocol(&config); err != nil {
+		return nil, err
+	}
+	if c.TLS != "" {
+		if config.TLS, err = certs.Beside(c.TLS).Load(); err != nil {
+			return nil, fmt.Errorf("--tls %s: %w", c.TLS, err)
+		}
+		config.PlainToo = c.PlainToo
+	}
+	if c.Disk != nil {
+		// The engine creates this directory only when it uses the real file system, so create it here.
+		if err := vfs.OS().MkdirAll(filepath.Join(c.Dir, "snap")); err != nil {
+			return nil, fmt.Errorf("cluster: %w", err)
+		}
+		log := vfs.OS() // wrap the file system that the engine would use by default
+		if policy.Mode == wal.Always {
+			log = vfs.Direct()
+		}
+		config.FS, config.SnapshotFS = c.Disk.Log(log), c.Disk.Snapshots(snapshot.OS())
+	}
+	return engine.Open(config)
+}
+
+// CheckStore validates Store.
+func (s *Settings) CheckStore() error {
+	switch {
+	case s.Store != "" && s.Store != "disk":
+		return fmt.Errorf("--store %s: choose memory or disk", s.Store)
+	case s.Store != "" && s.StateMachine == "null":
+		return errors.New("--store disk needs --sm kv")
+	}
+	return nil
+}
+
+func (s *Settings) stateMachine() (func(wire.GroupID) engine.StateMachine, error) {
+	if err := s.CheckStore(); err != nil {
+		return nil, err
+	}
+	switch s.StateMachine {
+	case "kv", "":
+		if s.Store != "" {
+			return func(wire.GroupID) engine.StateMachine { return diskkv.New() }, nil
+		}
+		return func(wire.GroupID) engine.StateMachine { return kv.New() }, nil
+	case "null":
+		return func(wire.GroupID) engine.StateMachine { return kv.NewNull() }, nil
+	}
+	return nil, fmt.Errorf("cluster: unknown state machine %q; there are kv and null", s.StateMachine)
+}
