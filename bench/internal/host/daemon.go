@@ -77,13 +77,13 @@ func (d *Daemon) lastLines() string { return strings.TrimSpace(tailOf(d.host, d.
 func tailOf(h Host, path string, n int64) string {
 	ctx, cancel := context.WithTimeout(context.Background(), logTailLimit)
 	defer cancel()
-	f, err := h.Open(ctx, path, n+1) // the extra byte shows whether the first line is complete
+	f, err := h.Open(ctx, path, n)
 	if err != nil {
 		return ""
 	}
 	defer f.Close()
-	text, _ := io.ReadAll(io.LimitReader(f, n+1))
-	if int64(len(text)) > n {
+	text, _ := io.ReadAll(io.LimitReader(f, n))
+	if int64(len(text)) == n { // the first line may be cut
 		text = text[bytes.IndexByte(text, '\n')+1:]
 	}
 	return string(text)
