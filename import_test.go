@@ -92,6 +92,11 @@ var layers = map[string]layer{
 	"internal/newdir":      {imports: []string{"engine/wal", "internal/owner"}, closed: true},
 	"internal/backupfile":  {imports: []string{"engine/snapshot", "wire"}, closed: true},
 	"internal/plaintext":   {},
+	"internal/buildinfo":   {closed: true},
+	"internal/units":       {closed: true},
+	"internal/outfile":     {},
+	"internal/tabular":     {imports: []string{"internal/plaintext"}, closed: true},
+	"internal/faultdisk":   {imports: []string{"engine/snapshot", "engine/wal"}, closed: true},
 	"internal/health":      {imports: []string{"wire"}, closed: true},
 	"internal/testlog":     {closed: true},
 	"internal/testcluster": {imports: []string{"engine/transport", "wire"}, closed: true}, // for tests alone
@@ -100,6 +105,7 @@ var layers = map[string]layer{
 		"engine", "engine/paxos", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv", "engine/client",
 		"engine/history", "engine/kv/diskkv",
 		"batching", "wire", "internal/bounded", "internal/plaintext", "internal/admin", "internal/nodeconfig",
+		"internal/buildinfo", "internal/faultdisk", "internal/outfile", "internal/tabular", "internal/units",
 		"bench/internal/host", "bench/internal/fault", "bench/internal/runner"}},
 	// These three serve every system, so they must not import the engine.
 	"bench/internal/host":   {imports: []string{"bench"}},
@@ -108,13 +114,15 @@ var layers = map[string]layer{
 
 	"internal/admin": {imports: []string{"engine", "engine/client", "engine/paxos", "engine/transport", "wire"},
 		closed: true},
-	"internal/nodeconfig": {imports: []string{"bench", "engine", "engine/kv", "engine/kv/diskkv", "engine/paxos",
-		"engine/snapshot", "engine/transport", "engine/wal", "internal/admin", "wire"}, closed: true},
+	"internal/nodeconfig": {imports: []string{"engine", "engine/kv", "engine/kv/diskkv", "engine/paxos",
+		"engine/snapshot", "engine/transport", "engine/wal", "internal/admin", "internal/buildinfo",
+		"internal/faultdisk", "wire"}, closed: true},
 	"cmd": {imports: []string{
 		"bench", "engine", "engine/prom", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv",
 		"engine/client", "engine/history", "engine/kv/diskkv", "engine/kv/kvclient", "internal/kvhttp",
 		"engine/sim", "batching", "wire", "internal/bounded", "internal/health", "internal/newdir",
-		"internal/plaintext", "internal/backupfile", "internal/admin", "internal/nodeconfig"}},
+		"internal/plaintext", "internal/backupfile", "internal/admin", "internal/nodeconfig", "internal/buildinfo",
+		"internal/faultdisk", "internal/outfile", "internal/tabular", "internal/units"}},
 
 	"deploy":        {},                                                                       // manifests.go has modules of its own
 	"examples":      {imports: []string{"engine", "engine/enginetest", "wire"}, closed: true}, // users copy these, so they must be self-contained
@@ -160,6 +168,34 @@ func TestImportRules(t *testing.T) {
 	}
 	for _, v := range violations(module, units) {
 		t.Error(v)
+	}
+}
+
+// operatorFiles matches the files in cmd/paxbench that implement the commands for operating a cluster.
+var operatorFiles = strings.Fields(`backup* cert* connect* flags_engine* http* kv* listen* members* refound* restore*
+	serve* status* subscribe* transfer* wal*`)
+
+// TestOperatorCommandsDoNotImportBench checks single files, because these commands share a package with the benchmark's.
+// A change to the benchmark must not be able to change how a production node runs.
+func TestOperatorCommandsDoNotImportBench(t *testing.T) {
+	bench := modulePath(t) + "/bench/"
+	for _, pattern := range operatorFiles {
+		files, _ := filepath.Glob("cmd/paxbench/" + pattern + ".go")
+		if len(files) == 0 {
+			t.Errorf("no file matches %s", pattern)
+		}
+		for _, file := range files {
+			f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ImportsOnly)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, imp := range f.Imports {
+				name := strings.Trim(imp.Path.Value, `"`)
+				if strings.HasPrefix(name+"/", bench) && !strings.HasSuffix(file, "_test.go") {
+					t.Errorf("%s imports %s", file, name)
+				}
+			}
+		}
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/paxbench/paxbench/internal/units"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -142,14 +143,7 @@ func ParseBytes(flag, s string) (int64, error) {
 }
 
 // FormatBytes formats n using the largest binary unit that divides it evenly, so that ParseBytes returns exactly n.
-func FormatBytes(n int64) string {
-	for i := 2; i >= 0 && n != 0; i-- {
-		if size := int64(1) << (10 * (i + 1)); n%size == 0 {
-			return strconv.FormatInt(n/size, 10) + [...]string{"KiB", "MiB", "GiB"}[i]
-		}
-	}
-	return strconv.FormatInt(n, 10) + "B"
-}
+func FormatBytes(n int64) string { return units.ExactBytes(n) }
 
 // ValueBytesMax is the maximum size of a value. It leaves enough space for the key and framing within the command size
 // limit of package wire.

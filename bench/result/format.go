@@ -1,77 +1,23 @@
 package result
 
-import (
-	"math"
-	"strconv"
-	"strings"
-)
+import "github.com/paxbench/paxbench/internal/units"
 
 // Duration formats nanoseconds with three significant digits and a unit, as in "987 ns", "12.3 µs" or "2.00 s". It uses
 // minutes from 10 minutes up, and formats Never as "never".
 func Duration(nanos int64) string {
-	v := math.Abs(float64(nanos))
-	switch {
-	case nanos == Never:
+	if nanos == Never {
 		return "never"
-	case nanos == 0:
-		return "0"
-	case v < 999.5:
-		return strconv.FormatInt(nanos, 10) + " ns"
-	case v < 999.5e3:
-		return significant(float64(nanos)/1e3) + " µs"
-	case v < 999.5e6:
-		return significant(float64(nanos)/1e6) + " ms"
-	case v < 600e9:
-		return significant(float64(nanos)/1e9) + " s"
 	}
-	return significant(float64(nanos)/60e9) + " min"
+	return units.Duration(nanos)
 }
 
-// significant formats v with three significant digits, but keeps all digits before the decimal point.
-func significant(v float64) string {
-	switch a := math.Abs(v); {
-	case a >= 99.95:
-		return strconv.FormatFloat(v, 'f', 0, 64)
-	case a >= 9.995:
-		return strconv.FormatFloat(v, 'f', 1, 64)
-	case a >= 0.9995 || a == 0:
-		return strconv.FormatFloat(v, 'f', 2, 64)
-	}
-	return strconv.FormatFloat(v, 'g', 3, 64)
-}
+func significant(v float64) string { return units.Significant(v) }
 
 // Count formats v with commas between thousands. Values of 100 or more are rounded to an integer.
-func Count(v float64) string {
-	if math.Abs(v) < 99.95 && v != math.Trunc(v) {
-		return significant(v)
-	}
-	s := strconv.FormatFloat(math.Abs(v), 'f', 0, 64)
-	var b strings.Builder
-	if v < 0 {
-		b.WriteByte('-')
-	}
-	for i, c := range s {
-		if i > 0 && (len(s)-i)%3 == 0 {
-			b.WriteByte(',')
-		}
-		b.WriteRune(c)
-	}
-	return b.String()
-}
+func Count(v float64) string { return units.Count(v) }
 
 // Bytes formats a number of bytes with three significant digits and a binary unit.
-func Bytes(v float64) string {
-	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
-	i := 0
-	for math.Abs(v) >= 1023.5 && i < len(units)-1 {
-		v /= 1024
-		i++
-	}
-	if i == 0 && v == math.Trunc(v) {
-		return strconv.FormatFloat(v, 'f', 0, 64) + " B"
-	}
-	return significant(v) + " " + units[i]
-}
+func Bytes(v float64) string { return units.Bytes(v) }
 
 // plural formats a count followed by noun, adding an "s" unless n is 1.
 func plural(n uint64, noun string) string {

@@ -1,8 +1,6 @@
 package table
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
@@ -234,22 +232,6 @@ func (l Line) named(before, after string) string {
 func (p *Page) write(w io.Writer, text string) error {
 	if _, err := io.WriteString(w, text); err != nil {
 		return fmt.Errorf("%s: write report: %w", p.Name, err)
-	}
-	return nil
-}
-
-// JSON writes v as indented JSON, in the layout that all records use.
-func JSON(w io.Writer, v any) error {
-	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false)
-	e.SetIndent("", " ")
-	err := e.Encode(v)
-	if err == nil {
-		_, err = w.Write(plaintext.JSON(b.Bytes()))
-	}
-	if err != nil {
-		return fmt.Errorf("write report: %w", err)
 	}
 	return nil
 }

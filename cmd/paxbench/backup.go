@@ -7,9 +7,9 @@ import (
 	"io"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
-	"github.com/paxbench/paxbench/bench/output"
+	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/internal/backupfile"
+	"github.com/paxbench/paxbench/internal/outfile"
 	"github.com/spf13/cobra"
 )
 
@@ -64,7 +64,7 @@ func (a *app) backup(c *backupConfig) error {
 		return err
 	}
 	if c.output != "" {
-		if err := output.Check(c.output); err != nil {
+		if err := outfile.Check(c.output); err != nil {
 			return fmt.Errorf("--output %s: %w", c.output, err)
 		}
 	}
@@ -100,15 +100,15 @@ func (a *app) backup(c *backupConfig) error {
 const backupCleanup = 3 * time.Second
 
 // saveBackup writes a backup to the named file, or to standard output if the name is empty.
-func (a *app) saveBackup(ctx context.Context, nodes cluster.Nodes, file string) error {
+func (a *app) saveBackup(ctx context.Context, nodes admin.Nodes, file string) error {
 	if file == "" {
 		return a.copyCluster(ctx, nodes, a.out)
 	}
 	copied, w := io.Pipe()
 	go func() { w.CloseWithError(a.copyCluster(ctx, nodes, w)) }()
-	err := output.Replace(file, copied, 0o600)
+	err := outfile.Replace(file, copied, 0o600)
 	copied.Close() // stops copyCluster if writing the file failed, for example on a full disk
-	var unreachable *cluster.UnreachableError
+	var unreachable *admin.UnreachableError
 	if errors.As(err, &unreachable) {
 		return unreachable // this error needs no further context
 	}
@@ -116,7 +116,7 @@ func (a *app) saveBackup(ctx context.Context, nodes cluster.Nodes, file string) 
 }
 
 // copyCluster writes a backup archive of all groups to out.
-func (a *app) copyCluster(ctx context.Context, nodes cluster.Nodes, out io.Writer) error {
+func (a *app) copyCluster(ctx context.Context, nodes admin.Nodes, out io.Writer) error {
 	c := &copier{
 		dial:  func(ctx context.Context) ([]*backupSource, error) { return dialSources(ctx, nodes) },
 		warnf: a.warnf, stall: backupStall, quorumWait: electionWait,

@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -41,12 +41,12 @@ const greetLimit = 5 * time.Second
 
 // dialSources connects to the targets and to the nodes that they know, and returns those that answer. They may belong
 // to several clusters.
-func dialSources(ctx context.Context, nodes cluster.Nodes) ([]*backupSource, error) {
+func dialSources(ctx context.Context, nodes admin.Nodes) ([]*backupSource, error) {
 	found, err := nodes.Find(ctx)
 	if err != nil {
 		return nil, err
 	}
-	addrs, known := slices.Clone(nodes.Addrs), map[string]cluster.Replica{}
+	addrs, known := slices.Clone(nodes.Addrs), map[string]admin.Replica{}
 	for _, m := range found.All() {
 		addrs, known[m.Addr] = append(addrs, m.Addr), m
 	}

@@ -4,8 +4,8 @@ import (
 	"crypto/tls"
 	"fmt"
 
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/pflag"
 )
@@ -26,7 +26,7 @@ func tlsFlag(fs *pflag.FlagSet, prefix *string) {
 }
 
 // targetNodes validates the values of clusterFlags and returns the nodes that they identify.
-func targetNodes(command string, targets []string, id uint64, tls string) (nodes cluster.Nodes, err error) {
+func targetNodes(command string, targets []string, id uint64, tls string) (nodes admin.Nodes, err error) {
 	switch {
 	case len(targets) == 0:
 		return nodes, usagef("%s needs --targets: the address of a node, as host:port", command)

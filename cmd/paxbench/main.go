@@ -66,7 +66,7 @@ func (a *app) warnf(format string, args ...any) {
 
 // packageNames matches the package prefixes in error messages, such as "wal: ". They help a programmer but mean nothing
 // to a user of the command, so they are removed.
-var packageNames = regexp.MustCompile(`(^|: )(?:(?:bench|certs|client|engine|kv|snapshot|transport|wal): )+`)
+var packageNames = regexp.MustCompile(`(^|: )(?:(?:bench|certs|client|engine|fault|foreign|host|kv|own|runner|snapshot|transport|wal): )+`)
 
 // execute runs one command line and returns its exit code.
 func execute(a *app, args []string) int {

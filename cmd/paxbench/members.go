@@ -13,10 +13,10 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
-	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/tabular"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )
@@ -26,7 +26,7 @@ type membersConfig struct {
 	targets   []string
 	clusterID uint64
 	tls       string
-	nodes     cluster.Nodes // derived from targets, clusterID and tls
+	nodes     admin.Nodes // derived from targets, clusterID and tls
 	group     uint32
 	timeout   time.Duration
 	format    string
@@ -154,14 +154,14 @@ func parseMembersArgs(args []string) (string, error) {
 	case args[0] == "list":
 		return "", usagef("members list takes no further argument, got %q", args[1])
 	case (args[0] == "add" || args[0] == "move") && len(args) == 2:
-		peers, err := cluster.ParsePeers(args[1])
+		peers, err := admin.ParsePeers(args[1])
 		if err != nil {
 			return "", usagef("members %s: %v", args[0], err)
 		}
 		if len(peers) != 1 {
 			return "", usagef("members %s %s: one node at a time", args[0], args[1])
 		}
-		return args[0] + " " + cluster.FormatPeers(peers), nil
+		return args[0] + " " + admin.FormatPeers(peers), nil
 	case (args[0] == "remove" || args[0] == "promote") && len(args) == 2:
 		n, err := strconv.ParseUint(args[1], 10, 32)
 		if err != nil || n == 0 {
@@ -198,7 +198,7 @@ func (a *app) members(c *membersConfig) error {
 		}
 	}
 	if c.format == "json" {
-		if err := table.JSON(a.out, answer); err != nil {
+		if err := tabular.JSON(a.out, answer); err != nil {
 			return err
 		}
 	} else if err == nil {

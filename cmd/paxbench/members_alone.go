@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/admin"
 )
 
 // aloneWarnings returns a warning for each node that still runs with --start alone although its cluster has grown.
-func aloneWarnings(found *cluster.Found) (warnings []string) {
+func aloneWarnings(found *admin.Found) (warnings []string) {
 	nodes := found.All()
 	for _, n := range nodes {
 		if len(nodes) > 1 && n.Err == nil && n.Status.StartsAlone {

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -67,7 +67,7 @@ func (c *membersConfig) leader(ctx context.Context) (*client.Node, client.Welcom
 		ask(addr)
 	}
 	var first nodeReply
-	unreachable := &cluster.UnreachableError{Cluster: c.nodes.Cluster}
+	unreachable := &admin.UnreachableError{Cluster: c.nodes.Cluster}
 	for open > 0 {
 		g := <-replies
 		open--

@@ -14,9 +14,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -107,7 +107,7 @@ func (s *groupsChange) run(ctx context.Context, groups int, report func(done int
 	defer close(ended)
 	middle := order[1 : groups-1]
 	if len(middle) > 0 {
-		err = cluster.EachOf(ctx, len(middle), groupsChangeWorkers, func(ctx context.Context, at int) error {
+		err = admin.EachOf(ctx, len(middle), groupsChangeWorkers, func(ctx context.Context, at int) error {
 			if err := s.change(ctx, middle[at]); err != nil {
 				return fmt.Errorf("group %d: %w", middle[at], err)
 			}

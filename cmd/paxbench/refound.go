@@ -13,11 +13,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv/diskkv"
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/internal/newdir"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
@@ -65,7 +65,7 @@ interrupted, run it again.`,
 	fs.Uint32Var(&c.node, "node", 0, "ID of the new node (default: the ID in the first directory)")
 	fs.Var(&parsed[uint64]{kind: "id", value: &c.clusterID, parse: parseClusterID}, "cluster-id",
 		"ID of the new cluster (default: the old cluster's ID)")
-	fs.Var(&parsed[map[wire.NodeID]string]{kind: "peers", value: &c.peers, parse: cluster.ParsePeers}, "peers",
+	fs.Var(&parsed[map[wire.NodeID]string]{kind: "peers", value: &c.peers, parse: admin.ParsePeers}, "peers",
 		"addresses of old members that the directories lack; same format as serve --peers")
 	fs.BoolVar(&c.copied, "copy", false,
 		"the directories are copies; the old cluster may keep running and is not contacted")

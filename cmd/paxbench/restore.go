@@ -6,9 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/internal/newdir"
+	"github.com/paxbench/paxbench/internal/nodeconfig"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )
@@ -54,13 +55,13 @@ If restore is interrupted, run it again.`,
 	fs.StringVar(&c.to, "to", "", "data directory for the new node; must be empty or not exist")
 	fs.Uint32Var(&c.node, "node", 0,
 		"ID of the new node; required with --peers (default: the node that the backup came from)")
-	fs.Var(&parsed[map[wire.NodeID]string]{kind: "peers", value: &c.peers, parse: cluster.ParsePeers}, "peers",
+	fs.Var(&parsed[map[wire.NodeID]string]{kind: "peers", value: &c.peers, parse: admin.ParsePeers}, "peers",
 		"members of the new cluster; same format as serve --peers (default: only this node)")
 	fs.Var(&parsed[uint64]{kind: "id", value: &c.clusterID, parse: parseClusterID}, "cluster-id",
 		"ID of the new cluster (default: the old cluster's ID)")
-	fs.Var(&parsed[string]{kind: "sizes", value: &c.quorums, parse: cluster.ParseQuorums}, "quorum",
+	fs.Var(&parsed[string]{kind: "sizes", value: &c.quorums, parse: nodeconfig.ParseQuorums}, "quorum",
 		"quorum sizes; same format as serve --quorum (default: those in the backup, if the member IDs are the same)")
-	fs.Var(&parsed[string]{kind: "ids", value: &c.auxiliary, parse: cluster.ParseAuxiliary}, "auxiliary",
+	fs.Var(&parsed[string]{kind: "ids", value: &c.auxiliary, parse: nodeconfig.ParseAuxiliary}, "auxiliary",
 		"auxiliary nodes; same format as serve --auxiliary (default: those in the backup, if the member IDs are "+
 			"the same)")
 	return cmd
@@ -76,7 +77,7 @@ func (c *restoreConfig) check() error {
 	case c.node == 0:
 		return usagef("restore with --peers needs --node: the ID of the node that will run on this directory")
 	case c.peers[wire.NodeID(c.node)] == "":
-		return usagef("--node %d is not among --peers %s", c.node, cluster.FormatPeers(c.peers))
+		return usagef("--node %d is not among --peers %s", c.node, admin.FormatPeers(c.peers))
 	}
 	return nil
 }
@@ -137,5 +138,5 @@ func (c *restoreConfig) printNextSteps(a *app, p *engine.Refounding) {
 	}
 	fmt.Fprintln(a.stdout(), "done. When every node of --peers is restored from this backup, start them as usual, "+
 		"but without --bootstrap:")
-	a.printServe(p, c.to, cluster.FormatPeers(c.peers), more)
+	a.printServe(p, c.to, admin.FormatPeers(c.peers), more)
 }

@@ -13,10 +13,11 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/paxbench/paxbench/bench/cluster"
-	"github.com/paxbench/paxbench/bench/disk"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/faultdisk"
+	"github.com/paxbench/paxbench/internal/nodeconfig"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )
@@ -37,7 +38,7 @@ type serveConfig struct {
 	prefer     uint32
 	tls        string
 	plainToo   bool
-	settings   cluster.Settings
+	settings   nodeconfig.Settings
 	procs      int
 	clients    int
 	perAddr    int
@@ -107,10 +108,10 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
 		"ID of the cluster, the same on all nodes")
 	fs.StringVar(&c.listen, "listen", "",
 		"address to listen on, as in 0.0.0.0:7001; defaults to this node's address in --peers")
-	fs.Var(&parsed[map[wire.NodeID]string]{kind: "peers", value: &c.peers, parse: cluster.ParsePeers}, "peers",
+	fs.Var(&parsed[map[wire.NodeID]string]{kind: "peers", value: &c.peers, parse: admin.ParsePeers}, "peers",
 		"initial members: 1=host:port,2=host:port,...; includes this node. With --join, list this node and at "+
 			"least one member")
-	fs.Var(&parsed[map[wire.NodeID]string]{kind: "peers", value: &c.peerAddrs, parse: cluster.ParsePeers}, "peer-addrs",
+	fs.Var(&parsed[map[wire.NodeID]string]{kind: "peers", value: &c.peerAddrs, parse: admin.ParsePeers}, "peer-addrs",
 		"addresses at which this node reaches other nodes, if they differ from those that clients use; same "+
 			"format as --peers, and overrides 'members move'")
 	fs.StringVar(&c.dir, "data-dir", "", "directory for this node's log, snapshots and identity")
@@ -140,7 +141,7 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
 			"behind NAT or a load balancer")
 	fs.IntVar(&c.procs, "procs", 0,
 		"GOMAXPROCS of this node; 0 means the GOMAXPROCS environment variable, or else all cores")
-	c.settings = cluster.DefaultSettings()
+	c.settings = nodeconfig.DefaultSettings()
 	engineFlags(fs, &c.settings)
 	fs.Var(&choice{value: &c.ready, choices: []string{"text", "json"}}, "ready",
 		"format of the line printed once the node is listening")
@@ -171,7 +172,7 @@ func (c *serveConfig) check() error {
 	case len(c.peers) == 0:
 		return usagef("serve needs --peers: all nodes as 1=host:port,2=host:port,...")
 	case c.peers[wire.NodeID(c.node)] == "":
-		return usagef("--node %d is not among --peers %s", c.node, cluster.FormatPeers(c.peers))
+		return usagef("--node %d is not among --peers %s", c.node, admin.FormatPeers(c.peers))
 	case c.rejoin && (c.bootstrap || c.acceptTorn):
 		return usagef("--rejoin recovers a lost log: leave out --bootstrap, which is for a first start, and " +
 			"--accept-torn-tail, which asserts that no vote was lost")
@@ -209,7 +210,7 @@ func (c *serveConfig) check() error {
 	for _, f := range []struct{ flag, addr string }{
 		{"--listen", c.listen}, {"--http", c.http}, {"--kv-http", c.kvHTTP}, {"--pprof", c.pprof},
 	} {
-		if err := cluster.CheckAddr(f.addr); f.addr != "" && err != nil {
+		if err := admin.CheckAddr(f.addr); f.addr != "" && err != nil {
 			return usagef("%s: %v", f.flag, err)
 		}
 	}
@@ -254,7 +255,7 @@ func serve(a *app, c *serveConfig) error {
 	if c.procs > 0 {
 		runtime.GOMAXPROCS(c.procs)
 	}
-	nc := cluster.NodeConfig{
+	nc := nodeconfig.NodeConfig{
 		Node: wire.NodeID(c.node), Cluster: wire.ClusterID(c.clusterID), Listen: c.listen, Peers: c.peers,
 		PeerAddrs: c.peerAddrs,
 		Dir:       c.dir, Bootstrap: c.bootstrap || c.start == startAlone, AcceptTornTail: c.acceptTorn,
@@ -264,7 +265,7 @@ func serve(a *app, c *serveConfig) error {
 		ClientsMax: c.clients, ClientsPerAddrMax: c.perAddr,
 	}
 	if c.withDisk {
-		nc.Disk = disk.New()
+		nc.Disk = faultdisk.New()
 	}
 	orphaned := c.watchParent(a, nc.Disk, logger)
 	var m *monitor
@@ -283,7 +284,7 @@ func serve(a *app, c *serveConfig) error {
 	if !c.withParent { // a benchmark that starts nodes checks the machine itself
 		warnOfMachine(c, logger)
 	}
-	ready := cluster.Ready{Ready: true, Node: c.node, Addr: node.Addr().String(), PID: os.Getpid()}
+	ready := admin.Ready{Ready: true, Node: c.node, Addr: node.Addr().String(), PID: os.Getpid()}
 	if m != nil {
 		m.attach(c, node)
 		ready.HTTP = m.addr
@@ -323,7 +324,7 @@ func serve(a *app, c *serveConfig) error {
 
 // watchParent returns a channel that is closed when the parent process closes standard input. If d is not nil, it also
 // executes the disk fault commands that the parent sends. Without --with-parent the channel is never closed.
-func (c *serveConfig) watchParent(a *app, d *disk.Disk, logger *slog.Logger) <-chan struct{} {
+func (c *serveConfig) watchParent(a *app, d *faultdisk.Disk, logger *slog.Logger) <-chan struct{} {
 	orphaned := make(chan struct{})
 	if !c.withParent {
 		return orphaned
@@ -347,7 +348,7 @@ func newLogger(w io.Writer, format string) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, nil))
 }
 
-func printReady(w io.Writer, format string, r cluster.Ready) error {
+func printReady(w io.Writer, format string, r admin.Ready) error {
 	if format == "json" {
 		return json.NewEncoder(w).Encode(r)
 	}

@@ -6,10 +6,10 @@ import (
 	"io"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/internal/health"
 	"github.com/paxbench/paxbench/internal/plaintext"
 	"github.com/paxbench/paxbench/wire"
@@ -24,7 +24,7 @@ type statusConfig struct {
 	format    string
 	tls       string
 
-	nodes cluster.Nodes
+	nodes admin.Nodes
 	seen  *inspection // the health reports of the current poll
 }
 
@@ -226,7 +226,7 @@ func (c *statusConfig) poll(ctx context.Context) (*statusAnswer, error) {
 }
 
 // majority reports whether more than half of the members answer.
-func majority(found *cluster.Found) bool {
+func majority(found *admin.Found) bool {
 	answer := 0
 	for _, m := range found.Members {
 		if m.Err == nil {
@@ -248,7 +248,7 @@ func (c *statusConfig) adminTLS() string {
 }
 
 // diagnose derives the cluster's state from its members' answers.
-func diagnose(c *statusConfig, found *cluster.Found) *statusAnswer {
+func diagnose(c *statusConfig, found *admin.Found) *statusAnswer {
 	s := &statusAnswer{SchemaVersion: 1, Time: time.Now(), Cluster: wire.ClusterID(c.clusterID), Notes: found.Notes,
 		tls: c.adminTLS()}
 	leader, reached := found.Leader()

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -34,7 +34,7 @@ func (s *statusAnswer) identityFindings() (all []finding) {
 				Do: dropTarget})
 		case denied != nil || errors.Is(n.err, transport.ErrNoTLS) || errors.Is(n.err, certs.ErrAuthority):
 			if !slices.ContainsFunc(nodes, func(m statusMember) bool { return m.Addr == addr }) {
-				all = append(all, finding{What: addr + " may belong to another cluster: " + cluster.Why(n.err),
+				all = append(all, finding{What: addr + " may belong to another cluster: " + admin.Why(n.err),
 					Do: dropTarget})
 			}
 		case n.foreign(s.uuid):
@@ -51,7 +51,7 @@ func (s *statusAnswer) identityFindings() (all []finding) {
 		case i >= 0 && n.report != nil && nodes[i].report != nil && n.report.Run != nodes[i].report.Run &&
 			nodes[i].Addr != addr:
 			s.Notes = slices.DeleteFunc(slices.Clone(s.Notes), func(note string) bool {
-				// Drop cluster.Find's note, which mistakes the two processes for one node.
+				// Drop admin.Find's note, which mistakes the two processes for one node.
 				return strings.HasPrefix(note, addr+" ")
 			})
 			all = append(all, finding{n.Node,
@@ -150,7 +150,7 @@ func (s *statusAnswer) readinessFindings(known []finding) (all []finding) {
 		}
 		switch {
 		case m.reportErr != nil:
-			add("check again. If it still fails, see the node's log", "could not be checked: %s", cluster.Why(m.reportErr))
+			add("check again. If it still fails, see the node's log", "could not be checked: %s", admin.Why(m.reportErr))
 		case m.waits() && !m.foreign:
 			do := "start the members that do not answer, and fix the problems listed above. If it still waits, "
 			if s.canRecover() || s.Leader == 0 {

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/units"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -143,7 +143,7 @@ func (s *statusAnswer) memberFindings(m *statusMember) (all []finding) {
 	add(st.Waiting != "", "free space on the disk of its --data-dir, or fix the reported error; the node resumes "+
 		"automatically", "does not vote: %s", st.Waiting)
 	add(st.Waiting == "" && st.WriteNanos > int64(writeSlow), "check its disk and the kernel log; the other nodes continue without it",
-		"does not vote: its disk has not finished a write for %s", result.Duration(st.WriteNanos))
+		"does not vote: its disk has not finished a write for %s", units.Duration(st.WriteNanos))
 	recovery := "leave it running, and start the members that do not answer: it needs them to recover"
 	if !s.canRecover() {
 		recovery = "if this does not end within a minute, the node cannot recover in this cluster: " +
@@ -159,14 +159,14 @@ func (s *statusAnswer) memberFindings(m *statusMember) (all []finding) {
 	add(st.Removed, "stop its process", "is no longer a member")
 	follows := st.Leader == s.Leader || s.Leader == 0 || st.Suspect != ""
 	add(!follows && st.Mode != "basic", "check the connections between it and the leader: its log names the peers that it cannot reach", "does not follow the leader")
-	add(follows && m.Lag > max(lagThreshold, 4*wire.Slot(st.Window)), "check again: the lag should shrink. If it grows, the node's disk or network is too slow", "lags by %s slots", result.Count(float64(m.Lag)))
+	add(follows && m.Lag > max(lagThreshold, 4*wire.Slot(st.Window)), "check again: the lag should shrink. If it grows, the node's disk or network is too slow", "lags by %s slots", units.Count(float64(m.Lag)))
 	if g := m.groups; g != nil {
 		some := fmt.Sprintf("of %d groups", len(g.Leaders))
 		add(st.Suspect == "" && g.Suspect > 0, recovery, "does not vote in %d %s, because it may have lost votes", g.Suspect, some)
 		add(!st.LogFull && g.LogFull > 0, "fix the snapshot errors listed below; the cluster resumes automatically", "accepts no commands in %d %s: their logs have reached the size limit", g.LogFull, some)
 		add(st.SnapshotError == "" && g.SnapshotFailing > 0, "free space on the disk of its --data-dir, or see its log; the node retries automatically", "cannot write the snapshots of %d %s", g.SnapshotFailing, some)
 	}
-	add(st.DiskSize > 0 && st.DiskFree < diskNeeded(st), "free space on the disk of its --data-dir, or enlarge the disk", "has %s left on its disk", result.Bytes(float64(st.DiskFree)))
+	add(st.DiskSize > 0 && st.DiskFree < diskNeeded(st), "free space on the disk of its --data-dir, or enlarge the disk", "has %s left on its disk", units.Bytes(float64(st.DiskFree)))
 	return all
 }
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -22,10 +22,10 @@ func leads(g *engine.GroupsStatus) (n int) {
 
 // leaderless returns the groups that have no leader. A group has a leader if a reachable node claims to lead it, or
 // reports that an unreachable node does.
-func leaderless(members []cluster.Replica) (none []wire.GroupID) {
+func leaderless(members []admin.Replica) (none []wire.GroupID) {
 	led, count := map[int]bool{}, 0
 	unreachable := func(id wire.NodeID) bool {
-		return slices.ContainsFunc(members, func(m cluster.Replica) bool { return m.Node == id && m.Err != nil })
+		return slices.ContainsFunc(members, func(m admin.Replica) bool { return m.Node == id && m.Err != nil })
 	}
 	for _, m := range members {
 		if m.Err != nil || m.Groups == nil {
@@ -47,7 +47,7 @@ func leaderless(members []cluster.Replica) (none []wire.GroupID) {
 }
 
 // summarizeGroups combines the members' reports about their groups. It returns nil if the cluster has a single group.
-func summarizeGroups(members []cluster.Replica) *statusGroups {
+func summarizeGroups(members []admin.Replica) *statusGroups {
 	s := &statusGroups{Leaderless: leaderless(members)}
 	var most []engine.GroupsMembers // from the node that sees the fewest distinct memberships; the others may lag
 	for _, m := range members {

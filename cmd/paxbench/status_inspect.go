@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/internal/health"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -43,7 +43,7 @@ const (
 )
 
 // inspect asks the nodes for their health reports and returns the diagnosis.
-func (c *statusConfig) inspect(ctx context.Context, found *cluster.Found) *statusAnswer {
+func (c *statusConfig) inspect(ctx context.Context, found *admin.Found) *statusAnswer {
 	c.seen = &inspection{states: make([]health.Comparison, found.Groups)}
 	deadline := time.Now().Add(settleTime)
 	for pause := settlePause; ; pause *= 2 {
@@ -62,7 +62,7 @@ func (c *statusConfig) inspect(ctx context.Context, found *cluster.Found) *statu
 
 // round requests a health report from every node that has answered so far. The first round also tries the remaining
 // addresses in --targets.
-func (in *inspection) round(ctx context.Context, nodes cluster.Nodes, found *cluster.Found) {
+func (in *inspection) round(ctx context.Context, nodes admin.Nodes, found *admin.Found) {
 	ask := map[string]bool{}
 	if in.nodes == nil {
 		in.nodes = map[string]*inspected{}
@@ -99,7 +99,7 @@ func (in *inspection) round(ctx context.Context, nodes cluster.Nodes, found *clu
 
 // ask stores the identity and health report of the node at addr in n. It returns the node's state hashes, indexed by
 // group.
-func (n *inspected) ask(ctx context.Context, nodes cluster.Nodes, addr string) (samples [][]health.Sample, err error) {
+func (n *inspected) ask(ctx context.Context, nodes admin.Nodes, addr string) (samples [][]health.Sample, err error) {
 	conn, err := nodes.Dial(ctx, addr, 0)
 	if err != nil {
 		return nil, err
@@ -145,7 +145,7 @@ func currentSamples(ctx context.Context, conn *client.Node, groups int) (samples
 }
 
 // uuid returns the cluster UUID that the most members have, or "" if none has one. The leader breaks a tie.
-func (in *inspection) uuid(found *cluster.Found) (best string) {
+func (in *inspection) uuid(found *admin.Found) (best string) {
 	leader, _ := found.Leader()
 	votes := map[string]int{}
 	for _, m := range found.Members {
@@ -169,7 +169,7 @@ func (n *inspected) foreign(uuid string) bool {
 }
 
 // attach gives each member and read replica of s its report.
-func (in *inspection) attach(s *statusAnswer, found *cluster.Found) {
+func (in *inspection) attach(s *statusAnswer, found *admin.Found) {
 	s.seen, s.uuid = in, in.uuid(found)
 	for _, list := range [][]statusMember{s.Members, s.ReadReplicas} {
 		for i := range list {

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/tabular"
+	"github.com/paxbench/paxbench/internal/units"
 )
 
 // leadsColumn is the index of the LEADS column, just before LAG. The column only appears for a multi-group cluster.
@@ -49,7 +49,7 @@ func (s *statusAnswer) text() string {
 		state += ", and any one node may be stopped"
 	}
 	fmt.Fprintf(&b, "cluster %d: %s; %d of %d members answer; %s\n\n", s.Cluster, leads, answer, len(s.Members), state)
-	t := table.Table{
+	t := tabular.Table{
 		Head: []string{"NODE", "ADDRESS", "ROLE", "BUILD", "UP", "APPLIED", "LAG", "SNAPSHOT", "LOG", "DISK FREE"},
 		Left: map[int]bool{1: true, 2: true, 3: true},
 	}
@@ -59,7 +59,7 @@ func (s *statusAnswer) text() string {
 	for _, m := range s.all() {
 		cells := m.cells()
 		if s.Groups != nil && len(cells) > leadsColumn {
-			cells = slices.Insert(cells, leadsColumn, result.Count(float64(m.Leads)))
+			cells = slices.Insert(cells, leadsColumn, units.Count(float64(m.Leads)))
 		}
 		t.Add(cells...)
 	}
@@ -87,12 +87,12 @@ func (m *statusMember) cells() []string {
 		return []string{id, m.Addr, "no answer"}
 	}
 	s := m.Status
-	count := func(n uint64) string { return result.Count(float64(n)) }
+	count := func(n uint64) string { return units.Count(float64(n)) }
 	bytes := func(n int64) string {
 		if n == 0 {
 			return "-"
 		}
-		return result.Bytes(float64(n))
+		return units.Bytes(float64(n))
 	}
 	snapshot := "none"
 	if s.Snapshot > 0 && s.SnapshotBytes == 0 { // the last commit of a store on disk

@@ -11,10 +11,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/paxbench/paxbench/bench"
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )
@@ -69,9 +68,16 @@ func (a *app) subscribe(c *subscribeConfig) error {
 	ctx, stop, release := a.signals()
 	defer release()
 	signal.Reset(syscall.SIGPIPE) // like any Unix filter, exit when the reader closes the pipe
-	ctx, cancel := bench.UntilStopped(ctx, stop)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if err := cluster.CheckAddr(c.node); err != nil {
+	go func() {
+		select {
+		case <-stop:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	if err := admin.CheckAddr(c.node); err != nil {
 		return fmt.Errorf("--node: %w", err)
 	}
 	own, err := loadTLS(c.tls)
@@ -82,7 +88,7 @@ func (a *app) subscribe(c *subscribeConfig) error {
 		TLS: own}
 	n, err := node.Dial(ctx)
 	if err != nil {
-		return fmt.Errorf("--node %s: %s", c.node, cluster.Why(err))
+		return fmt.Errorf("--node %s: %s", c.node, admin.Why(err))
 	}
 	defer n.Close()
 	if err := c.identify(ctx, n); err != nil {
@@ -105,7 +111,7 @@ func (a *app) subscribe(c *subscribeConfig) error {
 		case isClosed(stop):
 			return &codeError{code: exitInterrupted}
 		case !errors.As(err, &trimmed):
-			return runError(err)
+			return err
 		case c.from == 0 && trimmed.Asked == max(from, 1) && trimmed.Oldest > from:
 			// nothing has been printed yet, so skipping ahead leaves no gap
 			a.warnf("slots before %d are only in the node's snapshot; starting at that slot", trimmed.Oldest)
@@ -145,7 +151,7 @@ func (c *subscribeConfig) watch(ctx context.Context, node client.NodeConfig, war
 			return
 		case err != nil:
 			if missed++; missed == subscribeMissedPings {
-				warnf("%s has stopped answering: %s. Output resumes when it is back", c.node, cluster.Why(err))
+				warnf("%s has stopped answering: %s. Output resumes when it is back", c.node, admin.Why(err))
 			}
 		default:
 			if missed >= subscribeMissedPings {
@@ -196,7 +202,7 @@ func (c *subscribeConfig) identify(ctx context.Context, n *client.Node) error {
 	case errors.As(err, &denied) && denied.Reason == transport.RejectCluster:
 		return fmt.Errorf("--cluster-id %d: the node at %s belongs to another cluster", c.clusterID, c.node)
 	case err != nil:
-		return fmt.Errorf("--node %s: %s", c.node, cluster.Why(err))
+		return fmt.Errorf("--node %s: %s", c.node, admin.Why(err))
 	case w.Groups > 0 && uint64(c.group) > uint64(w.Groups):
 		return fmt.Errorf("--group %d: node %d has groups 1 to %d", c.group, w.Node, w.Groups)
 	}

@@ -6,7 +6,7 @@ import (
 	"runtime"
 	"strings"
 
-	"github.com/paxbench/paxbench/bench/env"
+	"github.com/paxbench/paxbench/internal/buildinfo"
 	"github.com/paxbench/paxbench/wire/plant"
 	"github.com/spf13/cobra"
 )
@@ -18,7 +18,7 @@ func newVersion(a *app) *cobra.Command {
 		Args:  noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			a.begin()
-			_, err := fmt.Fprintln(a.stdout(), versionLine(env.Version()))
+			_, err := fmt.Fprintln(a.stdout(), versionLine(buildinfo.Version()))
 			return err
 		},
 	}

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/units"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )
@@ -117,8 +117,8 @@ func (a *app) inspect(dir string, records bool, format string) error {
 	table := tabwriter.NewWriter(a.stdout(), 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "segment\tused\tof\tLSN\tgroups\trecords\tslots\tkinds")
 	for _, s := range report.Segments {
-		fmt.Fprintf(table, "%s\t%s\t%s\t%d..%d\t%d\t%d\t%s\t%s\n", filepath.Base(s.File), load.FormatBytes(s.Used),
-			load.FormatBytes(s.Size),
+		fmt.Fprintf(table, "%s\t%s\t%s\t%d..%d\t%d\t%d\t%s\t%s\n", filepath.Base(s.File), units.ExactBytes(s.Used),
+			units.ExactBytes(s.Size),
 			s.First, s.Last, s.Groups, s.Records, slotsText(s.Slots), kindsText(s.Kinds))
 	}
 	if failed := table.Flush(); failed != nil {

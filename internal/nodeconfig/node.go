@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/disk"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/diskkv"
@@ -20,6 +19,7 @@ import (
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/faultdisk"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -86,14 +86,14 @@ type NodeConfig struct {
 	Dir       string
 	Bootstrap bool // initialize an empty data directory
 
-	AcceptTornTail bool        // see engine.Config
-	Rejoin         bool        // see engine.Config
-	Join           bool        // see engine.Config
-	Unattended     bool        // see engine.Config
-	Prefer         wire.NodeID // see engine.Config
-	TLS            string      // path prefix of the node's certificate files (see certs.Beside), or "" for no TLS
-	PlainToo       bool        // see engine.Config
-	Disk           *disk.Disk  // optional fault layer between the node and its files
+	AcceptTornTail bool            // see engine.Config
+	Rejoin         bool            // see engine.Config
+	Join           bool            // see engine.Config
+	Unattended     bool            // see engine.Config
+	Prefer         wire.NodeID     // see engine.Config
+	TLS            string          // path prefix of the node's certificate files (see certs.Beside), or "" for no TLS
+	PlainToo       bool            // see engine.Config
+	Disk           *faultdisk.Disk // optional fault layer between the node and its files
 	Settings       Settings
 
 	ClientsMax, ClientsPerAddrMax int // see engine.Config

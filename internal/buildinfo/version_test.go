@@ -1,4 +1,4 @@
-package env
+package buildinfo
 
 import (
 	"runtime/debug"
