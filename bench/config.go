@@ -4,18 +4,14 @@ package bench
 
 import (
 	"cmp"
-	"context"
-	"errors"
-	"fmt"
 	"math/rand/v2"
 	"path/filepath"
 	"runtime"
-	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/internal/own"
+	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/wire"
@@ -30,7 +26,16 @@ const (
 
 // DefaultDataDir is the default directory for run data. It is relative to the working directory because /tmp is often
 // an in-memory file system.
-const DefaultDataDir = "paxbench-data"
+const DefaultDataDir = runner.DefaultDataDir
+
+// GeneratorsMax is the maximum value of Config.Generators.
+const GeneratorsMax = 64
+
+// Own is the name of this project's engine in Config.System.
+const Own = "paxbench"
+
+// drainDefault is longer than the client's timeout, so that every operation gets an outcome.
+const drainDefault = 15 * time.Second
 
 // Config describes a run. DefaultConfig returns the settings that `paxbench run` uses without arguments.
 type Config struct {
@@ -49,6 +54,21 @@ type Config struct {
 	Generators int
 	Faults     []cluster.Fault
 	SLOs       []result.SLO
+
+	// System is the system under test: "" or Own for this engine, and otherwise the name of another system or the path
+	// of its adapter (see package system). SystemOptions are that system's options; Engine does not apply to it.
+	System        string
+	SystemOptions map[string]string
+
+	// Hosts are the ssh destinations on which the nodes run, and LoadHosts those that generate the load. The default
+	// for both is this machine. SSH is the ssh program with its leading arguments, and HostDir is the directory in
+	// which the hosts keep the run's files. Both have defaults.
+	Hosts, LoadHosts []string
+	SSH              []string
+	HostDir          string
+	// Isolate injects network faults with network namespaces and packet filters instead of proxies. Runs of other
+	// systems and on other hosts always do.
+	Isolate bool
 
 	// Targets and ClusterID identify the remote cluster.
 	Targets   []string
@@ -94,16 +114,7 @@ type Config struct {
 	// Progress, if set, is called after each interval of the load. See load.Config.
 	Progress func(load.Interval)
 
-	hooks hooks
-}
-
-// hooks lets tests inject bugs that the audit must detect.
-type hooks struct {
-	target  func(load.Target) load.Target        // wraps the target of each load client
-	query   func(node int, answer []byte) []byte // rewrites each audit answer; node is zero-based
-	cluster func(*cluster.Cluster)               // called once the cluster has a leader
-	// converge, if not 0, replaces convergeLimit as the time that replicas may take to converge.
-	converge time.Duration
+	hooks own.Hooks
 }
 
 // DefaultConfig returns the settings for three durable node processes under a closed loop of 16-byte puts, sent in
@@ -119,60 +130,12 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate returns all errors in the settings. The errors name the corresponding command-line flags.
-func (c *Config) Validate() error {
-	var errs []error
-	bad := func(wrong bool, format string, args ...any) {
-		if wrong {
-			errs = append(errs, fmt.Errorf(format, args...))
-		}
-	}
-	bad(c.Nodes < 1 || c.Nodes > wire.NodesMax, "--nodes %d: there can be 1 to %d (1, 3, 5 and 7 are typical)", c.Nodes,
-		wire.NodesMax)
-	bad(c.Procs < 0 || c.Procs > cluster.ProcsMax, "--procs %d: there can be 1 to %d, or 0 for the runtime's choice",
-		c.Procs, cluster.ProcsMax)
-	bad(c.Load.Duration <= 0 && c.Load.Ops == 0, "--duration %s: give how long to measure, or --ops", c.Load.Duration)
-	bad(c.Generators < 0 || c.Generators > GeneratorsMax || c.Generators > max(c.Load.Clients, 1),
-		"--generators %d: there can be 1 to %d, and no more than --clients", c.Generators, GeneratorsMax)
-	bad(c.Generators > 1 && c.Load.Settle > 0,
-		"--settle: several generators cannot see each other's rate; use a longer --warmup")
-	bad(c.Fill != "" && !slices.Contains(Fills, c.Fill), "--fill %s: want one of %s", c.Fill, strings.Join(Fills, ", "))
-	if c.Cluster == Remote {
-		bad(len(c.Targets) == 0, "--targets: give the cluster's addresses, host:port,...")
-		bad(c.ClusterID == 0, "--cluster-id: give the id that the cluster's nodes were started with")
-		bad(len(c.Faults) > 0, "--fault: faults can only be injected into a cluster that paxbench started; use paxbench run")
-	} else {
-		bad(c.Cluster == InProc && c.Procs > 0,
-			"--procs with --cluster inproc: the nodes share this process with the load; use --cluster process, or set GOMAXPROCS")
-		bad(c.Cluster == InProc && len(c.Faults) > 0,
-			"--fault with --cluster inproc: a node that shares this process cannot be killed or paused; use --cluster process")
-		if err := cluster.CheckFaults(c.Faults, c.Nodes, c.Load.Duration); err != nil {
-			errs = append(errs, fmt.Errorf("--fault: %w", err))
-		}
-		bad(c.Encrypt && cluster.NeedNetwork(c.Faults),
-			"--encrypt: network faults are injected by a proxy, which must be able to read the traffic")
-		bad(cluster.Bursts(c.Faults) != nil &&
-			c.Load.Rate == 0, "--fault overload: a closed loop has no rate to raise; give --rate")
-		if err := c.Engine.Check(c.Nodes); err != nil && c.Nodes > 0 && c.Nodes <= wire.NodesMax {
-			errs = append(errs, fmt.Errorf("--quorum: %w", err))
-		}
-		if err := c.Engine.CheckAuxiliary(c.Nodes); err != nil && c.Nodes > 0 && c.Nodes <= wire.NodesMax {
-			errs = append(errs, fmt.Errorf("--auxiliary: %w", err))
-		}
-		bad(c.byLease() && len(c.Engine.AuxiliaryNodes()) > 0,
-			"--read-mode lease with --auxiliary: not supported together; use quorum, log or stale")
-		bad(c.byLease() && c.Engine.Mode != "multi" && c.Engine.Mode != "",
-			"--read-mode lease with --mode %s: this mode has no leader to hold a lease; use quorum, log or stale",
-			c.Engine.Mode)
-		errs = append(errs, c.Engine.CheckStore())
-		bad(c.NodeBinary != "" && (c.Cluster != Process || c.Load.SM != load.Null || c.ProfileDir != ""),
-			"--node-binary cannot be used with --cluster inproc, --sm kv or --profile")
-		bad((c.Engine.StateMachine == "null") != (c.Load.SM == load.Null), "--sm: the load and the nodes disagree")
-	}
-	l := c.Load
-	l.Groups = c.groups()
-	errs = append(errs, l.Validate())
-	return errors.Join(errs...)
+// foreign reports whether the system under test is not this engine.
+func (c *Config) foreign() bool { return c.System != "" && c.System != Own }
+
+// filters reports whether network faults are injected with packet filters.
+func (c *Config) filters() bool {
+	return cluster.NeedNetwork(c.Faults) && (c.Isolate || c.foreign() || len(c.Hosts) > 0)
 }
 
 // fillDefaults fills in unset fields of a validated Config. Both Run and OpenBed use it.
@@ -180,6 +143,9 @@ func (c *Config) fillDefaults() {
 	c.Load.Groups = c.groups()
 	if c.byLease() && c.Engine.Lease == 0 {
 		c.Engine.Lease = cluster.LeaseDefault
+	}
+	if c.foreign() {
+		c.Load.API = load.APICall
 	}
 	if c.Load.Drain == 0 {
 		c.Load.Drain = drainDefault
@@ -204,98 +170,7 @@ func (c *Config) nodeProcs() int {
 }
 
 // byLease reports whether the load has reads that are served under the leader's lease.
-func (c *Config) byLease() bool { return c.Load.Reads > 0 && c.Load.ReadMode == load.ReadLease }
-
-// Recorded returns the configuration in the form that results store.
-func (c Config) Recorded() result.Config {
-	r := result.ConfigOf(&c.Load)
-	c.recorded(&r)
-	return r
-}
-
-// recorded fills in the fields of r that result.New does not set.
-func (c *Config) recorded(r *result.Config) {
-	r.Cluster, r.Nodes, r.Procs, r.Mode = c.Cluster, c.Nodes, c.nodeProcs(), cmp.Or(c.Engine.Mode, "multi")
-	if c.Generators > 1 {
-		r.Generators = c.Generators
-	}
-	if c.Load.Groups > 1 {
-		r.Groups = c.Load.Groups
-	}
-	for _, f := range c.Faults {
-		r.Faults = append(r.Faults, f.String())
-	}
-	for _, s := range c.SLOs {
-		r.SLOs = append(r.SLOs, s.Text)
-	}
-	c.forgetIneffective(r)
-	r.Extra = map[string]string{}
-	if c.Load.Conflict.On {
-		r.Extra["conflict"] = c.Load.Conflict.String()
-	}
-	if c.Load.OneNode {
-		r.Extra["one_node"] = "true"
-	}
-	if c.Load.SM == load.KV && cmp.Or(c.Fill, FillAuto) != FillAuto {
-		r.Extra["fill"] = c.Fill
-	}
-	if c.Cluster == Remote {
-		r.Extra["targets"] = strings.Join(c.Targets, ",")
-		if c.TLS != "" {
-			r.Extra["encrypt"] = "true"
-		}
-		return
-	}
-	e := &c.Engine
-	r.Fsync, r.BatchBytes, r.BatchDelay, r.Window, r.Compress = e.Fsync, e.BatchBytes, int64(e.BatchDelay), e.Window,
-		e.Compress
-	r.SnapshotBytes, r.RetainBytes = e.SnapshotBytes, e.RetainBytes
-	r.Extra["segment_bytes"] = strconv.FormatInt(e.SegmentBytes, 10)
-	if c.Encrypt {
-		r.Extra["encrypt"] = "true"
-	}
-	if e.Store != "" {
-		r.Extra["store"] = e.Store
-	}
-	if c.NodeBinary != "" { // not under the flag's name, because a replay must not run a program that a record names
-		r.Extra["program"] = filepath.Base(c.NodeBinary)
-	}
-	if e.Quorums != "majority" {
-		r.Extra["quorum"] = e.Quorums
-	}
-	if len(e.AuxiliaryNodes()) > 0 {
-		r.Extra["auxiliary"] = e.Auxiliary
-	}
-	if e.Lease > 0 {
-		r.Extra["lease"] = e.Lease.String()
-	}
-	if r.Mode != "multi" || e.Learn != "one" {
-		r.Extra["backoff"], r.Extra["learn"], r.Extra["one_node"] = e.Backoff, e.Learn,
-			strconv.FormatBool(c.Load.OneNode)
-		if r.Mode == "multi" { // in mode multi only the leader proposes, so --backoff has no effect
-			r.Extra["backoff"] = cluster.DefaultSettings().Backoff
-		}
-	}
-}
-
-// forgetIneffective finds the load settings that have no effect on this run, and resets them to their defaults in r.
-// Otherwise a report would list them as if they had been applied.
-func (c *Config) forgetIneffective(r *result.Config) {
-	defaults := DefaultConfig()
-	usual := result.ConfigOf(&defaults.Load)
-	if c.Load.Rate == 0 {
-		r.Arrival = usual.Arrival
-	}
-	if c.Load.Reads == 0 {
-		r.ReadMode = usual.ReadMode
-	}
-	if c.Load.SM == load.Null {
-		r.Keys, r.Dist, r.HistoryKeys = usual.Keys, usual.Dist, usual.HistoryKeys
-	}
-	if c.Load.Values.Sizes.Max() <= 16 { // the first 16 bytes of a value are never compressible
-		r.ValueRatio = usual.ValueRatio
-	}
-}
+func (c *Config) byLease() bool { return own.ByLease(&c.Load) }
 
 func (c *Config) log(format string, args ...any) {
 	if c.Log != nil {
@@ -317,30 +192,35 @@ func (c *Config) unwritten(err error) {
 	}
 }
 
-// ErrInterrupted is returned if a run is stopped before it has anything to report.
-var ErrInterrupted = errors.New("bench: interrupted")
-
-// UntilStopped returns a child of ctx that is canceled with the cause ErrInterrupted when stop is closed.
-func UntilStopped(ctx context.Context, stop <-chan struct{}) (context.Context, context.CancelFunc) {
-	return AfterStop(ctx, stop, 0)
-}
-
-// AfterStop is like UntilStopped, but waits for limit after stop is closed before it cancels the context.
-func AfterStop(ctx context.Context, stop <-chan struct{}, limit time.Duration) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	if stop != nil {
-		go func() {
-			select {
-			case <-stop:
-				if pause(ctx, limit) == nil {
-					cancel(ErrInterrupted)
-				}
-			case <-ctx.Done():
-			}
-		}()
-	}
-	return ctx, func() { cancel(nil) }
-}
-
 // newClusterID returns a random ID, so that nodes never accept a frame from a different run.
 func newClusterID() wire.ClusterID { return wire.ClusterID(rand.Uint64() | 1) }
+
+// These are the values of Config.Fill.
+const (
+	// FillAuto writes all keys if they total at most FillBytesMax with their values. A remote cluster keeps the data
+	// after the run, so FillAuto fills it only if the load both reads and writes.
+	FillAuto   = own.FillAuto
+	FillAlways = own.FillAlways
+	FillNever  = own.FillNever
+)
+
+// Fills lists the values of Config.Fill.
+var Fills = []string{FillAuto, FillAlways, FillNever}
+
+// FillBytesMax is the largest total size of keys and values that FillAuto writes. Every node holds them in memory.
+const FillBytesMax = own.FillBytesMax
+
+// HistoryKeysDefault is how many keys are recorded in full by default.
+const HistoryKeysDefault = 256
+
+// Profiles returns the names of the files that a run writes into ProfileDir, if that is set.
+func (c *Config) Profiles() (files []string) {
+	if c.ProfileDir == "" {
+		return nil
+	}
+	files = append(files, filepath.Join(c.ProfileDir, "generator.pprof"))
+	for node := 1; node <= c.Nodes && c.Cluster == Process; node++ {
+		files = append(files, own.NodeProfile(c.ProfileDir, wire.NodeID(node)))
+	}
+	return files
+}

@@ -46,7 +46,7 @@ func runWithFaults(t *testing.T, duration time.Duration, specs ...string) (*resu
 		c.Faults = append(c.Faults, f)
 	}
 	var started *cluster.Cluster
-	c.hooks.cluster = func(c *cluster.Cluster) { started = c }
+	c.hooks.Cluster = func(c *cluster.Cluster) { started = c }
 	closed := closeTimes{}
 	c.Progress = func(i load.Interval) { closed[i.Start] = time.Now() }
 	r := mustRun(t, c)

@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/env"
+	"github.com/paxbench/paxbench/bench/internal/own"
+	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -18,8 +21,12 @@ type Rest struct {
 
 // Rest measures the resource usage of the idle nodes for the given duration. The nodes must be separate processes.
 func (b *Bed) Rest(ctx context.Context, length time.Duration) (rest Rest, err error) {
+	c, err := b.cluster()
+	if err != nil {
+		return rest, err
+	}
 	read := func() (cpu time.Duration, err error) {
-		for _, m := range b.r.cluster.Members() {
+		for _, m := range c.Members() {
 			p, err := env.ReadProcess(m.PID())
 			if err != nil {
 				return 0, fmt.Errorf("bench: node %d: %w", m.Node(), err)
@@ -33,7 +40,7 @@ func (b *Bed) Rest(ctx context.Context, length time.Duration) (rest Rest, err er
 		return rest, err
 	}
 	begun := time.Now()
-	if err := pause(ctx, length); err != nil {
+	if err := runner.Pause(ctx, length); err != nil {
 		return rest, err
 	}
 	after, err := read()
@@ -50,7 +57,11 @@ type Loss struct {
 // Lose fails the node that leads the most groups and measures the failover. It kills the node or, if silent is true,
 // pauses it as if its machine had failed. It then brings the node back and waits for it to catch up.
 func (b *Bed) Lose(ctx context.Context, silent bool) (Loss, error) {
-	nodes := b.r.nodes
+	c, err := b.cluster()
+	if err != nil {
+		return Loss{}, err
+	}
+	nodes := c.Nodes()
 	leaders, err := nodes.Leaders(ctx)
 	if err != nil {
 		return Loss{}, err
@@ -59,8 +70,8 @@ func (b *Bed) Lose(ctx context.Context, silent bool) (Loss, error) {
 	for _, node := range leaders {
 		led[node]++
 	}
-	m := b.r.cluster.Members()[0]
-	for _, o := range b.r.cluster.Members() {
+	m := c.Members()[0]
+	for _, o := range c.Members() {
 		if led[o.Node()] > led[m.Node()] {
 			m = o
 		}
@@ -69,7 +80,7 @@ func (b *Bed) Lose(ctx context.Context, silent bool) (Loss, error) {
 	if silent {
 		inject, repair = m.Pause, m.Resume
 	}
-	waiting, cancel := context.WithTimeout(ctx, convergeLimit)
+	waiting, cancel := context.WithTimeout(ctx, runner.ConvergeLimit)
 	defer cancel()
 	begun := time.Now()
 	err = nodes.LedWithout(waiting, m.Node(), inject)
@@ -78,4 +89,13 @@ func (b *Bed) Lose(ctx context.Context, silent bool) (Loss, error) {
 		err = nodes.CaughtUp(waiting, m.Node())
 	}
 	return l, err
+}
+
+// cluster returns the bed's nodes, if they are processes of this engine on this machine.
+func (b *Bed) cluster() (*cluster.Cluster, error) {
+	s, ok := b.subject.(*own.Subject)
+	if !ok || len(b.config.Hosts) > 0 {
+		return nil, errors.New("bench: this measurement works only for this engine on this machine")
+	}
+	return s.Cluster(), nil
 }

@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -9,9 +8,7 @@ import (
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/internal/testlong"
-	"github.com/paxbench/paxbench/wire"
 )
 
 // TestRunGroups checks that a run with several groups passes the audit, both with a killed leader and with several
@@ -38,46 +35,6 @@ func TestRunGroups(t *testing.T) {
 	}
 }
 
-// TestCommandsOfAllGroups checks that each node's command count covers every group. The test reads the counters before
-// and after all of its writes, so it can expect an exact count. A real run could not, because its load continues while
-// the counters are read.
-func TestCommandsOfAllGroups(t *testing.T) {
-	t.Parallel()
-	const groups, writes = 5, 7
-	ctx, settings := t.Context(), quick(t).Engine
-	settings.Groups, settings.StateMachine = groups, load.Null.String()
-	c, err := cluster.Start(ctx, cluster.Config{Nodes: 3, Dir: t.TempDir(), InProcess: true, Settings: settings})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	counters := collector{nodes: c.Nodes(), shared: true}
-	counters.begin(ctx)
-	for g := range wire.GroupID(groups) {
-		cl, err := client.Dial(ctx, client.Config{Cluster: c.ID(), Group: g + 1, Addrs: c.ClientAddrs()})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer cl.Close()
-		for range writes {
-			if _, err := cl.Do(ctx, []byte("write")); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	wrong := func(n result.Node) bool { return n.Commands != groups*writes }
-	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(10 * time.Millisecond) {
-		// Poll until the followers have applied the writes.
-		nodes := counters.end(ctx).nodes
-		if len(nodes) == 3 && !slices.ContainsFunc(nodes, wrong) {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%d commands were acknowledged, but the nodes report %+v", groups*writes, nodes)
-		}
-	}
-}
-
 // TestAuditFindsLostWritesOfOneGroup checks that the audit detects lost writes when only one of several groups loses
 // them.
 func TestAuditFindsLostWritesOfOneGroup(t *testing.T) {
@@ -85,7 +42,7 @@ func TestAuditFindsLostWritesOfOneGroup(t *testing.T) {
 	c := quick(t)
 	c.Cluster, c.Nodes, c.Engine.Groups = InProc, 1, 3
 	n := 0
-	c.hooks.target = func(t load.Target) load.Target {
+	c.hooks.Target = func(t load.Target) load.Target {
 		if n++; n%c.Engine.Groups != 2 {
 			return t
 		}

@@ -91,7 +91,7 @@ func TestWrongResultIsFound(t *testing.T) {
 	c.Cluster = InProc
 	c.Load.API, c.Load.Clients = load.APICall, 1
 	c.Load.Rate, c.Load.Duration, c.Load.Keys, c.Load.HistoryKeys = 1000, time.Second, 5, 5
-	c.hooks.target = func(t load.Target) load.Target { return &resultCorrupter{Target: t} }
+	c.hooks.Target = func(t load.Target) load.Target { return &resultCorrupter{Target: t} }
 	r, err := Run(t.Context(), c)
 	if err != nil {
 		t.Fatal(err)
@@ -144,7 +144,7 @@ func TestWrongReadIsFound(t *testing.T) {
 	c.Cluster = InProc
 	c.Load.Clients, c.Load.Inflight, c.Load.Rate, c.Load.Reads, c.Load.Duration, c.Load.Keys, c.Load.HistoryKeys = 2,
 		64, 0, 0.9, time.Second, 5, 5
-	c.hooks.target = func(t load.Target) load.Target { return &readCorrupter{ReadTarget: t.(load.ReadTarget)} }
+	c.hooks.Target = func(t load.Target) load.Target { return &readCorrupter{ReadTarget: t.(load.ReadTarget)} }
 	r, err := Run(t.Context(), c)
 	if err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/env"
+	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -62,12 +63,12 @@ func Probe(ctx context.Context, c ProbeConfig) (Limits, error) {
 			c.Log("probing %s for %s", what, d)
 		}
 	}
-	own, err := makeOwnDir(c.Dir, "probe-*")
+	held, err := runner.MakeDir(c.Dir, "probe-*")
 	if err != nil {
 		return Limits{}, fmt.Errorf("bench: probe: %w", err)
 	}
-	defer own.remove()
-	dir := own.path
+	defer held.Remove()
+	dir := held.Path
 	l := Limits{PipeFsync: "always", PipeNodes: pipeNodes}
 	say("fdatasync", times.fsync)
 	if l.Fsync, err = env.Fsync(ctx, dir, times.fsync); err != nil {

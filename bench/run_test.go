@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/cluster"
-	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/testlong"
@@ -163,7 +162,7 @@ func TestRunCatchUpFromSnapshot(t *testing.T) {
 	const away, back = 1000, 8000
 	c.Load.Duration, c.Load.Ops = 0, back+4000
 	var cl *cluster.Cluster
-	c.hooks.cluster = func(started *cluster.Cluster) { cl = started }
+	c.hooks.Cluster = func(started *cluster.Cluster) { cl = started }
 	over := uint64(0) // finished operations, including those that timed out
 	gone := make(chan error, 1)
 	c.Progress = func(i load.Interval) {
@@ -182,7 +181,7 @@ func TestRunCatchUpFromSnapshot(t *testing.T) {
 	}
 	var once sync.Once
 	installed := uint64(0)
-	c.hooks.query = func(_ int, answer []byte) []byte { // the audit starts only after all nodes have caught up
+	c.hooks.Query = func(_ int, answer []byte) []byte { // the audit starts only after all nodes have caught up
 		once.Do(func() {
 			m, err := cl.Nodes().Metrics(t.Context(), 1, false)
 			if installed = m.SnapInstalls; err != nil {
@@ -283,7 +282,7 @@ func TestAuditFindsLostWrites(t *testing.T) {
 		c := quick(t)
 		c.Engine.StateMachine, c.Load.SM = machine.String(), machine
 		c.Cluster, c.Nodes = InProc, 1
-		c.hooks.target = func(t load.Target) load.Target { return &blockDropper{Target: t} }
+		c.hooks.Target = func(t load.Target) load.Target { return &blockDropper{Target: t} }
 		r, err := Run(context.Background(), c)
 		if err != nil {
 			t.Fatal(err)
@@ -350,7 +349,7 @@ func TestAuditFindsDuplicatedWrites(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
 	c.Cluster, c.Nodes = InProc, 1
-	c.hooks.target = func(t load.Target) load.Target { return &blockDuplicator{Target: t} }
+	c.hooks.Target = func(t load.Target) load.Target { return &blockDuplicator{Target: t} }
 	r, err := Run(context.Background(), c)
 	if err != nil {
 		t.Fatal(err)
@@ -365,7 +364,7 @@ func TestAuditFindsDuplicatedWrites(t *testing.T) {
 func TestAuditReadsEveryReplica(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
-	c.hooks.query = func(node int, answer []byte) []byte {
+	c.hooks.Query = func(node int, answer []byte) []byte {
 		if node != 2 {
 			return answer
 		}
@@ -386,7 +385,7 @@ func TestRunNoticesDeath(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
 	c.Load.Duration = time.Minute
-	c.hooks.cluster = func(cl *cluster.Cluster) {
+	c.hooks.Cluster = func(cl *cluster.Cluster) {
 		time.AfterFunc(300*time.Millisecond, func() { syscall.Kill(cl.Member(2).PID(), syscall.SIGKILL) })
 	}
 	start := time.Now()
@@ -404,9 +403,9 @@ func TestRunNoticesDeath(t *testing.T) {
 func TestRunReplicaHangs(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
-	c.hooks.converge = time.Second
+	c.hooks.Converge = time.Second
 	var hung *cluster.Member
-	c.hooks.cluster = func(cl *cluster.Cluster) {
+	c.hooks.Cluster = func(cl *cluster.Cluster) {
 		_, hung = leaderOf(t, cl)
 		if err := hung.Pause(); err != nil {
 			t.Error(err)
@@ -499,25 +498,5 @@ func TestValidate(t *testing.T) {
 		if _, err := Run(context.Background(), c); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: error %v", want, err)
 		}
-	}
-}
-
-// TestMemoryDiskRefused checks that a run with fsync is rejected on an in-memory file system, where its results would
-// be misleading.
-func TestMemoryDiskRefused(t *testing.T) {
-	t.Parallel()
-	memory, disk := env.Disk{Path: "/x", Type: "tmpfs"}, env.Disk{Path: "/x", Type: "ext4"}
-	c := quick(t)
-	c.AllowMemory = false
-	var refused *MemoryDiskError
-	if err := checkDisk(&c, memory); !errors.As(err, &refused) || !strings.Contains(err.Error(), "--data-dir") {
-		t.Errorf("error %v", err)
-	}
-	if err := checkDisk(&c, disk); err != nil {
-		t.Error(err)
-	}
-	c.Engine.Fsync = "never"
-	if err := checkDisk(&c, memory); err != nil {
-		t.Error(err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/internal/own"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 )
@@ -21,7 +22,7 @@ func TestSlices(t *testing.T) {
 		c := quick(t)
 		c.Load.Duration, c.Cluster, c.Load.Rate, c.Load.Inflight = 300*time.Millisecond, InProc, 0, 16
 		if lossy {
-			c.hooks.target = func(t load.Target) load.Target { return &blockDropper{Target: t} }
+			c.hooks.Target = func(t load.Target) load.Target { return &blockDropper{Target: t} }
 		}
 		next := make(chan struct{}, 3)
 		for range cap(next) {
@@ -72,8 +73,8 @@ func TestSlices(t *testing.T) {
 func TestSlicesOfAReplicaThatHangs(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
-	c.Load.Duration, c.hooks.converge = 300*time.Millisecond, time.Second
-	c.hooks.cluster = func(cl *cluster.Cluster) {
+	c.Load.Duration, c.hooks.Converge = 300*time.Millisecond, time.Second
+	c.hooks.Cluster = func(cl *cluster.Cluster) {
 		_, hung := leaderOf(t, cl)
 		if err := hung.Pause(); err != nil {
 			t.Error(err)
@@ -104,7 +105,7 @@ func TestSlicesHaveALease(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i := range c.Nodes {
-			if m, err := b.r.nodes.Metrics(t.Context(), i, false); err == nil && m.LeaseReads > 0 {
+			if m, err := b.subject.(*own.Subject).Cluster().Nodes().Metrics(t.Context(), i, false); err == nil && m.LeaseReads > 0 {
 				return
 			}
 		}

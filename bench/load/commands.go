@@ -13,6 +13,8 @@ type commands struct {
 	reads  float64
 	rng    *rand.PCG
 	keys   sampler
+	// The client uses only its share of the keys 0 to keyCount-1. See Part.
+	keyShare, keyShares, keyCount uint32
 
 	// Writes are numbered separately for each group, so that the writes in a block have consecutive numbers.
 	numbers   []uint64 // the next write's number, indexed by group
@@ -40,6 +42,7 @@ func newCommands(c *Config, client int) commands {
 	return commands{
 		client: client, numbers: numbers, sm: c.SM, values: &c.Values, reads: c.Reads, rng: rng,
 		keys: newSampler(c.Dist, c.Keys, rng), readsInLog: c.ReadMode == ReadLog,
+		keyShare: uint32(c.Part.KeyShare), keyShares: uint32(c.Part.KeyShares), keyCount: uint32(c.Keys),
 	}
 }
 
@@ -56,6 +59,11 @@ func (g *commands) next() {
 		return
 	}
 	g.key = g.keys.next()
+	if g.keyShares > 1 { // move to the nearest key of the share, which keeps the distribution's shape
+		if g.key += g.keyShare - g.key%g.keyShares; g.key >= g.keyCount {
+			g.key -= g.keyShares
+		}
+	}
 	if len(g.numbers) > 1 {
 		g.group = int(groupOf(g.key, len(g.numbers))) - 1
 	}

@@ -225,6 +225,8 @@ func (c Config) Validate() error {
 	check(c.Drain > 0, "drain", c.Drain, "want a duration such as 10s")
 	check(c.Part.First >= 0 && c.Part.First+c.Own() <= c.Clients, "generators", c.Part,
 		"the part selects clients outside the %d configured", c.Clients)
+	check(c.Part.KeyShares <= c.Keys || c.SM != KV, "keys", c.Keys, "each of the %d generators needs a key of its own",
+		c.Part.KeyShares)
 	check(c.Series >= 0 && c.Series < seriesMax, "series", c.Series, "want 0 to %d", seriesMax-1)
 	check(c.Workers >= 0, "workers", c.Workers, "want a number of goroutines, or 0 for one per core")
 	errs = append(errs, c.checkConflict())

@@ -19,7 +19,11 @@ import (
 
 // Part selects the clients numbered First through First+Clients-1, out of Config.Clients. The zero value selects all
 // clients.
-type Part struct{ First, Clients int }
+type Part struct {
+	First, Clients int
+	// If KeyShares is above 1, the clients use only the keys whose number is KeyShare modulo KeyShares.
+	KeyShare, KeyShares int
+}
 
 // Own returns the number of clients that this process drives.
 func (c *Config) Own() int {
@@ -40,7 +44,7 @@ func (c Config) Parts(n int) []Part {
 	first := 0
 	for i := range parts {
 		own := int(share(uint64(c.Clients), n, i))
-		parts[i] = Part{first, own}
+		parts[i] = Part{First: first, Clients: own}
 		first += own
 	}
 	return parts
@@ -253,7 +257,7 @@ func (g *Gather) add(i int, s *Share) error {
 	}
 	out.Generators = append(out.Generators, Generator{Clients: g.parts[i].Clients, Ops: s.Ops, CPU: s.CPU,
 		Cores: s.Cores, OwnLag: own.ValueAtQuantile(99)})
-	if out.Timeline == nil {
+	if out.Timeline == nil || len(out.Timeline.Done) == 0 {
 		t := s.Timeline
 		out.Timeline = &t
 	} else {

@@ -52,6 +52,7 @@ type Config struct {
 	Name       string
 	Nodes      int
 	Running    bool // the cluster is already running, so the run starts no nodes
+	InProcess  bool // the nodes run in this process
 	Load       load.Config
 	Generators int
 	Faults     []fault.Fault
@@ -63,6 +64,7 @@ type Config struct {
 
 	DataDir     string
 	KeepData    bool
+	Syncs       bool // the nodes sync their writes, so their data must be on a disk
 	AllowMemory bool
 	NoProbe     bool
 
@@ -71,8 +73,39 @@ type Config struct {
 	Debug    func(format string, args ...any) // never nil
 	Progress func(load.Interval)
 
-	// Dir is the run's own directory on this machine. The runner sets it before Subject.Start.
-	Dir string
+	Probe  func(ctx context.Context, dir string) (result.Limits, error) // measures this machine's limits
+	Record func(*result.Config)                                         // fills in the settings of a record
+
+	// The runner sets these before Subject.Start.
+	Dir    string // the run's own directory on this machine
+	Sliced bool   // the cluster is measured in several loads
+
+	// KeepDir keeps Dir, but not the nodes' data in it. Subject.Close sets it if Dir holds a file that the user needs.
+	KeepDir bool
+
+	skew time.Duration // the longest round trip to a generator on a load host
+}
+
+// ManyClocks reports whether the load is timed by several clocks that cannot be compared.
+func (c *Config) ManyClocks() bool {
+	return len(c.LoadHosts) > 0 && max(c.Generators, len(c.LoadHosts)) > 1
+}
+
+// Checker is a Subject that needs programs which may be missing.
+type Checker interface {
+	// Check looks for the programs without starting a node. Only Close follows it.
+	Check(ctx context.Context, site *host.Site) error
+}
+
+// Degraded is a Subject that notices faults that the run did not inject.
+type Degraded interface {
+	// Degraded reports whether a node was unresponsive during the measurement.
+	Degraded() bool
+}
+
+// CatchUp is a Subject that knows how its nodes caught up after a fault.
+type CatchUp interface {
+	CaughtUpFrom(*fault.Injected) string
 }
 
 // Generator is the part of a system that runs in a generator process. Package runner calls its methods one at a time.

@@ -1,4 +1,4 @@
-package bench
+package own
 
 import (
 	"cmp"
@@ -11,10 +11,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -27,16 +28,16 @@ const (
 
 // readBack audits every replica that has all acknowledged writes, and records why the others could not be read. It
 // fails only if ctx is done, because the measurements are worth reporting whatever happened to the cluster.
-func (r *run) readBack(ctx context.Context) error {
+func (r *Subject) readBack(ctx context.Context) error {
 	begun := time.Now()
 	last, err := r.last(ctx)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	if err != nil {
-		r.config.log("%v", err)
+		r.config.Log("%v", err)
 	} else {
-		r.config.log("audit: %d acknowledged writes, nodes: %s, at slot %s", r.loaded.Ledger.Acked, r.upWords(), slotWords(last))
+		r.config.Log("audit: %d acknowledged writes, nodes: %s, at slot %s", r.loaded.Ledger.Acked, r.upWords(), slotWords(last))
 	}
 	v, why := &r.verdict, make([]error, len(r.members))
 	v.findings = make([]*load.Findings, len(r.members))
@@ -60,8 +61,11 @@ func (r *run) readBack(ctx context.Context) error {
 	for i, m := range r.members {
 		if why[i] != nil {
 			u := result.Unread{Node: int(m.Node), Addr: m.Addr, Reason: why[i].Error()}
+			if r.cluster != nil {
+				u.Addr = r.cluster.Addrs()[i] // m.Addr may be a forwarded port
+			}
 			v.unread = append(v.unread, u)
-			r.config.log("not read back: %s", u.String())
+			r.config.Log("not read back: %s", u.String())
 		}
 	}
 	return nil
@@ -69,8 +73,8 @@ func (r *run) readBack(ctx context.Context) error {
 
 // last returns, for each group, a slot at or above every acknowledged write. It rediscovers the members first, since
 // they may have changed or come back.
-func (r *run) last(ctx context.Context) ([]wire.Slot, error) {
-	defer r.config.waiting(func() string { return "the nodes to report their last applied slot" })()
+func (r *Subject) last(ctx context.Context) ([]wire.Slot, error) {
+	defer r.config.Waiting(func() string { return "the nodes to report their last applied slot" })()
 	for begun := time.Now(); ; {
 		r.refreshMembers(ctx)
 		if front, err := r.front(ctx); err == nil {
@@ -80,14 +84,14 @@ func (r *run) last(ctx context.Context) ([]wire.Slot, error) {
 			}
 			return last, nil
 		}
-		if time.Since(begun) > r.leaderTimeout() || pause(ctx, remotePause) != nil {
+		if time.Since(begun) > r.leaderTimeout() || runner.Pause(ctx, remotePause) != nil {
 			return nil, errors.New(r.leaderless())
 		}
 	}
 }
 
 // refreshMembers updates the members' statuses. For a remote cluster it also rediscovers the membership.
-func (r *run) refreshMembers(ctx context.Context) {
+func (r *Subject) refreshMembers(ctx context.Context) {
 	if r.cluster == nil {
 		if found, err := r.find(ctx, slices.Concat(r.config.Targets, r.nodes.Addrs)); err == nil {
 			r.setMembers(found.Members)
@@ -102,7 +106,7 @@ func (r *run) refreshMembers(ctx context.Context) {
 
 // readBackApart is the fallback audit for a local cluster whose replicas did not converge or could not all be read. It
 // keeps any violations that were already found.
-func (r *run) readBackApart(ctx context.Context, why error) error {
+func (r *Subject) readBackApart(ctx context.Context, why error) error {
 	r.verdict.apart, _, _ = strings.Cut(why.Error(), "\n")
 	wrong := slices.DeleteFunc(r.verdict.findings, func(f *load.Findings) bool { return f == nil || f.OK() })
 	defer func() {
@@ -112,34 +116,34 @@ func (r *run) readBackApart(ctx context.Context, why error) error {
 			}
 		}
 	}()
-	r.config.log("%s; reading back the available replicas", r.verdict.apart)
-	for _, m := range r.cluster.Members() {
-		r.members = append(r.members, cluster.Replica{Node: m.Node(), Addr: m.Addr(), Auxiliary: slices.Contains(r.config.Engine.AuxiliaryNodes(), m.Node())})
+	r.config.Log("%s; reading back the available replicas", r.verdict.apart)
+	for i, m := range r.cluster.Members() {
+		r.members = append(r.members, admin.Replica{Node: m.Node(), Addr: r.nodes.Addrs[i], Auxiliary: slices.Contains(r.config.Engine.AuxiliaryNodes(), m.Node())})
 	}
 	return r.readBack(ctx)
 }
 
 // readReplica waits until replica i has applied the given slots, then checks its state against the acknowledged writes.
 // The error explains why the replica could not be read. since is the time at which the read-back began.
-func (r *run) readReplica(ctx context.Context, i int, slots []wire.Slot, since time.Time) (*load.Findings, error) {
+func (r *Subject) readReplica(ctx context.Context, i int, slots []wire.Slot, since time.Time) (*load.Findings, error) {
 	if err := r.caughtUp(ctx, i, slots, since); err != nil {
 		return nil, err
 	}
 	f, err := r.auditState(ctx, i)
 	if err != nil {
-		return nil, fmt.Errorf("connection lost during the read-back: %s", cluster.Why(err))
+		return nil, fmt.Errorf("connection lost during the read-back: %s", admin.Why(err))
 	}
 	f.Node = int(r.members[i].Node)
 	return f, nil
 }
 
 // caughtUp waits until replica i has applied the given slot in each group. If it gives up, the error explains why.
-func (r *run) caughtUp(ctx context.Context, i int, slots []wire.Slot, since time.Time) error {
+func (r *Subject) caughtUp(ctx context.Context, i int, slots []wire.Slot, since time.Time) error {
 	m := &r.members[i]
 	if m.Addr == "" {
 		return m.Err
 	}
-	ctx, cancel := context.WithTimeout(ctx, convergeLimit)
+	ctx, cancel := context.WithTimeout(ctx, runner.ConvergeLimit)
 	defer cancel()
 	var why atomic.Pointer[string]
 	state := func(format string, args ...any) error {
@@ -148,7 +152,7 @@ func (r *run) caughtUp(ctx context.Context, i int, slots []wire.Slot, since time
 		return errors.New(text)
 	}
 	_ = state("no answer yet")
-	defer r.config.waiting(func() string { return m.Name() + ": " + *why.Load() })()
+	defer r.config.Waiting(func() string { return m.Name() + ": " + *why.Load() })()
 	heard, moved, applied := since, time.Now(), wire.Slot(0)
 	for {
 		all, errs := r.nodes.StatusesOf(ctx, i, r.nodes.AllGroups())
@@ -168,9 +172,9 @@ func (r *run) caughtUp(ctx context.Context, i int, slots []wire.Slot, since time
 			}
 			heard, err = now, state("%s", inGroup(late, len(all), fmt.Sprintf("it lags: it has applied slot %d of %d", all[late].Applied, slots[late])))
 		default:
-			err = state("%s", cluster.Why(err))
+			err = state("%s", admin.Why(err))
 		}
-		if now.Sub(heard) > returnLimit || now.Sub(moved) > advanceLimit && now == heard || pause(ctx, remotePause) != nil {
+		if now.Sub(heard) > returnLimit || now.Sub(moved) > advanceLimit && now == heard || runner.Pause(ctx, remotePause) != nil {
 			return err
 		}
 	}
@@ -178,7 +182,7 @@ func (r *run) caughtUp(ctx context.Context, i int, slots []wire.Slot, since time
 
 // settledStatuses returns, for each group, the statuses of the replicas that were read back. It waits only briefly for
 // them to reach the same slot, because other clients may still be writing.
-func (r *run) settledStatuses(ctx context.Context, why []error) [][]engine.Status {
+func (r *Subject) settledStatuses(ctx context.Context, why []error) [][]engine.Status {
 	for begun := time.Now(); ; {
 		read := make([][]engine.Status, max(r.nodes.Groups, 1))
 		for i := range r.members {
@@ -195,7 +199,7 @@ func (r *run) settledStatuses(ctx context.Context, why []error) [][]engine.Statu
 		moving := slices.ContainsFunc(read, func(all []engine.Status) bool {
 			return slices.ContainsFunc(all, func(s engine.Status) bool { return s.Applied != all[0].Applied })
 		})
-		if !moving || time.Since(begun) > settleLimit || pause(ctx, remotePause) != nil {
+		if !moving || time.Since(begun) > settleLimit || runner.Pause(ctx, remotePause) != nil {
 			return read
 		}
 	}

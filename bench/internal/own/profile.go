@@ -1,4 +1,4 @@
-package bench
+package own
 
 import (
 	"bufio"
@@ -11,8 +11,10 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/pprof"
+	"sync"
 	"time"
 
+	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/output"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -20,31 +22,20 @@ import (
 // profileMax bounds the length of a profile.
 const profileMax = 30 * time.Second
 
-// Profiles returns the names of the files that a run writes into ProfileDir, if that is set.
-func (c *Config) Profiles() (files []string) {
-	if c.ProfileDir == "" {
-		return nil
-	}
-	files = append(files, filepath.Join(c.ProfileDir, "generator.pprof"))
-	for node := 1; node <= c.Nodes && c.Cluster == Process; node++ {
-		files = append(files, c.nodeProfile(wire.NodeID(node)))
-	}
-	return files
-}
-
-func (c *Config) nodeProfile(node wire.NodeID) string {
-	return filepath.Join(c.ProfileDir, fmt.Sprintf("node%d.pprof", node))
+// NodeProfile returns the name of a node's profile in dir.
+func NodeProfile(dir string, node wire.NodeID) string {
+	return filepath.Join(dir, fmt.Sprintf("node%d.pprof", node))
 }
 
 // profile captures CPU profiles of the nodes and of this process during the measurement window. A failure is logged but
 // does not fail the run.
-func (b *background) profile() {
-	c := b.run.config
+func (r *Subject) profile(ctx context.Context, wait *sync.WaitGroup) {
+	c := r.config
 	if c.ProfileDir == "" {
 		return
 	}
 	if err := os.MkdirAll(c.ProfileDir, 0o755); err != nil {
-		c.unwritten(fmt.Errorf("no profiles: %w", err))
+		c.Unwritten(fmt.Errorf("no profiles: %w", err))
 		return
 	}
 	length := min(profileMax, c.Load.Duration)
@@ -52,15 +43,15 @@ func (b *background) profile() {
 		length = profileMax
 	}
 	length = max(length-500*time.Millisecond, time.Second).Truncate(time.Second)
-	b.wait.Go(func() { c.keepProfile(filepath.Join(c.ProfileDir, "generator.pprof"), b.profileSelf(length)) })
-	if b.run.cluster == nil {
+	wait.Go(func() { c.keepProfile(filepath.Join(c.ProfileDir, "generator.pprof"), profileSelf(ctx, length)) })
+	if r.cluster == nil {
 		return
 	}
-	for _, m := range b.run.cluster.Members() {
+	for _, m := range r.cluster.Members() {
 		if addr := m.Pprof(); addr != "" {
-			b.wait.Go(func() {
-				c.keepProfile(c.nodeProfile(m.Node()),
-					func() ([]byte, error) { return profileNode(b.ctx, addr, length) })
+			wait.Go(func() {
+				c.keepProfile(NodeProfile(c.ProfileDir, m.Node()),
+					func() ([]byte, error) { return profileNode(ctx, addr, length) })
 			})
 		}
 	}
@@ -70,22 +61,22 @@ func (b *background) profile() {
 func (c *Config) keepProfile(file string, capture func() ([]byte, error)) {
 	profile, err := capture()
 	if err != nil { // for example, the node was killed
-		c.log("no profile %s: %v", file, err)
+		c.Log("no profile %s: %v", file, err)
 		return
 	}
 	if err := output.Write(file, profile); err != nil {
-		c.unwritten(fmt.Errorf("profile: %w", err))
+		c.Unwritten(fmt.Errorf("profile: %w", err))
 	}
 }
 
 // profileSelf returns a function that profiles this process for the given duration, or until the load ends.
-func (b *background) profileSelf(length time.Duration) func() ([]byte, error) {
+func profileSelf(ctx context.Context, length time.Duration) func() ([]byte, error) {
 	return func() ([]byte, error) {
 		var profile bytes.Buffer
 		if err := pprof.StartCPUProfile(&profile); err != nil {
 			return nil, err
 		}
-		_ = pause(b.ctx, length)
+		_ = runner.Pause(ctx, length)
 		pprof.StopCPUProfile()
 		return profile.Bytes(), nil
 	}

@@ -1,4 +1,4 @@
-package bench
+package own
 
 import (
 	"cmp"
@@ -21,11 +21,11 @@ type acknowledged struct {
 }
 
 // acknowledged returns the acknowledged submissions in the run's history, or nil if there is no readable history.
-func (r *run) acknowledged() *acknowledged {
-	if r.recording == nil || r.recording.read == nil {
+func (r *Subject) acknowledged() *acknowledged {
+	if len(r.recordings) != 1 || r.recordings[0].read == nil {
 		return nil
 	}
-	return &acknowledged{blocks: r.recording.read.History.Blocks(), values: r.loaded.Ledger.Values,
+	return &acknowledged{blocks: r.recordings[0].read.History.Blocks(), values: r.loaded.Ledger.Values,
 		sm: r.config.Load.SM, groups: max(r.config.Load.Groups, 1)}
 }
 

@@ -1,4 +1,4 @@
-package bench
+package own
 
 import (
 	"bufio"
@@ -18,9 +18,6 @@ import (
 	"github.com/paxbench/paxbench/engine/history/judge"
 )
 
-// HistoryKeysDefault is how many keys are recorded in full by default.
-const HistoryKeysDefault = 256
-
 // JudgeLimit is the time limit for the Porcupine linearizability check after a run.
 const JudgeLimit = 20 * time.Second
 
@@ -36,12 +33,13 @@ type recording struct {
 	err    error
 }
 
-// record starts recording the run's history.
-func (r *run) record() (rec *recording, err error) {
+// record adds a history file to the run's directory.
+func (r *Subject) record(name string) (rec *recording, err error) {
 	head := historyHead(&r.config.Load)
-	head.Fresh = r.cluster != nil && r.filled.keys == 0
-	if rec, err = newRecording(filepath.Join(r.dir, "history"), head, historyOps); err == nil {
+	head.Fresh = r.cluster != nil && r.filled.keys == 0 && !r.config.ManyClocks()
+	if rec, err = newRecording(filepath.Join(r.config.Dir, name), head, historyOps); err == nil {
 		rec.wanted = r.config.History
+		r.recordings = append(r.recordings, rec)
 	}
 	return rec, err
 }
@@ -115,7 +113,7 @@ func (rec *recording) deliver(c *Config) {
 		err = errors.Join(output.Copy(rec.wanted, f, privateMode), f.Close())
 	}
 	if rec.copied = err == nil; !rec.copied {
-		c.unwritten(fmt.Errorf("the history stays in %s: %w", rec.path, err))
+		c.Unwritten(fmt.Errorf("the history stays in %s: %w", rec.path, err))
 	}
 }
 
@@ -191,22 +189,34 @@ func (j *Judged) Findings() []string {
 	return slices.Concat(j.Slots.Findings, j.Keys.Findings)
 }
 
-// historyVerdict adds the result of the history check to out.
-func (r *run) historyVerdict(out *result.Result) {
-	rec := r.recording
-	if rec == nil || rec.read == nil && rec.err == nil {
+// gravity orders the verdicts on histories, so that the gravest one stands for the run.
+var gravity = []string{result.Unchecked, result.OK, result.Stale, result.Unknown, result.Violated}
+
+// addVerdict adds the result of the history's check to out.
+func (rec *recording) addVerdict(out *result.Result) {
+	s := &out.Safety
+	raise := func(verdict string) {
+		if slices.Index(gravity, verdict) > slices.Index(gravity, s.Linearizable) {
+			s.Linearizable = verdict
+		}
+	}
+	if rec.read == nil && rec.err == nil {
 		return
 	}
 	if rec.err != nil {
-		out.Safety.Linearizable = result.Unknown
+		raise(result.Unknown)
 		out.Validity.Notes = append(out.Validity.Notes, fmt.Sprintf("the history could not be checked: %v", rec.err))
 		return
 	}
 	j := rec.read
-	h := &result.History{
-		Calls: j.Slots.Calls, Ops: j.Slots.Ops, Keys: j.Keys.Keys, Undecided: j.Keys.Undecided + j.Keys.Untried,
-		Stale: j.Slots.Stale, Behind: j.Slots.Behind, Dropped: j.Tail.Dropped + uint64(j.Skipped),
+	if s.History == nil {
+		s.History = &result.History{}
 	}
+	h := s.History
+	h.Calls, h.Ops, h.Keys = h.Calls+j.Slots.Calls, h.Ops+j.Slots.Ops, h.Keys+j.Keys.Keys
+	h.Undecided += j.Keys.Undecided + j.Keys.Untried
+	h.Stale, h.Behind = h.Stale+j.Slots.Stale, max(h.Behind, j.Slots.Behind)
+	h.Dropped += j.Tail.Dropped + uint64(j.Skipped)
 	file := rec.path
 	if rec.copied {
 		file = rec.wanted
@@ -214,12 +224,10 @@ func (r *run) historyVerdict(out *result.Result) {
 	if rec.wanted != "" {
 		h.File = file
 	}
-	if cut := j.History.Until(); cut != history.Never {
+	if cut := j.History.Until(); cut != history.Never && (h.Cut == nil || cut < *h.Cut) {
 		h.Cut = &cut
 	}
-	s := &out.Safety
-	s.History, s.Linearizable = h, j.Verdict()
-	if s.Linearizable == result.Violated {
+	if raise(j.Verdict()); j.Verdict() == result.Violated {
 		h.File, s.Verdict = file, result.Violated
 		all := j.Slots.Violations + j.Keys.Violations
 		shown := slices.Concat(j.Slots.Findings[:min(shownMax, len(j.Slots.Findings))],

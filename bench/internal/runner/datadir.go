@@ -1,4 +1,4 @@
-package bench
+package runner
 
 import (
 	"errors"
@@ -13,20 +13,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// DefaultDataDir is the default parent of a run's directory.
+const DefaultDataDir = "paxbench-data"
+
 // ownerFile is the name of a lock file in the directory of a run. The run holds the lock while it uses the directory,
 // and the kernel releases the lock when the process exits. An unlocked owner file therefore marks a directory left
 // behind by a killed run.
 const ownerFile = "running"
 
-// ownDir is a directory that a run created and owns.
-type ownDir struct {
-	path  string // absolute path
+// Dir is a directory that a run created and owns.
+type Dir struct {
+	Path  string // absolute path
 	owner *os.File
 }
 
-// makeOwnDir creates a directory like os.MkdirTemp and locks it. If the file system does not support locks, the
+// MakeDir creates a directory like os.MkdirTemp and locks it. If the file system does not support locks, the
 // directory gets no owner file and is never reported as a leftover.
-func makeOwnDir(parent, pattern string) (*ownDir, error) {
+func MakeDir(parent, pattern string) (*Dir, error) {
 	path, err := os.MkdirTemp(parent, pattern)
 	if err != nil {
 		return nil, err
@@ -45,37 +48,43 @@ func makeOwnDir(parent, pattern string) (*ownDir, error) {
 	} else {
 		err = os.Remove(name + ".new")
 	}
-	return &ownDir{path, owner}, err
+	return &Dir{path, owner}, err
 }
 
 func lock(f *os.File) error { return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) }
 
-// remove removes the directory. It removes the owner file last, so that an interrupted removal is still recognized as a
+// Remove removes the directory. It removes the owner file last, so that an interrupted removal is still recognized as a
 // leftover.
-func (d *ownDir) remove() error {
-	entries, err := os.ReadDir(d.path)
+func (d *Dir) Remove() error {
+	entries, err := os.ReadDir(d.Path)
 	if err != nil {
 		return errors.Join(err, d.owner.Close())
 	}
 	for _, e := range entries {
 		if e.Name() != ownerFile {
-			err = errors.Join(err, os.RemoveAll(filepath.Join(d.path, e.Name())))
+			err = errors.Join(err, os.RemoveAll(filepath.Join(d.Path, e.Name())))
 		}
 	}
 	if err != nil {
 		return errors.Join(err, d.owner.Close())
 	}
-	err = os.RemoveAll(d.path)
+	err = os.RemoveAll(d.Path)
 	closed := d.owner.Close()
 	if err != nil { // NFS cannot remove a file while it is open, so retry after closing
-		err = os.RemoveAll(d.path)
+		err = os.RemoveAll(d.Path)
 	}
 	return errors.Join(err, closed)
 }
 
+// empty reports whether the directory holds nothing but the owner file.
+func (d *Dir) empty() bool {
+	entries, err := os.ReadDir(d.Path)
+	return err == nil && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != ownerFile })
+}
+
 // keep releases the directory without removing it. It will not be reported as a leftover.
-func (d *ownDir) keep() error {
-	err := os.Remove(filepath.Join(d.path, ownerFile))
+func (d *Dir) keep() error {
+	err := os.Remove(filepath.Join(d.Path, ownerFile))
 	if errors.Is(err, fs.ErrNotExist) { // the file system does not support locks
 		err = nil
 	}
@@ -86,14 +95,14 @@ func (d *ownDir) keep() error {
 type Leftover struct {
 	Dir   string
 	Bytes int64 // disk space used
-	own   ownDir
+	own   Dir
 }
 
 // ownNames matches the directories that runs, loads and probes create. ownEntries matches the entries that they
 // contain.
 var (
 	ownNames   = regexp.MustCompile(`^(run-\d{8}-\d{6}|probe|paxbench-load)-\d+$`)
-	ownEntries = regexp.MustCompile(`^(` + ownerFile + `|` + clusterDir + `|history(-part-\d+)?|probe-.*|pipe\d+)$`)
+	ownEntries = regexp.MustCompile(`^(` + ownerFile + `|` + ClusterDir + `|history(-part-\d+)?|probe-.*|pipe\d+)$`)
 )
 
 // Leftovers returns the directories that killed runs left in dataDir. It skips directories that are in use, were kept
@@ -126,12 +135,12 @@ func leftover(dir string) *Leftover {
 		return nil
 	}
 	bytes, _ := env.Bytes(dir) // unreadable files are not counted
-	return &Leftover{Dir: dir, Bytes: bytes, own: ownDir{dir, owner}}
+	return &Leftover{Dir: dir, Bytes: bytes, own: Dir{dir, owner}}
 }
 
 // Remove removes the directory.
 func (l *Leftover) Remove() error {
-	if err := l.own.remove(); err != nil {
+	if err := l.own.Remove(); err != nil {
 		return fmt.Errorf("bench: removing leftover data: %w", err)
 	}
 	return nil

@@ -1,4 +1,4 @@
-package bench
+package own
 
 import (
 	"errors"
@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -74,7 +74,7 @@ func (c *collector) logDowntime(i int) {
 		return
 	}
 	if s := &c.tracks[i].downtime; s.silent {
-		c.log("%s does not answer any more: %s", c.name(i), cluster.Why(s.err))
+		c.log("%s does not answer any more: %s", c.name(i), admin.Why(s.err))
 	} else {
 		c.log("%s answers again", c.name(i))
 	}

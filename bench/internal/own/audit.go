@@ -1,4 +1,4 @@
-package bench
+package own
 
 import (
 	"cmp"
@@ -10,10 +10,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -24,20 +25,35 @@ type verdict struct {
 	log      logAudit         // result of comparing the logs on disk
 	unread   []result.Unread  // members of a remote cluster that could not be read back
 
-	unfinished string // unfinished is the reason why the audit was cut short. It is empty if the audit completed.
+	complete bool // the nodes were restarted from disk and read back again
 	// apart is the reason why a local cluster could not be read back in full, in which case its logs were not compared.
 	// It is empty if the replicas converged.
 	apart string
 }
 
-// check verifies the history and reads back the acknowledged writes.
-func (r *run) check(ctx context.Context) error {
-	r.recording.verify(ctx)
+// Audit verifies the history and reads back the acknowledged writes.
+func (r *Subject) Audit(ctx context.Context, loaded *load.Result) error {
+	r.loaded = loaded
+	for key, version := range r.base {
+		loaded.Ledger.Baseline(key, version)
+	}
+	if len(r.config.Faults) > 0 && r.collector != nil {
+		r.collector.installs(ctx, r.spent.nodes)
+	}
+	if err := r.endLoad(ctx); err != nil {
+		return err
+	}
+	for _, rec := range r.recordings {
+		rec.verify(ctx)
+	}
 	if r.cluster == nil {
 		return r.readBack(ctx)
 	}
+	if err := r.site.Err(); err != nil {
+		return r.readBackApart(ctx, err)
+	}
 	err := r.checkOwn(ctx)
-	if (errors.Is(err, cluster.ErrApart) || errors.Is(err, errNotRead)) && ctx.Err() == nil {
+	if (errors.Is(err, admin.ErrApart) || errors.Is(err, errNotRead)) && ctx.Err() == nil {
 		return r.readBackApart(ctx, err)
 	}
 	return err
@@ -45,15 +61,15 @@ func (r *run) check(ctx context.Context) error {
 
 // checkOwn audits a cluster that this run started. It waits for the replicas to converge, reads back every acknowledged
 // write from each of them, and then stops the nodes and compares their logs.
-func (r *run) checkOwn(ctx context.Context) error {
-	waiting, cancel := context.WithTimeout(ctx, cmp.Or(r.config.hooks.converge, convergeLimit))
+func (r *Subject) checkOwn(ctx context.Context) error {
+	waiting, cancel := context.WithTimeout(ctx, cmp.Or(r.config.Hooks.Converge, runner.ConvergeLimit))
 	defer cancel()
-	r.config.log("load over; waiting for all replicas to converge")
+	r.config.Log("load over; waiting for all replicas to converge")
 	var err error
 	if r.final, err = r.nodes.ConvergedGroups(waiting); err != nil {
 		return err
 	}
-	r.config.log("audit: %d acknowledged writes, replicas: %d, at slot %s", r.loaded.Ledger.Acked, len(r.final[0]),
+	r.config.Log("audit: %d acknowledged writes, replicas: %d, at slot %s", r.loaded.Ledger.Acked, len(r.final[0]),
 		slotWords(r.applied()))
 	if r.verdict.findings, err = r.auditStates(ctx); err != nil {
 		return err
@@ -65,6 +81,9 @@ func (r *run) checkOwn(ctx context.Context) error {
 	if err := r.auditDisks(ctx); err != nil {
 		return err
 	}
+	if r.verdict.complete = !r.logsAreHere(); r.verdict.complete {
+		return nil
+	}
 	var dirs []string
 	for _, m := range r.cluster.Members() {
 		dir := filepath.Join(m.Dir(), "wal")
@@ -74,11 +93,15 @@ func (r *run) checkOwn(ctx context.Context) error {
 		dirs = append(dirs, dir)
 	}
 	r.verdict.log, err = within(ctx, func() (logAudit, error) { return auditLogs(dirs, r.applied(), r.acknowledged()) })
+	r.verdict.complete = err == nil
 	return err
 }
 
+// logsAreHere reports whether this process can read the nodes' files.
+func (r *Subject) logsAreHere() bool { return r.site.Nodes[0].Host.Direct() }
+
 // applied returns the last applied slot of each group.
-func (r *run) applied() []wire.Slot {
+func (r *Subject) applied() []wire.Slot {
 	last := make([]wire.Slot, len(r.final))
 	for g, all := range r.final {
 		last[g] = all[0].Applied
@@ -95,9 +118,9 @@ func slotWords(last []wire.Slot) string {
 }
 
 // auditDisks restarts all nodes and reads everything back again, to check the state that they recover from disk.
-func (r *run) auditDisks(ctx context.Context) error {
-	r.config.log("audit of the disks: restarting all nodes from their logs and snapshots")
-	waiting, cancel := context.WithTimeout(ctx, convergeLimit)
+func (r *Subject) auditDisks(ctx context.Context) error {
+	r.config.Log("audit of the disks: restarting all nodes from their logs and snapshots")
+	waiting, cancel := context.WithTimeout(ctx, runner.ConvergeLimit)
 	defer cancel()
 	if err := r.cluster.StartAll(waiting); err != nil {
 		return err
@@ -177,7 +200,7 @@ func diverged(all []engine.Status) (why []string) {
 }
 
 // auditStates checks the state of all replicas against the ledger, concurrently.
-func (r *run) auditStates(ctx context.Context) ([]*load.Findings, error) {
+func (r *Subject) auditStates(ctx context.Context) ([]*load.Findings, error) {
 	ctx, cancel := context.WithTimeout(ctx, auditLimit)
 	defer cancel()
 	findings := make([]*load.Findings, len(r.nodes.Addrs))
@@ -206,9 +229,9 @@ func (r *run) auditStates(ctx context.Context) ([]*load.Findings, error) {
 var errNotRead = errors.New("bench: not all replicas could be read back")
 
 // auditState checks the state of replica i against the ledger.
-func (r *run) auditState(ctx context.Context, i int) (f *load.Findings, err error) {
+func (r *Subject) auditState(ctx context.Context, i int) (f *load.Findings, err error) {
 	return f, r.scan(ctx, r.nodes.Addrs[i], func(query func(wire.GroupID, []byte) ([]byte, error)) error {
-		if hook := r.config.hooks.query; hook != nil {
+		if hook := r.config.Hooks.Query; hook != nil {
 			plain := query
 			query = func(g wire.GroupID, req []byte) ([]byte, error) {
 				a, err := plain(g, req)
@@ -225,7 +248,7 @@ func (r *run) auditState(ctx context.Context, i int) (f *load.Findings, err erro
 const pageLimit = 15 * time.Second
 
 // scan connects to the replica at addr and calls fn with a function that performs stale reads on that replica.
-func (r *run) scan(ctx context.Context, addr string, fn func(query func(wire.GroupID, []byte) ([]byte, error)) error) error {
+func (r *Subject) scan(ctx context.Context, addr string, fn func(query func(wire.GroupID, []byte) ([]byte, error)) error) error {
 	n, err := r.nodes.Dial(ctx, addr, 0)
 	if err != nil {
 		return fmt.Errorf("bench: audit of %s: %w", addr, err)
@@ -241,4 +264,33 @@ func (r *run) scan(ctx context.Context, addr string, fn func(query func(wire.Gro
 		return fmt.Errorf("bench: audit of %s: %w", addr, err)
 	}
 	return nil
+}
+
+// stopNodes shuts down all nodes gracefully, with a short timeout if the user stopped the run.
+func (r *Subject) stopNodes() error {
+	if r.config.Stopped() {
+		return r.cluster.StopWithin(runner.StoppedNode)
+	}
+	return r.cluster.Stop()
+}
+
+// within returns the result of fn, or the cause of ctx if ctx is done first. In that case fn keeps running in the
+// background, so it must not touch shared state.
+func within[T any](ctx context.Context, fn func() (T, error)) (T, error) {
+	type outcome struct {
+		value T
+		err   error
+	}
+	done := make(chan outcome, 1)
+	go func() {
+		value, err := fn()
+		done <- outcome{value, err}
+	}()
+	select {
+	case o := <-done:
+		return o.value, o.err
+	case <-ctx.Done():
+		var none T
+		return none, context.Cause(ctx)
+	}
 }

@@ -1,4 +1,4 @@
-package bench
+package runner
 
 import (
 	"context"
@@ -11,8 +11,8 @@ const (
 	waitingAgain = 5 * time.Second
 )
 
-// waiting periodically logs what the run is waiting for, until the caller calls over. A short wait logs nothing.
-func (c *Config) waiting(what func() string) (over func()) {
+// Waiting periodically logs what the run is waiting for, until the caller calls over. A short wait logs nothing.
+func (c *Config) Waiting(what func() string) (over func()) {
 	done, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -21,7 +21,7 @@ func (c *Config) waiting(what func() string) (over func()) {
 		for {
 			select {
 			case <-timer.C:
-				c.log("waiting for %s", what())
+				c.Log("waiting for %s", what())
 				timer.Reset(waitingAgain)
 			case <-done:
 				return
@@ -34,8 +34,8 @@ func (c *Config) waiting(what func() string) (over func()) {
 	}
 }
 
-// pause sleeps for d. If ctx is done first, it returns the cause.
-func pause(ctx context.Context, d time.Duration) error {
+// Pause sleeps for d. If ctx is done first, it returns the cause.
+func Pause(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):
 		return nil

@@ -1,4 +1,4 @@
-package bench
+package own
 
 import (
 	"context"
@@ -10,12 +10,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -32,12 +33,12 @@ const (
 )
 
 // reach finds the cluster's members and waits until a quorum follows a leader.
-func (r *run) reach(ctx context.Context) error {
+func (r *Subject) reach(ctx context.Context) error {
 	begun, said := time.Now(), map[string]bool{}
 	say := func(text string) {
 		if !said[text] {
 			said[text] = true
-			r.config.log("%s", text)
+			r.config.Log("%s", text)
 		}
 	}
 	for {
@@ -62,21 +63,21 @@ func (r *run) reach(ctx context.Context) error {
 			for g, f := range front {
 				leaders[g] = r.leads(f.at)
 			}
-			r.config.log("nodes up: %s; %s", r.upWords(), leadWords(leaders))
+			r.config.Log("nodes up: %s; %s", r.upWords(), leadWords(leaders))
 			return r.checkCompatible(ctx, r.members[front[0].at].Addr)
 		}
 		if time.Since(begun) > r.leaderTimeout() {
 			return fmt.Errorf("bench: %s", r.leaderless())
 		}
 		say(fmt.Sprintf("no leader answers yet: waiting up to %s for one", r.leaderTimeout()))
-		if err := pause(ctx, remotePause); err != nil {
+		if err := runner.Pause(ctx, remotePause); err != nil {
 			return err
 		}
 	}
 }
 
 // setMembers records the cluster's members and their addresses.
-func (r *run) setMembers(members []cluster.Replica) {
+func (r *Subject) setMembers(members []admin.Replica) {
 	r.members, r.nodes.Addrs = members, nil
 	for _, m := range members {
 		r.nodes.Addrs = append(r.nodes.Addrs, m.Addr)
@@ -85,7 +86,7 @@ func (r *run) setMembers(members []cluster.Replica) {
 }
 
 // useGroups spreads the load over all of the cluster's groups. It fails if the user asked for a different number.
-func (r *run) useGroups(groups int) error {
+func (r *Subject) useGroups(groups int) error {
 	l := &r.config.Load
 	if l.Groups != 0 && l.Groups != groups {
 		return fmt.Errorf("bench: --groups %d: the cluster has %d; omit the flag to load all groups", l.Groups, groups)
@@ -95,7 +96,7 @@ func (r *run) useGroups(groups int) error {
 }
 
 // leaderTimeout returns how long to wait for a leader.
-func (r *run) leaderTimeout() time.Duration {
+func (r *Subject) leaderTimeout() time.Duration {
 	voters := 0
 	for _, m := range r.members {
 		if m.Err == nil && m.Status.Waiting == "" && m.Status.Suspect == "" {
@@ -109,7 +110,7 @@ func (r *run) leaderTimeout() time.Duration {
 }
 
 // up counts the members that answer.
-func (r *run) up() (n int) {
+func (r *Subject) up() (n int) {
 	for _, m := range r.members {
 		if m.Err == nil {
 			n++
@@ -119,7 +120,7 @@ func (r *run) up() (n int) {
 }
 
 // upWords formats the number of members that answer, such as "2 of 3".
-func (r *run) upWords() string {
+func (r *Subject) upWords() string {
 	if up := r.up(); up < len(r.members) {
 		return fmt.Sprintf("%d of %d", up, len(r.members))
 	}
@@ -128,7 +129,7 @@ func (r *run) upWords() string {
 
 // leads returns the leader's ID, given the index of the member that answered a linearizable read. In mode multi only
 // the leader answers such reads; in other modes any node may.
-func (r *run) leads(at int) wire.NodeID {
+func (r *Subject) leads(at int) wire.NodeID {
 	m := &r.members[at]
 	if m.Status.Leader == 0 || m.Status.Mode == paxos.ModeMulti.String() || r.nodes.Groups > 1 {
 		return m.Node
@@ -145,7 +146,7 @@ type front struct {
 
 // front sends a linearizable read for each group to all reachable members, and returns the first successful answer per
 // group.
-func (r *run) front(ctx context.Context) ([]front, error) {
+func (r *Subject) front(ctx context.Context) ([]front, error) {
 	dialing, cancel := context.WithTimeout(ctx, askLimit)
 	nodes := make([]dialed, len(r.members)) // nil for members that are unreachable
 	for i, m := range r.members {
@@ -166,7 +167,7 @@ func (r *run) front(ctx context.Context) ([]front, error) {
 		}()
 	}()
 	all := make([]front, max(r.nodes.Groups, 1))
-	return all, cluster.EachOf(ctx, len(all), frontsAtOnce, func(ctx context.Context, g int) (err error) {
+	return all, admin.EachOf(ctx, len(all), frontsAtOnce, func(ctx context.Context, g int) (err error) {
 		all[g], err = frontOf(ctx, nodes, wire.GroupID(g+1))
 		return err
 	})
@@ -214,14 +215,14 @@ func frontOf(ctx context.Context, nodes []dialed, group wire.GroupID) (front, er
 }
 
 // find discovers the cluster's members by asking the nodes at addrs.
-func (r *run) find(ctx context.Context, addrs []string) (*cluster.Found, error) {
+func (r *Subject) find(ctx context.Context, addrs []string) (*admin.Found, error) {
 	nodes := r.nodes
 	nodes.Addrs = addrs
 	return nodes.Find(ctx)
 }
 
 // leaderless explains why the cluster has no reachable leader, based on the nodes' statuses.
-func (r *run) leaderless() string {
+func (r *Subject) leaderless() string {
 	up := r.up()
 	var b strings.Builder
 	if l := r.unreachableLeader(); l != nil {
@@ -235,7 +236,7 @@ func (r *run) leaderless() string {
 }
 
 // states describes the state of each member, one per line.
-func (r *run) states() string {
+func (r *Subject) states() string {
 	var b strings.Builder
 	for _, m := range r.members {
 		why := "it answers"
@@ -253,7 +254,7 @@ func (r *run) states() string {
 }
 
 // refused adds the members' states to err, an error from opening the load's sessions.
-func (r *run) refused(ctx context.Context, err error) error {
+func (r *Subject) refused(ctx context.Context, err error) error {
 	if r.members == nil || ctx.Err() != nil {
 		return err
 	}
@@ -265,12 +266,12 @@ func (r *run) refused(ctx context.Context, err error) error {
 
 // unreachableLeader returns a member that another member reports as leader but that this process cannot reach. It
 // returns nil if there is none.
-func (r *run) unreachableLeader() *cluster.Replica {
+func (r *Subject) unreachableLeader() *admin.Replica {
 	for _, m := range r.members {
 		if m.Err != nil || m.Status.Leader == 0 {
 			continue
 		}
-		if i := slices.IndexFunc(r.members, func(l cluster.Replica) bool { return l.Node == m.Status.Leader }); i >= 0 && r.members[i].Err != nil {
+		if i := slices.IndexFunc(r.members, func(l admin.Replica) bool { return l.Node == m.Status.Leader }); i >= 0 && r.members[i].Err != nil {
 			return &r.members[i]
 		}
 	}
@@ -278,7 +279,7 @@ func (r *run) unreachableLeader() *cluster.Replica {
 }
 
 // checkCompatible returns an error if the cluster's state machine or lease settings do not match the load.
-func (r *run) checkCompatible(ctx context.Context, leader string) error {
+func (r *Subject) checkCompatible(ctx context.Context, leader string) error {
 	l := &r.config.Load
 	i := slices.Index(r.nodes.Addrs, leader)
 	r.config.Engine.Mode = r.members[i].Status.Mode
@@ -295,7 +296,7 @@ func (r *run) checkCompatible(ctx context.Context, leader string) error {
 		return fmt.Errorf("bench: %w", err)
 	case machine != l.SM:
 		return fmt.Errorf("bench: --sm %s: the nodes of this cluster run the %s state machine; use --sm %s", l.SM, machine, machine)
-	case r.config.byLease():
+	case ByLease(&r.config.Load):
 		return r.checkLease(ctx, n)
 	}
 	return nil
@@ -303,7 +304,7 @@ func (r *run) checkCompatible(ctx context.Context, leader string) error {
 
 // checkLease returns an error unless the leader holds a lease. Without one, every lease read would fall back to a
 // quorum, and the run would report quorum reads as lease reads.
-func (r *run) checkLease(ctx context.Context, n *client.Node) error {
+func (r *Subject) checkLease(ctx context.Context, n *client.Node) error {
 	if mode := r.config.Engine.Mode; mode != paxos.ModeMulti.String() {
 		return fmt.Errorf("bench: --read-mode lease: this cluster runs in mode %s, which has no leader lease; use quorum, log or stale", mode)
 	}
@@ -317,7 +318,7 @@ func (r *run) checkLease(ctx context.Context, n *client.Node) error {
 		}
 		return m.LeaseReads + m.LeaseLapses, err
 	}
-	for before, err := count(); err == nil; err = pause(ctx, remotePause) {
+	for before, err := count(); err == nil; err = runner.Pause(ctx, remotePause) {
 		if _, _, err := n.Query(ctx, kv.AppendQueryDigest(nil), wire.QueryLease); err != nil {
 			break
 		}
@@ -330,11 +331,11 @@ func (r *run) checkLease(ctx context.Context, n *client.Node) error {
 
 // baseline returns the versions that the load's keys have before the load starts. It reads them from a node that has
 // every acknowledged write.
-func (r *run) baseline(ctx context.Context) (base map[uint32]uint64, err error) {
+func (r *Subject) baseline(ctx context.Context) (base map[uint32]uint64, err error) {
 	if r.cluster != nil || r.config.Load.SM != load.KV {
 		return nil, nil
 	}
-	over := r.config.waiting(func() string { return "the current versions of the load's keys" })
+	over := r.config.Waiting(func() string { return "the current versions of the load's keys" })
 	defer over()
 	for begun := time.Now(); ; {
 		front, err := r.front(ctx)
@@ -346,14 +347,14 @@ func (r *run) baseline(ctx context.Context) (base map[uint32]uint64, err error) 
 		if time.Since(begun) > electLimit {
 			return nil, fmt.Errorf("bench: before the load: %w", err)
 		}
-		if err := pause(ctx, remotePause); err != nil {
+		if err := runner.Pause(ctx, remotePause); err != nil {
 			return nil, err
 		}
 	}
 }
 
 // versions reads the versions of the load's keys. It reads group g from the member in from[g].
-func (r *run) versions(ctx context.Context, from []front) (map[uint32]uint64, error) {
+func (r *Subject) versions(ctx context.Context, from []front) (map[uint32]uint64, error) {
 	base := map[uint32]uint64{}
 	for i := range r.members {
 		if !slices.ContainsFunc(from, func(f front) bool { return f.at == i }) {

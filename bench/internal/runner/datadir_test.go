@@ -1,4 +1,4 @@
-package bench
+package runner
 
 import (
 	"errors"
@@ -12,15 +12,15 @@ import (
 func TestLeftovers(t *testing.T) {
 	// This test is not parallel, because another test's child process would hold these locks between fork and exec.
 	data := t.TempDir()
-	dirs := map[string]*ownDir{}
+	dirs := map[string]*Dir{}
 	for _, name := range []string{"live", "killed", "kept", "gone", "noted", "probe"} {
 		pattern := "run-20060102-150405-*"
 		if name == "probe" {
 			pattern = "paxbench-load-*"
 		}
-		d, err := makeOwnDir(data, pattern)
-		if err := errors.Join(err, os.MkdirAll(filepath.Join(d.path, clusterDir, "node1"), 0o700),
-			os.WriteFile(filepath.Join(d.path, "history"), make([]byte, 1<<16), 0o600)); err != nil {
+		d, err := MakeDir(data, pattern)
+		if err := errors.Join(err, os.MkdirAll(filepath.Join(d.Path, ClusterDir, "node1"), 0o700),
+			os.WriteFile(filepath.Join(d.Path, "history"), make([]byte, 1<<16), 0o600)); err != nil {
 			t.Fatal(err)
 		}
 		dirs[name] = d
@@ -35,17 +35,17 @@ func TestLeftovers(t *testing.T) {
 		}
 	}
 	if err := errors.Join(
-		dirs["kept"].keep(), dirs["gone"].remove(),
-		os.WriteFile(filepath.Join(dirs["noted"].path, "notes"), nil, 0o600),
+		dirs["kept"].keep(), dirs["gone"].Remove(),
+		os.WriteFile(filepath.Join(dirs["noted"].Path, "notes"), nil, 0o600),
 		os.Mkdir(filepath.Join(data, "run-mine"), 0o700),
 		os.WriteFile(filepath.Join(data, "run-mine", ownerFile), nil, 0o600),
 		os.Mkdir(filepath.Join(data, "run-20240101-000000-1"), 0o700), // no owner file, as older builds left it
-		os.Symlink(dirs["killed"].path, filepath.Join(data, "run-20240101-000000-2")),
+		os.Symlink(dirs["killed"].Path, filepath.Join(data, "run-20240101-000000-2")),
 	); err != nil {
 		t.Fatal(err)
 	}
 	left := Leftovers(data)
-	if len(left) != 2 || left[0].Dir != dirs["probe"].path || left[1].Dir != dirs["killed"].path ||
+	if len(left) != 2 || left[0].Dir != dirs["probe"].Path || left[1].Dir != dirs["killed"].Path ||
 		left[1].Bytes < 1<<16 {
 		t.Fatalf("%+v", left)
 	}
@@ -67,11 +67,11 @@ func TestLeftovers(t *testing.T) {
 	}
 	for name, there := range map[string]bool{"live": true, "killed": true, "kept": true, "gone": false, "noted": true,
 		"probe": false} {
-		if _, err := os.Stat(filepath.Join(dirs[name].path, "history")); (err == nil) != there {
+		if _, err := os.Stat(filepath.Join(dirs[name].Path, "history")); (err == nil) != there {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if err := dirs["live"].remove(); err != nil {
+	if err := dirs["live"].Remove(); err != nil {
 		t.Error(err)
 	}
 }

@@ -1,9 +1,16 @@
-package bench
+package own
 
 import (
+	"slices"
 	"testing"
+	"time"
 
+	"github.com/paxbench/paxbench/bench/internal/launch"
+	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/wire"
 )
 
 // TestTrackOverRestart checks that counters are summed across restarts. A restarted node counts from zero, so a plain
@@ -60,5 +67,45 @@ func TestPerOp(t *testing.T) {
 	}
 	if got := s.perOp(8); got.CPU != 125 || got.Fsyncs != 0.5 {
 		t.Errorf("%+v", got)
+	}
+}
+
+// TestCommandsOfAllGroups checks that each node's command count covers every group. The test reads the counters before
+// and after all of its writes, so it can expect an exact count. A real run could not, because its load continues while
+// the counters are read.
+func TestCommandsOfAllGroups(t *testing.T) {
+	t.Parallel()
+	const groups, writes = 5, 7
+	ctx, settings := t.Context(), quick(t).Engine
+	settings.Groups, settings.StateMachine = groups, load.Null.String()
+	c, err := launch.Start(ctx, launch.Config{Nodes: 3, Dir: t.TempDir(), InProcess: true, Settings: settings})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	counters := collector{nodes: c.Nodes(), shared: true}
+	counters.begin(ctx)
+	for g := range wire.GroupID(groups) {
+		cl, err := client.Dial(ctx, client.Config{Cluster: c.ID(), Group: g + 1, Addrs: c.ClientAddrs()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cl.Close()
+		for range writes {
+			if _, err := cl.Do(ctx, []byte("write")); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	wrong := func(n result.Node) bool { return n.Commands != groups*writes }
+	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+		// Poll until the followers have applied the writes.
+		nodes := counters.end(ctx).nodes
+		if len(nodes) == 3 && !slices.ContainsFunc(nodes, wrong) {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("%d commands were acknowledged, but the nodes report %+v", groups*writes, nodes)
+		}
 	}
 }

@@ -1,4 +1,4 @@
-package bench
+package own
 
 import (
 	"cmp"
@@ -9,22 +9,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/wire"
 )
-
-// retries returns the clients' total numbers of resends and of busy rejections.
-func retries(targets []load.Target) (resent, busy uint64) {
-	for _, t := range targets {
-		if own, ok := t.(interface{ Stats() client.Stats }); ok {
-			s := own.Stats()
-			resent, busy = resent+s.Resends, busy+s.Busy
-		}
-	}
-	return resent, busy
-}
 
 // queueBlocks is the number of full blocks that may queue in a client. It matters for the call API, where the client
 // library builds the blocks.
@@ -38,7 +27,7 @@ const ownFiles = 64
 
 // dial concurrently opens one session for each combination of load client and group. The sessions of one client share
 // their connections.
-func dial(ctx context.Context, nodes cluster.Nodes, c load.Config) ([]load.Target, error) {
+func dial(ctx context.Context, nodes admin.Nodes, c load.Config) ([]load.Target, error) {
 	config := client.Config{
 		Cluster: nodes.Cluster, Addrs: nodes.Addrs, TLS: nodes.TLS, QueueBlocks: queueBlocks,
 		// The load builds its own blocks, and the library must not split them.
@@ -71,7 +60,7 @@ func dial(ctx context.Context, nodes cluster.Nodes, c load.Config) ([]load.Targe
 			if groups > 1 {
 				own.Connections = &client.Connections{}
 			}
-			errs[i] = cluster.EachOf(ctx, groups, dialsMax, func(ctx context.Context, g int) error {
+			errs[i] = admin.EachOf(ctx, groups, dialsMax, func(ctx context.Context, g int) error {
 				own := own
 				own.Group = wire.GroupID(g + 1)
 				cl, err := dialClient(ctx, own)

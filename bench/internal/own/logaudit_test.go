@@ -1,4 +1,4 @@
-package bench
+package own
 
 import (
 	"os"
@@ -55,7 +55,6 @@ func TestDiverged(t *testing.T) {
 func TestAuditLogsReadsEveryByte(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
-	c.KeepData, c.Cluster = true, InProc
 	mustRun(t, c)
 	logs, err := filepath.Glob(filepath.Join(c.DataDir, "run-*", "cluster", "node*", "wal"))
 	if err != nil || len(logs) != 3 {
@@ -101,7 +100,7 @@ func TestAuditFindsEveryBlock(t *testing.T) {
 		c := quick(t)
 		c.Engine.Groups = 1 + 2*i
 		all := slices.Repeat([]wire.Slot{1 << 40}, c.Engine.Groups)
-		c.KeepData, c.Cluster, c.Load.API, c.Load.Reads, c.Load.ReadMode = true, InProc, api, 0.3, load.ReadLog
+		c.Load.API, c.Load.Reads, c.Load.ReadMode = api, 0.3, load.ReadLog
 		c.Engine.Compress = "s2"
 		c.Load.Ops, c.Load.Inflight, c.Load.Duration = 600, 16, 0 // a fixed count gives enough blocks on any machine
 		c.History = filepath.Join(t.TempDir(), "h")

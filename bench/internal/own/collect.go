@@ -1,14 +1,14 @@
-package bench
+package own
 
 import (
 	"context"
 	"sync"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
-	"github.com/paxbench/paxbench/bench/env"
+	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/admin"
 )
 
 // sampleEvery is how often the nodes' counters are read. If a node is killed, the totals miss only the work that it did
@@ -25,10 +25,10 @@ const (
 // collector samples the nodes' counters during the measurement window. Call begin, run and end in that order, never
 // concurrently.
 type collector struct {
-	nodes cluster.Nodes
-	dirs  []string // the nodes' data directories; nil for a remote cluster
+	nodes  admin.Nodes
+	places []host.Place // nil for a remote cluster
 	// members lists the nodes of a remote cluster. If it is nil, the nodes are numbered from 1 and all start out up.
-	members []cluster.Replica
+	members []admin.Replica
 	// shared is true if the nodes and the generator run in one process. The CPU time, heap and allocations of that
 	// process are then counted once, and include the generator.
 	shared bool
@@ -38,8 +38,6 @@ type collector struct {
 	mu     sync.Mutex
 	begun  time.Time
 	tracks []track
-	cpu    time.Duration // this process's CPU time when begin was called
-	steal  time.Duration // the machine's steal time when begin was called
 }
 
 // track holds one node's counters. A restart resets the counters, so sum accumulates the totals of earlier processes.
@@ -117,7 +115,6 @@ func (c *collector) begin(ctx context.Context) {
 		}
 	}
 	c.each(ctx, lastLimit, true, func(t *track, m *engine.Metrics) { t.base, t.last, t.seen = *m, *m, true })
-	c.cpu, c.steal = env.ProcessCPU(), env.Steal()
 	for i := range c.tracks {
 		if t := &c.tracks[i]; !t.seen && !t.downtime.silent { // the node was still answering before the load
 			t.downtime.begin(0)
@@ -143,6 +140,8 @@ func (c *collector) run(ctx context.Context) {
 
 func (c *collector) sample(ctx context.Context, at time.Duration) {
 	c.each(ctx, sampleLimit, false, func(t *track, m *engine.Metrics) { t.add(m, time.Since(c.begun)) })
+	ctx, cancel := context.WithTimeout(ctx, sampleLimit)
+	defer cancel()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i := range c.tracks {
@@ -154,8 +153,9 @@ func (c *collector) sample(ctx context.Context, at time.Duration) {
 		c.updateDowntime(i, at)
 		t.fresh = false
 		disk := int64(0)
-		if c.dirs != nil {
-			disk, _ = env.Bytes(c.dirs[i]) // a concurrent rename may fail this sample; the next one will work
+		if c.places != nil {
+			p := &c.places[i]
+			disk, _ = p.Host.Size(ctx, p.Dir) // a concurrent rename may fail this sample; the next one will work
 		}
 		t.heapMax, t.diskMax = max(t.heapMax, heap), max(t.diskMax, disk)
 		t.samples = append(t.samples, result.NodeSample{At: int64(at), HeapBytes: heap, GCCount: collections,
@@ -216,9 +216,8 @@ func (t *track) total() counts {
 
 // spent holds the resources used during the measurement window.
 type spent struct {
-	counts                  // summed over all nodes
-	generator time.Duration // CPU time of this process; 0 if the nodes run in it too
-	stolen    time.Duration // CPU time that the hypervisor gave to other guests
+	counts           // summed over all nodes
+	ops       uint64 // operations acknowledged meanwhile
 	stages    result.Stages
 	nodes     []result.Node
 	downtimes []string // which nodes were unresponsive, and when
@@ -227,7 +226,7 @@ type spent struct {
 // end takes a final reading and returns the totals.
 func (c *collector) end(ctx context.Context) spent {
 	c.each(ctx, lastLimit, false, func(t *track, m *engine.Metrics) { t.add(m, time.Since(c.begun)) })
-	s := spent{generator: env.ProcessCPU() - c.cpu, stolen: env.Steal() - c.steal}
+	var s spent
 	lead := &track{}
 	for i := range c.tracks {
 		t := &c.tracks[i]
@@ -247,9 +246,6 @@ func (c *collector) end(ctx context.Context) spent {
 		if !lead.seen || t.last.Quorum.Count > lead.last.Quorum.Count {
 			lead = t
 		}
-	}
-	if c.shared {
-		s.generator = 0
 	}
 	m := &lead.last
 	s.stages = result.Stages{

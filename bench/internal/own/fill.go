@@ -1,4 +1,4 @@
-package bench
+package own
 
 import (
 	"context"
@@ -8,22 +8,16 @@ import (
 
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/admin"
 )
 
-// These are the values of Config.Fill.
+// The values of Config.Fill, and the size limit for FillAuto. Package bench describes them.
 const (
-	// FillAuto writes all keys if they total at most FillBytesMax with their values. A remote cluster keeps the data
-	// after the run, so FillAuto fills it only if the load both reads and writes.
-	FillAuto   = "auto"
-	FillAlways = "always"
-	FillNever  = "never"
+	FillAuto     = "auto"
+	FillAlways   = "always"
+	FillNever    = "never"
+	FillBytesMax = 512 << 20
 )
-
-// Fills lists the values of Config.Fill.
-var Fills = []string{FillAuto, FillAlways, FillNever}
-
-// FillBytesMax is the largest total size of keys and values that FillAuto writes. Every node holds them in memory.
-const FillBytesMax = 512 << 20
 
 // fillApplyLimit is how long a run waits for all replicas to apply the writes that filled the store.
 const fillApplyLimit = 30 * time.Second
@@ -52,33 +46,49 @@ func (c *Config) storeBytes() float64 {
 // wantsFill reports whether the settings ask for the store to be filled. The caller must still check the size limit.
 func (c *Config) wantsFill() bool {
 	return c.Load.SM == load.KV && c.Fill != FillNever &&
-		(c.Fill == FillAlways || c.Cluster != Remote || c.Load.Reads > 0 && c.Load.Reads < 1)
+		(c.Fill == FillAlways || !c.Running || c.Load.Reads > 0 && c.Load.Reads < 1)
 }
 
 func (c *Config) tooLargeToFill() bool { return c.Fill != FillAlways && c.storeBytes() > FillBytesMax }
 
-// fill writes the load's keys, except those in existing. It uses its own sessions, which bypass the fault proxies.
-func (r *run) fill(ctx context.Context, existing map[uint32]uint64) error {
+// fill writes the keys of the load, except those in existing. It uses its own sessions.
+func fill(ctx context.Context, nodes admin.Nodes, of *load.Config, existing map[uint32]uint64) (filled, error) {
+	l := load.Config{Clients: 1, Groups: of.Groups, Keys: of.Keys, Values: of.Values, Seed: of.Seed}
+	targets, err := dial(ctx, nodes, l)
+	if err != nil {
+		return filled{}, err
+	}
+	ledger, err := load.Fill(ctx, l, targets, func(key uint32) bool { return existing[key] > 0 })
+	if err = errors.Join(err, closeTargets(targets)); err != nil {
+		return filled{}, fmt.Errorf("bench: filling the store (--fill never skips this): %w", err)
+	}
+	return filled{full: true, keys: ledger.Acked, ledger: ledger}, nil
+}
+
+// fill fills the store if the settings ask for it. A generator does the writing if this process can reach the nodes
+// only through forwarded ports, which a client would leave at the first redirection.
+func (r *Subject) fill(ctx context.Context) (err error) {
 	c := r.config
 	if !c.wantsFill() || c.tooLargeToFill() {
 		return nil
 	}
-	if c.Cluster == Remote {
-		c.log("filling the store: writing any of the load's %s keys that are missing; they stay in the cluster "+
+	if c.Running {
+		c.Log("filling the store: writing any of the load's %s keys that are missing; they stay in the cluster "+
 			"(--fill never skips this)", result.Count(float64(c.Load.Keys)))
 	}
-	defer c.waiting(func() string { return "the store to be filled" })()
+	defer c.Waiting(func() string { return "the store to be filled" })()
 	begun := time.Now()
-	l := load.Config{Clients: 1, Groups: c.Load.Groups, Keys: c.Load.Keys, Values: c.Load.Values, Seed: c.Load.Seed}
-	targets, err := dial(ctx, r.nodes, l)
+	if r.cluster == nil || r.site.Load[0].Direct() {
+		r.filled, err = fill(ctx, r.nodes, &c.Load, r.base)
+	} else {
+		var keys []uint64
+		if keys, err = ask[uint64](ctx, r.generators, request{Fill: true}); err == nil {
+			r.filled = filled{full: true, keys: keys[0]}
+		}
+	}
 	if err != nil {
 		return r.refused(ctx, err)
 	}
-	ledger, err := load.Fill(ctx, l, targets, func(key uint32) bool { return existing[key] > 0 })
-	if err = errors.Join(err, closeTargets(targets)); err != nil {
-		return fmt.Errorf("bench: filling the store (--fill never skips this): %w", err)
-	}
-	r.filled = filled{full: true, keys: ledger.Acked, ledger: ledger}
 	if r.cluster != nil {
 		// Wait for all replicas to apply these writes. Otherwise stale reads would find keys missing, and the work of
 		// applying would count as a cost of the load. The audit reports a replica that does not catch up.
@@ -86,12 +96,12 @@ func (r *run) fill(ctx context.Context, existing map[uint32]uint64) error {
 		defer cancel()
 		_, _ = r.nodes.ConvergedGroups(applying)
 	}
-	c.debug("filled the store with %d keys in %s", ledger.Acked, time.Since(begun).Round(time.Millisecond))
+	c.Debug("filled the store with %d keys in %s", r.filled.keys, time.Since(begun).Round(time.Millisecond))
 	return ctx.Err()
 }
 
 // describeStore records whether the store was filled.
-func (r *run) describeStore(out *result.Result) {
+func (r *Subject) describeStore(out *result.Result) {
 	c := r.config
 	if c.Load.SM != load.KV {
 		return

@@ -1,0 +1,191 @@
+// Package own is this project's engine as a subject of the benchmark. Beyond what every system gets, it sends commands
+// in blocks, collects the nodes' metrics, reads back every replica, and compares their logs.
+package own
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/paxbench/paxbench/bench/internal/fault"
+	"github.com/paxbench/paxbench/bench/internal/host"
+	"github.com/paxbench/paxbench/bench/internal/launch"
+	"github.com/paxbench/paxbench/bench/internal/runner"
+	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/nodeconfig"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Config holds the settings of a run of the engine. The fields are described in bench.Config.
+type Config struct {
+	*runner.Config
+	Engine     nodeconfig.Settings
+	Procs      int
+	Fill       string
+	Targets    []string
+	ClusterID  uint64
+	TLS        string
+	Encrypt    bool
+	History    string
+	NodeBinary string
+	ProfileDir string
+	Unwritten  func(error) // never nil
+	Hooks      Hooks
+}
+
+// Hooks lets tests inject bugs that the audit must detect.
+type Hooks struct {
+	Target  func(load.Target) load.Target        // wraps the target of each load client
+	Query   func(node int, answer []byte) []byte // rewrites each audit answer; node is zero-based
+	Cluster func(*launch.Cluster)                // called once the cluster has a leader
+	// Converge, if not 0, replaces runner.ConvergeLimit as the time that replicas may take to converge.
+	Converge time.Duration
+}
+
+// ByLease reports whether the load has reads that are served under the leader's lease.
+func ByLease(l *load.Config) bool { return l.Reads > 0 && l.ReadMode == load.ReadLease }
+
+// Timeouts for the steps before and after the load.
+const (
+	leaderLimit = 30 * time.Second
+	groupLimit  = 20 * time.Millisecond // added to leaderLimit for each group
+	auditLimit  = 5 * time.Minute
+)
+
+// Subject implements runner.Subject.
+type Subject struct {
+	config      *Config
+	site        *host.Site
+	cluster     *launch.Cluster // nil for a cluster that was already running
+	nodes       admin.Nodes
+	credentials string          // client certificate for the generators; see Config.TLS
+	members     []admin.Replica // members of a running cluster, in the order of nodes.Addrs
+
+	base       map[uint32]uint64 // the keys' versions before the load
+	filled     filled
+	clients    *clients           // nil if generator processes drive the load
+	generators *runner.Generators // nil if this process does
+	traffic    traffic
+	collector  *collector
+	spent      spent
+
+	loaded     *load.Result
+	recordings []*recording      // one for each clock that timed operations
+	final      [][]engine.Status // per group, the nodes' statuses after they converged
+	verdict    verdict
+}
+
+// New returns the subject for c. It keeps c, and updates it with what it learns about a running cluster.
+func New(c *Config) *Subject { return &Subject{config: c} }
+
+// Cluster returns the cluster that Start started.
+func (r *Subject) Cluster() *launch.Cluster { return r.cluster }
+
+// Start starts the cluster, or connects to the running one, and waits for a leader.
+func (r *Subject) Start(ctx context.Context, site *host.Site) (err error) {
+	c := r.config
+	r.site = site
+	r.nodes, r.credentials = admin.Nodes{Cluster: wire.ClusterID(c.ClusterID), Addrs: c.Targets}, c.TLS
+	if c.TLS != "" {
+		if r.nodes.TLS, err = certs.Beside(c.TLS).Load(); err != nil {
+			return fmt.Errorf("--tls %s: %w", c.TLS, err)
+		}
+	}
+	if c.Running {
+		return r.reach(ctx)
+	}
+	r.cluster, err = launch.StartAt(ctx, launch.Config{
+		Nodes: c.Nodes, Dir: filepath.Join(c.Dir, runner.ClusterDir), InProcess: c.InProcess, Binary: c.Binary,
+		NodeBinary: c.NodeBinary, Settings: c.Engine, Procs: c.Procs, Pprof: c.ProfileDir != "", Encrypt: c.Encrypt,
+		Network: c.proxied(), Disks: fault.NeedDisk(c.Faults),
+	}, site)
+	if err != nil {
+		return err
+	}
+	r.nodes, r.credentials = r.cluster.Nodes(), r.cluster.Credentials()
+	waiting, cancel := context.WithTimeout(ctx, leaderLimit+time.Duration(c.Load.Groups)*groupLimit)
+	defer cancel()
+	leaders, err := r.nodes.Leaders(waiting)
+	if err != nil {
+		return err
+	}
+	c.Log("nodes up: %d; %s", len(r.nodes.Addrs), leadWords(leaders))
+	return nil
+}
+
+// proxied reports whether network faults are injected by proxies.
+func (c *Config) proxied() bool { return fault.NeedNetwork(c.Faults) && !c.Filter }
+
+// Failed implements runner.Subject.
+func (r *Subject) Failed() <-chan error {
+	if r.cluster == nil {
+		return nil
+	}
+	return r.cluster.Failed()
+}
+
+// Nodes implements runner.Subject.
+func (r *Subject) Nodes() fault.Cluster { return launch.Faults(r.cluster) }
+
+// Watch samples the nodes' counters, and takes the profiles.
+func (r *Subject) Watch(ctx context.Context) func(context.Context, uint64) result.Cost {
+	c := &collector{nodes: r.nodes, members: r.members, places: r.site.Nodes, shared: r.config.InProcess}
+	if r.members != nil {
+		c.log = r.config.Log
+	}
+	r.collector = c
+	c.begin(ctx)
+	ctx, over := context.WithCancel(ctx)
+	var wait sync.WaitGroup
+	if !r.config.Sliced {
+		r.profile(ctx, &wait)
+		wait.Go(func() { c.run(ctx) })
+	}
+	return func(ctx context.Context, ops uint64) result.Cost {
+		over()
+		wait.Wait()
+		r.spent = c.end(ctx)
+		r.spent.ops = ops
+		return r.spent.perOp(ops)
+	}
+}
+
+// Close stops the clients and the nodes, and delivers the history.
+func (r *Subject) Close(good bool) error {
+	err := r.disconnect()
+	for _, rec := range r.recordings {
+		rec.deliver(r.config)
+		err = errors.Join(err, rec.clean(good))
+		r.config.KeepDir = r.config.KeepDir || !rec.spare()
+	}
+	if r.cluster != nil {
+		err = errors.Join(err, r.cluster.Close())
+	}
+	return err
+}
+
+// leadWords describes how many groups each node leads.
+func leadWords(leaders []wire.NodeID) string {
+	if len(leaders) == 1 {
+		return fmt.Sprintf("node %d leads", leaders[0])
+	}
+	led := map[wire.NodeID]int{}
+	for _, node := range leaders {
+		led[node]++
+	}
+	var words []string
+	for _, node := range slices.Sorted(maps.Keys(led)) {
+		words = append(words, fmt.Sprintf("node %d leads %d", node, led[node]))
+	}
+	return fmt.Sprintf("groups: %d; %s", len(leaders), strings.Join(words, ", "))
+}

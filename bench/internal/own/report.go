@@ -1,0 +1,138 @@
+package own
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/paxbench/paxbench/bench/internal/fault"
+	"github.com/paxbench/paxbench/bench/internal/runner"
+	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Report implements runner.Subject.
+func (r *Subject) Report(out *result.Result) {
+	c := r.config
+	r.describeStore(out)
+	out.System, out.Stages = r.describe(), r.spent.stages
+	out.Throughput.Resent, out.Throughput.Busy = r.traffic.Resent, r.traffic.Busy
+	out.Nodes = r.spent.nodes
+	for _, id := range c.Engine.AuxiliaryNodes() {
+		for i := range out.Nodes {
+			if n := &out.Nodes[i]; n.Node == int(id) && r.cluster != nil {
+				n.Auxiliary = true
+			}
+		}
+	}
+	out.Stale = r.spent.stale
+	if i := r.spent.instances; i != (result.Instances{}) {
+		out.Instances = &i
+	}
+	if t := r.spent.takeovers; t != (result.Takeovers{}) {
+		out.Takeovers = &t
+	}
+	r.safety(out)
+	r.assess(out)
+}
+
+// describe returns the engine's promises and timeouts. The settings of a running cluster are unknown.
+func (r *Subject) describe() *result.System {
+	c := r.config
+	if c.Running {
+		return nil
+	}
+	policy, _ := wal.ParsePolicy(c.Engine.Fsync)
+	return &result.System{
+		Name: "paxbench", Durable: policy.Mode == wal.Always, Linearizable: c.Load.ReadMode != load.ReadStale,
+		Settings: []string{
+			"fsync: " + cmp.Or(c.Engine.Fsync, "always"),
+			"state: " + cmp.Or(c.Engine.Store, "memory"),
+			"election timeout: adapts between 100 and 600 ms; none if the leader's connections close",
+			"client reconnect pause: 2 to 100 ms; a silent node is left after 250 ms",
+		},
+	}
+}
+
+// Degraded implements runner.Degraded.
+func (r *Subject) Degraded() bool { return r.cluster == nil && len(r.spent.downtimes) > 0 }
+
+func (r *Subject) safety(out *result.Result) {
+	v := &r.verdict
+	for _, rec := range r.recordings {
+		rec.deliver(r.config)
+	}
+	out.SetSafety(v.findings, len(v.diverged)+len(v.log.Findings) > 0)
+	out.Safety.Details = append(out.Safety.Details, v.diverged...)
+	out.Safety.Details = append(out.Safety.Details, v.log.Findings...)
+	out.Safety.Lost = max(out.Safety.Lost, uint64(v.log.Lost))
+	out.Safety.Unread, out.Safety.Apart = v.unread, v.apart
+	for _, rec := range r.recordings {
+		rec.addVerdict(out)
+	}
+}
+
+// assess adds the notes and invalidity reasons that only this engine's counters and audits reveal.
+func (r *Subject) assess(out *result.Result) {
+	note := func(format string, args ...any) { runner.Note(out, format, args...) }
+	if r.cluster != nil && r.config.Engine.Fsync != "always" {
+		note("fsync policy %s: an acknowledged write may not survive a power loss", r.config.Engine.Fsync)
+	}
+	if i := r.spent.instances; r.config.Engine.Mode == paxos.ModeFast.String() && i.Won > 0 {
+		note("fast rounds: %d batches, %d of them chosen by a fast quorum; collisions in %d slots; %d slots recovered by the coordinator (%d of them with a prepare phase, %d with a no-op); %d batches displaced to another slot",
+			i.Won, i.Fast, i.Collisions, i.Recovered, i.Ballots, i.Holes, i.Displaced)
+	} else if i.Won > 0 {
+		note("every slot was a separate Paxos instance: %d ballots for %d batches (%.2f each), %d duels, %d batches displaced to another slot, %d abandoned slots finished, on average %s after their last activity",
+			i.Ballots, i.Won, float64(i.Ballots)/float64(i.Won), i.Duels, i.Displaced, i.Holes,
+			(time.Duration(i.HoleNanos) / time.Duration(max(i.Holes, 1))).Round(time.Millisecond))
+	}
+	if t := r.spent.takeovers; t.Won > 0 {
+		note("leaders: %d elections won in %d ballots; new leaders re-proposed %d slots and filled %d holes with no-ops, in %s per takeover",
+			t.Won, t.Prepared, t.Reproposed, t.Holes,
+			(time.Duration(t.FillNanos) / time.Duration(t.Won)).Round(10*time.Microsecond))
+	}
+	if r.cluster == nil {
+		for _, s := range r.spent.downtimes {
+			note("%s", s)
+		}
+		if out.Safety.Verdict == result.Unchecked && r.loaded != nil && r.loaded.Ledger.Acked > 0 {
+			out.Invalidate("no replica could be read back: it is unknown whether the %d acknowledged writes survived",
+				r.loaded.Ledger.Acked)
+		}
+	}
+	for _, n := range out.Nodes {
+		if ops := r.spent.ops; n.Auxiliary && ops > 0 {
+			note("node %d is an auxiliary node: %d fsyncs and %s of log while %d operations were acknowledged (%.4f fsyncs each); leaders engaged auxiliary nodes %d times",
+				n.Node, n.Fsyncs, result.Bytes(float64(n.WALBytes)), ops, float64(n.Fsyncs)/float64(ops),
+				r.spent.engaged)
+		}
+	}
+	if ByLease(&r.config.Load) {
+		note("%d reads were answered by lease; %d times the lease expired during the read, which then fell back to a quorum",
+			r.spent.leaseReads, r.spent.leaseLapses)
+	}
+	if why := r.verdict.apart; why != "" {
+		out.Invalidate("%s; the nodes' logs were not compared", why)
+	} else if r.verdict.complete && !r.logsAreHere() {
+		note("all nodes were restarted from disk and read back again; their logs stayed on their hosts and were not compared")
+	} else if r.verdict.complete {
+		note("all nodes were restarted from disk and read back again; their logs agree in %d slots and hold %d acknowledged submissions at the right positions with the right values (%d more are covered by snapshots)",
+			r.verdict.log.Slots, r.verdict.log.Blocks, r.verdict.log.Trimmed)
+	}
+	if r.config.proxied() {
+		note("all links went through proxies in the generator's process to inject network faults, which adds latency")
+	}
+}
+
+// CaughtUpFrom implements runner.CatchUp.
+func (r *Subject) CaughtUpFrom(i *fault.Injected) string {
+	for _, n := range r.spent.nodes {
+		if n.SnapInstalls > 0 && slices.Contains(i.Nodes, wire.NodeID(n.Node)) {
+			return "from a peer's snapshot and its log"
+		}
+	}
+	return "from a peer's log"
+}

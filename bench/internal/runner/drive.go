@@ -1,0 +1,108 @@
+package runner
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/paxbench/paxbench/bench/env"
+	"github.com/paxbench/paxbench/bench/internal/fault"
+	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/result"
+)
+
+// window holds what was observed beside the load during the measurement window.
+type window struct {
+	start     time.Time // the end of warm-up
+	span      env.Span  // this machine's CPU usage
+	generator time.Duration
+	cost      result.Cost
+	injected  []fault.Injected
+}
+
+// usageAhead is how long before the end of warm-up the CPU counters are read. The reading takes milliseconds, and
+// would inflate the first latencies.
+const usageAhead = 100 * time.Millisecond
+
+// drive runs the load. Meanwhile it injects the faults, and has the subject collect its counters.
+func (r *Session) drive(ctx context.Context) (err error) {
+	c, w := r.config, &r.window
+	draining, enough := AfterStop(ctx, c.Stop, stoppedDrain)
+	defer enough()
+	loading, release := UntilStopped(ctx, c.Stop)
+	defer release()
+	during, over := context.WithCancel(ctx)
+	defer over()
+
+	var (
+		wait     sync.WaitGroup
+		usage    env.Usage
+		measured = func() {}
+		watched  func(context.Context, uint64) result.Cost // nil if the window was not reached
+		injector *fault.Injector
+		faultErr error
+	)
+	if len(c.Faults) > 0 {
+		injector = &fault.Injector{Cluster: r.subject.Nodes(), Nodes: c.Nodes, Site: r.site, Faults: c.Faults,
+			Seed: c.Load.Seed, Log: c.Log}
+	}
+	l := c.Load
+	l.Abort, l.Progress = draining.Done(), c.Progress
+	l.Started = func(measuring time.Time) {
+		w.start = measuring
+		wait.Go(func() {
+			if Pause(during, time.Until(measuring)-usageAhead) == nil {
+				usage, measured = env.ReadUsage(), r.site.Measure(ctx)
+			}
+		})
+		wait.Go(func() {
+			if Pause(during, time.Until(measuring)) == nil {
+				watched = r.subject.Watch(ctx)
+				w.generator = env.ProcessCPU()
+			}
+		})
+		if injector != nil {
+			wait.Go(func() { faultErr = injector.Run(ctx, measuring, during.Done()) })
+		}
+	}
+	r.loaded, err = r.clients.Run(loading, l)
+
+	var after env.Usage
+	wait.Go(func() { after = env.ReadUsage() })
+	over()
+	wait.Wait()
+	measured()
+	if watched != nil {
+		w.span, w.generator = after.Since(usage), env.ProcessCPU()-w.generator
+		w.cost = watched(ctx, counted(r.loaded))
+	}
+	if injector != nil {
+		limit := ConvergeLimit
+		if r.lost() != nil || faultErr != nil {
+			limit = 0 // the nodes may never catch up
+		}
+		waiting, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		w.injected = injector.Done(waiting)
+	}
+	if r.lost() != nil {
+		faultErr = nil // the lost host explains it, and the other nodes can still be audited
+	}
+	return cmp.Or(errors.Join(err, faultErr), ctx.Err()) // the load does not return an error when it is aborted
+}
+
+// counted returns the number of operations acknowledged while costs were counted, that is, during the measurement
+// window and the drain after it.
+func counted(loaded *load.Result) (n uint64) {
+	if loaded == nil {
+		return 0
+	}
+	for _, i := range loaded.Intervals {
+		if i.Start >= 0 {
+			n += i.Ops
+		}
+	}
+	return max(n, loaded.Ops) // if the last warm-up interval closed late, it holds some measured operations
+}

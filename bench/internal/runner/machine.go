@@ -1,0 +1,114 @@
+package runner
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/paxbench/paxbench/bench/env"
+	"github.com/paxbench/paxbench/bench/result"
+)
+
+// This file assesses whether the machine disturbed the measurement.
+
+// Fractions of CPU time, stolen by the hypervisor or used by other processes, above which a run gets a note or is
+// invalid.
+const (
+	stolenNote    = 0.02
+	stolenInvalid = 0.10
+	othersNote    = 0.05
+	othersInvalid = 0.10
+	// idleEnough is the fraction of idle CPU time above which other processes do not invalidate a run.
+	idleEnough = 0.10
+)
+
+// others returns the CPU time of processes that are not part of the benchmark. It subtracts the time of nodes that the
+// run did not start here, because they may be running on this machine all the same.
+func (r *Session) others() time.Duration {
+	w := &r.window
+	others := w.span.Others
+	if !r.config.nodesHere() {
+		others -= time.Duration(w.cost.CPU * float64(counted(r.loaded)))
+	}
+	return max(others, 0)
+}
+
+// assessCPU adds a note, or invalidates the run, if the benchmark had to compete for CPU time.
+func (r *Session) assessCPU(out *result.Result) {
+	for _, h := range out.Hosts {
+		others := (h.BusyCores - h.RunCores) / float64(max(h.Info.Cores, 1))
+		if !r.config.nodesHere() && others > othersInvalid {
+			Note(out, "on host %s, other processes used %.0f%% of the CPU time", h.Name, 100*others)
+		}
+	}
+	if len(r.config.LoadHosts) > 0 {
+		return // nothing was measured on this machine
+	}
+	s := &r.window.span
+	if share := s.Share(s.Stolen); share > stolenInvalid {
+		out.Validity.Busy = true
+		out.Invalidate("the hypervisor gave %.0f%% of the CPU time to other guests during the run; repeat it on a quieter machine", 100*share)
+	} else if share > stolenNote {
+		Note(out, "the hypervisor gave %.1f%% of the CPU time to other guests during the run; these pauses add to the latencies and delay the generator", 100*share)
+	}
+	others, idle := s.Share(r.others()), s.Share(s.Idle)
+	switch {
+	case others > othersInvalid && idle < idleEnough:
+		out.Validity.Busy = true
+		out.Invalidate("the machine was busy: other processes used %.0f%% of the CPU time, and %.0f%% was idle; stop them, or repeat the run when they are done", 100*others, 100*idle)
+	case others > othersNote:
+		Note(out, "other processes used %.0f%% of the CPU time during the run; %.0f%% was idle", 100*others, 100*idle)
+	}
+	if quota := r.env.CPUQuota; quota > 0 && quota < float64(s.Cores) {
+		Note(out, "a CPU quota allows the benchmark %.3g of %d cores; it throttled processes for %s, summed over the cores",
+			quota, s.Cores, s.Throttled.Round(time.Millisecond))
+	}
+}
+
+// assessDisk adds a note, or invalidates the run, if fsync on the data disk does not make writes durable.
+func (r *Session) assessDisk(out *result.Result) {
+	if out.System == nil || !out.System.Durable {
+		return
+	}
+	if r.config.nodesHere() {
+		r.assessOneDisk(out, "", r.env.Disk, r.syncs)
+	}
+	for _, h := range out.Hosts {
+		if !r.config.nodesHere() && len(h.Nodes) > 0 {
+			syncs := env.Times{P50: h.FsyncP50, Count: int(min(h.FsyncP50, 1))}
+			r.assessOneDisk(out, "host "+h.Name+": ", h.Info.Disk, syncs)
+		}
+	}
+}
+
+func (r *Session) assessOneDisk(out *result.Result, where string, disk env.Disk, syncs env.Times) {
+	why, flag := disk.Forgets(syncs), "--data-dir"
+	if where != "" {
+		flag = "--host-dir"
+	}
+	switch {
+	case why != "" && r.config.AllowMemory:
+		Note(out, "%s%s", where, why)
+	case why != "":
+		out.Invalidate("%s%s; choose a %s on a disk, or --fsync never, or --allow-tmpfs to accept it", where, why, flag)
+	case disk.NoBarrier:
+		Note(out, "%s is mounted without barriers: fsync leaves data in the disk's cache, which is lost on power failure unless the disk protects it", where+disk.Mount)
+	}
+}
+
+// briefSyncs is how long to time fdatasync before a run. It is just long enough to detect a no-op fsync.
+const briefSyncs = 10 * time.Millisecond
+
+// MemoryDiskError reports that a run with fsync enabled has its data directory on an in-memory file system.
+type MemoryDiskError struct{ Disk env.Disk }
+
+func (e *MemoryDiskError) Error() string {
+	return fmt.Sprintf("%s is on %s, in memory: fsync means nothing there, so the results would not reflect a disk. "+
+		"Choose a --data-dir on a disk, or --fsync never, or --allow-tmpfs to run anyway", e.Disk.Path, e.Disk.Type)
+}
+
+func checkDisk(c *Config, disk env.Disk) error {
+	if disk.Memory() && c.Syncs && !c.AllowMemory {
+		return &MemoryDiskError{disk}
+	}
+	return nil
+}

@@ -1,0 +1,119 @@
+package runner
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	"github.com/paxbench/paxbench/bench/internal/fault"
+	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/result"
+)
+
+// result assembles the measurements and the audit's findings.
+func (r *Session) result() *result.Result {
+	c, w := r.config, &r.window
+	degraded, ok := r.subject.(Degraded)
+	out := result.New(r.loaded, load.Limits{Faults: len(c.Faults) > 0 || ok && degraded.Degraded()})
+	out.Name, out.Env, out.Limits, out.Cost, out.Hosts = c.Name, r.env, r.limits, w.cost, r.site.Report()
+	out.Cost.CPU = math.Round(out.Cost.CPU) // the record format requires whole nanoseconds
+	out.Env.StealNanos, out.Env.OthersNanos, out.Env.ThrottledNanos = int64(w.span.Stolen), int64(r.others()),
+		int64(w.span.Throttled)
+	c.Record(&out.Config)
+	if err := r.lost(); err != nil {
+		out.Partial = true
+		out.Invalidate("%v; the report covers the time until then", err)
+	}
+	r.faults(out)
+	r.assessCPU(out)
+	r.subject.Report(out)
+	r.assessDisk(out)
+	if r.unfinished != "" {
+		if out.Partial = true; out.Safety.Verdict == result.OK {
+			out.Safety.Verdict = result.Unchecked
+		}
+		Note(out, "the run was interrupted, and not all was checked: %s", r.unfinished)
+	}
+	r.assessFaults(out)
+	r.noteGenerators(out)
+	return out
+}
+
+// Note adds a remark that does not make the run invalid.
+func Note(out *result.Result, format string, args ...any) {
+	out.Validity.Notes = append(out.Validity.Notes, fmt.Sprintf(format, args...))
+}
+
+func (r *Session) faults(out *result.Result) {
+	if r.loaded.Timeline == nil || len(r.loaded.Timeline.Done) == 0 && r.lost() != nil {
+		return // the timeline was lost with the load's host, so no outage can be measured
+	}
+	since := func(t time.Time) int64 {
+		if t.IsZero() {
+			return result.Never
+		}
+		return int64(t.Sub(r.window.start))
+	}
+	for _, i := range r.window.injected {
+		f := result.Fault{
+			Kind: string(i.Kind), Target: i.Target, At: since(i.Struck), Healed: since(i.Healed),
+			CaughtUp: since(i.CaughtUp), Params: i.Params.String(), LeaderBefore: int(i.LeaderBefore),
+			LeaderAfter: int(i.LeaderAfter), Notes: i.Notes,
+		}
+		for _, node := range i.Nodes {
+			f.Nodes = append(f.Nodes, int(node))
+		}
+		out.Faults = append(out.Faults, f)
+	}
+	result.MeasureFaults(out.Faults, r.loaded)
+}
+
+func (r *Session) assessFaults(out *result.Result) {
+	all, injected := r.config.Faults, r.window.injected
+	if missed := len(all) - len(injected); missed > 0 && !out.Partial {
+		out.Invalidate("the load ended before %d of %d faults had been injected and repaired; run longer", missed,
+			len(all))
+	}
+	if fault.NeedVolumes(all) {
+		Note(out, "each node's data was on its own loop-mounted ext4, which adds latency")
+	}
+	for _, i := range injected {
+		names := make([]string, len(i.Nodes))
+		from := ""
+		for k, node := range i.Nodes {
+			names[k] = fmt.Sprintf("node %d", node)
+		}
+		if s, ok := r.subject.(CatchUp); ok {
+			from = ", " + s.CaughtUpFrom(&i)
+		}
+		if i.CaughtUp.IsZero() {
+			out.Invalidate("after %s %s did not catch up", i.Fault, strings.Join(names, ", "))
+		} else {
+			Note(out, "%s: %s had caught up %s after the repair%s", i.Fault, strings.Join(names, ", "),
+				i.CaughtUp.Sub(i.Healed).Round(time.Millisecond), from)
+		}
+	}
+}
+
+func (r *Session) noteGenerators(out *result.Result) {
+	c, all := r.config, r.loaded.Generators
+	seconds := max(r.loaded.Window.Seconds(), 1e-9)
+	if !c.Running && !c.InProcess && len(c.LoadHosts) == 0 && r.loaded.Window > 0 {
+		used := r.window.generator
+		for _, g := range all {
+			used += g.CPU
+		}
+		Note(out, "generator's CPU time: %.2f cores of %d", used.Seconds()/seconds, r.env.Cores)
+	}
+	for i, g := range all {
+		if len(all) > 1 || len(c.LoadHosts) > 0 {
+			Note(out, "generator %d of %d: %d clients, %d operations, %.2f cores, own lag p99 %s", i+1, len(all),
+				g.Clients, g.Ops, g.CPU.Seconds()/seconds, time.Duration(g.OwnLag).Round(time.Microsecond))
+		}
+	}
+	if len(c.LoadHosts) > 0 {
+		Note(out, "each load host timed its own operations; their timelines and the faults' times are aligned by a "+
+			"start message, to within %s", c.skew.Round(10*time.Microsecond))
+	}
+}

@@ -1,0 +1,126 @@
+package bench
+
+import (
+	"cmp"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/result"
+)
+
+// Recorded returns the configuration in the form that results store.
+func (c Config) Recorded() result.Config {
+	r := result.ConfigOf(&c.Load)
+	c.recorded(&r)
+	return r
+}
+
+// recorded fills in the fields of r that result.New does not set.
+func (c *Config) recorded(r *result.Config) {
+	r.Cluster, r.Nodes, r.Procs, r.Mode = c.Cluster, c.Nodes, c.nodeProcs(), cmp.Or(c.Engine.Mode, "multi")
+	if c.Generators > 1 {
+		r.Generators = c.Generators
+	}
+	if c.Load.Groups > 1 {
+		r.Groups = c.Load.Groups
+	}
+	for _, f := range c.Faults {
+		r.Faults = append(r.Faults, f.String())
+	}
+	for _, s := range c.SLOs {
+		r.SLOs = append(r.SLOs, s.Text)
+	}
+	c.forgetIneffective(r)
+	r.Extra = map[string]string{}
+	if c.Load.Conflict.On {
+		r.Extra["conflict"] = c.Load.Conflict.String()
+	}
+	if c.Load.OneNode {
+		r.Extra["one_node"] = "true"
+	}
+	if c.Load.SM == load.KV && cmp.Or(c.Fill, FillAuto) != FillAuto {
+		r.Extra["fill"] = c.Fill
+	}
+	for name, hosts := range map[string][]string{"hosts": c.Hosts, "load_hosts": c.LoadHosts} {
+		if len(hosts) > 0 {
+			r.Extra[name] = strings.Join(hosts, ",")
+		}
+	}
+	if c.Isolate {
+		r.Extra["isolate"] = "true"
+	}
+	if c.foreign() {
+		r.System, r.Mode, r.Procs, r.API = filepath.Base(c.System), "", 0, load.APICall.String()
+		var options []string
+		for _, name := range slices.Sorted(maps.Keys(c.SystemOptions)) {
+			options = append(options, name+"="+c.SystemOptions[name])
+		}
+		if options != nil {
+			r.Extra["system_option"] = strings.Join(options, ",")
+		}
+	}
+	if c.Cluster == Remote {
+		r.Extra["targets"] = strings.Join(c.Targets, ",")
+		if c.TLS != "" {
+			r.Extra["encrypt"] = "true"
+		}
+		return
+	}
+	if c.foreign() {
+		return
+	}
+	e := &c.Engine
+	r.Fsync, r.BatchBytes, r.BatchDelay, r.Window, r.Compress = e.Fsync, e.BatchBytes, int64(e.BatchDelay), e.Window,
+		e.Compress
+	r.SnapshotBytes, r.RetainBytes = e.SnapshotBytes, e.RetainBytes
+	r.Extra["segment_bytes"] = strconv.FormatInt(e.SegmentBytes, 10)
+	if c.Encrypt {
+		r.Extra["encrypt"] = "true"
+	}
+	if e.Store != "" {
+		r.Extra["store"] = e.Store
+	}
+	if c.NodeBinary != "" { // not under the flag's name, because a replay must not run a program that a record names
+		r.Extra["program"] = filepath.Base(c.NodeBinary)
+	}
+	if e.Quorums != "majority" {
+		r.Extra["quorum"] = e.Quorums
+	}
+	if len(e.AuxiliaryNodes()) > 0 {
+		r.Extra["auxiliary"] = e.Auxiliary
+	}
+	if e.Lease > 0 {
+		r.Extra["lease"] = e.Lease.String()
+	}
+	if r.Mode != "multi" || e.Learn != "one" {
+		r.Extra["backoff"], r.Extra["learn"], r.Extra["one_node"] = e.Backoff, e.Learn,
+			strconv.FormatBool(c.Load.OneNode)
+		if r.Mode == "multi" { // in mode multi only the leader proposes, so --backoff has no effect
+			r.Extra["backoff"] = cluster.DefaultSettings().Backoff
+		}
+	}
+}
+
+// forgetIneffective finds the load settings that have no effect on this run, and resets them to their defaults in r.
+// Otherwise a report would list them as if they had been applied.
+func (c *Config) forgetIneffective(r *result.Config) {
+	defaults := DefaultConfig()
+	usual := result.ConfigOf(&defaults.Load)
+	if c.Load.Rate == 0 {
+		r.Arrival = usual.Arrival
+	}
+	if c.Load.Reads == 0 {
+		r.ReadMode = usual.ReadMode
+	}
+	if c.Load.SM == load.Null {
+		r.Keys, r.Dist, r.HistoryKeys = usual.Keys, usual.Dist, usual.HistoryKeys
+	}
+	if c.Load.Values.Sizes.Max() <= 16 { // the first 16 bytes of a value are never compressible
+		r.ValueRatio = usual.ValueRatio
+	}
+}

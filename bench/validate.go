@@ -1,0 +1,101 @@
+package bench
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/internal/fault"
+	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Validate returns all errors in the settings. The errors name the corresponding command-line flags.
+func (c *Config) Validate() error {
+	var errs []error
+	bad := func(wrong bool, format string, args ...any) {
+		if wrong {
+			errs = append(errs, fmt.Errorf(format, args...))
+		}
+	}
+	bad(c.Nodes < 1 || c.Nodes > wire.NodesMax, "--nodes %d: there can be 1 to %d (1, 3, 5 and 7 are typical)", c.Nodes,
+		wire.NodesMax)
+	bad(c.Procs < 0 || c.Procs > cluster.ProcsMax, "--procs %d: there can be 1 to %d, or 0 for the runtime's choice",
+		c.Procs, cluster.ProcsMax)
+	bad(c.Load.Duration <= 0 && c.Load.Ops == 0, "--duration %s: give how long to measure, or --ops", c.Load.Duration)
+	bad(c.Generators < 0 || c.Generators > GeneratorsMax || c.Generators > max(c.Load.Clients, 1),
+		"--generators %d: there can be 1 to %d, and no more than --clients", c.Generators, GeneratorsMax)
+	bad(c.Generators > 1 && c.Load.Settle > 0,
+		"--settle: several generators cannot see each other's rate; use a longer --warmup")
+	bad(c.Fill != "" && !slices.Contains(Fills, c.Fill), "--fill %s: want one of %s", c.Fill, strings.Join(Fills, ", "))
+	if c.Cluster == Remote {
+		bad(len(c.Targets) == 0, "--targets: give the cluster's addresses, host:port,...")
+		bad(c.ClusterID == 0 && !c.foreign(), "--cluster-id: give the id that the cluster's nodes were started with")
+		bad(len(c.Faults) > 0, "--fault: faults can only be injected into a cluster that paxbench started; use paxbench run")
+	} else {
+		bad(c.Cluster == InProc && c.Procs > 0,
+			"--procs with --cluster inproc: the nodes share this process with the load; use --cluster process, or set GOMAXPROCS")
+		bad(c.Cluster == InProc && len(c.Faults) > 0,
+			"--fault with --cluster inproc: a node that shares this process cannot be killed or paused; use --cluster process")
+		if err := cluster.CheckFaults(c.Faults, c.Nodes, c.Load.Duration); err != nil {
+			errs = append(errs, fmt.Errorf("--fault: %w", err))
+		}
+		bad(c.Encrypt && cluster.NeedNetwork(c.Faults) && !c.filters(),
+			"--encrypt: network faults are injected by a proxy, which must be able to read the traffic")
+		bad(cluster.Bursts(c.Faults) != nil &&
+			c.Load.Rate == 0, "--fault overload: a closed loop has no rate to raise; give --rate")
+		if err := c.Engine.Check(c.Nodes); err != nil && c.Nodes > 0 && c.Nodes <= wire.NodesMax {
+			errs = append(errs, fmt.Errorf("--quorum: %w", err))
+		}
+		if err := c.Engine.CheckAuxiliary(c.Nodes); err != nil && c.Nodes > 0 && c.Nodes <= wire.NodesMax {
+			errs = append(errs, fmt.Errorf("--auxiliary: %w", err))
+		}
+		bad(c.byLease() && len(c.Engine.AuxiliaryNodes()) > 0,
+			"--read-mode lease with --auxiliary: not supported together; use quorum, log or stale")
+		bad(c.byLease() && c.Engine.Mode != "multi" && c.Engine.Mode != "",
+			"--read-mode lease with --mode %s: this mode has no leader to hold a lease; use quorum, log or stale",
+			c.Engine.Mode)
+		errs = append(errs, c.Engine.CheckStore())
+		bad(c.NodeBinary != "" && (c.Cluster != Process || c.Load.SM != load.Null || c.ProfileDir != ""),
+			"--node-binary cannot be used with --cluster inproc, --sm kv or --profile")
+		bad((c.Engine.StateMachine == "null") != (c.Load.SM == load.Null), "--sm: the load and the nodes disagree")
+	}
+	c.validateSite(bad)
+	l := c.Load
+	l.Groups = c.groups()
+	errs = append(errs, l.Validate())
+	return errors.Join(errs...)
+}
+
+// validateSite checks the settings that other hosts and other systems restrict.
+func (c *Config) validateSite(bad func(wrong bool, format string, args ...any)) {
+	elsewhere, generators := len(c.Hosts)+len(c.LoadHosts) > 0, max(c.Generators, len(c.LoadHosts))
+	bad(len(c.Hosts) > 0 && c.Cluster != Process, "--hosts needs a cluster of processes that paxbench run starts")
+	bad(len(c.Hosts) > c.Nodes && c.Cluster == Process, "--hosts names %d hosts for %d nodes; raise --nodes, or name fewer",
+		len(c.Hosts), c.Nodes)
+	bad(len(c.LoadHosts) > 0 && len(c.Hosts) == 0 && c.Cluster != Remote,
+		"--load-hosts: other hosts cannot reach nodes on this machine's loopback interface; add --hosts")
+	bad(len(c.LoadHosts) > max(c.Load.Clients, 1), "--load-hosts: each of the %d hosts needs a client; raise --clients",
+		len(c.LoadHosts))
+	bad(len(c.LoadHosts) > 0 && generators > 1 && c.History != "",
+		"--history: the clocks of several generators on other hosts cannot be merged into one history; use one")
+	bad(c.Load.Settle > 0 && (len(c.LoadHosts) > 0 || c.filters() && !elsewhere || c.foreign()),
+		"--settle needs the load in this process, which other systems, --load-hosts and --isolate rule out; use a longer --warmup")
+	bad(c.ProfileDir != "" && (elsewhere || c.filters() || c.foreign()),
+		"--profile works only for this engine on this machine, without --isolate")
+	bad(c.filters() && fault.NeedProxies(c.Faults),
+		"--fault: with --system, --hosts or --isolate, a packet filter cuts links in both directions; "+
+			"use partition or clients, without how= or dir=")
+	bad(!c.foreign() && len(c.SystemOptions) > 0,
+		"--system-option is for other systems; set this engine's options with their own flags, such as --fsync")
+	if !c.foreign() {
+		return
+	}
+	bad(cluster.NeedDisk(c.Faults), "--fault: only this engine can simulate slow, failing and full disks; "+
+		"use stall-disk or power-loss with --system %s", c.System)
+	bad(c.Cluster == InProc || c.NodeBinary != "" || c.Encrypt || c.TLS != "" || c.groups() > 1 || c.Load.SM != load.KV ||
+		c.Load.Conflict.On, "--system %s cannot be used with --cluster inproc, --node-binary, --encrypt, --tls, --groups, "+
+		"--conflict or --sm null", c.System)
+}
