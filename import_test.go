@@ -101,12 +101,11 @@ var layers = map[string]layer{
 	"internal/testlog":     {closed: true},
 	"internal/testcluster": {imports: []string{"engine/transport", "wire"}, closed: true}, // for tests alone
 
-	"bench": {imports: []string{
-		"engine", "engine/paxos", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv", "engine/client",
-		"engine/history", "engine/kv/diskkv",
-		"batching", "wire", "internal/bounded", "internal/plaintext", "internal/admin", "internal/nodeconfig",
-		"internal/buildinfo", "internal/faultdisk", "internal/outfile", "internal/tabular", "internal/units",
-		"bench/internal/host", "bench/internal/fault", "bench/internal/runner"}},
+	"bench": {imports: benchImports},
+	// These hold the engine's side of the benchmark. They are layers so that the three below cannot import them.
+	"bench/cluster":         {imports: benchImports},
+	"bench/internal/launch": {imports: benchImports},
+	"bench/internal/own":    {imports: benchImports},
 	// These three serve every system, so they must not import the engine.
 	"bench/internal/host":   {imports: []string{"bench"}},
 	"bench/internal/fault":  {imports: []string{"bench", "bench/internal/host", "wire"}},
@@ -118,7 +117,7 @@ var layers = map[string]layer{
 		"engine/snapshot", "engine/transport", "engine/wal", "internal/admin", "internal/buildinfo",
 		"internal/faultdisk", "wire"}, closed: true},
 	"cmd": {imports: []string{
-		"bench", "engine", "engine/prom", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv",
+		"bench", "bench/cluster", "engine", "engine/prom", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv",
 		"engine/client", "engine/history", "engine/kv/diskkv", "engine/kv/kvclient", "internal/kvhttp",
 		"engine/sim", "batching", "wire", "internal/bounded", "internal/health", "internal/newdir",
 		"internal/plaintext", "internal/backupfile", "internal/admin", "internal/nodeconfig", "internal/buildinfo",
@@ -126,7 +125,16 @@ var layers = map[string]layer{
 
 	"deploy":        {},                                                                       // manifests.go has modules of its own
 	"examples":      {imports: []string{"engine", "engine/enginetest", "wire"}, closed: true}, // users copy these, so they must be self-contained
-	"examples/bank": {imports: []string{"bench", "engine", "wire"}, closed: true},
+	"examples/bank": {imports: []string{"bench", "bench/cluster", "engine", "wire"}, closed: true},
+}
+
+var benchImports = []string{
+	"engine", "engine/paxos", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv", "engine/client",
+	"engine/history", "engine/kv/diskkv",
+	"batching", "wire", "internal/bounded", "internal/plaintext", "internal/admin", "internal/nodeconfig",
+	"internal/buildinfo", "internal/faultdisk", "internal/outfile", "internal/tabular", "internal/units",
+	"bench", "bench/cluster", "bench/internal/launch", "bench/internal/own", "bench/internal/host",
+	"bench/internal/fault", "bench/internal/runner",
 }
 
 // layer lists what the packages in a directory may import.
@@ -242,6 +250,11 @@ func TestImportRulesCanFail(t *testing.T) {
 			unit{"bench/load", false, []string{m + "/bench/env", m + "/engine/kv", m + "/engine/sim"}}, 1},
 		{"the history's judge knows the simulator",
 			unit{"engine/history/judge", false, []string{m + "/engine/history", m + "/engine/sim"}}, 1},
+		{"the runner knows the engine", unit{"bench/internal/runner", false,
+			[]string{m + "/bench/load", m + "/engine", m + "/bench/internal/own", m + "/internal/admin"}}, 3},
+		{"the faults know the engine", unit{"bench/internal/fault", false,
+			[]string{m + "/bench/internal/host", m + "/engine/client", m + "/bench/internal/launch"}}, 2},
+		{"the hosts know the engine", unit{"bench/internal/host", false, []string{m + "/engine/wal", m + "/wire"}}, 2},
 		{"the bench imports the command", unit{"bench", false, []string{m + "/cmd/paxbench"}}, 1},
 		{"the command", unit{"cmd/paxbench", false,
 			[]string{m + "/bench/load", m + "/engine/sim", "example.org/cli"}}, 0},
@@ -310,7 +323,7 @@ func mayImport(u unit, from, to string) bool {
 		return true
 	}
 	inEngine := func(name string) bool { return name == "engine" || strings.HasPrefix(name, "engine/") }
-	return u.test && to == "internal/testlong" || u.test && (inEngine(from) || from == "bench" || from == "cmd") &&
+	return u.test && to == "internal/testlong" || u.test && (inEngine(from) || slices.Contains(layers[from].imports, "bench/cluster")) &&
 		(inEngine(to) || to == "wire" || strings.HasPrefix(to, "internal/test"))
 }
 

@@ -112,3 +112,26 @@ func TestSlicesHaveALease(t *testing.T) {
 	}
 	t.Error("no read was answered by lease")
 }
+
+// TestSlicesFromGenerators checks that generator processes serve several loads, and that the audit covers all of them.
+func TestSlicesFromGenerators(t *testing.T) {
+	t.Parallel()
+	c := quick(t)
+	c.Cluster, c.Generators, c.Load.Rate, c.Fill = InProc, 2, 0, FillNever
+	b, err := OpenBed(t.Context(), c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer b.Close(nil, nil)
+	var ops uint64
+	for _, inflight := range []int{1, 8} {
+		s, err := b.SliceOf(t.Context(), inflight, 100*time.Millisecond)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ops += s.Ops
+	}
+	if s, err := b.Audit(t.Context()); err != nil || s.Verdict != result.OK || s.Acked == 0 || s.Acked < ops {
+		t.Errorf("%d operations measured; safety %+v, error %v", ops, s, err)
+	}
+}

@@ -15,7 +15,7 @@ type (
 	// Fault is one entry in a fault timeline, such as partition:leader@10s+5s.
 	Fault = fault.Fault
 	// FaultKind names a kind of fault.
-	FaultKind = fault.Kind
+	FaultKind = fault.FaultKind
 	// Params are a fault's parameters.
 	Params = fault.Params
 	// Injected records a fault that was injected.

@@ -182,3 +182,23 @@ func TestGeneratorsAreJudged(t *testing.T) {
 		}
 	}
 }
+
+// TestKeyShares checks that generators with different shares never use the same key, and that together they use every
+// key. A shared key would be timed by two clocks.
+func TestKeyShares(t *testing.T) {
+	const keys, shares = 11, 3
+	used := map[uint32]bool{}
+	for share := range shares {
+		c := Config{Keys: keys, Part: Part{KeyShare: share, KeyShares: shares}, Values: Values{Sizes: FixedSize(16)}}
+		g := newCommands(&c, share)
+		for range 500 {
+			if g.next(); g.key >= keys || int(g.key)%shares != share {
+				t.Fatalf("share %d of %d used key %d", share, shares, g.key)
+			}
+			used[g.key] = true
+		}
+	}
+	if len(used) != keys {
+		t.Errorf("%d of %d keys were used", len(used), keys)
+	}
+}

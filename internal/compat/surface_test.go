@@ -170,7 +170,7 @@ func (s *surface) addSource(t *testing.T, dir string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if name == "engine" {
+		if slices.Contains(aliasing, name) {
 			s.addMembers(checked)
 		}
 		for i, f := range files {
@@ -178,6 +178,9 @@ func (s *surface) addSource(t *testing.T, dir string) {
 		}
 	}
 }
+
+// aliasing lists the packages that have aliases of internal types.
+var aliasing = []string{"engine", "bench", "bench/cluster", "bench/disk", "bench/table"}
 
 // addMembers adds the signature of every exported name, field and method of pkg, without package names. apidiff reports
 // each use of a type that has become an alias, and does not look inside the alias, so accepting those reports would

@@ -13,7 +13,7 @@ import (
 
 // Fault is one entry in a fault timeline. It says what is injected, into which nodes, when, and for how long.
 type Fault struct {
-	Kind Kind
+	Kind FaultKind
 	// Target selects the nodes: a role such as TargetLeader, or a list such as "node1/node3". It is empty for kinds
 	// that take no target.
 	Target string
@@ -61,7 +61,7 @@ func ParseFault(spec string) (Fault, error) {
 func parseFault(spec string) (f Fault, err error) {
 	what, when, timed := strings.Cut(spec, "@")
 	parts := strings.Split(what, ":")
-	k := kindOf(Kind(parts[0]))
+	k := kindOf(FaultKind(parts[0]))
 	if k == nil {
 		return f, fmt.Errorf("unknown kind %q; there are %s", parts[0], strings.Join(kindNames(), ", "))
 	}

@@ -11,27 +11,27 @@ import (
 	"github.com/paxbench/paxbench/bench/proxy"
 )
 
-// Kind names a kind of fault.
-type Kind string
+// FaultKind names a kind of fault.
+type FaultKind string
 
 // The kinds of faults. WriteFaultHelp describes each of them.
 const (
-	Kill       Kind = "kill"
-	Power      Kind = "power"
-	Pause      Kind = "pause"
-	Restart    Kind = "restart"
-	Rolling    Kind = "rolling"
-	Partition  Kind = "partition"
-	Asym       Kind = "asym"
-	Clients    Kind = "clients"
-	SlowLink   Kind = "slow-link"
-	SlowFsync  Kind = "slow-fsync"
-	StallFsync Kind = "stall-fsync"
-	FailFsync  Kind = "fail-fsync"
-	DiskFull   Kind = "disk-full"
-	Overload   Kind = "overload"
-	PowerLoss  Kind = "power-loss"
-	StallDisk  Kind = "stall-disk"
+	Kill       FaultKind = "kill"
+	Power      FaultKind = "power"
+	Pause      FaultKind = "pause"
+	Restart    FaultKind = "restart"
+	Rolling    FaultKind = "rolling"
+	Partition  FaultKind = "partition"
+	Asym       FaultKind = "asym"
+	Clients    FaultKind = "clients"
+	SlowLink   FaultKind = "slow-link"
+	SlowFsync  FaultKind = "slow-fsync"
+	StallFsync FaultKind = "stall-fsync"
+	FailFsync  FaultKind = "fail-fsync"
+	DiskFull   FaultKind = "disk-full"
+	Overload   FaultKind = "overload"
+	PowerLoss  FaultKind = "power-loss"
+	StallDisk  FaultKind = "stall-disk"
 )
 
 // need is the cluster feature that a kind of fault requires.
@@ -46,7 +46,7 @@ const (
 
 // kind defines the syntax and the implementation of a kind of fault.
 type kind struct {
-	name        Kind
+	name        FaultKind
 	help        string
 	target      string // the default target, or "" if the kind takes none
 	needsOthers bool   // the target must leave at least one node unaffected
@@ -140,7 +140,7 @@ func checkSlowLink(p *Params) error {
 }
 
 // kindOf returns the kind with the given name, or nil if there is none.
-func kindOf(name Kind) *kind {
+func kindOf(name FaultKind) *kind {
 	i := slices.IndexFunc(kinds, func(k kind) bool { return k.name == name })
 	if i < 0 {
 		return nil

@@ -88,6 +88,9 @@ func (g *generator) open(p Program, l load.Config) error {
 	}
 	l.Part = g.part
 	_, err = g.call(order{Do: doOpen, Spec: text, Load: &l}, nil)
+	if errors.Is(err, errGone) {
+		return fmt.Errorf("it ended before it was ready (%w)", err)
+	}
 	return err
 }
 
@@ -98,7 +101,7 @@ func (g *generator) send(o order) error {
 }
 
 // errGone means that a generator process exited, or that its host was lost.
-var errGone = errors.New("it exited before it was done")
+var errGone = errors.New("the process is gone")
 
 func (g *generator) call(o order, pulse func(*load.Pulse) error) (message, error) {
 	if err := g.send(o); err != nil {
