@@ -10,7 +10,7 @@ type Host struct {
 	// These probes ran before the load. They are zero if they were skipped.
 	FsyncP50 int64 `json:"fsync_p50_ns,omitempty"`
 	FsyncP99 int64 `json:"fsync_p99_ns,omitempty"`
-	RTTP50   int64 `json:"rtt_p50_ns,omitempty"` // TCP round trip to the next host in the list
+	RTTP50   int64 `json:"rtt_p50_ns,omitempty"` // TCP round trip to the next host that has nodes
 
 	// The CPU use during the measurement window, in cores.
 	RunCores  float64 `json:"run_cores"`  // the run's own processes

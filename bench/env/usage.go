@@ -31,6 +31,8 @@ type Usage struct {
 type Span struct {
 	Length    time.Duration
 	Cores     int           // the number of cores this process may run on
+	Busy      time.Duration // CPU time of all processes
+	Own       time.Duration // CPU time of this process and its descendants
 	Others    time.Duration // CPU time of processes other than this one and its descendants
 	Idle      time.Duration
 	Stolen    time.Duration // CPU time that the hypervisor gave to other virtual machines
@@ -53,10 +55,11 @@ func ReadUsage() Usage {
 func (u Usage) Since(from Usage) Span {
 	s := Span{
 		Length: u.at.Sub(from.at), Cores: u.cores, Idle: u.idle - from.idle, Stolen: u.stolen - from.stolen,
-		Throttled: u.throttled - from.throttled,
+		Throttled: u.throttled - from.throttled, Busy: u.busy - from.busy,
 	}
 	if u.found && from.found {
-		s.Others = max((u.busy-from.busy)-(u.own-from.own)-(u.kernel-from.kernel), 0)
+		s.Own = u.own - from.own
+		s.Others = max(s.Busy-s.Own-(u.kernel-from.kernel), 0)
 	}
 	return s
 }

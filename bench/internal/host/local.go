@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,12 +19,15 @@ import (
 // Local is this machine, used without an agent. Its ports are on the loopback interface.
 type Local struct {
 	dir   string
+	ip    netip.Addr // where ports are reserved
 	mu    sync.Mutex
 	ports []*Port
 }
 
 // NewLocal returns this machine as a host whose files go to dir. Close releases its ports.
-func NewLocal(dir string) *Local { return &Local{dir: dir} }
+func NewLocal(dir string) *Local { return &Local{dir: dir, ip: loopback} }
+
+var loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 
 func (*Local) Name() string  { return "this machine" }
 func (*Local) Direct() bool  { return true }
@@ -56,7 +60,7 @@ func (*Local) Open(_ context.Context, path string, tail int64) (io.ReadCloser, e
 }
 
 func (l *Local) ReservePort(context.Context) (string, error) {
-	port, err := ReservePort()
+	port, err := reservePort(l.ip)
 	if err != nil {
 		return "", err
 	}
@@ -75,8 +79,13 @@ func (l *Local) Close() {
 	}
 }
 
-func (*Local) Start(_ context.Context, c Command) (Process, error) {
+func (*Local) Start(_ context.Context, c Command) (Process, error) { return startLocal(c, spaces{}) }
+
+func startLocal(c Command, in spaces) (Process, error) {
 	cmd := exec.Command(cmp.Or(c.Path, SelfBinary))
+	if err := in.apply(cmd); err != nil {
+		return nil, err
+	}
 	cmd.Args, cmd.Env, cmd.Stderr = c.Args, append(ChildEnv(os.Environ()), c.Env...), os.Stderr
 	if c.Log != "" {
 		log, err := os.OpenFile(c.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
@@ -90,12 +99,16 @@ func (*Local) Start(_ context.Context, c Command) (Process, error) {
 	if err != nil {
 		return nil, err
 	}
+	return watch(piped), nil
+}
+
+func watch(piped *Piped) Process {
 	p := &localProcess{piped: piped, exited: make(chan struct{})}
 	go func() {
 		<-piped.Ended // the error adds nothing to ProcessState
 		close(p.exited)
 	}()
-	return p, nil
+	return p
 }
 
 func startPiped(cmd *exec.Cmd, logOutput bool) (*Piped, error) {

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Port reserves a loopback TCP port for one node until the cluster is closed, across any number of kills and restarts.
+// Port reserves a TCP port for one node until the cluster is closed, across any number of kills and restarts.
 //
 // The parent holds a socket that is bound with SO_REUSEADDR but does not listen. While that socket exists, the kernel
 // refuses connections to the port and never hands it out as an ephemeral port. The child can still bind and listen,
@@ -22,37 +22,42 @@ type Port struct {
 	fd   int
 }
 
-// ReservePort reserves an unused port.
-func ReservePort() (*Port, error) {
-	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+// ReservePort reserves an unused port on the loopback interface.
+func ReservePort() (*Port, error) { return reservePort(loopback) }
+
+func reservePort(ip netip.Addr) (*Port, error) {
+	family, addr := unix.AF_INET6, unix.Sockaddr(&unix.SockaddrInet6{Addr: ip.As16()})
+	if ip.Is4() {
+		family, addr = unix.AF_INET, &unix.SockaddrInet4{Addr: ip.As4()}
+	}
+	fd, err := unix.Socket(family, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, fmt.Errorf("cluster: reserve a port: socket: %w", err)
 	}
-	r := &Port{fd: fd}
-	if err := r.bind(); err != nil {
+	port, err := bind(fd, addr)
+	if err != nil {
 		unix.Close(fd)
-		return nil, fmt.Errorf("cluster: reserve a port on 127.0.0.1: %w", err)
+		return nil, fmt.Errorf("cluster: reserve a port on %s: %w", ip, err)
 	}
-	return r, nil
+	return &Port{netip.AddrPortFrom(ip, uint16(port)).String(), fd}, nil
 }
 
-func (r *Port) bind() error {
-	if err := unix.SetsockoptInt(r.fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1); err != nil {
-		return err
+// bind binds a socket and returns the port that the kernel chose.
+func bind(fd int, addr unix.Sockaddr) (int, error) {
+	if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1); err != nil {
+		return 0, err
 	}
-	if err := unix.Bind(r.fd, &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}); err != nil {
-		return err
+	if err := unix.Bind(fd, addr); err != nil {
+		return 0, err
 	}
-	name, err := unix.Getsockname(r.fd)
-	if err != nil {
-		return err
+	switch name, err := unix.Getsockname(fd); name := name.(type) {
+	case *unix.SockaddrInet4:
+		return name.Port, nil
+	case *unix.SockaddrInet6:
+		return name.Port, nil
+	default:
+		return 0, fmt.Errorf("getsockname: %w", err)
 	}
-	in4, ok := name.(*unix.SockaddrInet4)
-	if !ok {
-		return fmt.Errorf("getsockname gave %T", name)
-	}
-	r.Addr = netip.AddrPortFrom(netip.AddrFrom4(in4.Addr), uint16(in4.Port)).String()
-	return nil
 }
 
 // Release releases the port. It is safe to call more than once.

@@ -2,7 +2,10 @@
 
 package host
 
-import "errors"
+import (
+	"errors"
+	"net/netip"
+)
 
 // Port reserves a port for a node that is down. It is not implemented here, because only Linux lets a process hold a
 // port while refusing connections to it.
@@ -13,6 +16,8 @@ var ErrNeedsLinux = errors.New("cluster: only on Linux can paxbench start a clus
 
 // ReservePort returns ErrNeedsLinux.
 func ReservePort() (*Port, error) { return nil, ErrNeedsLinux }
+
+func reservePort(netip.Addr) (*Port, error) { return ReservePort() }
 
 // Release does nothing.
 func (*Port) Release() {}

@@ -1,11 +1,16 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
+	"sync"
 
 	"github.com/paxbench/paxbench/bench/env"
 )
@@ -15,7 +20,7 @@ type Plan struct {
 	Nodes int    // 0 if the cluster is already running
 	Dir   string // the directory for the cluster's files on this machine; Open creates it if it has nodes
 	// Hosts are the ssh destinations of the nodes, which are assigned round-robin. If it is empty, the nodes run on
-	// this machine.
+	// this machine. DESTINATION=IP sets the address that other hosts dial; the default is the one that ssh reached.
 	Hosts []string
 	// LoadHosts are the ssh destinations that generate load. If it is empty, this machine does.
 	LoadHosts []string
@@ -44,51 +49,254 @@ type Site struct {
 	Nodes []Place // Nodes[i] is for node i+1
 	Load  []Host  // never empty; Load[0] also carries status queries and audits
 
+	plan  Plan
 	local *Local
+	hosts []*remote // those with nodes come first; empty if everything runs directly on this machine
+	guard *guard    // removes the files in Plan.Dir if this process is killed; may be nil
+
+	lost     chan struct{}
+	loseOnce sync.Once
+	err      error // valid once lost is closed
+
+	closeOnce sync.Once
+	opened    bool // Open succeeded
 }
 
 // Open prepares the hosts. It checks privileges, programs, architectures, ports and disk space before it returns, and
 // leaves nothing behind if it fails.
 func Open(ctx context.Context, p Plan) (*Site, error) {
-	if len(p.Hosts)+len(p.LoadHosts) > 0 || p.Filter || p.Volumes {
-		return nil, errors.ErrUnsupported
+	p.Binary = cmp.Or(p.Binary, SelfBinary)
+	if p.Log == nil {
+		p.Log = func(string, ...any) {}
 	}
-	local := NewLocal(p.Dir)
-	s := &Site{Load: []Host{local}, local: local}
+	s := &Site{plan: p, local: NewLocal(p.Dir), lost: make(chan struct{})}
+	if len(p.Hosts)+len(p.LoadHosts) > 0 || p.Filter || p.Volumes {
+		if err := s.openAgents(ctx); err != nil {
+			return nil, errors.Join(err, s.Close(false))
+		}
+		s.opened = true
+		return s, nil
+	}
+	s.Load = []Host{s.local}
 	for i := range p.Nodes {
-		dir := filepath.Join(p.Dir, fmt.Sprintf("node%d", i+1))
+		dir := nodeDir(p.Dir, i+1)
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return nil, fmt.Errorf("cluster: data directory of node %d: %w", i+1, err)
 		}
-		s.Nodes = append(s.Nodes, Place{Host: local, Dir: dir, Log: dir + ".log"})
+		s.Nodes = append(s.Nodes, Place{Host: s.local, Dir: dir, Log: dir + ".log"})
 	}
 	return s, nil
 }
 
-// Cut drops all packets between the given nodes, numbered from 1, and the other nodes (peers) or the load (clients).
-// It affects only the run's own ports, and needs Plan.Filter.
-func (s *Site) Cut(ctx context.Context, nodes []int, peers, clients bool) error {
-	return errors.ErrUnsupported
+func (p Plan) check() error {
+	switch {
+	case p.Nodes == 0 && (len(p.Hosts) > 0 || p.Filter || p.Volumes):
+		return errors.New("hosts for nodes, and network and disk faults, need a cluster that the run starts")
+	case p.Nodes > 0 && len(p.Hosts) == 0 && len(p.LoadHosts) > 0:
+		return errors.New("load hosts cannot reach nodes on this machine's loopback interface; add --hosts")
+	case len(p.Hosts) > p.Nodes:
+		return fmt.Errorf("%d hosts are listed for %d nodes; list fewer hosts, or start more nodes", len(p.Hosts), p.Nodes)
+	case p.Volumes && len(p.Hosts) == 0 && os.Geteuid() != 0:
+		return errors.New("disk faults mount a file system for each node, which needs root; run with sudo")
+	}
+	return nil
 }
 
-// Heal undoes Cut.
-func (s *Site) Heal(ctx context.Context) error { return errors.ErrUnsupported }
+func (s *Site) openAgents(ctx context.Context) error {
+	p := s.plan
+	if err := p.check(); err != nil {
+		return err
+	}
+	if err := s.claimDir(); err != nil {
+		return err
+	}
+	open := s.openVolumes
+	if len(p.Hosts)+len(p.LoadHosts) > 0 {
+		open = s.openSSH
+	} else if p.Filter {
+		open = s.openNamespaces
+	}
+	if err := open(ctx); err != nil {
+		return err
+	}
+	if err := each(s.hosts, func(_ int, r *remote) error { return s.setUp(ctx, r) }); err != nil {
+		return err
+	}
+	s.Nodes = make([]Place, p.Nodes)
+	for _, r := range s.hosts {
+		for i, node := range r.nodes {
+			dir := nodeDir(r.dir, node)
+			s.Nodes[node-1] = Place{Host: r, Dir: dir, Log: dir + ".log"}
+			if p.Volumes {
+				s.Nodes[node-1].Dir, s.Nodes[node-1].Volume = filepath.Join(dir, volumeData), remoteVolume{r, i}
+			}
+		}
+		if r.self != nil {
+			s.Load = append(s.Load, s.local)
+		} else if r.load && len(p.LoadHosts) == 0 {
+			s.Load = append(s.Load, r)
+		}
+	}
+	for _, entry := range p.LoadHosts { // in the user's order
+		if r, _ := s.destination(entry); !slices.Contains(s.Load, Host(r)) {
+			s.Load = append(s.Load, r)
+		}
+	}
+	probe := rttProbe
+	if p.NoProbe {
+		probe = 0
+	}
+	err := s.checkNetwork(ctx, probe)
+	if err == nil && p.Filter {
+		err = s.checkApart()
+	}
+	if err == nil && !p.NoProbe {
+		err = s.probeDisks(ctx)
+	}
+	return err
+}
 
-// Lost returns a channel that is closed when the first host is lost. Err then names the host and the cause.
-func (s *Site) Lost() <-chan struct{} { return nil }
+// claimDir creates Plan.Dir. If the directory holds nothing yet, a guard removes it should this process be killed.
+func (s *Site) claimDir() error {
+	if s.plan.Nodes == 0 {
+		return nil
+	}
+	if err := os.MkdirAll(s.plan.Dir, 0o700); err != nil {
+		return err
+	}
+	entries, err := os.ReadDir(s.plan.Dir)
+	if err == nil && len(entries) == 0 && !s.plan.KeepData {
+		dir := quote(s.plan.Dir)
+		s.guard, err = startGuard(removeScript(dir+"/node[1-9]*") + "; rmdir -- " + dir)
+	}
+	return err
+}
+
+func (s *Site) setUp(ctx context.Context, r *remote) error {
+	if r.self != nil {
+		r.report.Info = env.Collect(s.plan.Dir)
+		return nil
+	}
+	q := setup{Dir: r.dir, IP: r.ip, Nodes: r.nodes, Filter: s.plan.Filter && len(r.nodes) > 0}
+	if s.plan.Volumes && len(r.nodes) > 0 {
+		if q.Volumes = len(r.nodes); r.machine == "" {
+			q.Volumes = s.plan.Nodes
+		}
+	}
+	info, err := opSetup.call(ctx, r, q)
+	if err != nil {
+		return err
+	}
+	if r.machine != "" {
+		info.Disk.Path = cmp.Or(s.plan.HostDir, defaultHostDir)
+		if len(r.nodes) > 0 && s.plan.HostDir == "" && info.Disk.Memory() {
+			return fmt.Errorf("%s: %s is in memory (%s), where fsync does nothing; choose a directory on a disk with "+
+				"--host-dir", r.title(), defaultHostDir, info.Disk.Type)
+		}
+	}
+	r.note(func(h *env.Host) { h.Info = info })
+	return nil
+}
+
+// add adds a host that has no agent yet.
+func (s *Site) add(name string) *remote {
+	r := &remote{
+		name: name, seen: map[*remote]netip.Addr{}, installed: map[string]string{}, forwards: map[string]net.Listener{},
+	}
+	s.hosts = append(s.hosts, r)
+	return r
+}
+
+// addSelf adds this process as the host that generates the load.
+func (s *Site) addSelf() *remote {
+	r := s.add(s.local.Name())
+	r.load, r.self = true, &agent{local: s.local}
+	return r
+}
+
+func (s *Site) nodeHosts() []*remote {
+	return slices.DeleteFunc(slices.Clone(s.hosts), func(r *remote) bool { return len(r.nodes) == 0 })
+}
+
+// each calls fn for all hosts at once, and returns the error of the first in the list that failed.
+func each(hosts []*remote, fn func(int, *remote) error) error {
+	errs := make([]error, len(hosts))
+	var wg sync.WaitGroup
+	for i, r := range hosts {
+		wg.Go(func() { errs[i] = fn(i, r) })
+	}
+	wg.Wait()
+	return cmp.Or(errs...)
+}
+
+func (s *Site) lose(err error) {
+	s.loseOnce.Do(func() {
+		s.err = err
+		close(s.lost)
+	})
+}
+
+// Lost returns a channel that is closed when the first host is lost. Err then names the host and the cause. The channel
+// is closed before the host's processes count as exited, and before calls to the host fail.
+func (s *Site) Lost() <-chan struct{} { return s.lost }
 
 // Err returns nil unless a host was lost.
-func (s *Site) Err() error { return nil }
-
-// Measure starts to measure the hosts' CPU use, and returns the function that ends the measurement.
-func (s *Site) Measure(ctx context.Context) (end func()) { return func() {} }
-
-// Report describes the hosts. It returns nil if everything ran directly on this machine.
-func (s *Site) Report() []env.Host { return nil }
+func (s *Site) Err() error {
+	select {
+	case <-s.lost:
+		return s.err
+	default:
+		return nil
+	}
+}
 
 // Close ends all processes, undoes all faults, and removes the files on other hosts. If keep is true, it first copies
-// the nodes' logs to Plan.Dir.
-func (s *Site) Close(keep bool) error {
-	s.local.Close()
-	return nil
+// the nodes' logs to Plan.Dir. A lost host is not an error here. Later calls do nothing.
+func (s *Site) Close(keep bool) (err error) {
+	s.closeOnce.Do(func() {
+		// A host's agent may be a child of its parent's, so the hosts with a parent go first.
+		for _, children := range []bool{true, false} {
+			err = errors.Join(err, each(s.hosts, func(_ int, r *remote) error {
+				if (r.parent != nil) != children {
+					return nil
+				}
+				return errors.Join(s.finish(r, keep), r.disconnect())
+			}))
+		}
+		s.local.Close()
+		if s.guard != nil && s.opened {
+			s.guard.dismiss()
+		} else if s.guard != nil {
+			s.guard.fire()
+		}
+	})
+	return err
+}
+
+// finish ends the run on one host, and saves the files that should outlive it.
+func (s *Site) finish(r *remote, keepLogs bool) error {
+	if !s.opened || r.session == nil {
+		return nil
+	}
+	ctx, keepData := context.Background(), s.plan.KeepData && len(r.nodes) > 0
+	if !keepData { // copying data out of a volume may take any time
+		var cancel func()
+		ctx, cancel = context.WithTimeoutCause(ctx, closeLimit, fmt.Errorf("%s cannot end its processes", r.title()))
+		defer cancel()
+	}
+	err := opFinish.do(ctx, r, keepData)
+	if r.machine != "" && keepLogs {
+		for _, node := range r.nodes {
+			err = errors.Join(err, r.fetch(ctx, s.Nodes[node-1].Log, nodeDir(s.plan.Dir, node)+".log"))
+		}
+	}
+	if r.machine != "" && keepData {
+		if err = errors.Join(err, r.WriteFile(ctx, filepath.Join(r.dir, keepFile), nil)); err == nil {
+			s.plan.Log("the data on %s is kept in %s", r.name, r.dir)
+		}
+	}
+	if r.session.IsClosed() {
+		return nil
+	}
+	return err
 }

@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 )
 
 // StartProcess starts a child process that dies when this process does. ended receives the result of cmd.Wait.
@@ -30,6 +31,15 @@ func StartProcess(cmd *exec.Cmd) (ended <-chan error, err error) {
 		return nil, fmt.Errorf("start %s: %w", cmd.Path, err)
 	}
 	return over, nil
+}
+
+// ownGroup gives the child its own process group, and returns its attributes.
+func ownGroup(cmd *exec.Cmd) *syscall.SysProcAttr {
+	if cmd.SysProcAttr == nil {
+		cmd.SysProcAttr = &syscall.SysProcAttr{}
+	}
+	cmd.SysProcAttr.Setpgid = !cmd.SysProcAttr.Setsid // a new session includes a new group
+	return cmd.SysProcAttr
 }
 
 // Piped is a process with pipes to its standard input and output.

@@ -5,7 +5,6 @@ package host
 import (
 	"os"
 	"os/exec"
-	"syscall"
 )
 
 // Tie configures cmd so that the child gets its own process group. On this system, the child exits with the parent only
@@ -14,5 +13,12 @@ func Tie(cmd *exec.Cmd) {
 	if cmd.Path == SelfBinary {
 		cmd.Path, cmd.Err = os.Executable()
 	}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	ownGroup(cmd)
+}
+
+func (s spaces) apply(*exec.Cmd) error {
+	if s != (spaces{}) {
+		return ErrNeedsLinux
+	}
+	return nil
 }
