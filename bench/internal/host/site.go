@@ -189,10 +189,6 @@ func (s *Site) setUp(ctx context.Context, r *remote) error {
 	}
 	if r.machine != "" {
 		info.Disk.Path = cmp.Or(s.plan.HostDir, defaultHostDir)
-		if len(r.nodes) > 0 && s.plan.HostDir == "" && info.Disk.Memory() {
-			return fmt.Errorf("%s: %s is in memory (%s), where fsync does nothing; choose a directory on a disk with "+
-				"--host-dir", r.title(), defaultHostDir, info.Disk.Type)
-		}
 	}
 	r.note(func(h *env.Host) { h.Info = info })
 	return nil
