@@ -145,7 +145,7 @@ measurement, 7 something needs attention, 8 the cluster accepts no writes, 9 no 
 	addCompletionCommand(root)
 	// hidden commands
 	root.AddCommand(newBenchmarks(a), newSlices(a), newChild(a, bench.GenerateCommand, bench.Generate),
-		newChild(a, bench.PipePeerCommand, bench.PipePeer))
+		newChild(a, bench.PipePeerCommand, bench.PipePeer), newChild(a, bench.AgentCommand, bench.Agent))
 	rejectUnknownHelpTopics(root)
 	for _, cmd := range commands(root) {
 		cmd.InitDefaultHelpFlag()

@@ -18,6 +18,9 @@ import (
 	"github.com/paxbench/paxbench/bench/env"
 )
 
+// AgentCommand is the subcommand of Plan.Binary that runs Agent.
+const AgentCommand = "agent"
+
 // Agent serves one host of a site over in and out. It returns when the connection closes or goes silent, when ctx
 // ends, or on SIGTERM, SIGHUP or SIGPIPE. Before that, it undoes its faults and ends its children. If it is killed,
 // the kernel and its guards do the same. The shell that started it removes its files.

@@ -50,6 +50,16 @@ func (g *guard) end(line string) {
 	})
 }
 
+// RemoveIfKilled removes dir and its contents if this process ends before it calls dismiss. It then also removes
+// parent, if that is empty. parent may be "".
+func RemoveIfKilled(dir, parent string) (dismiss func(), err error) {
+	g, err := startGuard(removeScript(quote(dir)) + "; rmdir -- " + quote(parent))
+	if err != nil {
+		return nil, err
+	}
+	return g.dismiss, nil
+}
+
 // quote makes s one word for the shell.
 func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
 

@@ -77,7 +77,7 @@ const namespaceRemedy = "run as root with CAP_SYS_ADMIN and CAP_NET_ADMIN, or fo
 // startAgent starts r's agent on this machine, as a child of parent's agent, or of this process if parent is nil.
 func (s *Site) startAgent(ctx context.Context, r, parent *remote, in spaces) (err error) {
 	r.binary = s.plan.Binary
-	c := Command{Path: r.binary, Args: []string{filepath.Base(identify(r.binary)), "agent"}}
+	c := Command{Path: r.binary, Args: []string{filepath.Base(identify(r.binary)), AgentCommand}}
 	if parent == nil {
 		r.carrier, err = startLocal(c, in)
 	} else {

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"syscall"
 
 	"github.com/paxbench/paxbench/bench/env"
 )
@@ -52,7 +53,6 @@ type Site struct {
 	plan  Plan
 	local *Local
 	hosts []*remote // those with nodes come first; empty if everything runs directly on this machine
-	guard *guard    // removes the files in Plan.Dir if this process is killed; may be nil
 
 	lost     chan struct{}
 	loseOnce sync.Once
@@ -70,9 +70,14 @@ func Open(ctx context.Context, p Plan) (*Site, error) {
 		p.Log = func(string, ...any) {}
 	}
 	s := &Site{plan: p, local: NewLocal(p.Dir), lost: make(chan struct{})}
-	if len(p.Hosts)+len(p.LoadHosts) > 0 || p.Filter || p.Volumes {
+	if p.NeedsAgents() {
 		if err := s.openAgents(ctx); err != nil {
-			return nil, errors.Join(err, s.Close(false))
+			err = errors.Join(err, s.Close(false))
+			for i := range p.Nodes {
+				_ = syscall.Rmdir(nodeDir(p.Dir, i+1)) // fails unless it is empty
+			}
+			_ = syscall.Rmdir(p.Dir)
+			return nil, err
 		}
 		s.opened = true
 		return s, nil
@@ -87,6 +92,9 @@ func Open(ctx context.Context, p Plan) (*Site, error) {
 	}
 	return s, nil
 }
+
+// NeedsAgents reports whether the plan needs more than this machine's own files and network.
+func (p Plan) NeedsAgents() bool { return len(p.Hosts)+len(p.LoadHosts) > 0 || p.Filter || p.Volumes }
 
 func (p Plan) check() error {
 	switch {
@@ -107,8 +115,10 @@ func (s *Site) openAgents(ctx context.Context) error {
 	if err := p.check(); err != nil {
 		return err
 	}
-	if err := s.claimDir(); err != nil {
-		return err
+	if p.Nodes > 0 {
+		if err := os.MkdirAll(p.Dir, 0o700); err != nil {
+			return err
+		}
 	}
 	open := s.openVolumes
 	if len(p.Hosts)+len(p.LoadHosts) > 0 {
@@ -152,22 +162,6 @@ func (s *Site) openAgents(ctx context.Context) error {
 	}
 	if err == nil && !p.NoProbe {
 		err = s.probeDisks(ctx)
-	}
-	return err
-}
-
-// claimDir creates Plan.Dir. If the directory holds nothing yet, a guard removes it should this process be killed.
-func (s *Site) claimDir() error {
-	if s.plan.Nodes == 0 {
-		return nil
-	}
-	if err := os.MkdirAll(s.plan.Dir, 0o700); err != nil {
-		return err
-	}
-	entries, err := os.ReadDir(s.plan.Dir)
-	if err == nil && len(entries) == 0 && !s.plan.KeepData {
-		dir := quote(s.plan.Dir)
-		s.guard, err = startGuard(removeScript(dir+"/node[1-9]*") + "; rmdir -- " + dir)
 	}
 	return err
 }
@@ -260,11 +254,6 @@ func (s *Site) Close(keep bool) (err error) {
 			}))
 		}
 		s.local.Close()
-		if s.guard != nil && s.opened {
-			s.guard.dismiss()
-		} else if s.guard != nil {
-			s.guard.fire()
-		}
 	})
 	return err
 }

@@ -145,7 +145,7 @@ func (s *Site) login(ctx context.Context, r *remote) error {
 	if err := sh.upload(ctx, s.plan.Binary, cmp.Or(s.plan.HostDir, defaultHostDir)); err != nil {
 		return err
 	}
-	start := `"$d/` + installDir + `/paxbench" agent; exit`
+	start := `"$d/` + installDir + `/paxbench" ` + AgentCommand + `; exit`
 	if volumes {
 		const unshare = `unshare --mount --propagation private `
 		if _, err := sh.ask(ctx, unshare+`true || exit; `+say("")); err != nil {
