@@ -111,6 +111,7 @@ var layers = map[string]layer{
 	"bench/internal/fault":  {imports: []string{"bench", "bench/internal/host", "wire"}},
 	"bench/internal/runner": {imports: []string{"bench", "bench/internal/host", "bench/internal/fault"}},
 
+	"internal/systems": {imports: []string{"bench", "bench/cluster"}, closed: true}, // cmd cannot import bench/internal
 	"internal/admin": {imports: []string{"engine", "engine/client", "engine/paxos", "engine/transport", "wire"},
 		closed: true},
 	"internal/nodeconfig": {imports: []string{"engine", "engine/kv", "engine/kv/diskkv", "engine/paxos",
@@ -121,7 +122,7 @@ var layers = map[string]layer{
 		"engine/client", "engine/history", "engine/kv/diskkv", "engine/kv/kvclient", "internal/kvhttp",
 		"engine/sim", "batching", "wire", "internal/bounded", "internal/health", "internal/newdir",
 		"internal/plaintext", "internal/backupfile", "internal/admin", "internal/nodeconfig", "internal/buildinfo",
-		"internal/faultdisk", "internal/outfile", "internal/tabular", "internal/units"}},
+		"internal/faultdisk", "internal/outfile", "internal/tabular", "internal/units", "internal/systems"}},
 
 	"deploy":        {},                                                                       // manifests.go has modules of its own
 	"examples":      {imports: []string{"engine", "engine/enginetest", "wire"}, closed: true}, // users copy these, so they must be self-contained
@@ -132,7 +133,7 @@ var benchImports = []string{
 	"engine", "engine/paxos", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv", "engine/client",
 	"engine/history", "engine/kv/diskkv",
 	"batching", "wire", "internal/bounded", "internal/plaintext", "internal/admin", "internal/nodeconfig",
-	"internal/buildinfo", "internal/faultdisk", "internal/outfile", "internal/tabular", "internal/units",
+	"internal/buildinfo", "internal/faultdisk", "internal/outfile", "internal/tabular", "internal/units", "internal/systems",
 	"bench", "bench/cluster", "bench/internal/launch", "bench/internal/own", "bench/internal/host",
 	"bench/internal/fault", "bench/internal/runner",
 }

@@ -67,6 +67,11 @@ func Evaluate(s Sets, o Options) *Report {
 		RunsB: len(s.B), Verdict: OK,
 		Reasons: []string{}, Metrics: []Metric{},
 	}
+	if len(s.A) > 0 && len(s.B) > 0 {
+		if a, b := s.A[0], s.B[0]; a.Config.System+b.Config.System != "" && a.System != nil && b.System != nil {
+			r.Systems = []result.System{*a.System, *b.System}
+		}
+	}
 	for i, all := range [][]*result.Result{s.A, s.LockA, s.B, s.LockB} {
 		for _, run := range all {
 			if run.Violates() {

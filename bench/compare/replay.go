@@ -32,6 +32,7 @@ func Replayed(recorded, again *result.Result, notReproduced []string) *Replay {
 func (r *Replay) Page() *table.Page {
 	p := &table.Page{Name: "paxbench replay", Title: r.Again.Title()}
 	p.Add("BOTH RUNS", "fsyncs, messages, bytes and allocations are per command", outcomes(r.Recorded, r.Again))
+	r.Again.AddSystem(p)
 	p.Say("NOTE", "reproduced: the settings, each client's commands and their due times, the fault schedule and its random targets (seed %d)", r.Again.Seed)
 	p.Say("", "not reproduced: which node leads, how commands are split into blocks, how many a closed loop issues, and the measurements")
 	for _, d := range r.Differences {
@@ -53,12 +54,20 @@ func outcomes(was, again *result.Result) table.Table {
 		}
 	}
 	count, nanos := result.Count, func(v float64) string { return result.Duration(int64(v)) }
+	// Other systems report no counts, and perhaps no CPU time.
+	measured := func(v func(*result.Result) float64) bool {
+		return was.Config.System == "" || v(was) > 0 && v(again) > 0
+	}
 	for _, m := range timings {
-		row(m.label, m.value, func(v float64) string { return show(m.name, v) })
+		if m.name == throughput || measured(m.value) {
+			row(m.label, m.value, func(v float64) string { return show(m.name, v) })
+		}
 	}
 	row("response max", func(r *result.Result) float64 { return float64(r.Latency.Response.Max) }, nanos)
 	for _, m := range counts {
-		row(m.name, m.value, func(v float64) string { return fmt.Sprintf("%.4g", v) })
+		if measured(m.value) {
+			row(m.name, m.value, func(v float64) string { return fmt.Sprintf("%.4g", v) })
+		}
 	}
 	row("acknowledged", func(r *result.Result) float64 { return float64(r.Throughput.Ops) }, count)
 	row("failed", func(r *result.Result) float64 { return float64(r.Throughput.Failed) }, count)

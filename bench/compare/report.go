@@ -63,6 +63,9 @@ type Report struct {
 	// Cause says why the verdict is Inconclusive. It is empty for other verdicts.
 	Cause      result.Cause `json:"cause,omitempty"`
 	Objectives []Objective  `json:"slos,omitempty"`
+
+	// Systems describes the systems of A and B. It is nil if both are this project's engine.
+	Systems []result.System `json:"systems,omitempty"`
 }
 
 // Metric compares one measurement between the sides. Ratios are B/A, and durations are in nanoseconds.
@@ -103,6 +106,11 @@ func (r *Report) Page() *table.Page {
 		Setup: []table.Line{{Name: "A", Text: r.LabelA}, {Name: "B", Text: r.LabelB}, {Text: r.design()}}}
 	r.bars(p)
 	r.tables(p)
+	for i, s := range r.Systems {
+		part := s.Part()
+		part.Name += " " + string(rune('A'+i))
+		p.Parts = append(p.Parts, part)
+	}
 	p.Say("VERDICT", "%s", r.sentence())
 	for _, reason := range append(slices.Clone(r.Reasons), r.better()...) {
 		p.Say("", "%s", reason)

@@ -1,6 +1,7 @@
 package experiment
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -164,6 +165,16 @@ func (p *Failover) record(r *result.Result) *FailoverRecord {
 		}
 		return f.CaughtUp - f.Healed
 	})
+	repaired := 0
+	for _, f := range r.Faults {
+		if f.Healed != result.Never && (f.Unavailable == result.Never || f.At+f.Unavailable >= f.Healed) {
+			repaired++
+		}
+	}
+	if repaired > 0 {
+		out.Notes = append(out.Notes, fmt.Sprintf("no failover within %s in %d of %d losses: those outages lasted until "+
+			"the repair, so they are not failover times; try a longer --down", p.Down, repaired, len(r.Faults)))
+	}
 	if len(r.Faults) < LossesMin {
 		out.Notes = append(out.Notes,
 			fmt.Sprintf("%d losses: the p90 of fewer than %d depends on only one or two samples", len(r.Faults),
@@ -209,9 +220,10 @@ func (r *FailoverRecord) Outcome() (verdict string, partial bool) {
 func (r *FailoverRecord) Page() *table.Page {
 	c := &r.Run.Config
 	p := &table.Page{Name: "paxbench failover",
-		Title: fmt.Sprintf("%d of %d x %s on %d nodes, %s operations/s open loop, fsync %s, seed %d",
-			r.Losses, r.Asked, r.Fault, c.Nodes, result.Count(c.Rate), c.Fsync, r.Seed)}
+		Title: fmt.Sprintf("%d of %d x %s on %d nodes, %s operations/s open loop, %s, seed %d",
+			r.Losses, r.Asked, r.Fault, c.Nodes, result.Count(c.Rate), cmp.Or(c.System, "fsync "+c.Fsync), r.Seed)}
 	p.Add("", "", r.table())
+	r.Run.AddSystem(p)
 	p.Say("OPS", "%s", r.Run.Throughput.Outcomes())
 	r.Run.Say(p)
 	for _, note := range r.Notes {

@@ -123,6 +123,9 @@ func (r *RepeatRecord) Page() *table.Page {
 		rounds.Add(slices.Concat([]string{fmt.Sprint(run.Seed)}, cells, []string{run.Safety.Short(), row.words()})...)
 	}
 	p.Add("MEDIANS", "", r.medians())
+	if len(r.Runs) > 0 {
+		r.Runs[0].AddSystem(p)
+	}
 	p.Add("ROUNDS", "", rounds)
 	p.Say("VERDICT", "%s", s.verdict())
 	explain(p, []Summary{*s})

@@ -84,6 +84,7 @@ type search struct {
 	best     float64 // highest rate at which most runs met the objectives, or 0
 	missed   float64 // lowest rate at which most runs missed them, or 0
 	violated *result.Result
+	system   *result.System
 	runs     uint64
 	busy     int // consecutive runs disturbed by other processes
 }
@@ -239,6 +240,9 @@ func (s *search) measure(p *SearchPoint) error {
 	c.Load.Rate, c.Load.Seed = p.Rate, c.Load.Seed+s.runs
 	c.NoProbe = c.NoProbe || s.runs > 0 // probe the machine only once
 	r, err := s.lab.run(s.ctx, c)
+	if err == nil {
+		s.system = r.System
+	}
 	if err == nil && r.Partial && !r.Violates() {
 		if len(p.Runs) == 0 && r.Throughput.Ops > 0 { // keep a partial run if it is the only one at this rate
 			m := measured(r, c.SLOs)
@@ -323,6 +327,7 @@ type SearchRecord struct {
 	Notes     []string       `json:"notes,omitempty"`
 	Curve     []*SearchPoint `json:"curve"` // sorted by rate
 	Violation *result.Safety `json:"violation,omitempty"`
+	System    *result.System `json:"system,omitempty"`
 }
 
 // SearchPoint holds the runs at one rate.
@@ -379,7 +384,7 @@ func (p *SearchPoint) Middle() *Measured {
 func (s *search) record(partial bool) *SearchRecord {
 	r := &SearchRecord{
 		Head: Head{schemaVersion, KindSearch}, Partial: partial, Verdict: Found, Seed: s.lab.Config.Load.Seed,
-		Curve: []*SearchPoint{},
+		Curve: []*SearchPoint{}, System: s.system,
 	}
 	for _, slo := range s.lab.Config.SLOs {
 		r.SLOs = append(r.SLOs, slo.Text)
@@ -433,6 +438,9 @@ func (r *SearchRecord) Outcome() (verdict string, partial bool) { return r.Verdi
 func (r *SearchRecord) Page() *table.Page {
 	p := &table.Page{Name: "paxbench search", Title: strings.Join(r.SLOs, ", ")}
 	p.Add("", "", r.table())
+	if isForeign(r.System) {
+		p.Parts = append(p.Parts, r.System.Part())
+	}
 	p.Say("RESULT", "%s", r.sentence())
 	for _, note := range r.Notes {
 		p.Say("NOTE", "%s", note)
@@ -450,6 +458,10 @@ func (r *SearchRecord) sentence() string {
 	}
 	switch {
 	case r.Verdict == result.Violated:
+		if isForeign(r.System) {
+			return fmt.Sprintf("SAFETY VIOLATED: %d lost, %d otherwise wrong; performance numbers are withheld",
+				r.Violation.Lost, r.Violation.Duplicated+r.Violation.Wrong)
+		}
 		return fmt.Sprintf("SAFETY VIOLATED: %d lost, %d duplicated, %d otherwise wrong; performance numbers are withheld",
 			r.Violation.Lost, r.Violation.Duplicated, r.Violation.Wrong)
 	case r.Best == 0:

@@ -204,11 +204,16 @@ func (r *SweepRow) figures() map[string]float64 {
 	}
 	all := map[string]float64{FigureOps: r.Ops}
 	maps.Copy(all, r.More)
-	if l, c := &r.Response, &r.Cost; l.Count > 0 {
-		maps.Copy(all, map[string]float64{
-			FigureP50: float64(l.P50), FigureP99: float64(l.P99), FigureP999: float64(l.P999),
-			FigureCPU: c.CPU, FigureFsyncs: c.Fsyncs, FigureLogBytes: c.WALBytes, FigureMessages: c.Messages,
-		})
+	l, c := &r.Response, &r.Cost
+	if l.Count == 0 {
+		return all
+	}
+	all[FigureP50], all[FigureP99], all[FigureP999] = float64(l.P50), float64(l.P99), float64(l.P999)
+	if c.CPU > 0 {
+		all[FigureCPU] = c.CPU
+	}
+	if *c != (result.Cost{CPU: c.CPU}) { // other systems report no counts
+		all[FigureFsyncs], all[FigureLogBytes], all[FigureMessages] = c.Fsyncs, c.WALBytes, c.Messages
 	}
 	return all
 }

@@ -369,6 +369,7 @@ type SweepRow struct {
 	Ops      float64        `json:"ops_per_s"`
 	Response result.Latency `json:"response_ns"`
 	Cost     result.Cost    `json:"cost_per_op"`
+	System   *result.System `json:"system,omitempty"`
 	Partial  bool           `json:"partial,omitempty"` // the run was interrupted, so the summaries leave it out
 	// More holds the figures that only some runs have, under the keys of Summary.Figures.
 	More map[string]float64 `json:"more,omitempty"`
@@ -384,6 +385,7 @@ func (r *SweepRecord) Summarize() []Summary {
 
 func (r *SweepRow) set(run *result.Result) {
 	r.Validity, r.Reasons, r.Safety = run.Validity.Verdict, run.Validity.Reasons, run.Safety.Verdict
+	r.System = run.System
 	if run.Violates() {
 		r.Safety = result.Violated
 		return
@@ -459,9 +461,11 @@ func (r *SweepRecord) Page() *table.Page {
 	}
 	if summariesOnly || slices.ContainsFunc(r.Rows, func(row SweepRow) bool { return row.Repeat > 1 }) {
 		addSummaries(p, r.Summarize())
+		r.addSystems(p)
 		return p
 	}
 	p.Add("", "", r.table())
+	r.addSystems(p)
 	for i := range r.Rows {
 		row := &r.Rows[i]
 		point := Point{Settings: row.Settings, Repeat: row.Repeat}
@@ -517,6 +521,26 @@ func addSummaries(p *table.Page, all []Summary) {
 	explain(p, all)
 }
 
+// addSystems adds each distinct description of a system, unless the sweep measured only our engine.
+func (r *SweepRecord) addSystems(p *table.Page) {
+	if !slices.ContainsFunc(r.Rows, func(row SweepRow) bool { return isForeign(row.System) }) {
+		return
+	}
+	seen := map[string]bool{}
+	for _, row := range r.Rows {
+		if row.System == nil || seen[fmt.Sprint(*row.System)] {
+			continue
+		}
+		seen[fmt.Sprint(*row.System)] = true
+		part := row.System.Part()
+		part.Words += ", as in " + (&Point{Settings: row.Settings}).String()
+		p.Parts = append(p.Parts, part)
+	}
+}
+
+// isForeign reports whether s describes a system other than our engine. s may be nil.
+func isForeign(s *result.System) bool { return s != nil && s.Name != "paxbench" }
+
 func (r *SweepRecord) table() table.Table {
 	var t table.Table
 	if len(r.Rows) == 0 {
@@ -539,6 +563,13 @@ func (r *SweepRecord) table() table.Table {
 			cells = append(cells, result.Count(row.Ops), result.Duration(l.P50), result.Duration(l.P99),
 				result.Duration(l.P999),
 				result.Duration(int64(c.CPU+0.5)), fmt.Sprintf("%.3g", c.Fsyncs), result.Bytes(c.WALBytes))
+			costs := cells[len(cells)-3:]
+			if *c == (result.Cost{CPU: c.CPU}) { // other systems report no counts
+				costs[1], costs[2] = "-", "-"
+			}
+			if c.CPU == 0 {
+				costs[0] = "-"
+			}
 		}
 		t.Add(append(cells, sweepWords[row.outcome()])...)
 	}

@@ -91,7 +91,8 @@ func records(dir fs.FS, prefix string, read func(name string, text []byte) error
 // ReadRuns reads the records of single runs in dir, in name order. It skips the other kinds of records.
 func ReadRuns(dir fs.FS) (runs []Run, err error) {
 	err = records(dir, "", func(name string, text []byte) error {
-		if strings.HasPrefix(name, peersPrefix) || strings.HasPrefix(name, curvePrefix) || name == groupsFile {
+		if strings.HasPrefix(name, peersPrefix) || strings.HasPrefix(name, curvePrefix) || name == groupsFile ||
+			systemsFile.MatchString(name) {
 			return nil
 		}
 		all, err := result.DecodeAll(bytes.NewReader(text))
@@ -115,6 +116,12 @@ func columnsOf(r *result.Result, columns ...string) []string {
 		"fsyncs/op": threeDigits(c.Fsyncs), "messages/op": threeDigits(c.Messages),
 		"p50": result.Duration(l.P50), "p90": result.Duration(l.P90), "p99": result.Duration(l.P99),
 		"p99.9": result.Duration(l.P999), "max": result.Duration(l.Max),
+	}
+	if *c == (result.Cost{CPU: c.CPU}) { // other systems report no counts
+		all["fsyncs/op"], all["messages/op"] = "-", "-"
+	}
+	if c.CPU == 0 {
+		all["cpu/op"] = "-"
 	}
 	cells := make([]string, len(columns))
 	for i, name := range columns {

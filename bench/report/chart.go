@@ -16,15 +16,16 @@ type point struct{ x, y float64 }
 
 // line is one data series of a chart.
 type line struct {
-	name   string
-	color  int
-	dash   bool
-	thin   bool
-	step   bool // draw as steps: each y applies from the previous x to its own x
-	dots   bool // mark each point
-	points []point
-	errors []interval // nil, or an error bar for each point
-	levels []level    // drawn behind the line
+	name    string
+	color   int
+	dash    bool
+	thin    bool
+	step    bool // draw as steps: each y applies from the previous x to its own x
+	dots    bool // mark each point
+	points  []point
+	errors  []interval // nil, or an error bar for each point
+	xErrors []interval // the same for horizontal error bars
+	levels  []level    // drawn behind the line
 }
 
 // interval is the extent of an error bar. It is not drawn unless lo < hi.
@@ -214,6 +215,10 @@ func (c *chart) marks(b *strings.Builder, l *line) {
 		if k < len(l.errors) && l.errors[k].lo < l.errors[k].hi {
 			fmt.Fprintf(b, `<path class="error" d="M%s %sh8m-4 0V%sm-4 0h8"/>`, num(x-4), num(c.py(l.errors[k].lo)),
 				num(c.py(l.errors[k].hi)))
+		}
+		if k < len(l.xErrors) && l.xErrors[k].lo < l.xErrors[k].hi {
+			fmt.Fprintf(b, `<path class="error" d="M%s %sv8m0 -4H%sm0 -4v8"/>`, num(c.px(l.xErrors[k].lo)),
+				num(c.py(p.y)-4), num(c.px(l.xErrors[k].hi)))
 		}
 		fmt.Fprintf(b, `<circle class="point" cx="%s" cy="%s" r="3"/>`, num(x), num(c.py(p.y)))
 	}

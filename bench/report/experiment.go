@@ -11,6 +11,7 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/systems"
 )
 
 // Experiment is an experiment's record together with the name that identifies it in a report.
@@ -84,6 +85,8 @@ func experimentPlots(r experiment.Record) []plot {
 		return sweepPlots(r.Summarize())
 	case *experiment.RepeatRecord:
 		return roundPlots(r)
+	case *systems.Record:
+		return systemsPlots(r)
 	}
 	curve, _ := curveAndRun(r)
 	if c := curveChart(curve); c != nil {

@@ -222,7 +222,7 @@ func backlog(runs []Run) *chart {
 
 // memory returns the chart of each node's heap size over time. It returns nil unless runs is a single run.
 func memory(runs []Run) *chart {
-	if len(runs) != 1 {
+	if len(runs) != 1 || runs[0].Result.Config.System != "" {
 		return nil
 	}
 	c := &chart{title: "Heap size per node", xLabel: "time since the end of warm-up"}

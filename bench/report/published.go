@@ -31,9 +31,10 @@ const (
 type Published struct {
 	Experiments []*PublishedExperiment
 
-	runs   []Run
-	peers  Peers
-	groups *experiment.GroupsRecord
+	runs    []Run
+	peers   Peers
+	groups  *experiment.GroupsRecord
+	systems []publishedSystems
 }
 
 // PublishedExperiment is one experiment of a published set.
@@ -82,6 +83,9 @@ func ReadPublished(dir fs.FS) (*Published, error) {
 		return nil, err
 	}
 	if p.peers, err = ReadPeers(dir); err != nil {
+		return nil, err
+	}
+	if p.systems, err = readSystems(dir); err != nil {
 		return nil, err
 	}
 	p.groups, err = ReadGroups(dir)

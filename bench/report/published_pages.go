@@ -30,6 +30,7 @@ func (p *Published) Pages(where string) Pages {
 	p.writeCurve(&b, where, made.Plots)
 	p.writeGroups(&b, where)
 	p.writePeers(&b, where)
+	p.writeSystems(&b, where, made.Plots)
 	b.WriteString(largerMachineSection)
 	made.Document = strings.TrimRight(b.String(), "\n") + "\n"
 	return made
@@ -135,6 +136,9 @@ func (p *Published) headline() string {
 	}
 	note := "A figure is the median of several rounds, followed by its interval at " +
 		experiment.FormatConfidence(level) + " confidence."
+	if cells := p.systemsHeadline(); cells != nil {
+		t.Add(cells...)
+	}
 	if len(p.peers.Runs) > 0 {
 		r := p.peers.Runs[0]
 		var all []float64
@@ -168,6 +172,9 @@ func (p *Published) separateRecords() (text string) {
 	add := func(topic string, e env.Info) { topics[machineOf(e)] = append(topics[machineOf(e)], topic) }
 	if len(p.peers.Runs) > 0 {
 		add("other engines", p.peers.Runs[0].Env)
+	}
+	if p.systemsHeadline() != nil {
+		add("whole systems", p.systems[0].Env)
 	}
 	if p.groups != nil {
 		add("groups", p.groups.Env)

@@ -13,15 +13,17 @@ import (
 // row is one row of a rows chart. It is drawn either as a bar up to value, or as a range from p50 to p99 with a whisker
 // to the maximum.
 type row struct {
-	label  string
-	color  int
-	group  bool // the row starts a group and has a gap above it
-	faint  bool // the row is dimmed because its run is invalid
-	value  float64
-	lo, hi float64 // the error bar, which is drawn if lo < hi
-	limit  float64 // if positive, a threshold is marked at this distance on both sides of 0
-	span   result.Latency
-	text   string // shown at the right; if empty, the row's values are shown
+	label   string
+	heading string // written above the row
+	color   int
+	open    bool // the value is only a lower bound, so it has no dot
+	group   bool // the row starts a group and has a gap above it
+	faint   bool // the row is dimmed because its run is invalid
+	value   float64
+	lo, hi  float64 // the error bar, which is drawn if lo < hi
+	limit   float64 // if positive, a threshold is marked at this distance on both sides of 0
+	span    result.Latency
+	text    string // shown at the right; if empty, the row's values are shown
 }
 
 // rows is a chart of horizontal rows. The rows are latency ranges if spans is set, and bars otherwise.
@@ -55,6 +57,9 @@ func (r *rows) axis() axis {
 			if x.lo < x.hi && x.lo > 0 && !math.IsInf(x.hi, 0) {
 				low, high = min(low, x.lo), max(high, x.hi)
 			}
+			if x.open {
+				high = max(high, 2*x.value) // room for the arrow
+			}
 		}
 	}
 	return fit(r.unit, r.log, low, high)
@@ -86,6 +91,10 @@ func (r *rows) body() (string, float64) {
 		w := &r.rows[i]
 		if w.group && i > 0 {
 			y += rowGap
+		}
+		if w.heading != "" {
+			y += lineHeight
+			drawText(&drawn, "name", "start", margin, y-2, w.heading)
 		}
 		class := "s" + strconv.Itoa(w.color%colors)
 		if w.faint {
@@ -161,7 +170,7 @@ func drawBar(b *strings.Builder, w *row, a axis, x func(float64) float64, mid fl
 		}
 		fmt.Fprintf(b, `<path class="error ink" d="M%s %s%sH%s%s"/>`, num(x(w.lo)), num(mid), from, num(x(w.hi)), to)
 	}
-	if a.log && w.value > 0 {
+	if a.log && w.value > 0 && !w.open {
 		fmt.Fprintf(b, `<circle class="dot" cx="%s" cy="%s" r="4.5"/>`, num(at), num(mid))
 	}
 }

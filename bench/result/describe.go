@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/paxbench/paxbench/bench/env"
 )
 
 // This file builds the sentences and table rows of a run's report.
@@ -26,6 +28,16 @@ func (r *Result) Title() string {
 		which = 0
 	}
 	parts := []string{fmt.Sprintf("%d %s", c.Nodes, where[which])}
+	if c.elsewhere() {
+		parts[0] += " on " + c.Extra["hosts"]
+	}
+	if c.foreign() {
+		name := c.System
+		if r.System != nil {
+			name = strings.TrimSpace(r.System.Name + " " + r.System.Version)
+		}
+		return name + ", " + parts[0]
+	}
 	if mode, ok := map[string]string{"multi": "Multi-Paxos", "basic": "basic Paxos", "fast": "Fast Paxos"}[c.Mode]; ok {
 		parts = append(parts, mode)
 	}
@@ -116,9 +128,8 @@ func (r *Result) span() string {
 	return s + fmt.Sprintf(", seed %d", r.Seed)
 }
 
-// machine describes the machine and the build.
-func (r *Result) machine() string {
-	e := &r.Env
+// hardware describes a machine, and optionally the disk that holds the logs.
+func hardware(e *env.Info, disk bool) string {
 	cores := plural(uint64(e.Cores), "core")
 	if e.CPUQuota > 0 && e.CPUQuota < float64(e.Cores) {
 		cores += fmt.Sprintf(" with a quota of %.3g", e.CPUQuota)
@@ -128,7 +139,7 @@ func (r *Result) machine() string {
 		parts = append(parts, Bytes(float64(e.MemoryBytes))+" memory")
 	}
 	parts = append(parts, e.OS+" "+e.Kernel)
-	if e.Disk.Type != "" {
+	if disk && e.Disk.Type != "" {
 		logs := "logs on " + e.Disk.Type
 		switch {
 		case e.Disk.Memory():
@@ -138,7 +149,13 @@ func (r *Result) machine() string {
 		}
 		parts = append(parts, logs)
 	}
-	parts = append(parts, e.Go)
+	return strings.Join(parts, ", ")
+}
+
+// machine describes this machine and the build.
+func (r *Result) machine() string {
+	e := &r.Env
+	parts := []string{hardware(e, !r.Config.elsewhere()), e.Go}
 	if e.Version != "" {
 		parts = append(parts, "paxbench "+e.Version)
 	}
@@ -156,6 +173,10 @@ func (r *Result) machine() string {
 func (r *Result) historyCoverage() string {
 	h := r.Safety.History
 	words := plural(uint64(h.Calls), "call") + " in order"
+	replayed := "replayed"
+	if r.Config.foreign() { // there is no log to compare the calls with
+		words, replayed = "", "taken"
+	}
 	if h.Dropped > 0 {
 		words += ", " + Count(float64(h.Dropped)) + " more not recorded"
 	}
@@ -172,14 +193,14 @@ func (r *Result) historyCoverage() string {
 		case *h.Cut < r.Throughput.Window:
 			of = fmt.Sprintf("the first %s of %s", Duration(*h.Cut), Duration(r.Throughput.Window))
 		}
-		words += fmt.Sprintf("; %s replayed from %s, on %s keys; %s keys checked by porcupine",
-			plural(uint64(h.Ops), "operation"), of, keys, Count(float64(h.Keys)))
+		words += fmt.Sprintf("; %s %s from %s, on %s keys; %s keys checked by porcupine",
+			plural(uint64(h.Ops), "operation"), replayed, of, keys, Count(float64(h.Keys)))
 	}
 	if h.Stale > 0 {
 		words += fmt.Sprintf("; %s of %s returned outdated data", Count(float64(h.Behind)),
 			plural(uint64(h.Stale), "stale read"))
 	}
-	return words
+	return strings.TrimLeft(words, ";, ")
 }
 
 // SafetyWords describes the outcome of the safety checks: what happened to the acknowledged writes, and whether the
@@ -209,8 +230,12 @@ func (r *Result) SafetyWords() string {
 		if s.Unknown > 0 {
 			unknown = fmt.Sprintf(" (%s more had an unknown outcome and may be present)", Count(float64(s.Unknown)))
 		}
-		return fmt.Sprintf("all %s acknowledged writes were read back%s: none lost, none duplicated%s%s",
-			Count(float64(s.Acked)), where, unknown, lin)
+		none := "none lost, none duplicated"
+		if r.Config.foreign() { // without a version per key, a write that took effect twice in a row leaves no trace
+			none = "none lost"
+		}
+		return fmt.Sprintf("all %s acknowledged writes were read back%s: %s%s%s", Count(float64(s.Acked)), where, none,
+			unknown, lin)
 	}
 	found := []string{}
 	for _, f := range []struct {
@@ -351,10 +376,16 @@ func (c *Cost) cells() (names, values []string) {
 	if *c == (Cost{}) {
 		return nil, nil
 	}
+	if c.cpuOnly() {
+		return []string{"cpu"}, []string{Duration(int64(c.CPU + 0.5))}
+	}
 	return []string{"cpu", "log", "network", "fsyncs", "messages", "allocations"},
 		[]string{Duration(int64(c.CPU + 0.5)), Bytes(c.WALBytes), Bytes(c.NetBytes), share(c.Fsyncs), share(c.Messages),
 			share(c.Allocs)}
 }
+
+// cpuOnly reports whether the counts are missing, as they are for other systems.
+func (c *Cost) cpuOnly() bool { return *c == Cost{CPU: c.CPU} }
 
 // share formats a count per operation. It formats a value below 0.1 as a frequency, such as "1 in 50".
 func share(v float64) string {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -72,7 +73,7 @@ var comparedSettings = []string{
 	"faults", "groups", "duration", "warmup", "settle", "ops", "history-keys",
 	// The following settings come from Config.Extra.
 	"segment-bytes", "quorum", "auxiliary", "conflict", "lease", "backoff", "learn", "one-node", "targets", "encrypt",
-	"fill", "store", "program",
+	"fill", "store", "program", "system", "system-option", "hosts", "load-hosts", "isolate",
 }
 
 // benchConfig returns the configuration lines for the machine and the settings. The format requires lower-case keys.
@@ -111,6 +112,9 @@ func (r *Result) benchName() string {
 		"value=" + c.ValueSize, "clients=" + strconv.Itoa(c.Clients), "inflight=" + strconv.Itoa(c.Inflight),
 		"rate=" + loop,
 	}
+	if c.foreign() {
+		parts = slices.Replace(parts, 2, 5, "system="+strings.ReplaceAll(c.System, "/", "_"))
+	}
 	if c.Groups > 1 {
 		parts = append(parts, "groups="+strconv.Itoa(c.Groups))
 	}
@@ -147,8 +151,10 @@ func (r *Result) benchValues() []benchValue {
 	if rate, ok := r.Store.HitRate(); ok {
 		add(rate, "hits/read")
 	}
-	if c := &r.Cost; *c != (Cost{}) {
-		add(c.CPU, "cpu-ns/op")
+	if r.Cost != (Cost{}) {
+		add(r.Cost.CPU, "cpu-ns/op")
+	}
+	if c := &r.Cost; !c.cpuOnly() {
 		add(c.WALBytes, "wal-B/op")
 		add(c.NetBytes, "net-B/op")
 		add(c.Fsyncs, "fsyncs/op")

@@ -11,8 +11,11 @@ import (
 // Facts describes the run's load, data, engine settings, duration and machine. Each entry is a pair of a name and its
 // text.
 func (r *Result) Facts() [][]string {
-	return [][]string{{"load", r.load()}, {"data", r.data()}, {"engine", r.engine()}, {"measured", r.span()},
-		{"machine", r.machine()}}
+	settings := []string{"engine", r.engine()}
+	if r.Config.foreign() {
+		settings = []string{"system", strings.Join(append([]string{r.Config.System}, r.Config.otherSettings()...), ", ")}
+	}
+	return [][]string{{"load", r.load()}, {"data", r.data()}, settings, {"measured", r.span()}, {"machine", r.machine()}}
 }
 
 // Page returns the human-readable report of the run.
@@ -21,6 +24,9 @@ func (r *Result) Page() *table.Page {
 	p := &table.Page{Name: strings.TrimSpace("paxbench " + r.Name), Title: r.Title()}
 	for _, f := range r.Facts() {
 		p.Setup = append(p.Setup, table.Line{Name: f[0], Text: f[1]})
+	}
+	if lost := r.lostHosts(); lost != nil {
+		p.Parts = append(p.Parts, table.Part{Name: "HOST LOST", Words: "this report is partial", Text: lost})
 	}
 	if r.Validity.Verdict == Invalid && !r.Voided {
 		banner := table.Part{Name: "INVALID", Words: "do not use these numbers", Text: r.Validity.Reasons}
@@ -31,6 +37,7 @@ func (r *Result) Page() *table.Page {
 		p.Parts = append(p.Parts, banner)
 	}
 	p.Parts = append(p.Parts, r.Parts()...)
+	r.AddSystem(p)
 	r.Say(p)
 	for _, n := range r.Validity.Notes {
 		if !r.Voided {
@@ -72,6 +79,9 @@ func (r *Result) Say(to any) {
 		r.sayToFunc(to)
 		return
 	}
+	for _, lost := range r.lostHosts() {
+		p.Say("HOST", "LOST: %s", lost)
+	}
 	if r.Violates() {
 		p.Say("SAFETY", "VIOLATED: %s", r.SafetyWords())
 		for _, d := range r.Safety.Details {
@@ -111,7 +121,9 @@ func (r *Result) Parts() []table.Part {
 		p.Add("COST PER OPERATION", "all nodes together", table.Table{Head: names, Rows: [][]string{values}})
 	}
 	r.nodes(&p)
-	r.limits(&p)
+	if !r.Config.elsewhere() {
+		r.limits(&p)
+	}
 	r.faults(&p)
 	return p.Parts
 }
@@ -215,6 +227,9 @@ func (r *Result) nodes(p *table.Page) {
 		t.Add(name, cores, Count(float64(n.Commands)), Count(float64(n.Fsyncs)), Bytes(float64(n.WALBytes)),
 			Bytes(float64(n.HeapBytesMax)), Count(float64(n.GCCount)), Bytes(float64(n.DiskBytesMax)),
 			Count(float64(n.Elections)))
+	}
+	if r.Config.foreign() {
+		t = withoutUnmeasured(t)
 	}
 	p.Add("NODES", "while the load was measured", t)
 }

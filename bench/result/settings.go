@@ -35,7 +35,7 @@ func (c *Config) otherSettings() (flags []string) {
 			value = load.FormatBytes(n)
 		}
 		switch {
-		case value == usualSettings[name]:
+		case value == usualSettings[name], name == "hosts": // the title names the hosts
 		case name == "encrypt":
 			flags = append(flags, "encrypted with TLS")
 		case name == "program":

@@ -74,7 +74,7 @@ var colors = map[string]string{good: "\x1b[32m", bad: "\x1b[1;31m"}
 var verdictClasses = map[string]string{
 	"ok": good, "met": good, "valid": good, "recovered": good, "shown": good,
 	"MISSED": bad, "INVALID": bad, "invalid": bad, "VIOLATED": bad, "SAFETY VIOLATED": bad, "REGRESSION": bad,
-	"NOT RECOVERED": bad, "not shown": bad, "OBJECTIVE MISSED": bad, "INCONCLUSIVE": bad,
+	"LOST": bad, "NOT RECOVERED": bad, "not shown": bad, "OBJECTIVE MISSED": bad, "INCONCLUSIVE": bad,
 }
 
 // verdict splits the line into a leading verdict and the rest, and returns the verdict's class. If the line does not

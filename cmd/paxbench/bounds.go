@@ -64,6 +64,7 @@ var bounds = []bound{
 	{"rounds-max", 1, 1 << 16, "a comparison needs 6 for a verdict"},
 	{"slices", 0, 1 << 10, "with 0, a pair is two full runs"},
 	{"slice", 1, hour, "100ms to 1s is typical"},
+	{"parallel", 1, 64, "each run needs the memory and CPU time of a whole cluster"},
 	{"lockstep", 0, 1 << 10, "0 skips the exact counts"},
 	{"usual", 0, 1, "give a share of the peak"},
 	{"overload", 0, 100, "give a multiple of the peak"},

@@ -8,10 +8,12 @@ import (
 )
 
 // newChild returns a hidden command that benchmark runs and machine probes start as a helper process. The helper reads
-// its configuration from standard input.
+// its configuration from standard input. It has no settings, handles its own signals, and says nothing about the
+// environment, which on another host is not the user's.
 func newChild(a *app, name string, work func(context.Context, io.Reader, io.Writer) error) *cobra.Command {
-	return &cobra.Command{Use: name, Hidden: true, Args: noArgs, RunE: func(*cobra.Command, []string) error {
-		a.begin()
-		return work(context.Background(), a.in, a.out)
-	}}
+	return &cobra.Command{Use: name, Hidden: true, Args: noArgs, PersistentPreRun: func(*cobra.Command, []string) {},
+		RunE: func(*cobra.Command, []string) error {
+			a.begin()
+			return work(context.Background(), a.in, a.out)
+		}}
 }

@@ -40,6 +40,7 @@ type compareConfig struct {
 	slice     time.Duration
 	lockstep  int
 	force     bool
+	foreign   bool // a side measures a system other than our engine
 	options   compare.Options
 	pinned    []*os.File // the sides' executables, held open until the comparison ends
 }
@@ -72,6 +73,7 @@ the order A B, B A, A B, and so on. Each side gets --slices slices of length --s
 sides equally. The pair's result is the median ratio of adjacent slices. With --slices 0, a pair is two
 full runs, one after the other, and the first pair is discarded as a warm-up. Flags that only a full run can follow
 have the same effect: --fault, --ops, --slo, --generators, --duration, --warmup, --settle, --history-keys and --profile.
+So do --load-hosts and --system. If either side is another system, both get the default load for other systems.
 
 After --rounds pairs, compare adds pairs until it could detect a change of --detect, or until it reaches --rounds-max
 or --limit. Ctrl-C stops it after the current slices and reports what was measured.
@@ -101,6 +103,7 @@ violated, 6 inconclusive, 130 interrupted.`,
 		Example: `  paxbench compare --a '--window 8' --b '--window 32' --rounds 10
   paxbench compare --binary-a ./paxbench.base --binary-b ./paxbench --threshold 5% --format markdown
   paxbench compare --rate 2000 --gate p50,p99 --a '--fsync always' --b '--fsync interval=10ms'
+  paxbench compare --a '--system etcd' --b '--system nats'
   paxbench compare results/base results/head --format html > compare.html`,
 		Args: cobra.ArbitraryArgs,
 	}
@@ -237,6 +240,13 @@ func (a *app) compareRuns(c *compareConfig) error {
 	if err := checkSlices(c.slices, c.slice); err != nil {
 		return usagef("%v", err)
 	}
+	if c.foreign = c.namesForeign(); c.foreign {
+		setDefaults(c.fs, map[string]string{"warmup": foreignWarmup.String()})
+		if c.fs.Changed("lockstep") && c.lockstep > 0 {
+			a.ignore("lockstep", "only paxbench's own engine reports exact counts")
+		}
+		c.lockstep = 0
+	}
 	p := comparison{compareConfig: c, env: plainEnv(a.environ)}
 	defer func() {
 		for _, f := range c.pinned {
@@ -262,6 +272,16 @@ func (a *app) compareRuns(c *compareConfig) error {
 	}
 	a.chooseSlices(&p)
 	return a.runPlan(c.experimentConfig, &p)
+}
+
+// namesForeign reports whether either side measures a system other than our engine. It ignores mistakes in the flags,
+// which side reports.
+func (c *compareConfig) namesForeign() bool {
+	return slices.ContainsFunc(c.flags[:], func(flags string) bool {
+		given, _ := words(flags)
+		_, settings, _ := parseSettings(append(settingArgs(c.fs), given...), false)
+		return settings != nil && isForeign(settings.System)
+	})
 }
 
 // chooseSlices decides between short time slices and full runs. It sets p.slices to 0 if the flags require full runs.
@@ -461,7 +481,7 @@ func (c *compareConfig) side(i int) (side, error) {
 		base = append(base, "--duration="+c.Load.Duration.String())
 	}
 	base = append(base, settingArgs(c.fs, "seed")...)
-	fs, settings, err := parseSettings(append(base, given...))
+	fs, settings, err := parseSettings(append(base, given...), c.foreign)
 	if err != nil {
 		return s, usagef("--%s '%s': %v; 'paxbench run --help' lists the flags", name, c.flags[i], err)
 	}
@@ -474,8 +494,9 @@ func (c *compareConfig) side(i int) (side, error) {
 	_ = own.Parse(given) // cannot fail: parseSettings has accepted these arguments
 	s.flags, s.ownSeed = fs, own.Changed("seed")
 	needs := map[string]bool{"fault": len(settings.Faults) > 0, "ops": settings.Load.Ops > 0,
-		"slo": len(settings.SLOs) > 0, "generators": settings.Generators > 1}
-	for _, flag := range []string{"fault", "ops", "slo", "generators"} {
+		"slo": len(settings.SLOs) > 0, "generators": settings.Generators > 1,
+		"system": isForeign(settings.System), "load-hosts": len(settings.LoadHosts) > 0}
+	for _, flag := range []string{"fault", "ops", "slo", "generators", "system", "load-hosts"} {
 		if needs[flag] {
 			s.fullRun = append(s.fullRun, flag)
 		}

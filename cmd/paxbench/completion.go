@@ -48,6 +48,7 @@ func registerCompletions(root *cobra.Command) {
 // freeFormValues lists typical values of the flags whose values cannot be enumerated.
 var freeFormValues = map[string][]string{
 	"fsync":     {"always", "interval=10ms", "never"},
+	"system":    knownSystems,
 	"learn":     {"one", "all", "set:2"},
 	"quorum":    {"majority"},
 	"auxiliary": {"none"},
@@ -77,6 +78,8 @@ func completeFlag(f *pflag.Flag, typed string) ([]string, cobra.ShellCompDirecti
 		return completeFault(typed), partial
 	case f.Name == "gate":
 		return completeList(typed, compare.TimeNames()), partial
+	case f.Name == "systems" || f.Name == "parts" || f.Name == "faults":
+		return completeList(typed, strings.Split(f.DefValue, ",")), partial
 	case f.Name == "explore-only":
 		return completeList(typed, explore.Properties()), partial
 	case f.Value.Type() == "roles":

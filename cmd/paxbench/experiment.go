@@ -74,6 +74,11 @@ func (a *app) runPlan(c *experimentConfig, plan experiment.Plan) error {
 	if err != nil {
 		return err
 	}
+	if c.output.plots != "" {
+		if err := writePlots(c.output.plots, r); err != nil {
+			a.outputFailed(err)
+		}
+	}
 	return a.finish(r, &c.output, stopped && !c.many)
 }
 

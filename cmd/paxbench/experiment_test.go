@@ -84,7 +84,7 @@ func TestSides(t *testing.T) {
 	c := &compareConfig{experimentConfig: newExperiment(new(cobra.Command), "")}
 	c.Load.Duration = compareDuration
 	c.fs, _, err = parseSettings([]string{"--nodes", "5", "--slo", "p99<5ms", "--fault", "kill:leader@1s+1s",
-		"--seed", "7"})
+		"--seed", "7"}, false)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,10 @@ const (
 	failoverWarmup = 2 * time.Second
 )
 
+// foreignFailover holds the defaults for other systems. They take up to 10 seconds to elect a leader, and must then
+// work off the operations that have waited.
+var foreignFailover = map[string]string{"rate": "200", "down": "15s", "gap": "5s", "kills": "10"}
+
 func newFailover(a *app) *cobra.Command {
 	p := &experiment.Failover{Fault: "kill:leader", Kills: experiment.LossesMin, Down: 2 * time.Second,
 		Gap: 2 * time.Second}
@@ -26,7 +30,9 @@ next. It measures how long no write is acknowledged after each failure and after
 distributions with a confidence interval for the median. At the end it reads back all acknowledged writes.
 
 --seed determines the timing of the failures as well as the keys and values. 20 failures take about two minutes.
---fault accepts any fault from 'paxbench help faults', written without a time.`,
+--fault accepts any fault from 'paxbench help faults', written without a time.
+
+Other systems take longer to fail over. With --system, the defaults are --rate 200 --down 15s --gap 5s --kills 10.`,
 		Example: `  paxbench failover
   paxbench failover --nodes 5 --kills 30 --fault pause:leader --down 3s
   paxbench failover --fault partition:leader:clients=yes
@@ -46,6 +52,9 @@ distributions with a confidence interval for the median. At the end it reads bac
 		case c.Load.Rate == 0:
 			return nil, usagef("failover: --rate must be above 0, because a closed loop stops sending while the " +
 				"cluster is unavailable")
+		}
+		if isForeign(c.System) {
+			setDefaults(fs, foreignFailover)
 		}
 		c.seed()
 		return p, nil

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/paxbench/paxbench/bench"
 	"github.com/spf13/pflag"
 )
 
@@ -44,6 +45,10 @@ func flagIsNot(name, value string) func(flagValues) bool {
 	return func(v flagValues) bool { return v.text(name) != value }
 }
 
+func lacksPart(part string) func(flagValues) bool {
+	return func(v flagValues) bool { return !strings.Contains(v.text("parts"), part) }
+}
+
 func always(flagValues) bool { return true }
 
 var noEffects = []noEffect{
@@ -55,6 +60,18 @@ var noEffects = []noEffect{
 	{"run serve compare sweep search failover metastability groups", "backoff", flagIsNot("mode", "basic"),
 		"it applies to --mode basic"},
 	{"run", "retry-for", flagIs("repeat", "1"), "a single run is never repeated; give --repeat"},
+	{"load", "cluster-id", func(v flagValues) bool { return isForeign(v.text("system")) },
+		"only paxbench's own engine has one"},
+	{"", "ssh host-dir", func(v flagValues) bool { return v.text("hosts")+v.text("load-hosts") == "" },
+		"everything runs on this machine; give --hosts or --load-hosts"},
+	{"run compare sweep search failover", "isolate", func(v flagValues) bool {
+		return isForeign(v.text("system")) || v.text("hosts") != ""
+	}, "runs with --system or --hosts never use proxies"},
+	{"systems", "outstanding slice warmup", lacksPart("latency"), "--parts leaves out latency"},
+	{"systems", "faults rate down parallel", lacksPart("outage"), "--parts leaves out outage"},
+	{"systems", "fsync", func(v flagValues) bool {
+		return !slices.Contains(strings.Split(strings.ReplaceAll(v.text("systems"), " ", ""), ","), bench.Own)
+	}, "it tunes paxbench's own engine; use --system-option"},
 	{"", "verbose", flagIs("quiet", "true"), "--quiet turns progress off"},
 
 	{"compare", "force", func(v flagValues) bool { return v.NArg() == 0 }, "it applies to recorded files"},
@@ -90,6 +107,7 @@ func (a *app) warnIgnored() {
 	if a.cmd == nil || (flagValues{a.cmd.Flags()}).text("print-config") == "true" {
 		return
 	}
+	a.warnEngineOnly()
 	for _, rule := range noEffects {
 		if rule.commands != "" && !slices.Contains(strings.Fields(rule.commands), a.cmd.Name()) {
 			continue

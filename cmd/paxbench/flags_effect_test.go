@@ -14,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/systems"
 	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/spf13/pflag"
 )
@@ -48,6 +49,8 @@ func describePlan(c *runConfig, plan experiment.Plan) string {
 	switch p := plan.(type) {
 	case nil, *experiment.Groups:
 		return text + fmt.Sprintf("%+v %+v", c.Config, p)
+	case *systems.Plan:
+		return text + fmt.Sprintf("%+v %+v", c.Config, p)
 	case *comparison:
 		for _, s := range p.sides {
 			args := slices.Concat(s.args, []string{s.profiles})
@@ -71,7 +74,7 @@ func describePlan(c *runConfig, plan experiment.Plan) string {
 var measuring = map[string]string{
 	"run": "", "load": "--targets 127.0.0.1:1 --cluster-id 7", "compare": "--a=--nodes=1 --b=",
 	"sweep": "--vary nodes=1,3", "search": "--slo p99<5ms", "failover": "", "metastability": "--peak 1000",
-	"scenario": "split-brain", "groups": "",
+	"scenario": "split-brain", "groups": "", "systems": "",
 }
 
 // otherValues holds valid non-default values for the flags where otherValue cannot derive one from the type. A key is
@@ -83,7 +86,9 @@ var otherValues = map[string]string{
 	"vary": "window=1,2", "counts": "2", "binary-a": "./other", "binary-b": "./other", "generators": "2",
 	"clients": "10", "fill": "never", "rounds": "9", "rounds-max": "30", "slices": "5", "repeats": "5", "nodes": "5",
 	"rate": "123", "from": "123", "to": "12345", "peak": "123", "overload": "3", "lease": "300ms",
-	"failover fault": "pause:leader", "scenario mode": "basic", "store": "disk",
+	"failover fault": "pause:leader", "scenario mode": "basic", "store": "disk", "system": "etcd",
+	"system-option": "a=b", "hosts": "a,b,c", "load-hosts": "d", "systems": "etcd", "parts": "outage",
+	"outstanding": "2", "faults": "kill",
 }
 
 // otherValue returns a valid value for f that differs from its default.
@@ -114,7 +119,7 @@ func otherValue(command string, f *pflag.Flag) string {
 var reviewed = map[string]string{
 	"paxbench": "version",
 	"replay": `output format quiet verbose no-color allow-disturbed data-dir keep-data allow-tmpfs no-probe history
-		print-command`,
+		print-command system hosts load-hosts ssh host-dir`,
 	"probe":  "data-dir quick format quiet",
 	"report": "format output series no-color",
 	"trend":  "format output order threshold force no-color",
@@ -197,6 +202,14 @@ func TestIgnoredFlags(t *testing.T) {
 	for line, want := range map[string]string{
 		"run --arrival poisson":                         "--arrival is ignored",
 		"run --arrival poisson --rate 10":               "",
+		"run --system etcd --fsync never":               "use --system-option",
+		"run --system etcd --rate 10":                   "",
+		"run --ssh ssh":                                 "--ssh is ignored",
+		"sweep --vary system=paxbench,nats --window 4":  "--window is ignored",
+		"compare --a=--fsync=never --b=--system=etcd":   "",
+		"compare --fsync=never --a= --b=--system=etcd":  "--fsync is ignored",
+		"load --system etcd --targets 127.0.0.1:1":      "",
+		"groups --system etcd":                          "--system etcd cannot be used",
 		"run --sm null --keys 5":                        "--keys is ignored",
 		"run --slo recovered<1s":                        "this run has none",
 		"run --slo p99.9<1s --slo unavailable<1s":       "",

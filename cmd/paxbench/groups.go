@@ -41,6 +41,9 @@ At the end it reads back all acknowledged writes. The defaults take about seven 
 		"time for leaders to rebalance before the idle measurement and between failures")
 	follow := []string{"groups", "warmup", "settle", "ops", "fault", "slo", "generators"}
 	a.experiment(cmd, c, "write the record to this file, as JSON", func() (experiment.Plan, error) {
+		if err := needsEngine("groups", &c.Config); err != nil {
+			return nil, err
+		}
 		if i := slices.IndexFunc(follow, fs.Changed); i >= 0 {
 			return nil, usagef("groups: --%s cannot be used with this command; use --counts, --slices and --duration",
 				follow[i])
@@ -48,6 +51,7 @@ At the end it reads back all acknowledged writes. The defaults take about seven 
 		c.seed()
 		return p, nil
 	})
+	hideFlags(fs, "system", "system-option", "hosts", "load-hosts", "ssh", "host-dir")
 	hideFlags(fs, follow...)
 	fs.Lookup("duration").Usage = "duration of one slice"
 	return cmd

@@ -29,7 +29,8 @@ var (
 	loadSection = section("Load", `rate duration clients inflight value-size reads keys dist read-mode warmup settle ops
 		fill arrival value-ratio seed generators api one-node conflict`)
 	clusterSection  = section("Cluster", "nodes mode fsync groups sm store node-binary encrypt cluster procs")
-	faultsSection   = section("Faults and checks", "fault slo allow-disturbed history history-keys")
+	systemSection   = section("Other systems and hosts", "system system-option hosts load-hosts ssh host-dir")
+	faultsSection   = section("Faults and checks", "fault isolate slo allow-disturbed history history-keys")
 	outputSection   = section("Output", "output format quiet verbose no-color profile")
 	machineSection  = section("This machine", "data-dir keep-data allow-tmpfs no-probe")
 	protocolSection = section("Protocol options", "quorum lease auxiliary learn backoff")
@@ -41,15 +42,16 @@ var (
 // runLayout returns the layout of a command that makes runs. The command's own groups come before the shared ones.
 func runLayout(common string, own ...flagGroup) helpLayout {
 	return helpLayout{common: strings.Fields(common), groups: append(own,
-		loadSection, clusterSection, faultsSection, outputSection, machineSection, protocolSection, tuningSection,
-		generalSection)}
+		loadSection, clusterSection, systemSection, faultsSection, outputSection, machineSection, protocolSection,
+		tuningSection, generalSection)}
 }
 
 // helpLayouts maps the path of a command to its layout.
 var helpLayouts = map[string]helpLayout{
 	"paxbench": {commands: strings.Fields("run load compare sweep report serve status members")},
 
-	"paxbench run": runLayout("nodes rate duration clients value-size reads fsync fault slo repeat output format config",
+	"paxbench run": runLayout(
+		"system hosts nodes rate duration clients reads fsync fault slo repeat output format config",
 		section("Rounds", "repeat retry-for")),
 	"paxbench load": runLayout("targets cluster-id tls rate duration clients value-size reads slo output format",
 		section("Cluster", "targets cluster-id tls sm groups")),
@@ -69,6 +71,9 @@ var helpLayouts = map[string]helpLayout{
 	"paxbench scenario": runLayout("mode rounds nodes output format", section("Scenario", "mode rounds")),
 	"paxbench groups": runLayout("counts slices duration rest nodes output format",
 		section("Measurement", "counts slices duration rest calm")),
+	"paxbench systems": runLayout("systems hosts parts faults rounds parallel plots output format",
+		section("Comparison", "systems system-option parts rounds plots"),
+		section("Latency", "outstanding slice warmup"), section("Outages", "faults rate down parallel")),
 	"paxbench slices": runLayout("duration"),
 
 	"paxbench serve": {

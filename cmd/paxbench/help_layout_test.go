@@ -109,7 +109,7 @@ func TestCompletion(t *testing.T) {
 		"scenario duel --mode ":   "multi basic",
 		"run --format j":          "json",
 		"run --read-mode ":        "quorum log lease stale",
-		"run --fault p":           "power pause partition",
+		"run --fault p":           "power power-loss pause partition",
 		"run --fault kill:fol":    "kill:follower kill:followers",
 		"run --fault restart:l":   "restart:leader",
 		"run --fault power:":      "",

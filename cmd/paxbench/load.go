@@ -27,15 +27,22 @@ A load that both reads and writes first fills the store: it writes each of its -
 stay in the cluster. --fill never skips this. With --reads 1, load writes nothing unless you give --fill always.
 
 No other client should write the load's keys (k00000000, k00000001, ...) during the run, because the audit would count
-those writes as duplicates.`,
+those writes as duplicates.
+
+With --system, --targets lists the client addresses of that system's nodes, and --cluster-id is not needed. The load
+then uses keys of its own, and removes them afterwards.`,
 		Example: `  paxbench load --targets 127.0.0.1:7001 --cluster-id 7
-  paxbench load --targets 127.0.0.1:7001,127.0.0.1:7002 --cluster-id 7 --duration 1m -o load.json`,
+  paxbench load --targets 127.0.0.1:7001,127.0.0.1:7002 --cluster-id 7 --duration 1m -o load.json
+  paxbench load --system etcd --targets 127.0.0.1:2379`,
 		Args: noArgs,
 	}
 	fs := cmd.Flags()
 	clusterFlags(fs, &c.Targets, &c.ClusterID, &c.TLS)
 	fs.Var(&choice{value: &c.Engine.StateMachine, choices: []string{"kv", "null"}}, "sm",
 		"state machine that the nodes were started with")
+	systemFlag(fs, &c.Config)
+	optionsFlag(fs, &c.Config, optionsUsage)
+	loadHostFlags(fs, &c.Config)
 	loadFlags(fs, &c.Load)
 	fs.IntVar(&c.Load.Groups, "groups", 0,
 		"fail unless the cluster has this many groups; by default the load uses all groups that it finds")
@@ -49,6 +56,9 @@ those writes as duplicates.`,
 		deriveSettings(fs, &c.Config)
 		if c.Nodes = len(c.Targets); c.Nodes == 0 {
 			return usagef("load needs --targets: nodes of the cluster, host:port,host:port,...")
+		}
+		if isForeign(c.System) && c.TLS != "" {
+			return usagef("--tls cannot be used with --system %s: the certificate is for paxbench's own engine", c.System)
 		}
 		return a.measure(c)
 	})

@@ -138,7 +138,8 @@ measurement, 7 something needs attention, 8 the cluster accepts no writes, 9 no 
 		root.AddCommand(cmds...)
 	}
 	group("Measure:", newRun(a), newLoad(a), newCompare(a), newReplay(a), newSweep(a), newSearch(a), newFailover(a),
-		newMetastability(a), newScenario(a), newGroups(a), newProbe(a), newReport(a), newTrend(a), newVerify(a))
+		newSystems(a), newMetastability(a), newScenario(a), newGroups(a), newProbe(a), newReport(a), newTrend(a),
+		newVerify(a))
 	group("Operate a cluster:", newServe(a), newKV(a), newStatus(a), newMembers(a), newTransfer(a), newSubscribe(a),
 		newCert(a), newBackup(a), newRestore(a), newRefound(a), newWAL(a))
 	root.AddCommand(newSim(a), newVersion(a), newFaultHelp(), newSettingsHelp())

@@ -52,6 +52,9 @@ Exit codes: 0 recovered, 3 not recovered, 5 safety violated, 6 the usual load wa
 		"drop an operation that has waited this long to be sent; 0 means never")
 	follow := []string{"rate", "duration", "ops", "fault"}
 	a.experiment(cmd, c, "write the full record to this file, as JSON", func() (experiment.Plan, error) {
+		if err := needsEngine("metastability", &c.Config); err != nil {
+			return nil, err
+		}
 		if !fs.Changed("inflight") {
 			c.Load.Inflight = min(overloadInflight, max(overloadBytes/c.Load.Values.Sizes.Max(), 64))
 		}
@@ -61,6 +64,7 @@ Exit codes: 0 recovered, 3 not recovered, 5 safety violated, 6 the usual load wa
 		c.seed()
 		return &p, nil
 	})
+	hideFlags(fs, "system", "system-option", "hosts", "load-hosts", "ssh", "host-dir")
 	hideFlags(fs, follow...)
 	return cmd
 }

@@ -62,7 +62,7 @@ func TestNumbersAreWhatIsTyped(t *testing.T) {
 // spellings of the same value.
 func TestSweepNamesWhatIsMeasured(t *testing.T) {
 	t.Parallel()
-	known, _, err := parseSettings(nil)
+	known, _, err := parseSettings(nil, false)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/bench/compare"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 func newReplay(a *app) *cobra.Command {
@@ -25,6 +27,9 @@ The following are identical: the settings, each client's commands and their orde
 times of the faults, and any randomly chosen fault targets. Everything that depends on timing differs: which node
 leads, how commands are grouped into blocks, how many commands a closed loop sends, and all measured figures.
 
+replay never runs a program or contacts a host because a record names it. If the run used --system, --hosts or
+--load-hosts, give them again.
+
 The exit codes are the same as for run.`,
 		Example: `  paxbench run --rate 5000 --fault kill:leader@5s+2s -o run.json
   paxbench replay run.json`,
@@ -37,6 +42,8 @@ The exit codes are the same as for run.`,
 	c.DataDir = bench.DefaultDataDir
 	machineFlags(fs, &c.Config)
 	historyFlag(fs, &c.Config)
+	systemFlag(fs, &c.Config)
+	hostFlags(fs, &c.Config)
 	fs.BoolVar(&printOnly, "print-command", false, "print the equivalent run command, and exit")
 	return cmd
 }
@@ -53,7 +60,7 @@ func (a *app) replay(file string, c *runConfig, printOnly bool) error {
 		return usagef("%s is the report of many runs; replay needs the record of one, as 'paxbench run --output FILE' "+
 			"writes it", file)
 	}
-	args, left, err := replayArgs(rec.run)
+	args, left, err := replayArgs(rec.run, a.cmd.Flags())
 	if err != nil {
 		return usagef("%s: %v", file, err)
 	}
@@ -62,7 +69,7 @@ func (a *app) replay(file string, c *runConfig, printOnly bool) error {
 		_, err := fmt.Fprintln(a.stdout(), "paxbench run "+quoted(args))
 		return err
 	}
-	_, recorded, err := parseSettings(args)
+	_, recorded, err := parseSettings(args, false)
 	if err != nil {
 		return usagef("%s: this build rejects the recorded settings: %v", file, err)
 	}
@@ -80,9 +87,12 @@ func (a *app) replay(file string, c *runConfig, printOnly bool) error {
 	return verdictCode(a.runVerdict(again, &c.output), stopped)
 }
 
+// neverReplayed lists the flags that name programs or hosts. A record may come from anyone, so only the user sets them.
+var neverReplayed = []string{"system", "hosts", "load-hosts", "ssh", "host-dir", "node-binary"}
+
 // replayArgs returns the flags of the run command that repeat a recorded run. left lists the recorded settings for
-// which this build has no flag.
-func replayArgs(r *result.Result) (args, left []string, err error) {
+// which this build has no flag. given holds the flags of the replay command.
+func replayArgs(r *result.Result, given *pflag.FlagSet) (args, left []string, err error) {
 	if r.Config.Cluster == bench.Remote {
 		return nil, nil, fmt.Errorf("the recorded run used an existing cluster; start a similar one and use: paxbench "+
 			"load --targets ... --cluster-id ... --seed %d", r.Seed)
@@ -91,7 +101,12 @@ func replayArgs(r *result.Result) (args, left []string, err error) {
 		return nil, nil, fmt.Errorf("the recorded run used the program %q, which replay does not start; use: paxbench "+
 			"run --node-binary ... --seed %d", program, r.Seed)
 	}
-	flags, _, _ := parseSettings([]string{"--seed=" + strconv.FormatUint(r.Seed, 10)})
+	flags, _, _ := parseSettings([]string{"--seed=" + strconv.FormatUint(r.Seed, 10)}, false)
+	for _, name := range neverReplayed {
+		if given.Changed(name) {
+			err = errors.Join(err, flags.Set(name, given.Lookup(name).Value.String()))
+		}
+	}
 	for _, f := range result.Fields(&r.Config) {
 		setting := strings.TrimPrefix(f.Name, "extra.")
 		name := strings.ReplaceAll(setting, "_", "-")
@@ -101,6 +116,19 @@ func replayArgs(r *result.Result) (args, left []string, err error) {
 		if flags.Lookup(name) == nil {
 			left = append(left, setting+"="+f.String())
 			continue
+		}
+		if slices.Contains(neverReplayed, name) {
+			if f.String() != "" && !given.Changed(name) && (name != "system" || isForeign(f.String())) {
+				err = errors.Join(err, fmt.Errorf("the recorded run used --%s %s; replay takes no program or host from a "+
+					"record, so give --%s again", name, quoted(f.Values), name))
+			}
+			continue
+		}
+		if isForeign(r.Config.System) && slices.Contains(strings.Fields(engineOnly), name) {
+			continue // the record holds zeros for these
+		}
+		if o, ok := flags.Lookup(name).Value.(*options); ok {
+			f.Values = o.split(f.String())
 		}
 		for _, value := range f.Values {
 			if value != "" {

@@ -66,12 +66,12 @@ func TestReplayRefuses(t *testing.T) {
 	}
 	r := &result.Result{Seed: 3}
 	r.Config.Cluster = bench.Remote
-	if _, _, err := replayArgs(r); err == nil || !strings.Contains(err.Error(), "paxbench load") {
+	if _, _, err := replayArgs(r, runSettings()); err == nil || !strings.Contains(err.Error(), "paxbench load") {
 		t.Errorf("a remote cluster: %v", err)
 	}
 	r.Config.Cluster = bench.Process
 	r.Config.Extra = map[string]string{"segment_bytes": "1048576", "warp_factor": "9"}
-	args, left, err := replayArgs(r)
+	args, left, err := replayArgs(r, runSettings())
 	if err != nil || !strings.Contains(strings.Join(args, " "), "--segment-bytes=1MiB") || len(left) != 1 ||
 		left[0] != "warp_factor=9" {
 		t.Errorf("%q, %q, %v", args, left, err)

@@ -15,6 +15,7 @@ import (
 	"github.com/paxbench/paxbench/bench/report"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/bounded"
+	"github.com/paxbench/paxbench/internal/systems"
 	"github.com/spf13/cobra"
 )
 
@@ -35,8 +36,9 @@ func newReport(a *app) *cobra.Command {
 		Use:   "report FILE...",
 		Short: "Turn records into text, JSON, Markdown, Go benchmark lines, HTML with plots, HdrHistogram files or JUnit",
 		Long: `report renders the records that 'paxbench run --output FILE' writes. It also renders the records of compare, failover,
-groups, metastability, scenario, search and sweep as text, JSON, Markdown or HTML. The other formats need a single run, so
-among those commands they work only for failover and metastability. A comparison can also be written as JUnit.
+groups, metastability, scenario, search, sweep and systems as text, JSON, Markdown or HTML. The other formats need a
+single run, so among those commands they work only for failover and metastability. A comparison can also be written as
+JUnit.
 
   text, markdown, go   for a terminal, for a CI step summary, for benchstat
   json                 the records themselves, one after the other; report and compare can read the result
@@ -98,7 +100,7 @@ func readRecords(file, name string) ([]*record, error) {
 		if len(objects) > 1 {
 			r.name, where = fmt.Sprintf("%s (%d)", name, i+1), fmt.Sprintf("%s: record %d", file, i+1)
 		}
-		if r.experiment, err = experiment.Decode(one); r.experiment != nil {
+		if r.experiment, err = decodeExperiment(one); r.experiment != nil {
 			r.run = experiment.RunOf(r.experiment)
 		} else if err == nil {
 			r.run, err = result.Decode(bytes.NewReader(one))
@@ -109,6 +111,17 @@ func readRecords(file, name string) ([]*record, error) {
 		records[i] = r
 	}
 	return records, nil
+}
+
+// decodeExperiment is like experiment.Decode, but also knows the records of the systems command.
+func decodeExperiment(text []byte) (experiment.Record, error) {
+	switch r, err := systems.Decode(text); {
+	case err != nil:
+		return nil, err
+	case r != nil:
+		return r, nil
+	}
+	return experiment.Decode(text)
 }
 
 func (a *app) runReport(c *reportConfig, files []string) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/paxbench/paxbench/bench"
@@ -25,6 +26,7 @@ type runConfig struct {
 // outputConfig holds the flags that control the report and the progress messages.
 type outputConfig struct {
 	file    string
+	plots   string // directory for the SVG files of systems
 	format  string
 	quiet   bool
 	verbose bool
@@ -47,6 +49,9 @@ lists the kinds: crashes, pauses, partitions, slow links, overload, and disks th
 Times count from the end of the warm-up, and faults may not overlap. Connections go through proxies only if there is a
 network fault, and files go through a fault layer only if there is a disk fault.
 
+--system measures etcd, NATS or ZooKeeper instead of paxbench's own engine, and --hosts runs the nodes on other
+machines, through ssh.
+
 One run is one sample. --repeat 6 measures six new clusters, and reports medians with 95% intervals.
 
 Every flag can also be set in the environment (--batch-bytes is PAXBENCH_BATCH_BYTES) or in a --config file. See
@@ -59,6 +64,8 @@ killed, the next run reports the data that it left in --data-dir and offers to r
   paxbench run --nodes 5 --rate 2000 --duration 20s --fault kill:leader@5s+5s --format json
   paxbench run --rate 2000 --fault partition:leader@3s+3s --fault stall-fsync:leader@9s+3s
   paxbench run --repeat 6 --duration 3s
+  paxbench run --system etcd --rate 500 --fault stall-disk:leader@3s+8s
+  paxbench run --hosts a,b,c --load-hosts d
   paxbench run --sm null --clients 1 --inflight 1 --slo 'p50<1ms'`,
 		Args: noArgs,
 	}
@@ -85,6 +92,12 @@ func settingFlags(fs *pflag.FlagSet, c *bench.Config) {
 		"sim": "use process (real processes) or inproc (all nodes in this process)",
 	}}, "cluster", "how nodes run; process starts one process per node, and inproc runs all nodes in this process")
 	fs.IntVar(&c.Nodes, "nodes", c.Nodes, "number of nodes")
+	systemFlag(fs, c)
+	optionsFlag(fs, c, optionsUsage)
+	hostFlags(fs, c)
+	fs.BoolVar(&c.Isolate, "isolate", false,
+		"inject network faults with namespaces and firewall rules instead of proxies, as runs with --system or --hosts "+
+			"always do")
 	fs.IntVar(&c.Procs, "procs", c.Procs,
 		"GOMAXPROCS of each node; 0 means the GOMAXPROCS environment variable, or else all cores. When nodes "+
 			"share cores, 1 saves CPU time but costs some peak throughput")
@@ -130,6 +143,12 @@ func historyFlag(fs *pflag.FlagSet, c *bench.Config) {
 func deriveSettings(fs *pflag.FlagSet, c *bench.Config) {
 	if c.NodeBinary != "" && !fs.Changed("sm") {
 		c.Engine.StateMachine = "null"
+	}
+	if len(c.Hosts) > 0 {
+		setDefaults(fs, map[string]string{"nodes": strconv.Itoa(len(c.Hosts))})
+	}
+	if isForeign(c.System) {
+		setDefaults(fs, commonLoad(c))
 	}
 	c.Load.SM, _ = load.ParseSM(c.Engine.StateMachine) // cannot fail: --sm only accepts what ParseSM accepts
 	if c.Load.Ops > 0 && !fs.Changed("duration") {

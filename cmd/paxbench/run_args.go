@@ -23,9 +23,13 @@ func runSettings() *pflag.FlagSet {
 // flags named in leave.
 func settingArgs(fs *pflag.FlagSet, leave ...string) []string {
 	known := runSettings()
-	var args []string
+	return changedArgs(fs, func(name string) bool { return known.Lookup(name) != nil && !slices.Contains(leave, name) })
+}
+
+// changedArgs returns the flags that were set in fs and that keep accepts, as command-line arguments.
+func changedArgs(fs *pflag.FlagSet, keep func(name string) bool) (args []string) {
 	fs.VisitAll(func(f *pflag.Flag) {
-		if !f.Changed || known.Lookup(f.Name) == nil || slices.Contains(leave, f.Name) {
+		if !f.Changed || !keep(f.Name) {
 			return
 		}
 		values := []string{f.Value.String()}
@@ -50,8 +54,9 @@ func copySettings(fs *pflag.FlagSet, to *bench.Config) {
 	})
 }
 
-// parseSettings parses and validates args as the run command would.
-func parseSettings(args []string) (*pflag.FlagSet, *bench.Config, error) {
+// parseSettings parses and validates args as the run command would. If common is true, the load has the defaults for
+// other systems, whichever system args name.
+func parseSettings(args []string, common bool) (*pflag.FlagSet, *bench.Config, error) {
 	c := bench.DefaultConfig()
 	c.Name = "run"
 	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
@@ -62,6 +67,9 @@ func parseSettings(args []string) (*pflag.FlagSet, *bench.Config, error) {
 	}
 	if fs.NArg() > 0 {
 		return nil, nil, fmt.Errorf("%q is not a flag; give flags of the run command, as in '--window 8'", fs.Arg(0))
+	}
+	if common {
+		useCommonLoad(fs, &c)
 	}
 	deriveSettings(fs, &c)
 	return fs, &c, c.Validate()

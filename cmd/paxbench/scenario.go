@@ -34,6 +34,9 @@ of Multi-Paxos: independent instances (--mode basic), and a leader that prepares
 	fs := c.fs
 	fs.IntVar(&p.Rounds, "rounds", 0, "number of faults to inject in a row; 0 for the scenario's default")
 	a.experiment(cmd, c, "write the full record to this file, as JSON", func() (experiment.Plan, error) {
+		if err := needsEngine("scenario", &c.Config); err != nil {
+			return nil, err
+		}
 		p.Name, p.Chosen, p.Modes = fs.Arg(0), func(to *bench.Config) { copySettings(fs, to) },
 			[]string{"multi", "basic"}
 		if fs.Changed("mode") {
@@ -55,6 +58,7 @@ of Multi-Paxos: independent instances (--mode basic), and a leader that prepares
 	mode.Value, mode.DefValue = &choice{value: &c.Engine.Mode, choices: []string{"multi", "basic"}}, ""
 	mode.Usage = "protocol variant (default: run both); multi has a stable leader that prepares once, and basic " +
 		"lets every node propose and runs both phases for every slot"
+	hideFlags(fs, "system", "system-option", "hosts", "load-hosts", "ssh", "host-dir")
 	hideFlags(fs, "fault", "slo")
 	return cmd
 }

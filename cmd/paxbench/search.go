@@ -45,6 +45,11 @@ machine was busy.`,
 			return nil, usagef("search: --rate cannot be set, because search finds the rate itself; use --from and " +
 				"--to as bounds")
 		}
+		if isForeign(c.System) {
+			c.Load.Rate = p.From // commonLoad must know that the loop is open
+			setDefaults(fs, commonLoad(&c.Config))
+			setDefaults(fs, map[string]string{"warmup": foreignWarmup.String()})
+		}
 		c.seed()
 		return p, nil
 	})

@@ -26,7 +26,7 @@ var shareFlags = []string{"reads", "value-ratio", "usual", "overload"}
 var pathFlags = map[string]string{
 	"config": "file", "output": "file", "history": "file", "tls": "file", "binary-a": "file", "binary-b": "file",
 	"node-binary": "file", "readme": "file", "family": "file",
-	"data-dir": "dir", "dir": "dir", "profile": "dir", "from": "dir", "to": "dir", "record": "dir",
+	"data-dir": "dir", "dir": "dir", "profile": "dir", "from": "dir", "to": "dir", "record": "dir", "plots": "dir",
 }
 
 // adaptFlags wraps the flags of pflag's own types. It must be called for every flag set, and may be called repeatedly.

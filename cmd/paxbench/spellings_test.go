@@ -10,10 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spf13/pflag"
-
 	"github.com/paxbench/paxbench/internal/backupfile"
 	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/spf13/pflag"
 )
 
 // tempConfig writes text to a file named settings.yaml and returns its path.
@@ -84,7 +83,7 @@ func TestNoRawParserErrors(t *testing.T) {
 	testlong.Slow(t)
 	t.Parallel()
 	raw := regexp.MustCompile(`strconv|Parse[A-Z]|Atoi|invalid syntax|value out of range|time: |invalid argument`)
-	notPaths := strings.Fields("a b name-a name-b listen http kv-http idempotency-key from-key pprof node explore explore-only flags only")
+	notPaths := strings.Fields("a b name-a name-b listen http kv-http idempotency-key from-key pprof node explore explore-only flags only host-dir")
 	const huge = "99999999999999999999999"
 	junk := []string{
 		"", "x", "-1", "1.5", huge, "1e999", "%", "x%", "1,x", "x=1", "x=a:1", "1=a:x", "p1=x,p2=" + huge, "set:x",

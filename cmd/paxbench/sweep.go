@@ -39,6 +39,7 @@ disturbed. The previous record is kept as FILE.old1, FILE.old2 and so on.
 If one combination fails, the others still run.`,
 		Example: `  paxbench sweep --vary nodes=1,3,5 --vary batch-bytes=64KiB,1MiB
   paxbench sweep --vary fsync=always,never --repeats 6 --duration 5s -o results/fsync
+  paxbench sweep --vary system=paxbench,etcd,nats --vary inflight=1,16 --duration 5s
   paxbench sweep --rate 1000 --vary value-size=16,1KiB,16KiB --format markdown`,
 	}
 	c := &sweepConfig{experimentConfig: newExperiment(cmd, ""), repeats: 1}
@@ -83,7 +84,7 @@ func axisContinues(_, after string) bool {
 
 // notVaried lists the flags that are not part of a point's identity. A recorded point is reused even if these flags
 // differ.
-var notVaried = []string{"seed", "data-dir", "keep-data", "allow-tmpfs", "no-probe", "profile"}
+var notVaried = []string{"seed", "data-dir", "keep-data", "allow-tmpfs", "no-probe", "profile", "ssh"}
 
 // canVary reports whether --vary accepts the run setting with the given name.
 func canVary(name string) bool { return name == "seed" || !slices.Contains(notVaried, name) }
@@ -93,7 +94,7 @@ func (c *sweepConfig) points() ([]experiment.Point, error) {
 	if len(c.axes) == 0 {
 		return nil, usagef("sweep needs --vary SETTING=V1,V2,..., as in --vary nodes=1,3,5")
 	}
-	known, _, _ := parseSettings(nil)
+	known, _, _ := parseSettings(nil, false)
 	for i, axis := range c.axes {
 		if known.Lookup(axis.Name) == nil || !canVary(axis.Name) {
 			return nil, usagef("--vary %s: not a setting of a run%s", axis.Name,
@@ -108,6 +109,9 @@ func (c *sweepConfig) points() ([]experiment.Point, error) {
 		return nil, usagef("--vary: %v", err)
 	}
 	seed := c.seed()
+	foreign := slices.ContainsFunc(c.axes, func(a experiment.Axis) bool {
+		return a.Name == "system" && slices.ContainsFunc(a.Values, isForeign)
+	})
 	for i := range points {
 		p := &points[i]
 		args := append(settingArgs(c.fs, "seed"), "--seed="+strconv.FormatUint(seed+uint64(p.Repeat-1), 10))
@@ -117,7 +121,7 @@ func (c *sweepConfig) points() ([]experiment.Point, error) {
 				args = append(args, "--"+s.Name+"="+s.Value)
 			}
 		}
-		fs, config, err := parseSettings(args)
+		fs, config, err := parseSettings(args, foreign)
 		if err != nil {
 			return nil, usagef("--vary, at %s: %v", p, err)
 		}

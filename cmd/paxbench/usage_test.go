@@ -115,7 +115,7 @@ func TestUsageErrors(t *testing.T) {
 		{"wal verfy", "See 'paxbench wal --help' for usage."},
 		{"run --slo p101<5ms", "there is no metric"},
 		{"run --fault kill:leader", "paxbench: run: --fault kill:leader: no '@' and time"},
-		{"run --fault explode:leader@1s+1s", "there are kill, power, pause"},
+		{"run --fault explode:leader@1s+1s", "there are kill, power, power-loss, pause"},
 		{"run --fault partition:leader:how=maybe@1s+1s", "there are hold, swallow, refuse"},
 		{"run --fault partition:leader@1s+1s --nodes 1", "leaves no node on the other side"},
 		{"run --fault slow-link@1s+1s", "latency=5ms"},

@@ -1,0 +1,273 @@
+package report
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/plaintext"
+	"github.com/paxbench/paxbench/internal/systems"
+)
+
+// These are the file names of the plots of a comparison of systems.
+const (
+	systemsLatencyPlot = "systems-latency.svg"
+	systemsOutagePlot  = "systems-outage.svg"
+)
+
+// SystemsPlots returns the SVG files for a record of 'paxbench systems', by file name. It is empty for other records.
+func SystemsPlots(record experiment.Record) map[string]string {
+	files := map[string]string{}
+	if r, ok := record.(*systems.Record); ok {
+		if c := systemsLatency(r); c != nil {
+			files[systemsLatencyPlot] = c.file()
+		}
+		if c := systemsOutages(r); c != nil {
+			files[systemsOutagePlot] = c.file()
+		}
+	}
+	return files
+}
+
+// systemsPlots returns the same plots for an HTML page.
+func systemsPlots(r *systems.Record) (all []plot) {
+	if c := systemsLatency(r); c != nil {
+		all = append(all, c.plot("Each point is one number of outstanding calls. Lower and further right is better."))
+	}
+	if c := systemsOutages(r); c != nil {
+		all = append(all, c.plot("An arrow means that the outage lasted until the fault was repaired."))
+	}
+	return all
+}
+
+// systemsLatency returns the chart of latency over throughput, or nil if there is nothing to draw.
+func systemsLatency(r *systems.Record) *chart {
+	loads := slices.Sorted(slices.Values(r.Plan.Outstanding))
+	c := &chart{title: "Latency over throughput: median and interval",
+		xLabel: "operations per second, with " + strings.Trim(strings.ReplaceAll(fmt.Sprint(loads), " ", ", "), "[]") +
+			" calls outstanding"}
+	low, high := math.Inf(1), 0.0
+	for color, name := range r.Plan.Systems {
+		lines := [2]line{{name: name + " p50", color: color}, {name: name + " p99", color: color, dash: true, thin: true}}
+		for _, n := range loads {
+			rate, p50, p99 := r.Latency(name, n)
+			if len(rate.Values) == 0 || len(p50.Values) == 0 {
+				continue
+			}
+			for i, latency := range []systems.Cell{p50, p99} {
+				lines[i].points = append(lines[i].points, point{rate.Median, latency.Median})
+				lines[i].errors = append(lines[i].errors, interval{latency.Lo, latency.Hi})
+			}
+			lines[0].xErrors = append(lines[0].xErrors, interval{rate.Lo, rate.Hi})
+			low, high = min(low, rate.Lo), max(high, rate.Hi)
+		}
+		c.addLine(lines[0])
+		c.addLine(lines[1])
+	}
+	_, least, most := extent(c.lines, true)
+	c.x, c.y = fit(perSecond, true, low, high), fit(nanos, true, least, most)
+	return c.orNil()
+}
+
+// systemsOutages returns the chart of the outages, or nil if none was measured.
+func systemsOutages(r *systems.Record) *rows {
+	c := &rows{title: "Outage after each fault: median and interval", label: "time without an acknowledged write",
+		unit: nanos, log: true}
+	down := float64(r.Plan.Down)
+	for _, fault := range r.Plan.Faults {
+		heading := systems.FaultWords(fault)
+		for color, name := range r.Plan.Systems {
+			f := r.Outage(name, fault)
+			if f.Runs == 0 {
+				continue
+			}
+			w := row{label: name, heading: heading, group: heading != "", color: color, value: f.Median, lo: f.Lo,
+				hi: f.Hi, text: r.FormatOutage(name, fault)}
+			if f.Unrecovered > 0 && len(f.Values) > 0 {
+				w.lo = min(w.lo, down)
+				if experiment.Unfinished(w.hi) {
+					w.hi = math.Inf(1)
+				}
+			}
+			if w.open = experiment.Unfinished(f.Median); w.open {
+				w.value = down
+				w.text, _, _ = strings.Cut(w.text, " in ")
+			} else if len(f.Values) > 0 {
+				w.text = result.Duration(int64(f.Median))
+			}
+			c.rows, heading = append(c.rows, w), ""
+		}
+	}
+	if len(c.rows) == 0 {
+		return nil
+	}
+	return c
+}
+
+// systemsPrefix starts the file names of the published comparisons. systems.json was measured on one machine, and a
+// file such as systems-10ms.json on hosts with that delay between them.
+const systemsPrefix = "systems"
+
+// publishedSystems is a published comparison of systems.
+type publishedSystems struct {
+	*systems.Record
+	file  string
+	delay time.Duration // 0 on one machine
+}
+
+var systemsFile = regexp.MustCompile(`^` + systemsPrefix + `(?:-(\d+ms))?\.json$`)
+
+// readSystems returns the published comparisons, ordered by their delay.
+func readSystems(dir fs.FS) (all []publishedSystems, err error) {
+	err = records(dir, systemsPrefix, func(name string, text []byte) error {
+		m := systemsFile.FindStringSubmatch(name)
+		if m == nil {
+			return nil
+		}
+		r, err := systems.Decode(text)
+		if err == nil && r == nil {
+			err = errors.New("the file was not written by 'paxbench systems'")
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		delay, _ := time.ParseDuration(m[1]) // 0 if the name has none
+		all = append(all, publishedSystems{r, name, delay})
+		return nil
+	})
+	slices.SortFunc(all, func(a, b publishedSystems) int { return cmp.Compare(a.delay, b.delay) })
+	return all, err
+}
+
+// writeSystems writes the section that compares whole systems.
+func (p *Published) writeSystems(b *strings.Builder, where string, plots map[string]string) {
+	if len(p.systems) == 0 {
+		return
+	}
+	b.WriteString("## How does it compare with etcd, NATS and ZooKeeper?\n\nEach system runs from its own binary and is " +
+		"driven through its own Go client. `make results-systems` records this section, and " +
+		"[Comparing systems](docs/comparing-systems.md) describes the method.\n\n")
+	for i, r := range p.systems {
+		command := strings.TrimSpace("paxbench systems " + r.Plan.Flags)
+		if r.delay > 0 {
+			fmt.Fprintf(b, "### With %s of delay between hosts\n\nThe hosts are network namespaces on one machine, reached "+
+				"through ssh. ", nanos.short(float64(r.delay)))
+			command = fmt.Sprintf("bench/lab.sh --delay %s %s", r.delay, command)
+		}
+		fmt.Fprintf(b, "`%s` recorded %s.\n\n", strings.ReplaceAll(plaintext.Line(command), "`", "'"),
+			plaintext.Link(r.file, where+"/"+r.file))
+		r.writeLines(b, i == 0)
+		if r.delay == 0 {
+			files := SystemsPlots(r.Record)
+			maps.Copy(plots, files)
+			if latency := r.LatencyTable(); files[systemsLatencyPlot] != "" {
+				fmt.Fprintf(b, "%s\n%s\n", image("Latency over throughput", where, systemsLatencyPlot), latency.Markdown())
+			}
+			if files[systemsOutagePlot] != "" {
+				b.WriteString(image("Outage after each fault", where, systemsOutagePlot) + "\n")
+			}
+		}
+		if t := r.compact(r.delay > 0); len(t.Rows) > 0 {
+			b.WriteString(t.Markdown() + "\n")
+		}
+	}
+	b.WriteString("### Settings\n\n")
+	first := p.systems[0]
+	for _, name := range first.Plan.Systems {
+		if s := first.Systems[name]; s != nil {
+			part := s.Part()
+			fmt.Fprintf(b, "- **%s** %s.\n", table.Escape(part.Words), table.Escape(strings.Join(part.Text, "; ")))
+		}
+	}
+	b.WriteString("\n" + unfairSection)
+}
+
+// writeLines writes the verdicts, the notes and the method. Unless full is set, it leaves out the parts of the method
+// that every comparison shares.
+func (r publishedSystems) writeLines(b *strings.Builder, full bool) {
+	page := r.Page()
+	if r.Partial {
+		b.WriteString("- The comparison was interrupted.\n")
+	}
+	for _, l := range slices.Concat(page.Setup, page.Lines) {
+		if !full && slices.Contains([]string{"latency", "data", ""}, l.Name) {
+			continue
+		}
+		name := cmp.Or(strings.ToLower(l.Name), "outage")
+		fmt.Fprintf(b, "- %s%s: %s.\n", strings.ToUpper(name[:1]), name[1:], table.Escape(withoutPaths(l.Text)))
+	}
+	b.WriteString("\n")
+}
+
+// compact returns a table with a column for each system. It has the outages, and optionally the latency at the lowest
+// load and the throughput at the others.
+func (r publishedSystems) compact(latency bool) table.Table {
+	t := table.Table{Head: append([]string{""}, r.Plan.Systems...)}
+	add := func(label string, cell func(system string) string) {
+		cells := []string{label}
+		for _, name := range r.Plan.Systems {
+			cells = append(cells, cell(name))
+		}
+		t.Add(cells...)
+	}
+	for i, n := range r.Plan.Outstanding {
+		switch load := result.Count(float64(n)) + " outstanding"; {
+		case !latency:
+		case i == 0:
+			add("p50, "+load, func(s string) string { _, c, _ := r.Latency(s, n); return c.Format(experiment.FigureP50) })
+		default:
+			add("operations/s, "+load,
+				func(s string) string { c, _, _ := r.Latency(s, n); return c.Format(experiment.FigureOps) })
+		}
+	}
+	for _, fault := range r.Plan.Faults {
+		add("outage, "+systems.FaultWords(fault), func(s string) string { return r.FormatOutage(s, fault) })
+	}
+	return t
+}
+
+// systemsHeadline returns the README's row for the comparison on one machine, or nil if there is none.
+func (p *Published) systemsHeadline() []string {
+	const outstanding = 64
+	if len(p.systems) == 0 || p.systems[0].delay > 0 || !slices.Contains(p.systems[0].Plan.Outstanding, outstanding) {
+		return nil
+	}
+	r := p.systems[0]
+	var figures []string
+	for _, name := range r.Plan.Systems {
+		rate, _, _ := r.Latency(name, outstanding)
+		figures = append(figures, name+" "+rate.Format(experiment.FigureOps))
+	}
+	return []string{"Compared with whole systems, which have more features",
+		fmt.Sprintf("%d calls in flight through each system's client", outstanding),
+		"writes/s: " + strings.Join(figures, ", ")}
+}
+
+const unfairSection = `### What is unfair in either direction
+
+In this engine's favor:
+
+- It does less. Its store is a map in memory, and the run uses no revision history, leases, watches or access control. etcd also maintains a multi-version B+tree on disk, NATS a stream with its indexes, and ZooKeeper a tree with sessions and ACLs.
+- Its client packs concurrent calls into one request and talks to the leader. The other clients send a request for each call, possibly through a follower.
+- Its election timeout is short, and it starts an election as soon as the leader's connections close. The others keep their default timeouts, which are chosen for slower networks and can be lowered. A killed leader therefore compares defaults more than algorithms.
+- All nodes and the load share a few cores. That hurts gRPC and the JVM most, and a JVM is not fully warm after a few seconds.
+
+In the others' favor:
+
+- The load is single calls. This engine's block API, which is several times faster, is not used.
+- All nodes share one disk, so fsync dominates at low load and narrows the differences.
+- Outages that are measured in parallel compete for the cores. The added delay matters most for the shortest outages, and for restarting a JVM.
+
+For no one: the data set is tiny and the runs are short, so compaction, snapshots and the replay of a long log are not measured.
+
+`

@@ -1,0 +1,222 @@
+package systems
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/result"
+)
+
+// A measurement is a Plan that is being carried out.
+type measurement struct {
+	*Plan
+	lab      *experiment.Lab
+	stopping context.Context // ends when the user asks to stop
+
+	mu     sync.Mutex
+	record *Record
+}
+
+// describe records what a run of a system reveals about the system, the load and the machines.
+func (m *measurement) describe(system string, run *result.Result) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	r := m.record
+	if r.Systems[system] == nil && run.System != nil {
+		r.Systems[system] = run.System
+	}
+	if r.Env.Cores == 0 {
+		r.Config, r.Env = run.Config, run.Env
+		r.Env.Disk.Path, r.Env.Disk.Mount = "", "" // records get published
+	}
+	// Prefer hosts with probes. Their CPU use belongs to a single run, and would mislead.
+	if run.Config.Extra["hosts"] != "" && (r.Hosts == nil || r.Hosts[0].FsyncP50 == 0) {
+		r.Hosts = slices.Clone(run.Hosts)
+		for i := range r.Hosts {
+			h := &r.Hosts[i]
+			h.RunCores, h.BusyCores, h.Failed, h.Info.Disk.Path, h.Info.Disk.Mount = 0, 0, "", "", ""
+		}
+	}
+}
+
+// latencies measures the latency part, one cluster at a time.
+func (m *measurement) latencies(ctx context.Context) {
+	for round := 1; round <= m.Rounds && len(m.Outstanding) > 0; round++ {
+		for _, system := range m.order(round) {
+			if m.stopping.Err() != nil {
+				return
+			}
+			c := Curve{Trial: Trial{System: system, Round: round, Safety: result.Unchecked}}
+			err := m.curve(ctx, &c)
+			if m.stopping.Err() != nil && c.Safety != result.Violated && (err != nil || len(c.Points) == 0) {
+				return
+			}
+			c.fail(err)
+			m.record.Curves = append(m.record.Curves, c)
+			m.lab.Log("round %d/%d, %s: %s", round, m.Rounds, system, c.progress())
+		}
+	}
+}
+
+// curve starts a cluster, runs one slice for each number of outstanding calls, and audits the writes.
+func (m *measurement) curve(ctx context.Context, c *Curve) (err error) {
+	bed, err := bench.OpenBed(m.stopping, m.latencyConfig(m.lab.Config, c.System, c.Round))
+	if err != nil {
+		return err
+	}
+	var safety *result.Safety
+	defer func() { err = bed.Close(safety, err) }()
+	if m.Warmup > 0 { // a JVM compiles its hot code only after many calls
+		if _, err := bed.SliceOf(ctx, min(slices.Max(m.Outstanding), warmupInflight), m.Warmup); err != nil {
+			return err
+		}
+	}
+	// Every other round runs backwards, so that no point always has the least warm-up.
+	order := slices.Clone(m.Outstanding)
+	if c.Round%2 == 0 {
+		slices.Reverse(order)
+	}
+	for _, n := range order {
+		if m.stopping.Err() != nil {
+			break
+		}
+		s, err := bed.SliceOf(ctx, n, m.Slice)
+		if err != nil {
+			return err
+		}
+		c.Points = append(c.Points, Point{n, s.OpsPerSec, s.P50, s.P99, s.Invalid})
+	}
+	if safety, err = bed.Audit(ctx); err != nil {
+		return err
+	}
+	run := bed.Describe()
+	run.Safety = *safety
+	m.describe(c.System, run)
+	c.judge(run)
+	return nil
+}
+
+// warmupInflight is the number of calls in flight during the warm-up of the latency part.
+const warmupInflight = 256
+
+// outages measures the outage part, with up to Parallel clusters at a time.
+func (m *measurement) outages(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	slots := make(chan struct{}, m.Parallel)
+	for round := 1; round <= m.Rounds; round++ {
+		for _, fault := range m.Faults {
+			for _, system := range m.order(round) {
+				if slots <- struct{}{}; m.stopping.Err() != nil {
+					return
+				}
+				wg.Go(func() {
+					defer func() { <-slots }()
+					o := Outage{Trial: Trial{System: system, Round: round, Safety: result.Unchecked}, Fault: fault}
+					o.fail(m.outage(ctx, &o))
+					if m.stopping.Err() != nil && o.Safety != result.Violated {
+						return // the stop may have cut the outage short
+					}
+					m.mu.Lock()
+					defer m.mu.Unlock()
+					m.record.Outages = append(m.record.Outages, o)
+					m.lab.Log("round %d/%d, %s, %s: %s", round, m.Rounds, system, fault, o.progress())
+				})
+			}
+		}
+	}
+}
+
+// outage performs one run with one fault. The run ends as soon as the system has recovered.
+func (m *measurement) outage(ctx context.Context, o *Outage) error {
+	c, err := m.outageConfig(m.lab.Config, o.System, o.Fault, o.Round)
+	if err != nil {
+		return err
+	}
+	running, stop := context.WithCancel(m.stopping)
+	defer stop()
+	c.Stop, c.Progress = running.Done(), whenRecovered(o.Fault, stop)
+	// The first run also probes the hosts.
+	c.NoProbe = len(c.Hosts) == 0 || o.Round > 1 || o.System != m.Systems[0] || o.Fault != m.Faults[0]
+	run, err := m.lab.Bench(ctx, c)
+	if err != nil {
+		return err
+	}
+	m.describe(o.System, run)
+	if o.judge(run); run.Violates() {
+		return nil
+	}
+	o.Invalid = run.Validity.Reasons
+	for _, h := range run.Hosts {
+		if h.Failed != "" {
+			return errors.New("lost host " + h.Name + ": " + h.Failed)
+		}
+	}
+	if len(run.Faults) == 0 {
+		return errors.New("the fault was not injected: " + cmp.Or(run.Validity.Reason(result.BySystem),
+			run.Validity.Reason(result.BySetup), "the run ended first"))
+	}
+	f := &run.Faults[0]
+	o.Leaders = [2]int{f.LeaderBefore, f.LeaderAfter}
+	if o.Outage = outageOf(f); o.Outage == result.Never && run.Partial {
+		return errors.New("the run ended before the outage did")
+	}
+	return nil
+}
+
+// whenRecovered returns a Progress callback that calls stop once writes have succeeded for recoveredFor after the fault.
+// A system can outlive the start of a stalled disk or a power loss, so those must have interrupted the writes first.
+func whenRecovered(fault string, stop func()) func(load.Interval) {
+	var working, silent time.Duration
+	interrupted := fault != stallDisk && fault != powerLoss
+	return func(i load.Interval) {
+		switch {
+		case i.Start < int64(faultAt):
+		case i.Ops == 0:
+			working, silent = 0, silent+time.Duration(i.Length)
+			interrupted = interrupted || silent >= longSilence
+		default:
+			if working, silent = working+time.Duration(i.Length), 0; working >= recoveredFor && interrupted {
+				stop()
+			}
+		}
+	}
+}
+
+// A write may slip through while a fault is being applied, or before a stalled disk blocks anything. So the longest
+// silence counts as the outage if it began within soonAfter of the fault, or if it lasted for longSilence. Other
+// silences are more likely hiccups of the machine.
+const (
+	soonAfter   = 250 * time.Millisecond
+	longSilence = 700 * time.Millisecond
+)
+
+// outageOf returns the length of the outage that a fault caused. It returns result.Never if the outage lasted until the
+// repair, because it would then measure the fault and not the system. A power loss always lasts until its repair, so
+// its outage counts from then.
+func outageOf(f *result.Fault) int64 {
+	if f.Unavailable == result.Never {
+		return result.Never
+	}
+	repaired := func(at int64) bool { return f.Healed != result.Never && at >= f.Healed }
+	length, end := f.Unavailable, f.At+f.Unavailable
+	if f.LongestGap > length && !repaired(f.GapAt) &&
+		(f.GapAt-f.At <= int64(soonAfter) || f.LongestGap >= int64(longSilence)) {
+		end = f.GapAt + f.LongestGap
+		length = end - max(f.GapAt, f.At)
+	}
+	switch {
+	case f.Kind == powerLoss:
+		return max(end-f.At-int64(powerOff), 1)
+	case repaired(end):
+		return result.Never
+	}
+	return max(length, 1)
+}
