@@ -22,7 +22,7 @@ import (
 const greeting = "paxbench-agent-1"
 
 // Each side sends a ping every pingInterval, and gives up on the other if the answer takes longer than pingLimit.
-var pingInterval, pingLimit = 2 * time.Second, 8 * time.Second
+const pingInterval, pingLimit = 2 * time.Second, 8 * time.Second
 
 // multiplex starts a session. side is yamux.Client or yamux.Server.
 func multiplex(side func(io.ReadWriteCloser, *yamux.Config) (*yamux.Session, error), in io.Reader, out io.Writer,

@@ -2,6 +2,7 @@ package host
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -84,17 +85,14 @@ func (r *remote) expect(ctx context.Context, in *bufio.Reader, word string) ([]s
 	}
 }
 
-// lastWords describes the end of the carrier, for which it waits up to limit.
+// lastWords explains why the carrier has closed its output.
 func (r *remote) lastWords(limit time.Duration) string {
 	select {
 	case <-r.carrier.Exited():
 	case <-time.After(limit):
-		return fmt.Sprintf("no answer within %s", pingLimit)
+		return cmp.Or(r.messages.tail(), "no message")
 	}
-	if text := r.messages.tail(); text != "" {
-		return text
-	}
-	return "the connection to its agent closed (" + r.carrier.Exit().Text + ")"
+	return cmp.Or(r.messages.tail(), r.carrier.Exit().Text)
 }
 
 // connect waits for the agent's greeting and starts the session. lose is called if the session ends before close.
@@ -102,7 +100,8 @@ func (r *remote) connect(ctx context.Context, in *bufio.Reader, lose func(error)
 	if _, err := r.expect(ctx, in, greeting); err != nil {
 		return err
 	}
-	if r.session, err = multiplex(yamux.Client, in, r.carrier.In()); err != nil {
+	watched := &endWatcher{Reader: in}
+	if r.session, err = multiplex(yamux.Client, watched, r.carrier.In()); err != nil {
 		return err
 	}
 	r.messages.passOn()
@@ -114,7 +113,10 @@ func (r *remote) connect(ctx context.Context, in *bufio.Reader, lose func(error)
 			r.err = fmt.Errorf("%s: %w", r.title(), errFinished)
 			return
 		}
-		why := r.lastWords(250 * time.Millisecond)
+		why := fmt.Sprintf("no answer for %s", pingLimit)
+		if watched.ended.Load() {
+			why = "its agent or the connection ended (" + r.lastWords(250*time.Millisecond) + ")"
+		}
 		r.err = fmt.Errorf("%s was lost: %s", r.title(), why)
 		r.mu.Lock()
 		r.report.Failed = why
@@ -122,6 +124,18 @@ func (r *remote) connect(ctx context.Context, in *bufio.Reader, lose func(error)
 		lose(r.err)
 	}()
 	return nil
+}
+
+// endWatcher notes the end of its input, which tells a closed connection from a silent one.
+type endWatcher struct {
+	io.Reader
+	ended atomic.Bool
+}
+
+func (w *endWatcher) Read(p []byte) (int, error) {
+	n, err := w.Reader.Read(p)
+	w.ended.Store(err != nil)
+	return n, err
 }
 
 func (r *remote) explain(err error) error {

@@ -241,7 +241,8 @@ func (s *Site) Err() error {
 }
 
 // Close ends all processes, undoes all faults, and removes the files on other hosts. If keep is true, it first copies
-// the nodes' logs to Plan.Dir. A lost host is not an error here. Later calls do nothing.
+// the nodes' logs to Plan.Dir, and the data too if it is in volumes on this machine.
+// A lost host is not an error here. Later calls do nothing.
 func (s *Site) Close(keep bool) (err error) {
 	s.closeOnce.Do(func() {
 		// A host's agent may be a child of its parent's, so the hosts with a parent go first.
@@ -263,7 +264,7 @@ func (s *Site) finish(r *remote, keepLogs bool) error {
 	if !s.opened || r.session == nil {
 		return nil
 	}
-	ctx, keepData := context.Background(), s.plan.KeepData && len(r.nodes) > 0
+	ctx, keepData := context.Background(), len(r.nodes) > 0 && (s.plan.KeepData || keepLogs && r.machine == "")
 	if !keepData { // copying data out of a volume may take any time
 		var cancel func()
 		ctx, cancel = context.WithTimeoutCause(ctx, closeLimit, fmt.Errorf("%s cannot end its processes", r.title()))

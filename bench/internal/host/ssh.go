@@ -201,7 +201,7 @@ func (sh shell) upload(ctx context.Context, binary, base string) error {
 		removeScript(`"$d"`) + `; fi`
 	// The path is answered in hexadecimal, because it may contain spaces.
 	words, err := sh.ask(ctx, `CDPATH= cd -- `+where+` && d=$(mktemp -d "$PWD/paxbench-XXXXXXXX") || exit; `+
-		`trap `+quote(cleanup)+` EXIT; trap exit HUP INT PIPE TERM; mkdir "$d/`+installDir+`" || exit; `+
+		`trap `+quote(cleanup)+` EXIT; trap exit HUP INT PIPE TERM; cd "$d" && mkdir `+installDir+` || exit; `+
 		say(`$(df -Pk "$d" | { read -r _; read -r _ _ _ free _; echo "${free:-0}"; }) $(printf %s "$d" | od -An -v -tx1)`))
 	if err != nil {
 		return fmt.Errorf("cannot create a directory in %s: %w; %s", base, err, remedy)

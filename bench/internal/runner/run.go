@@ -26,6 +26,7 @@ type Session struct {
 	config  *Config
 	subject Subject
 	dir     *Dir
+	unguard func() // cancels the removal of dir after kill -9; may be nil
 	site    *host.Site
 	clients Clients // nil until Connect
 
@@ -198,6 +199,11 @@ func (r *Session) openSite(ctx context.Context) (err error) {
 	if !c.Running {
 		p.Nodes = c.Nodes
 	}
+	if p.NeedsAgents() && !c.KeepData && !c.KeepDir {
+		if r.unguard, err = host.RemoveIfKilled(c.Dir, c.defaultParent()); err != nil {
+			return err
+		}
+	}
 	if r.site, err = host.Open(ctx, p); err != nil {
 		return err
 	}
@@ -226,19 +232,33 @@ func (r *Session) clean(good bool) error {
 	if r.site != nil {
 		err = errors.Join(err, r.site.Close(!good || c.KeepData))
 	}
+	if r.unguard != nil {
+		r.unguard()
+	}
 	switch {
 	case r.dir == nil:
 		return err
 	case c.KeepData || !good && !r.dir.empty():
-		c.Log("data kept in %s", c.Dir)
+		if len(c.Hosts) > 0 {
+			c.Log("logs kept in %s", c.Dir) // the data was on the hosts
+		} else {
+			c.Log("data kept in %s", c.Dir)
+		}
 		return errors.Join(err, r.dir.keep())
 	case c.KeepDir:
 		return errors.Join(err, os.RemoveAll(filepath.Join(c.Dir, ClusterDir)), r.dir.keep())
 	}
 	err = errors.Join(err, r.dir.Remove())
-	// Also remove the parent if it is the default directory. This fails harmlessly if the parent is not empty.
-	if !c.Running && filepath.Base(c.DataDir) == DefaultDataDir && !strings.Contains(c.DataDir, "..") {
-		_ = os.Remove(c.DataDir)
+	if parent := c.defaultParent(); parent != "" {
+		_ = os.Remove(parent) // fails harmlessly if it is not empty
 	}
 	return err
+}
+
+// defaultParent returns the parent of the run's directory if it is the default one, which runs remove, and otherwise "".
+func (c *Config) defaultParent() string {
+	if !c.Running && filepath.Base(c.DataDir) == DefaultDataDir && !strings.Contains(c.DataDir, "..") {
+		return c.DataDir
+	}
+	return ""
 }
