@@ -101,7 +101,8 @@ var layers = map[string]layer{
 	"internal/testlog":     {closed: true},
 	"internal/testcluster": {imports: []string{"engine/transport", "wire"}, closed: true}, // for tests alone
 
-	"bench": {imports: benchImports},
+	"bench":        {imports: benchImports},
+	"bench/system": {closed: true},
 	// These hold the engine's side of the benchmark. They are layers so that the three below cannot import them.
 	"bench/cluster":         {imports: benchImports},
 	"bench/internal/launch": {imports: benchImports},
@@ -124,8 +125,10 @@ var layers = map[string]layer{
 		"internal/plaintext", "internal/backupfile", "internal/admin", "internal/nodeconfig", "internal/buildinfo",
 		"internal/faultdisk", "internal/outfile", "internal/tabular", "internal/units", "internal/systems"}},
 
-	"deploy":        {},                                                                       // manifests.go has modules of its own
-	"examples":      {imports: []string{"engine", "engine/enginetest", "wire"}, closed: true}, // users copy these, so they must be self-contained
+	"deploy":   {},                                                                       // manifests.go has modules of its own
+	"examples": {imports: []string{"engine", "engine/enginetest", "wire"}, closed: true}, // users copy these, so they must be self-contained
+	"examples/adapter": {imports: []string{"bench", "bench/cluster", "bench/system", "engine", "engine/client",
+		"engine/kv/kvclient", "internal/testbin"}, closed: true},
 	"examples/bank": {imports: []string{"bench", "bench/cluster", "engine", "wire"}, closed: true},
 }
 
@@ -135,7 +138,7 @@ var benchImports = []string{
 	"batching", "wire", "internal/bounded", "internal/plaintext", "internal/admin", "internal/nodeconfig",
 	"internal/buildinfo", "internal/faultdisk", "internal/outfile", "internal/tabular", "internal/units", "internal/systems",
 	"bench", "bench/cluster", "bench/internal/launch", "bench/internal/own", "bench/internal/host",
-	"bench/internal/fault", "bench/internal/runner",
+	"bench/internal/fault", "bench/internal/runner", "bench/system",
 }
 
 // layer lists what the packages in a directory may import.

@@ -10,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/foreign"
 	"github.com/paxbench/paxbench/bench/internal/own"
 	"github.com/paxbench/paxbench/bench/internal/runner"
+	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 )
 
@@ -57,7 +58,12 @@ func (c Config) subject() (*runner.Config, runner.Subject) {
 		c.recorded(r)
 	}
 	if c.foreign() {
-		return rc, foreign.New(rc, foreign.Config{System: c.System, Options: c.SystemOptions, Targets: c.Targets})
+		return rc, foreign.New(rc, foreign.Config{
+			System: c.System, Options: c.SystemOptions, Targets: c.Targets, History: c.History, Unwritten: c.unwritten,
+			// Filling another system takes long, so FillAuto does it only for a load that reads.
+			Fill: c.Fill == FillAlways || c.Fill != FillNever && c.Load.Reads > 0 &&
+				float64(c.Load.Keys)*(load.KeySize+c.Load.Values.Sizes.Mean()) <= FillBytesMax,
+		})
 	}
 	return rc, own.New(oc)
 }

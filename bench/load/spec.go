@@ -245,6 +245,18 @@ func (z Sizes) Max() int {
 	return most
 }
 
+// Min returns the smallest size.
+func (z Sizes) Min() int {
+	least, _ := z.bounds()
+	if z.hasList {
+		least = z.Max()
+		for _, n := range z.list {
+			least = min(least, int(n))
+		}
+	}
+	return least
+}
+
 // Mean returns the mean size in bytes.
 func (z Sizes) Mean() float64 {
 	if z.hasList {

@@ -140,6 +140,10 @@ type Head struct {
 	Groups   int       `json:"groups,omitempty"`
 }
 
+// Registers is the Head.SM of a history of puts and gets that has no slots, sessions or versions. Times are comparable
+// only among the calls on one key.
+const Registers = "registers"
+
 // FormatVersion is the newest version of the file format. A single-group history is written in version 1, which every
 // build can read.
 const FormatVersion = 2

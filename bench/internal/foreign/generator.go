@@ -1,0 +1,159 @@
+package foreign
+
+import (
+	"bytes"
+	"context"
+	"encoding/gob"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/system"
+)
+
+// generator is the runner.Generator of an adapter process. It is the only one that uses its share of the keys, so it
+// can judge their history by its own clock.
+type generator struct {
+	system  system.System
+	spec    generatorSpec
+	clients []system.Client
+	history *history
+
+	first     load.Config   // the load for which the clients were opened
+	values    []load.Values // of every load so far; they differ at most in size
+	measuring int64         // the start of the last measurement, on the history's clock
+}
+
+func openGenerator(ctx context.Context, s system.System, spec generatorSpec, l load.Config) (*generator, error) {
+	l.Values.Seed = l.Seed
+	g := &generator{system: s, spec: spec, history: newHistory(opsMax), first: l, values: []load.Values{l.Values},
+		clients: make([]system.Client, l.Own())}
+	indexes := make([]uint32, len(g.clients))
+	for i := range indexes {
+		indexes[i] = uint32(i)
+	}
+	err := g.persist(ctx, indexes, func(ctx context.Context, i uint32, _ int) error {
+		c, err := s.Dial(ctx, spec.Cluster, l.FirstNode(l.Part.First+int(i), len(spec.Cluster.Nodes)))
+		if err == nil {
+			g.clients[i] = c
+		}
+		return err
+	})
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("connect to %s: %w", spec.System, err), g.Close())
+	}
+	return g, nil
+}
+
+func (g *generator) Close() error {
+	var errs []error
+	for _, c := range g.clients {
+		if c != nil {
+			errs = append(errs, c.Close())
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (g *generator) Run(ctx context.Context, l load.Config) (*load.Result, error) {
+	l.API, l.Values.Seed = load.APICall, l.Seed
+	if g.values[len(g.values)-1].Sizes.String() != l.Values.Sizes.String() ||
+		g.values[len(g.values)-1].Ratio != l.Values.Ratio {
+		g.values = append(g.values, l.Values)
+	}
+	targets := make([]load.Target, len(g.clients))
+	for i, c := range g.clients {
+		targets[i] = newTarget(g, c, g.spec.timeout(l))
+		defer targets[i].Close()
+	}
+	loaded, err := load.Run(ctx, l, targets)
+	if err == nil {
+		g.measuring = int64(loaded.Started.Sub(g.history.base))
+	}
+	return loaded, err
+}
+
+// put writes a value and records the write.
+func (g *generator) put(ctx context.Context, c system.Client, key uint32, value []byte) (load.Outcome, error) {
+	o := op{Key: key, Invoke: g.history.now()}
+	o.Stamp, _ = g.values[0].StampOf(value)
+	err := c.Put(ctx, keyName(key), value)
+	o.Return = g.history.now()
+	outcome := load.Done
+	if errors.Is(err, system.ErrNotExecuted) {
+		o.Kind, outcome = failed, load.Failed
+	} else if err != nil {
+		o.Kind, o.Return, outcome = unknown, never, load.Unknown
+	}
+	g.history.add(o)
+	return outcome, err
+}
+
+// get reads a key. The caller records the read.
+func (g *generator) get(ctx context.Context, c system.Client, key uint32, stale bool) (op, error) {
+	o := op{Kind: read, Key: key, Invoke: g.history.now(), Stamp: absent}
+	value, err := c.Get(ctx, keyName(key), stale)
+	if o.Return = g.history.now(); value != nil {
+		stamp, ok := g.values[0].StampOf(value)
+		if !ok || !slices.ContainsFunc(g.values, func(v load.Values) bool { return v.Is(stamp, value) }) {
+			stamp = garbled
+		}
+		o.Stamp = stamp
+	}
+	return o, err
+}
+
+func keyName(key uint32) string {
+	var name [load.KeySize]byte
+	return string(load.AppendKey(name[:0], key))
+}
+
+func (g *generator) Answer(ctx context.Context, text []byte) ([]byte, error) {
+	var r request
+	if err := json.Unmarshal(text, &r); err != nil {
+		return nil, err
+	}
+	if r.Fill {
+		return []byte("filled"), g.fill(ctx)
+	}
+	var answer bytes.Buffer
+	err := gob.NewEncoder(&answer).Encode(g.audit(ctx, r.Sample))
+	return answer.Bytes(), err
+}
+
+// fill writes each of the generator's keys once.
+func (g *generator) fill(ctx context.Context) error {
+	var keys []uint32
+	for key := g.first.Part.KeyShare; key < g.first.Keys; key += max(g.first.Part.KeyShares, 1) {
+		keys = append(keys, uint32(key))
+	}
+	return g.persist(ctx, keys, func(ctx context.Context, key uint32, attempt int) error {
+		// A retry needs a new value, because the first attempt may still take effect. No client has this number.
+		stamp := load.NewStamp(load.ClientsMax, uint64(attempt)*load.KeysMax+uint64(key))
+		_, err := g.put(ctx, g.clients[int(key)%len(g.clients)], key, g.values[0].Append(nil, stamp))
+		return err
+	})
+}
+
+// timeout returns how long a client waits for the outcome of an operation.
+//
+// Some systems never answer a request that was in flight when the leader failed. Such requests hold the load's slots
+// until they time out, so a long timeout would hide a fast recovery. A run with faults therefore allows little more
+// than the time for which requests may queue in a slow system.
+func (s *generatorSpec) timeout(l load.Config) time.Duration {
+	const longest = 10 * time.Second
+	switch {
+	case s.Timeout > 0:
+		return s.Timeout
+	case l.Patience > 0:
+		return l.Patience
+	case !s.Faults:
+		return longest
+	case l.Rate > 0:
+		return time.Second
+	}
+	return min(500*time.Millisecond+time.Duration(l.Clients*l.Inflight)*time.Millisecond, longest)
+}

@@ -1,0 +1,308 @@
+// Package foreign runs any system.System as a subject of the benchmark.
+//
+// The system's client library lives in a separate adapter program, which this package both starts and implements
+// (see protocol.go). The program builds the nodes' command lines, answers questions about the cluster, and generates
+// and audits the load.
+package foreign
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/gob"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/paxbench/paxbench/bench/internal/fault"
+	"github.com/paxbench/paxbench/bench/internal/host"
+	"github.com/paxbench/paxbench/bench/internal/runner"
+	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/bench/system"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Config selects the system. The fields are described in bench.Config.
+type Config struct {
+	System    string
+	Options   map[string]string
+	Targets   []string
+	Fill      bool // write every key before the load
+	History   string
+	Unwritten func(error)
+}
+
+// Limits for the steps of a run.
+const (
+	startLimit   = 60 * time.Second // until a new cluster serves
+	reachLimit   = 10 * time.Second // until a running cluster answers
+	prepareLimit = 3 * time.Second  // for one attempt
+	removeLimit  = 60 * time.Second
+	// giveUpLimit is how long a cluster may have no leader, or fail the audit's requests, before the run reports that
+	// it did not recover.
+	giveUpLimit = 30 * time.Second
+)
+
+type subject struct {
+	run    *runner.Config
+	config Config
+	site   *host.Site
+
+	adapter     string // the adapter program's path
+	cluster     cluster
+	spec        generatorSpec
+	description system.Description
+	prepared    bool // the namespace may exist
+	generators  *runner.Generators
+
+	used     []result.Node // from the last Watch
+	findings *findings     // nil until the audit has read back
+	crashes  []error       // the nodes that were down at the audit
+	saved    bool          // Config.History was written
+}
+
+// New returns the subject for c.
+func New(run *runner.Config, c Config) runner.Subject {
+	s := &subject{run: run, config: c}
+	s.cluster.failed, s.cluster.giveUp = make(chan error, 1), giveUpLimit
+	return s
+}
+
+// setUp checks the settings, starts the adapter, and has it find the server.
+func (s *subject) setUp(ctx context.Context, site *host.Site) (setup Setup, err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("--system %s: %w", s.config.System, err)
+		}
+	}()
+	if err := checkLoad(&s.run.Load); err != nil {
+		return setup, err
+	}
+	c, q := &s.cluster, &s.cluster.question
+	if s.adapter, q.System, err = findAdapter(s.config.System); err != nil {
+		return setup, err
+	}
+	if c.local, err = startController(ctx, host.NewLocal(s.run.Dir), s.adapter); err != nil {
+		return setup, err
+	}
+	q.Cluster = system.Cluster{
+		Running: s.run.Running, Namespace: "paxbench-" + strings.ToLower(rand.Text()[:12]), Options: s.config.Options,
+		StaleReads: s.run.Load.Reads > 0 && s.run.Load.ReadMode == load.ReadStale,
+	}
+	if setup, err = ask[Setup](ctx, c.local, "Setup", *q, reachLimit); err != nil {
+		return setup, err
+	}
+	s.site, q.System, q.Cluster.Options = site, setup.System, setup.Options
+	if c.remote = c.local; !site.Load[0].Direct() {
+		c.remote, err = startController(ctx, site.Load[0], s.adapter)
+	}
+	return setup, err
+}
+
+// stampBytes is the size of the prefix that identifies a value. See load.Values.
+const stampBytes = 16
+
+func checkLoad(l *load.Config) error {
+	switch {
+	case l.SM != load.KV:
+		return errors.New("other systems are measured as key-value stores; leave out --sm")
+	case l.Values.Sizes.Min() < stampBytes:
+		return fmt.Errorf("the audit identifies a write by its value, which needs a --value-size of at least %d",
+			stampBytes)
+	case l.Reads > 0 && l.ReadMode != load.ReadQuorum && l.ReadMode != load.ReadStale:
+		return fmt.Errorf("--read-mode %s is specific to paxbench's engine; use quorum for the system's strongest "+
+			"read, or stale", l.ReadMode)
+	}
+	return nil
+}
+
+// Check implements runner.Checker.
+func (s *subject) Check(ctx context.Context, site *host.Site) error {
+	_, err := s.setUp(ctx, site)
+	return err
+}
+
+func (s *subject) Start(ctx context.Context, site *host.Site) error {
+	setup, err := s.setUp(ctx, site)
+	if err != nil {
+		return err
+	}
+	c := &s.cluster
+	if s.run.Running {
+		for _, addr := range s.config.Targets {
+			c.question.Cluster.Nodes = append(c.question.Cluster.Nodes, []string{addr})
+		}
+		s.run.Nodes = len(s.config.Targets)
+		if err := s.prepare(ctx, reachLimit); err != nil {
+			return fmt.Errorf("--targets %s: %w", strings.Join(s.config.Targets, ","), err)
+		}
+		s.run.Log("%s %s answers; the load's keys go under %s, and are removed afterwards", setup.System,
+			s.description.Version, c.question.Cluster.Namespace)
+		return nil
+	}
+	defer s.run.Waiting(func() string { return setup.System + " to start" })()
+	if err := c.start(ctx, site.Nodes, setup); err != nil {
+		return err
+	}
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	go func() {
+		select {
+		case err := <-c.failed:
+			abort(err)
+			c.fail(err) // in case Start has just returned
+		case <-ctx.Done():
+		}
+	}()
+	var leader wire.NodeID
+	if err = s.prepare(ctx, startLimit); err == nil {
+		err = s.converge(ctx)
+	}
+	if err == nil {
+		leader, err = c.Leader(ctx)
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	} else if err != nil {
+		return fmt.Errorf("%w%s", err, c.nodes[0].daemon.Tail())
+	}
+	s.run.Log("nodes up: %d of %s %s; node %d leads", len(c.nodes), setup.System, s.description.Version, leader)
+	return nil
+}
+
+// prepare calls System.Prepare until it succeeds.
+func (s *subject) prepare(ctx context.Context, limit time.Duration) (err error) {
+	c := &s.cluster
+	for begun := time.Now(); ; {
+		s.description, err = ask[system.Description](ctx, c.remote, "Prepare", c.question, prepareLimit)
+		if s.prepared = err == nil; s.prepared {
+			return nil
+		}
+		if time.Since(begun) > limit || errors.Is(err, errAdapterExited) || runner.Pause(ctx, 4*pollPause) != nil {
+			return fmt.Errorf("%s is not serving after %s: %w", c.question.System,
+				time.Since(begun).Round(time.Second), err)
+		}
+	}
+}
+
+// converge waits until all nodes serve and have caught up.
+func (s *subject) converge(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, startLimit)
+	defer cancel()
+	return s.cluster.each(func(n *node) error { return s.cluster.CaughtUp(ctx, wire.NodeID(n.index+1)) })
+}
+
+func (s *subject) Failed() <-chan error { return s.cluster.failed }
+func (s *subject) Nodes() fault.Cluster { return &s.cluster }
+
+func (s *subject) Connect(ctx context.Context) (_ runner.Clients, err error) {
+	q := &s.cluster.question
+	s.spec = generatorSpec{System: q.System, Cluster: q.Cluster, Timeout: q.Cluster.Duration(timeoutOption.Name),
+		Faults: len(s.run.Faults) > 0, GiveUp: giveUpLimit}
+	s.generators, err = runner.StartGenerators(ctx, s.run, s.site, runner.Program{
+		Path: s.adapter, Args: []string{Argument, generatorRole},
+		Spec: func(host.Host) (any, error) { return s.spec, nil },
+	}, true)
+	if err != nil || !s.config.Fill {
+		return s.generators, err
+	}
+	defer s.run.Waiting(func() string {
+		return fmt.Sprintf("the store to be filled with %s keys (see --keys and --fill)",
+			result.Count(float64(s.run.Load.Keys)))
+	})()
+	if _, err := s.askGenerators(ctx, request{Fill: true}); err != nil {
+		return nil, fmt.Errorf("bench: filling the store (--fill never skips this): %w", err)
+	}
+	return s.generators, s.converge(ctx)
+}
+
+func (s *subject) askGenerators(ctx context.Context, r request) ([][]byte, error) {
+	text, err := json.Marshal(r)
+	if err != nil {
+		return nil, err
+	}
+	return s.generators.Ask(ctx, text)
+}
+
+func (s *subject) Watch(ctx context.Context) func(context.Context, uint64) result.Cost {
+	before, ok := s.cluster.usage(ctx)
+	return func(ctx context.Context, ops uint64) (cost result.Cost) {
+		after, stillOK := s.cluster.usage(ctx)
+		if s.used = nil; !ok || !stillOK {
+			return cost
+		}
+		for i, n := range after {
+			n.CPU, n.Restarts = max(n.CPU-before[i].CPU, 0), n.Restarts-before[i].Restarts
+			s.used = append(s.used, n)
+			cost.CPU += float64(n.CPU) / float64(max(ops, 1))
+		}
+		return cost
+	}
+}
+
+func (s *subject) Audit(ctx context.Context, _ *load.Result) error {
+	defer s.run.Waiting(func() string { return "the audit to read back the written keys" })()
+	r := request{}
+	if s.config.History != "" {
+		r.Sample = s.run.Load.HistoryKeys
+	}
+	answers, err := s.askGenerators(ctx, r)
+	s.crashes = s.cluster.crashes()
+	if err != nil {
+		return err
+	}
+	all := &findings{Cut: never}
+	for i, answer := range answers {
+		f := findings{Cut: never, Incomplete: fmt.Sprintf("the record of generator %d was lost with its host", i+1)}
+		if answer != nil {
+			f = findings{}
+			if err := gob.NewDecoder(bytes.NewReader(answer)).Decode(&f); err != nil {
+				return fmt.Errorf("bench: findings of generator %d: %w", i+1, err)
+			}
+		}
+		all.add(&f)
+	}
+	if s.findings = all; s.config.History != "" {
+		if err := saveHistory(s.config.History, &s.run.Load, all); err != nil {
+			s.config.Unwritten(err)
+		} else {
+			s.saved = true
+		}
+	}
+	return s.generators.Close()
+}
+
+func (s *subject) Close(bool) error {
+	c := &s.cluster
+	err := errors.Join(s.generators.Close(), c.each((*node).Kill))
+	if s.run.Running && s.prepared {
+		s.remove()
+	}
+	if c.remote != nil && c.remote != c.local {
+		c.remote.close()
+	}
+	if c.local != nil {
+		c.local.close()
+	}
+	return err
+}
+
+// remove deletes the run's keys from a running cluster. A failure costs the run nothing, so it is only reported.
+func (s *subject) remove() {
+	c := &s.cluster
+	defer s.run.Waiting(func() string { return "the load's keys to be removed" })()
+	limit := removeLimit
+	if s.findings == nil || s.findings.Incomplete != "" { // the user is waiting, or the cluster is down
+		limit = prepareLimit
+	}
+	var err error
+	for range 2 { // a write that timed out may land during the first attempt
+		if _, err = ask[bool](context.Background(), c.remote, "Remove", c.question, limit); err == nil {
+			return
+		}
+	}
+	s.run.Log("the load's keys under %s could not be removed from the cluster: %v", c.question.Cluster.Namespace, err)
+}

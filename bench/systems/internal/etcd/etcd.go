@@ -1,0 +1,188 @@
+// Package etcd is the adapter for etcd.
+package etcd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
+
+	"github.com/paxbench/paxbench/bench/system"
+)
+
+// install builds the server in a temporary module. "go install" refuses it, because its go.mod has replace directives.
+const install = `(cd "$(mktemp -d)" && go mod init etcd && go get go.etcd.io/etcd/server/v3@v3.7.4 && ` +
+	`go build -o "$(go env GOPATH)/bin/etcd" go.etcd.io/etcd/server/v3)`
+
+const (
+	keepAlive        = 10 * time.Second // the shortest that gRPC allows
+	keepAliveTimeout = 2 * time.Second
+	// reconnectPause replaces gRPC's backoff, which starts at a second and grows, and would be measured as an outage.
+	reconnectPause = 100 * time.Millisecond
+)
+
+// The indexes of a node's addresses.
+const (
+	clientPort = iota
+	peerPort
+)
+
+// System implements system.System.
+type System struct{}
+
+func (System) Info() system.Info {
+	return system.Info{Name: "etcd", Ports: 2, Options: []system.Option{
+		{Name: "fsync", Default: "always", Server: true, Check: system.OneOf("always", "never"),
+			Help: "always, or never for --unsafe-no-fsync"},
+		{Name: "election-timeout", Default: "1s", Server: true, Check: system.CheckDuration,
+			Help: "etcd's --election-timeout; the heartbeat interval is a tenth of it"},
+	}}
+}
+
+func (System) Find() ([]string, error) {
+	path, err := system.LookPath("etcd", install)
+	return []string{path}, err
+}
+
+func (System) Command(c system.Cluster, n system.Node) (system.Command, error) {
+	election := c.Duration("election-timeout").Milliseconds()
+	if election < 10 || election > 50_000 {
+		return system.Command{}, errors.New("--system-option election-timeout: etcd needs 10ms to 50s")
+	}
+	var members []string
+	for i, addrs := range c.Nodes {
+		members = append(members, fmt.Sprintf("node%d=http://%s", i+1, addrs[peerPort]))
+	}
+	clients, peers := "http://"+c.Nodes[n.Index][clientPort], "http://"+c.Nodes[n.Index][peerPort]
+	return system.Command{Args: []string{n.Files[0],
+		fmt.Sprintf("--name=node%d", n.Index+1), "--data-dir=" + n.DataDir,
+		"--listen-client-urls=" + clients, "--advertise-client-urls=" + clients,
+		"--listen-peer-urls=" + peers, "--initial-advertise-peer-urls=" + peers,
+		"--initial-cluster=" + strings.Join(members, ","), "--initial-cluster-token=" + c.Namespace,
+		fmt.Sprint("--election-timeout=", election), fmt.Sprint("--heartbeat-interval=", election/10),
+		fmt.Sprint("--unsafe-no-fsync=", c.Options["fsync"] == "never"),
+		// Without compaction, a long run would fill the quota with old revisions.
+		"--quota-backend-bytes=8589934592", "--auto-compaction-retention=5m",
+		// A saturated node would otherwise log every request as slow.
+		"--log-level=error",
+	}}, nil
+}
+
+func connect(addrs []string) (*clientv3.Client, error) {
+	return clientv3.New(clientv3.Config{
+		Endpoints: addrs, Logger: zap.NewNop(), DialKeepAliveTime: keepAlive, DialKeepAliveTimeout: keepAliveTimeout,
+		DialOptions: []grpc.DialOption{grpc.WithNoProxy(), grpc.WithConnectParams(grpc.ConnectParams{
+			Backoff:           backoff.Config{BaseDelay: reconnectPause, Multiplier: 1, MaxDelay: reconnectPause},
+			MinConnectTimeout: time.Second,
+		})},
+	})
+}
+
+// status asks any of the given nodes. Unlike clientv3.Client.Status, it fails at once if they are all down.
+func status(ctx context.Context, addrs []string) (*etcdserverpb.StatusResponse, error) {
+	conn, err := connect(addrs)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	return etcdserverpb.NewMaintenanceClient(conn.ActiveConnection()).Status(ctx, &etcdserverpb.StatusRequest{})
+}
+
+func (System) Prepare(ctx context.Context, c system.Cluster) (system.Description, error) {
+	s, err := status(ctx, c.Addrs(0))
+	if err != nil {
+		return system.Description{}, err
+	}
+	if s.Leader == 0 {
+		return system.Description{}, rpctypes.ErrNoLeader
+	}
+	d := system.Description{Version: s.Version, Linearizable: true}
+	if !c.Running {
+		sync := "sync: never (--unsafe-no-fsync)"
+		if d.Durable = c.Options["fsync"] == "always"; d.Durable {
+			sync = "sync: before every acknowledgement"
+		}
+		election := c.Duration("election-timeout")
+		d.Settings = []string{sync, fmt.Sprintf("election timeout: %s, heartbeat %s", election, election/10)}
+	}
+	reads := "reads: linearizable"
+	if c.StaleReads {
+		reads = "reads: serializable"
+	}
+	d.Settings = append(d.Settings, reads, fmt.Sprintf(
+		"client: round-robin over all nodes, keep-alive %s + %s, reconnect pause %s", keepAlive, keepAliveTimeout,
+		reconnectPause))
+	return d, nil
+}
+
+func (System) Status(ctx context.Context, c system.Cluster, index int) (system.Status, error) {
+	s, err := status(ctx, c.Addrs(index)[:1])
+	if err != nil {
+		return system.Status{}, err
+	}
+	return system.Status{Leader: s.Leader == s.Header.MemberId, Applied: s.RaftAppliedIndex}, nil
+}
+
+func prefix(c system.Cluster) string { return "/" + c.Namespace + "/" }
+
+func (System) Remove(ctx context.Context, c system.Cluster) error {
+	conn, err := connect(c.Addrs(0))
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	_, err = conn.Delete(ctx, prefix(c), clientv3.WithPrefix())
+	return err
+}
+
+func (System) Dial(ctx context.Context, c system.Cluster, first int) (system.Client, error) {
+	conn, err := connect(c.Addrs(first))
+	if err != nil {
+		return nil, err
+	}
+	cl := &client{conn, prefix(c)}
+	if _, err := cl.Get(ctx, "probe", true); err != nil { // gRPC connects on first use
+		return nil, errors.Join(err, conn.Close())
+	}
+	return cl, nil
+}
+
+type client struct {
+	conn   *clientv3.Client
+	prefix string
+}
+
+// Put relies on the library, which repeats a write only if it was never sent. WithRequireLeader makes a node without
+// a leader refuse the request instead of holding it.
+func (c *client) Put(ctx context.Context, key string, value []byte) error {
+	_, err := c.conn.Put(clientv3.WithRequireLeader(ctx), c.prefix+key, string(value))
+	switch err {
+	case rpctypes.ErrNoLeader, rpctypes.ErrTooManyRequests, rpctypes.ErrRequestTooLarge:
+		return system.NotExecuted(err) // the node returns these before it proposes
+	}
+	return err
+}
+
+func (c *client) Get(ctx context.Context, key string, stale bool) ([]byte, error) {
+	var options []clientv3.OpOption
+	if stale {
+		options = append(options, clientv3.WithSerializable())
+	} else {
+		ctx = clientv3.WithRequireLeader(ctx)
+	}
+	r, err := c.conn.Get(ctx, c.prefix+key, options...)
+	if err != nil || len(r.Kvs) == 0 {
+		return nil, err
+	}
+	return r.Kvs[0].Value, nil
+}
+
+func (c *client) Close() error { return c.conn.Close() }

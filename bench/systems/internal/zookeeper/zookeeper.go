@@ -1,0 +1,197 @@
+// Package zookeeper is the adapter for Apache ZooKeeper.
+package zookeeper
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/go-zookeeper/zk"
+
+	"github.com/paxbench/paxbench/bench/system"
+)
+
+// The indexes of a node's addresses.
+const (
+	clientPort = iota
+	quorumPort
+	electionPort
+)
+
+// These limits, in ticks, come from ZooKeeper's sample configuration.
+const initLimit, syncLimit = 10, 5
+
+// System implements system.System.
+type System struct {
+	exists sync.Map // the paths that this process's clients have created; see client.Put
+}
+
+func (*System) Info() system.Info {
+	return system.Info{Name: "zookeeper", Ports: 3, Options: []system.Option{
+		{Name: "fsync", Default: "always", Server: true, Check: system.OneOf("always", "never"),
+			Help: "always, or never for forceSync=no"},
+		{Name: "tick-time", Default: "2s", Server: true, Check: system.CheckDuration,
+			Help: "tickTime; a node gives up on a silent peer after five ticks"},
+	}}
+}
+
+// debianJars are the jars that Debian's server needs. Copying them leaves only Java to be installed on other hosts.
+var debianJars = []string{"zookeeper", "zookeeper-jute", "slf4j-api", "slf4j-simple", "metrics-core", "snappy-java",
+	"commons-io", "netty-buffer", "netty-common", "netty-handler", "netty-transport"}
+
+// Find returns the class path.
+func (*System) Find() (jars []string, err error) {
+	if home := os.Getenv("ZOOKEEPER_HOME"); home != "" {
+		if jars, _ = filepath.Glob(filepath.Join(home, "lib", "*.jar")); len(jars) == 0 || !filepath.IsAbs(home) {
+			return nil, fmt.Errorf("ZOOKEEPER_HOME=%s is not the absolute path of a binary release with lib/*.jar", home)
+		}
+		return jars, nil
+	}
+	for _, name := range debianJars {
+		jar := "/usr/share/java/" + name + ".jar"
+		if _, err := os.Stat(jar); err != nil {
+			return nil, fmt.Errorf("ZooKeeper is not installed: %s is missing. Set ZOOKEEPER_HOME to an unpacked "+
+				"release, or install it with:\n    sudo apt-get install zookeeper", jar)
+		}
+		jars = append(jars, jar)
+	}
+	return jars, nil
+}
+
+func (*System) Command(c system.Cluster, n system.Node) (system.Command, error) {
+	host, port, _ := net.SplitHostPort(c.Nodes[n.Index][clientPort])
+	config := fmt.Sprintf("tickTime=%d\ninitLimit=%d\nsyncLimit=%d\ndataDir=%s\ndataLogDir=%s\n"+
+		"clientPortAddress=%s\nclientPort=%s\nmaxClientCnxns=0\nadmin.enableServer=false\nforceSync=%s\n",
+		c.Duration("tick-time").Milliseconds(), initLimit, syncLimit, n.DataDir, n.DataDir, host, port,
+		map[string]string{"always": "yes", "never": "no"}[c.Options["fsync"]])
+	for i, addrs := range c.Nodes {
+		_, election, _ := net.SplitHostPort(addrs[electionPort])
+		config += fmt.Sprintf("server.%d=%s:%s\n", i+1, addrs[quorumPort], election)
+	}
+	file := path.Join(n.ConfigDir, "zoo.cfg")
+	return system.Command{
+		Args: []string{"java", "-Xmx1g", "-XX:-UsePerfData", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
+			"-cp", strings.Join(n.Files, ":"), "org.apache.zookeeper.server.quorum.QuorumPeerMain", file},
+		// Every start writes myid, because nothing syncs it and a power loss may take it.
+		Write: map[string]string{file: config, path.Join(n.DataDir, "myid"): fmt.Sprintln(n.Index + 1)},
+	}, nil
+}
+
+// srvr returns the fields of the answer to the four-letter command srvr, which servers allow by default.
+func srvr(ctx context.Context, addr string) (map[string]string, error) {
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	if _, err := io.WriteString(conn, "srvr"); err != nil {
+		return nil, err
+	}
+	text, err := io.ReadAll(io.LimitReader(conn, 1<<16))
+	fields := map[string]string{}
+	for line := range strings.Lines(string(text)) {
+		name, value, _ := strings.Cut(strings.TrimSpace(line), ": ")
+		fields[name] = value
+	}
+	if fields["Mode"] == "" {
+		return nil, errors.Join(fmt.Errorf("%s answers %.80q", addr, text), err)
+	}
+	return fields, nil
+}
+
+func (*System) Status(ctx context.Context, c system.Cluster, index int) (system.Status, error) {
+	fields, err := srvr(ctx, c.Nodes[index][clientPort])
+	if err != nil {
+		return system.Status{}, err
+	}
+	zxid, err := strconv.ParseUint(fields["Zxid"], 0, 64)
+	leads := fields["Mode"] == "leader" || fields["Mode"] == "standalone"
+	if leads && uint32(zxid) == 0 {
+		// The epoch has no transaction yet, so followers never reach this zxid. They serve only once they are in sync.
+		zxid = 0
+	}
+	return system.Status{Leader: leads, Applied: zxid}, err
+}
+
+func (s *System) Prepare(ctx context.Context, c system.Cluster) (system.Description, error) {
+	cl, err := s.connect(ctx, c, 0)
+	if err != nil {
+		return system.Description{}, err
+	}
+	defer cl.Close()
+	_, err = await(ctx, func() (string, error) { return cl.conn.Create(cl.root, nil, 0, openACL) })
+	if err != nil && !errors.Is(err, zk.ErrNodeExists) {
+		return system.Description{}, err
+	}
+	// A leader answers sync without asking a quorum, so one that has been replaced may return stale values.
+	d := system.Description{Linearizable: false}
+	if fields, err := srvr(ctx, cl.conn.Server()); err == nil {
+		d.Version, _, _ = strings.Cut(fields["Zookeeper version"], "-")
+	}
+	if !c.Running {
+		sync := "sync: never (forceSync=no)"
+		if d.Durable = c.Options["fsync"] == "always"; d.Durable {
+			sync = "sync: before every acknowledgement (forceSync=yes)"
+		}
+		tick := c.Duration("tick-time")
+		d.Settings = []string{sync, fmt.Sprintf("election timeout: %s (tickTime %s, syncLimit %d), or a closed connection",
+			syncLimit*tick, tick, syncLimit), "Java heap: 1 GiB"}
+	}
+	reads := "reads: sync, then getData"
+	if c.StaleReads {
+		reads = "reads: getData without sync"
+	}
+	d.Settings = append(d.Settings, reads, fmt.Sprintf(
+		"client: one node at a time, session timeout %s, reconnect pause %s", sessionTimeout, reconnectPause))
+	return d, nil
+}
+
+func (s *System) Dial(ctx context.Context, c system.Cluster, first int) (system.Client, error) {
+	return s.connect(ctx, c, first)
+}
+
+func (s *System) Remove(ctx context.Context, c system.Cluster) error {
+	cl, err := s.connect(ctx, c, 0)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	if _, err = await(ctx, func() (any, error) { return nil, cl.removeAll() }); errors.Is(err, errNoRoot) {
+		return nil
+	}
+	return err
+}
+
+var errNoRoot = errors.New("the namespace does not exist")
+
+func (c *client) removeAll() error {
+	if _, err := c.conn.Sync(c.root); err != nil {
+		return err
+	}
+	keys, _, err := c.conn.Children(c.root)
+	if errors.Is(err, zk.ErrNoNode) {
+		return errNoRoot
+	} else if err != nil {
+		return err
+	}
+	for batch := range slices.Chunk(keys, 1000) {
+		var deletes []any
+		for _, key := range batch {
+			deletes = append(deletes, &zk.DeleteRequest{Path: c.root + "/" + key, Version: anyVersion})
+		}
+		if _, err := c.conn.Multi(deletes...); err != nil {
+			return err
+		}
+	}
+	return c.conn.Delete(c.root, anyVersion)
+}
