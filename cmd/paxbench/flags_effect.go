@@ -1,6 +1,7 @@
 package main
 
 import (
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -51,6 +52,8 @@ func lacksPart(part string) func(flagValues) bool {
 
 func always(flagValues) bool { return true }
 
+var networkFault = regexp.MustCompile(`(^|,)(partition|clients|asym|slow-link)\b`)
+
 var noEffects = []noEffect{
 	{"run load compare sweep groups", "arrival", flagIs("rate", "0"), "a closed loop has no schedule; give --rate"},
 	{"", "read-mode", flagIs("reads", "0"), "the load has no reads; give --reads"},
@@ -67,6 +70,9 @@ var noEffects = []noEffect{
 	{"run compare sweep search failover", "isolate", func(v flagValues) bool {
 		return isForeign(v.text("system")) || v.text("hosts") != ""
 	}, "runs with --system or --hosts never use proxies"},
+	{"run compare sweep search failover metastability groups", "isolate", func(v flagValues) bool {
+		return !networkFault.MatchString(v.text("fault"))
+	}, "it applies to network faults; give --fault"},
 	{"systems", "outstanding slice warmup", lacksPart("latency"), "--parts leaves out latency"},
 	{"systems", "faults rate down parallel", lacksPart("outage"), "--parts leaves out outage"},
 	{"systems", "fsync", func(v flagValues) bool {

@@ -172,8 +172,14 @@ func (a *app) warnEngineOnly() {
 	}
 	for _, fs := range sets {
 		system := flagValues{fs}.text("system")
+		if !isForeign(system) {
+			continue
+		}
+		if (flagValues{fs}).text("api") == "block" {
+			a.ignore("api", system+" has only single calls")
+		}
 		for name := range strings.FieldsSeq(engineOnly) {
-			if isForeign(system) && fs.Changed(name) {
+			if fs.Changed(name) {
 				a.ignore(name, "it tunes paxbench's own engine, not "+system+"; use --system-option for that")
 			}
 		}

@@ -88,6 +88,9 @@ func (m *measurement) curve(ctx context.Context, c *Curve) (err error) {
 			break
 		}
 		s, err := bed.SliceOf(ctx, n, m.Slice)
+		if err == nil && s.Ops > 0 && s.Ops < samplesMin { // for example, one call at a time over a slow link
+			s, err = bed.SliceOf(ctx, n, min(m.Slice*3/2*samplesMin/time.Duration(s.Ops), 10*m.Slice))
+		}
 		if err != nil {
 			return err
 		}
@@ -102,6 +105,9 @@ func (m *measurement) curve(ctx context.Context, c *Curve) (err error) {
 	c.judge(run)
 	return nil
 }
+
+// samplesMin is the fewest operations in a valid slice. A slice with fewer is replaced by a longer one.
+const samplesMin = 100
 
 // warmupInflight is the number of calls in flight during the warm-up of the latency part.
 const warmupInflight = 256
@@ -153,7 +159,8 @@ func (m *measurement) outage(ctx context.Context, o *Outage) error {
 	if o.judge(run); run.Violates() {
 		return nil
 	}
-	o.Invalid = run.Validity.Reasons
+	// Percentiles need many samples, but an outage does not.
+	o.Invalid = slices.DeleteFunc(run.Validity.Reasons, func(s string) bool { return strings.HasPrefix(s, "too few samples") })
 	for _, h := range run.Hosts {
 		if h.Failed != "" {
 			return errors.New("lost host " + h.Name + ": " + h.Failed)
