@@ -17,6 +17,8 @@ BENCHMARKS  ?= BENCHMARKS.md
 ONLY        ?= .
 ROUNDS      ?= 5
 RESULTFLAGS ?=
+SYSTEMFLAGS ?=
+LABROUNDS   ?= 3
 WORK        := .results/$(shell git rev-parse --short HEAD 2>/dev/null || echo tree)
 SIMFLAGS    ?=
 SEEDS       ?= 10000
@@ -35,7 +37,7 @@ RATES       := rate:16:300,rate:16:1000,rate:16:3000,rate:16:10000,rate:16:30000
 # The packages with goroutines or shared buffers; the race detector costs them the most and finds the most there.
 CORE := ./wire/... ./batching/... ./engine/...
 
-.PHONY: help build cross test quick long pages compat race invariants lint actionlint compare compare-demo fuzz sim monkey planted upgrade-test explore bench run check results results-own report groups peers peers-vet peers-quick peers-scale peers-failover curve clean
+.PHONY: help build cross test quick long pages compat race invariants lint actionlint compare compare-demo fuzz sim monkey planted upgrade-test explore bench run check results results-own results-systems report groups peers peers-vet peers-quick peers-scale peers-failover curve clean
 
 help: ## this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-12s %s\n", $$1, $$2}'
@@ -149,12 +151,26 @@ run: ## a cluster of three processes under load (RUNFLAGS='--nodes 5 ...')
 OTHERS := $(addprefix $(WORK)/,peers.json peers-failover.json groups.json curve-open.json)
 
 # -j1 keeps the measurements from disturbing each other.
-results: ## record everything that is published, about 50 minutes; see results/README.md
-	$(MAKE) -j1 $(WORK)/paxbench $(OTHERS) peers peers-failover groups curve results-own
+results: ## record everything that is published, about 75 minutes; see results/README.md
+	$(MAKE) -j1 $(WORK)/paxbench $(OTHERS) peers peers-failover groups curve results-own results-systems
 
 results-own: $(WORK)/paxbench $(WORK)/example.json ## record results/experiments.txt, about 20 minutes (ONLY=regexp of names, ROUNDS=5, RESULTFLAGS=more flags)
 	$(call publish,example.json)
 	$(WORK)/paxbench benchmarks $(RESULTS) --record $(WORK) --only '$(ONLY)' --rounds $(ROUNDS) --flags '$(RESULTFLAGS)'
+
+results-systems: $(WORK)/systems.json $(WORK)/systems-1ms.json $(WORK)/systems-10ms.json ## record the comparison with etcd, NATS and ZooKeeper, about 20 minutes; needs root and 'make systems' (ROUNDS=5, LABROUNDS=3, SYSTEMFLAGS=more flags)
+	$(call publish,systems.json)
+	$(call publish,systems-1ms.json)
+	$(call publish,systems-10ms.json)
+
+# Exit code 6 means that some runs are invalid, which the published page marks.
+$(WORK)/systems.json: | $(WORK)/paxbench
+	$(WORK)/paxbench systems --rounds $(ROUNDS) --parallel 4 -o $@.new $(SYSTEMFLAGS) || [ $$? = 6 ]
+	@mv $@.new $@
+
+$(WORK)/systems-%.json: | $(WORK)/paxbench
+	bench/lab.sh --delay $* $(WORK)/paxbench systems --hosts h1,h2,h3 --rounds $(LABROUNDS) --parallel 4 -o $@.new $(SYSTEMFLAGS) || [ $$? = 6 ]
+	@mv $@.new $@
 
 $(WORK)/paxbench:
 	$(GO) build -buildvcs=true -o $@ ./cmd/paxbench

@@ -14,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/bench/peerstable"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/systems"
 )
 
 // markupText holds one example of each kind of markup and control character that a report must neutralize.
@@ -141,7 +142,7 @@ func TestExperimentsStayText(t *testing.T) {
 	for _, r := range []experiment.Record{
 		filled[comparison.Report](), filled[experiment.FailoverRecord](), filled[experiment.GroupsRecord](),
 		filled[experiment.MetastabilityRecord](), filled[experiment.ScenarioRecord](),
-		filled[experiment.SearchRecord](), filled[experiment.SweepRecord](),
+		filled[experiment.SearchRecord](), filled[experiment.SweepRecord](), filled[systems.Record](),
 	} {
 		name := fmt.Sprintf("%T", r)
 		checkPage(t, name, r)

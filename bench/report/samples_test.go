@@ -152,6 +152,7 @@ func samplePages(t *testing.T) map[string]string {
 			"batch-bytes=64KiB,1MiB")),
 		"repeat": experimentPage(t, &experiment.RepeatRecord{Summary: sampleSweep(t, "nodes=3,5").Summarize()[0],
 			Runs: []*result.Result{closed(), closed(), closed(), closed(), closed(), closed()}}),
+		"systems":  experimentPage(t, sampleSystems()),
 		"search":   experimentPage(t, sampleSearch()),
 		"groups":   experimentPage(t, filled[experiment.GroupsRecord]()),
 		"scenario": experimentPage(t, filled[experiment.ScenarioRecord]()),

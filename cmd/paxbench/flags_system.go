@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,6 +28,9 @@ func systemFlag(fs *pflag.FlagSet, c *bench.Config) {
 			"system, the default load is 64 single calls in flight on 1,000 keys")
 }
 
+// systemName matches the name of a system. The adapter for an unknown name is looked up when the run starts.
+var systemName = regexp.MustCompile(`^[a-z][a-z0-9-]*$`)
+
 // parseSystem converts a value of --system to Config.System.
 func parseSystem(text string) (string, error) {
 	switch {
@@ -34,7 +38,7 @@ func parseSystem(text string) (string, error) {
 		return "", nil
 	case strings.Contains(text, "/"):
 		return expandHome(text)
-	case slices.Contains(knownSystems, text):
+	case systemName.MatchString(text):
 		return text, nil
 	}
 	return "", fmt.Errorf("choose from %s, or give the path of an adapter program, as in ./adapter%s",

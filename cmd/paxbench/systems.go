@@ -152,7 +152,8 @@ func parseOutstanding(text string) (int, error) {
 func optionsBySystem(options map[string]string, chosen []string) (map[string]map[string]string, error) {
 	all := map[string]map[string]string{}
 	for name, value := range options {
-		system, option, _ := strings.Cut(name, ":")
+		colon := strings.LastIndexByte(name, ':') // the path of an adapter may contain one too
+		system, option := name[:max(colon, 0)], name[colon+1:]
 		if option == "" || !slices.Contains(chosen, system) {
 			return nil, usagef("--system-option %s=%s: write it as SYSTEM:name=value, with one of %s", name, value,
 				strings.Join(chosen, ", "))

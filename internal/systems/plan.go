@@ -122,7 +122,7 @@ func (p *Plan) First(base bench.Config) (first bench.Config, err error) {
 			first, err = all[i], all[i].Validate()
 		}
 		if err != nil {
-			return first, fmt.Errorf("%s: %w", system, err)
+			return first, fmt.Errorf("system %s: %w", system, err)
 		}
 	}
 	return first, nil
@@ -142,7 +142,7 @@ func (p *Plan) check(ctx context.Context, base bench.Config) error {
 				}
 			}
 			if err != nil {
-				errs[i] = fmt.Errorf("%s: %w", system, err)
+				errs[i] = fmt.Errorf("system %s: %w", system, err)
 			}
 		})
 	}

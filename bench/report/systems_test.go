@@ -1,0 +1,75 @@
+package report
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/systems"
+)
+
+// sampleSystems returns a made-up comparison in which the last system never recovers from a stalled disk, and the one
+// before it only sometimes.
+func sampleSystems() *systems.Record {
+	r := &systems.Record{Head: experiment.Head{SchemaVersion: 1, Kind: systems.Kind}, Config: closed().Config,
+		Env: closed().Env, Systems: map[string]*result.System{}, Plan: systems.Plan{
+			Systems: []string{"paxbench", "etcd", "nats", "zookeeper"}, Rounds: 3, Outstanding: []int{1, 64, 1024},
+			Faults: systems.Faults, Down: 15 * time.Second, Parallel: 4, Flags: "--rounds=3"}}
+	for i, name := range r.Plan.Systems {
+		r.Systems[name] = &result.System{Name: name, Durable: true, Settings: []string{"election timeout: 1s"}}
+		for round := 1; round <= r.Plan.Rounds; round++ {
+			trial := systems.Trial{System: name, Round: round, Safety: result.OK}
+			c := systems.Curve{Trial: trial}
+			for _, n := range r.Plan.Outstanding {
+				p50 := int64((1000 + 30*n*(1+i*i)) * (9 + round) * 100)
+				c.Points = append(c.Points, systems.Point{Outstanding: n, OpsPerSec: float64(n) * 1e9 / float64(p50),
+					P50: p50, P99: 4 * p50})
+			}
+			r.Curves = append(r.Curves, c)
+			for k, fault := range r.Plan.Faults {
+				o := systems.Outage{Trial: trial, Fault: fault, Outage: int64((1+20*i)*(k+1)*(3+round)) * 5e6}
+				if fault == "stall-disk" && (i == 3 || i == 2 && round == 1) {
+					o.Outage = result.Never
+				}
+				r.Outages = append(r.Outages, o)
+			}
+		}
+	}
+	return r
+}
+
+// TestSystemsArePublished checks that each comparison in a published set appears in BENCHMARKS.md, in the order of
+// the delays, and that the section is left out without one.
+func TestSystemsArePublished(t *testing.T) {
+	text, _ := json.Marshal(sampleSystems())
+	dir := fstest.MapFS{planFile: {}}
+	if p, err := ReadPublished(dir); err != nil || strings.Contains(p.Pages("results").Document, "ZooKeeper") {
+		t.Fatalf("there is a section without records, or an error: %v", err)
+	}
+	for _, name := range []string{"systems.json", "systems-10ms.json", "systems-1ms.json"} {
+		dir[name] = &fstest.MapFile{Data: text}
+	}
+	p, err := ReadPublished(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	made := p.Pages("results")
+	rest, found := made.Document, false
+	for _, want := range []string{"`paxbench systems --rounds=3`", "4 clusters at a time", systemsLatencyPlot,
+		systemsOutagePlot, "no failover within 15 s in 1 of 3 | no failover within 15 s |", "With 1 ms", "With 10 ms",
+		"election timeout: 1s", "unfair"} {
+		if _, rest, found = strings.Cut(rest, want); !found {
+			t.Fatalf("%q is missing or out of order in:\n%s", want, made.Document)
+		}
+	}
+	if !strings.Contains(made.Plots[systemsOutagePlot], "no failover within 15 s") || made.Plots[systemsLatencyPlot] == "" {
+		t.Error("a plot is missing or incomplete")
+	}
+	if row := p.systemsHeadline(); row == nil || !strings.Contains(row[2], "zookeeper") {
+		t.Errorf("the README's row is %q", row)
+	}
+}

@@ -1,0 +1,119 @@
+package systems
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/result"
+)
+
+const ms = int64(time.Millisecond)
+
+// TestOutageOf checks that an outage is neither hidden by a write that slipped through, nor inflated by a hiccup, and
+// that waiting for the repair never passes for a failover.
+func TestOutageOf(t *testing.T) {
+	for name, c := range map[string]struct {
+		kind                          string
+		unavailable, gapAt, gap, want int64
+	}{
+		"failover":                   {"kill", 20 * ms, 995 * ms, 25 * ms, 20 * ms},
+		"a later hiccup":             {"kill", 20 * ms, 3000 * ms, 200 * ms, 20 * ms},
+		"a write slipped through":    {"partition", 2 * ms, 1010 * ms, 300 * ms, 300 * ms},
+		"the stall strikes later":    {stallDisk, 2 * ms, 3000 * ms, 900 * ms, 900 * ms},
+		"until the repair":           {"pause", 5010 * ms, 1000 * ms, 5010 * ms, result.Never},
+		"later, until the repair":    {stallDisk, 2 * ms, 3000 * ms, 3010 * ms, result.Never},
+		"a silence after the repair": {"pause", 20 * ms, 6100 * ms, 900 * ms, 20 * ms},
+		"never":                      {"kill", result.Never, 1000 * ms, 6000 * ms, result.Never},
+		"from power-on":              {powerLoss, 5400 * ms, 1000 * ms, 5400 * ms, 4400 * ms},
+	} {
+		f := &result.Fault{Kind: c.kind, At: 1000 * ms, Healed: 6000 * ms, Unavailable: c.unavailable, GapAt: c.gapAt,
+			LongestGap: c.gap}
+		if got := outageOf(f); got != c.want {
+			t.Errorf("%s: got %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+// TestWhenRecovered checks that a run does not end while its fault may still cause an outage. Each character is half a
+// second from the start of the fault, with or without acknowledgements.
+func TestWhenRecovered(t *testing.T) {
+	for _, c := range []struct {
+		fault, writes string
+		want          bool
+	}{
+		{"kill", "++++", true}, {"kill", "+++-+++", false}, {"kill", "---++++", true},
+		{stallDisk, "++++++++", false}, {stallDisk, "+-++++", false}, {stallDisk, "+--++++", true},
+	} {
+		stopped := false
+		progress := whenRecovered(c.fault, func() { stopped = true })
+		progress(load.Interval{Length: int64(faultAt), Ops: 1})
+		for i, w := range c.writes {
+			progress(load.Interval{Start: int64(faultAt) + int64(i)*500*ms, Length: 500 * ms,
+				Ops: map[rune]uint64{'+': 1}[w]})
+		}
+		if stopped != c.want {
+			t.Errorf("%s, %s: stopped is %t", c.fault, c.writes, stopped)
+		}
+	}
+}
+
+// TestBadRunsAreShown measures made-up systems that fail in different ways. None may stop the others, disappear from
+// the report, or get a time that it did not earn. The report must also survive its JSON form.
+func TestBadRunsAreShown(t *testing.T) {
+	p := &Plan{Systems: []string{"good", "stuck", "unsafe", "broken"}, Rounds: 2, Faults: []string{"kill"}, Rate: 100,
+		Down: 5 * time.Second, Parallel: 1}
+	lab := experiment.NewLab(bench.DefaultConfig(), func(string, ...any) {})
+	var order []string
+	lab.Bench = func(_ context.Context, c bench.Config) (*result.Result, error) {
+		order = append(order, c.System)
+		r := &result.Result{Safety: result.Safety{Verdict: result.OK, Acked: 10}, System: &result.System{Name: c.System},
+			Faults: []result.Fault{{Kind: "kill", At: 1000 * ms, Healed: 6000 * ms, Unavailable: 20 * ms}}}
+		switch {
+		case c.System == "stuck":
+			r.Faults[0].Unavailable = 5123 * ms
+		case c.System == "unsafe" && len(order) < 4:
+			r.Safety.Verdict, r.Safety.Lost = result.Violated, 3
+		case c.System == "broken":
+			return nil, errors.New("node 2 did not start")
+		}
+		return r, nil
+	}
+	m := &measurement{Plan: p, lab: lab, stopping: t.Context(), record: &Record{
+		Head: experiment.Head{SchemaVersion: schemaVersion, Kind: Kind}, Plan: *p, Systems: map[string]*result.System{}}}
+	m.outages(t.Context())
+	if want := strings.Fields("good stuck unsafe broken stuck unsafe broken good"); !slices.Equal(order, want) {
+		t.Errorf("the order is %q", order)
+	}
+	text, _ := json.Marshal(m.record)
+	r, err := Decode(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for system, want := range map[string]string{"good": "20.0 ms", "stuck": "no failover within 5 s",
+		"unsafe": "UNSAFE in 1 of 2", "broken": "FAILED"} {
+		if got := r.FormatOutage(system, "kill"); got != want {
+			t.Errorf("%s: got %q, want %q", system, got, want)
+		}
+	}
+	var page strings.Builder
+	if err := r.Page().Text(&page); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"VIOLATED: unsafe, kill, round 1", "3 lost", "round 2: node 2 did not start",
+		"of 8 runs: 1 VIOLATED, 5 ok, 2 unchecked"} {
+		if !strings.Contains(page.String(), want) {
+			t.Errorf("%q is missing from:\n%s", want, &page)
+		}
+	}
+	if verdict, _ := r.Outcome(); verdict != result.Violated {
+		t.Errorf("the verdict is %s", verdict)
+	}
+}
