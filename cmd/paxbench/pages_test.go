@@ -84,7 +84,7 @@ func TestPageCommands(t *testing.T) {
 					t.Errorf("%s: %q: %v", c.page, c.line, err)
 				}
 			}
-		case "curl", "cd", "mv", "openssl", "systemctl", "docker", "kubectl", "for", "until", "done":
+		case "bench/lab.sh", "curl", "cd", "mv", "openssl", "systemctl", "docker", "kubectl", "for", "until", "done":
 		default:
 			t.Errorf("%s: %q: what is %s?", c.page, c.line, args[0])
 		}

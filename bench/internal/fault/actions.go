@@ -40,12 +40,24 @@ func (n *activeFault) each(fn func(Node) error) error {
 // due returns the time at which the fault should be healed.
 func (n *activeFault) due() time.Time { return n.Struck.Add(n.For) }
 
-func (n *activeFault) kill() error   { return n.each(Node.Kill) }
+func (n *activeFault) kill() error   { return n.signal(Node.Kill) }
 func (n *activeFault) stop() error   { return n.each(Node.Stop) }
-func (n *activeFault) pause() error  { return n.each(Node.Pause) }
+func (n *activeFault) pause() error  { return n.signal(Node.Pause) }
 func (n *activeFault) resume() error { return n.each(Node.Resume) }
 func (n *activeFault) start() error {
 	return n.each(func(m Node) error { return m.Start(n.ctx) })
+}
+
+// signal is like each, for an action that sends a signal. Through an agent, the fault's first signal takes effect when
+// it arrives. An operation that the node answered before then must not count as the end of the outage.
+func (n *activeFault) signal(send func(Node) error) error {
+	err := n.each(send)
+	if n.i.Site != nil && n.effective.IsZero() {
+		if at := n.i.Site.Signalled(); at.After(n.Struck) {
+			n.effective = at
+		}
+	}
+	return err
 }
 
 // roll restarts the nodes one at a time, with the leader last.

@@ -37,6 +37,7 @@ func (n *activeFault) freeze() error {
 	if err := n.eachVolume(host.Volume.Freeze); err != nil {
 		return errors.Join(err, n.thaw())
 	}
+	n.effective = time.Now()
 	return nil
 }
 

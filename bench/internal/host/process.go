@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"syscall"
+	"time"
 )
 
 // This file runs processes through an agent.
@@ -135,10 +136,26 @@ func (p *remoteProcess) Exit() Exit              { return p.exit }
 
 func (p *remoteProcess) Signal(sig syscall.Signal) error {
 	err := opSignal.do(context.Background(), p.host, signalRequest{p.id.ID, sig})
+	p.host.mu.Lock()
+	p.host.signalled = time.Now()
+	p.host.mu.Unlock()
 	if err != nil && p.host.session.IsClosed() {
 		return nil // the process counts as exited
 	}
 	return err
+}
+
+// Signalled returns when an agent last confirmed a signal, by this process's clock, or the zero time if none has. A
+// signal takes time to reach another host, and the process keeps working until then.
+func (s *Site) Signalled() (last time.Time) {
+	for _, r := range s.hosts {
+		r.mu.Lock()
+		if r.signalled.After(last) {
+			last = r.signalled
+		}
+		r.mu.Unlock()
+	}
+	return last
 }
 
 // input is the writing half of a stream.

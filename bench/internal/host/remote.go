@@ -44,10 +44,11 @@ type remote struct {
 	installing sync.Mutex // guards installed
 	installed  map[string]string
 
-	mu       sync.Mutex
-	ports    []uint16
-	forwards map[string]net.Listener
-	report   env.Host
+	mu        sync.Mutex
+	ports     []uint16
+	forwards  map[string]net.Listener
+	report    env.Host
+	signalled time.Time // see Site.Signalled
 }
 
 func (r *remote) Name() string { return r.name }

@@ -282,6 +282,9 @@ func (s *Site) finish(r *remote, keepLogs bool) error {
 		}
 	}
 	if r.session.IsClosed() {
+		if r.machine != "" {
+			s.plan.Log("%s removes its own files; if it crashed, remove %s there", r.title(), r.dir)
+		}
 		return nil
 	}
 	return err

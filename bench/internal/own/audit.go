@@ -52,11 +52,28 @@ func (r *Subject) Audit(ctx context.Context, loaded *load.Result) error {
 	if err := r.site.Err(); err != nil {
 		return r.readBackApart(ctx, err)
 	}
-	err := r.checkOwn(ctx)
+	err := r.untilLost(ctx, r.checkOwn)
+	if lost := r.site.Err(); err != nil && lost != nil && ctx.Err() == nil {
+		return r.readBackApart(ctx, lost)
+	}
 	if (errors.Is(err, admin.ErrApart) || errors.Is(err, errNotRead)) && ctx.Err() == nil {
 		return r.readBackApart(ctx, err)
 	}
 	return err
+}
+
+// untilLost calls check with a context that ends when a host is lost. A silent host is noticed only after some seconds.
+func (r *Subject) untilLost(ctx context.Context, check func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		select {
+		case <-r.site.Lost():
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	return check(ctx)
 }
 
 // checkOwn audits a cluster that this run started. It waits for the replicas to converge, reads back every acknowledged

@@ -37,7 +37,7 @@ func (r *Session) assessCPU(out *result.Result) {
 	for _, h := range out.Hosts {
 		others := (h.BusyCores - h.RunCores) / float64(max(h.Info.Cores, 1))
 		if !r.config.nodesHere() && others > othersInvalid {
-			Note(out, "on host %s, other processes used %.0f%% of the CPU time", h.Name, 100*others)
+			Note(out, "on %s, other processes used %.0f%% of the CPU time", h.Name, 100*others)
 		}
 	}
 	if len(r.config.LoadHosts) > 0 {
