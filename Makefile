@@ -37,7 +37,7 @@ RATES       := rate:16:300,rate:16:1000,rate:16:3000,rate:16:10000,rate:16:30000
 # The packages with goroutines or shared buffers; the race detector costs them the most and finds the most there.
 CORE := ./wire/... ./batching/... ./engine/...
 
-.PHONY: help build cross test quick long pages compat race invariants lint actionlint compare compare-demo fuzz sim monkey planted upgrade-test explore bench run check results results-own results-systems report groups peers peers-vet peers-quick peers-scale peers-failover curve clean
+.PHONY: help build cross test quick long pages compat race invariants lint actionlint compare compare-demo fuzz sim monkey planted upgrade-test explore bench run check results results-own results-systems report groups peers peers-vet peers-quick peers-scale peers-failover curve systems systems-vet systems-test clean
 
 help: ## this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-12s %s\n", $$1, $$2}'
@@ -105,6 +105,27 @@ lint: ## gofmt, go vet, staticcheck (pinned; fetched on first use)
 peers-vet: ## build and vet the module bench/peers and its nested module
 	cd bench/peers && $(GO) build ./... && $(GO) vet ./...
 	cd bench/peers/etcdraft37 && $(GO) vet ./...
+
+# bench/systems is a module of its own, because the other systems' clients are not our dependencies. The adapters'
+# errors name the same versions. "go install" refuses etcd, whose go.mod has replace directives.
+systems: ## install etcd, NATS, ZooKeeper and their adapters, for paxbench run --system; see docs/systems.md
+	$(GO) install -C bench/systems ./cmd/...
+	$(GO) install github.com/nats-io/nats-server/v2@v2.15.3
+	@bin=$$($(GO) env GOBIN); bin=$${bin:-$$($(GO) env GOPATH | cut -d: -f1)/bin}; \
+	dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; cd "$$dir"; echo "building $$bin/etcd"; \
+	{ $(GO) mod init etcd && $(GO) get go.etcd.io/etcd/server/v3@v3.7.4; } >log 2>&1 || { cat log; exit 1; }; \
+	$(GO) build -o "$$bin/etcd" go.etcd.io/etcd/server/v3
+	@if [ -n "$${ZOOKEEPER_HOME-}" ] || [ -e /usr/share/java/zookeeper.jar ]; then :; \
+	elif [ "$$EUID" = 0 ] && command -v apt-get >/dev/null; then \
+	  apt-get update -qq; apt-get install -qq -y --no-install-recommends zookeeper >/dev/null; \
+	else echo 'ZooKeeper is still missing: run "sudo apt-get install zookeeper", or set ZOOKEEPER_HOME'; fi
+
+systems-vet: ## go vet and staticcheck on the module bench/systems
+	$(GO) vet -C bench/systems ./...
+	cd bench/systems && $(STATICCHECK) ./...
+
+systems-test: ## test the adapters against real servers, about four minutes; needs make systems, and root for disk faults
+	$(GO) test -C bench/systems -count 1 -timeout 20m $(TESTFLAGS) ./...
 
 actionlint: ## the workflows of .github (pinned; fetched on first use)
 	$(ACTIONLINT)

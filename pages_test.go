@@ -45,7 +45,7 @@ func anchor(heading string) string {
 
 // leftOut reports whether path is in a nested module that this copy lacks, as a module download does.
 func leftOut(path string) bool {
-	return slices.ContainsFunc([]string{"results", "bench/peers"}, func(module string) bool {
+	return slices.ContainsFunc([]string{"results", "bench/peers", "bench/systems"}, func(module string) bool {
 		_, err := os.Stat(module)
 		return err != nil && strings.HasPrefix(path+"/", module+"/")
 	})

@@ -36,3 +36,16 @@ jobs:
         with:
           go-version-file: go.mod
       - run: make cross race invariants fuzz FUZZTIME=10s
+
+  systems:
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends zookeeper nftables
+      - run: make systems systems-vet
+      - run: make systems-test TESTFLAGS='-v -exec "sudo -E env PATH=$$PATH"' # disk faults need root

@@ -33,7 +33,6 @@ const (
 type cluster struct {
 	local, remote *controller // on this machine, and where the nodes can be reached
 	question      Question
-	giveUp        time.Duration // how long Leader waits
 	nodes         []*node
 
 	failed chan error // has room for one error
@@ -112,7 +111,7 @@ func (c *cluster) leader(ctx context.Context) (index int, applied uint64, err er
 		if index, applied, err = c.poll(ctx); err == nil {
 			return index, applied, nil
 		}
-		if time.Since(begun) > c.giveUp || errors.Is(err, errAdapterExited) {
+		if time.Since(begun) > giveUpLimit || errors.Is(err, errAdapterExited) {
 			return -1, 0, fmt.Errorf("no leader after %s: %w", time.Since(begun).Round(time.Second), err)
 		}
 		if err := runner.Pause(ctx, pollPause); err != nil {
@@ -144,14 +143,18 @@ func (c *cluster) poll(ctx context.Context) (index int, applied uint64, err erro
 	return index, statuses[index].Applied, nil
 }
 
+// CaughtUp gives up on a node whose position does not advance for giveUpLimit.
 func (c *cluster) CaughtUp(ctx context.Context, id wire.NodeID) error {
 	_, goal, err := c.leader(ctx)
 	if err != nil {
 		return err
 	}
 	n := c.nodes[id-1]
-	for {
+	for reached, advanced := uint64(0), time.Now(); ; {
 		s, err := n.status(ctx)
+		if s.Applied > reached {
+			reached, advanced = s.Applied, time.Now()
+		}
 		switch {
 		case err == nil && s.Applied >= goal:
 			return nil
@@ -159,9 +162,9 @@ func (c *cluster) CaughtUp(ctx context.Context, id wire.NodeID) error {
 			return fmt.Errorf("node %d has exited", id)
 		case errors.Is(err, errAdapterExited):
 			return err
-		case runner.Pause(ctx, pollPause) != nil:
-			return errors.Join(fmt.Errorf("node %d is at position %d of %d: %w", id, s.Applied, goal,
-				context.Cause(ctx)), err)
+		case time.Since(advanced) > giveUpLimit || runner.Pause(ctx, pollPause) != nil:
+			return errors.Join(fmt.Errorf("node %d has been at position %d of %d for %s", id, reached, goal,
+				time.Since(advanced).Round(time.Second)), context.Cause(ctx), err)
 		}
 	}
 }

@@ -67,7 +67,7 @@ type subject struct {
 // New returns the subject for c.
 func New(run *runner.Config, c Config) runner.Subject {
 	s := &subject{run: run, config: c}
-	s.cluster.failed, s.cluster.giveUp = make(chan error, 1), giveUpLimit
+	s.cluster.failed = make(chan error, 1)
 	return s
 }
 

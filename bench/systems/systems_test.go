@@ -1,0 +1,213 @@
+// Package systems_test runs the adapters against real servers, which "make systems" installs.
+package systems_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/internal/host"
+	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/bench/system"
+	"github.com/paxbench/paxbench/bench/systems/internal/etcd"
+	"github.com/paxbench/paxbench/bench/systems/internal/nats"
+	"github.com/paxbench/paxbench/bench/systems/internal/zookeeper"
+)
+
+var systems = []system.System{etcd.System{}, nats.System{}, &zookeeper.System{}}
+
+// TestMain lets the test binary serve as the adapter program and as the hosts' agent.
+func TestMain(m *testing.M) {
+	if len(os.Args) > 1 && os.Args[1] == "paxbench-adapter" {
+		bench.ServeSystems(systems...)
+	}
+	if len(os.Args) > 1 && os.Args[1] == bench.AgentCommand {
+		if err := bench.Agent(context.Background(), os.Stdin, os.Stdout); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		return
+	}
+	os.Exit(m.Run())
+}
+
+// each runs a test on all systems at once, with a light load.
+func each(t *testing.T, test func(*testing.T, system.System, bench.Config)) {
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range systems {
+		t.Run(s.Info().Name, func(t *testing.T) {
+			t.Parallel()
+			c := bench.DefaultConfig()
+			c.System, c.DataDir, c.NoProbe, c.AllowMemory = self+":"+s.Info().Name, t.TempDir(), true, true
+			c.Load.Rate, c.Load.Keys, c.Load.Reads, c.Load.Warmup, c.Load.Duration = 200, 50, 0.3, 0, time.Second
+			test(t, s, c)
+		})
+	}
+}
+
+func run(t *testing.T, c bench.Config, faults ...string) *result.Result {
+	for _, text := range faults {
+		f, err := cluster.ParseFault(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Faults = append(c.Faults, f)
+		c.Load.Duration = f.At + f.For + time.Second
+	}
+	r, err := bench.Run(t.Context(), c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+func wantSafe(t *testing.T, r *result.Result) {
+	t.Helper()
+	if r.Safety.Verdict != result.OK || r.Safety.Acked == 0 || r.System.Version == "" {
+		t.Errorf("%+v, %+v", r.Safety, r.System)
+	}
+	for _, f := range r.Faults {
+		if f.CaughtUp == result.Never {
+			t.Errorf("no recovery: %+v", f)
+		}
+	}
+}
+
+// TestHealthy checks that a contended closed loop raises no false alarm, and that the strongest read is never stale
+// while the leader is stable.
+func TestHealthy(t *testing.T) {
+	each(t, func(t *testing.T, _ system.System, c bench.Config) {
+		c.Load.Rate, c.Load.Inflight, c.Load.Keys, c.Generators = 0, 8, 4, 2
+		r := run(t, c)
+		if wantSafe(t, r); r.Safety.Linearizable != result.OK || len(r.Errors) > 0 || r.Store.Hits == 0 {
+			t.Errorf("%+v, errors %v, %+v", r.Safety, r.Errors, r.Store)
+		}
+	})
+}
+
+// TestStaleReads checks that the cheap read works, and that the result does not call it linearizable.
+func TestStaleReads(t *testing.T) {
+	each(t, func(t *testing.T, _ system.System, c bench.Config) {
+		c.Load.ReadMode = load.ReadStale
+		r := run(t, c)
+		if wantSafe(t, r); r.System.Linearizable || r.Store.Hits == 0 {
+			t.Errorf("%+v, %+v", r.System, r.Store)
+		}
+	})
+}
+
+// TestLeaderFaults checks that each adapter names the real leader, so that another node leads after the fault, and that
+// it classifies the errors during a failover correctly.
+func TestLeaderFaults(t *testing.T) {
+	for _, fault := range []string{"kill:leader@1s+12s", "partition:leader@1s+15s"} {
+		t.Run(fault[:4], func(t *testing.T) {
+			each(t, func(t *testing.T, _ system.System, c bench.Config) {
+				r := run(t, c, fault)
+				if wantSafe(t, r); r.Faults[0].LeaderAfter == r.Faults[0].LeaderBefore {
+					t.Errorf("%+v", r.Faults[0])
+				}
+			})
+		})
+	}
+}
+
+// TestPowerLoss checks that the option fsync does what the adapter claims: writes survive with it, and not without.
+func TestPowerLoss(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("loop devices need root")
+	}
+	each(t, func(t *testing.T, s system.System, c bench.Config) {
+		c.Load.Keys, c.Load.Reads = 100_000, 0
+		wantSafe(t, run(t, c, "power-loss@1s+100ms"))
+		c.SystemOptions = map[string]string{"fsync": "never"}
+		if s.Info().Name == "nats" {
+			c.SystemOptions["fsync"] = "default"
+		}
+		if r := run(t, c, "power-loss@1s+100ms"); r.Safety.Lost == 0 || r.System.Durable {
+			t.Errorf("%+v, %+v", r.Safety, r.System)
+		}
+	})
+}
+
+// TestRunning checks that a load on a running cluster leaves other data alone, and that Remove deletes a namespace.
+func TestRunning(t *testing.T) {
+	each(t, func(t *testing.T, s system.System, c bench.Config) {
+		ctx := t.Context()
+		other := startNode(t, s)
+		client, err := s.Dial(ctx, other, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		const key = "k00000001" // the load has a key of this name too
+		if err := client.Put(ctx, key, []byte("mine")); err != nil {
+			t.Fatal(err)
+		}
+		var log strings.Builder
+		c.Cluster, c.Targets, c.Nodes = bench.Remote, other.Addrs(0), 1
+		c.Log = func(format string, args ...any) { fmt.Fprintf(&log, format+"\n", args...) }
+		wantSafe(t, run(t, c))
+		if value, err := client.Get(ctx, key, false); string(value) != "mine" {
+			t.Errorf("the other data is now %q, %v", value, err)
+		}
+		other.Namespace = regexp.MustCompile(`paxbench-\w+`).FindString(log.String())
+		loads, err := s.Dial(ctx, other, 0)
+		if err != nil || other.Namespace == "" {
+			t.Fatal(err, log.String())
+		}
+		defer loads.Close()
+		if value, err := loads.Get(ctx, key, false); value != nil || err != nil {
+			t.Errorf("the load left %q, %v", value, err)
+		}
+	})
+}
+
+// startNode starts a cluster of one node, and prepares the namespace "other" in it.
+func startNode(t *testing.T, s system.System) system.Cluster {
+	must := func(err error) {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	c := system.Cluster{Nodes: make([][]string, 1), Namespace: "other", Options: map[string]string{}}
+	for _, o := range s.Info().Options {
+		c.Options[o.Name] = o.Default
+	}
+	for range s.Info().Ports {
+		port, err := host.ReservePort()
+		must(err)
+		t.Cleanup(port.Release)
+		c.Nodes[0] = append(c.Nodes[0], port.Addr)
+	}
+	files, err := s.Find()
+	must(err)
+	command, err := s.Command(c, system.Node{DataDir: t.TempDir(), ConfigDir: t.TempDir(), Files: files})
+	must(err)
+	for path, text := range command.Write {
+		must(os.WriteFile(path, []byte(text), 0o600))
+	}
+	node := exec.CommandContext(t.Context(), command.Args[0], command.Args[1:]...)
+	must(node.Start())
+	t.Cleanup(func() { _ = node.Wait() })
+	for range 300 {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		_, err = s.Prepare(ctx, c)
+		if cancel(); err == nil {
+			break
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	must(err)
+	return c
+}
