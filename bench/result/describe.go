@@ -173,10 +173,6 @@ func (r *Result) machine() string {
 func (r *Result) historyCoverage() string {
 	h := r.Safety.History
 	words := plural(uint64(h.Calls), "call") + " in order"
-	replayed := "replayed"
-	if r.Config.foreign() { // there is no log to compare the calls with
-		words, replayed = "", "taken"
-	}
 	if h.Dropped > 0 {
 		words += ", " + Count(float64(h.Dropped)) + " more not recorded"
 	}
@@ -193,14 +189,18 @@ func (r *Result) historyCoverage() string {
 		case *h.Cut < r.Throughput.Window:
 			of = fmt.Sprintf("the first %s of %s", Duration(*h.Cut), Duration(r.Throughput.Window))
 		}
-		words += fmt.Sprintf("; %s %s from %s, on %s keys; %s keys checked by porcupine",
-			plural(uint64(h.Ops), "operation"), replayed, of, keys, Count(float64(h.Keys)))
+		if ops := plural(uint64(h.Ops), "operation"); r.Config.foreign() { // every key that was used is checked
+			words = fmt.Sprintf("%s on %s, from %s", ops, plural(uint64(h.Keys), "key"), of)
+		} else {
+			words += fmt.Sprintf("; %s replayed from %s, on %s keys; %s keys checked by porcupine", ops, of, keys,
+				Count(float64(h.Keys)))
+		}
 	}
 	if h.Stale > 0 {
 		words += fmt.Sprintf("; %s of %s returned outdated data", Count(float64(h.Behind)),
 			plural(uint64(h.Stale), "stale read"))
 	}
-	return strings.TrimLeft(words, ";, ")
+	return words
 }
 
 // SafetyWords describes the outcome of the safety checks: what happened to the acknowledged writes, and whether the
@@ -212,6 +212,9 @@ func (r *Result) SafetyWords() string {
 		Unknown: "; whether the sampled history is linearizable could not be decided", Unchecked: "",
 		Stale: "; the sampled history is linearizable except for the stale reads",
 	}[s.Linearizable]
+	if r.Config.foreign() {
+		lin = strings.Replace(lin, "sampled ", "", 1)
+	}
 	if s.History != nil && (s.Linearizable == OK || s.Linearizable == Stale) {
 		lin += " (" + r.historyCoverage() + ")"
 	}
@@ -230,12 +233,12 @@ func (r *Result) SafetyWords() string {
 		if s.Unknown > 0 {
 			unknown = fmt.Sprintf(" (%s more had an unknown outcome and may be present)", Count(float64(s.Unknown)))
 		}
-		none := "none lost, none duplicated"
-		if r.Config.foreign() { // without a version per key, a write that took effect twice in a row leaves no trace
-			none = "none lost"
+		if r.Config.foreign() { // without a version per key, overwritten and repeated writes leave no trace
+			return fmt.Sprintf("after %s acknowledged writes, each key's last value was read back: none lost%s%s",
+				Count(float64(s.Acked)), unknown, lin)
 		}
-		return fmt.Sprintf("all %s acknowledged writes were read back%s: %s%s%s", Count(float64(s.Acked)), where, none,
-			unknown, lin)
+		return fmt.Sprintf("all %s acknowledged writes were read back%s: none lost, none duplicated%s%s",
+			Count(float64(s.Acked)), where, unknown, lin)
 	}
 	found := []string{}
 	for _, f := range []struct {

@@ -229,6 +229,17 @@ func (n *node) Start(ctx context.Context) error {
 	return nil
 }
 
+// flush writes out the node's volume, if it has one. Some servers do not sync the files that they create at their first
+// start, and cannot start without them. The kernel would write them within a minute, so losing them would be an
+// artifact of a short run.
+func (n *node) flush(ctx context.Context) error {
+	v := n.place.Volume
+	if v == nil {
+		return nil
+	}
+	return errors.Join(v.Freeze(ctx), v.Thaw(context.WithoutCancel(ctx)))
+}
+
 // exited handles an unexpected exit of the node's given run.
 func (n *node) exited(run int, err error) {
 	n.mu.Lock()

@@ -162,6 +162,9 @@ func (s *subject) Start(ctx context.Context, site *host.Site) error {
 		err = s.converge(ctx)
 	}
 	if err == nil {
+		err = c.each(func(n *node) error { return n.flush(ctx) })
+	}
+	if err == nil {
 		leader, err = c.Leader(ctx)
 	}
 	if ctx.Err() != nil {
