@@ -105,6 +105,9 @@ type Config struct {
 	// Closing Stop ends the load early. Run then waits for the operations in flight, runs the audit, and marks the
 	// result as partial. Stop may be nil.
 	Stop <-chan struct{}
+	// Closing Enough also ends the load early, and repairs the active fault. Unlike Stop, it sets no time limit for the
+	// checks. Enough may be nil.
+	Enough <-chan struct{}
 	// Log, if set, receives a message for each main step. Debug, if set, receives more detail.
 	Log   func(format string, args ...any)
 	Debug func(format string, args ...any)

@@ -34,6 +34,7 @@ type rows struct {
 	log   bool
 	spans bool
 	rows  []row
+	upTo  float64 // if positive, the axis goes at least this far, and covers the start of error bars without an end
 	reach float64 // if positive, the axis goes from -reach to reach
 }
 
@@ -47,7 +48,7 @@ func (r *rows) axis() axis {
 	if r.reach > 0 {
 		return axis{unit: r.unit, min: -r.reach, max: r.reach}
 	}
-	low, high := math.Inf(1), 0.0
+	low, high := math.Inf(1), r.upTo
 	for _, x := range r.rows {
 		switch {
 		case r.spans && x.span.Count > 0:
@@ -57,8 +58,8 @@ func (r *rows) axis() axis {
 			if x.lo < x.hi && x.lo > 0 && !math.IsInf(x.hi, 0) {
 				low, high = min(low, x.lo), max(high, x.hi)
 			}
-			if x.open {
-				high = max(high, 2*x.value) // room for the arrow
+			if x.lo > 0 && r.upTo > 0 {
+				low = min(low, x.lo)
 			}
 		}
 	}

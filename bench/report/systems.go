@@ -54,8 +54,7 @@ func systemsPlots(r *systems.Record) (all []plot) {
 func systemsLatency(r *systems.Record) *chart {
 	loads := slices.Sorted(slices.Values(r.Plan.Outstanding))
 	c := &chart{title: "Latency over throughput: median and interval",
-		xLabel: "operations per second, with " + strings.Trim(strings.ReplaceAll(fmt.Sprint(loads), " ", ", "), "[]") +
-			" calls outstanding"}
+		xLabel: "operations/s with " + strings.Trim(strings.ReplaceAll(fmt.Sprint(loads), " ", ", "), "[]") + " in flight"}
 	low, high := math.Inf(1), 0.0
 	for color, name := range r.Plan.Systems {
 		lines := [2]line{{name: name + " p50", color: color}, {name: name + " p99", color: color, dash: true, thin: true}}
@@ -81,9 +80,9 @@ func systemsLatency(r *systems.Record) *chart {
 
 // systemsOutages returns the chart of the outages, or nil if none was measured.
 func systemsOutages(r *systems.Record) *rows {
-	c := &rows{title: "Outage after each fault: median and interval", label: "time without an acknowledged write",
-		unit: nanos, log: true}
+	c := &rows{title: "Outage after each fault: median and interval", unit: nanos, log: true}
 	down := float64(r.Plan.Down)
+	c.label = "time without writes; an arrow means over " + nanos.short(down)
 	for _, fault := range r.Plan.Faults {
 		heading := systems.FaultWords(fault)
 		for color, name := range r.Plan.Systems {
@@ -97,14 +96,17 @@ func systemsOutages(r *systems.Record) *rows {
 				w.lo = min(w.lo, down)
 				if experiment.Unfinished(w.hi) {
 					w.hi = math.Inf(1)
+					c.upTo = 2 * down // room for the arrow
 				}
 			}
+			// The table has the full texts, which would leave no room here.
 			if w.open = experiment.Unfinished(f.Median); w.open {
 				w.value = down
-				w.text, _, _ = strings.Cut(w.text, " in ")
+				w.text, _, _ = strings.Cut(w.text, " within ")
 			} else if len(f.Values) > 0 {
 				w.text = result.Duration(int64(f.Median))
 			}
+			w.text, _, _ = strings.Cut(w.text, " in ")
 			c.rows, heading = append(c.rows, w), ""
 		}
 	}

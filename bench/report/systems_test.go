@@ -66,7 +66,7 @@ func TestSystemsArePublished(t *testing.T) {
 			t.Fatalf("%q is missing or out of order in:\n%s", want, made.Document)
 		}
 	}
-	if !strings.Contains(made.Plots[systemsOutagePlot], "no failover within 15 s") || made.Plots[systemsLatencyPlot] == "" {
+	if !strings.Contains(made.Plots[systemsOutagePlot], "no failover") || made.Plots[systemsLatencyPlot] == "" {
 		t.Error("a plot is missing or incomplete")
 	}
 	if row := p.systemsHeadline(); row == nil || !strings.Contains(row[2], "zookeeper") {

@@ -229,7 +229,7 @@ func (r *Result) nodes(p *table.Page) {
 			Count(float64(n.Elections)))
 	}
 	if r.Config.foreign() {
-		t = withoutUnmeasured(t)
+		t = withoutUnmeasured(t, 1)
 	}
 	p.Add("NODES", "while the load was measured", t)
 }

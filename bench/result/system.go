@@ -31,7 +31,7 @@ func (r *Result) AddSystem(p *table.Page) {
 		p.Parts = append(p.Parts, r.System.Part())
 	}
 	t := table.Table{Head: []string{"", "runs", "fsync p50", "fsync p99", "round trip", "CPU of the run", "CPU in all",
-		"machine"}, Left: map[int]bool{1: true, 7: true}}
+		"machine"}}
 	cores := func(v float64) string { return significant(v) + " cores" }
 	for _, h := range r.Hosts {
 		var roles []string
@@ -51,6 +51,8 @@ func (r *Result) AddSystem(p *table.Page) {
 		t.Add(name, strings.Join(roles, ", "), measured(h.FsyncP50, Duration), measured(h.FsyncP99, Duration),
 			measured(h.RTTP50, Duration), measured(h.RunCores, cores), measured(h.BusyCores, cores), machine)
 	}
+	t = withoutUnmeasured(t, 2)
+	t.Left = map[int]bool{1: true, len(t.Head) - 1: true}
 	p.Add("HOSTS", "probed before the load; the round trip goes to the next host", t)
 }
 
@@ -72,10 +74,9 @@ func (r *Result) lostHosts() (lines []string) {
 	return lines
 }
 
-// withoutUnmeasured removes the columns of t, apart from the first, that hold only zeros. Other systems report few of
-// the counters that our engine has.
-func withoutUnmeasured(t table.Table) table.Table {
-	for col := len(t.Head) - 1; col > 0; col-- {
+// withoutUnmeasured removes the columns of t that hold no figure other than 0, except for the first keep columns.
+func withoutUnmeasured(t table.Table, keep int) table.Table {
+	for col := len(t.Head) - 1; col >= keep; col-- {
 		if slices.ContainsFunc(t.Rows, func(row []string) bool { return strings.ContainsAny(row[col], "123456789") }) {
 			continue
 		}

@@ -69,7 +69,7 @@ Exit codes: 0 ok, 1 a run failed, 5 safety violated, 6 a run is invalid for anot
 	fs.DurationVar(&p.Warmup, "warmup", foreignWarmup, "how long to load each cluster before measuring its latency")
 	listFlag(fs, &p.Faults, "faults", "names", systems.Faults, oneOf(systems.Faults), "faults whose outage to measure")
 	fs.Float64Var(&p.Rate, "rate", 200, "operations per second while outages are measured (open loop)")
-	fs.DurationVar(&p.Down, "down", 15*time.Second, "how long a system has to recover before the fault is repaired")
+	fs.DurationVar(&p.Down, "down", 20*time.Second, "how long a system has to recover before the fault is repaired")
 	fs.IntVar(&p.Parallel, "parallel", 1, "number of outages to measure at once, each on its own cluster")
 	fs.StringVar(&c.output.plots, "plots", "", "write an SVG picture of each part to this directory")
 	run := pflag.NewFlagSet("", pflag.ContinueOnError)

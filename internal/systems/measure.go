@@ -89,8 +89,8 @@ func (m *measurement) curve(ctx context.Context, c *Curve) (err error) {
 			break
 		}
 		s, err := bed.SliceOf(ctx, n, m.Slice)
-		if err == nil && s.Ops > 0 && s.Ops < samplesMin { // for example, one call at a time over a slow link
-			s, err = bed.SliceOf(ctx, n, min(m.Slice*3/2*samplesMin/time.Duration(s.Ops), 10*m.Slice))
+		if need := lengthNeeded(s, m.Slice); err == nil && need > m.Slice {
+			s, err = bed.SliceOf(ctx, n, min(need*3/2, 10*m.Slice))
 		}
 		if err != nil {
 			return err
@@ -107,8 +107,11 @@ func (m *measurement) curve(ctx context.Context, c *Curve) (err error) {
 	return nil
 }
 
-// samplesMin is the fewest operations in a valid slice. A slice with fewer is replaced by a longer one.
-const samplesMin = 100
+// lengthNeeded estimates how long a slice like s must be. It needs 100 samples to be valid. It must also outlast several
+// calls in a row, because it starts idle and the calls that are in flight at its end do not count.
+func lengthNeeded(s bench.Slice, length time.Duration) time.Duration {
+	return max(100*length/time.Duration(max(s.Ops, 1)), 4*time.Duration(s.P50))
+}
 
 // warmupInflight is the number of calls in flight during the warm-up of the latency part.
 const warmupInflight = 256
@@ -147,9 +150,8 @@ func (m *measurement) outage(ctx context.Context, o *Outage) error {
 	if err != nil {
 		return err
 	}
-	running, stop := context.WithCancel(m.stopping)
-	defer stop()
-	c.Stop, c.Progress = running.Done(), whenRecovered(o.Fault, stop)
+	enough := make(chan struct{})
+	c.Enough, c.Progress = enough, whenRecovered(o.Fault, sync.OnceFunc(func() { close(enough) }))
 	// The first run also probes the hosts.
 	c.NoProbe = len(c.Hosts) == 0 || o.Round > 1 || o.System != m.Systems[0] || o.Fault != m.Faults[0]
 	run, err := m.lab.Bench(ctx, c)
@@ -172,6 +174,9 @@ func (m *measurement) outage(ctx context.Context, o *Outage) error {
 			run.Validity.Reason(result.BySetup), "the run ended first"))
 	}
 	f := &run.Faults[0]
+	if f.RateBefore == 0 {
+		return errors.New("no write was acknowledged before the fault; lower --rate or --parallel")
+	}
 	o.Leaders = [2]int{f.LeaderBefore, f.LeaderAfter}
 	if o.Outage = outageOf(f); o.Outage == result.Never && run.Partial {
 		return errors.New("the run ended before the outage did")

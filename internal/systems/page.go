@@ -36,11 +36,12 @@ func (r *Record) FormatOutage(system, fault string) string {
 	if fault == powerLoss {
 		none = "no recovery within " + within
 	}
+	mark := map[bool]string{true: "*"}[c.Disturbed > 0]
 	switch {
 	case c.Unrecovered == c.Runs:
-		return none
+		return none + mark
 	case experiment.Unfinished(c.Median):
-		return fmt.Sprintf("%s in %d of %d", none, c.Unrecovered, c.Runs)
+		return fmt.Sprintf("%s in %d of %d%s", none, c.Unrecovered, c.Runs, mark)
 	}
 	return fmt.Sprintf("%s; %s in %d of %d", strings.ReplaceAll(text, "not within the run", "over "+within), none,
 		c.Unrecovered, c.Runs)
@@ -125,8 +126,12 @@ func (r *Record) Method() []table.Line {
 			result.Count(p.Rate), together)
 		say("", "the time without an acknowledged write; after a power loss, the time from power-on to the first one")
 	}
-	say("figures", "medians of up to %d interleaved rounds, with their intervals at %s confidence; * marks a figure with "+
-		"a disturbed or invalid round", p.Rounds, experiment.FormatConfidence(r.confidence()))
+	figures := "single samples, without intervals"
+	if p.Rounds > 1 {
+		figures = fmt.Sprintf("medians of up to %d interleaved rounds, with their intervals at %s confidence or more",
+			p.Rounds, experiment.FormatConfidence(r.confidence()))
+	}
+	say("figures", "%s; * marks a figure with a disturbed or invalid round", figures)
 	if facts := run.Facts(); r.Env.Cores > 0 {
 		say("data", "%s", facts[1][1])
 		say("machine", "%s", facts[len(facts)-1][1])
@@ -138,7 +143,7 @@ func (r *Record) Method() []table.Line {
 func (r *Record) confidence() float64 {
 	var levels []float64
 	add := func(c Cell) {
-		if len(c.Values) > 0 {
+		if len(c.Values) > 1 {
 			levels = append(levels, c.Confidence)
 		}
 	}

@@ -75,7 +75,8 @@ func TestBadRunsAreShown(t *testing.T) {
 	lab.Bench = func(_ context.Context, c bench.Config) (*result.Result, error) {
 		order = append(order, c.System)
 		r := &result.Result{Safety: result.Safety{Verdict: result.OK, Acked: 10}, System: &result.System{Name: c.System},
-			Faults: []result.Fault{{Kind: "kill", At: 1000 * ms, Healed: 6000 * ms, Unavailable: 20 * ms}}}
+			Faults: []result.Fault{{Kind: "kill", At: 1000 * ms, Healed: 6000 * ms, Unavailable: 20 * ms,
+				RateBefore: 100}}}
 		switch {
 		case c.System == "stuck":
 			r.Faults[0].Unavailable = 5123 * ms

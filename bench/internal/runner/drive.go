@@ -33,7 +33,9 @@ func (r *Session) drive(ctx context.Context) (err error) {
 	defer enough()
 	loading, release := UntilStopped(ctx, c.Stop)
 	defer release()
-	during, over := context.WithCancel(ctx)
+	loading, release = UntilStopped(loading, c.Enough)
+	defer release()
+	during, over := UntilStopped(ctx, c.Enough)
 	defer over()
 
 	var (

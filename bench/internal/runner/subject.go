@@ -69,6 +69,7 @@ type Config struct {
 	NoProbe     bool
 
 	Stop     <-chan struct{}
+	Enough   <-chan struct{}
 	Log      func(format string, args ...any) // never nil
 	Debug    func(format string, args ...any) // never nil
 	Progress func(load.Interval)
