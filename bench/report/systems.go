@@ -202,10 +202,10 @@ func (r publishedSystems) writeLines(b *strings.Builder, full bool) {
 		b.WriteString("- The comparison was interrupted.\n")
 	}
 	for _, l := range slices.Concat(page.Setup, page.Lines) {
-		if !full && slices.Contains([]string{"latency", "data", ""}, l.Name) {
+		if !full && slices.Contains([]string{"latency", "data", "measure"}, l.Name) {
 			continue
 		}
-		name := cmp.Or(strings.ToLower(l.Name), "outage")
+		name := strings.ToLower(l.Name)
 		fmt.Fprintf(b, "- %s%s: %s.\n", strings.ToUpper(name[:1]), name[1:], table.Escape(withoutPaths(l.Text)))
 	}
 	b.WriteString("\n")

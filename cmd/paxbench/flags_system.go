@@ -156,7 +156,9 @@ func setDefaults(fs *pflag.FlagSet, values map[string]string) {
 // useCommonLoad sets the flags of commonLoad that the user has not set. Commands that compare our engine with another
 // system call it for every run, because the runs must have the same load.
 func useCommonLoad(fs *pflag.FlagSet, c *bench.Config) {
-	for name, value := range commonLoad(c) {
+	values := commonLoad(c)
+	values["fill"] = bench.FillAlways // auto means something else for other systems
+	for name, value := range values {
 		if !fs.Changed(name) {
 			_ = fs.Set(name, value) // cannot fail: the values are our own
 		}

@@ -227,6 +227,12 @@ func (a *app) measure(c *runConfig) error {
 // runOnce performs one run, checks its SLOs and writes its record. It reports whether a signal stopped the load.
 func (a *app) runOnce(c *runConfig) (r *result.Result, stopped bool, err error) {
 	stopped, err = a.supervise(c, &c.Config, false, func(ctx context.Context, _ *progress) (err error) {
+		// Catch a mistyped system or option before the run creates a directory, which it would keep.
+		if isForeign(c.System) && len(c.Hosts)+len(c.LoadHosts) == 0 {
+			if err := c.Check(ctx); err != nil {
+				return err
+			}
+		}
 		if r, err = bench.Run(ctx, c.Config); err == nil {
 			r.Check(c.SLOs)
 		}

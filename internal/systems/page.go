@@ -124,10 +124,10 @@ func (r *Record) Method() []table.Line {
 		}
 		say("outage", "open loop of %s calls/s from one client per node; a new cluster for each fault; %s",
 			result.Count(p.Rate), together)
-		say("", "the time without an acknowledged write; after a power loss, the time from power-on to the first one")
+		say("measure", "an outage is the time without an acknowledged write; after a power loss, the time from power-on to the first one")
 	}
 	figures := "single samples, without intervals"
-	if p.Rounds > 1 {
+	if r.confidence() > 0 {
 		figures = fmt.Sprintf("medians of up to %d interleaved rounds, with their intervals at %s confidence or more",
 			p.Rounds, experiment.FormatConfidence(r.confidence()))
 	}
@@ -139,7 +139,7 @@ func (r *Record) Method() []table.Line {
 	return lines
 }
 
-// confidence returns the lowest confidence of any interval.
+// confidence returns the lowest confidence of any interval, or 0 if no figure has more than one round.
 func (r *Record) confidence() float64 {
 	var levels []float64
 	add := func(c Cell) {
