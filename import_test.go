@@ -128,7 +128,7 @@ var layers = map[string]layer{
 	"deploy":   {},                                                                       // manifests.go has modules of its own
 	"examples": {imports: []string{"engine", "engine/enginetest", "wire"}, closed: true}, // users copy these, so they must be self-contained
 	"examples/adapter": {imports: []string{"bench", "bench/cluster", "bench/system", "engine", "engine/client",
-		"engine/kv/kvclient", "internal/testbin"}, closed: true},
+		"engine/history", "engine/kv/kvclient", "internal/testbin"}, closed: true},
 	"examples/bank": {imports: []string{"bench", "bench/cluster", "engine", "wire"}, closed: true},
 }
 

@@ -128,7 +128,7 @@ func TestPowerLoss(t *testing.T) {
 		t.Skip("loop devices need root")
 	}
 	each(t, func(t *testing.T, s system.System, c bench.Config) {
-		c.Load.Keys, c.Load.Reads = 100_000, 0
+		c.Load.Keys = 4 // the load overwrites these at once
 		wantSafe(t, run(t, c, "power-loss@1s+100ms"))
 		c.SystemOptions = map[string]string{"fsync": "never"}
 		if s.Info().Name == "nats" {

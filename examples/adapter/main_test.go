@@ -16,6 +16,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/system"
+	"github.com/paxbench/paxbench/engine/history"
 	"github.com/paxbench/paxbench/internal/testbin"
 	"github.com/paxbench/paxbench/internal/testlong"
 )
@@ -108,7 +109,7 @@ func run(t *testing.T, c bench.Config) *result.Result {
 // TestHealthy checks that two generators fill, load and audit a correct system without a false alarm.
 func TestHealthy(t *testing.T) {
 	c := config(t, "")
-	c.Generators = 2
+	c.Generators, c.History = 2, filepath.Join(t.TempDir(), "history")
 	r := run(t, c)
 	if s := r.Safety; s.Verdict != result.OK || s.Linearizable != result.OK || s.History.Ops != 1020 ||
 		s.History.Keys != 20 {
@@ -116,6 +117,18 @@ func TestHealthy(t *testing.T) {
 	}
 	if r.Store.Misses > 0 || r.Store.Hits == 0 || r.System.Name != "example" || !r.System.Durable {
 		t.Errorf("%+v, %+v", r.Store, r.System)
+	}
+	file, err := os.Open(c.History)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	reader, err := history.NewReader(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if tail, err := reader.All(func(*history.Call) error { return nil }); err != nil || tail.Ops != 1020+20 {
+		t.Errorf("the history lacks operations of the fill, the load or the read-back: %+v, %v", tail, err)
 	}
 }
 
@@ -199,6 +212,9 @@ func TestErrors(t *testing.T) {
 			change(&c)
 			if _, err := bench.Run(t.Context(), c); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("got %v", err)
+			}
+			if left, _ := os.ReadDir(c.DataDir); len(left) > 0 != (want == "--no-such-flag") {
+				t.Errorf("only a node's log is worth keeping, but the run left %v", left)
 			}
 		})
 	}

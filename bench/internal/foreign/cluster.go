@@ -1,6 +1,7 @@
 package foreign
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -84,6 +85,7 @@ func (c *cluster) start(ctx context.Context, places []host.Place, setup Setup) e
 	return c.each(func(n *node) error { return n.Start(ctx) })
 }
 
+// each calls fn for all nodes concurrently, and returns the first error. The others are usually the same.
 func (c *cluster) each(fn func(*node) error) error {
 	errs := make([]error, len(c.nodes))
 	var wait sync.WaitGroup
@@ -91,7 +93,7 @@ func (c *cluster) each(fn func(*node) error) error {
 		wait.Go(func() { errs[i] = fn(n) })
 	}
 	wait.Wait()
-	return errors.Join(errs...)
+	return cmp.Or(errs...)
 }
 
 func (c *cluster) Node(id wire.NodeID) fault.Node { return c.nodes[id-1] }
@@ -220,6 +222,9 @@ func (n *node) Start(ctx context.Context) error {
 		Path: command.Args[0], Args: command.Args, Env: command.Env, Log: n.place.Log, LogOutput: true,
 	}, func(err error) { n.exited(run, err) })
 	if err != nil {
+		if program := command.Args[0]; !strings.Contains(program, "/") {
+			err = fmt.Errorf("%w; install %s on each host that runs a node", err, program)
+		}
 		return err
 	}
 	if n.daemon != nil {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/load"
@@ -25,6 +26,10 @@ type generator struct {
 	first     load.Config   // the load for which the clients were opened
 	values    []load.Values // of every load so far; they differ at most in size
 	measuring int64         // the start of the last measurement, on the history's clock
+
+	writes    atomic.Uint64 // the load's writes so far
+	witnesses atomic.Uint32 // how many of them were witnesses
+	witnessed atomic.Int64  // the time of the last witness
 }
 
 func openGenerator(ctx context.Context, s system.System, spec generatorSpec, l load.Config) (*generator, error) {
@@ -74,6 +79,28 @@ func (g *generator) Run(ctx context.Context, l load.Config) (*load.Result, error
 		g.measuring = int64(loaded.Started.Sub(g.history.base))
 	}
 	return loaded, err
+}
+
+// A generator makes at most every witnessEvery-th write a witness, and spreads at most witnessesMax over a load.
+const (
+	witnessEvery = 8
+	witnessesMax = 5000
+)
+
+// witness returns the key for the load's next write. That is usually the given key. But after a power loss, the load
+// soon overwrites its keys, and with them the evidence of lost writes. In such a run, some writes therefore go to new
+// keys, which are never written again.
+func (g *generator) witness(key uint32) uint32 {
+	if !g.spec.Witnesses || g.writes.Add(1)%witnessEvery != 0 {
+		return key
+	}
+	l := &g.first
+	gap := max((l.Warmup+l.Duration)/witnessesMax, time.Millisecond)
+	last, now := g.witnessed.Load(), g.history.now()
+	if now-last < int64(gap) || !g.witnessed.CompareAndSwap(last, now) {
+		return key
+	}
+	return load.KeysMax + g.witnesses.Add(1)*uint32(max(l.Part.KeyShares, 1)) + uint32(l.Part.KeyShare)
 }
 
 // put writes a value and records the write.

@@ -41,11 +41,12 @@ type Setup struct {
 
 // generatorSpec configures a generator process.
 type generatorSpec struct {
-	System  string
-	Cluster system.Cluster
-	Timeout time.Duration // the option timeout, or 0
-	Faults  bool          // the run has faults
-	GiveUp  time.Duration // see generator.persist
+	System    string
+	Cluster   system.Cluster
+	Timeout   time.Duration // the option timeout, or 0
+	Faults    bool          // the run has faults
+	Witnesses bool          // see generator.witness
+	GiveUp    time.Duration // see generator.persist
 }
 
 // request asks a generator to fill the store, or else to audit it.

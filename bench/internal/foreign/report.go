@@ -28,6 +28,10 @@ func (s *subject) Report(out *result.Result) {
 		runner.Note(out, "as configured, %s does not promise that an acknowledged write survives a power loss",
 			out.System.Name)
 	}
+	if s.spec.Witnesses {
+		runner.Note(out, "up to one write in %d went to a new key, so that later writes could not hide its loss",
+			witnessEvery)
+	}
 	out.Nodes = s.used
 	if out.Store == nil {
 		out.Store = &result.Store{}

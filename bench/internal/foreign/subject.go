@@ -13,6 +13,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -52,6 +53,7 @@ type subject struct {
 	site   *host.Site
 
 	adapter     string // the adapter program's path
+	setup       Setup
 	cluster     cluster
 	spec        generatorSpec
 	description system.Description
@@ -71,35 +73,35 @@ func New(run *runner.Config, c Config) runner.Subject {
 	return s
 }
 
-// setUp checks the settings, starts the adapter, and has it find the server.
-func (s *subject) setUp(ctx context.Context, site *host.Site) (setup Setup, err error) {
+// Check implements runner.Checker. It checks the settings, starts the adapter, and has it find the server.
+func (s *subject) Check(ctx context.Context, site *host.Site) (err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("--system %s: %w", s.config.System, err)
 		}
 	}()
 	if err := checkLoad(&s.run.Load); err != nil {
-		return setup, err
+		return err
 	}
 	c, q := &s.cluster, &s.cluster.question
 	if s.adapter, q.System, err = findAdapter(s.config.System); err != nil {
-		return setup, err
+		return err
 	}
 	if c.local, err = startController(ctx, host.NewLocal(s.run.Dir), s.adapter); err != nil {
-		return setup, err
+		return err
 	}
 	q.Cluster = system.Cluster{
 		Running: s.run.Running, Namespace: "paxbench-" + strings.ToLower(rand.Text()[:12]), Options: s.config.Options,
 		StaleReads: s.run.Load.Reads > 0 && s.run.Load.ReadMode == load.ReadStale,
 	}
-	if setup, err = ask[Setup](ctx, c.local, "Setup", *q, reachLimit); err != nil {
-		return setup, err
+	if s.setup, err = ask[Setup](ctx, c.local, "Setup", *q, reachLimit); err != nil {
+		return err
 	}
-	s.site, q.System, q.Cluster.Options = site, setup.System, setup.Options
+	s.site, q.System, q.Cluster.Options = site, s.setup.System, s.setup.Options
 	if c.remote = c.local; !site.Load[0].Direct() {
 		c.remote, err = startController(ctx, site.Load[0], s.adapter)
 	}
-	return setup, err
+	return err
 }
 
 // stampBytes is the size of the prefix that identifies a value. See load.Values.
@@ -119,18 +121,8 @@ func checkLoad(l *load.Config) error {
 	return nil
 }
 
-// Check implements runner.Checker.
-func (s *subject) Check(ctx context.Context, site *host.Site) error {
-	_, err := s.setUp(ctx, site)
-	return err
-}
-
-func (s *subject) Start(ctx context.Context, site *host.Site) error {
-	setup, err := s.setUp(ctx, site)
-	if err != nil {
-		return err
-	}
-	c := &s.cluster
+func (s *subject) Start(ctx context.Context, site *host.Site) (err error) {
+	c, setup := &s.cluster, s.setup
 	if s.run.Running {
 		for _, addr := range s.config.Targets {
 			c.question.Cluster.Nodes = append(c.question.Cluster.Nodes, []string{addr})
@@ -204,7 +196,8 @@ func (s *subject) Nodes() fault.Cluster { return &s.cluster }
 func (s *subject) Connect(ctx context.Context) (_ runner.Clients, err error) {
 	q := &s.cluster.question
 	s.spec = generatorSpec{System: q.System, Cluster: q.Cluster, Timeout: q.Cluster.Duration(timeoutOption.Name),
-		Faults: len(s.run.Faults) > 0, GiveUp: giveUpLimit}
+		Faults: len(s.run.Faults) > 0, GiveUp: giveUpLimit,
+		Witnesses: slices.ContainsFunc(s.run.Faults, func(f fault.Fault) bool { return f.Kind == fault.PowerLoss })}
 	s.generators, err = runner.StartGenerators(ctx, s.run, s.site, runner.Program{
 		Path: s.adapter, Args: []string{Argument, generatorRole},
 		Spec: func(host.Host) (any, error) { return s.spec, nil },

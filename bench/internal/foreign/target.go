@@ -53,7 +53,7 @@ func (t *target) Call(cmd []byte, done load.Completion) error {
 	if !ok || c.Op != kv.OpPut {
 		panic("BUG: foreign: the load sent a command other than a put")
 	}
-	return t.start(call{key: key, value: append([]byte{}, c.Value...), done: done})
+	return t.start(call{key: t.g.witness(key), value: append([]byte{}, c.Value...), done: done})
 }
 
 func (t *target) Query(req []byte, mode load.ReadMode, done load.Completion) error {

@@ -38,6 +38,7 @@ type Session struct {
 	window     window
 	system     *result.System // set by Audit
 	slices     int            // number of slices run so far
+	refused    bool           // Checker.Check failed, so there is nothing to keep
 	unfinished string         // why the audit was cut short, if it was
 }
 
@@ -61,9 +62,6 @@ func Check(ctx context.Context, c *Config, s Subject) error {
 	c.NoProbe, c.KeepData = true, false
 	r := &Session{config: c, subject: s}
 	err := r.prepare(ctx)
-	if checker, ok := s.(Checker); ok && err == nil {
-		err = checker.Check(ctx, r.site)
-	}
 	return errors.Join(err, r.clean(true))
 }
 
@@ -176,8 +174,17 @@ func (r *Session) prepare(ctx context.Context) (err error) {
 	if !c.Running {
 		c.Debug("data and logs in %s", c.Dir)
 	}
-	if err := r.openSite(ctx); err != nil || !c.nodesHere() {
+	if err := r.openSite(ctx); err != nil {
 		return err
+	}
+	if checker, ok := r.subject.(Checker); ok {
+		if err := checker.Check(ctx, r.site); err != nil {
+			r.refused = true
+			return err
+		}
+	}
+	if !c.nodesHere() {
+		return nil
 	}
 	if r.syncs, err = env.SyncCalls(ctx, c.Dir, briefSyncs); err != nil || c.NoProbe {
 		return err
@@ -228,6 +235,7 @@ func (r *Session) nodeHosts() []env.Host {
 // can be inspected.
 func (r *Session) clean(good bool) error {
 	c := r.config
+	good = good || r.refused
 	err := r.subject.Close(good)
 	if r.site != nil {
 		err = errors.Join(err, r.site.Close(!good || c.KeepData))

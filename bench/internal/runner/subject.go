@@ -94,7 +94,7 @@ func (c *Config) ManyClocks() bool {
 
 // Checker is a Subject that needs programs which may be missing.
 type Checker interface {
-	// Check looks for the programs without starting a node. Only Close follows it.
+	// Check looks for the programs without starting a node. It is called before Start.
 	Check(ctx context.Context, site *host.Site) error
 }
 
