@@ -184,13 +184,15 @@ results-systems: $(WORK)/systems.json $(WORK)/systems-1ms.json $(WORK)/systems-1
 	$(call publish,systems-1ms.json)
 	$(call publish,systems-10ms.json)
 
-# Exit code 6 means that some runs are invalid, which the published page marks.
+# Exit codes 1 and 6 with a record mean that some runs failed or are invalid, which the published page shows.
+SHOWN = case $$? in 1|6) [ -f $@.new ];; *) rm -f $@.new; false;; esac
+
 $(WORK)/systems.json: | $(WORK)/paxbench
-	$(WORK)/paxbench systems --rounds $(ROUNDS) --parallel 4 -o $@.new $(SYSTEMFLAGS) || [ $$? = 6 ]
+	$(WORK)/paxbench systems --rounds $(ROUNDS) --parallel 4 -o $@.new $(SYSTEMFLAGS) || $(SHOWN)
 	@mv $@.new $@
 
 $(WORK)/systems-%.json: | $(WORK)/paxbench
-	bench/lab.sh --delay $* $(WORK)/paxbench systems --hosts h1,h2,h3 --rounds $(LABROUNDS) --parallel 4 -o $@.new $(SYSTEMFLAGS) || [ $$? = 6 ]
+	bench/lab.sh --delay $* $(WORK)/paxbench systems --hosts h1,h2,h3 --rounds $(LABROUNDS) --parallel 4 -o $@.new $(SYSTEMFLAGS) || $(SHOWN)
 	@mv $@.new $@
 
 $(WORK)/paxbench:

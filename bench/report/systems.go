@@ -260,7 +260,7 @@ const unfairSection = `### What is unfair in either direction
 In this engine's favor:
 
 - It does less. Its store is a map in memory, and the run uses no revision history, leases, watches or access control. etcd also maintains a multi-version B+tree on disk, NATS a stream with its indexes, and ZooKeeper a tree with sessions and ACLs.
-- Its client packs concurrent calls into one request and talks to the leader. The other clients send a request for each call, possibly through a follower.
+- Its client packs concurrent calls into one request and talks to the leader. The other clients send a request for each call, possibly through a follower, and the latency part has only one client.
 - Its election timeout is short, and it starts an election as soon as the leader's connections close. The others keep their default timeouts, which are chosen for slower networks and can be lowered. A killed leader therefore compares defaults more than algorithms.
 - All nodes and the load share a few cores. That hurts gRPC and the JVM most, and a JVM is not fully warm after a few seconds.
 

@@ -174,8 +174,11 @@ func (m *measurement) outage(ctx context.Context, o *Outage) error {
 			run.Validity.Reason(result.BySetup), "the run ended first"))
 	}
 	f := &run.Faults[0]
-	if f.RateBefore == 0 {
-		return errors.New("no write was acknowledged before the fault; lower --rate or --parallel")
+	// A system that was not working before the fault must not be blamed for failing to recover from it.
+	if f.RateBefore == 0 && outageOf(f) == result.Never {
+		return errors.New("writes had stalled before the fault; lower --rate or --parallel")
+	} else if f.RateBefore == 0 {
+		o.Invalid = append(o.Invalid, "writes had stalled before the fault")
 	}
 	o.Leaders = [2]int{f.LeaderBefore, f.LeaderAfter}
 	if o.Outage = outageOf(f); o.Outage == result.Never && run.Partial {
