@@ -167,13 +167,15 @@ func (p *Failover) record(r *result.Result) *FailoverRecord {
 	})
 	repaired := 0
 	for _, f := range r.Faults {
-		if f.Healed != result.Never && (f.Unavailable == result.Never || f.At+f.Unavailable >= f.Healed) {
+		// Without a majority there can be no failover.
+		_, end := r.Outage(&f)
+		if f.Healed != result.Never && (end == result.Never || end >= f.Healed) && 2*len(f.Nodes) < r.Config.Nodes {
 			repaired++
 		}
 	}
 	if repaired > 0 {
 		out.Notes = append(out.Notes, fmt.Sprintf("no failover within %s in %d of %d losses: those outages lasted until "+
-			"the repair, so they are not failover times; try a longer --down", p.Down, repaired, len(r.Faults)))
+			"the repair, so the table does not show their failover times; try a longer --down", p.Down, repaired, len(r.Faults)))
 	}
 	if len(r.Faults) < LossesMin {
 		out.Notes = append(out.Notes,

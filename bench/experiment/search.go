@@ -459,8 +459,8 @@ func (r *SearchRecord) sentence() string {
 	switch {
 	case r.Verdict == result.Violated:
 		if isForeign(r.System) {
-			return fmt.Sprintf("SAFETY VIOLATED: %d lost, %d otherwise wrong; performance numbers are withheld",
-				r.Violation.Lost, r.Violation.Duplicated+r.Violation.Wrong)
+			found := append([]string{fmt.Sprintf("%d lost", r.Violation.Lost)}, r.Violation.Details...)
+			return "SAFETY VIOLATED: " + strings.Join(found[:min(len(found), 2)], "; ") + "; performance numbers are withheld"
 		}
 		return fmt.Sprintf("SAFETY VIOLATED: %d lost, %d duplicated, %d otherwise wrong; performance numbers are withheld",
 			r.Violation.Lost, r.Violation.Duplicated, r.Violation.Wrong)

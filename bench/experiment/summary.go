@@ -212,7 +212,7 @@ func (r *SweepRow) figures() map[string]float64 {
 	if c.CPU > 0 {
 		all[FigureCPU] = c.CPU
 	}
-	if *c != (result.Cost{CPU: c.CPU}) { // other systems report no counts
+	if c.HasCounts() {
 		all[FigureFsyncs], all[FigureLogBytes], all[FigureMessages] = c.Fsyncs, c.WALBytes, c.Messages
 	}
 	return all

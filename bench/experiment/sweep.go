@@ -539,7 +539,7 @@ func (r *SweepRecord) addSystems(p *table.Page) {
 }
 
 // isForeign reports whether s describes a system other than our engine. s may be nil.
-func isForeign(s *result.System) bool { return s != nil && s.Name != "paxbench" }
+func isForeign(s *result.System) bool { return s != nil && s.Name != bench.Own }
 
 func (r *SweepRecord) table() table.Table {
 	var t table.Table
@@ -564,7 +564,7 @@ func (r *SweepRecord) table() table.Table {
 				result.Duration(l.P999),
 				result.Duration(int64(c.CPU+0.5)), fmt.Sprintf("%.3g", c.Fsyncs), result.Bytes(c.WALBytes))
 			costs := cells[len(cells)-3:]
-			if *c == (result.Cost{CPU: c.CPU}) { // other systems report no counts
+			if !c.HasCounts() {
 				costs[1], costs[2] = "-", "-"
 			}
 			if c.CPU == 0 {

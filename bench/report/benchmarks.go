@@ -117,7 +117,7 @@ func columnsOf(r *result.Result, columns ...string) []string {
 		"p50": result.Duration(l.P50), "p90": result.Duration(l.P90), "p99": result.Duration(l.P99),
 		"p99.9": result.Duration(l.P999), "max": result.Duration(l.Max),
 	}
-	if *c == (result.Cost{CPU: c.CPU}) { // other systems report no counts
+	if !c.HasCounts() {
 		all["fsyncs/op"], all["messages/op"] = "-", "-"
 	}
 	if c.CPU == 0 {

@@ -191,7 +191,11 @@ func (p *Published) writeSystems(b *strings.Builder, where string, plots map[str
 			fmt.Fprintf(b, "- **%s** %s.\n", table.Escape(part.Words), table.Escape(strings.Join(part.Text, "; ")))
 		}
 	}
-	b.WriteString("\n" + unfairSection)
+	b.WriteString("\n### What is unfair in either direction\n\n")
+	for _, part := range systems.Unfair {
+		heading := strings.TrimSpace(part.Name[:1] + strings.ToLower(part.Name[1:]) + " " + part.Words)
+		fmt.Fprintf(b, "%s:\n\n- %s\n\n", heading, strings.Join(part.Text, "\n- "))
+	}
 }
 
 // writeLines writes the verdicts, the notes and the method. Unless full is set, it leaves out the parts of the method
@@ -254,22 +258,3 @@ func (p *Published) systemsHeadline() []string {
 		fmt.Sprintf("%d calls in flight through each system's client", outstanding),
 		"writes/s: " + strings.Join(figures, ", ")}
 }
-
-const unfairSection = `### What is unfair in either direction
-
-In this engine's favor:
-
-- It does less. Its store is a map in memory, and the run uses no revision history, leases, watches or access control. etcd also maintains a multi-version B+tree on disk, NATS a stream with its indexes, and ZooKeeper a tree with sessions and ACLs.
-- Its client packs concurrent calls into one request and talks to the leader. The other clients send a request for each call, possibly through a follower, and the latency part has only one client.
-- Its election timeout is short, and it starts an election as soon as the leader's connections close. The others keep their default timeouts, which are chosen for slower networks and can be lowered. A killed leader therefore compares defaults more than algorithms.
-- All nodes and the load share a few cores. That hurts gRPC and the JVM most, and a JVM is not fully warm after a few seconds.
-
-In the others' favor:
-
-- The load is single calls. This engine's block API, which is several times faster, is not used.
-- All nodes share one disk, so fsync dominates at low load and narrows the differences.
-- Outages that are measured in parallel compete for the cores. The added delay matters most for the shortest outages, and for restarting a JVM.
-
-For no one: the data set is tiny and the runs are short, so compaction, snapshots and the replay of a long log are not measured.
-
-`

@@ -379,7 +379,7 @@ func (c *Cost) cells() (names, values []string) {
 	if *c == (Cost{}) {
 		return nil, nil
 	}
-	if c.cpuOnly() {
+	if !c.HasCounts() {
 		return []string{"cpu"}, []string{Duration(int64(c.CPU + 0.5))}
 	}
 	return []string{"cpu", "log", "network", "fsyncs", "messages", "allocations"},
@@ -387,8 +387,8 @@ func (c *Cost) cells() (names, values []string) {
 			share(c.Allocs)}
 }
 
-// cpuOnly reports whether the counts are missing, as they are for other systems.
-func (c *Cost) cpuOnly() bool { return *c == Cost{CPU: c.CPU} }
+// HasCounts reports whether anything but the CPU time was measured. Other systems report no counts.
+func (c *Cost) HasCounts() bool { return *c != Cost{CPU: c.CPU} }
 
 // share formats a count per operation. It formats a value below 0.1 as a frequency, such as "1 in 50".
 func share(v float64) string {

@@ -154,7 +154,7 @@ func (r *Result) benchValues() []benchValue {
 	if r.Cost != (Cost{}) {
 		add(r.Cost.CPU, "cpu-ns/op")
 	}
-	if c := &r.Cost; !c.cpuOnly() {
+	if c := &r.Cost; c.HasCounts() {
 		add(c.WALBytes, "wal-B/op")
 		add(c.NetBytes, "net-B/op")
 		add(c.Fsyncs, "fsyncs/op")

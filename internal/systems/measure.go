@@ -30,11 +30,18 @@ func (m *measurement) describe(system string, run *result.Result) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := m.record
-	if r.Systems[system] == nil && run.System != nil {
+	if known := r.Systems[system]; known == nil && run.System != nil {
 		r.Systems[system] = run.System
+	} else if run.System != nil && len(run.Faults) > 0 { // a client may use other timeouts when it expects faults
+		for _, s := range run.System.Settings {
+			if other := s + " in outage runs"; !slices.Contains(known.Settings, s) && !slices.Contains(known.Settings, other) {
+				known.Settings = append(known.Settings, other)
+			}
+		}
 	}
 	if r.Env.Cores == 0 {
 		r.Config, r.Env = run.Config, run.Env
+		r.Config.Keys = m.lab.Config.Load.Keys     // a power loss has its own number
 		r.Env.Disk.Path, r.Env.Disk.Mount = "", "" // records get published
 	}
 	// Prefer hosts with probes. Their CPU use belongs to a single run, and would mislead.
@@ -173,16 +180,14 @@ func (m *measurement) outage(ctx context.Context, o *Outage) error {
 		return errors.New("the fault was not injected: " + cmp.Or(run.Validity.Reason(result.BySystem),
 			run.Validity.Reason(result.BySetup), "the run ended first"))
 	}
-	f := &run.Faults[0]
-	// A system that was not working before the fault must not be blamed for failing to recover from it.
-	if f.RateBefore == 0 && outageOf(f) == result.Never {
-		return errors.New("writes had stalled before the fault; lower --rate or --parallel")
-	} else if f.RateBefore == 0 {
-		o.Invalid = append(o.Invalid, "writes had stalled before the fault")
-	}
-	o.Leaders = [2]int{f.LeaderBefore, f.LeaderAfter}
-	if o.Outage = outageOf(f); o.Outage == result.Never && run.Partial {
+	o.Outage = outageOf(run)
+	switch stalled := run.Faults[0].RateBefore == 0; {
+	case o.Outage == result.Never && run.Partial:
 		return errors.New("the run ended before the outage did")
+	case o.Outage == result.Never && stalled: // the fault may not be the cause
+		return errors.New("writes had stalled before the fault; lower --rate or --parallel")
+	case stalled:
+		o.Invalid = append(o.Invalid, "writes had stalled before the fault")
 	}
 	return nil
 }
@@ -206,33 +211,22 @@ func whenRecovered(fault string, stop func()) func(load.Interval) {
 	}
 }
 
-// A write may slip through while a fault is being applied, or before a stalled disk blocks anything. So the longest
-// silence counts as the outage if it began within soonAfter of the fault, or if it lasted for longSilence. Other
-// silences are more likely hiccups of the machine.
-const (
-	soonAfter   = 250 * time.Millisecond
-	longSilence = 700 * time.Millisecond
-)
+// longSilence is the shortest silence that shows that a fault has struck, and not just a hiccup of the machine.
+const longSilence = 700 * time.Millisecond
 
-// outageOf returns the length of the outage that a fault caused. It returns result.Never if the outage lasted until the
-// repair, because it would then measure the fault and not the system. A power loss always lasts until its repair, so
-// its outage counts from then.
-func outageOf(f *result.Fault) int64 {
-	if f.Unavailable == result.Never {
+// outageOf returns the length of the outage that the run's fault caused. It returns result.Never if the outage lasted
+// until the repair, because it would then measure the fault and not the system. A power loss always lasts until its
+// repair, so its outage counts from then.
+func outageOf(run *result.Result) int64 {
+	f := &run.Faults[0]
+	switch begin, end := run.Outage(f); {
+	case end == result.Never:
 		return result.Never
-	}
-	repaired := func(at int64) bool { return f.Healed != result.Never && at >= f.Healed }
-	length, end := f.Unavailable, f.At+f.Unavailable
-	if f.LongestGap > length && !repaired(f.GapAt) &&
-		(f.GapAt-f.At <= int64(soonAfter) || f.LongestGap >= int64(longSilence)) {
-		end = f.GapAt + f.LongestGap
-		length = end - max(f.GapAt, f.At)
-	}
-	switch {
 	case f.Kind == powerLoss:
 		return max(end-f.At-int64(powerOff), 1)
-	case repaired(end):
+	case f.Healed != result.Never && end >= f.Healed:
 		return result.Never
+	default:
+		return max(end-begin, 1)
 	}
-	return max(length, 1)
 }

@@ -133,6 +133,9 @@ func (r *Record) Method() []table.Line {
 	}
 	say("figures", "%s; * marks a figure with a disturbed or invalid round", figures)
 	if facts := run.Facts(); r.Env.Cores > 0 {
+		if slices.Contains(p.Faults, powerLoss) {
+			facts[1][1] += fmt.Sprintf("; a power loss uses at least %s keys and an empty store", result.Count(powerLossKeys))
+		}
 		say("data", "%s", facts[1][1])
 		say("machine", "%s", facts[len(facts)-1][1])
 	}
@@ -182,8 +185,35 @@ func (r *Record) Page() *table.Page {
 		}
 	}
 	(&result.Result{Hosts: r.Hosts}).AddSystem(p)
+	if len(r.Plan.Systems) > 1 && slices.Contains(r.Plan.Systems, Own) {
+		p.Parts = append(p.Parts, Unfair...)
+	}
 	r.say(p)
 	return p
+}
+
+// Unfair lists the ways in which a comparison favors one side.
+var Unfair = []table.Part{
+	{Name: "UNFAIR", Words: "in paxbench's favor", Text: []string{
+		"It does less: its store is a map in memory, and the run uses no revisions, leases, watches or access control. " +
+			"etcd also maintains a multi-version B+tree on disk, NATS a stream, and ZooKeeper a tree with sessions and ACLs.",
+		"Its client packs concurrent calls into one request and talks to the leader. The other clients send a request " +
+			"for each call, possibly through a follower, and the latency part has only one client.",
+		"The load generator spends more on each call to another system: a goroutine switch, a timer and a history entry.",
+		"Its election timeout is short, and it starts an election as soon as the leader's connections close. The others " +
+			"keep their default timeouts, which suit slower networks and can be lowered.",
+		"NATS syncs every write here, for equal durability. That is not its default, and not what it is tuned for.",
+		"Nodes that share a few cores with the load hurt gRPC and the JVM most, and a JVM is not warm after a few seconds.",
+	}},
+	{Name: "UNFAIR", Words: "in the others' favor", Text: []string{
+		"The load is single calls, so paxbench's faster block API is not used.",
+		"Nodes that share a disk make fsync dominate at low load, which narrows the differences.",
+		"Outages that are measured in parallel compete for the cores. That distorts the shortest outages most, " +
+			"although it also slows the restart of a JVM.",
+	}},
+	{Name: "NOT MEASURED", Text: []string{
+		"The data is small and the runs are short, so there is no compaction, no large snapshot and no long log to replay.",
+	}},
 }
 
 // say adds the verdicts and the notes to p.
@@ -213,7 +243,8 @@ func (r *Record) say(p *table.Page) {
 		}
 	}
 	if ok == len(all) {
-		p.Say("SAFETY", "ok: all %d runs kept their %s acknowledged writes", ok, result.Count(float64(acked)))
+		p.Say("SAFETY", "ok: in all %d runs, with %s acknowledged writes, each key's last value was read back: none lost",
+			ok, result.Count(float64(acked)))
 	} else {
 		p.Say("SAFETY", "of %d runs: %s", len(all), verdicts(all))
 	}

@@ -58,6 +58,9 @@ const (
 	recoveredFor = 2 * time.Second // how long writes must succeed before the run ends early
 )
 
+// powerLossKeys is the number of keys in a run with a power loss. With few keys, later writes would hide the lost ones.
+const powerLossKeys = 100_000
+
 // inflightOpen is the most operations in flight in an outage run.
 const inflightOpen = 1024
 
@@ -90,6 +93,7 @@ func (p *Plan) outageConfig(c bench.Config, system, fault string, round int) (be
 	text := fmt.Sprintf("%s:leader@%s+%s", fault, faultAt, p.Down)
 	if fault == powerLoss {
 		text, c.Load.Duration = fmt.Sprintf("%s:all@%s+%s", fault, faultAt, powerOff), faultAt+powerOff+p.Down
+		c.Load.Keys, c.Fill = max(c.Load.Keys, powerLossKeys), bench.FillNever
 	}
 	f, err := cluster.ParseFault(text)
 	c.Faults = []cluster.Fault{f}

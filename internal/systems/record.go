@@ -70,7 +70,6 @@ type Outage struct {
 	// Outage is result.Never if the system did not recover within Plan.Down. It means nothing if the run failed or
 	// violated safety.
 	Outage  int64    `json:"outage_ns"`
-	Leaders [2]int   `json:"leaders"` // before the fault and at its repair; 0 if unknown
 	Invalid []string `json:"invalid,omitempty"`
 }
 

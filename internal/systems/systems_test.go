@@ -25,19 +25,29 @@ func TestOutageOf(t *testing.T) {
 		unavailable, gapAt, gap, want int64
 	}{
 		"failover":                   {"kill", 20 * ms, 995 * ms, 25 * ms, 20 * ms},
-		"a later hiccup":             {"kill", 20 * ms, 3000 * ms, 200 * ms, 20 * ms},
+		"a later hiccup":             {"kill", 20 * ms, 3000 * ms, 150 * ms, 20 * ms},
 		"a write slipped through":    {"partition", 2 * ms, 1010 * ms, 300 * ms, 300 * ms},
 		"the stall strikes later":    {stallDisk, 2 * ms, 3000 * ms, 900 * ms, 900 * ms},
 		"until the repair":           {"pause", 5010 * ms, 1000 * ms, 5010 * ms, result.Never},
 		"later, until the repair":    {stallDisk, 2 * ms, 3000 * ms, 3010 * ms, result.Never},
 		"a silence after the repair": {"pause", 20 * ms, 6100 * ms, 900 * ms, 20 * ms},
 		"never":                      {"kill", result.Never, 1000 * ms, 6000 * ms, result.Never},
+		"open at the end":            {powerLoss, 2 * ms, 1010 * ms, 5990 * ms, result.Never},
 		"from power-on":              {powerLoss, 5400 * ms, 1000 * ms, 5400 * ms, 4400 * ms},
 	} {
-		f := &result.Fault{Kind: c.kind, At: 1000 * ms, Healed: 6000 * ms, Unavailable: c.unavailable, GapAt: c.gapAt,
-			LongestGap: c.gap}
-		if got := outageOf(f); got != c.want {
+		run := &result.Result{Throughput: result.Throughput{Window: 7000 * ms}, Faults: []result.Fault{{Kind: c.kind,
+			At: 1000 * ms, Healed: 6000 * ms, Unavailable: c.unavailable, GapAt: c.gapAt, LongestGap: c.gap}}}
+		if got := outageOf(run); got != c.want {
 			t.Errorf("%s: got %d, want %d", name, got, c.want)
+		}
+		if name != "a silence after the repair" {
+			continue
+		}
+		// That silence must not hide a shorter one during the fault.
+		run.Intervals = []result.Interval{{Start: 1900 * ms, Length: 100 * ms, Ops: 1},
+			{Start: 2000 * ms, Length: 200 * ms}, {Start: 2200 * ms, Length: 200 * ms}}
+		if got := outageOf(run); got != 400*ms {
+			t.Errorf("a hidden silence: got %d", got)
 		}
 	}
 }
