@@ -8,16 +8,16 @@ import (
 	"strings"
 )
 
-// LookPath returns the absolute path of a program. It looks beside the running program, then in PATH, and then where
+// LookPath returns the absolute path of a program. It looks in PATH, then beside the running program, and then where
 // "go install" puts programs. If the program is missing, the error gives install as the command that installs it.
 func LookPath(name, install string) (string, error) {
+	if path, err := exec.LookPath(name); err == nil {
+		return path, nil
+	}
 	if self, err := os.Executable(); err == nil {
 		if path, err := exec.LookPath(filepath.Join(filepath.Dir(self), name)); err == nil {
 			return path, nil
 		}
-	}
-	if path, err := exec.LookPath(name); err == nil {
-		return path, nil
 	}
 	if dir := goBin(); filepath.IsAbs(dir) {
 		if path, err := exec.LookPath(filepath.Join(dir, name)); err == nil {

@@ -77,11 +77,6 @@ func wantSafe(t *testing.T, r *result.Result) {
 	if r.Safety.Verdict != result.OK || r.Safety.Acked == 0 || r.System.Version == "" {
 		t.Errorf("%+v, %+v", r.Safety, r.System)
 	}
-	for _, f := range r.Faults {
-		if f.CaughtUp == result.Never {
-			t.Errorf("no recovery: %+v", f)
-		}
-	}
 }
 
 // TestHealthy checks that a contended closed loop raises no false alarm, and that the strongest read is never stale
@@ -107,15 +102,20 @@ func TestStaleReads(t *testing.T) {
 	})
 }
 
-// TestLeaderFaults checks that each adapter names the real leader, so that another node leads after the fault, and that
-// it classifies the errors during a failover correctly.
+// TestLeaderFaults checks that each adapter names the real leader, so that the fault moves the leadership or stops the
+// cluster, and that it classifies the errors during a failover correctly.
 func TestLeaderFaults(t *testing.T) {
 	for _, fault := range []string{"kill:leader@1s+12s", "partition:leader@1s+15s"} {
 		t.Run(fault[:4], func(t *testing.T) {
-			each(t, func(t *testing.T, _ system.System, c bench.Config) {
+			each(t, func(t *testing.T, s system.System, c bench.Config) {
 				r := run(t, c, fault)
-				if wantSafe(t, r); r.Faults[0].LeaderAfter == r.Faults[0].LeaderBefore {
-					t.Errorf("%+v", r.Faults[0])
+				f := r.Faults[0]
+				if wantSafe(t, r); f.LeaderAfter == f.LeaderBefore && f.Unknown+f.Failed < 1000 {
+					t.Errorf("%+v", f)
+				}
+				// After a partition, the former leader of a NATS stream may never catch up. See docs/systems.md.
+				if f.CaughtUp == result.Never && (s.Info().Name != "nats" || f.Kind != "partition") {
+					t.Errorf("no recovery: %+v", f)
 				}
 			})
 		})
@@ -173,8 +173,45 @@ func TestRunning(t *testing.T) {
 	})
 }
 
+// TestQuota checks that a load stops before it fills the quota of a running etcd, which would block all its writers.
+func TestQuota(t *testing.T) {
+	other := startNode(t, etcd.System{}, fmt.Sprint("--quota-backend-bytes=", 64<<20))
+	c := bench.DefaultConfig()
+	c.System, c.Cluster, c.Targets, c.Nodes = os.Args[0]+":etcd", bench.Remote, other.Addrs(0), 1
+	c.Load.Clients, c.Load.Inflight, c.Load.Keys, c.Load.Values.Sizes = 1, 1, 10, load.FixedSize(16<<10)
+	c.Load.Warmup, c.Load.Duration, c.Load.Ops, c.Load.Rate = 0, 0, 5000, 500
+	if r := run(t, c); len(r.Errors) != 1 || !strings.Contains(r.Errors[0].Text, "defrag") {
+		t.Errorf("errors %v", r.Errors)
+	}
+	client, err := etcd.System{}.Dial(t.Context(), other, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	if err := client.Put(t.Context(), "k", []byte("v")); err != nil {
+		t.Error(err)
+	}
+}
+
+// TestInstallCommands checks that the adapters' errors name the versions that "make systems" installs.
+func TestInstallCommands(t *testing.T) {
+	makefile, err := os.ReadFile("../../Makefile")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", "")
+	t.Setenv("GOBIN", t.TempDir())
+	for _, s := range systems[:2] {
+		_, err := s.Find()
+		module := regexp.MustCompile(`\S+@v[0-9.]+`).FindString(fmt.Sprint(err))
+		if module == "" || !strings.Contains(string(makefile), module) {
+			t.Errorf("the Makefile disagrees with: %v", err)
+		}
+	}
+}
+
 // startNode starts a cluster of one node, and prepares the namespace "other" in it.
-func startNode(t *testing.T, s system.System) system.Cluster {
+func startNode(t *testing.T, s system.System, flags ...string) system.Cluster {
 	must := func(err error) {
 		if err != nil {
 			t.Fatal(err)
@@ -197,7 +234,7 @@ func startNode(t *testing.T, s system.System) system.Cluster {
 	for path, text := range command.Write {
 		must(os.WriteFile(path, []byte(text), 0o600))
 	}
-	node := exec.CommandContext(t.Context(), command.Args[0], command.Args[1:]...)
+	node := exec.CommandContext(t.Context(), command.Args[0], append(command.Args[1:], flags...)...)
 	must(node.Start())
 	t.Cleanup(func() { _ = node.Wait() })
 	for range 300 {

@@ -1,6 +1,7 @@
 package foreign
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -120,8 +121,14 @@ func (g *generator) audit(ctx context.Context, sample int) *findings {
 		f.check(h, key, ops[key], final[key])
 		return f.Lost == 0
 	})
-	if len(suspects) > 0 && err == nil && runner.Pause(ctx, rereadAfter) == nil {
-		err = g.readBack(ctx, suspects, final)
+	if len(suspects) > 0 {
+		_ = runner.Pause(ctx, min(rereadAfter, g.spec.GiveUp))
+		err = cmp.Or(g.readBack(ctx, suspects, final), err)
+	}
+	for _, key := range suspects {
+		if len(final[key]) < 2 && !g.spec.Linearizable { // the loss is unconfirmed, and err says why
+			delete(final, key)
+		}
 	}
 	f := &findings{Acked: h.counts[acked], Unknown: h.counts[unknown], Cut: never}
 	for _, key := range keys {

@@ -1,14 +1,18 @@
 package foreign
 
 import (
+	"context"
+	"errors"
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/anishathalye/porcupine"
 
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/bench/system"
 )
 
 // TestRegisterAgreesWithPorcupine compares the verdicts on random histories. A wrong comparison in the zones would
@@ -146,6 +150,52 @@ func TestGreeting(t *testing.T) {
 	for line, want := range map[string]string{greetingPrefix + "0\n": "make systems", "usage\n": "ServeSystems"} {
 		if err := checkGreeting("p", line); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", line, err)
+		}
+	}
+}
+
+// scripted is a system whose reads return the given values in turn, and then fail.
+type scripted struct {
+	system.System
+	system.Client
+	values [][]byte
+}
+
+func (s *scripted) Dial(context.Context, system.Cluster, int) (system.Client, error) { return s, nil }
+func (s *scripted) Close() error                                                     { return nil }
+
+func (s *scripted) Get(context.Context, string, bool) (value []byte, err error) {
+	if len(s.values) == 0 {
+		return nil, errors.New("down")
+	}
+	value, s.values = s.values[0], s.values[1:]
+	return value, nil
+}
+
+// TestReadBack checks that one stale read during the audit is not reported as a loss, and that a cluster that is down
+// leaves the audit incomplete.
+func TestReadBack(t *testing.T) {
+	t.Parallel()
+	var values load.Values
+	written := values.Append(nil, 1)
+	for _, c := range []struct {
+		reads        [][]byte
+		linearizable bool
+		lost         int
+		incomplete   bool
+	}{
+		{[][]byte{written}, false, 0, false},
+		{[][]byte{nil, written}, false, 0, false},
+		{[][]byte{nil, nil}, false, 1, false},
+		{[][]byte{nil}, false, 0, true},
+		{[][]byte{nil}, true, 1, true},
+		{nil, true, 0, true},
+	} {
+		g := &generator{system: &scripted{values: c.reads}, history: newHistory(opsMax), values: []load.Values{values},
+			spec: generatorSpec{GiveUp: time.Millisecond, Linearizable: c.linearizable}}
+		g.history.add(put(1, -2, -1))
+		if f := g.audit(t.Context(), 0); f.Lost != c.lost || f.Incomplete != "" != c.incomplete {
+			t.Errorf("%+v: %+v", c, f)
 		}
 	}
 }

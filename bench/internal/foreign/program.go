@@ -27,9 +27,9 @@ const installAdapter = "run `make systems` in the paxbench source tree, " +
 // findAdapter resolves the value of --system, which is NAME, PATH or PATH:NAME. name is empty if only a path was given.
 func findAdapter(value string) (path, name string, err error) {
 	if !strings.Contains(value, "/") {
-		path, err = system.LookPath("paxbench-system-"+value, "")
+		path, err = lookAdapter("paxbench-system-" + value)
 		if err != nil {
-			path, err = system.LookPath("paxbench-systems", "")
+			path, err = lookAdapter("paxbench-systems")
 		}
 		if err != nil {
 			return "", "", fmt.Errorf("neither paxbench-system-%s nor paxbench-systems is installed. "+
@@ -46,6 +46,16 @@ func findAdapter(value string) (path, name string, err error) {
 	}
 	path, err = filepath.Abs(path)
 	return path, name, err
+}
+
+// lookAdapter prefers the program beside this one, which is the most likely to speak the same protocol.
+func lookAdapter(name string) (string, error) {
+	if self, err := os.Executable(); err == nil {
+		if path, err := exec.LookPath(filepath.Join(filepath.Dir(self), name)); err == nil {
+			return path, nil
+		}
+	}
+	return system.LookPath(name, "")
 }
 
 // controller is an adapter process in the control role. It is safe for concurrent use.

@@ -41,12 +41,13 @@ type Setup struct {
 
 // generatorSpec configures a generator process.
 type generatorSpec struct {
-	System    string
-	Cluster   system.Cluster
-	Timeout   time.Duration // the option timeout, or 0
-	Faults    bool          // the run has faults
-	Witnesses bool          // see generator.witness
-	GiveUp    time.Duration // see generator.persist
+	System       string
+	Cluster      system.Cluster
+	Timeout      time.Duration // the option timeout, or 0
+	Faults       bool          // the run has faults
+	Witnesses    bool          // see generator.witness
+	Linearizable bool          // see system.Description
+	GiveUp       time.Duration // see generator.persist
 }
 
 // request asks a generator to fill the store, or else to audit it.

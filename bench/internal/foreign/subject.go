@@ -57,7 +57,7 @@ type subject struct {
 	cluster     cluster
 	spec        generatorSpec
 	description system.Description
-	prepared    bool // the namespace may exist
+	touched     bool // the namespace may exist in a running cluster
 	generators  *runner.Generators
 
 	used     []result.Node // from the last Watch
@@ -128,11 +128,11 @@ func (s *subject) Start(ctx context.Context, site *host.Site) (err error) {
 			c.question.Cluster.Nodes = append(c.question.Cluster.Nodes, []string{addr})
 		}
 		s.run.Nodes = len(s.config.Targets)
+		s.run.Log("the load's keys go under %s, and are removed afterwards", c.question.Cluster.Namespace)
+		s.touched = true // even an attempt that times out may create the namespace
 		if err := s.prepare(ctx, reachLimit); err != nil {
 			return fmt.Errorf("--targets %s: %w", strings.Join(s.config.Targets, ","), err)
 		}
-		s.run.Log("%s %s answers; the load's keys go under %s, and are removed afterwards", setup.System,
-			s.description.Version, c.question.Cluster.Namespace)
 		return nil
 	}
 	defer s.run.Waiting(func() string { return setup.System + " to start" })()
@@ -164,7 +164,11 @@ func (s *subject) Start(ctx context.Context, site *host.Site) (err error) {
 	} else if err != nil {
 		return fmt.Errorf("%w%s", err, c.nodes[0].daemon.Tail())
 	}
-	s.run.Log("nodes up: %d of %s %s; node %d leads", len(c.nodes), setup.System, s.description.Version, leader)
+	from := ""
+	if len(setup.Files) > 0 {
+		from = " from " + setup.Files[0]
+	}
+	s.run.Log("nodes up: %d of %s %s%s; node %d leads", len(c.nodes), setup.System, s.description.Version, from, leader)
 	return nil
 }
 
@@ -173,7 +177,7 @@ func (s *subject) prepare(ctx context.Context, limit time.Duration) (err error) 
 	c := &s.cluster
 	for begun := time.Now(); ; {
 		s.description, err = ask[system.Description](ctx, c.remote, "Prepare", c.question, prepareLimit)
-		if s.prepared = err == nil; s.prepared {
+		if err == nil {
 			return nil
 		}
 		if time.Since(begun) > limit || errors.Is(err, errAdapterExited) || runner.Pause(ctx, 4*pollPause) != nil {
@@ -196,7 +200,7 @@ func (s *subject) Nodes() fault.Cluster { return &s.cluster }
 func (s *subject) Connect(ctx context.Context) (_ runner.Clients, err error) {
 	q := &s.cluster.question
 	s.spec = generatorSpec{System: q.System, Cluster: q.Cluster, Timeout: q.Cluster.Duration(timeoutOption.Name),
-		Faults: len(s.run.Faults) > 0, GiveUp: giveUpLimit,
+		Faults: len(s.run.Faults) > 0, GiveUp: giveUpLimit, Linearizable: s.description.Linearizable,
 		Witnesses: slices.ContainsFunc(s.run.Faults, func(f fault.Fault) bool { return f.Kind == fault.PowerLoss })}
 	s.generators, err = runner.StartGenerators(ctx, s.run, s.site, runner.Program{
 		Path: s.adapter, Args: []string{Argument, generatorRole},
@@ -274,8 +278,8 @@ func (s *subject) Audit(ctx context.Context, _ *load.Result) error {
 func (s *subject) Close(bool) error {
 	c := &s.cluster
 	err := errors.Join(s.generators.Close(), c.each((*node).Kill))
-	if s.run.Running && s.prepared {
-		s.remove()
+	if s.touched {
+		err = errors.Join(err, s.remove())
 	}
 	if c.remote != nil && c.remote != c.local {
 		c.remote.close()
@@ -286,8 +290,8 @@ func (s *subject) Close(bool) error {
 	return err
 }
 
-// remove deletes the run's keys from a running cluster. A failure costs the run nothing, so it is only reported.
-func (s *subject) remove() {
+// remove deletes the run's keys from a running cluster.
+func (s *subject) remove() error {
 	c := &s.cluster
 	defer s.run.Waiting(func() string { return "the load's keys to be removed" })()
 	limit := removeLimit
@@ -295,10 +299,11 @@ func (s *subject) remove() {
 		limit = prepareLimit
 	}
 	var err error
-	for range 2 { // a write that timed out may land during the first attempt
+	for range 2 { // a late write, or a node that has just failed, can make one attempt fail
 		if _, err = ask[bool](context.Background(), c.remote, "Remove", c.question, limit); err == nil {
-			return
+			return nil
 		}
 	}
-	s.run.Log("the load's keys under %s could not be removed from the cluster: %v", c.question.Cluster.Namespace, err)
+	return fmt.Errorf("bench: %s may still be in the cluster, and must be removed by hand: %w",
+		c.question.Cluster.Namespace, err)
 }

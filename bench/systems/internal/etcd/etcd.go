@@ -2,10 +2,12 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -104,6 +106,9 @@ func (System) Prepare(ctx context.Context, c system.Cluster) (system.Description
 	if s.Leader == 0 {
 		return system.Description{}, rpctypes.ErrNoLeader
 	}
+	if err := checkSpace(s); err != nil && c.Running {
+		return system.Description{}, err
+	}
 	d := system.Description{Version: s.Version, Linearizable: true}
 	if !c.Running {
 		sync := "sync: never (--unsafe-no-fsync)"
@@ -148,7 +153,7 @@ func (System) Dial(ctx context.Context, c system.Cluster, first int) (system.Cli
 	if err != nil {
 		return nil, err
 	}
-	cl := &client{conn, prefix(c)}
+	cl := &client{conn, prefix(c), c.Running}
 	if _, err := cl.Get(ctx, "probe", true); err != nil { // gRPC connects on first use
 		return nil, errors.Join(err, conn.Close())
 	}
@@ -156,13 +161,59 @@ func (System) Dial(ctx context.Context, c system.Cluster, first int) (system.Cli
 }
 
 type client struct {
-	conn   *clientv3.Client
-	prefix string
+	conn    *clientv3.Client
+	prefix  string
+	guarded bool // see admit
+}
+
+// Every write adds a revision to the database, and a cluster that exceeds its quota refuses the writes of all its users
+// until an operator steps in. The load therefore stops writing to a running cluster well before that.
+const (
+	quotaDefault = 2 << 30 // for servers before 3.6, which do not report their quota
+	spaceShare   = 0.7
+	checkEvery   = 2 << 20 // bytes written
+	revisionSize = 256     // a generous estimate of a revision's size without its value
+)
+
+// space is shared by all clients of the process.
+var space struct {
+	written atomic.Int64
+	full    atomic.Pointer[error]
+}
+
+func checkSpace(s *etcdserverpb.StatusResponse) error {
+	if quota := cmp.Or(max(s.DbSizeQuota, 0), quotaDefault); float64(s.DbSize) > spaceShare*float64(quota) {
+		return fmt.Errorf("the database exceeds %.0f%% of its quota of %d MiB; run etcdctl compact and etcdctl defrag",
+			100*spaceShare, quota>>20)
+	}
+	return nil
+}
+
+// admit returns an error if the database is too full for a write of the given size.
+func (c *client) admit(ctx context.Context, size int64) error {
+	if total := space.written.Add(size); total/checkEvery != (total-size)/checkEvery && space.full.Load() == nil {
+		s, err := etcdserverpb.NewMaintenanceClient(c.conn.ActiveConnection()).Status(ctx, &etcdserverpb.StatusRequest{})
+		if err != nil {
+			return err
+		}
+		if err := checkSpace(s); err != nil {
+			space.full.Store(&err)
+		}
+	}
+	if err := space.full.Load(); err != nil {
+		return *err
+	}
+	return nil
 }
 
 // Put relies on the library, which repeats a write only if it was never sent. WithRequireLeader makes a node without
 // a leader refuse the request instead of holding it.
 func (c *client) Put(ctx context.Context, key string, value []byte) error {
+	if c.guarded {
+		if err := c.admit(ctx, int64(len(value))+revisionSize); err != nil {
+			return system.NotExecuted(err)
+		}
+	}
 	_, err := c.conn.Put(clientv3.WithRequireLeader(ctx), c.prefix+key, string(value))
 	switch err {
 	case rpctypes.ErrNoLeader, rpctypes.ErrTooManyRequests, rpctypes.ErrRequestTooLarge:
