@@ -96,6 +96,8 @@ type System struct {
 	Version string `json:"version,omitempty"`
 	// Durable is true if the system, as configured, promises that an acknowledged write survives a power loss.
 	Durable bool `json:"durable"`
+	// DurabilityUnknown is true if the cluster was already running and did not reveal its sync policy.
+	DurabilityUnknown bool `json:"durability_unknown,omitempty"`
 	// Linearizable is true if the system, as configured, promises linearizable reads.
 	Linearizable bool `json:"linearizable"`
 	// Settings lists the settings that shape the results, such as "election timeout: 1s".

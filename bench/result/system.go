@@ -19,10 +19,14 @@ func (c *Config) elsewhere() bool { return c.Extra["hosts"] != "" }
 
 // Part returns the section of a report that gives the system's version, promises and settings.
 func (s *System) Part() table.Part {
-	writes := map[bool]string{true: "promises", false: "does NOT promise"}[s.Durable]
+	writes := map[bool]string{true: "promises", false: "does NOT promise"}[s.Durable] +
+		" that acknowledged writes survive a power loss; "
+	if s.DurabilityUnknown {
+		writes = ""
+	}
 	reads := map[bool]string{true: "promises", false: "does NOT promise"}[s.Linearizable]
 	return table.Part{Name: "SYSTEM", Words: strings.TrimSpace(s.Name + " " + s.Version), Text: append([]string{
-		writes + " that acknowledged writes survive a power loss; " + reads + " linearizable reads"}, s.Settings...)}
+		writes + reads + " linearizable reads"}, s.Settings...)}
 }
 
 // AddSystem adds the sections that describe the run's system and hosts to a page.

@@ -19,8 +19,8 @@ func (s *subject) Report(out *result.Result) {
 	d, c := &s.description, &s.cluster.question.Cluster
 	out.System = &result.System{
 		Name: s.cluster.question.System, Version: d.Version, Durable: d.Durable && !c.Running,
-		Linearizable: d.Linearizable && !c.StaleReads,
-		Settings:     append(slices.Clip(d.Settings), "request timeout: "+s.spec.timeout(s.run.Load).String()),
+		DurabilityUnknown: c.Running, Linearizable: d.Linearizable && !c.StaleReads,
+		Settings: append(slices.Clip(d.Settings), "request timeout: "+s.spec.timeout(s.run.Load).String()),
 	}
 	if c.Running {
 		out.System.Settings = append(out.System.Settings, "sync and election timeout: unknown for a running cluster")
