@@ -94,6 +94,7 @@ var layers = map[string]layer{
 	"internal/plaintext":   {},
 	"internal/buildinfo":   {closed: true},
 	"internal/units":       {closed: true},
+	"internal/machine":     {},
 	"internal/outfile":     {},
 	"internal/tabular":     {imports: []string{"internal/plaintext"}, closed: true},
 	"internal/faultdisk":   {imports: []string{"engine/snapshot", "engine/wal"}, closed: true},
@@ -123,7 +124,8 @@ var layers = map[string]layer{
 		"engine/client", "engine/history", "engine/kv/diskkv", "engine/kv/kvclient", "internal/kvhttp",
 		"engine/sim", "batching", "wire", "internal/bounded", "internal/health", "internal/newdir",
 		"internal/plaintext", "internal/backupfile", "internal/admin", "internal/nodeconfig", "internal/buildinfo",
-		"internal/faultdisk", "internal/outfile", "internal/tabular", "internal/units", "internal/systems"}},
+		"internal/faultdisk", "internal/outfile", "internal/tabular", "internal/units", "internal/systems",
+		"internal/machine"}},
 
 	"deploy":   {},                                                                       // manifests.go has modules of its own
 	"examples": {imports: []string{"engine", "engine/enginetest", "wire"}, closed: true}, // users copy these, so they must be self-contained
@@ -137,6 +139,7 @@ var benchImports = []string{
 	"engine/history", "engine/kv/diskkv",
 	"batching", "wire", "internal/bounded", "internal/plaintext", "internal/admin", "internal/nodeconfig",
 	"internal/buildinfo", "internal/faultdisk", "internal/outfile", "internal/tabular", "internal/units", "internal/systems",
+	"internal/machine",
 	"bench", "bench/cluster", "bench/internal/launch", "bench/internal/own", "bench/internal/host",
 	"bench/internal/fault", "bench/internal/runner", "bench/system",
 }
@@ -184,8 +187,8 @@ func TestImportRules(t *testing.T) {
 }
 
 // operatorFiles matches the files in cmd/paxbench that implement the commands for operating a cluster.
-var operatorFiles = strings.Fields(`backup* cert* connect* flags_engine* http* kv* listen* members* refound* restore*
-	serve* status* subscribe* transfer* wal*`)
+var operatorFiles = strings.Fields(`backup* cert* connect* flags_engine* http* kv* listen* machine* members* refound*
+	restore* serve* status* subscribe* transfer* wal*`)
 
 // TestOperatorCommandsDoNotImportBench checks single files, because these commands share a package with the benchmark's.
 // A change to the benchmark must not be able to change how a production node runs.

@@ -6,8 +6,8 @@ package env
 import (
 	"os"
 	"runtime"
-	"strings"
 
+	"github.com/paxbench/paxbench/internal/machine"
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
@@ -47,7 +47,7 @@ func Collect(dataDir string) Info {
 	i := Info{
 		OS: runtime.GOOS, Arch: runtime.GOARCH, Cores: runtime.NumCPU(), GOMAXPROCS: runtime.GOMAXPROCS(0),
 		Go:       runtime.Version(),
-		Governor: readLine("/sys/devices/system/cpu/cpu0/cpufreq/scaling_governor"), CPUQuota: ReadQuota().Cores,
+		Governor: machine.ReadLine("/sys/devices/system/cpu/cpu0/cpufreq/scaling_governor"), CPUQuota: ReadQuota().Cores,
 	}
 	if proc, err := procfs.NewDefaultFS(); err == nil {
 		i.CPU = cpuModel(proc)
@@ -64,13 +64,4 @@ func Collect(dataDir string) Info {
 	i.Build = Build()
 	i.Disk, _ = DiskOf(dataDir)
 	return i
-}
-
-func readLine(path string) string {
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return ""
-	}
-	line, _, _ := strings.Cut(string(text), "\n")
-	return strings.TrimSpace(line)
 }

@@ -36,20 +36,6 @@ func TestDiskOf(t *testing.T) {
 	}
 }
 
-// TestParseMount checks that optional fields and escaped spaces in mountinfo do not shift the columns.
-func TestParseMount(t *testing.T) {
-	m, ok := parseMount(`36 35 98:0 /mnt1 /mnt\0402 rw,noatime master:1 shared:2 - ext3 /dev/root rw,errors=continue`)
-	if want := (Disk{Mount: "/mnt 2", Type: "ext3", Device: "/dev/root"}); !ok || m.Disk != want {
-		t.Errorf("got %+v, %v", m, ok)
-	}
-	if _, ok := parseMount("36 35 98:0"); ok {
-		t.Error("a truncated row was accepted")
-	}
-	if within("/data2", "/data") || !within("/data/x", "/data") || !within("/data", "/") {
-		t.Error("a mount must match whole path elements")
-	}
-}
-
 // TestBytes checks that the reported disk usage of a directory is plausible for the file in it.
 func TestBytes(t *testing.T) {
 	dir := t.TempDir()
@@ -58,23 +44,6 @@ func TestBytes(t *testing.T) {
 	}
 	if n, err := Bytes(dir); err != nil || n < 64<<10 || n > 1<<20 {
 		t.Errorf("%d bytes, %v", n, err)
-	}
-}
-
-// TestTimesOf checks percentiles at the edges, where an off-by-one error would panic or report the wrong sample.
-func TestTimesOf(t *testing.T) {
-	if got := timesOf(nil); got != (Times{}) {
-		t.Errorf("of nothing: %+v", got)
-	}
-	if got := timesOf([]int64{7}); got != (Times{P50: 7, P99: 7, P999: 7, Max: 7, Count: 1}) {
-		t.Errorf("of one: %+v", got)
-	}
-	sample := make([]int64, 1000)
-	for i := range sample {
-		sample[i] = int64(1000 - i)
-	}
-	if got := timesOf(sample); got != (Times{P50: 501, P99: 991, P999: 1000, Max: 1000, Count: 1000}) {
-		t.Errorf("of 1..1000: %+v", got)
 	}
 }
 

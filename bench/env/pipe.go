@@ -14,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/machine"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -280,7 +281,7 @@ func (n *PipeNode) Run(ctx context.Context, load PipeLoad) (PipeResult, error) {
 	took := time.Since(begin)
 	return PipeResult{
 		OpsPerSecond: float64(len(r.sample)*load.Commands) / took.Seconds(), Frames: len(r.sample), FrameBytes: r.frame,
-		Commands: load.Commands, Window: load.Window, Latency: timesOf(r.sample),
+		Commands: load.Commands, Window: load.Window, Latency: machine.TimesOf(r.sample),
 	}, nil
 }
 

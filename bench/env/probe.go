@@ -7,82 +7,10 @@ import (
 	"hash/crc32"
 	"io"
 	"net"
-	"os"
-	"slices"
 	"time"
+
+	"github.com/paxbench/paxbench/internal/machine"
 )
-
-// Times summarizes a sample of durations, in nanoseconds.
-type Times struct {
-	P50   int64 `json:"p50"`
-	P99   int64 `json:"p99"`
-	P999  int64 `json:"p999"`
-	Max   int64 `json:"max"`
-	Count int   `json:"count"`
-}
-
-func timesOf(sample []int64) Times {
-	if len(sample) == 0 {
-		return Times{}
-	}
-	slices.Sort(sample)
-	at := func(q float64) int64 { return sample[min(len(sample)-1, int(q*float64(len(sample))))] }
-	return Times{P50: at(0.50), P99: at(0.99), P999: at(0.999), Max: sample[len(sample)-1], Count: len(sample)}
-}
-
-// fsyncBytes is how much the probe writes before each fdatasync. It is the size of a small group commit.
-const fsyncBytes = 4 << 10
-
-// probeFileBytes is the size of the probe's preallocated file. Writes wrap around at its end.
-const probeFileBytes = 4 << 20
-
-// Fsync measures the minimum cost of a group commit in dir. For the given length of time, it repeatedly writes 4 KiB to
-// a zero-filled temporary file and calls fdatasync. It removes the file afterwards.
-func Fsync(ctx context.Context, dir string, length time.Duration) (Times, error) {
-	both, _, err := syncs(ctx, dir, length)
-	return both, err
-}
-
-// SyncCalls is like Fsync but times only the fdatasync calls, not the writes. The result reveals a disk on which
-// fdatasync does nothing.
-func SyncCalls(ctx context.Context, dir string, length time.Duration) (Times, error) {
-	_, calls, err := syncs(ctx, dir, length)
-	return calls, err
-}
-
-func syncs(ctx context.Context, dir string, length time.Duration) (both, calls Times, err error) {
-	f, err := os.CreateTemp(dir, "probe-fsync-*")
-	if err != nil {
-		return both, calls, fmt.Errorf("env: fsync probe: %w", err)
-	}
-	defer os.Remove(f.Name())
-	defer f.Close()
-	// Write zeros instead of only allocating, because the first write to an unwritten extent also updates the file
-	// system's journal.
-	if _, err := f.Write(make([]byte, probeFileBytes)); err != nil {
-		return both, calls, fmt.Errorf("env: fsync probe: %w", err)
-	}
-	if err := f.Sync(); err != nil {
-		return both, calls, fmt.Errorf("env: fsync probe: %w", err)
-	}
-	block := make([]byte, fsyncBytes)
-	var whole, sync []int64
-	begin := time.Now()
-	for i := 0; time.Since(begin) < length && ctx.Err() == nil; i++ {
-		block[0] = byte(i)
-		at := int64(i*fsyncBytes) % probeFileBytes
-		start := time.Now()
-		if _, err := f.WriteAt(block, at); err != nil {
-			return both, calls, fmt.Errorf("env: fsync probe: %w", err)
-		}
-		written := time.Now()
-		if err := datasync(f); err != nil {
-			return both, calls, fmt.Errorf("env: fsync probe: fdatasync: %w", err)
-		}
-		whole, sync = append(whole, int64(time.Since(start))), append(sync, int64(time.Since(written)))
-	}
-	return timesOf(whole), timesOf(sync), context.Cause(ctx)
-}
 
 // echoBytes is the size of the round-trip probe's message.
 const echoBytes = 64
@@ -109,7 +37,7 @@ func LoopbackRTT(ctx context.Context, length time.Duration) (Times, error) {
 		}
 		return nil
 	})
-	return timesOf(sample), err
+	return machine.TimesOf(sample), err
 }
 
 // LoopbackBandwidth streams data over one loopback TCP connection for the given length of time, and returns the

@@ -2,13 +2,10 @@ package env
 
 import (
 	"cmp"
-	"os"
 
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
-
-func datasync(f *os.File) error { return unix.Fdatasync(int(f.Fd())) }
 
 // usable returns a function that reports whether this process may run on a core, or nil if the affinity is unknown.
 func usable() func(core int) bool {
@@ -27,6 +24,3 @@ func cpuModel(proc procfs.FS) string {
 	}
 	return cmp.Or(cores[0].ModelName, cores[0].VendorID) // ARM CPUs report no model name
 }
-
-// blockBytes returns the unit of the block counts in s. It is not Bsize, which is the preferred size of a transfer.
-func blockBytes(s *unix.Statfs_t) int64 { return int64(s.Frsize) }

@@ -2,17 +2,8 @@
 
 package env
 
-import (
-	"os"
-
-	"github.com/prometheus/procfs"
-	"golang.org/x/sys/unix"
-)
-
-func datasync(f *os.File) error { return f.Sync() }
+import "github.com/prometheus/procfs"
 
 func usable() func(core int) bool { return nil }
 
 func cpuModel(procfs.FS) string { return "" }
-
-func blockBytes(s *unix.Statfs_t) int64 { return int64(s.Bsize) }

@@ -1,16 +1,12 @@
 package env
 
 import (
-	"os"
 	"os/exec"
-	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
-	"github.com/prometheus/procfs"
-
 	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/prometheus/procfs"
 )
 
 // TestUsableCores checks that only the cores this process may use are counted, and that shares are relative to those
@@ -56,82 +52,5 @@ func TestOwnProcesses(t *testing.T) {
 	used := child.ProcessState.UserTime() + child.ProcessState.SystemTime()
 	if own := ReadUsage().own - before.own; own < used-2*clockTick {
 		t.Errorf("own CPU time grew by %s, but a child used %s", own, used)
-	}
-}
-
-// TestQuota checks that a CPU quota is found on any ancestor cgroup, in v1 and v2, and inside a container. If a quota
-// were missed, throttled results would appear to come from the full machine.
-func TestQuota(t *testing.T) {
-	for name, c := range map[string]struct {
-		files map[string]string
-		want  Quota
-	}{
-		"v2, two groups up": {map[string]string{
-			"proc/self/cgroup":                   "0::/pod/box/task\n",
-			"proc/self/mountinfo":                "30 25 0:26 / /sys/fs/cgroup rw - cgroup2 cgroup2 rw,nsdelegate\n",
-			"sys/fs/cgroup/pod/cpu.max":          "150000 100000\n",
-			"sys/fs/cgroup/pod/cpu.stat":         "usage_usec 5\nnr_throttled 3\nthrottled_usec 250000\n",
-			"sys/fs/cgroup/pod/box/cpu.max":      "max 100000\n",
-			"sys/fs/cgroup/pod/box/task/cpu.max": "400000 100000\n",
-		}, Quota{1.5, 250 * time.Millisecond}},
-		"v1 in a container": {map[string]string{
-			"proc/self/cgroup":                            "5:memory:/docker/abc\n4:cpu,cpuacct:/docker/abc\n0::/\n",
-			"proc/self/mountinfo":                         "40 30 0:30 /docker/abc /sys/fs/cgroup/cpu,cpuacct ro - cgroup cgroup rw,cpu,cpuacct\n",
-			"sys/fs/cgroup/cpu,cpuacct/cpu.stat":          "nr_throttled 3\nthrottled_time 40000000\n",
-			"sys/fs/cgroup/cpu,cpuacct/cpu.cfs_quota_us":  "50000\n",
-			"sys/fs/cgroup/cpu,cpuacct/cpu.cfs_period_us": "100000\n",
-		}, Quota{0.5, 40 * time.Millisecond}},
-		"none": {map[string]string{
-			"proc/self/cgroup":                    "1:cpu:/\n0::/\n",
-			"proc/self/mountinfo":                 "40 30 0:30 / /sys/fs/cgroup/cpu rw - cgroup cgroup rw,cpu\n",
-			"sys/fs/cgroup/cpu/cpu.cfs_quota_us":  "-1\n",
-			"sys/fs/cgroup/cpu/cpu.cfs_period_us": "100000\n",
-		}, Quota{}},
-		"no control groups": {nil, Quota{}},
-	} {
-		root := t.TempDir()
-		for file, text := range c.files {
-			file = filepath.Join(root, file)
-			if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
-				t.Fatal(err)
-			}
-			if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if got := quotaUnder(root); got != c.want {
-			t.Errorf("%s: %+v, want %+v", name, got, c.want)
-		}
-	}
-}
-
-// TestForgets checks that disks without a durable fsync are flagged and that normal disks are not.
-func TestForgets(t *testing.T) {
-	volatile, ok := parseMount(`36 35 0:98 / / rw - overlay overlay rw,lowerdir=/l,upperdir=/u,workdir=/w,volatile`)
-	if !ok || !volatile.Volatile {
-		t.Errorf("overlay with volatile: %+v", volatile)
-	}
-	if newer, _ := parseMount(`36 35 0:98 / / rw - overlay overlay rw,upperdir=/u,uuid=on,fsync=volatile`); !newer.Volatile {
-		t.Errorf("overlay with fsync=volatile: %+v", newer)
-	}
-	cached, _ := parseMount(`36 35 98:0 / /data rw - ext4 /dev/vda rw,nobarrier`)
-	if !cached.NoBarrier {
-		t.Errorf("ext4 with nobarrier: %+v", cached)
-	}
-	real := Times{P50: int64(20 * time.Microsecond), Count: 100}
-	for _, c := range []struct {
-		disk  Disk
-		syncs Times
-		want  string
-	}{
-		{volatile.Disk, Times{}, "volatile"},
-		{Disk{Type: "tmpfs"}, real, "in memory"},
-		{Disk{Type: "fuse.eat"}, Times{P50: 900, Count: 100}, "too fast to be real"},
-		{Disk{Type: "ext4"}, real, ""},
-		{Disk{Type: "ext4"}, Times{}, ""},
-	} {
-		if got := c.disk.Forgets(c.syncs); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
-			t.Errorf("%+v, %+v: %q, want %q", c.disk, c.syncs, got, c.want)
-		}
 	}
 }

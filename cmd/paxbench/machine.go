@@ -6,8 +6,8 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 // syncProbeTime is how long fsync calls are timed at startup. It is long enough to detect a disk that ignores fsync.
@@ -21,9 +21,9 @@ func warnOfMachine(c *serveConfig, logger *slog.Logger) {
 			"change the members", "node", c.node)
 	}
 	if policy, err := wal.ParsePolicy(c.settings.Fsync); err == nil && policy.Mode != wal.Never {
-		disk, _ := env.DiskOf(c.dir)
+		disk, _ := machine.DiskOf(c.dir)
 		// if this fails, Forgets judges by the type of disk alone
-		syncs, _ := env.SyncCalls(context.Background(), c.dir, syncProbeTime)
+		syncs, _ := machine.SyncCalls(context.Background(), c.dir, syncProbeTime)
 		if why := disk.Forgets(syncs); why != "" {
 			logger.Warn("acknowledged writes do not survive a power loss: "+why, "node", c.node, "data-dir", c.dir)
 		} else if disk.NoBarrier {
@@ -31,7 +31,7 @@ func warnOfMachine(c *serveConfig, logger *slog.Logger) {
 				c.node, "data-dir", c.dir)
 		}
 	}
-	if quota := env.ReadQuota().Cores; quota > 0 && quota < float64(runtime.NumCPU()) {
+	if quota := machine.ReadQuota().Cores; quota > 0 && quota < float64(runtime.NumCPU()) {
 		logger.Warn("a CPU quota may throttle this node under load", "node", c.node, "quota", quota, "cores",
 			runtime.NumCPU())
 	}

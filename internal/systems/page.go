@@ -202,7 +202,7 @@ var Unfair = []table.Part{
 		"The load generator spends more on each call to another system: a goroutine switch, a timer and a history entry.",
 		"Its election timeout is short, and it starts an election as soon as the leader's connections close. The others " +
 			"keep their default timeouts, which suit slower networks and can be lowered.",
-		"NATS syncs every write here, for equal durability. That is not its default, and not what it is tuned for.",
+		"Unless an option changes it, NATS syncs every write, for equal durability. That is not its own default.",
 		"Nodes that share a few cores with the load hurt gRPC and the JVM most, and a JVM is not warm after a few seconds.",
 	}},
 	{Name: "UNFAIR", Words: "in the others' favor", Text: []string{

@@ -1,4 +1,4 @@
-package env
+package machine
 
 import (
 	"os"
@@ -60,11 +60,11 @@ func (q *Quota) addHierarchy(mount, below string, v2 bool) {
 		dir := filepath.Join(mount, below)
 		var limit, period string
 		if v2 {
-			limit, period, _ = strings.Cut(readLine(filepath.Join(dir, "cpu.max")), " ") // for example "max 100000"
+			limit, period, _ = strings.Cut(ReadLine(filepath.Join(dir, "cpu.max")), " ") // for example "max 100000"
 		} else {
 			// the quota is -1 if there is no limit
-			limit, period = readLine(filepath.Join(dir, "cpu.cfs_quota_us")),
-				readLine(filepath.Join(dir, "cpu.cfs_period_us"))
+			limit, period = ReadLine(filepath.Join(dir, "cpu.cfs_quota_us")),
+				ReadLine(filepath.Join(dir, "cpu.cfs_period_us"))
 		}
 		allowed, err1 := strconv.ParseFloat(limit, 64)
 		every, err2 := strconv.ParseFloat(period, 64)
@@ -99,4 +99,14 @@ func throttled(file string) time.Duration {
 		}
 	}
 	return 0
+}
+
+// ReadLine returns the first line of a file, or "" if it cannot be read.
+func ReadLine(path string) string {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return ""
+	}
+	line, _, _ := strings.Cut(string(text), "\n")
+	return strings.TrimSpace(line)
 }
