@@ -34,14 +34,24 @@ func (n *activeFault) powerOn() error {
 }
 
 func (n *activeFault) freeze() error {
-	if err := n.eachVolume(host.Volume.Freeze); err != nil {
+	// An abort must not end the wait, or the freeze could arrive after the thaw.
+	freeze := func(v host.Volume, ctx context.Context) error { return v.Freeze(context.WithoutCancel(ctx)) }
+	if err := n.eachVolume(freeze); err != nil {
 		return errors.Join(err, n.thaw())
 	}
 	n.effective = time.Now()
 	return nil
 }
 
-func (n *activeFault) thaw() error { return n.eachVolume(host.Volume.Thaw) }
+// thawLimit is the timeout for thawing a volume.
+const thawLimit = 30 * time.Second
+
+// thaw works even if the run was aborted, because a process that waits for a frozen volume cannot be killed.
+func (n *activeFault) thaw() error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(n.ctx), thawLimit)
+	defer cancel()
+	return n.eachVolume(func(v host.Volume, _ context.Context) error { return v.Thaw(ctx) })
+}
 
 // conditions returns the disk conditions that implement the fault.
 func (n *activeFault) conditions() disk.Conditions {

@@ -25,6 +25,7 @@ type verdict struct {
 	log      logAudit         // result of comparing the logs on disk
 	unread   []result.Unread  // members of a remote cluster that could not be read back
 
+	read bool // every replica was read back
 	complete bool // the nodes were restarted from disk and read back again
 	// apart is the reason why a local cluster could not be read back in full, in which case its logs were not compared.
 	// It is empty if the replicas converged.
@@ -54,6 +55,10 @@ func (r *Subject) Audit(ctx context.Context, loaded *load.Result) error {
 	}
 	err := r.untilLost(ctx, r.checkOwn)
 	if lost := r.site.Err(); err != nil && lost != nil && ctx.Err() == nil {
+		if r.verdict.read { // the nodes may be stopped by now, and have nothing new to tell
+			r.verdict.apart = lost.Error()
+			return nil
+		}
 		return r.readBackApart(ctx, lost)
 	}
 	if (errors.Is(err, admin.ErrApart) || errors.Is(err, errNotRead)) && ctx.Err() == nil {
@@ -91,7 +96,7 @@ func (r *Subject) checkOwn(ctx context.Context) error {
 	if r.verdict.findings, err = r.auditStates(ctx); err != nil {
 		return err
 	}
-	r.verdict.diverged = divergedGroups(r.final)
+	r.verdict.diverged, r.verdict.read = divergedGroups(r.final), true
 	if err := r.stopNodes(); err != nil {
 		return err
 	}
@@ -115,7 +120,7 @@ func (r *Subject) checkOwn(ctx context.Context) error {
 }
 
 // logsAreHere reports whether this process can read the nodes' files.
-func (r *Subject) logsAreHere() bool { return r.site.Nodes[0].Host.Direct() }
+func (r *Subject) logsAreHere() bool { return len(r.config.Hosts) == 0 && r.site.Nodes[0].Volume == nil }
 
 // applied returns the last applied slot of each group.
 func (r *Subject) applied() []wire.Slot {

@@ -54,7 +54,8 @@ type spec struct {
 	Ops     uint64 // see history.Limits
 }
 
-// request asks a generator to fill the store, and then gets the number of keys written. Otherwise it gets a trace.
+// request is a question to a generator. If Fill is set, the answer is the number of keys written; otherwise it is a
+// trace.
 type request struct{ Fill bool }
 
 // trace is a generator's account of its loads.

@@ -108,7 +108,7 @@ func (r *Subject) Run(ctx context.Context, l load.Config) (*load.Result, error) 
 		driver = r.generators
 	}
 	loaded, err := driver.Run(ctx, l)
-	if err == nil {
+	if r.ran = err == nil; r.ran {
 		err = r.filled.addTo(loaded.Ledger)
 	}
 	return loaded, err

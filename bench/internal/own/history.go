@@ -87,7 +87,7 @@ func (rec *recording) end() {
 
 // verify checks the history, if there is one. It reads the file back, so that its result matches `paxbench verify`.
 func (rec *recording) verify(ctx context.Context) {
-	if rec == nil || rec.err != nil {
+	if rec.err != nil {
 		return
 	}
 	path := rec.path
@@ -104,7 +104,7 @@ func (rec *recording) verify(ctx context.Context) {
 // deliver copies the finished history to the path that the user requested. The history is not written there directly,
 // because an existing file must survive until the new one is complete, and a pipe could not be read back for checking.
 func (rec *recording) deliver(c *Config) {
-	if rec == nil || rec.wanted == "" || rec.copied {
+	if rec.wanted == "" || rec.copied {
 		return
 	}
 	rec.end()
@@ -127,7 +127,7 @@ func (rec *recording) clean(good bool) error {
 }
 
 // spare reports whether the working file can be removed: either no copy was requested, or the copy has been made.
-func (rec *recording) spare() bool { return rec == nil || rec.wanted == "" || rec.copied }
+func (rec *recording) spare() bool { return rec.wanted == "" || rec.copied }
 
 // Judged is a history with the results of both checks: the check by slot and the per-key linearizability check.
 type Judged struct {
@@ -193,14 +193,14 @@ func (j *Judged) Findings() []string {
 	return slices.Concat(j.Slots.Findings, j.Keys.Findings)
 }
 
-// gravity orders the verdicts on histories, so that the gravest one stands for the run.
-var gravity = []string{result.Unchecked, result.OK, result.Stale, result.Unknown, result.Violated}
+// severity orders the verdicts on histories, so that the most severe one stands for the run.
+var severity = []string{result.Unchecked, result.OK, result.Stale, result.Unknown, result.Violated}
 
 // addVerdict adds the result of the history's check to out.
 func (rec *recording) addVerdict(out *result.Result) {
 	s := &out.Safety
 	raise := func(verdict string) {
-		if slices.Index(gravity, verdict) > slices.Index(gravity, s.Linearizable) {
+		if slices.Index(severity, verdict) > slices.Index(severity, s.Linearizable) {
 			s.Linearizable = verdict
 		}
 	}

@@ -75,6 +75,7 @@ type Subject struct {
 	filled     filled
 	clients    *clients           // nil if generator processes drive the load
 	generators *runner.Generators // nil if this process does
+	ran bool // a load was completed
 	traffic    traffic
 	collector  *collector
 	spent      spent
@@ -162,6 +163,13 @@ func (r *Subject) Watch(ctx context.Context) func(context.Context, uint64) resul
 
 // Close stops the clients and the nodes, and delivers the history.
 func (r *Subject) Close(good bool) error {
+	if r.ran && r.loaded == nil && r.generators != nil && r.config.History != "" { // the run failed before its audit
+		ctx, cancel := context.WithTimeout(context.Background(), pageLimit)
+		defer cancel()
+		if err := r.endLoad(ctx); err != nil {
+			r.config.Unwritten(fmt.Errorf("history: %w", err))
+		}
+	}
 	err := r.disconnect()
 	for _, rec := range r.recordings {
 		rec.deliver(r.config)

@@ -117,7 +117,7 @@ func (r *Subject) assess(out *result.Result) {
 	if why := r.verdict.apart; why != "" {
 		out.Invalidate("%s; the nodes' logs were not compared", why)
 	} else if r.verdict.complete && !r.logsAreHere() {
-		note("all nodes were restarted from disk and read back again; their logs stayed on their hosts and were not compared")
+		note("all nodes were restarted from disk and read back again; logs on other hosts or on volumes are not compared")
 	} else if r.verdict.complete {
 		note("all nodes were restarted from disk and read back again; their logs agree in %d slots and hold %d acknowledged submissions at the right positions with the right values (%d more are covered by snapshots)",
 			r.verdict.log.Slots, r.verdict.log.Blocks, r.verdict.log.Trimmed)

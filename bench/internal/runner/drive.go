@@ -20,6 +20,7 @@ type window struct {
 	generator time.Duration
 	cost      result.Cost
 	injected  []fault.Injected
+	impatient bool // the run did not wait for the nodes to catch up
 }
 
 // usageAhead is how long before the end of warm-up the CPU counters are read. The reading takes milliseconds, and
@@ -82,7 +83,7 @@ func (r *Session) drive(ctx context.Context) (err error) {
 	}
 	if injector != nil {
 		limit := ConvergeLimit
-		if r.lost() != nil || faultErr != nil {
+		if w.impatient = r.lost() != nil || faultErr != nil; w.impatient {
 			limit = 0 // the nodes may never catch up
 		}
 		waiting, cancel := context.WithTimeout(ctx, limit)

@@ -72,11 +72,9 @@ func (r *Session) assessDisk(out *result.Result) {
 	if r.config.nodesHere() {
 		r.assessOneDisk(out, "", r.env.Disk, r.syncs)
 	}
-	for _, h := range out.Hosts {
-		if !r.config.nodesHere() && len(h.Nodes) > 0 {
-			syncs := env.Times{P50: h.FsyncP50, Count: int(min(h.FsyncP50, 1))}
-			r.assessOneDisk(out, "host "+h.Name+": ", h.Info.Disk, syncs)
-		}
+	for _, h := range r.nodeHosts() {
+		syncs := env.Times{P50: h.FsyncP50, Count: int(min(h.FsyncP50, 1))}
+		r.assessOneDisk(out, "host "+h.Name+": ", h.Info.Disk, syncs)
 	}
 }
 

@@ -87,7 +87,9 @@ func (r *Session) assessFaults(out *result.Result) {
 		if s, ok := r.subject.(CatchUp); ok {
 			from = ", " + s.CaughtUpFrom(&i)
 		}
-		if i.CaughtUp.IsZero() {
+		if i.CaughtUp.IsZero() && r.window.impatient {
+			Note(out, "%s: it is unknown whether %s caught up", i.Fault, strings.Join(names, ", "))
+		} else if i.CaughtUp.IsZero() {
 			out.Invalidate("after %s %s did not catch up", i.Fault, strings.Join(names, ", "))
 		} else {
 			Note(out, "%s: %s had caught up %s after the repair%s", i.Fault, strings.Join(names, ", "),

@@ -73,6 +73,8 @@ func (r *Session) all(user context.Context) (*result.Result, error) {
 	if err := r.prepare(early); err != nil {
 		return nil, causeOf(early, err)
 	}
+	early, release = UntilStopped(early, r.site.Lost())
+	defer release()
 	if err := r.subject.Start(early, r.site); err != nil {
 		return nil, causeOf(early, err)
 	}
@@ -206,7 +208,7 @@ func (r *Session) openSite(ctx context.Context) (err error) {
 	if !c.Running {
 		p.Nodes = c.Nodes
 	}
-	if p.NeedsAgents() && !c.KeepData && !c.KeepDir {
+	if p.NeedsAgents() && !c.KeepData {
 		if r.unguard, err = host.RemoveIfKilled(c.Dir, c.defaultParent()); err != nil {
 			return err
 		}
@@ -216,8 +218,7 @@ func (r *Session) openSite(ctx context.Context) (err error) {
 	}
 	for _, h := range r.nodeHosts() {
 		if err := checkDisk(c, h.Info.Disk); err != nil {
-			return fmt.Errorf("host %s: %s is in memory, where fsync means nothing; choose a --host-dir on a disk, "+
-				"or --allow-tmpfs to run anyway", h.Name, h.Info.Disk.Path)
+			return fmt.Errorf("host %s, where --host-dir takes the place of --data-dir: %w", h.Name, err)
 		}
 	}
 	return nil
@@ -242,6 +243,9 @@ func (r *Session) clean(good bool) error {
 	}
 	if r.unguard != nil {
 		r.unguard()
+	}
+	if r.dir != nil {
+		_ = os.Remove(filepath.Join(c.Dir, ClusterDir)) // fails harmlessly if it is not empty
 	}
 	switch {
 	case r.dir == nil:
