@@ -80,3 +80,14 @@ func TestHostsAfterKill(t *testing.T) {
 		await ops/s; ssh h2 kill -9 -1; wait $!; echo "exit $?"; cat log`,
 		"nothing is left", "exit 6", `host h2 was lost`, `SAFETY +ok.* 2 of 3 replicas`)
 }
+
+// TestAbortWhileFrozen checks that a run thaws a stalled disk when another node's exit aborts it. Otherwise it would
+// wait forever for a process that cannot die.
+func TestAbortWhileFrozen(t *testing.T) {
+	testlong.Only(t)
+	inLab(t, `(run --duration 60s --fault stall-disk:node1@100ms+50s) >log 2>&1 &
+		await injected; sleep 0.2
+		for p in $(ip netns pids h2); do grep -qs with-parent /proc/$p/cmdline && kill -9 $p; done
+		wait $!; echo "exit $?"; cat log; rm -rf paxbench-data; clean`,
+		"exit 1", "node 2 on h2 exited unexpectedly", "nothing is left")
+}

@@ -152,7 +152,7 @@ func (a *agent) finish(keepData bool) error {
 	a.finished = true
 	var errs []error
 	for _, v := range a.volumes {
-		errs = append(errs, v.thaw()) // a process that waits for a frozen file system cannot die
+		errs = append(errs, v.release()) // a process that waits for a frozen file system cannot die
 	}
 	for _, c := range a.children {
 		c.end()

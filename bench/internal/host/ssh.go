@@ -138,7 +138,7 @@ func (s *Site) login(ctx context.Context, r *remote) error {
 	}
 	volumes := s.plan.Volumes && len(r.nodes) > 0
 	if words[2] != "0" && (volumes || s.plan.Filter && len(r.nodes) > 0) {
-		if _, err := sh.ask(ctx, `exec sudo -n env "PATH=$PATH" sh -c `+quote(say("")+"; exec sh")); err != nil {
+		if _, err := sh.ask(ctx, `exec sudo -n env "PATH=$PATH" "HOME=$HOME" sh -c `+quote(say("")+"; exec sh")); err != nil {
 			return fmt.Errorf("network and disk faults need root (%w); log in as root, or allow sudo without a password", err)
 		}
 	}
@@ -199,8 +199,11 @@ func (sh shell) upload(ctx context.Context, binary, base string) error {
 	}
 	cleanup := `if [ -e "$d/` + keepFile + `" ]; then rm -rf "$d/` + keepFile + `" "$d/` + installDir + `"; else ` +
 		removeScript(`"$d"`) + `; fi`
+	// Another user could replace the run's programs in such a directory, and they may run as root.
+	const private = `{ [ -z "$(find . -prune -perm -002 ! -perm -1000)" ] || ` +
+		`! echo 'everyone may write to it, and it has no sticky bit' >&2; }`
 	// The path is answered in hexadecimal, because it may contain spaces.
-	words, err := sh.ask(ctx, `CDPATH= cd -- `+where+` && d=$(mktemp -d "$PWD/paxbench-XXXXXXXX") || exit; `+
+	words, err := sh.ask(ctx, `CDPATH= cd -- `+where+` && `+private+` && d=$(mktemp -d "$PWD/paxbench-XXXXXXXX") || exit; `+
 		`trap `+quote(cleanup)+` EXIT; trap exit HUP INT PIPE TERM; cd "$d" && mkdir `+installDir+` || exit; `+
 		say(`$(df -Pk "$d" | { read -r _; read -r _ _ _ free _; echo "${free:-0}"; }) $(printf %s "$d" | od -An -v -tx1)`))
 	if err != nil {

@@ -97,7 +97,7 @@ func TestSSHRefuses(t *testing.T) {
 	program := must(os.ReadFile("/bin/true"))
 	program[18], program[19] = 2, 0 // the ELF header's machine: SPARC
 	check(os.WriteFile(foreign, program, 0o755))
-	sh(t, `mkdir /run/noexec /run/small; ssh h1 'mount -t tmpfs -o noexec x /run/noexec; mount -t tmpfs -o size=1m x /run/small'`)
+	sh(t, `mkdir /run/noexec /run/small; mkdir -m 777 /run/open; ssh h1 'mount -t tmpfs -o noexec x /run/noexec; mount -t tmpfs -o size=1m x /run/small'`)
 	one := labHosts[:1]
 	for want, p := range map[string]Plan{
 		"Host key verification failed":  {Hosts: one, SSH: []string{"ssh", "-o", "UserKnownHostsFile=/dev/null"}},
@@ -106,6 +106,7 @@ func TestSSHRefuses(t *testing.T) {
 		"cannot create a directory in":  {Hosts: one, HostDir: "/var/tmp/missing"},
 		"mounted with noexec":           {Hosts: one, HostDir: "/run/noexec"},
 		"has only 1 MiB free":           {Hosts: one, HostDir: "/run/small"},
+		"it has no sticky bit":          {Hosts: one, HostDir: "/run/open"},
 		"the host's own addresses":      {Hosts: []string{"h1=10.77.0.2"}},
 		"host h2 cannot connect to":     {Hosts: []string{"h1=127.0.0.1", "h2"}},
 		"cannot separate host h1 from ": {Hosts: []string{"h1", "root@h1"}, Filter: true},

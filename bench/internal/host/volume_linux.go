@@ -38,9 +38,10 @@ type volume struct {
 	mu sync.Mutex
 	// root is the root directory of the mount, or nil if there is none. Every fault acts on this descriptor, never on
 	// a path, so it cannot hit another file system.
-	root  *os.File
-	guard *guard // set whenever root is
-	off   bool   // the file system was shut down
+	root   *os.File
+	guard  *guard // set whenever root is
+	off    bool   // the file system was shut down
+	ending bool   // the run is over, so a late freeze must not block its cleanup
 }
 
 func newVolume(dir string, size int64) (*volume, error) {
@@ -184,7 +185,18 @@ func (v *volume) remount() error {
 func (v *volume) freeze() error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	if v.ending {
+		return fmt.Errorf("freeze %s: the run is over", v.dir)
+	}
 	return v.ioctl("freeze", ioctlFreeze, 0, unix.EBUSY)
+}
+
+// release thaws the volume for good.
+func (v *volume) release() error {
+	v.mu.Lock()
+	v.ending = true
+	v.mu.Unlock()
+	return v.thaw()
 }
 
 func (v *volume) thaw() error {

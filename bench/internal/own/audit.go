@@ -25,7 +25,7 @@ type verdict struct {
 	log      logAudit         // result of comparing the logs on disk
 	unread   []result.Unread  // members of a remote cluster that could not be read back
 
-	read bool // every replica was read back
+	read     bool // every replica was read back
 	complete bool // the nodes were restarted from disk and read back again
 	// apart is the reason why a local cluster could not be read back in full, in which case its logs were not compared.
 	// It is empty if the replicas converged.
@@ -120,7 +120,9 @@ func (r *Subject) checkOwn(ctx context.Context) error {
 }
 
 // logsAreHere reports whether this process can read the nodes' files.
-func (r *Subject) logsAreHere() bool { return len(r.config.Hosts) == 0 && r.site.Nodes[0].Volume == nil }
+func (r *Subject) logsAreHere() bool {
+	return len(r.config.Hosts) == 0 && r.site.Nodes[0].Volume == nil
+}
 
 // applied returns the last applied slot of each group.
 func (r *Subject) applied() []wire.Slot {

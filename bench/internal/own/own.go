@@ -75,7 +75,7 @@ type Subject struct {
 	filled     filled
 	clients    *clients           // nil if generator processes drive the load
 	generators *runner.Generators // nil if this process does
-	ran bool // a load was completed
+	ran        bool               // a load was completed
 	traffic    traffic
 	collector  *collector
 	spent      spent
