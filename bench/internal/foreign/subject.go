@@ -57,7 +57,7 @@ type subject struct {
 	cluster     cluster
 	spec        generatorSpec
 	description system.Description
-	touched     bool // the namespace may exist in a running cluster
+	touched     bool // the namespace exists in a running cluster
 	generators  *runner.Generators
 
 	used     []result.Node // from the last Watch
@@ -129,10 +129,13 @@ func (s *subject) Start(ctx context.Context, site *host.Site) (err error) {
 		}
 		s.run.Nodes = len(s.config.Targets)
 		s.run.Log("the load's keys go under %s, and are removed afterwards", c.question.Cluster.Namespace)
-		s.touched = true // even an attempt that times out may create the namespace
 		if err := s.prepare(ctx, reachLimit); err != nil {
+			// An attempt that timed out may have created the namespace, but no key. The usual cause is a wrong
+			// address, so a failure here is not worth a second error.
+			_, _ = ask[bool](context.WithoutCancel(ctx), c.remote, "Remove", c.question, prepareLimit)
 			return fmt.Errorf("--targets %s: %w", strings.Join(s.config.Targets, ","), err)
 		}
+		s.touched = true
 		return nil
 	}
 	defer s.run.Waiting(func() string { return setup.System + " to start" })()
