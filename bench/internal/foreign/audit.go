@@ -56,7 +56,7 @@ func (f *findings) add(o *findings) {
 func (f *findings) check(h *history, key uint32, ops, final []op) {
 	name := "key " + string(load.AppendKey(nil, key)) + ": "
 	for _, o := range ops {
-		if o.Invoke <= h.cut {
+		if o.Invoke <= h.cut && o.Kind != failed {
 			f.Ops++
 		}
 		if o.Kind == read {
