@@ -72,7 +72,7 @@ func (r *Session) assessDisk(out *result.Result) {
 	if r.config.nodesHere() {
 		r.assessOneDisk(out, "", r.env.Disk, r.syncs)
 	}
-	for _, h := range r.nodeHosts() {
+	for _, h := range r.config.nodeHosts(out.Hosts) {
 		syncs := env.Times{P50: h.FsyncP50, Count: int(min(h.FsyncP50, 1))}
 		r.assessOneDisk(out, "host "+h.Name+": ", h.Info.Disk, syncs)
 	}

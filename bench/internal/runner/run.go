@@ -216,7 +216,7 @@ func (r *Session) openSite(ctx context.Context) (err error) {
 	if r.site, err = host.Open(ctx, p); err != nil {
 		return err
 	}
-	for _, h := range r.nodeHosts() {
+	for _, h := range c.nodeHosts(r.site.Report()) {
 		if err := checkDisk(c, h.Info.Disk); err != nil {
 			return fmt.Errorf("host %s, where --host-dir takes the place of --data-dir: %w", h.Name, err)
 		}
@@ -224,12 +224,12 @@ func (r *Session) openSite(ctx context.Context) (err error) {
 	return nil
 }
 
-// nodeHosts describes the other machines that run nodes.
-func (r *Session) nodeHosts() []env.Host {
-	if r.config.nodesHere() {
+// nodeHosts selects the other machines that run nodes.
+func (c *Config) nodeHosts(all []env.Host) []env.Host {
+	if c.nodesHere() {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(r.site.Report()), func(h env.Host) bool { return len(h.Nodes) == 0 })
+	return slices.DeleteFunc(slices.Clone(all), func(h env.Host) bool { return len(h.Nodes) == 0 })
 }
 
 // clean stops the cluster and, if good is true, deletes the run's data. A failed run keeps its data so that the logs
