@@ -172,14 +172,14 @@ run: ## a cluster of three processes under load (RUNFLAGS='--nodes 5 ...')
 OTHERS := $(addprefix $(WORK)/,peers.json peers-failover.json groups.json curve-open.json)
 
 # -j1 keeps the measurements from disturbing each other.
-results: ## record everything that is published, about 75 minutes; see results/README.md
+results: ## record everything that is published, about 80 minutes; see results/README.md
 	$(MAKE) -j1 $(WORK)/paxbench $(OTHERS) peers peers-failover groups curve results-own results-systems
 
 results-own: $(WORK)/paxbench $(WORK)/example.json ## record results/experiments.txt, about 20 minutes (ONLY=regexp of names, ROUNDS=5, RESULTFLAGS=more flags)
 	$(call publish,example.json)
 	$(WORK)/paxbench benchmarks $(RESULTS) --record $(WORK) --only '$(ONLY)' --rounds $(ROUNDS) --flags '$(RESULTFLAGS)'
 
-results-systems: $(WORK)/systems.json $(WORK)/systems-1ms.json $(WORK)/systems-10ms.json ## record the comparison with etcd, NATS and ZooKeeper, about 20 minutes; needs root and 'make systems' (ROUNDS=5, LABROUNDS=3, SYSTEMFLAGS=more flags)
+results-systems: $(WORK)/systems.json $(WORK)/systems-1ms.json $(WORK)/systems-10ms.json ## record the comparison with etcd, NATS and ZooKeeper, about 30 minutes; needs root and 'make systems' (ROUNDS=5, LABROUNDS=3, SYSTEMFLAGS=more flags)
 	$(call publish,systems.json)
 	$(call publish,systems-1ms.json)
 	$(call publish,systems-10ms.json)
