@@ -147,9 +147,9 @@ func (h groupHost) NextUUID() (uint64, wire.FoundingStep) {
 	return 0, 0
 }
 
-func (h groupHost) LearnedUUID(u apply.UUID, newCluster bool) {
+func (h groupHost) LearnedUUID(u apply.UUID) {
 	if reg := h.g.node.registry.Load(); reg != nil {
-		if err := reg.Learned(u.Number, u.Confirmed, newCluster); err != nil { // pollIdentities retries the write
+		if err := reg.Learned(u.Number, u.Confirmed); err != nil { // pollIdentities retries the write
 			h.g.log.Warn("cannot save the cluster UUID; will retry", "err", err)
 		}
 	}

@@ -105,6 +105,9 @@ func (n *Node) load() ([]*paxos.State, error) {
 		c.SnapshotFS = snapshot.Index(c.SnapshotFS, c.snapDir())
 	}
 	states, err := l.Load()
+	if reg := n.registry.Load(); err == nil && reg != nil && l.Refounded != 0 {
+		err = reg.Refounded(l.Refounded)
+	}
 	if err == nil && n.wal.Suspect() != "" {
 		for _, g := range n.groups {
 			g.recovering.Store(true)

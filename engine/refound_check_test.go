@@ -10,6 +10,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/paxbench/paxbench/wire"
@@ -74,11 +75,14 @@ func TestRefoundingOfDoubtfulDirectories(t *testing.T) {
 	c.waitConfirmed()
 	c.propose("a")
 	c.equal(1)
+	first := c.Nodes[2].registry.Load().Own()
 	c.stopAll()
 	older := copyDir(t, c.dirOf(2))
 	c.startAll()
 	c.propose("b")
-	eventually(t, "nodes 2 and 3 have met again", func() bool { return c.Nodes[3].tcp.Stats().Connects >= 2 })
+	eventually(t, "node 3 has recorded node 2's start", func() bool { // that can take a poll after the handshake
+		return c.Nodes[3].registry.Load().IdentityFor(2, first).Flags&transport.Older != 0
+	})
 	c.equal(1)
 	c.Stop(3)
 	c.propose("precious")
@@ -133,40 +137,5 @@ func TestRefoundingOfExplicitMajority(t *testing.T) {
 	c.Close()
 	if got := planOf(c.dirOf(3)); !strings.Contains(got, "3 members and a quorum of 2") {
 		t.Errorf("the plan says that this is missing: %q", got)
-	}
-}
-
-// TestRefoundedClusterKeepsUUID recovers a cluster as a new cluster twice, so that its snapshot and log hold two
-// earlier cluster UUIDs. No node may adopt one of those. Its peers would reject it, and it would never learn the
-// current UUID.
-func TestRefoundedClusterKeepsUUID(t *testing.T) {
-	c := newCluster(t, 1, true, func(*Config) {})
-	c.waitConfirmed()
-	c.backUp("a") // writes a snapshot with the first UUID
-	uuids := []uint64{c.Nodes[1].registry.Load().Own().Founding}
-	for range 2 {
-		c.Close()
-		c, _ = c.refounded(1)
-		c.propose("b")
-		uuids = append(uuids, c.Nodes[1].registry.Load().Own().Founding)
-		if len(uuids) == 2 { // Move the new directory to where the next call to refounded looks for it.
-			c.Close()
-			c.config = func(*Config) {}
-			if err := os.Rename(filepath.Join(c.Dir, "new"), c.dirOf(1)); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	c.grow(2)
-	c.propose("c")
-	c.equal(1)
-	for id, n := range c.Nodes {
-		reg := n.registry.Load()
-		for i, old := range uuids[:2] {
-			// Replay the old UUIDs, as the node does when it applies its log after a restart.
-			if err := reg.Learned(old, true, i > 0); err != nil || reg.Own().Founding != uuids[2] {
-				t.Errorf("node %d has UUID %x of %x: %v", id, reg.Own().Founding, uuids, err)
-			}
-		}
 	}
 }

@@ -83,6 +83,8 @@
 //	log fails when file descriptors run out      DescriptorsEndLog                          sim, wal
 //	a backup lacks acknowledged writes           BackupBehind, BackupUnconfirmed            engine
 //	two cluster UUIDs issue the same session ID  SessionsAlike                              engine
+//	joining node takes an old cluster's UUID     JoinsWithoutUUID                           sim
+//	old UUID outlives an installed snapshot      SnapshotKeepsUUID                          sim
 //
 // AuxiliaryCounted, AuxiliaryVotesIgnored and HeldByOneMain concern auxiliary acceptors, and are found by sim and core.
 // RoomUnnoticed leaves free space in the window unused until the next tick, which increases open-loop latency; sim
@@ -284,6 +286,8 @@ const (
 
 	ReadIndexCoversLater
 	ReadIndexAnyReply
+	JoinsWithoutUUID
+	SnapshotKeepsUUID
 )
 
 // newer describes the bugs after SlowApply, in order.
@@ -306,6 +310,8 @@ var newer = []struct {
 	{"throttled apply", false},
 	{"read index covers a later read", true},
 	{"any reply confirms a read index", true},
+	{"joining node takes its UUID from old data", true},
+	{"snapshot does not replace the UUID", true},
 }
 
 func (b Bug) String() string {

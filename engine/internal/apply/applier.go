@@ -70,7 +70,7 @@ type Host interface {
 	// OwnMembers adapts the configurations in a snapshot to this node; see paxos.Config.Own.
 	OwnMembers(paxos.Memberships) paxos.Memberships
 	// LearnedUUID is called when the cluster UUID changes. It may write to the disk.
-	LearnedUUID(u UUID, newCluster bool)
+	LearnedUUID(u UUID)
 }
 
 // Config holds the settings and the collaborators of an Applier. All fields are required.

@@ -29,8 +29,9 @@ func (h *testHost) Confirm(q *request.Query)    { h.confirmed = append(h.confirm
 
 type keeperHost struct{ snapshotter.Host }
 
-func (keeperHost) Now() int64      { return 1 }
-func (keeperHost) LogBytes() int64 { return 0 }
+func (keeperHost) Now() int64                { return 1 }
+func (keeperHost) LogBytes() int64           { return 0 }
+func (keeperHost) Stopping() <-chan struct{} { return nil }
 
 // counter is a state machine whose results and answers are the number of commands that it has executed.
 type counter struct {

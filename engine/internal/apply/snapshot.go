@@ -175,8 +175,8 @@ func (a *Applier) decode(f *snapshot.File, state func(io.Reader) error) error {
 	}
 	members = a.host.OwnMembers(members)
 	a.applied, a.ballot, a.members = f.Meta.Slot, f.Meta.Ballot, members
-	if uuid.Number != 0 {
-		a.applyUUID(uuid, false)
+	if uuid.Number != 0 && !(a.uuid.Confirmed && plant.Is(plant.SnapshotKeepsUUID)) {
+		a.setUUID(uuid) // the UUID so far may be an earlier cluster's
 	}
 	a.snapshots.Restored(a.applied, f.Size)
 	return nil

@@ -41,9 +41,9 @@ func (a *Applier) openSession(r *wire.Reply, blk wire.Block) {
 	r.Session, r.First = id, 0
 }
 
-// applyUUID applies the cluster UUID f, which was read from the log or a snapshot. Normally the first UUID applied
-// stays in effect, except that a confirmed UUID replaces an unconfirmed one. If newCluster is set, the data is being
-// recovered as a new cluster: f always takes effect, and all sessions of the old cluster end.
+// applyUUID applies a log entry with the cluster UUID f. Normally the first UUID applied stays in effect, except that a
+// confirmed UUID replaces an unconfirmed one. If newCluster is set, the data is being recovered as a new cluster: f
+// always takes effect, and all sessions of the old cluster end.
 func (a *Applier) applyUUID(f UUID, newCluster bool) {
 	switch {
 	case newCluster:
@@ -54,9 +54,13 @@ func (a *Applier) applyUUID(f UUID, newCluster bool) {
 	case a.uuid.Confirmed || a.uuid.Number != 0 && !f.Confirmed:
 		return
 	}
+	a.setUUID(f)
+}
+
+func (a *Applier) setUUID(f UUID) {
 	a.uuid = f
 	a.shared.uuidConfirmed.Store(f.Confirmed)
-	a.host.LearnedUUID(f, newCluster)
+	a.host.LearnedUUID(f)
 }
 
 // SaltMark marks a session-opening block that carries a salt. It is stored as the block's first sequence number, and

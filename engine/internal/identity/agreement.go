@@ -126,8 +126,10 @@ func (b *Registry) checkDescribed(peer wire.NodeID, s transport.Standing) error 
 	if err := b.checkPeer(peer, s); err != nil {
 		return err
 	}
-	if err := b.agreeWith(s); err != nil {
-		return err
+	if !b.stranger(peer) {
+		if err := b.agreeWith(s); err != nil {
+			return err
+		}
 	}
 	a.peers[peer] = described(s)
 	return nil

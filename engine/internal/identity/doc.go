@@ -51,6 +51,12 @@
 // form the new cluster among themselves, even though the old node remembers them. The old node is kept out by check 3
 // at first, and by check 1 once there is a UUID.
 //
+// # Recovered clusters
+//
+// The log and the snapshots of a cluster that was recovered from old data hold the UUIDs of the earlier clusters. One
+// rule keeps those out: a node has its cluster's UUID before it applies any such data, and data never replaces it. The
+// first member gets the UUID from the recovery, and a joining node from the member that it joins through.
+//
 // # Older builds
 //
 // Builds up to 994317a have no identity handshake. Until the UUID is confirmed, they are accepted as members without

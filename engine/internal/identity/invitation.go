@@ -19,6 +19,19 @@ func (b *Registry) uninvited() bool {
 	return b.c.Joining && b.empty && !b.recovering && !b.own.cleared && !plant.Is(plant.UninvitedVotes)
 }
 
+// stranger reports whether this node is waiting for an invitation, and has not been configured with the peer. It takes
+// neither its UUID nor its settings from such a peer, which may be left over from an old cluster that had this address.
+func (b *Registry) stranger(peer wire.NodeID) bool { return b.uninvited() && !b.knows(peer) }
+
+// join stores the UUID of the cluster that this node joins, unless it has one. s is the identity of a member. The node
+// must do this before it acts on that member's frames, which may bring it the UUID of an earlier cluster.
+func (b *Registry) join(s transport.Standing) error {
+	if b.own.uuid != 0 || s.Founding == 0 || plant.Is(plant.JoinsWithoutUUID) && s.Flags&flagUncounted != 0 {
+		return nil
+	}
+	return b.put(func(r *record) { r.uuid, r.confirmed = s.Founding, s.Flags&transport.Closed != 0 })
+}
+
 // Uninvited reports whether this node is still waiting for a leader's invitation to join. While it is, the caller must
 // pass each frame to Invited before processing it. Uninvited takes no lock once it has returned false.
 func (b *Registry) Uninvited() bool {
@@ -45,7 +58,11 @@ const startsPerSlot = 16 * startsSkipped
 func (b *Registry) Invited(peer wire.NodeID, directory uint64, slot wire.Slot) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if directory != b.own.directory && (b.heard[peer].Flags&flagInvites != 0 || b.joinsNative()) {
+	s := b.heard[peer]
+	if invites := s.Flags&flagInvites != 0; invites && directory != b.own.directory || !invites && b.joinsNative() {
+		return false
+	}
+	if b.join(s) != nil || b.c.Descriptor != nil && b.agreeWith(s) != nil {
 		return false
 	}
 	return b.put(func(r *record) { r.cleared, r.starts = true, r.starts+uint64(slot)*startsPerSlot }) == nil

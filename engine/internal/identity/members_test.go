@@ -91,7 +91,7 @@ func TestEmptyBesideConfirmedCluster(t *testing.T) {
 	w := newTestNet(t)
 	a := w.start("a", 1, nil, func(c *Config) { c.RecoveryQuorum = 0 })
 	a.Voted()
-	if err := a.Learned(wire.FoundingMin+1, true, true); err != nil {
+	if err := a.Learned(wire.FoundingMin+1, true); err != nil {
 		t.Fatal(err)
 	}
 	b, c := w.start("b", 2, nil, unattended), w.start("c", 3, nil, unattended)
@@ -244,7 +244,7 @@ func TestOnlyDialingRivalCounts(t *testing.T) {
 	other.sees(1, 2, 3)
 	alone := w.start("alone", 1, nil, func(c *Config) { c.RecoveryQuorum = 0 })
 	alone.Voted()
-	if err := alone.Learned(wire.FoundingMin+1, true, true); err != nil {
+	if err := alone.Learned(wire.FoundingMin+1, true); err != nil {
 		t.Fatal(err)
 	}
 	f := alone.sees(1)
@@ -261,7 +261,7 @@ func TestOnlyDialingRivalCounts(t *testing.T) {
 func TestInvitationAfterForeignNode(t *testing.T) {
 	w := newTestNet(t)
 	a, _, _ := w.three()
-	if err := a.Learned(wire.FoundingMin+1, true, true); err != nil {
+	if err := a.Learned(wire.FoundingMin+1, true); err != nil {
 		t.Fatal(err)
 	}
 	f := a.sees(1, 2, 3, 4)

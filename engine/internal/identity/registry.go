@@ -318,19 +318,28 @@ func (b *Registry) SetRecovering(on bool) error {
 // meantime could remember a higher count than the restored copy has, and would send the node into recovery again.
 const startsSkipped = 1 << 20
 
-// Learned records a cluster UUID read from the log, and returns once it is durable. If newCluster is set, the UUID
-// replaces the old cluster's. The log still contains the old UUID, so Learned ignores that one when it is replayed
-// after a restart.
-func (b *Registry) Learned(uuid uint64, confirmed, newCluster bool) error {
+// Learned records a cluster UUID read from the log or a snapshot, and returns once it is durable. It never replaces a
+// UUID that is confirmed or that a joining node got from its peers, because the data may be an earlier cluster's.
+func (b *Registry) Learned(uuid uint64, confirmed bool) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.outlived(uuid) {
-		return nil
-	}
-	if b.own.uuid != 0 && b.own.uuid != uuid && !newCluster && (b.own.confirmed || !confirmed) {
+	if b.own.uuid != 0 && b.own.uuid != uuid && (b.own.confirmed || b.c.Joining || !confirmed) {
 		return nil
 	}
 	b.learned = record{uuid: uuid, confirmed: confirmed}
+	return b.saveLearned()
+}
+
+// Refounded is called before the node meets a peer, with the UUID of the last recovery as a new cluster that its log
+// records. The identity file may lack that UUID if it was lost, or if ba983e5 wrote the directory. A joining node
+// prefers its identity file, because it may not have fetched the last recovery yet.
+func (b *Registry) Refounded(uuid uint64) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.c.Joining && !b.older {
+		return nil
+	}
+	b.learned = record{uuid: uuid, confirmed: true}
 	return b.saveLearned()
 }
 
@@ -477,6 +486,11 @@ func (b *Registry) checkPeer(peer wire.NodeID, s transport.Standing) error {
 	if s.Flags&transport.Judges != 0 {
 		b.judged()
 	}
+	if b.c.Joining && !b.stranger(peer) {
+		if err := b.join(s); err != nil {
+			return err
+		}
+	}
 	if err := b.checkInvitation(peer, s); err != nil {
 		return err
 	}
@@ -513,13 +527,13 @@ func (b *Registry) checkPeer(peer wire.NodeID, s transport.Standing) error {
 	})
 }
 
-// adoptsUUID reports whether this node takes the cluster UUID from a peer with identity s. A member that presents the
-// UUID from a new directory counts as recovered (see checkHistory). A node that is neither recovering nor joining
+// adoptsUUID reports whether this initial member takes the cluster UUID from a peer with identity s. A member that
+// presents the UUID from a new directory counts as recovered (see checkHistory). A node that is not recovering
 // therefore takes it only from an intact initial member that does not remember it on another directory. A node that
 // joined may have got its UUID from another cluster.
 func (b *Registry) adoptsUUID(s transport.Standing) bool {
 	const flags = transport.Empty | transport.Suspect | transport.Judges | transport.Forgotten | transport.Joining
-	return b.own.uuid == 0 && s.Founding != 0 && (b.recovering || b.c.Joining || s.Flags&flags == transport.Judges)
+	return b.own.uuid == 0 && s.Founding != 0 && (b.recovering || s.Flags&flags == transport.Judges)
 }
 
 // recordPeer stores the identity that a peer presented. An identity may include the peer's verdict on whether this

@@ -97,7 +97,7 @@ func (w *testNet) bootstrap(all ...*testNode) {
 		number, step := all[0].Next(all[0].members)
 		for _, p := range all {
 			if p.Voted(); number != 0 {
-				if err := p.Learned(number, step == wire.FoundingClosed, false); err != nil {
+				if err := p.Learned(number, step == wire.FoundingClosed); err != nil {
 					w.t.Fatal(err)
 				}
 			}
@@ -200,7 +200,7 @@ func TestBootstrapAgain(t *testing.T) {
 				t.Fatalf("number %x, the old one is %x", number, c.Own().Founding)
 			}
 			for _, p := range []*testNode{a, b} {
-				if err := p.Learned(number, false, false); err != nil {
+				if err := p.Learned(number, false); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -303,7 +303,7 @@ func TestLearnsNumberFromPeers(t *testing.T) {
 	w.meet(a, b, c)
 	number, _ := a.Next(a.members)
 	for _, p := range []*testNode{a, b} {
-		if err := p.Learned(number, false, false); err != nil {
+		if err := p.Learned(number, false); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -356,25 +356,6 @@ func TestFile(t *testing.T) {
 			!strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v", name, err)
 		}
-	}
-}
-
-// TestRecoveredClusterKeepsNewUUID checks that a cluster created from an old cluster's log keeps its new UUID when it
-// replays the old one after a restart.
-func TestRecoveredClusterKeepsNewUUID(t *testing.T) {
-	w := newTestNet(t)
-	a := w.start("a", 1, nil, nil)
-	const old, now = wire.FoundingMin + 1, wire.FoundingMin + 2
-	for range 2 {
-		for _, n := range []uint64{old, now} {
-			if err := a.Learned(n, true, n == now); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if got := a.Own().Founding; got != now {
-			t.Fatalf("UUID %x, want %x", got, uint64(now))
-		}
-		a = w.start("a", 1, a.disk, nil)
 	}
 }
 

@@ -1,7 +1,6 @@
 package identity
 
 import (
-	"fmt"
 	"math/rand/v2"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
@@ -31,25 +30,8 @@ func ReadSaved(fsys vfs.FS, file string) (Saved, error) {
 	return s, err
 }
 
-// Create writes the identity file for the only member of a new cluster that is recovered from old data. Without the
-// file, the node would present the old cluster's UUID until it has applied its log.
+// Create writes the identity file for the only member of a new cluster that is recovered from old data.
 func Create(fsys vfs.FS, file string, uuid uint64) error {
 	r := record{uuid: uuid, confirmed: true, directory: rand.Uint64() | 1, cleared: true}
 	return vfs.ReplaceSmall(fsys, file, r.encode())
-}
-
-// outlived reports whether a UUID from the log or a snapshot belongs to an earlier cluster, and so must not replace
-// this node's UUID. A cluster that was recovered from old data still has the earlier clusters' UUIDs in its log. If a
-// node adopted one of them, its peers would reject it before it could fetch the slot with the current UUID.
-//
-// A node knows that its UUID is current if the descriptor's origin equals it. Older builds recorded no origin, so a
-// joining node also keeps the UUID that it got from its peers until the log confirms it. If the peers change their
-// UUID, Registry.agree updates this node's.
-func (b *Registry) outlived(uuid uint64) bool {
-	if b.own.uuid == 0 || b.own.uuid == uuid {
-		return false
-	}
-	a := b.c.Descriptor
-	return a != nil && a.Stored.Descriptor[Origin] == fmt.Sprintf("%016x", b.own.uuid) ||
-		b.c.Joining && !b.own.confirmed
 }

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -57,6 +58,9 @@ type Loader struct {
 	// OpenLog sets these fields.
 	Descriptor     *identity.Agreement
 	SpelledQuorums paxos.Quorums // explicit sizes that were replaced by the default because they equal a majority
+
+	// Load sets Refounded to the UUID of the last recovery as a new cluster, if group 1 has yet to apply one.
+	Refounded uint64
 
 	log    *wal.Log
 	groups []loadedGroup
@@ -305,6 +309,9 @@ func (l *Loader) replay() error {
 		r := &l.groups[rec.Group-1]
 		if rec.Kind == wire.KindRecTrim {
 			r.trimmed = max(r.trimmed, rec.Slot)
+		}
+		if rec.Group == 1 && rec.Kind == wire.KindLearn && rec.Slot > r.slot {
+			l.Refounded = cmp.Or(refoundedAs(wire.TrustedValue(rec.Frame)), l.Refounded)
 		}
 		r.members.load(rec)
 		return r.state.Load(rec)

@@ -83,7 +83,7 @@ func (p *Refounding) writeDir(c *Settings) error {
 	if !p.alone() {
 		return writeOrigin(c.Dir, p.origin(), p.StateMachineName)
 	}
-	// Record the new UUID as the origin too. That tells nodes that join later to ignore the older UUIDs in the log.
+	// Record the new UUID as the origin too. That tells nodes of f9f75f0a to ignore the older UUIDs in the log.
 	return errors.Join(writeOrigin(c.Dir, uuid, p.StateMachineName),
 		identity.Create(vfs.OS(), filepath.Join(c.Dir, IdentityFile), uuid))
 }
@@ -252,6 +252,18 @@ func (p *Refounding) writeLog(log *wal.Log, g *RefoundedGroup, number uint64) er
 	}
 	recs = append(recs, wire.PromiseRecord(p.Cluster, g.Group, p.Node, top, g.Last+1, nil))
 	return flush()
+}
+
+// refoundedAs returns the new cluster UUID if v is the last value that writeLog writes, and otherwise 0.
+func refoundedAs(v wire.Batch) uint64 {
+	if v.BlockCount() == 1 && !v.Compressed() {
+		it := v.Blocks()
+		blk, _ := it.Next()
+		if uuid, step := blk.Founding(); step == wire.FoundingAnew {
+			return uuid
+		}
+	}
+	return 0
 }
 
 func emptyBatch() wire.Batch {

@@ -1,0 +1,95 @@
+package identity
+
+import (
+	"testing"
+
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// The UUIDs of a cluster that was recovered twice. The old ones are higher, because that wins a conflict.
+const (
+	currentUUID uint64 = wire.FoundingMin + iota
+	secondUUID
+	firstUUID
+)
+
+// replay applies that cluster's data for two groups, before and after a restart. The node must never have an old UUID.
+func (w *testNet) replay(p *testNode, edit func(*Config)) {
+	w.t.Helper()
+	for range 2 {
+		for _, e := range []struct {
+			uuid      uint64
+			confirmed bool
+		}{{firstUUID, false}, {firstUUID, true}, {secondUUID, true}, {currentUUID, true}, {secondUUID, true}} {
+			if err := p.Learned(e.uuid, e.confirmed); err != nil || p.Own().Founding != currentUUID {
+				w.t.Fatalf("after %+v the UUID is %x: %v", e, p.Own().Founding, err)
+			}
+		}
+		p = w.start("restarted", p.id, p.disk, edit)
+	}
+	if p.Own().Flags&transport.Closed == 0 {
+		w.t.Error("the UUID is not confirmed")
+	}
+}
+
+// TestJoinerHasUUIDBeforeData checks that a node that joins a recovered cluster has the current UUID by the time it is
+// invited, whichever nodes it has met.
+func TestJoinerHasUUIDBeforeData(t *testing.T) {
+	member := func(uuid uint64, flags transport.Flags) transport.Standing {
+		return transport.Standing{Founding: uuid, Directory: 7, Starts: 2, Life: 1,
+			Flags: flags | transport.Closed | flagInvites}
+	}
+	leader, survivor := member(currentUUID, 0), member(firstUUID, flagClaims)
+	const known, unknown, other = 1, 2, 3
+	for name, c := range map[string]struct {
+		leader wire.NodeID
+		is     transport.Standing
+		first  func(*testNode)
+	}{
+		"leader has just restarted": {known, member(currentUUID, flagUncounted), nil},
+		"leader is not configured":  {unknown, member(currentUUID, flagUncounted), nil},
+		"old node dials first":      {unknown, leader, func(p *testNode) { p.Check(other, survivor) }},
+		"member takes an old UUID": {known, leader, func(p *testNode) { // as one that runs f9f75f0a can
+			p.Check(known, leader)
+			p.Check(other, member(0, 0))
+			p.Check(other, survivor)
+			if got := p.Own().Founding; got != currentUUID {
+				t.Errorf("the node follows a member to UUID %x", got)
+			}
+		}},
+		"join began under f9f75f0a": {known, leader, func(p *testNode) { p.own.uuid = currentUUID }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newTestNet(t)
+			p := w.start("new", 4, nil, joins)
+			if p.sees(known); c.first != nil {
+				c.first(p)
+			}
+			if err := p.Check(c.leader, c.is); err != nil || !p.Invited(c.leader, p.own.directory, 9) {
+				t.Fatalf("not invited: %v", err)
+			}
+			if err := p.Refounded(secondUUID); err != nil { // it restarts with only a part of the log
+				t.Fatal(err)
+			}
+			w.replay(p, joins)
+		})
+	}
+}
+
+// TestRefoundedWithoutIdentity covers a directory whose identity file lacks the current UUID. Loading its snapshot gives
+// it an old one, which the end of its log must replace before the node meets a peer.
+func TestRefoundedWithoutIdentity(t *testing.T) {
+	for _, edit := range []func(*Config){nil, joins} {
+		w := newTestNet(t)
+		disk := w.start("old", 1, nil, edit).disk
+		if err := disk.Remove("data/standing"); err != nil {
+			t.Fatal(err)
+		}
+		p := w.start("new", 1, disk, edit)
+		if p.Learned(firstUUID, true) != nil || p.Refounded(currentUUID) != nil {
+			t.Fatal("cannot save the UUID")
+		}
+		w.replay(p, edit)
+	}
+}

@@ -1,0 +1,172 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/testcluster"
+	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// refusing returns a configuration under which the test fails if a node has stored one of the old UUIDs while it
+// applies a command. A recovered log has commands after each old UUID, so even a brief return of one is noticed.
+func refusing(t *testing.T, snapshotBytes int64, old []uint64) func(*Config) {
+	return func(c *Config) {
+		c.Groups, c.GroupsFixed, c.SnapshotBytes, c.RetainBytes = 2, true, snapshotBytes, 1
+		c.NewStateMachine = func(g wire.GroupID) StateMachine {
+			return &tally{counts: map[string]uint64{}, gate: func() {
+				// The node may be replacing the file, so an error is no evidence.
+				s, _ := identity.ReadSaved(vfs.OS(), filepath.Join(c.Dir, recovery.IdentityFile))
+				if i := slices.Index(old, s.UUID); i >= 0 && !t.Failed() {
+					t.Errorf("node %d has the UUID of cluster %d while it applies group %d", c.Node, i+1, g)
+				}
+			}}
+		}
+	}
+}
+
+// successor stops node 1, and starts a cluster of one from its directory or its backup. It first removes the named
+// files from the new directory.
+func (c *cluster) successor(backup bool, config func(*Config), remove ...string) *cluster {
+	c.T.Helper()
+	ln := testcluster.Listen(c.T)
+	d := &cluster{logger: c.logger, config: config}
+	d.Cluster = &testcluster.Cluster[*Node]{T: c.T, Dir: c.T.TempDir(), Boot: d.boot,
+		Members: map[wire.NodeID]string{1: ln.Addr().String()}, Nodes: map[wire.NodeID]*Node{}}
+	c.T.Cleanup(d.Close)
+	rc := RefoundConfig{From: []string{c.dirOf(1)}, Dir: d.dirOf(1), Node: 1}
+	plan := func() (*Refounding, error) { return PlanRefounding(rc) }
+	if backup {
+		b := c.backUp("backup")
+		plan = func() (*Refounding, error) { return PlanRestore(rc, b.groups, b.files) }
+	}
+	c.Stop(1)
+	p, err := plan()
+	if err == nil {
+		err = errors.Join(p.Write(), p.Close())
+	}
+	for _, name := range remove {
+		err = errors.Join(err, os.Remove(filepath.Join(rc.Dir, name)))
+	}
+	if err == nil {
+		_, err = d.Open(1, false, ln)
+	}
+	if err != nil {
+		c.T.Fatal(err)
+	}
+	return d
+}
+
+// useGroups executes commands in both groups once they have logged the UUID, and returns that UUID.
+func (c *cluster) useGroups() uint64 {
+	c.T.Helper()
+	for _, g := range c.Nodes[1].groups {
+		eventually(c.T, "the UUID is in the log", g.applier.UUIDConfirmed)
+		for i := range 30 {
+			if _, err := g.Do(c.T.Context(), fmt.Append(nil, i)); err != nil {
+				c.T.Fatal(err)
+			}
+		}
+	}
+	return c.Nodes[1].registry.Load().Own().Founding
+}
+
+// addToGroups starts node id, which knows only node 1, and waits for ready. It then adds the node to every group.
+func (c *cluster) addToGroups(id wire.NodeID, readReplica bool, addr string, ready func(*Node) bool) {
+	c.T.Helper()
+	config, first := c.config, c.Members[1]
+	c.Members[id] = addr
+	c.config = func(cfg *Config) {
+		if config(cfg); cfg.Node == id || cfg.Node == 1 {
+			cfg.Join, cfg.Members = cfg.Node == id, map[wire.NodeID]string{1: first, cfg.Node: c.Members[cfg.Node]}
+		}
+	}
+	n, err := c.Open(id, true, nil)
+	if err != nil {
+		c.T.Fatal(err)
+	}
+	eventually(c.T, "the new node is ready", func() bool { return ready(n) })
+	m := wire.Member{Node: id, Addr: n.Addr().String()}
+	c.Members[id] = m.Addr
+	for g := range wire.GroupID(2) {
+		eventually(c.T, "the node is added", func() bool {
+			leader := c.leaderOf(g + 1).Group(g + 1)
+			_ = leader.ChangeMembers(c.T.Context(), paxos.Change{Add: m, ReadReplica: readReplica}) // checked below
+			return c.T.Failed() || leader.loop.Members().Newest().Last == id
+		})
+		if c.T.Failed() {
+			c.T.FailNow()
+		}
+		c.equal(g + 1)
+	}
+}
+
+// TestOldUUIDsStayAway recovers a cluster twice, so that its data holds two earlier UUIDs, and then restarts it and adds
+// a node. A node that took an earlier UUID, even briefly, would accept the old cluster's nodes and refuse its own.
+func TestOldUUIDsStayAway(t *testing.T) {
+	testlong.Slow(t)
+	bare := []string{recovery.IdentityFile, "descriptor"} // ba983e5 wrote neither file
+	for name, c := range map[string]struct {
+		snapshotBytes       int64
+		backup, readReplica bool
+		remove              []string
+	}{
+		"log":                {snapshotBytes: 1 << 30},
+		"snapshot and log":   {snapshotBytes: 2 << 10},
+		"read replica":       {snapshotBytes: 1 << 30, readReplica: true},
+		"backup":             {snapshotBytes: 1 << 30, backup: true},
+		"log of ba983e5":     {snapshotBytes: 1 << 30, remove: bare},
+		"backup for ba983e5": {snapshotBytes: 1 << 30, backup: true, remove: bare},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var old []uint64
+			d := newCluster(t, 1, true, refusing(t, c.snapshotBytes, nil))
+			for i, snapshotBytes := range []int64{c.snapshotBytes, 1 << 30} {
+				old = append(old, d.useGroups())
+				d = d.successor(c.backup && i == 0, refusing(t, snapshotBytes, old), c.remove...)
+			}
+			now := d.useGroups()
+			d.Stop(1)
+			d.Start(1) // no peer has judged this start when the new node first meets the leader
+			d.addToGroups(2, c.readReplica, "127.0.0.1:0", func(*Node) bool { return true })
+			d.Stop(2)
+			d.Start(2)
+			d.useGroups()
+			d.equal(1)
+			d.equal(2)
+			for id, n := range d.Nodes {
+				if got := n.registry.Load().Own().Founding; got != now || slices.Contains(old, got) {
+					t.Errorf("node %d has UUID %x; want %x, which must not be one of %x", id, got, now, old)
+				}
+			}
+		})
+	}
+}
+
+// TestJoinBesideOldCluster adds a node at the address of an old member, which a survivor of the old cluster keeps
+// dialing. The new node must take neither the UUID nor the settings of the survivor, although it meets that one first.
+func TestJoinBesideOldCluster(t *testing.T) {
+	testlong.Slow(t)
+	c := newCluster(t, 3, true, refusing(t, 1<<30, nil))
+	old := c.useGroups()
+	c.Stop(2)
+	d := c.successor(false, refusing(t, 1<<30, []uint64{old}))
+	d.Stop(1)
+	d.addToGroups(2, false, c.Members[2], func(n *Node) bool {
+		met := n.tcp.Stats().PeersIn > 0
+		if met {
+			c.Stop(3)
+			d.Start(1)
+		}
+		return met
+	})
+}
