@@ -2,14 +2,13 @@ package engine
 
 import (
 	"time"
-)
 
-// clockBase is the origin of nanotime.
-var clockBase = time.Now()
+	"github.com/paxbench/paxbench/engine/internal/clock"
+)
 
 // nanotime returns the monotonic time in nanoseconds. It is used for metrics, deadlines, batch delays and snapshot
 // transfers. The Paxos core counts ticks instead.
-func nanotime() int64 { return int64(time.Since(clockBase)) }
+func nanotime() int64 { return clock.Now() }
 
 // nanotime returns the monotonic time, or the simulated time if the node has a driver.
 func (n *Node) nanotime() int64 {
@@ -24,7 +23,7 @@ func (n *Node) leaseTime() int64 {
 	if n.driver != nil {
 		return n.driver.c.Clock()
 	}
-	return leaseClock()
+	return clock.Lease()
 }
 
 // wallTime returns the nanoseconds since the Unix epoch, or the simulated time if the node has a driver.

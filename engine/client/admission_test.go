@@ -335,7 +335,6 @@ const overloadTimeout = 500 * time.Millisecond
 // overloaded starts a fake leader whose blocks are served by the given slowLog, and returns clients connected to it.
 // The caller must run in virtual time (testing/synctest).
 func overloaded(t *testing.T, clients int, log *slowLog) ([]*Client, *slowLog) {
-	t.Cleanup(virtual())
 	p := newPipes()
 	f := startFakeCluster(t, 1, p)
 	cfg := testConfig(f)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/batching"
+	"github.com/paxbench/paxbench/engine/internal/clock"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -106,12 +107,9 @@ type Client struct {
 // never is a time later than any deadline.
 const never = math.MaxInt64
 
-// started is the origin of the clock that Now reads.
-var started = time.Now()
-
 // Now returns the monotonic time in nanoseconds since the process started. The timestamps in BlockResult use this
 // clock.
-func Now() int64 { return int64(time.Since(started)) }
+func Now() int64 { return clock.Now() }
 
 // Dial finds the leader and opens a session. If ctx ends or Config.Timeout passes first, the error explains why no
 // session could be opened.

@@ -15,7 +15,6 @@ func TestReturningCallersShareABlock(t *testing.T) {
 }
 
 func returningCallers(t *testing.T) {
-	t.Cleanup(virtual())
 	const callers = 64
 	p := newPipes()
 	f := startFakeCluster(t, 1, p)

@@ -4,15 +4,7 @@ import (
 	"context"
 	"net"
 	"sync"
-	"time"
 )
-
-// virtual makes Now follow the synctest clock. The returned function restores the real clock.
-func virtual() (real func()) {
-	was := started
-	started = time.Now().Add(-time.Hour)
-	return func() { started = was }
-}
 
 // pipes is an in-memory network with a single node. It lets a test run in virtual time (testing/synctest), so that the
 // result does not depend on the machine's load.

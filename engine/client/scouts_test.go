@@ -51,7 +51,6 @@ func TestOnlyScoutsSearch(t *testing.T) {
 // TestWaitingClientsKnowTheCause checks that a client that never got a turn still reports why there is no leader.
 func TestWaitingClientsKnowTheCause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(virtual())
 		p := newPipes()
 		f := startFakeCluster(t, 1, p)
 		f.lead(0)
@@ -83,7 +82,6 @@ func TestWaitingClientsKnowTheCause(t *testing.T) {
 // request, and on average less than one Hello.
 func TestMessagesInOverload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(virtual())
 		const clients, writes = 100, 5
 		p := newPipes()
 		f := startFakeCluster(t, 1, p)
@@ -121,7 +119,6 @@ func TestMessagesInOverload(t *testing.T) {
 // TestOneUnansweredHello checks that a search does not pile up requests at a node that is not answering.
 func TestOneUnansweredHello(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(virtual())
 		p := newPipes()
 		f := startFakeCluster(t, 1, p)
 		cfg := testConfig(f)

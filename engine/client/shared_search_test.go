@@ -13,7 +13,6 @@ import (
 // second in total. Without pacing they would keep the nodes too busy to elect a leader. The test runs in virtual time.
 func TestSharedSearchesArePaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(virtual())
 		const clients, length = 200, 2 * time.Second
 		p := newPipes()
 		f := startFakeCluster(t, 1, p)

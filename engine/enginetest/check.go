@@ -81,7 +81,7 @@ func (c *Cluster) watch(r replica, sm engine.StateMachine) engine.StateMachine {
 	if c.logs[r.group] == nil {
 		c.logs[r.group] = &observed{t: c.t, group: r.group, outputs: map[input]output{}}
 	}
-	c.machines[r] = &machine{node: r.node, sm: sm, log: c.logs[r.group]}
+	c.machines[r] = &machine{mu: make(mutex, 1), node: r.node, sm: sm, log: c.logs[r.group]}
 	if disk, ok := sm.(engine.DiskStateMachine); ok {
 		return diskMachine{c.machines[r], disk}
 	}

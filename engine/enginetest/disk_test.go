@@ -50,21 +50,22 @@ func TestStoreOnDisk(t *testing.T) {
 	t.Parallel()
 	for _, fault := range []string{"none", "eager", "loses count"} {
 		t.Run(fault, func(t *testing.T) {
-			t.Parallel()
-			r := &recorder{TB: t}
-			t.Cleanup(func() {
-				if r.Failed() != (fault != "none") {
-					t.Errorf("errors: %q", r.errors)
-				}
+			inBothTimes(t, func(t *testing.T) {
+				r := &recorder{TB: t}
+				t.Cleanup(func() {
+					if r.Failed() != (fault != "none") {
+						t.Errorf("errors: %q", r.errors)
+					}
+				})
+				c := New(r, 3, func(c *engine.Config) {
+					c.NewStateMachine = func(wire.GroupID) engine.StateMachine {
+						return &fileStore{Simple: newStore(fault).(engine.Simple), eager: fault == "eager"}
+					}
+				})
+				c.Do([]byte("a=1"))
+				c.Restart(c.Leader())
+				c.Do([]byte("a=2"))
 			})
-			c := New(r, 3, func(c *engine.Config) {
-				c.NewStateMachine = func(wire.GroupID) engine.StateMachine {
-					return &fileStore{Simple: newStore(fault).(engine.Simple), eager: fault == "eager"}
-				}
-			})
-			c.Do([]byte("a=1"))
-			c.Restart(c.Leader())
-			c.Do([]byte("a=2"))
 		})
 	}
 }

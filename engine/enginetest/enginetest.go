@@ -17,6 +17,10 @@
 // For an [engine.DiskStateMachine], a restart also shows whether it makes writes durable before Commit.
 //
 // The checks see only what the test's commands and queries reveal, so read back what you write.
+//
+// A cluster also runs inside testing/synctest.Test, where elections, leases and timeouts take no real time. The virtual
+// clock stops while any goroutine is busy, so each frame then takes a millisecond to arrive. A cluster of one node
+// sends no frames, and a goroutine that writes to it in a loop must sleep to let time pass.
 package enginetest
 
 import (
@@ -28,6 +32,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/clock"
+	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -69,6 +75,9 @@ func New(t testing.TB, n int, configure func(*engine.Config)) *Cluster {
 		}
 		return engine.Open(config)
 	})
+	if clock.Virtual() {
+		c.nodes.Net.SetFault(transport.Fault{DelayMin: time.Millisecond, DelayMax: time.Millisecond})
+	}
 	t.Cleanup(func() {
 		if !t.Failed() {
 			c.Check()

@@ -2,13 +2,17 @@ package enginetest
 
 import (
 	"bytes"
+	"context"
 	"encoding/gob"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/wire"
@@ -59,8 +63,16 @@ func start(t testing.TB, fault string) *Cluster {
 }
 
 // TestFaults checks that each fault takes the leader away, and that a correct state machine passes all checks.
-func TestFaults(t *testing.T) {
+func TestFaults(t *testing.T) { inBothTimes(t, testFaults) }
+
+// inBothTimes runs a test in real time and in virtual time.
+func inBothTimes(t *testing.T, test func(*testing.T)) {
 	t.Parallel()
+	t.Run("real", test)
+	t.Run("virtual", func(t *testing.T) { synctest.Test(t, test) })
+}
+
+func testFaults(t *testing.T) {
 	c := start(t, "")
 	for i, fault := range []func(wire.NodeID){c.Crash, func(id wire.NodeID) { c.Partition(id) }} {
 		old := c.Leader()
@@ -75,6 +87,82 @@ func TestFaults(t *testing.T) {
 		t.Errorf("read %q", got)
 	}
 }
+
+// TestVirtualTimePassesUnderLoad sleeps while a client writes without pause. If writes took no virtual time, the sleep
+// would last until the client gave up.
+func TestVirtualTimePassesUnderLoad(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, "")
+		g, writes := c.Node(c.Leader()).Group(1), 0
+		var stop atomic.Bool
+		var client sync.WaitGroup
+		client.Go(func() {
+			for ; !stop.Load() && writes < 1000; writes++ {
+				if _, err := g.Do(t.Context(), []byte("a=1")); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+		time.Sleep(50 * time.Millisecond)
+		stop.Store(true)
+		if client.Wait(); writes == 0 || writes > 50 {
+			t.Errorf("%d writes in 50 ms", writes)
+		}
+	})
+}
+
+// TestLeaseExpiresInVirtualTime checks that a deposed leader serves no stale read. It would if its lease followed the
+// real clock, on which the election takes almost no time.
+func TestLeaseExpiresInVirtualTime(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := New(t, 3, func(c *engine.Config) {
+			c.NewStateMachine = func(wire.GroupID) engine.StateMachine { return newStore("") }
+			c.Lease = 200 * time.Millisecond
+		})
+		c.Do([]byte("a=1"))
+		old := c.Leader()
+		read := func() error {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond) // too short for a quorum round
+			defer cancel()
+			_, err := c.Node(old).Group(1).QueryLease(ctx, []byte("a"))
+			return err
+		}
+		c.Partition(old)
+		if err := read(); err != nil {
+			t.Errorf("during the lease: %v", err)
+		}
+		if time.Sleep(200 * time.Millisecond); read() == nil {
+			t.Error("the leader answers after its lease has ended")
+		}
+	})
+}
+
+// TestSlowStateMachine checks that a state machine may sleep in virtual time. A check that waited for it on a mutex
+// would stop the clock for good.
+func TestSlowStateMachine(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := New(t, 3, func(c *engine.Config) {
+			c.NewStateMachine = func(wire.GroupID) engine.StateMachine {
+				sm := newStore("").(engine.Simple)
+				sm.Read = func([]byte) ([]byte, error) { time.Sleep(100 * time.Millisecond); return nil, nil }
+				return sm
+			}
+		})
+		c.Do([]byte("a=1"))
+		time.Sleep(time.Second) // the followers apply the command
+		// The final check begins while this query runs.
+		if err := c.Node(c.Leader()%3+1).Group(1).GoQuery([]byte("a"), wire.QueryStale, ignored{}); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+type ignored struct{}
+
+func (ignored) CommandDone(*engine.CommandResult) {}
 
 // recorder is a test whose errors are expected.
 type recorder struct {
@@ -105,16 +193,17 @@ func TestChecksFindFaults(t *testing.T) {
 		"keeps command": "keeps the bytes of a command",
 	} {
 		t.Run(fault, func(t *testing.T) {
-			t.Parallel()
-			r := &recorder{TB: t}
-			t.Cleanup(func() {
-				if !strings.Contains(r.errors, want) {
-					t.Errorf("reported %q, want %q", r.errors, want)
-				}
+			inBothTimes(t, func(t *testing.T) {
+				r := &recorder{TB: t}
+				t.Cleanup(func() {
+					if !strings.Contains(r.errors, want) {
+						t.Errorf("reported %q, want %q", r.errors, want)
+					}
+				})
+				c := start(r, fault)
+				c.Do([]byte("a=1"))
+				c.Read([]byte("a"))
 			})
-			c := start(r, fault)
-			c.Do([]byte("a=1"))
-			c.Read([]byte("a"))
 		})
 	}
 }

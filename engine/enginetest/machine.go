@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
-	"sync"
 	"time"
 	"unsafe"
 	"weak"
@@ -19,7 +18,7 @@ type machine struct {
 	node wire.NodeID
 	log  *observed
 
-	mu       sync.Mutex // lets the test's goroutine call sm too
+	mu       mutex // lets the test's goroutine call sm too
 	sm       engine.StateMachine
 	at       position // zero until the first command after a start or a restore
 	restored bool
@@ -27,6 +26,12 @@ type machine struct {
 	replies  engine.Replies
 	lent     []lentBuffer
 }
+
+// mutex is a channel of capacity 1. Unlike a sync.Mutex, it lets virtual time pass while a goroutine waits for it.
+type mutex chan struct{}
+
+func (m mutex) Lock()   { m <- struct{}{} }
+func (m mutex) Unlock() { <-m }
 
 // lentBuffer is a copy of the commands that one Apply call received. It does not keep them from being collected.
 type lentBuffer struct {

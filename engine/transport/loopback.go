@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/batching"
+	"github.com/paxbench/paxbench/engine/internal/clock"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -306,8 +307,5 @@ func (l *loopLink) deliver(p packet) {
 	}
 }
 
-// started is the origin of the monotonic clock.
-var started = time.Now()
-
 // monotonic returns the monotonic time in nanoseconds. It never returns 0, so 0 can mean "unset".
-func monotonic() int64 { return int64(time.Since(started)) + 1 }
+func monotonic() int64 { return clock.Now() }

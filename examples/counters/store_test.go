@@ -3,6 +3,7 @@ package main
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/enginetest"
@@ -10,8 +11,10 @@ import (
 )
 
 // The store must count correctly across a crash. enginetest also checks that it is deterministic, and that its snapshots
-// restore it.
-func TestStore(t *testing.T) {
+// restore it. In virtual time, the election after the crash ends at once.
+func TestStore(t *testing.T) { synctest.Test(t, testStore) }
+
+func testStore(t *testing.T) {
 	c := enginetest.New(t, 3, func(c *engine.Config) {
 		c.NewStateMachine = func(wire.GroupID) engine.StateMachine { return &store{} }
 	})
