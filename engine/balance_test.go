@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/internal/testlong"
@@ -13,6 +14,10 @@ import (
 // restarts.
 func TestGroupsAreLedByAllNodes(t *testing.T) {
 	testlong.Slow(t)
+	synctest.Test(t, testGroupsAreLedByAllNodes)
+}
+
+func testGroupsAreLedByAllNodes(t *testing.T) {
 	const groups = 12
 	c := newCluster(t, 3, false, func(c *Config) { c.Groups, c.ElectionTicks = groups, 10 })
 	lead := func() map[wire.NodeID]int {
@@ -38,6 +43,10 @@ func TestGroupsAreLedByAllNodes(t *testing.T) {
 // fill the disk.
 func TestQuietGroupsLeaveTheLog(t *testing.T) {
 	testlong.Slow(t)
+	synctest.Test(t, testQuietGroupsLeaveTheLog)
+}
+
+func testQuietGroupsLeaveTheLog(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) {
 		c.Groups, c.SegmentBytes, c.SnapshotBytes, c.RetainBytes = 3, 64<<10, 64<<10, 64<<10
 		c.NewStateMachine = func(wire.GroupID) StateMachine { return &null{} }

@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -98,7 +99,9 @@ func TestBusyGroupsKeepOneSlotInFlight(t *testing.T) {
 
 // TestBlockedGroupsDelayNoOther blocks the state machines of all groups but one, which must keep working. It also checks
 // that a group without work has no goroutine.
-func TestBlockedGroupsDelayNoOther(t *testing.T) {
+func TestBlockedGroupsDelayNoOther(t *testing.T) { synctest.Test(t, testBlockedGroupsDelayNoOther) }
+
+func testBlockedGroupsDelayNoOther(t *testing.T) {
 	const groups = 200
 	before, release := runtime.NumGoroutine(), make(chan struct{})
 	defer close(release)

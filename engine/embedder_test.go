@@ -9,6 +9,7 @@ import (
 	"path"
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -18,7 +19,9 @@ import (
 
 // TestWhileLeading cuts the leader off. Its job must be cancelled, the next leader's job must get a higher epoch, and
 // the other nodes must be told.
-func TestWhileLeading(t *testing.T) {
+func TestWhileLeading(t *testing.T) { synctest.Test(t, testWhileLeading) }
+
+func testWhileLeading(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
 	type term struct {
 		node  wire.NodeID
@@ -56,7 +59,9 @@ func TestWhileLeading(t *testing.T) {
 }
 
 // TestWhileLeadingReturnsError checks that a job's failure is not swallowed.
-func TestWhileLeadingReturnsError(t *testing.T) {
+func TestWhileLeadingReturnsError(t *testing.T) { synctest.Test(t, testWhileLeadingReturnsError) }
+
+func testWhileLeadingReturnsError(t *testing.T) {
 	g := newCluster(t, 1, false, nil).leader().Group(1)
 	if err := g.WhileLeading(t.Context(), func(context.Context, wire.Ballot) error { return io.EOF }); err != io.EOF {
 		t.Errorf("got %v, want the job's error", err)
@@ -64,7 +69,9 @@ func TestWhileLeadingReturnsError(t *testing.T) {
 }
 
 // TestEndedContext checks that nothing is begun with a context that has ended, and that the error says so.
-func TestEndedContext(t *testing.T) {
+func TestEndedContext(t *testing.T) { synctest.Test(t, testEndedContext) }
+
+func testEndedContext(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
 	leader := c.leader()
 	g, other := leader.Group(1), c.followers(leader)[0].c.Node
@@ -82,15 +89,15 @@ func TestEndedContext(t *testing.T) {
 	}
 }
 
-// clock is a state machine whose commands return the replicated time.
-type clock struct {
+// timeTeller is a state machine whose commands return the replicated time.
+type timeTeller struct {
 	null
 	now time.Time
 }
 
-func (c *clock) SetTime(now time.Time) { c.now = now }
+func (c *timeTeller) SetTime(now time.Time) { c.now = now }
 
-func (c *clock) Apply(_ wire.Slot, b wire.Batch, out *Replies) {
+func (c *timeTeller) Apply(_ wire.Slot, b wire.Batch, out *Replies) {
 	for range b.All() {
 		out.Append(strconv.AppendInt(nil, c.now.UnixNano(), 10))
 	}
@@ -98,9 +105,11 @@ func (c *clock) Apply(_ wire.Slot, b wire.Batch, out *Replies) {
 
 // TestReplicatedTime checks that a batch has the leader's time, and that a client cannot set it. The simulator checks
 // that replicas agree on the time, and that it never goes backwards.
-func TestReplicatedTime(t *testing.T) {
+func TestReplicatedTime(t *testing.T) { synctest.Test(t, testReplicatedTime) }
+
+func testReplicatedTime(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) {
-		c.NewStateMachine = func(wire.GroupID) StateMachine { return &clock{} }
+		c.NewStateMachine = func(wire.GroupID) StateMachine { return &timeTeller{} }
 	})
 	forged := wire.GetCopy(wire.AppendTime(nil, 1<<62))
 	if err := c.leader().Group(1).ProposeBlock(forged, CompletionFunc(func(*Result) {})); !errors.Is(err, ErrInvalid) {
@@ -114,7 +123,9 @@ func TestReplicatedTime(t *testing.T) {
 
 // TestSnapshotAndBackup checks that both cover the last acknowledged write, and that the backup holds an intact
 // snapshot and is marked as complete.
-func TestSnapshotAndBackup(t *testing.T) {
+func TestSnapshotAndBackup(t *testing.T) { synctest.Test(t, testSnapshotAndBackup) }
+
+func testSnapshotAndBackup(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
 	c.propose("a")
 	info, err := c.leader().Group(1).Snapshot(t.Context())
@@ -142,7 +153,9 @@ func TestSnapshotAndBackup(t *testing.T) {
 }
 
 // TestReconfigure takes a node through its life in the cluster, and checks the membership that each step returns.
-func TestReconfigure(t *testing.T) {
+func TestReconfigure(t *testing.T) { synctest.Test(t, testReconfigure) }
+
+func testReconfigure(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) { c.Join = c.Node == 2 })
 	g := c.leader().Group(1)
 	c.Members = map[wire.NodeID]string{1: "node-1", 2: "node-2"}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
@@ -19,6 +20,10 @@ import (
 // first error, report it, and fail in-flight commands as unknown. The other nodes must continue without it
 // (docs/faults.md F14).
 func TestFsyncFailurePoisonsTheNode(t *testing.T) {
+	synctest.Test(t, testFsyncFailurePoisonsTheNode)
+}
+
+func testFsyncFailurePoisonsTheNode(t *testing.T) {
 	disks := map[wire.NodeID]*vfs.Mem{1: vfs.NewMem(), 2: vfs.NewMem(), 3: vfs.NewMem()}
 	c := newCluster(t, 3, false, func(c *Config) { c.FS = disks[c.Node] })
 	c.propose("before")
@@ -66,7 +71,9 @@ func TestFsyncFailurePoisonsTheNode(t *testing.T) {
 
 // TestPartitionedLeader checks that an isolated leader fails reads and writes while the other nodes elect a new leader,
 // and that it catches up when the partition heals.
-func TestPartitionedLeader(t *testing.T) {
+func TestPartitionedLeader(t *testing.T) { synctest.Test(t, testPartitionedLeader) }
+
+func testPartitionedLeader(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
 	c.propose("before")
 	old := c.leader()
@@ -102,7 +109,7 @@ func TestPartitionedLeader(t *testing.T) {
 func TestPowerLossOfTheCluster(t *testing.T) {
 	testlong.Slow(t)
 	for _, loss := range vfs.Losses() {
-		t.Run(loss.String(), func(t *testing.T) {
+		t.Run(loss.String(), virtual(func(t *testing.T) {
 			disks := map[wire.NodeID]*vfs.Mem{1: vfs.NewMem(), 2: vfs.NewMem(), 3: vfs.NewMem()}
 			c := newCluster(t, 3, false, func(c *Config) { c.FS = disks[c.Node] })
 			id := c.openSession()
@@ -129,7 +136,7 @@ func TestPowerLossOfTheCluster(t *testing.T) {
 			if s := c.equal(1); s.Commands != 20 {
 				t.Errorf("%d commands executed, 20 answered", s.Commands)
 			}
-		})
+		}))
 	}
 }
 
@@ -146,7 +153,7 @@ func TestFullDisk(t *testing.T) {
 		}
 	}
 	full := fails(syscall.ENOSPC)
-	t.Run("three nodes", func(t *testing.T) {
+	t.Run("three nodes", virtual(func(t *testing.T) {
 		disks := map[wire.NodeID]*vfs.Mem{1: vfs.NewMem(), 2: vfs.NewMem(), 3: vfs.NewMem()}
 		c := newCluster(t, 3, false, func(c *Config) { c.FS = disks[c.Node] })
 		c.propose("before")
@@ -171,12 +178,12 @@ func TestFullDisk(t *testing.T) {
 		if err := old.Err(); err != nil {
 			t.Errorf("after space was freed: %v", err)
 		}
-	})
+	}))
 	for errno, want := range map[syscall.Errno]error{
 		syscall.ENOSPC: ErrDiskFull, syscall.EDQUOT: ErrDiskFull, syscall.EMFILE: ErrTooManyFiles,
 		syscall.ENFILE: ErrTooManyFiles, syscall.ENOMEM: ErrBusy,
 	} {
-		t.Run("one node, "+errno.Error(), func(t *testing.T) {
+		t.Run("one node, "+errno.Error(), virtual(func(t *testing.T) {
 			disk := vfs.NewMem()
 			c := newCluster(t, 1, false, func(c *Config) { c.FS = disk })
 			c.propose("before")
@@ -203,9 +210,9 @@ func TestFullDisk(t *testing.T) {
 				m.LogWaitNanos == 0 {
 				t.Errorf("afterwards: waiting %q, waited %d times, %d ns", s.Waiting, m.LogWaits, m.LogWaitNanos)
 			}
-		})
+		}))
 	}
-	t.Run("closed while full", func(t *testing.T) {
+	t.Run("closed while full", virtual(func(t *testing.T) {
 		disk := vfs.NewMem()
 		c := newCluster(t, 1, false, func(c *Config) { c.FS = disk })
 		disk.SetHook(full)
@@ -223,7 +230,7 @@ func TestFullDisk(t *testing.T) {
 		if <-acked == nil {
 			t.Error("a command was acknowledged although it was never written")
 		}
-	})
+	}))
 }
 
 // TestStartNamesWhatIsMissing checks that Open suggests a remedy when it runs out of disk space or file descriptors,

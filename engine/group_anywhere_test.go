@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
@@ -73,6 +74,10 @@ func (c *counters) roles() (leader, follower wire.NodeID) {
 // an increment had returned must see it, on whichever node.
 func TestDoAndReadOnEveryNode(t *testing.T) {
 	t.Parallel()
+	synctest.Test(t, testDoAndReadOnEveryNode)
+}
+
+func testDoAndReadOnEveryNode(t *testing.T) {
 	c := newCounters(t, nil)
 	c.Net.SetFault(transport.Fault{Duplicate: 0.1, Reorder: 0.1, ReorderBy: time.Millisecond})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -132,6 +137,10 @@ func TestDoAndReadOnEveryNode(t *testing.T) {
 // its only execution.
 func TestDoResendsAfterALostReply(t *testing.T) {
 	t.Parallel()
+	synctest.Test(t, testDoResendsAfterALostReply)
+}
+
+func testDoResendsAfterALostReply(t *testing.T) {
 	c := newCounters(t, func(c *engine.Config) { c.Tick = 0 })
 	leader, follower := c.roles()
 	g := c.Nodes[follower].Group(1)
@@ -153,6 +162,10 @@ func TestDoResendsAfterALostReply(t *testing.T) {
 // TestDoAfterItsSessionWasEvicted checks that a node that has been idle opens a new session instead of failing.
 func TestDoAfterItsSessionWasEvicted(t *testing.T) {
 	t.Parallel()
+	synctest.Test(t, testDoAfterItsSessionWasEvicted)
+}
+
+func testDoAfterItsSessionWasEvicted(t *testing.T) {
 	c := newCounters(t, nil)
 	leader, follower := c.roles()
 	if _, err := c.Nodes[follower].Group(1).Do(t.Context(), nil); err != nil {
@@ -180,6 +193,10 @@ func TestDoAfterItsSessionWasEvicted(t *testing.T) {
 // methods still refuse to work on a follower.
 func TestDoSaysWhatHappened(t *testing.T) {
 	t.Parallel()
+	synctest.Test(t, testDoSaysWhatHappened)
+}
+
+func testDoSaysWhatHappened(t *testing.T) {
 	c := newCounters(t, func(c *engine.Config) { c.Tick = 0 })
 	_, follower := c.roles()
 	g := c.Nodes[follower].Group(1)
@@ -236,6 +253,10 @@ func (amongOldBuilds) ServesFollowers(id wire.NodeID) (ok, known bool) { return 
 // connection on a frame that it does not know.
 func TestOldLeaderGetsNoNewFrames(t *testing.T) {
 	t.Parallel()
+	synctest.Test(t, testOldLeaderGetsNoNewFrames)
+}
+
+func testOldLeaderGetsNoNewFrames(t *testing.T) {
 	c := newCounters(t, func(c *engine.Config) { c.Tick, c.Transport = 0, amongOldBuilds{c.Transport} })
 	c.Net.Filter(func(_, _ wire.NodeID, f *wire.Buffer) bool {
 		if h, _ := wire.ParseHeader(f.Bytes()); h.Kind == wire.KindForward || h.Kind == wire.KindReadIndex {

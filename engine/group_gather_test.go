@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/wal"
@@ -31,6 +32,10 @@ func (o *outcomes) CommandDone(r *CommandResult) {
 // results, even when they span several full blocks.
 func TestGoKeepsOrderAndResults(t *testing.T) {
 	testlong.Slow(t)
+	synctest.Test(t, testGoKeepsOrderAndResults)
+}
+
+func testGoKeepsOrderAndResults(t *testing.T) {
 	// A long election timeout keeps a stalled machine from replacing the leader.
 	c := newCluster(t, 3, false, func(c *Config) { c.Window, c.ElectionTicks = 2, 250 })
 	g := c.leader().Group(1)
@@ -58,7 +63,9 @@ func TestGoKeepsOrderAndResults(t *testing.T) {
 
 // TestGoTakesEverySize checks that Go accepts commands around the block size and up to the size limit without
 // truncating them.
-func TestGoTakesEverySize(t *testing.T) {
+func TestGoTakesEverySize(t *testing.T) { synctest.Test(t, testGoTakesEverySize) }
+
+func testGoTakesEverySize(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) { c.Fsync = wal.Policy{Mode: wal.Never} })
 	g := c.leader().Group(1)
 	sizes := []int{0, 1, 127, 128, request.GatherBytes - 100, request.GatherBytes - 1, request.GatherBytes, request.GatherBytes + 1,
@@ -82,7 +89,9 @@ func TestGoTakesEverySize(t *testing.T) {
 }
 
 // TestGoIsRefused checks that Go fails with *NotLeaderError on a follower and with ErrClosed on a closed node.
-func TestGoIsRefused(t *testing.T) {
+func TestGoIsRefused(t *testing.T) { synctest.Test(t, testGoIsRefused) }
+
+func testGoIsRefused(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
 	leader := c.leader()
 	for _, n := range c.Nodes {

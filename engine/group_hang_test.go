@@ -33,7 +33,7 @@ func TestHungLeaderStepsDown(t *testing.T) {
 	testlong.Slow(t)
 	for _, groups := range []int{1, 6} {
 		for _, call := range []string{"Apply", "Query"} {
-			t.Run(fmt.Sprint(call, groups), func(t *testing.T) {
+			t.Run(fmt.Sprint(call, groups), virtual(func(t *testing.T) {
 				var victim atomic.Uint32
 				release, id := make(chan struct{}), wire.GroupID(groups)
 				c := newCluster(t, 3, false, func(c *Config) {
@@ -71,7 +71,7 @@ func TestHungLeaderStepsDown(t *testing.T) {
 					return false
 				})
 				victim.Store(0)
-			})
+			}))
 		}
 	}
 }

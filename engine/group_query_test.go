@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/wire"
@@ -42,7 +43,9 @@ func newFaulty(wire.GroupID) StateMachine {
 
 // TestQueryFaults checks that a panic in Query does not stop the node, and that the caller can match the state
 // machine's own errors with errors.Is.
-func TestQueryFaults(t *testing.T) {
+func TestQueryFaults(t *testing.T) { synctest.Test(t, testQueryFaults) }
+
+func testQueryFaults(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) { c.NewStateMachine = newFaulty })
 	ctx, g := context.Background(), c.leader().Group(1)
 	c.propose("a")
@@ -175,7 +178,9 @@ func (c counted) CommandDone(r *CommandResult) {
 
 // TestGoQuery checks that concurrent queries that share a block each get their own answer, and that no answer comes
 // from a state older than its query.
-func TestGoQuery(t *testing.T) {
+func TestGoQuery(t *testing.T) { synctest.Test(t, testGoQuery) }
+
+func testGoQuery(t *testing.T) {
 	c := newCluster(t, 3, false, func(c *Config) { c.Lease = 50 * time.Millisecond })
 	g := c.leader().Group(1)
 	var all sync.WaitGroup
@@ -214,7 +219,9 @@ func TestGoQuery(t *testing.T) {
 
 // TestSlowGoQueries checks that queries left over when a block hits its time limit are resubmitted, and that each is
 // answered once.
-func TestSlowGoQueries(t *testing.T) {
+func TestSlowGoQueries(t *testing.T) { synctest.Test(t, testSlowGoQueries) }
+
+func testSlowGoQueries(t *testing.T) {
 	c := newCluster(t, 1, false,
 		func(c *Config) { c.NewStateMachine = func(wire.GroupID) StateMachine { return &slowReader{} } })
 	g := c.leader().Group(1)
@@ -251,7 +258,9 @@ func (c slotOf) CommandDone(r *CommandResult) { c <- r.Slot }
 
 // TestGoQueryByLeaseJoins checks that batching does not make a lease read stale. A read that is added to an already
 // queued block of queries must see every slot chosen before that read was submitted.
-func TestGoQueryByLeaseJoins(t *testing.T) {
+func TestGoQueryByLeaseJoins(t *testing.T) { synctest.Test(t, testGoQueryByLeaseJoins) }
+
+func testGoQueryByLeaseJoins(t *testing.T) {
 	waits := make(chan struct{})
 	c := newCluster(t, 1, false, func(c *Config) {
 		c.Lease, c.NewStateMachine = 50*time.Millisecond,
@@ -301,7 +310,9 @@ func (m *unasked) Query([]byte, []byte) ([]byte, error) {
 //   - Every call completes, even if thousands are pending, and reports an up-to-date slot.
 //   - Completed calls no longer count against Limits.ClientBytes.
 //   - They fail without a quorum.
-func TestBarrier(t *testing.T) {
+func TestBarrier(t *testing.T) { synctest.Test(t, testBarrier) }
+
+func testBarrier(t *testing.T) {
 	c := newCluster(t, 3, false, func(c *Config) {
 		c.NewStateMachine = func(wire.GroupID) StateMachine { return &unasked{t: t} }
 	})

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
@@ -90,7 +91,7 @@ func TestCatchUpFromDisk(t *testing.T) {
 			return nil
 		}, false},
 	} {
-		t.Run(name, func(t *testing.T) {
+		t.Run(name, virtual(func(t *testing.T) {
 			disk := &misreads{FS: vfs.Direct()}
 			c, away := evictedCluster(t, disk)
 			disk.spoil.Store(&x.spoil)
@@ -101,7 +102,7 @@ func TestCatchUpFromDisk(t *testing.T) {
 			if !x.snapshot {
 				c.evicted()
 			}
-		})
+		}))
 	}
 }
 
@@ -109,6 +110,10 @@ func TestCatchUpFromDisk(t *testing.T) {
 // hanging if they cannot be read.
 func TestSubscribeFromDisk(t *testing.T) {
 	testlong.Slow(t)
+	synctest.Test(t, testSubscribeFromDisk)
+}
+
+func testSubscribeFromDisk(t *testing.T) {
 	disk := &misreads{FS: vfs.Direct()}
 	c, _ := evictedCluster(t, disk)
 	g := c.leader().Group(1)
@@ -132,6 +137,7 @@ func TestSubscribeFromDisk(t *testing.T) {
 	if err := readAll(); err != nil || g.Metrics().Reloaded == 0 {
 		t.Fatalf("%d slots were reloaded: %v", g.Metrics().Reloaded, err)
 	}
+	eventually(t, "the status shows the reloaded slots", func() bool { return g.Status().EvictedBytes < 3<<20 })
 	c.evicted()
 	spoil := func([]byte) error { return syscall.EIO }
 	disk.spoil.Store(&spoil)

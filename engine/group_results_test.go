@@ -6,6 +6,7 @@ import (
 	"io"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/paxbench/paxbench/wire"
@@ -35,6 +36,10 @@ func withPages(size int) func(*Config) {
 // must put few enough commands in each slot, including the first, to stay within ResultsBytesMax.
 func TestLargeResultsArrive(t *testing.T) {
 	testlong.Slow(t)
+	synctest.Test(t, testLargeResultsArrive)
+}
+
+func testLargeResultsArrive(t *testing.T) {
 	const count, size = 1000, 256 << 10 // 250 MiB
 	c := newCluster(t, 1, false, withPages(size))
 	g := c.leader().Group(1)
@@ -71,6 +76,10 @@ func (f commandDone) CommandDone(r *CommandResult) { f(r) }
 // after a restart, and that the client gets ErrResultLost.
 func TestResultsBeyondTheBound(t *testing.T) {
 	testlong.Only(t)
+	synctest.Test(t, testResultsBeyondTheBound)
+}
+
+func testResultsBeyondTheBound(t *testing.T) {
 	const count, size = 600, 1 << 20
 	c := newCluster(t, 1, false, withPages(size))
 	id := c.openSession()
@@ -105,6 +114,10 @@ func TestResultsBeyondTheBound(t *testing.T) {
 // ResultsBytesMax.
 func TestLargeResultsOfSessions(t *testing.T) {
 	testlong.Slow(t)
+	synctest.Test(t, testLargeResultsOfSessions)
+}
+
+func testLargeResultsOfSessions(t *testing.T) {
 	const size = 7 << 20
 	c := newCluster(t, 1, false, withPages(size))
 	g := c.leader().Group(1)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/internal/testlong"
@@ -48,6 +49,10 @@ func learned(g *Group) int { return int(g.stages.quorum.read(false).Count) }
 // is when an operator needs the status most.
 func TestStatusOfASlowStateMachine(t *testing.T) {
 	testlong.Slow(t)
+	synctest.Test(t, testStatusOfASlowStateMachine)
+}
+
+func testStatusOfASlowStateMachine(t *testing.T) {
 	tokens := make(chan struct{}, 100)
 	c := newCluster(t, 1, false, gated(tokens))
 	t.Cleanup(func() { close(tokens) })
@@ -103,6 +108,10 @@ func TestCloseLeavesAStuckStateMachine(t *testing.T) {
 // TestCloseDropsWhatIsFarBehind checks that Close does not wait for a slow state machine to work through its backlog.
 func TestCloseDropsWhatIsFarBehind(t *testing.T) {
 	testlong.Slow(t)
+	synctest.Test(t, testCloseDropsWhatIsFarBehind)
+}
+
+func testCloseDropsWhatIsFarBehind(t *testing.T) {
 	tokens := make(chan struct{}, 1)
 	c := newCluster(t, 1, false, gated(tokens))
 	g := behind(t, c, tokens, 100)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
@@ -57,6 +58,10 @@ func (b *broadcast) len() int {
 // TestSubscribeIsAtomicBroadcast checks that all nodes deliver every message once and in the same order, despite client
 // retries, leader changes and resumed subscriptions.
 func TestSubscribeIsAtomicBroadcast(t *testing.T) {
+	synctest.Test(t, testSubscribeIsAtomicBroadcast)
+}
+
+func testSubscribeIsAtomicBroadcast(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
 	nodes := map[wire.NodeID]*broadcast{}
 	for id, n := range c.Nodes {
@@ -104,9 +109,21 @@ func TestSubscribeIsAtomicBroadcast(t *testing.T) {
 	}
 }
 
+// writeUntilTrimmed writes until the log is trimmed past the given slot.
+func writeUntilTrimmed(t *testing.T, g *Group, past wire.Slot) {
+	eventually(t, "the log is trimmed", func() bool {
+		if _, err := g.Propose(t.Context(), make([]byte, 8<<10)); err != nil {
+			t.Fatal(err)
+		}
+		return g.Status().Trimmed > past
+	})
+}
+
 // TestSubscribeToTrimmedSlots checks that a subscriber that falls behind the log gets a *TrimmedError instead of
 // hanging or skipping slots, and can resume at the oldest slot.
-func TestSubscribeToTrimmedSlots(t *testing.T) {
+func TestSubscribeToTrimmedSlots(t *testing.T) { synctest.Test(t, testSubscribeToTrimmedSlots) }
+
+func testSubscribeToTrimmedSlots(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) {
 		c.SnapshotBytes, c.RetainBytes, c.SegmentBytes = 64<<10, 16<<10, 1<<20
 		c.Fsync = wal.Policy{Mode: wal.Never}
@@ -115,17 +132,12 @@ func TestSubscribeToTrimmedSlots(t *testing.T) {
 	next, stop := context.WithCancel(context.Background())
 	defer stop()
 	var slow error
-	cmd := make([]byte, 8<<10)
 	c.propose("first")
 	for d, err := range g.Subscribe(next, 1) {
 		if slow = err; err != nil {
 			break
 		}
-		for g.Status().Trimmed <= d.Slot+128 { // let the log run ahead by more than a subscriber is given at once
-			if _, err := g.Propose(context.Background(), cmd); err != nil {
-				t.Fatal(err)
-			}
-		}
+		writeUntilTrimmed(t, g, d.Slot+128) // more than a subscriber is given at once
 	}
 	var trimmed *TrimmedError
 	if !errors.As(slow, &trimmed) || trimmed.Oldest <= trimmed.Asked {
@@ -149,6 +161,10 @@ func TestSubscribeToTrimmedSlots(t *testing.T) {
 // TestSubscriberIsBusyWhileTheLogIsTrimmed checks that a duplicate is still filtered out if the log and the skip table
 // are trimmed while the subscriber is processing an earlier slot.
 func TestSubscriberIsBusyWhileTheLogIsTrimmed(t *testing.T) {
+	synctest.Test(t, testSubscriberIsBusyWhileTheLogIsTrimmed)
+}
+
+func testSubscriberIsBusyWhileTheLogIsTrimmed(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) {
 		c.SnapshotBytes, c.RetainBytes, c.SegmentBytes = 64<<10, 16<<10, 1<<20
 		c.Fsync = wal.Policy{Mode: wal.Never}
@@ -159,7 +175,6 @@ func TestSubscriberIsBusyWhileTheLogIsTrimmed(t *testing.T) {
 	c.retry(id, 1, 1, "once") // puts a duplicate in the log
 	repeat := g.Status().Applied
 	c.retry(id, 2, 2, "last")
-	cmd := make([]byte, 8<<10)
 	var got []string
 	for d, err := range g.Subscribe(context.Background(), 1) {
 		if err != nil {
@@ -171,11 +186,7 @@ func TestSubscriberIsBusyWhileTheLogIsTrimmed(t *testing.T) {
 		if d.Slot > repeat {
 			break
 		}
-		for g.Status().Trimmed <= repeat+1 {
-			if _, err := g.Propose(context.Background(), cmd); err != nil {
-				t.Fatal(err)
-			}
-		}
+		writeUntilTrimmed(t, g, repeat+1)
 	}
 	if want := []string{"once", "last"}; !slices.Equal(got, want) {
 		t.Errorf("delivered %q, want %q", got, want)
@@ -184,7 +195,9 @@ func TestSubscriberIsBusyWhileTheLogIsTrimmed(t *testing.T) {
 
 // TestSubscribersThatGiveUp checks that cancelled subscriptions leak no buffers. The cluster's cleanup does the leak
 // check.
-func TestSubscribersThatGiveUp(t *testing.T) {
+func TestSubscribersThatGiveUp(t *testing.T) { synctest.Test(t, testSubscribersThatGiveUp) }
+
+func testSubscribersThatGiveUp(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) { c.Fsync = wal.Policy{Mode: wal.Never} })
 	g := c.leader().Group(1)
 	var wg sync.WaitGroup

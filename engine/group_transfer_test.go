@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/internal/testlong"
@@ -74,7 +75,9 @@ func TestTransfer(t *testing.T) {
 
 // TestTransferGivenUp checks that Transfer does not hang when the leader abandons the transfer because it cannot finish
 // its in-flight commands.
-func TestTransferGivenUp(t *testing.T) {
+func TestTransferGivenUp(t *testing.T) { synctest.Test(t, testTransferGivenUp) }
+
+func testTransferGivenUp(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
 	c.propose("first")
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
@@ -98,6 +101,10 @@ func TestTransferGivenUp(t *testing.T) {
 // goroutines.
 func TestCloseWhileClientsAsk(t *testing.T) {
 	testlong.Slow(t)
+	synctest.Test(t, testCloseWhileClientsAsk)
+}
+
+func testCloseWhileClientsAsk(t *testing.T) {
 	for range 20 {
 		c := newCluster(t, 1, false, nil)
 		c.propose("a")

@@ -12,6 +12,7 @@ import (
 	"maps"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/internal/testcluster"
@@ -108,6 +109,19 @@ var (
 	testLogger = testcluster.Logger
 )
 
+// virtual returns a subtest that runs in virtual time.
+func virtual(test func(*testing.T)) func(*testing.T) {
+	return func(t *testing.T) { synctest.Test(t, test) }
+}
+
+// virtualUnless is like virtual, but keeps the real clock for a test over TCP.
+func virtualUnless(tcp bool, test func(*testing.T)) func(*testing.T) {
+	if tcp {
+		return test
+	}
+	return virtual(test)
+}
+
 // cluster is a test cluster of Nodes.
 type cluster struct {
 	*testcluster.Cluster[*Node]
@@ -116,6 +130,9 @@ type cluster struct {
 }
 
 // newCluster starts a cluster of size nodes. If config is not nil, it is applied to a node's Config before every start.
+//
+// Without TCP, call it inside synctest.Test, so that a busy machine cannot cause an election or a timeout. Virtual time
+// stops while any goroutine computes, waits for a mutex or does I/O.
 func newCluster(t testing.TB, size int, tcp bool, config func(*Config)) *cluster {
 	t.Helper()
 	c := &cluster{config: config, logger: testLogger(t)}

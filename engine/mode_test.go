@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -17,7 +18,9 @@ import (
 
 // TestEveryNodeProposes checks basic mode with competing proposers. Every command must be executed once and get its own
 // result, even if it loses its slot. Replicas must agree, and a read on any node must see every acknowledged write.
-func TestEveryNodeProposes(t *testing.T) {
+func TestEveryNodeProposes(t *testing.T) { synctest.Test(t, testEveryNodeProposes) }
+
+func testEveryNodeProposes(t *testing.T) {
 	c := newCluster(t, 3, false, func(cfg *Config) { cfg.Mode = paxos.ModeBasic })
 	const each = 60
 	var wg sync.WaitGroup
@@ -85,7 +88,7 @@ func queryAt(t *testing.T, n *Node, key string) (answer string) {
 func TestEqualBatches(t *testing.T) {
 	testlong.Slow(t)
 	for _, mode := range []paxos.Mode{paxos.ModeBasic, paxos.ModeFast} {
-		t.Run(mode.String(), func(t *testing.T) { equalBatches(t, mode) })
+		t.Run(mode.String(), virtual(func(t *testing.T) { equalBatches(t, mode) }))
 	}
 }
 
@@ -150,7 +153,7 @@ func equalBatches(t *testing.T, mode paxos.Mode) {
 func TestProposerDies(t *testing.T) {
 	testlong.Slow(t)
 	for _, mode := range []paxos.Mode{paxos.ModeBasic, paxos.ModeFast} {
-		t.Run(mode.String(), func(t *testing.T) { proposerDies(t, mode) })
+		t.Run(mode.String(), virtual(func(t *testing.T) { proposerDies(t, mode) }))
 	}
 }
 
@@ -192,7 +195,9 @@ func proposerDies(t *testing.T, mode paxos.Mode) {
 
 // TestFastRounds checks fast mode with colliding proposers. Every acknowledged command must be executed exactly once,
 // replicas must agree, a read on any node must see every acknowledged write, and the counters must show the collisions.
-func TestFastRounds(t *testing.T) {
+func TestFastRounds(t *testing.T) { synctest.Test(t, testFastRounds) }
+
+func testFastRounds(t *testing.T) {
 	c := newCluster(t, 3, false, func(cfg *Config) { cfg.Mode = paxos.ModeFast })
 	const each = 60
 	var mu sync.Mutex
@@ -250,7 +255,9 @@ func TestFastRounds(t *testing.T) {
 }
 
 // TestModeIsKept checks that a data directory is rejected in a different mode, which would misinterpret its votes.
-func TestModeIsKept(t *testing.T) {
+func TestModeIsKept(t *testing.T) { synctest.Test(t, testModeIsKept) }
+
+func testModeIsKept(t *testing.T) {
 	mode := paxos.ModeBasic
 	c := newCluster(t, 1, false, func(cfg *Config) { cfg.Mode = mode })
 	c.Stop(1)

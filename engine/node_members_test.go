@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
@@ -125,7 +126,9 @@ func TestWarnsWhenGrown(t *testing.T) {
 // TestRivalSparesHealthyCluster checks that a healthy cluster keeps running when a node of another cluster dials it by
 // mistake. It covers a single node that an operator bootstrapped explicitly, and a larger cluster whose node has been
 // restarted since the bootstrap.
-func TestRivalSparesHealthyCluster(t *testing.T) {
+func TestRivalSparesHealthyCluster(t *testing.T) { synctest.Test(t, testRivalSparesHealthyCluster) }
+
+func testRivalSparesHealthyCluster(t *testing.T) {
 	for size, serving := range map[int]bool{1: false, 3: true} {
 		c := newCluster(t, size, false, nil)
 		n := c.leader()
@@ -198,7 +201,9 @@ func TestOutsiderFrames(t *testing.T) {
 
 // TestDivergenceIsAnError sends a node log checksums that show that all of its peers have chosen different values. The
 // node must stop with an error that names the remedy, instead of crashing the process.
-func TestDivergenceIsAnError(t *testing.T) {
+func TestDivergenceIsAnError(t *testing.T) { synctest.Test(t, testDivergenceIsAnError) }
+
+func testDivergenceIsAnError(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
 	c.propose("a")
 	n := c.followers(c.leader())[0]

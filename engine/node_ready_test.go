@@ -3,6 +3,7 @@ package engine
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/paxbench/paxbench/internal/testlong"
 )
@@ -11,6 +12,10 @@ import (
 // is. A rolling restart would otherwise leave no node that can answer a client.
 func TestReadyWaitsForReplay(t *testing.T) {
 	testlong.Slow(t)
+	synctest.Test(t, testReadyWaitsForReplay)
+}
+
+func testReadyWaitsForReplay(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
 	for range 3 {
 		c.propose("x")

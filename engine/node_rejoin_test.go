@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 
 	"github.com/paxbench/paxbench/wire"
 )
@@ -12,7 +13,9 @@ import (
 // TestLostLogReliesOnSnapshot rejoins a node that lost its log but kept its snapshots, and then corrupts the snapshots.
 // The node must refuse to start. Its new log is intact but lacks the snapshots' slots, so it would vote in them as if
 // for the first time.
-func TestLostLogReliesOnSnapshot(t *testing.T) {
+func TestLostLogReliesOnSnapshot(t *testing.T) { synctest.Test(t, testLostLogReliesOnSnapshot) }
+
+func testLostLogReliesOnSnapshot(t *testing.T) {
 	rejoin := false
 	c := newCluster(t, 3, false, func(c *Config) {
 		smallSnapshots(c)

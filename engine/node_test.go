@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -26,7 +27,7 @@ import (
 func TestProposeAndQuery(t *testing.T) {
 	for _, tcp := range []bool{false, true} {
 		for _, size := range []int{1, 3} {
-			t.Run(fmt.Sprintf("tcp=%v/nodes=%d", tcp, size), func(t *testing.T) {
+			t.Run(fmt.Sprintf("tcp=%v/nodes=%d", tcp, size), virtualUnless(tcp, func(t *testing.T) {
 				c := newCluster(t, size, tcp, nil)
 				ctx := context.Background()
 				g := c.leader().Group(1)
@@ -56,7 +57,7 @@ func TestProposeAndQuery(t *testing.T) {
 				if m.Commands != 20 || m.Quorum.Count == 0 || m.Fsyncs == 0 || m.CPUNanos == 0 || m.Queries != 22 {
 					t.Errorf("%+v", m)
 				}
-			})
+			}))
 		}
 	}
 }
@@ -91,7 +92,9 @@ func TestPeerAddrs(t *testing.T) {
 }
 
 // TestNotLeader checks that a follower rejects proposals and queries with an error that names the leader.
-func TestNotLeader(t *testing.T) {
+func TestNotLeader(t *testing.T) { synctest.Test(t, testNotLeader) }
+
+func testNotLeader(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
 	leader := c.leader()
 	c.propose("one")
@@ -116,7 +119,9 @@ func TestNotLeader(t *testing.T) {
 
 // TestExactlyOnceAcrossLeaders stops the leader repeatedly while a session's blocks are in flight, and retries each
 // block until it is answered. Every replica must execute every command exactly once.
-func TestExactlyOnceAcrossLeaders(t *testing.T) {
+func TestExactlyOnceAcrossLeaders(t *testing.T) { synctest.Test(t, testExactlyOnceAcrossLeaders) }
+
+func testExactlyOnceAcrossLeaders(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
 	id := c.openSession()
 	const blocks, pipeline, size = 60, 6, 3
@@ -174,6 +179,10 @@ func TestExactlyOnceAcrossLeaders(t *testing.T) {
 // TestRetryAfterSnapshotToNewLeader checks that a retry gets the original reply from a new leader that restarted from a
 // snapshot. A snapshot without the session table would cause a second execution (docs/faults.md F28).
 func TestRetryAfterSnapshotToNewLeader(t *testing.T) {
+	synctest.Test(t, testRetryAfterSnapshotToNewLeader)
+}
+
+func testRetryAfterSnapshotToNewLeader(t *testing.T) {
 	c := newCluster(t, 3, false, func(c *Config) { c.SnapshotBytes = 8 << 10 })
 	id := c.openSession()
 	first := c.retry(id, 1, 0, "a", "b")
@@ -206,7 +215,9 @@ func TestRetryAfterSnapshotToNewLeader(t *testing.T) {
 
 // TestSessionClose checks that blocks of a closed or unknown session are rejected with StatusSessionGone and not
 // executed.
-func TestSessionClose(t *testing.T) {
+func TestSessionClose(t *testing.T) { synctest.Test(t, testSessionClose) }
+
+func testSessionClose(t *testing.T) {
 	c := newCluster(t, 1, false, nil)
 	g := c.leader().Group(1)
 	id := c.openSession()
@@ -229,7 +240,9 @@ func TestSessionClose(t *testing.T) {
 
 // TestBusy checks that proposals fail with ErrBusy while the state machine is blocked, and that all accepted ones are
 // answered once it resumes.
-func TestBusy(t *testing.T) {
+func TestBusy(t *testing.T) { synctest.Test(t, testBusy) }
+
+func testBusy(t *testing.T) {
 	gate := make(chan struct{})
 	c := newCluster(t, 1, false, func(c *Config) {
 		c.QueueBytes, c.BatchBytes, c.Window = 64<<10, 4<<10, 4
@@ -295,7 +308,9 @@ func TestRestart(t *testing.T) {
 }
 
 // TestRefusedDirectories checks that Open rejects each kind of unusable data directory with the right error.
-func TestRefusedDirectories(t *testing.T) {
+func TestRefusedDirectories(t *testing.T) { synctest.Test(t, testRefusedDirectories) }
+
+func testRefusedDirectories(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
 	c.propose("x")
 	c.equal(1)
@@ -380,7 +395,9 @@ func TestConfigFaults(t *testing.T) {
 
 // TestCloseAnswersAllRequests checks that Close completes every pending request exactly once, and leaks neither buffers
 // nor goroutines.
-func TestCloseAnswersAllRequests(t *testing.T) {
+func TestCloseAnswersAllRequests(t *testing.T) { synctest.Test(t, testCloseAnswersAllRequests) }
+
+func testCloseAnswersAllRequests(t *testing.T) {
 	running := goleak.IgnoreCurrent()
 	gate := make(chan struct{})
 	c := newCluster(t, 1, false, func(c *Config) {
@@ -428,7 +445,9 @@ func TestCloseAnswersAllRequests(t *testing.T) {
 }
 
 // TestManyGroups checks that groups sharing one log stay separate, and that a restart rebuilds each of them.
-func TestManyGroups(t *testing.T) {
+func TestManyGroups(t *testing.T) { synctest.Test(t, testManyGroups) }
+
+func testManyGroups(t *testing.T) {
 	const groups = 4
 	c := newCluster(t, 3, false, func(c *Config) { c.Groups = groups })
 	ctx := context.Background()

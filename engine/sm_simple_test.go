@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
@@ -84,6 +85,10 @@ func blocks(lists ...[]string) wire.Batch {
 // result.
 func TestSimpleOrder(t *testing.T) {
 	t.Parallel()
+	synctest.Test(t, testSimpleOrder)
+}
+
+func testSimpleOrder(t *testing.T) {
 	batch := blocks([]string{"a", ""}, []string{"b"}, []string{"c", "d"})
 	var done []string
 	m := engine.Simple{Do: func(cmd []byte) []byte {
@@ -191,6 +196,10 @@ func TestSimpleRestart(t *testing.T) {
 // TestSimpleWithout checks that a missing Read, Save or Load function causes a descriptive error, not a panic.
 func TestSimpleWithout(t *testing.T) {
 	t.Parallel()
+	synctest.Test(t, testSimpleWithout)
+}
+
+func testSimpleWithout(t *testing.T) {
 	m := engine.Simple{Do: func([]byte) []byte { return nil }}
 	if _, err := m.Query(nil, nil); !errors.Is(err, engine.ErrNoRead) {
 		t.Errorf("Query without Read: %v", err)

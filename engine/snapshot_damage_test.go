@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/snapshot"
@@ -43,6 +44,10 @@ func (c *cluster) damageSnapshots(id wire.NodeID, count int) (slot wire.Slot) {
 // it is idle. Otherwise a follower that needs a snapshot would wait forever.
 func TestDamagedSnapshotsAreReplaced(t *testing.T) {
 	testlong.Slow(t)
+	synctest.Test(t, testDamagedSnapshotsAreReplaced)
+}
+
+func testDamagedSnapshotsAreReplaced(t *testing.T) {
 	c, installed := idleWithDamage(t)
 	c.equal(1)
 	eventually(t, "a snapshot is installed", installed)
@@ -72,6 +77,10 @@ func idleWithDamage(t *testing.T) (c *cluster, installed func() bool) {
 // even if it is idle.
 func TestDamagedSnapshotIsReplacedAfterStart(t *testing.T) {
 	testlong.Slow(t)
+	synctest.Test(t, testDamagedSnapshotIsReplacedAfterStart)
+}
+
+func testDamagedSnapshotIsReplacedAfterStart(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) {
 		smallSnapshots(c)
 		c.RetainBytes = 3 * c.SnapshotBytes

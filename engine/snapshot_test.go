@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/snapshot"
@@ -44,6 +45,10 @@ func (c *cluster) fill(n *Node, more uint64) {
 // restart from a snapshot and the log's tail restores the state.
 func TestSnapshotsBoundTheLog(t *testing.T) {
 	testlong.Slow(t)
+	synctest.Test(t, testSnapshotsBoundTheLog)
+}
+
+func testSnapshotsBoundTheLog(t *testing.T) {
 	c := newCluster(t, 3, false, smallSnapshots)
 	id := c.openSession()
 	first := c.retry(id, 1, 0, "kept")
@@ -80,6 +85,10 @@ func TestSnapshotsBoundTheLog(t *testing.T) {
 // limit.
 func TestLargeStateIsWrittenRarely(t *testing.T) {
 	testlong.Slow(t)
+	synctest.Test(t, testLargeStateIsWrittenRarely)
+}
+
+func testLargeStateIsWrittenRarely(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) {
 		smallSnapshots(c)
 		c.SnapshotBytes = 64 << 10
@@ -124,7 +133,7 @@ func TestFollowerCatchesUp(t *testing.T) {
 	testlong.Slow(t)
 	for _, tcp := range []bool{false, true} {
 		for _, far := range []bool{false, true} {
-			t.Run(fmt.Sprintf("tcp=%v/far=%v", tcp, far), func(t *testing.T) {
+			t.Run(fmt.Sprintf("tcp=%v/far=%v", tcp, far), virtualUnless(tcp, func(t *testing.T) {
 				c := newCluster(t, 3, tcp, func(c *Config) {
 					if far {
 						smallSnapshots(c)
@@ -161,7 +170,7 @@ func TestFollowerCatchesUp(t *testing.T) {
 				c.Stop(away)
 				c.Start(away)
 				c.equal(1)
-			})
+			}))
 		}
 	}
 }
@@ -169,6 +178,10 @@ func TestFollowerCatchesUp(t *testing.T) {
 // TestSnapshotOverBadNetwork checks that a snapshot transfer completes although a third of its chunks are lost.
 func TestSnapshotOverBadNetwork(t *testing.T) {
 	testlong.Slow(t)
+	synctest.Test(t, testSnapshotOverBadNetwork)
+}
+
+func testSnapshotOverBadNetwork(t *testing.T) {
 	c := newCluster(t, 3, false, smallSnapshots)
 	c.propose("before")
 	leader := c.leader()
@@ -208,6 +221,10 @@ func (c *cluster) proposeAsync(cmd string) {
 // damaged and the log has been trimmed, the node must refuse to start.
 func TestDamagedSnapshot(t *testing.T) {
 	testlong.Slow(t)
+	synctest.Test(t, testDamagedSnapshot)
+}
+
+func testDamagedSnapshot(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) {
 		smallSnapshots(c)
 		c.RetainBytes = 3 * c.SnapshotBytes
@@ -266,6 +283,10 @@ func TestDamagedSnapshot(t *testing.T) {
 // never remove it otherwise.
 func TestStartRemovesNeedlessSnapshots(t *testing.T) {
 	testlong.Slow(t)
+	synctest.Test(t, testStartRemovesNeedlessSnapshots)
+}
+
+func testStartRemovesNeedlessSnapshots(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) {
 		smallSnapshots(c)
 		c.RetainBytes = 1 << 20 // retain enough log that the node could start from any snapshot
@@ -316,6 +337,10 @@ func (noSpace) SyncDir(string) error                         { return nil }
 // TestNoSpaceForSnapshots checks that a node that cannot write snapshots keeps its entire log and keeps working.
 func TestNoSpaceForSnapshots(t *testing.T) {
 	testlong.Slow(t)
+	synctest.Test(t, testNoSpaceForSnapshots)
+}
+
+func testNoSpaceForSnapshots(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) {
 		smallSnapshots(c)
 		c.SnapshotFS = noSpace{}
@@ -373,6 +398,10 @@ func (l *lines) with(what string) (n int) {
 // included in ErrLogFull. Once snapshots succeed again, the cluster must resume by itself.
 func TestFailingSnapshotsAreNamed(t *testing.T) {
 	testlong.Slow(t)
+	synctest.Test(t, testFailingSnapshotsAreNamed)
+}
+
+func testFailingSnapshotsAreNamed(t *testing.T) {
 	var broken atomic.Bool
 	var tries atomic.Int32
 	broken.Store(true)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/wal"
@@ -15,6 +16,10 @@ import (
 // TestSingleNodeRefusesDamagedTail checks that a single-node cluster does not silently truncate a damaged last write,
 // which may have been acknowledged. It must refuse to start until AcceptTornTail is set.
 func TestSingleNodeRefusesDamagedTail(t *testing.T) {
+	synctest.Test(t, testSingleNodeRefusesDamagedTail)
+}
+
+func testSingleNodeRefusesDamagedTail(t *testing.T) {
 	c := newCluster(t, 1, false, nil)
 	c.propose("first")
 	if got := c.propose("acked"); got != "acked:1" {
@@ -73,7 +78,9 @@ func (c *cluster) recoveryReason(id wire.NodeID) string {
 // TestDamagedTailIsRecovered damages the vote at the end of one node's log. That node must not vote, even after another
 // restart, until it has recovered from both other nodes. Otherwise it could help to overwrite an acknowledged command.
 // After recovery, it must vote again.
-func TestDamagedTailIsRecovered(t *testing.T) {
+func TestDamagedTailIsRecovered(t *testing.T) { synctest.Test(t, testDamagedTailIsRecovered) }
+
+func testDamagedTailIsRecovered(t *testing.T) {
 	c := newCluster(t, 3, false, func(c *Config) { c.Groups = 2 })
 	if got := c.propose("acked"); got != "acked:1" {
 		t.Fatal(got)
@@ -141,7 +148,9 @@ func TestDamagedTailIsRecovered(t *testing.T) {
 // TestTwoTornLogsNeedAnOperator damages the last log record on two of three nodes, so that neither has a healthy
 // majority to recover from. Starting one of them with AcceptTornTail must let the other recover, and both must vote
 // afterwards.
-func TestTwoTornLogsNeedAnOperator(t *testing.T) {
+func TestTwoTornLogsNeedAnOperator(t *testing.T) { synctest.Test(t, testTwoTornLogsNeedAnOperator) }
+
+func testTwoTornLogsNeedAnOperator(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
 	c.propose("acked")
 	c.equal(1)
@@ -173,7 +182,7 @@ func TestTwoTornLogsNeedAnOperator(t *testing.T) {
 // its old ID, goes through recovery.
 func TestOlderCopyIsNoticed(t *testing.T) {
 	for _, wiped := range []bool{false, true} {
-		t.Run(fmt.Sprintf("wiped=%v", wiped), func(t *testing.T) {
+		t.Run(fmt.Sprintf("wiped=%v", wiped), virtual(func(t *testing.T) {
 			c := newCluster(t, 3, false, nil)
 			c.propose("first")
 			victim := c.followers(c.leader())[0].c.Node
@@ -208,6 +217,6 @@ func TestOlderCopyIsNoticed(t *testing.T) {
 			})
 			c.equal(1)
 			eventually(t, "the log's mark is gone", func() bool { return c.recoveryReason(victim) == "" })
-		})
+		}))
 	}
 }

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
@@ -11,9 +12,31 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
+// slowDisk is a disk whose syncs take virtual time.
+type slowDisk struct{ vfs.FS }
+
+type slowFile struct{ vfs.File }
+
+func (d slowDisk) Create(name string) (vfs.File, error) {
+	f, err := d.FS.Create(name)
+	return slowFile{f}, err
+}
+
+func (d slowDisk) Open(name string) (vfs.File, error) {
+	f, err := d.FS.Open(name)
+	return slowFile{f}, err
+}
+
+func (f slowFile) Datasync() error {
+	time.Sleep(time.Millisecond)
+	return f.File.Datasync()
+}
+
 // TestWindowFollowsTheDisk checks that the limit on slots in flight (the window) adapts to the disk's latency, unless
 // SetWindow or Config.FixedWindow sets it to a constant.
-func TestWindowFollowsTheDisk(t *testing.T) {
+func TestWindowFollowsTheDisk(t *testing.T) { synctest.Test(t, testWindowFollowsTheDisk) }
+
+func testWindowFollowsTheDisk(t *testing.T) {
 	window := func(g *Group) int { return g.Status().Window }
 	drive := func(g *Group) {
 		var o outcomes
@@ -25,7 +48,7 @@ func TestWindowFollowsTheDisk(t *testing.T) {
 			o.left.Wait()
 		}
 	}
-	c := newCluster(t, 1, false, nil)
+	c := newCluster(t, 1, false, func(c *Config) { c.FS = slowDisk{vfs.NewMem()} })
 	g := c.leader().Group(1)
 	drive(g)
 	// With one node, a slot takes little more than one sync, so a small window is enough.
@@ -37,7 +60,9 @@ func TestWindowFollowsTheDisk(t *testing.T) {
 	g.SetWindow(0)
 	eventually(t, "it adapts again", func() bool { drive(g); return window(g) >= 1 && window(g) < 16 })
 
-	fixed := newCluster(t, 1, false, func(c *Config) { c.FixedWindow = true }).leader().Group(1)
+	fixed := newCluster(t, 1, false, func(c *Config) {
+		c.FS, c.FixedWindow = slowDisk{vfs.NewMem()}, true
+	}).leader().Group(1)
 	drive(fixed)
 	time.Sleep(3 * fixed.node.c.Tick)
 	if window(fixed) != 32 {
@@ -54,15 +79,12 @@ func TestWindowFollowsTheDisk(t *testing.T) {
 // batches are full, and stay moderate when they are small.
 func TestWindowOverANetwork(t *testing.T) {
 	testlong.Slow(t)
+	synctest.Test(t, testWindowOverANetwork)
+}
+
+func testWindowOverANetwork(t *testing.T) {
 	c := newCluster(t, 3, false, func(c *Config) {
-		disk := vfs.NewMem()
-		disk.SetHook(func(op vfs.Op) error {
-			if op.Kind == "datasync" {
-				time.Sleep(50 * time.Microsecond)
-			}
-			return nil
-		})
-		c.FS, c.BatchBytes = disk, 1024
+		c.FS, c.BatchBytes = slowDisk{vfs.NewMem()}, 1024
 	})
 	c.propose("before")
 	for from := wire.NodeID(1); from <= 3; from++ {

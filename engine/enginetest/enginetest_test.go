@@ -144,10 +144,16 @@ func TestLeaseExpiresInVirtualTime(t *testing.T) {
 func TestSlowStateMachine(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
+		var slept atomic.Bool
 		c := New(t, 3, func(c *engine.Config) {
 			c.NewStateMachine = func(wire.GroupID) engine.StateMachine {
 				sm := newStore("").(engine.Simple)
-				sm.Read = func([]byte) ([]byte, error) { time.Sleep(100 * time.Millisecond); return nil, nil }
+				sm.Read = func([]byte) ([]byte, error) {
+					if !slept.Swap(true) {
+						time.Sleep(20 * time.Second)
+					}
+					return nil, nil
+				}
 				return sm
 			}
 		})
