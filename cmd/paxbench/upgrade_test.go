@@ -21,13 +21,21 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-var upgradeLong = flag.Bool("upgrade.long", false, "upgrade clusters of every mode, and with membership changes")
+var upgradeLong = flag.Bool("upgrade.long", false, "upgrade clusters of every mode")
 
 // beforeReadReplicas is a commit that shares this build's identity handshake but does not support read replicas.
 const beforeReadReplicas = "76e9426"
 
 // withGroups is the first release that has serve --groups and the identity file.
 const withGroups = "ba983e5"
+
+// withDescriptors is the first release that compares the cluster's settings.
+const withDescriptors = "f9f75f0a"
+
+// releasesBefore returns the releases that precede the given one.
+func releasesBefore(commit string) []string {
+	return testrelease.Commits[:slices.Index(testrelease.Commits, commit)]
+}
 
 // upgradeCluster is a cluster whose nodes may run different builds.
 type upgradeCluster struct {
@@ -78,8 +86,10 @@ func TestUpgrade(t *testing.T) {
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel()
 			old := testrelease.Build(t, commit)
+			// Without descriptors there is no way back once every node runs this build.
+			oneWay := commit == beforeReadReplicas || slices.Contains(releasesBefore(withDescriptors), commit)
 			modes := modes
-			if *upgradeLong && commit == withGroups {
+			if *upgradeLong && commit != beforeReadReplicas && !slices.Contains(releasesBefore(withGroups), commit) {
 				modes = append(slices.Clip(modes), []string{"--groups", "3"})
 			}
 			for _, flags := range modes {
@@ -89,7 +99,7 @@ func TestUpgrade(t *testing.T) {
 					for _, id := range []wire.NodeID{1, 2, 3} {
 						c.swap(program, id)
 						l.goesOn(t)
-						if id == 3 || id == 1 && !*upgradeLong { // once every node runs this build there is no way back
+						if id == 3 && oneWay || id == 1 && !*upgradeLong {
 							continue
 						}
 						c.kill(id) // roll back after a crash, then upgrade again
@@ -98,7 +108,9 @@ func TestUpgrade(t *testing.T) {
 						c.swap(program, id)
 						l.goesOn(t)
 					}
-					c.awaitRequired()
+					if oneWay {
+						c.awaitRequired()
+					}
 					replicas := []wire.NodeID{1, 2, 3}
 					if slices.Contains(flags, "--auxiliary") {
 						replicas = replicas[:2]
@@ -130,9 +142,7 @@ func (c *upgradeCluster) awaitRequired() {
 // old release sends no descriptor, so its settings cannot be compared. It must also refuse to start on a data directory
 // that the current build bootstrapped, because it would misread the log.
 func TestUpgradeEnds(t *testing.T) {
-	if !*upgradeLong {
-		t.Skip("make upgrade-test runs it")
-	}
+	testlong.Only(t)
 	t.Parallel()
 	old := testrelease.Build(t, withGroups)
 	c := &upgradeCluster{memberCluster: founders(t, 3, 3), old: old}
@@ -155,7 +165,7 @@ func TestUpgradeEnds(t *testing.T) {
 	native := founders(t, 1, 1)
 	native.start(1, "--bootstrap")
 	native.servers[1].end(t)
-	for _, commit := range testrelease.Commits {
+	for _, commit := range releasesBefore(withDescriptors) {
 		// The timeout ends the old build if it wrongly starts.
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		out, err := exec.CommandContext(ctx, testrelease.Build(t, commit), native.args(1)...).CombinedOutput()
@@ -182,9 +192,7 @@ func (c *upgradeCluster) loadOld() {
 // TestUpgradeReadReplica checks that a read replica cannot be added while a member's build lacks support for it. It
 // also checks that such a build later refuses the log, instead of calling it corrupt or counting the replica's vote.
 func TestUpgradeReadReplica(t *testing.T) {
-	if !*upgradeLong {
-		t.Skip("make upgrade-test runs it")
-	}
+	testlong.Only(t)
 	t.Parallel()
 	old := testrelease.Build(t, beforeReadReplicas)
 	c := &upgradeCluster{memberCluster: founders(t, 4, 3), old: old}
@@ -220,9 +228,7 @@ func TestUpgradeReadReplica(t *testing.T) {
 // TestUpgradeRepairs checks, in a cluster of two builds, that a node recovers its lost votes and that a new node
 // catches up. It fails if one build refuses the other's recovery messages or snapshots.
 func TestUpgradeRepairs(t *testing.T) {
-	if !*upgradeLong {
-		t.Skip("make upgrade-test runs it")
-	}
+	testlong.Only(t)
 	t.Parallel()
 	for _, commit := range testrelease.Commits {
 		old := testrelease.Build(t, commit)

@@ -3,9 +3,11 @@ package testrelease
 
 import (
 	"bytes"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -13,18 +15,24 @@ import (
 var Commits = []string{
 	"994317a",
 	"ba983e5",
+	"f9f75f0a",
+}
+
+// checkout returns the root of the repository.
+func checkout(t testing.TB) string {
+	t.Helper()
+	out, err := exec.Command("git", "rev-parse", "--show-toplevel").Output()
+	if err != nil {
+		t.Fatalf("releases come from the repository's history, but this is not a git checkout (%v); use 'git clone'", err)
+	}
+	return strings.TrimSpace(string(out))
 }
 
 // Extract writes the files of a commit to a temporary directory and returns its path. It fails the test if the
 // repository's history lacks the commit.
 func Extract(t testing.TB, commit string) string {
 	t.Helper()
-	out, err := exec.Command("git", "rev-parse", "--show-toplevel").Output()
-	if err != nil {
-		t.Fatalf("release %s comes from the repository's history, but this is not a git checkout (%v); use 'git clone'",
-			commit, err)
-	}
-	root := strings.TrimSpace(string(out))
+	root := checkout(t)
 	if exec.Command("git", "-C", root, "cat-file", "-e", commit+"^{commit}").Run() != nil {
 		t.Fatalf("the history lacks release %s, as in a shallow clone; get it with 'git fetch --unshallow'", commit)
 	}
@@ -34,13 +42,26 @@ func Extract(t testing.TB, commit string) string {
 	return tree
 }
 
-// Build builds the paxbench command of a commit and returns the path of the binary.
+// Build returns the path of the paxbench command of a commit. The binary stays in the directory .test, and a lock
+// keeps concurrent tests from building it more than once.
 func Build(t testing.TB, commit string) string {
 	t.Helper()
-	binary := filepath.Join(t.TempDir(), "paxbench")
+	tree, root := Extract(t, commit), checkout(t)
+	dir := filepath.Join(root, ".test", strings.TrimSpace(Run(t, root, "git", "rev-parse", commit)))
+	if err := os.MkdirAll(dir, 0o777); err != nil {
+		t.Fatal(err)
+	}
+	lock, err := os.Open(dir)
+	if err == nil {
+		defer lock.Close()
+		err = syscall.Flock(int(lock.Fd()), syscall.LOCK_EX)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 	// Without -trimpath, the temporary directory would be part of the build cache's keys.
-	Run(t, Extract(t, commit), "go", "build", "-trimpath", "-o", binary, "./cmd/paxbench")
-	return binary
+	Run(t, tree, "go", "build", "-trimpath", "-o", dir, "./cmd/paxbench") // does nothing if the binary is up to date
+	return filepath.Join(dir, "paxbench")
 }
 
 // Run runs a program in dir and returns its standard output. It fails the test if the program fails.
