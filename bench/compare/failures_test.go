@@ -107,6 +107,24 @@ func (s fixedSession) Slice() (bench.Slice, error)  { return s.slice, s.err }
 func (s fixedSession) End() (*result.Safety, error) { return &result.Safety{Verdict: result.OK}, nil }
 func (s fixedSession) Kill()                        {}
 
+// TestLiveGates checks that slices of an open loop are judged by latency. Throughput is fixed in an open loop, so a
+// verdict based on throughput would miss a p50 regression.
+func TestLiveGates(t *testing.T) {
+	for rate, want := range map[float64]string{0: OK, 4000: Regression} {
+		r, err := Run(t.Context(), Config{Options: DefaultOptions(), Rounds: 8, Slices: 3, Rates: [2]float64{rate, rate},
+			Live: func(_ context.Context, side int, _ uint64) (Session, error) {
+				return fixedSession{slice: bench.Slice{Ops: 990, OpsPerSec: 4000, P50: int64(1000 + 1000*side), P99: 5000,
+					Cost: result.Cost{CPU: 3}}}, nil
+			}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if r.Verdict != want {
+			t.Errorf("at rate %v, twice the median latency is %s: %q", rate, r.Verdict, r.Reasons)
+		}
+	}
+}
+
 // TestLiveFailures checks that failed slices count against their own side only, and that a comparison without usable
 // slices says why instead of printing NaN.
 func TestLiveFailures(t *testing.T) {

@@ -60,6 +60,9 @@ func (c *Config) triesMax() int  { return c.roundsMax()*3/2 + 2 }
 // and evaluates them. A pair with an invalid run is left out of the timings and repeated. It is a regression if B fails
 // the load where A does not, or if B's process crashes or does not start. If Run returns an error, there is no report.
 func Run(ctx context.Context, c Config) (*Report, error) {
+	if c.Live != nil && c.Gates == nil { // slice results do not record whether the load was an open loop
+		c.Gates = DefaultGates(c.Rates[0] > 0)
+	}
 	d := &driver{Config: c}
 	err := d.all(ctx)
 	if err != nil && (!errors.Is(err, bench.ErrInterrupted) || len(d.sets.A)+len(d.sets.LockA) == 0) {

@@ -331,9 +331,6 @@ func (p *comparison) Run(ctx context.Context, l *experiment.Lab) (experiment.Rec
 	}
 	if p.slices > 0 && a.sliceable(p.env, l.Log) && b.sliceable(p.env, l.Log) {
 		plan.Slices, plan.Rates = p.slices, [2]float64{a.settings.Load.Rate, b.settings.Load.Rate}
-		if plan.Gates == nil { // slice results do not record whether the load was an open loop
-			plan.Gates = compare.DefaultGates(a.settings.Load.Rate > 0)
-		}
 		plan.Live = func(_ context.Context, i int, seed uint64) (compare.Session, error) {
 			s := &p.sides[i]
 			args := append(slices.Clone(s.sliced), "--seed="+strconv.FormatUint(seed, 10))

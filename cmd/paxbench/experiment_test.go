@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/bench/compare"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/spf13/cobra"
@@ -199,25 +198,5 @@ func TestFailover(t *testing.T) {
 	}
 	if code == exitOK && (r.Losses != 2 || r.Distributions[0].Count != 2 || r.Distributions[0].Min <= 0) {
 		t.Errorf("exit %d: %+v", code, r)
-	}
-}
-
-// TestCompareGatesOpenLoop checks that an open-loop comparison with --slices bases its verdict on latency. Throughput
-// is fixed in an open loop, so a verdict based on throughput would miss a p50 regression.
-func TestCompareGatesOpenLoop(t *testing.T) {
-	t.Parallel()
-	_, out, errs := spawn(t, append([]string{"compare", "--a", "", "--b", "", "--rate", "1000", "--rounds", "1",
-		"--lockstep", "0", "--slices", "1"}, smallLoad(t)...)...)
-	var r compare.Report
-	if err := json.Unmarshal([]byte(out), &r); err != nil {
-		t.Fatalf("%v\n%s%s", err, out, errs)
-	}
-	if r.RunsA == 0 {
-		t.Skip("this machine is too busy for a valid pair")
-	}
-	for _, m := range r.Metrics {
-		if m.Name == "p50" && !m.Gate || m.Name == "throughput" && m.Gate {
-			t.Errorf("%s: gate is %v", m.Name, m.Gate)
-		}
 	}
 }
