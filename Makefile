@@ -8,6 +8,9 @@ GO          ?= go
 ACTIONLINT  ?= $(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 STATICCHECK ?= $(GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2
 TESTFLAGS   ?=
+PACKAGES    ?=
+RUN         ?= .
+COUNT       ?= 10
 BENCHFLAGS  ?= -benchmem
 BENCH       ?= .
 FUZZTIME    ?= 30s
@@ -37,7 +40,7 @@ RATES       := rate:16:300,rate:16:1000,rate:16:3000,rate:16:10000,rate:16:30000
 # The packages with goroutines or shared buffers; the race detector costs them the most and finds the most there.
 CORE := ./wire/... ./batching/... ./engine/...
 
-.PHONY: help build cross test quick long pages compat race invariants lint actionlint compare compare-demo fuzz sim monkey planted upgrade-test explore bench run check results results-own results-systems report groups peers peers-vet peers-quick peers-scale peers-failover curve systems systems-vet systems-test clean
+.PHONY: help build cross test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim monkey planted upgrade-test explore bench run check results results-own results-systems report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test clean
 
 help: ## this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-12s %s\n", $$1, $$2}'
@@ -52,15 +55,18 @@ cross: ## compile library and command for Linux on arm, arm64 and 386, and for m
 	  echo "== $$target"; GOOS=$${target%/*} GOARCH=$${target#*/} CGO_ENABLED=0 $(GO) build -gcflags='all=-N -l -dwarf=false' ./... || exit 1; \
 	done
 
-# gotest runs go test with the given arguments, and prints progress and failures (internal/testlog). The command is
-# linked once for all packages. Most tests wait more than they compute, so more of them run at a time than there are
-# cores. 'make lint' vets. The compiler is faster if it collects garbage only when it nears the memory limit.
+# gotest runs go test with the arguments $(1), and prints progress and failures (internal/testlog, with the flags $(2)).
+# It appends the results to the file $TEST_LEDGER, if that is set, for .ci/audit. The command is linked once for all
+# packages. Most tests wait more than they compute, so more of them run at a time than there are cores. 'make lint'
+# vets. The compiler is faster if it collects garbage only when it nears the memory limit.
 define gotest
 @export GOGC=off GOMEMLIMIT=768MiB TEST_BINARY=$(CURDIR)/.test/paxbench; \
 echo 'compiling (about two minutes the first time)'; \
 $(GO) build -p 4 -ldflags=-w -o .test/ ./cmd/paxbench ./internal/testlog; \
-$(GO) test -json -count 1 -vet=off -exec 'env -u GOGC -u GOMEMLIMIT' -timeout 20m $(1) $(filter-out -v,$(TESTFLAGS)) 2>&1 | .test/testlog $(filter -v,$(TESTFLAGS))
+$(GO) test -C $(MODULE) -json -count 1 -vet=off -exec 'env -u GOGC -u GOMEMLIMIT' -timeout 20m $(1) $(filter-out -v,$(TESTFLAGS)) 2>&1 | \
+  (trap '' INT; tee -a "$${TEST_LEDGER:-/dev/null}") | .test/testlog $(2) $(filter -v,$(TESTFLAGS))
 endef
+MODULE := .
 
 # These packages take the longest, so they start first.
 SLOWEST := ./engine ./cmd/paxbench ./engine/client
@@ -79,20 +85,27 @@ long: export TEST_LONG := 1
 long: ## the long tests: exhaustive searches, long fault scenarios, and upgrades from the releases; needs the repository's history
 	$(call gotest,-p 2 -parallel 3 -run '^($(LONG_TESTS))$$' $(sort $(dir $(LONG_FILES))))
 
+# The tests of these packages run in one goroutine and without a clock, so repeating them shows nothing new.
+SEQUENTIAL := /engine/(paxos|sim)(/|$$)
+
+stress: ## repeat the tests that use goroutines or processes beside a CPU hog, and print their failure rates (COUNT=10, PACKAGES=./engine, RUN=regexp, TEST_LONG=1)
+	$(call gotest,-p 4 -parallel 4 -count $(COUNT) -timeout $(COUNT)0m -run '$(value RUN)' \
+	  $(or $(PACKAGES),$(SLOWEST) $$($(GO) list ./... | grep -vE '$(SEQUENTIAL)')),-stress $$PPID)
+
 pages: ## render every kind of page and every published plot in Chromium, and fail if anything is cut off or collides (CHROMIUM=path if it is not on PATH)
-	$(GO) test -count 1 -tags pages -run '^TestLayout' ./bench/report
+	$(call gotest,-tags pages -run '^TestLayout' ./bench/report)
 
 compat: ## compare the API, commands, flags, JSON fields and metrics with the releases; needs the repository's history
-	$(GO) test -count 1 -trimpath -tags compat -v ./internal/compat
+	$(call gotest,-trimpath -tags compat ./internal/compat,-logs)
 
 check: ## everything that a change must pass; .ci/run has the list
 	@.ci/run
 
-race: ## all tests under the race detector
-	$(GO) test -race $(TESTFLAGS) ./...
+race: ## all tests under the race detector (PACKAGES=./engine for some)
+	$(call gotest,-race $(or $(PACKAGES),./...))
 
 invariants: ## tests of the library with released buffers poisoned and the costly checks on
-	$(GO) test -tags invariants $(TESTFLAGS) $(CORE)
+	$(call gotest,-tags invariants $(CORE))
 
 lint: ## gofmt, go vet, staticcheck (pinned; fetched on first use)
 	@files=$$(gofmt -l .); if [ -n "$$files" ]; then echo "not gofmt'ed:"; echo "$$files"; exit 1; fi
@@ -105,6 +118,10 @@ lint: ## gofmt, go vet, staticcheck (pinned; fetched on first use)
 peers-vet: ## build and vet the module bench/peers and its nested module
 	cd bench/peers && $(GO) build ./... && $(GO) vet ./...
 	cd bench/peers/etcdraft37 && $(GO) vet ./...
+
+peers-test: MODULE := bench/peers
+peers-test: ## test the module bench/peers with real processes
+	$(call gotest,./...)
 
 # bench/systems is a module of its own, because the other systems' clients are not our dependencies. The adapters'
 # errors name the same versions. "go install" refuses etcd, whose go.mod has replace directives.
@@ -124,8 +141,9 @@ systems-vet: ## go vet and staticcheck on the module bench/systems
 	$(GO) vet -C bench/systems ./...
 	cd bench/systems && $(STATICCHECK) ./...
 
+systems-test: MODULE := bench/systems
 systems-test: ## test the adapters against real servers, about four minutes; needs make systems, and root for disk faults
-	$(GO) test -C bench/systems -count 1 -timeout 20m $(TESTFLAGS) ./...
+	$(call gotest,./...)
 
 actionlint: ## the workflows of .github (pinned; fetched on first use)
 	$(ACTIONLINT)
@@ -150,13 +168,14 @@ monkey: ## an operator's commands and mistakes against real processes: SEQUENCES
 	TEST_LONG=1 $(GO) test -count 1 -timeout 0 -parallel 6 -v -run '^TestMonkey$$' ./internal/monkey \
 	  -args -monkey.sequences=$(SEQUENCES) -monkey.seed=$(or $(SEED),0) $(MONKEYFLAGS) | grep --line-buffered -v '^=== '
 
-planted: ## known bugs, one at a time, that the simulator, the core's schedules and the enumerations of disk faults must find
-	$(GO) test -count 1 -tags planted -timeout 60m -run '^TestPlanted' -v ./engine ./engine/transport ./engine/paxos ./engine/paxos/conform ./engine/wal ./engine/snapshot ./cmd/paxbench
-	$(GO) test -count 1 -tags planted -timeout 60m -run '^TestPlanted$$' -v ./engine/sim -args -sim.seeds=10000
-	$(GO) test -count 1 -tags planted -timeout 60m -run '^TestPlanted$$' -v ./engine/sim/explore
+PLANTED = $(sort $(dir $(shell grep -rl --include='*_test.go' '^//go:build planted' .)))
 
-upgrade-test: ## clusters of the released build, upgraded node by node under load, and back; needs the repository's history
-	TEST_LONG=1 $(GO) test -count 1 -timeout 30m -run '^TestUpgrade' -v ./cmd/paxbench -args -upgrade.long
+planted: ## known bugs, one at a time, that the simulator, the core's schedules and the enumerations of disk faults must find (PACKAGES=./engine/sim, RUN=regexp of bugs)
+	$(call gotest,-tags planted -timeout 90m -run '^TestPlanted/($(value RUN))' $(or $(PACKAGES),$(PLANTED)),-logs)
+
+upgrade-test: export TEST_LONG := 1
+upgrade-test: ## clusters of each release in every mode, upgraded node by node under load, and back; needs the repository's history
+	$(call gotest,-timeout 30m -run '^TestUpgrade' ./cmd/paxbench -upgrade.long,-v)
 
 explore: ## every state of the core in the large scopes, minutes each (SCOPES='full back'; SIMFLAGS=more flags)
 	@set -e; for s in $(SCOPES); do $(GO) run ./cmd/paxbench sim --explore $$s --explore-ends 1000 $(SIMFLAGS); done

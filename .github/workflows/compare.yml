@@ -23,7 +23,8 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x # go-version-file would select 1.26.0
+          check-latest: true
       - name: compare base and head
         env:
           BASE: ${{ github.event.pull_request.base.sha }}

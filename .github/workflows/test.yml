@@ -19,33 +19,22 @@ jobs:
           fetch-depth: 0 # the upgrade and compatibility tests build the released commits
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
-      - run: sudo apt-get update && sudo apt-get install -y prometheus # for TestDeployedMonitoring
-      - run: make check
+          go-version: 1.26.x # go-version-file would select 1.26.0
+          check-latest: true
+      - run: sudo -E env "PATH=$PATH" .ci/run # the tests of hosts and power loss need root
         env:
           CHROMIUM: google-chrome # for make pages; the runner image includes it
 
-  # These are too slow to run for every change.
   nightly:
     if: github.event_name == 'schedule'
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 300
     steps:
       - uses: actions/checkout@v6
+        with:
+          fetch-depth: 0
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
-      - run: make cross race invariants fuzz FUZZTIME=10s
-
-  systems:
-    if: github.event_name == 'schedule'
-    runs-on: ubuntu-latest
-    timeout-minutes: 45
-    steps:
-      - uses: actions/checkout@v6
-      - uses: actions/setup-go@v6
-        with:
-          go-version-file: go.mod
-      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends zookeeper nftables
-      - run: make systems systems-vet
-      - run: make systems-test TESTFLAGS='-v -exec "sudo -E env PATH=$$PATH"' # disk faults need root
+          go-version: 1.26.x # go-version-file would select 1.26.0
+          check-latest: true
+      - run: sudo -E env "PATH=$PATH" .ci/nightly

@@ -30,7 +30,7 @@ func TestPlanted(t *testing.T) {
 				// Force the scenario, because the default schedules need a few hundred seeds to find this bug.
 				o.Knobs = withMissedJoin
 			}
-			s := Batch{knobs: o.Knobs, First: 1, Seeds: min(*seedsFlag, most), Again: 1 << 62}.Run()
+			s := Batch{knobs: o.Knobs, First: 1, Seeds: most, Again: 1 << 62}.Run()
 			plant.Choose(plant.None)
 			v := s.Violation
 			if v == nil {

@@ -1,7 +1,6 @@
 // Command testlog makes the output of 'go test -json' readable as it arrives. It prints a line for each finished
 // package, a failed test's assertions followed by the end of its log, and the running tests after ten quiet seconds.
-// At the end it repeats the failures, because CI systems often show only the end of a long log. The flag -v names
-// every test.
+// At the end it repeats the failures, because CI systems often show only the end of a long log.
 package main
 
 import (
@@ -18,8 +17,14 @@ import (
 )
 
 func main() {
-	verbose := flag.Bool("v", false, "name each test")
+	r := newReport(os.Stdout)
+	flag.BoolVar(&r.verbose, "v", false, "name each test")
+	flag.BoolVar(&r.logs, "logs", false, "print all that the tests log")
+	flag.IntVar(&r.stress, "stress", 0, "keep the CPUs busy while the process with this ID runs, and print failure rates")
 	flag.Parse()
+	if r.stress != 0 {
+		hog(r.stress)
+	}
 	signal.Ignore(os.Interrupt) // ^C stops go test, and we must still report its results
 	lines := make(chan string)
 	go func() {
@@ -36,7 +41,7 @@ func main() {
 	}()
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	newReport(os.Stdout, *verbose).follow(lines, tick.C)
+	r.follow(lines, tick.C)
 }
 
 // quiet is how long the output may pause before a progress line is printed.
@@ -50,10 +55,12 @@ type event struct {
 
 // report tracks the running and finished packages.
 type report struct {
-	w       io.Writer
-	verbose bool
-	begin   time.Time
-	said    time.Time // when the last line was printed
+	w             io.Writer
+	verbose, logs bool
+	stress        int
+	rates         rates
+	begin         time.Time
+	said          time.Time // when the last line was printed
 
 	running                        []*unit // packages, in the order of their start
 	failed                         strings.Builder
@@ -73,9 +80,9 @@ type unit struct {
 	paused bool // a parallel test waits for its turn
 }
 
-func newReport(w io.Writer, verbose bool) *report {
+func newReport(w io.Writer) *report {
 	now := time.Now()
-	return &report{w: w, verbose: verbose, begin: now, said: now}
+	return &report{w: w, rates: rates{}, begin: now, said: now}
 }
 
 // follow reads lines until there are no more.
@@ -124,7 +131,9 @@ func (r *report) take(e *event) {
 	switch e.Action {
 	case "output":
 		if !strings.HasPrefix(e.Output, "=== ") {
-			t.add(e.Output)
+			if t.add(e.Output); r.logs {
+				r.say("%s", e.Output)
+			}
 		}
 	case "pause", "cont":
 		t.paused = !sub && e.Action == "pause"
@@ -134,6 +143,7 @@ func (r *report) take(e *event) {
 		}
 		if e.Action == "pass" {
 			r.tests++
+			r.rates.count(p, t, 0)
 		}
 		if e.Action == "fail" {
 			r.fail(p, t)
@@ -175,8 +185,12 @@ func (r *report) takePackage(p *unit, e *event) {
 
 // fail prints a failed test's output, and saves it for the summary.
 func (r *report) fail(p, t *unit) {
-	r.fails++
-	p.fails = append(p.fails, t.name)
+	if r.fails++; !t.paused {
+		r.rates.count(p, t, 1)
+	}
+	if !slices.Contains(p.fails, t.name) {
+		p.fails = append(p.fails, t.name)
+	}
 	text := fmt.Sprintf("\n%s %s\n%s", p.name, t.name, t.text())
 	r.failed.WriteString(text)
 	r.say("%s\n", text)
@@ -202,6 +216,9 @@ func (r *report) progress(now time.Time) {
 func (r *report) end() {
 	if r.failed.Len() > 0 {
 		r.say("\n==== what failed, again ====\n%s", r.failed.String())
+	}
+	if r.stress != 0 {
+		r.printRates()
 	}
 	r.say("\n%d packages passed, %d failed; %d tests passed, %d failed\n%s", r.packages, r.broken, r.tests, r.fails,
 		r.names.String())

@@ -10,7 +10,7 @@ import (
 // a failed test, a test whose process died, and a package that does not compile.
 func TestReport(t *testing.T) {
 	var out strings.Builder
-	r := newReport(&out, false)
+	r := newReport(&out)
 	lines, tick := make(chan string), make(chan time.Time)
 	go func() {
 		send := func(text string) {
@@ -83,6 +83,23 @@ panic: oh
 `
 	if got := out.String(); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
+	}
+}
+
+// TestRates checks that a stress run counts each test's failures, including a crash, and that it counts neither
+// subtests, skips nor the tests that were waiting for their turn at the crash.
+func TestRates(t *testing.T) {
+	var out strings.Builder
+	r := newReport(&out)
+	r.stress = 1
+	for step := range strings.SplitSeq("pass A,pass B,fail A/sub,fail A,pass B,pass A,skip B,pass A,"+
+		"pause B,run C,fail ", ",") {
+		action, test, _ := strings.Cut(step, " ")
+		r.take(&event{Action: action, Package: "p", Test: test})
+	}
+	r.end()
+	if want := "  0.0%  0/2  p B\n 25.0%  1/4  p A\n100.0%  1/1  p C\n"; !strings.Contains(out.String(), want) {
+		t.Errorf("got:\n%s\nwant:\n%s", &out, want)
 	}
 }
 
