@@ -26,13 +26,14 @@ WORK        := .results/$(shell git rev-parse --short HEAD 2>/dev/null || echo t
 SIMFLAGS    ?=
 SEEDS       ?= 10000
 SEED        ?=
+FOR         ?= 5m
 SEQUENCES   ?= 50
 MONKEYFLAGS ?=
 BASE        ?=
 TIMES       ?= 10
 COMPAREFLAGS ?=
 TARGETS     ?= linux/arm linux/arm64 linux/386 darwin/amd64 darwin/arm64
-SCOPES      ?= elections turns reads fetch gap full back contest fast successor
+SCOPES      ?= elections turns reads fetch gap full back late contest fast successor
 PEERFLAGS   ?=
 GROUPFLAGS  ?=
 RATES       := rate:16:300,rate:16:1000,rate:16:3000,rate:16:10000,rate:16:30000,rate:16:100000,rate:16:300000,rate:16:1000000
@@ -40,7 +41,7 @@ RATES       := rate:16:300,rate:16:1000,rate:16:3000,rate:16:10000,rate:16:30000
 # The packages with goroutines or shared buffers; the race detector costs them the most and finds the most there.
 CORE := ./wire/... ./batching/... ./engine/...
 
-.PHONY: help build cross test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim monkey planted upgrade-test explore bench run check results results-own results-systems report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test clean
+.PHONY: help build cross test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim search monkey planted upgrade-test explore bench run check results results-own results-systems report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test clean
 
 help: ## this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-12s %s\n", $$1, $$2}'
@@ -176,6 +177,9 @@ planted: ## known bugs, one at a time, that the simulator, the core's schedules 
 upgrade-test: export TEST_LONG := 1
 upgrade-test: ## clusters of each release in every mode, upgraded node by node under load, and back; needs the repository's history
 	$(call gotest,-timeout 30m -run '^TestUpgrade' ./cmd/paxbench -upgrade.long,-v)
+
+search: ## random inputs to the core alone, in all modes, with new seeds for FOR=5m
+	$(GO) test -count 1 -timeout 0 -run '^TestRandomSchedules$$' -v ./engine/paxos -args -paxos.for=$(FOR)
 
 explore: ## every state of the core in the large scopes, minutes each (SCOPES='full back'; SIMFLAGS=more flags)
 	@set -e; for s in $(SCOPES); do $(GO) run ./cmd/paxbench sim --explore $$s --explore-ends 1000 $(SIMFLAGS); done

@@ -23,7 +23,7 @@ type acceptor struct {
 	highest  wire.Ballot // the highest per-slot promise
 	own      ownRecords  // our own votes, which are counted once they are durable
 
-	inherited wire.Slot // the last slot of the earlier configurations, as of the latest promise record
+	recorded wire.Slot // the chosen prefix in the latest promise record of this run
 
 	// The following fields are reset with each Output.
 	ack      ackRun  // votes that have not been acknowledged yet
@@ -55,26 +55,29 @@ func (a *acceptor) reject(m *wire.Message, b, promised wire.Ballot) {
 // it. The new leader does not propose in that slot again, so no later record would mark it as chosen. After a restart,
 // the replica's chosen prefix would then be stuck at that slot forever.
 func (a *acceptor) promise(b wire.Ballot) wire.LSN {
-	a.promised, a.inherited = b, a.members.current().From-1
+	a.promised, a.recorded = b, a.recordedPrefix()
 	a.incarnations.recorded = true
 	if plant.Is(plant.PromiseNotRecorded) || plant.Is(plant.BallotNotRecorded) && b.Node() == a.c.Self {
 		return a.disk.lsn
 	}
-	return a.record(wire.PromiseRecord(a.c.Cluster, a.c.Group, a.c.Self, b, a.recordedPrefix(), a.incarnations.stamp))
+	return a.record(wire.PromiseRecord(a.c.Cluster, a.c.Group, a.c.Self, b, a.recorded, a.incarnations.stamp))
 }
 
 // renew writes another record of the current promise. Its purpose is to persist the chosen prefix and the incarnation
 // numbers, which are part of every promise record.
 func (a *acceptor) renew() wire.LSN { return a.promise(a.promised) }
 
-// recordInherited records that the slots of the earlier configurations are chosen, unless a promise record already says
-// so. A membership change is complete only once a quorum has that on disk. The votes alone are not enough: after a power
-// loss, the group would need a quorum of its former members to choose those slots again.
-func (a *acceptor) recordInherited() {
-	if a.inherited < a.members.current().From-1 {
+// recordPrefix records that the slots up to s are chosen, unless a promise record already says so.
+func (a *acceptor) recordPrefix(s wire.Slot) {
+	if a.recorded < s {
 		a.renew()
 	}
 }
+
+// recordInherited records that the slots of the earlier configurations are chosen. A membership change is complete only
+// once a quorum has that on disk. The votes alone are not enough: after a power loss, the group would need a quorum of
+// its former members to choose those slots again.
+func (a *acceptor) recordInherited() { a.recordPrefix(a.members.current().From - 1) }
 
 // report sends this acceptor's votes in slots >= from to a candidate or to a recovering replica. One reply consists of
 // at most PromiseBurst messages, called parts. If slots remain, the receiver sends another request for them.
@@ -151,12 +154,14 @@ func (a *acceptor) vote(m *wire.Message) bool {
 		return false
 	}
 	e := a.log.ensure(m.Slot)
+	if m.Ballot < e.ballot && !(plant.Is(plant.VoteLowersBallot) && e.holds(m.Value)) {
+		// We have learned the slot from a higher ballot without promising it. Even a vote for the same value would be
+		// unsafe, because it would lower the entry's ballot (I2 on the learner type).
+		a.count.stale++
+		return false
+	}
 	if e.frame != nil && (e.chosen || e.ballot == m.Ballot) {
-		if !e.agrees(m) {
-			a.count.stale++
-			return false
-		}
-		if e.ballot == m.Ballot {
+		if e.mustAgree(m); e.ballot == m.Ballot {
 			return true
 		}
 	}

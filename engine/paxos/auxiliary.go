@@ -313,7 +313,7 @@ func (l *learner) forgetTo(s wire.Slot) bool {
 		l.event(Event{Kind: EventForgot, Slot: s})
 	}
 	if s > l.chosen {
-		l.skipTo(s)
+		l.skipTo(s, 0)
 	}
 	l.trim(s)
 	l.advance()

@@ -169,7 +169,7 @@ func TestAuxiliaryLogIsBounded(t *testing.T) {
 	}
 	c.onEvent = func(nd *testNode, e Event) {
 		if e.Kind == EventPeerBehind {
-			c.install(nd, c.node(e.Peer))
+			c.install(nd.snapshot, c.node(e.Peer))
 		}
 	}
 	c.start(c.node(2))

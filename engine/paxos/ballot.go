@@ -59,13 +59,21 @@ func (bs *ballots) above(counter uint32) wire.Ballot {
 }
 
 // recoverySkip is the number of ballot counters that a replica skips after recovering from data loss, so that it never
-// reuses a ballot that it has forgotten. A lost disk write holds the records of far fewer elections than this.
-const recoverySkip = 64
+// reuses a ballot that it has forgotten. A lost disk write holds the records of far fewer elections than this. In ModeFast
+// each of a node's elections takes 2*wire.NodesMax counters, so it skips more.
+const (
+	recoverySkip      = 64
+	recoverySkipPairs = 8 * 2 * wire.NodesMax
+)
 
-// skipAhead advances the counter to recoverySkip above the higher of seen and its current value.
+// skipAhead advances the counter by one such skip, from the higher of seen and its current value.
 func (bs *ballots) skipAhead(seen uint32) {
+	skip := uint32(recoverySkip)
+	if bs.pairs {
+		skip = recoverySkipPairs
+	}
 	bs.counter = max(bs.counter, seen)
-	bs.counter += min(recoverySkip, math.MaxUint32-bs.counter)
+	bs.counter += min(skip, math.MaxUint32-bs.counter)
 }
 
 // classic returns the ballot at which the leader of b proposes its own values. That is b itself, except in ModeFast,

@@ -9,9 +9,8 @@ import (
 // same slots, agreement has been broken by a bug or by memory corruption that no frame CRC caught. Continuing would
 // spread the damage, so one of the replicas must stop. (PhxPaxos sends a similar checksum with its values.)
 //
-// A majority decides which replica stops (divergence.go). The checksum restarts every wire.ChainLength slots, so
-// snapshots do not need to store it: a replica that starts from a snapshot resumes comparing at the next checksum
-// interval.
+// A majority decides which replica stops (divergence.go). A snapshot stores the checksum up to its slot. Those of older
+// builds do not, and the checksum is then unknown until it restarts, which it does every wire.ChainLength slots.
 
 // audit checks that all replicas have learned the same values. This file maintains the checksums, and divergence.go
 // handles a mismatch.
@@ -31,13 +30,14 @@ type checksums struct {
 	on         bool   // whether every member runs a version that can exchange checksums (wire.KindSum)
 	last       uint32 // checksum up to the end of the chosen prefix, or 0 if unknown
 	boundaries [boundariesKept]boundary
+	trimmed    boundary // the slot before the log's first one
 }
 
 // boundariesKept is the number of completed checksum intervals whose final checksum a replica remembers, even after
 // their slots are trimmed.
 const boundariesKept = 4
 
-// boundary is the last slot of a checksum interval and the checksum up to that slot.
+// boundary is a slot and the checksum up to that slot.
 type boundary struct {
 	slot     wire.Slot
 	checksum uint32
@@ -55,8 +55,14 @@ func (a *audit) extendChecksum(s wire.Slot, e *entry) {
 	}
 }
 
-// resetChecksum notes that slots were skipped. The checksum is unknown until the next interval begins.
-func (a *audit) resetChecksum() { a.checksums.last = 0 }
+// resume continues from a snapshot of slot s. checksum is the one stored in the snapshot, or 0.
+func (a *audit) resume(s wire.Slot, checksum uint32) {
+	a.checksums.last, a.checksums.trimmed = checksum, boundary{s, checksum}
+}
+
+// trim keeps the checksum up to slot s, which is about to be trimmed. In an idle group, s may be the only slot that
+// heartbeats refer to.
+func (a *audit) trim(s wire.Slot) { a.checksums.trimmed = boundary{s, a.checksumAt(s)} }
 
 // sendBoundary remembers and broadcasts the checksum at slot s, the end of an interval.
 func (a *audit) sendBoundary(s wire.Slot) {
@@ -74,6 +80,9 @@ func (a *audit) checksumAt(s wire.Slot) uint32 {
 	if b := a.checksums.boundaries[s/wire.ChainLength%boundariesKept]; b.slot == s {
 		return b.checksum
 	}
+	if b := a.checksums.trimmed; b.slot == s {
+		return b.checksum
+	}
 	if e := a.log.get(s); e != nil && e.prefix {
 		return e.checksum
 	}
@@ -83,8 +92,8 @@ func (a *audit) checksumAt(s wire.Slot) uint32 {
 // compareChecksum compares the checksum in a peer's message with our own. It does nothing if this replica has not
 // learned the slot yet or no longer holds it, and leaves the comparison to a later heartbeat.
 func (a *audit) compareChecksum(m *wire.Message) {
-	e := a.log.get(m.Chosen)
-	if m.Chain == 0 || e == nil || !e.prefix || e.checksum == 0 || e.checksum == m.Chain {
+	own := a.checksumAt(m.Chosen)
+	if m.Chain == 0 || own == 0 || own == m.Chain {
 		return
 	}
 	if i := a.index(m.From); a.checksums.on {
@@ -93,5 +102,5 @@ func (a *audit) compareChecksum(m *wire.Message) {
 	}
 	panic(diverged("node %d has learned different values than this node: "+
 		"the log checksum up to slot %d is %08x there and %08x here; one of the two must stay down: compare their logs",
-		m.From, m.Chosen, m.Chain, e.checksum))
+		m.From, m.Chosen, m.Chain, own))
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// TestChecksumRestartsAfterSnapshot checks that a replica which installs a snapshot or restarts from one reports no
-// checksum until the next checksum interval, and a correct one from then on. A partial checksum would stop a healthy
-// node.
-func TestChecksumRestartsAfterSnapshot(t *testing.T) {
+// TestChecksumAfterOlderSnapshot checks a replica that installs or restarts from a snapshot of an older build, which has
+// no checksum. It must report none until the next checksum interval, and a correct one from then on. A partial checksum
+// would stop a healthy node.
+func TestChecksumAfterOlderSnapshot(t *testing.T) {
 	c := newTestCluster(t, 3, Config{Window: 32, Seed: 1})
 	defer c.close()
 	tr := &trace{c: c, quiet: true}
@@ -37,14 +37,15 @@ func TestChecksumRestartsAfterSnapshot(t *testing.T) {
 	c.isolated = 3
 	propose(20)
 	c.snap(c.node(1))
-	c.isolated = 0
-	c.install(c.node(1), c.node(3))
+	c.isolated, c.node(1).snapshot.checksum = 0, 0
+	c.install(c.node(1).snapshot, c.node(3))
 	propose(30)
 	if s := c.node(3).r.audit.checksums.last; s != 0 {
 		t.Fatalf("node 3, which has not seen slots 11 to 20, reports checksum %08x, want 0", s)
 	}
 	// A node that restarts from a snapshot must not report a checksum either.
 	c.snap(c.node(2))
+	c.node(2).snapshot.checksum = 0
 	c.crash(c.node(2), 0)
 	c.start(c.node(2))
 	tr.settle() // let node 2 finish its startup check

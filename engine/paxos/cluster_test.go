@@ -2,7 +2,6 @@ package paxos
 
 import (
 	"bytes"
-	"fmt"
 	"slices"
 	"testing"
 
@@ -11,8 +10,7 @@ import (
 
 // This file simulates a cluster of replicas in one goroutine. The network is a slice of frames, and each disk is a
 // slice of records with a count of how many are synced. Tests decide what is delivered, synced, lost and crashed. After
-// every step the cluster checks its invariants: replicas agree, slots are delivered without gaps, and no reply is sent
-// before its record is durable.
+// every step the cluster checks its invariants (oracle_test.go).
 
 const testCluster = wire.ClusterID(7)
 
@@ -20,6 +18,15 @@ type packet struct {
 	from, to wire.NodeID
 	addr     string // the address that the sender dialed
 	frame    []byte
+}
+
+func (p packet) kind() wire.Kind { return wire.Kind(p.frame[5]) }
+
+// testSnapshot is a snapshot of a node's state.
+type testSnapshot struct {
+	slot     wire.Slot
+	members  Memberships
+	checksum uint32
 }
 
 type gated struct {
@@ -40,13 +47,15 @@ type testNode struct {
 	lsn      wire.LSN
 	waiting  []gated
 	applied  wire.Slot
-	hangs    bool // simulates a hung state machine: the replica is never told that slots were applied
-	snapshot wire.Slot
-	forgot   wire.Slot   // auxiliary only: votes up to this slot are durably discarded
-	forgets  wire.Slot   // pending value of forgot, which takes effect at the next sync
 	members  Memberships // configurations as of the applied slot
-	snapped  Memberships // configurations as of the snapshot
-	joined   bool        // the node is not an initial member
+	checksum uint32      // log checksum as of the applied slot
+	hangs    bool        // simulates a hung state machine: the replica is never told that slots were applied
+	batches  int         // if not 0, the output is collected only after this many inputs
+	snapshot testSnapshot
+	previous testSnapshot // the snapshot before that, or none
+	trimmed  wire.Slot    // the engine has trimmed the log on disk up to this slot
+	forgets  wire.Slot    // auxiliary only: the value that trimmed takes at the next sync
+	joined   bool         // the node is not an initial member
 	// the only member that a joining node knows, or 0 if it knows all initial members
 	knows          wire.NodeID
 	addr           string                 // the address that the node listens on
@@ -64,25 +73,27 @@ type simCluster struct {
 	cfg      Config
 	nodes    []*testNode
 	net      []packet
-	chosen   map[wire.Slot][]byte // first value delivered in a slot
-	where    map[string]wire.Slot // the slot that a payload was chosen in
-	byRound  map[string][]byte    // slot/ballot -> value proposed there
-	reads    map[uint64]wire.Slot // read token -> highest slot delivered on any node when the read began
-	answers  map[uint64]ReadReady // read token -> result
-	maxSeen  wire.Slot            // highest slot delivered anywhere
+	slots    map[wire.Slot]*slotHistory
+	where    map[string]wire.Slot      // the slot that a payload was chosen in
+	prefixes map[wire.Ballot]wire.Slot // highest chosen prefix that is announced at each ballot
+	reads    map[uint64]wire.Slot      // read token -> highest slot delivered on any node when the read began
+	answers  map[uint64]ReadReady      // read token -> result
+	maxSeen  wire.Slot                 // highest slot delivered anywhere
 	onEvent  func(n *testNode, e Event)
 	found    bool // deliver packets even if the sender dialed an outdated address
 	told     bool // starting nodes do not ask peers whether their data was rolled back (startup.go)
+	inputs   int  // number of inputs that the replicas have received
 	token    uint64
 	stats    map[string]int
-	owners   map[string]uint64    // slot/ballot -> which run of the node's process sent the Prepare
-	isolated wire.NodeID          // frames to and from this node are dropped; 0 for none
-	center   wire.NodeID          // only frames to and from this node are delivered; 0 for all frames
-	side     map[wire.NodeID]bool // one side of a network partition, or nil if there is no partition
-	trace    *trace               // nil unless this is a trace test
-	configs  Memberships          // all configurations, in the order in which they were chosen
-	rotted   bool                 // some disk has lost durable records
-	time     int64                // simulated real time
+	owners   map[slotBallot]uint64 // which run of the node's process sent the Prepare
+	isolated wire.NodeID           // frames to and from this node are dropped; 0 for none
+	center   wire.NodeID           // only frames to and from this node are delivered; 0 for all frames
+	side     map[wire.NodeID]bool  // one side of a network partition, or nil if there is no partition
+	trace    *trace                // nil unless this is a trace test
+	configs  Memberships           // all configurations, in the order in which they were chosen
+	quiet    bool                  // no replica may suspect that the logs have diverged
+	rotted   bool                  // some disk has lost durable records
+	time     int64                 // simulated real time
 	asked    []leaseRead
 }
 
@@ -92,9 +103,9 @@ func newTestCluster(t testing.TB, n int, cfg Config) *simCluster {
 		cfg.Nodes = append(cfg.Nodes, wire.NodeID(i))
 	}
 	c := &simCluster{
-		t: t, cfg: cfg, chosen: map[wire.Slot][]byte{}, where: map[string]wire.Slot{}, byRound: map[string][]byte{},
+		t: t, cfg: cfg, slots: map[wire.Slot]*slotHistory{}, where: map[string]wire.Slot{},
 		reads: map[uint64]wire.Slot{}, answers: map[uint64]ReadReady{}, stats: map[string]int{},
-		owners: map[string]uint64{},
+		owners: map[slotBallot]uint64{}, prefixes: map[wire.Ballot]wire.Slot{},
 	}
 	c.configs = cfg.Founding()
 	for _, id := range cfg.Nodes {
@@ -107,7 +118,7 @@ func newTestCluster(t testing.TB, n int, cfg Config) *simCluster {
 
 // join starts a node that is not a member yet.
 func (c *simCluster) join(knows wire.NodeID) *testNode {
-	nd := &testNode{id: wire.NodeID(len(c.nodes) + 1), joined: true, knows: knows}
+	nd := &testNode{id: wire.NodeID(len(c.nodes) + 1), joined: true, knows: knows, rate: c.nodes[0].rate}
 	c.nodes = append(c.nodes, nd)
 	c.start(nd)
 	return nd
@@ -129,111 +140,21 @@ func (c *simCluster) decides(s wire.Slot) *wire.Membership {
 	return &c.configs[i]
 }
 
-// newlyChosen is called when a slot is first delivered on any node. It inspects the disks to check that a quorum of the
-// slot's configuration has durable votes for the slot at one ballot.
-func (c *simCluster) newlyChosen(nd *testNode, ch *Chosen) {
-	m := c.decides(ch.Slot)
-	if !c.rotted {
-		votes := map[wire.Ballot]int{}
-		q := c.cfg.Quorums.of(len(m.Members))
-		best, need, enough := 0, q.Accept, false
-		for _, n := range c.nodes {
-			if !m.Has(n.id) {
-				continue
-			}
-			seen := map[wire.Ballot]bool{}
-			n.eachDurable(func(rec *wire.Record) {
-				if rec.Kind != wire.KindAccept || rec.Slot != ch.Slot || seen[rec.Ballot] {
-					return
-				}
-				size := q.Accept
-				if rec.Scope == wire.ScopeAny {
-					if size = q.Fast; rec.Chosen != tagAsSlot(ch.Value) {
-						return // a vote for another value
-					}
-				}
-				seen[rec.Ballot] = true
-				if votes[rec.Ballot]++; votes[rec.Ballot] > best {
-					best, need = votes[rec.Ballot], size
-				}
-				enough = enough || votes[rec.Ballot] >= size
-			})
-		}
-		if !enough {
-			c.t.Fatalf("CONFIGURATION: node %d learned slot %d, for which %d of the %d members that decide it (%v) have voted at one ballot, %d are needed",
-				nd.id, ch.Slot, best, len(m.Members), m, need)
-		}
-	}
-	if ch.Value.IsMembers() {
-		c.changeChosen(ch.Slot, ch.Value.Membership())
-	}
-}
-
-// agrees checks that a node which has just learned a membership change uses the correct configuration.
-func (c *simCluster) agrees(nd *testNode) {
-	for _, m := range slices.Backward(c.configs) {
-		if m.Slot <= nd.r.learner.chosen {
-			if got := nd.r.members.newest(); got.Slot != m.Slot || got.From != m.From {
-				c.t.Fatalf("CONFIGURATION: node %d uses configuration %v, want %v", nd.id, got.Membership, m)
-			}
-			return
-		}
-	}
-}
-
-// changeChosen applies a chosen membership change to the cluster's model, independently of the code under test. The
-// change counts only if it is based on the newest configuration and that configuration decides its slot.
-func (c *simCluster) changeChosen(s wire.Slot, next wire.Membership) {
-	last := c.configs[len(c.configs)-1]
-	if s < last.From || next.Base != last.Slot {
-		c.stats["changes too late"]++
-		return
-	}
-	next.Slot, next.From = s, s+wire.Slot(c.cfg.WithDefaults().Alpha)
-	apart := map[wire.NodeID]bool{} // true for nodes whose presence, address or voting status differs
-	for _, of := range [...][2]wire.Membership{{last, next}, {next, last}} {
-		for _, x := range of[0].Members {
-			apart[x.Node] = apart[x.Node] || !slices.Contains(of[1].Members, x)
-		}
-		for _, x := range of[0].ReadReplicas {
-			apart[x.Node] = apart[x.Node] || !slices.Contains(of[1].ReadReplicas, x)
-		}
-	}
-	changes := 0
-	for id, differs := range apart {
-		switch was, is := last.HasReadReplica(id), next.HasReadReplica(id); {
-		case !differs:
-			continue
-		case !was && is:
-			c.stats["read replicas"]++
-		case was && next.Has(id):
-			c.stats["promoted"]++
-		case last.Has(id) && next.Has(id):
-			c.stats["moves"]++
-		}
-		changes++
-	}
-	if changes != 1 {
-		c.t.Fatalf("ADJACENT: configuration %v follows %v", next, last)
-	}
-	c.configs = append(c.configs, next)
-	c.stats["changes"]++
-}
-
 func (c *simCluster) node(id wire.NodeID) *testNode { return c.nodes[id-1] }
 
 // start starts a node from its disk.
 func (c *simCluster) start(nd *testNode) {
-	st := NewState(nd.snapshot)
+	st := NewState(nd.snapshot.slot)
 	if nd.auxiliary(c) {
 		st = NewAuxiliaryState()
-		nd.forgets = nd.forgot
-		mark := wire.TrimRecord(testCluster, 1, nd.id, nd.forgot)
-		if err := st.Load(&mark); err != nil {
-			c.t.Fatalf("node %d: %v", nd.id, err)
-		}
-		mark.Frame.Release()
 	}
+	st.Checksum(nd.snapshot.checksum)
+	nd.forgets = nd.trimmed
+	mark := wire.TrimRecord(testCluster, 1, nd.id, nd.trimmed)
+	if err := st.Load(&mark); err != nil {
+		c.t.Fatalf("node %d: %v", nd.id, err)
+	}
+	mark.Frame.Release()
 	vouched := wire.Slot(0)
 	for _, p := range nd.disk {
 		f := wire.GetCopy(p)
@@ -258,11 +179,11 @@ func (c *simCluster) start(nd *testNode) {
 		}
 	}
 	nd.calls = map[wire.NodeID]string{}
-	nd.members = nd.snapped
+	nd.members = nd.snapshot.members
 	if nd.members == nil {
 		nd.members = cfg.Founding()
 	}
-	st.Members(nd.snapped)
+	st.Members(nd.snapshot.members)
 	cfg.Seed ^= nd.starts << 32
 	nd.starts++
 	if nd.recoveryReason != "" {
@@ -273,7 +194,7 @@ func (c *simCluster) start(nd *testNode) {
 		nd.vouched = false
 	}
 	nd.base, nd.synced, nd.lsn, nd.waiting = len(nd.disk), len(nd.disk), 0, nil
-	nd.applied = nd.snapshot
+	nd.applied, nd.checksum = nd.snapshot.slot, nd.snapshot.checksum
 	nd.proposed = map[wire.Slot]string{}
 	cfg.Fresh = nd.starts == 1 || c.told
 	nd.r = New(cfg, st)
@@ -297,32 +218,19 @@ func (nd *testNode) told(c *simCluster) wire.Slot {
 	if nd.auxiliary(c) {
 		return nd.r.learner.trimmed
 	}
-	return nd.snapshot
-}
-
-// forgetVotes is called when an auxiliary discards its votes up to slot s. It checks that every main node durably holds
-// those slots.
-func (c *simCluster) forgetVotes(nd *testNode, s wire.Slot) {
-	nd.forgets = s
-	for _, n := range c.nodes {
-		for t := n.snapshot + 1; t <= s && !n.auxiliary(c) && !c.rotted; t++ {
-			if !n.hasDurable(t) {
-				c.t.Fatalf("HELD: auxiliary node %d forgets its votes up to slot %d, node %d lacks slot %d", nd.id, s,
-					n.id, t)
-			}
-		}
-	}
+	return nd.snapshot.slot
 }
 
 // crash stops a node. keep is the number of unsynced records that survive, oldest first.
 func (c *simCluster) crash(nd *testNode, keep int) {
+	c.flush(nd)
 	nd.r.Close()
 	nd.r = nil
-	nd.disk = nd.disk[:min(nd.synced+keep, len(nd.disk))]
-	for i := range nd.said[len(nd.disk):] { // a lost vote was never acknowledged, so the node may vote differently
-		delete(c.byRound, fastVote(nd, &nd.said[len(nd.disk)+i]))
+	c.makeDurable(nd, keep)
+	for i := nd.synced; i < len(nd.said); i++ {
+		c.unvote(nd, &nd.said[i])
 	}
-	nd.said = nd.said[:len(nd.disk)]
+	nd.disk, nd.said = nd.disk[:nd.synced], nd.said[:nd.synced]
 	nd.waiting = nil
 }
 
@@ -333,6 +241,20 @@ func (c *simCluster) rot(nd *testNode, n int) {
 	nd.said = nd.said[:len(nd.disk)]
 	nd.synced = len(nd.disk)
 	nd.recoveryReason = "the end of its log is damaged"
+}
+
+// fallBack damages a stopped node's newest snapshot, if the node can then start from the previous one.
+func (c *simCluster) fallBack(nd *testNode) {
+	trimmed := nd.trimmed
+	nd.eachDurable(func(rec *wire.Record) {
+		if rec.Kind == wire.KindRecTrim {
+			trimmed = max(trimmed, rec.Slot)
+		}
+	})
+	if trimmed <= nd.previous.slot && nd.previous.slot < nd.snapshot.slot {
+		nd.snapshot = nd.previous
+		c.stats["older snapshots"]++
+	}
 }
 
 // recoveringNodes returns the number of nodes that need recovery, including nodes that are down.
@@ -356,14 +278,26 @@ func (c *simCluster) quorum() int {
 	return most
 }
 
+// flush collects a node's output, even if it was to wait for further inputs.
+func (c *simCluster) flush(nd *testNode) {
+	if nd.batches > 0 {
+		nd.batches = 0
+		c.collect(nd)
+	}
+}
+
 // collect processes a node's output. Records go to the node's disk. Messages go to the network, or are held until the
 // records that they depend on are synced.
 func (c *simCluster) collect(nd *testNode) {
+	c.inputs++
+	if nd.batches = max(nd.batches-1, 0); nd.batches > 0 {
+		return
+	}
 	out := nd.r.Output()
 	for _, rec := range out.Records {
 		nd.disk = append(nd.disk, bytes.Clone(rec.Frame.Bytes()))
 		said := wire.Record{Kind: rec.Kind, Slot: rec.Slot, Ballot: rec.Ballot, Scope: rec.Scope}
-		if rec.Scope == wire.ScopeAny {
+		if rec.Scope == wire.ScopeAny || rec.Kind == wire.KindRecVote && c.isFast(rec.Ballot) {
 			said.Chosen = tagAsSlot(wire.TrustedValue(rec.Frame))
 		}
 		nd.said = append(nd.said, said)
@@ -371,8 +305,11 @@ func (c *simCluster) collect(nd *testNode) {
 		if c.trace != nil {
 			c.trace.record(nd, &rec)
 		}
-		if rec.Kind == wire.KindAccept || rec.Kind == wire.KindRecVote {
-			c.checkRound(nd, &rec, wire.TrustedValue(rec.Frame).Bytes())
+		switch rec.Kind {
+		case wire.KindAccept, wire.KindRecVote:
+			c.checkVote(nd, &rec)
+		case wire.KindLearn:
+			c.checkLearned(nd, rec.Slot, rec.Ballot, wire.TrustedValue(rec.Frame))
 		}
 		rec.Frame.Release()
 	}
@@ -385,19 +322,9 @@ func (c *simCluster) collect(nd *testNode) {
 		}
 	}
 	for _, m := range out.Messages {
-		p := bytes.Clone(m.Frame.Bytes())
-		m.Frame.Release()
-		if m.Gate > nd.lsn {
-			c.t.Fatalf("node %d: gate %d beyond its records %d", nd.id, m.Gate, nd.lsn)
-		}
 		if c.trace != nil {
-			c.trace.message(nd, m.To, p, m.Gate != 0)
+			c.trace.message(nd, m.To, m.Frame.Bytes(), m.Gate != 0)
 		}
-		if m.Gate != 0 {
-			nd.waiting = append(nd.waiting, gated{m.To, p, m.Gate})
-			continue
-		}
-		c.emit(nd, m.To, p)
 	}
 	for _, mv := range out.Moved {
 		c.moved(nd, mv)
@@ -406,18 +333,11 @@ func (c *simCluster) collect(nd *testNode) {
 		if ch.Slot != nd.applied+1 {
 			c.t.Fatalf("node %d: slot %d delivered after %d", nd.id, ch.Slot, nd.applied)
 		}
-		nd.applied = ch.Slot
+		nd.applied, nd.checksum = ch.Slot, ch.Checksum
 		if c.trace != nil {
 			c.trace.chosen(nd, &ch)
 		}
-		v := bytes.Clone(ch.Value.Bytes())
-		if was, ok := c.chosen[ch.Slot]; ok && !bytes.Equal(was, v) {
-			c.t.Fatalf("AGREEMENT: slot %d: node %d learned %x, before it was %x", ch.Slot, nd.id, v, was)
-		}
-		if c.chosen[ch.Slot] == nil {
-			c.newlyChosen(nd, &ch)
-		}
-		c.chosen[ch.Slot] = v
+		c.checkDelivered(nd, &ch)
 		if ch.Value.IsMembers() {
 			c.agrees(nd)
 		}
@@ -426,6 +346,22 @@ func (c *simCluster) collect(nd *testNode) {
 		c.claims(nd, &ch)
 		c.maxSeen = max(c.maxSeen, ch.Slot)
 		ch.Frame.Release()
+	}
+	c.announced(nd, nd.r.learner.told)
+	if nd.r.election.role == Leader {
+		c.announced(nd, announcement{nd.r.ballots.classic(nd.r.election.ballot), nd.r.learner.chosen})
+	}
+	for _, m := range out.Messages {
+		p := bytes.Clone(m.Frame.Bytes())
+		m.Frame.Release()
+		if m.Gate > nd.lsn {
+			c.t.Fatalf("node %d: gate %d beyond its records %d", nd.id, m.Gate, nd.lsn)
+		}
+		if m.Gate != 0 {
+			nd.waiting = append(nd.waiting, gated{m.To, p, m.Gate})
+			continue
+		}
+		c.emit(nd, m.To, p)
 	}
 	for _, rd := range out.Reads {
 		c.answers[rd.Token] = rd
@@ -443,6 +379,10 @@ func (c *simCluster) collect(nd *testNode) {
 			nd.recoveryReason = e.Reason
 		case EventHealed:
 			nd.recoveryReason = ""
+		case EventDispute:
+			if c.quiet {
+				c.t.Fatalf("CHECKSUM: node %d reports a divergence at slot %d", nd.id, e.Slot)
+			}
 		case EventForgot:
 			c.forgetVotes(nd, e.Slot)
 		}
@@ -476,133 +416,26 @@ func (c *simCluster) moved(nd *testNode, mv Moved) {
 	c.stats["lost track"]++
 }
 
-// once checks that a proposal is chosen in one slot only. Tests propose every payload once.
-func (c *simCluster) once(ch *Chosen) {
-	if ch.Value.BlockCount() == 0 {
-		return
-	}
-	p := payload(ch.Value)
-	if was, ok := c.where[p]; ok && was != ch.Slot {
-		c.t.Fatalf("ONCE: %s is chosen in slot %d and in slot %d", p, was, ch.Slot)
-	}
-	c.where[p] = ch.Slot
-}
-
-// claims checks that Chosen.Own is set exactly for the values that the node proposed.
-func (c *simCluster) claims(nd *testNode, ch *Chosen) {
-	if c.cfg.Mode == ModeMulti {
-		return
-	}
-	p, ok := nd.proposed[ch.Slot]
-	if ok != ch.Own || ok && (ch.Value.IsNoop() || p != payload(ch.Value)) {
-		c.t.Fatalf("CLAIM: node %d proposed %q in slot %d; %s is chosen there, its own: %v", nd.id, p, ch.Slot,
-			payload(ch.Value), ch.Own)
-	}
-	delete(nd.proposed, ch.Slot)
-	if ok {
-		c.stats["own"]++
-	}
-}
-
-// emit puts a frame on the network, after checking that the promise or vote it reports is durable on the sender's disk.
+// emit puts a frame on the network.
 func (c *simCluster) emit(nd *testNode, to wire.NodeID, frame []byte) {
 	f := wire.GetCopy(frame)
 	defer f.Release()
 	m := mustDecode(f)
-	switch m.Kind {
-	case wire.KindLearn, wire.KindFetch, wire.KindHealRequest, wire.KindSeen, wire.KindHeld:
-	default:
-		if nd.recoveryReason != "" && nd.r.recovery.state.on {
-			c.t.Fatalf("AMNESIA: node %d sends %v while it is recovering", nd.id, m.Kind)
-		}
-	}
-	if m.Kind == wire.KindPrepare {
-		c.checkOwner(nd, &m)
-	}
-	switch m.Kind {
-	case wire.KindPromise, wire.KindAccepted, wire.KindFastAccepted, wire.KindPrepare, wire.KindHealReply:
-		if p := nd.durablePromise(&m); p < m.Ballot && m.Trimmed < m.Slot &&
-			(m.Kind != wire.KindAccepted && m.Kind != wire.KindFastAccepted || m.Slot > nd.told(c)) {
-			c.t.Fatalf("DURABLE BEFORE VISIBLE: node %d sends %v of slot %d at ballot %v, its disk holds promise %v",
-				nd.id, m.Kind, m.Slot, m.Ballot, p)
-		}
-	}
-	if m.Kind == wire.KindAccepted || m.Kind == wire.KindFastAccepted {
-		for s := m.Slot; s < m.Slot+wire.Slot(m.Count); s++ {
-			if s > nd.told(c) && !nd.hasDurable(s) {
-				c.t.Fatalf("DURABLE BEFORE VISIBLE: node %d says it accepted slot %d, its disk does not", nd.id, s)
-			}
-		}
-	}
+	c.checkMessage(nd, &m)
 	c.net = append(c.net, packet{nd.id, to, nd.calls[to], frame})
 }
 
-// checkOwner checks that a node never prepares the same ballot in two process runs, even if it has lost records in
-// between.
-func (c *simCluster) checkOwner(nd *testNode, m *wire.Message) {
-	k := fmt.Sprint("/", m.Ballot)
-	if m.Scope == wire.ScopeSlot {
-		k = fmt.Sprint(m.Slot, k)
+// makeDurable makes up to n of a node's unsynced records durable.
+func (c *simCluster) makeDurable(nd *testNode, n int) {
+	for end := min(nd.synced+n, len(nd.disk)); nd.synced < end; nd.synced++ {
+		c.durableVote(nd, &nd.said[nd.synced])
 	}
-	if was, ok := c.owners[k]; ok && was != nd.starts {
-		c.t.Fatalf("BALLOT REUSED: node %d prepares ballot %v in run %d, and already did in run %d", nd.id, m.Ballot,
-			nd.starts, was)
-	}
-	c.owners[k] = nd.starts
-}
-
-// durablePromise returns the highest ballot that the node has durably promised for m's slot. If m is a recovery reply,
-// it returns the highest ballot promised for any slot.
-func (nd *testNode) durablePromise(m *wire.Message) (b wire.Ballot) {
-	nd.eachDurable(func(rec *wire.Record) {
-		ofSlot := rec.Kind == wire.KindRecPromise && rec.Slot != 0 || rec.Kind == wire.KindAccept &&
-			rec.Scope == wire.ScopeSlot
-		if rec.Kind != wire.KindLearn && (!ofSlot || rec.Slot == m.Slot || m.Kind == wire.KindHealReply) {
-			b = max(b, rec.Ballot)
-		}
-	})
-	return b
-}
-
-func (nd *testNode) hasDurable(s wire.Slot) (found bool) {
-	nd.eachDurable(func(rec *wire.Record) { found = found || rec.Slot == s && rec.Kind != wire.KindRecPromise })
-	return found
-}
-
-func (nd *testNode) eachDurable(fn func(*wire.Record)) {
-	for i := range nd.said[:nd.synced] {
-		fn(&nd.said[i])
-	}
-}
-
-// checkRound checks that all votes in a slot at one ballot are for the same value. A fast ballot may have several
-// values, so there it checks that each node votes for only one.
-func (c *simCluster) checkRound(nd *testNode, rec *wire.Record, v []byte) {
-	s, b := rec.Slot, rec.Ballot
-	k := fmt.Sprint(s, "/", b)
-	if c.cfg.Mode == ModeFast && isFast(b) {
-		if rec.Kind == wire.KindRecVote {
-			return
-		}
-		k = fastVote(nd, rec)
-	}
-	if was, ok := c.byRound[k]; ok && !bytes.Equal(was, v) {
-		c.t.Fatalf("ONE VALUE PER BALLOT: slot %d ballot %v: %x and %x", s, b, was, v)
-	}
-	c.byRound[k] = bytes.Clone(v)
-}
-
-// tagAsSlot converts a value's tag so that it can be stored in the Chosen field of testNode.said.
-func tagAsSlot(v wire.Batch) wire.Slot { return wire.Slot(v.Tag()) }
-
-// fastVote returns the byRound key for a node's vote at a fast ballot.
-func fastVote(nd *testNode, rec *wire.Record) string {
-	return fmt.Sprint(rec.Slot, "/", rec.Ballot, " by ", nd.id)
 }
 
 // sync makes the next n unsynced records durable and sends the messages that were waiting for them.
 func (c *simCluster) sync(nd *testNode, n int) {
-	nd.synced, nd.forgot = min(nd.synced+n, len(nd.disk)), nd.forgets
+	c.makeDurable(nd, n)
+	nd.trimmed = max(nd.trimmed, nd.forgets)
 	lsn := wire.LSN(nd.synced - nd.base)
 	keep := nd.waiting[:0]
 	for _, g := range nd.waiting {
@@ -636,9 +469,26 @@ func (c *simCluster) hand(p packet) {
 	f := wire.GetCopy(p.frame)
 	m := mustDecode(f)
 	nd.r.Clock(nd.now(c))
+	if c.trace == nil && nd.r.Lacks(&m) != 0 {
+		c.reload(nd)
+	}
 	nd.r.Step(&m)
 	f.Release()
 	c.collect(nd)
+}
+
+// reload reads a node's evicted values back from its disk.
+func (c *simCluster) reload(nd *testNode) {
+	c.flush(nd)
+	for _, p := range nd.disk {
+		var rec wire.Record
+		if err := wire.DecodeRecord(wire.GetCopy(p), &rec); err != nil {
+			c.t.Fatalf("node %d: record does not decode: %v", nd.id, err)
+		}
+		nd.r.Reload(&rec)
+		rec.Frame.Release()
+	}
+	c.stats["reloads"]++
 }
 
 func (c *simCluster) tick(nd *testNode) {
@@ -742,46 +592,36 @@ func (c *simCluster) answerByLease(i int) {
 	}
 }
 
-// oneHolder checks that no node leads at a higher ballot while another leader's lease is valid.
-func (c *simCluster) oneHolder() {
-	for _, a := range c.nodes {
-		if a.r == nil || a.r.election.role != Leader || a.r.c.Lease == 0 ||
-			a.r.proposer.leading.leaseUntil() <= a.now(c) {
-			continue
-		}
-		for _, b := range c.nodes {
-			if b.r != nil && b.r.election.role == Leader && b.r.election.ballot > a.r.election.ballot {
-				c.t.Fatalf("LEASE: node %d leads at ballot %v, the lease of node %d at ballot %v is not over", b.id,
-					b.r.election.ballot, a.id, a.r.election.ballot)
-			}
-		}
-	}
-}
-
 // snap makes a node take a snapshot at its applied slot and trim its log.
 func (c *simCluster) snap(nd *testNode) {
-	s := nd.applied
+	c.save(nd)
+	c.trim(nd, nd.applied)
+}
+
+// save makes a node take a snapshot at its applied slot. As in the engine, the snapshot may be durable before the log is.
+func (c *simCluster) save(nd *testNode) {
+	if c.flush(nd); nd.applied > nd.snapshot.slot {
+		nd.previous, nd.snapshot = nd.snapshot, testSnapshot{nd.applied, nd.members, nd.checksum}
+	}
+}
+
+// trim trims a node's log up to slot s. The records stay on the simulated disk.
+func (c *simCluster) trim(nd *testNode, s wire.Slot) {
+	nd.trimmed = max(nd.trimmed, s)
+	nd.r.Applied(s)
 	nd.r.Trim(s)
 	c.collect(nd)
-	nd.trimDisk(s, nd.r.acceptor.promised)
-	nd.snapped = nd.members
 }
 
-// trimDisk advances the node's snapshot to slot s. The older records stay on the simulated disk.
-func (nd *testNode) trimDisk(s wire.Slot, promised wire.Ballot) {
-	nd.snapshot = max(nd.snapshot, s)
-}
-
-// install copies one node's snapshot to another node, as a snapshot transfer does.
-func (c *simCluster) install(from, to *testNode) {
-	s := from.snapshot
-	if s <= to.applied {
+// install gives a node a peer's snapshot, as a snapshot transfer does.
+func (c *simCluster) install(s testSnapshot, to *testNode) {
+	if c.flush(to); s.slot <= to.applied {
 		return
 	}
-	to.snapshot = s
-	to.applied = s
-	to.snapped, to.members = from.snapped, from.snapped
-	to.r.Installed(s, from.snapped)
+	s.members = to.r.c.Own(s.members)
+	to.previous, to.snapshot = to.snapshot, s
+	to.applied, to.members, to.checksum = s.slot, s.members, s.checksum
+	to.r.Install(s.slot, s.members, s.checksum)
 	c.collect(to)
 	c.stats["installs"]++
 }

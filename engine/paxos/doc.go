@@ -34,7 +34,7 @@
 //   - A tally belongs to one ballot and counts each node once.
 //   - A vote raises the promise, so the record of a vote also records the promise.
 //   - From a leader's announcement of the chosen prefix, a follower learns only the slots in which it voted at that
-//     leader's ballot.
+//     leader's ballot. A leader steps down before it learns a value that it did not propose (learner.go).
 //   - A candidate gives up if it finds a vote in a slot too far ahead to store. Ignoring the vote could lose a chosen
 //     value.
 //   - A replica that may have lost votes is passive until it has recovered them from its peers. Its earlier promises
@@ -83,8 +83,8 @@
 //	lease/     PaxosLease
 //	testdata/  protocol traces, message by message
 //
-// TestTraces runs the traces. TestRandomSchedules runs random schedules with crashes and with lost, duplicated and
-// reordered messages. It checks agreement, durability, linearizable reads, and progress once the faults stop.
+// TestTraces runs the traces. TestRandomSchedules ("make search") gives replicas random inputs of every kind, with
+// messages that arrive many elections late. It checks the invariants in oracle_test.go, and progress once faults stop.
 // TestRandomRounds picks random complete exchanges among five nodes, which finds bugs that take several leader changes
 // to appear.
 package paxos

@@ -28,7 +28,6 @@ type fast struct {
 	offers   []offer     // our values in flight, sorted by slot
 	asked    uint64      // tick at which we last asked the peers for their highest voted slot
 
-	noted wire.Slot    // the chosen prefix as last written to disk
 	spare []*fastVotes // free list of tallies
 	kept  int64        // total bytes of the frames in fastVotes.kept
 	stats FastStats
@@ -346,9 +345,6 @@ func (r *fast) skipTo(s wire.Slot) {
 	}
 	r.dropRecoveries(0, s)
 	r.markUsed(s)
-	if r.election.role == Preparing {
-		r.proposer.stepDown("it installed a snapshot that covers slots it had prepared")
-	}
 }
 
 func (r *fast) suspend() {} // nothing to do: fast.qualify drops our proposals once we stop voting

@@ -107,8 +107,7 @@ const (
 // do not show which values were chosen, because a fast vote may be for a value that lost. Without this write, a
 // restarted replica would treat every slot since the snapshot as undecided.
 func (r *fast) notePrefix(slots wire.Slot) {
-	if r.learner.chosen >= r.noted+slots && r.acceptor.promised != 0 {
-		r.noted = r.learner.chosen
+	if r.learner.chosen >= r.acceptor.recorded+slots && r.acceptor.promised != 0 {
 		r.acceptor.renew()
 	}
 }

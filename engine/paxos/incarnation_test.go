@@ -18,3 +18,27 @@ func TestRecalledIncarnationIsSent(t *testing.T) {
 		t.Errorf("messages list incarnation %d for node 3", got)
 	}
 }
+
+// A node that loses the records of a recovery and of its next elections must not use those ballots again, although no
+// peer has seen them. The cluster fails the test if it does.
+func TestBallotsAfterTwoLosses(t *testing.T) {
+	for _, mode := range []Mode{ModeMulti, ModeFast} {
+		c := newTestCluster(t, 3, Config{Mode: mode, Seed: 1})
+		(&trace{c: c, quiet: true}).elect(t, c.node(1))
+		nd := c.node(3)
+		kept := len(nd.disk)
+		for range 2 {
+			c.crash(nd, 0)
+			c.rot(nd, len(nd.disk)-kept)
+			c.start(nd)
+			if !c.settle(20, func() bool { return nd.recoveryReason == "" }) {
+				t.Fatalf("mode %v: node 3 does not recover", mode)
+			}
+			for range 3 {
+				c.candidate(3)
+				c.net = nil
+			}
+		}
+		c.close()
+	}
+}

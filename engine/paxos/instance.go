@@ -46,21 +46,17 @@ func (e *entry) accept(b, all wire.Ballot) (higher wire.Ballot) {
 	return 0
 }
 
-// agrees reports whether m proposes the value that e already holds. e must be chosen or hold a vote at m's ballot.
-//
-// A different value is legal only at a ballot below e's. It then comes from a stale proposer, which gets no reply. At
-// the same or a higher ballot, a different value means that agreement is broken (P2c), so agrees panics rather than let
-// the damage spread.
-func (e *entry) agrees(m *wire.Message) bool {
-	if bytes.Equal(e.value().Bytes(), m.Value.Bytes()) {
-		return true
+// holds reports whether v is the value in e, which must have one.
+func (e *entry) holds(v wire.Batch) bool { return bytes.Equal(e.value().Bytes(), v.Bytes()) }
+
+// mustAgree panics unless m proposes the value that e already holds. e must be chosen at m's ballot or a lower one, or
+// hold a vote at m's ballot. A different value then means that agreement is broken (P2c), and the damage must not spread.
+func (e *entry) mustAgree(m *wire.Message) {
+	if !e.holds(m.Value) {
+		panic(diverged("slot %d: node %d proposes a value at ballot %v "+
+			"that differs from the value held at ballot %v (chosen: %v)",
+			m.Slot, m.From, m.Ballot, e.ballot, e.chosen))
 	}
-	if m.Ballot < e.ballot {
-		return false
-	}
-	panic(diverged("slot %d: node %d proposes a value at ballot %v "+
-		"that differs from the value held at ballot %v (chosen: %v)",
-		m.Slot, m.From, m.Ballot, e.ballot, e.chosen))
 }
 
 // Seat is the acceptor state of a single Paxos instance: its promise and its last vote. The zero value has promised
@@ -99,7 +95,7 @@ func (s *Seat) Accept(m *wire.Message) (higher wire.Ballot, mustRecord bool) {
 		return higher, false
 	}
 	if s.e.frame != nil && s.e.ballot == m.Ballot {
-		s.e.agrees(m) // panics if the values differ
+		s.e.mustAgree(m)
 		return 0, false
 	}
 	s.e.frame.Release()

@@ -14,6 +14,13 @@ import (
 //	noteChosen  a leader announces its chosen prefix, and we voted at that leader's ballot
 //	onLearn     another replica sends the chosen value (fetch.go)
 //
+// The first two take the value from our own vote. That relies on two invariants, and docs/protocol.md checks them for
+// every way of learning:
+//
+//   - I1: While a replica leads, each slot of its chosen prefix holds the value that it proposed there, if it proposed
+//     one. A leader steps down before it learns anything else.
+//   - I2: A chosen entry keeps a ballot that no proposal of another value exceeds, so it is safe to report as a vote.
+//
 // Invariant: trimmed <= applied <= chosen; log.base == trimmed+1.
 type learner struct {
 	*env
@@ -112,8 +119,21 @@ func (l *learner) noteChosen(b wire.Ballot, s wire.Slot) {
 	l.advance()
 }
 
-// onLearn stores a chosen value in the log as if it were a vote. Reporting it to a later candidate is safe at any
-// ballot, because the value is the chosen one.
+// overrules reports whether we lead and must step down before we store the chosen value in m (I1). A higher ballot is
+// reason enough: we could otherwise still propose in that slot, or announce it at our lower ballot (I2).
+func (l *learner) overrules(m *wire.Message) bool {
+	return l.election.role == Leader && !plant.Is(plant.LeadsPastLearn) &&
+		(m.Ballot > l.ballots.classic(l.election.ballot) || l.proposedOther(l.log.get(m.Slot), m.Frame))
+}
+
+// proposedOther reports whether we lead, and e holds an open proposal of ours that differs from the value in f. e may be
+// nil.
+func (l *learner) proposedOther(e *entry, f *wire.Buffer) bool {
+	return l.election.role == Leader && e != nil && !e.chosen && e.ballot == l.ballots.classic(l.election.ballot) &&
+		!e.holds(wire.TrustedValue(f))
+}
+
+// onLearn stores a chosen value in the log as if it were a vote, at the ballot that its sender holds it at (I2).
 func (l *learner) onLearn(m *wire.Message) {
 	l.fetch.size = m.Frame.Len()
 	if m.Slot <= l.chosen {
@@ -144,6 +164,10 @@ func (l *learner) learn(s wire.Slot, v *wire.Vote) {
 
 // store puts a Learn frame into the log and records it. The log takes over the caller's reference.
 func (l *learner) store(e *entry, s wire.Slot, b wire.Ballot, chosen wire.Slot, f *wire.Buffer) {
+	if l.proposedOther(e, f) && !plant.Is(plant.LeadsPastLearn) {
+		panic(diverged("slot %d: the leader of ballot %v learns a value at ballot %v that it did not propose", s,
+			l.election.ballot, b))
+	}
 	l.log.put(e, f, b)
 	l.markChosen(s, e, 0)
 	l.record(wire.Record{Kind: wire.KindLearn, Group: l.c.Group, Ballot: b, Slot: s, Chosen: chosen, Frame: f.Retain()})
@@ -170,7 +194,7 @@ func (l *learner) advance() {
 // chosen, or if the leader's announcement covers the slot and our vote there is at a.ballot.
 //
 // The ballots must match because a vote at a lower ballot may be for a value that lost. A vote at the leader's own
-// ballot is for the value that the leader proposed, and in a chosen slot that is always the chosen value (P2c).
+// ballot is for the value that the leader proposed, and the leader announces a slot only if that value is chosen (I1).
 func extendPrefix(l *slotLog, prefix wire.Slot, a announcement) wire.Slot {
 	for {
 		e := l.get(prefix + 1)
@@ -209,7 +233,7 @@ func (l *learner) at(s wire.Slot) (c Chosen, ok bool) {
 	if e == nil || s > l.chosen || e.frame == evicted {
 		return c, false
 	}
-	return Chosen{Slot: s, Ballot: e.ballot, Own: e.own, Value: e.value(), Frame: e.frame}, true
+	return Chosen{Slot: s, Ballot: e.ballot, Own: e.own, Value: e.value(), Frame: e.frame, Checksum: e.checksum}, true
 }
 
 // markApplied notes that the state machine has executed every slot up to s.
@@ -230,15 +254,26 @@ func (l *learner) trim(s wire.Slot) {
 	}
 	if s > l.trimmed {
 		l.trimmed = s
+		l.audit.trim(s)
 		l.log.dropTo(s)
 	}
 }
 
-// skipTo moves the chosen prefix up to slot s without delivering the slots between.
-func (l *learner) skipTo(s wire.Slot) {
+// skipTo moves the chosen prefix up to slot s without delivering the slots between. checksum is the log checksum up to
+// s, or 0 if it is unknown.
+func (l *learner) skipTo(s wire.Slot, checksum uint32) {
 	l.chosen, l.applied = s, s
-	l.audit.resetChecksum()
+	l.audit.resume(s, checksum)
 	l.fetch.reset()
+}
+
+// recordSkipped records that the log starts after slot s. Our votes up to s may be for values that lost, and the next
+// promise record will say that those slots are chosen. If the snapshot were damaged later, a start from an older one
+// would execute those votes. With this record, the caller sees that the log does not reach back to the older one.
+func (l *learner) recordSkipped(s wire.Slot) {
+	if !plant.Is(plant.SkipNotRecorded) {
+		l.record(wire.TrimRecord(l.c.Cluster, l.c.Group, l.c.Self, s))
+	}
 }
 
 // hasSpace reports whether the log may grow, which it may while its untrimmed chosen slots are within LogBytesMax.

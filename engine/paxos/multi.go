@@ -186,13 +186,7 @@ func (r multi) source() (wire.NodeID, wire.Slot) { return r.learner.fromLeader()
 // learned does nothing, because followers learn from the chosen prefix in the leader's next message.
 func (r multi) learned(wire.Slot, *entry, wire.Ballot) {}
 
-// skipTo is called before a snapshot is installed, and makes a candidate or leader step down. The snapshot covers slots
-// that this replica has prepared or proposed in, so those slots were decided without its knowledge.
-func (r multi) skipTo(wire.Slot) {
-	if r.election.role == Preparing || r.election.role == Leader {
-		r.proposer.stepDown("it installed a snapshot that covers slots it had prepared")
-	}
-}
+func (r multi) skipTo(wire.Slot) {}
 
 func (r multi) suspend() {}
 

@@ -29,6 +29,8 @@ type Chosen struct {
 	Own    bool        // ModeBasic and ModeFast: Value came from our own Propose; in ModeMulti, check Ballot instead
 	Value  wire.Batch
 	Frame  *wire.Buffer
+
+	Checksum uint32 // the log checksum up to Slot, or 0 if it is unknown; a snapshot of Slot should store it
 }
 
 // Moved reports that a value passed to Propose is no longer in flight in slot From. It was proposed again in slot To.

@@ -15,56 +15,52 @@ import (
 func TestPlanted(t *testing.T) {
 	const most = 30000
 	for _, p := range []struct {
-		bug  plant.Bug
-		mode Mode
+		bug plant.Bug
+		in  variant
 	}{
-		{plant.SuspectVotes, ModeMulti},
-		{plant.HealCountsSelf, ModeMulti},
-		{plant.SlotPromiseNotRecorded, ModeBasic},
-		{plant.SlotBallotsAnnounce, ModeBasic},
-		{plant.ChosenTakenForAnyVote, ModeBasic},
-		{plant.TrimmedSlotAcked, ModeBasic},
-		{plant.PromiseWithoutVote, ModeBasic},
-		{plant.LeaseFromReceipt, ModeMulti},
-		{plant.LeaseWithoutDrift, ModeMulti},
-		{plant.LeaseBeforeBarrier, ModeMulti},
-		{plant.GrantForgotten, ModeMulti},
-		{plant.QuorumsApart, ModeMulti},
-		{plant.AuxiliaryCounted, ModeMulti},
-		{plant.AuxiliaryVotesIgnored, ModeMulti},
-		{plant.HeldByOneMain, ModeMulti},
-		{plant.QuorumsApart, ModeBasic},
-		{plant.LowestVoteWins, ModeBasic},
-		{plant.VotesCountedTwice, ModeBasic},
-		{plant.FastMajority, ModeFast},
-		{plant.FastQuorumSmall, ModeFast},
-		{plant.FastVotesTwice, ModeFast},
-		{plant.AnyBeforePromises, ModeFast},
-		{plant.FastReadByAcks, ModeFast},
-		{plant.SuspectVotes, ModeFast},
-		{plant.HealCountsSelf, ModeFast},
-		{plant.QuorumsApart, ModeFast},
-		{plant.LowestVoteWins, ModeFast},
+		{plant.SuspectVotes, multiVariant},
+		{plant.HealCountsSelf, multiVariant},
+		{plant.SlotPromiseNotRecorded, basicVariant},
+		{plant.SlotBallotsAnnounce, basicVariant},
+		{plant.ChosenTakenForAnyVote, basicVariant},
+		{plant.TrimmedSlotAcked, basicVariant},
+		{plant.PromiseWithoutVote, basicVariant},
+		{plant.LeaseFromReceipt, multiVariant},
+		{plant.LeaseWithoutDrift, multiVariant},
+		{plant.LeaseBeforeBarrier, multiVariant},
+		{plant.GrantForgotten, multiVariant},
+		{plant.QuorumsApart, multiVariant},
+		{plant.AuxiliaryCounted, multiVariant},
+		{plant.AuxiliaryVotesIgnored, multiVariant},
+		{plant.HeldByOneMain, multiVariant},
+		{plant.QuorumsApart, basicVariant},
+		{plant.LowestVoteWins, basicVariant},
+		{plant.VotesCountedTwice, basicVariant},
+		{plant.FastMajority, fastVariant},
+		{plant.FastQuorumSmall, fastVariant},
+		{plant.FastVotesTwice, fastVariant},
+		{plant.AnyBeforePromises, fastVariant},
+		{plant.FastReadByAcks, fastVariant},
+		{plant.SuspectVotes, fastVariant},
+		{plant.HealCountsSelf, fastVariant},
+		{plant.QuorumsApart, fastVariant},
+		{plant.LowestVoteWins, fastVariant},
+		{plant.ConfigAtProposal, changesVariant},
+		{plant.TodaysQuorum, changesVariant},
+		{plant.MembersNotInSnapshot, changesVariant},
+		{plant.ReadReplicaVotes, changesVariant},
+		{plant.LeadsPastLearn, multiVariant},
+		{plant.LeadsPastLearn, fastVariant},
+		{plant.LeadsPastSnapshot, multiVariant},
+		{plant.LeadsPastSnapshot, fastVariant},
+		{plant.VoteLowersBallot, multiVariant},
+		{plant.SkipNotRecorded, multiVariant},
 	} {
-		t.Run(fmt.Sprint(p.mode, "/", p.bug), func(t *testing.T) {
+		t.Run(fmt.Sprint(p.in.name, "/", p.bug), func(t *testing.T) {
 			plant.Choose(p.bug)
 			defer plant.Choose(plant.None)
 			for seed := uint64(1); seed <= most; seed++ {
-				if found := violates(t, p.mode, seed); found != "" {
-					t.Logf("seed %d: %s", seed, found)
-					return
-				}
-			}
-			t.Errorf("not found in %d schedules", most)
-		})
-	}
-	for _, bug := range []plant.Bug{plant.ConfigAtProposal, plant.TodaysQuorum, plant.MembersNotInSnapshot,
-		plant.ReadReplicaVotes} {
-		t.Run(fmt.Sprint("changes/", bug), func(t *testing.T) {
-			plant.Choose(bug)
-			defer plant.Choose(plant.None)
-			for seed := uint64(1); seed <= most; seed++ {
-				if found := fails(func() { randomChanges(failing{t}, seed) }); found != "" {
+				if found := fails(func() { randomSchedule(failing{t}, p.in, seed, map[string]int{}) }); found != "" {
 					t.Logf("seed %d: %s", seed, found)
 					return
 				}
@@ -157,8 +153,8 @@ func stalePromise(c *simCluster) {
 		c.to(wire.KindAccept, 2, n)
 		c.to(wire.KindAccepted, n, 2)
 	}
-	if len(c.chosen) != 2 {
-		c.t.Fatalf("slots chosen: %d", len(c.chosen))
+	if c.maxSeen != 2 {
+		c.t.Fatalf("slots chosen: %d", c.maxSeen)
 	}
 	// Node 3 promises node 1, and node 5's old promise arrives.
 	c.to(wire.KindPrepare, 1, 3)
@@ -301,9 +297,4 @@ func olderVote(c *simCluster) {
 		c.to(wire.KindAccept, 1, n)
 		c.to(wire.KindAccepted, n, 1)
 	}
-}
-
-// violates runs a random schedule and returns its failure message, or "" if it passes.
-func violates(t *testing.T, mode Mode, seed uint64) (found string) {
-	return fails(func() { randomSchedule(failing{t}, mode, seed) })
 }

@@ -1,11 +1,14 @@
 package paxos
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/paxbench/paxbench/engine/paxos/lease"
 	"github.com/paxbench/paxbench/internal/testlong"
@@ -13,169 +16,126 @@ import (
 )
 
 var (
-	modeFlag  = flag.String("paxos.mode", "", "run schedules of this mode only")
+	modeFlag  = flag.String("paxos.mode", "", "run only the schedules multi, changes, fast or basic")
+	forFlag   = flag.Duration("paxos.for", 0, "run new schedules for this long, starting at -paxos.seed if that is set")
 	seedFlag  = flag.Uint64("paxos.seed", 0, "run only this schedule")
-	seedsFlag = flag.Uint64("paxos.seeds", 300, "number of random schedules")
+	seedsFlag = flag.Uint64("paxos.seeds", 600, "number of random schedules")
 )
 
-// TestRandomSchedules runs random schedules with lost, duplicated and reordered messages, crashes with partial writes,
-// snapshots and competing proposers. It checks that replicas never learn different values for a slot, that no reply is
-// sent before its record is durable, that reads see all earlier writes, and that progress resumes once the faults stop.
-// A failure prints the mode and seed, which -paxos.mode and -paxos.seed replay.
+// variant is a family of random schedules.
+type variant struct {
+	name     string
+	mode     Mode
+	changes  bool     // the membership changes
+	required []string // events that the schedules must produce, so that the test cannot pass vacuously
+}
+
+var (
+	multiVariant = variant{"multi", ModeMulti, false, []string{"leading", "lost leadership", "holes", "reproposed", "healed",
+		"lease reads", "follower reads", "reloads", "auxiliaries engaged", "auxiliaries released", "votes forgotten"}}
+	changesVariant = variant{"changes", ModeMulti, true, []string{"leading", "lost leadership", "reproposed", "changes",
+		"members in force", "members not changed", "moves", "read replicas", "promoted", "removed", "removed leaders",
+		"changes by the next leader", "changes with quorums that are no majorities"}}
+	fastVariant = variant{"fast", ModeFast, false, []string{"leading", "lost leadership", "holes", "reproposed", "healed",
+		"proposing", "not proposing", "collision", "displaced", "finishing", "own", "lost track"}}
+	basicVariant = variant{"basic", ModeBasic, false, []string{"healed", "proposing", "not proposing", "duel", "displaced",
+		"finishing", "own", "lost track"}}
+)
+
+// TestRandomSchedules searches for violations of the invariants in oracle_test.go, and checks that progress resumes once
+// the faults stop. It runs a fixed range of seeds. With -paxos.for it runs new seeds for that long instead (make search).
+// A failure prints the flags that replay it.
 func TestRandomSchedules(t *testing.T) {
 	testlong.Slow(t)
-	first, n := uint64(1), *seedsFlag
-	if *seedFlag != 0 {
-		first, n = *seedFlag, 1
+	variants := slices.DeleteFunc([]variant{multiVariant, changesVariant, fastVariant, basicVariant},
+		func(v variant) bool { return *modeFlag != "" && *modeFlag != v.name })
+	first, n := cmp.Or(*seedFlag, 1), *seedsFlag
+	switch {
+	case *forFlag != 0:
+		first, n = cmp.Or(*seedFlag, rand.Uint64N(1<<40)), math.MaxInt64
+	case *seedFlag != 0:
+		n = 1
+	case !testlong.Enabled():
+		n = min(n, 150)
 	}
-	if !testlong.Enabled() {
-		n = min(n, 100)
+	began, totals := time.Now(), map[string]map[string]int{}
+	var done uint64
+	inputs := 0
+	for ; done < n && (*forFlag == 0 || time.Since(began) < *forFlag); done++ {
+		for _, v := range variants {
+			if totals[v.name] == nil {
+				totals[v.name] = map[string]int{}
+			}
+			if found := fails(func() { inputs += randomSchedule(failing{t}, v, first+done, totals[v.name]) }); found != "" {
+				t.Fatalf("after %d seeds and %v, -paxos.mode=%s -paxos.seed=%d: %s", done,
+					time.Since(began).Round(time.Second/10), v.name, first+done, found)
+			}
+		}
 	}
-	required := map[Mode][]string{
-		ModeMulti: {"leading", "lost leadership", "holes", "reproposed", "lease reads", "auxiliaries engaged",
-			"auxiliaries released", "votes forgotten"},
-		ModeFast: {"leading", "lost leadership", "holes", "reproposed", "proposing", "not proposing", "collision",
-			"displaced", "finishing", "own", "lost track"},
-		ModeBasic: {"proposing", "not proposing", "duel", "displaced", "finishing", "own", "lost track"},
-	}
-	for mode := range required {
-		if *modeFlag == "" || *modeFlag == mode.String() {
-			t.Run(mode.String(), func(t *testing.T) { randomSchedules(t, mode, first, n, required[mode]) })
+	t.Logf("%d seeds from %d on, %d steps in %v", done, first, inputs, time.Since(began).Round(time.Second))
+	for _, v := range variants {
+		t.Log(v.name, totals[v.name])
+		for _, k := range append(v.required, "peer behind", "installs", "older snapshots", "crashes", "reads", "disk stall",
+			"missed", "late messages") {
+			if totals[v.name][k] == 0 && done >= 150 {
+				t.Errorf("%d schedules of %s never produced %q", done, v.name, k)
+			}
 		}
 	}
 }
 
-func randomSchedules(t *testing.T, mode Mode, first, n uint64, required []string) {
-	total := map[string]int{}
-	before := wire.Outstanding()
-	for seed := first; seed < first+n; seed++ {
-		ok := t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			for k, v := range randomSchedule(t, mode, seed) {
-				total[k] += v
-			}
-		})
-		if !ok {
-			break
-		}
+// randomSchedule runs one schedule, and adds its events to total.
+func randomSchedule(t testing.TB, v variant, seed uint64, total map[string]int) (inputs int) {
+	rng, before := rand.New(rand.NewPCG(seed, 1)), wire.Outstanding()
+	c := randomCluster(t, v, seed, rng)
+	newSwarm(c, v, rng).run()
+	if v.mode != ModeBasic || c.cfg.Backoff != BackoffNone { // proposers without back-off may livelock
+		c.recovers()
 	}
-	t.Log(total)
-	if n >= 100 {
-		// Check that the schedules exercised each of these events, so that the test cannot pass vacuously.
-		for _, k := range append(required, "peer behind", "installs", "crashes", "reads", "disk stall", "healed") {
-			if total[k] == 0 {
-				t.Errorf("%d schedules never produced %q", n, k)
-			}
-		}
+	if c.close(); wire.Outstanding() != before {
+		t.Fatalf("%d buffers were never released", wire.Outstanding()-before)
 	}
-	if left := wire.Outstanding() - before; left != 0 {
-		t.Errorf("%d buffers were never released", left)
+	for k, n := range c.stats {
+		total[k] += n
 	}
+	return c.inputs
 }
 
-func randomSchedule(t testing.TB, mode Mode, seed uint64) map[string]int {
-	rng := rand.New(rand.NewPCG(seed, 1))
-	nodes := []int{1, 3, 3, 3, 5}[rng.IntN(5)]
-	if mode == ModeFast { // prefer larger clusters: with three nodes, a fast quorum is simply all of them
-		nodes = []int{1, 3, 4, 5, 5}[rng.IntN(5)]
+// oneOf returns one of its arguments at random.
+func oneOf[T any](rng *rand.Rand, list ...T) T { return list[rng.IntN(len(list))] }
+
+// randomCluster starts a cluster with random settings.
+func randomCluster(t testing.TB, v variant, seed uint64, rng *rand.Rand) *simCluster {
+	nodes := oneOf(rng, 3, 3, 4, 5, 5, 5, 5, 1+rng.IntN(5))
+	cfg := Config{
+		Mode: v.mode, Alpha: oneOf(rng, 0, 0, 16), Window: 1 + rng.IntN(8), Seed: seed, Compares: true,
+		HeartbeatTicks: 1, ElectionTicks: 4 + rng.IntN(8), RetransmitTicks: 2 + rng.IntN(6), StallTicks: 10 + rng.IntN(20),
+		HoleTicks: 3 + rng.IntN(8), HangTicks: 12 + rng.IntN(20), SilenceTicks: oneOf(rng, 0, 4),
+		PromiseBytes: oneOf(rng, 1, 200, 1<<20), AheadBytesMax: oneOf[int64](rng, 0, 0, 200, 1000),
+		Learn:   oneOf(rng, LearnOne, LearnOne, LearnAll, 1, Learn(1+rng.IntN(nodes))),
+		Quorums: randomQuorums(rng, v.mode, nodes), Spread: v.mode == ModeMulti && rng.IntN(4) == 0,
+		Backoff: oneOf(rng, BackoffRandom, BackoffRandom, BackoffRandom, BackoffDistinguished, BackoffNone),
 	}
-	alpha := 0
-	if rand.New(rand.NewPCG(seed, 3)).IntN(3) == 0 {
-		alpha = 16
+	if v.changes {
+		cfg.Window, cfg.Learn = 1+rng.IntN(4), LearnOne
+		cfg.Alpha = cfg.Window + rng.IntN(8)
 	}
-	c := newTestCluster(t, nodes, Config{
-		Mode: mode, Alpha: alpha, Window: 1 + rng.IntN(8), HeartbeatTicks: 1, ElectionTicks: 4 + rng.IntN(8),
-		RetransmitTicks: 2 + rng.IntN(6), StallTicks: 10 + rng.IntN(20), Seed: seed,
-		PromiseBytes: []int{1, 200, 1 << 20}[rng.IntN(3)], HoleTicks: 3 + rng.IntN(8),
-		AheadBytesMax: []int64{0, 0, 200, 1000}[rng.IntN(4)],
-		Learn:         []Learn{LearnOne, LearnOne, LearnAll, 1, Learn(1 + rng.IntN(nodes))}[rng.IntN(5)],
-		Quorums:       randomQuorums(rng, mode, nodes),
-		Backoff: []Backoff{BackoffRandom, BackoffRandom, BackoffRandom, BackoffDistinguished,
-			BackoffNone}[rng.IntN(5)],
-	})
-	defer c.close()
+	c := newTestCluster(t, nodes, cfg)
 	c.randomClocks(rng)
-	c.randomAuxiliary(seed)
-	if alpha != 0 && c.cfg.Fixed() == "" {
+	if !v.changes {
+		c.randomAuxiliary(seed)
+	}
+	c.quiet = true
+	if cfg.Alpha != 0 && c.cfg.Fixed() == "" && (!v.changes || rng.IntN(3) == 0) {
 		c.readReplica() // adding a read replica must not prevent a member from recovering later
 	}
-	c.onEvent = func(nd *testNode, e Event) {
-		if e.Kind == EventPeerBehind && rng.IntN(3) == 0 && c.node(e.Peer).r != nil {
-			c.install(nd, c.node(e.Peer))
-		}
-	}
-	var (
-		loss   = rng.IntN(20)
-		repeat = rng.IntN(20)
-		crash  = rng.IntN(8)
-		slow   = c.nodes[rng.IntN(nodes)] // this node rarely syncs if lazy is set
-		lazy   = rng.IntN(4) == 0
-		cut    [2]wire.NodeID // one direction of one link is down
-		rot    = rng.IntN(2) == 0
-	)
-	for step := range 3000 {
-		nd := c.nodes[rng.IntN(nodes)]
-		c.time++
-		c.oneHolder()
-		switch k := rng.IntN(1000); {
-		case k < 550 && len(c.net) > 0:
-			i := rng.IntN(min(len(c.net), 1+rng.IntN(12)))
-			p := c.net[i]
-			if p.from == cut[0] && p.to == cut[1] || rng.IntN(100) < loss {
-				c.net = append(c.net[:i], c.net[i+1:]...)
-			} else if rng.IntN(100) < repeat {
-				c.hand(p)
-			} else {
-				c.deliver(i)
-			}
-		case k < 750 && nd.r != nil:
-			if !lazy || nd != slow || rng.IntN(20) == 0 {
-				c.sync(nd, 1+rng.IntN(6))
-			}
-		case k < 850 && nd.r != nil:
-			c.tick(nd)
-		case k < 950 && nd.r != nil:
-			c.propose(nd, fmt.Sprint(nd.id, ".", step))
-		case k < 955 && nd.r != nil:
-			c.read(nd)
-			c.readIndex(nd)
-		case k < 960 && nd.r != nil:
-			c.readByLease(nd)
-			if n := len(c.asked); n > 0 {
-				c.answerByLease(rng.IntN(n))
-			}
-		case k < 960+crash && nd.r != nil:
-			c.crash(nd, rng.IntN(4))
-			c.stats["crashes"]++
-			if rot && c.recoveringNodes() < nodes-c.quorum() && rng.IntN(2) == 0 {
-				c.rot(nd, 1+rng.IntN(4))
-			}
-		case k < 980 && nd.r == nil:
-			c.start(nd)
-		case k < 985 && nd.r != nil && nd.applied > nd.r.learner.trimmed:
-			c.snap(nd)
-		case k < 990:
-			cut = [2]wire.NodeID{wire.NodeID(1 + rng.IntN(nodes)), wire.NodeID(1 + rng.IntN(nodes))}
-		case k < 992:
-			cut = [2]wire.NodeID{}
-		case nd.r != nil:
-			nd.r.PeerGone(wire.NodeID(1 + rng.IntN(nodes))) // the reported node may in fact be up
-			c.collect(nd)
-		}
-		if len(c.nodes) > nodes {
-			c.sync(c.nodes[nodes], 1)
-		}
-	}
-	if mode == ModeBasic && c.cfg.Backoff == BackoffNone {
-		return c.stats // proposers without back-off may livelock, so skip the liveness check
-	}
-	c.recovers()
-	return c.stats
+	return c
 }
 
-// randomClocks enables leases in half of the ModeMulti schedules, with random clock rates up to the allowed drift.
+// randomClocks enables leases in a third of the ModeMulti schedules, with random clock rates up to the allowed drift.
 func (c *simCluster) randomClocks(rng *rand.Rand) {
 	const ppm = 50_000
-	if c.cfg.Mode != ModeMulti || rng.IntN(2) == 0 {
+	if c.cfg.Mode != ModeMulti || rng.IntN(3) > 0 {
 		return
 	}
 	c.cfg.Lease = 20 + rng.Int64N(600)
@@ -189,13 +149,13 @@ func (c *simCluster) randomClocks(rng *rand.Rand) {
 	}
 }
 
-// randomAuxiliary turns some nodes into auxiliaries in a third of the ModeMulti schedules. It uses its own random
+// randomAuxiliary turns some nodes into auxiliaries in a fifth of the ModeMulti schedules. It uses its own random
 // generator, so it does not affect the rest of the schedule.
 func (c *simCluster) randomAuxiliary(seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 2))
 	n := len(c.nodes)
 	extra := n - c.cfg.Quorums.of(n).Accept
-	if c.cfg.Mode != ModeMulti || rng.IntN(3) > 0 || extra == 0 || extra == n {
+	if c.cfg.Mode != ModeMulti || rng.IntN(5) > 0 || extra == 0 || extra == n {
 		return
 	}
 	c.cfg.Learn, c.cfg.Lease = LearnOne, 0
@@ -228,7 +188,7 @@ func (c *simCluster) recovers() {
 	c.onEvent = func(nd *testNode, e Event) {
 		c.countChange(nd, e)
 		if e.Kind == EventPeerBehind {
-			c.install(nd, c.node(e.Peer))
+			c.install(nd.snapshot, c.node(e.Peer))
 		}
 	}
 	for _, nd := range c.nodes {
@@ -269,10 +229,11 @@ func (c *simCluster) recovers() {
 		return true
 	})
 	if !ok {
+		state := ""
 		for _, nd := range c.nodes {
-			c.t.Logf("node %d: %+v applied %d, waits for %v, members %v", nd.id, nd.r.Status(), nd.applied, nd.proposed,
-				nd.r.Memberships())
+			state += fmt.Sprintf("\nnode %d: %+v applied %d, waits for %v, members %v", nd.id, nd.r.Status(), nd.applied,
+				nd.proposed, nd.r.Memberships())
 		}
-		c.t.Fatalf("LIVENESS: without faults, not all proposals are learned everywhere")
+		c.t.Fatalf("LIVENESS: without faults, not all proposals are learned everywhere\n%+v%s", c.cfg, state)
 	}
 }

@@ -49,6 +49,10 @@ func New(c Config, st *State) *Replica {
 	}
 	r.members.start(st.memberships)
 	r.incarnations.start()
+	r.audit.resume(st.snapshot, st.checksum)
+	if st.recorded < st.snapshot && !r.onlyVotes() {
+		r.learner.recordSkipped(st.snapshot)
+	}
 	r.recovery.start(st)
 	for s := st.snapshot + 1; s <= st.chosen; s++ {
 		r.learner.deliver(s)
@@ -194,10 +198,20 @@ func (r *Replica) Trim(s wire.Slot) {
 	r.learner.trim(s)
 }
 
-// Installed tells the replica that a peer's snapshot at slot s is durable and has been loaded into the state machine. h
-// holds the snapshot's configurations, and may be nil if the membership never changes. Installed never lowers the
-// promise or the chosen prefix.
-func (r *Replica) Installed(s wire.Slot, h Memberships) {
+// Saving tells the replica that a snapshot of the applied slot s is being written. The replica records that its log
+// holds the chosen values up to s. Without that record, a start from the snapshot discards the log before it.
+func (r *Replica) Saving(s wire.Slot) {
+	r.begin()
+	r.acceptor.recordPrefix(min(s, r.learner.chosen))
+}
+
+// Installed is Install for a snapshot that has no log checksum.
+func (r *Replica) Installed(s wire.Slot, h Memberships) { r.Install(s, h, 0) }
+
+// Install tells the replica that a peer's snapshot at slot s is durable and has been loaded into the state machine. h
+// holds the snapshot's configurations, and may be nil if the membership never changes. checksum is the Chosen.Checksum
+// of slot s, or 0. Install never lowers the promise or the chosen prefix.
+func (r *Replica) Install(s wire.Slot, h Memberships, checksum uint32) {
 	r.begin()
 	if plant.Is(plant.InstallForgetsPromise) {
 		r.acceptor.promised = 0
@@ -207,11 +221,16 @@ func (r *Replica) Installed(s wire.Slot, h Memberships) {
 		return
 	}
 	r.mode.skipTo(s)
-	r.learner.skipTo(s)
+	if role := r.election.role; role == Preparing || role == Leader && !plant.Is(plant.LeadsPastSnapshot) {
+		// The snapshot does not show whether our proposals were chosen (I1 on the learner type).
+		r.proposer.stepDown("it installed a snapshot that covers slots it had prepared")
+	}
+	r.learner.skipTo(s, checksum)
+	r.learner.recordSkipped(s)
+	r.audit.stateReplaced(s)
 	if !plant.Is(plant.VotesSurviveInstall) || !r.log.complete(s) {
 		r.learner.trim(s)
 	}
-	r.audit.stateReplaced(s)
 	if h != nil && !plant.Is(plant.MembersNotInSnapshot) {
 		r.members.set(h)
 		r.members.checkRemoved(&r.members.current().Membership)

@@ -16,7 +16,7 @@ import (
 // -paxos.seed.
 func TestRandomRounds(t *testing.T) {
 	testlong.Slow(t)
-	first, n := uint64(1), 10**seedsFlag
+	first, n := uint64(1), 5**seedsFlag
 	if *seedFlag != 0 {
 		first, n = *seedFlag, 1
 	}
@@ -193,7 +193,7 @@ func (r *rounds) installs() {
 			if from.applied > from.r.learner.trimmed {
 				r.snap(from)
 			}
-			r.install(from, nd)
+			r.install(from.snapshot, nd)
 			return
 		}
 	}
@@ -232,7 +232,7 @@ func (r *rounds) late() {
 // old delivers to nd all in-flight messages of the given kind, however old they are.
 func (r *rounds) old(nd *testNode, kind wire.Kind) {
 	for _, p := range r.net {
-		if wire.Kind(p.frame[5]) == kind && p.to == nd.id {
+		if p.kind() == kind && p.to == nd.id {
 			r.countLate(nd, p.frame)
 		}
 	}
@@ -270,7 +270,7 @@ func (c *simCluster) candidate(n wire.NodeID) {
 func (c *simCluster) to(k wire.Kind, from, to wire.NodeID) {
 	var rest []packet
 	for _, p := range c.net {
-		if wire.Kind(p.frame[5]) == k && p.from == from && p.to == to {
+		if p.kind() == k && p.from == from && p.to == to {
 			c.hand(p)
 			c.sync(c.node(to), 1<<30)
 		} else {

@@ -16,6 +16,8 @@ type State struct {
 	chosen   wire.Slot // end of the chosen prefix
 	told     announcement
 	snapshot wire.Slot
+	checksum uint32    // the log checksum up to snapshot, or 0
+	recorded wire.Slot // the records show that each slot up to here is trimmed or holds its chosen value
 
 	recoveryReason string
 	vouched        bool
@@ -63,12 +65,16 @@ func (s *State) forget(slot wire.Slot) {
 // Members sets the configurations stored in the snapshot. By default the replica uses the initial configuration.
 func (s *State) Members(h Memberships) { s.memberships = h }
 
+// Checksum sets the log checksum stored in the snapshot; see Chosen.Checksum.
+func (s *State) Checksum(checksum uint32) { s.checksum = checksum }
+
 // Load applies the next record of this replica's group, and retains the record's frame if it keeps the value. An error
 // means that the engine cannot have written the record.
 func (s *State) Load(r *wire.Record) error {
 	switch r.Kind {
 	case wire.KindRecPromise, wire.KindAccept, wire.KindLearn, wire.KindRecVote:
 	case wire.KindRecTrim:
+		s.recorded = max(s.recorded, r.Slot)
 		s.forget(r.Slot)
 		return nil
 	case wire.KindRecMembers:
@@ -84,6 +90,7 @@ func (s *State) Load(r *wire.Record) error {
 	case wire.KindRecPromise:
 		s.promise(r)
 		s.loadIncarnations(r.Incarnations)
+		s.recorded = max(s.recorded, r.Chosen)
 		if s.log.floats {
 			s.forget(r.Chosen)
 		} else {
@@ -134,7 +141,8 @@ func (s *State) loadIncarnations(p []byte) {
 }
 
 // learned applies the chosen prefix stored in a promise record. Every slot up to upTo had been learned when the record
-// was written, so the votes loaded so far for those slots hold the chosen values.
+// was written, so the votes loaded so far for those slots hold the chosen values. Slots that a snapshot replaced are
+// excluded by an earlier trim record (see learner.recordSkipped).
 func (s *State) learned(upTo wire.Slot) {
 	for slot := s.chosen + 1; slot <= min(upTo, s.log.last()); slot++ {
 		if e := s.log.get(slot); e.frame != nil {

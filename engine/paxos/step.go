@@ -59,6 +59,9 @@ func (r *Replica) route(m *wire.Message, from int) {
 			r.proposer.leading.resendFetched(m, from, sent)
 		}
 	case wire.KindLearn:
+		if r.learner.overrules(m) {
+			r.proposer.stepDown("another leader has had a value chosen")
+		}
 		r.learner.onLearn(m)
 	case wire.KindHeld:
 		r.onHeld(m)

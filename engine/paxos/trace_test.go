@@ -27,6 +27,7 @@ import (
 //	late node=I ticks=K              tell node I that a tick fired K ticks late
 //	pace node=I factor=K             multiply leader I's heartbeat interval by K
 //	patience                         print each node's current election timeout
+//	missed node=I slot=S             tell node I that it has dropped its leader's Accept for slot S
 //	gone node=I peer=J               tell node I that J's process has exited
 //	hang node=I [query]              make node I's state machine hang, in its next slot or at once in a query
 //	resume node=I                    undo hang
@@ -42,7 +43,7 @@ import (
 //	deliver|drop|repeat [from=I] [to=J] [kind=K] [slot=S] [count=N] [last]
 //	                                 act on the oldest matching frames, or on the newest with last
 //	delay [from=I] [to=J] [kind=K]   take the matching frames off the network
-//	arrive                           deliver the delayed frames
+//	arrive [kind=K]                  deliver the delayed frames
 //	settle                           deliver and sync until the network is empty, without printing messages
 //	isolate node=I                   drop all frames to and from I
 //	split side=(I,...)               drop all frames between these nodes and the others
@@ -205,11 +206,15 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 	case "deliver", "drop", "repeat", "delay":
 		tr.pick(t, d, arg)
 	case "arrive":
-		for _, p := range tr.delayed {
+		kind := values(d, "kind")
+		tr.delayed = slices.DeleteFunc(tr.delayed, func(p packet) bool {
+			if kind != nil && p.kind().String() != kind[0] {
+				return false
+			}
 			fmt.Fprintf(&tr.out, "%d->%d %s\n", p.from, p.to, describe(p.frame))
 			tr.c.hand(p)
-		}
-		tr.delayed = nil
+			return true
+		})
 	case "settle":
 		tr.quiet = true
 		tr.settle()
@@ -268,19 +273,14 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		nd.r.Evict(0)
 		fmt.Fprintf(&tr.out, "%d bytes evicted\n", nd.r.Status().EvictedBytes)
 	case "reload":
-		for _, p := range nd.disk {
-			var rec wire.Record
-			if err := wire.DecodeRecord(wire.GetCopy(p), &rec); err != nil {
-				t.Fatal(err)
-			}
-			nd.r.Reload(&rec)
-			rec.Frame.Release()
-		}
+		tr.c.reload(nd)
 		fmt.Fprintf(&tr.out, "%d bytes evicted\n", nd.r.Status().EvictedBytes)
+	case "missed":
+		nd.r.Missed(nd.r.election.ballot, wire.Slot(arg("slot", 0)))
 	case "snap":
 		tr.c.snap(nd)
 	case "install":
-		tr.c.install(tr.c.node(wire.NodeID(arg("from", 0))), tr.c.node(wire.NodeID(arg("to", 0))))
+		tr.c.install(tr.c.node(wire.NodeID(arg("from", 0))).snapshot, tr.c.node(wire.NodeID(arg("to", 0))))
 	case "join":
 		tr.c.join(wire.NodeID(arg("knows", 0)))
 	case "move":
@@ -528,6 +528,8 @@ func (tr *trace) record(nd *testNode, rec *wire.Record) {
 	case wire.KindRecPromise:
 		fmt.Fprintf(&tr.out, "  %d: records promise %v%s%s\n", nd.id, rec.Ballot, inSlot(rec.Slot),
 			wire.LivesText(rec.Incarnations))
+	case wire.KindRecTrim:
+		fmt.Fprintf(&tr.out, "  %d: records that its log starts after slot %d\n", nd.id, rec.Slot)
 	default:
 		fmt.Fprintf(&tr.out, "  %d: records %v slot %d at %v: %s\n", nd.id, rec.Kind, rec.Slot, rec.Ballot,
 			payload(wire.TrustedValue(rec.Frame)))

@@ -108,18 +108,21 @@ type recoveryState struct {
 // start decides whether the state loaded from disk can be trusted, and starts recovery if it cannot.
 func (rc *recovery) start(st *State) {
 	if rc.incarnations.own() != 0 && !plant.Is(plant.LeftOutBallotsReused) {
-		// This replica has recovered before. Each recovery advanced the ballot counter past any ballots that the
-		// replica might have used and forgotten. The advanced counter may never have reached the disk, so advance it
-		// again, once for each past recovery.
-		for range min(max(recoveryCount(rc.incarnations.own()), 1), recoveryCountMax) {
-			rc.ballots.skipAhead(rc.ballots.counter)
-		}
+		rc.skipBallots(0) // the counter that the last recovery advanced may never have reached the disk
 	}
 	switch {
 	case st.vouched:
 		rc.vouched()
 	case st.recoveryReason != "" && !plant.Is(plant.SuspectVotes):
 		rc.startRecovering(st.recoveryReason)
+	}
+}
+
+// skipBallots advances the ballot counter, from at least seen, past any ballots that this replica might have used and
+// forgotten. It skips once for each past recovery, because the records of those recoveries may be lost too.
+func (rc *recovery) skipBallots(seen uint32) {
+	for range min(max(recoveryCount(rc.incarnations.own()), 1), recoveryCountMax) {
+		rc.ballots.skipAhead(seen)
 	}
 }
 
@@ -133,9 +136,9 @@ const vouchJump = 1 << 16 << 32
 // out, because they come from an operator's assertion and not from a recovery.
 func recoveryCount(incarnation uint64) uint64 { return incarnation % vouchJump >> 32 }
 
-// recoveryCountMax limits how many times recovery.start advances the ballot counter, which it does once for each past
-// recovery. Without the limit, our next ballot could be so high that peers would drop it as invalid.
-const recoveryCountMax = wire.BallotJumpMax / recoverySkip / 4
+// recoveryCountMax limits how many times skipBallots advances the ballot counter. Without the limit, our next ballot
+// could be so high that peers would drop it as invalid.
+const recoveryCountMax = wire.BallotJumpMax / recoverySkipPairs / 16
 
 // vouched acts on an operator's assertion that the disk has lost nothing. The replica keeps its state, picks a new
 // incarnation without asking its peers, and votes again once that incarnation is durable.
@@ -204,10 +207,11 @@ func (rc *recovery) adoptIncarnation(number uint64) {
 }
 
 // checkVote compares our log with the highest slot in which the sender of m has received a vote from us. If the log
-// ends earlier, the data directory is an older copy (docs/faults.md F21) or empty (F32), and recovery starts. The end
-// of the log never moves back, so a delayed message is just as conclusive as a recent one.
+// ends earlier, the data directory is an older copy (docs/faults.md F21) or empty (F32), and recovery starts. Only a
+// recovery moves the end of the log back, so a delayed message is conclusive unless it predates our incarnation.
 func (rc *recovery) checkVote(m *wire.Message) {
-	if last := max(rc.log.last(), rc.learner.chosen); m.Slot > last {
+	if last := max(rc.log.last(), rc.learner.chosen); m.Slot > last &&
+		incarnationOf(m, rc.c.Self) >= rc.incarnations.own() {
 		rc.startRecovering(fmt.Sprintf("node %d received a vote for slot %d from this node, but this node's log ends at slot %d", m.From, m.Slot, last))
 	}
 }
@@ -453,7 +457,7 @@ func (rc *recovery) adoptReplies() {
 		}
 	}
 	rc.incarnations.set(rc.self, rc.state.attempt)
-	rc.ballots.skipAhead(promised.Counter())
+	rc.skipBallots(promised.Counter())
 	rc.state.lsn = rc.acceptor.promise(rc.mode.rejoin(promised))
 	rc.promises.drop()
 	rc.learner.advance()

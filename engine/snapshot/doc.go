@@ -13,7 +13,8 @@
 //	 16   u64 cluster
 //	 24   u64 slot: the last slot included in the snapshot
 //	 32   u64 ballot of that slot, as the writer learned it
-//	 40   20 zero bytes
+//	 40   u32 log checksum up to that slot, or 0 if unknown; older builds write 0 and ignore it
+//	 44   16 zero bytes
 //	 60   u32 CRC32C of bytes 0..59
 //	 64   the body, as a zstd stream of one or more frames
 //	-64   u64 size of the body before compression

@@ -35,6 +35,8 @@ type Meta struct {
 	Group   wire.GroupID
 	Slot    wire.Slot   // the last slot included in the snapshot
 	Ballot  wire.Ballot // the ballot of Slot as the writer learned it, or 0 if unknown
+
+	Checksum uint32 // the log checksum up to Slot (see wire.ChainCRC), or 0 if unknown
 }
 
 // trailer is the decoded trailer of a snapshot file.
@@ -52,6 +54,7 @@ func appendHeader(dst []byte, m Meta) []byte {
 	le.PutUint64(h[16:], uint64(m.Cluster))
 	le.PutUint64(h[24:], uint64(m.Slot))
 	le.PutUint64(h[32:], uint64(m.Ballot))
+	le.PutUint32(h[40:], m.Checksum)
 	le.PutUint32(h[60:], crc32.Checksum(h[:60], wire.Castagnoli))
 	return append(dst, h[:]...)
 }
@@ -82,6 +85,8 @@ func parseHeader(p []byte) (Meta, error) {
 		Cluster: wire.ClusterID(le.Uint64(p[16:])),
 		Slot:    wire.Slot(le.Uint64(p[24:])),
 		Ballot:  wire.Ballot(le.Uint64(p[32:])),
+
+		Checksum: le.Uint32(p[40:]),
 	}, nil
 }
 

@@ -29,6 +29,9 @@
 //	new leader skips gap slots                   GapsSkipped                                sim, explore
 //	commit over holes                            AnnouncedBeyondPrefix                      sim, explore
 //	learns beyond the verified prefix            LearnsOtherBallots                         sim, explore
+//	leader announces what it did not propose     LeadsPastLearn, LeadsPastSnapshot          core
+//	learned value reported at too low a ballot   VoteLowersBallot                           core
+//	losing vote replayed as chosen               SkipNotRecorded                            core
 //	reply too early, or another's result         ReplyBeforeChosen, RepliesSwapped          sim
 //	partial batch applied, then crash            BatchAppliedAgain                          sim
 //	dedup table missing from the snapshot        SessionsNotInSnapshot                      sim
@@ -288,6 +291,10 @@ const (
 	ReadIndexAnyReply
 	JoinsWithoutUUID
 	SnapshotKeepsUUID
+	LeadsPastLearn
+	LeadsPastSnapshot
+	VoteLowersBallot
+	SkipNotRecorded
 )
 
 // newer describes the bugs after SlowApply, in order.
@@ -312,6 +319,10 @@ var newer = []struct {
 	{"any reply confirms a read index", true},
 	{"joining node takes its UUID from old data", true},
 	{"snapshot does not replace the UUID", true},
+	{"leader keeps leading after it learns a value of a later leader", false},
+	{"leader keeps leading after it installs a snapshot", false},
+	{"late Accept lowers the ballot of a learned value", false},
+	{"log does not record that a snapshot replaced its slots", false},
 }
 
 func (b Bug) String() string {

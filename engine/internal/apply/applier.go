@@ -115,9 +115,10 @@ type Applier struct {
 	stopped  bool
 	done     chan struct{}
 
-	applied wire.Slot
-	ballot  wire.Ballot       // ballot at which the last applied slot was chosen
-	members paxos.Memberships // the value as of the last applied slot
+	applied  wire.Slot
+	ballot   wire.Ballot       // ballot at which the last applied slot was chosen
+	checksum uint32            // log checksum up to that slot, or 0 if unknown
+	members  paxos.Memberships // the value as of the last applied slot
 
 	uuid  UUID        // the value as of the last applied slot
 	dead  bool        // the state machine failed, so the state must not be used
@@ -357,7 +358,7 @@ func (a *Applier) slot(it *item) {
 		a.members = a.members.After(c.Slot, c.Value, a.c.Alpha)
 	}
 	c.Frame.Release()
-	a.applied, a.ballot = c.Slot, c.Ballot
+	a.applied, a.ballot, a.checksum = c.Slot, c.Ballot, c.Checksum
 	a.published()
 	a.sampleHash()
 	a.Count.Slots.Inc()

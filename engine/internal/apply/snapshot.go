@@ -8,6 +8,7 @@ import (
 	"go.uber.org/atomic"
 
 	"github.com/paxbench/paxbench/engine/internal/session"
+	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/wire"
@@ -77,7 +78,11 @@ func (a *Applier) snapshot() {
 		j.Failed(a.applied, fmt.Errorf("StateMachine.Snapshot: %w", err))
 		return
 	}
-	j.Write(a.applied, a.ballot, &frozen{AppendMembers(nil, a.members, a.uuid), a.sessions.View(), view, a.c.Snapshotting})
+	j.Write(a.position(), &frozen{AppendMembers(nil, a.members, a.uuid), a.sessions.View(), view, a.c.Snapshotting})
+}
+
+func (a *Applier) position() snapshotter.Position {
+	return snapshotter.Position{Slot: a.applied, Ballot: a.ballot, Checksum: a.checksum}
 }
 
 // SnapshotsAtOnce limits how many groups write a snapshot concurrently. Each write needs a file descriptor, and state
@@ -135,7 +140,7 @@ func (a *Applier) restore(f *snapshot.File) error {
 	}
 	// Keep the stores in this order: restored, installed, then applied (in a.published). The event loop loads them in
 	// the reverse order.
-	a.shared.restored.Store(&Restored{a.applied, a.members})
+	a.shared.restored.Store(&Restored{a.applied, a.members, a.checksum})
 	a.shared.installed.Store(uint64(a.applied))
 	a.published()
 	a.host.Progressed()
@@ -174,7 +179,7 @@ func (a *Applier) decode(f *snapshot.File, state func(io.Reader) error) error {
 		return err
 	}
 	members = a.host.OwnMembers(members)
-	a.applied, a.ballot, a.members = f.Meta.Slot, f.Meta.Ballot, members
+	a.applied, a.ballot, a.checksum, a.members = f.Meta.Slot, f.Meta.Ballot, f.Meta.Checksum, members
 	if uuid.Number != 0 && !(a.uuid.Confirmed && plant.Is(plant.SnapshotKeepsUUID)) {
 		a.setUUID(uuid) // the UUID so far may be an earlier cluster's
 	}
@@ -184,6 +189,7 @@ func (a *Applier) decode(f *snapshot.File, state func(io.Reader) error) error {
 
 // Restored describes the most recently restored snapshot. The applier publishes it for the loop.
 type Restored struct {
-	Slot    wire.Slot
-	Members paxos.Memberships
+	Slot     wire.Slot
+	Members  paxos.Memberships
+	Checksum uint32
 }

@@ -71,7 +71,7 @@ func (a *Applier) commit(wait bool) error {
 	st := a.store
 	if a.applied > st.last.slot {
 		head := frozen{members: AppendMembers(nil, a.members, a.uuid), sessions: a.sessions.View()}
-		mark, ok := a.snapshots.Checkpoint(a.applied, a.ballot, head.encodeHead)
+		mark, ok := a.snapshots.Checkpoint(a.position(), head.encodeHead)
 		if head.sessions.Release(); !ok {
 			return nil
 		}

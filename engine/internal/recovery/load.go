@@ -99,6 +99,7 @@ type loadedGroup struct {
 	distrusted bool              // the store has a state that a snapshot must overwrite
 	onDisk     bool              // the state machine stores its own state
 	slot       wire.Slot         // slot of the loaded snapshot or checkpoint
+	checksum   uint32            // log checksum up to slot
 	trimmed    wire.Slot         // the log was trimmed up to this slot
 	refused    error             // why newer snapshots were rejected
 }
@@ -184,6 +185,7 @@ func (l *Loader) loadGroup(id wire.GroupID) error {
 	r.state = paxos.NewState(r.slot)
 	if r.slot > 0 {
 		r.state.Members(r.configs)
+		r.state.Checksum(r.checksum)
 	}
 	r.members.begin(r.configs, r.slot)
 	l.groups = append(l.groups, r)
@@ -198,7 +200,9 @@ func (r *loadedGroup) loadSnapshot(snapshots Snapshots, applier Applier) error {
 	}
 	switch {
 	case err == nil:
-		r.slot, r.refused = max(r.slot, f.Meta.Slot), errors.Join(f.Refused...)
+		if r.refused = errors.Join(f.Refused...); f.Meta.Slot > r.slot {
+			r.slot, r.checksum = f.Meta.Slot, f.Meta.Checksum
+		}
 		r.configs, err = applier.Load(f)
 		return err
 	case errors.As(err, new(*snapshot.AllRefusedError)):

@@ -98,7 +98,7 @@ func (l *Loader) loadStore(g wire.GroupID, sm apply.DiskStateMachine, applier Ap
 	case err != nil:
 		return false, err
 	case f != nil:
-		r.slot = f.Meta.Slot
+		r.slot, r.checksum = f.Meta.Slot, f.Meta.Checksum
 		if r.configs, err = applier.LoadCheckpoint(f, mark); err != nil {
 			return false, err
 		}

@@ -26,6 +26,7 @@ const (
 	eventVotesLost                     // the replica may have lost votes; why holds the reason
 	eventDismissed                     // a member has reported in the handshake that this node was removed
 	eventUUIDProposed                  // the proposal of the cluster UUID has completed
+	eventSaving                        // a snapshot of slot is being written
 	eventTrim                          // a snapshot is durable, so the log can be trimmed up to slot
 	eventRead                          // the syncer has read slots back from disk that were evicted from memory
 )
@@ -215,6 +216,9 @@ func (l *Loop) VotesLost(why string) {
 
 // Dismiss reports that a member has said in the handshake that this node was removed.
 func (l *Loop) Dismiss() { l.put(event{kind: eventDismissed}) }
+
+// Saving reports that a snapshot or a checkpoint of slot s is being written.
+func (l *Loop) Saving(s wire.Slot) { l.put(event{kind: eventSaving, slot: s}) }
 
 // Trim reports that a durable snapshot covers the slots up to s.
 func (l *Loop) Trim(s wire.Slot) { l.put(event{kind: eventTrim, slot: s}) }

@@ -264,6 +264,8 @@ func (l *Loop) handle(e *event) {
 		l.core.Dismiss()
 	case eventUUIDProposed:
 		l.proposingUUID = false
+	case eventSaving:
+		l.core.Saving(e.slot)
 	case eventTrim:
 		l.trim(e.slot)
 	case eventRead:
@@ -345,7 +347,7 @@ func (l *Loop) noteApplied() {
 	if r := l.applier.Installed(l.installed); r != nil {
 		s := r.Slot
 		l.installed = s
-		l.core.Installed(s, r.Members)
+		l.core.Install(s, r.Members, r.Checksum)
 		l.applier.Skips.Trim(s)
 		l.trimLog(s)
 	}

@@ -106,15 +106,14 @@ func ReadCheckpoint(fs snapshot.FS, dir string, node wire.NodeID, g wire.GroupID
 	return f, m, nil
 }
 
-// Checkpoint writes the checkpoint of slot s, which was chosen at ballot b. If that fails, it returns false, and a
-// retry is scheduled. Only the applier may call it.
-func (k *Keeper) Checkpoint(s wire.Slot, b wire.Ballot, encode func(io.Writer) error) (m Mark, ok bool) {
+// Checkpoint writes the checkpoint of p. If that fails, it returns false, and a retry is scheduled. Only the applier may
+// call it.
+func (k *Keeper) Checkpoint(p Position, encode func(io.Writer) error) (m Mark, ok bool) {
 	if k.stopping() {
 		return m, false
 	}
-	c, st := &k.c, k.store
-	meta := snapshot.Meta{Cluster: c.Cluster, Group: c.Group, Slot: s, Ballot: b}
-	_, size, err := snapshot.Write(Checkpoints(c.FS), c.Dir, meta, func(w io.Writer) error {
+	c, st, s := &k.c, k.store, p.Slot
+	_, size, err := snapshot.Write(Checkpoints(c.FS), c.Dir, k.saving(p), func(w io.Writer) error {
 		if err := encode(w); err != nil {
 			return err
 		}

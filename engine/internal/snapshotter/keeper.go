@@ -55,6 +55,8 @@ type Host interface {
 
 	// Restore replaces the state with the snapshot f and returns when done. After an error, the state is unusable.
 	Restore(f *snapshot.File) error
+	// Saving is called before the state at slot s is written; see paxos.Replica.Saving.
+	Saving(s wire.Slot)
 	// Trim is called when a durable snapshot covers the slots up to upTo, so that they can be removed from the log.
 	Trim(upTo wire.Slot)
 

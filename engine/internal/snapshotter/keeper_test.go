@@ -29,6 +29,7 @@ func (h *host) Now() int64                { return h.now }
 func (h *host) Applied() wire.Slot        { return h.applied }
 func (h *host) LogBytes() int64           { return h.logBytes }
 func (h *host) Trim(upTo wire.Slot)       { h.trimmed = upTo }
+func (h *host) Saving(wire.Slot)          {}
 func (h *host) Go(fn func()) bool         { h.jobs = append(h.jobs, fn); return true }
 func (h *host) Stopping() <-chan struct{} { return h.stopping }
 func (h *host) Fail(err error)            { h.failed = err }
@@ -87,7 +88,7 @@ func (h *host) take(t *testing.T, k *Keeper, s wire.Slot, state string) {
 	if k.Begin() != nil {
 		t.Fatal("two snapshots are written at once")
 	}
-	j.Write(s, 1, text(state))
+	j.Write(Position{Slot: s, Ballot: 1}, text(state))
 	h.work()
 	if k.Newest() != s || k.Busy() || k.Fault() != "" {
 		t.Fatalf("newest %d, want %d: %s", k.Newest(), s, k.Fault())

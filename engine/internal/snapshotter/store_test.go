@@ -21,7 +21,7 @@ func TestStoreTrimsAndSnapshotsOnDemand(t *testing.T) {
 			t.Fatal("a periodic snapshot is due")
 		}
 		if k.CommitDue(0, 0, false) {
-			if _, ok := k.Checkpoint(h.applied, 1, text("sessions").Encode); !ok || h.applied%10 != 0 {
+			if _, ok := k.Checkpoint(Position{Slot: h.applied, Ballot: 1}, text("sessions").Encode); !ok || h.applied%10 != 0 {
 				t.Fatalf("checkpoint of slot %d: %s", h.applied, k.Fault())
 			}
 			k.Committed(h.applied-10, false) // the store lags by one commit

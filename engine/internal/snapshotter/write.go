@@ -55,16 +55,28 @@ func (j *Job) Failed(s wire.Slot, err error) {
 	<-j.k.busy
 }
 
-// Write writes body in the background while the applier continues. body is the state at slot s, which was chosen at
-// ballot b.
-func (j *Job) Write(s wire.Slot, b wire.Ballot, body Body) {
+// Position is the point in the log at which a snapshot or a checkpoint is taken; see snapshot.Meta.
+type Position struct {
+	Slot     wire.Slot
+	Ballot   wire.Ballot
+	Checksum uint32
+}
+
+// saving tells the host that the state at p is about to be written, and returns the header for it.
+func (k *Keeper) saving(p Position) snapshot.Meta {
+	k.host.Saving(p.Slot)
+	return snapshot.Meta{Cluster: k.c.Cluster, Group: k.c.Group, Slot: p.Slot, Ballot: p.Ballot, Checksum: p.Checksum}
+}
+
+// Write writes body, the state at p, in the background while the applier continues.
+func (j *Job) Write(p Position, body Body) {
 	k := j.k
-	j.body, j.meta = body, snapshot.Meta{Cluster: k.c.Cluster, Group: k.c.Group, Slot: s, Ballot: b}
+	j.body, j.meta = body, k.saving(p)
 	if plant.Is(plant.BatchAppliedAgain) {
 		j.meta.Slot--
 	}
 	if j.all {
-		j.trim = s
+		j.trim = p.Slot
 	}
 	if !k.host.Go(j.run) {
 		body.Release()

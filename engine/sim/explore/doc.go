@@ -18,7 +18,8 @@
 //   - Values: any leader can propose its next value at any time.
 //   - Fast mode: any node can send values to the acceptors in an open round, and the coordinator can recover open slots
 //     at any time.
-//   - Optionally: several messages per loop iteration, heartbeats at any time, Fetches, pre-votes and reads.
+//   - Optionally: several messages per loop iteration, heartbeats at any time, Fetches (also of open slots), pre-votes
+//     and reads.
 //
 // After each step, the search checks S1, S2, S3, S4, S5, S7 and S10 from docs/faults.md, and also these properties:
 //

@@ -26,6 +26,7 @@ var leftOut = map[string]string{
 	"leader.inheritMark":      "no scope changes the membership",
 	"leader.lateAsked":        "no scope changes the membership",
 	"leader.pending":          "no scope goes beyond the first slots",
+	"acceptor.recorded":       "matters only for snapshots, membership changes and long fast logs: no scope has these",
 	"leader.ends":             "scratch",
 	"leader.followers":        "time, and followers with full logs, leases or auxiliaries: no scope has these",
 	"incarnations.remembered": "concerns peer contacts that no scope has",
@@ -66,7 +67,6 @@ var leftOut = map[string]string{
 	"entry.checksum": "follows from the values learned, which are the same everywhere, or the search ends",
 	"checksums.last": "as entry.checksum",
 
-	"fast.noted":          "no scope goes beyond the first slots",
 	"fast.spare":          "tallies for reuse",
 	"fast.stats":          "statistics",
 	"fast.asked":          "time: used only for reads, which no fast-mode scope has",

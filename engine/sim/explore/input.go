@@ -214,6 +214,9 @@ func (c *Scope) valueName(i, k int) string {
 // anything.
 func (n *node) askMissing() bool {
 	before := len(n.sent)
+	if n.c.Missed {
+		n.r.Missed(n.r.Status().Ballot, n.c.Slots)
+	}
 	for range 4 {
 		n.tick()
 		if n.r.Status().Role != paxos.Follower {

@@ -186,6 +186,10 @@ func (n *node) checkNoHoles() {
 
 // record appends a record to the disk, without syncing it.
 func (n *node) record(r *wire.Record) {
+	if st := n.r.Status(); r.Kind == wire.KindLearn && st.Role == paxos.Leader && n.allSlotsBallot(r.Ballot) > st.Ballot &&
+		n.proposedIn(r.Slot, st.Ballot) {
+		n.fail("S7", r.Slot, "still leads at ballot %v after a value of ballot %v has replaced its proposal", st.Ballot, r.Ballot)
+	}
 	id := n.v.record(r)
 	n.disk = append(n.disk, id)
 	if rec := &n.v.records[id]; r.Kind == wire.KindRecPromise {
@@ -194,6 +198,14 @@ func (n *node) record(r *wire.Record) {
 		n.logf("  %d: records %v slot %d at %v: %s", n.id(), r.Kind, r.Slot, r.Ballot, n.v.name(rec.value))
 	}
 	r.Frame.Release()
+}
+
+// proposedIn reports whether the node has recorded a vote in slot s as the leader of ballot b.
+func (n *node) proposedIn(s wire.Slot, b wire.Ballot) bool {
+	return slices.ContainsFunc(n.disk, func(id recID) bool {
+		r := &n.v.records[id]
+		return r.Kind == wire.KindAccept && r.Slot == s && n.allSlotsBallot(r.Ballot) == b
+	})
 }
 
 // message sends an outgoing message, or queues it if it has to wait for the disk. A message that is already queued is

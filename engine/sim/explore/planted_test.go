@@ -38,6 +38,7 @@ func TestPlanted(t *testing.T) {
 		{plant.LearnsOtherBallots, "watermark", "BUG", userVisible, "watermark"},
 		{plant.LowestVoteWins, "back", "S4", userVisible, "back"},
 		{plant.BarrierOverVotes, "takeover", "S4", userVisible, "takeover"},
+		{plant.LeadsPastLearn, "late", "S7", nil, ""},
 		{plant.BallotReadLate, "turns", "S3", nil, ""},
 		{plant.ReadBeforeBarrier, "reads", "S10", userVisible, "reads"},
 		{plant.ReadUnconfirmed, "reads", "S10", userVisible, "reads"},

@@ -24,6 +24,7 @@ type Scope struct {
 	Led       bool      // start with node 1 as leader, slot 1 learned by all and an empty network
 	Beats     Beats     // which heartbeats are delivered
 	Fetches   bool      // whether followers fetch the chosen slots that they missed
+	Missed    bool      // whether they also fetch open slots, as they do after dropping Accepts; requires Fetches
 	Probes    bool      // whether pre-votes are explored; otherwise they always succeed
 	Fast      bool      // use fast mode instead of Multi-Paxos
 }
@@ -65,6 +66,9 @@ func Scopes() []Scope {
 			Nodes: 3, Values: []int{1, 1}, Slots: 2, Repeats: Any, Led: true, Fast: true},
 		{Name: "back", About: "the first leader takes over again: votes at several ballots in a slot",
 			Nodes: 3, Campaigns: []int{1, 1}, Values: []int{1, 1}, Slots: 2, Repeats: Any, Led: true, Long: true},
+		{Name: "late", About: "a Fetch for an open slot is answered after its sender was elected and deposed",
+			Nodes: 3, Campaigns: []int{1, 1}, Values: []int{1}, Slots: 2, Repeats: Any, Led: true, Beats: BeatNever,
+			Fetches: true, Missed: true, Long: true},
 		{Name: "contest", About: "two proposers in a new cluster, one contested slot, no crash",
 			Nodes: 3, Campaigns: []int{1, 1}, Values: []int{1}, Slots: 2, Repeats: Any, Long: true},
 		{Name: "full", About: "two proposers, two slots, loss, repetition, any order, and a crash at any moment",
@@ -107,7 +111,7 @@ func (s *Scope) String() string {
 		{s.Fast, "mode fast"}, {s.Led, "node 1 leads"}, {s.Turn > 1,
 			fmt.Sprintf("%d messages per loop iteration", s.Turn)}, {s.Reads > 0, fmt.Sprintf("%d reads", s.Reads)},
 		{s.Beats == BeatAlways, "heartbeats at any time"}, {s.Beats == BeatNever, "heartbeats lost"},
-		{s.Fetches, "fetches"}, {s.Probes, "pre-votes"},
+		{s.Fetches, "fetches"}, {s.Missed, "dropped Accepts"}, {s.Probes, "pre-votes"},
 	} {
 		if more.on {
 			text += ", " + more.what

@@ -147,6 +147,10 @@ func (s *space) commands(m move, last bool, n *node) []string {
 	case opLate:
 		return []string{fmt.Sprintf("tick node=%d count=%d", id, holeTicks+1), "----"}
 	case opFetch:
+		if n.c.Missed {
+			return []string{fmt.Sprintf("missed node=%d slot=%d", id, n.c.Slots), "----", "ok", "",
+				fmt.Sprintf("tick node=%d count=3", id), "----"}
+		}
 		return []string{fmt.Sprintf("tick node=%d count=3", id), "----"}
 	case opRead:
 		return []string{fmt.Sprintf("read node=%d", id), "----"}
