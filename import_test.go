@@ -81,7 +81,7 @@ var layers = map[string]layer{
 	"engine/history":     {imports: []string{"engine/kv", "wire"}},
 	"engine/sim": {imports: []string{
 		"engine", "engine/paxos", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv", "engine/client",
-		"engine/history", "engine/internal/snapshotter",
+		"engine/history", "engine/internal/snapshotter", "engine/internal/recovery", "engine/internal/apply",
 		"batching", "wire"}},
 
 	"internal/compat": {imports: []string{"internal/testrelease"}, closed: true},

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"time"
@@ -45,7 +46,7 @@ func newGroup(n *Node, pc *paxos.Config, sm StateMachine) *Group {
 	}
 	host := groupHost{g}
 	g.requests = request.NewTracker(host, l.ClientBytes)
-	g.session = forward.NewSession(sessionHost{g}, g.requests)
+	g.session = forward.NewSession(sessionHost{runner{n}, g}, g.requests)
 	g.snapshots = g.newSnapshots()
 	g.applier = apply.New(apply.Config{
 		Members: pc.Founding(), Alpha: pc.Alpha, Sessions: session.Limits{Sessions: l.Sessions},
@@ -99,14 +100,10 @@ func (g *Group) spawn(fn func()) bool {
 
 // pause waits briefly before a condition is checked again. It returns ctx.Err() or ErrClosed if the wait should end.
 func (g *Group) pause(ctx context.Context) error {
-	select {
-	case <-time.After(2 * time.Millisecond):
+	if g.node.wait(2*time.Millisecond, ctx.Done(), g.node.stopping, nil) == nil {
 		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-g.node.stopping:
-		return ErrClosed
 	}
+	return cmp.Or(ctx.Err(), ErrClosed)
 }
 
 // ID returns the group's ID.

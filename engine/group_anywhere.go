@@ -20,9 +20,9 @@ import (
 // On a node that does not lead, the local state machine may not have applied the command yet when Do returns. Use Read
 // or ReadBarrier to read it back.
 //
-// ErrUnknown means that the command may have been executed: ctx ended or the node stopped while it was in flight. Every
-// other error means that it was not: ctx.Err(), ErrTooLarge, ErrBusy, ErrClosed, ErrRemoved, or a *NotLeaderError if
-// the leader runs an older build that accepts no forwarded commands.
+// ErrUnknown means that the command may have been executed: ctx ended, the node stopped or its session was evicted
+// while it was in flight. Every other error means that it was not: ctx.Err(), ErrTooLarge, ErrBusy, ErrClosed,
+// ErrRemoved, or a *NotLeaderError if the leader runs an older build that accepts no forwarded commands.
 func (g *Group) Do(ctx context.Context, cmd []byte) ([]byte, error) { return g.session.Do(ctx, cmd) }
 
 // Read is like Query, but works on any node that has a state machine, including a read replica. A node that does not
@@ -54,7 +54,7 @@ func (g *Group) readAnywhere(ctx context.Context, start func(CommandDone) error)
 		if err := start(w); err != nil {
 			return nil, err
 		}
-		body, err := w.await(ctx, g.node.stopped)
+		body, err := w.await(ctx, g.node)
 		if _, again := err.(*NotLeaderError); !again { // not errors.Is: a state machine's error may wrap anything
 			return body, err
 		}
@@ -72,10 +72,8 @@ func (g *Group) readAnywhere(ctx context.Context, start func(CommandDone) error)
 
 // reachable implements forward.Group.Reachable.
 func (g *Group) reachable() error {
-	select {
-	case <-g.node.stopping:
+	if g.node.down() {
 		return ErrClosed
-	default:
 	}
 	leader := g.loop.Leader()
 	if leader == g.node.c.Node {
@@ -101,6 +99,14 @@ func (n *Node) servesFollowers(peer wire.NodeID) (ok, known bool) {
 		return t.ServesFollowers(peer)
 	}
 	return peer != 0, peer != 0
+}
+
+// duplicates reports whether the transport may deliver a frame twice. TCP does not.
+func (n *Node) duplicates() bool {
+	if t, is := n.net.(interface{ Duplicates() bool }); is {
+		return t.Duplicates()
+	}
+	return n.tcp == nil
 }
 
 // forwardTo returns the node to which this node can forward blocks, or 0 if it leads or has no such leader.
@@ -136,21 +142,21 @@ func (n *Node) receiveForward(g *Group, from wire.NodeID, f *wire.Buffer) {
 		n.invalid.Inc()
 	case propose == nil:
 	case g.hears(from):
-		n.server.ServePeer(from, propose, func() server.Conn { return forwardingPeer{n, from} })
+		n.server.ServePeer(from, propose, func() server.Conn {
+			return writerConn(func(reply *wire.Buffer) bool { return n.relay.Send(from, reply) })
+		})
 	default:
 		propose.Release()
 	}
 }
 
-// forwardingPeer implements server.Conn for a peer. The peer has checked its own client's certificate.
-type forwardingPeer struct {
-	n  *Node
-	id wire.NodeID
-}
+// writerConn implements server.Conn for a client that may write, such as a peer that has checked its own client's
+// certificate. It is the function that sends a frame.
+type writerConn func(*wire.Buffer) bool
 
-func (p forwardingPeer) Send(f *wire.Buffer) bool { return p.n.relay.Send(p.id, f) }
-func (p forwardingPeer) Role() certs.Role         { return certs.Write }
-func (p forwardingPeer) Close() error             { return nil }
+func (c writerConn) Send(f *wire.Buffer) bool { return c(f) }
+func (c writerConn) Role() certs.Role         { return certs.Write }
+func (c writerConn) Close() error             { return nil }
 
 // randomID returns the start of a series of IDs that no earlier run of this node has used. Config.Seed may be the same
 // in every run, so only a simulation relies on it.
@@ -162,31 +168,36 @@ func (n *Node) randomID() uint64 {
 }
 
 func (n *Node) newRelay() *forward.Relay {
-	return forward.NewRelay(n.c.Cluster, n.c.Node, n.randomID(), relayHost{serverHost{n}})
+	return forward.NewRelay(n.c.Cluster, n.c.Node, n.randomID(), relayHost{runner{n}})
 }
 
 // relayHost implements forward.Host.
-type relayHost struct{ serverHost }
+type relayHost struct{ runner }
 
+func (h relayHost) Now() int64                               { return h.n.nanotime() }
 func (h relayHost) Send(to wire.NodeID, f *wire.Buffer) bool { return h.n.net.Send(to, f) }
 func (h relayHost) Leader(g wire.GroupID) wire.NodeID        { return h.n.Group(g).loop.Leader() }
 
 // sessionHost implements forward.Group.
-type sessionHost struct{ g *Group }
+type sessionHost struct {
+	runner
+	g *Group
+}
 
-func (h sessionHost) Go(fn func()) bool         { return h.g.spawn(fn) }
-func (h sessionHost) Stopping() <-chan struct{} { return h.g.node.stopping }
-func (h sessionHost) Reachable() error          { return h.g.reachable() }
+func (h sessionHost) Reachable() error { return h.g.reachable() }
 
-func (h sessionHost) Propose(block []byte, wait time.Duration, done Completion) wire.Status {
+func (h sessionHost) Propose(block []byte, wait time.Duration, done Completion) (_ wire.Status, repeats bool) {
+	if leader := h.g.forwardTo(); leader != 0 {
+		return h.n.relay.Propose(h.g.id, leader, block, 0, wait, done), h.n.duplicates()
+	}
 	frame := wire.GetCopy(block)
 	blk, _, err := wire.ParseBlock(frame.Bytes())
 	if err != nil {
 		panic("BUG: engine: " + err.Error())
 	}
-	status := h.g.proposeAnywhere(frame, blk, 0, wait, done)
+	status := h.g.propose(frame, blk, 0, done)
 	if status != wire.StatusOK {
 		frame.Release()
 	}
-	return status
+	return status, false
 }

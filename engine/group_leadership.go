@@ -25,11 +25,7 @@ func (g *Group) Leadership(ctx context.Context) iter.Seq[Leadership] {
 			if !yield(Leadership(l)) {
 				return
 			}
-			select {
-			case <-changed:
-			case <-ctx.Done():
-			case <-g.node.stopping:
-			}
+			g.node.wait(0, changed, ctx.Done(), g.node.stopping)
 		}
 	}
 }
@@ -50,21 +46,16 @@ func (g *Group) WhileLeading(ctx context.Context, job func(ctx context.Context, 
 	for ctx.Err() == nil && !g.node.down() {
 		l, changed := g.loop.Leadership()
 		term, end := context.WithCancel(ctx)
-		go func() {
-			defer end()
-			select {
-			case <-changed:
-			case <-g.node.stopping:
-			case <-term.Done():
-			}
-		}()
+		if !(runner{g.node}).Go(func() { g.node.wait(0, changed, g.node.stopping, term.Done()); end() }) {
+			end()
+		}
 		if l.Leading && g.catchUp(term) {
 			if err := job(term, l.Epoch); err != nil && term.Err() == nil && !g.node.down() {
 				end()
 				return err
 			}
 		}
-		<-term.Done()
+		g.node.wait(0, term.Done(), nil, nil)
 	}
 	if err := ctx.Err(); err != nil {
 		return err

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/paxbench/paxbench/engine/internal/request"
@@ -90,7 +91,7 @@ func (g *Group) Barrier(ctx context.Context) error {
 	if err := g.GoBarrier(w); err != nil {
 		return err
 	}
-	_, err := w.await(ctx, g.node.stopped)
+	_, err := w.await(ctx, g.node)
 	return err
 }
 
@@ -99,21 +100,15 @@ func (g *Group) query(ctx context.Context, req []byte, mode wire.QueryMode) ([]b
 	if err := g.GoQuery(req, mode, w); err != nil {
 		return nil, err
 	}
-	return w.await(ctx, g.node.stopped)
+	return w.await(ctx, g.node)
 }
 
-func (q *queryCall) await(ctx context.Context, stopped <-chan struct{}) ([]byte, error) {
+func (q *queryCall) await(ctx context.Context, n *Node) ([]byte, error) {
+	n.wait(0, q.done, ctx.Done(), n.stopped)
 	select {
 	case <-q.done:
 		return q.body, q.err
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	case <-stopped:
-		select {
-		case <-q.done:
-			return q.body, q.err
-		default:
-			return nil, ErrClosed
-		}
+	default:
+		return nil, cmp.Or(ctx.Err(), ErrClosed)
 	}
 }

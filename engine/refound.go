@@ -79,7 +79,7 @@ type RefoundedGroup = recovery.RefoundedGroup
 // PlanRefounding plans the recovery of stopped nodes' data as a new cluster, for use when a majority is permanently
 // lost. It locks and reads the directories but writes nothing. Call Write on the result to create the cluster, and
 // Close to unlock the directories.
-func PlanRefounding(c RefoundConfig) (p *Refounding, err error) { return recovery.PlanRefounding(c) }
+func PlanRefounding(c RefoundConfig) (p *Refounding, err error) { return recovery.OS.PlanRefounding(c) }
 
 // PlanRestore is like PlanRefounding, but restores from a backup. It takes one Backup and one snapshot file per group,
 // with the files named by snapshot.Name. The file is "" for a group whose slot is 0. c.From is ignored. The new cluster
@@ -90,5 +90,5 @@ func PlanRefounding(c RefoundConfig) (p *Refounding, err error) { return recover
 // chosen during that bootstrap, and not derived from the backup. Otherwise a node that is restored a second time would
 // look like an intact member, although it has lost its votes.
 func PlanRestore(c RefoundConfig, backups []Backup, files []string) (*Refounding, error) {
-	return recovery.PlanRestore(c, backups, files)
+	return recovery.OS.PlanRestore(c, backups, files)
 }

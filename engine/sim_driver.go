@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/commit"
@@ -28,7 +29,8 @@ import (
 //	snapshot sender   GroupDriver.Transfer      when TransferDue, and with retry set every TransferRetry
 //	monitor           Driver.Watch              on every tick
 //	background sync   Driver.Flush              periodically, with the interval fsync policy
-//	connections       the handler passed to the Transport
+//	connections       the handler passed to the Transport, and Driver.Connect
+//	Do, WhileLeading  DriverConfig.Go and DriverConfig.Wait
 //
 // Any other step may run between Write and Sync, which models disk latency. A Driver is not safe for concurrent use.
 type Driver struct {
@@ -49,8 +51,7 @@ type GroupDriver struct {
 	contacts  int // value of paxos.Replica.Contacts when the limits in d.usage were last computed
 }
 
-// DriverConfig supplies a simulated node's clocks, randomness and hooks. All fields except Limits and FirstSegment are
-// required.
+// DriverConfig supplies a simulated node's clocks, randomness and hooks. The fields up to Chosen are required.
 type DriverConfig struct {
 	// Now returns the time in nanoseconds since an arbitrary origin. The time may jump.
 	Now func() int64
@@ -63,6 +64,12 @@ type DriverConfig struct {
 	Limits Limits
 
 	FirstSegment int64 // size of the log's first segment in bytes, or 0 for the default
+
+	// Go and Wait let a simulator run Group.Do, Group.WhileLeading and forwarding as coroutines. Go starts one. Wait
+	// suspends the current one until it has received from one of the channels, which it returns. If limit is not 0, Wait
+	// returns nil after that long.
+	Go   func(fn func())
+	Wait func(limit time.Duration, channels ...<-chan struct{}) <-chan struct{}
 }
 
 // TransferRetry is the interval, in nanoseconds, at which to call GroupDriver.Transfer with retry set.
@@ -102,7 +109,7 @@ func NewDriver(c Config, dc DriverConfig) (*Driver, error) {
 	d.disk = n.syncer.Steps()
 	for i, g := range n.groups {
 		g.receiver = g.snapshots.Receiver(func() {})
-		g.loop.Start(cores[i], 0)
+		g.loop.Start(cores[i], g.applier.BackupSlot())
 	}
 	if err := n.net.Serve(n.receive); err != nil {
 		n.fail(fmt.Errorf("engine: serve: %w", err))
@@ -164,7 +171,12 @@ func (d *Driver) Flush() {
 	}
 }
 
-// Group returns the underlying group. Use only its non-blocking methods, such as ProposeBlock. For queries, use Ask.
+// Connect opens a client connection. The node passes its frames to reply, and the result takes the client's frames.
+func (d *Driver) Connect(reply func(*wire.Buffer) bool) (send func(*wire.Buffer)) {
+	return d.n.server.Open(writerConn(reply)).Frame
+}
+
+// Group returns the underlying group. Call its blocking methods only from a coroutine (see DriverConfig.Go).
 func (d *GroupDriver) Group() *Group { return d.g }
 
 // Watch runs one tick of the node's monitor, which detects failed peers on behalf of idle groups.
@@ -288,14 +300,15 @@ func (d *GroupDriver) Transfer(retry bool) { d.snapshots.Send(retry) }
 type Digest struct {
 	Applied  wire.Slot
 	State    uint64 // the state machine's hash, or 0 if it is not a Hasher
-	Sessions uint64 // hash of the session table, including cached replies
+	Sessions uint64 // hash of the session table, including cached replies and the UUID in new session IDs
 	Commands uint64
 }
 
 // Digest returns the digest of the applied state.
 func (d *GroupDriver) Digest() Digest {
 	t := d.applier.Sessions()
-	return Digest{Applied: d.g.applier.Applied(), State: d.applier.StateHash(), Sessions: t.Digest(), Commands: t.Commands}
+	return Digest{Applied: d.g.applier.Applied(), State: d.applier.StateHash(), Sessions: t.Digest() ^ d.applier.UUID(),
+		Commands: t.Commands}
 }
 
 // Ask submits a query without blocking. fn is called exactly once, either immediately or by a later step. The answer is

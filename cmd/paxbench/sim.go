@@ -40,6 +40,8 @@ produces one schedule of events. After every event, sim checks that no acknowled
 contradicted. At the end of each schedule, it checks that a fault-free quorum makes progress.
 
 After several schedules, a table shows how often each fault met each feature. EMPTY marks a pair that was not tested.
+If 1000 or more schedules lack some kind of fault or event, sim runs further ones until it occurs. If 10,000 in a row
+lack it, the simulator is broken, and the exit code is 6.
 
 With --beyond, each schedule ends with more data loss than the protocol can survive: all logs are torn, a quorum's
 logs are corrupted, emptied or swapped, or the same slot is corrupted on every node. After that, no new value may be
@@ -167,16 +169,14 @@ func (a *app) simMany(c *simConfig) error {
 	if err := a.simVerdict(c, s.Violation, true); err != nil {
 		return err
 	}
-	if s.Schedules < c.seeds && len(s.Missing) == 0 {
-		fmt.Fprintf(a.stdout(), "to continue: %s sim --seed %d --seeds %d\n", invocation(), s.Next,
-			c.seed+c.seeds-s.Next)
-	}
-	if len(s.Missing) > 0 && s.Schedules >= 1000 {
+	if len(s.Missing) > 0 && s.Schedules >= sim.VitalSpan {
 		return &codeError{exitInvalid,
-			fmt.Errorf("the harness is broken: %d schedules produced no event of these kinds: %q", s.Schedules,
+			fmt.Errorf("the harness is broken: %d schedules in a row produced no event of these kinds: %q", sim.VitalSpan,
 				s.Missing)}
 	}
 	if s.Schedules < c.seeds {
+		fmt.Fprintf(a.stdout(), "to continue: %s sim --seed %d --seeds %d\n", invocation(), s.Next,
+			c.seed+c.seeds-s.Next)
 		return &codeError{exitInterrupted, nil}
 	}
 	return nil

@@ -13,7 +13,7 @@ import (
 // Batch describes a series of simulation runs, called schedules, with consecutive seeds.
 type Batch struct {
 	First   uint64 // first seed
-	Seeds   uint64 // number of schedules
+	Seeds   uint64 // number of schedules; see Run for when there are more
 	Nodes   int    // see Options
 	Beyond  bool   // see Options
 	Workers int    // number of schedules to run in parallel; the default is 1
@@ -51,6 +51,9 @@ type Summary struct {
 // VitalSpan is the number of consecutive schedules in which each event listed in Vital must occur at least once.
 const VitalSpan = 10_000
 
+// vitalLeast is the size from which a batch insists on those events.
+const vitalLeast = 1000
+
 // Rate returns the number of schedules per second of wall-clock time.
 func (s *Summary) Rate() float64 { return float64(s.Schedules) / max(s.Elapsed.Seconds(), 1e-9) }
 
@@ -70,6 +73,9 @@ type batchRun struct {
 
 // Run runs the schedules and returns a summary. It stops early if it finds b.Most violations, if an event listed in
 // Vital stops occurring, or if b.Stop is closed.
+//
+// A batch shorter than VitalSpan can miss a rare event by chance. If it has at least 1000 schedules, it therefore
+// continues with the next seeds until every event has occurred, or until VitalSpan schedules show that one never does.
 func (b Batch) Run() *Summary {
 	b.Again, b.Every = cmp.Or(b.Again, 100), cmp.Or(b.Every, 5*time.Second)
 	r := &batchRun{b: b, begin: time.Now(), next: b.First, span: Counts{}, playing: map[uint64]time.Time{}}
@@ -120,7 +126,10 @@ func (r *batchRun) nextSeed() (seed uint64, ok bool) {
 		return 0, false
 	default:
 	}
-	if len(r.s.Found) >= max(r.b.Most, 1) || len(r.s.Missing) > 0 || r.next-r.b.First >= r.b.Seeds {
+	begun := r.next - r.b.First
+	more := begun < r.b.Seeds ||
+		r.b.Seeds >= vitalLeast && begun < VitalSpan && len(r.s.Found) == 0 && len(r.b.missing(r.s.Counts)) > 0
+	if !more || len(r.s.Found) >= max(r.b.Most, 1) || len(r.s.Missing) > 0 {
 		return 0, false
 	}
 	seed = r.next

@@ -127,7 +127,10 @@ func (c *client) read() {
 	c.begin(op)
 }
 
-func (c *client) key() string { return fmt.Sprintf("key-%d", c.w.rng.IntN(c.w.k.Keys)) }
+// key returns a random key. A recovered cluster gets new keys, because its clients' history starts from an empty state.
+func (c *client) key() string {
+	return fmt.Sprintf("key-%d", c.w.generation*c.w.k.Keys+c.w.rng.IntN(c.w.k.Keys))
+}
 
 // write sends a block of one to three commands. The block's header also tells the cluster which replies the client has
 // received: all those before its oldest unanswered block.
@@ -178,7 +181,7 @@ func (op *operation) send() {
 	w := op.c.w
 	op.attempt++
 	attempt, to := op.attempt, op.c.guess
-	if op.anyNode && attempt%4 != 0 || op.kind == opRead && !w.net.calm && w.chance(2) {
+	if op.anyNode && attempt%4 != 0 || (op.kind == opRead || w.k.Forward) && !w.net.calm && w.chance(2) {
 		// a random node may be a deposed leader that would serve stale data
 		to = w.anyProc().id
 	}
@@ -246,6 +249,8 @@ func (op *operation) arrive(to wire.NodeID) {
 		if err != nil {
 			op.backoff(0)
 		}
+	} else if w.k.Forward && !p.oldBuild {
+		op.forward(p)
 	} else {
 		gone := p.port
 		op.copies++
@@ -261,6 +266,29 @@ func (op *operation) arrive(to wire.NodeID) {
 		}
 	}
 	p.pokeGroup(r.o.g)
+}
+
+// forward sends the block over a client connection that asks node p to forward it if another node leads.
+func (op *operation) forward(p *proc) {
+	g, gone, follows := op.c.o.g, p.port, !p.leads()
+	send := p.d.Connect(func(f *wire.Buffer) bool {
+		defer f.Release()
+		var r wire.Reply
+		if !gone.dead && wire.DecodeReply(f.Bytes(), &r) == nil { // the other frame answers the Hello
+			if follows && r.Status == wire.StatusOK {
+				p.w.counts["blocks served through a follower"]++
+			}
+			op.complete(p.id, &r)
+		}
+		return true
+	})
+	hello, propose := wire.Get(64), wire.NewPropose(len(op.block))
+	wire.AppendControl(hello, clusterID, g, 0, &wire.Control{Kind: wire.KindHello, Text: []byte(wire.HelloForward)})
+	propose.Append(op.block)
+	wire.SealPropose(propose, clusterID, g, 1, uint64(op.timeout()))
+	op.copies++
+	send(hello)
+	send(propose)
 }
 
 // readDone is a callback that receives the answer to a single read.

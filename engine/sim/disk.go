@@ -274,7 +274,7 @@ func (f *diskFS) Rename(from, to string) error {
 		}
 		f.d.named[filepath.Clean(to)] = snapshotID{g, s}
 		if filepath.Ext(from) == ".part" {
-			f.d.w.oracles[g-1].installing(f.d.id)
+			f.d.w.oracles[g-1].installing(f.d.id, s)
 		} else {
 			f.d.w.counts["snapshots written"]++
 		}

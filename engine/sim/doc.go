@@ -3,8 +3,9 @@
 // One run is called a schedule. It executes in a single goroutine and is determined by one seed. The simulator runs the
 // engine's real code step by step through engine.Driver: the Paxos core, the log, snapshots and their transfer,
 // sessions, the batcher, the applier and the kv state machine. Clocks, the network, disks and clients are simulated.
-// Clients have sessions, keep several blocks in flight and retry at any node. After a fault phase, a random quorum
-// stays up and must make progress.
+// Clients have sessions, keep several blocks in flight and retry at any node, which may forward them. An embedding
+// application calls Group.Do and Group.WhileLeading. After a fault phase, a random quorum stays up and must make
+// progress.
 //
 // Counter names and trace labels follow the engine's API. In them, "suspect" means recovering, "healed" means
 // recovered, "founded" means bootstrapped and "resting" means quiescent.
@@ -19,6 +20,8 @@
 //	net.go        the network
 //	disk.go       the disk, which observes writes and syncs
 //	client.go     clients
+//	embedder.go   calls of Group.Do, and leader jobs
+//	task.go       coroutines for the code that blocks
 //	history.go    linearizability check of the clients' history
 //	oracle.go     safety checks, after every event
 //	model.go      reference state machine
@@ -28,6 +31,7 @@
 //	recovery.go   nodes that lose votes, and what "chosen" means then
 //	dataloss.go   bad sectors and wiped directories
 //	rollback.go   directories restored from older copies
+//	refound.go    recovery as a new cluster, from directories or a backup
 //	beyond.go     unsurvivable data loss
 //	identity.go   identity handshake and operator mistakes
 //	operator.go   requests for membership changes, and replacing nodes
@@ -41,11 +45,13 @@
 // # Injecting faults
 //
 // Network faults (loss, duplication, delay and corruption) are decided for each frame in net.go, at rates that Knobs
-// sets. Corrupted frames go through the same CRC check as in the real transport. Every other fault is an entry in the
-// faults list in nemesis.go, which consists of a weight and a function that applies the fault to a node. Each schedule
-// picks its own weights, including zero, so some schedules see only one kind of fault. Package vfs provides crashes
-// inside file operations, failed syncs and full disks. It also decides which unsynced writes survive a power loss:
-// none, all, a prefix, some sectors, or garbage.
+// sets. Most schedules also single out a few kinds of frames, to hold them back across several elections, drop them or
+// duplicate them. Corrupted frames go through the same CRC check as in the real transport.
+//
+// Every other fault is an entry in the faults list in nemesis.go, which consists of a weight and a function that
+// applies the fault to a node. Each schedule picks its own weights, including zero, so some schedules see only one kind
+// of fault. Package vfs provides crashes inside file operations, failed syncs and full disks. It also decides which
+// unsynced writes survive a power loss: none, all, a prefix, some sectors, or garbage.
 //
 // To add a fault, add a line to the faults list and a row to faultRows, and call world.injected when the fault takes
 // effect. "paxbench sim" prints how often each fault met each feature, and marks the pairs that never occurred. A
@@ -65,6 +71,9 @@
 // find more bugs per hour than a few long ones. Afterwards no new faults are injected, but a minority of nodes may stay
 // down or keep a hung disk or state machine. Sometimes all nodes are up instead, but only some links work. The liveness checks begin
 // once the in-flight messages have arrived. In half of the schedules, clients stay busy during that wait.
+//
+// In an eighth of the schedules, the fault phase ends in a disaster, and the cluster is recovered as a new one. That
+// cluster has a fault phase of its own, in which nodes join it.
 //
 // With Options.Beyond, a schedule ends with more data loss than the cluster can survive. The cluster must then choose
 // nothing new and contradict no chosen value, and each affected node must report its loss.
@@ -129,6 +138,7 @@
 //   - S7: no node announces, learns or applies more than the true chosen prefix (sent, delivered).
 //   - S8, S14: replicas have the same state and sessions at the same slot, also after installing a snapshot (applied).
 //   - S9: each block executes once, and every reply to it matches the reference model's slot and result (replied).
+//     So does each command of Group.Do, and none executes if Do has returned a definite error (do, executed).
 //   - S10: a reply or linearizable read observes every slot that any client had seen before the request (replied,
 //     answered, linearizable). A quorum of voters has confirmed each such read, and no recovering node answers a
 //     heartbeat (checkRead, noteAnswer).
@@ -146,11 +156,13 @@
 //     checkFiles).
 //   - S18: a frame with impossible content changes nothing (sendBogusFrame).
 //   - epoch: a reply's epoch is at least as high as any that clients had seen before the request (checkEpoch).
+//   - UUID: no node of a recovered cluster presents an earlier cluster's UUID (identityFor).
+//   - job: a leader's jobs do not overlap, have rising epochs, and start from a current state (job).
 //   - L1, L4: a slot is chosen within 4 election timeouts, even if a disk or a state machine hangs (checkProgress,
 //     checkStalledLeader, checkHungLeader).
 //   - L2: a slot is chosen within 12 election timeouts if only a star or chain of links is up (partial, checkProgress).
 //   - L3: few ballots are used after the faults end (countBallot).
-//   - L5, L6: every node catches up and every request completes (checkCaughtUp, checkReplies).
+//   - L5, L6: every node catches up and every request completes (checkCaughtUp, checkReplies, checkCallsEnd).
 //   - L7: snapshot transfers and fetches stop once all nodes have caught up (checkCatchUpEnds).
 //   - L8: a pending membership change ends, and a new one succeeds (checkChangesEnd, checkChangeSucceeds).
 //   - L9: once all nodes are up, auxiliary nodes hold no votes and are not asked to vote (engagedReplica).
@@ -204,6 +216,7 @@
 //   - Clocks never drift more than leases allow for (F8), and machines never lose power under the fsync policies
 //     "interval" and "never". The protocol makes no promise in those cases.
 //   - Clients are a model. Package client is not used, because it starts goroutines.
+//   - The old cluster's nodes do not run after a disaster, and the recovery itself is not interrupted.
 //   - Directories are rolled back only if every voter has seen a later start of the node.
 //     Whether the engine detects other rollbacks depends on what each peer has been told (engine/paxos/startup.go),
 //     which the oracle does not track. Starting nodes do wait for their peers' answers.

@@ -67,7 +67,11 @@ func (p *proc) identityFor(to *proc, asker transport.Standing) transport.Standin
 	if p.oldBuild {
 		return transport.Standing{}
 	}
-	return p.d.Tell(to.id, asker)
+	s := p.d.Tell(to.id, asker)
+	if slices.Contains(p.w.oldUUIDs, s.Founding) {
+		p.w.fail("UUID", p.id, 0, "presents the UUID %016x of a cluster before the recovery", s.Founding)
+	}
+	return s
 }
 
 // admits reports whether p accepts peer q after receiving q's identity s. A node that simulates a version without the
@@ -187,15 +191,13 @@ func (n *nemesis) startDuplicate(p *proc, foreign bool) {
 	} else {
 		w.injected("copies of directories started")
 	}
-	p.copy = q
+	p.copy, w.copies = q, append(w.copies, q)
 	end := w.now + int64(w.between(0, time.Second))
-	stopped := false
 	stop := func() {
 		if p.copy == q {
 			p.copy = nil
 		}
-		stopped, q.fs.dead, q.port.dead = true, true, true
-		_ = q.d.Close() // errors are expected because the disk is detached
+		q.discard()
 	}
 	var step func()
 	step = func() {
@@ -210,9 +212,6 @@ func (n *nemesis) startDuplicate(p *proc, foreign bool) {
 				stop()
 			}
 		}()
-		if stopped {
-			return
-		}
 		if w.now < end && q.d.Err() == nil && !w.faultsOver {
 			for _, g := range q.d.Groups() {
 				g.Turn(true)

@@ -42,6 +42,7 @@ type Knobs struct {
 	IDs          []wire.NodeID // the IDs of those nodes in ascending order; the default is 1 to Most
 	ReplicaFirst bool          // whether a read replica is added before the faults begin
 	MissedJoin   bool          // whether the schedule begins by adding a voter while another member is down
+	Disasters    int           // how often the cluster is recovered as a new one
 
 	// Node settings.
 	Tick            time.Duration
@@ -73,6 +74,11 @@ type Knobs struct {
 	Late                  int           // percentage of frames that are delayed by up to LateBy
 	LateBy                time.Duration
 
+	// Each of these sets has a bit for each wire.Kind. During the fault phase, Singled percent of the frames of those
+	// kinds are held back across several elections, dropped or duplicated.
+	HeldKinds, DroppedKinds, RepeatedKinds uint32
+	Singled                                int
+
 	// Machine speed: the usual maximum duration of a loop iteration, a disk sync and applying one slot.
 	Turn, Sync, Apply time.Duration
 
@@ -81,6 +87,9 @@ type Knobs struct {
 	Keys     int
 	Value    int // maximum value size in bytes
 	Think    time.Duration
+	Forward  bool // whether clients let followers serve them, which needs a transport that repeats no Forward frame
+	Callers  int  // limit for the concurrent calls of Group.Do on each replica
+	Jobs     bool // whether each leader runs a job with Group.WhileLeading
 
 	// Every is the mean time between two injected faults.
 	Every time.Duration
@@ -242,6 +251,34 @@ func (k *Knobs) pickAdaptive(seed uint64) {
 	k.Limits.TailBytes = pick[int64](r, 1, 1, 1<<10, 2<<20)
 }
 
+// pickWorkloads picks the ways in which the nodes are used besides plain clients, the disasters, and the kinds of
+// frames that the network singles out. Each appears in only some schedules, so that none hides another's effects.
+func (k *Knobs) pickWorkloads(seed uint64) {
+	r := rand.New(rand.NewPCG(seed, workloadStream))
+	k.Forward, k.Callers = r.IntN(3) == 0, pick(r, 0, 0, 0, 1, 3)
+	k.Jobs = r.IntN(3) == 0 && k.Mode == paxos.ModeMulti
+	if r.IntN(8) == 0 {
+		k.Disasters = pick(r, 1, 1, 2)
+	}
+	k.Singled = pick(r, 10, 50, 100)
+	for range pick(r, 0, 0, 2, 4, 8) {
+		*pick(r, &k.HeldKinds, &k.HeldKinds, &k.DroppedKinds, &k.RepeatedKinds) |= 1 << pick(r, peerKinds...)
+	}
+}
+
+// peerKinds lists the kinds of frames that nodes send to each other.
+var peerKinds = func() (kinds []wire.Kind) {
+	for k := range wire.KindHello {
+		if k.IsPeer() {
+			kinds = append(kinds, k)
+		}
+	}
+	return kinds
+}()
+
+// workloadStream selects the random stream that pickWorkloads uses.
+const workloadStream = 0xd0
+
 // adaptiveStream selects the random stream that pickAdaptive uses.
 const adaptiveStream = 0x511e
 
@@ -297,29 +334,24 @@ func (c Counts) String() string {
 
 // Vital lists the events that must occur at least once in a large batch of schedules. If one never occurs, the
 // simulator has stopped testing that case.
-var Vital = []string{
-	"partial connectivity at the end", "sessions evicted", "blocks of evicted sessions refused",
-	"failed writes of snapshots", "leaders", "leaders with gaps", "votes proposed again", "ballot races", "torn tails",
-	"crashes", "crashes inside a file operation",
-	"power losses of all", "snapshots written", "snapshots installed", "snapshots installed during accepts",
-	"repeats answered from a session", "blocks expired",
-	"partitions", "pauses", "failed syncs", "full disks", "missing file descriptors", "disk stalls", "frames damaged",
-	"frames replayed late", "senseless frames", "emptied directories refused",
+var Vital = append(faultNames(),
+	"sessions evicted", "blocks of evicted sessions refused", "repeats answered from a session", "blocks expired",
+	"leaders", "leaders with gaps", "votes proposed again", "ballot races", "torn tails", "segments rotated",
+	"snapshots written", "snapshots installed", "snapshots installed during accepts",
 	"damaged logs refused", "damaged logs healed", "damaged snapshots passed over", "damaged snapshots refused",
-	"reads", "reads by lease", "reads on followers",
-	"leases", "segments rotated", "duels", "batches displaced", "slots of others finished",
-	"collisions", "slots settled",
-	"schedules played twice", "commits of stores", "starts from a store", "stores restored", "nodes stopped by their store",
+	"reads", "reads by lease", "reads on followers", "leases",
+	"duels", "batches displaced", "slots of others finished", "collisions", "slots settled", "schedules played twice",
+	"commits of stores", "starts from a store", "stores restored", "nodes stopped by their store",
 	"starts after an interrupted restore", "stores wiped",
 	"auxiliaries engaged", "auxiliaries released", "votes forgotten by auxiliaries",
-	"leaders beside votes of auxiliaries",
-	"changes of members", "changes refused or given up", "changes with an unknown end",
+	"leaders beside votes of auxiliaries", "changes refused or given up", "changes with an unknown end",
 	"leaders that removed themselves", "nodes told that they were removed",
 	"read replicas added", "read replicas promoted", "nodes that could not recover", "nodes without a vote started as new",
-	"directories rolled back", "wiped voters beside a member that missed their addition",
-	"copies of directories started", "nodes of other clusters met", "directories founded again by mistake",
+	"wiped voters beside a member that missed their addition",
 	"clusters closed", "nodes upgraded", "nodes taken back to the older build",
-}
+	"blocks served through a follower", "calls served through a follower", "calls refused", "calls with an unknown end",
+	"leader jobs", "clusters refounded", "clusters restored", "snapshots installed from before a recovery",
+)
 
 // VitalBeyond lists the events that must occur at least once in a large batch that sets Beyond. It is used instead of
 // Vital.

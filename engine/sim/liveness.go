@@ -96,6 +96,7 @@ func (w *world) endFaults() {
 	w.checkChangeSucceeds()
 	w.checkStalledLeader()
 	w.checkReplies()
+	w.checkCallsEnd()
 	w.checkCaughtUp()
 	w.checkAddresses()
 	w.checkCatchUpEnds()

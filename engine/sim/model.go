@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"encoding/binary"
 	"sort"
 
@@ -22,6 +23,16 @@ type model struct {
 	liveSessions int
 	blocks       uint64   // number of blocks seen so far
 	commands     []uint64 // total number of commands executed up to each slot
+
+	uuids []uint64         // every cluster UUID in the log
+	calls map[string]*call // the calls of Group.Do, by command
+	log   []applied        // the slots from 1 on; kept only for Knobs.Disasters
+}
+
+// applied is a slot that the model has applied.
+type applied struct {
+	value    []byte
+	restored bool // several nodes were restored from a backup of this slot
 }
 
 // version is the state of a key from a given slot onward.
@@ -48,12 +59,27 @@ type modelResult struct {
 func (m *model) init(sessionsMax int) {
 	m.max = sessionsMax
 	m.keys, m.sessions, m.commands = map[string][]version{}, map[wire.SessionID]*modelSession{}, []uint64{0}
-	m.ids = map[wire.SessionID]wire.SessionID{}
+	m.ids, m.calls = map[wire.SessionID]wire.SessionID{}, map[string]*call{}
+}
+
+// newCluster ends all sessions, and sets the cluster UUID.
+func (m *model) newCluster(uuid uint64) {
+	clear(m.sessions)
+	m.liveSessions, m.closed = 0, wire.SessionID(uuid)
+}
+
+// restored continues from the last slot as a cluster of several nodes that has no UUID yet.
+func (m *model) restored() {
+	m.newCluster(0)
+	m.log[len(m.log)-1].restored = true
 }
 
 // apply executes the next slot.
 func (m *model) apply(w *world, s wire.Slot, b wire.Batch) {
 	m.slot = s
+	if w.k.Disasters > 0 {
+		m.log = append(m.log, applied{value: bytes.Clone(b.Bytes())})
+	}
 	n := m.commands[s-1]
 	if b.BlockCount() > 0 {
 		buf := wire.Get(b.RawLen())
@@ -79,7 +105,9 @@ func (m *model) apply(w *world, s wire.Slot, b wire.Batch) {
 func (m *model) block(w *world, s wire.Slot, i int, blk wire.Block) uint64 {
 	m.blocks++
 	if number, step := blk.Founding(); number != 0 {
-		if step == wire.FoundingClosed && m.closed == 0 {
+		if m.uuids = append(m.uuids, number); step == wire.FoundingAnew {
+			m.newCluster(number)
+		} else if step == wire.FoundingClosed && m.closed == 0 {
 			m.closed = wire.SessionID(number)
 			w.counts["clusters closed"]++
 		}
@@ -115,7 +143,11 @@ func (m *model) block(w *world, s wire.Slot, i int, blk wire.Block) uint64 {
 		if !ok {
 			break
 		}
-		r.results = wire.AppendCommand(r.results, m.command(s, cmd))
+		result := m.command(s, cmd)
+		if c := m.calls[string(cmd)]; c != nil {
+			c.executed(w, s, result)
+		}
+		r.results = wire.AppendCommand(r.results, result)
 	}
 	c.done[blk.First()] = r
 	return uint64(blk.Count())

@@ -18,6 +18,7 @@ type network struct {
 	old        []packet        // past frames that are kept for replay; each holds a reference
 	idle       []*packet       // free list of delivered packets
 	handshakes [][]handshake   // indexed by [from-1][to-1]
+	held       int             // number of frames that are being held back
 	last       int64           // latest arrival time of any frame or message in flight
 }
 
@@ -25,6 +26,7 @@ type network struct {
 type packet struct {
 	from, to wire.NodeID
 	frame    *wire.Buffer
+	heldFor  int // if not 0, the network holds the frame back until this many leaders have been elected in all
 }
 
 func (n *network) init(w *world) {
@@ -63,31 +65,40 @@ func (n *network) carry(arrive func()) {
 // send sends a frame, subject to the network's faults. It takes over the caller's reference to f.
 func (n *network) send(from, to wire.NodeID, f *wire.Buffer) bool {
 	k := &n.w.k
-	if n.w.proc(to) == nil || n.cut[from-1][to-1] || !n.calm && n.w.percent(k.Drop) {
+	kind := wire.Kind(f.Bytes()[5])
+	singled := func(kinds uint32) bool { return kinds>>kind&1 == 1 && n.w.percent(k.Singled) }
+	if n.w.proc(to) == nil || n.cut[from-1][to-1] || !n.calm && (n.w.percent(k.Drop) || singled(k.DroppedKinds)) {
 		n.w.injected("frames lost")
 		f.Release()
 		return true // the sender does not notice the loss
 	}
-	if !n.calm && (rare(f) || n.w.chance(40)) && len(n.old) < 64 {
-		n.old = append(n.old, packet{from, to, f.Retain()})
+	repeats := !n.calm && !(kind == wire.KindForward && k.Forward)
+	if repeats && (rare(kind) || n.w.chance(40)) && len(n.old) < 64 {
+		n.old = append(n.old, packet{from: from, to: to, frame: f.Retain()})
 	}
-	if !n.calm && n.w.percent(k.Repeat) {
+	if repeats && (n.w.percent(k.Repeat) || singled(k.RepeatedKinds)) {
 		n.w.injected("frames repeated")
-		n.transmit(packet{from, to, f.Retain()})
+		n.transmit(packet{from: from, to: to, frame: f.Retain()})
 	}
 	if !n.calm && n.w.percent(k.Corrupt) {
 		f = n.damage(f)
 	}
-	n.transmit(packet{from, to, f})
+	p := packet{from: from, to: to, frame: f}
+	if !n.calm && n.held < heldMax && singled(k.HeldKinds) {
+		n.w.injected("frames held back")
+		p.heldFor = n.w.counts["leaders"] + 1 + n.w.rng.IntN(3*k.Groups)
+		n.held++
+	}
+	n.transmit(p)
 	return true
 }
 
-// rare reports whether f is an election message. Such frames are always kept for replay, because they are uncommon and
+// heldMax limits the frames that are held back at a time.
+const heldMax = 64
+
+// rare reports whether k is an election message. Such frames are always kept for replay, because they are uncommon and
 // do the most harm when they arrive late.
-func rare(f *wire.Buffer) bool {
-	k := wire.Kind(f.Bytes()[5])
-	return k == wire.KindPrepare || k == wire.KindPromise
-}
+func rare(k wire.Kind) bool { return k == wire.KindPrepare || k == wire.KindPromise }
 
 // damage releases f and returns a corrupted copy of it.
 func (n *network) damage(f *wire.Buffer) *wire.Buffer {
@@ -111,6 +122,9 @@ func (n *network) damage(f *wire.Buffer) *wire.Buffer {
 
 func (n *network) transmit(p packet) {
 	transit := n.delay() + n.slow[p.to-1]
+	if p.heldFor != 0 {
+		transit = n.w.between(0, n.w.timeout()/2)
+	}
 	n.last = max(n.last, n.w.now+int64(transit))
 	at := new(packet)
 	if k := len(n.idle); k > 0 {
@@ -125,6 +139,14 @@ func (n *network) arrive(at *packet) {
 	p := *at
 	*at = packet{}
 	n.idle = append(n.idle, at)
+	if p.heldFor != 0 {
+		// Some frames are released early, because most modes elect no leaders.
+		if n.w.counts["leaders"] < p.heldFor && !n.calm && !n.w.chance(30) {
+			n.transmit(p)
+			return
+		}
+		n.held--
+	}
 	to := n.w.proc(p.to)
 	if to.d == nil || n.cut[p.from-1][p.to-1] || !n.accepts(to, p.from) {
 		p.frame.Release()
@@ -147,11 +169,11 @@ func (n *network) arrive(at *packet) {
 	to.pokeGroup(h.Group)
 }
 
-// accepts reports whether a frame that is already in flight may reach a process that has just started on a wiped
-// directory. A real frame would have been lost with the connection to the previous process.
+// accepts reports whether a frame that is already in flight may reach a process that has just started, on a wiped
+// directory or as a joining node. A real frame would have been lost with the previous process's connection.
 func (n *network) accepts(to *proc, from wire.NodeID) bool {
-	switch s := &to.lossState; {
-	case to.joined() && (s.unaware || s.doomed):
+	switch s, m := &to.lossState, &n.handshakes[from-1][to.id-1]; {
+	case to.joined() && (s.unaware || s.doomed || m.to != to.runID):
 		return n.connected(n.w.proc(from), to)
 	case s.unaware:
 		// A rolled-back node accepts the frame. An initial member that bootstrapped again rejects peers that have data.
@@ -167,7 +189,8 @@ func (n *network) replay() {
 	}
 	p := n.old[n.w.rng.IntN(len(n.old))]
 	n.w.injected("frames replayed late")
-	n.transmit(packet{p.from, p.to, p.frame.Retain()})
+	p.frame.Retain()
+	n.transmit(p)
 }
 
 func (n *network) close() {
@@ -199,6 +222,9 @@ func (t *port) ServesFollowers(id wire.NodeID) (ok, known bool) {
 	peer := t.p.w.proc(id)
 	return peer != nil && !peer.oldBuild && !t.p.oldBuild, peer != nil
 }
+
+// Duplicates reports whether the network repeats Forward frames, which are the only ones for which the engine asks.
+func (t *port) Duplicates() bool { return !t.p.w.k.Forward }
 
 // Send implements transport.Transport.
 func (t *port) Send(to wire.NodeID, f *wire.Buffer) bool {

@@ -40,6 +40,9 @@ const (
 	snapshotTransfer
 	recoveringNode
 	diskStore
+	forwarding
+	leaderJob
+	refounded
 )
 
 // features holds the heading and the meaning of each feature, in the order of the constants.
@@ -66,6 +69,9 @@ var features = [...]struct{ heading, meaning string }{
 	{"snap", "a snapshot is being sent"},
 	{"recover", "a node is recovering"},
 	{"store", "a state machine stores its own state"},
+	{"forward", "followers forward commands"},
+	{"job", "a leader runs a job"},
+	{"refound", "the cluster was recovered as a new one"},
 }
 
 // fixedMembers is the set of features that rule out membership changes.
@@ -83,6 +89,7 @@ type faultRow struct {
 var faultRows = []faultRow{
 	{name: "frames lost"},
 	{name: "frames repeated"},
+	{name: "frames held back"},
 	{name: "frames damaged"},
 	{name: "frames replayed late"},
 	{name: "senseless frames"},
@@ -129,14 +136,13 @@ var faultRows = []faultRow{
 	{name: "members that moved", refused: fixedMembers},
 }
 
-// faultIndex maps a fault's name to its index in faultRows.
-var faultIndex = func() map[string]int {
-	index := map[string]int{}
-	for i, row := range faultRows {
-		index[row.name] = i
+// faultNames returns the names in faultRows.
+func faultNames() (names []string) {
+	for _, row := range faultRows {
+		names = append(names, row.name)
 	}
-	return index
-}()
+	return names
+}
 
 // Pairs counts how often each fault took effect while each feature was in use. The zero value has no counts.
 type Pairs struct{ rows [][len(features)]int }
@@ -217,8 +223,8 @@ func (p Pairs) String() string {
 
 // injected counts a fault that has taken effect, together with the features that are in use.
 func (w *world) injected(name string) {
-	i, ok := faultIndex[name]
-	if !ok {
+	i := slices.IndexFunc(faultRows, func(row faultRow) bool { return row.name == name })
+	if i < 0 {
 		panic("BUG: sim: faultRows lacks " + name)
 	}
 	w.counts[name]++
@@ -255,6 +261,8 @@ func (w *world) sampleFeatures() {
 	use(compression, k.Compress)
 	use(mixedBuilds, w.upgrading())
 	use(relaxedFsync, w.relaxed())
+	use(forwarding, k.Mode == paxos.ModeMulti && (k.Forward || k.Callers > 0))
+	use(refounded, w.generation > 0)
 	for _, o := range w.oracles {
 		m := o.newest()
 		use(changeUnderWay, o.changing())
@@ -276,6 +284,7 @@ func (w *world) sampleFeatures() {
 			}
 			_, holds := p.holdsLease(g)
 			use(leaseHeld, holds)
+			use(leaderJob, r.working)
 			use(quiescent, r.d.Rests())
 			use(evictedValues, r.evicted > 0)
 			use(snapshotTransfer, r.d.Transfers() > 0)

@@ -26,6 +26,9 @@ func TestPlanted(t *testing.T) {
 			if bug == plant.RestsBesideDead { // this bug needs idle groups, which are rare by default
 				o.Knobs = withIdleGroups(3)
 			}
+			if bug == plant.SnapshotKeepsUUID { // the default schedules need over a thousand seeds to find this bug
+				o.Knobs = withDisaster
+			}
 			if bug == plant.UninvitedVotes {
 				// Force the scenario, because the default schedules need a few hundred seeds to find this bug.
 				o.Knobs = withMissedJoin

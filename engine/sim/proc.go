@@ -2,6 +2,7 @@ package sim
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -34,6 +35,8 @@ type proc struct {
 	port    *port
 	handler func(from wire.NodeID, f *wire.Buffer)
 	due     [stages]bool // for each node-wide stage, whether its next step is already scheduled
+	tasks   []*task
+	running *task // the task that was last continued
 
 	pausedUntil     int64
 	stalledUntil    int64 // the disk completes no operation before this time
@@ -70,12 +73,13 @@ const (
 	stageTransfer
 	stageDeadline
 	stageOutput
+	stageTask
 	stages
 	stageTick // a clock tick, which has no goroutine of its own
 )
 
 var stageNames = [stages]string{"turn", "write", "sync", "apply", "receive", "snapshot job", "transfer", "batch delay",
-	"output"}
+	"output", "goroutine"}
 
 func newProc(w *world, id wire.NodeID) *proc {
 	return &proc{
@@ -172,6 +176,9 @@ func (p *proc) start(bootstrap bool) {
 	p.acceptTornLater()
 	for _, r := range p.reps {
 		r.checkApplied()
+		if w.k.Jobs && !p.oldBuild {
+			p.spawn(r.lead)
+		}
 	}
 	runID := p.runID
 	w.step(w.between(0, w.k.Tick), action{p: p, s: stageTick, runID: runID})
@@ -190,6 +197,7 @@ func (p *proc) driverConfig() engine.DriverConfig {
 		Now:   func() int64 { return p.skew + int64(float64(w.now)*p.rate) },
 		Clock: p.clock,
 		Salt:  w.rng.Uint64,
+		Go:    p.spawn, Wait: p.wait,
 		Core: func(c *paxos.Config) {
 			c.HoleTicks, c.Alpha = w.k.HoleTicks, w.k.Alpha
 			c.RetransmitTicks, c.StallTicks, c.PromiseBytes, c.ApplyLagMax = w.k.RetransmitTicks, w.k.StallTicks,
@@ -354,6 +362,9 @@ func (p *proc) schedule() bool {
 	if !p.due[stageSync] && d.SyncDue() {
 		p.arm(nil, stageSync, k.Sync)
 	}
+	if !p.due[stageTask] && slices.ContainsFunc(p.tasks, p.taskDue) {
+		p.arm(nil, stageTask, k.Turn)
+	}
 	for _, r := range p.reps {
 		r.poke()
 	}
@@ -404,12 +415,16 @@ func (p *proc) step(a action) {
 	}
 	w.note(p.id, 0, stageNames[s], 0, 0, 0)
 	p.due[s] = false
-	if s == stageWrite {
+	switch s {
+	case stageWrite:
 		p.d.Write()
-	} else {
+	case stageSync:
 		p.d.Sync()
+	default:
+		for i := w.rng.IntN(4); i >= 0 && p.runTask(); i-- {
+		}
 	}
-	p.schedule() // no need to check the queue limits, because a disk step only drains the queues
+	p.schedule() // the next step of a group checks its queue limits
 }
 
 // waitDisk returns the time until which a stalled disk blocks stage s.
@@ -489,7 +504,7 @@ func (p *proc) kill() {
 	p.runID++
 	d := p.d
 	p.d, p.handler = nil, nil
-	_ = d.Close() // errors are expected because the disk is detached
+	_ = p.close(d) // errors are expected because the disk is detached
 	p.announceExit()
 }
 
@@ -550,7 +565,7 @@ func (p *proc) stop() {
 	p.w.note(p.id, 0, "stop", 0, 0, 0)
 	p.w.injected("orderly stops")
 	d := p.d
-	err := d.Close()
+	err := p.close(d)
 	p.fs.dead, p.port.dead = true, true
 	p.runID++
 	p.d, p.handler = nil, nil
@@ -569,7 +584,7 @@ func (p *proc) discard() {
 	p.fs.dead, p.port.dead = true, true
 	d := p.d
 	p.d = nil
-	_ = d.Close() // errors are expected because the disk is detached
+	_ = p.close(d) // errors are expected because the disk is detached
 }
 
 // checkRecovered checks that a restart lost no durable data. It copies the disk, drops the unsynced data from the copy,

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
@@ -30,11 +31,15 @@ type replica struct {
 	heldPreVotes []wire.Ballot
 	// inTurn is set while a loop iteration runs. A message that is sent at any other time comes from the syncer.
 	inTurn bool
+
+	calls   map[context.Context]context.CancelFunc // the calls of Group.Do that have not returned
+	epoch   wire.Ballot                            // epoch of the last job
+	working bool                                   // that job is still running
 }
 
 func (p *proc) newReplicas() (reps []*replica) {
 	for _, o := range p.w.oracles {
-		reps = append(reps, &replica{p: p, o: o})
+		reps = append(reps, &replica{p: p, o: o, calls: map[context.Context]context.CancelFunc{}})
 	}
 	return reps
 }

@@ -42,7 +42,7 @@ func TestSchedules(t *testing.T) {
 		}
 		t.Fatal(v)
 	}
-	if s.Schedules >= 2000 && len(s.Missing) > 0 { // small batches may miss rare events by chance
+	if s.Schedules >= vitalLeast && len(s.Missing) > 0 { // small batches may miss rare events by chance
 		t.Errorf("in %d schedules these events never occurred: %q", s.Schedules, s.Missing)
 	}
 }
@@ -156,6 +156,27 @@ func TestBatch(t *testing.T) {
 	}
 	if _, ok := r.nextSeed(); ok || !slices.Equal(r.s.Missing, []string{"duels"}) {
 		t.Errorf("after %d schedules without a duel: %q", VitalSpan, r.s.Missing)
+	}
+}
+
+// TestBatchWaitsForRareEvent checks that a batch that has missed an event by chance continues until the event occurs,
+// and that it reports the event as missing if it never does.
+func TestBatchWaitsForRareEvent(t *testing.T) {
+	for occurs, want := range map[uint64]uint64{7: 1000, 1234: 1234, VitalSpan + 1: VitalSpan} {
+		r := &batchRun{b: Batch{First: 1, Seeds: 1000}, next: 1, span: Counts{}, playing: map[uint64]time.Time{}}
+		r.s.Counts = Counts{}
+		for seed, ok := r.nextSeed(); ok; seed, ok = r.nextSeed() {
+			counts := Counts{}
+			for _, name := range Vital {
+				if seed == 1 && name != "clogged links" || seed == occurs {
+					counts[name]++
+				}
+			}
+			r.add(&Result{Seed: seed, Counts: counts})
+		}
+		if r.s.Schedules != want || slices.Contains(r.s.Missing, "clogged links") != (want == VitalSpan) {
+			t.Errorf("an event of schedule %d: %d schedules, missing %q", occurs, r.s.Schedules, r.s.Missing)
+		}
 	}
 }
 

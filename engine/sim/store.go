@@ -84,7 +84,7 @@ func (s *store) Commit(mark string) (string, error) {
 	if err := s.finish(); err != nil || mark == s.begun {
 		return s.committed, err
 	}
-	s.crashSoon(40)
+	s.crashSoon(40, 20)
 	file := bytes.NewBufferString(mark + "\n")
 	view, _ := s.Snapshot() // neither this nor writing to memory can fail
 	_, _ = view.WriteTo(file)
@@ -95,11 +95,11 @@ func (s *store) Commit(mark string) (string, error) {
 	return mark, s.finish()
 }
 
-// crashSoon makes the process crash in one of its next file operations, once in n calls. Random faults would rarely hit
-// a commit or a restore.
-func (s *store) crashSoon(n int) {
+// crashSoon makes the process crash in one of its next ops file operations, once in n calls. Random faults would rarely
+// hit a commit or a restore.
+func (s *store) crashSoon(n, ops int) {
 	if d := s.fs.d; !d.w.nemesis.over && !s.fs.calm && !d.copied && d.w.chance(n) {
-		d.armed = 1 + d.w.rng.IntN(20)
+		d.armed = 1 + d.w.rng.IntN(ops)
 		d.mem.CrashAt(d.armed)
 	}
 }
@@ -140,7 +140,8 @@ func (s *store) replace(content []byte) error {
 func (s *store) Restore(src io.Reader) error {
 	s.pending, s.begun = nil, ""
 	s.fs.d.w.counts["stores restored"]++
-	s.crashSoon(3)
+	s.crashSoon(6, 6)
+	defer s.crashSoon(2, 8) // before the commit that follows
 	return cmp.Or(s.replace([]byte(s.committed+"\n"+wrecked)), s.machine.Restore(src))
 }
 

@@ -69,6 +69,7 @@ type world struct {
 
 	procs         []*proc // in the order of Knobs.IDs
 	byID          []*proc // indexed by node ID; nil for an unused ID
+	copies        []*proc // the processes that were started on copies of directories
 	votersChanged bool    // a node has voted for a change of the voters, so lost votes can no longer be recovered
 	allReachable  bool    // if true, frames reach a node even if the sender has a stale address
 	changeErr     error   // result of the last completed membership change
@@ -76,6 +77,9 @@ type world struct {
 	clients       []*client
 	oracles       []*oracle // indexed by group ID - 1
 	nemesis       nemesis
+
+	generation int      // number of times that the cluster was recovered as a new one (see refound.go)
+	oldUUIDs   []uint64 // the UUIDs of the earlier clusters
 
 	events        int
 	hash          uint64
@@ -93,8 +97,10 @@ type world struct {
 // Run runs the schedule for o.Seed until it ends or violates a property.
 func Run(o Options) (r *Result) {
 	w := newWorld(o)
+	k := w.k
 	defer func() {
 		r = w.result()
+		r.Knobs = k // a disaster changes some
 		if x := recover(); x != nil {
 			r.Violation = w.violation(x) // skip w.close, because the panic may have left w inconsistent
 			return
@@ -103,6 +109,9 @@ func Run(o Options) (r *Result) {
 	}()
 	w.start()
 	w.chaos()
+	for range k.Disasters {
+		w.disaster()
+	}
 	if o.Beyond {
 		w.beyond()
 		w.linearizable()
@@ -114,7 +123,7 @@ func Run(o Options) (r *Result) {
 }
 
 func (w *world) result() *Result {
-	return &Result{Seed: w.o.Seed, Knobs: w.k, Events: w.events, SimTime: time.Duration(w.now - epoch), Hash: w.hash,
+	return &Result{Seed: w.o.Seed, Events: w.events, SimTime: time.Duration(w.now - epoch), Hash: w.hash,
 		Counts: w.counts, Pairs: w.pairs}
 }
 
@@ -152,6 +161,7 @@ func newWorld(o Options) *world {
 		w.k.pickAuxiliary(o.Seed)
 		w.k.pickAdaptive(o.Seed)
 		w.k.pickUpgrade(o.Seed)
+		w.k.pickWorkloads(o.Seed)
 	}
 	if o.Beyond {
 		w.k.Fsync, w.k.Quorums, w.k.Changes = always, paxos.Quorums{}, false
@@ -165,9 +175,15 @@ func newWorld(o Options) *world {
 	for id := len(w.k.IDs); id < w.k.Most; id++ {
 		w.k.IDs = append(w.k.IDs, wire.NodeID(id+1))
 	}
-	w.byID = make([]*proc, slices.Max(w.k.IDs)+1)
 	w.counts = Counts{}
 	w.k.Limits.Frame = frameMax(&w.k)
+	w.populate()
+	return w
+}
+
+// populate creates the oracles, the network, the initial members and the clients.
+func (w *world) populate() {
+	w.byID = make([]*proc, slices.Max(w.k.IDs)+1)
 	for g := range w.k.Groups {
 		w.oracles = append(w.oracles, newOracle(w, wire.GroupID(g+1)))
 	}
@@ -178,7 +194,6 @@ func newWorld(o Options) *world {
 	for i := range w.k.Clients {
 		w.clients = append(w.clients, newClient(w, i))
 	}
-	return w
 }
 
 // addProc creates a node without starting it.
@@ -211,7 +226,7 @@ func frameMax(k *Knobs) int64 {
 // start starts the nodes, the clients and the fault injector (nemesis).
 func (w *world) start() {
 	for _, p := range w.procs {
-		p.start(true)
+		p.start(w.generation == 0)
 	}
 	if w.k.ReplicaFirst {
 		w.addReplicaFirst()
@@ -222,6 +237,9 @@ func (w *world) start() {
 	w.clientsActive = true
 	for _, c := range w.clients {
 		c.wake(w.between(0, 50*time.Millisecond))
+	}
+	if w.k.Callers > 0 {
+		w.after(0, w.callAnywhere)
 	}
 	w.nemesis.init(w)
 	if w.k.Changes {
@@ -294,7 +312,7 @@ func (w *world) percent(p int) bool { return w.rng.IntN(100) < p }
 
 // close releases all processes and buffers. It may be called at any point in the schedule.
 func (w *world) close() {
-	for _, p := range w.procs {
+	for _, p := range slices.Concat(w.procs, w.copies) {
 		p.discard()
 	}
 	w.net.close()

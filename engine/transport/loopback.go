@@ -21,6 +21,8 @@ type Loopback struct {
 	rules   map[linkKey]linkRule
 	general linkRule // applies to links that have no entry in rules
 	filter  func(from, to wire.NodeID, f *wire.Buffer) bool
+
+	duplicates bool // some Fault has had a nonzero Duplicate
 }
 
 type linkKey struct{ from, to wire.NodeID }
@@ -162,6 +164,13 @@ func (n *loopNode) Close() error {
 
 // Stats implements Transport.
 func (n *loopNode) Stats() Stats { return n.count.stats() }
+
+// Duplicates is the optional method of Transport.
+func (n *loopNode) Duplicates() bool {
+	n.net.mu.Lock()
+	defer n.net.mu.Unlock()
+	return n.net.duplicates
+}
 
 // deliver passes f and its reference to the handler. If the node is not serving, it returns false and the caller keeps
 // the reference.

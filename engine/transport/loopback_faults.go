@@ -38,7 +38,7 @@ func (l *Loopback) ruleOf(k linkKey) linkRule {
 // SetFault sets the fault of every link, overriding SetLink. It does not affect cuts.
 func (l *Loopback) SetFault(f Fault) {
 	l.change(func() {
-		l.general.fault = f
+		l.general.fault, l.duplicates = f, l.duplicates || f.Duplicate > 0
 		for k, r := range l.rules {
 			r.fault = f
 			l.rules[k] = r
@@ -50,7 +50,7 @@ func (l *Loopback) SetFault(f Fault) {
 func (l *Loopback) SetLink(from, to wire.NodeID, f Fault) {
 	l.change(func() {
 		r := l.ruleOf(linkKey{from, to})
-		r.fault = f
+		r.fault, l.duplicates = f, l.duplicates || f.Duplicate > 0
 		l.rules[linkKey{from, to}] = r
 	})
 }

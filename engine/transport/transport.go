@@ -9,6 +9,9 @@ import (
 
 // Transport carries frames between the nodes of a cluster. It may drop, delay, duplicate and reorder them, and it never
 // blocks its caller. The protocol above it retransmits as needed. A Transport is safe for concurrent use.
+//
+// A Transport that never delivers a frame twice should have a method Duplicates() bool that returns false. The engine
+// can then trust a leader's refusal of a forwarded command, and has to report an unknown outcome less often.
 type Transport interface {
 	// Send sends one frame to a node. It always consumes one reference to f and never blocks. It returns false if it
 	// dropped the frame, and Stats counts the reason. A result of true does not guarantee delivery.

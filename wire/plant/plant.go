@@ -88,6 +88,7 @@
 //	two cluster UUIDs issue the same session ID  SessionsAlike                              engine
 //	joining node takes an old cluster's UUID     JoinsWithoutUUID                           sim
 //	old UUID outlives an installed snapshot      SnapshotKeepsUUID                          sim
+//	Do ignores that the network repeats frames   ForwardedRefusalTrusted                    sim
 //
 // AuxiliaryCounted, AuxiliaryVotesIgnored and HeldByOneMain concern auxiliary acceptors, and are found by sim and core.
 // RoomUnnoticed leaves free space in the window unused until the next tick, which increases open-loop latency; sim
@@ -295,6 +296,7 @@ const (
 	LeadsPastSnapshot
 	VoteLowersBallot
 	SkipNotRecorded
+	ForwardedRefusalTrusted
 )
 
 // newer describes the bugs after SlowApply, in order.
@@ -323,6 +325,7 @@ var newer = []struct {
 	{"leader keeps leading after it installs a snapshot", false},
 	{"late Accept lowers the ballot of a learned value", false},
 	{"log does not record that a snapshot replaced its slots", false},
+	{"refusal of a duplicated forwarded block is trusted", true},
 }
 
 func (b Bug) String() string {

@@ -72,3 +72,11 @@ func (s *Steps) Close() {
 	s.items = nil
 	s.a.Release()
 }
+
+// UUID returns the confirmed cluster UUID, from which session IDs are derived, or 0 if there is none.
+func (s *Steps) UUID() uint64 {
+	if !s.a.uuid.Confirmed {
+		return 0
+	}
+	return s.a.uuid.Number
+}

@@ -2,6 +2,7 @@ package forward
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -23,6 +24,7 @@ type node struct {
 	script   []wire.Status
 	attempts [][]byte
 	sessions wire.SessionID
+	repeats  bool
 }
 
 // hangs is a script entry for an attempt that is never completed.
@@ -34,12 +36,23 @@ func (n *node) Stopping() <-chan struct{}       { return n.stopping }
 func (n *node) Leader(wire.GroupID) wire.NodeID { return wire.NodeID(n.leader.Load()) }
 func (n *node) Reachable() error                { return nil }
 
+func (n *node) Wait(limit time.Duration, a, b <-chan struct{}) <-chan struct{} {
+	select {
+	case <-a:
+		return a
+	case <-b:
+		return b
+	case <-time.After(cmp.Or(limit, time.Hour)):
+		return nil
+	}
+}
+
 func (n *node) Send(_ wire.NodeID, f *wire.Buffer) bool {
 	n.sent = append(n.sent, f)
 	return true
 }
 
-func (n *node) Propose(block []byte, _ time.Duration, done request.Completion) wire.Status {
+func (n *node) Propose(block []byte, _ time.Duration, done request.Completion) (wire.Status, bool) {
 	blk, _, _ := wire.ParseBlock(block)
 	r := request.Result{Reply: wire.Reply{Empty: true, Count: uint32(blk.Count())}}
 	if blk.Count() == 0 {
@@ -51,7 +64,7 @@ func (n *node) Propose(block []byte, _ time.Duration, done request.Completion) w
 	if r.Status != hangs {
 		done.Complete(&r)
 	}
-	return wire.StatusOK
+	return wire.StatusOK, n.repeats
 }
 
 // TestSessionRetries checks what a Session does after each kind of failure. It must resend a block unchanged, and may
@@ -68,10 +81,11 @@ func TestSessionRetries(t *testing.T) {
 		"state machine hangs":    {[]wire.Status{hangs, hangs}, 3, 1, nil},
 		"evicted while idle":     {[]wire.Status{wire.StatusBusy, gone}, 3, 2, nil},
 		"evicted while in doubt": {[]wire.Status{unknown, gone}, 2, 1, request.ErrUnknown},
+		"evicted between copies": {[]wire.Status{gone}, 1, 1, request.ErrUnknown},
 		"invalid":                {[]wire.Status{wire.StatusInvalid}, 1, 1, request.ErrInvalid},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			n, requests := &node{script: c.script}, request.NewTracker(nil, 1<<20)
+			n, requests := &node{script: c.script, repeats: name == "evicted between copies"}, request.NewTracker(nil, 1<<20)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			_, err := NewSession(n, requests).Do(ctx, []byte("x"))

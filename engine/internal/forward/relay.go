@@ -5,6 +5,8 @@
 package forward
 
 import (
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,13 +14,21 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Host is the interface that a Relay needs from its node. Its methods must not block.
-type Host interface {
-	Now() int64 // nanoseconds from any origin
+// Runner runs background work. This package starts goroutines and blocks only through it, so that the simulator can
+// run the same code deterministically.
+type Runner interface {
 	// Go runs fn in the background. It returns false without running fn if the node is stopping.
 	Go(fn func()) bool
+	// Wait receives from a or b, and returns that channel. If limit is not 0, it returns nil after that long.
+	Wait(limit time.Duration, a, b <-chan struct{}) <-chan struct{}
 	// Stopping returns a channel that is closed when the node begins to stop.
 	Stopping() <-chan struct{}
+}
+
+// Host is the interface that a Relay needs from its node. Only Wait may block.
+type Host interface {
+	Runner
+	Now() int64 // nanoseconds from any origin
 	// Send sends a frame to a peer and takes over the reference to it. It returns false if it dropped the frame.
 	Send(to wire.NodeID, f *wire.Buffer) bool
 	// Leader returns the leader of a group, or 0.
@@ -139,29 +149,21 @@ var resultPool = sync.Pool{New: func() any { return new(request.Result) }}
 
 // check completes the blocks whose reply will not come. It runs while blocks are pending.
 func (r *Relay) check() {
-	tick := time.NewTicker(checkInterval)
-	defer tick.Stop()
-	var lost []request.Completion
-	for more, stopping := true, false; more; {
-		select {
-		case <-tick.C:
-		case <-r.host.Stopping():
-			stopping = true
-		}
-		now := r.host.Now()
+	for more := true; more; {
+		stopping := r.host.Wait(checkInterval, r.host.Stopping(), nil) != nil
+		now, lost := r.host.Now(), map[uint64]request.Completion{}
 		r.mu.Lock()
 		for id, p := range r.pending {
 			if stopping || now >= p.deadline || r.host.Leader(p.group) != p.leader {
-				lost = append(lost, p.done)
+				lost[id] = p.done
 				delete(r.pending, id)
 			}
 		}
 		more = len(r.pending) > 0
 		r.checking = more
 		r.mu.Unlock()
-		for _, done := range lost {
-			done.Complete(&request.Result{Reply: wire.Reply{Status: wire.StatusUnknown}})
+		for _, id := range slices.Sorted(maps.Keys(lost)) { // in a fixed order, for the simulator
+			lost[id].Complete(&request.Result{Reply: wire.Reply{Status: wire.StatusUnknown}})
 		}
-		lost = lost[:0]
 	}
 }

@@ -12,20 +12,20 @@ import (
 	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/wire"
+	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// Group is the interface that a Session needs from its group. Its methods must not block.
+// Group is the interface that a Session needs from its group. Only Wait may block.
 type Group interface {
-	// Go and Stopping are as in Host.
-	Go(fn func()) bool
-	Stopping() <-chan struct{}
+	Runner
 
 	// Reachable returns nil if a leader is known and can be sent blocks, and ErrNoLeader if that may soon be so. Any
 	// other error is final. Once the node is stopping, it is ErrClosed.
 	Reachable() error
 	// Propose passes a copy of an encoded block to the leader. If it returns StatusOK, it completes done later. wait is
-	// as in Relay.Propose.
-	Propose(block []byte, wait time.Duration, done request.Completion) wire.Status
+	// as in Relay.Propose. repeats means that the network may deliver the block twice. A refusal then proves nothing,
+	// because the other copy may be executed.
+	Propose(block []byte, wait time.Duration, done request.Completion) (_ wire.Status, repeats bool)
 }
 
 // ErrNoLeader is the cause reported when a context ends during an election.
@@ -34,11 +34,10 @@ var ErrNoLeader = errors.New("no leader is known")
 // backoff is the pause before a request is tried again. The zero value is ready to use.
 type backoff struct{ pause time.Duration }
 
-// next returns a channel that receives a value when the pause is over. Each pause is twice as long as the last, up to a
-// limit that is short compared to an election.
-func (b *backoff) next() <-chan time.Time {
+// next returns the next pause. Each is twice as long as the last, up to a limit that is short compared to an election.
+func (b *backoff) next() time.Duration {
 	b.pause = min(max(2*b.pause, time.Millisecond), 20*time.Millisecond)
-	return time.After(b.pause)
+	return b.pause
 }
 
 const (
@@ -69,6 +68,7 @@ type Session struct {
 	portion batching.Portion
 	sent    []*call
 	block   []byte
+	maybe   bool // an earlier attempt, or a copy of one, may have executed the block
 	reply   *reply
 }
 
@@ -123,12 +123,10 @@ func (s *Session) Do(ctx context.Context, cmd []byte) ([]byte, error) {
 	}
 	s.running, s.queue = true, append(s.queue, c)
 	s.mu.Unlock()
-	select {
-	case <-c.done:
+	if s.group.Wait(0, c.done, ctx.Done()) == c.done {
 		return c.result, c.err
-	case <-ctx.Done():
-		return s.abandon(c, ctx.Err())
 	}
+	return s.abandon(c, ctx.Err())
 }
 
 // abandon returns the outcome of a call whose context has ended with err.
@@ -192,12 +190,10 @@ func (s *Session) retry(cause error, pause *backoff) error {
 		return err
 	}
 	s.note(cause)
-	select {
-	case <-pause.next():
-		return nil
-	case <-s.group.Stopping():
+	if s.group.Wait(pause.next(), s.group.Stopping(), nil) != nil {
 		return request.ErrClosed
 	}
+	return nil
 }
 
 func (s *Session) failQueued(err error) {
@@ -212,21 +208,19 @@ func (s *Session) failQueued(err error) {
 
 // attempt sends a block once and waits for the outcome. It leaves a reply from the leader in s.reply.
 func (s *Session) attempt(block []byte) error {
-	if status := s.group.Propose(block, s.wait, s.reply); status != wire.StatusOK {
+	status, repeats := s.group.Propose(block, s.wait, s.reply)
+	if status != wire.StatusOK {
 		return request.StatusError(status, 0, "")
 	}
+	s.maybe = s.maybe || repeats && !plant.Is(plant.ForwardedRefusalTrusted)
 	// This node's own attempts need the timeout too: if its state machine hangs, another node takes over.
-	timeout := time.NewTimer(s.wait)
-	defer timeout.Stop()
+	limit := s.wait
 	s.wait = min(2*s.wait, waitMax)
-	select {
-	case <-s.reply.done:
+	if s.group.Wait(limit, s.reply.done, s.group.Stopping()) == s.reply.done {
 		if s.reply.Status != wire.StatusUnknown {
 			s.wait = waitMin
 		}
 		return s.reply.Err()
-	case <-timeout.C:
-	case <-s.group.Stopping():
 	}
 	s.reply = newReply() // the old one may still be completed
 	return request.ErrUnknown
@@ -276,7 +270,7 @@ func (s *Session) execute() {
 			s.block = nil
 		}
 	}()
-	maybe := false // an attempt has had no answer, and may have been executed
+	s.maybe = false
 	for pause := (backoff{}); s.awaited(); {
 		err := s.attempt(s.block)
 		switch {
@@ -285,17 +279,17 @@ func (s *Session) execute() {
 			return
 		case errors.Is(err, request.ErrSessionGone):
 			s.id = 0
-			if !maybe {
+			if !s.maybe {
 				s.requeue()
 				return
 			}
 		default:
-			maybe = maybe || errors.Is(err, request.ErrUnknown)
+			s.maybe = s.maybe || errors.Is(err, request.ErrUnknown)
 			if err = s.retry(err, &pause); err == nil {
 				continue
 			}
 		}
-		if maybe {
+		if s.maybe {
 			err = fmt.Errorf("%w: %v", request.ErrUnknown, err)
 		}
 		s.finish(func(c *call) { c.err = err })

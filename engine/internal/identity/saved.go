@@ -1,8 +1,6 @@
 package identity
 
 import (
-	"math/rand/v2"
-
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -31,7 +29,7 @@ func ReadSaved(fsys vfs.FS, file string) (Saved, error) {
 }
 
 // Create writes the identity file for the only member of a new cluster that is recovered from old data.
-func Create(fsys vfs.FS, file string, uuid uint64) error {
-	r := record{uuid: uuid, confirmed: true, directory: rand.Uint64() | 1, cleared: true}
+func Create(fsys vfs.FS, file string, uuid, directory uint64) error {
+	r := record{uuid: uuid, confirmed: true, directory: directory, cleared: true}
 	return vfs.ReplaceSmall(fsys, file, r.encode())
 }

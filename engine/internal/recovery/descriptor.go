@@ -142,12 +142,12 @@ func (l *Loader) storeDescriptor(a *identity.Agreement) error {
 
 // writeOrigin marks a new data directory as restored from the data whose digest is origin. The state machine's name may
 // be empty. The node adds the other settings at its first start.
-func writeOrigin(dir string, origin uint64, stateMachine string) error {
-	if err := wal.RefuseOlderBuilds(vfs.OS(), (&Settings{Dir: dir}).WALDir(), true); err != nil {
+func (c *Settings) writeOrigin(origin uint64, stateMachine string) error {
+	if err := wal.RefuseOlderBuilds(c.DirFS(), c.WALDir(), true); err != nil {
 		return err
 	}
 	d := identity.Descriptor{identity.Origin: fmt.Sprintf("%016x", origin), identity.StateMachine: stateMachine}
-	return identity.Stored{Descriptor: d, Restored: true}.Write(vfs.OS(), dir)
+	return identity.Stored{Descriptor: d, Restored: true}.Write(c.DirFS(), c.Dir)
 }
 
 // logMarker returns a function that adds or removes the mark that makes older builds refuse this node's log. The mark

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 
@@ -40,6 +41,25 @@ type RefoundConfig struct {
 	NewStore func(wire.GroupID) apply.DiskStateMachine
 }
 
+// System is the machine on which a recovery runs.
+type System struct {
+	Files  func(dir string) (wal.FS, snapshot.FS) // the file systems that hold a directory; nil for the real ones
+	Random func() uint64
+	Tuning wal.Config // for the new log
+}
+
+// OS is the real machine. The simulator has its own System.
+var OS = System{Random: rand.Uint64, Tuning: wal.Config{SegmentBytes: 4 << 20}}
+
+// at returns Settings that locate a data directory.
+func (sys *System) at(dir string) Settings {
+	c := Settings{Dir: dir}
+	if sys.Files != nil {
+		c.FS, c.SnapshotFS = sys.Files(dir)
+	}
+	return c
+}
+
 // ErrNoData is returned by PlanRefounding when the directories contain no data from which to create a cluster.
 var ErrNoData = errors.New("no node data found")
 
@@ -65,6 +85,7 @@ type Refounding struct {
 	Missing string
 
 	c     RefoundConfig
+	sys   *System
 	force []wire.Membership
 	dirs  []*source
 }
@@ -81,8 +102,8 @@ type RefoundedGroup struct {
 // PlanRefounding plans the recovery of stopped nodes' data as a new cluster, for use when a majority is permanently
 // lost. It locks and reads the directories but writes nothing. Call Write on the result to create the cluster, and
 // Close to unlock the directories.
-func PlanRefounding(c RefoundConfig) (p *Refounding, err error) {
-	p = &Refounding{c: c}
+func (sys *System) PlanRefounding(c RefoundConfig) (p *Refounding, err error) {
+	p = &Refounding{c: c, sys: sys}
 	defer func() {
 		if err != nil {
 			_ = p.Close()
@@ -99,7 +120,7 @@ func PlanRefounding(c RefoundConfig) (p *Refounding, err error) {
 		s := newSource(dir)
 		s.newStore = c.NewStore
 		p.dirs = append(p.dirs, s)
-		if err := s.read(); err != nil {
+		if err := s.read(sys.at(dir)); err != nil {
 			return p, err
 		}
 		p.From, p.OnDisk = append(p.From, s.id.Node), p.OnDisk || len(s.stores) > 0

@@ -56,11 +56,11 @@ func (s *source) close() error {
 }
 
 // read locks and reads the data directory. It fails if a node is running on the directory.
-func (s *source) read() error {
+func (s *source) read(c Settings) error {
 	if err := CheckFinished(s.dir); err != nil {
 		return err
 	}
-	c, fsys := Settings{Dir: s.dir}, vfs.OS()
+	fsys := c.DirFS()
 	lock, err := wal.Hold(fsys, c.WALDir())
 	switch {
 	case err == nil:
@@ -84,7 +84,7 @@ func (s *source) read() error {
 	} else if err != nil {
 		return err
 	}
-	if err := s.readSettings(); err != nil {
+	if err := s.readSettings(fsys); err != nil {
 		return err
 	}
 	if _, err := os.Stat(filepath.Join(s.dir, FenceFile)); err == nil {
@@ -101,8 +101,8 @@ func (s *source) read() error {
 }
 
 // readSettings sets s.settings from the log's identity and the descriptor file, which older builds do not write.
-func (s *source) readSettings() error {
-	file, err := identity.ReadDescriptor(vfs.OS(), s.dir)
+func (s *source) readSettings(fsys vfs.FS) error {
+	file, err := identity.ReadDescriptor(fsys, s.dir)
 	logged := Settings{}.asLogged(s.id)
 	s.settings = logged.descriptor()
 	s.settings[identity.Groups] = strconv.Itoa(groupsOf(s.id.Protocol))
@@ -125,12 +125,12 @@ func tailDoubt(rep *wal.Report) string {
 // load reads the snapshots and the log of all groups.
 func (s *source) load(c *Settings) error {
 	auxiliary := s.auxiliary()
-	for g := range snapshotGroups(nil, c.SnapDir()) {
+	for g := range snapshotGroups(c.SnapshotFS, c.SnapDir()) {
 		if _, err := s.state(c, g); err != nil {
 			return err
 		}
 	}
-	_, err := wal.InspectFS(vfs.OS(), c.WALDir(), func(e *wal.Entry) error {
+	_, err := wal.InspectFS(c.DirFS(), c.WALDir(), func(e *wal.Entry) error {
 		r := &e.Record
 		if r.Kind == wire.KindRecMembers {
 			return nil
@@ -177,7 +177,7 @@ func (s *source) state(c *Settings, g wire.GroupID) (*paxos.State, error) {
 // it returns the snapshot.
 func (s *source) newest(c *Settings, g wire.GroupID) (*snapshot.File, error) {
 	c.Cluster, c.Node = s.id.Cluster, s.id.Node
-	snap, err := snapshot.Latest(nil, c.SnapDir(), c.Cluster, g)
+	snap, err := snapshot.Latest(c.SnapshotFS, c.SnapDir(), c.Cluster, g)
 	if last := c.lastCommit(g); last == 0 || err == nil && snap.Meta.Slot >= last {
 		return snap, err
 	}

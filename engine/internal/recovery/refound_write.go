@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"path/filepath"
 
 	"github.com/paxbench/paxbench/engine/internal/apply"
@@ -14,7 +13,6 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/newdir"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -25,12 +23,15 @@ import (
 // Start the node without Bootstrap. Its Config.Members must be RefoundConfig.Members or, if that is empty, list only
 // the node itself.
 func (p *Refounding) Write() error {
+	c := p.newConfig()
+	if c.FS != nil { // package newdir stages only real directories
+		return p.writeDir(&c)
+	}
 	stage, err := newdir.Begin(p.c.Dir)
 	if err != nil {
 		return fmt.Errorf("engine: %w", err)
 	}
 	defer stage.Close()
-	c := p.newConfig()
 	c.Dir = stage.Data()
 	if err := p.writeDir(&c); err != nil {
 		return err
@@ -51,10 +52,9 @@ func CheckFinished(dir string) error {
 
 // newConfig returns the settings of the new node that its data directory records.
 func (p *Refounding) newConfig() Settings {
-	c := Settings{
-		Node: p.Node, Cluster: p.Cluster, Members: p.c.Members, Mode: p.config().Mode, Quorums: p.Quorums,
-		Auxiliary: p.Auxiliary, Groups: len(p.Groups), GroupsFixed: p.Fixed > 1,
-	}
+	c := p.sys.at(p.c.Dir)
+	c.Node, c.Cluster, c.Members, c.Mode, c.Quorums = p.Node, p.Cluster, p.c.Members, p.config().Mode, p.Quorums
+	c.Auxiliary, c.Groups, c.GroupsFixed = p.Auxiliary, len(p.Groups), p.Fixed > 1
 	if len(c.Members) == 0 {
 		c.Members = map[wire.NodeID]string{p.Node: ""}
 	}
@@ -66,26 +66,25 @@ func (p *Refounding) alone() bool { return len(p.c.Members) <= 1 }
 
 // writeDir writes the new node's files to c.Dir.
 func (p *Refounding) writeDir(c *Settings) error {
-	if err := vfs.OS().MkdirAll(c.SnapDir()); err != nil {
+	if err := c.DirFS().MkdirAll(c.SnapDir()); err != nil {
 		return fmt.Errorf("engine: make directory: %w", err)
 	}
-	log, err := wal.Open(wal.Config{
-		Dir: c.WALDir(), Cluster: c.Cluster, Node: c.Node, Members: c.Nodes(), Protocol: c.protocol(),
-		Bootstrap: true, SegmentBytes: 4 << 20,
-	})
+	wc := c.WAL(p.sys.Tuning)
+	wc.Bootstrap = true
+	log, err := wal.Open(wc)
 	if err != nil {
 		return err
 	}
-	uuid := rand.Uint64() | wire.FoundingMin
+	uuid := p.sys.Random() | wire.FoundingMin
 	if err := errors.Join(p.writeGroups(c, log, uuid), log.Close()); err != nil {
 		return err
 	}
 	if !p.alone() {
-		return writeOrigin(c.Dir, p.origin(), p.StateMachineName)
+		return c.writeOrigin(p.origin(), p.StateMachineName)
 	}
 	// Record the new UUID as the origin too. That tells nodes of f9f75f0a to ignore the older UUIDs in the log.
-	return errors.Join(writeOrigin(c.Dir, uuid, p.StateMachineName),
-		identity.Create(vfs.OS(), filepath.Join(c.Dir, IdentityFile), uuid))
+	return errors.Join(c.writeOrigin(uuid, p.StateMachineName),
+		identity.Create(c.DirFS(), filepath.Join(c.Dir, IdentityFile), uuid, p.sys.Random()|1))
 }
 
 // writeGroups writes each group's snapshot and log. It writes uuid only for a single-node cluster. A larger cluster
@@ -136,7 +135,7 @@ func (p *Refounding) writeSnapshot(c *Settings, f *snapshot.File) error {
 	if !p.alone() {
 		uuid, m.Ballot = apply.UUID{}, 0
 	}
-	_, _, err = snapshot.Write(nil, c.SnapDir(), m, func(w io.Writer) error {
+	_, _, err = snapshot.Write(c.SnapshotFS, c.SnapDir(), m, func(w io.Writer) error {
 		if _, err := w.Write(apply.AppendMembers(nil, c.Paxos(m.Group).Founding(), uuid)); err != nil {
 			return err
 		}

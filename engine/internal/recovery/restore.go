@@ -42,21 +42,21 @@ type Backup struct {
 // directories, except that they start from the backup's state, and refuse any peer that does not. The cluster UUID is
 // chosen during that bootstrap, and not derived from the backup. Otherwise a node that is restored a second time would
 // look like an intact member, although it has lost its votes.
-func PlanRestore(c RefoundConfig, backups []Backup, files []string) (*Refounding, error) {
+func (sys *System) PlanRestore(c RefoundConfig, backups []Backup, files []string) (*Refounding, error) {
 	if len(backups) == 0 || len(backups) != len(files) || len(backups) != backups[0].Groups {
 		return nil, fmt.Errorf("engine: got %d backup descriptions and %d files: need one of each for every group",
 			len(backups), len(files))
 	}
-	s, err := readBackup(backups, files)
+	s, err := sys.readBackup(backups, files)
 	if err != nil {
 		return nil, err
 	}
 	if _, ok := c.Members[c.Node]; !ok && len(c.Members) > 0 {
 		return nil, fmt.Errorf("engine: node %d is not among the members of the new cluster", c.Node)
 	}
-	p := &Refounding{c: c, Cluster: c.Cluster, Node: c.Node, From: []wire.NodeID{s.id.Node}, dirs: []*source{s}}
-	p.Cluster = cmp.Or(p.Cluster, s.id.Cluster)
-	p.Node = cmp.Or(p.Node, s.id.Node)
+	p := &Refounding{c: c, sys: sys, From: []wire.NodeID{s.id.Node}, dirs: []*source{s}}
+	p.Cluster = cmp.Or(c.Cluster, s.id.Cluster)
+	p.Node = cmp.Or(c.Node, s.id.Node)
 	if err = p.plan(); err == nil {
 		err = p.planSettings(&backups[0])
 	}
@@ -88,7 +88,7 @@ func (p *Refounding) planSettings(b *Backup) (err error) {
 
 // readBackup verifies the snapshot files, checks that they all come from the same cluster, and returns them as a
 // source.
-func readBackup(backups []Backup, files []string) (*source, error) {
+func (sys *System) readBackup(backups []Backup, files []string) (*source, error) {
 	of := &backups[0]
 	mode, err := paxos.ParseMode(of.Mode)
 	if err != nil {
@@ -110,7 +110,7 @@ func readBackup(backups []Backup, files []string) (*source, error) {
 			}
 			continue
 		}
-		f, err := snapshot.Verify(nil, files[i])
+		f, err := snapshot.Verify(sys.at(files[i]).SnapshotFS, files[i])
 		if err != nil {
 			return nil, err
 		}

@@ -2,7 +2,7 @@
 //
 //   - A [Loader] decides between bootstrap, restart and rejoin, and rebuilds each group from its snapshot and the log.
 //   - [Examine] inspects the directory of a stopped node.
-//   - [PlanRefounding] and [PlanRestore] create a new cluster from old directories or from a backup.
+//   - [System.PlanRefounding] and [System.PlanRestore] create a new cluster from old directories or from a backup.
 package recovery
 
 import (

@@ -150,18 +150,18 @@ func (k *Keeper) Recovered(s wire.Slot, intact bool) error {
 	if err := snapshot.Clean(k.c.FS, k.c.Dir, k.c.Group, s); err != nil {
 		return err
 	}
-	if st := k.store; st != nil {
-		st.trimmed.Store(uint64(s))
-		if st.durable.Load() >= uint64(s) {
-			return nil
-		}
-	}
 	// A crash may have happened between writing the newest snapshot and removing old ones, and an idle group would
 	// never clean them up. If any snapshot is damaged, remove nothing until it is replaced, because an older one may be
 	// the only valid one.
 	if s > 0 && intact {
 		if err := snapshot.KeepNewest(k.c.FS, k.c.Dir, k.c.Group, Kept); err != nil {
 			return err
+		}
+	}
+	if st := k.store; st != nil {
+		st.trimmed.Store(uint64(s))
+		if st.durable.Load() >= uint64(s) {
+			return nil
 		}
 	}
 	k.newest.Store(uint64(s))

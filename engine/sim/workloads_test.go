@@ -1,0 +1,37 @@
+package sim
+
+import (
+	"testing"
+
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/testlong"
+)
+
+// TestWorkloads forces what only some default schedules have: forwarded writes, leader jobs, frames that are held back,
+// and joins into recovered clusters. It checks that those really occur, and that the schedules stay deterministic.
+func TestWorkloads(t *testing.T) {
+	testlong.Slow(t)
+	b := Batch{First: 1, Seeds: 30, Nodes: 3, Again: 5, knobs: func(k *Knobs) {
+		withDisaster(k)
+		k.Forward, k.Callers, k.Jobs = k.Keys%2 == 0, 2, true
+		k.HeldKinds, k.Singled = 1<<32-1, 2
+	}}
+	if raceEnabled {
+		b.Seeds = 3
+	}
+	s := b.Run()
+	if s.Violation != nil {
+		t.Fatal(s.Violation)
+	}
+	for _, name := range []string{"blocks served through a follower", "calls served through a follower", "leader jobs",
+		"frames held back", "clusters refounded", "clusters restored", "snapshots installed from before a recovery"} {
+		if s.Counts[name] == 0 && !raceEnabled {
+			t.Errorf("in %d schedules this never occurred: %s", s.Schedules, name)
+		}
+	}
+}
+
+func withDisaster(k *Knobs) {
+	k.Mode, k.Learn, k.Quorums = paxos.ModeMulti, paxos.LearnOne, paxos.Quorums{}
+	k.Standing, k.SnapshotBytes, k.Disasters = true, 2<<10, 1
+}
