@@ -92,15 +92,25 @@ func TestUpgrade(t *testing.T) {
 			if *upgradeLong && commit != beforeReadReplicas && !slices.Contains(releasesBefore(withGroups), commit) {
 				modes = append(slices.Clip(modes), []string{"--groups", "3"})
 			}
+			if commit != beforeReadReplicas && !slices.Contains(releasesBefore(withDescriptors), commit) {
+				modes = append(slices.Clip(modes), []string{"--store", "disk"})
+			}
 			for _, flags := range modes {
 				t.Run(strings.Join(flags, " "), func(t *testing.T) {
 					c := &upgradeCluster{founders(t, 3, 3), old, flags}
+					snapshots := !slices.Contains(releasesBefore(withGroups), commit) && flags[0] != "--groups"
+					if snapshots { // each build must start from the other's snapshots and checkpoints
+						c.flags = append(slices.Clip(flags), "--snapshot-bytes", "4096", "--retain-bytes", "4096")
+					}
 					l := c.bootstrapOld()
 					for _, id := range []wire.NodeID{1, 2, 3} {
 						c.swap(program, id)
 						l.goesOn(t)
 						if id == 3 && oneWay || id == 1 && !*upgradeLong {
 							continue
+						}
+						if snapshots && (flags[0] != "--auxiliary" || id != 3) {
+							c.awaitSnapshot(id)
 						}
 						c.kill(id) // roll back after a crash, then upgrade again
 						c.run(c.old, id)
@@ -124,6 +134,19 @@ func TestUpgrade(t *testing.T) {
 			}
 		})
 	}
+}
+
+// awaitSnapshot waits until a node has written another snapshot or checkpoint.
+func (c *upgradeCluster) awaitSnapshot(id wire.NodeID) {
+	c.t.Helper()
+	list := func() []string {
+		names, _ := filepath.Glob(filepath.Join(c.dirs[id], "snap", "*[0-9]"))
+		return names
+	}
+	before := list()
+	testcluster.Eventually(c.t, fmt.Sprintf("node %d writes a snapshot", id), func() bool {
+		return slices.ContainsFunc(list(), func(name string) bool { return !slices.Contains(before, name) })
+	})
 }
 
 // awaitRequired waits until every running node has recorded on disk that the upgrade is complete, and that peers must

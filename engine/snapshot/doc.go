@@ -13,8 +13,7 @@
 //	 16   u64 cluster
 //	 24   u64 slot: the last slot included in the snapshot
 //	 32   u64 ballot of that slot, as the writer learned it
-//	 40   u32 log checksum up to that slot, or 0 if unknown; older builds write 0 and ignore it
-//	 44   16 zero bytes
+//	 40   20 zero bytes
 //	 60   u32 CRC32C of bytes 0..59
 //	 64   the body, as a zstd stream of one or more frames
 //	-64   u64 size of the body before compression
@@ -22,6 +21,9 @@
 //	-48   SHA-256 of everything before it: the header, the stream and the two sizes
 //	-16   u64 size of the file
 //	 -8   magic "PAXSEND1"
+//
+// The stream may start with a skippable frame, which older builds ignore: u32 0x184D2A50, u32 size of the rest, u32 log
+// checksum, and the notes (see Meta).
 //
 // All integers are little endian. The sizes come last because the body is streamed, so that a snapshot is never held in
 // memory and no byte is written twice. Every byte is verified: the magic strings and the file size by comparison, and
@@ -48,6 +50,6 @@
 //
 // The tests crash and fail every operation, and damage every bit, sector and length (go test -run Enumerate -v).
 //
-// The package never allocates memory based on a length from a file or a peer. Buffers have fixed sizes, WindowBytes
-// bounds the decoder's window, and reading fails as soon as a body exceeds its recorded size.
+// A length from a file or a peer cannot make the package allocate much. Buffers have fixed sizes, WindowBytes and NotesMax
+// bound the decoder's window and the notes, and reading fails as soon as a body exceeds its recorded size.
 package snapshot

@@ -19,7 +19,7 @@ import (
 func bodyOf(s wire.Slot) []byte { return randomBody(uint64(s), 1500) }
 
 func metaOf(s wire.Slot) Meta {
-	return Meta{Cluster: testMeta.Cluster, Group: testMeta.Group, Slot: s, Ballot: 7<<32 | 2}
+	return Meta{Cluster: testMeta.Cluster, Group: testMeta.Group, Slot: s, Ballot: 7<<32 | 2, Checksum: 0xC5, Notes: "n"}
 }
 
 // scenario is a snapshot directory under test. acked is the slot of the newest snapshot that was reported as durable.

@@ -37,6 +37,39 @@ type Meta struct {
 	Ballot  wire.Ballot // the ballot of Slot as the writer learned it, or 0 if unknown
 
 	Checksum uint32 // the log checksum up to Slot (see wire.ChainCRC), or 0 if unknown
+	Notes    string // the engine's data about the log before Slot; at most NotesMax bytes
+}
+
+// NotesMax is the size limit of Meta.Notes.
+const NotesMax = 1 << 20
+
+// notesMagic starts a skippable zstd frame, which decoders ignore.
+const notesMagic = 0x184D2A50
+
+// appendNotes appends the frame that holds m.Checksum and m.Notes, unless both are empty. They are not in the header,
+// because older builds would leave them out when they verify the file.
+func appendNotes(dst []byte, m Meta) []byte {
+	if m.Checksum == 0 && m.Notes == "" {
+		return dst
+	}
+	dst = le.AppendUint32(le.AppendUint32(dst, notesMagic), uint32(4+len(m.Notes)))
+	return append(le.AppendUint32(dst, m.Checksum), m.Notes...)
+}
+
+// readNotes adds the frame written by appendNotes to m, if the file has one. stream is the size of the zstd stream.
+func readNotes(f FileHandle, stream uint64, m *Meta) error {
+	var h [8]byte
+	if err := readFull(f, h[:], headerSize); err != nil || le.Uint32(h[:]) != notesMagic {
+		return err
+	}
+	n := uint64(le.Uint32(h[4:]))
+	if n < 4 || n > min(4+NotesMax, stream) {
+		return &Error{Err: ErrDamaged, Detail: fmt.Sprintf("notes of %d bytes", n)}
+	}
+	p := make([]byte, n)
+	err := readFull(f, p, headerSize+int64(len(h)))
+	m.Checksum, m.Notes = le.Uint32(p), string(p[4:])
+	return err
 }
 
 // trailer is the decoded trailer of a snapshot file.
@@ -54,7 +87,6 @@ func appendHeader(dst []byte, m Meta) []byte {
 	le.PutUint64(h[16:], uint64(m.Cluster))
 	le.PutUint64(h[24:], uint64(m.Slot))
 	le.PutUint64(h[32:], uint64(m.Ballot))
-	le.PutUint32(h[40:], m.Checksum)
 	le.PutUint32(h[60:], crc32.Checksum(h[:60], wire.Castagnoli))
 	return append(dst, h[:]...)
 }
@@ -85,8 +117,6 @@ func parseHeader(p []byte) (Meta, error) {
 		Cluster: wire.ClusterID(le.Uint64(p[16:])),
 		Slot:    wire.Slot(le.Uint64(p[24:])),
 		Ballot:  wire.Ballot(le.Uint64(p[32:])),
-
-		Checksum: le.Uint32(p[40:]),
 	}, nil
 }
 

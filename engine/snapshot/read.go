@@ -103,6 +103,9 @@ func readEnds(f FileHandle) (Meta, trailer, int64, error) {
 		return Meta{}, trailer{}, 0, err
 	}
 	t, err := parseTrailer(e[:], size)
+	if err == nil {
+		err = readNotes(f, t.stream, &m)
+	}
 	return m, t, size, err
 }
 

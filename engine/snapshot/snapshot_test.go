@@ -16,7 +16,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-var testMeta = Meta{Cluster: 0xC1, Group: 3, Slot: 42, Ballot: wire.NewBallot(7, 2)}
+var testMeta = Meta{Cluster: 0xC1, Group: 3, Slot: 42, Ballot: wire.NewBallot(7, 2), Checksum: 0xC5, Notes: "notes"}
 
 func writeBody(p []byte) func(io.Writer) error {
 	return func(w io.Writer) error {

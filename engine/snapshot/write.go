@@ -82,8 +82,11 @@ func syncName(fs FS, dir string) error {
 
 // writeFile writes header, stream and trailer to f and syncs it.
 func writeFile(f FileHandle, m Meta, body func(io.Writer) error) (int64, error) {
+	if len(m.Notes) > NotesMax {
+		return 0, fmt.Errorf("snapshot: notes of %d bytes, limit %d", len(m.Notes), NotesMax)
+	}
 	w := &fileWriter{f: f, sum: sha256.New()}
-	if _, err := w.Write(appendHeader(nil, m)); err != nil {
+	if _, err := w.Write(appendNotes(appendHeader(nil, m), m)); err != nil {
 		return 0, err
 	}
 	z := newPacker(w)
