@@ -53,6 +53,9 @@ func (l *Loop) dispatchRecords(out *paxos.Output) {
 		w.Records = append(w.Records, out.Records...)
 		for _, r := range out.Records {
 			w.Bytes += int64(r.Frame.Len())
+			if r.Kind == wire.KindRecTrim { // the record alone frees no segment
+				w.Trim = r.Slot
+			}
 		}
 		w.Last, w.Submitted = out.LastLSN, l.host.Now()
 		l.voteRecorded(out.Records, w.Submitted)
