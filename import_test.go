@@ -87,6 +87,7 @@ var layers = map[string]layer{
 	"internal/compat": {imports: []string{"internal/testrelease"}, closed: true},
 	"internal/monkey": {imports: []string{"engine/client", "engine/kv", "engine/transport", "wire",
 		"internal/testbin", "internal/testrelease"}, closed: true},
+	"internal/mutate":      {closed: true},
 	"internal/testrelease": {closed: true},
 	"internal/testalloc":   {closed: true},
 	"internal/testlong":    {closed: true},
