@@ -166,7 +166,7 @@ func (n *Node) walConfig() wal.Config {
 // paxos returns the configuration of a group's replica.
 func (n *Node) paxos(g wire.GroupID) paxos.Config {
 	pc := n.c.paxos(g)
-	pc.LogBytesMax = n.c.logBytesMax(&n.limits)
+	pc.LogBytesMax, pc.Nonce = n.c.logBytesMax(&n.limits), n.randomID()
 	if n.driver != nil {
 		n.driver.c.Core(&pc)
 	}

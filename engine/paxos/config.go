@@ -247,7 +247,8 @@ type Config struct {
 	Prefer wire.NodeID
 
 	Fresh bool   // the replica has never run, so it cannot have lost any votes
-	Seed  uint64 // seeds election jitter and incarnation numbers; should differ on each start
+	Seed  uint64 // seeds election jitter
+	Nonce uint64 // seeds identifiers, together with Seed; at least one of the two must differ on each start
 }
 
 // LogBytesBound returns an upper bound on the bytes of frames that a replica holds for slots, given the largest frame

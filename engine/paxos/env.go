@@ -162,6 +162,9 @@ func (d *disk) advance(lsn wire.LSN, now uint64) bool {
 	return true
 }
 
+// unique returns a number in [0, n) that an earlier run of this replica is unlikely to have drawn.
+func (e *env) unique(n uint64) uint64 { return (e.rng.below(n) + e.c.Nonce) % n }
+
 // rng is the source of jitter. It is a seeded splitmix64 (Steele, Lea, Flood 2014), so runs are reproducible.
 type rng uint64
 

@@ -34,8 +34,8 @@ const roundBits = 60
 
 // randomizeCounters starts tags and read rounds at random values, so that a restarted process does not reuse them.
 func (r *perSlot) randomizeCounters() {
-	r.tag = r.rng.below(1 << tagBits)
-	r.readRound = r.rng.below(1 << roundBits)
+	r.tag = r.unique(1 << tagBits)
+	r.readRound = r.unique(1 << roundBits)
 }
 
 // tagValue gives our value a tag that no other proposal has.

@@ -57,7 +57,7 @@ func (rc *recovery) beginStartupCheck() {
 	if rc.c.Fresh || rc.state.on || rc.members.voters.without(rc.self) == 0 || plant.Is(plant.BackAtOnce) {
 		return
 	}
-	rc.startup = startupCheck{until: rc.now + uint64(rc.c.ElectionTicks+1)/2, number: 1 + rc.rng.below(math.MaxInt64)}
+	rc.startup = startupCheck{until: rc.now + uint64(rc.c.ElectionTicks+1)/2, number: 1 + rc.unique(math.MaxInt64)}
 	rc.askSeen()
 }
 

@@ -318,7 +318,7 @@ func (rc *recovery) tick() {
 // above is an incarnation of ours that a peer has reported, or 0 if there is none.
 func (rc *recovery) beginAttempt(above uint64) {
 	counter := max(above, rc.state.attempt, rc.incarnations.own())>>32 + 1
-	rc.state.attempt = counter<<32 | rc.rng.below(math.MaxUint32)
+	rc.state.attempt = counter<<32 | rc.unique(math.MaxUint32)
 	rc.state.lsn = 0
 	rc.promises.restart()
 	rc.askAll()
