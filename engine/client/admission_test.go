@@ -335,10 +335,9 @@ const overloadTimeout = 500 * time.Millisecond
 // overloaded starts a fake leader whose blocks are served by the given slowLog, and returns clients connected to it.
 // The caller must run in virtual time (testing/synctest).
 func overloaded(t *testing.T, clients int, log *slowLog) ([]*Client, *slowLog) {
-	p := newPipes()
-	f := startFakeCluster(t, 1, p)
+	f := newFakeCluster(t, 1)
 	cfg := testConfig(f)
-	cfg.dialer, cfg.Timeout, cfg.BlockCommands, cfg.AttemptTimeout = p, overloadTimeout, 1, 30*time.Second
+	cfg.Timeout, cfg.BlockCommands, cfg.AttemptTimeout = overloadTimeout, 1, 30*time.Second
 	all := make([]*Client, clients)
 	for i := range all {
 		all[i] = dial(t, cfg)

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/clock"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -23,9 +24,10 @@ const testCluster = 0x7E57
 // block by echoing the commands, and caches replies per session as the engine does. It fails the test if a client
 // changes a block between sends, acknowledges a reply it cannot have received, or exceeds the session's window.
 type fakeCluster struct {
-	t     testing.TB
-	nodes []*fakeNode
-	pipes *pipes // replaces TCP if set
+	t      testing.TB
+	nodes  []*fakeNode
+	listen func(network, addr string) (net.Listener, error)
+	dialer transport.Dialer // nil for sockets
 
 	mu          sync.Mutex
 	leader      wire.NodeID
@@ -92,11 +94,14 @@ type fakeNode struct {
 	frozen bool // the node ignores all frames, like a stopped process
 }
 
-func newFakeCluster(t testing.TB, n int) *fakeCluster { return startFakeCluster(t, n, nil) }
-
-func startFakeCluster(t testing.TB, n int, p *pipes) *fakeCluster {
-	c := &fakeCluster{pipes: p, t: t, leader: 1, sessions: map[wire.SessionID]*fakeSession{},
+// newFakeCluster starts n nodes. They use sockets, or pipes if the test runs in virtual time.
+func newFakeCluster(t testing.TB, n int) *fakeCluster {
+	c := &fakeCluster{listen: net.Listen, t: t, leader: 1, sessions: map[wire.SessionID]*fakeSession{},
 		executed: map[string]int{}}
+	if clock.Virtual() {
+		p := &pipes{}
+		c.listen, c.dialer = p.listen, p
+	}
 	for i := range n {
 		c.nodes = append(c.nodes, &fakeNode{c: c, id: wire.NodeID(i + 1), conns: map[*transport.ClientConn]bool{}})
 	}
@@ -113,12 +118,9 @@ func startFakeCluster(t testing.TB, n int, p *pipes) *fakeCluster {
 }
 
 func (n *fakeNode) start(addr string) {
-	var l net.Listener = n.c.pipes
-	if n.c.pipes == nil {
-		var err error
-		if l, err = net.Listen("tcp", addr); err != nil {
-			n.c.t.Fatal(err)
-		}
+	l, err := n.c.listen("tcp", addr)
+	if err != nil {
+		n.c.t.Fatal(err)
 	}
 	if n.addr == "" { // don't write addr on a restart, because other nodes read it concurrently
 		n.addr = l.Addr().String()
@@ -457,7 +459,7 @@ func (c *fakeCluster) executions(cmd string) int {
 
 func testConfig(c *fakeCluster) Config {
 	return Config{
-		Cluster: testCluster, Addrs: c.addrs(), Timeout: 10 * time.Second,
+		Cluster: testCluster, Addrs: c.addrs(), dialer: c.dialer, Timeout: 10 * time.Second,
 		AttemptTimeout: 100 * time.Millisecond, RetryMin: time.Millisecond, RetryMax: 20 * time.Millisecond,
 	}
 }

@@ -16,10 +16,8 @@ func TestReturningCallersShareABlock(t *testing.T) {
 
 func returningCallers(t *testing.T) {
 	const callers = 64
-	p := newPipes()
-	f := startFakeCluster(t, 1, p)
+	f := newFakeCluster(t, 1)
 	cfg := testConfig(f)
-	cfg.dialer = p
 	c := dial(t, cfg)
 	x, next := newCollector(), 0
 	round := func(n int) (blocks uint64) {

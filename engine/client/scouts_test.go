@@ -51,12 +51,10 @@ func TestOnlyScoutsSearch(t *testing.T) {
 // TestWaitingClientsKnowTheCause checks that a client that never got a turn still reports why there is no leader.
 func TestWaitingClientsKnowTheCause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPipes()
-		f := startFakeCluster(t, 1, p)
+		f := newFakeCluster(t, 1)
 		f.lead(0)
 		f.short = map[wire.NodeID]string{1: shortOfSpace}
 		cfg := testConfig(f)
-		cfg.dialer = p
 		var wait sync.WaitGroup
 		for i := range scoutsMax + 1 {
 			if i == scoutsMax {
@@ -83,9 +81,8 @@ func TestWaitingClientsKnowTheCause(t *testing.T) {
 func TestMessagesInOverload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const clients, writes = 100, 5
-		p := newPipes()
-		f := startFakeCluster(t, 1, p)
-		cfg := Config{Cluster: testCluster, Addrs: f.addrs(), dialer: p}
+		f := newFakeCluster(t, 1)
+		cfg := Config{Cluster: testCluster, Addrs: f.addrs(), dialer: f.dialer}
 		all := make([]*Client, clients)
 		for i := range all {
 			all[i] = dial(t, cfg)
@@ -119,10 +116,8 @@ func TestMessagesInOverload(t *testing.T) {
 // TestOneUnansweredHello checks that a search does not pile up requests at a node that is not answering.
 func TestOneUnansweredHello(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPipes()
-		f := startFakeCluster(t, 1, p)
+		f := newFakeCluster(t, 1)
 		cfg := testConfig(f)
-		cfg.dialer = p
 		c := dial(t, cfg)
 		synctest.Wait()
 		received := func() uint64 { return f.nodes[0].tcp.Stats().ClientFramesReceived }

@@ -14,11 +14,10 @@ import (
 func TestSharedSearchesArePaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const clients, length = 200, 2 * time.Second
-		p := newPipes()
-		f := startFakeCluster(t, 1, p)
+		f := newFakeCluster(t, 1)
 		f.lead(0)
 		cfg := testConfig(f)
-		cfg.dialer, cfg.Timeout, cfg.Connections = p, length, &Connections{}
+		cfg.Timeout, cfg.Connections = length, &Connections{}
 		var wait sync.WaitGroup
 		for range clients {
 			wait.Go(func() {
