@@ -3,6 +3,7 @@ package client
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/paxbench/paxbench/internal/testcluster"
 	"github.com/paxbench/paxbench/internal/testlong"
@@ -81,6 +82,10 @@ func TestAllMembersAreReplaced(t *testing.T) {
 // hear of further changes.
 func TestRemovedNodeIsLeft(t *testing.T) {
 	testlong.Slow(t)
+	synctest.Test(t, testRemovedNodeIsLeft)
+}
+
+func testRemovedNodeIsLeft(t *testing.T) {
 	f := newFakeCluster(t, 2)
 	c := dial(t, testConfig(f))
 	f.lead(2)

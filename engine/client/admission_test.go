@@ -75,7 +75,9 @@ func TestAdmission(t *testing.T) {
 
 // TestMaxWaitIsSent checks that each block carries the time for which the node may queue it, and that a resend carries
 // a shorter time. Otherwise a node would execute requests that have already timed out.
-func TestMaxWaitIsSent(t *testing.T) {
+func TestMaxWaitIsSent(t *testing.T) { synctest.Test(t, testMaxWaitIsSent) }
+
+func testMaxWaitIsSent(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	c := dial(t, testConfig(f))
 	again := true
@@ -101,7 +103,9 @@ func TestMaxWaitIsSent(t *testing.T) {
 
 // TestExpiredIsFinal checks that a block the leader refuses as expired is not retried, which would worsen an overload.
 // The error must say that the block was not executed, unless an earlier attempt may have been.
-func TestExpiredIsFinal(t *testing.T) {
+func TestExpiredIsFinal(t *testing.T) { synctest.Test(t, testExpiredIsFinal) }
+
+func testExpiredIsFinal(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	cfg := testConfig(f)
 	cfg.BlockCommands = 1
@@ -234,6 +238,10 @@ func (s *slowLog) serve() (late bool) {
 // the leader has it, and that it eventually stops counting if no reply arrives.
 func TestTimedOutBlockStaysInFlight(t *testing.T) {
 	testlong.Slow(t)
+	synctest.Test(t, testTimedOutBlockStaysInFlight)
+}
+
+func testTimedOutBlockStaysInFlight(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	cfg := testConfig(f)
 	cfg.Timeout, cfg.BlockCommands, cfg.AttemptTimeout = 500*time.Millisecond, 1, 30*time.Second

@@ -102,6 +102,7 @@ type Client struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	running sync.WaitGroup // the manager and its dialing goroutines
+	waiters sync.Pool      // not shared between clients, because a channel cannot leave its testing/synctest bubble
 }
 
 // never is a time later than any deadline.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -27,6 +28,10 @@ func TestMain(m *testing.M) {
 // TestConcurrentCommandsGetTheirOwnResults checks that, with concurrent callers, every command is executed once and
 // receives its own result.
 func TestConcurrentCommandsGetTheirOwnResults(t *testing.T) {
+	synctest.Test(t, testConcurrentCommandsGetTheirOwnResults)
+}
+
+func testConcurrentCommandsGetTheirOwnResults(t *testing.T) {
 	f := newFakeCluster(t, 3)
 	cfg := testConfig(f)
 	cfg.AttemptTimeout = cfg.Timeout // a slow reply must not start a second leader search
@@ -57,7 +62,9 @@ func TestConcurrentCommandsGetTheirOwnResults(t *testing.T) {
 
 // TestSubmitKeepsBlocksIntact checks that a submitted block is not split, and that it reports its own results, slot,
 // session and sequence number.
-func TestSubmitKeepsBlocksIntact(t *testing.T) {
+func TestSubmitKeepsBlocksIntact(t *testing.T) { synctest.Test(t, testSubmitKeepsBlocksIntact) }
+
+func testSubmitKeepsBlocksIntact(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	c := dial(t, testConfig(f))
 	next := wire.Seq(1)
@@ -96,7 +103,9 @@ func TestSubmitKeepsBlocksIntact(t *testing.T) {
 
 // TestBlockLimits checks that a block enforces its limits, is unchanged by a failed Add, and accepts the largest
 // allowed command.
-func TestBlockLimits(t *testing.T) {
+func TestBlockLimits(t *testing.T) { synctest.Test(t, testBlockLimits) }
+
+func testBlockLimits(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	cfg := testConfig(f)
 	cfg.BlockBytes, cfg.BlockCommands = 100, 5
@@ -177,7 +186,9 @@ func TestCutConnections(t *testing.T) {
 }
 
 // TestQueries checks that queries are redirected and retried, and that a query's error reaches the caller.
-func TestQueries(t *testing.T) {
+func TestQueries(t *testing.T) { synctest.Test(t, testQueries) }
+
+func testQueries(t *testing.T) {
 	f := newFakeCluster(t, 3)
 	f.lead(2)
 	c := dial(t, testConfig(f))

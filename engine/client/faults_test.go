@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/internal/testlong"
@@ -35,6 +36,10 @@ func TestNodeRestart(t *testing.T) {
 
 // TestRepeatedAndReorderedReplies checks that duplicated and reordered replies are matched to the right blocks.
 func TestRepeatedAndReorderedReplies(t *testing.T) {
+	synctest.Test(t, testRepeatedAndReorderedReplies)
+}
+
+func testRepeatedAndReorderedReplies(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	cfg := testConfig(f)
 	cfg.AttemptTimeout, cfg.BlockCommands = 5*time.Second, 3
@@ -62,7 +67,9 @@ func TestRepeatedAndReorderedReplies(t *testing.T) {
 }
 
 // TestBusyIsRetried checks that commands refused with Busy are retried until they succeed.
-func TestBusyIsRetried(t *testing.T) {
+func TestBusyIsRetried(t *testing.T) { synctest.Test(t, testBusyIsRetried) }
+
+func testBusyIsRetried(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	c := dial(t, testConfig(f))
 	tries := 0
@@ -88,6 +95,10 @@ func TestBusyIsRetried(t *testing.T) {
 // receives the close event before the dial event. The manager must redial the address. If it kept the dead connection
 // and the address were the leader's, the search would never end.
 func TestConnectionEndsBeforeItIsReported(t *testing.T) {
+	synctest.Test(t, testConnectionEndsBeforeItIsReported)
+}
+
+func testConnectionEndsBeforeItIsReported(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	c := newClient(testConfig(f).withDefaults())
 	s := newManager(c)
@@ -120,7 +131,9 @@ func TestConnectionEndsBeforeItIsReported(t *testing.T) {
 
 // TestUnresponsiveLeaderIsLeft checks that the client moves to a new leader well before its timeout when the old leader
 // hangs. This simulates SIGSTOP, where the kernel keeps the connection alive but the process never answers.
-func TestUnresponsiveLeaderIsLeft(t *testing.T) {
+func TestUnresponsiveLeaderIsLeft(t *testing.T) { synctest.Test(t, testUnresponsiveLeaderIsLeft) }
+
+func testUnresponsiveLeaderIsLeft(t *testing.T) {
 	f := newFakeCluster(t, 3)
 	c := dial(t, testConfig(f))
 	mustDo(t, c, "before")
@@ -147,7 +160,9 @@ func TestUnresponsiveLeaderIsLeft(t *testing.T) {
 
 // TestSlowLeaderIsKept checks that the client neither reconnects nor resends when the leader is merely slow, which
 // would slow the leader down further.
-func TestSlowLeaderIsKept(t *testing.T) {
+func TestSlowLeaderIsKept(t *testing.T) { synctest.Test(t, testSlowLeaderIsKept) }
+
+func testSlowLeaderIsKept(t *testing.T) {
 	f := newFakeCluster(t, 3)
 	cfg := testConfig(f)
 	cfg.AttemptTimeout = 20 * time.Millisecond
@@ -171,6 +186,10 @@ func TestSlowLeaderIsKept(t *testing.T) {
 // TestUnknownIsRetriedUntilKnown checks that when a node loses leadership and answers Unknown, the client resends the
 // blocks with the same sequence numbers instead of reporting an error.
 func TestUnknownIsRetriedUntilKnown(t *testing.T) {
+	synctest.Test(t, testUnknownIsRetriedUntilKnown)
+}
+
+func testUnknownIsRetriedUntilKnown(t *testing.T) {
 	f := newFakeCluster(t, 2)
 	c := dial(t, testConfig(f))
 	n := 0
@@ -200,7 +219,9 @@ func TestUnknownIsRetriedUntilKnown(t *testing.T) {
 
 // TestLostResultsAreFinal checks that a command whose result the cluster could not keep is executed once and reported
 // as possibly done.
-func TestLostResultsAreFinal(t *testing.T) {
+func TestLostResultsAreFinal(t *testing.T) { synctest.Test(t, testLostResultsAreFinal) }
+
+func testLostResultsAreFinal(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	c := dial(t, testConfig(f))
 	f.setScript(func(*fakeNode, wire.Kind, wire.Block) action { return lost })
@@ -212,7 +233,9 @@ func TestLostResultsAreFinal(t *testing.T) {
 
 // TestSessionGone checks what happens to a command when its session is evicted. If the command was certainly not
 // executed, it must move to a new session. If it may have been executed, it must fail with ErrUnknown.
-func TestSessionGone(t *testing.T) {
+func TestSessionGone(t *testing.T) { synctest.Test(t, testSessionGone) }
+
+func testSessionGone(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	c := dial(t, testConfig(f))
 	mustDo(t, c, "first")
@@ -245,6 +268,10 @@ func TestSessionGone(t *testing.T) {
 // and ErrTimeout for a command that was refused or never sent.
 func TestTimeoutsTellSentFromUnsent(t *testing.T) {
 	testlong.Slow(t)
+	synctest.Test(t, testTimeoutsTellSentFromUnsent)
+}
+
+func testTimeoutsTellSentFromUnsent(t *testing.T) {
 	f := newFakeCluster(t, 2)
 	cfg := testConfig(f)
 	cfg.Timeout = 300 * time.Millisecond
@@ -318,7 +345,9 @@ func TestTimeoutsTellSentFromUnsent(t *testing.T) {
 
 // TestInvalidIsFinal checks that a block refused as invalid is not retried, and that its outcome is unknown if an
 // earlier attempt may have been executed.
-func TestInvalidIsFinal(t *testing.T) {
+func TestInvalidIsFinal(t *testing.T) { synctest.Test(t, testInvalidIsFinal) }
+
+func testInvalidIsFinal(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	c := dial(t, testConfig(f))
 	n := 0
@@ -340,7 +369,9 @@ func TestInvalidIsFinal(t *testing.T) {
 
 // TestCloseSettlesEverything checks that Close calls every pending callback exactly once, with an accurate error, and
 // closes the session. TestMain checks that Close leaks no goroutine.
-func TestCloseSettlesEverything(t *testing.T) {
+func TestCloseSettlesEverything(t *testing.T) { synctest.Test(t, testCloseSettlesEverything) }
+
+func testCloseSettlesEverything(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	cfg := testConfig(f)
 	cfg.AttemptTimeout, cfg.BlockCommands = 5*time.Second, 10
@@ -381,7 +412,9 @@ func TestCloseSettlesEverything(t *testing.T) {
 
 // TestWindowAndQueueAreBounded holds back the reply to one block and checks that the client accepts only Window plus
 // QueueBlocks blocks. The fake checks that the session's window is not exceeded.
-func TestWindowAndQueueAreBounded(t *testing.T) {
+func TestWindowAndQueueAreBounded(t *testing.T) { synctest.Test(t, testWindowAndQueueAreBounded) }
+
+func testWindowAndQueueAreBounded(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	cfg := testConfig(f)
 	cfg.AttemptTimeout, cfg.BlockCommands, cfg.Window, cfg.QueueBlocks = time.Minute, 1, 16, 8

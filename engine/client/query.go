@@ -19,9 +19,9 @@ func (c *Client) Query(ctx context.Context, req []byte, mode wire.QueryMode) ([]
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	w := waiters.Get().(*waiter)
+	w := c.newWaiter()
 	if err := c.GoQuery(req, mode, w); err != nil {
-		waiters.Put(w)
+		w.recycle()
 		return nil, err
 	}
 	return w.wait(ctx, false)

@@ -25,7 +25,9 @@ func waitingClients(all []*Client) (n int) {
 
 // TestOnlyScoutsSearch kills the leader of many clients. If each of them searched, it would connect to every node, and
 // a process with thousands of clients would run out of file descriptors.
-func TestOnlyScoutsSearch(t *testing.T) {
+func TestOnlyScoutsSearch(t *testing.T) { synctest.Test(t, testOnlyScoutsSearch) }
+
+func testOnlyScoutsSearch(t *testing.T) {
 	const clients = 100
 	f := newFakeCluster(t, 3)
 	all := make([]*Client, clients)

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -15,7 +15,6 @@ import (
 // no leader can be elected. A bare "no leader" error would make the operator suspect the network. If only a minority of
 // the nodes is affected, the error must not mention the shortage, because the other nodes could elect a leader.
 func TestShortageExplainsMissingLeader(t *testing.T) {
-	testlong.Slow(t)
 	for _, x := range []struct {
 		name  string
 		short map[wire.NodeID]string
@@ -30,31 +29,33 @@ func TestShortageExplainsMissingLeader(t *testing.T) {
 		{"nothing", nil, nil},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			f := newFakeCluster(t, 3)
-			cfg := testConfig(f)
-			cfg.Timeout = 300 * time.Millisecond
-			c := dial(t, cfg)
-			f.mu.Lock()
-			f.leader, f.short = 0, x.short
-			f.mu.Unlock()
-			check := func(what string, err error) {
-				t.Helper()
-				got := error(nil)
-				for _, e := range []error{ErrDiskFull, ErrTooManyFiles} {
-					if errors.Is(err, e) {
-						got = e
+			synctest.Test(t, func(t *testing.T) {
+				f := newFakeCluster(t, 3)
+				cfg := testConfig(f)
+				cfg.Timeout = 300 * time.Millisecond
+				c := dial(t, cfg)
+				f.mu.Lock()
+				f.leader, f.short = 0, x.short
+				f.mu.Unlock()
+				check := func(what string, err error) {
+					t.Helper()
+					got := error(nil)
+					for _, e := range []error{ErrDiskFull, ErrTooManyFiles} {
+						if errors.Is(err, e) {
+							got = e
+						}
+					}
+					if got != x.want || !errors.Is(err, ErrTimeout) || MayBeDone(err) {
+						t.Errorf("%s: %v; want %v", what, err, x.want)
 					}
 				}
-				if got != x.want || !errors.Is(err, ErrTimeout) || MayBeDone(err) {
-					t.Errorf("%s: %v; want %v", what, err, x.want)
-				}
-			}
-			_, err := c.Do(context.Background(), []byte("x"))
-			check("a command", err)
-			_, err = c.Query(context.Background(), []byte("x"), wire.QueryLinearizable)
-			check("a query", err)
-			_, err = Dial(context.Background(), cfg)
-			check("dial", err)
+				_, err := c.Do(context.Background(), []byte("x"))
+				check("a command", err)
+				_, err = c.Query(context.Background(), []byte("x"), wire.QueryLinearizable)
+				check("a query", err)
+				_, err = Dial(context.Background(), cfg)
+				check("dial", err)
+			})
 		})
 	}
 }
@@ -62,7 +63,10 @@ func TestShortageExplainsMissingLeader(t *testing.T) {
 // TestOnlyLeaderHasDiskSpace covers a leader that cannot commit because its followers' disks are full. The error text
 // must give that reason, and the command's outcome must remain unknown.
 func TestOnlyLeaderHasDiskSpace(t *testing.T) {
-	testlong.Slow(t)
+	synctest.Test(t, testOnlyLeaderHasDiskSpace)
+}
+
+func testOnlyLeaderHasDiskSpace(t *testing.T) {
 	f := newFakeCluster(t, 3)
 	cfg := testConfig(f)
 	cfg.Timeout = 3 * time.Second // the client asks the followers only after the attempt timeout

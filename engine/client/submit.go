@@ -131,7 +131,7 @@ func (c *Client) Do(ctx context.Context, cmd []byte) ([]byte, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	w := waiters.Get().(*waiter)
+	w := c.newWaiter()
 	for {
 		c.mu.Lock()
 		err := c.enqueue(cmd, w)
@@ -141,7 +141,7 @@ func (c *Client) Do(ctx context.Context, cmd []byte) ([]byte, error) {
 		}
 		if err != ErrBusy {
 			c.mu.Unlock()
-			waiters.Put(w)
+			w.recycle()
 			return nil, err
 		}
 		if c.space == nil {
@@ -152,7 +152,7 @@ func (c *Client) Do(ctx context.Context, cmd []byte) ([]byte, error) {
 		select {
 		case <-space:
 		case <-ctx.Done():
-			waiters.Put(w)
+			w.recycle()
 			return nil, ctx.Err()
 		}
 	}
@@ -160,6 +160,7 @@ func (c *Client) Do(ctx context.Context, cmd []byte) ([]byte, error) {
 
 // waiter passes a result to a goroutine that is blocked in Client.Do or Client.Query.
 type waiter struct {
+	pool  *sync.Pool
 	state atomic.Uint32
 	done  chan struct{} // capacity 1
 	reply []byte
@@ -173,7 +174,12 @@ const (
 	abandoned // the caller's context has ended
 )
 
-var waiters = sync.Pool{New: func() any { return &waiter{done: make(chan struct{}, 1)} }}
+func (c *Client) newWaiter() *waiter {
+	if w, ok := c.waiters.Get().(*waiter); ok {
+		return w
+	}
+	return &waiter{pool: &c.waiters, done: make(chan struct{}, 1)}
+}
 
 // Done passes the result to the waiting caller, or recycles w if the caller has given up.
 func (w *waiter) Done(r *Result) {
@@ -190,7 +196,7 @@ func (w *waiter) Done(r *Result) {
 func (w *waiter) recycle() {
 	w.state.Store(waiting)
 	w.reply, w.slot, w.err = nil, 0, nil
-	waiters.Put(w)
+	w.pool.Put(w)
 }
 
 // wait waits for the outcome or for the end of ctx. The last argument is true for a command and false for a query. If

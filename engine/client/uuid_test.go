@@ -4,13 +4,16 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"github.com/paxbench/paxbench/wire"
 )
 
 // TestClusterUUIDChanges checks that a client fails with ErrFoundedAnew when the cluster UUID changes. Its session ID
 // may belong to another client in the new cluster, so it could otherwise receive that client's results or wait forever.
-func TestClusterUUIDChanges(t *testing.T) {
+func TestClusterUUIDChanges(t *testing.T) { synctest.Test(t, testClusterUUIDChanges) }
+
+func testClusterUUIDChanges(t *testing.T) {
 	c := newFakeCluster(t, 1)
 	c.clusterUUID = "a"
 	cl := dial(t, testConfig(c))
