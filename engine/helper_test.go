@@ -172,6 +172,7 @@ func (c *cluster) trimmed(at wire.Slot) {
 }
 
 // leader waits until a node leads group 1 and no other node is campaigning with a higher ballot, and returns that node.
+// Over TCP it also waits for pre-votes to end, because a node whose connections came up late may still win its own.
 func (c *cluster) leader() *Node { return c.leaderOf(1) }
 
 func (c *cluster) leaderOf(g wire.GroupID) (leader *Node) {
@@ -185,6 +186,8 @@ func (c *cluster) leaderOf(g wire.GroupID) (leader *Node) {
 				leader, ballot = n, s.Ballot
 			case s.Role == "preparing":
 				rival = max(rival, s.Ballot)
+			case s.Role == "probing" && c.Net == nil:
+				return false
 			}
 		}
 		return ballot > rival

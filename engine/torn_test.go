@@ -192,12 +192,14 @@ func TestOlderCopyIsNoticed(t *testing.T) {
 			if err := os.CopyFS(copied, os.DirFS(dir)); err != nil {
 				t.Fatal(err)
 			}
-			n := c.Start(victim)
+			// Without the other follower, each write needs the victim's vote. The victim could otherwise learn all of
+			// them during its startup check, and the copy would lack no vote.
+			c.Net.Isolate(c.followers(c.leader())[0].c.Node, true)
+			c.Start(victim)
 			for i := range 20 {
 				c.propose(fmt.Sprint("later ", i))
 			}
-			last := c.leader().Group(1).Status().Chosen
-			eventually(t, "the victim has voted", func() bool { return n.Group(1).Status().Applied >= last })
+			c.Net.Heal()
 			c.Stop(victim)
 			if err := os.RemoveAll(dir); err != nil {
 				t.Fatal(err)

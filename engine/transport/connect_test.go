@@ -32,7 +32,8 @@ func TestConnectRefusesItself(t *testing.T) {
 func TestConnectionsHoldNoPort(t *testing.T) {
 	ln := listen(t)
 	defer ln.Close()
-	d := net.Dialer{Control: controlSocket(time.Second)}
+	// Without LocalAddr, the kernel may pick a source port that another program's connection uses too.
+	d := net.Dialer{Control: controlSocket(time.Second), LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}}
 	c, err := connect(context.Background(), &d, ln.Addr().String())
 	if err != nil {
 		t.Fatal(err)

@@ -55,9 +55,13 @@ func (c *cluster) dial() {
 	c.T.Cleanup(func() { own.Close() })
 }
 
-// write increments the key n times, checks each result, and waits until all running nodes have the last.
+// write increments the key n times, checks each result, and waits until all running nodes have the last. It also waits
+// after every ten, because a node that fell behind the short log would get a snapshot that the tests do not expect.
 func (c *cluster) write(n int) {
 	c.T.Helper()
+	for ; n > 10; n -= 10 {
+		c.write(10)
+	}
 	for range n {
 		c.count++
 		r := must(kv.DecodeResult(must(c.client.Do(c.T.Context(), kv.AppendIncr(nil, []byte("k"), 1)))))
