@@ -181,7 +181,7 @@ func (n *Node) peerGone(id wire.NodeID) {
 func (n *Node) abandon() {
 	_ = n.net.Close() // ignore the error, because Open is already failing with another one
 	n.registry.Load().Close()
-	_ = n.closeStores()
+	_ = n.closeStores(false)
 	if n.wal != nil {
 		_ = n.wal.Close()
 	}
@@ -353,7 +353,7 @@ func (n *Node) supervise() {
 	var errs []error
 	if err := n.awaitGoroutines(); err != nil {
 		errs = append(errs, err)
-	} else if err := n.closeStores(); n.Err() == nil {
+	} else if err := n.closeStores(n.Err() == nil); n.Err() == nil {
 		errs = append(errs, err)
 	}
 	n.pool.Close()

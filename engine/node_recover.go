@@ -119,10 +119,11 @@ func (n *Node) load() ([]*paxos.State, error) {
 }
 
 // closeStores closes the groups' DiskStateMachines. It must run before the log is closed, which unlocks the directory.
-func (n *Node) closeStores() error {
+// If commit is set, they first commit what they have applied.
+func (n *Node) closeStores(commit bool) error {
 	var errs []error
 	for _, g := range n.groups {
-		errs = append(errs, g.applier.CloseStore())
+		errs = append(errs, g.applier.CloseStore(commit))
 	}
 	return errors.Join(errs...)
 }

@@ -350,7 +350,7 @@ func (d *Driver) Close() error {
 		errs = append(errs, g.close())
 	}
 	d.disk.Close()
-	errs = append(errs, n.closeStores(), n.net.Close(), n.wal.Close())
+	errs = append(errs, n.closeStores(n.Err() == nil), n.net.Close(), n.wal.Close())
 	return errors.Join(errs...)
 }
 

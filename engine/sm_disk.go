@@ -21,8 +21,8 @@ type DiskStateMachine = interface {
 	Open(dir string) (mark string, err error)
 
 	// Commit stores mark and everything applied so far, atomically and durably, and returns mark. The mark is a short
-	// line of text that identifies the slot. The engine commits about every 16,000 commands or 8 MiB of log, and trims
-	// the log only behind a mark that Commit has returned.
+	// line of text that identifies the slot. The engine commits about every 16,000 commands, 8 MiB of log or 10
+	// seconds, and in Node.Close. It trims the log only behind a mark that Commit has returned.
 	//
 	// Commands wait during the call. To avoid that, Commit may instead wait for the previous commit, return that one's
 	// mark, and continue in the background. When the engine needs the commit finished, it calls again with the same mark.

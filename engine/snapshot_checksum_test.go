@@ -32,10 +32,13 @@ func TestLogChecksumSurvivesSnapshots(t *testing.T) {
 				compare := func(after string) {
 					t.Helper()
 					c.Do(kv.AppendPut(nil, []byte("k"), nil))
-					c.Check()
 					seen := map[snapshot.Meta]bool{}
 					for id, dir := range dirs {
-						if _, err := c.Node(id).Group(1).Snapshot(t.Context()); err != nil {
+						g := c.Node(id).Group(1)
+						if err := g.ReadBarrier(t.Context()); err != nil {
+							t.Fatal(err)
+						}
+						if _, err := g.Snapshot(t.Context()); err != nil {
 							t.Fatal(err)
 						}
 						f, err := snapshot.Latest(nil, filepath.Join(dir, "snap"), cluster, 1)

@@ -23,6 +23,9 @@ func (m diskMachine) Open(dir string) (string, error) {
 func (m diskMachine) Commit(mark string) (string, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if m.crashed.Load() { // Node.Close commits, but a crash does not
+		return mark, nil
+	}
 	return m.disk.Commit(mark)
 }
 

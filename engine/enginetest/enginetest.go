@@ -167,6 +167,11 @@ func (c *Cluster) Crash(id wire.NodeID) {
 	c.t.Helper()
 	c.Node(id)
 	c.nodes.Net.Isolate(id, true)
+	for r, m := range c.machines {
+		if r.node == id {
+			m.crashed.Store(true)
+		}
+	}
 	c.nodes.Stop(id)
 	c.Partition(c.cutOff...)
 }

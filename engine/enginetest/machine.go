@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"sync/atomic"
 	"time"
 	"unsafe"
 	"weak"
@@ -15,8 +16,9 @@ import (
 
 // machine passes the engine's calls to the user's state machine, and records what it returns.
 type machine struct {
-	node wire.NodeID
-	log  *observed
+	node    wire.NodeID
+	log     *observed
+	crashed atomic.Bool
 
 	mu       mutex // lets the test's goroutine call sm too
 	sm       engine.StateMachine

@@ -30,7 +30,7 @@ type checksums struct {
 	on         bool   // whether every member runs a version that can exchange checksums (wire.KindSum)
 	last       uint32 // checksum up to the end of the chosen prefix, or 0 if unknown
 	boundaries [boundariesKept]boundary
-	trimmed    boundary // the slot before the log's first one
+	base       boundary // the slot of the snapshot, or the last one trimmed since
 }
 
 // boundariesKept is the number of completed checksum intervals whose final checksum a replica remembers, even after
@@ -57,12 +57,16 @@ func (a *audit) extendChecksum(s wire.Slot, e *entry) {
 
 // resume continues from a snapshot of slot s. checksum is the one stored in the snapshot, or 0.
 func (a *audit) resume(s wire.Slot, checksum uint32) {
-	a.checksums.last, a.checksums.trimmed = checksum, boundary{s, checksum}
+	a.checksums.last, a.checksums.base = checksum, boundary{s, checksum}
 }
 
 // trim keeps the checksum up to slot s, which is about to be trimmed. In an idle group, s may be the only slot that
 // heartbeats refer to.
-func (a *audit) trim(s wire.Slot) { a.checksums.trimmed = boundary{s, a.checksumAt(s)} }
+func (a *audit) trim(s wire.Slot) {
+	if s > a.checksums.base.slot {
+		a.checksums.base = boundary{s, a.checksumAt(s)}
+	}
+}
 
 // sendBoundary remembers and broadcasts the checksum at slot s, the end of an interval.
 func (a *audit) sendBoundary(s wire.Slot) {
@@ -80,7 +84,7 @@ func (a *audit) checksumAt(s wire.Slot) uint32 {
 	if b := a.checksums.boundaries[s/wire.ChainLength%boundariesKept]; b.slot == s {
 		return b.checksum
 	}
-	if b := a.checksums.trimmed; b.slot == s {
+	if b := a.checksums.base; b.slot == s {
 		return b.checksum
 	}
 	if e := a.log.get(s); e != nil && e.prefix {

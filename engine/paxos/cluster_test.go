@@ -91,7 +91,7 @@ type simCluster struct {
 	side     map[wire.NodeID]bool  // one side of a network partition, or nil if there is no partition
 	trace    *trace                // nil unless this is a trace test
 	configs  Memberships           // all configurations, in the order in which they were chosen
-	quiet    bool                  // no replica may suspect that the logs have diverged
+	random   bool                  // a random schedule: checksums must always agree, and restarts retain the log
 	rotted   bool                  // some disk has lost durable records
 	time     int64                 // simulated real time
 	asked    []leaseRead
@@ -148,7 +148,9 @@ func (c *simCluster) start(nd *testNode) {
 	if nd.auxiliary(c) {
 		st = NewAuxiliaryState()
 	}
-	st.Checksum(nd.snapshot.checksum)
+	if st.Checksum(nd.snapshot.checksum); c.random && !nd.auxiliary(c) {
+		st.Retain(c.cfg.Mode)
+	}
 	nd.forgets = nd.trimmed
 	mark := wire.TrimRecord(testCluster, 1, nd.id, nd.trimmed)
 	if err := st.Load(&mark); err != nil {
@@ -202,6 +204,9 @@ func (c *simCluster) start(nd *testNode) {
 		nd.r.lease.unknown = true
 	}
 	nd.r.Clock(nd.now(c))
+	if nd.r.learner.trimmed < nd.snapshot.slot {
+		c.checkRetained(nd)
+	}
 	if nd.r.learner.chosen < vouched {
 		c.t.Fatalf("RECOVERY: node %d knew slots up to %d when it last promised, and up to %d after a restart", nd.id,
 			vouched, nd.r.learner.chosen)
@@ -380,7 +385,7 @@ func (c *simCluster) collect(nd *testNode) {
 		case EventHealed:
 			nd.recoveryReason = ""
 		case EventDispute:
-			if c.quiet {
+			if c.random {
 				c.t.Fatalf("CHECKSUM: node %d reports a divergence at slot %d", nd.id, e.Slot)
 			}
 		case EventForgot:

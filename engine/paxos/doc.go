@@ -75,8 +75,8 @@
 //	grantor      lease.go: both sides of the leader's lease
 //	auxiliaries  auxiliary.go: acceptors without a state machine
 //
-// All parts build on env.go (time, peers, output), log.go, ballot.go and quorum.go. state.go rebuilds a replica from
-// its records, and salvage.go rebuilds a group that has lost its quorum.
+// All parts build on env.go (time, peers, output), log.go, ballot.go and quorum.go. state.go and retain.go rebuild a
+// replica from its records, and salvage.go rebuilds a group that has lost its quorum.
 //
 //	single/    single-decree Paxos, with each role as a small type
 //	conform/   a conformance suite for any implementation; conform/toy/ can make every classic mistake

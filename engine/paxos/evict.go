@@ -19,7 +19,7 @@ var evicted = new(wire.Buffer)
 //
 // Invariant: every evicted slot s is applied, and first <= s <= last.
 type eviction struct {
-	first wire.Slot // lower slots were loaded at startup and stay in memory until they are trimmed
+	first wire.Slot // lower slots cannot be read back, and stay in memory until they are trimmed (see State.Retain)
 	last  wire.Slot
 	next  wire.Slot // slot at which Evict resumes
 	bytes int64
@@ -46,12 +46,18 @@ func (r *Replica) Evict(keep int64) {
 			return
 		}
 		if e.frame != evicted {
-			e.crc = crcOf(e.frame)
-			e.frame.Release()
-			e.frame = evicted
-			ev.last, ev.bytes = max(ev.last, ev.next), ev.bytes+int64(e.size)
+			l.evict(e)
+			ev.last = max(ev.last, ev.next)
 		}
 	}
+}
+
+// evict replaces e's frame with the placeholder.
+func (l *slotLog) evict(e *entry) {
+	e.crc = crcOf(e.frame)
+	e.frame.Release()
+	e.frame = evicted
+	l.eviction.bytes += int64(e.size)
 }
 
 func crcOf(f *wire.Buffer) uint32 {

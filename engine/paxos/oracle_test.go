@@ -148,7 +148,7 @@ func (c *simCluster) announced(nd *testNode, a announcement) {
 // value durable, all at one ballot.
 func (c *simCluster) checkDelivered(nd *testNode, ch *Chosen) {
 	c.checkLearned(nd, ch.Slot, ch.Ballot, ch.Value)
-	if ch.Checksum == 0 && c.quiet {
+	if ch.Checksum == 0 && c.random {
 		c.t.Fatalf("CHECKSUM: node %d has none for slot %d", nd.id, ch.Slot)
 	}
 	h := c.slot(ch.Slot)
@@ -173,6 +173,22 @@ func (c *simCluster) checkDelivered(nd *testNode, ch *Chosen) {
 	}
 	if ch.Value.IsMembers() {
 		c.changeChosen(ch.Slot, ch.Value.Membership())
+	}
+}
+
+// checkRetained checks the slots before its snapshot that a starting node has kept.
+func (c *simCluster) checkRetained(nd *testNode) {
+	c.stats["retained logs"]++
+	for s := nd.r.learner.trimmed + 1; s <= nd.snapshot.slot; s++ {
+		e := nd.r.log.get(s)
+		for i, said := range slices.Backward(nd.said) {
+			if said.Slot == s && said.Kind != wire.KindRecPromise && said.Kind != wire.KindRecTrim {
+				f := wire.GetCopy(nd.disk[i])
+				c.checkLearned(nd, s, e.ballot, wire.TrustedValue(f))
+				f.Release()
+				break
+			}
+		}
 	}
 }
 

@@ -75,7 +75,7 @@ func TestRandomSchedules(t *testing.T) {
 	t.Logf("%d seeds from %d on, %d steps in %v", done, first, inputs, time.Since(began).Round(time.Second))
 	for _, v := range variants {
 		t.Log(v.name, totals[v.name])
-		for _, k := range append(v.required, "peer behind", "installs", "older snapshots", "crashes", "reads", "disk stall",
+		for _, k := range append(v.required, "peer behind", "installs", "older snapshots", "retained logs", "crashes", "reads", "disk stall",
 			"missed", "late messages") {
 			if totals[v.name][k] == 0 && done >= 150 {
 				t.Errorf("%d schedules of %s never produced %q", done, v.name, k)
@@ -125,7 +125,7 @@ func randomCluster(t testing.TB, v variant, seed uint64, rng *rand.Rand) *simClu
 	if !v.changes {
 		c.randomAuxiliary(seed)
 	}
-	c.quiet = true
+	c.random = true
 	if cfg.Alpha != 0 && c.cfg.Fixed() == "" && (!v.changes || rng.IntN(3) == 0) {
 		c.readReplica() // adding a read replica must not prevent a member from recovering later
 	}

@@ -50,7 +50,7 @@ func New(c Config, st *State) *Replica {
 	r.members.start(st.memberships)
 	r.incarnations.start()
 	r.audit.resume(st.snapshot, st.checksum)
-	if st.recorded < st.snapshot && !r.onlyVotes() {
+	if !st.proven() && !r.onlyVotes() {
 		r.learner.recordSkipped(st.snapshot)
 	}
 	r.recovery.start(st)
@@ -65,8 +65,8 @@ func New(c Config, st *State) *Replica {
 
 // assemble gives each part its loaded state and pointers to the parts that it uses.
 func assemble(c Config, st *State) *Replica {
+	trimmed := st.retain()
 	r := &Replica{log: st.log, lease: newGrantor(&c)}
-	r.log.eviction.first = r.log.last() + 1
 	r.env = env{
 		c: c, rng: rng(c.Seed ^ uint64(c.Self)<<32 ^ uint64(c.Group)), prefix: &r.learner.chosen,
 		self: slices.Index(c.Nodes, c.Self), nodes: slices.Clone(c.Nodes), peers: make([]peer, len(c.Nodes)),
@@ -82,7 +82,7 @@ func assemble(c Config, st *State) *Replica {
 	r.learner = learner{
 		env: &r.env, log: &r.log, ballots: &r.ballots, members: &r.members, election: &r.election, audit: &r.audit,
 		mode:   r.mode,
-		chosen: st.snapshot, applied: st.snapshot, trimmed: st.snapshot, told: st.told,
+		chosen: st.snapshot, applied: st.snapshot, trimmed: trimmed, told: st.told,
 	}
 	r.acceptor = acceptor{
 		env: &r.env, log: &r.log, members: &r.members, incarnations: &r.incarnations, learner: &r.learner,

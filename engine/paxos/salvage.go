@@ -55,4 +55,7 @@ func (s *State) Promised() wire.Ballot { return max(s.promised, s.highest) }
 func (s *State) Chosen() wire.Slot { return s.chosen }
 
 // Close releases the state's frames. Call it only on a State that is not passed to New.
-func (s *State) Close() { s.log.dropTo(s.log.last()) }
+func (s *State) Close() {
+	s.retain()
+	s.log.dropTo(s.log.last())
+}

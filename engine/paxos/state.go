@@ -17,7 +17,10 @@ type State struct {
 	told     announcement
 	snapshot wire.Slot
 	checksum uint32    // the log checksum up to snapshot, or 0
-	recorded wire.Slot // the records show that each slot up to here is trimmed or holds its chosen value
+	trimmed  wire.Slot // the highest slot in a trim record
+	recorded wire.Slot // the highest chosen prefix in a promise record
+	older    *slotLog  // the slots up to snapshot, or nil if they are not kept (retain.go)
+	reloads  bool      // the values in older are evicted
 
 	recoveryReason string
 	vouched        bool
@@ -74,7 +77,9 @@ func (s *State) Load(r *wire.Record) error {
 	switch r.Kind {
 	case wire.KindRecPromise, wire.KindAccept, wire.KindLearn, wire.KindRecVote:
 	case wire.KindRecTrim:
-		s.recorded = max(s.recorded, r.Slot)
+		if s.trimmed = max(s.trimmed, r.Slot); s.older != nil {
+			s.older.dropTo(r.Slot)
+		}
 		s.forget(r.Slot)
 		return nil
 	case wire.KindRecMembers:
@@ -104,6 +109,8 @@ func (s *State) Load(r *wire.Record) error {
 		e := s.log.ensure(r.Slot)
 		s.log.put(e, r.Frame.Retain(), r.Ballot)
 		e.chosen = e.chosen || r.Kind == wire.KindLearn
+	} else {
+		s.loadOlder(r)
 	}
 	if r.Kind == wire.KindAccept && r.Scope == wire.ScopeRange {
 		s.told.note(r.Ballot, r.Chosen)

@@ -66,6 +66,7 @@ func (l *Log) replay(w *walker, off int64, frame []byte, fn func(*wire.Record) e
 		l.noteMembers(frame)
 	} else {
 		l.groups.note(&r)
+		l.notePlace(&r, w.header.ID, off)
 	}
 	if fn == nil {
 		return nil

@@ -56,16 +56,22 @@ func (ps places) trim(below wire.Slot) {
 // notePlaces records the locations of the votes in recs, which were written to the active segment starting at offset.
 func (l *Log) notePlaces(recs []wire.Record, offset int64) {
 	for i := range recs {
-		r := &recs[i]
-		if r.Kind == wire.KindAccept || r.Kind == wire.KindLearn || r.Kind == wire.KindRecVote {
-			l.groups.get(r.Group).places.set(r.Slot, location{l.active.id, offset, r.Frame.Len()})
-		}
-		offset += int64(r.Frame.Len())
+		l.notePlace(&recs[i], l.active.id, offset)
+		offset += int64(recs[i].Frame.Len())
 	}
 }
 
-// Reread returns Paxos group g's latest vote for each slot in the range [first, last]. It omits slots that are trimmed,
-// or for which no vote was appended since Replay. The caller must release the returned frames, even after an error. The
+func (l *Log) notePlace(r *wire.Record, segment uint64, offset int64) {
+	switch r.Kind {
+	case wire.KindAccept, wire.KindLearn, wire.KindRecVote:
+		l.groups.get(r.Group).places.set(r.Slot, location{segment, offset, r.Frame.Len()})
+	case wire.KindRecTrim:
+		l.groups.get(r.Group).places.trim(r.Slot + 1)
+	}
+}
+
+// Reread returns Paxos group g's latest vote for each slot in the range [first, last]. It omits slots that are trimmed
+// or have no vote. The caller must release the returned frames, even after an error. The
 // log remains usable after an error.
 //
 // Reread must be called on the same goroutine as Append, because a read that runs concurrently with a direct I/O write
@@ -75,7 +81,7 @@ func (l *Log) Reread(g wire.GroupID, first, last wire.Slot) (recs []wire.Record,
 		return nil, err
 	}
 	group, files := l.groups.get(g), map[uint64]vfs.File{l.active.id: l.active.file}
-	for s := max(first, group.asked+1); s <= last; s++ {
+	for s := max(first, group.asked+1, group.trimmed+1); s <= last; s++ {
 		at := group.places.get(s)
 		if at.segment == 0 {
 			continue

@@ -233,7 +233,9 @@ func (a *Applier) Release() {
 	for _, b := range a.waiting {
 		b.Fail(a.requests, wire.StatusClosed)
 	}
-	a.sessions.Release()
+	if a.store == nil { // otherwise CloseStore needs the sessions
+		a.sessions.Release()
+	}
 	a.answerStatus(nil)
 	close(a.done)
 }
@@ -353,6 +355,9 @@ func (a *Applier) slot(it *item) {
 	}
 	if a.store != nil {
 		a.store.rawBytes += int64(c.Value.RawLen())
+		if a.sessions.Commands != a.store.commands {
+			a.snapshots.Uncommitted()
+		}
 	}
 	if c.Value.IsMembers() || len(a.members) > 1 {
 		a.members = a.members.After(c.Slot, c.Value, a.c.Alpha)

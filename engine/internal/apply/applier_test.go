@@ -96,8 +96,8 @@ func TestRetryIsExecutedOnce(t *testing.T) {
 	if sm.n != 1 || !bytes.Equal(first.Results, []byte{1, 1}) || !bytes.Equal(retry.Results, first.Results) {
 		t.Errorf("%d commands executed; replies %+v and %+v", sm.n, first, retry)
 	}
-	if a.Applied() != 3 || a.Backlog() != 0 || len(a.Skips.Of(2, 2)[3]) != 1 {
-		t.Errorf("slot %d applied, backlog %d, skipped %v", a.Applied(), a.Backlog(), a.Skips.Of(2, 2))
+	if skipped, _ := a.Skips.Of(2, 2); a.Applied() != 3 || a.Backlog() != 0 || len(skipped[3]) != 1 {
+		t.Errorf("slot %d applied, backlog %d, skipped %v", a.Applied(), a.Backlog(), skipped)
 	}
 }
 

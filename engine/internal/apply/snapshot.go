@@ -82,7 +82,7 @@ func (a *Applier) snapshot() {
 }
 
 func (a *Applier) position() snapshotter.Position {
-	return snapshotter.Position{Slot: a.applied, Ballot: a.ballot, Checksum: a.checksum}
+	return snapshotter.Position{Slot: a.applied, Ballot: a.ballot, Checksum: a.checksum, Notes: a.Skips.notes()}
 }
 
 // SnapshotsAtOnce limits how many groups write a snapshot concurrently. Each write needs a file descriptor, and state
@@ -178,6 +178,7 @@ func (a *Applier) decode(f *snapshot.File, state func(io.Reader) error) error {
 	if _, err := io.Copy(io.Discard, src); err != nil {
 		return err
 	}
+	a.Skips.load(f.Meta)
 	members = a.host.OwnMembers(members)
 	a.applied, a.ballot, a.checksum, a.members = f.Meta.Slot, f.Meta.Ballot, f.Meta.Checksum, members
 	if uuid.Number != 0 && !(a.uuid.Confirmed && plant.Is(plant.SnapshotKeepsUUID)) {

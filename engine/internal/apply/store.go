@@ -40,15 +40,23 @@ func (a *Applier) UseStore(node wire.NodeID, syncDir func() error) error {
 	return a.snapshots.UseStore(node)
 }
 
-// CloseStore closes the DiskStateMachine, if there is one. The applier and the snapshot writer must have stopped.
-func (a *Applier) CloseStore() error {
+// OnDisk reports whether the state machine is an open DiskStateMachine.
+func (a *Applier) OnDisk() bool { return a.store != nil }
+
+// CloseStore closes the DiskStateMachine, if there is one. If commit is set, it first commits the applied slots, so that
+// the next start need not repeat them. The applier and the snapshot writer must have stopped.
+func (a *Applier) CloseStore(commit bool) (err error) {
 	if a.store == nil {
 		return nil
 	}
-	if err := a.store.sm.Close(); err != nil {
-		return fmt.Errorf("engine: DiskStateMachine.Close: %w", err)
+	if commit && !a.dead && a.snapshots.Closing() {
+		err = a.commit(true)
 	}
-	return nil
+	a.sessions.Release()
+	if cerr := a.store.sm.Close(); cerr != nil {
+		err = errors.Join(err, fmt.Errorf("engine: DiskStateMachine.Close: %w", cerr))
+	}
+	return err
 }
 
 // LoadCheckpoint is like Load, for the checkpoint f that belongs to the store's mark.
@@ -104,6 +112,9 @@ func (a *Applier) callCommit() error {
 	} else if durable == st.previous.mark && durable != "" {
 		a.snapshots.Committed(st.previous.slot, false)
 	}
+	if !st.finished {
+		a.snapshots.Uncommitted()
+	}
 	return nil
 }
 
@@ -117,7 +128,7 @@ func (a *Applier) commitIfDue(retry bool) {
 // maintainStore handles an itemSnapshot for a DiskStateMachine.
 func (a *Applier) maintainStore(it *item) {
 	wanted := (it.asked || a.snapshots.Wanted()) && !a.snapshots.Busy()
-	if !wanted && !it.vacate {
+	if !wanted && !it.vacate && !a.snapshots.CommitOverdue() {
 		a.commitIfDue(true)
 		a.snapshots.RemoveUnused()
 		return

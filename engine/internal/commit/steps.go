@@ -40,7 +40,7 @@ func (p *Steps) Write() error {
 		err = p.s.write()
 	}
 	p.full = errors.As(err, new(*wal.FullError))
-	p.writing = !p.full
+	p.writing, p.s.failed = !p.full, err != nil && !p.full
 	if p.full {
 		return nil
 	}
@@ -60,12 +60,13 @@ func (p *Steps) Sync() error {
 	if errors.As(err, new(*wal.FullError)) {
 		return nil
 	}
-	p.writing = err != nil
+	p.writing, p.s.failed = err != nil, err != nil
 	return err
 }
 
-// Close drops all unfinished work.
+// Close finishes the current round, and gives the queued work a last one.
 func (p *Steps) Close() {
+	p.s.failed = p.s.failed || p.full || p.Sync() != nil || p.writing
 	p.s.dropRound()
-	p.s.drop()
+	p.s.last(p.s.box.Close())
 }

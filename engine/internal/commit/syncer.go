@@ -115,6 +115,7 @@ type Syncer struct {
 	recs  []wire.Record
 	done  chan struct{}
 
+	failed  bool  // a round has failed, so no other may follow
 	written int   // number of recs written before the disk filled up
 	began   int64 // Host.Now at the start of the round's write
 }
@@ -141,29 +142,30 @@ func (s *Syncer) Put(w *Work) {
 	}
 }
 
-// Close stops the syncer, drops the queued work, and waits for Run to return.
+// Close stops the syncer, and waits for Run to return. The queued work gets a last round.
 func (s *Syncer) Close() {
-	s.drop()
+	left := s.box.Close()
 	<-s.done
+	s.last(left)
 }
 
-// drop closes the mailbox and releases the work in it.
-func (s *Syncer) drop() {
-	for _, w := range s.box.Close() {
-		w.release()
+// last runs one round for the work that was queued at Close. An error loses nothing that was acknowledged.
+func (s *Syncer) last(left []*Work) {
+	if s.items = left; !s.failed {
+		_ = s.round()
 	}
+	s.dropRound()
 }
 
 // Run processes work until Close is called.
 func (s *Syncer) Run() {
 	defer close(s.done)
-	failed := false
 	for range s.box.Wait() {
 		s.items = s.box.Swap(s.items)
-		if !failed {
+		if !s.failed {
 			if err := s.round(); err != nil {
 				// Never retry: a failed fsync may have dropped its pages even if the next one succeeds.
-				failed = true
+				s.failed = true
 				s.host.Fail(err)
 			}
 		}

@@ -263,7 +263,9 @@ func TestFullDisk(t *testing.T) {
 		t.Error("something is left to do")
 	}
 	s.Put(a.work(3, 2, "c"))
+	close(j.hold)
 	p.Close()
+	checkLines(t, j, "append 1/3", "sync", "send c")
 }
 
 // TestReadsYieldToVotes checks that a vote waits for at most one log read, even if a lagging peer has triggered reads

@@ -31,6 +31,7 @@ type Host interface {
 type Snapshots interface {
 	Latest() (*snapshot.File, error)
 	Recovered(slot wire.Slot, intact bool) error
+	Replayed(s wire.Slot, size int64)
 }
 
 // Applier is the part of apply.Applier that a Loader uses.
@@ -94,6 +95,7 @@ func (e *MissingError) Unwrap() error { return e.Err }
 // loadedGroup holds the state read from disk for one group, from which its core is built.
 type loadedGroup struct {
 	state      *paxos.State
+	snapshots  Snapshots
 	members    memberScan
 	configs    paxos.Memberships // as of slot
 	distrusted bool              // the store has a state that a snapshot must overwrite
@@ -156,7 +158,7 @@ func (l *Loader) loadGroup(id wire.GroupID) error {
 	if err != nil {
 		return err
 	}
-	r := loadedGroup{configs: pc.Founding()}
+	r := loadedGroup{configs: pc.Founding(), snapshots: snapshots}
 	if l.IsAuxiliary() {
 		r.state = paxos.NewAuxiliaryState()
 		r.members.begin(r.configs, 0)
@@ -183,6 +185,7 @@ func (l *Loader) loadGroup(id wire.GroupID) error {
 		return err
 	}
 	r.state = paxos.NewState(r.slot)
+	r.state.Retain(pc.Mode)
 	if r.slot > 0 {
 		r.state.Members(r.configs)
 		r.state.Checksum(r.checksum)
@@ -313,6 +316,8 @@ func (l *Loader) replay() error {
 		r := &l.groups[rec.Group-1]
 		if rec.Kind == wire.KindRecTrim {
 			r.trimmed = max(r.trimmed, rec.Slot)
+		} else if rec.Kind != wire.KindRecPromise && rec.Slot <= r.slot {
+			r.snapshots.Replayed(rec.Slot, int64(rec.Frame.Len()))
 		}
 		if rec.Group == 1 && rec.Kind == wire.KindLearn && rec.Slot > r.slot {
 			l.Refounded = cmp.Or(refoundedAs(wire.TrustedValue(rec.Frame)), l.Refounded)

@@ -73,3 +73,5 @@ func TestKindsOfStart(t *testing.T) {
 		t.Errorf("situation: %+v", got)
 	}
 }
+
+func (testHost) Replayed(wire.Slot, int64) {}

@@ -30,6 +30,7 @@ func (l *Loop) Step(timer bool) (ok bool) {
 				remedy = "; if a majority of the members keeps running, " + afresh +
 					"; otherwise recover as a new cluster from the directory that has the right data ('paxbench refound')"
 			}
+			l.diverged = true
 			Discard(l.core.Output())
 			l.host.Fail(fmt.Errorf("engine: group %d: %w: %s%s", l.c.Group, ErrDiverged, d.Reason, remedy))
 		}

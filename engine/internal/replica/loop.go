@@ -89,6 +89,7 @@ type Loop struct {
 	reloads     reloads
 	watch       applierWatch
 
+	diverged      bool // the core has found a divergence, so none of its later output may be used
 	proposingUUID bool // a cluster UUID proposal is in flight
 
 	feeds     []*request.Feed     // waiting subscriber requests
@@ -145,6 +146,8 @@ func (l *Loop) Start(core *paxos.Replica, backupSlot wire.Slot) {
 	l.core, l.backupSlot = core, backupSlot
 	l.clock.start(l.host.Now(), l.c.Tick)
 	l.publish(core.Status())
+	l.snapshots.Started(core.Status().Trimmed)
+	l.applier.Skips.Trim(core.Status().Trimmed)
 	l.publishMembers(core.Memberships())
 }
 
@@ -379,8 +382,11 @@ func (l *Loop) trimLog(s wire.Slot) {
 // Shutdown fails all pending requests and releases all buffers held by the loop.
 func (l *Loop) Shutdown() {
 	l.out.begin(l.shared.lossReports.Load())
+	saving := false
 	for _, e := range slices.Concat(l.events[l.handled:], l.mailbox.Close()) {
 		switch e.kind {
+		case eventSaving:
+			saving = true
 		case eventFrame:
 			e.frame.Release()
 		case eventPropose:
@@ -416,7 +422,14 @@ func (l *Loop) Shutdown() {
 	}
 	l.lease.publish(paxos.Lease{})
 	l.core.Resign("its node stops")
+	if saving || l.applier.OnDisk() { // a store commits once more when it is closed
+		l.core.Saving(l.chosen)
+	}
 	out := l.core.Output()
+	if len(out.Records) > 0 && !l.diverged {
+		l.dispatchRecords(&paxos.Output{Records: out.Records, LastLSN: out.LastLSN})
+		out.Records = nil
+	}
 	for _, m := range out.Messages {
 		if m.Gate == 0 { // messages that would have to wait for a sync are dropped
 			l.out.send(m.To, m.Frame.Retain())

@@ -203,7 +203,7 @@ func TestFeedSkipsInstalledSlots(t *testing.T) {
 		f.run()
 	}
 	s := f.applier.Applied() - 1
-	f.installed = s
+	f.applier.Skips.Trim(s) // as after a snapshot is installed
 	ask := func(from wire.Slot) *request.Feed {
 		feed := &request.Feed{Next: from, Done: make(chan struct{})}
 		f.Feed(feed)

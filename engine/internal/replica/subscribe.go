@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/wire"
 )
 
 // Limits on how much is passed to a subscriber at a time. The first slot is passed regardless of its size.
@@ -47,8 +48,9 @@ func (l *Loop) feedAll() {
 // peer are reported as trimmed, even if they are still in memory. This replica did not execute those slots, so it
 // cannot tell which of their commands are duplicates.
 func (l *Loop) fill(f *request.Feed) {
-	bytes := 0
-	for s := f.Next; s > l.installed && s <= l.applied && len(f.Held) < feedSlots && bytes < feedBytes; s++ {
+	bytes, unknown := 0, wire.Slot(0)
+	f.Skipped, unknown = l.applier.Skips.Of(f.Next, feedSlots)
+	for s := f.Next; s > unknown && s <= l.applied && len(f.Held) < feedSlots && bytes < feedBytes; s++ {
 		c, ok := l.core.ChosenAt(s)
 		if !ok {
 			break
@@ -57,9 +59,8 @@ func (l *Loop) fill(f *request.Feed) {
 		bytes += c.Frame.Len()
 		f.Held = append(f.Held, c)
 	}
-	f.Skipped = l.applier.Skips.Of(f.Next, len(f.Held))
 	if len(f.Held) == 0 {
-		f.Err = &request.TrimmedError{Asked: f.Next, Oldest: max(l.core.Status().Trimmed, l.installed) + 1}
+		f.Err = &request.TrimmedError{Asked: f.Next, Oldest: max(l.core.Status().Trimmed, unknown) + 1}
 	}
 }
 

@@ -109,7 +109,7 @@ func ReadCheckpoint(fs snapshot.FS, dir string, node wire.NodeID, g wire.GroupID
 // Checkpoint writes the checkpoint of p. If that fails, it returns false, and a retry is scheduled. Only the applier may
 // call it.
 func (k *Keeper) Checkpoint(p Position, encode func(io.Writer) error) (m Mark, ok bool) {
-	if k.stopping() {
+	if k.stopping() && !k.store.closing {
 		return m, false
 	}
 	c, st, s := &k.c, k.store, p.Slot

@@ -34,7 +34,7 @@ func (k *Keeper) due(applied wire.Slot) bool {
 // the entire log.
 func (k *Keeper) Overdue(logBytes int64, applied wire.Slot) bool {
 	if k.store != nil {
-		return k.failed.Load() || k.Wanted() || k.unused()
+		return k.failed.Load() || k.Wanted() || k.unused() || k.CommitOverdue()
 	}
 	return logBytes > k.c.Every || k.failed.Load() || k.replaceable(applied)
 }
@@ -95,6 +95,25 @@ func (k *Keeper) Restored(s wire.Slot, size int64) {
 	}
 }
 
+// Replayed accounts for a record of the log during startup. Slots before the snapshot must count toward Config.Retain, or
+// a node that restarts often would never trim them.
+func (k *Keeper) Replayed(s wire.Slot, size int64) {
+	if m := &k.marks; s > m.replayed {
+		if m.replayed == 0 {
+			m.list = m.list[:0]
+		}
+		m.add(s, size)
+		m.replayed, m.since, m.before = s, m.bytes, m.bytes
+	}
+}
+
+// Started tells the Keeper that the log begins after slot trimmed.
+func (k *Keeper) Started(trimmed wire.Slot) {
+	if k.store != nil {
+		k.store.trimmed.Store(uint64(trimmed))
+	}
+}
+
 // marks is a coarse index from slots to log offsets. It is needed because log retention is configured in bytes but the
 // log is trimmed by slot. It also counts the bytes applied since the last snapshot.
 type marks struct {
@@ -103,6 +122,8 @@ type marks struct {
 	since  int64 // the value of bytes at the last snapshot
 	before int64 // the value of bytes at the snapshot before that
 	list   []mark
+
+	replayed wire.Slot // the last slot passed to Replayed
 }
 
 // mark records the log offset at the end of a slot.

@@ -158,13 +158,9 @@ func (k *Keeper) Recovered(s wire.Slot, intact bool) error {
 			return err
 		}
 	}
-	if st := k.store; st != nil {
-		st.trimmed.Store(uint64(s))
-		if st.durable.Load() >= uint64(s) {
-			return nil
-		}
+	if k.store == nil || k.store.durable.Load() < uint64(s) {
+		k.newest.Store(uint64(s))
 	}
-	k.newest.Store(uint64(s))
 	return nil
 }
 

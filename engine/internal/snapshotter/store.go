@@ -20,7 +20,9 @@ type store struct {
 	// These fields are owned by the applier.
 	checkpointBytes int64        // size of the last checkpoint
 	trims           [2]trimPoint // for the last two checkpoints, which are the ones that the store may yet confirm
+	closing         bool         // the node has stopped, but still holds the directory for a last commit
 
+	dueAt   atomic.Int64  // when the applied slots must be committed, or 0 if they are
 	durable atomic.Uint64 // slot of the last durable commit
 	trimmed atomic.Uint64 // the log holds the slots after this one
 
@@ -39,6 +41,29 @@ const (
 	commitCommands = 16 << 10
 	commitBytes    = 8 << 20
 )
+
+// commitAge is how long an applied slot may stay uncommitted. It bounds the work after a crash if commands are slow or
+// rare.
+const commitAge = 10 * time.Second
+
+// Uncommitted notes that the store has executed commands since its last commit. Only the applier may call it.
+func (k *Keeper) Uncommitted() {
+	if k.store.dueAt.Load() == 0 {
+		k.store.dueAt.Store(k.host.Now() + int64(commitAge))
+	}
+}
+
+// CommitOverdue reports whether the store has had uncommitted slots for commitAge.
+func (k *Keeper) CommitOverdue() bool {
+	at := k.store.dueAt.Load()
+	return at != 0 && k.host.Now() >= at
+}
+
+// Closing permits one more checkpoint after the node has stopped, and reports whether there is anything to commit.
+func (k *Keeper) Closing() bool {
+	k.store.closing = true
+	return k.store.dueAt.Load() != 0
+}
 
 // snapshotIdle is how long an unused snapshot is kept, so that an interrupted transfer can resume.
 const snapshotIdle = time.Minute
@@ -84,6 +109,7 @@ func (k *Keeper) Committed(s wire.Slot, all bool) {
 		return // another process may own the directory by now
 	}
 	if st.durable.Swap(uint64(s)) != uint64(s) {
+		st.dueAt.Store(0)
 		if err := k.DropCheckpoints(s); err != nil {
 			k.c.Log.Error("old checkpoints not removed", "err", err)
 		}

@@ -60,12 +60,14 @@ type Position struct {
 	Slot     wire.Slot
 	Ballot   wire.Ballot
 	Checksum uint32
+	Notes    string
 }
 
 // saving tells the host that the state at p is about to be written, and returns the header for it.
 func (k *Keeper) saving(p Position) snapshot.Meta {
 	k.host.Saving(p.Slot)
-	return snapshot.Meta{Cluster: k.c.Cluster, Group: k.c.Group, Slot: p.Slot, Ballot: p.Ballot, Checksum: p.Checksum}
+	return snapshot.Meta{Cluster: k.c.Cluster, Group: k.c.Group, Slot: p.Slot, Ballot: p.Ballot, Checksum: p.Checksum,
+		Notes: p.Notes}
 }
 
 // Write writes body, the state at p, in the background while the applier continues.

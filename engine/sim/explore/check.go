@@ -3,6 +3,7 @@ package explore
 import (
 	"fmt"
 	"math/bits"
+	"slices"
 
 	"github.com/paxbench/paxbench/wire"
 )
@@ -150,6 +151,7 @@ func (t *truth) learned() *Violation {
 }
 
 // tallies checks that every promise or vote that a node has counted is durable on the voter's disk, at that ballot (T).
+// A node that has learned a slot acknowledges its value without voting again.
 func (t *truth) tallies() *Violation {
 	for i, f := range t.nodes {
 		id := wire.NodeID(i + 1)
@@ -163,7 +165,8 @@ func (t *truth) tallies() *Violation {
 						f.counting, other.promise)}
 			}
 			for _, a := range f.accepted {
-				if a.nodes&(1<<j) != 0 && !other.has(a.slot, a.ballot) {
+				if a.nodes&(1<<j) != 0 && !other.has(a.slot, a.ballot) &&
+					!slices.ContainsFunc(other.learned, func(l vote) bool { return l.slot == a.slot }) {
 					return &Violation{"T", id, a.slot,
 						fmt.Sprintf("counts a vote of node %d at ballot %v that its disk does not hold", j+1, a.ballot)}
 				}

@@ -1,0 +1,146 @@
+package engine
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// diskTally is a tally that stores its state in one file. executed counts its commands.
+type diskTally struct {
+	*tally
+	path     string
+	executed *atomic.Int64
+}
+
+func (m *diskTally) Open(dir string) (string, error) {
+	m.path = filepath.Join(dir, "tally")
+	p, err := os.ReadFile(m.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	mark, state, _ := strings.Cut(string(p), "\n")
+	return mark, errors.Join(err, m.Restore(strings.NewReader(state)))
+}
+
+func (m *diskTally) Apply(s wire.Slot, b wire.Batch, out *Replies) {
+	m.executed.Add(int64(b.Commands()))
+	m.tally.Apply(s, b, out)
+}
+
+func (m *diskTally) Commit(mark string) (string, error) {
+	p := bytes.NewBufferString(mark + "\n")
+	_, err := (&tallyView{m.counts, m.hash}).WriteTo(p)
+	return mark, errors.Join(err, os.WriteFile(m.path, p.Bytes(), 0o600))
+}
+
+func (m *diskTally) Close() error { return nil }
+
+// onDisk makes a node use a diskTally that counts its commands in executed.
+func onDisk(executed *atomic.Int64) func(*Config) {
+	return func(c *Config) {
+		c.NewStateMachine = func(g wire.GroupID) StateMachine {
+			return &diskTally{tally: newTally(g).(*tally), executed: executed}
+		}
+	}
+}
+
+// withBothStores runs a test with a state in memory and with one on disk.
+func withBothStores(t *testing.T, test func(t *testing.T, store func(*Config))) {
+	t.Run("memory", virtual(func(t *testing.T) { test(t, func(*Config) {}) }))
+	t.Run("disk", virtual(func(t *testing.T) { test(t, onDisk(new(atomic.Int64))) }))
+}
+
+// A restart must not forget the log before the snapshot. A peer that lags by a few slots would need the whole state, and a
+// subscriber would lose its place, or get a retried command twice.
+func TestRestartKeepsTheLog(t *testing.T) {
+	withBothStores(t, func(t *testing.T, store func(*Config)) {
+		c := newCluster(t, 3, false, store)
+		id := c.openSession()
+		away := c.followers(c.leader())[0].c.Node
+		c.equal(1)
+		c.Stop(away)
+		for _, seq := range []wire.Seq{1, 2, 2, 3} {
+			c.retry(id, seq, 0, fmt.Sprint("c", seq))
+		}
+		c.equal(1)
+		for _, n := range c.Nodes {
+			if _, err := n.Group(1).Snapshot(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.Close()
+		for id := range c.Members {
+			c.Start(id)
+		}
+		c.propose("last")
+		c.equal(1)
+		for id, n := range c.Nodes {
+			var got []string
+			for d, err := range n.Group(1).Subscribe(t.Context(), 1) {
+				if err != nil {
+					t.Fatalf("node %d: %v", id, err)
+				}
+				for m := range d.Messages() {
+					got = append(got, string(m.Command))
+				}
+				if slices.Contains(got, "last") {
+					break
+				}
+			}
+			if installs := n.Group(1).Metrics().SnapInstalls; installs > 0 || fmt.Sprint(got) != "[c1 c2 c3 last]" {
+				t.Errorf("node %d installed %d snapshots, and delivered %v", id, installs, got)
+			}
+		}
+	})
+}
+
+// The log that a restart keeps must count toward RetainBytes. Otherwise a node whose runs are short would never trim it.
+func TestRestartsDoNotGrowTheLog(t *testing.T) {
+	withBothStores(t, func(t *testing.T, store func(*Config)) {
+		c := newCluster(t, 1, false, func(c *Config) {
+			store(c)
+			c.SnapshotBytes, c.RetainBytes = 8<<10, 32<<10
+		})
+		for range 12 {
+			for range 20 {
+				c.propose(strings.Repeat("f", 1<<10))
+			}
+			c.Stop(1)
+			c.Start(1)
+		}
+		if s := c.equal(1); s.LogBytes < 32<<10 || s.LogBytes > 160<<10 {
+			t.Errorf("the log has %d bytes, after 240 KiB were written and with 32 KiB to retain", s.LogBytes)
+		}
+	})
+}
+
+// A store must commit by itself after a while, and at Close. Otherwise a restart repeats thousands of commands.
+func TestStoreCommitsWhenIdleAndAtClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var executed atomic.Int64
+		c := newCluster(t, 1, false, onDisk(&executed))
+		c.propose("idle")
+		time.Sleep(11 * time.Second)
+		if s := c.equal(1); c.Nodes[1].Group(1).snapshots.Durable() != s.Applied {
+			t.Errorf("slot %d is not committed after 11 s", s.Applied)
+		}
+		c.propose("close")
+		c.Stop(1)
+		c.Start(1)
+		if got := c.propose("close"); got != "close:2" || executed.Load() != 3 {
+			t.Errorf("result %q, after %d commands were executed, want 3", got, executed.Load())
+		}
+	})
+}
