@@ -186,7 +186,9 @@ func (o *oracle) checkLeaseOnSend(p *proc, to wire.NodeID, m *wire.Message) {
 		return
 	}
 	g := o.grants[p.id]
-	excused := m.Kind == wire.KindProbeAck && p.reps[o.g-1].predatesGrant(m)
+	// A joining node's Probe may have waited for a sync since before the grant. proc.event has checked its start.
+	excused := m.Kind == wire.KindProbeAck && p.reps[o.g-1].predatesGrant(m) ||
+		m.Kind == wire.KindProbe && p.joined() && !p.reps[o.g-1].inTurn
 	switch {
 	case m.Kind == wire.KindHeartbeatAck && m.Span != 0 && m.Ballot >= g.ballot && !p.lossState.unawareIn(o.g):
 		from, ok := p.reps[o.g-1].grantedAt[leaseRequest{m.Ballot, m.Stamp}]

@@ -550,7 +550,7 @@ func (n *nemesis) expectRefusal(p *proc, image *vfs.Mem, what string, expected f
 // sends are dropped.
 func (n *nemesis) startOnImage(p *proc, image *vfs.Mem, fn func(d *engine.Driver, err error)) {
 	own, known := p.disk.mem, p.disk.known
-	p.disk.mem, p.disk.known = image, n.w.newDurable()
+	p.disk.mem, p.disk.known, p.disk.copied = image, n.w.newDurable(), true
 	p.fs = &diskFS{Mem: image, d: p.disk, calm: true}
 	p.port = &port{p: p, dead: true}
 	p.reps = p.newReplicas()
@@ -560,5 +560,5 @@ func (n *nemesis) startOnImage(p *proc, image *vfs.Mem, fn func(d *engine.Driver
 	if d != nil {
 		_ = d.Close() // errors are expected because the disk is detached
 	}
-	p.disk.mem, p.disk.known = own, known
+	p.disk.mem, p.disk.known, p.disk.copied = own, known, false
 }

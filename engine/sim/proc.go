@@ -450,6 +450,10 @@ func (p *proc) event(g wire.GroupID, e paxos.Event) {
 		p.w.checkNoOlderLease(p, p.w.oracles[g-1], e.Ballot)
 		p.w.oracles[g-1].checkElected(p, e.Ballot, e.Slot)
 		p.w.countAuxiliaryVotes(g)
+	case paxos.EventProbing:
+		if p.w.oracles[g-1].boundByGrant(p) {
+			p.w.fail("S12", p.id, 0, "starts an election, but its grant for a lease has not expired")
+		}
 	case paxos.EventLost:
 		if strings.Contains(e.Reason, "transferring leadership") {
 			p.w.injected("leadership transfers")

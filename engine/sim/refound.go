@@ -68,8 +68,8 @@ func (w *world) disaster() {
 		disks = append(disks, d)
 	}
 	w.counts[map[bool]string{false: "clusters refounded", true: "clusters restored"}[backup]]++
-	if k.Nodes == 1 && w.chance(4) { // ba983e5 wrote neither file
-		must(errors.Join(disks[0].mem.Remove(disks[0].root+"/standing"), disks[0].mem.Remove(disks[0].root+"/descriptor")))
+	if d := disks[0]; k.Nodes == 1 && w.chance(4) { // ba983e5 wrote neither file
+		must(errors.Join(d.mem.Remove(d.root+"/standing"), d.mem.Remove(d.root+"/descriptor")))
 	}
 
 	w.linearizable()
@@ -125,7 +125,9 @@ func (w *world) planRecovery(d *disk, survivors []*proc, backup bool, members ma
 		for _, p := range survivors {
 			c.From = append(c.From, p.disk.root)
 		}
-		c.NewStore = func(g wire.GroupID) apply.DiskStateMachine { return oldStore{&store{machine: kv.New(), g: g}, files} }
+		c.NewStore = func(g wire.GroupID) apply.DiskStateMachine {
+			return oldStore{&store{machine: kv.New(), g: g}, files}
+		}
 		return sys.PlanRefounding(c)
 	}
 	backups, names := make([]recovery.Backup, w.k.Groups), make([]string, w.k.Groups)

@@ -85,7 +85,8 @@ func TestSessionRetries(t *testing.T) {
 		"invalid":                {[]wire.Status{wire.StatusInvalid}, 1, 1, request.ErrInvalid},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			n, requests := &node{script: c.script, repeats: name == "evicted between copies"}, request.NewTracker(nil, 1<<20)
+			n := &node{script: c.script, repeats: name == "evicted between copies"}
+			requests := request.NewTracker(nil, 1<<20)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			_, err := NewSession(n, requests).Do(ctx, []byte("x"))

@@ -148,6 +148,15 @@ func (l *Loader) load() error {
 			return err
 		}
 	}
+	// A crash may have come between a trim record and the removal of the segments that it covers.
+	for i, r := range l.groups {
+		if r.trimmed == 0 {
+			continue
+		}
+		if err := l.log.Trim(wire.GroupID(i+1), r.trimmed+1); err != nil && !errors.As(err, new(*wal.FullError)) {
+			return fmt.Errorf("engine: trim the log: %w", err)
+		}
+	}
 	return l.applyRecoveryMark()
 }
 
