@@ -186,8 +186,13 @@ func (d *Driver) Watch() {
 	}
 }
 
-// Status returns the Paxos core's status.
-func (d *GroupDriver) Status() paxos.Status { return d.g.loop.Core().Status() }
+// Status returns the Paxos core's status, or the last one that was published if the node has stopped.
+func (d *GroupDriver) Status() paxos.Status {
+	if d.d.n.down() { // the syncer still sends messages after the core has been closed
+		return d.g.loop.Status()
+	}
+	return d.g.loop.Core().Status()
+}
 
 // Turn is Step followed by Flush.
 func (d *GroupDriver) Turn(tick bool) {
