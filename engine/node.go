@@ -64,6 +64,7 @@ type Node struct {
 	fileFacts        fileFacts
 	certificate      certificateWatch
 	writing          aligned.Int64  // nanotime at which the current log write began, or 0
+	syncedAt         aligned.Int64  // nanotime at which the last write and sync ended
 	syncNanos        aligned.Int64  // duration of the last write and sync; 0 if the fsync policy doesn't wait for syncs
 	recoveringGroups atomic.Int32   // number of groups that are recovering
 	snapshotting     atomic.Int32   // snapshots being written

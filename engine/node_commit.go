@@ -19,6 +19,7 @@ func (c committer) Fail(err error)                           { c.n.fail(err) }
 func (c committer) Synced(nanos int64) {
 	if c.n.c.Fsync.Mode == wal.Always { // with other policies, commits don't wait for the sync
 		c.n.syncNanos.Store(nanos)
+		c.n.syncedAt.Store(c.n.nanotime())
 	}
 }
 

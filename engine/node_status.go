@@ -24,6 +24,9 @@ type NodeStatus struct {
 	// WriteNanos is how long the current log write, including its fsync, has been running, or 0 if there is none. It is
 	// the only sign of a hung disk, because the node fails only when the disk reports an error.
 	WriteNanos int64 `json:"write_ns,omitempty"`
+	// LastWriteNanos is how long the last log write took. It is 0 if that was over a minute ago, or if the fsync policy does
+	// not wait for the disk.
+	LastWriteNanos int64 `json:"last_write_ns,omitempty"`
 
 	// CertificateFrom and CertificateUntil are the validity period of the node's certificate, in Unix seconds. They are
 	// 0 without TLS.
@@ -91,6 +94,9 @@ func (n *Node) about(g *Group) NodeStatus {
 	n.fileFacts.read(n, &s)
 	if began := n.writing.Load(); began != 0 {
 		s.WriteNanos = max(nanotime()-began, 1)
+	}
+	if n.nanotime()-n.syncedAt.Load() < int64(time.Minute) {
+		s.LastWriteNanos = n.syncNanos.Load()
 	}
 	return s
 }

@@ -24,8 +24,8 @@ const AcceptHeadroom = HeaderSize + MessageSize
 //     is the sender's clock. Chain is the log checksum up to Chosen (see ChainCRC), or 0 if omitted.
 //   - HeartbeatAck echoes Ballot, Round and Stamp. Span is the granted lease duration. Slot is the last slot voted in
 //     or, when sent to a leader, the slot for which the sender has no space (0 if omitted). Chain holds flags:
-//     1 if the sender's state machine is behind, and 2 if its disk hangs. In the modes basic and fast, a Heartbeat
-//     reports the first in Stamp.
+//     1 if the sender's state machine is behind, and 2 if its disk hangs. The bits from 8 on hold the ticks that a
+//     slow disk takes for a write. In the modes basic and fast, a Heartbeat reports them in Stamp.
 //   - Fetch requests the chosen values of slots Slot to Until.
 //   - Learn delivers the chosen Value of Slot. Ballot is the ballot of the sender's vote.
 //   - Probe is a pre-vote request for the Ballot that the sender would prepare.

@@ -20,14 +20,23 @@ type finding struct {
 }
 
 const (
-	lagThreshold = 128             // in slots; followers of a busy leader are briefly several windows behind
-	writeSlow    = 2 * time.Second // a log write that takes this long is considered hung
-	diskReserve  = 256 << 20       // free bytes required on top of the space for a new log and a new snapshot
+	lagThreshold = 128                    // in slots; followers of a busy leader are briefly several windows behind
+	writeSlow    = 500 * time.Millisecond // a log write that takes this long is reported
+	writeHung    = 2 * time.Second        // a log write that takes this long is considered hung
+	diskReserve  = 256 << 20              // free bytes required on top of the space for a new log and a new snapshot
 )
 
 // busyRemedy is the advice for a node whose state machine hangs.
 const busyRemedy = "if the call does not return, restart the node. To find out first where it is stuck, use the " +
 	"profiles at the address of serve --pprof"
+
+const slowDiskRemedy = "look for other users of the disk, and for an IOPS limit or used-up burst credit; " +
+	"writes go on at the speed of the fastest quorum"
+
+// slowestWrite returns the duration of a node's current or last log write, whichever is longer.
+func slowestWrite(st *engine.Status) time.Duration {
+	return time.Duration(max(st.WriteNanos, st.LastWriteNanos))
+}
 
 // findings returns the problems that need attention, first for the whole cluster and then for each member.
 func (s *statusAnswer) findings(leaderAnswers bool) (all []finding) {
@@ -78,6 +87,9 @@ func (s *statusAnswer) leaderless() finding {
 		return finding{What: fmt.Sprintf("no leader, and no writes: %d of %d members can vote, and %d are needed", voters, len(s.Members), needed),
 			Do: "fix the problems listed below. If a majority is permanently lost: paxbench refound --from DIR, with " +
 				"the directory of every survivor"}
+	}
+	if slices.ContainsFunc(s.Members, func(m statusMember) bool { return m.Answers && slowestWrite(m.Status) > writeSlow }) {
+		return finding{What: "no leader, and no writes: an election is waiting for slow disks", Do: slowDiskRemedy}
 	}
 	return finding{What: "no leader, and no writes: an election is in progress", Do: "check again in a second. If there is still no leader, check the connections between the members: " +
 		"their logs name the peers that they cannot reach"}
@@ -142,8 +154,10 @@ func (s *statusAnswer) memberFindings(m *statusMember) (all []finding) {
 	}
 	add(st.Waiting != "", "free space on the disk of its --data-dir, or fix the reported error; the node resumes "+
 		"automatically", "does not vote: %s", st.Waiting)
-	add(st.Waiting == "" && st.WriteNanos > int64(writeSlow), "check its disk and the kernel log; the other nodes continue without it",
+	add(st.Waiting == "" && st.WriteNanos > int64(writeHung), "check its disk and the kernel log; the other nodes continue without it",
 		"does not vote: its disk has not finished a write for %s", units.Duration(st.WriteNanos))
+	add(st.Waiting == "" && st.WriteNanos <= int64(writeHung) && slowestWrite(st) > writeSlow, slowDiskRemedy,
+		"has a slow disk: a write takes %s", units.Duration(int64(slowestWrite(st))))
 	recovery := "leave it running, and start the members that do not answer: it needs them to recover"
 	if !s.canRecover() {
 		recovery = "if this does not end within a minute, the node cannot recover in this cluster: " +

@@ -123,6 +123,7 @@ func TestStatusFindings(t *testing.T) {
 			m[1].Status.Role, m[1].Status.Suspect, m[1].Status.Healing, m[1].Status.HealQuorum = "suspect", "torn", 1, 2
 		}},
 		"full disk":      {stateAttention, "does not vote: the disk is full", func(m []cluster.Replica) { m[1].Status.Waiting = "the disk is full" }},
+		"slow disk":      {stateAttention, "has a slow disk: a write takes 700 ms", func(m []cluster.Replica) { m[1].Status.LastWriteNanos = 7e8 }},
 		"hung disk":      {stateAttention, "has not finished a write for 7.00 s", func(m []cluster.Replica) { m[1].Status.WriteNanos = 7e9 }},
 		"low disk space": {stateAttention, "has 1.00 MiB left on its disk", func(m []cluster.Replica) { m[1].Status.DiskFree = 1 << 20 }},
 		"snapshots":      {stateAttention, "cannot write a snapshot: why", func(m []cluster.Replica) { m[1].Status.SnapshotError = "why" }},

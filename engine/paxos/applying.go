@@ -48,7 +48,7 @@ func (l *learner) behind() bool { return l.apply.slow || l.applyLags() }
 // flag and always send 0.
 func (l *learner) behindFlag() uint32 {
 	if l.behind() {
-		return 1
+		return behindBit
 	}
 	return 0
 }

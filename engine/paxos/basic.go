@@ -398,7 +398,9 @@ func (r *basic) giveUp(u *run, b wire.Ballot) {
 }
 
 // roundTicks returns how many ticks u's round has taken, capped so that retransmissions do not inflate it.
-func (r *basic) roundTicks(u *run) uint64 { return min(r.now-u.start, 2*uint64(r.c.RetransmitTicks)) }
+func (r *basic) roundTicks(u *run) uint64 {
+	return min(r.now-u.start, 2*uint64(r.c.RetransmitTicks)+r.slowTicks())
+}
 
 // backoffDoublings is how many times the back-off may double, starting from the duration of one Paxos round. A proposer
 // wins only if all others stay quiet for a full round, so the back-off must be able to grow to several rounds per

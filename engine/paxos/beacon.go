@@ -113,7 +113,8 @@ func (r *basic) sendBeacon() {
 	r.election.beat = r.now
 	m := wire.Message{
 		Kind: wire.KindHeartbeat, Ballot: wire.NewBallot(0, r.c.Self), Slot: r.lastUsed(),
-		Chain: r.audit.checksums.last, Incarnations: r.incarnations.stamp, Stamp: uint64(r.learner.behindFlag()),
+		Chain: r.audit.checksums.last, Incarnations: r.incarnations.stamp,
+		Stamp: uint64(r.learner.behindFlag() | r.diskReport()),
 	}
 	if r.hearsQuorum() {
 		m.Ballot = wire.NewBallot(1, r.c.Self)
@@ -126,7 +127,7 @@ func (r *basic) sendBeacon() {
 
 func (r *basic) onBeacon(m *wire.Message, from int) {
 	p := &r.peers[from]
-	p.eligible, p.behind = m.Ballot.Counter() > 0, m.Stamp != 0
+	p.eligible, p.behind, p.writeTicks = m.Ballot.Counter() > 0, m.Stamp&behindBit != 0, m.Stamp>>writeShift
 	r.audit.compareChecksum(m)
 	if m.Slot <= r.learner.chosen+wire.SlotsAheadMax {
 		r.markUsed(m.Slot)
@@ -164,7 +165,8 @@ func (r *basic) finishHoles() {
 		return
 	case r.open != r.learner.chosen+1:
 		r.open, r.since = r.learner.chosen+1, r.now
-		r.timeout = uint64(r.c.HoleTicks) + r.rng.below(uint64(r.c.HoleTicks))
+		ticks := uint64(r.c.HoleTicks) + r.slowTicks()
+		r.timeout = ticks + r.rng.below(ticks)
 		return
 	case r.now-r.since < r.timeout:
 		return

@@ -75,14 +75,6 @@ const (
 	changeLong  = 12_000
 )
 
-// If a node's disk has completed no write for diskHung election timeouts, the node sets diskHungFlag in the Chain field
-// of its heartbeat replies. A leader that is adding the node then aborts the change. The limit is generous, because
-// writing a large snapshot can delay the log's writes.
-const (
-	diskHung     = 100
-	diskHungFlag = 2 // the value 1 is used by learner.behindFlag
-)
-
 // ChangeError explains why ChangeMembers refused a change. The membership is unchanged.
 type ChangeError struct{ Reason string }
 

@@ -205,8 +205,8 @@ type Config struct {
 	// SuspectTicks is how long a main node may be unresponsive before the leader asks the auxiliary nodes to vote. The
 	// default is 5 heartbeat intervals.
 	SuspectTicks int
-	// StallTicks is how long a leader's disk may complete no write before the leader steps down. The default is
-	// 2*ElectionTicks.
+	// StallTicks is how long a leader's disk may complete no write before the leader steps down, unless the other
+	// disks are slow too (disk.go). The default is 2*ElectionTicks.
 	StallTicks int
 	// HangTicks is how long work may wait for a leader's state machine before the leader steps down in favor of a node
 	// whose state machine is current (applying.go). The default is 10*ElectionTicks.

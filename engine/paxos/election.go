@@ -30,8 +30,15 @@ func (e *election) due() bool { return e.now >= e.deadline }
 func (e *election) beatDue() bool { return e.now-e.beat >= uint64(e.c.HeartbeatTicks) }
 
 // restart resets the election timer. The timeout is randomized so that two followers of a dead leader do not keep
-// starting competing elections.
-func (e *election) restart() { e.waitFor(uint64(e.c.ElectionTicks), uint64(e.c.ElectionTicks)) }
+// starting competing elections. A candidate is silent until its promise is durable, so while there is no leader the
+// timeout allows for slow writes.
+func (e *election) restart() {
+	ticks := uint64(e.c.ElectionTicks)
+	if e.leader == 0 {
+		ticks += 2 * e.slowWrite(e.disk.took)
+	}
+	e.waitFor(ticks, ticks)
+}
 
 // waitFor sets the election deadline to now + ticks, plus a random delay in [0, jitter).
 func (e *election) waitFor(ticks, jitter uint64) { e.deadline = e.now + ticks + e.rng.below(jitter) }

@@ -1,7 +1,6 @@
 package paxos
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/paxbench/paxbench/wire"
@@ -41,6 +40,8 @@ type peer struct {
 	upTo     wire.Slot // ModeBasic and ModeFast: highest voted slot in the peer's latest read confirmation
 	eligible bool      // ModeBasic: the peer reports that it hears from a quorum
 	behind   bool      // the peer reports that its state machine is behind (applying.go)
+
+	writeTicks uint64 // how long the peer's disk takes for a write, or 0 if it is not slow (disk.go)
 
 	promised wire.Ballot // ModeMulti: highest ballot that the peer has promised to us
 	diverged bool        // the peer has learned different values than a majority
@@ -137,34 +138,6 @@ func (x *env) resendFrame(f *wire.Buffer, to nodeSet) {
 	x.sendFrameTo(f, 0, to)
 }
 
-// disk tracks which of our records are durable.
-//
-// Invariant: durable <= lsn.
-type disk struct {
-	lsn     wire.LSN // LSN of the latest record
-	durable wire.LSN
-	moved   uint64 // tick of the last completed write, or of the first write issued after an idle period
-	stalled bool   // durable has not advanced for StallTicks
-}
-
-// busy reports whether a record is waiting to become durable.
-func (d *disk) busy() bool { return d.lsn != d.durable }
-
-// advance notes that the records up to lsn are durable, and reports whether the durable LSN increased.
-func (d *disk) advance(lsn wire.LSN, now uint64) bool {
-	if lsn > d.lsn {
-		panic(fmt.Sprintf("BUG: paxos: record %d is reported durable, but only %d records were produced", lsn, d.lsn))
-	}
-	if lsn <= d.durable {
-		return false
-	}
-	d.durable, d.moved, d.stalled = lsn, now, false
-	return true
-}
-
-// unique returns a number in [0, n) that an earlier run of this replica is unlikely to have drawn.
-func (e *env) unique(n uint64) uint64 { return (e.rng.below(n) + e.c.Nonce) % n }
-
 // rng is the source of jitter. It is a seeded splitmix64 (Steele, Lea, Flood 2014), so runs are reproducible.
 type rng uint64
 
@@ -176,3 +149,6 @@ func (g *rng) below(n uint64) uint64 {
 	z = (z ^ z>>27) * 0x94d049bb133111eb
 	return (z ^ z>>31) % n
 }
+
+// unique returns a number in [0, n) that an earlier run of this replica is unlikely to have drawn.
+func (e *env) unique(n uint64) uint64 { return (e.rng.below(n) + e.c.Nonce) % n }

@@ -14,6 +14,8 @@ func (r *Replica) leadershipStep(m *wire.Message, from int) {
 	case wire.KindHeartbeatAck:
 		if r.proposer.leading != nil {
 			r.proposer.leading.onHeartbeatAck(m, from)
+		} else if r.proposer.awaits(m, from) {
+			r.election.restart() // see onPrepare
 		}
 	case wire.KindProbe:
 		r.onPreVote(m)
@@ -53,6 +55,9 @@ func (r *Replica) onPrepare(m *wire.Message, from int) {
 		}
 		r.raise(m.Ballot, "another node prepares")
 		r.election.leader = 0
+	} else if r.election.leader == 0 && r.disk.waited(r.now) >= uint64(r.c.RetransmitTicks) {
+		// The candidate asks again because our promise is waiting for a slow disk. Tell it to keep waiting.
+		r.send(m.From, &wire.Message{Kind: wire.KindHeartbeatAck, Ballot: m.Ballot, Chain: r.diskReport()}, 0)
 	}
 	r.election.restart()
 	r.acceptor.recordInherited()
@@ -64,7 +69,7 @@ func (r *Replica) onPrepare(m *wire.Message, from int) {
 }
 
 // onHeartbeat resets a follower's election timer. The reply confirms reads, grants the lease and reports whether our
-// log is full, our state machine is behind or our disk hangs.
+// log is full, our state machine is behind or our disk is slow.
 func (r *Replica) onHeartbeat(m *wire.Message, from int) {
 	if !r.acceptor.admits(m, m.Ballot) {
 		return
@@ -79,10 +84,8 @@ func (r *Replica) onHeartbeat(m *wire.Message, from int) {
 	if r.c.Mode == ModeFast {
 		r.peers[from].behind = m.Stamp != 0
 	}
-	ack := wire.Message{Kind: wire.KindHeartbeatAck, Ballot: m.Ballot, Round: m.Round, Chain: r.learner.behindFlag()}
-	if r.disk.busy() && r.now-r.disk.moved >= diskHung*uint64(r.c.ElectionTicks) {
-		ack.Chain |= diskHungFlag
-	}
+	ack := wire.Message{Kind: wire.KindHeartbeatAck, Ballot: m.Ballot, Round: m.Round,
+		Chain: r.learner.behindFlag() | r.diskReport()}
 	if !r.learner.hasSpace() {
 		ack.Slot = r.learner.chosen + 1
 	}

@@ -314,9 +314,9 @@ func (l *leader) onHeartbeatAck(m *wire.Message, from int) {
 		return
 	}
 	p, f := &l.peers[from], &l.followers[from]
-	p.chosen, p.behind = max(p.chosen, m.Chosen), m.Chain != 0
+	p.chosen, p.behind = max(p.chosen, m.Chosen), m.Chain&(behindBit|diskHungFlag) != 0
 	f.seen, f.logFull, f.needsHeartbeat = l.now, m.Slot != 0, false
-	f.diskHung = m.Chain&diskHungFlag != 0
+	f.diskHung, p.writeTicks = m.Chain&diskHungFlag != 0, uint64(m.Chain>>writeShift)
 	l.leaseGranted(m, from)
 	if m.Round > p.round && m.Round <= l.round {
 		p.round = m.Round

@@ -150,20 +150,6 @@ func (r *Replica) Tick() {
 	}
 }
 
-// checkDisk detects a disk that has completed no write for StallTicks. Such a node must not lead: it can still send
-// heartbeats, but nothing that it accepts becomes durable (docs/faults.md F22).
-func (r *Replica) checkDisk() {
-	if r.disk.stalled || !r.disk.busy() || r.now-r.disk.moved < uint64(r.c.StallTicks) ||
-		plant.Is(plant.StalledDiskLeads) {
-		return
-	}
-	r.disk.stalled = true
-	r.event(Event{Kind: EventDiskStall, Ballot: r.election.ballot})
-	if r.election.role != Follower && r.election.role != Proposer {
-		r.proposer.stepDown("its disk stalls")
-	}
-}
-
 // Durable tells the replica that its records up to lsn are on disk. Calls may skip or repeat LSNs.
 func (r *Replica) Durable(lsn wire.LSN) {
 	r.begin()

@@ -23,6 +23,7 @@ import (
 //	                                 log-bytes=B, ahead-bytes=B, spread and compares
 //	tick node=I [count=K]            tick node I K times
 //	run ticks=K                      tick every node and then settle, K times
+//	wait ticks=K                     like run, but no disk completes a write
 //	trip ticks=K                     tell all nodes the round-trip time
 //	late node=I ticks=K              tell node I that a tick fired K ticks late
 //	pace node=I factor=K             multiply leader I's heartbeat interval by K
@@ -302,7 +303,7 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		} else {
 			fmt.Fprintln(&tr.out, o)
 		}
-	case "run":
+	case "run", "wait":
 		tr.quiet = true
 		for range arg("ticks", 1) {
 			for _, nd := range tr.c.nodes {
@@ -310,7 +311,12 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 					tr.c.tick(nd)
 				}
 			}
-			tr.settle()
+			for len(tr.c.net) > 0 && d.Cmd == "wait" {
+				tr.c.deliver(0)
+			}
+			if d.Cmd == "run" {
+				tr.settle()
+			}
 		}
 		tr.quiet = false
 	case "members":

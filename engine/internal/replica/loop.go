@@ -330,14 +330,18 @@ func (l *Loop) next() bool {
 
 // notices tells the Paxos core which records the syncer has made durable and which slots the applier has applied.
 func (l *Loop) notices() {
-	if lsn := wire.LSN(l.shared.durable.Load()); lsn > l.durable {
-		l.durable = lsn
-		l.core.Durable(lsn)
-	}
+	l.noteDurable()
 	l.noteApplied()
 	if l.missed && !l.overloaded() {
 		l.core.Missed(l.missedBallot, l.missedSlot)
 		l.missed, l.missedBallot, l.missedSlot = false, 0, 0
+	}
+}
+
+func (l *Loop) noteDurable() {
+	if lsn := wire.LSN(l.shared.durable.Load()); lsn > l.durable {
+		l.durable = lsn
+		l.core.Durable(lsn)
 	}
 }
 

@@ -57,7 +57,8 @@ func (l *Loop) makeUpTicks(tick bool) {
 		passed--
 	}
 	if passed > 0 {
-		l.noteApplied() // otherwise the state machine would seem to have been stuck during these ticks
+		l.noteDurable() // otherwise the disk and the state machine would seem to have been stuck during these ticks
+		l.noteApplied()
 		l.tick(passed)
 	}
 }

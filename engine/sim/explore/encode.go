@@ -42,6 +42,8 @@ var leftOut = map[string]string{
 	"env.now":                  "time",
 	"env.apply":                "time: every scope applies slots at once",
 	"disk.moved":               "time: compared with StallTicks only, which are out of reach",
+	"disk.took":                "as disk.moved",
+	"peer.writeTicks":          "as disk.moved",
 	"election.deadline":        "time: a campaign ticks until it has passed",
 	"election.heard":           "time: compared when a pre-vote is answered; see leaderTimedOut",
 	"env.rng":                  "only randomizes deadlines",
