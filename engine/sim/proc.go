@@ -579,7 +579,7 @@ func (p *proc) stop() {
 		return
 	}
 	p.disk.mem.Reboot()
-	if err != nil && !injected {
+	if err != nil && !injected && !errors.Is(err, vfs.ErrCrashed) { // a crash may hit the last writes
 		p.w.fail("S15", p.id, 0, "does not close: %v", err)
 	}
 }
