@@ -575,7 +575,7 @@ func (p *proc) stop() {
 	p.d, p.handler = nil, nil
 	injected := p.disk.injected // a background sync may have failed unnoticed
 	p.disk.mem.Reboot()
-	if err != nil && !injected && !errors.Is(err, vfs.ErrCrashed) { // a crash may hit the last writes
+	if err != nil && !injected {
 		p.w.fail("S15", p.id, 0, "does not close: %v", err)
 	}
 }
