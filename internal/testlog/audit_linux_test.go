@@ -29,6 +29,8 @@ func TestAudit(t *testing.T) {
 	for _, c := range []struct{ job, events, want string }{
 		{"run", "pass TestA,skip TestMay", ""},
 		{"run", "long TestA,pass TestA", ""},
+		{"run", "pass TestA,long TestNight", ""},
+		{"nightly", "long TestNight", "./p TestNight never ran"},
 		{"run", "pass TestNight", "./p TestA never ran"},
 		{"run", "long TestA", "./p TestA was skipped"},
 		{"run", "skip TestA/sub,pass TestA", "./p TestA/sub was skipped:    a_test.go:1: no root"},
