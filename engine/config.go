@@ -235,8 +235,9 @@ type Config struct {
 	spelledQuorums paxos.Quorums // explicit sizes that Open replaced by the default because they equal a majority
 }
 
-// withDefaults returns c with every zero field set to its default.
+// withDefaults returns c with every zero field set to its default. It shares no map or slice with the caller.
 func (c Config) withDefaults() Config {
+	c.Members, c.PeerAddrs, c.Auxiliary = maps.Clone(c.Members), maps.Clone(c.PeerAddrs), slices.Clone(c.Auxiliary)
 	def(&c.Groups, 1)
 	def(&c.Listen, c.Members[c.Node])
 	if c.Tick == 0 && c.HeartbeatTicks == 0 && c.ElectionTicks == 0 {

@@ -364,6 +364,18 @@ func (c *cluster) tryOpen(change func(*Config)) (*Node, error) {
 	return n, err
 }
 
+// TestConfigIsCopied changes the caller's map after Open, as a program does that adds the next node to it. The running
+// node must not see the change.
+func TestConfigIsCopied(t *testing.T) { synctest.Test(t, testConfigIsCopied) }
+
+func testConfigIsCopied(t *testing.T) {
+	c := newCluster(t, 1, false, nil)
+	c.Members[2] = "node-2"
+	if members := c.Nodes[1].c.Members; len(members) != 1 {
+		t.Errorf("the node has the members %v", members)
+	}
+}
+
 // TestUsedPort checks that Open fails on a busy port before it creates the data directory, so that the operator can fix
 // the address and bootstrap again.
 func TestUsedPort(t *testing.T) {
