@@ -6,29 +6,10 @@ import (
 	"math"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
-
-// Backup is the JSON response to the "backup SLOT" admin operation. Its fields are:
-//
-//	Cluster      wire.ClusterID
-//	Group        wire.GroupID
-//	Groups       int
-//	Node         wire.NodeID
-//	Mode         string
-//	Founders     []wire.NodeID // the cluster's initial members
-//	Slot         wire.Slot     // the last slot that the snapshot covers
-//	Size         uint64        // the snapshot's size in bytes
-//	GroupsFixed  bool          // see Config.GroupsFixed
-//	Quorums      string        // Config.Quorums, in the syntax of paxos.ParseQuorums
-//	Auxiliary    string        // Config.Auxiliary, in the syntax of paxos.ParseAuxiliary
-//	StateMachine string        // Config.StateMachineName
-//
-// Older builds omit the last three.
-type Backup = recovery.Backup
 
 // describeBackup returns the description of the snapshot that s reads. s is nil if nothing has been applied.
 func (g *Group) describeBackup(s *snapshot.Sender) Backup {

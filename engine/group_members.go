@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -14,13 +13,6 @@ import (
 // The Paxos core decides which members vote in which slots (see engine/paxos and docs/protocol.md). The engine handles
 // the rest of a membership change: it tracks the members' addresses, stores the membership in snapshots, and reports
 // the outcome to the caller.
-
-// ErrMembers is returned when a membership change was rejected or abandoned and will never take effect. The error is a
-// *MembersError, which gives the reason.
-var ErrMembers = request.ErrMembers
-
-// MembersError explains, in its string field Reason, why the membership was not changed. It matches ErrMembers.
-type MembersError = request.MembersError
 
 // Membership is one configuration of a group. Its members vote in slot From and all later slots, until the next
 // configuration takes effect.

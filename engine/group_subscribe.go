@@ -11,30 +11,6 @@ import (
 // Subscriptions provide atomic broadcast (Hadzilacos and Toueg, 1994). Every node, leader or not, delivers the log's
 // messages in the same order, starting from any slot that it still has.
 
-// Delivery holds the messages of one slot. It is valid only during the current iteration of the loop over Subscribe.
-// Its fields are:
-//
-//	Slot   wire.Slot
-//	Ballot wire.Ballot // the ballot at which this node learned the slot; may differ between nodes
-//
-// The method Messages returns an iter.Seq[Message] of the slot's executed commands, in order. A command that a client
-// retried within a session is delivered only once, even if it is in the log twice.
-type Delivery = request.Delivery
-
-// Message is one command in the log. Its fields are:
-//
-//	Session wire.SessionID // 0 if the command was proposed without a session
-//	Seq     wire.Seq       // sequence number within the session
-//	Command []byte         // points into the Delivery and must be copied to be kept
-type Message = request.Message
-
-// TrimmedError ends a subscription when the next slot has been trimmed from this node's log after a snapshot. Its
-// fields are:
-//
-//	Asked  wire.Slot
-//	Oldest wire.Slot // the oldest slot that the node still has
-type TrimmedError = request.TrimmedError
-
 // Subscribe delivers the group's messages in slot order, starting at slot from. Both 0 and 1 mean the start of the log.
 // It works on any node, and all nodes deliver the same sequence. A slot is delivered once it has been applied locally.
 // Slots with no executed commands are skipped.

@@ -4,13 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/wire"
 )
-
-// ErrTransfer is returned when leadership cannot be transferred to the given node. The error text gives the reason.
-// Nothing has changed.
-var ErrTransfer = request.ErrTransfer
 
 // Transfer transfers leadership to another member, for example before maintenance, and returns once that member is the
 // leader. It must be called on the leader. In-flight commands complete normally, and new ones are not accepted for some

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -25,24 +24,6 @@ var ErrMembersChanged = recovery.ErrMembersChanged
 // ErrLogLost is returned by Open when Config.AcceptTornTail is set after Config.Rejoin has moved the log aside. The
 // empty replacement log has certainly lost data, so the node must recover from its peers.
 var ErrLogLost = recovery.ErrLogLost
-
-// MissingError is returned by Open when a group's log was trimmed past its newest valid snapshot. The slots in between
-// are lost on this node. The node refuses to start, because it would serve a state that never existed. The fields are:
-//
-//	Group    wire.GroupID
-//	Trimmed  wire.Slot // the log begins after this slot
-//	Snapshot wire.Slot // slot of the newest valid snapshot, or 0 if there is none
-//	Err      error     // why newer snapshots were rejected, or nil if there are none; Unwrap returns it
-//	Store    string    // if set, the problem is the DiskStateMachine's store in this directory, and Err describes it
-type MissingError = recovery.MissingError
-
-// GroupsError is returned by Open when Config.GroupsFixed is set and Config.Groups differs from the number of groups
-// that the data directory was bootstrapped with. Its fields are:
-//
-//	Dir     string
-//	Founded int // the number at bootstrap
-//	Wanted  int // Config.Groups
-type GroupsError = recovery.GroupsError
 
 // recover opens the data directory and rebuilds every group. It must complete before any message is sent. It syncs
 // everything that it read, because the node must not act on a vote that exists only in the page cache (docs/faults.md
@@ -84,7 +65,7 @@ func (n *Node) load() ([]*paxos.State, error) {
 		Settings: *c.settings(), Bootstrap: c.Bootstrap, Rejoin: c.Rejoin, Unattended: c.Unattended,
 		AcceptTornTail: c.AcceptTornTail, Tuning: n.walConfig(), Handshake: ok && net.Life() != 0,
 		Simulated: n.driver != nil, Host: loaderHost{n}, Log: n.log,
-		NewStateMachine: func(g wire.GroupID) apply.StateMachine { return c.NewStateMachine(g) },
+		NewStateMachine: c.NewStateMachine,
 	}
 	var err error
 	if n.wal, err = l.OpenLog(); err != nil {

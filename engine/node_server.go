@@ -40,31 +40,6 @@ type Welcome struct {
 	Forwards bool `json:"forwards,omitempty"`
 }
 
-// Delivered is the JSON response to "deliver?from=SLOT&after=N". It holds the log's messages in order, starting in slot
-// SLOT and skipping that slot's first N messages. Its fields are:
-//
-//	Next  wire.Slot // to continue, send a request with from=Next and after=After
-//	After int
-//	Slots []DeliveredSlot
-type Delivered = server.Delivered
-
-// DeliveredSlot holds the messages of one slot, or a part of them if the slot is large. Its fields are:
-//
-//	Slot     wire.Slot
-//	Messages []DeliveredMessage
-type DeliveredSlot = server.DeliveredSlot
-
-// DeliveredMessage is the JSON form of a [Message], and has the same fields. The command is in base64.
-type DeliveredMessage = server.DeliveredMessage
-
-// NotHeld is the JSON error response to "deliver", sent for example when the node has trimmed the requested slots or
-// will never receive them. Its fields are:
-//
-//	Error   string
-//	Oldest  wire.Slot // the oldest slot that the node still has
-//	Removed bool      // the node has been removed from the group
-type NotHeld = server.NotHeld
-
 // newServer creates the server for the node's remote clients.
 func (n *Node) newServer() *server.Server {
 	return server.New(server.Config{Cluster: n.c.Cluster, Node: n.c.Node, Groups: n.c.Groups,

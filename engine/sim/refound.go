@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -103,11 +103,11 @@ func (p *proc) doubtful() bool {
 // planRecovery plans to write a new directory to disk d. It reads the survivors' directories, or takes the first
 // survivor's snapshots for a backup.
 func (w *world) planRecovery(d *disk, survivors []*proc, backup bool, members map[wire.NodeID]string) (
-	*recovery.Refounding, error) {
+	*engine.Refounding, error) {
 	d.copied = true // the oracle of the old cluster must not see the writes
 	must(d.mem.MkdirAll(d.root))
 	// The trailing slash distinguishes the new directory from the old one of the same node.
-	c := recovery.RefoundConfig{Dir: d.root + "/", Node: d.id}
+	c := engine.RefoundConfig{Dir: d.root + "/", Node: d.id}
 	files := func(path string) *diskFS {
 		on := d
 		for _, p := range survivors {
@@ -125,14 +125,14 @@ func (w *world) planRecovery(d *disk, survivors []*proc, backup bool, members ma
 		for _, p := range survivors {
 			c.From = append(c.From, p.disk.root)
 		}
-		c.NewStore = func(g wire.GroupID) apply.DiskStateMachine {
+		c.NewStore = func(g wire.GroupID) engine.DiskStateMachine {
 			return oldStore{&store{machine: kv.New(), g: g}, files}
 		}
 		return sys.PlanRefounding(c)
 	}
-	backups, names := make([]recovery.Backup, w.k.Groups), make([]string, w.k.Groups)
+	backups, names := make([]engine.Backup, w.k.Groups), make([]string, w.k.Groups)
 	for i, o := range w.oracles {
-		backups[i] = recovery.Backup{Cluster: clusterID, Group: o.g, Groups: w.k.Groups, Node: survivors[0].id,
+		backups[i] = engine.Backup{Cluster: clusterID, Group: o.g, Groups: w.k.Groups, Node: survivors[0].id,
 			Mode: w.k.Mode.String(), Founders: w.k.IDs[:w.k.Nodes]}
 		dir := survivors[0].disk.snapDir()
 		if f, err := snapshot.Latest(snapFS{files(dir)}, dir, clusterID, o.g); err == nil {

@@ -5,7 +5,7 @@
 //
 // The tests compare:
 //   - the exported API of every non-internal package, with apidiff;
-//   - the signatures, fields and methods in the packages that have aliases of internal types;
+//   - the signatures, fields and methods in the packages that have aliases of other packages' types;
 //   - subcommands and flags, including hidden ones, with their aliases, shorthands and types;
 //   - the exit code constants and the HTTP routes of the command;
 //   - the names and JSON types of the fields of every struct that has json tags;

@@ -179,7 +179,7 @@ func (s *surface) addSource(t *testing.T, dir string) {
 	}
 }
 
-// aliasing lists the packages that have aliases of internal types.
+// aliasing lists the packages that have aliases of other packages' types.
 var aliasing = []string{"engine", "bench", "bench/cluster", "bench/disk", "bench/table"}
 
 // addMembers adds the signature of every exported name, field and method of pkg, without package names. apidiff reports

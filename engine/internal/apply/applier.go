@@ -12,8 +12,11 @@ import (
 	"go.uber.org/atomic"
 
 	"github.com/paxbench/paxbench/batching"
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/aligned"
+	"github.com/paxbench/paxbench/engine/internal/hidden"
 	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/engine/internal/results"
 	"github.com/paxbench/paxbench/engine/internal/session"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -105,9 +108,9 @@ type Applier struct {
 	snapshots *snapshotter.Keeper
 	shared    shared
 
-	sm       StateMachine
-	clocked  Clocked // sm, or nil if it does not need the time
-	store    *store  // nil unless sm is an open DiskStateMachine
+	sm       api.StateMachine
+	clocked  api.Clocked // sm, or nil if it does not need the time
+	store    *store      // nil unless sm is an open DiskStateMachine
 	sessions *session.Table
 	box      *batching.Mailbox[item]
 	items    []item
@@ -125,8 +128,9 @@ type Applier struct {
 	epoch wire.Ballot // leader's ballot, reported in the replies for the slot being executed
 
 	run     applyRun
-	replies Replies
-	result  request.Result
+	replies *results.Buffer // the contents of sink
+	sink    api.Replies
+	result  api.Result
 	portion batching.Portion
 	waiting []*request.ReadBatch // reads whose slot is not applied yet
 	answer  []byte               // reusable buffer for a single answer
@@ -145,10 +149,10 @@ type Applier struct {
 // consists of consecutive blocks of one batch, none of which is a duplicate.
 type applyRun struct {
 	slot       wire.Slot
-	waiters    []request.Completion // one per block of the batch, or nil if no local client is waiting
-	payload    []byte               // the entire batch's payload
-	start, end int                  // the run's byte range in payload
-	index      int                  // index of the run's first block in the batch
+	waiters    []api.Completion // one per block of the batch, or nil if no local client is waiting
+	payload    []byte           // the entire batch's payload
+	start, end int              // the run's byte range in payload
+	index      int              // index of the run's first block in the batch
 	commands   int
 	blocks     []runBlock
 }
@@ -159,7 +163,7 @@ type runBlock struct {
 }
 
 // New returns an applier for the empty state machine sm.
-func New(c Config, h Host, sm StateMachine) *Applier {
+func New(c Config, h Host, sm api.StateMachine) *Applier {
 	a := &Applier{
 		c: c, host: h, log: c.Log, requests: c.Requests, snapshots: c.Snapshots,
 		sm: sm, sessions: session.New(c.Sessions), members: c.Members, done: make(chan struct{}),
@@ -167,9 +171,10 @@ func New(c Config, h Host, sm StateMachine) *Applier {
 		// The group's event loop bounds the queue instead (see Backlog).
 		box: batching.NewMailbox[item](1, 1), portion: batching.NewPortion(slotResultBytes),
 	}
-	a.clocked, _ = sm.(Clocked)
+	a.clocked, _ = sm.(api.Clocked)
 	a.box.Notify(h.Schedule)
-	a.replies.keeper, a.replies.max = a, ResultsBytesMax
+	a.replies = hidden.In(&a.sink)
+	a.replies.Keeper, a.replies.Max = a, api.ResultsBytesMax
 	a.shared.portion.Store(int64(a.portion.Commands()))
 	return a
 }
@@ -268,7 +273,7 @@ func (a *Applier) drop(it *item) {
 	case itemQuery, itemLease:
 		it.query.Fail(a.requests, wire.StatusClosed)
 	case itemRestore:
-		it.done <- request.ErrClosed
+		it.done <- api.ErrClosed
 	case itemStatus:
 		if a.status.forget(it.status) {
 			it.status.fn(nil)
@@ -341,7 +346,7 @@ func (a *Applier) slot(it *item) {
 	if c.Slot != a.applied+1 {
 		panic(fmt.Sprintf("BUG: engine: slot %d handed to the applier after slot %d", c.Slot, a.applied))
 	}
-	var waiters []request.Completion
+	var waiters []api.Completion
 	if it.inflight != nil {
 		waiters, a.epoch = it.inflight.Waiters, it.inflight.Ballot
 	}
@@ -389,7 +394,7 @@ func (a *Applier) published() {
 }
 
 // execute passes the new blocks of a batch to the state machine, skips duplicates, and replies to every block.
-func (a *Applier) execute(slot wire.Slot, batch wire.Batch, waiters []request.Completion) {
+func (a *Applier) execute(slot wire.Slot, batch wire.Batch, waiters []api.Completion) {
 	if batch.IsNoop() || batch.IsMembers() {
 		a.Count.Noops.Inc()
 		if waiters != nil {
@@ -520,7 +525,7 @@ func (a *Applier) flush() {
 	if a.clocked != nil {
 		a.clocked.SetTime(time.Unix(0, a.sessions.Time).UTC())
 	}
-	a.sm.Apply(r.slot, b, &a.replies)
+	a.sm.Apply(r.slot, b, &a.sink)
 	a.enter(callNone)
 	if plant.Is(plant.SlowApply) {
 		busyWait()
@@ -536,11 +541,11 @@ func (a *Applier) flush() {
 		r.blocks, r.commands = r.blocks[:0], 0
 		return
 	}
-	a.replies.finish(r.slot)
+	a.replies.Finish(r.slot)
 	bytes := 0
 	for j, rb := range r.blocks {
-		bytes += a.replies.blocks[j].filled
-		if rb.session != 0 && j >= a.replies.evicted {
+		bytes += a.replies.Blocks[j].Filled
+		if rb.session != 0 && j >= a.replies.Evicted {
 			a.remember(j)
 		}
 		if r.waiters != nil {
@@ -565,7 +570,7 @@ func (a *Applier) abandon(i int) {
 
 // reply resets a.result to an empty reply for blk and returns the reply.
 func (a *Applier) reply(blk wire.Block) *wire.Reply {
-	a.result = request.Result{Reply: wire.Reply{Count: uint32(blk.Count()), Session: blk.Session(), First: blk.First()}}
+	a.result = api.Result{Reply: wire.Reply{Count: uint32(blk.Count()), Session: blk.Session(), First: blk.First()}}
 	return &a.result.Reply
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -35,12 +36,12 @@ func (keeperHost) Stopping() <-chan struct{} { return nil }
 
 // counter is a state machine whose results and answers are the number of commands that it has executed.
 type counter struct {
-	StateMachine
+	api.StateMachine
 	n    byte
 	gate func() // if set, called at the start of Apply
 }
 
-func (m *counter) Apply(_ wire.Slot, b wire.Batch, out *Replies) {
+func (m *counter) Apply(_ wire.Slot, b wire.Batch, out *api.Replies) {
 	if m.gate != nil {
 		m.gate()
 	}
@@ -52,7 +53,7 @@ func (m *counter) Apply(_ wire.Slot, b wire.Batch, out *Replies) {
 
 func (m *counter) Query(dst, _ []byte) ([]byte, error) { return append(dst, m.n), nil }
 
-func newTestApplier(h *testHost, sm StateMachine) *Applier {
+func newTestApplier(h *testHost, sm api.StateMachine) *Applier {
 	log := slog.New(slog.DiscardHandler)
 	return New(Config{
 		Requests: request.NewTracker(nil, 1<<20), Log: log, Latency: h,
@@ -72,7 +73,7 @@ func choose(t *testing.T, a *Applier, s wire.Slot, id wire.SessionID, commands i
 		t.Fatal(err)
 	}
 	reply, f := new(wire.Reply), request.GetInflight()
-	f.Waiters = append(f.Waiters, request.CompletionFunc(func(r *request.Result) {
+	f.Waiters = append(f.Waiters, api.CompletionFunc(func(r *api.Result) {
 		*reply = r.Reply
 		reply.Results = bytes.Clone(r.Results)
 	}))

@@ -6,6 +6,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -122,7 +123,7 @@ func (a *Applier) readAll(q *request.Query) {
 			}
 		}
 		begin := q.Covered
-		foreseer, _ := a.sm.(Foreseer)
+		foreseer, _ := a.sm.(api.Foreseer)
 		for q.Covered < begin+n && len(a.answers) < wire.AnswersBytes {
 			a.readSome(q, a.coming[q.Covered-begin:n], foreseer)
 			foreseer = nil
@@ -138,7 +139,7 @@ func (a *Applier) readAll(q *request.Query) {
 var errMalformedQuery = errors.New("engine: malformed query")
 
 // readSome answers reqs in order. It stops early if the state machine panics or the answer buffer is full.
-func (a *Applier) readSome(q *request.Query, reqs [][]byte, foreseer Foreseer) {
+func (a *Applier) readSome(q *request.Query, reqs [][]byte, foreseer api.Foreseer) {
 	a.enter(callQuery)
 	defer func() {
 		a.enter(callNone)
@@ -212,13 +213,13 @@ func (a *Applier) survive(v any) error {
 		return nil
 	}
 	a.panicked("Query", v)
-	return fmt.Errorf("%w in Query: %v", request.ErrQueryPanic, v)
+	return fmt.Errorf("%w in Query: %v", api.ErrQueryPanic, v)
 }
 
 // stateHash returns the state machine's hash if it implements Hasher. As with queries, a panic is logged and does not
 // stop the node.
 func (a *Applier) stateHash() (hash uint64, ok bool) {
-	h, ok := a.sm.(Hasher)
+	h, ok := a.sm.(api.Hasher)
 	if !ok {
 		return 0, false
 	}

@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -13,15 +14,15 @@ import (
 func (a *Applier) remember(i int) {
 	rb := &a.run.blocks[i]
 	results, _ := a.replies.Block(i)
-	if a.replies.blocks[i].cut {
+	if a.replies.Blocks[i].Cut {
 		results = nil
 	}
-	a.sessions.Executed(rb.session, rb.first, results, a.replies.allEmpty(i))
+	a.sessions.Executed(rb.session, rb.first, results, a.replies.AllEmpty(i))
 }
 
-// keep implements resultKeeper. If block i belongs to a session, keep moves its results to the session table and
+// Keep implements results.Keeper. If block i belongs to a session, Keep moves its results to the session table and
 // returns false. Otherwise it returns true if a local client is waiting for the results.
-func (a *Applier) keep(i int) bool {
+func (a *Applier) Keep(i int) bool {
 	if a.run.blocks[i].session != 0 {
 		a.remember(i)
 		return false
@@ -29,36 +30,36 @@ func (a *Applier) keep(i int) bool {
 	return a.run.waiters != nil
 }
 
-// fits implements resultKeeper. If block i belongs to a session, the decision depends only on the size of that block's
+// Fits implements results.Keeper. If block i belongs to a session, the decision depends only on the size of its
 // results. The results stored in a session are replicated state, so the decision must not depend on anything local,
 // such as free buffer space.
-func (a *Applier) fits(i int, size, total int) bool {
+func (a *Applier) Fits(i int, size, total int) bool {
 	switch {
 	case a.run.blocks[i].session != 0:
 		return int64(size) <= a.sessions.ReplyMax()
 	case a.run.waiters == nil:
 		return false
 	}
-	return total <= a.replies.max
+	return total <= a.replies.Max
 }
 
 // answerBlock sends the results of block i of the current Apply call to the waiting client.
 func (a *Applier) answerBlock(i int) {
 	r, rb := &a.run, &a.run.blocks[i]
 	results, count := a.replies.Block(i)
-	a.result = request.Result{Reply: wire.Reply{
+	a.result = api.Result{Reply: wire.Reply{
 		Slot: r.slot, Index: uint32(r.index + i), Count: uint32(count), Session: rb.session, First: rb.first,
 	}}
-	m := &a.replies.blocks[i]
+	m := &a.replies.Blocks[i]
 	_, single := r.waiters[r.index+i].(*request.Gathered)
 	switch {
-	case m.filled == 0:
+	case m.Filled == 0:
 		a.result.Empty = true
-	case m.gone:
+	case m.Gone:
 		a.recall(rb)
 	case single:
 		a.result.Results = results // a block of Group.Go commands; Gathered.Complete detects dropped results
-	case m.cut || len(results) > wire.SessionReplyBytesMax:
+	case m.Cut || len(results) > wire.SessionReplyBytesMax:
 		// The block was executed, but its results are too large to send. A retry also gets StatusUnknown.
 		a.result.Status = wire.StatusUnknown
 	default:
@@ -78,4 +79,4 @@ func (a *Applier) recall(rb *runBlock) {
 
 // slotResultBytes is the total size of results that the engine aims for when it decides how many Group.Go commands to
 // put in one slot. It is well below ResultsBytesMax, the size at which results are dropped.
-const slotResultBytes = ResultsBytesMax / 3
+const slotResultBytes = api.ResultsBytesMax / 3

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/results"
 	"github.com/paxbench/paxbench/engine/internal/session"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -15,7 +16,8 @@ import (
 func TestResultsKeptAreEqualInLittleMemory(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	small := func() *Applier {
-		a := &Applier{sessions: session.New(session.Limits{Replies: 1000, AllReplies: 4000})}
+		a := &Applier{replies: new(results.Buffer),
+			sessions: session.New(session.Limits{Replies: 1000, AllReplies: 4000})}
 		for id := range wire.SessionID(6) {
 			a.sessions.Open(id + 1)
 		}
@@ -42,9 +44,9 @@ func TestResultsKeptAreEqualInLittleMemory(t *testing.T) {
 			}
 			a.replies.Append(bytes.Repeat([]byte{byte(i)}, n))
 		}
-		a.replies.finish(1)
+		a.replies.Finish(1)
 		for i, rb := range a.run.blocks {
-			if rb.session != 0 && i >= a.replies.evicted {
+			if rb.session != 0 && i >= a.replies.Evicted {
 				a.remember(i)
 			}
 		}
@@ -61,7 +63,7 @@ func TestResultsKeptAreEqualInLittleMemory(t *testing.T) {
 	early := 0
 	for range 300 {
 		plain, bound := small(), small()
-		bound.replies.keeper, bound.replies.max = bound, 1500
+		bound.replies.Keeper, bound.replies.Max = bound, 1500
 		for slot := range 4 {
 			var p []byte
 			var sizes []int
@@ -80,8 +82,8 @@ func TestResultsKeptAreEqualInLittleMemory(t *testing.T) {
 			b := wire.Run(p, blocks, total)
 			run(plain, b, sizes)
 			run(bound, b, sizes)
-			early += bound.replies.evicted
-			if cap := len(bound.replies.buf); cap > 1500+1000 {
+			early += bound.replies.Evicted
+			if cap := len(bound.replies.Bytes); cap > 1500+1000 {
 				t.Fatalf("%d bytes of results are held, %d are allowed", cap, 2500)
 			}
 			if !bytes.Equal(encode(plain), encode(bound)) {

@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/atomic"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/session"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -93,7 +94,7 @@ const SnapshotsAtOnce = 4
 type frozen struct {
 	members  []byte
 	sessions *session.View
-	state    Snapshot
+	state    api.Snapshot
 	writing  *atomic.Int32 // see Config.Snapshotting
 }
 

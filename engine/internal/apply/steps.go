@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/session"
 	"github.com/paxbench/paxbench/engine/paxos"
 )
@@ -52,14 +53,14 @@ func (s *Steps) Sessions() *session.Table { return s.a.sessions }
 
 // StateHash returns the state machine's hash, or 0 if it is not a Hasher.
 func (s *Steps) StateHash() uint64 {
-	if h, ok := s.a.sm.(Hasher); ok {
+	if h, ok := s.a.sm.(api.Hasher); ok {
 		return h.StateHash()
 	}
 	return 0
 }
 
 // ResultBytes returns the memory that is held for the results of Apply.
-func (s *Steps) ResultBytes() int { return cap(s.a.replies.buf) }
+func (s *Steps) ResultBytes() int { return cap(s.a.replies.Bytes) }
 
 // WaitingReads returns the number of read batches whose slot is not applied yet.
 func (s *Steps) WaitingReads() int { return len(s.a.waiting) }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
@@ -13,7 +14,7 @@ import (
 
 // store is the applier's state for a DiskStateMachine that is open.
 type store struct {
-	sm      DiskStateMachine
+	sm      api.DiskStateMachine
 	syncDir func() error // makes the names of the store's files durable
 
 	last, previous commit // the last two commits; previous is zero after a restore
@@ -28,12 +29,12 @@ type commit struct {
 }
 
 // Machine returns the state machine.
-func (a *Applier) Machine() StateMachine { return a.sm }
+func (a *Applier) Machine() api.StateMachine { return a.sm }
 
 // UseStore tells the applier that its DiskStateMachine has been opened. CloseStore must then be called, even after an
 // error. Call UseStore before Load.
 func (a *Applier) UseStore(node wire.NodeID, syncDir func() error) error {
-	a.store = &store{sm: a.sm.(DiskStateMachine), syncDir: syncDir, finished: true}
+	a.store = &store{sm: a.sm.(api.DiskStateMachine), syncDir: syncDir, finished: true}
 	if err := syncDir(); err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/atomic"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -122,7 +123,7 @@ func (s lazyMachine) Commit(mark string) (string, error) {
 	return s.durable, nil
 }
 
-func (s lazyMachine) Snapshot() (Snapshot, error) {
+func (s lazyMachine) Snapshot() (api.Snapshot, error) {
 	if s.snapshots++; s.durableSlot() != s.a.applied {
 		s.t.Errorf("a snapshot of slot %d is taken, but the store has confirmed only %q", s.a.applied, s.durable)
 	}

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -52,9 +53,9 @@ func (n *node) Send(_ wire.NodeID, f *wire.Buffer) bool {
 	return true
 }
 
-func (n *node) Propose(block []byte, _ time.Duration, done request.Completion) (wire.Status, bool) {
+func (n *node) Propose(block []byte, _ time.Duration, done api.Completion) (wire.Status, bool) {
 	blk, _, _ := wire.ParseBlock(block)
-	r := request.Result{Reply: wire.Reply{Empty: true, Count: uint32(blk.Count())}}
+	r := api.Result{Reply: wire.Reply{Empty: true, Count: uint32(blk.Count())}}
 	if blk.Count() == 0 {
 		n.sessions++
 		r.Session = n.sessions
@@ -80,9 +81,9 @@ func TestSessionRetries(t *testing.T) {
 		"election":               {[]wire.Status{unknown, wire.StatusNotLeader, wire.StatusBusy}, 4, 1, nil},
 		"state machine hangs":    {[]wire.Status{hangs, hangs}, 3, 1, nil},
 		"evicted while idle":     {[]wire.Status{wire.StatusBusy, gone}, 3, 2, nil},
-		"evicted while in doubt": {[]wire.Status{unknown, gone}, 2, 1, request.ErrUnknown},
-		"evicted between copies": {[]wire.Status{gone}, 1, 1, request.ErrUnknown},
-		"invalid":                {[]wire.Status{wire.StatusInvalid}, 1, 1, request.ErrInvalid},
+		"evicted while in doubt": {[]wire.Status{unknown, gone}, 2, 1, api.ErrUnknown},
+		"evicted between copies": {[]wire.Status{gone}, 1, 1, api.ErrUnknown},
+		"invalid":                {[]wire.Status{wire.StatusInvalid}, 1, 1, api.ErrInvalid},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			n := &node{script: c.script, repeats: name == "evicted between copies"}
@@ -104,7 +105,7 @@ func TestSessionRetries(t *testing.T) {
 
 type outcomes chan wire.Status
 
-func (o outcomes) Complete(r *request.Result) { o <- r.Status }
+func (o outcomes) Complete(r *api.Result) { o <- r.Status }
 
 // TestRelayCompletesOnce checks that a forwarded block ends exactly once, whatever happens to its reply.
 func TestRelayCompletesOnce(t *testing.T) {

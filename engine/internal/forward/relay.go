@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -58,7 +58,7 @@ type pending struct {
 	group    wire.GroupID
 	leader   wire.NodeID
 	deadline int64
-	done     request.Completion
+	done     api.Completion
 }
 
 // NewRelay returns a Relay. Request IDs start after firstID, which must be random: the leader may send a restarted node
@@ -71,7 +71,7 @@ func NewRelay(cluster wire.ClusterID, node wire.NodeID, firstID uint64, h Host) 
 // If Propose returns StatusOK, it completes done later. The status is StatusUnknown if the leader changes, or if no
 // reply arrives within wait.
 func (r *Relay) Propose(g wire.GroupID, leader wire.NodeID, block []byte, timeout uint64, wait time.Duration,
-	done request.Completion) wire.Status {
+	done api.Completion) wire.Status {
 	id, status := r.add(pending{g, leader, r.host.Now() + int64(wait), done})
 	if status != wire.StatusOK {
 		return status
@@ -101,7 +101,7 @@ func (r *Relay) add(p pending) (id uint64, _ wire.Status) {
 }
 
 // take removes a pending block and returns its completion. It returns nil if there is no such block.
-func (r *Relay) take(id uint64, g wire.GroupID, leader wire.NodeID) request.Completion {
+func (r *Relay) take(id uint64, g wire.GroupID, leader wire.NodeID) api.Completion {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p, ok := r.pending[id]
@@ -134,24 +134,24 @@ func (r *Relay) Receive(f *wire.Buffer) (propose *wire.Buffer, err error) {
 	if h, _ := wire.ParseHeader(m.Data); h.Kind == wire.KindPropose { // DecodeMessage has checked the header
 		return wire.GetCopy(m.Data), nil
 	}
-	result := resultPool.Get().(*request.Result)
+	result := resultPool.Get().(*api.Result)
 	if err = wire.DecodeReply(m.Data, &result.Reply); err == nil {
 		if done := r.take(result.Request, m.Group, m.From); done != nil {
 			done.Complete(result)
 		}
 	}
-	*result = request.Result{}
+	*result = api.Result{}
 	resultPool.Put(result)
 	return nil, err
 }
 
-var resultPool = sync.Pool{New: func() any { return new(request.Result) }}
+var resultPool = sync.Pool{New: func() any { return new(api.Result) }}
 
 // check completes the blocks whose reply will not come. It runs while blocks are pending.
 func (r *Relay) check() {
 	for more := true; more; {
 		stopping := r.host.Wait(checkInterval, r.host.Stopping(), nil) != nil
-		now, lost := r.host.Now(), map[uint64]request.Completion{}
+		now, lost := r.host.Now(), map[uint64]api.Completion{}
 		r.mu.Lock()
 		for id, p := range r.pending {
 			if stopping || now >= p.deadline || r.host.Leader(p.group) != p.leader {
@@ -163,7 +163,7 @@ func (r *Relay) check() {
 		r.checking = more
 		r.mu.Unlock()
 		for _, id := range slices.Sorted(maps.Keys(lost)) { // in a fixed order, for the simulator
-			lost[id].Complete(&request.Result{Reply: wire.Reply{Status: wire.StatusUnknown}})
+			lost[id].Complete(&api.Result{Reply: wire.Reply{Status: wire.StatusUnknown}})
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/batching"
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
@@ -25,7 +26,7 @@ type Group interface {
 	// Propose passes a copy of an encoded block to the leader. If it returns StatusOK, it completes done later. wait is
 	// as in Relay.Propose. repeats means that the network may deliver the block twice. A refusal then proves nothing,
 	// because the other copy may be executed.
-	Propose(block []byte, wait time.Duration, done request.Completion) (_ wire.Status, repeats bool)
+	Propose(block []byte, wait time.Duration, done api.Completion) (_ wire.Status, repeats bool)
 }
 
 // ErrNoLeader is the cause reported when a context ends during an election.
@@ -83,14 +84,14 @@ type call struct {
 
 // reply receives the outcome of one attempt.
 type reply struct {
-	request.Result
+	api.Result
 	done chan struct{} // capacity 1
 }
 
 func newReply() *reply { return &reply{done: make(chan struct{}, 1)} }
 
 // Complete implements request.Completion.
-func (p *reply) Complete(r *request.Result) {
+func (p *reply) Complete(r *api.Result) {
 	p.Result = *r
 	p.Results = bytes.Clone(r.Results)
 	p.done <- struct{}{}
@@ -105,21 +106,21 @@ func NewSession(g Group, t *request.Tracker) *Session {
 // Do implements engine.Group.Do.
 func (s *Session) Do(ctx context.Context, cmd []byte) ([]byte, error) {
 	if len(cmd) > wire.CommandBytesMax {
-		return nil, fmt.Errorf("%w: command of %d bytes, limit %d", request.ErrTooLarge, len(cmd), wire.CommandBytesMax)
+		return nil, fmt.Errorf("%w: command of %d bytes, limit %d", api.ErrTooLarge, len(cmd), wire.CommandBytesMax)
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	cost := int64(len(cmd)) + request.CommandCost
 	if !s.requests.Admit(cost) {
-		return nil, request.ErrBusy
+		return nil, api.ErrBusy
 	}
 	defer s.requests.Release(cost)
 	c := &call{cmd: cmd, done: make(chan struct{})}
 	s.mu.Lock()
 	if !s.running && !s.group.Go(s.run) {
 		s.mu.Unlock()
-		return nil, request.ErrClosed
+		return nil, api.ErrClosed
 	}
 	s.running, s.queue = true, append(s.queue, c)
 	s.mu.Unlock()
@@ -146,7 +147,7 @@ func (s *Session) abandon(c *call, err error) ([]byte, error) {
 		s.queue = slices.Delete(s.queue, i, i+1)
 		return nil, err
 	}
-	return nil, fmt.Errorf("%w: %w", request.ErrUnknown, err)
+	return nil, fmt.Errorf("%w: %w", api.ErrUnknown, err)
 }
 
 // run executes the queued commands, and returns when there are none.
@@ -183,7 +184,7 @@ func (s *Session) note(cause error) {
 // retry pauses after an attempt that has failed with cause. It returns nil if another attempt may succeed, and
 // otherwise the error for the callers.
 func (s *Session) retry(cause error, pause *backoff) error {
-	if errors.Is(cause, request.ErrInvalid) || errors.Is(cause, request.ErrTooLarge) {
+	if errors.Is(cause, api.ErrInvalid) || errors.Is(cause, api.ErrTooLarge) {
 		return cause
 	}
 	if err := s.group.Reachable(); err != nil && err != ErrNoLeader {
@@ -191,7 +192,7 @@ func (s *Session) retry(cause error, pause *backoff) error {
 	}
 	s.note(cause)
 	if s.group.Wait(pause.next(), s.group.Stopping(), nil) != nil {
-		return request.ErrClosed
+		return api.ErrClosed
 	}
 	return nil
 }
@@ -223,7 +224,7 @@ func (s *Session) attempt(block []byte) error {
 		return s.reply.Err()
 	}
 	s.reply = newReply() // the old one may still be completed
-	return request.ErrUnknown
+	return api.ErrUnknown
 }
 
 // open opens a session. If the reply is lost, that session stays unused until the group evicts it.
@@ -274,23 +275,23 @@ func (s *Session) execute() {
 	for pause := (backoff{}); s.awaited(); {
 		err := s.attempt(s.block)
 		switch {
-		case err == nil || errors.Is(err, request.ErrResultLost):
+		case err == nil || errors.Is(err, api.ErrResultLost):
 			s.deliver(err)
 			return
-		case errors.Is(err, request.ErrSessionGone):
+		case errors.Is(err, api.ErrSessionGone):
 			s.id = 0
 			if !s.maybe {
 				s.requeue()
 				return
 			}
 		default:
-			s.maybe = s.maybe || errors.Is(err, request.ErrUnknown)
+			s.maybe = s.maybe || errors.Is(err, api.ErrUnknown)
 			if err = s.retry(err, &pause); err == nil {
 				continue
 			}
 		}
 		if s.maybe {
-			err = fmt.Errorf("%w: %v", request.ErrUnknown, err)
+			err = fmt.Errorf("%w: %v", api.ErrUnknown, err)
 		}
 		s.finish(func(c *call) { c.err = err })
 		return

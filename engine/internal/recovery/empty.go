@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/api"
 )
 
 // emptyFile holds the size of the state machine's snapshot at the node's first start.
@@ -16,7 +16,7 @@ const emptyFile = "empty-size"
 // DiskStateMachine. Replaying the log would execute commands on it a second time. The engine cannot know what an empty
 // state looks like, so it compares the size of a snapshot with the size at the first start. A new build may legitimately
 // differ, so the finding is only logged, and errors are ignored.
-func (l *Loader) checkEmpty(sm apply.StateMachine) {
+func (l *Loader) checkEmpty(sm api.StateMachine) {
 	path := filepath.Join(l.Dir, emptyFile)
 	if l.Bootstrap {
 		if size, ok := l.snapshotSize(sm, 1<<20); ok {
@@ -36,7 +36,7 @@ func (l *Loader) checkEmpty(sm apply.StateMachine) {
 }
 
 // snapshotSize returns the size of a snapshot of sm. It stops soon after limit, and ok is then false.
-func (l *Loader) snapshotSize(sm apply.StateMachine, limit int64) (size int64, ok bool) {
+func (l *Loader) snapshotSize(sm api.StateMachine, limit int64) (size int64, ok bool) {
 	defer func() {
 		if p := recover(); p != nil { // a program that never reaches its first snapshot may not have implemented them
 			l.Log.Error("the state machine panicked in a snapshot of its empty state; if it left a lock held, it will hang",

@@ -7,7 +7,7 @@ import (
 	"io/fs"
 	"log/slog"
 
-	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
@@ -37,7 +37,7 @@ type Snapshots interface {
 // Applier is the part of apply.Applier that a Loader uses.
 type Applier interface {
 	Load(f *snapshot.File) (paxos.Memberships, error)
-	Machine() apply.StateMachine
+	Machine() api.StateMachine
 	UseStore(node wire.NodeID, syncDir func() error) error
 	LoadCheckpoint(f *snapshot.File, mark string) (paxos.Memberships, error)
 }
@@ -48,7 +48,7 @@ type Loader struct {
 	// chosen, and may change Quorums.
 	Settings
 	Bootstrap, Rejoin, Unattended, AcceptTornTail bool
-	NewStateMachine                               func(wire.GroupID) apply.StateMachine
+	NewStateMachine                               func(wire.GroupID) api.StateMachine
 
 	Tuning    wal.Config // the log's configuration; the Loader fills in its location and identity
 	Handshake bool       // the transport performs the identity handshake
@@ -66,31 +66,6 @@ type Loader struct {
 	log    *wal.Log
 	groups []loadedGroup
 }
-
-// MissingError is returned by Open when a group's log was trimmed past its newest valid snapshot. The slots in between
-// are lost on this node. The node refuses to start, because it would serve a state that never existed.
-type MissingError struct {
-	Group    wire.GroupID
-	Trimmed  wire.Slot // the log begins after this slot
-	Snapshot wire.Slot // slot of the newest valid snapshot, or 0 if there is none
-	Err      error     // why newer snapshots were rejected, or nil if there are none
-	Store    string    // if set, the problem is the store in this directory, and Err describes it
-}
-
-func (e *MissingError) Error() string {
-	if e.Store != "" {
-		return fmt.Sprintf("engine: group %d: cannot use the store in %s: %v", e.Group, e.Store, e.Err)
-	}
-	s := fmt.Sprintf("engine: group %d: the log was trimmed up to slot %d, the newest good snapshot holds slot %d: slots between are missing; bring the snapshot back",
-		e.Group, e.Trimmed, e.Snapshot)
-	if e.Err != nil {
-		s += ": " + e.Err.Error()
-	}
-	return s
-}
-
-// Unwrap returns e.Err.
-func (e *MissingError) Unwrap() error { return e.Err }
 
 // loadedGroup holds the state read from disk for one group, from which its core is built.
 type loadedGroup struct {
@@ -175,7 +150,7 @@ func (l *Loader) loadGroup(id wire.GroupID) error {
 		return nil
 	}
 	restore := true
-	if sm, ok := applier.Machine().(apply.DiskStateMachine); ok {
+	if sm, ok := applier.Machine().(api.DiskStateMachine); ok {
 		restore, err = l.loadStore(id, sm, applier, &r)
 	}
 	if restore && err == nil {
@@ -271,10 +246,10 @@ func relyOnSnapshots(log *wal.Log, recs []loadedGroup) error {
 }
 
 // situation returns the node's Situation according to the snapshots and log records loaded so far.
-func (l *Loader) situation() Situation {
-	s := Situation{Node: l.Node, Whole: true}
+func (l *Loader) situation() api.Situation {
+	s := api.Situation{Node: l.Node, Whole: true}
 	for i := range l.groups {
-		s.addGroup(&l.groups[i].members, l.Host.Paxos(wire.GroupID(i+1)).WithDefaults())
+		addGroup(&s, &l.groups[i].members, l.Host.Paxos(wire.GroupID(i+1)).WithDefaults())
 	}
 	return s
 }

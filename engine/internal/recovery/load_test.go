@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"testing"
 
-	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
@@ -22,7 +22,7 @@ type testHost struct {
 
 func (h testHost) Paxos(g wire.GroupID) paxos.Config                  { return h.s.Paxos(g) }
 func (h testHost) NewGroup(*paxos.Config) (Snapshots, Applier, error) { return h, h, nil }
-func (testHost) Machine() apply.StateMachine                          { return nil }
+func (testHost) Machine() api.StateMachine                            { return nil }
 func (testHost) RecoveryReason() string                               { return "" }
 func (testHost) Latest() (*snapshot.File, error)                      { return nil, snapshot.ErrNone }
 func (testHost) Recovered(wire.Slot, bool) error                      { return nil }
@@ -56,7 +56,7 @@ func TestKindsOfStart(t *testing.T) {
 	}
 	other := s
 	other.Groups = 3
-	if _, err := start(other, Loader{}); !errors.As(err, new(*GroupsError)) {
+	if _, err := start(other, Loader{}); !errors.As(err, new(*api.GroupsError)) {
 		t.Errorf("another number of groups: %v", err)
 	}
 	other = s

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/wal"
 )
 
@@ -78,26 +79,6 @@ func (l *Loader) openAs(bootstrap, rejoin bool) (*wal.Log, error) {
 	return log, err
 }
 
-// GroupsError is returned by Open when Config.GroupsFixed is set and Config.Groups (Wanted) differs from the number of
-// groups that the data directory was bootstrapped with (Founded).
-type GroupsError struct {
-	Dir             string
-	Founded, Wanted int
-}
-
-func (e *GroupsError) Error() string {
-	return fmt.Sprintf("engine: %s was bootstrapped with %s, but is started with %s: "+
-		"the number cannot change, because it determines the group of each key",
-		e.Dir, groupsText(e.Founded), groupsText(e.Wanted))
-}
-
-func groupsText(n int) string {
-	if n == 1 {
-		return "1 group"
-	}
-	return fmt.Sprintf("%d groups", n)
-}
-
 // checkGroups rejects a directory that has a different fixed number of groups. It must run before rejoin moves any
 // files.
 func (l *Loader) checkGroups() error {
@@ -106,7 +87,7 @@ func (l *Loader) checkGroups() error {
 	}
 	id, ok := wal.Whose(l.FS, l.WALDir())
 	if was := groupsOf(id.Protocol); ok && id.Cluster == l.Cluster && id.Node == l.Node && was != l.Groups {
-		return &GroupsError{Dir: l.Dir, Founded: was, Wanted: l.Groups}
+		return &api.GroupsError{Dir: l.Dir, Founded: was, Wanted: l.Groups}
 	}
 	return nil
 }

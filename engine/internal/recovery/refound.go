@@ -8,7 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/internal/hidden"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
@@ -19,27 +21,6 @@ import (
 // "Refounding" means disaster recovery: creating a new cluster from the data directories of an old one. The directories
 // may be copies, or belong to the nodes that survived the loss of a majority. The new log contains the old log, up to
 // the last slot in which any directory has a vote. A final entry sets a new cluster UUID.
-
-// RefoundConfig configures the recovery of old data as a new cluster. See PlanRefounding and PlanRestore.
-type RefoundConfig struct {
-	From []string // data directories (Config.Dir) of stopped nodes of one cluster, or copies of them
-
-	Dir     string         // the new node's data directory, which must be empty or not exist
-	Node    wire.NodeID    // ID of the new node; the default is the node of From[0]
-	Cluster wire.ClusterID // ID of the new cluster; the default is the old ID
-
-	// Members is set to restore a cluster of several nodes, one data directory at a time, with PlanRestore. It must
-	// equal the new node's Config.Members, and Node must be set.
-	Members map[wire.NodeID]string
-
-	// Quorums and Auxiliary are the new cluster's settings, in the syntax of paxos.ParseQuorums and
-	// paxos.ParseAuxiliary. If Members has the same IDs as the old cluster's initial members, both default to the
-	// values in the backup.
-	Quorums, Auxiliary string
-
-	// NewStore returns the state machine that reads a group's store. It is needed if the nodes ran a DiskStateMachine.
-	NewStore func(wire.GroupID) apply.DiskStateMachine
-}
 
 // System is the machine on which a recovery runs.
 type System struct {
@@ -63,85 +44,67 @@ func (sys *System) at(dir string) Settings {
 // ErrNoData is returned by PlanRefounding when the directories contain no data from which to create a cluster.
 var ErrNoData = errors.New("no node data found")
 
-// Refounding is a plan for recovering old data as a new cluster. It describes what will be kept and what may be
-// missing. Call Write to carry it out, and Close in any case.
-type Refounding struct {
-	Cluster wire.ClusterID
-	Node    wire.NodeID
-	Mode    string          // the old cluster's Config.Mode, which is kept
-	Members wire.Membership // the newest configuration in the directories, with any known addresses
-	From    []wire.NodeID   // the nodes whose directories were read
-	Groups  []RefoundedGroup
-	Fixed   int // the number of groups if Config.GroupsFixed was set, or else 1
+// refounding implements an api.Refounding.
+type refounding struct {
+	api.Refounding
 
-	Quorums   paxos.Quorums // the new cluster's Config.Quorums
-	Auxiliary []wire.NodeID // the new cluster's Config.Auxiliary
-
-	StateMachineName string // the old cluster's Config.StateMachineName, which is kept; empty if it is not recorded
-	OnDisk           bool   // the state was read from a DiskStateMachine
-
-	// Missing describes the acknowledged writes that may be in none of the directories. If it is empty, nothing is
-	// missing, provided that the directories are not outdated copies.
-	Missing string
-
-	c     RefoundConfig
+	c     api.RefoundConfig
 	sys   *System
 	force []wire.Membership
 	dirs  []*source
 }
 
-// RefoundedGroup describes which slots of a group are kept.
-type RefoundedGroup struct {
-	Group    wire.GroupID
-	Snapshot wire.Slot // slot of the snapshot that the new log starts from, or 0
-	Chosen   wire.Slot // slots up to this one are known to be chosen
-	Last     wire.Slot // the last slot kept
-	Holes    []wire.Slot
+func (sys *System) newRefounding(c api.RefoundConfig) *refounding {
+	p := &refounding{c: c, sys: sys}
+	*hidden.In(&p.Refounding) = p
+	return p
 }
 
 // PlanRefounding plans the recovery of stopped nodes' data as a new cluster, for use when a majority is permanently
 // lost. It locks and reads the directories but writes nothing. Call Write on the result to create the cluster, and
 // Close to unlock the directories.
-func (sys *System) PlanRefounding(c RefoundConfig) (p *Refounding, err error) {
-	p = &Refounding{c: c, sys: sys}
-	defer func() {
-		if err != nil {
-			_ = p.Close()
-			p = nil
-		}
-	}()
+func (sys *System) PlanRefounding(c api.RefoundConfig) (*api.Refounding, error) {
+	p := sys.newRefounding(c)
+	if err := p.read(); err != nil {
+		_ = p.Close()
+		return nil, err
+	}
+	return &p.Refounding, nil
+}
+
+func (p *refounding) read() error {
+	c := p.c
 	if len(c.From) == 0 {
-		return p, errors.New("engine: no data directory to recover from: From is empty")
+		return errors.New("engine: no data directory to recover from: From is empty")
 	}
 	if len(c.Members) > 0 {
-		return p, errors.New("engine: Members is set, but only PlanRestore can create a cluster of several nodes")
+		return errors.New("engine: Members is set, but only PlanRestore can create a cluster of several nodes")
 	}
 	for _, dir := range c.From {
 		s := newSource(dir)
 		s.newStore = c.NewStore
 		p.dirs = append(p.dirs, s)
-		if err := s.read(sys.at(dir)); err != nil {
-			return p, err
+		if err := s.read(p.sys.at(dir)); err != nil {
+			return err
 		}
 		p.From, p.OnDisk = append(p.From, s.id.Node), p.OnDisk || len(s.stores) > 0
 	}
 	if err := p.checkOneCluster(); err != nil {
-		return p, err
+		return err
 	}
 	first := p.dirs[0].id
 	slices.Sort(p.From)
 	p.Cluster, p.Node = c.Cluster, c.Node
 	p.Cluster = cmp.Or(p.Cluster, first.Cluster)
 	p.Node = cmp.Or(p.Node, first.Node)
-	return p, p.plan()
+	return p.plan()
 }
 
 func joined(id wal.Identity) bool {
 	return slices.Contains(strings.Fields(id.Protocol), protocolJoined)
 }
 
-// Close unlocks the source directories and releases the data read from them.
-func (p *Refounding) Close() error {
+func (p *refounding) Close() error {
 	var errs []error
 	for _, s := range p.dirs {
 		errs = append(errs, s.close())
@@ -151,7 +114,7 @@ func (p *Refounding) Close() error {
 }
 
 // config reconstructs the old cluster's initial members, mode and quorums.
-func (p *Refounding) config() (c paxos.Config) {
+func (p *refounding) config() (c paxos.Config) {
 	id := p.dirs[0].id
 	for _, s := range p.dirs {
 		if joined(id) { // prefer an initial member, because only its directory lists all the initial members
@@ -165,7 +128,7 @@ func (p *Refounding) config() (c paxos.Config) {
 }
 
 // plan works out what is kept of each group, and what may be missing.
-func (p *Refounding) plan() error {
+func (p *refounding) plan() error {
 	c := p.config()
 	p.Mode = c.Mode.String()
 	groups := map[wire.GroupID]bool{}
@@ -194,14 +157,14 @@ func (p *Refounding) plan() error {
 		p.Missing = cmp.Or(p.Missing, p.missing(c, m))
 	}
 	for i := range p.Groups {
-		p.Missing = cmp.Or(p.Missing, p.Groups[i].missing())
+		p.Missing = cmp.Or(p.Missing, missingSlots(p.Groups[i]))
 	}
 	return nil
 }
 
 // planGroup adds group g to the plan. Each group has its own membership, because a change may have been interrupted.
-func (p *Refounding) planGroup(c paxos.Config, g wire.GroupID) error {
-	r := RefoundedGroup{Group: g}
+func (p *refounding) planGroup(c paxos.Config, g wire.GroupID) error {
+	r := api.RefoundedGroup{Group: g}
 	members := c.Founding()
 	if f := p.snapshot(g); f != nil {
 		var err error
@@ -245,13 +208,10 @@ func (p *Refounding) planGroup(c paxos.Config, g wire.GroupID) error {
 	return err
 }
 
-// MayBeInForce returns the memberships that may have been in effect when the old cluster stopped. They are the latest
-// ones known to be chosen, and every later one that a surviving node voted for. A quorum of any of them may have
-// acknowledged writes that the directories lack.
-func (p *Refounding) MayBeInForce() []wire.Membership { return p.force }
+func (p *refounding) MayBeInForce() []wire.Membership { return p.force }
 
 // states returns group g's acceptor state from each directory that has one.
-func (p *Refounding) states(g wire.GroupID) (list []*paxos.State) {
+func (p *refounding) states(g wire.GroupID) (list []*paxos.State) {
 	for _, s := range p.dirs {
 		if st := s.states[g]; st != nil {
 			list = append(list, st)
@@ -261,7 +221,7 @@ func (p *Refounding) states(g wire.GroupID) (list []*paxos.State) {
 }
 
 // snapshot returns group g's newest snapshot from any directory, or nil if there is none.
-func (p *Refounding) snapshot(g wire.GroupID) (newest *snapshot.File) {
+func (p *refounding) snapshot(g wire.GroupID) (newest *snapshot.File) {
 	for _, s := range p.dirs {
 		if f := s.snaps[g]; f != nil && (newest == nil || f.Meta.Slot > newest.Meta.Slot) {
 			newest = f
@@ -279,5 +239,4 @@ func snapshotMembers(f *snapshot.File) (paxos.Memberships, apply.UUID, error) {
 	return apply.ReadMembers(body)
 }
 
-// OldCluster returns the ID of the cluster that the directories belong to.
-func (p *Refounding) OldCluster() wire.ClusterID { return p.dirs[0].id.Cluster }
+func (p *refounding) OldCluster() wire.ClusterID { return p.dirs[0].id.Cluster }

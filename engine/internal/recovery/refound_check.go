@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
@@ -16,7 +17,7 @@ import (
 // handshake.
 
 // checkOneCluster returns an error unless the directories belong to different nodes of one cluster.
-func (p *Refounding) checkOneCluster() error {
+func (p *refounding) checkOneCluster() error {
 	for i, a := range p.dirs {
 		for _, b := range p.dirs[i+1:] {
 			if why := a.differsFrom(b); why != "" {
@@ -87,7 +88,7 @@ func (s *source) hasVotes() bool {
 }
 
 // doubtAbout returns the reason why the directory s may lack votes of its node, or "" if there is none.
-func (p *Refounding) doubtAbout(s *source) string {
+func (p *refounding) doubtAbout(s *source) string {
 	if s.doubt != "" {
 		return s.doubt
 	}
@@ -113,7 +114,7 @@ func (p *Refounding) doubtAbout(s *source) string {
 
 // checkChosen returns an error if two directories have different chosen values for the same slot of group g. It checks
 // the slots starting at first. This also detects directories from different clusters that have no UUID.
-func (p *Refounding) checkChosen(g wire.GroupID, first wire.Slot) error {
+func (p *refounding) checkChosen(g wire.GroupID, first wire.Slot) error {
 	type value struct {
 		sum  uint64
 		from *source
@@ -139,7 +140,7 @@ func (p *Refounding) checkChosen(g wire.GroupID, first wire.Slot) error {
 // missing describes the writes that may be lost, assuming the membership in the parameter in. A write may be lost if
 // none of the nodes that accepted it has an intact directory among the sources. missing returns "" if every possible
 // quorum includes an intact directory.
-func (p *Refounding) missing(c paxos.Config, in wire.Membership) string {
+func (p *refounding) missing(c paxos.Config, in wire.Membership) string {
 	n := len(in.Members)
 	if n == 0 {
 		return "any write, because the directories do not record who the members were"
@@ -177,9 +178,9 @@ func (p *Refounding) missing(c paxos.Config, in wire.Membership) string {
 		strings.Join(doubts, ""))
 }
 
-// missing describes the slots that are known to be chosen, but whose values are in none of the directories. It returns
+// missingSlots describes the slots that are known to be chosen, but whose values are in no directory. It returns
 // "" if there are none.
-func (r *RefoundedGroup) missing() string {
+func missingSlots(r api.RefoundedGroup) string {
 	first := r.Last + 1
 	if len(r.Holes) > 0 {
 		first = r.Holes[0]

@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"syscall"
 
-	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
@@ -33,13 +33,13 @@ type source struct {
 	states   map[wire.GroupID]*paxos.State
 	snaps    map[wire.GroupID]*snapshot.File // the newest snapshot or checkpoint
 
-	newStore func(wire.GroupID) apply.DiskStateMachine // see RefoundConfig.NewStore
-	stores   map[*snapshot.File]apply.DiskStateMachine // the open store of each checkpoint in snaps
+	newStore func(wire.GroupID) api.DiskStateMachine // see RefoundConfig.NewStore
+	stores   map[*snapshot.File]api.DiskStateMachine // the open store of each checkpoint in snaps
 }
 
 func newSource(dir string) *source {
 	return &source{dir: dir, states: map[wire.GroupID]*paxos.State{}, snaps: map[wire.GroupID]*snapshot.File{},
-		stores: map[*snapshot.File]apply.DiskStateMachine{}}
+		stores: map[*snapshot.File]api.DiskStateMachine{}}
 }
 
 func (s *source) close() error {
@@ -144,9 +144,10 @@ func (s *source) load(c *Settings) error {
 		case r.Kind != wire.KindRecTrim, auxiliary:
 			s.voted = true
 		case r.Slot > 0 && f == nil:
-			return &MissingError{Group: r.Group, Trimmed: r.Slot}
+			return &api.MissingError{Group: r.Group, Trimmed: r.Slot}
 		case r.Slot > 0 && f.Meta.Slot < r.Slot:
-			return &MissingError{Group: r.Group, Trimmed: r.Slot, Snapshot: f.Meta.Slot, Err: errors.Join(f.Refused...)}
+			return &api.MissingError{Group: r.Group, Trimmed: r.Slot, Snapshot: f.Meta.Slot,
+				Err: errors.Join(f.Refused...)}
 		}
 		return st.Load(r)
 	})

@@ -7,6 +7,7 @@ import (
 	"io"
 	"path/filepath"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/internal/session"
@@ -17,12 +18,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Write creates the new node's data directory, and writes nothing outside it. If Write is interrupted, Open refuses the
-// directory, and Write may be called for it again.
-//
-// Start the node without Bootstrap. Its Config.Members must be RefoundConfig.Members or, if that is empty, list only
-// the node itself.
-func (p *Refounding) Write() error {
+func (p *refounding) Write() error {
 	c := p.newConfig()
 	if c.FS != nil { // package newdir stages only real directories
 		return p.writeDir(&c)
@@ -51,7 +47,7 @@ func CheckFinished(dir string) error {
 }
 
 // newConfig returns the settings of the new node that its data directory records.
-func (p *Refounding) newConfig() Settings {
+func (p *refounding) newConfig() Settings {
 	c := p.sys.at(p.c.Dir)
 	c.Node, c.Cluster, c.Members, c.Mode, c.Quorums = p.Node, p.Cluster, p.c.Members, p.config().Mode, p.Quorums
 	c.Auxiliary, c.Groups, c.GroupsFixed = p.Auxiliary, len(p.Groups), p.Fixed > 1
@@ -62,10 +58,10 @@ func (p *Refounding) newConfig() Settings {
 }
 
 // alone reports whether the new cluster has only one member.
-func (p *Refounding) alone() bool { return len(p.c.Members) <= 1 }
+func (p *refounding) alone() bool { return len(p.c.Members) <= 1 }
 
 // writeDir writes the new node's files to c.Dir.
-func (p *Refounding) writeDir(c *Settings) error {
+func (p *refounding) writeDir(c *Settings) error {
 	if err := c.DirFS().MkdirAll(c.SnapDir()); err != nil {
 		return fmt.Errorf("engine: make directory: %w", err)
 	}
@@ -89,7 +85,7 @@ func (p *Refounding) writeDir(c *Settings) error {
 
 // writeGroups writes each group's snapshot and log. It writes uuid only for a single-node cluster. A larger cluster
 // chooses its UUID when it bootstraps (see PlanRestore).
-func (p *Refounding) writeGroups(c *Settings, log *wal.Log, uuid uint64) error {
+func (p *refounding) writeGroups(c *Settings, log *wal.Log, uuid uint64) error {
 	if err := log.Replay(nil); err != nil || c.IsAuxiliary() {
 		return err
 	}
@@ -119,7 +115,7 @@ func (p *Refounding) writeGroups(c *Settings, log *wal.Log, uuid uint64) error {
 // For a single-node cluster, the snapshot keeps the old cluster UUID and the client sessions, because replaying the old
 // log needs them. The last entry of that log then replaces the UUID and closes the sessions. The members of a larger
 // cluster start without a log, so their snapshots must contain neither.
-func (p *Refounding) writeSnapshot(c *Settings, f *snapshot.File) error {
+func (p *refounding) writeSnapshot(c *Settings, f *snapshot.File) error {
 	file, err := f.Open()
 	if err != nil {
 		return err
@@ -156,7 +152,7 @@ func (p *Refounding) writeSnapshot(c *Settings, f *snapshot.File) error {
 }
 
 // writeStore writes the sessions from the rest of a checkpoint, followed by the state of its store.
-func writeStore(w io.Writer, checkpoint io.Reader, sm apply.StateMachine) error {
+func writeStore(w io.Writer, checkpoint io.Reader, sm api.StateMachine) error {
 	sessions, err := session.Decode(checkpoint, session.Limits{})
 	if err != nil {
 		return err
@@ -195,7 +191,7 @@ const refoundBytes = 4 << 20
 
 // writeLog appends the slots after the group's snapshot as chosen values, followed by the block that sets the new
 // cluster UUID. The caller must sync the log.
-func (p *Refounding) writeLog(log *wal.Log, g *RefoundedGroup, number uint64) error {
+func (p *refounding) writeLog(log *wal.Log, g *api.RefoundedGroup, number uint64) error {
 	var recs []wire.Record
 	size := 0
 	flush := func() error {

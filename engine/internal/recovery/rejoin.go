@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/snapshot"
@@ -87,7 +88,7 @@ func (l *Loader) unusableLog(wc *wal.Config, stored map[wire.GroupID]wire.Slot) 
 		if trimmed[g] <= stored[g] {
 			continue
 		}
-		missing := MissingError{Group: g, Trimmed: trimmed[g]}
+		missing := api.MissingError{Group: g, Trimmed: trimmed[g]}
 		f, err := snapshot.Latest(l.SnapshotFS, l.SnapDir(), l.Cluster, g)
 		if err == nil {
 			missing.Snapshot = f.Meta.Slot

@@ -8,31 +8,13 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/wire"
 )
-
-// Backup is the JSON response to the "backup SLOT" admin operation. Founders lists the cluster's initial members.
-type Backup struct {
-	Cluster  wire.ClusterID `json:"cluster"`
-	Group    wire.GroupID   `json:"group"`
-	Groups   int            `json:"groups"`
-	Node     wire.NodeID    `json:"node"`
-	Mode     string         `json:"mode"`
-	Founders []wire.NodeID  `json:"founders"`
-	Slot     wire.Slot      `json:"slot"` // the last slot that the snapshot covers
-	Size     uint64         `json:"size"` // the snapshot's size in bytes
-
-	GroupsFixed bool `json:"groups_fixed,omitempty"` // see Config.GroupsFixed
-
-	// Older builds omit the following fields.
-	Quorums      string `json:"quorums,omitempty"`       // Config.Quorums, in the syntax of paxos.ParseQuorums
-	Auxiliary    string `json:"auxiliary,omitempty"`     // Config.Auxiliary, in the syntax of paxos.ParseAuxiliary
-	StateMachine string `json:"state_machine,omitempty"` // Config.StateMachineName
-}
 
 // PlanRestore is like PlanRefounding, but restores from a backup. It takes one Backup and one snapshot file per group,
 // with the files named by snapshot.Name. The file is "" for a group whose slot is 0. c.From is ignored. The new cluster
@@ -42,7 +24,7 @@ type Backup struct {
 // directories, except that they start from the backup's state, and refuse any peer that does not. The cluster UUID is
 // chosen during that bootstrap, and not derived from the backup. Otherwise a node that is restored a second time would
 // look like an intact member, although it has lost its votes.
-func (sys *System) PlanRestore(c RefoundConfig, backups []Backup, files []string) (*Refounding, error) {
+func (sys *System) PlanRestore(c api.RefoundConfig, backups []api.Backup, files []string) (*api.Refounding, error) {
 	if len(backups) == 0 || len(backups) != len(files) || len(backups) != backups[0].Groups {
 		return nil, fmt.Errorf("engine: got %d backup descriptions and %d files: need one of each for every group",
 			len(backups), len(files))
@@ -54,7 +36,8 @@ func (sys *System) PlanRestore(c RefoundConfig, backups []Backup, files []string
 	if _, ok := c.Members[c.Node]; !ok && len(c.Members) > 0 {
 		return nil, fmt.Errorf("engine: node %d is not among the members of the new cluster", c.Node)
 	}
-	p := &Refounding{c: c, sys: sys, From: []wire.NodeID{s.id.Node}, dirs: []*source{s}}
+	p := sys.newRefounding(c)
+	p.From, p.dirs = []wire.NodeID{s.id.Node}, []*source{s}
 	p.Cluster = cmp.Or(c.Cluster, s.id.Cluster)
 	p.Node = cmp.Or(c.Node, s.id.Node)
 	if err = p.plan(); err == nil {
@@ -65,12 +48,12 @@ func (sys *System) PlanRestore(c RefoundConfig, backups []Backup, files []string
 		return nil, err
 	}
 	p.Missing = ""
-	return p, nil
+	return &p.Refounding, nil
 }
 
 // planSettings sets and validates the new cluster's quorums and auxiliary nodes. The old ones refer to particular
 // members, so they are kept only if the members are the same.
-func (p *Refounding) planSettings(b *Backup) (err error) {
+func (p *refounding) planSettings(b *api.Backup) (err error) {
 	quorums, auxiliary := p.c.Quorums, p.c.Auxiliary
 	if slices.Equal(slices.Sorted(maps.Keys(p.c.Members)), b.Founders) {
 		quorums = cmp.Or(quorums, b.Quorums)
@@ -88,7 +71,7 @@ func (p *Refounding) planSettings(b *Backup) (err error) {
 
 // readBackup verifies the snapshot files, checks that they all come from the same cluster, and returns them as a
 // source.
-func (sys *System) readBackup(backups []Backup, files []string) (*source, error) {
+func (sys *System) readBackup(backups []api.Backup, files []string) (*source, error) {
 	of := &backups[0]
 	mode, err := paxos.ParseMode(of.Mode)
 	if err != nil {
@@ -133,7 +116,7 @@ func (sys *System) readBackup(backups []Backup, files []string) (*source, error)
 }
 
 // origin returns a nonzero digest of the backup. Nodes form a cluster only if their origins are equal.
-func (p *Refounding) origin() uint64 {
+func (p *refounding) origin() uint64 {
 	h := sha256.New()
 	for _, g := range p.Groups {
 		if f := p.snapshot(g.Group); f != nil {

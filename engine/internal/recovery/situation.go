@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -15,37 +16,9 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// Situation describes a node's role in its cluster, according to its data directory. Use it to decide how a damaged log
-// can be repaired without losing acknowledged writes. Config.Members is not enough for that decision, because the
-// membership may have changed since bootstrap.
-type Situation struct {
-	Node    wire.NodeID
-	Members []wire.NodeID // current and pending voters in ascending order; empty if unknown
-	Changed bool          // the membership has changed since bootstrap, or this node joined later
-	Removed bool          // the node has been removed
-	Whole   bool          // the directory was fully readable; if not, membership changes may be missing
-
-	ReadReplica bool // the node is a read replica and has never voted
-}
-
-// Alone reports whether the node is certainly the only member, so that it has no peer to recover from.
-func (s Situation) Alone() bool {
-	return s.Whole && len(s.Members) == 1 && s.Members[0] == s.Node
-}
-
-// CanRejoin reports whether the node can recover its vote from its peers (see Config.Rejoin), assuming that a majority
-// of the cluster is intact.
-func (s Situation) CanRejoin() bool { return !s.Changed && len(s.Members) >= 3 }
-
-// CanBeReplaced reports whether the other members form a quorum without this node, so that they can replace it using
-// Group.ChangeMembers. It returns true if the members are unknown.
-func (s Situation) CanBeReplaced() bool {
-	return len(s.Members) == 0 || len(s.Members) >= 3 || !slices.Contains(s.Members, s.Node)
-}
-
 // Examine reads the data directory of a stopped node without changing it. The directory may be damaged. Config.Dir is
 // required. Node, Members and Join are used if the directory does not provide them.
-func Examine(c Settings) Situation {
+func Examine(c Settings) api.Situation {
 	groups := map[wire.GroupID]*memberScan{}
 	rep, err := wal.InspectFS(c.DirFS(), c.WALDir(), func(e *wal.Entry) error {
 		if g := e.Record.Group; g != 0 {
@@ -56,7 +29,7 @@ func Examine(c Settings) Situation {
 		}
 		return nil
 	})
-	s := Situation{Node: c.Node, Whole: err == nil}
+	s := api.Situation{Node: c.Node, Whole: err == nil}
 	if id := rep.Identity; id.Node != 0 {
 		s.Node, c.Node, c.Cluster = id.Node, id.Node, id.Cluster
 		c.Members = map[wire.NodeID]string{}
@@ -83,10 +56,10 @@ func Examine(c Settings) Situation {
 			}
 			s.Whole = s.Whole && (err == nil || errors.Is(err, snapshot.ErrNone) || errors.Is(err, fs.ErrNotExist))
 		}
-		s.addGroup(g, pc)
+		addGroup(&s, g, pc)
 	}
 	if len(groups) == 0 {
-		s.addGroup(&memberScan{known: pc.Founding()}, pc)
+		addGroup(&s, &memberScan{known: pc.Founding()}, pc)
 	}
 	return s
 }
@@ -119,7 +92,7 @@ func SnapshotMembers(f *snapshot.File) (paxos.Memberships, error) {
 }
 
 // addGroup merges one group's membership into s.
-func (s *Situation) addGroup(g *memberScan, c paxos.Config) {
+func addGroup(s *api.Situation, g *memberScan, c paxos.Config) {
 	known, open := g.members(c.Alpha)
 	if plant.Is(plant.FoundersAdvised) {
 		known, open = c.Founding(), nil

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/snapshot"
@@ -41,7 +41,7 @@ func (c *Settings) unusableStore(g wire.GroupID, why error) error {
 	if transient.Of(why) != transient.None {
 		return why
 	}
-	return &MissingError{Group: g, Store: c.StoreDir(g), Err: why}
+	return &api.MissingError{Group: g, Store: c.StoreDir(g), Err: why}
 }
 
 // checkpointOf returns the checkpoint that belongs to a store's mark. It returns nil if the store is empty or will be
@@ -80,7 +80,7 @@ func (c *Settings) checkpointOf(g wire.GroupID, mark string) (*snapshot.File, er
 
 // loadStore opens group g's store, and loads the checkpoint of its last commit into r. It reports whether there is a
 // snapshot that must be restored on top of that.
-func (l *Loader) loadStore(g wire.GroupID, sm apply.DiskStateMachine, applier Applier, r *loadedGroup) (bool, error) {
+func (l *Loader) loadStore(g wire.GroupID, sm api.DiskStateMachine, applier Applier, r *loadedGroup) (bool, error) {
 	dir := l.StoreDir(g)
 	if err := l.DirFS().MkdirAll(dir); err != nil {
 		return false, fmt.Errorf("engine: make directory: %w", err)
@@ -112,7 +112,7 @@ func (l *Loader) loadStore(g wire.GroupID, sm apply.DiskStateMachine, applier Ap
 
 // missing returns the error for group g, whose log begins after the state that was loaded.
 func (l *Loader) missing(g wire.GroupID, r *loadedGroup) error {
-	e := &MissingError{Group: g, Trimmed: r.trimmed, Snapshot: r.slot, Err: r.refused}
+	e := &api.MissingError{Group: g, Trimmed: r.trimmed, Snapshot: r.slot, Err: r.refused}
 	switch {
 	case r.onDisk && r.refused == nil:
 		e.Store = l.StoreDir(g)
@@ -128,7 +128,7 @@ var errOnDisk = errors.New("the state machine is not a DiskStateMachine: use the
 
 // openStore opens group g's store outside a running node. f is the checkpoint of its last commit, or nil if there is no
 // usable one. Unless f is nil, the caller must close the store.
-func (c *Settings) openStore(g wire.GroupID, sm apply.DiskStateMachine) (f *snapshot.File, err error) {
+func (c *Settings) openStore(g wire.GroupID, sm api.DiskStateMachine) (f *snapshot.File, err error) {
 	if names, err := c.storeFiles(g); len(names) == 0 {
 		return nil, err
 	}
@@ -154,14 +154,14 @@ func (l *Loader) rejoinStores() (map[wire.GroupID]wire.Slot, error) {
 		return nil, err
 	}
 	for g := wire.GroupID(1); int(g) <= l.Groups; g++ {
-		sm, ok := l.NewStateMachine(g).(apply.DiskStateMachine)
+		sm, ok := l.NewStateMachine(g).(api.DiskStateMachine)
 		if !ok {
 			continue
 		}
 		f, err := l.openStore(g, sm)
 		if f != nil {
 			slots[g], err = f.Meta.Slot, sm.Close()
-		} else if errors.As(err, new(*MissingError)) {
+		} else if errors.As(err, new(*api.MissingError)) {
 			l.Log.Warn("rejoin: moving the store aside", "reason", err)
 			err = l.moveAside(g)
 		}

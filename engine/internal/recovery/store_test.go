@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
@@ -42,7 +43,7 @@ func TestWhichStoreIsTrusted(t *testing.T) {
 			t.Errorf("the node's own store is not trusted: %v", err)
 		}
 		for _, other := range []string{earlier, mark(2)} {
-			if f, err := c.checkpointOf(1, other); f != nil || errors.As(err, new(*MissingError)) != (newest < 5) {
+			if f, err := c.checkpointOf(1, other); f != nil || errors.As(err, new(*api.MissingError)) != (newest < 5) {
 				t.Errorf("mark %q with a snapshot of slot %d: trusted: %v, %v", other, newest, f != nil, err)
 			}
 		}

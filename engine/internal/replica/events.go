@@ -3,6 +3,7 @@ package replica
 import (
 	"fmt"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/commit"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -36,7 +37,7 @@ type event struct {
 	kind       eventKind
 	frame      *wire.Buffer
 	block      wire.Block // points into frame
-	done       request.Completion
+	done       api.Completion
 	query      *request.Query
 	feed       *request.Feed
 	read       *commit.Read
@@ -141,7 +142,7 @@ func (l *Loop) Receive(kind wire.Kind, f *wire.Buffer) {
 // Propose queues blk, which points into frame. If it returns StatusOK, it takes over the reference to frame, and done
 // is completed later. Otherwise the caller keeps the reference, and done is not called. The timeout is in nanoseconds,
 // and 0 means none.
-func (l *Loop) Propose(frame *wire.Buffer, blk wire.Block, timeout uint64, done request.Completion) wire.Status {
+func (l *Loop) Propose(frame *wire.Buffer, blk wire.Block, timeout uint64, done api.Completion) wire.Status {
 	cost := request.FrameCost(frame)
 	if !l.requests.Admit(cost) {
 		return wire.StatusBusy
@@ -156,18 +157,18 @@ func (l *Loop) Propose(frame *wire.Buffer, blk wire.Block, timeout uint64, done 
 }
 
 // Go queues a copy of a single command. It calls done exactly once unless it returns an error.
-func (l *Loop) Go(cmd []byte, done request.CommandDone) error {
+func (l *Loop) Go(cmd []byte, done api.CommandDone) error {
 	if len(cmd) > wire.CommandBytesMax {
-		return fmt.Errorf("%w: command of %d bytes, limit %d", request.ErrTooLarge, len(cmd), wire.CommandBytesMax)
+		return fmt.Errorf("%w: command of %d bytes, limit %d", api.ErrTooLarge, len(cmd), wire.CommandBytesMax)
 	}
 	cost := int64(len(cmd)) + request.CommandCost
 	if !l.requests.Admit(cost) {
-		return request.ErrBusy
+		return api.ErrBusy
 	}
 	first, ok := l.gatherer.Add(cmd, done, cost)
 	if !ok {
 		l.requests.Release(cost)
-		return request.ErrClosed
+		return api.ErrClosed
 	}
 	if first {
 		// this fails only during shutdown, and Shutdown then calls done

@@ -14,6 +14,7 @@ import (
 	"slices"
 
 	"github.com/paxbench/paxbench/batching"
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
@@ -47,7 +48,7 @@ type Loop struct {
 	lease    Lease
 
 	core       *paxos.Replica
-	batcher    *batching.Batcher[request.Completion]
+	batcher    *batching.Batcher[api.Completion]
 	autoWindow batching.Window // limit on slots in flight, adapted to network and disk latency
 	events     []event
 	handled    int // number of events started so far; an iteration stops short of len(events) only on ErrDiverged
@@ -100,7 +101,7 @@ type Loop struct {
 	full      string // why clients are rejected with ErrLogFull, or empty
 	fullSince uint64 // tick at which the log became full, or 0 if it is not full
 
-	late  func(request.Completion)      // rejects an expired block
+	late  func(api.Completion)          // rejects an expired block
 	asked []*request.Query              // queries received in the current iteration
 	reads map[uint64]*request.ReadBatch // pending read index requests by token; bounded by Limits.ClientBytes
 	token uint64
@@ -128,12 +129,12 @@ func New(c Config, h Host, cluster Cluster, m Monitor) *Loop {
 		c: c, host: h, cluster: cluster, monitor: m, log: c.Log,
 		requests: c.Requests, applier: c.Applier, snapshots: c.Snapshots,
 		mailbox: batching.NewMailbox[event](c.PeerItems, c.PeerBytes), lease: Lease{clock: h},
-		batcher: batching.New[request.Completion](c.Batching), autoWindow: batching.NewWindow(c.Window),
+		batcher: batching.New[api.Completion](c.Batching), autoWindow: batching.NewWindow(c.Window),
 		inflights: newInflightQueue(c.Window), reads: make(map[uint64]*request.ReadBatch),
 		voted: make([]voteTime, 2*c.Window), token: c.FirstToken,
 	}
 	l.mailbox.Notify(func() {}) // see Loop.wake
-	l.late = func(c request.Completion) {
+	l.late = func(c api.Completion) {
 		l.requests.Count.Expired.Inc()
 		l.requests.Refuse(c, wire.StatusExpired)
 	}
@@ -401,9 +402,9 @@ func (l *Loop) Shutdown() {
 		case eventFeed:
 			l.feeds = append(l.feeds, e.feed)
 		case eventTransfer:
-			e.onTransfer(request.ErrClosed)
+			e.onTransfer(api.ErrClosed)
 		case eventChange:
-			e.change.done(request.ErrClosed)
+			e.change.done(api.ErrClosed)
 		case eventRead:
 			e.read.Release()
 		}
@@ -411,7 +412,7 @@ func (l *Loop) Shutdown() {
 	for _, p := range l.reloads.parked {
 		p.frame.Release()
 	}
-	l.changed(fmt.Errorf("%w: the node is closing", request.ErrUnknown))
+	l.changed(fmt.Errorf("%w: the node is closing", api.ErrUnknown))
 	l.failFeeds()
 	l.gatherer.Close()
 	for l.gathering = true; l.gathering; {

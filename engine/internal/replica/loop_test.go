@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/commit"
 	"github.com/paxbench/paxbench/engine/internal/request"
@@ -72,11 +73,11 @@ func (h applierHost) Progressed() { h.f.Nudge() }
 
 // machine counts commands.
 type machine struct {
-	apply.StateMachine
+	api.StateMachine
 	count *int
 }
 
-func (m machine) Apply(_ wire.Slot, b wire.Batch, out *apply.Replies) {
+func (m machine) Apply(_ wire.Slot, b wire.Batch, out *api.Replies) {
 	*m.count += b.Commands()
 	out.AppendEmpty(b.Commands())
 }
@@ -139,7 +140,7 @@ func (f *fixture) run() {
 // errorList records the outcomes of commands.
 type errorList []error
 
-func (l *errorList) CommandDone(r *request.CommandResult) { *l = append(*l, r.Err) }
+func (l *errorList) CommandDone(r *api.CommandResult) { *l = append(*l, r.Err) }
 
 func (f *fixture) submit(t *testing.T, outcomes *errorList) {
 	if err := f.Go([]byte("x"), outcomes); err != nil {
@@ -174,7 +175,7 @@ func TestShutdownReportsEachOutcome(t *testing.T) {
 	f.Iterate(false)
 	f.submit(t, &queued)
 	f.Shutdown()
-	if !slices.Equal(proposed, errorList{request.ErrUnknown}) || !slices.Equal(queued, errorList{request.ErrClosed}) {
+	if !slices.Equal(proposed, errorList{api.ErrUnknown}) || !slices.Equal(queued, errorList{api.ErrClosed}) {
 		t.Errorf("proposed: %v, queued: %v", proposed, queued)
 	}
 	if n := f.requests.Bytes(); n != 0 {
@@ -214,7 +215,7 @@ func TestFeedSkipsInstalledSlots(t *testing.T) {
 		}
 		return feed
 	}
-	var trimmed *request.TrimmedError
+	var trimmed *api.TrimmedError
 	if feed := ask(1); !errors.As(feed.Err, &trimmed) || trimmed.Oldest != s+1 || len(feed.Held) > 0 {
 		t.Errorf("from 1 on: %d slots, %v, want the error that slot %d is the oldest", len(feed.Held), feed.Err, s+1)
 	}

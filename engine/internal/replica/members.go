@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -28,14 +28,14 @@ func (l *Loop) change(q *changeRequest) {
 	case err != nil:
 		var no *paxos.ChangeError
 		errors.As(err, &no)
-		q.done(&request.MembersError{Reason: no.Reason})
+		q.done(&api.MembersError{Reason: no.Reason})
 	case outcome == paxos.Taken:
 		l.changing = q
 	case outcome == paxos.NotLeader:
 		id := wire.NodeID(l.core.Status().Leader)
-		q.done(&request.NotLeaderError{Leader: id, Addr: l.cluster.Addr(id)})
+		q.done(&api.NotLeaderError{Leader: id, Addr: l.cluster.Addr(id)})
 	default:
-		q.done(request.ErrBusy)
+		q.done(api.ErrBusy)
 	}
 }
 
@@ -63,9 +63,9 @@ func (l *Loop) membersEvent(e *paxos.Event) bool {
 	case paxos.EventChangeFailed:
 		l.log.Warn("members not changed", "reason", e.Reason, "slot", uint64(e.Slot))
 		if e.Slot != 0 {
-			l.changed(fmt.Errorf("%w: %s", request.ErrUnknown, e.Reason))
+			l.changed(fmt.Errorf("%w: %s", api.ErrUnknown, e.Reason))
 		} else {
-			l.changed(&request.MembersError{Reason: e.Reason})
+			l.changed(&api.MembersError{Reason: e.Reason})
 		}
 	case paxos.EventRemoved:
 		log := l.log
@@ -120,10 +120,10 @@ func (l *Loop) transfer(to wire.NodeID, report func(error)) {
 	var no *paxos.TransferError
 	switch {
 	case errors.As(err, &no):
-		report(fmt.Errorf("%w: %s", request.ErrTransfer, no.Reason))
+		report(fmt.Errorf("%w: %s", api.ErrTransfer, no.Reason))
 	case outcome == paxos.NotLeader:
 		id := wire.NodeID(l.core.Status().Leader)
-		report(&request.NotLeaderError{Leader: id, Addr: l.cluster.Addr(id)})
+		report(&api.NotLeaderError{Leader: id, Addr: l.cluster.Addr(id)})
 	default:
 		report(nil)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/paxbench/paxbench/batching"
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
@@ -79,7 +80,7 @@ func (l *Loop) pump() {
 }
 
 // noWaiter discards the outcome of a block that the loop has added itself.
-var noWaiter request.Completion = request.CompletionFunc(func(*request.Result) {})
+var noWaiter api.Completion = api.CompletionFunc(func(*api.Result) {})
 
 // gatherSlot moves as many Group.Go commands to the batcher as belong in one slot. It does nothing if the limit on
 // slots in flight is reached.
@@ -97,7 +98,7 @@ func (l *Loop) propose(accept *wire.Buffer, f *request.Inflight) bool {
 		f.Slot, f.Ballot = slot, l.ballot
 		if plant.Is(plant.ReplyBeforeChosen) {
 			for i, c := range f.Waiters {
-				c.Complete(&request.Result{Reply: wire.Reply{Slot: slot, Index: uint32(i), Empty: true}})
+				c.Complete(&api.Result{Reply: wire.Reply{Slot: slot, Index: uint32(i), Empty: true}})
 			}
 			f.Waiters = nil
 		}
@@ -130,7 +131,7 @@ func (l *Loop) lost(proposed, waiting wire.Status) {
 		l.requests.FailInflight(l.heldInflight, waiting)
 		l.held, l.heldInflight = nil, nil
 	}
-	l.batcher.Drain(func(c request.Completion) { l.requests.Refuse(c, waiting) })
+	l.batcher.Drain(func(c api.Completion) { l.requests.Refuse(c, waiting) })
 }
 
 // fullTicks is how long the log may stay full before clients are rejected. If snapshots are failing, clients are
@@ -165,7 +166,7 @@ func (l *Loop) checkLogFull() {
 		request.PutInflight(l.heldInflight)
 		l.held, l.heldInflight = nil, nil
 	}
-	l.batcher.Drain(func(c request.Completion) { l.requests.RefuseLogFull(c, l.full) })
+	l.batcher.Drain(func(c api.Completion) { l.requests.RefuseLogFull(c, l.full) })
 	for l.gathering {
 		l.gather(math.MaxInt)
 	}
@@ -186,9 +187,9 @@ func (l *Loop) add(e *event) {
 	case l.leading:
 		if plant.Is(plant.ExpiredProposed) && e.until != 0 && l.now >= e.until {
 			l.late(e.done)
-			e.done, e.until = request.CompletionFunc(func(*request.Result) {}), 0
+			e.done, e.until = api.CompletionFunc(func(*api.Result) {}), 0
 		}
-		if l.batcher.Add(e.at, batching.Item[request.Completion]{Frame: e.frame, Block: e.block, Waiter: e.done,
+		if l.batcher.Add(e.at, batching.Item[api.Completion]{Frame: e.frame, Block: e.block, Waiter: e.done,
 			Expires: e.until}) {
 			return
 		}

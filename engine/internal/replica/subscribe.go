@@ -3,6 +3,7 @@ package replica
 import (
 	"slices"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -35,7 +36,7 @@ func (l *Loop) feedAll() {
 			return true
 		}
 		if f.Next > last {
-			f.Err = request.ErrRemoved
+			f.Err = api.ErrRemoved
 		} else {
 			l.fill(f)
 		}
@@ -60,7 +61,7 @@ func (l *Loop) fill(f *request.Feed) {
 		f.Held = append(f.Held, c)
 	}
 	if len(f.Held) == 0 {
-		f.Err = &request.TrimmedError{Asked: f.Next, Oldest: max(l.core.Status().Trimmed, unknown) + 1}
+		f.Err = &api.TrimmedError{Asked: f.Next, Oldest: max(l.core.Status().Trimmed, unknown) + 1}
 	}
 }
 
@@ -68,7 +69,7 @@ func (l *Loop) fill(f *request.Feed) {
 func (l *Loop) failFeeds() {
 	for _, f := range l.feeds {
 		if f.Claim() {
-			f.Err = request.ErrClosed
+			f.Err = api.ErrClosed
 			f.End()
 		}
 	}

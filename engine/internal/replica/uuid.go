@@ -1,7 +1,7 @@
 package replica
 
 import (
-	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -20,7 +20,7 @@ func (l *Loop) proposeUUID() {
 	if err != nil {
 		panic("BUG: engine: " + err.Error())
 	}
-	done := request.CompletionFunc(func(*request.Result) { l.put(event{kind: eventUUIDProposed}) })
+	done := api.CompletionFunc(func(*api.Result) { l.put(event{kind: eventUUIDProposed}) })
 	if l.proposingUUID = l.Propose(frame, blk, 0, done) == wire.StatusOK; !l.proposingUUID {
 		frame.Release()
 	}

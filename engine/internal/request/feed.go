@@ -1,72 +1,16 @@
 package request
 
 import (
-	"fmt"
-	"iter"
-
 	"go.uber.org/atomic"
 
+	"github.com/paxbench/paxbench/engine/api"
+	"github.com/paxbench/paxbench/engine/internal/hidden"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Delivery holds the messages of one slot. It is valid only during the current iteration of the loop over Subscribe.
-type Delivery struct {
-	Slot   wire.Slot
-	Ballot wire.Ballot // the ballot at which this node learned the slot; may differ between nodes
-
-	batch   wire.Batch
-	skipped []uint32 // indexes of the blocks that were not executed, ascending
-}
-
-// Message is one command in the log. Command points into the Delivery and must be copied to be kept.
-type Message struct {
-	Session wire.SessionID // 0 if the command was proposed without a session
-	Seq     wire.Seq       // sequence number within the session
-	Command []byte
-}
-
-// Messages returns the slot's executed commands in order. A command that a client retried within a session is delivered
-// only once, even if it is in the log twice.
-func (d *Delivery) Messages() iter.Seq[Message] {
-	return func(yield func(Message) bool) {
-		skipped := d.skipped
-		for blocks, i := d.batch.Blocks(), uint32(0); ; i++ {
-			blk, ok := blocks.Next()
-			if !ok {
-				return
-			}
-			if len(skipped) > 0 && skipped[0] == i {
-				skipped = skipped[1:]
-				continue
-			}
-			seq := blk.First()
-			for cmds := blk.Commands(); ; seq++ {
-				cmd, ok := cmds.Next()
-				if !ok {
-					break
-				}
-				if !yield(Message{blk.Session(), seq, cmd}) {
-					return
-				}
-			}
-		}
-	}
-}
-
-// TrimmedError ends a subscription when the next slot has been trimmed from this node's log after a snapshot.
-type TrimmedError struct {
-	Asked  wire.Slot
-	Oldest wire.Slot // the oldest slot that the node still has
-}
-
-func (e *TrimmedError) Error() string {
-	return fmt.Sprintf("engine: slot %d has been trimmed, the oldest is %d: "+
-		"read the current state and subscribe from there, or raise Config.RetainBytes", e.Asked, e.Oldest)
-}
-
 // Deliver yields the feed's slots and releases them. It returns false if the subscriber has stopped iterating.
-func (f *Feed) Deliver(yield func(*Delivery, error) bool) bool {
+func (f *Feed) Deliver(yield func(*api.Delivery, error) bool) bool {
 	more := true
 	for _, c := range f.Held {
 		if more && !c.Value.IsNoop() {
@@ -78,21 +22,23 @@ func (f *Feed) Deliver(yield func(*Delivery, error) bool) bool {
 }
 
 // DeliverOne yields the slot c, unless none of its blocks was executed.
-func (f *Feed) DeliverOne(c paxos.Chosen, yield func(*Delivery, error) bool) bool {
+func (f *Feed) DeliverOne(c paxos.Chosen, yield func(*api.Delivery, error) bool) bool {
 	skipped, some := f.Skipped[c.Slot]
 	if some && skipped == nil {
 		return true
 	}
-	d := Delivery{Slot: c.Slot, Ballot: c.Ballot, batch: c.Value, skipped: skipped}
+	d := api.Delivery{Slot: c.Slot, Ballot: c.Ballot}
+	executed := hidden.In(&d)
+	executed.Batch, executed.Skipped = c.Value, skipped
 	if c.Value.Compressed() {
 		buf := wire.Get(c.Value.RawLen())
 		defer buf.Release()
 		var err error
-		if d.batch, err = c.Value.Plain(buf); err != nil {
+		if executed.Batch, err = c.Value.Plain(buf); err != nil {
 			panic("BUG: engine: a batch that was applied does not decompress: " + err.Error())
 		}
 	}
-	if len(d.skipped) == d.batch.BlockCount() {
+	if len(skipped) == executed.Batch.BlockCount() {
 		return true
 	}
 	return yield(&d, nil)

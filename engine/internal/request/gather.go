@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -21,21 +22,21 @@ const (
 // Gathered is a block of Group.Go commands that is being filled or is in flight.
 type Gathered struct {
 	Frame  *wire.Buffer
-	dones  []CommandDone
-	result CommandResult
+	dones  []api.CommandDone
+	result api.CommandResult
 }
 
 var gatheredPool = sync.Pool{New: func() any { return new(Gathered) }}
 
 // Complete implements Completion.
-func (b *Gathered) Complete(r *Result) {
-	b.result = CommandResult{Err: r.Err(), Slot: r.Slot, Epoch: r.Epoch}
+func (b *Gathered) Complete(r *api.Result) {
+	b.result = api.CommandResult{Err: r.Err(), Slot: r.Slot, Epoch: r.Epoch}
 	it := r.Iter()
 	for i, d := range b.dones {
 		b.result.Result, b.result.Index = nil, i
 		if b.result.Err == nil {
 			if b.result.Result, _ = it.Next(); b.result.Result == nil { // this result and all later ones were dropped
-				b.result.Err = ErrResultLost
+				b.result.Err = api.ErrResultLost
 			}
 		}
 		d.CommandDone(&b.result)
@@ -56,7 +57,7 @@ type Gatherer struct {
 
 // Add appends a command. It returns first = true if the gatherer was empty, in which case the caller must notify the
 // loop. It returns ok = false if the gatherer is closed.
-func (q *Gatherer) Add(cmd []byte, done CommandDone, cost int64) (first, ok bool) {
+func (q *Gatherer) Add(cmd []byte, done api.CommandDone, cost int64) (first, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed {

@@ -3,6 +3,7 @@ package request
 import (
 	"sync"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -11,8 +12,8 @@ import (
 type Inflight struct {
 	Slot     wire.Slot
 	Ballot   wire.Ballot
-	Waiters  []Completion // one per block, in block order
-	Proposed int64        // in nanotime
+	Waiters  []api.Completion // one per block, in block order
+	Proposed int64            // in nanotime
 	Learned  int64
 	Full     bool // more blocks were waiting than fit in the batch
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -13,11 +14,11 @@ type queryBlock struct {
 	t            *Tracker
 	queryBatcher *queryBatcher
 	mode         wire.QueryMode
-	dones        []CommandDone
+	dones        []api.CommandDone
 	causes       []cause
 	bytes        int64 // amount charged against Limits.ClientBytes
 	credit       int64 // bytes already charged but not yet used; saves an atomic add for each small query
-	result       CommandResult
+	result       api.CommandResult
 }
 
 // cause records the error that the state machine returned for the query at index at of a block. The encoded answer
@@ -47,25 +48,25 @@ func (t *Tracker) holdsBarriers(a *queryBatcher) bool {
 }
 
 // GoQuery implements Group.GoQuery.
-func (t *Tracker) GoQuery(req []byte, mode wire.QueryMode, done CommandDone) error {
+func (t *Tracker) GoQuery(req []byte, mode wire.QueryMode, done api.CommandDone) error {
 	if int(mode) >= len(t.queryBatchers) {
-		return fmt.Errorf("%w: query of mode %d", ErrInvalid, mode)
+		return fmt.Errorf("%w: query of mode %d", api.ErrInvalid, mode)
 	}
 	return t.join(&t.queryBatchers[mode], req, mode, done)
 }
 
 // GoBarrier implements Group.GoBarrier.
-func (t *Tracker) GoBarrier(done CommandDone) error {
+func (t *Tracker) GoBarrier(done api.CommandDone) error {
 	return t.join(&t.barriers, nil, wire.QueryLinearizable, done)
 }
 
 // GoRead is like a linearizable GoQuery, but any node may answer it.
-func (t *Tracker) GoRead(req []byte, done CommandDone) error {
+func (t *Tracker) GoRead(req []byte, done api.CommandDone) error {
 	return t.join(&t.reads, req, wire.QueryLinearizable, done)
 }
 
 // GoReadBarrier is like GoBarrier, but any node may answer it.
-func (t *Tracker) GoReadBarrier(done CommandDone) error {
+func (t *Tracker) GoReadBarrier(done api.CommandDone) error {
 	return t.join(&t.readBarriers, nil, wire.QueryLinearizable, done)
 }
 
@@ -87,9 +88,9 @@ func (q *Query) AddCause(err error) {
 }
 
 // join adds a query to the batcher's open block, starting a new block if necessary.
-func (t *Tracker) join(a *queryBatcher, req []byte, mode wire.QueryMode, done CommandDone) error {
+func (t *Tracker) join(a *queryBatcher, req []byte, mode wire.QueryMode, done api.CommandDone) error {
 	if len(req) > wire.QueryBytesMax {
-		return fmt.Errorf("%w: query of %d bytes, limit %d", ErrTooLarge, len(req), wire.QueryBytesMax)
+		return fmt.Errorf("%w: query of %d bytes, limit %d", api.ErrTooLarge, len(req), wire.QueryBytesMax)
 	}
 	a.mu.Lock()
 	q := a.open
@@ -100,7 +101,7 @@ func (t *Tracker) join(a *queryBatcher, req []byte, mode wire.QueryMode, done Co
 		charge = max(cost, ItemBytes)
 		if !t.Admit(charge) {
 			a.mu.Unlock()
-			return ErrBusy
+			return api.ErrBusy
 		}
 	}
 	if first {
@@ -146,7 +147,7 @@ func (q *queryBlock) askAgain(first int) {
 			continue
 		}
 		if err := q.t.join(q.queryBatcher, req, q.mode, done); err != nil {
-			done.CommandDone(&CommandResult{Err: err})
+			done.CommandDone(&api.CommandResult{Err: err})
 		}
 	}
 }
@@ -155,7 +156,7 @@ func (q *queryBlock) askAgain(first int) {
 func (q *queryBlock) Answered(a *wire.Answer, addr string) {
 	if q.Barrier() && a.Status == wire.StatusOK {
 		for i, done := range q.dones {
-			q.result = CommandResult{Slot: a.Slot, Epoch: a.Epoch, Index: i}
+			q.result = api.CommandResult{Slot: a.Slot, Epoch: a.Epoch, Index: i}
 			done.CommandDone(&q.result)
 		}
 	} else {
@@ -172,7 +173,7 @@ func (q *queryBlock) deliver(a *wire.Answer, addr string) {
 		covered = covered[:q.Covered]
 	}
 	for i, done := range covered {
-		q.result = CommandResult{Slot: a.Slot, Epoch: a.Epoch, Index: i}
+		q.result = api.CommandResult{Slot: a.Slot, Epoch: a.Epoch, Index: i}
 		switch s, body, _ := answers.Next(); {
 		case a.Status != wire.StatusOK:
 			q.result.Err = StatusError(a.Status, a.Leader, addr)

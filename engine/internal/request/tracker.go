@@ -5,6 +5,7 @@
 package request
 
 import (
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -71,8 +72,8 @@ func (t *Tracker) FailInflight(f *Inflight, s wire.Status) {
 }
 
 // Refuse completes a block with status s and no results.
-func (t *Tracker) Refuse(c Completion, s wire.Status) {
-	r := Result{}
+func (t *Tracker) Refuse(c api.Completion, s wire.Status) {
+	r := api.Result{}
 	r.Status, r.Epoch = s, t.host.Epoch()
 	if s == wire.StatusNotLeader {
 		r.Leader = t.host.Leader()
@@ -85,9 +86,9 @@ func (t *Tracker) Refuse(c Completion, s wire.Status) {
 }
 
 // RefuseLogFull rejects a block because the log is full. The client sees ErrLogFull with the given reason.
-func (t *Tracker) RefuseLogFull(c Completion, why string) {
+func (t *Tracker) RefuseLogFull(c api.Completion, why string) {
 	t.Count.Busy.Inc()
-	r := Result{}
+	r := api.Result{}
 	r.Status, r.Epoch = wire.StatusBusy, t.host.Epoch()
 	r.Count, r.Results = 1, []byte(why[:min(len(why), refusalBytesMax)])
 	c.Complete(&r)
@@ -99,4 +100,9 @@ func Deadline(now int64, timeout uint64) int64 {
 		return 0
 	}
 	return now + int64(min(timeout, wire.PatienceMax))
+}
+
+// StatusError returns the error for status s, or nil for StatusOK.
+func StatusError(s wire.Status, leader wire.NodeID, addr string) error {
+	return (&api.Result{Reply: wire.Reply{Status: s, Leader: leader}, Addr: addr}).Err()
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -18,7 +19,7 @@ func (h *testHost) Route(q *Query, _ wire.QueryMode) { h.routed = append(h.route
 
 type errorList []error
 
-func (l *errorList) CommandDone(r *CommandResult) { *l = append(*l, r.Err) }
+func (l *errorList) CommandDone(r *api.CommandResult) { *l = append(*l, r.Err) }
 
 // TestQueriesShareABlockUntilSealed checks that no query joins a block after its read index may have been taken, which
 // would make the query stale. It also checks the limit, and that failed queries give their charge back.
@@ -35,14 +36,15 @@ func TestQueriesShareABlockUntilSealed(t *testing.T) {
 		t.Fatalf("after sealing: %d blocks, %v", len(h.routed), err)
 	}
 	h.routed[1].Seal()
-	if err := ask(); err != ErrBusy {
+	if err := ask(); err != api.ErrBusy {
 		t.Errorf("beyond the limit: %v", err)
 	}
 	for _, q := range h.routed {
 		q.Fail(tracker, wire.StatusNotLeader)
 	}
-	var redirect *NotLeaderError
-	if len(outcomes) != 3 || !errors.As(outcomes[2], &redirect) || *redirect != (NotLeaderError{2, "b:1"}) {
+	var redirect *api.NotLeaderError
+	if len(outcomes) != 3 || !errors.As(outcomes[2], &redirect) ||
+		*redirect != (api.NotLeaderError{Leader: 2, Addr: "b:1"}) {
 		t.Errorf("outcomes: %v", outcomes)
 	}
 	if n := tracker.Bytes(); n != 0 {

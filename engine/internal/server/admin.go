@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/internal/health"
 	"github.com/paxbench/paxbench/wire"
@@ -119,7 +119,7 @@ func (s *Server) health(answer func(wire.Status, any)) {
 		s.healthReports.leave()
 		answer(wire.StatusOK, r)
 	}) {
-		answer(wire.StatusClosed, map[string]string{"error": request.ErrClosed.Error()})
+		answer(wire.StatusClosed, map[string]string{"error": api.ErrClosed.Error()})
 	}
 }
 
@@ -140,14 +140,14 @@ func (p *Port) transfer(g Group, arg string, answer func(wire.Status, any)) {
 		switch err := g.Transfer(ctx, wire.NodeID(to)); {
 		case err == nil:
 			answer(wire.StatusOK, map[string]uint64{"leader": to})
-		case errors.Is(err, request.ErrNotLeader):
+		case errors.Is(err, api.ErrNotLeader):
 			refuse(wire.StatusNotLeader, err)
-		case errors.Is(err, request.ErrTransfer):
+		case errors.Is(err, api.ErrTransfer):
 			refuse(wire.StatusInvalid, err)
 		default:
 			refuse(wire.StatusBusy, err)
 		}
 	}) {
-		refuse(wire.StatusClosed, request.ErrClosed)
+		refuse(wire.StatusClosed, api.ErrClosed)
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -38,13 +38,13 @@ func (p *Port) members(g Group, args []string, answer func(wire.Status, any)) {
 // changeStatus converts the error from a membership change to a wire status.
 func changeStatus(err error) wire.Status {
 	switch {
-	case errors.Is(err, request.ErrNotLeader):
+	case errors.Is(err, api.ErrNotLeader):
 		return wire.StatusNotLeader
-	case errors.Is(err, request.ErrBusy):
+	case errors.Is(err, api.ErrBusy):
 		return wire.StatusBusy
-	case errors.Is(err, request.ErrClosed):
+	case errors.Is(err, api.ErrClosed):
 		return wire.StatusClosed
-	case errors.Is(err, request.ErrUnknown):
+	case errors.Is(err, api.ErrUnknown):
 		return wire.StatusUnknown
 	}
 	return wire.StatusInvalid

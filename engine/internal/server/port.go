@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/atomic"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/wire"
@@ -74,7 +75,7 @@ type call struct {
 var callPool = sync.Pool{New: func() any { return new(call) }}
 
 // Complete implements Completion. It copies the results into the reply frame, which is the only time they are copied.
-func (c *call) Complete(r *request.Result) {
+func (c *call) Complete(r *api.Result) {
 	r.Request = c.id
 	f := wire.Get(wire.ReplySize + len(r.Results))
 	wire.AppendReply(f, c.port.s.c.Cluster, c.group, c.port.s.c.Node, &r.Reply)
@@ -107,7 +108,7 @@ func (p *Port) propose(g Group, group wire.GroupID, f *wire.Buffer) {
 		}
 	}
 	f.Release()
-	r := request.Result{}
+	r := api.Result{}
 	r.Status = status
 	c.Complete(&r)
 }

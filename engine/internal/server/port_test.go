@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/wire"
@@ -40,10 +41,10 @@ type testGroup struct {
 	n *testNode
 }
 
-func (g testGroup) Propose(f *wire.Buffer, _ wire.Block, _ uint64, done request.Completion) wire.Status {
+func (g testGroup) Propose(f *wire.Buffer, _ wire.Block, _ uint64, done api.Completion) wire.Status {
 	g.n.proposed++
 	f.Release()
-	done.Complete(&request.Result{Reply: wire.Reply{Empty: true}})
+	done.Complete(&api.Result{Reply: wire.Reply{Empty: true}})
 	return wire.StatusOK
 }
 

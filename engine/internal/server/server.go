@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -39,10 +40,10 @@ type Host interface {
 type Group interface {
 	// Propose queues blk, which points into frame. If it returns StatusOK, it takes over the reference to frame and
 	// completes done later. The timeout is in nanoseconds, and 0 means none.
-	Propose(frame *wire.Buffer, blk wire.Block, timeout uint64, done request.Completion) wire.Status
+	Propose(frame *wire.Buffer, blk wire.Block, timeout uint64, done api.Completion) wire.Status
 	// Forward is like Propose, but passes the block to the leader if another node leads. If no reply arrives within
 	// wait, it completes done with StatusUnknown.
-	Forward(frame *wire.Buffer, blk wire.Block, timeout uint64, wait time.Duration, done request.Completion) wire.Status
+	Forward(frame *wire.Buffer, blk wire.Block, timeout uint64, wait time.Duration, done api.Completion) wire.Status
 	// Ask submits a query, which is then completed exactly once.
 	Ask(q *request.Query, mode wire.QueryMode)
 	// Feed submits a subscriber's request. It returns false if the group has stopped.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
@@ -12,35 +13,6 @@ import (
 // Remote clients subscribe by long polling. A client sends the "deliver" admin operation with its position in the log,
 // gets a response as soon as newer messages exist, and then asks again. The client thus sets the pace, and the node
 // stores only one pending request for it and no messages.
-
-// Delivered is the JSON response to "deliver?from=SLOT&after=N". It holds the log's messages in order, starting in slot
-// SLOT and skipping that slot's first N messages. To continue, send a request with from=Next and after=After.
-type Delivered struct {
-	Next  wire.Slot       `json:"next"`
-	After int             `json:"after,omitempty"`
-	Slots []DeliveredSlot `json:"slots"`
-}
-
-// DeliveredSlot holds the messages of one slot, or a part of them if the slot is large.
-type DeliveredSlot struct {
-	Slot     wire.Slot          `json:"slot"`
-	Messages []DeliveredMessage `json:"messages"`
-}
-
-// DeliveredMessage is the JSON form of a Message.
-type DeliveredMessage struct {
-	Session wire.SessionID `json:"session,omitempty"`
-	Seq     wire.Seq       `json:"seq,omitempty"`
-	Command []byte         `json:"command"` // in base64
-}
-
-// NotHeld is the JSON error response to "deliver", sent for example when the node has trimmed the requested slots or
-// will never receive them.
-type NotHeld struct {
-	Error   string    `json:"error"`
-	Oldest  wire.Slot `json:"oldest"`
-	Removed bool      `json:"removed,omitempty"` // the node has been removed from the group
-}
 
 const (
 	// deliverBytes limits the total size of the commands in one response. The first command is always included,
@@ -57,11 +29,11 @@ func (p *Port) deliver(g Group, args string, answer func(wire.Status, any)) {
 	var after int
 	if _, err := fmt.Sscanf(args, "from=%d&after=%d", &from, &after); err != nil || after < 0 ||
 		fmt.Sprintf("from=%d&after=%d", from, after) != args {
-		answer(wire.StatusInvalid, NotHeld{Error: fmt.Sprintf("deliver?%.60s: need from=SLOT&after=N", args)})
+		answer(wire.StatusInvalid, api.NotHeld{Error: fmt.Sprintf("deliver?%.60s: need from=SLOT&after=N", args)})
 		return
 	}
 	if p.s.c.Auxiliary {
-		answer(wire.StatusInvalid, NotHeld{Error: request.ErrAuxiliary.Error()})
+		answer(wire.StatusInvalid, api.NotHeld{Error: api.ErrAuxiliary.Error()})
 		return
 	}
 	f := &request.Feed{Next: max(from, 1)}
@@ -70,12 +42,12 @@ func (p *Port) deliver(g Group, args string, answer func(wire.Status, any)) {
 		p.s.host.Go(func() { answerFeed(f, after, answer) })
 	}
 	if !p.feed.CompareAndSwap(nil, f) {
-		answer(wire.StatusBusy, NotHeld{Error: "this connection already has a pending deliver request"})
+		answer(wire.StatusBusy, api.NotHeld{Error: "this connection already has a pending deliver request"})
 		return
 	}
 	if !g.Feed(f) {
 		p.feed.Store(nil)
-		answer(wire.StatusClosed, NotHeld{Error: request.ErrClosed.Error()})
+		answer(wire.StatusClosed, api.NotHeld{Error: api.ErrClosed.Error()})
 	}
 }
 
@@ -88,16 +60,16 @@ func (p *Port) undeliver() {
 
 // answerFeed sends the feed's slots to the client and releases them.
 func answerFeed(f *request.Feed, after int, answer func(wire.Status, any)) {
-	var trimmed *request.TrimmedError
+	var trimmed *api.TrimmedError
 	switch {
 	case errors.As(f.Err, &trimmed):
-		answer(wire.StatusInvalid, NotHeld{Error: trimmed.Error(), Oldest: trimmed.Oldest})
+		answer(wire.StatusInvalid, api.NotHeld{Error: trimmed.Error(), Oldest: trimmed.Oldest})
 		return
 	case f.Err != nil:
-		answer(wire.StatusClosed, NotHeld{Error: f.Err.Error(), Removed: errors.Is(f.Err, request.ErrRemoved)})
+		answer(wire.StatusClosed, api.NotHeld{Error: f.Err.Error(), Removed: errors.Is(f.Err, api.ErrRemoved)})
 		return
 	}
-	d := Delivered{Next: f.Next, After: after, Slots: []DeliveredSlot{}}
+	d := api.Delivered{Next: f.Next, After: after, Slots: []api.DeliveredSlot{}}
 	bytes, items := 0, 0
 	for _, c := range f.Held {
 		if items < deliverItems && bytes < deliverBytes {
@@ -109,11 +81,11 @@ func answerFeed(f *request.Feed, after int, answer func(wire.Status, any)) {
 }
 
 // pack appends as many of slot c's messages to d as the response limits allow.
-func pack(f *request.Feed, d *Delivered, c paxos.Chosen, bytes, items *int) {
-	out := DeliveredSlot{Slot: c.Slot}
+func pack(f *request.Feed, d *api.Delivered, c paxos.Chosen, bytes, items *int) {
+	out := api.DeliveredSlot{Slot: c.Slot}
 	skip, whole := d.After, true
 	if !c.Value.IsNoop() {
-		f.DeliverOne(c, func(in *request.Delivery, _ error) bool {
+		f.DeliverOne(c, func(in *api.Delivery, _ error) bool {
 			i := 0
 			for m := range in.Messages() {
 				if i++; i <= skip {
@@ -126,7 +98,8 @@ func pack(f *request.Feed, d *Delivered, c paxos.Chosen, bytes, items *int) {
 				*bytes += len(m.Command)
 				*items++
 				d.After = i
-				out.Messages = append(out.Messages, DeliveredMessage{m.Session, m.Seq, append([]byte{}, m.Command...)})
+				m.Command = append([]byte{}, m.Command...)
+				out.Messages = append(out.Messages, api.DeliveredMessage(m))
 			}
 			return true
 		})

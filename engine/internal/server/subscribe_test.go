@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
@@ -25,7 +26,7 @@ func TestDeliverCutsSlots(t *testing.T) {
 			f.Held = append(f.Held, c)
 		}
 		answerFeed(f, after, func(s wire.Status, v any) {
-			d := v.(Delivered)
+			d := v.(api.Delivered)
 			text, err := json.Marshal(d)
 			if s != wire.StatusOK || err != nil || len(text) > wire.ControlBytesMax {
 				t.Fatalf("%v, %d bytes, %v", s, len(text), err)
@@ -85,7 +86,7 @@ func TestDeliverRefuses(t *testing.T) {
 	for _, bad := range []string{"", "from=1", "from=1&after=-1", "from=x&after=0", "from=1&after=0&more=1",
 		"from=01&after=0"} {
 		ask(bad)
-		if r := <-replies; r.s != wire.StatusInvalid || r.v.(NotHeld).Oldest != 0 {
+		if r := <-replies; r.s != wire.StatusInvalid || r.v.(api.NotHeld).Oldest != 0 {
 			t.Errorf("%q: %v %+v", bad, r.s, r.v)
 		}
 	}
@@ -99,15 +100,15 @@ func TestDeliverRefuses(t *testing.T) {
 	if l.feed.Load() != nil || !waits.Abandoned() {
 		t.Error("the request of a closed connection is still pending")
 	}
-	f := &request.Feed{Next: 3, Err: &request.TrimmedError{Asked: 3, Oldest: 9}}
+	f := &request.Feed{Next: 3, Err: &api.TrimmedError{Asked: 3, Oldest: 9}}
 	answerFeed(f, 0, func(s wire.Status, v any) {
-		if s != wire.StatusInvalid || v.(NotHeld).Oldest != 9 {
+		if s != wire.StatusInvalid || v.(api.NotHeld).Oldest != 9 {
 			t.Errorf("what is gone: %v %+v", s, v)
 		}
 	})
 	ask("from=2000000&after=0")
 	last := l.feed.Load()
-	last.Err = request.ErrClosed // as the loop does when it stops
+	last.Err = api.ErrClosed // as the loop does when it stops
 	last.End()
 	if r := <-replies; r.s != wire.StatusClosed {
 		t.Errorf("a node that ends: %v %+v", r.s, r.v)

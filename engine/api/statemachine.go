@@ -1,14 +1,13 @@
-package engine
+package api
 
 import (
 	"io"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// StateMachine is the application state that a group replicates. For an easier start, see [Simple], which builds one
+// StateMachine is the application state that a group replicates. For an easier start, see engine.Simple, which builds one
 // from plain functions. It must be empty when the node opens, because the node rebuilds it from a snapshot and the log.
 // To keep the state in your own database, implement [DiskStateMachine].
 //
@@ -48,36 +47,42 @@ type StateMachine interface {
 	Restore(src io.Reader) error
 }
 
-// Snapshot is a point-in-time view of a state machine. It is an interface with two methods:
+// DiskStateMachine is a StateMachine that stores its own state, which may be larger than the memory. The node takes no
+// periodic snapshots of it, and a restart replays only the commands since the last commit. Every command is still
+// executed exactly once, with the same result: the engine stores the sessions and the membership for each commit.
 //
-//	WriteTo(w io.Writer) (int64, error)
-//	Release()
+// There is one rule: the writes of Apply must not become durable until Commit, which makes all of them durable
+// atomically. Keep one transaction or write batch open between commits, and let Query read through it. If the store
+// fails during Apply, call Replies.Fail. That, or an error from Open, Commit or Restore, stops the node.
 //
-// WriteTo runs concurrently with Apply. Release is called exactly once when the view is no longer needed, even if
-// WriteTo failed.
-type Snapshot = apply.Snapshot
+// Snapshot is called only when a peer or a backup needs one, and only while there are no uncommitted writes. Restore
+// need not be atomic: if a crash interrupts it, Open must still succeed, and the engine then calls Restore again. A
+// Commit follows every Restore.
+type DiskStateMachine = interface {
+	StateMachine
 
-// ResultsBytesMax is the limit on the total size of a slot's results that are buffered for clients. Results beyond it
-// are dropped, and their clients get ErrResultLost. Package kv never exceeds it.
-const ResultsBytesMax = apply.ResultsBytesMax
+	// Open opens or creates the store in dir, a directory under Config.Dir that belongs to it alone. It returns the mark
+	// of the last durable commit. If there is none, it returns "", and the state must be empty.
+	Open(dir string) (mark string, err error)
 
-// Replies collects the results of one StateMachine.Apply call, in command order. It belongs to the engine and must not
-// be used after Apply returns. Apply uses these methods:
-//
-//	Append(result []byte) // adds the result of the next command; the bytes are copied
-//	AppendEmpty(n int)    // adds an empty result for each of the next n commands
-//	Len() int             // returns the number of results added so far
-//	Fail(err error)       // stops the node, for example after an error of the disk; Apply should then return
-//
-// Apply must add exactly one result per command. Append panics if there are too many, and the engine panics after Apply
-// if there are too few. The total size of the results is limited to [ResultsBytesMax].
-//
-// A test of a state machine can start from the zero value and use three more methods:
-//
-//	Reset(b wire.Batch)                      // prepares for the results of b
-//	Block(i int) (results []byte, count int) // returns the results of block i, each a uvarint length and the bytes
-//	Err() error                              // returns the error that was passed to Fail
-type Replies = apply.Replies
+	// Commit stores mark and everything applied so far, atomically and durably, and returns mark. The mark is a short
+	// line of text that identifies the slot. The engine commits about every 16,000 commands, 8 MiB of log or 10
+	// seconds, and in Node.Close. It trims the log only behind a mark that Commit has returned.
+	//
+	// Commands wait during the call. To avoid that, Commit may instead wait for the previous commit, return that one's
+	// mark, and continue in the background. When the engine needs the commit finished, it calls again with the same mark.
+	Commit(mark string) (durable string, err error)
+
+	// Close closes the store and discards the uncommitted writes. The node calls it when it stops, if Open succeeded.
+	Close() error
+}
+
+// Snapshot is a point-in-time view of a state machine. WriteTo runs concurrently with Apply. Release is called exactly
+// once when the view is no longer needed, even if WriteTo failed.
+type Snapshot interface {
+	WriteTo(w io.Writer) (int64, error)
+	Release()
+}
 
 // Hasher is an optional interface for a StateMachine. StateHash returns a hash of everything applied so far. It must be
 // cheap, and must be equal on replicas that have applied the same slots. Status reports it, so that replicas can be

@@ -1,4 +1,4 @@
-package request
+package api
 
 import (
 	"fmt"
@@ -26,16 +26,11 @@ func (r *Result) Err() error {
 	if r.Status == wire.StatusBusy && len(r.Results) > 0 {
 		return fmt.Errorf("%w: %s", ErrLogFull, r.Results)
 	}
-	return StatusError(r.Status, r.Leader, r.Addr)
-}
-
-// StatusError returns the error for status s, or nil for StatusOK.
-func StatusError(s wire.Status, leader wire.NodeID, addr string) error {
-	switch s {
+	switch r.Status {
 	case wire.StatusOK:
 		return nil
 	case wire.StatusNotLeader:
-		return &NotLeaderError{Leader: leader, Addr: addr}
+		return &NotLeaderError{Leader: r.Leader, Addr: r.Addr}
 	case wire.StatusBusy:
 		return ErrBusy
 	case wire.StatusDiskFull:
@@ -53,7 +48,7 @@ func StatusError(s wire.Status, leader wire.NodeID, addr string) error {
 	case wire.StatusUnknown:
 		return ErrUnknown
 	}
-	return fmt.Errorf("engine: status %d: %w", s, ErrUnknown)
+	return fmt.Errorf("engine: status %d: %w", r.Status, ErrUnknown)
 }
 
 // Completion receives the outcome of a block passed to ProposeBlock. Complete is called exactly once, on one of the

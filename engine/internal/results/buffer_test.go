@@ -1,4 +1,4 @@
-package apply
+package results
 
 import (
 	"bytes"
@@ -25,7 +25,7 @@ func testRun(counts ...int) wire.Batch {
 // TestRepliesBlocks checks that results are assigned to the right blocks. They are matched only by count, so an
 // off-by-one error would give clients each other's results.
 func TestRepliesBlocks(t *testing.T) {
-	var o Replies
+	var o Buffer
 	for range 2 { // the second pass reuses the buffer
 		o.Reset(testRun(2, 3, 1))
 		long := bytes.Repeat([]byte("r"), 300)
@@ -34,12 +34,12 @@ func TestRepliesBlocks(t *testing.T) {
 		o.Append(long)
 		o.Append(nil)
 		o.Append([]byte("z"))
-		o.finish(1)
+		o.Finish(1)
 		want := [][]string{{"a", ""}, {"", string(long), ""}, {"z"}}
 		for i, w := range want {
 			results, count := o.Block(i)
-			if count != len(w) || o.allEmpty(i) {
-				t.Fatalf("block %d: %d results, empty %v", i, count, o.allEmpty(i))
+			if count != len(w) || o.AllEmpty(i) {
+				t.Fatalf("block %d: %d results, empty %v", i, count, o.AllEmpty(i))
 			}
 			r := wire.Reply{Count: uint32(count), Results: results}
 			it := r.Iter()
@@ -52,8 +52,8 @@ func TestRepliesBlocks(t *testing.T) {
 	}
 	o.Reset(testRun(4, 4))
 	o.AppendEmpty(8)
-	o.finish(1)
-	if !o.allEmpty(0) || !o.allEmpty(1) || o.Len() != 8 {
+	o.Finish(1)
+	if !o.AllEmpty(0) || !o.AllEmpty(1) || o.Len() != 8 {
 		t.Error("empty results not seen as such")
 	}
 }
@@ -69,18 +69,18 @@ func TestRepliesMiscounted(t *testing.T) {
 		}()
 		fn()
 	}
-	var o Replies
+	var o Buffer
 	o.Reset(testRun(2, 1))
 	o.AppendEmpty(3)
 	mustPanic("more results", func() { o.Append(nil) })
 	o.Reset(testRun(2, 1))
 	o.AppendEmpty(2)
-	mustPanic("gave 2 results for the 3", func() { o.finish(9) })
+	mustPanic("gave 2 results for the 3", func() { o.Finish(9) })
 }
 
 // TestRepliesAllocs checks that adding results does not allocate.
 func TestRepliesAllocs(t *testing.T) {
-	var o Replies
+	var o Buffer
 	run := testRun(100, 100)
 	result := []byte("0123456789abcdef")
 	if n := testing.AllocsPerRun(100, func() {
@@ -89,7 +89,7 @@ func TestRepliesAllocs(t *testing.T) {
 			o.Append(result)
 		}
 		o.AppendEmpty(100)
-		o.finish(1)
+		o.Finish(1)
 	}); n != 0 {
 		t.Errorf("%v allocations per run of 200 commands", n)
 	}
