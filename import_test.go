@@ -83,7 +83,7 @@ var layers = map[string]layer{
 	"engine/kv/kvclient": {imports: []string{"engine", "engine/kv", "engine/client", "wire"}, closed: true},
 	"internal/kvhttp":    {imports: []string{"engine", "engine/kv/kvclient", "engine/transport", "wire"}, closed: true},
 	"engine/prom":        {imports: []string{"engine"}},
-	"engine/client":      {imports: []string{"engine/internal/clock", "engine/transport", "batching", "wire"}},
+	"engine/client":      {imports: []string{"engine/api", "engine/internal/clock", "engine/transport", "batching", "wire"}},
 	"engine/history":     {imports: []string{"engine/kv", "wire"}},
 	"engine/sim": {imports: []string{
 		"engine", "engine/paxos", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv", "engine/client",

@@ -28,6 +28,10 @@ var (
 	ErrMembers      = api.ErrMembers
 )
 
+// MayBeDone reports whether a command that ended with err may have been executed: err is nil or matches ErrUnknown. If
+// it returns false, it is safe to send the command again.
+func MayBeDone(err error) bool { return api.MayBeDone(err) }
+
 // ErrStoreFailed lets a DiskStateMachine stop its node from Query or from a snapshot's WriteTo, whose errors otherwise
 // fail only that call. Return an error that wraps it if the store is damaged or unreadable.
 var ErrStoreFailed = snapshotter.ErrStoreFailed

@@ -7,49 +7,58 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Errors returned by proposals and queries. ErrUnknown means that the commands may have been executed, or may still be
-// executed later. Every other error means that they were not and never will be. Use errors.Is to test for them.
+// Errors of commands and queries. Packages engine, client and kvclient return these same values, so test for them with
+// errors.Is under any of their names. ErrUnknown means that the commands may have been executed, or may still be
+// executed later. An error that does not match it means that they were not and never will be.
 var (
+	// ErrUnknown is returned when the outcome of the commands is unknown: while they were in flight, the node lost
+	// leadership or stopped, no reply came in time, or the caller stopped waiting.
+	ErrUnknown = errors.New("outcome unknown")
+
+	// ErrResultLost is returned when the command was executed but its result was too large. If the results of a block
+	// exceed wire.SessionReplyBytesMax, or those of a slot ResultsBytesMax, the large ones are dropped. A caller that
+	// built the block itself gets this error for the entire block. It also matches ErrUnknown, so that the caller does
+	// not repeat the command.
+	ErrResultLost error = &narrowError{"executed, but the result is lost: it exceeded the size limit for results",
+		ErrUnknown}
+
 	// ErrBusy is returned when a queue is full. Try again later.
-	ErrBusy = errors.New("engine: busy")
+	ErrBusy = errors.New("busy: a queue is full")
 
 	// ErrLogFull is returned when the log has reached its size limit because snapshots are failing or too slow. The
-	// error text gives the reason. No command is accepted until a snapshot succeeds, so try again later. It also
-	// matches ErrBusy.
-	ErrLogFull error = &narrowError{"engine: the log is full", ErrBusy}
+	// error text gives the reason. No command is accepted until a snapshot succeeds, so try again later. A node's error
+	// also matches ErrBusy. A client retries by itself, so its error matches client.ErrTimeout instead.
+	ErrLogFull error = &narrowError{"the log is full", ErrBusy}
 
-	// ErrDiskFull is returned when this node's disk is full or over quota and the node knows of no other leader. Try
+	// ErrDiskFull is returned when disks are full or over quota, and no node is known that can take the request. Try
 	// again later.
-	ErrDiskFull = errors.New("engine: disk full")
+	ErrDiskFull = errors.New("disk full")
 
-	// ErrTooManyFiles is returned when this node cannot open its next log file for lack of file descriptors and knows
-	// of no other leader. Try again later.
-	ErrTooManyFiles = errors.New("engine: too many files are open")
+	// ErrTooManyFiles is like ErrDiskFull, for nodes that are out of file descriptors.
+	ErrTooManyFiles = errors.New("too many files are open")
 
 	// ErrExpired is returned when a request's timeout passed before its block was proposed or its query was run.
-	ErrExpired = errors.New("engine: expired: the request timed out in the queue")
+	ErrExpired = errors.New("the request expired in the queue")
 
-	// ErrNotLeader is returned when this node is not the group's leader. The error is a *NotLeaderError, which names
-	// the leader if it is known.
-	ErrNotLeader = errors.New("engine: not the leader")
+	// ErrNotLeader is returned by a method that only the group's leader serves. In package engine the error is a
+	// *NotLeaderError, which names the leader if it is known.
+	ErrNotLeader = errors.New("not the leader")
 
-	// ErrClosed is returned when the node has been closed or has failed.
-	ErrClosed = errors.New("engine: node closed")
-
-	// ErrAbandoned is returned by Node.Close when it gave up waiting for a state machine method or a callback. The
-	// error names the call. The node is closed and has released its address and data directory, but the state machine
-	// may be in use until that call returns.
-	ErrAbandoned = errors.New("engine: closed without waiting for an application call that has not returned")
+	// ErrClosed is returned when the node or the client that was called has been closed or has failed.
+	ErrClosed = errors.New("the node or the client is closed")
 
 	// ErrSessionGone is returned when the session was closed, evicted or never opened.
-	ErrSessionGone = errors.New("engine: session gone")
+	ErrSessionGone = errors.New("session gone")
 
-	// ErrInvalid is returned when a block is malformed, or its sequence numbers conflict with earlier blocks of its
-	// session.
-	ErrInvalid = errors.New("engine: invalid block")
+	// ErrInvalid is returned when a request is malformed, or a block's sequence numbers conflict with earlier blocks of
+	// its session.
+	ErrInvalid = errors.New("invalid request")
 
-	// ErrTooLarge is returned when a command or query exceeds a size limit defined in package wire.
-	ErrTooLarge = errors.New("engine: too large")
+	// ErrTooLarge is returned when a command, a query or an answer exceeds a size limit defined in package wire.
+	ErrTooLarge = errors.New("too large")
+
+	// ErrRemoved is returned when the node has been removed from the group and receives no new slots.
+	ErrRemoved = errors.New("the node was removed from the cluster: use another node")
 
 	// ErrAuxiliary is returned by an auxiliary node, which has no state machine (see Config.Auxiliary).
 	ErrAuxiliary = errors.New("engine: an auxiliary node keeps no state: use another node")
@@ -58,19 +67,15 @@ var (
 	// the stack trace. Other queries are not affected.
 	ErrQueryPanic = errors.New("engine: the state machine panicked")
 
-	// ErrRemoved is returned when the node has been removed from the group and receives no new slots.
-	ErrRemoved = errors.New("engine: the node was removed from the cluster: use another node")
-
-	// ErrUnknown is returned when the outcome of the commands is unknown: while they were in flight, this node lost
-	// leadership or stopped, or the caller stopped waiting.
-	ErrUnknown = errors.New("engine: outcome unknown")
-
-	// ErrResultLost is returned when the command was executed but its result was dropped. Results are limited to
-	// ResultsBytesMax per slot, and to wire.SessionReplyBytesMax per session or per block passed to ProposeBlock. The
-	// engine sizes slots according to recent results, so this happens only when results grow suddenly. It also matches
-	// ErrUnknown.
-	ErrResultLost error = &narrowError{"engine: executed, but the result is lost: it exceeded the size limit for results", ErrUnknown}
+	// ErrAbandoned is returned by Node.Close when it gave up waiting for a state machine method or a callback. The
+	// error names the call. The node is closed and has released its address and data directory, but the state machine
+	// may be in use until that call returns.
+	ErrAbandoned = errors.New("engine: closed without waiting for an application call that has not returned")
 )
+
+// MayBeDone reports whether a command that ended with err may have been executed: err is nil or matches ErrUnknown. If
+// it returns false, it is safe to send the command again.
+func MayBeDone(err error) bool { return err == nil || errors.Is(err, ErrUnknown) }
 
 // ErrMembers is returned when a membership change was rejected or abandoned and will never take effect. The error is a
 // *MembersError, which gives the reason.

@@ -137,7 +137,7 @@ func testExpiredIsFinal(t *testing.T) {
 			t.Fatal(err)
 		}
 		err := <-done
-		if MayBeDone(err) != test.maybe || !test.maybe && !errors.Is(err, ErrTimeout) {
+		if errors.Is(err, ErrUnknown) != test.maybe || !test.maybe && !errors.Is(err, ErrTimeout) {
 			t.Errorf("%v: %v", test.script, err)
 		}
 		if s := c.Stats(); s.Resends-before.Resends != test.resends || s.Expired != before.Expired+1 {
@@ -265,7 +265,7 @@ func testTimedOutBlockStaysInFlight(t *testing.T) {
 		return done
 	}
 	for round := range 2 {
-		if err := <-submit(); !MayBeDone(err) {
+		if err := <-submit(); !errors.Is(err, ErrUnknown) {
 			t.Fatalf("without an answer: %v", err)
 		}
 		sent := c.Stats().Blocks

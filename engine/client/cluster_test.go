@@ -137,7 +137,7 @@ func TestCountersSurviveLeaderChanges(t *testing.T) {
 			key := fmt.Appendf(nil, "counter-%d", w)
 			for !stop.Load() {
 				p, err := cl.Do(context.Background(), kv.AppendIncr(nil, key, 1))
-				if client.MayBeDone(err) {
+				if errors.Is(err, client.ErrUnknown) {
 					unknown[w]++
 					continue
 				}

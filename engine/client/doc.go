@@ -6,9 +6,10 @@
 //
 // An error tells you what happened to the command:
 //
-//   - If errors.Is(err, ErrUnknown), the command may have been executed, or may still be executed later. MayBeDone
-//     checks for this.
+//   - If errors.Is(err, ErrUnknown), the command may have been executed, or may still be executed later.
 //   - After any other error, the command was not executed and never will be.
+//
+// So send a command again only if MayBeDone(err) is false. The errors are the same values as in package engine.
 //
 // # Exactly once
 //

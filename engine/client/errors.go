@@ -3,30 +3,32 @@ package client
 import (
 	"errors"
 	"fmt"
+	"strings"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Errors of commands and queries. Unless errors.Is(err, ErrUnknown) is true, the command was not executed and never
-// will be.
+// Errors of commands and queries. They are the same values as in package engine, and package [api] says what each one
+// means. Unless errors.Is(err, ErrUnknown) is true, the command was not executed and never will be.
 var (
-	// ErrUnknown means that the command was sent but not answered in time. It may have been executed, or may still be
-	// executed later.
-	ErrUnknown = errors.New("client: outcome unknown")
+	ErrUnknown      = api.ErrUnknown
+	ErrResultLost   = api.ErrResultLost
+	ErrBusy         = api.ErrBusy
+	ErrClosed       = api.ErrClosed
+	ErrDiskFull     = api.ErrDiskFull
+	ErrTooManyFiles = api.ErrTooManyFiles
+	ErrLogFull      = api.ErrLogFull
+	ErrSessionGone  = api.ErrSessionGone
+	ErrInvalid      = api.ErrInvalid
+	ErrTooLarge     = api.ErrTooLarge
+	ErrRemoved      = api.ErrRemoved   // only from a Node; a Client finds another node instead
+	ErrNotLeader    = api.ErrNotLeader // only from a Node; a Client finds another node instead
+)
 
-	// ErrResultLost means that the command was executed but its result is lost. Either the results of its block
-	// exceeded wire.SessionReplyBytesMax, or the client retried after the cluster had dropped them. The client sizes
-	// blocks according to recent results, so this happens only when results suddenly become large, or with Submit,
-	// where the caller chooses the size. The error also matches ErrUnknown.
-	ErrResultLost error = resultLost{}
-
-	// ErrBusy means that the client's queue is full. Try again after some requests have completed.
-	ErrBusy = errors.New("client: busy")
-
-	// ErrClosed means that the client has been closed.
-	ErrClosed = errors.New("client: closed")
-
+// Errors that only a client returns.
+var (
 	// ErrFoundedAnew means that the cluster UUID has changed since Dial. Either the cluster was recovered as a new
 	// cluster, or a different cluster now uses its addresses. The client reports it only when the old cluster has no
 	// majority left. The new cluster may lack commands that were acknowledged earlier. Call Dial again to connect to
@@ -51,46 +53,15 @@ var (
 	// text gives the reason.
 	ErrCertificate = errors.New("client: the cluster does not accept this client's certificate")
 
-	// ErrDiskFull means that the cluster cannot make progress because nodes are out of disk space or over their quota.
-	ErrDiskFull = errors.New("client: the cluster's disks are full")
-
-	// ErrTooManyFiles means that the cluster cannot make progress because nodes are out of file descriptors.
-	ErrTooManyFiles = errors.New("client: the cluster's nodes have too many files open")
-
-	// ErrLogFull means that the cluster's log has reached its size limit because snapshots are failing or slow. The
-	// error text gives the reason. It is returned together with ErrTimeout, because the client retries until the
-	// timeout.
-	ErrLogFull = errors.New("client: the cluster's log is full")
-
-	// ErrSessionGone means that the session no longer exists in the cluster.
-	ErrSessionGone = errors.New("client: session gone")
-
-	// ErrInvalid means that the request was rejected as invalid.
-	ErrInvalid = errors.New("client: invalid request")
-
 	// ErrForbidden means that the client's certificate does not allow the request.
 	ErrForbidden = errors.New("client: the certificate does not allow this")
-
-	// ErrTooLarge means that the request, or the answer to a query, exceeds a limit defined in package wire.
-	ErrTooLarge = errors.New("client: too large")
-
-	// ErrRemoved means that the node is no longer a member of the group and receives no new slots. Only Node.Subscribe
-	// returns it.
-	ErrRemoved = errors.New("client: the node was removed from the members")
-
-	// ErrNotLeader means that the node is not the group's leader. Only the methods of Node return it, because a Client
-	// searches for the leader instead.
-	ErrNotLeader = errors.New("client: not the leader")
 )
 
-type resultLost struct{}
+// logFullError is a node's reason for ErrLogFull. It does not match ErrBusy, because the client has retried.
+type logFullError string
 
-func (resultLost) Error() string {
-	return "client: the command was executed, but its result did not fit in the session's reply cache and is lost"
-}
-
-// Is makes the error match ErrUnknown, so that callers that check for ErrUnknown do not repeat the command.
-func (resultLost) Is(target error) bool { return target == ErrUnknown }
+func (e logFullError) Error() string        { return ErrLogFull.Error() + ": " + string(e) }
+func (e logFullError) Is(target error) bool { return target == ErrLogFull }
 
 // QueryError is an error that the state machine returned for a query. Only the error's text crosses the network. A
 // QueryError matches ErrInvalid in errors.Is. It also matches any error with the same text, so a service and its
@@ -111,12 +82,16 @@ func newQueryError(text []byte) error {
 
 func (e *QueryError) Error() string { return fmt.Sprintf("%v: %.200s", ErrInvalid, e.Text) }
 
-// Is reports whether target is ErrInvalid or has the same text as the state machine's error.
-func (e *QueryError) Is(target error) bool { return target == ErrInvalid || target.Error() == e.Text }
+// Is reports whether target is ErrInvalid or has the same text as the state machine's error. A panic in Query matches
+// engine.ErrQueryPanic.
+func (e *QueryError) Is(target error) bool {
+	return target == ErrInvalid || target.Error() == e.Text ||
+		target == api.ErrQueryPanic && strings.HasPrefix(e.Text, target.Error())
+}
 
-// MayBeDone reports whether a command that failed with err may have been executed all the same. It returns false for a
-// nil error, after which the outcome is known.
-func MayBeDone(err error) bool { return errors.Is(err, ErrUnknown) }
+// MayBeDone reports whether a command that ended with err may have been executed: err is nil or matches ErrUnknown. It
+// is the same function as engine.MayBeDone.
+func MayBeDone(err error) bool { return api.MayBeDone(err) }
 
 // statusError returns the error for a reply status, or nil for StatusOK.
 func statusError(s wire.Status) error {
@@ -130,7 +105,7 @@ func statusError(s wire.Status) error {
 	case wire.StatusDiskFull:
 		return ErrDiskFull
 	case wire.StatusExpired:
-		return ErrTimeout
+		return errLateQueued
 	case wire.StatusClosed:
 		return fmt.Errorf("%w: the node is stopping", ErrNotLeader)
 	case wire.StatusSessionGone:
@@ -149,13 +124,13 @@ func statusError(s wire.Status) error {
 var (
 	errLateUnsent         = fmt.Errorf("%w: not sent in time", ErrTimeout)
 	errLateNoLeader       = fmt.Errorf("%w: not sent in time: %w", ErrTimeout, ErrNoLeader)
-	errLateQueued         = fmt.Errorf("%w: the request expired in the leader's queue", ErrTimeout)
+	errLateQueued         = fmt.Errorf("%w: %w", ErrTimeout, api.ErrExpired)
 	errLateRefused        = fmt.Errorf("%w: refused on every attempt", ErrTimeout)
-	errLateFull           = fmt.Errorf("%w: not executed: %w", ErrTimeout, ErrDiskFull)
-	errLateFiles          = fmt.Errorf("%w: not executed: %w", ErrTimeout, ErrTooManyFiles)
+	errLateFull           = fmt.Errorf("%w: not executed: the cluster's disks are full: %w", ErrTimeout, ErrDiskFull)
+	errLateFiles          = fmt.Errorf("%w: not executed: %w on the nodes", ErrTimeout, ErrTooManyFiles)
 	errLateSent           = fmt.Errorf("%w: sent, no answer in time", ErrUnknown)
-	errLateSentFull       = fmt.Errorf("%w: sent, no answer in time: %v", ErrUnknown, ErrDiskFull)
-	errLateSentFiles      = fmt.Errorf("%w: sent, no answer in time: %v", ErrUnknown, ErrTooManyFiles)
+	errLateSentFull       = fmt.Errorf("%w: sent, no answer in time: the cluster's disks are full", ErrUnknown)
+	errLateSentFiles      = fmt.Errorf("%w: sent, no answer in time: %v on the nodes", ErrUnknown, ErrTooManyFiles)
 	errClosedSent         = fmt.Errorf("%w: the request was in flight: %w", ErrUnknown, ErrClosed)
 	errClusterChangedSent = fmt.Errorf("%w: sent to the previous cluster: %w", ErrUnknown, ErrFoundedAnew)
 	errGoneSent           = fmt.Errorf("%w: sent, and the session is gone: %w", ErrUnknown, ErrSessionGone)

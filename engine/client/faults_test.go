@@ -226,7 +226,7 @@ func testLostResultsAreFinal(t *testing.T) {
 	c := dial(t, testConfig(f))
 	f.setScript(func(*fakeNode, wire.Kind, wire.Block) action { return lost })
 	_, err := c.Do(context.Background(), []byte("x"))
-	if !MayBeDone(err) || f.executions("x") != 1 {
+	if !errors.Is(err, ErrUnknown) || f.executions("x") != 1 {
 		t.Fatalf("%v", err)
 	}
 }
@@ -283,7 +283,7 @@ func testTimeoutsTellSentFromUnsent(t *testing.T) {
 	f.setScript(func(*fakeNode, wire.Kind, wire.Block) action { return busy })
 	for i := 0; ; i++ { // retry, because the error is ErrUnknown if the deadline passes just after a send
 		_, err := c.Do(context.Background(), []byte("refused"))
-		if errors.Is(err, ErrTimeout) && !MayBeDone(err) {
+		if errors.Is(err, ErrTimeout) && !errors.Is(err, ErrUnknown) {
 			break
 		}
 		if i == 5 {
@@ -293,7 +293,7 @@ func testTimeoutsTellSentFromUnsent(t *testing.T) {
 	f.setScript(func(*fakeNode, wire.Kind, wire.Block) action { return diskFull })
 	for i := 0; ; i++ {
 		_, err := c.Do(context.Background(), []byte("refused"))
-		if errors.Is(err, ErrTimeout) && errors.Is(err, ErrDiskFull) && !MayBeDone(err) {
+		if errors.Is(err, ErrTimeout) && errors.Is(err, ErrDiskFull) && !errors.Is(err, ErrUnknown) {
 			break
 		}
 		if i == 5 {
@@ -304,7 +304,7 @@ func testTimeoutsTellSentFromUnsent(t *testing.T) {
 	for i := 0; ; i++ {
 		_, err := c.Do(context.Background(), []byte("refused"))
 		if errors.Is(err, ErrTimeout) && errors.Is(err, ErrLogFull) && strings.Contains(err.Error(), "no quota") &&
-			!MayBeDone(err) {
+			!errors.Is(err, ErrBusy) && !errors.Is(err, ErrUnknown) {
 			break
 		}
 		if i == 5 {
@@ -321,7 +321,7 @@ func testTimeoutsTellSentFromUnsent(t *testing.T) {
 		defer c.mu.Unlock()
 		return c.link == nil
 	})
-	if _, err := c.Do(context.Background(), []byte("unsent")); !errors.Is(err, ErrTimeout) || MayBeDone(err) {
+	if _, err := c.Do(context.Background(), []byte("unsent")); !errors.Is(err, ErrTimeout) || errors.Is(err, ErrUnknown) {
 		t.Fatalf("no leader: %v", err)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
@@ -359,10 +359,10 @@ func testInvalidIsFinal(t *testing.T) {
 			return cutBefore
 		}
 	})
-	if _, err := c.Do(context.Background(), []byte("a")); !errors.Is(err, ErrInvalid) || MayBeDone(err) {
+	if _, err := c.Do(context.Background(), []byte("a")); !errors.Is(err, ErrInvalid) || errors.Is(err, ErrUnknown) {
 		t.Fatalf("refused: %v", err)
 	}
-	if _, err := c.Do(context.Background(), []byte("b")); !errors.Is(err, ErrInvalid) || !MayBeDone(err) {
+	if _, err := c.Do(context.Background(), []byte("b")); !errors.Is(err, ErrInvalid) || !errors.Is(err, ErrUnknown) {
 		t.Fatalf("refused after a try without an answer: %v", err)
 	}
 }
@@ -454,7 +454,7 @@ func testWindowAndQueueAreBounded(t *testing.T) {
 	defer cancel()
 	for i := range 2 { // the first call starts a new block; the second finds the queue full
 		if _, err := c.Do(ctx, []byte(name(1000+i))); !errors.Is(err, context.DeadlineExceeded) ||
-			MayBeDone(err) != (i == 0) {
+			errors.Is(err, ErrUnknown) != (i == 0) {
 			t.Errorf("Do %d with a full queue: %v", i, err)
 		}
 	}

@@ -53,7 +53,7 @@ func refusal(r *wire.Reply) error {
 		return ErrTooManyFiles
 	}
 	if r.Status == wire.StatusBusy && len(r.Results) > 0 {
-		return fmt.Errorf("%w: %s", ErrLogFull, r.Results)
+		return logFullError(r.Results)
 	}
 	return statusError(r.Status)
 }

@@ -45,7 +45,7 @@ func TestShortageExplainsMissingLeader(t *testing.T) {
 							got = e
 						}
 					}
-					if got != x.want || !errors.Is(err, ErrTimeout) || MayBeDone(err) {
+					if got != x.want || !errors.Is(err, ErrTimeout) || errors.Is(err, ErrUnknown) {
 						t.Errorf("%s: %v; want %v", what, err, x.want)
 					}
 				}
@@ -75,7 +75,7 @@ func testOnlyLeaderHasDiskSpace(t *testing.T) {
 	f.mu.Lock()
 	f.short = map[wire.NodeID]string{2: "room", 3: "room"}
 	f.mu.Unlock()
-	if _, err := c.Do(context.Background(), []byte("x")); !MayBeDone(err) || errors.Is(err, ErrDiskFull) ||
+	if _, err := c.Do(context.Background(), []byte("x")); !errors.Is(err, ErrUnknown) || errors.Is(err, ErrDiskFull) ||
 		!strings.Contains(err.Error(), "disks are full") {
 		t.Errorf("a command: %v", err)
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"iter"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -31,6 +32,9 @@ type TrimmedError struct {
 }
 
 func (e *TrimmedError) Error() string { return "client: " + e.Text }
+
+// Unwrap returns the *engine.TrimmedError with the same slots.
+func (e *TrimmedError) Unwrap() error { return &api.TrimmedError{Asked: e.Asked, Oldest: e.Oldest} }
 
 // Subscribe yields the group's messages in log order as this node applies them, starting at the given slot (0 means 1).
 // The node need not be the leader, and every node yields the same sequence. Subscribe fetches more messages only when

@@ -46,10 +46,3 @@ func testClusterUUIDChanges(t *testing.T) {
 		t.Errorf("the old client has opened %d sessions", opens)
 	}
 }
-
-// TestMayBeDone checks that only an unknown outcome counts, so that callers need not test for success first.
-func TestMayBeDone(t *testing.T) {
-	if MayBeDone(nil) || MayBeDone(ErrBusy) || !MayBeDone(ErrResultLost) {
-		t.Error("MayBeDone must be true exactly for errors that match ErrUnknown")
-	}
-}

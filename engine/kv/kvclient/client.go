@@ -1,8 +1,8 @@
 // Package kvclient is a typed client for the key-value store of package kv, which "paxbench serve" runs.
 //
 // Every operation on one key is linearizable, and every write is executed exactly once. Besides the errors of this
-// package, methods return the errors of package client, or of package engine for a Client made by Local. After an error
-// that matches that package's ErrUnknown, the write may have been executed. After any other error, it was not.
+// package, methods return the errors that packages engine and client share. After an error that matches
+// ErrUnknown, the write may have been executed. After any other error, it was not; see engine.MayBeDone.
 package kvclient
 
 import (
