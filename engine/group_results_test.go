@@ -3,11 +3,14 @@ package engine
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -147,4 +150,75 @@ func testLargeResultsOfSessions(t *testing.T) {
 	if _, err := g.Propose(context.Background(), []byte("get")); err != nil {
 		t.Error(err)
 	}
+}
+
+// Concurrent calls share a block. One result that is too large must not cost the other callers theirs.
+func TestLargeResultCostsOthersNothing(t *testing.T) {
+	withBothStores(t, func(t *testing.T, store func(*Config)) {
+		c := newCluster(t, 3, false, func(c *Config) { store(c); c.Window = 1 })
+		c.Net.SetFault(transport.Fault{DelayMin: time.Millisecond, DelayMax: time.Millisecond})
+		leader, follower := c.leader().Group(1), c.followers(c.leader())[0].Group(1)
+		for _, x := range []struct {
+			name   string
+			write  func(context.Context, []byte) ([]byte, error)
+			lost   int   // size in MiB of the result that is lost
+			beside []int // sizes of large results that must arrive
+		}{
+			{"Do on the leader", leader.Do, 9, []int{5, 5}},
+			{"Do on a follower", follower.Do, 9, []int{1}},
+			{"Do beyond the slot's limit", follower.Do, 97, []int{1}},
+			{"Propose", leader.Propose, 97, []int{9}},
+		} {
+			var wg sync.WaitGroup
+			write := func(cmd string, size int, want error) {
+				wg.Go(func() {
+					if got, err := x.write(t.Context(), []byte(cmd)); err != want || len(got) != size {
+						t.Errorf("%s: %q has a result of %d bytes and error %v", x.name, cmd, len(got), err)
+					}
+				})
+				synctest.Wait()
+			}
+			for i := range 6 { // the first is in flight while the others wait for the next block
+				write(fmt.Sprint(x.name, i), len(x.name)+len("0:1"), nil)
+				if i == 2 {
+					write(fmt.Sprint("large ", x.lost), 0, ErrResultLost)
+					for _, mib := range x.beside {
+						write(fmt.Sprint("large ", mib), mib<<20, nil)
+					}
+				}
+			}
+			wg.Wait()
+		}
+	})
+}
+
+// The small results of a block must also survive a lost reply and a new leader, whether the large result is in the same
+// block or displaces that block from the session's cache.
+func TestSmallResultsSurviveARetry(t *testing.T) {
+	withBothStores(t, func(t *testing.T, store func(*Config)) {
+		c := newCluster(t, 3, false, store)
+		id := c.openSession()
+		blocks := [][]string{{"a", "large 9", "b"}, {"c", "large 5", "d"}, {"e", "large 5", "f"}}
+		for i, cmds := range blocks {
+			proposeBlock(t, c.leader().Group(1), id, wire.Seq(1+3*i), 0, cmds...)
+		}
+		c.equal(1)
+		c.Stop(c.leader().c.Node)
+		for i, cmds := range blocks[:2] {
+			got := make(chan string, 1)
+			if err := c.leader().Group(1).ProposeBlock(encodeBlock(id, wire.Seq(1+3*i), 0, cmds...),
+				CompletionFunc(func(r *Result) {
+					it := r.Iter()
+					first, _ := it.Next()
+					large, _ := it.Next()
+					last, _ := it.Next()
+					got <- fmt.Sprintf("%s %v %s %v", first, large == nil, last, r.Err() == ErrResultLost)
+				})); err != nil {
+				t.Fatal(err)
+			}
+			if got, want := <-got, cmds[0]+":1 true "+cmds[2]+":1 true"; got != want {
+				t.Errorf("the retry of %v returns %q, want %q", cmds, got, want)
+			}
+		}
+	})
 }

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"encoding/json"
@@ -10,6 +11,7 @@ import (
 	"io"
 	"log/slog"
 	"maps"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -20,7 +22,7 @@ import (
 )
 
 // tally is a state machine that counts how often each command has been executed. A command's result is "text:count". A
-// query for a text returns its count.
+// query for a text returns its count. The result of "large N" is N MiB of zeros.
 type tally struct {
 	counts map[string]uint64
 	hash   uint64
@@ -45,6 +47,11 @@ func (m *tally) Apply(s wire.Slot, b wire.Batch, out *Replies) {
 				break
 			}
 			m.counts[string(cmd)]++
+			if mib, ok := bytes.CutPrefix(cmd, []byte("large ")); ok {
+				n, _ := strconv.Atoi(string(mib))
+				out.Append(make([]byte, n<<20))
+				continue
+			}
 			out.Append(fmt.Appendf(nil, "%s:%d", cmd, m.counts[string(cmd)]))
 		}
 	}

@@ -86,6 +86,9 @@ func (b Block) Commands() CommandIter {
 	return CommandIter{p: b.b[BlockHeaderSize:], left: b.Count()}
 }
 
+// DroppedResult takes the place of a result that was too large, and of its length, in a Reply with StatusUnknown.
+const DroppedResult = "\x80\x00"
+
 // emptyResult is the value that Next returns for an empty result. It is not nil, because nil marks a malformed entry.
 var emptyResult = []byte{}
 
@@ -97,6 +100,7 @@ type CommandIter struct {
 	at    int // offset in p of the next command
 	left  int
 	empty bool // true if all entries are empty and p is unused; see Reply.Empty
+	reply bool // the entries are results, so they may be DroppedResult
 }
 
 // Next returns the next command, which shares the block's memory. ok is false at the end of the block. If the block is
@@ -131,6 +135,9 @@ func (it *CommandIter) nextSlow() (cmd []byte, ok bool) {
 		return nil, true
 	}
 	it.at += w + int(n)
+	if it.reply && string(rest[:w]) == DroppedResult {
+		return nil, true
+	}
 	return rest[w : w+int(n) : w+int(n)], true
 }
 

@@ -155,7 +155,8 @@ type Reply struct {
 	First   Seq       // sequence number of the block's first command
 	Epoch   Ballot    // the replying leader's ballot; see above
 	// Results holds Count results, each prefixed with its length as a uvarint. It points into the frame. If the status
-	// is StatusBusy because the log is full, it holds a text explanation instead.
+	// is StatusBusy because the log is full, it holds a text explanation instead. If it is StatusUnknown and Slot is
+	// set, the block was executed but its results were too large: Results is empty, or some are DroppedResult.
 	Results []byte
 }
 
@@ -236,9 +237,9 @@ func (r *Reply) countFits() bool {
 	return true
 }
 
-// Iter returns an iterator over the reply's Count results, in command order.
+// Iter returns an iterator over the reply's Count results, in command order. It yields nil for a dropped result.
 func (r *Reply) Iter() CommandIter {
-	return CommandIter{p: r.Results, left: int(r.Count), empty: r.Empty}
+	return CommandIter{p: r.Results, left: int(r.Count), empty: r.Empty, reply: true}
 }
 
 // Query is a read request for a replica's state machine. The response is an Answer frame.

@@ -150,7 +150,8 @@
 // Clients send Queries frames only to nodes whose Welcome contains "queries": true. Older builds do not support them.
 //
 // The empty flag means that all results are empty and are omitted. The timeout (the Patience field) is in nanoseconds
-// from the frame's arrival, up to PatienceMax; 0 means no limit.
+// from the frame's arrival, up to PatienceMax; 0 means no limit. In a Reply with status unknown, the bytes 80 00 stand
+// for a result that was dropped; older builds ignore the results of such a Reply.
 //
 // # Buffers
 //

@@ -23,7 +23,7 @@ var (
 		ErrUnknown}
 
 	// ErrBusy is returned when a queue is full. Try again later.
-	ErrBusy = errors.New("busy: a queue is full")
+	ErrBusy = errors.New("busy")
 
 	// ErrLogFull is returned when the log has reached its size limit because snapshots are failing or too slow. The
 	// error text gives the reason. No command is accepted until a snapshot succeeds, so try again later. A node's error

@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -81,5 +82,34 @@ func TestResultTooLargeForAReply(t *testing.T) {
 	_, err := cl.Do(context.Background(), page(wire.SessionReplyBytesMax))
 	if !errors.Is(err, client.ErrResultLost) || !client.MayBeDone(err) {
 		t.Errorf("%v", err)
+	}
+}
+
+// A result that is too large, or a query of an unknown mode, must not fail the calls that share its block or connection.
+func TestOneCallCostsOthersNothing(t *testing.T) {
+	c := newClusterWith(t, 1, false, func(cfg *engine.Config) {
+		cfg.NewStateMachine = func(wire.GroupID) engine.StateMachine { return pager{} }
+	})
+	cl := c.dial()
+	if _, err := cl.Query(t.Context(), nil, 3); !errors.Is(err, client.ErrInvalid) {
+		t.Errorf("a query of mode 3: %v", err)
+	}
+	sizes := []int{3, 0, wire.SessionReplyBytesMax + 1, 1 << 20, 5}
+	results := make(chan client.Result, len(sizes))
+	if err := cl.Go(page(1), client.DoneFunc(func(*client.Result) { // a callback's commands share a block
+		for _, size := range sizes {
+			if err := cl.Go(page(size), client.DoneFunc(func(r *client.Result) {
+				results <- client.Result{Err: r.Err, Reply: bytes.Clone(r.Reply), Slot: r.Slot}
+			})); err != nil {
+				results <- client.Result{Err: err}
+			}
+		}
+	})); err != nil {
+		t.Fatal(err)
+	}
+	for i, size := range sizes {
+		if r := <-results; i == 2 && r.Err != client.ErrResultLost || i != 2 && (r.Err != nil || len(r.Reply) != size) {
+			t.Errorf("a result of %d bytes arrives with %d: %v", size, len(r.Reply), r.Err)
+		}
 	}
 }

@@ -63,7 +63,7 @@ type Client struct {
 	// waiting for its answer (counted by c.asked).
 	queries     map[uint64]*query
 	asks        []*query  // query blocks waiting to be sent, in order
-	openQueries [4]*query // for each query mode, the unsent block that GoQuery appends to, or nil
+	openQueries [3]*query // for each query mode, the unsent block that GoQuery appends to, or nil
 	asked       int
 	queried     int  // pending GoQuery and Ask calls; at most Config.QueriesMax
 	multiQuery  bool // the most recent leader accepts several queries in one frame

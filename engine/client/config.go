@@ -41,8 +41,8 @@ type Config struct {
 	QueriesMax int
 
 	// Timeout is how long the client keeps trying a command or query. Commands that are batched into one block share
-	// the deadline of the first. The default is 10 s. A shorter timeout also keeps fewer blocks in flight to a slow
-	// leader; see Overload in the package comment.
+	// the deadline of the first, which shortens theirs by an eighth at most. The default is 10 s. A shorter timeout also
+	// keeps fewer blocks in flight to a slow leader; see Overload in the package comment.
 	Timeout time.Duration
 	// AttemptTimeout is how long the client waits for any reply from a node before it asks the other nodes who the
 	// leader is. It doubles, up to 2 s, each time the slow node confirms that it is still the leader. By default it is
@@ -151,3 +151,6 @@ const attemptTimeoutMax = 2 * time.Second
 // only a safeguard, because a node answers every request as long as the connection is up. See Client.resendDue, which
 // avoids resending to a node that is merely slow.
 func (c *Config) resendAfter() int64 { return int64(min(3*time.Second, c.Timeout/4)) }
+
+// closesAt returns when a block that has the given deadline stops taking further requests.
+func (c *Config) closesAt(deadline int64) int64 { return deadline - int64(c.Timeout-c.Timeout/8) }

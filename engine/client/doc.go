@@ -32,7 +32,7 @@
 // order, because one of them may be refused and resent. To order two blocks, wait for the reply to the first.
 //
 // The results of a block are limited to wire.SessionReplyBytesMax, because the cluster keeps them for retries. The
-// client sends smaller blocks when results are large. A result that does not fit is lost (ErrResultLost).
+// client sends smaller blocks when results are large. If they do not fit, the largest are lost (ErrResultLost).
 //
 // # Queries
 //

@@ -213,6 +213,15 @@ func (c *Client) expire(now int64, lost *failures) (next int64) {
 		c.late[i] = nil
 	}
 	c.late = c.late[:0]
+	if b := c.open; b != nil && c.queue.count < c.c.QueueBlocks/2 && c.aged(b.deadline, now, &next) {
+		c.queue.push(b)
+		c.open = nil
+	}
+	for _, q := range c.openQueries {
+		if q != nil && c.aged(q.deadline, now, &next) {
+			c.closeQuery(q)
+		}
+	}
 	for n := c.queue.count; n > 0; n-- {
 		b := c.queue.pop()
 		if b.deadline <= now {
@@ -248,6 +257,16 @@ func (c *Client) expire(now int64, lost *failures) (next int64) {
 		c.signalSpace()
 	}
 	return next
+}
+
+// aged reports whether a block with the given deadline must take no more requests, because they would get too little of
+// their timeout. If not, it lowers *next to the time when that will be so.
+func (c *Client) aged(deadline, now int64, next *int64) bool {
+	at := c.c.closesAt(deadline)
+	if at > now {
+		*next = min(*next, at)
+	}
+	return at <= now
 }
 
 // expireWindow fails the in-flight blocks that have timed out, and resends those that appear to have been dropped. mu

@@ -35,12 +35,12 @@ func (c *Client) GoQuery(req []byte, mode wire.QueryMode, done Done) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err := c.queryErr(); err != nil {
+	if err := c.queryErr(mode); err != nil {
 		return err
 	}
-	open := &c.openQueries[mode%wire.QueryMode(len(c.openQueries))]
+	open := &c.openQueries[mode]
 	q := *open
-	if q == nil || q.mode != mode || !c.multiQuery || !q.add(&c.c, req) {
+	if q == nil || !c.multiQuery || !q.add(&c.c, req) {
 		q = c.getQuery(mode)
 		q.add(&c.c, req)
 		c.enqueueQuery(q)
@@ -151,7 +151,7 @@ func (c *Client) Ask(u *Queries, done QueriesDone) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err := c.queryErr(); err != nil {
+	if err := c.queryErr(q.mode); err != nil {
 		return err
 	}
 	u.q = nil
@@ -202,9 +202,12 @@ func (q *query) add(c *Config, req []byte) bool {
 }
 
 // queryErr returns the reason why the client cannot accept a query now, or nil if it can. mu must be held.
-func (c *Client) queryErr() error {
+func (c *Client) queryErr(mode wire.QueryMode) error {
 	if err := c.closedErr(); err != nil {
 		return err
+	}
+	if int(mode) >= len(c.openQueries) { // the node would close the connection, which other callers use too
+		return fmt.Errorf("%w: query of mode %d", ErrInvalid, mode)
 	}
 	if c.queried >= c.c.QueriesMax {
 		return ErrBusy
@@ -215,7 +218,7 @@ func (c *Client) queryErr() error {
 // enqueueQuery starts the timeout of a query block and queues it for sending. mu must be held.
 func (c *Client) enqueueQuery(q *query) {
 	q.deadline = Now() + int64(c.c.Timeout)
-	c.arm(q.deadline)
+	c.arm(c.c.closesAt(q.deadline))
 	c.assignID(q)
 	c.asks = append(c.asks, q)
 }
@@ -239,7 +242,7 @@ func (c *Client) ask() {
 	now, n := Now(), 0
 	for ; n < len(c.asks) && !c.paused && c.asked < most; n++ {
 		q := c.asks[n]
-		if c.dispatching > 0 && c.openQueries[q.mode%wire.QueryMode(len(c.openQueries))] == q {
+		if c.dispatching > 0 && c.openQueries[q.mode] == q {
 			break // running callbacks may still add to this block
 		}
 		if q.count > 1 && !c.link.multiQuery {
@@ -282,7 +285,7 @@ func (c *Client) sendQuery(q *query, now int64) (ok bool) {
 
 // closeQuery stops GoQuery from adding to q. mu must be held.
 func (c *Client) closeQuery(q *query) {
-	if open := &c.openQueries[q.mode%wire.QueryMode(len(c.openQueries))]; *open == q {
+	if open := &c.openQueries[q.mode]; *open == q {
 		*open = nil
 	}
 }

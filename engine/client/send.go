@@ -287,11 +287,14 @@ func (s *results) block(b *block, r *wire.Reply, err error, now int64) {
 	}
 	s.one = Result{Err: err, Slot: r.Slot, Index: r.Index, Epoch: r.Epoch, Session: b.session}
 	var it wire.CommandIter
-	if err == nil {
+	if err == nil || err == ErrResultLost {
 		it = r.Iter()
 	}
 	for i, d := range b.dones {
 		s.one.Reply, _ = it.Next()
+		if s.one.Err = err; s.one.Reply != nil { // only another command's result was lost
+			s.one.Err = nil
+		}
 		if b.session != 0 {
 			s.one.Seq = b.first + wire.Seq(i)
 		}

@@ -90,7 +90,7 @@ func (c *Client) enqueue(cmd []byte, done Done) error {
 		}
 		b.deadline = Now() + int64(c.c.Timeout)
 		c.open = b
-		c.arm(b.deadline)
+		c.arm(c.c.closesAt(b.deadline))
 	}
 	b.dones = append(b.dones, done)
 	c.flush()

@@ -1,8 +1,13 @@
 package client
 
 import (
+	"errors"
+	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/paxbench/paxbench/wire"
 )
 
 // TestAttemptTimeoutFollowsReplies checks that the default attempt timeout adapts to the reply latency within its
@@ -26,4 +31,28 @@ func TestAttemptTimeoutFollowsReplies(t *testing.T) {
 			t.Errorf("AttemptTimeout %v, latency %v: got %v, want %v", x.set, x.reply, got, x.want)
 		}
 	}
+}
+
+// A request must not inherit what is left of the timeout of an earlier one that still waits for a leader.
+func TestLateRequestKeepsItsTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeCluster(t, 3)
+		f.modern, f.clusterUUID = true, "01"
+		c := dial(t, testConfig(f)) // with a timeout of 10 s
+		f.lead(0)
+		errs := make(chan error, 4)
+		for _, pause := range []time.Duration{time.Second, 8 * time.Second} {
+			_ = c.GoQuery([]byte("q"), wire.QueryLinearizable, DoneFunc(func(*Result) {})) // finds that there is no leader
+			time.Sleep(pause)
+			go func() { _, err := c.Do(t.Context(), fmt.Append(nil, pause)); errs <- err }()
+			go func() { _, err := c.Query(t.Context(), []byte("q"), wire.QueryLease); errs <- err }()
+		}
+		time.Sleep(5 * time.Second)
+		f.lead(1)
+		for _, want := range []error{ErrTimeout, ErrTimeout, nil, nil} {
+			if err := <-errs; !errors.Is(err, want) {
+				t.Errorf("got %v, want %v", err, want)
+			}
+		}
+	})
 }

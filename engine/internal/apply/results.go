@@ -3,6 +3,7 @@ package apply
 import (
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/engine/internal/results"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -13,11 +14,11 @@ import (
 // remember stores the results of block i of the current Apply call in the client's session, to answer retries.
 func (a *Applier) remember(i int) {
 	rb := &a.run.blocks[i]
-	results, _ := a.replies.Block(i)
-	if a.replies.Blocks[i].Cut {
-		results = nil
+	if encoded, _ := a.replies.Block(i); a.replies.Blocks[i].Cut {
+		a.sessions.Overflowed(rb.session, rb.first, encoded)
+	} else {
+		a.sessions.Executed(rb.session, rb.first, encoded, a.replies.AllEmpty(i))
 	}
-	a.sessions.Executed(rb.session, rb.first, results, a.replies.AllEmpty(i))
 }
 
 // Keep implements results.Keeper. If block i belongs to a session, Keep moves its results to the session table and
@@ -30,23 +31,25 @@ func (a *Applier) Keep(i int) bool {
 	return a.run.waiters != nil
 }
 
-// Fits implements results.Keeper. If block i belongs to a session, the decision depends only on the size of its
-// results. The results stored in a session are replicated state, so the decision must not depend on anything local,
-// such as free buffer space.
-func (a *Applier) Fits(i int, size, total int) bool {
-	switch {
+// Fits implements results.Keeper. A result that is within its command's share of the space always fits, whatever the
+// other results are.
+//
+// A session's result is dropped only if its block exceeds the session's limit. Whether a session has all results of a
+// block is replicated state, so it must not depend on anything local, such as free buffer space.
+func (a *Applier) Fits(i, n, size, total int) bool {
+	switch limit := int(a.sessions.ReplyMax()); {
 	case a.run.blocks[i].session != 0:
-		return int64(size) <= a.sessions.ReplyMax()
+		return size <= limit || n <= limit/a.replies.Blocks[i].Count
 	case a.run.waiters == nil:
 		return false
 	}
-	return total <= a.replies.Max
+	return total <= a.replies.Max || n <= slotResultBytes/a.run.commands
 }
 
 // answerBlock sends the results of block i of the current Apply call to the waiting client.
 func (a *Applier) answerBlock(i int) {
 	r, rb := &a.run, &a.run.blocks[i]
-	results, count := a.replies.Block(i)
+	encoded, count := a.replies.Block(i)
 	a.result = api.Result{Reply: wire.Reply{
 		Slot: r.slot, Index: uint32(r.index + i), Count: uint32(count), Session: rb.session, First: rb.first,
 	}}
@@ -58,12 +61,15 @@ func (a *Applier) answerBlock(i int) {
 	case m.Gone:
 		a.recall(rb)
 	case single:
-		a.result.Results = results // a block of Group.Go commands; Gathered.Complete detects dropped results
-	case m.Cut || len(results) > wire.SessionReplyBytesMax:
-		// The block was executed, but its results are too large to send. A retry also gets StatusUnknown.
-		a.result.Status = wire.StatusUnknown
+		a.result.Results = encoded // a block of Group.Go commands; Gathered.Complete detects dropped results
+	case m.Cut || len(encoded) > wire.SessionReplyBytesMax:
+		limit := wire.SessionReplyBytesMax
+		if _, local := r.waiters[r.index+i].(request.InProcess); local {
+			limit = api.ResultsBytesMax
+		}
+		a.result.Status, a.result.Results = wire.StatusUnknown, results.Shed(encoded, count, limit)
 	default:
-		a.result.Results = results
+		a.result.Results = encoded
 	}
 	a.complete(r.index + i)
 }

@@ -97,6 +97,9 @@ func (p *reply) Complete(r *api.Result) {
 	p.done <- struct{}{}
 }
 
+// InProcess implements request.InProcess.
+func (p *reply) InProcess() {}
+
 // NewSession returns a Session. It opens a client session when it has its first command.
 func NewSession(g Group, t *request.Tracker) *Session {
 	return &Session{group: g, requests: t, wait: waitMin, portion: batching.NewPortion(wire.SessionReplyBytesMax / 4),
@@ -298,7 +301,7 @@ func (s *Session) execute() {
 	}
 }
 
-// deliver passes the results in s.reply to the callers. err is nil or ErrResultLost.
+// deliver passes the results in s.reply to the callers. err is nil, or ErrResultLost if some may be missing.
 func (s *Session) deliver(err error) {
 	size := len(s.reply.Results)
 	if err != nil {
@@ -307,9 +310,9 @@ func (s *Session) deliver(err error) {
 	s.portion.Learn(len(s.sent), size)
 	results := s.reply.Iter()
 	s.finish(func(c *call) {
-		if c.err = err; err == nil {
-			result, _ := results.Next()
-			c.result = append([]byte(nil), result...)
+		result, _ := results.Next()
+		if c.result = append([]byte(nil), result...); result == nil {
+			c.err = api.ErrResultLost
 		}
 	})
 	s.reply.Results = nil

@@ -30,12 +30,12 @@ var gatheredPool = sync.Pool{New: func() any { return new(Gathered) }}
 
 // Complete implements Completion.
 func (b *Gathered) Complete(r *api.Result) {
-	b.result = api.CommandResult{Err: r.Err(), Slot: r.Slot, Epoch: r.Epoch}
-	it := r.Iter()
+	b.result = api.CommandResult{Slot: r.Slot, Epoch: r.Epoch}
+	it, err := r.Iter(), r.Err()
 	for i, d := range b.dones {
-		b.result.Result, b.result.Index = nil, i
-		if b.result.Err == nil {
-			if b.result.Result, _ = it.Next(); b.result.Result == nil { // this result and all later ones were dropped
+		b.result.Err, b.result.Index = err, i
+		if err == nil {
+			if b.result.Result, _ = it.Next(); b.result.Result == nil {
 				b.result.Err = api.ErrResultLost
 			}
 		}

@@ -30,3 +30,6 @@ func PutInflight(f *Inflight) {
 	*f = Inflight{Waiters: f.Waiters[:0]}
 	inflightPool.Put(f)
 }
+
+// InProcess marks a Completion whose results need not fit in a frame.
+type InProcess interface{ InProcess() }

@@ -31,21 +31,21 @@ type Buffer struct {
 
 // Mark locates one block's results in Buffer.Bytes.
 type Mark struct {
-	count  int  // results expected
+	Count  int  // results expected
 	start  int  // offset of the block's results in Bytes
 	end    int  // end offset in Bytes; set once the block is complete
 	Filled int  // total length of the results; 0 if all are empty
-	Cut    bool // trailing results were dropped for lack of space
+	Cut    bool // some results were replaced by wire.DroppedResult for lack of space
 	Gone   bool // the results were removed from Bytes because Keeper.Keep returned false
 }
 
-// Keeper decides which results remain in a Buffer buffer once it exceeds its size limit, Buffer.Max.
+// Keeper decides which results remain in a Buffer once it exceeds its size limit, Buffer.Max.
 type Keeper interface {
 	// Keep receives the results of the completed block i and reports whether they must also stay in Buffer.
 	Keep(i int) bool
-	// Fits reports whether the results of the incomplete block i may grow. The size argument is the block's new size in
-	// bytes, and total is the new size of all results.
-	Fits(i int, size, total int) bool
+	// Fits reports whether a result of n bytes may be added to the incomplete block i. The size argument is the block's
+	// new size in bytes, and total is the new size of all results.
+	Fits(i, n, size, total int) bool
 }
 
 func (o *Buffer) Reset(b wire.Batch) {
@@ -57,7 +57,7 @@ func (o *Buffer) Reset(b wire.Batch) {
 		if !ok {
 			return
 		}
-		o.Blocks = append(o.Blocks, Mark{count: blk.Count()})
+		o.Blocks = append(o.Blocks, Mark{Count: blk.Count()})
 	}
 }
 
@@ -111,9 +111,6 @@ func (o *Buffer) AppendEmpty(n int) {
 		k := min(n, o.left)
 		o.left -= k
 		n -= k
-		if len(o.Bytes)+k > o.limit && !o.reserve(k) {
-			continue
-		}
 		at := len(o.Bytes)
 		if cap(o.Bytes)-at < k {
 			o.Bytes = append(o.Bytes, make([]byte, k)...)
@@ -124,19 +121,14 @@ func (o *Buffer) AppendEmpty(n int) {
 	}
 }
 
-// reserve makes space for n more bytes of the current block's results. If it returns false, those bytes and all later
-// results of the block are dropped.
+// reserve makes space for a result of n bytes. If there is none, it records the result as dropped and returns false.
 func (o *Buffer) reserve(n int) bool {
 	m := &o.Blocks[o.next-1]
-	if m.Cut {
-		return false
-	}
 	o.evict()
-	if o.Keeper.Fits(o.next-1, len(o.Bytes)-m.start+n, len(o.Bytes)+n) {
+	if o.Keeper.Fits(o.next-1, n, len(o.Bytes)-m.start+n, len(o.Bytes)+n) {
 		return true
 	}
-	m.Cut = true
-	o.limit = -1
+	m.Cut, o.Bytes = true, append(o.Bytes, wire.DroppedResult...)
 	return false
 }
 
@@ -164,7 +156,7 @@ func (o *Buffer) evict() {
 func (o *Buffer) Len() int {
 	n := -o.left
 	for _, m := range o.Blocks[:o.next] {
-		n += m.count
+		n += m.Count
 	}
 	return n
 }
@@ -179,7 +171,7 @@ func (o *Buffer) Block(i int) (results []byte, count int) {
 	if i+1 < o.next {
 		end = m.end
 	}
-	return o.Bytes[m.start:end:end], m.count
+	return o.Bytes[m.start:end:end], m.Count
 }
 
 // AllEmpty reports whether all results of the i-th block are empty.
@@ -201,7 +193,7 @@ func (o *Buffer) begin() {
 		o.Blocks[o.next-1].end = len(o.Bytes)
 	}
 	o.Blocks[o.next].start = len(o.Bytes)
-	o.left = o.Blocks[o.next].count
+	o.left = o.Blocks[o.next].Count
 	o.next++
 	if o.limit = math.MaxInt; o.Keeper != nil {
 		o.limit = o.Max
@@ -210,13 +202,13 @@ func (o *Buffer) begin() {
 
 // Finish panics unless the state machine has added a result for every command passed to Apply.
 func (o *Buffer) Finish(s wire.Slot) {
-	for o.left == 0 && o.next < len(o.Blocks) && o.Blocks[o.next].count == 0 {
+	for o.left == 0 && o.next < len(o.Blocks) && o.Blocks[o.next].Count == 0 {
 		o.begin()
 	}
 	if o.left != 0 || o.next != len(o.Blocks) {
 		want := 0
 		for _, m := range o.Blocks {
-			want += m.count
+			want += m.Count
 		}
 		panic(fmt.Sprintf("BUG: engine: the state machine gave %d results for the %d commands of a run in slot %d",
 			o.Len(), want, s))

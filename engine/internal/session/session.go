@@ -9,6 +9,7 @@ package session
 import (
 	"fmt"
 
+	"github.com/paxbench/paxbench/engine/internal/results"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -25,6 +26,7 @@ type Table struct {
 	oldest     *entry // the least recently used session, in log order
 	newest     *entry
 	replyBytes int64 // total size of all sessions' cached replies
+	smallBytes int64 // total size of all blocks' small results
 	limits     Limits
 }
 
@@ -56,6 +58,7 @@ type entry struct {
 	id         wire.SessionID
 	acked      wire.Seq // the client has received the replies for all lower sequence numbers
 	replyBytes int64
+	smallBytes int64
 	older      *entry
 	newer      *entry
 
@@ -74,6 +77,10 @@ type Block struct {
 	count   uint32
 	state   state
 	results *wire.Buffer // holds one reference if state is kept, and is nil otherwise
+
+	// small holds the smaller results if state is forgotten, for the callers that shared the block with a large one. It
+	// is not part of the replicated state: it affects no decision, and snapshots omit it.
+	small []byte
 }
 
 type state uint8
@@ -193,8 +200,7 @@ func (t *Table) Admit(b wire.Block, slot wire.Slot, index int) (v Verdict, repea
 	return Fresh, nil, 0
 }
 
-// Executed caches the results of a block for which Admit returned Fresh. Set allEmpty if every result is empty. Pass
-// nil results if they are too large to cache.
+// Executed caches the results of a block for which Admit returned Fresh. Set allEmpty if every result is empty.
 func (t *Table) Executed(id wire.SessionID, first wire.Seq, results []byte, allEmpty bool) {
 	e, at := t.find(id, first)
 	if at == nil {
@@ -208,18 +214,37 @@ func (t *Table) Executed(id wire.SessionID, first wire.Seq, results []byte, allE
 		at.state = empty
 		return
 	case results == nil || int64(len(results)) > t.limits.Replies:
-		at.state = forgotten
+		t.Overflowed(id, first, results)
 		return
 	}
 	at.state, at.results = kept, wire.GetCopy(results)
 	e.replyBytes += int64(len(results))
 	t.replyBytes += int64(len(results))
 	for j := 0; e.replyBytes > t.limits.Replies; j++ {
-		t.forget(e, e.at(j))
+		if b := e.at(j); b.state == kept {
+			t.keepSmall(e, b, b.results.Bytes())
+			t.forget(e, b)
+		}
 	}
 	for t.replyBytes > t.limits.AllReplies && t.oldest != t.newest {
 		t.remove(t.oldest)
 	}
+}
+
+// Overflowed is like Executed, for results that exceed ReplyMax. Some of them may have been dropped already.
+func (t *Table) Overflowed(id wire.SessionID, first wire.Seq, encoded []byte) {
+	if e, b := t.find(id, first); b != nil {
+		b.state = forgotten
+		t.keepSmall(e, b, encoded)
+	}
+}
+
+// keepSmall sets b.small. A block takes at most half of the space that is left, so that some remains for the next.
+func (t *Table) keepSmall(e *entry, b *Block, encoded []byte) {
+	left := min(t.limits.Replies/2-e.smallBytes, t.limits.AllReplies/4-t.smallBytes)
+	b.small = results.Shed(encoded, int(b.count), int(left/2))
+	e.smallBytes += int64(len(b.small))
+	t.smallBytes += int64(len(b.small))
 }
 
 // Find returns the session's block that starts at sequence number first, or nil if the table no longer has it.
@@ -266,6 +291,8 @@ func (t *Table) acknowledge(e *entry, acked wire.Seq) {
 func (t *Table) dropFirst(e *entry) {
 	b := e.at(0)
 	t.forget(e, b)
+	e.smallBytes -= int64(len(b.small))
+	t.smallBytes -= int64(len(b.small))
 	*b = Block{}
 	e.head = (e.head + 1) & (len(e.blocks) - 1)
 	e.count--
@@ -280,7 +307,7 @@ func (b *Block) Fill(r *wire.Reply) {
 	case kept:
 		r.Status, r.Results = wire.StatusOK, b.results.Bytes()
 	case forgotten:
-		r.Status = wire.StatusUnknown
+		r.Status, r.Results = wire.StatusUnknown, b.small
 	default:
 		panic(fmt.Sprintf("BUG: session: reply of a block in state %d", b.state))
 	}

@@ -99,7 +99,7 @@ func writeOnce(ctx context.Context, g group, id string, cmd []byte) (kv.Result, 
 			return kv.Result{}, err
 		case outcome.Status == kv.StatusOK:
 			return r.result(), nil
-		case outcome.Status != kv.StatusGuard:
+		case outcome.Status != kv.StatusGuard && outcome.Status != kv.StatusTooLarge: // others' results filled the block
 			return kv.Result{}, statusError(outcome.Status)
 		}
 	}
