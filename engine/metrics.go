@@ -166,6 +166,7 @@ type histogram struct {
 	mu    sync.Mutex
 	h     *hdrhistogram.Histogram // allocated on first use, because it takes 100 KB
 	total totals
+	sum   int64 // of the values in h
 }
 
 // histogramMax is the largest value recorded, in nanoseconds. Larger values are clamped to it.
@@ -187,6 +188,7 @@ func (h *histogram) Record(nanos int64) {
 	}
 	err := h.h.RecordValue(nanos)
 	h.total.add(nanos)
+	h.sum += nanos
 	h.mu.Unlock()
 	if err != nil {
 		panic("BUG: engine: histogram: " + err.Error())
@@ -200,15 +202,18 @@ func (h *histogram) read(reset bool) Latency {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.h == nil {
+	if h.h == nil || h.h.TotalCount() == 0 {
 		return Latency{}
 	}
+	// The library's Max and Mean each take forty times as long as a quantile, and the writer would wait for them.
 	l := Latency{
 		P50: h.h.ValueAtQuantile(50), P90: h.h.ValueAtQuantile(90), P99: h.h.ValueAtQuantile(99),
-		P999: h.h.ValueAtQuantile(99.9), Max: h.h.Max(), Mean: int64(h.h.Mean()), Count: h.h.TotalCount(),
+		P999: h.h.ValueAtQuantile(99.9), Max: h.h.ValueAtQuantile(100), Mean: h.sum / h.h.TotalCount(),
+		Count: h.h.TotalCount(),
 	}
 	if reset {
 		h.h.Reset()
+		h.sum = 0
 	}
 	return l
 }
