@@ -35,7 +35,9 @@ var buildRaft37 = sync.OnceValues(func() (string, error) {
 	raft37Dir = dir
 	program := filepath.Join(dir, "etcdraft37")
 	cmd := exec.Command("go", "build", "-o", program, ".")
-	cmd.Dir = filepath.Join(filepath.Dir(file), "etcdraft37")
+	if cmd.Dir = "etcdraft37"; filepath.IsAbs(file) { // with -trimpath, only the working directory can tell
+		cmd.Dir = filepath.Join(filepath.Dir(file), cmd.Dir)
+	}
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build etcd-raft-3.7 in bench/peers/etcdraft37: %w\n%s", err, out)
 	}
