@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -310,8 +311,26 @@ func TestInterrupt(t *testing.T) {
 type server struct {
 	cmd   *exec.Cmd
 	ready cluster.Ready
-	log   *bytes.Buffer
+	log   *liveLog
 	input io.WriteCloser
+}
+
+// liveLog collects a process's output, and may be read while the process runs.
+type liveLog struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (l *liveLog) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(p)
+}
+
+func (l *liveLog) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.String()
 }
 
 // serveArgs returns the "paxbench serve" arguments for one node of cluster 7.
@@ -338,7 +357,7 @@ func startServerIn(t *testing.T, environ []string, args ...string) *server {
 func startBuild(t *testing.T, binary string, environ []string, args ...string) *server {
 	t.Helper()
 	long(t)
-	s := &server{cmd: exec.Command(binary, args...), log: &bytes.Buffer{}}
+	s := &server{cmd: exec.Command(binary, args...), log: &liveLog{}}
 	s.cmd.Stderr, s.cmd.Env = s.log, environ
 	out, err := s.cmd.StdoutPipe()
 	if err != nil {
