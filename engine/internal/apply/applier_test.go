@@ -2,6 +2,7 @@ package apply
 
 import (
 	"bytes"
+	"errors"
 	"log/slog"
 	"slices"
 	"testing"
@@ -25,8 +26,17 @@ func (*testHost) Now() int64                    { return 1 }
 func (*testHost) Schedule()                     {}
 func (*testHost) Record(int64)                  {}
 func (*testHost) Epoch() wire.Ballot            { return 0 }
+func (*testHost) LeaseFrom() wire.Slot          { return 0 }
 func (h *testHost) LeaseHolds(wire.Ballot) bool { return h.leaseHolds }
 func (h *testHost) Confirm(q *request.Query)    { h.confirmed = append(h.confirmed, q) }
+
+// requestHost puts every query on the testHost's list of queries to confirm.
+type requestHost struct{ *testHost }
+
+func (requestHost) Leader() wire.NodeID                        { return 0 }
+func (requestHost) Addr(wire.NodeID) string                    { return "" }
+func (requestHost) Missing() uint32                            { return 0 }
+func (h requestHost) Route(q *request.Query, _ wire.QueryMode) { h.Confirm(q) }
 
 type keeperHost struct{ snapshotter.Host }
 
@@ -56,13 +66,13 @@ func (m *counter) Query(dst, _ []byte) ([]byte, error) { return append(dst, m.n)
 func newTestApplier(h *testHost, sm api.StateMachine) *Applier {
 	log := slog.New(slog.DiscardHandler)
 	return New(Config{
-		Requests: request.NewTracker(nil, 1<<20), Log: log, Latency: h,
+		Requests: request.NewTracker(requestHost{h}, 1<<20), Log: log, Latency: h,
 		Snapshots: snapshotter.New(snapshotter.Config{First: 1 << 30, Every: 1 << 30, EveryMax: 1 << 30, Log: log}, keeperHost{}),
 	}, h, sm)
 }
 
-// choose queues slot s, which holds one block with the given number of commands. The reply is stored in the result.
-func choose(t *testing.T, a *Applier, s wire.Slot, id wire.SessionID, commands int) *wire.Reply {
+// chosen returns slot s, which holds one block with the given number of commands.
+func chosen(t *testing.T, s wire.Slot, id wire.SessionID, commands int) paxos.Chosen {
 	blk := wire.AppendBlockHeader(nil, id, 1, 0, commands, commands)
 	blk = append(blk, make([]byte, commands)...)
 	enc := make([]byte, wire.BatchHeaderSize)
@@ -72,12 +82,17 @@ func choose(t *testing.T, a *Applier, s wire.Slot, id wire.SessionID, commands i
 	if err != nil {
 		t.Fatal(err)
 	}
+	return paxos.Chosen{Slot: s, Value: value, Frame: frame}
+}
+
+// choose queues such a slot, with a client that waits for it. The reply is stored in the result.
+func choose(t *testing.T, a *Applier, s wire.Slot, id wire.SessionID, commands int) *wire.Reply {
 	reply, f := new(wire.Reply), request.GetInflight()
 	f.Waiters = append(f.Waiters, api.CompletionFunc(func(r *api.Result) {
 		*reply = r.Reply
 		reply.Results = bytes.Clone(r.Results)
 	}))
-	a.Chosen(paxos.Chosen{Slot: s, Value: value, Frame: frame}, f)
+	a.Chosen(chosen(t, s, id, commands), f)
 	return reply
 }
 
@@ -100,6 +115,14 @@ func TestRetryIsExecutedOnce(t *testing.T) {
 	if skipped, _ := a.Skips.Of(2, 2); a.Applied() != 3 || a.Backlog() != 0 || len(skipped[3]) != 1 {
 		t.Errorf("slot %d applied, backlog %d, skipped %v", a.Applied(), a.Backlog(), skipped)
 	}
+	got := []uint64{a.Count.Slots.Load(), a.Count.Blocks.Load(), a.Count.Commands.Load(), a.Count.Repeats.Load()}
+	if !slices.Equal(got, []uint64{3, 3, 1, 1}) {
+		t.Errorf("slots, blocks, commands and repeats: %v", got)
+	}
+	a.Skips.Trim(3)
+	if skipped, _ := a.Skips.Of(2, 2); skipped != nil {
+		t.Errorf("the table of skipped blocks outlives the log: %v", skipped)
+	}
 }
 
 // TestLeaseQuery checks that a lease read waits for its slot, and goes to a quorum if the lease has ended.
@@ -115,6 +138,38 @@ func TestLeaseQuery(t *testing.T) {
 		if holds != slices.Equal(got, answers{7}) || holds != (len(h.confirmed) == 0) || !holds && len(got) > 0 {
 			t.Errorf("lease holds: %v; answers %v, %d sent to a quorum", holds, got, len(h.confirmed))
 		}
+	}
+}
+
+// emptyFails is a counter whose queries fail until it has executed a command.
+type emptyFails struct{ counter }
+
+func (m *emptyFails) Query(dst, req []byte) ([]byte, error) {
+	if m.n == 0 {
+		return nil, errors.New("not found")
+	}
+	return m.counter.Query(dst, req)
+}
+
+type commandResult struct{ api.CommandResult }
+
+func (r *commandResult) CommandDone(got *api.CommandResult) { r.CommandResult = *got }
+
+// TestLapsedLeaseLeavesNoTrace checks that a query that was read under a lease that had ended gets the answer of its
+// second reading. The error of the first is as stale as its result would be.
+func TestLapsedLeaseLeavesNoTrace(t *testing.T) {
+	h, got := &testHost{}, &commandResult{}
+	a := newTestApplier(h, &emptyFails{})
+	if err := a.requests.GoQuery(nil, wire.QueryLinearizable, got); err != nil {
+		t.Fatal(err)
+	}
+	h.confirmed[0].Seal()
+	a.LeaseQuery(h.confirmed[0])
+	choose(t, a, 1, 0, 1)
+	a.Step()
+	a.Reads(&request.ReadBatch{Queries: h.confirmed[1:], Slot: 1})
+	if a.Step(); got.Err != nil || got.Slot != 1 {
+		t.Errorf("answered at slot %d with the error %v", got.Slot, got.Err)
 	}
 }
 

@@ -32,6 +32,7 @@ type lazyStore struct {
 	stalls           bool   // Commit does not confirm the previous commit either
 	unsyncedNames    bool   // the store has created files since its directory was synced
 	unsyncedRemovals bool   // checkpoints were removed since their directory was synced
+	applyErr         error
 	commitErr        error
 	createErr        error // for checkpoints and snapshots
 
@@ -53,7 +54,7 @@ func openLazyStore(t *testing.T, dir string) *lazyStore {
 	keeper := snapshotter.New(snapshotter.Config{FS: s, Dir: dir, Cluster: 7, Group: 1, Every: 1, EveryMax: 1, Retain: 1,
 		Log: log}, lazyHost{s})
 	members := paxos.Config{Nodes: []wire.NodeID{1}}.Founding()
-	s.a = New(Config{Members: members, Requests: request.NewTracker(nil, 1<<20), Log: log, Latency: &testHost{},
+	s.a = New(Config{Members: members, Requests: request.NewTracker(requestHost{}, 1<<20), Log: log, Latency: &testHost{},
 		Snapshots: keeper, Snapshotting: new(atomic.Int32)}, &storeHost{}, lazyMachine{s})
 	if err := s.a.UseStore(1, func() error { s.unsyncedNames = false; return nil }); err != nil {
 		t.Fatal(err)
@@ -108,6 +109,12 @@ type lazyMachine struct{ *lazyStore }
 
 func (lazyMachine) Open(string) (string, error) { return "", nil }
 func (lazyMachine) Close() error                { return nil }
+
+func (s lazyMachine) Apply(slot wire.Slot, b wire.Batch, out *api.Replies) {
+	if s.counter.Apply(slot, b, out); s.applyErr != nil {
+		out.Fail(s.applyErr)
+	}
+}
 
 func (s lazyMachine) Commit(mark string) (string, error) {
 	if s.checkpoint(mark); s.unsyncedNames {
@@ -236,5 +243,21 @@ func TestStoreFaults(t *testing.T) {
 				t.Errorf("the node's error is %v", s.failed)
 			}
 		})
+	}
+}
+
+// TestFailedApplyStopsTheNode checks that a slot that the store cannot apply ends the node with that error, on a follower
+// too, where no client waits for the slot. The other replicas execute it, so a client must not be told that it failed.
+func TestFailedApplyStopsTheNode(t *testing.T) {
+	for _, leads := range []bool{true, false} {
+		s, reply := openLazyStore(t, t.TempDir()), &wire.Reply{Status: wire.StatusUnknown}
+		if s.applyErr = errors.New("injected"); leads {
+			reply = choose(t, s.a, 1, 0, 1)
+		} else {
+			s.a.Chosen(chosen(t, 1, 0, 1), nil)
+		}
+		if s.step(); !errors.Is(s.failed, s.applyErr) || s.a.Applied() != 0 || reply.Status != wire.StatusUnknown {
+			t.Errorf("leads: %v: error %v, slot %d applied, reply %v", leads, s.failed, s.a.Applied(), reply.Status)
+		}
 	}
 }

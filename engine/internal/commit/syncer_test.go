@@ -291,3 +291,33 @@ func TestReadsYieldToVotes(t *testing.T) {
 	checkLines(t, j, "append 1/1", "sync", "send vote", "read of group 1", "append 1/2", "sync", "send vote",
 		"read of group 2")
 }
+
+// attentiveHost also records the calls that tell the node how its disk is doing.
+type attentiveHost struct{ *journal }
+
+func (h attentiveHost) Synced(int64) { h.note("synced") }
+func (h attentiveHost) Resumed()     { h.note("resumed") }
+
+// TestHostLearnsOfRealWritesOnly checks what the node is told about its disk. A round without records says nothing about
+// the disk's latency, and a node that has waited for space must accept commands again once a write succeeds, not before.
+func TestHostLearnsOfRealWritesOnly(t *testing.T) {
+	testcluster.CheckReleased(t)
+	j, g := newJournal(), newGroup(1)
+	close(j.hold)
+	s := New(attentiveHost{j}, j)
+	steps := s.Steps()
+	defer steps.Close()
+	round := func(w *Work, want ...string) {
+		t.Helper()
+		s.Put(w)
+		if err := errors.Join(steps.Write(), steps.Sync()); err != nil {
+			t.Fatal(err)
+		}
+		checkLines(t, j, want...)
+	}
+	round(g.work(1, 1, ""), "append 1/1", "resumed", "sync", "synced")
+	round(g.work(0, 0, "a"), "send a")
+	full, mark := &wal.FullError{Err: errors.New("no room")}, g.work(0, 0, "")
+	j.full, mark.RecoveryReason = []error{full}, "a sector is gone"
+	round(mark, "mark suspect", "wait: "+full.Error(), "mark suspect", "resumed")
+}

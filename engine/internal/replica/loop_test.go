@@ -88,11 +88,12 @@ type disk struct {
 	commit.Host
 }
 
-func (disk) Append([]wire.Record) (wire.LSN, error) { return 0, nil }
-func (disk) Sync() (wire.LSN, error)                { return 0, nil }
-func (disk) Now() int64                             { return 1 }
-func (disk) Synced(int64)                           {}
-func (disk) Resumed()                               {}
+func (disk) Append([]wire.Record) (wire.LSN, error)  { return 0, nil }
+func (disk) Sync() (wire.LSN, error)                 { return 0, nil }
+func (disk) Now() int64                              { return 1 }
+func (disk) Synced(int64)                            {}
+func (disk) Send(_ wire.NodeID, f *wire.Buffer) bool { f.Release(); return true }
+func (disk) Resumed()                                {}
 
 // newFixture returns a fixture whose node leads.
 func newFixture(t *testing.T, lease time.Duration) *fixture {
@@ -255,6 +256,61 @@ func TestLostVotesCancelTheOutbox(t *testing.T) {
 		}
 		if f.Flush(); f.sent != want {
 			t.Errorf("%d frames sent, want %d", f.sent, want)
+		}
+	}
+}
+
+// TestShutdownAnswersQueuedRequests checks each kind of request that can be in the mailbox when the loop stops. A caller
+// that gets no answer waits forever.
+func TestShutdownAnswersQueuedRequests(t *testing.T) {
+	f := newFixture(t, 0)
+	var outcomes errorList
+	done := func(err error) { outcomes = append(outcomes, err) }
+	frame := wire.GetCopy(wire.AppendBlockHeader(nil, 0, 0, 0, 0, 0))
+	blk, _, _ := wire.ParseBlock(frame.Bytes())
+	f.Propose(frame, blk, 0, api.CompletionFunc(func(r *api.Result) { done(r.Err()) }))
+	f.Query(&request.Query{To: answerFunc(done)})
+	f.Transfer(2, done)
+	f.ChangeMembers(paxos.Change{}, done)
+	feed := &request.Feed{Next: 1, Done: make(chan struct{})}
+	f.Feed(feed)
+	f.Shutdown()
+	if done(feed.Err); !slices.Equal(outcomes, slices.Repeat(errorList{api.ErrClosed}, 5)) {
+		t.Errorf("outcomes %v, want ErrClosed five times", outcomes)
+	}
+}
+
+type answerFunc func(error)
+
+func (f answerFunc) Answered(a *wire.Answer, _ string) { f(request.StatusError(a.Status, 0, "")) }
+
+// TestGatedMessagesCountAsBacklog checks that messages that wait for the disk are bounded like records. Each promise may
+// be as large as the log's tail, and a candidate asks again and again while the disk hangs.
+func TestGatedMessagesCountAsBacklog(t *testing.T) {
+	f := newFixture(t, 0)
+	promise := wire.GetCopy(make([]byte, f.c.SyncBacklog+1))
+	f.dispatchRecords(&paxos.Output{Messages: []paxos.Outgoing{{To: 2, Frame: promise, Gate: 1}}, LastLSN: 1})
+	if f.Flush(); !f.overloaded() {
+		t.Errorf("the backlog is %d bytes", f.SyncBacklog())
+	}
+	if f.run(); f.SyncBacklog() != 0 {
+		t.Errorf("%d bytes are left", f.SyncBacklog())
+	}
+}
+
+// TestLateVoteWakesOnlyAnIdleLeader checks that a vote for a chosen slot costs a busy leader no iteration. A quiescent
+// leader has no next iteration, so it must be woken, or the vote would stay in its mailbox.
+func TestLateVoteWakesOnlyAnIdleLeader(t *testing.T) {
+	for _, quiescent := range []bool{false, true} {
+		f := newFixture(t, 0)
+		if f.Iterate(false); quiescent {
+			f.takeEvents()
+			f.quiescent = true
+			f.postponeEvents()
+		}
+		vote := wire.Message{Kind: wire.KindAccepted, Group: 1, From: 2, Ballot: f.ballot, Slot: f.chosen, Count: 1}
+		if f.Receive(vote.Kind, vote.Encode(1)); f.Due() != quiescent {
+			t.Errorf("quiescent: %v, woken: %v", quiescent, f.Due())
 		}
 	}
 }
