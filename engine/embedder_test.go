@@ -78,7 +78,9 @@ func testEndedContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_, proposeErr := g.Propose(ctx, []byte("a"))
-	for i, err := range []error{proposeErr, g.ChangeMembers(ctx, paxos.Change{Remove: other}), g.Transfer(ctx, other)} {
+	_, queryErr := g.QueryStale(ctx, nil)
+	for i, err := range []error{proposeErr, queryErr, g.Barrier(ctx), g.ChangeMembers(ctx, paxos.Change{Remove: other}),
+		g.Transfer(ctx, other)} {
 		if err != context.Canceled {
 			t.Errorf("call %d: %v", i, err)
 		}

@@ -35,7 +35,7 @@ func (g *Group) Read(ctx context.Context, req []byte) ([]byte, error) {
 	return g.readAnywhere(ctx, func(w CommandDone) error { return g.requests.GoRead(req, w) })
 }
 
-// ReadBarrier is like Barrier, but works on any node, as Read does.
+// ReadBarrier is like Barrier, but works on any node, as Read does. Like Barrier, it makes a DiskStateMachine commit.
 func (g *Group) ReadBarrier(ctx context.Context) error {
 	_, err := g.readAnywhere(ctx, g.requests.GoReadBarrier)
 	return err
@@ -46,15 +46,8 @@ func (g *Group) readAnywhere(ctx context.Context, start func(CommandDone) error)
 	if g.node.c.auxiliary() {
 		return nil, ErrAuxiliary
 	}
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
 	for {
-		w := &queryCall{done: make(chan struct{})}
-		if err := start(w); err != nil {
-			return nil, err
-		}
-		body, err := w.await(ctx, g.node)
+		body, err := g.await(ctx, start)
 		if _, again := err.(*NotLeaderError); !again { // not errors.Is: a state machine's error may wrap anything
 			return body, err
 		}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -58,19 +59,6 @@ func (g *Group) ProposeBlockWithin(block *wire.Buffer, timeout time.Duration, do
 // It returns ErrTooLarge, ErrBusy or ErrClosed. In all three cases the command is not executed.
 func (g *Group) Go(cmd []byte, done CommandDone) error { return g.loop.Go(cmd, done) }
 
-// proposal holds the state of a blocking Propose call.
-type proposal struct {
-	done   chan struct{}
-	result []byte
-	err    error
-}
-
-// CommandDone implements CommandDone.
-func (p *proposal) CommandDone(r *CommandResult) {
-	p.result, p.err = append([]byte(nil), r.Result...), r.Err
-	close(p.done)
-}
-
 // Propose replicates a command, waits until it has been applied, and returns the state machine's result. It must be
 // called on the leader. The command is executed at most once. For exactly-once execution across retries, use a session
 // (package engine/client).
@@ -82,21 +70,12 @@ func (g *Group) Propose(ctx context.Context, cmd []byte) ([]byte, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	p := &proposal{done: make(chan struct{})}
-	if err := g.Go(cmd, p); err != nil {
+	c := request.NewCall()
+	if err := g.Go(cmd, c); err != nil {
 		return nil, err
 	}
-	select {
-	case <-p.done:
-		return p.result, p.err
-	case <-ctx.Done():
-		return nil, fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())
-	case <-g.node.stopped: // shutdown has completed p, unless the state machine is hung
-		select {
-		case <-p.done:
-			return p.result, p.err
-		default:
-			return nil, fmt.Errorf("%w: %w", ErrUnknown, ErrClosed)
-		}
+	if g.node.wait(0, c.Done, ctx.Done(), g.node.stopped); c.Abandon() { // shutdown completes c unless Apply hangs
+		return nil, fmt.Errorf("%w: %w", ErrUnknown, cmp.Or(ctx.Err(), ErrClosed))
 	}
+	return c.Result, c.Err
 }

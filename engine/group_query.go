@@ -41,24 +41,9 @@ func (g *Group) route(q *request.Query, mode wire.QueryMode) {
 	g.loop.Query(q)
 }
 
-// queryCall holds the state of a blocking Query or Barrier call.
-type queryCall struct {
-	done chan struct{}
-	body []byte
-	err  error
-}
-
-// CommandDone implements CommandDone.
-func (q *queryCall) CommandDone(r *CommandResult) {
-	if q.err = r.Err; q.err == nil {
-		q.body = append([]byte(nil), r.Result...)
-	}
-	close(q.done)
-}
-
 // Query performs a linearizable read: the answer reflects every command that was acknowledged to any client before the
 // call. It must be called on the leader, which confirms its leadership with a quorum (read index) and then calls
-// StateMachine.Query. Nothing is written to the log.
+// StateMachine.Query. Nothing is written to the log. If ctx ends before the query has begun, it is not run.
 //
 // It returns ErrTooLarge, ErrBusy, ErrClosed, *NotLeaderError, ErrQueryPanic, ctx.Err(), or an error that wraps the
 // state machine's error.
@@ -81,34 +66,36 @@ func (g *Group) QueryStale(ctx context.Context, req []byte) ([]byte, error) {
 // It must be called on the leader. Use it to read your state directly, from any number of goroutines: a read that
 // follows Barrier is linearizable.
 //
-// Apply and Restore keep running during such reads, so the state needs a lock. Acquire the lock after Barrier returns,
-// because Barrier waits for Apply. Restore must read its entire input first, and replace the state only if that
-// succeeds.
+// For a DiskStateMachine, Barrier also waits until Commit has made those commands durable, so that a new transaction of
+// your store sees them. That costs a commit if any are uncommitted, which concurrent barriers share. Read and Query
+// need none.
 //
-// Barrier returns ErrBusy, ErrClosed, *NotLeaderError or ctx.Err().
+// Apply and Restore keep running during such reads, so a state in memory needs a lock. Acquire the lock, or begin the
+// transaction, after Barrier returns, because Barrier waits for Apply. Restore must read its entire input first, and
+// replace the state only if that succeeds.
+//
+// Barrier returns ErrClosed, *NotLeaderError or ctx.Err(). It returns ErrBusy if a queue is full, or if the node cannot
+// commit now, for example on a full disk.
 func (g *Group) Barrier(ctx context.Context) error {
-	w := &queryCall{done: make(chan struct{})}
-	if err := g.GoBarrier(w); err != nil {
-		return err
-	}
-	_, err := w.await(ctx, g.node)
+	_, err := g.await(ctx, g.GoBarrier)
 	return err
 }
 
 func (g *Group) query(ctx context.Context, req []byte, mode wire.QueryMode) ([]byte, error) {
-	w := &queryCall{done: make(chan struct{})}
-	if err := g.GoQuery(req, mode, w); err != nil {
-		return nil, err
-	}
-	return w.await(ctx, g.node)
+	return g.await(ctx, func(c CommandDone) error { return g.GoQuery(req, mode, c) })
 }
 
-func (q *queryCall) await(ctx context.Context, n *Node) ([]byte, error) {
-	n.wait(0, q.done, ctx.Done(), n.stopped)
-	select {
-	case <-q.done:
-		return q.body, q.err
-	default:
+// await starts a read and waits for its outcome.
+func (g *Group) await(ctx context.Context, start func(CommandDone) error) ([]byte, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	c := request.NewCall()
+	if err := start(c); err != nil {
+		return nil, err
+	}
+	if g.node.wait(0, c.Done, ctx.Done(), g.node.stopped); c.Abandon() {
 		return nil, cmp.Or(ctx.Err(), ErrClosed)
 	}
+	return c.Result, c.Err
 }

@@ -348,3 +348,61 @@ func testBarrier(t *testing.T) {
 		t.Errorf("at a closed node: %v", err)
 	}
 }
+
+// A query whose caller has gone must not run, or a caller that times out and retries holds up every write. The callers
+// that share its block must still get their answers.
+func TestAbandonedReadsAreDropped(t *testing.T) {
+	withBothStores(t, func(t *testing.T, store func(*Config)) {
+		c := newCluster(t, 3, false, func(c *Config) { store(c); c.ElectionTicks, c.Lease = 100, 200*time.Millisecond })
+		c.propose("a")
+		leader, follower := c.leader().Group(1), c.followers(c.leader())[0].Group(1)
+		for name, read := range map[string]func(context.Context, []byte) ([]byte, error){
+			"Read": leader.Read, "Read on a follower": follower.Read, "Query": leader.Query,
+			"QueryLease": leader.QueryLease, "QueryStale": leader.QueryStale,
+		} {
+			begun := time.Now()
+			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+			for i := range 20 { // some get a block to themselves, and the last share theirs with the patient caller
+				go read(ctx, []byte("slow"))
+				if i < 10 {
+					time.Sleep(time.Millisecond)
+				}
+			}
+			got, err := read(t.Context(), []byte("a"))
+			if cancel(); err == nil {
+				_, err = read(t.Context(), nil)
+			}
+			if took := time.Since(begun); string(got) != "1" || err != nil || took > 1500*time.Millisecond {
+				t.Errorf("%s: answer %q and error %v after %v, although only one slow query had begun", name, got, err, took)
+			}
+		}
+	})
+}
+
+// foreseer is a tally that panics when it foresees the query "bad".
+type foreseer struct{ StateMachine }
+
+func (foreseer) Foresee(reqs [][]byte) {
+	if slices.ContainsFunc(reqs, func(req []byte) bool { return string(req) == "bad" }) {
+		panic("bad query")
+	}
+}
+
+// A query that makes Foresee panic must not fail another query of its block.
+func TestForeseePanicFailsNoOtherQuery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newCluster(t, 1, false, func(c *Config) {
+			c.NewStateMachine = func(g wire.GroupID) StateMachine { return foreseer{newTally(g)} }
+		}).leader().Group(1)
+		var wg sync.WaitGroup
+		for _, req := range []string{"slow", "good", "bad"} {
+			wg.Go(func() {
+				if _, err := g.QueryStale(t.Context(), []byte(req)); err != nil {
+					t.Errorf("%s: %v", req, err)
+				}
+			})
+			synctest.Wait()
+		}
+		wg.Wait()
+	})
+}

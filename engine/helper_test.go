@@ -61,6 +61,9 @@ func (m *tally) Query(dst, req []byte) ([]byte, error) {
 	if string(req) == "fail" {
 		return nil, errors.New("told to fail")
 	}
+	if string(req) == "slow" {
+		time.Sleep(time.Second)
+	}
 	return fmt.Appendf(dst, "%d", m.counts[string(req)]), nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/testlong"
@@ -205,7 +206,7 @@ func TestQuiescentFollowerAsksMajorityAboutChecksums(t *testing.T) {
 func TestQuiescentReplicaReportsFullLog(t *testing.T) {
 	const room = 4 << 10
 	c := newQuiescentCluster(t, room)
-	if err := c.replica(2).Group().Go(make([]byte, 2*room), &queryCall{done: make(chan struct{})}); err != nil {
+	if err := c.replica(2).Group().Go(make([]byte, 2*room), request.NewCall()); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []int{1, 0} {

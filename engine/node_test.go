@@ -16,6 +16,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/testcluster"
@@ -427,7 +428,7 @@ func testCloseAnswersAllRequests(t *testing.T) {
 			CompletionFunc(func(*Result) { answers[i].Add(1) })); err != nil {
 			t.Fatal(err)
 		}
-		if err := g.GoQuery([]byte("x"), wire.QueryLinearizable, &queryCall{done: make(chan struct{})}); err != nil {
+		if err := g.GoQuery([]byte("x"), wire.QueryLinearizable, request.NewCall()); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -141,6 +142,35 @@ func TestStoreCommitsWhenIdleAndAtClose(t *testing.T) {
 		c.Start(1)
 		if got := c.propose("close"); got != "close:2" || executed.Load() != 3 {
 			t.Errorf("result %q, after %d commands were executed, want 3", got, executed.Load())
+		}
+	})
+}
+
+// After a barrier, a reader outside the store's open transaction must see every acknowledged command.
+func TestBarrierCommitsTheStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, false, onDisk(new(atomic.Int64)))
+		leader, follower := c.leader().Group(1), c.followers(c.leader())[0].Group(1)
+		for i, x := range []struct {
+			g       *Group
+			barrier func(context.Context) error
+		}{{leader, leader.Barrier}, {leader, leader.ReadBarrier}, {follower, follower.ReadBarrier}} {
+			c.propose("a")
+			reader := &diskTally{tally: &tally{}}
+			var marks [2]string
+			for j := range marks {
+				err := x.barrier(t.Context())
+				if err == nil {
+					marks[j], err = reader.Open(filepath.Dir(x.g.applier.Machine().(*diskTally).path))
+				}
+				if err != nil || reader.counts["a"] != uint64(i+1) {
+					t.Errorf("barrier %d: the store has %d commands: %v", i, reader.counts["a"], err)
+				}
+				c.openSession()
+			}
+			if marks[0] != marks[1] {
+				t.Errorf("barrier %d has committed again without a new command", i)
+			}
 		}
 	})
 }

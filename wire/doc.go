@@ -151,7 +151,8 @@
 //
 // The empty flag means that all results are empty and are omitted. The timeout (the Patience field) is in nanoseconds
 // from the frame's arrival, up to PatienceMax; 0 means no limit. In a Reply with status unknown, the bytes 80 00 stand
-// for a result that was dropped; older builds ignore the results of such a Reply.
+// for a result that was dropped; older builds ignore the results of such a Reply. A Query with the highest request ID
+// and a timeout of 1 is a Withdrawal, and its body is request u64 | index i32.
 //
 // # Buffers
 //

@@ -109,3 +109,28 @@ func (it *AnswerIter) Next() (s Status, answer []byte, ok bool) {
 	}
 	return Status(p[0]), p[1:], ok
 }
+
+// Withdrawal tells a node that a client no longer waits for a query, so that the node need not run it. It may precede
+// the query, and has no response. It is sent as a Query that an older build refuses as expired.
+type Withdrawal struct {
+	Request uint64 // the ID of the Query or Queries frame, which the client must never reuse on the connection
+	Index   int32  // the position of the query in that frame, or -1 for all
+}
+
+// withdrawalRequest is the request ID of a Query that carries a Withdrawal.
+const withdrawalRequest = 1<<64 - 1
+
+// Encode returns w as a frame for cluster c and group g.
+func (w Withdrawal) Encode(c ClusterID, g GroupID) *Buffer {
+	f, body := Get(256), le.AppendUint32(le.AppendUint64(nil, w.Request), uint32(w.Index))
+	AppendQuery(f, c, g, &Query{Request: withdrawalRequest, Mode: QueryStale, Patience: 1, Body: body})
+	return f
+}
+
+// Withdrawal returns the Withdrawal that q carries. ok is false for an ordinary query.
+func (q *Query) Withdrawal() (w Withdrawal, ok bool) {
+	if q.Request != withdrawalRequest || q.Patience != 1 || len(q.Body) != 12 {
+		return w, false
+	}
+	return Withdrawal{le.Uint64(q.Body), int32(le.Uint32(q.Body[8:]))}, true
+}

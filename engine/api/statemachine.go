@@ -67,7 +67,7 @@ type DiskStateMachine = interface {
 
 	// Commit stores mark and everything applied so far, atomically and durably, and returns mark. The mark is a short
 	// line of text that identifies the slot. The engine commits about every 16,000 commands, 8 MiB of log or 10
-	// seconds, and in Node.Close. It trims the log only behind a mark that Commit has returned.
+	// seconds, for a barrier, and in Node.Close. It trims the log only behind a mark that Commit has returned.
 	//
 	// Commands wait during the call. To avoid that, Commit may instead wait for the previous commit, return that one's
 	// mark, and continue in the background. When the engine needs the commit finished, it calls again with the same mark.

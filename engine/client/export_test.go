@@ -1,6 +1,10 @@
 package client
 
-import "github.com/paxbench/paxbench/engine/transport"
+import (
+	"net"
+
+	"github.com/paxbench/paxbench/engine/transport"
+)
 
 // SetDialer makes the client open its connections with d.
 func (c *Config) SetDialer(d transport.Dialer) { c.dialer = d }
@@ -13,4 +17,12 @@ func (c *Client) Serving() string {
 		return ""
 	}
 	return c.link.addr
+}
+
+// Pipe returns a listener in memory, and makes the client dial it.
+func (c *Config) Pipe() net.Listener {
+	p := &pipes{}
+	l, _ := p.listen("tcp", "127.0.0.1:0")
+	c.dialer, c.Addrs = p, []string{l.Addr().String()}
+	return l
 }

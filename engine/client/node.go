@@ -120,11 +120,14 @@ func (n *Node) QueryOf(ctx context.Context, group wire.GroupID, req []byte, mode
 	if len(req) > wire.QueryBytesMax {
 		return nil, 0, fmt.Errorf("%w: query of %d bytes", ErrTooLarge, len(req))
 	}
+	all := wire.Withdrawal{Index: -1}
 	r, err := n.ask(ctx, wire.KindAnswer, func(f *wire.Buffer, id uint64) {
+		all.Request = id
 		wire.AppendQuery(f, n.cluster, group, &wire.Query{Request: id, Mode: mode, Body: req})
 	})
 	switch {
 	case err != nil:
+		n.conn.Send(all.Encode(n.cluster, group))
 	case r.status == wire.StatusInvalid:
 		err = fmt.Errorf("%s: %w", n.addr, newQueryError(r.body))
 	case r.status != wire.StatusOK:
@@ -142,6 +145,9 @@ func (n *Node) Close() error {
 
 // ask sends a request and waits for a reply of the given kind. The write callback encodes the request.
 func (n *Node) ask(ctx context.Context, kind wire.Kind, write func(f *wire.Buffer, id uint64)) (nodeReply, error) {
+	if err := ctx.Err(); err != nil {
+		return nodeReply{}, fmt.Errorf("client: %s: %w", n.addr, err)
+	}
 	ch := make(chan nodeReply, 1)
 	n.mu.Lock()
 	if n.err != nil {

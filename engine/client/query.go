@@ -13,8 +13,9 @@ import (
 // the answer reflects every command that was acknowledged before the call. wire.QueryLease gives the same guarantee,
 // and is cheaper while the leader holds a lease. wire.QueryStale reads the connected node's current state.
 //
-// Queries have no side effects, so the client simply retries an unanswered one. The possible errors are ErrTimeout,
-// ErrBusy, ErrClosed, ErrInvalid (a *QueryError if it came from the state machine), ErrTooLarge and ctx.Err().
+// Queries have no side effects, so the client simply retries an unanswered one. If ctx ends first, the node skips the
+// query unless it has begun. The possible errors are ErrTimeout, ErrBusy, ErrClosed, ErrInvalid (a *QueryError if it
+// came from the state machine), ErrTooLarge and ctx.Err().
 func (c *Client) Query(ctx context.Context, req []byte, mode wire.QueryMode) ([]byte, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -24,7 +25,27 @@ func (c *Client) Query(ctx context.Context, req []byte, mode wire.QueryMode) ([]
 		w.recycle()
 		return nil, err
 	}
-	return w.wait(ctx, false)
+	answer, err := w.wait(ctx, false)
+	if err != nil && err == ctx.Err() {
+		c.left(w)
+	}
+	return answer, err
+}
+
+// left withdraws the query of a waiter whose context has ended, if it is in flight. sendQuery handles the other cases.
+func (c *Client) left(w *waiter) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, q := range c.queries {
+		if i := slices.Index(q.dones, Done(w)); i >= 0 && q.awaited && w.state.Load() == abandoned {
+			c.withdraw(q.on, q, i)
+		}
+	}
+}
+
+// withdraw asks the node not to run query i of q, or any of them if i is -1. mu must be held.
+func (c *Client) withdraw(l *link, q *query, i int) {
+	l.conn.Send(wire.Withdrawal{Request: q.id, Index: int32(i)}.Encode(c.c.Cluster, c.c.Group))
 }
 
 // GoQuery is the asynchronous form of Query. Unless it returns an error, done is called later. The caller may reuse req
@@ -257,6 +278,11 @@ func (c *Client) ask() {
 // sendQuery sends a query block over the current connection. mu must be held.
 func (c *Client) sendQuery(q *query, now int64) (ok bool) {
 	c.closeQuery(q)
+	for i, d := range q.dones {
+		if w, ok := d.(*waiter); ok && w.state.Load() == abandoned {
+			c.withdraw(c.link, q, i)
+		}
+	}
 	left := uint64(maxWait(q.deadline - now))
 	f := wire.Get(wire.AnswersSize + len(q.body))
 	if q.count > 1 {
@@ -313,6 +339,9 @@ func (c *Client) askAllAgain(l *link) {
 func (c *Client) expireQueries(now int64, lost *failures, err error) {
 	for _, q := range c.queries {
 		if q.deadline <= now {
+			if q.awaited {
+				c.withdraw(q.on, q, -1)
+			}
 			c.unlist(q)
 			c.queried -= q.callers()
 			lost.addQuery(q, err)

@@ -27,10 +27,15 @@ func (a *Applier) answerWaiting() {
 
 func (a *Applier) answerReads(b *request.ReadBatch) {
 	for _, q := range b.Queries {
-		if b.ByLease {
+		switch {
+		case b.ByLease:
 			a.byLease(q)
-		} else {
+		case a.store == nil || !q.Barrier() || q.Abandoned() || a.commitUpTo(b.Slot):
 			a.answerQuery(q, b.Epoch)
+		case a.dead:
+			q.Fail(a.requests, wire.StatusClosed)
+		default:
+			q.Fail(a.requests, wire.StatusBusy)
 		}
 	}
 	request.PutReadBatch(b)
@@ -52,9 +57,9 @@ func (a *Applier) finish(q *request.Query, epoch wire.Ballot) {
 	a.out.Body = nil
 }
 
-// expire fails q if its deadline has passed, and reports whether it did so.
+// expire fails q if its deadline has passed or its callers have gone, and reports whether it did so.
 func (a *Applier) expire(q *request.Query) bool {
-	if q.Until == 0 || !q.Expired(a.host.Now()) {
+	if !q.Abandoned() && (q.Until == 0 || !q.Expired(a.host.Now())) {
 		return false
 	}
 	a.requests.Count.Expired.Inc()
@@ -63,8 +68,8 @@ func (a *Applier) expire(q *request.Query) bool {
 }
 
 // read queries the state machine and stores the answer in a.out. The answer's body is valid until the next call.
+// The query must be sealed.
 func (a *Applier) read(q *request.Query) {
-	q.Seal()
 	a.out = wire.Answer{Slot: a.applied}
 	if q.Barrier() {
 		q.Covered = q.Count
@@ -143,17 +148,22 @@ func (a *Applier) readSome(q *request.Query, reqs [][]byte, foreseer api.Foresee
 	a.enter(callQuery)
 	defer func() {
 		a.enter(callNone)
-		if err := a.survive(recover()); err != nil {
+		if err := a.survive(recover()); err != nil && foreseer == nil { // a panic in Foresee may be due to any query
 			a.appendAnswer(q, nil, err)
 		}
 	}()
 	if foreseer != nil {
 		foreseer.Foresee(reqs)
+		foreseer = nil
 	}
 	for _, req := range reqs {
-		if req == nil {
+		switch {
+		case req == nil:
 			a.appendAnswer(q, nil, errMalformedQuery)
-		} else {
+		case q.Gone(q.Covered):
+			a.answers = wire.AppendAnswered(a.answers, wire.StatusExpired, nil)
+			q.Covered++
+		default:
 			body, err := a.sm.Query(a.answer[:0], req)
 			if err == nil && len(body) <= wire.QueryBytesMax { // appendAnswer, inlined for the common case
 				a.answers = wire.AppendAnswered(a.answers, wire.StatusOK, body)

@@ -100,6 +100,19 @@ func (a *Applier) commit(wait bool) error {
 		st.last.mark)
 }
 
+// commitUpTo commits the commands up to the applied slot s, unless that has been done, and reports whether they are
+// durable. A barrier needs that, because its caller may read the store outside the open transaction.
+func (a *Applier) commitUpTo(s wire.Slot) bool {
+	st := a.store
+	durable := func() bool {
+		return a.snapshots.CommittedSlot() >= s || st.finished && st.commands == a.sessions.Commands
+	}
+	if !a.dead && !durable() && !a.snapshots.CheckpointFailed() {
+		a.stopOn(a.commit(true))
+	}
+	return !a.dead && durable()
+}
+
 func (a *Applier) callCommit() error {
 	st := a.store
 	a.enter(callCommit)

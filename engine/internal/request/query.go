@@ -14,6 +14,7 @@ type Query struct {
 	Count   int // number of queries encoded in Req (wire.Questions), or 0 for a single query
 	Covered int // number of queries answered so far, counted from the start of Req
 	To      Answerer
+	Callers Callers     // nil if the callers never leave
 	Until   int64       // deadline in nanotime, or 0 for none
 	many    *queryBlock // the enclosing block of GoQuery calls, or nil
 
@@ -30,6 +31,25 @@ type Query struct {
 // answer is valid only during the call. addr is the leader's address if the status is StatusNotLeader.
 type Answerer interface {
 	Answered(a *wire.Answer, addr string)
+}
+
+// Callers knows which callers of a query, or of a block of queries, have stopped waiting.
+type Callers interface {
+	Gone(i int) bool
+}
+
+// Gone reports whether the caller of query i of a sealed block has stopped waiting. A single query has index 0.
+func (q *Query) Gone(i int) bool { return q.Callers != nil && q.Callers.Gone(i) }
+
+// Abandoned seals q, and reports whether all its callers have stopped waiting.
+func (q *Query) Abandoned() bool {
+	q.Seal()
+	for i := range max(q.Count, 1) {
+		if !q.Gone(i) {
+			return false
+		}
+	}
+	return true
 }
 
 // Answers converts the wire.Answer for a block of queries to a wire.Answers.

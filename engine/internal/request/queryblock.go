@@ -106,7 +106,7 @@ func (t *Tracker) join(a *queryBatcher, req []byte, mode wire.QueryMode, done ap
 	}
 	if first {
 		q = queryBlockPool.Get().(*queryBlock)
-		q.t, q.queryBatcher, q.mode, q.To, q.many = t, a, mode, q, q
+		q.t, q.queryBatcher, q.mode, q.To, q.Callers, q.many = t, a, mode, q, q, q
 		q.Anywhere = a == &t.reads || a == &t.readBarriers
 		a.open = q
 	}
@@ -150,6 +150,12 @@ func (q *queryBlock) askAgain(first int) {
 			done.CommandDone(&api.CommandResult{Err: err})
 		}
 	}
+}
+
+// Gone implements Callers.
+func (q *queryBlock) Gone(i int) bool {
+	c, ok := q.dones[i].(*Call)
+	return ok && c.gone.Load()
 }
 
 // Answered implements Answerer.

@@ -27,6 +27,9 @@ type Port struct {
 	conn Conn
 	feed atomic.Pointer[request.Feed] // the pending subscription request, if any; see deliver
 
+	closed    atomic.Bool
+	withdrawn withdrawals
+
 	copies    backupRead
 	forwarded map[wire.GroupID]bool // the groups whose latest Hello was wire.HelloForward; only Frame uses it
 }
@@ -59,8 +62,9 @@ func (p *Port) cut(f *wire.Buffer) {
 	_ = p.conn.Close() // never fails
 }
 
-// Closed implements transport.ClientHandler. Pending requests run to completion, and their replies are discarded.
+// Closed implements transport.ClientHandler. Pending blocks run to completion, and pending queries are dropped.
 func (p *Port) Closed(error) {
+	p.closed.Store(true)
 	p.undeliver()
 	p.copies.close()
 }
@@ -146,7 +150,13 @@ func (p *Port) query(g Group, group wire.GroupID, f *wire.Buffer) {
 		p.cut(f)
 		return
 	}
-	p.ask(g, group, m.Request, m.Mode, request.Query{Frame: f, Req: m.Body, Until: request.Deadline(p.s.host.Now(), m.Patience)})
+	if w, ok := m.Withdrawal(); ok {
+		p.withdrawn.add(withdrawal{w, group})
+		f.Release()
+		return
+	}
+	p.ask(g, group, m.Request, m.Mode,
+		request.Query{Frame: f, Req: m.Body, Until: request.Deadline(p.s.host.Now(), m.Patience)})
 }
 
 // queries handles a Queries frame and takes over the reference to f.
@@ -164,7 +174,7 @@ func (p *Port) queries(g Group, group wire.GroupID, f *wire.Buffer) {
 func (p *Port) ask(g Group, group wire.GroupID, id uint64, mode wire.QueryMode, of request.Query) {
 	q := clientQueryPool.Get().(*clientQuery)
 	q.Query, q.port, q.group, q.id = of, p, group, id
-	q.To, q.Anywhere = q, p.forwarded[group]
+	q.To, q.Callers, q.Anywhere = q, q, p.forwarded[group]
 	if g == nil {
 		q.Frame.Release()
 		q.Answered(&wire.Answer{Status: wire.StatusInvalid}, "")

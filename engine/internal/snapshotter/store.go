@@ -88,6 +88,12 @@ func (k *Keeper) Durable() wire.Slot {
 	return max(k.Newest(), wire.Slot(k.store.durable.Load()))
 }
 
+// CommittedSlot returns the slot of the store's last durable commit.
+func (k *Keeper) CommittedSlot() wire.Slot { return wire.Slot(k.store.durable.Load()) }
+
+// CheckpointFailed reports whether the last checkpoint could not be written. A retry is then scheduled.
+func (k *Keeper) CheckpointFailed() bool { return k.failed.Load() }
+
 // CommitDue reports whether the store should commit, given the commands since its last commit and their
 // uncompressed size. After a failed checkpoint, it is true only if retry is set. Only the applier may call it.
 func (k *Keeper) CommitDue(commands uint64, rawBytes int64, retry bool) bool {
