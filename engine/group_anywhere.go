@@ -11,6 +11,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/server"
 	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/wire"
+	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // Do executes a command exactly once and returns the state machine's result. It works on any node: a node that does not
@@ -23,7 +24,14 @@ import (
 // ErrUnknown means that the command may have been executed: ctx ended, the node stopped or its session was evicted
 // while it was in flight. Every other error means that it was not: ctx.Err(), ErrTooLarge, ErrBusy, ErrClosed,
 // ErrRemoved, or a *NotLeaderError if the leader runs an older build that accepts no forwarded commands.
-func (g *Group) Do(ctx context.Context, cmd []byte) ([]byte, error) { return g.session.Do(ctx, cmd) }
+//
+// With the context of a WhileLeading job, Do never forwards or resends the command; see WhileLeading.
+func (g *Group) Do(ctx context.Context, cmd []byte) ([]byte, error) {
+	if t, ok := ctx.Value(g).(*tenure); ok && !plant.Is(plant.JobCommandResent) {
+		return t.Do(ctx, cmd)
+	}
+	return g.session.Do(ctx, cmd)
+}
 
 // Read is like Query, but works on any node that has a state machine, including a read replica. A node that does not
 // lead asks the leader which slot it must apply first, and then queries its own state machine. Concurrent calls share

@@ -2,9 +2,12 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
+	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/job"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -34,8 +37,13 @@ func (g *Group) Leadership(ctx context.Context) iter.Seq[Leadership] {
 // context is cancelled when the leadership ends. Two calls of job never overlap on one node.
 //
 // A node that is paused or cut off learns late that it has been replaced, so for a moment the job can run on two nodes.
-// epoch is a fencing token: it is higher for each new leader. Pass it along with the job's actions, and have their
-// receiver refuse an epoch lower than one that it has seen.
+// The group's own log is protected: a command that is sent to it with the job's context, or one derived from it, takes
+// its place before all commands of later leaders, or is never executed. That holds for Do, Propose and the clients of
+// this module. Go and ProposeBlock take no context, and are not covered. Once the leadership has ended, the call fails
+// with an error that matches context.Canceled.
+//
+// For any other system or group, epoch is a fencing token: it is higher for each new leader. Pass it along with the
+// job's actions, and have their receiver refuse an epoch lower than one that it has seen.
 //
 // WhileLeading blocks until ctx ends, the node stops, or job fails while its context is live. It then returns
 // ctx.Err(), ErrClosed or the job's error. A job that returns nil runs again when this node is next elected.
@@ -50,7 +58,9 @@ func (g *Group) WhileLeading(ctx context.Context, job func(ctx context.Context, 
 			end()
 		}
 		if l.Leading && g.catchUp(term) {
-			if err := job(term, l.Epoch); err != nil && term.Err() == nil && !g.node.down() {
+			t := &tenure{g, l.Epoch, term.Done()}
+			bound := context.WithValue(context.WithValue(term, g, t), jobKey, t)
+			if err := job(bound, l.Epoch); err != nil && term.Err() == nil && !g.node.down() {
 				end()
 				return err
 			}
@@ -71,4 +81,42 @@ func (g *Group) catchUp(ctx context.Context) bool {
 		}
 	}
 	return ctx.Err() == nil
+}
+
+var jobKey job.Key
+
+// tenure is one leadership of this node. A job's context holds it under two keys: the *Group, and jobKey.
+type tenure struct {
+	g     *Group
+	epoch wire.Ballot
+	ended <-chan struct{} // the job's context is done
+}
+
+// Leads implements job.Job.
+func (t *tenure) Leads(clusterUUID string, g wire.GroupID) bool {
+	return g == t.g.id && clusterUUID != "" && clusterUUID == t.g.node.uuidText()
+}
+
+// Do implements job.Job. It needs no session, because a leader answers every command until its leadership ends.
+func (t *tenure) Do(ctx context.Context, cmd []byte) ([]byte, error) {
+	for {
+		result, err := t.propose(ctx, cmd)
+		if !errors.Is(err, ErrBusy) && !errors.Is(err, ErrDiskFull) && !errors.Is(err, ErrTooManyFiles) {
+			return result, err
+		}
+		if stop := t.g.pause(ctx); stop != nil {
+			return nil, fmt.Errorf("%w: %v", stop, err)
+		}
+	}
+}
+
+// propose is Group.Propose for this leadership.
+func (t *tenure) propose(ctx context.Context, cmd []byte) ([]byte, error) {
+	result, err := t.g.proposeIn(ctx, cmd, t.epoch)
+	// The loop answers before the job's context is cancelled. Wait for that, or a job that returns this error would seem
+	// to have failed, which ends WhileLeading.
+	if (err == ErrUnknown || errors.Is(err, ErrNotLeader)) && t.g.node.wait(time.Second, t.ended, nil, nil) != nil {
+		err = fmt.Errorf("%w: the job of epoch %v has ended: %w", context.Canceled, t.epoch, err)
+	}
+	return result, err
 }

@@ -57,21 +57,28 @@ func (g *Group) ProposeBlockWithin(block *wire.Buffer, timeout time.Duration, do
 // goroutine are executed in order. Go does not allocate in steady state.
 //
 // It returns ErrTooLarge, ErrBusy or ErrClosed. In all three cases the command is not executed.
-func (g *Group) Go(cmd []byte, done CommandDone) error { return g.loop.Go(cmd, done) }
+func (g *Group) Go(cmd []byte, done CommandDone) error { return g.loop.Go(cmd, 0, done) }
 
 // Propose replicates a command, waits until it has been applied, and returns the state machine's result. It must be
-// called on the leader. The command is executed at most once. For exactly-once execution across retries, use a session
-// (package engine/client).
+// called on the leader. The command is executed at most once. For exactly-once execution across retries, use Do.
 //
 // These errors mean that the command was not executed: ErrTooLarge, ErrBusy, ErrDiskFull, ErrTooManyFiles, ErrClosed,
 // *NotLeaderError, and ctx.Err() by itself if the context had ended before the call. ErrUnknown means that it may have
 // been executed, and wraps ctx.Err() if the context ended the wait.
 func (g *Group) Propose(ctx context.Context, cmd []byte) ([]byte, error) {
+	if t, ok := ctx.Value(g).(*tenure); ok {
+		return t.propose(ctx, cmd)
+	}
+	return g.proposeIn(ctx, cmd, 0)
+}
+
+// proposeIn is Propose in the leadership of the given epoch, or in any if it is 0.
+func (g *Group) proposeIn(ctx context.Context, cmd []byte, epoch wire.Ballot) ([]byte, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	c := request.NewCall()
-	if err := g.Go(cmd, c); err != nil {
+	if err := g.loop.Go(cmd, epoch, c); err != nil {
 		return nil, err
 	}
 	if g.node.wait(0, c.Done, ctx.Done(), g.node.stopped); c.Abandon() { // shutdown completes c unless Apply hangs

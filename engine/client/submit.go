@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/paxbench/paxbench/engine/internal/job"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -124,12 +125,25 @@ func (c *Client) Submit(u *Block, done BlockDone) error {
 // Do proposes cmd and waits for its result, which the caller then owns. If ctx ends first, the error wraps both
 // ErrUnknown and ctx.Err(), because the command may still be executed. If ctx has already ended, or ends while Do is
 // waiting for space in the queue, the command is not sent and the error is just ctx.Err().
+//
+// If ctx comes from engine.Group.WhileLeading for this client's group, Do passes the command to that Group instead, so
+// that it is executed in the job's leadership or never.
 func (c *Client) Do(ctx context.Context, cmd []byte) ([]byte, error) {
 	if len(cmd) > wire.CommandBytesMax {
 		return nil, errBlockTooLarge
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, err
+	}
+	if j, ok := ctx.Value(job.Key{}).(job.Job); ok {
+		c.mu.Lock()
+		uuid, err := c.clusterUUID, c.writeErr()
+		c.mu.Unlock()
+		if err == nil && j.Leads(uuid, c.c.Group) {
+			ctx, cancel := context.WithTimeout(ctx, c.c.Timeout)
+			defer cancel()
+			return j.Do(ctx, cmd)
+		}
 	}
 	w := c.newWaiter()
 	for {

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
@@ -17,6 +19,7 @@ import (
 
 // call is one call of Group.Do.
 type call struct {
+	o       *oracle
 	epoch   wire.Ballot // epoch of the job that made the call, or 0
 	slot    wire.Slot   // slot in which the reference model executed the command, or 0
 	result  []byte
@@ -45,7 +48,7 @@ func (w *world) callAnywhere() {
 func (r *replica) do(ctx context.Context, epoch wire.Ballot) {
 	p, o, w := r.p, r.o, r.p.w
 	w.note(p.id, o.g, "do", uint64(epoch), 0, 0)
-	c, cmd := &call{epoch: epoch}, kv.AppendIncr(nil, []byte("calls"), int64(w.events))
+	c, cmd := &call{o: o, epoch: epoch}, kv.AppendIncr(nil, []byte("calls"), int64(w.events))
 	o.model.calls[string(cmd)] = c
 	result, err := r.d.Group().Do(ctx, cmd)
 	switch {
@@ -66,7 +69,8 @@ func (r *replica) do(ctx context.Context, epoch wire.Ballot) {
 	}
 }
 
-// executed is called when the reference model executes the call's command in slot s (S9).
+// executed is called when the reference model executes the call's command in slot s (S9). A job's command must
+// precede the commands of all later leaders.
 func (c *call) executed(w *world, s wire.Slot, result []byte) {
 	switch {
 	case c.slot != 0:
@@ -75,6 +79,11 @@ func (c *call) executed(w *world, s wire.Slot, result []byte) {
 		w.fail("S9", 0, s, "a command is executed after Do has returned %q", c.refused)
 	}
 	c.slot, c.result = s, result
+	for _, b := range slices.Sorted(maps.Keys(c.o.barriers)) {
+		if start := c.o.barriers[b]; c.epoch != 0 && b > c.epoch && start < s {
+			w.fail("job", 0, s, "a job's command of epoch %v follows slot %d, where leader %v began", c.epoch, start, b)
+		}
+	}
 }
 
 // lead runs the group's job whenever this node leads.

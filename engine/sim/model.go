@@ -113,6 +113,10 @@ func (m *model) block(w *world, s wire.Slot, i int, blk wire.Block) uint64 {
 		}
 		return 0
 	}
+	if blk.Session() == 0 && blk.Count() > 0 { // a job's commands need no session
+		m.execute(w, s, blk)
+		return uint64(blk.Count())
+	}
 	if blk.Session() == 0 {
 		if m.liveSessions >= m.max {
 			m.evict(w, s)
@@ -137,20 +141,23 @@ func (m *model) block(w *world, s wire.Slot, i int, blk wire.Block) uint64 {
 		return 0
 	}
 	m.checkNotRefused(w, s, blk)
-	r := modelResult{slot: s, index: uint32(i)}
+	c.done[blk.First()] = modelResult{slot: s, index: uint32(i), results: m.execute(w, s, blk)}
+	return uint64(blk.Count())
+}
+
+// execute executes the commands of a block, and returns their encoded results.
+func (m *model) execute(w *world, s wire.Slot, blk wire.Block) (results []byte) {
 	for it := blk.Commands(); ; {
 		cmd, ok := it.Next()
 		if !ok {
-			break
+			return results
 		}
 		result := m.command(s, cmd)
 		if c := m.calls[string(cmd)]; c != nil {
 			c.executed(w, s, result)
 		}
-		r.results = wire.AppendCommand(r.results, result)
+		results = wire.AppendCommand(results, result)
 	}
-	c.done[blk.First()] = r
-	return uint64(blk.Count())
 }
 
 // checkNotRefused is called when a block executes. It fails if every node that received the block has told the client

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
@@ -28,6 +29,13 @@ func TestPlanted(t *testing.T) {
 			}
 			if bug == plant.SnapshotKeepsUUID { // the default schedules need over a thousand seeds to find this bug
 				o.Knobs = withDisaster
+			}
+			if bug == plant.JobCommandPipelined { // this bug needs two elections in a row, with many open slots
+				o.Knobs = func(k *Knobs) {
+					if k.Mode == paxos.ModeMulti {
+						k.Jobs, k.Window, k.Think = true, 16, k.Tick
+					}
+				}
 			}
 			if bug == plant.UninvitedVotes {
 				// Force the scenario, because the default schedules need a few hundred seeds to find this bug.

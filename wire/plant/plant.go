@@ -89,6 +89,7 @@
 //	joining node takes an old cluster's UUID     JoinsWithoutUUID                           sim
 //	old UUID outlives an installed snapshot      SnapshotKeepsUUID                          sim
 //	Do ignores that the network repeats frames   ForwardedRefusalTrusted                    sim
+//	deposed job writes after its successor       JobCommandResent, JobCommandPipelined      sim
 //
 // AuxiliaryCounted, AuxiliaryVotesIgnored and HeldByOneMain concern auxiliary acceptors, and are found by sim and core.
 // RoomUnnoticed leaves free space in the window unused until the next tick, which increases open-loop latency; sim
@@ -297,6 +298,8 @@ const (
 	VoteLowersBallot
 	SkipNotRecorded
 	ForwardedRefusalTrusted
+	JobCommandResent
+	JobCommandPipelined
 )
 
 // newer describes the bugs after SlowApply, in order.
@@ -326,6 +329,8 @@ var newer = []struct {
 	{"late Accept lowers the ballot of a learned value", false},
 	{"log does not record that a snapshot replaced its slots", false},
 	{"refusal of a duplicated forwarded block is trusted", true},
+	{"a leader job's command is sent to the next leader", true},
+	{"a leader job's command is proposed behind open slots", true},
 }
 
 func (b Bug) String() string {

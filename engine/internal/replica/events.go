@@ -156,8 +156,9 @@ func (l *Loop) Propose(frame *wire.Buffer, blk wire.Block, timeout uint64, done 
 	return wire.StatusOK
 }
 
-// Go queues a copy of a single command. It calls done exactly once unless it returns an error.
-func (l *Loop) Go(cmd []byte, done api.CommandDone) error {
+// Go queues a copy of a single command. It calls done exactly once unless it returns an error. If epoch is not 0, the
+// command is executed before all commands of later leaders, or never.
+func (l *Loop) Go(cmd []byte, epoch wire.Ballot, done api.CommandDone) error {
 	if len(cmd) > wire.CommandBytesMax {
 		return fmt.Errorf("%w: command of %d bytes, limit %d", api.ErrTooLarge, len(cmd), wire.CommandBytesMax)
 	}
@@ -165,7 +166,7 @@ func (l *Loop) Go(cmd []byte, done api.CommandDone) error {
 	if !l.requests.Admit(cost) {
 		return api.ErrBusy
 	}
-	first, ok := l.gatherer.Add(cmd, done, cost)
+	first, ok := l.gatherer.Add(cmd, epoch, done, cost)
 	if !ok {
 		l.requests.Release(cost)
 		return api.ErrClosed

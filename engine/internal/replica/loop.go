@@ -69,7 +69,7 @@ type Loop struct {
 
 	ballot wire.Ballot // this node's ballot while it leads
 
-	// held is a batch that the core rejected as busy. It is proposed again before any other batch.
+	// held is a batch that the core rejected as busy, or that is fenced. It is proposed again before any other batch.
 	held         *wire.Buffer
 	heldInflight *request.Inflight
 

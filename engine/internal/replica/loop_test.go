@@ -144,7 +144,7 @@ type errorList []error
 func (l *errorList) CommandDone(r *api.CommandResult) { *l = append(*l, r.Err) }
 
 func (f *fixture) submit(t *testing.T, outcomes *errorList) {
-	if err := f.Go([]byte("x"), outcomes); err != nil {
+	if err := f.Go([]byte("x"), 0, outcomes); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -56,6 +56,7 @@ func (l *Loop) pump() {
 		if !l.propose(accept, f) {
 			return
 		}
+		l.gatherSlot()
 	}
 	for ; l.batcher.Ready(l.now, l.inflights.len(), l.window()); l.gatherSlot() {
 		start := l.host.Now()
@@ -90,9 +91,20 @@ func (l *Loop) gatherSlot() {
 	}
 }
 
+// fenced reports whether a block must not be executed after a later leader's commands. Such a block waits until all
+// earlier slots are chosen, so that every later leader starts at its slot or after it. Otherwise the next leader could
+// miss this node's vote and put its own commands in the earlier slots, and the leader after that could find the vote.
+func fenced(c api.Completion) bool {
+	b, ok := c.(*request.Gathered)
+	return ok && b.Epoch != 0
+}
+
 // propose offers a batch to the core. It returns false if the core cannot accept batches right now.
 func (l *Loop) propose(accept *wire.Buffer, f *request.Inflight) bool {
-	slot, outcome := l.core.Propose(accept)
+	slot, outcome := wire.Slot(0), paxos.Busy
+	if !slices.ContainsFunc(f.Waiters, fenced) || l.core.Status().InFlight == 0 || plant.Is(plant.JobCommandPipelined) {
+		slot, outcome = l.core.Propose(accept)
+	}
 	switch outcome {
 	case paxos.Taken:
 		f.Slot, f.Ballot = slot, l.ballot
@@ -217,6 +229,11 @@ func (l *Loop) gather(n int) {
 			i--
 		}
 		n -= b.Len()
+		if b.Epoch != 0 && b.Epoch != l.ballot {
+			b.Frame.Release()
+			l.requests.Refuse(b, wire.StatusNotLeader)
+			continue
+		}
 		l.add(&event{frame: b.Frame, block: b.Seal(), done: b, at: l.now})
 	}
 	l.gathered = slices.Delete(l.gathered, 0, i)

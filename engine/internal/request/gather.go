@@ -22,6 +22,7 @@ const (
 // Gathered is a block of Group.Go commands that is being filled or is in flight.
 type Gathered struct {
 	Frame  *wire.Buffer
+	Epoch  wire.Ballot // the only leadership that may propose the block, or 0 for any
 	dones  []api.CommandDone
 	result api.CommandResult
 }
@@ -57,7 +58,7 @@ type Gatherer struct {
 
 // Add appends a command. It returns first = true if the gatherer was empty, in which case the caller must notify the
 // loop. It returns ok = false if the gatherer is closed.
-func (q *Gatherer) Add(cmd []byte, done api.CommandDone, cost int64) (first, ok bool) {
+func (q *Gatherer) Add(cmd []byte, epoch wire.Ballot, done api.CommandDone, cost int64) (first, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed {
@@ -65,10 +66,13 @@ func (q *Gatherer) Add(cmd []byte, done api.CommandDone, cost int64) (first, ok 
 	}
 	n := len(q.blocks)
 	first = n == 0
-	if first || len(q.blocks[n-1].dones) >= GatherCommands || q.blocks[n-1].Frame.Len()+len(cmd) > GatherBytes {
+	if first || len(q.blocks[n-1].dones) >= GatherCommands || q.blocks[n-1].Frame.Len()+len(cmd) > GatherBytes ||
+		q.blocks[n-1].Epoch != epoch {
 		b := gatheredPool.Get().(*Gathered)
+		b.Epoch = epoch
 		size := GatherBytes
-		if first { // start small, because thousands of groups with a few commands each would otherwise thrash the caches
+		if first || q.blocks[n-1].Epoch != epoch {
+			// start small, because thousands of groups with a few commands each would otherwise thrash the caches
 			size = min(q.last, size)
 		}
 		b.Frame = wire.Get(max(size, len(cmd)) + 2*wire.BlockHeaderSize)
@@ -114,7 +118,7 @@ func (b *Gathered) Cut(n int) *Gathered {
 		end += w + int(size)
 	}
 	first := gatheredPool.Get().(*Gathered)
-	first.Frame = wire.GetCopy(all[:end])
+	first.Frame, first.Epoch = wire.GetCopy(all[:end]), b.Epoch
 	first.dones = append(first.dones, b.dones[:n]...)
 	left := copy(all[wire.BlockHeaderSize:], all[end:])
 	b.Frame.SetBytes(all[:wire.BlockHeaderSize+left])
