@@ -574,6 +574,10 @@ func (p *proc) stop() {
 	p.runID++
 	p.d, p.handler = nil, nil
 	injected := p.disk.injected // a background sync may have failed unnoticed
+	if errors.Is(err, vfs.ErrCrashed) { // a store's last commit can arm a crash
+		p.powerLoss()
+		return
+	}
 	p.disk.mem.Reboot()
 	if err != nil && !injected {
 		p.w.fail("S15", p.id, 0, "does not close: %v", err)
