@@ -24,12 +24,20 @@
 //	}
 //	defer node.Close()
 //	result, err := node.Group(1).Do(ctx, cmd)
+//	answer, err := node.Group(1).Read(ctx, query)
 //
-// On any node, write with [Group.Do] and read with [Group.Read]. [Group.Propose], [Group.Query] and their asynchronous
-// forms, [Group.Go] and [Group.GoQuery], are faster, but only the leader accepts them; other nodes return a
-// [*NotLeaderError].
-// Package engine/client finds the leader, retries safely and works from other processes. docs/embedding.md is a longer
-// guide.
+// Write with [Group.Do] and read with [Group.Read]. Both work on any node and wait through elections. Do executes its
+// command exactly once; after an error, call it again only if [MayBeDone] is false. Other processes use package
+// engine/client. The other methods pay only in these cases:
+//
+//	Go, GoQuery, GoBarrier   many calls in flight without a goroutine for each; leader only
+//	ProposeBlock             commands that already come in batches; leader only
+//	Propose, Query, Barrier  to fail at once on a follower, for example to redirect a client
+//	ReadBarrier              reading your state directly, from many goroutines
+//	QueryLease               reads without a round trip, if you trust the clocks; leader only
+//	QueryStale               reads without a round trip, if they may be stale
+//
+// Package [api] documents the interfaces, results and errors. docs/embedding.md is a longer guide.
 //
 // # Starting a node
 //
@@ -45,12 +53,12 @@
 //   - A command sent in a session is executed exactly once, however often it is retried, for as long as the session
 //     exists. This holds across leader changes, restarts and snapshots. Without a session, each proposal is executed at
 //     most once.
-//   - [Group.Query] is linearizable: a quorum confirms the leader before the state is read. [Group.QueryLease] is
+//   - [Group.Read] is linearizable: a quorum confirms the leader before the state is read. [Group.QueryLease] is
 //     linearizable provided that clocks drift by no more than Config.LeaseDrift.
 //   - Every reply carries the leader's epoch (see wire.Reply). A later request never sees a lower epoch.
 //   - [ErrUnknown] means that a command may or may not have been executed. Any other error means that it was not.
-//   - Results are bounded: [ResultsBytesMax] per slot, and wire.SessionReplyBytesMax per block sent in a session or
-//     passed to [Group.ProposeBlock]. A command whose result exceeds a bound is executed, but returns [ErrResultLost].
+//   - A command whose result is too large is executed, but returns [ErrResultLost]. The smaller results of concurrent
+//     calls still arrive.
 //   - A node whose disk fails stops permanently and never retries the write. Pending calls fail and [Node.Wait] returns
 //     the error. A full disk is not a failure: the node waits for space.
 //

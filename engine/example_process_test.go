@@ -2,9 +2,10 @@ package engine_test
 
 import (
 	"context"
+	"encoding/gob"
 	"fmt"
+	"io"
 	"log"
-	"strconv"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/wire"
@@ -19,10 +20,12 @@ func Example_process() {
 		Node: id, Cluster: 7, Members: members, Dir: "data", Unattended: true,
 		NewStateMachine: func(wire.GroupID) engine.StateMachine {
 			seen := map[string]int{} // the replicated state, which must start empty
-			return engine.Simple{Do: func(cmd []byte) []byte {
-				seen[string(cmd)]++
-				return strconv.AppendInt(nil, int64(seen[string(cmd)]), 10)
-			}}
+			return engine.Simple{
+				Do:   func(cmd []byte) []byte { seen[string(cmd)]++; return fmt.Append(nil, seen[string(cmd)]) },
+				Read: func(key []byte) ([]byte, error) { return fmt.Append(nil, seen[string(key)]), nil },
+				Save: func(w io.Writer) error { return gob.NewEncoder(w).Encode(seen) }, // lets the node trim its log
+				Load: func(r io.Reader) error { clear(seen); return gob.NewDecoder(r).Decode(&seen) },
+			}
 		},
 	})
 	if err != nil {

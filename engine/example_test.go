@@ -40,7 +40,7 @@ func Example() {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	put := kv.AppendPut(nil, []byte("colour"), []byte("green"))
-	result, err := onLeader(ctx, nodes, func(g *engine.Group) ([]byte, error) { return g.Propose(ctx, put) })
+	result, err := nodes[1].Group(1).Do(ctx, put)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -48,7 +48,7 @@ func Example() {
 	fmt.Println("put: version", r.Version)
 
 	get := kv.AppendQueryGet(nil, []byte("colour"))
-	answer, err := onLeader(ctx, nodes, func(g *engine.Group) ([]byte, error) { return g.Query(ctx, get) })
+	answer, err := nodes[2].Group(1).Read(ctx, get)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -125,7 +125,7 @@ func ExampleGroup_Subscribe() {
 	// [one two three]
 }
 
-// onLeader calls do on each node in turn until it succeeds. Real programs should use engine/client, which also makes
+// onLeader calls do on each node in turn until it succeeds. Real programs should use Group.Do, which also makes
 // retries safe.
 func onLeader(ctx context.Context, nodes map[wire.NodeID]*engine.Node, do func(*engine.Group) ([]byte, error)) ([]byte, error) {
 	for id := wire.NodeID(1); ; id = id%3 + 1 {

@@ -23,7 +23,8 @@ import (
 //
 // ErrUnknown means that the command may have been executed: ctx ended, the node stopped or its session was evicted
 // while it was in flight. Every other error means that it was not: ctx.Err(), ErrTooLarge, ErrBusy, ErrClosed,
-// ErrRemoved, or a *NotLeaderError if the leader runs an older build that accepts no forwarded commands.
+// ErrRemoved, or a *NotLeaderError if the leader runs an older build that accepts no forwarded commands. MayBeDone
+// tells the two cases apart.
 //
 // With the context of a WhileLeading job, Do never forwards or resends the command; see WhileLeading.
 func (g *Group) Do(ctx context.Context, cmd []byte) ([]byte, error) {
@@ -33,9 +34,10 @@ func (g *Group) Do(ctx context.Context, cmd []byte) ([]byte, error) {
 	return g.session.Do(ctx, cmd)
 }
 
-// Read is like Query, but works on any node that has a state machine, including a read replica. A node that does not
-// lead asks the leader which slot it must apply first, and then queries its own state machine. Concurrent calls share
-// that request. Read waits through elections until ctx ends.
+// Read answers a query linearizably: the answer reflects every command that was acknowledged to any client before the
+// call. It works on any node that has a state machine, including a read replica. A node that does not lead asks the
+// leader which slot it must apply first, and then queries its own state machine. Concurrent calls share that request.
+// Read waits through elections until ctx ends. A query that has not begun by then is not run.
 //
 // It returns the errors of Query, ErrAuxiliary and ErrRemoved. A *NotLeaderError means that the leader runs an older
 // build that does not support such reads.

@@ -373,7 +373,7 @@ func TestAbandonedReadsAreDropped(t *testing.T) {
 				_, err = read(t.Context(), nil)
 			}
 			if took := time.Since(begun); string(got) != "1" || err != nil || took > 1500*time.Millisecond {
-				t.Errorf("%s: answer %q and error %v after %v, although only one slow query had begun", name, got, err, took)
+				t.Errorf("%s: answer %q and error %v after %v; only one slow query had begun", name, got, err, took)
 			}
 		}
 	})

@@ -3,6 +3,7 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"reflect"
 
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/replica"
@@ -128,6 +129,9 @@ func (h loaderHost) NewGroup(pc *paxos.Config) (recovery.Snapshots, recovery.App
 		if err := simple.check(); err != nil {
 			return nil, nil, err
 		}
+	}
+	if pc.Group == 1 || reflect.TypeOf(sm) != reflect.TypeOf(h.n.groups[0].applier.Machine()) {
+		warnOfNearMisses(sm, h.n.log)
 	}
 	g := newGroup(h.n, pc, sm)
 	h.n.groups = append(h.n.groups, g)

@@ -6,13 +6,14 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/internal/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
 
-func openSimple(dir string, log io.Writer, sm engine.Simple) (*engine.Node, error) {
+func openSimple(dir string, log io.Writer, sm engine.StateMachine) (*engine.Node, error) {
 	return engine.Open(engine.Config{
 		Node: 1, Cluster: 7, Members: map[wire.NodeID]string{1: "127.0.0.1:0"}, Dir: dir, Unattended: true, Bootstrap: true,
 		SegmentBytes: 1 << 20, Logger: slog.New(slog.NewTextHandler(log, nil)),
@@ -55,6 +56,75 @@ func TestStateThatIsNotEmptyIsReported(t *testing.T) {
 		}
 		if strings.Contains(log.String(), "does not seem to be empty") != kept {
 			t.Errorf("start %d:\n%s", i+1, &log)
+		}
+	}
+}
+
+type wrongCommit struct{ engine.Simple }
+
+func (wrongCommit) Open(string) (string, error) { return "", nil }
+func (wrongCommit) Commit(string) error         { return nil }
+func (wrongCommit) Close() error                { return nil }
+
+type closer struct{ engine.Simple }
+
+func (closer) Close() error { return nil }
+
+// books has a method SetTime, which only a pointer to it has.
+type books struct {
+	engine.Simple
+	date time.Time
+}
+
+func (b *books) SetTime(date time.Time) { b.date = date }
+
+// A state machine that narrowly misses an optional interface must get a warning, and must still start.
+func TestNearMissesAreReported(t *testing.T) {
+	for want, machines := range map[string][]engine.StateMachine{
+		"DiskStateMachine": {wrongCommit{}, &wrongCommit{}}, "Clocked": {books{}}, "": {closer{}, &books{}},
+	} {
+		for _, sm := range machines {
+			var log bytes.Buffer
+			n, err := openSimple(t.TempDir(), &log, sm)
+			if err != nil {
+				t.Fatal(err)
+			}
+			n.Close()
+			if strings.Contains(log.String(), "is not an engine."+want) != (want != "") {
+				t.Errorf("%T: want a warning about %q, got:\n%s", sm, want, &log)
+			}
+		}
+	}
+}
+
+// A log without times comes from a build that never called SetTime. Replaying it must give the same state, and the node
+// must say that the engine will call the method from now on.
+func TestOldCommandsKeepTheirOwnTime(t *testing.T) {
+	t.Parallel()
+	dir, b := t.TempDir(), &books{}
+	var booked []int
+	b.Do = func(cmd []byte) []byte {
+		if string(cmd) == "open" {
+			b.SetTime(time.Date(2001, 2, 3, 0, 0, 0, 0, time.UTC))
+		}
+		booked = append(booked, b.date.Year())
+		return nil
+	}
+	for i, sm := range []engine.StateMachine{b.Simple, b} {
+		var log bytes.Buffer
+		booked = nil
+		n, err := openSimple(dir, &log, sm)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, cmd := range []string{"open", "book"}[i:] {
+			if _, err := n.Group(1).Do(t.Context(), []byte(cmd)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		n.Close()
+		if booked[1] != 2001 || i == 1 && booked[2] <= 2001 || strings.Count(log.String(), "method SetTime") != i {
+			t.Errorf("start %d: the bookings have the years %v, and the log is:\n%s", i+1, booked, &log)
 		}
 	}
 }

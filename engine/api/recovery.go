@@ -23,7 +23,8 @@ func (e *MissingError) Error() string {
 	if e.Store != "" {
 		return fmt.Sprintf("engine: group %d: cannot use the store in %s: %v", e.Group, e.Store, e.Err)
 	}
-	s := fmt.Sprintf("engine: group %d: the log was trimmed up to slot %d, the newest good snapshot holds slot %d: slots between are missing; bring the snapshot back",
+	s := fmt.Sprintf("engine: group %d: the log was trimmed up to slot %d, the newest good snapshot holds slot %d: "+
+		"slots between are missing; bring the snapshot back",
 		e.Group, e.Trimmed, e.Snapshot)
 	if e.Err != nil {
 		s += ": " + e.Err.Error()

@@ -7,7 +7,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// StateMachine is the application state that a group replicates. For an easier start, see engine.Simple, which builds one
+// StateMachine is the application state that a group replicates. For an easier start, engine.Simple builds one
 // from plain functions. It must be empty when the node opens, because the node rebuilds it from a snapshot and the log.
 // To keep the state in your own database, implement [DiskStateMachine].
 //
@@ -58,6 +58,13 @@ type StateMachine interface {
 // Snapshot is called only when a peer or a backup needs one, and only while there are no uncommitted writes. Restore
 // need not be atomic: if a crash interrupts it, Open must still succeed, and the engine then calls Restore again. A
 // Commit follows every Restore.
+//
+// The open transaction holds acknowledged commands, so no command may roll it back, and none may make its commit fail.
+// docs/embedding.md says what that means for SQL.
+//
+// A type with a wrong signature is still a StateMachine, which the engine keeps in memory. Have the compiler check:
+//
+//	var _ engine.DiskStateMachine = (*store)(nil)
 type DiskStateMachine = interface {
 	StateMachine
 
@@ -70,7 +77,7 @@ type DiskStateMachine = interface {
 	// seconds, for a barrier, and in Node.Close. It trims the log only behind a mark that Commit has returned.
 	//
 	// Commands wait during the call. To avoid that, Commit may instead wait for the previous commit, return that one's
-	// mark, and continue in the background. When the engine needs the commit finished, it calls again with the same mark.
+	// mark, and continue in the background. When the engine needs the commit finished, it repeats the same mark.
 	Commit(mark string) (durable string, err error)
 
 	// Close closes the store and discards the uncommitted writes. The node calls it when it stops, if Open succeeded.
@@ -95,6 +102,9 @@ type Hasher interface {
 // calls SetTime before each Apply. now is the leader's clock when it proposed the batch. It is the same on every
 // replica and in every replay, and it never goes backwards: if a leader's clock is behind, the time does not advance
 // until that clock has caught up. It also advances only with commands.
+//
+// Any method SetTime(time.Time) makes a state machine Clocked, so don't use that name for anything else. It is not
+// called for the commands that the group executed before it had a Clocked state machine.
 //
 // SetTime is not called after Restore, so a state machine that uses the time in Query must save it with its state.
 // Older builds of the engine cannot read such a group's snapshots: upgrade every node before you add SetTime.

@@ -85,7 +85,7 @@ func TestResultTooLargeForAReply(t *testing.T) {
 	}
 }
 
-// A result that is too large, or a query of an unknown mode, must not fail the calls that share its block or connection.
+// A result that is too large, or a query of an unknown mode, must not fail other calls of the same client.
 func TestOneCallCostsOthersNothing(t *testing.T) {
 	c := newClusterWith(t, 1, false, func(cfg *engine.Config) {
 		cfg.NewStateMachine = func(wire.GroupID) engine.StateMachine { return pager{} }

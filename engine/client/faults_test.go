@@ -321,7 +321,8 @@ func testTimeoutsTellSentFromUnsent(t *testing.T) {
 		defer c.mu.Unlock()
 		return c.link == nil
 	})
-	if _, err := c.Do(context.Background(), []byte("unsent")); !errors.Is(err, ErrTimeout) || errors.Is(err, ErrUnknown) {
+	if _, err := c.Do(context.Background(), []byte("unsent")); !errors.Is(err, ErrTimeout) ||
+		errors.Is(err, ErrUnknown) {
 		t.Fatalf("no leader: %v", err)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)

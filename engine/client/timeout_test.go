@@ -42,7 +42,7 @@ func TestLateRequestKeepsItsTimeout(t *testing.T) {
 		f.lead(0)
 		errs := make(chan error, 4)
 		for _, pause := range []time.Duration{time.Second, 8 * time.Second} {
-			_ = c.GoQuery([]byte("q"), wire.QueryLinearizable, DoneFunc(func(*Result) {})) // finds that there is no leader
+			_ = c.GoQuery([]byte("q"), wire.QueryLinearizable, DoneFunc(func(*Result) {})) // detects the change
 			time.Sleep(pause)
 			go func() { _, err := c.Do(t.Context(), fmt.Append(nil, pause)); errs <- err }()
 			go func() { _, err := c.Query(t.Context(), []byte("q"), wire.QueryLease); errs <- err }()

@@ -82,7 +82,11 @@ func TestNodeWithdrawsItsQuery(t *testing.T) {
 	began, release := make(chan string, 3), make(chan struct{})
 	c := newClusterWith(t, 1, false, func(cfg *engine.Config) {
 		cfg.NewStateMachine = func(wire.GroupID) engine.StateMachine {
-			return engine.Simple{Read: func(req []byte) ([]byte, error) { began <- string(req); <-release; return nil, nil }}
+			return engine.Simple{Read: func(req []byte) ([]byte, error) {
+				began <- string(req)
+				<-release
+				return nil, nil
+			}}
 		}
 	})
 	n, err := client.DialNode(t.Context(), c.Members[1], clusterID, 1)
@@ -97,7 +101,8 @@ func TestNodeWithdrawsItsQuery(t *testing.T) {
 	_, _, _ = n.Query(ctx, []byte("gone"), wire.QueryStale)
 	_, err = n.Welcome(t.Context())
 	close(release)
-	if _, _, last := n.Query(t.Context(), []byte("last"), wire.QueryStale); err != nil || last != nil || <-began != "last" {
+	_, _, last := n.Query(t.Context(), []byte("last"), wire.QueryStale)
+	if err != nil || last != nil || <-began != "last" {
 		t.Errorf("the abandoned query has run, or a call has failed: %v, %v", err, last)
 	}
 }

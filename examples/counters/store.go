@@ -25,6 +25,8 @@ type store struct {
 	now                     time.Time // the same on every replica
 }
 
+var _, _ = engine.DiskStateMachine(&store{}), engine.Clocked(&store{}) // the compiler checks the signatures
+
 func (s *store) Open(dir string) (mark string, err error) {
 	db, err := bolt.Open(dir+"/db", 0o600, &bolt.Options{InitialMmapSize: 1 << 30})
 	if err != nil {

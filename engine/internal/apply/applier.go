@@ -110,6 +110,7 @@ type Applier struct {
 
 	sm       api.StateMachine
 	clocked  api.Clocked // sm, or nil if it does not need the time
+	untimed  bool        // the node has warned that a command has no time
 	store    *store      // nil unless sm is an open DiskStateMachine
 	sessions *session.Table
 	box      *batching.Mailbox[item]
@@ -522,8 +523,12 @@ func (a *Applier) flush() {
 	b := wire.Run(r.payload[r.start:r.end:r.end], len(r.blocks), r.commands)
 	a.replies.Reset(b)
 	a.enter(callApply)
-	if a.clocked != nil {
+	if a.clocked != nil && a.sessions.Time != 0 {
 		a.clocked.SetTime(time.Unix(0, a.sessions.Time).UTC())
+	} else if a.clocked != nil && !a.untimed {
+		a.untimed = true
+		a.log.Warn("the state machine has a method SetTime, but earlier commands ran without it; the engine will " +
+			"call it before new commands (see engine.Clocked), so rename it if it has another purpose")
 	}
 	a.sm.Apply(r.slot, b, &a.sink)
 	a.enter(callNone)
