@@ -103,6 +103,10 @@ func (c *Cluster) Leader() wire.NodeID {
 	return c.leader(1)
 }
 
+// ping is a query that does not reach the state machine. A barrier would commit a store, and leave a crash nothing to
+// lose.
+const ping = "\x00enginetest ping"
+
 func (c *Cluster) leader(g wire.GroupID) (leader wire.NodeID) {
 	c.t.Helper()
 	testcluster.Eventually(c.t, "a quorum confirms a leader", func() bool {
@@ -111,7 +115,7 @@ func (c *Cluster) leader(g wire.GroupID) (leader wire.NodeID) {
 		confirmed := make(chan wire.NodeID, len(c.nodes.Nodes))
 		for id, n := range c.nodes.Nodes {
 			go func() {
-				if n.Group(g).Barrier(ctx) != nil {
+				if _, err := n.Group(g).Query(ctx, []byte(ping)); err != nil {
 					id = 0
 				}
 				confirmed <- id

@@ -76,6 +76,9 @@ func (m *machine) record(at position, what string, arg, result []byte) {
 }
 
 func (m *machine) Query(dst, req []byte) ([]byte, error) {
+	if string(req) == ping {
+		return dst, nil
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.log.queries.add(req)
