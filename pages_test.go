@@ -141,3 +141,15 @@ func TestPagesShowCompiledCode(t *testing.T) {
 		t.Error("no page contains a Go code block")
 	}
 }
+
+// go doc shows no methods for an alias of an internal type, and a mock that is generated from it does not compile.
+func TestEngineHasNoInternalAliases(t *testing.T) {
+	alias := regexp.MustCompile(`(?m)^(?:type |\t)[A-Z]\w* += (\w+)\.\w+$`)
+	for path, text := range files(t, ".go") {
+		for _, m := range alias.FindAllStringSubmatch(text, -1) {
+			if _, err := os.Stat("engine/internal/" + m[1]); err == nil && filepath.Dir(path) == "engine" {
+				t.Errorf("%s: %s: declare it in package api", path, m[0])
+			}
+		}
+	}
+}

@@ -65,7 +65,7 @@ type StateMachine interface {
 // A type with a wrong signature is still a StateMachine, which the engine keeps in memory. Have the compiler check:
 //
 //	var _ engine.DiskStateMachine = (*store)(nil)
-type DiskStateMachine = interface {
+type DiskStateMachine interface {
 	StateMachine
 
 	// Open opens or creates the store in dir, a directory under Config.Dir that belongs to it alone. It returns the mark

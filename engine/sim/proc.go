@@ -573,7 +573,7 @@ func (p *proc) stop() {
 	p.fs.dead, p.port.dead = true, true
 	p.runID++
 	p.d, p.handler = nil, nil
-	injected := p.disk.injected // a background sync may have failed unnoticed
+	injected := p.disk.injected         // a background sync may have failed unnoticed
 	if errors.Is(err, vfs.ErrCrashed) { // a store's last commit can arm a crash
 		p.powerLoss()
 		return
