@@ -94,7 +94,10 @@ func (r *replies) Closed(error) {}
 // steady state.
 func TestClientAllocs(t *testing.T) {
 	testlong.Slow(t)
-	c := newCluster(t, 3, true, steady)
+	c := newCluster(t, 3, true, func(c *Config) {
+		steady(c)
+		c.ElectionTicks = 250 // the client below cannot follow a new leader
+	})
 	id := c.openSession()
 	r := &replies{t, make(chan struct{}, 1)}
 	conn, err := transport.DialClient(context.Background(), c.leader().Addr().String(),

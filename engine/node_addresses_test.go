@@ -214,9 +214,12 @@ func TestInitialMembersMoveByConfig(t *testing.T) {
 // subscribers.
 func TestRemovedFollower(t *testing.T) {
 	c := newCluster(t, 3, true, nil)
+	// The leader refuses the change until the follower that stays has answered it. This write needs its vote.
+	id := c.followers(c.leader())[0].c.Node
+	c.Stop(id)
 	c.propose("a")
-	c.equal(1) // the follower that stays must be up, or the leader refuses the change
-	gone := c.followers(c.leader())[0]
+	gone := c.Start(id)
+	c.equal(1)
 	ended := make(chan error, 1)
 	go func() {
 		for _, err := range gone.Group(1).Subscribe(context.Background(), 1) {

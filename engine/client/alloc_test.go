@@ -4,6 +4,7 @@ package client
 
 import (
 	"testing"
+	"time"
 
 	"github.com/paxbench/paxbench/wire"
 )
@@ -12,7 +13,9 @@ import (
 // per second, garbage collection would dominate the CPU time. The count includes the connection and the echo node. The
 // test is excluded under the race detector, which empties pools at random.
 func TestSteadyStateDoesNotAllocate(t *testing.T) {
-	c := dial(t, echoServer(t))
+	cfg := echoServer(t)
+	cfg.AttemptTimeout = time.Minute // a late reply starts a search for the leader, which allocates
+	c := dial(t, cfg)
 	l := newLoop(c, 16)
 	l.run(20000, 1000)
 	if n := testing.AllocsPerRun(10, func() { l.run(20000, 1000) }); n > 20 {
