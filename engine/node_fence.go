@@ -65,12 +65,12 @@ func (c clusterView) Outgrown(peer wire.NodeID) {
 	if !g.ledHere() {
 		return
 	}
-	g.whenCurrent(func() {
+	_ = g.GoBarrier(onSuccess(func() {
 		if p := g.loop.Members(); len(p.Voters) == 1 && !p.Newest().Removes(peer) {
 			n.stopAsSecond(fmt.Sprintf("node %d is a voter of this cluster, but this data directory is an older copy "+
 				"in which node %d is the only one", peer, n.c.Node))
 		}
-	})
+	}))
 }
 
 // stopAsSecond stops the node with ErrSecondCluster. It also writes recovery.FenceFile, so that the node cannot be restarted on

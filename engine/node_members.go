@@ -3,6 +3,8 @@ package engine
 import (
 	"slices"
 
+	"go.uber.org/atomic"
+
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -55,7 +57,7 @@ func (c clusterView) Invite(peer wire.NodeID, directory uint64) {
 		return
 	}
 	g := n.groups[i]
-	g.whenCurrent(func() {
+	n.whenCurrent(func() {
 		votes := func(g *Group) bool { return slices.Contains(g.loop.Members().Voters, peer) }
 		if !slices.ContainsFunc(n.groups, votes) {
 			m := wire.Message{Kind: wire.KindSeen, Group: g.id, From: n.c.Node, Round: directory,
@@ -68,9 +70,19 @@ func (c clusterView) Invite(peer wire.NodeID, directory uint64) {
 // hears reports whether the group accepts messages from the given node.
 func (g *Group) hears(id wire.NodeID) bool { return slices.Contains(g.loop.Members().Senders, id) }
 
-// whenCurrent calls fn once a quorum has confirmed that this node leads the group. The published members then include
-// every change that was chosen before the call. If the node does not lead, fn is not called.
-func (g *Group) whenCurrent(fn func()) { _ = g.GoBarrier(onSuccess(fn)) }
+// whenCurrent calls fn once the published members of every group include each change that was chosen before the call. The
+// groups may have different members, and different leaders. If a group's leader does not confirm that, fn is not called.
+func (n *Node) whenCurrent(fn func()) {
+	left := atomic.NewInt32(int32(len(n.groups)))
+	done := onSuccess(func() {
+		if left.Dec() == 0 {
+			fn()
+		}
+	})
+	for _, g := range n.groups {
+		_ = g.requests.GoReadBarrier(done) // the caller asks again
+	}
+}
 
 // onSuccess is a CommandDone that ignores failures.
 type onSuccess func()
