@@ -33,6 +33,8 @@ type refoundConfig struct {
 	yes       bool
 }
 
+const epochMarginHelp = "start the epochs, which serve as fencing tokens, this many elections above those in the data"
+
 func newRefound(a *app) *cobra.Command {
 	c := &refoundConfig{}
 	cmd := &cobra.Command{
@@ -69,6 +71,7 @@ interrupted, run it again.`,
 		"addresses of old members that the directories lack; same format as serve --peers")
 	fs.BoolVar(&c.copied, "copy", false,
 		"the directories are copies; the old cluster may keep running and is not contacted")
+	fs.IntVar(&c.EpochMargin, "epoch-margin", 0, epochMarginHelp)
 	fs.BoolVar(&c.yes, "yes", false, "do not ask for confirmation")
 	return cmd
 }

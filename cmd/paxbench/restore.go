@@ -22,6 +22,7 @@ type restoreConfig struct {
 	peers     map[wire.NodeID]string
 	quorums   string
 	auxiliary string
+	margin    int
 }
 
 func newRestore(a *app) *cobra.Command {
@@ -64,6 +65,7 @@ If restore is interrupted, run it again.`,
 	fs.Var(&parsed[string]{kind: "ids", value: &c.auxiliary, parse: nodeconfig.ParseAuxiliary}, "auxiliary",
 		"auxiliary nodes; same format as serve --auxiliary (default: those in the backup, if the member IDs are "+
 			"the same)")
+	fs.IntVar(&c.margin, "epoch-margin", 0, epochMarginHelp)
 	return cmd
 }
 
@@ -102,7 +104,7 @@ func (a *app) restore(c *restoreConfig, name string) error {
 		return fmt.Errorf("restore: %s: %w", name, err)
 	}
 	rc := engine.RefoundConfig{Dir: stage.Data(), Node: wire.NodeID(c.node), Cluster: wire.ClusterID(c.clusterID),
-		Members: c.peers, Quorums: c.quorums, Auxiliary: c.auxiliary}
+		Members: c.peers, Quorums: c.quorums, Auxiliary: c.auxiliary, EpochMargin: c.margin}
 	p, err := engine.PlanRestore(rc, backups, files)
 	if err != nil {
 		return err

@@ -129,6 +129,10 @@ func (p *refounding) config() (c paxos.Config) {
 
 // plan works out what is kept of each group, and what may be missing.
 func (p *refounding) plan() error {
+	// A new node ignores a ballot that is more than BallotJumpMax above those that it has seen.
+	if m, most := p.c.EpochMargin, wire.BallotJumpMax/4/p.countersPerElection(); m < 0 || m > most {
+		return fmt.Errorf("engine: EpochMargin (--epoch-margin) is %d: need 0 to %d elections", m, most)
+	}
 	c := p.config()
 	p.Mode = c.Mode.String()
 	groups := map[wire.GroupID]bool{}

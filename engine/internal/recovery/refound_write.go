@@ -104,6 +104,12 @@ func (p *refounding) writeGroups(c *Settings, log *wal.Log, uuid uint64) error {
 			if err := p.writeLog(log, g, uuid); err != nil {
 				return err
 			}
+			continue
+		}
+		promise := wire.PromiseRecord(p.Cluster, g.Group, p.Node, p.firstPromise(g.Group), g.Snapshot, nil)
+		_, err := log.Append([]wire.Record{promise})
+		if promise.Frame.Release(); err != nil {
+			return err
 		}
 	}
 	_, err := log.Sync()
@@ -180,10 +186,29 @@ func dropSessions(w io.Writer, r io.Reader) error {
 	}
 	defer old.Release()
 	empty := session.New(session.Limits{})
-	empty.Commands = old.Commands
+	empty.Commands, empty.Time = old.Commands, old.Time
 	view := empty.View()
 	defer view.Release()
 	return view.Encode(w)
+}
+
+// firstPromise returns a ballot above those of the old cluster, so that epochs keep rising.
+func (p *refounding) firstPromise(g wire.GroupID) wire.Ballot {
+	var counter uint32
+	for _, st := range p.states(g) {
+		counter = max(counter, st.Promised().Counter())
+	}
+	if f := p.snapshot(g); f != nil {
+		counter = max(counter, f.Meta.Ballot.Counter())
+	}
+	return wire.NewBallot(counter+uint32(1+p.countersPerElection()*p.c.EpochMargin), p.Node)
+}
+
+func (p *refounding) countersPerElection() int {
+	if p.config().Mode == paxos.ModeFast {
+		return 2 * wire.NodesMax
+	}
+	return 1
 }
 
 // refoundBytes is the amount of log written between syncs.
@@ -204,12 +229,7 @@ func (p *refounding) writeLog(log *wal.Log, g *api.RefoundedGroup, number uint64
 		_, err := log.Append(recs)
 		return err
 	}
-	top := wire.NewBallot(1, p.Node)
-	for _, st := range p.states(g.Group) {
-		if b := st.Promised(); b >= top {
-			top = wire.NewBallot(b.Counter()+1, p.Node)
-		}
-	}
+	top := p.firstPromise(g.Group)
 	learn := func(slot wire.Slot, b wire.Ballot, value wire.Batch) error {
 		m := wire.Message{Kind: wire.KindLearn, Group: g.Group, From: p.Node, Ballot: b, Slot: slot, Chosen: slot - 1,
 			Value: value}

@@ -115,7 +115,7 @@ func (sys *System) readBackup(backups []api.Backup, files []string) (*source, er
 	return s, nil
 }
 
-// origin returns a nonzero digest of the backup. Nodes form a cluster only if their origins are equal.
+// origin returns a nonzero digest of the backup and the epoch margin. Nodes form a cluster only if their origins are equal.
 func (p *refounding) origin() uint64 {
 	h := sha256.New()
 	for _, g := range p.Groups {
@@ -123,5 +123,5 @@ func (p *refounding) origin() uint64 {
 			h.Write(f.Sum[:])
 		}
 	}
-	return binary.LittleEndian.Uint64(h.Sum(nil)) | 1
+	return binary.LittleEndian.Uint64(h.Sum(nil)) + 2*uint64(p.c.EpochMargin) | 1
 }
