@@ -27,10 +27,9 @@ import (
 // Config configures a node. Node, Cluster, Members, Dir and NewStateMachine are required. For all other fields, the
 // zero value selects the default.
 //
-// All nodes must agree on the IDs in Members and on Mode, Quorums, Auxiliary, Groups, Lease and StateMachineName. These
-// settings are called the cluster's descriptor, and are stored in the data directory. Nodes whose descriptors differ
-// refuse to connect to each other, unless Transport is set. To correct a mistake, a node that has never voted may be
-// restarted with different settings.
+// All nodes must agree on the IDs in Members and on Mode, Quorums, Auxiliary, Groups, Lease, Learn and StateMachineName.
+// These settings are called the cluster's descriptor, and are stored in the data directory. Nodes whose descriptors differ
+// refuse each other. To correct a mistake, a node that has never voted may be restarted with different settings.
 type Config struct {
 	// Node is this node's ID. It must be a key of Members.
 	Node wire.NodeID
@@ -158,8 +157,8 @@ type Config struct {
 
 	// Mode selects the Paxos variant and Quorums the quorum sizes. Both are recorded in the data directory and can
 	// never change. Explicit sizes that equal a majority of the initial members are treated like the default: they
-	// remain a majority when the membership changes. Backoff and Learn tune the mode, and may change between starts.
-	// All four must be the same on every node.
+	// remain a majority when the membership changes. Backoff and Learn tune the mode. To change Learn, restart all
+	// nodes with the new value.
 	Mode    paxos.Mode
 	Quorums paxos.Quorums
 	Backoff paxos.Backoff
@@ -187,8 +186,8 @@ type Config struct {
 	// LeaseDrift is the maximum drift between two nodes' clocks over one lease. The default is Lease/8, far more than a
 	// working clock drifts.
 	//
-	// Both fields require paxos.ModeMulti and must be the same on every node. To change them, restart all nodes with
-	// the new values. If the new lease is shorter, Open first waits until the old one has expired.
+	// Both fields require paxos.ModeMulti. To change Lease, restart all nodes with the new value. If it is shorter, Open
+	// first waits until the old lease has expired.
 	Lease, LeaseDrift time.Duration
 
 	// Window is the maximum number of slots in flight. The default is 32.

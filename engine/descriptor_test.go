@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -43,6 +44,7 @@ func TestWrongSettingIsRefused(t *testing.T) {
 		{"auxiliary nodes", "3", "none", func(c *Config) { c.Auxiliary = []wire.NodeID{3} }},
 		{"groups", "2", "1", func(c *Config) { c.Groups, c.GroupsFixed = 2, true }},
 		{"lease", "1h0m0s", "0s", func(c *Config) { c.Lease = time.Hour }},
+		{"learners", "all", "one", func(c *Config) { c.Learn = paxos.LearnAll }},
 		{"state machine", "other", "tally", func(c *Config) { c.StateMachineName = "other" }},
 		{"initial members", "1,3", "1,2,3", func(c *Config) {
 			c.Members = map[wire.NodeID]string{1: c.Members[1], 3: c.Members[3]}
@@ -196,4 +198,49 @@ func TestEarlySessionsOfTwoClusters(t *testing.T) {
 		}
 		c.Close()
 	}
+}
+
+// A transport without a handshake must not let a node with other settings take part. A follower that learns values by
+// itself, beside a leader that relies on its lease, would make lease reads stale.
+func TestWrongSettingWithoutHandshake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		learn := paxos.LearnAll
+		c := newCluster(t, 3, false, func(c *Config) {
+			if c.Node == 3 {
+				c.Learn = learn
+			}
+		})
+		time.Sleep(time.Second)
+		c.propose("a")
+		time.Sleep(time.Second)
+		if got := differences(c.Nodes[1]); !strings.Contains(got, "node 3 has learners all, but node 1 has one") {
+			t.Errorf("node 1 reports %q", got)
+		}
+		if s := c.Nodes[3].Group(1).Status(); s.Commands != 0 {
+			t.Errorf("node 3 has executed %d commands", s.Commands)
+		}
+		c.Stop(3)
+		learn = paxos.LearnOne
+		c.Start(3)
+		c.equal(1)
+	})
+}
+
+// A node that restarts with a shorter lease must wait for the leases that it has granted, whatever its transport is.
+func TestShorterLeaseWithoutHandshake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var lease time.Duration
+		c := newCluster(t, 3, false, func(c *Config) { c.Lease = lease })
+		for _, next := range []time.Duration{2 * time.Second, time.Second, 0} {
+			c.propose("a")
+			c.stopAll()
+			began, old := time.Now(), lease
+			lease = next
+			if c.Start(1); next < old && time.Since(began) < old {
+				t.Errorf("the lease went from %v to %v, and the node started after %v", old, next, time.Since(began))
+			}
+			c.Start(2)
+			c.Start(3)
+		}
+	})
 }

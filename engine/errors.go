@@ -13,6 +13,7 @@ var (
 	ErrDiskFull     = api.ErrDiskFull
 	ErrTooManyFiles = api.ErrTooManyFiles
 	ErrExpired      = api.ErrExpired
+	ErrNotUpgraded  = api.ErrNotUpgraded
 	ErrNotLeader    = api.ErrNotLeader
 	ErrClosed       = api.ErrClosed
 	ErrAbandoned    = api.ErrAbandoned

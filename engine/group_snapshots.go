@@ -81,7 +81,11 @@ func (h snapshotHost) Go(fn func()) bool         { return h.g.spawn(fn) }
 func (h snapshotHost) Stopping() <-chan struct{} { return h.g.node.stopping }
 func (h snapshotHost) Fail(err error)            { h.g.node.fail(err) }
 func (h snapshotHost) Trim(upTo wire.Slot)       { h.g.loop.Trim(upTo) }
-func (h snapshotHost) Saving(s wire.Slot)        { h.g.loop.Saving(s) }
+
+func (h snapshotHost) Saving(s wire.Slot) {
+	h.g.loop.Saving(s)
+	h.g.node.noteLogLength()
+}
 
 // Send sends a snapshot message directly, bypassing the Paxos core.
 func (h snapshotHost) Send(to wire.NodeID, m *wire.Message) {

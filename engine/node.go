@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -55,6 +56,7 @@ type Node struct {
 	peerNews chan struct{}                     // see notePeerNews
 	// descriptor holds the cluster's shared settings. Once the registry is open, its lock guards them.
 	descriptor *identity.Agreement
+	exchange   *identity.Exchange // nil if the transport has a handshake
 
 	fence   fence
 	monitor monitor
@@ -193,6 +195,9 @@ func (n *Node) abandon() {
 
 // start starts the node's goroutines. It begins receiving frames only after the groups are running.
 func (n *Node) start(cores []*paxos.Replica) {
+	if n.registry.Load() == nil {
+		n.exchange = identity.NewExchange(n.c.Node, n.c.dirFS(), n.descriptor)
+	}
 	n.syncer = commit.New(committer{n}, timedLog{n.wal, &n.writing})
 	go n.syncer.Run()
 	loops := make([]sched.Loop, len(n.groups))
@@ -216,6 +221,11 @@ func (n *Node) start(cores []*paxos.Replica) {
 	if n.registry.Load() != nil {
 		n.background.Go(n.pollIdentities)
 		n.background.Go(n.awaitDescriptors)
+	} else {
+		n.background.Go(n.exchangeDescriptors)
+	}
+	if slices.ContainsFunc(n.groups, func(g *Group) bool { return g.applier.Clocked() }) {
+		n.background.Go(n.watchTime)
 	}
 	if n.monitor.on {
 		n.background.Go(n.runMonitor)
@@ -248,7 +258,7 @@ func (n *Node) receive(from wire.NodeID, f *wire.Buffer) {
 		f.Release()
 		return
 	}
-	if n.ignores(g, h, f) {
+	if n.exchange != nil && n.takesDescriptor(h, f) || n.ignores(g, h, f) {
 		f.Release()
 		return
 	}
@@ -359,6 +369,7 @@ func (n *Node) supervise() {
 	}
 	n.pool.Close()
 	n.syncer.Close()
+	n.noteLogLength()
 	// Close the transport only now, so that it has had time to send the last replies.
 	if err := n.net.Close(); err != nil {
 		errs = append(errs, err)

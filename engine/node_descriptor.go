@@ -31,18 +31,65 @@ func (n *Node) replicas() (ids []wire.NodeID) {
 }
 
 // awaitDescriptors waits until every member has presented a descriptor, and then records that the rolling upgrade is
-// complete. It also waits for this node to be ready, because until then the node may not know all the members.
+// complete, as far as their builds allow. It also waits for this node to be ready, because until then the node may not
+// know all the members.
 func (n *Node) awaitDescriptors() {
 	reg := n.registry.Load()
-	ticker := time.NewTicker(2 * identityPollInterval)
+	n.repeat(2*identityPollInterval, func() bool {
+		return !reg.AllDescribed(n.replicas()) || n.Ready() != nil || reg.RequireDescriptor() != nil ||
+			!reg.RaiseLevel(n.replicas())
+	})
+}
+
+// repeat calls fn at the given interval, until it returns false or the node stops.
+func (n *Node) repeat(interval time.Duration, fn func() bool) {
+	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
-	for !reg.AllDescribed(n.replicas()) || n.Ready() != nil || reg.RequireDescriptor() != nil {
+	for fn() {
 		select {
 		case <-ticker.C:
 		case <-n.stopping:
 			return
 		}
 	}
+}
+
+// exchangeDescriptors takes the place of the handshake and of awaitDescriptors, for a transport that has no handshake. It
+// keeps running, because members may be added.
+func (n *Node) exchangeDescriptors() {
+	n.repeat(2*identityPollInterval, func() bool {
+		members := n.replicas()
+		for _, id := range members {
+			if id != n.c.Node {
+				n.sendDescriptor(id, n.exchange.Ask(id))
+			}
+		}
+		if n.descriptor.Level() < identity.Level && n.Ready() == nil {
+			n.exchange.RaiseLevel(members)
+		}
+		return true
+	})
+}
+
+// sendDescriptor sends text, unless it is empty. The frame looks like a snapshot of slot 0, which older builds ignore.
+func (n *Node) sendDescriptor(to wire.NodeID, text transport.Details) {
+	if text != "" {
+		m := wire.Message{Kind: wire.KindSnapChunk, Group: 1, From: n.c.Node, Total: uint64(len(text)), Data: []byte(text)}
+		n.net.Send(to, m.Encode(n.c.Cluster))
+	}
+}
+
+// takesDescriptor handles f if sendDescriptor has made it, and reports whether the caller must drop f.
+func (n *Node) takesDescriptor(h wire.Header, f *wire.Buffer) bool {
+	var m wire.Message
+	if h.Kind != wire.KindSnapChunk || wire.DecodeMessage(f, &m) != nil || m.Slot != 0 {
+		return n.exchange.Refuses(h.From)
+	}
+	reply, differs := n.exchange.Receive(h.From, transport.Details(m.Data))
+	if n.sendDescriptor(h.From, reply); differs != nil {
+		n.log.Error("refusing a peer: "+differs.Difference()+": "+differs.Remedy(), "reason", "wrong_settings")
+	}
+	return true
 }
 
 // checkNewMember contacts node m before it is added, and returns an error if its settings or cluster UUID do not match.
@@ -91,6 +138,9 @@ func (g *Group) checkGrowth() error {
 func (n *Node) mismatches() []identity.Mismatch {
 	if reg := n.registry.Load(); reg != nil {
 		return reg.Mismatches()
+	}
+	if n.exchange != nil {
+		return n.exchange.Mismatches()
 	}
 	return nil
 }

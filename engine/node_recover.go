@@ -100,6 +100,9 @@ func (n *Node) load() ([]*paxos.State, error) {
 	return states, err
 }
 
+// noteLogLength lets the next start notice a log that is older than the snapshots and the stores.
+func (n *Node) noteLogLength() { n.c.settings().NoteLogLength(n.wal.Durable()) }
+
 // closeStores closes the groups' DiskStateMachines. It must run before the log is closed, which unlocks the directory.
 // If commit is set, they first commit what they have applied.
 func (n *Node) closeStores(commit bool) error {

@@ -28,6 +28,10 @@ type NodeStatus struct {
 	// not wait for the disk.
 	LastWriteNanos int64 `json:"last_write_ns,omitempty"`
 
+	// TimeAheadNanos is how far the replicated time is ahead of the node's clock, if that is a minute or more. See
+	// Group.ResetTime.
+	TimeAheadNanos int64 `json:"time_ahead_ns,omitempty"`
+
 	// CertificateFrom and CertificateUntil are the validity period of the node's certificate, in Unix seconds. They are
 	// 0 without TLS.
 	CertificateFrom  int64 `json:"certificate_from,omitempty"`
@@ -86,7 +90,7 @@ func (n *Node) about(g *Group) NodeStatus {
 	files := n.wal.Stats()
 	s := NodeStatus{
 		Version: n.c.Version, Groups: n.c.Groups, UptimeNanos: int64(time.Since(n.started)),
-		LogDiskBytes: files.Size, StartsAlone: n.fence.alone,
+		LogDiskBytes: files.Size, StartsAlone: n.fence.alone, TimeAheadNanos: int64(n.timeAhead()),
 	}
 	if g != nil {
 		s.SnapshotBytes = g.snapshots.Size()

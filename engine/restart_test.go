@@ -174,3 +174,46 @@ func TestBarrierCommitsTheStore(t *testing.T) {
 		}
 	})
 }
+
+// An old copy of the log lacks votes, although the snapshots and the store beside it may look as if it fits. A node with
+// peers must recover its votes, and a single node must refuse to start until it is told to give them up.
+func TestOldLogBesideNewerState(t *testing.T) {
+	for _, size := range []int{1, 3} {
+		t.Run(fmt.Sprint(size), func(t *testing.T) {
+			withBothStores(t, func(t *testing.T, store func(*Config)) {
+				c := newCluster(t, size, false, store)
+				c.propose("a")
+				c.Stop(1)
+				log := filepath.Join(c.dirOf(1), "wal")
+				old := copyDir(t, log)
+				c.Start(1)
+				c.propose("b")
+				c.equal(1)
+				c.stopAll()
+				if err := errors.Join(os.RemoveAll(log), os.Rename(old, log)); err != nil {
+					t.Fatal(err)
+				}
+				n, err := c.Open(1, false, nil)
+				if size == 3 {
+					if err != nil || n.Group(1).Status().Role != "suspect" {
+						t.Fatalf("the node does not recover: %v", err)
+					}
+					c.Start(2)
+					c.Start(3)
+					eventually(t, "the node has recovered", func() bool { return n.Ready() == nil })
+					c.equal(1)
+					return
+				}
+				if err == nil || !strings.Contains(err.Error(), "older copy") {
+					t.Fatalf("got %v", err)
+				}
+				c.config = func(c *Config) { store(c); c.AcceptTornTail = true }
+				c.Start(1)
+				c.propose("c")
+				c.Stop(1)
+				c.config = store
+				c.Start(1)
+			})
+		})
+	}
+}

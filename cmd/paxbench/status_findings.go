@@ -158,6 +158,8 @@ func (s *statusAnswer) memberFindings(m *statusMember) (all []finding) {
 		"does not vote: its disk has not finished a write for %s", units.Duration(st.WriteNanos))
 	add(st.Waiting == "" && st.WriteNanos <= int64(writeHung) && slowestWrite(st) > writeSlow, slowDiskRemedy,
 		"has a slow disk: a write takes %s", units.Duration(int64(slowestWrite(st))))
+	add(st.TimeAheadNanos > 0, "correct the clock that is wrong; if it was a leader's, then call Group.ResetTime",
+		"has a clock that is %s behind the replicated time", units.Duration(st.TimeAheadNanos))
 	recovery := "leave it running, and start the members that do not answer: it needs them to recover"
 	if !s.canRecover() {
 		recovery = "if this does not end within a minute, the node cannot recover in this cluster: " +

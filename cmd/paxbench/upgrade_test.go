@@ -86,8 +86,6 @@ func TestUpgrade(t *testing.T) {
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel()
 			old := testrelease.Build(t, commit)
-			// Without descriptors there is no way back once every node runs this build.
-			oneWay := commit == beforeReadReplicas || slices.Contains(releasesBefore(withDescriptors), commit)
 			modes := modes
 			if *upgradeLong && commit != beforeReadReplicas && !slices.Contains(releasesBefore(withGroups), commit) {
 				modes = append(slices.Clip(modes), []string{"--groups", "3"})
@@ -106,7 +104,7 @@ func TestUpgrade(t *testing.T) {
 					for _, id := range []wire.NodeID{1, 2, 3} {
 						c.swap(program, id)
 						l.goesOn(t)
-						if id == 3 && oneWay || id == 1 && !*upgradeLong {
+						if id == 3 || id == 1 && !*upgradeLong { // there is no way back once every node runs this build
 							continue
 						}
 						if snapshots && (flags[0] != "--auxiliary" || id != 3) {
@@ -118,9 +116,7 @@ func TestUpgrade(t *testing.T) {
 						c.swap(program, id)
 						l.goesOn(t)
 					}
-					if oneWay {
-						c.awaitRequired()
-					}
+					c.awaitRequired()
 					replicas := []wire.NodeID{1, 2, 3}
 					if slices.Contains(flags, "--auxiliary") {
 						replicas = replicas[:2]
@@ -156,7 +152,8 @@ func (c *upgradeCluster) awaitRequired() {
 	for id := range c.servers {
 		testcluster.Eventually(c.t, fmt.Sprintf("node %d requires the descriptor", id), func() bool {
 			p, _ := os.ReadFile(filepath.Join(c.dirs[id], "descriptor"))
-			return bytes.Contains(p, []byte("\ninitial_members 1,2,3\n")) && bytes.Contains(p, []byte("\nrequired yes\n"))
+			return bytes.Contains(p, []byte("\ninitial_members 1,2,3\n")) &&
+				bytes.Contains(p, []byte("\nrequired yes\nlevel 1\n"))
 		})
 	}
 }
@@ -175,6 +172,12 @@ func TestUpgradeEnds(t *testing.T) {
 		l.goesOn(t)
 	}
 	c.awaitRequired()
+	c.kill(3)
+	out, err := exec.Command(testrelease.Build(t, withDescriptors), c.args(3)...).CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "run the build that wrote it") {
+		t.Errorf("%s on a directory of an upgraded cluster: %v\n%s", withDescriptors, err, out)
+	}
+	c.start(3)
 	c.swap(old, 3)
 	testcluster.Eventually(t, "status reports the older build", func() bool {
 		code, out, _ := c.admin("status")

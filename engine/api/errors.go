@@ -81,6 +81,10 @@ func MayBeDone(err error) bool { return err == nil || errors.Is(err, ErrUnknown)
 // *MembersError, which gives the reason.
 var ErrMembers = errors.New("engine: membership not changed")
 
+// ErrNotUpgraded is returned for a request that an older build would execute differently, as long as a member may run one.
+// The request was not executed.
+var ErrNotUpgraded = errors.New("every member must run the current build for this: finish the upgrade first")
+
 // ErrTransfer is returned when leadership cannot be transferred to the given node. The error text gives the reason.
 // Nothing has changed.
 var ErrTransfer = errors.New("engine: leadership not transferred")

@@ -1,6 +1,10 @@
 package wal
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/paxbench/paxbench/wire"
+)
 
 // Stats holds the log's counters since Open. Live, Spare and Size are gauges, and all other fields only increase.
 type Stats struct {
@@ -32,3 +36,6 @@ func (l *Log) Stats() Stats {
 		Recycled: s.recycled.Load(), Created: s.created.Load(), Removed: s.removed.Load(),
 	}
 }
+
+// Durable returns the LSN up to which the log is durable. It is safe to call from any goroutine.
+func (l *Log) Durable() wire.LSN { return wire.LSN(l.durable.Load()) }

@@ -391,6 +391,7 @@ func (a *Applier) slot(it *item) {
 func (a *Applier) published() {
 	a.shared.commands.Store(a.sessions.Commands)
 	a.shared.sessions.Store(int64(a.sessions.Len()))
+	a.shared.time.Store(a.sessions.Time)
 	a.shared.applied.Store(uint64(a.applied))
 }
 
@@ -496,7 +497,9 @@ func (a *Applier) openOrClose(i int, blk wire.Block) {
 	} else if number, step := blk.Founding(); number != 0 {
 		a.applyUUID(UUID{number, step != wire.FoundingOpen}, step == wire.FoundingAnew)
 	} else if at, ok := blk.Time(); ok {
-		a.sessions.Time = max(a.sessions.Time, at)
+		if at > a.sessions.Time || blk.ResetsTime() {
+			a.sessions.Time = at
+		}
 	} else if !a.sessions.Close(blk.Session()) {
 		r.Status = wire.StatusSessionGone
 	}

@@ -14,6 +14,7 @@ type shared struct {
 	restored  atomic.Pointer[Restored] // the last restored snapshot; stored before installed
 	commands  aligned.Uint64           // commands executed up to the applied slot
 	sessions  aligned.Int64            // open sessions
+	time      aligned.Int64            // see Time
 	portion   aligned.Int64            // see Portion
 	backlog   aligned.Int64            // see Backlog; increased by Chosen
 
@@ -58,3 +59,9 @@ func (a *Applier) Turn() uint32 { return a.turn.Load() }
 
 // Busy reports whether the applier has work.
 func (a *Applier) Busy() bool { return a.turn.Load() != 0 || a.Backlog() > 0 }
+
+// Time returns the replicated time in nanoseconds since the Unix epoch, or 0 if the group has none.
+func (a *Applier) Time() int64 { return a.shared.time.Load() }
+
+// Clocked reports whether the state machine uses the replicated time.
+func (a *Applier) Clocked() bool { return a.clocked != nil }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
@@ -34,7 +35,9 @@ type Agreement struct {
 
 	details    transport.Details
 	peers      map[wire.NodeID]bool // for each admitted peer, whether it has a descriptor
+	supports   map[wire.NodeID]int  // for each admitted peer, the highest level that it supports
 	mismatches map[wire.NodeID]seenMismatch
+	level      atomic.Int32 // Stored.Level, once no connection is left from a lower level
 }
 
 const nativeKey = "native"
@@ -64,9 +67,9 @@ func (m Mismatch) Difference() string {
 func (m Mismatch) Remedy() string {
 	switch m.Setting {
 	case Origin:
-		return "they were not restored from the same backup: restore it on every initial member"
-	case Lease:
-		return "start every node with the same " + Lease.Source()
+		return "they were not restored from the same backup: restore it on every initial member, with the same --epoch-margin"
+	case Lease, Learn:
+		return "start every node with the same " + m.Setting.Source()
 	}
 	return "restart the node that is wrong with the cluster's " + m.Setting.Source() +
 		"; if it has already voted with its own, move its data directory away first"
@@ -85,12 +88,18 @@ func (b *Registry) describe(fresh bool) {
 		b.own.cleared = b.c.RecoveryQuorum == 0
 	}
 	a.peers, a.mismatches = map[wire.NodeID]bool{}, map[wire.NodeID]seenMismatch{}
-	b.publishDescriptor()
+	a.supports = map[wire.NodeID]int{}
+	b.publishDescriptor(false)
 }
 
-func (b *Registry) publishDescriptor() {
+// publishDescriptor updates what this node tells its peers. If stale is set, those that it has admitted must see that too.
+func (b *Registry) publishDescriptor(stale bool) {
 	a := b.c.Descriptor
-	a.details = a.Own.details().With(restoredKey, yes(a.Stored.Restored)).With(nativeKey, yes(b.own.native))
+	a.details = a.present().With(restoredKey, yes(a.Stored.Restored)).With(nativeKey, yes(b.own.native))
+	if stale && len(a.peers) > 0 && a.Reconnect != nil {
+		a.Reconnect()
+	}
+	a.level.Store(int32(a.Stored.Level))
 }
 
 // descriptorDetails returns the part of this node's identity that describes its cluster.
@@ -112,7 +121,7 @@ func (b *Registry) checkDescribed(peer wire.NodeID, s transport.Standing) error 
 	if a == nil {
 		return b.checkPeer(peer, s)
 	}
-	if !described(s) {
+	if delete(a.supports, peer); !described(s) {
 		delete(a.peers, peer)
 	}
 	if err := b.compare(peer, s); err != nil {
@@ -131,7 +140,7 @@ func (b *Registry) checkDescribed(peer wire.NodeID, s transport.Standing) error 
 			return err
 		}
 	}
-	a.peers[peer] = described(s)
+	a.peers[peer], a.supports[peer] = described(s), numberIn(s.Details, supportsKey)
 	return nil
 }
 
@@ -147,6 +156,10 @@ func (b *Registry) compare(peer wire.NodeID, s transport.Standing) error {
 				"node %d runs a build that does not compare settings, which this cluster requires: upgrade it", peer)
 		}
 		return nil
+	}
+	if level := a.Stored.Level; numberIn(s.Details, supportsKey) < level && (!b.empty || a.Stored.Restored) {
+		return transport.Refuse(transport.RejectVersion,
+			"node %d runs a build that does not support level %d, which this cluster has reached: upgrade it", peer, level)
 	}
 	own, theirs := a.Own, descriptorOf(s.Details)
 	if s.Founding != 0 && s.Founding == b.own.uuid || b.takesOrigin(s) ||
@@ -167,7 +180,7 @@ func (b *Registry) compare(peer wire.NodeID, s transport.Standing) error {
 
 func (b *Registry) refusesOlderBuilds() bool {
 	a := b.c.Descriptor
-	return a.Stored.Required || a.Stored.Restored || b.own.native && !b.empty
+	return a.Stored.Required || a.Stored.Restored || (b.own.native || a.Stored.Level > 0) && !b.empty
 }
 
 // takesOrigin reports whether this node adopts the peer's origin, which identifies the backup that the cluster started
@@ -191,14 +204,14 @@ func (b *Registry) agreeWith(s transport.Standing) error {
 		own.Fill(theirs, Members, Origin)
 	}
 	stored.Descriptor[Members], stored.Descriptor[Origin] = own[Members], own[Origin]
-	stored.Descriptor[Lease] = own[Lease]
+	stored.Descriptor[Lease], stored.Level = own[Lease], b.levelWith(s)
 	if theirs[StateMachine] != "" {
 		stored.Fill(own, StateMachine)
 	}
 	if err := b.store(stored); err != nil {
 		return err
 	}
-	stale := a.Own[Origin] != "" && a.Own[Origin] != own[Origin]
+	stale := a.Own[Origin] != "" && a.Own[Origin] != own[Origin] || a.Level() != stored.Level
 	a.Own = own
 	var err error
 	if native := s.Details.Get(nativeKey) != ""; native && !b.own.native && hasData(s) ||
@@ -209,11 +222,7 @@ func (b *Registry) agreeWith(s transport.Standing) error {
 	if err == nil && a.MarkLog != nil && !b.closed {
 		err = a.MarkLog(b.own.native)
 	}
-	b.publishDescriptor()
-	if stale && len(a.peers) > 0 && a.Reconnect != nil {
-		// Reconnect, because the peers admitted so far have seen the old values.
-		a.Reconnect()
-	}
+	b.publishDescriptor(stale)
 	return err
 }
 

@@ -76,6 +76,38 @@ func TestBuildsWithoutDescriptor(t *testing.T) {
 	}
 }
 
+// The level must stay low while a member's build lacks the next one, or the cluster could not roll back. Once any node has
+// raised it, its peers must store it before they hear that node, and must refuse the older build.
+func TestLevel(t *testing.T) {
+	w, members := newTestNet(t), []wire.NodeID{1, 2, 3}
+	a, b, c := w.start("a", 1, nil, from(NoOrigin)), w.start("b", 2, nil, from(NoOrigin)), w.start("c", 3, nil, from(NoOrigin))
+	w.meet(a, b, c)
+	a.Voted()
+	b.Voted()
+	older := func(p *testNode) error {
+		s := c.IdentityFor(p.id, p.Own())
+		s.Details = usual.details()
+		return p.Check(3, s)
+	}
+	if err := older(a); err != nil || a.RaiseLevel(members) {
+		t.Fatalf("node 1 does not wait for the older build: %v", err)
+	}
+	if w.together(a, c, true); !a.RaiseLevel(members) {
+		t.Fatal("every member supports the level, but node 1 does not raise it")
+	}
+	w.together(a, b, true)
+	if s, err := ReadDescriptor(b.disk, "data"); err != nil || s.Level != Level || older(b) == nil {
+		t.Errorf("node 2 has stored %+v, %v, or accepts the older build", s, err)
+	}
+	fresh := w.start("fresh", 3, nil, func(c *Config) { from(NoOrigin)(c); c.Descriptor.Stored.Level = Level })
+	low := w.start("low", 1, nil, from(NoOrigin))
+	low.Voted()
+	w.meet(fresh, low, w.start("low too", 2, nil, from(NoOrigin)))
+	if fresh.c.Descriptor.Level() != 0 || low.c.Descriptor.Level() != 0 {
+		t.Errorf("an empty node has level %d, and its peer has %d", fresh.c.Descriptor.Level(), low.c.Descriptor.Level())
+	}
+}
+
 // TestJoiningNodeSpellsMajority checks that a joining node's explicit quorum sizes match the default if they equal a
 // majority. The node does not know the initial members, so the comparison must use the peer's list.
 func TestJoiningNodeSpellsMajority(t *testing.T) {
@@ -94,9 +126,12 @@ func TestFormats(t *testing.T) {
 	if s, err := ReadDescriptor(vfs.OS(), "testdata"); err != nil || s != (Stored{Descriptor: usual, Required: true}) {
 		t.Errorf("got %+v, %v", s, err)
 	}
+	if s, err := ReadDescriptor(vfs.OS(), "testdata/2"); err != nil || s.Level != 1 || s.Descriptor[Learn] != "one" {
+		t.Errorf("got %+v, %v", s, err)
+	}
 	sample, _ := os.ReadFile("testdata/descriptor")
 	for want, change := range map[string][2]string{
-		"is damaged": {"groups 1", "groups 2"}, "run the build that wrote it": {"descriptor 1", "descriptor 2"},
+		"is damaged": {"groups 1", "groups 2"}, "run the build that wrote it": {"descriptor 1", "descriptor 3"},
 	} {
 		dir := t.TempDir()
 		os.WriteFile(dir+"/descriptor", []byte(strings.Replace(string(sample), change[0], change[1], 1)), 0o644)

@@ -25,6 +25,7 @@ const (
 	Lease                       // the lease duration
 	StateMachine                // the state machine's name
 	Origin                      // a digest of the backup or recovered data that the cluster started from, or NoOrigin
+	Learn                       // paxos.Learn
 	settings
 )
 
@@ -41,6 +42,7 @@ var about = [settings]struct{ key, name, source string }{
 	Lease:        {"lease", "lease", "--lease (Config.Lease)"},
 	StateMachine: {"state_machine", "state machine", "--sm (Config.StateMachineName)"},
 	Origin:       {"origin", "origin", ""},
+	Learn:        {"learn", "learners", "--learn (Config.Learn)"},
 }
 
 // Key returns the setting's name in files, JSON and the handshake.
@@ -92,7 +94,7 @@ func (d Descriptor) Normal() Descriptor {
 
 // Stored is the content of the descriptor file, which is human-readable text:
 //
-//	paxbench-descriptor 1
+//	paxbench-descriptor 2
 //	initial_members 1,2,3
 //	mode multi
 //	quorums majority
@@ -101,20 +103,24 @@ func (d Descriptor) Normal() Descriptor {
 //	lease 0s
 //	state_machine kv
 //	origin 52fd6cb1e7a2084f
+//	learn one
 //	restored yes
 //	required yes
+//	level 1
 //	crc32c 1a2b3c4d
 //
-// Unknown and false values are left out. Builds up to ba983e5 ignore the file.
+// Unknown and false values are left out. Builds up to ba983e5 ignore the file. While the level is 0, the file has
+// version 1 and no learners, so that f9f75f0a can read it.
 type Stored struct {
 	Descriptor
 	Restored bool // this directory was created from the data that Origin describes
 	Required bool // every member has presented a descriptor, so builds without one are refused
+	Level    int  // see level.go
 }
 
 const (
 	descriptorFile    = "descriptor"
-	descriptorVersion = 1
+	descriptorVersion = 2
 	restoredKey       = "restored"
 	requiredKey       = "required"
 )
@@ -142,8 +148,12 @@ func descriptorOf(text transport.Details) (d Descriptor) {
 }
 
 func (s Stored) encode() []byte {
-	p := fmt.Appendf(nil, "paxbench-descriptor %d\n%s", descriptorVersion,
-		s.details().With(restoredKey, yes(s.Restored)).With(requiredKey, yes(s.Required)))
+	version := descriptorVersion
+	if s.Level == 0 {
+		version, s.Descriptor[Learn] = 1, ""
+	}
+	p := fmt.Appendf(nil, "paxbench-descriptor %d\n%s", version,
+		s.details().With(restoredKey, yes(s.Restored)).With(requiredKey, yes(s.Required)).With(levelKey, number(s.Level)))
 	return fmt.Appendf(p, "crc32c %08x\n", crc32.Checksum(p, wire.Castagnoli))
 }
 
@@ -172,7 +182,11 @@ func ReadDescriptor(fsys vfs.FS, dir string) (Stored, error) {
 			"Nothing is wrong with it: run the build that wrote it", file, ErrVersion, version, descriptorVersion)
 	}
 	text := transport.Details(p)
-	s := Stored{descriptorOf(text), text.Get(restoredKey) != "", text.Get(requiredKey) != ""}
+	s := Stored{descriptorOf(text), text.Get(restoredKey) != "", text.Get(requiredKey) != "", numberIn(text, levelKey)}
+	if s.Level > Level {
+		return Stored{}, fmt.Errorf("engine: %s: %w: the cluster is at level %d, this build supports level %d. "+
+			"Nothing is wrong with it: run the build that wrote it", file, ErrVersion, s.Level, Level)
+	}
 	// The encoding is canonical, so a file that does not re-encode to the same text is corrupt.
 	if string(s.encode()) != string(p) {
 		return Stored{}, fmt.Errorf("engine: %s is damaged: remove it, and start the node with its usual settings", file)

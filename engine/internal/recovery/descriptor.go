@@ -26,7 +26,8 @@ func (l *Loader) compareDescriptor() (*identity.Agreement, error) {
 	a := &identity.Agreement{Dir: c.Dir, Own: c.descriptor(), Stored: stored, Reconnect: l.Host.Reconnect,
 		MarkLog: l.logMarker()}
 	was := stored.Descriptor
-	was[identity.Lease], was[identity.Groups] = "", "" // these may change; checkGroups enforces Config.GroupsFixed
+	// These may change; checkGroups enforces Config.GroupsFixed.
+	was[identity.Lease], was[identity.Learn], was[identity.Groups] = "", "", ""
 	id, hasLog := wal.Whose(c.FS, c.WALDir())
 	if hasLog {
 		if id.Cluster != c.Cluster || id.Node != c.Node {
@@ -99,6 +100,9 @@ func (l *Loader) storeDescriptor(a *identity.Agreement) error {
 	if l.Bootstrap { // the log is new, so any descriptor file belongs to an earlier log
 		a.Stored = identity.Stored{}
 	}
+	if (l.Bootstrap || a.Amended) && l.Handshake {
+		a.Stored.Level = identity.Level // a handshake lowers it if the cluster has older builds
+	}
 	if (l.Bootstrap || a.Amended) && a.MarkLog != nil {
 		// Mark the log as unreadable by older builds. The first handshake undoes this if the cluster has ever run one.
 		if err := a.MarkLog(true); err != nil {
@@ -113,17 +117,18 @@ func (l *Loader) storeDescriptor(a *identity.Agreement) error {
 		// Use the default sizes, so that the quorums remain a majority on every node after a membership change.
 		l.SpelledQuorums, c.Quorums = c.Quorums, paxos.Quorums{}
 	}
-	// Two changes are stored only after a peer has confirmed them: a longer lease, and a state machine name that the
-	// directory did not have before. Until then, restarting the node is enough to correct a mistake.
+	// Two changes are stored only after a handshake has confirmed them: a longer lease, and a state machine name that the
+	// directory did not have before. Until then the node can grant no lease, and restarting it is enough to correct a
+	// mistake. A transport without a handshake delivers frames at once.
 	now := a.Own
 	granted, _ := time.ParseDuration(a.Stored.Descriptor[identity.Lease])
-	if c.Lease > granted {
+	if c.Lease > granted && l.Handshake {
 		now[identity.Lease] = granted.String()
 	} else if c.Lease < granted && !l.Simulated {
 		l.Log.Info("the lease is shorter than at the last start: waiting until the old one has expired", "wait", granted)
 		time.Sleep(granted)
 	}
-	if !l.Bootstrap && !a.Amended {
+	if !l.Bootstrap && !a.Amended && l.Handshake {
 		now[identity.StateMachine] = a.Stored.Descriptor[identity.StateMachine]
 	}
 	a.Stored.Descriptor, l.Descriptor = now, a
@@ -134,7 +139,7 @@ func (l *Loader) storeDescriptor(a *identity.Agreement) error {
 		return fmt.Errorf("engine: make directory: %w", err)
 	}
 	err := a.Stored.Write(c.DirFS(), c.Dir)
-	if vfs.IsFull(err) && !l.Bootstrap && !a.Amended {
+	if vfs.IsFull(err) && !l.Bootstrap && !a.Amended && (l.Handshake || c.Lease <= granted) {
 		return nil // safe to skip: the log records the essential settings, and the next start tries again
 	}
 	return err
@@ -147,7 +152,7 @@ func (c *Settings) writeOrigin(origin uint64, stateMachine string) error {
 		return err
 	}
 	d := identity.Descriptor{identity.Origin: fmt.Sprintf("%016x", origin), identity.StateMachine: stateMachine}
-	return identity.Stored{Descriptor: d, Restored: true}.Write(c.DirFS(), c.Dir)
+	return identity.Stored{Descriptor: d, Restored: true, Level: identity.Level}.Write(c.DirFS(), c.Dir)
 }
 
 // logMarker returns a function that adds or removes the mark that makes older builds refuse this node's log. The mark

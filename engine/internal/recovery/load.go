@@ -132,6 +132,9 @@ func (l *Loader) load() error {
 			return fmt.Errorf("engine: trim the log: %w", err)
 		}
 	}
+	if err := l.checkAge(); err != nil {
+		return err
+	}
 	return l.applyRecoveryMark()
 }
 

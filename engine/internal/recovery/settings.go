@@ -147,7 +147,7 @@ func (c *Settings) descriptor() identity.Descriptor {
 		identity.Mode:      c.Mode.String(),
 		identity.Auxiliary: c.AuxiliaryList(),
 		identity.Groups:    strconv.Itoa(c.Groups), identity.Lease: c.Lease.String(),
-		identity.StateMachine: c.StateMachineName,
+		identity.StateMachine: c.StateMachineName, identity.Learn: c.Learn.String(),
 	}
 	q := c.Quorums
 	if n := len(c.Members); !c.Join { // a joining node does not know the initial members

@@ -1,0 +1,66 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// ResetTime sets the group's replicated time to the leader's clock, even if that moves it back. Call it after a leader's
+// clock has been far ahead and has been corrected; until then, the time of a [Clocked] state machine stands still. It must
+// be called on the leader, and returns ErrNotUpgraded or the errors of [Group.Propose].
+func (g *Group) ResetTime(ctx context.Context) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if g.node.descriptor.Level() < 1 {
+		return ErrNotUpgraded
+	}
+	f := wire.GetCopy(wire.AppendTimeReset(nil, g.node.wallTime()))
+	blk, _, _ := wire.ParseBlock(f.Bytes())
+	done := make(chan error, 1)
+	if s := g.loop.Propose(f, blk, 0, CompletionFunc(func(r *Result) { done <- r.Err() })); s != wire.StatusOK {
+		f.Release()
+		return request.StatusError(s, 0, "")
+	}
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())
+	}
+}
+
+// timeAheadMin is how far the replicated time may be ahead of a node's clock before the node reports it.
+const timeAheadMin = time.Minute
+
+// timeAhead returns how far the latest replicated time of any group is ahead of this node's clock, or 0 if that is less
+// than timeAheadMin.
+func (n *Node) timeAhead() time.Duration {
+	var latest int64
+	for _, g := range n.groups {
+		latest = max(latest, g.applier.Time())
+	}
+	if ahead := time.Duration(latest - n.wallTime()); ahead >= timeAheadMin {
+		return ahead
+	}
+	return 0
+}
+
+// watchTime logs when the replicated time gets ahead of this node's clock.
+func (n *Node) watchTime() {
+	warned := false
+	n.repeat(time.Second, func() bool {
+		ahead := n.timeAhead()
+		if ahead > 0 && !warned {
+			n.log.Warn("the replicated time is ahead of this node's clock, and does not advance until a leader's clock "+
+				"reaches it: correct the clock that is wrong and, if it was a leader's, call Group.ResetTime",
+				"ahead", ahead.Round(time.Second))
+		}
+		warned = ahead > 0
+		return true
+	})
+}

@@ -1,0 +1,76 @@
+package identity
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// A cluster's level says what its log may hold. An entry that an older build would execute differently needs a level that
+// the older build does not support. These rules keep such a build from ever seeing the entry:
+//
+//   - A node stores its level, and a build that does not support it refuses the directory.
+//   - A node refuses peers that do not support its level.
+//   - A node takes on the higher level of a peer before it accepts that peer's frames. When its level rises, it repeats all
+//     handshakes, so the level travels ahead of the entries.
+//   - A node raises the level by itself once every member supports a higher one. Until then, a cluster can roll back.
+//   - A node without data assumes the highest level, until a handshake shows a lower one.
+
+// Level is the highest level that this build supports. Level 1 follows f9f75f0a.
+const Level = 1
+
+const (
+	levelKey    = "level"
+	supportsKey = "supports"
+)
+
+// number encodes a level. It returns "" for 0, so that the key is left out.
+func number(n int) string {
+	if n == 0 {
+		return ""
+	}
+	return strconv.Itoa(n)
+}
+
+func numberIn(text transport.Details, key string) int {
+	n, _ := strconv.Atoi(text.Get(key))
+	return n
+}
+
+// Level returns the cluster's level. It is safe for concurrent use.
+func (a *Agreement) Level() int { return int(a.level.Load()) }
+
+// present returns the descriptor and the levels, as peers see them.
+func (a *Agreement) present() transport.Details {
+	return a.Own.details().With(levelKey, number(a.Stored.Level)).With(supportsKey, number(Level))
+}
+
+// allSupport reports whether node self is one of members, and each of the others supports this build's level.
+func (a *Agreement) allSupport(self wire.NodeID, members []wire.NodeID) bool {
+	return slices.Contains(members, self) &&
+		!slices.ContainsFunc(members, func(id wire.NodeID) bool { return id != self && a.supports[id] < Level })
+}
+
+// levelWith returns this node's level after it has admitted a peer.
+func (b *Registry) levelWith(s transport.Standing) int {
+	own, theirs := b.c.Descriptor.Stored, min(numberIn(s.Details, levelKey), Level)
+	if theirs > own.Level && hasData(s) || theirs < own.Level && b.empty && !own.Restored {
+		return theirs
+	}
+	return own.Level
+}
+
+// RaiseLevel raises the level to the highest, if all members support it. It reports whether the level is there.
+func (b *Registry) RaiseLevel(members []wire.NodeID) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	a := b.c.Descriptor
+	if s := a.Stored; s.Level < Level && a.allSupport(b.c.Node, members) {
+		if s.Level = Level; b.store(s) == nil {
+			b.publishDescriptor(true)
+		}
+	}
+	return a.Level() == Level && !b.empty
+}
