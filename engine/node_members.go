@@ -70,8 +70,8 @@ func (c clusterView) Invite(peer wire.NodeID, directory uint64) {
 // hears reports whether the group accepts messages from the given node.
 func (g *Group) hears(id wire.NodeID) bool { return slices.Contains(g.loop.Members().Senders, id) }
 
-// whenCurrent calls fn once the published members of every group include each change that was chosen before the call. The
-// groups may have different members, and different leaders. If a group's leader does not confirm that, fn is not called.
+// whenCurrent calls fn once the published members include each change that was chosen before the call, in every group
+// that this node is a member of. If the leader of such a group does not confirm that, fn is not called.
 func (n *Node) whenCurrent(fn func()) {
 	left := atomic.NewInt32(int32(len(n.groups)))
 	done := onSuccess(func() {
@@ -80,7 +80,11 @@ func (n *Node) whenCurrent(fn func()) {
 		}
 	})
 	for _, g := range n.groups {
-		_ = g.requests.GoReadBarrier(done) // the caller asks again
+		if g.loop.Members().Newest().Has(n.c.Node) {
+			_ = g.requests.GoReadBarrier(done) // the caller asks again
+		} else {
+			done()
+		}
 	}
 }
 

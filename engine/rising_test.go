@@ -92,32 +92,34 @@ func TestEpochAndTimeKeepRising(t *testing.T) {
 func TestLargestEpochMargin(t *testing.T) {
 	testlong.Slow(t)
 	for mode, most := range map[paxos.Mode]int{paxos.ModeMulti: 262144, paxos.ModeFast: 2048} {
-		c := newCluster(t, 3, true, func(c *Config) { c.Mode = mode })
-		b := c.backUp("before")
-		c.stopAll()
-		for id := range c.Members {
-			rc := RefoundConfig{Dir: c.dirOf(id), Node: id, Members: c.Members, EpochMargin: most + 1}
-			if _, err := PlanRestore(rc, b.groups, b.files); err == nil {
-				t.Fatalf("mode %v accepts a margin of %d", mode, rc.EpochMargin)
+		t.Run(mode.String(), func(t *testing.T) {
+			c := newCluster(t, 3, true, func(c *Config) { c.Mode = mode })
+			b := c.backUp("before")
+			c.stopAll()
+			for id := range c.Members {
+				rc := RefoundConfig{Dir: c.dirOf(id), Node: id, Members: c.Members, EpochMargin: most + 1}
+				if _, err := PlanRestore(rc, b.groups, b.files); err == nil {
+					t.Fatalf("mode %v accepts a margin of %d", mode, rc.EpochMargin)
+				}
+				rc.EpochMargin = most
+				p, err := PlanRestore(rc, b.groups, b.files)
+				if err == nil {
+					err = errors.Join(os.RemoveAll(rc.Dir), p.Write(), p.Close())
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
 			}
-			rc.EpochMargin = most
-			p, err := PlanRestore(rc, b.groups, b.files)
-			if err == nil {
-				err = errors.Join(os.RemoveAll(rc.Dir), p.Write(), p.Close())
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
-		c.startAll()
-		c.commit("after")
-		c.waitConfirmed()
-		c.Stop(3)
-		os.RemoveAll(c.dirOf(3))
-		c.config = func(c *Config) { c.Mode, c.Rejoin = mode, true }
-		c.Start(3)
-		c.commit("last")
-		c.equal(1)
+			c.startAll()
+			c.commit("after")
+			c.waitConfirmed()
+			c.Stop(3)
+			os.RemoveAll(c.dirOf(3))
+			c.config = func(c *Config) { c.Mode, c.Rejoin = mode, true }
+			c.Start(3)
+			c.commit("last")
+			c.equal(1)
+		})
 	}
 }
 
