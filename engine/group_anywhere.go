@@ -48,7 +48,7 @@ func (g *Group) Read(ctx context.Context, req []byte) ([]byte, error) {
 // ReadBarrier is like Barrier, but works on any node, as Read does. Like Barrier, it makes a DiskStateMachine commit.
 func (g *Group) ReadBarrier(ctx context.Context) error {
 	_, err := g.readAnywhere(ctx, g.requests.GoReadBarrier)
-	return err
+	return g.explainBarrier(err)
 }
 
 // readAnywhere calls start until the read finds a leader.

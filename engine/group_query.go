@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"context"
+	"fmt"
 
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/wire"
@@ -78,6 +79,14 @@ func (g *Group) QueryStale(ctx context.Context, req []byte) ([]byte, error) {
 // commit now, for example on a full disk.
 func (g *Group) Barrier(ctx context.Context) error {
 	_, err := g.await(ctx, g.GoBarrier)
+	return g.explainBarrier(err)
+}
+
+// explainBarrier adds to a barrier's error why the store cannot commit, if that may be the cause.
+func (g *Group) explainBarrier(err error) error {
+	if err == ErrBusy && g.snapshots.CheckpointFailed() {
+		return fmt.Errorf("%w: %s", err, g.snapshots.Fault())
+	}
 	return err
 }
 

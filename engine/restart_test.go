@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -216,4 +217,26 @@ func TestOldLogBesideNewerState(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A barrier must not succeed while the store cannot commit. It must say why, and work again afterwards.
+func TestBarrierFailsWithoutACommit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var full atomic.Bool
+		c := newCluster(t, 1, false, func(c *Config) {
+			onDisk(new(atomic.Int64))(c)
+			c.SnapshotFS = brittle{snapshot.OS(), &full, new(atomic.Int32)}
+			if err := os.MkdirAll(c.snapDir(), 0o700); err != nil {
+				t.Fatal(err)
+			}
+		})
+		c.propose("a")
+		g := c.leader().Group(1)
+		full.Store(true)
+		if err := g.ReadBarrier(t.Context()); !errors.Is(err, ErrBusy) || !strings.Contains(err.Error(), "quota") {
+			t.Errorf("on a full disk: %v", err)
+		}
+		full.Store(false)
+		eventually(t, "a barrier succeeds", func() bool { return g.Barrier(t.Context()) == nil })
+	})
 }
