@@ -65,7 +65,7 @@ func TestServeAtFileLimit(t *testing.T) {
 	for err == nil {
 		err = put()
 	}
-	if !errors.Is(err, client.ErrTooManyFiles) && !strings.Contains(err.Error(), "too many files open") {
+	if !errors.Is(err, client.ErrTooManyFiles) && !strings.Contains(err.Error(), client.ErrTooManyFiles.Error()) {
 		t.Errorf("write without file descriptors: %v", err)
 	}
 	limit(1024)
