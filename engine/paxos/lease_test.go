@@ -220,6 +220,14 @@ func TestRestartedNodeAndItsLeader(t *testing.T) {
 	if _, ok := answer(r, prepare, wire.KindPromise); !ok {
 		t.Error("it does not answer its leader")
 	}
+	// Recovery can adopt a later ballot of the same node, which is then a candidate like any other.
+	prepare.Ballot = wire.NewBallot(2, 1)
+	r.begin()
+	r.acceptor.promise(prepare.Ballot)
+	release(drain(r))
+	if _, ok := answer(r, prepare, wire.KindPromise); ok {
+		t.Error("it helps to elect its former leader while a forgotten grant may be valid")
+	}
 }
 
 // TestGrantStopsOwnElection checks that a node that has granted a lease does not start phase 1 for itself until the

@@ -88,10 +88,17 @@ func TestConfigFaults(t *testing.T) {
 	if err := good.Validate(); err != nil {
 		t.Fatal(err)
 	}
+	least := good
+	least.Window, least.HeartbeatTicks, least.RetransmitTicks, least.HoleTicks, least.StallTicks = 1, 1, 1, 1, 1
+	least.ApplyLagMax, least.PromiseBytes, least.LogBytesMax, least.AheadBytesMax, least.PromiseTotalMax = 1, 1, 1, 1, 1
+	if err := least.Validate(); err != nil {
+		t.Errorf("the lowest values: %v", err)
+	}
 	for _, c := range []struct {
 		change func(*Config)
 		want   string
 	}{
+		{func(c *Config) { c.LogBytesMax = -1 }, "LogBytesMax -1"},
 		{func(c *Config) { c.Self = 9 }, "node 9 is not among"},
 		{func(c *Config) { c.Nodes = []wire.NodeID{2, 1, 3} }, "ascending"},
 		{func(c *Config) { c.Nodes = nil }, "0 nodes"},

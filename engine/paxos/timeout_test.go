@@ -1,6 +1,10 @@
 package paxos
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/paxbench/paxbench/wire"
+)
 
 // TestTimeoutAdaptsToDelays checks that followers lengthen their election timeout after the leader's messages have been
 // delayed. Otherwise they would depose a healthy leader again and again.
@@ -49,5 +53,24 @@ func repeatedDelays(c *simCluster) {
 		if now := leader(); i > 0 && now != led {
 			c.t.Fatalf("the leader was deposed by a delay that had already occurred %d times", i)
 		}
+	}
+}
+
+// TestSkippedHeartbeatIsNoDelay checks which gaps between a leader's messages count as delays. Only an idle leader that
+// may skip heartbeats is allowed one interval. Otherwise the timeout is too short under load, or too long when idle.
+func TestSkippedHeartbeatIsNoDelay(t *testing.T) {
+	for _, s := range []struct {
+		lease      int64
+		idle, want uint64
+	}{{0, 100, 4}, {0, 6, 6}, {testLease, 100, 6}} {
+		r := New(Config{Group: 1, Self: 2, Nodes: []wire.NodeID{1, 2, 3}, HeartbeatTicks: 2, SilenceTicks: 10,
+			Lease: s.lease}, nil)
+		r.now = 200
+		r.election.heard, r.election.adaptiveTimeout.accepted = r.now-6, r.now-s.idle
+		if got := r.election.leaderGap(); got != s.want {
+			t.Errorf("%+v: a gap of 6 ticks counts as %d", s, got)
+		}
+		drain(r)
+		r.Close()
 	}
 }

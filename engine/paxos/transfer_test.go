@@ -15,13 +15,15 @@ import (
 func TestLeadersAreBalanced(t *testing.T) {
 	c := newTestCluster(t, 3, Config{Spread: true, Seed: 7})
 	defer c.close()
-	for group, want := range []wire.NodeID{1: 1, 2: 2, 3: 3, 4: 1} {
-		r := New(c.nodes[0].r.c, nil) // a separate replica, because the cluster has only group 1
-		if r.c.Group = wire.GroupID(group); group > 0 && r.members.preferredLeader() != want {
-			t.Errorf("the preferred leader of group %d is node %d", group, r.members.preferredLeader())
+	for nodes, leaders := range map[int][]wire.NodeID{2: {1, 2, 1}, 3: {1, 2, 3, 1}} {
+		for i, want := range leaders {
+			r := New(Config{Group: wire.GroupID(i + 1), Self: 1, Nodes: c.cfg.Nodes[:nodes], Spread: true}, nil)
+			if got := r.members.preferredLeader(); got != want {
+				t.Errorf("of %d nodes, the preferred leader of group %d is node %d", nodes, i+1, got)
+			}
+			drain(r)
+			r.Close()
 		}
-		drain(r)
-		r.Close()
 	}
 	leads := func(id wire.NodeID) func() bool {
 		return func() bool { l := c.leader(); return l != nil && l.id == id }

@@ -314,3 +314,16 @@ func TestLateVoteWakesOnlyAnIdleLeader(t *testing.T) {
 		}
 	}
 }
+
+// TestGatherLeavesNoEmptyBlock checks the cut of a block that exactly fills a batch. An empty remainder would be proposed
+// without any command.
+func TestGatherLeavesNoEmptyBlock(t *testing.T) {
+	f := newFixture(t, 0)
+	var outcomes errorList
+	f.submit(t, &outcomes)
+	f.submit(t, &outcomes)
+	if f.gather(2); len(f.gathered) != 0 {
+		t.Errorf("a block of %d commands is left", f.gathered[0].Len())
+	}
+	f.Shutdown()
+}
