@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"reflect"
 	"runtime"
 	"slices"
 
@@ -33,7 +35,7 @@ func (c *Cluster) Check() {
 	defer cancel()
 	last := slices.Max(c.ids())
 	for g := range c.logs {
-		if !c.machines[replica{last, g}].takesSnapshots() {
+		if !takesSnapshots(c.machines[replica{last, g}].sm) {
 			continue
 		}
 		if _, err := c.Node(last).Group(g).Snapshot(ctx); err != nil && !errors.Is(err, engine.ErrAuxiliary) {
@@ -74,6 +76,39 @@ func (c *Cluster) repeatCommands() {
 		}
 	}
 	c.compare()
+}
+
+// replay checks each group's history on each type of state machine that has run it. The nodes must have stopped. It
+// also runs after a failure, whose cause it may be able to name.
+func (c *Cluster) replay(dir string) {
+	for _, m := range c.machines {
+		if len(m.mu) > 0 {
+			return // the state machine hangs, and so might the replay
+		}
+	}
+	for g, log := range c.logs {
+		seen := map[reflect.Type]bool{nil: true} // an auxiliary node needs no state machine
+		for _, id := range slices.Sorted(maps.Keys(c.configs)) {
+			m := c.machines[replica{id, g}]
+			if m == nil || seen[reflect.TypeOf(m.sm)] || len(log.steps) == 0 {
+				continue
+			}
+			seen[reflect.TypeOf(m.sm)] = true
+			r := replay{steps: log.steps, queries: log.queries.all(), root: dir}
+			r.create = func(dir string) engine.StateMachine {
+				config := c.configs[id]
+				config.Dir = dir
+				c.configure(&config)
+				return config.NewStateMachine(g)
+			}
+			if mistake, skipped := r.check(); mistake != nil {
+				c.t.Errorf("enginetest: group %d: %v", g, mistake)
+				return
+			} else if skipped != nil {
+				c.t.Logf("enginetest: group %d: snapshots and commits were not fully checked: %v", g, skipped)
+			}
+		}
+	}
 }
 
 // watch returns a state machine that reports everything that sm does to the group's record.

@@ -11,12 +11,13 @@
 //
 //   - returns different results for a command on two nodes, or when a restarted node replays it;
 //   - answers a query differently, or has a different [engine.Hasher] hash, on two nodes;
-//   - behaves differently after it was restored from its own snapshot; or
-//   - keeps the bytes of a command after Apply returns.
+//   - keeps the bytes of a command after Apply returns;
+//   - leaves state out of a snapshot, or lets later commands change one;
+//   - keeps a part of its old state in Restore; or
+//   - is an [engine.DiskStateMachine] that makes writes durable before Commit, or loses state or the mark after it.
 //
-// For an [engine.DiskStateMachine], a restart also shows whether it makes writes durable before Commit.
-//
-// The checks see only what the test's commands and queries reveal, so read back what you write.
+// The checks see only what the test's commands and queries reveal. Overwrite and delete some of what you write, and
+// read it back.
 //
 // A cluster also runs inside testing/synctest.Test, where elections, leases and timeouts take no real time. The virtual
 // clock stops while any goroutine is busy, so each frame then takes a millisecond to arrive. A cluster of one node
@@ -25,6 +26,7 @@ package enginetest
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -41,14 +43,16 @@ import (
 // timeout limits each operation, so that a cluster without a quorum fails the test instead of hanging it.
 const timeout = 30 * time.Second
 
-// Cluster is a cluster of nodes with the IDs 1 to n. Call its methods from the test's goroutine; they fail the test on
-// an error. The nodes and groups that it returns are safe for concurrent use.
+// Cluster is a cluster of nodes with the IDs 1 to n, and those that AddNode adds. Call its methods from the test's
+// goroutine; they fail the test on an error. The nodes and groups that it returns are safe for concurrent use.
 type Cluster struct {
-	t        testing.TB
-	nodes    *testcluster.Cluster[*engine.Node]
-	cutOff   []wire.NodeID              // the nodes that Partition has separated from the others
-	logs     map[wire.GroupID]*observed // what the replicas of each group have done
-	machines map[replica]*machine       // each replica's latest state machine
+	t         testing.TB
+	configure func(*engine.Config)
+	configs   map[wire.NodeID]engine.Config // what configure received at each node's latest start
+	nodes     *testcluster.Cluster[*engine.Node]
+	cutOff    []wire.NodeID              // the nodes that Partition has separated from the others
+	logs      map[wire.GroupID]*observed // what the replicas of each group have done
+	machines  map[replica]*machine       // each replica's latest state machine
 }
 
 type replica struct {
@@ -60,13 +64,21 @@ type replica struct {
 // it has set Node, Cluster, Members, Dir, Transport and Logger. configure must set NewStateMachine.
 //
 // At the end of the test, the cluster runs [Cluster.Check]. It then executes the latest commands once more, because
-// their results may reveal state that a snapshot left out.
+// their results may reveal state that a snapshot left out. Finally it stops the nodes, and replays the test's commands
+// and queries on new state machines, with a snapshot, a restore or a crash at up to 32 points. It calls configure for
+// each of those too.
 func New(t testing.TB, n int, configure func(*engine.Config)) *Cluster {
 	t.Helper()
-	c := &Cluster{t: t, logs: map[wire.GroupID]*observed{}, machines: map[replica]*machine{}}
+	c := &Cluster{t: t, configure: configure, configs: map[wire.NodeID]engine.Config{},
+		logs: map[wire.GroupID]*observed{}, machines: map[replica]*machine{}}
+	dir := t.TempDir()
+	t.Cleanup(func() { c.replay(dir) })
 	c.nodes = testcluster.New(t, n, false, func(s testcluster.NodeConfig) (*engine.Node, error) {
-		config := engine.Config{Node: s.Node, Cluster: 1, Members: s.Members, Dir: s.Dir, Bootstrap: s.Bootstrap,
-			Transport: s.Transport, Logger: slog.New(slog.DiscardHandler)}
+		members := maps.Clone(s.Members) // a node always starts with the members that it first had
+		maps.DeleteFunc(members, func(id wire.NodeID, _ string) bool { return int(id) > n && id > s.Node })
+		config := engine.Config{Node: s.Node, Cluster: 1, Members: members, Dir: s.Dir, Bootstrap: s.Bootstrap,
+			Join: int(s.Node) > n, Transport: s.Transport, Logger: slog.New(slog.DiscardHandler)}
+		c.configs[s.Node] = config
 		configure(&config)
 		if create := config.NewStateMachine; create != nil {
 			config.NewStateMachine = func(g wire.GroupID) engine.StateMachine {
@@ -190,6 +202,25 @@ func (c *Cluster) Restart(id wire.NodeID) {
 		c.Crash(id)
 	}
 	c.nodes.Start(id)
+}
+
+// AddNode starts an empty node with the next ID, and returns that ID once the node votes in every group. During a
+// partition, it joins the nodes that Partition did not name.
+func (c *Cluster) AddNode() wire.NodeID {
+	c.t.Helper()
+	id := slices.Max(c.ids()) + 1
+	c.nodes.Members[id] = fmt.Sprint("node-", id)
+	if _, err := c.nodes.Open(id, true, nil); err != nil {
+		c.t.Fatalf("enginetest: start node %d: %v", id, err)
+	}
+	c.Partition(c.cutOff...)
+	for _, g := range slices.Sorted(maps.Keys(c.logs)) {
+		c.call(g, "add", func(g *engine.Group, ctx context.Context, addr []byte) ([]byte, error) {
+			_, err := g.AddVoter(ctx, id, string(addr))
+			return nil, err
+		}, []byte(c.nodes.Members[id]))
+	}
+	return id
 }
 
 func (c *Cluster) ids() []wire.NodeID { return slices.Sorted(maps.Keys(c.nodes.Members)) }

@@ -183,6 +183,9 @@ func (r *recorder) Errorf(format string, args ...any) {
 	r.errors += fmt.Sprintf(format, args...)
 }
 
+// Logf counts as an error, because the cluster logs only the checks that it has skipped.
+func (r *recorder) Logf(format string, args ...any) { r.Errorf(format, args...) }
+
 func (r *recorder) Failed() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

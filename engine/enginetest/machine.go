@@ -24,7 +24,8 @@ type machine struct {
 	sm       engine.StateMachine
 	at       position // zero until the first command after a start or a restore
 	restored bool
-	dir      string // the store's directory, if sm is an engine.DiskStateMachine
+	now      time.Time // of the last SetTime
+	dir      string    // the store's directory, if sm is an engine.DiskStateMachine
 	replies  engine.Replies
 	lent     []lentBuffer
 }
@@ -47,32 +48,52 @@ func (m *machine) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
 	if m.at.slot != s {
 		m.at = position{slot: s}
 	}
-	lent := bytes.Clone(b.Payload())
+	st := step{slot: s, now: m.now, payload: bytes.Clone(b.Payload()), blocks: b.BlockCount(), commands: b.Commands()}
+	lent := bytes.Clone(st.payload)
 	m.lent = append(m.lent, lentBuffer{weak.Make(&lent[0]), len(lent)})
-	m.replies.Reset(b)
-	m.sm.Apply(s, wire.Run(lent, b.BlockCount(), b.Commands()), &m.replies)
-	if err := m.replies.Err(); err != nil {
+	m.log.addStep(m.at, st)
+	if err := st.apply(m.sm, lent, &m.replies, func(cmd, result []byte) {
+		out.Append(result)
+		m.at.commands++
+		m.log.commands.add(cmd)
+		m.record(m.at, "command", string(cmd), string(result))
+	}); err != nil {
 		out.Fail(err)
-		return
+	}
+}
+
+// step is one call of Apply.
+type step struct {
+	slot             wire.Slot
+	now              time.Time
+	payload          []byte
+	blocks, commands int
+	queries          []string // the queries that were asked before the next step
+}
+
+// apply passes lent, a copy of the payload, to sm. It calls each for every command, unless sm fails.
+func (s step) apply(sm engine.StateMachine, lent []byte, replies *engine.Replies, each func(cmd, result []byte)) error {
+	b := wire.Run(s.payload, s.blocks, s.commands)
+	replies.Reset(b)
+	sm.Apply(s.slot, wire.Run(lent, s.blocks, s.commands), replies)
+	if err := replies.Err(); err != nil {
+		return err
 	}
 	var results []byte
-	for i := range b.BlockCount() {
-		block, _ := m.replies.Block(i)
+	for i := range s.blocks {
+		block, _ := replies.Block(i)
 		results = append(results, block...)
 	}
 	for cmd := range b.All() {
 		size, n := binary.Uvarint(results)
-		result := results[n : n+int(size)]
+		each(cmd, results[n:n+int(size)])
 		results = results[n+int(size):]
-		out.Append(result)
-		m.at.commands++
-		m.log.commands.add(cmd)
-		m.record(m.at, "command", cmd, result)
 	}
+	return nil
 }
 
-func (m *machine) record(at position, what string, arg, result []byte) {
-	m.log.record(input{at, what, string(arg)}, output{string(result), m.node, m.restored})
+func (m *machine) record(at position, what, arg, result string) {
+	m.log.record(input{at, what, arg}, output{result, m.node, m.restored})
 }
 
 func (m *machine) Query(dst, req []byte) ([]byte, error) {
@@ -81,7 +102,7 @@ func (m *machine) Query(dst, req []byte) ([]byte, error) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.log.queries.add(req)
+	m.log.addQuery(req)
 	return m.sm.Query(dst, req)
 }
 
@@ -101,6 +122,7 @@ func (m *machine) Restore(src io.Reader) error {
 func (m *machine) SetTime(now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.now = now
 	if c, ok := m.sm.(engine.Clocked); ok {
 		c.SetTime(now)
 	}
@@ -109,10 +131,6 @@ func (m *machine) SetTime(now time.Time) {
 func (m *machine) StateHash() uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.hash()
-}
-
-func (m *machine) hash() uint64 {
 	if h, ok := m.sm.(engine.Hasher); ok {
 		return h.StateHash()
 	}
@@ -129,14 +147,25 @@ func (m *machine) probe(applied wire.Slot) {
 			return // commands are still arriving, so the position of this state is unknown
 		}
 	}
-	for _, req := range m.log.queries.all() {
-		answer, err := m.sm.Query(nil, []byte(req))
-		if err != nil {
-			answer = []byte("error: " + err.Error())
+	inspect(m.sm, m.log.queries.all(), func(what, arg, output string) { m.record(at, what, arg, output) })
+}
+
+// inspect reports the answers of sm to the queries, and its hash. As in the engine, a panic fails only that call.
+func inspect(sm engine.StateMachine, queries []string, report func(what, arg, output string)) {
+	try := func(what, arg string, call func() ([]byte, error)) {
+		output := "a panic"
+		defer func() { _ = recover(); report(what, arg, output) }()
+		answer, err := call()
+		if output = string(answer); err != nil {
+			output = "error: " + err.Error()
 		}
-		m.record(at, "query", []byte(req), answer)
 	}
-	m.record(at, "the call", []byte("StateHash"), fmt.Appendf(nil, "%x", m.hash()))
+	for _, req := range queries {
+		try("query", req, func() ([]byte, error) { return sm.Query(nil, []byte(req)) })
+	}
+	if h, ok := sm.(engine.Hasher); ok {
+		try("the call", "StateHash", func() ([]byte, error) { return fmt.Appendf(nil, "%x", h.StateHash()), nil })
+	}
 }
 
 // checkRetained fails the test if the state depends on commands that Apply has kept. A garbage collection must precede
@@ -204,7 +233,7 @@ func (m *machine) countBytes() (c byteCounts, err error) {
 }
 
 // takesSnapshots reports whether the state machine supports snapshots. They are optional only for engine.Simple.
-func (m *machine) takesSnapshots() bool {
-	s, simple := m.sm.(engine.Simple)
+func takesSnapshots(sm engine.StateMachine) bool {
+	s, simple := sm.(engine.Simple)
 	return !simple || s.Save != nil
 }

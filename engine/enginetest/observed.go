@@ -18,6 +18,8 @@ type observed struct {
 	mu      sync.Mutex
 	outputs map[input]output
 	last    position // the highest position in outputs
+	steps   []step   // every call of Apply, once and in order
+	stepped position // where the last step begins
 	failed  bool
 }
 
@@ -25,6 +27,10 @@ type observed struct {
 type position struct {
 	slot     wire.Slot
 	commands int
+}
+
+func (p position) after(q position) bool {
+	return p.slot > q.slot || p.slot == q.slot && p.commands > q.commands
 }
 
 // input is a call to a state machine.
@@ -54,7 +60,7 @@ func (o *observed) record(in input, out output) {
 	if !ok {
 		o.outputs[in] = out
 	}
-	if in.slot > o.last.slot || in.slot == o.last.slot && in.commands > o.last.commands {
+	if in.after(o.last) {
 		o.last = in.position
 	}
 	o.mu.Unlock()
@@ -67,6 +73,29 @@ func (o *observed) record(in input, out output) {
 	}
 	o.fail("%s %.60q at slot %d returned %v, but %v: the state machine is not deterministic: %s", in.what, in.arg,
 		in.slot, first, out, cause)
+}
+
+// addStep records the step that begins at the given position, unless another replica has done so.
+func (o *observed) addStep(at position, s step) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if at.after(o.stepped) {
+		o.steps, o.stepped = append(o.steps, s), at
+	}
+}
+
+const stepQueriesMax = 1000
+
+func (o *observed) addQuery(req []byte) {
+	o.queries.add(req)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if len(o.steps) == 0 {
+		return
+	}
+	if s := &o.steps[len(o.steps)-1]; len(s.queries) < stepQueriesMax && !slices.Contains(s.queries, string(req)) {
+		s.queries = append(s.queries, string(req))
+	}
 }
 
 // end returns the position of the last command that any replica has executed.
