@@ -19,10 +19,10 @@ import (
 
 // TestWhileLeading cuts the leader off. Its job must be cancelled, the next leader's job must get a higher epoch, and
 // the other nodes must be told.
-func TestWhileLeading(t *testing.T) { synctest.Test(t, testWhileLeading) }
+func TestWhileLeading(t *testing.T) { withBothStores(t, testWhileLeading) }
 
-func testWhileLeading(t *testing.T) {
-	c := newCluster(t, 3, false, nil)
+func testWhileLeading(t *testing.T, store func(*Config)) {
+	c := newCluster(t, 3, false, store)
 	type term struct {
 		node  wire.NodeID
 		epoch wire.Ballot
@@ -125,10 +125,10 @@ func testReplicatedTime(t *testing.T) {
 
 // TestSnapshotAndBackup checks that both cover the last acknowledged write, and that the backup holds an intact
 // snapshot and is marked as complete.
-func TestSnapshotAndBackup(t *testing.T) { synctest.Test(t, testSnapshotAndBackup) }
+func TestSnapshotAndBackup(t *testing.T) { withBothStores(t, testSnapshotAndBackup) }
 
-func testSnapshotAndBackup(t *testing.T) {
-	c := newCluster(t, 3, false, nil)
+func testSnapshotAndBackup(t *testing.T, store func(*Config)) {
+	c := newCluster(t, 3, false, store)
 	c.propose("a")
 	info, err := c.leader().Group(1).Snapshot(t.Context())
 	if err != nil || info.Slot == 0 || info.Size == 0 {

@@ -3,7 +3,10 @@ package engine
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
+	"os"
+	"os/exec"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -20,12 +23,12 @@ import (
 // first error, report it, and fail in-flight commands as unknown. The other nodes must continue without it
 // (docs/faults.md F14).
 func TestFsyncFailurePoisonsTheNode(t *testing.T) {
-	synctest.Test(t, testFsyncFailurePoisonsTheNode)
+	withBothStores(t, testFsyncFailurePoisonsTheNode)
 }
 
-func testFsyncFailurePoisonsTheNode(t *testing.T) {
+func testFsyncFailurePoisonsTheNode(t *testing.T, store func(*Config)) {
 	disks := map[wire.NodeID]*vfs.Mem{1: vfs.NewMem(), 2: vfs.NewMem(), 3: vfs.NewMem()}
-	c := newCluster(t, 3, false, func(c *Config) { c.FS = disks[c.Node] })
+	c := newCluster(t, 3, false, func(c *Config) { store(c); c.FS = disks[c.Node] })
 	c.propose("before")
 	leader := c.leader()
 	id := leader.c.Node
@@ -71,10 +74,10 @@ func testFsyncFailurePoisonsTheNode(t *testing.T) {
 
 // TestPartitionedLeader checks that an isolated leader fails reads and writes while the other nodes elect a new leader,
 // and that it catches up when the partition heals.
-func TestPartitionedLeader(t *testing.T) { synctest.Test(t, testPartitionedLeader) }
+func TestPartitionedLeader(t *testing.T) { withBothStores(t, testPartitionedLeader) }
 
-func testPartitionedLeader(t *testing.T) {
-	c := newCluster(t, 3, false, nil)
+func testPartitionedLeader(t *testing.T, store func(*Config)) {
+	c := newCluster(t, 3, false, store)
 	c.propose("before")
 	old := c.leader()
 	c.Net.Isolate(old.c.Node, true)
@@ -108,10 +111,14 @@ func testPartitionedLeader(t *testing.T) {
 // way in which a disk can lose unsynced data (docs/faults.md F12, F23).
 func TestPowerLossOfTheCluster(t *testing.T) {
 	testlong.Slow(t)
+	forBothStores(t, testPowerLossOfTheCluster)
+}
+
+func testPowerLossOfTheCluster(t *testing.T, store func(*Config)) {
 	for _, loss := range vfs.Losses() {
 		t.Run(loss.String(), virtual(func(t *testing.T) {
 			disks := map[wire.NodeID]*vfs.Mem{1: vfs.NewMem(), 2: vfs.NewMem(), 3: vfs.NewMem()}
-			c := newCluster(t, 3, false, func(c *Config) { c.FS = disks[c.Node] })
+			c := newCluster(t, 3, false, func(c *Config) { store(c); c.FS = disks[c.Node] })
 			id := c.openSession()
 			var last outcome
 			for i := range 20 {
@@ -153,9 +160,9 @@ func TestFullDisk(t *testing.T) {
 		}
 	}
 	full := fails(syscall.ENOSPC)
-	t.Run("three nodes", virtual(func(t *testing.T) {
+	withBothStores(t, func(t *testing.T, store func(*Config)) {
 		disks := map[wire.NodeID]*vfs.Mem{1: vfs.NewMem(), 2: vfs.NewMem(), 3: vfs.NewMem()}
-		c := newCluster(t, 3, false, func(c *Config) { c.FS = disks[c.Node] })
+		c := newCluster(t, 3, false, func(c *Config) { store(c); c.FS = disks[c.Node] })
 		c.propose("before")
 		old := c.leader()
 		disks[old.c.Node].SetHook(full)
@@ -178,7 +185,7 @@ func TestFullDisk(t *testing.T) {
 		if err := old.Err(); err != nil {
 			t.Errorf("after space was freed: %v", err)
 		}
-	}))
+	})
 	for errno, want := range map[syscall.Errno]error{
 		syscall.ENOSPC: ErrDiskFull, syscall.EDQUOT: ErrDiskFull, syscall.EMFILE: ErrTooManyFiles,
 		syscall.ENFILE: ErrTooManyFiles, syscall.ENOMEM: ErrBusy,
@@ -231,6 +238,103 @@ func TestFullDisk(t *testing.T) {
 			t.Error("a command was acknowledged although it was never written")
 		}
 	}))
+}
+
+// A store whose commit has failed may have dropped its transaction, so a full disk must stop the node instead of making
+// it wait. The node must start again with every acknowledged command (docs/faults.md F15).
+func TestFullDiskStopsACommit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		c := newCluster(t, 1, false, func(c *Config) { onDisk(new(atomic.Int64))(c); c.FS = disk })
+		c.propose("a")
+		disk.SetHook(func(op vfs.Op) error {
+			if op.Kind == "writev" && strings.Contains(op.Name, "tally") {
+				return syscall.ENOSPC
+			}
+			return nil
+		})
+		n := c.Nodes[1]
+		if err := n.Group(1).Barrier(t.Context()); err == nil {
+			t.Error("a barrier has passed without a commit")
+		}
+		eventually(t, "the node stops", func() bool { return n.Err() != nil })
+		if err := n.Close(); !errors.Is(err, syscall.ENOSPC) {
+			t.Error(err)
+		}
+		disk.SetHook(nil)
+		c.Start(1)
+		if got := c.propose("a"); got != "a:2" {
+			t.Errorf("after a restart, the result is %q", got)
+		}
+	})
+}
+
+// If every disk is slow, a leader that gave up would be replaced by one that does no better. Writes and barriers must
+// succeed, although a store's commit then takes several syncs (docs/faults.md F10).
+func TestAllDisksSlow(t *testing.T) {
+	withBothStores(t, func(t *testing.T, store func(*Config)) {
+		var delay atomic.Int64
+		c := newCluster(t, 3, false, func(c *Config) {
+			store(c)
+			c.FS, c.Tick, c.ElectionTicks = slowDisk{vfs.NewMem(), &delay}, 0, 0
+		})
+		c.propose("a")
+		delay.Store(int64(700 * time.Millisecond))
+		defer delay.Store(0)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer cancel()
+		for i := range wire.NodeID(10) {
+			g := c.Nodes[i%3+1].Group(1)
+			got, err := g.Do(ctx, []byte("b"))
+			if err == nil {
+				err = g.ReadBarrier(ctx)
+			}
+			if err != nil || string(got) != fmt.Sprint("b:", i+1) {
+				t.Fatalf("command %d: %q, %v", i, got, err)
+			}
+		}
+	})
+}
+
+// A panic in Apply leaves a state that no other replica has. It must end the process, also on the next start, and a
+// build that handles the command must find it in the log.
+func TestPanicInApplyEndsTheProcess(t *testing.T) {
+	const child = "TEST_PANIC_DIR"
+	testlong.Slow(t)
+	forBothStores(t, func(t *testing.T, store func(*Config)) {
+		dir, panics := os.LookupEnv(child)
+		if !panics {
+			dir = t.TempDir()
+			for range 2 {
+				cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=1m")
+				cmd.Env = append(os.Environ(), child+"="+dir)
+				if out, _ := cmd.CombinedOutput(); !strings.Contains(string(out), "panic: bad command") {
+					t.Fatalf("%s", out)
+				}
+			}
+		}
+		config := Config{Node: 1, Cluster: 7, Members: map[wire.NodeID]string{1: "127.0.0.1:0"}, Dir: dir,
+			Unattended: true, Bootstrap: true, SegmentBytes: 1 << 20, Logger: testLogger(t),
+			NewStateMachine: func(g wire.GroupID) StateMachine {
+				m := newTally(g).(*tally)
+				if panics {
+					m.gate = func() { panic("bad command") }
+				}
+				return m
+			}}
+		store(&config)
+		n, err := Open(config)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer n.Close()
+		count, err := n.Group(1).Read(t.Context(), []byte("a")) // the second process ends here
+		if panics {
+			_, _ = n.Group(1).Do(t.Context(), []byte("a"))
+		} else if string(count) != "1" {
+			t.Errorf("the command was executed %s times: %v", count, err)
+		}
+	})
 }
 
 // TestStartNamesWhatIsMissing checks that Open suggests a remedy when it runs out of disk space or file descriptors,

@@ -56,9 +56,13 @@ func (c *cluster) commit(cmd string) (by *Node) {
 // slot instead of sending its older state.
 func TestBackupWaitsForSlot(t *testing.T) {
 	testlong.Slow(t)
+	forBothStores(t, testBackupWaitsForSlot)
+}
+
+func testBackupWaitsForSlot(t *testing.T, store func(*Config)) {
 	for _, mode := range []paxos.Mode{paxos.ModeMulti, paxos.ModeBasic, paxos.ModeFast} {
 		t.Run(mode.String(), func(t *testing.T) {
-			c := newCluster(t, 3, true, func(c *Config) { c.Mode = mode })
+			c := newCluster(t, 3, true, func(c *Config) { store(c); c.Mode = mode })
 			c.commit("a")
 			at, n := c.equal(1).Applied+10, c.dialNode(2)
 			answer := make(chan error, 1)

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -26,24 +27,39 @@ func (m hanging) Query(dst, req []byte) ([]byte, error) {
 	return m.StateMachine.Query(dst, req)
 }
 
-// TestHungLeaderStepsDown makes the leader's state machine hang, either in a command or in a query. In the second case,
-// no unapplied slots pile up to reveal the hang. Another node must take over even if the group was quiescent, and the
-// hung node must report that it is not ready.
+// hangingStore is a store that calls hang before each commit.
+type hangingStore struct {
+	DiskStateMachine
+	hang func()
+}
+
+func (m hangingStore) Commit(mark string) (string, error) {
+	m.hang()
+	return m.DiskStateMachine.Commit(mark)
+}
+
+// TestHungLeaderStepsDown makes the leader's state machine hang, in a command, a query or a commit. In the last two
+// cases, no unapplied slots pile up to reveal the hang. Another node must take over even if the group was quiescent,
+// and the hung node must report that it is not ready.
 func TestHungLeaderStepsDown(t *testing.T) {
 	testlong.Slow(t)
 	for _, groups := range []int{1, 6} {
-		for _, call := range []string{"Apply", "Query"} {
+		for _, call := range []string{"Apply", "Query", "Commit"} {
 			t.Run(fmt.Sprint(call, groups), virtual(func(t *testing.T) {
 				var victim atomic.Uint32
 				release, id := make(chan struct{}), wire.GroupID(groups)
 				c := newCluster(t, 3, false, func(c *Config) {
 					c.Groups, c.ElectionTicks = groups, 10
 					c.NewStateMachine = func(g wire.GroupID) StateMachine {
-						return hanging{newTally(g), func() {
+						hang := func() {
 							if g == id && victim.Load() == uint32(c.Node) {
 								<-release
 							}
-						}}
+						}
+						if call == "Commit" {
+							return hangingStore{newDiskTally(g), hang}
+						}
+						return hanging{newTally(g), hang}
 					}
 				})
 				ctx, cancel := context.WithCancel(t.Context())
@@ -53,6 +69,11 @@ func TestHungLeaderStepsDown(t *testing.T) {
 				victim.Store(uint32(hung.c.Node))
 				if call == "Query" {
 					go hung.Group(id).QueryStale(ctx, []byte("x"))
+				} else if call == "Commit" {
+					if _, err := hung.Group(id).Do(ctx, []byte("x")); err != nil {
+						t.Fatal(err)
+					}
+					go hung.Group(id).Barrier(ctx)
 				} else {
 					eventually(t, "a command is chosen", func() bool {
 						for _, n := range c.Nodes { // another node may lead by now
@@ -62,6 +83,9 @@ func TestHungLeaderStepsDown(t *testing.T) {
 					})
 				}
 				eventually(t, "the hang is noticed", func() bool { return hung.Ready() != nil && hung.Group(id).loop.Status().Hung })
+				if err := hung.Ready(); !strings.Contains(fmt.Sprint(err), "StateMachine."+call) {
+					t.Errorf("the node does not name the call: %v", err)
+				}
 				eventually(t, "another node executes a command", func() bool {
 					for _, n := range c.followers(hung) {
 						if _, err := n.Group(id).Propose(ctx, []byte("y")); err == nil {

@@ -171,7 +171,11 @@ func TestEveryNodeReplaced(t *testing.T) {
 // log and from a snapshot.
 func TestMembersRecovered(t *testing.T) {
 	testlong.Slow(t)
-	c := newCluster(t, 3, true, nil)
+	forBothStores(t, testMembersRecovered)
+}
+
+func testMembersRecovered(t *testing.T, store func(*Config)) {
+	c := newCluster(t, 3, true, store)
 	c.propose("a")
 	if err := c.add(4); err != nil {
 		t.Fatal(err)
@@ -179,7 +183,7 @@ func TestMembersRecovered(t *testing.T) {
 	joined := c.Nodes[4].c
 	for _, fill := range []bool{false, true} {
 		if fill { // force snapshots, so that the change is trimmed from the log
-			c.config = func(cfg *Config) { cfg.SnapshotBytes, cfg.RetainBytes = 4<<10, 1 }
+			c.config = func(cfg *Config) { store(cfg); cfg.SnapshotBytes, cfg.RetainBytes = 4<<10, 1 }
 			joined.SnapshotBytes, joined.RetainBytes = 4<<10, 1
 		}
 		for id := range wire.NodeID(4) {

@@ -16,7 +16,11 @@ import (
 // quorum until it is promoted.
 func TestReadReplica(t *testing.T) {
 	testlong.Slow(t)
-	c := newCluster(t, 2, true, func(cfg *Config) { cfg.SnapshotBytes, cfg.RetainBytes = 4<<10, 1 })
+	forBothStores(t, testReadReplica)
+}
+
+func testReadReplica(t *testing.T, store func(*Config)) {
+	c := newCluster(t, 2, true, func(cfg *Config) { store(cfg); cfg.SnapshotBytes, cfg.RetainBytes = 4<<10, 1 })
 	for i := range 40 { // enough data that the replica needs a snapshot
 		c.propose(fmt.Sprint(i, strings.Repeat("x", 400)))
 	}

@@ -58,11 +58,11 @@ func (b *broadcast) len() int {
 // TestSubscribeIsAtomicBroadcast checks that all nodes deliver every message once and in the same order, despite client
 // retries, leader changes and resumed subscriptions.
 func TestSubscribeIsAtomicBroadcast(t *testing.T) {
-	synctest.Test(t, testSubscribeIsAtomicBroadcast)
+	withBothStores(t, testSubscribeIsAtomicBroadcast)
 }
 
-func testSubscribeIsAtomicBroadcast(t *testing.T) {
-	c := newCluster(t, 3, false, nil)
+func testSubscribeIsAtomicBroadcast(t *testing.T, store func(*Config)) {
+	c := newCluster(t, 3, false, store)
 	nodes := map[wire.NodeID]*broadcast{}
 	for id, n := range c.Nodes {
 		nodes[id] = &broadcast{}
@@ -121,10 +121,11 @@ func writeUntilTrimmed(t *testing.T, g *Group, past wire.Slot) {
 
 // TestSubscribeToTrimmedSlots checks that a subscriber that falls behind the log gets a *TrimmedError instead of
 // hanging or skipping slots, and can resume at the oldest slot.
-func TestSubscribeToTrimmedSlots(t *testing.T) { synctest.Test(t, testSubscribeToTrimmedSlots) }
+func TestSubscribeToTrimmedSlots(t *testing.T) { withBothStores(t, testSubscribeToTrimmedSlots) }
 
-func testSubscribeToTrimmedSlots(t *testing.T) {
+func testSubscribeToTrimmedSlots(t *testing.T, store func(*Config)) {
 	c := newCluster(t, 1, false, func(c *Config) {
+		store(c)
 		c.SnapshotBytes, c.RetainBytes, c.SegmentBytes = 64<<10, 16<<10, 1<<20
 		c.Fsync = wal.Policy{Mode: wal.Never}
 	})

@@ -66,7 +66,11 @@ func (c *cluster) awaitRecovered(n *Node) {
 // 4 has lost votes, so node 4 must ignore it. When node 4 meets a member that does know, it must report the loss.
 func TestEmptiedJoinedNode(t *testing.T) {
 	testlong.Slow(t)
-	c := newCluster(t, 3, true, nil)
+	forBothStores(t, testEmptiedJoinedNode)
+}
+
+func testEmptiedJoinedNode(t *testing.T, store func(*Config)) {
+	c := newCluster(t, 3, true, store)
 	c.awaitUUID()
 	lagging := c.halt(3)
 	c.must(c.add(4))
@@ -144,8 +148,10 @@ func testRivalSparesHealthyCluster(t *testing.T) {
 
 // TestCopyRecovers starts a member on a copy of its directory. The member must wait for both peers and then recover its
 // votes, even though its start count is current.
-func TestCopyRecovers(t *testing.T) {
-	c := newCluster(t, 3, true, nil)
+func TestCopyRecovers(t *testing.T) { forBothStores(t, testCopyRecovers) }
+
+func testCopyRecovers(t *testing.T, store func(*Config)) {
+	c := newCluster(t, 3, true, store)
 	c.awaitUUID()
 	cfg, other := c.copied(c.halt(2)), c.halt(1)
 	if home, _ := os.ReadFile(filepath.Join(cfg.Dir, homeFile)); len(home) == 0 {
@@ -159,15 +165,17 @@ func TestCopyRecovers(t *testing.T) {
 
 // TestRemovedNodeIsTold checks that a removed node learns of its removal when it restarts, even though no member dials
 // it any more.
-func TestRemovedNodeIsTold(t *testing.T) {
-	c := newCluster(t, 1, true, smallSnapshots)
+func TestRemovedNodeIsTold(t *testing.T) { forBothStores(t, testRemovedNodeIsTold) }
+
+func testRemovedNodeIsTold(t *testing.T, store func(*Config)) {
+	c := newCluster(t, 1, true, func(c *Config) { store(c); smallSnapshots(c) })
 	c.must(c.join(10, paxos.Change{ReadReplica: true}))
 	removed := c.halt(10)
 	c.must(c.change(paxos.Change{Remove: 10}))
 	at := c.leader().Group(1).Status().Applied
 	eventually(t, "a later snapshot", func() bool {
 		c.propose(strings.Repeat("x", 10_000))
-		return c.leader().Group(1).snapshots.Newest() > at
+		return c.leader().Group(1).snapshots.Durable() > at
 	})
 	c.resume(c.halt(1))
 	n := c.resume(removed)

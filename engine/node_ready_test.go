@@ -3,7 +3,6 @@ package engine
 import (
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/paxbench/paxbench/internal/testlong"
 )
@@ -12,20 +11,28 @@ import (
 // is. A rolling restart would otherwise leave no node that can answer a client.
 func TestReadyWaitsForReplay(t *testing.T) {
 	testlong.Slow(t)
-	synctest.Test(t, testReadyWaitsForReplay)
+	withBothStores(t, testReadyWaitsForReplay)
 }
 
-func testReadyWaitsForReplay(t *testing.T) {
-	c := newCluster(t, 3, false, nil)
+func testReadyWaitsForReplay(t *testing.T, store func(*Config)) {
+	c := newCluster(t, 3, false, store)
 	for range 3 {
 		c.propose("x")
 	}
 	commands := c.equal(1).Commands
 	id := c.followers(c.leader())[0].c.Node
 	c.Stop(id)
+	if c.leader().Group(1).applier.OnDisk() { // a store has nothing to replay, so let it miss as many commands
+		for range commands {
+			c.propose("x")
+		}
+	}
 	tokens := make(chan struct{})
 	defer close(tokens)
-	c.config = gated(tokens)
+	c.config = func(c *Config) {
+		gated(tokens)(c)
+		store(c)
+	}
 	c.Start(id)
 	n := c.Nodes[id]
 	for range commands {

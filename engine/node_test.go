@@ -120,10 +120,10 @@ func testNotLeader(t *testing.T) {
 
 // TestExactlyOnceAcrossLeaders stops the leader repeatedly while a session's blocks are in flight, and retries each
 // block until it is answered. Every replica must execute every command exactly once.
-func TestExactlyOnceAcrossLeaders(t *testing.T) { synctest.Test(t, testExactlyOnceAcrossLeaders) }
+func TestExactlyOnceAcrossLeaders(t *testing.T) { withBothStores(t, testExactlyOnceAcrossLeaders) }
 
-func testExactlyOnceAcrossLeaders(t *testing.T) {
-	c := newCluster(t, 3, false, nil)
+func testExactlyOnceAcrossLeaders(t *testing.T, store func(*Config)) {
+	c := newCluster(t, 3, false, store)
 	id := c.openSession()
 	const blocks, pipeline, size = 60, 6, 3
 	var mu sync.Mutex // guards c.Nodes
@@ -180,11 +180,11 @@ func testExactlyOnceAcrossLeaders(t *testing.T) {
 // TestRetryAfterSnapshotToNewLeader checks that a retry gets the original reply from a new leader that restarted from a
 // snapshot. A snapshot without the session table would cause a second execution (docs/faults.md F28).
 func TestRetryAfterSnapshotToNewLeader(t *testing.T) {
-	synctest.Test(t, testRetryAfterSnapshotToNewLeader)
+	withBothStores(t, testRetryAfterSnapshotToNewLeader)
 }
 
-func testRetryAfterSnapshotToNewLeader(t *testing.T) {
-	c := newCluster(t, 3, false, func(c *Config) { c.SnapshotBytes = 8 << 10 })
+func testRetryAfterSnapshotToNewLeader(t *testing.T, store func(*Config)) {
+	c := newCluster(t, 3, false, func(c *Config) { store(c); c.SnapshotBytes = 8 << 10 })
 	id := c.openSession()
 	first := c.retry(id, 1, 0, "a", "b")
 	filler := strings.Repeat("f", 1<<10)
@@ -309,27 +309,27 @@ func TestRestart(t *testing.T) {
 }
 
 // TestRefusedDirectories checks that Open rejects each kind of unusable data directory with the right error.
-func TestRefusedDirectories(t *testing.T) { synctest.Test(t, testRefusedDirectories) }
+func TestRefusedDirectories(t *testing.T) { withBothStores(t, testRefusedDirectories) }
 
-func testRefusedDirectories(t *testing.T) {
-	c := newCluster(t, 3, false, nil)
+func testRefusedDirectories(t *testing.T, store func(*Config)) {
+	c := newCluster(t, 3, false, store)
 	c.propose("x")
 	c.equal(1)
 	if _, err := c.tryOpen(func(cfg *Config) {}); !errors.Is(err, wal.ErrInUse) {
 		t.Errorf("in use: %v", err)
 	}
 	c.Close()
-	if _, err := c.tryOpen(func(cfg *Config) { cfg.Bootstrap = true }); !errors.Is(err, wal.ErrHistory) {
+	if _, err := c.tryOpen(func(cfg *Config) { store(cfg); cfg.Bootstrap = true }); !errors.Is(err, wal.ErrHistory) {
 		t.Errorf("bootstrap over history: %v", err)
 	}
 	var id *wal.IdentityError
-	if _, err := c.tryOpen(func(cfg *Config) { cfg.Cluster = 78 }); !errors.As(err, &id) {
+	if _, err := c.tryOpen(func(cfg *Config) { store(cfg); cfg.Cluster = 78 }); !errors.As(err, &id) {
 		t.Errorf("another cluster: %v", err)
 	}
-	if _, err := c.tryOpen(func(cfg *Config) { cfg.Dir = filepath.Join(c.Dir, "2") }); !errors.As(err, &id) {
+	if _, err := c.tryOpen(func(cfg *Config) { store(cfg); cfg.Dir = filepath.Join(c.Dir, "2") }); !errors.As(err, &id) {
 		t.Errorf("another node's: %v", err)
 	}
-	if _, err := c.tryOpen(func(cfg *Config) { cfg.Dir = filepath.Join(c.Dir, "absent") }); !errors.Is(err,
+	if _, err := c.tryOpen(func(cfg *Config) { store(cfg); cfg.Dir = filepath.Join(c.Dir, "absent") }); !errors.Is(err,
 		wal.ErrNotBootstrapped) {
 		t.Errorf("absent: %v", err)
 	}
@@ -348,6 +348,7 @@ func testRefusedDirectories(t *testing.T) {
 func (c *cluster) tryOpen(change func(*Config)) (*Node, error) {
 	old := c.config
 	c.config = func(cfg *Config) {
+		old(cfg)
 		cfg.Transport = nil
 		cfg.Members = map[wire.NodeID]string{1: "127.0.0.1:1", 2: "127.0.0.1:2", 3: "127.0.0.1:3"}
 		cfg.Listen = "127.0.0.1:0"

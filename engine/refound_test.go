@@ -22,7 +22,7 @@ import (
 func (c *cluster) refounded(from ...wire.NodeID) (*cluster, *Refounding) {
 	c.T.Helper()
 	to := filepath.Join(c.T.TempDir(), "new")
-	rc := RefoundConfig{Dir: to}
+	rc := RefoundConfig{Dir: to, NewStore: newDiskTally}
 	for _, id := range from {
 		rc.From = append(rc.From, filepath.Join(c.Dir, fmt.Sprint(id)))
 	}
@@ -56,19 +56,24 @@ func (c *cluster) refounded(from ...wire.NodeID) (*cluster, *Refounding) {
 // can restart and grow.
 func TestRefounding(t *testing.T) {
 	testlong.Slow(t)
+	forBothStores(t, testRefounding)
+}
+
+func testRefounding(t *testing.T, store func(*Config)) {
 	for name, snapshots := range map[string]int64{"log": 1 << 30, "snapshot and log": 4 << 10} {
 		t.Run(name, func(t *testing.T) {
-			c := newCluster(t, 3, true, func(c *Config) { c.SnapshotBytes, c.RetainBytes = snapshots, 1 })
+			c := newCluster(t, 3, true, func(c *Config) { store(c); c.SnapshotBytes, c.RetainBytes = snapshots, 1 })
 			id := c.openSession()
 			c.retry(id, 1, 0, "a", "b", "c")
 			for i := range 100 {
 				c.propose(fmt.Sprint(i))
 			}
 			before := c.equal(1)
+			stored := c.Nodes[2].Group(1).applier.OnDisk() // the plan then starts from the store, as from a snapshot
 			c.Close()
 			d, p := c.refounded(2, 3)
 			if p.Missing != "" || p.Groups[0].Last < before.Applied ||
-				(p.Groups[0].Snapshot > 0) != (snapshots == 4<<10) {
+				(p.Groups[0].Snapshot > 0) != (snapshots == 4<<10 || stored) {
 				t.Errorf("missing %q, groups %+v, applied before %d", p.Missing, p.Groups, before.Applied)
 			}
 			for _, cmd := range []string{"a", "17", "99"} {

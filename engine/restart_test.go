@@ -16,19 +16,25 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // diskTally is a tally that stores its state in one file. executed counts its commands.
 type diskTally struct {
 	*tally
+	fs       vfs.FS
 	path     string
 	executed *atomic.Int64
 }
 
+func newDiskTally(g wire.GroupID) DiskStateMachine {
+	return &diskTally{tally: newTally(g).(*tally), fs: vfs.OS(), executed: new(atomic.Int64)}
+}
+
 func (m *diskTally) Open(dir string) (string, error) {
 	m.path = filepath.Join(dir, "tally")
-	p, err := os.ReadFile(m.path)
+	p, err := vfs.ReadFile(m.fs, m.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
@@ -43,25 +49,41 @@ func (m *diskTally) Apply(s wire.Slot, b wire.Batch, out *Replies) {
 
 func (m *diskTally) Commit(mark string) (string, error) {
 	p := bytes.NewBufferString(mark + "\n")
-	_, err := (&tallyView{m.counts, m.hash}).WriteTo(p)
-	return mark, errors.Join(err, os.WriteFile(m.path, p.Bytes(), 0o600))
+	_, _ = (&tallyView{m.counts, m.hash}).WriteTo(p)
+	_ = m.fs.Remove(m.path + ".tmp") // it exists only after a crash
+	f, err := m.fs.Create(m.path + ".tmp")
+	if err == nil {
+		err = errors.Join(f.Writev([][]byte{p.Bytes()}, 0), f.Sync(), f.Close())
+	}
+	if err == nil {
+		err = errors.Join(m.fs.Rename(m.path+".tmp", m.path), m.fs.SyncDir(filepath.Dir(m.path)))
+	}
+	return mark, err
 }
 
 func (m *diskTally) Close() error { return nil }
 
-// onDisk makes a node use a diskTally that counts its commands in executed.
+// onDisk makes a node keep its tally on the file system of its log, and count its commands in executed.
 func onDisk(executed *atomic.Int64) func(*Config) {
 	return func(c *Config) {
+		inMemory := c.NewStateMachine
 		c.NewStateMachine = func(g wire.GroupID) StateMachine {
-			return &diskTally{tally: newTally(g).(*tally), executed: executed}
+			return &diskTally{tally: inMemory(g).(*tally), fs: c.dirFS(), executed: executed}
 		}
 	}
 }
 
-// withBothStores runs a test with a state in memory and with one on disk.
+// forBothStores runs a test with a state in memory and with one on disk.
+func forBothStores(t *testing.T, test func(t *testing.T, store func(*Config))) {
+	t.Run("memory", func(t *testing.T) { test(t, func(*Config) {}) })
+	t.Run("disk", func(t *testing.T) { test(t, onDisk(new(atomic.Int64))) })
+}
+
+// withBothStores is like forBothStores, in virtual time.
 func withBothStores(t *testing.T, test func(t *testing.T, store func(*Config))) {
-	t.Run("memory", virtual(func(t *testing.T) { test(t, func(*Config) {}) }))
-	t.Run("disk", virtual(func(t *testing.T) { test(t, onDisk(new(atomic.Int64))) }))
+	forBothStores(t, func(t *testing.T, store func(*Config)) {
+		synctest.Test(t, func(t *testing.T) { test(t, store) })
+	})
 }
 
 // A restart must not forget the log before the snapshot. A peer that lags by a few slots would need the whole state, and a
@@ -157,7 +179,7 @@ func TestBarrierCommitsTheStore(t *testing.T) {
 			barrier func(context.Context) error
 		}{{leader, leader.Barrier}, {leader, leader.ReadBarrier}, {follower, follower.ReadBarrier}} {
 			c.propose("a")
-			reader := &diskTally{tally: &tally{}}
+			reader := &diskTally{tally: &tally{}, fs: vfs.OS()}
 			var marks [2]string
 			for j := range marks {
 				err := x.barrier(t.Context())

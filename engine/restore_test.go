@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -90,6 +91,7 @@ func (c *cluster) startAll() {
 func TestRestoreOnEveryNode(t *testing.T) {
 	testlong.Slow(t)
 	for name, config := range map[string]func(*Config){
+		"disk":      onDisk(new(atomic.Int64)),
 		"groups":    func(c *Config) { c.Groups, c.GroupsFixed = 3, true },
 		"basic":     func(c *Config) { c.Mode = paxos.ModeBasic },
 		"fast":      func(c *Config) { c.Mode = paxos.ModeFast },
@@ -120,13 +122,15 @@ func TestRestoreOnEveryNode(t *testing.T) {
 // TestRestoredMemberLosesVotes restores a cluster from a backup, and later empties one member's directory or restores
 // it a second time. That member must recover before it votes. The test also checks that the old cluster's sessions have
 // ended.
-func TestRestoredMemberLosesVotes(t *testing.T) {
-	c := newCluster(t, 3, true, nil)
+func TestRestoredMemberLosesVotes(t *testing.T) { forBothStores(t, testRestoredMemberLosesVotes) }
+
+func testRestoredMemberLosesVotes(t *testing.T, store func(*Config)) {
+	c := newCluster(t, 3, true, store)
 	old := c.openSession()
 	b := c.backUp("a")
 	c.stopAll()
 	c.restore(b, 1, 2, 3)
-	c.config = func(c *Config) { c.Unattended = true }
+	c.config = func(c *Config) { store(c); c.Unattended = true }
 	c.startAll()
 	eventually(t, "a session of the old cluster has ended", func() bool {
 		return proposeBlock(t, c.leader().Group(1), old, 1, 1, "b").Status == wire.StatusSessionGone
@@ -147,9 +151,13 @@ func TestRestoredMemberLosesVotes(t *testing.T) {
 // states.
 func TestRestoredNodesRefuseOthers(t *testing.T) {
 	testlong.Slow(t)
+	forBothStores(t, testRestoredNodesRefuseOthers)
+}
+
+func testRestoredNodesRefuseOthers(t *testing.T, store func(*Config)) {
 	for _, other := range []string{"old data", "another backup", "nothing"} {
 		t.Run(other, func(t *testing.T) {
-			c := newCluster(t, 3, true, nil)
+			c := newCluster(t, 3, true, store)
 			first, second := c.backUp("a"), c.backUp("b")
 			c.stopAll()
 			c.restore(first, 1)
@@ -161,7 +169,7 @@ func TestRestoredNodesRefuseOthers(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			c.config = func(c *Config) { c.Unattended = true }
+			c.config = func(c *Config) { store(c); c.Unattended = true }
 			c.startAll()
 			eventually(t, "the restored node refuses both peers",
 				func() bool { return len(c.Nodes[1].registry.Load().Mismatches()) == 2 })

@@ -36,20 +36,47 @@ func (c *cluster) jumpTime(to time.Time) {
 	})
 }
 
-func tellingTime(c *Config) {
-	c.NewStateMachine = func(wire.GroupID) StateMachine { return &timeTeller{} }
+// storeFiles is what a DiskStateMachine has beyond a StateMachine.
+type storeFiles interface {
+	Open(dir string) (string, error)
+	Commit(mark string) (string, error)
+	Close() error
+}
+
+// storedTimeTeller is a timeTeller on disk. It has no state, so only its mark matters.
+type storedTimeTeller struct {
+	*timeTeller
+	storeFiles
+}
+
+// tellingTime runs a timeTeller in the given kind of store.
+func tellingTime(store func(*Config)) func(*Config) {
+	return func(c *Config) {
+		store(c)
+		create := c.NewStateMachine
+		c.NewStateMachine = func(g wire.GroupID) StateMachine {
+			if files, ok := create(g).(storeFiles); ok {
+				return storedTimeTeller{&timeTeller{}, files}
+			}
+			return &timeTeller{}
+		}
+	}
 }
 
 // Another system may use epochs as fencing tokens, and a state machine may have acted on the time. Neither may fall when a
 // cluster starts again from a backup or from a directory, and a margin must cover the elections after the backup.
 func TestEpochAndTimeKeepRising(t *testing.T) {
 	testlong.Slow(t)
+	forBothStores(t, testEpochAndTimeKeepRising)
+}
+
+func testEpochAndTimeKeepRising(t *testing.T, store func(*Config)) {
 	for _, test := range []struct {
 		nodes, margin int
 		backup        bool
 	}{{1, 0, false}, {1, 0, true}, {3, 0, true}, {1, 100, true}, {3, 100, true}} {
 		t.Run(fmt.Sprintf("%+v", test), func(t *testing.T) {
-			c := newCluster(t, test.nodes, true, tellingTime)
+			c := newCluster(t, test.nodes, true, tellingTime(store))
 			elect := func() (epoch wire.Ballot) {
 				for range 3 {
 					c.stopAll()
@@ -66,7 +93,8 @@ func TestEpochAndTimeKeepRising(t *testing.T) {
 			}
 			c.stopAll()
 			for id := range c.Members {
-				rc := RefoundConfig{Dir: c.dirOf(id), Node: id, Members: c.Members, EpochMargin: test.margin}
+				rc := RefoundConfig{Dir: c.dirOf(id), Node: id, Members: c.Members, EpochMargin: test.margin,
+					NewStore: newDiskTally}
 				plan := func() (*Refounding, error) { return PlanRestore(rc, b.groups, b.files) }
 				if !test.backup {
 					rc.From, rc.Members = []string{copyDir(t, rc.Dir)}, nil
@@ -124,10 +152,10 @@ func TestLargestEpochMargin(t *testing.T) {
 }
 
 // A leader's wrong clock stops the replicated time. Every node must report that, and ResetTime must repair it for good.
-func TestResetTime(t *testing.T) { synctest.Test(t, testResetTime) }
+func TestResetTime(t *testing.T) { withBothStores(t, testResetTime) }
 
-func testResetTime(t *testing.T) {
-	c := newCluster(t, 3, false, tellingTime)
+func testResetTime(t *testing.T, store func(*Config)) {
+	c := newCluster(t, 3, false, tellingTime(store))
 	c.jumpTime(time.Now().AddDate(14, 0, 0))
 	reported := func(want bool) {
 		t.Helper()
@@ -159,7 +187,7 @@ func testResetTime(t *testing.T) {
 func TestResetTimeNeedsEveryMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2, false, func(c *Config) {
-			tellingTime(c)
+			tellingTime(func(*Config) {})(c)
 			c.Members = map[wire.NodeID]string{1: c.Members[1], 2: c.Members[2], 3: "silent:1"}
 		})
 		c.propose("a")

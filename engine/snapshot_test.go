@@ -31,12 +31,16 @@ func smallSnapshots(c *Config) {
 	c.SnapshotBytes, c.RetainBytes, c.SegmentBytes = 32<<10, 32<<10, 64<<10
 }
 
-// fill proposes commands until node n has written the given number of additional snapshots.
+// fill proposes commands until node n has written the given number of additional snapshots. A store takes none, so
+// it gets as many bytes as they would cover.
 func (c *cluster) fill(n *Node, more uint64) {
 	c.T.Helper()
 	g := n.Group(1)
 	until := g.Metrics().Snapshots + more
 	for i := 0; g.Metrics().Snapshots < until; i++ {
+		if g.applier.OnDisk() && i<<10 >= int(more)*int(n.c.SnapshotBytes) {
+			return
+		}
 		c.propose(fmt.Sprintf("%d-%s", i%50, strings.Repeat("f", 1<<10)))
 	}
 }
@@ -131,10 +135,15 @@ func testLargeStateIsWrittenRarely(t *testing.T) {
 // otherwise, and ends up with the same state.
 func TestFollowerCatchesUp(t *testing.T) {
 	testlong.Slow(t)
+	forBothStores(t, testFollowerCatchesUp)
+}
+
+func testFollowerCatchesUp(t *testing.T, store func(*Config)) {
 	for _, tcp := range []bool{false, true} {
 		for _, far := range []bool{false, true} {
 			t.Run(fmt.Sprintf("tcp=%v/far=%v", tcp, far), virtualUnless(tcp, func(t *testing.T) {
 				c := newCluster(t, 3, tcp, func(c *Config) {
+					store(c)
 					if far {
 						smallSnapshots(c)
 					}
@@ -178,11 +187,11 @@ func TestFollowerCatchesUp(t *testing.T) {
 // TestSnapshotOverBadNetwork checks that a snapshot transfer completes although a third of its chunks are lost.
 func TestSnapshotOverBadNetwork(t *testing.T) {
 	testlong.Slow(t)
-	synctest.Test(t, testSnapshotOverBadNetwork)
+	withBothStores(t, testSnapshotOverBadNetwork)
 }
 
-func testSnapshotOverBadNetwork(t *testing.T) {
-	c := newCluster(t, 3, false, smallSnapshots)
+func testSnapshotOverBadNetwork(t *testing.T, store func(*Config)) {
+	c := newCluster(t, 3, false, func(c *Config) { store(c); smallSnapshots(c) })
 	c.propose("before")
 	leader := c.leader()
 	away := c.followers(leader)[0].c.Node
@@ -398,15 +407,16 @@ func (l *lines) with(what string) (n int) {
 // included in ErrLogFull. Once snapshots succeed again, the cluster must resume by itself.
 func TestFailingSnapshotsAreNamed(t *testing.T) {
 	testlong.Slow(t)
-	synctest.Test(t, testFailingSnapshotsAreNamed)
+	withBothStores(t, testFailingSnapshotsAreNamed)
 }
 
-func testFailingSnapshotsAreNamed(t *testing.T) {
+func testFailingSnapshotsAreNamed(t *testing.T, store func(*Config)) {
 	var broken atomic.Bool
 	var tries atomic.Int32
 	broken.Store(true)
 	var log lines
 	c := newCluster(t, 3, false, func(c *Config) {
+		store(c)
 		smallSnapshots(c)
 		c.SnapshotFS = brittle{snapshot.OS(), &broken, &tries}
 		if err := os.MkdirAll(c.snapDir(), 0o700); err != nil {

@@ -78,10 +78,10 @@ func (c *cluster) recoveryReason(id wire.NodeID) string {
 // TestDamagedTailIsRecovered damages the vote at the end of one node's log. That node must not vote, even after another
 // restart, until it has recovered from both other nodes. Otherwise it could help to overwrite an acknowledged command.
 // After recovery, it must vote again.
-func TestDamagedTailIsRecovered(t *testing.T) { synctest.Test(t, testDamagedTailIsRecovered) }
+func TestDamagedTailIsRecovered(t *testing.T) { withBothStores(t, testDamagedTailIsRecovered) }
 
-func testDamagedTailIsRecovered(t *testing.T) {
-	c := newCluster(t, 3, false, func(c *Config) { c.Groups = 2 })
+func testDamagedTailIsRecovered(t *testing.T, store func(*Config)) {
+	c := newCluster(t, 3, false, func(c *Config) { store(c); c.Groups = 2 })
 	if got := c.propose("acked"); got != "acked:1" {
 		t.Fatal(got)
 	}
@@ -180,10 +180,12 @@ func testTwoTornLogsNeedAnOperator(t *testing.T) {
 
 // TestOlderCopyIsNoticed checks that a node restarted on an outdated copy of its directory, or bootstrapped again under
 // its old ID, goes through recovery.
-func TestOlderCopyIsNoticed(t *testing.T) {
+func TestOlderCopyIsNoticed(t *testing.T) { forBothStores(t, testOlderCopyIsNoticed) }
+
+func testOlderCopyIsNoticed(t *testing.T, store func(*Config)) {
 	for _, wiped := range []bool{false, true} {
 		t.Run(fmt.Sprintf("wiped=%v", wiped), virtual(func(t *testing.T) {
-			c := newCluster(t, 3, false, nil)
+			c := newCluster(t, 3, false, store)
 			c.propose("first")
 			victim := c.followers(c.leader())[0].c.Node
 			dir := filepath.Join(c.Dir, fmt.Sprint(victim))

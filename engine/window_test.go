@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,23 +13,41 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// slowDisk is a disk whose syncs take virtual time.
-type slowDisk struct{ vfs.FS }
+// slowDisk is a disk whose syncs take virtual time: a millisecond for Datasync, and extra nanoseconds for every sync.
+type slowDisk struct {
+	vfs.FS
+	extra *atomic.Int64
+}
 
-type slowFile struct{ vfs.File }
+func newSlowDisk() slowDisk { return slowDisk{vfs.NewMem(), new(atomic.Int64)} }
+
+type slowFile struct {
+	vfs.File
+	extra *atomic.Int64
+}
+
+func (d slowDisk) SyncDir(name string) error {
+	time.Sleep(time.Duration(d.extra.Load()))
+	return d.FS.SyncDir(name)
+}
+
+func (f slowFile) Sync() error {
+	time.Sleep(time.Duration(f.extra.Load()))
+	return f.File.Sync()
+}
 
 func (d slowDisk) Create(name string) (vfs.File, error) {
 	f, err := d.FS.Create(name)
-	return slowFile{f}, err
+	return slowFile{f, d.extra}, err
 }
 
 func (d slowDisk) Open(name string) (vfs.File, error) {
 	f, err := d.FS.Open(name)
-	return slowFile{f}, err
+	return slowFile{f, d.extra}, err
 }
 
 func (f slowFile) Datasync() error {
-	time.Sleep(time.Millisecond)
+	time.Sleep(time.Millisecond + time.Duration(f.extra.Load()))
 	return f.File.Datasync()
 }
 
@@ -48,7 +67,7 @@ func testWindowFollowsTheDisk(t *testing.T) {
 			o.left.Wait()
 		}
 	}
-	c := newCluster(t, 1, false, func(c *Config) { c.FS = slowDisk{vfs.NewMem()} })
+	c := newCluster(t, 1, false, func(c *Config) { c.FS = newSlowDisk() })
 	g := c.leader().Group(1)
 	drive(g)
 	// With one node, a slot takes little more than one sync, so a small window is enough.
@@ -61,7 +80,7 @@ func testWindowFollowsTheDisk(t *testing.T) {
 	eventually(t, "it adapts again", func() bool { drive(g); return window(g) >= 1 && window(g) < 16 })
 
 	fixed := newCluster(t, 1, false, func(c *Config) {
-		c.FS, c.FixedWindow = slowDisk{vfs.NewMem()}, true
+		c.FS, c.FixedWindow = newSlowDisk(), true
 	}).leader().Group(1)
 	drive(fixed)
 	time.Sleep(3 * fixed.node.c.Tick)
@@ -84,7 +103,7 @@ func TestWindowOverANetwork(t *testing.T) {
 
 func testWindowOverANetwork(t *testing.T) {
 	c := newCluster(t, 3, false, func(c *Config) {
-		c.FS, c.BatchBytes = slowDisk{vfs.NewMem()}, 1024
+		c.FS, c.BatchBytes = newSlowDisk(), 1024
 	})
 	c.propose("before")
 	for from := wire.NodeID(1); from <= 3; from++ {

@@ -70,6 +70,9 @@ func TestStoreLimits(t *testing.T) {
 	if k.Applied(1, 10); k.CommitDue(1, 10, false) || !k.CommitDue(1, commitBytes, false) {
 		t.Error("the uncompressed size does not decide when to commit")
 	}
+	if k.CommitDue(16000, 10, false) || !k.CommitDue(16384, 10, false) {
+		t.Error("the number of commands does not decide when to commit")
+	}
 	k.c.Free = func() int64 { return 100 }
 	full := k.checkSpace(101)
 	if err := k.checkSpace(100); err != nil || !errors.Is(full, syscall.ENOSPC) {

@@ -200,6 +200,21 @@ func TestDamagedHead(t *testing.T) {
 	}
 }
 
+// A store of a later format must be refused with both versions, and left as it is (docs/faults.md F31).
+func TestLaterFormat(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	sample := must(io.ReadAll(must(gzip.NewReader(bytes.NewReader(must(os.ReadFile("testdata/format1.db.gz")))))))
+	later := strings.NewReplacer("PAXKVD01", "PAXKVD02", "sum", "sun").Replace(string(sample)) // the sum is optional
+	must(0, os.WriteFile(filepath.Join(dir, fileName), []byte(later), 0o600))
+	if _, err := New().Open(dir); !strings.Contains(fmt.Sprint(err), `"PAXKVD02", this build reads "PAXKVD01"`) {
+		t.Error(err)
+	}
+	if string(must(os.ReadFile(filepath.Join(dir, fileName)))) != later {
+		t.Error("the file has changed")
+	}
+}
+
 // Open must start over after an interrupted creation, and must leave the directory of another kind of store alone.
 func TestCreate(t *testing.T) {
 	t.Parallel()

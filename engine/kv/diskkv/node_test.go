@@ -14,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/testcluster"
 	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/paxbench/paxbench/wire"
@@ -163,6 +164,21 @@ func TestWrongStore(t *testing.T) {
 	c.Start(1)
 	c.write(1)
 	must(os.Stat(c.path(1, "state/1/kv.db.lost")))
+}
+
+// A second start on a directory that is in use must be refused at once. It must not wait for the database's own lock,
+// or move the store aside.
+func TestDirectoryInUse(t *testing.T) {
+	c := newCluster(t, 3, onDisk)
+	c.write(1)
+	for _, c.rejoin = range []bool{true, false} {
+		if _, err := c.Open(1, false, testcluster.Listen(t)); !errors.Is(err, wal.ErrInUse) {
+			t.Errorf("rejoin %v: %v", c.rejoin, err)
+		}
+	}
+	c.Stop(1)
+	c.Start(1)
+	c.write(1)
 }
 
 // A node that ran in memory continues on disk, and the directory of a node on disk can be recovered as a new cluster.
