@@ -1,6 +1,9 @@
 package main
 
 import (
+	"cmp"
+	"crypto/x509"
+	"encoding/pem"
 	"fmt"
 	"math"
 	"net"
@@ -17,7 +20,7 @@ import (
 
 // certConfig holds the flags of the cert command.
 type certConfig struct {
-	hosts []string
+	hosts []string // nil keeps each certificate's names
 	dir   string
 	nodes uint32
 	node  uint32
@@ -32,8 +35,8 @@ func newCert(a *app) *cobra.Command {
 		Short: "Create the TLS certificates for a cluster",
 		Long: `cert creates certificates for the nodes and clients of a cluster. The first call also creates the
 cluster's certificate authority (ca.crt and ca.key), and says so. Later calls reuse it and replace the certificates
-that you ask for. A running node picks up a new certificate without a restart. No certificate outlives the authority:
-cert warns if that shortens them, and fails once the authority has expired.
+that you ask for. They keep their host names unless you give --hosts. A running node picks up a new certificate without
+a restart. No certificate outlives the authority: cert warns if that shortens them, and fails once it has expired.
 
 You can also create the certificates with any other tool. A URI in the certificate identifies its holder:
 paxbench:node:3 for node 3, and paxbench:client:read, paxbench:client:write or paxbench:client:admin for clients.
@@ -54,7 +57,8 @@ Anyone who can read ca.key can impersonate any node or client, so do not store i
 	fs.DurationVar(&c.valid, "valid", 365*24*time.Hour,
 		"lifetime of the certificates; a new authority is valid ten times as long")
 	fs.Var(&parsed[[]string]{kind: "names", value: &c.hosts, parse: parseHosts}, "hosts",
-		"host names and IP addresses to list in the nodes' certificates; only clients of serve --kv-http need them")
+		"host names and IP addresses to list in the nodes' certificates, or none (default: those of the "+
+			"certificate being replaced); only clients of serve --kv-http need them")
 	configFlags(cmd, a, func() error {
 		if c.valid <= 0 {
 			return usagef("--valid %s: it must be above 0s", c.valid)
@@ -71,6 +75,9 @@ Anyone who can read ca.key can impersonate any node or client, so do not store i
 var hostName = regexp.MustCompile(`^(\*\.)?[\w-]+(\.[\w-]+)*$`)
 
 func parseHosts(text string) (hosts []string, err error) {
+	if text == "none" {
+		return []string{}, nil
+	}
 	for host := range strings.SplitSeq(text, ",") {
 		if host = strings.TrimSpace(host); net.ParseIP(host) == nil && !hostName.MatchString(host) {
 			return nil, fmt.Errorf("%q is not a host name or an IP address; leave out any port", host)
@@ -78,6 +85,20 @@ func parseHosts(text string) (hosts []string, err error) {
 		hosts = append(hosts, host)
 	}
 	return hosts, nil
+}
+
+// hostsIn returns the host names and IP addresses in a certificate file, or nil if the file is missing or damaged.
+func hostsIn(file string) (hosts []string) {
+	text, _ := os.ReadFile(file)
+	if block, _ := pem.Decode(text); block != nil {
+		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
+			hosts = cert.DNSNames
+			for _, ip := range cert.IPAddresses {
+				hosts = append(hosts, ip.String())
+			}
+		}
+	}
+	return hosts
 }
 
 func parseRoles(text string) (roles []certs.Role, err error) {
@@ -143,18 +164,22 @@ func (a *app) certify(c *certConfig) error {
 	if c.node != 0 {
 		first, last, roles = c.node, c.node, nil
 	}
-	issue := func(name string, who certs.Identity, hosts []string) {
+	issue := func(name string, who certs.Identity, hosts []string, note string) {
 		if err == nil {
 			if err = ca.IssueForHosts(name, who, c.valid, hosts); err == nil {
-				fmt.Fprintf(a.stdout(), "%s  %v\n", filepath.Join(c.dir, name), who)
+				fmt.Fprintf(a.stdout(), "%s  %v%s\n", filepath.Join(c.dir, name), who, note)
 			}
 		}
 	}
 	for n := first; n <= last; n++ {
-		issue(fmt.Sprintf("node-%d", n), certs.Identity{Node: wire.NodeID(n)}, c.hosts)
+		name, hosts := fmt.Sprintf("node-%d", n), c.hosts
+		if hosts == nil {
+			hosts = hostsIn(filepath.Join(c.dir, name+".crt"))
+		}
+		issue(name, certs.Identity{Node: wire.NodeID(n)}, hosts, "  hosts: "+cmp.Or(strings.Join(hosts, ","), "none"))
 	}
 	for _, r := range roles {
-		issue("client-"+r.String(), certs.Identity{Role: r}, nil)
+		issue("client-"+r.String(), certs.Identity{Role: r}, nil, "")
 	}
 	return err
 }

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+	"crypto/tls"
 	"os"
 	"path/filepath"
 	"strings"
@@ -40,6 +42,39 @@ func TestCertSaysWhatItDoes(t *testing.T) {
 		code, _, errs := call(nil, "cert", "--dir", x.dir, "--node", "1", "--valid", x.valid)
 		if code != x.code || !strings.Contains(errs, x.says) || (errs == "") != (x.says == "") {
 			t.Errorf("%+v: exit %d: %s", x, code, errs)
+		}
+	}
+}
+
+// TestCertKeepsHosts checks that a renewal keeps each certificate's own host names, without which every HTTPS client
+// would fail, and that the command prints the names that the certificate really has.
+func TestCertKeepsHosts(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for _, x := range []struct{ args, node1, node2 string }{
+		{"--nodes 2 --hosts *.example,127.0.0.1,::1", "*.example,127.0.0.1,::1", "*.example,127.0.0.1,::1"},
+		{"--node 1", "*.example,127.0.0.1,::1", "*.example,127.0.0.1,::1"},
+		{"--node 1 --hosts a.example", "a.example", "*.example,127.0.0.1,::1"},
+		{"--nodes 2", "a.example", "*.example,127.0.0.1,::1"},
+		{"--node 1 --hosts none", "", "*.example,127.0.0.1,::1"},
+	} {
+		code, out, errs := call(nil, append([]string{"cert", "--dir", dir}, strings.Fields(x.args)...)...)
+		first, _, _ := strings.Cut(out, "\n")
+		if code != exitOK || !strings.HasSuffix(first, "hosts: "+cmp.Or(x.node1, "none")) {
+			t.Fatalf("%s: exit %d\n%s%s", x.args, code, out, errs)
+		}
+		for name, want := range map[string]string{"node-1": x.node1, "node-2": x.node2} {
+			pair, err := tls.LoadX509KeyPair(filepath.Join(dir, name+".crt"), filepath.Join(dir, name+".key"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			got := pair.Leaf.DNSNames
+			for _, ip := range pair.Leaf.IPAddresses {
+				got = append(got, ip.String())
+			}
+			if strings.Join(got, ",") != want {
+				t.Errorf("%s: %s has the names %q, want %q", x.args, name, got, want)
+			}
 		}
 	}
 }
