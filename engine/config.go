@@ -66,10 +66,10 @@ type Config struct {
 	// acknowledged. The node truncates the torn tail and votes as usual.
 	//
 	// Without AcceptTornTail, a node with a torn tail starts in recovery: it serves chosen data, but does not vote
-	// until it has recovered its acceptor state from a majority of the other nodes. Recovery is impossible in a cluster
-	// of one or two nodes, or after a membership change, and Open then returns a *wal.TornError. [Examine] reports
-	// which case applies. Set AcceptTornTail in those cases, or when too many nodes are recovering at once to form a
-	// majority.
+	// until it has recovered its acceptor state, as with Rejoin. Recovery is impossible in a cluster of one or two
+	// nodes, or after a membership change, and Open then returns a *wal.TornError. [Examine] reports which case
+	// applies. Set AcceptTornTail in those cases, or when too many nodes are recovering at once to form a majority.
+	// Set it for one start only, because it also accepts any later damage, which can lose acknowledged writes.
 	//
 	// With an fsync policy other than always, a torn tail is truncated regardless of this field.
 	AcceptTornTail bool
@@ -77,7 +77,8 @@ type Config struct {
 	// Rejoin brings a node back under its old ID when its log is lost, corrupt or known to be an outdated copy. The
 	// node does not vote until it has recovered its acceptor state from a majority of the cluster, not counting itself
 	// (see docs/faults.md). An unusable log is moved aside; any other log is kept. The cluster must have at least three
-	// nodes. Set Rejoin for one start only.
+	// nodes. Rejoin overrides Unattended. Set it for one start only: every such start gives up the node's vote until it
+	// has recovered, so a cluster whose nodes restart together with Rejoin stops.
 	Rejoin bool
 
 	// Unattended lets the node choose between bootstrap, normal restart and rejoin. Use it when the node is always
@@ -237,6 +238,7 @@ type Config struct {
 // withDefaults returns c with every zero field set to its default. It shares no map or slice with the caller.
 func (c Config) withDefaults() Config {
 	c.Members, c.PeerAddrs, c.Auxiliary = maps.Clone(c.Members), maps.Clone(c.PeerAddrs), slices.Clone(c.Auxiliary)
+	c.Unattended = c.Unattended && !c.Rejoin
 	def(&c.Groups, 1)
 	def(&c.Listen, c.Members[c.Node])
 	if c.Tick == 0 && c.HeartbeatTicks == 0 && c.ElectionTicks == 0 {
@@ -290,8 +292,6 @@ func (c *Config) validate() error {
 	fault(c.Rejoin && c.AcceptTornTail,
 		"Rejoin and AcceptTornTail are both set: use Rejoin if the log may have lost acknowledged data, "+
 			"AcceptTornTail if it has not")
-	fault(c.Unattended && c.Rejoin,
-		"Unattended and Rejoin are both set: remove Rejoin, Unattended rejoins automatically")
 	fault(c.Unattended && c.Bootstrap &&
 		len(c.Members) > 1, "Unattended with Bootstrap is only for a single-node cluster: remove Bootstrap in a cluster of %d", len(c.Members))
 	fault(c.Unattended && c.Transport != nil, "Unattended needs the TCP transport: remove Transport")

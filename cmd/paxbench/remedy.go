@@ -23,6 +23,21 @@ func explainDir(err error) error {
 // The functions below return advice for a node that cannot run on its data directory. The advice must never lose an
 // acknowledged write. What is safe depends on the cluster's current membership, which engine.Situation describes.
 
+// recoveryQuorum describes the nodes that a recovering node must hear from; see paxos.Config.HealQuorum.
+const recoveryQuorum = "a majority of the cluster, not counting itself"
+
+// A supervisor keeps a flag until someone removes it, so advice to use one of these flags includes its warning.
+const (
+	rejoinWarning = "remove --rejoin once the node has started: every start with it suspends the node's vote, so " +
+		"the cluster stops if several nodes restart with it"
+	acceptTornWarning = "remove --accept-torn-tail once the node has started: it would also accept later damage, " +
+		"which can lose acknowledged writes"
+
+	rejoinRemedy     = "start it once with --rejoin, while " + recoveryQuorum + ", is running\n  " + rejoinWarning
+	acceptTornRemedy = "if the cause was a power loss, that write was never acknowledged: start once with " +
+		"--accept-torn-tail\n  " + acceptTornWarning
+)
+
 // corruptLogRemedy returns advice for a corrupt log.
 func corruptLogRemedy(s engine.Situation, dir string) string {
 	return fmt.Sprintf("repair it from the other nodes' logs or from a copy ('paxbench wal repair %s --from DIR "+
@@ -43,8 +58,7 @@ func tornTailRemedy(s engine.Situation, dir string) string {
 func unrepairedTailRemedy(s engine.Situation) string {
 	switch {
 	case s.Alone():
-		return "if the cause was a power loss, that write was never acknowledged: start once with --accept-torn-tail. " +
-			"Otherwise it may have been acknowledged: " + lostDataRemedy(s)
+		return acceptTornRemedy + "\n  after any other cause, it may have been acknowledged: " + lostDataRemedy(s)
 	case s.CanRejoin():
 		return "start the node as it is: it recovers any lost votes from the other nodes before it votes again"
 	case s.Removed, s.ReadReplica:
@@ -52,7 +66,7 @@ func unrepairedTailRemedy(s engine.Situation) string {
 	case s.CanBeReplaced():
 		return "while a majority of all nodes is running, " + replaceRemedy(s.Node)
 	}
-	return "if the cause was a power loss, that write was never acknowledged, and --accept-torn-tail truncates it"
+	return acceptTornRemedy
 }
 
 // lostDataRemedy returns advice for a node whose log or snapshot cannot be restored.
@@ -65,14 +79,14 @@ func lostDataRemedy(s engine.Situation) string {
 		return "leave it as it is: it is no longer a member, and the cluster does not need its data. A new node needs " +
 			"an empty directory and an ID higher than any used before"
 	case s.ReadReplica:
-		return "move the directory away and start the node like a new one, with --join --bootstrap: a read replica " +
-			"has no votes to lose, and gets the data from the others"
+		return "move the directory away and start the node like a new one, with --join --start auto: a read " +
+			"replica has no votes to lose, and gets the data from the others"
 	case s.Alone():
 		return "restore a copy of the whole directory: no other member has its data"
 	case s.Changed && s.CanBeReplaced():
 		return "while a majority of all nodes is running, " + replaceRemedy(s.Node)
 	case s.CanRejoin():
-		remedy = "start it once with --rejoin: one node at a time, while a majority of all nodes is running"
+		remedy = rejoinRemedy
 	}
 	if !s.Whole {
 		remedy += "\n  If members were added or removed since bootstrap ('paxbench members list'), " + replaceRemedy(s.Node)

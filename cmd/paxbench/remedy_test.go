@@ -1,11 +1,82 @@
 package main
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/paxbench/paxbench/internal/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
+
+// TestAdviceUnderSupervisor damages nodes that run with --start, and follows the advice that they print by setting
+// environment variables, as under the files in deploy/. The advice must not be refused, and must bring the node back.
+// A flag that is unsafe to keep must say so, both in the advice and in the log.
+func TestAdviceUnderSupervisor(t *testing.T) {
+	t.Parallel()
+	auto := []string{"--start", "auto"}
+	refused := func(c *memberCluster, id wire.NodeID, flags []string, advice ...string) {
+		c.t.Helper()
+		code, _, errs := spawn(c.t, c.args(id, flags...)...)
+		for _, want := range advice {
+			if code != exitRuntime || !strings.Contains(errs, want) || strings.Contains(errs, "leave out") {
+				c.t.Fatalf("node %d: exit %d, want %q:\n%s", id, code, want, errs)
+			}
+		}
+	}
+	follow := func(c *memberCluster, id wire.NodeID, flags []string, variable, warning string) {
+		c.t.Helper()
+		s := startServerIn(c.t, append(plainEnv(os.Environ()), variable), c.args(id, flags...)...)
+		c.servers[id] = s
+		testcluster.Eventually(c.t, warning, func() bool { return strings.Contains(s.log.String(), warning) })
+	}
+	t.Run("three nodes", func(t *testing.T) {
+		t.Parallel()
+		c := founders(t, 4, 3)
+		joins := c.addrs[4]
+		delete(c.addrs, 4)
+		for id := range c.addrs {
+			c.start(id, auto...)
+		}
+		l := c.load()
+		l.goesOn(t)
+		c.kill(3)
+		damageMiddle(t, c.dirs[3])
+		refused(c, 3, auto, "start it once with --rejoin", rejoinWarning)
+		follow(c, 3, auto, "PAXBENCH_REJOIN=true", rejoinWarning)
+		c.waitRecovered(3)
+		l.goesOn(t)
+		c.audit(l, 1, 2, 3)
+
+		c.addrs[4] = joins
+		c.peers[4] = c.format(1, 4)
+		joined := append([]string{"--join"}, auto...)
+		follow(c, 4, joined, "PAXBENCH_BOOTSTRAP=true", "")
+		c.change("[1 2 3 4]", "add", "4="+joins)
+		c.kill(4)
+		follow(c, 4, joined, "PAXBENCH_BOOTSTRAP=true", "") // it may stay
+		c.audit(l, 1, 2, 3, 4)
+		c.kill(3)
+		refused(c, 3, append([]string{"--rejoin"}, auto...), "left from an earlier start, remove it")
+		c.kill(4)
+		if err := os.Remove(filepath.Join(c.dirs[4], "wal", "identity")); err != nil {
+			t.Fatal(err)
+		}
+		refused(c, 4, joined, "'paxbench members remove 4'")
+	})
+	t.Run("one node", func(t *testing.T) {
+		t.Parallel()
+		c, alone := founders(t, 1, 1), []string{"--start", "alone"}
+		c.start(1, alone...)
+		c.waitLeader()
+		c.kill(1)
+		damageEnd(t, c.dirs[1])
+		refused(c, 1, alone, "start once with --accept-torn-tail", acceptTornWarning)
+		follow(c, 1, alone, "PAXBENCH_ACCEPT_TORN_TAIL=true", acceptTornWarning)
+		c.waitLeader()
+	})
+}
 
 // TestGrownClusterTornLog corrupts the last log record of node 1 in a cluster that was bootstrapped with only that node
 // and has grown since. The node must not start without the vote that it lost, and no message may suggest a flag that

@@ -76,21 +76,22 @@ UNDER A SUPERVISOR. --start auto lets you use the same command for every start. 
 it. A node with an empty directory bootstraps if all members are new, so start them together; otherwise it recovers as
 with --rejoin. A node that was added with --join must be replaced instead. A single-node cluster has no peers to ask,
 so it uses --start alone, which always bootstraps an empty directory. Once that cluster has other nodes, use --start
-auto instead.
+auto instead. --rejoin and --accept-torn-tail work with --start auto. Remove them once the node has started.
 
 TORN LOG. If the last write in the log is incomplete, the node may have lost a vote, so it starts in recovery (status
-shows it as "suspect"). It serves chosen values, but only votes again once a majority of the other nodes has sent it
-their state. Recovery requires at least three initial members and a membership that has never changed. Otherwise the
+shows it as "suspect"). It serves chosen values, but only votes again once it has heard from a majority of the cluster,
+not counting itself: 2 other nodes in a cluster of 3, and 3 in a cluster of 4 or 5. A --quorum below a majority raises
+that number. Recovery requires at least three initial members and a membership that has never changed. Otherwise the
 node refuses to start and explains what to do. --accept-torn-tail truncates the incomplete write. Use it only after a
 power loss, when that write cannot have been acknowledged, and never for a damaged disk.
 
 LOST LOG. If the log is lost, is rejected as corrupt, or was restored from an older copy, start the node once with
---rejoin. If it cannot use the old log, it keeps it as *.lost. It does not vote until it has recovered from a majority
-of the other nodes. The requirements are the same as for a torn log. Recover one node at a time.
+--rejoin. If it cannot use the old log, it keeps it as *.lost. It then recovers as after a torn log, with the same
+requirements. Recover one node at a time.
 
-ADDING A NODE. A new node runs with --join on every start, and also with --bootstrap on the first. Its ID must be
-higher than any used before, and its --peers must list itself and at least one member. 'paxbench members add' then
-makes it a member.
+ADDING A NODE. A new node runs with --join on every start, and with --start auto or, the first time, --bootstrap. Its
+ID must be higher than any used before, and its --peers must list itself and at least one member. 'paxbench members
+add' then makes it a member.
 
 MOVING A NODE. If a node comes back at a new address, update its own entry in --peers, and inform the others with
 'paxbench members move'.`,
@@ -119,8 +120,8 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
 		"truncate an incomplete write at the end of the log, and vote; use only after a power loss, never for a "+
 			"damaged disk")
 	fs.BoolVar(&c.rejoin, "rejoin", false,
-		"recover from a lost, corrupt or outdated log; the node does not vote until it has recovered from a "+
-			"majority of the others")
+		"recover from a lost, corrupt or outdated log; the node does not vote until it has recovered from "+
+			recoveryQuorum)
 	fs.BoolVar(&c.bootstrap, "bootstrap", false, "initialize an empty data directory (first start only)")
 	fs.Var(&choice{value: &c.start, choices: []string{startAuto, startAlone}}, "start",
 		"detect a first start, instead of using --bootstrap; auto bootstraps an empty directory if all members "+
@@ -174,16 +175,16 @@ func (c *serveConfig) check() error {
 	case c.peers[wire.NodeID(c.node)] == "":
 		return usagef("--node %d is not among --peers %s", c.node, admin.FormatPeers(c.peers))
 	case c.rejoin && (c.bootstrap || c.acceptTorn):
-		return usagef("--rejoin recovers a lost log: leave out --bootstrap, which is for a first start, and " +
-			"--accept-torn-tail, which asserts that no vote was lost")
-	case c.start != "" && (c.bootstrap || c.rejoin):
-		return usagef("--start %s detects a first start automatically: leave out --bootstrap and --rejoin", c.start)
+		return usagef("--rejoin recovers a lost log, --bootstrap is for a first start, and --accept-torn-tail asserts " +
+			"that no vote was lost: give only one, and remove any that is left from an earlier start")
+	case c.start != "" && c.bootstrap && !c.join: // for a joining node, both mean the same on an empty directory
+		return usagef("--start %s detects a first start automatically: leave out --bootstrap", c.start)
 	case c.start == startAlone && (len(c.peers) > 1 || c.join):
 		return usagef("--start alone is for a single-node cluster, but --peers lists %d nodes: use --start auto, "+
 			"which asks the other nodes", len(c.peers))
 	case c.rejoin && len(c.peers) < 3:
-		return usagef("--rejoin needs at least three initial members, because the node recovers from a majority of "+
-			"the others. If the cluster has since grown to three or more, %s", replaceRemedy(wire.NodeID(c.node)))
+		return usagef("--rejoin needs at least three initial members, because the node recovers from %s. "+
+			"If the cluster has since grown to three or more, %s", recoveryQuorum, replaceRemedy(wire.NodeID(c.node)))
 	case c.join:
 		if err := c.checkJoin(); err != nil {
 			return err
@@ -258,9 +259,8 @@ func serve(a *app, c *serveConfig) error {
 	nc := nodeconfig.NodeConfig{
 		Node: wire.NodeID(c.node), Cluster: wire.ClusterID(c.clusterID), Listen: c.listen, Peers: c.peers,
 		PeerAddrs: c.peerAddrs,
-		Dir:       c.dir, Bootstrap: c.bootstrap || c.start == startAlone, AcceptTornTail: c.acceptTorn,
-		Rejoin: c.rejoin,
-		Join:   c.join, Unattended: c.start != "",
+		Dir:       c.dir, Bootstrap: c.bootstrap && c.start == "" || c.start == startAlone,
+		AcceptTornTail: c.acceptTorn, Rejoin: c.rejoin, Join: c.join, Unattended: c.start != "",
 		Settings: c.settings, Prefer: wire.NodeID(c.prefer), TLS: c.tls, PlainToo: c.plainToo,
 		ClientsMax: c.clients, ClientsPerAddrMax: c.perAddr,
 	}
@@ -279,6 +279,11 @@ func serve(a *app, c *serveConfig) error {
 	node, err := nc.Open(logger)
 	if err != nil {
 		return explainOpen(err, c)
+	}
+	if c.rejoin {
+		logger.Warn(rejoinWarning, "node", c.node)
+	} else if c.acceptTorn {
+		logger.Warn(acceptTornWarning, "node", c.node)
 	}
 	c.warnOfLoopback(node.Addr(), logger)
 	if !c.withParent { // a benchmark that starts nodes checks the machine itself
@@ -388,6 +393,10 @@ func explainOpen(err error, c *serveConfig) error {
 		}
 		hint = "if this node has never run, start it with --start " + start + " each time, or once with --bootstrap\n" +
 			"  if it has, its data is gone, and --bootstrap would create a different cluster: " + lostDataRemedy(situation())
+	case errors.Is(err, wal.ErrHistory) && c.start != "":
+		hint = "the node has run before, and its log is gone: " + lostDataRemedy(situation())
+	case errors.Is(err, engine.ErrMembersChanged):
+		hint = "if --rejoin is only left from an earlier start, remove it instead"
 	case errors.Is(err, wal.ErrHistory):
 		hint = "leave out --bootstrap: the node has run before"
 	case errors.As(err, &identity) && identity.Lost():
@@ -414,7 +423,7 @@ func explainOpen(err error, c *serveConfig) error {
 	case errors.As(err, &missing) && missing.Store != "" && c.settings.Store == "":
 		hint = "to move the state into memory, restore a backup into a new directory"
 		if situation().CanRejoin() {
-			hint = "to move this node's state into memory, start it once with --rejoin"
+			hint = "to move this node's state into memory, " + rejoinRemedy
 		}
 	case errors.As(err, &missing) && missing.Store != "":
 		hint = "put back the store that belongs to this directory, or " + lostDataRemedy(situation())

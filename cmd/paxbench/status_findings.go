@@ -59,7 +59,7 @@ func (s *statusAnswer) findings(leaderAnswers bool) (all []finding) {
 			if m.refuses {
 				do = "the node is running but refuses this connection"
 			} else if i >= len(s.Members) {
-				do += ". If this read replica has lost its data, start it like a new one, with --join --bootstrap"
+				do += ". If this read replica has lost its data, start it like a new one, with --join --start auto"
 			} else if s.Leader != 0 { // replacing a member requires a leader
 				do += ". " + s.lostMemberRemedy(m.Node)
 			}

@@ -149,8 +149,8 @@ func (a *app) printRecovery(dir string, report wal.Report) {
 			"as a lost vote)")
 	}
 	if s.CanRejoin() {
-		fmt.Fprintln(a.stdout(), "the node will serve chosen values, but will not vote until it has recovered from a "+
-			"majority of the other nodes")
+		fmt.Fprintln(a.stdout(), "the node will serve chosen values, but will not vote until it has recovered from "+
+			recoveryQuorum)
 	} else {
 		fmt.Fprintln(a.stdout(), "the node will serve chosen values, but will not vote, because it cannot recover "+
 			"from the other nodes: "+lostDataRemedy(s))

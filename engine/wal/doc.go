@@ -289,7 +289,7 @@
 //   - anything that the search does not reach within its limit of 2^14 CRC checks.
 //
 // Snapshots are not repaired. A node with a damaged snapshot uses an older one if its log reaches back far enough.
-// Otherwise it refuses to start (engine.MissingError) and must rejoin, which requires a majority of the other nodes to
+// Otherwise it refuses to start (engine.MissingError) and must rejoin, which requires a majority of the cluster to
 // be intact. So if one node's snapshot and another node's log are both damaged, repair the log first.
 //
 // Repair replaces files only after it has verified all segments. It saves the old content as *.lost, and then installs

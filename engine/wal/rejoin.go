@@ -17,9 +17,9 @@ import (
 const lostSuffix = ".lost"
 
 // Rejoin replaces a lost or corrupt log with an empty one that is marked as having lost records (see Log.Suspect and
-// Log.Lost). The node then restarts under its old ID, but does not vote until it has recovered its state from a
-// majority of the other nodes. The why argument is the reason that Log.Suspect will return. c.Members is required. The
-// old files are kept with the suffix .lost, replacing any files from an earlier Rejoin.
+// Log.Lost). The node then restarts under its old ID, but does not vote until it has recovered its state from its
+// peers. The why argument is the reason that Log.Suspect will return. c.Members is required. The old files are kept
+// with the suffix .lost, replacing any files from an earlier Rejoin.
 //
 // The order of the steps makes Rejoin crash-safe. First the mark (a file named "suspect") is made durable, so that it
 // applies to any log opened later. Then the identity file is moved aside before the segments, so that a partial log is

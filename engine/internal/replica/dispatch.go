@@ -256,8 +256,8 @@ func (l *Loop) recoveryEvent(e *paxos.Event) {
 		l.Count.RecoveriesStarted.Inc()
 		l.cluster.Recovering(true)
 		l.log.Warn("recovering (role suspect): this node may have lost votes; "+
-			"it serves chosen data but does not vote until it has recovered from a majority of the other nodes",
-			"reason", e.Reason)
+			"it serves chosen data but does not vote until it has recovered from a majority of the cluster, "+
+			"not counting itself", "reason", e.Reason)
 		w := l.newWork()
 		w.RecoveryReason = e.Reason
 		l.out.submit(w)
@@ -269,7 +269,7 @@ func (l *Loop) recoveryEvent(e *paxos.Event) {
 			"peer", uint32(e.Peer), "slot", uint64(e.Slot))
 	case paxos.EventCannotHeal:
 		remedy := "bring the other nodes back; if that is impossible and the logs were torn by a power loss, not damaged, " +
-			"start the affected nodes once with AcceptTornTail (serve --accept-torn-tail); " +
+			"start the affected nodes once with AcceptTornTail (serve --accept-torn-tail), and without Rejoin; " +
 			"data that was only in damaged or lost logs is lost"
 		if l.core.Changed() {
 			remedy = l.core.Afresh()
