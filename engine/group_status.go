@@ -68,6 +68,10 @@ type Status struct {
 	SnapshotError string `json:"snapshot_error,omitempty"`
 	LogFull       bool   `json:"log_full,omitempty"`
 
+	// SnapshotProgress counts the bytes that the node has written to snapshots and read from them. It shows whether a
+	// node that takes long to prepare a backup is still working.
+	SnapshotProgress uint64 `json:"snapshot_progress,omitempty"`
+
 	// Busy names the state machine call that has been running for a second or more, if any. StateHash is not available
 	// while Busy is set.
 	Busy string `json:"busy,omitempty"`
@@ -115,7 +119,7 @@ func (g *Group) statusNow(a *apply.State, busy string) Status {
 		ReadReplica: c.Replica,
 		Suspect:     c.Suspect, Healing: c.Healing, HealQuorum: c.HealQuorum, Incarnation: uint32(c.Incarnation >> 32),
 		Commands: g.applier.Commands(), Sessions: g.applier.Sessions(), Busy: busy,
-		SnapshotError: g.snapshots.Fault(), LogFull: g.loop.LogFull(),
+		SnapshotError: g.snapshots.Fault(), LogFull: g.loop.LogFull(), SnapshotProgress: g.snapshots.Progress.Load(),
 	}
 	core := g.node.c.paxos(g.id).WithDefaults()
 	s.FixedMembers = core.Fixed() != ""

@@ -31,8 +31,8 @@ func newBackup(a *app) *cobra.Command {
 clients. The backup contains every write that was acknowledged before it started. A quorum must be up to confirm that.
 
 The state comes from an up-to-date read replica or follower if there is one, and its checksums are verified during the
-transfer. If that node fails or hangs, backup continues with another one. An existing file is replaced only when the
-new backup is complete.
+transfer. A slow backup prints its progress. If the node fails, or makes no progress for 10 seconds, backup continues
+with another one. An existing file is replaced only when the new backup is complete.
 
 Use 'paxbench restore' to create a new cluster from the backup.`,
 		Example: `  paxbench backup --targets 127.0.0.1:7001 --cluster-id 7 -o monday.backup

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -11,11 +12,12 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/internal/backupfile"
+	"github.com/paxbench/paxbench/internal/units"
 	"github.com/paxbench/paxbench/wire"
 )
 
 const (
-	backupStall  = 10 * time.Second // how long a backup waits for an answer before it asks another node
+	backupStall  = 10 * time.Second // how long a backup waits without progress before it asks another node
 	electionWait = 10 * time.Second // how long a backup waits for a group without a quorum
 )
 
@@ -35,7 +37,7 @@ func (c *copier) copyAll(ctx context.Context, w *backupfile.Writer) error {
 	defer c.disconnect()
 	groups := 1
 	for g := 1; g <= groups; g++ {
-		t := &groupTransfer{copier: c, group: wire.GroupID(g), w: w, limit: c.stall}
+		t := &groupTransfer{copier: c, group: wire.GroupID(g), w: w, limit: c.stall, reported: time.Now()}
 		b, err := t.run(ctx)
 		if err == nil && g > 1 && b.Groups != groups {
 			err = fmt.Errorf("node %d has %d groups, but another node has %d", b.Node, b.Groups, groups)
@@ -110,16 +112,25 @@ type groupTransfer struct {
 	group wire.GroupID
 	w     *backupfile.Writer
 
-	limit time.Duration // how long to wait for an answer; doubles in each round
-	slow  bool          // in this round, a node was still writing its snapshot when the wait for it timed out
+	limit    time.Duration // how long to wait without progress; doubles in each round
+	slow     bool          // in this round, a node answered, but showed no progress with its snapshot
+	reported time.Time     // when progress was last printed
+}
+
+// report prints the transfer's progress, unless it has done so recently.
+func (t *groupTransfer) report(s *backupSource, format string, args ...any) {
+	if time.Since(t.reported) >= t.stall/2 {
+		t.reported = time.Now()
+		t.warnf("group %d: %v %s", t.group, s, fmt.Sprintf(format, args...))
+	}
 }
 
 // transferRounds is how many times every node may fail to send a group before the backup gives up.
 const transferRounds = 2
 
-// run tries the nodes in turn until one sends the group's snapshot. Writing a large snapshot can take a node
-// arbitrarily long, so a round in which a node only timed out does not count toward transferRounds. The node keeps
-// writing, and a later round finds the snapshot ready.
+// run tries the nodes in turn until one sends the group's snapshot. A node may be working although it shows no
+// progress, for example if it runs an older build. So a round with such a node does not count toward transferRounds.
+// The node keeps writing, and a later round finds the snapshot ready.
 func (t *groupTransfer) run(ctx context.Context) (b engine.Backup, err error) {
 	var first readPoint
 	for failed := 0; failed < transferRounds; t.limit *= 2 {
@@ -177,8 +188,7 @@ func (t *groupTransfer) download(ctx context.Context, p readPoint, s *backupSour
 	if !p.sameLog(s, &status) {
 		return b, errOtherLog
 	}
-	if err := s.askJSON(ctx, t.limit, t.group, fmt.Sprintf("backup %d", p.slot), &b); err != nil {
-		t.slow = t.slow || errors.Is(err, errNoAnswer)
+	if b, err = t.prepare(ctx, s, p.slot, status.SnapshotProgress); err != nil {
 		return b, err
 	}
 	if b.Group != t.group || b.Slot < p.slot {
@@ -199,6 +209,42 @@ func (t *groupTransfer) download(ctx context.Context, p readPoint, s *backupSour
 		}
 		check.Write(piece)
 		t.w.Append(piece)
+		t.report(s, "has sent %d%% of %s", 100-100*uint64(t.w.Left())/b.Size, units.Bytes(float64(b.Size)))
 	}
 	return b, check.Err()
+}
+
+// prepare asks node s for a snapshot that includes the given slot. It waits as long as the node's SnapshotProgress
+// keeps rising from start, because asking another node would make that one write its whole state too.
+func (t *groupTransfer) prepare(ctx context.Context, s *backupSource, slot wire.Slot,
+	start uint64) (b engine.Backup, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var text []byte
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		text, err = s.conn.AdminOf(ctx, t.group, fmt.Sprintf("backup %d", slot))
+		done <- err
+	}()
+	for seen, moved := start, time.Now(); time.Since(moved) < t.limit; {
+		select {
+		case err := <-done:
+			if err == nil {
+				err = json.Unmarshal(text, &b)
+			}
+			return b, err
+		case <-time.After(t.stall / 10):
+		}
+		var status engine.Status
+		if err := s.askJSON(ctx, t.stall, t.group, "status", &status); err != nil {
+			return b, err
+		}
+		if status.SnapshotProgress > seen {
+			seen, moved = status.SnapshotProgress, time.Now()
+			t.report(s, "is preparing its snapshot: %s written or verified", units.Bytes(float64(seen-start)))
+		}
+	}
+	t.slow = true
+	return b, fmt.Errorf("its snapshot has shown no progress for %v", t.limit)
 }

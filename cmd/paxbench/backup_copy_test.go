@@ -11,6 +11,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
@@ -30,9 +31,12 @@ type fakeNode struct {
 	hangs    string       // the node never answers requests that start with this prefix
 	slowOnce bool         // the node does not answer the first request for a snapshot
 
+	takes, works, freezes time.Duration // after this long, the snapshot is ready, progress ends, and all answers end
+
 	t    *testing.T
 	id   wire.NodeID
 	mode string
+	born time.Time
 	left []byte // the rest of the snapshot that is being downloaded
 	sent int
 }
@@ -48,13 +52,24 @@ func (n *fakeNode) QueryOf(_ context.Context, g wire.GroupID, _ []byte, mode wir
 
 func (n *fakeNode) AdminOf(ctx context.Context, g wire.GroupID, op string) ([]byte, error) {
 	next := op == "backup next"
-	if n.hangs != "" && strings.HasPrefix(op, n.hangs) && (!next || n.sent > 0) || n.slowOnce && op != "status" {
+	slow := op != "status" && n.slowOnce
+	if slow {
 		n.slowOnce = false
+	}
+	age := time.Since(n.born)
+	if n.hangs != "" && strings.HasPrefix(op, n.hangs) && (!next || n.sent > 0) || slow ||
+		n.freezes > 0 && age > n.freezes {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
 	if op == "status" {
-		return json.Marshal(engine.Status{Node: n.id, Mode: n.mode, Leader: cmp.Or(n.follows, 3)})
+		return json.Marshal(engine.Status{Node: n.id, Mode: n.mode, Leader: cmp.Or(n.follows, 3),
+			SnapshotProgress: uint64(min(age, n.works))})
+	}
+	select {
+	case <-time.After(n.takes - age):
+	case <-ctx.Done():
+		return nil, ctx.Err()
 	}
 	if next {
 		piece := n.left[:min(len(n.left), 50)]
@@ -78,12 +93,17 @@ func (n *fakeNode) AdminOf(ctx context.Context, g wire.GroupID, op string) ([]by
 
 // copyFakes takes a backup of the fake nodes and reads it back. It returns text that lists the node and slot from which
 // each group was copied, or the error message if the backup failed.
-func copyFakes(t *testing.T, mode string, nodes []fakeNode) string {
+func copyFakes(t *testing.T, mode string, nodes []fakeNode) (got string) {
+	synctest.Test(t, func(t *testing.T) { got = copyFakesWith(t.Context(), t, mode, nodes, t.Logf) })
+	return got
+}
+
+func copyFakesWith(ctx context.Context, t *testing.T, mode string, nodes []fakeNode, warnf func(string, ...any)) string {
 	nodes = append([]fakeNode(nil), nodes...)
 	for i := range nodes {
-		nodes[i].t, nodes[i].id, nodes[i].mode = t, wire.NodeID(i+1), mode
+		nodes[i].t, nodes[i].id, nodes[i].mode, nodes[i].born = t, wire.NodeID(i+1), mode, time.Now()
 	}
-	c := &copier{warnf: t.Logf, stall: 100 * time.Millisecond}
+	c := &copier{warnf: warnf, stall: backupStall}
 	c.dial = func(context.Context) (sources []*backupSource, _ error) {
 		for i := range nodes {
 			n := &nodes[i]
@@ -93,7 +113,7 @@ func copyFakes(t *testing.T, mode string, nodes []fakeNode) string {
 		return sources, nil
 	}
 	var file bytes.Buffer
-	err := c.copyAll(t.Context(), backupfile.NewWriter(&file))
+	err := c.copyAll(ctx, backupfile.NewWriter(&file))
 	backups, files, _, unpackErr := unpackBackup(&file, t.TempDir())
 	if err != nil {
 		if unpackErr == nil {
@@ -113,6 +133,37 @@ func copyFakes(t *testing.T, mode string, nodes []fakeNode) string {
 		t.Error(unpackErr)
 	}
 	return got
+}
+
+// TestSlowBackup checks that a backup stays with a node that makes progress, because every node that it asks writes its
+// whole state. It must print that progress, end at its deadline, and promptly leave a node that stops.
+func TestSlowBackup(t *testing.T) {
+	t.Parallel()
+	const minute, never = time.Minute, 24 * time.Hour
+	for name, x := range map[string]struct {
+		takes, works, freezes, ends time.Duration
+		want                        string
+	}{
+		"slow":     {30 * minute, never, 0, 30 * minute, "node 1 slot 9;node 1 slot 5;"},
+		"too slow": {never, never, 0, 60 * minute, "waiting for node 1"},
+		"stuck":    {never, minute, 0, minute + backupStall, "node 2 slot 9;"},
+		"frozen":   {never, never, minute, minute + backupStall, "node 2 slot 9;"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			now := [2]wire.Slot{9, 5}
+			nodes := []fakeNode{{uuid: "a", slots: now, takes: x.takes, works: x.works, freezes: x.freezes},
+				{uuid: "a", slots: now}, {uuid: "a", slots: now, confirms: true}}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+			defer cancel()
+			begun, said := time.Now(), ""
+			got := copyFakesWith(ctx, t, "multi", nodes, func(f string, a ...any) { said += fmt.Sprintf(f, a...) })
+			took, reports := time.Since(begun), strings.Count(said, "is preparing")
+			if !strings.Contains(got, x.want) || took < x.ends || took > x.ends+2*time.Second ||
+				reports < int(x.ends/backupStall) || reports > int(x.ends/time.Second)/4 {
+				t.Errorf("%s: got %q after %v and %d reports, want %q after %v", name, got, took, reports, x.want, x.ends)
+			}
+		})
+	}
 }
 
 // TestBackupSources checks which node a backup copies, in every mode. It must never take a state that is behind the

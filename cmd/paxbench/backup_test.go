@@ -41,6 +41,10 @@ func TestBackupAndRestore(t *testing.T) {
 		out != "" || !strings.Contains(errs, "group 1: slot") {
 		t.Fatalf("backup: exit %d\n%s%s", code, out, errs)
 	}
+	if _, out, _ := spawn(t, append([]string{"status", "--format", "json"}, targets...)...); !strings.Contains(out,
+		`"snapshot_progress"`) {
+		t.Errorf("no node reports the progress that a slow backup depends on:\n%s", out)
+	}
 	if code, _, errs := spawn(t, append([]string{"backup", "-o", dir}, targets...)...); code != exitRuntime ||
 		!strings.Contains(errs, "it is a directory; name a file") {
 		t.Errorf("into a directory: exit %d\n%s", code, errs)

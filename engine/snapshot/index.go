@@ -27,6 +27,9 @@ type index struct {
 
 // list returns the names of group g's files in dir. The result may include other names as well.
 func list(fs FS, dir string, g wire.GroupID) ([]string, error) {
+	if w, ok := fs.(interface{ Unwrap() FS }); ok { // a wrapper that changes no names
+		fs = w.Unwrap()
+	}
 	x, ok := fs.(*index)
 	if !ok || dir != x.dir {
 		return fs.List(dir)

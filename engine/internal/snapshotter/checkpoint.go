@@ -130,6 +130,9 @@ func (k *Keeper) Checkpoint(p Position, encode func(io.Writer) error) (m Mark, o
 	if !k.wanted() {
 		k.clearFault()
 	}
+	if !k.Busy() { // a snapshot begins with a commit, but later commits must not hide that it hangs
+		k.Progress.Add(uint64(size))
+	}
 	st.checkpointBytes = size
 	st.trims[0], st.trims[1] = st.trims[1], trimPoint{s, k.marks.taken(c.Retain)}
 	return m, true

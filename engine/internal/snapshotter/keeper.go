@@ -6,6 +6,7 @@
 package snapshotter
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"log/slog"
@@ -69,6 +70,8 @@ type Host interface {
 type Keeper struct {
 	Count struct{ Written, Installed, Sent, Dropped atomic.Uint64 } // Dropped counts chunks; the others count snapshots
 
+	Progress atomic.Uint64 // bytes of state written to snapshots, and bytes read from the files that Latest opens
+
 	c     Config
 	host  Host
 	marks marks  // owned by the applier
@@ -117,7 +120,7 @@ func (k *Keeper) Latest() (*snapshot.File, error) {
 		defer k.used()
 	}
 	newest := k.newest.Load()
-	f, err := snapshot.Latest(k.c.FS, k.c.Dir, k.c.Cluster, k.c.Group)
+	f, err := snapshot.Latest(countedFS{cmp.Or(k.c.FS, snapshot.OS()), k}, k.c.Dir, k.c.Cluster, k.c.Group)
 	if k.store != nil { // The store makes snapshots dispensable, so just forget a bad one.
 		if transient.Of(err) == transient.None && (err != nil || uint64(f.Meta.Slot) < newest) &&
 			newest <= k.store.durable.Load() {
@@ -195,6 +198,29 @@ func (r reader) Read(p []byte) (int, error) {
 	return r.ReadCloser.Read(p)
 }
 
+// countedFS adds what is read from its files to Keeper.Progress, because verifying a large snapshot takes long too.
+type countedFS struct {
+	snapshot.FS
+	k *Keeper
+}
+
+func (c countedFS) Unwrap() snapshot.FS { return c.FS }
+
+func (c countedFS) Open(name string) (snapshot.FileHandle, error) {
+	f, err := c.FS.Open(name)
+	return countedFile{f, c.k}, err
+}
+
+type countedFile struct {
+	snapshot.FileHandle
+	k *Keeper
+}
+
+func (f countedFile) ReadAt(p []byte, offset int64) (int, error) {
+	f.k.Progress.Add(uint64(len(p)))
+	return f.FileHandle.ReadAt(p, offset)
+}
+
 type writer struct {
 	io.Writer
 	k       *Keeper
@@ -210,5 +236,6 @@ func (w *writer) Write(p []byte) (int, error) {
 			return 0, err
 		}
 	}
+	w.k.Progress.Add(uint64(len(p)))
 	return w.Writer.Write(p)
 }

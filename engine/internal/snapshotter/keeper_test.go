@@ -95,6 +95,34 @@ func (h *host) take(t *testing.T, k *Keeper, s wire.Slot, state string) {
 	}
 }
 
+// TestProgress checks that both writing and verifying a snapshot count as progress. Otherwise a backup would leave a
+// node that is working.
+func TestProgress(t *testing.T) {
+	k, h, _ := newKeeper(t)
+	h.take(t, k, 88, "state")
+	if got := k.Progress.Load(); got != uint64(len("state")) {
+		t.Errorf("%d bytes after writing", got)
+	}
+	f, err := k.Latest()
+	if err != nil || k.Progress.Load() < uint64(f.Size) {
+		t.Errorf("%d bytes after verifying: %v", k.Progress.Load(), err)
+	}
+	if err := k.UseStore(1); err != nil {
+		t.Fatal(err)
+	}
+	counts := func(s wire.Slot) bool {
+		before := k.Progress.Load()
+		_, ok := k.Checkpoint(Position{Slot: s, Ballot: 1}, text("sessions").Encode)
+		return ok && k.Progress.Load() > before
+	}
+	if !counts(89) {
+		t.Error("the commit that precedes a store's snapshot is no progress")
+	}
+	if k.Begin(); counts(90) {
+		t.Error("a commit hides that a snapshot hangs")
+	}
+}
+
 // TestSendAfterOneGivenUp checks that a peer whose transfer timed out gets a new one soon after asking, without the
 // grace period that follows a successful transfer. A quorum may depend on that peer.
 func TestSendAfterOneGivenUp(t *testing.T) {
