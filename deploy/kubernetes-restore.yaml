@@ -1,10 +1,11 @@
-# Creates the volume of one node of kubernetes.yaml, and restores a backup into it from standard input. Replace @NODE@
-# with the node's ID. For the commands, see "Restore a cluster" in docs/recovery.md.
+# Creates a new volume for one node of kubernetes.yaml, and restores a backup into it from standard input. Replace @NODE@
+# with the node's ID, and @VOLUME@ with an unused name for the StatefulSet's volume claim template. For the commands,
+# see "Restore a cluster" in docs/recovery.md.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   # The StatefulSet uses an existing claim that has this name.
-  name: data-paxbench-@NODE@
+  name: @VOLUME@-paxbench-@NODE@
   labels: {app: paxbench}
 spec:
   accessModes: [ReadWriteOnce]
@@ -52,4 +53,4 @@ spec:
         - {name: data, mountPath: /data}
   volumes:
     - name: data
-      persistentVolumeClaim: {claimName: data-paxbench-@NODE@}
+      persistentVolumeClaim: {claimName: @VOLUME@-paxbench-@NODE@}

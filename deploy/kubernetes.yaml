@@ -1,6 +1,27 @@
 # A three-node cluster for Kubernetes 1.28 or newer: kubectl apply -f deploy/kubernetes.yaml
 # Each pod has a stable name and its own volume. Its IP address may change on every restart.
 apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: paxbench
+  labels: {app: paxbench}
+# The --config file of each pod. To repair or replace one node, change only its entry: see "Kubernetes" in
+# docs/operating.md. For TLS, create the secret paxbench-certs and enable the tls lines.
+data:
+  paxbench-1: |
+    node: 1
+    peers: 1=paxbench-1.paxbench:7001,2=paxbench-2.paxbench:7001,3=paxbench-3.paxbench:7001
+    # tls: /certs/node-1
+  paxbench-2: |
+    node: 2
+    peers: 1=paxbench-1.paxbench:7001,2=paxbench-2.paxbench:7001,3=paxbench-3.paxbench:7001
+    # tls: /certs/node-2
+  paxbench-3: |
+    node: 3
+    peers: 1=paxbench-1.paxbench:7001,2=paxbench-2.paxbench:7001,3=paxbench-3.paxbench:7001
+    # tls: /certs/node-3
+---
+apiVersion: v1
 kind: Service
 metadata:
   name: paxbench
@@ -39,7 +60,7 @@ spec:
   updateStrategy:
     type: OnDelete
     rollingUpdate: null # clears the default of an existing StatefulSet, which OnDelete does not allow
-  # Node IDs start at 1 and are taken from the pod ordinals.
+  # Number the pods like the initial members.
   ordinals: {start: 1}
   selector:
     matchLabels: {app: paxbench}
@@ -72,17 +93,14 @@ spec:
             - serve
             - --start=auto
             - --cluster-id=7
-            - --peers=1=paxbench-1.paxbench:7001,2=paxbench-2.paxbench:7001,3=paxbench-3.paxbench:7001
+            - --config=/config/$(POD_NAME)
             - --listen=0.0.0.0:7001
             - --http=0.0.0.0:7002
             - --data-dir=/data
-            # For TLS, create the secret paxbench-certs and enable the next line. Each node needs its own certificate.
-            # - --tls=/certs/node-$(PAXBENCH_NODE)
           env:
-            - name: PAXBENCH_NODE
+            - name: POD_NAME
               valueFrom:
-                fieldRef:
-                  fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+                fieldRef: {fieldPath: metadata.name}
           ports:
             - {name: paxbench, containerPort: 7001}
             - {name: http, containerPort: 7002}
@@ -104,7 +122,10 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: certs, mountPath: /certs, readOnly: true}
+            - {name: config, mountPath: /config, readOnly: true}
       volumes:
+        - name: config
+          configMap: {name: paxbench}
         - name: certs
           secret: {secretName: paxbench-certs, optional: true}
   volumeClaimTemplates:

@@ -25,12 +25,13 @@ func main() {
 			fail(err)
 		}
 		text = bytes.ReplaceAll(text, []byte("@NODE@"), []byte("1"))
+		text = bytes.ReplaceAll(text, []byte("@VOLUME@"), []byte("data"))
 		documents = append(documents, bytes.Split(text, []byte("\n---\n"))...)
 	}
 	kinds := map[string]any{
 		"v1 Service": &core.Service{}, "policy/v1 PodDisruptionBudget": &policy.PodDisruptionBudget{},
 		"apps/v1 StatefulSet": &apps.StatefulSet{}, "v1 Pod": &core.Pod{},
-		"v1 PersistentVolumeClaim": &core.PersistentVolumeClaim{},
+		"v1 PersistentVolumeClaim": &core.PersistentVolumeClaim{}, "v1 ConfigMap": &core.ConfigMap{},
 	}
 	for _, document := range documents {
 		var head struct{ APIVersion, Kind string }

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -22,6 +23,7 @@ import (
 // deployment describes how one of the files in deploy/ starts the nodes of a cluster.
 type deployment struct {
 	args  []string           // command-line arguments, the same for every node
+	pods  map[string]string  // under Kubernetes, the content of each pod's --config file
 	env   func(int) []string // returns the environment of node 1, 2 or 3
 	hosts [3]string          // host names of the nodes
 	stop  time.Duration      // grace period between SIGTERM and SIGKILL
@@ -54,11 +56,14 @@ func readDeployment(t *testing.T, file string) (d deployment) {
 	switch file {
 	case "paxbench.service":
 		d.args = strings.Fields(regexp.MustCompile(`(?m)^ExecStart=\S+ (.*)$`).FindStringSubmatch(text)[1])
-		var env []string
+		if len(d.args) > 1 {
+			t.Errorf("node.env cannot override the flags %q", d.args[1:])
+		}
+		env := strings.Fields(regexp.MustCompile(`(?m)^Environment=(.*)$`).FindStringSubmatch(text)[1])
 		for _, line := range regexp.MustCompile(`(?m)^#   (PAXBENCH_.*)$`).FindAllStringSubmatch(text, -1) {
 			env = append(env, line[1])
 		}
-		d.env = func(i int) []string { return append(env[1:len(env):len(env)], fmt.Sprintf("PAXBENCH_NODE=%d", i)) }
+		d.env = func(i int) []string { return append(slices.Clip(env), fmt.Sprintf("PAXBENCH_NODE=%d", i)) }
 		d.stop = seconds(`TimeoutStopSec=(\d+)\n`)
 	case "compose.yaml":
 		var compose struct {
@@ -100,15 +105,38 @@ func readDeployment(t *testing.T, file string) (d deployment) {
 		if err := yaml.Unmarshal([]byte(documents[len(documents)-1]), &set); err != nil {
 			t.Fatal(err)
 		}
-		d.args = set.Spec.Template.Spec.Containers[0].Args
+		var config struct{ Data map[string]string }
+		if err := yaml.Unmarshal([]byte(documents[0]), &config); err != nil {
+			t.Fatal(err)
+		}
+		d.args, d.pods = set.Spec.Template.Spec.Containers[0].Args, config.Data
+		d.env = func(int) []string { return nil }
 		d.stop = seconds(`terminationGracePeriodSeconds: (\d+)`)
 	}
-	names := peersFlag.FindStringSubmatch(strings.Join(append(d.env(1), d.args...), " "))
+	names := peersFlag.FindStringSubmatch(d.settings())
 	if names == nil {
 		t.Fatalf("%s: no addresses in %q", file, d.args)
 	}
 	copy(d.hosts[:], names[1:])
 	return d
+}
+
+// settings returns the text of all settings of node 1.
+func (d deployment) settings() string {
+	return strings.Join(slices.Concat(d.env(1), d.args), " ") + " " + d.pods["paxbench-1"]
+}
+
+// command returns the environment and the arguments of machine i, with dir as its data directory. The replacements,
+// which are pairs of old and new text, apply to all settings.
+func (d deployment) command(t *testing.T, i int, dir string, replacements ...string) (env, args []string) {
+	t.Helper()
+	config := filepath.Join(t.TempDir(), "config")
+	r := strings.NewReplacer(append(replacements, "%S/paxbench", dir, "/data", dir, "/config/$(POD_NAME)", config)...)
+	if err := os.WriteFile(config, []byte(r.Replace(d.pods[fmt.Sprint("paxbench-", i)])), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	local := func(list []string) []string { return strings.Fields(r.Replace(strings.Join(list, " "))) }
+	return append(local(d.env(i)), "PAXBENCH_SEGMENT_BYTES=1MiB"), local(d.args)
 }
 
 // network simulates several machines as network namespaces on one bridge. They resolve names through a shared hosts
@@ -230,13 +258,8 @@ func TestDeployedCommandLines(t *testing.T) {
 				last++
 				addr := fmt.Sprintf("10.77.0.%d", last)
 				at[d.hosts[i]] = addr
-				args := append([]string{}, d.args...)
-				for j := range args {
-					for _, dir := range []string{"%S/paxbench", "/data"} {
-						args[j] = strings.Replace(args[j], dir, dirs[i], 1)
-					}
-				}
-				nodes[i] = n.machine(addr, append(d.env(i+1), "PAXBENCH_SEGMENT_BYTES=1MiB"), args...)
+				env, args := d.command(t, i+1, dirs[i])
+				nodes[i] = n.machine(addr, env, args...)
 			}
 			stop := func(i int) {
 				t.Helper()

@@ -36,8 +36,12 @@ func TestPageCommands(t *testing.T) {
 	type command struct{ page, line string }
 	var commands []command
 	for _, page := range pages(t) {
+		recipe := false // TestDocumentedRestore and TestDocumentedReplacement run the scripts in parentheses
 		for _, line := range shown(t, page) {
-			commands = append(commands, command{filepath.Base(page), line})
+			if recipe = recipe || line == "("; !recipe {
+				commands = append(commands, command{filepath.Base(page), line})
+			}
+			recipe = recipe && line != ")"
 		}
 	}
 	if len(commands) < 25 {
