@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strconv"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -134,13 +135,15 @@ func (r *replay) takeSnapshots(points []int) {
 	wait := time.Second
 	r.ask(r.queries)
 	for i, p := range points[1:] {
-		held, done := r.snapshot(), make(chan struct{}, 1)
+		held, done := r.snapshot(), make(chan struct{})
+		var played atomic.Bool
 		go func() {
-			defer func() { done <- struct{}{} }()
+			defer close(done)
 			r.play(p)
 			r.commit()
+			played.Store(true)
 		}()
-		for start := realTime(); held != nil && len(done) == 0; runtime.Gosched() {
+		for start := realTime(); held != nil && !played.Load(); runtime.Gosched() {
 			if realTime()-start > wait {
 				wait /= 2
 				break
