@@ -67,7 +67,7 @@ var layers = map[string]layer{
 		"engine/paxos", "batching", "wire"}},
 	"engine/internal/forward": {imports: []string{"engine/api", "engine/internal/request", "batching", "wire"}},
 	"engine/internal/server": {imports: []string{"engine/internal/request", "engine/internal/aligned", "engine/paxos",
-		"engine/api", "engine/snapshot", "engine/transport", "internal/health", "wire"}},
+		"engine/api", "engine/snapshot", "engine/transport", "internal/health", "internal/reconfig", "wire"}},
 	"engine/internal/recovery": {imports: []string{"engine/internal", "engine/internal/apply",
 		"engine/internal/session", "engine/internal/snapshotter", "engine/internal/transient", "engine/paxos",
 		"engine/api", "engine/internal/hidden", "engine/wal", "engine/snapshot", "internal/newdir", "wire"},
@@ -77,7 +77,8 @@ var layers = map[string]layer{
 		"engine/internal/replica", "engine/internal/server", "engine/internal/recovery", "internal/backupfile",
 		"engine/api", "engine/internal/job", "engine/internal/forward", "engine/internal/clock",
 		"engine/internal/session", "engine/internal/snapshotter", "engine/paxos", "engine/wal", "engine/snapshot",
-		"engine/transport", "engine/internal/transient", "internal/health", "internal/newdir", "batching", "wire"}},
+		"engine/transport", "engine/internal/transient", "internal/health", "internal/newdir", "internal/reconfig",
+		"batching", "wire"}},
 	"engine/kv":          {imports: []string{"internal/huge", "engine", "engine/kv/internal", "batching", "wire"}, closed: true},
 	"engine/kv/internal": {closed: true},
 	"engine/kv/diskkv":   {imports: []string{"engine", "engine/kv", "engine/kv/internal"}},
@@ -101,6 +102,7 @@ var layers = map[string]layer{
 	"internal/bounded":     {closed: true},
 	"internal/newdir":      {imports: []string{"engine/wal", "internal/owner"}, closed: true},
 	"internal/backupfile":  {imports: []string{"engine/snapshot", "wire"}, closed: true},
+	"internal/reconfig":    {imports: []string{"engine/api", "engine/paxos", "wire"}, closed: true},
 	"internal/plaintext":   {},
 	"internal/buildinfo":   {closed: true},
 	"internal/units":       {closed: true},
@@ -135,7 +137,7 @@ var layers = map[string]layer{
 		"engine/sim", "batching", "wire", "internal/bounded", "internal/health", "internal/newdir",
 		"internal/plaintext", "internal/backupfile", "internal/admin", "internal/nodeconfig", "internal/buildinfo",
 		"internal/faultdisk", "internal/outfile", "internal/tabular", "internal/units", "internal/systems",
-		"internal/machine"}},
+		"internal/machine", "internal/reconfig"}},
 
 	"deploy":   {},                                                                       // manifests.go has modules of its own
 	"examples": {imports: []string{"engine", "engine/enginetest", "wire"}, closed: true}, // users copy these, so they must be self-contained

@@ -138,28 +138,28 @@ func (g *Group) proposeAnywhere(frame *wire.Buffer, blk wire.Block, timeout uint
 
 // receiveForward handles a Forward frame from a peer, and takes over the reference to f.
 func (n *Node) receiveForward(g *Group, from wire.NodeID, f *wire.Buffer) {
-	propose, err := n.relay.Receive(f)
+	request, err := n.relay.Receive(f)
 	f.Release()
 	switch {
 	case err != nil:
 		n.invalid.Inc()
-	case propose == nil:
+	case request == nil:
 	case g.hears(from):
-		n.server.ServePeer(from, propose, func() server.Conn {
-			return writerConn(func(reply *wire.Buffer) bool { return n.relay.Send(from, reply) })
+		n.server.ServePeer(from, request, func() server.Conn {
+			return trustedConn(func(reply *wire.Buffer) bool { return n.relay.Send(from, reply) })
 		})
 	default:
-		propose.Release()
+		request.Release()
 	}
 }
 
-// writerConn implements server.Conn for a client that may write, such as a peer that has checked its own client's
-// certificate. It is the function that sends a frame.
-type writerConn func(*wire.Buffer) bool
+// trustedConn implements server.Conn for this node or a peer. A peer forwards a remote client's blocks only after it
+// has checked that client's certificate, and never its admin operations. It is the function that sends a frame.
+type trustedConn func(*wire.Buffer) bool
 
-func (c writerConn) Send(f *wire.Buffer) bool { return c(f) }
-func (c writerConn) Role() certs.Role         { return certs.Write }
-func (c writerConn) Close() error             { return nil }
+func (c trustedConn) Send(f *wire.Buffer) bool { return c(f) }
+func (c trustedConn) Role() certs.Role         { return certs.Admin }
+func (c trustedConn) Close() error             { return nil }
 
 // randomID returns the start of a series of IDs that no earlier run of this node has used. Config.Seed may be the same
 // in every run, so only a simulation relies on it.

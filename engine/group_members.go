@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 
@@ -45,7 +46,7 @@ func (g *Group) Members() (list []Membership) {
 }
 
 // ChangeMembers adds, removes, promotes or moves a node. It must be called on the leader. It returns once the change is
-// in effect and a quorum of the new configuration has every earlier slot.
+// in effect and a quorum of the new configuration has every earlier slot. [Group.EnsureMembers] works on any node.
 //
 // To add a node, give it an empty data directory and an ID higher than any used before, and start it with Config.Join.
 // Then call ChangeMembers with the address at which the other members can reach it. The leader sends it the log and
@@ -80,6 +81,9 @@ func (g *Group) ChangeMembers(ctx context.Context, ch paxos.Change) error {
 	}
 	select {
 	case err := <-done:
+		if no := (*MembersError)(nil); errors.As(err, &no) {
+			return no // without the ErrNotLeader of a leader that stepped down, which is for remote callers
+		}
 		return err
 	case <-ctx.Done():
 		return fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())

@@ -3,10 +3,75 @@ package engine
 import (
 	"context"
 	"errors"
+	"fmt"
 
+	"github.com/paxbench/paxbench/engine/internal/forward"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/reconfig"
 	"github.com/paxbench/paxbench/wire"
 )
+
+// EnsureMembers makes a membership change, unless it is in effect already, and returns the resulting membership. It
+// works on any member or read replica, and waits through elections and earlier changes until ctx ends. After any error
+// it is safe to call it again, on any node. [Group.ChangeMembers] describes the changes and how to prepare a node for
+// them. On a node that does not lead, Members may not show the change yet when EnsureMembers returns.
+//
+// ErrUnknown means that the change may be done or may still happen. Every other error means that nothing has changed:
+// a *MembersError, ctx.Err(), ErrClosed, ErrRemoved, or a *NotLeaderError. Only the leader takes the call while a
+// member may still run an older build.
+func (g *Group) EnsureMembers(ctx context.Context, ch paxos.Change) (Membership, error) {
+	if parsed, err := reconfig.Parse(reconfig.Format(ch)); err != nil || parsed != ch ||
+		len(ch.Add.Addr+ch.Move.Addr) > wire.AddrBytesMax {
+		return Membership{}, &MembersError{Reason: fmt.Sprintf("a change must add, remove, promote or move exactly one "+
+			"node, and an address must have no spaces and at most %d bytes", wire.AddrBytesMax)}
+	}
+	r, err := reconfig.Ensure(ctx, ch, g.leaderListing)
+	switch {
+	case err == nil:
+		return Membership(r.Newest()), nil
+	case errors.Is(err, ErrRemoved) && ch.Remove == g.node.c.Node: // the leader no longer answers this node
+		list := g.Members()
+		return list[len(list)-1], nil
+	case ctx.Err() != nil && !errors.Is(err, ErrMembers):
+		err = fmt.Errorf("%w: %v", ctx.Err(), err)
+	}
+	// A duplicate of a forwarded request may start the change again.
+	if r.Unknown || r.Listing != nil && r.Node != g.node.c.Node && g.node.duplicates() {
+		if errors.Is(err, ErrMembers) { // which would promise that the change never takes effect
+			err = errors.New(err.Error())
+		}
+		err = fmt.Errorf("%w: %w", ErrUnknown, err)
+	}
+	return Membership{}, err
+}
+
+// leaderListing implements reconfig.Find.
+func (g *Group) leaderListing(ctx context.Context) (*reconfig.Listing, error) {
+	n, leader := g.node, g.loop.Leader()
+	send := func(f *wire.Buffer) bool { return n.relay.Send(leader, f) }
+	switch err := g.reachable(); {
+	case err != nil:
+		return nil, err
+	case leader == 0:
+		return nil, forward.ErrNoLeader
+	case leader == n.c.Node:
+		send = func(f *wire.Buffer) bool {
+			n.server.Open(trustedConn(func(reply *wire.Buffer) bool {
+				defer reply.Release()
+				return n.relay.Answer(reply.Bytes()) == nil
+			})).Frame(f)
+			return true
+		}
+	case n.descriptor.Level() >= 1: // an older leader would drop the request
+	case n.exchange == nil:
+		return nil, &NotLeaderError{Leader: leader, Addr: g.addr(leader)}
+	case n.exchange.Ask(leader) != "": // without a handshake, an older build looks like a descriptor that is late
+		return nil, fmt.Errorf("node %d leads, and may run an older build: make the change on that node", leader)
+	}
+	return reconfig.List(ctx, leader, func(ctx context.Context, op string) ([]byte, error) {
+		return n.relay.Ask(ctx, g.id, op, send)
+	})
+}
 
 // AddVoter adds the node at addr as a voting member, or promotes it if it is a read replica, and returns the new
 // membership. It waits for an earlier change to finish, and otherwise works and fails like [Group.ChangeMembers].

@@ -80,6 +80,11 @@ type Status struct {
 	// heard from. Heard minus Applied is the replica's lag.
 	Heard wire.Slot `json:"heard,omitempty"`
 
+	// SnapshotReceived is the number of bytes that have arrived of a peer's snapshot, and SnapshotExpected is its size.
+	// Both are 0 unless a transfer is unfinished.
+	SnapshotReceived uint64 `json:"snapshot_received,omitempty"`
+	SnapshotExpected uint64 `json:"snapshot_expected,omitempty"`
+
 	// LastID is the highest ID that any member has ever had. A new node needs a higher one.
 	LastID wire.NodeID `json:"last_id,omitempty"`
 
@@ -120,6 +125,7 @@ func (g *Group) statusNow(a *apply.State, busy string) Status {
 		Suspect:     c.Suspect, Healing: c.Healing, HealQuorum: c.HealQuorum, Incarnation: uint32(c.Incarnation >> 32),
 		Commands: g.applier.Commands(), Sessions: g.applier.Sessions(), Busy: busy,
 		SnapshotError: g.snapshots.Fault(), LogFull: g.loop.LogFull(), SnapshotProgress: g.snapshots.Progress.Load(),
+		SnapshotReceived: g.snapshots.Incoming.Have.Load(), SnapshotExpected: g.snapshots.Incoming.Total.Load(),
 	}
 	core := g.node.c.paxos(g.id).WithDefaults()
 	s.FixedMembers = core.Fixed() != ""

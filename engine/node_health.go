@@ -35,7 +35,7 @@ func (n *Node) health() *health.Report {
 	}
 	for i, g := range n.groups {
 		of, p := &r.Groups[i], g.loop.Members()
-		of.Members, of.Changing = p.Newest().Slot, len(p.Configs) > 1 || g.loop.Changing()
+		of.Members, of.Changing = p.Newest().Slot, len(p.Configs) > 1 || g.loop.Changing() != nil
 		// Only voters count, because a read replica always reports that the membership has changed.
 		r.Changed = r.Changed || p.Changed && p.Newest().Has(n.c.Node)
 		wait.Add(1)

@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/health"
+	"github.com/paxbench/paxbench/internal/reconfig"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -122,9 +123,14 @@ func (s servedGroup) Metrics(all, reset bool) any {
 }
 
 func (s servedGroup) Members(history bool) any {
+	changing := "" // read first, so that a change that completes meanwhile is in the configurations
+	if ch := s.g.loop.Changing(); ch != nil {
+		changing = reconfig.Format(*ch)
+	}
 	m := map[string]any{"leader": s.g.loop.Leader(), "configurations": s.g.Members()}
 	if history {
 		m["initial"], m["highest"] = s.g.node.initialMembers(), s.g.loop.Members().Newest().Last
+		m["changing"] = changing
 	}
 	return m
 }

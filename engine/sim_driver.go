@@ -173,7 +173,7 @@ func (d *Driver) Flush() {
 
 // Connect opens a client connection. The node passes its frames to reply, and the result takes the client's frames.
 func (d *Driver) Connect(reply func(*wire.Buffer) bool) (send func(*wire.Buffer)) {
-	return d.n.server.Open(writerConn(reply)).Frame
+	return d.n.server.Open(trustedConn(reply)).Frame
 }
 
 // Group returns the underlying group. Call its blocking methods only from a coroutine (see DriverConfig.Go).

@@ -83,7 +83,8 @@
 //	26 Sum           checksum         -; ballot 0; bit 32 of the word requests a reply
 //	27 ReadIndex     request number   -; ballot and slot 0
 //	28 ReadIndexAck  as in ReadIndex  -; slot = the read index
-//	29 Forward       0                a Propose or Reply frame of the same group; ballot, slot and chosen 0
+//	29 Forward       0                a Propose, Reply, Admin or AdminReply frame of the same group;
+//	                                  ballot, slot and chosen 0
 //
 // Kinds 27 to 29 are sent only to a peer that has announced them in the handshake. Older builds do not support them.
 //

@@ -250,7 +250,8 @@ func (m *Message) check() error {
 	case KindForward:
 		h, err := ParseHeader(m.Data)
 		ok = m.Ballot == 0 && m.Slot == 0 && m.Chosen == 0 && err == nil && h.Size() == len(m.Data) &&
-			h.Group == m.Group && (h.Kind == KindPropose || h.Kind == KindReply)
+			h.Group == m.Group &&
+			(h.Kind == KindPropose || h.Kind == KindReply || h.Kind == KindAdmin || h.Kind == KindAdminReply)
 	case KindBack, KindReadIndex:
 		ok = m.Ballot == 0 && m.Slot == 0
 	case KindHeld:

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/reconfig"
 	"github.com/paxbench/paxbench/internal/tabular"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
@@ -33,7 +33,6 @@ type membersConfig struct {
 
 	replica   bool
 	allGroups bool // --group was not given
-	noStates  bool // when listing members, skip the check of which ones answer; it is slow if one hangs
 
 	// change is the requested operation: "add N=HOST:PORT" (optionally followed by replicaSuffix), "promote N", "remove
 	// N" or "move N=HOST:PORT". It is empty for a listing.
@@ -71,8 +70,6 @@ type membersAnswer struct {
 	Groups     int            `json:"groups,omitempty"`
 	GroupsDone int            `json:"groups_done,omitempty"` // number of groups in which the change is done
 	Unfinished []wire.GroupID `json:"unfinished,omitempty"`  // groups with a different membership than most groups
-
-	welcome client.Welcome // the answering node's reply to the handshake
 }
 
 // retryInterval is the pause between attempts to reach a leader.
@@ -100,10 +97,10 @@ everything that was chosen before it.
            there, and changes nothing if it does not answer. Afterwards all members use the new address, regardless of
            their --peers.
 
---targets may name any node, because the command finds the leader. While there is no leader or another change is in
-progress, it retries until --timeout. If a change fails, the message says whether it is certainly not done or may be
-done; in the second case, check with 'paxbench members list'. Membership changes require --mode multi with --learn
-one.
+--targets may name any node, because the command finds the leader. It waits through elections and earlier changes until
+--timeout, and reports a new node's progress meanwhile. If a change fails, the message says whether it is certainly not
+done or may be done; in the second case, run the same command again, or check with 'paxbench members list'. Membership
+changes require --mode multi with --learn one.
 
 In a cluster with several groups (serve --groups), each group has its own membership, and a change applies to all of
 them. If it is interrupted, run the same command again to continue. Use --group to list or change a single group.
@@ -186,9 +183,13 @@ func (a *app) members(c *membersConfig) error {
 	if c.allGroups = c.group == 0; c.allGroups {
 		c.group = 1
 	}
-	answer, err := c.ask(ctx)
-	if answer.Groups > 1 {
-		answer, err = c.askAllGroups(signals, answer.welcome, a.warnf)
+	var answer *membersAnswer
+	var err error
+	if c.change == "" {
+		answer, err = c.list(ctx)
+		err = c.explain(answer, err)
+	} else {
+		answer, err = c.apply(signals, ctx, a.warnf)
 	}
 	if err == nil && strings.HasPrefix(c.change, "add ") && answer.mayHaveBeenAlone() {
 		if found, err := c.nodes.Find(ctx); err == nil {
@@ -209,26 +210,6 @@ func (a *app) members(c *membersConfig) error {
 	return interrupted(signals, err)
 }
 
-// ask lists or changes the members of one group. It retries a change only if the previous attempt certainly had no
-// effect. If the request covers several groups, ask changes nothing, and returns an answer with only the fields Groups
-// and welcome set.
-func (c *membersConfig) ask(ctx context.Context) (*membersAnswer, error) {
-	if err := c.checkAddress(ctx); err != nil {
-		answer := &membersAnswer{SchemaVersion: 1, Change: c.change, Outcome: outcomeNotDone}
-		return answer, c.explain(answer, err)
-	}
-	var why error
-	for {
-		answer, again, err := c.attempt(ctx)
-		if err == nil || !again {
-			return answer, c.explain(answer, err)
-		}
-		if !retry(ctx, err, &why) {
-			return answer, c.explain(answer, fmt.Errorf("gave up: %w", why))
-		}
-	}
-}
-
 // retry pauses after a failed attempt and reports whether there is time for another. It stores err in *why, unless ctx
 // cut the attempt short and *why already holds an earlier, more informative error.
 func retry(ctx context.Context, err error, why *error) bool {
@@ -243,61 +224,36 @@ func retry(ctx context.Context, err error, why *error) bool {
 	}
 }
 
-// attempt finds the leader and sends it the request once. again is true if the request had no effect and a retry may
-// succeed.
-func (c *membersConfig) attempt(ctx context.Context) (answer *membersAnswer, again bool, err error) {
-	answer = &membersAnswer{SchemaVersion: 1, Change: c.change}
-	if c.change != "" {
-		answer.Outcome = outcomeNotDone
-	}
+// list returns the members according to the leader, or to another node if none leads. With several groups and without
+// --group, it lists group 1 and names the groups that differ.
+func (c *membersConfig) list(ctx context.Context) (*membersAnswer, error) {
+	answer := &membersAnswer{SchemaVersion: 1}
 	node, w, err := c.leader(ctx)
 	if err != nil {
-		return answer, c.change != "", err
+		return answer, err
 	}
 	defer node.Close()
 	answer.Node = w.Node
-	switch {
-	case w.Groups <= 1:
-	case !c.allGroups:
+	if w.Groups > 1 && c.allGroups {
+		answer.Groups = w.Groups
+		var s engine.GroupsStatus
+		if body, err := node.Admin(ctx, "groups"); err == nil && json.Unmarshal(body, &s) == nil {
+			answer.Unfinished = unfinished(s.Members)
+		}
+	} else if w.Groups > 1 {
 		answer.Group = wire.GroupID(c.group)
-	case c.change != "" && w.Leader != w.Node:
-		// Only trust the leader's group count. A misconfigured node that the others reject may report a different one.
-		return answer, true, errors.New("group 1 has no leader")
-	default:
-		answer.Groups, answer.welcome = w.Groups, w
-		return answer, false, nil
 	}
-	var before groupMembers
-	if strings.HasPrefix(c.change, "move ") {
-		// A move to the current address succeeds without changing anything. List the members first, to detect that
-		// case.
-		if before, err = listMembers(ctx, node, wire.GroupID(c.group)); err != nil {
-			return answer, !errors.Is(err, client.ErrInvalid), err
-		}
+	body, err := node.Admin(ctx, "members")
+	if err != nil {
+		return answer, reconfig.Reason(body, err)
 	}
-	body, err := node.Admin(ctx, strings.TrimSpace("members "+c.change))
-	switch {
-	case errors.Is(err, client.ErrNotLeader), errors.Is(err, client.ErrBusy):
-		return answer, true, refusal(body, err)
-	case errors.Is(err, client.ErrInvalid), errors.Is(err, client.ErrTooLarge), errors.Is(err, client.ErrForbidden):
-		return answer, false, c.explainOlderLeader(refusal(body, err))
-	case err == nil:
-		if err = json.Unmarshal(body, answer); err != nil {
-			err = fmt.Errorf("node %d sent the invalid response %.100q: %w", w.Node, body, err)
-		}
-	default:
-		err = refusal(body, err)
+	if err := json.Unmarshal(body, answer); err != nil {
+		return answer, fmt.Errorf("node %d sent the invalid response %.100q: %w", w.Node, body, err)
 	}
-	if c.change != "" {
-		answer.Outcome = outcomeDone
-		answer.Unchanged = err == nil && sameConfiguration(before.Configurations, answer.Configurations)
-		if err != nil {
-			answer.Outcome = outcomeUnknown
-		}
-	} else if err == nil && !c.noStates {
+	if c.change == "" {
 		answer.Nodes = c.states(ctx, answer.Configurations)
 	}
-	return answer, false, err
+	return answer, nil
 }
 
 // explain adds to err whether the change certainly failed or may have taken effect. It also records the error in
@@ -314,19 +270,10 @@ func (c *membersConfig) explain(answer *membersAnswer, err error) error {
 	case "":
 		return fmt.Errorf("members: %w", err)
 	case outcomeUnknown:
-		return fmt.Errorf("members %s: the change MAY BE DONE, or may still happen: %w\n  check with 'paxbench "+
-			"members list'", c.change, err)
+		return fmt.Errorf("members %s: the change MAY BE DONE, or may still happen: %w\n  run the same command "+
+			"again to go on waiting, or check with 'paxbench members list'", c.change, err)
 	}
 	return fmt.Errorf("members %s: certainly not done: %w", c.change, err)
-}
-
-// refusal returns the reason that a node gave in body for rejecting a request. It returns err if body holds no reason.
-func refusal(body []byte, err error) error {
-	var said struct{ Error string }
-	if json.Unmarshal(body, &said) == nil && said.Error != "" {
-		return errors.New(said.Error)
-	}
-	return err
 }
 
 // text prints each configuration with one line per member.

@@ -2,22 +2,25 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/reconfig"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // This file finds the leader and checks which members are reachable. It queries all nodes concurrently, so that any
 // number of dead nodes costs only one timeout.
 
-// nodeReplyTimeout limits how long a node may take to identify itself or to list its members.
+// nodeReplyTimeout limits how long a node may take to identify itself or to report its status.
 const nodeReplyTimeout = 2 * time.Second
 
 // A nodeReply is the result of asking the node at an address to identify itself.
@@ -130,21 +133,19 @@ func (c *membersConfig) states(ctx context.Context, list []engine.Membership) (s
 // checkAddress rejects an add or move if a different node answers at the new address, a mistake that the members might
 // never notice. It accepts an address where no node answers, because the members may be able to reach a host that this
 // machine cannot.
-func (c *membersConfig) checkAddress(ctx context.Context) error {
-	_, place, ok := strings.Cut(strings.TrimSuffix(c.change, replicaSuffix), " ")
-	id, addr, named := strings.Cut(place, "=")
-	if !ok || !named {
+func (c *membersConfig) checkAddress(ctx context.Context, m wire.Member) error {
+	if m.Node == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, nodeReplyTimeout)
 	defer cancel()
-	g := c.identify(ctx, addr)
+	g := c.identify(ctx, m.Addr)
 	if g.node == nil {
 		return nil
 	}
 	g.node.Close()
-	if found := fmt.Sprint(g.Node); found != id {
-		return fmt.Errorf("node %s answers at %s, not node %s: check the address", found, addr, id)
+	if g.Node != m.Node {
+		return fmt.Errorf("node %d answers at %s, not node %d: check the address", g.Node, m.Addr, m.Node)
 	}
 	return nil
 }
@@ -174,4 +175,79 @@ func (m *membersAnswer) role(id wire.NodeID) string {
 		}
 	}
 	return strings.Join(words, ", ")
+}
+
+// A leaderFinder finds the leaders of many groups, and shares its connections among them. It is safe for concurrent use.
+type leaderFinder struct {
+	mu     sync.Mutex
+	c      membersConfig                // its targets grow by every member's address, because the given ones may die
+	nodes  map[wire.NodeID]*client.Node // the connections that last worked
+	last   wire.NodeID                  // the leader that was found most recently
+	opened []*client.Node               // the connections to close at the end; another group may still wait on one
+}
+
+// find implements reconfig.Find for group g. It starts with the node that it found last, which probably leads other
+// groups too and knows who leads this one, so that a hung member does not delay the search.
+func (f *leaderFinder) find(ctx context.Context, g wire.GroupID) (*reconfig.Listing, error) {
+	f.mu.Lock()
+	c, nodes, id := f.c, maps.Clone(f.nodes), f.last
+	f.mu.Unlock()
+	for n := nodes[id]; n != nil; n = nodes[id] {
+		delete(nodes, id)
+		if l, err := f.list(ctx, g, id, n); err != nil {
+			break
+		} else if id = l.Leader; id == l.Node {
+			return l, nil
+		}
+	}
+	c.group = uint32(g)
+	n, w, err := c.leader(ctx)
+	if err != nil {
+		return nil, err
+	}
+	f.mu.Lock()
+	if known := f.nodes[w.Node]; known != nil {
+		defer n.Close()
+		n = known
+	} else {
+		f.nodes[w.Node], f.opened = n, append(f.opened, n)
+	}
+	f.mu.Unlock()
+	return f.list(ctx, g, w.Node, n)
+}
+
+// list asks node id for its listing of group g over the connection n, and learns from the outcome.
+func (f *leaderFinder) list(ctx context.Context, g wire.GroupID, id wire.NodeID,
+	n *client.Node) (*reconfig.Listing, error) {
+	l, err := reconfig.List(ctx, id, func(ctx context.Context, op string) ([]byte, error) {
+		body, err := n.AdminOf(ctx, g, op)
+		if errors.Is(err, client.ErrForbidden) || errors.Is(err, client.ErrTooLarge) {
+			err = fmt.Errorf("%w: %w", client.ErrInvalid, err)
+		}
+		return body, err
+	})
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err == nil {
+		f.last = id
+		f.learn(l.Newest().Members)
+	} else if f.nodes[id] == n && ctx.Err() == nil {
+		delete(f.nodes, id)
+	}
+	return l, err
+}
+
+// learn adds the members' addresses to the targets. The caller holds f.mu.
+func (f *leaderFinder) learn(members map[wire.NodeID]string) {
+	for _, addr := range members {
+		if addr != "" && !slices.Contains(f.c.targets, addr) {
+			f.c.targets = append(slices.Clip(f.c.targets), addr)
+		}
+	}
+}
+
+func (f *leaderFinder) close() {
+	for _, n := range f.opened {
+		n.Close()
+	}
 }

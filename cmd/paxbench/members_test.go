@@ -604,9 +604,8 @@ func TestMembersText(t *testing.T) {
 	}
 }
 
-// TestMembersMayBeDone checks that a membership change is reported with an unknown outcome if the leader dies or the
-// command is interrupted while the change is in progress. The command must not retry it, or report it as not done,
-// which would make a script retry it.
+// TestMembersMayBeDone checks that a membership change is reported with an unknown outcome if the only node dies or
+// the command is interrupted while the change is in progress. The command must not report it as not done.
 func TestMembersMayBeDone(t *testing.T) {
 	t.Parallel()
 	addr := freeAddrs(t, 1)[0]
@@ -635,7 +634,7 @@ func TestMembersMayBeDone(t *testing.T) {
 		until(client.ErrInvalid)
 		// nothing listens at this address
 		cmd := exec.Command(program, "members", "add", "2=127.0.0.1:1", "--targets", addr, "--cluster-id", "7",
-			"--format", "json")
+			"--format", "json", "--timeout", "10s")
 		var out, errs bytes.Buffer
 		cmd.Stdout, cmd.Stderr = &out, &errs
 		if err := cmd.Start(); err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/internal/reconfig"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )
@@ -89,7 +90,7 @@ func (c *membersConfig) transfer(ctx context.Context, to wire.NodeID) (string, e
 				err = fmt.Errorf("node %d has not become the leader within --timeout %s, but still may; 'paxbench status' "+
 					"shows who leads", to, c.timeout)
 			default:
-				err = refusal(body, err)
+				err = reconfig.Reason(body, err)
 			}
 		}
 		if !retry(ctx, err, &why) {

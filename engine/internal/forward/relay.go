@@ -1,7 +1,8 @@
 // Package forward lets any node accept commands. A Relay passes blocks to the leader over the peers' connection, and
 // brings the replies back. A Session executes commands exactly once on top of that.
 //
-// A Forward frame carries a client's Propose or Reply frame. The leader serves a forwarding peer as it would a client.
+// A Forward frame carries a client's Propose or Admin frame, or the reply to one. The leader serves a forwarding peer
+// as it would a client.
 package forward
 
 import (
@@ -47,6 +48,7 @@ type Relay struct {
 	cluster wire.ClusterID
 	node    wire.NodeID
 	host    Host
+	asked   sync.Map // for each call of Ask, its request ID and the channel for its reply
 
 	mu       sync.Mutex
 	lastID   uint64
@@ -125,14 +127,17 @@ func (r *Relay) Send(to wire.NodeID, f *wire.Buffer) bool {
 }
 
 // Receive handles a Forward frame. It completes a pending block with the reply that the frame carries. If the frame
-// carries a request instead, Receive returns a copy of that Propose frame, for the caller to serve.
-func (r *Relay) Receive(f *wire.Buffer) (propose *wire.Buffer, err error) {
+// carries a request instead, Receive returns a copy of that frame, for the caller to serve.
+func (r *Relay) Receive(f *wire.Buffer) (request *wire.Buffer, err error) {
 	var m wire.Message
 	if err := wire.DecodeMessage(f, &m); err != nil {
 		return nil, err
 	}
-	if h, _ := wire.ParseHeader(m.Data); h.Kind == wire.KindPropose { // DecodeMessage has checked the header
+	switch h, _ := wire.ParseHeader(m.Data); h.Kind { // DecodeMessage has checked the header
+	case wire.KindPropose, wire.KindAdmin:
 		return wire.GetCopy(m.Data), nil
+	case wire.KindAdminReply:
+		return nil, r.Answer(m.Data)
 	}
 	result := resultPool.Get().(*api.Result)
 	if err = wire.DecodeReply(m.Data, &result.Reply); err == nil {

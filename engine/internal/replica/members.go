@@ -31,6 +31,7 @@ func (l *Loop) change(q *changeRequest) {
 		q.done(&api.MembersError{Reason: no.Reason})
 	case outcome == paxos.Taken:
 		l.changing = q
+		l.shared.changing.Store(&q.change)
 	case outcome == paxos.NotLeader:
 		id := wire.NodeID(l.core.Status().Leader)
 		q.done(&api.NotLeaderError{Leader: id, Addr: l.cluster.Addr(id)})
@@ -43,6 +44,7 @@ func (l *Loop) change(q *changeRequest) {
 func (l *Loop) changed(err error) {
 	if q := l.changing; q != nil {
 		l.changing = nil
+		l.shared.changing.Store(nil)
 		q.done(err)
 	}
 }
@@ -64,6 +66,8 @@ func (l *Loop) membersEvent(e *paxos.Event) bool {
 		l.log.Warn("members not changed", "reason", e.Reason, "slot", uint64(e.Slot))
 		if e.Slot != 0 {
 			l.changed(fmt.Errorf("%w: %s", api.ErrUnknown, e.Reason))
+		} else if !l.leading { // the next leader may succeed
+			l.changed(fmt.Errorf("%w: %w", &api.MembersError{Reason: e.Reason}, api.ErrNotLeader))
 		} else {
 			l.changed(&api.MembersError{Reason: e.Reason})
 		}

@@ -18,7 +18,7 @@ type shared struct {
 	logBytes        aligned.Int64
 	windowNow       aligned.Int64
 	alone           atomic.Bool
-	changing        atomic.Bool
+	changing        atomic.Pointer[paxos.Change]
 	logFull         atomic.Bool
 	awaitsPreferred atomic.Bool
 	members         atomic.Pointer[Members]
@@ -77,8 +77,8 @@ func (l *Loop) Lease() *Lease { return &l.lease }
 // Alone reports whether this node leads but cannot reach a majority.
 func (l *Loop) Alone() bool { return l.shared.alone.Load() }
 
-// Changing reports whether this leader is carrying out a membership change.
-func (l *Loop) Changing() bool { return l.shared.changing.Load() }
+// Changing returns the membership change that this leader is carrying out, or nil.
+func (l *Loop) Changing() *paxos.Change { return l.shared.changing.Load() }
 
 // LogFull reports whether the log is at its size limit until a snapshot succeeds.
 func (l *Loop) LogFull() bool { return l.shared.logFull.Load() }
@@ -140,7 +140,6 @@ func (l *Loop) publish(st paxos.Status) {
 	s.leader.Store(uint32(leader))
 	s.alone.Store(st.Alone)
 	l.publishLeadership(&st)
-	s.changing.Store(l.changing != nil)
 	// A node that joined the cluster later counts a promise as a vote, because it can become a member before it has
 	// accepted any value.
 	voted := st.Voted && max(st.Chosen, st.Last) > l.backupSlot

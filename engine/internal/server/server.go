@@ -53,7 +53,8 @@ type Group interface {
 	Status(fn func(any))
 	// Metrics returns the metrics of this group or of all groups, and optionally resets the histograms.
 	Metrics(all, reset bool) any
-	// Members returns the leader and the configurations. With history, it adds the initial members and the highest ID.
+	// Members returns the leader and the configurations. With history, it adds the initial members, the highest ID and
+	// the change in progress.
 	Members(history bool) any
 
 	// ChangeMembers starts a membership change. It calls done exactly once unless it returns an error.
@@ -92,9 +93,9 @@ func New(c Config, h Host) *Server { return &Server{c: c, host: h, peers: make(m
 // Open returns the port for a new client connection.
 func (s *Server) Open(conn Conn) *Port { return &Port{s: s, conn: conn} }
 
-// ServePeer handles a Propose frame that a peer has forwarded, and takes over the reference to it. It calls open for
-// the connection on which to reply, once for each peer.
-func (s *Server) ServePeer(peer wire.NodeID, propose *wire.Buffer, open func() Conn) {
+// ServePeer handles a request that a peer has forwarded, and takes over the reference to it. It calls open for the
+// connection on which to reply, once for each peer.
+func (s *Server) ServePeer(peer wire.NodeID, f *wire.Buffer, open func() Conn) {
 	s.peersMu.Lock()
 	p := s.peers[peer]
 	if p == nil {
@@ -102,5 +103,5 @@ func (s *Server) ServePeer(peer wire.NodeID, propose *wire.Buffer, open func() C
 		s.peers[peer] = p
 	}
 	s.peersMu.Unlock()
-	p.Frame(propose)
+	p.Frame(f)
 }

@@ -72,6 +72,9 @@ type Keeper struct {
 
 	Progress atomic.Uint64 // bytes of state written to snapshots, and bytes read from the files that Latest opens
 
+	// Incoming holds the bytes received and the size of the snapshot that is arriving. Both are 0 if there is none.
+	Incoming struct{ Have, Total atomic.Uint64 }
+
 	c     Config
 	host  Host
 	marks marks  // owned by the applier

@@ -211,7 +211,10 @@ func (r *Receiver) free() int64 {
 
 // progress records the current time if the partial snapshot has changed.
 func (r *Receiver) progress() {
-	if slot, have, _ := r.parts.Progress(); slot != r.have || have != r.size {
+	slot, have, total := r.parts.Progress()
+	r.k.Incoming.Have.Store(have)
+	r.k.Incoming.Total.Store(total)
+	if slot != r.have || have != r.size {
 		r.have, r.size, r.grew = slot, have, r.k.host.Now()
 	}
 }
