@@ -101,7 +101,7 @@ var layers = map[string]layer{
 	"internal/testlong":    {closed: true},
 	"internal/bounded":     {closed: true},
 	"internal/newdir":      {imports: []string{"engine/wal", "internal/owner"}, closed: true},
-	"internal/backupfile":  {imports: []string{"engine/snapshot", "wire"}, closed: true},
+	"internal/backupfile":  {imports: []string{"engine/api", "engine/snapshot", "internal/bounded", "wire"}, closed: true},
 	"internal/reconfig":    {imports: []string{"engine/api", "engine/paxos", "wire"}, closed: true},
 	"internal/plaintext":   {},
 	"internal/buildinfo":   {closed: true},

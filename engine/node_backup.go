@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/internal/backupfile"
 )
 
-// Backup writes a backup of all groups to w, in the format that 'paxbench restore' reads, and returns each group's
+// Backup writes a backup of all groups to w, for [Restore] or 'paxbench restore', and returns each group's
 // description. The backup contains every write that was acknowledged before the call. It works on any node that has
 // state, and waits for a quorum until ctx ends. After an error, w holds an incomplete backup, which restore refuses.
 func (n *Node) Backup(ctx context.Context, w io.Writer) ([]Backup, error) {

@@ -1,6 +1,17 @@
 package engine
 
-import "github.com/paxbench/paxbench/engine/internal/recovery"
+import (
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/backupfile"
+	"github.com/paxbench/paxbench/internal/newdir"
+	"github.com/paxbench/paxbench/wire"
+)
 
 // ErrNoData is returned by PlanRefounding when the directories contain no data from which to create a cluster.
 var ErrNoData = recovery.ErrNoData
@@ -10,9 +21,9 @@ var ErrNoData = recovery.ErrNoData
 // Close to unlock the directories.
 func PlanRefounding(c RefoundConfig) (p *Refounding, err error) { return recovery.OS.PlanRefounding(c) }
 
-// PlanRestore is like PlanRefounding, but restores from a backup. It takes one Backup and one snapshot file per group,
-// with the files named by snapshot.Name. The file is "" for a group whose slot is 0. c.From is ignored. The new cluster
-// contains the snapshots' state and no later commands.
+// PlanRestore is like PlanRefounding, but restores from an unpacked backup; [Restore] takes a backup file. It takes one
+// Backup and one snapshot file per group, with the files named by snapshot.Name. The file is "" for a group whose slot
+// is 0. c.From is ignored. The new cluster contains the snapshots' state and no later commands.
 //
 // If c.Members lists several nodes, restore the same backup on each of them. They then bootstrap like nodes with empty
 // directories, except that they start from the backup's state, and refuse any peer that does not. The cluster UUID is
@@ -20,4 +31,53 @@ func PlanRefounding(c RefoundConfig) (p *Refounding, err error) { return recover
 // look like an intact member, although it has lost its votes.
 func PlanRestore(c RefoundConfig, backups []Backup, files []string) (*Refounding, error) {
 	return recovery.OS.PlanRestore(c, backups, files)
+}
+
+// Restored describes the data directory that Restore has created.
+type Restored struct {
+	Groups []Backup  // what the backup holds of each group, and the old cluster's settings
+	Time   time.Time // the backup contains every write that was acknowledged before this time
+
+	// The new node's Config must have these values.
+	Cluster   wire.ClusterID
+	Node      wire.NodeID
+	Quorums   paxos.Quorums
+	Auxiliary []wire.NodeID
+}
+
+// Restore creates the data directory c.Dir of a new cluster's node, from a backup that [Node.Backup] or 'paxbench backup'
+// has written. It works for any state machine, in memory or on disk: Open passes the state to its Restore method. c.From
+// and c.NewStore are ignored.
+//
+// Without c.Members, the new cluster has one node, whose Config.Members must list only itself. With c.Members, restore the
+// same backup with the same c.EpochMargin on every member. In both cases, open the node without Config.Bootstrap.
+//
+// Restore refuses a directory that is not empty. It unpacks and verifies the entire backup in a temporary directory
+// inside c.Dir, and removes it if that fails. After a crash, Open refuses the directory until Restore has run again.
+func Restore(c RefoundConfig, backup io.Reader) (*Restored, error) {
+	if c.Dir == "" {
+		return nil, errors.New("engine: Dir is empty: name the new node's data directory")
+	}
+	stage, err := newdir.Begin(c.Dir)
+	if err != nil {
+		return nil, fmt.Errorf("engine: %w", err)
+	}
+	defer stage.Close()
+	groups, files, end, err := backupfile.Extract(backup, stage.Scratch(), GroupsMax)
+	if err != nil {
+		return nil, fmt.Errorf("engine: %w", err)
+	}
+	c.Dir = stage.Data()
+	p, err := PlanRestore(c, groups, files)
+	if err != nil {
+		return nil, err
+	}
+	defer p.Close()
+	if err := p.Write(); err != nil {
+		return nil, err
+	}
+	if err := stage.Commit(); err != nil {
+		return nil, fmt.Errorf("engine: %w", err)
+	}
+	return &Restored{groups, end.Time, p.Cluster, p.Node, p.Quorums, p.Auxiliary}, nil
 }

@@ -114,7 +114,7 @@ func copyFakesWith(ctx context.Context, t *testing.T, mode string, nodes []fakeN
 	}
 	var file bytes.Buffer
 	err := c.copyAll(ctx, backupfile.NewWriter(&file))
-	backups, files, _, unpackErr := unpackBackup(&file, t.TempDir())
+	backups, files, _, unpackErr := backupfile.Extract(&file, t.TempDir(), 2)
 	if err != nil {
 		if unpackErr == nil {
 			t.Error("a failed backup looks complete")

@@ -8,7 +8,6 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/internal/admin"
-	"github.com/paxbench/paxbench/internal/newdir"
 	"github.com/paxbench/paxbench/internal/nodeconfig"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
@@ -94,31 +93,20 @@ func (a *app) restore(c *restoreConfig, name string) error {
 		defer f.Close()
 		in = f
 	}
-	stage, err := newdir.Begin(c.to)
+	r, err := engine.Restore(engine.RefoundConfig{Dir: c.to, Node: wire.NodeID(c.node), Cluster: wire.ClusterID(c.clusterID),
+		Members: c.peers, Quorums: c.quorums, Auxiliary: c.auxiliary, EpochMargin: c.margin}, in)
 	if err != nil {
-		return fmt.Errorf("--to: %w", err)
+		return fmt.Errorf("restore %s --to %s: %w", name, c.to, err)
 	}
-	defer stage.Close()
-	backups, files, end, err := unpackBackup(in, stage.Scratch())
-	if err != nil {
-		return fmt.Errorf("restore: %s: %w", name, err)
-	}
-	rc := engine.RefoundConfig{Dir: stage.Data(), Node: wire.NodeID(c.node), Cluster: wire.ClusterID(c.clusterID),
-		Members: c.peers, Quorums: c.quorums, Auxiliary: c.auxiliary, EpochMargin: c.margin}
-	p, err := engine.PlanRestore(rc, backups, files)
-	if err != nil {
-		return err
-	}
-	defer p.Close()
-	if err := p.Write(); err != nil {
-		return err
-	}
-	if err := stage.Commit(); err != nil {
-		return fmt.Errorf("--to: %w", err)
-	}
-	for _, b := range backups {
+	for _, b := range r.Groups {
 		fmt.Fprintf(a.stdout(), "group %d: restored up to slot %d, including every write acknowledged before %s\n",
-			b.Group, b.Slot, end.Time.Format(time.RFC3339))
+			b.Group, b.Slot, r.Time.Format(time.RFC3339))
+	}
+	old := r.Groups[0]
+	p := &engine.Refounding{Cluster: r.Cluster, Node: r.Node, Quorums: r.Quorums, Auxiliary: r.Auxiliary, Mode: old.Mode,
+		StateMachineName: old.StateMachine}
+	if old.GroupsFixed {
+		p.Fixed = old.Groups
 	}
 	c.printNextSteps(a, p)
 	return nil

@@ -139,7 +139,7 @@ func TestBackupEntryLimit(t *testing.T) {
 	if err := tar.NewWriter(&archive).WriteHeader(&tar.Header{Name: backupfile.EndEntry, Size: 1 << 32}); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, _, err := unpackBackup(&archive, t.TempDir()); err == nil ||
+	if _, _, _, err := backupfile.Extract(&archive, t.TempDir(), 1); err == nil ||
 		!strings.Contains(err.Error(), "limit of 1 MiB") {
 		t.Errorf("got error %v, want the size limit", err)
 	}

@@ -102,7 +102,7 @@ type Backup struct {
 	StateMachine string `json:"state_machine,omitempty"` // Config.StateMachineName
 }
 
-// RefoundConfig configures the recovery of old data as a new cluster. See PlanRefounding and PlanRestore.
+// RefoundConfig configures the recovery of old data as a new cluster. See Restore and PlanRefounding.
 type RefoundConfig struct {
 	From []string // data directories (Config.Dir) of stopped nodes of one cluster, or copies of them
 
@@ -110,7 +110,7 @@ type RefoundConfig struct {
 	Node    wire.NodeID    // ID of the new node; the default is the node of From[0]
 	Cluster wire.ClusterID // ID of the new cluster; the default is the old ID
 
-	// Members is set to restore a cluster of several nodes, one data directory at a time, with PlanRestore. It must
+	// Members is set to restore a cluster of several nodes, one data directory at a time, with Restore. It must
 	// equal the new node's Config.Members, and Node must be set.
 	Members map[wire.NodeID]string
 

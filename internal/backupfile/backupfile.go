@@ -1,4 +1,4 @@
-// Package backupfile writes the file that 'paxbench restore' reads.
+// Package backupfile writes and reads backup files.
 //
 // A backup is a tar archive. It holds a description and a snapshot for each group, followed by a final entry that marks
 // the archive as complete:

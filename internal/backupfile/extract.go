@@ -1,4 +1,4 @@
-package main
+package backupfile
 
 import (
 	"archive/tar"
@@ -9,19 +9,18 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/snapshot"
-	"github.com/paxbench/paxbench/internal/backupfile"
 	"github.com/paxbench/paxbench/internal/bounded"
 )
 
-// backupJSONMax limits the size of a JSON entry in a backup. A real entry has a few hundred bytes.
-const backupJSONMax = 1 << 20
+// jsonMax limits the size of a JSON entry in a backup. A real entry has a few hundred bytes.
+const jsonMax = 1 << 20
 
 // readJSON decodes the archive entry with header h into v.
 func readJSON(r io.Reader, h *tar.Header, v any) error {
-	if h.Size > backupJSONMax {
-		return fmt.Errorf("entry %q is larger than the limit of %d MiB", h.Name, backupJSONMax>>20)
+	if h.Size > jsonMax {
+		return fmt.Errorf("entry %q is larger than the limit of %d MiB", h.Name, jsonMax>>20)
 	}
 	text, err := io.ReadAll(r)
 	if err == nil {
@@ -36,9 +35,9 @@ func readJSON(r io.Reader, h *tar.Header, v any) error {
 	return nil
 }
 
-// unpackBackup reads a backup archive. It extracts the snapshots into dir, and returns each group's description, the
+// Extract reads a backup archive. It extracts the snapshots into dir, and returns each group's description, the
 // path of each group's snapshot ("" if it has none), and the final entry.
-func unpackBackup(in io.Reader, dir string) (backups []engine.Backup, files []string, end backupfile.End, err error) {
+func Extract(in io.Reader, dir string, groupsMax int) (backups []api.Backup, files []string, end End, err error) {
 	for r := tar.NewReader(in); ; {
 		h, err := r.Next()
 		if err == io.EOF {
@@ -49,24 +48,24 @@ func unpackBackup(in io.Reader, dir string) (backups []engine.Backup, files []st
 		}
 		base, last := filepath.Base(h.Name), len(backups)-1
 		switch _, _, isSnapshot := snapshot.ParseName(base); {
-		case h.Name == backupfile.EndEntry:
-			if err = readJSON(r, h, &end); err == nil && (end.SchemaVersion < 1 || end.SchemaVersion > backupfile.VersionMax) {
+		case h.Name == EndEntry:
+			if err = readJSON(r, h, &end); err == nil && (end.SchemaVersion < 1 || end.SchemaVersion > VersionMax) {
 				err = fmt.Errorf("the backup has format version %d, but this build reads versions 1 to %d: "+
-					"use the build that created it", end.SchemaVersion, backupfile.VersionMax)
+					"use the build that created it", end.SchemaVersion, VersionMax)
 			}
-		case base == backupfile.DescriptionEntry:
-			var b engine.Backup
+		case base == DescriptionEntry:
+			var b api.Backup
 			if err = readJSON(r, h, &b); err == nil && last >= 0 && backups[last].Group == b.Group && files[last] != "" {
 				// The group appears again, so its previous snapshot is from a failed transfer.
 				err = os.Remove(files[last])
 				backups, files = backups[:last], files[:last]
 			}
-			if backups, files = append(backups, b), append(files, ""); len(backups) > engine.GroupsMax {
-				err = fmt.Errorf("the backup has more than the limit of %d groups", engine.GroupsMax)
+			if backups, files = append(backups, b), append(files, ""); len(backups) > groupsMax {
+				err = fmt.Errorf("the backup has more than the limit of %d groups", groupsMax)
 			}
 		case isSnapshot && last >= 0 && files[last] == "":
 			files[last] = filepath.Join(dir, base)
-			err = extract(r, files[last])
+			err = copyTo(r, files[last])
 		default:
 			err = fmt.Errorf("not a backup: unexpected entry %q", h.Name)
 		}
@@ -80,7 +79,7 @@ func unpackBackup(in io.Reader, dir string) (backups []engine.Backup, files []st
 	return backups, files, end, nil
 }
 
-func extract(r io.Reader, file string) error {
+func copyTo(r io.Reader, file string) error {
 	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
