@@ -277,3 +277,19 @@ func TestChangeRefused(t *testing.T) {
 		cancel()
 	}
 }
+
+// TestEnsureMembersOverTCP has a follower remove itself over real connections, which the removal affects. The others
+// then repeat the call.
+func TestEnsureMembersOverTCP(t *testing.T) {
+	c := newCluster(t, 3, true, nil)
+	c.propose("a")
+	follower := c.followers(c.leader())[0]
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for _, n := range append([]*Node{follower}, c.followers(follower)...) {
+		m, err := n.Group(1).EnsureMembers(ctx, paxos.Change{Remove: follower.c.Node})
+		if err != nil || len(m.Members) != 2 || m.Members[follower.c.Node] != "" {
+			t.Errorf("on node %d: %+v, %v", n.c.Node, m, err)
+		}
+	}
+}

@@ -153,7 +153,9 @@ func (s *groupsChange) change(ctx context.Context, g wire.GroupID) (*reconfig.Li
 		l, err := s.leaders.find(ctx, g)
 		due := int64((time.Since(s.begun) - firstProgress + nextProgress) / nextProgress)
 		if ctx.Err() == nil && s.reported.Swap(due) < due {
-			s.report("members %s: %s", s.c.change, s.progress(ctx, g, l))
+			if text := s.progress(ctx, g, l); ctx.Err() == nil {
+				s.report("members %s: %s", s.c.change, text)
+			}
 		}
 		return l, err
 	})
