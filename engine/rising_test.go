@@ -3,6 +3,7 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"strconv"
 	"testing"
@@ -155,7 +156,11 @@ func TestLargestEpochMargin(t *testing.T) {
 func TestResetTime(t *testing.T) { withBothStores(t, testResetTime) }
 
 func testResetTime(t *testing.T, store func(*Config)) {
-	c := newCluster(t, 3, false, tellingTime(store))
+	var log lines
+	c := newCluster(t, 3, false, func(c *Config) {
+		tellingTime(store)(c)
+		c.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	})
 	c.jumpTime(time.Now().AddDate(14, 0, 0))
 	reported := func(want bool) {
 		t.Helper()
@@ -167,6 +172,7 @@ func testResetTime(t *testing.T, store func(*Config)) {
 		}
 	}
 	reported(true)
+	eventually(t, "every node logs it", func() bool { return log.with("the replicated time is ahead") == 3 })
 	time.Sleep(time.Second) // the nodes learn each other's builds
 	if err := c.followers(c.leader())[0].Group(1).ResetTime(t.Context()); !errors.Is(err, ErrNotLeader) {
 		t.Errorf("on a follower: %v", err)

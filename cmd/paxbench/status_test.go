@@ -122,6 +122,9 @@ func TestStatusFindings(t *testing.T) {
 		"suspect": {stateAttention, "until it has recovered: torn; 1 of 2", func(m []cluster.Replica) {
 			m[1].Status.Role, m[1].Status.Suspect, m[1].Status.Healing, m[1].Status.HealQuorum = "suspect", "torn", 1, 2
 		}},
+		"time ahead": {stateAttention, "behind the replicated time", func(m []cluster.Replica) {
+			m[1].Status.TimeAheadNanos = int64(time.Hour)
+		}},
 		"full disk":      {stateAttention, "does not vote: the disk is full", func(m []cluster.Replica) { m[1].Status.Waiting = "the disk is full" }},
 		"slow disk":      {stateAttention, "has a slow disk: a write takes 700 ms", func(m []cluster.Replica) { m[1].Status.LastWriteNanos = 7e8 }},
 		"hung disk":      {stateAttention, "has not finished a write for 7.00 s", func(m []cluster.Replica) { m[1].Status.WriteNanos = 7e9 }},

@@ -378,3 +378,18 @@ func TestReadReplicaVotesLeaveNoTrace(t *testing.T) {
 		t.Errorf("applied slot %d of %d, and noted a vote in slot %d", leader.applied, s, voted)
 	}
 }
+
+// Reads that arrive together must share one round of heartbeats, or each would cost a message to every peer.
+func TestReadsShareARound(t *testing.T) {
+	c, leader := ledCluster(t, 3)
+	defer c.close()
+	before := leader.r.proposer.leading.round
+	leader.batches = 100 // the output is taken after that many inputs
+	for range 100 {
+		c.read(leader)
+	}
+	c.inject(leader, c.heartbeatAck(leader, 2))
+	if rounds := leader.r.proposer.leading.round - before; rounds != 1 || !c.answers[c.token].OK {
+		t.Errorf("%d rounds, and the last read has the answer %+v", rounds, c.answers[c.token])
+	}
+}

@@ -92,7 +92,7 @@
 //   - F5, F6 (clogged links, RST, reconnect storms): sim (clogged link); transport (ReconnectStorm,
 //     PeerThatNeverReads).
 //   - F7, F8 (clock skew, drift and jumps): sim, where each node has its own clock (clock jumps).
-//   - F9, F10 (pauses, slow machines): sim; processes (pause).
+//   - F9, F10 (pauses, slow machines): sim; engine (AllDisksSlow); processes (pause).
 //   - F11, F12 (a crash at any operation, data left by a power loss): wal and snapshot, exhaustively; sim, at random.
 //   - F13 (a process crash followed by a power loss): wal (power lost after recovery); snapshot; sim.
 //   - F14 (a single fsync error): wal; snapshot; sim; processes (fail-fsync).
@@ -104,20 +104,25 @@
 //     emptied directory); processes (ServeRejoin).
 //   - F21 (a directory rolled back): engine/paxos (the traces rollback_detected_by_heartbeat and startup_check*, and
 //     planted bugs); sim (directory copied for a rollback).
-//   - F22 (a disk stall): sim (disk stall, and a permanent stall for L4); processes (stall-fsync).
+//   - F22 (a disk or a state machine hangs): sim (disk stall, and a permanent stall for L4); engine
+//     (HungLeaderStepsDown); processes (stall-fsync).
 //   - F23 (power loss on all nodes): sim.
 //   - F24 (different damage on every node): sim --beyond checks the refusal; wal (Repair) and processes (ServeRepair)
 //     check the repair.
 //   - F25 (the same slot damaged on every node): sim --beyond checks that nodes refuse to start or stay in recovery,
 //     and that nothing is chosen.
-//   - F26 (two processes on one directory): wal (InUse); processes (ServeRejoin).
+//   - F26 (two processes on one directory): wal (InUse); diskkv (DirectoryInUse); processes (ServeRejoin).
 //   - F27 (truncated, corrupt, stale or interrupted snapshots): snapshot; sim (damaged snapshot, decayed sector); the
 //     tests of package engine.
 //   - F28 (late retries, also at other nodes and after snapshots): the clients in sim.
-//   - F31 (another format version): wal, wire and snapshot check that the error names both versions.
+//   - F29, F30 (faults during a membership change, a removed node): sim; engine (RemovedNodeIsTold).
+//   - F31 (another format version): wal, wire, snapshot and diskkv check that the error names both versions.
 //   - F33-F39 (hostile connections): transport (GarbageOnThePort, LyingLength, Slowloris, IdleFlood,
 //     ClientThatNeverReads).
 //   - F40 (frames with impossible content): sim (senseless frame); wire (fuzz targets, refuse_test.go).
+//   - F41, F42 (other settings, a client of a replaced cluster): engine (WrongSettingIsRefused, SessionsOfTwoClusters).
+//   - F43, F44 (a bad source of a backup, a killed restore): cmd/paxbench (BackupSources, RestoreKilled).
+//   - F45, F46 (mixed or repeated restores): engine (RestoredNodesRefuseOthers, RestoredMemberLosesVotes).
 //
 // # Checking properties
 //

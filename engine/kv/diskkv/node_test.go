@@ -176,8 +176,9 @@ func TestDirectoryInUse(t *testing.T) {
 			t.Errorf("rejoin %v: %v", c.rejoin, err)
 		}
 	}
-	c.Stop(1)
-	c.Start(1)
+	if _, err := os.Stat(c.path(1, "state/1/kv.db")); err != nil {
+		t.Error(err)
+	}
 	c.write(1)
 }
 
