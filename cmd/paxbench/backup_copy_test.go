@@ -98,7 +98,8 @@ func copyFakes(t *testing.T, mode string, nodes []fakeNode) (got string) {
 	return got
 }
 
-func copyFakesWith(ctx context.Context, t *testing.T, mode string, nodes []fakeNode, warnf func(string, ...any)) string {
+func copyFakesWith(ctx context.Context, t *testing.T, mode string, nodes []fakeNode,
+	warnf func(string, ...any)) string {
 	nodes = append([]fakeNode(nil), nodes...)
 	for i := range nodes {
 		nodes[i].t, nodes[i].id, nodes[i].mode, nodes[i].born = t, wire.NodeID(i+1), mode, time.Now()
@@ -160,7 +161,8 @@ func TestSlowBackup(t *testing.T) {
 			took, reports := time.Since(begun), strings.Count(said, "is preparing")
 			if !strings.Contains(got, x.want) || took < x.ends || took > x.ends+2*time.Second ||
 				reports < int(x.ends/backupStall) || reports > int(x.ends/time.Second)/4 {
-				t.Errorf("%s: got %q after %v and %d reports, want %q after %v", name, got, took, reports, x.want, x.ends)
+				t.Errorf("%s: got %q after %v and %d reports, want %q after %v",
+					name, got, took, reports, x.want, x.ends)
 			}
 		})
 	}

@@ -90,16 +90,19 @@ func TestDocumentedRestore(t *testing.T) {
 				err = errors.Join(err, os.MkdirAll(volume, 0o700), os.WriteFile(volume+"/old", nil, 0o600),
 					os.Symlink(volume, in("running/%d", n)))
 			}
-			published := []string{"127.0.0.1:7001", c.addrs[1], "127.0.0.1:7002", c.addrs[2], "127.0.0.1:7003", c.addrs[3]}
+			published := []string{"127.0.0.1:7001", c.addrs[1], "127.0.0.1:7002", c.addrs[2],
+				"127.0.0.1:7003", c.addrs[3]}
 			local := strings.NewReplacer(slices.Concat(published, c.localHosts(d))...)
 			pod, readErr := os.ReadFile(in("deploy/kubernetes-restore.yaml"))
 			if err := errors.Join(err, readErr,
-				os.WriteFile(in("deploy/kubernetes-restore.yaml"), []byte(local.Replace(string(pod))), 0o600)); err != nil {
+				os.WriteFile(in("deploy/kubernetes-restore.yaml"),
+					[]byte(local.Replace(string(pod))), 0o600)); err != nil {
 				t.Fatal(err)
 			}
 			recipe := local.Replace(codeAfter(t, "recovery.md", x.heading, "sh"))
 			if x.file == "paxbench.service" {
-				recipe = strings.NewReplacer("/var/lib/private", "volumes/host$HOST", "--node 1", "--node $HOST").Replace(recipe)
+				recipe = strings.NewReplacer("/var/lib/private", "volumes/host$HOST",
+					"--node 1", "--node $HOST").Replace(recipe)
 				recipe = "for HOST in 1 2 3; do\n" + recipe + "done"
 			}
 			restore := func(works bool) {
@@ -111,7 +114,8 @@ func TestDocumentedRestore(t *testing.T) {
 				kept, _ := filepath.Glob(in("volumes/%s*/old", strings.Replace(x.volume, "%d", "?", 1)))
 				if (err == nil) != works || works && len(onOld) != 0 || !works && len(onOld) != 3 || len(kept) != 3 ||
 					strings.Contains(string(out), "no stand-in") {
-					t.Fatalf("%v, with %d nodes on the old data, and %d copies of it\n%s", err, len(onOld), len(kept), out)
+					t.Fatalf("%v, with %d nodes on the old data, and %d copies of it\n%s",
+						err, len(onOld), len(kept), out)
 				}
 			}
 			restore(false) // there is no backup
