@@ -166,6 +166,31 @@ func TestWrongStore(t *testing.T) {
 	must(os.Stat(c.path(1, "state/1/kv.db.lost")))
 }
 
+// A damaged snapshot beside a current store must not matter. A damaged checkpoint holds wrong sessions, so the node
+// must refuse to start, name the file, and recover by a rejoin (docs/faults.md F17).
+func TestDamageBesideStore(t *testing.T) {
+	testlong.Slow(t)
+	c := newCluster(t, 3, onDisk)
+	damage := func(pattern string) (file string) {
+		c.Stop(1)
+		files := must(filepath.Glob(c.path(1, pattern)))
+		file = files[len(files)-1]
+		p := must(os.ReadFile(file))
+		p[len(p)/2] ^= 1
+		must(0, os.WriteFile(file, p, 0o600))
+		return file
+	}
+	c.write(40)
+	must(c.Nodes[1].Group(1).Snapshot(t.Context()))
+	damage("snap/snap-*")
+	c.Start(1)
+	c.write(40)
+	c.refused(1, filepath.Base(damage("snap/ckpt-*")))
+	c.rejoin = true
+	c.Start(1)
+	c.write(1)
+}
+
 // A second start on a directory that is in use must be refused at once. It must not wait for the database's own lock,
 // or move the store aside.
 func TestDirectoryInUse(t *testing.T) {
