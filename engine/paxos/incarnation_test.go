@@ -1,6 +1,8 @@
 package paxos
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/paxbench/paxbench/wire"
@@ -40,5 +42,44 @@ func TestBallotsAfterTwoLosses(t *testing.T) {
 			}
 		}
 		c.close()
+	}
+}
+
+// TestReplyToAnEarlierRecovery delays the replies to a node's recovery until the node has recovered, voted, lost that vote
+// and begun to recover again. The old replies lack the vote, so they must not end the second recovery.
+func TestReplyToAnEarlierRecovery(t *testing.T) {
+	c := newTestCluster(t, 3, Config{Seed: 1})
+	defer c.close()
+	tr, nd := &trace{c: c, quiet: true}, c.node(3)
+	tr.elect(t, c.node(1))
+	lose := func() {
+		c.crash(nd, 0)
+		c.rot(nd, 1)
+		c.start(nd)
+		c.tick(nd)
+	}
+	vote := func() { // in a slot that stays open, so that both recoveries ask for the same slots
+		c.propose(c.node(1), fmt.Sprint(len(nd.disk)))
+		c.to(wire.KindAccept, 1, 3)
+		c.net = nil
+	}
+	vote()
+	vote()
+	lose()
+	c.to(wire.KindHealRequest, 3, 1)
+	c.to(wire.KindHealRequest, 3, 2)
+	late := slices.DeleteFunc(slices.Clone(c.net), func(p packet) bool { return p.kind() != wire.KindHealReply })
+	tr.settle()
+	if len(late) < 2 || nd.r.Status().Suspect != "" {
+		t.Fatalf("%d replies, status %+v", len(late), nd.r.Status())
+	}
+	vote()
+	lose()
+	for _, p := range late {
+		c.hand(p)
+		c.sync(nd, 1<<30)
+	}
+	if nd.r.Status().Suspect == "" {
+		t.Error("the node has recovered from replies that are older than its vote")
 	}
 }
