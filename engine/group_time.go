@@ -16,7 +16,7 @@ func (g *Group) ResetTime(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if g.node.descriptor.Level() < 1 {
+	if !g.node.upgraded() {
 		return ErrNotUpgraded
 	}
 	f := wire.GetCopy(wire.AppendTimeReset(nil, g.node.wallTime()))

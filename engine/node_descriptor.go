@@ -59,16 +59,19 @@ func (n *Node) repeat(interval time.Duration, fn func() bool) {
 func (n *Node) exchangeDescriptors() {
 	n.repeat(2*identityPollInterval, func() bool {
 		members := n.replicas()
+		n.exchange.RaiseLevel(members, n.descriptor.Level() < identity.Level && n.Ready() == nil)
 		for _, id := range members {
 			if id != n.c.Node {
 				n.sendDescriptor(id, n.exchange.Ask(id))
 			}
 		}
-		if n.descriptor.Level() < identity.Level && n.Ready() == nil {
-			n.exchange.RaiseLevel(members)
-		}
 		return true
 	})
+}
+
+// upgraded reports whether the log may hold entries of this build's level.
+func (n *Node) upgraded() bool {
+	return n.descriptor.Level() == identity.Level && (n.exchange == nil || n.exchange.AllRaised(n.replicas()))
 }
 
 // sendDescriptor sends text, unless it is empty. The frame looks like a snapshot of slot 0, which older builds ignore.

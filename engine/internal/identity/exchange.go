@@ -19,6 +19,7 @@ type Exchange struct {
 
 	mu      sync.Mutex
 	a       *Agreement
+	raised  map[wire.NodeID]bool                     // the peers that have stored this build's level
 	refused atomic.Pointer[map[wire.NodeID]Mismatch] // replaced, never modified
 }
 
@@ -26,18 +27,18 @@ const askKey = "ask"
 
 // NewExchange returns the Exchange of a node, which takes over a.
 func NewExchange(node wire.NodeID, fs vfs.FS, a *Agreement) *Exchange {
-	x := &Exchange{node: node, fs: fs, a: a}
+	x := &Exchange{node: node, fs: fs, a: a, raised: map[wire.NodeID]bool{}}
 	a.supports = map[wire.NodeID]int{}
 	a.level.Store(int32(a.Stored.Level))
 	x.refused.Store(&map[wire.NodeID]Mismatch{})
 	return x
 }
 
-// Ask returns the text to send to a peer that has not presented its descriptor yet, or "" if it has.
+// Ask returns the text to send to a peer, or "" if the peer has presented its descriptor and this build's level.
 func (x *Exchange) Ask(peer wire.NodeID) transport.Details {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.a.supports[peer] > 0 {
+	if x.raised[peer] {
 		return ""
 	}
 	return x.a.present().With(askKey, "yes")
@@ -51,11 +52,12 @@ func (x *Exchange) Receive(peer wire.NodeID, text transport.Details) (reply tran
 	own[Origin] = "" // an empty node learns the origin only in a handshake
 	if s, differs := own.Differs(theirs); !differs {
 		delete(refused, peer)
-		x.a.supports[peer] = numberIn(text, supportsKey)
+		x.a.supports[peer], x.raised[peer] = numberIn(text, supportsKey), numberIn(text, levelKey) >= Level
 		x.raise(min(numberIn(text, levelKey), Level))
 	} else if now := (Mismatch{x.node, peer, s, own[s], theirs[s]}); refused[peer] != now {
 		refused[peer], m = now, &now
 		delete(x.a.supports, peer)
+		delete(x.raised, peer)
 	}
 	x.refused.Store(&refused)
 	if text.Get(askKey) != "" {
@@ -74,14 +76,23 @@ func (x *Exchange) raise(level int) {
 	}
 }
 
-// RaiseLevel is like Registry.RaiseLevel.
-func (x *Exchange) RaiseLevel(members []wire.NodeID) bool {
+// RaiseLevel raises the level to the highest, if ready is set and all members have shown their support since the last call.
+// Earlier answers don't count, because nothing tells this node when a peer is rolled back.
+func (x *Exchange) RaiseLevel(members []wire.NodeID, ready bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.a.allSupport(x.node, members) {
+	if ready && x.a.allSupport(x.node, members) {
 		x.raise(Level)
 	}
-	return x.a.Level() == Level
+	clear(x.a.supports)
+}
+
+// AllRaised reports whether all members have stored this build's level. Only that keeps older builds out, because no
+// handshake refuses them.
+func (x *Exchange) AllRaised(members []wire.NodeID) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return !slices.ContainsFunc(members, func(id wire.NodeID) bool { return id != x.node && !x.raised[id] })
 }
 
 // Refuses reports whether the peer has other settings, so that its frames must be dropped.

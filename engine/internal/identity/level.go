@@ -12,13 +12,13 @@ import (
 // the older build does not support. These rules keep such a build from ever seeing the entry:
 //
 //   - A node stores its level, and a build that does not support it refuses the directory.
-//   - A node refuses peers that do not support its level.
+//   - A node refuses peers that do not support its level. Without a handshake it cannot; see Exchange.AllRaised.
 //   - A node takes on the higher level of a peer before it accepts that peer's frames. When its level rises, it repeats all
 //     handshakes, so the level travels ahead of the entries.
 //   - A node raises the level by itself once every member supports a higher one. Until then, a cluster can roll back.
 //   - A node without data assumes the highest level, until a handshake shows a lower one.
 
-// Level is the highest level that this build supports. Level 1 follows f9f75f0a.
+// Level is the highest level that this build supports. Builds up to f9f75f0a support only level 0.
 const Level = 1
 
 const (

@@ -1,0 +1,40 @@
+package identity
+
+import (
+	"testing"
+
+	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Without a handshake, a node is not told that a peer has been rolled back. An old answer of that peer must not raise the
+// level, and no entry of the new level may be proposed until each member's directory refuses older builds.
+func TestExchangeWithRollback(t *testing.T) {
+	members, nodes := []wire.NodeID{1, 2, 3}, map[wire.NodeID]*Exchange{}
+	for _, id := range members {
+		nodes[id] = NewExchange(id, vfs.OS(), &Agreement{Dir: t.TempDir()})
+	}
+	x := nodes[1]
+	round := func(upgraded ...wire.NodeID) {
+		for _, id := range upgraded {
+			if ask := x.Ask(id); ask != "" {
+				reply, _ := nodes[id].Receive(1, ask)
+				x.Receive(id, reply)
+			}
+		}
+		x.RaiseLevel(members, true)
+	}
+	round(2)
+	if round(3); x.a.Level() != 0 {
+		t.Fatal("the level has risen, although node 2 has been rolled back")
+	}
+	if round(2, 3); x.a.Level() != Level {
+		t.Fatal("the level has not risen")
+	}
+	if round(3); x.AllRaised(members) {
+		t.Error("node 2 counts as raised before it has stored the level")
+	}
+	if round(2); !x.AllRaised(members) || x.Ask(2) != "" {
+		t.Error("the exchange has not ended")
+	}
+}
