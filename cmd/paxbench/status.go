@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
@@ -293,8 +294,7 @@ func diagnose(c *statusConfig, found *admin.Found) *statusAnswer {
 	}
 	s.Unchecked = s.uncheckedNodes()
 	s.Attention = s.findings(reached)
-	s.Notes = append(s.Notes, s.builds()...)
-	s.Notes = append(s.Notes, aloneWarnings(found)...)
+	s.Notes = slices.Concat(s.Notes, s.slowDisks(), s.builds(), aloneWarnings(found))
 	s.State = stateOK
 	switch {
 	case leader == 0 || s.refuses() || s.Groups != nil && len(s.Groups.Leaderless) > 0:

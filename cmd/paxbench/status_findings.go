@@ -154,10 +154,8 @@ func (s *statusAnswer) memberFindings(m *statusMember) (all []finding) {
 	}
 	add(st.Waiting != "", "free space on the disk of its --data-dir, or fix the reported error; the node resumes "+
 		"automatically", "does not vote: %s", st.Waiting)
-	add(st.Waiting == "" && st.WriteNanos > int64(writeHung), "check its disk and the kernel log; the other nodes continue without it",
+	add(st.Waiting == "" && st.WriteNanos > int64(writeHung), "check its disk and the kernel log; "+slowDiskRemedy,
 		"does not vote: its disk has not finished a write for %s", units.Duration(st.WriteNanos))
-	add(st.Waiting == "" && st.WriteNanos <= int64(writeHung) && slowestWrite(st) > writeSlow, slowDiskRemedy,
-		"has a slow disk: a write takes %s", units.Duration(int64(slowestWrite(st))))
 	add(st.TimeAheadNanos > 0, "correct the clock that is wrong; if it was a leader's, then call Group.ResetTime",
 		"has a clock that is %s behind the replicated time", units.Duration(st.TimeAheadNanos))
 	recovery := "leave it running, and start the members that do not answer: it needs them to recover"
@@ -193,6 +191,18 @@ func diskNeeded(s *engine.Status) int64 { return s.LogDiskBytes + s.SnapshotByte
 // refuses reports whether the leader rejects commands because its log is full.
 func (s *statusAnswer) refuses() bool {
 	return slices.ContainsFunc(s.Members, func(m statusMember) bool { return m.Node == s.Leader && m.Answers && m.Status.LogFull })
+}
+
+// slowDisks returns a note for each slow disk. It is not a finding, because the cluster works, and a script that waits for
+// a healthy cluster would wait for ever.
+func (s *statusAnswer) slowDisks() (notes []string) {
+	for _, m := range s.all() {
+		if m.Answers && slowestWrite(m.Status) > writeSlow {
+			notes = append(notes, fmt.Sprintf("node %d has a slow disk: a write takes %s; %s", m.Node,
+				units.Duration(int64(slowestWrite(m.Status))), slowDiskRemedy))
+		}
+	}
+	return notes
 }
 
 // builds returns a note if the members run different builds. It is not a finding, because this is normal during an

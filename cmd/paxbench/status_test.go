@@ -126,7 +126,7 @@ func TestStatusFindings(t *testing.T) {
 			m[1].Status.TimeAheadNanos = int64(time.Hour)
 		}},
 		"full disk":      {stateAttention, "does not vote: the disk is full", func(m []cluster.Replica) { m[1].Status.Waiting = "the disk is full" }},
-		"slow disk":      {stateAttention, "has a slow disk: a write takes 700 ms", func(m []cluster.Replica) { m[1].Status.LastWriteNanos = 7e8 }},
+		"slow disk":      {stateOK, "has a slow disk: a write takes 700 ms", func(m []cluster.Replica) { m[1].Status.LastWriteNanos = 7e8 }},
 		"hung disk":      {stateAttention, "has not finished a write for 7.00 s", func(m []cluster.Replica) { m[1].Status.WriteNanos = 7e9 }},
 		"low disk space": {stateAttention, "has 1.00 MiB left on its disk", func(m []cluster.Replica) { m[1].Status.DiskFree = 1 << 20 }},
 		"snapshots":      {stateAttention, "cannot write a snapshot: why", func(m []cluster.Replica) { m[1].Status.SnapshotError = "why" }},
@@ -177,7 +177,7 @@ func TestStatusFindings(t *testing.T) {
 	} {
 		s := diagnose(&statusConfig{clusterID: 7}, members(x.change))
 		text := s.text()
-		if s.State != x.state || !strings.Contains(text, x.want) || (x.want == "") != (len(s.Attention) == 0) {
+		if s.State != x.state || !strings.Contains(text, x.want) || (x.state == stateOK) != (len(s.Attention) == 0) {
 			t.Errorf("%s: %s\n%s", what, s.State, text)
 		}
 	}
