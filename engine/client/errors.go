@@ -83,8 +83,13 @@ func newQueryError(text []byte) error {
 func (e *QueryError) Error() string { return fmt.Sprintf("%v: %.200s", ErrInvalid, e.Text) }
 
 // Is reports whether target is ErrInvalid or has the same text as the state machine's error. A panic in Query matches
-// engine.ErrQueryPanic.
+// engine.ErrQueryPanic. The errors that say why a request has failed never match by text, or a state machine's own "busy"
+// would make the caller retry.
 func (e *QueryError) Is(target error) bool {
+	switch target {
+	case ErrUnknown, ErrBusy, ErrClosed, ErrDiskFull, ErrTooManyFiles, ErrLogFull, ErrSessionGone, ErrTooLarge, ErrNotLeader:
+		return false
+	}
 	return target == ErrInvalid || target.Error() == e.Text ||
 		target == api.ErrQueryPanic && strings.HasPrefix(e.Text, target.Error())
 }

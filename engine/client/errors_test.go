@@ -34,6 +34,9 @@ func TestErrorsAreShared(t *testing.T) {
 	if e, ok := errors.AsType[*engine.TrimmedError](&client.TrimmedError{Oldest: 7}); !ok || e.Oldest != 7 {
 		t.Errorf("a client's TrimmedError converts to %v", e)
 	}
+	if own := (&client.QueryError{Text: "busy"}); errors.Is(own, client.ErrBusy) || !errors.Is(own, errors.New("busy")) {
+		t.Error("a state machine's error must match the state machine's sentinel, and not the client's")
+	}
 	if !errors.Is(&client.QueryError{Text: engine.ErrQueryPanic.Error() + " in Query: oops"}, engine.ErrQueryPanic) {
 		t.Error("a remote panic does not match ErrQueryPanic")
 	}
