@@ -39,7 +39,7 @@ var layers = map[string]layer{
 	"engine/transport":       {imports: []string{"engine/internal/clock", "batching", "wire"}},
 	"engine/internal":        {imports: []string{"engine/transport", "engine/wal", "internal/owner", "wire"}},
 	"engine/internal/commit": {imports: []string{"engine/wal", "batching", "wire"}, closed: true},
-	"engine/internal/snapshotter": {imports: []string{"engine/internal/transient", "engine/snapshot", "batching",
+	"engine/internal/snapshotter": {imports: []string{"engine/api", "engine/internal/transient", "engine/snapshot", "batching",
 		"wire"}, closed: true},
 	"engine/internal/session": {imports: []string{"engine/internal/results", "wire"},
 		std: slices.Concat(pure, []string{"bufio", "io"}), closed: true},

@@ -3,7 +3,6 @@ package engine
 import (
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/replica"
-	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 )
 
 // Errors of commands and queries. Package [api] says what each one means.
@@ -33,9 +32,8 @@ var (
 // it returns false, it is safe to send the command again.
 func MayBeDone(err error) bool { return api.MayBeDone(err) }
 
-// ErrStoreFailed lets a DiskStateMachine stop its node from Query or from a snapshot's WriteTo, whose errors otherwise
-// fail only that call. Return an error that wraps it if the store is damaged or unreadable.
-var ErrStoreFailed = snapshotter.ErrStoreFailed
+// ErrStoreFailed lets a DiskStateMachine stop its node; see [api.ErrStoreFailed].
+var ErrStoreFailed = api.ErrStoreFailed
 
 // ErrDiverged stops a node that disagrees with other members about a chosen value. The usual cause is a fault that the
 // engine cannot tolerate, such as a member that voted from an outdated copy of its data directory (see docs/faults.md).

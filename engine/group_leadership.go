@@ -85,7 +85,8 @@ func (g *Group) catchUp(ctx context.Context) bool {
 
 var jobKey job.Key
 
-// tenure is one leadership of this node. A job's context holds it under two keys: the *Group, and jobKey.
+// tenure is one leadership of this node. A job's context holds it under two keys, so that a Group finds its own job, and a
+// client the innermost one.
 type tenure struct {
 	g     *Group
 	epoch wire.Ballot

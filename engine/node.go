@@ -440,8 +440,9 @@ func (n *Node) Wait() error {
 // ErrUnknown. All acknowledged commands are on disk. Close returns the node's earlier fatal error, if any, joined with
 // any error during shutdown. Later calls return the same result.
 //
-// Close waits for the disk without a limit, and up to 5 seconds for running state machine methods and callbacks. If one
-// of them is still running after that, Close returns ErrAbandoned.
+// Close waits up to 5 seconds for running state machine methods and callbacks. If one of them is still running after
+// that, Close returns ErrAbandoned. It waits without a limit for the disk, which includes the last Commit and the Close
+// of a DiskStateMachine: the directory must stay locked while they write.
 func (n *Node) Close() error {
 	n.stop(nil)
 	<-n.stopped

@@ -216,6 +216,11 @@ func TestOldLogBesideNewerState(t *testing.T) {
 				if err := errors.Join(os.RemoveAll(log), os.Rename(old, log)); err != nil {
 					t.Fatal(err)
 				}
+				c.config = func(c *Config) { store(c); c.AcceptTornTail = true }
+				if _, err := c.Open(1, false, nil); err == nil || !strings.Contains(err.Error(), "older copy") {
+					t.Fatalf("with AcceptTornTail: %v", err)
+				}
+				c.config = store
 				n, err := c.Open(1, false, nil)
 				if size == 3 {
 					if err != nil || n.Group(1).Status().Role != "suspect" {
@@ -230,11 +235,13 @@ func TestOldLogBesideNewerState(t *testing.T) {
 				if err == nil || !strings.Contains(err.Error(), "older copy") {
 					t.Fatalf("got %v", err)
 				}
-				c.config = func(c *Config) { store(c); c.AcceptTornTail = true }
+				_, file, _ := strings.Cut(err.Error(), "by deleting ")
+				if err := os.Remove(file); err != nil {
+					t.Fatal(err)
+				}
 				c.Start(1)
 				c.propose("c")
 				c.Stop(1)
-				c.config = store
 				c.Start(1)
 			})
 		})
@@ -260,5 +267,32 @@ func TestBarrierFailsWithoutACommit(t *testing.T) {
 		}
 		full.Store(false)
 		eventually(t, "a barrier succeeds", func() bool { return g.Barrier(t.Context()) == nil })
+	})
+}
+
+// The log before the snapshot counts toward the log's limit, but never makes a snapshot due. If a node starts with too much
+// of it, for example after RetainBytes was lowered, the node must trim it, or it would refuse all commands for good.
+func TestRestartWithTooMuchRetainedLog(t *testing.T) {
+	withBothStores(t, func(t *testing.T, store func(*Config)) {
+		retain := int64(16 << 20)
+		c := newCluster(t, 3, false, func(c *Config) {
+			store(c)
+			c.SnapshotBytes, c.RetainBytes = 256<<10, retain
+			c.limits.ApplyBacklog, c.limits.Frame = 256<<10, 64<<10
+		})
+		for range 150 {
+			c.propose(strings.Repeat("x", 32<<10))
+		}
+		c.equal(1)
+		for _, n := range c.Nodes {
+			if _, err := n.Group(1).Snapshot(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.stopAll()
+		retain = 64 << 10
+		c.startAll()
+		c.propose("a")
+		c.equal(1)
 	})
 }

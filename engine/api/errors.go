@@ -85,6 +85,10 @@ var ErrMembers = errors.New("engine: membership not changed")
 // The request was not executed.
 var ErrNotUpgraded = errors.New("every member must run the current build for this: finish the upgrade first")
 
+// ErrStoreFailed lets a DiskStateMachine stop its node from Query or from a snapshot's WriteTo, whose errors otherwise
+// fail only that call. Return an error that wraps it if the store is damaged or unreadable.
+var ErrStoreFailed = errors.New("engine: the store has failed")
+
 // ErrTransfer is returned when leadership cannot be transferred to the given node. The error text gives the reason.
 // Nothing has changed.
 var ErrTransfer = errors.New("engine: leadership not transferred")

@@ -195,3 +195,32 @@ func TestFastLogKeepsChosenPrefix(t *testing.T) {
 		}
 	}
 }
+
+// TestOlderBuildProvesNothing starts from a peer's snapshot and a log with a losing vote below it. An older build writes a
+// promise record that looks like a proof that the vote was chosen. The replica must not offer that vote to its peers.
+func TestOlderBuildProvesNothing(t *testing.T) {
+	f := testAccept("v")
+	defer f.Release()
+	wire.SealAccept(f, testCluster, 1, 1, wire.NewBallot(1, 1), 1, 0)
+	for doubtful, want := range map[bool]wire.Slot{false: 0, true: 1} {
+		st, b := NewState(1), wire.NewBallot(1, 1)
+		if st.Retain(ModeMulti); doubtful {
+			st.OlderBuild()
+		}
+		st.Checksum(7)
+		for _, rec := range []wire.Record{
+			{Kind: wire.KindAccept, Ballot: b, Slot: 1, Frame: f},
+			{Kind: wire.KindRecPromise, Ballot: b, Chosen: 1},
+		} {
+			if err := st.Load(&rec); err != nil {
+				t.Fatal(err)
+			}
+		}
+		r := New(Config{Cluster: testCluster, Group: 1, Self: 1, Nodes: []wire.NodeID{1, 2, 3}}, st)
+		if got := r.Status().Trimmed; got != want {
+			t.Errorf("doubtful: %v: the log is trimmed up to slot %d, want %d", doubtful, got, want)
+		}
+		release(drain(r))
+		r.Close()
+	}
+}

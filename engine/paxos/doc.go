@@ -65,7 +65,7 @@
 //
 //	election     election.go: tracking the leader; timeout.go: adaptive election timeout;
 //	             transfer.go: leadership transfer and balancing; quiesce.go: idle groups;
-//	             applying.go: state machines that hang or lag; disk.go: disks that do
+//	             applying.go: state machines that hang or lag; disk.go: slow or hung disks
 //	membership   members.go: which nodes decide which slot; change.go: the leader's part in a change;
 //	             catchup.go: waiting for the future members
 //	recovery     vote_recovery.go: lost votes; startup.go: rolled-back directories; incarnation.go

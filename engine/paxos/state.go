@@ -17,6 +17,7 @@ type State struct {
 	told     announcement
 	snapshot wire.Slot
 	checksum uint32    // the log checksum up to snapshot, or 0
+	doubtful bool      // see OlderBuild
 	trimmed  wire.Slot // the highest slot in a trim record
 	recorded wire.Slot // the highest chosen prefix in a promise record
 	older    *slotLog  // the slots up to snapshot, or nil if they are not kept (retain.go)

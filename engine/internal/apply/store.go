@@ -6,7 +6,6 @@ import (
 	"io"
 
 	"github.com/paxbench/paxbench/engine/api"
-	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/wire"
@@ -172,7 +171,7 @@ func (a *Applier) restoreStore(s wire.Slot, src io.Reader) error {
 
 // checkQuery stops the node if err, the result of a query, says that the store has failed.
 func (a *Applier) checkQuery(err error) {
-	if a.store != nil && !a.dead && errors.Is(err, snapshotter.ErrStoreFailed) {
+	if a.store != nil && !a.dead && errors.Is(err, api.ErrStoreFailed) {
 		a.stopOn(err)
 	}
 }

@@ -55,22 +55,31 @@ func (c *Settings) notedLogLength() (lsn wire.LSN) {
 
 // checkAge handles a log that is shorter than it has been, like one with a torn tail. The log must have been replayed.
 func (l *Loader) checkAge() error {
-	noted := l.notedLogLength()
+	noted, path := l.notedLogLength(), filepath.Join(l.SnapDir(), logLengthFile)
+	if noted != l.log.Durable() && l.Descriptor.Stored.Level == 0 { // older builds note nothing, and refuse a higher level
+		for _, g := range l.groups {
+			g.state.OlderBuild()
+		}
+	}
 	if noted <= l.log.Durable() {
 		return nil
 	}
-	if l.log.Suspect() == "" && !l.Bootstrap && !l.AcceptTornTail {
-		why := fmt.Sprintf("the log is an older copy than the rest of the directory: it has %d records, but has had %d",
-			l.log.Durable(), noted)
-		if !l.situation().CanRejoin() {
-			return &wal.IdentityError{Dir: l.Dir, Reason: why + ": put the right wal directory back. If it is gone, replace " +
-				"the node, or start once with AcceptTornTail (--accept-torn-tail) to give up the writes that it lacks"}
+	if l.log.Suspect() == "" && !l.Bootstrap && !(l.AcceptTornTail && l.log.Verdict().Torn) {
+		why := fmt.Sprintf("the log is an older copy than the rest of the directory: it ends at record %d, but had "+
+			"reached record %d", l.log.Durable(), noted)
+		// AcceptTornTail would end the recovery. It is no remedy, because some programs set it at every start.
+		if can := l.situation().CanRejoin(); !can || l.AcceptTornTail {
+			remedy := "replace the node, or give up the writes that the log lacks by deleting " + path
+			if can {
+				remedy = "start without AcceptTornTail (--accept-torn-tail), so that the node recovers from its peers"
+			}
+			return &wal.IdentityError{Dir: l.Dir, Reason: why + ": put the right wal directory back. If it is gone, " + remedy}
 		}
 		if err := l.log.MarkSuspect(why); err != nil {
 			return err
 		}
 	}
-	if err := l.snapFS().Remove(filepath.Join(l.SnapDir(), logLengthFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := l.snapFS().Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return l.snapFS().SyncDir(l.SnapDir())

@@ -55,8 +55,8 @@ func (k *Keeper) interval() int64 {
 
 // retained returns the amount of log, in bytes, to keep before the next snapshot. It grows with the interval so that
 // the log reaches back to the previous snapshot, which the node starts from if the newest is damaged.
-func (k *Keeper) retained() int64 {
-	return k.c.Retain * ((k.interval()-1)/k.c.Every + 1)
+func (k *Keeper) retained(interval int64) int64 {
+	return k.c.Retain * ((interval-1)/k.c.Every + 1)
 }
 
 // replaceable reports whether a snapshot taken now would replace a damaged one. The new snapshot must be at the damaged
@@ -107,10 +107,14 @@ func (k *Keeper) Replayed(s wire.Slot, size int64) {
 	}
 }
 
-// Started tells the Keeper that the log begins after slot trimmed.
+// Started tells the Keeper that the log begins after slot trimmed. If the log before the snapshot is longer than a snapshot
+// would ever leave it, it is trimmed now. It could otherwise be full, and no further snapshot would become due.
 func (k *Keeper) Started(trimmed wire.Slot) {
 	if k.store != nil {
 		k.store.trimmed.Store(uint64(trimmed))
+	}
+	if trim := k.marks.taken(k.retained(k.c.EveryMax)); trim > trimmed {
+		k.host.Trim(trim)
 	}
 }
 

@@ -231,9 +231,6 @@ func (k *Keeper) checkSpace(written int64) error {
 	return nil
 }
 
-// ErrStoreFailed is engine.ErrStoreFailed.
-var ErrStoreFailed = errors.New("engine: the store has failed")
-
 var errOutdated = errors.New("engine: the newest snapshot is damaged or missing")
 
 // Fail stops the node because of an error of the state machine.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
@@ -40,7 +41,7 @@ func (k *Keeper) Begin() *Job {
 	if k.store != nil {
 		return &Job{k: k, began: k.host.Now()}
 	}
-	j := &Job{k: k, damaged: k.damaged.Swap(0), trim: k.marks.taken(k.retained()), all: k.all}
+	j := &Job{k: k, damaged: k.damaged.Swap(0), trim: k.marks.taken(k.retained(k.interval())), all: k.all}
 	k.all = false
 	if plant.Is(plant.TrimBeforeSnapshot) && j.trim > 0 {
 		k.host.Trim(j.trim)
@@ -136,7 +137,7 @@ func (j *Job) fail(err error) {
 	if now := k.host.Now(); k.store != nil {
 		k.store.retryAt.Store(now + min(now-j.began, int64(snapshotIdle))) // a large snapshot that keeps failing must not occupy the disk
 		k.failWaiting(err)
-		if errors.Is(err, ErrStoreFailed) {
+		if errors.Is(err, api.ErrStoreFailed) {
 			k.Fail(err)
 		}
 	} else {
