@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -42,7 +43,8 @@ func newGrowing(t *testing.T, machine func(wire.GroupID) engine.StateMachine) gr
 		members[s.Node] = fmt.Sprint("node-", s.Node)
 		return engine.Open(engine.Config{
 			Node: s.Node, Cluster: 5, Members: members, Dir: s.Dir, Bootstrap: s.Bootstrap, Join: s.Node > 3,
-			Transport: s.Transport, SegmentBytes: 1 << 20, Logger: slog.New(slog.DiscardHandler), NewStateMachine: machine,
+			Transport: s.Transport, SegmentBytes: 1 << 20, Logger: slog.New(slog.DiscardHandler),
+			NewStateMachine: machine,
 		})
 	})}}
 }
@@ -216,12 +218,15 @@ func testEnsureMembersErrors(t *testing.T) {
 	}
 }
 
-// TestChangeMembersKeepsItsError checks the released answer of a leader that steps down before it has proposed a change.
+// TestChangeMembersKeepsItsError checks the released answer of a leader that steps down before it has proposed a
+// change.
 func TestChangeMembersKeepsItsError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newGrowing(t, nothing)
 		leader, _ := c.roles()
-		time.AfterFunc(time.Second, func() { c.Net.Filter(func(_, _ wire.NodeID, _ *wire.Buffer) bool { return false }) })
+		time.AfterFunc(time.Second, func() {
+			c.Net.Filter(func(_, _ wire.NodeID, _ *wire.Buffer) bool { return false })
+		})
 		_, err := c.Nodes[leader].Group(1).AddVoter(t.Context(), 4, "node-4")
 		if _, ok := err.(*engine.MembersError); !ok {
 			t.Errorf("got %T: %v", err, err)
@@ -236,7 +241,8 @@ func TestEnsureMembersWithOlderLeader(t *testing.T) {
 		c := growing{newCounters(t, func(c *engine.Config) { c.Transport = withoutDescriptors{c.Transport, t} })}
 		leader, follower := c.roles()
 		_, err := c.ensure(follower, 5*time.Second, paxos.Change{Remove: follower})
-		if engine.MayBeDone(err) || !strings.Contains(err.Error(), fmt.Sprintf("node %d leads, and may run an older", leader)) {
+		if engine.MayBeDone(err) ||
+			!strings.Contains(err.Error(), fmt.Sprintf("node %d leads, and may run an older", leader)) {
 			t.Errorf("on the follower: %v", err)
 		}
 		if _, err := c.ensure(leader, 5*time.Second, paxos.Change{Remove: follower}); err != nil {
@@ -259,4 +265,46 @@ func (w withoutDescriptors) Send(to wire.NodeID, f *wire.Buffer) bool {
 		w.t.Error("a node forwarded a request")
 	}
 	return w.Transport.Send(to, f)
+}
+
+// TestJoinShowsSnapshotProgress holds back the end of a snapshot. The new node has applied nothing yet, so only the
+// bytes in its status can show that it advances.
+func TestJoinShowsSnapshotProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := growing{newCounters(t, func(c *engine.Config) {
+			c.SnapshotBytes, c.RetainBytes = 1<<20, 1
+			c.NewStateMachine = func(wire.GroupID) engine.StateMachine { return kv.New() }
+		})}
+		leader, _ := c.roles()
+		for i := range 40 {
+			value := make([]byte, 100<<10)
+			rand.Read(value)
+			put := kv.AppendPut(nil, []byte{byte(i)}, value)
+			if _, err := c.Nodes[leader].Group(1).Do(t.Context(), put); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Second)
+		c.Net.Filter(func(_, _ wire.NodeID, f *wire.Buffer) bool {
+			var m wire.Message
+			h, _ := wire.ParseHeader(f.Bytes())
+			return h.Kind != wire.KindSnapChunk || wire.DecodeMessage(f, &m) != nil || m.Offset == 0
+		})
+		n, err := engine.Open(engine.Config{Node: 4, Cluster: 5, Dir: t.TempDir(), Bootstrap: true, Join: true,
+			Members: map[wire.NodeID]string{leader: c.Members[leader], 4: "node-4"}, Transport: c.Net.Node(4),
+			SegmentBytes: 1 << 20, Logger: slog.New(slog.DiscardHandler),
+			NewStateMachine: func(wire.GroupID) engine.StateMachine { return kv.New() }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer n.Close()
+		c.ensure(leader, time.Second, addFour)
+		if s := n.Group(1).Status(); s.SnapshotReceived == 0 || s.SnapshotReceived >= s.SnapshotExpected {
+			t.Errorf("%d of %d bytes during the transfer", s.SnapshotReceived, s.SnapshotExpected)
+		}
+		c.Net.Filter(nil)
+		if _, err := c.ensure(leader, time.Minute, addFour); err != nil || n.Group(1).Status().SnapshotExpected != 0 {
+			t.Errorf("afterwards: %+v, %v", n.Group(1).Status(), err)
+		}
+	})
 }

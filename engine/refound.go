@@ -45,12 +45,12 @@ type Restored struct {
 	Auxiliary []wire.NodeID
 }
 
-// Restore creates the data directory c.Dir of a new cluster's node, from a backup that [Node.Backup] or 'paxbench backup'
-// has written. It works for any state machine, in memory or on disk: Open passes the state to its Restore method. c.From
-// and c.NewStore are ignored.
+// Restore creates the data directory c.Dir of a new cluster's node, from a backup that [Node.Backup] or 'paxbench
+// backup' has written. It works for any state machine, in memory or on disk: Open passes the state to its Restore
+// method. c.From and c.NewStore are ignored.
 //
-// Without c.Members, the new cluster has one node, whose Config.Members must list only itself. With c.Members, restore the
-// same backup with the same c.EpochMargin on every member. In both cases, open the node without Config.Bootstrap.
+// Without c.Members, the new cluster has one node, whose Config.Members must list only itself. With c.Members, restore
+// the same backup with the same c.EpochMargin on every member. In both cases, open the node without Config.Bootstrap.
 //
 // Restore refuses a directory that is not empty. It unpacks and verifies the entire backup in a temporary directory
 // inside c.Dir, and removes it if that fails. After a crash, Open refuses the directory until Restore has run again.

@@ -32,8 +32,8 @@ func backupOf(t *testing.T, machine func(wire.GroupID) engine.StateMachine) ([]b
 	return file.Bytes(), c.Nodes[leader].Group(1).Status().Ballot
 }
 
-// TestRestoreFile restores a backup as a cluster of one node and of three. Every node must have the write, and the epoch
-// must exceed the old one by the margin.
+// TestRestoreFile restores a backup as a cluster of one node and of three. Every node must have the write, and the
+// epoch must exceed the old one by the margin.
 func TestRestoreFile(t *testing.T) { eachMachine(t, testRestoreFile) }
 
 func testRestoreFile(t *testing.T, machine func(wire.GroupID) engine.StateMachine) {
@@ -50,7 +50,8 @@ func testRestoreFile(t *testing.T, machine func(wire.GroupID) engine.StateMachin
 				return nil, err
 			}
 			return engine.Open(engine.Config{Node: r.Node, Cluster: r.Cluster, Members: s.Members, Dir: s.Dir,
-				Transport: s.Transport, SegmentBytes: 1 << 20, Logger: slog.New(slog.DiscardHandler), NewStateMachine: machine})
+				Transport: s.Transport, SegmentBytes: 1 << 20, Logger: slog.New(slog.DiscardHandler),
+				NewStateMachine: machine})
 		})
 		for id, n := range c.Nodes {
 			body, err := n.Group(1).Read(t.Context(), kv.AppendQueryGet(nil, []byte("k")))
@@ -102,7 +103,8 @@ func testRestoreFileRefuses(t *testing.T, machine func(wire.GroupID) engine.Stat
 		bytes.NewReader(file[1600:]))); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := openSimple(crashed, io.Discard, machine(1)); err == nil || !strings.Contains(err.Error(), "incomplete") {
+	if _, err := openSimple(crashed, io.Discard, machine(1)); err == nil ||
+		!strings.Contains(err.Error(), "incomplete") {
 		t.Errorf("Open after a crash: %v", err)
 	}
 	rc.Dir = crashed
@@ -112,7 +114,8 @@ func testRestoreFileRefuses(t *testing.T, machine func(wire.GroupID) engine.Stat
 
 	before, _ := os.ReadDir(crashed)
 	_, err := engine.Restore(rc, bytes.NewReader(file))
-	if after, _ := os.ReadDir(crashed); err == nil || !strings.Contains(err.Error(), "not empty") || len(after) != len(before) {
+	if after, _ := os.ReadDir(crashed); err == nil || !strings.Contains(err.Error(), "not empty") ||
+		len(after) != len(before) {
 		t.Errorf("a second Restore: %v; %d entries before and %d after", err, len(before), len(after))
 	}
 }

@@ -177,7 +177,8 @@ func (m *membersAnswer) role(id wire.NodeID) string {
 	return strings.Join(words, ", ")
 }
 
-// A leaderFinder finds the leaders of many groups, and shares its connections among them. It is safe for concurrent use.
+// A leaderFinder finds the leaders of many groups, and shares its connections among them. It is safe for concurrent
+// use.
 type leaderFinder struct {
 	mu     sync.Mutex
 	c      membersConfig                // its targets grow by every member's address, because the given ones may die

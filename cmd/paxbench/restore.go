@@ -93,8 +93,9 @@ func (a *app) restore(c *restoreConfig, name string) error {
 		defer f.Close()
 		in = f
 	}
-	r, err := engine.Restore(engine.RefoundConfig{Dir: c.to, Node: wire.NodeID(c.node), Cluster: wire.ClusterID(c.clusterID),
-		Members: c.peers, Quorums: c.quorums, Auxiliary: c.auxiliary, EpochMargin: c.margin}, in)
+	r, err := engine.Restore(engine.RefoundConfig{Dir: c.to, Node: wire.NodeID(c.node), Members: c.peers,
+		Cluster: wire.ClusterID(c.clusterID), Quorums: c.quorums, Auxiliary: c.auxiliary,
+		EpochMargin: c.margin}, in)
 	if err != nil {
 		return fmt.Errorf("restore %s --to %s: %w", name, c.to, err)
 	}
