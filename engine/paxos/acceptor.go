@@ -154,7 +154,8 @@ func (a *acceptor) vote(m *wire.Message) bool {
 		return false
 	}
 	e := a.log.ensure(m.Slot)
-	if m.Ballot < e.ballot && !(plant.Is(plant.VoteLowersBallot) && e.holds(m.Value)) {
+	if m.Ballot < e.ballot && !(plant.Is(plant.VoteLowersBallot) && e.holds(m.Value)) &&
+		!plant.Is(plant.AcceptKeepsPromise) {
 		// We have learned the slot from a higher ballot without promising it. Even a vote for the same value would be
 		// unsafe, because it would lower the entry's ballot (I2 on the learner type).
 		a.count.stale++
