@@ -65,7 +65,7 @@ func (g *Group) leaderListing(ctx context.Context) (*reconfig.Listing, error) {
 	case n.descriptor.Level() >= 1: // an older leader would drop the request
 	case n.exchange == nil:
 		return nil, &NotLeaderError{Leader: leader, Addr: g.addr(leader)}
-	case n.exchange.Ask(leader) != "": // without a handshake, an older build looks like a descriptor that is late
+	case !n.exchange.Answered(leader): // without a handshake, an older build looks like a descriptor that is late
 		return nil, fmt.Errorf("node %d leads, and may run an older build: make the change on that node", leader)
 	}
 	return reconfig.List(ctx, leader, func(ctx context.Context, op string) ([]byte, error) {

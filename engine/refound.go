@@ -28,7 +28,8 @@ func PlanRefounding(c RefoundConfig) (p *Refounding, err error) { return recover
 // If c.Members lists several nodes, restore the same backup on each of them. They then bootstrap like nodes with empty
 // directories, except that they start from the backup's state, and refuse any peer that does not. The cluster UUID is
 // chosen during that bootstrap, and not derived from the backup. Otherwise a node that is restored a second time would
-// look like an intact member, although it has lost its votes.
+// look like an intact member, although it has lost its votes. Over a Config.Transport, only peers that were restored from
+// another backup are refused, so stop the old cluster's nodes for good.
 func PlanRestore(c RefoundConfig, backups []Backup, files []string) (*Refounding, error) {
 	return recovery.OS.PlanRestore(c, backups, files)
 }

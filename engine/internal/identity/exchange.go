@@ -19,7 +19,7 @@ type Exchange struct {
 
 	mu      sync.Mutex
 	a       *Agreement
-	raised  map[wire.NodeID]bool                     // the peers that have stored this build's level
+	raised  map[wire.NodeID]bool                     // whether each peer that has answered has stored this build's level
 	refused atomic.Pointer[map[wire.NodeID]Mismatch] // replaced, never modified
 }
 
@@ -44,12 +44,22 @@ func (x *Exchange) Ask(peer wire.NodeID) transport.Details {
 	return x.a.present().With(askKey, "yes")
 }
 
+// Answered reports whether the peer has presented a matching descriptor, which older builds never do.
+func (x *Exchange) Answered(peer wire.NodeID) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	_, ok := x.raised[peer]
+	return ok
+}
+
 // Receive handles a peer's text, and returns the reply, or "" if it wants none. m is set if the peer is newly refused.
 func (x *Exchange) Receive(peer wire.NodeID, text transport.Details) (reply transport.Details, m *Mismatch) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	own, theirs, refused := x.a.Own, descriptorOf(text), maps.Clone(*x.refused.Load())
-	own[Origin] = "" // an empty node learns the origin only in a handshake
+	if own[Origin] == NoOrigin || theirs[Origin] == NoOrigin {
+		own[Origin] = "" // a node that has lost its data learns the origin only in a handshake
+	}
 	if s, differs := own.Differs(theirs); !differs {
 		delete(refused, peer)
 		x.a.supports[peer], x.raised[peer] = numberIn(text, supportsKey), numberIn(text, levelKey) >= Level

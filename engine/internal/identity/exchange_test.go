@@ -38,3 +38,14 @@ func TestExchangeWithRollback(t *testing.T) {
 		t.Error("the exchange has not ended")
 	}
 }
+
+// Nodes that were restored from different backups have different states, and must not form a cluster.
+func TestExchangeComparesBackups(t *testing.T) {
+	for origin, want := range map[string]bool{"a": false, "b": true, NoOrigin: false, "": false} {
+		x := NewExchange(1, vfs.OS(), &Agreement{Own: Descriptor{Origin: "a"}})
+		x.Receive(2, NewExchange(2, vfs.OS(), &Agreement{Own: Descriptor{Origin: origin}}).Ask(1))
+		if x.Refuses(2) != want || x.Answered(2) == want {
+			t.Errorf("origin %q: refused: %v, answered: %v", origin, x.Refuses(2), x.Answered(2))
+		}
+	}
+}
