@@ -45,7 +45,7 @@ var layers = map[string]layer{
 		std: slices.Concat(pure, []string{"bufio", "io"}), closed: true},
 	"engine/internal/aligned": {},
 	"engine/internal/notice":  {closed: true},
-	"engine/enginetest": {imports: []string{"engine", "engine/internal/clock", "engine/transport",
+	"engine/enginetest": {imports: []string{"engine", "engine/paxos", "engine/internal/clock", "engine/transport",
 		"internal/testcluster", "wire"}, closed: true},
 	"engine/internal/sched":    {imports: []string{"batching"}, closed: true},
 	"engine/internal/liveness": {imports: []string{"wire"}},

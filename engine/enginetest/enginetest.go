@@ -17,7 +17,7 @@
 //   - is an [engine.DiskStateMachine] that makes writes durable before Commit, or loses state or the mark after it.
 //
 // The checks see only what the test's commands and queries reveal. Overwrite and delete some of what you write, and
-// read it back.
+// read it back. When the test ends, they execute each command many more times, on new state machines.
 //
 // A cluster also runs inside testing/synctest.Test, where elections, leases and timeouts take no real time. The virtual
 // clock stops while any goroutine is busy, so each frame then takes a millisecond to arrive. A cluster of one node
@@ -35,6 +35,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/clock"
+	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/testcluster"
 	"github.com/paxbench/paxbench/wire"
@@ -216,7 +217,7 @@ func (c *Cluster) AddNode() wire.NodeID {
 	c.Partition(c.cutOff...)
 	for _, g := range slices.Sorted(maps.Keys(c.logs)) {
 		c.call(g, "add", func(g *engine.Group, ctx context.Context, addr []byte) ([]byte, error) {
-			_, err := g.AddVoter(ctx, id, string(addr))
+			_, err := g.EnsureMembers(ctx, paxos.Change{Add: wire.Member{Node: id, Addr: string(addr)}})
 			return nil, err
 		}, []byte(c.nodes.Members[id]))
 	}

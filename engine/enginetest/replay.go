@@ -38,6 +38,8 @@ type replay struct {
 	marks   int
 	replies engine.Replies
 	err     error
+
+	played atomic.Int64 // counts the steps of all runs
 }
 
 // replayCall identifies a call at a point. index tells the commands of one step apart.
@@ -54,6 +56,24 @@ const (
 
 // check returns the first mistake that it finds. If it could not try every point, skipped says why.
 func (r *replay) check() (mistake, skipped error) {
+	done := make(chan [2]error, 1)
+	go func() {
+		var errs [2]error
+		defer func() { done <- errs }() // the state machine may call t.Fatal
+		errs[0], errs[1] = r.tryPoints()
+	}()
+	for last := int64(-1); last != r.played.Load(); {
+		last = r.played.Load()
+		select {
+		case errs := <-done:
+			return errs[0], errs[1]
+		case <-time.After(replayTimeMax):
+		}
+	}
+	return nil, errors.New("the state machine blocks, perhaps because it reports each command to the test")
+}
+
+func (r *replay) tryPoints() (mistake, skipped error) {
 	start, n, commands := realTime(), len(r.steps), 0
 	for _, s := range r.steps {
 		commands += s.commands
@@ -211,6 +231,7 @@ func (r *replay) play(p int) {
 	for r.err == nil && r.at < p {
 		s, index := r.steps[r.at], 0
 		r.at++
+		r.played.Add(1)
 		if c, ok := r.sm.(engine.Clocked); ok && !s.now.IsZero() {
 			c.SetTime(s.now)
 		}
