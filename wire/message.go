@@ -25,7 +25,8 @@ const AcceptHeadroom = HeaderSize + MessageSize
 //   - HeartbeatAck echoes Ballot, Round and Stamp. Span is the granted lease duration. Slot is the last slot voted in
 //     or, when sent to a leader, the slot for which the sender has no space (0 if omitted). Chain holds flags:
 //     1 if the sender's state machine is behind, and 2 if its disk hangs. The bits from 8 on hold the ticks that a
-//     slow disk takes for a write. In mode basic, a Heartbeat reports them in Stamp; in mode fast, only the first.
+//     slow disk takes for a write. In mode basic, a Heartbeat carries all of this in Stamp. In mode fast, it
+//     carries only flag 1.
 //   - Fetch requests the chosen values of slots Slot to Until.
 //   - Learn delivers the chosen Value of Slot. Ballot is the ballot of the sender's vote.
 //   - Probe is a pre-vote request for the Ballot that the sender would prepare.

@@ -86,7 +86,7 @@ func newMembers(a *app) *cobra.Command {
 node while the cluster is running. A change is done once it is in effect and a quorum of the new members has
 everything that was chosen before it.
 
-  add      First start the new node with 'paxbench serve --join --bootstrap', an empty data directory, and an ID
+  add      First start the new node with 'paxbench serve --join --start auto', an empty data directory, and an ID
            higher than any used before. Then add it with the address at which members and clients reach it. It copies
            the log from the others and votes once it has caught up. It is refused if its settings, such as --groups,
            differ from the cluster's. With --replica it becomes a read replica, which follows the log and serves reads

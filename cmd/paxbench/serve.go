@@ -99,7 +99,7 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
     --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003
   paxbench serve --node 1 --cluster-id 7 --data-dir /var/lib/paxbench --start auto \
     --peers 1=10.0.0.1:7001,2=10.0.0.2:7001,3=10.0.0.3:7001
-  paxbench serve --node 4 --cluster-id 7 --data-dir data/4 --join --bootstrap \
+  paxbench serve --node 4 --cluster-id 7 --data-dir data/4 --join --start auto \
     --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,4=127.0.0.1:7004`,
 		Args: noArgs,
 	}

@@ -30,8 +30,7 @@ const (
 const busyRemedy = "if the call does not return, restart the node. To find out first where it is stuck, use the " +
 	"profiles at the address of serve --pprof"
 
-const slowDiskRemedy = "look for other users of the disk, and for an IOPS limit or used-up burst credit; " +
-	"writes go on at the speed of the fastest quorum"
+const slowDiskRemedy = "look for other users of the disk, and for an IOPS limit or used-up burst credit"
 
 // slowestWrite returns the duration of a node's current or last log write, whichever is longer.
 func slowestWrite(st *engine.Status) time.Duration {
@@ -154,7 +153,7 @@ func (s *statusAnswer) memberFindings(m *statusMember) (all []finding) {
 	}
 	add(st.Waiting != "", "free space on the disk of its --data-dir, or fix the reported error; the node resumes "+
 		"automatically", "does not vote: %s", st.Waiting)
-	add(st.Waiting == "" && st.WriteNanos > int64(writeHung), "check its disk and the kernel log; "+slowDiskRemedy,
+	add(st.Waiting == "" && st.WriteNanos > int64(writeHung), "check its disk and the kernel log, and "+slowDiskRemedy,
 		"does not vote: its disk has not finished a write for %s", units.Duration(st.WriteNanos))
 	add(st.TimeAheadNanos > 0, "correct the clock that is wrong; if it was a leader's, then call Group.ResetTime",
 		"has a clock that is %s behind the replicated time", units.Duration(st.TimeAheadNanos))
