@@ -19,6 +19,7 @@ type Exchange struct {
 
 	mu      sync.Mutex
 	a       *Agreement
+	heard   int                                      // the highest level that a peer has presented
 	raised  map[wire.NodeID]bool                     // whether each peer that has answered has stored this build's level
 	refused atomic.Pointer[map[wire.NodeID]Mismatch] // replaced, never modified
 }
@@ -63,7 +64,7 @@ func (x *Exchange) Receive(peer wire.NodeID, text transport.Details) (reply tran
 	if s, differs := own.Differs(theirs); !differs {
 		delete(refused, peer)
 		x.a.supports[peer], x.raised[peer] = numberIn(text, supportsKey), numberIn(text, levelKey) >= Level
-		x.raise(min(numberIn(text, levelKey), Level))
+		x.heard = max(x.heard, min(numberIn(text, levelKey), Level))
 	} else if now := (Mismatch{x.node, peer, s, own[s], theirs[s]}); refused[peer] != now {
 		refused[peer], m = now, &now
 		delete(x.a.supports, peer)
@@ -76,25 +77,26 @@ func (x *Exchange) Receive(peer wire.NodeID, text transport.Details) (reply tran
 	return reply, m
 }
 
-// raise raises the level, unless it cannot be stored.
-func (x *Exchange) raise(level int) {
-	if s := x.a.Stored; s.Level < level {
-		if s.Level = level; s.Write(x.fs, x.a.Dir) == nil {
-			x.a.Stored = s
-			x.a.level.Store(int32(level))
-		}
-	}
-}
-
-// RaiseLevel raises the level to the highest, if ready is set and all members have shown their support since the last call.
-// Earlier answers don't count, because nothing tells this node when a peer is rolled back.
+// RaiseLevel takes on the level of the peers. It raises the level to the highest if ready is set and all members have shown
+// their support since the last call. Earlier answers don't count, because nothing tells this node when a peer is rolled
+// back. Only one goroutine may call RaiseLevel.
 func (x *Exchange) RaiseLevel(members []wire.NodeID, ready bool) {
 	x.mu.Lock()
-	defer x.mu.Unlock()
+	s, level := x.a.Stored, x.heard
 	if ready && x.a.allSupport(x.node, members) {
-		x.raise(Level)
+		level = Level
 	}
 	clear(x.a.supports)
+	x.mu.Unlock() // a slow disk must not hold up the frames that wait for Receive
+	if s.Level >= level {
+		return
+	}
+	if s.Level = level; s.Write(x.fs, x.a.Dir) == nil {
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		x.a.Stored = s
+		x.a.level.Store(int32(level))
+	}
 }
 
 // AllRaised reports whether all members have stored this build's level. Only that keeps older builds out, because no

@@ -18,6 +18,8 @@ func TestExchangeWithRollback(t *testing.T) {
 	round := func(upgraded ...wire.NodeID) {
 		for _, id := range upgraded {
 			if ask := x.Ask(id); ask != "" {
+				nodes[id].Receive(1, ask)
+				nodes[id].RaiseLevel(members, false)
 				reply, _ := nodes[id].Receive(1, ask)
 				x.Receive(id, reply)
 			}
