@@ -66,6 +66,7 @@ func Scopes() []Scope {
 			Nodes: 3, Values: []int{1, 1}, Slots: 2, Repeats: Any, Led: true, Fast: true},
 		{Name: "back", About: "the first leader takes over again: votes at several ballots in a slot",
 			Nodes: 3, Campaigns: []int{1, 1}, Values: []int{1, 1}, Slots: 2, Repeats: Any, Led: true, Long: true},
+		// This scope has over 200 million states, so 'make explore' leaves it out. Its planted bug is found much earlier.
 		{Name: "late", About: "a Fetch for an open slot is answered after its sender was elected and deposed",
 			Nodes: 3, Campaigns: []int{1, 1}, Values: []int{1}, Slots: 2, Repeats: Any, Led: true, Beats: BeatNever,
 			Fetches: true, Missed: true, Long: true},
