@@ -369,6 +369,7 @@ func (n *Node) supervise() {
 	}
 	n.pool.Close()
 	n.syncer.Close()
+	_ = n.wal.Flush() // so that the exact length is noted; a failure makes the log's Close fail too
 	n.noteLogLength()
 	// Close the transport only now, so that it has had time to send the last replies.
 	if err := n.net.Close(); err != nil {
