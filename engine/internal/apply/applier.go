@@ -551,6 +551,7 @@ func (a *Applier) flush() {
 	}
 	a.replies.Finish(r.slot)
 	bytes := 0
+	a.Count.Commands.Add(uint64(r.commands)) // before the replies, so that a caller finds its command counted
 	for j, rb := range r.blocks {
 		bytes += a.replies.Blocks[j].Filled
 		if rb.session != 0 && j >= a.replies.Evicted {
@@ -565,7 +566,6 @@ func (a *Applier) flush() {
 		a.shared.portion.Store(n)
 	}
 	a.sessions.Commands += uint64(r.commands)
-	a.Count.Commands.Add(uint64(r.commands))
 	r.blocks, r.commands = r.blocks[:0], 0
 }
 
