@@ -263,8 +263,7 @@ func (s *Syncer) finish() error {
 			w.Last = 0
 		}
 		if w.Trim > 0 {
-			// If the disk is full, skip this trim. The next one covers it.
-			if err := s.log.Trim(w.group, w.Trim+1); err != nil && !errors.As(err, new(*wal.FullError)) {
+			if err := s.trim(w); err != nil {
 				return fmt.Errorf("engine: trim the log: %w", err)
 			}
 			w.Trim = 0
@@ -326,6 +325,19 @@ func (s *Syncer) mark(w *Work) error {
 		if err := s.retryWhileFull(s.log.ClearSuspect); err != nil {
 			return fmt.Errorf("engine: clear the log's recovery marker: %w", err)
 		}
+	}
+	return nil
+}
+
+// trim frees the log up to w.Trim. If the disk is full, the trim is skipped, and the next one covers it. A trim that comes
+// with records waits for space as they did, because one of them already says that the segments are obsolete.
+func (s *Syncer) trim(w *Work) error {
+	trim := func() error { return s.log.Trim(w.group, w.Trim+1) }
+	if len(w.Records) > 0 {
+		return s.retryWhileFull(trim)
+	}
+	if err := trim(); !errors.As(err, new(*wal.FullError)) {
+		return err
 	}
 	return nil
 }

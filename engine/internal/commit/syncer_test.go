@@ -321,3 +321,41 @@ func TestHostLearnsOfRealWritesOnly(t *testing.T) {
 	j.full, mark.RecoveryReason = []error{full}, "a sector is gone"
 	round(mark, "mark suspect", "wait: "+full.Error(), "mark suspect", "resumed")
 }
+
+// fullTrims is a log whose first trims meet a full disk.
+type fullTrims struct {
+	*journal
+	left *int
+}
+
+func (l fullTrims) Trim(g wire.GroupID, below wire.Slot) error {
+	if *l.left--; *l.left >= 0 {
+		return &wal.FullError{Err: errors.New("no room")}
+	}
+	return l.journal.Trim(g, below)
+}
+
+// TestTrimOnAFullDisk checks that a trim is skipped on a full disk, unless its record is in the log already. The segments
+// would then stay, and an idle group would never free them.
+func TestTrimOnAFullDisk(t *testing.T) {
+	testcluster.CheckReleased(t)
+	for records, want := range [][]string{
+		{},
+		{"append 1/1", "sync", "wait: write failed temporarily: no room", "trim 1/6"},
+	} {
+		j, left := newJournal(), 1
+		close(j.hold)
+		s := New(j, fullTrims{j, &left})
+		steps, w := s.Steps(), newGroup(1).work(0, 0, "")
+		if records > 0 {
+			w = newGroup(1).work(1, 1, "")
+		}
+		w.Trim = 5
+		s.Put(w)
+		if err := errors.Join(steps.Write(), steps.Sync()); err != nil {
+			t.Fatal(err)
+		}
+		checkLines(t, j, want...)
+		steps.Close()
+	}
+}
