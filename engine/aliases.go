@@ -20,6 +20,10 @@ type (
 	Clocked  = api.Clocked
 	Foreseer = api.Foreseer
 
+	Checker   = api.Checker
+	Sizer     = api.Sizer
+	StateSize = api.StateSize
+
 	CommandDone    = api.CommandDone
 	CommandResult  = api.CommandResult
 	Completion     = api.Completion

@@ -35,6 +35,9 @@ func MayBeDone(err error) bool { return api.MayBeDone(err) }
 // ErrStoreFailed lets a DiskStateMachine stop its node; see [api.ErrStoreFailed].
 var ErrStoreFailed = api.ErrStoreFailed
 
+// ErrStoreLocked says that a DiskStateMachine's store is in use, and not damaged; see [api.ErrStoreLocked].
+var ErrStoreLocked = api.ErrStoreLocked
+
 // ErrDiverged stops a node that disagrees with other members about a chosen value. The usual cause is a fault that the
 // engine cannot tolerate, such as a member that voted from an outdated copy of its data directory (see docs/faults.md).
 var ErrDiverged = replica.ErrDiverged

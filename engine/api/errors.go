@@ -89,6 +89,11 @@ var ErrNotUpgraded = errors.New("every member must run the current build for thi
 // fail only that call. Return an error that wraps it if the store is damaged or unreadable.
 var ErrStoreFailed = errors.New("engine: the store has failed")
 
+// ErrStoreLocked is wrapped by the error of DiskStateMachine.Open if another process has the store open. The engine
+// then leaves the store alone. It takes any other error of Open for damage, unless that error is transient or a denied
+// permission.
+var ErrStoreLocked = errors.New("engine: the store is in use by another process")
+
 // ErrTransfer is returned when leadership cannot be transferred to the given node. The error text gives the reason.
 // Nothing has changed.
 var ErrTransfer = errors.New("engine: leadership not transferred")

@@ -84,6 +84,35 @@ type DiskStateMachine interface {
 	Close() error
 }
 
+// Checker is an optional interface that lets the engine look for damage in an open DiskStateMachine. A running node
+// scrubs its store slowly, between commands. The store of a stopped node is opened, checked at full speed and closed.
+// Without Checker, a store is not scrubbed, and is checked by writing a snapshot of it to nowhere.
+type Checker interface {
+	// Check verifies a small part of the store, about a megabyte, because commands wait meanwhile. It returns the position
+	// of the next part, or nil after the last. Commits and restores may happen between two calls.
+	//
+	// If from is nil, Check only verifies that none of the store's files is missing, and returns the first position. A
+	// running node calls that every few seconds. After such an error it tries to save the state in a snapshot, so keep
+	// serving from the files that are still open.
+	//
+	// An error means that the store is damaged, unless it is transient, such as a lack of file descriptors.
+	Check(from []byte) (next []byte, err error)
+}
+
+// Sizer is an optional interface for a StateMachine. The node reports the size in its metrics and its status, and
+// warns if its disk has no room for a snapshot. StateSize must be cheap.
+type Sizer interface {
+	StateSize() StateSize
+}
+
+// StateSize describes the size of a state. A field that does not apply is 0.
+type StateSize struct {
+	Bytes       uint64 // about the size of a snapshot before compression
+	Quota       uint64 // the value of Bytes from which on the state machine refuses to grow
+	Keys        uint64 // keys that have a value
+	DeletedKeys uint64 // deleted keys that still take space
+}
+
 // Snapshot is a point-in-time view of a state machine. WriteTo runs concurrently with Apply. Release is called exactly
 // once when the view is no longer needed, even if WriteTo failed.
 type Snapshot interface {
