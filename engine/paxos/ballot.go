@@ -58,10 +58,9 @@ func (bs *ballots) above(counter uint32) wire.Ballot {
 	return wire.NewBallot(uint32(pair<<1), bs.self)
 }
 
-// recoverySkip is the number of ballot counters that a replica skips after recovering from data loss, so that it does
-// not reuse a ballot that it has forgotten. A lost disk write holds the records of far fewer elections than this. After
-// repeated losses, though, the skips of several starts can add up to that of a later recovery, and a ballot can be
-// prepared again. In ModeFast each of a node's elections takes 2*wire.NodesMax counters, so it skips more.
+// recoverySkip is the number of ballot counters that a replica skips after recovering from data loss, so that it is
+// unlikely to prepare a ballot that it has forgotten. This is a precaution, and safety does not depend on it (case 3 on
+// the recovery type). In ModeFast each of a node's elections takes 2*wire.NodesMax counters, so it skips more.
 const (
 	recoverySkip      = 64
 	recoverySkipPairs = 8 * 2 * wire.NodesMax

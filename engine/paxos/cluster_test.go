@@ -85,15 +85,15 @@ type simCluster struct {
 	inputs   int  // number of inputs that the replicas have received
 	token    uint64
 	stats    map[string]int
-	owners   map[slotBallot]uint64 // which run of the node's process sent the Prepare
-	isolated wire.NodeID           // frames to and from this node are dropped; 0 for none
-	center   wire.NodeID           // only frames to and from this node are delivered; 0 for all frames
-	side     map[wire.NodeID]bool  // one side of a network partition, or nil if there is no partition
-	trace    *trace                // nil unless this is a trace test
-	configs  Memberships           // all configurations, in the order in which they were chosen
-	random   bool                  // a random schedule: checksums must always agree, and restarts retain the log
-	rotted   bool                  // some disk has lost durable records
-	time     int64                 // simulated real time
+	owners   map[slotBallot]*owner
+	isolated wire.NodeID          // frames to and from this node are dropped; 0 for none
+	center   wire.NodeID          // only frames to and from this node are delivered; 0 for all frames
+	side     map[wire.NodeID]bool // one side of a network partition, or nil if there is no partition
+	trace    *trace               // nil unless this is a trace test
+	configs  Memberships          // all configurations, in the order in which they were chosen
+	random   bool                 // a random schedule: checksums must always agree, and restarts retain the log
+	rotted   bool                 // some disk has lost durable records
+	time     int64                // simulated real time
 	asked    []leaseRead
 }
 
@@ -105,7 +105,7 @@ func newTestCluster(t testing.TB, n int, cfg Config) *simCluster {
 	c := &simCluster{
 		t: t, cfg: cfg, slots: map[wire.Slot]*slotHistory{}, where: map[string]wire.Slot{},
 		reads: map[uint64]wire.Slot{}, answers: map[uint64]ReadReady{}, stats: map[string]int{},
-		owners: map[slotBallot]uint64{}, prefixes: map[wire.Ballot]wire.Slot{},
+		owners: map[slotBallot]*owner{}, prefixes: map[wire.Ballot]wire.Slot{},
 	}
 	c.configs = cfg.Founding()
 	for _, id := range cfg.Nodes {

@@ -295,9 +295,7 @@ func (c *simCluster) checkMessage(nd *testNode, m *wire.Message) {
 			c.t.Fatalf("AMNESIA: node %d sends %v while it is recovering", nd.id, m.Kind)
 		}
 	}
-	if m.Kind == wire.KindPrepare {
-		c.checkOwner(nd, m)
-	}
+	c.checkOwner(nd, m)
 	switch m.Kind {
 	case wire.KindPromise, wire.KindAccepted, wire.KindFastAccepted, wire.KindPrepare, wire.KindHealReply:
 		if p := nd.durablePromise(m); p < m.Ballot && m.Trimmed < m.Slot &&
@@ -315,18 +313,33 @@ func (c *simCluster) checkMessage(nd *testNode, m *wire.Message) {
 	}
 }
 
-// checkOwner checks that a node never prepares the same ballot in two process runs, even if it has lost records in
-// between.
+// owner is the run of a node's process that prepared a ballot.
+type owner struct {
+	start, incarnation uint64
+	led                bool // it completed phase 1
+}
+
+// checkOwner checks that a node never prepares the same ballot in two process runs. The one exception is a ballot that
+// the node has lost the record of, and never led at: no peer need have heard of it, so no recovery can reveal it.
 func (c *simCluster) checkOwner(nd *testNode, m *wire.Message) {
 	k := slotBallot{ballot: m.Ballot}
 	if m.Scope == wire.ScopeSlot {
 		k.slot = m.Slot
 	}
-	if was, ok := c.owners[k]; ok && was != nd.starts {
+	was, incarnation := c.owners[k], nd.r.recovery.incarnations.own()
+	switch {
+	case was != nil && m.Ballot.Node() == nd.id && (m.Kind == wire.KindAccept || m.Kind == wire.KindHeartbeat):
+		was.led = true
+	case m.Kind != wire.KindPrepare, was != nil && was.start == nd.starts:
+	case was != nil && (was.led || was.incarnation>>32 == incarnation>>32):
 		c.t.Fatalf("BALLOT REUSED: node %d prepares ballot %v in run %d, and already did in run %d", nd.id, m.Ballot,
-			nd.starts, was)
+			nd.starts, was.start)
+	default:
+		if was != nil {
+			c.stats["ballots prepared again"]++
+		}
+		c.owners[k] = &owner{start: nd.starts, incarnation: incarnation}
 	}
-	c.owners[k] = nd.starts
 }
 
 // durablePromise returns the highest ballot that the node has durably promised for m's slot. If m is a recovery reply,

@@ -223,6 +223,9 @@ func skippedBallots(c *simCluster) {
 	c.crash(c.node(5), 0)
 	c.start(c.node(5))
 	c.candidate(5)
+	if c.stats["ballots prepared again"] > 0 {
+		c.t.Fatalf("BALLOT REUSED: node 5 does not skip the ballots that it has forgotten")
+	}
 }
 
 // olderCopy is a scenario in which a node restarts from an older copy of its data directory. If it votes without the

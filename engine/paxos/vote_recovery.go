@@ -56,6 +56,9 @@ import (
 //     true. If a leader with a higher ballot had X's promise in its quorum by then, case 1 applies.
 //   - Accept, Prepare and Heartbeat may come from X's earlier leadership at ballot b. A quorum had promised b, so by
 //     case 1, X adopts a promise >= b and never proposes at its old ballots again.
+//   - Prepare may come from an election that X never won. No node of H need have heard of it, so X may prepare the same
+//     ballot again. That is harmless: X has proposed nothing at that ballot, and a Promise means the same whichever of
+//     the two Prepares it answers.
 //
 // Case 4: X never reuses the number of an earlier incarnation, or the counter in the number's high half. A recovery
 // quorum has recorded that number, and any two recovery quorums share a node. If X asks with the same counter, that
