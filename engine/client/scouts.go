@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"crypto/tls"
 	"slices"
 	"strings"
@@ -164,5 +165,5 @@ func (c *Client) obstacles() (lastErr, shortage error) {
 	if lastErr = c.scouts.lastErr; lastErr == nil || atCapacity(c.lastErr) {
 		lastErr = c.lastErr
 	}
-	return lastErr, c.scouts.shortage
+	return lastErr, cmp.Or(c.scouts.shortage, c.short.cause()) // a node without files accepts no scout's connection
 }

@@ -234,6 +234,8 @@ func (c *Client) blockReply(l *link, b *block, r *wire.Reply, now int64) {
 // every attempt was refused, and the third if the block may have been executed.
 func (b *block) outcome(unsent, refused, sent error) error {
 	switch {
+	case (b.maybe || b.awaited) && sent == errLateSent:
+		return lateSent(b.short)
 	case b.maybe || b.awaited:
 		return sent
 	case b.refused && refused == errLateRefused:

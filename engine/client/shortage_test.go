@@ -83,3 +83,23 @@ func testOnlyLeaderHasDiskSpace(t *testing.T) {
 		t.Errorf("dial: %v", err)
 	}
 }
+
+// TestShortageAfterUnansweredAttempt covers a command that a node took just before its disk filled up. The node refuses
+// the repetitions, and the error must give their reason although the outcome is unknown.
+func TestShortageAfterUnansweredAttempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeCluster(t, 1)
+		cfg := testConfig(f)
+		cfg.Timeout = 10 * time.Second
+		c := dial(t, cfg)
+		next := unknown
+		f.setScript(func(*fakeNode, wire.Kind, wire.Block) (act action) {
+			act, next = next, diskFull
+			return act
+		})
+		if _, err := c.Do(t.Context(), []byte("x")); !errors.Is(err, ErrUnknown) || errors.Is(err, ErrDiskFull) ||
+			!strings.Contains(err.Error(), "disks are full") {
+			t.Error(err)
+		}
+	})
+}
