@@ -281,7 +281,8 @@ func TestChangeRefused(t *testing.T) {
 // TestEnsureMembersOverTCP has a follower remove itself over real connections, which the removal affects. The others
 // then repeat the call.
 func TestEnsureMembersOverTCP(t *testing.T) {
-	c := newCluster(t, 3, true, nil)
+	// The leader refuses a removal if the third node has not answered for an election timeout, as while it connects.
+	c := newCluster(t, 3, true, func(c *Config) { c.ElectionTicks = 500 })
 	c.propose("a")
 	follower := c.followers(c.leader())[0]
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -67,7 +67,7 @@ func founders(t *testing.T, nodes, count int) *memberCluster {
 	t.Cleanup(func() {
 		for id, s := range c.servers {
 			if t.Failed() {
-				t.Logf("node %d:\n%s", id, s.log.String())
+				fmt.Fprintf(t.Output(), "node %d:\n%s", id, s.log)
 			}
 		}
 	})
@@ -476,10 +476,8 @@ func TestMembersGrowAndShrink(t *testing.T) {
 		c.until(func(code int, m *membersAnswer, _ string) bool { // wait for a different leader
 			return code == exitOK && m.Leader != gone && m.Leader == m.Node
 		})
+		c.servers[gone].awaitLog(t, "no member any more")
 		c.servers[gone].end(t)
-		if log := c.servers[gone].log.String(); !strings.Contains(log, "no member any more") {
-			t.Errorf("node %d did not log its removal:\n%s", gone, log)
-		}
 		delete(c.servers, gone)
 		l.goesOn(t)
 	}

@@ -21,6 +21,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/testcluster"
 	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -384,6 +385,14 @@ func startBuild(t *testing.T, binary string, environ []string, args ...string) *
 	return s
 }
 
+// awaitLog waits until the node has logged text.
+func (s *server) awaitLog(t *testing.T, text string) {
+	t.Helper()
+	testcluster.Eventually(t, fmt.Sprintf("node %d logs %q", s.ready.Node, text), func() bool {
+		return strings.Contains(s.log.String(), text)
+	})
+}
+
 func (s *server) end(t *testing.T) {
 	t.Helper()
 	s.cmd.Process.Signal(syscall.SIGTERM)
@@ -490,10 +499,7 @@ func TestServeRefusals(t *testing.T) {
 	refuse("in use", serveArgs(1, dir, "1="+freeAddrs(t, 1)[0])...)
 	refuse("another process listens there", serveArgs(1, filepath.Join(t.TempDir(), "other"), peers, "--bootstrap")...)
 	refuse("cannot assign", serveArgs(1, filepath.Join(t.TempDir(), "far"), "1=192.0.2.1:7001", "--bootstrap")...)
-	for i := 0; i < 100 && !strings.Contains(s.log.String(), "msg=leading"); i++ {
-		// Wait for the election, because --bootstrap may be repeated until the node has voted.
-		time.Sleep(100 * time.Millisecond)
-	}
+	s.awaitLog(t, "msg=leading") // --bootstrap may be repeated until the node has voted
 	s.end(t)
 	refuse("leave out --bootstrap", serveArgs(1, dir, peers, "--bootstrap")...)
 	refuse("node 1, not of node 2", serveArgs(2, dir, "2="+addr)...)

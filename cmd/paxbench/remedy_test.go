@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -29,7 +28,7 @@ func TestAdviceUnderSupervisor(t *testing.T) {
 		c.t.Helper()
 		s := startServerIn(c.t, append(plainEnv(os.Environ()), variable), c.args(id, flags...)...)
 		c.servers[id] = s
-		testcluster.Eventually(c.t, warning, func() bool { return strings.Contains(s.log.String(), warning) })
+		s.awaitLog(c.t, warning)
 	}
 	t.Run("three nodes", func(t *testing.T) {
 		t.Parallel()

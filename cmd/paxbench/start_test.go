@@ -53,11 +53,9 @@ func TestServeStartAuto(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.start(4, "--join", "--start", "auto")
+	c.servers[4].awaitLog(t, "reason=forgotten_votes")
 	c.change("[1 2 3]", "remove", "4") // such a node cannot recover and must be replaced
 	c.servers[4].end(t)
-	if log := c.servers[4].log.String(); !strings.Contains(log, "reason=forgotten_votes") {
-		t.Errorf("a member that has lost its directory was not refused:\n%s", log)
-	}
 
 	alone := serveArgs(1, filepath.Join(t.TempDir(), "data"), "1="+freeAddrs(t, 1)[0])
 	if code, _, errs := spawn(t, append(alone, "--start", "auto")...); code != exitRuntime ||
