@@ -1,7 +1,6 @@
 package kv
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"errors"
@@ -44,9 +43,11 @@ func (d *disk) loadHead() (mark string, err error) {
 	case !bytes.HasPrefix(p, []byte(diskMagic)):
 		return "", fmt.Errorf("kv: the store has format %.8q, this build reads %q: run the build that wrote it", p, diskMagic)
 	}
-	if d.head, err = readHead(bytes.NewReader(p), diskMagic); err != nil {
+	stored, err := readHead(bytes.NewReader(p), diskMagic)
+	if err != nil {
 		return "", err
 	}
+	d.head = head{snapHead: stored, nextRow: stored.rows, unsorted: stored.rows}
 	return string(p[snapHeadSize:]), nil
 }
 
@@ -92,7 +93,7 @@ func (d *disk) refresh() (err error) {
 	if created < 0 {
 		created = len(d.fresh)
 	}
-	d.flushing, d.fresh, d.order = nil, slices.Clone(d.fresh[created:]), order{}
+	d.flushing, d.fresh = nil, slices.Clone(d.fresh[created:])
 	d.view, err = d.db.View()
 	return err
 }
@@ -144,26 +145,16 @@ func (d *disk) Snapshot() (engine.Snapshot, error) {
 }
 
 type diskSnapshot struct {
-	head snapHead
+	head head
 	view tables.View
 }
 
 // WriteTo implements engine.Snapshot.
-func (s *diskSnapshot) WriteTo(w io.Writer) (n int64, err error) {
-	buf := s.head.append(nil, kvMagic)
-	flush := func() bool {
-		var k int
-		k, err = w.Write(buf)
-		n, buf = n+int64(k), buf[:0]
-		return err == nil
-	}
-	readErr := eachStored(s.view, 0, s.head.rows, func(r record) bool {
-		buf = appendSnapRow(buf, r)
-		return len(buf) < flushBytes || flush()
+func (s *diskSnapshot) WriteTo(w io.Writer) (int64, error) {
+	var readErr error
+	n, err := writeSnapshot(w, s.head, func(yield func(uint64, record) bool) {
+		readErr = eachStored(s.view, 0, s.head.rows, func(r record) bool { return yield(uint64(r.row()), r) })
 	})
-	if readErr == nil && err == nil {
-		flush()
-	}
 	return n, cmp.Or(fatal(readErr), err)
 }
 
@@ -176,7 +167,7 @@ func (d *disk) clear() error {
 		return err
 	}
 	clear(d.dirty)
-	d.head, d.fresh, d.mark, d.durable = snapHead{}, nil, "", ""
+	d.head, d.fresh, d.mark, d.durable = head{}, nil, "", ""
 	return d.refresh()
 }
 
@@ -188,11 +179,6 @@ const (
 
 // Restore implements engine.StateMachine.
 func (d *disk) Restore(src io.Reader) error {
-	in := bufio.NewReaderSize(src, flushBytes)
-	head, err := readHead(in, kvMagic)
-	if err != nil {
-		return err
-	}
 	if err := cmp.Or(d.clear(), d.settle()); err != nil {
 		return err
 	}
@@ -200,25 +186,22 @@ func (d *disk) Restore(src io.Reader) error {
 		return err
 	}
 	var records []record
-	var row snapRow
 	size := 0
-	for i := range head.rows {
-		if err := row.read(in, head.slot); err != nil {
-			return fmt.Errorf("kv: snapshot's row %d of %d: %w", i, head.rows, err)
+	head, err := readSnapshot(src, func(it *item) error {
+		r := make(record, it.size())
+		r.set(it)
+		r.setRow(uint32(it.row))
+		if records, size = append(records, r), size+len(r); len(records) < restoreRowsMax && size < restoreBytesMax {
+			return nil
 		}
-		r := make(record, recordHeadBytes+len(row.key)+len(row.value))
-		r.setKey(row.key)
-		r.setRow(uint32(i))
-		r.set(row.version, row.slot, row.present, row.value)
-		records, size = append(records, r), size+len(r)
-		if len(records) == restoreRowsMax || size >= restoreBytesMax || i == head.rows-1 {
-			if err := d.db.Write(putsOf(records, 0)); err != nil {
-				return err
-			}
-			records, size = records[:0], 0
-		}
+		puts := putsOf(records, 0)
+		records, size = records[:0], 0
+		return d.db.Write(puts)
+	})
+	if err == nil {
+		err = d.db.Write(putsOf(records, 0))
 	}
-	if err := atEnd(in); err != nil {
+	if err != nil {
 		return err
 	}
 	d.head = head

@@ -38,7 +38,7 @@ type part struct {
 // entry maps a key's hash to its record. The entry is free if at is 0.
 type entry struct {
 	hash uint32
-	row  uint32
+	row  uint32 // the position in records
 	at   ref
 }
 

@@ -49,7 +49,7 @@ func TestIndexAgainstMap(t *testing.T) {
 			t.Fatalf("key %q, written %d times: record of %q, written %d times", k, v, r.key(), r.version())
 		}
 	}
-	if m.lookup([]byte("absent")).version() != 0 {
+	if m.lookup([]byte("absent")) != nil {
 		t.Error("a key that was never written is found")
 	}
 }
@@ -64,7 +64,9 @@ func TestIndexEqualHashes(t *testing.T) {
 		if x.find(&m, k, 77) != nil {
 			t.Fatalf("%q is found before it is there", k)
 		}
-		row, at, _ := m.grow(k, 0)
+		at, r := m.alloc(recordHeadBytes + len(k))
+		r.setKey(k)
+		row, _ := m.rows.grow()
 		x.add(entry{77, uint32(row), at})
 		if e := x.find(&m, k, 77); e == nil || int(e.row) != n {
 			t.Fatalf("%q: %+v", k, e)

@@ -167,21 +167,15 @@ func checkMulti(p []byte) bool {
 // multiResultMax is the maximum size of the result of one command in a multi, excluding its value.
 const multiResultMax = 32
 
-// store is what a multi needs from the in-memory or the on-disk store.
-type store interface {
-	lookup(key []byte) record                            // returns the record of key for reading, or neverWritten
-	applyOne(dst []byte, s wire.Slot, cmd []byte) []byte // executes a command and appends its result to dst
-}
-
 // multi executes a well-formed multi; p holds the bytes after the op. It executes nothing if the block's reply has no
 // space for the results.
-func (m *executor) multi(on store, dst []byte, s wire.Slot, p []byte) []byte {
+func (x *executor) multi(dst, p []byte) []byte {
 	n, p, _ := cutCount(p)
 	held := true
 	for range n {
 		var g Guard
 		g, p, _ = cutGuard(p)
-		held = held && g.holds(on.lookup(g.Key))
+		held = held && g.holds(x.visible(x.store.lookup(g.Key)))
 	}
 	list, p, _ := cutList(p)
 	status := StatusOK
@@ -189,33 +183,33 @@ func (m *executor) multi(on store, dst []byte, s wire.Slot, p []byte) []byte {
 		list, _, _ = cutList(p)
 		status = StatusGuard
 	}
-	if m.left < list.n*multiResultMax {
+	if x.left < list.n*multiResultMax {
 		return appendResult(dst, StatusTooLarge, 0)
 	}
-	m.left -= list.n * multiResultMax
+	x.left -= list.n * multiResultMax
 	dst = appendResult(dst, status, 0)
 	dst = binary.AppendUvarint(dst, uint64(list.n))
 	rest := list.p
 	for range list.n {
 		var c []byte
 		c, rest, _ = cutBytes(rest)
-		m.part = on.applyOne(m.part[:0], s, c)
-		dst = wire.AppendCommand(dst, m.part)
+		x.part = x.execute(x.part[:0], c)
+		dst = wire.AppendCommand(dst, x.part)
 	}
 	return dst
 }
 
-// holds reports whether r, the record of the guard's key, meets the guard.
-func (g Guard) holds(r record) bool {
+// holds reports whether it, the state of the guard's key, meets the guard.
+func (g Guard) holds(it item) bool {
 	switch g.Kind {
 	case GuardPresent:
-		return r.present()
+		return it.present
 	case GuardAbsent:
-		return !r.present()
+		return !it.present
 	case GuardEquals:
-		return r.present() && bytes.Equal(r.value(), g.Value)
+		return it.present && bytes.Equal(it.value, g.Value)
 	default:
-		return r.version() == g.Version
+		return it.version == g.Version
 	}
 }
 

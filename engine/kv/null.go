@@ -79,16 +79,18 @@ func (m *Null) Query(dst, req []byte) ([]byte, error) {
 	}
 	switch req[0] {
 	case queryScan:
-		from, limit, _, err := parseScan(req[1:], m.rows.rows)
+		from, limit, _, err := parseScan(req[1:])
 		if err != nil {
 			return dst, err
 		}
-		start := len(dst)
-		dst = appendScanHead(dst, m.rows.rows)
-		for i := from; i < from+limit; i++ {
-			dst = appendSessionRow(dst, m.rows.at(i))
+		start, rows := len(dst), uint64(m.rows.rows)
+		for dst = appendScanHead(dst, rows); from < rows && limit > 0; from, limit = from+1, limit-1 {
+			dst = appendSessionRow(dst, m.rows.at(int(from)))
 		}
-		return endScan(dst, start, from+limit, m.rows.rows), nil
+		if from < rows {
+			setNextRow(dst[start:], from)
+		}
+		return dst, nil
 	case queryDigest:
 		if len(req) == 1 {
 			return appendDigest(dst, Digest{uint64(m.hash), m.slot, uint64(m.rows.rows), m.commands}), nil

@@ -1,61 +1,56 @@
 package kv
 
 import (
-	"bytes"
 	"iter"
 	"slices"
 	"sort"
 )
 
-// order lists row numbers in the order of their keys. Rows are only ever appended and their keys never change, so
-// writes need not maintain it: a range query first adds the rows that were created since the last one. A store that
-// gets no range queries pays nothing, and any other pays 4 to 8 bytes per key.
+// order is a sorted list of record positions, which takes 4 to 8 bytes for each. Its methods take a function that
+// reports whether the record at a position comes before the place in question.
 type order struct {
-	rows   int        // rows 0 to rows-1 are listed
 	leaves [][]uint32 // none is empty, and each is sorted and precedes the next
 }
 
-const (
-	orderLeafMax = 512
-	// orderStep is the most rows that one query adds, which takes tens of milliseconds. It bounds the time for which the
-	// first range query on a large store holds up commands.
-	orderStep = 8192
-)
+const orderLeafMax = 512
 
-// extend adds up to limit of the missing rows, and reports whether all of the given number of rows are now listed.
-func (o *order) extend(rows, limit int, key func(row int) []byte) bool {
-	for end := o.rows + min(rows-o.rows, limit); o.rows < end; o.rows++ {
-		if len(o.leaves) == 0 {
-			o.leaves = append(o.leaves, []uint32{uint32(o.rows)})
-			continue
-		}
-		i, j := o.seek(key(o.rows), key)
-		leaf := slices.Insert(o.leaves[i], j, uint32(o.rows))
-		o.leaves[i] = leaf
-		if half := orderLeafMax / 2; len(leaf) == orderLeafMax {
-			o.leaves[i] = leaf[:half]
-			o.leaves = slices.Insert(o.leaves, i+1, slices.Clone(leaf[half:]))
-		}
+// seek returns the place of the first position that does not come before. There must be at least one leaf.
+func (o *order) seek(before func(pos uint32) bool) (leaf, at int) {
+	leaf = sort.Search(len(o.leaves)-1, func(i int) bool { return !before(o.leaves[i][len(o.leaves[i])-1]) })
+	list := o.leaves[leaf]
+	return leaf, sort.Search(len(list), func(j int) bool { return !before(list[j]) })
+}
+
+// set inserts pos if listed is true, and otherwise removes it.
+func (o *order) set(pos int, listed bool, before func(uint32) bool) {
+	if len(o.leaves) == 0 {
+		o.leaves = append(o.leaves, []uint32{uint32(pos)})
+		return
 	}
-	return o.rows == rows
+	i, j := o.seek(before)
+	if listed {
+		o.leaves[i] = slices.Insert(o.leaves[i], j, uint32(pos))
+	} else {
+		o.leaves[i] = slices.Delete(o.leaves[i], j, j+1)
+	}
+	switch leaf := o.leaves[i]; len(leaf) {
+	case 0:
+		o.leaves = slices.Delete(o.leaves, i, i+1)
+	case orderLeafMax:
+		o.leaves[i] = leaf[:orderLeafMax/2]
+		o.leaves = slices.Insert(o.leaves, i+1, slices.Clone(leaf[orderLeafMax/2:]))
+	}
 }
 
-// seek returns the position at which k belongs. There must be at least one leaf.
-func (o *order) seek(k []byte, key func(row int) []byte) (leaf, at int) {
-	leaf = sort.Search(len(o.leaves)-1, func(i int) bool { return bytes.Compare(key(int(o.leaves[i+1][0])), k) > 0 })
-	rows := o.leaves[leaf]
-	return leaf, sort.Search(len(rows), func(j int) bool { return bytes.Compare(key(int(rows[j])), k) >= 0 })
-}
-
-// from yields the rows whose keys are k or greater, in key order.
-func (o *order) from(k []byte, key func(row int) []byte) iter.Seq[int] {
-	return func(yield func(int) bool) {
+// from yields the records whose positions do not come before, in order.
+func (o *order) from(m *records, before func(uint32) bool) iter.Seq[record] {
+	return func(yield func(record) bool) {
 		if len(o.leaves) == 0 {
 			return
 		}
-		for i, j := o.seek(k, key); i < len(o.leaves); i, j = i+1, 0 {
-			for _, row := range o.leaves[i][j:] {
-				if !yield(int(row)) {
+		for i, j := o.seek(before); i < len(o.leaves); i, j = i+1, 0 {
+			for _, pos := range o.leaves[i][j:] {
+				if !yield(m.at(int(pos))) {
 					return
 				}
 			}

@@ -30,7 +30,7 @@ type prepared struct {
 }
 
 // applyBlock runs the commands of a block through the pipeline.
-func (m *KV) applyBlock(s wire.Slot, blk wire.Block, out *engine.Replies) {
+func (m *KV) applyBlock(blk wire.Block, out *engine.Replies) {
 	var ring [pipelineMax]prepared
 	cmds, n, viewed := blk.Commands(), uint(blk.Count()), m.records.viewed()
 	for i := range n + 2*prefetchDistance { // i is unsigned, so a stage that has not started gets an index above n
@@ -50,7 +50,7 @@ func (m *KV) applyBlock(s wire.Slot, blk wire.Block, out *engine.Replies) {
 			}
 		}
 		if at := i - 2*prefetchDistance; at < n {
-			out.Append(m.execute(s, &ring[at%pipelineMax]))
+			out.Append(m.finish(&ring[at%pipelineMax]))
 		}
 	}
 }
@@ -67,16 +67,19 @@ func (m *KV) fetchRecord(e *entry, moves bool) {
 	}
 }
 
-// execute is the pipeline's last stage. The result is valid until the next call.
-func (m *KV) execute(s wire.Slot, c *prepared) []byte {
-	e := c.guess
-	if c.grown != m.index.grown || e.at == 0 || string(m.records.record(e.at).key()) != string(c.key) {
-		e = m.index.find(&m.records, c.key, c.hash)
+// finish is the pipeline's last stage. The result is valid until the next call.
+func (m *KV) finish(c *prepared) []byte {
+	if m.found = c.guess; c.grown != m.index.grown {
+		m.found = nil
 	}
 	if value, ok := shortPut(c.cmd); ok {
-		m.result = m.put(m.result[:0], s, e, c.key, c.hash, value)
+		r := m.guessed(c.key)
+		if r == nil {
+			r = m.find(c.key, c.hash)
+		}
+		m.result = m.put(m.result[:0], r, c.key, value, 0)
 	} else {
-		m.result = m.apply(m.result[:0], s, c.cmd, c.hash, e)
+		m.result = m.execute(m.result[:0], c.cmd)
 	}
 	if plant.Enabled {
 		m.result = plantNondeterminism(m.result)

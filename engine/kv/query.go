@@ -1,10 +1,12 @@
 package kv
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
 
+	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -14,6 +16,8 @@ const (
 	queryScan
 	queryDigest
 	queryRange
+	queryLive
+	queryStats
 )
 
 // ErrQuery is returned for a malformed or unsupported query.
@@ -86,6 +90,33 @@ func DecodeDigest(p []byte) (Digest, error) {
 	d := decoder{p: p}
 	g := Digest{Hash: d.uint64(), Slot: wire.Slot(d.uvarint()), Rows: d.uvarint(), Commands: d.uvarint()}
 	return g, d.end()
+}
+
+// Stats describes the size of one group's store. It leaves out the receipts of idempotency keys.
+type Stats struct {
+	Live     uint64 // keys that have a value
+	Deleted  uint64 // deleted keys that have not been purged
+	Expiring uint64 // live keys that have a time to live
+	Bytes    uint64 // the lengths of all keys and values, plus 32 for each live or deleted key
+	Quota    uint64 // the limit for Bytes, or 0 if there is none
+	Upgraded bool   // the store executes the commands that builds up to f9f75f0a lack
+}
+
+// AppendQueryStats appends a query for the store's Stats, which takes constant time.
+func AppendQueryStats(dst []byte) []byte { return append(dst, queryStats) }
+
+func (h *head) appendStats(dst []byte) []byte {
+	for _, n := range [...]uint64{h.live, h.dead, h.timed, h.bytes, h.quota, h.level} {
+		dst = binary.AppendUvarint(dst, n)
+	}
+	return dst
+}
+
+// DecodeStats decodes the answer to a stats query. It ignores fields that a later build may append.
+func DecodeStats(p []byte) (Stats, error) {
+	d := decoder{p: p}
+	s := Stats{d.uvarint(), d.uvarint(), d.uvarint(), d.uvarint(), d.uvarint(), d.uvarint() > 0}
+	return s, d.err
 }
 
 // ScanPage is one page of a scan. Iterate over its rows with Next or NextSession. The encoding is:
@@ -167,111 +198,102 @@ func (s *ScanPage) NextSession() (r SessionRow, ok bool) {
 // Err returns the error that stopped Next or NextSession, or nil if there was none.
 func (s *ScanPage) Err() error { return s.d.err }
 
-// Query implements engine.StateMachine. It returns ErrQuery for a malformed query.
-func (m *KV) Query(dst, req []byte) ([]byte, error) {
-	if len(req) == 0 {
-		return dst, ErrQuery
+// Query implements engine.StateMachine. It returns ErrQuery for a malformed query. An error of the store stops the node.
+func (x *executor) Query(dst, req []byte) (_ []byte, err error) {
+	switch {
+	case x.err != nil:
+	case len(req) == 0:
+		err = ErrQuery
+	case req[0] == queryGet:
+		dst = appendGetAnswer(dst, x.visible(x.store.lookup(req[1:])))
+	case req[0] == queryScan:
+		dst, err = x.queryScan(dst, req[1:])
+	case req[0] == queryRange || req[0] == queryLive:
+		dst, err = x.queryRange(dst, req[1:], req[0] == queryRange)
+	case req[0] == queryDigest && len(req) == 1:
+		dst = appendDigest(dst, Digest{uint64(x.hash), x.slot, x.rows, x.commands})
+	case req[0] == queryStats && len(req) == 1:
+		dst = x.appendStats(dst)
+	default:
+		err = ErrQuery
 	}
-	switch req[0] {
-	case queryGet:
-		return appendGetAnswer(dst, m.lookup(req[1:])), nil
-	case queryRange:
-		q, err := parseRange(req[1:])
-		if err != nil {
-			return dst, err
-		}
-		return m.queryRange(dst, q), nil
-	case queryScan:
-		from, limit, values, err := parseScan(req[1:], m.records.len())
-		if err != nil {
-			return dst, err
-		}
-		return m.queryScan(dst, from, limit, values), nil
-	case queryDigest:
-		if len(req) == 1 {
-			return appendDigest(dst, Digest{uint64(m.hash), m.slot, uint64(m.records.len()), m.commands}), nil
-		}
+	if x.err != nil {
+		err = fmt.Errorf("%w: %w", engine.ErrStoreFailed, x.err)
 	}
-	return dst, ErrQuery
+	return dst, err
 }
 
-func appendGetAnswer(dst []byte, r record) []byte {
+func appendGetAnswer(dst []byte, it item) []byte {
 	status := StatusNotFound
-	if r.present() {
+	if it.present {
 		status = StatusOK
 	}
-	dst = append(dst, byte(status))
-	dst = binary.AppendUvarint(dst, r.version())
-	dst = binary.AppendUvarint(dst, uint64(r.slot()))
-	return append(dst, r.value()...)
+	dst = binary.AppendUvarint(appendResult(dst, status, it.version), uint64(it.slot))
+	return append(dst, it.value...)
 }
 
-// parseScan decodes a scan request and clamps its range to the existing rows.
-func parseScan(p []byte, rows int) (from, limit int, values bool, err error) {
+// parseScan decodes a scan request.
+func parseScan(p []byte) (from, limit uint64, values bool, err error) {
 	d := decoder{p: p}
-	f, l, v := d.uvarint(), d.uvarint(), d.byte()
+	from, limit, v := d.uvarint(), d.uvarint(), d.byte()
 	if d.end() != nil || v > 1 {
 		return 0, 0, false, ErrQuery
 	}
-	if l == 0 {
-		l = ScanRowsMax
-	}
-	from = int(min(f, uint64(rows)))
-	return from, int(min(l, ScanRowsMax, uint64(rows-from))), v == 1, nil
+	return from, min(cmp.Or(limit, ScanRowsMax), ScanRowsMax), v == 1, nil
 }
 
-// appendScanHead appends a page header with a placeholder for the next row, which endScan fills in.
-func appendScanHead(dst []byte, rows int) []byte {
+// appendScanHead appends the header of a last page. setNextRow can change that.
+func appendScanHead(dst []byte, rows uint64) []byte {
 	var next [binary.MaxVarintLen64]byte
-	padUvarint(next[:], 0)
-	dst = append(dst, next[:]...)
-	return binary.AppendUvarint(dst, uint64(rows))
+	setNextRow(next[:], 0)
+	return binary.AppendUvarint(append(dst, next[:]...), rows)
 }
 
-// endScan stores the first row of the next page in the header at offset start, unless this is the last page.
-func endScan(dst []byte, start, next, rows int) []byte {
-	if next < rows {
-		padUvarint(dst[start:start+binary.MaxVarintLen64], uint64(next))
+// setNextRow stores the first row of the next page in a page's header, as a uvarint of fixed width.
+func setNextRow(page []byte, row uint64) {
+	for i := range binary.MaxVarintLen64 - 1 {
+		page[i] = byte(row) | 0x80
+		row >>= 7
 	}
-	return dst
+	page[binary.MaxVarintLen64-1] = byte(row)
 }
 
-// padUvarint encodes x as a uvarint padded to fill all of p. The fixed width allows the value to be overwritten later.
-func padUvarint(p []byte, x uint64) {
-	for i := range p[:len(p)-1] {
-		p[i] = byte(x) | 0x80
-		x >>= 7
+// scanReadMax bounds the bytes that one page of a scan reads, because commands wait meanwhile.
+const scanReadMax = 8 << 20
+
+func (x *executor) queryScan(dst, req []byte) ([]byte, error) {
+	from, limit, values, err := parseScan(req)
+	if err != nil {
+		return dst, err
 	}
-	p[len(p)-1] = byte(x)
-}
-
-func (m *KV) queryScan(dst []byte, from, limit int, values bool) []byte {
-	start, i := len(dst), from
-	dst = appendScanHead(dst, m.records.len())
-	for ; i < from+limit && len(dst)-start < scanBytesMax; i++ {
-		dst = appendRow(dst, m.records.at(i), values)
+	start, read := len(dst), 0
+	dst = appendScanHead(dst, x.rows)
+	for row, r := range x.store.rows(from) {
+		if limit == 0 || len(dst)-start >= scanBytesMax || read >= scanReadMax {
+			setNextRow(dst[start:], row)
+			break
+		}
+		dst = appendRow(dst, x.visible(r), values)
+		limit, read = limit-1, read+r.keyLen()+r.valueLen()
 	}
-	return endScan(dst, start, i, m.records.len())
+	return dst, nil
 }
 
-func appendRow(dst []byte, r record, values bool) []byte {
+func appendRow(dst []byte, it item, values bool) []byte {
 	flags := byte(0)
-	if r.present() {
+	if it.present {
 		flags = rowPresent
 	}
-	if values && r.present() {
+	if values && it.present {
 		flags |= rowValue
 	}
-	dst = binary.AppendUvarint(dst, uint64(len(r.key())))
-	dst = append(dst, r.key()...)
-	dst = append(dst, flags)
-	dst = binary.AppendUvarint(dst, r.version())
-	dst = binary.AppendUvarint(dst, uint64(r.slot()))
+	dst = append(wire.AppendCommand(dst, it.key), flags)
+	dst = binary.AppendUvarint(dst, it.version)
+	dst = binary.AppendUvarint(dst, uint64(it.slot))
 	if flags&rowValue == 0 {
-		return le.AppendUint64(dst, ValueHash(r.value()))
+		return le.AppendUint64(dst, ValueHash(it.value))
 	}
-	dst = binary.AppendUvarint(dst, uint64(len(r.value())))
-	return append(dst, r.value()...)
+	return wire.AppendCommand(dst, it.value)
 }
 
 // decoder reads fields from p. It keeps the first error, and returns zero values after it.

@@ -2,9 +2,9 @@ package kv
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
-	"iter"
 
 	"github.com/paxbench/paxbench/wire"
 )
@@ -18,7 +18,17 @@ const (
 // AppendQueryRange appends a query for one page of the keys that start with prefix, in key order, beginning at the key
 // from. The page has at most limit rows; 0 leaves the limit to the store. Null does not support this query.
 func AppendQueryRange(dst, prefix, from []byte, limit int) []byte {
-	dst = binary.AppendUvarint(append(dst, queryRange), uint64(max(limit, 0)))
+	return appendRange(dst, queryRange, prefix, from, limit)
+}
+
+// AppendQueryLive is like AppendQueryRange, but the page leaves out deleted keys, and the store spends no time on them.
+// Builds up to f9f75f0a answer it with ErrQuery.
+func AppendQueryLive(dst, prefix, from []byte, limit int) []byte {
+	return appendRange(dst, queryLive, prefix, from, limit)
+}
+
+func appendRange(dst []byte, op byte, prefix, from []byte, limit int) []byte {
+	dst = binary.AppendUvarint(append(dst, op), uint64(max(limit, 0)))
 	return append(wire.AppendCommand(dst, prefix), from...)
 }
 
@@ -26,7 +36,7 @@ func AppendQueryRange(dst, prefix, from []byte, limit int) []byte {
 //
 //	length of the rows u32 | rows, as in a ScanPage | more u8 | next key
 type RangePage struct {
-	Rows []Row // in key order, with their values; includes deleted keys
+	Rows []Row // in key order, with their values
 	// More is true if the range continues at the key Next. The page may be empty even then, because the in-memory store
 	// sorts its keys in steps.
 	More bool
@@ -47,61 +57,37 @@ func DecodeRangePage(p []byte) (RangePage, error) {
 	return page, rows.Err()
 }
 
-// keyRange is a decoded range query. from is never less than prefix.
-type keyRange struct {
-	prefix, from []byte
-	limit        int
-}
-
-func parseRange(p []byte) (q keyRange, err error) {
-	d := decoder{p: p}
-	limit := d.uvarint()
-	q.prefix = d.bytes()
+// queryRange answers a range query, which includes deleted keys if deleted is true.
+func (x *executor) queryRange(dst, req []byte, deleted bool) ([]byte, error) {
+	d := decoder{p: req}
+	limit, prefix, from := min(cmp.Or(d.uvarint(), rangeRowsMax), rangeRowsMax), d.bytes(), d.p
 	if d.err != nil {
-		return q, ErrQuery
+		return dst, ErrQuery
 	}
-	if q.from = d.p; bytes.Compare(q.from, q.prefix) < 0 {
-		q.from = q.prefix
+	if bytes.Compare(from, prefix) < 0 {
+		from = prefix
 	}
-	if q.limit = rangeRowsMax; limit > 0 && limit < rangeRowsMax {
-		q.limit = int(limit)
-	}
-	return q, nil
-}
-
-// appendPage appends the answer to q. records must yield the keys from q.from on, in order.
-func (q keyRange) appendPage(dst []byte, records iter.Seq[record]) []byte {
-	start, rows := len(dst), 0
+	start := len(dst)
 	dst = append(dst, 0, 0, 0, 0)
-	var next record
-	for r := range records {
-		if !bytes.HasPrefix(r.key(), q.prefix) {
+	end := func(more byte, next []byte) ([]byte, error) {
+		le.PutUint32(dst[start:], uint32(len(dst)-start-4))
+		return append(append(dst, more), next...), nil
+	}
+	if !x.store.sort(deleted, orderStep) {
+		return end(1, from) // an empty page that continues where it began
+	}
+	more, next := byte(0), []byte(nil)
+	for r := range x.store.keys(from, deleted) {
+		if !bytes.HasPrefix(r.key(), prefix) {
 			break
 		}
-		if rows == q.limit || len(dst)-start >= rangeBytesMax {
-			next = r
+		if limit == 0 || len(dst)-start >= rangeBytesMax {
+			more, next = 1, bytes.Clone(r.key())
 			break
 		}
-		dst = appendRow(dst, r, true)
-		rows++
-	}
-	le.PutUint32(dst[start:], uint32(len(dst)-start-4))
-	if next == nil {
-		return append(dst, 0)
-	}
-	return append(append(dst, 1), next.key()...)
-}
-
-func (m *KV) queryRange(dst []byte, q keyRange) []byte {
-	key := func(row int) []byte { return m.records.at(row).key() }
-	if !m.order.extend(m.records.len(), orderStep, key) {
-		return append(append(dst, 0, 0, 0, 0, 1), q.from...) // an empty page that continues where it began
-	}
-	return q.appendPage(dst, func(yield func(record) bool) {
-		for row := range m.order.from(q.from, key) {
-			if !yield(m.records.at(row)) {
-				return
-			}
+		if limit--; deleted || !x.expired(r) {
+			dst = appendRow(dst, x.visible(r), true)
 		}
-	})
+	}
+	return end(more, next)
 }

@@ -6,14 +6,14 @@ import (
 	"github.com/paxbench/paxbench/internal/huge"
 )
 
-// records stores a KV's records by row number, and supports cheap read-only views for snapshots. One goroutine owns it.
-// Other goroutines may read and release views.
+// records stores records by position, and supports cheap read-only views for snapshots. One goroutine owns it. Other
+// goroutines may read and release views.
 //
 // Small records are allocated manually from pointer-free chunks, because garbage collection of millions of small
 // objects would cost more than the commands themselves. Adding a chunk never moves existing records. Long records are
 // ordinary heap objects.
 type records struct {
-	rows *table[ref]
+	rows *table[ref] // 0 for a purged record
 	long *table[record]
 	live *atomic.Int32 // number of open views; a pointer, so that views outlive a Restore
 
@@ -58,10 +58,13 @@ func newRecords() records {
 	return records{rows: &table[ref]{}, long: &table[record]{}, live: new(atomic.Int32)}
 }
 
-// len returns the number of records.
+// len returns the number of positions.
 func (m *records) len() int { return m.rows.rows }
 
-// at returns record i for reading. The record is valid until the next grow or edit.
+// purged reports whether position i has lost its record.
+func (m *records) purged(i int) bool { return *m.rows.at(i) == 0 }
+
+// at returns record i for reading. The record is valid until the next edit.
 func (m *records) at(i int) record { return m.record(*m.rows.at(i)) }
 
 func (m *records) record(r ref) record {
@@ -77,26 +80,14 @@ func (m *records) viewed() bool { return m.live.Load() != 0 }
 // shared reports whether an open view may read r. Such a record must not be modified or reused.
 func (m *records) shared(r record) bool { return m.viewed() && r.epoch() < m.rows.epoch }
 
-// grow appends a record for a new key, with space for a value of valueLen bytes. The record's version is 0.
-func (m *records) grow(key []byte, valueLen int) (row int, at ref, r record) {
-	row, place := m.rows.grow()
-	at, r = m.alloc(recordHeadBytes + len(key) + valueLen)
-	*place = at
-	r.setKey(key)
-	return row, at, r
-}
-
-// edit returns the record of e for writing, with space for a value of valueLen bytes. It moves the record if a view may
-// read it, or if its buffer is too small or much too large.
-func (m *records) edit(e *entry, valueLen int) record {
-	r := m.record(e.at)
-	n := recordHeadBytes + r.keyLen() + valueLen
+// edit returns the record of e for writing, with at least n bytes. It moves the record if a view may read it, or if its
+// buffer is too small or much too large. Only the key survives a move.
+func (m *records) edit(e *entry, r record, n int) record {
 	if len(r) >= n && len(r) <= 4*n && !m.shared(r) {
 		return r
 	}
 	at, moved := m.alloc(n)
 	moved.setKey(r.key())
-	moved.set(r.version(), r.slot(), false, nil)
 	m.recycle(e.at, r)
 	e.at, *m.rows.edit(int(e.row)) = at, at
 	return moved
@@ -209,11 +200,14 @@ func (v *recordsView) copyRefs() {
 	}
 }
 
-// at returns record i; copyRefs must have been called. It prefetches a later record, because rows are read in order but
-// their records are scattered in memory.
+// at returns record i, or nil if it was purged; copyRefs must have been called. It prefetches a later record, because
+// rows are read in order but their records are scattered in memory.
 func (v *recordsView) at(i int) record {
-	if i+prefetchDistance < len(v.refs) {
+	if i+prefetchDistance < len(v.refs) && v.refs[i+prefetchDistance] != 0 {
 		prefetch(&v.record(v.refs[i+prefetchDistance])[0])
+	}
+	if v.refs[i] == 0 {
+		return nil
 	}
 	return v.record(v.refs[i])
 }

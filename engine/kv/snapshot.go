@@ -2,10 +2,13 @@ package kv
 
 import (
 	"bufio"
+	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"math"
 	"slices"
 
@@ -13,13 +16,18 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// A snapshot consists of a header followed by all rows in order, with no trailer:
+// A snapshot consists of a header followed by all rows, with no trailer:
 //
-//	header    magic 8 bytes | hash u64 | slot u64 | commands u64 | rows u64
-//	KV row    uvarint key length | key | present u8 | uvarint version, slot | uvarint length | value
+//	header    magic 8 bytes | hash u64 | slot u64 | commands u64 | rows u64 | {the other fields of head, u64 each}
+//	KV row    uvarint key length | key | flags u8 | uvarint version, slot | uvarint length | value |
+//	          {uvarint row} | [uvarint deadline]
 //	Null row  session u64 | count u64 | sum u64 | slot u64
+//
+// Only kvMagic2 has the parts in braces. Its rows may come in any order, so that each store can read its records in
+// sequence. In the other formats they are in the order of their creation. A store at level 0 writes kvMagic.
 const (
 	kvMagic   = "PAXKV001"
+	kvMagic2  = "PAXKV002"
 	nullMagic = "PAXNUL01"
 
 	snapHeadSize    = 40
@@ -55,78 +63,89 @@ func readHead(r io.Reader, magic string) (snapHead, error) {
 
 // Snapshot implements engine.StateMachine. It copies only one pointer per 4096 keys.
 func (m *KV) Snapshot() (engine.Snapshot, error) {
-	v := m.records.freeze()
-	return &frozen{
-		head:    snapHead{m.hash, m.slot, m.commands, uint64(m.records.len())},
-		magic:   kvMagic,
-		begin:   v.copyRefs,
-		append:  func(dst []byte, i int) []byte { return appendSnapRow(dst, v.at(i)) },
-		release: v.release,
-	}, nil
+	v, h, numbers := m.records.freeze(), m.head, m.numbers
+	return frozen{func(w io.Writer) (int64, error) {
+		v.copyRefs()
+		return writeSnapshot(w, h, func(yield func(uint64, record) bool) {
+			for i, row := range numbers.from(0, len(v.refs)) {
+				if r := v.at(i); r != nil && !yield(row, r) {
+					return
+				}
+			}
+		})
+	}, v.release}, nil
 }
 
 // Snapshot implements engine.StateMachine.
 func (m *Null) Snapshot() (engine.Snapshot, error) {
 	v := m.rows.freeze()
-	return &frozen{
-		head:    snapHead{m.hash, m.slot, m.commands, uint64(v.rows)},
-		magic:   nullMagic,
-		begin:   func() {},
-		append:  func(dst []byte, i int) []byte { return appendSnapSession(dst, v.at(i)) },
-		release: v.release,
-	}, nil
+	h := snapHead{m.hash, m.slot, m.commands, uint64(v.rows)}
+	return frozen{func(w io.Writer) (int64, error) {
+		out := snapWriter{w: w, buf: h.append(nil, nullMagic)}
+		for i := 0; i < v.rows && out.flush(flushBytes); i++ {
+			out.buf = appendSnapSession(out.buf, v.at(i))
+		}
+		out.flush(1)
+		return out.n, out.err
+	}, v.release}, nil
 }
 
-// frozen implements engine.Snapshot for both state machines.
+// frozen implements engine.Snapshot.
 type frozen struct {
-	head    snapHead
-	magic   string
-	begin   func()                         // called before the first append
-	append  func(dst []byte, i int) []byte // appends the encoding of row i
+	write   func(io.Writer) (int64, error)
 	release func()
 }
+
+func (f frozen) WriteTo(w io.Writer) (int64, error) { return f.write(w) }
+func (f frozen) Release()                           { f.release() }
 
 // flushBytes is the buffer size for reading and writing snapshots.
 const flushBytes = 64 << 10
 
-// WriteTo implements engine.Snapshot.
-func (f *frozen) WriteTo(w io.Writer) (n int64, err error) {
-	const rowBytes = 64 // an estimate, used to size the buffer
-	f.begin()
-	rows := int(f.head.rows)
-	buf := f.head.append(make([]byte, 0, min(snapHeadSize+rowBytes*rows, flushBytes+4096)), f.magic)
-	for i := 0; i <= rows; i++ {
-		if i < rows {
-			buf = f.append(buf, i)
-			if len(buf) < flushBytes {
-				continue
-			}
-		}
-		k, err := w.Write(buf)
-		n += int64(k)
-		if err != nil {
-			return n, err
-		}
-		buf = buf[:0]
-	}
-	return n, nil
+// snapWriter buffers a snapshot that is being written.
+type snapWriter struct {
+	w   io.Writer
+	buf []byte
+	n   int64
+	err error
 }
 
-// Release implements engine.Snapshot.
-func (f *frozen) Release() { f.release() }
-
-func appendSnapRow(dst []byte, r record) []byte {
-	dst = binary.AppendUvarint(dst, uint64(r.keyLen()))
-	dst = append(dst, r.key()...)
-	present := byte(0)
-	if r.present() {
-		present = 1
+// flush writes the buffer if it has at least the given length. It reports whether all writes have succeeded.
+func (s *snapWriter) flush(least int) bool {
+	if len(s.buf) >= least && s.err == nil {
+		n, err := s.w.Write(s.buf)
+		s.buf, s.n, s.err = s.buf[:0], s.n+int64(n), err
 	}
-	dst = append(dst, present)
-	dst = binary.AppendUvarint(dst, r.version())
-	dst = binary.AppendUvarint(dst, uint64(r.slot()))
-	dst = binary.AppendUvarint(dst, uint64(len(r.value())))
-	return append(dst, r.value()...)
+	return s.err == nil
+}
+
+// writeSnapshot writes a store's snapshot. records must yield each record once with its row, and in row order if
+// h.level is 0.
+func writeSnapshot(w io.Writer, h head, records iter.Seq2[uint64, record]) (int64, error) {
+	out, rows := snapWriter{w: w, buf: make([]byte, 0, min(headSize+64*h.rows, flushBytes+4096))}, uint64(0)
+	if h.level == 0 {
+		out.buf = h.append(out.buf, kvMagic)
+	} else {
+		out.buf = h.marshal(out.buf)
+	}
+	for row, r := range records {
+		buf := append(wire.AppendCommand(out.buf, r.key()), r.flags())
+		buf = binary.AppendUvarint(buf, r.version())
+		buf = binary.AppendUvarint(buf, uint64(r.slot()))
+		if buf = wire.AppendCommand(buf, r.value()); h.level > 0 {
+			buf = binary.AppendUvarint(buf, row)
+		}
+		if deadline := r.deadline(); deadline != 0 {
+			buf = binary.AppendUvarint(buf, deadline)
+		}
+		if out.buf, rows = buf, rows+1; !out.flush(flushBytes) {
+			break
+		}
+	}
+	if out.flush(1) && rows != h.rows {
+		return out.n, fmt.Errorf("%w: kv: the store has %d keys, but should have %d", engine.ErrStoreFailed, rows, h.rows)
+	}
+	return out.n, out.err
 }
 
 func appendSnapSession(dst []byte, r *SessionRow) []byte {
@@ -139,83 +158,106 @@ func appendSnapSession(dst []byte, r *SessionRow) []byte {
 // Restore implements engine.StateMachine. It reads src to the end, and replaces the state only if the entire snapshot
 // is valid. Open snapshots of the old state remain valid.
 func (m *KV) Restore(src io.Reader) error {
-	in := bufio.NewReaderSize(src, flushBytes)
-	head, err := readHead(in, kvMagic)
+	type placed struct {
+		row uint64
+		at  ref
+	}
+	var all []placed
+	next := newMemory()
+	h, err := readSnapshot(src, func(it *item) error {
+		at, r := next.records.alloc(it.size())
+		r.set(it)
+		all = append(all, placed{it.row, at})
+		return nil
+	})
 	if err != nil {
 		return err
 	}
-	next, row := New(), new(snapRow)
-	for i := range head.rows {
-		if err := next.restoreRow(in, head.slot, row); err != nil {
-			return fmt.Errorf("kv: snapshot's row %d of %d: %w", i, head.rows, err)
+	slices.SortFunc(all, func(a, b placed) int { return cmp.Compare(a.row, b.row) })
+	for i, p := range all {
+		r := next.records.record(p.at)
+		if next.lookup(r.key()) != nil || i > 0 && p.row == all[i-1].row {
+			return fmt.Errorf("%w: key %q or its row twice in a snapshot", ErrMalformed, r.key())
+		}
+		next.link(p.row, p.at, r)
+	}
+	next.sort(false, int(h.rows-h.unsorted))
+	m.head, m.memory = h, *next
+	return nil
+}
+
+// readSnapshot reads a store's snapshot to its end, and passes each item to add. It does not look for duplicates.
+func readSnapshot(src io.Reader, add func(*item) error) (h head, err error) {
+	in := bufio.NewReaderSize(src, flushBytes)
+	if p, _ := in.Peek(headSize); bytes.HasPrefix(p, []byte(kvMagic2)) {
+		if _, err = h.unmarshal(p); err == nil && (h.level != levelMax || h.unsorted > h.rows) {
+			err = fmt.Errorf("%w: snapshot's head, of level %d", ErrMalformed, h.level)
+		}
+		_, _ = in.Discard(len(p)) // these bytes are buffered
+	} else {
+		h.snapHead, err = readHead(in, kvMagic)
+		h.nextRow, h.unsorted = h.rows, h.rows
+	}
+	if err != nil {
+		return h, err
+	}
+	var it item
+	var sums counts
+	for i := range h.rows {
+		it.row = i
+		if err = it.read(in, &h); err == nil {
+			sums.add(it.key, len(it.value), it.flags(), 1)
+			err = add(&it)
+		}
+		if err != nil {
+			return h, fmt.Errorf("kv: snapshot's row %d of %d: %w", i, h.rows, err)
 		}
 	}
-	if err := atEnd(in); err != nil {
-		return err
+	if h.level > 0 && sums != h.counts {
+		return h, fmt.Errorf("%w: snapshot's rows add up to %+v, not %+v", ErrMalformed, sums, h.counts)
 	}
-	next.hash, next.slot, next.commands = head.hash, head.slot, head.commands
-	*m = *next
-	return nil
+	h.counts = sums
+	return h, atEnd(in)
 }
 
-// restoreRow reads one row into row, and adds it to the state.
-func (m *KV) restoreRow(in *bufio.Reader, last wire.Slot, row *snapRow) error {
-	if err := row.read(in, last); err != nil {
-		return err
+// read reads the next row of the snapshot with the head h, reusing its buffers. It checks the lengths against the key
+// and command limits first, so a corrupt length cannot cause a huge allocation.
+func (it *item) read(in *bufio.Reader, h *head) (err error) {
+	number := func(present bool, otherwise uint64) uint64 {
+		if present && err == nil {
+			otherwise, err = binary.ReadUvarint(in)
+		}
+		return otherwise
 	}
-	hash := m.index.hash(row.key)
-	if m.index.find(&m.records, row.key, hash) != nil || uint64(m.records.len()) >= rowsMax {
-		return fmt.Errorf("%w: key %q twice", ErrMalformed, row.key)
+	err = readBytes(in, &it.key, KeyBytesMax)
+	flags := number(true, 0)
+	it.present, it.version, it.slot = flags != 0, number(true, 0), wire.Slot(number(true, 0))
+	if err == nil {
+		err = readBytes(in, &it.value, wire.CommandBytesMax)
 	}
-	m.add(row.key, hash, len(row.value)).set(row.version, row.slot, row.present, row.value)
-	return nil
-}
-
-// snapRow is a decoded KV row of a snapshot.
-type snapRow struct {
-	key, value []byte
-	present    bool
-	version    uint64
-	slot       wire.Slot
-}
-
-// read reads the next row of a snapshot whose last slot is last, reusing r's buffers. It checks the lengths against the
-// key and command limits first, so a corrupt length cannot cause a huge allocation.
-func (r *snapRow) read(in *bufio.Reader, last wire.Slot) error {
-	if _, err := readBytes(in, &r.key, KeyBytesMax); err != nil {
-		return err
-	}
-	present, err := in.ReadByte()
+	it.row, it.deadline = number(h.level > 0, it.row), number(h.level > 0 && flags&flagDeadline != 0, 0)
 	if err != nil {
 		return noEOF(err)
 	}
-	version, verr := binary.ReadUvarint(in)
-	slot, serr := binary.ReadUvarint(in)
-	if err := errors.Join(verr, serr); err != nil {
-		return noEOF(err)
+	if flags != uint64(it.flags()) || !it.present && len(it.value) != 0 || it.version == 0 || it.slot > h.slot ||
+		it.row >= h.nextRow {
+		return fmt.Errorf("%w: key %q", ErrMalformed, it.key)
 	}
-	if _, err := readBytes(in, &r.value, wire.CommandBytesMax); err != nil {
-		return err
-	}
-	if present > 1 || present == 0 && len(r.value) != 0 || version == 0 || wire.Slot(slot) > last {
-		return fmt.Errorf("%w: key %q", ErrMalformed, r.key)
-	}
-	r.present, r.version, r.slot = present == 1, version, wire.Slot(slot)
 	return nil
 }
 
 // readBytes reads a uvarint-prefixed byte string of at most limit bytes into *buf.
-func readBytes(in *bufio.Reader, buf *[]byte, limit uint64) ([]byte, error) {
+func readBytes(in *bufio.Reader, buf *[]byte, limit uint64) error {
 	n, err := binary.ReadUvarint(in)
 	if err != nil {
-		return nil, noEOF(err)
+		return err
 	}
 	if n > limit {
-		return nil, fmt.Errorf("%w: %d bytes, limit %d", ErrMalformed, n, limit)
+		return fmt.Errorf("%w: %d bytes, limit %d", ErrMalformed, n, limit)
 	}
 	*buf = slices.Grow((*buf)[:0], int(n))[:n]
 	_, err = io.ReadFull(in, *buf)
-	return *buf, noEOF(err)
+	return err
 }
 
 // noEOF converts io.EOF to io.ErrUnexpectedEOF.

@@ -1,0 +1,146 @@
+package kv
+
+import (
+	"bytes"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/wire"
+	"github.com/paxbench/paxbench/wire/plant"
+)
+
+// executor executes commands and answers queries. Both stores embed it, so they cannot disagree about a result.
+type executor struct {
+	head
+	store store
+	err   error // the store's first error, after which the state is unusable
+
+	left   int    // bytes still available for the current block's results
+	next   item   // the state that change is writing
+	result []byte // buffer for the current command's result
+	part   []byte // buffer for the result of one command within a multi
+	sum    [8]byte
+}
+
+// These constants limit the bytes of values returned for one block and for one batch. A value beyond the limit is
+// omitted (StatusTooLarge). Without the limits, many gets of one long value could make a replica build a reply of
+// gigabytes. blockResultsMax keeps a block's reply, including the result headers, small enough for the engine to keep
+// for retries. The limits affect results, so they must be the same on all replicas.
+const (
+	blockResultsMax = wire.SessionReplyBytesMax - wire.BlockCommandsMax*16
+	runResultsMax   = 4 * wire.SessionReplyBytesMax
+)
+
+// StateHash returns the chained hash over every applied slot.
+func (x *executor) StateHash() uint64 { return uint64(x.hash) }
+
+// fail records err, which may be nil, and reports whether the store has failed.
+func (x *executor) fail(err error) bool {
+	if x.err == nil {
+		x.err = err
+	}
+	return x.err != nil
+}
+
+// Apply implements engine.StateMachine.
+func (x *executor) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
+	x.applyBatch(s, b, out, func(blk wire.Block, out *engine.Replies) {
+		for cmds := blk.Commands(); x.err == nil; {
+			cmd, ok := cmds.Next()
+			if !ok {
+				break
+			}
+			x.result = x.execute(x.result[:0], cmd)
+			out.Append(x.result)
+		}
+	})
+}
+
+// applyBatch is Apply, with a function that executes the commands of one block.
+func (x *executor) applyBatch(s wire.Slot, b wire.Batch, out *engine.Replies, block func(wire.Block, *engine.Replies)) {
+	x.slot = s
+	runLeft := runResultsMax
+	for blocks := b.Blocks(); ; {
+		blk, ok := blocks.Next()
+		if !ok {
+			break
+		}
+		x.left = min(blockResultsMax, runLeft)
+		runLeft -= x.left
+		if block(blk, out); x.err != nil {
+			out.Fail(x.err)
+			return
+		}
+		runLeft += x.left
+	}
+	x.commands += uint64(b.Commands())
+	x.hash.addRun(s, b, out)
+	x.next = item{} // it points into the batch
+}
+
+// execute executes one command and appends its result to dst.
+func (x *executor) execute(dst, cmd []byte) []byte {
+	var c Command
+	if !c.decode(cmd) {
+		return appendResult(dst, StatusMalformed, 0)
+	}
+	if c.Op == OpMulti {
+		return x.multi(dst, c.Multi)
+	}
+	r := x.store.lookup(c.Key)
+	now := x.visible(r)
+	switch {
+	case (c.Op == OpGet || c.Op == OpDelete) && !now.present:
+		return appendResult(dst, StatusNotFound, now.version)
+	case c.Op == OpGet:
+		return x.returning(dst, StatusOK, &now)
+	case c.Op == OpDelete:
+		return appendResult(dst, StatusOK, x.change(r, c.Key, nil, false, 0))
+	case c.Op == OpCAS && (now.present != c.Expect || !bytes.Equal(now.value, c.Old)):
+		return x.returning(dst, StatusMismatch, &now)
+	case c.Op != OpIncr:
+		return x.put(dst, r, c.Key, c.Value, 0)
+	case now.present && len(now.value) != 8:
+		return appendResult(dst, StatusBadValue, now.version)
+	}
+	clear(x.sum[copy(x.sum[:], now.value):])
+	le.PutUint64(x.sum[:], le.Uint64(x.sum[:])+uint64(c.Delta))
+	start := len(dst)
+	if dst = x.put(dst, r, c.Key, x.sum[:], now.deadline); Status(dst[start]) != StatusOK {
+		return dst
+	}
+	return append(dst, x.sum[:]...)
+}
+
+// put gives key a value, and appends the result. old is the key's record.
+func (x *executor) put(dst []byte, old record, key, value []byte, deadline uint64) []byte {
+	if old == nil && x.rows >= rowsMax {
+		return appendResult(dst, StatusTooLarge, 0)
+	}
+	if plant.Is(plant.WriteLost) && old != nil && x.slot%64 == 0 {
+		return appendResult(dst, StatusOK, old.version()+1)
+	}
+	return appendResult(dst, StatusOK, x.change(old, key, value, true, deadline))
+}
+
+// change is the only function that changes a key. old is the record that the store has just returned for the key.
+// change returns the new version.
+func (x *executor) change(old record, key, value []byte, present bool, deadline uint64) uint64 {
+	it := &x.next
+	it.key, it.value, it.present, it.deadline, it.slot, it.version = key, value, present, deadline, x.slot, x.floor+1
+	if old != nil {
+		it.version = old.version() + 1
+	}
+	x.count(old, it)
+	x.store.write(old, it)
+	return it.version
+}
+
+// returning appends a result that includes the key's value. If the block's reply has no space for the value, it
+// appends StatusTooLarge instead.
+func (x *executor) returning(dst []byte, status Status, it *item) []byte {
+	if len(it.value) > x.left {
+		return appendResult(dst, StatusTooLarge, it.version)
+	}
+	x.left -= len(it.value)
+	return append(appendResult(dst, status, it.version), it.value...)
+}
