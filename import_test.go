@@ -81,7 +81,8 @@ var layers = map[string]layer{
 		"batching", "wire"}},
 	"engine/kv":          {imports: []string{"internal/huge", "engine", "engine/kv/internal", "batching", "wire"}, closed: true},
 	"engine/kv/internal": {closed: true},
-	"engine/kv/diskkv":   {imports: []string{"engine", "engine/kv", "engine/kv/internal"}},
+	"engine/kv/diskkv": {imports: []string{"engine", "engine/kv", "engine/kv/internal", "engine/snapshot",
+		"engine/internal/clock", "engine/internal/transient", "internal/owner", "wire"}},
 	"engine/kv/kvclient": {imports: []string{"engine", "engine/kv", "engine/client", "wire"}, closed: true},
 	"internal/kvhttp":    {imports: []string{"engine", "engine/kv/kvclient", "engine/transport", "wire"}, closed: true},
 	"engine/prom":        {imports: []string{"engine"}},
@@ -323,7 +324,7 @@ func violations(module string, units []unit) (lines []string) {
 			case strings.Contains(first, "."):
 				if r.closed && (name != "examples" || imp != "go.etcd.io/bbolt") {
 					bad(u, "imports %s, a package of another module", imp)
-				} else if imp == "go.etcd.io/bbolt" && name != "engine/kv/diskkv" && name != "examples" {
+				} else if strings.HasPrefix(imp, "github.com/cockroachdb/pebble") && name != "engine/kv/diskkv" {
 					bad(u, "imports %s, which is for engine/kv/diskkv", imp)
 				} else if strings.HasPrefix(imp, "github.com/prometheus/client_") && !slices.Contains(monitors, name) {
 					bad(u, "imports %s, which is for %s", imp, strings.Join(monitors, " and "))

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	ports "github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/bench/peers/node"
 	"github.com/paxbench/paxbench/bench/peers/peer"
 	"github.com/paxbench/paxbench/bench/proxy"
@@ -56,7 +56,7 @@ func procs(e peer.Engine, replicas int, single bool) int {
 	switch {
 	case single || !e.ShareCores:
 		return 0
-	case os.Getenv(ports.ProcsVariable) != "":
+	case os.Getenv(host.ProcsVariable) != "":
 		return all
 	}
 	return (all + replicas - 1) / replicas
@@ -66,7 +66,7 @@ func procs(e peer.Engine, replicas int, single bool) int {
 type cluster struct {
 	config    clusterConfig
 	dir       string
-	ports     []*ports.Port
+	ports     []*host.Port
 	links     *proxy.Mesh // nil unless config.Delay is set
 	processes []*process
 	acked     uint64 // number of acknowledged write commands
@@ -75,7 +75,7 @@ type cluster struct {
 
 // process is a child process that runs one or more replicas.
 type process struct {
-	*ports.Piped
+	*host.Piped
 	ids     []int
 	calls   *rpc.Client // RPC client for the child's node.Node
 	logPath string
@@ -101,7 +101,7 @@ func startCluster(ctx context.Context, c clusterConfig) (_ *cluster, err error) 
 	var addrs []string
 	var ids []int
 	for i := range c.Replicas {
-		p, err := ports.ReservePort()
+		p, err := host.ReservePort()
 		if err != nil {
 			return nil, err
 		}
@@ -207,9 +207,9 @@ func (k *cluster) spawn(nc node.Config) (*process, error) {
 	defer logFile.Close()
 	cmd := exec.Command(self)
 	cmd.Dir, cmd.Stderr = work, logFile
-	env := ports.WithProcs(os.Environ(), procs(k.config.Engine, k.config.Replicas, k.config.Single))
+	env := host.WithProcs(os.Environ(), procs(k.config.Engine, k.config.Replicas, k.config.Single))
 	cmd.Env = append(env, node.Variable+"="+string(text), fmt.Sprintf("GOGC=%d", k.config.GOGC))
-	if p.Piped, err = ports.StartPiped(cmd); err != nil {
+	if p.Piped, err = host.StartPiped(cmd); err != nil {
 		return nil, err
 	}
 	p.calls = rpc.NewClient(struct {

@@ -5,14 +5,14 @@ import (
 	"strings"
 	"testing"
 
-	ports "github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/bench/peers/node"
 )
 
 // TestProcs checks that each engine runs with the GOMAXPROCS that its settings describe, because the wrong value would
 // handicap it. The test is not parallel because it changes the environment that child processes inherit.
 func TestProcs(t *testing.T) {
-	t.Setenv(ports.ProcsVariable, "")
+	t.Setenv(host.ProcsVariable, "")
 	all := runtime.GOMAXPROCS(0)
 	for _, e := range engines() {
 		if e.ShareCores != strings.Contains(e.Settings, "GOMAXPROCS") {

@@ -88,7 +88,7 @@ func (a *app) refound(ctx context.Context, c *refoundConfig) error {
 	if err := newdir.CheckEmpty(c.Dir); err != nil {
 		return fmt.Errorf("--to: %w", err)
 	}
-	c.NewStore = func(wire.GroupID) engine.DiskStateMachine { return diskkv.New() }
+	c.NewStore = func(wire.GroupID) engine.DiskStateMachine { return diskkv.NewReadOnly() }
 	p, err := engine.PlanRefounding(c.RefoundConfig)
 	if err != nil {
 		return explainDir(err)

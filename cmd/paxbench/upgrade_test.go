@@ -111,7 +111,11 @@ func TestUpgrade(t *testing.T) {
 							c.awaitSnapshot(id)
 						}
 						c.kill(id) // roll back after a crash, then upgrade again
-						c.run(c.old, id)
+						if flags[0] == "--store" {
+							c.rollBackStore(id)
+						} else {
+							c.run(c.old, id)
+						}
 						l.goesOn(t)
 						c.swap(program, id)
 						l.goesOn(t)
@@ -130,6 +134,22 @@ func TestUpgrade(t *testing.T) {
 			}
 		})
 	}
+}
+
+// rollBackStore starts the old build on a store that this build has converted. It must refuse, until it is told to rejoin.
+func (c *upgradeCluster) rollBackStore(id wire.NodeID) {
+	c.t.Helper()
+	ctx, cancel := context.WithTimeout(c.t.Context(), 5*time.Minute) // ends the old build if it wrongly starts
+	defer cancel()
+	out, err := exec.CommandContext(ctx, c.old, append(c.args(id), c.flags...)...).CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "kv.db: invalid database") || !strings.Contains(string(out), "--rejoin") {
+		c.t.Fatalf("the old build on a converted store: %v\n%s", err, out)
+	}
+	c.run(c.old, id, "--rejoin")
+	testcluster.Eventually(c.t, fmt.Sprintf("node %d has recovered", id), func() bool {
+		code, _, _ := c.admin("status")
+		return code == exitOK
+	})
 }
 
 // awaitSnapshot waits until a node has written another snapshot or checkpoint.

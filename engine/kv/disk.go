@@ -2,126 +2,127 @@ package kv
 
 import (
 	"bytes"
+	"encoding/binary"
 	"iter"
-	"slices"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv/internal/tables"
 )
 
-// disk is the key-value store for a state that is larger than the memory. Its results, hashes and snapshots equal KV's
-// byte for byte, so the nodes of a cluster may differ in which of the two they run.
-//
-// Writes collect in memory, and a commit writes them to the database in the background. A read looks at dirty, then at
-// flushing, and then at view.
+// disk is the key-value store for a state that is larger than the memory. Writes collect in a buffer, and a commit
+// writes that to the database in the background.
 type disk struct {
 	executor
-	db tables.DB
+	diskReader
+	db     tables.DB
+	totals totals
+	old    *tables.Old // a store of format 1 that was opened for reading
 
-	dirty    map[string]record // records written since the last commit began
-	flushing map[string]record // records of the last commit; read-only
-	view     tables.View       // the database as it was before the last commit
-	fresh    [][]byte          // keys that view lacks, in the order of their creation
+	dirty    buffer // the writes since the last commit began
+	flushing buffer // the writes of the last commit, which also serve as a cache
+
+	// fronts holds, for the tables that are read as queues, a key that no entry precedes. Reading from there skips what
+	// the database still remembers of deleted entries.
+	fronts [tableCount][]byte
 
 	mark    string     // the mark of the last commit
 	durable string     // the mark that the database is known to hold
 	flushed chan error // receives the result of the last commit; nil once that has been received
+	opened  bool
 
-	key []byte // a buffer
+	encoded []byte // buffer
 }
 
 // OnDisk is plumbing for package diskkv. Call diskkv.New instead.
 func OnDisk(db tables.DB) engine.DiskStateMachine {
 	d := &disk{db: db}
-	d.store = d
+	d.store, d.diskReader = d, diskReader{from: db, buffers: []*buffer{&d.flushing, &d.dirty}, failed: d.fail}
 	return d
 }
 
+// lookup implements store.
+func (d *disk) lookup(key []byte) record { return d.find(key, d.dead > 0) }
+
 // write implements store.
 func (d *disk) write(old record, it *item) {
-	r := make(record, it.size())
-	r.set(it)
-	if d.dirty[string(it.key)] = r; old != nil {
-		r.setRow(old.row())
+	row, was := it.row, item{present: true}
+	if old == nil {
+		d.index(tableRows, row, nil, it.key, true)
 	} else {
-		r.setRow(uint32(it.row))
-		d.fresh = append(d.fresh, r.key())
+		row, was = old.row(), old.item()
+		d.totals.add(it.key, d.stored, ^uint64(0))
 	}
-}
-
-func (d *disk) purge(record)               { panic("BUG: kv: purge at level 0") }
-func (d *disk) deleted() iter.Seq[record]  { panic("BUG: kv: deleted at level 0") }
-func (d *disk) expiring() iter.Seq[record] { panic("BUG: kv: expiring at level 0") }
-func (d *disk) sort(bool, int) bool        { return true }
-
-// lookup implements store. If the database fails, it sets d.err.
-func (d *disk) lookup(key []byte) record {
-	if r := d.recent(key); r != nil {
-		return r
-	}
-	d.key = appendKeysKey(d.key[:0], key)
-	row, err := d.view.Get(tables.Keys, d.key)
-	if row == nil || err != nil {
-		d.fail(err)
-		return nil
-	}
-	p, err := d.view.Get(tables.Rows, row)
-	if d.fail(err) || d.fail(checkStored(row, p)) {
-		return nil
-	}
-	if r := record(p); bytes.Equal(r.key(), key) {
-		return r
-	}
-	d.fail(errDamaged(row))
-	return nil
-}
-
-// recent returns the record of key if it is newer than d.view, and nil otherwise.
-func (d *disk) recent(key []byte) record {
-	if r := d.dirty[string(key)]; r != nil {
-		return r
-	}
-	return d.flushing[string(key)]
-}
-
-// rows implements store.
-func (d *disk) rows(from uint64) iter.Seq2[uint64, record] {
-	return func(yield func(uint64, record) bool) {
-		stored, more := d.head.rows-uint64(len(d.fresh)), true
-		if from < stored {
-			d.fail(eachStored(d.view, from, stored, func(r record) bool {
-				if newer := d.recent(r.key()); newer != nil {
-					r = newer
-				}
-				more = yield(uint64(r.row()), r)
-				return more
-			}))
-		}
-		for row := max(from, stored); more && row < d.head.rows; row++ {
-			more = yield(row, d.recent(d.fresh[row-stored]))
+	if was.present != it.present {
+		if d.index(tableDeadRows, row, nil, it.key, !it.present); old != nil {
+			d.put(tableOf(was.present), it.key, nil)
 		}
 	}
+	if was.deadline != it.deadline && was.deadline != 0 {
+		d.index(tableDeadlines, was.deadline, it.key, it.key, false)
+	}
+	if was.deadline != it.deadline && it.deadline != 0 {
+		d.index(tableDeadlines, it.deadline, it.key, it.key, true)
+	}
+	d.encoded = appendStored(d.encoded[:0], row, it)
+	d.totals.add(it.key, d.encoded, 1)
+	d.put(tableOf(it.present), it.key, d.encoded)
+}
+
+// purge implements store.
+func (d *disk) purge(old record) {
+	d.totals.add(old.key(), d.stored, ^uint64(0))
+	d.put(tableDead, old.key(), nil)
+	d.index(tableRows, old.row(), nil, nil, false)
+	d.index(tableDeadRows, old.row(), nil, nil, false)
+}
+
+func (d *disk) put(t byte, key, value []byte) { d.dirty.put(d.tableKey(t, key), value) }
+
+// index adds or removes the entry of an index that leads from a number and a suffix to key.
+func (d *disk) index(t byte, number uint64, suffix, key []byte, listed bool) {
+	entry := append(binary.BigEndian.AppendUint64(d.tableKey(t, nil), number), suffix...)
+	if d.encoded = d.encoded[:0]; listed {
+		d.encoded = append(append(d.encoded, 0), key...)
+		if bytes.Compare(entry, d.fronts[t]) < 0 {
+			d.fronts[t] = bytes.Clone(entry)
+		}
+	}
+	d.dirty.put(entry, d.encoded)
 }
 
 // keys implements store.
-func (d *disk) keys(from []byte, deleted bool) iter.Seq[record] {
+func (d *disk) keys(from []byte, deleted bool) iter.Seq[record] { return d.byKey(from, deleted) }
+
+// sort implements store.
+func (d *disk) sort(bool, int) bool { return true }
+
+// rows implements store.
+func (d *disk) rows(from uint64) iter.Seq2[uint64, record] { return withRows(d.byRow(from)) }
+
+// deleted implements store.
+func (d *disk) deleted() iter.Seq[record] { return d.queue(tableDeadRows, d.dead) }
+
+// expiring implements store.
+func (d *disk) expiring() iter.Seq[record] { return d.queue(tableDeadlines, d.timed) }
+
+// queue yields the records that index t lists, of which there are n.
+func (d *disk) queue(t byte, n uint64) iter.Seq[record] {
 	return func(yield func(record) bool) {
-		fresh := slices.DeleteFunc(slices.Clone(d.fresh), func(key []byte) bool { return bytes.Compare(key, from) < 0 })
-		slices.SortFunc(fresh, bytes.Compare)
-		more := true
-		visit := func(key []byte) {
-			r := d.lookup(key)
-			more = more && r != nil && (!deleted && !r.present() || yield(r))
+		if n == 0 {
+			return
 		}
-		d.fail(d.view.Range(tables.Keys, appendKeysKey(nil, from), func(key, _ []byte) bool {
-			for ; more && len(fresh) > 0 && bytes.Compare(fresh[0], key[1:]) < 0; fresh = fresh[1:] {
-				visit(fresh[0])
+		if d.fronts[t] == nil {
+			d.fronts[t] = []byte{t}
+		}
+		left := n
+		for entry, r := range d.listed(d.fronts[t]) {
+			if left == n {
+				d.fronts[t] = append([]byte{t}, entry...)
 			}
-			visit(key[1:])
-			return more
-		}))
-		for ; more && len(fresh) > 0; fresh = fresh[1:] {
-			visit(fresh[0])
+			if left--; !yield(r) || left == 0 {
+				return
+			}
 		}
+		d.fail(errInconsistent("an index is incomplete"))
 	}
 }

@@ -1,13 +1,10 @@
 package kv
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv/internal/tables"
@@ -15,195 +12,184 @@ import (
 
 // Open implements engine.DiskStateMachine.
 func (d *disk) Open(dir string) (mark string, err error) {
-	if err := d.db.Open(dir); err != nil {
+	old, err := d.db.Open(dir)
+	if err != nil {
 		return "", err
 	}
-	d.dirty = map[string]record{}
-	if err = d.refresh(); err == nil {
-		mark, err = d.loadHead()
+	openStores.Add(1)
+	d.opened, d.err = true, nil
+	switch d.reset(); {
+	case old == nil:
+		mark = d.loadHead()
+	case d.db.ReadOnly():
+		d.old, mark = old, old.Mark
+	default:
+		mark = old.Mark
+		d.fail(d.migrate(old))
 	}
-	if err != nil {
-		return "", errors.Join(err, d.Close())
+	if d.err != nil {
+		return "", errors.Join(d.err, d.Close())
 	}
 	return mark, nil
 }
 
-func (d *disk) loadHead() (mark string, err error) {
-	p, err := d.view.Get(tables.Meta, headKey)
-	sum, sumErr := d.view.Get(tables.Meta, sumKey)
-	switch err := cmp.Or(err, sumErr); {
-	case err != nil:
-		return "", err
-	case p == nil:
-		return "", d.checkNew()
-	case sum != nil && !bytes.Equal(sum, headSum(p)):
-		return "", errHeadDamaged
-	case bytes.Equal(p, restoring):
-		return "", d.clear()
-	case !bytes.HasPrefix(p, []byte(diskMagic)):
-		return "", fmt.Errorf("kv: the store has format %.8q, this build reads %q: run the build that wrote it", p, diskMagic)
-	}
-	stored, err := readHead(bytes.NewReader(p), diskMagic)
-	if err != nil {
-		return "", err
-	}
-	d.head = head{snapHead: stored, nextRow: stored.rows, unsorted: stored.rows}
-	return string(p[snapHeadSize:]), nil
+func (d *disk) reset() {
+	d.head, d.totals, d.old, d.mark, d.durable = head{}, totals{}, nil, "", ""
+	d.dirty, d.flushing, d.fronts = buffer{}, buffer{}, [tableCount][]byte{}
 }
 
-// checkNew verifies that a database without a head is empty. Every first write includes a head, so any content proves
-// that the head was lost.
-func (d *disk) checkNew() error {
-	for t := range tables.Count {
-		found := false
-		if err := d.view.Range(t, nil, func(_, _ []byte) bool { found = true; return false }); err != nil {
-			return err
-		}
-		if found {
-			return errHeadDamaged
-		}
+func (d *disk) loadHead() (mark string) {
+	p := d.get(tableHead, nil)
+	if len(p) == 0 {
+		return ""
+	}
+	p, err := d.head.unmarshal(p)
+	if err != nil || len(p) < totalsSize {
+		d.fail(errInconsistent("its header is malformed"))
+		return ""
+	}
+	d.totals = totals{le.Uint64(p), le.Uint64(p[8:])}
+	return string(p[totalsSize:])
+}
+
+// migrate copies a store of format 1 into the empty database.
+func (d *disk) migrate(old *tables.Old) error {
+	r, w := io.Pipe()
+	read := make(chan error)
+	go func() {
+		_, err := old.WriteTo(w)
+		w.CloseWithError(err)
+		read <- err
+	}()
+	err := d.Restore(r)
+	r.Close()
+	if readErr := <-read; readErr != nil && !errors.Is(readErr, io.ErrClosedPipe) {
+		return readErr
+	}
+	if err == nil {
+		d.flush(&old.Mark)
+		err = d.settle()
+	}
+	if err != nil {
+		return fmt.Errorf("kv: cannot convert kv.db to this build's format, which needs space for a copy: %w", err)
 	}
 	return nil
 }
 
 // Close implements engine.DiskStateMachine.
-func (d *disk) Close() error { return errors.Join(d.settle(), d.db.Close()) }
-
-// settle closes the view and waits for the last commit. The view must go first, because a write may wait for it.
-func (d *disk) settle() (err error) {
-	if d.view != nil {
-		d.view.Close()
-		d.view = nil
+func (d *disk) Close() error {
+	if d.opened {
+		d.opened = false
+		openStores.Add(-1)
 	}
+	return errors.Join(d.settle(), d.db.Close())
+}
+
+// settle waits for the last flush.
+func (d *disk) settle() (err error) {
 	if d.flushed != nil {
 		if err, d.flushed = <-d.flushed, nil; err == nil {
-			d.durable = d.mark
+			d.durable, d.flushing.durable = d.mark, true
 		}
 	}
 	return err
 }
 
-// refresh waits for the last commit, and replaces the view with one that includes it.
-func (d *disk) refresh() (err error) {
-	if err := d.settle(); err != nil {
-		return err
+// flush starts to write the buffer, as a commit unless mark is nil. The last flush must have been settled.
+func (d *disk) flush(mark *string) {
+	if mark != nil {
+		d.mark = *mark
+		p := le.AppendUint64(le.AppendUint64(d.head.marshal(nil), d.totals.hashes), d.totals.size)
+		d.put(tableHead, nil, append(p, d.mark...))
 	}
-	// Keep the fresh keys that are not committed yet. They are the last ones.
-	created := slices.IndexFunc(d.fresh, func(key []byte) bool { return d.flushing[string(key)] == nil })
-	if created < 0 {
-		created = len(d.fresh)
-	}
-	d.flushing, d.fresh = nil, slices.Clone(d.fresh[created:])
-	d.view, err = d.db.View()
-	return err
+	b, size, done := &d.flushing, d.totals.size, make(chan error, 1)
+	d.flushing, d.dirty, d.flushed = d.dirty, buffer{}, done
+	go func() {
+		err := d.db.Write(b.all, b.data+8*b.count, mark != nil)
+		d.db.Reclaim(size)
+		done <- err
+	}()
 }
+
+// WriteBufferFull tells the engine when to commit.
+func (d *disk) WriteBufferFull() bool { return d.dirty.full() }
 
 // Commit implements engine.DiskStateMachine. It waits for the previous commit, and starts this one in the background.
 func (d *disk) Commit(mark string) (durable string, err error) {
-	if d.fail(d.refresh()) || mark == d.mark {
-		return d.durable, d.err
+	if !d.fail(d.settle()) && mark != d.mark {
+		d.flush(&mark)
 	}
-	head := append(d.head.append(nil, diskMagic), mark...)
-	created, records, done := d.head.rows-uint64(len(d.fresh)), d.dirty, make(chan error, 1)
-	d.flushing, d.dirty, d.mark, d.flushed = records, make(map[string]record, len(records)), mark, done
-	go func() {
-		puts := putsOf(slices.Collect(maps.Values(records)), created)
-		done <- d.db.Write(append(puts, tables.Put{Table: tables.Meta, Key: headKey, Value: head},
-			tables.Put{Table: tables.Meta, Key: sumKey, Value: headSum(head)}))
-	}()
-	return d.durable, nil
+	return d.durable, d.err
 }
 
-// putsOf returns the writes that store the records, of which the rows from created on are new. The writes are sorted,
-// which a B-tree handles best.
-func putsOf(records []record, created uint64) []tables.Put {
-	puts := make([]tables.Put, 0, 2*len(records)+2)
-	slices.SortFunc(records, func(a, b record) int { return cmp.Compare(a.row(), b.row()) })
-	for _, r := range records {
-		le.PutUint32(r[20:], r.checksum())
-		puts = append(puts, tables.Put{Table: tables.Rows, Key: rowKey(r.row()), Value: r})
+// Check implements engine.Checker.
+func (d *disk) Check(from []byte) (next []byte, err error) {
+	if len(d.flushed) > 0 {
+		d.fail(d.settle())
 	}
-	for i, r := range records {
-		if uint64(r.row()) >= created {
-			puts = append(puts, tables.Put{Table: tables.Keys, Key: appendKeysKey(nil, r.key()), Value: puts[i].Key})
-		}
+	if next, err = d.db.Check(from); d.err != nil || err != nil {
+		return nil, cmp.Or(d.err, err)
 	}
-	slices.SortFunc(puts[len(records):], func(a, b tables.Put) int { return bytes.Compare(a.Key, b.Key) })
-	return puts
+	if !d.db.ReadOnly() {
+		d.db.Reclaim(d.totals.size)
+	} else if next == nil { // no commands wait, so there is time to read the records too
+		s, _ := d.Snapshot()
+		defer s.Release()
+		_, err = s.WriteTo(io.Discard)
+	}
+	return next, err
 }
 
 // Snapshot implements engine.StateMachine.
 func (d *disk) Snapshot() (engine.Snapshot, error) {
-	if len(d.dirty) > 0 || d.flushed != nil {
+	switch {
+	case d.old != nil:
+		return frozen{d.old.WriteTo, func() {}}, nil
+	case d.err != nil:
+		return nil, d.err
+	case d.dirty.count > 0 || d.flushed != nil:
 		return nil, errors.New("kv: Snapshot was called with uncommitted writes")
 	}
-	view, err := d.db.View()
-	if err != nil {
-		return nil, err
-	}
-	return &diskSnapshot{d.head, view}, nil
+	view, h, want := d.db.View(), d.head, d.totals
+	return frozen{func(w io.Writer) (int64, error) {
+		var state executor // holds the first error
+		var got totals
+		in := diskReader{from: view, failed: state.fail}
+		records := in.byKey(nil, true)
+		if h.level == 0 {
+			records = in.byRow(0)
+		}
+		n, err := writeSnapshot(w, h, func(yield func(uint64, record) bool) {
+			records(func(r record) bool { got.add(r.key(), in.stored, 1); return yield(r.row(), r) })
+		})
+		if state.fail(err); got != want {
+			state.fail(errInconsistent("its records do not add up to the sum in its header"))
+		}
+		return n, state.err
+	}, view.Close}, nil
 }
-
-type diskSnapshot struct {
-	head head
-	view tables.View
-}
-
-// WriteTo implements engine.Snapshot.
-func (s *diskSnapshot) WriteTo(w io.Writer) (int64, error) {
-	var readErr error
-	n, err := writeSnapshot(w, s.head, func(yield func(uint64, record) bool) {
-		readErr = eachStored(s.view, 0, s.head.rows, func(r record) bool { return yield(uint64(r.row()), r) })
-	})
-	return n, cmp.Or(fatal(readErr), err)
-}
-
-// Release implements engine.Snapshot.
-func (s *diskSnapshot) Release() { s.view.Close() }
-
-// clear empties the store.
-func (d *disk) clear() error {
-	if err := cmp.Or(d.settle(), d.db.Clear()); err != nil {
-		return err
-	}
-	clear(d.dirty)
-	d.head, d.fresh, d.mark, d.durable = head{}, nil, "", ""
-	return d.refresh()
-}
-
-// Restore writes a transaction whenever it has read this many rows or bytes.
-const (
-	restoreRowsMax  = 16 << 10
-	restoreBytesMax = 16 << 20
-)
 
 // Restore implements engine.StateMachine.
 func (d *disk) Restore(src io.Reader) error {
-	if err := cmp.Or(d.clear(), d.settle()); err != nil {
-		return err
+	if d.fail(d.settle()) || d.fail(d.db.Clear()) {
+		return d.err
 	}
-	if err := d.db.Write([]tables.Put{{Table: tables.Meta, Key: headKey, Value: restoring}}); err != nil {
-		return err
-	}
-	var records []record
-	size := 0
-	head, err := readSnapshot(src, func(it *item) error {
-		r := make(record, it.size())
-		r.set(it)
-		r.setRow(uint32(it.row))
-		if records, size = append(records, r), size+len(r); len(records) < restoreRowsMax && size < restoreBytesMax {
-			return nil
+	d.reset()
+	flush := func() error {
+		if !d.fail(d.settle()) {
+			d.flush(nil)
 		}
-		puts := putsOf(records, 0)
-		records, size = records[:0], 0
-		return d.db.Write(puts)
+		return d.err
+	}
+	h, err := readSnapshot(src, func(it *item) error {
+		if d.write(nil, it); d.dirty.full() {
+			return flush()
+		}
+		return nil
 	})
-	if err == nil {
-		err = d.db.Write(putsOf(records, 0))
+	if !d.fail(err) {
+		d.head = h
+		d.fail(cmp.Or(flush(), d.settle()))
 	}
-	if err != nil {
-		return err
-	}
-	d.head = head
-	return d.refresh()
+	return d.err
 }

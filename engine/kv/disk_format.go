@@ -2,85 +2,80 @@ package kv
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"hash/crc32"
+	"slices"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/kv/internal/tables"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// The on-disk store has three tables:
-//
-//	table  key                         value
-//	Meta   "head"                      a snapshot header with the magic diskMagic | the engine's mark;
-//	                                   or "restoring", from the start of a Restore until the next commit
-//	Meta   "sum"                       CRC32C of the value of "head" u32; optional
-//	Keys   0 u8 | key                  row number u32, big endian
-//	Rows   row number u32, big endian  a record, whose epoch field holds: row number u32 | CRC32C of the rest u32
-//
-// Rows are numbered in the order of their creation. New values are therefore appended whatever their keys are, and a
-// snapshot reads the file mostly in sequence.
-const diskMagic = "PAXKVD01"
+// The first byte of a key of the database names its table. Numbers in keys are big endian.
+const (
+	//                       key                 value
+	tableHead      = 1 + iota // (none)              head | totals | the engine's mark
+	tableLive                 // key                 flags u8 | uvarint row, version, slot, deadline | value
+	tableDead                 // deleted key         the same
+	tableRows                 // row u64             0 u8 | key
+	tableDeadRows             // row u64             0 u8 | deleted key
+	tableDeadlines            // deadline u64 | key  0 u8 | key
+	tableCount
+)
 
-var headKey, sumKey, restoring = []byte("head"), []byte("sum"), []byte("restoring")
-
-func headSum(head []byte) []byte { return le.AppendUint32(nil, crc32.Checksum(head, wire.Castagnoli)) }
-
-func appendKeysKey(dst, key []byte) []byte { return append(append(dst, 0), key...) }
-
-func rowKey(row uint32) []byte { return binary.BigEndian.AppendUint32(nil, row) }
-
-func (r record) row() uint32       { return le.Uint32(r[16:]) }
-func (r record) setRow(row uint32) { le.PutUint32(r[16:], row) }
-
-func (r record) checksum() uint32 {
-	return crc32.Update(crc32.Checksum(r[:20], wire.Castagnoli), wire.Castagnoli, r[24:])
+func tableOf(present bool) byte {
+	if present {
+		return tableLive
+	}
+	return tableDead
 }
 
-// damageRemedy must not suggest deleting the store, which may be the only copy of the state.
-const damageRemedy = "check the disk and move the store's file aside; then start the node with --rejoin or replace it, " +
-	"or restore a backup if it is the only node"
+func (r record) row() uint64 { return r.epoch() }
 
-var errHeadDamaged = errors.New("kv: the store's header is damaged or missing: " + damageRemedy)
-
-func errDamaged(row []byte) error {
-	return fmt.Errorf("kv: row %x of the store is damaged or missing: %s", row, damageRemedy)
+func appendStored(dst []byte, row uint64, it *item) []byte {
+	dst = append(dst, it.flags())
+	for _, n := range [...]uint64{row, it.version, uint64(it.slot), it.deadline} {
+		dst = binary.AppendUvarint(dst, n)
+	}
+	return append(dst, it.value...)
 }
 
-// fatal marks an error of the database, so that the engine stops the node.
-func fatal(err error) error {
-	if err == nil {
+// decode returns the record whose stored form is p, or nil if p is empty. It is valid until the next call.
+func (d *diskReader) decode(key, p []byte) record {
+	if d.stored = p; len(p) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: %w", engine.ErrStoreFailed, err)
-}
-
-// checkStored verifies p, the value at the given key of the table Rows.
-func checkStored(row, p []byte) error {
-	r := record(p)
-	if len(r) < recordHeadBytes || len(row) != 4 || r.row() != binary.BigEndian.Uint32(row) ||
-		le.Uint32(r[20:]) != r.checksum() {
-		return errDamaged(row)
-	}
-	return nil
-}
-
-// eachStored calls fn for the rows from next up to but excluding end, until it returns false.
-func eachStored(v tables.View, next, end uint64, fn func(record) bool) error {
-	more := true
-	var damaged error
-	err := v.Range(tables.Rows, rowKey(uint32(next)), func(row, p []byte) bool {
-		if damaged = checkStored(row, p); damaged != nil || uint64(record(p).row()) != next {
-			return false
+	var numbers [4]uint64
+	value := p[1:]
+	for i := range numbers {
+		n := 0
+		if numbers[i], n = binary.Uvarint(value); n <= 0 {
+			d.failed(errInconsistent("a record is malformed"))
+			return nil
 		}
-		next++
-		more = fn(p)
-		return more
-	})
-	if err == nil && (damaged != nil || more && next < end) {
-		return errDamaged(rowKey(uint32(next)))
+		value = value[n:]
 	}
-	return err
+	it := item{key: key, value: value, present: p[0] != 0, version: numbers[1], slot: wire.Slot(numbers[2]),
+		deadline: numbers[3]}
+	d.last = slices.Grow(d.last[:0], it.size())[:it.size()]
+	d.last.set(&it)
+	d.last.setEpoch(numbers[0])
+	return d.last
+}
+
+// totals holds sums over all records. They don't depend on the order of the writes.
+type totals struct {
+	hashes uint64 // proves that a snapshot holds exactly what was written
+	size   uint64 // at least the bytes that the records and their index entries need on disk
+}
+
+const totalsSize = 16
+
+// add adds a record n times. The sums wrap around, so that the highest n subtracts it.
+func (t *totals) add(key, stored []byte, n uint64) {
+	t.hashes += n * mix(uint64(crc32.Checksum(key, wire.Castagnoli))<<32|uint64(crc32.Checksum(stored, wire.Castagnoli)))
+	t.size += n * uint64(len(stored)+4*len(key)+64)
+}
+
+func errInconsistent(what string) error {
+	return fmt.Errorf("%w: kv: the store is damaged: %s", engine.ErrStoreFailed, what)
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"github.com/paxbench/paxbench/engine/api"
+	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/wire"
@@ -37,7 +38,11 @@ func (a *Applier) UseStore(node wire.NodeID, syncDir func() error) error {
 	if err := syncDir(); err != nil {
 		return err
 	}
-	return a.snapshots.UseStore(node)
+	err := a.snapshots.UseStore(node)
+	if b, ok := a.sm.(snapshotter.WriteBuffer); ok {
+		a.snapshots.UseWriteBuffer(b)
+	}
+	return err
 }
 
 // OnDisk reports whether the state machine is an open DiskStateMachine.

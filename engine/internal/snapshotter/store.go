@@ -15,7 +15,8 @@ import (
 // store is the Keeper's state for a state machine that stores its own state. The log is then trimmed behind the store's
 // commits. A snapshot is written only when a peer or a backup asks for one, and is removed when it is no longer used.
 type store struct {
-	node wire.NodeID
+	node   wire.NodeID
+	buffer WriteBuffer // nil if the store is not one
 
 	// These fields are owned by the applier.
 	checkpointBytes int64        // size of the last checkpoint
@@ -42,6 +43,12 @@ const (
 	commitBytes    = 8 << 20
 )
 
+// A WriteBuffer is a store that bounds its transactions itself. It commits when its buffer is full, or after
+// bufferedCommitBytes of log, so a key that is written often reaches the disk rarely.
+type WriteBuffer interface{ WriteBufferFull() bool }
+
+const bufferedCommitBytes = 32 << 20
+
 // commitAge is how long an applied slot may stay uncommitted. It bounds the work after a crash if commands are slow or
 // rare.
 const commitAge = 10 * time.Second
@@ -64,6 +71,9 @@ func (k *Keeper) Closing() bool {
 	k.store.closing = true
 	return k.store.dueAt.Load() != 0
 }
+
+// UseWriteBuffer lets b decide when a commit is due. Call it after UseStore.
+func (k *Keeper) UseWriteBuffer(b WriteBuffer) { k.store.buffer = b }
 
 // snapshotIdle is how long an unused snapshot is kept, so that an interrupted transfer can resume.
 const snapshotIdle = time.Minute
@@ -100,9 +110,15 @@ func (k *Keeper) CommitDue(commands uint64, rawBytes int64, retry bool) bool {
 	if k.failed.Load() {
 		return retry
 	}
-	behind := max(k.marks.behind(), rawBytes)
+	behind, buffer := max(k.marks.behind(), rawBytes), k.store.buffer
+	if buffer != nil && buffer.WriteBufferFull() {
+		return true
+	}
 	if behind < min(k.store.checkpointBytes, k.c.Every) { // large sessions must not cost more to write than the log
 		return false
+	}
+	if buffer != nil {
+		return behind >= min(k.c.Every, bufferedCommitBytes)
 	}
 	return commands >= commitCommands || behind >= min(k.c.Every, commitBytes)
 }

@@ -1,201 +1,218 @@
 // Package diskkv provides the key-value store of package kv for a state that is larger than the memory. It keeps the
-// state in a bbolt database. It is a separate package so that programs that don't use it don't link bbolt.
+// state in a Pebble database. It is a separate package so that programs that don't use it don't link Pebble.
 package diskkv
 
 import (
+	"cmp"
+	"crypto/rand"
 	"errors"
 	"fmt"
-	"os"
+	"io/fs"
+	"iter"
 	"path/filepath"
-	"runtime/debug"
-	"strconv"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"syscall"
-	"time"
 
-	"go.etcd.io/bbolt"
+	"github.com/cockroachdb/pebble/vfs"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/internal/tables"
+	snapfile "github.com/paxbench/paxbench/engine/snapshot"
 )
 
 // New returns a store for engine.Config.NewStateMachine. It accepts the same commands and queries as kv.KV, and gives
-// the same results, state hashes and snapshots.
-func New() engine.DiskStateMachine { return kv.OnDisk(&database{}) }
+// the same results, state hashes and snapshots. All stores of a process share one cache and one budget for writes.
+func New() engine.DiskStateMachine { return kv.OnDisk(&database{fs: osFS{vfs.Default}}) }
 
-// database implements tables.DB.
+// NewReadOnly returns a store for examining the directory of a stopped node, which it leaves unchanged. Only its methods
+// Open, Check, Snapshot and Close may be called.
+func NewReadOnly() engine.DiskStateMachine {
+	return kv.OnDisk(&database{fs: osFS{vfs.Default}, readOnly: true})
+}
+
+// database implements tables.DB. It owns the store's directory, which holds a label and one Pebble instance.
 type database struct {
-	path    string
-	db      *bbolt.DB // nil while closed
-	evictor *evictor
+	caller
+	fs       vfs.FS
+	readOnly bool
+	dir      string
+	lock     vfs.File // the directory; nil while the database is closed
+
+	*instance      // nil if there is none
+	migrating bool // kv.db is still a store of format 1
+
+	mu    sync.Mutex // guards label and its file
+	label label
 }
 
-// opened counts the process's open databases.
-var opened atomic.Int32
+// do runs fn, and marks its error so that the engine stops the node.
+func (d *database) do(fn func() error) (err error) {
+	d.call(func() { err = fn() })
+	return failed(err)
+}
 
-// mapBytes returns the address space to reserve for a database. bbolt can enlarge its map only while no view is open,
-// so a file that outgrows the reservation holds up commits until a snapshot has been written.
-func mapBytes() int {
-	const wide = strconv.IntSize / 64
-	if opened.Load() >= 64 {
-		return wide << 30
+func failed(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, engine.ErrStoreFailed):
+		return err
+	case errors.Is(err, engine.ErrStoreLocked), errors.Is(err, snapfile.ErrVersion):
+		return fmt.Errorf("diskkv: %w", err)
 	}
-	return wide << 40
+	return fmt.Errorf("%w: %w", engine.ErrStoreFailed, err)
 }
 
-const fileName = "kv.db"
+func (d *database) ReadOnly() bool { return d.readOnly }
 
-func (d *database) Open(dir string) error {
-	d.path = filepath.Join(dir, fileName)
-	if _, err := os.Stat(d.path); errors.Is(err, os.ErrNotExist) {
-		entries, _ := os.ReadDir(dir) // open reports an unusable directory
-		for _, e := range entries {
-			if n := e.Name(); !strings.HasPrefix(n, fileName) && !strings.HasSuffix(n, ".lost") && n != "lost+found" {
-				return fmt.Errorf("diskkv: %s holds %s but no %s: use the state machine that wrote it, or move the file away",
-					dir, n, fileName)
-			}
+func (d *database) Open(dir string) (old *tables.Old, err error) {
+	lock, err := d.fs.OpenDir(dir)
+	if err != nil {
+		return nil, failed(err)
+	}
+	d.caller, d.dir, d.lock, d.label = newCaller(), dir, lock, label{}
+	if err = d.do(func() error { old, err = d.open(); return err }); err != nil {
+		return nil, errors.Join(err, d.Close())
+	}
+	return old, nil
+}
+
+func (d *database) flock(how int) error { return syscall.Flock(int(d.lock.Fd()), how|syscall.LOCK_NB) }
+
+func (d *database) open() (old *tables.Old, err error) {
+	// Some file systems cannot lock a directory. The lock of the node's log still applies there.
+	if errors.Is(d.flock(syscall.LOCK_EX), syscall.EWOULDBLOCK) {
+		return nil, fmt.Errorf("%s: %w", d.dir, engine.ErrStoreLocked)
+	}
+	switch d.label, err = readLabel(d.fs, d.dir); {
+	case errors.Is(err, fs.ErrNotExist):
+		err = d.checkEmpty()
+	case errors.Is(err, errNoLabel):
+		old, err = openFormat1(d.fs, filepath.Join(d.dir, fileName))
+	case err == nil:
+		// Look first, because opening for writing removes the tables that a damaged manifest has lost.
+		if d.instance, err = openInstance(d.fs, d.dir, d.label, true); err == nil {
+			d.label.commits = d.commits
+		} else if d.label.commits == 0 && errors.Is(err, errDamaged) { // its creation was interrupted
+			err = nil
 		}
 	}
-	return d.open()
+	d.migrating = old != nil && !d.readOnly
+	if err != nil || d.readOnly && d.label.commits > 0 {
+		return nil, err
+	}
+	d.closeInstance()
+	switch {
+	case d.readOnly:
+		d.label = label{}
+		d.instance, err = openInstance(vfs.NewMem(), "", label{dir: "empty"}, false)
+	case d.label.commits == 0:
+		err = d.create()
+	default:
+		if err = d.removeOthers(); err == nil {
+			d.instance, err = openInstance(d.fs, d.dir, d.label, false)
+		}
+	}
+	return old, err
 }
 
-// create creates an empty database unless the file exists. It uses a temporary name, because a power loss while bbolt
-// initializes a file leaves it invalid. The engine syncs the directory.
-func (d *database) create() error {
-	if _, err := os.Stat(d.path); !errors.Is(err, os.ErrNotExist) {
-		return err
+// checkEmpty verifies that a directory without a label holds no store.
+func (d *database) checkEmpty() error {
+	names, err := d.fs.List(d.dir)
+	for _, n := range names {
+		if !strings.HasPrefix(n, fileName) && !strings.HasSuffix(n, ".lost") && n != "lost+found" {
+			return fmt.Errorf("%s holds %s but no %s: that file is lost, or another state machine wrote the directory",
+				d.dir, n, fileName)
+		}
 	}
-	temp := d.path + ".tmp"
-	_ = os.Remove(temp) // it exists only after a crash
-	db, err := bbolt.Open(temp, 0o600, &bbolt.Options{Timeout: time.Second})
-	if err != nil {
-		return err
-	}
-	if err := db.Close(); err != nil {
-		return err
-	}
-	return os.Rename(temp, d.path)
+	return err
 }
 
-func (d *database) open() (err error) {
-	defer d.explain(&err, debug.SetPanicOnFault(true))
-	if err := d.create(); err != nil {
+// create replaces the instance on disk with an empty one.
+func (d *database) create() (err error) {
+	d.label = label{dir: dirPrefix + strings.ToLower(rand.Text()[:12])}
+	if !d.migrating {
+		if err := d.label.write(d.fs, d.dir); err != nil {
+			return err
+		}
+	}
+	if err := cmp.Or(d.removeOthers(), d.fs.MkdirAll(filepath.Join(d.dir, d.label.dir), 0), syncDir(d.fs, d.dir)); err != nil {
 		return err
 	}
-	options := bbolt.Options{Timeout: time.Second, FreelistType: bbolt.FreelistMapType, InitialMmapSize: mapBytes()}
-	if d.db, err = bbolt.Open(d.path, 0o600, &options); errors.Is(err, syscall.ENOMEM) {
-		options.InitialMmapSize = 0
-		d.db, err = bbolt.Open(d.path, 0o600, &options)
-	}
-	if err != nil {
-		return err
-	}
-	opened.Add(1)
-	d.evictor = newEvictor(d.db)
-	return nil
+	d.instance, err = openInstance(d.fs, d.dir, d.label, false)
+	return err
 }
 
-// explain must be deferred by every method that reads the file. It adds the file's name to *err. It also turns panics
-// into errors, because bbolt panics on a damaged page, and a read error in its memory map is a fault.
-func (d *database) explain(err *error, panicOnFault bool) {
-	debug.SetPanicOnFault(panicOnFault)
-	if p := recover(); p != nil {
-		*err = fmt.Errorf("damaged or unreadable: %v", p)
+// removeOthers removes the instances that the label does not name.
+func (d *database) removeOthers() error {
+	names, err := d.fs.List(d.dir)
+	for _, n := range names {
+		if strings.HasPrefix(n, dirPrefix) && !strings.Contains(n, ".") && n != d.label.dir {
+			err = cmp.Or(err, d.fs.RemoveAll(filepath.Join(d.dir, n)))
+		}
 	}
-	if *err != nil {
-		*err = fmt.Errorf("diskkv: %s: %w", d.path, *err)
+	return err
+}
+
+func (d *database) closeInstance() {
+	if d.instance != nil {
+		d.instance.close()
+		d.instance = nil
 	}
+}
+
+func (d *database) Clear() error {
+	return d.do(func() error { d.closeInstance(); return d.create() })
 }
 
 func (d *database) Close() error {
-	if d.db == nil {
+	if d.lock == nil {
 		return nil
 	}
-	db := d.db
-	d.db = nil
-	d.evictor.close()
-	opened.Add(-1)
-	return db.Close()
+	err := d.do(func() error {
+		if d.closeInstance(); !d.migrating {
+			return nil
+		}
+		d.label, d.migrating = label{}, false
+		if _, err := readLabel(d.fs, d.dir); !errors.Is(err, errNoLabel) {
+			return nil // the migration may have failed after its rename
+		}
+		return d.removeOthers() // give the space back
+	})
+	_ = d.flock(syscall.LOCK_UN) // a forked child may hold a copy of the descriptor
+	d.caller.close()
+	err, d.lock = errors.Join(err, d.lock.Close()), nil
+	return err
 }
 
-// Clear replaces the file, which also returns its space to the file system.
-func (d *database) Clear() error {
-	if err := errors.Join(d.Close(), os.Remove(d.path)); err != nil {
-		return err
-	}
-	return d.open()
-}
-
-func (d *database) Write(puts []tables.Put) (err error) {
-	defer d.explain(&err, debug.SetPanicOnFault(true))
-	d.evictor.writing.Store(true)
-	defer d.evictor.writing.Store(false)
-	d.evictor.touch()
-	return d.db.Update(func(tx *bbolt.Tx) (err error) {
-		var buckets [tables.Count]*bbolt.Bucket
-		for t := range buckets {
-			if buckets[t], err = tx.CreateBucketIfNotExists([]byte{byte(t)}); err != nil {
-				return err
-			}
+func (d *database) Write(puts iter.Seq2[[]byte, []byte], size int, commit bool) error {
+	return d.do(func() error {
+		if err := d.write(puts, size, commit); err != nil || !commit {
+			return err
 		}
-		buckets[tables.Rows].FillPercent = 1 // nothing is ever inserted between two rows
-		for _, p := range puts {
-			if err := buckets[p.Table].Put(p.Key, p.Value); err != nil {
-				return err
-			}
-		}
-		return nil
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.label.commits = d.commits
+		err := d.label.write(d.fs, d.dir)
+		d.migrating = d.migrating && err != nil
+		return d.files.report(err)
 	})
 }
 
-func (d *database) View() (_ tables.View, err error) {
-	defer d.explain(&err, debug.SetPanicOnFault(true))
-	v := &view{of: d}
-	if v.tx, err = d.db.Begin(false); err != nil {
-		return nil, err
-	}
-	opened := false
-	defer func() {
-		if !opened { // an open transaction would block Close
-			v.Close()
-		}
-	}()
-	for t := range v.buckets {
-		v.buckets[t] = v.tx.Bucket([]byte{byte(t)})
-	}
-	opened = true
-	return v, nil
+func (d *database) Reclaim(liveBytes uint64) { d.call(func() { d.reclaim(liveBytes) }) }
+
+func (d *database) Get(dst, key []byte) ([]byte, error) { return d.reader(d.db).Get(dst, key) }
+
+func (d *database) Range(from, to []byte, fn func(key, value []byte) bool) error {
+	return d.reader(d.db).Range(from, to, fn)
 }
 
-// view implements tables.View.
-type view struct {
-	of      *database
-	tx      *bbolt.Tx
-	buckets [tables.Count]*bbolt.Bucket // nil before the first write
+func (d *database) View() (v tables.View) {
+	d.call(func() {
+		d.views.Add(1)
+		v = d.reader(d.db.NewSnapshot())
+	})
+	return v
 }
-
-func (v *view) Get(t tables.Table, key []byte) (_ []byte, err error) {
-	if v.buckets[t] == nil {
-		return nil, nil
-	}
-	defer v.of.explain(&err, debug.SetPanicOnFault(true))
-	v.of.evictor.touch()
-	return v.buckets[t].Get(key), nil
-}
-
-func (v *view) Range(t tables.Table, from []byte, fn func(key, value []byte) bool) (err error) {
-	if v.buckets[t] == nil {
-		return nil
-	}
-	defer v.of.explain(&err, debug.SetPanicOnFault(true))
-	c, ahead := v.buckets[t].Cursor(), readAhead{}
-	for key, value := c.Seek(from); key != nil && fn(key, value); key, value = c.Next() {
-		v.of.evictor.touch()
-		ahead.reached(value)
-	}
-	return nil
-}
-
-func (v *view) Close() { _ = v.tx.Rollback() } // a read-only transaction has nothing to lose

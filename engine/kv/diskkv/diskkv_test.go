@@ -2,18 +2,15 @@ package diskkv
 
 import (
 	"bytes"
-	"compress/gzip"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"testing/iotest"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -137,84 +134,6 @@ func TestInterruptedRestore(t *testing.T) {
 	}
 }
 
-// bbolt does not checksum its pages, so a flipped bit would silently make replicas diverge.
-func TestDamagedValue(t *testing.T) {
-	t.Parallel()
-	disk, dir := New(), t.TempDir()
-	must(disk.Open(dir))
-	apply(disk, 1, kv.AppendPut(nil, []byte("k"), []byte("precious")))
-	must(disk.Commit("1"))
-	must(0, disk.Close())
-	file := filepath.Join(dir, "kv.db")
-	must(0, os.WriteFile(file, bytes.ReplaceAll(must(os.ReadFile(file)), []byte("precious"), []byte("precioys")), 0o600))
-	disk = New()
-	must(disk.Open(dir))
-	defer disk.Close()
-	if _, err := disk.Query(nil, kv.AppendQueryGet(nil, []byte("k"))); err == nil || !strings.Contains(err.Error(), "damaged") {
-		t.Errorf("query: %v", err)
-	}
-	if _, err := disk.Commit("2"); err == nil {
-		t.Error("a damaged store commits")
-	}
-}
-
-// Every later build must read the sample, which has format 1, and must understand its mark.
-func TestFormatSample(t *testing.T) {
-	t.Parallel()
-	dir, disk := t.TempDir(), New()
-	sample := must(gzip.NewReader(bytes.NewReader(must(os.ReadFile("testdata/format1.db.gz")))))
-	must(0, os.WriteFile(filepath.Join(dir, "kv.db"), must(io.ReadAll(sample)), 0o600))
-	mark := snapshotter.ParseMark(must(disk.Open(dir)))
-	defer disk.Close()
-	if mark != (snapshotter.Mark{Cluster: 7, Node: 1, Group: 2, Slot: 3, Sum: 0xab}) {
-		t.Errorf("mark %v", mark)
-	}
-	memory := kv.New()
-	apply(memory, 3, kv.AppendPut(nil, []byte("b"), []byte("value")), kv.AppendIncr(nil, []byte("a"), 5),
-		kv.AppendDelete(nil, []byte("a")))
-	query := kv.AppendQueryRange(nil, nil, nil, 0)
-	if !bytes.Equal(snapshot(disk), snapshot(memory)) || !bytes.Equal(must(disk.Query(nil, query)), must(memory.Query(nil, query))) {
-		t.Error("the sample has another state")
-	}
-}
-
-// A damaged header must neither be trusted nor be taken for an empty store, whose file would be replaced.
-func TestDamagedHead(t *testing.T) {
-	t.Parallel()
-	disk, dir := New(), t.TempDir()
-	must(disk.Open(dir))
-	apply(disk, 1, kv.AppendPut(nil, []byte("k"), []byte("v")))
-	must(disk.Commit("the mark"))
-	must(0, disk.Close())
-	file := filepath.Join(dir, fileName)
-	intact := must(os.ReadFile(file))
-	for from, to := range map[string]string{"head": "heaf", "the mark": "the mask"} {
-		damaged := bytes.ReplaceAll(intact, []byte(from), []byte(to))
-		must(0, os.WriteFile(file, damaged, 0o600))
-		if _, err := New().Open(dir); err == nil || !strings.Contains(err.Error(), "header is damaged") {
-			t.Fatalf("%s: %v", to, err)
-		}
-		if !bytes.Equal(must(os.ReadFile(file)), damaged) {
-			t.Errorf("%s: the file has changed", to)
-		}
-	}
-}
-
-// A store of a later format must be refused with both versions, and left as it is (docs/faults.md F31).
-func TestLaterFormat(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	sample := must(io.ReadAll(must(gzip.NewReader(bytes.NewReader(must(os.ReadFile("testdata/format1.db.gz")))))))
-	later := strings.NewReplacer("PAXKVD01", "PAXKVD02", "sum", "sun").Replace(string(sample)) // the sum is optional
-	must(0, os.WriteFile(filepath.Join(dir, fileName), []byte(later), 0o600))
-	if _, err := New().Open(dir); !strings.Contains(fmt.Sprint(err), `"PAXKVD02", this build reads "PAXKVD01"`) {
-		t.Error(err)
-	}
-	if string(must(os.ReadFile(filepath.Join(dir, fileName)))) != later {
-		t.Error("the file has changed")
-	}
-}
-
 // Open must start over after an interrupted creation, and must leave the directory of another kind of store alone.
 func TestCreate(t *testing.T) {
 	t.Parallel()
@@ -223,7 +142,7 @@ func TestCreate(t *testing.T) {
 		must(0, os.WriteFile(filepath.Join(dir, name), []byte("torn"), 0o600))
 		_, err := disk.Open(dir)
 		must(0, disk.Close())
-		if files := must(os.ReadDir(dir)); (err == nil) != ok || len(files) != 1 {
+		if files := must(os.ReadDir(dir)); (err == nil) != ok || (len(files) == 2) != ok {
 			t.Errorf("%s: files %v, error %v", name, files, err)
 		}
 	}

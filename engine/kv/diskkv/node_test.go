@@ -305,11 +305,16 @@ func TestDamageStopsNode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, 1, onDisk)
-			must(c.client.Do(t.Context(), kv.AppendPut(nil, []byte("v"), bytes.Repeat([]byte("precious"), 300))))
+			must(c.client.Do(t.Context(), kv.AppendPut(nil, []byte("v"), bytes.Repeat([]byte("precious"), 1200))))
 			c.write(1)
 			c.Stop(1)
-			file := c.path(1, "state/1/kv.db")
-			must(0, os.WriteFile(file, bytes.ReplaceAll(must(os.ReadFile(file)), []byte("precious"), []byte("precioys")), 0o600))
+			for _, file := range must(filepath.Glob(c.path(1, "state/1/*/*.sst"))) {
+				p := must(os.ReadFile(file))
+				if i := bytes.Index(p, []byte("precious")); i >= 0 {
+					p[i+4*pageBytes] ^= 1 // a page that holds nothing else
+					must(0, os.WriteFile(file, p, 0o600))
+				}
+			}
 			node := c.Start(1)
 			delete(c.Nodes, 1)
 			defer node.Close()

@@ -2,38 +2,52 @@
 // store's logic without linking a database.
 package tables
 
-// A Table maps keys, which are never empty, to values.
-type Table uint8
-
-// The tables. These numbers are stored in files, so they must never change.
-const (
-	Meta Table = iota
-	Keys
-	Rows // new keys are always greater than the existing ones
-	Count
+import (
+	"io"
+	"iter"
 )
 
-// Put sets the value of a key.
-type Put struct {
-	Table      Table
-	Key, Value []byte
-}
-
-// DB is a database. Write may run concurrently with the use of views, but may wait until they are closed.
+// DB is an ordered map on disk. The first byte of a key is neither 0 nor 255. One Write and the use of views may run
+// concurrently with the other methods, except Clear and Close.
 type DB interface {
-	Open(dir string) error
-	View() (View, error)
-	Write(puts []Put) error // atomic and durable
-	Clear() error           // removes everything; no view may be open
-	Close() error
+	Reader
+
+	// Open opens or creates the database in dir. If dir holds a store of format 1, Open returns that, and the database is
+	// empty. The first commit then replaces the old store.
+	Open(dir string) (*Old, error)
+	ReadOnly() bool
+
+	// Write stores keys and values of about the given size, atomically and durably. An empty value deletes its key. If the
+	// process stops before the first Write that has commit set, the database is empty again.
+	Write(puts iter.Seq2[[]byte, []byte], size int, commit bool) error
+
+	// Reclaim starts to free disk space if the files are much larger than the given size of all keys and values.
+	Reclaim(liveBytes uint64)
+
+	View() View
+	Check(from []byte) (next []byte, err error) // see engine.Checker
+	Clear() error                               // removes everything, once all views are closed
+	Close() error                               // waits until all views are closed
 }
 
-// View is a point-in-time view of a DB, for one goroutine at a time. The slices that it returns are read-only, and
-// valid until Close.
+// Reader reads a DB.
+type Reader interface {
+	// Get appends the value of key to dst. It appends nothing if there is none.
+	Get(dst, key []byte) ([]byte, error)
+
+	// Range calls fn for each key from the first up to but excluding the second, in order, until fn returns false. The
+	// slices are valid only during the call. If Range returns an error, the caller must discard what it was given.
+	Range(from, to []byte, fn func(key, value []byte) bool) error
+}
+
+// View is a point-in-time view of a DB.
 type View interface {
-	// Get returns nil if the key has no value.
-	Get(t Table, key []byte) ([]byte, error)
-	// Range calls fn for each key from the given one on, in order, until fn returns false.
-	Range(t Table, from []byte, fn func(key, value []byte) bool) error
+	Reader
 	Close()
+}
+
+// Old is a store of format 1.
+type Old struct {
+	Mark    string
+	WriteTo func(io.Writer) (int64, error) // writes the state as a snapshot
 }

@@ -1,0 +1,97 @@
+package kv
+
+import (
+	"bytes"
+	"iter"
+	"sync/atomic"
+)
+
+// buffer holds writes to the database. An empty value deletes its key.
+type buffer struct {
+	tables  [tableCount]bufferTable
+	data    int  // bytes of keys and values
+	count   int  // entries
+	durable bool // the database holds these writes too
+}
+
+type bufferTable struct {
+	index   map[string]uint32 // positions in entries
+	entries []bufferEntry
+
+	// Writes don't maintain order. Reading in key order first adds the entries from the position sorted on.
+	order  order
+	sorted int
+}
+
+type bufferEntry struct{ key, value []byte }
+
+// bufferBudget is the memory for uncommitted writes, which the open stores of a process share equally. A commit needs
+// about three times as much.
+const (
+	bufferBudget        = 32 << 20
+	bufferEntryOverhead = 96
+)
+
+var openStores atomic.Int32
+
+func (b *buffer) full() bool {
+	return b.data+b.count*bufferEntryOverhead >= bufferBudget/max(1, int(openStores.Load()))
+}
+
+func (b *buffer) get(key []byte) (value []byte, ok bool) {
+	t := &b.tables[key[0]]
+	if i, ok := t.index[string(key)]; ok {
+		return t.entries[i].value, true
+	}
+	return nil, false
+}
+
+// put stores copies of key and value.
+func (b *buffer) put(key, value []byte) {
+	t := &b.tables[key[0]]
+	if i, ok := t.index[string(key)]; ok {
+		e := &t.entries[i]
+		b.data -= cap(e.value)
+		e.value = append(e.value[:0], value...)
+		b.data += cap(e.value)
+		return
+	}
+	if t.index == nil {
+		t.index = map[string]uint32{}
+	}
+	p := append(append(make([]byte, 0, len(key)+len(value)+2), key...), value...) // versions and slots grow
+	t.index[string(key)] = uint32(len(t.entries))
+	t.entries = append(t.entries, bufferEntry{p[:len(key)], p[len(key):]})
+	b.data, b.count = b.data+cap(p), b.count+1
+}
+
+// from yields the entries of a table from the given key on, in key order.
+func (b *buffer) from(key []byte) iter.Seq2[[]byte, []byte] {
+	t := &b.tables[key[0]]
+	before := func(key []byte) func(uint32) bool {
+		return func(i uint32) bool { return bytes.Compare(t.entries[i].key, key) < 0 }
+	}
+	for ; t.sorted < len(t.entries); t.sorted++ {
+		t.order.set(t.sorted, true, before(t.entries[t.sorted].key))
+	}
+	return func(yield func(key, value []byte) bool) {
+		for leaf, at := t.order.seek(before(key)); leaf < len(t.order.leaves); leaf, at = leaf+1, 0 {
+			for _, i := range t.order.leaves[leaf][at:] {
+				if !yield(t.entries[i].key, t.entries[i].value) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// all yields every entry. It may run concurrently with get and from.
+func (b *buffer) all(yield func(key, value []byte) bool) {
+	for t := range b.tables {
+		for _, e := range b.tables[t].entries {
+			if !yield(e.key, e.value) {
+				return
+			}
+		}
+	}
+}

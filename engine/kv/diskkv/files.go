@@ -1,0 +1,222 @@
+package diskkv
+
+import (
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/vfs"
+
+	"github.com/paxbench/paxbench/engine/internal/transient"
+	"github.com/paxbench/paxbench/internal/owner"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// osFS is the real file system. Its files are private, and belong to the owner of their directory.
+type osFS struct{ vfs.FS }
+
+func (osFS) MkdirAll(dir string, _ fs.FileMode) error { return owner.MkdirAll(dir, 0o700) }
+
+func (o osFS) Create(name string) (vfs.File, error) {
+	_ = os.Remove(name) // a copy may share the file through a hard link
+	f, err := owner.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	f.Close()
+	return o.OpenReadWrite(name)
+}
+
+// patiently opens a file. It waits out a lack of descriptors, which clients can cause, rather than stop the node.
+func patiently(open func() (vfs.File, error)) (vfs.File, error) {
+	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+		if f, err := open(); transient.Of(err) != transient.Files || time.Now().After(end) {
+			return f, err
+		}
+	}
+}
+
+// files is the file system and the logger of one Pebble instance. It records the instance's first error, wherever that
+// occurs, and lets nothing more become durable afterwards. Pebble would retry some errors forever and exit on others.
+type files struct {
+	vfs.FS
+	id string // see pageSum
+
+	once   sync.Once
+	err    error         // may be read once failed is closed
+	failed chan struct{} // closed at the first error
+	frozen atomic.Bool   // Pebble no longer knows what its manifest holds, so it must not remove tables
+
+	mu       sync.Mutex // keeps files from being removed, and guards manifest
+	manifest written    // the newest manifest
+}
+
+// written describes what has been written to a file.
+type written struct {
+	name string
+	size int
+	sum  uint32
+}
+
+// report records err unless it is nil, and returns the first error.
+func (f *files) report(err error) error {
+	if err != nil {
+		f.once.Do(func() { f.err = err; close(f.failed) })
+	}
+	select {
+	case <-f.failed:
+		return f.err
+	default:
+		return nil
+	}
+}
+
+func (*files) Infof(string, ...any) {}
+
+// Fatalf returns, and Pebble then returns an error.
+func (f *files) Fatalf(format string, args ...any) {
+	f.frozen.Store(true)
+	_ = f.report(fmt.Errorf(format, args...))
+}
+
+// backgroundError is called before Pebble repeats a flush or a compaction.
+func (f *files) backgroundError(err error) {
+	if f.report(err) != errClosed {
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
+var errClosed = errors.New("the store is closed")
+
+func isTable(name string) bool    { return strings.HasSuffix(name, ".sst") }
+func isLog(name string) bool      { return strings.HasSuffix(name, ".log") }
+func isManifest(name string) bool { return strings.HasPrefix(filepath.Base(name), "MANIFEST-") }
+
+func (f *files) paged(file vfs.File, name string, report func(error) error) *pagedFile {
+	seed := crc32.Checksum([]byte(f.id+filepath.Base(name)), wire.Castagnoli)
+	return &pagedFile{File: file, name: name, seed: seed, report: report}
+}
+
+func (f *files) Create(name string) (vfs.File, error) {
+	if isLog(name) {
+		return nothing(func() error { return nil }), nil // Pebble creates a log even if it uses none
+	}
+	file, err := patiently(func() (vfs.File, error) { return f.FS.Create(name) })
+	switch {
+	case err != nil:
+		return nil, f.report(err)
+	case isTable(name):
+		return f.paged(file, name, f.report), nil
+	case isManifest(name):
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.manifest = written{name: name}
+		return manifestFile{file, f}, nil
+	}
+	return file, nil
+}
+
+func (f *files) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
+	switch {
+	case isTable(name):
+		return f.openTable(name, f.report, options...)
+	case isLog(name), strings.HasPrefix(filepath.Base(name), "OPTIONS-"): // they hold nothing that a store needs
+		return vfs.NewMemFile(nil), nil
+	case isManifest(name):
+		f.manifest.name = name // Pebble reads a manifest only before it starts any goroutine that uses files
+	}
+	return f.FS.Open(name, options...)
+}
+
+func (f *files) openTable(name string, report func(error) error, options ...vfs.OpenOption) (vfs.File, error) {
+	file, err := patiently(func() (vfs.File, error) { return f.FS.Open(name, options...) })
+	if err != nil {
+		return nil, report(err)
+	}
+	table := f.paged(file, name, report)
+	info, err := table.Stat()
+	if err != nil {
+		file.Close()
+		return nil, report(err)
+	}
+	table.size = info.Size()
+	return table, nil
+}
+
+func (f *files) Stat(name string) (fs.FileInfo, error) {
+	info, err := f.FS.Stat(name)
+	if err == nil && isTable(name) {
+		info = pagedInfo{info}
+	}
+	return info, err
+}
+
+func (f *files) Remove(name string) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.frozen.Load() {
+		return nil
+	}
+	return f.FS.Remove(name)
+}
+
+// Lock does nothing, because the store has locked the parent directory.
+func (*files) Lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }
+
+// OpenDir opens the directory only for each sync. Pebble would hold four descriptors of it.
+func (f *files) OpenDir(name string) (vfs.File, error) {
+	return nothing(func() error {
+		if err := syncDir(f.FS, name); err != nil {
+			f.frozen.Store(true)
+			_ = f.report(err)
+		}
+		return nil // Pebble panics on this error, and the next write of the manifest fails instead
+	}), nil
+}
+
+func syncDir(fsys vfs.FS, name string) error {
+	dir, err := patiently(func() (vfs.File, error) { return fsys.OpenDir(name) })
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}
+
+// nothing returns a file that discards what is written to it.
+func nothing(sync func() error) vfs.File { return &emptyFile{vfs.NewMemFile(nil), sync} }
+
+type emptyFile struct {
+	vfs.File
+	sync func() error
+}
+
+func (emptyFile) Write(p []byte) (int, error) { return len(p), nil }
+func (f emptyFile) Sync() error               { return f.sync() }
+
+// manifestFile is a manifest that is being written. A table becomes part of the store only through it.
+type manifestFile struct {
+	vfs.File
+	of *files
+}
+
+func (m manifestFile) Write(p []byte) (int, error) {
+	m.of.mu.Lock()
+	defer m.of.mu.Unlock()
+	if err := m.of.report(nil); err != nil {
+		return 0, err
+	}
+	w := &m.of.manifest
+	w.size, w.sum = w.size+len(p), crc32.Update(w.sum, wire.Castagnoli, p)
+	n, err := m.File.Write(p)
+	return n, m.of.report(err)
+}
+
+func (m manifestFile) Sync() error { return m.of.report(m.File.Sync()) }
