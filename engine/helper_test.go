@@ -137,6 +137,7 @@ type cluster struct {
 	*testcluster.Cluster[*Node]
 	config func(*Config) // adjusts each node's Config; may be nil
 	logger *slog.Logger
+	moved  wire.NodeID // the last node to change its address; its pre-votes get no answer until the others know it
 }
 
 // newCluster starts a cluster of size nodes. If config is not nil, it is applied to a node's Config before every start.
@@ -196,7 +197,7 @@ func (c *cluster) leaderOf(g wire.GroupID) (leader *Node) {
 				leader, ballot = n, s.Ballot
 			case s.Role == "preparing":
 				rival = max(rival, s.Ballot)
-			case s.Role == "probing" && c.Net == nil:
+			case s.Role == "probing" && c.Net == nil && n.c.Node != c.moved:
 				return false
 			}
 		}

@@ -24,7 +24,7 @@ func (c *cluster) again(id wire.NodeID, ln net.Listener) {
 	c.Stop(id)
 	cfg.Bootstrap, cfg.Listener, cfg.Transport = false, ln, nil
 	if ln != nil {
-		cfg.Members = maps.Clone(cfg.Members)
+		c.moved, cfg.Members = id, maps.Clone(cfg.Members)
 		cfg.Members[id], cfg.Listen = ln.Addr().String(), ln.Addr().String()
 	}
 	n, err := Open(cfg)
