@@ -36,7 +36,7 @@ var layers = map[string]layer{
 		"engine/internal/unlink", "batching", "wire"}},
 	"engine/snapshot": {imports: []string{"engine/internal/transient", "engine/internal/unlink", "batching",
 		"wire", "internal/owner"}},
-	"engine/transport":       {imports: []string{"engine/internal/clock", "batching", "wire"}},
+	"engine/transport":       {imports: []string{"engine/internal/clock", "internal/openfiles", "batching", "wire"}},
 	"engine/internal":        {imports: []string{"engine/transport", "engine/wal", "internal/owner", "wire"}},
 	"engine/internal/commit": {imports: []string{"engine/wal", "batching", "wire"}, closed: true},
 	"engine/internal/snapshotter": {imports: []string{"engine/api", "engine/internal/transient", "engine/snapshot", "batching",
@@ -84,8 +84,9 @@ var layers = map[string]layer{
 	"engine/kv/diskkv": {imports: []string{"engine", "engine/kv", "engine/kv/internal", "engine/snapshot",
 		"engine/internal/clock", "engine/internal/transient", "internal/owner", "wire"}},
 	"engine/kv/kvclient": {imports: []string{"engine", "engine/kv", "engine/client", "wire"}, closed: true},
-	"internal/kvhttp":    {imports: []string{"engine", "engine/kv/kvclient", "engine/transport", "wire"}, closed: true},
-	"engine/prom":        {imports: []string{"engine"}},
+	"internal/kvhttp": {imports: []string{"engine", "engine/kv/kvclient", "engine/transport", "internal/openfiles",
+		"wire"}},
+	"engine/prom": {imports: []string{"engine"}},
 	"engine/client": {imports: []string{"engine/api", "engine/internal/job", "engine/internal/clock",
 		"engine/transport", "batching", "wire"}},
 	"engine/history": {imports: []string{"engine/kv", "wire"}},
@@ -105,6 +106,8 @@ var layers = map[string]layer{
 	"internal/backupfile": {imports: []string{"engine/api", "engine/snapshot", "internal/bounded", "wire"},
 		closed: true},
 	"internal/reconfig":    {imports: []string{"engine/api", "engine/paxos", "wire"}, closed: true},
+	"internal/openfiles":   {},
+	"internal/httpserver":  {imports: []string{"internal/openfiles"}},
 	"internal/plaintext":   {},
 	"internal/buildinfo":   {closed: true},
 	"internal/units":       {closed: true},
@@ -136,6 +139,7 @@ var layers = map[string]layer{
 	"cmd": {imports: []string{
 		"bench", "bench/cluster", "engine", "engine/prom", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv",
 		"engine/client", "engine/history", "engine/kv/diskkv", "engine/kv/kvclient", "internal/kvhttp",
+		"internal/httpserver",
 		"engine/sim", "batching", "wire", "internal/bounded", "internal/health", "internal/newdir",
 		"internal/plaintext", "internal/backupfile", "internal/admin", "internal/nodeconfig", "internal/buildinfo",
 		"internal/faultdisk", "internal/outfile", "internal/tabular", "internal/units", "internal/systems",
@@ -150,7 +154,7 @@ var layers = map[string]layer{
 
 var benchImports = []string{
 	"engine", "engine/paxos", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv", "engine/client",
-	"engine/history", "engine/kv/diskkv",
+	"engine/history", "engine/kv/diskkv", "internal/openfiles",
 	"batching", "wire", "internal/bounded", "internal/plaintext", "internal/admin", "internal/nodeconfig",
 	"internal/buildinfo", "internal/faultdisk", "internal/outfile", "internal/tabular", "internal/units", "internal/systems",
 	"internal/machine",
@@ -176,7 +180,7 @@ var pure = []string{
 
 // monitors lists the layers that may import the Prometheus client. Programs that embed the engine choose their own
 // metrics library.
-var monitors = []string{"engine/prom", "cmd"}
+var monitors = []string{"internal/kvhttp", "engine/prom", "cmd"}
 
 // unit holds the imports of one package's code, or of its tests.
 type unit struct {
@@ -344,8 +348,9 @@ func mayImport(u unit, from, to string) bool {
 		return true
 	}
 	inEngine := func(name string) bool { return name == "engine" || strings.HasPrefix(name, "engine/") }
-	return u.test && to == "internal/testlong" || u.test && (inEngine(from) || slices.Contains(layers[from].imports, "bench/cluster")) &&
-		(inEngine(to) || to == "wire" || strings.HasPrefix(to, "internal/test"))
+	usesEngine := inEngine(from) || slices.Contains(layers[from].imports, "engine") ||
+		slices.Contains(layers[from].imports, "bench/cluster")
+	return u.test && (strings.HasPrefix(to, "internal/test") || usesEngine && (inEngine(to) || to == "wire"))
 }
 
 // layerOf returns the innermost directory with import rules that contains dir. A new directory below engine inherits no

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/prom"
+	"github.com/paxbench/paxbench/internal/httpserver"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
@@ -57,11 +57,15 @@ func writeHealth(w http.ResponseWriter, err error) {
 	io.WriteString(w, "ok\n")
 }
 
+// labelled returns the registry for metrics that carry the IDs of the cluster and the node.
+func (m *monitor) labelled(c *serveConfig) prometheus.Registerer {
+	return prometheus.WrapRegistererWith(prometheus.Labels{"cluster": strconv.FormatUint(c.clusterID, 10),
+		"node": strconv.FormatUint(uint64(c.node), 10)}, m.registry)
+}
+
 // attach starts serving the metrics and health of node.
 func (m *monitor) attach(c *serveConfig, node *engine.Node) {
-	labels := prometheus.Labels{"cluster": strconv.FormatUint(c.clusterID, 10),
-		"node": strconv.FormatUint(uint64(c.node), 10)}
-	prometheus.WrapRegistererWith(labels, m.registry).MustRegister(prom.New(node))
+	m.labelled(c).MustRegister(prom.New(node))
 	m.node.Store(node)
 }
 
@@ -91,28 +95,29 @@ func servePprof(addr string) (stop func(), at string, err error) {
 	return listenAndServe("--pprof", addr, &http.Server{Handler: mux})
 }
 
-// listenAndServe starts server on addr, which is the value of the named flag. The returned stop function gives requests
-// in progress one second to finish.
-func listenAndServe(flag, addr string, server *http.Server) (stop func(), at string, err error) {
+// listenHTTP listens on addr, which is the value of the named flag.
+func listenHTTP(flag, addr string) (net.Listener, error) {
 	l, err := net.Listen("tcp", addr)
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return nil, "", fmt.Errorf("%s: %w\n  %s; or choose another port", flag, err, portTaken(addr))
+		return nil, fmt.Errorf("%s: %w\n  %s; or choose another port", flag, err, portTaken(addr))
+	} else if err != nil {
+		return nil, fmt.Errorf("%s: %w", flag, err)
 	}
+	return l, nil
+}
+
+// listenAndServe starts a server for operators. It may use more of the open files than the key-value API, so that it
+// still answers when that is crowded. The returned stop function gives requests in progress one second to finish.
+func listenAndServe(flag, addr string, server *http.Server) (stop func(), at string, err error) {
+	l, err := listenHTTP(flag, addr)
 	if err != nil {
-		return nil, "", fmt.Errorf("%s: %w", flag, err)
-	}
-	if server.TLSConfig != nil {
-		l = tls.NewListener(l, server.TLSConfig)
+		return nil, "", err
 	}
 	ctx, end := context.WithCancel(context.Background())
 	server.BaseContext = func(net.Listener) context.Context { return ctx }
-	go server.Serve(l)
+	running := httpserver.Start(l, server, httpserver.Limits{Conns: 32, Files: 1})
 	return func() {
 		end() // ends a running profile early, so that its response is still sent
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		defer cancel()
-		if server.Shutdown(ctx) != nil {
-			server.Close()
-		}
+		running.Stop(time.Second)
 	}, l.Addr().String(), nil
 }

@@ -294,13 +294,12 @@ func serve(a *app, c *serveConfig) error {
 		m.attach(c, node)
 		ready.HTTP = m.addr
 	}
+	stopKV := func() {}
 	if c.kvHTTP != "" {
-		stop, addr, err := c.serveKV(node, logger)
-		if err != nil {
+		if stopKV, ready.KVHTTP, err = c.serveKV(node, m, logger); err != nil {
 			return errors.Join(err, node.Close())
 		}
-		defer stop()
-		ready.KVHTTP = addr
+		defer stopKV()
 	}
 	if c.pprof != "" {
 		stop, addr, err := servePprof(c.pprof)
@@ -324,6 +323,7 @@ func serve(a *app, c *serveConfig) error {
 	case err := <-failed:
 		return errors.Join(fmt.Errorf("node %d failed: %w", c.node, err), node.Close())
 	}
+	stopKV()
 	return node.Close()
 }
 

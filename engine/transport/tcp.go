@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/paxbench/paxbench/internal/openfiles"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -79,9 +80,9 @@ func Listen(c Config) (*TCP, error) {
 		clients:    make(map[*ClientConn]struct{}),
 		perAddr:    make(map[netip.Addr]int),
 
-		fileLimit: fileLimit,
+		fileLimit: openfiles.Limit,
 	}
-	raiseFileLimit()
+	openfiles.RaiseLimit()
 	t.ctx, t.stop = context.WithCancel(context.Background())
 	links := make(map[wire.NodeID]*link, len(c.Peers))
 	for id, addr := range c.Peers {

@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/openfiles"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -43,7 +44,7 @@ func dial(ctx context.Context, nodes admin.Nodes, c load.Config) ([]load.Target,
 	if groups > 1 { // with several groups, only the operation limit bounds the blocks in flight
 		config.QueueBlocks = min(max(c.Inflight, queueBlocks), 1<<20)
 	}
-	if limit := fileLimit(); c.Own()+ownFiles > limit {
+	if limit := openfiles.Limit(); c.Own()+ownFiles > limit {
 		return nil, fmt.Errorf("bench: %d clients need about %d open files, but the limit is %d: "+
 			"raise it (ulimit -n), or use fewer --clients", c.Own(), c.Own()+ownFiles, limit)
 	}

@@ -1,6 +1,6 @@
 //go:build unix
 
-package transport
+package openfiles
 
 import (
 	"math"
@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// raiseFileLimit raises the soft open-file limit to the hard limit. The Go runtime does so at startup, but the limit
+// RaiseLimit raises the soft open-file limit to the hard limit. The Go runtime does so at startup, but the limit
 // may have been lowered since.
-func raiseFileLimit() {
+func RaiseLimit() {
 	var l unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_NOFILE, &l) == nil && l.Cur < l.Max {
 		l.Cur = l.Max
@@ -18,8 +18,8 @@ func raiseFileLimit() {
 	}
 }
 
-// fileLimit returns the process's current open-file limit, which may change at run time.
-func fileLimit() int {
+// Limit returns the process's current open-file limit, which may change at run time.
+func Limit() int {
 	var l unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &l); err != nil || uint64(l.Cur) > math.MaxInt32 {
 		return math.MaxInt32

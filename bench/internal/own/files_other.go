@@ -1,7 +1,0 @@
-//go:build !unix
-
-package own
-
-import "math"
-
-func fileLimit() int { return math.MaxInt32 }

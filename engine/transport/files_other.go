@@ -1,9 +1,0 @@
-//go:build !unix
-
-package transport
-
-import "math"
-
-func raiseFileLimit() {}
-
-func fileLimit() int { return math.MaxInt32 }

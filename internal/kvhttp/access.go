@@ -1,0 +1,52 @@
+package kvhttp
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/paxbench/paxbench/engine/transport/certs"
+)
+
+func forbidden(format string, args ...any) error {
+	return &refusal{http.StatusForbidden, "forbidden", fmt.Sprintf(format, args...)}
+}
+
+// authorize checks the role in the client's certificate, if the connection uses TLS.
+func authorize(r *http.Request, need certs.Role) error {
+	if r.TLS == nil {
+		return nil
+	}
+	var who certs.Identity
+	if len(r.TLS.PeerCertificates) > 0 {
+		who, _ = certs.IdentityOf(r.TLS.PeerCertificates[0]) // after an error, who has no role
+	}
+	if who.Role < need {
+		return forbidden("the certificate %v does not allow this: use one with the role %v", who, need)
+	}
+	return nil
+}
+
+// refuseWebPages rejects a request that a browser sends for a foreign page. Browsers mark every write with the header
+// Origin, and other clients and proxies don't add it. On a plain loopback connection, a Host that agrees with it proves
+// nothing, because the page's owner can point the page's name at 127.0.0.1.
+func refuseWebPages(r *http.Request) error {
+	origin := r.Header.Get("Origin")
+	if origin == "" {
+		return nil
+	}
+	page, err := url.Parse(origin)
+	local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+	switch {
+	case err != nil:
+	case strings.EqualFold(page.Hostname(), "localhost") || net.ParseIP(page.Hostname()).IsLoopback():
+		return nil
+	case r.TLS == nil && local != nil && local.IP.IsLoopback():
+	case r.Method != http.MethodPost || page.Host == r.Host: // before another method, the browser asks for permission
+		return nil
+	}
+	return forbidden("requests from the web page %q are refused: if a proxy has authorized this one, let it remove "+
+		"the header Origin", origin)
+}
