@@ -63,12 +63,28 @@ groups:
           summary: Node {{ $labels.node }} of cluster {{ $labels.cluster }} lags by {{ $value }} slots
           description: Check whether this node's disk, network or CPU is slower than on the other nodes.
       - alert: PaxbenchDiskNearlyFull
-        expr: paxbench_disk_free_bytes < paxbench_log_disk_bytes + paxbench_snapshot_bytes + 256 * 1024 * 1024
+        expr: |
+          paxbench_disk_free_bytes
+          < paxbench_log_disk_bytes + (paxbench_snapshot_room_bytes or paxbench_snapshot_bytes) + 256 * 1024 * 1024
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} has {{ $value | humanize1024 }}B left on its disk"
-          description: Free some space or enlarge the disk. When the disk is full, the node neither votes nor accepts writes.
+          description: Free some space or enlarge the disk. Without room for a snapshot, backups and new peers fail. When the disk is full, the node neither votes nor accepts writes.
+      - alert: PaxbenchQuotaNearlyUsed
+        expr: max by (cluster) (paxbench_store_quota_used_ratio) >= 0.9
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The store of cluster {{ $labels.cluster }} has used {{ $value | humanizePercentage }} of its quota
+          description: "Raise --kv-quota on all nodes, or delete keys and run 'paxbench kv compact'. At the quota, writes that would grow the store are refused."
+      - alert: PaxbenchManyDeletedKeys
+        expr: max by (cluster) (paxbench_store_deleted_keys > paxbench_store_keys) >= 10000
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: Most keys of cluster {{ $labels.cluster }} are deleted ones, and still take space
+          description: "Run 'paxbench kv compact', or set --kv-auto-compact."
       - alert: PaxbenchLogWaits
         expr: paxbench_log_waiting == 1 or paxbench_log_write_seconds > 2
         for: 10s

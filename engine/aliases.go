@@ -21,6 +21,7 @@ type (
 	Foreseer = api.Foreseer
 
 	Checker   = api.Checker
+	Digester  = api.Digester
 	Sizer     = api.Sizer
 	StateSize = api.StateSize
 

@@ -81,6 +81,12 @@ type Config struct {
 	// has recovered, so a cluster whose nodes restart together with Rejoin stops.
 	Rejoin bool
 
+	// RebuildStore makes Open read each DiskStateMachine completely, and replace a damaged or missing one with a peer's
+	// state. It also replaces lost snapshots. The node keeps its log, its votes and its ID, so this works in any cluster
+	// in which one other node with the state is running. The files of a damaged store are kept as *.lost. It requires
+	// the TCP transport. Leaving it set only makes each start slower.
+	RebuildStore bool
+
 	// Unattended lets the node choose between bootstrap, normal restart and rejoin. Use it when the node is always
 	// started with the same settings, for example by an orchestrator. It requires the TCP transport.
 	//
@@ -98,8 +104,8 @@ type Config struct {
 	Groups int
 
 	// NewStateMachine returns an empty state machine for a group. Open calls it once per group, and then brings the
-	// state up to date from the newest snapshot and the log. With Rejoin, Open may first call it once more per group to
-	// inspect a DiskStateMachine's store, which it closes again.
+	// state up to date from the newest snapshot and the log. With Rejoin or RebuildStore, or after a store has failed,
+	// Open first calls it to check a DiskStateMachine's store, which it closes again.
 	NewStateMachine func(wire.GroupID) StateMachine
 
 	// StateMachineName names the kind of state machine, in at most 64 printable ASCII characters without spaces. Nodes
@@ -295,6 +301,7 @@ func (c *Config) validate() error {
 	fault(c.Unattended && c.Bootstrap &&
 		len(c.Members) > 1, "Unattended with Bootstrap is only for a single-node cluster: remove Bootstrap in a cluster of %d", len(c.Members))
 	fault(c.Unattended && c.Transport != nil, "Unattended needs the TCP transport: remove Transport")
+	fault(c.RebuildStore && c.Transport != nil, "RebuildStore needs the TCP transport: remove Transport")
 	fault(c.Rejoin && len(c.Members) < recovery.RejoinMinMembers,
 		"Rejoin in a cluster of %d: recovery needs at least 3 nodes, so that the others form a majority",
 		len(c.Members))

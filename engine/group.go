@@ -10,6 +10,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/forward"
+	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/sched"
@@ -32,6 +33,8 @@ type Group struct {
 	receiver  *snapshotter.Receiver
 	session   *forward.Session
 	stages    stages
+
+	store *recovery.StoreWatch // nil unless the state machine is a DiskStateMachine
 
 	applying   *sched.Task  // runs the applier; nil in a simulation
 	recovering atomic.Bool  // the replica may have lost votes; counted in Node.recoveringGroups

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/internal/health"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -82,4 +83,20 @@ func (g *Group) snapshotOf(at wire.Slot, wait func() bool) (*snapshot.File, erro
 			g.snapshots.Newest())
 	}
 	return f, err
+}
+
+// digest returns the hashes of the state at the given slot; see apply.Applier.Digest. It sleeps as copyOf does.
+func (g *Group) digest(at wire.Slot, wait func() bool) (health.Digest, error) {
+	done := g.applier.Digest(at)
+	for polls := 1; wait(); polls++ {
+		select {
+		case d := <-done:
+			return d, nil
+		default:
+			if polls%20 == 0 {
+				g.applier.ExpireDigests()
+			}
+		}
+	}
+	return health.Digest{}, ErrClosed
 }

@@ -137,6 +137,7 @@ func Open(c Config) (*Node, error) {
 	n.loopsDone = make(chan struct{})
 	cores, err := n.recover()
 	if err != nil {
+		_ = n.noteStoreFailure(err) // Open is already failing
 		n.abandon()
 		if cause := transient.Of(err); cause != transient.None {
 			err = fmt.Errorf("%w: %s", err, cause.Remedy())
@@ -198,6 +199,7 @@ func (n *Node) start(cores []*paxos.Replica) {
 	if n.registry.Load() == nil {
 		n.exchange = identity.NewExchange(n.c.Node, n.c.dirFS(), n.descriptor)
 	}
+	n.startScrub()
 	n.syncer = commit.New(committer{n}, timedLog{n.wal, &n.writing})
 	go n.syncer.Run()
 	loops := make([]sched.Loop, len(n.groups))
@@ -361,7 +363,7 @@ const closeTimeout = 5 * time.Second
 // since the loops may have queued work for it, and the log is closed last.
 func (n *Node) supervise() {
 	<-n.stopping
-	var errs []error
+	errs := []error{n.noteStoreFailure(n.Err())}
 	if err := n.awaitGoroutines(); err != nil {
 		errs = append(errs, err)
 	} else if err := n.closeStores(n.Err() == nil); n.Err() == nil {

@@ -20,7 +20,7 @@ const linkCheckTimeout = time.Second
 func (n *Node) health() *health.Report {
 	peers := n.peers()
 	r := &health.Report{Run: n.tcp.Life(), Waits: n.unconfirmed(), Links: make([]health.Link, len(peers)),
-		Groups: make([]health.Group, len(n.groups))}
+		Groups: make([]health.Group, len(n.groups)), Store: n.storeReport()}
 	ctx, cancel := n.within(linkCheckTimeout)
 	defer cancel()
 	var wait sync.WaitGroup
@@ -38,6 +38,9 @@ func (n *Node) health() *health.Report {
 		of.Members, of.Changing = p.Newest().Slot, len(p.Configs) > 1 || g.loop.Changing() != nil
 		// Only voters count, because a read replica always reports that the membership has changed.
 		r.Changed = r.Changed || p.Changed && p.Newest().Has(n.c.Node)
+		if g.store != nil { // so that the report does not call a node ready whose files were just deleted
+			g.applier.Scrub(g.store.Missing, false)
+		}
 		wait.Add(1)
 		g.applier.ReadState(func(st *apply.State, busy string) {
 			defer wait.Done()

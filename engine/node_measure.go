@@ -99,6 +99,7 @@ func (n *Node) Measurements() []Measurement {
 	m := measurements{}
 	n.measureGroups(&m)
 	n.measureNode(&m)
+	n.measureStores(&m)
 	n.measureMismatches(&m)
 	n.measurePeers(&m)
 	return m

@@ -66,7 +66,7 @@ func (n *Node) load() ([]*paxos.State, error) {
 		Settings: *c.settings(), Bootstrap: c.Bootstrap, Rejoin: c.Rejoin, Unattended: c.Unattended,
 		AcceptTornTail: c.AcceptTornTail, Tuning: n.walConfig(), Handshake: ok && net.Life() != 0,
 		Simulated: n.driver != nil, Host: loaderHost{n}, Log: n.log,
-		NewStateMachine: c.NewStateMachine,
+		NewStateMachine: c.NewStateMachine, RebuildStore: c.RebuildStore, PeerAddrs: c.PeerAddrs, TLS: c.TLS,
 	}
 	var err error
 	if n.wal, err = l.OpenLog(); err != nil {

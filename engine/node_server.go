@@ -146,3 +146,7 @@ func (s servedGroup) Backup(at wire.Slot, wait func() bool) (any, *snapshot.Send
 	sender, err := s.g.copyOf(at, wait)
 	return s.g.describeBackup(sender), sender, err
 }
+
+func (s servedGroup) Digest(at wire.Slot, wait func() bool) (health.Digest, error) {
+	return s.g.digest(at, wait)
+}

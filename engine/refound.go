@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/recovery"
@@ -48,7 +49,7 @@ type Restored struct {
 
 // Restore creates the data directory c.Dir of a new cluster's node, from a backup that [Node.Backup] or 'paxbench
 // backup' has written. It works for any state machine, in memory or on disk: Open passes the state to its Restore
-// method. c.From and c.NewStore are ignored.
+// method. Set c.Verify to try that at once. c.From and c.NewStore are ignored.
 //
 // Without c.Members, the new cluster has one node, whose Config.Members must list only itself. With c.Members, restore
 // the same backup with the same c.EpochMargin on every member. In both cases, open the node without Config.Bootstrap.
@@ -81,4 +82,23 @@ func Restore(c RefoundConfig, backup io.Reader) (*Restored, error) {
 		return nil, fmt.Errorf("engine: %w", err)
 	}
 	return &Restored{groups, end.Time, p.Cluster, p.Node, p.Quorums, p.Auxiliary}, nil
+}
+
+// VerifyBackup makes the checks of Restore, but creates no data directory. It unpacks the backup into a temporary
+// directory inside c.Dir, or else inside the system's. Of the other fields, it uses only c.Verify.
+func VerifyBackup(c RefoundConfig, backup io.Reader) (*Restored, error) {
+	scratch, err := os.MkdirTemp(c.Dir, "paxbench-verify")
+	if err != nil {
+		return nil, fmt.Errorf("engine: %w", err)
+	}
+	defer os.RemoveAll(scratch)
+	groups, files, end, err := backupfile.Extract(backup, scratch, GroupsMax)
+	if err != nil {
+		return nil, fmt.Errorf("engine: %w", err)
+	}
+	p, err := PlanRestore(RefoundConfig{Verify: c.Verify}, groups, files)
+	if err != nil {
+		return nil, err
+	}
+	return &Restored{groups, end.Time, p.Cluster, p.Node, p.Quorums, p.Auxiliary}, p.Close()
 }

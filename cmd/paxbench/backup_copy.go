@@ -1,12 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
@@ -112,13 +114,17 @@ type groupTransfer struct {
 	group wire.GroupID
 	w     *backupfile.Writer
 
-	limit    time.Duration // how long to wait without progress; doubles in each round
-	slow     bool          // in this round, a node answered, but showed no progress with its snapshot
-	reported time.Time     // when progress was last printed
+	limit time.Duration // how long to wait without progress; doubles in each round
+	slow  bool          // in this round, a node answered, but showed no progress with its snapshot
+
+	mu       sync.Mutex
+	reported time.Time // when progress was last printed
 }
 
 // report prints the transfer's progress, unless it has done so recently.
 func (t *groupTransfer) report(s *backupSource, format string, args ...any) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	if time.Since(t.reported) >= t.stall/2 {
 		t.reported = time.Now()
 		t.warnf("group %d: %v %s", t.group, s, fmt.Sprintf(format, args...))
@@ -143,7 +149,8 @@ func (t *groupTransfer) run(ctx context.Context) (b engine.Backup, err error) {
 		}
 		p.slot = first.slot // keep the first round's slot, or the nodes would have to start a new snapshot
 		t.slow = false
-		if b, err = t.round(ctx, p); err == nil || t.w.Err() != nil || ctx.Err() != nil {
+		if b, err = t.round(ctx, p); err == nil || t.w.Err() != nil || ctx.Err() != nil ||
+			errors.Is(err, errDiverged) {
 			return b, err
 		}
 		if !t.slow {
@@ -157,9 +164,13 @@ func (t *groupTransfer) run(ctx context.Context) (b engine.Backup, err error) {
 // errOtherLog means that a node may not have the same log as the leader, so its state must not be backed up.
 var errOtherLog = errors.New("it does not follow the leader")
 
-// round tries each source once.
+// round tries each source once that agrees with the majority.
 func (t *groupTransfer) round(ctx context.Context, p readPoint) (b engine.Backup, err error) {
-	order := slices.Clone(t.sources)
+	order, err := t.soundSources(ctx, p)
+	if len(order) == 0 {
+		return b, cmp.Or(err, errNoAnswer)
+	}
+	order = slices.Clone(order)
 	slices.SortStableFunc(order, func(a, b *backupSource) int { return p.rank(a) - p.rank(b) })
 	for _, s := range order {
 		if b, err = t.download(ctx, p, s); err == errOtherLog {
@@ -188,7 +199,8 @@ func (t *groupTransfer) download(ctx context.Context, p readPoint, s *backupSour
 	if !p.sameLog(s, &status) {
 		return b, errOtherLog
 	}
-	if b, err = t.prepare(ctx, s, p.slot, status.SnapshotProgress); err != nil {
+	if err = t.await(ctx, s, fmt.Sprint("backup ", p.slot), status.SnapshotProgress, &b); err != nil {
+		t.slow = t.slow || errors.Is(err, errNoProgress)
 		return b, err
 	}
 	if b.Group != t.group || b.Slot < p.slot {
@@ -214,37 +226,37 @@ func (t *groupTransfer) download(ctx context.Context, p readPoint, s *backupSour
 	return b, check.Err()
 }
 
-// prepare asks node s for a snapshot that includes the given slot. It waits as long as the node's SnapshotProgress
-// keeps rising from start, because asking another node would make that one write its whole state too.
-func (t *groupTransfer) prepare(ctx context.Context, s *backupSource, slot wire.Slot,
-	start uint64) (b engine.Backup, err error) {
+var errNoProgress = errors.New("its snapshot has shown no progress")
+
+// await runs an operation for which node s reads its whole state, and decodes the answer. It waits as long as the node's
+// SnapshotProgress keeps rising from start, because asking another node would make that one read its state too.
+func (t *groupTransfer) await(ctx context.Context, s *backupSource, op string, start uint64, into any) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var text []byte
 	done := make(chan error, 1)
 	go func() {
 		var err error
-		text, err = s.conn.AdminOf(ctx, t.group, fmt.Sprintf("backup %d", slot))
+		text, err = s.conn.AdminOf(ctx, t.group, op)
 		done <- err
 	}()
 	for seen, moved := start, time.Now(); time.Since(moved) < t.limit; {
 		select {
 		case err := <-done:
 			if err == nil {
-				err = json.Unmarshal(text, &b)
+				err = json.Unmarshal(text, into)
 			}
-			return b, err
+			return err
 		case <-time.After(t.stall / 10):
 		}
 		var status engine.Status
 		if err := s.askJSON(ctx, t.stall, t.group, "status", &status); err != nil {
-			return b, err
+			return err
 		}
 		if status.SnapshotProgress > seen {
 			seen, moved = status.SnapshotProgress, time.Now()
 			t.report(s, "is preparing its snapshot: %s written or verified", units.Bytes(float64(seen-start)))
 		}
 	}
-	t.slow = true
-	return b, fmt.Errorf("its snapshot has shown no progress for %v", t.limit)
+	return fmt.Errorf("%w for %v", errNoProgress, t.limit)
 }

@@ -124,7 +124,7 @@ var reviewed = map[string]string{
 	"report": "format output series no-color",
 	"trend":  "format output order threshold force no-color",
 	"verify": "limit format",
-	"serve": `node cluster-id listen peers peer-addrs data-dir accept-torn-tail rejoin bootstrap start join prefer tls
+	"serve": `node cluster-id listen peers peer-addrs data-dir accept-torn-tail rejoin rebuild-store bootstrap start join prefer tls
 		max-clients max-clients-per-addr
 		plain-too procs ready log-format http pprof with-parent with-disk-control mode backoff learn quorum auxiliary sm
 		fsync batch-bytes batch-delay window compress snapshot-bytes retain-bytes lease groups store kv-http segment-bytes`,
@@ -140,7 +140,7 @@ var reviewed = map[string]string{
 	"scan":      "targets cluster-id tls from-key limit timeout format",
 	"watch":     "targets cluster-id tls limit timeout format",
 	"backup":    "targets cluster-id tls output timeout",
-	"restore":   "to node peers cluster-id quorum auxiliary epoch-margin",
+	"restore":   "to node peers cluster-id quorum auxiliary epoch-margin verify",
 	"refound":   "from to node cluster-id peers copy yes epoch-margin",
 	"inspect":   "records format",
 	"repair":    "from dry-run",

@@ -80,7 +80,7 @@ var helpLayouts = map[string]helpLayout{
 		common: strings.Fields("node cluster-id peers data-dir start bootstrap join listen tls http config"),
 		groups: []flagGroup{
 			section("Node", "node cluster-id peers data-dir listen kv-http peer-addrs procs"),
-			section("Starting and recovery", "start bootstrap join rejoin accept-torn-tail"),
+			section("Starting and recovery", "start bootstrap join rejoin rebuild-store accept-torn-tail"),
 			section("Security", "tls plain-too max-clients max-clients-per-addr"),
 			section("Monitoring", "http log-format ready pprof"),
 			section("Cluster", "mode fsync groups sm store prefer"),

@@ -153,6 +153,9 @@ func (c *refoundConfig) print(w io.Writer, p *engine.Refounding) {
 			fmt.Fprintf(w, "group %d: %d of these slots, starting at %d, have no vote in any directory and stay empty\n", g.Group, n, g.Holes[0])
 		}
 	}
+	for _, why := range p.Damaged {
+		fmt.Fprintf(w, "a damaged store is left out, because the other data replaces it: %v\n", why)
+	}
 	if p.Missing != "" {
 		fmt.Fprintf(w, "MAY BE MISSING: %s\n", p.Missing)
 	} else {

@@ -3,6 +3,9 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io/fs"
+	"slices"
+	"syscall"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/wal"
@@ -33,7 +36,9 @@ const (
 	acceptTornWarning = "remove --accept-torn-tail once the node has started: it would also accept later damage, " +
 		"which can lose acknowledged writes"
 
-	rejoinRemedy     = "start it once with --rejoin, while " + recoveryQuorum + ", is running\n  " + rejoinWarning
+	rejoinRemedy  = "start it once with --rejoin, while " + recoveryQuorum + ", is running\n  " + rejoinWarning
+	rebuildRemedy = "start it once with --rebuild-store while another node is running: it fetches the state from " +
+		"there, and keeps its log and its ID"
 	acceptTornRemedy = "if the cause was a power loss, that write was never acknowledged: start once with " +
 		"--accept-torn-tail\n  " + acceptTornWarning
 )
@@ -92,6 +97,23 @@ func lostDataRemedy(s engine.Situation) string {
 		remedy += "\n  If members were added or removed since bootstrap ('paxbench members list'), " + replaceRemedy(s.Node)
 	}
 	return remedy
+}
+
+// isStoreDamage reports whether a store has failed for another reason than a shortage or a denied permission.
+func isStoreDamage(err error) bool {
+	return errors.Is(err, engine.ErrStoreFailed) && !slices.ContainsFunc([]error{syscall.ENOSPC, syscall.EDQUOT,
+		syscall.EMFILE, syscall.EROFS, fs.ErrPermission}, func(other error) bool { return errors.Is(err, other) })
+}
+
+// storeRemedy returns advice for a node whose store is damaged or missing.
+func storeRemedy(s engine.Situation) string {
+	switch {
+	case s.Removed:
+		return lostDataRemedy(s)
+	case s.Alone():
+		return "put back the store that belongs to this directory, or restore a backup: no other member has its data"
+	}
+	return "put back the store that belongs to this directory, or " + rebuildRemedy
 }
 
 // standingFileRemedy returns advice for a node whose only damage is in its "standing" file, which holds its cluster

@@ -22,6 +22,7 @@ type restoreConfig struct {
 	quorums   string
 	auxiliary string
 	margin    int
+	verify    bool
 }
 
 func newRestore(a *app) *cobra.Command {
@@ -37,10 +38,12 @@ clients of the old cluster get an error from the new one.
                    command. Then start the nodes as usual. They refuse any node that was not restored from this backup.
   without --peers  The new cluster has a single node. Add more with 'paxbench members add'.
 
-If restore is interrupted, run it again.`,
+restore verifies the checksums, and loads each snapshot into the state machine, before it creates the directory. With
+--verify it does only that, in a temporary directory inside $TMPDIR. If restore is interrupted, run it again.`,
 		Example: `  paxbench restore monday.backup --to data/1 --node 1 \
     --peers 1=10.0.0.1:7001,2=10.0.0.2:7001,3=10.0.0.3:7001
   paxbench restore monday.backup --to data/new
+  paxbench restore monday.backup --verify
   paxbench restore - --to data/new < monday.backup`,
 		Args: oneArg("one file that 'paxbench backup' has written"),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -65,12 +68,15 @@ If restore is interrupted, run it again.`,
 		"auxiliary nodes; same format as serve --auxiliary (default: those in the backup, if the member IDs are "+
 			"the same)")
 	fs.IntVar(&c.margin, "epoch-margin", 0, epochMarginHelp)
+	fs.BoolVar(&c.verify, "verify", false, "only check that the backup can be restored; needs no --to")
 	return cmd
 }
 
 func (c *restoreConfig) check() error {
 	switch {
-	case c.to == "":
+	case c.verify && (c.to != "" || len(c.peers) > 0 || c.node != 0 || c.clusterID != 0 || c.margin != 0):
+		return usagef("--verify creates no data directory: leave out the other flags")
+	case c.to == "" && !c.verify:
 		return usagef("restore needs --to: a new data directory")
 	case len(c.peers) == 0 && (c.quorums != "" || c.auxiliary != ""):
 		return usagef("--quorum and --auxiliary need --peers: the members of the new cluster")
@@ -93,15 +99,25 @@ func (a *app) restore(c *restoreConfig, name string) error {
 		defer f.Close()
 		in = f
 	}
-	r, err := engine.Restore(engine.RefoundConfig{Dir: c.to, Node: wire.NodeID(c.node), Members: c.peers,
+	restore, flags, verb := engine.Restore, "--to "+c.to, "restored"
+	if c.verify {
+		restore, flags, verb = engine.VerifyBackup, "--verify", "intact"
+	}
+	r, err := restore(engine.RefoundConfig{Dir: c.to, Node: wire.NodeID(c.node), Members: c.peers,
 		Cluster: wire.ClusterID(c.clusterID), Quorums: c.quorums, Auxiliary: c.auxiliary,
-		EpochMargin: c.margin}, in)
+		EpochMargin: c.margin, Verify: nodeconfig.Verifier}, in)
 	if err != nil {
-		return fmt.Errorf("restore %s --to %s: %w", name, c.to, err)
+		return fmt.Errorf("restore %s %s: %w", name, flags, err)
 	}
 	for _, b := range r.Groups {
-		fmt.Fprintf(a.stdout(), "group %d: restored up to slot %d, including every write acknowledged before %s\n",
-			b.Group, b.Slot, r.Time.Format(time.RFC3339))
+		fmt.Fprintf(a.stdout(), "group %d: %s up to slot %d, including every write acknowledged before %s\n",
+			b.Group, verb, b.Slot, r.Time.Format(time.RFC3339))
+	}
+	if nodeconfig.Verifier(r.Groups[0], 0) == nil {
+		a.warnf("no state machine has tried the snapshots, because the backup does not name a built-in one")
+	}
+	if c.verify {
+		return nil
 	}
 	old := r.Groups[0]
 	p := &engine.Refounding{Cluster: r.Cluster, Node: r.Node, Quorums: r.Quorums, Auxiliary: r.Auxiliary, Mode: old.Mode,

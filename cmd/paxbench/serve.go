@@ -33,6 +33,7 @@ type serveConfig struct {
 	bootstrap  bool
 	acceptTorn bool
 	rejoin     bool
+	rebuild    bool
 	join       bool
 	start      string // "", "auto" or "alone"
 	prefer     uint32
@@ -89,6 +90,9 @@ LOST LOG. If the log is lost, is rejected as corrupt, or was restored from an ol
 --rejoin. If it cannot use the old log, it keeps it as *.lost. It then recovers as after a torn log, with the same
 requirements. Recover one node at a time.
 
+DAMAGED STORE. If the store of --store disk is damaged or missing, start the node once with --rebuild-store. It fetches
+the state from another node, and keeps its log, its votes and its ID.
+
 ADDING A NODE. A new node runs with --join on every start, and with --start auto or, the first time, --bootstrap. Its
 ID must be higher than any used before, and its --peers must list itself and at least one member. 'paxbench members
 add' then makes it a member.
@@ -122,6 +126,8 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
 	fs.BoolVar(&c.rejoin, "rejoin", false,
 		"recover from a lost, corrupt or outdated log; the node does not vote until it has recovered from "+
 			recoveryQuorum)
+	fs.BoolVar(&c.rebuild, "rebuild-store", false,
+		"check the whole store, and replace a damaged or missing one with the state of another node")
 	fs.BoolVar(&c.bootstrap, "bootstrap", false, "initialize an empty data directory (first start only)")
 	fs.Var(&choice{value: &c.start, choices: []string{startAuto, startAlone}}, "start",
 		"detect a first start, instead of using --bootstrap; auto bootstraps an empty directory if all members "+
@@ -262,7 +268,7 @@ func serve(a *app, c *serveConfig) error {
 		Dir:       c.dir, Bootstrap: c.bootstrap && c.start == "" || c.start == startAlone,
 		AcceptTornTail: c.acceptTorn, Rejoin: c.rejoin, Join: c.join, Unattended: c.start != "",
 		Settings: c.settings, Prefer: wire.NodeID(c.prefer), TLS: c.tls, PlainToo: c.plainToo,
-		ClientsMax: c.clients, ClientsPerAddrMax: c.perAddr,
+		RebuildStore: c.rebuild, ClientsMax: c.clients, ClientsPerAddrMax: c.perAddr,
 	}
 	if c.withDisk {
 		nc.Disk = faultdisk.New()
@@ -276,7 +282,11 @@ func serve(a *app, c *serveConfig) error {
 		}
 		defer m.close()
 	}
+	if c.rebuild { // a rebuild may take long, and is safe to interrupt
+		signal.Stop(signals)
+	}
 	node, err := nc.Open(logger)
+	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
 	if err != nil {
 		return explainOpen(err, c)
 	}
@@ -321,6 +331,9 @@ func serve(a *app, c *serveConfig) error {
 	case <-orphaned:
 		logger.Info("stopping: the parent is gone", "node", c.node)
 	case err := <-failed:
+		if isStoreDamage(err) {
+			err = fmt.Errorf("%w\n  start the node again: it checks its store, and rebuilds it or prints the remedy", err)
+		}
 		return errors.Join(fmt.Errorf("node %d failed: %w", c.node, err), node.Close())
 	}
 	stopKV()
@@ -369,7 +382,8 @@ func explainOpen(err error, c *serveConfig) error {
 	var missing *engine.MissingError
 	var groups *engine.GroupsError
 	situation := func() engine.Situation {
-		return engine.Examine(engine.Config{Node: wire.NodeID(c.node), Members: c.peers, Join: c.join, Dir: c.dir})
+		return nodeconfig.NodeConfig{Node: wire.NodeID(c.node), Peers: c.peers, Join: c.join, Dir: c.dir,
+			Settings: c.settings}.Examine()
 	}
 	hint := c.explainListen(err)
 	switch {
@@ -396,7 +410,8 @@ func explainOpen(err error, c *serveConfig) error {
 	case errors.Is(err, wal.ErrHistory) && c.start != "":
 		hint = "the node has run before, and its log is gone: " + lostDataRemedy(situation())
 	case errors.Is(err, engine.ErrMembersChanged):
-		hint = "if --rejoin is only left from an earlier start, remove it instead"
+		hint = "if --rejoin is only left from an earlier start, remove it instead; if only the store is damaged, " +
+			"use --rebuild-store"
 	case errors.Is(err, wal.ErrHistory):
 		hint = "leave out --bootstrap: the node has run before"
 	case errors.As(err, &identity) && identity.Lost():
@@ -422,11 +437,15 @@ func explainOpen(err error, c *serveConfig) error {
 		hint = "check --data-dir: the path or one of its parents is a file"
 	case errors.As(err, &missing) && missing.Store != "" && c.settings.Store == "":
 		hint = "to move the state into memory, restore a backup into a new directory"
-		if situation().CanRejoin() {
-			hint = "to move this node's state into memory, " + rejoinRemedy
+		if !situation().Alone() {
+			hint = "to move this node's state into memory, " + rebuildRemedy
 		}
-	case errors.As(err, &missing) && missing.Store != "":
-		hint = "put back the store that belongs to this directory, or " + lostDataRemedy(situation())
+	case errors.As(err, &missing) && missing.Store != "", isStoreDamage(err):
+		hint = storeRemedy(situation())
+	case errors.Is(err, engine.ErrStoreLocked):
+		hint = "stop the other process; the store is not damaged"
+	case errors.Is(err, engine.ErrNoDonor):
+		hint = "start a node that has an intact store, and then this one again; if there is none, restore a backup"
 	case errors.As(err, &missing):
 		hint = "restore the snapshot, or " + lostDataRemedy(situation())
 	default:

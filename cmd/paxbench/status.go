@@ -78,6 +78,7 @@ type statusMember struct {
 	Leads  int            `json:"leads,omitempty"`  // number of groups that the node leads, if there are several
 	Status *engine.Status `json:"status,omitempty"` // as reported by the node; older builds omit some fields
 	Links  []health.Link  `json:"links,omitempty"`  // the node's connections with its peers; older builds omit them
+	Store  health.Store   `json:"store,omitzero"`   // the size of the node's state; older builds omit it
 
 	refuses   bool // the node is running but rejected our connection
 	foreign   bool // the node's cluster UUID differs from the one that most members have
@@ -113,7 +114,8 @@ check, for example on nodes that run an older build.
 
 LAG is the number of chosen slots that a node has not applied. SNAPSHOT is the slot and size of the newest snapshot,
 and LOG is the size of the log files. With several groups, LAG is the maximum over all groups, LEADS is the number of
-groups that the node leads, and the other columns describe group 1.
+groups that the node leads, and the other columns describe group 1. The second table shows each node's state, summed
+over its groups. SNAPSHOT NEEDS is the free disk space that a backup or a lagging peer needs on that node.
 
 Exit codes: 0 nothing needs attention, 7 the cluster works but something needs attention, 8 the cluster or some of its
 groups accept no writes, 1 no node answers, 2 usage error, 130 interrupted.`,
@@ -294,7 +296,7 @@ func diagnose(c *statusConfig, found *admin.Found) *statusAnswer {
 	}
 	s.Unchecked = s.uncheckedNodes()
 	s.Attention = s.findings(reached)
-	s.Notes = slices.Concat(s.Notes, s.slowDisks(), s.builds(), aloneWarnings(found))
+	s.Notes = slices.Concat(s.Notes, s.slowDisks(), s.compactionNotes(), s.builds(), aloneWarnings(found))
 	s.State = stateOK
 	switch {
 	case leader == 0 || s.refuses() || s.Groups != nil && len(s.Groups.Leaderless) > 0:

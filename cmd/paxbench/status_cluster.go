@@ -188,7 +188,9 @@ func concerns(findings []finding, id wire.NodeID) bool {
 // canRecover reports whether a member that has lost its votes can recover them from the others.
 func (s *statusAnswer) canRecover() bool {
 	return len(s.Members) > smallCluster &&
-		!slices.ContainsFunc(s.inspectedNodes(), func(m statusMember) bool { return m.report != nil && m.report.Changed })
+		!slices.ContainsFunc(s.inspectedNodes(), func(m statusMember) bool {
+			return m.report != nil && m.report.Changed || m.Status.HealQuorum > len(s.Members)-1
+		})
 }
 
 // discardRemedy returns advice for a running node whose data is unusable.

@@ -48,7 +48,7 @@ func (s *statusAnswer) findings(leaderAnswers bool) (all []finding) {
 	transient := func(more []finding) {
 		all, s.unsettled = append(all, more...), s.unsettled || len(more) > 0
 	}
-	all = slices.Concat(all, s.identityFindings(), s.divergenceFindings(), s.groupFindings())
+	all = slices.Concat(all, s.identityFindings(), s.divergenceFindings(), s.groupFindings(), s.quotaFindings())
 	transient(s.linkFindings())
 	for i, m := range s.all() {
 		if m.Answers && !m.foreign {
@@ -179,13 +179,14 @@ func (s *statusAnswer) memberFindings(m *statusMember) (all []finding) {
 		add(!st.LogFull && g.LogFull > 0, "fix the snapshot errors listed below; the cluster resumes automatically", "accepts no commands in %d %s: their logs have reached the size limit", g.LogFull, some)
 		add(st.SnapshotError == "" && g.SnapshotFailing > 0, "free space on the disk of its --data-dir, or see its log; the node retries automatically", "cannot write the snapshots of %d %s", g.SnapshotFailing, some)
 	}
-	add(st.DiskSize > 0 && st.DiskFree < diskNeeded(st), "free space on the disk of its --data-dir, or enlarge the disk", "has %s left on its disk", units.Bytes(float64(st.DiskFree)))
+	// A node should have space for as much log again, for another snapshot, and a reserve.
+	snapshot := max(st.SnapshotBytes, int64(m.Store.SnapshotRoom))
+	needed := st.LogDiskBytes + snapshot + diskReserve
+	add(st.DiskSize > 0 && st.DiskFree < needed, "free space on the disk of its --data-dir, or enlarge the disk",
+		"has %s left on its disk, and should have %s; the snapshot for a backup or a peer needs %s",
+		units.Bytes(float64(st.DiskFree)), units.Bytes(float64(needed)), units.Bytes(float64(snapshot)))
 	return all
 }
-
-// diskNeeded returns the free disk space that a node should have: the size of its log, the size of another snapshot,
-// and a reserve.
-func diskNeeded(s *engine.Status) int64 { return s.LogDiskBytes + s.SnapshotBytes + diskReserve }
 
 // refuses reports whether the leader rejects commands because its log is full.
 func (s *statusAnswer) refuses() bool {

@@ -177,7 +177,7 @@ func (in *inspection) attach(s *statusAnswer, found *admin.Found) {
 			if n := in.nodes[m.Addr]; m.Answers && n != nil {
 				m.report, m.reportErr, m.foreign = n.report, n.err, n.foreign(s.uuid)
 				if n.report != nil {
-					m.Links = n.report.Links
+					m.Links, m.Store = n.report.Links, n.report.Store
 				}
 			}
 		}

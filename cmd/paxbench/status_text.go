@@ -63,7 +63,7 @@ func (s *statusAnswer) text() string {
 		}
 		t.Add(cells...)
 	}
-	b.WriteString(t.Text())
+	b.WriteString(t.Text() + s.storeTable())
 	if len(s.Attention) > 0 {
 		b.WriteString("\nATTENTION\n")
 	}
@@ -88,12 +88,7 @@ func (m *statusMember) cells() []string {
 	}
 	s := m.Status
 	count := func(n uint64) string { return units.Count(float64(n)) }
-	bytes := func(n int64) string {
-		if n == 0 {
-			return "-"
-		}
-		return units.Bytes(float64(n))
-	}
+	bytes := func(n int64) string { return sizeText(uint64(n)) }
 	snapshot := "none"
 	if s.Snapshot > 0 && s.SnapshotBytes == 0 { // the last commit of a store on disk
 		snapshot = count(uint64(s.Snapshot))

@@ -11,6 +11,7 @@ import (
 	"text/tabwriter"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/kv/diskkv"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/units"
@@ -56,9 +57,9 @@ func newWALInspect(a *app) *cobra.Command {
 func newWALVerify(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "verify DIR...",
-		Short: "Check logs and snapshots for corruption; exit 0 if a node can run on them",
+		Short: "Check logs, snapshots and stores; exit 0 if a node can run on them",
 		Long: `verify reads logs and snapshots without changing them. If it finds corruption, it prints the file and
-offset and exits with a non-zero code.
+offset and exits with a non-zero code. If the node is stopped, verify also reads all of its store (--store disk).
 
 A torn tail is reported but does not count as corruption. It is the normal result of a crash, and its contents were
 never acknowledged, unless the last write was complete and was damaged later.`,
@@ -218,17 +219,38 @@ func (a *app) verify(dir string) error {
 		}
 		a.printRecovery(dir, report)
 	}
-	if stores, _ := filepath.Glob(filepath.Join(dataDir(dir), "state", "*")); len(stores) > 0 {
-		a.warnf("the store in %s and its checkpoints are not checked; the node checks them when it reads them",
-			filepath.Dir(stores[0]))
-	}
 	var corrupt *wal.CorruptError
 	if errors.As(err, &corrupt) {
 		err = fmt.Errorf("%w\n  %s", err, corruptLogRemedy(situationIn(dir), dir))
 	}
 	return errors.Join(err, engine.CheckStanding(dataDir(dir)), checkSnapshots(dataDir(dir), func(f *snapshot.File) {
 		fmt.Fprintf(a.stdout(), "%s: intact, group %d, slots up to %d\n", f.Path, f.Meta.Group, f.Meta.Slot)
-	}))
+	}), a.verifyStores(dataDir(dir)))
+}
+
+// verifyStores checks the stores of --store disk in a node's data directory.
+func (a *app) verifyStores(dir string) error {
+	if commits, _ := filepath.Glob(filepath.Join(dir, "snap", "ckpt-*")); len(commits) == 0 {
+		return nil
+	}
+	s := situationIn(dir)
+	if s.StateMachineName != "kv" {
+		a.warnf("the store in %s is not checked, because it belongs to another program (see engine.CheckStores)", dir)
+		return nil
+	}
+	intact, err := engine.CheckStores(engine.Config{Dir: dir,
+		NewStateMachine: func(wire.GroupID) engine.StateMachine { return diskkv.NewReadOnly() }})
+	for _, store := range intact {
+		fmt.Fprintf(a.stdout(), "%s: intact\n", store)
+	}
+	switch {
+	case errors.Is(err, wal.ErrInUse):
+		a.warnf("the store in %s is not checked, because its node is running; the node scrubs it", dir)
+		return nil
+	case errors.As(err, new(*engine.MissingError)):
+		return fmt.Errorf("%w\n  %s", err, storeRemedy(s))
+	}
+	return err
 }
 
 // checkSnapshots verifies every snapshot in a node's data directory, and calls fn for each intact one.

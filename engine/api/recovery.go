@@ -66,6 +66,9 @@ type Situation struct {
 	Whole   bool          // the directory was fully readable; if not, membership changes may be missing
 
 	ReadReplica bool // the node is a read replica and has never voted
+	NeedsAll    bool // the quorums are such that the other members can neither recover nor replace this node
+
+	StateMachineName string // Config.StateMachineName; empty if it is not recorded
 }
 
 // Alone reports whether the node is certainly the only member, so that it has no peer to recover from.
@@ -75,12 +78,13 @@ func (s Situation) Alone() bool {
 
 // CanRejoin reports whether the node can recover its vote from its peers (see Config.Rejoin), assuming that a majority
 // of the cluster is intact.
-func (s Situation) CanRejoin() bool { return !s.Changed && len(s.Members) >= 3 }
+func (s Situation) CanRejoin() bool { return !s.Changed && !s.NeedsAll && len(s.Members) >= 3 }
 
 // CanBeReplaced reports whether the other members form a quorum without this node, so that they can replace it using
 // Group.ChangeMembers. It returns true if the members are unknown.
 func (s Situation) CanBeReplaced() bool {
-	return len(s.Members) == 0 || len(s.Members) >= 3 || !slices.Contains(s.Members, s.Node)
+	return len(s.Members) == 0 || len(s.Members) >= 3 && (s.Changed || !s.NeedsAll) ||
+		!slices.Contains(s.Members, s.Node)
 }
 
 // Backup is the JSON response to the "backup SLOT" admin operation. Founders lists the cluster's initial members.
@@ -126,6 +130,11 @@ type RefoundConfig struct {
 
 	// NewStore returns the state machine that reads a group's store. It is needed if the nodes ran a DiskStateMachine.
 	NewStore func(wire.GroupID) DiskStateMachine
+
+	// Verify returns an empty state machine, which must accept a group's snapshot before a backup is restored. A
+	// DiskStateMachine gets a temporary directory. stateBytes is the size of the state, so that a large one can be tried
+	// on disk. If Verify or its result is nil, only the checksums and the engine's part of the snapshot are checked.
+	Verify func(b Backup, stateBytes int64) StateMachine
 }
 
 // Refounding is a plan for recovering old data as a new cluster. It describes what will be kept and what may be
@@ -148,6 +157,9 @@ type Refounding struct {
 	// Missing describes the acknowledged writes that may be in none of the directories. If it is empty, nothing is
 	// missing, provided that the directories are not outdated copies.
 	Missing string
+
+	// Damaged says which stores were left out, and why. The other data replaces them completely.
+	Damaged []error
 
 	plan
 }

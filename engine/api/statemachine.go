@@ -127,6 +127,14 @@ type Hasher interface {
 	StateHash() uint64
 }
 
+// Digester is an optional interface for a Hasher whose snapshots of equal states may differ in their bytes. Before
+// 'paxbench backup' copies a replica, it compares the content of the replicas' snapshots, because damage can leave the
+// running hash unchanged. Without Digester it compares their bytes, and ignores the result unless a majority agrees.
+type Digester interface {
+	// Digest returns a hash of the state in a snapshot. It runs on another goroutine, and must not use the current state.
+	Digest(snapshot io.Reader) ([]byte, error)
+}
+
 // Clocked is an optional interface for a state machine that needs the time, for example to expire keys. The engine
 // calls SetTime before each Apply. now is the leader's clock when it proposed the batch. It is the same on every
 // replica and in every replay, and it never goes backwards: if a leader's clock is behind, the time does not advance

@@ -19,6 +19,19 @@ type Report struct {
 	// Changed reports whether the membership has changed since bootstrap. A member that loses its votes must then be
 	// replaced.
 	Changed bool `json:"changed,omitempty"`
+
+	Store Store `json:"store,omitzero"`
+}
+
+// Store is the size of a node's state, summed over its groups. The metrics of the same names explain the fields.
+type Store struct {
+	Bytes        uint64  `json:"bytes"`
+	DiskBytes    uint64  `json:"disk_bytes"`
+	Keys         uint64  `json:"keys"`
+	DeletedKeys  uint64  `json:"deleted_keys"`
+	QuotaBytes   uint64  `json:"quota_bytes"`
+	QuotaUsed    float64 `json:"quota_used_ratio"`
+	SnapshotRoom uint64  `json:"snapshot_room_bytes"`
 }
 
 // Link is the state of the two connections between the reporting node and a peer.

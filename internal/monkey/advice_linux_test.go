@@ -92,6 +92,11 @@ func (s *site) followFor(n *node, advice string, st status) bool {
 	switch {
 	case strings.Contains(st.text, fmt.Sprintf("--peers or --peer-addrs on node %d ", n.id)) && s.updatePeers(n):
 		s.restart(n)
+	case strings.Contains(advice, "start it once with --rebuild-store"),
+		strings.Contains(advice, "and then this one again"):
+		s.start(n, "--rebuild-store")
+	case strings.Contains(advice, "start the node again"):
+		s.start(n)
 	case rejoin >= 0 && (replace < 0 || rejoin < replace) && !slices.Contains(n.cmd.Args, "--rejoin") &&
 		!slices.Contains(n.usual, "--join"):
 		s.stop(syscall.SIGTERM, n)

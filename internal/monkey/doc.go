@@ -1,5 +1,6 @@
 // Package monkey holds a test that plays a careless operator. It runs a seeded sequence of real paxbench commands
-// against real processes under load, and makes the mistakes that operators make. It needs Linux.
+// against real processes under load, and makes the mistakes that operators make. It needs Linux. The nodes keep their
+// state in memory, on disk, or both.
 //
 // The test keeps its own ledger of acknowledged writes, and checks four properties:
 //

@@ -40,7 +40,8 @@ type site struct {
 
 	groups   int
 	tls      bool
-	nodes    []*node // everything that the operator may start, members or not
+	stores   []string // the values of --store from which each new node gets one; empty for a released build
+	nodes    []*node  // everything that the operator may start, members or not
 	lastID   int
 	mistakes []*mistake // the operator's mistakes that have not been undone yet
 	damaged  bool       // a member has lost data since the cluster was last healthy
@@ -267,6 +268,7 @@ type node struct {
 	peers  []*node  // listed in --peers
 	usual  []string // flags for every start
 	wrong  []string // flags that the operator added by mistake
+	store  string   // the value of --store, or "" for none of the flags that concern the store
 	binary string
 	role   role
 	*process
@@ -285,6 +287,9 @@ func (s *site) newNode(id int, usual ...string) *node {
 	n := &node{id: id, addr: s.newAddr(), usual: usual, binary: s.tested}
 	n.dir = fmt.Sprintf("data-%d", s.ips)
 	n.peers = []*node{n}
+	if len(s.stores) > 0 {
+		n.store = s.stores[s.ips%len(s.stores)]
+	}
 	s.nodes = append(s.nodes, n)
 	if s.tls {
 		s.issue(n)
@@ -306,9 +311,8 @@ func peersFlag(nodes []*node) string {
 	return strings.Join(entries, ",")
 }
 
-// start starts a node with its usual command line, plus the extra flags in once. It returns when the node is listening
-// or has exited.
-func (s *site) start(n *node, once ...string) {
+// launch starts a node with its usual command line, plus the extra flags in once.
+func (s *site) launch(n *node, once ...string) {
 	args := []string{"serve", "--node", fmt.Sprint(n.id), "--cluster-id", "7", "--data-dir", n.dir,
 		"--peers", peersFlag(n.peers)}
 	if s.groups > 1 {
@@ -317,8 +321,12 @@ func (s *site) start(n *node, once ...string) {
 	if s.tls {
 		args = append(args, "--tls", fmt.Sprintf("certs/node-%d", n.id))
 	}
+	if n.store != "" { // keep the log short, so that a node cannot rebuild its state from it
+		args = append(args, "--store", n.store, "--snapshot-bytes", "16KiB", "--retain-bytes", "16KiB")
+	}
 	usual := n.usual
-	if i := slices.Index(usual, "--start"); i >= 0 && len(once) > 0 { // --start excludes --bootstrap and --rejoin
+	if i := slices.Index(usual, "--start"); i >= 0 && len(once) > 0 && once[0] != "--rebuild-store" {
+		// --start excludes --bootstrap and --rejoin
 		usual = slices.Delete(slices.Clone(usual), i, i+2)
 	}
 	args = slices.Concat(args, usual, n.wrong, once)
@@ -328,6 +336,11 @@ func (s *site) start(n *node, once ...string) {
 	}
 	s.note("%s %s &", build, strings.Join(args, " "))
 	n.process = s.spawn(n.binary, args...)
+}
+
+// start is like launch, but returns only when the node is listening or has exited.
+func (s *site) start(n *node, once ...string) {
+	s.launch(n, once...)
 	if !s.eventually(func() bool { return n.exitsWithin(10*time.Millisecond) || n.stdout.String() != "" }) {
 		s.fail(4, "node %d neither listens nor exits: %s", n.id, n.printed())
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -34,6 +35,8 @@ var actions = []kind{
 	{"refound", 2, (*site).refound},
 	{"bootstrap", 2, (*site).bootstrapAgain},
 	{"wipe", 4, (*site).wipe},
+	{"rot", 4, (*site).damageStore},
+	{"clean", 2, (*site).deleteStores},
 	{"old", 2, (*site).oldDirectory},
 	{"copy", 1, (*site).copyDirectory},
 	{"flag", 2, (*site).changeFlag},
@@ -45,6 +48,7 @@ const brief = 4 * time.Second
 
 func (s *site) pickSettings() {
 	s.groups, s.tls = oneOf(s, 1, 1, 3), s.chance(3)
+	s.stores = oneOf(s, nil, []string{"memory"}, []string{"disk"}, []string{"disk"}, []string{"disk", "memory"})
 	if s.tls {
 		s.run(patient, "cert", "--dir", "certs")
 	}
@@ -345,6 +349,60 @@ func (s *site) wipe() bool {
 		s.check()
 		s.startSome()
 	}
+	return true
+}
+
+func isOnDisk(n *node) bool { return n.store == "disk" }
+
+// damageStore damages the store of a stopped member, and starts the member. If 'wal verify' finds the damage, the
+// operator sometimes follows its advice at once, and is interrupted. Otherwise the node must find the damage itself.
+func (s *site) damageStore() bool {
+	if s.heal(); len(s.mistakes) > 0 {
+		return false
+	}
+	n := s.pick(isMember, isOnDisk)
+	if n == nil || !s.mayDamage() {
+		return false
+	}
+	s.halt(n)
+	files := fmt.Sprintf("find %s/state -type f -size +0 ! -path '*.lost*'", n.dir)
+	one := files + fmt.Sprintf(" | sort | awk '{f[NR]=$0} END {print f[%d %% NR + 1]}'", s.rand.IntN(1000))
+	s.shell("%s", oneOf(s, "rm -r "+n.dir+"/state", "rm -f $("+one+")", "f=$("+one+"); truncate -s $(($(wc -c <$f) / 2)) $f",
+		"for f in $("+files+"); do printf rot | dd of=$f bs=1 seek=$(($(wc -c <$f) / 3)) conv=notrunc; done"))
+	if p := s.run(patient, "wal", "verify", n.dir); strings.Contains(p.printed(), "--rebuild-store") && s.chance(2) {
+		s.launch(n, "--rebuild-store")
+		n.exitsWithin(s.orInterrupt(100 * time.Millisecond))
+		s.halt(n)
+	}
+	s.start(n)
+	// The scrub may take a few seconds. Until then the node looks healthy, and a second loss would be one too many.
+	s.check()
+	if s.halt(n); s.run(patient, "wal", "verify", n.dir).code() != 0 {
+		s.start(n, "--rebuild-store")
+	} else {
+		s.start(n)
+	}
+	return true
+}
+
+// deleteStores deletes the store of one running member, or of all. The members must save their state and stop.
+func (s *site) deleteStores() bool {
+	if s.heal(); len(s.mistakes) > 0 || s.pick(isMember, isOnDisk) == nil {
+		return false
+	}
+	nodes := oneOf(s, s.those(isMember, isOnDisk), []*node{s.pick(isMember, isOnDisk)})
+	for _, n := range nodes {
+		s.shell("mv %s/state trash; rm -rf trash", n.dir)
+	}
+	if st := s.status(); st.code == 0 {
+		s.fail(3, "status exits with 0 although a store was deleted")
+	}
+	for _, n := range nodes {
+		if !n.exitsWithin(patient) {
+			s.fail(4, "node %d keeps running without its store: %s", n.id, lastLines(n.printed(), 5))
+		}
+	}
+	s.heal()
 	return true
 }
 

@@ -88,6 +88,7 @@ type NodeConfig struct {
 
 	AcceptTornTail bool            // see engine.Config
 	Rejoin         bool            // see engine.Config
+	RebuildStore   bool            // see engine.Config
 	Join           bool            // see engine.Config
 	Unattended     bool            // see engine.Config
 	Prefer         wire.NodeID     // see engine.Config
@@ -248,8 +249,8 @@ func (c NodeConfig) OpenWith(machine func(wire.GroupID) engine.StateMachine, log
 		Node: c.Node, Cluster: c.Cluster, Members: c.Peers, PeerAddrs: c.PeerAddrs, Listen: c.Listen, Dir: c.Dir,
 		Bootstrap: c.Bootstrap, AcceptTornTail: c.AcceptTornTail, Rejoin: c.Rejoin, Join: c.Join,
 		Unattended: c.Unattended, Prefer: c.Prefer, ClientsMax: c.ClientsMax, ClientsPerAddrMax: c.ClientsPerAddrMax,
-		StateMachineName: cmp.Or(c.Settings.StateMachine, "kv"),
-		NewStateMachine:  machine, Fsync: policy, Window: c.Settings.Window, BatchBytes: c.Settings.BatchBytes,
+		StateMachineName: cmp.Or(c.Settings.StateMachine, "kv"), RebuildStore: c.RebuildStore,
+		NewStateMachine: machine, Fsync: policy, Window: c.Settings.Window, BatchBytes: c.Settings.BatchBytes,
 		BatchDelay: c.Settings.BatchDelay, Compress: c.Settings.Compress == "s2",
 		SnapshotBytes: c.Settings.share(c.Settings.SnapshotBytes),
 		RetainBytes:   c.Settings.share(c.Settings.RetainBytes),
@@ -279,6 +280,13 @@ func (c NodeConfig) OpenWith(machine func(wire.GroupID) engine.StateMachine, log
 	return engine.Open(config)
 }
 
+// Examine returns the situation of the stopped node; see engine.Examine.
+func (c NodeConfig) Examine() engine.Situation {
+	config := engine.Config{Node: c.Node, Members: c.Peers, Join: c.Join, Dir: c.Dir}
+	_ = c.Settings.protocol(&config) // invalid settings leave the defaults
+	return engine.Examine(config)
+}
+
 // CheckStore validates Store.
 func (s *Settings) CheckStore() error {
 	switch {
@@ -304,4 +312,20 @@ func (s *Settings) stateMachine() (func(wire.GroupID) engine.StateMachine, error
 		return func(wire.GroupID) engine.StateMachine { return kv.NewNull() }, nil
 	}
 	return nil, fmt.Errorf("cluster: unknown state machine %q; there are kv and null", s.StateMachine)
+}
+
+// verifyInMemoryMax is the size of the largest state that Verifier loads into memory.
+const verifyInMemoryMax = 128 << 20
+
+// Verifier is an engine.RefoundConfig.Verify for the built-in state machines. It returns nil for any other.
+func Verifier(b engine.Backup, stateBytes int64) engine.StateMachine {
+	s := Settings{StateMachine: b.StateMachine}
+	if s.StateMachine == "kv" && stateBytes > verifyInMemoryMax {
+		s.Store = "disk"
+	}
+	machine, err := s.stateMachine()
+	if err != nil || b.StateMachine == "" {
+		return nil
+	}
+	return machine(b.Group)
 }

@@ -36,6 +36,8 @@ const (
 	itemRestore                  // replace the state with a snapshot
 	itemStatus                   // report the applier's status
 	itemSnapshot                 // check whether a snapshot is due
+	itemScrub                    // check the store
+	itemDigest                   // hash the state at a slot
 )
 
 // item is one entry of an applier's mailbox.
@@ -48,8 +50,11 @@ type item struct {
 	file     *snapshot.File
 	done     chan<- error // receives the result of a restore
 	status   *statusRequest
-	asked    bool // take a snapshot even if none is due
-	vacate   bool // take a snapshot that replaces the entire log
+	asked    bool         // take a snapshot even if none is due
+	vacate   bool         // take a snapshot that replaces the entire log
+	missing  func() error // see Scrub
+	verify   bool         // see Scrub
+	digest   *digestRequest
 }
 
 // Host is the interface that an Applier needs from its group. Its methods must not block.
@@ -110,6 +115,7 @@ type Applier struct {
 
 	sm       api.StateMachine
 	clocked  api.Clocked // sm, or nil if it does not need the time
+	sizer    api.Sizer   // sm, or nil if it does not report its size
 	untimed  bool        // the node has warned that a command has no time
 	store    *store      // nil unless sm is an open DiskStateMachine
 	sessions *session.Table
@@ -141,6 +147,7 @@ type Applier struct {
 
 	panicAt int64 // nanotime of the last logged panic, or 0
 	status  statusRequests
+	digests []*digestRequest
 	calling atomic.Uint32 // which state machine method is running, as a userCall value
 	// turn changes with each item that the applier handles, so that the loop can detect a hang. It is 0 when idle.
 	turn atomic.Uint32
@@ -173,6 +180,7 @@ func New(c Config, h Host, sm api.StateMachine) *Applier {
 		box: batching.NewMailbox[item](1, 1), portion: batching.NewPortion(slotResultBytes),
 	}
 	a.clocked, _ = sm.(api.Clocked)
+	a.sizer, _ = sm.(api.Sizer)
 	a.box.Notify(h.Schedule)
 	a.replies = hidden.In(&a.sink)
 	a.replies.Keeper, a.replies.Max = a, api.ResultsBytesMax
@@ -323,6 +331,13 @@ func (a *Applier) handle(it *item) {
 		} else if it.vacate && a.snapshots.Vacate(a.applied) || it.asked || a.snapshots.Due(a.applied) {
 			a.snapshot()
 		}
+	case itemScrub:
+		a.scrub(it.missing, it.verify)
+	case itemDigest:
+		if it.digest != nil {
+			a.digests = append(a.digests, it.digest)
+		}
+		a.serveDigests()
 	case itemStatus:
 		if a.status.forget(it.status) {
 			it.status.fn(a.state())
@@ -380,7 +395,11 @@ func (a *Applier) slot(it *item) {
 	if len(a.waiting) > 0 {
 		a.answerWaiting()
 	}
-	if a.snapshots.Applied(c.Slot, size) {
+	due := a.snapshots.Applied(c.Slot, size)
+	if len(a.digests) > 0 {
+		a.serveDigests()
+	}
+	if due {
 		a.snapshot()
 	} else if a.store != nil {
 		a.commitIfDue(false)
@@ -389,6 +408,7 @@ func (a *Applier) slot(it *item) {
 
 // published makes the applied slot and the command and session counts visible to other goroutines.
 func (a *Applier) published() {
+	a.publishSize()
 	a.shared.commands.Store(a.sessions.Commands)
 	a.shared.sessions.Store(int64(a.sessions.Len()))
 	a.shared.time.Store(a.sessions.Time)

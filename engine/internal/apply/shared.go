@@ -19,9 +19,13 @@ type shared struct {
 	backlog   aligned.Int64            // see Backlog; increased by Chosen
 
 	uuidConfirmed atomic.Bool
-	wantApplied   atomic.Bool // set by ReportProgress
-	snapAsked     atomic.Bool // an itemSnapshot is in the mailbox; set by the caller that queues it
-	dropQueued    atomic.Bool // set by DropQueued
+	wantApplied   atomic.Bool  // set by ReportProgress
+	snapAsked     atomic.Bool  // an itemSnapshot is in the mailbox; set by the caller that queues it
+	dropQueued    atomic.Bool  // set by DropQueued
+	scrubAsked    atomic.Bool  // an itemScrub is in the mailbox
+	storeLost     atomic.Error // see StoreLost
+
+	size [4]aligned.Uint64 // see StateSize
 }
 
 // Applied returns the last applied slot.

@@ -98,10 +98,11 @@ const (
 	callSnapshot
 	callRestore
 	callCommit
+	callCheck
 )
 
 var callNames = [...]string{"a callback of a command, block or query", "StateMachine.Apply", "StateMachine.Query",
-	"Hasher.StateHash", "StateMachine.Snapshot", "StateMachine.Restore", "DiskStateMachine.Commit"}
+	"Hasher.StateHash", "StateMachine.Snapshot", "StateMachine.Restore", "DiskStateMachine.Commit", "Checker.Check"}
 
 // BusyWith returns the name of the application call that the applier is running.
 func (a *Applier) BusyWith() string { return callNames[a.calling.Load()] }

@@ -21,6 +21,9 @@ type store struct {
 	finished       bool   // last is durable
 	commands       uint64 // commands executed up to last.slot
 	rawBytes       int64  // uncompressed size of the slots after last.slot
+
+	scrubAt []byte    // the position of the scrub, or nil between two passes
+	lostAt  wire.Slot // the applied slot when files were found missing
 }
 
 type commit struct {

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"cmp"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -49,6 +50,9 @@ type Loader struct {
 	Settings
 	Bootstrap, Rejoin, Unattended, AcceptTornTail bool
 	NewStateMachine                               func(wire.GroupID) api.StateMachine
+	RebuildStore                                  bool
+	PeerAddrs                                     map[wire.NodeID]string
+	TLS                                           *tls.Config
 
 	Tuning    wal.Config // the log's configuration; the Loader fills in its location and identity
 	Handshake bool       // the transport performs the identity handshake
@@ -92,6 +96,9 @@ func (l *Loader) Load() (states []*paxos.State, err error) {
 }
 
 func (l *Loader) load() error {
+	if err := l.rebuildStores(); err != nil {
+		return err
+	}
 	for i := range l.Groups {
 		if err := l.loadGroup(wire.GroupID(i + 1)); err != nil {
 			return err

@@ -87,7 +87,7 @@ func (p *refounding) read() error {
 		if err := s.read(p.sys.at(dir)); err != nil {
 			return err
 		}
-		p.From, p.OnDisk = append(p.From, s.id.Node), p.OnDisk || len(s.stores) > 0
+		p.From, p.OnDisk = append(p.From, s.id.Node), p.OnDisk || len(s.stores)+len(s.damaged) > 0
 	}
 	if err := p.checkOneCluster(); err != nil {
 		return err
@@ -177,7 +177,7 @@ func (p *refounding) planGroup(c paxos.Config, g wire.GroupID) error {
 		}
 		r.Snapshot = f.Meta.Slot
 	}
-	if err := p.checkChosen(g, r.Snapshot+1); err != nil {
+	if err := cmp.Or(p.checkDamaged(g, r.Snapshot), p.checkChosen(g, r.Snapshot+1)); err != nil {
 		return err
 	}
 	r.Chosen, r.Last = r.Snapshot, r.Snapshot

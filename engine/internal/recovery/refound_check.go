@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"fmt"
 	"hash/maphash"
 	"slices"
@@ -190,4 +191,23 @@ func missingSlots(r api.RefoundedGroup) string {
 	}
 	return fmt.Sprintf("writes from slot %d of group %d on, because that slot was chosen but is in no directory",
 		first, r.Group)
+}
+
+// checkDamaged lists group g's damaged stores in the plan. It returns an error unless the newest snapshot, which is of
+// slot reach, and the logs hold every slot that only such a store held in its own directory.
+func (p *refounding) checkDamaged(g wire.GroupID, reach wire.Slot) error {
+	byStart := func(a, b *source) int { return cmp.Compare(a.trimmed[g], b.trimmed[g]) }
+	for _, s := range slices.SortedFunc(slices.Values(p.dirs), byStart) {
+		if why := s.damaged[g]; why != nil {
+			if reach < s.trimmed[g] {
+				return fmt.Errorf("%w\n  no other directory has slots %d to %d: add one that does, restore a backup, or "+
+					"leave out %s and give up the writes from there on", why, reach+1, s.trimmed[g], s.dir)
+			}
+			p.Damaged = append(p.Damaged, why)
+		}
+		if st := s.states[g]; st != nil && !s.auxiliary() {
+			reach = max(reach, st.Chosen())
+		}
+	}
+	return nil
 }

@@ -35,11 +35,15 @@ type source struct {
 
 	newStore func(wire.GroupID) api.DiskStateMachine // see RefoundConfig.NewStore
 	stores   map[*snapshot.File]api.DiskStateMachine // the open store of each checkpoint in snaps
+
+	trimmed map[wire.GroupID]wire.Slot // each group's log begins after this slot
+	damaged map[wire.GroupID]error     // why a group's store cannot be used
 }
 
 func newSource(dir string) *source {
 	return &source{dir: dir, states: map[wire.GroupID]*paxos.State{}, snaps: map[wire.GroupID]*snapshot.File{},
-		stores: map[*snapshot.File]api.DiskStateMachine{}}
+		stores: map[*snapshot.File]api.DiskStateMachine{}, trimmed: map[wire.GroupID]wire.Slot{},
+		damaged: map[wire.GroupID]error{}}
 }
 
 func (s *source) close() error {
@@ -70,7 +74,12 @@ func (s *source) read(c Settings) error {
 	default:
 		return fmt.Errorf("engine: %s: %w", s.dir, err)
 	}
-	rep, err := wal.InspectFS(fsys, c.WALDir(), nil)
+	rep, err := wal.InspectFS(fsys, c.WALDir(), func(e *wal.Entry) error {
+		if r := &e.Record; r.Kind == wire.KindRecTrim {
+			s.trimmed[r.Group] = max(s.trimmed[r.Group], r.Slot)
+		}
+		return nil
+	})
 	if errors.Is(err, wal.ErrNotBootstrapped) || errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("engine: %s: %w", s.dir, ErrNoData)
 	}
@@ -143,6 +152,7 @@ func (s *source) load(c *Settings) error {
 		case r.Kind == wire.KindRecPromise:
 		case r.Kind != wire.KindRecTrim, auxiliary:
 			s.voted = true
+		case s.damaged[r.Group] != nil: // see checkDamaged
 		case r.Slot > 0 && f == nil:
 			return &api.MissingError{Group: r.Group, Trimmed: r.Slot}
 		case r.Slot > 0 && f.Meta.Slot < r.Slot:
@@ -164,6 +174,8 @@ func (s *source) state(c *Settings, g wire.GroupID) (*paxos.State, error) {
 		return s.states[g], nil
 	}
 	switch f, err := s.newest(c, g); {
+	case s.damaged[g] != nil && (err != nil || f.Meta.Slot < s.trimmed[g]):
+		s.states[g] = paxos.NewState(s.trimmed[g]) // the votes still count
 	case err == nil:
 		s.snaps[g], s.states[g] = f, paxos.NewState(f.Meta.Slot)
 	case errors.Is(err, snapshot.ErrNone), errors.Is(err, fs.ErrNotExist):
@@ -187,10 +199,11 @@ func (s *source) newest(c *Settings, g wire.GroupID) (*snapshot.File, error) {
 	}
 	sm := s.newStore(g)
 	f, failed := c.openStore(g, sm)
-	if failed != nil {
+	if failed != nil && !isDamage(failed) {
 		return nil, failed
 	}
 	if f == nil {
+		s.damaged[g] = cmp.Or(failed, c.unusableStore(g, errors.New("it is empty or outdated")))
 		return snap, err
 	}
 	if s.stores[f] = sm; err == nil && snap.Meta.Slot > f.Meta.Slot {
@@ -208,6 +221,9 @@ func (s *source) auxiliary() bool {
 func (s *source) eachChosen(g wire.GroupID, first wire.Slot, fn func(wire.Slot, wire.Batch) error) error {
 	if s.states[g] == nil {
 		return nil
+	}
+	if s.damaged[g] != nil {
+		first = max(first, s.trimmed[g]+1)
 	}
 	return paxos.Salvage(paxos.Config{}, first, []*paxos.State{s.states[g]}, func(at wire.Slot, v paxos.Salvaged) error {
 		if !v.Known {

@@ -169,6 +169,10 @@ func writeStore(w io.Writer, checkpoint io.Reader, sm api.StateMachine) error {
 	if err := head.Encode(w); err != nil {
 		return err
 	}
+	return writeState(w, sm)
+}
+
+func writeState(w io.Writer, sm api.StateMachine) error {
 	state, err := sm.Snapshot()
 	if err != nil {
 		return err

@@ -44,6 +44,9 @@ func (l *Loader) rejoin() error {
 		return fmt.Errorf("engine: Rejoin (--rejoin): %w: replace node %d with a new node "+
 			"whose id is higher than any used before (Group.ChangeMembers, 'paxbench members')",
 			ErrMembersChanged, l.Node)
+	} else if s.NeedsAll {
+		return errors.New("engine: Rejoin (--rejoin) cannot finish with these quorums, because this node alone may have " +
+			"acknowledged a write: restore a copy of the directory, or create a new cluster ('paxbench refound')")
 	}
 	stored, err := l.rejoinStores()
 	if err != nil {

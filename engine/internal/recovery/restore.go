@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 
 	"github.com/paxbench/paxbench/engine/api"
@@ -32,6 +33,17 @@ func (sys *System) PlanRestore(c api.RefoundConfig, backups []api.Backup, files 
 	s, err := sys.readBackup(backups, files)
 	if err != nil {
 		return nil, err
+	}
+	for _, b := range backups {
+		if f := s.snaps[b.Group]; f != nil {
+			var sm api.StateMachine
+			if c.Verify != nil {
+				sm = c.Verify(b, f.Raw)
+			}
+			if err := tryRestore(f, sm, filepath.Dir(f.Path)); err != nil {
+				return nil, fmt.Errorf("engine: the snapshot of group %d, from node %d: %w", b.Group, b.Node, err)
+			}
+		}
 	}
 	if _, ok := c.Members[c.Node]; !ok && len(c.Members) > 0 {
 		return nil, fmt.Errorf("engine: node %d is not among the members of the new cluster", c.Node)

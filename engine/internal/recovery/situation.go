@@ -4,10 +4,10 @@ import (
 	"errors"
 	"io/fs"
 	"slices"
-	"strings"
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
@@ -19,6 +19,28 @@ import (
 // Examine reads the data directory of a stopped node without changing it. The directory may be damaged. Config.Dir is
 // required. Node, Members and Join are used if the directory does not provide them.
 func Examine(c Settings) api.Situation {
+	dir := scanDir(c)
+	s := api.Situation{Node: dir.paxos.Self, Whole: dir.whole}
+	for _, g := range dir.groups {
+		addGroup(&s, g, dir.paxos)
+	}
+	if len(dir.groups) == 0 {
+		addGroup(&s, &memberScan{known: dir.paxos.Founding()}, dir.paxos)
+	}
+	file, _ := identity.ReadDescriptor(c.DirFS(), c.Dir) // without it, the name is unknown
+	s.StateMachineName = file.Descriptor[identity.StateMachine]
+	return s
+}
+
+// dirScan is what a data directory says about the members of its groups.
+type dirScan struct {
+	groups map[wire.GroupID]*memberScan
+	paxos  paxos.Config
+	err    error // why the log could not be read
+	whole  bool  // the log and the snapshots could be read
+}
+
+func scanDir(c Settings) dirScan {
 	groups := map[wire.GroupID]*memberScan{}
 	rep, err := wal.InspectFS(c.DirFS(), c.WALDir(), func(e *wal.Entry) error {
 		if g := e.Record.Group; g != 0 {
@@ -29,23 +51,18 @@ func Examine(c Settings) api.Situation {
 		}
 		return nil
 	})
-	s := api.Situation{Node: c.Node, Whole: err == nil}
 	if id := rep.Identity; id.Node != 0 {
-		s.Node, c.Node, c.Cluster = id.Node, id.Node, id.Cluster
-		c.Members = map[wire.NodeID]string{}
-		for _, n := range id.Members {
-			c.Members[n] = ""
-		}
-		c.Join = c.Join || slices.Contains(strings.Fields(id.Protocol), protocolJoined)
+		c = c.asLogged(id)
+		c.Node, c.Cluster = id.Node, id.Cluster
 	}
 	for id := range snapshotGroups(c.SnapshotFS, c.SnapDir()) {
 		if groups[id] == nil {
 			groups[id] = &memberScan{}
 		}
 	}
-	pc := c.Paxos(1).WithDefaults()
+	dir := dirScan{groups, c.Paxos(1).WithDefaults(), err, err == nil}
 	for id, g := range groups {
-		g.begin(pc.Founding(), 0)
+		g.begin(dir.paxos.Founding(), 0)
 		for _, fsys := range c.fileSets() {
 			f, err := snapshot.Latest(fsys, c.SnapDir(), c.Cluster, id)
 			if err == nil && f.Meta.Slot >= g.slot {
@@ -54,14 +71,10 @@ func Examine(c Settings) api.Situation {
 					g.begin(h, f.Meta.Slot)
 				}
 			}
-			s.Whole = s.Whole && (err == nil || errors.Is(err, snapshot.ErrNone) || errors.Is(err, fs.ErrNotExist))
+			dir.whole = dir.whole && (err == nil || errors.Is(err, snapshot.ErrNone) || errors.Is(err, fs.ErrNotExist))
 		}
-		addGroup(&s, g, pc)
 	}
-	if len(groups) == 0 {
-		addGroup(&s, &memberScan{known: pc.Founding()}, pc)
-	}
-	return s
+	return dir
 }
 
 // snapshotGroups returns the set of groups that have snapshots or checkpoints in dir.
@@ -108,6 +121,7 @@ func addGroup(s *api.Situation, g *memberScan, c paxos.Config) {
 			}
 		}
 	}
+	s.NeedsAll = !c.Join && len(c.Nodes) >= RejoinMinMembers && c.HealQuorum() >= len(c.Nodes)
 	now := known[len(known)-1]
 	voted := slices.Contains(s.Members, s.Node)
 	s.ReadReplica = !voted && now.HasReadReplica(s.Node)
@@ -122,6 +136,8 @@ type memberScan struct {
 	slot   wire.Slot         // the snapshot's slot
 	votes  map[wire.Slot]changeVote
 	chosen wire.Slot // highest slot up to which any record says that the log is chosen
+
+	trimmed wire.Slot // the log begins after this slot
 }
 
 // changeVote is the latest vote in a slot whose value is a membership change.
@@ -150,6 +166,9 @@ func (c *memberScan) load(r *wire.Record) {
 			delete(c.votes, r.Slot)
 		}
 	case wire.KindRecPromise:
+	case wire.KindRecTrim:
+		c.trimmed = max(c.trimmed, r.Slot)
+		return
 	default:
 		return
 	}

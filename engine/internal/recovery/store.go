@@ -3,10 +3,14 @@ package recovery
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
@@ -36,13 +40,20 @@ func (c *Settings) lastCommit(g wire.GroupID) wire.Slot {
 	return s
 }
 
-// unusableStore returns the error for a store that cannot be used. Transient errors pass unchanged.
+// unusableStore returns the error for a store that cannot be used. It is a *MissingError only if the store is at fault.
 func (c *Settings) unusableStore(g wire.GroupID, why error) error {
 	if transient.Of(why) != transient.None {
 		return why
 	}
+	for _, harmless := range []error{api.ErrStoreLocked, snapshot.ErrVersion, fs.ErrPermission, syscall.EROFS} {
+		if errors.Is(why, harmless) {
+			return fmt.Errorf("engine: group %d: cannot open the store in %s: %w", g, c.StoreDir(g), why)
+		}
+	}
 	return &api.MissingError{Group: g, Store: c.StoreDir(g), Err: why}
 }
+
+func isDamage(err error) bool { return errors.As(err, new(*api.MissingError)) }
 
 // checkpointOf returns the checkpoint that belongs to a store's mark. It returns nil if the store is empty or will be
 // overwritten by a snapshot.
@@ -126,8 +137,8 @@ func (l *Loader) missing(g wire.GroupID, r *loadedGroup) error {
 // errOnDisk says that a directory's state is in a store, which the configured state machine cannot read.
 var errOnDisk = errors.New("the state machine is not a DiskStateMachine: use the one that wrote it (--store disk)")
 
-// openStore opens group g's store outside a running node. f is the checkpoint of its last commit, or nil if there is no
-// usable one. Unless f is nil, the caller must close the store.
+// openStore opens group g's store outside a running node, and reads all of it. f is the checkpoint of its last commit, or
+// nil if there is no usable one. Unless f is nil, the caller must close the store.
 func (c *Settings) openStore(g wire.GroupID, sm api.DiskStateMachine) (f *snapshot.File, err error) {
 	if names, err := c.storeFiles(g); len(names) == 0 {
 		return nil, err
@@ -136,10 +147,69 @@ func (c *Settings) openStore(g wire.GroupID, sm api.DiskStateMachine) (f *snapsh
 	if err != nil {
 		return nil, c.unusableStore(g, err)
 	}
-	if f, err = c.checkpointOf(g, mark); f == nil {
-		err = errors.Join(err, sm.Close())
+	if f, err = c.checkpointOf(g, mark); f != nil {
+		if err = readAll(sm); err == nil {
+			return f, nil
+		}
+		err = c.unusableStore(g, err)
 	}
-	return f, err
+	_ = sm.Close() // the store was only read
+	return nil, err
+}
+
+// readAll returns an error if any part of an open store is damaged.
+func readAll(sm api.DiskStateMachine) error {
+	c, ok := sm.(api.Checker)
+	if !ok {
+		return writeState(io.Discard, sm)
+	}
+	at, err := c.Check(nil)
+	for at != nil && err == nil {
+		at, err = c.Check(at)
+	}
+	return err
+}
+
+// checkedSlot reads all of group g's store, and returns its slot. That is 0 if the store is empty or unusable.
+func (c *Settings) checkedSlot(g wire.GroupID, sm api.DiskStateMachine) (wire.Slot, error) {
+	f, err := c.openStore(g, sm)
+	if f == nil {
+		return 0, err
+	}
+	return f.Meta.Slot, sm.Close()
+}
+
+// CheckStores implements engine.CheckStores.
+func CheckStores(c Settings, newStateMachine func(wire.GroupID) api.StateMachine) (intact []string, err error) {
+	if lock, err := wal.Hold(c.DirFS(), c.WALDir()); err == nil {
+		defer lock.Close()
+	} else if errors.Is(err, wal.ErrInUse) {
+		return nil, err
+	}
+	id, ok := wal.Whose(c.FS, c.WALDir())
+	if !ok {
+		return nil, fmt.Errorf("engine: the stores in %s cannot be checked without the identity of the log", c.Dir)
+	}
+	c.Cluster, c.Node = id.Cluster, id.Node
+	var errs []error
+	dir := scanDir(c)
+	for _, g := range slices.Sorted(maps.Keys(dir.groups)) {
+		sm, ok := newStateMachine(g).(api.DiskStateMachine)
+		last := c.lastCommit(g)
+		if !ok || last == 0 || c.hasSnapshot(g, last+1) { // a newer snapshot replaces the store
+			continue
+		}
+		files, _ := c.storeFiles(g) // checkedSlot reports an error
+		switch slot, err := c.checkedSlot(g, sm); {
+		case err != nil:
+			errs = append(errs, err)
+		case slot > 0:
+			intact = append(intact, c.StoreDir(g))
+		case len(files) == 0 || dir.groups[g].trimmed > 0 && !c.hasSnapshot(g, dir.groups[g].trimmed):
+			errs = append(errs, c.unusableStore(g, fmt.Errorf("it is empty, but had reached slot %d", last)))
+		}
+	}
+	return intact, errors.Join(errs...)
 }
 
 // rejoinStores moves the files of unusable stores aside, and returns the slots of the usable ones.
@@ -158,10 +228,8 @@ func (l *Loader) rejoinStores() (map[wire.GroupID]wire.Slot, error) {
 		if !ok {
 			continue
 		}
-		f, err := l.openStore(g, sm)
-		if f != nil {
-			slots[g], err = f.Meta.Slot, sm.Close()
-		} else if errors.As(err, new(*api.MissingError)) {
+		var err error
+		if slots[g], err = l.checkedSlot(g, sm); isDamage(err) {
 			l.Log.Warn("rejoin: moving the store aside", "reason", err)
 			err = l.moveAside(g)
 		}
@@ -190,6 +258,9 @@ func (l *Loader) moveAside(g wire.GroupID) error {
 	names, err := l.storeFiles(g)
 	for _, name := range names {
 		if path := filepath.Join(l.StoreDir(g), name); err == nil {
+			if info, _ := os.Stat(path + asideSuffix); info != nil && info.IsDir() {
+				_ = os.RemoveAll(path + asideSuffix) // Rename replaces only a file, and reports a failure here
+			}
 			err = l.DirFS().Rename(path, path+asideSuffix)
 		}
 	}

@@ -85,7 +85,9 @@ func (p *Port) admin(g Group, op string, answer func(wire.Status, any), raw func
 		} else if arg, ok := strings.CutPrefix(op, "transfer "); ok {
 			p.transfer(g, arg, answer)
 		} else if arg, ok := strings.CutPrefix(op, "backup "); ok {
-			p.backup(g, arg, answer, raw)
+			p.backup(g, arg, false, answer, raw)
+		} else if arg, ok := strings.CutPrefix(op, health.DigestOp); ok {
+			p.backup(g, arg, true, answer, raw)
 		} else if f := strings.Fields(op); len(f) > 0 && f[0] == "members" {
 			p.members(g, f[1:], answer)
 		} else {

@@ -87,12 +87,12 @@ func (b *backupRead) next() ([]byte, error) {
 	return buf[:n], err
 }
 
-// backup handles "backup SLOT" and "backup next". It responds exactly once, through either reply (JSON) or chunk (raw
-// bytes).
-func (p *Port) backup(g Group, op string, reply func(wire.Status, any), chunk func([]byte)) {
+// backup handles "backup SLOT", "backup next" and, if digest is set, "digest SLOT". It responds exactly once, through
+// either reply (JSON) or chunk (raw bytes).
+func (p *Port) backup(g Group, op string, digest bool, reply func(wire.Status, any), chunk func([]byte)) {
 	refuse := func(s wire.Status, err error) { reply(s, map[string]string{"error": err.Error()}) }
 	at, err := strconv.ParseUint(op, 10, 64)
-	if err != nil && op != "next" {
+	if err != nil && (op != "next" || digest) {
 		refuse(wire.StatusInvalid, fmt.Errorf("backup %.20q: need a slot, or next", op))
 		return
 	}
@@ -106,6 +106,8 @@ func (p *Port) backup(g Group, op string, reply func(wire.Status, any), chunk fu
 		var b any
 		if op == "next" {
 			data, err = p.copies.next()
+		} else if digest {
+			b, err = g.Digest(wire.Slot(at), p.pause)
 		} else {
 			b, err = p.openBackup(g, wire.Slot(at))
 		}
@@ -144,16 +146,19 @@ func (p *Port) admitBackup(op string) (leave func()) {
 
 // openBackup starts the download of a snapshot that covers at least the given slot, and returns its description.
 func (p *Port) openBackup(g Group, at wire.Slot) (any, error) {
-	description, s, err := g.Backup(at, func() bool {
-		select {
-		case <-time.After(backupPollInterval):
-			return !p.copies.closed.Load()
-		case <-p.s.host.Stopping():
-			return false
-		}
-	})
+	description, s, err := g.Backup(at, p.pause)
 	if err == nil {
 		p.copies.open(s)
 	}
 	return description, err
+}
+
+// pause waits for backupPollInterval, and reports whether the client still waits for its answer.
+func (p *Port) pause() bool {
+	select {
+	case <-time.After(backupPollInterval):
+		return !p.copies.closed.Load()
+	case <-p.s.host.Stopping():
+		return false
+	}
 }

@@ -64,6 +64,8 @@ type Group interface {
 	// Backup opens a snapshot that covers at least the given slot. The sender is nil if nothing has been applied.
 	// Backup sleeps by calling wait, and gives up if wait returns false.
 	Backup(at wire.Slot, wait func() bool) (description any, s *snapshot.Sender, err error)
+	// Digest hashes the state at the given slot. It sleeps as Backup does.
+	Digest(at wire.Slot, wait func() bool) (health.Digest, error)
 }
 
 // Config describes the node that a Server belongs to.

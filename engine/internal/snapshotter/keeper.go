@@ -228,13 +228,14 @@ type writer struct {
 	io.Writer
 	k       *Keeper
 	written int64
+	nowhere bool // the data takes no disk space
 }
 
 func (w *writer) Write(p []byte) (int, error) {
 	if w.k.stopping() {
 		return 0, ErrStopping
 	}
-	if w.written += int64(len(p)); w.written%spareStep < int64(len(p)) {
+	if w.written += int64(len(p)); w.written%spareStep < int64(len(p)) && !w.nowhere {
 		if err := w.k.checkSpace(w.written); err != nil {
 			return 0, err
 		}

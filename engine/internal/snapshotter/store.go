@@ -22,6 +22,7 @@ type store struct {
 	checkpointBytes int64        // size of the last checkpoint
 	trims           [2]trimPoint // for the last two checkpoints, which are the ones that the store may yet confirm
 	closing         bool         // the node has stopped, but still holds the directory for a last commit
+	keepLog         bool         // see KeepLog
 
 	dueAt   atomic.Int64  // when the applied slots must be committed, or 0 if they are
 	durable atomic.Uint64 // slot of the last durable commit
@@ -136,6 +137,9 @@ func (k *Keeper) Committed(s wire.Slot, all bool) {
 			k.c.Log.Error("old checkpoints not removed", "err", err)
 		}
 	}
+	if st.keepLog {
+		return
+	}
 	var trim wire.Slot
 	for _, t := range st.trims {
 		if t.slot == s || plant.Is(plant.TrimBeforeSnapshot) {
@@ -150,6 +154,10 @@ func (k *Keeper) Committed(s wire.Slot, all bool) {
 		k.host.Trim(trim)
 	}
 }
+
+// KeepLog stops trimming the log and removing snapshots, because the store's commits will not survive a restart. Only
+// the applier may call it.
+func (k *Keeper) KeepLog() { k.store.keepLog = true }
 
 // wanted reports whether a transfer is waiting for a snapshot to be written.
 func (k *Keeper) wanted() bool {
@@ -179,7 +187,10 @@ func (k *Keeper) failWaiting(err error) {
 }
 
 // Wanted reports whether a snapshot should be written now for a peer.
-func (k *Keeper) Wanted() bool { return k.host.Now() >= k.store.retryAt.Load() && k.wanted() }
+func (k *Keeper) Wanted() bool { return k.MayRetry() && k.wanted() }
+
+// MayRetry reports whether the pause after a failed snapshot is over.
+func (k *Keeper) MayRetry() bool { return k.host.Now() >= k.store.retryAt.Load() }
 
 // unused reports whether there are snapshot files that the node and its peers no longer need.
 func (k *Keeper) unused() bool {
@@ -200,7 +211,7 @@ func (k *Keeper) unused() bool {
 
 // RemoveUnused removes unused snapshots in the background. Only the applier may call it.
 func (k *Keeper) RemoveUnused() {
-	if !k.unused() {
+	if !k.unused() || k.store.keepLog {
 		return
 	}
 	select {
@@ -245,6 +256,14 @@ func (k *Keeper) checkSpace(written int64) error {
 		return fmt.Errorf("the disk needs space for a copy of the state: %w", syscall.ENOSPC)
 	}
 	return nil
+}
+
+// Room returns the free space that the next snapshot needs, given the size of the state.
+func (k *Keeper) Room(state uint64) uint64 {
+	if k.store == nil {
+		return uint64(k.size.Load())
+	}
+	return state + min(state, spareBytes)
 }
 
 var errOutdated = errors.New("engine: the newest snapshot is damaged or missing")

@@ -1,6 +1,7 @@
 package snapshotter
 
 import (
+	"cmp"
 	"errors"
 	"io"
 
@@ -47,6 +48,48 @@ func (k *Keeper) Begin() *Job {
 		k.host.Trim(j.trim)
 	}
 	return j
+}
+
+// Read takes a view of the state, and passes its snapshot to hash in the background, without writing a file. It then calls
+// done with the result, or with nil after an error or while a snapshot is being written. Only the applier may call it.
+func (k *Keeper) Read(take func() (api.Snapshot, error), hash func(io.Reader) ([]byte, error), done func([]byte)) {
+	select {
+	case k.busy <- struct{}{}:
+	default:
+		done(nil)
+		return
+	}
+	var sum []byte
+	finish := func(err error) {
+		if <-k.busy; err != nil {
+			sum = nil
+			k.c.Log.Warn("the state could not be hashed", "err", err)
+		}
+		if k.store != nil && errors.Is(err, api.ErrStoreFailed) {
+			k.Fail(err)
+		}
+		done(sum)
+	}
+	view, err := take()
+	if err != nil {
+		finish(err)
+	} else if !k.host.Go(func() {
+		r, w := io.Pipe()
+		hashed := make(chan error)
+		go func() {
+			var err error
+			sum, err = hash(r)
+			r.CloseWithError(err)
+			hashed <- err
+		}()
+		_, err := view.WriteTo(&writer{Writer: w, k: k, nowhere: true})
+		view.Release()
+		w.CloseWithError(err)
+		finish(cmp.Or(err, <-hashed))
+	}) {
+		view.Release()
+		finish(ErrStopping)
+	}
 }
 
 // Failed ends the job because the state at slot s could not be captured.

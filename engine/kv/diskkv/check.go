@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/cockroachdb/pebble"
+	"github.com/cockroachdb/pebble/vfs"
 
 	"github.com/paxbench/paxbench/wire"
 )
@@ -58,7 +59,8 @@ func (d *database) check(from []byte) ([]byte, error) {
 	if t.FileNum != table || offset >= t.Size {
 		offset = 0
 	}
-	f, err := d.files.openTable(filepath.Join(d.path, tableName(t)), func(err error) error { return err })
+	name := filepath.Join(d.path, tableName(t))
+	f, err := d.files.openTable(name, func(err error) error { return err }, func() (vfs.File, error) { return d.fs.Open(name) })
 	if err != nil {
 		return nil, err
 	}

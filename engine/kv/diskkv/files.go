@@ -48,7 +48,8 @@ func patiently(open func() (vfs.File, error)) (vfs.File, error) {
 // occurs, and lets nothing more become durable afterwards. Pebble would retry some errors forever and exit on others.
 type files struct {
 	vfs.FS
-	id string // see pageSum
+	id   string // see pageSum
+	held heldTables
 
 	once   sync.Once
 	err    error         // may be read once failed is closed
@@ -114,6 +115,7 @@ func (f *files) Create(name string) (vfs.File, error) {
 	case err != nil:
 		return nil, f.report(err)
 	case isTable(name):
+		f.held.hold(f.FS, name)
 		return f.paged(file, name, f.report), nil
 	case isManifest(name):
 		f.mu.Lock()
@@ -127,7 +129,7 @@ func (f *files) Create(name string) (vfs.File, error) {
 func (f *files) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
 	switch {
 	case isTable(name):
-		return f.openTable(name, f.report, options...)
+		return f.openTable(name, f.report, func() (vfs.File, error) { return f.held.open(f.FS, name, options...) })
 	case isLog(name), strings.HasPrefix(filepath.Base(name), "OPTIONS-"): // they hold nothing that a store needs
 		return vfs.NewMemFile(nil), nil
 	case isManifest(name):
@@ -136,8 +138,8 @@ func (f *files) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
 	return f.FS.Open(name, options...)
 }
 
-func (f *files) openTable(name string, report func(error) error, options ...vfs.OpenOption) (vfs.File, error) {
-	file, err := patiently(func() (vfs.File, error) { return f.FS.Open(name, options...) })
+func (f *files) openTable(name string, report func(error) error, open func() (vfs.File, error)) (vfs.File, error) {
+	file, err := patiently(open)
 	if err != nil {
 		return nil, report(err)
 	}
@@ -154,6 +156,7 @@ func (f *files) openTable(name string, report func(error) error, options ...vfs.
 func (f *files) Stat(name string) (fs.FileInfo, error) {
 	info, err := f.FS.Stat(name)
 	if err == nil && isTable(name) {
+		f.held.hold(f.FS, name) // Pebble asks for the size of every table when it opens
 		info = pagedInfo{info}
 	}
 	return info, err
@@ -162,7 +165,7 @@ func (f *files) Stat(name string) (fs.FileInfo, error) {
 func (f *files) Remove(name string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.frozen.Load() {
+	if f.held.drop(name); f.frozen.Load() {
 		return nil
 	}
 	return f.FS.Remove(name)

@@ -142,6 +142,7 @@ func (in *instance) close() {
 	if in.users.Wait(); in.db != nil {
 		_ = in.db.Close()
 	}
+	in.files.held.dropAll()
 	releaseCaches()
 }
 

@@ -25,7 +25,7 @@ type label struct {
 }
 
 const (
-	fileName = "kv.db"
+	fileName  = "kv.db"
 	magic     = "PAXKVD02"
 	dirPrefix = "pebble-"
 )

@@ -1,0 +1,87 @@
+package apply
+
+import (
+	"fmt"
+
+	"github.com/paxbench/paxbench/engine/api"
+	"github.com/paxbench/paxbench/engine/internal/transient"
+)
+
+// Scrub asks the applier to check that the store's files exist, and if verify is set, the next part of the store.
+// missing returns an error if it sees that files are gone. The applier calls it between calls to the store.
+func (a *Applier) Scrub(missing func() error, verify bool) {
+	if !a.shared.scrubAsked.Swap(true) {
+		a.put(item{kind: itemScrub, missing: missing, verify: verify})
+	}
+}
+
+// scrub handles an itemScrub. Damage stops the node. A store whose files are gone may still hold the only copy of the
+// state in the files that it has open, so the node first saves a snapshot, from which the next start rebuilds the store.
+func (a *Applier) scrub(missing func() error, verify bool) {
+	defer a.shared.scrubAsked.Store(false)
+	st := a.store
+	if a.StoreLost() == nil {
+		first, err := a.check(nil)
+		if gone := missing(); err == nil {
+			err = gone
+		}
+		if transient.Of(err) != transient.None {
+			return
+		}
+		if err == nil {
+			if st.scrubAt == nil {
+				st.scrubAt = first
+			}
+			if verify && st.scrubAt != nil {
+				a.scrubPart()
+			}
+			return
+		}
+		a.log.Error("files of the store are missing: saving the state in a snapshot; do not stop this node", "err", err)
+		a.shared.storeLost.Store(err)
+		a.snapshots.KeepLog()
+		st.lostAt = a.applied
+	}
+	if a.snapshots.Newest() >= st.lostAt {
+		a.stopOn(fmt.Errorf("%w: %v; the state is saved in a snapshot", api.ErrStoreFailed, a.StoreLost()))
+	} else if a.snapshots.MayRetry() {
+		a.maintainStore(&item{asked: true})
+	}
+}
+
+func (a *Applier) scrubPart() {
+	if next, err := a.check(a.store.scrubAt); err == nil {
+		a.store.scrubAt = next
+	} else if transient.Of(err) == transient.None {
+		a.stopOn(fmt.Errorf("%w: the scrub has found damage: %w", api.ErrStoreFailed, err))
+	}
+}
+
+// check calls Checker.Check, if the store has that method.
+func (a *Applier) check(from []byte) ([]byte, error) {
+	c, ok := a.sm.(api.Checker)
+	if !ok {
+		return nil, nil
+	}
+	a.enter(callCheck)
+	defer a.enter(callNone)
+	return c.Check(from)
+}
+
+// StoreLost returns the error that showed that files of the store are missing, or nil.
+func (a *Applier) StoreLost() error { return a.shared.storeLost.Load() }
+
+// StateSize returns the size of the state at the applied slot. It is zero unless the state machine is an api.Sizer.
+func (a *Applier) StateSize() api.StateSize {
+	s := &a.shared.size
+	return api.StateSize{Bytes: s[0].Load(), Quota: s[1].Load(), Keys: s[2].Load(), DeletedKeys: s[3].Load()}
+}
+
+func (a *Applier) publishSize() {
+	if a.sizer != nil {
+		s := a.sizer.StateSize()
+		for i, v := range [...]uint64{s.Bytes, s.Quota, s.Keys, s.DeletedKeys} {
+			a.shared.size[i].Store(v)
+		}
+	}
+}

@@ -1,0 +1,48 @@
+package recovery
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/paxbench/paxbench/engine/api"
+	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/internal/session"
+	"github.com/paxbench/paxbench/engine/snapshot"
+)
+
+// tryRestore returns an error unless a node could start from the snapshot f with the state machine sm. It checks only
+// the engine's part if sm is nil. A DiskStateMachine gets a temporary directory inside dir.
+func tryRestore(f *snapshot.File, sm api.StateMachine, dir string) (err error) {
+	file, err := f.Open()
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	body := bufio.NewReaderSize(file, 1<<16)
+	if _, _, err := apply.ReadMembers(body); err != nil {
+		return err
+	}
+	sessions, err := session.Decode(body, session.Limits{})
+	if err != nil {
+		return err
+	}
+	if sessions.Release(); sm == nil {
+		return nil
+	}
+	if store, ok := sm.(api.DiskStateMachine); ok {
+		if dir, err = os.MkdirTemp(dir, "verify"); err != nil {
+			return err
+		}
+		defer os.RemoveAll(dir)
+		if _, err := store.Open(dir); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, store.Close()) }()
+	}
+	if err := sm.Restore(body); err != nil {
+		return fmt.Errorf("the state machine cannot restore it: %w", err)
+	}
+	return nil
+}
