@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"iter"
 	"sync/atomic"
+	"unsafe"
 )
 
 // buffer holds writes to the database. An empty value deletes its key.
@@ -60,7 +61,8 @@ func (b *buffer) put(key, value []byte) {
 		t.index = map[string]uint32{}
 	}
 	p := append(append(make([]byte, 0, len(key)+len(value)+2), key...), value...) // versions and slots grow
-	t.index[string(key)] = uint32(len(t.entries))
+	// The key never changes. Sharing it saves an allocation, and a cache miss in every lookup.
+	t.index[unsafe.String(&p[0], len(key))] = uint32(len(t.entries))
 	t.entries = append(t.entries, bufferEntry{p[:len(key)], p[len(key):]})
 	b.data, b.count = b.data+cap(p), b.count+1
 }

@@ -23,6 +23,12 @@ func must[T any](v T, err error) T {
 }
 
 func apply(m engine.StateMachine, s wire.Slot, cmds ...[]byte) []byte {
+	results, _ := feed(m, s, cmds...).Block(0)
+	return results
+}
+
+// feed is apply for a store that may fail.
+func feed(m engine.StateMachine, s wire.Slot, cmds ...[]byte) *engine.Replies {
 	var body []byte
 	for _, c := range cmds {
 		body = wire.AppendCommand(body, c)
@@ -31,8 +37,7 @@ func apply(m engine.StateMachine, s wire.Slot, cmds ...[]byte) []byte {
 	var out engine.Replies
 	out.Reset(b)
 	m.Apply(s, b, &out)
-	results, _ := out.Block(0)
-	return results
+	return &out
 }
 
 func snapshot(m engine.StateMachine) []byte {

@@ -180,7 +180,7 @@ func tryDamage(t *testing.T, fsys vfs.FS, dir string, trials int) {
 			must(disk.Open(dir))
 		}
 		apply(want, s, commands(s)...)
-		apply(disk, s, commands(s)...)
+		feed(disk, s, commands(s)...)
 		must(0, commit(disk, s))
 		past = append(past, readTree(fsys, dir))
 	}
@@ -196,7 +196,7 @@ func tryDamage(t *testing.T, fsys vfs.FS, dir string, trials int) {
 			return err
 		}
 		for s := wire.Slot(last + 1); s <= last+more; s++ {
-			apply(disk, s, commands(s)...)
+			feed(disk, s, commands(s)...)
 			if err := commit(disk, s); err != nil {
 				return err
 			}
@@ -269,7 +269,7 @@ func interrupt(t *testing.T, stride int64) {
 			if reached(s, false); s == restored {
 				err = disk.Restore(bytes.NewReader(snapshot(states[fmt.Sprint(s)])))
 			} else {
-				apply(disk, s, commands(s)...)
+				feed(disk, s, commands(s)...)
 			}
 			if err = errors.Join(err, commit(disk, s)); err == nil {
 				reached(s, true)
@@ -336,7 +336,7 @@ func TestScrub(t *testing.T) {
 	defer disk.Close()
 	for s := wire.Slot(1); s <= 2; s++ { // too few for a compaction
 		apply(memory, s, commands(s)...)
-		apply(disk, s, commands(s)...)
+		feed(disk, s, commands(s)...)
 		must(0, commit(disk, s))
 	}
 	must(0, compare(disk, memory))

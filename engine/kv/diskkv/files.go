@@ -85,6 +85,11 @@ func (*files) Infof(string, ...any) {}
 // Fatalf returns, and Pebble then returns an error.
 func (f *files) Fatalf(format string, args ...any) {
 	f.frozen.Store(true)
+	for _, arg := range args {
+		if err, ok := arg.(error); ok { // keep its type, or a full disk would count as damage
+			_ = f.report(err)
+		}
+	}
 	_ = f.report(fmt.Errorf(format, args...))
 }
 
@@ -178,8 +183,7 @@ func (*files) Lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }
 func (f *files) OpenDir(name string) (vfs.File, error) {
 	return nothing(func() error {
 		if err := syncDir(f.FS, name); err != nil {
-			f.frozen.Store(true)
-			_ = f.report(err)
+			f.Fatalf("%v", err)
 		}
 		return nil // Pebble panics on this error, and the next write of the manifest fails instead
 	}), nil
