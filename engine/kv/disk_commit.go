@@ -127,8 +127,11 @@ func (d *disk) Check(from []byte) (next []byte, err error) {
 	if len(d.flushed) > 0 {
 		d.fail(d.settle())
 	}
-	if next, err = d.db.Check(from); d.err != nil || err != nil {
-		return nil, cmp.Or(d.err, err)
+	if d.err != nil {
+		return nil, d.err
+	}
+	if next, err = d.db.Check(from); err != nil {
+		return nil, err
 	}
 	if !d.db.ReadOnly() {
 		d.db.Reclaim(d.totals.size)

@@ -73,6 +73,13 @@ func TestStoreLimits(t *testing.T) {
 	if k.CommitDue(16000, 10, false) || !k.CommitDue(16384, 10, false) {
 		t.Error("the number of commands does not decide when to commit")
 	}
+	var buffer testBuffer
+	if k.UseWriteBuffer(&buffer); k.CommitDue(1<<20, 10, false) || !k.CommitDue(1, bufferedCommitBytes, false) {
+		t.Error("with a write buffer, the log alone must decide")
+	}
+	if buffer = true; !k.CommitDue(1, 10, false) {
+		t.Error("a full buffer is not committed")
+	}
 	k.c.Free = func() int64 { return 100 }
 	full := k.checkSpace(101)
 	if err := k.checkSpace(100); err != nil || !errors.Is(full, syscall.ENOSPC) {
@@ -91,3 +98,7 @@ func TestStoreLimits(t *testing.T) {
 		t.Error("the peer cannot ask again")
 	}
 }
+
+type testBuffer bool
+
+func (b *testBuffer) WriteBufferFull() bool { return bool(*b) }

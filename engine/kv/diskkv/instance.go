@@ -62,7 +62,7 @@ func options(f *files, readOnly bool) *pebble.Options {
 		MemTableSize: 32 << 10,
 		// Pebble's write stall cannot be interrupted, so write has one of its own.
 		MemTableStopWritesThreshold: 1 << 20, L0StopWritesThreshold: math.MaxInt32,
-		L0CompactionThreshold: 8, LBaseMaxBytes: 256 << 20,
+		L0CompactionThreshold: 8, LBaseMaxBytes: 256 << 20, MaxConcurrentCompactions: func() int { return 2 },
 		Levels: make([]pebble.LevelOptions, 7),
 	}
 	for i := range o.Levels {
@@ -91,6 +91,7 @@ type instance struct {
 	users      sync.WaitGroup // the goroutine of compact
 	views      atomic.Int32
 	compacting atomic.Bool
+	unflushed  bool // a flush has failed, and the goroutine of compact may wait for it forever
 }
 
 var commitsKey = []byte{0}
@@ -139,19 +140,28 @@ func (in *instance) close() {
 		time.Sleep(time.Millisecond)
 	}
 	_ = in.files.report(errClosed)
-	if in.users.Wait(); in.db != nil {
+	if !in.unflushed {
+		in.users.Wait()
+	}
+	if in.db != nil {
 		_ = in.db.Close()
 	}
 	in.files.held.dropAll()
 	releaseCaches()
 }
 
-// sublevelsMax bounds the tables of level 0 that a read may have to search. Writes wait for compactions beyond it.
-const sublevelsMax = 16
+// A read may have to search every sublevel of level 0. For each one beyond sublevelsMax, a write waits up to sublevelWait
+// for compactions. Waiting for as long as they take would stall the node for seconds, and cost it the leadership.
+const (
+	sublevelsMax = 10
+	sublevelWait = 200 * time.Millisecond
+)
 
 func (in *instance) write(puts iter.Seq2[[]byte, []byte], size int, commit bool) error {
-	for in.files.report(nil) == nil && in.db.Metrics().Levels[0].Sublevels >= sublevelsMax {
-		time.Sleep(5 * time.Millisecond)
+	for start := time.Now(); in.files.report(nil) == nil; time.Sleep(5 * time.Millisecond) {
+		if time.Since(start) >= time.Duration(in.db.Metrics().Levels[0].Sublevels-sublevelsMax)*sublevelWait {
+			break
+		}
 	}
 	// If the directory has been deleted, this lets the engine commit once more, and save the state from the open files.
 	if err := in.files.report(in.files.MkdirAll(in.path, 0)); err != nil {
@@ -177,6 +187,7 @@ func (in *instance) write(puts iter.Seq2[[]byte, []byte], size int, commit bool)
 		select {
 		case <-flushed:
 		case <-in.files.failed:
+			in.unflushed = true
 		}
 	}
 	return in.files.report(err)
@@ -203,7 +214,12 @@ func (in *instance) compact(from, to []byte) {
 	}
 	from, to = bytes.Clone(from), append(bytes.Clone(to), 0)
 	in.users.Go(func() {
-		defer in.compacting.Store(false)
+		defer func() {
+			if p := recover(); p != nil { // close did not wait, and came first
+				_ = in.files.report(fmt.Errorf("%s: %v", in.path, p))
+			}
+			in.compacting.Store(false)
+		}()
 		_ = in.files.report(in.db.Compact(from, to, false))
 	})
 }

@@ -1,0 +1,166 @@
+package diskkv
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"runtime"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+
+	"github.com/cockroachdb/pebble"
+	"github.com/cockroachdb/pebble/vfs"
+	"github.com/cockroachdb/pebble/vfs/errorfs"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/snapshotter"
+	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/internal/testcluster"
+	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// openInMemory returns an open store, with its database, on a file system that asks inject before each operation.
+func openInMemory(t *testing.T, inject func(errorfs.Op, string) error) (engine.DiskStateMachine, *database) {
+	db := &database{fs: vfs.NewMem()}
+	if must(0, db.fs.MkdirAll("store", 0)); inject != nil {
+		db.fs = errorfs.Wrap(db.fs, errorfs.InjectorFunc(inject))
+	}
+	disk := kv.OnDisk(db)
+	must(disk.Open("store"))
+	t.Cleanup(func() { disk.Close() })
+	return disk, db
+}
+
+func tableBytes(db *database) int64 { return db.db.Metrics().Total().Size }
+
+// Deleting large values writes too little to make Pebble compact.
+func TestSpaceComesBack(t *testing.T) {
+	t.Parallel()
+	disk, db := openInMemory(t, nil)
+	var puts, deletes [][]byte
+	for i := range 10 {
+		puts = append(puts, kv.AppendPut(nil, fmt.Append(nil, i), make([]byte, 700_000)))
+		deletes = append(deletes, kv.AppendDelete(nil, fmt.Append(nil, i)))
+	}
+	apply(disk, 1, puts...)
+	if must(0, commit(disk, 1)); tableBytes(db) < 7_000_000 {
+		t.Fatalf("only %d bytes", tableBytes(db))
+	}
+	apply(disk, 2, deletes...)
+	must(0, commit(disk, 2))
+	testcluster.Eventually(t, "the space is free", func() bool { return tableBytes(db) < 100_000 })
+}
+
+// Pebble remembers a deleted key until a compaction, so every scan of an idle store would pay for it.
+func TestScanRemovesTombstones(t *testing.T) {
+	t.Parallel()
+	disk, db := openInMemory(t, nil)
+	var cmds [][]byte
+	for i := range 2 * skippedMax {
+		key := fmt.Append(nil, i)
+		cmds = append(cmds, kv.AppendPut(nil, key, nil), kv.AppendDelete(nil, key))
+	}
+	apply(disk, 1, cmds...)
+	must(0, commit(disk, 1))
+	must(disk.Query(nil, kv.AppendQueryRange(nil, nil, nil, 1)))
+	testcluster.Eventually(t, "a compaction", func() bool { return db.db.Metrics().Levels[0].NumFiles == 0 })
+}
+
+// A compaction that was asked for waits for the flush before it. If that fails, Close must not wait for either.
+func TestCloseAfterFailedFlush(t *testing.T) {
+	t.Parallel()
+	var full atomic.Bool
+	var db *database
+	disk, db := openInMemory(t, func(op errorfs.Op, name string) error {
+		if op != errorfs.OpCreate || !isTable(name) || !full.Load() {
+			return nil
+		}
+		db.compact([]byte{0}, []byte{0xff})
+		return syscall.ENOSPC
+	})
+	apply(disk, 1, commands(1)...)
+	must(0, commit(disk, 1))
+	full.Store(true)
+	apply(disk, 2, commands(2)...)
+	if err := commit(disk, 2); !errors.Is(err, syscall.ENOSPC) {
+		t.Error(err)
+	}
+	must(0, disk.Close())
+}
+
+// Clients can use up the process's descriptors for a moment, which must not stop the node.
+func TestLackOfDescriptors(t *testing.T) {
+	t.Parallel()
+	var opens atomic.Int32
+	disk, _ := openInMemory(t, func(op errorfs.Op, name string) error {
+		if (op == errorfs.OpCreate || op == errorfs.OpOpen) && isTable(name) && opens.Add(1)%2 == 1 {
+			return syscall.EMFILE
+		}
+		return nil
+	})
+	memory := kv.New()
+	apply(memory, 1, commands(1)...)
+	apply(disk, 1, commands(1)...)
+	must(0, errors.Join(commit(disk, 1), scrub(disk), compare(disk, memory)))
+}
+
+// If the database returns a record that was never written, and no checksum notices, no peer or backup may get it.
+func TestSnapshotProvesContent(t *testing.T) {
+	t.Parallel()
+	disk, db := openInMemory(t, nil)
+	apply(disk, 1, kv.AppendPut(nil, []byte("k"), []byte("precious")))
+	must(0, commit(disk, 1))
+	must(0, db.Range([]byte{1}, []byte{0xff}, func(key, value []byte) bool {
+		return db.db.Set(key, bytes.ReplaceAll(value, []byte("precious"), []byte("precioys")), pebble.NoSync) == nil
+	}))
+	s := must(disk.Snapshot())
+	defer s.Release()
+	if _, err := s.WriteTo(io.Discard); !errors.Is(err, engine.ErrStoreFailed) {
+		t.Error(err)
+	}
+}
+
+// Pebble keeps channels in pools, so using it from one bubble after another would crash the process.
+func TestInBubbles(t *testing.T) {
+	t.Parallel()
+	for range 2 {
+		synctest.Test(t, func(t *testing.T) {
+			disk, _ := openInMemory(t, nil)
+			memory := kv.New()
+			for s := wire.Slot(1); s <= 2; s++ {
+				apply(memory, s, commands(s)...)
+				apply(disk, s, commands(s)...)
+				must(0, commit(disk, s))
+			}
+			must(0, errors.Join(disk.Restore(bytes.NewReader(snapshot(disk))), commit(disk, 3), compare(disk, memory)))
+		})
+	}
+}
+
+// What one store needs must be small enough for a node with 256 groups, and their write buffers must share one budget.
+func TestManyStores(t *testing.T) {
+	testlong.Only(t)
+	const stores = 256
+	count := func() (files, goroutines int) { return len(must(os.ReadDir("/dev/fd"))), runtime.NumGoroutine() }
+	filesBefore, goroutinesBefore := count()
+	var disk engine.DiskStateMachine
+	for range stores {
+		disk = New()
+		must(disk.Open(t.TempDir()))
+		defer disk.Close()
+		apply(disk, 1, commands(1)...)
+		must(0, commit(disk, 1))
+	}
+	if files, goroutines := count(); files-filesBefore > 2*stores+openTablesMax || goroutines-goroutinesBefore > 3*stores {
+		t.Errorf("%d files and %d goroutines", files-filesBefore, goroutines-goroutinesBefore)
+	}
+	apply(disk, 2, kv.AppendPut(nil, nil, make([]byte, 200_000)))
+	if !disk.(snapshotter.WriteBuffer).WriteBufferFull() {
+		t.Error("the buffers could hold more than 50 MB together")
+	}
+}
