@@ -198,7 +198,14 @@ func (c *simCluster) recovers() {
 	}
 	done, last := (*testNode)(nil), 0
 	c.found = true
-	ok := c.settle(400, func() bool {
+	// In ModeBasic, a node whose log is full takes over abandoned slots one by one, each after a timeout (finishHoles).
+	holes := 0
+	for _, nd := range c.nodes {
+		if st := nd.r.Status(); c.cfg.Mode == ModeBasic && c.cfg.AheadBytesMax != 0 && st.Last > st.Chosen {
+			holes = max(holes, int(st.Last-st.Chosen))
+		}
+	}
+	ok := c.settle(400+holes*2*c.cfg.HoleTicks, func() bool {
 		nd := c.leader()
 		if nd == nil || done != nil && done != nd {
 			done = nil // the proposal may have been lost with its leader, so propose again
