@@ -2,6 +2,8 @@ package engine
 
 import (
 	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/recovery"
@@ -33,20 +35,51 @@ func (n *Node) startScrub() {
 		return
 	}
 	n.background.Go(func() {
-		for next := 0; ; {
-			select {
-			case <-time.After(scrubInterval):
-			case <-n.stopping:
-				return
-			}
+		for next := 0; n.sleep(scrubInterval); {
 			for range min(len(watches), scrubGroups) {
 				w := watches[next]
 				n.Group(w.Group).applier.Scrub(w.Missing, true)
 				w.Measure()
 				next = (next + 1) % len(watches)
 			}
+			for _, g := range n.groups {
+				if err := g.applier.StoreLost(); err != nil {
+					n.rescue(watches, err)
+					return
+				}
+			}
 		}
 	})
+}
+
+// rescue stops the node after a store has lost files. It waits until every group has checked its own files, because the
+// cause may have hit several, and until those that have lost some have saved their state.
+func (n *Node) rescue(watches []*recovery.StoreWatch, cause error) {
+	for saved := false; !saved; {
+		for _, w := range watches {
+			n.Group(w.Group).applier.Scrub(w.Missing, false)
+		}
+		for wait := true; wait; wait = slices.ContainsFunc(n.groups, func(g *Group) bool { return g.applier.Scrubbing() }) {
+			if !n.sleep(scrubInterval / 20) {
+				return
+			}
+		}
+		saved = !slices.ContainsFunc(n.groups, func(g *Group) bool { return !g.applier.Saved() })
+	}
+	if !errors.Is(cause, ErrStoreFailed) {
+		cause = fmt.Errorf("%w: %w", ErrStoreFailed, cause)
+	}
+	n.fail(fmt.Errorf("%w; the state is saved in a snapshot", cause))
+}
+
+// sleep waits for d, and reports whether the node is still running.
+func (n *Node) sleep(d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-n.stopping:
+		return false
+	}
 }
 
 // noteStoreFailure makes the next start check the stores, if err says that one is damaged and the directory is this node's.

@@ -10,8 +10,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/internal/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -133,13 +135,15 @@ func TestStoresDeletedWhileRunning(t *testing.T) {
 }
 
 // The scrub must find damage that no command reads. The node must then not come back on that store, until a rebuild
-// has replaced it. The rebuild must not cost the node its vote, must refuse nothing but a missing peer, and works twice.
+// has replaced it. The rebuild must keep the node's vote, and must work twice and with the node's own certificate.
 func TestScrubAndRebuild(t *testing.T) {
 	t.Parallel()
 	var rebuild atomic.Bool
 	machine := func(wire.GroupID) StateMachine { return checkedStore{newFileStore()} }
+	ca := newAuthority(t)
 	c := newCluster(t, 2, true, func(c *Config) {
 		smallLog(c)
+		c.TLS = ca.holds(certs.Identity{Node: c.Node}, time.Hour)
 		c.NewStateMachine, c.RebuildStore = machine, rebuild.Load()
 	})
 	rot := func() {

@@ -39,7 +39,7 @@ func (t *groupTransfer) soundSources(ctx context.Context, p readPoint) ([]*backu
 			time.Sleep(comparePause << min(attempt, 4))
 			before := at
 			statuses, at = t.statuses(ctx, p)
-			at += 2 * (at - min(at, before))
+			at += (at - min(at, before)) * wire.Slot(1+attempt)
 		}
 		var a health.Agreement
 		if a, more = t.compare(ctx, at, statuses, voters); a.Sound != nil && (best.Sides == nil || a.Content) ||
@@ -72,7 +72,7 @@ func (t *groupTransfer) soundSources(ctx context.Context, p readPoint) ([]*backu
 	}), nil
 }
 
-// statuses returns the status of each source that has the group's log, and the highest slot that one has applied. It
+// statuses returns the status of each source that has the group's log, and the highest slot that one knows to be chosen. It
 // drops the sources that do not answer.
 func (t *groupTransfer) statuses(ctx context.Context, p readPoint) (map[*backupSource]*engine.Status, wire.Slot) {
 	all, errs := make([]engine.Status, len(t.sources)), make([]error, len(t.sources))
@@ -87,7 +87,7 @@ func (t *groupTransfer) statuses(ctx context.Context, p readPoint) (map[*backupS
 			t.warnf("group %d: no copy from %v: %v", t.group, s, errs[i])
 			t.drop(func(o *backupSource) bool { return o == s })
 		} else if errs[i] == nil && p.sameLog(s, &all[i]) {
-			statuses[s], at = &all[i], max(at, all[i].Applied)
+			statuses[s], at = &all[i], max(at, all[i].Applied, all[i].Chosen)
 		}
 	}
 	return statuses, at
@@ -123,8 +123,8 @@ func (t *groupTransfer) compare(ctx context.Context, at wire.Slot, statuses map[
 	for s, status := range statuses {
 		wait.Go(func() {
 			// An older build has only its current running hash.
-			x := answer{health.Digest{Slot: status.Applied, Hash: status.StateHash}, s.Node, status.Busy == ""}
-			if status.StateHash != "" {
+			x := answer{health.Digest{Slot: status.Applied, Hash: status.StateHash}, s.Node, true}
+			if status.StateHash != "" || status.Busy != "" {
 				var d health.Digest
 				err := t.await(ctx, s, fmt.Sprint(health.DigestOp, at), status.SnapshotProgress, &d)
 				if x.final = d.Content != "" || errors.Is(err, client.ErrInvalid); err == nil {

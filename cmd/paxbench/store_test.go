@@ -37,7 +37,7 @@ func startStores(t *testing.T, flags ...string) *storeCluster {
 	testlong.Only(t)
 	t.Parallel()
 	c := &storeCluster{t: t, addrs: freeAddrs(t, 4), servers: make([]*server, 3), values: map[string][]byte{},
-		flags: append(flags, "--snapshot-bytes", "64KiB", "--retain-bytes", "64KiB", "--start", "auto")}
+		flags: append([]string{"--snapshot-bytes", "64KiB", "--retain-bytes", "64KiB", "--start", "auto"}, flags...)}
 	for i := range 3 {
 		c.dirs = append(c.dirs, filepath.Join(t.TempDir(), "data"))
 		c.start(i)
@@ -183,7 +183,7 @@ func TestDamagedStoreIsNeverKept(t *testing.T) {
 
 // The data must survive if a clean-up job deletes the stores of all running nodes.
 func TestAllStoresDeleted(t *testing.T) {
-	c := startStores(t, "--store", "disk")
+	c := startStores(t, "--store", "disk", "--groups", "6", "--snapshot-bytes", "1KiB", "--retain-bytes", "1KiB")
 	c.servers[0].end(t) // so that this node has not read its tables
 	c.start(0)
 	statusUntil(t, c.addrs[0], exitOK)

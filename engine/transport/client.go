@@ -366,6 +366,8 @@ type ClientConfig struct {
 	// TLS, if set, encrypts the connection and presents a certificate that determines what this client may do (see
 	// package certs). The node must present a node certificate from a trusted authority.
 	TLS *tls.Config
+	// AsNode says that TLS has a node's certificate, which then gives the role certs.Read. Older builds refuse that.
+	AsNode bool
 	// Dialer, if set, resolves the address and opens the connection. The default is a TCP connection.
 	Dialer Dialer
 }
@@ -420,7 +422,11 @@ func (cfg ClientConfig) dial(ctx context.Context, addr string, names lookup,
 	c.limit = wire.FrameMax
 	c.count = new(counters)
 	c.total, c.totalMax = new(atomic.Int64), int64(d.QueueBytesMax)+wire.FrameMax
-	if err := c.out.writeFlat([]byte(wire.ClientPreamble)); err != nil {
+	preamble := wire.ClientPreamble
+	if cfg.AsNode && cfg.TLS != nil {
+		preamble = readerPreamble
+	}
+	if err := c.out.writeFlat([]byte(preamble)); err != nil {
 		raw.Close()
 		return nil, fmt.Errorf("transport: %s: %w", addr, err)
 	}

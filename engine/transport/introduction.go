@@ -16,6 +16,8 @@ import (
 //
 //	0 "PAXCLNT1"
 //
+// A node that uses its own certificate to read like a client sends "PAXREAD1" instead; see ClientConfig.AsNode.
+//
 // A peer sends an introduction, which names the cluster, the sender and the intended receiver. This lets the receiver
 // reject a wrong cluster, an unknown node or an outdated address before fastrpc sees the connection. In version 2, the
 // introduction starts with fastrpc's handshake:
@@ -44,6 +46,8 @@ import (
 //
 //	0 length u32 | 4 text | CRC32C u32 over the length and the text
 const (
+	readerPreamble = "PAXREAD1"
+
 	handshakeSize    = 11
 	introductionSize = 35
 	identitySize     = 67
@@ -138,8 +142,9 @@ func appendIdentity(dst []byte, purpose byte, c wire.ClusterID, from, to wire.No
 	return binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[start:], wire.Castagnoli))
 }
 
-// opening is the decoded start of a connection. For a client, all fields are zero.
+// opening is the decoded start of a connection. For a client, only reader may be set.
 type opening struct {
+	reader   bool // see ClientConfig.AsNode
 	peer     bool
 	purpose  byte
 	from     wire.NodeID
@@ -161,8 +166,8 @@ func readOpening(r io.Reader, c wire.ClusterID, self wire.NodeID, known func(wir
 		return opening{}, &rejection{RejectGarbage, fmt.Errorf("incomplete preamble %q: %w", p[:n], err)}
 	}
 	switch string(p[:8]) {
-	case wire.ClientPreamble:
-		return opening{}, nil
+	case wire.ClientPreamble, readerPreamble:
+		return opening{reader: string(p[:8]) == readerPreamble}, nil
 	case wire.PeerPreamble:
 	default:
 		return opening{}, &rejection{RejectGarbage, fmt.Errorf("unknown preamble %q", p[:8])}

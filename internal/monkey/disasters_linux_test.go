@@ -79,7 +79,7 @@ func (s *site) reuse(old []*node, forgotten int, usual ...string) []*node {
 			nodes[o.id-1].addr = o.addr
 		}
 		if o.id == forgotten {
-			nodes[o.id-1].dir = o.dir
+			nodes[o.id-1].dir, nodes[o.id-1].store = o.dir, o.store
 		}
 	}
 	return nodes

@@ -451,7 +451,7 @@ func (s *site) copyDirectory() bool {
 		return true
 	}
 	twin := s.newNode(n.id, n.usual...)
-	twin.peers, twin.wrong = n.peers, []string{"--listen", twin.addr}
+	twin.peers, twin.store, twin.wrong = n.peers, n.store, []string{"--listen", twin.addr}
 	s.shell("cp -a %s %s", n.dir, twin.dir)
 	s.start(n)
 	s.start(twin)

@@ -13,19 +13,20 @@ import (
 // digestRequest waits for a slot to be applied.
 type digestRequest struct {
 	slot   wire.Slot
-	giveUp int64 // a Host.Now time
+	seen   wire.Slot // the applied slot when giveUp was set
+	giveUp int64     // a Host.Now time
 	done   chan<- health.Digest
 }
 
-// digestWait is how long a digestRequest waits for its slot, in nanoseconds.
+// digestWait is how long a digestRequest waits for its slot while none is applied, in nanoseconds.
 const digestWait = 1e9
 
 // Digest asks the applier to hash its state once it has applied exactly the given slot. The channel receives one
-// result, which has another slot if the applier is past that one, or does not reach it soon. The caller must keep
+// result, which has another slot if the applier is past that one, or stops short of it. The caller must keep
 // calling ExpireDigests while it waits.
 func (a *Applier) Digest(slot wire.Slot) <-chan health.Digest {
 	done := make(chan health.Digest, 1)
-	a.put(item{kind: itemDigest, digest: &digestRequest{slot, a.host.Now() + digestWait, done}})
+	a.put(item{kind: itemDigest, digest: &digestRequest{slot: slot, done: done}})
 	return done
 }
 
@@ -36,6 +37,9 @@ func (a *Applier) ExpireDigests() { a.put(item{kind: itemDigest}) }
 func (a *Applier) serveDigests() {
 	waiting := a.digests[:0]
 	for _, q := range a.digests {
+		if q.seen != a.applied || q.giveUp == 0 {
+			q.seen, q.giveUp = a.applied, a.host.Now()+digestWait
+		}
 		switch {
 		case q.slot == a.applied:
 			a.digest(q.done)

@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/paxbench/paxbench/engine/api"
@@ -16,7 +17,8 @@ func (a *Applier) Scrub(missing func() error, verify bool) {
 }
 
 // scrub handles an itemScrub. Damage stops the node. A store whose files are gone may still hold the only copy of the
-// state in the files that it has open, so the node first saves a snapshot, from which the next start rebuilds the store.
+// state in the files that it has open, so the applier saves a snapshot instead, from which the next start rebuilds the
+// store. The node stops once that is done for all its groups.
 func (a *Applier) scrub(missing func() error, verify bool) {
 	defer a.shared.scrubAsked.Store(false)
 	st := a.store
@@ -38,22 +40,31 @@ func (a *Applier) scrub(missing func() error, verify bool) {
 			return
 		}
 		a.log.Error("files of the store are missing: saving the state in a snapshot; do not stop this node", "err", err)
-		a.shared.storeLost.Store(err)
 		a.snapshots.KeepLog()
-		st.lostAt = a.applied
+		a.shared.lostAt.Store(uint64(a.applied))
+		a.shared.storeLost.Store(err)
 	}
-	if a.snapshots.Newest() >= st.lostAt {
-		a.stopOn(fmt.Errorf("%w: %v; the state is saved in a snapshot", api.ErrStoreFailed, a.StoreLost()))
-	} else if a.snapshots.MayRetry() {
+	if !a.Saved() && a.snapshots.MayRetry() {
 		a.maintainStore(&item{asked: true})
 	}
 }
 
+// Saved reports whether a restart would find the state, as of the last call to Scrub.
+func (a *Applier) Saved() bool {
+	return a.StoreLost() == nil || uint64(a.snapshots.Newest()) >= a.shared.lostAt.Load()
+}
+
+// Scrubbing reports whether a call to Scrub has yet to be handled.
+func (a *Applier) Scrubbing() bool { return a.shared.scrubAsked.Load() }
+
 func (a *Applier) scrubPart() {
 	if next, err := a.check(a.store.scrubAt); err == nil {
 		a.store.scrubAt = next
-	} else if transient.Of(err) == transient.None {
-		a.stopOn(fmt.Errorf("%w: the scrub has found damage: %w", api.ErrStoreFailed, err))
+	} else if _, gone := a.check(nil); gone == nil && transient.Of(err) == transient.None { // else the next call rescues
+		if !errors.Is(err, api.ErrStoreFailed) {
+			err = fmt.Errorf("%w: %w", api.ErrStoreFailed, err)
+		}
+		a.stopOn(fmt.Errorf("engine: scrub: %w", err))
 	}
 }
 

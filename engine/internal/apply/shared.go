@@ -25,7 +25,8 @@ type shared struct {
 	scrubAsked    atomic.Bool  // an itemScrub is in the mailbox
 	storeLost     atomic.Error // see StoreLost
 
-	size [4]aligned.Uint64 // see StateSize
+	lostAt aligned.Uint64    // the applied slot when storeLost was set
+	size   [4]aligned.Uint64 // see StateSize
 }
 
 // Applied returns the last applied slot.

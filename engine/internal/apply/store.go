@@ -22,8 +22,7 @@ type store struct {
 	commands       uint64 // commands executed up to last.slot
 	rawBytes       int64  // uncompressed size of the slots after last.slot
 
-	scrubAt []byte    // the position of the scrub, or nil between two passes
-	lostAt  wire.Slot // the applied slot when files were found missing
+	scrubAt []byte // the position of the scrub, or nil between two passes
 }
 
 type commit struct {

@@ -88,8 +88,9 @@ func (d *donors) connect() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), donorHello)
 	defer cancel()
+	config := transport.ClientConfig{Cluster: d.Cluster, TLS: d.TLS, AsNode: true}
 	d.replies = make(replies, 64)
-	if d.conn, err = transport.DialClient(ctx, d.addrs[0], transport.ClientConfig{Cluster: d.Cluster, TLS: d.TLS},
+	if d.conn, err = transport.DialClient(ctx, d.addrs[0], config,
 		func(*transport.ClientConn) transport.ClientHandler { return d.replies }); err != nil {
 		return err
 	}
