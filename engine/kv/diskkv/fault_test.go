@@ -371,3 +371,35 @@ func TestScrub(t *testing.T) {
 		t.Error("the snapshots differ")
 	}
 }
+
+// Pebble alone accepts two kinds of damage that random trials rarely produce: a table with the content of an older one
+// of the same size, and a manifest without its last record. The first gives old values. After the second, it would
+// remove the newest table.
+func TestOlderFiles(t *testing.T) {
+	t.Parallel()
+	disk, db := openInMemory(t, nil)
+	memory := kv.New()
+	var before tree
+	for _, s := range []wire.Slot{1, 2, 4} { // too few for a compaction
+		before = readTree(db.fs, "store")
+		apply(memory, s, commands(s)...)
+		apply(disk, s, commands(s)...)
+		must(0, commit(disk, s))
+	}
+	manifest := must(filepath.Rel("store", db.files.manifest.name))
+	must(0, disk.Close())
+	intact := readTree(db.fs, "store")
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(intact)), func(name string) bool { return !isTable(name) })
+	if len(names) != 3 || len(intact[names[1]]) != len(intact[names[2]]) {
+		t.Fatalf("the last two of %q differ in size", names)
+	}
+	for name, older := range map[string][]byte{names[2]: intact[names[1]], manifest: before[manifest]} {
+		files := maps.Clone(intact)
+		files[name] = older
+		files.write(db.fs, "store")
+		_, err := disk.Open("store")
+		if must(0, disk.Close()); !isClear(err, name) || !files.equal(readTree(db.fs, "store")) {
+			t.Errorf("an older %s changed the directory, or: %v", name, err)
+		}
+	}
+}
