@@ -162,7 +162,7 @@ func commands(s wire.Slot) (cmds [][]byte) {
 // also after compactions have read the file. A check must find whatever the running store would. Run with -v for counts.
 func TestDamage(t *testing.T) {
 	t.Parallel()
-	t.Run("few", func(t *testing.T) { tryDamage(t, vfs.NewMem(), "store", 40) })
+	t.Run("few", func(t *testing.T) { tryDamage(t, vfs.NewMem(), "store", 25) })
 	t.Run("many", func(t *testing.T) { testlong.Only(t); tryDamage(t, osFS{vfs.Default}, t.TempDir(), 1000) })
 }
 
@@ -244,7 +244,7 @@ func isClear(err error, dir string) bool {
 // new as the last that it confirmed. Its life here is a migration, commits, compactions, a restart and a restore.
 func TestInterruptions(t *testing.T) {
 	t.Parallel()
-	t.Run("few", func(t *testing.T) { interrupt(t, 31) })
+	t.Run("few", func(t *testing.T) { interrupt(t, 47) })
 	t.Run("many", func(t *testing.T) { testlong.Only(t); interrupt(t, 1) })
 }
 

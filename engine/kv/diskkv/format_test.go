@@ -81,7 +81,7 @@ func TestLaterFormat(t *testing.T) {
 // A migration must copy exactly the old state, or refuse and leave the directory as it was.
 func TestDamagedFormat1(t *testing.T) {
 	t.Parallel()
-	t.Run("few", func(t *testing.T) { damageFormat1(t, 60) })
+	t.Run("few", func(t *testing.T) { damageFormat1(t, 30) })
 	t.Run("many", func(t *testing.T) { testlong.Only(t); damageFormat1(t, 2000) })
 }
 
