@@ -26,17 +26,17 @@ type bufferTable struct {
 
 type bufferEntry struct{ key, value []byte }
 
-// bufferBudget is the memory for uncommitted writes, which the open stores of a process share equally. A commit needs
-// about three times as much.
+// bufferBudget is the memory for the writes of one commit, which the open stores of a process share equally. Keys and
+// values count twice, because the database copies them. Two commits can be in memory at a time.
 const (
 	bufferBudget        = 32 << 20
-	bufferEntryOverhead = 96
+	bufferEntryOverhead = 80
 )
 
 var openStores atomic.Int32
 
 func (b *buffer) full() bool {
-	return b.data+b.count*bufferEntryOverhead >= bufferBudget/max(1, int(openStores.Load()))
+	return 2*b.data+b.count*bufferEntryOverhead >= bufferBudget/max(1, int(openStores.Load()))
 }
 
 func (b *buffer) get(key []byte) (value []byte, ok bool) {
