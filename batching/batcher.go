@@ -204,13 +204,13 @@ func (b *Batcher[W]) Take(waiters []W) (accept *wire.Buffer, w []W, oldest int64
 	return b.TakeAfter(nil, waiters)
 }
 
-// TakeAfter is like Take, but starts the batch with first, an encoded block without commands, unless it is empty. That
-// block does not count toward the configured limits, and the caller supplies its waiter.
+// TakeAfter is like Take, but starts the batch with first, which holds any number of encoded blocks without commands.
+// They do not count toward the configured limits, and the caller supplies their waiters.
 func (b *Batcher[W]) TakeAfter(first []byte, waiters []W) (accept *wire.Buffer, w []W, oldest int64) {
 	if b.head == len(b.queue) {
 		panic("BUG: batching: Take from an empty queue")
 	}
-	extra := min(len(first), 1)
+	extra := len(first) / wire.BlockHeaderSize
 	n, queuedBytes, cmds := b.cut(min(b.c.BlocksMax, wire.BatchBlocksMax-extra),
 		min(b.c.BytesMax, wire.BatchBytesMax-len(first)))
 	raw := len(first) + queuedBytes

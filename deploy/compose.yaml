@@ -16,6 +16,8 @@ x-node: &node
     - --listen=0.0.0.0:7001
     - --http=0.0.0.0:7002
     - --data-dir=/data
+  environment:
+    PAXBENCH_KV_AUTO_COMPACT: "true" # not a flag, so that an older image still starts
   restart: always
   stop_grace_period: 30s
   ulimits:

@@ -98,6 +98,7 @@ spec:
             - --http=0.0.0.0:7002
             - --data-dir=/data
           env:
+            - {name: PAXBENCH_KV_AUTO_COMPACT, value: "true"} # not a flag, so that an older image still starts
             - name: POD_NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}

@@ -113,5 +113,5 @@ components:
       properties:
         code:
           type: string
-          enum: [not_found, mismatch, invalid, too_large, timeout, forbidden, reused, unavailable, unknown]
+          enum: [not_found, mismatch, invalid, too_large, timeout, forbidden, reused, quota, unavailable, unknown]
         error: {type: string}

@@ -33,6 +33,7 @@ type Group struct {
 	receiver  *snapshotter.Receiver
 	session   *forward.Session
 	stages    stages
+	upkeep    upkeeper
 
 	store *recovery.StoreWatch // nil unless the state machine is a DiskStateMachine
 
@@ -48,12 +49,14 @@ func newGroup(n *Node, pc *paxos.Config, sm StateMachine) *Group {
 		id: id, node: n, log: n.log.With("group", uint32(id)), stages: n.newStages(),
 	}
 	host := groupHost{g}
+	g.upkeep.g = g
 	g.requests = request.NewTracker(host, l.ClientBytes)
 	g.session = forward.NewSession(sessionHost{runner{n}, g}, g.requests)
 	g.snapshots = g.newSnapshots()
 	g.applier = apply.New(apply.Config{
 		Members: pc.Founding(), Alpha: pc.Alpha, Sessions: session.Limits{Sessions: l.Sessions},
 		Requests: g.requests, Snapshots: g.snapshots, Snapshotting: &n.snapshotting, Log: g.log, Latency: g.stages.apply,
+		Level: n.level, SetUpkeep: g.upkeep.set,
 	}, host, sm)
 	rc := replica.Config{
 		Group: id, Node: c.Node, Join: c.Join, Mode: c.Mode, Tick: c.Tick, Lease: c.Lease, Window: c.Window,

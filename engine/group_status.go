@@ -104,6 +104,9 @@ func (g *Group) Status() Status {
 	return <-ch
 }
 
+// StateSize returns the size of this replica's state. It is zero unless the state machine is a [Sizer].
+func (g *Group) StateSize() StateSize { return g.applier.StateSize() }
+
 // readStatus calls fn exactly once with the group's status. fn runs on one of the engine's goroutines and must not
 // block.
 func (g *Group) readStatus(fn func(Status)) {

@@ -183,6 +183,7 @@ func (n *Node) peerGone(id wire.NodeID) {
 
 // abandon releases the resources acquired by a failed Open.
 func (n *Node) abandon() {
+	n.stop(nil)       // ends the upkeep that a restored state may have started
 	_ = n.net.Close() // ignore the error, because Open is already failing with another one
 	n.registry.Load().Close()
 	_ = n.closeStores(false)

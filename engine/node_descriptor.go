@@ -74,6 +74,14 @@ func (n *Node) upgraded() bool {
 	return n.descriptor.Level() == identity.Level && (n.exchange == nil || n.exchange.AllRaised(n.replicas()))
 }
 
+// level returns the highest level of the entries that the log may hold.
+func (n *Node) level() uint8 {
+	if n.upgraded() {
+		return identity.Level
+	}
+	return 0
+}
+
 // sendDescriptor sends text, unless it is empty. The frame looks like a snapshot of slot 0, which older builds ignore.
 func (n *Node) sendDescriptor(to wire.NodeID, text transport.Details) {
 	if text != "" {

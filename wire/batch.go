@@ -33,6 +33,7 @@ type Batch struct {
 	commands   uint32
 	kind       uint8
 	compressed bool
+	level      uint8
 }
 
 // TagSize is the size in bytes of the tag that follows the blocks of a tagged batch.
@@ -220,6 +221,16 @@ func (b Batch) Plain(buf *Buffer) (Batch, error) {
 // commands. The engine uses it to pass a state machine the parts of a batch that lie between duplicate blocks.
 func Run(payload []byte, count, commands int) Batch {
 	return Batch{payload: payload, blocks: uint32(count), commands: uint32(commands), kind: BatchBlocks}
+}
+
+// Level returns the level with which the leader has marked the batch's slot, or 0; see AppendLevel. It is set only in a
+// batch that the engine passes to a state machine.
+func (b Batch) Level() uint8 { return b.level }
+
+// WithLevel returns b with the given Level. A state machine that builds a batch for another must pass on the level.
+func (b Batch) WithLevel(level uint8) Batch {
+	b.level = level
+	return b
 }
 
 // Blocks returns an iterator over the blocks. It panics if the batch is compressed.

@@ -33,8 +33,23 @@ func AppendFounding(dst []byte, number uint64, step FoundingStep) []byte {
 func (b Block) Founding() (number uint64, step FoundingStep) {
 	step = FoundingStep(b.First())
 	if b.Count() != 0 || b.Session() < FoundingMin || b.First()&^0xff != foundingMark || step == 0 ||
-		step >= foundingEnd {
+		step >= foundingEnd || b.Level() != 0 {
 		return 0, 0
 	}
 	return uint64(b.Session()), step
+}
+
+// AppendLevel appends the block with which a leader tells the state machines, for the rest of its slot, that every member
+// supports the given level. The block looks like that of a cluster UUID, so that builds up to f9f75f0a, too, refuse it
+// from clients.
+func AppendLevel(dst []byte, level uint8) []byte {
+	return AppendBlockHeader(dst, timeSession, foundingMark|Seq(FoundingOpen), Seq(level), 0, 0)
+}
+
+// Level returns the level in a block made by AppendLevel, and 0 for any other block.
+func (b Block) Level() uint8 {
+	if b.Count() != 0 || b.Session() != timeSession || b.First() != foundingMark|Seq(FoundingOpen) {
+		return 0
+	}
+	return uint8(b.Acked())
 }

@@ -127,7 +127,8 @@ var reviewed = map[string]string{
 	"serve": `node cluster-id listen peers peer-addrs data-dir accept-torn-tail rejoin rebuild-store bootstrap start join prefer tls
 		max-clients max-clients-per-addr
 		plain-too procs ready log-format http pprof with-parent with-disk-control mode backoff learn quorum auxiliary sm
-		fsync batch-bytes batch-delay window compress snapshot-bytes retain-bytes lease groups store kv-http segment-bytes`,
+		fsync batch-bytes batch-delay window compress snapshot-bytes retain-bytes lease groups store kv-http segment-bytes
+		kv-quota kv-auto-compact`,
 	"status":    "targets cluster-id tls watch format",
 	"members":   "targets cluster-id tls group replica timeout format",
 	"transfer":  "to targets cluster-id tls group timeout",
@@ -139,6 +140,7 @@ var reviewed = map[string]string{
 	"get":       "targets cluster-id tls timeout format",
 	"scan":      "targets cluster-id tls from-key limit timeout format",
 	"watch":     "targets cluster-id tls limit timeout format",
+	"compact":   "targets cluster-id tls timeout format",
 	"backup":    "targets cluster-id tls output timeout",
 	"restore":   "to node peers cluster-id quorum auxiliary epoch-margin verify",
 	"refound":   "from to node cluster-id peers copy yes epoch-margin",

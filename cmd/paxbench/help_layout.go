@@ -84,6 +84,7 @@ var helpLayouts = map[string]helpLayout{
 			section("Security", "tls plain-too max-clients max-clients-per-addr"),
 			section("Monitoring", "http log-format ready pprof"),
 			section("Cluster", "mode fsync groups sm store prefer"),
+			section("Key-value store", "kv-quota kv-auto-compact"),
 			protocolSection, tuningSection, generalSection,
 		},
 	},

@@ -83,6 +83,9 @@ The exit code is 9 if get or delete finds no value, or if cas finds another valu
 		`watch prints the keys that start with PREFIX like scan, and then prints a key again whenever it changes. A key that
 changes quickly may skip versions, but its last state is always printed.`,
 		"watch col --limit 1", 0, 1, (*kvCommand).watch)
+	add("compact", "Free the space of deleted keys",
+		`compact purges the deleted keys in short steps, and prints their number. Keys that are created afterwards start above
+every purged version, so a version no longer counts a key's writes.`, "compact", 0, 0, (*kvCommand).compact)
 	return root
 }
 
@@ -138,7 +141,7 @@ func (c *kvCommand) run(name string, op func(*kvCommand, context.Context) error)
 	switch err := op(c, ctx); {
 	case errors.Is(err, kvclient.ErrNotFound), errors.Is(err, kvclient.ErrMismatch):
 		return &codeError{exitNoMatch, fmt.Errorf("%w: %s", err, word(c.args[0]))}
-	case errors.Is(err, client.ErrUnknown):
+	case errors.Is(err, client.ErrUnknown) && name != "compact":
 		return interrupted(ctx, fmt.Errorf("%w\n  the write may have been executed; it is safe to repeat only if it had "+
 			"an --idempotency-key", err))
 	default:
@@ -160,6 +163,19 @@ func (c *kvCommand) cas(ctx context.Context) error {
 		old = append([]byte{}, c.args[1]...)
 	}
 	return c.printVersion(c.kv.CompareAndSwap(ctx, c.args[0], old, []byte(c.args[len(c.args)-1])))
+}
+
+func (c *kvCommand) compact(ctx context.Context) error {
+	purged, err := c.kv.Compact(ctx)
+	switch {
+	case err != nil:
+		err = fmt.Errorf("kv compact stopped after %d keys, and is safe to repeat: %w", purged, err)
+	case c.format == "json":
+		err = jsonEncoder(c.out).Encode(map[string]uint64{"purged": purged})
+	default:
+		_, err = fmt.Fprintln(c.out, "deleted keys purged:", purged)
+	}
+	return err
 }
 
 func (c *kvCommand) printVersion(version uint64, err error) error {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"syscall"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/kv/kvclient"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/internal/faultdisk"
@@ -47,6 +49,8 @@ type serveConfig struct {
 	logFormat  string
 	http       string
 	kvHTTP     string
+	kvQuota    int64
+	kvCompact  bool
 	pprof      string
 	withParent bool
 	withDisk   bool
@@ -160,6 +164,10 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
 	fs.StringVar(&c.kvHTTP, "kv-http", "",
 		"address for the key-value store's HTTP API; as in 127.0.0.1:8001. With --tls it uses HTTPS and requires "+
 			"client certificates, and without it anyone who can reach the address can read and write")
+	fs.Var(size[int64]{&c.kvQuota}, "kv-quota",
+		"refuse writes that would take the key-value store beyond this size; 0 for no limit. The leader's setting applies")
+	fs.BoolVar(&c.kvCompact, "kv-auto-compact", false,
+		"purge deleted keys from the key-value store, as 'kv compact' does. The leader's setting applies")
 	fs.StringVar(&c.pprof, "pprof", "", "address for pprof profiles over HTTP; keep it on loopback")
 	fs.BoolVar(&c.withParent, "with-parent", false, "exit when standard input is closed")
 	fs.MarkHidden("with-parent")
@@ -203,6 +211,8 @@ func (c *serveConfig) check() error {
 		return usagef("--kv-http needs --sm kv")
 	case c.kvHTTP != "" && slices.Contains(c.settings.AuxiliaryNodes(), wire.NodeID(c.node)):
 		return usagef("--kv-http: node %d is auxiliary and stores no keys; use the flag on the other nodes", c.node)
+	case c.kvQuota != 0 && c.settings.StateMachine != "kv":
+		return usagef("--kv-quota needs --sm kv")
 	case c.withDisk && !c.withParent:
 		return usagef("--with-disk-control requires --with-parent")
 	case c.dir == "":
@@ -310,6 +320,11 @@ func serve(a *app, c *serveConfig) error {
 			return errors.Join(err, node.Close())
 		}
 		defer stopKV()
+	}
+	if c.settings.StateMachine == "kv" {
+		ctx, stop := context.WithCancel(context.Background())
+		defer stop()
+		go kvclient.Maintain(ctx, node, kvclient.Policy{Quota: uint64(c.kvQuota), Compact: c.kvCompact})
 	}
 	if c.pprof != "" {
 		stop, addr, err := servePprof(c.pprof)

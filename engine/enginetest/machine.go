@@ -11,6 +11,7 @@ import (
 	"weak"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -48,7 +49,8 @@ func (m *machine) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
 	if m.at.slot != s {
 		m.at = position{slot: s}
 	}
-	st := step{slot: s, now: m.now, payload: bytes.Clone(b.Payload()), blocks: b.BlockCount(), commands: b.Commands()}
+	st := step{slot: s, now: m.now, payload: bytes.Clone(b.Payload()), blocks: b.BlockCount(), commands: b.Commands(),
+		level: b.Level()}
 	lent := bytes.Clone(st.payload)
 	m.lent = append(m.lent, lentBuffer{weak.Make(&lent[0]), len(lent)})
 	m.log.addStep(m.at, st)
@@ -68,6 +70,7 @@ type step struct {
 	now              time.Time
 	payload          []byte
 	blocks, commands int
+	level            uint8
 	queries          []string // the queries that were asked before the next step
 }
 
@@ -75,7 +78,7 @@ type step struct {
 func (s step) apply(sm engine.StateMachine, lent []byte, replies *engine.Replies, each func(cmd, result []byte)) error {
 	b := wire.Run(s.payload, s.blocks, s.commands)
 	replies.Reset(b)
-	sm.Apply(s.slot, wire.Run(lent, s.blocks, s.commands), replies)
+	sm.Apply(s.slot, wire.Run(lent, s.blocks, s.commands).WithLevel(s.level), replies)
 	if err := replies.Err(); err != nil {
 		return err
 	}
@@ -126,6 +129,15 @@ func (m *machine) SetTime(now time.Time) {
 	if c, ok := m.sm.(engine.Clocked); ok {
 		c.SetTime(now)
 	}
+}
+
+func (m *machine) Upkeep() upkeep.Job {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if k, ok := m.sm.(upkeep.Machine); ok {
+		return k.Upkeep()
+	}
+	return nil
 }
 
 func (m *machine) StateHash() uint64 {

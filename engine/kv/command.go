@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"time"
 )
 
 var le = binary.LittleEndian
@@ -22,6 +23,15 @@ const (
 	OpCAS
 	OpIncr
 	OpMulti
+
+	// A store that is not upgraded, like builds up to f9f75f0a, answers the following with StatusMalformed.
+	OpPutIf
+	OpDeleteIf
+	OpDeletePrefix
+	OpOnce
+	OpCompact
+	OpQuota
+	opTick
 )
 
 // Status is the outcome of a KV command. It is the first byte of the result.
@@ -30,16 +40,19 @@ type Status uint8
 const (
 	StatusOK        Status = iota
 	StatusNotFound         // a get or delete found no value
-	StatusMismatch         // a cas found a different value than expected
+	StatusMismatch         // a cas found a different value than expected, or a condition did not hold
 	StatusBadValue         // an incr found a value that is not 8 bytes long
 	StatusMalformed        // the command could not be decoded
 	StatusTooLarge         // the block's reply is full: the value is omitted, or the multi is not executed
 	StatusGuard            // a guard of a multi failed, so its second list was executed
+	StatusQuota            // the write or multi was not executed, because the store would exceed its quota
+	StatusReused           // the write was not executed, because its idempotency key belongs to another
+	StatusBusy             // the write was not executed, because there is no space for its idempotency key yet
 	statusEnd
 )
 
 var statusNames = [statusEnd]string{"ok", "not found", "mismatch", "bad value", "malformed", "too large",
-	"guard did not hold"}
+	"guard did not hold", "over quota", "idempotency key reused", "too many idempotency keys"}
 
 func (s Status) String() string {
 	if s < statusEnd {
@@ -54,12 +67,56 @@ var ErrMalformed = errors.New("kv: malformed")
 // Command is a decoded command. Its byte slices alias the encoded command.
 type Command struct {
 	Op     Op
-	Key    []byte
-	Value  []byte // the new value, for put and cas
+	Key    []byte // the prefix, for a prefix deletion
+	Value  []byte // the new value; the first key for a prefix deletion; the wrapped command for OpOnce
 	Old    []byte // the expected value, for cas
 	Expect bool   // for cas: true if Old is expected, false if the key must have no value
 	Delta  int64  // the increment, for incr
 	Multi  []byte // the encoded guards and lists of a multi, which has no Key
+
+	conditions byte
+	version    uint64 // the expected version; for a tick, the expected time
+	number     uint64 // the time to live or a tick's step, in milliseconds; or the quota
+	level      uint64 // the lowest level at which the store executes the command
+}
+
+// The conditions of OpPutIf.
+const (
+	ifVersion = 1
+	ifAbsent  = 2
+)
+
+// PutOptions are the conditions and the time to live of a put.
+type PutOptions struct {
+	IfVersion bool // the key's version must be Version
+	Version   uint64
+	IfAbsent  bool // the key must have no value
+
+	// TTL, unless it is 0, makes the store delete the key that long after this write, and never earlier. Any later
+	// write to the key, except an incr, replaces the time to live.
+	TTL time.Duration
+}
+
+// AppendPutIf appends a put with options. If a condition does not hold, the result has StatusMismatch and the key's
+// version.
+func AppendPutIf(dst, key, value []byte, o PutOptions) []byte {
+	dst = append(appendKey(dst, OpPutIf, key), byte(btoi(o.IfVersion)*ifVersion|btoi(o.IfAbsent)*ifAbsent))
+	ttl := uint64(0)
+	if o.TTL != 0 {
+		ttl = uint64((max(o.TTL, 1)-1)/time.Millisecond + 1)
+	}
+	return append(binary.AppendUvarint(binary.AppendUvarint(dst, o.Version), ttl), value...)
+}
+
+// AppendDeleteIf appends the command that removes key's value if the key has the given version. Otherwise the result
+// has StatusMismatch and the key's version.
+func AppendDeleteIf(dst, key []byte, version uint64) []byte {
+	return binary.AppendUvarint(appendKey(dst, OpDeleteIf, key), version)
+}
+
+// AppendQuota appends the command that limits Stats.Bytes, or removes the limit if bytes is 0.
+func AppendQuota(dst []byte, bytes uint64) []byte {
+	return binary.AppendUvarint(appendKey(dst, OpQuota, nil), bytes)
 }
 
 // AppendGet appends the command that reads key through the log.
@@ -113,7 +170,8 @@ func (c *Command) decode(p []byte) (ok bool) {
 	c.Op = Op(p[0])
 	if c.Op == OpMulti {
 		c.Multi = p[1:]
-		return checkMulti(c.Multi)
+		c.level, ok = checkMulti(c.Multi)
+		return ok
 	}
 	var rest []byte
 	c.Key, rest, ok = cutBytes(p[1:])
@@ -140,7 +198,41 @@ func (c *Command) decode(p []byte) (ok bool) {
 		c.Delta = int64(le.Uint64(rest))
 		return true
 	}
-	return false
+	return c.decodeUpgraded(rest)
+}
+
+// decodeUpgraded decodes the arguments of an operation of level 1.
+func (c *Command) decodeUpgraded(args []byte) bool {
+	d := decoder{p: args}
+	switch c.level = 1; c.Op {
+	case OpPutIf:
+		c.conditions, c.version, c.number = d.byte(), d.uvarint(), d.uvarint()
+		c.Value = d.p
+		return d.err == nil && c.conditions <= ifVersion|ifAbsent && c.number < 1<<48
+	case OpDeleteIf:
+		c.conditions, c.version = ifVersion, d.uvarint()
+		return d.end() == nil
+	case OpDeletePrefix:
+		c.Value = args
+		return len(args) <= KeyBytesMax
+	case OpOnce:
+		if !holdsReceipts(c.Key) || len(args) <= resultAt {
+			return false
+		}
+		c.Old, c.Value = args[:resultAt], args[resultAt:]
+		var inner Command
+		return Op(c.Value[0]) > OpGet && Op(c.Value[0]) <= OpDeletePrefix && inner.decode(c.Value)
+	case OpCompact:
+	case OpQuota:
+		c.number = d.uvarint()
+	case opTick:
+		if c.version, c.number = d.uvarint(), d.uvarint(); c.number > tickMax {
+			return false
+		}
+	default:
+		return false
+	}
+	return len(c.Key) == 0 && d.end() == nil
 }
 
 // keyOf returns the key of a command without validating the rest. The result is meaningless for a multi or a malformed

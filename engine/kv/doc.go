@@ -4,8 +4,8 @@
 //
 // Both are designed to be audited:
 //
-//   - Each key has a version, which counts all writes to that key and is not reset by a deletion. A lost or duplicated
-//     write shows up as a version that differs from the one that clients received.
+//   - Each key has a version, which rises by one with each write or deletion. A lost or duplicated write shows up as a
+//     version that differs from the one that clients received.
 //   - Null counts the commands of each session and sums their sequence numbers. A lost or duplicated block changes the
 //     count or the sum.
 //   - Both keep a running hash of every applied slot, including the results (StateHash). Replicas that applied the same
@@ -16,12 +16,22 @@
 //	command = op u8 | uvarint key length | key | arguments
 //	result  = status u8 | uvarint version | value
 //
-//	op      arguments                               value in the result
-//	get                                             the key's value
-//	put     value
+//	op             arguments                                       value in the result
+//	get                                                            the key's value
+//	put            value
 //	delete
-//	cas     expect u8 | uvarint length | old | new  on a mismatch, the current value
-//	incr    delta i64, little endian                the new value (8 bytes)
+//	cas            expect u8 | uvarint length | old | new          on a mismatch, the current value
+//	incr           delta i64, little endian                        the new value (8 bytes)
+//	put if         conditions u8 | uvarint version, ttl | value
+//	delete if      uvarint version
+//	delete prefix  first key                                       more u8 | next key
+//	once           the first 32 bytes of a receipt | command       that of the command
+//	compact                                                        more u8
+//	quota          uvarint bytes
+//	tick           uvarint time, step                              more u8
+//
+// The last three have an empty key, and times are in milliseconds. In place of a version, the result of a prefix deletion
+// or a compaction has the number of keys, and that of a tick the time.
 //
 // A multi has no key. In its lists and its result, each item is prefixed with its uvarint length:
 //
@@ -39,8 +49,23 @@
 //   - multi atomically executes its first list if all guards hold. Otherwise it executes its second list and returns
 //     StatusGuard. This is MultiOp from "Paxos Made Live", section 5.6.
 //
-// A malformed command changes nothing and returns StatusMalformed. A result contains the key's version after the
-// command, which is 0 if the key was never written.
+// The functions that encode the others describe them. A malformed command changes nothing and returns StatusMalformed.
+//
+// # Levels
+//
+// Builds up to f9f75f0a know only the operations up to OpMulti. A store behaves exactly like them, with the same
+// results, hashes and snapshots, until a batch has the level 1 (wire.Batch.Level). The engine sets that once every member
+// supports it. In a new cluster that is from the start, or on an engine.Transport of your own once all members have
+// started. The level is then part of the state. A state machine that wraps a store must embed *KV, or the engine neither
+// raises the level nor makes keys expire.
+//
+// # Versions
+//
+// A result contains the key's version after the command. A deleted key keeps its record and its version until a
+// compaction purges it. A key without a record has the highest version that was ever purged, at first 0. A key's version
+// therefore never falls or repeats, and can serve as a fencing token. A condition on the version fails if the key was
+// written meanwhile, even if it was then deleted and purged. For a key without a value, it can also fail because other
+// keys were purged. Expiry counts as a deletion.
 //
 // # Queries
 //
@@ -48,24 +73,25 @@
 //	get     op u8 | key                                       status u8 | uvarint version | uvarint slot | value
 //	scan    op u8 | uvarint from | uvarint limit | values u8  see ScanPage
 //	range   op u8 | uvarint limit, length | prefix | from     see RangePage
+//	live    op u8 | uvarint budget | the same                 see RangePage
 //	digest  op u8                                             hash u64 | uvarint slot, rows, commands
+//	stats   op u8                                             the fields of Stats, as uvarints
 //
-// A scan returns keys in the order of their creation. That order is the same on all replicas and never changes, so
-// consecutive pages contain every key exactly once, even while writes continue. A range query returns keys in key
-// order.
+// A scan returns records in the order of their creation. Each has a row number, which is the same on all replicas and is
+// never reused, so consecutive pages contain every record exactly once, even while writes continue. A range query
+// returns them in key order, and a live query leaves out the deleted keys.
 //
-// # Memory
+// # Structure
 //
-// Keys are never freed, because a deleted key keeps its name and version. A key takes about 110 bytes if the key and
-// its value total at most 32 bytes. Larger ones grow in steps of 64 bytes. Values are overwritten in place, so an
-// overwrite of similar size allocates nothing. The memory of records up to 256 bytes is reused for other records of the
-// same size.
+// The executor (executor.go) holds all logic, and changes keys only in its method change. It keeps the records in a store
+// (store.go), which is in memory (memory.go) or on disk (disk.go).
 //
-// The state grows incrementally, so no command waits for millions of keys to be moved.
+// In memory, a key takes about 110 bytes if the key and its value total at most 32 bytes. Larger ones grow in steps of
+// 64 bytes. Values are overwritten in place, so an overwrite of similar size allocates nothing. Once purged keys take a
+// fifth of the memory, the others are copied and the old memory is freed. That happens in small steps, as growth does, so
+// no command waits for millions of keys to be moved.
 //
-// # Snapshots
-//
-// Snapshot copies only one pointer per 4096 keys. While a snapshot is open, the first write to a key allocates a new
-// record and leaves the old one to the snapshot. Writing a snapshot out temporarily takes another 8 bytes per key. A
-// snapshot lists the keys in the order of their creation, so replicas in the same state produce identical bytes.
+// KV.Snapshot copies only one pointer per 4096 keys. While a snapshot is open, the first write to a key allocates a new
+// record and leaves the old one to the snapshot. Writing a snapshot out temporarily takes another 8 bytes per key.
+// Replicas in the same state write the same records, but from level 1 on the two stores write them in different orders.
 package kv

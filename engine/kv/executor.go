@@ -11,13 +11,16 @@ import (
 // executor executes commands and answers queries. Both stores embed it, so they cannot disagree about a result.
 type executor struct {
 	head
-	store store
-	err   error // the store's first error, after which the state is unusable
+	store    store
+	inMemory *memory // the store, or nil if it is on disk
+	err      error   // the store's first error, after which the state is unusable
 
 	left   int    // bytes still available for the current block's results
+	work   int    // units still available for the steps of the current batch; see workMax
 	next   item   // the state that change is writing
 	result []byte // buffer for the current command's result
 	part   []byte // buffer for the result of one command within a multi
+	list   []byte // buffer for a list of receipts
 	sum    [8]byte
 }
 
@@ -57,7 +60,7 @@ func (x *executor) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
 
 // applyBatch is Apply, with a function that executes the commands of one block.
 func (x *executor) applyBatch(s wire.Slot, b wire.Batch, out *engine.Replies, block func(wire.Block, *engine.Replies)) {
-	x.slot = s
+	x.slot, x.work, x.level = s, workMax, max(x.level, uint64(min(b.Level(), levelMax)))
 	runLeft := runResultsMax
 	for blocks := b.Blocks(); ; {
 		blk, ok := blocks.Next()
@@ -80,21 +83,42 @@ func (x *executor) applyBatch(s wire.Slot, b wire.Batch, out *engine.Replies, bl
 // execute executes one command and appends its result to dst.
 func (x *executor) execute(dst, cmd []byte) []byte {
 	var c Command
-	if !c.decode(cmd) {
+	if !c.decode(cmd) || c.level > x.level {
 		return appendResult(dst, StatusMalformed, 0)
 	}
-	if c.Op == OpMulti {
+	return x.run(dst, &c)
+}
+
+// run executes a valid command.
+func (x *executor) run(dst []byte, c *Command) []byte {
+	switch c.Op {
+	case OpMulti:
 		return x.multi(dst, c.Multi)
+	case OpOnce:
+		return x.once(dst, c)
+	case OpDeletePrefix:
+		return x.deletePrefix(dst, c.Key, c.Value)
+	case OpCompact:
+		return x.compact(dst)
+	case opTick:
+		return x.tick(dst, c.version, c.number)
+	case OpQuota:
+		x.quota = c.number
+		return appendResult(dst, StatusOK, 0)
 	}
-	r := x.store.lookup(c.Key)
-	now := x.visible(r)
+	r := x.current(c.Key)
+	now, deletes := x.visible(r), c.Op == OpDelete || c.Op == OpDeleteIf
 	switch {
-	case (c.Op == OpGet || c.Op == OpDelete) && !now.present:
+	case c.conditions&ifVersion != 0 && now.version != c.version, c.conditions&ifAbsent != 0 && now.present:
+		return appendResult(dst, StatusMismatch, now.version)
+	case (c.Op == OpGet || deletes) && !now.present:
 		return appendResult(dst, StatusNotFound, now.version)
 	case c.Op == OpGet:
 		return x.returning(dst, StatusOK, &now)
-	case c.Op == OpDelete:
+	case deletes:
 		return appendResult(dst, StatusOK, x.change(r, c.Key, nil, false, 0))
+	case c.number != 0:
+		return x.put(dst, r, c.Key, c.Value, x.now+tickMax+c.number)
 	case c.Op == OpCAS && (now.present != c.Expect || !bytes.Equal(now.value, c.Old)):
 		return x.returning(dst, StatusMismatch, &now)
 	case c.Op != OpIncr:
@@ -111,10 +135,35 @@ func (x *executor) execute(dst, cmd []byte) []byte {
 	return append(dst, x.sum[:]...)
 }
 
+// current returns the record of key, or nil. It first deletes the key if it has expired.
+func (x *executor) current(key []byte) record {
+	r := x.store.lookup(key)
+	if x.expired(r) {
+		x.change(r, key, nil, false, 0)
+		return x.store.lookup(key)
+	}
+	return r
+}
+
+// growth returns how much the store's bytes rise if key, whose record is old, gets a value of the given length.
+func growth(old record, key []byte, valueLen int) uint64 {
+	n := weight(key, valueLen)
+	if old != nil {
+		n -= min(n, weight(key, old.valueLen()))
+	}
+	return n
+}
+
+// exceeds reports whether the quota, which must not be 0, forbids this growth.
+func (x *executor) exceeds(growth uint64) bool { return growth > 0 && x.bytes+growth > x.quota }
+
 // put gives key a value, and appends the result. old is the key's record.
 func (x *executor) put(dst []byte, old record, key, value []byte, deadline uint64) []byte {
 	if old == nil && x.rows >= rowsMax {
 		return appendResult(dst, StatusTooLarge, 0)
+	}
+	if x.quota != 0 && x.exceeds(growth(old, key, len(value))) {
+		return appendResult(dst, StatusQuota, x.visible(old).version)
 	}
 	if plant.Is(plant.WriteLost) && old != nil && x.slot%64 == 0 {
 		return appendResult(dst, StatusOK, old.version()+1)
@@ -125,14 +174,22 @@ func (x *executor) put(dst []byte, old record, key, value []byte, deadline uint6
 // change is the only function that changes a key. old is the record that the store has just returned for the key.
 // change returns the new version.
 func (x *executor) change(old record, key, value []byte, present bool, deadline uint64) uint64 {
-	it := &x.next
-	it.key, it.value, it.present, it.deadline, it.slot, it.version = key, value, present, deadline, x.slot, x.floor+1
+	version := x.floor + 1
 	if old != nil {
-		it.version = old.version() + 1
+		version = old.version() + 1
 	}
+	if m := x.inMemory; m != nil && old != nil && old.flags() == flagPresent && present && deadline == 0 &&
+		!holdsReceipts(key) && m.successor == nil && m.records.fits(old, recordHeadBytes+len(key)+len(value)) {
+		// A plain overwrite, for which the general path would take a fifth longer.
+		x.bytes += uint64(len(value) - old.valueLen())
+		old.overwrite(version, x.slot, value)
+		return version
+	}
+	it := &x.next
+	it.key, it.value, it.present, it.deadline, it.slot, it.version = key, value, present, deadline, x.slot, version
 	x.count(old, it)
 	x.store.write(old, it)
-	return it.version
+	return version
 }
 
 // returning appends a result that includes the key's value. If the block's reply has no space for the value, it

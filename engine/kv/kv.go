@@ -24,7 +24,7 @@ var (
 // New returns an empty store.
 func New() *KV {
 	m := &KV{memory: *newMemory()}
-	m.store = &m.memory
+	m.store, m.inMemory = &m.memory, &m.memory
 	return m
 }
 

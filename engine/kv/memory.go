@@ -37,24 +37,16 @@ func newMemory() *memory { return &memory{index: newIndex(), records: newRecords
 
 // lookup implements store.
 func (m *memory) lookup(key []byte) record {
-	if r := m.guessed(key); r != nil {
-		return r
-	}
-	return m.find(key, m.index.hash(key))
-}
-
-// guessed returns the record of m.found if that has the given key and a value, and otherwise nil.
-func (m *memory) guessed(key []byte) record {
 	if m.found != nil && m.found.at != 0 {
 		if r := m.records.record(m.found.at); string(r.key()) == string(key) && r.present() {
 			return r
 		}
 	}
-	return nil
+	return m.probe(key, m.index.hash(key))
 }
 
-// find is lookup without a guess.
-func (m *memory) find(key []byte, hash uint32) record {
+// probe is lookup without a guess.
+func (m *memory) probe(key []byte, hash uint32) record {
 	if m.found, m.foundHash = m.index.find(&m.records, key, hash), hash; m.found != nil {
 		if r := m.records.record(m.found.at); r.present() || !m.records.purged(int(m.found.row)) {
 			return r
@@ -142,6 +134,7 @@ func (m *memory) purge(old record) {
 	}
 	if m.successor == nil && m.garbage > max(m.used/4, garbageMin) {
 		m.successor = newMemory()
+		m.successor.index.seed = m.index.seed // the pipeline holds hashes
 	}
 	if m.successor != nil {
 		m.reclaim()

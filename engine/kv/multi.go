@@ -24,7 +24,7 @@ const (
 	GuardPresent GuardKind = iota // the key has a value
 	GuardAbsent                   // the key has no value
 	GuardEquals                   // the key's value equals Value
-	GuardVersion                  // the key's version equals Version, which is 0 if it was never written
+	GuardVersion                  // the key's version equals Version; see the package's section on versions
 	guardEnd
 )
 
@@ -37,8 +37,8 @@ type Guard struct {
 }
 
 // AppendMulti appends a command that executes the list then if all guards hold, and the list otherwise if they don't.
-// Both lists contain encoded commands, which must not be multis. A multi is malformed if it has more than MultiMax
-// guards, or more than MultiMax commands in a list.
+// Both lists contain encoded commands on single keys. A multi is malformed if it has more than MultiMax guards, or more
+// than MultiMax commands in a list.
 func AppendMulti(dst []byte, guards []Guard, then, otherwise [][]byte) []byte {
 	dst = append(dst, byte(OpMulti))
 	dst = binary.AppendUvarint(dst, uint64(len(guards)))
@@ -125,7 +125,7 @@ func cutCount(p []byte) (n int, rest []byte, ok bool) {
 	return int(v), p[w:], true
 }
 
-// cutList splits a list of commands off p. It fails if a command is malformed or is a multi.
+// cutList splits a list of commands off p. It fails if a command is malformed or is not about one key.
 func cutList(p []byte) (list multiList, rest []byte, ok bool) {
 	if list.n, p, ok = cutCount(p); !ok {
 		return list, nil, false
@@ -133,12 +133,14 @@ func cutList(p []byte) (list multiList, rest []byte, ok bool) {
 	rest = p
 	for range list.n {
 		var c []byte
-		if c, rest, ok = cutBytes(rest); !ok || len(c) == 0 || Op(c[0]) == OpMulti {
+		if c, rest, ok = cutBytes(rest); !ok || len(c) == 0 || Op(c[0]) == OpMulti || Op(c[0]) > OpDeleteIf {
 			return list, nil, false
 		}
-		if _, ok = DecodeCommand(c); !ok {
+		decoded, ok := DecodeCommand(c)
+		if !ok {
 			return list, nil, false
 		}
+		list.level = max(list.level, decoded.level)
 	}
 	list.p = p[:len(p)-len(rest)]
 	return list, rest, true
@@ -146,36 +148,43 @@ func cutList(p []byte) (list multiList, rest []byte, ok bool) {
 
 // multiList is a validated list of n encoded commands.
 type multiList struct {
-	n int
-	p []byte
+	n     int
+	p     []byte
+	level uint64 // the highest level of a command
 }
 
-// checkMulti reports whether p, the bytes after the op, is a well-formed multi.
-func checkMulti(p []byte) bool {
+// all yields the commands.
+func (l multiList) all(yield func(cmd []byte) bool) {
+	for cmd, rest, ok := cutBytes(l.p); ok && yield(cmd); cmd, rest, ok = cutBytes(rest) {
+	}
+}
+
+// checkMulti reports whether p, the bytes after the op, is a well-formed multi, and which level it needs.
+func checkMulti(p []byte) (level uint64, ok bool) {
 	n, p, ok := cutCount(p)
 	for ; ok && n > 0; n-- {
 		_, p, ok = cutGuard(p)
 	}
-	for range 2 {
-		if ok {
-			_, p, ok = cutList(p)
-		}
+	for i := 0; ok && i < 2; i++ {
+		var list multiList
+		list, p, ok = cutList(p)
+		level = max(level, list.level)
 	}
-	return ok && len(p) == 0
+	return level, ok && len(p) == 0
 }
 
 // multiResultMax is the maximum size of the result of one command in a multi, excluding its value.
 const multiResultMax = 32
 
 // multi executes a well-formed multi; p holds the bytes after the op. It executes nothing if the block's reply has no
-// space for the results.
+// space for the results, or if the writes could exceed the quota.
 func (x *executor) multi(dst, p []byte) []byte {
 	n, p, _ := cutCount(p)
 	held := true
 	for range n {
 		var g Guard
 		g, p, _ = cutGuard(p)
-		held = held && g.holds(x.visible(x.store.lookup(g.Key)))
+		held = held && g.holds(x.visible(x.current(g.Key)))
 	}
 	list, p, _ := cutList(p)
 	status := StatusOK
@@ -186,17 +195,31 @@ func (x *executor) multi(dst, p []byte) []byte {
 	if x.left < list.n*multiResultMax {
 		return appendResult(dst, StatusTooLarge, 0)
 	}
-	x.left -= list.n * multiResultMax
-	dst = appendResult(dst, status, 0)
-	dst = binary.AppendUvarint(dst, uint64(list.n))
-	rest := list.p
-	for range list.n {
-		var c []byte
-		c, rest, _ = cutBytes(rest)
-		x.part = x.execute(x.part[:0], c)
+	quota := x.quota
+	if quota != 0 && x.exceeds(x.growthOf(list)) {
+		return appendResult(dst, StatusQuota, 0)
+	}
+	x.left, x.quota = x.left-list.n*multiResultMax, 0 // the quota must not refuse a part of the list
+	dst = binary.AppendUvarint(appendResult(dst, status, 0), uint64(list.n))
+	for cmd := range list.all {
+		x.part = x.execute(x.part[:0], cmd)
 		dst = wire.AppendCommand(dst, x.part)
 	}
+	x.quota = quota
 	return dst
+}
+
+// growthOf returns the most that the commands could add to the store's bytes.
+func (x *executor) growthOf(list multiList) (sum uint64) {
+	for cmd := range list.all {
+		switch c, _ := DecodeCommand(cmd); c.Op {
+		case OpPut, OpPutIf, OpCAS:
+			sum += growth(x.current(c.Key), c.Key, len(c.Value))
+		case OpIncr:
+			sum += growth(x.current(c.Key), c.Key, 8)
+		}
+	}
+	return sum
 }
 
 // holds reports whether it, the state of the guard's key, meets the guard.
@@ -213,11 +236,15 @@ func (g Guard) holds(it item) bool {
 	}
 }
 
-// WrittenKeys yields the keys that an encoded command may change. A multi's keys may be yielded more than once.
+// WrittenKeys yields the keys that an encoded command names and may change. A multi's keys may be yielded more than once.
+// It yields nothing for a prefix deletion, or for the commands that make keys expire.
 func WrittenKeys(cmd []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		c, ok := DecodeCommand(cmd)
-		if !ok || c.Op == OpGet {
+		if ok && c.Op == OpOnce {
+			c, _ = DecodeCommand(c.Value)
+		}
+		if !ok || c.Op == OpGet || c.Op > OpDeleteIf {
 			return
 		}
 		if c.Op != OpMulti {
@@ -229,8 +256,10 @@ func WrittenKeys(cmd []byte) iter.Seq[[]byte] {
 			_, p, _ = cutGuard(p)
 		}
 		for range 2 {
-			for n, p, _ = cutCount(p); n > 0; n-- {
-				if cmd, p, _ = cutBytes(p); Op(cmd[0]) != OpGet && !yield(keyOf(cmd)) {
+			var list multiList
+			list, p, _ = cutList(p)
+			for cmd := range list.all {
+				if Op(cmd[0]) != OpGet && !yield(keyOf(cmd)) {
 					return
 				}
 			}

@@ -73,9 +73,14 @@ func (m *KV) finish(c *prepared) []byte {
 		m.found = nil
 	}
 	if value, ok := shortPut(c.cmd); ok {
-		r := m.guessed(c.key)
-		if r == nil {
-			r = m.find(c.key, c.hash)
+		var r record
+		if e := m.found; e != nil && e.at != 0 {
+			r = m.records.record(e.at)
+		}
+		if r == nil || r.flags() != flagPresent || string(r.key()) != string(c.key) {
+			if r = m.probe(c.key, c.hash); m.expired(r) {
+				r = m.current(c.key)
+			}
 		}
 		m.result = m.put(m.result[:0], r, c.key, value, 0)
 	} else {

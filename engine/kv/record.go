@@ -93,13 +93,17 @@ func (r record) setKey(key []byte) {
 
 // update is set for a record that already holds the key.
 func (r record) update(it *item) {
-	r[30] = it.flags()
-	le.PutUint64(r, it.version)
-	le.PutUint64(r[8:], uint64(it.slot))
-	le.PutUint32(r[24:], uint32(len(it.value)))
-	at := recordHeadBytes + len(it.key)
-	if it.deadline != 0 {
-		le.PutUint64(r[at+len(it.value):], it.deadline)
+	r.overwrite(it.version, it.slot, it.value)
+	if r[30] = it.flags(); it.deadline != 0 {
+		le.PutUint64(r[recordHeadBytes+len(it.key)+len(it.value):], it.deadline)
 	}
-	copy(r[at:], it.value)
+}
+
+// overwrite is update without the flags and the deadline.
+func (r record) overwrite(version uint64, s wire.Slot, value []byte) {
+	h := (*[recordHeadBytes]byte)(r)
+	le.PutUint64(h[:], version)
+	le.PutUint64(h[8:], uint64(s))
+	le.PutUint32(h[24:], uint32(len(value)))
+	copy(r[recordHeadBytes+int(le.Uint16(h[28:])):], value)
 }

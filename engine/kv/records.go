@@ -80,10 +80,13 @@ func (m *records) viewed() bool { return m.live.Load() != 0 }
 // shared reports whether an open view may read r. Such a record must not be modified or reused.
 func (m *records) shared(r record) bool { return m.viewed() && r.epoch() < m.rows.epoch }
 
-// edit returns the record of e for writing, with at least n bytes. It moves the record if a view may read it, or if its
-// buffer is too small or much too large. Only the key survives a move.
+// fits reports whether r can be overwritten with n bytes: no view may read it, and it is neither too small nor much too
+// large.
+func (m *records) fits(r record, n int) bool { return len(r) >= n && len(r) <= 4*n && !m.shared(r) }
+
+// edit returns r, the record of e, for writing n bytes. It moves the record unless it fits. Only the key survives a move.
 func (m *records) edit(e *entry, r record, n int) record {
-	if len(r) >= n && len(r) <= 4*n && !m.shared(r) {
+	if m.fits(r, n) {
 		return r
 	}
 	at, moved := m.alloc(n)

@@ -3,6 +3,7 @@ package kv
 import (
 	"fmt"
 	"iter"
+	"math"
 
 	"github.com/paxbench/paxbench/wire"
 )
@@ -89,12 +90,14 @@ func (h *head) count(old record, it *item) {
 		it.row = h.nextRow
 		h.nextRow, h.rows, h.unsorted = h.nextRow+1, h.rows+1, h.unsorted+1
 	} else {
-		h.add(old.key(), len(old.value()), old.flags(), ^uint64(0))
+		h.add(old.key(), len(old.value()), old.flags(), subtract)
 	}
 	h.add(it.key, len(it.value), it.flags(), 1)
 }
 
-// add adds a record n times to the sums. They wrap around, so that the highest n subtracts it.
+const subtract = math.MaxUint64 // the sums wrap around, so this is -1
+
+// add adds a record n times to the sums.
 func (c *counts) add(key []byte, valueLen int, flags byte, n uint64) {
 	c.bytes += n * weight(key, valueLen)
 	switch {
@@ -133,7 +136,3 @@ func (h *head) visible(r record) item {
 	}
 	return r.item()
 }
-
-const receiptListBytesMax = 128 * 49
-
-func holdsReceipts(key []byte) bool { return len(key) == 4 && key[0] == 0xff && key[1] == 0xff }

@@ -160,7 +160,21 @@ func (c *client) command(seq wire.Seq) []byte {
 	if n := c.w.rng.IntN(c.w.k.Value); n > len(value) {
 		value = append(value, bytes.Repeat([]byte{'x'}, n-len(value))...)
 	}
-	switch c.w.rng.IntN(10) {
+	kind := c.w.rng.IntN(10)
+	if c.w.usesLevel1() && seq%2 == 0 {
+		kind += 10
+	}
+	switch kind {
+	case 10:
+		return kv.AppendCompact(nil)
+	case 11:
+		return kv.AppendDeletePrefix(nil, key, nil)
+	case 12, 13:
+		return kv.AppendDeleteIf(nil, key, c.o.model.at(string(key), c.o.model.slot).version)
+	case 14, 15, 16:
+		return kv.AppendPutIf(nil, key, value, kv.PutOptions{IfAbsent: true, TTL: modelTTL})
+	case 17, 18:
+		return kv.AppendOnce(nil, fmt.Sprint(key, seq%64), time.Time{}, kv.AppendIncr(nil, key, 1))
 	case 0:
 		return kv.AppendGet(nil, key)
 	case 1:

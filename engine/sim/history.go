@@ -48,6 +48,9 @@ func (op *operation) call() history.Call {
 
 // commands decodes the block's commands into history operations.
 func (op *operation) commands() (ops []history.Op) {
+	if op.c.w.usesLevel1() {
+		return nil
+	}
 	blk, _, err := wire.ParseBlock(op.block)
 	if err != nil {
 		panic("BUG: sim: " + err.Error())
@@ -132,6 +135,9 @@ func (op *operation) recordUnknown() {
 
 // linearizable checks that the history of every group is linearizable (S10).
 func (w *world) linearizable() {
+	if w.usesLevel1() {
+		return
+	}
 	for _, c := range w.clients {
 		for _, op := range c.ops {
 			op.recordUnknown()

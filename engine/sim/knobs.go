@@ -350,6 +350,7 @@ var Vital = append(faultNames(),
 	"wiped voters beside a member that missed their addition",
 	"clusters closed", "nodes upgraded", "nodes taken back to the older build",
 	"blocks served through a follower", "calls served through a follower", "calls refused", "calls with an unknown end",
+	"keys purged", "keys expired",
 	"leader jobs", "clusters refounded", "clusters restored", "snapshots installed from before a recovery",
 )
 

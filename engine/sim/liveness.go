@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -419,14 +420,18 @@ func (w *world) checkEnd() {
 
 // compareState scans a replica's entire state and compares it with the reference model.
 func (w *world) compareState(r *replica) {
-	rows, id, m := 0, r.p.id, &r.o.model
+	rows, want, id, m := 0, -1, r.p.id, &r.o.model
 	r.d.Ask(kv.AppendQueryScan(nil, 0, 0, true), wire.QueryStale, func(a *wire.Answer) {
 		page, err := kv.DecodeScanPage(a.Body)
+		want = m.rows(a.Slot)
 		for err == nil {
 			row, ok := page.Next()
 			if !ok {
 				err = page.Err()
 				break
+			}
+			if bytes.HasPrefix(row.Key, []byte("\xff\xff")) { // receipts
+				continue
 			}
 			rows++
 			v := m.at(string(row.Key), a.Slot)
@@ -445,8 +450,8 @@ func (w *world) compareState(r *replica) {
 	for r.d.ApplyDue() {
 		r.d.Apply()
 	}
-	if rows != len(m.keys) {
-		w.fail("S11", id, 0, "%d keys, expected %d", rows, len(m.keys))
+	if rows != want {
+		w.fail("S11", id, 0, "%d keys, expected %d", rows, want)
 	}
 }
 

@@ -2,18 +2,15 @@ package sim
 
 import (
 	"bytes"
-	"encoding/binary"
-	"sort"
 
-	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // model is the reference model: a deliberately simple second implementation of applying chosen slots, which keeps every
 // version of every key. It shares only the decoders with the engine's sessions and the kv state machine.
 type model struct {
-	slot     wire.Slot // last applied slot
-	keys     map[string][]version
+	slot wire.Slot // last applied slot
+	modelKeys
 	sessions map[wire.SessionID]*modelSession // includes evicted sessions
 	// ids maps the log position at which a session was opened, as encoded by wire.NewSessionID, to the session ID that
 	// the client receives.
@@ -35,14 +32,6 @@ type applied struct {
 	restored bool // several nodes were restored from a backup of this slot
 }
 
-// version is the state of a key from a given slot onward.
-type version struct {
-	present bool
-	version uint64
-	slot    wire.Slot
-	value   string
-}
-
 type modelSession struct {
 	used  uint64    // value of model.blocks when the session was last used
 	gone  wire.Slot // slot at which the session was evicted, or 0 if it is live
@@ -59,6 +48,7 @@ type modelResult struct {
 func (m *model) init(sessionsMax int) {
 	m.max = sessionsMax
 	m.keys, m.sessions, m.commands = map[string][]version{}, map[wire.SessionID]*modelSession{}, []uint64{0}
+	m.receipts = map[string][]byte{}
 	m.ids, m.calls = map[wire.SessionID]wire.SessionID{}, map[string]*call{}
 }
 
@@ -103,7 +93,10 @@ func (m *model) apply(w *world, s wire.Slot, b wire.Batch) {
 // block executes a block of client commands, unless it was executed before or its session is unknown. It returns the
 // number of commands executed.
 func (m *model) block(w *world, s wire.Slot, i int, blk wire.Block) uint64 {
-	m.blocks++
+	if m.blocks++; blk.Level() != 0 {
+		m.marked = s
+		return 0
+	}
 	if number, step := blk.Founding(); number != 0 {
 		if m.uuids = append(m.uuids, number); step == wire.FoundingAnew {
 			m.newCluster(number)
@@ -152,7 +145,8 @@ func (m *model) execute(w *world, s wire.Slot, blk wire.Block) (results []byte) 
 		if !ok {
 			return results
 		}
-		result := m.command(s, cmd)
+		m.upgraded = m.upgraded || m.marked == s
+		result := m.command(w, s, cmd)
 		if c := m.calls[string(cmd)]; c != nil {
 			c.executed(w, s, result)
 		}
@@ -184,52 +178,6 @@ func (m *model) evict(w *world, s wire.Slot) {
 	oldest.gone = s
 	m.liveSessions--
 	w.counts["sessions evicted"]++
-}
-
-// command executes one command and returns its result.
-func (m *model) command(s wire.Slot, cmd []byte) []byte {
-	c, _ := kv.DecodeCommand(cmd)
-	key := string(c.Key)
-	v := m.at(key, s)
-	status, give := kv.StatusOK, ""
-	write := func(present bool, value string) {
-		v = version{present, v.version + 1, s, value}
-		m.keys[key] = append(m.keys[key], v)
-	}
-	switch {
-	case c.Op == kv.OpPut:
-		write(true, string(c.Value))
-	case c.Op == kv.OpIncr && v.present && len(v.value) != 8:
-		status = kv.StatusBadValue
-	case c.Op == kv.OpIncr:
-		var sum [8]byte
-		copy(sum[:], v.value)
-		binary.LittleEndian.PutUint64(sum[:], binary.LittleEndian.Uint64(sum[:])+uint64(c.Delta))
-		write(true, string(sum[:]))
-		give = v.value
-	case c.Op == kv.OpCAS && v.present == c.Expect && (!c.Expect || v.value == string(c.Old)):
-		write(true, string(c.Value))
-	case c.Op == kv.OpCAS:
-		status, give = kv.StatusMismatch, v.value
-	case !v.present: // get or delete of a missing key
-		status = kv.StatusNotFound
-	case c.Op == kv.OpDelete:
-		write(false, "")
-	default:
-		give = v.value
-	}
-	p := binary.AppendUvarint([]byte{byte(status)}, v.version)
-	return append(p, give...)
-}
-
-// at returns the state of a key after slot s.
-func (m *model) at(key string, s wire.Slot) version {
-	h := m.keys[key]
-	i := sort.Search(len(h), func(i int) bool { return h[i].slot > s })
-	if i == 0 {
-		return version{}
-	}
-	return h[i-1]
 }
 
 func (m *model) result(id wire.SessionID, first wire.Seq) (modelResult, bool) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -21,6 +22,7 @@ type machine interface {
 	engine.StateMachine
 	engine.Hasher
 	engine.Foreseer
+	upkeep.Machine
 }
 
 // store is an engine.DiskStateMachine on the simulated disk. Its one file holds a mark, a newline and a snapshot, and is

@@ -34,6 +34,8 @@ func refusalOf(err error) *refusal {
 		return &refusal{http.StatusConflict, "mismatch", err.Error()}
 	case errors.Is(err, kvclient.ErrReused):
 		return &refusal{http.StatusUnprocessableEntity, "reused", err.Error()}
+	case errors.Is(err, kvclient.ErrQuota):
+		return &refusal{http.StatusInsufficientStorage, "quota", err.Error()}
 	case errors.Is(err, kvclient.ErrKey):
 		return &refusal{http.StatusBadRequest, "invalid", err.Error()}
 	case errors.Is(err, engine.ErrTooLarge):

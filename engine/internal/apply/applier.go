@@ -19,6 +19,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/results"
 	"github.com/paxbench/paxbench/engine/internal/session"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/wire"
@@ -91,6 +92,10 @@ type Config struct {
 	Snapshots    *snapshotter.Keeper
 	Snapshotting *atomic.Int32 // number of snapshots being written, shared by all groups of a node
 
+	// These are called only for an upkeep.Machine.
+	Level     func() uint8     // returns the level that every member supports
+	SetUpkeep func(upkeep.Job) // is called when the state machine starts or ceases to have a job
+
 	Log     *slog.Logger
 	Latency interface{ Record(nanos int64) } // time from choosing a slot until its clients are answered
 }
@@ -114,10 +119,11 @@ type Applier struct {
 	shared    shared
 
 	sm       api.StateMachine
-	clocked  api.Clocked // sm, or nil if it does not need the time
-	sizer    api.Sizer   // sm, or nil if it does not report its size
-	untimed  bool        // the node has warned that a command has no time
-	store    *store      // nil unless sm is an open DiskStateMachine
+	clocked  api.Clocked    // sm, or nil if it does not need the time
+	sizer    api.Sizer      // sm, or nil if it does not report its size
+	untimed  bool           // the node has warned that a command has no time
+	store    *store         // nil unless sm is an open DiskStateMachine
+	kept     upkeep.Machine // sm, or nil if it is not one
 	sessions *session.Table
 	box      *batching.Mailbox[item]
 	items    []item
@@ -129,6 +135,8 @@ type Applier struct {
 	ballot   wire.Ballot       // ballot at which the last applied slot was chosen
 	checksum uint32            // log checksum up to that slot, or 0 if unknown
 	members  paxos.Memberships // the value as of the last applied slot
+
+	upkeeping bool // the last call of Config.SetUpkeep passed a job
 
 	uuid  UUID        // the value as of the last applied slot
 	dead  bool        // the state machine failed, so the state must not be used
@@ -162,6 +170,7 @@ type applyRun struct {
 	start, end int              // the run's byte range in payload
 	index      int              // index of the run's first block in the batch
 	commands   int
+	level      uint8 // from the batch's level block, or 0
 	blocks     []runBlock
 }
 
@@ -181,6 +190,7 @@ func New(c Config, h Host, sm api.StateMachine) *Applier {
 	}
 	a.clocked, _ = sm.(api.Clocked)
 	a.sizer, _ = sm.(api.Sizer)
+	a.kept, _ = sm.(upkeep.Machine)
 	a.box.Notify(h.Schedule)
 	a.replies = hidden.In(&a.sink)
 	a.replies.Keeper, a.replies.Max = a, api.ResultsBytesMax
@@ -413,6 +423,12 @@ func (a *Applier) published() {
 	a.shared.sessions.Store(int64(a.sessions.Len()))
 	a.shared.time.Store(a.sessions.Time)
 	a.shared.applied.Store(uint64(a.applied))
+	if a.kept != nil {
+		if job := a.kept.Upkeep(); (job != nil) != a.upkeeping {
+			a.upkeeping = job != nil
+			a.c.SetUpkeep(job)
+		}
+	}
 }
 
 // execute passes the new blocks of a batch to the state machine, skips duplicates, and replies to every block.
@@ -444,7 +460,7 @@ func (a *Applier) execute(slot wire.Slot, batch wire.Batch, waiters []api.Comple
 			batch.BlockCount(), slot))
 	}
 	r := &a.run
-	r.slot, r.waiters, r.payload = slot, waiters, batch.Payload()
+	r.slot, r.waiters, r.payload, r.level = slot, waiters, batch.Payload(), 0
 	at, i := 0, 0
 	for it := batch.Blocks(); ; i++ {
 		blk, ok := it.Next()
@@ -507,8 +523,8 @@ func (a *Applier) block(i int, blk wire.Block, at int) {
 	a.complete(i)
 }
 
-// openOrClose handles a block without commands. Such a block opens a session, closes one, or sets the cluster UUID
-// or the time.
+// openOrClose handles a block without commands. Such a block opens a session, closes one, or sets the cluster UUID,
+// the level or the time.
 func (a *Applier) openOrClose(i int, blk wire.Block) {
 	r := a.reply(blk)
 	r.Slot, r.Index, r.Empty = a.run.slot, uint32(i), true
@@ -516,6 +532,8 @@ func (a *Applier) openOrClose(i int, blk wire.Block) {
 		a.openSession(r, blk)
 	} else if number, step := blk.Founding(); number != 0 {
 		a.applyUUID(UUID{number, step != wire.FoundingOpen}, step == wire.FoundingAnew)
+	} else if level := blk.Level(); level != 0 {
+		a.run.level = level
 	} else if at, ok := blk.Time(); ok {
 		if at > a.sessions.Time || blk.ResetsTime() {
 			a.sessions.Time = at
@@ -543,7 +561,7 @@ func (a *Applier) flush() {
 	if len(r.blocks) == 0 {
 		return
 	}
-	b := wire.Run(r.payload[r.start:r.end:r.end], len(r.blocks), r.commands)
+	b := wire.Run(r.payload[r.start:r.end:r.end], len(r.blocks), r.commands).WithLevel(r.level)
 	a.replies.Reset(b)
 	a.enter(callApply)
 	if a.clocked != nil && a.sessions.Time != 0 {
@@ -570,6 +588,9 @@ func (a *Applier) flush() {
 		return
 	}
 	a.replies.Finish(r.slot)
+	if r.level != 0 {
+		a.shared.leveled.Store(true)
+	}
 	bytes := 0
 	a.Count.Commands.Add(uint64(r.commands)) // before the replies, so that a caller finds its command counted
 	for j, rb := range r.blocks {

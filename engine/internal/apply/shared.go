@@ -18,6 +18,7 @@ type shared struct {
 	portion   aligned.Int64            // see Portion
 	backlog   aligned.Int64            // see Backlog; increased by Chosen
 
+	leveled       atomic.Bool // a batch with a level has reached Apply
 	uuidConfirmed atomic.Bool
 	wantApplied   atomic.Bool  // set by ReportProgress
 	snapAsked     atomic.Bool  // an itemSnapshot is in the mailbox; set by the caller that queues it
@@ -70,3 +71,11 @@ func (a *Applier) Time() int64 { return a.shared.time.Load() }
 
 // Clocked reports whether the state machine uses the replicated time.
 func (a *Applier) Clocked() bool { return a.clocked != nil }
+
+// MissingLevel returns the level that the leader must put in the next batch, or 0 if the state machine needs none.
+func (a *Applier) MissingLevel() uint8 {
+	if a.kept == nil || a.shared.leveled.Load() {
+		return 0
+	}
+	return a.c.Level()
+}

@@ -100,8 +100,9 @@ func (l *Loader) storeDescriptor(a *identity.Agreement) error {
 	if l.Bootstrap { // the log is new, so any descriptor file belongs to an earlier log
 		a.Stored = identity.Stored{}
 	}
-	if (l.Bootstrap || a.Amended) && l.Handshake {
-		a.Stored.Level = identity.Level // a handshake lowers it if the cluster has older builds
+	if (l.Bootstrap || a.Amended) && l.Handshake || l.Bootstrap && !c.Join && !l.Rejoin && !l.Unattended && !l.Simulated {
+		// A handshake lowers it if the cluster has older builds. Without one, only a new cluster starts this high.
+		a.Stored.Level = identity.Level
 	}
 	if (l.Bootstrap || a.Amended) && a.MarkLog != nil {
 		// Mark the log as unreadable by older builds. The first handshake undoes this if the cluster has ever run one.

@@ -63,10 +63,12 @@ func (l *Loop) pump() {
 		f := request.GetInflight()
 		var accept *wire.Buffer
 		var oldest int64
-		var stamp []byte
+		stamp := make([]byte, 0, 2*wire.BlockHeaderSize)
 		if l.c.WallTime != nil {
-			var buf [wire.BlockHeaderSize]byte
-			stamp, f.Waiters = wire.AppendTime(buf[:0], l.c.WallTime()), append(f.Waiters, noWaiter)
+			stamp, f.Waiters = wire.AppendTime(stamp, l.c.WallTime()), append(f.Waiters, noWaiter)
+		}
+		if level := l.applier.MissingLevel(); level != 0 {
+			stamp, f.Waiters = wire.AppendLevel(stamp, level), append(f.Waiters, noWaiter)
 		}
 		accept, f.Waiters, oldest = l.batcher.TakeAfter(stamp, f.Waiters)
 		f.Proposed = l.host.Now()

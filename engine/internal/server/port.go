@@ -100,7 +100,7 @@ func (p *Port) propose(g Group, group wire.GroupID, f *wire.Buffer) {
 	status := wire.StatusInvalid
 	if p.conn.Role() < certs.Write {
 		status = wire.StatusForbidden
-	} else if number, _ := blk.Founding(); g != nil && number == 0 { // clients may not propose a cluster UUID
+	} else if number, _ := blk.Founding(); g != nil && number == 0 && blk.Level() == 0 { // only a leader proposes these
 		if p.forwarded[group] {
 			// If the block or its reply is lost between the nodes, leave the client time to send it again.
 			status = g.Forward(f, blk, timeout, min(max(time.Duration(timeout/2), time.Second), time.Minute), c)

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -23,6 +24,10 @@ var (
 	ErrKey        = fmt.Errorf(`kv: a key must have at most %d bytes, and must not start with \xff\xff`, kv.KeyBytesMax)
 )
 
+// ErrQuota is returned for a write that would take the store beyond its size quota. The write was not executed.
+var ErrQuota = errors.New("kv: the store has reached its size quota: delete keys and run 'paxbench kv compact', or " +
+	"raise --kv-quota on every node")
+
 // reserved starts the keys that hold the records of idempotency keys.
 const reserved = "\xff\xff"
 
@@ -30,7 +35,7 @@ const reserved = "\xff\xff"
 type Entry struct {
 	Key     string
 	Value   []byte
-	Version uint64 // the number of writes to the key, including deletions
+	Version uint64 // rises with each write or deletion; it counts them unless the store is compacted
 	Deleted bool   // set only by Watch
 }
 
@@ -146,6 +151,14 @@ func statusError(s kv.Status) error {
 		return ErrMismatch
 	case kv.StatusBadValue:
 		return ErrNotCounter
+	case kv.StatusQuota:
+		return ErrQuota
+	case kv.StatusReused:
+		return ErrReused
+	case kv.StatusBusy:
+		return ErrOnceBusy
+	case kv.StatusMalformed: // this package sends only valid commands
+		return engine.ErrNotUpgraded
 	}
 	return fmt.Errorf("kv: the command was refused: %v", s)
 }

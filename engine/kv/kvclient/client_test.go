@@ -176,18 +176,21 @@ func (h *hooked) read(ctx context.Context, req []byte) ([]byte, error) {
 	return h.group.read(ctx, req)
 }
 
-// A write with an idempotency key must give up if other writes always intervene. A scan must not hold a full page for
-// every group.
+// A write with an idempotency key must not depend on other writes, and its emulation must give up if they always
+// intervene. A scan must not hold a full page for every group.
 func TestBounds(t *testing.T) {
 	cluster, _ := start(t, 1)
 	ctx, g := t.Context(), local{cluster.Nodes[1].Group(1)}
 	h := &hooked{group: g, before: func() { must(g.do(ctx, kv.AppendIncr(nil, []byte("k"), 1))) }}
-	if _, err := (&Client{groups: []group{h}}).Once("id").Add(ctx, "k", 1); !errors.Is(err, engine.ErrBusy) {
+	if _, err := emulateOnce(ctx, h, "id", kv.AppendIncr(nil, []byte("k"), 1)); !errors.Is(err, engine.ErrBusy) {
+		t.Errorf("emulated, on a busy key: %v", err)
+	}
+	if _, err := (&Client{groups: []group{h}}).Once("id").Add(ctx, "k", 1); err != nil {
 		t.Errorf("on a busy key: %v", err)
 	}
 	for range (&Client{groups: []group{h, g, g, g}}).Scan(ctx, "", "") {
 	}
-	if want := kv.AppendQueryRange(nil, nil, nil, 32); !slices.Equal(h.query, want) {
+	if want := kv.AppendQueryLive(nil, nil, nil, 32, 0); !slices.Equal(h.query, want) {
 		t.Errorf("query %q, want %q", h.query, want)
 	}
 }

@@ -24,14 +24,22 @@ var (
 // UUID is. If the same write is repeated with the same id, by any process and through any node, it is not executed
 // again, and returns its first result. That makes it safe to retry after an unknown outcome or a crash of the caller.
 //
-// The store remembers an id for at least 10 minutes, and usually until millions of others have followed it. Such a write
-// costs two reads more than a plain one, and fails with engine.ErrBusy if other writes to the key keep intervening. The
-// returned client shares c's connections.
+// The store remembers an id for at least 10 minutes, and usually until millions of others have followed it. Until every
+// member runs a current build, such a write costs two reads more than a plain one, and fails with engine.ErrBusy if other
+// writes to the key keep intervening. The returned client shares c's connections.
 func (c *Client) Once(id string) *Client { return &Client{groups: c.groups, id: id} }
 
-// The store remembers idempotency keys in 65,536 reserved keys per group, so they are replicated, saved and bounded
-// without any support from the state machine. Each holds a list of receipts, oldest first. Clients of different builds
-// share these lists, so the layout must never change.
+// writeOnce executes cmd unless the store has a receipt for id.
+func writeOnce(ctx context.Context, g group, id string, cmd []byte) (kv.Result, error) {
+	r, err := do(ctx, g, kv.AppendOnce(nil, id, time.Now(), cmd))
+	if err == nil && r.Status == kv.StatusMalformed {
+		return emulateOnce(ctx, g, id, cmd)
+	}
+	return r, err
+}
+
+// The rest of this file serves clusters that are not upgraded. It maintains the lists of receipts that package kv
+// describes, as builds up to f9f75f0a do.
 const (
 	receiptsMax   = 64
 	receiptMinAge = 10 * time.Minute // a full list drops its oldest receipt only at this age
@@ -53,10 +61,13 @@ type receipt struct {
 	Sum     [8]byte // the result of an increment
 }
 
-// writeOnce executes cmd and stores its receipt in one atomic command, unless the receipt exists. The result must be
-// known beforehand for that, so writeOnce reads the key, and tries again if the key or the list changes meanwhile.
-func writeOnce(ctx context.Context, g group, id string, cmd []byte) (kv.Result, error) {
+// emulateOnce executes cmd and stores its receipt in one atomic command, unless the receipt exists. The result must be
+// known beforehand for that, so emulateOnce reads the key, and tries again if the key or the list changes meanwhile.
+func emulateOnce(ctx context.Context, g group, id string, cmd []byte) (kv.Result, error) {
 	c, _ := kv.DecodeCommand(cmd)
+	if c.Op >= kv.OpMulti {
+		return kv.Result{}, engine.ErrNotUpgraded
+	}
 	idSum, cmdSum := sha256.Sum256([]byte(id)), sha256.Sum256(cmd)
 	listKey := append([]byte(reserved), idSum[16:18]...)
 	for range onceAttempts {

@@ -47,21 +47,30 @@ func entryOf(r kv.Row) Entry {
 	return Entry{Key: string(r.Key), Value: r.Value, Version: r.Version, Deleted: !r.Present}
 }
 
-// cursor iterates over the rows of one group in key order, including deleted keys.
+// cursor iterates over the rows of one group in key order.
 type cursor struct {
-	g      group
-	others int // number of other cursors, with which this one shares the page size
-	prefix []byte
-	page   kv.RangePage
-	limit  int // the size of the last page before sharing; pages grow, so that a short scan reads little and a long one is fast
+	g       group
+	others  int // number of other cursors, with which this one shares the page size
+	prefix  []byte
+	deleted bool // include the deleted keys
+	page    kv.RangePage
+	limit   int // the size of the last page before sharing; pages grow, so that a short scan reads little and a long one is fast
 }
 
 // fill reads pages until the cursor has a row or is done.
 func (c *cursor) fill(ctx context.Context) error {
 	for len(c.page.Rows) == 0 && c.page.More {
 		c.limit = min(max(2*c.limit, 128), 4096)
-		p, err := c.g.read(ctx, kv.AppendQueryRange(nil, c.prefix, c.page.Next, max(c.limit/(c.others+1), 1)))
-		if errors.Is(err, kv.ErrQuery) {
+		limit := max(c.limit/(c.others+1), 1)
+		req := kv.AppendQueryLive(nil, c.prefix, c.page.Next, limit, 0)
+		if c.deleted {
+			req = kv.AppendQueryRange(nil, c.prefix, c.page.Next, limit)
+		}
+		p, err := c.g.read(ctx, req)
+		if errors.Is(err, kv.ErrQuery) && !c.deleted { // the node runs f9f75f0a
+			c.deleted = true
+			continue
+		} else if errors.Is(err, kv.ErrQuery) {
 			return fmt.Errorf("kv: the node cannot scan in key order: it runs an older build, or another state machine: %w", err)
 		} else if err != nil {
 			return err

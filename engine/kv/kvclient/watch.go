@@ -81,7 +81,7 @@ func (w *watcher) scan(ctx context.Context, oldest wire.Slot) error {
 		return err
 	}
 	next := max(last+1, oldest)
-	for c := (cursor{g: w.g, prefix: w.prefix, page: kv.RangePage{More: true}}); ; {
+	for c := (cursor{g: w.g, prefix: w.prefix, deleted: w.slot > 0, page: kv.RangePage{More: true}}); ; {
 		if err := c.fill(ctx); err != nil || c.done() {
 			w.slot = next
 			return err

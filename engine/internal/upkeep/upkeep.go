@@ -1,0 +1,26 @@
+// Package upkeep defines what the engine does for its own key-value store beyond the public interfaces.
+package upkeep
+
+import "time"
+
+// Machine is a state machine whose commands depend on the cluster's level. Once every member supports this build's
+// level, the leader marks batches with it until one of them has reached Apply; see wire.Batch.Level. The state machine
+// must make the level part of its state.
+type Machine interface {
+	// Upkeep returns the job that the leader must run, or nil if there is nothing to do. The engine calls it after each
+	// slot and each Restore, so it must be cheap.
+	Upkeep() Job
+}
+
+// Job runs on its own goroutine until the host returns an error. It must not access the state machine. It can run on
+// several nodes at once.
+type Job func(Host) error
+
+// Host is a Job's access to its group.
+type Host interface {
+	Propose(cmd []byte) ([]byte, error)
+	// Sleep returns an error if the job is no longer needed on this node.
+	Sleep(d time.Duration) error
+	// Now reads a monotonic clock.
+	Now() time.Duration
+}

@@ -1,0 +1,97 @@
+package kvclient
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/kv"
+)
+
+// Compact purges the deleted keys and frees their space. It works in short steps, and returns the number of keys that
+// it has purged, also after an error. Keys that are created afterwards start above every purged version, so a version no
+// longer counts a key's writes. It returns engine.ErrNotUpgraded until every member runs a current build.
+func (c *Client) Compact(ctx context.Context) (purged uint64, err error) {
+	for _, g := range c.groups {
+		p, err := g.read(ctx, kv.AppendQueryStats(nil))
+		if errors.Is(err, kv.ErrQuery) {
+			return purged, engine.ErrNotUpgraded
+		}
+		s, malformed := kv.DecodeStats(p)
+		if err = cmp.Or(err, malformed); err != nil {
+			return purged, err
+		}
+		n, err := compact(ctx, g, s.Deleted)
+		if purged += n; err != nil {
+			return purged, err
+		}
+	}
+	return purged, nil
+}
+
+// compact stops after the given number of keys, so that it does not chase those that are being deleted meanwhile.
+func compact(ctx context.Context, g group, deleted uint64) (purged uint64, err error) {
+	for {
+		r, err := execute(ctx, g, kv.AppendCompact(nil))
+		step, _ := kv.DecodeStep(r)
+		if purged += step.Keys; err != nil || !step.More || purged >= deleted {
+			return purged, err
+		}
+	}
+}
+
+// execute is like do, but turns the result's status into an error.
+func execute(ctx context.Context, g group, cmd []byte) (kv.Result, error) {
+	r, err := do(ctx, g, cmd)
+	return r, cmp.Or(err, statusError(r.Status))
+}
+
+// Policy says how Maintain limits the store's size.
+type Policy struct {
+	// Quota limits the sum of kv.Stats.Bytes, unless it is 0. Each group gets an equal share.
+	Quota uint64
+	// Compact compacts a group whenever its deleted keys outnumber a quarter of the live ones and 1,000, or when it has
+	// any and has used nine tenths of its quota.
+	Compact bool
+}
+
+// Maintain applies p to the groups that node leads, until ctx ends. Run it on every node, with the same policy.
+// Everything that it does goes through the log, so replicas agree even if their policies differ: the leader's applies.
+// It waits until every member runs a current build.
+func Maintain(ctx context.Context, node *engine.Node, p Policy) {
+	groups := Local(node).groups
+	share := (p.Quota + uint64(len(groups)) - 1) / uint64(len(groups))
+	for {
+		pause := 100 * time.Millisecond
+		for _, g := range groups {
+			if err := maintain(ctx, leading{g.(local)}, share, p.Compact); errors.Is(err, engine.ErrNotUpgraded) {
+				pause = 5 * time.Second // each attempt takes a slot
+				break
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(max(pause, time.Duration(len(groups))*time.Millisecond)):
+		}
+	}
+}
+
+// leading is a local group whose commands fail at once unless this node leads.
+type leading struct{ local }
+
+func (l leading) do(ctx context.Context, cmd []byte) ([]byte, error) { return l.g.Propose(ctx, cmd) }
+
+func maintain(ctx context.Context, g leading, quota uint64, compacts bool) (err error) {
+	s := g.g.StateSize()
+	if s.Quota != quota {
+		_, err = execute(ctx, g, kv.AppendQuota(nil, quota))
+	}
+	due := s.DeletedKeys > max(s.Keys/4, 1000) || s.DeletedKeys > 0 && quota > 0 && s.Bytes > quota/10*9
+	if err == nil && compacts && due {
+		_, err = compact(ctx, g, s.DeletedKeys)
+	}
+	return err
+}

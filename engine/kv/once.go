@@ -1,0 +1,126 @@
+package kv
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"time"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// The store remembers idempotency keys in 65,536 reserved keys, each of which holds a list of receipts, oldest first.
+// Clients of builds up to f9f75f0a maintain the same lists themselves, so the layout must never change:
+//
+//	key      0xff 0xff | bytes 16 and 17 of the SHA-256 of the idempotency key
+//	receipt  its bytes 0 to 15 | 8 bytes of the command's SHA-256 | seconds since 1970 i64 | status u8 | version u64 |
+//	         8 bytes of the result's value
+//
+// The receipt of a multi has the length of the result's value in place of the version. That value follows in as many
+// more receipts as it needs, where it takes every field but the time.
+const (
+	receiptBytes = 49
+	requestAt    = 16 // offsets in a receipt
+	timeAt       = 24
+	resultAt     = 32
+
+	receiptsMax   = 64
+	receiptMinAge = 10 * 60 // a full list drops a receipt only at this age, in seconds
+
+	receiptListBytesMax = 2 * receiptsMax * receiptBytes // a list exceeds receiptsMax only by the receipts of one multi
+	receiptValuesMax    = 256                            // the longest result of a multi that is kept with all values
+)
+
+func holdsReceipts(key []byte) bool { return len(key) == 4 && key[0] == 0xff && key[1] == 0xff }
+
+// AppendOnce appends a command that executes the write cmd, unless the store remembers the idempotency key id. If it
+// does, the result is the first one again, or StatusReused if cmd differs. The store remembers an id for at least 10
+// minutes, measured between the times now of the callers. If that leaves no space for id, the result is StatusBusy.
+//
+// A repeated result leaves out the value that a cas found. If the result of a multi exceeds 256 bytes, the repetition
+// has StatusTooLarge in place of each value that is longer than 8 bytes.
+func AppendOnce(dst []byte, id string, now time.Time, cmd []byte) []byte {
+	idSum, cmdSum := sha256.Sum256([]byte(id)), sha256.Sum256(cmd)
+	dst = appendKey(dst, OpOnce, []byte{0xff, 0xff, idSum[16], idSum[17]})
+	dst = append(append(dst, idSum[:requestAt]...), cmdSum[:timeAt-requestAt]...)
+	return append(le.AppendUint64(dst, uint64(now.Unix())), cmd...)
+}
+
+// once executes a command made by AppendOnce.
+func (x *executor) once(dst []byte, c *Command) []byte {
+	var inner Command
+	inner.decode(c.Value)
+	request, list := c.Old, x.visible(x.current(c.Key)).value
+	list = list[:len(list)/receiptBytes*receiptBytes]
+	for p := list; len(p) > 0; p = p[receiptBytes:] {
+		if [requestAt]byte(p) == [requestAt]byte(request) {
+			if [timeAt]byte(p) != [timeAt]byte(request) {
+				return appendResult(dst, StatusReused, 0)
+			}
+			return x.repeat(dst, &inner, p)
+		}
+	}
+	for ; len(list) >= receiptsMax*receiptBytes; list = list[receiptBytes:] {
+		if int64(le.Uint64(request[timeAt:])-le.Uint64(list[timeAt:])) <= receiptMinAge {
+			return appendResult(dst, StatusBusy, 0)
+		}
+	}
+	x.list = append(append(x.list[:0], list...), request...)
+	start := len(dst)
+	dst = x.run(dst, &inner)
+	r, _ := DecodeResult(dst[start:])
+	if r.Status == StatusTooLarge && inner.Op == OpCAS && r.Version > 0 {
+		r.Status = StatusMismatch
+	} else if r.Status == StatusTooLarge || r.Status == StatusQuota {
+		return dst // not executed, so a repetition may still succeed
+	}
+	var rest []byte
+	if inner.Op == OpMulti {
+		rest = x.shorten(r.Value)
+		r.Version = uint64(len(rest))
+	}
+	var value [8]byte
+	copy(value[:], r.Value)
+	x.list = append(le.AppendUint64(append(x.list, byte(r.Status)), r.Version), value[:]...)
+	for len(rest) > 0 {
+		var p [receiptBytes]byte
+		copy(p[timeAt:], request[timeAt:])
+		rest = rest[copy(p[:timeAt], rest):]
+		rest = rest[copy(p[resultAt:], rest):]
+		x.list = append(x.list, p[:]...)
+	}
+	x.change(x.current(c.Key), c.Key, x.list, true, 0)
+	return dst
+}
+
+// shorten returns the results of a multi's commands as a receipt keeps them.
+func (x *executor) shorten(results []byte) []byte {
+	if len(results) <= receiptValuesMax {
+		return results
+	}
+	x.part = append(x.part[:0], results[0]) // their number, which is at most MultiMax
+	for one, rest, ok := cutBytes(results[1:]); ok; one, rest, ok = cutBytes(rest) {
+		if r, _ := DecodeResult(one); len(r.Value) > 8 {
+			one = appendResult(make([]byte, 0, 1+binary.MaxVarintLen64), StatusTooLarge, r.Version)
+		}
+		x.part = wire.AppendCommand(x.part, one)
+	}
+	return x.part
+}
+
+// repeat appends the first result of c again. list starts with its receipt.
+func (x *executor) repeat(dst []byte, c *Command, list []byte) []byte {
+	status, version, value := Status(list[resultAt]), le.Uint64(list[resultAt+1:]), list[receiptBytes-8:receiptBytes]
+	switch {
+	case c.Op == OpIncr && status == StatusOK:
+		return append(appendResult(dst, status, version), value...)
+	case c.Op == OpDeletePrefix:
+		return x.returning(dst, status, &item{version: version, value: append(append(x.part[:0], value[0]), c.Value...)})
+	case c.Op == OpMulti:
+		x.part = x.part[:0]
+		for p := list[receiptBytes:]; len(p) > 0 && uint64(len(x.part)) < version; p = p[receiptBytes:] {
+			x.part = append(append(x.part, p[:timeAt]...), p[resultAt:receiptBytes]...)
+		}
+		return x.returning(dst, status, &item{value: x.part[:min(version, uint64(len(x.part)))]})
+	}
+	return appendResult(dst, status, version)
+}

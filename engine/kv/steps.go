@@ -1,0 +1,105 @@
+package kv
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"iter"
+)
+
+// Prefix deletion, compaction and expiry may concern any number of keys, so each command does only one step. The steps
+// in one call of Apply share workMax units of work. A key costs one, and one more for each workBytes of its record.
+const (
+	workMax   = 4096
+	workBytes = 2048
+)
+
+// AppendDeletePrefix appends a command that deletes some of the keys that start with prefix, in key order, beginning at
+// the key from. Decode its result with DecodeStep, and repeat it from Step.Next as long as Step.More is set.
+func AppendDeletePrefix(dst, prefix, from []byte) []byte {
+	return append(appendKey(dst, OpDeletePrefix, prefix), from...)
+}
+
+// AppendCompact appends a command that purges some of the deleted keys. Decode its result with DecodeStep.
+func AppendCompact(dst []byte) []byte { return appendKey(dst, OpCompact, nil) }
+
+// Step is the result of a prefix deletion or a compaction.
+type Step struct {
+	Keys uint64 // the number of keys that were deleted or purged, which may be 0 even if More is set
+	More bool
+	Next []byte // where a prefix deletion continues; aliases the result
+}
+
+// DecodeStep decodes a result whose status is StatusOK. After StatusTooLarge, repeat the command.
+func DecodeStep(r Result) (Step, error) {
+	if r.Status != StatusOK || len(r.Value) == 0 {
+		return Step{}, fmt.Errorf("%w: not the result of a step (%v)", ErrMalformed, r.Status)
+	}
+	return Step{r.Version, r.Value[0] != 0, r.Value[1:]}, nil
+}
+
+func appendStep(dst []byte, number uint64, more bool) []byte {
+	return append(appendResult(dst, StatusOK, number), byte(btoi(more)))
+}
+
+// step calls fn for the first keys that seq yields, until within returns false or the work is used up. It returns their
+// number, and the next key, which is nil only if there is none.
+func (x *executor) step(seq iter.Seq[record], within func(record) bool, fn func(key []byte)) (n uint64, next []byte) {
+	var keys []byte
+	for r := range seq {
+		if !within(r) {
+			break
+		}
+		if x.work <= 0 {
+			next = append([]byte{}, r.key()...)
+			break
+		}
+		keys = append(binary.AppendUvarint(keys, uint64(r.keyLen())), r.key()...)
+		n, x.work = n+1, x.work-1-(r.keyLen()+r.valueLen())/workBytes
+	}
+	for key, rest, ok := cutBytes(keys); ok && x.err == nil; key, rest, ok = cutBytes(rest) {
+		fn(key)
+	}
+	return n, next
+}
+
+func (x *executor) deletePrefix(dst, prefix, from []byte) []byte {
+	if x.left <= KeyBytesMax {
+		return appendResult(dst, StatusTooLarge, 0)
+	}
+	if bytes.Compare(from, prefix) < 0 {
+		from = prefix
+	}
+	// The in-memory store sorts its keys on demand. How far it has got differs between replicas and must not affect the
+	// result, so they all take as many steps as the slowest could need.
+	if x.unsorted > 0 && x.work > 0 {
+		n := min(x.unsorted, uint64(x.work)*orderStep/workMax)
+		x.store.sort(false, int(n))
+		x.unsorted, x.work = x.unsorted-n, x.work-int(n*workMax/orderStep)
+	}
+	deleted, next := uint64(0), append([]byte{}, from...)
+	if x.unsorted == 0 {
+		_, next = x.step(x.store.keys(from, false), func(r record) bool { return bytes.HasPrefix(r.key(), prefix) },
+			func(key []byte) {
+				if r := x.current(key); r != nil && r.present() && !holdsReceipts(key) {
+					x.change(r, key, nil, false, 0)
+					deleted++
+				}
+			})
+	}
+	x.left -= len(next)
+	return append(appendStep(dst, deleted, next != nil), next...)
+}
+
+func (x *executor) compact(dst []byte) []byte {
+	n, next := x.step(x.store.deleted(), func(record) bool { return true }, func(key []byte) {
+		if r := x.store.lookup(key); r != nil {
+			x.floor, x.floorSlot = max(x.floor, r.version()), max(x.floorSlot, uint64(r.slot()))
+			x.add(key, 0, 0, subtract)
+			x.rows--
+			x.unsorted = min(x.unsorted, x.rows)
+			x.store.purge(r)
+		}
+	})
+	return appendStep(dst, n, next != nil)
+}

@@ -1,0 +1,159 @@
+package sim
+
+import (
+	"encoding/binary"
+	"sort"
+	"strings"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// modelKeys is the reference model's key-value store. It has so few keys that every step of a compaction, a prefix
+// deletion or an expiry is the last.
+type modelKeys struct {
+	keys     map[string][]version
+	floors   []version         // the states of a key that has no record
+	receipts map[string][]byte // the results of commands that have an idempotency key
+	now      uint64            // the store's clock
+	marked   wire.Slot         // the last slot that has a level
+	upgraded bool
+}
+
+// version is the state of a key from a given slot onward.
+type version struct {
+	present bool
+	version uint64
+	slot    wire.Slot // slot of the last write
+	value   string
+
+	from     wire.Slot
+	purged   bool
+	deadline uint64 // on the store's clock, or 0
+	earliest int64  // the simulated time before which the key must not expire
+}
+
+// usesLevel1 reports whether the schedule's clients also send the commands of level 1. Only the reference model checks
+// such a schedule, because package judge does not know them.
+func (w *world) usesLevel1() bool { return w.o.Seed%10 == 9 }
+
+// The simulated clients use one time to live. The store adds a margin for its clock.
+const modelTTL, modelTTLMargin = 40 * time.Millisecond, 250 * time.Millisecond
+
+// command executes one command and returns its encoded result.
+func (m *modelKeys) command(w *world, s wire.Slot, cmd []byte) []byte {
+	c, _ := kv.DecodeCommand(cmd)
+	key := string(c.Key)
+	v := m.at(key, s)
+	status, give := kv.StatusOK, ""
+	write := func(value string) {
+		v.present, v.value = true, value
+		v = m.write(key, s, v)
+	}
+	switch {
+	case c.Op > kv.OpMulti && !m.upgraded:
+		status, v.version = kv.StatusMalformed, 0
+	case c.Op == kv.OpOnce:
+		if m.receipts[string(cmd)] == nil {
+			m.receipts[string(cmd)] = m.command(w, s, c.Value)
+		}
+		return m.receipts[string(cmd)]
+	case c.Op > kv.OpDeleteIf:
+		return m.step(w, s, cmd, c)
+	case c.Op == kv.OpPut, c.Op == kv.OpCAS && v.present == c.Expect && (!c.Expect || v.value == string(c.Old)):
+		v.deadline = 0
+		write(string(c.Value))
+	case c.Op == kv.OpPutIf && !v.present: // the clients ask for that
+		v.deadline, v.earliest = m.now+uint64((modelTTL+modelTTLMargin).Milliseconds()), int64(w.now)+int64(modelTTL)
+		write(string(c.Value))
+	case c.Op == kv.OpPutIf, c.Op == kv.OpDeleteIf && string(cmd) != string(kv.AppendDeleteIf(nil, c.Key, v.version)):
+		status = kv.StatusMismatch
+	case c.Op == kv.OpIncr && v.present && len(v.value) != 8:
+		status = kv.StatusBadValue
+	case c.Op == kv.OpIncr:
+		var sum [8]byte
+		copy(sum[:], v.value)
+		binary.LittleEndian.PutUint64(sum[:], binary.LittleEndian.Uint64(sum[:])+uint64(c.Delta))
+		write(string(sum[:]))
+		give = v.value
+	case c.Op == kv.OpCAS:
+		status, give = kv.StatusMismatch, v.value
+	case !v.present: // get or delete of a missing key
+		status = kv.StatusNotFound
+	case c.Op == kv.OpGet:
+		give = v.value
+	default:
+		v = m.write(key, s, version{})
+	}
+	return append(binary.AppendUvarint([]byte{byte(status)}, v.version), give...)
+}
+
+// step executes a prefix deletion, a compaction or a tick of the store's clock.
+func (m *modelKeys) step(w *world, s wire.Slot, cmd []byte, c kv.Command) []byte {
+	n, floor := uint64(0), latest(m.floors, s)
+	if c.Op > kv.OpQuota {
+		from, size := binary.Uvarint(cmd[2:])
+		if from != m.now {
+			return binary.AppendUvarint([]byte{byte(kv.StatusMismatch)}, m.now)
+		}
+		step, _ := binary.Uvarint(cmd[2+size:])
+		m.now += step
+	}
+	for key, history := range m.keys {
+		switch v := latest(history, s); {
+		case c.Op == kv.OpDeletePrefix && v.present && strings.HasPrefix(key, string(c.Key)):
+			m.write(key, s, version{})
+			n++
+		case c.Op == kv.OpCompact && !v.present && !v.purged:
+			floor.version, floor.slot, floor.from = max(floor.version, v.version), max(floor.slot, v.slot), s
+			m.keys[key] = append(history, version{from: s, purged: true})
+			w.counts["keys purged"]++
+			n++
+		case v.deadline != 0 && v.deadline <= m.now:
+			if int64(w.now) < v.earliest && w.k.Disasters == 0 { // after a disaster, the model replays the log at once
+				w.fail("S8", 0, s, "a key expires %v early", time.Duration(v.earliest-int64(w.now)))
+			}
+			m.write(key, s, version{})
+			w.counts["keys expired"]++
+		}
+	}
+	if c.Op == kv.OpCompact {
+		m.floors = append(m.floors, floor)
+	} else if c.Op > kv.OpQuota {
+		n = m.now
+	}
+	return append(binary.AppendUvarint([]byte{byte(kv.StatusOK)}, n), 0)
+}
+
+// write gives key its next version, and returns that.
+func (m *modelKeys) write(key string, s wire.Slot, v version) version {
+	v.version, v.slot, v.from = m.at(key, s).version+1, s, s
+	m.keys[key] = append(m.keys[key], v)
+	return v
+}
+
+// at returns the state of a key after slot s.
+func (m *modelKeys) at(key string, s wire.Slot) version {
+	if v := latest(m.keys[key], s); v.version != 0 {
+		return v
+	}
+	return latest(m.floors, s)
+}
+
+// rows returns the number of keys that have a record after slot s.
+func (m *modelKeys) rows(s wire.Slot) (n int) {
+	for _, history := range m.keys {
+		if latest(history, s).version != 0 {
+			n++
+		}
+	}
+	return n
+}
+
+func latest(history []version, s wire.Slot) version {
+	if i := sort.Search(len(history), func(i int) bool { return history[i].from > s }); i > 0 {
+		return history[i-1]
+	}
+	return version{}
+}
