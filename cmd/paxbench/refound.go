@@ -51,9 +51,9 @@ members add'.
                   members. refound refuses if a majority still answers; in that case use 'serve --rejoin' or 'members
                   add'.
 
-The nodes that own the directories must be stopped. refound only reads their data, but a store of --store disk
-must be writable. It prints what may be missing, and asks for confirmation before it writes the new directory. If it is
-interrupted, run it again.`,
+The nodes that own the directories must be stopped. refound only reads their data, and leaves out a damaged store if
+the other directories have the state. It prints what may be missing, and asks for confirmation before it writes the new
+directory. If it is interrupted, run it again.`,
 		Example: `  paxbench refound --copy --from backup/node1 --to staging/1
   paxbench refound --from data/2 --to data/new \
     --peers 1=10.0.0.1:7001,2=10.0.0.2:7001,3=10.0.0.3:7001
