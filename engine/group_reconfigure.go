@@ -62,7 +62,7 @@ func (g *Group) leaderListing(ctx context.Context) (*reconfig.Listing, error) {
 			})).Frame(f)
 			return true
 		}
-	case n.descriptor.Level() >= 1: // an older leader would drop the request
+	case n.exchange == nil && n.descriptor.Level() >= 1: // an older leader would drop the request
 	case n.exchange == nil:
 		return nil, &NotLeaderError{Leader: leader, Addr: g.addr(leader)}
 	case !n.exchange.Answered(leader): // without a handshake, an older build looks like a descriptor that is late
