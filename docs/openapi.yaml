@@ -23,6 +23,8 @@ paths:
       parameters:
         - {name: old, in: query, description: Write only if this is the value., schema: {type: string}}
         - {name: absent, in: query, description: Write only if the key has no value., schema: {type: string, enum: ["", "true"]}}
+        - $ref: "#/components/parameters/Version"
+        - {name: ttl, in: query, description: "Delete the key after this time, such as 10s.", schema: {type: string}}
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody:
         content: {application/octet-stream: {}}
@@ -33,9 +35,46 @@ paths:
       operationId: delete
       summary: Remove a key's value
       parameters:
+        - $ref: "#/components/parameters/Version"
+        - {name: prefix, in: query, description: Delete every key that starts with the key., schema: {type: string, enum: ["", "true"]}}
         - $ref: "#/components/parameters/IdempotencyKey"
       responses:
-        "200": {$ref: "#/components/responses/Written"}
+        "200":
+          description: The key's new version, or the number of keys for a prefix.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  version: {type: integer, minimum: 0}
+                  deleted_keys: {type: integer, minimum: 0}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/txn:
+    post:
+      operationId: txn
+      summary: Execute "then" if every condition holds, and "else" otherwise
+      parameters:
+        - $ref: "#/components/parameters/IdempotencyKey"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                if: {type: array, maxItems: 64, items: {$ref: "#/components/schemas/Condition"}}
+                then: {type: array, maxItems: 64, items: {$ref: "#/components/schemas/Operation"}}
+                else: {type: array, maxItems: 64, items: {$ref: "#/components/schemas/Operation"}}
+      responses:
+        "200":
+          description: One of the branches was executed.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [succeeded, results]
+                properties:
+                  succeeded: {type: boolean}
+                  results: {type: array, items: {$ref: "#/components/schemas/Entry"}}
         default: {$ref: "#/components/responses/Error"}
   /v1/scan:
     get:
@@ -63,6 +102,10 @@ paths:
       summary: Stream keys, and then their changes
       parameters:
         - {name: prefix, in: query, schema: {type: string}}
+        - name: position
+          in: query
+          description: Adds lines with positions. Unless it is empty, the watch resumes from there.
+          schema: {type: string}
       responses:
         "200":
           description: One object per line. If the watch fails, the last line is an error.
@@ -71,10 +114,12 @@ paths:
               schema:
                 anyOf:
                   - $ref: "#/components/schemas/Entry"
+                  - {type: object, required: [position], properties: {position: {type: string}}}
                   - $ref: "#/components/schemas/Error"
         default: {$ref: "#/components/responses/Error"}
 components:
   parameters:
+    Version: {name: version, in: query, description: Write only if the key has this version., schema: {type: integer, minimum: 0}}
     IdempotencyKey:
       name: Idempotency-Key
       in: header
@@ -106,12 +151,35 @@ components:
         value: {type: string}
         value_base64: {type: string, contentEncoding: base64}
         version: {type: integer, minimum: 0}
-        deleted: {type: boolean}
+        deleted: {type: boolean, description: Only in a watch.}
+        code: {type: string, enum: [not_found, too_large], description: Why an operation of a transaction has no value.}
+    Condition:
+      type: object
+      description: A key, and one of version, value and exists.
+      properties:
+        key: {type: string}
+        key_base64: {type: string, contentEncoding: base64}
+        version: {type: integer, minimum: 0}
+        value: {type: string}
+        value_base64: {type: string, contentEncoding: base64}
+        exists: {type: boolean}
+    Operation:
+      type: object
+      required: [op]
+      properties:
+        op: {type: string, enum: [get, put, delete]}
+        key: {type: string}
+        key_base64: {type: string, contentEncoding: base64}
+        value: {type: string}
+        value_base64: {type: string, contentEncoding: base64}
+        ttl: {type: string}
     Error:
       type: object
       required: [code, error]
       properties:
         code:
           type: string
-          enum: [not_found, mismatch, invalid, too_large, timeout, forbidden, reused, quota, unavailable, unknown]
+          enum: [not_found, mismatch, invalid, too_large, timeout, forbidden, reused, quota, gone, too_slow, not_upgraded,
+            unavailable, unknown]
         error: {type: string}
+        version: {type: integer, minimum: 0, description: The key's version after not_found and mismatch.}

@@ -95,7 +95,7 @@ type tenure struct {
 
 // Leads implements job.Job.
 func (t *tenure) Leads(clusterUUID string, g wire.GroupID) bool {
-	return g == t.g.id && clusterUUID != "" && clusterUUID == t.g.node.uuidText()
+	return g == t.g.id && clusterUUID != "" && clusterUUID == t.g.node.ClusterUUID()
 }
 
 // Do implements job.Job. It needs no session, because a leader answers every command until its leadership ends.

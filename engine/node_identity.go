@@ -226,8 +226,9 @@ func (n *Node) askIdentity(id wire.NodeID) (transport.Standing, error) {
 	return n.tcp.Ask(ctx, id)
 }
 
-// uuidText returns the cluster UUID in hexadecimal, or "" if none has been chosen yet.
-func (n *Node) uuidText() string {
+// ClusterUUID returns the cluster's UUID in hexadecimal. A restored cluster has a new one. It is "" if none has been
+// chosen yet, and always with a custom Transport.
+func (n *Node) ClusterUUID() string {
 	if reg := n.registry.Load(); reg != nil {
 		if f := reg.Own().Founding; f != 0 {
 			return fmt.Sprintf("%016x", f)

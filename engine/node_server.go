@@ -59,6 +59,10 @@ func (h serverHost) Stopping() <-chan struct{} { return h.n.stopping }
 func (h serverHost) GroupsStatus() any         { return h.n.groupsStatus() }
 func (h serverHost) Health() *health.Report    { return h.n.health() }
 
+func (h serverHost) Within(limit time.Duration) (context.Context, context.CancelFunc) {
+	return h.n.within(limit)
+}
+
 func (h serverHost) Group(id wire.GroupID) server.Group {
 	if g := h.n.Group(id); g != nil {
 		return servedGroup{g}
@@ -79,7 +83,7 @@ func (h serverHost) Welcome(id wire.GroupID) []byte {
 			w.Forwards = !st.Removed && st.Suspect == "" && !st.Behind
 		}
 	}
-	w.Founding, w.Short = n.uuidText(), n.waiting.short()
+	w.Founding, w.Short = n.ClusterUUID(), n.waiting.short()
 	cached := &n.welcomes[w.Leader%wire.NodeID(len(n.welcomes))]
 	if c := cached.Load(); c != nil && c.Leader == w.Leader && c.Short == w.Short && c.Founding == w.Founding &&
 		c.Forwards == w.Forwards && maps.Equal(c.Members, w.Members) {
@@ -105,6 +109,8 @@ type servedGroup struct{ g *Group }
 func (s servedGroup) Ask(q *request.Query, mode wire.QueryMode) { s.g.requests.Ask(q, mode) }
 func (s servedGroup) Feed(f *request.Feed) bool                 { return s.g.loop.Feed(f) }
 func (s servedGroup) Status(fn func(any))                       { s.g.readStatus(func(st Status) { fn(st) }) }
+
+func (s servedGroup) Read(ctx context.Context, req []byte) ([]byte, error) { return s.g.Read(ctx, req) }
 
 func (s servedGroup) Propose(frame *wire.Buffer, blk wire.Block, timeout uint64, done Completion) wire.Status {
 	return s.g.propose(frame, blk, timeout, done)

@@ -46,6 +46,13 @@ func runLayout(common string, own ...flagGroup) helpLayout {
 		tuningSection, generalSection)}
 }
 
+// kvLayout returns the layout of a subcommand of kv that has the given flags of its own.
+func kvLayout(own string) helpLayout {
+	const shared = "targets cluster-id tls timeout format"
+	return helpLayout{common: strings.Fields(own + " " + shared),
+		groups: []flagGroup{section("Request", own), section("Cluster and output", shared), generalSection}}
+}
+
 // helpLayouts maps the path of a command to its layout.
 var helpLayouts = map[string]helpLayout{
 	"paxbench": {commands: strings.Fields("run load compare sweep report serve status members")},
@@ -88,6 +95,9 @@ var helpLayouts = map[string]helpLayout{
 			protocolSection, tuningSection, generalSection,
 		},
 	},
+	"paxbench kv put":    kvLayout("absent if-version ttl idempotency-key"),
+	"paxbench kv delete": kvLayout("if-version prefix idempotency-key"),
+	"paxbench kv watch":  kvLayout("positions from-position limit"),
 	"paxbench sim": {
 		common: strings.Fields("seeds seed fresh nodes trace beyond explore"),
 		groups: []flagGroup{

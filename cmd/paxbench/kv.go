@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os/signal"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -30,9 +32,13 @@ type kvCommand struct {
 	timeout   time.Duration
 	format    string
 	id        string // the idempotency key
-	absent    bool
 	from      string
 	limit     uint64
+	options   kvclient.PutOptions
+	byPrefix  bool
+	position  string
+	positions bool
+	wait      time.Duration
 
 	args []string
 	kv   *kvclient.Client
@@ -45,7 +51,7 @@ func newKV(a *app) *cobra.Command {
 		Long: `kv reads and writes the key-value store that serve runs. Reads are linearizable, and each write is executed
 exactly once. Set PAXBENCH_TARGETS and PAXBENCH_CLUSTER_ID to avoid repeating those flags.
 
-The exit code is 9 if get or delete finds no value, or if cas finds another value than expected.`,
+The exit code is 9 if get or delete finds no value, if a condition does not hold, or if a lock is lost.`,
 		Example: `  paxbench kv put colour green --targets 127.0.0.1:7001 --cluster-id 7
   paxbench kv get colour --targets 127.0.0.1:7001 --cluster-id 7`,
 		Args: noSuchCommand,
@@ -61,8 +67,11 @@ The exit code is 9 if get or delete finds no value, or if cas finds another valu
 			}
 			return nil
 		}
+		if cmd.Name() == "lock" {
+			cmd.Example += " nightly -- echo working"
+		}
 		c.flags(cmd)
-		configFlags(cmd, a, func() error { return c.run(cmd.Name(), run) })
+		configFlags(cmd, a, func() error { return c.run(cmd, run) })
 		root.AddCommand(cmd)
 	}
 	add("put KEY [VALUE]", "Set the value of a key",
@@ -76,6 +85,15 @@ The exit code is 9 if get or delete finds no value, or if cas finds another valu
 	add("cas KEY [OLD] NEW", "Set a key if it has the expected value",
 		"cas sets a key to NEW if its value is OLD, and prints its new version. With --absent, leave out OLD.",
 		"cas colour green blue", 2, 3, (*kvCommand).cas)
+	add("txn [JSON]", "Execute a transaction",
+		`txn executes the operations in "then" if every condition in "if" holds, and those in "else" otherwise, all at one
+moment. It prints each operation's result. Without JSON, it reads the transaction from standard input.
+
+A condition has a "key" and one of "version", "value" and "exists". An operation has an "op", which is get, put or
+delete, and a "key". A put also has a "value", and may have a "ttl".`,
+		`txn '{"then":[{"op":"get","key":"colour"}]}'`, 0, 1, (*kvCommand).txn)
+	add("lock NAME -- COMMAND [ARGUMENT...]", "Run a command while holding a lock", lockHelp,
+		"lock --ttl 10s", 2, math.MaxInt, (*kvCommand).lock)
 	add("scan [PREFIX]", "List keys in order",
 		"scan prints the keys that start with PREFIX in key order, each with its version and value.",
 		"scan col --limit 10", 0, 1, (*kvCommand).scan)
@@ -92,36 +110,74 @@ every purged version, so a version no longer counts a key's writes.`, "compact",
 func (c *kvCommand) flags(cmd *cobra.Command) {
 	fs, name := cmd.Flags(), cmd.Name()
 	clusterFlags(fs, &c.targets, &c.clusterID, &c.tls)
-	if name == "cas" {
-		fs.BoolVar(&c.absent, "absent", false, "expect the key to have no value")
+	of := func(names ...string) bool { return slices.Contains(names, name) }
+	if of("put", "cas") {
+		fs.BoolVar(&c.options.IfAbsent, "absent", false, "expect the key to have no value")
 	}
-	if name == "scan" {
-		fs.StringVar(&c.from, "from-key", "", "first `key` to print")
+	if of("put", "delete") {
+		fs.Uint64Var(&c.options.Version, "if-version", 0, "expect the key to have this `version`")
 	}
-	switch name {
-	case "scan", "watch":
+	if of("scan", "watch") {
 		fs.Uint64Var(&c.limit, "limit", 0, "exit after this many lines; 0 for no limit")
-	case "put", "delete", "cas":
+	}
+	if of("put", "delete", "cas", "txn") {
 		fs.StringVar(&c.id, "idempotency-key", "",
 			"unique `name` for this write; repeating the command with it does not execute the write again")
 	}
+	switch name {
+	case "put":
+		fs.DurationVar(&c.options.TTL, "ttl", 0, "delete the key after this time, unless it is written again")
+	case "delete":
+		fs.BoolVar(&c.byPrefix, "prefix", false, "delete every key that starts with KEY, in steps")
+	case "scan":
+		fs.StringVar(&c.from, "from-key", "", "first `key` to print")
+	case "watch":
+		fs.BoolVar(&c.positions, "positions", false, "also print positions; the first marks the end of the listing")
+		fs.StringVar(&c.position, "from-position", "", "print only what has changed since this `position`")
+	case "lock":
+		fs.DurationVar(&c.options.TTL, "ttl", 10*time.Second, "how long the lock outlives a holder that fails")
+		fs.DurationVar(&c.wait, "wait", 0, "how long to wait for the lock; 0 for no limit")
+	}
 	fs.DurationVar(&c.timeout, "timeout", 10*time.Second, "how long to wait for each answer of the cluster")
-	fs.Var(&choice{value: &c.format, choices: []string{"text", "json"}}, "format", "output format")
+	if name != "lock" {
+		fs.Var(&choice{value: &c.format, choices: []string{"text", "json"}}, "format", "output format")
+	}
 }
 
-func (c *kvCommand) run(name string, op func(*kvCommand, context.Context) error) error {
-	if name == "cas" && c.absent != (len(c.args) == 2) {
+// check rejects flags and arguments that don't fit together.
+func (c *kvCommand) check(cmd *cobra.Command) error {
+	given, name := cmd.Flags().Changed, cmd.Name()
+	switch c.options.IfVersion = given("if-version"); {
+	case name == "cas" && c.options.IfAbsent != (len(c.args) == 2):
 		return usagef("kv cas needs KEY OLD NEW, or --absent KEY NEW")
-	}
-	if c.timeout <= 0 {
+	case name == "lock" && cmd.ArgsLenAtDash() != 1:
+		return usagef("kv lock needs NAME -- COMMAND")
+	case name == "lock" && (c.options.TTL < kvclient.LockTTLMin || c.wait < 0):
+		return usagef("--ttl must be at least %s, and --wait must not be negative", kvclient.LockTTLMin)
+	case given("ttl") && c.options.TTL <= 0:
+		return usagef("--ttl %s: it must be above 0s; leave it out for a key that does not expire", c.options.TTL)
+	case given("idempotency-key") && c.id == "":
+		return usagef("--idempotency-key is empty: give a unique name, such as a UUID, or leave it out")
+	case c.byPrefix && (c.args[0] == "" || c.options.IfVersion):
+		return usagef("--prefix needs a KEY that is not empty, and cannot be combined with --if-version")
+	case c.timeout <= 0:
 		return usagef("--timeout %s: it must be above 0s", c.timeout)
 	}
+	return nil
+}
+
+func (c *kvCommand) run(cmd *cobra.Command, op func(*kvCommand, context.Context) error) error {
+	if err := c.check(cmd); err != nil {
+		return err
+	}
+	name := cmd.Name()
 	nodes, err := targetNodes("kv "+name, c.targets, c.clusterID, c.tls)
 	if err != nil {
 		return err
 	}
 	c.begin()
-	if name == "put" && len(c.args) == 1 { // read before catching signals, so that Ctrl-C ends the wait for input
+	if name == "put" && len(c.args) == 1 || name == "txn" && len(c.args) == 0 {
+		// Read before catching signals, so that Ctrl-C ends the wait for input.
 		value, err := io.ReadAll(io.LimitReader(c.in, wire.CommandBytesMax+1))
 		if err != nil {
 			return fmt.Errorf("standard input: %w", err)
@@ -137,11 +193,17 @@ func (c *kvCommand) run(name string, op func(*kvCommand, context.Context) error)
 		return interrupted(ctx, err)
 	}
 	defer kv.Close()
-	c.kv = kv.Once(c.id)
+	if c.kv = kv; c.id != "" {
+		c.kv = kv.Once(c.id)
+	}
 	switch err := op(c, ctx); {
+	case errors.As(err, new(*codeError)):
+		return err
+	case errors.Is(err, kvclient.ErrTxn), errors.Is(err, kvclient.ErrPosition):
+		return &codeError{exitUsage, err}
 	case errors.Is(err, kvclient.ErrNotFound), errors.Is(err, kvclient.ErrMismatch):
 		return &codeError{exitNoMatch, fmt.Errorf("%w: %s", err, word(c.args[0]))}
-	case errors.Is(err, client.ErrUnknown) && name != "compact":
+	case errors.Is(err, client.ErrUnknown) && name != "compact" && name != "lock":
 		return interrupted(ctx, fmt.Errorf("%w\n  the write may have been executed; it is safe to repeat only if it had "+
 			"an --idempotency-key", err))
 	default:
@@ -150,16 +212,48 @@ func (c *kvCommand) run(name string, op func(*kvCommand, context.Context) error)
 }
 
 func (c *kvCommand) put(ctx context.Context) error {
-	return c.printVersion(c.kv.Put(ctx, c.args[0], []byte(c.args[1])))
+	return c.printVersion(c.kv.PutWith(ctx, c.args[0], []byte(c.args[1]), c.options))
 }
 
 func (c *kvCommand) delete(ctx context.Context) error {
-	return c.printVersion(c.kv.Delete(ctx, c.args[0]))
+	if c.options.IfVersion {
+		return c.printVersion(c.kv.DeleteIf(ctx, c.args[0], c.options.Version))
+	} else if !c.byPrefix {
+		return c.printVersion(c.kv.Delete(ctx, c.args[0]))
+	}
+	n, err := c.kv.DeletePrefix(ctx, c.args[0])
+	if err != nil {
+		return err
+	}
+	return c.print(kvhttp.DeletedKeys{Keys: n}, "keys deleted:", n)
+}
+
+func (c *kvCommand) txn(ctx context.Context) error {
+	t, _, err := kvhttp.DecodeTxn([]byte(c.args[0]))
+	if err != nil {
+		return err
+	}
+	r, err := c.kv.Txn(ctx, t)
+	if err != nil {
+		return err
+	}
+	text := map[bool]string{true: "succeeded", false: "a condition does not hold"}[r.Succeeded]
+	for _, op := range r.Results {
+		if text += fmt.Sprint("\n", word(op.Key), " ", op.Version); op.Err != nil {
+			text += fmt.Sprintf(" (%v)", op.Err)
+		} else if op.Value != nil {
+			text += " " + word(string(op.Value))
+		}
+	}
+	if err := c.print(kvhttp.TxnResultOf(r), text); err != nil || r.Succeeded {
+		return err
+	}
+	return &codeError{code: exitNoMatch}
 }
 
 func (c *kvCommand) cas(ctx context.Context) error {
 	var old []byte
-	if !c.absent {
+	if !c.options.IfAbsent {
 		old = append([]byte{}, c.args[1]...)
 	}
 	return c.printVersion(c.kv.CompareAndSwap(ctx, c.args[0], old, []byte(c.args[len(c.args)-1])))
@@ -167,26 +261,29 @@ func (c *kvCommand) cas(ctx context.Context) error {
 
 func (c *kvCommand) compact(ctx context.Context) error {
 	purged, err := c.kv.Compact(ctx)
-	switch {
-	case err != nil:
-		err = fmt.Errorf("kv compact stopped after %d keys, and is safe to repeat: %w", purged, err)
-	case c.format == "json":
-		err = jsonEncoder(c.out).Encode(map[string]uint64{"purged": purged})
-	default:
-		_, err = fmt.Fprintln(c.out, "deleted keys purged:", purged)
+	if err != nil {
+		return fmt.Errorf("kv compact stopped after %d keys, and is safe to repeat: %w", purged, err)
 	}
+	return c.print(map[string]uint64{"purged": purged}, "deleted keys purged:", purged)
+}
+
+// print prints an answer as JSON, or as a line of text.
+func (c *kvCommand) print(json any, text ...any) error {
+	if c.format == "json" {
+		return jsonEncoder(c.out).Encode(json)
+	}
+	_, err := fmt.Fprintln(c.out, text...)
 	return err
 }
 
+// printVersion prints the version after a write. After a mismatch, the error has it instead.
 func (c *kvCommand) printVersion(version uint64, err error) error {
-	switch {
-	case err != nil:
-	case c.format == "json":
-		err = jsonEncoder(c.out).Encode(kvhttp.Entry{Version: version})
-	default:
-		_, err = fmt.Fprintln(c.out, "version", version)
+	if errors.Is(err, kvclient.ErrMismatch) {
+		return &codeError{exitNoMatch, fmt.Errorf("%w: %s has version %d", err, word(c.args[0]), version)}
+	} else if err != nil {
+		return err
 	}
-	return err
+	return c.print(kvhttp.Entry{Version: version}, "version", version)
 }
 
 func (c *kvCommand) get(ctx context.Context) error {
@@ -211,7 +308,19 @@ func (c *kvCommand) scan(ctx context.Context) error {
 }
 
 func (c *kvCommand) watch(ctx context.Context) error {
-	return c.list(c.out, c.kv.Watch(ctx, c.prefix()))
+	if !c.positions && c.position == "" {
+		return c.list(c.out, c.kv.Watch(ctx, c.prefix()))
+	}
+	return c.list(c.out, func(yield func(kvclient.Entry, error) bool) {
+		for e, err := range c.kv.WatchFrom(ctx, c.prefix(), c.position) {
+			if e.Position != "" && c.positions {
+				err = c.print(kvhttp.Position{Position: e.Position}, "(position)", e.Position)
+			}
+			if (e.Position == "" || err != nil) && !yield(e.Entry, err) {
+				return
+			}
+		}
+	})
 }
 
 func (c *kvCommand) list(out io.Writer, entries func(func(kvclient.Entry, error) bool)) error {

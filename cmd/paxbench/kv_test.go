@@ -5,9 +5,14 @@ import (
 	"crypto/tls"
 	"io"
 	"net/http"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
+
+	"github.com/paxbench/paxbench/internal/testcluster"
 )
 
 // TestKVCommands runs each subcommand against a node with the store on disk. It then checks that the keys survive a
@@ -39,6 +44,18 @@ func TestKVCommands(t *testing.T) {
 	expect("get a", exitOK, "2")
 	expect("scan --from-key b --format json", exitOK, `{"key":"b","value":"\u001b","version":1}`+"\n")
 	expect("watch a --limit 1", exitOK, "a 2 2\n")
+
+	expect("put d 1 --if-version 1", exitNoMatch, "has version 0")
+	expect("put d 1 --absent --ttl 1h", exitOK, "version 1\n")
+	expect("put d 1 --ttl 0s", exitUsage, "above 0s")
+	expect("put d 1 --idempotency-key=", exitUsage, "is empty")
+	expect("delete d --if-version 0", exitNoMatch, "has version 1")
+	const txn = `txn {"if":[{"key":"d","version":1}],"then":[{"op":"put","key":"d","value":"2"}],"else":[{"op":"get","key":"d"}]}`
+	expect(txn, exitOK, "succeeded\nd 2\n")
+	expect(txn, exitNoMatch, "does not hold\nd 2 2\n")
+	expect(`txn {"iff":[]}`, exitUsage, "iff")
+	expect("delete d --prefix", exitOK, "keys deleted: 1\n")
+	expect("watch --from-position x", exitUsage, "not the position")
 
 	backup, old := filepath.Join(t.TempDir(), "backup"), c.dirs[1]
 	if code, _, errs := c.admin("backup", "-o", backup); code != exitOK {
@@ -132,4 +149,36 @@ func TestKVOverHTTP(t *testing.T) {
 		c.as(read)...)...); code != exitOK || out != "w 1 \"\"\n" {
 		t.Errorf("kv scan with the read role: exit %d, %q, %s", code, out, errs)
 	}
+}
+
+// TestKVLock checks that a command runs with a token and gives its exit code, that others wait, and that a command and
+// its children are killed when the lock is lost, even if they ignore SIGTERM.
+func TestKVLock(t *testing.T) {
+	t.Parallel()
+	c := founders(t, 1, 1)
+	c.start(1, "--bootstrap")
+	kv := func(args ...string) (int, string) {
+		code, out, errs := spawn(t, slices.Concat([]string{"kv", args[0], "--targets", c.addrs[1], "--cluster-id", "7"}, args[1:])...)
+		return code, out + errs
+	}
+	if code, out := kv("lock", "l", "--ttl", "1m", "--", "sh", "-c", "echo $LOCK_TOKEN; exit 42"); code != 42 || out != "1\n" {
+		t.Errorf("exit %d, %s", code, out)
+	}
+	if code, out := kv("lock", "l", "true"); code != exitUsage {
+		t.Errorf("without --: exit %d, %s", code, out)
+	}
+	started := filepath.Join(t.TempDir(), "started")
+	var holder sync.WaitGroup
+	defer holder.Wait()
+	holder.Go(func() { // spawn returns only when the child's child has closed the output
+		code, out := kv("lock", "l", "--ttl", "8s", "--", "sh", "-c", `trap "" TERM; sleep 100 & touch "$0"; wait; echo survived`, started)
+		if code != exitNoMatch || !strings.Contains(out, "the lock is lost") || strings.Contains(out, "survived") {
+			t.Errorf("the holder: exit %d, %s", code, out)
+		}
+	})
+	testcluster.Eventually(t, "the command runs", func() bool { _, err := os.Stat(started); return err == nil })
+	if code, out := kv("lock", "l", "--wait", "100ms", "--", "true"); code != exitNoMatch || !strings.Contains(out, "--wait") {
+		t.Errorf("a second caller: exit %d, %s", code, out)
+	}
+	kv("delete", "l")
 }

@@ -15,6 +15,8 @@ type executor struct {
 	inMemory *memory // the store, or nil if it is on disk
 	err      error   // the store's first error, after which the state is unusable
 
+	feeds feeds
+
 	left   int    // bytes still available for the current block's results
 	work   int    // units still available for the steps of the current batch; see workMax
 	next   item   // the state that change is writing
@@ -78,6 +80,9 @@ func (x *executor) applyBatch(s wire.Slot, b wire.Batch, out *engine.Replies, bl
 	x.commands += uint64(b.Commands())
 	x.hash.addRun(s, b, out)
 	x.next = item{} // it points into the batch
+	if len(x.feeds.all) > 0 {
+		x.feeds.sweep(s)
+	}
 }
 
 // execute executes one command and appends its result to dst.
@@ -177,6 +182,9 @@ func (x *executor) change(old record, key, value []byte, present bool, deadline 
 	version := x.floor + 1
 	if old != nil {
 		version = old.version() + 1
+	}
+	if len(x.feeds.all) > 0 {
+		x.feeds.add(&item{key: key, value: value, present: present, slot: x.slot, version: version})
 	}
 	if m := x.inMemory; m != nil && old != nil && old.flags() == flagPresent && present && deadline == 0 &&
 		!holdsReceipts(key) && m.successor == nil && m.records.fits(old, recordHeadBytes+len(key)+len(value)) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/kv/internal/changes"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -210,6 +211,8 @@ func (x *executor) Query(dst, req []byte) (_ []byte, err error) {
 		dst, err = x.queryScan(dst, req[1:])
 	case req[0] == queryRange || req[0] == queryLive:
 		dst, err = x.queryRange(dst, req[1:], req[0] == queryRange)
+	case req[0] == changes.QueryAwait || req[0] == changes.QueryNext:
+		dst, err = x.queryChanges(dst, req)
 	case req[0] == queryDigest && len(req) == 1:
 		dst = appendDigest(dst, Digest{uint64(x.hash), x.slot, x.rows, x.commands})
 	case req[0] == queryStats && len(req) == 1:

@@ -59,41 +59,52 @@ func DecodeRangePage(p []byte) (RangePage, error) {
 	return page, rows.Err()
 }
 
+// keyRange selects a page of keys.
+type keyRange struct {
+	prefix, from  []byte
+	limit, budget uint64 // a budget of 0 is none
+	deleted       bool   // include the deleted keys
+	watch         bool   // leave out the keys that were last written up to the slot after, and those that await deletion
+	after         wire.Slot
+}
+
 // queryRange answers a range query, which includes deleted keys if deleted is true.
 func (x *executor) queryRange(dst, req []byte, deleted bool) ([]byte, error) {
-	d, budget := decoder{p: req}, uint64(math.MaxUint64)
+	d, q := decoder{p: req}, keyRange{deleted: deleted}
 	if !deleted {
-		budget = cmp.Or(d.uvarint(), budget)
+		q.budget = d.uvarint()
 	}
-	limit, prefix, from := min(cmp.Or(d.uvarint(), rangeRowsMax), rangeRowsMax), d.bytes(), d.p
-	if d.err != nil {
+	q.limit, q.prefix = min(cmp.Or(d.uvarint(), rangeRowsMax), rangeRowsMax), d.bytes()
+	if q.from = d.p; d.err != nil {
 		return dst, ErrQuery
 	}
-	if bytes.Compare(from, prefix) < 0 {
-		from = prefix
+	if bytes.Compare(q.from, q.prefix) < 0 {
+		q.from = q.prefix
 	}
-	start := len(dst)
+	return x.appendPage(dst, q), nil
+}
+
+// appendPage appends an encoded RangePage.
+func (x *executor) appendPage(dst []byte, q keyRange) []byte {
+	start, budget, read := len(dst), cmp.Or(q.budget, math.MaxUint64), uint64(0)
 	dst = append(dst, 0, 0, 0, 0)
-	end := func(more byte, next []byte) ([]byte, error) {
-		le.PutUint32(dst[start:], uint32(len(dst)-start-4))
-		return append(append(dst, more), next...), nil
+	more, next, released := byte(0), []byte(nil), q.deleted && !q.watch
+	if !x.store.sort(q.deleted, orderStep) { // an empty page that continues where it began
+		return append(append(dst, byte(2-btoi(released))), q.from...)
 	}
-	if !x.store.sort(deleted, orderStep) {
-		return end(byte(2-btoi(deleted)), from) // an empty page that continues where it began
-	}
-	more, next := byte(0), []byte(nil)
-	for r := range x.store.keys(from, deleted) {
-		if !bytes.HasPrefix(r.key(), prefix) {
+	for r := range x.store.keys(q.from, q.deleted) {
+		if !bytes.HasPrefix(r.key(), q.prefix) {
 			break
 		}
-		size := uint64(r.keyLen() + r.valueLen())
-		if limit == 0 || len(dst)-start >= rangeBytesMax || size > budget {
+		size, wanted := uint64(r.keyLen()+r.valueLen()), released || !x.expired(r) && r.slot() > q.after
+		if q.limit == 0 || len(dst)-start >= rangeBytesMax || read >= scanReadMax || wanted && size > budget {
 			more, next = 1, bytes.Clone(r.key())
 			break
 		}
-		if limit, budget = limit-1, budget-size; deleted || !x.expired(r) {
-			dst = appendRow(dst, x.visible(r), true)
+		if q.limit, read = q.limit-1, read+size; wanted {
+			dst, budget = appendRow(dst, x.visible(r), true), budget-size
 		}
 	}
-	return end(more, next)
+	le.PutUint32(dst[start:], uint32(len(dst)-start-4))
+	return append(append(dst, more), next...)
 }

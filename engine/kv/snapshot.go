@@ -183,6 +183,7 @@ func (m *KV) Restore(src io.Reader) error {
 	}
 	next.sort(false, int(h.rows-h.unsorted))
 	m.head, m.memory = h, *next
+	m.feeds.reset()
 	return nil
 }
 

@@ -11,7 +11,7 @@ import (
 )
 
 func forbidden(format string, args ...any) error {
-	return &refusal{http.StatusForbidden, "forbidden", fmt.Sprintf(format, args...)}
+	return refuse(http.StatusForbidden, "forbidden", fmt.Sprintf(format, args...))
 }
 
 // authorize checks the role in the client's certificate, if the connection uses TLS.

@@ -32,7 +32,7 @@ func bodySize(w http.ResponseWriter, r *http.Request) (int64, error) {
 		return 0, invalid("a value cannot be written in parts: send all of it, without Content-Range")
 	case coding != "" && !strings.EqualFold(coding, "identity"):
 		w.Header().Set("Accept-Encoding", "identity")
-		return 0, &refusal{http.StatusUnsupportedMediaType, "invalid", "the body must have no Content-Encoding"}
+		return 0, refuse(http.StatusUnsupportedMediaType, "invalid", "the body must have no Content-Encoding")
 	case r.ContentLength > wire.CommandBytesMax:
 		return 0, engine.ErrTooLarge
 	case r.ContentLength < 0:
@@ -54,7 +54,7 @@ func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	case errors.As(err, new(*http.MaxBytesError)):
 		return nil, engine.ErrTooLarge
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, &refusal{http.StatusRequestTimeout, "timeout", "not executed: the body arrived too slowly"}
+		return nil, refuse(http.StatusRequestTimeout, "timeout", "not executed: the body arrived too slowly")
 	}
 	return nil, invalid("not executed: the body is broken: %v", err)
 }

@@ -39,6 +39,18 @@ func take(ctx context.Context, budget *semaphore.Weighted, bytes int64) (*share,
 	return &share{budget, bytes}, nil
 }
 
+// grow waits until the share has that many more bytes.
+func (s *share) grow(ctx context.Context, bytes int64) error {
+	if bytes == 0 {
+		return nil
+	}
+	_, err := take(ctx, s.budget, bytes)
+	if err == nil {
+		s.bytes += bytes
+	}
+	return err
+}
+
 // keep gives back all but the given bytes.
 func (s *share) keep(bytes int64) {
 	if bytes < s.bytes {

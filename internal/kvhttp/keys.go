@@ -2,42 +2,95 @@ package kvhttp
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
 )
 
 func (h *Handler) get(ctx context.Context, r *request) (any, error) {
 	e, err := h.kv.Get(ctx, r.key)
-	return EntryOf(e), err
+	return EntryOf(e), withVersion(e.Version, err)
 }
 
-func (h *Handler) put(ctx context.Context, r *request) (_ any, err error) {
+func (h *Handler) put(ctx context.Context, r *request) (any, error) {
 	kv, err := h.writer(r.Header)
+	if err != nil {
+		return nil, err
+	}
+	o, err := r.options()
 	var e Entry
-	switch q, absent := r.query, r.query.Get("absent"); {
+	switch q := r.query; {
 	case err != nil:
-	case q.Has("absent") && (q.Has("old") || absent != "" && absent != "true"):
-		err = invalid("give either ?old=VALUE or ?absent")
-	case q.Has("absent"):
-		e.Version, err = kv.CompareAndSwap(ctx, r.key, nil, r.body)
 	case q.Has("old"):
 		e.Version, err = kv.CompareAndSwap(ctx, r.key, append([]byte{}, q.Get("old")...), r.body)
 	default:
-		e.Version, err = kv.Put(ctx, r.key, r.body)
+		e.Version, err = kv.PutWith(ctx, r.key, r.body, o)
 	}
-	return e, err
+	return e, withVersion(e.Version, err)
+}
+
+// DeletedKeys is the answer to the deletion of a prefix.
+type DeletedKeys struct {
+	Keys uint64 `json:"deleted_keys"`
 }
 
 func (h *Handler) delete(ctx context.Context, r *request) (any, error) {
 	kv, err := h.writer(r.Header)
+	if err != nil {
+		return nil, err
+	}
+	o, err := r.options()
 	var e Entry
-	if err == nil {
+	switch {
+	case err != nil:
+	case r.query.Has("prefix"):
+		n, err := kv.DeletePrefix(ctx, r.key)
+		return DeletedKeys{n}, err
+	case o.IfVersion:
+		e.Version, err = kv.DeleteIf(ctx, r.key, o.Version)
+	default:
 		e.Version, err = kv.Delete(ctx, r.key)
 	}
-	return e, err
+	return e, withVersion(e.Version, err)
+}
+
+// options parses the parameters of a write.
+func (r *request) options() (o kvclient.PutOptions, err error) {
+	q := r.query
+	if o.IfAbsent, o.IfVersion = q.Has("absent"), q.Has("version"); len(q) > 1 && (q.Has("old") || q.Has("prefix")) {
+		return o, invalid("?old=VALUE and ?prefix cannot be combined with other parameters")
+	}
+	if o.IfVersion {
+		if o.Version, err = strconv.ParseUint(q.Get("version"), 10, 64); err != nil {
+			return o, invalid("?version=%.30s: need a whole number", q.Get("version"))
+		}
+	}
+	if q.Has("ttl") {
+		o.TTL, err = parseTTL(q.Get("ttl"))
+	}
+	return o, err
+}
+
+func parseTTL(text string) (time.Duration, error) {
+	ttl, err := time.ParseDuration(text)
+	if err != nil || ttl <= 0 {
+		return 0, invalid("ttl %.30q: need a duration above 0 with its unit, such as 10s", text)
+	}
+	return ttl, nil
+}
+
+// withVersion adds the key's version to an error that describes the key's state.
+func withVersion(version uint64, err error) error {
+	if !errors.Is(err, kvclient.ErrMismatch) && !errors.Is(err, kvclient.ErrNotFound) {
+		return err
+	}
+	r := refusalOf(err)
+	r.Version = &version
+	return r
 }
 
 // writer returns the client for a write, which has the request's idempotency key if there is one. The key may be bare,

@@ -36,10 +36,11 @@ const keyPath = "/v1/kv/{key}"
 
 var operations = []operation{
 	{"get", http.MethodGet, keyPath, "", wire.CommandBytesMax, (*Handler).get},
-	{"put", http.MethodPut, keyPath, "old absent", 16 << 10, (*Handler).put},
-	{"delete", http.MethodDelete, keyPath, "", 16 << 10, (*Handler).delete},
+	{"put", http.MethodPut, keyPath, "old absent version ttl", 16 << 10, (*Handler).put},
+	{"delete", http.MethodDelete, keyPath, "version prefix", 16 << 10, (*Handler).delete},
+	{"txn", http.MethodPost, "/v1/txn", "", 16 << 10, (*Handler).txn},
 	{"scan", http.MethodGet, "/v1/scan", "prefix from limit", 8 * scanBytesMax, (*Handler).scan},
-	{"watch", http.MethodGet, "/v1/watch", "prefix", 0, nil},
+	{"watch", http.MethodGet, "/v1/watch", "prefix position", 0, nil},
 }
 
 // request is a request that has been checked.
@@ -49,6 +50,7 @@ type request struct {
 	key   string
 	query url.Values
 	body  []byte
+	work  *share
 }
 
 // Handler serves the API. On a TLS connection, it requires a role in the client's certificate, which the server must
@@ -125,11 +127,11 @@ func (r *request) parse(w http.ResponseWriter) (err error) {
 		}
 	}
 	if allowed == nil {
-		return invalid("there is no such path: use /v1/kv/KEY, /v1/scan or /v1/watch")
+		return invalid("there is no such path: use /v1/kv/KEY, /v1/txn, /v1/scan or /v1/watch")
 	}
 	if r.op == nil {
 		w.Header().Set("Allow", strings.Join(allowed, ", "))
-		return &refusal{http.StatusMethodNotAllowed, "invalid", "this path allows " + w.Header().Get("Allow")}
+		return refuse(http.StatusMethodNotAllowed, "invalid", "this path allows "+w.Header().Get("Allow"))
 	}
 	need := certs.Write
 	if r.op.method == http.MethodGet {
@@ -149,9 +151,12 @@ func (r *request) parse(w http.ResponseWriter) (err error) {
 		if known := strings.Fields(r.op.params); !slices.Contains(known, name) || len(values) > 1 {
 			return invalid("unknown or repeated parameter %q; this request takes %q", name, known)
 		}
+		if flag := name == "absent" || name == "prefix" && r.key != ""; flag && values[0] != "" && values[0] != "true" {
+			return invalid("the parameter %s takes no value", name)
+		}
 	}
 	if need == certs.Write && r.Header.Get("If-Match")+r.Header.Get("If-None-Match") != "" {
-		return invalid("If-Match and If-None-Match are not supported: use ?old=VALUE or ?absent")
+		return invalid("If-Match and If-None-Match are not supported: use ?version=N or ?absent")
 	}
 	return nil
 }
@@ -177,11 +182,11 @@ func (h *Handler) serve(w http.ResponseWriter, r *request) error {
 	if r.body, err = readBody(w, r.Request); err != nil {
 		return err
 	}
-	work, err := take(r.Context(), h.work, r.op.bytes+4*int64(len(r.body))) // a command is copied on its way to the log
+	r.work, err = take(r.Context(), h.work, r.op.bytes+4*int64(len(r.body))) // a command is copied on its way to the log
 	if err != nil {
 		return err
 	}
-	defer work.keep(0)
+	defer r.work.keep(0)
 	ctx, cancel := context.WithTimeout(r.Context(), RequestTimeout)
 	defer cancel()
 	answer, err := r.op.run(h, ctx, r)
@@ -189,7 +194,7 @@ func (h *Handler) serve(w http.ResponseWriter, r *request) error {
 		return err
 	}
 	p := encode(answer)
-	work.keep(int64(len(p)))
+	r.work.keep(int64(len(p)))
 	respond(w, http.StatusOK, p)
 	return nil
 }

@@ -3,6 +3,8 @@ package kvhttp
 import (
 	"bufio"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -110,6 +112,13 @@ func text(s string) func(io.Writer) { return func(w io.Writer) { io.WriteString(
 
 func (a *api) expect(head, body, want string) http.Header {
 	a.t.Helper()
+	if strings.HasPrefix(want, "200") && strings.HasPrefix(head, "POST") {
+		var v any
+		schema := at(spec(), "paths", "/v1/txn", "post", "requestBody", "content", "application/json", "schema")
+		if err := errors.Join(json.Unmarshal([]byte(body), &v), conforms(v, schema)); err != nil {
+			a.t.Errorf("the OpenAPI file does not allow %s: %v", body, err)
+		}
+	}
 	return a.exchange(fmt.Sprintf("%s\nContent-Length: %d", head, len(body)), text(body), want)
 }
 
@@ -128,7 +137,7 @@ func TestRequests(t *testing.T) {
 			"PUT /v1/kv/k\nOrigin: http://localhost.test":   "403 web page",
 			"DELETE /v1/kv/k\nOrigin: null":                 "403 web page",
 			"PUT /v1/kv/k?old=other":                        "409 mismatch",
-			"PUT /v1/kv/k?absent&old=whole":                 "400 either",
+			"PUT /v1/kv/k?absent&old=whole":                 "400 cannot be combined",
 			"POST /v1/kv/k":                                 "405 GET, HEAD, PUT, DELETE",
 			"GET /v1/watch":                                 "400 no body",
 			"GET /v2":                                       "400 no such path",
@@ -165,7 +174,9 @@ func TestSlowBodies(t *testing.T) {
 				defer senders.Done()
 				for range parts {
 					time.Sleep(5 * time.Second)
-					w.Write(make([]byte, size))
+					if _, err := w.Write(make([]byte, size)); err != nil {
+						return
+					}
 				}
 			}
 		}

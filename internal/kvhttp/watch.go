@@ -23,18 +23,48 @@ func (h *Handler) watch(w http.ResponseWriter, r *request) error {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	defer context.AfterFunc(h.watching, cancel)()
-	w.Header().Set("Content-Type", "application/x-ndjson")
-	w.Header().Set("X-Accel-Buffering", "no") // nginx would otherwise hold back the lines
-	out := http.NewResponseController(w)
-	if out.Flush() != nil || r.Method == http.MethodHead {
-		return nil
+	out, position, started := http.NewResponseController(w), r.query.Get("position"), false
+	start := func() {
+		w.Header().Set("Content-Type", "application/x-ndjson")
+		w.Header().Set("X-Accel-Buffering", "no") // nginx would otherwise hold back the lines
+		started = out.Flush() == nil && r.Method != http.MethodHead
 	}
-	for e, err := range h.kv.Watch(ctx, r.query.Get("prefix")) {
-		if err != nil {
-			_ = write(w, encode(refusalOf(err)))
-		} else if write(w, encode(EntryOf(e))) != nil || out.Flush() != nil {
+	if position == "" { // otherwise the status says whether the position is known
+		if start(); !started {
+			return nil
+		}
+	}
+	idle := false
+	for e, err := range h.kv.WatchFrom(ctx, r.query.Get("prefix"), position) {
+		if err != nil && h.watching.Err() != nil {
+			err = engine.ErrClosed
+		}
+		if !started && err != nil {
+			return err
+		} else if !started {
+			start()
+		}
+		var line []byte
+		switch {
+		case err != nil && r.Context().Err() != nil: // the client has gone
+		case err != nil:
+			h.refusals.WithLabelValues(refusalOf(err).Code).Inc()
+			line = encode(refusalOf(err))
+		case e.Position == "":
+			line = encode(EntryOf(e.Entry))
+		case r.query.Has("position"):
+			line = encode(Position{e.Position})
+		case idle:
+			line = []byte{' '} // a client that expects an entry on every line does not notice it
+		}
+		if idle = e.Position != ""; !started || write(w, line) != nil || idle && out.Flush() != nil {
 			break
 		}
 	}
 	return nil
+}
+
+// Position is the JSON form of a watch's position.
+type Position struct {
+	Position string `json:"position"`
 }

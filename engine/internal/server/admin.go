@@ -82,6 +82,8 @@ func (p *Port) admin(g Group, op string, answer func(wire.Status, any), raw func
 	default:
 		if arg, ok := strings.CutPrefix(op, "deliver?"); ok {
 			p.deliver(g, arg, answer)
+		} else if arg, ok := strings.CutPrefix(op, "await "); ok {
+			p.s.await(g, arg, answer)
 		} else if arg, ok := strings.CutPrefix(op, "transfer "); ok {
 			p.transfer(g, arg, answer)
 		} else if arg, ok := strings.CutPrefix(op, "backup "); ok {

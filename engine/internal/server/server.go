@@ -22,6 +22,8 @@ type Host interface {
 
 	// Go runs fn in the background. It returns false without running fn if the node is stopping.
 	Go(fn func()) bool
+	// Within returns a context that ends after limit, or when the node begins to stop.
+	Within(limit time.Duration) (context.Context, context.CancelFunc)
 	// Stopping returns a channel that is closed when the node begins to stop.
 	Stopping() <-chan struct{}
 
@@ -36,7 +38,7 @@ type Host interface {
 	Health() *health.Report
 }
 
-// Group is the interface that a Server needs from one of the node's groups. Only Transfer and Backup may block.
+// Group is the interface that a Server needs from one of the node's groups. Only Read, Transfer and Backup may block.
 type Group interface {
 	// Propose queues blk, which points into frame. If it returns StatusOK, it takes over the reference to frame and
 	// completes done later. The timeout is in nanoseconds, and 0 means none.
@@ -46,6 +48,8 @@ type Group interface {
 	Forward(frame *wire.Buffer, blk wire.Block, timeout uint64, wait time.Duration, done api.Completion) wire.Status
 	// Ask submits a query, which is then completed exactly once.
 	Ask(q *request.Query, mode wire.QueryMode)
+	// Read runs a linearizable query at this node.
+	Read(ctx context.Context, req []byte) ([]byte, error)
 	// Feed submits a subscriber's request. It returns false if the group has stopped.
 	Feed(f *request.Feed) bool
 
@@ -83,6 +87,7 @@ type Server struct {
 	c             Config
 	host          Host
 	backupOpens   requestCount // backup requests that are waiting for a slot or a snapshot
+	awaits        requestCount
 	healthReports requestCount // health reports in progress
 
 	peersMu sync.Mutex

@@ -13,7 +13,6 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/wire"
 )
 
 // Errors that describe the state of a key, or an invalid argument.
@@ -42,7 +41,17 @@ type Entry struct {
 // Client reads and writes keys. It is safe for concurrent use.
 type Client struct {
 	groups []group // indexed by group ID - 1
-	id     string  // the idempotency key, or ""
+	id     *string // the idempotency key, or nil
+
+	nodes nodes
+	open  context.Context // ends with Close
+	close context.CancelFunc
+}
+
+func newClient(n nodes) *Client {
+	c := &Client{nodes: n}
+	c.open, c.close = context.WithCancel(context.Background())
+	return c
 }
 
 func (c *Client) groupOf(key string) (group, error) {
@@ -52,8 +61,11 @@ func (c *Client) groupOf(key string) (group, error) {
 	return c.groups[kv.GroupOf([]byte(key), len(c.groups))-1], nil
 }
 
-// Close closes the connections. It does not close the node of a Client made by Local.
+// Close ends the watches, gives up the locks without releasing them, and closes the connections. It
+// does not close the node of a Client made by Local.
 func (c *Client) Close() error {
+	c.close()
+	c.nodes.close()
 	var errs []error
 	for _, g := range c.groups {
 		errs = append(errs, g.close())
@@ -61,7 +73,7 @@ func (c *Client) Close() error {
 	return errors.Join(errs...)
 }
 
-// Get returns the value of key, or ErrNotFound.
+// Get returns the value of key, or ErrNotFound with the key's version and a nil Value.
 func (c *Client) Get(ctx context.Context, key string) (Entry, error) {
 	g, err := c.groupOf(key)
 	if err != nil {
@@ -70,6 +82,9 @@ func (c *Client) Get(ctx context.Context, key string) (Entry, error) {
 	a, err := get(ctx, g, []byte(key))
 	if err != nil {
 		return Entry{}, err
+	}
+	if a.Status != kv.StatusOK {
+		a.Value = nil
 	}
 	return Entry{Key: key, Value: a.Value, Version: a.Version}, statusError(a.Status)
 }
@@ -86,6 +101,63 @@ func get(ctx context.Context, g group, key []byte) (kv.GetAnswer, error) {
 func (c *Client) Put(ctx context.Context, key string, value []byte) (version uint64, err error) {
 	r, err := c.write(ctx, key, kv.AppendPut(nil, []byte(key), value))
 	return r.Version, err
+}
+
+// PutOptions are the conditions and the time to live of a put.
+type PutOptions = kv.PutOptions
+
+// PutWith is like Put, but takes options. If a condition does not hold, it returns ErrMismatch and the key's version.
+func (c *Client) PutWith(ctx context.Context, key string, value []byte, o PutOptions) (version uint64, err error) {
+	if o.TTL < 0 {
+		return 0, fmt.Errorf("%w: the time to live is %v", engine.ErrInvalid, o.TTL)
+	}
+	r, err := c.write(ctx, key, appendPut(key, value, o))
+	return r.Version, err
+}
+
+// appendPut encodes a put. If it can, it uses a command that older builds have, too.
+func appendPut(key string, value []byte, o PutOptions) []byte {
+	switch o {
+	case PutOptions{}:
+		return kv.AppendPut(nil, []byte(key), value)
+	case PutOptions{IfAbsent: true}:
+		return kv.AppendCAS(nil, []byte(key), nil, value)
+	}
+	return kv.AppendPutIf(nil, []byte(key), value, o)
+}
+
+// DeleteIf is like Delete, but returns ErrMismatch and the key's version if that is not the given one.
+func (c *Client) DeleteIf(ctx context.Context, key string, version uint64) (uint64, error) {
+	r, err := c.write(ctx, key, kv.AppendDeleteIf(nil, []byte(key), version))
+	return r.Version, err
+}
+
+// DeletePrefix removes the values of all keys that start with prefix, and returns their number. It works in short steps,
+// between which other writes go on, so it is not atomic. An error matches engine.ErrUnknown if some keys were deleted.
+func (c *Client) DeletePrefix(ctx context.Context, prefix string) (deleted uint64, err error) {
+	if _, err := c.groupOf(prefix); err != nil {
+		return 0, err
+	}
+	for _, g := range c.groups {
+		for n, step := 0, (kv.Step{More: true}); step.More && err == nil; n++ {
+			id := c.id
+			if id != nil && n > 0 { // a receipt does not hold the next key, so each step starts at the prefix
+				id, step.Next = new(fmt.Sprintf("%s\x00%d", *id, n)), nil
+			}
+			var r kv.Result
+			if r, err = doWrite(ctx, g, id, kv.AppendDeletePrefix(nil, []byte(prefix), step.Next)); err == nil {
+				err = statusError(r.Status)
+			}
+			if err == nil {
+				step, err = kv.DecodeStep(r)
+				deleted += step.Keys
+			}
+		}
+	}
+	if err != nil && deleted > 0 {
+		err = fmt.Errorf("%w: the deletion stopped after %d keys: %v", engine.ErrUnknown, deleted, err)
+	}
+	return deleted, err
 }
 
 // Delete removes the value of key, and returns its new version. It returns ErrNotFound if there is no value.
@@ -116,12 +188,7 @@ func (c *Client) write(ctx context.Context, key string, cmd []byte) (r kv.Result
 	if err != nil {
 		return r, err
 	}
-	if c.id != "" {
-		r, err = writeOnce(ctx, g, c.id, cmd)
-	} else {
-		r, err = do(ctx, g, cmd)
-	}
-	if err != nil {
+	if r, err = doWrite(ctx, g, c.id, cmd); err != nil {
 		return r, err
 	}
 	if r.Status == kv.StatusTooLarge && r.Version > 0 {
@@ -129,6 +196,27 @@ func (c *Client) write(ctx context.Context, key string, cmd []byte) (r kv.Result
 	}
 	return r, statusError(r.Status)
 }
+
+// doWrite executes a write with the idempotency key id, if that is not nil.
+func doWrite(ctx context.Context, g group, id *string, cmd []byte) (r kv.Result, err error) {
+	if id != nil && *id == "" {
+		return r, fmt.Errorf("%w: the idempotency key is empty", engine.ErrInvalid)
+	}
+	for range fullReplyAttempts {
+		if id != nil {
+			r, err = writeOnce(ctx, g, *id, cmd)
+		} else {
+			r, err = do(ctx, g, cmd)
+		}
+		if err != nil || r.Status != kv.StatusTooLarge || r.Version > 0 {
+			break
+		}
+	}
+	return r, err
+}
+
+// fullReplyAttempts is how often a write is tried if it is refused because others' results have filled the reply.
+const fullReplyAttempts = 10
 
 func do(ctx context.Context, g group, cmd []byte) (kv.Result, error) {
 	p, err := g.do(ctx, cmd)
@@ -161,14 +249,4 @@ func statusError(s kv.Status) error {
 		return engine.ErrNotUpgraded
 	}
 	return fmt.Errorf("kv: the command was refused: %v", s)
-}
-
-// lastSlot returns the last slot that contains a command.
-func lastSlot(ctx context.Context, g group) (wire.Slot, error) {
-	p, err := g.read(ctx, kv.AppendQueryDigest(nil))
-	if err != nil {
-		return 0, err
-	}
-	d, err := kv.DecodeDigest(p)
-	return d.Slot, err
 }

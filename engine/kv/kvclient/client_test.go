@@ -8,7 +8,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
@@ -159,11 +158,11 @@ func TestWatch(t *testing.T) {
 	await(map[string]uint64{"w/a": 2, "w/b": 31})
 }
 
-// hooked calls before ahead of each command, and records the last query.
+// hooked calls before ahead of each command, and counts the bytes that it reads.
 type hooked struct {
 	group
 	before func()
-	query  []byte
+	bytes  int
 }
 
 func (h *hooked) do(ctx context.Context, cmd []byte) ([]byte, error) {
@@ -172,8 +171,9 @@ func (h *hooked) do(ctx context.Context, cmd []byte) ([]byte, error) {
 }
 
 func (h *hooked) read(ctx context.Context, req []byte) ([]byte, error) {
-	h.query = req
-	return h.group.read(ctx, req)
+	p, err := h.group.read(ctx, req)
+	h.bytes += len(p)
+	return p, err
 }
 
 // A write with an idempotency key must not depend on other writes, and its emulation must give up if they always
@@ -188,21 +188,18 @@ func TestBounds(t *testing.T) {
 	if _, err := (&Client{groups: []group{h}}).Once("id").Add(ctx, "k", 1); err != nil {
 		t.Errorf("on a busy key: %v", err)
 	}
-	for range (&Client{groups: []group{h, g, g, g}}).Scan(ctx, "", "") {
+	const size = 300 << 10
+	for _, key := range []string{"a", "b"} {
+		must(g.do(ctx, kv.AppendPut(nil, []byte(key), make([]byte, size))))
 	}
-	if want := kv.AppendQueryLive(nil, nil, nil, 32, 0); !slices.Equal(h.query, want) {
-		t.Errorf("query %q, want %q", h.query, want)
+	h.bytes = 0
+	keys := ""
+	for e, err := range (&Client{groups: []group{h, h, h, h}}).Scan(ctx, "", "") {
+		if keys += must(e, err).Key; h.bytes > len(keys)*size+1000 {
+			t.Errorf("%d bytes were read for %s", h.bytes, keys)
+		}
 	}
-}
-
-// A local watch must not take the silence of a node without a quorum for an idle log.
-func TestMonitorNoticesLostQuorum(t *testing.T) {
-	cluster, _ := start(t, 3)
-	cluster.Stop(2)
-	cluster.Stop(3)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	if err := (local{cluster.Nodes[1].Group(1)}).monitor(ctx, 0, 50*time.Millisecond); ctx.Err() != nil {
-		t.Errorf("not noticed: %v", err)
+	if keys != "aaaabbbbkkkk" {
+		t.Errorf("keys %s", keys)
 	}
 }

@@ -16,15 +16,12 @@ import (
 type group interface {
 	do(ctx context.Context, cmd []byte) ([]byte, error)
 	read(ctx context.Context, req []byte) ([]byte, error)
-	// follow calls fn for the log's commands from the given slot on, until fn returns false. It may return at any time,
-	// and the caller then calls it again. If the slot has been trimmed, oldest is the first slot that remains.
-	follow(ctx context.Context, from wire.Slot, fn func(s wire.Slot, cmd []byte) bool) (oldest wire.Slot, err error)
 	close() error
 }
 
 // Local returns a client that uses a node in this process. The node need not be the leader.
 func Local(node *engine.Node) *Client {
-	c := &Client{}
+	c := newClient(localNode{node})
 	for id := wire.GroupID(1); node.Group(id) != nil; id++ {
 		c.groups = append(c.groups, local{node.Group(id)})
 	}
@@ -36,43 +33,6 @@ type local struct{ g *engine.Group }
 func (l local) do(ctx context.Context, cmd []byte) ([]byte, error)   { return l.g.Do(ctx, cmd) }
 func (l local) read(ctx context.Context, req []byte) ([]byte, error) { return l.g.Read(ctx, req) }
 func (l local) close() error                                         { return nil }
-
-func (l local) follow(ctx context.Context, from wire.Slot, fn func(wire.Slot, []byte) bool) (wire.Slot, error) {
-	for d, err := range l.g.Subscribe(ctx, from) {
-		if trimmed := (*engine.TrimmedError)(nil); errors.As(err, &trimmed) {
-			return trimmed.Oldest, nil
-		} else if err != nil {
-			return 0, err
-		}
-		for m := range d.Messages() {
-			if !fn(d.Slot, m.Command) {
-				return 0, nil
-			}
-		}
-	}
-	return 0, nil
-}
-
-// quorumTime is how long a local watch waits for a quorum.
-const quorumTime = 10 * time.Second
-
-// monitor returns an error when ctx ends, or when the node has not reached a quorum within limit. A node that is cut off
-// would otherwise look like an idle log.
-func (l local) monitor(ctx context.Context, interval, limit time.Duration) error {
-	for {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(interval):
-		}
-		probe, cancel := context.WithTimeout(ctx, limit)
-		_, err := lastSlot(probe, l)
-		cancel()
-		if err != nil {
-			return fmt.Errorf("kv: the watch has ended because this node does not reach a quorum: %v", err)
-		}
-	}
-}
 
 // Dial connects to a cluster. It ignores c.Group, because each key determines its group.
 func Dial(ctx context.Context, c client.Config) (*Client, error) {
@@ -87,7 +47,8 @@ func Dial(ctx context.Context, c client.Config) (*Client, error) {
 	if err != nil {
 		return nil, errors.Join(err, first.close())
 	}
-	all := &Client{groups: []group{first}}
+	all := newClient(newRemoteNodes(c))
+	all.groups = []group{first}
 	for c.Group = 2; int(c.Group) <= groups; c.Group++ {
 		all.groups = append(all.groups, &remote{config: c})
 	}
@@ -130,7 +91,6 @@ type remote struct {
 	mu     sync.Mutex
 	client *client.Client
 	closed bool
-	turn   int // selects the address to follow
 }
 
 func (r *remote) dial(ctx context.Context) (_ *client.Client, err error) {
@@ -168,52 +128,4 @@ func (r *remote) read(ctx context.Context, req []byte) ([]byte, error) {
 		return nil, err
 	}
 	return c.Query(ctx, req, wire.QueryLinearizable)
-}
-
-// A node that is cut off from its cluster looks like an idle log, so each call to follow uses the next node, for at
-// most followTime.
-const followTime = 3 * time.Second
-
-func (r *remote) follow(ctx context.Context, from wire.Slot, fn func(wire.Slot, []byte) bool) (wire.Slot, error) {
-	turn, cancel := context.WithTimeout(ctx, followTime)
-	defer cancel()
-	var err error
-	r.mu.Lock()
-	first := r.turn
-	r.turn++
-	r.mu.Unlock()
-	for i := range r.config.Addrs {
-		err = r.followAt(turn, r.config.Addrs[(first+i)%len(r.config.Addrs)], from, fn)
-		if trimmed := (*client.TrimmedError)(nil); errors.As(err, &trimmed) {
-			return trimmed.Oldest, nil
-		}
-		if err == nil || turn.Err() != nil {
-			return 0, ctx.Err()
-		}
-	}
-	return 0, fmt.Errorf("kv: no node at %v delivers the log: %w", r.config.Addrs, err)
-}
-
-// followAt returns an error only if the node delivered nothing.
-func (r *remote) followAt(ctx context.Context, addr string, from wire.Slot, fn func(wire.Slot, []byte) bool) error {
-	n, err := client.NodeConfig{Addr: addr, Cluster: r.config.Cluster, Group: r.config.Group, TLS: r.config.TLS}.Dial(ctx)
-	if err != nil {
-		return err
-	}
-	defer n.Close()
-	progress := false
-	for d, err := range n.Subscribe(ctx, from) {
-		if err != nil && !progress {
-			return err
-		} else if err != nil {
-			break
-		}
-		progress = d.Slot > from
-		for _, m := range d.Messages {
-			if !fn(d.Slot, m.Command) {
-				return nil
-			}
-		}
-	}
-	return nil
 }

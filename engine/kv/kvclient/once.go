@@ -23,11 +23,16 @@ var (
 // Once returns a client whose write is identified by the idempotency key id, which the caller must make unique, as a
 // UUID is. If the same write is repeated with the same id, by any process and through any node, it is not executed
 // again, and returns its first result. That makes it safe to retry after an unknown outcome or a crash of the caller.
+// With an empty id, which usually means that a variable is not set, the write fails with engine.ErrInvalid.
 //
 // The store remembers an id for at least 10 minutes, and usually until millions of others have followed it. Until every
 // member runs a current build, such a write costs two reads more than a plain one, and fails with engine.ErrBusy if other
 // writes to the key keep intervening. The returned client shares c's connections.
-func (c *Client) Once(id string) *Client { return &Client{groups: c.groups, id: id} }
+func (c *Client) Once(id string) *Client {
+	once := *c
+	once.id = &id
+	return &once
+}
 
 // writeOnce executes cmd unless the store has a receipt for id.
 func writeOnce(ctx context.Context, g group, id string, cmd []byte) (kv.Result, error) {

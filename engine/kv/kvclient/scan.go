@@ -24,19 +24,17 @@ func (c *Client) Scan(ctx context.Context, prefix, from string) iter.Seq2[Entry,
 				page: kv.RangePage{More: true, Next: []byte(from)}})
 		}
 		for {
-			for _, cur := range open {
-				if err := cur.fill(ctx); err != nil {
-					yield(Entry{}, err)
-					return
-				}
-			}
+			// Only the cursor with the least key reads. The others hold at most their share of a page.
 			if open = slices.DeleteFunc(open, (*cursor).done); len(open) == 0 {
 				return
 			}
-			least := slices.MinFunc(open, func(a, b *cursor) int {
-				return bytes.Compare(a.page.Rows[0].Key, b.page.Rows[0].Key)
-			})
-			if r := least.next(); r.Present && !yield(entryOf(r), nil) {
+			least := slices.MinFunc(open, func(a, b *cursor) int { return bytes.Compare(a.key(), b.key()) })
+			if len(least.page.Rows) == 0 {
+				if err := least.read(ctx); err != nil {
+					yield(Entry{}, err)
+					return
+				}
+			} else if r := least.next(); r.Present && !yield(entryOf(r), nil) {
 				return
 			}
 		}
@@ -53,40 +51,58 @@ type cursor struct {
 	others  int // number of other cursors, with which this one shares the page size
 	prefix  []byte
 	deleted bool // include the deleted keys
+	large   bool // the next row exceeds the cursor's share
 	page    kv.RangePage
 	limit   int // the size of the last page before sharing; pages grow, so that a short scan reads little and a long one is fast
 }
 
-// fill reads pages until the cursor has a row or is done.
-func (c *cursor) fill(ctx context.Context) error {
-	for len(c.page.Rows) == 0 && c.page.More {
-		c.limit = min(max(2*c.limit, 128), 4096)
-		limit := max(c.limit/(c.others+1), 1)
-		req := kv.AppendQueryLive(nil, c.prefix, c.page.Next, limit, 0)
-		if c.deleted {
-			req = kv.AppendQueryRange(nil, c.prefix, c.page.Next, limit)
-		}
-		p, err := c.g.read(ctx, req)
-		if errors.Is(err, kv.ErrQuery) && !c.deleted { // the node runs f9f75f0a
-			c.deleted = true
-			continue
-		} else if errors.Is(err, kv.ErrQuery) {
-			return fmt.Errorf("kv: the node cannot scan in key order: it runs an older build, or another state machine: %w", err)
-		} else if err != nil {
-			return err
-		}
-		if c.page, err = kv.DecodeRangePage(p); err != nil {
-			return err
-		}
-		c.page.Rows = slices.DeleteFunc(c.page.Rows, func(r kv.Row) bool { return bytes.HasPrefix(r.Key, []byte(reserved)) })
-		if bytes.HasPrefix(c.page.Next, []byte(reserved)) { // every later key is reserved too
-			c.page.More = false
-		}
+// scanPageBytes is the size of the pages that the cursors of a scan hold together.
+const scanPageBytes = 1 << 20
+
+// read reads the next page, which may be empty.
+func (c *cursor) read(ctx context.Context) error {
+	c.limit = min(max(2*c.limit, 128), 4096)
+	from, limit, budget := c.page.Next, max(c.limit/(c.others+1), 1), scanPageBytes/(c.others+1)+1
+	if c.large {
+		limit, budget = 1, 0
 	}
-	return nil
+	req := kv.AppendQueryLive(nil, c.prefix, from, limit, budget)
+	if c.deleted {
+		req = kv.AppendQueryRange(nil, c.prefix, from, limit)
+	}
+	p, err := c.g.read(ctx, req)
+	if errors.Is(err, kv.ErrQuery) && !c.deleted { // the node runs f9f75f0a
+		c.deleted = true
+		return nil
+	} else if errors.Is(err, kv.ErrQuery) {
+		return fmt.Errorf("kv: the node cannot scan in key order: it runs an older build, or another state machine: %w", err)
+	} else if err != nil {
+		return err
+	}
+	c.page, err = decodePage(p)
+	c.large = len(c.page.Rows) == 0 && !c.page.Sorting && !c.deleted && !c.large
+	return err
 }
 
-func (c *cursor) done() bool { return len(c.page.Rows) == 0 }
+// decodePage decodes a page and drops the reserved keys.
+func decodePage(p []byte) (kv.RangePage, error) {
+	page, err := kv.DecodeRangePage(p)
+	page.Rows = slices.DeleteFunc(page.Rows, isReserved)
+	page.More = page.More && !isReserved(kv.Row{Key: page.Next}) // every later key is reserved too
+	return page, err
+}
+
+func isReserved(r kv.Row) bool { return bytes.HasPrefix(r.Key, []byte(reserved)) }
+
+func (c *cursor) done() bool { return len(c.page.Rows) == 0 && !c.page.More }
+
+// key returns a key that the cursor's next row is not less than.
+func (c *cursor) key() []byte {
+	if len(c.page.Rows) == 0 {
+		return c.page.Next
+	}
+	return c.page.Rows[0].Key
+}
 
 func (c *cursor) next() kv.Row {
 	r := c.page.Rows[0]

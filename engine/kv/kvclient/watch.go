@@ -1,133 +1,172 @@
 package kvclient
 
 import (
-	"bytes"
 	"context"
+	"errors"
+	"fmt"
 	"iter"
-	"maps"
+	"strconv"
+	"strings"
 	"sync"
+	"time"
 
-	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/kv/internal/changes"
 	"github.com/paxbench/paxbench/wire"
 )
 
+// Errors that end a watch.
+var (
+	// ErrGone means that the changes since a position are no longer known. Watch again without a position, and drop the
+	// keys that the new listing lacks.
+	ErrGone = errors.New("kv: the watch's position is gone")
+	// ErrBehind means that a watch missed changes while it was listing keys, because its reader was too slow or its node
+	// failed. Watch again from the last position.
+	ErrBehind = errors.New("kv: the watch fell behind while it listed the keys: watch again from the last position")
+	// ErrPosition is returned for a position that no watch has delivered.
+	ErrPosition = errors.New("kv: not the position of a watch")
+
+	errCompacted = fmt.Errorf("%w, because the store was compacted: watch again without a position", ErrGone)
+	errRestored  = fmt.Errorf("%w, because the cluster was restored or is another one: watch again without a position", ErrGone)
+)
+
 // Watch yields the keys that start with prefix, and then the new state of each such key whenever it changes, until ctx
-// ends or an error occurs. It continues through leader changes. With Local, it fails if the node reaches no quorum for
-// 10 seconds.
+// ends, the client is closed or an error occurs. It continues through the failure of a node, and fails if no node that
+// reaches a quorum has answered for 10 seconds, or if the cluster is restored from a backup.
 //
 // The versions of a key only increase, and its last state is always delivered. A key that changes faster than the
-// caller reads skips versions. The order between different keys is unspecified.
+// caller reads skips versions. The order between different keys is unspecified. Watch remembers each key that has a
+// value, so that it can tell which ones were deleted if it has to start again. WatchFrom does not.
 func (c *Client) Watch(ctx context.Context, prefix string) iter.Seq2[Entry, error] {
+	type seen struct {
+		version uint64
+		listing int // the last listing that had the key
+	}
 	return func(yield func(Entry, error) bool) {
+		keys := map[string]seen{}
+		for listing := 1; ; listing++ {
+			listed := false
+			for e, err := range c.WatchFrom(ctx, prefix, "") {
+				switch {
+				case errors.Is(err, errCompacted), errors.Is(err, ErrBehind):
+				case err != nil:
+					yield(Entry{}, err)
+					return
+				case e.Position == "":
+					was := keys[e.Key].version
+					if keys[e.Key] = (seen{e.Version, listing}); e.Deleted {
+						delete(keys, e.Key)
+					}
+					if e.Version > was && !yield(e.Entry, nil) {
+						return
+					}
+				case !listed:
+					listed = true
+					for key, was := range keys {
+						if was.listing == listing {
+							continue
+						}
+						if delete(keys, key); !yield(Entry{Key: key, Version: was.version + 1, Deleted: true}, nil) {
+							return
+						}
+					}
+				}
+			}
+		}
+	}
+}
+
+// Event is the state of a key, or a position.
+type Event struct {
+	Entry
+	// Position is set instead of Entry when the watch has delivered every change up to that position.
+	Position string
+}
+
+const (
+	heartbeat      = 2 * time.Second // after this, a watch yields a position although no key has changed
+	watchPageBytes = 256 << 10       // shared by the groups
+)
+
+// WatchFrom is like Watch, but also yields positions, and can resume from one. Without a position, it first yields the
+// keys that have a value. With one, it first yields those that were written or deleted since. The first position marks
+// the end of that listing. Another follows each burst of changes, and at least one every few seconds.
+//
+// A position is valid at every node, and for the same prefix only. Changes that were yielded after it may be yielded
+// again. Besides the errors of Watch, WatchFrom returns ErrGone, ErrBehind and ErrPosition.
+func (c *Client) WatchFrom(ctx context.Context, prefix, position string) iter.Seq2[Event, error] {
+	return func(yield func(Event, error) bool) {
+		uuid, slots, err := parsePosition(position, len(c.groups))
+		if err != nil {
+			yield(Event{}, err)
+			return
+		}
 		ctx, cancel := context.WithCancelCause(ctx)
 		var running sync.WaitGroup
 		defer running.Wait()
 		defer cancel(nil)
-		entries := make(chan Entry)
-		for _, g := range c.groups {
-			w := &watcher{g: g, prefix: []byte(prefix), entries: entries, sent: map[string]wire.Slot{}}
-			running.Go(func() { cancel(w.run(ctx)) })
-			if l, ok := g.(local); ok {
-				running.Go(func() { cancel(l.monitor(ctx, followTime, quorumTime)) })
-			}
+		defer context.AfterFunc(c.open, func() { cancel(engine.ErrClosed) })()
+		batches, turn := make(chan batch), make(chan struct{}, 1)
+		for i, slot := range slots {
+			f := &follower{nodes: c.nodes, group: wire.GroupID(i + 1), uuid: uuid, batches: batches, turn: turn,
+				budget: uint64(watchPageBytes/len(slots) + 1)}
+			f.Slot, f.Prefix = slot, []byte(prefix)
+			slots[i] = changes.Nowhere
+			running.Go(func() { cancel(f.run(ctx)) })
 		}
+		listing, news, marked := len(slots), true, time.Time{}
 		for {
+			var b batch
 			select {
-			case e := <-entries:
-				if !yield(e, nil) {
-					return
-				}
+			case b = <-batches:
 			case <-ctx.Done():
-				yield(Entry{}, context.Cause(ctx))
+				yield(Event{}, context.Cause(ctx))
 				return
 			}
-		}
-	}
-}
-
-// A watcher watches one group. The log tells it which keys may have changed, but not the outcome of conditional
-// writes, so it reads each of those keys.
-type watcher struct {
-	g       group
-	prefix  []byte
-	entries chan<- Entry
-
-	slot wire.Slot            // every change before this slot has been delivered; 0 before the first scan
-	sent map[string]wire.Slot // slot of the last delivered change, at least for keys where that is w.slot or later
-	kept int                  // size of sent when it was last pruned
-}
-
-func (w *watcher) run(ctx context.Context) error {
-	err := w.scan(ctx, 0)
-	for err == nil {
-		oldest, ended := w.g.follow(ctx, w.slot, func(s wire.Slot, cmd []byte) bool {
-			err = w.command(ctx, s, cmd)
-			return err == nil
-		})
-		if ended != nil {
-			return ended
-		}
-		if oldest > 0 {
-			err = w.scan(ctx, oldest)
-		}
-	}
-	return err
-}
-
-// scan delivers the changes since w.slot from the state instead of the log, and moves w.slot to at least oldest.
-func (w *watcher) scan(ctx context.Context, oldest wire.Slot) error {
-	last, err := lastSlot(ctx, w.g)
-	if err != nil {
-		return err
-	}
-	next := max(last+1, oldest)
-	for c := (cursor{g: w.g, prefix: w.prefix, deleted: w.slot > 0, page: kv.RangePage{More: true}}); ; {
-		if err := c.fill(ctx); err != nil || c.done() {
-			w.slot = next
-			return err
-		}
-		if r := c.next(); r.Present || w.slot > 0 {
-			if err := w.deliver(ctx, r, next); err != nil {
-				return err
+			for _, row := range b.rows {
+				if news = true; ctx.Err() == nil && !yield(Event{Entry: entryOf(row)}, nil) {
+					return
+				}
+			}
+			if b.hasTurn {
+				<-turn
+			}
+			if b.slot != changes.Nowhere {
+				if slots[b.group-1] == changes.Nowhere {
+					listing--
+				}
+				uuid, slots[b.group-1] = max(uuid, b.uuid), b.slot // a new cluster has no UUID at first
+			}
+			if listing == 0 && ctx.Err() == nil && (news || time.Since(marked) >= heartbeat) {
+				if !yield(Event{Position: formatPosition(uuid, slots)}, nil) {
+					return
+				}
+				news, marked = false, time.Now()
 			}
 		}
 	}
 }
 
-// command delivers the changes that cmd, a command in slot s, may have made.
-func (w *watcher) command(ctx context.Context, s wire.Slot, cmd []byte) error {
-	if w.slot = s; len(w.sent) > 2*w.kept+1024 {
-		maps.DeleteFunc(w.sent, func(_ string, at wire.Slot) bool { return at < s })
-		w.kept = len(w.sent)
+// A position is the cluster's UUID, followed by a slot for each group.
+func formatPosition(uuid string, slots []wire.Slot) string {
+	p := []byte(uuid)
+	for _, s := range slots {
+		p = strconv.AppendUint(append(p, '.'), uint64(s), 10)
 	}
-	for key := range kv.WrittenKeys(cmd) {
-		if !bytes.HasPrefix(key, w.prefix) || bytes.HasPrefix(key, []byte(reserved)) || w.sent[string(key)] >= s {
-			continue
-		}
-		a, err := get(ctx, w.g, key)
-		if err != nil {
-			return err
-		}
-		r := kv.Row{Key: key, Present: a.Status == kv.StatusOK, Version: a.Version, Slot: a.Slot, Value: a.Value}
-		if err := w.deliver(ctx, r, s); err != nil {
-			return err
-		}
-	}
-	return nil
+	return string(p)
 }
 
-// deliver passes r to the caller of Watch, unless that was done before. The log will be read from slot next on.
-func (w *watcher) deliver(ctx context.Context, r kv.Row, next wire.Slot) error {
-	if r.Slot < w.slot || r.Slot <= w.sent[string(r.Key)] {
-		return nil
+func parsePosition(position string, groups int) (uuid string, slots []wire.Slot, err error) {
+	parts := strings.Split(position, ".")
+	for i := range groups {
+		n := uint64(changes.Nowhere)
+		if position != "" && len(parts) == groups+1 {
+			n, err = strconv.ParseUint(parts[i+1], 10, 63)
+		}
+		if err != nil || position != "" && len(parts) != groups+1 {
+			return "", nil, fmt.Errorf("%w on a cluster with %d groups: %.60q", ErrPosition, groups, position)
+		}
+		slots = append(slots, wire.Slot(n))
 	}
-	if r.Slot >= next {
-		w.sent[string(r.Key)] = r.Slot
-	}
-	select {
-	case w.entries <- entryOf(r):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return parts[0], slots, nil
 }

@@ -1,0 +1,32 @@
+package notice
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// Pending is the error with which a state machine answers a query for news that it does not have yet. It closes the
+// channel when it has some.
+type Pending <-chan struct{}
+
+func (Pending) Error() string { return "nothing has changed yet" }
+
+// AwaitTime is the longest that Await waits for news. A caller that hears nothing for much longer has lost its node.
+const AwaitTime = 3 * time.Second
+
+// Await runs the query req with read, and then waits for news if the state machine has none.
+func Await(ctx context.Context, read func(context.Context, []byte) ([]byte, error), req []byte) error {
+	_, err := read(ctx, req)
+	news, ok := errors.AsType[Pending](err)
+	if !ok {
+		return err
+	}
+	select {
+	case <-news:
+	case <-time.After(AwaitTime):
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	return nil
+}

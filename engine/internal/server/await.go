@@ -1,0 +1,34 @@
+package server
+
+import (
+
+	"github.com/paxbench/paxbench/engine/api"
+	"github.com/paxbench/paxbench/engine/internal/notice"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// awaitsMax limits the "await" requests in progress on a node, because each has a goroutine.
+const awaitsMax = 1 << 15
+
+// await handles the admin operation "await QUERY", the long poll of a watch. See notice.Await. An answer of StatusOK
+// also proves that the node has reached a quorum, and has applied everything that was chosen before the request.
+func (s *Server) await(g Group, query string, answer func(wire.Status, any)) {
+	refuse := func(status wire.Status, err error) { answer(status, map[string]string{"error": err.Error()}) }
+	if !s.awaits.enter(awaitsMax) {
+		refuse(wire.StatusBusy, api.ErrBusy)
+		return
+	}
+	if !s.host.Go(func() {
+		defer s.awaits.leave()
+		ctx, cancel := s.host.Within(2 * notice.AwaitTime)
+		defer cancel()
+		if err := notice.Await(ctx, g.Read, []byte(query)); err != nil {
+			refuse(wire.StatusBusy, err)
+		} else {
+			answer(wire.StatusOK, struct{}{})
+		}
+	}) {
+		s.awaits.leave()
+		refuse(wire.StatusClosed, api.ErrClosed)
+	}
+}

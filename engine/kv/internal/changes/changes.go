@@ -1,0 +1,125 @@
+// Package changes defines the two queries with which package kvclient watches one group's store.
+//
+// The store keeps a feed of recent changes for each prefix that is being watched. A watch that starts, or that finds
+// its position missing from the feed, lists the keys instead. Each query returns the feed's new changes, and only after
+// the last of them the next page of the listing. The watch drops changes to keys that it has yet to list. It thus sees
+// the versions of each key in order, without remembering any key.
+package changes
+
+import (
+	"encoding/binary"
+	"math"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// The first bytes of the queries. Package kv numbers its other queries from 1.
+const (
+	QueryAwait = 0x40 + iota // succeeds if QueryNext has news, and otherwise fails with a notice.Pending
+	QueryNext                // returns an Answer
+)
+
+// FeedPrefixMax is the length of a feed's prefix at most, which lets QueryAwait fit in an admin operation. A watch with
+// a longer prefix drops the other keys.
+const FeedPrefixMax = 1024
+
+// Position is a place in a feed: after the changes of Slot, and Skip more bytes. Every replica has the same changes.
+type Position struct {
+	Slot wire.Slot
+	Skip uint64
+}
+
+// Nowhere is the Slot of a watch that has no position yet.
+const Nowhere = wire.Slot(math.MaxUint64)
+
+// Request is a query.
+type Request struct {
+	Position
+	Budget uint64 // the bytes of keys and values in the answer; 0 for the store's limit, and at least one key
+	Prefix []byte
+
+	// Listing asks for a page of keys, from Prefix followed by Cursor on. It has the keys that were written or deleted
+	// after the slot Since, or all keys with a value if that is Nowhere.
+	Listing bool
+	Since   wire.Slot
+	Cursor  []byte
+}
+
+// FeedPrefix returns the prefix of the feed that r reads.
+func (r *Request) FeedPrefix() []byte { return r.Prefix[:min(len(r.Prefix), FeedPrefixMax)] }
+
+// Encode returns r as the given query.
+func (r Request) Encode(query byte) []byte {
+	if query == QueryAwait {
+		r = Request{Position: r.Position, Prefix: r.FeedPrefix()}
+	}
+	p := []byte{query, 0}
+	if r.Listing {
+		p[1] = 1
+	}
+	return append(append(appendNumbers(p, uint64(r.Slot), r.Skip, r.Budget, uint64(r.Since), uint64(len(r.Prefix))),
+		r.Prefix...), r.Cursor...)
+}
+
+// Decode is the inverse of Encode. It reports whether p is well-formed.
+func (r *Request) Decode(p []byte) bool {
+	var n uint64
+	rest, ok := cutNumbers(p[min(2, len(p)):], (*uint64)(&r.Slot), &r.Skip, &r.Budget, (*uint64)(&r.Since), &n)
+	if ok = ok && n <= uint64(len(rest)); ok {
+		r.Listing, r.Prefix, r.Cursor = p[1] != 0, rest[:n:n], rest[n:]
+	}
+	return ok
+}
+
+// Status says how a request has fared.
+type Status uint64
+
+// The statuses.
+const (
+	Current Status = iota // Changes has all that there are
+	More                  // further changes follow
+	Lost                  // the feed lacks the position; the Answer has the current one
+	Gone                  // compaction has purged a key that was deleted after Since
+)
+
+// Answer is the answer to QueryNext.
+type Answer struct {
+	Status Status
+	Position
+	Changes []byte // rows, as in a kv.RangePage
+	Page    []byte // an encoded kv.RangePage, if a listing was requested and Status is Current
+}
+
+// Append appends a to dst. Its Page may be appended separately.
+func (a Answer) Append(dst []byte) []byte {
+	dst = appendNumbers(dst, uint64(a.Status), uint64(a.Slot), a.Skip, uint64(len(a.Changes)))
+	return append(append(dst, a.Changes...), a.Page...)
+}
+
+// Decode is the inverse of Append. It reports whether p is well-formed.
+func (a *Answer) Decode(p []byte) bool {
+	var n uint64
+	rest, ok := cutNumbers(p, (*uint64)(&a.Status), (*uint64)(&a.Slot), &a.Skip, &n)
+	if ok = ok && n <= uint64(len(rest)); ok {
+		a.Changes, a.Page = rest[:n], rest[n:]
+	}
+	return ok
+}
+
+func appendNumbers(dst []byte, numbers ...uint64) []byte {
+	for _, n := range numbers {
+		dst = binary.AppendUvarint(dst, n)
+	}
+	return dst
+}
+
+func cutNumbers(p []byte, numbers ...*uint64) (rest []byte, ok bool) {
+	for _, n := range numbers {
+		var size int
+		if *n, size = binary.Uvarint(p); size <= 0 {
+			return nil, false
+		}
+		p = p[size:]
+	}
+	return p, true
+}

@@ -1,0 +1,193 @@
+package kvclient
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/notice"
+	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/engine/kv/internal/changes"
+	"github.com/paxbench/paxbench/wire"
+)
+
+const (
+	attemptTime = notice.AwaitTime + 2*time.Second // after this, a watch tries the next node
+	giveUpTime  = 10 * time.Second                 // a watch fails when its attempts have failed for this long
+	retryPause  = 50 * time.Millisecond
+)
+
+// A follower reads one group's changes for a watch. Package changes describes how.
+type follower struct {
+	changes.Request
+	nodes   nodes
+	group   wire.GroupID
+	uuid    string
+	batches chan<- batch
+
+	// A watch's followers share one page's worth of memory. Only the one that has the turn may fetch a row that exceeds
+	// its budget.
+	budget uint64
+	turn   chan struct{}
+	large  bool // the next row exceeds the budget
+
+	ahead   map[string]uint64 // the versions that were read from a slot that Position.Slot does not cover yet
+	started bool              // a node has answered
+	current node              // a node that is known to have reached the position
+	drained bool              // the node had no more to deliver
+}
+
+// A batch is what a follower has read in one query.
+type batch struct {
+	group   wire.GroupID
+	uuid    string
+	rows    []kv.Row
+	slot    wire.Slot // every change up to this slot has been read; Nowhere during a listing
+	hasTurn bool      // the receiver must release the turn
+}
+
+// run sends batches until it fails.
+func (f *follower) run(ctx context.Context) error {
+	var failing time.Time
+	for failures := 0; ; {
+		if f.Budget = f.budget; f.large {
+			select {
+			case f.turn <- struct{}{}:
+				f.Budget = 0
+			case <-ctx.Done():
+				return nil
+			}
+		}
+		began := time.Now()
+		a, uuid, err := f.ask(ctx)
+		if err != nil {
+			if f.Budget == 0 {
+				<-f.turn
+			}
+			if failures++; failures == 1 {
+				failing = began
+			}
+			if _, local := f.nodes.(localNode); local && errors.Is(err, engine.ErrClosed) {
+				return err
+			}
+			if time.Since(failing) >= giveUpTime && failures >= f.nodes.count() {
+				return fmt.Errorf("kv: the watch has ended because no node that reaches a quorum answers: %w", err)
+			}
+			if !sleep(ctx, retryPause) {
+				return nil
+			}
+			continue
+		}
+		if f.uuid != uuid && (f.uuid != "" || f.Slot != changes.Nowhere && !f.started) {
+			return errRestored
+		}
+		f.uuid, f.started, failures = uuid, true, 0
+		rows, err := f.advance(&a)
+		if err != nil {
+			return err
+		}
+		b := batch{f.group, uuid, rows, f.Slot, f.Budget == 0}
+		if f.Listing {
+			b.slot = changes.Nowhere
+		}
+		select {
+		case f.batches <- b:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// ask sends the next query to a node, after waiting for news if there was none.
+func (f *follower) ask(parent context.Context) (a changes.Answer, uuid string, err error) {
+	ctx, cancel := context.WithTimeout(parent, attemptTime)
+	defer cancel()
+	n, err := f.nodes.pick(ctx)
+	if err != nil {
+		return a, "", err
+	}
+	if n != f.current || f.drained {
+		q := f.Request
+		if q.Listing { // there is no news to wait for, but a new node must catch up first
+			q.Slot = changes.Nowhere
+		}
+		err = n.await(ctx, f.group, q.Encode(changes.QueryAwait))
+	}
+	var p []byte
+	if err == nil {
+		p, uuid, err = n.query(ctx, f.group, f.Encode(changes.QueryNext))
+	}
+	switch {
+	case err != nil:
+	case uuid == "" && f.uuid != "":
+		err = errors.New("the node does not know its cluster yet")
+	case !a.Decode(p):
+		err = fmt.Errorf("%w: answer to a watch", kv.ErrMalformed)
+	}
+	if f.current = n; err != nil && parent.Err() == nil {
+		f.current = nil
+		f.nodes.failed(n)
+	}
+	return a, uuid, err
+}
+
+// advance moves the position past an answer, and returns the rows to deliver.
+func (f *follower) advance(a *changes.Answer) ([]kv.Row, error) {
+	switch {
+	case a.Status == changes.Gone:
+		return nil, errCompacted
+	case a.Status == changes.Lost && f.Slot != changes.Nowhere && a.Slot < f.Slot:
+		return nil, errRestored
+	case a.Status == changes.Lost && len(f.Cursor) > 0:
+		return nil, ErrBehind
+	case a.Status == changes.Lost:
+		if !f.Listing {
+			f.Listing, f.Since = true, f.Slot
+		}
+		f.Position, f.drained, f.large = a.Position, false, false
+		return nil, nil
+	}
+	was := f.Slot
+	// The changes are the rows of a last page.
+	feed, err := kv.DecodeRangePage(append(append(binary.LittleEndian.AppendUint32(nil, uint32(len(a.Changes))), a.Changes...), 0))
+	f.Position, f.drained, f.large = a.Position, a.Status == changes.Current, a.Status == changes.More && len(feed.Rows) == 0
+	rows := slices.DeleteFunc(feed.Rows, func(r kv.Row) bool {
+		rest, ok := bytes.CutPrefix(r.Key, f.Prefix)
+		return !ok || f.Listing && bytes.Compare(rest, f.Cursor) >= 0
+	})
+	if !f.Listing {
+		if f.ahead == nil || f.Slot != was {
+			f.ahead = map[string]uint64{}
+		}
+		for _, r := range rows {
+			if r.Slot > f.Slot {
+				f.ahead[string(r.Key)] = r.Version
+			}
+		}
+	}
+	if err == nil && f.Listing && f.drained {
+		var page kv.RangePage
+		page, err = decodePage(a.Page)
+		next := bytes.Clone(bytes.TrimPrefix(page.Next, f.Prefix))
+		f.large = page.More && !page.Sorting && len(page.Rows) == 0 && bytes.Equal(next, f.Cursor)
+		page.Rows = slices.DeleteFunc(page.Rows, func(r kv.Row) bool { return r.Version <= f.ahead[string(r.Key)] })
+		if rows, f.Listing, f.Cursor, f.drained = append(rows, page.Rows...), page.More, next, !page.More; !page.More {
+			f.Cursor = nil
+		}
+	}
+	return slices.DeleteFunc(rows, isReserved), err
+}
+
+// sleep waits for d. It returns false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}

@@ -1,0 +1,134 @@
+package kvclient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/engine/internal/notice"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// nodes chooses the node that a client's watches read from. It need not be a leader.
+type nodes interface {
+	pick(ctx context.Context) (node, error)
+	failed(node) // makes pick move on
+	count() int
+	close()
+}
+
+type node interface {
+	// await succeeds only after the node has applied every slot that was chosen before the call. See notice.Await.
+	await(ctx context.Context, g wire.GroupID, req []byte) error
+	// query reads the node's own state. It also returns the cluster's UUID, if the node knows it.
+	query(ctx context.Context, g wire.GroupID, req []byte) (answer []byte, uuid string, err error)
+}
+
+type localNode struct{ *engine.Node }
+
+func (l localNode) pick(context.Context) (node, error) { return l, nil }
+func (localNode) failed(node)                          {}
+func (localNode) count() int                           { return 1 }
+func (localNode) close()                               {}
+
+func (l localNode) await(ctx context.Context, g wire.GroupID, req []byte) error {
+	return notice.Await(ctx, l.Group(g).Read, req)
+}
+
+func (l localNode) query(ctx context.Context, g wire.GroupID, req []byte) ([]byte, string, error) {
+	p, err := l.Group(g).QueryStale(ctx, req)
+	return p, l.ClusterUUID(), err
+}
+
+// remoteNodes keeps a connection to one of the configured addresses, and tries them in turn.
+type remoteNodes struct {
+	config  client.Config
+	dialing chan struct{} // holds a token while pick runs, and guards next
+	next    int
+
+	mu      sync.Mutex
+	current *remoteNode
+	closed  bool
+}
+
+func newRemoteNodes(c client.Config) *remoteNodes {
+	return &remoteNodes{config: c, dialing: make(chan struct{}, 1), next: rand.N(len(c.Addrs))}
+}
+
+func (r *remoteNodes) count() int { return len(r.config.Addrs) }
+
+func (r *remoteNodes) pick(ctx context.Context) (node, error) {
+	select {
+	case r.dialing <- struct{}{}:
+		defer func() { <-r.dialing }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	r.mu.Lock()
+	current := r.current
+	r.mu.Unlock()
+	if current != nil {
+		return current, nil
+	}
+	r.next++
+	conn, err := client.NodeConfig{Addr: r.config.Addrs[r.next%r.count()], Cluster: r.config.Cluster, TLS: r.config.TLS}.Dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.closed {
+		return nil, errors.Join(client.ErrClosed, conn.Close())
+	}
+	r.current = &remoteNode{Node: conn}
+	return r.current, nil
+}
+
+func (r *remoteNodes) failed(n node) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if n == r.current {
+		r.current.Close()
+		r.current = nil
+	}
+}
+
+func (r *remoteNodes) close() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.closed = true; r.current != nil {
+		r.current.Close()
+	}
+}
+
+type remoteNode struct {
+	*client.Node
+	uuid atomic.Value // a string
+}
+
+func (n *remoteNode) await(ctx context.Context, g wire.GroupID, req []byte) error {
+	_, err := n.AdminOf(ctx, g, "await "+string(req))
+	if errors.Is(err, client.ErrInvalid) {
+		return fmt.Errorf("%w: %w", engine.ErrNotUpgraded, err)
+	}
+	return err
+}
+
+func (n *remoteNode) query(ctx context.Context, g wire.GroupID, req []byte) ([]byte, string, error) {
+	uuid, _ := n.uuid.Load().(string)
+	if uuid == "" {
+		w, err := n.Welcome(ctx)
+		if err != nil {
+			return nil, "", err
+		}
+		uuid = w.Founding
+		n.uuid.Store(uuid)
+	}
+	p, _, err := n.QueryOf(ctx, g, req, wire.QueryStale)
+	return p, uuid, err
+}

@@ -1,0 +1,63 @@
+package kv
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/paxbench/paxbench/engine/internal/notice"
+	"github.com/paxbench/paxbench/engine/kv/internal/changes"
+)
+
+var errFeeds = errors.New("kv: too many different prefixes are being watched at this node")
+
+// queryChanges answers the queries of package changes.
+func (x *executor) queryChanges(dst, req []byte) ([]byte, error) {
+	var q changes.Request
+	if !q.Decode(req) {
+		return dst, ErrQuery
+	}
+	f := x.feeds.open(q.FeedPrefix(), x.slot)
+	if f == nil {
+		return dst, errFeeds
+	}
+	_, start := f.after(q.Slot)
+	lost := q.Slot < f.from || q.Slot > x.slot || q.Skip > uint64(len(f.rows)-start)
+	a := changes.Answer{Position: changes.Position{Slot: x.slot}}
+	switch {
+	case req[0] == changes.QueryAwait && !lost && start == len(f.rows):
+		if f.news == nil {
+			f.news = make(chan struct{})
+		}
+		return dst, notice.Pending(f.news)
+	case req[0] == changes.QueryAwait:
+		return dst, nil
+	case lost:
+		a.Status = changes.Lost
+	case q.Listing && x.floorSlot > uint64(q.Since):
+		a.Status = changes.Gone
+	default:
+		start += int(q.Skip)
+		rows, end := ScanPage{d: decoder{p: f.rows[start:]}}, start
+		for row, ok := rows.Next(); ok; row, ok = rows.Next() {
+			next := len(f.rows) - len(rows.d.p)
+			if uint64(next-start) > min(cmp.Or(q.Budget, rangeBytesMax), rangeBytesMax) && (q.Budget != 0 || end > start) {
+				_, first := f.after(row.Slot - 1)
+				a.Status, a.Position = changes.More, changes.Position{Slot: row.Slot - 1, Skip: uint64(end - first)}
+				break
+			}
+			end = next
+		}
+		if rows.Err() != nil { // Skip was not the offset of a row
+			return dst, ErrQuery
+		}
+		a.Changes = f.rows[start:end]
+	}
+	if dst = a.Append(dst); q.Listing && a.Status == changes.Current {
+		r := keyRange{prefix: q.Prefix, from: append(q.Prefix, q.Cursor...), limit: rangeRowsMax, budget: q.Budget}
+		if q.Since != changes.Nowhere {
+			r.deleted, r.watch, r.after = true, true, q.Since
+		}
+		dst = x.appendPage(dst, r)
+	}
+	return dst, nil
+}

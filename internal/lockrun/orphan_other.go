@@ -1,0 +1,7 @@
+//go:build !linux
+
+package lockrun
+
+import "syscall"
+
+func dieWithParent(*syscall.SysProcAttr) {}
