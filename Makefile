@@ -126,7 +126,7 @@ peers-test: ## test the module bench/peers with real processes
 
 # bench/systems is a module of its own, because the other systems' clients are not our dependencies. The adapters'
 # errors name the same versions. "go install" refuses etcd, whose go.mod has replace directives.
-systems: ## install etcd, NATS, ZooKeeper and their adapters, for paxbench run --system; see docs/systems.md
+systems: ## install etcd, NATS, ZooKeeper and their adapters, for paxbench run --system; see docs/benchmark/systems.md
 	$(GO) install -C bench/systems ./cmd/...
 	$(GO) install github.com/nats-io/nats-server/v2@v2.15.3
 	@bin=$$($(GO) env GOBIN); bin=$${bin:-$$($(GO) env GOPATH | cut -d: -f1)/bin}; \
@@ -234,7 +234,7 @@ $(WORK)/example.json: | $(WORK)/paxbench
 publish = @{ sed -E 's/^ *("[a-z0-9_]*":) /\1/; s/^ *//' $(WORK)/$(1) | tr -d '\n'; echo; } | sed -E '$(2)' >$(RESULTS)/$(1)
 
 report: ## BENCHMARKS.md, its plots, and the figures in README.md and docs/, made of the records in results/
-	$(GO) run ./cmd/paxbench benchmarks $(RESULTS) -o $(BENCHMARKS) --readme README.md --readme docs/benchmarking.md --family docs/protocol.md
+	$(GO) run ./cmd/paxbench benchmarks $(RESULTS) -o $(BENCHMARKS) --readme README.md --readme docs/benchmark/report.md --family docs/internals/protocol.md
 
 # make exits with 2 for any failed recipe, so the message names the real exit code.
 compare: ## this tree against BASE=revision: exact counts, then times interleaved (COMPAREFLAGS=more flags); bench/compare/revisions.sh BASE does the same and returns the exit code: 4 is a regression

@@ -10,16 +10,16 @@ import (
 )
 
 // Comments, tests and violation reports refer to faults and properties by label. Every such label must be explained in
-// docs/faults.md.
+// docs/reference/faults.md.
 func TestFaultsAreExplained(t *testing.T) {
-	page, err := os.ReadFile("docs/faults.md")
+	page, err := os.ReadFile("docs/reference/faults.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	explained := map[string]bool{}
 	for _, m := range regexp.MustCompile(`(?m)^\| ([FSL]\d+) \| \S`).FindAllStringSubmatch(string(page), -1) {
 		if explained[m[1]] {
-			t.Errorf("docs/faults.md explains %s twice", m[1])
+			t.Errorf("docs/reference/faults.md explains %s twice", m[1])
 		}
 		explained[m[1]] = true
 	}
@@ -36,7 +36,7 @@ func TestFaultsAreExplained(t *testing.T) {
 		content, err := os.ReadFile(path)
 		for _, n := range number.FindAllString(string(content), -1) {
 			if !used[n] && !explained[n] {
-				t.Errorf("%s: docs/faults.md does not explain %s", path, n)
+				t.Errorf("%s: docs/reference/faults.md does not explain %s", path, n)
 			}
 			used[n] = true
 		}

@@ -81,14 +81,15 @@ func TestLinksLeadSomewhere(t *testing.T) {
 			}
 		}
 	}
-	for _, name := range regexp.MustCompile("`([a-z_/]+\\.go)`").FindAllStringSubmatch(pages["docs/architecture.md"], -1) {
+	architecture := pages["docs/internals/architecture.md"]
+	for _, name := range regexp.MustCompile("`([a-z_/]+\\.go)`").FindAllStringSubmatch(architecture, -1) {
 		there := false
 		for _, dir := range []string{".", "engine", "engine/internal", "cmd/paxbench"} {
 			_, err := os.Stat(filepath.Join(dir, name[1]))
 			there = there || err == nil
 		}
 		if !there {
-			t.Errorf("docs/architecture.md names %s, which does not exist", name[1])
+			t.Errorf("docs/internals/architecture.md names %s, which does not exist", name[1])
 		}
 	}
 	named := regexp.MustCompile(`\b[A-Za-z][A-Za-z0-9_./-]*\.md\b`)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs a command in a private network whose hosts have a real sshd. See docs/hosts.md.
+# Runs a command in a private network whose hosts have a real sshd. See docs/benchmark/hosts.md.
 set -euo pipefail
 
 usage() {

@@ -40,7 +40,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is unreachable"
-          description: The cluster keeps working while a majority is up. Restart the node or replace it (see docs/membership.md).
+          description: The cluster keeps working while a majority is up. Restart the node or replace it (see docs/operate/membership.md).
       - alert: PaxbenchNodeNotReady
         expr: paxbench_ready == 0
         for: 5m
@@ -120,7 +120,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} refuses connections: {{ $labels.reason }}"
-          description: See docs/troubleshooting.md for the remedy for each reason.
+          description: See docs/operate/troubleshooting.md for the remedy for each reason.
       - alert: PaxbenchCertificateExpires
         expr: (paxbench_certificate_until_seconds > 0) - time() < (paxbench_certificate_until_seconds - paxbench_certificate_from_seconds) / 10
         labels: {severity: warning}
@@ -132,7 +132,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The certificate authority of node {{ $labels.node }} of cluster {{ $labels.cluster }} expires in {{ $value | humanizeDuration }}
-          description: Follow "Replace the authority" in docs/security.md. No restart is needed.
+          description: Follow "Replace the authority" in docs/operate/security.md. No restart is needed.
       - alert: PaxbenchCertificateProblem
         expr: paxbench_certificate_problem == 1
         for: 5m

@@ -6,7 +6,7 @@ metadata:
   name: paxbench
   labels: {app: paxbench}
 # The --config file of each pod. To repair or replace one node, change only its entry: see "Kubernetes" in
-# docs/operating.md. For TLS, create the secret paxbench-certs and enable the tls lines.
+# docs/operate/deploy.md. For TLS, create the secret paxbench-certs and enable the tls lines.
 data:
   paxbench-1: |
     node: 1
@@ -56,7 +56,7 @@ spec:
   # Bootstrapping a cluster requires all nodes to be running at the same time.
   podManagementPolicy: Parallel
   # With Parallel, a RollingUpdate may delete a pod while another is not ready, and it ignores the disruption budget.
-  # After a change, restart the pods yourself, one at a time: see "Kubernetes" in docs/operating.md.
+  # After a change, restart the pods yourself, one at a time: see "Kubernetes" in docs/operate/deploy.md.
   updateStrategy:
     type: OnDelete
     rollingUpdate: null # clears the default of an existing StatefulSet, which OnDelete does not allow

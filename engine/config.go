@@ -76,9 +76,9 @@ type Config struct {
 
 	// Rejoin brings a node back under its old ID when its log is lost, corrupt or known to be an outdated copy. The
 	// node does not vote until it has recovered its acceptor state from a majority of the cluster, not counting itself
-	// (see docs/faults.md). An unusable log is moved aside; any other log is kept. The cluster must have at least three
-	// nodes. Rejoin overrides Unattended. Set it for one start only: every such start gives up the node's vote until it
-	// has recovered, so a cluster whose nodes restart together with Rejoin stops.
+	// (see docs/reference/faults.md). An unusable log is moved aside; any other log is kept. The cluster must have at
+	// least three nodes. Rejoin overrides Unattended. Set it for one start only: every such start gives up the node's
+	// vote until it has recovered, so a cluster whose nodes restart together with Rejoin stops.
 	Rejoin bool
 
 	// RebuildStore makes Open read each DiskStateMachine completely, and replace a damaged or missing one with a peer's

@@ -37,7 +37,7 @@
 //	QueryLease               reads without a round trip, if you trust the clocks; leader only
 //	QueryStale               reads without a round trip, if they may be stale
 //
-// Package [api] documents the interfaces, results and errors. docs/embedding.md is a longer guide.
+// Package [api] documents the interfaces, results and errors. docs/embed/ has longer guides.
 //
 // # Starting a node
 //
@@ -86,5 +86,5 @@
 // that worker's groups.
 //
 // The protocol itself is in engine/paxos, the log in engine/wal, the network in engine/transport and the snapshot
-// format in engine/snapshot. docs/architecture.md follows a command through the code.
+// format in engine/snapshot. docs/internals/architecture.md follows a command through the code.
 package engine

@@ -39,5 +39,6 @@ var ErrStoreFailed = api.ErrStoreFailed
 var ErrStoreLocked = api.ErrStoreLocked
 
 // ErrDiverged stops a node that disagrees with other members about a chosen value. The usual cause is a fault that the
-// engine cannot tolerate, such as a member that voted from an outdated copy of its data directory (see docs/faults.md).
+// engine cannot tolerate, such as a member that voted from an outdated copy of its data directory (see
+// docs/reference/faults.md).
 var ErrDiverged = replica.ErrDiverged

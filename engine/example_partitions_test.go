@@ -37,7 +37,7 @@ func groupOf(node *engine.Node, partition uint32) *engine.Group {
 }
 
 // This example keeps 4,096 partitions in three groups. The partitions of a group share its batches, so their number does
-// not affect the cost of a write. docs/partitions.md compares this with one group for each partition.
+// not affect the cost of a write. docs/embed/partitions.md compares this with one group for each partition.
 func Example_partitions() {
 	dir, err := os.MkdirTemp("", "example")
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 
 // TestFsyncFailurePoisonsTheNode makes one fsync fail and later ones succeed. The node must stop permanently at the
 // first error, report it, and fail in-flight commands as unknown. The other nodes must continue without it
-// (docs/faults.md F14).
+// (docs/reference/faults.md F14).
 func TestFsyncFailurePoisonsTheNode(t *testing.T) {
 	withBothStores(t, testFsyncFailurePoisonsTheNode)
 }
@@ -108,7 +108,7 @@ func testPartitionedLeader(t *testing.T, store func(*Config)) {
 }
 
 // TestPowerLossOfTheCluster checks that acknowledged commands survive a simultaneous power loss on all nodes, for every
-// way in which a disk can lose unsynced data (docs/faults.md F12, F23).
+// way in which a disk can lose unsynced data (docs/reference/faults.md F12, F23).
 func TestPowerLossOfTheCluster(t *testing.T) {
 	testlong.Slow(t)
 	forBothStores(t, testPowerLossOfTheCluster)
@@ -148,7 +148,7 @@ func testPowerLossOfTheCluster(t *testing.T, store func(*Config)) {
 }
 
 // TestFullDisk checks that a node survives a full disk. A leader must step down, the node must reject commands and
-// report the reason, and it must resume when space is available (docs/faults.md F15).
+// report the reason, and it must resume when space is available (docs/reference/faults.md F15).
 func TestFullDisk(t *testing.T) {
 	testlong.Slow(t)
 	fails := func(errno syscall.Errno) func(op vfs.Op) error {
@@ -241,7 +241,7 @@ func TestFullDisk(t *testing.T) {
 }
 
 // A store whose commit has failed may have dropped its transaction, so a full disk must stop the node instead of making
-// it wait. The node must start again with every acknowledged command (docs/faults.md F15).
+// it wait. The node must start again with every acknowledged command (docs/reference/faults.md F15).
 func TestFullDiskStopsACommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := vfs.NewMem()
@@ -270,7 +270,7 @@ func TestFullDiskStopsACommit(t *testing.T) {
 }
 
 // If every disk is slow, a leader that gave up would be replaced by one that does no better. Writes and barriers must
-// succeed, although a store's commit then takes several syncs (docs/faults.md F10).
+// succeed, although a store's commit then takes several syncs (docs/reference/faults.md F10).
 func TestAllDisksSlow(t *testing.T) {
 	withBothStores(t, func(t *testing.T, store func(*Config)) {
 		var delay atomic.Int64

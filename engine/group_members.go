@@ -11,9 +11,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// The Paxos core decides which members vote in which slots (see engine/paxos and docs/protocol.md). The engine handles
-// the rest of a membership change: it tracks the members' addresses, stores the membership in snapshots, and reports
-// the outcome to the caller.
+// The Paxos core decides which members vote in which slots (see engine/paxos and docs/internals/protocol.md). The
+// engine handles the rest of a membership change: it tracks the members' addresses, stores the membership in snapshots,
+// and reports the outcome to the caller.
 
 // Membership is one configuration of a group. Its members vote in slot From and all later slots, until the next
 // configuration takes effect.

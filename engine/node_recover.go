@@ -27,8 +27,8 @@ var ErrMembersChanged = recovery.ErrMembersChanged
 var ErrLogLost = recovery.ErrLogLost
 
 // recover opens the data directory and rebuilds every group. It must complete before any message is sent. It syncs
-// everything that it read, because the node must not act on a vote that exists only in the page cache (docs/faults.md
-// F13).
+// everything that it read, because the node must not act on a vote that exists only in the page cache
+// (docs/reference/faults.md F13).
 func (n *Node) recover() ([]*paxos.Replica, error) {
 	states, err := n.load()
 	cores := make([]*paxos.Replica, len(states))

@@ -178,7 +178,7 @@ func testExactlyOnceAcrossLeaders(t *testing.T, store func(*Config)) {
 }
 
 // TestRetryAfterSnapshotToNewLeader checks that a retry gets the original reply from a new leader that restarted from a
-// snapshot. A snapshot without the session table would cause a second execution (docs/faults.md F28).
+// snapshot. A snapshot without the session table would cause a second execution (docs/reference/faults.md F28).
 func TestRetryAfterSnapshotToNewLeader(t *testing.T) {
 	withBothStores(t, testRetryAfterSnapshotToNewLeader)
 }

@@ -18,7 +18,7 @@ import (
 
 // Driver runs a node without goroutines or a real clock, for deterministic simulation. Applications do not need it. The
 // caller executes the work of each goroutine one step at a time, in any order that it chooses. The steps run the same
-// code as a real Node. Each goroutine in docs/architecture.md has its own method:
+// code as a real Node. Each goroutine in docs/internals/architecture.md has its own method:
 //
 //	loop              GroupDriver.Step          when TurnDue, and with tick set when TickDue
 //	                  GroupDriver.Flush         when FlushDue

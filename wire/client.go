@@ -224,7 +224,7 @@ func DecodeReply(frame []byte, r *Reply) error {
 }
 
 // countFits reports whether Count is plausible for the size of Results. Without this check, a tiny reply could make its
-// receiver loop four billion times (docs/faults.md F35).
+// receiver loop four billion times (docs/reference/faults.md F35).
 func (r *Reply) countFits() bool {
 	switch {
 	case r.Count > BlockCommandsMax:

@@ -40,11 +40,12 @@ const (
 	AcceptedMax = 2 * WindowMax
 
 	// SlotsAheadMax limits how far beyond its chosen prefix an acceptor votes. It drops frames for later slots, so that
-	// a bogus slot number cannot make it allocate memory (docs/faults.md F40).
+	// a bogus slot number cannot make it allocate memory (docs/reference/faults.md F40).
 	SlotsAheadMax = 1 << 16
 
 	// BallotJumpMax limits how far a ballot's counter may exceed the highest counter that a node has seen. The node
-	// drops frames with a larger jump, so that a bogus ballot cannot exhaust the counter (docs/faults.md F40).
+	// drops frames with a larger jump, so that a bogus ballot cannot exhaust the counter (docs/reference/faults.md
+	// F40).
 	BallotJumpMax = 1 << 20
 
 	// PromiseBytesMax is the size at which a promise is split into parts. The encoded votes in a part stay below it,

@@ -200,9 +200,9 @@ func (m *Message) decodeTail(tail []byte) (err error) {
 	return err
 }
 
-// check rejects field values that are invalid regardless of the receiver's state (docs/faults.md F40). Once it passes,
-// neither slot+count nor offset+length can overflow. The Paxos core does the remaining checks: whether a ballot jumps
-// too far or belongs to its sender, and whether a slot is too far ahead.
+// check rejects field values that are invalid regardless of the receiver's state (docs/reference/faults.md F40). Once
+// it passes, neither slot+count nor offset+length can overflow. The Paxos core does the remaining checks: whether a
+// ballot jumps too far or belongs to its sender, and whether a slot is too far ahead.
 func (m *Message) check() error {
 	if m.From == 0 || m.Group == 0 {
 		return fmt.Errorf("%w: %v from node %d for group %d", ErrFormat, m.Kind, m.From, m.Group)

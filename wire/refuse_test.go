@@ -114,8 +114,8 @@ func promiseBody(part, parts uint16, first, last Slot, votes ...byte) []byte {
 	return message(NewBallot(5, 2), 10, 9, 0, append(p, votes...)...)
 }
 
-// DecodeMessage must reject impossible field values even if the CRC is valid (docs/faults.md F36, F40). Such values
-// could cause an overflow, let a ballot without an owner win, or trigger a huge allocation.
+// DecodeMessage must reject impossible field values even if the CRC is valid (docs/reference/faults.md F36, F40). Such
+// values could cause an overflow, let a ballot without an owner win, or trigger a huge allocation.
 func TestInvalidMessages(t *testing.T) {
 	b := NewBallot(5, 2)
 	noop := AppendNoop(nil)

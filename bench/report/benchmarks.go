@@ -152,7 +152,7 @@ func Benchmarks(runs []Run, peers Peers, groups *experiment.GroupsRecord, where 
 	p := Pages{Details: map[string]string{}, Plots: map[string]string{}}
 	shown := make([]Run, 0, len(runs))
 	for _, run := range runs {
-		if !strings.HasPrefix(run.Name, familyPrefix) { // these runs are shown in docs/protocol.md instead
+		if !strings.HasPrefix(run.Name, familyPrefix) { // these runs are shown in docs/internals/protocol.md instead
 			shown = append(shown, Run{run.Name, run.Result.Shown()})
 		}
 	}

@@ -11,7 +11,8 @@ import (
 	"github.com/paxbench/paxbench/bench/table"
 )
 
-// familyPrefix starts the names of the records behind the tables in docs/protocol.md, which compare the Paxos modes:
+// familyPrefix starts the names of the records behind the tables in docs/internals/protocol.md, which compare the Paxos
+// modes:
 //
 //	family-one-MODE-NODES-CONFLICT   one command in flight per node, for exact costs and latency
 //	family-load-MODE-NODES-CONFLICT  many commands in flight, for throughput

@@ -49,7 +49,7 @@ func (p *Published) Fill(document string) (string, error) {
 		b.WriteString("\n" + p.method(modeTables))
 		for i := range modeTables {
 			fmt.Fprintf(&b, "### %s\n\n", modeTables[i].title)
-			modeTables[i].write(&b, p, "../results", nil)
+			modeTables[i].write(&b, p, "../../results", nil)
 		}
 		return b.String(), nil
 	})

@@ -44,7 +44,7 @@ func TestBenchmarksAreGenerated(t *testing.T) {
 	for name, text := range made.Plots {
 		written["results/"+PlotsDir+"/"+name] = text
 	}
-	for _, name := range []string{"README.md", "docs/benchmarking.md", "docs/protocol.md"} {
+	for _, name := range []string{"README.md", "docs/benchmark/report.md", "docs/internals/protocol.md"} {
 		page, err := os.ReadFile(filepath.Join(repository, name))
 		if err == nil {
 			written[name], err = p.Fill(string(page))

@@ -45,7 +45,7 @@ const largerMachineSection = `## What should I expect of a larger machine?
 
 The engine was tuned and measured on two cores, shared by all nodes and the load generator. It has not been measured on more.
 ` + "`paxbench run`" + ` uses all available cores. One group can keep several cores of a node busy, because its event loop, its state machine,
-the log and each connection run in separate goroutines. A state machine uses only one core, so if that is the bottleneck, add [groups](docs/operating.md#several-groups). [What bounds the figures](docs/benchmarking.md#what-bounds-the-figures) explains which figures are limited by the disk instead.
+the log and each connection run in separate goroutines. A state machine uses only one core, so if that is the bottleneck, add [groups](docs/operate/groups.md#several-groups). [What bounds the figures](docs/benchmark/bottlenecks.md#what-bounds-the-figures) explains which figures are limited by the disk instead.
 
 `
 

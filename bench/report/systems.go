@@ -158,7 +158,7 @@ func (p *Published) writeSystems(b *strings.Builder, where string, plots map[str
 	}
 	b.WriteString("## How does it compare with etcd, NATS and ZooKeeper?\n\nEach system runs from its own binary and is " +
 		"driven through its own Go client. `make results-systems` records this section, and " +
-		"[Comparing systems](docs/comparing-systems.md) describes the method.\n\n")
+		"[Comparing systems](docs/benchmark/comparing-systems.md) describes the method.\n\n")
 	for i, r := range p.systems {
 		command := strings.TrimSpace("paxbench systems " + r.Plan.Flags)
 		if r.delay > 0 {

@@ -1,7 +1,7 @@
 // Package system defines what the benchmark needs from a consensus system in order to measure it.
 //
 // An adapter implements System and passes it to bench.ServeSystems. The benchmark does the rest: it places the nodes on
-// hosts, generates the load, injects faults and audits the data. See docs/adapters.md.
+// hosts, generates the load, injects faults and audits the data. See docs/benchmark/adapters.md.
 package system
 
 import (

@@ -113,7 +113,8 @@ func TestLeaderFaults(t *testing.T) {
 				if wantSafe(t, r); f.LeaderAfter == f.LeaderBefore && f.Unknown+f.Failed < 1000 {
 					t.Errorf("%+v", f)
 				}
-				// After a partition, the former leader of a NATS stream may never catch up. See docs/systems.md.
+				// After a partition, the former leader of a NATS stream may never catch up. See
+				// docs/benchmark/systems.md.
 				if f.CaughtUp == result.Never && (s.Info().Name != "nats" || f.Kind != "partition") {
 					t.Errorf("no recovery: %+v", f)
 				}

@@ -99,7 +99,7 @@ func TestDocumentedRestore(t *testing.T) {
 					[]byte(local.Replace(string(pod))), 0o600)); err != nil {
 				t.Fatal(err)
 			}
-			recipe := local.Replace(codeAfter(t, "recovery.md", x.heading, "sh"))
+			recipe := local.Replace(codeAfter(t, "operate/recovery.md", x.heading, "sh"))
 			if x.file == "paxbench.service" {
 				recipe = strings.NewReplacer("/var/lib/private", "volumes/host$HOST",
 					"--node 1", "--node $HOST").Replace(recipe)
@@ -152,7 +152,7 @@ func TestDocumentedReplacement(t *testing.T) {
 	l.goesOn(t)
 	c.kill(2)
 	local := strings.NewReplacer(append(c.localHosts(d), "127.0.0.1:7001", c.addrs[1])...)
-	for line := range strings.Lines(local.Replace(codeAfter(t, "operating.md", heading, "sh"))) {
+	for line := range strings.Lines(local.Replace(codeAfter(t, "operate/deploy.md", heading, "sh"))) {
 		_, args, isExec := strings.Cut(strings.TrimSuffix(line, "; do sleep 2; done\n"), "exec paxbench-1 -- paxbench ")
 		var err error
 		switch {
@@ -164,7 +164,7 @@ func TestDocumentedReplacement(t *testing.T) {
 			})
 		case line == "kubectl apply -f deploy/kubernetes.yaml\n":
 			var entry map[string]string
-			err = yaml.Unmarshal([]byte(codeAfter(t, "operating.md", heading, "yaml")), &entry)
+			err = yaml.Unmarshal([]byte(codeAfter(t, "operate/deploy.md", heading, "yaml")), &entry)
 			d.pods["paxbench-2"] = entry["paxbench-2"]
 		case strings.HasPrefix(line, "kubectl delete pvc --wait=false $(kubectl get pod paxbench-2 "):
 			err = os.RemoveAll(c.dirs[2])

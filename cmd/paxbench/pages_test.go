@@ -15,15 +15,15 @@ import (
 // pages returns the paths of README.md, CHANGELOG.md and the pages in docs/.
 func pages(t *testing.T) []string {
 	t.Helper()
-	files, err := filepath.Glob("../../docs/*.md")
+	files, err := filepath.Glob("../../docs/*/*.md")
 	if err != nil || len(files) < 5 {
 		t.Fatalf("%d pages in docs/, %v", len(files), err)
 	}
-	return append(files, "../../README.md", "../../CHANGELOG.md")
+	return append(files, "../../docs/README.md", "../../docs/start.md", "../../README.md", "../../CHANGELOG.md")
 }
 
 // TestPageCommands checks that the command lines shown in the documentation are valid. Each paxbench command only runs
-// until it has validated its arguments. TestProtocolCommands runs the commands in docs/protocol.md in full.
+// until it has validated its arguments. TestProtocolCommands runs the commands in docs/internals/protocol.md in full.
 func TestPageCommands(t *testing.T) {
 	makefile, err := os.ReadFile("../../Makefile")
 	if err != nil {

@@ -35,15 +35,15 @@ func shown(t *testing.T, file string) (lines []string) {
 	return lines
 }
 
-// TestProtocolCommands runs every command in docs/protocol.md. A benchmark run may be invalid (exit code 6) on a busy
-// machine, but it must pass its safety check.
+// TestProtocolCommands runs every command in docs/internals/protocol.md. A benchmark run may be invalid (exit code 6)
+// on a busy machine, but it must pass its safety check.
 func TestProtocolCommands(t *testing.T) {
 	testlong.Only(t)
 	root, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)
 	}
-	lines := shown(t, filepath.Join(root, "docs", "protocol.md"))
+	lines := shown(t, filepath.Join(root, "docs", "internals", "protocol.md"))
 	if len(lines) < 15 {
 		t.Fatalf("only %d commands are found", len(lines))
 	}

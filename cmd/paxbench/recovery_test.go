@@ -71,8 +71,8 @@ func TestServeRejoin(t *testing.T) {
 	t.Parallel()
 	c, dirs, servers, peers := startThree(t)
 	c.load()
-	// A second process must not open the directory of a running node (docs/faults.md F26), not even with --rejoin,
-	// which would move the log aside.
+	// A second process must not open the directory of a running node (docs/reference/faults.md F26), not even with
+	// --rejoin, which would move the log aside.
 	for _, flag := range []string{"--with-parent=false", "--rejoin"} {
 		code, out, errs := spawn(t, serveArgs(2, dirs[1], peers, "--listen", freeAddrs(t, 1)[0], flag)...)
 		if code == 0 || !strings.Contains(errs, fmt.Sprintf("in use by process %d", servers[1].cmd.Process.Pid)) {

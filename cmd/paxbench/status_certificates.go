@@ -11,7 +11,7 @@ import (
 const authorityNoticeMax = 60 * 24 * time.Hour
 
 // rolloverSteps refers to the procedure for replacing a certificate authority.
-const rolloverSteps = `"Replace the authority" in docs/security.md`
+const rolloverSteps = `"Replace the authority" in docs/operate/security.md`
 
 // certificateFindings returns the problems of a reachable member's certificate. Established connections hide these
 // problems until a node restarts.

@@ -14,8 +14,8 @@ import (
 )
 
 // TestServeRepair corrupts the logs of all three nodes, each in a different place, so that no node starts
-// (docs/faults.md F24). It then repairs each log from the other two with "wal repair". Every repaired log must be
-// identical to the original, so that no vote is lost or invented, and every node must vote immediately after it
+// (docs/reference/faults.md F24). It then repairs each log from the other two with "wal repair". Every repaired log
+// must be identical to the original, so that no vote is lost or invented, and every node must vote immediately after it
 // restarts.
 func TestServeRepair(t *testing.T) {
 	t.Parallel()

@@ -221,8 +221,8 @@ func TestAuxiliaryConfig(t *testing.T) {
 }
 
 // TestAuxiliaryIgnoresSlotsOutOfReach checks that an auxiliary node ignores an Accept for a very distant slot instead
-// of growing its log to that slot (docs/faults.md F40). Auxiliaries use a different limit than other nodes, because
-// their log can start at any slot.
+// of growing its log to that slot (docs/reference/faults.md F40). Auxiliaries use a different limit than other nodes,
+// because their log can start at any slot.
 func TestAuxiliaryIgnoresSlotsOutOfReach(t *testing.T) {
 	r := New(Config{Cluster: testCluster, Group: 1, Self: 3, Nodes: []wire.NodeID{1, 2, 3}, Auxiliary: []wire.NodeID{3},
 		Fresh: true}, nil)

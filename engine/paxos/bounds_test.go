@@ -82,7 +82,7 @@ func TestPromiseRaisedByAcceptIsRecorded(t *testing.T) {
 
 // TestBallotsAreNotUsedUp checks that a flood of well-formed messages, each raising the ballot counter by the maximum
 // step, cannot exhaust the ballots within one tick. The node could otherwise never start an election again
-// (docs/faults.md F40).
+// (docs/reference/faults.md F40).
 func TestBallotsAreNotUsedUp(t *testing.T) {
 	r := New(Config{Cluster: testCluster, Group: 1, Self: 3, Nodes: []wire.NodeID{1, 2, 3}}, nil)
 	own := wire.NewBallot(1, 3)

@@ -9,8 +9,8 @@ import (
 )
 
 // This file tracks the replica's disk, and tells a disk that hangs from one that is as slow as the others. A node whose
-// disk hangs must not lead (docs/faults.md F22). If all disks are slow, no successor would do better, so the timeouts
-// follow the measured time of a write. Safety does not depend on this file.
+// disk hangs must not lead (docs/reference/faults.md F22). If all disks are slow, no successor would do better, so the
+// timeouts follow the measured time of a write. Safety does not depend on this file.
 
 // disk tracks which of our records are durable.
 //

@@ -9,10 +9,10 @@
 // try any schedule and replay it from a seed. A Replica is not safe for concurrent use. Every call does a bounded
 // amount of work.
 //
-// docs/protocol.md explains the protocol and why it is safe: choosing a value, elections, the three modes, membership
-// changes, leases and auxiliary nodes. docs/glossary.md defines the terms. For readers who know Raft: a ballot
-// corresponds to a term, a slot to a log index, and the chosen prefix to the commit index. Labels such as P1a and P2c
-// refer to the invariants in Lamport's Paxos Made Simple.
+// docs/internals/protocol.md explains the protocol and why it is safe: choosing a value, elections, the three modes,
+// membership changes, leases and auxiliary nodes. docs/reference/glossary.md defines the terms. For readers who know
+// Raft: a ballot corresponds to a term, a slot to a log index, and the chosen prefix to the commit index. Labels such
+// as P1a and P2c refer to the invariants in Lamport's Paxos Made Simple.
 //
 // Some exported names and message kinds use other words than the comments do:
 //

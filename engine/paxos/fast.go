@@ -18,7 +18,7 @@ import (
 //	fastvote.go     the acceptor and the learner
 //	coordinator.go  the coordinator and its recovery of slots that stay open
 //
-// The section on mode fast in docs/protocol.md explains why this is safe.
+// The section on mode fast in docs/internals/protocol.md explains why this is safe.
 type fast struct {
 	perSlot
 

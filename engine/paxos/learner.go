@@ -14,8 +14,8 @@ import (
 //	noteChosen  a leader announces its chosen prefix, and we voted at that leader's ballot
 //	onLearn     another replica sends the chosen value (fetch.go)
 //
-// The first two take the value from our own vote. That relies on two invariants, and docs/protocol.md checks them for
-// every way of learning:
+// The first two take the value from our own vote. That relies on two invariants, and docs/internals/protocol.md checks
+// them for every way of learning:
 //
 //   - I1: While a replica leads, each slot of its chosen prefix holds the value that it proposed there, if it proposed
 //     one. A leader steps down before it learns anything else.

@@ -48,7 +48,7 @@ import (
 //
 // Clocks must be monotonic and their rates must differ by no more than Config.LeaseDrift allows. Their absolute values
 // do not matter. If the drift exceeds that bound, lease reads may be stale, but all other guarantees hold: Replica.Read
-// does not use a clock (docs/faults.md F8).
+// does not use a clock (docs/reference/faults.md F8).
 //
 // # Who checks the clock
 //

@@ -8,8 +8,8 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// This file tracks which nodes decide which slots. docs/protocol.md explains why membership changes are safe, and
-// change.go implements the leader's part in them.
+// This file tracks which nodes decide which slots. docs/internals/protocol.md explains why membership changes are safe,
+// and change.go implements the leader's part in them.
 
 // Memberships lists the configurations that decide the slots above a chosen prefix. The first one decides the next
 // slot, and the others are chosen but not yet in effect. The list is never empty, and every snapshot of that prefix

@@ -123,8 +123,8 @@ func (p *proposer) onPreVoteAck(m *wire.Message, from int) {
 		return
 	}
 	// The node that refused our pre-vote is ahead of us, so we may be too far behind to be elected. Catch up from that
-	// node, because we may be the only node that can reach a quorum (docs/faults.md F4). Each further refusal fetches
-	// more slots.
+	// node, because we may be the only node that can reach a quorum (docs/reference/faults.md F4). Each further refusal
+	// fetches more slots.
 	if p.election.role == Probing && m.Ballot == p.election.ballot && m.Chosen > p.learner.chosen {
 		p.learner.ask(m.From, min(m.Chosen, p.learner.chosen+fetchSlots))
 	}

@@ -124,7 +124,7 @@ func TestConfigFaults(t *testing.T) {
 }
 
 // TestInvalidMessages checks that well-formed messages with invalid content are ignored. They must not exhaust the
-// ballot counter, grow the log to a distant slot or use another node's ballot (docs/faults.md F36, F40).
+// ballot counter, grow the log to a distant slot or use another node's ballot (docs/reference/faults.md F36, F40).
 func TestInvalidMessages(t *testing.T) {
 	c := newTestCluster(t, 3, Config{Seed: 1})
 	defer c.close()

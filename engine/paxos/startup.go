@@ -11,10 +11,10 @@ import (
 // startupCheck is the phase after a restart in which a replica asks its peers for the promises and votes they received
 // from it.
 //
-// A replica cannot tell from its own log whether its data directory was rolled back to an older copy (docs/faults.md
-// F21), because such a log is valid and merely ends too early. Its peers may be able to tell, so it asks them. Until
-// they reply it is passive, like a recovering replica: it learns and serves chosen values, but does not promise, vote,
-// reject, grant or lead.
+// A replica cannot tell from its own log whether its data directory was rolled back to an older copy
+// (docs/reference/faults.md F21), because such a log is valid and merely ends too early. Its peers may be able to tell,
+// so it asks them. Until they reply it is passive, like a recovering replica: it learns and serves chosen values, but
+// does not promise, vote, reject, grant or lead.
 //
 //	restarted node X      every other member Y
 //	Back(number)      ->

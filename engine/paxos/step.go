@@ -36,7 +36,8 @@ func (r *Replica) onMembers(m *wire.Message) {
 	}
 	if r.election.leader == 0 && m.Slot > r.members.current().Slot && !r.members.fixed {
 		// We have missed a membership change, so catch up from the sender without waiting for a leader. We may be the
-		// only node that reaches a quorum (docs/faults.md F4), and we cannot lead with an outdated configuration.
+		// only node that reaches a quorum (docs/reference/faults.md F4), and we cannot lead with an outdated
+		// configuration.
 		r.learner.catchUpWith(m)
 	}
 }
@@ -105,8 +106,8 @@ func (r *Replica) passive() bool {
 }
 
 // validate reports whether m is valid. It rejects ballots that the sender cannot own or that would exhaust the counter,
-// and slots that are too far ahead (docs/faults.md F36 and F40). It also notes the highest ballot seen, so that our
-// next ballot exceeds it.
+// and slots that are too far ahead (docs/reference/faults.md F36 and F40). It also notes the highest ballot seen, so
+// that our next ballot exceeds it.
 func (r *Replica) validate(m *wire.Message) bool {
 	for _, b := range [...]wire.Ballot{m.Ballot, m.Promised} {
 		if r.ballots.tooHigh(b) {

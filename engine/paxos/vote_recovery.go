@@ -12,8 +12,8 @@ import (
 //
 // A replica enters recovery if it may have lost a promise or a vote: either the damaged tail of its log may have been
 // durable, or a peer proves that the replica once knew more. While recovering, it still learns and serves chosen
-// values, but does not promise, vote, reject, grant or lead (see docs/faults.md). Exported names call such a replica
-// "suspect" and its recovery "healing".
+// values, but does not promise, vote, reject, grant or lead (see docs/reference/faults.md). Exported names call such a
+// replica "suspect" and its recovery "healing".
 //
 //	recovering node X                    every other node Y
 //	HealRequest(number, first slot)  ->  records that X is now in incarnation number,
@@ -74,7 +74,7 @@ import (
 // Only nodes that are not recovering themselves can reply. If those nodes are fewer than a majority of the cluster, X
 // stays in recovery and emits EventCannotHeal. This happens if two of three nodes are recovering, if one is recovering
 // and one is down (no event is emitted then), and always in a cluster of two. A value that the remaining nodes lack may
-// have been chosen, and filling its slot with a no-op would lose it (docs/faults.md F25).
+// have been chosen, and filling its slot with a no-op would lose it (docs/reference/faults.md F25).
 type recovery struct {
 	*env
 	log          *slotLog
@@ -210,8 +210,8 @@ func (rc *recovery) adoptIncarnation(number uint64) {
 }
 
 // checkVote compares our log with the highest slot in which the sender of m has received a vote from us. If the log
-// ends earlier, the data directory is an older copy (docs/faults.md F21) or empty (F32), and recovery starts. Only a
-// recovery moves the end of the log back, so a delayed message is conclusive unless it predates our incarnation.
+// ends earlier, the data directory is an older copy (docs/reference/faults.md F21) or empty (F32), and recovery starts.
+// Only a recovery moves the end of the log back, so a delayed message is conclusive unless it predates our incarnation.
 func (rc *recovery) checkVote(m *wire.Message) {
 	if last := max(rc.log.last(), rc.learner.chosen); m.Slot > last &&
 		incarnationOf(m, rc.c.Self) >= rc.incarnations.own() {

@@ -13,7 +13,7 @@ import (
 )
 
 // This file implements Options.Beyond, in which more disks lose acknowledged records than the cluster can recover. The
-// cluster must then halt instead of carrying on (docs/faults.md F24, F25):
+// cluster must then halt instead of carrying on (docs/reference/faults.md F24, F25):
 //
 //   - All safety properties still hold. For example, no chosen slot is overwritten with a no-op.
 //   - Each node that lost data either stays in recovery or refuses to start, with an error that names the file and

@@ -40,8 +40,8 @@ func (p *proc) markDataLoss() {
 	p.acceptTorn = false
 }
 
-// wipeDir deletes a node's log, and sometimes its snapshots too, or only its stores (docs/faults.md F20, F32). The node
-// then refuses to start, and the operator makes it rejoin.
+// wipeDir deletes a node's log, and sometimes its snapshots too, or only its stores (docs/reference/faults.md F20,
+// F32). The node then refuses to start, and the operator makes it rejoin.
 func (n *nemesis) wipeDir(p *proc) {
 	if n.cannotLoseData(p) {
 		return
@@ -81,8 +81,9 @@ func (p *proc) empty(everything bool) {
 	}
 }
 
-// damageLiveDisk damages one sector of a running node's log or snapshots (docs/faults.md F16-F19). The node notices the
-// damage at its next start or when it sends the snapshot to a peer. It never notices if the sector is no longer needed.
+// damageLiveDisk damages one sector of a running node's log or snapshots (docs/reference/faults.md F16-F19). The node
+// notices the damage at its next start or when it sends the snapshot to a peer. It never notices if the sector is no
+// longer needed.
 func (n *nemesis) damageLiveDisk(p *proc) {
 	if n.w.relaxed() || n.cannotLoseData(p) {
 		return

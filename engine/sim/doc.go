@@ -82,8 +82,8 @@
 //
 // In a fifth of the schedules, most nodes run a state machine that stores its own state on the simulated disk (store.go).
 //
-// The fault numbers come from docs/faults.md. In the list below, "sim" is this package. "wal" and "snapshot" are the
-// tests in those packages that enumerate failure points. "transport" means the tests in engine/transport, and
+// The fault numbers come from docs/reference/faults.md. In the list below, "sim" is this package. "wal" and "snapshot"
+// are the tests in those packages that enumerate failure points. "transport" means the tests in engine/transport, and
 // "processes" means the tests in cmd/paxbench and bench that use real processes and files. Parentheses hold the name of
 // a simulated fault or a test.
 //
@@ -130,7 +130,7 @@
 // files being synced. From that the oracle knows which votes are durable, and it considers a value chosen once a quorum
 // has durably voted for it at one ballot. Every sent frame, applied slot and reply is checked against this knowledge.
 //
-// The property numbers come from docs/faults.md. The functions that check each property are in parentheses.
+// The property numbers come from docs/reference/faults.md. The functions that check each property are in parentheses.
 //
 //   - S1, S2, S4: a slot has one chosen value, a ballot proposes one value, and higher ballots propose no other value
 //     (vote, round). At a fast ballot, votes are counted per value against the fast quorum, and S2 means that each

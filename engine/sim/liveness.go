@@ -120,9 +120,9 @@ func (w *world) allUp() bool {
 	return true
 }
 
-// partial cuts most links but leaves at least one node connected to a quorum (docs/faults.md F4). The remaining links
-// form a star, a star with random extra links, or a chain. In a star only the center reaches a quorum, so a leader on
-// any other node has to step down.
+// partial cuts most links but leaves at least one node connected to a quorum (docs/reference/faults.md F4). The
+// remaining links form a star, a star with random extra links, or a chain. In a star only the center reaches a quorum,
+// so a leader on any other node has to step down.
 //
 // The center must be able to lead every group. partial reports whether there is such a node.
 func (n *network) partial() bool {

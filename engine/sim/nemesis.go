@@ -346,7 +346,7 @@ func (n *nemesis) stall(p *proc) {
 
 // sendBogusFrame delivers a frame with a valid CRC but impossible content, such as a ballot that would exhaust the
 // counter, a slot far beyond the log, or a ballot that the sender does not own. The frame must not change the node's
-// state (S18, docs/faults.md F40).
+// state (S18, docs/reference/faults.md F40).
 func (n *nemesis) sendBogusFrame(p *proc) {
 	if p.pausedUntil > n.w.now || n.w.k.Nodes == 1 {
 		return
@@ -400,8 +400,8 @@ var noop = func() wire.Batch {
 	return b
 }()
 
-// tryEmptyDir checks that the node refuses to start on an empty directory (docs/faults.md F32). The node then restarts
-// on its real directory.
+// tryEmptyDir checks that the node refuses to start on an empty directory (docs/reference/faults.md F32). The node then
+// restarts on its real directory.
 func (n *nemesis) tryEmptyDir(p *proc) {
 	p.crash(false)
 	empty := vfs.NewMem()
@@ -414,9 +414,9 @@ func (n *nemesis) tryEmptyDir(p *proc) {
 	p.restartLater()
 }
 
-// tryDamagedLog checks that the node refuses to start if a record in the middle of its log is damaged (docs/faults.md
-// F17, F18, F19). It picks a record that is followed by an intact write group (a set of records written together). The
-// later write proves that the record was durable, so the damage cannot be a torn tail.
+// tryDamagedLog checks that the node refuses to start if a record in the middle of its log is damaged
+// (docs/reference/faults.md F17, F18, F19). It picks a record that is followed by an intact write group (a set of
+// records written together). The later write proves that the record was durable, so the damage cannot be a torn tail.
 //
 // The damage is applied to a copy of the disk, because this fault must not take a node down permanently.
 func (n *nemesis) tryDamagedLog(p *proc) {
@@ -482,7 +482,7 @@ func (n *nemesis) damage(b []byte, from, to int64) {
 }
 
 // tryDamagedSnapshot flips a bit in the newest snapshot on a copy of the disk. The node must skip that snapshot and
-// either start from an older one plus the log, or report that slots are missing (docs/faults.md F17, F27).
+// either start from an older one plus the log, or report that slots are missing (docs/reference/faults.md F17, F27).
 func (n *nemesis) tryDamagedSnapshot(p *proc) {
 	p.crash(false)
 	image := p.disk.mem.Clone()

@@ -82,7 +82,7 @@ const fixedMembers = modeBasic | modeFast | manyLearners | auxiliaries
 type faultRow struct {
 	name       string
 	refused    feature // features with which the engine refuses the operation
-	unsurvived feature // features with which, according to docs/faults.md, the fault is not survived
+	unsurvived feature // features with which, according to docs/reference/faults.md, the fault is not survived
 }
 
 // faultRows lists every name that is passed to world.injected.
@@ -216,8 +216,9 @@ func (p Pairs) String() string {
 			fmt.Fprintf(&b, "  %-8s %s\n", f.heading, f.meaning)
 		}
 	}
-	fmt.Fprintf(&b, "\nrefused: the engine refuses this by design. unsafe: not survived, see docs/faults.md.\n"+
-		"%d of %d pairs never occurred (%s)", len(p.Empty()), len(faultRows)*len(features), emptyCell)
+	fmt.Fprintf(&b, "\nrefused: the engine refuses this by design. unsafe: not survived, see "+
+		"docs/reference/faults.md.\n%d of %d pairs never occurred (%s)",
+		len(p.Empty()), len(faultRows)*len(features), emptyCell)
 	return b.String()
 }
 

@@ -8,8 +8,8 @@ import (
 )
 
 // rollBack stops a node, copies its directory and restarts the node. Later it restores the copy, as an operator might
-// restore a backup (docs/faults.md F21). The node has then lost its recent votes and must recover before it votes
-// again.
+// restore a backup (docs/reference/faults.md F21). The node has then lost its recent votes and must recover before it
+// votes again.
 func (n *nemesis) rollBack(p *proc) {
 	if n.cannotLoseData(p) || p.hasDamage() || n.w.upgrading() {
 		return

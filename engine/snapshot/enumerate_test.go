@@ -200,7 +200,7 @@ func (l *scenario) survive(all *table, row, what string, fs memFS) {
 
 // TestEnumerateCrashes crashes at every file system operation while snapshots are written, received and removed, with
 // every kind of power loss. It catches a partial file under a final name, an old snapshot removed before the new one is
-// durable, and a restart from a snapshot that is not durable (docs/faults.md F11-F13, F27).
+// durable, and a restart from a snapshot that is not durable (docs/reference/faults.md F11-F13, F27).
 func TestEnumerateCrashes(t *testing.T) {
 	all := &table{}
 	enumerateCrashes(t, all)
@@ -235,7 +235,7 @@ func enumerateCrashes(t testing.TB, all *table) {
 
 // TestEnumerateFailures makes each file system operation fail once, with each error that it can return. It catches a
 // failure that is reported as success, and leftovers of a failed operation that are later trusted. For example, after a
-// failed sync the kernel serves bytes that will never reach the disk (docs/faults.md F14, F15).
+// failed sync the kernel serves bytes that will never reach the disk (docs/reference/faults.md F14, F15).
 func TestEnumerateFailures(t *testing.T) {
 	testlong.Slow(t)
 	all := &table{}
@@ -295,7 +295,7 @@ func enumerateFailures(t testing.TB, all *table) {
 
 // TestEnumerateRot checks that damage to a stored snapshot is always detected. It flips every bit, damages every sector
 // in several ways, truncates the file at every length, and substitutes other snapshots. Latest must name the damaged
-// file, and fall back to an older snapshot if there is one (docs/faults.md F16-F19, F27).
+// file, and fall back to an older snapshot if there is one (docs/reference/faults.md F16-F19, F27).
 func TestEnumerateRot(t *testing.T) {
 	testlong.Only(t)
 	all := &table{}

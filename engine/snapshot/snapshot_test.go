@@ -149,8 +149,8 @@ func TestEveryBitFlipIsRefused(t *testing.T) {
 	}
 }
 
-// TestLatestFallsBackToTheNextOlderGoodFile damages the newest snapshot in each way listed in docs/faults.md F27, and
-// checks that Latest reports it and returns the older snapshot.
+// TestLatestFallsBackToTheNextOlderGoodFile damages the newest snapshot in each way listed in docs/reference/faults.md
+// F27, and checks that Latest reports it and returns the older snapshot.
 func TestLatestFallsBackToTheNextOlderGoodFile(t *testing.T) {
 	old := testMeta
 	newer := old

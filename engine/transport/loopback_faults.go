@@ -80,8 +80,8 @@ func (l *Loopback) Isolate(id wire.NodeID, cut bool) {
 }
 
 // Partition splits the network into sides, replacing all earlier cuts. Two nodes can communicate only if some side
-// contains both. A node may be on two sides, which produces the chained partitions of docs/faults.md F4. A node that is
-// on no side is isolated.
+// contains both. A node may be on two sides, which produces the chained partitions of docs/reference/faults.md F4. A
+// node that is on no side is isolated.
 func (l *Loopback) Partition(sides ...[]wire.NodeID) {
 	l.change(func() {
 		for from := range l.starts {

@@ -100,7 +100,7 @@ func TestLargeRecords(t *testing.T) {
 
 // TestErrorsAreFinal injects EIO into each kind of operation, and checks that every later call returns that error
 // without touching the disk. A failed write or sync may have lost data, so a later success would prove nothing
-// (docs/faults.md F14).
+// (docs/reference/faults.md F14).
 func TestErrorsAreFinal(t *testing.T) {
 	for _, kind := range []string{"writev", "datasync", "create", "preallocate", "sync", "rename", "syncdir"} {
 		t.Run(kind, func(t *testing.T) {

@@ -55,7 +55,7 @@ type Config struct {
 
 	// RefuseTorn makes Replay return a *TornError if the log ends with an incomplete write (a torn tail). By default
 	// Replay truncates the tail. RefuseTorn is meant for single-node clusters, because the tail may have held
-	// acknowledged records and no peer could restore them (see docs/faults.md).
+	// acknowledged records and no peer could restore them (see docs/reference/faults.md).
 	RefuseTorn bool
 
 	// SuspectTorn applies when the log ends with an incomplete write (a torn tail). Before Replay truncates the tail,

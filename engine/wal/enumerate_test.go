@@ -87,7 +87,7 @@ func scripts() [][]string {
 // finishes or reuses a segment too early, or truncates too much.
 //
 // The test also injects a second crash, either during the recovery or after more writes to the recovered log
-// (docs/faults.md F11-F13).
+// (docs/reference/faults.md F11-F13).
 func TestEnumerateCrashes(t *testing.T) {
 	testlong.Only(t)
 	all := newTally()
@@ -280,8 +280,8 @@ func failing(t testing.TB, script []string, at, times int, also func(vfs.Op) boo
 	return r, r.play(script)
 }
 
-// TestEnumerateFailures makes each file system operation fail with each error that it can return (docs/faults.md F14,
-// F15).
+// TestEnumerateFailures makes each file system operation fail with each error that it can return
+// (docs/reference/faults.md F14, F15).
 //
 // After a fatal error, the log must keep returning that error, because continuing after a failed sync would acknowledge
 // data that the kernel has dropped. After a transient error, a retry must succeed once the cause is gone. In both

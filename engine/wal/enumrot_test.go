@@ -86,7 +86,7 @@ func (r *run) damaged(all *tally, row, what string, wide bool, do func(m *vfs.Me
 
 // TestEnumerateBits flips every bit of a small log, one at a time. In spares and in the unused part of segments, it
 // flips only one bit per byte. If a flipped bit could look like the end of the log, acknowledged votes would be lost
-// silently (docs/faults.md F17).
+// silently (docs/reference/faults.md F17).
 func TestEnumerateBits(t *testing.T) {
 	testlong.Only(t)
 	all := newTally()
@@ -128,7 +128,7 @@ func enumerateBits(t testing.TB, all *tally, r *run) {
 
 // TestEnumerateSectors damages each sector of each file in turn. The sector is zeroed, reverted to its previous
 // content, made unreadable, or overwritten with another sector of this log or of another node's log. The test also
-// zeroes entire pages and file tails (docs/faults.md F16, F18, F19).
+// zeroes entire pages and file tails (docs/reference/faults.md F16, F18, F19).
 func TestEnumerateSectors(t *testing.T) {
 	testlong.Slow(t)
 	all := newTally()
@@ -198,7 +198,8 @@ func enumerateSectors(t testing.TB, all *tally, r, foreign *run) {
 }
 
 // TestEnumerateFiles removes, truncates or replaces each file of the log in turn, and then all files at once
-// (docs/faults.md F20). An incomplete directory must never be mistaken for a new one, and Bootstrap must refuse it.
+// (docs/reference/faults.md F20). An incomplete directory must never be mistaken for a new one, and Bootstrap must
+// refuse it.
 func TestEnumerateFiles(t *testing.T) {
 	all := newTally()
 	enumerateFiles(t, all, closedRun(t, smallScript, false), closedRun(t, smallScript, true))
@@ -282,7 +283,8 @@ func replaceAll(m *vfs.Mem, names []string, by *run) {
 }
 
 // TestRefusedReads makes each read operation in Open and Replay fail in turn with EMFILE. Opening the log must fail
-// with that error and do no damage, so that the next attempt finds the complete log (docs/faults.md F15, F16).
+// with that error and do no damage, so that the next attempt finds the complete log (docs/reference/faults.md F15,
+// F16).
 func TestRefusedReads(t *testing.T) {
 	r := closedRun(t, smallScript, false)
 	for at := 0; ; at++ {

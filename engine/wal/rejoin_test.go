@@ -121,7 +121,8 @@ func (r *run) rejoined(all *tally, m *vfs.Mem, salt uint64, what string) {
 }
 
 // TestEnumerateRejoin checks that a crash during Rejoin never leaves an empty log that is not marked as having lost
-// records. A node with such a log would vote although it has forgotten its earlier votes (docs/faults.md F32).
+// records. A node with such a log would vote although it has forgotten its earlier votes (docs/reference/faults.md
+// F32).
 func TestEnumerateRejoin(t *testing.T) {
 	testlong.Slow(t)
 	all := newTally()

@@ -236,7 +236,7 @@ func sameFiles(a, b *vfs.Mem, fault func(string, ...any)) {
 
 // TestEnumerateRepair damages each sector of a log in several ways, and repairs it from two peers' logs. Repair must
 // restore the original bytes or change nothing, because one wrong byte could make a node break a promise
-// (docs/faults.md F24).
+// (docs/reference/faults.md F24).
 func TestEnumerateRepair(t *testing.T) {
 	testlong.Only(t)
 	var n repairTally
@@ -323,7 +323,7 @@ func enumerateRepairOthers(t testing.TB, n *repairTally) {
 }
 
 // TestRepairEach zeroes a different sector in each of three logs, and repairs each log from the other two damaged ones.
-// Every vote still exists somewhere, so the cluster should be able to recover (docs/faults.md F24).
+// Every vote still exists somewhere, so the cluster should be able to recover (docs/reference/faults.md F24).
 func TestRepairEach(t *testing.T) {
 	testlong.Slow(t)
 	var n repairTally

@@ -103,8 +103,8 @@ func TestEveryByteFlipped(t *testing.T) {
 	}
 }
 
-// TestZeroedSectors zeroes each used sector in turn (docs/faults.md F18). Zeros must not be mistaken for the end of the
-// log if a commit group follows them.
+// TestZeroedSectors zeroes each used sector in turn (docs/reference/faults.md F18). Zeros must not be mistaken for the
+// end of the log if a commit group follows them.
 func TestZeroedSectors(t *testing.T) {
 	m := vfs.NewMem()
 	smallLog(t, memConfig(m), 300, 6)

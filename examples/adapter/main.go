@@ -1,5 +1,5 @@
 // Adapter shows how to add a system to the benchmark. It measures paxbench's own key-value store from the outside, as
-// if it were another project's. See docs/adapters.md.
+// if it were another project's. See docs/benchmark/adapters.md.
 //
 //	go build -o adapter ./examples/adapter
 //	paxbench run --system ./adapter --inflight 16

@@ -1,5 +1,5 @@
-// Command tickets is the program of docs/embedding.md. Three processes draw unique numbers from a replicated counter,
-// which each keeps in a bbolt database. Run it with the arguments 1, 2 and 3.
+// Command tickets is the program of docs/embed/state-machine.md. Three processes draw unique numbers from a replicated
+// counter, which each keeps in a bbolt database. Run it with the arguments 1, 2 and 3.
 package main
 
 import (

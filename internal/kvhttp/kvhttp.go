@@ -1,4 +1,5 @@
-// Package kvhttp serves the key-value store over HTTP and JSON. docs/kv-http.md and docs/openapi.yaml describe the API.
+// Package kvhttp serves the key-value store over HTTP and JSON. docs/reference/kv-http.md and
+// docs/reference/openapi.yaml describe the API.
 package kvhttp
 
 import (

@@ -17,7 +17,7 @@ import (
 type node = map[string]any
 
 var spec = sync.OnceValue(func() (root node) {
-	p, err := os.ReadFile("../../docs/openapi.yaml")
+	p, err := os.ReadFile("../../docs/reference/openapi.yaml")
 	if err == nil {
 		p, err = yaml.YAMLToJSON(p)
 	}

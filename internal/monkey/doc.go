@@ -13,8 +13,8 @@
 // step by pausing one node, and at the end by restarting each node in turn. For property 4, the operator undoes a
 // mistake only when the output of status or of a stopped node points to it.
 //
-// The sequences stay within what docs/faults.md promises to survive. In particular, at most one node at a time has
-// lost data, unless the step is a disaster from which the operator recovers as a new cluster.
+// The sequences stay within what docs/reference/faults.md promises to survive. In particular, at most one node at a
+// time has lost data, unless the step is a disaster from which the operator recovers as a new cluster.
 //
 // A failing sequence is shortened by leaving out steps, and is then printed as a list of commands. The timing of real
 // processes varies, so a replay may take a few tries.

@@ -51,7 +51,7 @@ func (c *Control) find(name string) (system.System, error) {
 		return nil, fmt.Errorf("the adapter has several systems; append one of :%s to its path",
 			strings.Join(names, ", :"))
 	}
-	return nil, fmt.Errorf("the adapter has no such system, only %s; docs/adapters.md shows how to add one",
+	return nil, fmt.Errorf("the adapter has no such system, only %s; docs/benchmark/adapters.md shows how to add one",
 		strings.Join(names, ", "))
 }
 

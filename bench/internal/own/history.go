@@ -150,7 +150,7 @@ func JudgeHistory(src io.Reader, limit time.Duration) (*Judged, error) {
 	}
 	if reader.Head.SM == history.Registers {
 		return nil, errors.New("this history of another system has no slots or versions to check; " +
-			"paxbench-robustness can check it (see docs/systems.md)")
+			"paxbench-robustness can check it (see docs/benchmark/systems.md)")
 	}
 	j := &Judged{Head: reader.Head, History: judge.New(reader.Head.Fresh)}
 	j.History.Key = func(key uint64) string { return "key " + string(load.AppendKey(nil, uint32(key))) }

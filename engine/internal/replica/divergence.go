@@ -9,7 +9,8 @@ import (
 )
 
 // ErrDiverged stops a node that disagrees with other members about a chosen value. The usual cause is a fault that the
-// engine cannot tolerate, such as a member that voted from an outdated copy of its data directory (see docs/faults.md).
+// engine cannot tolerate, such as a member that voted from an outdated copy of its data directory (see
+// docs/reference/faults.md).
 var ErrDiverged = errors.New("the members' logs have diverged")
 
 // Step runs one iteration, with a tick if timer is set and a tick is due. If the core finds that the logs have diverged,

@@ -16,9 +16,9 @@ import (
 //	             loads the lease's expiry time, then reads the clock    (Applier.byLease)
 //	             falls back to a quorum read if the lease has expired or changed
 //
-// The clock is read last because the process may be paused at any moment (docs/faults.md F9). After a pause before the
-// clock read, the lease is seen to have expired. After a later pause, the answer was still correct at some point while
-// the client was waiting.
+// The clock is read last because the process may be paused at any moment (docs/reference/faults.md F9). After a pause
+// before the clock read, the lease is seen to have expired. After a later pause, the answer was still correct at some
+// point while the client was waiting.
 
 // Lease is the lease as published by the loop. The loop publishes it in every iteration before sending any
 // message. Local readers therefore see a change to the lease before any message can elect another leader or announce a

@@ -3,7 +3,7 @@
 // cached reply from the first execution.
 //
 // The table depends only on the log, so it is the same on every replica. It is included in every snapshot. Otherwise a
-// retry that reached a new leader after a snapshot would be executed again (docs/faults.md F28).
+// retry that reached a new leader after a snapshot would be executed again (docs/reference/faults.md F28).
 package session
 
 import (

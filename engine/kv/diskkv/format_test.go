@@ -64,7 +64,7 @@ func TestFormatSample(t *testing.T) {
 	}
 }
 
-// A store of a later format must be refused with both versions, and left as it is (docs/faults.md F31).
+// A store of a later format must be refused with both versions, and left as it is (docs/reference/faults.md F31).
 func TestLaterFormat(t *testing.T) {
 	t.Parallel()
 	dir, later := t.TempDir(), tree{"kv.db": withSum([]byte("PAXKVD03 and other fields"))}

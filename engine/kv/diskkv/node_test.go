@@ -167,7 +167,7 @@ func TestWrongStore(t *testing.T) {
 }
 
 // A damaged snapshot beside a current store must not matter. A damaged checkpoint holds wrong sessions, so the node
-// must refuse to start, name the file, and recover by a rejoin (docs/faults.md F17).
+// must refuse to start, name the file, and recover by a rejoin (docs/reference/faults.md F17).
 func TestDamageBesideStore(t *testing.T) {
 	testlong.Slow(t)
 	c := newCluster(t, 3, onDisk)

@@ -103,8 +103,8 @@ func TestBadRenewalIsRefused(t *testing.T) {
 	}
 }
 
-// TestRollover follows "Replace the authority" in docs/security.md. Two nodes must accept each other after every change
-// to either node's files.
+// TestRollover follows "Replace the authority" in docs/operate/security.md. Two nodes must accept each other after
+// every change to either node's files.
 func TestRollover(t *testing.T) {
 	old, next := newAuthority(t), newAuthority(t)
 	var files, renewed [2]Files

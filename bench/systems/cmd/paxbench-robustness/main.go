@@ -1,5 +1,5 @@
 // Command paxbench-robustness checks a history from "paxbench run --history" with the model of etcd's robustness tests.
-// It shares no checking code with paxbench, so it is a second opinion. See docs/systems.md.
+// It shares no checking code with paxbench, so it is a second opinion. See docs/benchmark/systems.md.
 package main
 
 import (

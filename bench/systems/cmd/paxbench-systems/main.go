@@ -1,4 +1,5 @@
-// Command paxbench-systems holds the adapters for "paxbench run --system etcd|nats|zookeeper". See docs/systems.md.
+// Command paxbench-systems holds the adapters for "paxbench run --system etcd|nats|zookeeper". See
+// docs/benchmark/systems.md.
 package main
 
 import (
