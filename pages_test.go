@@ -81,7 +81,8 @@ func TestLinksLeadSomewhere(t *testing.T) {
 			}
 		}
 	}
-	architecture := pages["docs/internals/architecture.md"]
+	architecture := pages["docs/internals/architecture.md"] + pages["docs/internals/storage.md"] +
+		pages["docs/internals/testing.md"]
 	for _, name := range regexp.MustCompile("`([a-z_/]+\\.go)`").FindAllStringSubmatch(architecture, -1) {
 		there := false
 		for _, dir := range []string{".", "engine", "engine/internal", "cmd/paxbench"} {
@@ -89,7 +90,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 			there = there || err == nil
 		}
 		if !there {
-			t.Errorf("docs/internals/architecture.md names %s, which does not exist", name[1])
+			t.Errorf("docs/internals names %s, which does not exist", name[1])
 		}
 	}
 	named := regexp.MustCompile(`\b[A-Za-z][A-Za-z0-9_./-]*\.md\b`)

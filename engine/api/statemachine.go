@@ -60,7 +60,7 @@ type StateMachine interface {
 // Commit follows every Restore.
 //
 // The open transaction holds acknowledged commands, so no command may roll it back, and none may make its commit fail.
-// docs/embed/state-machine.md says what that means for SQL.
+// docs/embed/disk-state.md says what that means for SQL.
 //
 // A type with a wrong signature is still a StateMachine, which the engine keeps in memory. Have the compiler check:
 //

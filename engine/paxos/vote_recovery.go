@@ -12,8 +12,8 @@ import (
 //
 // A replica enters recovery if it may have lost a promise or a vote: either the damaged tail of its log may have been
 // durable, or a peer proves that the replica once knew more. While recovering, it still learns and serves chosen
-// values, but does not promise, vote, reject, grant or lead (see docs/reference/faults.md). Exported names call such a
-// replica "suspect" and its recovery "healing".
+// values, but does not promise, vote, reject, grant or lead (see docs/internals/node-identity.md). Exported names call
+// such a replica "suspect" and its recovery "healing".
 //
 //	recovering node X                    every other node Y
 //	HealRequest(number, first slot)  ->  records that X is now in incarnation number,

@@ -130,7 +130,7 @@
 // files being synced. From that the oracle knows which votes are durable, and it considers a value chosen once a quorum
 // has durably voted for it at one ballot. Every sent frame, applied slot and reply is checked against this knowledge.
 //
-// The property numbers come from docs/reference/faults.md. The functions that check each property are in parentheses.
+// The property numbers come from docs/reference/guarantees.md. The functions that check them are in parentheses.
 //
 //   - S1, S2, S4: a slot has one chosen value, a ballot proposes one value, and higher ballots propose no other value
 //     (vote, round). At a fast ballot, votes are counted per value against the fast quorum, and S2 means that each

@@ -1,4 +1,4 @@
-// Command tickets is the program of docs/embed/state-machine.md. Three processes draw unique numbers from a replicated
+// Command tickets is the program of docs/start.md. Three processes draw unique numbers from a replicated
 // counter, which each keeps in a bbolt database. Run it with the arguments 1, 2 and 3.
 package main
 

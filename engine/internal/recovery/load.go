@@ -214,7 +214,7 @@ func (r *loadedGroup) loadSnapshot(snapshots Snapshots, applier Applier) error {
 }
 
 // applyRecoveryMark puts every group into recovery if the log is marked as possibly having lost records
-// (docs/reference/faults.md, "Three rules behind this").
+// (docs/internals/node-identity.md).
 func (l *Loader) applyRecoveryMark() error {
 	why := l.log.Suspect()
 	switch {

@@ -21,7 +21,7 @@
 //   - Optionally: several messages per loop iteration, heartbeats at any time, Fetches (also of open slots), pre-votes
 //     and reads.
 //
-// After each step, the search checks S1, S2, S3, S4, S5, S7 and S10 from docs/reference/faults.md, and also these
+// After each step, the search checks S1, S2, S3, S4, S5, S7 and S10 from docs/reference/guarantees.md, and also these
 // properties:
 //
 //   - T: every promise or vote that a node has tallied is durable on the voter's disk.
