@@ -137,7 +137,6 @@ func TestStoresDeletedWhileRunning(t *testing.T) {
 // The scrub must find damage that no command reads. The node must then not come back on that store, until a rebuild
 // has replaced it. The rebuild must keep the node's vote, and must work twice and with the node's own certificate.
 func TestScrubAndRebuild(t *testing.T) {
-	t.Parallel()
 	var rebuild atomic.Bool
 	machine := func(wire.GroupID) StateMachine { return checkedStore{newFileStore()} }
 	ca := newAuthority(t)
@@ -193,7 +192,6 @@ func (lockedStore) Open(string) (string, error) { return "", ErrStoreLocked }
 
 // A store that another process has open is not damaged, so no repair may move it aside.
 func TestLockedStoreIsLeftAlone(t *testing.T) {
-	t.Parallel()
 	config := func(c *Config) { c.NewStateMachine = func(wire.GroupID) StateMachine { return newFileStore() } }
 	c := newCluster(t, 1, true, config)
 	c.propose("x")

@@ -134,8 +134,9 @@ func Eventually(t testing.TB, what string, cond func() bool) {
 }
 
 // CheckReleased fails the test if it leaves buffers behind. Call it before New: the check then runs after the nodes are
-// closed.
+// closed. The count covers the whole process, so the test must not be parallel.
 func CheckReleased(t testing.TB) {
+	t.Setenv("TEST_COUNTS_BUFFERS", "1") // panics in a parallel test
 	held := wire.Outstanding()
 	t.Cleanup(func() {
 		// Frames in flight in a socket or to a closed client are released a moment later.
