@@ -16,9 +16,10 @@ import (
 
 const lockHelp = `lock waits for the lock NAME, runs COMMAND, and releases the lock. It exits with the command's exit code.
 
-If the lock cannot be renewed, the command gets SIGTERM and then SIGKILL before the lock expires, and the exit code is 9.
-A paused machine cannot do that in time. So the command gets a fencing token in the variable LOCK_TOKEN, which is higher
-for each holder: let the resource that the lock protects refuse a lower token than it has seen.`
+If the lock cannot be renewed, the command and its children get SIGTERM and then SIGKILL before the lock expires. The
+exit code is then 9, as it is when --wait has passed. A paused machine cannot stop the command in time. So the command
+gets a fencing token in the variable LOCK_TOKEN, which is higher for each holder: let the resource that the lock
+protects refuse a lower token than it has seen.`
 
 func (c *kvCommand) lock(ctx context.Context) error {
 	name, cmd := c.args[0], exec.Command(c.args[1], c.args[2:]...)

@@ -1,0 +1,57 @@
+package lockrun
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"os"
+	"os/exec"
+	"testing"
+	"time"
+)
+
+// script says when its child runs. The child holds the output open for much longer than a test may take.
+const script = `sh -c 'trap "" TERM; echo started; exec sleep 3600'; true`
+
+// A child of the command must not outlive the lock, whether the lock is lost or its holder is killed. The output ends
+// only when all of them have ended.
+func TestChildrenEnd(t *testing.T) {
+	run := func(held context.Context, out *os.File, terminal bool) {
+		cmd := exec.Command("sh", "-c", script)
+		cmd.Stdout = out
+		_ = Run(held, cmd, terminal, nil, time.Millisecond)
+	}
+	if os.Getenv("TEST_HOLDER") != "" {
+		run(context.Background(), os.Stdout, false)
+	}
+	for _, how := range []string{"lost", "lost with a terminal", "killed"} {
+		r, w, err := os.Pipe()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.Close()
+		held, end := context.WithCancel(t.Context())
+		defer end()
+		holder := exec.Command(os.Args[0], "-test.run", t.Name())
+		if how != "killed" {
+			go func() { run(held, w, how != "lost"); w.Close() }()
+		} else {
+			holder.Env, holder.Stdout = append(os.Environ(), "TEST_HOLDER=1"), w
+			if err := holder.Start(); err != nil {
+				t.Fatal(err)
+			}
+			w.Close()
+		}
+		_ = r.SetDeadline(time.Now().Add(30 * time.Second))
+		if _, err := bufio.NewReader(r).ReadString('\n'); err != nil {
+			t.Fatalf("%s: %v", how, err)
+		}
+		if end(); how == "killed" {
+			_ = holder.Process.Kill()
+			_ = holder.Wait()
+		}
+		if _, err := io.ReadAll(r); err != nil {
+			t.Errorf("%s: a child still runs: %v", how, err)
+		}
+	}
+}
