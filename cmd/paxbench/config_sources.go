@@ -22,8 +22,10 @@ import (
 
 const envPrefix = "PAXBENCH_"
 
-// notSettings lists the flags that control the command line itself and are therefore not settings.
-var notSettings = map[string]bool{"help": true, "config": true, "print-config": true}
+// notSettings lists the flags that only the command line may give. They control the command line itself, or they would
+// make every plain write of a script expire, fail or delete more.
+var notSettings = map[string]bool{"help": true, "config": true, "print-config": true, "ttl": true, "if-version": true,
+	"prefix": true}
 
 func envName(flag string) string {
 	return envPrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))

@@ -162,7 +162,8 @@ func TestPrintedConfigIsRead(t *testing.T) {
 		}
 		name := cmd.Name()
 		line := commandLine(cmd, strings.Fields(map[string]string{
-			"scenario": "duel", "put": "k", "get": "k", "delete": "k", "cas": "k old new"}[name])...)
+			"scenario": "duel", "put": "k", "get": "k", "delete": "k", "cas": "k old new",
+			"lock": "k true"}[name])...)
 		for _, given := range [][]string{nil, more[name]} {
 			tried++
 			code, first, errs := call(nil, append(append(line[:len(line):len(line)], given...), "--print-config")...)

@@ -51,7 +51,8 @@ func newKV(a *app) *cobra.Command {
 		Long: `kv reads and writes the key-value store that serve runs. Reads are linearizable, and each write is executed
 exactly once. Set PAXBENCH_TARGETS and PAXBENCH_CLUSTER_ID to avoid repeating those flags.
 
-The exit code is 9 if get or delete finds no value, if a condition does not hold, or if a lock is lost.`,
+The exit code is 9 if get or delete finds no value, if a condition does not hold, or if a lock is lost or not
+obtained in time.`,
 		Example: `  paxbench kv put colour green --targets 127.0.0.1:7001 --cluster-id 7
   paxbench kv get colour --targets 127.0.0.1:7001 --cluster-id 7`,
 		Args: noSuchCommand,
