@@ -39,16 +39,28 @@ func take(ctx context.Context, budget *semaphore.Weighted, bytes int64) (*share,
 	return &share{budget, bytes}, nil
 }
 
-// grow waits until the share has that many more bytes.
+// grow waits until the share has that many more bytes. It holds nothing meanwhile, or all holders could end up waiting
+// for each other.
 func (s *share) grow(ctx context.Context, bytes int64) error {
-	if bytes == 0 {
+	if s.tryGrow(bytes) {
 		return nil
 	}
+	bytes += s.bytes
+	s.keep(0)
 	_, err := take(ctx, s.budget, bytes)
 	if err == nil {
-		s.bytes += bytes
+		s.bytes = bytes
 	}
 	return err
+}
+
+// tryGrow is like grow, but does not wait.
+func (s *share) tryGrow(bytes int64) bool {
+	ok := bytes <= 0 || s.budget.TryAcquire(bytes)
+	if ok {
+		s.bytes += max(bytes, 0)
+	}
+	return ok
 }
 
 // keep gives back all but the given bytes.

@@ -193,7 +193,10 @@ func (h *Handler) serve(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	p := encode(answer)
+	p := encode(answer) // JSON needs six bytes for a control character
+	if !r.work.tryGrow(int64(len(p))-r.work.bytes) && r.op.method == http.MethodGet {
+		return errOverloaded
+	}
 	r.work.keep(int64(len(p)))
 	respond(w, http.StatusOK, p)
 	return nil

@@ -16,6 +16,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/paxbench/paxbench/engine"
@@ -213,5 +215,26 @@ func TestBudgets(t *testing.T) {
 			t.Error("a request has kept its share")
 		}
 		a.expect("GET /v1/kv/small", "", "503 too many requests")
+	})
+}
+
+// Requests that hold the whole budget, and all need more, must not wait for each other.
+func TestSharesGrow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		budget := semaphore.NewWeighted(4)
+		var requests sync.WaitGroup
+		for range 2 {
+			s, _ := take(t.Context(), budget, 2)
+			requests.Go(func() {
+				time.Sleep(time.Second)
+				if err := s.grow(t.Context(), 1); err != nil {
+					t.Error(err)
+				}
+				s.keep(0)
+			})
+		}
+		if requests.Wait(); !budget.TryAcquire(4) {
+			t.Error("a request has kept its share")
+		}
 	})
 }
