@@ -55,7 +55,7 @@ func AppendQueryDigest(dst []byte) []byte { return append(dst, queryDigest) }
 // GetAnswer is the answer to a get query. Value aliases the encoded answer.
 type GetAnswer struct {
 	Status  Status    // StatusOK or StatusNotFound
-	Version uint64    // 0 if the key was never written
+	Version uint64    // for a key that was never written or was purged, the highest purged version, or 0
 	Slot    wire.Slot // slot of the last write
 	Value   []byte
 }

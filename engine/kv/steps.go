@@ -15,7 +15,8 @@ const (
 )
 
 // AppendDeletePrefix appends a command that deletes some of the keys that start with prefix, in key order, beginning at
-// the key from. Decode its result with DecodeStep, and repeat it from Step.Next as long as Step.More is set.
+// the key from. Decode its result with DecodeStep, and repeat it from Step.Next as long as Step.More is set. It
+// leaves the keys that start with "\xff\xff", among which the store keeps its idempotency records.
 func AppendDeletePrefix(dst, prefix, from []byte) []byte {
 	return append(appendKey(dst, OpDeletePrefix, prefix), from...)
 }
@@ -79,13 +80,13 @@ func (x *executor) deletePrefix(dst, prefix, from []byte) []byte {
 	}
 	deleted, next := uint64(0), append([]byte{}, from...)
 	if x.unsorted == 0 {
-		_, next = x.step(x.store.keys(from, false), func(r record) bool { return bytes.HasPrefix(r.key(), prefix) },
-			func(key []byte) {
-				if r := x.current(key); r != nil && r.present() && !holdsReceipts(key) {
-					x.change(r, key, nil, false, 0)
-					deleted++
-				}
-			})
+		within := func(r record) bool { return bytes.HasPrefix(r.key(), prefix) && string(r.key()) < "\xff\xff" }
+		_, next = x.step(x.store.keys(from, false), within, func(key []byte) {
+			if r := x.current(key); r != nil && r.present() {
+				x.change(r, key, nil, false, 0)
+				deleted++
+			}
+		})
 	}
 	x.left -= len(next)
 	return append(appendStep(dst, deleted, next != nil), next...)

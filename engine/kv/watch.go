@@ -2,13 +2,10 @@ package kv
 
 import (
 	"cmp"
-	"errors"
 
 	"github.com/paxbench/paxbench/engine/internal/notice"
 	"github.com/paxbench/paxbench/engine/kv/internal/changes"
 )
-
-var errFeeds = errors.New("kv: too many different prefixes are being watched at this node")
 
 // queryChanges answers the queries of package changes.
 func (x *executor) queryChanges(dst, req []byte) ([]byte, error) {
@@ -18,7 +15,7 @@ func (x *executor) queryChanges(dst, req []byte) ([]byte, error) {
 	}
 	f := x.feeds.open(q.FeedPrefix(), x.slot)
 	if f == nil {
-		return dst, errFeeds
+		return dst, notice.ErrFull
 	}
 	_, start := f.after(q.Slot)
 	lost := q.Slot < f.from || q.Slot > x.slot || q.Skip > uint64(len(f.rows)-start)

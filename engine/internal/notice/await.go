@@ -3,7 +3,10 @@ package notice
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
+
+	"github.com/paxbench/paxbench/engine/api"
 )
 
 // Pending is the error with which a state machine answers a query for news that it does not have yet. It closes the
@@ -12,11 +15,15 @@ type Pending <-chan struct{}
 
 func (Pending) Error() string { return "nothing has changed yet" }
 
+// ErrFull means that a node is healthy, but serves no further watch.
+var ErrFull = fmt.Errorf("the node has too many watches, or too many different prefixes: %w", api.ErrBusy)
+
 // AwaitTime is the longest that Await waits for news. A caller that hears nothing for much longer has lost its node.
 const AwaitTime = 3 * time.Second
 
 // Await runs the query req with read, and then waits for news if the state machine has none.
 func Await(ctx context.Context, read func(context.Context, []byte) ([]byte, error), req []byte) error {
+	over := time.After(AwaitTime) // a slow read must not make the answer late
 	_, err := read(ctx, req)
 	news, ok := errors.AsType[Pending](err)
 	if !ok {
@@ -24,7 +31,7 @@ func Await(ctx context.Context, read func(context.Context, []byte) ([]byte, erro
 	}
 	select {
 	case <-news:
-	case <-time.After(AwaitTime):
+	case <-over:
 	case <-ctx.Done():
 		return ctx.Err()
 	}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/notice"
@@ -12,17 +13,20 @@ const awaitsMax = 1 << 15
 
 // await handles the admin operation "await QUERY", the long poll of a watch. See notice.Await. An answer of StatusOK
 // also proves that the node has reached a quorum, and has applied everything that was chosen before the request.
+// StatusBusy tells the client to try another node, and StatusTooLarge stands for notice.ErrFull.
 func (s *Server) await(g Group, query string, answer func(wire.Status, any)) {
 	refuse := func(status wire.Status, err error) { answer(status, map[string]string{"error": err.Error()}) }
 	if !s.awaits.enter(awaitsMax) {
-		refuse(wire.StatusBusy, api.ErrBusy)
+		refuse(wire.StatusTooLarge, notice.ErrFull)
 		return
 	}
 	if !s.host.Go(func() {
 		defer s.awaits.leave()
 		ctx, cancel := s.host.Within(2 * notice.AwaitTime)
 		defer cancel()
-		if err := notice.Await(ctx, g.Read, []byte(query)); err != nil {
+		if err := notice.Await(ctx, g.Read, []byte(query)); errors.Is(err, notice.ErrFull) {
+			refuse(wire.StatusTooLarge, err)
+		} else if err != nil {
 			refuse(wire.StatusBusy, err)
 		} else {
 			answer(wire.StatusOK, struct{}{})

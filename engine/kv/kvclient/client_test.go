@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
@@ -201,5 +202,26 @@ func TestBounds(t *testing.T) {
 	}
 	if keys != "aaaabbbbkkkk" {
 		t.Errorf("keys %s", keys)
+	}
+}
+
+// With an idempotency key, each step of a prefix deletion starts at the prefix. It must not get stuck among the
+// idempotency records, which it may not delete.
+func TestDeleteEverythingOnce(t *testing.T) {
+	_, dial := start(t, 1)
+	c, ctx := dial(), t.Context()
+	var writers sync.WaitGroup
+	for w := range 200 {
+		writers.Go(func() {
+			for i := range 50 {
+				must(c.Once(fmt.Sprint(w, ".", i)).Put(ctx, fmt.Sprint(w), nil))
+			}
+		})
+	}
+	writers.Wait()
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	if n, err := c.Once("all").DeletePrefix(ctx, ""); n != 200 || err != nil {
+		t.Errorf("%d keys, %v", n, err)
 	}
 }

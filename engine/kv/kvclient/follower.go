@@ -76,7 +76,10 @@ func (f *follower) run(ctx context.Context) error {
 				return err
 			}
 			if time.Since(failing) >= giveUpTime && failures >= f.nodes.count() {
-				return fmt.Errorf("kv: the watch has ended because no node that reaches a quorum answers: %w", err)
+				if !errors.Is(err, notice.ErrFull) {
+					err = fmt.Errorf("no node that reaches a quorum answers: %w", err)
+				}
+				return fmt.Errorf("kv: the watch has ended because %w", err)
 			}
 			if !sleep(ctx, retryPause) {
 				return nil
@@ -129,9 +132,11 @@ func (f *follower) ask(parent context.Context) (a changes.Answer, uuid string, e
 	case !a.Decode(p):
 		err = fmt.Errorf("%w: answer to a watch", kv.ErrMalformed)
 	}
-	if f.current = n; err != nil && parent.Err() == nil {
+	if f.current = n; err != nil {
 		f.current = nil
-		f.nodes.failed(n)
+		if parent.Err() == nil && !errors.Is(err, notice.ErrFull) { // the client's other watches use n too
+			f.nodes.failed(n)
+		}
 	}
 	return a, uuid, err
 }

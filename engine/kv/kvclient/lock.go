@@ -54,7 +54,9 @@ func (c *Client) Lock(ctx context.Context, name string, ttl time.Duration) (*Loc
 		l.Token, err = l.c.PutWith(ctx, name, l.owner, PutOptions{IfAbsent: true, TTL: ttl})
 		if late := time.Duration(clock.Lease()-sent) > ttl/4; err == nil && late || errors.Is(err, engine.ErrUnknown) {
 			sent = clock.Lease()
-			l.Token, err = l.renew(ctx)
+			if l.Token, err = l.renew(ctx); err != nil && !errors.Is(err, ErrLockLost) {
+				return nil, fmt.Errorf("%w: the lock may stay taken for %v: %w", engine.ErrUnknown, ttl, err)
+			}
 		}
 		switch {
 		case err == nil && time.Duration(clock.Lease()-sent) < ttl/2:
@@ -74,7 +76,7 @@ func (c *Client) Lock(ctx context.Context, name string, ttl time.Duration) (*Loc
 // awaitFree returns when the lock may be free.
 func (l *Lock) awaitFree(ctx context.Context) error {
 	held := false
-	for e, err := range l.c.WatchFrom(ctx, l.name, "") {
+	for e, err := range l.c.watch(ctx, l.name, "", kv.GroupOf([]byte(l.name), len(l.c.groups)), 1) {
 		switch {
 		case errors.Is(err, ErrBehind), errors.Is(err, errCompacted):
 		case err != nil:

@@ -115,6 +115,8 @@ func (n *remoteNode) await(ctx context.Context, g wire.GroupID, req []byte) erro
 	_, err := n.AdminOf(ctx, g, "await "+string(req))
 	if errors.Is(err, client.ErrInvalid) {
 		return fmt.Errorf("%w: %w", engine.ErrNotUpgraded, err)
+	} else if errors.Is(err, client.ErrTooLarge) {
+		return notice.ErrFull
 	}
 	return err
 }

@@ -71,10 +71,8 @@ func Maintain(ctx context.Context, node *engine.Node, p Policy) {
 				break
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep(ctx, max(pause, time.Duration(len(groups))*time.Millisecond)) {
 			return
-		case <-time.After(max(pause, time.Duration(len(groups))*time.Millisecond)):
 		}
 	}
 }

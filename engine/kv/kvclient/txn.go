@@ -35,6 +35,9 @@ func OpDelete(key string) Op { return Op{key, kv.AppendDelete(nil, []byte(key))}
 
 // OpPut sets the value of a key. A ttl of 0 means that the key does not expire.
 func OpPut(key string, value []byte, ttl time.Duration) Op {
+	if ttl < 0 {
+		return Op{key: key} // Txn refuses it
+	}
 	return Op{key, appendPut(key, value, PutOptions{TTL: ttl})}
 }
 
@@ -61,6 +64,9 @@ func (c *Client) Txn(ctx context.Context, t Txn) (result TxnResult, err error) {
 	}
 	for i, ops := range [][]Op{t.Then, t.Else} {
 		for _, op := range ops {
+			if op.cmd == nil {
+				return result, fmt.Errorf("%w: an operation is empty, or has a negative time to live", ErrTxn)
+			}
 			keys, lists[i] = append(keys, op.key), append(lists[i], op.cmd)
 		}
 	}

@@ -92,11 +92,18 @@ const (
 // keys that have a value. With one, it first yields those that were written or deleted since. The first position marks
 // the end of that listing. Another follows each burst of changes, and at least one every few seconds.
 //
-// A position is valid at every node, and for the same prefix only. Changes that were yielded after it may be yielded
-// again. Besides the errors of Watch, WatchFrom returns ErrGone, ErrBehind and ErrPosition.
+// A position is valid at every node, and for the same prefix only. A resumed watch may yield a state again that was
+// yielded around the position, so ignore a version that is not above the last one. On a custom engine.Transport, a
+// restore of the cluster may go unnoticed. Besides the errors of Watch, WatchFrom returns ErrGone, ErrBehind and
+// ErrPosition.
 func (c *Client) WatchFrom(ctx context.Context, prefix, position string) iter.Seq2[Event, error] {
+	return c.watch(ctx, prefix, position, 1, len(c.groups))
+}
+
+// watch is WatchFrom for the given number of groups, starting with first.
+func (c *Client) watch(ctx context.Context, prefix, position string, first wire.GroupID, groups int) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
-		uuid, slots, err := parsePosition(position, len(c.groups))
+		uuid, slots, err := parsePosition(position, groups)
 		if err != nil {
 			yield(Event{}, err)
 			return
@@ -108,7 +115,7 @@ func (c *Client) WatchFrom(ctx context.Context, prefix, position string) iter.Se
 		defer context.AfterFunc(c.open, func() { cancel(engine.ErrClosed) })()
 		batches, turn := make(chan batch), make(chan struct{}, 1)
 		for i, slot := range slots {
-			f := &follower{nodes: c.nodes, group: wire.GroupID(i + 1), uuid: uuid, batches: batches, turn: turn,
+			f := &follower{nodes: c.nodes, group: first + wire.GroupID(i), uuid: uuid, batches: batches, turn: turn,
 				budget: uint64(watchPageBytes/len(slots) + 1)}
 			f.Slot, f.Prefix = slot, []byte(prefix)
 			slots[i] = changes.Nowhere
@@ -132,10 +139,10 @@ func (c *Client) WatchFrom(ctx context.Context, prefix, position string) iter.Se
 				<-turn
 			}
 			if b.slot != changes.Nowhere {
-				if slots[b.group-1] == changes.Nowhere {
+				if slots[b.group-first] == changes.Nowhere {
 					listing--
 				}
-				uuid, slots[b.group-1] = max(uuid, b.uuid), b.slot // a new cluster has no UUID at first
+				uuid, slots[b.group-first] = max(uuid, b.uuid), b.slot // a new cluster has no UUID at first
 			}
 			if listing == 0 && ctx.Err() == nil && (news || time.Since(marked) >= heartbeat) {
 				if !yield(Event{Position: formatPosition(uuid, slots)}, nil) {
