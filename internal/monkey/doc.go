@@ -23,4 +23,6 @@
 //	make monkey SEED=17 SEQUENCES=1                             # one seed again
 //	make monkey MONKEYFLAGS='-monkey.steps=three:0,wipe:2,stop:1' # a printed sequence
 //	make monkey MONKEYFLAGS=-monkey.commit=ba983e5              # an earlier build
+//
+// TestCoordination uses the same processes to check locks, conditions, expiry and watches under faults.
 package monkey
