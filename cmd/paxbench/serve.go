@@ -455,6 +455,8 @@ func explainOpen(err error, c *serveConfig) error {
 		if !situation().Alone() {
 			hint = "to move this node's state into memory, " + rebuildRemedy
 		}
+	case errors.Is(err, engine.ErrOutdatedLog):
+		hint = lostDataRemedy(situation())
 	case errors.As(err, &missing) && missing.Store != "", isStoreDamage(err):
 		hint = storeRemedy(situation())
 	case errors.Is(err, engine.ErrStoreLocked):

@@ -230,7 +230,8 @@ func (a *app) verify(dir string) error {
 
 // verifyStores checks the stores of --store disk in a node's data directory.
 func (a *app) verifyStores(dir string) error {
-	if commits, _ := filepath.Glob(filepath.Join(dir, "snap", "ckpt-*")); len(commits) == 0 {
+	commits, _ := filepath.Glob(filepath.Join(dir, "snap", "ckpt-*"))
+	if files, _ := filepath.Glob(filepath.Join(dir, "state", "*", "*")); len(commits)+len(files) == 0 {
 		return nil
 	}
 	s := situationIn(dir)
@@ -247,6 +248,8 @@ func (a *app) verifyStores(dir string) error {
 	case errors.Is(err, wal.ErrInUse):
 		a.warnf("the store in %s is not checked, because its node is running; the node scrubs it", dir)
 		return nil
+	case errors.Is(err, engine.ErrOutdatedLog):
+		return fmt.Errorf("%w\n  %s", err, lostDataRemedy(s))
 	case errors.As(err, new(*engine.MissingError)):
 		return fmt.Errorf("%w\n  %s", err, storeRemedy(s))
 	}

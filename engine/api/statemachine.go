@@ -86,7 +86,7 @@ type DiskStateMachine interface {
 
 // Checker is an optional interface that lets the engine look for damage in an open DiskStateMachine. A running node
 // scrubs its store slowly, between commands. The store of a stopped node is opened, checked at full speed and closed.
-// Without Checker, a store is not scrubbed, and is checked by writing a snapshot of it to nowhere.
+// That check ends by writing a snapshot to nowhere. Without Checker, it does only that, and the store is not scrubbed.
 type Checker interface {
 	// Check verifies a small part of the store, about a megabyte, because commands wait meanwhile. It returns the position
 	// of the next part, or nil after the last. Commits and restores may happen between two calls.

@@ -26,7 +26,6 @@ func (*executor) Digest(snapshot io.Reader) ([]byte, error) {
 		sum += le.Uint64(hash[:])
 		return nil
 	})
-	h.unsorted = 0 // it is only an upper bound
 	hash := sha256.Sum256(h.marshal(le.AppendUint64(nil, sum)))
 	return hash[:], err
 }

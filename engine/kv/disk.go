@@ -50,7 +50,7 @@ func (d *disk) write(old record, it *item) {
 		d.index(tableRows, row, nil, it.key, true)
 	} else {
 		row, was = old.row(), old.item()
-		d.totals.add(it.key, d.stored, ^uint64(0))
+		d.totals.add(it.key, d.stored, subtract)
 	}
 	if was.present != it.present {
 		if d.index(tableDeadRows, row, nil, it.key, !it.present); old != nil {
@@ -70,7 +70,7 @@ func (d *disk) write(old record, it *item) {
 
 // purge implements store.
 func (d *disk) purge(old record) {
-	d.totals.add(old.key(), d.stored, ^uint64(0))
+	d.totals.add(old.key(), d.stored, subtract)
 	d.put(tableDead, old.key(), nil)
 	d.index(tableRows, old.row(), nil, nil, false)
 	d.index(tableDeadRows, old.row(), nil, nil, false)

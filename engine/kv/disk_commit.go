@@ -136,12 +136,8 @@ func (d *disk) Check(from []byte) (next []byte, err error) {
 	}
 	if !d.db.ReadOnly() {
 		d.db.Reclaim(d.totals.size)
-	} else if next == nil { // no commands wait, so there is time to read the records too
-		s, _ := d.Snapshot()
-		defer s.Release()
-		_, err = s.WriteTo(io.Discard)
 	}
-	return next, err
+	return next, nil
 }
 
 // Snapshot implements engine.StateMachine.

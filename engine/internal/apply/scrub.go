@@ -39,7 +39,7 @@ func (a *Applier) scrub(missing func() error, verify bool) {
 			}
 			return
 		}
-		a.log.Error("files of the store are missing: saving the state in a snapshot; do not stop this node", "err", err)
+		a.log.Error("files of the store are missing or unusable: saving the state in a snapshot; do not stop this node", "err", err)
 		a.snapshots.KeepLog()
 		a.shared.lostAt.Store(uint64(a.applied))
 		a.shared.storeLost.Store(err)

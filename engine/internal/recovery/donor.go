@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/api"
@@ -39,8 +40,8 @@ func (d *donors) fetch(g wire.GroupID, s wire.Slot) error {
 	for ; len(d.addrs) > 0; d.addrs = d.addrs[1:] {
 		d.Log.Info("rebuilding the state from a peer", "group", uint32(g), "addr", d.addrs[0])
 		err := d.download(g, s)
-		if err == nil {
-			return nil
+		if err == nil || errors.Is(err, syscall.ENOSPC) { // another peer would not help
+			return err
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", d.addrs[0], err))
 		d.close()

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"syscall"
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/snapshot"
@@ -51,7 +52,8 @@ func (l *Loader) rebuildStores() error {
 		var have, need wire.Slot
 		var damage error
 		if sm, ok := l.NewStateMachine(g).(api.DiskStateMachine); ok {
-			if have, damage = l.checkedSlot(g, sm); damage != nil && !isDamage(damage) {
+			if have, damage = l.checkedSlot(g, sm); damage != nil && !isDamage(damage) ||
+				errors.Is(damage, ErrOutdatedLog) {
 				return damage
 			}
 		}
@@ -62,7 +64,9 @@ func (l *Loader) rebuildStores() error {
 			if !l.RebuildStore {
 				return damage // if it is nil, loading reports what is missing
 			}
-			if err := peers.fetch(g, need); err != nil {
+			if err := peers.fetch(g, need); errors.Is(err, syscall.ENOSPC) {
+				return fmt.Errorf("engine: group %d: no room for a peer's snapshot: %w", g, err)
+			} else if err != nil {
 				return fmt.Errorf("engine: group %d: %w:\n%v", g, ErrNoDonor, errors.Join(damage, err))
 			}
 		}

@@ -53,6 +53,10 @@ func (c *Settings) unusableStore(g wire.GroupID, why error) error {
 	return &api.MissingError{Group: g, Store: c.StoreDir(g), Err: why}
 }
 
+// ErrOutdatedLog means that a store is newer than the rest of its directory. It is then the only evidence that the node
+// has lost votes, so it must not simply be rebuilt.
+var ErrOutdatedLog = errors.New("may be an outdated copy")
+
 func isDamage(err error) bool { return errors.As(err, new(*api.MissingError)) }
 
 // checkpointOf returns the checkpoint that belongs to a store's mark. It returns nil if the store is empty or will be
@@ -76,8 +80,8 @@ func (c *Settings) checkpointOf(g wire.GroupID, mark string) (*snapshot.File, er
 	case m.Slot < last:
 		why = fmt.Errorf("it is an outdated copy: it holds slot %d, but had reached slot %d", m.Slot, last)
 	default:
-		why = fmt.Errorf("it holds slot %d, but the rest of the directory knows only slot %d, and may be an outdated copy",
-			m.Slot, last)
+		why = fmt.Errorf("it holds slot %d, but the rest of the directory knows only slot %d, and %w", m.Slot, last,
+			ErrOutdatedLog)
 	}
 	snap, err := snapshot.Latest(c.SnapshotFS, c.SnapDir(), c.Cluster, g)
 	if err == nil && snap.Meta.Slot >= m.Slot {
@@ -159,15 +163,16 @@ func (c *Settings) openStore(g wire.GroupID, sm api.DiskStateMachine) (f *snapsh
 
 // readAll returns an error if any part of an open store is damaged.
 func readAll(sm api.DiskStateMachine) error {
-	c, ok := sm.(api.Checker)
-	if !ok {
-		return writeState(io.Discard, sm)
+	if c, ok := sm.(api.Checker); ok {
+		at, err := c.Check(nil)
+		for at != nil && err == nil {
+			at, err = c.Check(at)
+		}
+		if err != nil {
+			return err
+		}
 	}
-	at, err := c.Check(nil)
-	for at != nil && err == nil {
-		at, err = c.Check(at)
-	}
-	return err
+	return writeState(io.Discard, sm) // intact files can hold a state that contradicts itself
 }
 
 // checkedSlot reads all of group g's store, and returns its slot. That is 0 if the store is empty or unusable.
@@ -196,15 +201,16 @@ func CheckStores(c Settings, newStateMachine func(wire.GroupID) api.StateMachine
 	for _, g := range slices.Sorted(maps.Keys(dir.groups)) {
 		sm, ok := newStateMachine(g).(api.DiskStateMachine)
 		last := c.lastCommit(g)
-		if !ok || last == 0 || c.hasSnapshot(g, last+1) { // a newer snapshot replaces the store
+		files, _ := c.storeFiles(g)                                          // checkedSlot reports an error
+		if !ok || last == 0 && len(files) == 0 || c.hasSnapshot(g, last+1) { // a newer snapshot replaces the store
 			continue
 		}
-		files, _ := c.storeFiles(g) // checkedSlot reports an error
 		switch slot, err := c.checkedSlot(g, sm); {
 		case err != nil:
 			errs = append(errs, err)
 		case slot > 0:
 			intact = append(intact, c.StoreDir(g))
+		case last == 0: // it has not committed yet
 		case len(files) == 0 || dir.groups[g].trimmed > 0 && !c.hasSnapshot(g, dir.groups[g].trimmed):
 			errs = append(errs, c.unusableStore(g, fmt.Errorf("it is empty, but had reached slot %d", last)))
 		}

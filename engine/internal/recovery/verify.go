@@ -44,5 +44,21 @@ func tryRestore(f *snapshot.File, sm api.StateMachine, dir string) (err error) {
 	if err := sm.Restore(body); err != nil {
 		return fmt.Errorf("the state machine cannot restore it: %w", err)
 	}
+	store, ok := sm.(api.DiskStateMachine)
+	if !ok {
+		return nil
+	}
+	// A store does not hold its state in memory, so its Restore may miss a contradiction such as a repeated key.
+	const mark = "verify"
+	durable, err := store.Commit(mark)
+	if err == nil && durable != mark {
+		_, err = store.Commit(mark)
+	}
+	if err == nil {
+		err = readAll(store)
+	}
+	if err != nil {
+		return fmt.Errorf("the state machine cannot read what it has restored: %w", err)
+	}
 	return nil
 }

@@ -203,16 +203,27 @@ func (in *instance) reclaim(liveBytes uint64) {
 		size += t.Size
 	}
 	if size > 2*liveBytes+slackBytes {
-		in.compact([]byte{0}, []byte{0xff})
+		// A compaction frees nothing before it ends, so a nearly full disk has room only for one table at a time.
+		var last []pebble.SSTableInfo
+		for _, level := range levels[1:] {
+			if len(level) > 0 {
+				last = level
+			}
+		}
+		bounds := [][]byte{{0}}
+		for _, t := range last {
+			bounds = append(bounds, bytes.Clone(t.Largest.UserKey))
+		}
+		in.compact(append(bounds, []byte{0xff})...)
 	}
 }
 
-// compact starts to remove the garbage between two keys, unless a view may need it or the last call is still at work.
-func (in *instance) compact(from, to []byte) {
+// compact starts to remove the garbage between each two of the given keys, which it keeps. It does nothing if a view
+// may need the garbage, or the last call is still at work.
+func (in *instance) compact(bounds ...[]byte) {
 	if in.views.Load() > 0 || in.compacting.Swap(true) {
 		return
 	}
-	from, to = bytes.Clone(from), append(bytes.Clone(to), 0)
 	in.users.Go(func() {
 		defer func() {
 			if p := recover(); p != nil { // close did not wait, and came first
@@ -220,7 +231,13 @@ func (in *instance) compact(from, to []byte) {
 			}
 			in.compacting.Store(false)
 		}()
-		_ = in.files.report(in.db.Compact(from, to, false))
+		for from := bounds[0]; len(bounds) > 1 && in.views.Load() == 0; bounds = bounds[1:] {
+			to := append(bounds[1], 0)
+			if bytes.Compare(from, to) < 0 && in.files.report(in.db.Compact(from, to, false)) != nil {
+				return
+			}
+			from = to
+		}
 	})
 }
 
@@ -282,7 +299,7 @@ func (r reader) Range(from, to []byte, fn func(key, value []byte) bool) error {
 			if valid {
 				end = it.Key()
 			}
-			r.of.compact(from, end)
+			r.of.compact(bytes.Clone(from), bytes.Clone(end))
 		}
 		_ = r.of.files.report(it.Close())
 	}

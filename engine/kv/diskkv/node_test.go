@@ -25,6 +25,7 @@ type cluster struct {
 	*testcluster.Cluster[*engine.Node]
 	machine func() engine.StateMachine // for the next node that starts
 	rejoin  bool
+	rebuild bool
 	client  *client.Client
 	count   int64
 }
@@ -39,7 +40,7 @@ func newCluster(t *testing.T, size int, machine func() engine.StateMachine) *clu
 		return engine.Open(engine.Config{
 			Node: n.Node, Cluster: 7, Members: n.Members, Dir: n.Dir, Bootstrap: n.Bootstrap, Listener: n.Listener,
 			Rejoin: c.rejoin, Logger: log, SnapshotBytes: 1 << 10, RetainBytes: 1 << 10, SegmentBytes: 1 << 20,
-			NewStateMachine: func(wire.GroupID) engine.StateMachine { return c.machine() },
+			NewStateMachine: func(wire.GroupID) engine.StateMachine { return c.machine() }, RebuildStore: c.rebuild,
 		})
 	})
 	c.dial()
@@ -159,7 +160,9 @@ func TestWrongStore(t *testing.T) {
 	for _, name := range []string{"wal", "snap"} {
 		replace(c.path(1, name), filepath.Join(old, name))
 	}
-	c.refused(1, "the rest of the directory")
+	for _, c.rebuild = range []bool{true, false} { // a rebuild would hide that the node has lost votes
+		c.refused(1, "the rest of the directory")
+	}
 	c.rejoin = true
 	c.Start(1)
 	c.write(1)
@@ -322,5 +325,31 @@ func TestDamageStopsNode(t *testing.T) {
 			find(t, node.Group(1))
 			testcluster.Eventually(t, "the node stops", func() bool { return errors.Is(node.Err(), engine.ErrStoreFailed) })
 		})
+	}
+}
+
+// repeating writes snapshots in which the key k2 has become a second k1, as a diverged replica can.
+type repeating struct{ *kv.KV }
+
+type snapshotBytes struct{ *bytes.Reader }
+
+func (snapshotBytes) Release() {}
+
+func (r repeating) Snapshot() (engine.Snapshot, error) {
+	return snapshotBytes{bytes.NewReader(bytes.ReplaceAll(snapshot(r.KV), []byte("\x02k2"), []byte("\x02k1")))}, nil
+}
+
+// Large backups are verified with a store on disk, whose Restore does not look for repeated keys.
+func TestVerifyRepeatedKey(t *testing.T) {
+	c := newCluster(t, 1, func() engine.StateMachine { return repeating{kv.New()} })
+	for _, key := range []string{"k1", "k2"} {
+		must(c.client.Do(t.Context(), kv.AppendPut(nil, []byte(key), nil)))
+		var backup bytes.Buffer
+		must(c.Nodes[1].Backup(t.Context(), &backup))
+		_, err := engine.Restore(engine.RefoundConfig{Dir: t.TempDir(),
+			Verify: func(engine.Backup, int64) engine.StateMachine { return New() }}, &backup)
+		if (err == nil) != (key == "k1") {
+			t.Errorf("after %s: %v", key, err)
+		}
 	}
 }
