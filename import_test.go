@@ -143,20 +143,28 @@ var layers = map[string]layer{
 	"internal/nodeconfig": {imports: []string{"engine", "engine/kv", "engine/kv/diskkv", "engine/paxos",
 		"engine/snapshot", "engine/transport", "engine/wal", "internal/admin", "internal/buildinfo",
 		"internal/faultdisk", "wire"}, closed: true},
-	"cmd": {imports: []string{
-		"bench", "bench/cluster", "engine", "engine/prom", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv",
-		"engine/client", "engine/history", "engine/kv/diskkv", "engine/kv/kvclient", "internal/kvhttp",
-		"internal/httpserver", "internal/lockrun",
-		"engine/sim", "batching", "wire", "internal/bounded", "internal/health", "internal/newdir",
-		"internal/plaintext", "internal/backupfile", "internal/admin", "internal/nodeconfig", "internal/buildinfo",
-		"internal/faultdisk", "internal/outfile", "internal/tabular", "internal/units", "internal/systems",
-		"internal/machine", "internal/reconfig"}},
+
+	// Only measure and main may import bench: a change to the benchmark must not change how a production node runs.
+	"cmd": {imports: append([]string{"cmd/paxbench/internal/operate", "cmd/paxbench/internal/kv", "bench", "bench/cluster",
+		"internal/systems", "engine/history", "engine/sim"}, operatorImports...)},
+	"cmd/paxbench/internal/operate": {imports: operatorImports},
+	"cmd/paxbench/internal/kv":      {imports: operatorImports},
+	"cmd/paxbench/internal/cli":     {imports: append([]string{"bench", "bench/cluster", "engine/sim"}, operatorImports...)},
 
 	"deploy":   {},                                                                       // manifests.go has modules of its own
 	"examples": {imports: []string{"engine", "engine/enginetest", "wire"}, closed: true}, // users copy these, so they must be self-contained
 	"examples/adapter": {imports: []string{"bench", "bench/cluster", "bench/system", "engine", "engine/client",
 		"engine/history", "engine/kv/kvclient", "internal/testbin"}, closed: true},
 	"examples/bank": {imports: []string{"bench", "bench/cluster", "engine", "wire"}, closed: true},
+}
+
+var operatorImports = []string{
+	"cmd/paxbench/internal/cli", "engine", "engine/prom", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv",
+	"engine/client", "engine/kv/diskkv", "engine/kv/kvclient", "internal/kvhttp", "internal/httpserver", "internal/lockrun",
+	"batching", "wire", "internal/bounded", "internal/health", "internal/newdir",
+	"internal/plaintext", "internal/backupfile", "internal/admin", "internal/nodeconfig", "internal/buildinfo",
+	"internal/faultdisk", "internal/outfile", "internal/tabular", "internal/units",
+	"internal/machine", "internal/reconfig",
 }
 
 var benchImports = []string{
@@ -187,7 +195,7 @@ var pure = []string{
 
 // monitors lists the layers that may import the Prometheus client. Programs that embed the engine choose their own
 // metrics library.
-var monitors = []string{"internal/kvhttp", "engine/prom", "cmd"}
+var monitors = []string{"internal/kvhttp", "engine/prom", "cmd", "cmd/paxbench/internal/operate"}
 
 // unit holds the imports of one package's code, or of its tests.
 type unit struct {
@@ -208,34 +216,6 @@ func TestImportRules(t *testing.T) {
 	}
 	for _, v := range violations(module, units) {
 		t.Error(v)
-	}
-}
-
-// operatorFiles matches the files in cmd/paxbench that implement the commands for operating a cluster.
-var operatorFiles = strings.Fields(`backup* cert* connect* flags_engine* http* kv* listen* machine* members* refound*
-	restore* serve* status* subscribe* transfer* wal*`)
-
-// TestOperatorCommandsDoNotImportBench checks single files, because these commands share a package with the benchmark's.
-// A change to the benchmark must not be able to change how a production node runs.
-func TestOperatorCommandsDoNotImportBench(t *testing.T) {
-	bench := modulePath(t) + "/bench/"
-	for _, pattern := range operatorFiles {
-		files, _ := filepath.Glob("cmd/paxbench/" + pattern + ".go")
-		if len(files) == 0 {
-			t.Errorf("no file matches %s", pattern)
-		}
-		for _, file := range files {
-			f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ImportsOnly)
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, imp := range f.Imports {
-				name := strings.Trim(imp.Path.Value, `"`)
-				if strings.HasPrefix(name+"/", bench) && !strings.HasSuffix(file, "_test.go") {
-					t.Errorf("%s imports %s", file, name)
-				}
-			}
-		}
 	}
 }
 
@@ -290,6 +270,8 @@ func TestImportRulesCanFail(t *testing.T) {
 		{"the bench imports the command", unit{"bench", false, []string{m + "/cmd/paxbench"}}, 1},
 		{"the command", unit{"cmd/paxbench", false,
 			[]string{m + "/bench/load", m + "/engine/sim", "example.org/cli"}}, 0},
+		{"an operator's command knows the benchmark",
+			unit{"cmd/paxbench/internal/operate", false, []string{m + "/engine", m + "/bench/load"}}, 1},
 		{"the command reaches into the core", unit{"cmd/paxbench", false, []string{m + "/engine/paxos"}}, 1},
 		{"a new layer of the engine", unit{"engine/lease", false, []string{m + "/wire"}}, 1},
 		{"a layer without a rule", unit{"util", false, []string{m + "/wire"}}, 1},

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"path/filepath"
@@ -15,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/disk"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
@@ -153,21 +151,16 @@ func TestBackupAfterFailover(t *testing.T) {
 		l.mu.Lock()
 		before := slices.Clone(l.acked)
 		l.mu.Unlock()
-		nodes := cluster.Nodes{Cluster: 7, Addrs: slices.Collect(maps.Values(c.addrs))}
-		var file bytes.Buffer
+		targets := strings.Join(slices.Collect(maps.Values(c.addrs)), ",")
+		name := filepath.Join(t.TempDir(), fmt.Sprint("copy", round))
 		for deadline := time.Now().Add(time.Minute); ; {
-			file.Reset()
-			err := (&app{err: io.Discard}).copyCluster(t.Context(), nodes, &file)
-			if err == nil {
+			code, _, errs := call(nil, "backup", "--targets", targets, "--cluster-id", "7", "-o", name)
+			if code == exitOK {
 				break
 			}
 			if time.Now().After(deadline) {
-				t.Fatal(err)
+				t.Fatal(errs)
 			}
-		}
-		name := filepath.Join(t.TempDir(), fmt.Sprint("copy", round))
-		if err := os.WriteFile(name, file.Bytes(), 0o600); err != nil {
-			t.Fatal(err)
 		}
 		slow(0)
 		checkRestored(t, name, before)

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/internal/testcluster"
 )
@@ -75,35 +74,6 @@ func TestCertKeepsHosts(t *testing.T) {
 			if strings.Join(got, ",") != want {
 				t.Errorf("%s: %s has the names %q, want %q", x.args, name, got, want)
 			}
-		}
-	}
-}
-
-// TestCertificateFindings checks that the status command reports each kind of certificate problem. Established
-// connections keep working despite these problems, so they would otherwise go unnoticed until a node restarts.
-func TestCertificateFindings(t *testing.T) {
-	t.Parallel()
-	const day = 24 * 3600
-	now := time.Now().Unix()
-	for want, change := range map[string]func(*engine.CertificateStatus){
-		"":                              func(*engine.CertificateStatus) {},
-		"new connections reject: why":   func(c *engine.CertificateStatus) { c.Problem = "certs: why" },
-		"keeps the previous one: why":   func(c *engine.CertificateStatus) { c.Refused = "why" },
-		"whose authority expires":       func(c *engine.CertificateStatus) { c.AuthorityFrom, c.AuthorityUntil = now, now+day },
-		"that is not trusted by node 2": func(c *engine.CertificateStatus) { c.Chain, c.Trusts = []string{"b"}, []string{"a", "b"} },
-	} {
-		s := &statusAnswer{Members: []statusMember{{Node: 1}, {Node: 2}}}
-		for i := range s.Members {
-			s.Members[i].Answers, s.Members[i].Status = true, &engine.Status{NodeStatus: engine.NodeStatus{
-				CertificateFrom: now, CertificateUntil: now + 365*day,
-				Certificate: &engine.CertificateStatus{AuthorityFrom: now - 3500*day, AuthorityUntil: now + 150*day,
-					Chain: []string{"a"}, Trusts: []string{"a"}},
-			}}
-		}
-		change(s.Members[0].Status.Certificate)
-		all := append(s.certificateFindings(&s.Members[0]), s.certificateFindings(&s.Members[1])...)
-		if len(all) != min(len(want), 1) || want != "" && !strings.Contains(all[0].What, want) {
-			t.Errorf("want %q, got %v", want, all)
 		}
 	}
 }

@@ -7,12 +7,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/bench"
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/internal/testlong"
 )
 
@@ -78,28 +75,5 @@ func TestCompareInterrupted(t *testing.T) {
 		"--lockstep", "0", "--rounds", "1000")
 	if code != exitInterrupted || !strings.Contains(out, `"partial": true`) || strings.Contains(out, `"runs_a": 0`) {
 		t.Errorf("exit %d\n%s%s", code, errs, out)
-	}
-}
-
-// TestCompareWithoutFill compares against a baseline (A) whose build lacks --fill. By default, the other side (B) must
-// then not fill its store either, so that both do the same work.
-func TestCompareWithoutFill(t *testing.T) {
-	old := filepath.Join(t.TempDir(), "old")
-	if err := os.WriteFile(old, []byte("#!/bin/sh\ncase \"$*\" in *--fill*) exit 2; esac\n"), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	for fill, want := range map[string]bool{bench.FillAuto: true, bench.FillAlways: false} {
-		p := comparison{sides: [2]side{{binary: old},
-			{binary: cluster.SelfBinary, settings: bench.DefaultConfig(), sliced: []string{}}}}
-		b := &p.sides[1]
-		b.settings.Fill = fill
-		if notes := p.matchStores(); len(notes) != 1 || !strings.HasPrefix(notes[0], "A's build cannot fill") {
-			t.Errorf("--fill %s: notes %q", fill, notes)
-		}
-		for _, args := range [][]string{b.args, b.lockstep, b.sliced} {
-			if slices.Contains(args, "--fill=never") != want {
-				t.Errorf("--fill %s: B runs with %q", fill, args)
-			}
-		}
 	}
 }

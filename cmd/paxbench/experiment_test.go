@@ -3,13 +3,11 @@ package main
 import (
 	"encoding/json"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/testlong"
-	"github.com/spf13/cobra"
 )
 
 // TestScenarioUsage checks that the experiment commands reject invalid arguments before they start, because an
@@ -70,45 +68,6 @@ func TestScenarioUsage(t *testing.T) {
 			!strings.Contains(out, "--batch-bytes") {
 			t.Errorf("%s --help: exit %d\n%s", name, code, out)
 		}
-	}
-}
-
-// TestSides checks that the flags for one side of a comparison reach its child process intact.
-func TestSides(t *testing.T) {
-	t.Parallel()
-	got, err := words(`--a 'b c'  --d="e f" '' g`)
-	if want := []string{"--a", "b c", "--d=e f", "", "g"}; err != nil || !slices.Equal(got, want) {
-		t.Errorf("%q, %v", got, err)
-	}
-	c := &compareConfig{experimentConfig: newExperiment(new(cobra.Command), "")}
-	c.Load.Duration = compareDuration
-	c.fs, _, err = parseSettings([]string{"--nodes", "5", "--slo", "p99<5ms", "--fault", "kill:leader@1s+1s",
-		"--seed", "7"}, false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.flags[1], c.names[1] = "--window 8 --clients 2 --nodes 3", "head"
-	s, err := c.side(1)
-	if err != nil || s.label != "head --window 8 --clients 2 --nodes 3" {
-		t.Fatalf("%q, %v", s.label, err)
-	}
-	for _, want := range []string{"--nodes=3", "--window=8", "--clients=2", "--duration=4s", "--slo=p99<5ms",
-		"--fault=kill:leader@1s+1s"} {
-		if !slices.Contains(s.args, want) {
-			t.Errorf("no %s in %q", want, s.args)
-		}
-	}
-	for _, want := range []string{"--nodes=3", "--window=8", "--clients=1", "--inflight=1"} {
-		if !slices.Contains(s.lockstep, want) {
-			t.Errorf("no %s in lockstep %q", want, s.lockstep)
-		}
-	}
-	if s.sliced != nil {
-		t.Errorf("a fault would be left out in slices: %q", s.sliced)
-	}
-	if all := strings.Join(s.lockstep, " "); strings.Contains(all, "fault") || strings.Contains(all, "seed") ||
-		strings.Contains(all, "duration") {
-		t.Errorf("lockstep %s", all)
 	}
 }
 

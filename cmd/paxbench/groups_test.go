@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -183,9 +184,9 @@ func TestMembersOfAllGroups(t *testing.T) {
 	add := []string{"add", "4=" + joins}
 	// simulates a command that was killed after changing one group
 	c.change("[1 2 3 4]", append(add, "--group", "3")...)
-	if s := statusUntil(t, c.addrs[2], exitAttention); !strings.Contains(s.text(),
+	if s := statusUntil(t, c.addrs[2], exitAttention); !strings.Contains(fmt.Sprint(s.Attention),
 		"group 3 is configured with different members than the rest") {
-		t.Errorf("%s", s.text())
+		t.Errorf("%v", s.Attention)
 	}
 	every := func(outcome string, args ...string) {
 		t.Helper()

@@ -2,52 +2,30 @@ package main
 
 import (
 	"bytes"
-	"slices"
 	"strings"
 	"testing"
 
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
 
-func allCommands() []*cobra.Command { return commands(newRoot(&app{err: &bytes.Buffer{}})) }
+func allCommands() []*cobra.Command { return cli.Commands(newRoot(&cli.App{Err: &bytes.Buffer{}})) }
 
 // commandLine returns the arguments that select cmd, followed by more.
 func commandLine(cmd *cobra.Command, more ...string) []string {
 	return append(strings.Fields(cmd.CommandPath())[1:], more...)
 }
 
-// TestEveryFlagHasAGroup fails if a flag is added to a large command but not to helpLayouts, or if a layout names a
-// flag that no longer exists.
+// TestEveryFlagHasAGroup fails if a flag of a large command is in no section of the help.
 func TestEveryFlagHasAGroup(t *testing.T) {
 	t.Parallel()
 	const ungroupedMax = 10
-	unused := map[string]bool{}
-	for _, layout := range helpLayouts {
-		for _, g := range layout.groups {
-			for _, name := range g.flags {
-				unused[name] = true
-			}
-		}
-	}
 	for _, cmd := range allCommands() {
-		flags := visibleFlags(cmd)
-		for _, g := range groupFlags(cmd) {
-			if g.title == ungroupedTitle && len(flags) > ungroupedMax {
-				t.Errorf("%s: flags %v have no group; add them to helpLayouts", cmd.CommandPath(), g.flags)
-			}
-			for _, name := range g.flags {
-				delete(unused, name)
-			}
+		_, help, _ := call(nil, commandLine(cmd, "--help")...)
+		if _, rest, ok := strings.Cut(help, "\nFlags:\n"); ok && len(cli.VisibleFlags(cmd)) > ungroupedMax {
+			t.Errorf("%s: these flags have no section:\n%s", cmd.CommandPath(), rest)
 		}
-		for _, name := range layoutOf(cmd).common {
-			if !slices.Contains(flags, name) {
-				t.Errorf("%s has no flag --%s, but its layout lists it as common", cmd.CommandPath(), name)
-			}
-		}
-	}
-	if len(unused) > 0 {
-		t.Errorf("helpLayouts names flags that no command has: %v", unused)
 	}
 }
 
@@ -63,7 +41,7 @@ func TestTwoLevelsOfHelp(t *testing.T) {
 			t.Errorf("%s -h: exit %d, %d lines:\n%s%s", path, code, lines, brief, errs)
 		}
 		for line := range strings.SplitSeq(brief, "\n") {
-			if len(line) > helpBrief {
+			if len(line) > 100 {
 				t.Errorf("%s -h: line has %d columns: %s", path, len(line), line)
 			}
 		}
@@ -76,7 +54,7 @@ func TestTwoLevelsOfHelp(t *testing.T) {
 		}
 		_, lists, _ := strings.Cut(full, "\nUsage: ")
 		lists = strings.NewReplacer("[=", " ", "\n", " \n").Replace(lists)
-		for _, name := range visibleFlags(cmd) {
+		for _, name := range cli.VisibleFlags(cmd) {
 			label := "\n      --" + name + " "
 			if short := cmd.Flags().Lookup(name).Shorthand; short != "" {
 				label = "\n  -" + short + ", --" + name + " "
@@ -127,12 +105,13 @@ func TestCompletion(t *testing.T) {
 			t.Errorf("%q completes to %q, want %q", line, got, want)
 		}
 	}
-	if _, err := parseLoss("no-such-kind"); !strings.Contains(err.Error(), strings.Join(completeFault(""), ", ")+" (") {
-		t.Errorf("completion offers the fault kinds %v, but the parser says: %v", completeFault(""), err)
+	kinds := completions("run", "--fault", "")
+	if errs := accept("failover", "--fault", "no-such-kind"); !strings.Contains(errs, strings.Join(kinds, ", ")+" (") {
+		t.Errorf("completion offers the fault kinds %v, but the parser says: %v", kinds, errs)
 	}
 	for _, cmd := range allCommands() {
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
-			values, _ := completeFlag(f, "")
+			values, _ := cli.CompleteFlag(f, "")
 			if kind := f.Value.Type(); strings.Contains(kind, "|") && f.Name != "conflict" &&
 				kind != strings.Join(values, "|") {
 				t.Errorf("%s --%s %s completes to %v", cmd.CommandPath(), f.Name, kind, values)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -16,19 +17,28 @@ import (
 // accept runs a command line up to the point where the command would start its work. It returns the error output, or ""
 // if the command line is valid.
 func accept(args ...string) (mistake string) {
+	if begins, messages := rehearse(args...); !begins {
+		return "the command exited before starting its work: " + messages
+	}
+	return ""
+}
+
+// rehearse is like accept, but also returns the warnings of a valid command line.
+func rehearse(args ...string) (begins bool, messages string) {
 	type begun struct{}
 	var out, errs bytes.Buffer
-	a := &app{in: strings.NewReader(""), out: &out, err: &errs, begun: func() { panic(begun{}) }}
+	a := &cli.App{In: strings.NewReader(""), Out: &out, Err: &errs, Begun: func() { panic(begun{}) }}
 	defer func() {
 		if r := recover(); r != nil {
 			if _, ok := r.(begun); !ok {
 				panic(r)
 			}
-			mistake = ""
+			begins = true
 		}
+		messages = errs.String()
 	}()
 	execute(a, args)
-	return "the command exited before starting its work: " + errs.String()
+	return false, ""
 }
 
 // examples returns the example command lines in a command's help, without the program name and without pipes or
@@ -37,7 +47,7 @@ func examples(t *testing.T, cmd *cobra.Command) (lines [][]string) {
 	t.Helper()
 	shell := regexp.MustCompile(` (<|>|&&|\|) .*`)
 	for _, line := range strings.Split(strings.ReplaceAll(cmd.Example, "\\\n", " "), "\n") {
-		args, err := words(shell.ReplaceAllString(line, ""))
+		args, err := cli.Words(shell.ReplaceAllString(line, ""))
 		if err != nil {
 			t.Errorf("%s: %q: %v", cmd.CommandPath(), line, err)
 		}
@@ -87,7 +97,7 @@ func TestHelpIsTrue(t *testing.T) {
 	special := regexp.MustCompile(`(?:^|[;:,] |and )(0s?|-1) (?:means|for) `)
 	asIn := regexp.MustCompile(`as in (?:'([^']+)'|(\S+?)[;:,.)]?(?: |$))`)
 	tried := 0
-	for _, cmd := range commands(newRoot(&app{err: &bytes.Buffer{}})) {
+	for _, cmd := range cli.Commands(newRoot(&cli.App{Err: &bytes.Buffer{}})) {
 		lines := examples(t, cmd)
 		for _, args := range lines {
 			tried++
@@ -115,8 +125,8 @@ func TestHelpIsTrue(t *testing.T) {
 					t.Errorf("%s --%s %s%s, as its help says: %v", cmd.CommandPath(), f.Name, found[1], found[2], err)
 				}
 			}
-			if c, ok := f.Value.(*choice); ok && !f.Hidden {
-				for _, word := range c.choices {
+			if c, ok := f.Value.(*cli.Choice); ok && !f.Hidden {
+				for _, word := range c.Choices {
 					if err := c.Set(word); err != nil {
 						t.Errorf("%s --%s %s: %v", cmd.CommandPath(), f.Name, word, err)
 					}
@@ -156,7 +166,7 @@ func TestPrintedConfigIsRead(t *testing.T) {
 		"sweep":         {"--vary", "nodes=1,3", "--vary", "value-size=16;list:16,64"},
 	}
 	tried := 0
-	for _, cmd := range commands(newRoot(&app{err: &bytes.Buffer{}})) {
+	for _, cmd := range cli.Commands(newRoot(&cli.App{Err: &bytes.Buffer{}})) {
 		if cmd.Flags().Lookup("print-config") == nil {
 			continue
 		}
@@ -207,20 +217,20 @@ func TestPrintedDefaults(t *testing.T) {
 // lists.
 func TestHelpFits(t *testing.T) {
 	t.Parallel()
-	for _, cmd := range commands(newRoot(&app{err: &bytes.Buffer{}})) {
-		narrow, wide := fill(cmd.Long, helpNarrow), fill(cmd.Long, helpWide)
-		if !slices.Equal(strings.Fields(narrow), strings.Fields(cmd.Long)) || fill(narrow, helpWide) != wide {
+	for _, cmd := range cli.Commands(newRoot(&cli.App{Err: &bytes.Buffer{}})) {
+		narrow, wide := cli.Fill(cmd.Long, 80), cli.Fill(cmd.Long, 120)
+		if !slices.Equal(strings.Fields(narrow), strings.Fields(cmd.Long)) || cli.Fill(narrow, 120) != wide {
 			t.Errorf("%s: wrapping changed the words or the lists:\n%s\nwrapped:\n%s", cmd.CommandPath(),
 				cmd.Long, narrow)
 		}
 		for line := range strings.Lines(narrow) {
-			if len(line) > helpNarrow+1 && len(strings.Fields(line)) > 1 {
+			if len(line) > 81 && len(strings.Fields(line)) > 1 {
 				t.Errorf("%s: too long: %s", cmd.CommandPath(), line)
 			}
 		}
 	}
 	const list = "words at\nthe start\n\n  a, b   one\n         two three\n  c      four\n\nend"
-	if got, want := fill(list, 15),
+	if got, want := cli.Fill(list, 15),
 		"words at the\nstart\n\n  a, b   one\n         two\n         three\n  c      four\n\nend"; got != want {
 		t.Errorf("%s\nbut wanted\n%s", got, want)
 	}

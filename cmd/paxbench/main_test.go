@@ -2,11 +2,17 @@ package main
 
 import (
 	"bytes"
+	"errors"
+	"io"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
 
+	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/operate"
 	"github.com/paxbench/paxbench/internal/testbin"
 )
 
@@ -18,7 +24,7 @@ func TestMain(m *testing.M) { testbin.Main(m, &program) }
 // call runs a command line in this process, with env as its entire environment.
 func call(env []string, args ...string) (code int, stdout, stderr string) {
 	var out, errs bytes.Buffer
-	a := &app{in: strings.NewReader(""), out: &out, err: &errs, environ: env}
+	a := &cli.App{In: strings.NewReader(""), Out: &out, Err: &errs, Environ: env}
 	code = execute(a, args)
 	return code, out.String(), errs.String()
 }
@@ -46,4 +52,47 @@ func spawn(t *testing.T, args ...string) (code int, stdout, stderr string) {
 		t.Fatal(err)
 	}
 	return cmd.ProcessState.ExitCode(), out.String(), errs.String()
+}
+
+// Scripts depend on the exit codes, so the tests spell them out.
+const (
+	exitOK, exitRuntime, exitUsage, exitSLO, exitRegression, exitViolated, exitInvalid = 0, 1, 2, 3, 4, 5, 6
+	exitAttention, exitNoWrites, exitNoMatch, exitInterrupted                          = 7, 8, 9, 130
+)
+
+const outcomeDone, outcomeNotDone, outcomeUnknown = "done", "not done", "unknown"
+
+type (
+	membersAnswer = operate.MembersAnswer
+	statusAnswer  = operate.StatusAnswer
+	statusMember  = operate.StatusMember
+)
+
+var (
+	plainEnv, loadTLS = cli.PlainEnv, cli.LoadTLS
+	stateCodes        = map[string]int{"ok": exitOK, "attention": exitAttention, "no_writes": exitNoWrites}
+)
+
+// A record is the content of a result file. experiment is nil for the record of a plain run.
+type record struct {
+	run        *result.Result
+	experiment experiment.Record
+}
+
+func readAny(file string) (r record, err error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return r, err
+	}
+	if r.experiment, err = experiment.Decode(text); r.experiment != nil {
+		r.run = experiment.RunOf(r.experiment)
+	} else if err == nil {
+		r.run, err = result.Decode(bytes.NewReader(text))
+	}
+	return r, err
+}
+
+func writeTo(file string, encode func(io.Writer) error) error {
+	var b bytes.Buffer
+	return errors.Join(encode(&b), os.WriteFile(file, b.Bytes(), 0o644))
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 )
 
 // TestNumbersAreWhatIsTyped checks that a number from a flag, the environment or a file is either read as a person
@@ -34,13 +34,13 @@ func TestNumbersAreWhatIsTyped(t *testing.T) {
 		for from, run := range map[string]func() (int, string, string){
 			"flag": func() (int, string, string) { return call(nil, "run", "--"+c.flag+"="+c.typed, "--print-config") },
 			"environment": func() (int, string, string) {
-				return call([]string{envName(c.flag) + "=" + c.typed}, "run", "--print-config")
+				return call([]string{cli.EnvName(c.flag) + "=" + c.typed}, "run", "--print-config")
 			},
 			"file": func() (int, string, string) { return call(nil, "run", "--config", file, "--print-config") },
 		} {
 			code, out, errs := run()
 			if c.want == refused {
-				if code != exitUsage || !strings.Contains(errs, c.flag) && !strings.Contains(errs, envName(c.flag)) {
+				if code != exitUsage || !strings.Contains(errs, c.flag) && !strings.Contains(errs, cli.EnvName(c.flag)) {
 					t.Errorf("%s %s by %s: exit %d, %s", c.flag, c.typed, from, code, errs)
 				}
 				continue
@@ -55,35 +55,5 @@ func TestNumbersAreWhatIsTyped(t *testing.T) {
 	if code, _, errs := call(nil, "serve", "--cluster-id", "010", "--print-config"); code != exitUsage ||
 		!strings.Contains(errs, "without the zeros") {
 		t.Errorf("--cluster-id 010: exit %d, %s", code, errs)
-	}
-}
-
-// TestSweepNamesWhatIsMeasured checks that a sweep labels each row with the value that was measured, and rejects two
-// spellings of the same value.
-func TestSweepNamesWhatIsMeasured(t *testing.T) {
-	t.Parallel()
-	known, _, err := parseSettings(nil, false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for text, want := range map[string]string{
-		"window=010,0x10,1_0_0": "10 16 100", "batch-delay=010ms,1.05ms,0s": "10ms 1.05ms 0s",
-		"batch-bytes=016KiB,100KiB":                    "16KiB 100KiB",
-		"value-size=uniform:01..010;list:08,16;1.5KiB": "uniform:1..10 list:8,16 1.5KiB", "reads=0.05,00.5": "0.05 0.5",
-		"rate=1e3,0100":               "1e3 100",
-		"fsync=always,interval=010ms": "always interval=010ms", "fault=;kill:leader@1s+1s": " kill:leader@1s+1s",
-		"window=8,08": "same value", "batch-bytes=64KiB,65536": "same value",
-	} {
-		axis, err := experiment.ParseAxis(text)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := normalizeAxis(known, &axis); err != nil {
-			if !strings.Contains(err.Error(), want) {
-				t.Errorf("%s: %v", text, err)
-			}
-		} else if got := strings.Join(axis.Values, " "); got != want {
-			t.Errorf("%s: rows are named %q, want %q", text, got, want)
-		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine/history"
 	"github.com/paxbench/paxbench/internal/testlong"
 	"golang.org/x/sys/unix"
@@ -58,7 +59,7 @@ func TestOutputsRefused(t *testing.T) {
 	}
 	defer f.Close()
 	var errs strings.Builder
-	a := &app{in: strings.NewReader(""), out: f, err: &errs}
+	a := &cli.App{In: strings.NewReader(""), Out: f, Err: &errs}
 	if code := execute(a, []string{"run", "-o", f.Name()}); code != exitUsage ||
 		!strings.Contains(errs.String(), "the report is also written there") {
 		t.Errorf("the record over the report: exit %d, %s", code, &errs)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/spf13/cobra"
 )
 
@@ -60,7 +61,7 @@ func TestPageCommands(t *testing.T) {
 	}
 	certificates(t)
 	for _, c := range commands {
-		args, err := words(strings.TrimPrefix(strings.TrimSuffix(c.line, " &"), "TEST_LONG=1 "))
+		args, err := cli.Words(strings.TrimPrefix(strings.TrimSuffix(c.line, " &"), "TEST_LONG=1 "))
 		if err != nil {
 			t.Errorf("%s: %q: %v", c.page, c.line, err)
 			continue
@@ -98,7 +99,7 @@ func TestPageCommands(t *testing.T) {
 // TestPageFlags checks that every paxbench subcommand and flag that the documentation mentions in inline code exists.
 func TestPageFlags(t *testing.T) {
 	t.Parallel()
-	root := newRoot(&app{err: &bytes.Buffer{}})
+	root := newRoot(&cli.App{Err: &bytes.Buffer{}})
 	span := regexp.MustCompile("`paxbench ([^`]+)`")
 	flag := regexp.MustCompile(`(?:^| )--([a-z][a-z-]*)`)
 	tried := 0
@@ -110,14 +111,14 @@ func TestPageFlags(t *testing.T) {
 		for _, found := range span.FindAllStringSubmatch(string(text), -1) {
 			tried++
 			name, _, _ := strings.Cut(found[1], " ")
-			i := slices.IndexFunc(commands(root), func(c *cobra.Command) bool { return c.Name() == name && c.Parent() == root })
+			i := slices.IndexFunc(cli.Commands(root), func(c *cobra.Command) bool { return c.Name() == name && c.Parent() == root })
 			if i < 0 {
 				if name != "help" && name != "version" {
 					t.Errorf("%s: %s: there is no such command", filepath.Base(page), found[0])
 				}
 				continue
 			}
-			cmd := commands(root)[i]
+			cmd := cli.Commands(root)[i]
 			for _, f := range flag.FindAllStringSubmatch(strings.Split(found[1], "'")[0], -1) {
 				known := cmd.Flags().Lookup(f[1]) != nil || f[1] == "help"
 				for _, sub := range cmd.Commands() {

@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/testcluster"
@@ -526,7 +527,7 @@ func TestProbeCommand(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "probe")
 	code, out, errs := spawn(t, "probe", "--quick", "--format", "json", "--data-dir", dir)
-	var p probeResult
+	var p struct{ Limits bench.Limits }
 	if err := json.Unmarshal([]byte(out), &p); err != nil || code != exitOK {
 		t.Fatalf("exit %d, %v: %s", code, err, errs)
 	}
@@ -537,9 +538,5 @@ func TestProbeCommand(t *testing.T) {
 	}
 	if _, err := os.Stat(dir); err == nil {
 		t.Error("the probe's directory is still there")
-	}
-	var text bytes.Buffer
-	if err := p.text(&text); err != nil || !strings.Contains(text.String(), "bare pipe") {
-		t.Errorf("%v\n%s", err, &text)
 	}
 }

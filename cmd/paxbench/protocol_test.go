@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/testlong"
 )
 
@@ -52,7 +53,7 @@ func TestProtocolCommands(t *testing.T) {
 	for _, line := range lines {
 		t.Run(line, func(t *testing.T) {
 			t.Parallel()
-			args, err := words(line)
+			args, err := cli.Words(line)
 			if err != nil {
 				t.Fatal(err)
 			}

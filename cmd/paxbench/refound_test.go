@@ -5,8 +5,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/paxbench/paxbench/engine"
 )
 
 // TestRefound checks that refound, which recovers a surviving node as a new cluster, refuses to run while other old
@@ -36,15 +34,4 @@ func TestRefound(t *testing.T) {
 	c.dirs[1], c.peers[1] = to, c.format(1)
 	c.start(1)
 	c.audit(l, 1)
-}
-
-// TestPrintedServeCommand checks that the serve command that refound prints includes the mode, state machine and number
-// of groups. Without them, the new node would refuse to start.
-func TestPrintedServeCommand(t *testing.T) {
-	var out strings.Builder
-	p := &engine.Refounding{Node: 1, Cluster: 7, Mode: "fast", Fixed: 3, StateMachineName: "null"}
-	(&app{out: &out}).printNextSteps(p, "new")
-	if want := "--data-dir new --mode fast --sm null --groups 3\n"; !strings.Contains(out.String(), want) {
-		t.Errorf("no %q in:\n%s", want, &out)
-	}
 }

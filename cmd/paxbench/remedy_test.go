@@ -115,3 +115,9 @@ func TestGrownClusterTornLog(t *testing.T) {
 		c.servers[id].end(t)
 	}
 }
+
+// These are the warnings that must accompany the advice to use a flag once, and each start with that flag.
+const (
+	rejoinWarning     = "remove --rejoin once the node has started: every start with it suspends the node's vote"
+	acceptTornWarning = "remove --accept-torn-tail once the node has started: it would also accept later damage"
+)

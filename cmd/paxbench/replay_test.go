@@ -6,8 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/bench"
-	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/testlong"
 )
 
@@ -53,27 +51,5 @@ func TestReplay(t *testing.T) {
 	if code != exitOK || !strings.Contains(out, "--fault=kill:follower@200ms+300ms") ||
 		!strings.Contains(out, "'--slo=p50<1h'") || !strings.Contains(out, "--seed=7") {
 		t.Errorf("exit %d, %s", code, out)
-	}
-}
-
-// TestReplayRefuses checks that replay rejects a record that it cannot repeat and reports unknown settings, instead of
-// silently running something different.
-func TestReplayRefuses(t *testing.T) {
-	for _, args := range [][]string{{"replay"}, {"replay", "none.json"}, {"replay", "a", "b"}} {
-		if code, _, errs := call(nil, args...); code != exitUsage || errs == "" {
-			t.Errorf("%q: exit %d, %s", args, code, errs)
-		}
-	}
-	r := &result.Result{Seed: 3}
-	r.Config.Cluster = bench.Remote
-	if _, _, err := replayArgs(r, runSettings()); err == nil || !strings.Contains(err.Error(), "paxbench load") {
-		t.Errorf("a remote cluster: %v", err)
-	}
-	r.Config.Cluster = bench.Process
-	r.Config.Extra = map[string]string{"segment_bytes": "1048576", "warp_factor": "9"}
-	args, left, err := replayArgs(r, runSettings())
-	if err != nil || !strings.Contains(strings.Join(args, " "), "--segment-bytes=1MiB") || len(left) != 1 ||
-		left[0] != "warp_factor=9" {
-		t.Errorf("%q, %q, %v", args, left, err)
 	}
 }

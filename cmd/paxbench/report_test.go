@@ -12,6 +12,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 )
 
 // recordFile writes a small valid record and returns its path.
@@ -158,7 +159,7 @@ func TestUseColor(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	if isTerminal(f) || useColor(f) {
+	if cli.IsTerminal(f) || cli.UseColor(f) {
 		t.Error("a regular file is treated as a terminal")
 	}
 }

@@ -7,7 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/sim"
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/simulate"
 )
 
 // TestSimCommand checks that sim reports what it simulated, and rejects invalid arguments before it starts.
@@ -30,7 +31,7 @@ func TestSimCommand(t *testing.T) {
 		{"sim 7", exitUsage, ""},
 	} {
 		var out, errs strings.Builder
-		if code := execute(&app{in: strings.NewReader(""), out: &out, err: &errs},
+		if code := execute(&cli.App{In: strings.NewReader(""), Out: &out, Err: &errs},
 			strings.Fields(c.args)); code != c.code {
 			t.Errorf("%s: exit %d, want %d: %s", c.args, code, c.code, errs.String())
 		}
@@ -44,7 +45,7 @@ func TestSimCommand(t *testing.T) {
 // the seed. It simulates no schedule, so that the test stays deterministic.
 func TestSimFresh(t *testing.T) {
 	var errs strings.Builder
-	a := &app{in: strings.NewReader(""), out: io.Discard, err: &errs}
+	a := &cli.App{In: strings.NewReader(""), Out: io.Discard, Err: &errs}
 	first := uint64(time.Now().UnixMilli())
 	if code := execute(a, strings.Fields("sim --fresh --seeds 0")); code != exitOK {
 		t.Fatalf("exit %d: %s", code, errs.String())
@@ -53,7 +54,7 @@ func TestSimFresh(t *testing.T) {
 	if n, err := fmt.Sscanf(errs.String(), "seeds %d to %d", &from, &to); n != 2 || from < first || to != from-1 {
 		t.Errorf("%v: %s", err, errs.String())
 	}
-	again := (&simConfig{nodes: 3, beyond: true}).reproCommand(&sim.Violation{Seed: from})
+	again := simulate.ReproCommand(from, 3, true)
 	if want := fmt.Sprintf(" sim --seed %d --trace --beyond --nodes 3", from); !strings.HasSuffix(again, want) {
 		t.Errorf("%q does not end in %q", again, want)
 	}

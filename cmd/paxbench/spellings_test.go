@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/backupfile"
 	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/spf13/pflag"
@@ -44,7 +45,7 @@ func TestSpellings(t *testing.T) {
 	} {
 		for source, given := range map[string]struct{ env, args []string }{
 			"flag":        {args: []string{"--" + c.flag + "=" + c.typed}},
-			"environment": {env: []string{envName(c.flag) + "=" + c.typed}},
+			"environment": {env: []string{cli.EnvName(c.flag) + "=" + c.typed}},
 			"file":        {args: []string{"--config", tempConfig(t, c.flag+": "+c.typed+"\n")}},
 		} {
 			code, out, errs := call(given.env, append([]string{"run", "--print-config"}, given.args...)...)
@@ -93,13 +94,13 @@ func TestNoRawParserErrors(t *testing.T) {
 	}
 	for _, cmd := range allCommands() {
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
-			_, isPath := f.Value.(pathValue)
+			_, isPath := f.Value.(cli.PathValue)
 			if strings.HasPrefix(f.Value.Type(), "string") && !isPath && !slices.Contains(notPaths, f.Name) {
 				t.Errorf("%s --%s: add it to pathFlags, or to this test if it is not a path", cmd.CommandPath(), f.Name)
 			}
 			for _, value := range junk {
-				if err := cmd.Flags().Set(f.Name, value); err != nil && raw.MatchString(explainFlagError(err).Error()) {
-					t.Errorf("%s: %v", cmd.CommandPath(), explainFlagError(err))
+				if err := cmd.Flags().Set(f.Name, value); err != nil && raw.MatchString(cli.ExplainFlagError(err).Error()) {
+					t.Errorf("%s: %v", cmd.CommandPath(), cli.ExplainFlagError(err))
 				}
 			}
 		})
@@ -179,22 +180,29 @@ func TestNoTerminalEscapes(t *testing.T) {
 		_, out, errs := call(nil, args...)
 		check(args[0], out+errs)
 	}
-	_, _, errs := call([]string{envPrefix + escapes + "=1"}, "version")
+	_, _, errs := call([]string{cli.EnvPrefix + escapes + "=1"}, "version")
 	check("the warning about an unknown variable", errs)
-	for _, format := range []string{"text", "json"} {
-		var out strings.Builder
-		answer := &statusAnswer{Attention: []finding{{What: escapes}}, Notes: []string{escapes}}
-		if err := (&statusConfig{format: format}).show(&out, answer, nil); err != nil {
-			t.Fatal(err)
-		}
-		check("status --format "+format, out.String())
-	}
 }
 
 // TestQuotedPatterns checks that a suggested command such as "rm -r DIR" quotes names that a shell would expand.
 func TestQuotedPatterns(t *testing.T) {
 	t.Parallel()
-	if got, want := quoted([]string{"a[1]/b", "c?", "~d", "--rate=1"}), "'a[1]/b' 'c?' '~d' --rate=1"; got != want {
+	if got, want := cli.Quoted([]string{"a[1]/b", "c?", "~d", "--rate=1"}), "'a[1]/b' 'c?' '~d' --rate=1"; got != want {
 		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+// TestDidYouMean checks that a simple typo gets a suggestion and an unrelated word gets none.
+func TestDidYouMean(t *testing.T) {
+	known := []string{"nodes", "inflight", "batch-bytes", "batch-delay"}
+	for typed, want := range map[string]string{
+		"node": `; did you mean "nodes"?`, "ndoes": `; did you mean "nodes"?`,
+		"batch-byte": `; did you mean "batch-bytes"?`,
+		"in-flight":  `; did you mean "inflight"?`, "batch": `; did you mean "batch-bytes" or "batch-delay"?`,
+		"xyzzyplughfoo": "",
+	} {
+		if got := cli.DidYouMean(typed, known); got != want {
+			t.Errorf("%s: %q, want %q", typed, got, want)
+		}
 	}
 }

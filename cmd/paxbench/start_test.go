@@ -1,10 +1,6 @@
 package main
 
 import (
-	"bytes"
-	"fmt"
-	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -66,37 +62,4 @@ func TestServeStartAuto(t *testing.T) {
 		startServer(t, append(alone, "--start", "alone")...).end(t)
 	}
 	startServer(t, append(alone, "--start", "auto")...).end(t)
-}
-
-// TestServeListens checks that a node warns if its host name resolves to a loopback address that other machines cannot
-// reach, unless the whole cluster runs on one machine. If the node cannot listen on its own name, the error must
-// suggest --listen.
-func TestServeListens(t *testing.T) {
-	here := &net.TCPAddr{IP: net.IPv4(127, 0, 1, 1), Port: 7001}
-	for _, x := range []struct {
-		peers map[wire.NodeID]string
-		named bool // whether --listen was given
-		warns bool
-	}{
-		{peers: map[wire.NodeID]string{1: "alpha:7001", 2: "beta:7001"}, warns: true},
-		{peers: map[wire.NodeID]string{1: "alpha:7001"}, warns: true},
-		{peers: map[wire.NodeID]string{1: "alpha:7001", 2: "beta:7001"}, named: true},
-		{peers: map[wire.NodeID]string{1: "alpha:7001", 2: "alpha:7002"}},
-		{peers: map[wire.NodeID]string{1: "localhost:7001", 2: "beta:7001"}},
-		{peers: map[wire.NodeID]string{1: "127.0.1.1:7001", 2: "127.0.1.2:7001"}},
-	} {
-		var log bytes.Buffer
-		c := &serveConfig{node: 1, peers: x.peers, listen: x.peers[1], listenByPeers: !x.named}
-		c.warnOfLoopback(here, slog.New(slog.NewTextHandler(&log, nil)))
-		if strings.Contains(log.String(), "--listen 0.0.0.0:7001") != x.warns {
-			t.Errorf("%v, --listen given: %v: %q", x.peers, x.named, log.String())
-		}
-	}
-	_, err := net.Listen("tcp", "192.0.2.1:7001") // reserved for documentation, so no interface has this address
-	for _, err := range []error{err, fmt.Errorf("listen: %w", &net.DNSError{Name: "alpha", IsNotFound: true})} {
-		c := &serveConfig{node: 1, listen: "alpha:7001", listenByPeers: true}
-		if said := explainOpen(err, c).Error(); !strings.Contains(said, "--listen 0.0.0.0:7001") {
-			t.Errorf("%v: %s", err, said)
-		}
-	}
 }

@@ -12,12 +12,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/internal/backupfile"
-	"github.com/paxbench/paxbench/internal/health"
 	"github.com/paxbench/paxbench/internal/testcluster"
 	"github.com/paxbench/paxbench/internal/testlong"
 )
@@ -287,28 +285,5 @@ func TestBackupSkipsOddReplica(t *testing.T) {
 	c.expect(exitRuntime, []string{"restore", file, "--to", dir}, "the state machine cannot restore it")
 	if left, _ := os.ReadDir(dir); len(left) > 0 {
 		t.Errorf("restore has left %v", left)
-	}
-}
-
-// status must warn before a backup or a write fails for lack of space, and advise a compaction only if it pays.
-func TestStatusOfStore(t *testing.T) {
-	for _, x := range []struct {
-		store         health.Store
-		finding, note string
-	}{
-		{health.Store{Keys: 1e6, DeletedKeys: 1e5, QuotaUsed: 0.8, SnapshotRoom: 500 << 20}, "", ""},
-		{health.Store{Keys: 1, DeletedKeys: 5}, "", ""},
-		{health.Store{SnapshotRoom: 900 << 20}, "for a backup or a peer needs 900 MiB", ""},
-		{health.Store{QuotaUsed: 0.95}, "95% of its quota", ""},
-		{health.Store{Keys: 1e4, DeletedKeys: 1e5}, "", "paxbench kv compact --targets a:1"},
-	} {
-		m := statusMember{Node: 1, Addr: "a:1", Answers: true, Store: x.store,
-			Status: &engine.Status{Leader: 1, NodeStatus: engine.NodeStatus{DiskFree: 1 << 30, DiskSize: 1 << 31}}}
-		s := &statusAnswer{Leader: 1, Members: []statusMember{m}, seen: &inspection{}}
-		findings, notes := append(s.memberFindings(&m), s.quotaFindings()...), s.compactionNotes()
-		if (len(findings) > 0) != (x.finding != "") || !strings.Contains(fmt.Sprint(findings), x.finding) ||
-			(len(notes) > 0) != (x.note != "") || !strings.Contains(fmt.Sprint(notes), x.note) {
-			t.Errorf("%+v: %v, %v", x.store, findings, notes)
-		}
 	}
 }

@@ -45,7 +45,7 @@ func TestTrend(t *testing.T) {
 			t.Errorf("%s: exit %d, no %q in\n%s%s", flag, code, want, out, errs)
 		}
 	}
-	for format, unit := range map[string]string{biggerIsBetter: "ops/s", smallerIsBetter: "ns"} {
+	for format, unit := range map[string]string{"bigger-is-better": "ops/s", "smaller-is-better": "ns"} {
 		_, out, errs := call(nil, "trend", dir, "--format", format)
 		var all []map[string]any
 		if err := json.Unmarshal([]byte(out), &all); err != nil || len(all) == 0 {
@@ -66,7 +66,7 @@ func TestTrend(t *testing.T) {
 // TestExperimentsWriteHTML checks that the experiments accept --format html, so that their plots need no second command.
 func TestExperimentsWriteHTML(t *testing.T) {
 	t.Parallel()
-	if work, messages := intent("failover", "--format", "html"); work == "" {
+	if messages := accept("failover", "--format", "html"); messages != "" {
 		t.Error(messages)
 	}
 }

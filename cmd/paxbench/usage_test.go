@@ -4,12 +4,15 @@ import (
 	"encoding/binary"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"unicode/utf16"
 
 	"github.com/paxbench/paxbench/bench/env"
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/spf13/pflag"
 )
 
 // TestUsageErrors checks that each invalid command line exits with code 2 before anything starts, with a message that
@@ -406,5 +409,113 @@ func TestHelp(t *testing.T) {
 	}
 	if code, out, _ = call(nil, "version"); code != exitOK || !strings.HasPrefix(out, "paxbench ") {
 		t.Errorf("exit %d: %s", code, out)
+	}
+}
+
+// reviewed lists the flags of the commands that run no benchmarks. The test cannot observe their effect, so they were
+// checked by hand. Before you add a flag here, make sure that the command rejects it or warns whenever it has no
+// effect. That may need a rule in noEffects.
+var reviewed = map[string]string{
+	"paxbench": "version",
+	"replay": `output format quiet verbose no-color allow-disturbed data-dir keep-data allow-tmpfs no-probe history
+		print-command system hosts load-hosts ssh host-dir`,
+	"probe":  "data-dir quick format quiet",
+	"report": "format output series no-color",
+	"trend":  "format output order threshold force no-color",
+	"verify": "limit format",
+	"serve": `node cluster-id listen peers peer-addrs data-dir accept-torn-tail rejoin rebuild-store bootstrap start join prefer tls
+		max-clients max-clients-per-addr
+		plain-too procs ready log-format http pprof with-parent with-disk-control mode backoff learn quorum auxiliary sm
+		fsync batch-bytes batch-delay window compress snapshot-bytes retain-bytes lease groups store kv-http segment-bytes
+		kv-quota kv-auto-compact`,
+	"status":    "targets cluster-id tls watch format",
+	"members":   "targets cluster-id tls group replica timeout format",
+	"transfer":  "to targets cluster-id tls group timeout",
+	"subscribe": "node cluster-id tls group from count format",
+	"cert":      "dir nodes node clients valid hosts",
+	"txn":       "targets cluster-id tls idempotency-key timeout format",
+	"lock":      "targets cluster-id tls ttl wait timeout",
+	"put":       "targets cluster-id tls absent if-version ttl idempotency-key timeout format",
+	"delete":    "targets cluster-id tls if-version prefix idempotency-key timeout format",
+	"cas":       "targets cluster-id tls absent idempotency-key timeout format",
+	"get":       "targets cluster-id tls timeout format",
+	"scan":      "targets cluster-id tls from-key limit timeout format",
+	"watch":     "targets cluster-id tls positions from-position limit timeout format",
+	"compact":   "targets cluster-id tls timeout format",
+	"backup":    "targets cluster-id tls output timeout",
+	"restore":   "to node peers cluster-id quorum auxiliary epoch-margin verify",
+	"refound":   "from to node cluster-id peers copy yes epoch-margin",
+	"inspect":   "records format",
+	"repair":    "from dry-run",
+	"sim":       "seeds seed fresh nodes workers findings explore explore-only explore-memory explore-ends beyond trace",
+	"bash":      "no-descriptions", "zsh": "no-descriptions", "fish": "no-descriptions", "powershell": "no-descriptions",
+	"benchmarks": "output readme family record rounds only flags",
+}
+
+// TestIgnoredFlags checks the flags whose effect depends on other flags. The command must print a message if such a
+// flag has no effect, and no message otherwise.
+func TestIgnoredFlags(t *testing.T) {
+	record, err := filepath.Abs("../../bench/result/testdata/old.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(t.TempDir())
+	const sides = "compare --a=--nodes=1 --b= "
+	for line, want := range map[string]string{
+		"run --arrival poisson":                         "--arrival is ignored",
+		"run --arrival poisson --rate 10":               "",
+		"run --system etcd --fsync never":               "use --system-option",
+		"run --system etcd --rate 10":                   "",
+		"run --ssh ssh":                                 "--ssh is ignored",
+		"sweep --vary system=paxbench,nats --window 4":  "--window is ignored",
+		"compare --a=--fsync=never --b=--system=etcd":   "",
+		"compare --fsync=never --a= --b=--system=etcd":  "--fsync is ignored",
+		"load --system etcd --targets 127.0.0.1:1":      "",
+		"groups --system etcd":                          "--system etcd cannot be used",
+		"run --sm null --keys 5":                        "--keys is ignored",
+		"run --slo recovered<1s":                        "this run has none",
+		"run --slo p99.9<1s --slo unavailable<1s":       "",
+		"search --slo p95<1s --arrival poisson":         "",
+		"sweep --vary rate=0,10 --arrival poisson":      "",
+		"sweep --vary read-mode=log,stale":              "--read-mode is ignored",
+		"sweep --vary nodes=1,3 --nodes 5":              "--nodes is ignored",
+		"scenario duel --slo p99<1s":                    "--slo cannot be used",
+		"scenario duel --backoff none":                  "--backoff is ignored",
+		sides + "--duration 9s --warmup 2s":             "",
+		sides + "--duration 9s --slices 3":              "--duration is ignored",
+		sides + "--slo p99<1s --slices 3":               "--slices is ignored",
+		sides + "--rounds 9 --detect 5%":                "--detect is ignored",
+		"compare --a=--slo=p99<1s --b=":                 "checked on side B",
+		"compare --a=--seed=4 --b=":                     "--seed is ignored",
+		"compare --duration 9s RECORD RECORD":           "--duration is ignored",
+		"compare --slo p99<1s --name-a x RECORD RECORD": "",
+		"report --series lag RECORD":                    "--series is ignored",
+		"replay --print-command -o x RECORD":            "--output is ignored",
+		"cert --node 2 --nodes 5":                       "--nodes is ignored",
+		"sim --explore list --seeds 5":                  "--seeds is ignored",
+	} {
+		args := strings.Fields(line)
+		for i := range args {
+			args[i] = strings.Replace(args[i], "RECORD", record, 1)
+		}
+		if _, got := rehearse(args...); !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%s: got %q, want %q", line, got, want)
+		}
+	}
+}
+
+// TestEveryFlagIsReviewed checks that reviewed lists every flag of the commands that make no runs. The other commands
+// are covered by TestEveryFlagHasAnEffect.
+func TestEveryFlagIsReviewed(t *testing.T) {
+	t.Parallel()
+	measuring := strings.Fields("run load compare sweep search failover metastability scenario groups systems slices")
+	for _, cmd := range allCommands() {
+		name := cmd.Name()
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			if !slices.Contains(measuring, name) && !cli.NotSettings[f.Name] &&
+				!slices.Contains(strings.Fields(reviewed[name]), f.Name) {
+				t.Errorf("%s --%s: check that it is never silently ignored, and add it to reviewed", name, f.Name)
+			}
+		})
 	}
 }

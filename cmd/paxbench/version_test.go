@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 )
 
 // TestVersion checks that "paxbench version" and "paxbench --version" print the same line, and checks the line's
@@ -17,11 +19,11 @@ func TestVersion(t *testing.T) {
 		t.Errorf("--version: exit %d, %q, version says %q; %s", code, flag, long, errs)
 	}
 	for want, got := range map[string]string{
-		"paxbench v1.2.3 ":                          versionLine("v1.2.3", "", false),
-		"paxbench v1.2.3 50bea44eef (modified) ":    versionLine("v1.2.3", "50bea44eef", true),
-		"paxbench 50bea44eef go":                    versionLine("", "50bea44eef", false),
-		"paxbench v0.0.0-20261218174156-50bea44 go": versionLine("v0.0.0-20261218174156-50bea44", "50bea44", false),
-		"paxbench unknown commit go":                versionLine("", "", false),
+		"paxbench v1.2.3 ":                          cli.VersionLine("v1.2.3", "", false),
+		"paxbench v1.2.3 50bea44eef (modified) ":    cli.VersionLine("v1.2.3", "50bea44eef", true),
+		"paxbench 50bea44eef go":                    cli.VersionLine("", "50bea44eef", false),
+		"paxbench v0.0.0-20261218174156-50bea44 go": cli.VersionLine("v0.0.0-20261218174156-50bea44", "50bea44", false),
+		"paxbench unknown commit go":                cli.VersionLine("", "", false),
 	} {
 		if !strings.HasPrefix(got, want) {
 			t.Errorf("%q does not begin with %q", got, want)

@@ -231,10 +231,10 @@ func unnamed(t types.Type) types.Type {
 	return types.NewSignatureType(nil, nil, nil, strip(sig.Params()), strip(sig.Results()), sig.Variadic())
 }
 
-var exitCode = regexp.MustCompile(`^exit[A-Z]`)
+var exitCode = regexp.MustCompile(`^[eE]xit[A-Z]`)
 
 func (s *surface) addFile(pkg, file string, f *ast.File, info *types.Info) {
-	command := pkg == "cmd/paxbench"
+	command := strings.HasPrefix(pkg, "cmd/paxbench")
 	declared := map[ast.Expr]bool{}
 	ast.Inspect(f, func(n ast.Node) bool {
 		switch n := n.(type) {
@@ -247,7 +247,7 @@ func (s *surface) addFile(pkg, file string, f *ast.File, info *types.Info) {
 			}
 		case *ast.Ident:
 			if c, ok := info.Defs[n].(*types.Const); ok && command && exitCode.MatchString(n.Name) {
-				s.names = append(s.names, fmt.Sprintf("exit %s = %v", n.Name, c.Val()))
+				s.names = append(s.names, fmt.Sprintf("exit %s = %v", n.Name[len("exit"):], c.Val()))
 			}
 		case *ast.CallExpr:
 			if m, ok := n.Fun.(*ast.SelectorExpr); ok && command &&

@@ -14,13 +14,16 @@ import (
 
 func init() {
 	if len(os.Args) == 2 && os.Args[1] == "list-commands" {
-		root := newRoot(&app{in: os.Stdin, out: os.Stdout, err: os.Stderr})
+		root := compatRoot(newRoot)
 		root.InitDefaultHelpCmd()
 		root.InitDefaultCompletionCmd()
 		compatList(root.Name(), root)
 		os.Exit(0)
 	}
 }
+
+// compatRoot calls newRoot, whose parameter has a different type in each release.
+func compatRoot[App any](newRoot func(*App) *cobra.Command) *cobra.Command { return newRoot(new(App)) }
 
 func compatList(path string, cmd *cobra.Command) {
 	fmt.Println("command", path)

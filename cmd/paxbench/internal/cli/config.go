@@ -1,0 +1,35 @@
+package cli
+
+import (
+	"github.com/spf13/cobra"
+)
+
+// ConfigFlags adds --config and --print-config to cmd. It sets cmd.RunE to a function that applies the settings from
+// the environment and the configuration file, checks them, and then calls run.
+func (a *App) ConfigFlags(cmd *cobra.Command, run func() error) {
+	file := cmd.Flags().String("config", "",
+		"read settings from a YAML file; one 'flag-name: value' per line (see 'paxbench help settings')")
+	printOnly := cmd.Flags().Bool("print-config", false,
+		"print the effective settings as a --config file, and exit")
+	cmd.Flags().SortFlags = false
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if name := EnvName("config"); *file == "" {
+			var err error
+			if *file, err = ExpandHome(a.Getenv(name)); err != nil {
+				return Usagef("environment variable %s: %v", name, err)
+			}
+		}
+		from, err := resolve(cmd, a.Environ, *file)
+		if err != nil {
+			return err
+		}
+		if err := checkBounds(cmd.Flags()); err != nil {
+			return err
+		}
+		if *printOnly {
+			a.Begin()
+			return printConfig(a.Stdout(), cmd.Flags(), from)
+		}
+		return run()
+	}
+}

@@ -1,0 +1,334 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"sort"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/token"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// Every setting of a command is a flag. Environment variables (PAXBENCH_ plus the flag's name in capitals) and the
+// configuration file (with the flag's name as the key) set the same flags, so all three sources share their names,
+// parsers and validation. Flags override the environment, which overrides the file, which overrides the defaults.
+
+const EnvPrefix = "PAXBENCH_"
+
+// NotSettings lists the flags that only the command line may give. They control the command line itself, or they would
+// make every plain write of a script expire, fail or delete more.
+var NotSettings = map[string]bool{"help": true, "config": true, "print-config": true, "ttl": true, "if-version": true,
+	"prefix": true}
+
+func EnvName(flag string) string {
+	return EnvPrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
+}
+
+// sources maps a flag's name to the source of its value: "flag", "environment", "file" or "default".
+type sources map[string]string
+
+// resolve sets the flags that were not given on the command line from the environment and the configuration file.
+func resolve(cmd *cobra.Command, environ []string, configFile string) (sources, error) {
+	flags, from := cmd.Flags(), sources{}
+	flags.Visit(func(f *pflag.Flag) { from[f.Name] = "flag" })
+	if err := fromEnv(flags, environ, from); err != nil {
+		return nil, err
+	}
+	if configFile != "" {
+		if err := fromFile(cmd, configFile, from); err != nil {
+			return nil, err
+		}
+	}
+	return from, nil
+}
+
+func fromEnv(flags *pflag.FlagSet, environ []string, from sources) error {
+	values := map[string]string{}
+	for _, entry := range environ {
+		if name, value, ok := strings.Cut(entry, "="); ok && strings.HasPrefix(name, EnvPrefix) {
+			values[name] = value
+		}
+	}
+	var failed error
+	flags.VisitAll(func(f *pflag.Flag) {
+		value, ok := values[EnvName(f.Name)]
+		if !ok || NotSettings[f.Name] || from[f.Name] != "" || failed != nil {
+			return
+		}
+		set := []string{value}
+		if list, ok := f.Value.(interface{ Split(string) []string }); ok {
+			set = list.Split(value)
+		}
+		if err := setAll(f, set); err != nil {
+			failed = Usagef("environment variable %s: %v", EnvName(f.Name), err)
+		}
+		from[f.Name] = "environment"
+	})
+	return failed
+}
+
+func setAll(f *pflag.Flag, values []string) error {
+	if list, ok := f.Value.(pflag.SliceValue); ok {
+		if err := list.Replace(values); err != nil {
+			return err
+		}
+	} else if err := f.Value.Set(values[0]); err != nil {
+		return err
+	}
+	f.Changed = true
+	return nil
+}
+
+// unknownEnv returns a warning, with a spelling suggestion, for each PAXBENCH_ variable that no command knows. These
+// are not errors, because users often do not control their whole environment.
+func unknownEnv(environ []string, known []string) []string {
+	var warnings []string
+	names := map[string]bool{}
+	for i, name := range known {
+		known[i] = EnvName(name)
+		names[known[i]] = true
+	}
+	for _, entry := range environ {
+		name, value, _ := strings.Cut(entry, "=")
+		if strings.HasPrefix(name, EnvPrefix) && !names[name] && !isServiceVariable(name, value) {
+			warnings = append(warnings, fmt.Sprintf("environment variable %s is ignored: no such setting%s", name,
+				DidYouMean(name, known)))
+		}
+	}
+	sort.Strings(warnings)
+	return warnings
+}
+
+// serviceVariable matches the suffixes of the variables that Kubernetes sets in every pod for each service in the
+// namespace. A plain _PORT suffix could also be a mistyped setting, so it only counts if its value is a URL that
+// matches servicePort.
+var (
+	serviceVariable = regexp.MustCompile(`_(SERVICE_HOST|SERVICE_PORT(_[A-Z0-9_]+)?|PORT_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)$`)
+	servicePort     = regexp.MustCompile(`^(tcp|udp|sctp)://`)
+)
+
+// isServiceVariable reports whether Kubernetes generated the variable, for a service whose name starts with "paxbench".
+func isServiceVariable(name, value string) bool {
+	return serviceVariable.MatchString(name) || strings.HasSuffix(name, "_PORT") && servicePort.MatchString(value)
+}
+
+// readsRunConfig lists the commands that accept the output of "run --print-config".
+var readsRunConfig = []string{"compare", "failover", "groups", "metastability", "scenario", "search", "sweep"}
+
+// fromFile applies the settings in a YAML file. An unknown key is an error that names its line.
+func fromFile(cmd *cobra.Command, path string, from sources) error {
+	text, err := readConfig(path)
+	if err != nil {
+		return Usagef("configuration file: %v", err)
+	}
+	lines := strings.Split(text, "\n")
+	file, err := parseYAML(text)
+	if err != nil {
+		if at := slices.IndexFunc(lines, func(line string) bool { return strings.Contains(line, "\u00a0") }); at >= 0 {
+			return Usagef("configuration file %s: line %d has a no-break space, perhaps pasted from a web page; "+
+				"replace it with an ordinary space\n%v", path, at+1, err)
+		}
+		return Usagef("configuration file %s: %v", path, err)
+	}
+	flags := cmd.Flags()
+	var run *pflag.FlagSet // nil unless cmd accepts the settings of run
+	if slices.Contains(readsRunConfig, cmd.Name()) {
+		runCmd, _, _ := cmd.Root().Find([]string{"run"})
+		run = runCmd.Flags()
+	}
+	for _, doc := range file.Docs {
+		pairs, err := pairsOf(doc.Body)
+		if err != nil {
+			return Usagef("configuration file %s: %v", path, err)
+		}
+		for _, pair := range pairs {
+			number := pair.Key.GetToken().Position.Line
+			key, line := pair.Key.GetToken().Value, lines[min(number, len(lines))-1]
+			if from[key] == "" && (isDefault(flags, key, line) || run != nil && isDefault(run, key, line)) {
+				from[key] = "default"
+				continue
+			}
+			var err error
+			if run != nil && from[key] == "" {
+				err = checkRunOutput(cmd.Name(), key, pair.Value.GetToken().Value)
+			}
+			if err == nil {
+				err = fromPair(flags, pair, from)
+			}
+			if err != nil {
+				return Usagef("configuration file %s, line %d: %v", path, number, err)
+			}
+		}
+	}
+	return nil
+}
+
+// checkRunOutput rejects an output setting in a configuration file that suits run but not the given experiment.
+func checkRunOutput(command, key, value string) error {
+	switch {
+	case key == "format" && value == "go":
+		return fmt.Errorf("format: run has the format %s, but %s does not; remove the line, or override it with --format (%s)",
+			value, command, "text, json, markdown")
+	case key == "output" && command == "sweep" && strings.HasSuffix(strings.ToLower(value), ".json"):
+		return fmt.Errorf("output: %.80q looks like the record file of a run, but sweep writes to a directory; remove the "+
+			"line, or override it with --output DIRECTORY", value)
+	}
+	return nil
+}
+
+// isDefault reports whether line is one that printConfig wrote for a setting left at its default. Such a setting must
+// not count as given, because commands choose better values for unset settings and reject some explicit ones. If this
+// build has a different default, the line does count as given.
+//
+// For the commands in readsRunConfig, fromFile also applies this test with the flags of the run command, whose flags
+// and defaults differ from theirs.
+func isDefault(flags *pflag.FlagSet, key, line string) bool {
+	f := flags.Lookup(key)
+	return f != nil && !f.Changed && strings.HasPrefix(line, configLine(f, "default"))
+}
+
+func pairsOf(body ast.Node) ([]*ast.MappingValueNode, error) {
+	switch n := body.(type) {
+	case nil, *ast.NullNode, *ast.CommentGroupNode:
+		return nil, nil
+	case *ast.MappingNode:
+		return n.Values, nil
+	case *ast.MappingValueNode:
+		return []*ast.MappingValueNode{n}, nil
+	}
+	return nil, fmt.Errorf("it must be a mapping of settings, as in 'nodes: 3'")
+}
+
+// commaListTypes are the types of the flags whose value is a comma-separated list. A file may give such a value as a
+// YAML list.
+var commaListTypes = []string{"addresses", "peers", "ids", "names", "numbers", "roles"}
+
+func fromPair(flags *pflag.FlagSet, pair *ast.MappingValueNode, from sources) error {
+	key := pair.Key.GetToken().Value
+	f := flags.Lookup(key)
+	if f == nil || NotSettings[key] {
+		return fmt.Errorf("unknown setting %.80q%s", key, DidYouMean(key, SettingNames(flags)))
+	}
+	values, err := valuesOf(pair.Value)
+	if err != nil {
+		return fmt.Errorf("%s: %v", key, err)
+	}
+	if slices.Contains(commaListTypes, f.Value.Type()) && len(values) > 1 {
+		values = []string{strings.Join(values, ",")}
+	}
+	if _, list := f.Value.(pflag.SliceValue); !list && len(values) != 1 {
+		return fmt.Errorf("%s: it must be one value", key)
+	}
+	if from[key] == "flag" || from[key] == "environment" {
+		return nil
+	}
+	if from[key] != "" {
+		return fmt.Errorf("%s: set twice", key)
+	}
+	from[key] = "file"
+	if err := setAll(f, values); err != nil {
+		return fmt.Errorf("%s: %v", key, err)
+	}
+	return nil
+}
+
+// valuesOf returns a YAML scalar or list as raw text, so that a flag parses it exactly as it would on the command line.
+func valuesOf(node ast.Node) ([]string, error) {
+	switch n := node.(type) {
+	case *ast.NullNode: // "null" is the name of a state machine, but an empty value is a mistake
+		if n.GetToken().Type != token.ImplicitNullType && n.GetToken().Value != "~" {
+			return []string{n.GetToken().Value}, nil
+		}
+		return nil, fmt.Errorf("the value is missing; give one, or remove the line")
+	case *ast.SequenceNode:
+		values := []string{}
+		for _, item := range n.Values {
+			one, err := valuesOf(item)
+			if err != nil {
+				return nil, err
+			}
+			values = append(values, one...)
+		}
+		return values, nil
+	case *ast.MappingNode, *ast.MappingValueNode:
+		return nil, fmt.Errorf("it must be a value or a list of values")
+	case *ast.LiteralNode:
+		return []string{strings.TrimSpace(n.Value.Value)}, nil
+	}
+	return []string{node.GetToken().Value}, nil
+}
+
+// HideFlags hides settings that the command chooses itself. The flags still exist, so that a user who passes one gets
+// an error that says what to use instead.
+func HideFlags(flags *pflag.FlagSet, names ...string) {
+	for _, name := range names {
+		flags.Lookup(name).Hidden = true
+	}
+}
+
+func SettingNames(flags *pflag.FlagSet) []string {
+	var names []string
+	flags.VisitAll(func(f *pflag.Flag) {
+		if !NotSettings[f.Name] && !f.Hidden {
+			names = append(names, f.Name)
+		}
+	})
+	return names
+}
+
+// printConfig writes the effective settings as a configuration file. A comment on each line gives the source of the
+// value.
+func printConfig(w io.Writer, flags *pflag.FlagSet, from sources) error {
+	for _, name := range SettingNames(flags) {
+		f := flags.Lookup(name)
+		origin := from[name]
+		if origin == "" {
+			origin = "default"
+		}
+		if _, err := fmt.Fprintln(w, configLine(f, origin)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// configLine formats one setting as a line of a configuration file.
+func configLine(f *pflag.Flag, origin string) string {
+	value := quoteYAML(f.Value.String())
+	if list, ok := f.Value.(pflag.SliceValue); ok {
+		quoted := list.GetSlice()
+		for i := range quoted {
+			quoted[i] = quoteYAML(quoted[i])
+		}
+		value = "[" + strings.Join(quoted, ", ") + "]"
+	}
+	return fmt.Sprintf("%s: %s # %s", f.Name, value, origin)
+}
+
+// quoteYAML quotes value if YAML might otherwise read it back as different text.
+func quoteYAML(value string) string {
+	switch {
+	case plainYAML.MatchString(value) && !strings.EqualFold(value, "null"):
+		return value
+	case strings.IndexFunc(value, func(r rune) bool { return !unicode.IsPrint(r) }) >= 0:
+		return strconv.Quote(value) // YAML's double-quoted strings use the same escapes as Go
+	}
+	return "'" + strings.ReplaceAll(value, "'", "''") + "'"
+}
+
+// plainYAML matches values that need no quotes in YAML.
+var plainYAML = regexp.MustCompile(`^[A-Za-z0-9./][A-Za-z0-9./_+-]*$`)
+
+// PlainEnv returns environ without the PAXBENCH_ variables. Child processes receive those settings as arguments
+// instead.
+func PlainEnv(environ []string) []string {
+	return slices.DeleteFunc(slices.Clone(environ),
+		func(entry string) bool { return strings.HasPrefix(entry, EnvPrefix) })
+}

@@ -1,0 +1,65 @@
+package kv
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"os/signal"
+	"syscall"
+
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/engine/kv/kvclient"
+	"github.com/paxbench/paxbench/internal/lockrun"
+)
+
+const lockHelp = `lock waits for the lock NAME, runs COMMAND, and releases the lock. It exits with the command's exit code.
+
+If the lock cannot be renewed, the command and its children get SIGTERM and then SIGKILL before the lock expires. The
+exit code is then 9, as it is when --wait has passed. A paused machine cannot stop the command in time. So the command
+gets a fencing token in the variable LOCK_TOKEN, which is higher for each holder: let the resource that the lock
+protects refuse a lower token than it has seen.`
+
+func (c *kvCommand) lock(ctx context.Context) error {
+	name, cmd := c.args[0], exec.Command(c.args[1], c.args[2:]...)
+	if cmd.Err != nil {
+		return cmd.Err
+	}
+	waiting := ctx
+	if c.wait > 0 {
+		var cancel context.CancelFunc
+		waiting, cancel = context.WithTimeout(ctx, c.wait)
+		defer cancel()
+	}
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	defer signal.Stop(signals)
+	l, err := c.kv.Lock(waiting, name, c.options.TTL)
+	if err != nil && ctx.Err() == nil && waiting.Err() != nil {
+		return cli.Exit(cli.ExitNoMatch, fmt.Errorf("the lock %s was not obtained within --wait %s", word(name), c.wait))
+	} else if err != nil {
+		return err
+	}
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = c.In, c.Out, c.Err
+	cmd.Env = append(os.Environ(), fmt.Sprint("LOCK_TOKEN=", l.Token))
+	in, _ := c.In.(io.Writer)
+	ran := lockrun.Run(l.Context(), cmd, cli.IsTerminal(in), signals, kvclient.LockGrace(c.options.TTL)/2)
+
+	ctx, cancel := context.WithTimeout(context.Background(), min(c.timeout, c.options.TTL))
+	defer cancel()
+	if err := l.Unlock(ctx); errors.Is(err, kvclient.ErrLockLost) {
+		return cli.Exit(cli.ExitNoMatch, fmt.Errorf("%s: %w", word(name), err))
+	} else if err != nil {
+		c.Warnf("the lock %s stays taken for up to %s: %v", word(name), c.options.TTL, err)
+	}
+	exit, ok := errors.AsType[*exec.ExitError](ran)
+	if !ok {
+		return ran
+	}
+	if status, ok := exit.Sys().(syscall.WaitStatus); ok && status.Signaled() {
+		return cli.Exit(128+int(status.Signal()), nil)
+	}
+	return cli.Exit(exit.ExitCode(), nil)
+}

@@ -1,0 +1,534 @@
+package measure
+
+import (
+	"cmp"
+	"context"
+	"debug/elf"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/compare"
+	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// compareConfig holds the flags of the compare command.
+type compareConfig struct {
+	*experimentConfig
+	flags     [2]string // the values of --a and --b
+	binaries  [2]string
+	names     [2]string // labels for the report; an empty one is derived from the side's binary and flags
+	rounds    int
+	roundsMax int
+	limit     time.Duration
+	detect    float64
+	slices    int
+	slice     time.Duration
+	lockstep  int
+	force     bool
+	foreign   bool // a side measures a system other than our engine
+	options   compare.Options
+	pinned    []*os.File // the sides' executables, held open until the comparison ends
+}
+
+// A comparison uses many short runs, because its confidence intervals are computed from the variation between runs.
+const (
+	compareDuration = 4 * time.Second
+	compareWarmup   = time.Second
+	compareRounds   = 8
+	compareMost     = 24
+	compareLimit    = 100 * time.Second
+	compareSlices   = 12
+	compareSlice    = 250 * time.Millisecond
+	lockstepRuns    = 3
+	lockstepOps     = 1000
+)
+
+var compareFormats = append(slices.Clone(pageFormats), "html", "junit")
+
+func newCompare(a *app) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "compare [flags] [FILE_A FILE_B]",
+		Short: "Compare two settings, builds or sets of records, and detect regressions",
+		Long: `compare measures two sides, A and B, alternately on one machine, which takes about two minutes.
+Alternatively it compares two record files, or two directories of them (all *.json files, which must share one
+configuration). A file may hold several records.
+
+Measurements come in pairs. For each pair, both clusters run at the same time, and the load alternates between them in
+the order A B, B A, A B, and so on. Each side gets --slices slices of length --slice, so background noise affects both
+sides equally. The pair's result is the median ratio of adjacent slices. With --slices 0, a pair is two
+full runs, one after the other, and the first pair is discarded as a warm-up. Flags that only a full run can follow
+have the same effect: --fault, --ops, --slo, --generators, --duration, --warmup, --settle, --history-keys and --profile.
+So do --load-hosts and --system. If either side is another system, both get the default load for other systems.
+
+After --rounds pairs, compare adds pairs until it could detect a change of --detect, or until it reaches --rounds-max
+or --limit. Ctrl-C stops it after the current slices and reports what was measured.
+
+Counts are compared first: fsyncs, messages, log bytes, network bytes and allocations per command, and commands per
+batch. They come from lockstep runs with one command in flight, where almost nothing depends on timing. A count is
+exact if all runs of a side agree within its tolerance: 1% for log bytes, 2% for occupancy, 3% for messages and
+network bytes, and 10% for fsyncs and allocations. It is a regression if B's best run is worse than A's worst run by
+more than the tolerance. Counts measured under load can also fail the comparison if they are exact.
+
+Timings are compared by the ratio B/A of each pair, using the Hodges-Lehmann estimate and the confidence interval of
+the Wilcoxon signed-rank test. Given enough pairs, the intervals of all gates hold jointly at 95%. A timing is a
+regression only if its whole interval lies beyond --threshold. The 'detects' column is the minimum detectable effect.
+With fewer than 6 usable runs per side, the result is inconclusive.
+
+A run that the machine disturbed is left out, and its pair is repeated. But it is a regression if B fails the load
+where A does not, has more failed or unknown operations, crashes or does not start. More than half of B's usable runs
+must meet each --slo.
+
+Recorded sets are not paired, so they use the interval of the Mann-Whitney test. They may come from several hosts or
+containers of one type: the same system, CPU, number of cores, memory and kind of disk.
+
+All run flags apply to both sides, unless --a or --b overrides them.
+
+Exit codes: 0 no regression detected, 1 side A crashed or did not start, 3 objective missed, 4 regression, 5 safety
+violated, 6 inconclusive, 130 interrupted.`,
+		Example: `  paxbench compare --a '--window 8' --b '--window 32' --rounds 10
+  paxbench compare --binary-a ./paxbench.base --binary-b ./paxbench --threshold 5% --format markdown
+  paxbench compare --rate 2000 --gate p50,p99 --a '--fsync always' --b '--fsync interval=10ms'
+  paxbench compare --a '--system etcd' --b '--system nats'
+  paxbench compare results/base results/head --format html > compare.html`,
+		Args: cobra.ArbitraryArgs,
+	}
+	c := &compareConfig{experimentConfig: newExperiment(cmd, ""), options: compare.DefaultOptions(), detect: 0.07}
+	c.many, c.Load.Duration, c.Load.Warmup = true, compareDuration, compareWarmup
+	fs := c.fs
+	fs.StringVar(&c.flags[0], "a", "", "run flags for side A, as one quoted string")
+	fs.StringVar(&c.flags[1], "b", "", "run flags for side B, as one quoted string")
+	fs.StringVar(&c.binaries[0], "binary-a", "", "paxbench executable for side A (default: this one)")
+	fs.StringVar(&c.binaries[1], "binary-b", "", "paxbench executable for side B (default: this one)")
+	fs.StringVar(&c.names[0], "name-a", "", "label of side A in the report (default: its executable and flags)")
+	fs.StringVar(&c.names[1], "name-b", "", "label of side B in the report (default: its executable and flags)")
+	fs.IntVar(&c.rounds, "rounds", compareRounds, "minimum number of pairs to measure; a verdict needs 6")
+	fs.IntVar(&c.roundsMax, "rounds-max", compareMost,
+		"maximum number of pairs to measure while trying to reach --detect")
+	fs.DurationVar(&c.limit, "limit", compareLimit,
+		"time after which no more pairs are added to reach --detect; 0s for no limit")
+	fs.Var(&cli.Parsed[float64]{Text: "7%", Kind: "share", Value: &c.detect, Parse: parseShare}, "detect",
+		"smallest regression to detect, with 80% power")
+	fs.IntVar(&c.slices, "slices", compareSlices,
+		"slices per side in each pair; 0 means that a pair is two full runs")
+	fs.DurationVar(&c.slice, "slice", compareSlice, "duration of one slice")
+	fs.IntVar(&c.lockstep, "lockstep", lockstepRuns,
+		"lockstep runs per side, which provide the exact counts; 0 for none")
+	fs.Var(&cli.Parsed[float64]{Text: "3%", Kind: "share", Value: &c.options.Threshold, Parse: parseShare}, "threshold",
+		"smallest change that counts as a regression")
+	fs.Var(&cli.Parsed[[]string]{Kind: "names", Value: &c.options.Gates, Parse: parseGates}, "gate",
+		"timings that can fail the comparison; any of "+strings.Join(compare.TimeNames(), ",")+
+			" (default: throughput,p99,cpu, or p50,p99,cpu with --rate)")
+	fs.BoolVar(&c.force, "force", false, "compare records even if they come from different types of machine")
+	settingFlags(fs, &c.Config)
+	pageFlags(fs, &c.output, "write the comparison to this file, as JSON")
+	fs.Lookup("format").Value = &cli.Choice{Value: &c.output.format, Choices: compareFormats}
+	a.ConfigFlags(cmd, func() error {
+		deriveSettings(fs, &c.Config)
+		if fs.NArg() > 0 {
+			return a.compareRecorded(c, fs.Args())
+		}
+		return a.compareRuns(c)
+	})
+	return cmd
+}
+
+// parseShare parses a fraction below 1, written as 3% or 0.03.
+func parseShare(text string) (float64, error) {
+	v, err := strconv.ParseFloat(cli.FromPercent(strings.TrimSpace(text)), 64)
+	if err != nil || math.IsNaN(v) || v < 0 || v >= 1 {
+		return 0, fmt.Errorf("it must be a share below 100%%, as in 3%%")
+	}
+	return v, nil
+}
+
+func parseGates(text string) ([]string, error) {
+	gates := strings.Split(text, ",")
+	for i := range gates {
+		g := strings.TrimSpace(gates[i])
+		gates[i] = g
+		if !slices.Contains(compare.TimeNames(), g) {
+			return nil, fmt.Errorf("unknown timing %q; choose from %s%s", g, strings.Join(compare.TimeNames(), ", "),
+				cli.DidYouMean(g, compare.TimeNames()))
+		}
+	}
+	return gates, nil
+}
+
+func (a *app) compareRecorded(c *compareConfig, paths []string) error {
+	if len(paths) != 2 {
+		return cli.Usagef("compare needs two recorded files or folders, got %d", len(paths))
+	}
+	if err := a.checkOutputs(&c.output, &bench.Config{Cluster: bench.Remote}); err != nil {
+		// Remote skips the check of the data directory, which is not needed here
+		return err
+	}
+	a.ignoreMeasuringFlags(c.fs)
+	c.options.SLOs = c.SLOs
+	if err := checkRendered(c.output.file, "", paths); err != nil {
+		return err
+	}
+	var sets [2][]*result.Result
+	for i, path := range paths {
+		var err error
+		if sets[i], err = compare.Read(path, c.force); err != nil {
+			return cli.Usagef("%v", err)
+		}
+	}
+	a.Begin()
+	r, err := compare.Recorded(sets[0], sets[1], c.force, c.options)
+	var unlike *compare.HostError
+	if errors.As(err, &unlike) {
+		return cli.Exit(cli.ExitUsage, err)
+	}
+	if err != nil {
+		return err
+	}
+	r.LabelA, r.LabelB = cmp.Or(c.names[0], paths[0]), cmp.Or(c.names[1], paths[1])
+	return a.finish(r, &c.output, false)
+}
+
+// recordedFlags lists the flags that apply to a comparison of recorded files.
+var recordedFlags = strings.Fields("name-a name-b threshold gate slo force output format quiet no-color config")
+
+// ignoreMeasuringFlags is for a comparison of recorded files. It warns about each flag that applies only to live runs.
+func (a *app) ignoreMeasuringFlags(fs *pflag.FlagSet) {
+	fs.VisitAll(func(f *pflag.Flag) {
+		if f.Changed && !slices.Contains(recordedFlags, f.Name) {
+			a.Ignore(f.Name, "nothing is measured when comparing recorded files")
+		}
+	})
+}
+
+// A side describes how to run side A or side B of a comparison.
+type side struct {
+	program        string // the executable's name in messages
+	binary         string // the path that is executed
+	args, lockstep []string
+	sliced         []string // arguments for sliced mode, or nil if the side's settings require full runs
+	profiles       string   // directory for CPU profiles, or empty for no profiles
+	settings       bench.Config
+	flags          *pflag.FlagSet // the parsed settings
+	fullRun        []string       // flags that the user set and that work only with full runs, not with slices
+	ownSeed        bool           // --a or --b contains --seed
+	label          string
+	runs           int // number of profiled runs so far
+}
+
+func (a *app) compareRuns(c *compareConfig) error {
+	if c.flags[0] == c.flags[1] && c.binaries[0] == c.binaries[1] && !(c.fs.Changed("a") && c.fs.Changed("b")) {
+		return cli.Usagef("compare needs two sides: --a 'FLAGS' --b 'FLAGS', --binary-a F --binary-b F, or two recorded " +
+			"files or folders")
+	}
+	if c.fs.Changed("rounds") && !c.fs.Changed("rounds-max") {
+		c.roundsMax = c.rounds // --rounds alone asks for exactly that many pairs
+	}
+	if err := checkSlices(c.slices, c.slice); err != nil {
+		return cli.Usagef("%v", err)
+	}
+	if c.foreign = c.namesForeign(); c.foreign {
+		setDefaults(c.fs, map[string]string{"warmup": foreignWarmup.String()})
+		if c.fs.Changed("lockstep") && c.lockstep > 0 {
+			a.Ignore("lockstep", "only paxbench's own engine reports exact counts")
+		}
+		c.lockstep = 0
+	}
+	p := comparison{compareConfig: c, env: cli.PlainEnv(a.Environ)}
+	defer func() {
+		for _, f := range c.pinned {
+			f.Close()
+		}
+	}()
+	for i := range p.sides {
+		var err error
+		if p.sides[i], err = c.side(i); err != nil {
+			return err
+		}
+	}
+	if len(p.sides[0].settings.SLOs) > len(c.SLOs) {
+		return cli.Usagef("--a: objectives are checked on side B; give --slo on its own, or in --b")
+	}
+	if err := checkObjectives(&p.sides[1].settings); err != nil {
+		return err
+	}
+	p.sides[0].settings.SLOs, c.options.SLOs = nil, p.sides[1].settings.SLOs
+	a.RunFlags = []*pflag.FlagSet{p.sides[0].flags, p.sides[1].flags}
+	if p.sides[0].ownSeed || p.sides[1].ownSeed {
+		a.Ignore("seed", "both runs of a pair share their seed; give it outside --a and --b")
+	}
+	a.chooseSlices(&p)
+	return a.runPlan(c.experimentConfig, &p)
+}
+
+// namesForeign reports whether either side measures a system other than our engine. It ignores mistakes in the flags,
+// which side reports.
+func (c *compareConfig) namesForeign() bool {
+	return slices.ContainsFunc(c.flags[:], func(flags string) bool {
+		given, _ := cli.Words(flags)
+		_, settings, _ := parseSettings(append(settingArgs(c.fs), given...), false)
+		return settings != nil && isForeign(settings.System)
+	})
+}
+
+// chooseSlices decides between short time slices and full runs. It sets p.slices to 0 if the flags require full runs.
+// If the flags ask for both, it warns about the ones that it ignores.
+func (a *app) chooseSlices(p *comparison) {
+	full := slices.Concat(p.sides[0].fullRun, p.sides[1].fullRun)
+	if p.slices == 0 || len(full) == 0 {
+		return
+	}
+	asked := slices.DeleteFunc([]string{"slices", "slice"}, func(name string) bool { return !p.fs.Changed(name) })
+	if len(asked) > 0 && p.sides[0].sliced != nil && p.sides[1].sliced != nil {
+		for _, name := range full {
+			a.Ignore(name, "it applies to full runs, and --"+asked[0]+" asks for slices; use --slices 0")
+		}
+		return
+	}
+	for _, name := range asked {
+		a.Ignore(name, "--"+full[0]+" needs full runs")
+	}
+	p.slices = 0
+}
+
+// comparison is the experiment.Plan that measures two sides and compares them.
+type comparison struct {
+	*compareConfig
+	sides [2]side
+	env   []string
+}
+
+// First implements experiment.Plan.
+func (p *comparison) First(bench.Config) (bench.Config, error) { return p.sides[0].settings, nil }
+
+// Run implements experiment.Plan.
+func (p *comparison) Run(ctx context.Context, l *experiment.Lab) (experiment.Record, error) {
+	a, b := &p.sides[0], &p.sides[1]
+	notes := p.matchStores()
+	plan := compare.Config{
+		Options: p.options, Rounds: p.rounds, RoundsMax: p.roundsMax, Detect: p.detect, Limit: p.limit,
+		Lockstep: p.lockstep, Seed: p.seed(), Stop: l.Config.Stop, Log: l.Log,
+		Labels: [2]string{a.label, b.label},
+		Run: func(ctx context.Context, stop <-chan struct{}, o compare.Order) (*result.Result, error) {
+			s := &p.sides[o.Side]
+			args := s.runArgs(o)
+			l.Config.Debug("%s run %s", s.program, strings.Join(args, " "))
+			return compare.Spawn(ctx, stop, s.binary, args, p.env)
+		},
+	}
+	if p.slices > 0 && a.sliceable(p.env, l.Log) && b.sliceable(p.env, l.Log) {
+		plan.Slices, plan.Rates = p.slices, [2]float64{a.settings.Load.Rate, b.settings.Load.Rate}
+		plan.Live = func(_ context.Context, i int, seed uint64) (compare.Session, error) {
+			s := &p.sides[i]
+			args := append(slices.Clone(s.sliced), "--seed="+strconv.FormatUint(seed, 10))
+			l.Config.Debug("%s slices %s", s.program, strings.Join(args, " "))
+			return compare.Open(s.binary, args, p.env)
+		}
+	}
+	l.Log("this takes up to about %s", p.estimate(plan.Live != nil))
+	r, err := compare.Run(ctx, plan)
+	if err != nil {
+		return nil, err
+	}
+	r.Notes = append(r.Notes, notes...)
+	return r, nil
+}
+
+// matchStores handles the case that only one side's build supports --fill. Unless the user set --fill, it makes both
+// sides start with an empty store. Otherwise one would insert keys while the other overwrote them, which is different
+// work. It returns notes for the report.
+func (p *comparison) matchStores() []string {
+	old := [2]bool{p.sides[0].lacksFill(p.env), p.sides[1].lacksFill(p.env)}
+	if old[0] == old[1] {
+		return nil
+	}
+	i := slices.Index(old[:], false)
+	s := &p.sides[i]
+	if s.settings.Load.SM != load.KV || s.settings.Fill == bench.FillNever {
+		return nil
+	}
+	why := fmt.Sprintf("%c's build cannot fill the store, so ", 'B'-i)
+	if s.settings.Fill == bench.FillAlways {
+		return []string{why + "only that side started on an empty one, which can look like a change in the program"}
+	}
+	const never = "--fill=" + bench.FillNever
+	s.args, s.lockstep = append(s.args, never), append(s.lockstep, never)
+	if s.sliced != nil {
+		s.sliced = append(s.sliced, never)
+	}
+	return []string{why + "both sides started on an empty one"}
+}
+
+// lacksFill reports whether the side's binary runs but is too old to support --fill.
+func (s *side) lacksFill(env []string) bool {
+	accepts := func(args ...string) bool {
+		ask := exec.Command(s.binary, args...)
+		ask.Env = env
+		return ask.Run() == nil
+	}
+	return s.binary != cluster.SelfBinary && !accepts("run", "--fill=never", "--help") && accepts("run", "--help")
+}
+
+// runArgs returns the arguments for one complete benchmark run, as opposed to a short slice of load on a running
+// cluster.
+func (s *side) runArgs(o compare.Order) []string {
+	args := s.args
+	if o.Lockstep {
+		args = s.lockstep
+	}
+	args = append(slices.Clone(args), "--seed="+strconv.FormatUint(o.Seed, 10))
+	if !o.First {
+		args = append(args, "--no-probe")
+	}
+	if s.profiles != "" && !o.Lockstep {
+		s.runs++
+		args = append(args, fmt.Sprintf("--profile=%s/%c-%d", s.profiles, 'a'+o.Side, s.runs))
+	}
+	return args
+}
+
+// These constants estimate a run's overhead on an idle machine: the time to start the cluster, read the writes back,
+// restart it and stop it.
+const (
+	lockstepTime = 2500 * time.Millisecond // includes the load itself
+	fullRunTime  = 3 * time.Second
+	slicedTime   = 4 * time.Second // for both clusters together
+)
+
+// estimate returns an approximate upper limit for the duration of the comparison.
+func (c *compareConfig) estimate(sliced bool) time.Duration {
+	pair := 2 * (c.Load.Warmup + c.Load.Duration + fullRunTime)
+	if sliced {
+		pair = 2*time.Duration(c.slices+1)*c.slice + slicedTime
+	}
+	pairs := time.Duration(c.rounds) * pair
+	if more := time.Duration(c.roundsMax) * pair; more > pairs {
+		if c.limit > 0 {
+			more = min(more, c.limit+pair)
+		}
+		pairs = max(pairs, more)
+	}
+	all := pairs + 2*time.Duration(c.lockstep)*lockstepTime
+	if !sliced {
+		all += pair // the first pair is a warm-up and is discarded
+	}
+	return all.Round(10 * time.Second)
+}
+
+// sliceable reports whether the side can run in slices. Older binaries lack the slices command.
+func (s *side) sliceable(env []string, log func(string, ...any)) bool {
+	if s.sliced == nil {
+		return false
+	}
+	ask := exec.Command(s.binary, "slices", "--help")
+	ask.Env = env
+	if err := ask.Run(); err != nil {
+		log("%s does not support slices, so each pair is two full runs", s.program)
+		return false
+	}
+	return true
+}
+
+// lockstepOverrides lists the flags that a lockstep run does not take from the user.
+var lockstepOverrides = []string{"clients", "inflight", "rate", "arrival", "duration", "warmup", "ops", "fault", "slo",
+	"seed", "profile", "generators", "conflict"}
+
+// side builds the arguments for side i. It parses them as the run command would, so that mistakes are reported before
+// anything starts. It only accepts flags that this binary knows, even if the side uses another binary.
+func (c *compareConfig) side(i int) (side, error) {
+	name := string("ab"[i])
+	s := side{program: "paxbench", binary: cluster.SelfBinary, label: c.flags[i]}
+	if c.binaries[i] != "" {
+		var err error
+		if s.program, err = exec.LookPath(c.binaries[i]); err == nil {
+			s.binary, err = c.pin(s.program)
+		}
+		if errors.Is(err, exec.ErrNotFound) && !strings.Contains(c.binaries[i], "/") {
+			err = fmt.Errorf("%w; for a program in this directory write ./%s", err, c.binaries[i])
+		}
+		if err != nil {
+			return s, cli.Usagef("--binary-%s: %v", name, err)
+		}
+		s.label = strings.TrimSpace(c.binaries[i] + " " + c.flags[i])
+	}
+	if c.names[i] != "" {
+		s.label = strings.TrimSpace(c.names[i] + " " + c.flags[i])
+	} else if s.label == "" {
+		s.label = "defaults"
+	}
+	given, err := cli.Words(c.flags[i])
+	if err != nil {
+		return s, cli.Usagef("--%s '%s': %v", name, c.flags[i], err)
+	}
+	base := []string{"--warmup=" + c.Load.Warmup.String()}
+	if c.Load.Duration > 0 {
+		base = append(base, "--duration="+c.Load.Duration.String())
+	}
+	base = append(base, settingArgs(c.fs, "seed")...)
+	fs, settings, err := parseSettings(append(base, given...), c.foreign)
+	if err != nil {
+		return s, cli.Usagef("--%s '%s': %v; 'paxbench run --help' lists the flags", name, c.flags[i], err)
+	}
+	s.args, s.profiles, s.settings = settingArgs(fs, "seed", "profile"), settings.ProfileDir, *settings
+	if i == 0 {
+		// Do not pass --slo to the baseline, whose build may be too old to know the metric.
+		s.args = settingArgs(fs, "seed", "profile", "slo")
+	}
+	own := runSettings()
+	_ = own.Parse(given) // cannot fail: parseSettings has accepted these arguments
+	s.flags, s.ownSeed = fs, own.Changed("seed")
+	needs := map[string]bool{"fault": len(settings.Faults) > 0, "ops": settings.Load.Ops > 0,
+		"slo": len(settings.SLOs) > 0, "generators": settings.Generators > 1,
+		"system": isForeign(settings.System), "load-hosts": len(settings.LoadHosts) > 0}
+	for _, flag := range []string{"fault", "ops", "slo", "generators", "system", "load-hosts"} {
+		if needs[flag] {
+			s.fullRun = append(s.fullRun, flag)
+		}
+	}
+	canSlice := len(s.fullRun) == 0
+	for _, flag := range []string{"duration", "warmup", "settle", "history-keys", "profile"} {
+		if c.fs.Changed(flag) || own.Changed(flag) {
+			s.fullRun = append(s.fullRun, flag)
+		}
+	}
+	if canSlice {
+		s.sliced = append(settingArgs(fs, "seed", "duration", "warmup", "slo", "profile"),
+			"--duration="+c.slice.String())
+	}
+	s.lockstep = append(settingArgs(fs, lockstepOverrides...), "--clients=1", "--inflight=1", "--warmup=300ms",
+		"--ops="+strconv.Itoa(lockstepOps))
+	return s, nil
+}
+
+// pin opens an executable and returns a /proc path to the open file, so that a rebuild during the comparison does not
+// change what is measured. A script keeps its own path, because it may look for files next to itself.
+func (c *compareConfig) pin(path string) (string, error) {
+	path, err := filepath.Abs(path)
+	if err != nil {
+		return "", err
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return path, nil // a file may be executable without being readable
+	}
+	magic := make([]byte, len(elf.ELFMAG))
+	if _, err := io.ReadFull(f, magic); err != nil || string(magic) != elf.ELFMAG {
+		return path, f.Close()
+	}
+	c.pinned = append(c.pinned, f)
+	return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), f.Fd()), nil
+}

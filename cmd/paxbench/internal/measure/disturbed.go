@@ -1,0 +1,61 @@
+package measure
+
+import (
+	"slices"
+	"time"
+
+	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/result"
+	"github.com/spf13/pflag"
+)
+
+func allowDisturbedFlag(fs *pflag.FlagSet, o *outputConfig) {
+	fs.BoolVar(&o.allowDisturbed, "allow-disturbed", false,
+		"if a busy machine or a late generator disturbed a run, print a warning instead of exiting with code 6; a run "+
+			"that is invalid for another reason still exits with 6")
+}
+
+func retryFlag(fs *pflag.FlagSet, limit *time.Duration) {
+	fs.DurationVar(limit, "retry-for", 2*time.Minute,
+		"total time for repeating runs that the machine disturbed, at most twice each; a run that is still disturbed "+
+			"is kept, and the report marks the affected figures")
+}
+
+// runVerdict returns the verdict that decides a run's exit code. With --allow-disturbed, a run that is invalid only
+// because the machine disturbed it is judged as if it were valid. The saved record still marks it as invalid.
+func (a *app) runVerdict(r *result.Result, o *outputConfig) string {
+	if !o.allowDisturbed || r.Outcome() != result.Invalid || !r.Validity.Disturbed() {
+		return r.Outcome()
+	}
+	a.Warnf("warning: the machine disturbed the run; %s", r.Validity.Affected())
+	if !r.Met() {
+		return result.Missed
+	}
+	return result.OK
+}
+
+// repeatVerdict is like runVerdict for the rounds of 'run --repeat'.
+func (a *app) repeatVerdict(r *experiment.RepeatRecord, o *outputConfig) string {
+	s := &r.Summary
+	if !o.allowDisturbed || s.Outcome != result.Invalid || len(s.Reasons) > 0 {
+		return s.Outcome
+	}
+	a.Warnf("warning: the machine disturbed %d of %d rounds; %s", s.Disturbed, s.Rounds, s.Affected)
+	if slices.ContainsFunc(r.Runs, func(run *result.Result) bool { return !run.Met() }) {
+		return result.Missed
+	}
+	return result.OK
+}
+
+// sweepVerdict is like runVerdict for the runs of a sweep.
+func (a *app) sweepVerdict(r *experiment.SweepRecord, o *outputConfig) string {
+	allowed := experiment.SweepRecord{Rows: slices.Clone(r.Rows)}
+	for i, row := range r.Rows {
+		if v := (result.Validity{Reasons: row.Reasons}); o.allowDisturbed && v.Disturbed() {
+			a.Warnf("warning: the machine disturbed the run in %s; %s", row.File, v.Affected())
+			allowed.Rows[i].Validity = result.Valid
+		}
+	}
+	verdict, _ := allowed.Outcome()
+	return verdict
+}

@@ -1,0 +1,153 @@
+package measure
+
+import (
+	"context"
+	"math/rand/v2"
+	"os"
+	"slices"
+
+	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// experimentConfig holds the flags of an experiment: a command that makes several runs, or one run with many faults. An
+// experiment accepts the flags of the run command as well as its own.
+type experimentConfig struct {
+	runConfig
+	fs   *pflag.FlagSet
+	many bool // the experiment makes many short runs, so per-run progress is shown only with --verbose
+}
+
+// newExperiment returns the default configuration for the experiment command cmd.
+func newExperiment(cmd *cobra.Command, name string) *experimentConfig {
+	c := &experimentConfig{fs: cmd.Flags()}
+	c.Config = bench.DefaultConfig()
+	c.Name = name
+	if cmd.Args == nil {
+		cmd.Args = cli.NoArgs
+	}
+	return c
+}
+
+// experiment adds the flags of the run command to cmd. When cmd executes, it calls plan after all settings have been
+// read, and runs the resulting plan. file is the description of --output, or empty to omit that flag.
+func (a *app) experiment(cmd *cobra.Command, c *experimentConfig, file string, plan func() (experiment.Plan, error)) *cobra.Command {
+	settingFlags(c.fs, &c.Config)
+	pageFlags(c.fs, &c.output, file)
+	c.fs.Lookup("format").Value = &cli.Choice{Value: &c.output.format, Choices: append(slices.Clone(pageFormats), "html")}
+	a.ConfigFlags(cmd, func() error {
+		deriveSettings(c.fs, &c.Config)
+		p, err := plan()
+		if err != nil {
+			return err
+		}
+		return a.runPlan(c, p)
+	})
+	return cmd
+}
+
+// runPlan runs an experiment. It reports invalid plans and settings before it starts anything.
+func (a *app) runPlan(c *experimentConfig, plan experiment.Plan) error {
+	if err := a.checkOutputs(&c.output, &c.Config); err != nil {
+		return err
+	}
+	first, err := plan.First(c.Config)
+	if err == nil {
+		err = first.Validate()
+	}
+	if err == nil {
+		err = checkObjectives(&first)
+	}
+	if err != nil {
+		return cli.Exit(cli.ExitUsage, err)
+	}
+	if a.planned != nil {
+		a.planned(&c.runConfig, plan)
+	}
+	var r experiment.Record
+	stopped, err := a.supervise(&c.runConfig, &first, c.many, func(ctx context.Context, p *progress) (err error) {
+		r, err = plan.Run(ctx, experiment.NewLab(c.Config, p.log))
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if c.output.plots != "" {
+		if err := writePlots(c.output.plots, r); err != nil {
+			a.outputFailed(err)
+		}
+	}
+	return a.finish(r, &c.output, stopped && !c.many)
+}
+
+// supervise calls run with the setup that every benchmark needs: it checks for data left by killed runs, handles
+// signals, and shows progress relative to the planned duration. It reports whether a signal stopped the load.
+func (a *app) supervise(c *runConfig, planned *bench.Config, many bool,
+	run func(context.Context, *progress) error) (stopped bool, err error) {
+	a.Begin()
+	if c.Cluster != bench.Remote {
+		a.leftovers(c.DataDir)
+	} else {
+		a.leftovers(os.TempDir())
+	}
+	ctx, stop, release := a.Signals()
+	defer release()
+	p := a.newProgress(&c.output, planned)
+	c.Stop, c.Debug, c.Unwritten = stop, p.debug, a.outputFailed
+	if !many || c.output.verbose {
+		c.Log, c.Progress = p.log, p.interval
+	}
+	err = run(ctx, p)
+	p.end()
+	release()
+	return cli.IsClosed(stop), runError(err)
+}
+
+// finish writes the record to the --output file and the report to standard output. The returned error carries the exit
+// code for the verdict.
+func (a *app) finish(r experiment.Record, o *outputConfig, stopped bool) error {
+	a.saveRecord(r, o)
+	var err error
+	if repeat, ok := r.(*experiment.RepeatRecord); ok && o.format == "go" {
+		err = repeat.GoBench(a.Out)
+	} else {
+		err = writePage(a.Out, r, o.format, o.noColor)
+	}
+	if err != nil {
+		return err
+	}
+	verdict, partial := r.Outcome()
+	switch r := r.(type) {
+	case *experiment.FailoverRecord:
+		verdict = a.runVerdict(r.Run, o)
+	case *experiment.RepeatRecord:
+		verdict = a.repeatVerdict(r, o)
+	case *experiment.SweepRecord:
+		verdict = a.sweepVerdict(r, o)
+	}
+	return verdictCode(verdict, partial || stopped)
+}
+
+var pageFormats = []string{"text", "json", "markdown"}
+
+// pageFlags adds the output flags for a command whose report can be text, JSON or Markdown. file is the description of
+// --output, or empty to omit that flag.
+func pageFlags(fs *pflag.FlagSet, o *outputConfig, file string) {
+	o.format = "text"
+	if file != "" {
+		fs.StringVarP(&o.file, "output", "o", "", file)
+	}
+	fs.Var(&cli.Choice{Value: &o.format, Choices: pageFormats}, "format", "report format")
+	progressFlags(fs, o)
+}
+
+// seed returns the value of --seed. If none was given, it picks one at random and stores it.
+func (c *experimentConfig) seed() uint64 {
+	if c.Load.Seed == 0 {
+		c.Load.Seed = rand.Uint64() >> 1
+	}
+	return c.Load.Seed
+}

@@ -1,0 +1,180 @@
+package measure
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/spf13/pflag"
+)
+
+// This file has the flags that choose the system under test and the hosts that it runs on.
+
+// knownSystems lists the values of --system that need no adapter program from the user.
+var knownSystems = []string{bench.Own, "etcd", "nats", "zookeeper"}
+
+// isForeign reports whether a value of --system names a system other than our engine.
+func isForeign(system string) bool { return system != "" && system != bench.Own }
+
+func systemFlag(fs *pflag.FlagSet, c *bench.Config) {
+	fs.Var(&cli.Parsed[string]{Text: bench.Own, Kind: "name", Value: &c.System, Parse: parseSystem}, "system",
+		"system to measure: "+strings.Join(knownSystems, ", ")+", or the path of an adapter program. With another "+
+			"system, the default load is 64 single calls in flight on 1,000 keys")
+}
+
+// systemName matches the name of a system. The adapter for an unknown name is looked up when the run starts.
+var systemName = regexp.MustCompile(`^[a-z][a-z0-9-]*$`)
+
+// parseSystem converts a value of --system to Config.System.
+func parseSystem(text string) (string, error) {
+	switch {
+	case text == bench.Own:
+		return "", nil
+	case strings.Contains(text, "/"):
+		return cli.ExpandHome(text)
+	case systemName.MatchString(text):
+		return text, nil
+	}
+	return "", fmt.Errorf("choose from %s, or give the path of an adapter program, as in ./adapter%s",
+		strings.Join(knownSystems, ", "), cli.DidYouMean(text, knownSystems))
+}
+
+// options is the value of --system-option. A later value replaces an earlier one with the same name.
+type options struct {
+	cli.Repeated[[2]string]
+	to *map[string]string
+}
+
+func optionsFlag(fs *pflag.FlagSet, c *bench.Config, usage string) {
+	fs.Var(&options{to: &c.SystemOptions, Repeated: cli.Repeated[[2]string]{Kind: "name=value", Value: new([][2]string),
+		Parse: parseOption, Continues: func(_, after string) bool { return !strings.Contains(after, "=") }}},
+		"system-option", usage)
+}
+
+const optionsUsage = "setting of another system (repeatable); an unknown name lists the valid ones"
+
+func parseOption(text string) ([2]string, error) {
+	name, value, ok := strings.Cut(text, "=")
+	if !ok || name == "" {
+		return [2]string{}, errors.New("write it as name=value")
+	}
+	return [2]string{name, value}, nil
+}
+
+func (o *options) Set(text string) error    { return o.Append(text) }
+func (o *options) Append(text string) error { return o.Replace(append(o.GetSlice(), text)) }
+
+func (o *options) Replace(texts []string) error {
+	before := o.GetSlice()
+	if err := o.Repeated.Replace(texts); err != nil {
+		return errors.Join(err, o.Repeated.Replace(before))
+	}
+	*o.to = map[string]string{}
+	for _, pair := range *o.Value {
+		(*o.to)[pair[0]] = pair[1]
+	}
+	return nil
+}
+
+// hostFlags adds the flags that place the nodes and the load on other hosts.
+func hostFlags(fs *pflag.FlagSet, c *bench.Config) {
+	fs.Var(&cli.Parsed[[]string]{Kind: "names", Value: &c.Hosts, Parse: parseSSHHosts}, "hosts",
+		"run the nodes on these hosts, as in a,b,user@c; ssh must reach them without a password. --nodes defaults to "+
+			"their number")
+	loadHostFlags(fs, c)
+}
+
+func loadHostFlags(fs *pflag.FlagSet, c *bench.Config) {
+	fs.Var(&cli.Parsed[[]string]{Kind: "names", Value: &c.LoadHosts, Parse: parseSSHHosts}, "load-hosts",
+		"generate the load on these hosts instead of this machine")
+	fs.Var(&cli.Parsed[[]string]{Kind: "command", Value: &c.SSH, Parse: parseCommand}, "ssh",
+		"the ssh command with its arguments, as in 'ssh -F lab.config' (default: ssh)")
+	fs.StringVar(&c.HostDir, "host-dir", "",
+		"directory on each host in which a run creates its own subdirectory; it should be on the disk to measure")
+}
+
+// hostsMax limits the length of a list of hosts.
+const hostsMax = 64
+
+// parseSSHHosts parses a comma-separated list of hosts. An empty text means none.
+func parseSSHHosts(text string) (hosts []string, err error) {
+	if text == "" {
+		return nil, nil
+	}
+	for name := range strings.SplitSeq(text, ",") {
+		switch name = strings.TrimSpace(name); {
+		case name == "" || name[0] == '-' || strings.ContainsFunc(name, func(r rune) bool {
+			return unicode.IsSpace(r) || !unicode.IsPrint(r)
+		}):
+			return nil, fmt.Errorf("%q is not a host; write each as you would for ssh, and give ssh's options with --ssh",
+				name)
+		case slices.Contains(hosts, name):
+			return nil, fmt.Errorf("%s is listed twice; to run several nodes on a host, raise --nodes", name)
+		case len(hosts) == hostsMax:
+			return nil, fmt.Errorf("there can be at most %d hosts", hostsMax)
+		}
+		hosts = append(hosts, name)
+	}
+	return hosts, nil
+}
+
+// parseCommand splits a command line into its words, and expands a leading "~" in each.
+func parseCommand(text string) ([]string, error) {
+	args, err := cli.Words(text)
+	for i := 0; i < len(args) && err == nil; i++ {
+		args[i], err = cli.ExpandHome(args[i])
+	}
+	return args, err
+}
+
+// commonLoad returns the flags of a load that every system can serve. Our engine's default load would swamp the others,
+// and filling its 100,000 keys would take them a minute. An open loop needs room for the operations that wait.
+func commonLoad(c *bench.Config) map[string]string {
+	inflight := map[bool]int{false: 64, true: 1024}[c.Load.Rate > 0]
+	return map[string]string{"api": "call", "keys": "1000",
+		"inflight": strconv.Itoa(max(inflight/max(c.Load.Clients, 1), 1))}
+}
+
+// foreignWarmup replaces the short warm-up of experiments for other systems, because a JVM starts slowly.
+const foreignWarmup = 3 * time.Second
+
+// setDefaults changes the values of the flags that the user has not set. They still do not count as set.
+func setDefaults(fs *pflag.FlagSet, values map[string]string) {
+	for name, value := range values {
+		if f := fs.Lookup(name); f != nil && !f.Changed {
+			_ = f.Value.Set(value) // cannot fail: the values are our own
+		}
+	}
+}
+
+// useCommonLoad sets the flags of commonLoad that the user has not set. Commands that compare our engine with another
+// system call it for every run, because the runs must have the same load.
+func useCommonLoad(fs *pflag.FlagSet, c *bench.Config) {
+	values := commonLoad(c)
+	values["fill"] = bench.FillAlways // auto means something else for other systems
+	for name, value := range values {
+		if !fs.Changed(name) {
+			_ = fs.Set(name, value) // cannot fail: the values are our own
+		}
+	}
+}
+
+// needsEngine returns an error if the flags ask for a system or hosts that the command cannot measure.
+func needsEngine(command string, c *bench.Config) error {
+	switch {
+	case isForeign(c.System):
+		return cli.Usagef("%s: --system %s cannot be used, because this command reads counters that only paxbench's own "+
+			"engine has; run, compare, sweep, search and failover work with every system", command, c.System)
+	case len(c.Hosts)+len(c.LoadHosts) > 0:
+		return cli.Usagef("%s: --hosts and --load-hosts cannot be used, because this command runs on one machine; run, "+
+			"compare, sweep, search and failover work with hosts", command)
+	}
+	return nil
+}

@@ -1,0 +1,102 @@
+package measure
+
+import (
+	"io"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+)
+
+// plannedRuns returns the settings of the runs that a command line would compare.
+func plannedRuns(t *testing.T, line string) (runs []bench.Config) {
+	type planned struct{}
+	var errs strings.Builder
+	a := &app{App: &cli.App{Out: io.Discard, Err: &errs}}
+	a.planned = func(c *runConfig, plan experiment.Plan) {
+		switch p := plan.(type) {
+		case *comparison:
+			for _, s := range p.sides {
+				_, settings, _ := parseSettings(s.args, false) // as the child process will
+				runs = append(runs, *settings)
+			}
+		case *experiment.Sweep:
+			for _, point := range p.Points {
+				runs = append(runs, point.Config)
+			}
+		default:
+			runs = append(runs, c.Config)
+		}
+		panic(planned{})
+	}
+	defer func() {
+		if r := recover(); r != (planned{}) {
+			t.Fatalf("%s: %v %s", line, r, &errs)
+		}
+	}()
+	execute(a, strings.Fields(line))
+	return nil
+}
+
+// TestSystemsGetTheSameLoad checks the defaults for other systems. Our engine must get them too when it is compared
+// with one, or the comparison would be between two loads.
+func TestSystemsGetTheSameLoad(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for line, inflight := range map[string]int{
+		"run --system etcd":                          64,
+		"run --system etcd --clients 8":              64,
+		"run --system etcd --inflight 2":             8,
+		"load --system nats --targets 127.0.0.1:1":   64,
+		"failover --system nats":                     1024,
+		"search --system nats --slo p99<1s":          1024,
+		"compare --a= --b=--system=etcd":             64,
+		"compare --rate 50 --a= --b=--system=etcd":   1024,
+		"sweep --vary system=paxbench,nats":          64,
+		"compare --system etcd --a= --b=--clients=2": 64,
+	} {
+		for _, c := range plannedRuns(t, line) {
+			if l := c.Load; l.Clients*l.Inflight != inflight || l.API != load.APICall || l.Keys != 1000 {
+				t.Errorf("%s: %q gets %d x %d in flight, API %s, %d keys", line, c.System, l.Clients, l.Inflight, l.API, l.Keys)
+			}
+		}
+	}
+	for line, nodes := range map[string]int{"run --hosts a,b,c,d,e": 5, "run --hosts a --nodes 3": 3} {
+		if c := plannedRuns(t, line)[0]; c.Nodes != nodes {
+			t.Errorf("%s: %d nodes", line, c.Nodes)
+		}
+	}
+}
+
+// TestReplayTrustsNoNames checks that a record cannot make replay run a program or contact a host.
+func TestReplayTrustsNoNames(t *testing.T) {
+	for _, name := range neverReplayed {
+		r := &result.Result{Seed: 3, Config: bench.DefaultConfig().Recorded()}
+		r.Config.Extra[strings.ReplaceAll(name, "-", "_")] = "./theirs"
+		if args, _, err := replayArgs(r, runSettings()); err == nil || strings.Contains(cli.Quoted(args), "theirs") {
+			t.Errorf("--%s: %q, %v", name, args, err)
+		}
+	}
+	c := bench.DefaultConfig()
+	c.System, c.Hosts, c.SystemOptions = "./theirs", []string{"theirs"}, map[string]string{"a": "1,2", "b": "3"}
+	r, given := &result.Result{Seed: 3, Config: c.Recorded()}, runSettings()
+	if _, _, err := replayArgs(r, given); err == nil || !strings.Contains(err.Error(), "give --system again") {
+		t.Errorf("got %v", err)
+	}
+	if err := given.Parse([]string{"--system=etcd", "--hosts=mine"}); err != nil {
+		t.Fatal(err)
+	}
+	args, _, err := replayArgs(r, given)
+	if err != nil || strings.Contains(cli.Quoted(args), "theirs") || strings.Contains(cli.Quoted(args), "--window") {
+		t.Fatalf("%q, %v", args, err)
+	}
+	for _, want := range []string{"--system=etcd", "--hosts=mine", "--system-option=a=1,2", "--system-option=b=3"} {
+		if !slices.Contains(args, want) {
+			t.Errorf("%s is missing from %q", want, args)
+		}
+	}
+}

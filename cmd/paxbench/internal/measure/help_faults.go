@@ -1,0 +1,27 @@
+package measure
+
+import (
+	"strings"
+
+	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/spf13/cobra"
+)
+
+// FaultHelp returns the "faults" help topic, which cobra represents as a command without a Run function.
+func FaultHelp() *cobra.Command {
+	var b strings.Builder
+	b.WriteString(`A fault is written as kind[:target][:name=value,...]@at+duration. Repeat --fault to build a timeline:
+
+  --fault kill:leader@5s+3s --fault slow-link:all:latency=5ms,jitter=2ms@12s+5s --fault disk-full:node2@20s+3s
+
+The fault is injected at time 'at', counted from the end of the warm-up, and is repaired after 'duration'. A target such
+as 'leader' is resolved at the moment of injection, and --seed determines any random choice.
+
+For both the injection and the repair, the report shows how long no write was acknowledged and when throughput was back
+at 95%. It also shows how many operations failed or have an unknown outcome, and the total extra latency that the fault
+caused. At the end, all replicas are checked for lost writes.
+
+`)
+	_ = cluster.WriteFaultHelp(&b) // writing to a strings.Builder cannot fail
+	return &cobra.Command{Use: "faults", Short: "The kinds, targets and parameters of --fault", Long: b.String()}
+}

@@ -1,0 +1,29 @@
+// Package measure holds the commands that run benchmarks and read their records.
+package measure
+
+import (
+	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/spf13/cobra"
+)
+
+type app struct {
+	*cli.App
+
+	// planned is an optional hook with which tests inspect what a command is about to measure. plan is nil for a single
+	// run.
+	planned func(c *runConfig, plan experiment.Plan)
+}
+
+// Commands returns the commands, with the most important first.
+func Commands(shared *cli.App) []*cobra.Command { return (&app{App: shared}).commands() }
+
+func (a *app) commands() []*cobra.Command {
+	return []*cobra.Command{newRun(a), newLoad(a), newCompare(a), newReplay(a), newSweep(a), newSearch(a), newFailover(a),
+		newSystems(a), newMetastability(a), newScenario(a), newGroups(a), newProbe(a), newReport(a), newTrend(a),
+		newVerify(a),
+		// hidden commands
+		newBenchmarks(a), newSlices(a), newChild(a, bench.GenerateCommand, bench.Generate),
+		newChild(a, bench.PipePeerCommand, bench.PipePeer), newChild(a, bench.AgentCommand, bench.Agent)}
+}

@@ -1,0 +1,168 @@
+package measure
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/spf13/cobra"
+)
+
+// TestCompareWithoutFill compares against a baseline (A) whose build lacks --fill. By default, the other side (B) must
+// then not fill its store either, so that both do the same work.
+func TestCompareWithoutFill(t *testing.T) {
+	old := filepath.Join(t.TempDir(), "old")
+	if err := os.WriteFile(old, []byte("#!/bin/sh\ncase \"$*\" in *--fill*) exit 2; esac\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for fill, want := range map[string]bool{bench.FillAuto: true, bench.FillAlways: false} {
+		p := comparison{sides: [2]side{{binary: old},
+			{binary: cluster.SelfBinary, settings: bench.DefaultConfig(), sliced: []string{}}}}
+		b := &p.sides[1]
+		b.settings.Fill = fill
+		if notes := p.matchStores(); len(notes) != 1 || !strings.HasPrefix(notes[0], "A's build cannot fill") {
+			t.Errorf("--fill %s: notes %q", fill, notes)
+		}
+		for _, args := range [][]string{b.args, b.lockstep, b.sliced} {
+			if slices.Contains(args, "--fill=never") != want {
+				t.Errorf("--fill %s: B runs with %q", fill, args)
+			}
+		}
+	}
+}
+
+// TestAllowDisturbed checks that --allow-disturbed lets a run pass, with a warning, if it is invalid only because the
+// machine disturbed it. A run that has any other problem must still fail.
+func TestAllowDisturbed(t *testing.T) {
+	const late, behind = "generator late: by 3ms", "the rate was not sustained: 2 s behind"
+	for _, c := range []struct {
+		reasons    []string
+		allow, met bool
+		want       string
+	}{
+		{[]string{late}, false, true, result.Invalid},
+		{[]string{late}, true, true, result.OK},
+		{[]string{late}, true, false, result.Missed},
+		{[]string{late, behind}, true, true, result.Invalid},
+		{[]string{"too few samples: 3"}, true, true, result.Invalid},
+	} {
+		var errs strings.Builder
+		a, o := &app{App: &cli.App{Err: &errs}}, &outputConfig{allowDisturbed: c.allow}
+		run := a.runVerdict(&result.Result{Validity: result.Validity{Verdict: result.Invalid, Reasons: c.reasons},
+			SLOs: []result.SLO{{Met: c.met}}}, o)
+		sweep := a.sweepVerdict(&experiment.SweepRecord{Rows: []experiment.SweepRow{
+			{Validity: result.Invalid, Reasons: c.reasons, SLOsMet: &c.met}}}, o)
+		warned := strings.Count(errs.String(), "affected: latencies; not affected: throughput") == 2
+		if run != c.want || sweep != c.want || warned != (c.want != result.Invalid) {
+			t.Errorf("%+v: run %s, sweep %s: %s", c, run, sweep, &errs)
+		}
+	}
+}
+
+// TestSides checks that the flags for one side of a comparison reach its child process intact.
+func TestSides(t *testing.T) {
+	t.Parallel()
+	got, err := cli.Words(`--a 'b c'  --d="e f" '' g`)
+	if want := []string{"--a", "b c", "--d=e f", "", "g"}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("%q, %v", got, err)
+	}
+	c := &compareConfig{experimentConfig: newExperiment(new(cobra.Command), "")}
+	c.Load.Duration = compareDuration
+	c.fs, _, err = parseSettings([]string{"--nodes", "5", "--slo", "p99<5ms", "--fault", "kill:leader@1s+1s",
+		"--seed", "7"}, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.flags[1], c.names[1] = "--window 8 --clients 2 --nodes 3", "head"
+	s, err := c.side(1)
+	if err != nil || s.label != "head --window 8 --clients 2 --nodes 3" {
+		t.Fatalf("%q, %v", s.label, err)
+	}
+	for _, want := range []string{"--nodes=3", "--window=8", "--clients=2", "--duration=4s", "--slo=p99<5ms",
+		"--fault=kill:leader@1s+1s"} {
+		if !slices.Contains(s.args, want) {
+			t.Errorf("no %s in %q", want, s.args)
+		}
+	}
+	for _, want := range []string{"--nodes=3", "--window=8", "--clients=1", "--inflight=1"} {
+		if !slices.Contains(s.lockstep, want) {
+			t.Errorf("no %s in lockstep %q", want, s.lockstep)
+		}
+	}
+	if s.sliced != nil {
+		t.Errorf("a fault would be left out in slices: %q", s.sliced)
+	}
+	if all := strings.Join(s.lockstep, " "); strings.Contains(all, "fault") || strings.Contains(all, "seed") ||
+		strings.Contains(all, "duration") {
+		t.Errorf("lockstep %s", all)
+	}
+}
+
+// TestSweepNamesWhatIsMeasured checks that a sweep labels each row with the value that was measured, and rejects two
+// spellings of the same value.
+func TestSweepNamesWhatIsMeasured(t *testing.T) {
+	t.Parallel()
+	known, _, err := parseSettings(nil, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for text, want := range map[string]string{
+		"window=010,0x10,1_0_0": "10 16 100", "batch-delay=010ms,1.05ms,0s": "10ms 1.05ms 0s",
+		"batch-bytes=016KiB,100KiB":                    "16KiB 100KiB",
+		"value-size=uniform:01..010;list:08,16;1.5KiB": "uniform:1..10 list:8,16 1.5KiB", "reads=0.05,00.5": "0.05 0.5",
+		"rate=1e3,0100":               "1e3 100",
+		"fsync=always,interval=010ms": "always interval=010ms", "fault=;kill:leader@1s+1s": " kill:leader@1s+1s",
+		"window=8,08": "same value", "batch-bytes=64KiB,65536": "same value",
+	} {
+		axis, err := experiment.ParseAxis(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := normalizeAxis(known, &axis); err != nil {
+			if !strings.Contains(err.Error(), want) {
+				t.Errorf("%s: %v", text, err)
+			}
+		} else if got := strings.Join(axis.Values, " "); got != want {
+			t.Errorf("%s: rows are named %q, want %q", text, got, want)
+		}
+	}
+}
+
+// TestReplayRefuses checks that replay rejects a record that it cannot repeat and reports unknown settings, instead of
+// silently running something different.
+func TestReplayRefuses(t *testing.T) {
+	for _, args := range [][]string{{"replay"}, {"replay", "none.json"}, {"replay", "a", "b"}} {
+		var errs strings.Builder
+		if code := execute(&app{App: &cli.App{Err: &errs}}, args); code != cli.ExitUsage || errs.Len() == 0 {
+			t.Errorf("%q: exit %d, %s", args, code, &errs)
+		}
+	}
+	r := &result.Result{Seed: 3}
+	r.Config.Cluster = bench.Remote
+	if _, _, err := replayArgs(r, runSettings()); err == nil || !strings.Contains(err.Error(), "paxbench load") {
+		t.Errorf("a remote cluster: %v", err)
+	}
+	r.Config.Cluster = bench.Process
+	r.Config.Extra = map[string]string{"segment_bytes": "1048576", "warp_factor": "9"}
+	args, left, err := replayArgs(r, runSettings())
+	if err != nil || !strings.Contains(strings.Join(args, " "), "--segment-bytes=1MiB") || len(left) != 1 ||
+		left[0] != "warp_factor=9" {
+		t.Errorf("%q, %q, %v", args, left, err)
+	}
+}
+
+// TestProbeText checks that the text of probe has the figure that its help explains.
+func TestProbeText(t *testing.T) {
+	var text bytes.Buffer
+	if err := new(probeResult).text(&text); err != nil || !strings.Contains(text.String(), "bare pipe") {
+		t.Errorf("%v\n%s", err, &text)
+	}
+}

@@ -1,0 +1,71 @@
+package measure
+
+import (
+	"slices"
+	"time"
+
+	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/spf13/cobra"
+)
+
+// The clients must be able to have more operations in flight than the cluster can handle. Otherwise the excess load
+// would queue in the generator and never overload the cluster.
+const (
+	overloadClients  = 8
+	overloadInflight = 1 << 14
+
+	// overloadBytes limits the bytes that one client has in flight, so that large values do not exhaust the generator's
+	// memory.
+	overloadBytes = 32 << 20
+)
+
+func newMetastability(a *app) *cobra.Command {
+	p := experiment.DefaultMetastability()
+	cmd := &cobra.Command{
+		Use:   "metastability",
+		Short: "Overload a cluster temporarily, and check whether it recovers",
+		Long: `metastability first measures the cluster's peak throughput with closed loops, unless you give --peak. It
+then runs an open loop in three phases: at --usual times the peak, at --overload times the peak, and at --usual times
+the peak again. If the cluster stays slow after the overload, because of retries or queued work that clients have
+given up on, that is a metastable failure.
+
+The cluster has recovered if the p99 latency is below twice its usual value and 95% of the scheduled operations are
+acknowledged, both for one second and for the last third of the time. An operation that waits longer than --patience
+to be sent is dropped, as a user would give up. With --patience 0 nothing is dropped, and the cluster must work off
+the backlog.
+
+Exit codes: 0 recovered, 3 not recovered, 5 safety violated, 6 the usual load was already too high.`,
+		Example: `  paxbench metastability
+  paxbench metastability --overload 3 --for 20s --after 60s
+  paxbench metastability --peak 200000 --value-size 1KiB --format json -o metastability.json`,
+	}
+	c := newExperiment(cmd, "metastability")
+	c.Load.Clients, c.Load.Inflight, c.Load.Warmup = overloadClients, overloadInflight, 2*time.Second
+	fs := c.fs
+	fs.Float64Var(&p.Peak, "peak", p.Peak, "peak throughput in operations per second; 0 means measure it first")
+	fs.Float64Var(&p.Usual, "usual", p.Usual, "load before and after the overload, as a share of the peak")
+	fs.Float64Var(&p.Overload, "overload", p.Overload, "load during the overload, as a multiple of the peak")
+	fs.DurationVar(&p.Before, "before", p.Before, "duration of the usual load before the overload")
+	fs.DurationVar(&p.For, "for", p.For, "duration of the overload")
+	fs.DurationVar(&p.After, "after", p.After, "duration of the usual load after the overload")
+	fs.DurationVar(&p.Patience, "patience", p.Patience,
+		"drop an operation that has waited this long to be sent; 0 means never")
+	follow := []string{"rate", "duration", "ops", "fault"}
+	a.experiment(cmd, c, "write the full record to this file, as JSON", func() (experiment.Plan, error) {
+		if err := needsEngine("metastability", &c.Config); err != nil {
+			return nil, err
+		}
+		if !fs.Changed("inflight") {
+			c.Load.Inflight = min(overloadInflight, max(overloadBytes/c.Load.Values.Sizes.Max(), 64))
+		}
+		if i := slices.IndexFunc(follow, fs.Changed); i >= 0 {
+			return nil, cli.Usagef("metastability: --%s is determined by the phases; use --peak, --before, --for and --after", follow[i])
+		}
+		c.seed()
+		return &p, nil
+	})
+	cli.HideFlags(fs, "system", "system-option", "hosts", "load-hosts", "ssh", "host-dir")
+	cli.HideFlags(fs, follow...)
+	return cmd
+}

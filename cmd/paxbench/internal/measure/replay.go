@@ -1,0 +1,140 @@
+package measure
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/compare"
+	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+func newReplay(a *app) *cobra.Command {
+	c, printOnly := &runConfig{}, false
+	cmd := &cobra.Command{
+		Use:   "replay RECORD",
+		Short: "Repeat a recorded run, with the same workload and faults",
+		Long: `replay repeats a run recorded by 'paxbench run --output RECORD' with the same settings and seed, and
+compares the two runs.
+
+The following are identical: the settings, each client's commands and their order, the schedule of an open loop, the
+times of the faults, and any randomly chosen fault targets. Everything that depends on timing differs: which node
+leads, how commands are grouped into blocks, how many commands a closed loop sends, and all measured figures.
+
+replay never runs a program or contacts a host because a record names it. If the run used --system, --hosts or
+--load-hosts, give them again.
+
+The exit codes are the same as for run.`,
+		Example: `  paxbench run --rate 5000 --fault kill:leader@5s+2s -o run.json
+  paxbench replay run.json`,
+		Args: cli.OneArg("one file that 'paxbench run --output FILE' has written"),
+		RunE: func(_ *cobra.Command, args []string) error { return a.replay(args[0], c, printOnly) },
+	}
+	fs := cmd.Flags()
+	pageFlags(fs, &c.output, "write the full record of the new run to this file, as JSON")
+	allowDisturbedFlag(fs, &c.output)
+	c.DataDir = bench.DefaultDataDir
+	machineFlags(fs, &c.Config)
+	historyFlag(fs, &c.Config)
+	systemFlag(fs, &c.Config)
+	hostFlags(fs, &c.Config)
+	fs.BoolVar(&printOnly, "print-command", false, "print the equivalent run command, and exit")
+	return cmd
+}
+
+func (a *app) replay(file string, c *runConfig, printOnly bool) error {
+	if err := a.checkOutputs(&c.output, &c.Config); err != nil {
+		return err
+	}
+	rec, err := readAny(file)
+	if err != nil {
+		return err
+	}
+	if rec.run == nil || rec.experiment != nil {
+		return cli.Usagef("%s is the report of many runs; replay needs the record of one, as 'paxbench run --output FILE' "+
+			"writes it", file)
+	}
+	args, left, err := replayArgs(rec.run, a.Cmd.Flags())
+	if err != nil {
+		return cli.Usagef("%s: %v", file, err)
+	}
+	if printOnly {
+		a.Begin()
+		_, err := fmt.Fprintln(a.Stdout(), "paxbench run "+cli.Quoted(args))
+		return err
+	}
+	_, recorded, err := parseSettings(args, false)
+	if err != nil {
+		return cli.Usagef("%s: this build rejects the recorded settings: %v", file, err)
+	}
+	own := c.Config
+	c.Config = *recorded
+	c.Name, c.DataDir, c.KeepData, c.AllowMemory, c.NoProbe, c.History = "replay", own.DataDir, own.KeepData,
+		own.AllowMemory, own.NoProbe, own.History
+	again, stopped, err := a.runOnce(c)
+	if err != nil {
+		return err
+	}
+	if err := writePage(a.Out, compare.Replayed(rec.run, again, left), c.output.format, c.output.noColor); err != nil {
+		return err
+	}
+	return verdictCode(a.runVerdict(again, &c.output), stopped)
+}
+
+// neverReplayed lists the flags that name programs or hosts. A record may come from anyone, so only the user sets them.
+var neverReplayed = []string{"system", "hosts", "load-hosts", "ssh", "host-dir", "node-binary"}
+
+// replayArgs returns the flags of the run command that repeat a recorded run. left lists the recorded settings for
+// which this build has no flag. given holds the flags of the replay command.
+func replayArgs(r *result.Result, given *pflag.FlagSet) (args, left []string, err error) {
+	if r.Config.Cluster == bench.Remote {
+		return nil, nil, fmt.Errorf("the recorded run used an existing cluster; start a similar one and use: paxbench "+
+			"load --targets ... --cluster-id ... --seed %d", r.Seed)
+	}
+	if program := r.Config.Extra["program"]; program != "" {
+		return nil, nil, fmt.Errorf("the recorded run used the program %q, which replay does not start; use: paxbench "+
+			"run --node-binary ... --seed %d", program, r.Seed)
+	}
+	flags, _, _ := parseSettings([]string{"--seed=" + strconv.FormatUint(r.Seed, 10)}, false)
+	for _, name := range neverReplayed {
+		if given.Changed(name) {
+			err = errors.Join(err, flags.Set(name, given.Lookup(name).Value.String()))
+		}
+	}
+	for _, f := range result.Fields(&r.Config) {
+		setting := strings.TrimPrefix(f.Name, "extra.")
+		name := strings.ReplaceAll(setting, "_", "-")
+		if flags.Lookup(name) == nil {
+			name = strings.TrimSuffix(name, "s") // a list has a plural name in the record: "faults" for --fault
+		}
+		if flags.Lookup(name) == nil {
+			left = append(left, setting+"="+f.String())
+			continue
+		}
+		if slices.Contains(neverReplayed, name) {
+			if f.String() != "" && !given.Changed(name) && (name != "system" || isForeign(f.String())) {
+				err = errors.Join(err, fmt.Errorf("the recorded run used --%s %s; replay takes no program or host from a "+
+					"record, so give --%s again", name, cli.Quoted(f.Values), name))
+			}
+			continue
+		}
+		if isForeign(r.Config.System) && slices.Contains(strings.Fields(cli.EngineOnly), name) {
+			continue // the record holds zeros for these
+		}
+		if o, ok := flags.Lookup(name).Value.(*options); ok {
+			f.Values = o.Split(f.String())
+		}
+		for _, value := range f.Values {
+			if value != "" {
+				err = errors.Join(err, flags.Set(name, value))
+			}
+		}
+	}
+	return settingArgs(flags), left, err
+}

@@ -1,0 +1,241 @@
+package measure
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/paxbench/paxbench/bench/compare"
+	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/input"
+	"github.com/paxbench/paxbench/bench/report"
+	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/bounded"
+	"github.com/paxbench/paxbench/internal/systems"
+	"github.com/spf13/cobra"
+)
+
+// reportFormats lists the formats of report: the formats of run, plus the file formats for other programs.
+var reportFormats = append(slices.Clone(formats), "html", "hgrm", "hlog", "junit")
+
+// reportConfig holds the flags of the report command.
+type reportConfig struct {
+	format  string
+	file    string
+	series  string
+	noColor bool
+}
+
+func newReport(a *app) *cobra.Command {
+	c := &reportConfig{format: "text", series: result.Series[0]}
+	cmd := &cobra.Command{
+		Use:   "report FILE...",
+		Short: "Turn records into text, JSON, Markdown, Go benchmark lines, HTML with plots, HdrHistogram files or JUnit",
+		Long: `report renders the records that 'paxbench run --output FILE' writes. It also renders the records of compare, failover,
+groups, metastability, scenario, search, sweep and systems as text, JSON, Markdown or HTML. The other formats need a
+single run, so among those commands they work only for failover and metastability. A comparison can also be written as
+JUnit.
+
+  text, markdown, go   for a terminal, for a CI step summary, for benchstat
+  json                 the records themselves, one after the other; report and compare can read the result
+  html                 one offline page with latency curves, throughput and latency over time with the faults marked,
+                       stages, costs and settings; several results are overlaid
+  hgrm                 the percentiles of one result in milliseconds, for the HdrHistogram plotter
+  hlog                 the histograms of one result, for HdrHistogram's log tools
+  junit                the safety, validity and objectives of each result as test cases
+
+A file may hold several records. It must be uncompressed and no larger than 64 MiB. To read a larger file,
+set PAXBENCH_MAX_INPUT_MIB to a higher limit.`,
+		Example: `  paxbench report run.json
+  paxbench report --format go w8-*.json > w8.txt && benchstat -col window w8.txt w32.txt
+  paxbench report --format html -o report.html before.json after.json
+  paxbench report --format hgrm --series service -o run.hgrm run.json`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return cli.Usagef("report needs a file that 'paxbench run --output FILE' has written")
+			}
+			return c.checkCount(len(args))
+		},
+		RunE: func(_ *cobra.Command, files []string) error { return a.runReport(c, files) },
+	}
+	fs := cmd.Flags()
+	fs.Var(&cli.Choice{Value: &c.format, Choices: reportFormats}, "format", "output format")
+	fs.StringVarP(&c.file, "output", "o", "", "write to this file instead of standard output")
+	fs.Var(&cli.Choice{Value: &c.series, Choices: result.Series}, "series",
+		"latency distribution to write with --format hgrm")
+	fs.BoolVar(&c.noColor, "no-color", false, "disable colored output")
+	return cmd
+}
+
+// checkCount returns a usage error if the chosen format cannot hold n results.
+func (c *reportConfig) checkCount(n int) error {
+	if n > 1 && (c.format == "hgrm" || c.format == "hlog") {
+		return cli.Usagef("--format %s is for one result; there are %d. Report them one at a time", c.format, n)
+	}
+	return nil
+}
+
+// readRecords reads all records in a file, which may hold several, as 'report --format json' writes them. The records
+// are named after name, and numbered if there is more than one.
+func readRecords(file, name string) ([]*record, error) {
+	text, err := input.ReadFile(file)
+	if err != nil {
+		return nil, cli.Usagef("%v", err)
+	}
+	objects, err := bounded.SplitJSON(text)
+	if err != nil {
+		if len(objects) > 0 {
+			file = fmt.Sprintf("%s: record %d", file, len(objects)+1)
+		}
+		return nil, fmt.Errorf("%s: not a recorded run or experiment: %w; 'paxbench run --output FILE' records one",
+			file, err)
+	}
+	records := make([]*record, len(objects))
+	for i, one := range objects {
+		r, where := &record{name: name}, file
+		if len(objects) > 1 {
+			r.name, where = fmt.Sprintf("%s (%d)", name, i+1), fmt.Sprintf("%s: record %d", file, i+1)
+		}
+		if r.experiment, err = decodeExperiment(one); r.experiment != nil {
+			r.run = experiment.RunOf(r.experiment)
+		} else if err == nil {
+			r.run, err = result.Decode(bytes.NewReader(one))
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", where, err)
+		}
+		records[i] = r
+	}
+	return records, nil
+}
+
+// decodeExperiment is like experiment.Decode, but also knows the records of the systems command.
+func decodeExperiment(text []byte) (experiment.Record, error) {
+	switch r, err := systems.Decode(text); {
+	case err != nil:
+		return nil, err
+	case r != nil:
+		return r, nil
+	}
+	return experiment.Decode(text)
+}
+
+func (a *app) runReport(c *reportConfig, files []string) error {
+	if err := checkRendered(c.file, c.format, files); err != nil {
+		return err
+	}
+	a.Begin()
+	var records []*record
+	for i, file := range files {
+		some, err := readRecords(file, recordName(files, i))
+		if err != nil {
+			return err
+		}
+		records = append(records, some...)
+	}
+	if err := c.checkCount(len(records)); err != nil {
+		return err
+	}
+	if c.file == "" {
+		return a.writeRecords(a.Out, c, records)
+	}
+	return writeTo(c.file, func(w io.Writer) error { return a.writeRecords(w, c, records) })
+}
+
+// writeRecords writes either runs or experiments. The formats for other programs can describe only runs, and junit
+// also comparisons. For other experiments they use the run embedded in its record.
+func (a *app) writeRecords(w io.Writer, c *reportConfig, records []*record) error {
+	var runs []report.Run
+	var experiments []report.Experiment
+	var comparisons []report.Comparison
+	asPage := c.format == "html" || slices.Contains(pageFormats, c.format)
+	for _, r := range records {
+		compared, _ := r.experiment.(*compare.Report)
+		switch repeat, _ := r.experiment.(*experiment.RepeatRecord); {
+		case compared != nil && c.format == "junit":
+			comparisons = append(comparisons, report.Comparison{Name: r.name, Report: compared})
+		case r.experiment != nil && asPage:
+			experiments = append(experiments, report.Experiment{Name: r.name, Record: r.experiment})
+		case repeat != nil && c.format == "go" && len(records) == 1:
+			return repeat.GoBench(w)
+		case repeat != nil && (c.format == "go" || c.format == "junit"):
+			for i, run := range repeat.Runs {
+				runs = append(runs, report.Run{Name: fmt.Sprintf("%s (round %d)", r.name, i+1), Result: run})
+			}
+		case r.run == nil:
+			return cli.Usagef("%s: the record holds no single run, so --format %s does not apply; use %s or html", r.name,
+				c.format, strings.Join(pageFormats, ", "))
+		default:
+			runs = append(runs, report.Run{Name: r.name, Result: r.run})
+		}
+	}
+	switch {
+	case comparisons != nil:
+		return report.ComparisonsJUnit(w, comparisons, runs)
+	case experiments == nil:
+		return a.writeReport(w, c, runs)
+	case runs != nil:
+		return cli.Usagef("report: the input mixes records of single runs with records of other commands; report the two kinds separately")
+	case c.format == "html":
+		return report.ExperimentsHTML(w, experiments)
+	}
+	for i, e := range experiments {
+		if i > 0 && c.format != "json" {
+			fmt.Fprintln(w)
+		}
+		if err := writePage(w, e.Record, c.format, c.noColor); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sweepSuffix matches the hash that sweep appends to a file name to make it unique.
+var sweepSuffix = regexp.MustCompile(`_[0-9a-f]{8}$`)
+
+// recordName returns the name under which files[i] appears in the report. That is the base name without the extension
+// and sweep's hash. The hash, or the entire path, is kept if it is needed to tell two files apart.
+func recordName(files []string, i int) string {
+	short := func(file string) string { return strings.TrimSuffix(filepath.Base(file), filepath.Ext(file)) }
+	plain := func(file string) string { return sweepSuffix.ReplaceAllString(short(file), "") }
+	name := short(files[i])
+	if alone := !slices.ContainsFunc(slices.Delete(slices.Clone(files), i, i+1),
+		func(f string) bool { return plain(f) == plain(files[i]) }); alone {
+		return plain(files[i])
+	}
+	for k, other := range files {
+		if k != i && short(other) == name {
+			return strings.TrimSuffix(filepath.ToSlash(files[i]), filepath.Ext(files[i]))
+		}
+	}
+	return name
+}
+
+func (a *app) writeReport(w io.Writer, c *reportConfig, runs []report.Run) error {
+	switch c.format {
+	case "html":
+		return report.HTML(w, runs)
+	case "markdown":
+		return report.Markdown(w, runs)
+	case "junit":
+		return report.JUnit(w, runs)
+	case "hgrm":
+		return report.Hgrm(w, runs[0].Result, c.series)
+	case "hlog":
+		return report.Hlog(w, runs[0].Result)
+	}
+	for i, run := range runs {
+		if i > 0 && c.format == "text" {
+			fmt.Fprintln(w)
+		}
+		if err := render(w, run.Result, c.format, c.noColor); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,76 @@
+package measure
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/spf13/pflag"
+)
+
+// This file converts between run settings and command-line arguments, for commands such as compare and sweep that start
+// runs with varying settings.
+
+// runSettings returns a new flag set with the settings of a run at their defaults.
+func runSettings() *pflag.FlagSet {
+	fs, defaults := pflag.NewFlagSet("", pflag.ContinueOnError), bench.DefaultConfig()
+	settingFlags(fs, &defaults)
+	return fs
+}
+
+// settingArgs returns the run settings that were set in fs, from any source, as command-line arguments. It omits the
+// flags named in leave.
+func settingArgs(fs *pflag.FlagSet, leave ...string) []string {
+	known := runSettings()
+	return changedArgs(fs, func(name string) bool { return known.Lookup(name) != nil && !slices.Contains(leave, name) })
+}
+
+// changedArgs returns the flags that were set in fs and that keep accepts, as command-line arguments.
+func changedArgs(fs *pflag.FlagSet, keep func(name string) bool) (args []string) {
+	fs.VisitAll(func(f *pflag.Flag) {
+		if !f.Changed || !keep(f.Name) {
+			return
+		}
+		values := []string{f.Value.String()}
+		if list, ok := f.Value.(pflag.SliceValue); ok {
+			values = list.GetSlice()
+		}
+		for _, v := range values {
+			args = append(args, "--"+f.Name+"="+v)
+		}
+	})
+	return args
+}
+
+// copySettings copies the run settings that were set in fs into to. It skips repeatable flags.
+func copySettings(fs *pflag.FlagSet, to *bench.Config) {
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	settingFlags(flags, to)
+	fs.VisitAll(func(f *pflag.Flag) {
+		if _, list := f.Value.(pflag.SliceValue); f.Changed && !list && flags.Lookup(f.Name) != nil {
+			_ = flags.Set(f.Name, f.Value.String()) // cannot fail: the value has been parsed before
+		}
+	})
+}
+
+// parseSettings parses and validates args as the run command would. If common is true, the load has the defaults for
+// other systems, whichever system args name.
+func parseSettings(args []string, common bool) (*pflag.FlagSet, *bench.Config, error) {
+	c := bench.DefaultConfig()
+	c.Name = "run"
+	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
+	fs.Usage = func() {}
+	settingFlags(fs, &c)
+	if err := fs.Parse(args); err != nil {
+		return nil, nil, cli.ExplainFlagError(err)
+	}
+	if fs.NArg() > 0 {
+		return nil, nil, fmt.Errorf("%q is not a flag; give flags of the run command, as in '--window 8'", fs.Arg(0))
+	}
+	if common {
+		useCommonLoad(fs, &c)
+	}
+	deriveSettings(fs, &c)
+	return fs, &c, c.Validate()
+}

@@ -1,0 +1,59 @@
+package measure
+
+import (
+	"time"
+
+	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/spf13/cobra"
+)
+
+// A search makes many runs, so each one is short.
+const (
+	searchDuration = 4 * time.Second
+	searchWarmup   = time.Second
+)
+
+func newSearch(a *app) *cobra.Command {
+	p := &experiment.Search{From: 1000, Repeats: 3, Precision: 0.05}
+	cmd := &cobra.Command{
+		Use:   "search --slo OBJECTIVE",
+		Short: "Find the highest rate that meets a latency or other objective",
+		Long: `search runs open loops. It doubles the rate until an objective is missed, and then bisects between the
+highest rate that met the objectives and the lowest that did not. Each rate is decided by the majority of --repeats
+runs, and an invalid run counts as a miss. If operations were sent late but served in time, search reports that the
+load generator is the bottleneck.
+
+A run that was disturbed by other work on the machine is repeated. After three such runs in a row, search stops and
+reports what it has found. The rates that it tried form a curve of latency against throughput.
+
+Exit codes: 0 found, 3 no rate meets the objectives, 5 safety violated, 6 the generator is the bottleneck or the
+machine was busy.`,
+		Example: `  paxbench search --slo 'p99<5ms'
+  paxbench search --nodes 5 --slo 'p99<10ms' --slo 'p999<50ms' --from 10000 --precision 2%
+  paxbench search --slo 'p99<5ms' --value-size 1KiB --format json -o curve.json`,
+	}
+	c := newExperiment(cmd, "run")
+	c.many, c.Load.Duration, c.Load.Warmup = true, searchDuration, searchWarmup
+	fs := c.fs
+	fs.Float64Var(&p.From, "from", p.From, "first rate to try, in operations per second")
+	fs.Float64Var(&p.To, "to", 0, "highest rate to try, in operations per second; 0 for no limit")
+	fs.IntVar(&p.Repeats, "repeats", p.Repeats, "runs per rate (an odd number); the majority decides")
+	fs.Var(&cli.Parsed[float64]{Text: "5%", Kind: "share", Value: &p.Precision, Parse: parseShare}, "precision",
+		"stop when the passing and failing rates are this close")
+	a.experiment(cmd, c, "write the search to this file, as JSON", func() (experiment.Plan, error) {
+		if fs.Changed("rate") {
+			return nil, cli.Usagef("search: --rate cannot be set, because search finds the rate itself; use --from and " +
+				"--to as bounds")
+		}
+		if isForeign(c.System) {
+			c.Load.Rate = p.From // commonLoad must know that the loop is open
+			setDefaults(fs, commonLoad(&c.Config))
+			setDefaults(fs, map[string]string{"warmup": foreignWarmup.String()})
+		}
+		c.seed()
+		return p, nil
+	})
+	cli.HideFlags(fs, "rate")
+	return cmd
+}

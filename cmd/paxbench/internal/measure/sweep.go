@@ -1,0 +1,158 @@
+package measure
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/output"
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// sweepConfig holds the flags of the sweep command.
+type sweepConfig struct {
+	*experimentConfig
+	axes    []experiment.Axis
+	repeats int
+
+	runFlags []*pflag.FlagSet // the settings of each point
+}
+
+func newSweep(a *app) *cobra.Command {
+	p := &experiment.Sweep{Dir: "results"}
+	cmd := &cobra.Command{
+		Use:   "sweep --vary SETTING=V1,V2 ...",
+		Short: "Run every combination of several settings, and print a table",
+		Long: `sweep runs every combination of the settings given with --vary, and saves each run as a JSON record.
+--vary accepts any setting of run. If the values contain commas, separate them with semicolons, as in
+'value-size=16;list:16,64'.
+
+With --repeats, each round runs every combination once. The report gives medians with intervals, and ratios to the
+first combination, which is the baseline. Six rounds give 95% intervals. A run that the machine disturbed is repeated
+within --retry-for. A safety violation or a failed load is never repeated.
+
+An interrupted sweep resumes where it stopped: it skips the combinations that this build has already recorded with
+the same settings, unless you give --again. It repeats the runs of other builds, and those that the machine
+disturbed. The previous record is kept as FILE.old1, FILE.old2 and so on.
+If one combination fails, the others still run.`,
+		Example: `  paxbench sweep --vary nodes=1,3,5 --vary batch-bytes=64KiB,1MiB
+  paxbench sweep --vary fsync=always,never --repeats 6 --duration 5s -o results/fsync
+  paxbench sweep --vary system=paxbench,etcd,nats --vary inflight=1,16 --duration 5s
+  paxbench sweep --rate 1000 --vary value-size=16,1KiB,16KiB --format markdown`,
+	}
+	c := &sweepConfig{experimentConfig: newExperiment(cmd, ""), repeats: 1}
+	c.many = true
+	fs := c.fs
+	vary := &cli.Repeated[experiment.Axis]{
+		Kind: "setting=values", Value: &c.axes, Parse: experiment.ParseAxis, Continues: axisContinues,
+	}
+	fs.Var(vary, "vary",
+		"setting to vary, as in nodes=1,3,5 (repeatable)")
+	var axes []string
+	for _, name := range cli.SettingNames(runSettings()) {
+		if canVary(name) {
+			axes = append(axes, name+"=")
+		}
+	}
+	fs.Lookup("vary").Annotations = map[string][]string{"complete": axes}
+	fs.IntVar(&c.repeats, "repeats", c.repeats,
+		"number of interleaved rounds; with more than one, the report gives medians with intervals")
+	retryFlag(fs, &p.RetryFor)
+	fs.StringVarP(&p.Dir, "output", "o", p.Dir, "directory for the records")
+	fs.BoolVar(&p.Again, "again", false, "also rerun the combinations that already have a record")
+	allowDisturbedFlag(fs, &c.output)
+	dir := fs.Lookup("output")
+	dir.Value = cli.PathValue{Value: dir.Value, Kind: "dir"} // in other commands --output is a file
+	return a.experiment(cmd, c.experimentConfig, "", func() (_ experiment.Plan, err error) {
+		p.SameSeed = c.Load.Seed != 0
+		if p.Points, err = c.points(); err != nil {
+			return nil, err
+		}
+		for _, axis := range c.axes {
+			if _, list := fs.Lookup(axis.Name).Value.(pflag.SliceValue); !list && fs.Changed(axis.Name) {
+				a.Ignore(axis.Name, "--vary sets it")
+			}
+		}
+		a.RunFlags = c.runFlags
+		if err := output.CheckDir(p.Dir); err != nil {
+			return nil, cli.Usagef("--output %s: %v", p.Dir, err)
+		}
+		return p, nil
+	})
+}
+
+// axisContinues implements cli.Repeated.Continues for --vary. A new axis starts with the name of a setting and "=".
+func axisContinues(_, after string) bool {
+	name, _, assigns := strings.Cut(after, "=")
+	return !assigns || runSettings().Lookup(name) == nil
+}
+
+// notVaried lists the flags that are not part of a point's identity. A recorded point is reused even if these flags
+// differ.
+var notVaried = []string{"seed", "data-dir", "keep-data", "allow-tmpfs", "no-probe", "profile", "ssh"}
+
+// canVary reports whether --vary accepts the run setting with the given name.
+func canVary(name string) bool { return name == "seed" || !slices.Contains(notVaried, name) }
+
+// points returns every combination of the varied settings. It returns an error if any combination is invalid.
+func (c *sweepConfig) points() ([]experiment.Point, error) {
+	if len(c.axes) == 0 {
+		return nil, cli.Usagef("sweep needs --vary SETTING=V1,V2,..., as in --vary nodes=1,3,5")
+	}
+	known, _, _ := parseSettings(nil, false)
+	for i, axis := range c.axes {
+		if known.Lookup(axis.Name) == nil || !canVary(axis.Name) {
+			return nil, cli.Usagef("--vary %s: not a setting of a run%s", axis.Name,
+				cli.DidYouMean(axis.Name, cli.SettingNames(known)))
+		}
+		if err := normalizeAxis(known, &c.axes[i]); err != nil {
+			return nil, err
+		}
+	}
+	points, err := experiment.Combine(c.axes, c.repeats)
+	if err != nil {
+		return nil, cli.Usagef("--vary: %v", err)
+	}
+	seed := c.seed()
+	foreign := slices.ContainsFunc(c.axes, func(a experiment.Axis) bool {
+		return a.Name == "system" && slices.ContainsFunc(a.Values, isForeign)
+	})
+	for i := range points {
+		p := &points[i]
+		args := append(settingArgs(c.fs, "seed"), "--seed="+strconv.FormatUint(seed+uint64(p.Repeat-1), 10))
+		for _, s := range p.Settings {
+			_, list := known.Lookup(s.Name).Value.(pflag.SliceValue)
+			if !list || s.Value != "" { // an empty value for a repeatable flag means "none", as in a run without faults
+				args = append(args, "--"+s.Name+"="+s.Value)
+			}
+		}
+		fs, config, err := parseSettings(args, foreign)
+		if err != nil {
+			return nil, cli.Usagef("--vary, at %s: %v", p, err)
+		}
+		if err := checkObjectives(config); err != nil {
+			return nil, cli.Usagef("--vary, at %s: %v", p, err)
+		}
+		c.runFlags = append(c.runFlags, fs)
+		p.Config = *config
+		p.Config.Name = "run"
+		p.All = allSettings(fs, p)
+	}
+	return points, nil
+}
+
+// allSettings returns the settings that identify a point. It includes the defaults, because they may differ between
+// versions.
+func allSettings(fs *pflag.FlagSet, p *experiment.Point) (all []string) {
+	fs.VisitAll(func(f *pflag.Flag) {
+		varied := slices.ContainsFunc(p.Settings, func(s experiment.Setting) bool { return s.Name == f.Name })
+		if varied || !slices.Contains(notVaried, f.Name) {
+			all = append(all, f.Name+"="+strings.TrimSpace(f.Value.String()))
+		}
+	})
+	slices.Sort(all)
+	return all
+}

@@ -1,0 +1,136 @@
+package measure
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/engine/history"
+	"github.com/spf13/cobra"
+)
+
+// verifyConfig holds the flags of the verify command.
+type verifyConfig struct {
+	limit  time.Duration
+	format string
+}
+
+func newVerify(a *app) *cobra.Command {
+	c := &verifyConfig{limit: time.Minute, format: "text"}
+	cmd := &cobra.Command{
+		Use:   "verify FILE...",
+		Short: "Check recorded histories for linearizability",
+		Long: `verify reads a history recorded by 'paxbench run --history FILE' and checks it in two independent ways:
+
+  by slot  The log position of every acknowledged call must agree with real-time order, and no call may appear twice.
+           Re-executing the operations on the recorded keys in log order must give the recorded results.
+  by key   The Porcupine checker searches for any order of each key's operations that agrees with real time and with
+           the results. It does not use the slots.
+
+Each violation is printed with its operations: the client, the send and acknowledgement times (counted from the end of
+the warm-up), and the log position.
+
+Exit codes: 0 linearizable, 1 damaged file (the message gives the offset), 2 usage error, 5 violation, 6 undecided
+within --limit.`,
+		Example: `  paxbench run --history run.history --history-keys 1000
+  paxbench verify run.history`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return cli.Usagef("verify needs a file that 'paxbench run --history FILE' has written")
+			}
+			return nil
+		},
+		RunE: func(_ *cobra.Command, files []string) error { return a.verifyHistories(c, files) },
+	}
+	fs := cmd.Flags()
+	fs.DurationVar(&c.limit, "limit", c.limit, "time limit for the Porcupine check of each file")
+	fs.Var(&cli.Choice{Value: &c.format, Choices: []string{"text", "json"}}, "format",
+		"output format; json prints one object per file")
+	return cmd
+}
+
+// verifyHistories checks all files. The most severe verdict determines the exit code.
+func (a *app) verifyHistories(c *verifyConfig, files []string) error {
+	for _, file := range files {
+		if _, err := os.Stat(file); err != nil {
+			return cli.Usagef("%v", err)
+		}
+	}
+	a.Begin()
+	worst := cli.ExitOK
+	var errs []error
+	for _, file := range files {
+		j, err := verifyFile(file, c.limit)
+		if err != nil {
+			errs = append(errs, err)
+			continue
+		}
+		switch v := j.Verdict(); {
+		case v == result.Violated:
+			worst = cli.ExitViolated
+		case v == result.Unknown && worst == cli.ExitOK:
+			worst = cli.ExitInvalid
+		}
+		if err := a.printVerdict(file, j, c.format); err != nil {
+			return err
+		}
+	}
+	err := errors.Join(errs...)
+	if worst == cli.ExitOK {
+		return err
+	}
+	return cli.Exit(worst, err)
+}
+
+func verifyFile(file string, limit time.Duration) (*bench.Judged, error) {
+	f, err := os.Open(file)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	j, err := bench.JudgeHistory(f, limit)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return j, nil
+}
+
+func (a *app) printVerdict(file string, j *bench.Judged, format string) error {
+	if format == "json" {
+		return cli.JSONEncoder(a.Out).Encode(map[string]any{
+			"file": file, "verdict": j.Verdict(), "head": j.Head, "tail": j.Tail, "by_slot": j.Slots, "by_key": j.Keys,
+			"took_ns": j.Took,
+		})
+	}
+	s, k := j.Slots, j.Keys
+	fmt.Fprintf(a.Stdout(), "%s: %s\n", file, j.Verdict())
+	fmt.Fprintf(a.Stdout(), "  recorded  %s, seed %d, %s: %d calls, with full operations for %d of %d keys\n",
+		j.Head.Started.Format(time.DateTime), j.Head.Seed, j.Head.SM, j.Tail.Calls, j.Head.Sampled, j.Head.Keys)
+	fmt.Fprintf(a.Stdout(), "  by slot   %d calls in order, %d operations on %d keys re-executed: %d violations\n",
+		s.Calls, s.Ops, s.Keys, s.Violations)
+	fmt.Fprintf(a.Stdout(), "  by key    %d operations, %d keys decided by porcupine, %d undecided: %d violations\n",
+		k.Ops, k.Keys, k.Undecided+k.Untried, k.Violations)
+	if s.Stale > 0 {
+		fmt.Fprintf(a.Stdout(), "  stale     %d stale reads, each checked against the slot that it names; %d missed "+
+			"an earlier acknowledged write\n", s.Stale, s.Behind)
+	}
+	if j.Tail.Cut != history.Never {
+		fmt.Fprintf(a.Stdout(), "  note      operations sent after %v are not checked: the recording was full\n",
+			time.Duration(j.Tail.Cut))
+	}
+	if n := j.Tail.Dropped + uint64(j.Skipped); n > 0 {
+		fmt.Fprintf(a.Stdout(), "  note      %d calls are missing from the history\n", n)
+	}
+	for _, finding := range j.Findings() {
+		fmt.Fprintf(a.Stdout(), "  VIOLATION %s\n", finding)
+	}
+	if shown, all := len(j.Findings()), s.Violations+k.Violations; shown < all {
+		fmt.Fprintf(a.Stdout(), "  and %d more\n", all-shown)
+	}
+	_, err := fmt.Fprintf(a.Stdout(), "  took      %v\n", j.Took.Round(time.Millisecond))
+	return err
+}

@@ -1,0 +1,153 @@
+package operate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/internal/health"
+	"github.com/paxbench/paxbench/internal/nodeconfig"
+	"github.com/paxbench/paxbench/wire"
+)
+
+const (
+	compareAttempts = 8                     // how often a backup tries to get the replicas' digests of one slot
+	comparePause    = 50 * time.Millisecond // the time over which it measures how fast the log grows
+	compareGrace    = time.Second           // how long it waits at least for the other replicas once a majority agrees
+)
+
+// errDiverged means that the replicas differ, and no majority shows which are right.
+var errDiverged = errors.New("the replicas differ, and no majority of the members agrees")
+
+// soundSources returns the sources whose state equals that of a majority of the members. If the states cannot be
+// compared, it says so, and returns all sources.
+func (t *groupTransfer) soundSources(ctx context.Context, p readPoint) ([]*backupSource, error) {
+	var best health.Agreement
+	for attempt, more := 0, true; attempt < compareAttempts && more && !best.Content && ctx.Err() == nil; attempt++ {
+		statuses, at := t.statuses(ctx, p)
+		voters := votersOf(p, statuses)
+		if len(voters) == 1 && statuses[p.by] != nil && len(statuses) == 1 {
+			return t.sources, nil // there is nothing to compare with
+		}
+		if at != p.slot || attempt > 0 { // the log may be growing, so aim at a slot that no replica has passed
+			time.Sleep(comparePause << min(attempt, 4))
+			before := at
+			statuses, at = t.statuses(ctx, p)
+			at += (at - min(at, before)) * wire.Slot(1+attempt)
+		}
+		var a health.Agreement
+		if a, more = t.compare(ctx, at, statuses, voters); a.Sound != nil && (best.Sides == nil || a.Content) ||
+			a.Sides != nil {
+			best = a
+		}
+	}
+	switch {
+	case best.Sides != nil:
+		var sides []string
+		for _, side := range best.Sides {
+			sides = append(sides, nodeList(side))
+		}
+		return nil, fmt.Errorf("%w: the state of %s\n  start the members that are down. If none is, decide which state "+
+			"is right, and create a new cluster from that node's directory ('paxbench refound')", errDiverged,
+			strings.Join(sides, " differs from the state of "))
+	case best.Sound == nil:
+		t.warnf("group %d: the state could not be compared with that of a majority", t.group)
+		return t.sources, nil
+	case !best.Content:
+		t.warnf("group %d: only the replicas' state hashes could be compared, and not their content", t.group)
+	}
+	if best.Odd != nil {
+		t.warnf("group %d: the state of %s differs from the majority's, and is not copied: stop such a node, move the "+
+			"directory 'state' and the files snap/snap-* out of its --data-dir, and %s", t.group, nodeList(best.Odd),
+			rebuildRemedy)
+	}
+	return slices.DeleteFunc(slices.Clone(t.sources), func(s *backupSource) bool {
+		return !slices.Contains(best.Sound, s.Node)
+	}), nil
+}
+
+// statuses returns the status of each source that has the group's log, and the highest slot that one knows to be chosen. It
+// drops the sources that do not answer.
+func (t *groupTransfer) statuses(ctx context.Context, p readPoint) (map[*backupSource]*engine.Status, wire.Slot) {
+	all, errs := make([]engine.Status, len(t.sources)), make([]error, len(t.sources))
+	var wait sync.WaitGroup
+	for i, s := range t.sources {
+		wait.Go(func() { errs[i] = s.askJSON(ctx, t.stall, t.group, "status", &all[i]) })
+	}
+	wait.Wait()
+	statuses, at := map[*backupSource]*engine.Status{}, p.slot
+	for i, s := range slices.Clone(t.sources) {
+		if errs[i] != nil && ctx.Err() == nil {
+			t.warnf("group %d: no copy from %v: %v", t.group, s, errs[i])
+			t.drop(func(o *backupSource) bool { return o == s })
+		} else if errs[i] == nil && p.sameLog(s, &all[i]) {
+			statuses[s], at = &all[i], max(at, all[i].Applied, all[i].Chosen)
+		}
+	}
+	return statuses, at
+}
+
+// votersOf returns the members that have a state.
+func votersOf(p readPoint, statuses map[*backupSource]*engine.Status) map[wire.NodeID]bool {
+	voters := map[wire.NodeID]bool{}
+	for id := range p.by.Members {
+		voters[id] = true
+	}
+	for _, status := range statuses {
+		for _, id := range (&nodeconfig.Settings{Auxiliary: status.AuxiliaryNodes}).AuxiliaryNodes() {
+			delete(voters, id)
+		}
+	}
+	return voters
+}
+
+// compare asks the sources for their digests of slot at. more reports whether another attempt may get more of them.
+func (t *groupTransfer) compare(ctx context.Context, at wire.Slot, statuses map[*backupSource]*engine.Status,
+	voters map[wire.NodeID]bool) (a health.Agreement, more bool) {
+	ctx, cancel := context.WithCancel(ctx)
+	var wait sync.WaitGroup
+	defer wait.Wait()
+	defer cancel()
+	type answer struct {
+		health.Digest
+		node  wire.NodeID
+		final bool
+	}
+	answers, begun := make(chan answer, len(statuses)), time.Now()
+	for s, status := range statuses {
+		wait.Go(func() {
+			// An older build has only its current running hash.
+			x := answer{health.Digest{Slot: status.Applied, Hash: status.StateHash}, s.Node, true}
+			if status.StateHash != "" || status.Busy != "" {
+				var d health.Digest
+				err := t.await(ctx, s, fmt.Sprint(health.DigestOp, at), status.SnapshotProgress, &d)
+				if x.final = d.Content != "" || errors.Is(err, client.ErrInvalid); err == nil {
+					x.Digest = d
+				}
+			}
+			answers <- x
+		})
+	}
+	digests := map[wire.NodeID]health.Digest{}
+	var enough <-chan time.Time
+	for range statuses {
+		select {
+		case x := <-answers:
+			if more = more || !x.final; x.Slot == at {
+				digests[x.node] = x.Digest
+			}
+			if a = health.Agree(digests, voters); a.Content && enough == nil {
+				enough = time.After(max(compareGrace, time.Since(begun)))
+			}
+		case <-enough:
+			return a, false
+		}
+	}
+	return a, more
+}

@@ -1,0 +1,123 @@
+package operate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/pprof"
+	"strconv"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/prom"
+	"github.com/paxbench/paxbench/internal/httpserver"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+)
+
+// A monitor serves a node's metrics and health checks over HTTP. It starts before the node does, so that health checks
+// are answered while the node replays a long log.
+type monitor struct {
+	addr     string
+	close    func()
+	registry *prometheus.Registry
+	node     atomic.Pointer[engine.Node] // nil while the node is starting
+}
+
+// monitorTimeout limits the time to read an HTTP request and to write its response.
+const monitorTimeout = 10 * time.Second
+
+// serveHTTP starts a monitor that listens on addr.
+func serveHTTP(addr string) (m *monitor, err error) {
+	m = &monitor{registry: prometheus.NewRegistry()}
+	m.registry.MustRegister(collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	mux := http.NewServeMux()
+	mux.Handle("GET /metrics", promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { writeHealth(w, m.healthy()) })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { writeHealth(w, m.ready()) })
+	server := &http.Server{Handler: mux, ReadTimeout: monitorTimeout, WriteTimeout: monitorTimeout,
+		MaxHeaderBytes: 16 << 10}
+	m.close, m.addr, err = listenAndServe("--http", addr, server)
+	return m, err
+}
+
+// writeHealth answers a health check with 200 if err is nil, and with 503 otherwise.
+func writeHealth(w http.ResponseWriter, err error) {
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		return
+	}
+	io.WriteString(w, "ok\n")
+}
+
+// labelled returns the registry for metrics that carry the IDs of the cluster and the node.
+func (m *monitor) labelled(c *serveConfig) prometheus.Registerer {
+	return prometheus.WrapRegistererWith(prometheus.Labels{"cluster": strconv.FormatUint(c.clusterID, 10),
+		"node": strconv.FormatUint(uint64(c.node), 10)}, m.registry)
+}
+
+// attach starts serving the metrics and health of node.
+func (m *monitor) attach(c *serveConfig, node *engine.Node) {
+	m.labelled(c).MustRegister(prom.New(node))
+	m.node.Store(node)
+}
+
+// healthy returns an error if the process should be restarted. A node that is waiting for its disk, for other nodes or
+// for recovery counts as healthy, because a restart would not help.
+func (m *monitor) healthy() error {
+	if n := m.node.Load(); n != nil {
+		return n.Err()
+	}
+	return nil
+}
+
+func (m *monitor) ready() error {
+	if n := m.node.Load(); n != nil {
+		return n.Ready()
+	}
+	return errors.New("the node is starting: it is reading its log")
+}
+
+// servePprof serves runtime profiles on addr. It uses its own mux; net/http/pprof also registers on the default mux,
+// but this program never serves that one.
+func servePprof(addr string) (stop func(), at string, err error) {
+	mux := http.NewServeMux()
+	mux.HandleFunc("/debug/pprof/", pprof.Index)
+	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
+	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
+	return listenAndServe("--pprof", addr, &http.Server{Handler: mux})
+}
+
+// listenHTTP listens on addr, which is the value of the named flag.
+func listenHTTP(flag, addr string) (net.Listener, error) {
+	l, err := net.Listen("tcp", addr)
+	if errors.Is(err, syscall.EADDRINUSE) {
+		return nil, fmt.Errorf("%s: %w\n  %s; or choose another port", flag, err, portTaken(addr))
+	} else if err != nil {
+		return nil, fmt.Errorf("%s: %w", flag, err)
+	}
+	return l, nil
+}
+
+// listenAndServe starts a server for operators. It may use more of the open files than the key-value API, so that it
+// still answers when that is crowded. The returned stop function gives requests in progress one second to finish.
+func listenAndServe(flag, addr string, server *http.Server) (stop func(), at string, err error) {
+	l, err := listenHTTP(flag, addr)
+	if err != nil {
+		return nil, "", err
+	}
+	ctx, end := context.WithCancel(context.Background())
+	server.BaseContext = func(net.Listener) context.Context { return ctx }
+	running := httpserver.Start(l, server, httpserver.Limits{Conns: 32, Files: 1})
+	return func() {
+		end() // ends a running profile early, so that its response is still sent
+		running.Stop(time.Second)
+	}, l.Addr().String(), nil
+}

@@ -1,0 +1,80 @@
+package operate
+
+import (
+	"bytes"
+	"fmt"
+	"log/slog"
+	"net"
+	"strings"
+	"testing"
+
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// TestServeListens checks that a node warns if its host name resolves to a loopback address that other machines cannot
+// reach, unless the whole cluster runs on one machine. If the node cannot listen on its own name, the error must
+// suggest --listen.
+func TestServeListens(t *testing.T) {
+	here := &net.TCPAddr{IP: net.IPv4(127, 0, 1, 1), Port: 7001}
+	for _, x := range []struct {
+		peers map[wire.NodeID]string
+		named bool // whether --listen was given
+		warns bool
+	}{
+		{peers: map[wire.NodeID]string{1: "alpha:7001", 2: "beta:7001"}, warns: true},
+		{peers: map[wire.NodeID]string{1: "alpha:7001"}, warns: true},
+		{peers: map[wire.NodeID]string{1: "alpha:7001", 2: "beta:7001"}, named: true},
+		{peers: map[wire.NodeID]string{1: "alpha:7001", 2: "alpha:7002"}},
+		{peers: map[wire.NodeID]string{1: "localhost:7001", 2: "beta:7001"}},
+		{peers: map[wire.NodeID]string{1: "127.0.1.1:7001", 2: "127.0.1.2:7001"}},
+	} {
+		var log bytes.Buffer
+		c := &serveConfig{node: 1, peers: x.peers, listen: x.peers[1], listenByPeers: !x.named}
+		c.warnOfLoopback(here, slog.New(slog.NewTextHandler(&log, nil)))
+		if strings.Contains(log.String(), "--listen 0.0.0.0:7001") != x.warns {
+			t.Errorf("%v, --listen given: %v: %q", x.peers, x.named, log.String())
+		}
+	}
+	_, err := net.Listen("tcp", "192.0.2.1:7001") // reserved for documentation, so no interface has this address
+	for _, err := range []error{err, fmt.Errorf("listen: %w", &net.DNSError{Name: "alpha", IsNotFound: true})} {
+		c := &serveConfig{node: 1, listen: "alpha:7001", listenByPeers: true}
+		if said := explainOpen(err, c).Error(); !strings.Contains(said, "--listen 0.0.0.0:7001") {
+			t.Errorf("%v: %s", err, said)
+		}
+	}
+}
+
+// TestPrintedServeCommand checks that the serve command that refound prints includes the mode, state machine and number
+// of groups. Without them, the new node would refuse to start.
+func TestPrintedServeCommand(t *testing.T) {
+	var out strings.Builder
+	p := &engine.Refounding{Node: 1, Cluster: 7, Mode: "fast", Fixed: 3, StateMachineName: "null"}
+	(&app{App: &cli.App{Out: &out}}).printNextSteps(p, "new")
+	if want := "--data-dir new --mode fast --sm null --groups 3\n"; !strings.Contains(out.String(), want) {
+		t.Errorf("no %q in:\n%s", want, &out)
+	}
+}
+
+// TestMembersText checks the text output of the members command. A configuration that is chosen but not yet in effect
+// must be marked as such, and a joining node that does not know the members must not be shown as an empty cluster.
+func TestMembersText(t *testing.T) {
+	t.Parallel()
+	founders := engine.Membership{From: 1, Members: map[wire.NodeID]string{1: "a:1", 2: "b:22"}}
+	after := engine.Membership{Slot: 9, From: 1033, Members: map[wire.NodeID]string{2: "b:22", 10: "c:3"}}
+	for want, m := range map[string]MembersAnswer{
+		"remove 1: done\n2 members, in effect, since bootstrap\n  node 1  a:1\n  node 2  b:22  leader\n2 members, chosen, not in effect yet, for slots from 1033 on, chosen in slot 9\n" +
+			"  node 2   b:22  leader\n  node 10  c:3\n": {Change: "remove 1", Node: 2, Leader: 2,
+			Configurations: []engine.Membership{founders, after}},
+		"no leader was found; this is node 7's view\nthe node is joining and does not know the members yet\n": {Node: 7,
+			Configurations: []engine.Membership{{From: 1}}},
+		"no leader was found; this is node 2's view\n2 members, in effect, for slots from 1033 on, chosen in slot 9\n  node 2   b:22\n  node 10  c:3\n": {
+			Node: 2, Configurations: []engine.Membership{after}},
+	} {
+		var b strings.Builder
+		if err := m.text(&b); err != nil || b.String() != want {
+			t.Errorf("%v\n%s\nwant\n%s", err, b.String(), want)
+		}
+	}
+}

@@ -1,0 +1,258 @@
+package operate
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/engine/kv/diskkv"
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/newdir"
+	"github.com/paxbench/paxbench/wire"
+	"github.com/spf13/cobra"
+)
+
+// refoundConfig holds the flags of the refound command.
+type refoundConfig struct {
+	engine.RefoundConfig
+	node      uint32
+	clusterID uint64
+	peers     map[wire.NodeID]string
+	copied    bool
+	yes       bool
+}
+
+const epochMarginHelp = "start the epochs, which serve as fencing tokens, this many elections above those in the data"
+
+func newRefound(a *app) *cobra.Command {
+	c := &refoundConfig{}
+	cmd := &cobra.Command{
+		Use:   "refound --from DIR [--from DIR]... --to NEWDIR",
+		Short: "Recover a new cluster from another cluster's data directories",
+		Long: `refound creates the data directory of a new single-node cluster from the data directories of another
+cluster. The new cluster contains every value that those directories have learned or voted for. It is a separate
+cluster: it rejects the old cluster's nodes, and the old cluster's clients get an error. Add more nodes with 'paxbench
+members add'.
+
+  with --copy     For staging, or to restore copied directories. The old cluster may keep running and is not
+                  contacted.
+  without --copy  For when a majority of the members is permanently lost. Give the directories of all surviving
+                  members. refound refuses if a majority still answers; in that case use 'serve --rejoin' or 'members
+                  add'.
+
+The nodes that own the directories must be stopped. refound only reads their data, and leaves out a damaged store if
+the other directories have the state. It prints what may be missing, and asks for confirmation before it writes the new
+directory. If it is interrupted, run it again.`,
+		Example: `  paxbench refound --copy --from backup/node1 --to staging/1
+  paxbench refound --from data/2 --to data/new \
+    --peers 1=10.0.0.1:7001,2=10.0.0.2:7001,3=10.0.0.3:7001
+  paxbench serve --node 2 --cluster-id 7 --peers 2=10.0.0.2:7001 --data-dir data/new`,
+		Args: cli.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return a.refound(cmd.Context(), c) },
+	}
+	fs := cmd.Flags()
+	fs.StringArrayVar(&c.From, "from", nil, "data directory of a stopped node, or a copy (repeatable)")
+	fs.StringVar(&c.Dir, "to", "", "data directory for the new node; must be empty or not exist")
+	fs.Uint32Var(&c.node, "node", 0, "ID of the new node (default: the ID in the first directory)")
+	fs.Var(&cli.Parsed[uint64]{Kind: "id", Value: &c.clusterID, Parse: cli.ParseClusterID}, "cluster-id",
+		"ID of the new cluster (default: the old cluster's ID)")
+	fs.Var(&cli.Parsed[map[wire.NodeID]string]{Kind: "peers", Value: &c.peers, Parse: admin.ParsePeers}, "peers",
+		"addresses of old members that the directories lack; same format as serve --peers")
+	fs.BoolVar(&c.copied, "copy", false,
+		"the directories are copies; the old cluster may keep running and is not contacted")
+	fs.IntVar(&c.EpochMargin, "epoch-margin", 0, epochMarginHelp)
+	fs.BoolVar(&c.yes, "yes", false, "do not ask for confirmation")
+	return cmd
+}
+
+func (a *app) refound(ctx context.Context, c *refoundConfig) error {
+	switch {
+	case len(c.From) == 0:
+		return cli.Usagef("refound needs --from: the data directory of a stopped node; repeat it for each surviving node")
+	case c.Dir == "":
+		return cli.Usagef("refound needs --to: a new data directory")
+	}
+	a.Begin()
+	c.Node, c.Cluster = wire.NodeID(c.node), wire.ClusterID(c.clusterID)
+	if err := newdir.CheckEmpty(c.Dir); err != nil {
+		return fmt.Errorf("--to: %w", err)
+	}
+	c.NewStore = func(wire.GroupID) engine.DiskStateMachine { return diskkv.NewReadOnly() }
+	p, err := engine.PlanRefounding(c.RefoundConfig)
+	if err != nil {
+		return explainDir(err)
+	}
+	defer p.Close()
+	if !c.copied {
+		if err := c.checkMajorityLost(ctx, p); err != nil {
+			return err
+		}
+	}
+	c.print(a.Stdout(), p)
+	if !c.yes {
+		if err := confirm(a.In, a.Out); err != nil {
+			return err
+		}
+	}
+	if err := p.Write(); err != nil {
+		return err
+	}
+	a.printNextSteps(p, c.Dir)
+	return nil
+}
+
+// printNextSteps prints how to start the newly created single-node cluster.
+func (a *app) printNextSteps(p *engine.Refounding, dir string) {
+	fmt.Fprintln(a.Stdout(), "done. Start the new cluster, and then add members ('paxbench members --help'):")
+	a.printServe(p, dir, fmt.Sprintf("%d=HOST:PORT", p.Node), "")
+}
+
+// printServe prints the command that starts a newly created node. more holds further flags, each after a space.
+func (a *app) printServe(p *engine.Refounding, dir, peers, more string) {
+	if p.Mode != "multi" {
+		more += " --mode " + p.Mode
+	}
+	if p.StateMachineName == "null" {
+		more += " --sm null"
+	}
+	if p.OnDisk {
+		more += " --store disk"
+	}
+	if p.Fixed > 1 {
+		more += fmt.Sprintf(" --groups %d", p.Fixed)
+	}
+	fmt.Fprintf(a.Stdout(), "  paxbench serve --node %d --cluster-id %d --peers %s --data-dir %s%s\n",
+		p.Node, p.Cluster, peers, cli.Quoted([]string{dir}), more)
+	fmt.Fprintf(a.Stdout(), "TLS is not stored in the data directory: add --tls with a certificate for node %d, or "+
+		"anyone can connect.\n", p.Node)
+}
+
+// print lists what the new cluster will contain and what may be missing from it.
+func (c *refoundConfig) print(w io.Writer, p *engine.Refounding) {
+	var members []wire.NodeID
+	for _, m := range p.Members.Members {
+		members = append(members, m.Node)
+	}
+	fmt.Fprintf(w, "read the directories of nodes %v; the members of cluster %d were %v\n", p.From, p.OldCluster(),
+		members)
+	for _, g := range p.Groups {
+		fmt.Fprintf(w, "group %d: slots up to %d are kept; slots up to %d are known to be chosen, and the rest only "+
+			"have votes\n", g.Group, g.Last, g.Chosen)
+		if n := len(g.Holes); n > 0 {
+			fmt.Fprintf(w, "group %d: %d of these slots, starting at %d, have no vote in any directory and stay empty\n", g.Group, n, g.Holes[0])
+		}
+	}
+	for _, why := range p.Damaged {
+		fmt.Fprintf(w, "a damaged store is left out, because the other data replaces it: %v\n", why)
+	}
+	if p.Missing != "" {
+		fmt.Fprintf(w, "MAY BE MISSING: %s\n", p.Missing)
+	} else {
+		fmt.Fprintln(w, "nothing that was acknowledged is missing, provided that these directories are current; an "+
+			"older copy lacks the later writes")
+	}
+	fmt.Fprintf(w, "the new cluster has one member, node %d, in %s\n", p.Node, c.Dir)
+}
+
+// confirm prompts the user, and returns an error unless the answer is "yes".
+func confirm(in io.Reader, out io.Writer) error {
+	if f, ok := in.(*os.File); ok {
+		if st, err := f.Stat(); err == nil && st.Mode()&os.ModeCharDevice == 0 {
+			return cli.Usagef("nothing was written: standard input is not a terminal, so refound cannot prompt; confirm " +
+				"with --yes")
+		}
+	}
+	fmt.Fprint(out, "Type yes to continue: ")
+	line, err := bufio.NewReader(in).ReadString('\n')
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	if strings.TrimSpace(line) != "yes" {
+		return errors.New("nothing was written: the answer was not yes")
+	}
+	return nil
+}
+
+// memberTimeout is how long refound waits for a member of the old cluster to answer.
+const memberTimeout = 2 * time.Second
+
+// checkMajorityLost returns an error if a majority of the old cluster's members may still be alive.
+func (c *refoundConfig) checkMajorityLost(ctx context.Context, p *engine.Refounding) error {
+	addrs := map[wire.NodeID]string{} // the members whose directories were not given
+	for _, in := range p.MayBeInForce() {
+		if len(in.Members) == 0 {
+			return cli.Usagef("nothing was written: the directories do not list the members, so a majority may still be " +
+				"alive; to create a separate cluster from a copy, add --copy")
+		}
+		for _, m := range in.Members {
+			if !slices.Contains(p.From, m.Node) {
+				addrs[m.Node] = cmp.Or(c.peers[m.Node], m.Addr, addrs[m.Node])
+			}
+		}
+	}
+	alive := map[wire.NodeID]bool{}
+	var mu sync.Mutex
+	var wait sync.WaitGroup
+	for id, addr := range addrs {
+		wait.Go(func() {
+			if addr != "" && answers(ctx, addr, p, id) {
+				mu.Lock()
+				alive[id] = true
+				mu.Unlock()
+			}
+		})
+	}
+	wait.Wait()
+	for _, in := range p.MayBeInForce() {
+		var answer, unknown []wire.NodeID
+		for _, m := range in.Members {
+			if alive[m.Node] {
+				answer = append(answer, m.Node)
+			} else if addr, other := addrs[m.Node]; other && addr == "" {
+				unknown = append(unknown, m.Node)
+			}
+		}
+		majority := len(in.Members)/2 + 1
+		switch {
+		case len(answer) >= majority:
+			return fmt.Errorf("nothing was written: nodes %v answer; they are a majority of the %d members and have "+
+				"every acknowledged write. Bring the others back with 'serve --rejoin', or replace them ('members "+
+				"add')."+
+				" To create a separate cluster from a copy, add --copy", answer, len(in.Members))
+		case len(answer)+len(unknown) >= majority:
+			return cli.Usagef("nothing was written: the directories have no addresses for nodes %v, so a majority may "+
+				"still be alive: give the addresses with --peers, or add --copy to create a separate cluster from a "+
+				"copy", unknown)
+		}
+	}
+	return nil
+}
+
+// answers reports whether node id of the old cluster answers at addr.
+func answers(ctx context.Context, addr string, p *engine.Refounding, id wire.NodeID) bool {
+	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
+	defer cancel()
+	n, err := client.DialNode(ctx, addr, p.OldCluster(), 1)
+	if err != nil {
+		return false
+	}
+	defer n.Close()
+	w, err := n.Welcome(ctx)
+	var denied *transport.DeniedError
+	if errors.As(err, &denied) && denied.Reason == transport.RejectPlain {
+		return true // a node is running there, but it does not identify itself without TLS
+	}
+	return err == nil && w.Node == id
+}

@@ -1,0 +1,150 @@
+package operate
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/nodeconfig"
+	"github.com/paxbench/paxbench/wire"
+	"github.com/spf13/cobra"
+)
+
+// restoreConfig holds the flags of the restore command.
+type restoreConfig struct {
+	to        string
+	node      uint32
+	clusterID uint64
+	peers     map[wire.NodeID]string
+	quorums   string
+	auxiliary string
+	margin    int
+	verify    bool
+}
+
+func newRestore(a *app) *cobra.Command {
+	c := &restoreConfig{}
+	cmd := &cobra.Command{
+		Use:   "restore FILE --to NEWDIR",
+		Short: "Create a new cluster from a backup",
+		Long: `restore creates a data directory for a new cluster from a file written by 'paxbench backup'. The new
+cluster gets its own cluster UUID, so the old cluster may keep running: their nodes never form a quorum together, and
+clients of the old cluster get an error from the new one.
+
+  with --peers     Run restore on every node, with the same backup and the --node and --peers of that node's 'serve'
+                   command. Then start the nodes as usual. They refuse any node that was not restored from this backup.
+  without --peers  The new cluster has a single node. Add more with 'paxbench members add'.
+
+restore verifies the checksums, and loads each snapshot into the state machine, before it creates the directory. With
+--verify it does only that, in a temporary directory inside $TMPDIR. If restore is interrupted, run it again.`,
+		Example: `  paxbench restore monday.backup --to data/1 --node 1 \
+    --peers 1=10.0.0.1:7001,2=10.0.0.2:7001,3=10.0.0.3:7001
+  paxbench restore monday.backup --to data/new
+  paxbench restore monday.backup --verify
+  paxbench restore - --to data/new < monday.backup`,
+		Args: cli.OneArg("one file that 'paxbench backup' has written"),
+		RunE: func(_ *cobra.Command, args []string) error {
+			if err := c.check(); err != nil {
+				return err
+			}
+			a.Begin()
+			return a.restore(c, args[0])
+		},
+	}
+	fs := cmd.Flags()
+	fs.StringVar(&c.to, "to", "", "data directory for the new node; must be empty or not exist")
+	fs.Uint32Var(&c.node, "node", 0,
+		"ID of the new node; required with --peers (default: the node that the backup came from)")
+	fs.Var(&cli.Parsed[map[wire.NodeID]string]{Kind: "peers", Value: &c.peers, Parse: admin.ParsePeers}, "peers",
+		"members of the new cluster; same format as serve --peers (default: only this node)")
+	fs.Var(&cli.Parsed[uint64]{Kind: "id", Value: &c.clusterID, Parse: cli.ParseClusterID}, "cluster-id",
+		"ID of the new cluster (default: the old cluster's ID)")
+	fs.Var(&cli.Parsed[string]{Kind: "sizes", Value: &c.quorums, Parse: nodeconfig.ParseQuorums}, "quorum",
+		"quorum sizes; same format as serve --quorum (default: those in the backup, if the member IDs are the same)")
+	fs.Var(&cli.Parsed[string]{Kind: "ids", Value: &c.auxiliary, Parse: nodeconfig.ParseAuxiliary}, "auxiliary",
+		"auxiliary nodes; same format as serve --auxiliary (default: those in the backup, if the member IDs are "+
+			"the same)")
+	fs.IntVar(&c.margin, "epoch-margin", 0, epochMarginHelp)
+	fs.BoolVar(&c.verify, "verify", false, "only check that the backup can be restored; needs no --to")
+	return cmd
+}
+
+func (c *restoreConfig) check() error {
+	switch {
+	case c.verify && (c.to != "" || len(c.peers) > 0 || c.node != 0 || c.clusterID != 0 || c.margin != 0):
+		return cli.Usagef("--verify creates no data directory: leave out the other flags")
+	case c.to == "" && !c.verify:
+		return cli.Usagef("restore needs --to: a new data directory")
+	case len(c.peers) == 0 && (c.quorums != "" || c.auxiliary != ""):
+		return cli.Usagef("--quorum and --auxiliary need --peers: the members of the new cluster")
+	case len(c.peers) == 0:
+	case c.node == 0:
+		return cli.Usagef("restore with --peers needs --node: the ID of the node that will run on this directory")
+	case c.peers[wire.NodeID(c.node)] == "":
+		return cli.Usagef("--node %d is not among --peers %s", c.node, admin.FormatPeers(c.peers))
+	}
+	return nil
+}
+
+func (a *app) restore(c *restoreConfig, name string) error {
+	in := a.In
+	if name != "-" {
+		f, err := os.Open(name)
+		if err != nil {
+			return fmt.Errorf("restore: %w", err)
+		}
+		defer f.Close()
+		in = f
+	}
+	restore, flags, verb := engine.Restore, "--to "+c.to, "restored"
+	if c.verify {
+		restore, flags, verb = engine.VerifyBackup, "--verify", "intact"
+	}
+	r, err := restore(engine.RefoundConfig{Dir: c.to, Node: wire.NodeID(c.node), Members: c.peers,
+		Cluster: wire.ClusterID(c.clusterID), Quorums: c.quorums, Auxiliary: c.auxiliary,
+		EpochMargin: c.margin, Verify: nodeconfig.Verifier}, in)
+	if err != nil {
+		return fmt.Errorf("restore %s %s: %w", name, flags, err)
+	}
+	for _, b := range r.Groups {
+		fmt.Fprintf(a.Stdout(), "group %d: %s up to slot %d, including every write acknowledged before %s\n",
+			b.Group, verb, b.Slot, r.Time.Format(time.RFC3339))
+	}
+	if nodeconfig.Verifier(r.Groups[0], 0) == nil {
+		a.Warnf("no state machine has tried the snapshots, because the backup does not name a built-in one")
+	}
+	if c.verify {
+		return nil
+	}
+	old := r.Groups[0]
+	p := &engine.Refounding{Cluster: r.Cluster, Node: r.Node, Quorums: r.Quorums, Auxiliary: r.Auxiliary, Mode: old.Mode,
+		StateMachineName: old.StateMachine}
+	if old.GroupsFixed {
+		p.Fixed = old.Groups
+	}
+	c.printNextSteps(a, p)
+	return nil
+}
+
+func (c *restoreConfig) printNextSteps(a *app, p *engine.Refounding) {
+	if len(c.peers) == 0 {
+		a.printNextSteps(p, c.to)
+		fmt.Fprintln(a.Stdout(), "This directory is for a single node. To restore several nodes as one cluster, "+
+			"run restore with --node and --peers on each.")
+		return
+	}
+	more := ""
+	if p.Quorums.Accept != 0 {
+		more += " --quorum " + p.Quorums.String()
+	}
+	if len(p.Auxiliary) > 0 {
+		more += " --auxiliary " + strings.ReplaceAll(strings.Trim(fmt.Sprint(p.Auxiliary), "[]"), " ", ",")
+	}
+	fmt.Fprintln(a.Stdout(), "done. When every node of --peers is restored from this backup, start them as usual, "+
+		"but without --bootstrap:")
+	a.printServe(p, c.to, admin.FormatPeers(c.peers), more)
+}

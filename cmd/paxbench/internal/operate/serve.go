@@ -1,0 +1,473 @@
+package operate
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"os"
+	"os/signal"
+	"runtime"
+	"slices"
+	"syscall"
+
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/kv/kvclient"
+	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/faultdisk"
+	"github.com/paxbench/paxbench/internal/nodeconfig"
+	"github.com/paxbench/paxbench/wire"
+	"github.com/spf13/cobra"
+)
+
+// serveConfig holds the flags of the serve command.
+type serveConfig struct {
+	node       uint32
+	clusterID  uint64
+	listen     string
+	peers      map[wire.NodeID]string
+	peerAddrs  map[wire.NodeID]string
+	dir        string
+	bootstrap  bool
+	acceptTorn bool
+	rejoin     bool
+	rebuild    bool
+	join       bool
+	start      string // "", "auto" or "alone"
+	prefer     uint32
+	tls        string
+	plainToo   bool
+	settings   nodeconfig.Settings
+	procs      int
+	clients    int
+	perAddr    int
+	ready      string
+	logFormat  string
+	http       string
+	kvHTTP     string
+	kvQuota    int64
+	kvCompact  bool
+	pprof      string
+	withParent bool
+	withDisk   bool
+
+	listenByPeers bool // --listen was not given, so listen was taken from --peers
+}
+
+// Values of --start.
+const (
+	startAuto  = "auto"
+	startAlone = "alone"
+)
+
+func newServe(a *app) *cobra.Command {
+	c := &serveConfig{ready: "text", logFormat: "text"}
+	cmd := &cobra.Command{
+		Use:   "serve",
+		Short: "Run one node of a cluster",
+		Long: `serve runs one node until it receives SIGTERM or SIGINT. It prints one line to standard output once it
+is listening, and logs to standard error. SIGHUP does not stop the node: it reloads the files of --tls and logs the
+result. The node also checks those files once a second.
+
+FIRST START. --bootstrap initializes an empty data directory. Omit it on later starts: a node that has lost its
+directory has lost its votes, and must not start as if it were new. If the first start is interrupted, run the same
+command again.
+
+UNDER A SUPERVISOR. --start auto lets you use the same command for every start. A node that has data continues with
+it. A node with an empty directory bootstraps if all members are new, so start them together; otherwise it recovers as
+with --rejoin. A node that was added with --join must be replaced instead. A single-node cluster has no peers to ask,
+so it uses --start alone, which always bootstraps an empty directory. Once that cluster has other nodes, use --start
+auto instead. --rejoin and --accept-torn-tail work with --start auto. Remove them once the node has started.
+
+TORN LOG. If the last write in the log is incomplete, the node may have lost a vote, so it starts in recovery (status
+shows it as "suspect"). It serves chosen values, but only votes again once it has heard from a majority of the cluster,
+not counting itself: 2 other nodes in a cluster of 3, and 3 in a cluster of 4 or 5. A --quorum below a majority raises
+that number. Recovery requires at least three initial members and a membership that has never changed. Otherwise the
+node refuses to start and explains what to do. --accept-torn-tail truncates the incomplete write. Use it only after a
+power loss, when that write cannot have been acknowledged, and never for a damaged disk.
+
+LOST LOG. If the log is lost, is rejected as corrupt, or was restored from an older copy, start the node once with
+--rejoin. If it cannot use the old log, it keeps it as *.lost. It then recovers as after a torn log, with the same
+requirements. Recover one node at a time.
+
+DAMAGED STORE. If the store of --store disk is damaged or missing, start the node once with --rebuild-store. It fetches
+the state from another node, and keeps its log, its votes and its ID.
+
+ADDING A NODE. A new node runs with --join on every start, and with --start auto or, the first time, --bootstrap. Its
+ID must be higher than any used before, and its --peers must list itself and at least one member. 'paxbench members
+add' then makes it a member.
+
+MOVING A NODE. If a node comes back at a new address, update its own entry in --peers, and inform the others with
+'paxbench members move'.`,
+		Example: `  paxbench serve --node 1 --cluster-id 7 --data-dir data/1 --bootstrap \
+    --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003
+  paxbench serve --node 1 --cluster-id 7 --data-dir /var/lib/paxbench --start auto \
+    --peers 1=10.0.0.1:7001,2=10.0.0.2:7001,3=10.0.0.3:7001
+  paxbench serve --node 4 --cluster-id 7 --data-dir data/4 --join --start auto \
+    --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,4=127.0.0.1:7004`,
+		Args: cli.NoArgs,
+	}
+	fs := cmd.Flags()
+	fs.Uint32Var(&c.node, "node", 0, "ID of this node, starting at 1")
+	fs.Var(&cli.Parsed[uint64]{Kind: "id", Value: &c.clusterID, Parse: cli.ParseClusterID}, "cluster-id",
+		"ID of the cluster, the same on all nodes")
+	fs.StringVar(&c.listen, "listen", "",
+		"address to listen on, as in 0.0.0.0:7001; defaults to this node's address in --peers")
+	fs.Var(&cli.Parsed[map[wire.NodeID]string]{Kind: "peers", Value: &c.peers, Parse: admin.ParsePeers}, "peers",
+		"initial members: 1=host:port,2=host:port,...; includes this node. With --join, list this node and at "+
+			"least one member")
+	fs.Var(&cli.Parsed[map[wire.NodeID]string]{Kind: "peers", Value: &c.peerAddrs, Parse: admin.ParsePeers}, "peer-addrs",
+		"addresses at which this node reaches other nodes, if they differ from those that clients use; same "+
+			"format as --peers, and overrides 'members move'")
+	fs.StringVar(&c.dir, "data-dir", "", "directory for this node's log, snapshots and identity")
+	fs.BoolVar(&c.acceptTorn, "accept-torn-tail", false,
+		"truncate an incomplete write at the end of the log, and vote; use only after a power loss, never for a "+
+			"damaged disk")
+	fs.BoolVar(&c.rejoin, "rejoin", false,
+		"recover from a lost, corrupt or outdated log; the node does not vote until it has recovered from "+
+			recoveryQuorum)
+	fs.BoolVar(&c.rebuild, "rebuild-store", false,
+		"check the whole store, and replace a damaged or missing one with the state of another node")
+	fs.BoolVar(&c.bootstrap, "bootstrap", false, "initialize an empty data directory (first start only)")
+	fs.Var(&cli.Choice{Value: &c.start, Choices: []string{startAuto, startAlone}}, "start",
+		"detect a first start, instead of using --bootstrap; auto bootstraps an empty directory if all members "+
+			"are new, and alone is for a single-node cluster")
+	fs.BoolVar(&c.join, "join", false,
+		"join an existing cluster; required on every start. 'paxbench members add' makes the node a member or a "+
+			"read replica")
+	fs.Uint32Var(&c.prefer, "prefer", 0, "ID of the preferred leader, the same on all nodes; 0 for no preference")
+	fs.StringVar(&c.tls, "tls", "",
+		"require TLS, using this certificate; reads `PREFIX`.crt, PREFIX.key, and ca.crt from the same directory "+
+			"('paxbench cert' creates them). Only the cluster's own certificates are accepted")
+	fs.BoolVar(&c.plainToo, "plain-too", false,
+		"with --tls, also accept unencrypted connections; for migrating a running cluster to TLS")
+	fs.IntVar(&c.clients, "max-clients", 1<<16,
+		"maximum number of client connections; the limit of open files (ulimit -n) also applies")
+	fs.IntVar(&c.perAddr, "max-clients-per-addr", 0,
+		"maximum number of client connections from one IP address; 0 for no separate limit, which suits clients "+
+			"behind NAT or a load balancer")
+	fs.IntVar(&c.procs, "procs", 0,
+		"GOMAXPROCS of this node; 0 means the GOMAXPROCS environment variable, or else all cores")
+	c.settings = nodeconfig.DefaultSettings()
+	cli.EngineFlags(fs, &c.settings)
+	fs.Var(&cli.Choice{Value: &c.ready, Choices: []string{"text", "json"}}, "ready",
+		"format of the line printed once the node is listening")
+	fs.Var(&cli.Choice{Value: &c.logFormat, Choices: []string{"text", "json"}}, "log-format",
+		"format of the log on standard error")
+	fs.StringVar(&c.http, "http", "",
+		"address for /metrics, /healthz and /readyz; as in 0.0.0.0:7002. Metrics are in Prometheus format, and "+
+			"there is no authentication")
+	fs.StringVar(&c.kvHTTP, "kv-http", "",
+		"address for the key-value store's HTTP API; as in 127.0.0.1:8001. With --tls it uses HTTPS and requires "+
+			"client certificates, and without it anyone who can reach the address can read and write")
+	fs.Var(cli.Size[int64]{Value: &c.kvQuota}, "kv-quota",
+		"refuse writes that would take the key-value store beyond this size; 0 for no limit. The leader's setting applies")
+	fs.BoolVar(&c.kvCompact, "kv-auto-compact", false,
+		"purge deleted keys from the key-value store, as 'kv compact' does. The leader's setting applies")
+	fs.StringVar(&c.pprof, "pprof", "", "address for pprof profiles over HTTP; keep it on loopback")
+	fs.BoolVar(&c.withParent, "with-parent", false, "exit when standard input is closed")
+	fs.MarkHidden("with-parent")
+	fs.BoolVar(&c.withDisk, "with-disk-control", false,
+		"read disk fault commands from standard input, and reply on standard output")
+	fs.MarkHidden("with-disk-control")
+	a.ConfigFlags(cmd, func() error { return serve(a, c) })
+	return cmd
+}
+
+func (c *serveConfig) check() error {
+	switch {
+	case c.node == 0:
+		return cli.Usagef("serve needs --node: this node's ID, starting at 1")
+	case c.clusterID == 0:
+		return cli.Usagef("serve needs --cluster-id: a number that all nodes of the cluster share")
+	case len(c.peers) == 0:
+		return cli.Usagef("serve needs --peers: all nodes as 1=host:port,2=host:port,...")
+	case c.peers[wire.NodeID(c.node)] == "":
+		return cli.Usagef("--node %d is not among --peers %s", c.node, admin.FormatPeers(c.peers))
+	case c.rejoin && (c.bootstrap || c.acceptTorn):
+		return cli.Usagef("--rejoin recovers a lost log, --bootstrap is for a first start, and --accept-torn-tail asserts " +
+			"that no vote was lost: give only one, and remove any that is left from an earlier start")
+	case c.start != "" && c.bootstrap && !c.join: // for a joining node, both mean the same on an empty directory
+		return cli.Usagef("--start %s detects a first start automatically: leave out --bootstrap", c.start)
+	case c.start == startAlone && (len(c.peers) > 1 || c.join):
+		return cli.Usagef("--start alone is for a single-node cluster, but --peers lists %d nodes: use --start auto, "+
+			"which asks the other nodes", len(c.peers))
+	case c.rejoin && len(c.peers) < 3:
+		return cli.Usagef("--rejoin needs at least three initial members, because the node recovers from %s. "+
+			"If the cluster has since grown to three or more, %s", recoveryQuorum, replaceRemedy(wire.NodeID(c.node)))
+	case c.join:
+		if err := c.checkJoin(); err != nil {
+			return err
+		}
+	}
+	switch {
+	case c.plainToo && c.tls == "":
+		return cli.Usagef("--plain-too requires --tls: without it, all connections are unencrypted")
+	case c.kvHTTP != "" && c.settings.StateMachine != "kv":
+		return cli.Usagef("--kv-http needs --sm kv")
+	case c.kvHTTP != "" && slices.Contains(c.settings.AuxiliaryNodes(), wire.NodeID(c.node)):
+		return cli.Usagef("--kv-http: node %d is auxiliary and stores no keys; use the flag on the other nodes", c.node)
+	case c.kvQuota != 0 && c.settings.StateMachine != "kv":
+		return cli.Usagef("--kv-quota needs --sm kv")
+	case c.withDisk && !c.withParent:
+		return cli.Usagef("--with-disk-control requires --with-parent")
+	case c.dir == "":
+		return cli.Usagef("serve needs --data-dir: a directory that only this node uses")
+	}
+	if err := c.settings.CheckStore(); err != nil {
+		return cli.Usagef("%v", err)
+	}
+	if c.listen == "" {
+		c.listen, c.listenByPeers = c.peers[wire.NodeID(c.node)], true
+	}
+	for _, f := range []struct{ flag, addr string }{
+		{"--listen", c.listen}, {"--http", c.http}, {"--kv-http", c.kvHTTP}, {"--pprof", c.pprof},
+	} {
+		if err := admin.CheckAddr(f.addr); f.addr != "" && err != nil {
+			return cli.Usagef("%s: %v", f.flag, err)
+		}
+	}
+	return nil
+}
+
+// checkJoin rejects settings that are incompatible with --join.
+func (c *serveConfig) checkJoin() error {
+	last := slices.Max(slices.Collect(maps.Keys(c.peers)))
+	switch {
+	case c.rejoin:
+		return cli.Usagef("--rejoin only recovers initial members; a node with --join must be replaced: %s",
+			replaceRemedy(wire.NodeID(c.node)))
+	case c.settings.Mode != "multi" || c.settings.Learn != "one":
+		return cli.Usagef("--join: in mode %s with --learn %s the members are fixed; the cluster has to run with --mode "+
+			"multi --learn one", c.settings.Mode, c.settings.Learn)
+	case len(c.peers) < 2:
+		return cli.Usagef("--join needs at least one existing member in --peers besides this node: "+
+			"1=host:port,%d=host:port", c.node)
+	case len(c.settings.AuxiliaryNodes()) > 0:
+		return cli.Usagef("--join: in a cluster with --auxiliary nodes the members are fixed")
+	case (c.bootstrap || c.start != "") && wire.NodeID(c.node) != last:
+		return cli.Usagef("--join: node %d is not above node %d of --peers; IDs are never reused, so a new node needs an "+
+			"ID higher than any used before", c.node, last)
+	}
+	return nil
+}
+
+func serve(a *app, c *serveConfig) error {
+	if err := c.check(); err != nil {
+		return err
+	}
+	// never block on standard error, which may be a full pipe
+	logger := engine.PatientLogger(newLogger(a.Err, c.logFormat))
+	slog.SetDefault(logger)
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
+	defer signal.Stop(signals)
+	hangups, release := catchHangups()
+	defer release()
+	a.Begin()
+	if c.procs > 0 {
+		runtime.GOMAXPROCS(c.procs)
+	}
+	nc := nodeconfig.NodeConfig{
+		Node: wire.NodeID(c.node), Cluster: wire.ClusterID(c.clusterID), Listen: c.listen, Peers: c.peers,
+		PeerAddrs: c.peerAddrs,
+		Dir:       c.dir, Bootstrap: c.bootstrap && c.start == "" || c.start == startAlone,
+		AcceptTornTail: c.acceptTorn, Rejoin: c.rejoin, Join: c.join, Unattended: c.start != "",
+		Settings: c.settings, Prefer: wire.NodeID(c.prefer), TLS: c.tls, PlainToo: c.plainToo,
+		RebuildStore: c.rebuild, ClientsMax: c.clients, ClientsPerAddrMax: c.perAddr,
+	}
+	if c.withDisk {
+		nc.Disk = faultdisk.New()
+	}
+	orphaned := c.watchParent(a, nc.Disk, logger)
+	var m *monitor
+	if c.http != "" {
+		var err error
+		if m, err = serveHTTP(c.http); err != nil {
+			return err
+		}
+		defer m.close()
+	}
+	if c.rebuild { // a rebuild may take long, and is safe to interrupt
+		signal.Stop(signals)
+	}
+	node, err := nc.Open(logger)
+	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
+	if err != nil {
+		return explainOpen(err, c)
+	}
+	if c.rejoin {
+		logger.Warn(rejoinWarning, "node", c.node)
+	} else if c.acceptTorn {
+		logger.Warn(acceptTornWarning, "node", c.node)
+	}
+	c.warnOfLoopback(node.Addr(), logger)
+	if !c.withParent { // a benchmark that starts nodes checks the machine itself
+		warnOfMachine(c, logger)
+	}
+	ready := admin.Ready{Ready: true, Node: c.node, Addr: node.Addr().String(), PID: os.Getpid()}
+	if m != nil {
+		m.attach(c, node)
+		ready.HTTP = m.addr
+	}
+	stopKV := func() {}
+	if c.kvHTTP != "" {
+		if stopKV, ready.KVHTTP, err = c.serveKV(node, m, logger); err != nil {
+			return errors.Join(err, node.Close())
+		}
+		defer stopKV()
+	}
+	if c.settings.StateMachine == "kv" {
+		ctx, stop := context.WithCancel(context.Background())
+		defer stop()
+		go kvclient.Maintain(ctx, node, kvclient.Policy{Quota: uint64(c.kvQuota), Compact: c.kvCompact})
+	}
+	if c.pprof != "" {
+		stop, addr, err := servePprof(c.pprof)
+		if err != nil {
+			return errors.Join(err, node.Close())
+		}
+		defer stop()
+		ready.Pprof = addr
+	}
+	if err := printReady(a.Out, c.ready, ready); err != nil {
+		return errors.Join(err, node.Close())
+	}
+	go reloadOn(hangups, node, c.tls, logger.With("node", c.node))
+	failed := make(chan error, 1)
+	go func() { failed <- node.Wait() }()
+	select {
+	case sig := <-signals:
+		logger.Info("stopping", "node", c.node, "signal", sig.String())
+	case <-orphaned:
+		logger.Info("stopping: the parent is gone", "node", c.node)
+	case err := <-failed:
+		if isStoreDamage(err) {
+			err = fmt.Errorf("%w\n  start the node again: it checks its store, and rebuilds it or prints the remedy", err)
+		}
+		return errors.Join(fmt.Errorf("node %d failed: %w", c.node, err), node.Close())
+	}
+	stopKV()
+	return node.Close()
+}
+
+// watchParent returns a channel that is closed when the parent process closes standard input. If d is not nil, it also
+// executes the disk fault commands that the parent sends. Without --with-parent the channel is never closed.
+func (c *serveConfig) watchParent(a *app, d *faultdisk.Disk, logger *slog.Logger) <-chan struct{} {
+	orphaned := make(chan struct{})
+	if !c.withParent {
+		return orphaned
+	}
+	go func() {
+		defer close(orphaned)
+		if d != nil {
+			if err := d.Serve(a.In, a.Out); err != nil {
+				logger.Error("reading disk fault commands failed", "node", c.node, "err", err)
+			}
+		}
+		io.Copy(io.Discard, a.In)
+	}()
+	return orphaned
+}
+
+func newLogger(w io.Writer, format string) *slog.Logger {
+	if format == "json" {
+		return slog.New(slog.NewJSONHandler(cli.JSONWriter{W: w}, nil))
+	}
+	return slog.New(slog.NewTextHandler(w, nil))
+}
+
+func printReady(w io.Writer, format string, r admin.Ready) error {
+	if format == "json" {
+		return json.NewEncoder(w).Encode(r)
+	}
+	_, err := fmt.Fprintf(w, "ready: node %d listens on %s, process %d\n", r.Node, r.Addr, r.PID)
+	return err
+}
+
+// explainOpen adds a remedy to an error from opening the node's data directory or listen address.
+func explainOpen(err error, c *serveConfig) error {
+	var identity *wal.IdentityError
+	var corrupt *wal.CorruptError
+	var torn *wal.TornError
+	var missing *engine.MissingError
+	var groups *engine.GroupsError
+	situation := func() engine.Situation {
+		return nodeconfig.NodeConfig{Node: wire.NodeID(c.node), Peers: c.peers, Join: c.join, Dir: c.dir,
+			Settings: c.settings}.Examine()
+	}
+	hint := c.explainListen(err)
+	switch {
+	case hint != "":
+	case errors.Is(err, engine.ErrAlone):
+		hint = "if this node has never run, or may start over without its data, start it with --start alone; if it " +
+			"has data elsewhere, check --data-dir\n  if it was a member of a larger cluster, leave it stopped: " +
+			replaceRemedy(wire.NodeID(c.node))
+	case errors.Is(err, syscall.EADDRINUSE) && c.http == c.listen:
+		hint = "--http uses the same address: give it another port"
+	case errors.Is(err, syscall.EADDRINUSE):
+		hint = portTaken(c.listen) + "; or give this node another address in --peers on every node"
+	case errors.Is(err, wal.ErrInUse):
+		hint = "stop the other process, or check --node and --data-dir"
+	case errors.Is(err, wal.ErrNotBootstrapped) && c.join:
+		hint = "if this node has never run, start it once with --bootstrap as well\n  if it has, its data is gone: " + lostDataRemedy(situation())
+	case errors.Is(err, wal.ErrNotBootstrapped):
+		start := "auto"
+		if len(c.peers) == 1 {
+			start = "alone"
+		}
+		hint = "if this node has never run, start it with --start " + start + " each time, or once with --bootstrap\n" +
+			"  if it has, its data is gone, and --bootstrap would create a different cluster: " + lostDataRemedy(situation())
+	case errors.Is(err, wal.ErrHistory) && c.start != "":
+		hint = "the node has run before, and its log is gone: " + lostDataRemedy(situation())
+	case errors.Is(err, engine.ErrMembersChanged):
+		hint = "if --rejoin is only left from an earlier start, remove it instead; if only the store is damaged, " +
+			"use --rebuild-store"
+	case errors.Is(err, wal.ErrHistory):
+		hint = "leave out --bootstrap: the node has run before"
+	case errors.As(err, &identity) && identity.Lost():
+		hint = "restore the file 'identity' in " + identity.Dir + ", or " + lostDataRemedy(situation())
+	case errors.As(err, &identity):
+		hint = "check --node, --cluster-id, --peers, --mode, --quorum, --auxiliary, --join and --data-dir"
+		hint += "\n  --peers must keep the IDs from this node's first start, even after the members have changed"
+		if len(c.peers) > 1 {
+			hint += "\n  if the flags match the other nodes', this directory was not created for this cluster: " +
+				"move the directory aside, keep it, and start the node with --start auto"
+		}
+	case errors.As(err, &groups):
+		hint = fmt.Sprintf("start it with --groups %d; to change the number, bootstrap a new cluster and copy the "+
+			"data into it", groups.Founded)
+	case errors.As(err, &torn):
+		hint = tornTailRemedy(situation(), c.dir)
+	case errors.As(err, &corrupt):
+		hint = fmt.Sprintf("'paxbench wal verify %s' shows the damage; the node must not run on this log: %s", c.dir,
+			corruptLogRemedy(situation(), c.dir))
+	case errors.Is(err, engine.ErrStandingDamaged):
+		hint = standingFileRemedy(situation())
+	case errors.Is(err, syscall.ENOTDIR):
+		hint = "check --data-dir: the path or one of its parents is a file"
+	case errors.As(err, &missing) && missing.Store != "" && c.settings.Store == "":
+		hint = "to move the state into memory, restore a backup into a new directory"
+		if !situation().Alone() {
+			hint = "to move this node's state into memory, " + rebuildRemedy
+		}
+	case errors.Is(err, engine.ErrOutdatedLog):
+		hint = lostDataRemedy(situation())
+	case errors.As(err, &missing) && missing.Store != "", isStoreDamage(err):
+		hint = storeRemedy(situation())
+	case errors.Is(err, engine.ErrStoreLocked):
+		hint = "stop the other process; the store is not damaged"
+	case errors.Is(err, engine.ErrNoDonor):
+		hint = "start a node that has an intact store, and then this one again; if there is none, restore a backup"
+	case errors.As(err, &missing):
+		hint = "restore the snapshot, or " + lostDataRemedy(situation())
+	default:
+		return err
+	}
+	return fmt.Errorf("%w\n  %s", err, hint)
+}

@@ -1,0 +1,33 @@
+package operate
+
+import (
+	"log/slog"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"github.com/paxbench/paxbench/engine"
+)
+
+// catchHangups returns a channel that receives SIGHUP until release closes it.
+func catchHangups() (hangups <-chan os.Signal, release func()) {
+	caught := make(chan os.Signal, 1)
+	signal.Notify(caught, syscall.SIGHUP)
+	return caught, func() {
+		signal.Stop(caught)
+		close(caught)
+	}
+}
+
+// reloadOn reloads the node's certificate on every signal, and logs the result. tls is the value of --tls.
+func reloadOn(signals <-chan os.Signal, node *engine.Node, tls string, logger *slog.Logger) {
+	for range signals {
+		if tls == "" {
+			logger.Info("SIGHUP: there is nothing to reload without --tls")
+		} else if err := node.ReloadCertificate(); err != nil {
+			logger.Warn("SIGHUP: cannot use the certificate", "tls", tls, "err", err)
+		} else {
+			logger.Info("SIGHUP: reloaded the certificate", "tls", tls)
+		}
+	}
+}

@@ -1,0 +1,222 @@
+package operate
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"os/signal"
+	"strconv"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/wire"
+	"github.com/spf13/cobra"
+)
+
+// subscribeConfig holds the flags of the subscribe command.
+type subscribeConfig struct {
+	tls       string
+	node      string
+	clusterID uint64
+	group     uint32
+	from      uint64
+	count     uint64
+	format    string
+}
+
+func newSubscribe(a *app) *cobra.Command {
+	c := &subscribeConfig{format: "text"}
+	cmd := &cobra.Command{
+		Use:   "subscribe",
+		Short: "Print the commands in the log, in the order that all nodes agree on",
+		Long: `subscribe prints the commands in a group's log as one node applies them, starting from any slot that the
+node still has. Every node gives the same output, even across leader changes. A slow reader sets the pace, because
+more commands are only requested once the previous ones are written.
+
+Each line has the slot, the session, the sequence number and the quoted command, as text or JSON. To resume later,
+pass the last slot that you received as --from, because that slot may have more commands. Use the session and sequence
+number to skip the commands that you already have.`,
+		Example: `  paxbench subscribe --node 127.0.0.1:7002 --cluster-id 7
+  paxbench subscribe --node 127.0.0.1:7003 --cluster-id 7 --from 4711 --count 100 --format json`,
+		Args: cli.NoArgs,
+	}
+	fs := cmd.Flags()
+	fs.StringVar(&c.node, "node", "", "node to read from, as `host:port`")
+	fs.Var(&cli.Parsed[uint64]{Kind: "id", Value: &c.clusterID, Parse: cli.ParseClusterID}, "cluster-id",
+		"ID of the cluster")
+	cli.TLSFlag(fs, &c.tls)
+	fs.Uint32Var(&c.group, "group", 1, "group whose log to print")
+	fs.Uint64Var(&c.from, "from", 0, "first slot to print; 0 for the oldest that the node still has")
+	fs.Uint64Var(&c.count, "count", 0, "exit after this many commands; 0 for no limit")
+	fs.Var(&cli.Choice{Value: &c.format, Choices: []string{"text", "json"}}, "format", "output format")
+	a.ConfigFlags(cmd, func() error {
+		if c.node == "" || c.clusterID == 0 {
+			return cli.Usagef("subscribe needs --node host:port and --cluster-id")
+		}
+		return a.subscribe(c)
+	})
+	return cmd
+}
+
+func (a *app) subscribe(c *subscribeConfig) error {
+	a.Begin()
+	ctx, stop, release := a.Signals()
+	defer release()
+	signal.Reset(syscall.SIGPIPE) // like any Unix filter, exit when the reader closes the pipe
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		select {
+		case <-stop:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	if err := admin.CheckAddr(c.node); err != nil {
+		return fmt.Errorf("--node: %w", err)
+	}
+	own, err := cli.LoadTLS(c.tls)
+	if err != nil {
+		return err
+	}
+	node := client.NodeConfig{Addr: c.node, Cluster: wire.ClusterID(c.clusterID), Group: wire.GroupID(c.group),
+		TLS: own}
+	n, err := node.Dial(ctx)
+	if err != nil {
+		return fmt.Errorf("--node %s: %s", c.node, admin.Why(err))
+	}
+	defer n.Close()
+	if err := c.identify(ctx, n); err != nil {
+		if cli.IsClosed(stop) {
+			return cli.Exit(cli.ExitInterrupted, nil)
+		}
+		return err
+	}
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer cancel()
+	watching.Go(func() { c.watch(ctx, node, a.Warnf) })
+	out := bufio.NewWriter(a.Out)
+	from, left := wire.Slot(c.from), c.count
+	for {
+		err := c.follow(ctx, n, out, from, &left)
+		err = errors.Join(err, out.Flush())
+		var trimmed *client.TrimmedError
+		switch {
+		case cli.IsClosed(stop):
+			return cli.Exit(cli.ExitInterrupted, nil)
+		case !errors.As(err, &trimmed):
+			return err
+		case c.from == 0 && trimmed.Asked == max(from, 1) && trimmed.Oldest > from:
+			// nothing has been printed yet, so skipping ahead leaves no gap
+			a.Warnf("slots before %d are only in the node's snapshot; starting at that slot", trimmed.Oldest)
+			from = trimmed.Oldest
+		default:
+			return fmt.Errorf("%s no longer has slot %d, the oldest is %d: continue with --from %d, which skips the "+
+				"slots in between; raise serve --retain-bytes to keep more",
+				c.node, trimmed.Asked, trimmed.Oldest, trimmed.Oldest)
+		}
+	}
+}
+
+// watch pings the node, and warns when it stops answering and when it is back. Without this, the user could not tell a
+// dead node from an idle log.
+func (c *subscribeConfig) watch(ctx context.Context, node client.NodeConfig, warnf func(string, ...any)) {
+	identify := func() error {
+		ctx, cancel := context.WithTimeout(ctx, subscribePingInterval)
+		defer cancel()
+		n, err := node.Dial(ctx)
+		if err != nil {
+			return err
+		}
+		defer n.Close()
+		_, err = n.Welcome(ctx)
+		return err
+	}
+	ask := time.NewTicker(subscribePingInterval)
+	defer ask.Stop()
+	for missed := 0; ; {
+		select {
+		case <-ask.C:
+		case <-ctx.Done():
+			return
+		}
+		switch err := identify(); {
+		case ctx.Err() != nil:
+			return
+		case err != nil:
+			if missed++; missed == subscribeMissedPings {
+				warnf("%s has stopped answering: %s. Output resumes when it is back", c.node, admin.Why(err))
+			}
+		default:
+			if missed >= subscribeMissedPings {
+				warnf("%s answers again", c.node)
+			}
+			missed = 0
+		}
+	}
+}
+
+// follow prints the messages from slot from onwards. It decrements *left for each one, and returns when *left reaches
+// zero.
+func (c *subscribeConfig) follow(ctx context.Context, n *client.Node, out *bufio.Writer, from wire.Slot, left *uint64) error {
+	for d, err := range n.Subscribe(ctx, from) {
+		if err != nil {
+			return err
+		}
+		for _, m := range d.Messages {
+			if err := c.line(out, d.Slot, &m); err != nil {
+				return err
+			}
+			if *left--; *left == 0 {
+				return nil
+			}
+		}
+		// Flush each slot immediately. If the reader is slow this blocks, and no more slots are requested from the node
+		// until it returns.
+		if err := out.Flush(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+const (
+	subscribeTimeout      = 5 * time.Second // limit for the initial handshake
+	subscribePingInterval = 2 * time.Second // time between pings, and the timeout of each
+	subscribeMissedPings  = 3               // consecutive failed pings before a warning; a busy node may miss one
+)
+
+// identify checks that the node answers, belongs to the cluster and has the requested group.
+func (c *subscribeConfig) identify(ctx context.Context, n *client.Node) error {
+	ctx, cancel := context.WithTimeout(ctx, subscribeTimeout)
+	defer cancel()
+	w, err := n.Welcome(ctx)
+	var denied *transport.DeniedError
+	switch {
+	case errors.As(err, &denied) && denied.Reason == transport.RejectCluster:
+		return fmt.Errorf("--cluster-id %d: the node at %s belongs to another cluster", c.clusterID, c.node)
+	case err != nil:
+		return fmt.Errorf("--node %s: %s", c.node, admin.Why(err))
+	case w.Groups > 0 && uint64(c.group) > uint64(w.Groups):
+		return fmt.Errorf("--group %d: node %d has groups 1 to %d", c.group, w.Node, w.Groups)
+	}
+	return nil
+}
+
+func (c *subscribeConfig) line(w *bufio.Writer, s wire.Slot, m *client.Message) error {
+	if c.format == "json" {
+		return cli.JSONEncoder(w).Encode(struct {
+			Slot wire.Slot `json:"slot"`
+			*client.Message
+		}{s, m})
+	}
+	_, err := fmt.Fprintf(w, "%d %d %d %s\n", s, m.Session, m.Seq, strconv.Quote(string(m.Command)))
+	return err
+}

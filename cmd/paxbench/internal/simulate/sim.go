@@ -1,0 +1,225 @@
+// Package simulate holds the command that runs the simulator.
+package simulate
+
+import (
+	"fmt"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"strings"
+	"time"
+
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/engine/sim"
+	"github.com/spf13/cobra"
+)
+
+// simConfig holds the flags of the sim command.
+type simConfig struct {
+	seeds         uint64
+	seed          uint64
+	nodes         int
+	workers       int
+	maxViolations int // stop after this many violations
+	trace         bool
+	beyond        bool
+	one           bool // run a single schedule: --seed was given without --seeds
+	fresh         bool
+
+	explore     string // name of the scope to explore
+	exploreOnly string // comma-separated properties to check
+	exploreMiB  int
+	exploreEnds int
+}
+
+type app struct{ *cli.App }
+
+// Command returns the command sim.
+func Command(shared *cli.App) *cobra.Command {
+	a := &app{shared}
+	var c simConfig
+	cmd := &cobra.Command{
+		Use:   "sim",
+		Short: "Simulate clusters under crashes and partitions, and check safety",
+		Long: `sim runs the engine's own code on a virtual clock, network and disk, with random faults. Each seed
+produces one schedule of events. After every event, sim checks that no acknowledged write was lost, executed twice or
+contradicted. At the end of each schedule, it checks that a fault-free quorum makes progress.
+
+After several schedules, a table shows how often each fault met each feature. EMPTY marks a pair that was not tested.
+If 1000 or more schedules lack some kind of fault or event, sim runs further ones until it occurs. If 10,000 in a row
+lack it, the simulator is broken, and the exit code is 6.
+
+With --beyond, each schedule ends with more data loss than the protocol can survive: all logs are torn, a quorum's
+logs are corrupted, emptied or swapped, or the same slot is corrupted on every node. After that, no new value may be
+chosen and no chosen value may be contradicted. Every node that lost data must notice: it either enters recovery, or
+refuses to start and names the damage or a remedy.
+
+A given version of paxbench always produces the same schedule from the same seed. --fresh uses seeds that no earlier
+run has used.
+
+Exit code 5 means that a property was violated. The output names the property, and shows the preceding events and the
+command that reproduces the schedule.`,
+		Args: cli.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c.one = cmd.Flags().Changed("seed") && !cmd.Flags().Changed("seeds")
+			if c.nodes < 0 || c.nodes > 9 {
+				return cli.Usagef("sim: --nodes %d: it must be 1 to 9, or 0 for a mixture", c.nodes)
+			}
+			if c.beyond && (c.explore != "" || c.nodes == 1 || c.nodes == 2) {
+				return cli.Usagef("sim: --beyond needs at least three nodes and cannot be used with --explore")
+			}
+			if c.workers < 1 {
+				return cli.Usagef("sim: --workers %d: it must be 1 or more", c.workers)
+			}
+			if c.maxViolations < 1 {
+				return cli.Usagef("sim: --findings %d: it must be 1 or more", c.maxViolations)
+			}
+			if c.fresh {
+				if c.explore != "" || cmd.Flags().Changed("seed") {
+					return cli.Usagef("sim: --fresh chooses the seeds, so it cannot be used with --seed or --explore")
+				}
+				// earlier runs cannot have got this far: they use fewer than 1000 seeds per second
+				c.seed = uint64(time.Now().UnixMilli())
+			}
+			if c.trace && (!c.one || c.explore != "") {
+				a.Warnf("--trace is ignored: it prints one schedule, as in --seed 7 --trace")
+			}
+			if c.exploreOnly != "" && c.explore == "" {
+				a.Warnf("--explore-only is ignored: it requires --explore")
+			}
+			a.Begin()
+			if c.explore != "" {
+				return a.explore(&c)
+			}
+			if c.one {
+				return a.simOne(&c)
+			}
+			return a.simMany(&c)
+		},
+	}
+	f := cmd.Flags()
+	f.Uint64Var(&c.seeds, "seeds", 1000, "number of schedules to run")
+	f.Uint64Var(&c.seed, "seed", 1, "seed of the first schedule; without --seeds, run only this one")
+	f.BoolVar(&c.fresh, "fresh", false, "use seeds that no earlier run has used")
+	f.IntVar(&c.nodes, "nodes", 0, "nodes per cluster; 0 means that the seed decides")
+	f.IntVar(&c.workers, "workers", runtime.GOMAXPROCS(0), "number of schedules to run in parallel")
+	f.IntVar(&c.maxViolations, "findings", 1, "stop after this many schedules with a violation")
+	f.StringVar(&c.explore, "explore", "",
+		"visit every state of the core in this `scope`; replaces the random schedules. Use 'list' to see the "+
+			"scopes")
+	f.StringVar(&c.exploreOnly, "explore-only", "", "check only these `properties`, as in S1,S7")
+	f.IntVar(&c.exploreMiB, "explore-memory", 4096,
+		"memory for visited states, in MiB; the search stops early when it is full")
+	f.IntVar(&c.exploreEnds, "explore-ends", 0,
+		"number of final states to check for progress; 0 for all, -1 for none")
+	f.BoolVar(&c.beyond, "beyond", false,
+		"end each schedule with unsurvivable data loss; the cluster must halt without contradicting a chosen "+
+			"value")
+	f.BoolVar(&c.trace, "trace", false, "print every event; needs --seed without --seeds")
+	return cmd
+}
+
+// simOne runs a single schedule.
+func (a *app) simOne(c *simConfig) error {
+	o := sim.Options{Seed: c.seed, Nodes: c.nodes, Beyond: c.beyond}
+	if c.trace {
+		o.Trace = func(line string) { fmt.Fprintln(a.Stdout(), line) }
+	}
+	r := sim.Run(o)
+	fmt.Fprintf(a.Stdout(), "seed %d: %v\n%d events, %v simulated, trace %016x\n%v\n", r.Seed, r.Knobs, r.Events,
+		r.SimTime.Round(time.Millisecond), r.Hash, r.Counts)
+	return a.simVerdict(c, r.Violation, !c.trace)
+}
+
+// simSlow is the running time after which a schedule's seed is printed. Without that, a schedule that never ends would
+// look like a slow machine.
+const simSlow = time.Minute
+
+// simMany runs a batch of schedules. On Ctrl-C it stops once the running schedules have finished.
+func (a *app) simMany(c *simConfig) error {
+	_, stop, release := a.Signals()
+	defer release()
+	// Schedules allocate a lot but retain little, so collecting garbage less often costs only a few hundred megabytes.
+	defer debug.SetGCPercent(debug.SetGCPercent(400))
+	fmt.Fprintf(a.Stderr(), "seeds %d to %d\n", c.seed, c.seed+c.seeds-1)
+	b := sim.Batch{First: c.seed, Seeds: c.seeds, Nodes: c.nodes, Beyond: c.beyond, Workers: c.workers,
+		Most: c.maxViolations, Stop: stop}
+	reported := map[uint64]bool{}
+	b.Progress = func(s *sim.Summary) {
+		for _, v := range s.Found {
+			if !reported[v.Seed] {
+				reported[v.Seed] = true
+				fmt.Fprintf(a.Stderr(), "VIOLATED %v\nagain: %s\n", v, ReproCommand(v.Seed, c.nodes, c.beyond))
+			}
+		}
+		var m runtime.MemStats
+		runtime.ReadMemStats(&m)
+		fmt.Fprintf(a.Stderr(), "%d of %d schedules, %.0f/s, %v simulated, %d violations, heap %d MiB\n",
+			s.Schedules, c.seeds, s.Rate(), s.SimTime.Round(time.Second), len(s.Found), m.HeapAlloc>>20)
+		if s.Since > simSlow {
+			fmt.Fprintf(a.Stderr(), "seed %d has been running for %v\n", s.Slowest, s.Since.Round(time.Second))
+		}
+	}
+	s := b.Run()
+	fmt.Fprintf(a.Stdout(), "%d schedules, %d events, %v simulated in %v: %.0f schedules/s on %d workers\n%v\n",
+		s.Schedules, s.Events, s.SimTime.Round(time.Second), s.Elapsed.Round(10*time.Millisecond), s.Rate(), c.workers,
+		s.Counts)
+	if !c.beyond {
+		fmt.Fprintf(a.Stdout(), "\n%v\n", s.Pairs)
+	}
+	if len(s.Found) > 1 {
+		for _, v := range s.Found[1:] {
+			fmt.Fprintf(a.Stdout(), "VIOLATED %v\nagain: %s\n", v, ReproCommand(v.Seed, c.nodes, c.beyond))
+		}
+	}
+	if err := a.simVerdict(c, s.Violation, true); err != nil {
+		return err
+	}
+	if len(s.Missing) > 0 && s.Schedules >= sim.VitalSpan {
+		return cli.Exit(cli.ExitInvalid,
+			fmt.Errorf("the harness is broken: %d schedules in a row produced no event of these kinds: %q", sim.VitalSpan,
+				s.Missing))
+	}
+	if s.Schedules < c.seeds {
+		fmt.Fprintf(a.Stdout(), "to continue: %s sim --seed %d --seeds %d\n", invocation(), s.Next,
+			c.seed+c.seeds-s.Next)
+		return cli.Exit(cli.ExitInterrupted, nil)
+	}
+	return nil
+}
+
+// simVerdict prints the violation v, if there is one, and the command that reproduces it.
+func (a *app) simVerdict(c *simConfig, v *sim.Violation, trace bool) error {
+	if v == nil {
+		fmt.Fprintln(a.Stdout(), "0 violations")
+		return nil
+	}
+	if trace {
+		for _, line := range v.Trace {
+			fmt.Fprintln(a.Stdout(), line)
+		}
+	}
+	fmt.Fprintf(a.Stdout(), "VIOLATED %v\nagain: %s\n", v, ReproCommand(v.Seed, c.nodes, c.beyond))
+	return cli.Exit(cli.ExitViolated, nil)
+}
+
+// invocation returns the command that started this program, so that commands printed in messages can be pasted into the
+// shell.
+func invocation() string {
+	if strings.Contains(os.Args[0], "/go-build") {
+		return "go run ./cmd/paxbench"
+	}
+	return os.Args[0]
+}
+
+// ReproCommand returns the command that repeats one schedule.
+func ReproCommand(seed uint64, nodes int, beyond bool) string {
+	s := fmt.Sprintf("%s sim --seed %d --trace", invocation(), seed)
+	if beyond {
+		s += " --beyond"
+	}
+	if nodes != 0 {
+		s += fmt.Sprintf(" --nodes %d", nodes)
+	}
+	return s
+}
