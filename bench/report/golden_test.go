@@ -1,0 +1,29 @@
+package report
+
+import (
+	"bytes"
+	"errors"
+	"testing"
+
+	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/table"
+)
+
+// TestGoldenExperiments pins the medians, intervals and verdicts of each kind of experiment. They share their
+// statistics, so a change for one kind could silently move the figures of another.
+func TestGoldenExperiments(t *testing.T) {
+	var b bytes.Buffer
+	for _, r := range []experiment.Record{sampleComparison(0.9), sampleFailover(t), sampleSweep(t, "nodes=1,3,5"),
+		sampleSystems()} {
+		verdict, _ := r.Outcome()
+		b.WriteString("verdict: " + verdict + "\n")
+		if err := r.Page().Text(&b); err != nil {
+			t.Fatal(err)
+		}
+	}
+	err := errors.Join(table.JSON(&b, sampleComparison(0.9).Metrics), table.JSON(&b, sampleTrend().Series[0].Tracks[0].Levels))
+	if err != nil {
+		t.Fatal(err)
+	}
+	golden(t, "experiments.txt", b.Bytes())
+}
