@@ -1,14 +1,14 @@
 package bench
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
+	"slices"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 )
 
@@ -21,6 +21,10 @@ type Slice struct {
 	P99       int64       `json:"p99_ns"`
 	Cost      result.Cost `json:"cost_per_op"`
 	Invalid   string      `json:"invalid,omitempty"` // why the slice is invalid; empty if it is valid
+	// Code is the code of that reason, and Failed counts the operations that failed or have an unknown outcome. Old
+	// releases report both only within Invalid.
+	Code   reason.Code `json:"code,omitempty"`
+	Failed uint64      `json:"failed,omitempty"`
 }
 
 // Slices starts the cluster that c describes. For each value received from next, it runs one slice of load for
@@ -83,15 +87,16 @@ func (b *Bed) SliceOf(ctx context.Context, inflight int, length time.Duration) (
 	}
 	s := Slice{
 		Ops: loaded.Ops, OpsPerSec: loaded.OpsPerSecond, P50: loaded.Response.ValueAtQuantile(50),
-		P99: loaded.Response.ValueAtQuantile(99), Cost: cost,
+		P99: loaded.Response.ValueAtQuantile(99), Cost: cost, Failed: loaded.Failed + loaded.Unknown,
 	}
-	// Check for failed operations first, so that they are reported even if the machine also disturbed the measurement.
-	// Package compare parses their number from this message.
-	if bad := loaded.Failed + loaded.Unknown; bad > 0 {
-		s.Invalid = fmt.Sprintf("%d operations failed or have an unknown outcome", bad)
-	} else if reasons, _ := loaded.Judge(load.Limits{Samples: 100}); len(reasons) > 0 {
-		v := result.Validity{Reasons: reasons}
-		s.Invalid = cmp.Or(v.Reason(result.BySystem), reasons[0])
+	// A failure of the system comes first, so that it is reported even if the machine also disturbed the measurement.
+	reasons, _ := loaded.Assess(load.Limits{Samples: 100})
+	if s.Failed > 0 { // an old release's compare reads the number from this text
+		reasons = []reason.Reason{reason.OperationsFailed.New("%d operations failed or have an unknown outcome", s.Failed)}
+	}
+	if len(reasons) > 0 {
+		why := reasons[max(0, slices.IndexFunc(reasons, func(r reason.Reason) bool { return r.Code.BySystem() }))]
+		s.Code, s.Invalid = why.Code, why.Text
 	}
 	return s, ctx.Err()
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/env"
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
 )
@@ -219,7 +220,7 @@ func TestRun(t *testing.T) {
 		r := synthetic(rng, 1)
 		if order.Len() == 10 && invalid {
 			invalid = false
-			r.Invalidate("for a test")
+			r.Validity.Add(reason.Other.New("for a test"))
 		}
 		return r, nil
 	}
@@ -301,7 +302,7 @@ func TestRecorded(t *testing.T) {
 		!strings.Contains(err.Error(), `host "" and "other"`) {
 		t.Errorf("%v", err)
 	}
-	s.B[0].Invalidate("for a test")
+	s.B[0].Validity.Add(reason.Other.New("for a test"))
 	r, err := Recorded(read, s.B, true, DefaultOptions())
 	notes := strings.Join(r.Notes, "\n")
 	if err != nil || r.RunsB != 7 || !strings.Contains(notes, `window "0" and "7"`) ||

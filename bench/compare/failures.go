@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/stats"
 )
@@ -49,9 +50,8 @@ func (all attempts) failedLoad(paired bool, gates []string) (t [2]tally) {
 		other := stats.Median(slices.Sorted(slices.Values(values(all[1-side], timings[0].value))))
 		for _, r := range runs {
 			why := r.Validity.Reason(result.BySystem)
-			if setup := r.Validity.Reason(result.BySetup); why == "" &&
-				starved(setup, r.Throughput.OpsPerSec, other, gates) {
-				why = starvedReason
+			if why == "" && starved(r.Validity.First(result.BySetup).Code, r.Throughput.OpsPerSec, other, gates) {
+				why = starvedReason.Text
 			}
 			if why != "" && r.Validity.Busy && !paired {
 				continue
@@ -68,12 +68,12 @@ func (all attempts) failedLoad(paired bool, gates []string) (t [2]tally) {
 	return t
 }
 
-const starvedReason = "the rate was not sustained: less than half of the other side's throughput, and too few " +
-	"operations for a measurement"
+var starvedReason = reason.RateNotSustained.New("the rate was not sustained: less than half of the other side's " +
+	"throughput, and too few operations for a measurement")
 
 // starved reports whether a measurement has too few samples because its side is much slower than the other one.
-func starved(reason string, rate, other float64, gates []string) bool {
-	return strings.Contains(reason, "too few samples") && rate < other/2 && slices.Contains(gates, throughput)
+func starved(code reason.Code, rate, other float64, gates []string) bool {
+	return code == reason.TooFewSamples && rate < other/2 && slices.Contains(gates, throughput)
 }
 
 // failedOps describes how B has more failed or unknown operations than A. It returns "" if it does not.
@@ -137,14 +137,14 @@ func (r *Report) conclude(s Sets, all attempts, o Options, sliced bool) {
 }
 
 // fail adds a reason for the verdict Regression or Missed. Regression takes precedence.
-func (r *Report) fail(verdict, reason string) {
+func (r *Report) fail(verdict, why string) {
 	if r.Verdict == Inconclusive {
 		r.Reasons = nil // more runs are no longer the remedy
 	}
 	if r.Verdict != Regression {
 		r.Verdict = verdict
 	}
-	r.Reasons = append(r.Reasons, reason)
+	r.Reasons = append(r.Reasons, why)
 }
 
 // explain sets the cause of an inconclusive comparison. If runs were invalid, it says why.

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 )
 
@@ -21,10 +22,10 @@ const (
 // regression. Each case runs as recorded sets and as interleaved pairs.
 func TestFailures(t *testing.T) {
 	type change func(run int, r *result.Result)
-	every := func(n int, reason string) change {
+	every := func(n int, text string) change {
 		return func(run int, r *result.Result) {
 			if run%n == 0 {
-				r.Invalidate("%s", reason)
+				r.Validity.Verdict, r.Validity.Reasons = result.Invalid, []string{text} // as in an old record
 			}
 		}
 	}
@@ -34,12 +35,12 @@ func TestFailures(t *testing.T) {
 	fine := func(int, *result.Result) {}
 	busy := func(_ int, r *result.Result) {
 		r.Validity.Busy = true
-		r.Invalidate(behind)
-		r.Invalidate("the machine was busy")
+		r.Validity.Add(reason.RateNotSustained.New(behind))
+		r.Validity.Add(reason.MachineBusy.New("the machine was busy"))
 	}
 	crawls := func(_ int, r *result.Result) {
 		r.Throughput.OpsPerSec = 10
-		r.Invalidate("too few samples: 40")
+		r.Validity.Add(reason.TooFewSamples.New("too few samples: 40"))
 	}
 	for name, c := range map[string]struct {
 		a, b    change
@@ -135,12 +136,19 @@ func TestLiveFailures(t *testing.T) {
 	failed := func(n int) fixedSession {
 		return session(fmt.Sprintf("%d operations failed or have an unknown outcome", n))
 	}
+	coded := func(code reason.Code, failed uint64) fixedSession {
+		s := session(late) // the code decides, whatever the words
+		s.slice.Code, s.slice.Failed = code, failed
+		return s
+	}
 	for _, c := range []struct {
 		sides         [2]fixedSession
 		verdict, says string
 	}{
 		{[2]fixedSession{session(""), session(behind)}, Regression, "and A in 0 of"},
 		{[2]fixedSession{session(late), failed(10)}, Regression, "1% of B's"},
+		{[2]fixedSession{session(""), coded(reason.Backlog, 0)}, Regression, "and A in 0 of"},
+		{[2]fixedSession{failed(1), coded(reason.OperationsFailed, 10)}, Regression, "1% of B's"},
 		{[2]fixedSession{failed(1), failed(10)}, Regression, "1% of B's"},
 		{[2]fixedSession{session(""), {err: crashError{errors.New("signal: killed")}}}, Regression, "signal: killed"},
 		{[2]fixedSession{session(behind), session("")}, Inconclusive, behind},

@@ -17,6 +17,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/stats"
 )
@@ -70,7 +71,7 @@ func (d *driver) live(ctx context.Context, name string, round int, seed uint64) 
 		}
 		if i > 0 {
 			disarm()
-			all[0], all[1] = append(all[0], both[0]), append(all[1], both[1])
+			all[0], all[1] = append(all[0], withCode(both[0])), append(all[1], withCode(both[1]))
 		}
 	}
 	if n := len(all[0]); n < d.Slices {
@@ -145,26 +146,35 @@ func (d *driver) endBoth(ctx context.Context, sessions [2]Session) (safety [2]*r
 	return safety, nil
 }
 
+// withCode fills in the fields that a side which runs an old release reports only as text.
+func withCode(s bench.Slice) bench.Slice {
+	if s.Code == "" {
+		s.Code = reason.Read("", s.Invalid).Code
+		var n uint64
+		if _, err := fmt.Sscanf(s.Invalid, "%d operations failed", &n); err == nil {
+			s.Failed = n
+		}
+	}
+	return s
+}
+
+func reasonOf(s bench.Slice) reason.Reason { return reason.Reason{Code: s.Code, Text: s.Invalid} }
+
 // assess returns a side's result without its timings. The result is invalid if the side failed the load in more than a
 // third of its slices.
 func (d *driver) assess(own, other []bench.Slice) *result.Result {
 	r := &result.Result{SchemaVersion: result.SchemaVersion, Validity: result.Validity{Verdict: result.Valid}}
-	failed, why := 0, ""
+	failed, why := 0, reason.Reason{}
 	for i, s := range own {
-		r.Throughput.Ops += s.Ops
-		// Builds of all releases report the number of failed operations in this text only.
-		var n uint64
-		if _, err := fmt.Sscanf(s.Invalid, "%d operations failed", &n); err == nil {
-			r.Throughput.Failed += n
-		}
-		if result.CauseOf(s.Invalid) == result.BySystem {
-			failed, why = failed+1, s.Invalid
-		} else if starved(s.Invalid, s.OpsPerSec, other[i].OpsPerSec, d.gates(nil)) {
+		r.Throughput.Ops, r.Throughput.Failed = r.Throughput.Ops+s.Ops, r.Throughput.Failed+s.Failed
+		if s.Code.BySystem() {
+			failed, why = failed+1, reasonOf(s)
+		} else if starved(s.Code, s.OpsPerSec, other[i].OpsPerSec, d.gates(nil)) {
 			failed, why = failed+1, starvedReason
 		}
 	}
 	if 3*failed > len(own) {
-		r.Invalidate("%d of %d slices failed: %s", failed, len(own), why)
+		r.Validity.Add(why.Code.New("%d of %d slices failed: %s", failed, len(own), why.Text))
 	}
 	return r
 }
@@ -187,10 +197,10 @@ func (d *driver) behind(all [2][]bench.Slice, side int) (n int) {
 // center reduces the slices to one result per side. It drops every pair that contains an invalid slice. If more than a
 // third of the pairs are dropped, the round is invalid: for the side that failed the load, or else for both.
 func (d *driver) center(all [2][]bench.Slice) (pair [2]*result.Result) {
-	why, usable := "", [2][]bench.Slice{}
+	why, usable := reason.Reason{}, [2][]bench.Slice{}
 	for i := range all[0] {
-		if bad := cmp.Or(all[0][i].Invalid, all[1][i].Invalid); bad != "" {
-			if why == "" || result.CauseOf(bad) != result.BySystem { // assess counts the failures
+		if bad := cmp.Or(reasonOf(all[0][i]), reasonOf(all[1][i])); bad.Code != "" {
+			if why.Code == "" || !bad.Code.BySystem() { // assess counts the failures
 				why = bad
 			}
 			continue
@@ -200,14 +210,14 @@ func (d *driver) center(all [2][]bench.Slice) (pair [2]*result.Result) {
 	pair = [2]*result.Result{d.assess(all[0], all[1]), d.assess(all[1], all[0])}
 	for side, r := range pair {
 		if n := d.behind(all, side); 3*n > 2*len(all[side]) && r.Validity.Verdict == result.Valid {
-			r.Invalidate("the rate was not sustained: in %d of %d slices, the other side completed over a quarter "+
-				"more of its load", n, len(all[side]))
+			r.Validity.Add(reason.RateNotSustained.New("the rate was not sustained: in %d of %d slices, the other side "+
+				"completed over a quarter more of its load", n, len(all[side])))
 		}
 	}
 	blamed := pair[0].Validity.Verdict == result.Invalid || pair[1].Validity.Verdict == result.Invalid
 	if !blamed && 3*len(usable[0]) < 2*len(all[0]) {
 		for _, r := range pair {
-			r.Invalidate("%d of %d slices are invalid: %s", len(all[0])-len(usable[0]), len(all[0]), why)
+			r.Validity.Add(why.Code.New("%d of %d slices are invalid: %s", len(all[0])-len(usable[0]), len(all[0]), why.Text))
 		}
 	}
 	if len(usable[0]) == 0 {

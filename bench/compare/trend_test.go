@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 )
 
@@ -65,11 +66,11 @@ func TestTrendReport(t *testing.T) {
 		"trend: no move is shown":             history(100, 100, 100, 100, 102, 102, 102, 102), // below the threshold
 		"trend: too few commits":              history(100, 100, 50, 50),
 		"at the last commit, c6":              changed(func(*result.Result) {}),
-		"-50.2% at the last commit":           changed(func(r *result.Result) { r.Invalidate("generator late") }),
+		"-50.2% at the last commit":           changed(func(r *result.Result) { r.Validity.Add(reason.GeneratorLate.New("generator late")) }),
 		"window 8":                            changed(func(r *result.Result) { r.Config.Window = 8 }),
 		"--force joins them":                  changed(func(r *result.Result) { r.Env.Cores = 64 }),
 		"c6 violated safety":                  changed(func(r *result.Result) { r.Safety.Verdict = result.Violated }),
-		"c6 failed the load":                  changed(func(r *result.Result) { r.Invalidate("node 2 did not catch up") }),
+		"c6 failed the load":                  changed(func(r *result.Result) { r.Validity.Add(reason.NotCaughtUp.New("node 2 did not catch up")) }),
 		"runs left out: 1; the last is file6": changed(func(r *result.Result) { r.Partial = true }),
 	} {
 		var b strings.Builder

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
 )
@@ -59,7 +60,7 @@ func TestSweepInterleaves(t *testing.T) {
 // TestRetries spoils the first run in various ways. Only a disturbance may be repeated; anything else must stay in the
 // record and decide the verdict.
 func TestRetries(t *testing.T) {
-	late := func(r *result.Result) { r.Invalidate("generator late") }
+	late := func(r *result.Result) { r.Validity.Add(reason.GeneratorLate.New("generator late")) }
 	for name, c := range map[string]struct {
 		spoil    func(*result.Result)
 		times    int
@@ -73,7 +74,10 @@ func TestRetries(t *testing.T) {
 		"no budget":        {late, 1, 0, 2, result.Invalid},
 		"violated": {func(r *result.Result) { late(r); r.Safety.Verdict = result.Violated }, 1, time.Hour, 2,
 			result.Violated},
-		"not sustained": {func(r *result.Result) { late(r); r.Invalidate("the rate was not sustained") }, 1, time.Hour, 2,
+		"not sustained": {func(r *result.Result) {
+			late(r)
+			r.Validity.Add(reason.RateNotSustained.New("the rate was not sustained"))
+		}, 1, time.Hour, 2,
 			result.Invalid},
 		"failed operations": {func(r *result.Result) { late(r); r.Throughput.Failed = 1 }, 1, time.Hour, 2,
 			result.Invalid},
@@ -138,7 +142,7 @@ func TestWholeRounds(t *testing.T) {
 	run := func(context.Context, bench.Config) (*result.Result, error) {
 		r := runAt(100)
 		if runs++; runs == 1 {
-			r.Invalidate("the machine was busy")
+			r.Validity.Add(reason.MachineBusy.New("the machine was busy"))
 		} else if runs == 3 {
 			return nil, errors.New("node 3 exited")
 		}

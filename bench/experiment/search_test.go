@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 )
 
@@ -41,7 +42,7 @@ func (s *loaded) run(_ context.Context, c bench.Config) (*result.Result, error) 
 	if rho < 1 {
 		p99 = int64(1e6 / (1 - rho))
 	} else {
-		r.Invalidate("saturated")
+		r.Validity.Add(reason.Other.New("saturated"))
 	}
 	if s.rng.IntN(100) < s.flaky {
 		p99 *= 100
@@ -202,7 +203,7 @@ func TestSearchOnABusyMachine(t *testing.T) {
 			r, err := s.run(ctx, config)
 			if n++; n >= c.from && n < c.to {
 				r.Latency.Response.P99, r.Validity.Busy = 1e9, true
-				r.Invalidate("the machine was busy")
+				r.Validity.Add(reason.MachineBusy.New("the machine was busy"))
 			}
 			return r, err
 		})
@@ -223,7 +224,7 @@ func TestSearchWithABusyEnd(t *testing.T) {
 		if config.Load.Rate < 6000 {
 			disturbed++
 			r.Validity.Busy = true
-			r.Invalidate("the machine was busy")
+			r.Validity.Add(reason.MachineBusy.New("the machine was busy"))
 		}
 		return r, err
 	})

@@ -220,7 +220,7 @@ func (r *SweepRow) figures() map[string]float64 {
 
 // affects reports whether a disturbance affected the row's figure with the given key.
 func (r *SweepRow) affects(key string) bool {
-	latencies, throughput, cpu := (&result.Validity{Reasons: r.Reasons}).Affects()
+	latencies, throughput, cpu := r.Why().Affects()
 	switch key {
 	case FigureOps:
 		return throughput
@@ -257,13 +257,13 @@ func summaryOf(rounds []SweepRow) Summary {
 	values, affected := map[string][]float64{}, map[string]int{}
 	for _, row := range rounds {
 		s.Outcome = worse(s.Outcome, row.outcome())
-		switch v := (result.Validity{Reasons: row.Reasons}); {
+		switch {
 		case row.Error != "":
 			s.Reasons = append(s.Reasons, fmt.Sprintf("round %d failed: %s", row.Repeat, row.Error))
 		case row.Partial:
-		case v.Disturbed():
+		case row.Why().Disturbed():
 			s.Disturbed++
-			disturbances.Reasons = append(disturbances.Reasons, row.Reasons...)
+			disturbances.Add(row.Why().All()...)
 		case len(row.Reasons) > 0:
 			s.Reasons = append(s.Reasons, fmt.Sprintf("round %d is invalid: %s", row.Repeat,
 				strings.Join(row.Reasons, "; ")))

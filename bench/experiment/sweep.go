@@ -19,6 +19,7 @@ import (
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/output"
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
 )
@@ -364,6 +365,7 @@ type SweepRow struct {
 	Error    string         `json:"error,omitempty"`
 	Validity string         `json:"validity,omitempty"`
 	Reasons  []string       `json:"reasons,omitempty"`
+	Codes    []reason.Code  `json:"codes,omitempty"` // see result.Validity
 	Safety   string         `json:"safety,omitempty"`
 	SLOsMet  *bool          `json:"slos_met,omitempty"`
 	Ops      float64        `json:"ops_per_s"`
@@ -383,9 +385,14 @@ func (r *SweepRecord) Summarize() []Summary {
 	return summarize(r.Rows)
 }
 
+// Why returns the validity of the row's run, with the reasons why it is invalid.
+func (r *SweepRow) Why() *result.Validity {
+	return &result.Validity{Verdict: r.Validity, Reasons: r.Reasons, Codes: r.Codes}
+}
+
 func (r *SweepRow) set(run *result.Result) {
 	r.Validity, r.Reasons, r.Safety = run.Validity.Verdict, run.Validity.Reasons, run.Safety.Verdict
-	r.System = run.System
+	r.Codes, r.System = run.Validity.Codes, run.System
 	if run.Violates() {
 		r.Safety = result.Violated
 		return
@@ -407,7 +414,7 @@ func (r *SweepRow) summary() string {
 
 // words returns the row's outcome as a report shows it.
 func (r *SweepRow) words() string {
-	if v := (result.Validity{Reasons: r.Reasons}); r.outcome() == result.Invalid && v.Disturbed() {
+	if r.outcome() == result.Invalid && r.Why().Disturbed() {
 		return "disturbed"
 	}
 	return sweepWords[r.outcome()]
@@ -474,7 +481,7 @@ func (r *SweepRecord) Page() *table.Page {
 		}
 		if row.Validity == result.Invalid {
 			p.Say("NOTE", "%s: invalid: %s", point.String(), strings.Join(row.Reasons, "; "))
-			if v := (result.Validity{Reasons: row.Reasons}); v.Disturbed() {
+			if v := row.Why(); v.Disturbed() {
 				p.Say("", "%s; the same command repeats this run", v.Affected())
 			}
 		}

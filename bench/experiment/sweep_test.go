@@ -11,6 +11,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/env"
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 )
 
@@ -82,7 +83,7 @@ func TestResume(t *testing.T) {
 			close(stop)
 			r.Partial = true
 		case c.Engine.Window == 4:
-			r.Invalidate("for a test")
+			r.Validity.Add(reason.Other.New("for a test"))
 		}
 		return r, nil
 	}
@@ -136,9 +137,9 @@ func TestResumeReplaces(t *testing.T) {
 		again  bool
 	}{
 		"valid":         {func(*result.Result) {}, false},
-		"overloaded":    {func(r *result.Result) { r.Invalidate("the rate was not sustained") }, false},
-		"busy":          {func(r *result.Result) { r.Invalidate("the machine was busy") }, true},
-		"late":          {func(r *result.Result) { r.Invalidate("generator late") }, true},
+		"overloaded":    {func(r *result.Result) { r.Validity.Add(reason.RateNotSustained.New("the rate was not sustained")) }, false},
+		"busy":          {func(r *result.Result) { r.Validity.Add(reason.MachineBusy.New("the machine was busy")) }, true},
+		"late":          {func(r *result.Result) { r.Validity.Add(reason.GeneratorLate.New("generator late")) }, true},
 		"other build":   {func(r *result.Result) { r.Env.Build = "other" }, true},
 		"other commit":  {func(r *result.Result) { r.Env.Commit = "other" }, true},
 		"unknown build": {func(r *result.Result) { r.Env.Build = "" }, true},

@@ -3,10 +3,13 @@ package load
 import (
 	"fmt"
 	"math"
+	"slices"
 	"time"
+
+	"github.com/paxbench/paxbench/bench/reason"
 )
 
-// Limits are the thresholds that Result.Judge applies. A zero field selects its default.
+// Limits are the thresholds that Result.Assess applies. A zero field selects its default.
 type Limits struct {
 	// OwnLag and OwnLagShare limit the delay that the generator itself adds to response times (Result.OwnLag). A run is
 	// invalid if the p99 of that delay exceeds both limits. OwnLag is an absolute limit, 1 ms by default. OwnLagShare
@@ -42,137 +45,146 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
-// Judge returns the reasons why the result is invalid, one sentence each. The result is valid if there are none. notes
-// holds observations that do not invalidate it. Judge looks only at r and l.
+// Judge is like Assess, but returns only the texts of the reasons.
 func (r *Result) Judge(l Limits) (reasons, notes []string) {
+	all, notes := r.Assess(l)
+	for _, why := range all {
+		reasons = append(reasons, why.Text)
+	}
+	return reasons, notes
+}
+
+// Assess returns the reasons why the result is invalid. The result is valid if there are none. notes holds observations
+// that do not invalidate it. Assess looks only at r and l.
+func (r *Result) Assess(l Limits) (reasons []reason.Reason, notes []string) {
 	l = l.withDefaults()
 	l.Faults = l.Faults || len(r.Config.Bursts) > 0
-	add := func(to *[]string, text string) {
-		if text != "" {
-			*to = append(*to, text)
-		}
-	}
-	add(&reasons, r.samples(l))
-	add(&reasons, r.saturated(l))
-	add(&reasons, r.late(l))
+	reasons = append(reasons, r.samples(l), r.saturated(l), r.late(l))
 	for i, g := range r.Generators {
 		if used := g.CPU.Seconds() / r.Window.Seconds(); r.Window > 0 && used > busyCores*float64(g.Cores) {
-			add(&reasons, fmt.Sprintf("generator saturated: process %d of %d used %.2f of its %d cores; use more --generators or lower --rate",
-				i+1, len(r.Generators), used, g.Cores))
+			reasons = append(reasons, reason.GeneratorCPU.New("generator saturated: process %d of %d used %.2f of its %d "+
+				"cores; use more --generators or lower --rate", i+1, len(r.Generators), used, g.Cores))
 		}
 	}
 	if r.OutOfRange > 0 {
-		add(&reasons, fmt.Sprintf("%d latencies were outside the range of the histograms (%v) and were clamped",
+		reasons = append(reasons, reason.LatencyOutOfRange.New(
+			"%d latencies were outside the range of the histograms (%v) and were clamped",
 			r.OutOfRange, time.Duration(latencyMax)))
 	}
 	if r.Refused > 0 {
-		add(&reasons, fmt.Sprintf("the state machine did not execute %d acknowledged commands: the load does not match --sm", r.Refused))
+		reasons = append(reasons, reason.NotExecuted.New(
+			"the state machine did not execute %d acknowledged commands: the load does not match --sm", r.Refused))
 	}
 	if len(r.Ledger.faults) > 0 {
-		add(&reasons, "the client library violated its contract: "+r.Ledger.faults[0])
+		reasons = append(reasons, reason.ClientContract.New("the client library violated its contract: %s",
+			r.Ledger.faults[0]))
 	}
 	if r.Expired > 0 {
-		add(&notes, fmt.Sprintf("%d operations were dropped after waiting %v to be sent", r.Expired, r.Config.Patience))
+		notes = append(notes, fmt.Sprintf("%d operations were dropped after waiting %v to be sent", r.Expired,
+			r.Config.Patience))
 	}
 	if r.Unsettled {
-		add(&notes, fmt.Sprintf("the rate was not steady after %v of warm-up: "+
+		notes = append(notes, fmt.Sprintf("the rate was not steady after %v of warm-up: "+
 			"the last two seconds still differed by more than %.0f%%", r.Config.Warmup+r.Config.Settle,
 			100*settleShare))
 	} else if r.Settled > 0 {
-		add(&notes, fmt.Sprintf("the rate was steady after %v of warm-up", r.Settled.Round(100*time.Millisecond)))
+		notes = append(notes, fmt.Sprintf("the rate was steady after %v of warm-up", r.Settled.Round(100*time.Millisecond)))
 	}
 	if !l.Faults {
-		add(&reasons, r.little(l))
-		add(&notes, r.drift(l))
+		reasons = append(reasons, r.little(l))
+		if drift := r.drift(l); drift != "" {
+			notes = append(notes, drift)
+		}
 	}
-	return reasons, notes
+	return slices.DeleteFunc(reasons, func(r reason.Reason) bool { return r.Code == "" }), notes
 }
 
 // busyCores is the CPU utilization above which a generator process counts as the bottleneck.
 const busyCores = 0.9
 
-func (r *Result) samples(l Limits) string {
+func (r *Result) samples(l Limits) reason.Reason {
 	n := uint64(r.Response.TotalCount())
 	switch {
 	case n == 0:
-		return "no operation was acknowledged"
+		return reason.NothingAcknowledged.New("no operation was acknowledged")
 	case n < l.Samples:
-		return fmt.Sprintf("too few samples: %d, at least %d are needed; run longer", n, l.Samples)
+		return reason.TooFewSamples.New("too few samples: %d, at least %d are needed; run longer", n, l.Samples)
 	}
-	return ""
+	return reason.Reason{}
 }
 
-// saturated returns a reason to reject the run if an open loop fell too far behind its rate, or "" otherwise.
-func (r *Result) saturated(l Limits) string {
+// saturated returns a reason to reject the run if an open loop fell too far behind its rate.
+func (r *Result) saturated(l Limits) reason.Reason {
 	c := &r.Config
 	if c.Rate == 0 {
-		return ""
+		return reason.Reason{}
 	}
 	worth := func(n uint64) string { return fmt.Sprintf("%.1f s worth of the rate", float64(n)/c.Rate) }
 	switch {
 	case r.Unsent > 0:
-		return fmt.Sprintf("generator saturated: %d operations that were due were never sent, "+
+		return reason.Backlog.New("generator saturated: %d operations that were due were never sent, "+
 			"because of the in-flight limit (--inflight %d per client) or lack of time; lower --rate or raise --inflight",
 			r.Unsent, c.Inflight)
 	case r.BacklogPeak > c.BacklogMax:
-		return fmt.Sprintf("generator saturated: up to %d operations (%s) were due but had no outcome, "+
+		return reason.Backlog.New("generator saturated: up to %d operations (%s) were due but had no outcome, "+
 			"and the limit is %d; lower --rate",
 			r.BacklogPeak, worth(r.BacklogPeak), c.BacklogMax)
 	case !l.Faults && !r.Partial && float64(r.BacklogEnd) > max(0.1*c.Rate, 0.05*float64(r.Response.TotalCount())):
-		return fmt.Sprintf("the rate was not sustained: when measurement ended, %d operations (%s) were due "+
+		return reason.RateNotSustained.New("the rate was not sustained: when measurement ended, %d operations (%s) were due "+
 			"but had no outcome, so latencies depend on the length of the run; lower --rate",
 			r.BacklogEnd, worth(r.BacklogEnd))
 	}
-	return ""
+	return reason.Reason{}
 }
 
-// late returns a reason to reject the run if the generator itself delayed operations too much, or "" otherwise.
-func (r *Result) late(l Limits) string {
+// late returns a reason to reject the run if the generator itself delayed operations too much.
+func (r *Result) late(l Limits) reason.Reason {
 	if r.OwnLag.TotalCount() == 0 || r.Response.TotalCount() == 0 {
-		return ""
+		return reason.Reason{}
 	}
 	own, response := r.OwnLag.ValueAtQuantile(99), r.Response.ValueAtQuantile(99)
 	for _, g := range r.Generators { // one late process must not be hidden by the others
 		own = max(own, g.OwnLag)
 	}
 	if own <= int64(l.OwnLag) || float64(own) <= l.OwnLagShare*float64(response) {
-		return ""
+		return reason.Reason{}
 	}
-	return fmt.Sprintf("generator late: the generator itself delayed operations by %v (p99), out of a response time "+
-		"of %v (p99); lower --rate or give the generator more CPU",
+	return reason.GeneratorLate.New("generator late: the generator itself delayed operations by %v (p99), "+
+		"out of a response time of %v (p99); lower --rate or give the generator more CPU",
 		time.Duration(own).Round(time.Microsecond), time.Duration(response).Round(time.Microsecond))
 }
 
 // little checks Little's law: operations in flight = throughput x mean latency. The three quantities are measured
 // independently, so a mismatch reveals a measurement error.
-func (r *Result) little(l Limits) string {
+func (r *Result) little(l Limits) reason.Reason {
 	mean := r.Service.Mean()
 	bad := float64(r.Failed + r.Unknown + r.Unsent + r.Expired)
 	steady := r.Window > 0 && !r.Partial && float64(r.Window) >= 20*mean && bad <= 0.01*float64(r.Ops)
 	if !steady || r.Ops == 0 {
-		return ""
+		return reason.Reason{}
 	}
 	through := r.OpsPerSecond * mean / 1e9
 	if r.Config.Rate > 0 {
 		if r.OutstandingMean < 16 || len(r.Intervals) < 20 || math.Abs(through/r.OutstandingMean-1) <= l.Little {
-			return "" // the law holds, or the numbers are too small to tell
+			return reason.Reason{} // the law holds, or the numbers are too small to tell
 		}
-		return fmt.Sprintf("Little's law does not hold: throughput x mean service time is %.0f, but %.0f operations were in flight",
-			through, r.OutstandingMean)
+		return reason.LittlesLaw.New("Little's law does not hold: throughput x mean service time is %.0f, "+
+			"but %.0f operations were in flight", through, r.OutstandingMean)
 	}
 	asked := float64(r.Config.Clients * r.Config.Inflight)
 	if uint64(asked)*4 > r.Ops || math.Abs(through/asked-1) <= l.Little {
-		return ""
+		return reason.Reason{}
 	}
 	if r.Config.Conflict.On && through >= asked/2*(1-l.Little) && through < asked {
-		return "" // with Conflict, half of the clients are often idle by design
+		return reason.Reason{} // with Conflict, half of the clients are often idle by design
 	}
 	if through < asked {
-		return fmt.Sprintf("generator saturated: it should have kept %.0f operations in flight but kept %.0f "+
+		return reason.TooFewInFlight.New("generator saturated: it should have kept %.0f operations in flight but kept %.0f "+
 			"(throughput x mean latency); use fewer --clients or a lower --inflight",
 			asked, through)
 	}
-	return fmt.Sprintf("Little's law does not hold: throughput x mean latency is %.0f, but %.0f operations were in flight", through, asked)
+	return reason.LittlesLaw.New("Little's law does not hold: throughput x mean latency is %.0f, "+
+		"but %.0f operations were in flight", through, asked)
 }
 
 // drift compares the throughput in the first and the last third of the window.

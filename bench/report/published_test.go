@@ -14,6 +14,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 )
 
@@ -148,7 +149,7 @@ func TestPublish(t *testing.T) {
 		r := *one
 		r.Throughput.OpsPerSec = []float64{100, 200, 100, 777}[c.Nodes] * float64(c.Procs)
 		if c.Nodes == 1 && c.Procs == 2 {
-			r.Invalidate("the machine was busy")
+			r.Validity.Add(reason.MachineBusy.New("the machine was busy"))
 		} else if c.Nodes == 3 && c.Procs == 2 {
 			r.Safety.Verdict = result.Violated
 		}
@@ -205,7 +206,7 @@ func TestPublishFailures(t *testing.T) {
 	lab.Bench = func(_ context.Context, c bench.Config) (*result.Result, error) {
 		r := *one
 		if c.Nodes == 1 {
-			r.Invalidate("the rate was not sustained: details")
+			r.Validity.Add(reason.RateNotSustained.New("the rate was not sustained: details"))
 		} else if c.Nodes == 3 {
 			return nil, errors.New("node 2: open /home/ann/data/log: disk full\nlog of ann")
 		}

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"strings"
 
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/table"
 	"golang.org/x/sys/unix"
 )
@@ -88,3 +89,15 @@ func (r *Result) sayToFunc(to any) {
 		say(l.Name, "%s", l.Text)
 	}
 }
+
+// Invalidate marks the result as invalid and adds the reason, whose code it guesses from the text.
+//
+// Deprecated: Use [Validity.Add].
+func (r *Result) Invalidate(format string, args ...any) {
+	r.Validity.Add(reason.Read("", fmt.Sprintf(format, args...)))
+}
+
+// CauseOf guesses the cause of a reason from its text.
+//
+// Deprecated: Use the codes that [Validity.All] returns.
+func CauseOf(text string) Cause { return causeOf(reason.Read("", text).Code) }

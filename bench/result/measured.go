@@ -64,10 +64,8 @@ func New(l *load.Result, limits load.Limits) *Result {
 	if k := l.Lookups; k != (load.Lookups{}) {
 		r.Store = &Store{Hits: k.Hits, Misses: k.Misses, Updates: k.Updates, Inserts: k.Inserts}
 	}
-	reasons, notes := l.Judge(limits)
-	for _, reason := range reasons {
-		r.Invalidate("%s", reason)
-	}
+	reasons, notes := l.Assess(limits)
+	r.Validity.Add(reasons...)
 	r.Validity.Notes = notes
 	for _, i := range l.Intervals {
 		r.Intervals = append(r.Intervals, Interval{

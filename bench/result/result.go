@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/env"
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/engine"
 )
 
@@ -121,7 +122,9 @@ const (
 type Validity struct {
 	Verdict string   `json:"verdict"` // Valid or Invalid
 	Reasons []string `json:"reasons"`
-	Notes   []string `json:"notes,omitempty"` // remarks that do not make the run invalid
+	// Codes holds the code of each reason. Old records have none, so use All to read the reasons.
+	Codes []reason.Code `json:"codes,omitempty"`
+	Notes []string      `json:"notes,omitempty"` // remarks that do not make the run invalid
 
 	// Busy is true if other programs were using the machine. An invalid run may then be valid when repeated.
 	Busy bool `json:"busy,omitempty"`
@@ -336,12 +339,6 @@ type Interval struct {
 	Unknown     uint64 `json:"unknown,omitempty"`
 	Outstanding int    `json:"outstanding"`
 	Waiting     uint64 `json:"waiting,omitempty"` // operations that were due but not yet sent
-}
-
-// Invalidate marks the result as invalid and adds the reason.
-func (r *Result) Invalidate(format string, args ...any) {
-	r.Validity.Verdict = Invalid
-	r.Validity.Reasons = append(r.Validity.Reasons, fmt.Sprintf(format, args...))
 }
 
 // Shown returns the result in the form that reports may show. If the run violated safety, that is a copy with Voided

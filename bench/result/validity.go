@@ -3,6 +3,8 @@ package result
 import (
 	"slices"
 	"strings"
+
+	"github.com/paxbench/paxbench/bench/reason"
 )
 
 // Cause says what made a run invalid.
@@ -18,73 +20,60 @@ const (
 	BySetup Cause = "setup"
 )
 
-// figures is a set of a run's figures.
-type figures uint8
-
-const (
-	latencies figures = 1 << iota
-	throughput
-	cpuTime
-	timings = latencies | throughput | cpuTime
-)
-
-// A flaw is one kind of reason for an invalid run.
-type flaw struct {
-	phrase  string
-	cause   Cause
-	affects figures // only set for ByMachine
+func causeOf(c reason.Code) Cause {
+	switch {
+	case c.ByMachine():
+		return ByMachine
+	case c.BySystem():
+		return BySystem
+	}
+	return BySetup
 }
 
-// flaws recognizes a reason by a phrase in it, because the wording is all that the records and builds of earlier
-// releases provide. Keep a phrase here when its message changes. The first match wins.
-var flaws = []flaw{
-	{"the machine was busy", ByMachine, timings},
-	{"the hypervisor gave", ByMachine, timings},
-	{"generator late", ByMachine, latencies},
-	{"Little's law", ByMachine, latencies | throughput},
-	{"generator saturated: process", ByMachine, latencies | throughput},
-	{"should have kept", ByMachine, latencies | throughput},
-
-	// The other kinds of saturation mean that operations piled up because the cluster did not answer them.
-	{"generator saturated", BySystem, 0},
-	{"rate was not sustained", BySystem, 0},
-	{"no operation was acknowledged", BySystem, 0},
-	{"failed or have an unknown outcome", BySystem, 0},
-	{"did not execute", BySystem, 0},
-	{"violated its contract", BySystem, 0},
-	{"did not catch up", BySystem, 0},
-	{"logs were not compared", BySystem, 0},
-	{"no replica could be read back", BySystem, 0},
+// Add marks the run as invalid and adds the reasons. It does nothing if there are none.
+func (v *Validity) Add(reasons ...reason.Reason) {
+	if len(reasons) == 0 {
+		return
+	}
+	all := append(v.All(), reasons...)
+	v.Verdict, v.Reasons, v.Codes = Invalid, nil, nil
+	for _, r := range all {
+		v.Reasons, v.Codes = append(v.Reasons, r.Text), append(v.Codes, r.Code)
+	}
 }
 
-func flawOf(reason string) flaw {
-	for _, f := range flaws {
-		if strings.Contains(reason, f.phrase) {
-			return f
+// All returns the reasons with their codes.
+func (v *Validity) All() (all []reason.Reason) {
+	for i, text := range v.Reasons {
+		var code reason.Code
+		if len(v.Codes) == len(v.Reasons) { // otherwise the record is old, or a program has edited only the texts
+			code = v.Codes[i]
 		}
+		all = append(all, reason.Read(code, text))
 	}
-	return flaw{cause: BySetup}
+	return all
 }
 
-// CauseOf returns the cause of one of the reasons in Validity.Reasons.
-func CauseOf(reason string) Cause { return flawOf(reason).cause }
-
-// Reason returns the first reason with the given cause, or "" if there is none.
-func (v *Validity) Reason(c Cause) string {
-	if i := slices.IndexFunc(v.Reasons, func(reason string) bool { return CauseOf(reason) == c }); i >= 0 {
-		return v.Reasons[i]
+// First returns the first reason with the given cause, or the zero value if there is none.
+func (v *Validity) First(c Cause) reason.Reason {
+	all := v.All()
+	if i := slices.IndexFunc(all, func(r reason.Reason) bool { return causeOf(r.Code) == c }); i >= 0 {
+		return all[i]
 	}
-	return ""
+	return reason.Reason{}
 }
+
+// Reason returns the text of the first reason with the given cause, or "" if there is none.
+func (v *Validity) Reason(c Cause) string { return v.First(c).Text }
 
 // Disturbed reports whether the run is invalid only because the machine or the load generator disturbed it.
 func (v *Validity) Disturbed() bool {
-	return v.Reason(ByMachine) != "" && v.Reason(BySystem) == "" && v.Reason(BySetup) == ""
+	return len(v.Reasons) > 0 && !slices.ContainsFunc(v.All(), func(r reason.Reason) bool { return !r.Code.ByMachine() })
 }
 
-func (v *Validity) affects() (all figures) {
-	for _, reason := range v.Reasons {
-		all |= flawOf(reason).affects
+func (v *Validity) affects() (all reason.Figures) {
+	for _, r := range v.All() {
+		all |= r.Code.Disturbs()
 	}
 	return all
 }
@@ -92,7 +81,7 @@ func (v *Validity) affects() (all figures) {
 // Affects reports which kinds of figures the machine or the load generator disturbed.
 func (v *Validity) Affects() (latency, rate, cpu bool) {
 	all := v.affects()
-	return all&latencies != 0, all&throughput != 0, all&cpuTime != 0
+	return all&reason.Latencies != 0, all&reason.Throughput != 0, all&reason.CPUTime != 0
 }
 
 // Affected returns a sentence that says which figures a disturbance affects and which still hold. It returns "" unless

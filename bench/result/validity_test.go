@@ -1,15 +1,17 @@
 package result
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/reason"
 )
 
-// TestCauses checks that the reasons that the load generator gives are recognized. A reworded reason would otherwise
-// turn a regression into an inconclusive comparison.
+// TestCauses checks that the reasons that the load generator gives have the right cause, with their codes and, as in
+// an old record, without. A wrong cause would turn a regression into an inconclusive comparison.
 func TestCauses(t *testing.T) {
 	for name, c := range map[string]struct {
 		change   func(*load.Result)
@@ -29,9 +31,36 @@ func TestCauses(t *testing.T) {
 			OwnLag: load.NewHistogram(), Ledger: load.NewLedger(load.Null, load.Values{}, 0)}
 		l.Response.RecordValues(1e6, 1000)
 		c.change(l)
+		var coded, old Validity
+		reasons, _ := l.Assess(load.Limits{})
+		coded.Add(reasons...)
+		old.Reasons, _ = l.Judge(load.Limits{})
+		for _, v := range []Validity{coded, old} {
+			if v.Reason(c.cause) == "" || v.Affected() != c.affected {
+				t.Errorf("%s: %q %q: %q", name, v.Codes, v.Reasons, v.Affected())
+			}
+		}
+	}
+}
+
+// TestCodesDecide checks that the words of a saved reason matter only if it has no code. A node's last output, which a
+// reason may quote, could otherwise turn its crash into a disturbance that --allow-disturbed accepts.
+func TestCodesDecide(t *testing.T) {
+	const busy = "node 2 exited: the machine was busy"
+	for _, c := range []struct {
+		Validity
+		want Cause
+	}{
+		{Validity{Reasons: []string{busy}, Codes: []reason.Code{reason.NodeExited}}, BySetup},
+		{Validity{Reasons: []string{"reworded"}, Codes: []reason.Code{reason.GeneratorLate}}, ByMachine},
+		{Validity{Reasons: []string{busy}, Codes: []reason.Code{"of_a_later_release"}}, BySetup},
+		{Validity{Reasons: []string{busy}}, ByMachine},
+		{Validity{Reasons: []string{busy}, Codes: []reason.Code{reason.Backlog, reason.MachineBusy}}, ByMachine},
+	} {
 		var v Validity
-		if v.Reasons, _ = l.Judge(load.Limits{}); v.Reason(c.cause) == "" || v.Affected() != c.affected {
-			t.Errorf("%s: %q: %q", name, v.Reasons, v.Affected())
+		text, _ := json.Marshal(c.Validity)
+		if err := json.Unmarshal(text, &v); err != nil || v.Reason(c.want) == "" || v.Disturbed() != (c.want == ByMachine) {
+			t.Errorf("%s does not have the cause %q (%v)", text, c.want, err)
 		}
 	}
 }

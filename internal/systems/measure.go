@@ -5,13 +5,13 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 )
 
@@ -102,7 +102,7 @@ func (m *measurement) curve(ctx context.Context, c *Curve) (err error) {
 		if err != nil {
 			return err
 		}
-		c.Points = append(c.Points, Point{n, s.OpsPerSec, s.P50, s.P99, s.Invalid})
+		c.Points = append(c.Points, Point{n, s.OpsPerSec, s.P50, s.P99, s.Invalid, s.Code})
 	}
 	if safety, err = bed.Audit(ctx); err != nil {
 		return err
@@ -169,8 +169,11 @@ func (m *measurement) outage(ctx context.Context, o *Outage) error {
 	if o.judge(run); run.Violates() {
 		return nil
 	}
-	// Percentiles need many samples, but an outage does not.
-	o.Invalid = slices.DeleteFunc(run.Validity.Reasons, func(s string) bool { return strings.HasPrefix(s, "too few samples") })
+	for _, why := range run.Validity.All() {
+		if why.Code != reason.TooFewSamples { // percentiles need many samples, but an outage does not
+			o.invalidate(why)
+		}
+	}
 	for _, h := range run.Hosts {
 		if h.Failed != "" {
 			return errors.New("lost host " + h.Name + ": " + h.Failed)
@@ -187,7 +190,7 @@ func (m *measurement) outage(ctx context.Context, o *Outage) error {
 	case o.Outage == result.Never && stalled: // the fault may not be the cause
 		return errors.New("writes had stalled before the fault; lower --rate or --parallel")
 	case stalled:
-		o.Invalid = append(o.Invalid, "writes had stalled before the fault")
+		o.invalidate(reason.StalledBeforeFault.New("writes had stalled before the fault"))
 	}
 	return nil
 }

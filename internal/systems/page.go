@@ -259,7 +259,7 @@ func (r *Record) sayFlaws(p *table.Page) {
 	var first []flaw
 	count := map[flaw]int{}
 	key := func(f flaw) flaw {
-		if result.CauseOf(f.reason) == result.ByMachine {
+		if f.Code.ByMachine() {
 			return flaw{}
 		}
 		return flaw{system: f.system, where: f.where}
@@ -272,9 +272,9 @@ func (r *Record) sayFlaws(p *table.Page) {
 	for _, f := range first {
 		if key(f) == (flaw{}) {
 			p.Say("NOTE", "samples that the machine disturbed: %d; the first: %s, %s: %s", count[key(f)], f.system,
-				f.where, f.reason)
+				f.where, f.Text)
 		} else {
-			p.Say("NOTE", "%s, %s: invalid in %d of the rounds: %s", f.system, f.where, count[key(f)], f.reason)
+			p.Say("NOTE", "%s, %s: invalid in %d of the rounds: %s", f.system, f.where, count[key(f)], f.Text)
 		}
 	}
 }

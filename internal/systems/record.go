@@ -11,6 +11,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 )
 
@@ -56,11 +57,12 @@ type Curve struct {
 
 // Point is one slice of a closed loop.
 type Point struct {
-	Outstanding int     `json:"outstanding"`
-	OpsPerSec   float64 `json:"ops_per_s"`
-	P50         int64   `json:"p50_ns"`
-	P99         int64   `json:"p99_ns"`
-	Invalid     string  `json:"invalid,omitempty"`
+	Outstanding int         `json:"outstanding"`
+	OpsPerSec   float64     `json:"ops_per_s"`
+	P50         int64       `json:"p50_ns"`
+	P99         int64       `json:"p99_ns"`
+	Invalid     string      `json:"invalid,omitempty"`
+	Code        reason.Code `json:"code,omitempty"` // the code of Invalid; empty in old records
 }
 
 // Outage is one run with one fault.
@@ -69,8 +71,9 @@ type Outage struct {
 	Fault string `json:"fault"`
 	// Outage is result.Never if the system did not recover within Plan.Down. It means nothing if the run failed or
 	// violated safety.
-	Outage  int64    `json:"outage_ns"`
-	Invalid []string `json:"invalid,omitempty"`
+	Outage  int64         `json:"outage_ns"`
+	Invalid []string      `json:"invalid,omitempty"`
+	Codes   []reason.Code `json:"codes,omitempty"` // the codes of Invalid; empty in old records
 }
 
 // judge records the safety verdict of a run.
@@ -79,6 +82,10 @@ func (t *Trial) judge(run *result.Result) {
 	if run.Violates() {
 		t.Safety, t.Violation = result.Violated, run.SafetyWords()
 	}
+}
+
+func (o *Outage) invalidate(why reason.Reason) {
+	o.Invalid, o.Codes = append(o.Invalid, why.Text), append(o.Codes, why.Code)
 }
 
 func (t *Trial) fail(err error) {
@@ -156,27 +163,30 @@ func (r *Record) Outcome() (verdict string, partial bool) {
 		return result.Violated, r.Partial
 	case slices.ContainsFunc(all, func(t Trial) bool { return t.Error != "" }):
 		return experiment.Failed, r.Partial
-	case slices.ContainsFunc(r.flaws(), func(f flaw) bool { return result.CauseOf(f.reason) != result.ByMachine }):
+	case slices.ContainsFunc(r.flaws(), func(f flaw) bool { return !f.Code.ByMachine() }):
 		return result.Invalid, r.Partial
 	}
 	return result.OK, r.Partial
 }
 
 // A flaw is one reason why a sample is invalid.
-type flaw struct{ system, where, reason string }
+type flaw struct {
+	system, where string
+	reason.Reason
+}
 
 func (r *Record) flaws() (all []flaw) {
 	for _, c := range r.Curves {
 		for _, p := range c.Points {
 			if p.Invalid != "" {
-				all = append(all, flaw{c.System, fmt.Sprintf("%d outstanding", p.Outstanding), p.Invalid})
+				all = append(all, flaw{c.System, fmt.Sprintf("%d outstanding", p.Outstanding), reason.Read(p.Code, p.Invalid)})
 			}
 		}
 	}
 	for _, o := range r.Outages {
-		if v := (result.Validity{Reasons: o.Invalid}); len(o.Invalid) > 0 {
-			all = append(all, flaw{o.System, o.Fault, cmp.Or(v.Reason(result.BySystem), v.Reason(result.BySetup),
-				o.Invalid[0])})
+		if v := (result.Validity{Reasons: o.Invalid, Codes: o.Codes}); len(o.Invalid) > 0 {
+			all = append(all, flaw{o.System, o.Fault, cmp.Or(v.First(result.BySystem), v.First(result.BySetup),
+				v.First(result.ByMachine))})
 		}
 	}
 	return all

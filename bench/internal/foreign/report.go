@@ -10,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/output"
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 	historyfile "github.com/paxbench/paxbench/engine/history"
 	"github.com/paxbench/paxbench/engine/kv"
@@ -49,7 +50,7 @@ func (s *subject) Report(out *result.Result) {
 		out.Safety.History.File = s.config.History
 	}
 	for _, err := range s.crashes {
-		out.Invalidate("%v", err)
+		out.Validity.Add(reason.NodeExited.New("%v", err))
 		if out.Safety.Apart == "" {
 			out.Safety.Apart = "a node exited after a fault"
 		}
@@ -71,7 +72,8 @@ func (f *findings) report(out *result.Result) {
 	}
 	if f.Incomplete != "" {
 		s.Verdict, s.Apart = result.Unchecked, f.Incomplete
-		out.Invalidate("it is unknown whether all acknowledged writes survived: %s", f.Incomplete)
+		out.Validity.Add(reason.AuditIncomplete.New("it is unknown whether all acknowledged writes survived: %s",
+			f.Incomplete))
 	}
 	switch {
 	case f.Lost+f.Wrong > 0:

@@ -8,6 +8,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/fault"
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal"
@@ -99,8 +100,8 @@ func (r *Subject) assess(out *result.Result) {
 			note("%s", s)
 		}
 		if out.Safety.Verdict == result.Unchecked && r.loaded != nil && r.loaded.Ledger.Acked > 0 {
-			out.Invalidate("no replica could be read back: it is unknown whether the %d acknowledged writes survived",
-				r.loaded.Ledger.Acked)
+			out.Validity.Add(reason.NotReadBack.New("no replica could be read back: it is unknown whether the %d "+
+				"acknowledged writes survived", r.loaded.Ledger.Acked))
 		}
 	}
 	for _, n := range out.Nodes {
@@ -115,7 +116,7 @@ func (r *Subject) assess(out *result.Result) {
 			r.spent.leaseReads, r.spent.leaseLapses)
 	}
 	if why := r.verdict.apart; why != "" {
-		out.Invalidate("%s; the nodes' logs were not compared", why)
+		out.Validity.Add(reason.LogsNotCompared.New("%s; the nodes' logs were not compared", why))
 	} else if r.verdict.complete && !r.logsAreHere() {
 		note("all nodes were restarted from disk and read back again; logs on other hosts or on volumes are not compared")
 	} else if r.verdict.complete {

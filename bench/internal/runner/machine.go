@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/env"
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 )
 
@@ -46,7 +47,8 @@ func (r *Session) assessCPU(out *result.Result) {
 	s := &r.window.span
 	if share := s.Share(s.Stolen); share > stolenInvalid {
 		out.Validity.Busy = true
-		out.Invalidate("the hypervisor gave %.0f%% of the CPU time to other guests during the run; repeat it on a quieter machine", 100*share)
+		out.Validity.Add(reason.CPUStolen.New("the hypervisor gave %.0f%% of the CPU time to other guests "+
+			"during the run; repeat it on a quieter machine", 100*share))
 	} else if share > stolenNote {
 		Note(out, "the hypervisor gave %.1f%% of the CPU time to other guests during the run; these pauses add to the latencies and delay the generator", 100*share)
 	}
@@ -54,7 +56,8 @@ func (r *Session) assessCPU(out *result.Result) {
 	switch {
 	case others > othersInvalid && idle < idleEnough:
 		out.Validity.Busy = true
-		out.Invalidate("the machine was busy: other processes used %.0f%% of the CPU time, and %.0f%% was idle; stop them, or repeat the run when they are done", 100*others, 100*idle)
+		out.Validity.Add(reason.MachineBusy.New("the machine was busy: other processes used %.0f%% of the CPU time, "+
+			"and %.0f%% was idle; stop them, or repeat the run when they are done", 100*others, 100*idle))
 	case others > othersNote:
 		Note(out, "other processes used %.0f%% of the CPU time during the run; %.0f%% was idle", 100*others, 100*idle)
 	}
@@ -87,7 +90,8 @@ func (r *Session) assessOneDisk(out *result.Result, where string, disk env.Disk,
 	case why != "" && r.config.AllowMemory:
 		Note(out, "%s%s", where, why)
 	case why != "":
-		out.Invalidate("%s%s; choose a %s on a disk, or --fsync never, or --allow-tmpfs to accept it", where, why, flag)
+		out.Validity.Add(reason.FsyncNotDurable.New("%s%s; choose a %s on a disk, or --fsync never, "+
+			"or --allow-tmpfs to accept it", where, why, flag))
 	case disk.NoBarrier:
 		Note(out, "%s is mounted without barriers: fsync leaves data in the disk's cache, which is lost on power failure unless the disk protects it", where+disk.Mount)
 	}

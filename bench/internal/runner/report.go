@@ -8,6 +8,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/internal/fault"
 	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 )
 
@@ -23,7 +24,7 @@ func (r *Session) result() *result.Result {
 	c.Record(&out.Config)
 	if err := r.lost(); err != nil {
 		out.Partial = true
-		out.Invalidate("%v; the report covers the time until then", err)
+		out.Validity.Add(reason.HostLost.New("%v; the report covers the time until then", err))
 	}
 	r.faults(out)
 	r.assessCPU(out)
@@ -72,8 +73,8 @@ func (r *Session) faults(out *result.Result) {
 func (r *Session) assessFaults(out *result.Result) {
 	all, injected := r.config.Faults, r.window.injected
 	if missed := len(all) - len(injected); missed > 0 && !out.Partial {
-		out.Invalidate("the load ended before %d of %d faults had been injected and repaired; run longer", missed,
-			len(all))
+		out.Validity.Add(reason.FaultsIncomplete.New("the load ended before %d of %d faults had been injected "+
+			"and repaired; run longer", missed, len(all)))
 	}
 	if fault.NeedVolumes(all) {
 		Note(out, "each node's data was on its own loop-mounted ext4, which adds latency")
@@ -90,7 +91,7 @@ func (r *Session) assessFaults(out *result.Result) {
 		if i.CaughtUp.IsZero() && r.window.impatient {
 			Note(out, "%s: it is unknown whether %s caught up", i.Fault, strings.Join(names, ", "))
 		} else if i.CaughtUp.IsZero() {
-			out.Invalidate("after %s %s did not catch up", i.Fault, strings.Join(names, ", "))
+			out.Validity.Add(reason.NotCaughtUp.New("after %s %s did not catch up", i.Fault, strings.Join(names, ", ")))
 		} else {
 			Note(out, "%s: %s had caught up %s after the repair%s", i.Fault, strings.Join(names, ", "),
 				i.CaughtUp.Sub(i.Healed).Round(time.Millisecond), from)

@@ -51,7 +51,7 @@ func (a *app) repeatVerdict(r *experiment.RepeatRecord, o *outputConfig) string 
 func (a *app) sweepVerdict(r *experiment.SweepRecord, o *outputConfig) string {
 	allowed := experiment.SweepRecord{Rows: slices.Clone(r.Rows)}
 	for i, row := range r.Rows {
-		if v := (result.Validity{Reasons: row.Reasons}); o.allowDisturbed && v.Disturbed() {
+		if v := row.Why(); o.allowDisturbed && v.Disturbed() {
 			a.Warnf("warning: the machine disturbed the run in %s; %s", row.File, v.Affected())
 			allowed.Rows[i].Validity = result.Valid
 		}
