@@ -112,6 +112,7 @@ var layers = map[string]layer{
 	"internal/backupfile": {imports: []string{"engine/api", "engine/snapshot", "internal/bounded", "wire"},
 		closed: true},
 	"internal/reconfig":    {imports: []string{"engine/api", "engine/paxos", "wire"}, closed: true},
+	"internal/rounds":      {closed: true},
 	"internal/lockrun":     {closed: true},
 	"internal/openfiles":   {},
 	"internal/httpserver":  {imports: []string{"internal/openfiles"}},
@@ -133,11 +134,13 @@ var layers = map[string]layer{
 	"bench/internal/launch": {imports: benchImports},
 	"bench/internal/own":    {imports: benchImports},
 	// These three serve every system, so they must not import the engine.
-	"bench/internal/host":   {imports: []string{"bench"}},
-	"bench/internal/fault":  {imports: []string{"bench", "bench/internal/host", "wire"}},
-	"bench/internal/runner": {imports: []string{"bench", "bench/internal/host", "bench/internal/fault"}},
+	"bench/internal/host":  {imports: []string{"bench"}},
+	"bench/internal/fault": {imports: []string{"bench", "bench/internal/host", "wire"}},
+	"bench/internal/runner": {imports: []string{"bench", "bench/internal/host", "bench/internal/fault",
+		"internal/rounds"}},
 
-	"internal/systems": {imports: []string{"bench", "bench/cluster"}, closed: true}, // cmd cannot import bench/internal
+	"internal/systems": {imports: []string{"bench", "bench/cluster", "internal/rounds"},
+		closed: true}, // cmd cannot import bench/internal
 	"internal/admin": {imports: []string{"engine", "engine/client", "engine/paxos", "engine/transport", "wire"},
 		closed: true},
 	"internal/nodeconfig": {imports: []string{"engine", "engine/kv", "engine/kv/diskkv", "engine/paxos",
@@ -172,7 +175,7 @@ var benchImports = []string{
 	"engine/history", "engine/kv/diskkv", "internal/openfiles",
 	"batching", "wire", "internal/bounded", "internal/plaintext", "internal/admin", "internal/nodeconfig",
 	"internal/buildinfo", "internal/faultdisk", "internal/outfile", "internal/tabular", "internal/units", "internal/systems",
-	"internal/machine",
+	"internal/machine", "internal/rounds",
 	"bench", "bench/cluster", "bench/internal/launch", "bench/internal/own", "bench/internal/host",
 	"bench/internal/fault", "bench/internal/runner", "bench/system",
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/stats"
+	"github.com/paxbench/paxbench/internal/rounds"
 )
 
 // Answer is one line of output from `paxbench slices`: either a slice or the final verdict.
@@ -61,18 +62,20 @@ func (d *driver) live(ctx context.Context, name string, round int, seed uint64) 
 	defer release()
 	defer context.AfterFunc(ctx, func() { abort(sessions) })()
 	var all [2][]bench.Slice
-	for i := 0; i <= d.Slices && !d.stopped(); i++ {
-		var both [2]bench.Slice
-		for k := range both {
-			side := (k + i + round) % 2
-			if both[side], err = sessions[side].Slice(); err != nil {
-				return pair, d.failed(opening, side, err)
-			}
+	var both [2]bench.Slice
+	measure := func(t rounds.Turn[int]) (err error) {
+		if both[t.Case], err = sessions[t.Case].Slice(); err != nil {
+			return d.failed(opening, t.Case, err)
 		}
-		if i > 0 {
+		if t.Last && t.Round > round {
 			disarm()
 			all[0], all[1] = append(all[0], withCode(both[0])), append(all[1], withCode(both[1]))
 		}
+		return nil
+	}
+	err = rounds.Plan[int]{Cases: sides, First: round, Rounds: 1 + d.Slices, Measure: measure, Enough: d.stopped}.Run(ctx)
+	if err != nil {
+		return pair, err
 	}
 	if n := len(all[0]); n < d.Slices {
 		if n == 0 || 2*n < d.Slices && len(d.sets.A) > 0 { // a short round is noisier but would get the same weight
@@ -105,14 +108,7 @@ func (d *driver) live(ctx context.Context, name string, round int, seed uint64) 
 // stopLimit is how long a pair may take to finish after d.Stop is closed.
 const stopLimit = 15 * time.Second
 
-func (d *driver) stopped() bool {
-	select {
-	case <-d.Stop:
-		return true
-	default:
-		return false
-	}
-}
+func (d *driver) stopped() bool { return rounds.Stopped(d.Stop) }
 
 // abort terminates the sessions, which unblocks any goroutine waiting for them.
 func abort(sessions [2]Session) {

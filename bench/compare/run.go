@@ -9,6 +9,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/rounds"
 )
 
 // Order describes one run for a Runner to perform.
@@ -140,33 +141,40 @@ func (d *driver) pairs(ctx context.Context) error {
 		}
 		d.sets.LockA, d.sets.LockB = append(d.sets.LockA, pair[0]), append(d.sets.LockB, pair[1])
 	}
-	begun := time.Now()
-	for i := 0; !d.enough() && i < d.triesMax(); i++ {
-		if d.stopped() {
-			return bench.ErrInterrupted
+	begun, failed := time.Now(), false
+	enough := func() bool {
+		if failed || d.enough() {
+			return true
 		}
-		if len(d.sets.A) >= d.Rounds && d.late(begun) {
-			d.notes = append(d.notes, fmt.Sprintf("%d pairs were made in %s; the time limit was reached before they could detect a change of %.3g%%",
-				len(d.sets.A), time.Since(begun).Round(time.Second), 100*d.Detect))
-			break
+		late := len(d.sets.A) >= d.Rounds && d.late(begun) && !d.stopped()
+		if late {
+			d.notes = append(d.notes, fmt.Sprintf("%d pairs were made in %s; the time limit was reached before they could "+
+				"detect a change of %.3g%%", len(d.sets.A), time.Since(begun).Round(time.Second), 100*d.Detect))
 		}
-		name := fmt.Sprintf("pair %d", len(d.sets.A)+1)
-		make := func() ([2]*result.Result, error) { return d.pair(ctx, name, i, false, d.Seed+uint64(i)) }
+		return late
+	}
+	// The loop has a single case, the pair, because a live pair starts both sides together.
+	measure := func(t rounds.Turn[string]) (err error) {
+		var pair [2]*result.Result
+		name, seed := fmt.Sprintf("%s %d", t.Case, len(d.sets.A)+1), d.Seed+uint64(t.Round)
 		if d.Live != nil {
-			make = func() ([2]*result.Result, error) { return d.live(ctx, name, i, d.Seed+uint64(i)) }
+			pair, err = d.live(ctx, name, t.Round, seed)
+		} else {
+			pair, err = d.pair(ctx, name, t.Round, false, seed)
 		}
-		pair, err := make()
 		if err != nil {
 			return err
 		}
 		d.attempts = attempts{append(d.attempts[0], pair[0]), append(d.attempts[1], pair[1])}
 		if d.usable(pair) {
 			d.sets.A, d.sets.B = append(d.sets.A, pair[0]), append(d.sets.B, pair[1])
-		} else if t := d.attempts.failedLoad(true, d.gates(d.attempts[0])); significant(t[0], t[1]) {
-			break // B has failed, and more pairs would not change that
+		} else if n := d.attempts.failedLoad(true, d.gates(d.attempts[0])); significant(n[0], n[1]) {
+			failed = true // B has failed, and more pairs would not change that
 		}
+		return nil
 	}
-	return nil
+	return rounds.Plan[string]{Cases: []string{"pair"}, Rounds: d.triesMax(), Measure: measure, Enough: enough,
+		Stop: d.Stop}.Run(ctx)
 }
 
 // enough reports whether enough pairs have been measured.
@@ -215,10 +223,11 @@ func (d *driver) usable(pair [2]*result.Result) bool {
 	return ok
 }
 
+var sides = []int{0, 1}
+
 // pair runs both sides; in odd rounds B goes first.
 func (d *driver) pair(ctx context.Context, name string, round int, lockstep bool, seed uint64) (pair [2]*result.Result, err error) {
-	for k := range pair {
-		side := (k + round) % 2
+	for _, side := range rounds.Order(sides, round) {
 		r, err := d.Run(ctx, d.Stop, Order{Side: side, Lockstep: lockstep, Seed: seed, First: !d.begun})
 		if err != nil {
 			if errors.Is(err, bench.ErrInterrupted) {

@@ -9,12 +9,14 @@ import (
 	"encoding/json"
 	"fmt"
 	"path/filepath"
+	"runtime/debug"
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/compare"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/internal/bounded"
+	"github.com/paxbench/paxbench/internal/rounds"
 )
 
 // Plan describes an experiment.
@@ -127,4 +129,38 @@ func (l *Lab) run(ctx context.Context, c bench.Config) (*result.Result, error) {
 		c.ProfileDir = filepath.Join(c.ProfileDir, fmt.Sprintf("run-%d", l.runs))
 	}
 	return l.Bench(ctx, c)
+}
+
+// measure performs a run of a round, and checks its objectives. Only the experiment's first run probes the machine. A
+// repetition that is cut short counts as ErrInterrupted, so that the earlier, complete run stays.
+func (l *Lab) measure(ctx context.Context, c bench.Config, retry bool) (*result.Result, error) {
+	debug.FreeOSMemory() // release the previous run's memory
+	c.NoProbe = c.NoProbe || l.runs > 0
+	r, err := l.run(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if retry && r.Partial && !r.Violates() {
+		return nil, bench.ErrInterrupted
+	}
+	r.Check(c.SLOs)
+	return r, nil
+}
+
+// afterRun returns what rounds.Plan.Measure must return once it has recorded r.
+func afterRun(r *result.Result) error {
+	switch {
+	case r.Partial:
+		return bench.ErrInterrupted
+	case repeatable(r):
+		return rounds.ErrDisturbed
+	}
+	return nil
+}
+
+// repeatable reports whether a run may be replaced by a repetition: the machine disturbed it, and the cluster did
+// nothing wrong. Repeating any other run could hide a failure.
+func repeatable(r *result.Result) bool {
+	failed := len(r.Faults) == 0 && r.Throughput.Failed+r.Throughput.Unknown > 0
+	return r.Validity.Disturbed() && !r.Violates() && !failed
 }

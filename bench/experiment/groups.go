@@ -13,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/stats"
 	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/rounds"
 )
 
 // Groups measures the cost of running many groups on the same nodes: when idle, under load, and when a node fails.
@@ -132,25 +133,24 @@ func (p *Groups) load(ctx context.Context, l *Lab, bed *bench.Bed, row *GroupsRo
 	var safety *result.Safety
 	defer func() { err = single.Close(safety, err) }()
 	beds := [2]*bench.Bed{single, bed}
+	var pair [2]bench.Slice
 	var rates [2][]float64
 	var ratios, cpu []float64
-	for i := 0; len(ratios) < p.Slices && i <= maxTriesPerPair*p.Slices; i++ {
-		var pair [2]bench.Slice
-		for k := range pair {
-			side := (i + k) % 2
-			if pair[side], err = beds[side].Slice(ctx); err != nil {
-				return err
-			}
+	measure := func(t rounds.Turn[int]) (err error) {
+		if pair[t.Case], err = beds[t.Case].Slice(ctx); err != nil || !t.Last || t.Round == 0 {
+			return err
 		}
-		if i == 0 || min(pair[0].OpsPerSec, pair[1].OpsPerSec, pair[0].Cost.CPU, pair[1].Cost.CPU) <= 0 {
-			// on a busy machine a short slice may complete nothing
-			continue
+		// On a busy machine a short slice may complete nothing.
+		if a, b := pair[0], pair[1]; min(a.OpsPerSec, b.OpsPerSec, a.Cost.CPU, b.Cost.CPU) > 0 {
+			rates[0], rates[1] = append(rates[0], a.OpsPerSec), append(rates[1], b.OpsPerSec)
+			ratios, cpu = append(ratios, b.OpsPerSec/a.OpsPerSec), append(cpu, b.Cost.CPU/a.Cost.CPU)
 		}
-		for side, s := range pair {
-			rates[side] = append(rates[side], s.OpsPerSec)
-		}
-		ratios, cpu = append(ratios, pair[1].OpsPerSec/pair[0].OpsPerSec),
-			append(cpu, pair[1].Cost.CPU/pair[0].Cost.CPU)
+		return nil
+	}
+	err = rounds.Plan[int]{Cases: []int{0, 1}, Rounds: 1 + maxTriesPerPair*p.Slices, Measure: measure,
+		Enough: func() bool { return len(ratios) >= p.Slices }}.Run(ctx)
+	if err != nil {
+		return err
 	}
 	if row.Pairs = len(ratios); row.Pairs == 0 {
 		return fmt.Errorf("nothing was acknowledged within --duration %s", l.Config.Load.Duration)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/internal/plaintext"
+	"github.com/paxbench/paxbench/internal/rounds"
 )
 
 // Repeat measures one configuration several times, each time on a new cluster and with the next seed.
@@ -35,36 +35,35 @@ func (p *Repeat) First(c bench.Config) (bench.Config, error) {
 func (p *Repeat) Run(ctx context.Context, l *Lab) (Record, error) {
 	rows, runs := make([]SweepRow, p.Rounds), make([]*result.Result, p.Rounds)
 	var failure error
-	s := schedule{retryFor: p.RetryFor, measure: func(i int, retry bool) (disturbed, interrupted bool) {
+	measure := func(t rounds.Turn[bench.Config]) error {
+		i, c := t.Round, t.Case
 		name := fmt.Sprintf("round %d/%d", i+1, p.Rounds)
-		if retry {
+		if t.Retry {
 			l.Log("%s: measuring again, because the machine disturbed that run", name)
 		}
-		debug.FreeOSMemory() // release the previous run's memory
-		c := l.Config
-		c.NoProbe = c.NoProbe || l.runs > 0
 		if c.Load.Seed != 0 {
 			c.Load.Seed += uint64(i)
 		}
-		r, err := l.run(ctx, c)
-		switch {
-		case errors.Is(err, bench.ErrInterrupted), err == nil && retry && r.Partial && !r.Violates():
-			return false, true
-		case err != nil:
+		r, err := l.measure(ctx, c, t.Retry)
+		if errors.Is(err, bench.ErrInterrupted) {
+			return err
+		}
+		if err != nil {
 			l.Log("%s: %v", name, err)
 			rows[i], runs[i], failure = SweepRow{Repeat: i + 1, Error: err.Error()}, nil, err
-			return false, l.runs == 1 // the other rounds would fail in the same way
+			if l.runs == 1 {
+				return err // the other rounds would fail in the same way
+			}
+			return nil
 		}
-		r.Check(c.SLOs)
 		rows[i], runs[i] = SweepRow{Repeat: i + 1}, r
 		rows[i].set(r)
 		l.Log("%s: %s", name, rows[i].summary())
-		return repeatable(r), r.Partial
-	}}
-	for i := range p.Rounds {
-		s.rounds = append(s.rounds, []int{i})
+		return afterRun(r)
 	}
-	r := &RepeatRecord{Head: Head{schemaVersion, KindRepeat}, Partial: !s.run(ctx, l)}
+	err := rounds.Plan[bench.Config]{Cases: []bench.Config{l.Config}, Rounds: p.Rounds, Measure: measure,
+		Stop: l.Config.Stop, RetryFor: p.RetryFor}.Run(ctx)
+	r := &RepeatRecord{Head: Head{schemaVersion, KindRepeat}, Partial: err != nil}
 	r.Runs = slices.DeleteFunc(runs, func(r *result.Result) bool { return r == nil })
 	switch {
 	case len(r.Runs) == 0 && failure != nil:
@@ -97,7 +96,7 @@ func (r *RepeatRecord) Page() *table.Page {
 	if r.Partial {
 		p.Title += ", interrupted"
 	}
-	rounds := table.Table{Head: []string{"seed", "ops/s", "p50", "p99", "failed", "unknown", "safety", ""},
+	each := table.Table{Head: []string{"seed", "ops/s", "p50", "p99", "failed", "unknown", "safety", ""},
 		Left: map[int]bool{6: true, 7: true}}
 	for i, run := range r.Runs {
 		if run = run.Shown(); i == 0 {
@@ -120,13 +119,13 @@ func (r *RepeatRecord) Page() *table.Page {
 				p.Say("SLO", "MISSED: seed %d: %s, measured %s", run.Seed, o.Text, o.Shown())
 			}
 		}
-		rounds.Add(slices.Concat([]string{fmt.Sprint(run.Seed)}, cells, []string{run.Safety.Short(), row.words()})...)
+		each.Add(slices.Concat([]string{fmt.Sprint(run.Seed)}, cells, []string{run.Safety.Short(), row.words()})...)
 	}
 	p.Add("MEDIANS", "", r.medians())
 	if len(r.Runs) > 0 {
 		r.Runs[0].AddSystem(p)
 	}
-	p.Add("ROUNDS", "", rounds)
+	p.Add("ROUNDS", "", each)
 	p.Say("VERDICT", "%s", s.verdict())
 	explain(p, []Summary{*s})
 	return p

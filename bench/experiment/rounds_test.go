@@ -13,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/rounds"
 )
 
 // runAt returns a valid run with the given throughput.
@@ -41,10 +42,10 @@ func TestSweepInterleaves(t *testing.T) {
 	}
 	p := &Sweep{Points: points, Dir: t.TempDir()}
 	r, err := try[*SweepRecord](t, p, bench.Config{}, run)
-	if err != nil || !slices.Equal(order, slices.Repeat([]int{1, 2, 3, 3, 2, 1}, 3)) {
+	if err != nil || !slices.Equal(order, []int{1, 2, 3, 3, 2, 1, 3, 1, 2, 2, 1, 3, 2, 3, 1, 1, 3, 2}) {
 		t.Fatalf("ran %v, %v", order, err)
 	}
-	text := shows(t, r, "window=1", "3,501 (1,000 to 6,002)", "96% confidence", "1.00 (1.00 to 1.00), within noise")
+	text := shows(t, r, "window=1", "3,501 (1,000 to 6,000)", "96% confidence", "1.00 (1.00 to 1.00), within noise")
 	if !strings.Contains(text, "1.10 (1.10 to 1.10)  ") {
 		t.Errorf("a difference of 10%% is not shown as one:\n%s", text)
 	}
@@ -69,7 +70,7 @@ func TestRetries(t *testing.T) {
 		outcome  string
 	}{
 		"disturbed once":   {late, 1, time.Hour, 3, result.OK},
-		"always disturbed": {late, 99, time.Hour, 2 + 2*retriesMax, result.Invalid},
+		"always disturbed": {late, 99, time.Hour, 2 + 2*rounds.RetriesMax, result.Invalid},
 		"short budget":     {late, 99, 2, 3, result.Invalid},
 		"no budget":        {late, 1, 0, 2, result.Invalid},
 		"violated": {func(r *result.Result) { late(r); r.Safety.Verdict = result.Violated }, 1, time.Hour, 2,

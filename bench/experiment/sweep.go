@@ -11,7 +11,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -22,6 +21,7 @@ import (
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/rounds"
 )
 
 // Sweep measures every combination of some settings, in interleaved rounds. The first combination is the baseline. Each
@@ -167,28 +167,33 @@ func (s *Sweep) Run(ctx context.Context, l *Lab) (Record, error) {
 			return nil, fmt.Errorf("sweep: %w", err)
 		}
 	}
-	rows, done := make([]SweepRow, len(s.Points)), 0
-	plan := schedule{retryFor: s.RetryFor, measure: func(i int, retry bool) (disturbed, interrupted bool) {
-		p := &s.Points[i]
+	// A case is a position among the points of a round. A program may give the rounds different numbers of points.
+	byRound, positions := map[int][]int{}, []int{}
+	for i, p := range s.Points {
+		if byRound[p.Repeat] = append(byRound[p.Repeat], i); len(byRound[p.Repeat]) > len(positions) {
+			positions = append(positions, len(positions))
+		}
+	}
+	numbers, rows, done := slices.Sorted(maps.Keys(byRound)), make([]SweepRow, len(s.Points)), 0
+	measure := func(t rounds.Turn[int]) error {
+		points := byRound[numbers[t.Round]]
+		if t.Case >= len(points) {
+			return nil
+		}
+		p, row := &s.Points[points[t.Case]], &rows[points[t.Case]]
 		name := fmt.Sprintf("%s: measuring again, because the machine disturbed that run", p)
-		if !retry {
+		if !t.Retry {
 			done++
-			name = fmt.Sprintf("%d/%d %s", done, len(s.Points), p)
-			if s.reuse(l, p, name, &rows[i]) {
-				return false, false
+			if name = fmt.Sprintf("%d/%d %s", done, len(s.Points), p); s.reuse(l, p, name, row) {
+				return nil
 			}
 		}
 		l.Log("%s", name)
-		return s.measure(ctx, l, p, retry, &rows[i])
-	}}
-	rounds := map[int][]int{}
-	for i, p := range s.Points {
-		rounds[p.Repeat] = append(rounds[p.Repeat], i)
+		return s.measure(ctx, l, p, t.Retry, row)
 	}
-	for _, n := range slices.Sorted(maps.Keys(rounds)) {
-		plan.rounds = append(plan.rounds, rounds[n])
-	}
-	r := &SweepRecord{Head: Head{schemaVersion, KindSweep}, Dir: s.Dir, Partial: !plan.run(ctx, l)}
+	err := rounds.Plan[int]{Cases: positions, Rounds: len(numbers), Measure: measure, Stop: l.Config.Stop,
+		RetryFor: s.RetryFor}.Run(ctx)
+	r := &SweepRecord{Head: Head{schemaVersion, KindSweep}, Dir: s.Dir, Partial: err != nil}
 	r.Rows = slices.DeleteFunc(rows, func(row SweepRow) bool { return row.File == "" })
 	if r.Partial && len(r.Rows) == 0 {
 		return nil, bench.ErrInterrupted
@@ -197,7 +202,7 @@ func (s *Sweep) Run(ctx context.Context, l *Lab) (Record, error) {
 	return r, nil
 }
 
-// discardIncompleteRounds moves aside the records of each round that lacks a usable record for some point. Records of
+// discardIncompleteRounds renames the records of each round that lacks a usable record for some point. Records of
 // safety violations stay, because a repetition could hide them.
 func (s *Sweep) discardIncompleteRounds(l *Lab) error {
 	incomplete, files := map[int]bool{}, map[int][]string{}
@@ -212,7 +217,7 @@ func (s *Sweep) discardIncompleteRounds(l *Lab) error {
 	}
 	for _, round := range slices.Sorted(maps.Keys(incomplete)) {
 		for _, file := range files[round] {
-			if err := moveAside(file, l.Log); err != nil {
+			if err := keepOld(file, l.Log); err != nil {
 				return err
 			}
 		}
@@ -240,32 +245,29 @@ func (s *Sweep) reuse(l *Lab, p *Point, name string, row *SweepRow) bool {
 }
 
 // measure runs a point, saves its record and fills in row. If a retry is interrupted, the earlier result stays.
-func (s *Sweep) measure(ctx context.Context, l *Lab, p *Point, retry bool, row *SweepRow) (disturbed, interrupted bool) {
-	debug.FreeOSMemory() // release the previous run's memory
+func (s *Sweep) measure(ctx context.Context, l *Lab, p *Point, retry bool, row *SweepRow) error {
 	c := p.Config
 	c.Stop, c.Log, c.Debug, c.Progress, c.Unwritten = l.Config.Stop, l.Config.Log, l.Config.Debug, l.Config.Progress,
 		l.Config.Unwritten
-	c.NoProbe = c.NoProbe || l.runs > 0 // probe the machine only once
-	if c.ProfileDir != "" {             // give each point its own directory, so that profiles are not overwritten
+	if c.ProfileDir != "" { // give each point its own directory, so that profiles are not overwritten
 		c.ProfileDir = filepath.Join(c.ProfileDir, strings.TrimSuffix(p.File(), ".json"))
 	}
-	r, err := l.run(ctx, c)
-	if errors.Is(err, bench.ErrInterrupted) || err == nil && retry && r.Partial && !r.Violates() {
-		return false, true
+	r, err := l.measure(ctx, c, retry)
+	if errors.Is(err, bench.ErrInterrupted) {
+		return err
 	}
 	*row = SweepRow{Settings: p.Settings, Repeat: p.Repeat, File: p.File()}
 	if err != nil {
 		l.Log("%s: %v", p, err)
 		row.Error = err.Error()
-		return false, false
+		return nil
 	}
-	r.Check(c.SLOs)
 	r.Env.Build = cmp.Or(r.Env.Build, customBuild())
 	row.set(r)
 	file := filepath.Join(s.Dir, row.File)
 	var b bytes.Buffer
 	if err = r.Encode(&b); err == nil && !retry {
-		err = moveAside(file, l.Log)
+		err = keepOld(file, l.Log)
 	}
 	if err == nil {
 		err = output.Write(file, b.Bytes())
@@ -274,12 +276,15 @@ func (s *Sweep) measure(ctx context.Context, l *Lab, p *Point, retry bool, row *
 		row.Error = err.Error()
 	}
 	l.Log("%s: %s", p, row.summary())
-	return err == nil && repeatable(r), r.Partial
+	if err != nil && !r.Partial {
+		return nil // a repetition could not be saved either
+	}
+	return afterRun(r)
 }
 
-// moveAside renames an existing record to the first free name of FILE.old1, FILE.old2 and so on. Reports read only
+// keepOld renames an existing record to the first free name of FILE.old1, FILE.old2 and so on. Reports read only
 // *.json files, so they skip it. An interrupted run is not worth keeping, unless it violated safety.
-func moveAside(file string, log func(string, ...any)) error {
+func keepOld(file string, log func(string, ...any)) error {
 	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
 		return nil // there is no record; writing the file reports any other problem
 	}
@@ -287,14 +292,14 @@ func moveAside(file string, log func(string, ...any)) error {
 		return nil
 	}
 	for n := 1; ; n++ {
-		aside := fmt.Sprintf("%s.old%d", file, n)
-		if _, err := os.Lstat(aside); err == nil {
+		old := fmt.Sprintf("%s.old%d", file, n)
+		if _, err := os.Lstat(old); err == nil {
 			continue
 		}
-		if err := os.Rename(file, aside); err != nil {
+		if err := os.Rename(file, old); err != nil {
 			return fmt.Errorf("keeping the previous record: %w", err)
 		}
-		log("the previous record is now %s", aside)
+		log("the previous record is now %s", old)
 		return nil
 	}
 }

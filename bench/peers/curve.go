@@ -10,6 +10,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/peers/paxos"
 	"github.com/paxbench/paxbench/bench/peerstable"
+	"github.com/paxbench/paxbench/internal/rounds"
 )
 
 // curveRecord is a curve record that is being filled in.
@@ -62,24 +63,15 @@ func curveCommand(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	for session := range c.Sessions {
-		err = rec.session(ctx, session, m.dir, disk.Device)
-		if ctx.Err() != nil {
-			err = context.Cause(ctx)
-			break
-		}
-		if err != nil {
-			rec.Invalid = append(rec.Invalid, invalid{Round: session, Engine: "paxbench", Why: err.Error()})
-			fmt.Fprintf(os.Stderr, "session %d/%d INVALID: %v\n", session+1, c.Sessions, err)
-			err = nil
-		}
-	}
+	err = inRounds(ctx, []string{"paxbench"}, c.Sessions, &rec.Invalid, func(name string, n int) (string, string, error) {
+		return name, "session verified", rec.session(ctx, n, m.dir, disk.Device)
+	})
 	return m.finish(rec.Curve, &rec.Head, &rec.Env, &rec.Invalid, rec.Markdown, err)
 }
 
 // session runs all rounds on one cluster and keeps the samples only if the cluster passes verification. For each load,
 // it measures all window sizes back to back, so that differences between clusters and drift over time affect them
-// equally. The order of the window sizes rotates from round to round.
+// equally.
 func (rec curveRecord) session(ctx context.Context, session int, dir, device string) error {
 	c := &rec.Config
 	k, err := startCluster(ctx, clusterConfig{Engine: paxos.Engine(), Replicas: c.Replicas, Dir: dir, Device: device,
@@ -92,27 +84,33 @@ func (rec curveRecord) session(ctx context.Context, session int, dir, device str
 		return fmt.Errorf("filling the logs: %w", err)
 	}
 	var samples []peerstable.CurveSample
-	for r := range c.Rounds {
-		round := session*c.Rounds + r
-		for at, cell := range rec.Cells {
-			for i := range rec.Windows {
-				w := rec.Windows[(i+round)%len(rec.Windows)]
-				leader, err := k.leader(ctx)
-				if err != nil {
-					return err
-				}
-				if err := leader.ask(ctx, stateLimit, "Window", w, new(int)); err != nil {
-					return err
-				}
-				res, _, err := k.measure(ctx, loadOf(cell), c.Warmup, c.Length)
-				if err != nil {
-					return fmt.Errorf("%s: %w", cell, err)
-				}
-				samples = append(samples, peerstable.CurveSample{Round: round, Cell: at, Window: w,
-					PerSecond: res.PerSecond, Latency: res.Latency})
+	measure := func(t rounds.Turn[int]) error {
+		for _, w := range rounds.Order(rec.Windows, t.Round) {
+			leader, err := k.leader(ctx)
+			if err != nil {
+				return err
 			}
+			if err := leader.ask(ctx, stateLimit, "Window", w, new(int)); err != nil {
+				return err
+			}
+			res, _, err := k.measure(ctx, loadOf(rec.Cells[t.Case]), c.Warmup, c.Length)
+			if err != nil {
+				return fmt.Errorf("%s: %w", rec.Cells[t.Case], err)
+			}
+			samples = append(samples, peerstable.CurveSample{Round: t.Round, Cell: t.Case, Window: w,
+				PerSecond: res.PerSecond, Latency: res.Latency})
 		}
-		fmt.Fprintf(os.Stderr, "session %d/%d, round %d/%d\n", session+1, c.Sessions, r+1, c.Rounds)
+		if t.Last {
+			fmt.Fprintf(os.Stderr, "session %d/%d, round %d/%d\n", session+1, c.Sessions, t.Round%c.Rounds+1, c.Rounds)
+		}
+		return nil
+	}
+	plan := rounds.Plan[int]{First: session * c.Rounds, Rounds: c.Rounds, Measure: measure}
+	for at := range rec.Cells {
+		plan.Cases = append(plan.Cases, at)
+	}
+	if err := plan.Run(ctx); err != nil {
+		return err
 	}
 	if err := k.verify(ctx); err != nil {
 		return err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -69,27 +68,24 @@ func failoverCommand(ctx context.Context, args []string) error {
 
 // run runs the trials. In each round, it kills one leader per engine and timeout setting.
 func (rec failoverRecord) run(ctx context.Context, sides []peer.Engine, kinds []bool, dir string) error {
-	for round := range rec.Config.Trials {
-		for _, fast := range kinds {
-			for i := range sides {
-				e := sides[(i+round)%len(sides)]
-				t, err := rec.trial(ctx, e, fast, dir)
-				if ctx.Err() != nil {
-					return context.Cause(ctx)
-				}
-				if err != nil {
-					rec.Invalid = append(rec.Invalid, invalid{Round: round, Engine: e.Name, Why: err.Error()})
-					fmt.Fprintf(os.Stderr, "round %d  %-16s INVALID: %v\n", round+1, e.Name, err)
-					continue
-				}
-				t.Round = round
-				rec.Trials = append(rec.Trials, t)
-				fmt.Fprintf(os.Stderr, "round %d/%d  %-16s fast %-5v  unavailable for %s\n", round+1, rec.Config.Trials,
-					e.Name, fast, time.Duration(t.Unavailable).Round(time.Millisecond))
-			}
+	type setup struct {
+		engine peer.Engine
+		fast   bool
+	}
+	var setups []setup
+	for _, fast := range kinds {
+		for _, e := range sides {
+			setups = append(setups, setup{e, fast})
 		}
 	}
-	return nil
+	return inRounds(ctx, setups, rec.Config.Trials, &rec.Invalid, func(s setup, round int) (string, string, error) {
+		t, err := rec.trial(ctx, s.engine, s.fast, dir)
+		if t.Round = round; err == nil {
+			rec.Trials = append(rec.Trials, t)
+		}
+		return t.Engine, fmt.Sprintf("fast %-5v  unavailable for %s", s.fast,
+			time.Duration(t.Unavailable).Round(time.Millisecond)), err
+	})
 }
 
 // trial starts a cluster, kills its leader under load, and measures the time until a new leader acknowledges a command.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/bench/peers/peer"
+	"github.com/paxbench/paxbench/internal/rounds"
 )
 
 // loadOf returns the load that a cell describes.
@@ -19,17 +20,16 @@ func loadOf(c cell) peer.Load {
 // readsOf maps a cell's API to the number of reads in every ten operations.
 var readsOf = map[string]int{"read": 10, "mix": 9}
 
-// cellOrder returns the indexes of the cells in the order in which a round runs them. Each round starts at a different
-// cell, and every other round runs backwards, so that no cell always follows the same cell or always runs late in the
-// session. An open-loop cell directly follows the closed-loop cell that determines its rate.
-func cellOrder(cells []cell, round, rounds int) (order []int) {
+// cellOrder returns the indexes of the cells in the order in which a round runs them. An open-loop cell directly
+// follows the closed-loop cell that determines its rate.
+func cellOrder(cells []cell, round int) (order []int) {
 	var closed []int
 	for i, c := range cells {
 		if c.API != "open" {
 			closed = append(closed, i)
 		}
 	}
-	for _, i := range rotated(closed, round*len(closed)/rounds, round%2 == 1) {
+	for _, i := range rounds.Order(closed, round) {
 		order = append(order, i)
 		for j, c := range cells {
 			if c.API == "open" && slices.Index(cells, c.Reference()) == i {
@@ -38,16 +38,6 @@ func cellOrder(cells []cell, round, rounds int) (order []int) {
 		}
 	}
 	return order
-}
-
-// rotated returns a copy of list that starts at index first and wraps around. If reversed is true, the copy is then
-// reversed.
-func rotated[T any](list []T, first int, reversed bool) []T {
-	list = slices.Concat(list[first:], list[:first])
-	if reversed {
-		slices.Reverse(list)
-	}
-	return list
 }
 
 // blockOf maps the number of commands in flight to the number of commands per block.

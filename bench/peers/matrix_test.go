@@ -38,8 +38,8 @@ func TestCells(t *testing.T) {
 // loop runs only after its rate is known.
 func TestCellsTakeTurns(t *testing.T) {
 	cells := []cell{call(16, 1), call(16, 256), openHalf(16, 256), mix(256)}
-	for round, want := range [][]int{{0, 1, 2, 3}, {0, 3, 1, 2}, {3, 0, 1, 2}} {
-		if got := cellOrder(cells, round, 3); !slices.Equal(got, want) {
+	for round, want := range [][]int{{0, 1, 2, 3}, {3, 1, 2, 0}, {3, 0, 1, 2}} {
+		if got := cellOrder(cells, round); !slices.Equal(got, want) {
 			t.Errorf("round %d: %v, want %v", round, got, want)
 		}
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/peers/peer"
 	"github.com/paxbench/paxbench/bench/peerstable"
+	"github.com/paxbench/paxbench/internal/rounds"
 )
 
 // errInvalid reports that at least one session or trial failed, for example because its replicas contradict its
@@ -126,34 +128,40 @@ func runCommand(ctx context.Context, args []string) error {
 	return f.finish(rec, &rec.Head, &rec.Env, &rec.Invalid, func() string { return tables([]*record{rec}) }, err)
 }
 
-// rounds runs one session of every engine in each round. The starting engine and the direction vary, so that no engine
-// always follows the same one or always runs last.
+// rounds runs one session of every engine in each round.
 func (f *runFlags) rounds(ctx context.Context, rec *record) error {
-	for round := range f.config.Rounds {
-		for _, e := range rotated(f.engines, round%len(f.engines), round%2 == 1) {
-			begun := time.Now()
-			samples, err := f.sessions(ctx, e, round)
-			if ctx.Err() != nil {
-				return context.Cause(ctx)
-			}
-			if err != nil {
-				rec.Invalid = append(rec.Invalid, invalid{Round: round, Engine: e.Name, Why: err.Error()})
-				fmt.Fprintf(os.Stderr, "round %d/%d  %-16s INVALID: %v\n", round+1, f.config.Rounds, e.Name, err)
-				continue
-			}
-			rec.Samples = append(rec.Samples, samples...)
-			fmt.Fprintf(os.Stderr, "round %d/%d  %-16s %2d cells in %s\n", round+1, f.config.Rounds, e.Name,
-				len(samples), time.Since(begun).Round(100*time.Millisecond))
+	return inRounds(ctx, f.engines, f.config.Rounds, &rec.Invalid, func(e peer.Engine, round int) (string, string, error) {
+		begun := time.Now()
+		samples, err := f.sessions(ctx, e, round)
+		rec.Samples = append(rec.Samples, samples...)
+		return e.Name, fmt.Sprintf("%2d cells in %s", len(samples), time.Since(begun).Round(100*time.Millisecond)), err
+	})
+}
+
+// inRounds measures the cases in n rounds. It adds each measurement that fails to failures, under the name of its
+// engine, and goes on. measure returns that name and a line of progress.
+func inRounds[C any](ctx context.Context, cases []C, n int, failures *[]invalid,
+	measure func(c C, round int) (engine, progress string, err error)) error {
+	err := rounds.Plan[C]{Cases: cases, Rounds: n, Measure: func(t rounds.Turn[C]) error {
+		engine, progress, err := measure(t.Case, t.Round)
+		if err != nil && ctx.Err() != nil {
+			return err
 		}
-	}
-	return nil
+		if err != nil {
+			*failures = append(*failures, invalid{Round: t.Round, Engine: engine, Why: err.Error()})
+			progress = "INVALID: " + err.Error()
+		}
+		fmt.Fprintf(os.Stderr, "round %d/%d  %-16s %s\n", t.Round+1, n, engine, progress)
+		return nil
+	}}.Run(ctx)
+	return cmp.Or(context.Cause(ctx), err)
 }
 
 // sessions runs every cell that the engine supports. The cells share a cluster, except that a cell with groups or
 // connections gets its own, as every cell does with --fresh.
 func (f *runFlags) sessions(ctx context.Context, e peer.Engine, round int) (samples []sample, err error) {
 	sessions := [][]int{nil}
-	for _, i := range cellOrder(f.cells, round, f.config.Rounds) {
+	for _, i := range cellOrder(f.cells, round) {
 		switch c := f.cells[i]; {
 		case !supports(e, c):
 		case f.config.Fresh || c.Groups > 0 || c.API == "connections":

@@ -13,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/rounds"
 )
 
 // A measurement is a Plan that is being carried out.
@@ -54,23 +55,29 @@ func (m *measurement) describe(system string, run *result.Result) {
 	}
 }
 
+// each measures the cases in rounds, until the user asks to stop. The record numbers the rounds from 1.
+func (m *measurement) each(cases []string, measure func(name string, round int)) {
+	_ = rounds.Plan[string]{Cases: cases, Rounds: m.Rounds, Measure: func(t rounds.Turn[string]) error {
+		measure(t.Case, t.Round+1)
+		return nil // a failed run is recorded, and the others continue
+	}}.Run(m.stopping)
+}
+
 // latencies measures the latency part, one cluster at a time.
 func (m *measurement) latencies(ctx context.Context) {
-	for round := 1; round <= m.Rounds && len(m.Outstanding) > 0; round++ {
-		for _, system := range m.order(round) {
-			if m.stopping.Err() != nil {
-				return
-			}
-			c := Curve{Trial: Trial{System: system, Round: round, Safety: result.Unchecked}}
-			err := m.curve(ctx, &c)
-			if m.stopping.Err() != nil && c.Safety != result.Violated && (err != nil || len(c.Points) == 0) {
-				return
-			}
-			c.fail(err)
-			m.record.Curves = append(m.record.Curves, c)
-			m.lab.Log("round %d/%d, %s: %s", round, m.Rounds, system, c.progress())
-		}
+	if len(m.Outstanding) == 0 {
+		return
 	}
+	m.each(m.Systems, func(system string, round int) {
+		c := Curve{Trial: Trial{System: system, Round: round, Safety: result.Unchecked}}
+		err := m.curve(ctx, &c)
+		if m.stopping.Err() != nil && c.Safety != result.Violated && (err != nil || len(c.Points) == 0) {
+			return
+		}
+		c.fail(err)
+		m.record.Curves = append(m.record.Curves, c)
+		m.lab.Log("round %d/%d, %s: %s", round, m.Rounds, system, c.progress())
+	})
 }
 
 // curve starts a cluster, runs one slice for each number of outstanding calls, and audits the writes.
@@ -86,12 +93,7 @@ func (m *measurement) curve(ctx context.Context, c *Curve) (err error) {
 			return err
 		}
 	}
-	// Every other round runs backwards, so that no point always has the least warm-up.
-	order := slices.Clone(m.Outstanding)
-	if c.Round%2 == 0 {
-		slices.Reverse(order)
-	}
-	for _, n := range order {
+	for _, n := range rounds.Order(m.Outstanding, c.Round-1) { // so that no point always has the least warm-up
 		if m.stopping.Err() != nil {
 			break
 		}
@@ -128,27 +130,25 @@ func (m *measurement) outages(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	slots := make(chan struct{}, m.Parallel)
-	for round := 1; round <= m.Rounds; round++ {
-		for _, fault := range m.Faults {
-			for _, system := range m.order(round) {
-				if slots <- struct{}{}; m.stopping.Err() != nil {
-					return
-				}
-				wg.Go(func() {
-					defer func() { <-slots }()
-					o := Outage{Trial: Trial{System: system, Round: round, Safety: result.Unchecked}, Fault: fault}
-					o.fail(m.outage(ctx, &o))
-					if m.stopping.Err() != nil && o.Safety != result.Violated {
-						return // the stop may have cut the outage short
-					}
-					m.mu.Lock()
-					defer m.mu.Unlock()
-					m.record.Outages = append(m.record.Outages, o)
-					m.lab.Log("round %d/%d, %s, %s: %s", round, m.Rounds, system, fault, o.progress())
-				})
+	m.each(m.Faults, func(fault string, round int) {
+		for _, system := range rounds.Order(m.Systems, round-1) {
+			if slots <- struct{}{}; m.stopping.Err() != nil {
+				return
 			}
+			wg.Go(func() {
+				defer func() { <-slots }()
+				o := Outage{Trial: Trial{System: system, Round: round, Safety: result.Unchecked}, Fault: fault}
+				o.fail(m.outage(ctx, &o))
+				if m.stopping.Err() != nil && o.Safety != result.Violated {
+					return // the stop may have cut the outage short
+				}
+				m.mu.Lock()
+				defer m.mu.Unlock()
+				m.record.Outages = append(m.record.Outages, o)
+				m.lab.Log("round %d/%d, %s, %s: %s", round, m.Rounds, system, fault, o.progress())
+			})
 		}
-	}
+	})
 }
 
 // outage performs one run with one fault. The run ends as soon as the system has recovered.

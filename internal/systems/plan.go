@@ -157,13 +157,6 @@ func (p *Plan) check(ctx context.Context, base bench.Config) error {
 	return nil
 }
 
-// order returns the systems in their order for a round. Each round starts with the next system, so that none always
-// follows the same other one's clean-up.
-func (p *Plan) order(round int) []string {
-	first := (round - 1) % len(p.Systems)
-	return slices.Concat(p.Systems[first:], p.Systems[:first])
-}
-
 // Run implements experiment.Plan. A run that fails is recorded, and the others continue.
 func (p *Plan) Run(ctx context.Context, l *experiment.Lab) (experiment.Record, error) {
 	stopping, release := bench.UntilStopped(ctx, l.Config.Stop)

@@ -100,7 +100,7 @@ func TestBadRunsAreShown(t *testing.T) {
 	m := &measurement{Plan: p, lab: lab, stopping: t.Context(), record: &Record{
 		Head: experiment.Head{SchemaVersion: schemaVersion, Kind: Kind}, Plan: *p, Systems: map[string]*result.System{}}}
 	m.outages(t.Context())
-	if want := strings.Fields("good stuck unsafe broken stuck unsafe broken good"); !slices.Equal(order, want) {
+	if want := strings.Fields("good stuck unsafe broken broken unsafe stuck good"); !slices.Equal(order, want) {
 		t.Errorf("the order is %q", order)
 	}
 	text, _ := json.Marshal(m.record)

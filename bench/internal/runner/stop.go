@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/paxbench/paxbench/internal/rounds"
 )
 
 // These timeouts divide up bench.EndLimit. The remaining time is for stopping the nodes and removing their data.
@@ -39,7 +41,7 @@ func (r *Session) salvage(ctx context.Context, err error) error {
 }
 
 // ErrInterrupted is returned if a run is stopped before it has anything to report.
-var ErrInterrupted = errors.New("bench: interrupted")
+var ErrInterrupted = rounds.ErrInterrupted
 
 // UntilStopped returns a child of ctx that is canceled with the cause ErrInterrupted when stop is closed.
 func UntilStopped(ctx context.Context, stop <-chan struct{}) (context.Context, context.CancelFunc) {
