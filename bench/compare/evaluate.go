@@ -141,8 +141,8 @@ func exact(c *count, stage string, a, b []*result.Result) (Metric, bool) {
 	if c.higher {
 		m.Better = higher
 	}
-	sa, sb := sample(va), sample(vb)
-	m.A, m.B = summary(sa, benchmath.AssumeExact), summary(sb, benchmath.AssumeExact)
+	m.A, m.B = summary(va), summary(vb)
+	m.A.Lo, m.A.Hi, m.B.Lo, m.B.Hi = slices.Min(va), slices.Max(va), slices.Min(vb), slices.Max(vb)
 	m.Ratio = number(m.B.Center / m.A.Center)
 	m.Exact = len(va) >= exactMin && len(vb) >= exactMin && spread(va) <= c.tolerance && spread(vb) <= c.tolerance
 	if !m.Exact {
@@ -175,9 +175,8 @@ func (s *Sets) timed(t *timing, level, threshold float64) (Metric, bool) {
 	} else {
 		e = stats.Unpaired(la, lb, level)
 	}
-	sa, sb := sample(va), sample(vb)
-	m.A, m.B = summary(sa, benchmath.AssumeNothing), summary(sb, benchmath.AssumeNothing)
-	m.P = number(benchmath.AssumeNothing.Compare(sa, sb).P)
+	m.A, m.B = summary(va), summary(vb)
+	m.P = number(benchmath.AssumeNothing.Compare(sample(va), sample(vb)).P)
 	m.Ratio, m.Verdict = number(math.Exp(e.Center)), Few
 	if !e.Finite() {
 		return m, true
@@ -232,13 +231,9 @@ func sample(v []float64) *benchmath.Sample {
 	return benchmath.NewSample(slices.Clone(v), &benchmath.DefaultThresholds)
 }
 
-func summary(s *benchmath.Sample, assume benchmath.Assumption) Summary {
-	sum := assume.Summary(s, confidence)
-	out := Summary{Center: stats.Median(s.Values), Lo: sum.Lo, Hi: sum.Hi, N: len(s.Values)}
-	if math.IsInf(out.Lo, 0) || math.IsInf(out.Hi, 0) {
-		out.Lo, out.Hi = s.Values[0], s.Values[len(s.Values)-1] // too few values for an interval, so use the range
-	}
-	return out
+func summary(v []float64) Summary {
+	e := stats.OfMedian(v, confidence)
+	return Summary{Center: e.Center, Lo: e.Lo, Hi: e.Hi, N: e.N}
 }
 
 // number returns a pointer to v, or nil if JSON cannot represent v.

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/bench/result"
-	"golang.org/x/perf/benchmath"
 )
 
 // Trend shows how the timings developed over many commits.
@@ -179,7 +178,7 @@ func (t *Trend) track(of *timing, runs map[int][]*result.Result) Track {
 	var centers []float64
 	for commit := range t.Commits {
 		if v := values(runs[commit], of.value); v != nil {
-			p := TrendPoint{commit, summary(sample(v), benchmath.AssumeNothing)}
+			p := TrendPoint{commit, summary(v)}
 			track.Points, centers = append(track.Points, p), append(centers, math.Log(p.Center))
 		}
 	}

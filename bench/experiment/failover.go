@@ -15,7 +15,6 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/stats"
 	"github.com/paxbench/paxbench/bench/table"
-	"golang.org/x/perf/benchmath"
 )
 
 // LossesMin is the minimum number of node losses for a meaningful distribution.
@@ -197,11 +196,9 @@ func distribution(name, words string, values []float64) Distribution {
 		}
 		d.Values = append(d.Values, nanos(v))
 	}
-	least, most := values[0], values[len(values)-1]
-	d.Min, d.P50, d.P90, d.Max = nanos(least), nanos(stats.Median(values)), nanos(stats.Quantile(values, 0.9)),
-		nanos(most)
-	median := benchmath.AssumeNothing.Summary(benchmath.NewSample(values, &benchmath.DefaultThresholds), 0.95)
-	d.Lo, d.Hi = nanos(max(median.Lo, least)), nanos(min(median.Hi, most))
+	median := stats.OfMedian(values, confidence)
+	d.Min, d.P90, d.Max = nanos(values[0]), nanos(stats.Quantile(values, 0.9)), nanos(values[len(values)-1])
+	d.P50, d.Lo, d.Hi = nanos(median.Center), nanos(median.Lo), nanos(median.Hi)
 	return d
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/bench/stats"
 	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/internal/rounds"
 )
@@ -155,14 +154,12 @@ func (p *Groups) load(ctx context.Context, l *Lab, bed *bench.Bed, row *GroupsRo
 	if row.Pairs = len(ratios); row.Pairs == 0 {
 		return fmt.Errorf("nothing was acknowledged within --duration %s", l.Config.Load.Duration)
 	}
-	row.Ops, row.OpsOfOne = median(rates[1]), median(rates[0])
+	row.Ops, row.OpsOfOne = NewFigure(rates[1]).Median, NewFigure(rates[0]).Median
 	row.Ratio = estimate(ratios)
 	row.CPURatio = estimate(cpu)
 	safety, err = single.Audit(ctx)
 	return err
 }
-
-func median(values []float64) float64 { return stats.Median(slices.Sorted(slices.Values(values))) }
 
 // maxTriesPerPair bounds the number of attempts per usable pair of slices.
 const maxTriesPerPair = 10

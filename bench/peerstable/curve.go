@@ -2,14 +2,15 @@ package peerstable
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/bench/stats"
 	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/rounds"
 )
 
 // KindCurve is the value of Head.Kind in a Curve.
@@ -96,24 +97,17 @@ func (c *Curve) shown(cell, window int) string {
 }
 
 // ratio formats the score of the adaptive window divided by the score of a fixed window. It gives the median of the
-// per-round ratios, with an approximate 95% confidence interval from order statistics.
+// per-round ratios, with its confidence interval.
 func (c *Curve) ratio(cell, window int) string {
-	var v []float64
-	for _, a := range c.Samples {
-		for _, b := range c.Samples {
-			if a.Cell == cell && b.Cell == cell && a.Window == 0 && b.Window == window && a.Round == b.Round &&
-				b.PerSecond > 0 {
-				v = append(v, c.score(a)/c.score(b))
-			}
-		}
-	}
+	v := rounds.Ratios(c.Samples, c.score, func(a, b CurveSample) bool {
+		return a.Cell == cell && b.Cell == cell && a.Window == 0 && b.Window == window && a.Round == b.Round &&
+			b.PerSecond > 0
+	})
 	if len(v) == 0 {
 		return ""
 	}
-	slices.Sort(v)
-	n := float64(len(v))
-	k := max(0, int((n-1.96*math.Sqrt(n))/2))
-	return fmt.Sprintf("%.2f (%.2f - %.2f)", median(v), v[k], v[len(v)-1-k])
+	e := stats.OfMedian(v, 0.95)
+	return fmt.Sprintf("%.2f (%.2f - %.2f)", e.Center, e.Lo, e.Hi)
 }
 
 // Markdown returns the record as a Markdown table with one row per load.
@@ -134,7 +128,8 @@ func (c *Curve) Markdown() string {
 		c.Started.Format(time.DateOnly), c.Elapsed.Round(time.Second))
 	fmt.Fprintf(&b, "\nEach ratio is %s, so above 1 the adaptive window is faster. "+
 		"It is given for the best fixed window and for a window of %d slots, the default limit. "+
-		"The value is the median of the per-round ratios, with its 95%% confidence interval. "+
+		"The value is the median of the per-round ratios, with its 95%% confidence interval, or with fewer than 6 "+
+		"rounds its range. "+
 		"Picking the best of several noisy results favors the fixed windows.\n", compared, c.Config.Fixed)
 	if c.Partial {
 		b.WriteString(interrupted)

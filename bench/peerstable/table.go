@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/stats"
 	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/rounds"
 )
 
 // column describes one column in the table of a cell.
@@ -256,17 +257,10 @@ func (r *Record) against(at int, most bool, what func(Sample) float64) (ratio fl
 // byRound divides a metric of engine by the same metric of other within each round, and returns the median ratio. It
 // returns NaN if no round measured both engines.
 func (r *Record) byRound(engine, other string, at int, what func(Sample) float64) float64 {
-	var ratios []float64
-	for _, a := range r.Samples {
-		if a.Engine != engine || a.Engine == other || a.Cell != at {
-			continue
-		}
-		for _, b := range r.Samples {
-			if b.Engine == other && b.Cell == at && b.Round == a.Round && what(b) > 0 {
-				ratios = append(ratios, what(a)/what(b))
-			}
-		}
-	}
+	ratios := rounds.Ratios(r.Samples, what, func(a, b Sample) bool {
+		return a.Engine == engine && b.Engine == other && engine != other && a.Cell == at && b.Cell == at &&
+			a.Round == b.Round
+	})
 	if len(ratios) == 0 {
 		return math.NaN()
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/bench/stats"
 	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/internal/plaintext"
+	"github.com/paxbench/paxbench/internal/rounds"
 )
 
 // Pages generates BENCHMARKS.md and its plots. where is the path from the document to the records' directory.
@@ -60,7 +61,7 @@ func (p *Published) method(tables []publishedTable) string {
 	var seen []*PublishedExperiment
 	var machines []string
 	var acked uint64
-	rounds, level, safe := math.MaxInt, 1.0, true
+	fewest, level, safe := math.MaxInt, 1.0, true
 	for _, t := range tables {
 		e, _ := p.rowsOf(t.name)
 		if e == nil || slices.Contains(seen, e) {
@@ -70,11 +71,11 @@ func (p *Published) method(tables []publishedTable) string {
 		for _, s := range e.Record.Summaries {
 			safe = safe && s.Outcome != result.Violated
 			if f, ok := s.Figures[experiment.FigureOps]; ok {
-				rounds, level = min(rounds, s.Rounds), min(level, f.Confidence)
+				fewest, level = min(fewest, s.Rounds), min(level, f.Confidence)
 			}
 		}
 	}
-	if rounds == math.MaxInt {
+	if fewest == math.MaxInt {
 		return ""
 	}
 	text := fmt.Sprintf("- Each table comes from one experiment, whose configurations took turns for at least %d "+
@@ -82,7 +83,7 @@ func (p *Published) method(tables []publishedTable) string {
 		"- A figure is the median of the rounds, followed by its interval at %s confidence or more. A ratio compares "+
 		"runs of the same round. \"Within noise\" means that its interval includes 1.\n"+
 		"- `*` marks a figure that a busy machine or a late load generator disturbed in at least one round.\n"+
-		"- All nodes and the load generator shared one machine: %s.\n", rounds, experiment.FormatConfidence(level),
+		"- All nodes and the load generator shared one machine: %s.\n", fewest, experiment.FormatConfidence(level),
 		anyOf(machines))
 	if safe {
 		text += fmt.Sprintf("- The audits checked %s acknowledged writes, and none was lost or duplicated.\n",
@@ -270,17 +271,10 @@ func (r PeersRun) speedup(at int) (f experiment.Figure, peer string, ok bool) {
 	if _, peer, ok = r.Best(at); !ok {
 		return f, "", false
 	}
-	var ratios []float64
-	for _, a := range r.Samples {
-		if a.Cell != at || a.Engine != ours {
-			continue
-		}
-		for _, b := range r.Samples {
-			if b.Cell == at && b.Engine == peer && b.Round == a.Round && b.PerSecond > 0 {
-				ratios = append(ratios, a.PerSecond/b.PerSecond)
-			}
-		}
-	}
+	ratios := rounds.Ratios(r.Samples, func(s peerstable.Sample) float64 { return s.PerSecond },
+		func(a, b peerstable.Sample) bool {
+			return a.Engine == ours && b.Engine == peer && a.Cell == at && b.Cell == at && a.Round == b.Round
+		})
 	if len(ratios) == 0 {
 		return f, "", false
 	}
@@ -319,15 +313,11 @@ func failoverRatios(f *peerstable.Failover) *table.Table {
 	for _, e := range f.Engines {
 		cells := []string{e.Name}
 		for _, fast := range []bool{false, true} {
-			var ratios []float64
-			for _, a := range f.Trials {
-				for _, b := range f.Trials {
-					if a.Engine == e.Name && b.Engine == ours && a.Fast == fast && b.Fast == fast && a.Round == b.Round &&
-						min(a.Unavailable, b.Unavailable) > 0 {
-						ratios = append(ratios, float64(a.Unavailable)/float64(b.Unavailable))
-					}
-				}
-			}
+			ratios := rounds.Ratios(f.Trials, func(t peerstable.Trial) float64 { return float64(t.Unavailable) },
+				func(a, b peerstable.Trial) bool {
+					return a.Engine == e.Name && b.Engine == ours && a.Fast == fast && b.Fast == fast &&
+						a.Round == b.Round && a.Unavailable > 0
+				})
 			if len(ratios) > 0 {
 				cells = append(cells, experiment.NewRatio(ratios).FormatRatio())
 			}

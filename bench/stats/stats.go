@@ -11,6 +11,8 @@ import (
 
 // Estimate is a point estimate with its confidence interval. Lo and Hi are infinite if there were too few values to
 // reach the requested confidence.
+//
+// Every figure of the benchmark is computed as an Estimate. The records copy it into their own, released JSON fields.
 type Estimate struct {
 	Center, Lo, Hi float64
 	Confidence     float64 // the actual confidence, at least as high as requested; 0 for an infinite interval
@@ -78,12 +80,12 @@ func cut(sorted, distribution []float64, confidence float64, n int) Estimate {
 
 // OfMedian estimates the median of independent values. The interval runs between two of the values, and assumes nothing
 // about their distribution. With too few values for the requested confidence, it is their range, at the lower
-// confidence that the range has. values must not be empty.
+// confidence that the range has. values must not be empty, and may be infinite.
 func OfMedian(values []float64, confidence float64) Estimate {
 	s := benchmath.NewSample(slices.Clone(values), &benchmath.DefaultThresholds)
 	sum, n := benchmath.AssumeNothing.Summary(s, confidence), len(values)
 	e := Estimate{Center: Median(s.Values), Lo: sum.Lo, Hi: sum.Hi, Confidence: sum.Confidence, N: n}
-	if !e.Finite() {
+	if math.IsInf(e.Lo, -1) { // Hi alone is infinite only if a value is
 		e.Lo, e.Hi, e.Confidence = s.Values[0], s.Values[n-1], PairedConfidence(n)
 	}
 	return e
