@@ -141,7 +141,7 @@ func (c *Config) filters() bool {
 	return cluster.NeedNetwork(c.Faults) && (c.Isolate || c.foreign() || len(c.Hosts) > 0)
 }
 
-// fillDefaults fills in unset fields of a validated Config. Both Run and OpenBed use it.
+// fillDefaults fills in unset fields of a validated Config. Both Run and OpenTestbed use it.
 func (c *Config) fillDefaults() {
 	c.Load.Groups = c.groups()
 	if c.byLease() && c.Engine.Lease == 0 {

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"context"
 	"os/exec"
 
 	"github.com/paxbench/paxbench/bench/cluster"
@@ -30,3 +31,13 @@ func (c *Config) NodeProcs() cluster.Procs {
 	}
 	return cluster.ProcsOf(c.Procs)
 }
+
+// Bed is a running cluster that is measured in several steps.
+//
+// Deprecated: Use [Testbed].
+type Bed = Testbed
+
+// OpenBed starts the cluster that c describes.
+//
+// Deprecated: Use [OpenTestbed].
+func OpenBed(ctx context.Context, c Config) (*Bed, error) { return OpenTestbed(ctx, c) }

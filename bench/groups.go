@@ -20,7 +20,7 @@ type Rest struct {
 }
 
 // Rest measures the resource usage of the idle nodes for the given duration. The nodes must be separate processes.
-func (b *Bed) Rest(ctx context.Context, length time.Duration) (rest Rest, err error) {
+func (b *Testbed) Rest(ctx context.Context, length time.Duration) (rest Rest, err error) {
 	c, err := b.cluster()
 	if err != nil {
 		return rest, err
@@ -56,7 +56,7 @@ type Loss struct {
 
 // Lose fails the node that leads the most groups and measures the failover. It kills the node or, if silent is true,
 // pauses it as if its machine had failed. It then brings the node back and waits for it to catch up.
-func (b *Bed) Lose(ctx context.Context, silent bool) (Loss, error) {
+func (b *Testbed) Lose(ctx context.Context, silent bool) (Loss, error) {
 	c, err := b.cluster()
 	if err != nil {
 		return Loss{}, err
@@ -91,8 +91,8 @@ func (b *Bed) Lose(ctx context.Context, silent bool) (Loss, error) {
 	return l, err
 }
 
-// cluster returns the bed's nodes, if they are processes of this engine on this machine.
-func (b *Bed) cluster() (*cluster.Cluster, error) {
+// cluster returns the testbed's nodes, if they are processes of this engine on this machine.
+func (b *Testbed) cluster() (*cluster.Cluster, error) {
 	s, ok := b.subject.(*own.Subject)
 	if !ok || len(b.config.Hosts) > 0 {
 		return nil, errors.New("bench: this measurement works only for this engine on this machine")

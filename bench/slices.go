@@ -34,7 +34,7 @@ type Slice struct {
 // Alternating slices between two clusters makes a comparison fair, because any disturbance that lasts longer than a
 // slice affects both.
 func Slices(ctx context.Context, c Config, next <-chan struct{}, told func(Slice) error) (*result.Safety, error) {
-	b, err := OpenBed(ctx, c)
+	b, err := OpenTestbed(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -45,8 +45,8 @@ func Slices(ctx context.Context, c Config, next <-chan struct{}, told func(Slice
 	return safety, b.Close(safety, err)
 }
 
-// Bed is a test bed: a running cluster that is measured in several steps. It is not safe for concurrent use.
-type Bed struct {
+// Testbed is a running cluster that is measured in several steps. It is not safe for concurrent use.
+type Testbed struct {
 	Founded time.Duration // bootstrap time, from starting the nodes until every group had a leader
 
 	config  *runner.Config
@@ -54,8 +54,8 @@ type Bed struct {
 	session *runner.Session
 }
 
-// OpenBed starts the cluster that c describes. c must specify a local cluster, a duration and no faults.
-func OpenBed(ctx context.Context, c Config) (*Bed, error) {
+// OpenTestbed starts the cluster that c describes. c must specify a local cluster, a duration and no faults.
+func OpenTestbed(ctx context.Context, c Config) (*Testbed, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func OpenBed(ctx context.Context, c Config) (*Bed, error) {
 		return nil, errors.New("bench: slices need a duration and a local cluster, and do not support faults")
 	}
 	c.NoProbe, c.Load.Warmup, c.Load.Settle = true, 0, 0
-	b := &Bed{}
+	b := &Testbed{}
 	b.config, b.subject = c.subject()
 	var err error
 	if b.session, b.Founded, err = runner.Open(ctx, b.config, b.subject); err != nil {
@@ -73,12 +73,12 @@ func OpenBed(ctx context.Context, c Config) (*Bed, error) {
 }
 
 // Slice runs one slice of load. The first call opens the sessions.
-func (b *Bed) Slice(ctx context.Context) (Slice, error) {
+func (b *Testbed) Slice(ctx context.Context) (Slice, error) {
 	return b.SliceOf(ctx, b.config.Load.Inflight, b.config.Load.Duration)
 }
 
 // SliceOf is like Slice with another length and another number of operations in flight per client.
-func (b *Bed) SliceOf(ctx context.Context, inflight int, length time.Duration) (Slice, error) {
+func (b *Testbed) SliceOf(ctx context.Context, inflight int, length time.Duration) (Slice, error) {
 	l := b.config.Load
 	l.Inflight, l.Duration = inflight, length
 	loaded, cost, err := b.session.Slice(ctx, l)
@@ -102,16 +102,16 @@ func (b *Bed) SliceOf(ctx context.Context, inflight int, length time.Duration) (
 }
 
 // Audit closes the sessions and audits all acknowledged writes.
-func (b *Bed) Audit(ctx context.Context) (*result.Safety, error) { return b.session.Audit(ctx) }
+func (b *Testbed) Audit(ctx context.Context) (*result.Safety, error) { return b.session.Audit(ctx) }
 
 // Describe returns a record in which only Config, Env, Hosts and, after Audit, System are set.
-func (b *Bed) Describe() *result.Result { return b.session.Describe() }
+func (b *Testbed) Describe() *result.Result { return b.session.Describe() }
 
 // Close stops the nodes. It removes their data unless safety, the result of Audit, shows a violation or err is a
 // failure. It returns err joined with any errors from closing.
-func (b *Bed) Close(safety *result.Safety, err error) error { return b.session.Close(safety, err) }
+func (b *Testbed) Close(safety *result.Safety, err error) error { return b.session.Close(safety, err) }
 
-func (b *Bed) slices(ctx context.Context, next <-chan struct{}, told func(Slice) error) (*result.Safety, error) {
+func (b *Testbed) slices(ctx context.Context, next <-chan struct{}, told func(Slice) error) (*result.Safety, error) {
 	for {
 		select {
 		case _, more := <-next:

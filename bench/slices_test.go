@@ -95,7 +95,7 @@ func TestSlicesHaveALease(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
 	c.Cluster, c.Load.Reads, c.Load.ReadMode = InProc, 0.5, load.ReadLease
-	b, err := OpenBed(t.Context(), c)
+	b, err := OpenTestbed(t.Context(), c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,7 +118,7 @@ func TestSlicesFromGenerators(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
 	c.Cluster, c.Generators, c.Load.Rate, c.Fill = InProc, 2, 0, FillNever
-	b, err := OpenBed(t.Context(), c)
+	b, err := OpenTestbed(t.Context(), c)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -75,42 +75,42 @@ func (p *Groups) Run(ctx context.Context, l *Lab) (Record, error) {
 // measure measures a cluster with n groups and returns its row.
 func (p *Groups) measure(ctx context.Context, l *Lab, n int) (row *GroupsRow, err error) {
 	row = &GroupsRow{Groups: n}
-	bed, err := p.open(ctx, l, n)
+	testbed, err := p.open(ctx, l, n)
 	if err != nil {
 		return nil, err
 	}
 	var safety *result.Safety
-	defer func() { err = bed.Close(safety, err) }()
-	row.Founded = int64(bed.Founded)
+	defer func() { err = testbed.Close(safety, err) }()
+	row.Founded = int64(testbed.Founded)
 	if err := p.calm(ctx); err != nil {
 		return nil, err
 	}
-	if row.Rest, err = bed.Rest(ctx, p.Rest); err != nil {
+	if row.Rest, err = testbed.Rest(ctx, p.Rest); err != nil {
 		return nil, err
 	}
-	if err := p.load(ctx, l, bed, row); err != nil {
+	if err := p.load(ctx, l, testbed, row); err != nil {
 		return nil, err
 	}
-	if row.Killed, err = bed.Lose(ctx, false); err != nil {
+	if row.Killed, err = testbed.Lose(ctx, false); err != nil {
 		return nil, err
 	}
 	if err := p.calm(ctx); err != nil {
 		return nil, err
 	}
-	if row.Silent, err = bed.Lose(ctx, true); err != nil {
+	if row.Silent, err = testbed.Lose(ctx, true); err != nil {
 		return nil, err
 	}
-	if safety, err = bed.Audit(ctx); err != nil {
+	if safety, err = testbed.Audit(ctx); err != nil {
 		return nil, err
 	}
 	row.Safety = safety.Verdict
 	return row, nil
 }
 
-func (p *Groups) open(ctx context.Context, l *Lab, groups int) (*bench.Bed, error) {
+func (p *Groups) open(ctx context.Context, l *Lab, groups int) (*bench.Testbed, error) {
 	c := l.Config
 	c.Engine.Groups = groups
-	return bench.OpenBed(ctx, c)
+	return bench.OpenTestbed(ctx, c)
 }
 
 // calm waits for p.Calm so that leader balancing can finish.
@@ -123,20 +123,20 @@ func (p *Groups) calm(ctx context.Context) error {
 	}
 }
 
-// load alternates slices of load between bed and a 1-group cluster: A B, B A, and so on. The first pair is a warm-up.
-func (p *Groups) load(ctx context.Context, l *Lab, bed *bench.Bed, row *GroupsRow) (err error) {
+// load alternates slices of load between testbed and a 1-group cluster: A B, B A, and so on. The first pair is a warm-up.
+func (p *Groups) load(ctx context.Context, l *Lab, testbed *bench.Testbed, row *GroupsRow) (err error) {
 	single, err := p.open(ctx, l, 1)
 	if err != nil {
 		return err
 	}
 	var safety *result.Safety
 	defer func() { err = single.Close(safety, err) }()
-	beds := [2]*bench.Bed{single, bed}
+	testbeds := [2]*bench.Testbed{single, testbed}
 	var pair [2]bench.Slice
 	var rates [2][]float64
 	var ratios, cpu []float64
 	measure := func(t rounds.Turn[int]) (err error) {
-		if pair[t.Case], err = beds[t.Case].Slice(ctx); err != nil || !t.Last || t.Round == 0 {
+		if pair[t.Case], err = testbeds[t.Case].Slice(ctx); err != nil || !t.Last || t.Round == 0 {
 			return err
 		}
 		// On a busy machine a short slice may complete nothing.

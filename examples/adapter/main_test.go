@@ -173,19 +173,19 @@ func TestKill(t *testing.T) {
 func TestBed(t *testing.T) {
 	c := config(t, "")
 	c.Load.Ops, c.Load.Duration = 0, 100*time.Millisecond
-	bed, err := bench.OpenBed(t.Context(), c)
+	testbed, err := bench.OpenTestbed(t.Context(), c)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var ops uint64
 	for range 2 {
-		slice, err := bed.Slice(t.Context())
+		slice, err := testbed.Slice(t.Context())
 		if ops += slice.Ops; err != nil {
 			t.Error(err)
 		}
 	}
-	s, err := bed.Audit(t.Context())
-	if err := bed.Close(s, err); err != nil {
+	s, err := testbed.Audit(t.Context())
+	if err := testbed.Close(s, err); err != nil {
 		t.Fatal(err)
 	}
 	if s.Verdict != result.OK || s.Linearizable != result.OK || uint64(s.History.Ops) < ops+20 {

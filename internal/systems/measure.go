@@ -82,14 +82,14 @@ func (m *measurement) latencies(ctx context.Context) {
 
 // curve starts a cluster, runs one slice for each number of outstanding calls, and audits the writes.
 func (m *measurement) curve(ctx context.Context, c *Curve) (err error) {
-	bed, err := bench.OpenBed(m.stopping, m.latencyConfig(m.lab.Config, c.System, c.Round))
+	testbed, err := bench.OpenTestbed(m.stopping, m.latencyConfig(m.lab.Config, c.System, c.Round))
 	if err != nil {
 		return err
 	}
 	var safety *result.Safety
-	defer func() { err = bed.Close(safety, err) }()
+	defer func() { err = testbed.Close(safety, err) }()
 	if m.Warmup > 0 { // a JVM compiles its hot code only after many calls
-		if _, err := bed.SliceOf(ctx, min(slices.Max(m.Outstanding), warmupInflight), m.Warmup); err != nil {
+		if _, err := testbed.SliceOf(ctx, min(slices.Max(m.Outstanding), warmupInflight), m.Warmup); err != nil {
 			return err
 		}
 	}
@@ -97,19 +97,19 @@ func (m *measurement) curve(ctx context.Context, c *Curve) (err error) {
 		if m.stopping.Err() != nil {
 			break
 		}
-		s, err := bed.SliceOf(ctx, n, m.Slice)
+		s, err := testbed.SliceOf(ctx, n, m.Slice)
 		if need := lengthNeeded(s, m.Slice); err == nil && need > m.Slice {
-			s, err = bed.SliceOf(ctx, n, min(need*3/2, 10*m.Slice))
+			s, err = testbed.SliceOf(ctx, n, min(need*3/2, 10*m.Slice))
 		}
 		if err != nil {
 			return err
 		}
 		c.Points = append(c.Points, Point{n, s.OpsPerSec, s.P50, s.P99, s.Invalid, s.Code})
 	}
-	if safety, err = bed.Audit(ctx); err != nil {
+	if safety, err = testbed.Audit(ctx); err != nil {
 		return err
 	}
-	run := bed.Describe()
+	run := testbed.Describe()
 	run.Safety = *safety
 	m.describe(c.System, run)
 	c.judge(run)
