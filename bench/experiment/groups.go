@@ -269,13 +269,17 @@ func (r *GroupsRow) Cells() []string {
 
 // Notes returns explanations of the table and warnings about the measurement.
 func (r *GroupsRecord) Notes() []string {
-	notes := []string{
+	return append([]string{
 		"memory and cores are measured while the cluster is idle; memory is the maximum over the nodes, cores are the sum",
 		"load alternated between each cluster and a cluster with 1 group; the ratios are medians with their 95% " +
 			"intervals, or with their range if there were fewer than 6 slices",
 		"failover time: from the loss of a node until all groups have a leader again; the number of groups that it led " +
 			"is in brackets. Killed: its process exited. Hung: it stopped responding, as if its machine had failed",
-	}
+	}, r.Warnings()...)
+}
+
+// Warnings returns the notes that say what went wrong.
+func (r *GroupsRecord) Warnings() (notes []string) {
 	for _, row := range r.Rows {
 		if row.Error != "" {
 			notes = append(notes, fmt.Sprintf("%d groups failed: %s", row.Groups, row.Error))

@@ -36,15 +36,14 @@ func TestBenchmarks(t *testing.T) {
 	}
 	made := Benchmarks(runs, Peers{}, nil, "results")
 	golden(t, "benchmarks.md", []byte(made.Document))
-	golden(t, "runs.md", []byte(made.Details[runsPage]))
 	again := Benchmarks(runs, Peers{}, nil, "results")
 	if again.Document != made.Document || !maps.Equal(made.Plots, again.Plots) ||
 		!maps.Equal(made.Details, again.Details) {
 		t.Error("the same records make different documents")
 	}
-	document, plots := made.Details[runsPage], made.Plots
+	document, plots := made.Document, made.Plots
 	for _, name := range slices.Sorted(maps.Keys(plots)) {
-		if !strings.Contains(document, fmt.Sprintf("(./%s/%s)", PlotsDir, name)) {
+		if !strings.Contains(document, fmt.Sprintf("(results/%s/%s)", PlotsDir, name)) {
 			t.Errorf("the document does not show %s", name)
 		}
 		d := xml.NewDecoder(strings.NewReader(plots[name]))
@@ -56,16 +55,36 @@ func TestBenchmarks(t *testing.T) {
 			}
 		}
 	}
-	if strings.Index(document, "| 3 nodes |") > strings.Index(document, "| 10 nodes |") ||
-		strings.Index(document, "| fsync always |") > strings.Index(document, "| fsync never |") {
+	if strings.Index(document, "| nodes-3 |") > strings.Index(document, "| nodes-10 |") {
 		t.Error("the rows are not sorted by the setting that varies")
 	}
 	for _, run := range runs {
-		if strings.Count(document, "(./"+run.Name+".json)") != 1 {
+		if strings.Count(document, "(results/"+run.Name+".json)") != 1 {
 			t.Errorf("%s is not linked exactly once", run.Name)
 		}
 	}
-	golden(t, "nodes-latency.svg", []byte(plots["nodes-latency.svg"]))
+	if !strings.Contains(document, "| nodes-9 | - | - |") || strings.Contains(plots["nodes-throughput.svg"], "nodes-9") {
+		t.Error("a run that violated safety has figures")
+	}
+}
+
+// TestFillSingleRuns checks that each block gets its own runs, and that the text around the blocks stays.
+func TestFillSingleRuns(t *testing.T) {
+	runs := []Run{{DefaultRun, closed()}, {"family-one-basic-3-0", closed()}, {"family-one-fast-3-0", violated()}}
+	for name, want := range map[string][2]string{
+		"figures": {"| default | ", "family"}, "family": {"| family-one-fast-3-0 | - | - |", "default"},
+	} {
+		begin, end := marks(name)
+		text, err := Fill("before\n"+begin+"OLDER\n"+end+"after\n", runs, Peers{})
+		block, ok := strings.CutPrefix(text, "before\n"+begin)
+		if err != nil || !ok || !strings.HasSuffix(block, end+"after\n") || !strings.Contains(block, want[0]) ||
+			strings.Contains(block, want[1]) || strings.Contains(block, "OLDER") {
+			t.Errorf("%s: %v\n%s", name, err, text)
+		}
+	}
+	if _, err := Fill("no marks", runs, Peers{}); err == nil {
+		t.Error("Fill accepted a document without markers")
+	}
 }
 
 // TestPeers checks that only the newest record of each kind is shown, and that ReadRuns does not mistake these records
@@ -100,25 +119,20 @@ func TestPeers(t *testing.T) {
 		t.Fatal(err)
 	}
 	made := Benchmarks(runs, peers, nil, "results")
-	document, plots := made.Details[peersPage]+made.Details[windowPage], made.Plots
-	for _, want := range []string{"(./peers.json)", "## All replicas in one process, without fsync",
-		"(./peers-one-process.json)", "| 0.50 |", "| 1,000 - 1,000 | 0.25 |", "(./plots/peers-call.svg)",
-		"(./peers-failover.json)", "| paxbench | 1 | 123 ms |",
-		"## Closed loops\n", "(./curve.json)", "(./plots/curve-p99.svg)", "## Open loops, round trips of 4ms\n",
-		"(./curve-slow.json)", "(./plots/curve-slow-p50.svg)",
+	document := made.Details["peers.md"] + made.Details["window.md"]
+	for _, want := range []string{"(./peers.json)", "(./peers-one-process.json)", "| 0.50 |", "| 1,000 - 1,000 | 0.25 |",
+		"(./peers-failover.json)", "| paxbench | 1 | 123 ms |", "(./curve.json)", "(./curve-slow.json)",
 		"| call 16B x 1 | 900 | 1,000 | 600 | 1 | 0.90 (0.90 - 0.90) | 1.50 (1.50 - 1.50) |"} {
 		if !strings.Contains(document, want) {
 			t.Errorf("no %q in\n%s", want, document)
 		}
 	}
-	// The main comparison (one process per replica, with fsync) comes first and supplies the plots.
-	if at := strings.Index(document, "## A process for each replica\n"); at < 0 ||
-		at > strings.Index(document, "## A process for each replica, without fsync") ||
-		!strings.Contains(plots["peers-call.svg"], "400") {
+	// The main comparison (one process per replica, with fsync) comes first, and BENCHMARKS.md shows it.
+	if !strings.HasPrefix(document, "## [peers-synced.json]") || !strings.Contains(made.Document, "peers-synced.json") {
 		t.Errorf("the order of the records in\n%s", document)
 	}
-	if strings.Contains(document, "777") || len(plots) != 6 {
-		t.Errorf("an old record is shown, or %d plots", len(plots))
+	if strings.Contains(document, "777") {
+		t.Error("an old record is shown")
 	}
 	dir["peers-bad.json"] = &fstest.MapFile{Data: []byte(`{"schema_version":9}`)}
 	if _, err := ReadPeers(dir); err == nil || !strings.Contains(err.Error(), "peers-bad.json") {
@@ -131,7 +145,7 @@ func TestGroupsSection(t *testing.T) {
 	r := &experiment.GroupsRecord{
 		Head: experiment.Head{SchemaVersion: 1, Kind: experiment.KindGroups}, Others: 0.5,
 		Rows: []experiment.GroupsRow{{Groups: 16, Rest: bench.Rest{Memory: 64 << 20, Cores: 0.25}, Ops: 123456,
-			Killed: bench.Loss{Led: 5, Back: 7e6}}},
+			Pairs: 6, Ratio: experiment.Ratio{Center: 0.8, Lo: 0.7, Hi: 0.9}}},
 	}
 	text, err := json.Marshal(r)
 	if err != nil {
@@ -146,7 +160,7 @@ func TestGroupsSection(t *testing.T) {
 		t.Fatal(err)
 	}
 	made := Benchmarks(nil, Peers{}, read, "results")
-	for _, want := range []string{"| 16 | 64.0 MiB | 0.250 | 123,456 |", "7.00 ms (5)", "other processes used 50%",
+	for _, want := range []string{"| 16 | 64.0 MiB | 0.80 (0.70 to 0.90) |", "other processes used 50%",
 		"(results/groups.json)"} {
 		if !strings.Contains(made.Document, want) {
 			t.Errorf("no %q in\n%s", want, made.Document)

@@ -248,8 +248,7 @@ func plots(runs []Run) (all []plot) {
 
 // compare returns a summary table with one row per run.
 func compare(runs []Run) table.Table {
-	columns := []string{"ops/s", "p50", "p90", "p99", "p99.9", "max", "cpu/op", "fsyncs/op", "messages/op"}
-	t := table.Table{Head: slices.Concat([]string{"run"}, columns, []string{"safety", "measurement", "objectives"}),
+	t := table.Table{Head: slices.Concat([]string{"run"}, figureColumns, []string{"safety", "measurement", "objectives"}),
 		Left: map[int]bool{10: true, 11: true, 12: true}}
 	for _, run := range runs {
 		r, met, objectives := run.Result.Shown(), 0, "-"
@@ -259,8 +258,34 @@ func compare(runs []Run) table.Table {
 			}
 			objectives = fmt.Sprintf("%d of %d met", met, len(r.SLOs))
 		}
-		t.Add(slices.Concat([]string{run.Name}, columnsOf(r, columns...),
+		t.Add(slices.Concat([]string{run.Name}, columnsOf(r),
 			[]string{r.Safety.Short(), r.Validity.Verdict, objectives})...)
 	}
 	return t
+}
+
+var figureColumns = []string{"ops/s", "p50", "p90", "p99", "p99.9", "max", "cpu/op", "fsyncs/op", "messages/op"}
+
+// columnsOf returns a run's cells for figureColumns. If the run violated safety, every cell is "-".
+func columnsOf(r *result.Result) []string {
+	l, c := &r.Latency.Response, &r.Cost
+	all := map[string]string{
+		"ops/s": result.Count(r.Throughput.OpsPerSec), "cpu/op": result.Duration(int64(c.CPU + 0.5)),
+		"fsyncs/op": threeDigits(c.Fsyncs), "messages/op": threeDigits(c.Messages),
+		"p50": result.Duration(l.P50), "p90": result.Duration(l.P90), "p99": result.Duration(l.P99),
+		"p99.9": result.Duration(l.P999), "max": result.Duration(l.Max),
+	}
+	if !c.HasCounts() {
+		all["fsyncs/op"], all["messages/op"] = "-", "-"
+	}
+	if c.CPU == 0 {
+		all["cpu/op"] = "-"
+	}
+	cells := make([]string, len(figureColumns))
+	for i, name := range figureColumns {
+		if cells[i] = all[name]; r.Voided {
+			cells[i] = "-"
+		}
+	}
+	return cells
 }

@@ -158,11 +158,7 @@ func TestBenchmarksStayText(t *testing.T) {
 	for _, prefix := range []string{"family-one-a-b", "family-loss-a", "family-learn-a"} {
 		runs = append(runs, Run{prefix + "-" + markupText, filledRuns()[1].Result})
 	}
-	for _, f := range families {
-		for _, run := range filledRuns() {
-			runs = append(runs, Run{f.prefix + "-" + run.Name, run.Result})
-		}
-	}
+	runs = append(runs, filledRuns()...)
 	peers := *filled[Peers]()
 	record, curve := peers.Runs[0].Record, peers.Curves[0].Curve
 	record.Cells = append(record.Cells, peerstable.Cell{API: "call", Size: 16, Outstanding: 1, Block: 1})
@@ -180,11 +176,12 @@ func TestBenchmarksStayText(t *testing.T) {
 	for _, text := range made.Plots {
 		checkPlain(t, "plot", "html", text)
 	}
-	tables, err := familyTables(runs, peers)
+	begin, end := marks("family")
+	tables, err := Fill(begin+end, runs, peers)
 	if err != nil {
 		t.Fatal(err)
 	}
-	checkPlain(t, "tables of the modes", "markdown", tables)
+	checkPlain(t, "tables of the modes", "markdown", tables[len(begin):len(tables)-len(end)])
 
 	block, err := reportBlock(filledRuns()[1].Result.Shown())
 	if fence, _, _ := strings.Cut(strings.TrimSpace(block), "\n"); err != nil || strings.Count(block, fence) != 2 {

@@ -26,7 +26,7 @@ const (
 	exampleRun     = "example"
 )
 
-// Published is a published set: a directory of records whose experiments are listed in its experiments.txt. For an old
+// Published is a published set: a directory of records whose experiments are listed in its experiments.txt. For a
 // directory without that file, use the functions Benchmarks and Fill.
 type Published struct {
 	Experiments []*PublishedExperiment

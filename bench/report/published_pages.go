@@ -17,21 +17,42 @@ import (
 	"github.com/paxbench/paxbench/internal/rounds"
 )
 
+// PlotsDir is the subdirectory of the records' directory that holds the plots for BENCHMARKS.md.
+const PlotsDir = "plots"
+
+// image returns the Markdown that embeds a plot. where is the path from the document to the records' directory.
+func image(words, where, file string) string {
+	return "!" + plaintext.Link(words, where+"/"+PlotsDir+"/"+file) + "\n"
+}
+
+// Pages holds the files that Published.Pages generates.
+type Pages struct {
+	Document string            // the contents of BENCHMARKS.md
+	Details  map[string]string // pages with the full reports, by file name; only Benchmarks makes them
+	Plots    map[string]string // SVG plots, by file name within PlotsDir
+}
+
 // Pages generates BENCHMARKS.md and its plots. where is the path from the document to the records' directory.
 func (p *Published) Pages(where string) Pages {
 	made := Pages{Plots: map[string]string{}}
 	var b strings.Builder
-	fmt.Fprintf(&b, "# Benchmarks\n\n`make results` records these figures in %s, with the flags in %s, and "+
-		"`make report` generates this page.\n\n%s", plaintext.Link(where+"/", where+"/README.md"),
-		plaintext.Link(planFile, where+"/"+planFile), p.method(mainTables))
-	for i := range mainTables {
-		fmt.Fprintf(&b, "## %s\n\n", mainTables[i].title)
-		mainTables[i].write(&b, p, where, made.Plots)
+	b.WriteString("# Benchmarks\n\n")
+	if link := plaintext.Link(where+"/", where+"/README.md"); len(p.Experiments) > 0 {
+		fmt.Fprintf(&b, "`make results` records these figures in %s, with the flags in %s, and `make report` generates "+
+			"this page.\n\n%s", link, plaintext.Link(planFile, where+"/"+planFile), p.method(mainTables))
+		p.writeTables(&b, "##", mainTables, where, made.Plots)
+	} else {
+		fmt.Fprintf(&b, "`make report` generates this page from the records in %s.\n\n", link)
 	}
+	empty := b.Len()
+	p.writeRuns(&b, where, made.Plots)
 	p.writeCurve(&b, where, made.Plots)
 	p.writeGroups(&b, where)
 	p.writePeers(&b, where)
 	p.writeSystems(&b, where, made.Plots)
+	if len(p.Experiments) == 0 && b.Len() == empty {
+		b.WriteString("Nothing is recorded yet. `paxbench run` measures a cluster on your own machine.\n\n")
+	}
 	b.WriteString(largerMachineSection)
 	made.Document = strings.TrimRight(b.String(), "\n") + "\n"
 	return made
@@ -48,12 +69,18 @@ func (p *Published) Fill(document string) (string, error) {
 		}
 		var b strings.Builder
 		b.WriteString("\n" + p.method(modeTables))
-		for i := range modeTables {
-			fmt.Fprintf(&b, "### %s\n\n", modeTables[i].title)
-			modeTables[i].write(&b, p, "../../results", nil)
-		}
+		p.writeTables(&b, "###", modeTables, "../../results", nil)
 		return b.String(), nil
 	})
+}
+
+// writeTables writes each table under a heading that starts with level.
+func (p *Published) writeTables(b *strings.Builder, level string, tables []publishedTable, where string,
+	plots map[string]string) {
+	for i := range tables {
+		fmt.Fprintf(b, "%s %s\n\n", level, tables[i].title)
+		tables[i].write(b, p, where, plots)
+	}
 }
 
 // method explains how to read the tables, and says where they were measured.
@@ -140,25 +167,30 @@ func (p *Published) headline() string {
 	if cells := p.systemsHeadline(); cells != nil {
 		t.Add(cells...)
 	}
-	if len(p.peers.Runs) > 0 {
-		r := p.peers.Runs[0]
-		var all []float64
-		for at := range r.Cells {
-			if f, _, ok := r.speedup(at); ok {
-				all = append(all, f.Median)
-			}
-		}
-		if len(all) > 0 {
-			t.Add("Compared with the fastest of etcd raft, hashicorp raft and dragonboat",
-				fmt.Sprintf("%d workloads, generated in the leader's process", len(all)),
-				fmt.Sprintf("%.2f to %.2f times the throughput", slices.Min(all), slices.Max(all)))
-			note += " The last row is not an interval: it gives the lowest and the highest median among the workloads."
-		}
+	if cells := p.peersHeadline(); cells != nil {
+		t.Add(cells...)
+		note += " The last row is not an interval: it gives the lowest and the highest median among the workloads."
 	}
 	if strings.Contains(fmt.Sprint(t.Rows), "*") {
 		note += " `*` marks a figure that the machine disturbed in at least one round."
 	}
 	return fmt.Sprintf("\n%s\n%s\n\nMeasured on %s.%s\n\n", t.Markdown(), note, anyOf(machines), p.separateRecords())
+}
+
+// peersHeadline returns the README's row for the comparison with other engines, or nil if there is none.
+func (p *Published) peersHeadline() []string {
+	var all []float64
+	for at := 0; len(p.peers.Runs) > 0 && at < len(p.peers.Runs[0].Cells); at++ {
+		if f, _, ok := p.peers.Runs[0].speedup(at); ok {
+			all = append(all, f.Median)
+		}
+	}
+	if all == nil {
+		return nil
+	}
+	return []string{"Compared with the fastest of etcd raft, hashicorp raft and dragonboat",
+		fmt.Sprintf("%d workloads, generated in the leader's process", len(all)),
+		fmt.Sprintf("%.2f to %.2f times the throughput", slices.Min(all), slices.Max(all))}
 }
 
 // anyOf lists the distinct descriptions in machines.
@@ -264,6 +296,9 @@ func (p *Published) writeGroups(b *strings.Builder, where string) {
 		"have %s confidence, and it takes five rounds to judge a difference. Memory is a single reading. %s\n\n%s\n",
 		experiment.FormatConfidence(pairsConfidence(pairs)),
 		recordedBy("make groups", where, groupsFile, p.groups.Env), t.Markdown())
+	for _, w := range p.groups.Warnings() {
+		fmt.Fprintf(b, "Note: %s.\n\n", table.Escape(withoutPaths(w)))
+	}
 }
 
 // speedup returns our throughput in a cell divided by the fastest other engine's, and that engine's name.
@@ -328,3 +363,29 @@ func failoverRatios(f *peerstable.Failover) *table.Table {
 	}
 	return t
 }
+
+// workload describes a cell. It returns "" unless the cell has commands of 16 or 1024 bytes, and 1, 256 or 16384
+// operations in flight, because BENCHMARKS.md shows only those.
+func workload(c peerstable.Cell) string {
+	if c.Size != 16 && c.Size != 1024 || c.Outstanding != 1 && c.Outstanding != 256 && c.Outstanding != 16384 {
+		return ""
+	}
+	work := fmt.Sprintf("single commands of %d bytes", c.Size)
+	switch c.API {
+	case "block":
+		work = fmt.Sprintf("blocks of %d commands of %d bytes", c.Block, c.Size)
+	case "read":
+		work = "linearizable reads"
+	case "mix":
+		work = "nine reads for each write"
+	}
+	return fmt.Sprintf("%s, %s in flight", work, result.Count(float64(c.Outstanding)))
+}
+
+const largerMachineSection = `## What should I expect of a larger machine?
+
+The engine was tuned and measured on two cores, shared by all nodes and the load generator. It has not been measured on more.
+` + "`paxbench run`" + ` uses all available cores. One group can keep several cores of a node busy, because its event loop, its state machine,
+the log and each connection run in separate goroutines. A state machine uses only one core, so if that is the bottleneck, add [groups](docs/operate/groups.md#several-groups). [What bounds the figures](docs/benchmark/bottlenecks.md#what-bounds-the-figures) explains which figures are limited by the disk instead.
+
+`

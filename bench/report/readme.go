@@ -2,11 +2,9 @@ package report
 
 import (
 	"fmt"
-	"math"
 	"strings"
 
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/bench/table"
 )
 
 // DefaultRun is the name of the record that shows a run with essentially the default settings.
@@ -19,21 +17,6 @@ var parts = []string{"run", "figures", "family"}
 // marks returns the marker lines that enclose the named block.
 func marks(name string) (begin, end string) {
 	return "<!-- " + name + ":begin (made by make report) -->\n", "<!-- " + name + ":end -->\n"
-}
-
-// Fill regenerates the blocks between the marker lines in document. It returns an error if the document has no markers.
-//
-// It serves old directories, which hold records of single runs and no experiments.txt. For others, use Published.Fill.
-func Fill(document string, runs []Run, peers Peers) (string, error) {
-	return fill(document, func(name string) (string, error) {
-		switch name {
-		case "run":
-			return reportBlock(find(runs, DefaultRun))
-		case "figures":
-			return figures(runs, peers)
-		}
-		return familyTables(runs, peers)
-	})
 }
 
 // fill replaces each marked block in document with the text that block returns for its name.
@@ -77,43 +60,6 @@ func reportBlock(r *result.Result) (string, error) {
 		fence += fence
 	}
 	return "\n" + fence + "\n" + b.String() + fence + "\n\n", nil
-}
-
-// figures returns the README's table of headline figures.
-func figures(runs []Run, peers Peers) (string, error) {
-	t := table.Table{Head: []string{"What", "Figure"}, Left: map[int]bool{1: true}}
-	row := func(what, format string, args ...any) { t.Add(what, fmt.Sprintf(format, args...)) }
-	for _, of := range []struct{ name, what string }{{DefaultRun, "Key-value store under full load"},
-		{"nodes-3", "Replication only (null state machine)"}} {
-		if r := find(runs, of.name); r != nil && !r.Voided {
-			l := r.Latency.Response
-			row(of.what, "%s writes/s, p50 %s, p99 %s", result.Count(r.Throughput.OpsPerSec), result.Duration(l.P50),
-				result.Duration(l.P99))
-		}
-	}
-	if len(peers.Runs) > 0 {
-		r := peers.Runs[0]
-		least, most := math.Inf(1), 0.0
-		for at, c := range r.Cells {
-			if p50 := r.P50(ours, at); c.API == "call" && c.Outstanding == 1 && c.Size == 16 && p50 > 0 {
-				row("One write at a time", "p50 %s", result.Duration(p50))
-			}
-			if ratio, _, ok := r.Best(at); ok {
-				least, most = min(least, ratio), max(most, ratio)
-			}
-		}
-		if most > 0 {
-			row("Throughput compared with the fastest of etcd raft, hashicorp raft and dragonboat",
-				"%.2f to %.2f times as high, depending on the load", least, most)
-		}
-	}
-	if peers.Failover != nil {
-		if median, trials := peers.Failover.Median(ours, false); trials > 0 {
-			row("The leader's process is killed", "the next write is acknowledged after %s (median of %d)",
-				result.Duration(median), trials)
-		}
-	}
-	return "\n" + t.Markdown() + "\n", nil
 }
 
 // ours is the name of this engine in the records of bench/peers.

@@ -35,10 +35,11 @@ func TestOldRecordsAreNotMisread(t *testing.T) {
 		r.Faults = []result.Fault{{Kind: "stall-fsync", At: 4e9, Unavailable: 3e6, GapAt: 4.59e9, LongestGap: 120e6, Recovered: 621e6}}
 	})
 	pages := Benchmarks(runs, Peers{}, nil, "results")
-	if strings.Contains(pages.Document, "6,763,051") || !strings.Contains(pages.Details[runsPage], "every read missed") {
+	if strings.Contains(pages.Document, "6,763,051") || !strings.Contains(pages.Document, "every read missed") {
 		t.Error("reads of an empty store are published as reads")
 	}
-	for _, want := range []string{"about 37%", "| 3.00 ms | 710 ms | 120 ms, starting 590 ms after the fault |"} {
+	for _, want := range []string{"keys-10m: the store was empty at the start",
+		"after 3.00 ms, 95% of throughput after 710 ms, at most 120 ms"} {
 		if !strings.Contains(pages.Document, want) {
 			t.Errorf("the page lacks %q:\n%s", want, pages.Document)
 		}

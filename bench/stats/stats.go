@@ -85,7 +85,7 @@ func OfMedian(values []float64, confidence float64) Estimate {
 	s := benchmath.NewSample(slices.Clone(values), &benchmath.DefaultThresholds)
 	sum, n := benchmath.AssumeNothing.Summary(s, confidence), len(values)
 	e := Estimate{Center: Median(s.Values), Lo: sum.Lo, Hi: sum.Hi, Confidence: sum.Confidence, N: n}
-	if math.IsInf(e.Lo, -1) { // Hi alone is infinite only if a value is
+	if PairedConfidence(n) < confidence || math.IsInf(e.Lo, -1) { // otherwise Hi is infinite only if a value is
 		e.Lo, e.Hi, e.Confidence = s.Values[0], s.Values[n-1], PairedConfidence(n)
 	}
 	return e

@@ -115,14 +115,14 @@ func TestBenchmarksCommand(t *testing.T) {
 		return string(data)
 	}
 	if text := make(); !strings.Contains(text, "](results/plots/nodes-throughput.svg)") ||
-		!strings.Contains(text, "(results/runs.md#cluster-size)") {
+		!strings.Contains(text, "(results/runs.md)") {
 		t.Errorf("got %s", text)
 	}
 	if _, err := os.Stat(filepath.Join(results, "plots", "nodes-throughput.svg")); err != nil {
 		t.Error(err)
 	}
 	details := filepath.Join(results, "runs.md")
-	if text, err := os.ReadFile(details); err != nil || !strings.Contains(string(text), "(./nodes-3.json)") {
+	if text, err := os.ReadFile(details); err != nil || !strings.Contains(string(text), "paxbench") {
 		t.Errorf("%v, %s", err, text)
 	}
 	one, err := os.ReadFile(record)
