@@ -36,6 +36,20 @@ type Record interface {
 	Outcome() (verdict string, partial bool)
 }
 
+// GeneralVerdict returns the verdict of a run or a comparison that an experiment's verdict amounts to: result.OK,
+// Missed, Invalid or Violated, compare.Regression, or Failed. Exit codes and test results depend on it.
+func GeneralVerdict(verdict string) string {
+	switch verdict {
+	case None, NotRecovered:
+		return result.Missed
+	case compare.Inconclusive, Generator, Busy, NotShown:
+		return result.Invalid
+	case result.Missed, result.Invalid, result.Violated, compare.Regression, Failed:
+		return verdict
+	}
+	return result.OK
+}
+
 // Head is embedded in every experiment record and identifies its kind. The record of a plain run has no kind.
 type Head struct {
 	SchemaVersion int    `json:"schema_version"`

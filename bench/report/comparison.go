@@ -2,10 +2,8 @@ package report
 
 import (
 	"fmt"
-	"strings"
 
 	comparison "github.com/paxbench/paxbench/bench/compare"
-	"github.com/paxbench/paxbench/bench/result"
 )
 
 // verdictColor returns red for a change for the worse, green for one for the better, and gray otherwise.
@@ -40,21 +38,9 @@ func differencePlots(r *comparison.Report) (all []plot) {
 	return all
 }
 
-// comparisonSuite returns a test case for the verdict, and one for each metric and objective. The verdict's case fails
-// whenever the exit code is not 0, also for reasons that no metric shows, such as a crash.
-func comparisonSuite(name string, r *comparison.Report) junitSuite {
-	s := junitSuite{Name: name, Time: "0", Properties: []junitValue{{"A", r.LabelA}, {"B", r.LabelB}}}
-	verdict := junitCase{Name: "verdict", Output: strings.Join(r.Notes, "\n")}
-	why := &junitMessage{r.Page().Title, strings.Join(r.Reasons, "\n")}
-	switch {
-	case r.Verdict == comparison.Regression || r.Verdict == comparison.Violated || r.Verdict == result.Missed:
-		verdict.Failure = why
-	case r.Partial:
-		verdict.Error = &junitMessage{"interrupted", why.Text}
-	case r.Verdict != comparison.OK:
-		verdict.Error = why
-	}
-	s.Cases = append(s.Cases, verdict)
+// addComparison adds a test case for each metric and objective to s.
+func addComparison(s *junitSuite, r *comparison.Report) {
+	s.Properties = []junitValue{{"A", r.LabelA}, {"B", r.LabelB}}
 	for _, g := range r.Differences() {
 		for _, d := range g.All {
 			words := fmt.Sprintf("%s: %s, threshold %.3g%%", d.Verdict, d, 100*d.Limit)
@@ -80,7 +66,6 @@ func comparisonSuite(name string, r *comparison.Report) junitSuite {
 		s.Cases = append(s.Cases, c)
 	}
 	for i := range s.Cases {
-		s.Cases[i].Class, s.Cases[i].Time = name, "0"
+		s.Cases[i].Class, s.Cases[i].Time = s.Name, "0"
 	}
-	return s
 }

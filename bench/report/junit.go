@@ -8,6 +8,7 @@ import (
 	"time"
 
 	comparison "github.com/paxbench/paxbench/bench/compare"
+	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/result"
 )
 
@@ -18,7 +19,6 @@ type junitSuites struct {
 	Tests    int          `xml:"tests,attr"`
 	Failures int          `xml:"failures,attr"`
 	Errors   int          `xml:"errors,attr"`
-	Skipped  int          `xml:"skipped,attr"`
 	Suites   []junitSuite `xml:"testsuite"`
 }
 
@@ -58,10 +58,10 @@ type junitMessage struct {
 // JUnit writes the runs as test results for CI. Each run is a suite with one case for safety, one for validity and one
 // per objective.
 //
-// A missed objective or a safety violation is a failure, and an invalid measurement is an error. The safety case is
-// skipped if safety was not checked, and each replica that was not read back adds another skipped case. The objectives
-// of an invalid or violated run are skipped, because it is unknown whether they were met.
-func JUnit(w io.Writer, runs []Run) error { return ComparisonsJUnit(w, nil, runs) }
+// A missed objective or a safety violation is a failure, and an invalid or interrupted measurement is an error. The
+// safety case is skipped if safety was not checked, and each replica that was not read back adds another skipped case.
+// The objectives of an invalid, interrupted or violated run are skipped, because it is unknown whether they were met.
+func JUnit(w io.Writer, runs []Run) error { return ExperimentsJUnit(w, nil, runs) }
 
 // Comparison is the report of a comparison together with the name that identifies it.
 type Comparison struct {
@@ -69,12 +69,36 @@ type Comparison struct {
 	Report *comparison.Report
 }
 
-// ComparisonsJUnit is like JUnit, but also writes a suite for each comparison. That suite has one case for the verdict,
-// and one for each metric and objective. A regression is a failure, and an inconclusive comparison is an error.
+// ComparisonsJUnit is ExperimentsJUnit for comparisons.
 func ComparisonsJUnit(w io.Writer, comparisons []Comparison, runs []Run) error {
-	var suites []junitSuite
+	var all []Experiment
 	for _, c := range comparisons {
-		suites = append(suites, comparisonSuite(c.Name, c.Report))
+		all = append(all, Experiment{c.Name, c.Report})
+	}
+	return ExperimentsJUnit(w, all, runs)
+}
+
+// ExperimentsJUnit is like JUnit, but also writes a suite with the verdict of each experiment, followed by those of the
+// runs that its record holds. A comparison's suite also has a case for each metric and objective.
+func ExperimentsJUnit(w io.Writer, experiments []Experiment, runs []Run) error {
+	var suites []junitSuite
+	for _, e := range experiments {
+		s := junitSuite{Name: e.Name, Time: "0", Cases: []junitCase{verdictCase(e)}}
+		var more []junitSuite
+		switch r := e.Record.(type) {
+		case *comparison.Report:
+			addComparison(&s, r)
+		case *experiment.RepeatRecord:
+			for i, run := range r.Runs {
+				more = append(more, suite(Run{fmt.Sprintf("%s (round %d)", e.Name, i+1), run}))
+			}
+		default:
+			if run := experiment.RunOf(r); run != nil {
+				s = suite(Run{e.Name, run})
+				s.Cases = append(s.Cases, verdictCase(e))
+			}
+		}
+		suites = append(append(suites, s), more...)
 	}
 	for _, run := range runs {
 		suites = append(suites, suite(run))
@@ -82,8 +106,7 @@ func ComparisonsJUnit(w io.Writer, comparisons []Comparison, runs []Run) error {
 	all := junitSuites{Name: "paxbench"}
 	for _, s := range suites {
 		s.count()
-		all.Tests, all.Failures = all.Tests+s.Tests, all.Failures+s.Failures
-		all.Errors, all.Skipped = all.Errors+s.Errors, all.Skipped+s.Skipped
+		all.Tests, all.Failures, all.Errors = all.Tests+s.Tests, all.Failures+s.Failures, all.Errors+s.Errors
 		all.Suites = append(all.Suites, s)
 	}
 	text, err := xml.MarshalIndent(&all, "", "  ")
@@ -91,6 +114,29 @@ func ComparisonsJUnit(w io.Writer, comparisons []Comparison, runs []Run) error {
 		return fmt.Errorf("report: junit: %w", err)
 	}
 	return write(w, xml.Header+string(text)+"\n")
+}
+
+// verdictCase returns a case that fails whenever the experiment's exit code is not 0, also for reasons that no run or
+// metric shows, such as a crash or an interruption between two runs.
+func verdictCase(e Experiment) junitCase {
+	c, page := junitCase{Class: e.Name, Name: "verdict", Time: "0"}, e.Record.Page()
+	verdict, partial := e.Record.Outcome()
+	why := &junitMessage{Message: verdict}
+	for _, l := range page.Lines {
+		why.Text += l.Text + "\n"
+	}
+	if r, ok := e.Record.(*comparison.Report); ok {
+		why, c.Output = &junitMessage{page.Title, strings.Join(r.Reasons, "\n")}, strings.Join(r.Notes, "\n")
+	}
+	switch general := experiment.GeneralVerdict(verdict); {
+	case general == result.Violated || general == comparison.Regression || general == result.Missed:
+		c.Failure = why
+	case partial:
+		c.Error = &junitMessage{"interrupted", why.Text}
+	case general != result.OK:
+		c.Error = why
+	}
+	return c
 }
 
 func suite(run Run) junitSuite {
@@ -111,7 +157,9 @@ func suite(run Run) junitSuite {
 		safety.Skipped = &junitMessage{Message: "not checked"}
 	}
 	validity := junitCase{Class: run.Name, Name: "validity", Time: "0"}
-	if r.Validity.Verdict == result.Invalid {
+	if r.Partial {
+		validity.Error = &junitMessage{"interrupted", strings.Join(r.Validity.Reasons, "\n")}
+	} else if r.Validity.Verdict == result.Invalid {
 		validity.Error = &junitMessage{"the measurement is invalid", strings.Join(r.Validity.Reasons, "\n")}
 	}
 	s.Cases = append(s.Cases, safety, validity)
@@ -160,6 +208,8 @@ func objectives(shown, recorded *result.Result) (cases []junitCase) {
 	for _, o := range shown.SLOs {
 		c := junitCase{Name: o.Text}
 		switch {
+		case shown.Partial:
+			c.Skipped = &junitMessage{Message: "the run was interrupted"}
 		case shown.Validity.Verdict == result.Invalid:
 			c.Skipped = &junitMessage{Message: "the measurement is invalid"}
 		case !o.Met:

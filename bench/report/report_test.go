@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 )
@@ -131,11 +132,56 @@ func TestJUnitCounts(t *testing.T) {
 	if err := xml.Unmarshal(b.Bytes(), &got); err != nil {
 		t.Fatal(err)
 	}
-	if got.Tests != 14 || got.Failures != 2 || got.Errors != 2 || got.Skipped != 4 {
-		t.Errorf("%d tests, %d failures, %d errors, %d skipped", got.Tests, got.Failures, got.Errors, got.Skipped)
+	skipped := 0
+	for _, s := range got.Suites {
+		skipped += s.Skipped
+	}
+	if got.Tests != 14 || got.Failures != 2 || got.Errors != 2 || skipped != 4 {
+		t.Errorf("%d tests, %d failures, %d errors, %d skipped", got.Tests, got.Failures, got.Errors, skipped)
 	}
 	if got.Suites[0].Name != "a<b" || got.Suites[1].Cases[2].Failure == nil || got.Suites[3].Cases[0].Failure == nil {
 		t.Error("a name was garbled, or the missed objective or the violation is not a failure")
+	}
+}
+
+// TestJUnitIsGreenOnlyOnSuccess checks that a CI system shows no success for a command that did not exit with 0. An
+// experiment can be interrupted between two valid runs, and a round that crashed leaves no run at all.
+func TestJUnitIsGreenOnlyOnSuccess(t *testing.T) {
+	cut := closed()
+	cut.Partial = true
+	repeat := func(outcome string, partial bool) experiment.Record {
+		return &experiment.RepeatRecord{Partial: partial, Summary: experiment.Summary{Outcome: outcome},
+			Runs: []*result.Result{closed()}}
+	}
+	for name, c := range map[string]struct {
+		record experiment.Record
+		run    *result.Result
+		green  bool
+	}{
+		"complete run":         {run: closed(), green: true},
+		"interrupted run":      {run: cut},
+		"complete rounds":      {record: repeat(result.OK, false), green: true},
+		"interrupted rounds":   {record: repeat(result.OK, true)},
+		"crashed round":        {record: repeat(experiment.Failed, false)},
+		"interrupted failover": {record: &experiment.FailoverRecord{Run: cut}},
+		"no recovery":          {record: &experiment.MetastabilityRecord{Verdict: experiment.NotRecovered, Run: closed()}},
+		"rate found":           {record: sampleSearch(), green: true},
+		"no rate found":        {record: &experiment.SearchRecord{Verdict: experiment.None}},
+	} {
+		experiments, runs := []Experiment{{name, c.record}}, []Run{{name, c.run}}
+		if c.run != nil {
+			experiments = nil
+		} else {
+			runs = nil
+		}
+		var b bytes.Buffer
+		var got junitSuites
+		if err := errors.Join(ExperimentsJUnit(&b, experiments, runs), xml.Unmarshal(b.Bytes(), &got)); err != nil {
+			t.Fatal(err)
+		}
+		if green := got.Tests > 0 && got.Failures+got.Errors == 0; green != c.green {
+			t.Errorf("%s:\n%s", name, &b)
+		}
 	}
 }
 

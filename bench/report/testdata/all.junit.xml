@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<testsuites name="paxbench" tests="14" failures="2" errors="2" skipped="4">
+<testsuites name="paxbench" tests="14" failures="2" errors="2">
   <testsuite name="closed" tests="2" failures="0" errors="0" skipped="0" time="2.000" timestamp="2026-03-01T12:00:00" hostname="host">
     <properties>
       <property name="load" value="closed loop, 4 clients x 1,024 in flight, one completion per block"></property>
