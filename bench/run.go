@@ -22,7 +22,7 @@ func Run(ctx context.Context, c Config) (*result.Result, error) {
 	}
 	c.Load.Bursts = append(slices.Clone(c.Load.Bursts), cluster.Bursts(c.Faults)...)
 	if c.Load.Seed == 0 {
-		c.Load.Seed = uint64(newClusterID())
+		c.Load.Seed = result.RandomSeed()
 	}
 	config, subject := c.subject()
 	return runner.Run(ctx, config, subject)

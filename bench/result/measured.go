@@ -40,7 +40,7 @@ func ConfigOf(c *load.Config) Config {
 func New(l *load.Result, limits load.Limits) *Result {
 	c := &l.Config
 	r := &Result{
-		SchemaVersion: SchemaVersion, Partial: l.Partial, Started: l.Started, Seed: c.Seed,
+		SchemaVersion: SchemaVersion, Partial: l.Partial, Started: l.Started, Seed: c.Seed, SeedText: seedText(c.Seed),
 		Config:   ConfigOf(c),
 		Validity: Validity{Verdict: Valid},
 		Safety:   Safety{Verdict: Unchecked, Linearizable: Unchecked},

@@ -26,6 +26,8 @@ type Result struct {
 	Config        Config    `json:"config"`
 	Env           env.Info  `json:"env"`
 	Seed          uint64    `json:"seed"`
+	// SeedText repeats a seed above 2^53, which many JSON tools round. Decoding restores Seed from it.
+	SeedText string `json:"seed_text,omitempty"`
 
 	System *System    `json:"system,omitempty"` // the promises and settings of the system under test; nil in old records
 	Hosts  []env.Host `json:"hosts,omitempty"`  // nil if everything ran directly on this machine
