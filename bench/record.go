@@ -2,6 +2,7 @@ package bench
 
 import (
 	"cmp"
+	gobuildinfo "debug/buildinfo"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -9,8 +10,10 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/internal/foreign"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/buildinfo"
 )
 
 // Recorded returns the configuration in the form that results store.
@@ -104,6 +107,22 @@ func (c *Config) recorded(r *result.Config) {
 			r.Extra["backoff"] = cluster.DefaultSettings().Backoff
 		}
 	}
+}
+
+// program returns the source of the user's own node program or adapter, or nil if the run uses neither.
+func (c *Config) program() *result.Program {
+	path := c.NodeBinary
+	if c.foreign() {
+		path = foreign.OwnAdapter(c.System)
+	}
+	if path == "" {
+		return nil
+	}
+	p := &result.Program{}
+	if info, err := gobuildinfo.ReadFile(path); err == nil {
+		p.Commit, p.Modified = buildinfo.Checkout(info)
+	}
+	return p
 }
 
 // forgetIneffective finds the load settings that have no effect on this run, and resets them to their defaults in r.

@@ -25,7 +25,12 @@ func Run(ctx context.Context, c Config) (*result.Result, error) {
 		c.Load.Seed = result.RandomSeed()
 	}
 	config, subject := c.subject()
-	return runner.Run(ctx, config, subject)
+	program := c.program() // read first, because a rebuild may replace the file during the run
+	r, err := runner.Run(ctx, config, subject)
+	if r != nil {
+		r.Program = program
+	}
+	return r, err
 }
 
 // Check is like Validate, but also checks that the hosts, privileges and programs for the run are there. It starts no

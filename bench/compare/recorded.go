@@ -147,14 +147,33 @@ func valid(runs []*result.Result, side string, notes *[]string) []*result.Result
 	return out
 }
 
+// machineFacts returns the names and values that make up a kind of machine, apart from its memory.
+func machineFacts(e *env.Info) [][]string {
+	return [][]string{
+		{"system", e.OS + " " + e.Kernel},
+		{"processor", e.CPU + " " + e.Arch},
+		{"cores", fmt.Sprint(e.Cores, "/", e.GOMAXPROCS)},
+		{"disk", e.Disk.Type + " on " + diskKind(e.Disk.Device)},
+	}
+}
+
+// machineKind describes what hostsDiffer compares.
+func machineKind(e *env.Info) (text string) {
+	for _, f := range machineFacts(e) {
+		text += f[0] + " " + f[1] + ", "
+	}
+	if e.CPU == "" {
+		text += "host " + e.Host + ", "
+	}
+	return text + fmt.Sprintf("memory %.0f GiB", float64(e.MemoryBytes)/(1<<30))
+}
+
 // hostsDiffer lists the differences between two machines. Host names are ignored, since every container has its own,
 // unless a record has no CPU information.
 func hostsDiffer(a, b *env.Info) []string {
-	fields := [][]string{
-		{"system", a.OS + " " + a.Kernel, b.OS + " " + b.Kernel},
-		{"processor", a.CPU + " " + a.Arch, b.CPU + " " + b.Arch},
-		{"cores", fmt.Sprint(a.Cores, "/", a.GOMAXPROCS), fmt.Sprint(b.Cores, "/", b.GOMAXPROCS)},
-		{"disk", a.Disk.Type + " on " + diskKind(a.Disk.Device), b.Disk.Type + " on " + diskKind(b.Disk.Device)},
+	fields := machineFacts(a)
+	for i, f := range machineFacts(b) {
+		fields[i] = append(fields[i], f[1])
 	}
 	if a.CPU == "" || b.CPU == "" {
 		fields = append(fields, []string{"host", a.Host, b.Host})

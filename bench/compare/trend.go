@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/result"
 )
 
@@ -62,16 +63,18 @@ type TrendRun struct {
 	*result.Result
 }
 
-// commit names the source that the run was built from.
+// commit names the source that the run measured: the user's own program if it used one, and paxbench otherwise.
 func (r TrendRun) commit() string {
-	name := cmp.Or(r.Env.Commit, r.Env.Version)
+	commit, version, modified := r.Env.Commit, r.Env.Version, r.Env.Modified
+	if r.Program != nil || r.Config.Extra["program"] != "" { // old records have only the program's name
+		p := cmp.Or(r.Program, &result.Program{})
+		commit, version, modified = p.Commit, "", p.Modified
+	}
+	name := cmp.Or(fmt.Sprintf("%.7s", commit), version)
 	if name == "" {
 		return r.Name
 	}
-	if r.Env.Commit != "" {
-		name = fmt.Sprintf("%.7s", name)
-	}
-	if r.Env.Modified {
+	if modified {
 		name += "+" // uncommitted changes
 	}
 	return name
@@ -113,7 +116,7 @@ func TrendOf(runs []TrendRun, threshold float64, force bool) *Trend {
 		usable[i][commit] = append(usable[i][commit], r.Result)
 	}
 	for i, first := range firsts {
-		s := Series{Name: seriesName(first, firsts)}
+		s := Series{Name: seriesName(first, force)}
 		for k := range timings {
 			if track := t.track(&timings[k], usable[i]); track.Points != nil {
 				s.Tracks = append(s.Tracks, track)
@@ -149,26 +152,29 @@ func undisturbed(r *result.Result) *result.Result {
 	return &kept
 }
 
-// seriesName describes the cluster and load of r. It adds the settings, or else the machine, that distinguish r from
-// other runs with the same description.
-func seriesName(r *result.Result, all []*result.Result) string {
-	short := func(r *result.Result) string { return r.Title() + "; " + r.Facts()[0][1] }
-	configs, machine := []*result.Config{settings(r)}, ""
-	for _, other := range all {
-		if other == r || short(other) != short(r) {
-			continue
-		}
-		if configs = append(configs, settings(other)); settingsDiffer(r, other) == nil {
-			facts := r.Facts()
-			machine = "; " + facts[len(facts)-1][1]
+// seriesName names the series of r by everything that separates series: the cluster and load, the other settings that
+// differ from their defaults, and unless force is true the kind of machine. It depends on r alone, because other tools
+// keep a history under this name.
+func seriesName(r *result.Result, force bool) string {
+	own, usual := settings(r), bench.DefaultConfig().Recorded()
+	usual.Procs = 0 // the default depends on the machine that reads the record
+	bare := &result.Result{Config: r.Config}
+	parts := []string{bare.Title(), bare.Facts()[0][1]}
+	for _, row := range result.Differing(own, &usual) {
+		ours := own.System != "" && slices.Contains([]string{"-", "", "0"}, row[1]) // a setting of our engine
+		if !ours && !slices.Contains(describedSettings, row[0]) {
+			parts = append(parts, strings.TrimPrefix(row[0], "extra.")+" "+row[1])
 		}
 	}
-	parts := []string{short(r)}
-	for _, row := range result.Differing(configs...) {
-		parts = append(parts, row[0]+" "+row[1])
+	if !force {
+		parts = append(parts, machineKind(&r.Env))
 	}
-	return strings.Join(parts, "; ") + machine
+	return strings.Join(parts, "; ")
 }
+
+// describedSettings lists the settings that a run's title and load always name.
+var describedSettings = []string{"cluster", "system", "nodes", "mode", "fsync", "sm", "clients", "inflight", "api",
+	"generators", "arrival"}
 
 func (t *Trend) track(of *timing, runs map[int][]*result.Result) Track {
 	track := Track{Name: of.name, Better: lower}

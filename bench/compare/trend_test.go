@@ -3,10 +3,12 @@ package compare
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/paxbench/paxbench/bench/reason"
+	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/result"
 )
 
@@ -80,5 +82,51 @@ func TestTrendReport(t *testing.T) {
 	}
 	if _, err := TrendOf(changed(func(r *result.Result) { r.Partial = true }), 0.03, false).ActionEntries(true); err == nil {
 		t.Error("an older commit's figures are exported under the last commit's name")
+	}
+}
+
+// TestTrendOfOwnProgram checks that the records of a user's program are told apart by its commits, although one build
+// of paxbench made them all. A program without a commit, and an old record, fall back on the file's name.
+func TestTrendOfOwnProgram(t *testing.T) {
+	runs := history(100, 100, 100, 100, 100)
+	for i, p := range []*result.Program{{Commit: "aaaaaaa1"}, {Commit: "aaaaaaa1"}, {Commit: "b", Modified: true}, {}, nil} {
+		runs[i].Env.Commit, runs[i].Program, runs[i].Config.Extra = "pinned", p, map[string]string{"program": "bank"}
+	}
+	if got := TrendOf(runs, 0.03, false).Commits; !slices.Equal(got, []string{"aaaaaaa", "b+", "file3", "file4"}) {
+		t.Errorf("the commits are %q", got)
+	}
+}
+
+// TestSeriesNames checks that each series has its own name, whichever other records are read with it. Otherwise a tool
+// that keeps a history by name would mix two series, or lose one.
+func TestSeriesNames(t *testing.T) {
+	changes := []func(*result.Result){
+		func(*result.Result) {},
+		func(r *result.Result) { r.Config.Window = 8 },
+		func(r *result.Result) { r.Config.Nodes = 5 },
+		func(r *result.Result) { r.Config.Rate = 100 },
+		func(r *result.Result) { r.Config.Duration++ },
+		func(r *result.Result) { r.Config.HistoryKeys = 0 },
+		func(r *result.Result) { r.Config.Faults = []string{"kill:leader@1s+1s"} },
+		func(r *result.Result) { r.Config.Extra["store"] = "disk" },
+		func(r *result.Result) { r.Env.Kernel = "newer" },
+		func(r *result.Result) { r.Env.MemoryBytes = 8 << 30 },
+	}
+	runs := history(slices.Repeat([]float64{100}, len(changes))...)
+	for i, change := range changes {
+		runs[i].Config = bench.DefaultConfig().Recorded()
+		change(runs[i].Result)
+	}
+	names := map[string]bool{}
+	for i, s := range TrendOf(runs, 0.03, false).Series {
+		names[s.Name] = true
+		later := *runs[i].Result
+		later.Env.Commit, later.Env.Go, later.Seed = "later", "go2", 9
+		if alone := TrendOf([]TrendRun{{"later", &later}}, 0.03, false).Series[0].Name; alone != s.Name {
+			t.Errorf("alone, the series %q is called %q", s.Name, alone)
+		}
+	}
+	if len(names) != len(changes) {
+		t.Errorf("%d series have the names %v", len(changes), names)
 	}
 }

@@ -31,6 +31,9 @@ type Result struct {
 
 	System *System    `json:"system,omitempty"` // the promises and settings of the system under test; nil in old records
 	Hosts  []env.Host `json:"hosts,omitempty"`  // nil if everything ran directly on this machine
+	// Program is the source of the user's own node program or adapter. It is nil if the run used neither, and in old
+	// records.
+	Program *Program `json:"program,omitempty"`
 
 	Validity   Validity   `json:"validity"`
 	Safety     Safety     `json:"safety"`
@@ -51,6 +54,12 @@ type Result struct {
 
 	// Histograms holds the full distributions. It is nil in old records and if the run violated safety.
 	Histograms *Histograms `json:"histograms,omitempty"`
+}
+
+// Program identifies the source of a user's program. The fields are empty if the program does not record it.
+type Program struct {
+	Commit   string `json:"commit,omitempty"`
+	Modified bool   `json:"modified,omitempty"` // the source had uncommitted changes
 }
 
 // Config holds the settings of a run, named and formatted like the flags. They are enough to repeat the run.

@@ -35,6 +35,13 @@ func builtFrom(info *debug.BuildInfo) (version, revision string, modified bool) 
 		}
 		return version, revision, false
 	}
+	revision, modified = Checkout(info)
+	version, revision = released(version, revision)
+	return version, revision, modified
+}
+
+// Checkout returns the revision of the checkout that a program was built in, or "" if the program does not record it.
+func Checkout(info *debug.BuildInfo) (revision string, modified bool) {
 	for _, s := range info.Settings {
 		switch s.Key {
 		case "vcs.revision":
@@ -43,8 +50,7 @@ func builtFrom(info *debug.BuildInfo) (version, revision string, modified bool) 
 			modified = s.Value == "true"
 		}
 	}
-	version, revision = released(version, revision)
-	return version, revision, modified
+	return revision, modified
 }
 
 // released normalizes a module version and a VCS revision. It drops the version if it is "(devel)", or if it is a

@@ -48,6 +48,15 @@ func findAdapter(value string) (path, name string, err error) {
 	return path, name, err
 }
 
+// OwnAdapter returns the path of the adapter for a value of --system. It returns "" if there is none, or if the adapter
+// is this project's.
+func OwnAdapter(value string) string {
+	if path, _, err := findAdapter(value); err == nil && filepath.Base(path) != "paxbench-systems" {
+		return path
+	}
+	return ""
+}
+
 // lookAdapter prefers the program beside this one, which is the most likely to speak the same protocol.
 func lookAdapter(name string) (string, error) {
 	if self, err := os.Executable(); err == nil {
