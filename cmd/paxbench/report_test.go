@@ -170,7 +170,8 @@ func TestReportReadsJoinedRecords(t *testing.T) {
 	dir := t.TempDir()
 	one, both := recordFile(t, filepath.Join(dir, "one.json"), true), filepath.Join(dir, "both.json")
 	sweeps := filepath.Join(dir, "sweeps.json")
-	if err := os.WriteFile(sweeps, bytes.Repeat([]byte(`{"schema_version":1,"kind":"sweep"}`), 2), 0o644); err != nil {
+	if err := os.WriteFile(sweeps, bytes.Repeat([]byte(`{"schema_version":1,"kind":"sweep","partial":true}`), 2),
+		0o644); err != nil {
 		t.Fatal(err)
 	}
 	if code, _, errs := call(nil, "report", "--format", "json", "-o", both, one, one); code != exitOK {
@@ -178,6 +179,7 @@ func TestReportReadsJoinedRecords(t *testing.T) {
 	}
 	for _, c := range []struct{ format, file, twice string }{
 		{"go", both, "\nBenchmark"}, {"junit", both, `<testsuite name="both (`}, {"text", sweeps, "paxbench sweep"},
+		{"junit", sweeps, `<error message="interrupted"`},
 	} {
 		if code, out, errs := call(nil, "report", "--format", c.format, c.file); code != exitOK ||
 			strings.Count(out, c.twice) != 2 {

@@ -2,12 +2,12 @@ package measure
 
 import (
 	"context"
-	"math/rand/v2"
 	"os"
 	"slices"
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -147,7 +147,7 @@ func pageFlags(fs *pflag.FlagSet, o *outputConfig, file string) {
 // seed returns the value of --seed. If none was given, it picks one at random and stores it.
 func (c *experimentConfig) seed() uint64 {
 	if c.Load.Seed == 0 {
-		c.Load.Seed = rand.Uint64() >> 1
+		c.Load.Seed = result.RandomSeed()
 	}
 	return c.Load.Seed
 }

@@ -64,6 +64,10 @@ func (a *app) replay(file string, c *runConfig, printOnly bool) error {
 	if err != nil {
 		return cli.Usagef("%s: %v", file, err)
 	}
+	if rec.run.SeedRounded() {
+		a.Warnf("warning: a tool such as jq seems to have rounded the seed %d in %s, so the load will differ from the "+
+			"recorded one; replay the original file", rec.run.Seed, file)
+	}
 	if printOnly {
 		a.Begin()
 		_, err := fmt.Fprintln(a.Stdout(), "paxbench run "+cli.Quoted(args))

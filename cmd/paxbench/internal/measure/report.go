@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/paxbench/paxbench/bench/compare"
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/input"
 	"github.com/paxbench/paxbench/bench/report"
@@ -37,9 +36,8 @@ func newReport(a *app) *cobra.Command {
 		Use:   "report FILE...",
 		Short: "Turn records into text, JSON, Markdown, Go benchmark lines, HTML with plots, HdrHistogram files or JUnit",
 		Long: `report renders the records that 'paxbench run --output FILE' writes. It also renders the records of compare, failover,
-groups, metastability, scenario, search, sweep and systems as text, JSON, Markdown or HTML. The other formats need a
-single run, so among those commands they work only for failover and metastability. A comparison can also be written as
-JUnit.
+groups, metastability, scenario, search, sweep and systems as text, JSON, Markdown, HTML or JUnit. The other formats need
+a single run, so among those commands they work only for failover and metastability.
 
   text, markdown, go   for a terminal, for a CI step summary, for benchstat
   json                 the records themselves, one after the other; report and compare can read the result
@@ -147,36 +145,32 @@ func (a *app) runReport(c *reportConfig, files []string) error {
 	return writeTo(c.file, func(w io.Writer) error { return a.writeRecords(w, c, records) })
 }
 
-// writeRecords writes either runs or experiments. The formats for other programs can describe only runs, and junit
-// also comparisons. For other experiments they use the run embedded in its record.
+// writeRecords writes either runs or experiments. The formats for benchstat and HdrHistogram can describe only runs,
+// so they use the run embedded in an experiment's record.
 func (a *app) writeRecords(w io.Writer, c *reportConfig, records []*record) error {
 	var runs []report.Run
 	var experiments []report.Experiment
-	var comparisons []report.Comparison
 	asPage := c.format == "html" || slices.Contains(pageFormats, c.format)
 	for _, r := range records {
-		compared, _ := r.experiment.(*compare.Report)
 		switch repeat, _ := r.experiment.(*experiment.RepeatRecord); {
-		case compared != nil && c.format == "junit":
-			comparisons = append(comparisons, report.Comparison{Name: r.name, Report: compared})
-		case r.experiment != nil && asPage:
+		case r.experiment != nil && (asPage || c.format == "junit"):
 			experiments = append(experiments, report.Experiment{Name: r.name, Record: r.experiment})
 		case repeat != nil && c.format == "go" && len(records) == 1:
 			return repeat.GoBench(w)
-		case repeat != nil && (c.format == "go" || c.format == "junit"):
+		case repeat != nil && c.format == "go":
 			for i, run := range repeat.Runs {
 				runs = append(runs, report.Run{Name: fmt.Sprintf("%s (round %d)", r.name, i+1), Result: run})
 			}
 		case r.run == nil:
-			return cli.Usagef("%s: the record holds no single run, so --format %s does not apply; use %s or html", r.name,
+			return cli.Usagef("%s: the record holds no single run, so --format %s does not apply; use %s, html or junit", r.name,
 				c.format, strings.Join(pageFormats, ", "))
 		default:
 			runs = append(runs, report.Run{Name: r.name, Result: r.run})
 		}
 	}
 	switch {
-	case comparisons != nil:
-		return report.ComparisonsJUnit(w, comparisons, runs)
+	case c.format == "junit":
+		return report.ExperimentsJUnit(w, experiments, runs)
 	case experiments == nil:
 		return a.writeReport(w, c, runs)
 	case runs != nil:
@@ -222,8 +216,6 @@ func (a *app) writeReport(w io.Writer, c *reportConfig, runs []report.Run) error
 		return report.HTML(w, runs)
 	case "markdown":
 		return report.Markdown(w, runs)
-	case "junit":
-		return report.JUnit(w, runs)
 	case "hgrm":
 		return report.Hgrm(w, runs[0].Result, c.series)
 	case "hlog":

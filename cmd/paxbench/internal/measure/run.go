@@ -257,19 +257,16 @@ func runError(err error) error {
 	return err
 }
 
-// verdictCodes maps the verdicts of runs, experiments and comparisons to exit codes. Any other verdict is a success.
+// verdictCodes maps the results of experiment.GeneralVerdict to exit codes.
 var verdictCodes = map[string]int{
-	result.Violated: cli.ExitViolated, compare.Regression: cli.ExitRegression,
-	result.Missed: cli.ExitSLO, experiment.None: cli.ExitSLO, experiment.NotRecovered: cli.ExitSLO,
-	result.Invalid: cli.ExitInvalid, compare.Inconclusive: cli.ExitInvalid, experiment.Generator: cli.ExitInvalid,
-	experiment.Busy: cli.ExitInvalid, experiment.NotShown: cli.ExitInvalid,
-	experiment.Failed: cli.ExitRuntime,
+	result.OK: cli.ExitOK, result.Violated: cli.ExitViolated, compare.Regression: cli.ExitRegression,
+	result.Missed: cli.ExitSLO, result.Invalid: cli.ExitInvalid, experiment.Failed: cli.ExitRuntime,
 }
 
 // verdictCode returns a silent error with the exit code for verdict, or nil on success. An interrupted run exits with
 // 130 unless it violated safety, because no other verdict is reliable for a partial run.
 func verdictCode(verdict string, interrupted bool) error {
-	code := verdictCodes[verdict]
+	code := verdictCodes[experiment.GeneralVerdict(verdict)]
 	if interrupted && code != cli.ExitViolated {
 		code = cli.ExitInterrupted
 	}
