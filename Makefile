@@ -234,7 +234,7 @@ $(WORK)/example.json: | $(WORK)/paxbench
 publish = @{ sed -E 's/^ *("[a-z0-9_]*":) /\1/; s/^ *//' $(WORK)/$(1) | tr -d '\n'; echo; } | sed -E '$(2)' >$(RESULTS)/$(1)
 
 report: ## BENCHMARKS.md, its plots, and the figures in README.md and docs/, made of the records in results/
-	$(GO) run ./cmd/paxbench benchmarks $(RESULTS) -o $(BENCHMARKS) --readme README.md --readme docs/benchmark/report.md --family docs/internals/protocol.md
+	$(GO) run ./cmd/paxbench benchmarks $(RESULTS) -o $(BENCHMARKS) --readme README.md --readme docs/benchmark/report.md
 
 # make exits with 2 for any failed recipe, so the message names the real exit code.
 compare: ## this tree against BASE=revision: exact counts, then times interleaved (COMPAREFLAGS=more flags); bench/compare/revisions.sh BASE does the same and returns the exit code: 4 is a regression

@@ -39,7 +39,7 @@ func (p *Published) Pages(where string) Pages {
 	b.WriteString("# Benchmarks\n\n")
 	if link := plaintext.Link(where+"/", where+"/README.md"); len(p.Experiments) > 0 {
 		fmt.Fprintf(&b, "`make results` records these figures in %s, with the flags in %s, and `make report` generates "+
-			"this page.\n\n%s", link, plaintext.Link(planFile, where+"/"+planFile), p.method(mainTables))
+			"this page.\n\n%s", link, plaintext.Link(planFile, where+"/"+planFile), p.method(slices.Concat(mainTables, modeTables)))
 		p.writeTables(&b, "##", mainTables, where, made.Plots)
 	} else {
 		fmt.Fprintf(&b, "`make report` generates this page from the records in %s.\n\n", link)
@@ -48,6 +48,10 @@ func (p *Published) Pages(where string) Pages {
 	p.writeRuns(&b, where, made.Plots)
 	p.writeCurve(&b, where, made.Plots)
 	p.writeGroups(&b, where)
+	if len(p.Experiments) > 0 {
+		b.WriteString("## How do the modes of Paxos compare?\n\n")
+		p.writeTables(&b, "###", modeTables, where, made.Plots)
+	}
 	p.writePeers(&b, where)
 	p.writeSystems(&b, where, made.Plots)
 	if len(p.Experiments) == 0 && b.Len() == empty {

@@ -73,7 +73,7 @@ var mainTables = []publishedTable{
 		columns: faultColumns, ratio: gapColumn},
 }
 
-// modeTables are the tables of docs/internals/protocol.md.
+// modeTables are the tables of BENCHMARKS.md that compare the modes of Paxos.
 var modeTables = []publishedTable{
 	{name: "modes", title: "One command at a time", first: "Mode",
 		text: "Three nodes run the null state machine. Conflicts is the share of commands that two nodes propose at " +
@@ -88,7 +88,7 @@ var modeTables = []publishedTable{
 		columns: []column{p50Column}, ratio: p50Column},
 	{name: "mode-failover", title: "Losing the leader", first: "Mode",
 		text: "The leader is killed, or in basic Paxos a proposing node. Each mode is compared with " +
-			"[the same fault in Multi-Paxos](../../BENCHMARKS.md#what-does-a-killed-leader-cost).",
+			"the same fault in Multi-Paxos.",
 		columns: killColumns, ratio: gapColumn},
 	{name: "learn", title: "Learning strategies", first: "Votes are sent to",
 		text:    "Five nodes run Multi-Paxos with one command in flight. `--learn` selects who counts the votes.",

@@ -45,7 +45,7 @@ func TestBenchmarksAreGenerated(t *testing.T) {
 	for name, text := range made.Plots {
 		written["results/"+PlotsDir+"/"+name] = text
 	}
-	for _, name := range []string{"README.md", "docs/benchmark/report.md", "docs/internals/protocol.md"} {
+	for _, name := range []string{"README.md", "docs/benchmark/report.md"} {
 		page, err := os.ReadFile(filepath.Join(repository, name))
 		if err == nil {
 			written[name], err = p.Fill(string(page))
@@ -58,6 +58,10 @@ func TestBenchmarksAreGenerated(t *testing.T) {
 		if have, err := os.ReadFile(filepath.Join(repository, name)); err != nil || string(have) != want {
 			t.Errorf("%s does not match the records in results/ (%v); run make report", name, err)
 		}
+	}
+	begin, end := marks("family")
+	if block, err := p.Fill(begin + end); err != nil || !strings.Contains(block, "| basic |") {
+		t.Errorf("the block of the modes is not filled (%v):\n%s", err, block)
 	}
 	if files, err := os.ReadDir(filepath.Join(resultsDir, PlotsDir)); err != nil || len(files) != len(made.Plots) {
 		t.Errorf("there are %d plots, and the records make %d (%v); run make report", len(files), len(made.Plots), err)
