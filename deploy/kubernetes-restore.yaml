@@ -1,6 +1,6 @@
 # Creates a new volume for one node of kubernetes.yaml, and restores a backup into it from standard input. Replace
 # @NODE@ with the node's ID, and @VOLUME@ with an unused name for the StatefulSet's volume claim template. For the
-# commands, see "Restore a cluster" in docs/operate/recovery.md.
+# commands, see "Restore a cluster" in docs/operate/backup.md.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

@@ -76,9 +76,9 @@ func TestDocumentedRestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, x := range []struct{ file, heading, volume string }{
-		{"paxbench.service", "#### With systemd", "host%d/paxbench"},
-		{"compose.yaml", "#### With Compose", "paxbench_n%d"},
-		{"kubernetes.yaml", "#### With Kubernetes", "data-paxbench-%d"},
+		{"paxbench.service", "### With systemd", "host%d/paxbench"},
+		{"compose.yaml", "### With Compose", "paxbench_n%d"},
+		{"kubernetes.yaml", "### With Kubernetes", "data-paxbench-%d"},
 	} {
 		t.Run(x.file, func(t *testing.T) {
 			d, c, work := readDeployment(t, x.file), founders(t, 3, 3), t.TempDir()
@@ -99,7 +99,7 @@ func TestDocumentedRestore(t *testing.T) {
 					[]byte(local.Replace(string(pod))), 0o600)); err != nil {
 				t.Fatal(err)
 			}
-			recipe := local.Replace(codeAfter(t, "operate/recovery.md", x.heading, "sh"))
+			recipe := local.Replace(codeAfter(t, "operate/backup.md", x.heading, "sh"))
 			if x.file == "paxbench.service" {
 				recipe = strings.NewReplacer("/var/lib/private", "volumes/host$HOST",
 					"--node 1", "--node $HOST").Replace(recipe)

@@ -1,4 +1,4 @@
-# Stand-ins for the programs that the recipes in docs/operate/recovery.md call, so that a test can run a recipe as written.
+# Stand-ins for the programs that the recipes in docs/operate/backup.md call, so that a test can run a recipe as written.
 # A volume is a directory in volumes/. running/N links to the volume on which node N was last started. $PROGRAM is the
 # real paxbench. An unknown command fails.
 unknown() { echo "no stand-in for: $*" >&2; exit 64; }
