@@ -113,7 +113,8 @@ var layers = map[string]layer{
 		closed: true},
 	"internal/reconfig":    {imports: []string{"engine/api", "engine/paxos", "wire"}, closed: true},
 	"internal/rounds":      {closed: true},
-	"internal/lockrun":     {closed: true},
+	"internal/child":       {closed: true},
+	"internal/lockrun":     {imports: []string{"internal/child"}, closed: true},
 	"internal/openfiles":   {},
 	"internal/httpserver":  {imports: []string{"internal/openfiles"}},
 	"internal/plaintext":   {},
@@ -134,7 +135,7 @@ var layers = map[string]layer{
 	"bench/internal/launch": {imports: benchImports},
 	"bench/internal/own":    {imports: benchImports},
 	// These three serve every system, so they must not import the engine.
-	"bench/internal/host":  {imports: []string{"bench"}},
+	"bench/internal/host":  {imports: []string{"bench", "internal/child"}},
 	"bench/internal/fault": {imports: []string{"bench", "bench/internal/host", "wire"}},
 	"bench/internal/runner": {imports: []string{"bench", "bench/internal/host", "bench/internal/fault",
 		"internal/rounds"}},
@@ -175,7 +176,7 @@ var benchImports = []string{
 	"engine/history", "engine/kv/diskkv", "internal/openfiles",
 	"batching", "wire", "internal/bounded", "internal/plaintext", "internal/admin", "internal/nodeconfig",
 	"internal/buildinfo", "internal/faultdisk", "internal/outfile", "internal/tabular", "internal/units", "internal/systems",
-	"internal/machine", "internal/rounds",
+	"internal/machine", "internal/rounds", "internal/child",
 	"bench", "bench/cluster", "bench/internal/launch", "bench/internal/own", "bench/internal/host",
 	"bench/internal/fault", "bench/internal/runner", "bench/system",
 }

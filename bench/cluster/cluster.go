@@ -8,7 +8,6 @@ package cluster
 
 import (
 	"context"
-	"os/exec"
 
 	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/bench/internal/launch"
@@ -21,8 +20,6 @@ type (
 	Cluster = launch.Cluster
 	// Member is one node of a cluster. It remains valid across restarts of the node.
 	Member = launch.Member
-	// Piped is a process with pipes to its standard input and output.
-	Piped = host.Piped
 	// Port reserves a loopback TCP port across restarts of the process that listens on it.
 	Port = host.Port
 )
@@ -42,21 +39,6 @@ func Start(ctx context.Context, config Config) (*Cluster, error) { return launch
 
 // ReservePort reserves an unused port.
 func ReservePort() (*Port, error) { return host.ReservePort() }
-
-// StartProcess starts a child process that dies when this process does. ended receives the result of cmd.Wait.
-func StartProcess(cmd *exec.Cmd) (ended <-chan error, err error) { return host.StartProcess(cmd) }
-
-// StartPiped is like StartProcess but connects pipes to the child.
-func StartPiped(cmd *exec.Cmd) (*Piped, error) { return host.StartPiped(cmd) }
-
-// StartSelf runs a subcommand of binary, or of the running program if binary is empty, with pipes.
-func StartSelf(binary, command string) (*Piped, error) { return host.StartSelf(binary, command) }
-
-// Tie configures cmd so that the child gets its own process group and, on Linux, dies with the thread that starts it.
-func Tie(cmd *exec.Cmd) { host.Tie(cmd) }
-
-// ChildEnv returns environ without the PAXBENCH_ variables.
-func ChildEnv(environ []string) []string { return host.ChildEnv(environ) }
 
 // WithProcs returns environ with GOMAXPROCS set to n, or environ unchanged if n is 0.
 func WithProcs(environ []string, n int) []string { return host.WithProcs(environ, n) }

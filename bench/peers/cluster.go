@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/rpc"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -28,7 +27,6 @@ const (
 	stopLimit    = 10 * time.Second
 	pollInterval = 10 * time.Millisecond
 	stateLimit   = 5 * time.Second
-	logTail      = 2 << 10
 	loadMargin   = 30 * time.Second // how long a load may overrun its length
 )
 
@@ -75,11 +73,10 @@ type cluster struct {
 
 // process is a child process that runs one or more replicas.
 type process struct {
-	*host.Piped
-	ids     []int
-	calls   *rpc.Client // RPC client for the child's node.Node
-	logPath string
-	killed  bool
+	*host.Daemon
+	ids    []int
+	calls  *rpc.Client // RPC client for the child's node.Node
+	killed bool
 }
 
 func startCluster(ctx context.Context, c clusterConfig) (_ *cluster, err error) {
@@ -125,7 +122,7 @@ func startCluster(ctx context.Context, c clusterConfig) (_ *cluster, err error) 
 		if c.Profile != "" {
 			nc.Profile = filepath.Join(c.Profile, c.Engine.Name+"-"+node.IDList(g)+".pprof")
 		}
-		p, err := k.spawn(nc)
+		p, err := k.spawn(ctx, nc)
 		if err != nil {
 			return nil, err
 		}
@@ -174,7 +171,7 @@ func (k *cluster) seenFrom(id int, addrs []string) []string {
 	return seen
 }
 
-func (k *cluster) spawn(nc node.Config) (*process, error) {
+func (k *cluster) spawn(ctx context.Context, nc node.Config) (*process, error) {
 	name := "process-" + strings.ReplaceAll(node.IDList(nc.IDs), ",", "-")
 	work := filepath.Join(k.dir, name)
 	if err := os.Mkdir(work, 0o755); err != nil {
@@ -199,23 +196,18 @@ func (k *cluster) spawn(nc node.Config) (*process, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &process{ids: nc.IDs, logPath: filepath.Join(work, "log")}
-	logFile, err := os.Create(p.logPath)
-	if err != nil {
-		return nil, err
-	}
-	defer logFile.Close()
-	cmd := exec.Command(self)
-	cmd.Dir, cmd.Stderr = work, logFile
-	env := host.WithProcs(os.Environ(), procs(k.config.Engine, k.config.Replicas, k.config.Single))
-	cmd.Env = append(env, node.Variable+"="+string(text), fmt.Sprintf("GOGC=%d", k.config.GOGC))
-	if p.Piped, err = host.StartPiped(cmd); err != nil {
+	env := host.WithProcs([]string{node.Variable + "=" + string(text), fmt.Sprintf("GOGC=%d", k.config.GOGC)},
+		procs(k.config.Engine, k.config.Replicas, k.config.Single))
+	command := host.Command{Path: self, Args: []string{self}, Env: env, Dir: work, Log: filepath.Join(work, "log")}
+	p := &process{ids: nc.IDs}
+	// The next call reports an unexpected exit.
+	if p.Daemon, err = host.StartDaemon(ctx, host.NewLocal(work), name, command, func(error) {}); err != nil {
 		return nil, err
 	}
 	p.calls = rpc.NewClient(struct {
 		io.Reader
 		io.WriteCloser
-	}{p.Out, p.In})
+	}{p.Out(), p.In()})
 	return p, nil
 }
 
@@ -234,8 +226,7 @@ func (p *process) ask(ctx context.Context, limit time.Duration, method string, a
 	if err == nil {
 		return nil
 	}
-	log, _ := os.ReadFile(p.logPath) // the log is optional context for the error
-	return fmt.Errorf("replica %s: %s: %w; the end of its log:\n%s", node.IDList(p.ids), method, err, log[max(0, len(log)-logTail):])
+	return fmt.Errorf("replica %s: %s: %w%s", node.IDList(p.ids), method, err, p.Tail())
 }
 
 // replica is a replica's reported state, together with its process.
@@ -370,7 +361,8 @@ func (k *cluster) verify(ctx context.Context) error {
 // kill kills a process with SIGKILL.
 func (k *cluster) kill(p *process) {
 	p.killed = true
-	p.End()
+	_ = p.Kill()
+	_ = p.Out().Close()
 }
 
 // stop shuts down all processes, kills those that do not exit in time, and removes the data.
@@ -378,18 +370,14 @@ func (k *cluster) stop() {
 	for _, p := range k.processes {
 		_ = p.calls.Close() // a node exits when its standard input is closed
 	}
-	over := time.After(stopLimit)
+	waiting, cancel := context.WithTimeout(context.Background(), stopLimit)
+	defer cancel()
 	for _, p := range k.processes {
-		if p.killed {
-			continue
-		}
 		select {
-		case <-p.Ended:
-			_ = p.Out.Close()
-		case <-over:
-			over = time.After(0)
-			p.End()
+		case <-p.Exited():
+		case <-waiting.Done():
 		}
+		k.kill(p)
 	}
 	k.processes = nil
 	if k.links != nil {

@@ -139,12 +139,17 @@ type Node struct {
 	Files     []string // the copies of the files that System.Find returned, in the same order
 }
 
-// Command describes a node's process. The benchmark sends its signals to this process, so a wrapper script must exec
-// the server.
+// Command describes a node's process. Signals go to this process and to the processes that it starts. The node ends when
+// this process does, so a wrapper script must exec the server.
 type Command struct {
 	Args  []string          // the program and its arguments; a name without a slash is looked up in the host's PATH
 	Env   []string          // additional environment variables, as NAME=value
 	Write map[string]string // files to write before the start, by path
+
+	// CleanEnv keeps the user's settings away from the node. The node then inherits only PATH, HOME, USER, LOGNAME,
+	// TMPDIR, TZ, LD_LIBRARY_PATH, JAVA_HOME and the variables of the Go runtime, and its locale is C.UTF-8. Otherwise
+	// it inherits all variables except those of paxbench. Set it unless the server needs more.
+	CleanEnv bool
 }
 
 // Status is one node's view of itself.

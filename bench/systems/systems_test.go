@@ -91,6 +91,21 @@ func TestHealthy(t *testing.T) {
 	})
 }
 
+// TestUserEnvironment checks that the variables of a user's own servers do not reach the nodes. Each of these would
+// keep a node from starting.
+func TestUserEnvironment(t *testing.T) {
+	t.Setenv("ETCD_CONFIG_FILE", t.TempDir()+"/missing")
+	t.Setenv("JAVA_TOOL_OPTIONS", "-XX:+NoSuchOption")
+	for _, s := range systems {
+		t.Run(s.Info().Name, func(t *testing.T) {
+			c := bench.DefaultConfig()
+			c.System, c.DataDir, c.NoProbe, c.AllowMemory = os.Args[0]+":"+s.Info().Name, t.TempDir(), true, true
+			c.Load.Rate, c.Load.Warmup, c.Load.Duration = 200, 0, time.Second
+			wantSafe(t, run(t, c))
+		})
+	}
+}
+
 // TestStaleReads checks that the cheap read works, and that the result does not call it linearizable.
 func TestStaleReads(t *testing.T) {
 	each(t, func(t *testing.T, _ system.System, c bench.Config) {

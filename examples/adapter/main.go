@@ -45,9 +45,9 @@ func (example) Command(c system.Cluster, n system.Node) (system.Command, error) 
 		"--peers", strings.Join(peers, ","), "--data-dir", n.DataDir, "--fsync", c.Options["fsync"]}
 	if n.Restart {
 		// A power loss may leave a partial write at the end of the log.
-		return system.Command{Args: append(args, "--accept-torn-tail")}, nil
+		return system.Command{Args: append(args, "--accept-torn-tail"), CleanEnv: true}, nil
 	}
-	return system.Command{Args: append(args, "--bootstrap")}, nil
+	return system.Command{Args: append(args, "--bootstrap"), CleanEnv: true}, nil
 }
 
 // Prepare has nothing to create, because the namespace is only a prefix of the keys.

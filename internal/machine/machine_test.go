@@ -14,6 +14,11 @@ func TestParseMount(t *testing.T) {
 	if want := (Disk{Mount: "/mnt 2", Type: "ext3", Device: "/dev/root"}); !ok || m.Disk != want {
 		t.Errorf("got %+v, %v", m, ok)
 	}
+	// The file system 9p does not escape its options. Such a row, as on WSL, makes procfs reject the whole table, and
+	// with it the warnings about every other disk. This package therefore has its own parser.
+	if m, ok := parseMount(`9 8 0:7 / /Docker/host rw - 9p C:\134 rw,aname=drvfs;path=C:\Program Files`); !ok || m.Type != "9p" {
+		t.Errorf("a space in the options: got %+v, %v", m, ok)
+	}
 	if _, ok := parseMount("36 35 98:0"); ok {
 		t.Error("a truncated row was accepted")
 	}

@@ -25,9 +25,9 @@ import (
 const (
 	statusLimit = 2 * time.Second
 	pollPause   = 25 * time.Millisecond
-	// rivalLimit is how long Leader waits for a second node that claims to lead.
-	rivalLimit = 100 * time.Millisecond
-	stopLimit  = 30 * time.Second
+	// secondClaimLimit is how long Leader waits for a second node that claims to lead.
+	secondClaimLimit = 100 * time.Millisecond
+	stopLimit        = 30 * time.Second
 )
 
 // cluster is the fault.Cluster of the nodes that a run has started.
@@ -129,7 +129,7 @@ func (c *cluster) poll(ctx context.Context) (index int, applied uint64, err erro
 	statuses := make([]system.Status, len(c.nodes))
 	err = c.each(func(n *node) (err error) {
 		if statuses[n.index], err = n.status(ctx); statuses[n.index].Leader {
-			time.AfterFunc(rivalLimit, cancel)
+			time.AfterFunc(secondClaimLimit, cancel)
 		}
 		return err
 	})
@@ -219,7 +219,8 @@ func (n *node) Start(ctx context.Context) error {
 	}
 	run := n.starts + 1
 	d, err := host.StartDaemon(ctx, h, fmt.Sprintf("%s node %d", q.System, n.index+1), host.Command{
-		Path: command.Args[0], Args: command.Args, Env: command.Env, Log: n.place.Log, LogOutput: true,
+		Path: command.Args[0], Args: command.Args, Env: command.Env, CleanEnv: command.CleanEnv,
+		Log: n.place.Log, LogOutput: true,
 	}, func(err error) { n.exited(run, err) })
 	if err != nil {
 		if program := command.Args[0]; !strings.Contains(program, "/") {

@@ -34,7 +34,7 @@ func Agent(ctx context.Context, in io.Reader, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	a := &agent{local: NewLocal(""), children: map[int]*child{}}
+	a := &agent{local: NewLocal(""), children: map[int]Process{}}
 	for {
 		conn, err := session.AcceptStreamWithContext(ctx)
 		if err != nil {
@@ -52,7 +52,7 @@ type agent struct {
 
 	mu       sync.Mutex
 	finished bool // nothing more may be started
-	children map[int]*child
+	children map[int]Process
 	started  int // the number of children so far
 	volumes  []*volume
 	table    *table       // nil unless the site filters packets
@@ -155,10 +155,11 @@ func (a *agent) finish(keepData bool) error {
 		errs = append(errs, v.release()) // a process that waits for a frozen file system cannot die
 	}
 	for _, c := range a.children {
-		c.end()
+		_ = c.Signal(syscall.SIGKILL)
+		<-c.Exited()
 	}
 	if a.table != nil {
-		a.table.guard.fire()
+		a.table.guard.Fire()
 	}
 	for _, v := range a.volumes {
 		errs = append(errs, v.close(keepData))

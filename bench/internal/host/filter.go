@@ -9,12 +9,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/paxbench/paxbench/internal/child"
 )
 
 // table is the run's own nftables table on one host. It exists only while packets are dropped.
 type table struct {
 	name  string // with its family
-	guard *guard
+	guard *child.Guard
 }
 
 // newTable checks that the host can filter packets.
@@ -27,7 +29,7 @@ func newTable() (t *table, err error) {
 	if err := runTool(t.adding(rules{})+t.deleting(), "nft", "-f", "-"); err != nil {
 		return nil, fmt.Errorf("network faults need nftables in the kernel, and CAP_NET_ADMIN: %w", err)
 	}
-	t.guard, err = startGuard("nft delete table " + t.name)
+	t.guard, err = child.StartGuard("nft delete table " + t.name)
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,8 @@ import (
 	"context"
 	"io"
 	"syscall"
+
+	"github.com/paxbench/paxbench/internal/child"
 )
 
 // Host is one machine, or one network namespace. It is safe for concurrent use. Paths are paths on the host.
@@ -43,10 +45,16 @@ type Command struct {
 	Path string   // the program; a name without a slash is looked up in the host's PATH
 	Args []string // the arguments, starting with the program's name
 	Env  []string // added to the host's environment, from which the PAXBENCH_ variables are removed
+	Dir  string   // the working directory, or "" for the host's
+	// CleanEnv reduces the host's environment to what child.CleanEnv keeps.
+	CleanEnv bool
 	// Log is the file to which standard error is appended. If it is empty, it goes to this process's standard error.
 	Log string
-	// LogOutput appends standard output to Log too. Process.Out is then empty.
+	// LogOutput appends standard output to Log too. Process.Out must not be used then.
 	LogOutput bool
+
+	Scope  child.Scope // the default includes the process's own children
+	Spaces spaces      // the new namespaces of an agent
 }
 
 // Process is a running process.
@@ -57,7 +65,7 @@ type Process interface {
 	Out() io.ReadCloser
 	// PID returns the process ID on its host.
 	PID() int
-	// Signal sends a signal. It returns nil if the process has already exited.
+	// Signal sends a signal to the processes in Command.Scope. It returns nil if the process has already exited.
 	Signal(sig syscall.Signal) error
 	// Exited returns a channel that is closed when the process has exited or its host is lost.
 	Exited() <-chan struct{}
@@ -66,11 +74,10 @@ type Process interface {
 }
 
 // Exit describes how a process ended.
-type Exit struct {
-	Success bool
-	Text    string // such as "exit status 1" or "signal: killed"
-	CPU     int64  // the CPU time that it used, in nanoseconds
-}
+type Exit = child.Exit
+
+// SelfBinary is the path of the running program.
+const SelfBinary = child.SelfBinary
 
 // Volume is a file system that the run created for one node's data.
 type Volume interface {

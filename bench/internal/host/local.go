@@ -9,11 +9,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"sync"
-	"syscall"
 
 	"github.com/paxbench/paxbench/bench/env"
+	"github.com/paxbench/paxbench/internal/child"
 )
 
 // Local is this machine, used without an agent. Its ports are on the loopback interface.
@@ -79,14 +78,17 @@ func (l *Local) Close() {
 	}
 }
 
-func (*Local) Start(_ context.Context, c Command) (Process, error) { return startLocal(c, spaces{}) }
+func (*Local) Start(_ context.Context, c Command) (Process, error) { return startLocal(c) }
 
-func startLocal(c Command, in spaces) (Process, error) {
-	cmd := exec.Command(cmp.Or(c.Path, SelfBinary))
-	if err := in.apply(cmd); err != nil {
+func startLocal(c Command) (Process, error) {
+	cmd, environ := exec.Command(cmp.Or(c.Path, SelfBinary)), child.Env
+	if err := c.Spaces.apply(cmd); err != nil {
 		return nil, err
 	}
-	cmd.Args, cmd.Env, cmd.Stderr = c.Args, append(ChildEnv(os.Environ()), c.Env...), os.Stderr
+	if c.CleanEnv {
+		environ = child.CleanEnv
+	}
+	cmd.Args, cmd.Dir, cmd.Env, cmd.Stderr = c.Args, c.Dir, append(environ(os.Environ()), c.Env...), os.Stderr
 	if c.Log != "" {
 		log, err := os.OpenFile(c.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 		if err != nil {
@@ -95,56 +97,15 @@ func startLocal(c Command, in spaces) (Process, error) {
 		defer log.Close() // the child has its own descriptor
 		cmd.Stderr = log
 	}
-	piped, err := startPiped(cmd, c.LogOutput)
+	if c.LogOutput {
+		cmd.Stdout = cmd.Stderr
+	}
+	p, err := child.StartPiped(cmd, c.Scope)
 	if err != nil {
 		return nil, err
 	}
-	return watch(piped), nil
-}
-
-func watch(piped *Piped) Process {
-	p := &localProcess{piped: piped, exited: make(chan struct{})}
-	go func() {
-		<-piped.Ended // the error adds nothing to ProcessState
-		close(p.exited)
-	}()
-	return p
-}
-
-func startPiped(cmd *exec.Cmd, logOutput bool) (*Piped, error) {
-	if !logOutput {
-		return StartPiped(cmd)
+	if c.LogOutput {
+		p.Out().Close()
 	}
-	in, err := cmd.StdinPipe()
-	if err != nil {
-		return nil, err
-	}
-	cmd.Stdout = cmd.Stderr
-	ended, err := StartProcess(cmd)
-	return &Piped{in, io.NopCloser(strings.NewReader("")), ended, cmd}, err
-}
-
-type localProcess struct {
-	piped  *Piped
-	exited chan struct{}
-}
-
-func (p *localProcess) In() io.WriteCloser      { return p.piped.In }
-func (p *localProcess) Out() io.ReadCloser      { return p.piped.Out }
-func (p *localProcess) PID() int                { return p.piped.cmd.Process.Pid }
-func (p *localProcess) Exited() <-chan struct{} { return p.exited }
-
-func (p *localProcess) Signal(sig syscall.Signal) error {
-	if err := p.piped.cmd.Process.Signal(sig); !errors.Is(err, os.ErrProcessDone) {
-		return err
-	}
-	return nil
-}
-
-func (p *localProcess) Exit() Exit {
-	s := p.piped.cmd.ProcessState
-	if s == nil {
-		return Exit{Text: "ended"}
-	}
-	return Exit{Success: s.Success(), Text: s.String(), CPU: int64(s.UserTime() + s.SystemTime())}
+	return p, nil
 }

@@ -15,13 +15,14 @@ import (
 	"time"
 )
 
+var roles = map[string]func() error{
+	AgentCommand: func() error { return Agent(context.Background(), os.Stdin, os.Stdout) },
+	"listen":     listen,
+	"doomed":     doomedRun,
+}
+
 // TestMain lets the test binary play the agent, a node, and a run that gets killed.
 func TestMain(m *testing.M) {
-	roles := map[string]func() error{
-		AgentCommand: func() error { return Agent(context.Background(), os.Stdin, os.Stdout) },
-		"listen":     listen,
-		"doomed":     doomedRun,
-	}
 	if len(os.Args) < 2 || roles[os.Args[1]] == nil {
 		os.Exit(m.Run())
 	}

@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"github.com/paxbench/paxbench/internal/child"
 )
 
 // This file builds sites on this machine that need agents.
@@ -77,11 +79,12 @@ const namespaceRemedy = "run as root with CAP_SYS_ADMIN and CAP_NET_ADMIN, or fo
 // startAgent starts r's agent on this machine, as a child of parent's agent, or of this process if parent is nil.
 func (s *Site) startAgent(ctx context.Context, r, parent *remote, in spaces) (err error) {
 	r.binary = s.plan.Binary
-	c := Command{Path: r.binary, Args: []string{filepath.Base(identify(r.binary)), AgentCommand}}
+	c := Command{Path: r.binary, Args: []string{filepath.Base(identify(r.binary)), AgentCommand}, Spaces: in,
+		Scope: child.Single} // its guards must outlive it
 	if parent == nil {
-		r.carrier, err = startLocal(c, in)
+		r.carrier, err = startLocal(c)
 	} else {
-		r.carrier, err = parent.start(ctx, c, in)
+		r.carrier, err = parent.Start(ctx, c)
 	}
 	if errors.Is(err, syscall.EPERM) || errors.Is(err, syscall.ENOSPC) {
 		return fmt.Errorf("cannot create namespaces (%w); %s", err, namespaceRemedy)

@@ -17,34 +17,17 @@ import (
 // spaces selects the new namespaces that a process gets.
 type spaces struct{ User, Net, Mount bool }
 
-type startRequest struct {
-	Command
-	Spaces spaces
-}
-
 // started identifies a child. Unlike its PID, its ID is never reused.
 type started struct{ ID, PID int }
 
-// child is a process that the agent started.
-type child struct {
-	Process
-	group *guard // kills the process group; Pdeathsig alone would miss the child's own children
-}
-
-func (c *child) end() {
-	_ = c.Signal(syscall.SIGKILL)
-	c.group.fire()
-	<-c.Exited()
-}
-
 // opStart starts a process. The stream then carries its input one way, and its Exit the other way.
-var opStart = define("start", func(a *agent, q startRequest, s *stream) (started, error) {
+var opStart = define("start", func(a *agent, q Command, s *stream) (started, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.finished {
 		return started{}, errFinished
 	}
-	p, err := startLocal(q.Command, q.Spaces)
+	p, err := startLocal(q)
 	if errors.Is(err, exec.ErrNotFound) {
 		return started{}, fmt.Errorf("%s is not in PATH (%s); install it on this host", q.Path, os.Getenv("PATH"))
 	} else if err != nil {
@@ -53,12 +36,8 @@ var opStart = define("start", func(a *agent, q startRequest, s *stream) (started
 		}
 		return started{}, err
 	}
-	group, err := startGuard(fmt.Sprintf("kill -9 -%d", p.PID()))
-	if err != nil {
-		return started{}, errors.Join(err, p.Signal(syscall.SIGKILL), p.Out().Close())
-	}
 	a.started++
-	a.children[a.started] = &child{p, group}
+	a.children[a.started] = p
 	s.then = func() {
 		go func() {
 			_, _ = io.Copy(p.In(), s)
@@ -68,14 +47,10 @@ var opStart = define("start", func(a *agent, q startRequest, s *stream) (started
 		<-p.Exited()
 		_ = s.send(p.Exit())
 	}
-	go func() {
-		<-p.Exited()
-		group.fire()
-	}()
 	return started{a.started, p.PID()}, nil
 })
 
-func (a *agent) child(id int) *child {
+func (a *agent) child(id int) Process {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.children[id]
@@ -96,11 +71,7 @@ var opSignal = define("signal", func(a *agent, q signalRequest, _ *stream) (none
 })
 
 func (r *remote) Start(ctx context.Context, c Command) (Process, error) {
-	return r.start(ctx, c, spaces{})
-}
-
-func (r *remote) start(ctx context.Context, c Command, in spaces) (Process, error) {
-	id, control, err := opStart.open(ctx, r, startRequest{c, in})
+	id, control, err := opStart.open(ctx, r, c)
 	if err != nil {
 		return nil, err
 	}

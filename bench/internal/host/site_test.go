@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/internal/child"
 	"github.com/paxbench/paxbench/internal/testlong"
 )
 
@@ -222,9 +223,9 @@ func checkKill(t *testing.T, p Plan, agents bool) {
 	if p.Hosts != nil {
 		mark = "SSH_CONNECTION="
 	}
-	piped := must(StartPiped(cmd))
-	defer piped.Out.Close()
-	devices := strings.Fields(must(bufio.NewReader(piped.Out).ReadString('\n')))
+	piped := must(child.StartPiped(cmd, child.Single))
+	defer piped.Out().Close()
+	devices := strings.Fields(must(bufio.NewReader(piped.Out()).ReadString('\n')))
 	// A device may be reused at once by another run, so it is identified by its image.
 	image := func(device string) string {
 		name, _ := os.ReadFile("/sys/block/" + device + "/loop/backing_file")
@@ -263,7 +264,7 @@ func checkKill(t *testing.T, p Plan, agents bool) {
 			_ = syscall.Kill(pid, sig)
 		}
 	}
-	<-piped.Ended
+	<-piped.Exited()
 	eventually(t, func() string {
 		for device, name := range images {
 			if image(device) == name {

@@ -17,6 +17,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/paxbench/paxbench/internal/child"
 )
 
 // defaultHostDir is on a disk on most systems, unlike /tmp.
@@ -172,12 +174,12 @@ func (s *Site) startSSH(r *remote) (shell, error) {
 	cmd.WaitDelay = 100 * time.Millisecond // a ControlMaster process may keep standard error open
 	// Without a terminal, even the ssh for a jump host, which ignores BatchMode, fails instead of prompting.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	piped, err := StartPiped(cmd)
+	p, err := child.StartPiped(cmd, child.Single) // a ControlMaster and its ProxyCommand may outlive it
 	if err != nil {
 		return shell{}, fmt.Errorf("%w; install OpenSSH's client, or name another ssh program", err)
 	}
-	r.carrier = watch(piped)
-	return shell{r, bufio.NewReader(piped.Out)}, nil
+	r.carrier = p
+	return shell{r, bufio.NewReader(p.Out())}, nil
 }
 
 // upload creates the run's directory under base, as $d, and copies the agent's program into it.

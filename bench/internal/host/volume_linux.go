@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/paxbench/paxbench/internal/child"
 )
 
 // These requests are missing from package unix. The direction bits of a request differ between architectures, so they
@@ -39,9 +41,9 @@ type volume struct {
 	// root is the root directory of the mount, or nil if there is none. Every fault acts on this descriptor, never on
 	// a path, so it cannot hit another file system.
 	root   *os.File
-	guard  *guard // set whenever root is
-	off    bool   // the file system was shut down
-	ending bool   // the run is over, so a late freeze must not block its cleanup
+	guard  *child.Guard // set whenever root is
+	off    bool         // the file system was shut down
+	ending bool         // the run is over, so a late freeze must not block its cleanup
 }
 
 func newVolume(dir string, size int64) (*volume, error) {
@@ -123,7 +125,7 @@ func (v *volume) mount() error {
 		err = fmt.Errorf("%s is not the file system that was just mounted there", v.dir)
 	}
 	if err == nil {
-		v.guard, err = startGuard("fsfreeze -u /proc/self/fd/3", root)
+		v.guard, err = child.StartGuard("fsfreeze -u /proc/self/fd/3", root)
 	}
 	if err != nil {
 		return errors.Join(err, root.Close())
@@ -136,7 +138,7 @@ func (v *volume) unmount() error {
 	if v.root == nil {
 		return nil
 	}
-	v.guard.fire()
+	v.guard.Fire()
 	v.root.Close()
 	v.root = nil
 	// The kernel may release the files of a process shortly after its exit.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/disk"
 	"github.com/paxbench/paxbench/bench/internal/host"
+	"github.com/paxbench/paxbench/internal/child"
 	"github.com/paxbench/paxbench/internal/nodeconfig"
 )
 
@@ -22,7 +23,9 @@ func startChild(ctx context.Context, m *Member, nc nodeconfig.NodeConfig) (runne
 	if c.Pprof {
 		args = append(args, "--pprof", "127.0.0.1:0")
 	}
+	scope := child.Single // serve starts no processes
 	if c.NodeBinary != "" {
+		scope = child.Tree
 		if c.Disks {
 			nc.Disk = disk.New() // tells the child to create its own
 		}
@@ -37,7 +40,8 @@ func startChild(ctx context.Context, m *Member, nc nodeconfig.NodeConfig) (runne
 		return nil, err
 	}
 	p, err := StartProcess(ctx, m.place.Host, fmt.Sprintf("node %d", m.node),
-		host.Command{Path: binary, Args: args, Env: host.WithProcs(nil, c.Procs), Log: m.place.Log}, m.cluster.fail)
+		host.Command{Path: binary, Args: args, Env: host.WithProcs(nil, c.Procs), Log: m.place.Log, Scope: scope},
+		m.cluster.fail)
 	if err != nil {
 		return nil, err
 	}

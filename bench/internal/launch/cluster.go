@@ -1,9 +1,8 @@
 // Package launch starts and stops the nodes of a cluster of the engine, as `paxbench serve` processes on a site's hosts
 // or inside this process.
 //
-// Two independent mechanisms keep children from outliving the parent. The kernel kills a child when the thread that
-// forked it exits (Pdeathsig). A child also exits when its standard input is closed, and only the parent holds the
-// other end of that pipe.
+// Package child keeps the nodes from outliving the parent. A node also exits when its standard input is closed, and only
+// the parent holds the other end of that pipe.
 package launch
 
 import (

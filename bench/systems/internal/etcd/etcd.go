@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -64,7 +65,11 @@ func (System) Command(c system.Cluster, n system.Node) (system.Command, error) {
 		members = append(members, fmt.Sprintf("node%d=http://%s", i+1, addrs[peerPort]))
 	}
 	clients, peers := "http://"+c.Nodes[n.Index][clientPort], "http://"+c.Nodes[n.Index][peerPort]
-	return system.Command{Args: []string{n.Files[0],
+	var env []string
+	if arch := os.Getenv("ETCD_UNSUPPORTED_ARCH"); arch != "" { // some builds do not start without it
+		env = []string{"ETCD_UNSUPPORTED_ARCH=" + arch}
+	}
+	return system.Command{CleanEnv: true, Env: env, Args: []string{n.Files[0],
 		fmt.Sprintf("--name=node%d", n.Index+1), "--data-dir=" + n.DataDir,
 		"--listen-client-urls=" + clients, "--advertise-client-urls=" + clients,
 		"--listen-peer-urls=" + peers, "--initial-advertise-peer-urls=" + peers,

@@ -76,7 +76,8 @@ func (System) Command(c system.Cluster, n system.Node) (system.Command, error) {
 			strings.Join(routes, ", "))
 	}
 	file := path.Join(n.ConfigDir, "nats.conf")
-	return system.Command{Args: []string{n.Files[0], "-c", file}, Write: map[string]string{file: config}}, nil
+	return system.Command{Args: []string{n.Files[0], "-c", file}, Write: map[string]string{file: config},
+		CleanEnv: true}, nil
 }
 
 // client uses the subjects of a bucket directly. jetstream.KeyValue would choose the kind of read once for all

@@ -79,6 +79,7 @@ func (*System) Command(c system.Cluster, n system.Node) (system.Command, error) 
 	}
 	file := path.Join(n.ConfigDir, "zoo.cfg")
 	return system.Command{
+		CleanEnv: true,
 		Args: []string{"java", "-Xmx1g", "-XX:-UsePerfData", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
 			"-cp", strings.Join(n.Files, ":"), "org.apache.zookeeper.server.quorum.QuorumPeerMain", file},
 		// Every start writes myid, because nothing syncs it and a power loss may take it.

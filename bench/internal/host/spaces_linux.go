@@ -6,15 +6,10 @@ import (
 	"syscall"
 )
 
-// Tie configures cmd so that the child is killed when the thread that starts it exits. It also puts the child in its
-// own process group, so that ^C reaches only the parent, which then shuts its children down gracefully.
-func Tie(cmd *exec.Cmd) {
-	ownGroup(cmd).Pdeathsig = syscall.SIGKILL
-}
-
 // apply makes cmd start in the selected namespaces. In a user namespace, it runs as root.
 func (s spaces) apply(cmd *exec.Cmd) error {
-	attr := ownGroup(cmd)
+	attr := &syscall.SysProcAttr{}
+	cmd.SysProcAttr = attr
 	if s.User {
 		attr.Cloneflags |= syscall.CLONE_NEWUSER
 		attr.UidMappings = []syscall.SysProcIDMap{{HostID: os.Geteuid(), Size: 1}}

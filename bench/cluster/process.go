@@ -1,0 +1,67 @@
+package cluster
+
+import (
+	"cmp"
+	"io"
+	"os"
+	"os/exec"
+
+	"github.com/paxbench/paxbench/internal/child"
+)
+
+// StartProcess starts a child process that dies when this process does. ended receives the result of cmd.Wait.
+func StartProcess(cmd *exec.Cmd) (ended <-chan error, err error) {
+	p, err := child.Start(cmd, child.Single)
+	if err != nil {
+		return nil, err
+	}
+	return waitFor(p), nil
+}
+
+func waitFor(p *child.Process) <-chan error {
+	ended := make(chan error, 1)
+	go func() { ended <- p.Wait() }()
+	return ended
+}
+
+// Piped is a process with pipes to its standard input and output.
+type Piped struct {
+	In    io.WriteCloser
+	Out   io.ReadCloser
+	Ended <-chan error
+	cmd   *exec.Cmd
+}
+
+// StartPiped is like StartProcess but connects pipes to the child. Out stays readable after the exit.
+func StartPiped(cmd *exec.Cmd) (*Piped, error) {
+	cmd.Stdout = nil
+	p, err := child.StartPiped(cmd, child.Single)
+	if err != nil {
+		return nil, err
+	}
+	return &Piped{p.In(), p.Out(), waitFor(p), cmd}, nil
+}
+
+// Kill kills the process. It returns an error if the process has already exited.
+func (p *Piped) Kill() error { return p.cmd.Process.Kill() }
+
+// End kills the process and waits for it to exit.
+func (p *Piped) End() {
+	_ = p.Kill()
+	<-p.Ended
+	_ = p.Out.Close()
+}
+
+// StartSelf runs a subcommand of binary, or of the running program if binary is empty, with pipes. The child shares
+// this process's standard error.
+func StartSelf(binary, command string) (*Piped, error) {
+	cmd := exec.Command(cmp.Or(binary, SelfBinary), command)
+	cmd.Stderr, cmd.Env = os.Stderr, child.Env(os.Environ())
+	return StartPiped(cmd)
+}
+
+// Tie configures cmd so that the child gets its own process group and, on Linux, dies with the thread that starts it.
+func Tie(cmd *exec.Cmd) { child.Tie(cmd, child.Single) }
+
+// ChildEnv returns environ without the PAXBENCH_ variables.
+func ChildEnv(environ []string) []string { return child.Env(environ) }

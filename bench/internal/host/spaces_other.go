@@ -1,0 +1,12 @@
+//go:build !linux
+
+package host
+
+import "os/exec"
+
+func (s spaces) apply(*exec.Cmd) error {
+	if s != (spaces{}) {
+		return ErrNeedsLinux
+	}
+	return nil
+}

@@ -1,7 +1,0 @@
-//go:build !linux
-
-package lockrun
-
-import "syscall"
-
-func dieWithParent(*syscall.SysProcAttr) {}
