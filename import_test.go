@@ -140,7 +140,7 @@ var layers = map[string]layer{
 	"bench/internal/runner": {imports: []string{"bench", "bench/internal/host", "bench/internal/fault",
 		"internal/rounds"}},
 
-	"internal/systems": {imports: []string{"bench", "bench/cluster", "internal/rounds"},
+	"internal/bench/systems": {imports: []string{"bench", "bench/cluster", "internal/rounds"},
 		closed: true}, // cmd cannot import bench/internal
 	"internal/admin": {imports: []string{"engine", "engine/client", "engine/paxos", "engine/transport", "wire"},
 		closed: true},
@@ -150,7 +150,7 @@ var layers = map[string]layer{
 
 	// Only measure and main may import bench: a change to the benchmark must not change how a production node runs.
 	"cmd": {imports: append([]string{"cmd/paxbench/internal/operate", "cmd/paxbench/internal/kv", "bench", "bench/cluster",
-		"internal/systems", "engine/history", "engine/sim"}, operatorImports...)},
+		"internal/bench/systems", "engine/history", "engine/sim"}, operatorImports...)},
 	"cmd/paxbench/internal/operate": {imports: operatorImports},
 	"cmd/paxbench/internal/kv":      {imports: operatorImports},
 	"cmd/paxbench/internal/cli":     {imports: append([]string{"bench", "bench/cluster", "engine/sim"}, operatorImports...)},
@@ -175,10 +175,22 @@ var benchImports = []string{
 	"engine", "engine/paxos", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv", "engine/client",
 	"engine/history", "engine/kv/diskkv", "internal/openfiles",
 	"batching", "wire", "internal/bounded", "internal/plaintext", "internal/admin", "internal/nodeconfig",
-	"internal/buildinfo", "internal/faultdisk", "internal/outfile", "internal/tabular", "internal/units", "internal/systems",
+	"internal/buildinfo", "internal/faultdisk", "internal/outfile", "internal/tabular", "internal/units", "internal/bench/systems",
 	"internal/machine", "internal/rounds", "internal/child",
 	"bench", "bench/cluster", "bench/internal/launch", "bench/internal/own", "bench/internal/host",
 	"bench/internal/fault", "bench/internal/runner", "bench/system",
+}
+
+// benchDirs hold the benchmark. Only benchUsers may import it, whatever layers says, so that nothing else under internal
+// can link it into a node.
+var (
+	benchDirs  = []string{"bench", "internal/bench"}
+	benchUsers = append([]string{"cmd", "examples"}, benchDirs...)
+)
+
+// under reports whether dir is one of the parents, or below one.
+func under(dir string, parents ...string) bool {
+	return slices.ContainsFunc(parents, func(p string) bool { return strings.HasPrefix(dir+"/", p+"/") })
 }
 
 // layer lists what the packages in a directory may import.
@@ -288,6 +300,16 @@ func TestImportRulesCanFail(t *testing.T) {
 	}
 }
 
+// TestInternalCannotImportBench checks that an entry in layers is not enough to let a shared package use the benchmark.
+func TestInternalCannotImportBench(t *testing.T) {
+	layers["internal/new"] = layer{imports: []string{"bench", "internal/bench/systems"}}
+	defer delete(layers, "internal/new")
+	u := unit{"internal/new", false, []string{"m/bench/load", "m/internal/bench/systems"}}
+	if got := violations("m", []unit{u}); len(got) != 2 {
+		t.Errorf("got %q", got)
+	}
+}
+
 // violations returns a line for each import that the rules do not allow.
 func violations(module string, units []unit) (lines []string) {
 	bad := func(u unit, format string, args ...any) {
@@ -314,6 +336,8 @@ func violations(module string, units []unit) (lines []string) {
 			case inside:
 				if to, ok := layerOf(dir); !ok {
 					bad(u, "imports %s, which belongs to no layer", imp)
+				} else if !u.test && under(to, benchDirs...) && !under(name, benchUsers...) {
+					bad(u, "imports %s, which is part of the benchmark", imp)
 				} else if !mayImport(u, name, to) {
 					bad(u, "imports %s", imp)
 				}

@@ -11,7 +11,7 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
-	"github.com/paxbench/paxbench/internal/systems"
+	"github.com/paxbench/paxbench/internal/bench/systems"
 )
 
 // Experiment is an experiment's record together with the name that identifies it in a report.

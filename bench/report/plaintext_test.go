@@ -14,7 +14,7 @@ import (
 	"github.com/paxbench/paxbench/bench/peerstable"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
-	"github.com/paxbench/paxbench/internal/systems"
+	"github.com/paxbench/paxbench/internal/bench/systems"
 )
 
 // markupText holds one example of each kind of markup and control character that a report must neutralize.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/systems"
+	"github.com/paxbench/paxbench/internal/bench/systems"
 )
 
 // sampleSystems returns a made-up comparison in which the last system never recovers from a stalled disk, and the one

@@ -14,8 +14,8 @@ import (
 	"github.com/paxbench/paxbench/bench/report"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/bench/systems"
 	"github.com/paxbench/paxbench/internal/bounded"
-	"github.com/paxbench/paxbench/internal/systems"
 	"github.com/spf13/cobra"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/paxbench/paxbench/bench/output"
 	"github.com/paxbench/paxbench/bench/report"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
-	"github.com/paxbench/paxbench/internal/systems"
+	"github.com/paxbench/paxbench/internal/bench/systems"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
