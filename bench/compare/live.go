@@ -213,7 +213,8 @@ func (d *driver) center(all [2][]bench.Slice) (pair [2]*result.Result) {
 	blamed := pair[0].Validity.Verdict == result.Invalid || pair[1].Validity.Verdict == result.Invalid
 	if !blamed && 3*len(usable[0]) < 2*len(all[0]) {
 		for _, r := range pair {
-			r.Validity.Add(why.Code.New("%d of %d slices are invalid: %s", len(all[0])-len(usable[0]), len(all[0]), why.Text))
+			r.Validity.Add(why.Code.New("%d of %d slices are invalid: %s", len(all[0])-len(usable[0]),
+				len(all[0]), why.Text))
 		}
 	}
 	if len(usable[0]) == 0 {

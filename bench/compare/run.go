@@ -148,8 +148,9 @@ func (d *driver) pairs(ctx context.Context) error {
 		}
 		late := len(d.sets.A) >= d.Rounds && d.late(begun) && !d.stopped()
 		if late {
-			d.notes = append(d.notes, fmt.Sprintf("%d pairs were made in %s; the time limit was reached before they could "+
-				"detect a change of %.3g%%", len(d.sets.A), time.Since(begun).Round(time.Second), 100*d.Detect))
+			d.notes = append(d.notes, fmt.Sprintf("%d pairs were made in %s; the time limit was reached "+
+				"before they could detect a change of %.3g%%", len(d.sets.A),
+				time.Since(begun).Round(time.Second), 100*d.Detect))
 		}
 		return late
 	}

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 )
 
@@ -62,17 +62,20 @@ func TestTrendReport(t *testing.T) {
 		change(runs[6].Result)
 		return runs
 	}
+	invalid := func(code reason.Code) []TrendRun {
+		return changed(func(r *result.Result) { r.Validity.Add(code.New("any words")) })
+	}
 	for want, runs := range map[string][]TrendRun{
 		"WORSE     throughput: -19.9% at c4":  history(100, 101, 100, 101, 80, 81, 80, 81),
 		"BETTER    throughput: +24.8% at c4":  history(80, 81, 80, 81, 100, 101, 100, 101),
 		"trend: no move is shown":             history(100, 100, 100, 100, 102, 102, 102, 102), // below the threshold
 		"trend: too few commits":              history(100, 100, 50, 50),
 		"at the last commit, c6":              changed(func(*result.Result) {}),
-		"-50.2% at the last commit":           changed(func(r *result.Result) { r.Validity.Add(reason.GeneratorLate.New("generator late")) }),
+		"-50.2% at the last commit":           invalid(reason.GeneratorLate),
 		"window 8":                            changed(func(r *result.Result) { r.Config.Window = 8 }),
 		"--force joins them":                  changed(func(r *result.Result) { r.Env.Cores = 64 }),
 		"c6 violated safety":                  changed(func(r *result.Result) { r.Safety.Verdict = result.Violated }),
-		"c6 failed the load":                  changed(func(r *result.Result) { r.Validity.Add(reason.NotCaughtUp.New("node 2 did not catch up")) }),
+		"c6 failed the load":                  invalid(reason.NotCaughtUp),
 		"runs left out: 1; the last is file6": changed(func(r *result.Result) { r.Partial = true }),
 	} {
 		var b strings.Builder
@@ -89,7 +92,8 @@ func TestTrendReport(t *testing.T) {
 // of paxbench made them all. A program without a commit, and an old record, fall back on the file's name.
 func TestTrendOfOwnProgram(t *testing.T) {
 	runs := history(100, 100, 100, 100, 100)
-	for i, p := range []*result.Program{{Commit: "aaaaaaa1"}, {Commit: "aaaaaaa1"}, {Commit: "b", Modified: true}, {}, nil} {
+	for i, p := range []*result.Program{{Commit: "aaaaaaa1"}, {Commit: "aaaaaaa1"}, {Commit: "b", Modified: true},
+		{}, nil} {
 		runs[i].Env.Commit, runs[i].Program, runs[i].Config.Extra = "pinned", p, map[string]string{"program": "bank"}
 	}
 	if got := TrendOf(runs, 0.03, false).Commits; !slices.Equal(got, []string{"aaaaaaa", "b+", "file3", "file4"}) {

@@ -123,7 +123,7 @@ func (p *Groups) calm(ctx context.Context) error {
 	}
 }
 
-// load alternates slices of load between testbed and a 1-group cluster: A B, B A, and so on. The first pair is a warm-up.
+// load alternates slices of load between testbed and a 1-group cluster. The first pair is a warm-up.
 func (p *Groups) load(ctx context.Context, l *Lab, testbed *bench.Testbed, row *GroupsRow) (err error) {
 	single, err := p.open(ctx, l, 1)
 	if err != nil {

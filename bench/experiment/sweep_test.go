@@ -137,8 +137,8 @@ func TestResumeReplaces(t *testing.T) {
 		again  bool
 	}{
 		"valid":         {func(*result.Result) {}, false},
-		"overloaded":    {func(r *result.Result) { r.Validity.Add(reason.RateNotSustained.New("the rate was not sustained")) }, false},
-		"busy":          {func(r *result.Result) { r.Validity.Add(reason.MachineBusy.New("the machine was busy")) }, true},
+		"overloaded":    {func(r *result.Result) { r.Validity.Add(reason.RateNotSustained.New("behind")) }, false},
+		"busy":          {func(r *result.Result) { r.Validity.Add(reason.MachineBusy.New("busy")) }, true},
 		"late":          {func(r *result.Result) { r.Validity.Add(reason.GeneratorLate.New("generator late")) }, true},
 		"other build":   {func(r *result.Result) { r.Env.Build = "other" }, true},
 		"other commit":  {func(r *result.Result) { r.Env.Commit = "other" }, true},

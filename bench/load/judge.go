@@ -62,8 +62,8 @@ func (r *Result) Assess(l Limits) (reasons []reason.Reason, notes []string) {
 	reasons = append(reasons, r.samples(l), r.saturated(l), r.late(l))
 	for i, g := range r.Generators {
 		if used := g.CPU.Seconds() / r.Window.Seconds(); r.Window > 0 && used > busyCores*float64(g.Cores) {
-			reasons = append(reasons, reason.GeneratorCPU.New("generator saturated: process %d of %d used %.2f of its %d "+
-				"cores; use more --generators or lower --rate", i+1, len(r.Generators), used, g.Cores))
+			reasons = append(reasons, reason.GeneratorCPU.New("generator saturated: process %d of %d "+
+				"used %.2f of its %d cores; use more --generators or lower --rate", i+1, len(r.Generators), used, g.Cores))
 		}
 	}
 	if r.OutOfRange > 0 {
@@ -88,7 +88,8 @@ func (r *Result) Assess(l Limits) (reasons []reason.Reason, notes []string) {
 			"the last two seconds still differed by more than %.0f%%", r.Config.Warmup+r.Config.Settle,
 			100*settleShare))
 	} else if r.Settled > 0 {
-		notes = append(notes, fmt.Sprintf("the rate was steady after %v of warm-up", r.Settled.Round(100*time.Millisecond)))
+		notes = append(notes, fmt.Sprintf("the rate was steady after %v of warm-up",
+			r.Settled.Round(100*time.Millisecond)))
 	}
 	if !l.Faults {
 		reasons = append(reasons, r.little(l))
@@ -130,8 +131,8 @@ func (r *Result) saturated(l Limits) reason.Reason {
 			"and the limit is %d; lower --rate",
 			r.BacklogPeak, worth(r.BacklogPeak), c.BacklogMax)
 	case !l.Faults && !r.Partial && float64(r.BacklogEnd) > max(0.1*c.Rate, 0.05*float64(r.Response.TotalCount())):
-		return reason.RateNotSustained.New("the rate was not sustained: when measurement ended, %d operations (%s) were due "+
-			"but had no outcome, so latencies depend on the length of the run; lower --rate",
+		return reason.RateNotSustained.New("the rate was not sustained: when measurement ended, %d operations "+
+			"(%s) were due but had no outcome, so latencies depend on the length of the run; lower --rate",
 			r.BacklogEnd, worth(r.BacklogEnd))
 	}
 	return reason.Reason{}
@@ -179,8 +180,8 @@ func (r *Result) little(l Limits) reason.Reason {
 		return reason.Reason{} // with Conflict, half of the clients are often idle by design
 	}
 	if through < asked {
-		return reason.TooFewInFlight.New("generator saturated: it should have kept %.0f operations in flight but kept %.0f "+
-			"(throughput x mean latency); use fewer --clients or a lower --inflight",
+		return reason.TooFewInFlight.New("generator saturated: it should have kept %.0f operations in flight "+
+			"but kept %.0f (throughput x mean latency); use fewer --clients or a lower --inflight",
 			asked, through)
 	}
 	return reason.LittlesLaw.New("Little's law does not hold: throughput x mean latency is %.0f, "+

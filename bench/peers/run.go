@@ -130,12 +130,13 @@ func runCommand(ctx context.Context, args []string) error {
 
 // rounds runs one session of every engine in each round.
 func (f *runFlags) rounds(ctx context.Context, rec *record) error {
-	return inRounds(ctx, f.engines, f.config.Rounds, &rec.Invalid, func(e peer.Engine, round int) (string, string, error) {
+	measure := func(e peer.Engine, round int) (string, string, error) {
 		begun := time.Now()
 		samples, err := f.sessions(ctx, e, round)
 		rec.Samples = append(rec.Samples, samples...)
 		return e.Name, fmt.Sprintf("%2d cells in %s", len(samples), time.Since(begun).Round(100*time.Millisecond)), err
-	})
+	}
+	return inRounds(ctx, f.engines, f.config.Rounds, &rec.Invalid, measure)
 }
 
 // inRounds measures the cases in n rounds. It adds each measurement that fails to failures, under the name of its

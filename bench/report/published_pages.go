@@ -39,7 +39,8 @@ func (p *Published) Pages(where string) Pages {
 	b.WriteString("# Benchmarks\n\n")
 	if link := plaintext.Link(where+"/", where+"/README.md"); len(p.Experiments) > 0 {
 		fmt.Fprintf(&b, "`make results` records these figures in %s, with the flags in %s, and `make report` generates "+
-			"this page.\n\n%s", link, plaintext.Link(planFile, where+"/"+planFile), p.method(slices.Concat(mainTables, modeTables)))
+			"this page.\n\n%s", link, plaintext.Link(planFile, where+"/"+planFile),
+			p.method(slices.Concat(mainTables, modeTables)))
 		p.writeTables(&b, "##", mainTables, where, made.Plots)
 	} else {
 		fmt.Fprintf(&b, "`make report` generates this page from the records in %s.\n\n", link)

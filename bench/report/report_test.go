@@ -164,9 +164,10 @@ func TestJUnitIsGreenOnlyOnSuccess(t *testing.T) {
 		"interrupted rounds":   {record: repeat(result.OK, true)},
 		"crashed round":        {record: repeat(experiment.Failed, false)},
 		"interrupted failover": {record: &experiment.FailoverRecord{Run: cut}},
-		"no recovery":          {record: &experiment.MetastabilityRecord{Verdict: experiment.NotRecovered, Run: closed()}},
-		"rate found":           {record: sampleSearch(), green: true},
-		"no rate found":        {record: &experiment.SearchRecord{Verdict: experiment.None}},
+		"no recovery": {record: &experiment.MetastabilityRecord{Verdict: experiment.NotRecovered,
+			Run: closed()}},
+		"rate found":    {record: sampleSearch(), green: true},
+		"no rate found": {record: &experiment.SearchRecord{Verdict: experiment.None}},
 	} {
 		experiments, runs := []Experiment{{name, c.record}}, []Run{{name, c.run}}
 		if c.run != nil {

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"math"
 	"testing"
+
+	"github.com/paxbench/paxbench/bench/load"
 )
 
 // throughFloats passes a record through a program that holds numbers as float64, and lets edit change it.
@@ -33,7 +35,9 @@ func TestSeedSurvivesFloats(t *testing.T) {
 		}
 	}
 	for _, seed := range []uint64{1<<53 + 1, 12345678901234567891, math.MaxUint64} {
-		r := &Result{Seed: seed, SeedText: seedText(seed)}
+		h := load.NewHistogram
+		r := New(&load.Result{Config: load.Config{Seed: seed}, Response: h(), Service: h(), Lag: h(), Reads: h(),
+			Writes: h(), OwnLag: h(), Ledger: load.NewLedger(load.Null, load.Values{}, 0)}, load.Limits{})
 		if back := throughFloats(t, r, keep); back.Seed != seed || back.SeedRounded() {
 			t.Errorf("the seed %d became %d", seed, back.Seed)
 		}
