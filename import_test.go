@@ -119,6 +119,7 @@ var layers = map[string]layer{
 	"internal/httpserver":  {imports: []string{"internal/openfiles"}},
 	"internal/plaintext":   {},
 	"internal/buildinfo":   {closed: true},
+	"internal/setting":     {closed: true},
 	"internal/units":       {closed: true},
 	"internal/machine":     {},
 	"internal/outfile":     {},
@@ -135,7 +136,7 @@ var layers = map[string]layer{
 	"bench/internal/launch": {imports: benchImports},
 	"bench/internal/own":    {imports: benchImports},
 	// These three serve every system, so they must not import the engine.
-	"bench/internal/host":  {imports: []string{"bench", "internal/child"}},
+	"bench/internal/host":  {imports: []string{"bench", "internal/machine", "internal/child"}},
 	"bench/internal/fault": {imports: []string{"bench", "bench/internal/host", "wire"}},
 	"bench/internal/runner": {imports: []string{"bench", "bench/internal/host", "bench/internal/fault",
 		"internal/rounds"}},
@@ -146,14 +147,14 @@ var layers = map[string]layer{
 		closed: true},
 	"internal/nodeconfig": {imports: []string{"engine", "engine/kv", "engine/kv/diskkv", "engine/paxos",
 		"engine/snapshot", "engine/transport", "engine/wal", "internal/admin", "internal/buildinfo",
-		"internal/faultdisk", "wire"}, closed: true},
+		"internal/faultdisk", "internal/setting", "wire"}, closed: true},
 
 	// Only measure and main may import bench: a change to the benchmark must not change how a production node runs.
 	"cmd": {imports: append([]string{"cmd/paxbench/internal/operate", "cmd/paxbench/internal/kv", "bench", "bench/cluster",
 		"internal/bench/systems", "engine/history", "engine/sim"}, operatorImports...)},
 	"cmd/paxbench/internal/operate": {imports: operatorImports},
 	"cmd/paxbench/internal/kv":      {imports: operatorImports},
-	"cmd/paxbench/internal/cli":     {imports: append([]string{"bench", "bench/cluster", "engine/sim"}, operatorImports...)},
+	"cmd/paxbench/internal/cli":     {imports: operatorImports},
 
 	"deploy":   {},                                                                       // manifests.go has modules of its own
 	"examples": {imports: []string{"engine", "engine/enginetest", "wire"}, closed: true}, // users copy these, so they must be self-contained
@@ -168,7 +169,7 @@ var operatorImports = []string{
 	"batching", "wire", "internal/bounded", "internal/health", "internal/newdir",
 	"internal/plaintext", "internal/backupfile", "internal/admin", "internal/nodeconfig", "internal/buildinfo",
 	"internal/faultdisk", "internal/outfile", "internal/tabular", "internal/units",
-	"internal/machine", "internal/reconfig",
+	"internal/machine", "internal/reconfig", "internal/setting",
 }
 
 var benchImports = []string{

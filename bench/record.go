@@ -3,6 +3,7 @@ package bench
 import (
 	"cmp"
 	gobuildinfo "debug/buildinfo"
+	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/buildinfo"
+	"github.com/paxbench/paxbench/internal/nodeconfig"
 )
 
 // Recorded returns the configuration in the form that results store.
@@ -85,26 +87,24 @@ func (c *Config) recorded(r *result.Config) {
 	if c.Encrypt {
 		r.Extra["encrypt"] = "true"
 	}
-	if e.Store != "" {
-		r.Extra["store"] = e.Store
-	}
 	if c.NodeBinary != "" { // not under the flag's name, because a replay must not run a program that a record names
 		r.Extra["program"] = filepath.Base(c.NodeBinary)
 	}
-	if e.Quorums != "majority" {
-		r.Extra["quorum"] = e.Quorums
+	// The other settings are recorded only if they differ from the default, so a new one leaves old records comparable.
+	defaults := cluster.DefaultSettings()
+	usual := nodeconfig.Table(&defaults)
+	for i, s := range nodeconfig.Table(e) {
+		key, extra := strings.CutPrefix(s.Record, "extra.")
+		if v := s.Variable(); extra && !v.IsZero() && !v.Equal(usual[i].Variable()) {
+			r.Extra[key] = fmt.Sprint(v)
+		}
 	}
-	if len(e.AuxiliaryNodes()) > 0 {
-		r.Extra["auxiliary"] = e.Auxiliary
-	}
-	if e.Lease > 0 {
-		r.Extra["lease"] = e.Lease.String()
-	}
+	delete(r.Extra, "backoff") // it has an effect only in the cases below
 	if r.Mode != "multi" || e.Learn != "one" {
 		r.Extra["backoff"], r.Extra["learn"], r.Extra["one_node"] = e.Backoff, e.Learn,
 			strconv.FormatBool(c.Load.OneNode)
 		if r.Mode == "multi" { // in mode multi only the leader proposes, so --backoff has no effect
-			r.Extra["backoff"] = cluster.DefaultSettings().Backoff
+			r.Extra["backoff"] = defaults.Backoff
 		}
 	}
 }

@@ -25,7 +25,7 @@ type Repeat struct {
 // First implements Plan.
 func (p *Repeat) First(c bench.Config) (bench.Config, error) {
 	if c.History != "" {
-		return c, errors.New("--history saves one run, so it cannot be used with --repeat; a run that violates safety " +
+		return c, errors.New("--history saves one run, so it cannot be used with --rounds; a run that violates safety " +
 			"always saves its history")
 	}
 	return c, nil

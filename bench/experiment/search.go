@@ -40,7 +40,7 @@ func (p *Search) First(c bench.Config) (bench.Config, error) {
 	case p.To != 0 && p.To < p.From:
 		return c, fmt.Errorf("--to %v is below --from %v", p.To, p.From)
 	case p.Repeats < 1 || p.Repeats%2 == 0:
-		return c, fmt.Errorf("--repeats %d: it must be an odd number: the majority decides", p.Repeats)
+		return c, fmt.Errorf("--rounds %d: it must be an odd number: the majority decides", p.Repeats)
 	case !(p.Precision > 0 && p.Precision < 1):
 		return c, fmt.Errorf("--precision: it must be a share below 100%%, as in 5%%")
 	}

@@ -178,7 +178,7 @@ func TestSearchReport(t *testing.T) {
 func TestSearchRefuses(t *testing.T) {
 	for want, change := range map[string]func(*Search, *bench.Config){
 		"--slo": func(_ *Search, c *bench.Config) { c.SLOs = nil }, "--from": func(p *Search, _ *bench.Config) { p.From = 0 }, "--to": func(p *Search, _ *bench.Config) { p.To = 10 },
-		"--repeats": func(p *Search, _ *bench.Config) { p.Repeats = 2 }, "--precision": func(p *Search, _ *bench.Config) { p.Precision = 1 },
+		"--rounds": func(p *Search, _ *bench.Config) { p.Repeats = 2 }, "--precision": func(p *Search, _ *bench.Config) { p.Precision = 1 },
 	} {
 		p, c := searched(t, "p99<5ms")
 		change(p, &c)

@@ -492,7 +492,7 @@ func (r *SweepRecord) Page() *table.Page {
 		}
 	}
 	if len(r.Rows) > 1 {
-		p.Say("NOTE", "each combination ran once, so a difference may be noise; --repeats 6 gives 95%% intervals")
+		p.Say("NOTE", "each combination ran once, so a difference may be noise; --rounds 6 gives 95%% intervals")
 	}
 	return p
 }

@@ -2,7 +2,6 @@ package load
 
 import (
 	"fmt"
-	"math"
 	"strconv"
 	"strings"
 
@@ -113,33 +112,15 @@ func (a API) String() string      { return name(apiNames, int(a)) }
 func (s SM) String() string       { return name(smNames, int(s)) }
 func (m ReadMode) String() string { return name(readNames, int(m)) }
 
-// byteUnits lists the units that ParseBytes accepts. Longer names come first so that "KiB" does not match as "B".
-var byteUnits = []struct {
-	name string
-	size float64
-}{
-	{"kib", 1 << 10}, {"mib", 1 << 20}, {"gib", 1 << 30},
-	{"kb", 1e3}, {"mb", 1e6}, {"gb", 1e9},
-	{"k", 1 << 10}, {"m", 1 << 20}, {"g", 1 << 30}, {"b", 1},
-}
-
 // ParseBytes parses a byte count such as 16, 512B, 64KiB or 1.5MiB. KiB, MiB, GiB, K, M and G are powers of 1024; kB,
 // MB and GB are powers of 1000. Units are case-insensitive. flag is the flag name to use in errors, and may be empty if
 // the caller adds the name.
 func ParseBytes(flag, s string) (int64, error) {
-	number, unit := strings.ToLower(strings.TrimSpace(s)), 1.0
-	for _, u := range byteUnits {
-		if rest, ok := strings.CutSuffix(number, u.name); ok {
-			number, unit = rest, u.size
-			break
-		}
+	n, err := units.ParseBytes(s)
+	if err != nil {
+		return 0, wrong(flag, s, "%v", err)
 	}
-	v, err := strconv.ParseFloat(strings.TrimSpace(number), 64)
-	v *= unit
-	if err != nil || !(v >= 0) || v > 1<<53 || v != math.Trunc(v) {
-		return 0, wrong(flag, s, "want a number of bytes such as 16, 512B or 64KiB")
-	}
-	return int64(v), nil
+	return n, nil
 }
 
 // FormatBytes formats n using the largest binary unit that divides it evenly, so that ParseBytes returns exactly n.

@@ -27,7 +27,8 @@ import (
 func (r *Result) GoBench(w io.Writer) error {
 	r = r.Shown()
 	var b strings.Builder
-	for _, kv := range r.benchConfig() {
+	config, unlisted := r.benchConfig()
+	for _, kv := range slices.Concat(config, unlisted) {
 		b.WriteString(strings.TrimRight(kv[0]+": "+oneLine(kv[1]), " ") + "\n")
 	}
 	fmt.Fprintf(&b, "# seed %d\n", r.Seed)
@@ -56,6 +57,9 @@ func (r *Result) GoBench(w io.Writer) error {
 		}
 		b.WriteByte('\n')
 	}
+	for _, kv := range unlisted {
+		b.WriteString(kv[0] + ":\n") // or the value would also apply to the following results
+	}
 	if _, err := io.WriteString(w, plaintext.Lines(b.String())); err != nil {
 		return fmt.Errorf("result: write report: %w", err)
 	}
@@ -77,9 +81,10 @@ var comparedSettings = []string{
 }
 
 // benchConfig returns the configuration lines for the machine and the settings. The format requires lower-case keys.
-func (r *Result) benchConfig() [][2]string {
+// unlisted holds the recorded settings that comparedSettings does not name.
+func (r *Result) benchConfig() (all, unlisted [][2]string) {
 	e := &r.Env
-	all := [][2]string{
+	all = [][2]string{
 		{"goos", e.OS}, {"goarch", e.Arch}, {"pkg", "github.com/paxbench/paxbench"}, {"cpu", e.CPU}, {"host", e.Host},
 		{"kernel", e.Kernel},
 		{"go", e.Go}, {"disk", e.Disk.Type}, {"cores", strconv.Itoa(e.Cores)}, {"cpu-quota", ""},
@@ -89,12 +94,16 @@ func (r *Result) benchConfig() [][2]string {
 	}
 	set := map[string]string{"generators": "1", "batch-delay-ns": strconv.FormatInt(r.Config.BatchDelay, 10)}
 	for _, f := range Fields(&r.Config) {
-		set[strings.ReplaceAll(strings.TrimPrefix(f.Name, "extra."), "_", "-")] = strings.Join(f.Values, " ")
+		key, extra := strings.CutPrefix(f.Name, "extra.")
+		name := strings.ReplaceAll(strings.ToLower(oneLine(key)), "_", "-")
+		if set[name] = strings.Join(f.Values, " "); extra && !slices.Contains(comparedSettings, name) {
+			unlisted = append(unlisted, [2]string{name, set[name]})
+		}
 	}
 	for _, name := range comparedSettings {
 		all = append(all, [2]string{name, set[name]})
 	}
-	return append(all, [][2]string{{"validity", r.Validity.Verdict}, {"safety", r.Safety.Verdict}}...)
+	return append(all, [][2]string{{"validity", r.Validity.Verdict}, {"safety", r.Safety.Verdict}}...), unlisted
 }
 
 // benchName returns the benchmark's name. It includes the main settings, so that runs that differ in them are not

@@ -85,7 +85,7 @@ func notRecorded(err error) error {
 }
 
 // DecodeAll reads consecutive results until the end of src, with the same limits as Decode. It returns an error if
-// there are none. A record of `run --repeat` yields the result of each round.
+// there are none. A record of `run --rounds` yields the result of each round.
 func DecodeAll(src io.Reader) (all []*Result, err error) {
 	text, err := input.Read(src)
 	if err != nil {
@@ -107,7 +107,7 @@ func DecodeAll(src io.Reader) (all []*Result, err error) {
 	return all, nil
 }
 
-// runsIn returns the rounds in a record of `run --repeat`, or else the record itself.
+// runsIn returns the rounds in a record of `run --rounds`, or else the record itself.
 func runsIn(record []byte) []json.RawMessage {
 	var repeat struct {
 		Kind string            `json:"kind"`

@@ -198,7 +198,7 @@ func TestGoBenchInheritsNothing(t *testing.T) {
 	rich, plain := faulty(), closed()
 	rich.Config.Procs, rich.Config.Generators, rich.Config.Faults, rich.Env.CPUQuota, rich.Env.Governor = 1, 4,
 		[]string{"kill:leader@1s+1s"}, 1.5, "performance"
-	rich.Config.Groups, rich.Config.Extra = 4, map[string]string{"quorum": "x", "one_node": "x"}
+	rich.Config.Groups, rich.Config.Extra = 4, map[string]string{"quorum": "x", "one_node": "x", "new_setting": "x"}
 	plain.Env.Host, plain.Env.CPU, plain.Env.Disk.Type, plain.Config.Compress = "", "", "", ""
 	last := func(runs ...*Result) (config []string) {
 		var b bytes.Buffer
@@ -218,6 +218,9 @@ func TestGoBenchInheritsNothing(t *testing.T) {
 		}
 		slices.Sort(config)
 		return config
+	}
+	if config := last(rich); !slices.Contains(config, "new-setting=x") {
+		t.Errorf("a setting that is only in the record is missing from %q", config)
 	}
 	if alone, after := last(plain), last(rich, plain); !slices.Equal(alone, after) {
 		t.Errorf("alone:\n%q\nafter another run:\n%q", alone, after)

@@ -40,7 +40,7 @@ func TestScenarioUsage(t *testing.T) {
 		{[]string{"failover", "--duration", "3s"}, "use --kills"},
 		{[]string{"failover", "--rate", "0"}, "--rate must be above 0"},
 		{[]string{"failover", "--fault", "kill:node9"}, "no node 9"},
-		{[]string{"groups", "--counts", "1,0"}, "each count must be 1 to 4096 groups"},
+		{[]string{"groups", "--counts", "1,0"}, "each number must be 1 to 4096"},
 		{[]string{"groups", "--counts", "16,16"}, "16 is listed twice"},
 		{[]string{"groups", "--groups", "4"}, "use --counts"},
 		{[]string{"groups", "--clients", "17"}, "want 1 to 16"},

@@ -117,7 +117,7 @@ func TestCompletion(t *testing.T) {
 				t.Errorf("%s --%s %s completes to %v", cmd.CommandPath(), f.Name, kind, values)
 			}
 			for _, v := range values {
-				if err := f.Value.Set(v); err != nil && f.Name != "fault" && f.Name != "vary" {
+				if err := cli.Of(f).Replace(v); err != nil && f.Name != "fault" && f.Name != "vary" {
 					// those two are prefixes
 					t.Errorf("%s --%s completes to %q, which it rejects: %v", cmd.CommandPath(), f.Name, v, err)
 				}

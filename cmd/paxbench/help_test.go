@@ -125,13 +125,6 @@ func TestHelpIsTrue(t *testing.T) {
 					t.Errorf("%s --%s %s%s, as its help says: %v", cmd.CommandPath(), f.Name, found[1], found[2], err)
 				}
 			}
-			if c, ok := f.Value.(*cli.Choice); ok && !f.Hidden {
-				for _, word := range c.Choices {
-					if err := c.Set(word); err != nil {
-						t.Errorf("%s --%s %s: %v", cmd.CommandPath(), f.Name, word, err)
-					}
-				}
-			}
 		})
 	}
 	_, faults, _ := call(nil, "help", "faults")

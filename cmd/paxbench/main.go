@@ -23,8 +23,10 @@ func main() {
 func execute(a *cli.App, args []string) int { return a.Execute(newRoot(a), args) }
 
 func newRoot(a *cli.App) *cobra.Command {
-	return a.NewRoot(
+	root := a.NewRoot(
 		cli.Group{Title: "Measure:", Commands: measure.Commands(a)},
 		cli.Group{Title: "Operate a cluster:", Commands: slices.Insert(operate.Commands(a), 1, kv.Command(a))},
 		cli.Group{Commands: []*cobra.Command{simulate.Command(a), measure.FaultHelp()}})
+	cli.Common(root, "run load compare sweep report serve status members")
+	return root
 }

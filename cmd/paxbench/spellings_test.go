@@ -94,11 +94,11 @@ func TestNoRawParserErrors(t *testing.T) {
 	}
 	for _, cmd := range allCommands() {
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
-			_, isPath := f.Value.(cli.PathValue)
-			if strings.HasPrefix(f.Value.Type(), "string") && !isPath && !slices.Contains(notPaths, f.Name) {
-				t.Errorf("%s --%s: add it to pathFlags, or to this test if it is not a path", cmd.CommandPath(), f.Name)
+			if strings.HasPrefix(f.Value.Type(), "string") && !cli.Of(f).IsPath() && !slices.Contains(notPaths, f.Name) {
+				t.Errorf("%s --%s: give it the Kind File or Dir, or add it to this test if it is not a path", cmd.CommandPath(), f.Name)
 			}
 			for _, value := range junk {
+				cli.Override(cmd.Flags())
 				if err := cmd.Flags().Set(f.Name, value); err != nil && raw.MatchString(cli.ExplainFlagError(err).Error()) {
 					t.Errorf("%s: %v", cmd.CommandPath(), cli.ExplainFlagError(err))
 				}
@@ -204,5 +204,68 @@ func TestDidYouMean(t *testing.T) {
 		if got := cli.DidYouMean(typed, known); got != want {
 			t.Errorf("%s: %q, want %q", typed, got, want)
 		}
+	}
+}
+
+// TestOldNames checks that a renamed setting keeps its old name as a flag, in the environment and in a file, and that
+// only the new name is shown.
+func TestOldNames(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ command, old, name, value string }{
+		{"run", "repeat", "rounds", "7"}, {"sweep", "repeats", "rounds", "7"}, {"search", "repeats", "rounds", "7"},
+		{"systems", "outstanding", "inflight", "7"}, {"subscribe", "count", "limit", "7"},
+		{"subscribe", "node", "targets", "a:7"},
+	} {
+		for _, name := range []string{c.old, c.name} {
+			for source, given := range map[string]struct{ env, args []string }{
+				"flag":        {args: []string{"--" + name, c.value}},
+				"environment": {env: []string{cli.EnvName(name) + "=" + c.value}},
+				"file":        {args: []string{"--config", tempConfig(t, name+": "+c.value+"\n")}},
+			} {
+				_, out, errs := call(given.env, append([]string{c.command, "--print-config"}, given.args...)...)
+				want := regexp.MustCompile("(?m)^" + c.name + ": '?" + c.value + "'? # " + source)
+				if !want.MatchString(out) || errs != "" || strings.Contains(out, "\n"+c.old+":") {
+					t.Errorf("%s, %s from %s:\n%s%s", c.command, name, source, out, errs)
+				}
+			}
+		}
+	}
+	for _, c := range []struct{ command, env, file, want string }{
+		{"run", "PAXBENCH_ROUNDS=8 PAXBENCH_REPEAT=3", "", "rounds: 3 # environment"}, // the first was meant for compare
+		{"run", "", "repeat: 3\nrounds: 4\n", "rounds: set twice"},
+		{"sweep", "", "repeats: 3\nrepeat: 1 # default\n", "rounds: 3 # file"}, // an older run --print-config
+		{"failover", "", "repeat: 1 # default\n", "kills: "},
+	} {
+		_, out, errs := call(strings.Fields(c.env), c.command, "--print-config", "--config", tempConfig(t, c.file))
+		if !strings.Contains(out+errs, c.want) {
+			t.Errorf("%s with %q%q: want %q in:\n%s%s", c.command, c.env, c.file, c.want, out, errs)
+		}
+	}
+}
+
+// TestListsCanBeRepeated gives every flag that takes a comma-separated list twice. Dropping the first value would, for
+// example, measure one host instead of three.
+func TestListsCanBeRepeated(t *testing.T) {
+	t.Parallel()
+	pairs := map[string][2]string{"addresses": {"a:1", "b:2"}, "peers": {"1=a:1", "2=b:2"}, "ids": {"4", "5"},
+		"numbers": {"4", "5"}, "names": {"a", "b"}, "roles": {"read", "write"}}
+	for _, cmd := range allCommands() {
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			pair, list := pairs[f.Value.Type()]
+			if s := cli.Of(f); !list && !s.List {
+				return
+			} else if len(s.Suggest) > 1 {
+				pair = [2]string(s.Suggest)
+			}
+			err := cmd.Flags().Parse([]string{"--" + f.Name, pair[0], "--" + f.Name, pair[1]})
+			if want := pair[0] + "," + pair[1]; err != nil || f.Value.String() != want {
+				t.Errorf("%s --%s is %q, want %q: %v", cmd.CommandPath(), f.Name, f.Value, want, err)
+			}
+		})
+	}
+	// A supervisor may append a corrected list to a node's command line.
+	_, out, errs := call(nil, "serve", "--peers", "1=a:1,2=b:2", "--peers", "1=c:1,2=b:2,3=d:3", "--print-config")
+	if want := "peers: '1=c:1,2=b:2,3=d:3'"; !strings.Contains(out, want) {
+		t.Errorf("no %q in:\n%s%s", want, out, errs)
 	}
 }

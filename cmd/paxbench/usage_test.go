@@ -12,6 +12,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/pflag"
 )
 
@@ -99,7 +100,7 @@ func TestUsageErrors(t *testing.T) {
 		{"run --value-size 2MiB", "a value has 1 to"},
 		{"failover --kills 0", "--kills 0: it must be 1 to"},
 		{"failover --down 0s", "--down 0s: it must be above 0s"},
-		{"sweep --vary nodes=1,3 --repeats 0", "--repeats 0"},
+		{"sweep --vary nodes=1,3 --repeats 0", "--rounds 0"},
 		{"search --slo p99<5ms --from -1", "--from -1"},
 		{"metastability --overload 0", "--overload"},
 		{"compare --a --window=1 --b --window=2 --rounds 0", "--rounds 0"},
@@ -414,7 +415,7 @@ func TestHelp(t *testing.T) {
 
 // reviewed lists the flags of the commands that run no benchmarks. The test cannot observe their effect, so they were
 // checked by hand. Before you add a flag here, make sure that the command rejects it or warns whenever it has no
-// effect. That may need a rule in noEffects.
+// effect. That may need a rule in its Ignored.
 var reviewed = map[string]string{
 	"paxbench": "version",
 	"replay": `output format quiet verbose no-color allow-disturbed data-dir keep-data allow-tmpfs no-probe history
@@ -422,7 +423,7 @@ var reviewed = map[string]string{
 	"probe":  "data-dir quick format quiet",
 	"report": "format output series no-color",
 	"trend":  "format output order threshold force no-color",
-	"verify": "limit format",
+	"verify": "timeout format",
 	"serve": `node cluster-id listen peers peer-addrs data-dir accept-torn-tail rejoin rebuild-store bootstrap start join prefer tls
 		max-clients max-clients-per-addr
 		plain-too procs ready log-format http pprof with-parent with-disk-control mode backoff learn quorum auxiliary sm
@@ -431,7 +432,7 @@ var reviewed = map[string]string{
 	"status":    "targets cluster-id tls watch format",
 	"members":   "targets cluster-id tls group replica timeout format",
 	"transfer":  "to targets cluster-id tls group timeout",
-	"subscribe": "node cluster-id tls group from count format",
+	"subscribe": "targets cluster-id tls group from limit format",
 	"cert":      "dir nodes node clients valid hosts",
 	"txn":       "targets cluster-id tls idempotency-key timeout format",
 	"lock":      "targets cluster-id tls ttl wait timeout",
@@ -449,7 +450,7 @@ var reviewed = map[string]string{
 	"repair":    "from dry-run",
 	"sim":       "seeds seed fresh nodes workers findings explore explore-only explore-memory explore-ends beyond trace",
 	"bash":      "no-descriptions", "zsh": "no-descriptions", "fish": "no-descriptions", "powershell": "no-descriptions",
-	"benchmarks": "output readme family record rounds only flags",
+	"benchmarks": "output readme record rounds only flags",
 }
 
 // TestIgnoredFlags checks the flags whose effect depends on other flags. The command must print a message if such a
@@ -512,7 +513,7 @@ func TestEveryFlagIsReviewed(t *testing.T) {
 	for _, cmd := range allCommands() {
 		name := cmd.Name()
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
-			if !slices.Contains(measuring, name) && !cli.NotSettings[f.Name] &&
+			if !slices.Contains(measuring, name) && cli.Of(f).Section != setting.General &&
 				!slices.Contains(strings.Fields(reviewed[name]), f.Name) {
 				t.Errorf("%s --%s: check that it is never silently ignored, and add it to reviewed", name, f.Name)
 			}

@@ -110,3 +110,6 @@ func ReadLine(path string) string {
 	line, _, _ := strings.Cut(string(text), "\n")
 	return strings.TrimSpace(line)
 }
+
+// ProcsMax is the largest GOMAXPROCS that a node may be given.
+const ProcsMax = 1024

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"path/filepath"
 	"strconv"
-	"time"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
@@ -22,45 +21,6 @@ import (
 	"github.com/paxbench/paxbench/internal/faultdisk"
 	"github.com/paxbench/paxbench/wire"
 )
-
-// Settings are the engine settings that all nodes of a cluster share. A zero number means the engine's default.
-type Settings struct {
-	Mode string `json:"mode"` // protocol: "multi" (the default), "basic" or "fast"
-	// Backoff is how dueling proposers back off in leaderless modes: "random", "none" or "distinguished".
-	Backoff string `json:"backoff"`
-	Learn   string `json:"learn"`   // which learners acceptors notify: "one", "all" or "set:N"
-	Quorums string `json:"quorums"` // "majority" or "p1=N,p2=M"
-	// Auxiliary lists the IDs of the acceptor-only nodes, as in "4,5". It is empty or "none" if there are none.
-	Auxiliary     string        `json:"auxiliary,omitempty"`
-	StateMachine  string        `json:"sm"`    // "kv" or "null"
-	Fsync         string        `json:"fsync"` // "always", "never" or "interval=10ms"
-	BatchBytes    int           `json:"batch_bytes"`
-	BatchDelay    time.Duration `json:"batch_delay_ns"`
-	Window        int           `json:"window"`         // slots in flight
-	Compress      string        `json:"compress"`       // "none" or "s2"
-	SnapshotBytes int64         `json:"snapshot_bytes"` // log bytes written between snapshots
-	RetainBytes   int64         `json:"retain_bytes"`   // log bytes kept before a snapshot for lagging followers
-	SegmentBytes  int64         `json:"segment_bytes"`  // maximum size of a log segment
-	Lease         time.Duration `json:"lease_ns"`       // leader lease duration; 0 disables leases
-	// Groups is the number of replicated logs that keys are sharded over (see kv.GroupOf). Zero means one.
-	Groups int `json:"groups,omitempty"`
-	// Store is "disk" if the key-value store keeps its state on disk, and empty if it keeps it in memory.
-	Store string `json:"store,omitempty"`
-}
-
-// DefaultSettings returns the settings that the benchmark uses by default. They are the engine's defaults, spelled out
-// so that a recorded configuration still says what ran after those defaults change.
-func DefaultSettings() Settings {
-	return Settings{
-		Mode: "multi", Backoff: "random", Learn: "one", Quorums: "majority", Auxiliary: "none", StateMachine: "kv",
-		Fsync: "always", BatchBytes: 1 << 20, Window: 32, Compress: "none",
-		SnapshotBytes: 64 << 20, RetainBytes: 64 << 20, SegmentBytes: 64 << 20,
-	}
-}
-
-// LeaseDefault is the lease duration used when lease reads are requested without one. It is shorter than the minimum
-// election timeout of 300 ms, so an election never has to wait for a lease to expire.
-const LeaseDefault = 200 * time.Millisecond
 
 // minGroupLogBytes is the minimum log budget of a group. A smaller one would cause too many snapshots, each of which
 // costs a file and two syncs.
@@ -209,24 +169,10 @@ func (c NodeConfig) Args() []string {
 	}
 	add("max-clients", strconv.Itoa(c.ClientsMax), c.ClientsMax == 0)
 	add("max-clients-per-addr", strconv.Itoa(c.ClientsPerAddrMax), c.ClientsPerAddrMax == 0)
-	s := c.Settings
-	add("mode", s.Mode, s.Mode == "")
-	add("backoff", s.Backoff, s.Backoff == "")
-	add("learn", s.Learn, s.Learn == "")
-	add("quorum", s.Quorums, s.Quorums == "")
-	add("auxiliary", s.Auxiliary, s.Auxiliary == "")
-	add("sm", s.StateMachine, s.StateMachine == "")
-	add("store", s.Store, s.Store == "")
-	add("fsync", s.Fsync, s.Fsync == "")
-	add("batch-bytes", strconv.Itoa(s.BatchBytes), s.BatchBytes == 0)
-	add("batch-delay", s.BatchDelay.String(), s.BatchDelay == 0)
-	add("window", strconv.Itoa(s.Window), s.Window == 0)
-	add("compress", s.Compress, s.Compress == "")
-	add("snapshot-bytes", strconv.FormatInt(s.SnapshotBytes, 10), s.SnapshotBytes == 0)
-	add("retain-bytes", strconv.FormatInt(s.RetainBytes, 10), s.RetainBytes == 0)
-	add("lease", s.Lease.String(), s.Lease == 0)
-	add("groups", strconv.Itoa(s.Groups), s.Groups <= 1)
-	add("segment-bytes", strconv.FormatInt(s.SegmentBytes, 10), s.SegmentBytes == 0)
+	for _, s := range Table(&c.Settings) {
+		value := fmt.Sprint(s.Variable())
+		add(s.Name, value, s.Variable().IsZero() || value == fmt.Sprint(s.Default))
+	}
 	return args
 }
 

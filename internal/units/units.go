@@ -1,4 +1,4 @@
-// Package units formats durations, counts and sizes for people.
+// Package units formats durations, counts and sizes for people, and parses the numbers that they type.
 package units
 
 import (

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 // By default, GOMAXPROCS is the number of cores. When one goroutine wakes another, the runtime also wakes an idle
@@ -16,7 +18,7 @@ import (
 const ProcsVariable = "GOMAXPROCS"
 
 // ProcsMax is the largest GOMAXPROCS that may be requested.
-const ProcsMax = 1024
+const ProcsMax = machine.ProcsMax
 
 // WithProcs returns environ with GOMAXPROCS set to n, or environ unchanged if n is 0. Unlike a flag, the variable takes
 // effect before any of the program's code runs, and works with every build.

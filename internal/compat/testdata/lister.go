@@ -30,23 +30,28 @@ func compatList(path string, cmd *cobra.Command) {
 	cmd.InheritedFlags() // merges the persistent flags into cmd.Flags()
 	cmd.InitDefaultHelpFlag()
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		flag := path + " --" + f.Name
-		fmt.Println("flag", flag)
-		for _, choice := range strings.Split(f.Value.Type(), "|") { // one line each, so that a new choice is an addition
-			fmt.Println("type", flag, choice)
-		}
-		if f.Shorthand != "" {
-			fmt.Println("shorthand", flag, "-"+f.Shorthand)
-		}
-		if f.NoOptDefVal == "" {
-			fmt.Println("argument", flag, "required")
-		} else {
-			fmt.Println("argument", flag, "optional")
+		for _, name := range append([]string{f.Name}, f.Annotations["alias"]...) {
+			compatFlag(path+" --"+name, cmd.Flags().Lookup(name))
 		}
 	})
 	for _, sub := range cmd.Commands() {
 		for _, name := range append([]string{sub.Name()}, sub.Aliases...) {
 			compatList(path+" "+name, sub)
 		}
+	}
+}
+
+func compatFlag(flag string, f *pflag.Flag) {
+	fmt.Println("flag", flag)
+	for _, choice := range strings.Split(f.Value.Type(), "|") { // one line each, so that a new choice is an addition
+		fmt.Println("type", flag, choice)
+	}
+	if f.Shorthand != "" {
+		fmt.Println("shorthand", flag, "-"+f.Shorthand)
+	}
+	if f.NoOptDefVal == "" {
+		fmt.Println("argument", flag, "required")
+	} else {
+		fmt.Println("argument", flag, "optional")
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/paxbench/paxbench/internal/buildinfo"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -29,7 +30,7 @@ type App struct {
 
 	Cmd      *cobra.Command   // the command that is being executed
 	RunFlags []*pflag.FlagSet // the flags of each run, for a command that makes several runs with different settings
-	ignored  map[string]bool  // flags for which a "no effect" warning has already been printed
+	ignored  []string         // flags for which a "no effect" warning has already been printed
 
 	fullHelp bool // help was requested with --help rather than -h
 
@@ -109,7 +110,9 @@ measurement, 7 something needs attention, 8 the cluster accepts no writes, 9 no 
 			a.Cmd = cmd
 			known := []string{"config", "max-input-mib"} // the second is bounded.LimitVariable
 			for _, sub := range Commands(cmd.Root()) {
-				known = append(known, SettingNames(sub.Flags())...)
+				for _, name := range SettingNames(sub.Flags()) {
+					known = append(known, spellings(sub.Flags().Lookup(name))...)
+				}
 			}
 			for _, warning := range unknownEnv(a.Environ, known) {
 				a.Warnf("%s", warning)
@@ -119,7 +122,8 @@ measurement, 7 something needs attention, 8 the cluster accepts no writes, 9 no 
 	root.SetOut(a.Out)
 	root.SetErr(a.Err)
 	root.SetHelpFunc(a.help)
-	root.Flags().Bool("version", false, "print the version, the commit and the Go release")
+	Add(root.Flags(), setting.Table{{Name: "version", Value: new(bool),
+		Usage: "print the version, the commit and the Go release"}})
 	root.Version = VersionLine(buildinfo.Version())
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetFlagErrorFunc(flagError)
@@ -137,7 +141,11 @@ measurement, 7 something needs attention, 8 the cluster accepts no writes, 9 no 
 	rejectUnknownHelpTopics(root)
 	for _, cmd := range Commands(root) {
 		cmd.InitDefaultHelpFlag()
-		AdaptFlags(cmd.Flags())
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			if _, ours := f.Value.(*Value); !ours {
+				f.Value = cobraSwitch{f.Value}
+			}
+		})
 	}
 	return root
 }

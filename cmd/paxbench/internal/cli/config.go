@@ -1,17 +1,20 @@
 package cli
 
 import (
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 )
 
 // ConfigFlags adds --config and --print-config to cmd. It sets cmd.RunE to a function that applies the settings from
 // the environment and the configuration file, checks them, and then calls run.
 func (a *App) ConfigFlags(cmd *cobra.Command, run func() error) {
-	file := cmd.Flags().String("config", "",
-		"read settings from a YAML file; one 'flag-name: value' per line (see 'paxbench help settings')")
-	printOnly := cmd.Flags().Bool("print-config", false,
-		"print the effective settings as a --config file, and exit")
-	cmd.Flags().SortFlags = false
+	file, printOnly := new(string), new(bool)
+	Add(cmd.Flags(), setting.In(setting.General, setting.Table{
+		{Name: "config", Value: file, Kind: setting.File, FlagOnly: true,
+			Usage: "read settings from a YAML file; one 'flag-name: value' per line (see 'paxbench help settings')"},
+		{Name: "print-config", Value: printOnly, FlagOnly: true,
+			Usage: "print the effective settings as a --config file, and exit"},
+	}))
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if name := EnvName("config"); *file == "" {
 			var err error
@@ -23,7 +26,7 @@ func (a *App) ConfigFlags(cmd *cobra.Command, run func() error) {
 		if err != nil {
 			return err
 		}
-		if err := checkBounds(cmd.Flags()); err != nil {
+		if err := CheckRanges(cmd.Flags()); err != nil {
 			return err
 		}
 		if *printOnly {

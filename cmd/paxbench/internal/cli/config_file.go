@@ -10,7 +10,7 @@ import (
 	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
-	"github.com/paxbench/paxbench/bench/input"
+	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
 // These limits for a configuration file are checked before it is parsed, because the YAML parser needs quadratic time
@@ -36,7 +36,7 @@ func readConfig(path string) (string, error) {
 		return "", fmt.Errorf("%s is larger than the limit of %d KiB; check that it is the right file",
 			path, configBytesMax>>10)
 	}
-	text, err := input.Text(raw)
+	text, err := plaintext.Decode(raw)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"regexp"
@@ -21,11 +22,6 @@ import (
 // parsers and validation. Flags override the environment, which overrides the file, which overrides the defaults.
 
 const EnvPrefix = "PAXBENCH_"
-
-// NotSettings lists the flags that only the command line may give. They control the command line itself, or they would
-// make every plain write of a script expire, fail or delete more.
-var NotSettings = map[string]bool{"help": true, "config": true, "print-config": true, "ttl": true, "if-version": true,
-	"prefix": true}
 
 func EnvName(flag string) string {
 	return EnvPrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
@@ -58,29 +54,28 @@ func fromEnv(flags *pflag.FlagSet, environ []string, from sources) error {
 	}
 	var failed error
 	flags.VisitAll(func(f *pflag.Flag) {
-		value, ok := values[EnvName(f.Name)]
-		if !ok || NotSettings[f.Name] || from[f.Name] != "" || failed != nil {
-			return
+		for _, name := range spellings(f) {
+			if value, ok := values[EnvName(name)]; ok && !Of(f).FlagOnly && from[f.Name] == "" && failed == nil {
+				if err := setAll(f, Of(f).Split(value)); err != nil {
+					failed = Usagef("environment variable %s: %v", EnvName(name), err)
+				}
+				from[f.Name] = "environment"
+			}
 		}
-		set := []string{value}
-		if list, ok := f.Value.(interface{ Split(string) []string }); ok {
-			set = list.Split(value)
-		}
-		if err := setAll(f, set); err != nil {
-			failed = Usagef("environment variable %s: %v", EnvName(f.Name), err)
-		}
-		from[f.Name] = "environment"
 	})
 	return failed
 }
 
+// spellings returns the names of a flag. An alias comes first, because it applies to fewer commands than the name does.
+func spellings(f *pflag.Flag) []string {
+	return slices.Concat(f.Annotations["alias"], []string{f.Name})
+}
+
 func setAll(f *pflag.Flag, values []string) error {
-	if list, ok := f.Value.(pflag.SliceValue); ok {
-		if err := list.Replace(values); err != nil {
+	for _, value := range values {
+		if err := f.Value.Set(value); err != nil {
 			return err
 		}
-	} else if err := f.Value.Set(values[0]); err != nil {
-		return err
 	}
 	f.Changed = true
 	return nil
@@ -151,8 +146,7 @@ func fromFile(cmd *cobra.Command, path string, from sources) error {
 		for _, pair := range pairs {
 			number := pair.Key.GetToken().Position.Line
 			key, line := pair.Key.GetToken().Value, lines[min(number, len(lines))-1]
-			if from[key] == "" && (isDefault(flags, key, line) || run != nil && isDefault(run, key, line)) {
-				from[key] = "default"
+			if isDefault(flags, key, line) || run != nil && isDefault(run, key, line) {
 				continue
 			}
 			var err error
@@ -191,7 +185,7 @@ func checkRunOutput(command, key, value string) error {
 // and defaults differ from theirs.
 func isDefault(flags *pflag.FlagSet, key, line string) bool {
 	f := flags.Lookup(key)
-	return f != nil && !f.Changed && strings.HasPrefix(line, configLine(f, "default"))
+	return f != nil && !f.Changed && strings.HasPrefix(line, configLine(key, Of(f), "default"))
 }
 
 func pairsOf(body ast.Node) ([]*ast.MappingValueNode, error) {
@@ -206,33 +200,28 @@ func pairsOf(body ast.Node) ([]*ast.MappingValueNode, error) {
 	return nil, fmt.Errorf("it must be a mapping of settings, as in 'nodes: 3'")
 }
 
-// commaListTypes are the types of the flags whose value is a comma-separated list. A file may give such a value as a
-// YAML list.
-var commaListTypes = []string{"addresses", "peers", "ids", "names", "numbers", "roles"}
-
 func fromPair(flags *pflag.FlagSet, pair *ast.MappingValueNode, from sources) error {
 	key := pair.Key.GetToken().Value
 	f := flags.Lookup(key)
-	if f == nil || NotSettings[key] {
+	if f == nil || Of(f).FlagOnly {
 		return fmt.Errorf("unknown setting %.80q%s", key, DidYouMean(key, SettingNames(flags)))
 	}
 	values, err := valuesOf(pair.Value)
 	if err != nil {
 		return fmt.Errorf("%s: %v", key, err)
 	}
-	if slices.Contains(commaListTypes, f.Value.Type()) && len(values) > 1 {
-		values = []string{strings.Join(values, ",")}
-	}
-	if _, list := f.Value.(pflag.SliceValue); !list && len(values) != 1 {
+	if v := Of(f); !v.Repeated() && len(values) != 1 && !(v.List && len(values) > 1) {
 		return fmt.Errorf("%s: it must be one value", key)
 	}
-	if from[key] == "flag" || from[key] == "environment" {
+	switch from[f.Name] {
+	case "flag", "environment":
 		return nil
-	}
-	if from[key] != "" {
+	case "file":
 		return fmt.Errorf("%s: set twice", key)
 	}
-	from[key] = "file"
+	if from[f.Name] = "file"; Of(f).List {
+		values = []string{strings.Join(values, ",")}
+	}
 	if err := setAll(f, values); err != nil {
 		return fmt.Errorf("%s: %v", key, err)
 	}
@@ -276,7 +265,7 @@ func HideFlags(flags *pflag.FlagSet, names ...string) {
 func SettingNames(flags *pflag.FlagSet) []string {
 	var names []string
 	flags.VisitAll(func(f *pflag.Flag) {
-		if !NotSettings[f.Name] && !f.Hidden {
+		if !Of(f).FlagOnly && !f.Hidden {
 			names = append(names, f.Name)
 		}
 	})
@@ -287,12 +276,7 @@ func SettingNames(flags *pflag.FlagSet) []string {
 // value.
 func printConfig(w io.Writer, flags *pflag.FlagSet, from sources) error {
 	for _, name := range SettingNames(flags) {
-		f := flags.Lookup(name)
-		origin := from[name]
-		if origin == "" {
-			origin = "default"
-		}
-		if _, err := fmt.Fprintln(w, configLine(f, origin)); err != nil {
+		if _, err := fmt.Fprintln(w, configLine(name, Lookup(flags, name), cmp.Or(from[name], "default"))); err != nil {
 			return err
 		}
 	}
@@ -300,16 +284,16 @@ func printConfig(w io.Writer, flags *pflag.FlagSet, from sources) error {
 }
 
 // configLine formats one setting as a line of a configuration file.
-func configLine(f *pflag.Flag, origin string) string {
-	value := quoteYAML(f.Value.String())
-	if list, ok := f.Value.(pflag.SliceValue); ok {
-		quoted := list.GetSlice()
+func configLine(key string, v *Value, origin string) string {
+	value := quoteYAML(v.String())
+	if v.Repeated() {
+		quoted := v.Texts()
 		for i := range quoted {
 			quoted[i] = quoteYAML(quoted[i])
 		}
 		value = "[" + strings.Join(quoted, ", ") + "]"
 	}
-	return fmt.Sprintf("%s: %s # %s", f.Name, value, origin)
+	return fmt.Sprintf("%s: %s # %s", key, value, origin)
 }
 
 // quoteYAML quotes value if YAML might otherwise read it back as different text.

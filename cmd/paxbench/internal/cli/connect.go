@@ -3,32 +3,33 @@ package cli
 import (
 	"crypto/tls"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 
-	"github.com/paxbench/paxbench/bench/input"
 	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/internal/units"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/spf13/pflag"
 )
 
-// ClusterFlags adds the flags that identify a running cluster.
-func ClusterFlags(fs *pflag.FlagSet, targets *[]string, id *uint64, tls *string) {
-	fs.Var(&Parsed[[]string]{Kind: "addresses", Value: targets, Parse: parseTargets}, "targets",
-		"nodes to contact: host:port,host:port,...; one reachable node is enough")
-	fs.Var(&Parsed[uint64]{Kind: "id", Value: id, Parse: ParseClusterID}, "cluster-id", "ID of the cluster")
-	TLSFlag(fs, tls)
+// Connection is the section of the help for the settings that identify a running cluster.
+const Connection = "Connection"
+
+// ClusterSettings returns the settings that identify a running cluster.
+func ClusterSettings(targets *[]string, id *uint64, tls *string) setting.Table {
+	return setting.In(Connection, setting.Table{
+		{Name: "targets", Value: setting.Parsed(targets, ListOf(math.MaxInt, parseTarget)), Kind: "addresses", List: true,
+			Usage: "nodes to contact: host:port,host:port,...; one reachable node is enough"},
+		{Name: "cluster-id", Value: setting.Parsed(id, ParseClusterID), Kind: "id", Usage: "ID of the cluster"},
+		{Name: "tls", Value: tls, Kind: setting.File,
+			Usage: "client certificate for a cluster with TLS; reads `PREFIX`.crt, PREFIX.key, and ca.crt from the same " +
+				"directory"},
+	})
 }
 
-// TLSFlag adds the flag that names a client's certificate.
-func TLSFlag(fs *pflag.FlagSet, prefix *string) {
-	fs.StringVar(prefix, "tls", "",
-		"client certificate for a cluster with TLS; reads `PREFIX`.crt, PREFIX.key, and ca.crt from the same "+
-			"directory")
-}
-
-// TargetNodes validates the values of ClusterFlags and returns the nodes that they identify.
+// TargetNodes validates the values of ClusterSettings and returns the nodes that they identify.
 func TargetNodes(command string, targets []string, id uint64, tls string) (nodes admin.Nodes, err error) {
 	switch {
 	case len(targets) == 0:
@@ -56,7 +57,7 @@ func LoadTLS(prefix string) (*tls.Config, error) {
 // ParseClusterID parses a cluster ID, which is a positive integer. It rejects leading zeros, because an earlier release
 // read them as octal.
 func ParseClusterID(text string) (uint64, error) {
-	if input.Decimal(text) != text {
+	if units.Decimal(text) != text {
 		return 0, fmt.Errorf("write it without the zeros in front; commit 994317a read such an ID as octal, so a " +
 			"cluster that it started with 010 has ID 8")
 	}
@@ -67,21 +68,9 @@ func ParseClusterID(text string) (uint64, error) {
 	return id, nil
 }
 
-func parseTargets(text string) ([]string, error) {
-	targets := strings.Split(text, ",")
-	seen := map[string]bool{}
-	for i, addr := range targets {
-		targets[i] = strings.TrimSpace(addr)
-		if _, place, named := strings.Cut(addr, "="); named {
-			return nil, fmt.Errorf("leave out the node's ID, as in %s", place)
-		}
-		if err := admin.CheckAddr(targets[i]); err != nil {
-			return nil, err
-		}
-		if seen[targets[i]] {
-			return nil, fmt.Errorf("%s is listed twice", targets[i])
-		}
-		seen[targets[i]] = true
+func parseTarget(addr string) (string, error) {
+	if _, place, named := strings.Cut(addr, "="); named {
+		return "", fmt.Errorf("leave out the node's ID, as in %s", place)
 	}
-	return targets, nil
+	return addr, admin.CheckAddr(addr)
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // Every command has two levels of help: -h prints a summary that fits one screen, and --help prints everything. Both
-// are wrapped at run time to fit the terminal. helpLayouts decides which flags go where.
+// are wrapped at run time to fit the terminal.
 
 const (
 	helpNarrow = 80
@@ -54,12 +54,12 @@ func fullHelp(cmd *cobra.Command, width int) string {
 	for _, g := range commandGroups(cmd) {
 		parts = append(parts, helpList(g.title, commandRows(g.commands), width))
 	}
-	for _, g := range groupFlags(cmd) {
-		var rows []helpRow
-		for _, name := range g.flags {
-			rows = append(rows, flagRow(cmd.Flags().Lookup(name), false))
+	for _, s := range Sections(cmd) {
+		var rows []HelpRow
+		for _, f := range s.Flags {
+			rows = append(rows, FlagRow(f, false))
 		}
-		parts = append(parts, helpList(g.title+":", rows, width))
+		parts = append(parts, helpList(s.Title+":", rows, width))
 	}
 	if cmd.HasSubCommands() {
 		parts = append(parts, Fill(fmt.Sprintf(
@@ -80,12 +80,12 @@ func briefHelp(cmd *cobra.Command, width int) string {
 		examples := strings.Split(cmd.Example, start)
 		parts = append(parts, "Examples:\n"+strings.Join(examples[:min(len(examples), briefExamples)], start))
 	}
-	layout := layoutOf(cmd)
+	names := commonOf(cmd)
 	for _, g := range commandGroups(cmd) {
 		var common []*cobra.Command
 		var others []string
 		for _, sub := range g.commands {
-			if layout.commands == nil || slices.Contains(layout.commands, sub.Name()) {
+			if len(names) == 0 || slices.Contains(names, sub.Name()) {
 				common = append(common, sub)
 			} else {
 				others = append(others, sub.Name())
@@ -97,16 +97,16 @@ func briefHelp(cmd *cobra.Command, width int) string {
 		case others == nil:
 			parts = append(parts, helpList(g.title, rows, width))
 		default:
-			parts = append(parts, helpList(g.title, append(rows, helpRow{"also:", strings.Join(others, ", ")}), width))
+			parts = append(parts, helpList(g.title, append(rows, HelpRow{"also:", strings.Join(others, ", ")}), width))
 		}
 	}
-	title, names := "Common flags:", layout.common
-	if names == nil {
+	title := "Common flags:"
+	if len(names) == 0 || !cmd.HasParent() {
 		title, names = "Flags:", slices.DeleteFunc(VisibleFlags(cmd), func(name string) bool { return name == "help" })
 	}
-	var rows []helpRow
+	var rows []HelpRow
 	for _, name := range names {
-		rows = append(rows, flagRow(cmd.Flags().Lookup(name), true))
+		rows = append(rows, FlagRow(cmd.Flags().Lookup(name), true))
 	}
 	if rows != nil {
 		parts = append(parts, helpList(title, rows, width))
@@ -145,22 +145,22 @@ func commandGroups(cmd *cobra.Command) (groups []commandGroup) {
 	return groups
 }
 
-// A helpRow is a flag or a command, and its description.
-type helpRow struct{ label, text string }
+// A HelpRow is a flag or a command, and its description.
+type HelpRow struct{ Label, Text string }
 
-func commandRows(cmds []*cobra.Command) (rows []helpRow) {
+func commandRows(cmds []*cobra.Command) (rows []HelpRow) {
 	for _, cmd := range cmds {
-		rows = append(rows, helpRow{cmd.Name(), cmd.Short})
+		rows = append(rows, HelpRow{cmd.Name(), cmd.Short})
 	}
 	return rows
 }
 
-// flagRow describes a flag. If brief is set, it cuts the description at the first semicolon, so every description must
+// FlagRow describes a flag. If brief is set, it cuts the description at the first semicolon, so every description must
 // start with a summary that stands on its own.
-func flagRow(f *pflag.Flag, brief bool) helpRow {
+func FlagRow(f *pflag.Flag, brief bool) HelpRow {
 	value, text := pflag.UnquoteUsage(f)
-	if p, ok := f.Value.(PathValue); ok && !strings.Contains(f.Usage, "`") {
-		value = p.Kind
+	if v := Of(f); v.IsPath() && !strings.Contains(f.Usage, "`") {
+		value = v.Kind
 	}
 	label := "    --" + f.Name
 	if f.Shorthand != "" {
@@ -182,24 +182,24 @@ func flagRow(f *pflag.Flag, brief bool) helpRow {
 	if !slices.Contains([]string{"", "0", "0s", "false", "[]"}, f.DefValue) {
 		text += " (default " + f.DefValue + ")"
 	}
-	return helpRow{label, text}
+	return HelpRow{label, text}
 }
 
 // helpList formats rows as a titled list with two columns.
-func helpList(title string, rows []helpRow, width int) string {
+func helpList(title string, rows []HelpRow, width int) string {
 	column := 0
 	for _, r := range rows {
-		if len(r.label) <= helpLabelMax {
-			column = max(column, len(r.label))
+		if len(r.Label) <= helpLabelMax {
+			column = max(column, len(r.Label))
 		}
 	}
 	lines := []string{title}
 	for _, r := range rows {
-		if len(r.label) > column {
-			lines, r.label = append(lines, "  "+r.label), ""
+		if len(r.Label) > column {
+			lines, r.Label = append(lines, "  "+r.Label), ""
 		}
-		for text := range strings.SplitSeq(Fill(r.text, width-column-4), "\n") {
-			lines, r.label = append(lines, fmt.Sprintf("  %-*s  %s", column, r.label, text)), ""
+		for text := range strings.SplitSeq(Fill(r.Text, width-column-4), "\n") {
+			lines, r.Label = append(lines, fmt.Sprintf("  %-*s  %s", column, r.Label, text)), ""
 		}
 	}
 	return strings.Join(lines, "\n")

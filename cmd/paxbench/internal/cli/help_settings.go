@@ -23,8 +23,8 @@ All three accept the same values:
   durations      500us, 10ms, 1.5s, 2m, 1h30m or 90d
   sizes          512, 64KiB or 1MiB (powers of 1024), and 4kB or 1MB (powers of 1000)
   paths          A leading ~/ is your home directory. Other paths are relative to the working directory.
-  lists          Repeat the flag, use a YAML list, or separate the elements with commas in the environment. Commas
-                 within one fault or one --vary need no escaping.
+  lists          Repeat the flag, use a YAML list, or separate the elements with commas. For --fault, --slo,
+                 --vary and --system-option, commas separate elements only in the environment.
 
 --print-config prints the effective settings as a file for --config. Lines that end in '# default' count as not set, as
 long as you do not change their values. sweep and the other experiments can read the output of 'run --print-config'.

@@ -8,8 +8,6 @@ import (
 	"sync"
 	"syscall"
 	"time"
-
-	"github.com/paxbench/paxbench/bench"
 )
 
 // Interruptible returns a context that is canceled by Ctrl-C or SIGTERM. It is for commands that have no partial result
@@ -29,12 +27,12 @@ func Interrupted(ctx context.Context, err error) error {
 // senders, such as timeout(1), signal a process and then its whole process group.
 const repeatedWithin = 100 * time.Millisecond
 
-// Signals handles Ctrl-C, SIGTERM and SIGHUP. The first signal closes stop, which ends the load but lets the checks and
-// the report finish. A second Ctrl-C or SIGTERM cancels ctx, which kills everything immediately.
+// Signals handles Ctrl-C, SIGTERM and SIGHUP. The first signal closes stop, and prints next, which says how the
+// command will finish. A second Ctrl-C or SIGTERM cancels ctx with cause, which kills everything immediately.
 //
 // release restores the default handling of Ctrl-C and SIGTERM. SIGHUP stays caught, so that the report can still be
 // written to a file after the terminal is gone.
-func (a *App) Signals() (ctx context.Context, stop <-chan struct{}, release func()) {
+func (a *App) Signals(next string, cause error) (ctx context.Context, stop <-chan struct{}, release func()) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	stopping := make(chan struct{})
 	caught := make(chan os.Signal, 2)
@@ -57,13 +55,12 @@ func (a *App) Signals() (ctx context.Context, stop <-chan struct{}, release func
 		}
 		close(stopping)
 		drain(caught, repeatedWithin)
-		a.Warnf("%s: ending the load; checks and report follow within %s. Once more ends everything at once.", first,
-			bench.EndLimit)
+		a.Warnf("%s: %s. Once more ends everything at once.", first, next)
 		// A second SIGHUP does not count as a second signal, because the shell and the kernel each send one when a
 		// terminal closes.
 		select {
 		case <-caught:
-			cancel(bench.ErrInterrupted)
+			cancel(cause)
 		case <-over:
 		}
 	}()

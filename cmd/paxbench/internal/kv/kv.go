@@ -21,6 +21,7 @@ import (
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
 	"github.com/paxbench/paxbench/internal/kvhttp"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )
@@ -111,41 +112,39 @@ every purged version, so a version no longer counts a key's writes.`, "compact",
 	return root
 }
 
+// flags adds the flags of a subcommand. Some are FlagOnly, because in the environment they would make every plain write
+// of a script expire, fail or delete more.
 func (c *kvCommand) flags(cmd *cobra.Command) {
-	fs, name := cmd.Flags(), cmd.Name()
-	cli.ClusterFlags(fs, &c.targets, &c.clusterID, &c.tls)
-	of := func(names ...string) bool { return slices.Contains(names, name) }
-	if of("put", "cas") {
-		fs.BoolVar(&c.options.IfAbsent, "absent", false, "expect the key to have no value")
+	own := map[string]string{"put": "absent if-version ttl idempotency-key", "delete": "if-version prefix idempotency-key",
+		"cas": "absent idempotency-key", "txn": "idempotency-key", "scan": "from-key limit",
+		"watch": "positions from-position limit", "lock": "ttl wait"}[cmd.Name()]
+	ttl := setting.Setting{Name: "ttl", Value: &c.options.TTL, FlagOnly: true,
+		Usage: "delete the key after this time, unless it is written again"}
+	shared := "targets cluster-id tls timeout format"
+	if cmd.Name() == "lock" {
+		ttl.Default, ttl.Usage = 10*time.Second, "how long the lock outlives a holder that fails"
+		shared = strings.TrimSuffix(shared, " format")
 	}
-	if of("put", "delete") {
-		fs.Uint64Var(&c.options.Version, "if-version", 0, "expect the key to have this `version`")
-	}
-	if of("scan", "watch") {
-		fs.Uint64Var(&c.limit, "limit", 0, "exit after this many lines; 0 for no limit")
-	}
-	if of("put", "delete", "cas", "txn") {
-		fs.StringVar(&c.id, "idempotency-key", "",
-			"unique `name` for this write; repeating the command with it does not execute the write again")
-	}
-	switch name {
-	case "put":
-		fs.DurationVar(&c.options.TTL, "ttl", 0, "delete the key after this time, unless it is written again")
-	case "delete":
-		fs.BoolVar(&c.byPrefix, "prefix", false, "delete every key that starts with KEY, in steps")
-	case "scan":
-		fs.StringVar(&c.from, "from-key", "", "first `key` to print")
-	case "watch":
-		fs.BoolVar(&c.positions, "positions", false, "also print positions; the first marks the end of the listing")
-		fs.StringVar(&c.position, "from-position", "", "print only what has changed since this `position`")
-	case "lock":
-		fs.DurationVar(&c.options.TTL, "ttl", 10*time.Second, "how long the lock outlives a holder that fails")
-		fs.DurationVar(&c.wait, "wait", 0, "how long to wait for the lock; 0 for no limit")
-	}
-	fs.DurationVar(&c.timeout, "timeout", 10*time.Second, "how long to wait for each answer of the cluster")
-	if name != "lock" {
-		fs.Var(&cli.Choice{Value: &c.format, Choices: []string{"text", "json"}}, "format", "output format")
-	}
+	cli.Common(cmd, own+" "+shared)
+	cli.Add(cmd.Flags(), slices.Concat(setting.In("Request", setting.Table{
+		{Name: "absent", Value: &c.options.IfAbsent, Usage: "expect the key to have no value"},
+		{Name: "if-version", Value: &c.options.Version, FlagOnly: true,
+			Usage: "expect the key to have this `version`"},
+		ttl,
+		{Name: "wait", Value: &c.wait, Usage: "how long to wait for the lock; 0 for no limit"},
+		{Name: "prefix", Value: &c.byPrefix, FlagOnly: true, Usage: "delete every key that starts with KEY, in steps"},
+		{Name: "idempotency-key", Value: &c.id,
+			Usage: "unique `name` for this write; repeating the command with it does not execute the write again"},
+		{Name: "from-key", Value: &c.from, Usage: "first `key` to print"},
+		{Name: "positions", Value: &c.positions,
+			Usage: "also print positions; the first marks the end of the listing"},
+		{Name: "from-position", Value: &c.position, Usage: "print only what has changed since this `position`"},
+		{Name: "limit", Value: &c.limit, Usage: "exit after this many lines; 0 for no limit"},
+	}), cli.ClusterSettings(&c.targets, &c.clusterID, &c.tls), setting.Table{
+		{Name: "timeout", Value: &c.timeout, Default: 10 * time.Second, Section: cli.Connection,
+			Usage: "how long to wait for each answer of the cluster"},
+		cli.Format(&c.format, ""),
+	}).Only(own+" "+shared))
 }
 
 // check rejects flags and arguments that don't fit together.

@@ -13,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/report"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/bounded"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 )
 
@@ -20,7 +21,7 @@ import (
 // a directory of records.
 func newBenchmarks(a *app) *cobra.Command {
 	file := "BENCHMARKS.md"
-	var pages, more []string
+	var pages []string
 	record := &recordConfig{}
 	cmd := &cobra.Command{
 		Use:    "benchmarks DIRECTORY",
@@ -34,18 +35,24 @@ func newBenchmarks(a *app) *cobra.Command {
 			if record.work != "" {
 				return a.recordPublished(args[0], record)
 			}
-			return a.writeBenchmarks(args[0], file, append(pages, more...))
+			return a.writeBenchmarks(args[0], file, pages)
 		},
 	}
-	cmd.Flags().StringVarP(&file, "output", "o", file, "path of the document; the plots are written to DIRECTORY/plots")
-	const usage = "regenerate the marked blocks in this Markdown file; may be repeated"
-	cmd.Flags().StringArrayVar(&pages, "readme", nil, usage)
-	cmd.Flags().StringArrayVar(&more, "family", nil, usage)
-	cmd.Flags().StringVar(&record.work, "record", "",
-		"measure the experiments of DIRECTORY/experiments.txt instead, and keep their single runs in this directory")
-	cmd.Flags().IntVar(&record.rounds, "rounds", 5, "number of rounds to record")
-	cmd.Flags().StringVar(&record.only, "only", "", "record only the experiments whose names start with this pattern")
-	cmd.Flags().StringVar(&record.flags, "flags", "", "more flags for every recorded run")
+	needsRecord := setting.If("record", "", "it requires --record")
+	noPages := setting.Unless("record", "", "--record generates no pages")
+	cli.Add(cmd.Flags(), setting.Table{
+		{Name: "output", Short: "o", Value: &file, Kind: setting.File, Ignored: noPages,
+			Usage: "path of the document; the plots are written to DIRECTORY/plots"},
+		{Name: "readme", Alias: "family", Value: setting.Repeated(&pages, cli.ExpandHome, nil), Kind: setting.File,
+			Ignored: noPages, Usage: "regenerate the marked blocks in this Markdown file; may be repeated"},
+		{Name: "record", Value: &record.work, Kind: setting.Dir,
+			Usage: "measure the experiments of DIRECTORY/experiments.txt instead, and keep their single runs in this " +
+				"directory"},
+		{Name: "rounds", Value: &record.rounds, Default: 5, Ignored: needsRecord, Usage: "number of rounds to record"},
+		{Name: "only", Value: &record.only, Ignored: needsRecord,
+			Usage: "record only the experiments whose names start with this pattern"},
+		{Name: "flags", Value: &record.flags, Ignored: needsRecord, Usage: "more flags for every recorded run"},
+	})
 	return cmd
 }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -108,36 +109,59 @@ violated, 6 inconclusive, 130 interrupted.`,
   paxbench compare results/base results/head --format html > compare.html`,
 		Args: cobra.ArbitraryArgs,
 	}
-	c := &compareConfig{experimentConfig: newExperiment(cmd, ""), options: compare.DefaultOptions(), detect: 0.07}
+	c := &compareConfig{experimentConfig: newExperiment(cmd, ""), options: compare.DefaultOptions()}
 	c.many, c.Load.Duration, c.Load.Warmup = true, compareDuration, compareWarmup
+	cli.Common(cmd, "a b binary-a binary-b rounds threshold gate nodes rate output format")
 	fs := c.fs
-	fs.StringVar(&c.flags[0], "a", "", "run flags for side A, as one quoted string")
-	fs.StringVar(&c.flags[1], "b", "", "run flags for side B, as one quoted string")
-	fs.StringVar(&c.binaries[0], "binary-a", "", "paxbench executable for side A (default: this one)")
-	fs.StringVar(&c.binaries[1], "binary-b", "", "paxbench executable for side B (default: this one)")
-	fs.StringVar(&c.names[0], "name-a", "", "label of side A in the report (default: its executable and flags)")
-	fs.StringVar(&c.names[1], "name-b", "", "label of side B in the report (default: its executable and flags)")
-	fs.IntVar(&c.rounds, "rounds", compareRounds, "minimum number of pairs to measure; a verdict needs 6")
-	fs.IntVar(&c.roundsMax, "rounds-max", compareMost,
-		"maximum number of pairs to measure while trying to reach --detect")
-	fs.DurationVar(&c.limit, "limit", compareLimit,
-		"time after which no more pairs are added to reach --detect; 0s for no limit")
-	fs.Var(&cli.Parsed[float64]{Text: "7%", Kind: "share", Value: &c.detect, Parse: parseShare}, "detect",
-		"smallest regression to detect, with 80% power")
-	fs.IntVar(&c.slices, "slices", compareSlices,
-		"slices per side in each pair; 0 means that a pair is two full runs")
-	fs.DurationVar(&c.slice, "slice", compareSlice, "duration of one slice")
-	fs.IntVar(&c.lockstep, "lockstep", lockstepRuns,
-		"lockstep runs per side, which provide the exact counts; 0 for none")
-	fs.Var(&cli.Parsed[float64]{Text: "3%", Kind: "share", Value: &c.options.Threshold, Parse: parseShare}, "threshold",
-		"smallest change that counts as a regression")
-	fs.Var(&cli.Parsed[[]string]{Kind: "names", Value: &c.options.Gates, Parse: parseGates}, "gate",
-		"timings that can fail the comparison; any of "+strings.Join(compare.TimeNames(), ",")+
-			" (default: throughput,p99,cpu, or p50,p99,cpu with --rate)")
-	fs.BoolVar(&c.force, "force", false, "compare records even if they come from different types of machine")
-	settingFlags(fs, &c.Config)
-	pageFlags(fs, &c.output, "write the comparison to this file, as JSON")
-	fs.Lookup("format").Value = &cli.Choice{Value: &c.output.format, Choices: compareFormats}
+	exact := setting.When(func(setting.Flags) bool { return c.roundsMax <= c.rounds },
+		"no pairs are added unless --rounds-max is given and is above --rounds")
+	cli.Add(fs, setting.In("Sides", setting.Table{
+		{Name: "a", Value: &c.flags[0], Usage: "run flags for side A, as one quoted string"},
+		{Name: "b", Value: &c.flags[1], Usage: "run flags for side B, as one quoted string"},
+		{Name: "binary-a", Value: &c.binaries[0], Kind: setting.File,
+			Usage: "paxbench executable for side A (default: this one)"},
+		{Name: "binary-b", Value: &c.binaries[1], Kind: setting.File,
+			Usage: "paxbench executable for side B (default: this one)"},
+		{Name: "name-a", Value: &c.names[0],
+			Usage: "label of side A in the report (default: its executable and flags)"},
+		{Name: "name-b", Value: &c.names[1],
+			Usage: "label of side B in the report (default: its executable and flags)"},
+	}), setting.In("Verdict", setting.Table{
+		{Name: "threshold", Value: setting.Parsed(&c.options.Threshold, parseShare), Default: "3%", Kind: "share",
+			Usage: "smallest change that counts as a regression"},
+		{Name: "gate", Value: setting.Parsed(&c.options.Gates, parseGates), Kind: "names", List: true,
+			Suggest: compare.TimeNames(),
+			Usage: "timings that can fail the comparison; any of " + strings.Join(compare.TimeNames(), ",") +
+				" (default: throughput,p99,cpu, or p50,p99,cpu with --rate)"},
+		{Name: "detect", Value: setting.Parsed(&c.detect, parseShare), Default: "7%", Kind: "share", Ignored: exact,
+			Usage: "smallest regression to detect, with 80% power"},
+		{Name: "force", Value: &c.force,
+			Ignored: setting.When(func(f setting.Flags) bool { return f.Arg(0) == "" },
+				"it applies to recorded files"),
+			Usage: "compare records even if they come from different types of machine"},
+	}), setting.In("Measurement", setting.Table{
+		{Name: "rounds", Value: &c.rounds, Default: compareRounds,
+			Range: setting.Between(1, 1<<16, "a comparison needs 6 for a verdict"),
+			Usage: "minimum number of pairs to measure; a verdict needs 6"},
+		{Name: "rounds-max", Value: &c.roundsMax, Default: compareMost,
+			Range: setting.Between(1, 1<<16, "a comparison needs 6 for a verdict"),
+			Ignored: setting.When(func(setting.Flags) bool { return c.roundsMax < c.rounds },
+				"--rounds asks for more pairs"),
+			Usage: "maximum number of pairs to measure while trying to reach --detect"},
+		{Name: "limit", Value: &c.limit, Default: compareLimit, Ignored: exact,
+			Usage: "time after which no more pairs are added to reach --detect; 0s for no limit"},
+		{Name: "slices", Value: &c.slices, Default: compareSlices,
+			Range: setting.Between(0, 1<<10, "with 0, a pair is two full runs"),
+			Usage: "slices per side in each pair; 0 means that a pair is two full runs"},
+		{Name: "slice", Value: &c.slice, Default: compareSlice,
+			Range:   setting.Between(1, time.Hour, "100ms to 1s is typical"),
+			Ignored: setting.If("slices", "0", "with --slices 0, a pair is two full runs"),
+			Usage:   "duration of one slice"},
+		{Name: "lockstep", Value: &c.lockstep, Default: lockstepRuns,
+			Range: setting.Between(0, 1<<10, "0 skips the exact counts"),
+			Usage: "lockstep runs per side, which provide the exact counts; 0 for none"},
+	}))
+	cli.Add(fs, runTable(&c.Config), outputTable(&c.output, "the comparison", compareFormats))
 	a.ConfigFlags(cmd, func() error {
 		deriveSettings(fs, &c.Config)
 		if fs.NArg() > 0 {
@@ -280,7 +304,7 @@ func (a *app) compareRuns(c *compareConfig) error {
 func (c *compareConfig) namesForeign() bool {
 	return slices.ContainsFunc(c.flags[:], func(flags string) bool {
 		given, _ := cli.Words(flags)
-		_, settings, _ := parseSettings(append(settingArgs(c.fs), given...), false)
+		_, settings, _ := parseSettings(settingArgs(c.fs), false, given...)
 		return settings != nil && isForeign(settings.System)
 	})
 }
@@ -479,7 +503,7 @@ func (c *compareConfig) side(i int) (side, error) {
 		base = append(base, "--duration="+c.Load.Duration.String())
 	}
 	base = append(base, settingArgs(c.fs, "seed")...)
-	fs, settings, err := parseSettings(append(base, given...), c.foreign)
+	fs, settings, err := parseSettings(base, c.foreign, given...)
 	if err != nil {
 		return s, cli.Usagef("--%s '%s': %v; 'paxbench run --help' lists the flags", name, c.flags[i], err)
 	}

@@ -2,24 +2,10 @@ package measure
 
 import (
 	"slices"
-	"time"
 
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/spf13/pflag"
 )
-
-func allowDisturbedFlag(fs *pflag.FlagSet, o *outputConfig) {
-	fs.BoolVar(&o.allowDisturbed, "allow-disturbed", false,
-		"if a busy machine or a late generator disturbed a run, print a warning instead of exiting with code 6; a run "+
-			"that is invalid for another reason still exits with 6")
-}
-
-func retryFlag(fs *pflag.FlagSet, limit *time.Duration) {
-	fs.DurationVar(limit, "retry-for", 2*time.Minute,
-		"total time for repeating runs that the machine disturbed, at most twice each; a run that is still disturbed "+
-			"is kept, and the report marks the affected figures")
-}
 
 // runVerdict returns the verdict that decides a run's exit code. With --allow-disturbed, a run that is invalid only
 // because the machine disturbed it is judged as if it were valid. The saved record still marks it as invalid.
@@ -34,7 +20,7 @@ func (a *app) runVerdict(r *result.Result, o *outputConfig) string {
 	return result.OK
 }
 
-// repeatVerdict is like runVerdict for the rounds of 'run --repeat'.
+// repeatVerdict is like runVerdict for the rounds of 'run --rounds'.
 func (a *app) repeatVerdict(r *experiment.RepeatRecord, o *outputConfig) string {
 	s := &r.Summary
 	if !o.allowDisturbed || s.Outcome != result.Invalid || len(s.Reasons) > 0 {

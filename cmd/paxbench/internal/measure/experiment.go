@@ -33,11 +33,9 @@ func newExperiment(cmd *cobra.Command, name string) *experimentConfig {
 }
 
 // experiment adds the flags of the run command to cmd. When cmd executes, it calls plan after all settings have been
-// read, and runs the resulting plan. file is the description of --output, or empty to omit that flag.
+// read, and runs the resulting plan. file says what --output receives.
 func (a *app) experiment(cmd *cobra.Command, c *experimentConfig, file string, plan func() (experiment.Plan, error)) *cobra.Command {
-	settingFlags(c.fs, &c.Config)
-	pageFlags(c.fs, &c.output, file)
-	c.fs.Lookup("format").Value = &cli.Choice{Value: &c.output.format, Choices: append(slices.Clone(pageFormats), "html")}
+	cli.Add(c.fs, runTable(&c.Config), outputTable(&c.output, file, append(slices.Clone(pageFormats), "html")))
 	a.ConfigFlags(cmd, func() error {
 		deriveSettings(c.fs, &c.Config)
 		p, err := plan()
@@ -93,7 +91,7 @@ func (a *app) supervise(c *runConfig, planned *bench.Config, many bool,
 	} else {
 		a.leftovers(os.TempDir())
 	}
-	ctx, stop, release := a.Signals()
+	ctx, stop, release := a.signals()
 	defer release()
 	p := a.newProgress(&c.output, planned)
 	c.Stop, c.Debug, c.Unwritten = stop, p.debug, a.outputFailed
@@ -132,17 +130,6 @@ func (a *app) finish(r experiment.Record, o *outputConfig, stopped bool) error {
 }
 
 var pageFormats = []string{"text", "json", "markdown"}
-
-// pageFlags adds the output flags for a command whose report can be text, JSON or Markdown. file is the description of
-// --output, or empty to omit that flag.
-func pageFlags(fs *pflag.FlagSet, o *outputConfig, file string) {
-	o.format = "text"
-	if file != "" {
-		fs.StringVarP(&o.file, "output", "o", "", file)
-	}
-	fs.Var(&cli.Choice{Value: &o.format, Choices: pageFormats}, "format", "report format")
-	progressFlags(fs, o)
-}
 
 // seed returns the value of --seed. If none was given, it picks one at random and stores it.
 func (c *experimentConfig) seed() uint64 {

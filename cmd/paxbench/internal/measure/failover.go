@@ -8,6 +8,7 @@ import (
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 )
 
@@ -41,12 +42,20 @@ Other systems take longer to fail over. With --system, the defaults are --rate 2
 	}
 	c := newExperiment(cmd, "failover")
 	c.Load.Rate, c.Load.Warmup = failoverRate, failoverWarmup
+	cli.Common(cmd, "fault kills down gap nodes rate slo output format")
 	fs := c.fs
-	fs.IntVar(&p.Kills, "kills", p.Kills, "number of failures to inject")
-	fs.DurationVar(&p.Down, "down", p.Down, "time from each failure to its repair")
-	fs.DurationVar(&p.Gap, "gap", p.Gap, "time from a repair to the next failure; up to 25% is added at random")
-	allowDisturbedFlag(fs, &c.output)
-	a.experiment(cmd, c, "write the full record to this file, as JSON", func() (experiment.Plan, error) {
+	cli.Add(fs, setting.In("Failover", setting.Table{
+		{Name: "fault", Value: setting.Parsed(&p.Fault, parseLoss), Kind: "kind[:target][:name=value,...]",
+			Complete: completeFault,
+			Usage:    "fault to inject each time; written without a time, as in partition:leader (see 'paxbench help faults')"},
+		{Name: "kills", Value: &p.Kills, Range: setting.Between(1, 1<<20, "20 are enough for a distribution"),
+			Usage: "number of failures to inject"},
+		{Name: "down", Value: &p.Down, Range: setting.Between(1, time.Hour, "give how long a fault lasts"),
+			Usage: "time from each failure to its repair"},
+		{Name: "gap", Value: &p.Gap, Range: setting.Between(1, time.Hour, "give the pause between two faults"),
+			Usage: "time from a repair to the next failure; up to 25% is added at random"},
+	}), disturbedTable(&c.output))
+	a.experiment(cmd, c, "the full record", func() (experiment.Plan, error) {
 		switch {
 		case fs.Changed("duration"), fs.Changed("ops"):
 			return nil, cli.Usagef("failover: the number of failures determines the duration; use --kills, --down and --gap")
@@ -60,10 +69,6 @@ Other systems take longer to fail over. With --system, the defaults are --rate 2
 		c.seed()
 		return p, nil
 	})
-	f := fs.Lookup("fault")
-	f.Value, f.DefValue = &cli.Parsed[string]{Text: p.Fault, Kind: "kind[:target][:name=value,...]", Value: &p.Fault,
-		Parse: parseLoss}, p.Fault
-	f.Usage = "fault to inject each time; written without a time, as in partition:leader (see 'paxbench help faults')"
 	fs.Lookup("rate").Usage = "total operations per second (open loop)"
 	cli.HideFlags(fs, "duration", "ops")
 	return cmd

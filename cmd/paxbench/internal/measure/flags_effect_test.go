@@ -84,11 +84,11 @@ var otherValues = map[string]string{
 	"value-size": "32", "dist": "zipf:0.9", "read-mode": "stale", "api": "call", "fault": "kill:leader@1s+1s",
 	"slo": "p95<1s", "targets": "127.0.0.1:2", "cluster-id": "8", "a": "--nodes=5", "b": "--nodes=5", "gate": "p50",
 	"vary": "window=1,2", "counts": "2", "binary-a": "./other", "binary-b": "./other", "generators": "2",
-	"clients": "10", "fill": "never", "rounds": "9", "rounds-max": "30", "slices": "5", "repeats": "5", "nodes": "5",
+	"clients": "10", "fill": "never", "rounds": "9", "rounds-max": "30", "slices": "5", "cluster": "inproc", "nodes": "5",
 	"rate": "123", "from": "123", "to": "12345", "peak": "123", "overload": "3", "lease": "300ms",
 	"failover fault": "pause:leader", "scenario mode": "basic", "store": "disk", "system": "etcd",
 	"system-option": "a=b", "hosts": "a,b,c", "load-hosts": "d", "systems": "etcd", "parts": "outage",
-	"outstanding": "2", "faults": "kill",
+	"systems inflight": "2", "faults": "kill",
 }
 
 // otherValue returns a valid value for f that differs from its default.
@@ -98,7 +98,7 @@ func otherValue(command string, f *pflag.Flag) string {
 			return v
 		}
 	}
-	if c, ok := f.Value.(*cli.Choice); ok {
+	if c := cli.Of(f); c.Choices != nil {
 		return c.Choices[slices.IndexFunc(c.Choices, func(v string) bool { return v != f.DefValue })]
 	}
 	kind := f.Value.Type()
@@ -133,7 +133,7 @@ func TestEveryFlagHasAnEffect(t *testing.T) {
 			t.Fatalf("%q is not a repeatable baseline: %s\n%s\n%s", base, messages, usual, again)
 		}
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
-			if cli.NotSettings[f.Name] {
+			if cli.Of(f).FlagOnly {
 				return
 			}
 			arg := "--" + f.Name + "=" + otherValue(name, f)

@@ -12,22 +12,17 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/pflag"
 )
 
-// This file has the flags that choose the system under test and the hosts that it runs on.
+// This file parses and applies the settings that choose the system under test and the hosts that it runs on.
 
 // knownSystems lists the values of --system that need no adapter program from the user.
 var knownSystems = []string{bench.Own, "etcd", "nats", "zookeeper"}
 
 // isForeign reports whether a value of --system names a system other than our engine.
 func isForeign(system string) bool { return system != "" && system != bench.Own }
-
-func systemFlag(fs *pflag.FlagSet, c *bench.Config) {
-	fs.Var(&cli.Parsed[string]{Text: bench.Own, Kind: "name", Value: &c.System, Parse: parseSystem}, "system",
-		"system to measure: "+strings.Join(knownSystems, ", ")+", or the path of an adapter program. With another "+
-			"system, the default load is 64 single calls in flight on 1,000 keys")
-}
 
 // systemName matches the name of a system. The adapter for an unknown name is looked up when the run starts.
 var systemName = regexp.MustCompile(`^[a-z][a-z0-9-]*$`)
@@ -46,58 +41,21 @@ func parseSystem(text string) (string, error) {
 		strings.Join(knownSystems, ", "), cli.DidYouMean(text, knownSystems))
 }
 
-// options is the value of --system-option. A later value replaces an earlier one with the same name.
-type options struct {
-	cli.Repeated[[2]string]
-	to *map[string]string
-}
-
-func optionsFlag(fs *pflag.FlagSet, c *bench.Config, usage string) {
-	fs.Var(&options{to: &c.SystemOptions, Repeated: cli.Repeated[[2]string]{Kind: "name=value", Value: new([][2]string),
-		Parse: parseOption, Continues: func(_, after string) bool { return !strings.Contains(after, "=") }}},
-		"system-option", usage)
-}
-
-const optionsUsage = "setting of another system (repeatable); an unknown name lists the valid ones"
-
-func parseOption(text string) ([2]string, error) {
-	name, value, ok := strings.Cut(text, "=")
-	if !ok || name == "" {
-		return [2]string{}, errors.New("write it as name=value")
-	}
-	return [2]string{name, value}, nil
-}
-
-func (o *options) Set(text string) error    { return o.Append(text) }
-func (o *options) Append(text string) error { return o.Replace(append(o.GetSlice(), text)) }
-
-func (o *options) Replace(texts []string) error {
-	before := o.GetSlice()
-	if err := o.Repeated.Replace(texts); err != nil {
-		return errors.Join(err, o.Repeated.Replace(before))
-	}
-	*o.to = map[string]string{}
-	for _, pair := range *o.Value {
-		(*o.to)[pair[0]] = pair[1]
-	}
-	return nil
-}
-
-// hostFlags adds the flags that place the nodes and the load on other hosts.
-func hostFlags(fs *pflag.FlagSet, c *bench.Config) {
-	fs.Var(&cli.Parsed[[]string]{Kind: "names", Value: &c.Hosts, Parse: parseSSHHosts}, "hosts",
-		"run the nodes on these hosts, as in a,b,user@c; ssh must reach them without a password. --nodes defaults to "+
-			"their number")
-	loadHostFlags(fs, c)
-}
-
-func loadHostFlags(fs *pflag.FlagSet, c *bench.Config) {
-	fs.Var(&cli.Parsed[[]string]{Kind: "names", Value: &c.LoadHosts, Parse: parseSSHHosts}, "load-hosts",
-		"generate the load on these hosts instead of this machine")
-	fs.Var(&cli.Parsed[[]string]{Kind: "command", Value: &c.SSH, Parse: parseCommand}, "ssh",
-		"the ssh command with its arguments, as in 'ssh -F lab.config' (default: ssh)")
-	fs.StringVar(&c.HostDir, "host-dir", "",
-		"directory on each host in which a run creates its own subdirectory; it should be on the disk to measure")
+// systemOptions returns the parser of --system-option. A later value replaces an earlier one with the same name.
+func systemOptions(to *map[string]string) setting.Parser {
+	return setting.Parser{To: to, Repeated: true,
+		Continues: func(_, after string) bool { return !strings.Contains(after, "=") },
+		Set: func(text string) error {
+			name, value, ok := strings.Cut(text, "=")
+			if !ok || name == "" {
+				return errors.New("write it as name=value")
+			}
+			if *to == nil {
+				*to = map[string]string{}
+			}
+			(*to)[name] = value
+			return nil
+		}}
 }
 
 // hostsMax limits the length of a list of hosts.
@@ -165,6 +123,31 @@ func useCommonLoad(fs *pflag.FlagSet, c *bench.Config) {
 		}
 	}
 }
+
+// Begin also warns about each setting of our engine that was given for a run of another system. It does so even if other
+// runs of the command use the setting, because the runs would then differ in a way that the user may not expect.
+func (a *app) Begin() {
+	sets := a.RunFlags
+	if len(sets) == 0 && a.Cmd != nil { // a helper process has no Cmd
+		sets = []*pflag.FlagSet{a.Cmd.Flags()}
+	}
+	for _, fs := range sets {
+		system := cli.Flags{FlagSet: fs}.Text("system")
+		fs.VisitAll(func(f *pflag.Flag) {
+			switch {
+			case !isForeign(system):
+			case f.Name == "api" && f.Value.String() == "block":
+				a.Ignore("api", system+" has only single calls")
+			case f.Changed && cli.Of(f).OwnOnly:
+				a.Ignore(f.Name, "it tunes paxbench's own engine, not "+system+"; use --system-option for that")
+			}
+		})
+	}
+	a.App.Begin()
+}
+
+// hostSettings lists the settings that choose another system or other machines.
+var hostSettings = strings.Fields("system system-option hosts load-hosts ssh host-dir")
 
 // needsEngine returns an error if the flags ask for a system or hosts that the command cannot measure.
 func needsEngine(command string, c *bench.Config) error {

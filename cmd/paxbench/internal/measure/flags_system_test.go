@@ -1,6 +1,7 @@
 package measure
 
 import (
+	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -11,6 +12,8 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/nodeconfig"
+	"github.com/spf13/pflag"
 )
 
 // plannedRuns returns the settings of the runs that a command line would compare.
@@ -74,10 +77,11 @@ func TestSystemsGetTheSameLoad(t *testing.T) {
 
 // TestReplayTrustsNoNames checks that a record cannot make replay run a program or contact a host.
 func TestReplayTrustsNoNames(t *testing.T) {
-	for _, name := range neverReplayed {
+	for _, name := range strings.Fields("system hosts load-hosts ssh host-dir node-binary") {
 		r := &result.Result{Seed: 3, Config: bench.DefaultConfig().Recorded()}
 		r.Config.Extra[strings.ReplaceAll(name, "-", "_")] = "./theirs"
-		if args, _, err := replayArgs(r, runSettings()); err == nil || strings.Contains(cli.Quoted(args), "theirs") {
+		if args, left, err := replayArgs(r, runSettings()); err == nil && left == nil ||
+			strings.Contains(cli.Quoted(args), "theirs") {
 			t.Errorf("--%s: %q, %v", name, args, err)
 		}
 	}
@@ -97,6 +101,62 @@ func TestReplayTrustsNoNames(t *testing.T) {
 	for _, want := range []string{"--system=etcd", "--hosts=mine", "--system-option=a=1,2", "--system-option=b=3"} {
 		if !slices.Contains(args, want) {
 			t.Errorf("%s is missing from %q", want, args)
+		}
+	}
+}
+
+// TestListsAreOverridden checks that a list in --a or --vary replaces the shared one, although a repeated flag adds to it.
+func TestListsAreOverridden(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for line, want := range map[string]string{
+		"run --hosts a --hosts b,c":                      "[a b c]",
+		"compare --hosts a --hosts b --a= --b=--hosts=c": "[a b][c]",
+		"sweep --hosts a --vary hosts=b;c,d":             "[b][c d]",
+	} {
+		got := ""
+		for _, c := range plannedRuns(t, line) {
+			got += fmt.Sprint(c.Hosts)
+		}
+		if got != want {
+			t.Errorf("%s: the runs have the hosts %s, want %s", line, got, want)
+		}
+	}
+}
+
+// TestEverySettingIsReplayed sets each setting of a run in turn, records it and replays the record. A setting that is
+// missing from the record, or has the wrong key in the table, would make replay measure something else without a word.
+func TestEverySettingIsReplayed(t *testing.T) {
+	needs := map[string]string{"arrival": "--rate=9", "read-mode": "--reads=0.5", "value-ratio": "--value-size=64",
+		"backoff": "--mode=basic", "system-option": "--system=etcd"}
+	runSettings().VisitAll(func(f *pflag.Flag) {
+		if s := cli.Of(f); s.Local || s.UserOnly {
+			return
+		}
+		args := append(strings.Fields(needs[f.Name]), "--"+f.Name+"="+otherValue("run", f))
+		given, c, _ := parseSettings(args, false)
+		if given == nil {
+			t.Fatalf("%q is refused", args)
+		}
+		if f.Name == "groups" {
+			c.Load.Groups = c.Engine.Groups // as the run does
+		}
+		replayed, left, err := replayArgs(&result.Result{Config: c.Recorded()}, given)
+		if want := "--" + f.Name + "=" + given.Lookup(f.Name).Value.String(); err != nil || left != nil ||
+			!slices.Contains(replayed, want) {
+			t.Errorf("%s is replayed as %q; left out: %q; %v", want, replayed, left, err)
+		}
+	})
+}
+
+// TestEverySettingReachesTheNodes checks that the arguments with which a run starts its nodes have each engine setting.
+func TestEverySettingReachesTheNodes(t *testing.T) {
+	for _, s := range nodeconfig.Table(new(nodeconfig.Settings)) {
+		_, c, _ := parseSettings([]string{"--" + s.Name, otherValue("run", runSettings().Lookup(s.Name))}, false)
+		got, serve := nodeconfig.DefaultSettings(), pflag.NewFlagSet("serve", pflag.ContinueOnError)
+		serve.ParseErrorsAllowlist.UnknownFlags = true
+		cli.Add(serve, nodeconfig.Table(&got))
+		if err := serve.Parse(nodeconfig.NodeConfig{Settings: c.Engine}.Args()); err != nil || got != c.Engine {
+			t.Errorf("--%s: the node gets %+v, want %+v: %v", s.Name, got, c.Engine, err)
 		}
 	}
 }

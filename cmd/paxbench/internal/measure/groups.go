@@ -1,22 +1,18 @@
 package measure
 
 import (
-	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/experiment"
-	"github.com/paxbench/paxbench/bench/input"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 )
 
 func newGroups(a *app) *cobra.Command {
-	p := &experiment.Groups{Counts: []int{1, 16, 256, 4096}, Slices: 3, Rest: 5 * time.Second,
-		Calm: experiment.CalmDefault}
+	p := &experiment.Groups{Slices: 3, Rest: 5 * time.Second, Calm: experiment.CalmDefault}
 	cmd := &cobra.Command{
 		Use:   "groups",
 		Short: "Measure the cost of running many groups (logs) on the same nodes",
@@ -33,15 +29,19 @@ At the end it reads back all acknowledged writes. The defaults take about seven 
 	}
 	c := newExperiment(cmd, "groups")
 	c.Load.Duration = 4 * time.Second // with thousands of groups, a single write can take a second
+	cli.Common(cmd, "counts slices duration rest nodes output format")
 	fs := c.fs
-	fs.Var(&cli.Parsed[[]int]{Text: "1,16,256,4096", Kind: "numbers", Value: &p.Counts, Parse: parseCounts}, "counts",
-		"numbers of groups to measure, as in 1,16")
-	fs.IntVar(&p.Slices, "slices", p.Slices, "slices of load per cluster, each --duration long")
-	fs.DurationVar(&p.Rest, "rest", p.Rest, "how long to measure the idle nodes")
-	fs.DurationVar(&p.Calm, "calm", p.Calm,
-		"time for leaders to rebalance before the idle measurement and between failures")
+	cli.Add(fs, setting.In("Measurement", setting.Table{
+		{Name: "counts", Value: setting.Parsed(&p.Counts, cli.ListOf(engine.GroupsMax, count(engine.GroupsMax))),
+			Default: "1,16,256,4096", Kind: "numbers", List: true, Usage: "numbers of groups to measure, as in 1,16"},
+		{Name: "slices", Value: &p.Slices, Range: setting.Between(0, 1<<10, "with 0, a pair is two full runs"),
+			Usage: "slices of load per cluster, each --duration long"},
+		{Name: "rest", Value: &p.Rest, Usage: "how long to measure the idle nodes"},
+		{Name: "calm", Value: &p.Calm,
+			Usage: "time for leaders to rebalance before the idle measurement and between failures"},
+	}))
 	follow := []string{"groups", "warmup", "settle", "ops", "fault", "slo", "generators"}
-	a.experiment(cmd, c, "write the record to this file, as JSON", func() (experiment.Plan, error) {
+	a.experiment(cmd, c, "the record", func() (experiment.Plan, error) {
 		if err := needsEngine("groups", &c.Config); err != nil {
 			return nil, err
 		}
@@ -52,22 +52,10 @@ At the end it reads back all acknowledged writes. The defaults take about seven 
 		c.seed()
 		return p, nil
 	})
-	cli.HideFlags(fs, "system", "system-option", "hosts", "load-hosts", "ssh", "host-dir")
+	cli.HideFlags(fs, hostSettings...)
 	cli.HideFlags(fs, follow...)
-	fs.Lookup("duration").Usage = "duration of one slice"
+	fs.Lookup("duration").Usage, cli.Lookup(fs, "duration").Section = "duration of one slice", "Measurement"
+	never := setting.When(func(setting.Flags) bool { return true }, "groups records no profiles and no history")
+	cli.Lookup(fs, "profile").Ignored, cli.Lookup(fs, "history-keys").Ignored = never, never
 	return cmd
-}
-
-func parseCounts(text string) (counts []int, err error) {
-	for word := range strings.SplitSeq(text, ",") {
-		n, err := strconv.Atoi(input.Decimal(strings.TrimSpace(word)))
-		if err != nil || n < 1 || n > engine.GroupsMax {
-			return nil, fmt.Errorf("%q: each count must be 1 to %d groups, as in 1,16", word, engine.GroupsMax)
-		}
-		if slices.Contains(counts, n) {
-			return nil, fmt.Errorf("%d is listed twice", n)
-		}
-		counts = append(counts, n)
-	}
-	return counts, nil
 }

@@ -1,6 +1,7 @@
 package measure
 
 import (
+	"regexp"
 	"strings"
 
 	"github.com/paxbench/paxbench/bench/cluster"
@@ -24,4 +25,24 @@ caused. At the end, all replicas are checked for lost writes.
 `)
 	_ = cluster.WriteFaultHelp(&b) // writing to a strings.Builder cannot fail
 	return &cobra.Command{Use: "faults", Short: "The kinds, targets and parameters of --fault", Long: b.String()}
+}
+
+// completeFault completes the kind of a fault, and after a colon its target. It takes the names from the fault help,
+// which is generated from the parser's tables.
+func completeFault(typed string) (values []string) {
+	var help strings.Builder
+	_ = cluster.WriteFaultHelp(&help) // writing to a strings.Builder cannot fail
+	kinds := regexp.MustCompile(`(?m)^  ([a-z-]+)(:[a-z]+[:@\[])?\S*at\[?\+duration`).FindAllStringSubmatch(help.String(), -1)
+	targets := regexp.MustCompile(`(?m)^  ([a-z]+)$`).FindAllStringSubmatch(help.String(), -1)
+	for _, m := range kinds {
+		kind, takesTarget := m[1], m[2] != ""
+		if !strings.Contains(typed, ":") {
+			values = append(values, kind)
+		} else if takesTarget {
+			for _, target := range targets {
+				values = append(values, kind+":"+target[1])
+			}
+		}
+	}
+	return values
 }

@@ -1,8 +1,11 @@
 package measure
 
 import (
+	"slices"
+
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 )
 
@@ -33,22 +36,19 @@ then uses keys of its own, and removes them afterwards.`,
   paxbench load --system etcd --targets 127.0.0.1:2379`,
 		Args: cli.NoArgs,
 	}
-	fs := cmd.Flags()
-	cli.ClusterFlags(fs, &c.Targets, &c.ClusterID, &c.TLS)
-	fs.Var(&cli.Choice{Value: &c.Engine.StateMachine, Choices: []string{"kv", "null"}}, "sm",
-		"state machine that the nodes were started with")
-	systemFlag(fs, &c.Config)
-	optionsFlag(fs, &c.Config, optionsUsage)
-	loadHostFlags(fs, &c.Config)
-	loadFlags(fs, &c.Load)
-	fs.IntVar(&c.Load.Groups, "groups", 0,
-		"fail unless the cluster has this many groups; by default the load uses all groups that it finds")
-	fillFlag(fs, &c.Config)
-	generatorsFlag(fs, &c.Config)
-	sloFlag(fs, &c.Config)
-	historyFlag(fs, &c.Config)
-	outputFlags(fs, &c.output)
-	fs.StringVar(&c.ProfileDir, "profile", "", "write a CPU profile of the load generator to this directory")
+	cli.Common(cmd, "targets cluster-id tls rate duration clients value-size reads slo output format")
+	fs, run := cmd.Flags(), runTable(&c.Config)
+	cli.Add(fs, cli.ClusterSettings(&c.Targets, &c.ClusterID, &c.TLS), setting.In(cli.Connection, setting.Table{
+		{Name: "sm", Value: &c.Engine.StateMachine, Choices: []string{"kv", "null"},
+			Usage: "state machine that the nodes were started with"},
+		{Name: "groups", Value: &c.Load.Groups, Range: run.Only("groups")[0].Range,
+			Usage: "fail unless the cluster has this many groups; by default the load uses all groups that it finds"},
+	}), slices.DeleteFunc(slices.Clone(run), func(s setting.Setting) bool { return s.Section != setting.Load }),
+		run.Only("system system-option load-hosts ssh host-dir slo history-keys profile"), historyTable(&c.Config),
+		disturbedTable(&c.output), outputTable(&c.output, "the full record", formats))
+	fs.Lookup("profile").Usage = "write a CPU profile of the load generator to this directory"
+	cli.Lookup(fs, "cluster-id").Ignored = setting.When(func(setting.Flags) bool { return isForeign(c.System) },
+		"only paxbench's own engine has one")
 	a.ConfigFlags(cmd, func() error {
 		deriveSettings(fs, &c.Config)
 		if c.Nodes = len(c.Targets); c.Nodes == 0 {

@@ -2,6 +2,9 @@
 package measure
 
 import (
+	"context"
+	"fmt"
+
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
@@ -26,4 +29,9 @@ func (a *app) commands() []*cobra.Command {
 		// hidden commands
 		newBenchmarks(a), newSlices(a), newChild(a, bench.GenerateCommand, bench.Generate),
 		newChild(a, bench.PipePeerCommand, bench.PipePeer), newChild(a, bench.AgentCommand, bench.Agent)}
+}
+
+// signals handles the signals of a benchmark. The first one ends the load, but lets the checks and the report finish.
+func (a *app) signals() (ctx context.Context, stop <-chan struct{}, release func()) {
+	return a.Signals(fmt.Sprint("ending the load; checks and report follow within ", bench.EndLimit), bench.ErrInterrupted)
 }

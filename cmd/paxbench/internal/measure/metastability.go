@@ -6,6 +6,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 )
 
@@ -42,17 +43,29 @@ Exit codes: 0 recovered, 3 not recovered, 5 safety violated, 6 the usual load wa
 	}
 	c := newExperiment(cmd, "metastability")
 	c.Load.Clients, c.Load.Inflight, c.Load.Warmup = overloadClients, overloadInflight, 2*time.Second
+	cli.Common(cmd, "peak usual overload for after patience nodes output format")
 	fs := c.fs
-	fs.Float64Var(&p.Peak, "peak", p.Peak, "peak throughput in operations per second; 0 means measure it first")
-	fs.Float64Var(&p.Usual, "usual", p.Usual, "load before and after the overload, as a share of the peak")
-	fs.Float64Var(&p.Overload, "overload", p.Overload, "load during the overload, as a multiple of the peak")
-	fs.DurationVar(&p.Before, "before", p.Before, "duration of the usual load before the overload")
-	fs.DurationVar(&p.For, "for", p.For, "duration of the overload")
-	fs.DurationVar(&p.After, "after", p.After, "duration of the usual load after the overload")
-	fs.DurationVar(&p.Patience, "patience", p.Patience,
-		"drop an operation that has waited this long to be sent; 0 means never")
+	cli.Add(fs, setting.In("Overload", setting.Table{
+		{Name: "peak", Value: &p.Peak, Range: setting.Between(0, 1e9, "operations per second, or 0 to measure it"),
+			Usage: "peak throughput in operations per second; 0 means measure it first"},
+		{Name: "usual", Value: &p.Usual, Kind: setting.Percent,
+			Range: setting.Between(0, 1, "give a share of the peak"),
+			Usage: "load before and after the overload, as a share of the peak"},
+		{Name: "overload", Value: &p.Overload, Kind: setting.Percent,
+			Range: setting.Between(0, 100, "give a multiple of the peak"),
+			Usage: "load during the overload, as a multiple of the peak"},
+		{Name: "before", Value: &p.Before, Range: setting.Between(1, 24*time.Hour, "give a duration, as in 8s"),
+			Usage: "duration of the usual load before the overload"},
+		{Name: "for", Value: &p.For, Range: setting.Between(1, 24*time.Hour, "give a duration, as in 10s"),
+			Usage: "duration of the overload"},
+		{Name: "after", Value: &p.After, Range: setting.Between(1, 24*time.Hour, "give a duration, as in 30s"),
+			Usage: "duration of the usual load after the overload"},
+		{Name: "patience", Value: &p.Patience,
+			Range: setting.Between(0, time.Hour, "1s models a patient user, and 0s waits forever"),
+			Usage: "drop an operation that has waited this long to be sent; 0 means never"},
+	}))
 	follow := []string{"rate", "duration", "ops", "fault"}
-	a.experiment(cmd, c, "write the full record to this file, as JSON", func() (experiment.Plan, error) {
+	a.experiment(cmd, c, "the full record", func() (experiment.Plan, error) {
 		if err := needsEngine("metastability", &c.Config); err != nil {
 			return nil, err
 		}
@@ -65,7 +78,8 @@ Exit codes: 0 recovered, 3 not recovered, 5 safety violated, 6 the usual load wa
 		c.seed()
 		return &p, nil
 	})
-	cli.HideFlags(fs, "system", "system-option", "hosts", "load-hosts", "ssh", "host-dir")
+	cli.HideFlags(fs, hostSettings...)
 	cli.HideFlags(fs, follow...)
+	cli.Lookup(fs, "arrival").Ignored = nil // the loop is always open
 	return cmd
 }

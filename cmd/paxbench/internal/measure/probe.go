@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 )
 
@@ -50,10 +51,12 @@ write them to a log with fdatasync, and acknowledgements come back.`,
 		},
 	}
 	fs := cmd.Flags()
-	fs.StringVar(&c.Dir, "data-dir", c.Dir, "directory on the disk to measure")
-	fs.BoolVar(&quick, "quick", false, "take the short probe that 'paxbench run' uses (under 2 seconds)")
-	fs.Var(&cli.Choice{Value: &format, Choices: []string{"text", "json"}}, "format", "output format")
-	fs.BoolVarP(&quiet, "quiet", "q", false, "do not show progress")
+	cli.Add(fs, setting.Table{
+		{Name: "data-dir", Value: &c.Dir, Kind: setting.Dir, Usage: "directory on the disk to measure"},
+		{Name: "quick", Value: &quick, Usage: "take the short probe that 'paxbench run' uses (under 2 seconds)"},
+		cli.Format(&format, ""),
+		{Name: "quiet", Short: "q", Value: &quiet, Usage: "do not show progress"},
+	})
 	return cmd
 }
 
@@ -69,7 +72,7 @@ func (a *app) probe(c bench.ProbeConfig) (*probeResult, error) {
 		defer os.Remove(c.Dir) // fails harmlessly if another process has put files there since
 	}
 	a.leftovers(c.Dir)
-	ctx, stop, release := a.Signals()
+	ctx, stop, release := a.signals()
 	defer release()
 	ctx, cancel := bench.UntilStopped(ctx, stop)
 	defer cancel()

@@ -3,7 +3,6 @@ package measure
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/bench/compare"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -36,15 +36,17 @@ The exit codes are the same as for run.`,
 		Args: cli.OneArg("one file that 'paxbench run --output FILE' has written"),
 		RunE: func(_ *cobra.Command, args []string) error { return a.replay(args[0], c, printOnly) },
 	}
-	fs := cmd.Flags()
-	pageFlags(fs, &c.output, "write the full record of the new run to this file, as JSON")
-	allowDisturbedFlag(fs, &c.output)
+	cli.Common(cmd, "output format print-command data-dir")
 	c.DataDir = bench.DefaultDataDir
-	machineFlags(fs, &c.Config)
-	historyFlag(fs, &c.Config)
-	systemFlag(fs, &c.Config)
-	hostFlags(fs, &c.Config)
-	fs.BoolVar(&printOnly, "print-command", false, "print the equivalent run command, and exit")
+	fs := cmd.Flags()
+	cli.Add(fs, setting.Table{{Name: "print-command", Value: &printOnly, Section: "Replay",
+		Usage: "print the equivalent run command, and exit"}},
+		runTable(&c.Config).Only("system hosts load-hosts ssh host-dir data-dir keep-data allow-tmpfs no-probe"),
+		historyTable(&c.Config), disturbedTable(&c.output),
+		outputTable(&c.output, "the full record of the new run", pageFormats))
+	for name := range strings.FieldsSeq("output format data-dir keep-data allow-tmpfs no-probe history allow-disturbed") {
+		cli.Lookup(fs, name).Ignored = setting.If("print-command", "true", "--print-command runs nothing")
+	}
 	return cmd
 }
 
@@ -91,9 +93,6 @@ func (a *app) replay(file string, c *runConfig, printOnly bool) error {
 	return verdictCode(a.runVerdict(again, &c.output), stopped)
 }
 
-// neverReplayed lists the flags that name programs or hosts. A record may come from anyone, so only the user sets them.
-var neverReplayed = []string{"system", "hosts", "load-hosts", "ssh", "host-dir", "node-binary"}
-
 // replayArgs returns the flags of the run command that repeat a recorded run. left lists the recorded settings for
 // which this build has no flag. given holds the flags of the replay command.
 func replayArgs(r *result.Result, given *pflag.FlagSet) (args, left []string, err error) {
@@ -106,37 +105,33 @@ func replayArgs(r *result.Result, given *pflag.FlagSet) (args, left []string, er
 			"run --node-binary ... --seed %d", program, r.Seed)
 	}
 	flags, _, _ := parseSettings([]string{"--seed=" + strconv.FormatUint(r.Seed, 10)}, false)
-	for _, name := range neverReplayed {
-		if given.Changed(name) {
-			err = errors.Join(err, flags.Set(name, given.Lookup(name).Value.String()))
+	byKey := map[string]*cli.Value{}
+	flags.VisitAll(func(f *pflag.Flag) {
+		v := cli.Of(f)
+		byKey[strings.TrimPrefix(v.Record, "extra.")] = v
+		if v.UserOnly && given.Changed(f.Name) {
+			err = errors.Join(err, flags.Set(f.Name, given.Lookup(f.Name).Value.String()))
 		}
-	}
+	})
+	delete(byKey, "")
 	for _, f := range result.Fields(&r.Config) {
-		setting := strings.TrimPrefix(f.Name, "extra.")
-		name := strings.ReplaceAll(setting, "_", "-")
-		if flags.Lookup(name) == nil {
-			name = strings.TrimSuffix(name, "s") // a list has a plural name in the record: "faults" for --fault
-		}
-		if flags.Lookup(name) == nil {
-			left = append(left, setting+"="+f.String())
-			continue
-		}
-		if slices.Contains(neverReplayed, name) {
-			if f.String() != "" && !given.Changed(name) && (name != "system" || isForeign(f.String())) {
+		key := strings.TrimPrefix(f.Name, "extra.")
+		switch v := byKey[key]; {
+		case v == nil:
+			left = append(left, key+"="+f.String())
+		case v.UserOnly:
+			if f.String() != "" && f.String() != v.String() && !given.Changed(v.Name) {
 				err = errors.Join(err, fmt.Errorf("the recorded run used --%s %s; replay takes no program or host from a "+
-					"record, so give --%s again", name, cli.Quoted(f.Values), name))
+					"record, so give --%[1]s again", v.Name, cli.Quoted(f.Values)))
 			}
-			continue
-		}
-		if isForeign(r.Config.System) && slices.Contains(strings.Fields(cli.EngineOnly), name) {
-			continue // the record holds zeros for these
-		}
-		if o, ok := flags.Lookup(name).Value.(*options); ok {
-			f.Values = o.Split(f.String())
-		}
-		for _, value := range f.Values {
-			if value != "" {
-				err = errors.Join(err, flags.Set(name, value))
+		case v.OwnOnly && isForeign(r.Config.System): // the record holds zeros for these
+		default:
+			for _, text := range f.Values {
+				for _, value := range v.Split(text) {
+					if value != "" {
+						err = errors.Join(err, flags.Set(v.Name, value))
+					}
+				}
 			}
 		}
 	}

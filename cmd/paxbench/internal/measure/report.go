@@ -16,6 +16,7 @@ import (
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/bench/systems"
 	"github.com/paxbench/paxbench/internal/bounded"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 )
 
@@ -62,11 +63,15 @@ set PAXBENCH_MAX_INPUT_MIB to a higher limit.`,
 		RunE: func(_ *cobra.Command, files []string) error { return a.runReport(c, files) },
 	}
 	fs := cmd.Flags()
-	fs.Var(&cli.Choice{Value: &c.format, Choices: reportFormats}, "format", "output format")
-	fs.StringVarP(&c.file, "output", "o", "", "write to this file instead of standard output")
-	fs.Var(&cli.Choice{Value: &c.series, Choices: result.Series}, "series",
-		"latency distribution to write with --format hgrm")
-	fs.BoolVar(&c.noColor, "no-color", false, "disable colored output")
+	cli.Add(fs, setting.Table{
+		{Name: "format", Value: &c.format, Choices: reportFormats, Usage: "output format"},
+		{Name: "output", Short: "o", Value: &c.file, Kind: setting.File,
+			Usage: "write to this file instead of standard output"},
+		{Name: "series", Value: &c.series, Choices: result.Series,
+			Ignored: setting.Unless("format", "hgrm", "it applies to --format hgrm"),
+			Usage:   "latency distribution to write with --format hgrm"},
+		{Name: "no-color", Value: &c.noColor, Usage: "disable colored output"},
+	})
 	return cmd
 }
 

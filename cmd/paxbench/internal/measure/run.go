@@ -5,15 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 
 	"github.com/paxbench/paxbench/bench"
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/compare"
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -53,7 +52,7 @@ network fault, and files go through a fault layer only if there is a disk fault.
 --system measures etcd, NATS or ZooKeeper instead of paxbench's own engine, and --hosts runs the nodes on other
 machines, through ssh.
 
-One run is one sample. --repeat 6 measures six new clusters, and reports medians with 95% intervals.
+One run is one sample. --rounds 6 measures six new clusters, and reports medians with 95% intervals.
 
 Every flag can also be set in the environment (--batch-bytes is PAXBENCH_BATCH_BYTES) or in a --config file. See
 'paxbench help settings'.
@@ -64,19 +63,22 @@ killed, the next run reports the data that it left in --data-dir and offers to r
 		Example: `  paxbench run
   paxbench run --nodes 5 --rate 2000 --duration 20s --fault kill:leader@5s+5s --format json
   paxbench run --rate 2000 --fault partition:leader@3s+3s --fault stall-fsync:leader@9s+3s
-  paxbench run --repeat 6 --duration 3s
+  paxbench run --rounds 6 --duration 3s
   paxbench run --system etcd --rate 500 --fault stall-disk:leader@3s+8s
   paxbench run --hosts a,b,c --load-hosts d
   paxbench run --sm null --clients 1 --inflight 1 --slo 'p50<1ms'`,
 		Args: cli.NoArgs,
 	}
-	fs := cmd.Flags()
-	settingFlags(fs, &c.Config)
-	historyFlag(fs, &c.Config)
-	outputFlags(fs, &c.output)
-	repeat := &experiment.Repeat{}
-	fs.IntVar(&repeat.Rounds, "repeat", 1, "number of rounds; with more than one, the report gives medians with intervals")
-	retryFlag(fs, &repeat.RetryFor)
+	cli.Common(cmd, "system hosts nodes rate duration clients reads fsync fault slo rounds output format config")
+	fs, repeat := cmd.Flags(), &experiment.Repeat{Rounds: 1}
+	retry := retrySetting(&repeat.RetryFor)
+	retry.Ignored = setting.If("rounds", "1", "a single run is never repeated; give --rounds")
+	cli.Add(fs, setting.In("Rounds", setting.Table{
+		{Name: "rounds", Alias: "repeat", Value: &repeat.Rounds, Range: setting.Between(1, 1<<10, "6 rounds give 95% intervals"),
+			Usage: "number of rounds; with more than one, the report gives medians with intervals"},
+		retry,
+	}), runTable(&c.Config), historyTable(&c.Config), disturbedTable(&c.output),
+		outputTable(&c.output, "the full record", formats))
 	a.ConfigFlags(cmd, func() error {
 		deriveSettings(fs, &c.Config)
 		if repeat.Rounds > 1 {
@@ -85,59 +87,6 @@ killed, the next run reports the data that it left in --data-dir and offers to r
 		return a.measure(c)
 	})
 	return cmd
-}
-
-// settingFlags adds the flags that configure a run. All commands that start runs share them.
-func settingFlags(fs *pflag.FlagSet, c *bench.Config) {
-	fs.Var(&cli.Choice{Value: &c.Cluster, Choices: []string{bench.Process, bench.InProc}, Unsupported: map[string]string{
-		"sim": "use process (real processes) or inproc (all nodes in this process)",
-	}}, "cluster", "how nodes run; process starts one process per node, and inproc runs all nodes in this process")
-	fs.IntVar(&c.Nodes, "nodes", c.Nodes, "number of nodes")
-	systemFlag(fs, c)
-	optionsFlag(fs, c, optionsUsage)
-	hostFlags(fs, c)
-	fs.BoolVar(&c.Isolate, "isolate", false,
-		"inject network faults with namespaces and firewall rules instead of proxies, as runs with --system or --hosts "+
-			"always do")
-	fs.IntVar(&c.Procs, "procs", c.Procs,
-		"GOMAXPROCS of each node; 0 means the GOMAXPROCS environment variable, or else all cores. When nodes "+
-			"share cores, 1 saves CPU time but costs some peak throughput")
-	cli.EngineFlags(fs, &c.Engine)
-	fs.StringVar(&c.NodeBinary, "node-binary", "",
-		"run the nodes with this program, which has its own state machine (see package bench/custom); implies --sm null")
-	loadFlags(fs, &c.Load)
-	fillFlag(fs, c)
-	generatorsFlag(fs, c)
-	fs.Var(&cli.Repeated[cluster.Fault]{Kind: "fault", Value: &c.Faults, Parse: cluster.ParseFault,
-		Continues: faultContinues}, "fault",
-		"fault to inject, as in kill:leader@10s+5s (repeatable); the form is "+
-			"kind[:target][:name=value,...]@at+duration (see 'paxbench help faults')")
-	sloFlag(fs, c)
-	machineFlags(fs, c)
-	fs.BoolVar(&c.Encrypt, "encrypt", false, "use TLS for all connections, with certificates created for this run")
-	fs.StringVar(&c.ProfileDir, "profile", "",
-		"write CPU profiles of the nodes and the load generator to this directory")
-	cli.AdaptFlags(fs)
-}
-
-// faultContinues implements cli.Repeated.Continues for --fault. A fault ends with its time, so a comma before the "@"
-// separates parameters.
-func faultContinues(before, _ string) bool { return !strings.Contains(before, "@") }
-
-// machineFlags adds the flags that control how a run uses the local machine. Records do not store these settings, so
-// replay accepts the flags too.
-func machineFlags(fs *pflag.FlagSet, c *bench.Config) {
-	fs.StringVar(&c.DataDir, "data-dir", c.DataDir, "directory in which each run creates its own subdirectory")
-	fs.BoolVar(&c.KeepData, "keep-data", false, "keep the data after the run; a failed run always keeps it")
-	fs.BoolVar(&c.AllowMemory, "allow-tmpfs", false,
-		"allow a file system on which fsync is not durable, such as tmpfs")
-	fs.BoolVar(&c.NoProbe, "no-probe", false, "skip measuring the machine's disk and network before the run")
-}
-
-func historyFlag(fs *pflag.FlagSet, c *bench.Config) {
-	fs.StringVar(&c.History, "history", "",
-		"save the operation history to this file, for 'paxbench verify'; a run that violates safety always saves "+
-			"it")
 }
 
 // deriveSettings updates the settings that depend on other settings.
@@ -157,24 +106,6 @@ func deriveSettings(fs *pflag.FlagSet, c *bench.Config) {
 	}
 }
 
-func fillFlag(fs *pflag.FlagSet, c *bench.Config) {
-	fs.Var(&cli.Choice{Value: &c.Fill, Choices: bench.Fills}, "fill",
-		"whether to write the missing keys before the warm-up; auto does so if all keys and values take at most "+
-			load.FormatBytes(bench.FillBytesMax)+", but on a running cluster only if the load both reads and writes")
-}
-
-func generatorsFlag(fs *pflag.FlagSet, c *bench.Config) {
-	fs.IntVar(&c.Generators, "generators", 1,
-		"number of load generator processes; they split the clients, and their measurements are merged without "+
-			"loss")
-}
-
-func sloFlag(fs *pflag.FlagSet, c *bench.Config) {
-	fs.Var(&cli.Repeated[result.SLO]{Kind: "slo", Value: &c.SLOs, Parse: result.ParseSLO}, "slo",
-		"objective to check, as in 'p99<5ms' (repeatable); the metric is any percentile (p95, p99.9), max, mean, "+
-			"ops_per_s, failed, unknown, unavailable or recovered. A missed objective exits with code 3")
-}
-
 // checkObjectives refuses an objective that a run with these settings cannot measure.
 func checkObjectives(c *bench.Config) error {
 	for _, s := range c.SLOs {
@@ -184,21 +115,6 @@ func checkObjectives(c *bench.Config) error {
 		}
 	}
 	return nil
-}
-
-func outputFlags(fs *pflag.FlagSet, o *outputConfig) {
-	o.format = "text"
-	fs.StringVarP(&o.file, "output", "o", "", "write the full record to this file, as JSON")
-	fs.Var(&cli.Choice{Value: &o.format, Choices: formats}, "format",
-		"report format; go is the input format of benchstat")
-	allowDisturbedFlag(fs, o)
-	progressFlags(fs, o)
-}
-
-func progressFlags(fs *pflag.FlagSet, o *outputConfig) {
-	fs.BoolVarP(&o.quiet, "quiet", "q", false, "do not show progress")
-	fs.BoolVarP(&o.verbose, "verbose", "v", false, "show detailed progress")
-	fs.BoolVar(&o.noColor, "no-color", false, "disable colours; NO_COLOR and TERM=dumb do the same")
 }
 
 // measure runs the benchmark and writes its result.

@@ -15,7 +15,7 @@ import (
 // runSettings returns a new flag set with the settings of a run at their defaults.
 func runSettings() *pflag.FlagSet {
 	fs, defaults := pflag.NewFlagSet("", pflag.ContinueOnError), bench.DefaultConfig()
-	settingFlags(fs, &defaults)
+	cli.Add(fs, runTable(&defaults))
 	return fs
 }
 
@@ -32,11 +32,7 @@ func changedArgs(fs *pflag.FlagSet, keep func(name string) bool) (args []string)
 		if !f.Changed || !keep(f.Name) {
 			return
 		}
-		values := []string{f.Value.String()}
-		if list, ok := f.Value.(pflag.SliceValue); ok {
-			values = list.GetSlice()
-		}
-		for _, v := range values {
+		for _, v := range cli.Of(f).Texts() {
 			args = append(args, "--"+f.Name+"="+v)
 		}
 	})
@@ -46,27 +42,30 @@ func changedArgs(fs *pflag.FlagSet, keep func(name string) bool) (args []string)
 // copySettings copies the run settings that were set in fs into to. It skips repeatable flags.
 func copySettings(fs *pflag.FlagSet, to *bench.Config) {
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
-	settingFlags(flags, to)
+	cli.Add(flags, runTable(to))
 	fs.VisitAll(func(f *pflag.Flag) {
-		if _, list := f.Value.(pflag.SliceValue); f.Changed && !list && flags.Lookup(f.Name) != nil {
+		if f.Changed && !cli.Of(f).Repeated() && flags.Lookup(f.Name) != nil {
 			_ = flags.Set(f.Name, f.Value.String()) // cannot fail: the value has been parsed before
 		}
 	})
 }
 
 // parseSettings parses and validates args as the run command would. If common is true, the load has the defaults for
-// other systems, whichever system args name.
-func parseSettings(args []string, common bool) (*pflag.FlagSet, *bench.Config, error) {
+// other systems, whichever system args name. The flags in overrides replace those in args, even if they are lists.
+func parseSettings(args []string, common bool, overrides ...string) (*pflag.FlagSet, *bench.Config, error) {
 	c := bench.DefaultConfig()
 	c.Name = "run"
 	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
 	fs.Usage = func() {}
-	settingFlags(fs, &c)
-	if err := fs.Parse(args); err != nil {
-		return nil, nil, cli.ExplainFlagError(err)
-	}
-	if fs.NArg() > 0 {
-		return nil, nil, fmt.Errorf("%q is not a flag; give flags of the run command, as in '--window 8'", fs.Arg(0))
+	cli.Add(fs, runTable(&c))
+	for _, args := range [][]string{args, overrides} {
+		cli.Override(fs)
+		if err := fs.Parse(args); err != nil {
+			return nil, nil, cli.ExplainFlagError(err)
+		}
+		if fs.NArg() > 0 {
+			return nil, nil, fmt.Errorf("%q is not a flag; give flags of the run command, as in '--window 8'", fs.Arg(0))
+		}
 	}
 	if common {
 		useCommonLoad(fs, &c)

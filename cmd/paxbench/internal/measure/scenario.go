@@ -6,6 +6,7 @@ import (
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 )
 
@@ -32,9 +33,16 @@ of Multi-Paxos: independent instances (--mode basic), and a leader that prepares
 		ValidArgs: experiment.Scenarios,
 	}
 	c := newExperiment(cmd, "scenario")
+	cli.Common(cmd, "mode rounds nodes output format")
 	fs := c.fs
-	fs.IntVar(&p.Rounds, "rounds", 0, "number of faults to inject in a row; 0 for the scenario's default")
-	a.experiment(cmd, c, "write the full record to this file, as JSON", func() (experiment.Plan, error) {
+	cli.Add(fs, setting.In("Scenario", setting.Table{
+		{Name: "mode", Value: &c.Engine.Mode, Choices: []string{"multi", "basic"},
+			Usage: "protocol variant (default: run both); multi has a stable leader that prepares once, and basic " +
+				"lets every node propose and runs both phases for every slot"},
+		{Name: "rounds", Value: &p.Rounds, Range: setting.Between(1, 1<<16, "a comparison needs 6 for a verdict"),
+			Usage: "number of faults to inject in a row; 0 for the scenario's default"},
+	}))
+	a.experiment(cmd, c, "the full record", func() (experiment.Plan, error) {
 		if err := needsEngine("scenario", &c.Config); err != nil {
 			return nil, err
 		}
@@ -55,11 +63,16 @@ of Multi-Paxos: independent instances (--mode basic), and a leader that prepares
 		}
 		return p, nil
 	})
-	mode := fs.Lookup("mode")
-	mode.Value, mode.DefValue = &cli.Choice{Value: &c.Engine.Mode, Choices: []string{"multi", "basic"}}, ""
-	mode.Usage = "protocol variant (default: run both); multi has a stable leader that prepares once, and basic " +
-		"lets every node propose and runs both phases for every slot"
-	cli.HideFlags(fs, "system", "system-option", "hosts", "load-hosts", "ssh", "host-dir")
+	fs.Lookup("mode").DefValue = ""
+	cli.Lookup(fs, "isolate").Ignored = nil
+	cli.Lookup(fs, "arrival").Ignored = setting.When(func(f setting.Flags) bool {
+		return f.Arg(0) != "holes" && c.Load.Rate == 0
+	}, closedLoop[0].Why)
+	cli.Lookup(fs, "backoff").Ignored = append(
+		setting.When(func(f setting.Flags) bool { return f.Arg(0) == "duel" }, "duel tries every kind of backoff"),
+		setting.When(func(f setting.Flags) bool { return f.Changed("mode") && c.Engine.Mode == "multi" },
+			"it applies to --mode basic")...)
+	cli.HideFlags(fs, hostSettings...)
 	cli.HideFlags(fs, "fault", "slo")
 	return cmd
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 )
 
@@ -15,12 +16,12 @@ const (
 )
 
 func newSearch(a *app) *cobra.Command {
-	p := &experiment.Search{From: 1000, Repeats: 3, Precision: 0.05}
+	p := &experiment.Search{From: 1000, Repeats: 3}
 	cmd := &cobra.Command{
 		Use:   "search --slo OBJECTIVE",
 		Short: "Find the highest rate that meets a latency or other objective",
 		Long: `search runs open loops. It doubles the rate until an objective is missed, and then bisects between the
-highest rate that met the objectives and the lowest that did not. Each rate is decided by the majority of --repeats
+highest rate that met the objectives and the lowest that did not. Each rate is decided by the majority of --rounds
 runs, and an invalid run counts as a miss. If operations were sent late but served in time, search reports that the
 load generator is the bottleneck.
 
@@ -35,13 +36,20 @@ machine was busy.`,
 	}
 	c := newExperiment(cmd, "run")
 	c.many, c.Load.Duration, c.Load.Warmup = true, searchDuration, searchWarmup
+	cli.Common(cmd, "slo from to precision rounds nodes value-size output format")
 	fs := c.fs
-	fs.Float64Var(&p.From, "from", p.From, "first rate to try, in operations per second")
-	fs.Float64Var(&p.To, "to", 0, "highest rate to try, in operations per second; 0 for no limit")
-	fs.IntVar(&p.Repeats, "repeats", p.Repeats, "runs per rate (an odd number); the majority decides")
-	fs.Var(&cli.Parsed[float64]{Text: "5%", Kind: "share", Value: &p.Precision, Parse: parseShare}, "precision",
-		"stop when the passing and failing rates are this close")
-	a.experiment(cmd, c, "write the search to this file, as JSON", func() (experiment.Plan, error) {
+	cli.Add(fs, setting.In("Search", setting.Table{
+		{Name: "from", Value: &p.From, Range: setting.Between(0, 1e9, "operations per second"),
+			Usage: "first rate to try, in operations per second"},
+		{Name: "to", Value: &p.To, Range: setting.Between(0, 1e9, "operations per second, or 0 for no limit"),
+			Usage: "highest rate to try, in operations per second; 0 for no limit"},
+		{Name: "precision", Value: setting.Parsed(&p.Precision, parseShare), Default: "5%", Kind: "share",
+			Usage: "stop when the passing and failing rates are this close"},
+		{Name: "rounds", Alias: "repeats", Value: &p.Repeats,
+			Range: setting.Between(1, 1<<10, "give the number of runs for each point"),
+			Usage: "runs per rate (an odd number); the majority decides"},
+	}))
+	a.experiment(cmd, c, "the search", func() (experiment.Plan, error) {
 		if fs.Changed("rate") {
 			return nil, cli.Usagef("search: --rate cannot be set, because search finds the rate itself; use --from and " +
 				"--to as bounds")
@@ -55,5 +63,7 @@ machine was busy.`,
 		return p, nil
 	})
 	cli.HideFlags(fs, "rate")
+	cli.Lookup(fs, "slo").Section = "Search"
+	cli.Lookup(fs, "arrival").Ignored = nil // the loop is always open
 	return cmd
 }

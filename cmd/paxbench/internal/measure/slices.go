@@ -21,11 +21,12 @@ func newSlices(a *app) *cobra.Command {
 	c.Name = "slices"
 	cmd := &cobra.Command{Use: "slices", Short: "One side of compare", Hidden: true, Args: cli.NoArgs}
 	fs := cmd.Flags()
-	settingFlags(fs, &c.Config)
+	cli.Common(cmd, "duration")
+	cli.Add(fs, runTable(&c.Config))
 	a.ConfigFlags(cmd, func() error {
 		deriveSettings(fs, &c.Config)
 		a.Begin()
-		ctx, stop, release := a.Signals()
+		ctx, stop, release := a.signals()
 		defer release()
 		ctx, cancel := bench.UntilStopped(ctx, stop)
 		defer cancel()

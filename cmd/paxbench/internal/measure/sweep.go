@@ -1,13 +1,16 @@
 package measure
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/output"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -30,7 +33,7 @@ func newSweep(a *app) *cobra.Command {
 --vary accepts any setting of run. If the values contain commas, separate them with semicolons, as in
 'value-size=16;list:16,64'.
 
-With --repeats, each round runs every combination once. The report gives medians with intervals, and ratios to the
+With --rounds, each round runs every combination once. The report gives medians with intervals, and ratios to the
 first combination, which is the baseline. Six rounds give 95% intervals. A run that the machine disturbed is repeated
 within --retry-for. A safety violation or a failed load is never repeated.
 
@@ -39,40 +42,31 @@ the same settings, unless you give --again. It repeats the runs of other builds,
 disturbed. The previous record is kept as FILE.old1, FILE.old2 and so on.
 If one combination fails, the others still run.`,
 		Example: `  paxbench sweep --vary nodes=1,3,5 --vary batch-bytes=64KiB,1MiB
-  paxbench sweep --vary fsync=always,never --repeats 6 --duration 5s -o results/fsync
+  paxbench sweep --vary fsync=always,never --rounds 6 --duration 5s -o results/fsync
   paxbench sweep --vary system=paxbench,etcd,nats --vary inflight=1,16 --duration 5s
   paxbench sweep --rate 1000 --vary value-size=16,1KiB,16KiB --format markdown`,
 	}
 	c := &sweepConfig{experimentConfig: newExperiment(cmd, ""), repeats: 1}
 	c.many = true
+	cli.Common(cmd, "vary rounds again nodes rate duration output format config")
 	fs := c.fs
-	vary := &cli.Repeated[experiment.Axis]{
-		Kind: "setting=values", Value: &c.axes, Parse: experiment.ParseAxis, Continues: axisContinues,
-	}
-	fs.Var(vary, "vary",
-		"setting to vary, as in nodes=1,3,5 (repeatable)")
-	var axes []string
-	for _, name := range cli.SettingNames(runSettings()) {
-		if canVary(name) {
-			axes = append(axes, name+"=")
-		}
-	}
-	fs.Lookup("vary").Annotations = map[string][]string{"complete": axes}
-	fs.IntVar(&c.repeats, "repeats", c.repeats,
-		"number of interleaved rounds; with more than one, the report gives medians with intervals")
-	retryFlag(fs, &p.RetryFor)
-	fs.StringVarP(&p.Dir, "output", "o", p.Dir, "directory for the records")
-	fs.BoolVar(&p.Again, "again", false, "also rerun the combinations that already have a record")
-	allowDisturbedFlag(fs, &c.output)
-	dir := fs.Lookup("output")
-	dir.Value = cli.PathValue{Value: dir.Value, Kind: "dir"} // in other commands --output is a file
+	cli.Add(fs, setting.In("Sweep", setting.Table{
+		{Name: "vary", Value: setting.Repeated(&c.axes, experiment.ParseAxis, axisContinues), Kind: "setting=values",
+			Complete: completeAxis, Usage: "setting to vary, as in nodes=1,3,5 (repeatable)"},
+		{Name: "rounds", Alias: "repeats", Value: &c.repeats,
+			Range: setting.Between(1, 1<<10, "give the number of runs for each point"),
+			Usage: "number of interleaved rounds; with more than one, the report gives medians with intervals"},
+		retrySetting(&p.RetryFor),
+		{Name: "again", Value: &p.Again, Usage: "also rerun the combinations that already have a record"},
+	}), disturbedTable(&c.output), setting.Table{{Name: "output", Short: "o", Value: &p.Dir, Kind: setting.Dir,
+		Section: setting.Output, Usage: "directory for the records"}})
 	return a.experiment(cmd, c.experimentConfig, "", func() (_ experiment.Plan, err error) {
 		p.SameSeed = c.Load.Seed != 0
 		if p.Points, err = c.points(); err != nil {
 			return nil, err
 		}
 		for _, axis := range c.axes {
-			if _, list := fs.Lookup(axis.Name).Value.(pflag.SliceValue); !list && fs.Changed(axis.Name) {
+			if !cli.Lookup(fs, axis.Name).Repeated() && fs.Changed(axis.Name) {
 				a.Ignore(axis.Name, "--vary sets it")
 			}
 		}
@@ -84,18 +78,24 @@ If one combination fails, the others still run.`,
 	})
 }
 
-// axisContinues implements cli.Repeated.Continues for --vary. A new axis starts with the name of a setting and "=".
+// axisContinues implements setting.Parser.Continues for --vary. A new axis starts with the name of a setting and "=".
 func axisContinues(_, after string) bool {
 	name, _, assigns := strings.Cut(after, "=")
 	return !assigns || runSettings().Lookup(name) == nil
 }
 
-// notVaried lists the flags that are not part of a point's identity. A recorded point is reused even if these flags
-// differ.
-var notVaried = []string{"seed", "data-dir", "keep-data", "allow-tmpfs", "no-probe", "profile", "ssh"}
+// canVary reports whether --vary accepts a setting of a run. Local settings are not part of a point's identity: a
+// recorded point is reused even if they differ.
+func canVary(s setting.Setting) bool { return s.Name == "seed" || !s.Local }
 
-// canVary reports whether --vary accepts the run setting with the given name.
-func canVary(name string) bool { return name == "seed" || !slices.Contains(notVaried, name) }
+func completeAxis(string) (axes []string) {
+	for _, s := range runTable(&bench.Config{}) {
+		if canVary(s) {
+			axes = append(axes, s.Name+"=")
+		}
+	}
+	return axes
+}
 
 // points returns every combination of the varied settings. It returns an error if any combination is invalid.
 func (c *sweepConfig) points() ([]experiment.Point, error) {
@@ -104,7 +104,7 @@ func (c *sweepConfig) points() ([]experiment.Point, error) {
 	}
 	known, _, _ := parseSettings(nil, false)
 	for i, axis := range c.axes {
-		if known.Lookup(axis.Name) == nil || !canVary(axis.Name) {
+		if v := cli.Lookup(known, axis.Name); v == nil || !canVary(v.Setting) {
 			return nil, cli.Usagef("--vary %s: not a setting of a run%s", axis.Name,
 				cli.DidYouMean(axis.Name, cli.SettingNames(known)))
 		}
@@ -122,18 +122,18 @@ func (c *sweepConfig) points() ([]experiment.Point, error) {
 	})
 	for i := range points {
 		p := &points[i]
-		args := append(settingArgs(c.fs, "seed"), "--seed="+strconv.FormatUint(seed+uint64(p.Repeat-1), 10))
+		args := []string{"--seed=" + strconv.FormatUint(seed+uint64(p.Repeat-1), 10)}
 		for _, s := range p.Settings {
-			_, list := known.Lookup(s.Name).Value.(pflag.SliceValue)
-			if !list || s.Value != "" { // an empty value for a repeatable flag means "none", as in a run without faults
+			// An empty value for a repeatable flag means "none", as in a run without faults.
+			if !cli.Lookup(known, s.Name).Repeated() || s.Value != "" {
 				args = append(args, "--"+s.Name+"="+s.Value)
 			}
 		}
-		fs, config, err := parseSettings(args, foreign)
-		if err != nil {
-			return nil, cli.Usagef("--vary, at %s: %v", p, err)
+		fs, config, err := parseSettings(settingArgs(c.fs, "seed"), foreign, args...)
+		if err == nil {
+			err = cmp.Or(cli.CheckRanges(fs), checkObjectives(config))
 		}
-		if err := checkObjectives(config); err != nil {
+		if err != nil {
 			return nil, cli.Usagef("--vary, at %s: %v", p, err)
 		}
 		c.runFlags = append(c.runFlags, fs)
@@ -149,7 +149,7 @@ func (c *sweepConfig) points() ([]experiment.Point, error) {
 func allSettings(fs *pflag.FlagSet, p *experiment.Point) (all []string) {
 	fs.VisitAll(func(f *pflag.Flag) {
 		varied := slices.ContainsFunc(p.Settings, func(s experiment.Setting) bool { return s.Name == f.Name })
-		if varied || !slices.Contains(notVaried, f.Name) {
+		if varied || !cli.Of(f).Local {
 			all = append(all, f.Name+"="+strings.TrimSpace(f.Value.String()))
 		}
 	})

@@ -3,22 +3,20 @@ package measure
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/experiment"
-	"github.com/paxbench/paxbench/bench/input"
 	"github.com/paxbench/paxbench/bench/output"
 	"github.com/paxbench/paxbench/bench/report"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/bench/systems"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 )
 
 var systemsParts = []string{"latency", "outage"}
@@ -49,7 +47,7 @@ compete for the machine.
 
 Exit codes: 0 ok, 1 a run failed, 5 safety violated, 6 a run is invalid for another reason than a busy machine.`,
 		Example: `  paxbench systems -o systems.json --plots plots
-  paxbench systems --systems paxbench,etcd --parts latency --outstanding 1,64
+  paxbench systems --systems paxbench,etcd --parts latency --inflight 1,64
   paxbench systems --hosts a,b,c --faults kill,partition --rounds 6
   paxbench systems --faults power-loss --parts outage --fsync never`,
 	}
@@ -57,31 +55,54 @@ Exit codes: 0 ok, 1 a run failed, 5 safety violated, 6 a run is invalid for anot
 	c.many, c.Load.Keys = true, 1000
 	fs := c.fs
 	var parts []string
-	listFlag(fs, &p.Systems, "systems", "names", knownSystems, func(name string) (string, error) {
-		system, err := parseSystem(name)
-		return cmp.Or(system, systems.Own), err
-	}, "systems to compare; each is a name or the path of an adapter program")
-	optionsFlag(fs, &c.Config, "setting of one system, as SYSTEM:name=value (repeatable)")
-	listFlag(fs, &parts, "parts", "names", systemsParts, oneOf(systemsParts), "what to measure")
-	fs.IntVar(&p.Rounds, "rounds", 5, "number of rounds; 6 give 95% intervals")
-	listFlag(fs, &p.Outstanding, "outstanding", "numbers", []string{"1", "8", "64", "256", "1024"}, parseOutstanding,
-		"numbers of calls in flight at which to measure the latency")
-	fs.DurationVar(&p.Slice, "slice", time.Second, "how long to measure at each number of calls in flight")
-	fs.DurationVar(&p.Warmup, "warmup", foreignWarmup, "how long to load each cluster before measuring its latency")
-	listFlag(fs, &p.Faults, "faults", "names", systems.Faults, oneOf(systems.Faults), "faults whose outage to measure")
-	fs.Float64Var(&p.Rate, "rate", 200, "operations per second while outages are measured (open loop)")
-	fs.DurationVar(&p.Down, "down", 20*time.Second, "how long a system has to recover before the fault is repaired")
-	fs.IntVar(&p.Parallel, "parallel", 1, "number of outages to measure at once, each on its own cluster")
-	fs.StringVar(&c.output.plots, "plots", "", "write an SVG picture of each part to this directory")
-	run := pflag.NewFlagSet("", pflag.ContinueOnError)
-	settingFlags(run, &c.Config)
-	for name := range strings.FieldsSeq(systemsShared) {
-		fs.AddFlag(run.Lookup(name))
+	lacks := func(part string) setting.Rules {
+		return setting.When(func(setting.Flags) bool { return !slices.Contains(parts, part) }, "--parts leaves out "+part)
 	}
+	cli.Common(cmd, "systems hosts parts faults rounds parallel plots output format")
+	cli.Add(fs, setting.In("Comparison", setting.Table{
+		{Name: "systems", Value: setting.Parsed(&p.Systems, cli.ListOf(systems.ListMax, parseCompared)),
+			Default: strings.Join(knownSystems, ","), Kind: "names", List: true, Suggest: knownSystems,
+			Usage: "systems to compare; each is a name or the path of an adapter program"},
+		{Name: "system-option", Value: systemOptions(&c.SystemOptions), Kind: "name=value",
+			Usage: "setting of one system, as SYSTEM:name=value (repeatable)"},
+		{Name: "parts", Value: setting.Parsed(&parts, cli.ListOf(systems.ListMax, cli.OneOf(systemsParts...))),
+			Default: strings.Join(systemsParts, ","), Kind: "names", List: true, Suggest: systemsParts,
+			Usage: "what to measure"},
+		{Name: "rounds", Value: &p.Rounds, Default: 5,
+			Range: setting.Between(1, 1<<16, "a comparison needs 6 for a verdict"),
+			Usage: "number of rounds; 6 give 95% intervals"},
+		{Name: "plots", Value: &c.output.plots, Kind: setting.Dir,
+			Usage: "write an SVG picture of each part to this directory"},
+	}), setting.In("Latency", setting.Table{
+		{Name: "inflight", Alias: "outstanding",
+			Value:   setting.Parsed(&p.Outstanding, cli.ListOf(systems.ListMax, count(1<<16))),
+			Default: "1,8,64,256,1024", Kind: "numbers", List: true, Ignored: lacks("latency"),
+			Usage: "numbers of calls in flight at which to measure the latency"},
+		{Name: "slice", Value: &p.Slice, Default: time.Second,
+			Range: setting.Between(1, time.Hour, "100ms to 1s is typical"), Ignored: lacks("latency"),
+			Usage: "how long to measure at each number of calls in flight"},
+		{Name: "warmup", Value: &p.Warmup, Default: foreignWarmup,
+			Range: setting.Between(0, time.Hour, "a few seconds is typical"), Ignored: lacks("latency"),
+			Usage: "how long to load each cluster before measuring its latency"},
+	}), setting.In("Outages", setting.Table{
+		{Name: "faults", Value: setting.Parsed(&p.Faults, cli.ListOf(systems.ListMax, cli.OneOf(systems.Faults...))),
+			Default: strings.Join(systems.Faults, ","), Kind: "names", List: true, Suggest: systems.Faults,
+			Ignored: lacks("outage"), Usage: "faults whose outage to measure"},
+		{Name: "rate", Value: &p.Rate, Default: 200,
+			Range:   setting.Between(0, 1e9, "operations per second, or 0 for a closed loop"),
+			Ignored: lacks("outage"), Usage: "operations per second while outages are measured (open loop)"},
+		{Name: "down", Value: &p.Down, Default: 20 * time.Second,
+			Range: setting.Between(1, time.Hour, "give how long a fault lasts"), Ignored: lacks("outage"),
+			Usage: "how long a system has to recover before the fault is repaired"},
+		{Name: "parallel", Value: &p.Parallel, Default: 1,
+			Range:   setting.Between(1, 64, "each run needs the memory and CPU time of a whole cluster"),
+			Ignored: lacks("outage"), Usage: "number of outages to measure at once, each on its own cluster"},
+	}), runTable(&c.Config).Only(systemsShared),
+		outputTable(&c.output, "the record", append(slices.Clone(pageFormats), "html")))
 	fs.Lookup("keys").Usage = "number of distinct keys"
 	fs.Lookup("fsync").Usage = "when paxbench's own engine syncs its log: always, interval=10ms or never"
-	pageFlags(fs, &c.output, "write the record to this file, as JSON")
-	fs.Lookup("format").Value = &cli.Choice{Value: &c.output.format, Choices: append(slices.Clone(pageFormats), "html")}
+	cli.Lookup(fs, "fsync").Ignored = setting.When(func(setting.Flags) bool { return !slices.Contains(p.Systems, bench.Own) },
+		"it tunes paxbench's own engine; use --system-option")
 	a.ConfigFlags(cmd, func() (err error) {
 		deriveSettings(fs, &c.Config)
 		c.seed()
@@ -112,41 +133,9 @@ Exit codes: 0 ok, 1 a run failed, 5 safety violated, 6 a run is invalid for anot
 	return cmd
 }
 
-// listFlag adds a flag whose value is a comma-separated list without duplicates.
-func listFlag[T comparable](fs *pflag.FlagSet, to *[]T, name, kind string, defaults []string,
-	parse func(string) (T, error), usage string) {
-	v := &cli.Parsed[[]T]{Kind: kind, Value: to, Parse: func(text string) (all []T, err error) {
-		for word := range strings.SplitSeq(text, ",") {
-			one, err := parse(strings.TrimSpace(word))
-			switch {
-			case err != nil:
-				return nil, err
-			case slices.Contains(all, one):
-				return nil, fmt.Errorf("%v is listed twice", one)
-			case len(all) == systems.ListMax:
-				return nil, fmt.Errorf("the list can have at most %d entries", systems.ListMax)
-			}
-			all = append(all, one)
-		}
-		return all, nil
-	}}
-	_ = v.Set(strings.Join(defaults, ",")) // cannot fail: the defaults are our own
-	fs.Var(v, name, usage)
-}
-
-func oneOf(choices []string) func(string) (string, error) {
-	return func(text string) (chosen string, err error) {
-		err = (&cli.Choice{Value: &chosen, Choices: choices}).Set(text)
-		return chosen, err
-	}
-}
-
-func parseOutstanding(text string) (int, error) {
-	n, err := strconv.Atoi(input.Decimal(text))
-	if err != nil || n < 1 || n > 1<<16 {
-		return 0, fmt.Errorf("%q: each number must be 1 to 65536, as in 1,64", text)
-	}
-	return n, nil
+func parseCompared(name string) (string, error) {
+	system, err := parseSystem(name)
+	return cmp.Or(system, systems.Own), err
 }
 
 // optionsBySystem sorts options whose names have the form SYSTEM:name by their system.

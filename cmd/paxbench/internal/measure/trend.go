@@ -4,6 +4,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/paxbench/paxbench/bench/compare"
 	"github.com/paxbench/paxbench/bench/experiment"
@@ -12,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/bounded"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 )
 
@@ -58,15 +60,20 @@ A move does not change the exit code.`,
 		RunE: func(_ *cobra.Command, paths []string) error { return a.runTrend(c, paths) },
 	}
 	fs := cmd.Flags()
-	fs.Var(&cli.Choice{Value: &c.format, Choices: append(slices.Clone(pageFormats), "html", biggerIsBetter, smallerIsBetter)},
-		"format", "output format")
-	fs.StringVarP(&c.file, "output", "o", "", "write to this file instead of standard output")
-	fs.Var(&cli.Choice{Value: &c.order, Choices: []string{"time", "files"}}, "order",
-		"order of the commits: by the time of their first run, or as the files are given")
-	fs.Var(&cli.Parsed[float64]{Text: "3%", Kind: "share", Value: &c.threshold, Parse: parseShare}, "threshold",
-		"smallest change that counts as a move")
-	fs.BoolVar(&c.force, "force", false, "put runs from different types of machine into one series")
-	fs.BoolVar(&c.noColor, "no-color", false, "disable colored output")
+	cli.Add(fs, setting.Table{
+		{Name: "format", Value: &c.format,
+			Choices: append(slices.Clone(pageFormats), "html", biggerIsBetter, smallerIsBetter),
+			Usage:   "output format"},
+		{Name: "output", Short: "o", Value: &c.file, Kind: setting.File,
+			Usage: "write to this file instead of standard output"},
+		{Name: "order", Value: &c.order, Choices: []string{"time", "files"},
+			Usage: "order of the commits: by the time of their first run, or as the files are given"},
+		{Name: "threshold", Value: setting.Parsed(&c.threshold, parseShare), Default: "3%", Kind: "share",
+			Ignored: setting.When(func(setting.Flags) bool { return strings.HasSuffix(c.format, "-is-better") },
+				"github-action-benchmark applies its own threshold"), Usage: "smallest change that counts as a move"},
+		{Name: "force", Value: &c.force, Usage: "put runs from different types of machine into one series"},
+		{Name: "no-color", Value: &c.noColor, Usage: "disable colored output"},
+	})
 	return cmd
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine/history"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 )
 
@@ -35,7 +36,7 @@ Each violation is printed with its operations: the client, the send and acknowle
 the warm-up), and the log position.
 
 Exit codes: 0 linearizable, 1 damaged file (the message gives the offset), 2 usage error, 5 violation, 6 undecided
-within --limit.`,
+within --timeout.`,
 		Example: `  paxbench run --history run.history --history-keys 1000
   paxbench verify run.history`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -47,9 +48,10 @@ within --limit.`,
 		RunE: func(_ *cobra.Command, files []string) error { return a.verifyHistories(c, files) },
 	}
 	fs := cmd.Flags()
-	fs.DurationVar(&c.limit, "limit", c.limit, "time limit for the Porcupine check of each file")
-	fs.Var(&cli.Choice{Value: &c.format, Choices: []string{"text", "json"}}, "format",
-		"output format; json prints one object per file")
+	cli.Add(fs, setting.Table{
+		{Name: "timeout", Alias: "limit", Value: &c.limit, Usage: "time limit for the Porcupine check of each file"},
+		cli.Format(&c.format, "; json prints one object per file"),
+	})
 	return cmd
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/internal/backupfile"
 	"github.com/paxbench/paxbench/internal/outfile"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 )
 
@@ -43,9 +44,12 @@ Use 'paxbench restore' to create a new cluster from the backup, or 'paxbench res
 		Args: cli.NoArgs,
 	}
 	fs := cmd.Flags()
-	cli.ClusterFlags(fs, &c.targets, &c.clusterID, &c.tls)
-	fs.StringVarP(&c.output, "output", "o", "", "file to write the backup to (default: standard output)")
-	fs.DurationVar(&c.timeout, "timeout", time.Hour, "fail if the backup is not complete by then; 0s for no limit")
+	cli.Add(fs, cli.ClusterSettings(&c.targets, &c.clusterID, &c.tls), setting.Table{
+		{Name: "output", Short: "o", Value: &c.output, Kind: setting.File,
+			Usage: "file to write the backup to (default: standard output)"},
+		{Name: "timeout", Value: &c.timeout, Default: time.Hour,
+			Usage: "fail if the backup is not complete by then; 0s for no limit"},
+	})
 	a.ConfigFlags(cmd, func() error {
 		if c.output == "" && cli.IsTerminal(a.Out) {
 			return cli.Usagef("a backup is binary data and cannot go to a terminal: name a file with --output, or use a pipe")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )
@@ -49,17 +50,22 @@ Anyone who can read ca.key can impersonate any node or client, so do not store i
   paxbench members --tls certs/client-admin --targets 10.0.0.1:7001 --cluster-id 7`,
 		Args: cli.NoArgs,
 	}
-	fs := cmd.Flags()
-	fs.StringVar(&c.dir, "dir", "certs", "directory for the authority and the certificates")
-	fs.Uint32Var(&c.nodes, "nodes", c.nodes, "create certificates for nodes 1 to this number")
-	fs.Uint32Var(&c.node, "node", 0, "create only this node's certificate, and none for clients")
-	fs.Var(&cli.Parsed[[]certs.Role]{Kind: "roles", Value: &c.roles, Parse: parseRoles}, "clients",
-		"client roles to create certificates for; any of read, write and admin (default: all three), or none")
-	fs.DurationVar(&c.valid, "valid", 365*24*time.Hour,
-		"lifetime of the certificates; a new authority is valid ten times as long")
-	fs.Var(&cli.Parsed[[]string]{Kind: "names", Value: &c.hosts, Parse: parseHosts}, "hosts",
-		"host names and IP addresses to list in the nodes' certificates, or none (default: those of the "+
-			"certificate being replaced); only clients of serve --kv-http need them")
+	fs, oneNode := cmd.Flags(), setting.Unless("node", "0", "--node creates only that node's certificate")
+	cli.Add(fs, setting.Table{
+		{Name: "dir", Value: &c.dir, Default: "certs", Kind: setting.Dir,
+			Usage: "directory for the authority and the certificates"},
+		{Name: "nodes", Value: &c.nodes, Ignored: oneNode, Usage: "create certificates for nodes 1 to this number"},
+		{Name: "node", Value: &c.node, Usage: "create only this node's certificate, and none for clients"},
+		{Name: "clients", Value: setting.Parsed(&c.roles, parseRoles), Kind: "roles", List: true,
+			Suggest: []string{"read", "write", "admin", "none"}, Ignored: oneNode,
+			Usage: "client roles to create certificates for; any of read, write and admin (default: all three), or " +
+				"none"},
+		{Name: "valid", Value: &c.valid, Default: 365 * 24 * time.Hour,
+			Usage: "lifetime of the certificates; a new authority is valid ten times as long"},
+		{Name: "hosts", Value: setting.Parsed(&c.hosts, parseHosts), Kind: "names", List: true,
+			Usage: "host names and IP addresses to list in the nodes' certificates, or none (default: those of the " +
+				"certificate being replaced); only clients of serve --kv-http need them"},
+	})
 	a.ConfigFlags(cmd, func() error {
 		if c.valid <= 0 {
 			return cli.Usagef("--valid %s: it must be above 0s", c.valid)

@@ -17,6 +17,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/internal/reconfig"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/paxbench/paxbench/internal/tabular"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
@@ -119,12 +120,13 @@ Exit codes: 0 done, 1 not done or outcome unknown, 2 usage error, 130 interrupte
 		},
 	}
 	fs := cmd.Flags()
-	cli.ClusterFlags(fs, &c.targets, &c.clusterID, &c.tls)
-	fs.Uint32Var(&c.group, "group", 0, "list or change only this group; 0 for all groups")
-	fs.BoolVar(&c.replica, "replica", false, "with add: make the node a read replica, which does not vote")
-	fs.DurationVar(&c.timeout, "timeout", c.timeout,
-		"time limit for finding the leader and making the change; applies to each group")
-	fs.Var(&cli.Choice{Value: &c.format, Choices: []string{"text", "json"}}, "format", "output format")
+	cli.Add(fs, cli.ClusterSettings(&c.targets, &c.clusterID, &c.tls), setting.Table{
+		{Name: "group", Value: &c.group, Usage: "list or change only this group; 0 for all groups"},
+		{Name: "replica", Value: &c.replica, Usage: "with add: make the node a read replica, which does not vote"},
+		{Name: "timeout", Value: &c.timeout,
+			Usage: "time limit for finding the leader and making the change; applies to each group"},
+		cli.Format(&c.format, ""),
+	})
 	a.ConfigFlags(cmd, func() (err error) {
 		switch {
 		case c.timeout <= 0:

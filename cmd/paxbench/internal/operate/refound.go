@@ -20,6 +20,7 @@ import (
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/internal/newdir"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )
@@ -63,17 +64,21 @@ directory. If it is interrupted, run it again.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.refound(cmd.Context(), c) },
 	}
 	fs := cmd.Flags()
-	fs.StringArrayVar(&c.From, "from", nil, "data directory of a stopped node, or a copy (repeatable)")
-	fs.StringVar(&c.Dir, "to", "", "data directory for the new node; must be empty or not exist")
-	fs.Uint32Var(&c.node, "node", 0, "ID of the new node (default: the ID in the first directory)")
-	fs.Var(&cli.Parsed[uint64]{Kind: "id", Value: &c.clusterID, Parse: cli.ParseClusterID}, "cluster-id",
-		"ID of the new cluster (default: the old cluster's ID)")
-	fs.Var(&cli.Parsed[map[wire.NodeID]string]{Kind: "peers", Value: &c.peers, Parse: admin.ParsePeers}, "peers",
-		"addresses of old members that the directories lack; same format as serve --peers")
-	fs.BoolVar(&c.copied, "copy", false,
-		"the directories are copies; the old cluster may keep running and is not contacted")
-	fs.IntVar(&c.EpochMargin, "epoch-margin", 0, epochMarginHelp)
-	fs.BoolVar(&c.yes, "yes", false, "do not ask for confirmation")
+	cli.Add(fs, setting.Table{
+		{Name: "from", Value: setting.Repeated(&c.From, cli.ExpandHome, nil), Kind: setting.Dir,
+			Usage: "data directory of a stopped node, or a copy (repeatable)"},
+		{Name: "to", Value: &c.Dir, Kind: setting.Dir,
+			Usage: "data directory for the new node; must be empty or not exist"},
+		{Name: "node", Value: &c.node, Usage: "ID of the new node (default: the ID in the first directory)"},
+		{Name: "cluster-id", Value: setting.Parsed(&c.clusterID, cli.ParseClusterID), Kind: "id",
+			Usage: "ID of the new cluster (default: the old cluster's ID)"},
+		{Name: "peers", Value: setting.Parsed(&c.peers, admin.ParsePeers), Kind: "peers", List: true,
+			Usage: "addresses of old members that the directories lack; same format as serve --peers"},
+		{Name: "copy", Value: &c.copied,
+			Usage: "the directories are copies; the old cluster may keep running and is not contacted"},
+		{Name: "epoch-margin", Value: &c.EpochMargin, Usage: epochMarginHelp},
+		{Name: "yes", Value: &c.yes, Usage: "do not ask for confirmation"},
+	})
 	return cmd
 }
 

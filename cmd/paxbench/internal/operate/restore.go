@@ -10,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/internal/nodeconfig"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )
@@ -56,20 +57,24 @@ restore verifies the checksums, and loads each snapshot into the state machine, 
 		},
 	}
 	fs := cmd.Flags()
-	fs.StringVar(&c.to, "to", "", "data directory for the new node; must be empty or not exist")
-	fs.Uint32Var(&c.node, "node", 0,
-		"ID of the new node; required with --peers (default: the node that the backup came from)")
-	fs.Var(&cli.Parsed[map[wire.NodeID]string]{Kind: "peers", Value: &c.peers, Parse: admin.ParsePeers}, "peers",
-		"members of the new cluster; same format as serve --peers (default: only this node)")
-	fs.Var(&cli.Parsed[uint64]{Kind: "id", Value: &c.clusterID, Parse: cli.ParseClusterID}, "cluster-id",
-		"ID of the new cluster (default: the old cluster's ID)")
-	fs.Var(&cli.Parsed[string]{Kind: "sizes", Value: &c.quorums, Parse: nodeconfig.ParseQuorums}, "quorum",
-		"quorum sizes; same format as serve --quorum (default: those in the backup, if the member IDs are the same)")
-	fs.Var(&cli.Parsed[string]{Kind: "ids", Value: &c.auxiliary, Parse: nodeconfig.ParseAuxiliary}, "auxiliary",
-		"auxiliary nodes; same format as serve --auxiliary (default: those in the backup, if the member IDs are "+
-			"the same)")
-	fs.IntVar(&c.margin, "epoch-margin", 0, epochMarginHelp)
-	fs.BoolVar(&c.verify, "verify", false, "only check that the backup can be restored; needs no --to")
+	cli.Add(fs, setting.Table{
+		{Name: "to", Value: &c.to, Kind: setting.Dir,
+			Usage: "data directory for the new node; must be empty or not exist"},
+		{Name: "node", Value: &c.node,
+			Usage: "ID of the new node; required with --peers (default: the node that the backup came from)"},
+		{Name: "peers", Value: setting.Parsed(&c.peers, admin.ParsePeers), Kind: "peers", List: true,
+			Usage: "members of the new cluster; same format as serve --peers (default: only this node)"},
+		{Name: "cluster-id", Value: setting.Parsed(&c.clusterID, cli.ParseClusterID), Kind: "id",
+			Usage: "ID of the new cluster (default: the old cluster's ID)"},
+		{Name: "quorum", Value: setting.Parsed(&c.quorums, nodeconfig.ParseQuorums), Kind: "sizes",
+			Usage: "quorum sizes; same format as serve --quorum (default: those in the backup, if the member IDs are " +
+				"the same)"},
+		{Name: "auxiliary", Value: setting.Parsed(&c.auxiliary, nodeconfig.ParseAuxiliary), Kind: "ids", List: true,
+			Usage: "auxiliary nodes; same format as serve --auxiliary (default: those in the backup, if the member " +
+				"IDs are the same)"},
+		{Name: "epoch-margin", Value: &c.margin, Usage: epochMarginHelp},
+		{Name: "verify", Value: &c.verify, Usage: "only check that the backup can be restored; needs no --to"},
+	})
 	return cmd
 }
 

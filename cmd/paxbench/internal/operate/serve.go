@@ -20,7 +20,9 @@ import (
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/internal/faultdisk"
+	"github.com/paxbench/paxbench/internal/machine"
 	"github.com/paxbench/paxbench/internal/nodeconfig"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )
@@ -66,7 +68,7 @@ const (
 )
 
 func newServe(a *app) *cobra.Command {
-	c := &serveConfig{ready: "text", logFormat: "text"}
+	c := &serveConfig{ready: "text", logFormat: "text", settings: nodeconfig.DefaultSettings()}
 	cmd := &cobra.Command{
 		Use:   "serve",
 		Short: "Run one node of a cluster",
@@ -112,69 +114,79 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
     --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,4=127.0.0.1:7004`,
 		Args: cli.NoArgs,
 	}
+	cli.Common(cmd, "node cluster-id peers data-dir start bootstrap join listen tls http config")
 	fs := cmd.Flags()
-	fs.Uint32Var(&c.node, "node", 0, "ID of this node, starting at 1")
-	fs.Var(&cli.Parsed[uint64]{Kind: "id", Value: &c.clusterID, Parse: cli.ParseClusterID}, "cluster-id",
-		"ID of the cluster, the same on all nodes")
-	fs.StringVar(&c.listen, "listen", "",
-		"address to listen on, as in 0.0.0.0:7001; defaults to this node's address in --peers")
-	fs.Var(&cli.Parsed[map[wire.NodeID]string]{Kind: "peers", Value: &c.peers, Parse: admin.ParsePeers}, "peers",
-		"initial members: 1=host:port,2=host:port,...; includes this node. With --join, list this node and at "+
-			"least one member")
-	fs.Var(&cli.Parsed[map[wire.NodeID]string]{Kind: "peers", Value: &c.peerAddrs, Parse: admin.ParsePeers}, "peer-addrs",
-		"addresses at which this node reaches other nodes, if they differ from those that clients use; same "+
-			"format as --peers, and overrides 'members move'")
-	fs.StringVar(&c.dir, "data-dir", "", "directory for this node's log, snapshots and identity")
-	fs.BoolVar(&c.acceptTorn, "accept-torn-tail", false,
-		"truncate an incomplete write at the end of the log, and vote; use only after a power loss, never for a "+
-			"damaged disk")
-	fs.BoolVar(&c.rejoin, "rejoin", false,
-		"recover from a lost, corrupt or outdated log; the node does not vote until it has recovered from "+
-			recoveryQuorum)
-	fs.BoolVar(&c.rebuild, "rebuild-store", false,
-		"check the whole store, and replace a damaged or missing one with the state of another node")
-	fs.BoolVar(&c.bootstrap, "bootstrap", false, "initialize an empty data directory (first start only)")
-	fs.Var(&cli.Choice{Value: &c.start, Choices: []string{startAuto, startAlone}}, "start",
-		"detect a first start, instead of using --bootstrap; auto bootstraps an empty directory if all members "+
-			"are new, and alone is for a single-node cluster")
-	fs.BoolVar(&c.join, "join", false,
-		"join an existing cluster; required on every start. 'paxbench members add' makes the node a member or a "+
-			"read replica")
-	fs.Uint32Var(&c.prefer, "prefer", 0, "ID of the preferred leader, the same on all nodes; 0 for no preference")
-	fs.StringVar(&c.tls, "tls", "",
-		"require TLS, using this certificate; reads `PREFIX`.crt, PREFIX.key, and ca.crt from the same directory "+
-			"('paxbench cert' creates them). Only the cluster's own certificates are accepted")
-	fs.BoolVar(&c.plainToo, "plain-too", false,
-		"with --tls, also accept unencrypted connections; for migrating a running cluster to TLS")
-	fs.IntVar(&c.clients, "max-clients", 1<<16,
-		"maximum number of client connections; the limit of open files (ulimit -n) also applies")
-	fs.IntVar(&c.perAddr, "max-clients-per-addr", 0,
-		"maximum number of client connections from one IP address; 0 for no separate limit, which suits clients "+
-			"behind NAT or a load balancer")
-	fs.IntVar(&c.procs, "procs", 0,
-		"GOMAXPROCS of this node; 0 means the GOMAXPROCS environment variable, or else all cores")
-	c.settings = nodeconfig.DefaultSettings()
-	cli.EngineFlags(fs, &c.settings)
-	fs.Var(&cli.Choice{Value: &c.ready, Choices: []string{"text", "json"}}, "ready",
-		"format of the line printed once the node is listening")
-	fs.Var(&cli.Choice{Value: &c.logFormat, Choices: []string{"text", "json"}}, "log-format",
-		"format of the log on standard error")
-	fs.StringVar(&c.http, "http", "",
-		"address for /metrics, /healthz and /readyz; as in 0.0.0.0:7002. Metrics are in Prometheus format, and "+
-			"there is no authentication")
-	fs.StringVar(&c.kvHTTP, "kv-http", "",
-		"address for the key-value store's HTTP API; as in 127.0.0.1:8001. With --tls it uses HTTPS and requires "+
-			"client certificates, and without it anyone who can reach the address can read and write")
-	fs.Var(cli.Size[int64]{Value: &c.kvQuota}, "kv-quota",
-		"refuse writes that would take the key-value store beyond this size; 0 for no limit. The leader's setting applies")
-	fs.BoolVar(&c.kvCompact, "kv-auto-compact", false,
-		"purge deleted keys from the key-value store, as 'kv compact' does. The leader's setting applies")
-	fs.StringVar(&c.pprof, "pprof", "", "address for pprof profiles over HTTP; keep it on loopback")
-	fs.BoolVar(&c.withParent, "with-parent", false, "exit when standard input is closed")
-	fs.MarkHidden("with-parent")
-	fs.BoolVar(&c.withDisk, "with-disk-control", false,
-		"read disk fault commands from standard input, and reply on standard output")
-	fs.MarkHidden("with-disk-control")
+	cli.Add(fs, setting.In("Node", setting.Table{
+		{Name: "node", Value: &c.node, Usage: "ID of this node, starting at 1"},
+		{Name: "cluster-id", Value: setting.Parsed(&c.clusterID, cli.ParseClusterID), Kind: "id",
+			Usage: "ID of the cluster, the same on all nodes"},
+		{Name: "peers", Value: setting.Parsed(&c.peers, admin.ParsePeers), Kind: "peers", List: true,
+			Usage: "initial members: 1=host:port,2=host:port,...; includes this node. With --join, list this node " +
+				"and at least one member"},
+		{Name: "data-dir", Value: &c.dir, Kind: setting.Dir,
+			Usage: "directory for this node's log, snapshots and identity"},
+		{Name: "listen", Value: &c.listen,
+			Usage: "address to listen on, as in 0.0.0.0:7001; defaults to this node's address in --peers"},
+		{Name: "kv-http", Value: &c.kvHTTP,
+			Usage: "address for the key-value store's HTTP API; as in 127.0.0.1:8001. With --tls it uses HTTPS and " +
+				"requires client certificates, and without it anyone who can reach the address can read and write"},
+		{Name: "peer-addrs", Value: setting.Parsed(&c.peerAddrs, admin.ParsePeers), Kind: "peers", List: true,
+			Usage: "addresses at which this node reaches other nodes, if they differ from those that clients use; " +
+				"same format as --peers, and overrides 'members move'"},
+		{Name: "procs", Value: &c.procs, Range: setting.Between(0, machine.ProcsMax, "0 lets the Go runtime choose"),
+			Usage: "GOMAXPROCS of this node; 0 means the GOMAXPROCS environment variable, or else all cores"},
+	}), setting.In("Starting and recovery", setting.Table{
+		{Name: "start", Value: &c.start, Choices: []string{startAuto, startAlone},
+			Usage: "detect a first start, instead of using --bootstrap; auto bootstraps an empty directory if all " +
+				"members are new, and alone is for a single-node cluster"},
+		{Name: "bootstrap", Value: &c.bootstrap, Usage: "initialize an empty data directory (first start only)"},
+		{Name: "join", Value: &c.join,
+			Usage: "join an existing cluster; required on every start. 'paxbench members add' makes the node a " +
+				"member or a read replica"},
+		{Name: "rejoin", Value: &c.rejoin,
+			Usage: "recover from a lost, corrupt or outdated log; the node does not vote until it has recovered from " +
+				recoveryQuorum},
+		{Name: "rebuild-store", Value: &c.rebuild,
+			Usage: "check the whole store, and replace a damaged or missing one with the state of another node"},
+		{Name: "accept-torn-tail", Value: &c.acceptTorn,
+			Usage: "truncate an incomplete write at the end of the log, and vote; use only after a power loss, never " +
+				"for a damaged disk"},
+	}), setting.In("Security", setting.Table{
+		{Name: "tls", Value: &c.tls, Kind: setting.File,
+			Usage: "require TLS, using this certificate; reads `PREFIX`.crt, PREFIX.key, and ca.crt from the same " +
+				"directory ('paxbench cert' creates them). Only the cluster's own certificates are accepted"},
+		{Name: "plain-too", Value: &c.plainToo,
+			Usage: "with --tls, also accept unencrypted connections; for migrating a running cluster to TLS"},
+		{Name: "max-clients", Value: &c.clients, Default: 1 << 16,
+			Range: setting.Between(1, 1<<24, "65536 is the default"),
+			Usage: "maximum number of client connections; the limit of open files (ulimit -n) also applies"},
+		{Name: "max-clients-per-addr", Value: &c.perAddr,
+			Range: setting.Between(0, 1<<24, "0 sets no separate limit"),
+			Usage: "maximum number of client connections from one IP address; 0 for no separate limit, which suits " +
+				"clients behind NAT or a load balancer"},
+	}), setting.In("Monitoring", setting.Table{
+		{Name: "http", Value: &c.http,
+			Usage: "address for /metrics, /healthz and /readyz; as in 0.0.0.0:7002. Metrics are in Prometheus " +
+				"format, and there is no authentication"},
+		{Name: "log-format", Value: &c.logFormat, Choices: []string{"text", "json"},
+			Usage: "format of the log on standard error"},
+		{Name: "ready", Value: &c.ready, Choices: []string{"text", "json"},
+			Usage: "format of the line printed once the node is listening"},
+		{Name: "pprof", Value: &c.pprof, Usage: "address for pprof profiles over HTTP; keep it on loopback"},
+	}), setting.In("Key-value store", setting.Table{
+		{Name: "kv-quota", Value: &c.kvQuota, Kind: setting.Size,
+			Usage: "refuse writes that would take the key-value store beyond this size; 0 for no limit. The leader's " +
+				"setting applies"},
+		{Name: "kv-auto-compact", Value: &c.kvCompact,
+			Usage: "purge deleted keys from the key-value store, as 'kv compact' does. The leader's setting applies"},
+	}), nodeconfig.Table(&c.settings), setting.Table{
+		{Name: "prefer", Value: &c.prefer, Section: setting.Cluster,
+			Usage: "ID of the preferred leader, the same on all nodes; 0 for no preference"},
+		{Name: "with-parent", Value: &c.withParent, Usage: "exit when standard input is closed"},
+		{Name: "with-disk-control", Value: &c.withDisk,
+			Usage: "read disk fault commands from standard input, and reply on standard output"},
+	})
+	cli.HideFlags(fs, "with-parent", "with-disk-control")
 	a.ConfigFlags(cmd, func() error { return serve(a, c) })
 	return cmd
 }

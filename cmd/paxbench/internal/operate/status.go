@@ -14,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/internal/health"
 	"github.com/paxbench/paxbench/internal/plaintext"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )
@@ -126,12 +127,12 @@ groups accept no writes, 1 no node answers, 2 usage error, 130 interrupted.`,
 		Args: cli.NoArgs,
 	}
 	fs := cmd.Flags()
-	cli.ClusterFlags(fs, &c.targets, &c.clusterID, &c.tls)
-	fs.DurationVar(&c.watch, "watch", 0,
-		"refresh at this interval until interrupted; --watch alone means 2s, and 0s means once")
+	cli.Add(fs, cli.ClusterSettings(&c.targets, &c.clusterID, &c.tls), setting.Table{
+		{Name: "watch", Value: &c.watch,
+			Usage: "refresh at this interval until interrupted; --watch alone means 2s, and 0s means once"},
+		cli.Format(&c.format, "; with --watch, json prints one object per refresh"),
+	})
 	fs.Lookup("watch").NoOptDefVal = "2s"
-	fs.Var(&cli.Choice{Value: &c.format, Choices: []string{"text", "json"}}, "format",
-		"output format; with --watch, json prints one object per refresh")
 	a.ConfigFlags(cmd, func() (err error) {
 		if c.watch < 0 {
 			return cli.Usagef("--watch %s: it must be above 0s", c.watch)

@@ -15,6 +15,7 @@ import (
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )
@@ -22,7 +23,8 @@ import (
 // subscribeConfig holds the flags of the subscribe command.
 type subscribeConfig struct {
 	tls       string
-	node      string
+	targets   []string
+	node      string // the target that is being read
 	clusterID uint64
 	group     uint32
 	from      uint64
@@ -42,22 +44,22 @@ more commands are only requested once the previous ones are written.
 Each line has the slot, the session, the sequence number and the quoted command, as text or JSON. To resume later,
 pass the last slot that you received as --from, because that slot may have more commands. Use the session and sequence
 number to skip the commands that you already have.`,
-		Example: `  paxbench subscribe --node 127.0.0.1:7002 --cluster-id 7
-  paxbench subscribe --node 127.0.0.1:7003 --cluster-id 7 --from 4711 --count 100 --format json`,
+		Example: `  paxbench subscribe --targets 127.0.0.1:7002 --cluster-id 7
+  paxbench subscribe --targets 127.0.0.1:7003 --cluster-id 7 --from 4711 --limit 100 --format json`,
 		Args: cli.NoArgs,
 	}
 	fs := cmd.Flags()
-	fs.StringVar(&c.node, "node", "", "node to read from, as `host:port`")
-	fs.Var(&cli.Parsed[uint64]{Kind: "id", Value: &c.clusterID, Parse: cli.ParseClusterID}, "cluster-id",
-		"ID of the cluster")
-	cli.TLSFlag(fs, &c.tls)
-	fs.Uint32Var(&c.group, "group", 1, "group whose log to print")
-	fs.Uint64Var(&c.from, "from", 0, "first slot to print; 0 for the oldest that the node still has")
-	fs.Uint64Var(&c.count, "count", 0, "exit after this many commands; 0 for no limit")
-	fs.Var(&cli.Choice{Value: &c.format, Choices: []string{"text", "json"}}, "format", "output format")
+	connection := cli.ClusterSettings(&c.targets, &c.clusterID, &c.tls)
+	connection[0].Alias, connection[0].Usage = "node", "node to read from, as host:port; of several, the first that answers"
+	cli.Add(fs, connection, setting.Table{
+		{Name: "group", Value: &c.group, Default: 1, Usage: "group whose log to print"},
+		{Name: "from", Value: &c.from, Usage: "first slot to print; 0 for the oldest that the node still has"},
+		{Name: "limit", Alias: "count", Value: &c.count, Usage: "exit after this many commands; 0 for no limit"},
+		cli.Format(&c.format, ""),
+	})
 	a.ConfigFlags(cmd, func() error {
-		if c.node == "" || c.clusterID == 0 {
-			return cli.Usagef("subscribe needs --node host:port and --cluster-id")
+		if len(c.targets) == 0 || c.clusterID == 0 {
+			return cli.Usagef("subscribe needs --targets host:port and --cluster-id")
 		}
 		return a.subscribe(c)
 	})
@@ -66,7 +68,7 @@ number to skip the commands that you already have.`,
 
 func (a *app) subscribe(c *subscribeConfig) error {
 	a.Begin()
-	ctx, stop, release := a.Signals()
+	ctx, stop, release := a.Signals("stopping", nil)
 	defer release()
 	signal.Reset(syscall.SIGPIPE) // like any Unix filter, exit when the reader closes the pipe
 	ctx, cancel := context.WithCancel(ctx)
@@ -78,26 +80,18 @@ func (a *app) subscribe(c *subscribeConfig) error {
 		case <-ctx.Done():
 		}
 	}()
-	if err := admin.CheckAddr(c.node); err != nil {
-		return fmt.Errorf("--node: %w", err)
-	}
 	own, err := cli.LoadTLS(c.tls)
 	if err != nil {
 		return err
 	}
-	node := client.NodeConfig{Addr: c.node, Cluster: wire.ClusterID(c.clusterID), Group: wire.GroupID(c.group),
-		TLS: own}
-	n, err := node.Dial(ctx)
-	if err != nil {
-		return fmt.Errorf("--node %s: %s", c.node, admin.Why(err))
-	}
-	defer n.Close()
-	if err := c.identify(ctx, n); err != nil {
-		if cli.IsClosed(stop) {
-			return cli.Exit(cli.ExitInterrupted, nil)
-		}
+	node := client.NodeConfig{Cluster: wire.ClusterID(c.clusterID), Group: wire.GroupID(c.group), TLS: own}
+	n, err := c.dial(ctx, &node)
+	if err != nil && cli.IsClosed(stop) {
+		return cli.Exit(cli.ExitInterrupted, nil)
+	} else if err != nil {
 		return err
 	}
+	defer n.Close()
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	defer cancel()
@@ -193,6 +187,24 @@ const (
 	subscribeMissedPings  = 3               // consecutive failed pings before a warning; a busy node may miss one
 )
 
+// dial connects to the first target that answers, and stores its address in c and node.
+func (c *subscribeConfig) dial(ctx context.Context, node *client.NodeConfig) (*client.Node, error) {
+	var errs []error
+	for _, addr := range c.targets {
+		c.node, node.Addr = addr, addr
+		n, err := node.Dial(ctx)
+		if err != nil {
+			err = fmt.Errorf("--targets %s: %s", addr, admin.Why(err))
+		} else if err = c.identify(ctx, n); err != nil {
+			n.Close()
+		} else {
+			return n, nil
+		}
+		errs = append(errs, err)
+	}
+	return nil, errors.Join(errs...)
+}
+
 // identify checks that the node answers, belongs to the cluster and has the requested group.
 func (c *subscribeConfig) identify(ctx context.Context, n *client.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, subscribeTimeout)
@@ -203,7 +215,7 @@ func (c *subscribeConfig) identify(ctx context.Context, n *client.Node) error {
 	case errors.As(err, &denied) && denied.Reason == transport.RejectCluster:
 		return fmt.Errorf("--cluster-id %d: the node at %s belongs to another cluster", c.clusterID, c.node)
 	case err != nil:
-		return fmt.Errorf("--node %s: %s", c.node, admin.Why(err))
+		return fmt.Errorf("--targets %s: %s", c.node, admin.Why(err))
 	case w.Groups > 0 && uint64(c.group) > uint64(w.Groups):
 		return fmt.Errorf("--group %d: node %d has groups 1 to %d", c.group, w.Node, w.Groups)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/internal/reconfig"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )
@@ -28,10 +29,12 @@ before stopping a node with SIGTERM, because the others then elect a new leader 
 		Args:    cli.NoArgs,
 	}
 	fs := cmd.Flags()
-	fs.Uint32Var(&to, "to", 0, "ID of the node that should become the leader")
-	cli.ClusterFlags(fs, &c.targets, &c.clusterID, &c.tls)
-	fs.Uint32Var(&c.group, "group", 1, "group whose leadership to transfer")
-	fs.DurationVar(&c.timeout, "timeout", c.timeout, "how long to keep trying")
+	cli.Add(fs, setting.Table{
+		{Name: "to", Value: &to, Usage: "ID of the node that should become the leader"},
+	}, cli.ClusterSettings(&c.targets, &c.clusterID, &c.tls), setting.Table{
+		{Name: "group", Value: &c.group, Default: 1, Usage: "group whose leadership to transfer"},
+		{Name: "timeout", Value: &c.timeout, Usage: "how long to keep trying"},
+	})
 	a.ConfigFlags(cmd, func() (err error) {
 		if to == 0 {
 			return cli.Usagef("transfer needs --to: the ID of the new leader")

@@ -15,6 +15,7 @@ import (
 	"github.com/paxbench/paxbench/engine/kv/diskkv"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/paxbench/paxbench/internal/units"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
@@ -49,9 +50,10 @@ func newWALInspect(a *app) *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().BoolVar(&records, "records", false, "print every record")
-	cmd.Flags().Var(&cli.Choice{Value: &format, Choices: []string{"text", "json"}}, "format",
-		"output format; json prints one object per line")
+	cli.Add(cmd.Flags(), setting.Table{
+		{Name: "records", Value: &records, Usage: "print every record"},
+		cli.Format(&format, "; json prints one object per line"),
+	})
 	return cmd
 }
 

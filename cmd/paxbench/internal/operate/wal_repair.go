@@ -9,6 +9,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 )
 
@@ -40,8 +41,11 @@ to the owner of the log's directory, so the node can still read them.`,
 			return explainDir(a.repair(dirs[0], from, dryRun))
 		},
 	}
-	cmd.Flags().StringArrayVar(&from, "from", nil, "another node's data directory, or a copy (repeatable)")
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show what would be repaired, without writing anything")
+	cli.Add(cmd.Flags(), setting.Table{
+		{Name: "from", Value: setting.Repeated(&from, cli.ExpandHome, nil), Kind: setting.Dir,
+			Usage: "another node's data directory, or a copy (repeatable)"},
+		{Name: "dry-run", Value: &dryRun, Usage: "show what would be repaired, without writing anything"},
+	})
 	return cmd
 }
 

@@ -25,7 +25,7 @@ func (a *app) explore(c *simConfig) error {
 	if err != nil {
 		return cli.Usagef("sim: %v", err)
 	}
-	_, stop, release := a.Signals()
+	_, stop, release := a.Signals("stopping the search", nil)
 	defer release()
 	o := explore.Options{Scope: scope, BytesMax: int64(c.exploreMiB) << 20, Ends: c.exploreEnds, Stop: stop}
 	if c.exploreOnly != "" {

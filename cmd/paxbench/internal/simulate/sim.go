@@ -6,11 +6,14 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine/sim"
+	"github.com/paxbench/paxbench/engine/sim/explore"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 )
 
@@ -81,12 +84,6 @@ command that reproduces the schedule.`,
 				// earlier runs cannot have got this far: they use fewer than 1000 seeds per second
 				c.seed = uint64(time.Now().UnixMilli())
 			}
-			if c.trace && (!c.one || c.explore != "") {
-				a.Warnf("--trace is ignored: it prints one schedule, as in --seed 7 --trace")
-			}
-			if c.exploreOnly != "" && c.explore == "" {
-				a.Warnf("--explore-only is ignored: it requires --explore")
-			}
 			a.Begin()
 			if c.explore != "" {
 				return a.explore(&c)
@@ -97,25 +94,43 @@ command that reproduces the schedule.`,
 			return a.simMany(&c)
 		},
 	}
-	f := cmd.Flags()
-	f.Uint64Var(&c.seeds, "seeds", 1000, "number of schedules to run")
-	f.Uint64Var(&c.seed, "seed", 1, "seed of the first schedule; without --seeds, run only this one")
-	f.BoolVar(&c.fresh, "fresh", false, "use seeds that no earlier run has used")
-	f.IntVar(&c.nodes, "nodes", 0, "nodes per cluster; 0 means that the seed decides")
-	f.IntVar(&c.workers, "workers", runtime.GOMAXPROCS(0), "number of schedules to run in parallel")
-	f.IntVar(&c.maxViolations, "findings", 1, "stop after this many schedules with a violation")
-	f.StringVar(&c.explore, "explore", "",
-		"visit every state of the core in this `scope`; replaces the random schedules. Use 'list' to see the "+
-			"scopes")
-	f.StringVar(&c.exploreOnly, "explore-only", "", "check only these `properties`, as in S1,S7")
-	f.IntVar(&c.exploreMiB, "explore-memory", 4096,
-		"memory for visited states, in MiB; the search stops early when it is full")
-	f.IntVar(&c.exploreEnds, "explore-ends", 0,
-		"number of final states to check for progress; 0 for all, -1 for none")
-	f.BoolVar(&c.beyond, "beyond", false,
-		"end each schedule with unsurvivable data loss; the cluster must halt without contradicting a chosen "+
-			"value")
-	f.BoolVar(&c.trace, "trace", false, "print every event; needs --seed without --seeds")
+	cli.Common(cmd, "seeds seed fresh nodes trace beyond explore")
+	needsExplore := setting.If("explore", "", "it requires --explore")
+	explores := setting.Unless("explore", "", "--explore replaces the random schedules")
+	single := slices.Concat(explores,
+		setting.When(func(setting.Flags) bool { return c.one }, "--seed without --seeds runs one schedule"))
+	var scopes []string
+	for _, s := range explore.Scopes() {
+		scopes = append(scopes, s.Name)
+	}
+	cli.Add(cmd.Flags(), setting.In("Random schedules", setting.Table{
+		{Name: "seeds", Value: &c.seeds, Default: 1000, Ignored: explores, Usage: "number of schedules to run"},
+		{Name: "seed", Value: &c.seed, Default: 1, Ignored: explores,
+			Usage: "seed of the first schedule; without --seeds, run only this one"},
+		{Name: "fresh", Value: &c.fresh, Usage: "use seeds that no earlier run has used"},
+		{Name: "nodes", Value: &c.nodes, Ignored: explores, Usage: "nodes per cluster; 0 means that the seed decides"},
+		{Name: "trace", Value: &c.trace,
+			Ignored: setting.When(func(setting.Flags) bool { return !c.one || c.explore != "" },
+				"it prints one schedule, as in --seed 7 --trace"),
+			Usage: "print every event; needs --seed without --seeds"},
+		{Name: "beyond", Value: &c.beyond,
+			Usage: "end each schedule with unsurvivable data loss; the cluster must halt without contradicting a " +
+				"chosen value"},
+		{Name: "findings", Value: &c.maxViolations, Default: 1, Ignored: single,
+			Usage: "stop after this many schedules with a violation"},
+		{Name: "workers", Value: &c.workers, Default: runtime.GOMAXPROCS(0), Ignored: single,
+			Usage: "number of schedules to run in parallel"},
+	}), setting.In("Exhaustive search", setting.Table{
+		{Name: "explore", Value: &c.explore, Suggest: append(scopes, "list"),
+			Usage: "visit every state of the core in this `scope`; replaces the random schedules. Use 'list' to see " +
+				"the scopes"},
+		{Name: "explore-only", Value: &c.exploreOnly, List: true, Suggest: explore.Properties(),
+			Ignored: needsExplore, Usage: "check only these `properties`, as in S1,S7"},
+		{Name: "explore-memory", Value: &c.exploreMiB, Default: 4096, Ignored: needsExplore,
+			Usage: "memory for visited states, in MiB; the search stops early when it is full"},
+		{Name: "explore-ends", Value: &c.exploreEnds, Ignored: needsExplore,
+			Usage: "number of final states to check for progress; 0 for all, -1 for none"},
+	}))
 	return cmd
 }
 
@@ -137,7 +152,7 @@ const simSlow = time.Minute
 
 // simMany runs a batch of schedules. On Ctrl-C it stops once the running schedules have finished.
 func (a *app) simMany(c *simConfig) error {
-	_, stop, release := a.Signals()
+	_, stop, release := a.Signals("finishing the running schedules", nil)
 	defer release()
 	// Schedules allocate a lot but retain little, so collecting garbage less often costs only a few hundred megabytes.
 	defer debug.SetGCPercent(debug.SetGCPercent(400))

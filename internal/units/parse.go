@@ -1,0 +1,42 @@
+package units
+
+import (
+	"errors"
+	"math"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// byteUnits lists the units that ParseBytes accepts. Longer names come first so that "KiB" does not match as "B".
+var byteUnits = []struct {
+	name string
+	size float64
+}{
+	{"kib", 1 << 10}, {"mib", 1 << 20}, {"gib", 1 << 30},
+	{"kb", 1e3}, {"mb", 1e6}, {"gb", 1e9},
+	{"k", 1 << 10}, {"m", 1 << 20}, {"g", 1 << 30}, {"b", 1},
+}
+
+// ParseBytes parses a byte count such as 16, 512B, 64KiB or 1.5MiB.
+func ParseBytes(s string) (int64, error) {
+	number, unit := strings.ToLower(strings.TrimSpace(s)), 1.0
+	for _, u := range byteUnits {
+		if rest, ok := strings.CutSuffix(number, u.name); ok {
+			number, unit = rest, u.size
+			break
+		}
+	}
+	v, err := strconv.ParseFloat(strings.TrimSpace(number), 64)
+	v *= unit
+	if err != nil || !(v >= 0) || v > 1<<53 || v != math.Trunc(v) {
+		return 0, errors.New("want a number of bytes such as 16, 512B or 64KiB")
+	}
+	return int64(v), nil
+}
+
+// leadingZeros matches the leading zeros of a decimal number. It does not match the prefixes 0x, 0b and 0o.
+var leadingZeros = regexp.MustCompile(`^([+-]?)0(_?0)*_?([0-9])`)
+
+// Decimal removes the leading zeros from an integer that a user typed, who means ten by 010 and not octal 8.
+func Decimal(text string) string { return leadingZeros.ReplaceAllString(text, "$1$3") }
