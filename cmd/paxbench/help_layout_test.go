@@ -85,7 +85,7 @@ func TestCompletion(t *testing.T) {
 	for line, want := range map[string]string{
 		"run --mode ":             "multi basic fast",
 		"scenario duel --mode ":   "multi basic",
-		"run --format j":          "json",
+		"run --format j":          "json junit",
 		"run --read-mode ":        "quorum log lease stale",
 		"run --fault p":           "power power-loss pause partition",
 		"run --fault kill:fol":    "kill:follower kill:followers",

@@ -131,7 +131,7 @@ func TestUsageErrors(t *testing.T) {
 		{"run --fault kill:leader@12s+5s", "the run ends at 15s; use --duration"},
 		{"run --fault kill:leader@1s+3s --fault pause:2@2s+1s", "overlap"},
 		{"run --fault kill:leader@1s+3s --cluster inproc", "use --cluster process"},
-		{"run --format xml", "choose from text, json, markdown, go"},
+		{"run --format xml", "choose from text, json, markdown, html, junit, go"},
 		{"run --output /nonexistent/dir/r.json", "there is no directory /nonexistent/dir"},
 		{"run --output /", "is a directory"},
 		{"run --config /nonexistent.yaml", "no such file"},

@@ -151,7 +151,7 @@ func fromFile(cmd *cobra.Command, path string, from sources) error {
 			}
 			var err error
 			if run != nil && from[key] == "" {
-				err = checkRunOutput(cmd.Name(), key, pair.Value.GetToken().Value)
+				err = checkRunOutput(cmd, key, pair.Value.GetToken().Value)
 			}
 			if err == nil {
 				err = fromPair(flags, pair, from)
@@ -165,11 +165,11 @@ func fromFile(cmd *cobra.Command, path string, from sources) error {
 }
 
 // checkRunOutput rejects an output setting in a configuration file that suits run but not the given experiment.
-func checkRunOutput(command, key, value string) error {
-	switch {
+func checkRunOutput(cmd *cobra.Command, key, value string) error {
+	switch command := cmd.Name(); {
 	case key == "format" && value == "go":
 		return fmt.Errorf("format: run has the format %s, but %s does not; remove the line, or override it with --format (%s)",
-			value, command, "text, json, markdown")
+			value, command, strings.Join(Lookup(cmd.Flags(), key).Choices, ", "))
 	case key == "output" && command == "sweep" && strings.HasSuffix(strings.ToLower(value), ".json"):
 		return fmt.Errorf("output: %.80q looks like the record file of a run, but sweep writes to a directory; remove the "+
 			"line, or override it with --output DIRECTORY", value)

@@ -60,8 +60,6 @@ const (
 	lockstepOps     = 1000
 )
 
-var compareFormats = append(slices.Clone(pageFormats), "html", "junit")
-
 func newCompare(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "compare [flags] [FILE_A FILE_B]",
@@ -161,7 +159,7 @@ violated, 6 inconclusive, 130 interrupted.`,
 			Range: setting.Between(0, 1<<10, "0 skips the exact counts"),
 			Usage: "lockstep runs per side, which provide the exact counts; 0 for none"},
 	}))
-	cli.Add(fs, runTable(&c.Config), outputTable(&c.output, "the comparison", compareFormats))
+	cli.Add(fs, runTable(&c.Config), outputTable(&c.output, "the comparison", formats))
 	a.ConfigFlags(cmd, func() error {
 		deriveSettings(fs, &c.Config)
 		if fs.NArg() > 0 {

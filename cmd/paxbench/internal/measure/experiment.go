@@ -3,7 +3,6 @@ package measure
 import (
 	"context"
 	"os"
-	"slices"
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/experiment"
@@ -35,7 +34,7 @@ func newExperiment(cmd *cobra.Command, name string) *experimentConfig {
 // experiment adds the flags of the run command to cmd. When cmd executes, it calls plan after all settings have been
 // read, and runs the resulting plan. file says what --output receives.
 func (a *app) experiment(cmd *cobra.Command, c *experimentConfig, file string, plan func() (experiment.Plan, error)) *cobra.Command {
-	cli.Add(c.fs, runTable(&c.Config), outputTable(&c.output, file, append(slices.Clone(pageFormats), "html")))
+	cli.Add(c.fs, runTable(&c.Config), outputTable(&c.output, file, formats))
 	a.ConfigFlags(cmd, func() error {
 		deriveSettings(c.fs, &c.Config)
 		p, err := plan()
@@ -108,13 +107,7 @@ func (a *app) supervise(c *runConfig, planned *bench.Config, many bool,
 // code for the verdict.
 func (a *app) finish(r experiment.Record, o *outputConfig, stopped bool) error {
 	a.saveRecord(r, o)
-	var err error
-	if repeat, ok := r.(*experiment.RepeatRecord); ok && o.format == "go" {
-		err = repeat.GoBench(a.Out)
-	} else {
-		err = writePage(a.Out, r, o.format, o.noColor)
-	}
-	if err != nil {
+	if err := writePage(a.Out, r, o.format, o.noColor); err != nil {
 		return err
 	}
 	verdict, partial := r.Outcome()
@@ -128,8 +121,6 @@ func (a *app) finish(r experiment.Record, o *outputConfig, stopped bool) error {
 	}
 	return verdictCode(verdict, partial || stopped)
 }
-
-var pageFormats = []string{"text", "json", "markdown"}
 
 // seed returns the value of --seed. If none was given, it picks one at random and stores it.
 func (c *experimentConfig) seed() uint64 {

@@ -45,7 +45,7 @@ then uses keys of its own, and removes them afterwards.`,
 			Usage: "fail unless the cluster has this many groups; by default the load uses all groups that it finds"},
 	}), slices.DeleteFunc(slices.Clone(run), func(s setting.Setting) bool { return s.Section != setting.Load }),
 		run.Only("system system-option load-hosts ssh host-dir slo history-keys profile"), historyTable(&c.Config),
-		disturbedTable(&c.output), outputTable(&c.output, "the full record", formats))
+		disturbedTable(&c.output), outputTable(&c.output, "the full record", runFormats))
 	fs.Lookup("profile").Usage = "write a CPU profile of the load generator to this directory"
 	cli.Lookup(fs, "cluster-id").Ignored = setting.When(func(setting.Flags) bool { return isForeign(c.System) },
 		"only paxbench's own engine has one")

@@ -10,8 +10,10 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/compare"
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/spf13/cobra"
 )
@@ -164,5 +166,33 @@ func TestProbeText(t *testing.T) {
 	var text bytes.Buffer
 	if err := new(probeResult).text(&text); err != nil || !strings.Contains(text.String(), "bare pipe") {
 		t.Errorf("%v\n%s", err, &text)
+	}
+}
+
+// TestEveryCommandHasTheFormats checks that each command that measures accepts every common format, and that every kind
+// of report can be written in each. A format that failed only after the measurement would lose its report.
+func TestEveryCommandHasTheFormats(t *testing.T) {
+	t.Parallel()
+	for _, cmd := range Commands(&cli.App{}) {
+		if _, measures := measuring[cmd.Name()]; measures || cmd.Name() == "replay" || cmd.Name() == "report" {
+			for _, format := range formats {
+				if err := cmd.Flags().Set("format", format); err != nil {
+					t.Errorf("%s: %v", cmd.Name(), err)
+				}
+			}
+		}
+	}
+	old, err := readAny("../../../../bench/result/testdata/old.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, r := range []interface{ Page() *table.Page }{old.run, compare.Replayed(old.run, old.run, nil),
+		&experiment.SweepRecord{}, &compare.Report{}} {
+		for format, want := range map[string]string{"html": "</html>", "junit": "<testsuite ", "json": "{"} {
+			var out strings.Builder
+			if err := writePage(&out, r, format, true); err != nil || !strings.Contains(out.String(), want) {
+				t.Errorf("%T as %s: %v: %.200s", r, format, err, &out)
+			}
+		}
 	}
 }

@@ -10,12 +10,9 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/output"
-	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 )
-
-var formats = []string{"text", "json", "markdown", "go"}
 
 // A destination is an output file and the flag that named it.
 type destination struct{ flag, path string }
@@ -135,12 +132,4 @@ func writeTo(file string, encode func(io.Writer) error) error {
 		return err
 	}
 	return output.Write(file, b.Bytes())
-}
-
-// render writes a run's result to w. format must be an element of formats.
-func render(w io.Writer, r *result.Result, format string, noColor bool) error {
-	if format == "go" {
-		return r.GoBench(w)
-	}
-	return writePage(w, r, format, noColor)
 }

@@ -3,6 +3,8 @@ package measure
 import (
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 
 	"github.com/paxbench/paxbench/bench/compare"
 	"github.com/paxbench/paxbench/bench/experiment"
@@ -32,17 +34,41 @@ func readAny(file string) (*record, error) {
 	return records[0], nil
 }
 
-// writePage writes a report to w. format must be an element of pageFormats. It may also be html if r is the record of
-// an experiment, and junit if it is a comparison.
+var (
+	pageFormats = []string{"text", "json", "markdown", "html"} // for people, and for reading the record back
+	formats     = append(slices.Clip(pageFormats), "junit")    // of every command that measures
+	runFormats  = append(slices.Clip(formats), "go")           // of a single configuration, which benchstat can compare
+)
+
+// writePage writes the report of a run, a replay or an experiment in one of its formats.
 func writePage(w io.Writer, r interface{ Page() *table.Page }, format string, noColor bool) error {
-	switch format {
-	case "html":
-		return report.ExperimentsHTML(w, []report.Experiment{{Record: r.(experiment.Record)}})
-	case "junit":
-		return report.ComparisonsJUnit(w, []report.Comparison{{Name: "compare", Report: r.(*compare.Report)}}, nil)
-	case "json":
+	var runs []report.Run
+	var experiments []report.Experiment
+	switch r := r.(type) {
+	case *result.Result:
+		runs = []report.Run{{Name: r.Name, Result: r}}
+	case *compare.Replay:
+		if runs = []report.Run{{Name: "replay", Result: r.Again}}; format == "html" {
+			runs = append(runs, report.Run{Name: "recorded", Result: r.Recorded})
+		}
+	case experiment.Record:
+		experiments = []report.Experiment{{Record: r}}
+		if format == "junit" {
+			experiments[0].Name = strings.TrimPrefix(r.Page().Name, "paxbench ")
+		}
+	}
+	switch {
+	case format == "junit":
+		return report.ExperimentsJUnit(w, experiments, runs)
+	case format == "html" && runs != nil:
+		return report.HTML(w, runs)
+	case format == "html":
+		return report.ExperimentsHTML(w, experiments)
+	case format == "go":
+		return r.(interface{ GoBench(io.Writer) error }).GoBench(w)
+	case format == "json":
 		return table.JSON(w, r)
-	case "markdown":
+	case format == "markdown":
 		return r.Page().Markdown(w)
 	}
 	return r.Page().Text(w, !noColor && cli.UseColor(w))

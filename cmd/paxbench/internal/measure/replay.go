@@ -43,7 +43,7 @@ The exit codes are the same as for run.`,
 		Usage: "print the equivalent run command, and exit"}},
 		runTable(&c.Config).Only("system hosts load-hosts ssh host-dir data-dir keep-data allow-tmpfs no-probe"),
 		historyTable(&c.Config), disturbedTable(&c.output),
-		outputTable(&c.output, "the full record of the new run", pageFormats))
+		outputTable(&c.output, "the full record of the new run", formats))
 	for name := range strings.FieldsSeq("output format data-dir keep-data allow-tmpfs no-probe history allow-disturbed") {
 		cli.Lookup(fs, name).Ignored = setting.If("print-command", "true", "--print-command runs nothing")
 	}

@@ -20,9 +20,6 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// reportFormats lists the formats of report: the formats of run, plus the file formats for other programs.
-var reportFormats = append(slices.Clone(formats), "html", "hgrm", "hlog", "junit")
-
 // reportConfig holds the flags of the report command.
 type reportConfig struct {
 	format  string
@@ -64,7 +61,7 @@ set PAXBENCH_MAX_INPUT_MIB to a higher limit.`,
 	}
 	fs := cmd.Flags()
 	cli.Add(fs, setting.Table{
-		{Name: "format", Value: &c.format, Choices: reportFormats, Usage: "output format"},
+		{Name: "format", Value: &c.format, Choices: append(slices.Clone(runFormats), "hgrm", "hlog"), Usage: "output format"},
 		{Name: "output", Short: "o", Value: &c.file, Kind: setting.File,
 			Usage: "write to this file instead of standard output"},
 		{Name: "series", Value: &c.series, Choices: result.Series,
@@ -155,10 +152,9 @@ func (a *app) runReport(c *reportConfig, files []string) error {
 func (a *app) writeRecords(w io.Writer, c *reportConfig, records []*record) error {
 	var runs []report.Run
 	var experiments []report.Experiment
-	asPage := c.format == "html" || slices.Contains(pageFormats, c.format)
 	for _, r := range records {
 		switch repeat, _ := r.experiment.(*experiment.RepeatRecord); {
-		case r.experiment != nil && (asPage || c.format == "junit"):
+		case r.experiment != nil && slices.Contains(formats, c.format):
 			experiments = append(experiments, report.Experiment{Name: r.name, Record: r.experiment})
 		case repeat != nil && c.format == "go" && len(records) == 1:
 			return repeat.GoBench(w)
@@ -167,8 +163,8 @@ func (a *app) writeRecords(w io.Writer, c *reportConfig, records []*record) erro
 				runs = append(runs, report.Run{Name: fmt.Sprintf("%s (round %d)", r.name, i+1), Result: run})
 			}
 		case r.run == nil:
-			return cli.Usagef("%s: the record holds no single run, so --format %s does not apply; use %s, html or junit", r.name,
-				c.format, strings.Join(pageFormats, ", "))
+			return cli.Usagef("%s: the record holds no single run, so --format %s does not apply; use %s", r.name,
+				c.format, strings.Join(formats, ", "))
 		default:
 			runs = append(runs, report.Run{Name: r.name, Result: r.run})
 		}
@@ -230,7 +226,7 @@ func (a *app) writeReport(w io.Writer, c *reportConfig, runs []report.Run) error
 		if i > 0 && c.format == "text" {
 			fmt.Fprintln(w)
 		}
-		if err := render(w, run.Result, c.format, c.noColor); err != nil {
+		if err := writePage(w, run.Result, c.format, c.noColor); err != nil {
 			return err
 		}
 	}

@@ -78,7 +78,7 @@ killed, the next run reports the data that it left in --data-dir and offers to r
 			Usage: "number of rounds; with more than one, the report gives medians with intervals"},
 		retry,
 	}), runTable(&c.Config), historyTable(&c.Config), disturbedTable(&c.output),
-		outputTable(&c.output, "the full record", formats))
+		outputTable(&c.output, "the full record", runFormats))
 	a.ConfigFlags(cmd, func() error {
 		deriveSettings(fs, &c.Config)
 		if repeat.Rounds > 1 {
@@ -135,7 +135,7 @@ func (a *app) measure(c *runConfig) error {
 	if err != nil {
 		return err
 	}
-	if err := render(a.Out, out, c.output.format, c.output.noColor); err != nil {
+	if err := writePage(a.Out, out, c.output.format, c.output.noColor); err != nil {
 		return err
 	}
 	return verdictCode(a.runVerdict(out, &c.output), stopped)

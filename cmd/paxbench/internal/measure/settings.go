@@ -192,7 +192,8 @@ func disturbedTable(o *outputConfig) setting.Table {
 func outputTable(o *outputConfig, file string, formats []string) setting.Table {
 	return setting.In(setting.Output, setting.Table{
 		{Name: "output", Short: "o", Value: &o.file, Kind: setting.File, Usage: "write " + file + " to this file, as JSON"},
-		{Name: "format", Value: &o.format, Default: "text", Choices: formats, Usage: "report format"},
+		{Name: "format", Value: &o.format, Default: "text", Choices: formats,
+			Usage: "report format; 'paxbench report --help' explains each"},
 		{Name: "quiet", Short: "q", Value: &o.quiet, Usage: "do not show progress"},
 		{Name: "verbose", Short: "v", Value: &o.verbose,
 			Ignored: setting.If("quiet", "true", "--quiet turns progress off"), Usage: "show detailed progress"},

@@ -98,7 +98,7 @@ Exit codes: 0 ok, 1 a run failed, 5 safety violated, 6 a run is invalid for anot
 			Range:   setting.Between(1, 64, "each run needs the memory and CPU time of a whole cluster"),
 			Ignored: lacks("outage"), Usage: "number of outages to measure at once, each on its own cluster"},
 	}), runTable(&c.Config).Only(systemsShared),
-		outputTable(&c.output, "the record", append(slices.Clone(pageFormats), "html")))
+		outputTable(&c.output, "the record", formats))
 	fs.Lookup("keys").Usage = "number of distinct keys"
 	fs.Lookup("fsync").Usage = "when paxbench's own engine syncs its log: always, interval=10ms or never"
 	cli.Lookup(fs, "fsync").Ignored = setting.When(func(setting.Flags) bool { return !slices.Contains(p.Systems, bench.Own) },

@@ -62,7 +62,7 @@ A move does not change the exit code.`,
 	fs := cmd.Flags()
 	cli.Add(fs, setting.Table{
 		{Name: "format", Value: &c.format,
-			Choices: append(slices.Clone(pageFormats), "html", biggerIsBetter, smallerIsBetter),
+			Choices: append(slices.Clone(pageFormats), biggerIsBetter, smallerIsBetter),
 			Usage:   "output format"},
 		{Name: "output", Short: "o", Value: &c.file, Kind: setting.File,
 			Usage: "write to this file instead of standard output"},
