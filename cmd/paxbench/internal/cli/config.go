@@ -15,6 +15,7 @@ func (a *App) ConfigFlags(cmd *cobra.Command, run func() error) {
 		{Name: "print-config", Value: printOnly, FlagOnly: true,
 			Usage: "print the effective settings as a --config file, and exit"},
 	}))
+	cmd.Flags().SortFlags = false
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if name := EnvName("config"); *file == "" {
 			var err error

@@ -14,7 +14,6 @@ import (
 // Add defines a flag for each setting. It skips a setting that fs already has, so a command can redefine a shared
 // setting by adding its own first.
 func Add(fs *pflag.FlagSet, tables ...setting.Table) {
-	fs.SortFlags = false
 	for _, s := range slices.Concat(tables...) {
 		if fs.Lookup(s.Name) != nil {
 			continue
