@@ -251,14 +251,19 @@ func TestSubscribeRefusals(t *testing.T) {
 	defer cl.Close()
 	node, id := cl.Addrs()[0], strconv.FormatUint(uint64(cl.ID()), 10)
 	for want, args := range map[string][]string{
-		"--node " + silent.Addr().String(): {"--node", silent.Addr().String(), "--cluster-id", "7"},
-		"--cluster-id 9: ":                 {"--node", node, "--cluster-id", "9"},
-		"--group 3: ":                      {"--node", node, "--cluster-id", id, "--group", "3"},
+		"--targets " + silent.Addr().String(): {"--node", silent.Addr().String(), "--cluster-id", "7"},
+		"--cluster-id 9: ":                    {"--node", node, "--cluster-id", "9"},
+		"--group 3: ":                         {"--node", node, "--cluster-id", id, "--group", "3"},
 	} {
 		if code, _, errs := call(nil, append([]string{"subscribe", "--count", "1"}, args...)...); code != exitRuntime ||
 			!strings.Contains(errs, want) {
 			t.Errorf("exit %d, %q is not in: %s", code, want, errs)
 		}
+	}
+	// Only a node that answers can refuse the group, so this shows that subscribe goes on to the second target.
+	_, _, errs := call(nil, "subscribe", "--targets", freeAddrs(t, 1)[0]+","+node, "--cluster-id", id, "--group", "3")
+	if !strings.Contains(errs, "--group 3: ") {
+		t.Errorf("the second target was not asked: %s", errs)
 	}
 }
 
