@@ -3,6 +3,8 @@
 package compat
 
 import (
+	"cmp"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -44,7 +46,7 @@ func TestReleases(t *testing.T) {
 	var differences []string
 	for _, commit := range testrelease.Commits {
 		old := inspect(t, trees[commit], tool)
-		found := slices.Concat(apiChanges(t, tool, old.api, now.api), removed(old.names, now.names),
+		found := slices.Concat(throughAliases(apiChanges(t, tool, old.api, now.api), old, now), removed(old.names, now.names),
 			removedFields(old, now))
 		slices.Sort(found)
 		found = slices.Compact(found)
@@ -56,7 +58,7 @@ func TestReleases(t *testing.T) {
 
 	accepted := readAccepted(t)
 	for _, d := range differences {
-		if !slices.ContainsFunc(accepted, func(entry string) bool { return matches(entry, d) }) {
+		if !slices.Contains(accepted, d) {
 			t.Errorf("incompatible change: %s", d)
 		}
 	}
@@ -64,7 +66,7 @@ func TestReleases(t *testing.T) {
 		t.Log("Restore these names, for example in a deprecated.go. If that is impossible, list them in accepted.txt and CHANGELOG.md.")
 	}
 	for _, entry := range accepted {
-		if !slices.ContainsFunc(differences, func(d string) bool { return matches(entry, d) }) {
+		if !slices.Contains(differences, entry) {
 			t.Errorf("accepted.txt lists a difference that does not exist; remove it: %s", entry)
 		}
 	}
@@ -100,6 +102,56 @@ func apiChanges(t *testing.T, tool, old, now string) (changes []string) {
 		changes = append(changes, "api "+strings.TrimPrefix(short.Replace(strings.TrimSpace(line)), "- "))
 	}
 	return changes
+}
+
+var (
+	typeChange = regexp.MustCompile(`^api ([\w/]+)\.\S+: changed from (.*) to (.*)$`)
+	typeName   = regexp.MustCompile(`[\w/]*\.?\b[A-Z]\w*`)
+)
+
+// throughAliases corrects apidiff's changes for the types that are now aliases. apidiff reports such a type and each use
+// of it, although programs compile unchanged, and it does not look inside the type. So throughAliases drops each change
+// that only spells the same type differently, and adds one for each field or method that an alias has lost.
+func throughAliases(changes []string, old, now *surface) []string {
+	today := maps.Clone(now.aliases) // maps the name of a type in either tree to its name today
+	for name, target := range old.aliases {
+		if today[target] == "" {
+			today[target] = cmp.Or(now.aliases[name], name)
+		}
+	}
+	spell := func(pkg, text string) string {
+		return typeName.ReplaceAllStringFunc(text, func(name string) string {
+			if pkg != "" && !strings.Contains(name, ".") { // apidiff leaves out the package of the declaration
+				name = pkg + "." + name
+			}
+			return cmp.Or(today[name], name)
+		})
+	}
+	changes = slices.DeleteFunc(changes, func(change string) bool {
+		m := typeChange.FindStringSubmatch(change)
+		return m != nil && spell(m[1], m[2]) == spell(m[1], m[3])
+	})
+	for name := range now.aliases {
+		for _, member := range old.members[name] {
+			if !slices.ContainsFunc(now.members[name], func(m string) bool { return spell("", m) == spell("", member) }) {
+				changes = append(changes, "member "+name+" "+member+": removed or changed")
+			}
+		}
+	}
+	return changes
+}
+
+// TestThroughAliases checks that only a true alias is accepted. A different type of the same name, or an alias of a type
+// with other members, breaks programs.
+func TestThroughAliases(t *testing.T) {
+	old := &surface{members: map[string][]string{"a.T": {"Next *a.T", "Size int"}}}
+	now := &surface{aliases: map[string]string{"a.T": "b.T"}, members: map[string][]string{"a.T": {"Next *b.T", "Size uint"}}}
+	broken := []string{"api a.G: changed from func(U) to func(b.U)", "api a.H: changed from func(T) to func(*b.T)"}
+	got := throughAliases(append([]string{"api a.T: changed from T to b.T", "api a.F: changed from func(T) to func(b.T)"},
+		broken...), old, now)
+	if want := append(broken, "member a.T Size int: removed or changed"); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }
 
 // removed returns a difference for each name that is in old but not in now.
@@ -150,10 +202,4 @@ func readAccepted(t *testing.T) (entries []string) {
 		}
 	}
 	return entries
-}
-
-// matches reports whether an entry of accepted.txt covers a difference. In an entry, "…" stands for any text.
-func matches(entry, difference string) bool {
-	return regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(entry), "…",
-		".*") + "$").MatchString(difference)
 }

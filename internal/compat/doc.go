@@ -5,11 +5,11 @@
 //
 // The tests compare:
 //   - the exported API of every non-internal package, with apidiff;
-//   - the signatures, fields and methods in the packages that have aliases of other packages' types;
+//   - the fields and methods of each type that has become an alias, which is otherwise no difference;
 //   - subcommands and flags, including hidden ones, with their aliases, shorthands and types;
 //   - the exit code constants and the HTTP routes of the command;
 //   - the names and JSON types of the fields of every struct that has json tags;
 //   - the names, types and labels of the metrics that a running node serves.
 //
-// Additions always pass. Any other difference fails unless accepted.txt lists it with a reason.
+// Additions always pass. Any other difference fails unless accepted.txt lists it exactly, with a reason.
 package compat

@@ -31,6 +31,10 @@ type surface struct {
 	api     string   // file with the exported API, in apidiff's format
 	names   []string // each begins with its kind, such as "flag" or "metric"
 	structs []jsonStruct
+
+	// These describe the exported types of the public packages, by names such as "engine/kv.KV".
+	aliases map[string]string   // the type that an alias stands for
+	members map[string][]string // each field and method, or the underlying type if it is no struct or interface
 }
 
 // jsonStruct is a struct type that has json tags.
@@ -46,7 +50,7 @@ func inspect(t *testing.T, dir, apidiff string) *surface {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &surface{api: filepath.Join(t.TempDir(), "api")}
+	s := &surface{api: filepath.Join(t.TempDir(), "api"), aliases: map[string]string{}, members: map[string][]string{}}
 	run(t, dir, apidiff, "-m", "-w", s.api, module)
 	s.addSource(t, dir)
 	binary := buildWithLister(t, dir)
@@ -170,8 +174,8 @@ func (s *surface) addSource(t *testing.T, dir string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if slices.Contains(aliasing, name) {
-			s.addMembers(checked)
+		if !strings.Contains(name, "internal/") {
+			s.addTypes(name, checked)
 		}
 		for i, f := range files {
 			s.addFile(name, p.GoFiles[i], f, info)
@@ -179,38 +183,42 @@ func (s *surface) addSource(t *testing.T, dir string) {
 	}
 }
 
-// aliasing lists the packages that have aliases of other packages' types.
-var aliasing = []string{"engine", "bench", "bench/cluster", "bench/disk", "bench/table"}
-
-// addMembers adds the signature of every exported name, field and method of pkg, without package names. apidiff reports
-// each use of a type that has become an alias, and does not look inside the alias, so accepting those reports would
-// otherwise hide real changes.
-func (s *surface) addMembers(pkg *types.Package) {
-	add := func(owner string, o types.Object) {
-		if o.Exported() {
-			text := types.TypeString(unnamed(o.Type()), func(*types.Package) string { return "" })
-			s.names = append(s.names, fmt.Sprintf("member %s.%s %s", owner, o.Name(), text))
-		}
+// addTypes adds the exported types of a public package.
+func (s *surface) addTypes(path string, pkg *types.Package) {
+	text := func(t types.Type) string {
+		return strings.ReplaceAll(types.TypeString(unnamed(t), nil), module+"/", "")
 	}
 	for _, name := range pkg.Scope().Names() {
-		o := pkg.Scope().Lookup(name)
-		add(pkg.Name(), o)
-		if _, ok := o.(*types.TypeName); !ok || !o.Exported() {
+		o, ok := pkg.Scope().Lookup(name).(*types.TypeName)
+		if !ok || !o.Exported() {
 			continue
 		}
-		owner, receiver := pkg.Name()+"."+name, types.Type(types.NewPointer(o.Type()))
+		owner, receiver := path+"."+name, types.Type(types.NewPointer(o.Type()))
+		if o.IsAlias() {
+			s.aliases[owner] = text(types.Unalias(o.Type()))
+		}
+		add := func(member types.Object) {
+			if member.Exported() {
+				s.members[owner] = append(s.members[owner], member.Name()+" "+text(member.Type()))
+			}
+		}
 		switch u := o.Type().Underlying().(type) {
 		case *types.Struct:
 			for f := range u.Fields() {
-				add(owner, f)
+				add(f)
+			}
+			if types.Comparable(u) {
+				s.members[owner] = append(s.members[owner], "is comparable")
 			}
 		case *types.Interface:
 			receiver = o.Type()
 			// A new method would break the types that implement the interface.
-			s.names = append(s.names, fmt.Sprintf("member %s has %d methods", owner, u.NumMethods()))
+			s.members[owner] = append(s.members[owner], fmt.Sprintf("has %d methods", u.NumMethods()))
+		default:
+			s.members[owner] = append(s.members[owner], "is "+text(u))
 		}
 		for m := range types.NewMethodSet(receiver).Methods() {
-			add(owner, m.Obj())
+			add(m.Obj())
 		}
 	}
 }
