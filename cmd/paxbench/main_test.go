@@ -12,7 +12,8 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
-	"github.com/paxbench/paxbench/cmd/paxbench/internal/operate"
+	"github.com/paxbench/paxbench/internal/diagnose"
+	"github.com/paxbench/paxbench/internal/members"
 	"github.com/paxbench/paxbench/internal/testbin"
 )
 
@@ -63,9 +64,9 @@ const (
 const outcomeDone, outcomeNotDone, outcomeUnknown = "done", "not done", "unknown"
 
 type (
-	membersAnswer = operate.MembersAnswer
-	statusAnswer  = operate.StatusAnswer
-	statusMember  = operate.StatusMember
+	membersAnswer = members.Answer
+	statusAnswer  = diagnose.Status
+	statusMember  = diagnose.Member
 )
 
 var (

@@ -18,11 +18,11 @@ func TestMembersClaimsOnlyChanges(t *testing.T) {
 			c.start(1, "--bootstrap", "--groups", groups)
 			self := "1=" + c.addrs[1]
 			for change, want := range map[string]string{
-				"remove 33":                  "node 33 is not a member",
-				"move 33=127.0.0.1:1":        "node 33 is not a member",
-				"promote 1":                  "node 1 is not a read replica",
-				"add " + self:                "node 1 is a member already",
-				"add " + self + " --replica": "node 1 is a member already",
+				"remove 33":                     "node 33 is not a member",
+				"move 33=" + freeAddrs(t, 1)[0]: "node 33 is not a member",
+				"promote 1":                     "node 1 is not a read replica",
+				"add " + self:                   "node 1 is a member already",
+				"add " + self + " --replica":    "node 1 is a member already",
 			} {
 				code, m, errs := c.members(strings.Fields(change)...)
 				if code != exitRuntime || m.Outcome != outcomeNotDone || m.GroupsDone != 0 || !strings.Contains(errs, want) {

@@ -404,7 +404,7 @@ func TestMembersReplaceDead(t *testing.T) {
 		}
 	}
 	c.dirs[5], c.addrs[5], c.peers[5] = filepath.Join(t.TempDir(), "data"), freeAddrs(t, 1)[0],
-		c.peers[4]+",5=127.0.0.1:1"
+		c.peers[4]+",5="+freeAddrs(t, 1)[0]
 	if code, _, errs := spawn(t, c.args(5, "--join")...); code != exitRuntime ||
 		!strings.Contains(errs, "'paxbench members remove 5'") || !strings.Contains(errs, "--bootstrap as well") {
 		t.Errorf("an empty directory: exit %d\n%s", code, errs)
@@ -429,7 +429,7 @@ func TestMembersReplaceDead(t *testing.T) {
 	}
 	m, errs := c.until(func(code int, m *membersAnswer, _ string) bool { // this change times out
 		return code == exitRuntime && m.Outcome == outcomeUnknown
-	}, "add", "5=127.0.0.1:1", "--timeout", "700ms") // nothing listens at this address
+	}, "add", "5="+freeAddrs(t, 1)[0], "--timeout", "700ms") // nothing listens at this address
 	if !strings.Contains(errs, "MAY BE DONE") {
 		t.Errorf("%+v\n%s", m, errs)
 	}
@@ -553,7 +553,7 @@ func TestMembersReadReplica(t *testing.T) {
 	c.kill(1)
 	l.goesOn(t) // the quorum of three needs the promoted node
 	c.audit(l, 2, 3, 4)
-	if code, _, errs := c.members("add", "5=127.0.0.1:1", "--replica", "--timeout", "1ms"); code != exitRuntime {
+	if code, _, errs := c.members("add", "5="+freeAddrs(t, 1)[0], "--replica", "--timeout", "1ms"); code != exitRuntime {
 		t.Errorf("exit %d: %s", code, errs)
 	}
 	if code, _, errs := spawn(t, "members", "remove", "4", "--replica", "--targets", c.addrs[4], "--cluster-id",
@@ -569,7 +569,7 @@ func TestMembersOtherModes(t *testing.T) {
 	c := &memberCluster{t: t, addrs: map[wire.NodeID]string{1: freeAddrs(t, 1)[0]}}
 	s := startServer(t, serveArgs(1, filepath.Join(t.TempDir(), "data"), c.format(1), "--bootstrap", "--mode",
 		"basic")...)
-	code, m, errs := c.members("add", "2=127.0.0.1:1")
+	code, m, errs := c.members("add", "2="+freeAddrs(t, 1)[0])
 	if code != exitRuntime || m.Outcome != outcomeNotDone ||
 		!strings.Contains(errs, "mode basic has a fixed membership") {
 		t.Errorf("exit %d, %+v\n%s", code, m, errs)
@@ -609,7 +609,7 @@ func TestMembersMayBeDone(t *testing.T) {
 		// the node leads and is idle
 		until(client.ErrInvalid)
 		// nothing listens at this address
-		cmd := exec.Command(program, "members", "add", "2=127.0.0.1:1", "--targets", addr, "--cluster-id", "7",
+		cmd := exec.Command(program, "members", "add", "2="+freeAddrs(t, 1)[0], "--targets", addr, "--cluster-id", "7",
 			"--format", "json", "--timeout", "10s")
 		var out, errs bytes.Buffer
 		cmd.Stdout, cmd.Stderr = &out, &errs
@@ -651,7 +651,7 @@ func TestMembersMove(t *testing.T) {
 	c.join("[1 2 3 4]", 4, follower)
 	for says, args := range map[string][]string{
 		"node 2 answers at " + c.addrs[2]: {"move", "4=" + c.addrs[2]},
-		"node 9 is not a member":          {"move", "9=127.0.0.1:1"},
+		"node 9 is not a member":          {"move", "9=" + freeAddrs(t, 1)[0]},
 	} {
 		if code, m, errs := c.members(args...); code != exitRuntime || m.Outcome != outcomeNotDone ||
 			!strings.Contains(errs, says) {

@@ -112,111 +112,77 @@ func (n Nodes) GroupStatuses(ctx context.Context, groups []wire.GroupID) (all []
 // Leaders waits until every group has a leader that a majority follows, and returns the leaders in group order. It is
 // meant for clusters created by Start.
 func (n Nodes) Leaders(ctx context.Context) ([]wire.NodeID, error) {
-	if n.Groups <= 1 {
+	if n.Groups <= 1 { // only the status of one group describes the modes without a leader
 		leader, err := n.Leader(ctx)
 		return []wire.NodeID{leader}, err
 	}
-	all, end, err := n.dialAll(ctx, 0)
-	if err != nil {
-		return nil, err
-	}
-	defer end()
-	for {
-		leaders := make([]wire.NodeID, n.Groups)
-		statuses, err := queryGroups(ctx, all)
-		missing := n.Groups
-		for g := range leaders {
-			for _, a := range statuses {
-				followers := 0
-				for _, o := range statuses {
-					if o.Leaders[g] == a.Node {
-						followers++
-					}
-				}
-				if a.Leaders[g] == a.Node && 2*followers > len(all) {
-					leaders[g] = a.Node
-					missing--
-				}
-			}
-		}
-		if missing == 0 {
-			return leaders, nil
-		}
-		if waited := pause(ctx, pollEvery); waited != nil {
-			return leaders, fmt.Errorf("cluster: %d of %d groups have no leader: %w", missing, n.Groups,
-				errors.Join(err, waited))
-		}
-	}
-}
-
-// queryGroups concurrently asks all nodes for the leader of each group. It omits the nodes that do not respond.
-func queryGroups(ctx context.Context, nodes []*client.Node) (statuses []engine.GroupsStatus, err error) {
-	all, errs := make([]engine.GroupsStatus, len(nodes)), make([]error, len(nodes))
-	var wait sync.WaitGroup
-	for i, node := range nodes {
-		wait.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, askLimit)
-			defer cancel()
-			errs[i] = adminJSON(ctx, node, "groups", &all[i])
-		})
-	}
-	wait.Wait()
-	for i := range all {
-		if errs[i] == nil {
-			statuses = append(statuses, all[i])
-		}
-	}
-	return statuses, errors.Join(errs...)
-}
-
-// dialAll connects to every node except without, or to all nodes if without is 0. It assumes that Addrs is ordered by
-// node ID, as in a cluster created by Start.
-func (n Nodes) dialAll(ctx context.Context, without wire.NodeID) (all []*client.Node, end func(), err error) {
-	end = func() {
-		for _, node := range all {
-			node.Close()
-		}
-	}
-	for i, addr := range n.Addrs {
-		if wire.NodeID(i+1) != without {
-			node, err := n.Dial(ctx, addr, 0)
-			if err != nil {
-				end()
-				return nil, nil, err
-			}
-			all = append(all, node)
-		}
-	}
-	return all, end, nil
+	return n.awaitLeaders(ctx, 0, len(n.Addrs)/2+1, func() error { return nil })
 }
 
 // LedWithout calls remove, which must take down node gone, and waits until the remaining nodes lead all groups. It is
 // meant for clusters created by Start.
 func (n Nodes) LedWithout(ctx context.Context, gone wire.NodeID, remove func() error) error {
-	all, end, err := n.dialAll(ctx, gone)
-	if err != nil {
-		return err
+	_, err := n.awaitLeaders(ctx, gone, 1, remove)
+	return err
+}
+
+// awaitLeaders connects to every node except without, and calls begin. It then waits until each group has a node that
+// claims to lead it, and that at least followers nodes name as the leader. Addrs must be ordered by node ID.
+func (n Nodes) awaitLeaders(ctx context.Context, without wire.NodeID, followers int,
+	begin func() error) ([]wire.NodeID, error) {
+	var conns Conns
+	defer func() { conns.Close() }()
+	for i, addr := range n.Addrs {
+		if wire.NodeID(i+1) != without {
+			node, err := n.Dial(ctx, addr, 0)
+			if err != nil {
+				return nil, err
+			}
+			conns = append(conns, &Conn{Session: node})
+		}
 	}
-	defer end()
-	if err := remove(); err != nil {
-		return err
+	if err := begin(); err != nil {
+		return nil, err
 	}
 	for {
-		led := map[int]bool{}
-		statuses, err := queryGroups(ctx, all)
-		for _, a := range statuses {
-			for g, leader := range a.Leaders {
-				if leader == a.Node {
-					led[g] = true
-				}
-			}
+		all, errs := make([]engine.GroupsStatus, len(conns)), make([]error, len(conns))
+		asking, cancel := context.WithTimeout(ctx, askLimit)
+		var wait sync.WaitGroup
+		for i, c := range conns {
+			wait.Go(func() { errs[i] = c.Ask(asking, 1, "groups", &all[i]) })
 		}
-		if len(led) == max(n.Groups, 1) {
-			return nil
+		wait.Wait()
+		cancel()
+		leaders, missing := groupLeaders(all, max(n.Groups, 1), followers)
+		if missing == 0 {
+			return leaders, nil
 		}
 		if waited := pause(ctx, pollEvery); waited != nil {
-			return fmt.Errorf("cluster: without node %d, %d of %d groups have no leader: %w", gone,
-				max(n.Groups, 1)-len(led), max(n.Groups, 1), errors.Join(err, waited))
+			return leaders, fmt.Errorf("cluster: %d of %d groups have no leader: %w", missing, len(leaders),
+				errors.Join(append(errs, waited)...))
 		}
 	}
+}
+
+// groupLeaders returns the leader of each group, or 0, and the number of groups without one.
+func groupLeaders(all []engine.GroupsStatus, groups, followers int) (leaders []wire.NodeID, missing int) {
+	leaders = make([]wire.NodeID, groups)
+	for g := range leaders {
+		named := func(s engine.GroupsStatus, id wire.NodeID) bool { return g < len(s.Leaders) && s.Leaders[g] == id }
+		for _, s := range all {
+			n := 0
+			for _, other := range all {
+				if named(other, s.Node) {
+					n++
+				}
+			}
+			if named(s, s.Node) && n >= followers {
+				leaders[g] = s.Node
+			}
+		}
+		if leaders[g] == 0 {
+			missing++
+		}
+	}
+	return leaders, missing
 }

@@ -1,7 +1,10 @@
 package admin
 
 import (
+	"cmp"
+	"context"
 	"slices"
+	"time"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/wire"
@@ -34,4 +37,61 @@ func (f *Found) Leader() (leader wire.NodeID, answers bool) {
 // answers reports whether the node is a member that has responded.
 func (f *Found) answers(id wire.NodeID) bool {
 	return slices.ContainsFunc(f.Members, func(m Replica) bool { return m.Node == id && m.Err == nil })
+}
+
+// FindLeader connects to the node that claims to lead group g. If none does, it returns another node of the cluster,
+// which can still list the members and explains why it rejects a request. It also asks the members that the targets
+// report, because the targets themselves may have been removed.
+//
+// The first successful call binds v, so it must not run concurrently with others. It waits a moment for the other nodes
+// too, because they may show that the leader is in another cluster. Later calls return as soon as the leader answers, so
+// that a hung member does not delay them.
+func (v *Surveyor) FindLeader(ctx context.Context, g wire.GroupID) (found *Conn, err error) {
+	wait := askLimit
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(deadline)/4)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var conns Conns
+	asked, replies := map[string]bool{}, make(chan *Conn)
+	ask := func(addr string) {
+		if !asked[addr] {
+			asked[addr] = true
+			go func() { replies <- v.Identify(ctx, addr, g) }()
+		}
+	}
+	defer func() {
+		for cancel(); len(conns) < len(asked); {
+			conns = append(conns, <-replies)
+		}
+		conns.Where(func(c *Conn) bool { return c != found }).Close()
+	}()
+	for _, addr := range v.Addrs {
+		ask(addr)
+	}
+	var own Conns
+	var leader *Conn
+	var late *time.Timer
+	for len(conns) < len(asked) && (leader == nil || !v.bound) {
+		conns = append(conns, <-replies)
+		for _, c := range conns.Where(conns.targeted) {
+			for _, addr := range c.Members {
+				ask(addr)
+			}
+		}
+		own = conns.of(v.clusterOf(conns)).Where(func(c *Conn) bool { return c.Err == nil })
+		if leader = own.First(func(c *Conn) bool { return c.Leader == c.Node }); leader != nil && late == nil {
+			late = time.AfterFunc(wait, cancel)
+			defer late.Stop()
+		}
+	}
+	if len(own) == 0 {
+		return nil, v.unreachable(conns)
+	}
+	if !v.bound {
+		if err := v.Bind(conns); err != nil {
+			return nil, err
+		}
+	}
+	return cmp.Or(leader, own[0]), nil
 }

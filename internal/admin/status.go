@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -46,15 +45,11 @@ func (n Nodes) ask(ctx context.Context, i int, op string, answer any) error {
 	ctx, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
 	node, err := n.Dial(ctx, n.Addrs[i], 0)
-	if err != nil {
-		return fmt.Errorf("cluster: %s of %s: %w", op, n.Addrs[i], err)
+	if err == nil {
+		defer node.Close()
+		err = (&Conn{Session: node}).Ask(ctx, 1, op, answer)
 	}
-	defer node.Close()
-	text, err := node.Admin(ctx, op)
 	if err != nil {
-		return fmt.Errorf("cluster: %s of %s: %w", op, n.Addrs[i], err)
-	}
-	if err := json.Unmarshal(text, answer); err != nil {
 		return fmt.Errorf("cluster: %s of %s: %w", op, n.Addrs[i], err)
 	}
 	return nil

@@ -97,3 +97,10 @@ func Link(text, path string) string { return "[" + Markdown(text) + "](" + Path(
 func Path(path string) string {
 	return strings.NewReplacer("%2F", "/", "+", "%20").Replace(url.QueryEscape(path))
 }
+
+// packageNames matches the package prefixes in error messages, such as "wal: ". They help a programmer but mean nothing
+// to a user of the command, so they are removed.
+var packageNames = regexp.MustCompile(`(^|: )(?:(?:bench|certs|client|engine|fault|foreign|host|kv|own|runner|snapshot|transport|wal): )+`)
+
+// WithoutPackages removes the package prefixes from an error message.
+func WithoutPackages(s string) string { return packageNames.ReplaceAllString(s, "$1") }

@@ -170,6 +170,10 @@ func (c *collector) each(ctx context.Context, limit time.Duration, reset bool, f
 	defer cancel()
 	var wait sync.WaitGroup
 	for i := range c.nodes.Addrs {
+		if c.members != nil && c.members[i].Err == admin.ErrForeign {
+			c.tracks[i].downtime.err = admin.ErrForeign
+			continue
+		}
 		silent := c.tracks[i].downtime.silent
 		wait.Go(func() {
 			ctx := ctx

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/bench/internal/runner"
@@ -92,11 +93,16 @@ func (r *Subject) startGenerators(ctx context.Context) (err error) {
 }
 
 // clientView returns the nodes at the addresses that the load uses, which may be fault-injecting proxies. The
-// benchmark's own queries bypass the proxies.
+// benchmark's own queries bypass the proxies. It leaves out a node of another cluster.
 func (r *Subject) clientView() admin.Nodes {
 	view := r.nodes
 	if r.cluster != nil {
 		view.Addrs = r.cluster.ClientAddrs()
+	}
+	for _, m := range r.members {
+		if m.Err == admin.ErrForeign {
+			view.Addrs = slices.DeleteFunc(slices.Clone(view.Addrs), func(addr string) bool { return addr == m.Addr })
+		}
 	}
 	return view
 }

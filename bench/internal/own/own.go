@@ -68,6 +68,7 @@ type Subject struct {
 	site        *host.Site
 	cluster     *launch.Cluster // nil for a cluster that was already running
 	nodes       admin.Nodes
+	surveyor    admin.Surveyor  // remembers which cluster the run has found
 	credentials string          // client certificate for the generators; see Config.TLS
 	members     []admin.Replica // members of a running cluster, in the order of nodes.Addrs
 

@@ -77,10 +77,10 @@ func (r *Subject) last(ctx context.Context) ([]wire.Slot, error) {
 	defer r.config.Waiting(func() string { return "the nodes to report their last applied slot" })()
 	for begun := time.Now(); ; {
 		r.refreshMembers(ctx)
-		if front, err := r.front(ctx); err == nil {
-			last := make([]wire.Slot, len(front))
-			for g, f := range front {
-				last[g] = f.slot
+		if points, err := r.readPoints(ctx); err == nil {
+			last := make([]wire.Slot, len(points))
+			for g, p := range points {
+				last[g] = p.Slot
 			}
 			return last, nil
 		}
@@ -140,7 +140,7 @@ func (r *Subject) readReplica(ctx context.Context, i int, slots []wire.Slot, sin
 // caughtUp waits until replica i has applied the given slot in each group. If it gives up, the error explains why.
 func (r *Subject) caughtUp(ctx context.Context, i int, slots []wire.Slot, since time.Time) error {
 	m := &r.members[i]
-	if m.Addr == "" {
+	if m.Addr == "" || m.Err == admin.ErrForeign {
 		return m.Err
 	}
 	ctx, cancel := context.WithTimeout(ctx, runner.ConvergeLimit)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/internal/runner"
@@ -58,13 +57,13 @@ func (r *Subject) reach(ctx context.Context) error {
 				say(fmt.Sprintf("%s does not answer: %s", m.Name(), m.Why()))
 			}
 		}
-		if front, err := r.front(ctx); err == nil {
-			leaders := make([]wire.NodeID, len(front))
-			for g, f := range front {
-				leaders[g] = r.leads(f.at)
+		if points, err := r.readPoints(ctx); err == nil {
+			leaders := make([]wire.NodeID, len(points))
+			for g, p := range points {
+				leaders[g] = r.leads(p.By.Addr)
 			}
 			r.config.Log("nodes up: %s; %s", r.upWords(), leadWords(leaders))
-			return r.checkCompatible(ctx, r.members[front[0].at].Addr)
+			return r.checkCompatible(ctx, points[0].By.Addr)
 		}
 		if time.Since(begun) > r.leaderTimeout() {
 			return fmt.Errorf("bench: %s", r.leaderless())
@@ -109,6 +108,11 @@ func (r *Subject) leaderTimeout() time.Duration {
 	return electLimit
 }
 
+// member returns the member that answers at addr. A dead member may have the same address.
+func (r *Subject) member(addr string) *admin.Replica {
+	return &r.members[slices.IndexFunc(r.members, func(m admin.Replica) bool { return m.Addr == addr && m.Err == nil })]
+}
+
 // up counts the members that answer.
 func (r *Subject) up() (n int) {
 	for _, m := range r.members {
@@ -127,106 +131,48 @@ func (r *Subject) upWords() string {
 	return fmt.Sprint(len(r.members))
 }
 
-// leads returns the leader's ID, given the index of the member that answered a linearizable read. In mode multi only
+// leads returns the leader's ID, given the address of the member that answered a linearizable read. In mode multi only
 // the leader answers such reads; in other modes any node may.
-func (r *Subject) leads(at int) wire.NodeID {
-	m := &r.members[at]
+func (r *Subject) leads(addr string) wire.NodeID {
+	m := r.member(addr)
 	if m.Status.Leader == 0 || m.Status.Mode == paxos.ModeMulti.String() || r.nodes.Groups > 1 {
 		return m.Node
 	}
 	return m.Status.Leader
 }
 
-// front identifies a member that answered a linearizable read for a group, and the slot that it had applied. A quorum
-// confirmed the read, so every earlier acknowledged write is at or below that slot.
-type front struct {
-	at   int
-	slot wire.Slot
-}
-
-// front sends a linearizable read for each group to all reachable members, and returns the first successful answer per
-// group.
-func (r *Subject) front(ctx context.Context) ([]front, error) {
-	dialing, cancel := context.WithTimeout(ctx, askLimit)
-	nodes := make([]dialed, len(r.members)) // nil for members that are unreachable
-	for i, m := range r.members {
+// readPoints asks the members that answer for a slot of each group that covers every acknowledged write.
+func (r *Subject) readPoints(ctx context.Context) ([]admin.ReadPoint, error) {
+	var addrs []string
+	for _, m := range r.members {
 		if m.Err == nil {
-			nodes[i] = sync.OnceValues(func() (*client.Node, error) { return r.nodes.Dial(dialing, m.Addr, 0) })
+			addrs = append(addrs, m.Addr)
 		}
 	}
-	defer func() {
-		cancel()
-		go func() { // close in the background, because a dial may hang
-			for _, dial := range nodes {
-				if dial != nil {
-					if n, err := dial(); err == nil {
-						n.Close()
-					}
-				}
-			}
-		}()
-	}()
-	all := make([]front, max(r.nodes.Groups, 1))
-	return all, admin.EachOf(ctx, len(all), frontsAtOnce, func(ctx context.Context, g int) (err error) {
-		all[g], err = frontOf(ctx, nodes, wire.GroupID(g+1))
-		return err
-	})
+	r.surveyor.Nodes = r.nodes
+	return r.surveyor.ReadPoints(ctx, addrs, kv.AppendQueryDigest(nil))
 }
 
-// frontsAtOnce is the maximum number of groups that front queries concurrently.
-const frontsAtOnce = 32
-
-// dialed returns the connection to a node, dialing it on the first call.
-type dialed func() (*client.Node, error)
-
-func frontOf(ctx context.Context, nodes []dialed, group wire.GroupID) (front, error) {
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
-	defer cancel()
-	type answer struct {
-		front
-		err error
-	}
-	answers := make(chan answer, len(nodes))
-	asked := 0
-	for i, dial := range nodes {
-		if dial == nil {
-			continue
-		}
-		asked++
-		go func() {
-			a := answer{front: front{at: i}}
-			n, err := dial()
-			if a.err = err; err == nil {
-				_, a.slot, a.err = n.QueryOf(ctx, group, kv.AppendQueryDigest(nil), wire.QueryLinearizable)
-			}
-			answers <- a
-		}()
-	}
-	err := errors.New("no node answers")
-	for range asked {
-		a := <-answers
-		if a.err == nil || errors.Is(a.err, client.ErrInvalid) && a.slot > 0 {
-			// a custom state machine rejects the query but still reports its slot
-			return a.front, nil
-		}
-		err = a.err
-	}
-	return front{}, err
-}
-
-// find discovers the cluster's members by asking the nodes at addrs.
+// find discovers the cluster's members by asking the nodes at addrs. It stays with the cluster that it found first.
 func (r *Subject) find(ctx context.Context, addrs []string) (*admin.Found, error) {
-	nodes := r.nodes
-	nodes.Addrs = addrs
-	return nodes.Find(ctx)
+	r.surveyor.Nodes = r.nodes
+	r.surveyor.Addrs = addrs
+	s, err := r.surveyor.Survey(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s.Conns.Close()
+	return &s.Found, r.surveyor.Bind(s.Conns)
 }
 
 // leaderless explains why the cluster has no reachable leader, based on the nodes' statuses.
 func (r *Subject) leaderless() string {
 	up := r.up()
 	var b strings.Builder
-	if l := r.unreachableLeader(); l != nil {
-		fmt.Fprintf(&b, "the leader is %s, which cannot be reached from here; add a reachable address of that node to --targets", l.Name())
+	leader, answers := (&admin.Found{Members: r.members}).Leader()
+	if i := slices.IndexFunc(r.members, func(m admin.Replica) bool { return m.Node == leader }); i >= 0 && !answers {
+		fmt.Fprintf(&b, "the leader is %s, which cannot be reached from here; add a reachable address of that node to --targets",
+			r.members[i].Name())
 	} else if 2*up <= len(r.members) {
 		fmt.Fprintf(&b, "the cluster has no leader: a majority of its %d nodes must answer, and only %d can be reached; start the others", len(r.members), up)
 	} else {
@@ -264,25 +210,10 @@ func (r *Subject) refused(ctx context.Context, err error) error {
 	return fmt.Errorf("%w%s", err, r.states())
 }
 
-// unreachableLeader returns a member that another member reports as leader but that this process cannot reach. It
-// returns nil if there is none.
-func (r *Subject) unreachableLeader() *admin.Replica {
-	for _, m := range r.members {
-		if m.Err != nil || m.Status.Leader == 0 {
-			continue
-		}
-		if i := slices.IndexFunc(r.members, func(l admin.Replica) bool { return l.Node == m.Status.Leader }); i >= 0 && r.members[i].Err != nil {
-			return &r.members[i]
-		}
-	}
-	return nil
-}
-
 // checkCompatible returns an error if the cluster's state machine or lease settings do not match the load.
 func (r *Subject) checkCompatible(ctx context.Context, leader string) error {
 	l := &r.config.Load
-	i := slices.Index(r.nodes.Addrs, leader)
-	r.config.Engine.Mode = r.members[i].Status.Mode
+	r.config.Engine.Mode = r.member(leader).Status.Mode
 	n, err := r.nodes.Dial(ctx, leader, 0)
 	if err != nil {
 		return err
@@ -338,9 +269,9 @@ func (r *Subject) baseline(ctx context.Context) (base map[uint32]uint64, err err
 	over := r.config.Waiting(func() string { return "the current versions of the load's keys" })
 	defer over()
 	for begun := time.Now(); ; {
-		front, err := r.front(ctx)
+		points, err := r.readPoints(ctx)
 		if err == nil {
-			if base, err = r.versions(ctx, front); err == nil {
+			if base, err = r.versions(ctx, points); err == nil {
 				return base, nil
 			}
 		}
@@ -354,15 +285,15 @@ func (r *Subject) baseline(ctx context.Context) (base map[uint32]uint64, err err
 }
 
 // versions reads the versions of the load's keys. It reads group g from the member in from[g].
-func (r *Subject) versions(ctx context.Context, from []front) (map[uint32]uint64, error) {
+func (r *Subject) versions(ctx context.Context, from []admin.ReadPoint) (map[uint32]uint64, error) {
 	base := map[uint32]uint64{}
-	for i := range r.members {
-		if !slices.ContainsFunc(from, func(f front) bool { return f.at == i }) {
+	for _, m := range r.members {
+		if m.Err != nil || !slices.ContainsFunc(from, func(p admin.ReadPoint) bool { return p.By.Addr == m.Addr }) {
 			continue
 		}
-		err := r.scan(ctx, r.members[i].Addr, func(query func(wire.GroupID, []byte) ([]byte, error)) error {
-			for g, f := range from {
-				if f.at != i {
+		err := r.scan(ctx, m.Addr, func(query func(wire.GroupID, []byte) ([]byte, error)) error {
+			for g, p := range from {
+				if p.By.Addr != m.Addr {
 					continue
 				}
 				if err := addVersions(base, func(req []byte) ([]byte, error) { return query(wire.GroupID(g+1), req) }); err != nil {

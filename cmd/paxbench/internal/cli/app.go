@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
 
 	"github.com/paxbench/paxbench/internal/buildinfo"
+	"github.com/paxbench/paxbench/internal/plaintext"
 	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -52,10 +52,6 @@ func (a *App) Warnf(format string, args ...any) {
 	fmt.Fprintf(a.Stderr(), "paxbench: "+format+"\n", args...)
 }
 
-// PackageNames matches the package prefixes in error messages, such as "wal: ". They help a programmer but mean nothing
-// to a user of the command, so they are removed.
-var PackageNames = regexp.MustCompile(`(^|: )(?:(?:bench|certs|client|engine|fault|foreign|host|kv|own|runner|snapshot|transport|wal): )+`)
-
 // Execute runs one command line and returns its exit code.
 func (a *App) Execute(root *cobra.Command, args []string) int {
 	root.SetArgs(args)
@@ -72,7 +68,7 @@ func (a *App) Execute(root *cobra.Command, args []string) int {
 	if err == nil || errors.As(err, &coded) && coded.err == nil {
 		return code
 	}
-	text := PackageNames.ReplaceAllString(strings.TrimLeft(strings.TrimPrefix(err.Error(), "paxbench"), ": "), "$1")
+	text := plaintext.WithoutPackages(strings.TrimLeft(strings.TrimPrefix(err.Error(), "paxbench"), ": "))
 	fmt.Fprintf(a.Stderr(), "paxbench: %s\n", text)
 	if code == ExitUsage {
 		if cmd.HasParent() && cmd.Name() != "help" {

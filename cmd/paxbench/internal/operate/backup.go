@@ -9,7 +9,7 @@ import (
 
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/admin"
-	"github.com/paxbench/paxbench/internal/backupfile"
+	"github.com/paxbench/paxbench/internal/backup"
 	"github.com/paxbench/paxbench/internal/outfile"
 	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
@@ -109,24 +109,15 @@ const backupCleanup = 3 * time.Second
 // saveBackup writes a backup to the named file, or to standard output if the name is empty.
 func (a *app) saveBackup(ctx context.Context, nodes admin.Nodes, file string) error {
 	if file == "" {
-		return a.copyCluster(ctx, nodes, a.Out)
+		return backup.Write(ctx, nodes, a.Out, a.Warnf)
 	}
 	copied, w := io.Pipe()
-	go func() { w.CloseWithError(a.copyCluster(ctx, nodes, w)) }()
+	go func() { w.CloseWithError(backup.Write(ctx, nodes, w, a.Warnf)) }()
 	err := outfile.Replace(file, copied, 0o600)
-	copied.Close() // stops copyCluster if writing the file failed, for example on a full disk
+	copied.Close() // stops the backup if writing the file failed, for example on a full disk
 	var unreachable *admin.UnreachableError
 	if errors.As(err, &unreachable) {
 		return unreachable // this error needs no further context
 	}
 	return err
-}
-
-// copyCluster writes a backup archive of all groups to out.
-func (a *app) copyCluster(ctx context.Context, nodes admin.Nodes, out io.Writer) error {
-	c := &copier{
-		dial:  func(ctx context.Context) ([]*backupSource, error) { return dialSources(ctx, nodes) },
-		warnf: a.Warnf, stall: backupStall, quorumWait: electionWait,
-	}
-	return c.copyAll(ctx, backupfile.NewWriter(out))
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/internal/diagnose"
 	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
@@ -132,16 +133,16 @@ func (a *app) openAuthority(c *certConfig) (*certs.Authority, error) {
 	if err != nil {
 		return nil, err
 	}
-	file, until := filepath.Join(c.dir, "ca.crt"), certificateDate(ca.Until())
+	file, until := filepath.Join(c.dir, "ca.crt"), diagnose.CertificateDate(ca.Until())
 	switch left := time.Until(ca.Until()); {
 	case ca.Created():
 		a.Warnf("created a new authority, %s, which expires on %s. An existing cluster does not trust it: to renew "+
 			"a cluster's certificates, give the --dir that holds its authority", file, until)
 	case left < 0:
-		return nil, fmt.Errorf("the authority, %s, expired on %s: follow %s", file, until, rolloverSteps)
+		return nil, fmt.Errorf("the authority, %s, expired on %s: follow %s", file, until, diagnose.RolloverSteps)
 	case left < c.valid:
 		a.Warnf("the authority, %s, expires on %s, so the new certificates do too, earlier than --valid asks. "+
-			"Before then, follow %s", file, until, rolloverSteps)
+			"Before then, follow %s", file, until, diagnose.RolloverSteps)
 	}
 	return ca, nil
 }

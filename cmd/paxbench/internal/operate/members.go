@@ -1,22 +1,13 @@
 package operate
 
 import (
-	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
-	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/internal/admin"
-	"github.com/paxbench/paxbench/internal/reconfig"
+	"github.com/paxbench/paxbench/internal/members"
 	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/paxbench/paxbench/internal/tabular"
 	"github.com/paxbench/paxbench/wire"
@@ -33,49 +24,11 @@ type membersConfig struct {
 	timeout   time.Duration
 	format    string
 
-	replica   bool
-	allGroups bool // --group was not given
+	replica bool
 
-	// change is the requested operation: "add N=HOST:PORT" (optionally followed by replicaSuffix), "promote N", "remove
-	// N" or "move N=HOST:PORT". It is empty for a listing.
+	// change is the argument of members.Cluster.Change, or empty for a listing.
 	change string
 }
-
-// replicaSuffix follows "add N=HOST:PORT" to add the node as a read replica.
-const replicaSuffix = " replica"
-
-// Outcomes of a membership change. A rejected change is "not done".
-const (
-	outcomeNotDone = "not done"
-	outcomeUnknown = "unknown"
-	outcomeDone    = "done"
-)
-
-// MembersAnswer is the JSON output of the members command. Change and Outcome are empty for a listing.
-type MembersAnswer struct {
-	SchemaVersion int    `json:"schema_version"`
-	Change        string `json:"change,omitempty"`
-	Outcome       string `json:"outcome,omitempty"` // "done", "not done" or "unknown"
-	// Unchanged is set if the change was already in effect, so that this command did nothing.
-	Unchanged bool         `json:"unchanged,omitempty"`
-	Error     string       `json:"error,omitempty"`
-	Group     wire.GroupID `json:"group,omitempty"` // set if --group selected one of several groups
-	Node      wire.NodeID  `json:"node"`            // the node that answered, or 0 if none did
-	Leader    wire.NodeID  `json:"leader"`          // the leader according to Node, or 0 if it knows none
-	// Configurations holds the configuration in effect for the next slot. If a change is chosen but not yet in effect,
-	// the new configuration follows.
-	Configurations []engine.Membership `json:"configurations"`
-	Nodes          []memberState       `json:"nodes,omitempty"` // which nodes are reachable; only set for a listing
-
-	// The following fields are set if the cluster has several groups and --group was not given. The fields above then
-	// describe group 1, and Outcome may be "partly done".
-	Groups     int            `json:"groups,omitempty"`
-	GroupsDone int            `json:"groups_done,omitempty"` // number of groups in which the change is done
-	Unfinished []wire.GroupID `json:"unfinished,omitempty"`  // groups with a different membership than most groups
-}
-
-// retryInterval is the pause between attempts to reach a leader.
-const retryInterval = 50 * time.Millisecond
 
 var memberOperations = []string{"list", "add", "promote", "remove", "move"}
 
@@ -135,7 +88,7 @@ Exit codes: 0 done, 1 not done or outcome unknown, 2 usage error, 130 interrupte
 			return cli.Usagef("--replica only applies to members add: a voting member cannot become a read replica; " +
 				"remove it and add a new node")
 		case c.replica:
-			c.change += replicaSuffix
+			c.change += members.ReplicaSuffix
 		}
 		if c.nodes, err = cli.TargetNodes("members", c.targets, c.clusterID, c.tls); err != nil {
 			return err
@@ -177,151 +130,30 @@ func parseMembersArgs(args []string) (string, error) {
 		cli.DidYouMean(args[0], memberOperations))
 }
 
+func (c *membersConfig) cluster() *members.Cluster {
+	return &members.Cluster{Surveyor: admin.Surveyor{Nodes: c.nodes}, Group: wire.GroupID(c.group), Timeout: c.timeout}
+}
+
 func (a *app) members(c *membersConfig) error {
 	a.Begin()
 	signals, release := cli.Interruptible()
 	defer release()
-	ctx, cancel := context.WithTimeout(signals, c.timeout)
-	defer cancel()
-	if c.allGroups = c.group == 0; c.allGroups {
-		c.group = 1
-	}
-	var answer *MembersAnswer
+	cluster := c.cluster()
+	var answer *members.Answer
 	var err error
 	if c.change == "" {
-		answer, err = c.list(ctx)
-		err = c.explain(answer, err)
+		answer, err = cluster.List(signals)
 	} else {
-		answer, err = c.apply(signals, ctx, a.Warnf)
-	}
-	if err == nil && strings.HasPrefix(c.change, "add ") && answer.mayHaveBeenAlone() {
-		if found, err := c.nodes.Find(ctx); err == nil {
-			for _, warning := range aloneWarnings(found) {
-				a.Warnf("%s", warning)
-			}
-		}
+		answer, err = cluster.Change(signals, c.change, a.Warnf)
 	}
 	if c.format == "json" {
 		if err := tabular.JSON(a.Out, answer); err != nil {
 			return err
 		}
 	} else if err == nil {
-		if err := answer.text(a.Stdout()); err != nil {
+		if err := answer.Text(a.Stdout()); err != nil {
 			return err
 		}
 	}
 	return cli.Interrupted(signals, err)
-}
-
-// retry pauses after a failed attempt and reports whether there is time for another. It stores err in *why, unless ctx
-// cut the attempt short and *why already holds an earlier, more informative error.
-func retry(ctx context.Context, err error, why *error) bool {
-	if ctx.Err() == nil || *why == nil {
-		*why = err
-	}
-	select {
-	case <-time.After(retryInterval):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-// list returns the members according to the leader, or to another node if none leads. With several groups and without
-// --group, it lists group 1 and names the groups that differ.
-func (c *membersConfig) list(ctx context.Context) (*MembersAnswer, error) {
-	answer := &MembersAnswer{SchemaVersion: 1}
-	node, w, err := c.leader(ctx)
-	if err != nil {
-		return answer, err
-	}
-	defer node.Close()
-	answer.Node = w.Node
-	if w.Groups > 1 && c.allGroups {
-		answer.Groups = w.Groups
-		var s engine.GroupsStatus
-		if body, err := node.Admin(ctx, "groups"); err == nil && json.Unmarshal(body, &s) == nil {
-			answer.Unfinished = unfinished(s.Members)
-		}
-	} else if w.Groups > 1 {
-		answer.Group = wire.GroupID(c.group)
-	}
-	body, err := node.Admin(ctx, "members")
-	if err != nil {
-		return answer, reconfig.Reason(body, err)
-	}
-	if err := json.Unmarshal(body, answer); err != nil {
-		return answer, fmt.Errorf("node %d sent the invalid response %.100q: %w", w.Node, body, err)
-	}
-	if c.change == "" {
-		answer.Nodes = c.states(ctx, answer.Configurations)
-	}
-	return answer, nil
-}
-
-// explain adds to err whether the change certainly failed or may have taken effect. It also records the error in
-// answer.
-func (c *membersConfig) explain(answer *MembersAnswer, err error) error {
-	if err == nil {
-		return nil
-	}
-	if errors.Is(err, context.DeadlineExceeded) {
-		err = fmt.Errorf("no answer within --timeout %s", c.timeout)
-	}
-	answer.Error = err.Error()
-	switch answer.Outcome {
-	case "":
-		return fmt.Errorf("members: %w", err)
-	case outcomeUnknown:
-		return fmt.Errorf("members %s: the change MAY BE DONE, or may still happen: %w\n  run the same command "+
-			"again to go on waiting, or check with 'paxbench members list'", c.change, err)
-	}
-	return fmt.Errorf("members %s: certainly not done: %w", c.change, err)
-}
-
-// text prints each configuration with one line per member.
-func (m *MembersAnswer) text(w io.Writer) error {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	switch {
-	case m.Unchanged:
-		fmt.Fprintf(t, "%s: nothing was changed, because it is already in effect\n", m.Change)
-	case m.Change != "" && m.Group != 0:
-		fmt.Fprintf(t, "%s: done in group %d only\n", m.Change, m.Group)
-	case m.Change != "" && m.Groups > 1:
-		fmt.Fprintf(t, "%s: done in all %d groups\n", m.Change, m.Groups)
-	case m.Change != "":
-		fmt.Fprintf(t, "%s: done\n", m.Change)
-	case m.Groups > 1:
-		fmt.Fprintf(t, "%d groups; this is group 1\n", m.Groups)
-	}
-	if len(m.Unfinished) > 0 {
-		fmt.Fprintf(t, "%s configured with different members: repeat the interrupted change\n", groupList(m.Unfinished))
-	}
-	if m.Node != m.Leader {
-		fmt.Fprintf(t, "no leader was found; this is node %d's view\n", m.Node)
-	}
-	for i, c := range m.Configurations {
-		state := "in effect"
-		if i > 0 {
-			state = "chosen, not in effect yet"
-		}
-		if len(c.Members) == 0 {
-			fmt.Fprintln(t, "the node is joining and does not know the members yet")
-			continue
-		}
-		from := "since bootstrap"
-		if c.Slot != 0 {
-			from = fmt.Sprintf("for slots from %d on, chosen in slot %d", c.From, c.Slot)
-		}
-		fmt.Fprintf(t, "%d members, %s, %s\n", len(c.Members), state, from)
-		for _, id := range slices.Sorted(maps.Keys(c.Members)) {
-			line := fmt.Sprintf("  node %d\t%s\t%s", id, c.Members[id], m.role(id))
-			fmt.Fprintln(t, strings.TrimRight(line, "\t"))
-		}
-		for _, id := range slices.Sorted(maps.Keys(c.ReadReplicas)) {
-			fmt.Fprintf(t, "  node %d\t%s\t%s\n", id, c.ReadReplicas[id],
-				strings.TrimRight("read replica, "+m.role(id), ", "))
-		}
-	}
-	return t.Flush()
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/diagnose"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -57,24 +58,17 @@ func TestPrintedServeCommand(t *testing.T) {
 	}
 }
 
-// TestMembersText checks the text output of the members command. A configuration that is chosen but not yet in effect
-// must be marked as such, and a joining node that does not know the members must not be shown as an empty cluster.
-func TestMembersText(t *testing.T) {
-	t.Parallel()
-	founders := engine.Membership{From: 1, Members: map[wire.NodeID]string{1: "a:1", 2: "b:22"}}
-	after := engine.Membership{Slot: 9, From: 1033, Members: map[wire.NodeID]string{2: "b:22", 10: "c:3"}}
-	for want, m := range map[string]MembersAnswer{
-		"remove 1: done\n2 members, in effect, since bootstrap\n  node 1  a:1\n  node 2  b:22  leader\n2 members, chosen, not in effect yet, for slots from 1033 on, chosen in slot 9\n" +
-			"  node 2   b:22  leader\n  node 10  c:3\n": {Change: "remove 1", Node: 2, Leader: 2,
-			Configurations: []engine.Membership{founders, after}},
-		"no leader was found; this is node 7's view\nthe node is joining and does not know the members yet\n": {Node: 7,
-			Configurations: []engine.Membership{{From: 1}}},
-		"no leader was found; this is node 2's view\n2 members, in effect, for slots from 1033 on, chosen in slot 9\n  node 2   b:22\n  node 10  c:3\n": {
-			Node: 2, Configurations: []engine.Membership{after}},
-	} {
-		var b strings.Builder
-		if err := m.text(&b); err != nil || b.String() != want {
-			t.Errorf("%v\n%s\nwant\n%s", err, b.String(), want)
+// TestStatusEscapes checks that control characters from remote nodes are printed as visible text.
+func TestStatusEscapes(t *testing.T) {
+	const escapes = "\x1b[2J\u009b"
+	for _, format := range []string{"text", "json"} {
+		var out strings.Builder
+		answer := &diagnose.Status{Attention: []diagnose.Finding{{What: escapes}}, Notes: []string{escapes}}
+		if err := (&statusConfig{format: format}).show(&out, answer, nil); err != nil {
+			t.Fatal(err)
+		}
+		if text := out.String(); strings.ContainsAny(text, "\x1b\u009b") || !strings.Contains(text, "[2J") {
+			t.Errorf("--format %s printed %q", format, text)
 		}
 	}
 }

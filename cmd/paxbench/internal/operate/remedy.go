@@ -9,6 +9,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -36,9 +37,7 @@ const (
 	acceptTornWarning = "remove --accept-torn-tail once the node has started: it would also accept later damage, " +
 		"which can lose acknowledged writes"
 
-	rejoinRemedy  = "start it once with --rejoin, while " + recoveryQuorum + ", is running\n  " + rejoinWarning
-	rebuildRemedy = "start it once with --rebuild-store while another node is running: it fetches the state from " +
-		"there, and keeps its log and its ID"
+	rejoinRemedy     = "start it once with --rejoin, while " + recoveryQuorum + ", is running\n  " + rejoinWarning
 	acceptTornRemedy = "if the cause was a power loss, that write was never acknowledged: start once with " +
 		"--accept-torn-tail\n  " + acceptTornWarning
 )
@@ -113,7 +112,7 @@ func storeRemedy(s engine.Situation) string {
 	case s.Alone():
 		return "put back the store that belongs to this directory, or restore a backup: no other member has its data"
 	}
-	return "put back the store that belongs to this directory, or " + rebuildRemedy
+	return "put back the store that belongs to this directory, or " + admin.RebuildRemedy
 }
 
 // standingFileRemedy returns advice for a node whose only damage is in its "standing" file, which holds its cluster

@@ -466,7 +466,7 @@ func explainOpen(err error, c *serveConfig) error {
 	case errors.As(err, &missing) && missing.Store != "" && c.settings.Store == "":
 		hint = "to move the state into memory, restore a backup into a new directory"
 		if !situation().Alone() {
-			hint = "to move this node's state into memory, " + rebuildRemedy
+			hint = "to move this node's state into memory, " + admin.RebuildRemedy
 		}
 	case errors.Is(err, engine.ErrOutdatedLog):
 		hint = lostDataRemedy(situation())

@@ -1,9 +1,8 @@
-package operate
+package diagnose
 
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/internal/admin"
@@ -47,8 +46,8 @@ func leaderless(members []admin.Replica) (none []wire.GroupID) {
 }
 
 // summarizeGroups combines the members' reports about their groups. It returns nil if the cluster has a single group.
-func summarizeGroups(members []admin.Replica) *statusGroups {
-	s := &statusGroups{Leaderless: leaderless(members)}
+func summarizeGroups(members []admin.Replica) *Groups {
+	s := &Groups{Leaderless: leaderless(members)}
 	var most []engine.GroupsMembers // from the node that sees the fewest distinct memberships; the others may lag
 	for _, m := range members {
 		if m.Err != nil || m.Groups == nil {
@@ -67,22 +66,11 @@ func summarizeGroups(members []admin.Replica) *statusGroups {
 			s.Fewer = append(s.Fewer, m.Node)
 		}
 	}
-	s.Unfinished = unfinished(most)
+	s.Unfinished = admin.Unfinished(most)
 	return s
 }
 
-// unfinished returns the groups whose membership differs from the most common one.
-func unfinished(all []engine.GroupsMembers) (groups []wire.GroupID) {
-	all = slices.Clone(all)
-	slices.SortStableFunc(all, func(a, b engine.GroupsMembers) int { return len(b.Groups) - len(a.Groups) })
-	for _, m := range all[min(1, len(all)):] {
-		groups = append(groups, m.Groups...)
-	}
-	slices.Sort(groups)
-	return groups
-}
-
-func (g *statusGroups) text() string {
+func (g *Groups) text() string {
 	switch n := len(g.Leaderless); {
 	case n == g.Count:
 		return fmt.Sprintf("%d groups, none has a leader", g.Count)
@@ -93,45 +81,27 @@ func (g *statusGroups) text() string {
 }
 
 // groupFindings returns the problems that affect only some of the groups.
-func (s *StatusAnswer) groupFindings() (all []finding) {
+func (s *Status) groupFindings() (all []Finding) {
 	g := s.Groups
 	if g == nil {
 		return nil
 	}
 	if n := len(g.Leaderless); n > 0 && s.Leader != 0 {
-		all = append(all, finding{What: fmt.Sprintf("%s without a leader: their keys cannot be written",
-			groupList(g.Leaderless)),
+		all = append(all, Finding{What: fmt.Sprintf("%s without a leader: their keys cannot be written",
+			admin.GroupList(g.Leaderless)),
 			Do: "check again in a second: an election may be in progress. If there is still no leader, fix the " +
 				"problems listed below"})
 	}
 	for _, id := range g.Fewer {
-		all = append(all, finding{Node: id,
+		all = append(all, Finding{Node: id,
 			What: fmt.Sprintf("node %d was bootstrapped with fewer groups than the others, and does not vote in the rest", id),
 			Do: fmt.Sprintf("replace it with a new node with --groups %d: 'paxbench members add', then 'remove'",
 				g.Count)})
 	}
 	if len(g.Unfinished) > 0 {
-		all = append(all, finding{What: fmt.Sprintf("%s configured with different members than the rest: a membership "+
-			"change has not reached all groups", groupList(g.Unfinished)),
+		all = append(all, Finding{What: fmt.Sprintf("%s configured with different members than the rest: a membership "+
+			"change has not reached all groups", admin.GroupList(g.Unfinished)),
 			Do: "run the same 'paxbench members add', 'remove' or 'move' again to continue it"})
 	}
 	return all
-}
-
-// groupList returns the start of a sentence about the given groups, such as "groups 2, 5 are". It lists at most five
-// IDs.
-func groupList(ids []wire.GroupID) string {
-	const most = 5
-	var parts []string
-	for _, id := range ids[:min(len(ids), most)] {
-		parts = append(parts, fmt.Sprint(id))
-	}
-	text := strings.Join(parts, ", ")
-	if len(ids) == 1 {
-		return "group " + text + " is"
-	}
-	if more := len(ids) - most; more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return "groups " + text + " are"
 }

@@ -1,4 +1,4 @@
-package operate
+package diagnose
 
 import (
 	"fmt"
@@ -6,13 +6,14 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/internal/health"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // linkFindings returns one finding for each pair of nodes that is not connected in both directions. Two followers
 // exchange almost nothing, but they need their link as soon as the leader stops.
-func (s *StatusAnswer) linkFindings() (all []finding) {
+func (s *Status) linkFindings() (all []Finding) {
 	nodes := s.inspectedNodes()
 	for i := range nodes {
 		for j := range i {
@@ -20,9 +21,9 @@ func (s *StatusAnswer) linkFindings() (all []finding) {
 			if s.isReadReplica(a.Node) && s.isReadReplica(b.Node) {
 				continue
 			}
-			var f finding
+			var f Finding
 			var problems []string
-			for _, pair := range [][2]*StatusMember{{a, b}, {b, a}} {
+			for _, pair := range [][2]*Member{{a, b}, {b, a}} {
 				from, to := pair[0], pair[1]
 				l := linkBetween(from, to)
 				if l.Error == "" || refusedFor(l, transport.RejectForgotten) && (a.waits() || b.waits()) {
@@ -47,7 +48,7 @@ func (s *StatusAnswer) linkFindings() (all []finding) {
 
 // linkBetween returns the state of the connection from one node to another. The connection counts as working only if
 // both nodes report that it works. A node whose build has no health report is not consulted.
-func linkBetween(from, to *StatusMember) health.Link {
+func linkBetween(from, to *Member) health.Link {
 	out, known := from.link(to.Node)
 	switch in, told := to.link(from.Node); {
 	case from.report != nil && !known:
@@ -58,7 +59,7 @@ func linkBetween(from, to *StatusMember) health.Link {
 	return out
 }
 
-func (m *StatusMember) link(peer wire.NodeID) (health.Link, bool) {
+func (m *Member) link(peer wire.NodeID) (health.Link, bool) {
 	if i := slices.IndexFunc(m.Links, func(l health.Link) bool { return l.Peer == peer }); i >= 0 {
 		return m.Links[i], true
 	}
@@ -71,7 +72,7 @@ func refusedFor(l health.Link, reasons ...transport.Reject) bool {
 }
 
 // linkRemedy returns the node to repair and the advice, for the broken link l between two nodes.
-func (s *StatusAnswer) linkRemedy(from, to *StatusMember, l health.Link) (wire.NodeID, string) {
+func (s *Status) linkRemedy(from, to *Member, l health.Link) (wire.NodeID, string) {
 	is := func(reasons ...transport.Reject) bool { return refusedFor(l, reasons...) }
 	behind := from // The node that is further behind, or has no leader, is the one that the cluster is running without.
 	if to.Status.Applied < from.Status.Applied || from.Status.Leader != 0 && to.Status.Leader == 0 {
@@ -112,7 +113,7 @@ func (s *StatusAnswer) linkRemedy(from, to *StatusMember, l health.Link) (wire.N
 
 // settingsRemedy handles two nodes that reject each other because a setting differs. It returns the node to repair, or
 // 0 if that is unclear, and the advice.
-func (s *StatusAnswer) settingsRemedy(a, b *StatusMember) (wire.NodeID, string) {
+func (s *Status) settingsRemedy(a, b *Member) (wire.NodeID, string) {
 	ab, _ := a.link(b.Node)
 	ba, _ := b.link(a.Node)
 	odd, other := oddOneOut(a, b)
@@ -142,7 +143,7 @@ func (s *StatusAnswer) settingsRemedy(a, b *StatusMember) (wire.NodeID, string) 
 // oddOneOut guesses which of two nodes has the wrong setting: the one that more peers reject. It returns that node
 // first. It returns nil, nil if there is a tie, or if that node has data and the other does not. Otherwise several
 // empty nodes with the same mistake could lead the operator to discard the only copy of the data.
-func oddOneOut(a, b *StatusMember) (odd, other *StatusMember) {
+func oddOneOut(a, b *Member) (odd, other *Member) {
 	if a.mismatches() < b.mismatches() {
 		a, b = b, a
 	}
@@ -154,7 +155,7 @@ func oddOneOut(a, b *StatusMember) (odd, other *StatusMember) {
 }
 
 // mismatches returns the number of peers whose settings differ from the node's.
-func (m *StatusMember) mismatches() (n int) {
+func (m *Member) mismatches() (n int) {
 	for _, l := range m.Links {
 		if refusedFor(l, transport.RejectSettings) {
 			n++
@@ -165,10 +166,10 @@ func (m *StatusMember) mismatches() (n int) {
 
 // waits reports whether the node must hear from its peers before it starts, because its data directory is empty or a
 // copy.
-func (m *StatusMember) waits() bool { return m.report != nil && m.report.Waits != "" }
+func (m *Member) waits() bool { return m.report != nil && m.report.Waits != "" }
 
 // uncheckedNodes says what could not be checked on nodes whose build has no health report.
-func (s *StatusAnswer) uncheckedNodes() (all []string) {
+func (s *Status) uncheckedNodes() (all []string) {
 	var older []wire.NodeID
 	for _, m := range s.inspectedNodes() {
 		if m.report == nil {
@@ -176,10 +177,10 @@ func (s *StatusAnswer) uncheckedNodes() (all []string) {
 		}
 	}
 	if len(older) > 0 {
-		all = append(all, "the readiness and the loaded certificates of "+nodeList(older)+", because of an older build")
+		all = append(all, "the readiness and the loaded certificates of "+admin.NodeList(older)+", because of an older build")
 	}
 	if len(older) > 1 {
-		all = append(all, "the links between "+nodeList(older)+", because of an older build")
+		all = append(all, "the links between "+admin.NodeList(older)+", because of an older build")
 	}
 	return all
 }

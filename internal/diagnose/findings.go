@@ -1,4 +1,4 @@
-package operate
+package diagnose
 
 import (
 	"cmp"
@@ -7,14 +7,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/internal/units"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// A finding is a problem that needs the operator's attention, together with its remedy.
-type finding struct {
+// A Finding is a problem that needs the operator's attention, together with its remedy.
+type Finding struct {
 	Node wire.NodeID `json:"node,omitempty"` // 0 if the problem concerns the whole cluster
 	What string      `json:"what"`
 	Do   string      `json:"do"`
@@ -39,14 +38,14 @@ func slowestWrite(st *engine.Status) time.Duration {
 }
 
 // findings returns the problems that need attention, first for the whole cluster and then for each member.
-func (s *StatusAnswer) findings(leaderAnswers bool) (all []finding) {
+func (s *Status) findings(leaderAnswers bool) (all []Finding) {
 	if s.Leader == 0 {
 		all = append(all, s.leaderless())
 	} else if !leaderAnswers {
-		all = append(all, finding{s.Leader, fmt.Sprintf("node %d is the leader according to the others, but does not answer this machine", s.Leader),
+		all = append(all, Finding{s.Leader, fmt.Sprintf("node %d is the leader according to the others, but does not answer this machine", s.Leader),
 			"check the network path from this machine to the node; clients on this machine need it too"})
 	}
-	transient := func(more []finding) {
+	transient := func(more []Finding) {
 		all, s.unsettled = append(all, more...), s.unsettled || len(more) > 0
 	}
 	all = slices.Concat(all, s.identityFindings(), s.divergenceFindings(), s.groupFindings(), s.quotaFindings())
@@ -63,7 +62,7 @@ func (s *StatusAnswer) findings(leaderAnswers bool) (all []finding) {
 			} else if s.Leader != 0 { // replacing a member requires a leader
 				do += ". " + s.lostMemberRemedy(m.Node)
 			}
-			all = append(all, finding{m.Node, fmt.Sprintf("node %d does not answer: %s", m.Node, m.Error), do})
+			all = append(all, Finding{m.Node, fmt.Sprintf("node %d does not answer: %s", m.Node, m.Error), do})
 		}
 	}
 	transient(s.quorumFindings())
@@ -73,10 +72,10 @@ func (s *StatusAnswer) findings(leaderAnswers bool) (all []finding) {
 }
 
 // all returns the members followed by the read replicas.
-func (s *StatusAnswer) all() []StatusMember { return slices.Concat(s.Members, s.ReadReplicas) }
+func (s *Status) all() []Member { return slices.Concat(s.Members, s.ReadReplicas) }
 
 // leaderless returns a finding that explains why the cluster has no leader.
-func (s *StatusAnswer) leaderless() finding {
+func (s *Status) leaderless() Finding {
 	voters, needed := 0, s.needed()
 	for _, m := range s.Members {
 		if m.Answers && !m.foreign && m.Status.Suspect == "" && m.Status.Waiting == "" && !m.waits() {
@@ -84,19 +83,19 @@ func (s *StatusAnswer) leaderless() finding {
 		}
 	}
 	if voters < needed {
-		return finding{What: fmt.Sprintf("no leader, and no writes: %d of %d members can vote, and %d are needed", voters, len(s.Members), needed),
+		return Finding{What: fmt.Sprintf("no leader, and no writes: %d of %d members can vote, and %d are needed", voters, len(s.Members), needed),
 			Do: "fix the problems listed below. If a majority is permanently lost: paxbench refound --from DIR, with " +
 				"the directory of every survivor"}
 	}
-	if slices.ContainsFunc(s.Members, func(m StatusMember) bool { return m.Answers && slowestWrite(m.Status) > writeSlow }) {
-		return finding{What: "no leader, and no writes: an election is waiting for slow disks", Do: slowDiskRemedy}
+	if slices.ContainsFunc(s.Members, func(m Member) bool { return m.Answers && slowestWrite(m.Status) > writeSlow }) {
+		return Finding{What: "no leader, and no writes: an election is waiting for slow disks", Do: slowDiskRemedy}
 	}
-	return finding{What: "no leader, and no writes: an election is in progress", Do: "check again in a second. If there is still no leader, check the connections between the members: " +
+	return Finding{What: "no leader, and no writes: an election is in progress", Do: "check again in a second. If there is still no leader, check the connections between the members: " +
 		"their logs name the peers that they cannot reach"}
 }
 
 // lostMemberRemedy returns advice for the case that member id is permanently lost.
-func (s *StatusAnswer) lostMemberRemedy(id wire.NodeID) string {
+func (s *Status) lostMemberRemedy(id wire.NodeID) string {
 	if !s.changeable() {
 		return "If its directory is lost, start it with --start auto, or once with --rejoin, while the others are " +
 			"running"
@@ -105,7 +104,7 @@ func (s *StatusAnswer) lostMemberRemedy(id wire.NodeID) string {
 }
 
 // replacement returns the commands that replace member id with a new node.
-func (s *StatusAnswer) replacement(id wire.NodeID) string {
+func (s *Status) replacement(id wire.NodeID) string {
 	next, others := id+1, wire.NodeID(0)
 	for _, m := range s.all() {
 		next = max(next, m.Node+1)
@@ -122,15 +121,15 @@ func (s *StatusAnswer) replacement(id wire.NodeID) string {
 }
 
 // changeable reports whether the cluster supports membership changes, according to the members that answered.
-func (s *StatusAnswer) changeable() bool {
-	return !slices.ContainsFunc(s.Members, func(m StatusMember) bool {
+func (s *Status) changeable() bool {
+	return !slices.ContainsFunc(s.Members, func(m Member) bool {
 		// older builds do not report FixedMembers
 		return m.Answers && (m.Status.FixedMembers || m.Status.Mode != "multi" || m.Status.AuxiliaryNodes != "")
 	})
 }
 
 // targetFlags returns the flags with which a suggested command reaches this cluster.
-func (s *StatusAnswer) targetFlags() string {
+func (s *Status) targetFlags() string {
 	var addrs []string
 	for _, m := range s.Members {
 		if m.Answers {
@@ -139,17 +138,17 @@ func (s *StatusAnswer) targetFlags() string {
 	}
 	targetFlags := fmt.Sprintf("--targets %s --cluster-id %d", strings.Join(addrs, ","), s.Cluster)
 	if s.tls != "" {
-		targetFlags += " --tls " + cli.Quoted([]string{s.tls})
+		targetFlags += " --tls " + s.tls
 	}
 	return targetFlags
 }
 
 // memberFindings returns the problems of a reachable member.
-func (s *StatusAnswer) memberFindings(m *StatusMember) (all []finding) {
+func (s *Status) memberFindings(m *Member) (all []Finding) {
 	st := m.Status
 	add := func(bad bool, do, what string, args ...any) {
 		if bad {
-			all = append(all, finding{m.Node, fmt.Sprintf("node %d ", m.Node) + fmt.Sprintf(what, args...), do})
+			all = append(all, Finding{m.Node, fmt.Sprintf("node %d ", m.Node) + fmt.Sprintf(what, args...), do})
 		}
 	}
 	add(st.Waiting != "", "free space on the disk of its --data-dir, or fix the reported error; the node resumes "+
@@ -190,13 +189,13 @@ func (s *StatusAnswer) memberFindings(m *StatusMember) (all []finding) {
 }
 
 // refuses reports whether the leader rejects commands because its log is full.
-func (s *StatusAnswer) refuses() bool {
-	return slices.ContainsFunc(s.Members, func(m StatusMember) bool { return m.Node == s.Leader && m.Answers && m.Status.LogFull })
+func (s *Status) refuses() bool {
+	return slices.ContainsFunc(s.Members, func(m Member) bool { return m.Node == s.Leader && m.Answers && m.Status.LogFull })
 }
 
 // slowDisks returns a note for each slow disk. It is not a finding, because the cluster works, and a script that waits for
 // a healthy cluster would wait for ever.
-func (s *StatusAnswer) slowDisks() (notes []string) {
+func (s *Status) slowDisks() (notes []string) {
 	for _, m := range s.all() {
 		if m.Answers && slowestWrite(m.Status) > writeSlow {
 			notes = append(notes, fmt.Sprintf("node %d has a slow disk: a write takes %s; %s", m.Node,
@@ -208,7 +207,7 @@ func (s *StatusAnswer) slowDisks() (notes []string) {
 
 // builds returns a note if the members run different builds. It is not a finding, because this is normal during an
 // upgrade.
-func (s *StatusAnswer) builds() []string {
+func (s *Status) builds() []string {
 	by := map[string][]string{}
 	for _, m := range s.all() {
 		if m.Answers {

@@ -1,6 +1,6 @@
 //go:build planted
 
-package operate
+package backup
 
 import (
 	"strings"

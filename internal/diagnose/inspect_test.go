@@ -1,4 +1,4 @@
-package operate
+package diagnose
 
 import (
 	"context"
@@ -24,14 +24,14 @@ import (
 
 // healthyAnswers builds the answers that the nodes of a healthy cluster would give, lets the function change modify
 // them, and returns the resulting diagnosis.
-func healthyAnswers(size int, change func(m []admin.Replica, n []*inspected, in *inspection)) *StatusAnswer {
-	found, in := &admin.Found{Groups: 1}, &inspection{nodes: map[string]*inspected{}, states: make([]health.Comparison, 1)}
+func healthyAnswers(size int, change func(m []admin.Replica, n []*inspected, in *inspection)) *Status {
+	found, in := &admin.Found{Groups: 1}, &inspection{uuid: "aa", nodes: map[string]*inspected{}, states: make([]health.Comparison, 1)}
 	addr := func(id wire.NodeID) string { return fmt.Sprintf("n%d:7001", id) }
 	var nodes []*inspected
 	for id := wire.NodeID(1); int(id) <= size; id++ {
 		found.Members = append(found.Members, admin.Replica{Node: id, Addr: addr(id), Status: engine.Status{
 			Node: id, Role: "follower", Leader: 1, Ballot: wire.NewBallot(4, 1), Mode: "multi", Heard: 9, Applied: 9}})
-		n := &inspected{Welcome: client.Welcome{Node: id, Leader: 1, Founding: "aa"},
+		n := &inspected{Conn: &admin.Conn{Welcome: client.Welcome{Node: id, Leader: 1, Founding: "aa"}},
 			report: &health.Report{Run: uint64(id), Groups: []health.Group{{Samples: []health.Sample{{Slot: 9, Hash: 1}}}}}}
 		for peer := wire.NodeID(1); int(peer) <= size; peer++ {
 			if peer != id {
@@ -42,12 +42,14 @@ func healthyAnswers(size int, change func(m []admin.Replica, n []*inspected, in 
 	}
 	found.Members[0].Status.Role = "leader"
 	change(found.Members, nodes, in)
-	for _, n := range nodes {
-		if n.report != nil {
+	for i, n := range nodes {
+		if m := &found.Members[i]; n.Foreign(in.uuid) { // as in a survey
+			n.Status, m.Status, m.Err = m.Status, engine.Status{}, admin.ErrForeign
+		} else if n.report != nil {
 			in.states[0].Add(n.Node, n.report.Groups[0].Samples)
 		}
 	}
-	return diagnose(&statusConfig{clusterID: 7, seen: in}, found)
+	return diagnose(found, in, 7, "")
 }
 
 // TestStatusBlamesOddNode covers nodes that reject each other because their settings differ. The status command must
@@ -119,7 +121,7 @@ func TestStatusBlamesOddNode(t *testing.T) {
 			}
 		}
 		if !slices.Equal(blamed, x.blamed) {
-			t.Errorf("want %q for nodes %v, got it for %v:\n%s", x.want, x.blamed, blamed, s.text())
+			t.Errorf("want %q for nodes %v, got it for %v:\n%s", x.want, x.blamed, blamed, s.Text())
 		}
 	}
 }
@@ -137,66 +139,66 @@ func TestStatusMayStopOne(t *testing.T) {
 		state, want string
 		change      func(members, nodes, *inspection)
 	}{
-		{3, stateOK, "and any one node may be stopped", func(members, nodes, *inspection) {}},
-		{1, stateOK, "no failure is tolerated", func(members, nodes, *inspection) {}},
-		{2, stateOK, "no failure is tolerated", func(members, nodes, *inspection) {}},
-		{3, stateAttention, "a quorum needs all 3 members", func(m members, _ nodes, _ *inspection) { m[0].Status.Needed = 3 }},
-		{3, stateAttention, "it is 3 only on node 3", func(m members, _ nodes, _ *inspection) {
+		{3, StateOK, "and any one node may be stopped", func(members, nodes, *inspection) {}},
+		{1, StateOK, "no failure is tolerated", func(members, nodes, *inspection) {}},
+		{2, StateOK, "no failure is tolerated", func(members, nodes, *inspection) {}},
+		{3, StateAttention, "a quorum needs all 3 members", func(m members, _ nodes, _ *inspection) { m[0].Status.Needed = 3 }},
+		{3, StateAttention, "it is 3 only on node 3", func(m members, _ nodes, _ *inspection) {
 			m[0].Status.Needed, m[2].Status.Needed = 2, 3
 		}},
-		{3, stateAttention, "the node whose setting differs", func(m members, n nodes, _ *inspection) {
+		{3, StateAttention, "the node whose setting differs", func(m members, n nodes, _ *inspection) {
 			m[2].Status.Needed, n[2].report.Links[0] = 3, health.Link{Peer: 1, Error: "no", Reason: "wrong_settings"}
 		}},
-		{3, stateAttention, "x:1 may belong to another cluster", func(_ members, _ nodes, in *inspection) {
-			in.nodes["x:1"] = &inspected{err: transport.ErrNoTLS}
+		{3, StateAttention, "x:1 may belong to another cluster", func(_ members, _ nodes, in *inspection) {
+			in.nodes["x:1"] = &inspected{Conn: &admin.Conn{}, err: transport.ErrNoTLS}
 		}},
-		{5, stateOK, "any one node may", func(m members, _ nodes, _ *inspection) { m[0].Status.Needed = 4 }},
-		{3, stateAttention, "node 3 dials node 2 at n9:1, but node 2 answers this machine at n2:7001", func(_ members, n nodes, _ *inspection) {
+		{5, StateOK, "any one node may", func(m members, _ nodes, _ *inspection) { m[0].Status.Needed = 4 }},
+		{3, StateAttention, "node 3 dials node 2 at n9:1, but node 2 answers this machine at n2:7001", func(_ members, n nodes, _ *inspection) {
 			n[2].report.Links[1] = health.Link{Peer: 2, Addr: "n9:1", Error: "refused"}
 			n[1].report.Links[1] = health.Link{Peer: 3, Addr: "n3:7001", Error: "twin", Reason: "twin"}
 		}},
-		{3, stateAttention, "node 2 cannot reach node 3: it does not know", func(_ members, n nodes, _ *inspection) {
+		{3, StateAttention, "node 2 cannot reach node 3: it does not know", func(_ members, n nodes, _ *inspection) {
 			n[1].report.Links = n[1].report.Links[:1]
 		}},
-		{3, stateAttention, "node 3 cannot reach node 2: the receiving node gets no data", func(_ members, n nodes, _ *inspection) {
+		{3, StateAttention, "node 3 cannot reach node 2: the receiving node gets no data", func(_ members, n nodes, _ *inspection) {
 			n[2].report, n[1].report.Links[1].Inbound = nil, false
 		}},
-		{3, stateOK, "NOT CHECKED\n  the readiness and the loaded certificates of nodes 2, 3, because of an older build\n" +
+		{3, StateOK, "NOT CHECKED\n  the readiness and the loaded certificates of nodes 2, 3, because of an older build\n" +
 			"  the links between nodes 2, 3", func(_ members, n nodes, _ *inspection) { n[1].report, n[2].report = nil, nil }},
-		{3, stateAttention, "node 2 could not be checked", func(_ members, n nodes, _ *inspection) {
+		{3, StateAttention, "node 2 could not be checked", func(_ members, n nodes, _ *inspection) {
 			n[1].report, n[1].err = nil, errors.New("no")
 		}},
-		{3, stateAttention, "node 2 is not ready: why", func(_ members, n nodes, _ *inspection) { n[1].report.NotReady = "why" }},
-		{3, stateAttention, "from Apply in group 2", func(_ members, n nodes, _ *inspection) {
+		{3, StateAttention, "node 2 is not ready: why", func(_ members, n nodes, _ *inspection) { n[1].report.NotReady = "why" }},
+		{3, StateAttention, "from Apply in group 2", func(_ members, n nodes, _ *inspection) {
 			n[1].report.Groups = append(n[1].report.Groups, health.Group{Busy: "Apply"})
 		}},
-		{3, stateAttention, "in the middle of a membership change", func(_ members, n nodes, _ *inspection) {
+		{3, StateAttention, "in the middle of a membership change", func(_ members, n nodes, _ *inspection) {
 			n[0].report.Groups[0].Changing = true
 		}},
-		{3, stateAttention, "node 3 has not learned the latest membership", func(_ members, n nodes, _ *inspection) {
+		{3, StateAttention, "node 3 has not learned the latest membership", func(_ members, n nodes, _ *inspection) {
 			n[0].report.Groups[0].Members, n[1].report.Groups[0].Members = 5, 5
 		}},
-		{3, stateAttention, "node 1: stop it, move its data directory aside, and start it with --start auto",
+		{3, StateAttention, "node 1: stop it, move its data directory aside, and start it with --start auto",
 			func(_ members, n nodes, _ *inspection) { sample(n[0]).Hash = 2 }},
-		{3, stateAttention, "members remove 2", func(_ members, n nodes, _ *inspection) {
+		{3, StateAttention, "members remove 2", func(_ members, n nodes, _ *inspection) {
 			sample(n[1]).Hash, n[0].report.Changed = 2, true
 		}},
-		{2, stateAttention, "No majority agrees", func(_ members, n nodes, _ *inspection) { sample(n[1]).Hash = 2 }},
-		{3, stateAttention, "node 2 has not reached the same slot", func(_ members, n nodes, _ *inspection) { sample(n[1]).Slot = 8 }},
-		{3, stateOK, "has no hash", func(_ members, n nodes, _ *inspection) { n[1].report.Groups[0].Samples = nil }},
-		{3, stateAttention, "its cluster UUID is bb, not aa", func(_ members, n nodes, _ *inspection) { n[2].Founding = "bb" }},
-		{3, stateAttention, "x:1 belongs to another cluster", func(_ members, _ nodes, in *inspection) {
-			in.nodes["x:1"] = &inspected{err: &transport.DeniedError{Reason: transport.RejectCluster}}
+		{2, StateAttention, "No majority agrees", func(_ members, n nodes, _ *inspection) { sample(n[1]).Hash = 2 }},
+		{3, StateAttention, "node 2 has not reached the same slot", func(_ members, n nodes, _ *inspection) { sample(n[1]).Slot = 8 }},
+		{3, StateOK, "has no hash", func(_ members, n nodes, _ *inspection) { n[1].report.Groups[0].Samples = nil }},
+		{3, StateAttention, "its cluster UUID is bb, not aa", func(_ members, n nodes, _ *inspection) { n[2].Founding = "bb" }},
+		{3, StateAttention, "x:1 belongs to another cluster", func(_ members, _ nodes, in *inspection) {
+			in.nodes["x:1"] = &inspected{Conn: &admin.Conn{}, err: &transport.DeniedError{Reason: transport.RejectCluster}}
 		}},
-		{3, stateAttention, "two processes run as node 2", func(_ members, n nodes, in *inspection) {
-			in.nodes["x:1"] = &inspected{Welcome: n[1].Welcome, report: &health.Report{Run: 99}}
+		{3, StateAttention, "two processes run as node 2", func(_ members, n nodes, in *inspection) {
+			in.nodes["x:1"] = &inspected{Conn: n[1].Conn, report: &health.Report{Run: 99}}
 		}},
-		{3, stateOK, "any one node may", func(_ members, n nodes, in *inspection) { in.nodes["alias:7001"] = n[1] }},
+		{3, StateOK, "any one node may", func(_ members, n nodes, in *inspection) { in.nodes["alias:7001"] = n[1] }},
 	} {
 		s := healthyAnswers(x.size, x.change)
-		if s.State != x.state || !strings.Contains(s.text(), x.want) || len(s.Attention) > 1 ||
-			s.MayStopOne != (x.state == stateOK && x.size > 2) {
-			t.Errorf("want %s and %q:\n%s", x.state, x.want, s.text())
+		if s.State != x.state || !strings.Contains(s.Text(), x.want) || len(s.Attention) > 1 ||
+			s.MayStopOne != (x.state == StateOK && x.size > 2) {
+			t.Errorf("want %s and %q:\n%s", x.state, x.want, s.Text())
 		}
 	}
 }
@@ -207,8 +209,8 @@ func TestStatusIgnoresOutdatedLeader(t *testing.T) {
 	s := healthyAnswers(2, func(m []admin.Replica, _ []*inspected, _ *inspection) {
 		m[0].Status.Role, m[0].Status.Leader, m[1].Status.Suspect = "probing", 0, "its data directory is empty"
 	})
-	if s.State != stateNoWrites {
-		t.Error(s.text())
+	if s.State != StateNoWrites {
+		t.Error(s.Text())
 	}
 }
 
@@ -232,9 +234,8 @@ func newCounter(skips bool) *counter {
 
 func (c *counter) StateHash() uint64 { return c.n }
 
-// embeddedCluster starts three nodes in this process. It returns them, and a configuration that points the status
-// command at them.
-func embeddedCluster(t *testing.T, change func(*engine.Config)) ([]*engine.Node, *statusConfig) {
+// embeddedCluster starts three nodes in this process. It returns them, and the address of one.
+func embeddedCluster(t *testing.T, change func(*engine.Config)) ([]*engine.Node, admin.Nodes) {
 	members, listeners := map[wire.NodeID]string{}, map[wire.NodeID]net.Listener{}
 	for id := range wire.NodeID(3) {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -256,22 +257,22 @@ func embeddedCluster(t *testing.T, change func(*engine.Config)) ([]*engine.Node,
 		t.Cleanup(func() { n.Close() })
 		nodes = append(nodes, n)
 	}
-	return nodes, &statusConfig{clusterID: 7, nodes: admin.Nodes{Cluster: 7, Addrs: []string{members[1]}}}
+	return nodes, admin.Nodes{Cluster: 7, Addrs: []string{members[1]}}
 }
 
 // pollUntil polls until the output of status contains want. It fails the test after a minute.
-func pollUntil(t *testing.T, c *statusConfig, want string) *StatusAnswer {
+func pollUntil(t *testing.T, c admin.Nodes, want string) *Status {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
-		s, err := c.poll(t.Context())
+		s, err := Cluster(t.Context(), c, "")
 		if err != nil {
 			t.Fatal(err)
 		}
-		if strings.Contains(s.text(), want) {
+		if strings.Contains(s.Text(), want) {
 			return s
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("after a minute, no %q in\n%s", want, s.text())
+			t.Fatalf("after a minute, no %q in\n%s", want, s.Text())
 		}
 	}
 }
@@ -282,14 +283,24 @@ const mayStopOne = "any one node may be stopped"
 // cluster does not need that link until the leader stops.
 func TestStatusSeesFollowersApart(t *testing.T) {
 	t.Parallel()
-	const nowhere = "127.0.0.1:1" // no test can listen there by chance
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	go func() {
+		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+			conn.Close()
+		}
+	}()
+	nowhere := l.Addr().String()
 	_, c := embeddedCluster(t, func(c *engine.Config) {
 		if c.Groups = 3; c.Node == 3 {
 			c.PeerAddrs = map[wire.NodeID]string{2: nowhere}
 		}
 	})
-	if s := pollUntil(t, c, "node 3 dials node 2 at "+nowhere); s.State == stateOK || s.MayStopOne {
-		t.Error(s.text())
+	if s := pollUntil(t, c, "node 3 dials node 2 at "+nowhere); s.State == StateOK || s.MayStopOne {
+		t.Error(s.Text())
 	}
 }
 
@@ -322,8 +333,8 @@ func TestStatusComparesStatesUnderLoad(t *testing.T) {
 	}
 	pollUntil(t, c, mayStopOne)
 	propose(ctx, "new")
-	if s := pollUntil(t, c, "nodes 1, 2 differs from the state of node 3"); !strings.Contains(s.text(), "group 2 is inconsistent") {
-		t.Error(s.text())
+	if s := pollUntil(t, c, "nodes 1, 2 differs from the state of node 3"); !strings.Contains(s.Text(), "group 2 is inconsistent") {
+		t.Error(s.Text())
 	}
 }
 

@@ -1,4 +1,4 @@
-package operate
+package members
 
 import (
 	"cmp"
@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/internal/reconfig"
 	"github.com/paxbench/paxbench/internal/units"
@@ -20,7 +20,7 @@ import (
 // A groupsChange applies one membership change to one group or to all, because each group has its own membership. It is
 // safe to interrupt: running the same command again skips the groups that already have the change.
 type groupsChange struct {
-	c       *membersConfig
+	c       *Cluster
 	ch      reconfig.Change
 	leaders leaderFinder
 	report  func(format string, args ...any)
@@ -41,31 +41,52 @@ const (
 
 	// Progress is reported after firstProgress, and then every nextProgress.
 	firstProgress, nextProgress = 2 * time.Second, 5 * time.Second
-
-	// outcomePartly is the outcome of a change that succeeded in only some groups.
-	outcomePartly = "partly done"
 )
 
-// apply makes the change. first limits the time for the first group, and each other group gets --timeout within ctx.
-func (c *membersConfig) apply(ctx, first context.Context, report func(string, ...any)) (*MembersAnswer, error) {
+// Change makes a change: "add N=HOST:PORT", which ReplicaSuffix may follow, "promote N", "remove N" or "move
+// N=HOST:PORT". It reports progress and warnings. The answer is never nil.
+func (c *Cluster) Change(ctx context.Context, change string, report func(string, ...any)) (*Answer, error) {
+	c.change = change
+	first, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	answer, err := c.apply(ctx, first, report)
+	if err == nil && strings.HasPrefix(change, "add ") && answer.mayHaveBeenAlone() {
+		for _, warning := range admin.AloneWarnings(c.replicas(first, nil)) {
+			report("%s", warning)
+		}
+	}
+	return answer, err
+}
+
+// mayHaveBeenAlone reports whether the cluster may have had a single node before this addition, which means that it now
+// has at most two.
+func (m *Answer) mayHaveBeenAlone() bool {
+	return slices.ContainsFunc(m.Configurations, func(c engine.Membership) bool {
+		return len(c.Members)+len(c.ReadReplicas) <= 2
+	})
+}
+
+// apply makes the change. first limits the time for the first group, and each other group gets c.Timeout within ctx.
+func (c *Cluster) apply(ctx, first context.Context, report func(string, ...any)) (*Answer, error) {
 	s := &groupsChange{c: c, report: report, begun: time.Now()}
-	s.ch, _ = reconfig.Parse(c.change) // parseMembersArgs has checked it
-	s.leaders.c, s.leaders.nodes = *c, map[wire.NodeID]*client.Node{}
-	defer s.leaders.close()
-	answer := &MembersAnswer{SchemaVersion: 1}
-	err := c.checkAddress(first, cmp.Or(s.ch.Add, s.ch.Move))
+	defer func() { s.leaders.opened.Close() }()
+	answer := &Answer{SchemaVersion: 1}
+	var err error
+	if s.ch, err = reconfig.Parse(c.change); err == nil {
+		err = c.checkAddress(first, cmp.Or(s.ch.Add, s.ch.Move))
+	}
 	if err == nil {
 		err = s.countGroups(first, answer)
 	}
 	if err == nil && s.groups > 1 {
 		err = s.changeAll(ctx)
-		ctx, cancel := context.WithTimeout(ctx, c.timeout)
+		ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 		defer cancel()
 		answer, _ = s.leaders.c.list(ctx)
 		answer.Groups = s.groups
 	} else if err == nil {
 		var l *reconfig.Listing
-		if l, err = s.change(first, wire.GroupID(c.group)); l != nil {
+		if l, err = s.change(first, c.group()); l != nil {
 			answer.Node, answer.Leader = l.Node, l.Leader
 			for _, m := range l.Configurations {
 				answer.Configurations = append(answer.Configurations, engine.Membership(m))
@@ -92,20 +113,22 @@ func (c *membersConfig) apply(ctx, first context.Context, report func(string, ..
 
 // countGroups waits for a node to answer, and sets s.groups. Only a leader's count is trusted, because a misconfigured
 // node that the others reject may report a different one.
-func (s *groupsChange) countGroups(ctx context.Context, answer *MembersAnswer) error {
+func (s *groupsChange) countGroups(ctx context.Context, answer *Answer) error {
 	for why := error(nil); ; {
-		node, w, err := s.c.leader(ctx)
+		node, err := s.c.FindLeader(ctx, s.c.group())
 		if err == nil {
-			if !s.c.allGroups && w.Groups > 1 {
-				answer.Group, w.Groups = wire.GroupID(s.c.group), 1
+			groups := node.Groups
+			if s.c.Group != 0 && groups > 1 {
+				answer.Group, groups = s.c.Group, 1
 			}
-			if answer.Node = w.Node; w.Groups <= 1 || w.Leader == w.Node {
-				s.groups, s.leaders.last, s.leaders.nodes[w.Node] = w.Groups, w.Node, node
-				s.leaders.opened = append(s.leaders.opened, node)
+			if answer.Node = node.Node; groups <= 1 || node.Leader == node.Node {
+				s.groups = groups
+				s.leaders = leaderFinder{c: *s.c, nodes: map[wire.NodeID]*admin.Conn{node.Node: node}, last: node.Node,
+					opened: admin.Conns{node}}
 				if m := s.ch.Move; m.Node != 0 { // the node may already lead a group from its new address
 					s.leaders.learn(map[wire.NodeID]string{m.Node: m.Addr})
 				}
-				s.leaders.learn(w.Members)
+				s.leaders.learn(node.Members)
 				return nil
 			}
 			node.Close()
@@ -147,7 +170,7 @@ func (s *groupsChange) changeAll(ctx context.Context) error {
 
 // change applies the change to group g, and returns the last listing that it saw.
 func (s *groupsChange) change(ctx context.Context, g wire.GroupID) (*reconfig.Listing, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.c.timeout)
+	ctx, cancel := context.WithTimeout(ctx, s.c.Timeout)
 	defer cancel()
 	r, err := reconfig.Ensure(ctx, s.ch, func(ctx context.Context) (*reconfig.Listing, error) {
 		l, err := s.leaders.find(ctx, g)
@@ -188,7 +211,7 @@ func (s *groupsChange) progress(ctx context.Context, g wire.GroupID, l *reconfig
 	case id == 0:
 		return text + fmt.Sprintf("waiting for node %d, the leader", l.Node)
 	}
-	nodes := s.c.nodes
+	nodes := s.c.Nodes
 	nodes.Addrs = []string{cmp.Or(s.ch.Add.Addr, l.Newest().ReadReplicas[id], l.Newest().Members[id])}
 	all, errs := nodes.StatusesOf(ctx, 0, []wire.GroupID{g})
 	if errs[0] != nil {
@@ -236,4 +259,39 @@ func (s *groupsChange) couldBeEarlier(l *reconfig.Listing) bool {
 	// The node may once have been a member if it is an initial member, or if its ID is in the range of added nodes.
 	// Every added node has a higher ID than all nodes before it.
 	return initial || id <= l.Highest && (len(l.Initial) == 0 || id > slices.Max(l.Initial))
+}
+
+// addressTimeout limits checkAddress.
+const addressTimeout = 2 * time.Second
+
+// checkAddress rejects an add or move if a different node answers at the new address, a mistake that the members might
+// never notice. It accepts an address where no node answers, because the members may be able to reach a host that this
+// machine cannot.
+func (c *Cluster) checkAddress(ctx context.Context, m wire.Member) error {
+	if m.Node == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, addressTimeout)
+	defer cancel()
+	n := c.Identify(ctx, m.Addr, c.group())
+	if n.Err != nil {
+		return nil
+	}
+	if n.Close(); n.Node != m.Node {
+		return fmt.Errorf("node %d answers at %s, not node %d: check the address", n.Node, m.Addr, m.Node)
+	}
+	return nil
+}
+
+// explainOlderLeader adds upgrade advice to err if the leader rejected the operation because its build is too old to
+// know it.
+func (c *Cluster) explainOlderLeader(err error) error {
+	switch {
+	case err == nil || !strings.Contains(err.Error(), ": need add ID=HOST:PORT"):
+	case strings.HasPrefix(c.change, "move "):
+		return fmt.Errorf("%w: the leader's build cannot change addresses: upgrade it first", err)
+	case strings.HasPrefix(c.change, "promote "), strings.HasSuffix(c.change, ReplicaSuffix):
+		return fmt.Errorf("%w: the leader's build does not support read replicas: upgrade it first", err)
+	}
+	return err
 }

@@ -1,4 +1,4 @@
-package operate
+package diagnose
 
 import (
 	"errors"
@@ -18,43 +18,43 @@ import (
 
 // identityFindings reports each member or target address at which a node of another cluster answers, or a second
 // process with a member's node ID.
-func (s *StatusAnswer) identityFindings() (all []finding) {
+func (s *Status) identityFindings() (all []Finding) {
 	if s.seen == nil {
 		return nil
 	}
 	nodes := s.all()
 	for _, addr := range slices.Sorted(maps.Keys(s.seen.nodes)) {
 		n := s.seen.nodes[addr]
-		i := slices.IndexFunc(nodes, func(m StatusMember) bool { return m.Node == n.Node })
+		i := slices.IndexFunc(nodes, func(m Member) bool { return m.Node == n.Node })
 		const dropTarget = "list only this cluster's nodes in --targets. If that process should not be running, stop it"
 		var denied *transport.DeniedError
 		switch {
 		case errors.As(n.err, &denied) && denied.Reason == transport.RejectCluster:
-			all = append(all, finding{What: addr + " belongs to another cluster: it has a different --cluster-id",
+			all = append(all, Finding{What: addr + " belongs to another cluster: it has a different --cluster-id",
 				Do: dropTarget})
 		case denied != nil || errors.Is(n.err, transport.ErrNoTLS) || errors.Is(n.err, certs.ErrAuthority):
-			if !slices.ContainsFunc(nodes, func(m StatusMember) bool { return m.Addr == addr }) {
-				all = append(all, finding{What: addr + " may belong to another cluster: " + admin.Why(n.err),
+			if !slices.ContainsFunc(nodes, func(m Member) bool { return m.Addr == addr }) {
+				all = append(all, Finding{What: addr + " may belong to another cluster: " + admin.Why(n.err),
 					Do: dropTarget})
 			}
-		case n.foreign(s.uuid):
-			f := finding{What: fmt.Sprintf("node %d at %s belongs to another cluster: its cluster UUID is %s, not %s",
-				n.Node, addr, n.Founding, s.uuid), Do: dropTarget}
+		case n.Foreign(s.seen.uuid):
+			f := Finding{What: fmt.Sprintf("node %d at %s belongs to another cluster: its cluster UUID is %s, not %s",
+				n.Node, addr, n.Founding, s.seen.uuid), Do: dropTarget}
 			if i >= 0 && nodes[i].Addr == addr {
 				f.Node, f.Do = n.Node, "check --targets and the node's --data-dir. If the other nodes have the data "+
 					"that you want to keep, "+s.discardRemedy(n.Node)
 			}
 			all = append(all, f)
 		case i < 0 && n.Node != 0 && n.Leader == n.Node:
-			all = append(all, finding{What: fmt.Sprintf("node %d at %s is not a member, but acts as a leader", n.Node, addr),
+			all = append(all, Finding{What: fmt.Sprintf("node %d at %s is not a member, but acts as a leader", n.Node, addr),
 				Do: dropTarget})
 		case i >= 0 && n.report != nil && nodes[i].report != nil && n.report.Run != nodes[i].report.Run &&
 			nodes[i].Addr != addr:
 			s.Notes = slices.DeleteFunc(slices.Clone(s.Notes), func(note string) bool {
-				// Drop admin.Find's note, which mistakes the two processes for one node.
+				// Drop the survey's note, which mistakes the two processes for one node.
 				return strings.HasPrefix(note, addr+" ")
 			})
-			all = append(all, finding{n.Node,
+			all = append(all, Finding{n.Node,
 				fmt.Sprintf("two processes run as node %d, at %s and at %s", n.Node, nodes[i].Addr, addr),
 				"stop the one that is not at the address that the other nodes have in --peers"})
 		}
@@ -63,7 +63,7 @@ func (s *StatusAnswer) identityFindings() (all []finding) {
 }
 
 // needed returns the number of members that must vote for the cluster to elect a leader and accept writes.
-func (s *StatusAnswer) needed() int {
+func (s *Status) needed() int {
 	needed := len(s.Members)/2 + 1
 	for _, m := range s.Members {
 		if m.Answers && !m.foreign {
@@ -79,10 +79,10 @@ const smallCluster = 2
 
 // quorumFindings reports membership changes in progress, and quorums that need every member. Quorum sizes are checked
 // for group 1 only. That is enough, because this function and groupFindings report any group whose members differ.
-func (s *StatusAnswer) quorumFindings() (all []finding) {
+func (s *Status) quorumFindings() (all []Finding) {
 	var changing []wire.GroupID
 	newest := map[int]wire.Slot{}
-	nodes := slices.DeleteFunc(s.inspectedNodes(), func(m StatusMember) bool { return m.report == nil })
+	nodes := slices.DeleteFunc(s.inspectedNodes(), func(m Member) bool { return m.report == nil })
 	for _, m := range nodes {
 		for i, g := range m.report.Groups {
 			newest[i] = max(newest[i], g.Members)
@@ -93,13 +93,13 @@ func (s *StatusAnswer) quorumFindings() (all []finding) {
 	}
 	if len(changing) > 0 {
 		slices.Sort(changing)
-		return []finding{{What: groupList(changing) + " in the middle of a membership change",
+		return []Finding{{What: admin.GroupList(changing) + " in the middle of a membership change",
 			Do: "wait until 'paxbench members' has finished. If it was interrupted, run the same command again"}}
 	}
 	for _, m := range nodes {
 		for i, g := range m.report.Groups {
 			if g.Members < newest[i] {
-				all = append(all, finding{m.Node,
+				all = append(all, Finding{m.Node,
 					fmt.Sprintf("node %d has not learned the latest membership change of group %d", m.Node, i+1),
 					"fix its other problems, if any are listed, and check again when it has caught up"})
 				break
@@ -113,7 +113,7 @@ func (s *StatusAnswer) quorumFindings() (all []finding) {
 }
 
 // quorumSizeFindings reports quorums that need every member, and members that disagree on the size of a quorum.
-func (s *StatusAnswer) quorumSizeFindings() []finding {
+func (s *Status) quorumSizeFindings() []Finding {
 	needed := s.needed()
 	var strictest []wire.NodeID
 	agree := true
@@ -130,11 +130,11 @@ func (s *StatusAnswer) quorumSizeFindings() []finding {
 	}
 	switch {
 	case !agree && strictest != nil: // nodes that run older builds connect even if their quorum sizes differ
-		return []finding{{What: fmt.Sprintf("the members disagree on the size of a quorum: it is %d only on %s", needed,
-			nodeList(strictest)), Do: "check again if the members are being changed. Otherwise compare --quorum on all " +
+		return []Finding{{What: fmt.Sprintf("the members disagree on the size of a quorum: it is %d only on %s", needed,
+			admin.NodeList(strictest)), Do: "check again if the members are being changed. Otherwise compare --quorum on all " +
 			"nodes, and restart the node that differs on an empty directory, with the others' value and --start auto"}}
 	case len(s.Members) > smallCluster && needed >= len(s.Members):
-		return []finding{{What: fmt.Sprintf("no failure is tolerated: a quorum needs all %d members", len(s.Members)),
+		return []Finding{{What: fmt.Sprintf("no failure is tolerated: a quorum needs all %d members", len(s.Members)),
 			Do: "--quorum is fixed at bootstrap, so move the data to a new cluster: 'paxbench backup', then " +
 				"'paxbench restore' on every node, with --node, --peers and --quorum majority"}}
 	}
@@ -143,10 +143,10 @@ func (s *StatusAnswer) quorumSizeFindings() []finding {
 
 // readinessFindings returns a finding for each node that is not ready, unless one of the known findings already
 // explains why.
-func (s *StatusAnswer) readinessFindings(known []finding) (all []finding) {
+func (s *Status) readinessFindings(known []Finding) (all []Finding) {
 	for _, m := range s.all() {
 		add := func(do, what string, args ...any) {
-			all = append(all, finding{m.Node, fmt.Sprintf("node %d ", m.Node) + fmt.Sprintf(what, args...), do})
+			all = append(all, Finding{m.Node, fmt.Sprintf("node %d ", m.Node) + fmt.Sprintf(what, args...), do})
 		}
 		switch {
 		case m.reportErr != nil:
@@ -171,7 +171,7 @@ func (s *StatusAnswer) readinessFindings(known []finding) (all []finding) {
 }
 
 // busyGroup returns the name and group of a state machine call that hangs on node m, or "" if no call hangs.
-func busyGroup(m *StatusMember) string {
+func busyGroup(m *Member) string {
 	for i, g := range m.report.Groups {
 		if g.Busy != "" {
 			return fmt.Sprintf("%s in group %d", g.Busy, i+1)
@@ -181,20 +181,20 @@ func busyGroup(m *StatusMember) string {
 }
 
 // concerns reports whether any of the findings is about the given node.
-func concerns(findings []finding, id wire.NodeID) bool {
-	return slices.ContainsFunc(findings, func(f finding) bool { return f.Node == id })
+func concerns(findings []Finding, id wire.NodeID) bool {
+	return slices.ContainsFunc(findings, func(f Finding) bool { return f.Node == id })
 }
 
 // canRecover reports whether a member that has lost its votes can recover them from the others.
-func (s *StatusAnswer) canRecover() bool {
+func (s *Status) canRecover() bool {
 	return len(s.Members) > smallCluster &&
-		!slices.ContainsFunc(s.inspectedNodes(), func(m StatusMember) bool {
+		!slices.ContainsFunc(s.inspectedNodes(), func(m Member) bool {
 			return m.report != nil && m.report.Changed || m.Status.HealQuorum > len(s.Members)-1
 		})
 }
 
 // discardRemedy returns advice for a running node whose data is unusable.
-func (s *StatusAnswer) discardRemedy(id wire.NodeID) string {
+func (s *Status) discardRemedy(id wire.NodeID) string {
 	const empty = "stop it, move its data directory aside, and start it "
 	switch {
 	case s.isReadReplica(id):
@@ -207,15 +207,6 @@ func (s *StatusAnswer) discardRemedy(id wire.NodeID) string {
 	return "replace it: " + s.replacement(id)
 }
 
-func (s *StatusAnswer) isReadReplica(id wire.NodeID) bool {
-	return slices.ContainsFunc(s.ReadReplicas, func(m StatusMember) bool { return m.Node == id })
-}
-
-// nodeList returns text such as "node 2" or "nodes 1, 3".
-func nodeList(ids []wire.NodeID) string {
-	text := strings.ReplaceAll(strings.Trim(fmt.Sprint(ids), "[]"), " ", ", ")
-	if len(ids) == 1 {
-		return "node " + text
-	}
-	return "nodes " + text
+func (s *Status) isReadReplica(id wire.NodeID) bool {
+	return slices.ContainsFunc(s.ReadReplicas, func(m Member) bool { return m.Node == id })
 }

@@ -1,4 +1,4 @@
-package operate
+package diagnose
 
 import (
 	"fmt"
@@ -6,13 +6,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/internal/health"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // divergenceFindings reports replicas whose state hashes differ at the same slot. If the same nodes disagree in several
 // groups, one finding covers all of those groups.
-func (s *StatusAnswer) divergenceFindings() (all []finding) {
+func (s *Status) divergenceFindings() (all []Finding) {
 	if s.seen == nil {
 		return nil
 	}
@@ -37,10 +38,10 @@ func (s *StatusAnswer) divergenceFindings() (all []finding) {
 		c := conflicts[key]
 		var sides []string
 		for _, nodes := range c.sides {
-			sides = append(sides, nodeList(nodes))
+			sides = append(sides, admin.NodeList(nodes))
 		}
-		f := finding{What: fmt.Sprintf("%s inconsistent: the states have diverged. At slot %d, the state of %s",
-			groupList(c.groups), c.slot, strings.Join(sides, " differs from the state of ")),
+		f := Finding{What: fmt.Sprintf("%s inconsistent: the states have diverged. At slot %d, the state of %s",
+			admin.GroupList(c.groups), c.slot, strings.Join(sides, " differs from the state of ")),
 			Do: "all nodes must run the same deterministic state machine: fix that first. "}
 		voters := slices.DeleteFunc(slices.Clone(c.sides[0]), s.isReadReplica)
 		if odd := slices.Concat(c.sides[1:]...); 2*len(voters) > s.stateHolders() {
@@ -58,7 +59,7 @@ func (s *StatusAnswer) divergenceFindings() (all []finding) {
 }
 
 // stateHolders returns the number of members that run the state machine.
-func (s *StatusAnswer) stateHolders() (n int) {
+func (s *Status) stateHolders() (n int) {
 	for _, m := range s.Members {
 		if !m.auxiliary {
 			n++
@@ -70,8 +71,8 @@ func (s *StatusAnswer) stateHolders() (n int) {
 // uncomparedFindings returns a finding for each node whose state could not be compared with any other node's, unless
 // one of the known findings already explains why. An older build or a state machine without a hash is not a problem, so
 // those causes go to s.Unchecked instead.
-func (s *StatusAnswer) uncomparedFindings(known []finding) (all []finding) {
-	nodes := slices.DeleteFunc(s.inspectedNodes(), func(m StatusMember) bool { return m.auxiliary })
+func (s *Status) uncomparedFindings(known []Finding) (all []Finding) {
+	nodes := slices.DeleteFunc(s.inspectedNodes(), func(m Member) bool { return m.auxiliary })
 	if len(nodes) < 2 || s.Leader == 0 { // without a leader, no node can catch up
 		return nil
 	}
@@ -81,7 +82,7 @@ func (s *StatusAnswer) uncomparedFindings(known []finding) (all []finding) {
 			groups[id] = append(groups[id], wire.GroupID(i+1))
 		}
 	}
-	older := slices.ContainsFunc(nodes, func(m StatusMember) bool { return m.report == nil })
+	older := slices.ContainsFunc(nodes, func(m Member) bool { return m.report == nil })
 	var noHash, noSlot []wire.NodeID
 	for _, m := range nodes {
 		switch {
@@ -92,17 +93,17 @@ func (s *StatusAnswer) uncomparedFindings(known []finding) (all []finding) {
 		case older:
 			noSlot, s.unsettled = append(noSlot, m.Node), true
 		default:
-			all = append(all, finding{m.Node, fmt.Sprintf("node %d has not reached the same slot as the others, so %s "+
-				"not checked for divergence", m.Node, groupList(groups[m.Node])),
+			all = append(all, Finding{m.Node, fmt.Sprintf("node %d has not reached the same slot as the others, so %s "+
+				"not checked for divergence", m.Node, admin.GroupList(groups[m.Node])),
 				"check again when it has caught up. If it does not, its disk, network or state machine is too slow"})
 		}
 	}
 	if noHash != nil {
-		s.Unchecked = append(s.Unchecked, "the state of "+nodeList(noHash)+", because the state machine has no hash "+
+		s.Unchecked = append(s.Unchecked, "the state of "+admin.NodeList(noHash)+", because the state machine has no hash "+
 			"(engine.Hasher) or did not report it in every group")
 	}
 	if noSlot != nil {
-		s.Unchecked = append(s.Unchecked, "the state of "+nodeList(noSlot)+", because an older build can be compared "+
+		s.Unchecked = append(s.Unchecked, "the state of "+admin.NodeList(noSlot)+", because an older build can be compared "+
 			"only while the cluster is idle")
 	}
 	return all

@@ -1,4 +1,5 @@
-package operate
+// Package backup copies the state of a running cluster into a backup archive.
+package backup
 
 import (
 	"cmp"
@@ -13,25 +14,36 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/internal/backupfile"
 	"github.com/paxbench/paxbench/internal/units"
 	"github.com/paxbench/paxbench/wire"
 )
 
 const (
-	backupStall  = 10 * time.Second // how long a backup waits without progress before it asks another node
-	electionWait = 10 * time.Second // how long a backup waits for a group without a quorum
+	backupStall   = 10 * time.Second // how long a backup waits without progress before it asks another node
+	electionWait  = 10 * time.Second // how long a backup waits for a group without a quorum
+	retryInterval = 50 * time.Millisecond
 )
+
+// Write writes an archive of all groups to out. It contains every write that was acknowledged before the call.
+func Write(ctx context.Context, nodes admin.Nodes, out io.Writer, warnf func(string, ...any)) error {
+	c := &copier{
+		dial:  func(ctx context.Context) (admin.Conns, error) { return dial(ctx, nodes) },
+		warnf: warnf, stall: backupStall, quorumWait: electionWait,
+	}
+	return c.copyAll(ctx, backupfile.NewWriter(out))
+}
 
 // copier downloads the groups of a running cluster.
 type copier struct {
-	dial       func(context.Context) ([]*backupSource, error)
+	dial       func(context.Context) (admin.Conns, error)
 	warnf      func(format string, args ...any)
 	stall      time.Duration
 	quorumWait time.Duration
 
-	uuid    string          // UUID of the cluster that is being copied, or "" if it has none yet
-	sources []*backupSource // the cluster's nodes, except those that have failed since the last dial
+	uuid    string      // UUID of the cluster that is being copied, or "" if it has none yet
+	sources admin.Conns // the cluster's nodes, except those that have failed since the last dial
 }
 
 // copyAll writes every group to w, and ends the archive.
@@ -59,13 +71,13 @@ func (c *copier) connect(ctx context.Context) (err error) {
 		return err
 	}
 	if c.uuid != "" {
-		c.drop(func(s *backupSource) bool { return s.Founding != c.uuid })
+		c.drop(func(s *admin.Conn) bool { return s.Founding != c.uuid })
 		return nil
 	}
 	if c.uuid, err = chooseCluster(ctx, c.stall, c.sources); err != nil {
 		return err
 	}
-	c.drop(func(s *backupSource) bool {
+	c.drop(func(s *admin.Conn) bool {
 		if s.Founding != c.uuid && s.Founding != "" {
 			c.warnf("%v is ignored, because it belongs to another cluster with the same ID", s)
 		}
@@ -74,15 +86,15 @@ func (c *copier) connect(ctx context.Context) (err error) {
 	return nil
 }
 
-func (c *copier) disconnect() { c.drop(func(*backupSource) bool { return true }) }
+func (c *copier) disconnect() { c.drop(func(*admin.Conn) bool { return true }) }
 
 // drop disconnects from the sources that match.
-func (c *copier) drop(match func(*backupSource) bool) {
-	c.sources = slices.DeleteFunc(c.sources, func(s *backupSource) bool {
+func (c *copier) drop(match func(*admin.Conn) bool) {
+	c.sources = slices.DeleteFunc(c.sources, func(s *admin.Conn) bool {
 		if !match(s) {
 			return false
 		}
-		s.conn.Close()
+		s.Close()
 		return true
 	})
 }
@@ -101,7 +113,7 @@ func (c *copier) readPoint(ctx context.Context, g wire.GroupID) (p readPoint, er
 		}
 		c.disconnect()
 		// A newly bootstrapped cluster can look like several clusters until all of its nodes have learned the UUID.
-		transient := errors.Is(err, errNoQuorum) || errors.Is(err, errSeveralClusters)
+		transient := errors.Is(err, errNoQuorum) || errors.Is(err, admin.ErrSeveralClusters)
 		if !transient || ctx.Err() != nil || time.Since(begun) >= c.quorumWait {
 			return p, err
 		}
@@ -122,7 +134,7 @@ type groupTransfer struct {
 }
 
 // report prints the transfer's progress, unless it has done so recently.
-func (t *groupTransfer) report(s *backupSource, format string, args ...any) {
+func (t *groupTransfer) report(s *admin.Conn, format string, args ...any) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if time.Since(t.reported) >= t.stall/2 {
@@ -144,10 +156,10 @@ func (t *groupTransfer) run(ctx context.Context) (b engine.Backup, err error) {
 		if noPoint != nil {
 			return b, noPoint
 		}
-		if first.by == nil || first.by.Founding == "" {
+		if first.By == nil || first.By.Founding == "" {
 			first = p
 		}
-		p.slot = first.slot // keep the first round's slot, or the nodes would have to start a new snapshot
+		p.Slot = first.Slot // keep the first round's slot, or the nodes would have to start a new snapshot
 		t.slow = false
 		if b, err = t.round(ctx, p); err == nil || t.w.Err() != nil || ctx.Err() != nil ||
 			errors.Is(err, errDiverged) {
@@ -171,7 +183,7 @@ func (t *groupTransfer) round(ctx context.Context, p readPoint) (b engine.Backup
 		return b, cmp.Or(err, errNoAnswer)
 	}
 	order = slices.Clone(order)
-	slices.SortStableFunc(order, func(a, b *backupSource) int { return p.rank(a) - p.rank(b) })
+	slices.SortStableFunc(order, func(a, b *admin.Conn) int { return p.rank(a) - p.rank(b) })
 	for _, s := range order {
 		if b, err = t.download(ctx, p, s); err == errOtherLog {
 			continue
@@ -184,27 +196,27 @@ func (t *groupTransfer) round(ctx context.Context, p readPoint) (b engine.Backup
 		}
 		err = fmt.Errorf("%v: %w", s, err)
 		t.warnf("group %d: no copy from %v", t.group, err)
-		t.drop(func(o *backupSource) bool { return o == s })
+		t.drop(func(o *admin.Conn) bool { return o == s })
 	}
 	return b, err
 }
 
 // download copies the group's snapshot from node s into the archive. It fails unless s can supply a state that includes
-// slot p.slot.
-func (t *groupTransfer) download(ctx context.Context, p readPoint, s *backupSource) (b engine.Backup, err error) {
+// slot p.Slot.
+func (t *groupTransfer) download(ctx context.Context, p readPoint, s *admin.Conn) (b engine.Backup, err error) {
 	var status engine.Status
-	if err := s.askJSON(ctx, t.stall, t.group, "status", &status); err != nil {
+	if err := t.status(ctx, s, &status); err != nil {
 		return b, err
 	}
 	if !p.sameLog(s, &status) {
 		return b, errOtherLog
 	}
-	if err = t.await(ctx, s, fmt.Sprint("backup ", p.slot), status.SnapshotProgress, &b); err != nil {
+	if err = t.await(ctx, s, fmt.Sprint("backup ", p.Slot), status.SnapshotProgress, &b); err != nil {
 		t.slow = t.slow || errors.Is(err, errNoProgress)
 		return b, err
 	}
-	if b.Group != t.group || b.Slot < p.slot {
-		return b, fmt.Errorf("it offers slot %d of group %d, but the backup needs slot %d", b.Slot, b.Group, p.slot)
+	if b.Group != t.group || b.Slot < p.Slot {
+		return b, fmt.Errorf("it offers slot %d of group %d, but the backup needs slot %d", b.Slot, b.Group, p.Slot)
 	}
 	t.w.BeginGroup(b.Group, b.Slot, b.Size, &b)
 	if b.Size == 0 {
@@ -212,7 +224,7 @@ func (t *groupTransfer) download(ctx context.Context, p readPoint, s *backupSour
 	}
 	check := snapshot.NewCheck()
 	for t.w.Left() > 0 && t.w.Err() == nil {
-		piece, err := s.ask(ctx, t.limit, t.group, "backup next")
+		piece, err := ask(ctx, s, t.limit, t.group, "backup next")
 		if err != nil {
 			return b, err
 		}
@@ -230,14 +242,14 @@ var errNoProgress = errors.New("its snapshot has shown no progress")
 
 // await runs an operation for which node s reads its whole state, and decodes the answer. It waits as long as the node's
 // SnapshotProgress keeps rising from start, because asking another node would make that one read its state too.
-func (t *groupTransfer) await(ctx context.Context, s *backupSource, op string, start uint64, into any) error {
+func (t *groupTransfer) await(ctx context.Context, s *admin.Conn, op string, start uint64, into any) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var text []byte
 	done := make(chan error, 1)
 	go func() {
 		var err error
-		text, err = s.conn.AdminOf(ctx, t.group, op)
+		text, err = s.AdminOf(ctx, t.group, op)
 		done <- err
 	}()
 	for seen, moved := start, time.Now(); time.Since(moved) < t.limit; {
@@ -250,7 +262,7 @@ func (t *groupTransfer) await(ctx context.Context, s *backupSource, op string, s
 		case <-time.After(t.stall / 10):
 		}
 		var status engine.Status
-		if err := s.askJSON(ctx, t.stall, t.group, "status", &status); err != nil {
+		if err := t.status(ctx, s, &status); err != nil {
 			return err
 		}
 		if status.SnapshotProgress > seen {

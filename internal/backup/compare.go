@@ -1,4 +1,4 @@
-package operate
+package backup
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/internal/health"
 	"github.com/paxbench/paxbench/internal/nodeconfig"
 	"github.com/paxbench/paxbench/wire"
@@ -27,15 +28,15 @@ var errDiverged = errors.New("the replicas differ, and no majority of the member
 
 // soundSources returns the sources whose state equals that of a majority of the members. If the states cannot be
 // compared, it says so, and returns all sources.
-func (t *groupTransfer) soundSources(ctx context.Context, p readPoint) ([]*backupSource, error) {
+func (t *groupTransfer) soundSources(ctx context.Context, p readPoint) (admin.Conns, error) {
 	var best health.Agreement
 	for attempt, more := 0, true; attempt < compareAttempts && more && !best.Content && ctx.Err() == nil; attempt++ {
 		statuses, at := t.statuses(ctx, p)
 		voters := votersOf(p, statuses)
-		if len(voters) == 1 && statuses[p.by] != nil && len(statuses) == 1 {
+		if len(voters) == 1 && statuses[p.By] != nil && len(statuses) == 1 {
 			return t.sources, nil // there is nothing to compare with
 		}
-		if at != p.slot || attempt > 0 { // the log may be growing, so aim at a slot that no replica has passed
+		if at != p.Slot || attempt > 0 { // the log may be growing, so aim at a slot that no replica has passed
 			time.Sleep(comparePause << min(attempt, 4))
 			before := at
 			statuses, at = t.statuses(ctx, p)
@@ -51,7 +52,7 @@ func (t *groupTransfer) soundSources(ctx context.Context, p readPoint) ([]*backu
 	case best.Sides != nil:
 		var sides []string
 		for _, side := range best.Sides {
-			sides = append(sides, nodeList(side))
+			sides = append(sides, admin.NodeList(side))
 		}
 		return nil, fmt.Errorf("%w: the state of %s\n  start the members that are down. If none is, decide which state "+
 			"is right, and create a new cluster from that node's directory ('paxbench refound')", errDiverged,
@@ -64,28 +65,28 @@ func (t *groupTransfer) soundSources(ctx context.Context, p readPoint) ([]*backu
 	}
 	if best.Odd != nil {
 		t.warnf("group %d: the state of %s differs from the majority's, and is not copied: stop such a node, move the "+
-			"directory 'state' and the files snap/snap-* out of its --data-dir, and %s", t.group, nodeList(best.Odd),
-			rebuildRemedy)
+			"directory 'state' and the files snap/snap-* out of its --data-dir, and %s", t.group, admin.NodeList(best.Odd),
+			admin.RebuildRemedy)
 	}
-	return slices.DeleteFunc(slices.Clone(t.sources), func(s *backupSource) bool {
+	return slices.DeleteFunc(slices.Clone(t.sources), func(s *admin.Conn) bool {
 		return !slices.Contains(best.Sound, s.Node)
 	}), nil
 }
 
 // statuses returns the status of each source that has the group's log, and the highest slot that one knows to be chosen. It
 // drops the sources that do not answer.
-func (t *groupTransfer) statuses(ctx context.Context, p readPoint) (map[*backupSource]*engine.Status, wire.Slot) {
+func (t *groupTransfer) statuses(ctx context.Context, p readPoint) (map[*admin.Conn]*engine.Status, wire.Slot) {
 	all, errs := make([]engine.Status, len(t.sources)), make([]error, len(t.sources))
 	var wait sync.WaitGroup
 	for i, s := range t.sources {
-		wait.Go(func() { errs[i] = s.askJSON(ctx, t.stall, t.group, "status", &all[i]) })
+		wait.Go(func() { errs[i] = t.status(ctx, s, &all[i]) })
 	}
 	wait.Wait()
-	statuses, at := map[*backupSource]*engine.Status{}, p.slot
+	statuses, at := map[*admin.Conn]*engine.Status{}, p.Slot
 	for i, s := range slices.Clone(t.sources) {
 		if errs[i] != nil && ctx.Err() == nil {
 			t.warnf("group %d: no copy from %v: %v", t.group, s, errs[i])
-			t.drop(func(o *backupSource) bool { return o == s })
+			t.drop(func(o *admin.Conn) bool { return o == s })
 		} else if errs[i] == nil && p.sameLog(s, &all[i]) {
 			statuses[s], at = &all[i], max(at, all[i].Applied, all[i].Chosen)
 		}
@@ -94,9 +95,9 @@ func (t *groupTransfer) statuses(ctx context.Context, p readPoint) (map[*backupS
 }
 
 // votersOf returns the members that have a state.
-func votersOf(p readPoint, statuses map[*backupSource]*engine.Status) map[wire.NodeID]bool {
+func votersOf(p readPoint, statuses map[*admin.Conn]*engine.Status) map[wire.NodeID]bool {
 	voters := map[wire.NodeID]bool{}
-	for id := range p.by.Members {
+	for id := range p.By.Members {
 		voters[id] = true
 	}
 	for _, status := range statuses {
@@ -108,7 +109,7 @@ func votersOf(p readPoint, statuses map[*backupSource]*engine.Status) map[wire.N
 }
 
 // compare asks the sources for their digests of slot at. more reports whether another attempt may get more of them.
-func (t *groupTransfer) compare(ctx context.Context, at wire.Slot, statuses map[*backupSource]*engine.Status,
+func (t *groupTransfer) compare(ctx context.Context, at wire.Slot, statuses map[*admin.Conn]*engine.Status,
 	voters map[wire.NodeID]bool) (a health.Agreement, more bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wait sync.WaitGroup

@@ -1,4 +1,4 @@
-package operate
+package diagnose
 
 import (
 	"fmt"
@@ -21,7 +21,7 @@ func sizeText(n uint64) string {
 }
 
 // storeTable returns the table of the nodes' states, or "" if no node reports its size.
-func (s *StatusAnswer) storeTable() string {
+func (s *Status) storeTable() string {
 	t, rows := tabular.Table{Head: []string{"NODE", "KEYS", "DELETED", "STATE", "QUOTA", "STORE FILES", "SNAPSHOT NEEDS"}}, 0
 	for _, m := range s.all() {
 		if st := m.Store; st != (health.Store{}) {
@@ -37,10 +37,10 @@ func (s *StatusAnswer) storeTable() string {
 }
 
 // quotaFindings reports a state that is about to reach its quota. All replicas have the same, so one finding is enough.
-func (s *StatusAnswer) quotaFindings() []finding {
+func (s *Status) quotaFindings() []Finding {
 	for _, m := range s.inspectedNodes() {
 		if m.Store.QuotaUsed >= quotaNearlyUsed {
-			return []finding{{What: fmt.Sprintf("the store has used %.0f%% of its quota; at the quota, it refuses writes "+
+			return []Finding{{What: fmt.Sprintf("the store has used %.0f%% of its quota; at the quota, it refuses writes "+
 				"that would grow it", 100*m.Store.QuotaUsed),
 				Do: "raise serve --kv-quota on all nodes, or delete keys and then run\n" + s.compactCommand()}}
 		}
@@ -49,7 +49,7 @@ func (s *StatusAnswer) quotaFindings() []finding {
 }
 
 // compactionNotes advises a compaction if most keys are deleted ones. It is not a finding, because no node is at risk.
-func (s *StatusAnswer) compactionNotes() []string {
+func (s *Status) compactionNotes() []string {
 	for _, m := range s.inspectedNodes() {
 		if st := m.Store; st.DeletedKeys > st.Keys && st.DeletedKeys >= deletedThreshold {
 			return []string{fmt.Sprintf("%s of %s keys are deleted ones, and still take space. Set serve "+
@@ -60,4 +60,4 @@ func (s *StatusAnswer) compactionNotes() []string {
 	return nil
 }
 
-func (s *StatusAnswer) compactCommand() string { return "paxbench kv compact " + s.targetFlags() }
+func (s *Status) compactCommand() string { return "paxbench kv compact " + s.targetFlags() }

@@ -1,4 +1,4 @@
-package operate
+package backup
 
 import (
 	"bytes"
@@ -17,6 +17,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/internal/backupfile"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -105,10 +106,10 @@ func copyFakesWith(ctx context.Context, t *testing.T, mode string, nodes []fakeN
 		nodes[i].t, nodes[i].id, nodes[i].mode, nodes[i].born = t, wire.NodeID(i+1), mode, time.Now()
 	}
 	c := &copier{warnf: warnf, stall: backupStall}
-	c.dial = func(context.Context) (sources []*backupSource, _ error) {
+	c.dial = func(context.Context) (sources admin.Conns, _ error) {
 		for i := range nodes {
 			n := &nodes[i]
-			sources = append(sources, &backupSource{conn: n, addr: "fake", target: true,
+			sources = append(sources, &admin.Conn{Session: n, Addr: "fake", Target: true,
 				Welcome: client.Welcome{Node: n.id, Groups: 2, Founding: n.uuid}})
 		}
 		return sources, nil
@@ -194,8 +195,8 @@ func TestBackupSources(t *testing.T) {
 		"empty group":       {[]fakeNode{{slots: slots{9, 0}, confirms: true}}, "node 1 slot 9;node 1 slot 0;"},
 
 		"another cluster's node": {[]fakeNode{stranger, follower, leader}, from2},
-		"two working clusters":   {[]fakeNode{alone, follower, leader}, errSeveralClusters.Error()},
-		"only the other works":   {[]fakeNode{alone, follower}, errSeveralClusters.Error()},
+		"two working clusters":   {[]fakeNode{alone, follower, leader}, admin.ErrSeveralClusters.Error()},
+		"only the other works":   {[]fakeNode{alone, follower}, admin.ErrSeveralClusters.Error()},
 
 		"hangs at once":  {[]fakeNode{{uuid: "a", slots: now, hangs: "status"}, follower, leader}, from2},
 		"hangs in state": {[]fakeNode{{uuid: "a", slots: now, hangs: "backup 9"}, follower, leader}, from2},

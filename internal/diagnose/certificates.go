@@ -1,4 +1,4 @@
-package operate
+package diagnose
 
 import (
 	"fmt"
@@ -6,29 +6,29 @@ import (
 	"strings"
 	"time"
 
-	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
 // authorityNoticeMax limits how far in advance the status command warns that a certificate authority will expire.
 const authorityNoticeMax = 60 * 24 * time.Hour
 
-// rolloverSteps refers to the procedure for replacing a certificate authority.
-const rolloverSteps = `"Replace the authority" in docs/operate/security.md`
+// RolloverSteps refers to the procedure for replacing a certificate authority.
+const RolloverSteps = `"Replace the authority" in docs/operate/security.md`
 
 // certificateFindings returns the problems of a reachable member's certificate. Established connections hide these
 // problems until a node restarts.
-func (s *StatusAnswer) certificateFindings(m *StatusMember) (all []finding) {
+func (s *Status) certificateFindings(m *Member) (all []Finding) {
 	add := func(bad bool, do, what string, args ...any) {
 		if bad {
-			what = cli.PackageNames.ReplaceAllString(fmt.Sprintf(what, args...), "$1")
-			all = append(all, finding{m.Node, fmt.Sprintf("node %d %s", m.Node, what), do})
+			what = plaintext.WithoutPackages(fmt.Sprintf(what, args...))
+			all = append(all, Finding{m.Node, fmt.Sprintf("node %d %s", m.Node, what), do})
 		}
 	}
 	const renew = "replace the files that its --tls names; it needs no restart"
 	st, now := m.Status, time.Now().Unix()
 	lifetime := st.CertificateUntil - st.CertificateFrom
 	add(st.CertificateUntil != 0 && st.CertificateUntil-now < lifetime/10, renew,
-		"has a certificate that expires on %s", certificateDate(time.Unix(st.CertificateUntil, 0)))
+		"has a certificate that expires on %s", CertificateDate(time.Unix(st.CertificateUntil, 0)))
 	c := st.Certificate
 	if c == nil {
 		return all
@@ -37,17 +37,17 @@ func (s *StatusAnswer) certificateFindings(m *StatusMember) (all []finding) {
 	add(c.Refused != "", "correct the files that its --tls names. Until then, do not restart it: it would not start",
 		"refuses its renewed certificate and keeps the previous one: %s", c.Refused)
 	notice := min(max(lifetime, c.AuthorityUntil-c.AuthorityFrom)/10, int64(authorityNoticeMax/time.Second))
-	add(c.AuthorityUntil != 0 && c.AuthorityUntil-now < notice, "follow "+rolloverSteps+"; it needs no restart",
-		"has a certificate whose authority expires on %s", certificateDate(time.Unix(c.AuthorityUntil, 0)))
+	add(c.AuthorityUntil != 0 && c.AuthorityUntil-now < notice, "follow "+RolloverSteps+"; it needs no restart",
+		"has a certificate whose authority expires on %s", CertificateDate(time.Unix(c.AuthorityUntil, 0)))
 	distrust := s.distrusting(c.Chain)
-	add(len(distrust) > 0, "add that authority to their ca.crt, as in "+rolloverSteps,
+	add(len(distrust) > 0, "add that authority to their ca.crt, as in "+RolloverSteps,
 		"has a certificate from an authority that is not trusted by %s", strings.Join(distrust, ", "))
 	return all
 }
 
 // distrusting returns the names of the nodes that would reject the given certificate chain, because they trust none of
 // its certificates. It omits nodes that have not reported what they trust.
-func (s *StatusAnswer) distrusting(chain []string) (nodes []string) {
+func (s *Status) distrusting(chain []string) (nodes []string) {
 	for _, m := range s.all() {
 		if !m.Answers || m.Status.Certificate == nil || len(chain) == 0 {
 			continue
@@ -60,4 +60,5 @@ func (s *StatusAnswer) distrusting(chain []string) (nodes []string) {
 	return nodes
 }
 
-func certificateDate(t time.Time) string { return t.UTC().Format("2006-01-02 at 15:04 UTC") }
+// CertificateDate formats the time at which a certificate expires.
+func CertificateDate(t time.Time) string { return t.UTC().Format("2006-01-02 at 15:04 UTC") }

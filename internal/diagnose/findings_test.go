@@ -1,16 +1,15 @@
-package operate
+package diagnose
 
 import (
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/internal/health"
 	"github.com/paxbench/paxbench/wire"
@@ -35,109 +34,113 @@ func TestStatusFindings(t *testing.T) {
 		state, want string
 		change      func(m []admin.Replica)
 	}{
-		"healthy":      {stateOK, "", func([]admin.Replica) {}},
-		"older builds": {stateOK, "", func(m []admin.Replica) { m[1].Status.Heard, m[1].Status.NodeStatus = 0, engine.NodeStatus{} }},
-		"a busy moment": {stateOK, "", func(m []admin.Replica) {
+		"healthy":      {StateOK, "", func([]admin.Replica) {}},
+		"older builds": {StateOK, "", func(m []admin.Replica) { m[1].Status.Heard, m[1].Status.NodeStatus = 0, engine.NodeStatus{} }},
+		"a busy moment": {StateOK, "", func(m []admin.Replica) {
 			m[0].Status.Chosen, m[0].Status.Heard, m[0].Status.Applied = 90000, 90000, 90000
 			m[2].Status.Applied = 940
 		}},
-		"a young certificate": {stateOK, "", func(m []admin.Replica) {
+		"a young certificate": {StateOK, "", func(m []admin.Replica) {
 			m[1].Status.CertificateFrom, m[1].Status.CertificateUntil = time.Now().Unix()-3600, time.Now().Unix()+3600
 		}},
-		"an old certificate": {stateAttention, "has a certificate that expires on", func(m []admin.Replica) {
+		"an old certificate": {StateAttention, "has a certificate that expires on", func(m []admin.Replica) {
 			m[1].Status.CertificateFrom, m[1].Status.CertificateUntil = time.Now().Unix()-36000, time.Now().Unix()+3600
 		}},
-		"suspect": {stateAttention, "until it has recovered: torn; 1 of 2", func(m []admin.Replica) {
+		"suspect": {StateAttention, "until it has recovered: torn; 1 of 2", func(m []admin.Replica) {
 			m[1].Status.Role, m[1].Status.Suspect, m[1].Status.Healing, m[1].Status.HealQuorum = "suspect", "torn", 1, 2
 		}},
-		"time ahead": {stateAttention, "behind the replicated time", func(m []admin.Replica) {
+		"time ahead": {StateAttention, "behind the replicated time", func(m []admin.Replica) {
 			m[1].Status.TimeAheadNanos = int64(time.Hour)
 		}},
-		"full disk":      {stateAttention, "does not vote: the disk is full", func(m []admin.Replica) { m[1].Status.Waiting = "the disk is full" }},
-		"slow disk":      {stateOK, "has a slow disk: a write takes 700 ms", func(m []admin.Replica) { m[1].Status.LastWriteNanos = 7e8 }},
-		"hung disk":      {stateAttention, "has not finished a write for 7.00 s", func(m []admin.Replica) { m[1].Status.WriteNanos = 7e9 }},
-		"low disk space": {stateAttention, "has 1.00 MiB left on its disk", func(m []admin.Replica) { m[1].Status.DiskFree = 1 << 20 }},
-		"snapshots":      {stateAttention, "cannot write a snapshot: why", func(m []admin.Replica) { m[1].Status.SnapshotError = "why" }},
-		"log full":       {stateNoWrites, "accepts no command", func(m []admin.Replica) { m[0].Status.LogFull = true }},
-		"state machine":  {stateAttention, "StateMachine.Apply", func(m []admin.Replica) { m[1].Status.Busy = "StateMachine.Apply" }},
-		"two lost nodes": {stateAttention, "members add 7=HOST:PORT --targets n1:7001 --cluster-id 7\n      paxbench members remove 3", func(m []admin.Replica) {
+		"full disk":      {StateAttention, "does not vote: the disk is full", func(m []admin.Replica) { m[1].Status.Waiting = "the disk is full" }},
+		"slow disk":      {StateOK, "has a slow disk: a write takes 700 ms", func(m []admin.Replica) { m[1].Status.LastWriteNanos = 7e8 }},
+		"hung disk":      {StateAttention, "has not finished a write for 7.00 s", func(m []admin.Replica) { m[1].Status.WriteNanos = 7e9 }},
+		"low disk space": {StateAttention, "has 1.00 MiB left on its disk", func(m []admin.Replica) { m[1].Status.DiskFree = 1 << 20 }},
+		"snapshots":      {StateAttention, "cannot write a snapshot: why", func(m []admin.Replica) { m[1].Status.SnapshotError = "why" }},
+		"log full":       {StateNoWrites, "accepts no command", func(m []admin.Replica) { m[0].Status.LogFull = true }},
+		"state machine":  {StateAttention, "StateMachine.Apply", func(m []admin.Replica) { m[1].Status.Busy = "StateMachine.Apply" }},
+		"two lost nodes": {StateAttention, "members add 7=HOST:PORT --targets n1:7001 --cluster-id 7\n      paxbench members remove 3", func(m []admin.Replica) {
 			m[0].Status.LastID = 5
 			m[1].Err, m[2].Err = errors.New("no"), errors.New("no")
 		}},
-		"fixed members": {stateAttention, "once with --rejoin", func(m []admin.Replica) { m[0].Status.FixedMembers, m[2].Err = true, errors.New("no") }},
-		"a large quorum": {stateNoWrites, "2 of 3 members can vote, and 3 are needed", func(m []admin.Replica) {
+		"fixed members": {StateAttention, "once with --rejoin", func(m []admin.Replica) { m[0].Status.FixedMembers, m[2].Err = true, errors.New("no") }},
+		"a large quorum": {StateNoWrites, "2 of 3 members can vote, and 3 are needed", func(m []admin.Replica) {
 			for i := range m {
 				m[i].Status.Role, m[i].Status.Leader, m[i].Status.Needed = "probing", 0, 3
 			}
 			m[0].Err = errors.New("no")
 		}},
-		"a removed node": {stateAttention, "members add 6=HOST:PORT", func(m []admin.Replica) { m[0].Status.LastID, m[2].Err = 5, errors.New("no") }},
-		"lags":           {stateAttention, "lags by 900 slots", func(m []admin.Replica) { m[1].Status.Applied = 100 }},
-		"cut off from the leader": {stateAttention, "does not follow the leader", func(m []admin.Replica) {
+		"a removed node": {StateAttention, "members add 6=HOST:PORT", func(m []admin.Replica) { m[0].Status.LastID, m[2].Err = 5, errors.New("no") }},
+		"lags":           {StateAttention, "lags by 900 slots", func(m []admin.Replica) { m[1].Status.Applied = 100 }},
+		"cut off from the leader": {StateAttention, "does not follow the leader", func(m []admin.Replica) {
 			m[1].Status.Leader, m[1].Status.Heard, m[1].Status.Applied = 0, 100, 100
 		}},
-		"leader not reached":  {stateAttention, "node 1 is the leader according to the others", func(m []admin.Replica) { m[0].Err, m[0].Status = errors.New("no"), engine.Status{} }},
-		"only leader reached": {stateAttention, "node 2 does not answer", func(m []admin.Replica) { m[1].Err, m[2].Err = errors.New("no"), errors.New("no") }},
-		"not yet with TLS": {stateAttention, "leave the certificate out (--tls), or give the node one\n    the node is running", func(m []admin.Replica) {
+		"leader not reached":  {StateAttention, "node 1 is the leader according to the others", func(m []admin.Replica) { m[0].Err, m[0].Status = errors.New("no"), engine.Status{} }},
+		"only leader reached": {StateAttention, "node 2 does not answer", func(m []admin.Replica) { m[1].Err, m[2].Err = errors.New("no"), errors.New("no") }},
+		"not yet with TLS": {StateAttention, "leave the certificate out (--tls), or give the node one\n    the node is running", func(m []admin.Replica) {
 			m[1].Err = fmt.Errorf("n2:7001 %w", transport.ErrNoTLS)
 		}},
-		"groups": {stateOK, "", func(m []admin.Replica) {
+		"groups": {StateOK, "", func(m []admin.Replica) {
 			for i := range m {
 				m[i].Status.Groups, m[i].Groups = 3, &engine.GroupsStatus{Node: m[i].Node, Leaders: []wire.NodeID{1, 2, 3}, Members: []engine.GroupsMembers{{Groups: []wire.GroupID{1, 2, 3}}}}
 			}
 		}},
-		"a group without a leader": {stateNoWrites, "group 3 is without a leader", func(m []admin.Replica) {
+		"a group without a leader": {StateNoWrites, "group 3 is without a leader", func(m []admin.Replica) {
 			for i := range m {
 				m[i].Status.Groups, m[i].Groups = 3, &engine.GroupsStatus{Node: m[i].Node, Leaders: []wire.NodeID{1, 2, 0}}
 			}
 		}},
-		"another number of groups": {stateAttention, "node 2 was bootstrapped with fewer groups", func(m []admin.Replica) {
+		"another number of groups": {StateAttention, "node 2 was bootstrapped with fewer groups", func(m []admin.Replica) {
 			for i := range m {
 				m[i].Status.Groups, m[i].Groups = 3, &engine.GroupsStatus{Node: m[i].Node, Leaders: []wire.NodeID{1, 3, 3}}
 			}
 			m[1].Status.Groups, m[1].Groups = 1, nil
 		}},
-		"election": {stateNoWrites, "an election is in progress", func(m []admin.Replica) {
+		"election": {StateNoWrites, "an election is in progress", func(m []admin.Replica) {
 			for i := range m {
 				m[i].Status.Role, m[i].Status.Leader = "probing", 0
 			}
 		}},
 	} {
-		s := diagnose(&statusConfig{clusterID: 7}, members(x.change))
-		text := s.text()
-		if s.State != x.state || !strings.Contains(text, x.want) || (x.state == stateOK) != (len(s.Attention) == 0) {
+		s := diagnose(members(x.change), nil, 7, "")
+		text := s.Text()
+		if s.State != x.state || !strings.Contains(text, x.want) || (x.state == StateOK) != (len(s.Attention) == 0) {
 			t.Errorf("%s: %s\n%s", what, s.State, text)
 		}
 	}
-	s := diagnose(&statusConfig{clusterID: 7}, members(func(m []admin.Replica) {
+	s := diagnose(members(func(m []admin.Replica) {
 		for i := range m {
 			m[i].Status.Mode, m[i].Status.Role, m[i].Status.Leader, m[i].Status.Ballot = "basic", "proposer", m[i].Node, 0
 		}
-	}))
-	if s.State != stateOK || !strings.Contains(s.text(), "3 nodes propose") {
-		t.Errorf("without a leader: %s", s.text())
+	}), nil, 7, "")
+	if s.State != StateOK || !strings.Contains(s.Text(), "3 nodes propose") {
+		t.Errorf("without a leader: %s", s.Text())
 	}
-	s = diagnose(&statusConfig{clusterID: 7}, members(func(m []admin.Replica) { m[1].Status.Version = "v2" }))
-	if s.State != stateOK || !strings.Contains(s.text(), "v1 on 1, 3; v2 on 2") {
-		t.Errorf("an upgrade: %s", s.text())
+	s = diagnose(members(func(m []admin.Replica) { m[1].Status.Version = "v2" }), nil, 7, "")
+	if s.State != StateOK || !strings.Contains(s.Text(), "v1 on 1, 3; v2 on 2") {
+		t.Errorf("an upgrade: %s", s.Text())
 	}
 }
 
 // TestStatusAdvisesAnAdmin checks that the membership commands that status suggests use the caller's certificate only
 // if it has the admin role.
 func TestStatusAdvisesAnAdmin(t *testing.T) {
-	t.Chdir(t.TempDir())
-	a := &app{App: &cli.App{Out: io.Discard, Err: io.Discard}}
-	if code := a.Execute(newCert(a), []string{}); code != cli.ExitOK {
-		t.Fatalf("cert: exit %d", code)
+	dir := t.TempDir()
+	ca, err := certs.OpenAuthority(dir, time.Hour)
+	if err != nil {
+		t.Fatal(err)
 	}
-	for own, want := range map[string]string{"certs/client-read": "ADMIN-CERTIFICATE", "certs/client-admin": "certs/client-admin"} {
-		nodes, err := cli.TargetNodes("status", []string{"n1:7001"}, 7, own)
+	for role, want := range map[certs.Role]string{certs.Read: "ADMIN-CERTIFICATE", certs.Admin: "own"} {
+		if err := ca.Issue("client", certs.Identity{Role: role}, time.Hour); err != nil {
+			t.Fatal(err)
+		}
+		config, err := certs.Beside(dir + "/client").Load()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if at := diagnose(&statusConfig{clusterID: 7, tls: own, nodes: nodes}, &admin.Found{}).targetFlags(); !strings.HasSuffix(at, " --tls "+want) {
-			t.Errorf("%s: %s", own, at)
+		at := diagnose(&admin.Found{}, nil, 7, adminTLS(admin.Nodes{TLS: config}, "own")).targetFlags()
+		if !strings.HasSuffix(at, " --tls "+want) {
+			t.Errorf("%v: %s", role, at)
 		}
 	}
 }
@@ -155,7 +158,7 @@ func TestCertificateFindings(t *testing.T) {
 		"whose authority expires":       func(c *engine.CertificateStatus) { c.AuthorityFrom, c.AuthorityUntil = now, now+day },
 		"that is not trusted by node 2": func(c *engine.CertificateStatus) { c.Chain, c.Trusts = []string{"b"}, []string{"a", "b"} },
 	} {
-		s := &StatusAnswer{Members: []StatusMember{{Node: 1}, {Node: 2}}}
+		s := &Status{Members: []Member{{Node: 1}, {Node: 2}}}
 		for i := range s.Members {
 			s.Members[i].Answers, s.Members[i].Status = true, &engine.Status{NodeStatus: engine.NodeStatus{
 				CertificateFrom: now, CertificateUntil: now + 365*day,
@@ -183,28 +186,13 @@ func TestStatusOfStore(t *testing.T) {
 		{health.Store{QuotaUsed: 0.95}, "95% of its quota", ""},
 		{health.Store{Keys: 1e4, DeletedKeys: 1e5}, "", "paxbench kv compact --targets a:1"},
 	} {
-		m := StatusMember{Node: 1, Addr: "a:1", Answers: true, Store: x.store,
+		m := Member{Node: 1, Addr: "a:1", Answers: true, Store: x.store,
 			Status: &engine.Status{Leader: 1, NodeStatus: engine.NodeStatus{DiskFree: 1 << 30, DiskSize: 1 << 31}}}
-		s := &StatusAnswer{Leader: 1, Members: []StatusMember{m}, seen: &inspection{}}
+		s := &Status{Leader: 1, Members: []Member{m}, seen: &inspection{}}
 		findings, notes := append(s.memberFindings(&m), s.quotaFindings()...), s.compactionNotes()
 		if (len(findings) > 0) != (x.finding != "") || !strings.Contains(fmt.Sprint(findings), x.finding) ||
 			(len(notes) > 0) != (x.note != "") || !strings.Contains(fmt.Sprint(notes), x.note) {
 			t.Errorf("%+v: %v, %v", x.store, findings, notes)
-		}
-	}
-}
-
-// TestStatusEscapes checks that control characters from remote nodes are printed as visible text.
-func TestStatusEscapes(t *testing.T) {
-	const escapes = "\x1b[2J\u009b"
-	for _, format := range []string{"text", "json"} {
-		var out strings.Builder
-		answer := &StatusAnswer{Attention: []finding{{What: escapes}}, Notes: []string{escapes}}
-		if err := (&statusConfig{format: format}).show(&out, answer, nil); err != nil {
-			t.Fatal(err)
-		}
-		if text := out.String(); strings.ContainsAny(text, "\x1b\u009b") || !strings.Contains(text, "[2J") {
-			t.Errorf("--format %s printed %q", format, text)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package operate
+package diagnose
 
 import (
 	"cmp"
@@ -14,8 +14,8 @@ import (
 // leadsColumn is the index of the LEADS column, just before LAG. The column only appears for a multi-group cluster.
 const leadsColumn = 6
 
-// text formats the status for humans: a summary line, a table of the members, and the findings.
-func (s *StatusAnswer) text() string {
+// Text formats the status for humans: a summary line, a table of the members, and the findings.
+func (s *Status) Text() string {
 	var b strings.Builder
 	answer, propose := 0, 0
 	for _, m := range s.Members {
@@ -37,10 +37,10 @@ func (s *StatusAnswer) text() string {
 	case propose > 1:
 		leads = fmt.Sprintf("%d nodes propose", propose)
 	}
-	state := map[string]string{stateOK: "nothing needs attention",
-		stateAttention: "it works, but something needs attention", stateNoWrites: "IT ACCEPTS NO WRITES"}[s.State]
+	state := map[string]string{StateOK: "nothing needs attention",
+		StateAttention: "it works, but something needs attention", StateNoWrites: "IT ACCEPTS NO WRITES"}[s.State]
 	switch {
-	case s.State != stateOK:
+	case s.State != StateOK:
 	case !s.MayStopOne:
 		state += ", but no failure is tolerated: the cluster needs every member"
 	case len(s.Unchecked) > 0:
@@ -81,7 +81,7 @@ func (s *StatusAnswer) text() string {
 }
 
 // cells returns the member's table row. A value that an older build does not report is shown as a dash.
-func (m *StatusMember) cells() []string {
+func (m *Member) cells() []string {
 	id := fmt.Sprint(m.Node)
 	if !m.Answers {
 		return []string{id, m.Addr, "no answer"}
