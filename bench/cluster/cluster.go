@@ -7,10 +7,14 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
+	"os"
+	"os/exec"
 
 	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/bench/internal/launch"
+	"github.com/paxbench/paxbench/internal/child"
 )
 
 type (
@@ -39,6 +43,29 @@ func Start(ctx context.Context, config Config) (*Cluster, error) { return launch
 
 // ReservePort reserves an unused port.
 func ReservePort() (*Port, error) { return host.ReservePort() }
+
+// Piped is a process with pipes to its standard input and output.
+type Piped = host.Piped
+
+// StartProcess starts a child process that dies when this process does. ended receives the result of cmd.Wait.
+func StartProcess(cmd *exec.Cmd) (ended <-chan error, err error) { return host.StartProcess(cmd) }
+
+// StartPiped is like StartProcess but connects pipes to the child.
+func StartPiped(cmd *exec.Cmd) (*Piped, error) { return host.StartPiped(cmd) }
+
+// StartSelf runs a subcommand of binary, or of the running program if binary is empty, with pipes. The child shares
+// this process's standard error.
+func StartSelf(binary, command string) (*Piped, error) {
+	cmd := exec.Command(cmp.Or(binary, SelfBinary), command)
+	cmd.Stderr, cmd.Env = os.Stderr, child.Env(os.Environ())
+	return StartPiped(cmd)
+}
+
+// Tie configures cmd so that the child gets its own process group and, on Linux, dies with the thread that starts it.
+func Tie(cmd *exec.Cmd) { child.Tie(cmd, child.Single) }
+
+// ChildEnv returns environ without the PAXBENCH_ variables.
+func ChildEnv(environ []string) []string { return child.Env(environ) }
 
 // WithProcs returns environ with GOMAXPROCS set to n, or environ unchanged if n is 0.
 func WithProcs(environ []string, n int) []string { return host.WithProcs(environ, n) }

@@ -1,13 +1,13 @@
-package cluster
+package host
 
 import (
-	"cmp"
 	"io"
-	"os"
 	"os/exec"
 
 	"github.com/paxbench/paxbench/internal/child"
 )
+
+// This file offers package child in the form that package cluster has released.
 
 // StartProcess starts a child process that dies when this process does. ended receives the result of cmd.Wait.
 func StartProcess(cmd *exec.Cmd) (ended <-chan error, err error) {
@@ -51,17 +51,3 @@ func (p *Piped) End() {
 	<-p.Ended
 	_ = p.Out.Close()
 }
-
-// StartSelf runs a subcommand of binary, or of the running program if binary is empty, with pipes. The child shares
-// this process's standard error.
-func StartSelf(binary, command string) (*Piped, error) {
-	cmd := exec.Command(cmp.Or(binary, SelfBinary), command)
-	cmd.Stderr, cmd.Env = os.Stderr, child.Env(os.Environ())
-	return StartPiped(cmd)
-}
-
-// Tie configures cmd so that the child gets its own process group and, on Linux, dies with the thread that starts it.
-func Tie(cmd *exec.Cmd) { child.Tie(cmd, child.Single) }
-
-// ChildEnv returns environ without the PAXBENCH_ variables.
-func ChildEnv(environ []string) []string { return child.Env(environ) }
