@@ -92,6 +92,8 @@ var layers = map[string]layer{
 		"engine/internal/notice", "engine/internal/clock", "wire"}, closed: true},
 	"internal/kvhttp": {imports: []string{"engine", "engine/kv/kvclient", "engine/transport", "internal/openfiles",
 		"engine/kv", "wire"}},
+	"internal/nodehttp": {imports: []string{"engine", "engine/kv/kvclient", "engine/prom", "internal/httpserver",
+		"internal/kvhttp", "wire"}},
 	"engine/prom": {imports: []string{"engine"}},
 	"engine/client": {imports: []string{"engine/api", "engine/internal/job", "engine/internal/clock",
 		"engine/transport", "batching", "wire"}},
@@ -141,6 +143,7 @@ var layers = map[string]layer{
 	"bench/internal/runner": {imports: []string{"bench", "bench/internal/host", "bench/internal/fault",
 		"internal/rounds"}},
 
+	"internal/bench/sides": {imports: []string{"bench", "bench/cluster"}, closed: true},
 	"internal/bench/systems": {imports: []string{"bench", "bench/cluster", "internal/rounds"},
 		closed: true}, // cmd cannot import bench/internal
 	"internal/admin": {imports: []string{"engine", "engine/client", "engine/paxos", "engine/transport", "wire"},
@@ -157,7 +160,7 @@ var layers = map[string]layer{
 
 	// Only measure and main may import bench: a change to the benchmark must not change how a production node runs.
 	"cmd": {imports: append([]string{"cmd/paxbench/internal/operate", "cmd/paxbench/internal/kv", "bench", "bench/cluster",
-		"internal/bench/systems", "engine/history", "engine/sim"}, operatorImports...)},
+		"internal/bench/systems", "internal/bench/sides", "engine/history", "engine/sim"}, operatorImports...)},
 	"cmd/paxbench/internal/operate": {imports: operatorImports},
 	"cmd/paxbench/internal/kv":      {imports: operatorImports},
 	"cmd/paxbench/internal/cli":     {imports: operatorImports},
@@ -171,7 +174,7 @@ var layers = map[string]layer{
 
 var operatorImports = []string{
 	"cmd/paxbench/internal/cli", "engine", "engine/prom", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv",
-	"engine/client", "engine/kv/diskkv", "engine/kv/kvclient", "internal/kvhttp", "internal/httpserver", "internal/lockrun",
+	"engine/client", "engine/kv/diskkv", "engine/kv/kvclient", "internal/kvhttp", "internal/nodehttp", "internal/lockrun",
 	"batching", "wire", "internal/bounded", "internal/health", "internal/newdir",
 	"internal/diagnose", "internal/members", "internal/backup",
 	"internal/plaintext", "internal/backupfile", "internal/admin", "internal/nodeconfig", "internal/buildinfo",
@@ -219,7 +222,7 @@ var pure = []string{
 
 // monitors lists the layers that may import the Prometheus client. Programs that embed the engine choose their own
 // metrics library.
-var monitors = []string{"internal/kvhttp", "engine/prom", "cmd", "cmd/paxbench/internal/operate"}
+var monitors = []string{"internal/kvhttp", "engine/prom", "internal/nodehttp", "cmd"}
 
 // unit holds the imports of one package's code, or of its tests.
 type unit struct {

@@ -242,7 +242,7 @@ func unnamed(t types.Type) types.Type {
 var exitCode = regexp.MustCompile(`^[eE]xit[A-Z]`)
 
 func (s *surface) addFile(pkg, file string, f *ast.File, info *types.Info) {
-	command := strings.HasPrefix(pkg, "cmd/paxbench")
+	command := strings.HasPrefix(pkg, "cmd/paxbench") || pkg == "internal/nodehttp"
 	declared := map[ast.Expr]bool{}
 	ast.Inspect(f, func(n ast.Node) bool {
 		switch n := n.(type) {

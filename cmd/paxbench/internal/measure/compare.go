@@ -2,15 +2,10 @@ package measure
 
 import (
 	"cmp"
-	"context"
-	"debug/elf"
 	"errors"
 	"fmt"
-	"io"
 	"math"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,10 +14,9 @@ import (
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/compare"
-	"github.com/paxbench/paxbench/bench/experiment"
-	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/bench/sides"
 	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -31,20 +25,12 @@ import (
 // compareConfig holds the flags of the compare command.
 type compareConfig struct {
 	*experimentConfig
-	flags     [2]string // the values of --a and --b
-	binaries  [2]string
-	names     [2]string // labels for the report; an empty one is derived from the side's binary and flags
-	rounds    int
-	roundsMax int
-	limit     time.Duration
-	detect    float64
-	slices    int
-	slice     time.Duration
-	lockstep  int
-	force     bool
-	foreign   bool // a side measures a system other than our engine
-	options   compare.Options
-	pinned    []*os.File // the sides' executables, held open until the comparison ends
+	flags    [2]string // the values of --a and --b
+	binaries [2]string
+	names    [2]string // labels for the report; an empty one is derived from the side's binary and flags
+	plan     sides.Plan
+	force    bool
+	foreign  bool // a side measures a system other than our engine
 }
 
 // A comparison uses many short runs, because its confidence intervals are computed from the variation between runs.
@@ -107,11 +93,12 @@ violated, 6 inconclusive, 130 interrupted.`,
   paxbench compare results/base results/head --format html > compare.html`,
 		Args: cobra.ArbitraryArgs,
 	}
-	c := &compareConfig{experimentConfig: newExperiment(cmd, ""), options: compare.DefaultOptions()}
+	c := &compareConfig{experimentConfig: newExperiment(cmd, "")}
+	c.plan.Options = compare.DefaultOptions()
 	c.many, c.Load.Duration, c.Load.Warmup = true, compareDuration, compareWarmup
 	cli.Common(cmd, "a b binary-a binary-b rounds threshold gate nodes rate output format")
 	fs := c.fs
-	exact := setting.When(func(setting.Flags) bool { return c.roundsMax <= c.rounds },
+	exact := setting.When(func(setting.Flags) bool { return c.plan.RoundsMax <= c.plan.Rounds },
 		"no pairs are added unless --rounds-max is given and is above --rounds")
 	cli.Add(fs, setting.In("Sides", setting.Table{
 		{Name: "a", Value: &c.flags[0], Usage: "run flags for side A, as one quoted string"},
@@ -125,37 +112,37 @@ violated, 6 inconclusive, 130 interrupted.`,
 		{Name: "name-b", Value: &c.names[1],
 			Usage: "label of side B in the report (default: its executable and flags)"},
 	}), setting.In("Verdict", setting.Table{
-		{Name: "threshold", Value: setting.Parsed(&c.options.Threshold, parseShare), Default: "3%", Kind: "share",
+		{Name: "threshold", Value: setting.Parsed(&c.plan.Options.Threshold, parseShare), Default: "3%", Kind: "share",
 			Usage: "smallest change that counts as a regression"},
-		{Name: "gate", Value: setting.Parsed(&c.options.Gates, parseGates), Kind: "names", List: true,
+		{Name: "gate", Value: setting.Parsed(&c.plan.Options.Gates, parseGates), Kind: "names", List: true,
 			Suggest: compare.TimeNames(),
 			Usage: "timings that can fail the comparison; any of " + strings.Join(compare.TimeNames(), ",") +
 				" (default: throughput,p99,cpu, or p50,p99,cpu with --rate)"},
-		{Name: "detect", Value: setting.Parsed(&c.detect, parseShare), Default: "7%", Kind: "share", Ignored: exact,
+		{Name: "detect", Value: setting.Parsed(&c.plan.Detect, parseShare), Default: "7%", Kind: "share", Ignored: exact,
 			Usage: "smallest regression to detect, with 80% power"},
 		{Name: "force", Value: &c.force,
 			Ignored: setting.When(func(f setting.Flags) bool { return f.Arg(0) == "" },
 				"it applies to recorded files"),
 			Usage: "compare records even if they come from different types of machine"},
 	}), setting.In("Measurement", setting.Table{
-		{Name: "rounds", Value: &c.rounds, Default: compareRounds,
+		{Name: "rounds", Value: &c.plan.Rounds, Default: compareRounds,
 			Range: setting.Between(1, 1<<16, "a comparison needs 6 for a verdict"),
 			Usage: "minimum number of pairs to measure; a verdict needs 6"},
-		{Name: "rounds-max", Value: &c.roundsMax, Default: compareMost,
+		{Name: "rounds-max", Value: &c.plan.RoundsMax, Default: compareMost,
 			Range: setting.Between(1, 1<<16, "a comparison needs 6 for a verdict"),
-			Ignored: setting.When(func(setting.Flags) bool { return c.roundsMax < c.rounds },
+			Ignored: setting.When(func(setting.Flags) bool { return c.plan.RoundsMax < c.plan.Rounds },
 				"--rounds asks for more pairs"),
 			Usage: "maximum number of pairs to measure while trying to reach --detect"},
-		{Name: "limit", Value: &c.limit, Default: compareLimit, Ignored: exact,
+		{Name: "limit", Value: &c.plan.Limit, Default: compareLimit, Ignored: exact,
 			Usage: "time after which no more pairs are added to reach --detect; 0s for no limit"},
-		{Name: "slices", Value: &c.slices, Default: compareSlices,
+		{Name: "slices", Value: &c.plan.Slices, Default: compareSlices,
 			Range: setting.Between(0, 1<<10, "with 0, a pair is two full runs"),
 			Usage: "slices per side in each pair; 0 means that a pair is two full runs"},
-		{Name: "slice", Value: &c.slice, Default: compareSlice,
+		{Name: "slice", Value: &c.plan.Slice, Default: compareSlice,
 			Range:   setting.Between(1, time.Hour, "100ms to 1s is typical"),
 			Ignored: setting.If("slices", "0", "with --slices 0, a pair is two full runs"),
 			Usage:   "duration of one slice"},
-		{Name: "lockstep", Value: &c.lockstep, Default: lockstepRuns,
+		{Name: "lockstep", Value: &c.plan.Lockstep, Default: lockstepRuns,
 			Range: setting.Between(0, 1<<10, "0 skips the exact counts"),
 			Usage: "lockstep runs per side, which provide the exact counts; 0 for none"},
 	}))
@@ -201,7 +188,7 @@ func (a *app) compareRecorded(c *compareConfig, paths []string) error {
 		return err
 	}
 	a.ignoreMeasuringFlags(c.fs)
-	c.options.SLOs = c.SLOs
+	c.plan.Options.SLOs = c.SLOs
 	if err := checkRendered(c.output.file, "", paths); err != nil {
 		return err
 	}
@@ -213,7 +200,7 @@ func (a *app) compareRecorded(c *compareConfig, paths []string) error {
 		}
 	}
 	a.Begin()
-	r, err := compare.Recorded(sets[0], sets[1], c.force, c.options)
+	r, err := compare.Recorded(sets[0], sets[1], c.force, c.plan.Options)
 	var unlike *compare.HostError
 	if errors.As(err, &unlike) {
 		return cli.Exit(cli.ExitUsage, err)
@@ -237,19 +224,12 @@ func (a *app) ignoreMeasuringFlags(fs *pflag.FlagSet) {
 	})
 }
 
-// A side describes how to run side A or side B of a comparison.
+// A side holds the arguments of side A or side B, and what the command must know about its flags.
 type side struct {
-	program        string // the executable's name in messages
-	binary         string // the path that is executed
-	args, lockstep []string
-	sliced         []string // arguments for sliced mode, or nil if the side's settings require full runs
-	profiles       string   // directory for CPU profiles, or empty for no profiles
-	settings       bench.Config
-	flags          *pflag.FlagSet // the parsed settings
-	fullRun        []string       // flags that the user set and that work only with full runs, not with slices
-	ownSeed        bool           // --a or --b contains --seed
-	label          string
-	runs           int // number of profiled runs so far
+	sides.Side
+	flags   *pflag.FlagSet // the parsed settings
+	fullRun []string       // flags that the user set and that work only with full runs, not with slices
+	ownSeed bool           // --a or --b contains --seed
 }
 
 func (a *app) compareRuns(c *compareConfig) error {
@@ -258,43 +238,40 @@ func (a *app) compareRuns(c *compareConfig) error {
 			"files or folders")
 	}
 	if c.fs.Changed("rounds") && !c.fs.Changed("rounds-max") {
-		c.roundsMax = c.rounds // --rounds alone asks for exactly that many pairs
+		c.plan.RoundsMax = c.plan.Rounds // --rounds alone asks for exactly that many pairs
 	}
-	if err := checkSlices(c.slices, c.slice); err != nil {
+	if err := checkSlices(c.plan.Slices, c.plan.Slice); err != nil {
 		return cli.Usagef("%v", err)
 	}
 	if c.foreign = c.namesForeign(); c.foreign {
 		setDefaults(c.fs, map[string]string{"warmup": foreignWarmup.String()})
-		if c.fs.Changed("lockstep") && c.lockstep > 0 {
+		if c.fs.Changed("lockstep") && c.plan.Lockstep > 0 {
 			a.Ignore("lockstep", "only paxbench's own engine reports exact counts")
 		}
-		c.lockstep = 0
+		c.plan.Lockstep = 0
 	}
-	p := comparison{compareConfig: c, env: cli.PlainEnv(a.Environ)}
-	defer func() {
-		for _, f := range c.pinned {
-			f.Close()
-		}
-	}()
-	for i := range p.sides {
+	defer c.plan.Close()
+	var both [2]side
+	for i := range both {
 		var err error
-		if p.sides[i], err = c.side(i); err != nil {
+		if both[i], err = c.side(i); err != nil {
 			return err
 		}
 	}
-	if len(p.sides[0].settings.SLOs) > len(c.SLOs) {
+	if len(both[0].Settings.SLOs) > len(c.SLOs) {
 		return cli.Usagef("--a: objectives are checked on side B; give --slo on its own, or in --b")
 	}
-	if err := checkObjectives(&p.sides[1].settings); err != nil {
+	if err := checkObjectives(&both[1].Settings); err != nil {
 		return err
 	}
-	p.sides[0].settings.SLOs, c.options.SLOs = nil, p.sides[1].settings.SLOs
-	a.RunFlags = []*pflag.FlagSet{p.sides[0].flags, p.sides[1].flags}
-	if p.sides[0].ownSeed || p.sides[1].ownSeed {
+	both[0].Settings.SLOs, c.plan.Options.SLOs = nil, both[1].Settings.SLOs
+	a.RunFlags = []*pflag.FlagSet{both[0].flags, both[1].flags}
+	if both[0].ownSeed || both[1].ownSeed {
 		a.Ignore("seed", "both runs of a pair share their seed; give it outside --a and --b")
 	}
-	a.chooseSlices(&p)
-	return a.runPlan(c.experimentConfig, &p)
+	a.chooseSlices(c, both)
+	c.plan.Sides, c.plan.Env, c.plan.Seed = [2]sides.Side{both[0].Side, both[1].Side}, cli.PlainEnv(a.Environ), c.seed()
+	return a.runPlan(c.experimentConfig, &c.plan)
 }
 
 // namesForeign reports whether either side measures a system other than our engine. It ignores mistakes in the flags,
@@ -307,15 +284,15 @@ func (c *compareConfig) namesForeign() bool {
 	})
 }
 
-// chooseSlices decides between short time slices and full runs. It sets p.slices to 0 if the flags require full runs.
+// chooseSlices decides between short time slices and full runs. It sets --slices to 0 if the flags require full runs.
 // If the flags ask for both, it warns about the ones that it ignores.
-func (a *app) chooseSlices(p *comparison) {
-	full := slices.Concat(p.sides[0].fullRun, p.sides[1].fullRun)
-	if p.slices == 0 || len(full) == 0 {
+func (a *app) chooseSlices(c *compareConfig, both [2]side) {
+	full := slices.Concat(both[0].fullRun, both[1].fullRun)
+	if c.plan.Slices == 0 || len(full) == 0 {
 		return
 	}
-	asked := slices.DeleteFunc([]string{"slices", "slice"}, func(name string) bool { return !p.fs.Changed(name) })
-	if len(asked) > 0 && p.sides[0].sliced != nil && p.sides[1].sliced != nil {
+	asked := slices.DeleteFunc([]string{"slices", "slice"}, func(name string) bool { return !c.fs.Changed(name) })
+	if len(asked) > 0 && both[0].Sliced != nil && both[1].Sliced != nil {
 		for _, name := range full {
 			a.Ignore(name, "it applies to full runs, and --"+asked[0]+" asks for slices; use --slices 0")
 		}
@@ -324,145 +301,7 @@ func (a *app) chooseSlices(p *comparison) {
 	for _, name := range asked {
 		a.Ignore(name, "--"+full[0]+" needs full runs")
 	}
-	p.slices = 0
-}
-
-// comparison is the experiment.Plan that measures two sides and compares them.
-type comparison struct {
-	*compareConfig
-	sides [2]side
-	env   []string
-}
-
-// First implements experiment.Plan.
-func (p *comparison) First(bench.Config) (bench.Config, error) { return p.sides[0].settings, nil }
-
-// Run implements experiment.Plan.
-func (p *comparison) Run(ctx context.Context, l *experiment.Lab) (experiment.Record, error) {
-	a, b := &p.sides[0], &p.sides[1]
-	notes := p.matchStores()
-	plan := compare.Config{
-		Options: p.options, Rounds: p.rounds, RoundsMax: p.roundsMax, Detect: p.detect, Limit: p.limit,
-		Lockstep: p.lockstep, Seed: p.seed(), Stop: l.Config.Stop, Log: l.Log,
-		Labels: [2]string{a.label, b.label},
-		Run: func(ctx context.Context, stop <-chan struct{}, o compare.Order) (*result.Result, error) {
-			s := &p.sides[o.Side]
-			args := s.runArgs(o)
-			l.Config.Debug("%s run %s", s.program, strings.Join(args, " "))
-			return compare.Spawn(ctx, stop, s.binary, args, p.env)
-		},
-	}
-	if p.slices > 0 && a.sliceable(p.env, l.Log) && b.sliceable(p.env, l.Log) {
-		plan.Slices, plan.Rates = p.slices, [2]float64{a.settings.Load.Rate, b.settings.Load.Rate}
-		plan.Live = func(_ context.Context, i int, seed uint64) (compare.Session, error) {
-			s := &p.sides[i]
-			args := append(slices.Clone(s.sliced), "--seed="+strconv.FormatUint(seed, 10))
-			l.Config.Debug("%s slices %s", s.program, strings.Join(args, " "))
-			return compare.Open(s.binary, args, p.env)
-		}
-	}
-	l.Log("this takes up to about %s", p.estimate(plan.Live != nil))
-	r, err := compare.Run(ctx, plan)
-	if err != nil {
-		return nil, err
-	}
-	r.Notes = append(r.Notes, notes...)
-	return r, nil
-}
-
-// matchStores handles the case that only one side's build supports --fill. Unless the user set --fill, it makes both
-// sides start with an empty store. Otherwise one would insert keys while the other overwrote them, which is different
-// work. It returns notes for the report.
-func (p *comparison) matchStores() []string {
-	old := [2]bool{p.sides[0].lacksFill(p.env), p.sides[1].lacksFill(p.env)}
-	if old[0] == old[1] {
-		return nil
-	}
-	i := slices.Index(old[:], false)
-	s := &p.sides[i]
-	if s.settings.Load.SM != load.KV || s.settings.Fill == bench.FillNever {
-		return nil
-	}
-	why := fmt.Sprintf("%c's build cannot fill the store, so ", 'B'-i)
-	if s.settings.Fill == bench.FillAlways {
-		return []string{why + "only that side started on an empty one, which can look like a change in the program"}
-	}
-	const never = "--fill=" + bench.FillNever
-	s.args, s.lockstep = append(s.args, never), append(s.lockstep, never)
-	if s.sliced != nil {
-		s.sliced = append(s.sliced, never)
-	}
-	return []string{why + "both sides started on an empty one"}
-}
-
-// lacksFill reports whether the side's binary runs but is too old to support --fill.
-func (s *side) lacksFill(env []string) bool {
-	accepts := func(args ...string) bool {
-		ask := exec.Command(s.binary, args...)
-		ask.Env = env
-		return ask.Run() == nil
-	}
-	return s.binary != cluster.SelfBinary && !accepts("run", "--fill=never", "--help") && accepts("run", "--help")
-}
-
-// runArgs returns the arguments for one complete benchmark run, as opposed to a short slice of load on a running
-// cluster.
-func (s *side) runArgs(o compare.Order) []string {
-	args := s.args
-	if o.Lockstep {
-		args = s.lockstep
-	}
-	args = append(slices.Clone(args), "--seed="+strconv.FormatUint(o.Seed, 10))
-	if !o.First {
-		args = append(args, "--no-probe")
-	}
-	if s.profiles != "" && !o.Lockstep {
-		s.runs++
-		args = append(args, fmt.Sprintf("--profile=%s/%c-%d", s.profiles, 'a'+o.Side, s.runs))
-	}
-	return args
-}
-
-// These constants estimate a run's overhead on an idle machine: the time to start the cluster, read the writes back,
-// restart it and stop it.
-const (
-	lockstepTime = 2500 * time.Millisecond // includes the load itself
-	fullRunTime  = 3 * time.Second
-	slicedTime   = 4 * time.Second // for both clusters together
-)
-
-// estimate returns an approximate upper limit for the duration of the comparison.
-func (c *compareConfig) estimate(sliced bool) time.Duration {
-	pair := 2 * (c.Load.Warmup + c.Load.Duration + fullRunTime)
-	if sliced {
-		pair = 2*time.Duration(c.slices+1)*c.slice + slicedTime
-	}
-	pairs := time.Duration(c.rounds) * pair
-	if more := time.Duration(c.roundsMax) * pair; more > pairs {
-		if c.limit > 0 {
-			more = min(more, c.limit+pair)
-		}
-		pairs = max(pairs, more)
-	}
-	all := pairs + 2*time.Duration(c.lockstep)*lockstepTime
-	if !sliced {
-		all += pair // the first pair is a warm-up and is discarded
-	}
-	return all.Round(10 * time.Second)
-}
-
-// sliceable reports whether the side can run in slices. Older binaries lack the slices command.
-func (s *side) sliceable(env []string, log func(string, ...any)) bool {
-	if s.sliced == nil {
-		return false
-	}
-	ask := exec.Command(s.binary, "slices", "--help")
-	ask.Env = env
-	if err := ask.Run(); err != nil {
-		log("%s does not support slices, so each pair is two full runs", s.program)
-		return false
-	}
-	return true
+	c.plan.Slices = 0
 }
 
 // lockstepOverrides lists the flags that a lockstep run does not take from the user.
@@ -473,11 +312,11 @@ var lockstepOverrides = []string{"clients", "inflight", "rate", "arrival", "dura
 // anything starts. It only accepts flags that this binary knows, even if the side uses another binary.
 func (c *compareConfig) side(i int) (side, error) {
 	name := string("ab"[i])
-	s := side{program: "paxbench", binary: cluster.SelfBinary, label: c.flags[i]}
+	s := side{Side: sides.Side{Program: "paxbench", Binary: cluster.SelfBinary, Label: c.flags[i]}}
 	if c.binaries[i] != "" {
 		var err error
-		if s.program, err = exec.LookPath(c.binaries[i]); err == nil {
-			s.binary, err = c.pin(s.program)
+		if s.Program, err = exec.LookPath(c.binaries[i]); err == nil {
+			s.Binary, err = c.plan.Pin(s.Program)
 		}
 		if errors.Is(err, exec.ErrNotFound) && !strings.Contains(c.binaries[i], "/") {
 			err = fmt.Errorf("%w; for a program in this directory write ./%s", err, c.binaries[i])
@@ -485,12 +324,12 @@ func (c *compareConfig) side(i int) (side, error) {
 		if err != nil {
 			return s, cli.Usagef("--binary-%s: %v", name, err)
 		}
-		s.label = strings.TrimSpace(c.binaries[i] + " " + c.flags[i])
+		s.Label = strings.TrimSpace(c.binaries[i] + " " + c.flags[i])
 	}
 	if c.names[i] != "" {
-		s.label = strings.TrimSpace(c.names[i] + " " + c.flags[i])
-	} else if s.label == "" {
-		s.label = "defaults"
+		s.Label = strings.TrimSpace(c.names[i] + " " + c.flags[i])
+	} else if s.Label == "" {
+		s.Label = "defaults"
 	}
 	given, err := cli.Words(c.flags[i])
 	if err != nil {
@@ -505,10 +344,10 @@ func (c *compareConfig) side(i int) (side, error) {
 	if err != nil {
 		return s, cli.Usagef("--%s '%s': %v; 'paxbench run --help' lists the flags", name, c.flags[i], err)
 	}
-	s.args, s.profiles, s.settings = settingArgs(fs, "seed", "profile"), settings.ProfileDir, *settings
+	s.Args, s.Settings = settingArgs(fs, "seed", "profile"), *settings
 	if i == 0 {
 		// Do not pass --slo to the baseline, whose build may be too old to know the metric.
-		s.args = settingArgs(fs, "seed", "profile", "slo")
+		s.Args = settingArgs(fs, "seed", "profile", "slo")
 	}
 	own := runSettings()
 	_ = own.Parse(given) // cannot fail: parseSettings has accepted these arguments
@@ -528,29 +367,10 @@ func (c *compareConfig) side(i int) (side, error) {
 		}
 	}
 	if canSlice {
-		s.sliced = append(settingArgs(fs, "seed", "duration", "warmup", "slo", "profile"),
-			"--duration="+c.slice.String())
+		s.Sliced = append(settingArgs(fs, "seed", "duration", "warmup", "slo", "profile"),
+			"--duration="+c.plan.Slice.String())
 	}
-	s.lockstep = append(settingArgs(fs, lockstepOverrides...), "--clients=1", "--inflight=1", "--warmup=300ms",
+	s.Lockstep = append(settingArgs(fs, lockstepOverrides...), "--clients=1", "--inflight=1", "--warmup=300ms",
 		"--ops="+strconv.Itoa(lockstepOps))
 	return s, nil
-}
-
-// pin opens an executable and returns a /proc path to the open file, so that a rebuild during the comparison does not
-// change what is measured. A script keeps its own path, because it may look for files next to itself.
-func (c *compareConfig) pin(path string) (string, error) {
-	path, err := filepath.Abs(path)
-	if err != nil {
-		return "", err
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return path, nil // a file may be executable without being readable
-	}
-	magic := make([]byte, len(elf.ELFMAG))
-	if _, err := io.ReadFull(f, magic); err != nil || string(magic) != elf.ELFMAG {
-		return path, f.Close()
-	}
-	c.pinned = append(c.pinned, f)
-	return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), f.Fd()), nil
 }

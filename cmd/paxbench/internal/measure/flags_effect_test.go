@@ -14,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/bench/sides"
 	"github.com/paxbench/paxbench/internal/bench/systems"
 	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/spf13/pflag"
@@ -51,15 +52,15 @@ func describePlan(c *runConfig, plan experiment.Plan) string {
 		return text + fmt.Sprintf("%+v %+v", c.Config, p)
 	case *systems.Plan:
 		return text + fmt.Sprintf("%+v %+v", c.Config, p)
-	case *comparison:
-		for _, s := range p.sides {
-			args := slices.Concat(s.args, []string{s.profiles})
-			if p.slices > 0 && s.sliced != nil {
-				args = s.sliced
+	case *sides.Plan:
+		for _, s := range p.Sides {
+			args := slices.Concat(s.Args, []string{s.Settings.ProfileDir})
+			if p.Slices > 0 && s.Sliced != nil {
+				args = s.Sliced
 			}
-			text += fmt.Sprint(s.program, s.label, args)
+			text += fmt.Sprint(s.Program, s.Label, args)
 		}
-		return text + fmt.Sprint(p.options, p.rounds, p.roundsMax, p.limit, p.detect, p.slices, p.lockstep, p.seed())
+		return text + fmt.Sprint(p.Options, p.Rounds, p.RoundsMax, p.Limit, p.Detect, p.Slices, p.Lockstep, p.Seed)
 	}
 	lab := experiment.NewLab(c.Config, func(string, ...any) {})
 	lab.Bench = func(_ context.Context, run bench.Config) (*result.Result, error) {

@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/bench/sides"
 	"github.com/paxbench/paxbench/internal/nodeconfig"
 	"github.com/spf13/pflag"
 )
@@ -23,9 +24,9 @@ func plannedRuns(t *testing.T, line string) (runs []bench.Config) {
 	a := &app{App: &cli.App{Out: io.Discard, Err: &errs}}
 	a.planned = func(c *runConfig, plan experiment.Plan) {
 		switch p := plan.(type) {
-		case *comparison:
-			for _, s := range p.sides {
-				_, settings, _ := parseSettings(s.args, false) // as the child process will
+		case *sides.Plan:
+			for _, s := range p.Sides {
+				_, settings, _ := parseSettings(s.Args, false) // as the child process will
 				runs = append(runs, *settings)
 			}
 		case *experiment.Sweep:

@@ -2,14 +2,11 @@ package measure
 
 import (
 	"bytes"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/paxbench/paxbench/bench"
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/compare"
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/result"
@@ -17,29 +14,6 @@ import (
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/spf13/cobra"
 )
-
-// TestCompareWithoutFill compares against a baseline (A) whose build lacks --fill. By default, the other side (B) must
-// then not fill its store either, so that both do the same work.
-func TestCompareWithoutFill(t *testing.T) {
-	old := filepath.Join(t.TempDir(), "old")
-	if err := os.WriteFile(old, []byte("#!/bin/sh\ncase \"$*\" in *--fill*) exit 2; esac\n"), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	for fill, want := range map[string]bool{bench.FillAuto: true, bench.FillAlways: false} {
-		p := comparison{sides: [2]side{{binary: old},
-			{binary: cluster.SelfBinary, settings: bench.DefaultConfig(), sliced: []string{}}}}
-		b := &p.sides[1]
-		b.settings.Fill = fill
-		if notes := p.matchStores(); len(notes) != 1 || !strings.HasPrefix(notes[0], "A's build cannot fill") {
-			t.Errorf("--fill %s: notes %q", fill, notes)
-		}
-		for _, args := range [][]string{b.args, b.lockstep, b.sliced} {
-			if slices.Contains(args, "--fill=never") != want {
-				t.Errorf("--fill %s: B runs with %q", fill, args)
-			}
-		}
-	}
-}
 
 // TestAllowDisturbed checks that --allow-disturbed lets a run pass, with a warning, if it is invalid only because the
 // machine disturbed it. A run that has any other problem must still fail.
@@ -85,24 +59,24 @@ func TestSides(t *testing.T) {
 	}
 	c.flags[1], c.names[1] = "--window 8 --clients 2 --nodes 3", "head"
 	s, err := c.side(1)
-	if err != nil || s.label != "head --window 8 --clients 2 --nodes 3" {
-		t.Fatalf("%q, %v", s.label, err)
+	if err != nil || s.Label != "head --window 8 --clients 2 --nodes 3" {
+		t.Fatalf("%q, %v", s.Label, err)
 	}
 	for _, want := range []string{"--nodes=3", "--window=8", "--clients=2", "--duration=4s", "--slo=p99<5ms",
 		"--fault=kill:leader@1s+1s"} {
-		if !slices.Contains(s.args, want) {
-			t.Errorf("no %s in %q", want, s.args)
+		if !slices.Contains(s.Args, want) {
+			t.Errorf("no %s in %q", want, s.Args)
 		}
 	}
 	for _, want := range []string{"--nodes=3", "--window=8", "--clients=1", "--inflight=1"} {
-		if !slices.Contains(s.lockstep, want) {
-			t.Errorf("no %s in lockstep %q", want, s.lockstep)
+		if !slices.Contains(s.Lockstep, want) {
+			t.Errorf("no %s in lockstep %q", want, s.Lockstep)
 		}
 	}
-	if s.sliced != nil {
-		t.Errorf("a fault would be left out in slices: %q", s.sliced)
+	if s.Sliced != nil {
+		t.Errorf("a fault would be left out in slices: %q", s.Sliced)
 	}
-	if all := strings.Join(s.lockstep, " "); strings.Contains(all, "fault") || strings.Contains(all, "seed") ||
+	if all := strings.Join(s.Lockstep, " "); strings.Contains(all, "fault") || strings.Contains(all, "seed") ||
 		strings.Contains(all, "duration") {
 		t.Errorf("lockstep %s", all)
 	}

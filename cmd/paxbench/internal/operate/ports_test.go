@@ -5,6 +5,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/paxbench/paxbench/internal/nodehttp"
 )
 
 // TestPortTaken checks that the error for a port in use distinguishes a listener from an outgoing connection that
@@ -34,7 +36,7 @@ func TestPortTaken(t *testing.T) {
 			!strings.Contains(said, syscall.EADDRINUSE.Error()) {
 			t.Errorf("%s: %s", addr, said)
 		}
-		if _, _, err := servePprof(addr); err == nil || !strings.Contains(err.Error(), want) {
+		if _, _, err := nodehttp.ServePprof(addr); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("--pprof %s: %v", addr, err)
 		}
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/paxbench/paxbench/internal/faultdisk"
 	"github.com/paxbench/paxbench/internal/machine"
 	"github.com/paxbench/paxbench/internal/nodeconfig"
+	"github.com/paxbench/paxbench/internal/nodehttp"
 	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
@@ -297,13 +298,13 @@ func serve(a *app, c *serveConfig) error {
 		nc.Disk = faultdisk.New()
 	}
 	orphaned := c.watchParent(a, nc.Disk, logger)
-	var m *monitor
+	var m *nodehttp.Monitor
 	if c.http != "" {
 		var err error
-		if m, err = serveHTTP(c.http); err != nil {
+		if m, err = nodehttp.Start(c.http, nc.Cluster, nc.Node); err != nil {
 			return err
 		}
-		defer m.close()
+		defer m.Close()
 	}
 	if c.rebuild { // a rebuild may take long, and is safe to interrupt
 		signal.Stop(signals)
@@ -324,12 +325,16 @@ func serve(a *app, c *serveConfig) error {
 	}
 	ready := admin.Ready{Ready: true, Node: c.node, Addr: node.Addr().String(), PID: os.Getpid()}
 	if m != nil {
-		m.attach(c, node)
-		ready.HTTP = m.addr
+		m.Attach(node)
+		ready.HTTP = m.Addr
 	}
 	stopKV := func() {}
 	if c.kvHTTP != "" {
-		if stopKV, ready.KVHTTP, err = c.serveKV(node, m, logger); err != nil {
+		own, err := cli.LoadTLS(c.tls)
+		if err == nil {
+			stopKV, ready.KVHTTP, err = nodehttp.ServeKV(c.kvHTTP, node, own, m, logger)
+		}
+		if err != nil {
 			return errors.Join(err, node.Close())
 		}
 		defer stopKV()
@@ -340,7 +345,7 @@ func serve(a *app, c *serveConfig) error {
 		go kvclient.Maintain(ctx, node, kvclient.Policy{Quota: uint64(c.kvQuota), Compact: c.kvCompact})
 	}
 	if c.pprof != "" {
-		stop, addr, err := servePprof(c.pprof)
+		stop, addr, err := nodehttp.ServePprof(c.pprof)
 		if err != nil {
 			return errors.Join(err, node.Close())
 		}
@@ -423,7 +428,7 @@ func explainOpen(err error, c *serveConfig) error {
 	case errors.Is(err, syscall.EADDRINUSE) && c.http == c.listen:
 		hint = "--http uses the same address: give it another port"
 	case errors.Is(err, syscall.EADDRINUSE):
-		hint = portTaken(c.listen) + "; or give this node another address in --peers on every node"
+		hint = nodehttp.PortTaken(c.listen) + "; or give this node another address in --peers on every node"
 	case errors.Is(err, wal.ErrInUse):
 		hint = "stop the other process, or check --node and --data-dir"
 	case errors.Is(err, wal.ErrNotBootstrapped) && c.join:
@@ -449,7 +454,7 @@ func explainOpen(err error, c *serveConfig) error {
 		hint += "\n  --peers must keep the IDs from this node's first start, even after the members have changed"
 		if len(c.peers) > 1 {
 			hint += "\n  if the flags match the other nodes', this directory was not created for this cluster: " +
-				"move the directory aside, keep it, and start the node with --start auto"
+				"move the directory away, keep it, and start the node with --start auto"
 		}
 	case errors.As(err, &groups):
 		hint = fmt.Sprintf("start it with --groups %d; to change the number, bootstrap a new cluster and copy the "+

@@ -1,4 +1,4 @@
-package operate
+package nodehttp
 
 import (
 	"fmt"
@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// portTaken explains why the port of addr is in use and what to do about it. If no process listens on the port, an
+// PortTaken explains why the port of addr is in use and what to do about it. If no process listens on the port, an
 // outgoing connection may hold it as its ephemeral port.
-func portTaken(addr string) string {
+func PortTaken(addr string) string {
 	_, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return "another socket has that port"

@@ -1,4 +1,5 @@
-package operate
+// Package nodehttp runs the HTTP servers of `paxbench serve`: metrics and health checks, profiles, and the key-value API.
+package nodehttp
 
 import (
 	"context"
@@ -16,26 +17,30 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/prom"
 	"github.com/paxbench/paxbench/internal/httpserver"
+	"github.com/paxbench/paxbench/wire"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// A monitor serves a node's metrics and health checks over HTTP. It starts before the node does, so that health checks
+// A Monitor serves a node's metrics and health checks over HTTP. It starts before the node does, so that health checks
 // are answered while the node replays a long log.
-type monitor struct {
-	addr     string
-	close    func()
+type Monitor struct {
+	Addr     string
+	Close    func()
 	registry *prometheus.Registry
+	labelled prometheus.Registerer       // adds the IDs of the cluster and the node
 	node     atomic.Pointer[engine.Node] // nil while the node is starting
 }
 
 // monitorTimeout limits the time to read an HTTP request and to write its response.
 const monitorTimeout = 10 * time.Second
 
-// serveHTTP starts a monitor that listens on addr.
-func serveHTTP(addr string) (m *monitor, err error) {
-	m = &monitor{registry: prometheus.NewRegistry()}
+// Start starts a monitor that listens on addr.
+func Start(addr string, cluster wire.ClusterID, node wire.NodeID) (m *Monitor, err error) {
+	m = &Monitor{registry: prometheus.NewRegistry()}
+	m.labelled = prometheus.WrapRegistererWith(prometheus.Labels{"cluster": strconv.FormatUint(uint64(cluster), 10),
+		"node": strconv.FormatUint(uint64(node), 10)}, m.registry)
 	m.registry.MustRegister(collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	mux := http.NewServeMux()
@@ -44,7 +49,7 @@ func serveHTTP(addr string) (m *monitor, err error) {
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { writeHealth(w, m.ready()) })
 	server := &http.Server{Handler: mux, ReadTimeout: monitorTimeout, WriteTimeout: monitorTimeout,
 		MaxHeaderBytes: 16 << 10}
-	m.close, m.addr, err = listenAndServe("--http", addr, server)
+	m.Close, m.Addr, err = listenAndServe("--http", addr, server)
 	return m, err
 }
 
@@ -57,37 +62,31 @@ func writeHealth(w http.ResponseWriter, err error) {
 	io.WriteString(w, "ok\n")
 }
 
-// labelled returns the registry for metrics that carry the IDs of the cluster and the node.
-func (m *monitor) labelled(c *serveConfig) prometheus.Registerer {
-	return prometheus.WrapRegistererWith(prometheus.Labels{"cluster": strconv.FormatUint(c.clusterID, 10),
-		"node": strconv.FormatUint(uint64(c.node), 10)}, m.registry)
-}
-
-// attach starts serving the metrics and health of node.
-func (m *monitor) attach(c *serveConfig, node *engine.Node) {
-	m.labelled(c).MustRegister(prom.New(node))
+// Attach starts serving the metrics and health of node.
+func (m *Monitor) Attach(node *engine.Node) {
+	m.labelled.MustRegister(prom.New(node))
 	m.node.Store(node)
 }
 
 // healthy returns an error if the process should be restarted. A node that is waiting for its disk, for other nodes or
 // for recovery counts as healthy, because a restart would not help.
-func (m *monitor) healthy() error {
+func (m *Monitor) healthy() error {
 	if n := m.node.Load(); n != nil {
 		return n.Err()
 	}
 	return nil
 }
 
-func (m *monitor) ready() error {
+func (m *Monitor) ready() error {
 	if n := m.node.Load(); n != nil {
 		return n.Ready()
 	}
 	return errors.New("the node is starting: it is reading its log")
 }
 
-// servePprof serves runtime profiles on addr. It uses its own mux; net/http/pprof also registers on the default mux,
+// ServePprof serves runtime profiles on addr. It uses its own mux; net/http/pprof also registers on the default mux,
 // but this program never serves that one.
-func servePprof(addr string) (stop func(), at string, err error) {
+func ServePprof(addr string) (stop func(), at string, err error) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
@@ -99,7 +98,7 @@ func servePprof(addr string) (stop func(), at string, err error) {
 func listenHTTP(flag, addr string) (net.Listener, error) {
 	l, err := net.Listen("tcp", addr)
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return nil, fmt.Errorf("%s: %w\n  %s; or choose another port", flag, err, portTaken(addr))
+		return nil, fmt.Errorf("%s: %w\n  %s; or choose another port", flag, err, PortTaken(addr))
 	} else if err != nil {
 		return nil, fmt.Errorf("%s: %w", flag, err)
 	}

@@ -1,37 +1,34 @@
-package operate
+package nodehttp
 
 import (
+	"crypto/tls"
 	"log/slog"
 	"net/http"
 	"time"
 
-	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
 	"github.com/paxbench/paxbench/internal/httpserver"
 	"github.com/paxbench/paxbench/internal/kvhttp"
 )
 
-// serveKV serves the key-value store's HTTP API on the address of --kv-http. m is nil without --http. stop lets the
-// requests in progress finish, so it must be called before the node is closed.
-func (c *serveConfig) serveKV(node *engine.Node, m *monitor, logger *slog.Logger) (stop func(), at string, err error) {
+// ServeKV serves the key-value store's HTTP API on addr. own is nil without TLS, and m is nil without a monitor. stop lets
+// the requests in progress finish, so it must be called before the node is closed.
+func ServeKV(addr string, node *engine.Node, own *tls.Config, m *Monitor, logger *slog.Logger) (stop func(), at string,
+	err error) {
 	api := kvhttp.New(kvclient.Local(node))
 	server := &http.Server{Handler: api, ReadHeaderTimeout: monitorTimeout, IdleTimeout: time.Minute,
 		MaxHeaderBytes: 64 << 10, ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelDebug)}
-	own, err := cli.LoadTLS(c.tls)
-	if err != nil {
-		return nil, "", err
-	}
 	if own != nil {
 		server.TLSConfig = kvhttp.TLS(own)
 	}
-	l, err := listenHTTP("--kv-http", c.kvHTTP)
+	l, err := listenHTTP("--kv-http", addr)
 	if err != nil {
 		return nil, "", err
 	}
 	running := httpserver.Start(l, server, httpserver.Limits{Conns: 10_000, Files: 0.75, Logger: logger})
 	if m != nil {
-		api.Register(m.labelled(c), running.Conns)
+		api.Register(m.labelled, running.Conns)
 	}
 	return func() {
 		api.EndWatches()

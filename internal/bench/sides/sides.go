@@ -1,0 +1,203 @@
+// Package sides runs a live comparison: it measures each of its two sides in child processes, which may be other builds.
+package sides
+
+import (
+	"context"
+	"debug/elf"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/compare"
+	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/result"
+)
+
+// A Side describes how to run side A or side B.
+type Side struct {
+	Label    string
+	Program  string       // the executable's name in messages
+	Binary   string       // the path that is executed
+	Settings bench.Config // the settings that Args stand for
+	Args     []string     // arguments for a full run
+	Lockstep []string     // arguments for a lockstep run
+	Sliced   []string     // arguments for slices, or nil if the side's settings require full runs
+
+	runs int // number of profiled runs so far
+}
+
+// Plan is the experiment.Plan that measures two sides and compares them.
+type Plan struct {
+	compare.Config // Run fills in the labels, the rates and the functions
+	Sides          [2]Side
+	Slice          time.Duration // the length of a slice
+	Env            []string      // the environment of the child processes
+
+	pinned []*os.File // the sides' executables, held open until Close
+}
+
+// First implements experiment.Plan.
+func (p *Plan) First(bench.Config) (bench.Config, error) { return p.Sides[0].Settings, nil }
+
+// Run implements experiment.Plan.
+func (p *Plan) Run(ctx context.Context, l *experiment.Lab) (experiment.Record, error) {
+	a, b := &p.Sides[0], &p.Sides[1]
+	notes := p.matchStores()
+	plan := p.Config
+	plan.Stop, plan.Log, plan.Labels = l.Config.Stop, l.Log, [2]string{a.Label, b.Label}
+	plan.Run = func(ctx context.Context, stop <-chan struct{}, o compare.Order) (*result.Result, error) {
+		s := &p.Sides[o.Side]
+		args := s.runArgs(o)
+		l.Config.Debug("%s run %s", s.Program, strings.Join(args, " "))
+		return compare.Spawn(ctx, stop, s.Binary, args, p.Env)
+	}
+	if p.Slices > 0 && a.sliceable(p.Env, l.Log) && b.sliceable(p.Env, l.Log) {
+		plan.Rates = [2]float64{a.Settings.Load.Rate, b.Settings.Load.Rate}
+		plan.Live = func(_ context.Context, i int, seed uint64) (compare.Session, error) {
+			s := &p.Sides[i]
+			args := append(slices.Clone(s.Sliced), "--seed="+strconv.FormatUint(seed, 10))
+			l.Config.Debug("%s slices %s", s.Program, strings.Join(args, " "))
+			return compare.Open(s.Binary, args, p.Env)
+		}
+	} else {
+		plan.Slices = 0
+	}
+	l.Log("this takes up to about %s", p.estimate(plan.Live != nil))
+	r, err := compare.Run(ctx, plan)
+	if err != nil {
+		return nil, err
+	}
+	r.Notes = append(r.Notes, notes...)
+	return r, nil
+}
+
+// matchStores handles the case that only one side's build supports --fill. Unless the user set --fill, it makes both
+// sides start with an empty store. Otherwise one would insert keys while the other overwrote them, which is different
+// work. It returns notes for the report.
+func (p *Plan) matchStores() []string {
+	old := [2]bool{p.Sides[0].lacksFill(p.Env), p.Sides[1].lacksFill(p.Env)}
+	if old[0] == old[1] {
+		return nil
+	}
+	i := slices.Index(old[:], false)
+	s := &p.Sides[i]
+	if s.Settings.Load.SM != load.KV || s.Settings.Fill == bench.FillNever {
+		return nil
+	}
+	why := fmt.Sprintf("%c's build cannot fill the store, so ", 'B'-i)
+	if s.Settings.Fill == bench.FillAlways {
+		return []string{why + "only that side started on an empty one, which can look like a change in the program"}
+	}
+	const never = "--fill=" + bench.FillNever
+	s.Args, s.Lockstep = append(s.Args, never), append(s.Lockstep, never)
+	if s.Sliced != nil {
+		s.Sliced = append(s.Sliced, never)
+	}
+	return []string{why + "both sides started on an empty one"}
+}
+
+// lacksFill reports whether the side's binary runs but is too old to support --fill.
+func (s *Side) lacksFill(env []string) bool {
+	return s.Binary != cluster.SelfBinary && !s.accepts(env, "run", "--fill=never") && s.accepts(env, "run")
+}
+
+// accepts reports whether the side's binary knows a command and its flags.
+func (s *Side) accepts(env []string, args ...string) bool {
+	ask := exec.Command(s.Binary, append(args, "--help")...)
+	ask.Env = env
+	return ask.Run() == nil
+}
+
+// runArgs returns the arguments for one complete benchmark run, as opposed to a short slice of load on a running
+// cluster.
+func (s *Side) runArgs(o compare.Order) []string {
+	args := s.Args
+	if o.Lockstep {
+		args = s.Lockstep
+	}
+	args = append(slices.Clone(args), "--seed="+strconv.FormatUint(o.Seed, 10))
+	if !o.First {
+		args = append(args, "--no-probe")
+	}
+	if s.Settings.ProfileDir != "" && !o.Lockstep {
+		s.runs++
+		args = append(args, fmt.Sprintf("--profile=%s/%c-%d", s.Settings.ProfileDir, 'a'+o.Side, s.runs))
+	}
+	return args
+}
+
+// These constants estimate a run's overhead on an idle machine: the time to start the cluster, read the writes back,
+// restart it and stop it.
+const (
+	lockstepTime = 2500 * time.Millisecond // includes the load itself
+	fullRunTime  = 3 * time.Second
+	slicedTime   = 4 * time.Second // for both clusters together
+)
+
+// estimate returns an approximate upper limit for the duration of the comparison.
+func (p *Plan) estimate(sliced bool) time.Duration {
+	a, b := &p.Sides[0].Settings.Load, &p.Sides[1].Settings.Load
+	pair := a.Warmup + a.Duration + b.Warmup + b.Duration + 2*fullRunTime
+	if sliced {
+		pair = 2*time.Duration(p.Slices+1)*p.Slice + slicedTime
+	}
+	pairs := time.Duration(p.Rounds) * pair
+	if more := time.Duration(p.RoundsMax) * pair; more > pairs {
+		if p.Limit > 0 {
+			more = min(more, p.Limit+pair)
+		}
+		pairs = max(pairs, more)
+	}
+	all := pairs + 2*time.Duration(p.Lockstep)*lockstepTime
+	if !sliced {
+		all += pair // the first pair is a warm-up and is discarded
+	}
+	return all.Round(10 * time.Second)
+}
+
+// sliceable reports whether the side can run in slices. Older binaries lack the slices command.
+func (s *Side) sliceable(env []string, log func(string, ...any)) bool {
+	if s.Sliced == nil {
+		return false
+	}
+	if !s.accepts(env, "slices") {
+		log("%s does not support slices, so each pair is two full runs", s.Program)
+		return false
+	}
+	return true
+}
+
+// Pin opens an executable and returns a /proc path to the open file, so that a rebuild during the comparison does not
+// change what is measured. A script keeps its own path, because it may look for files next to itself.
+func (p *Plan) Pin(path string) (string, error) {
+	path, err := filepath.Abs(path)
+	if err != nil {
+		return "", err
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return path, nil // a file may be executable without being readable
+	}
+	magic := make([]byte, len(elf.ELFMAG))
+	if _, err := io.ReadFull(f, magic); err != nil || string(magic) != elf.ELFMAG {
+		return path, f.Close()
+	}
+	p.pinned = append(p.pinned, f)
+	return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), f.Fd()), nil
+}
+
+// Close releases the executables that Pin has opened.
+func (p *Plan) Close() {
+	for _, f := range p.pinned {
+		f.Close()
+	}
+}
