@@ -81,8 +81,9 @@ func Table(s *Settings) setting.Table {
 				"two fast quorums and one p1 quorum must share a node"},
 		{Name: "lease", Value: &s.Lease, Record: "extra.lease",
 			Range: setting.Between(0, time.Minute, "200ms is typical, and 0s disables leases"),
-			Usage: "leader lease for local reads (multi mode only); followers elect no other leader for this long after " +
-				"hearing from the leader, even if it has died; 0s for no leases (a run with --read-mode lease defaults to " +
+			Usage: "leader lease for local reads (multi mode only); followers elect no other leader for this long " +
+				"after hearing from the leader, even if it has died; 0s for no leases (a run with --read-mode lease " +
+				"defaults to " +
 				LeaseDefault.String() + ")"},
 		{Name: "auxiliary", Value: setting.Parsed(&s.Auxiliary, ParseAuxiliary), Kind: "ids", List: true,
 			Suggest: []string{"none"}, Record: "extra.auxiliary",

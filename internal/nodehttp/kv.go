@@ -12,8 +12,8 @@ import (
 	"github.com/paxbench/paxbench/internal/kvhttp"
 )
 
-// ServeKV serves the key-value store's HTTP API on addr. own is nil without TLS, and m is nil without a monitor. stop lets
-// the requests in progress finish, so it must be called before the node is closed.
+// ServeKV serves the key-value store's HTTP API on addr. own is nil without TLS, and m is nil without a monitor. stop
+// lets the requests in progress finish, so it must be called before the node is closed.
 func ServeKV(addr string, node *engine.Node, own *tls.Config, m *Monitor, logger *slog.Logger) (stop func(), at string,
 	err error) {
 	api := kvhttp.New(kvclient.Local(node))

@@ -1,4 +1,5 @@
-// Package nodehttp runs the HTTP servers of `paxbench serve`: metrics and health checks, profiles, and the key-value API.
+// Package nodehttp runs the HTTP servers of `paxbench serve`: metrics and health checks, profiles, and the key-value
+// API.
 package nodehttp
 
 import (

@@ -14,7 +14,8 @@ type Setting struct {
 	Short string // one-letter name
 	Alias string // an older name, which still works but is not shown
 
-	// Value is a pointer to the variable, or a Parser. The variable's current value is the default, unless Default is set.
+	// Value is a pointer to the variable, or a Parser. The variable's current value is the default, unless Default is
+	// set.
 	Value   any
 	Default any // parsed from its text, like a value that the user gave
 
@@ -23,7 +24,8 @@ type Setting struct {
 	Choices []string // the valid values of a string
 	Range   Range
 
-	Usage    string                      // the part before the first "; " must stand on its own, because the brief help ends there
+	// Usage describes the setting. The part before the first "; " must stand on its own, because -h shows only that.
+	Usage    string
 	Section  string                      // heading in the help
 	Suggest  []string                    // values or list elements for shell completion
 	Complete func(typed string) []string // replaces Suggest for a value that is completed in parts
@@ -63,8 +65,8 @@ type Parser struct {
 	Set      func(text string) error
 	Repeated bool // Set adds one element, and the flag may be given several times
 
-	// Continues reports whether the comma between two pieces of an environment variable belongs to an element instead of
-	// separating two. It is nil if elements contain no commas.
+	// Continues reports whether the comma between two pieces of an environment variable belongs to an element instead
+	// of separating two. It is nil if elements contain no commas.
 	Continues func(before, after string) bool
 }
 
@@ -89,8 +91,8 @@ func Repeated[T any](to *[]T, parse func(string) (T, error), continues func(befo
 	return p
 }
 
-// A Range holds the valid values of a number, size or duration. The library packages treat zero as "use the default", so
-// without this check a user who types 0 would silently get another value. The zero Range accepts everything.
+// A Range holds the valid values of a number, size or duration. The library packages treat zero as "use the default",
+// so without this check a user who types 0 would silently get another value. The zero Range accepts everything.
 type Range struct {
 	Low, High float64
 	Hint      string // advice that is appended to the error message
@@ -159,5 +161,7 @@ func In(section string, t Table) Table {
 
 // Only returns the rows with the given space-separated names.
 func (t Table) Only(names string) Table {
-	return slices.DeleteFunc(slices.Clone(t), func(s Setting) bool { return !slices.Contains(strings.Fields(names), s.Name) })
+	return slices.DeleteFunc(slices.Clone(t), func(s Setting) bool {
+		return !slices.Contains(strings.Fields(names), s.Name)
+	})
 }

@@ -1,4 +1,5 @@
-// Package sides runs a live comparison: it measures each of its two sides in child processes, which may be other builds.
+// Package sides runs a live comparison: it measures each of its two sides in child processes, which may be other
+// builds.
 package sides
 
 import (

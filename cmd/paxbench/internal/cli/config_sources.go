@@ -168,11 +168,12 @@ func fromFile(cmd *cobra.Command, path string, from sources) error {
 func checkRunOutput(cmd *cobra.Command, key, value string) error {
 	switch command := cmd.Name(); {
 	case key == "format" && value == "go":
-		return fmt.Errorf("format: run has the format %s, but %s does not; remove the line, or override it with --format (%s)",
+		return fmt.Errorf("format: run has the format %s, but %s does not; remove the line, or override it with "+
+			"--format (%s)",
 			value, command, strings.Join(Lookup(cmd.Flags(), key).Choices, ", "))
 	case key == "output" && command == "sweep" && strings.HasSuffix(strings.ToLower(value), ".json"):
-		return fmt.Errorf("output: %.80q looks like the record file of a run, but sweep writes to a directory; remove the "+
-			"line, or override it with --output DIRECTORY", value)
+		return fmt.Errorf("output: %.80q looks like the record file of a run, but sweep writes to a directory; "+
+			"remove the line, or override it with --output DIRECTORY", value)
 	}
 	return nil
 }

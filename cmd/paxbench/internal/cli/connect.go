@@ -20,12 +20,13 @@ const Connection = "Connection"
 // ClusterSettings returns the settings that identify a running cluster.
 func ClusterSettings(targets *[]string, id *uint64, tls *string) setting.Table {
 	return setting.In(Connection, setting.Table{
-		{Name: "targets", Value: setting.Parsed(targets, ListOf(math.MaxInt, parseTarget)), Kind: "addresses", List: true,
+		{Name: "targets", Value: setting.Parsed(targets, ListOf(math.MaxInt, parseTarget)), Kind: "addresses",
+			List:  true,
 			Usage: "nodes to contact: host:port,host:port,...; one reachable node is enough"},
 		{Name: "cluster-id", Value: setting.Parsed(id, ParseClusterID), Kind: "id", Usage: "ID of the cluster"},
 		{Name: "tls", Value: tls, Kind: setting.File,
-			Usage: "client certificate for a cluster with TLS; reads `PREFIX`.crt, PREFIX.key, and ca.crt from the same " +
-				"directory"},
+			Usage: "client certificate for a cluster with TLS; reads `PREFIX`.crt, PREFIX.key, and ca.crt from the " +
+				"same directory"},
 	})
 }
 

@@ -93,7 +93,8 @@ func (v *Value) String() string {
 		return strings.Join(v.texts, ",")
 	case v.Kind == setting.Size:
 		return units.ExactBytes(variable.Int())
-	case v.parser().Set == nil || variable.Kind() == reflect.String || variable.Type().Implements(reflect.TypeFor[fmt.Stringer]()):
+	case v.parser().Set == nil || variable.Kind() == reflect.String ||
+		variable.Type().Implements(reflect.TypeFor[fmt.Stringer]()):
 		return fmt.Sprint(variable)
 	}
 	return ""

@@ -130,7 +130,8 @@ type commandGroup struct {
 // commandGroups returns the visible subcommands of cmd by group, followed by the ungrouped ones and the help topics.
 func commandGroups(cmd *cobra.Command) (groups []commandGroup) {
 	add := func(title string, belongs func(*cobra.Command) bool) {
-		subs := slices.DeleteFunc(slices.Clone(cmd.Commands()), func(c *cobra.Command) bool { return c.Hidden || !belongs(c) })
+		subs := slices.DeleteFunc(slices.Clone(cmd.Commands()),
+			func(c *cobra.Command) bool { return c.Hidden || !belongs(c) })
 		if len(subs) > 0 {
 			groups = append(groups, commandGroup{title, subs})
 		}
@@ -217,7 +218,8 @@ func Fill(text string, width int) string {
 	for line := range strings.Lines(text) {
 		line = strings.TrimRight(line, "\n")
 		head := helpItem.FindString(line)
-		if at := len(line) - len(strings.TrimLeft(line, " ")); indent < 0 || line == "" || at != indent || at > 0 && len(head) > at {
+		if at := len(line) - len(strings.TrimLeft(line, " ")); indent < 0 || line == "" || at != indent || at > 0 &&
+			len(head) > at {
 			if out.Len() > 0 {
 				out.WriteByte('\n')
 			}

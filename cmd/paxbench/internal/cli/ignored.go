@@ -34,7 +34,8 @@ func (a *App) warnIgnored() {
 		}
 		sets = slices.DeleteFunc(sets, func(fs *pflag.FlagSet) bool { return !fs.Changed(f.Name) })
 		for _, rule := range Of(f).Ignored {
-			if len(sets) > 0 && !slices.ContainsFunc(sets, func(fs *pflag.FlagSet) bool { return !rule.When(Flags{fs}) }) {
+			if len(sets) > 0 && !slices.ContainsFunc(sets,
+				func(fs *pflag.FlagSet) bool { return !rule.When(Flags{fs}) }) {
 				a.Ignore(f.Name, rule.Why)
 			}
 		}

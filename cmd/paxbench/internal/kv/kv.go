@@ -80,7 +80,8 @@ obtained in time.`,
 		root.AddCommand(cmd)
 	}
 	add("put KEY [VALUE]", "Set the value of a key",
-		"put sets the value of a key, and prints its new version. Without VALUE, it reads the value from standard input.",
+		"put sets the value of a key, and prints its new version. Without VALUE, it reads the value from standard "+
+			"input.",
 		"put colour green", 1, 2, (*kvCommand).put)
 	add("get KEY", "Print the value of a key",
 		"get prints the value of a key. Unless the output is a terminal, it writes the exact bytes and no newline.",
@@ -115,8 +116,9 @@ every purged version, so a version no longer counts a key's writes.`, "compact",
 // flags adds the flags of a subcommand. Some are FlagOnly, because in the environment they would make every plain write
 // of a script expire, fail or delete more.
 func (c *kvCommand) flags(cmd *cobra.Command) {
-	own := map[string]string{"put": "absent if-version ttl idempotency-key", "delete": "if-version prefix idempotency-key",
-		"cas": "absent idempotency-key", "txn": "idempotency-key", "scan": "from-key limit",
+	own := map[string]string{"put": "absent if-version ttl idempotency-key",
+		"delete": "if-version prefix idempotency-key",
+		"cas":    "absent idempotency-key", "txn": "idempotency-key", "scan": "from-key limit",
 		"watch": "positions from-position limit", "lock": "ttl wait"}[cmd.Name()]
 	ttl := setting.Setting{Name: "ttl", Value: &c.options.TTL, FlagOnly: true,
 		Usage: "delete the key after this time, unless it is written again"}
@@ -207,8 +209,8 @@ func (c *kvCommand) run(cmd *cobra.Command, op func(*kvCommand, context.Context)
 	case errors.Is(err, kvclient.ErrNotFound), errors.Is(err, kvclient.ErrMismatch):
 		return cli.Exit(cli.ExitNoMatch, fmt.Errorf("%w: %s", err, word(c.args[0])))
 	case errors.Is(err, client.ErrUnknown) && name != "compact" && name != "lock":
-		return cli.Interrupted(ctx, fmt.Errorf("%w\n  the write may have been executed; it is safe to repeat only if it had "+
-			"an --idempotency-key", err))
+		return cli.Interrupted(ctx, fmt.Errorf("%w\n  the write may have been executed; it is safe to repeat only if "+
+			"it had an --idempotency-key", err))
 	default:
 		return cli.Interrupted(ctx, err)
 	}

@@ -38,7 +38,8 @@ func (c *kvCommand) lock(ctx context.Context) error {
 	defer signal.Stop(signals)
 	l, err := c.kv.Lock(waiting, name, c.options.TTL)
 	if err != nil && ctx.Err() == nil && waiting.Err() != nil {
-		return cli.Exit(cli.ExitNoMatch, fmt.Errorf("the lock %s was not obtained within --wait %s", word(name), c.wait))
+		return cli.Exit(cli.ExitNoMatch, fmt.Errorf("the lock %s was not obtained within --wait %s", word(name),
+			c.wait))
 	} else if err != nil {
 		return err
 	}

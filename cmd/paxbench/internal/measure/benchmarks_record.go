@@ -59,7 +59,8 @@ func (c *recordConfig) recordings(dir string) (all []recording, err error) {
 		for i, row := range e.Rows {
 			r.flags = append(r.flags, strings.TrimSpace(e.Flags[i]+" "+c.flags))
 			for round := 1; round <= c.rounds; round++ {
-				fs, config, err := parseSettings(strings.Fields(fmt.Sprintf("--no-probe --seed %d %s", round, r.flags[i])),
+				fs, config, err := parseSettings(strings.Fields(fmt.Sprintf("--no-probe --seed %d %s", round,
+					r.flags[i])),
 					false)
 				if err != nil {
 					return nil, cli.Usagef("experiment %s, %s: %v", e.Name, row.Value, err)

@@ -118,8 +118,9 @@ violated, 6 inconclusive, 130 interrupted.`,
 			Suggest: compare.TimeNames(),
 			Usage: "timings that can fail the comparison; any of " + strings.Join(compare.TimeNames(), ",") +
 				" (default: throughput,p99,cpu, or p50,p99,cpu with --rate)"},
-		{Name: "detect", Value: setting.Parsed(&c.plan.Detect, parseShare), Default: "7%", Kind: "share", Ignored: exact,
-			Usage: "smallest regression to detect, with 80% power"},
+		{Name: "detect", Value: setting.Parsed(&c.plan.Detect, parseShare), Default: "7%", Kind: "share",
+			Ignored: exact,
+			Usage:   "smallest regression to detect, with 80% power"},
 		{Name: "force", Value: &c.force,
 			Ignored: setting.When(func(f setting.Flags) bool { return f.Arg(0) == "" },
 				"it applies to recorded files"),
@@ -234,8 +235,8 @@ type side struct {
 
 func (a *app) compareRuns(c *compareConfig) error {
 	if c.flags[0] == c.flags[1] && c.binaries[0] == c.binaries[1] && !(c.fs.Changed("a") && c.fs.Changed("b")) {
-		return cli.Usagef("compare needs two sides: --a 'FLAGS' --b 'FLAGS', --binary-a F --binary-b F, or two recorded " +
-			"files or folders")
+		return cli.Usagef("compare needs two sides: --a 'FLAGS' --b 'FLAGS', --binary-a F --binary-b F, or two " +
+			"recorded files or folders")
 	}
 	if c.fs.Changed("rounds") && !c.fs.Changed("rounds-max") {
 		c.plan.RoundsMax = c.plan.Rounds // --rounds alone asks for exactly that many pairs

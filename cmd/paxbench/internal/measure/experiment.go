@@ -33,7 +33,8 @@ func newExperiment(cmd *cobra.Command, name string) *experimentConfig {
 
 // experiment adds the flags of the run command to cmd. When cmd executes, it calls plan after all settings have been
 // read, and runs the resulting plan. file says what --output receives.
-func (a *app) experiment(cmd *cobra.Command, c *experimentConfig, file string, plan func() (experiment.Plan, error)) *cobra.Command {
+func (a *app) experiment(cmd *cobra.Command, c *experimentConfig, file string, plan func() (experiment.Plan,
+	error)) *cobra.Command {
 	cli.Add(c.fs, runTable(&c.Config), outputTable(&c.output, file, formats))
 	a.ConfigFlags(cmd, func() error {
 		deriveSettings(c.fs, &c.Config)

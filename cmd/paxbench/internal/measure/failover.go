@@ -47,7 +47,8 @@ Other systems take longer to fail over. With --system, the defaults are --rate 2
 	cli.Add(fs, setting.In("Failover", setting.Table{
 		{Name: "fault", Value: setting.Parsed(&p.Fault, parseLoss), Kind: "kind[:target][:name=value,...]",
 			Complete: completeFault,
-			Usage:    "fault to inject each time; written without a time, as in partition:leader (see 'paxbench help faults')"},
+			Usage: "fault to inject each time; written without a time, as in partition:leader (see 'paxbench help " +
+				"faults')"},
 		{Name: "kills", Value: &p.Kills, Range: setting.Between(1, 1<<20, "20 are enough for a distribution"),
 			Usage: "number of failures to inject"},
 		{Name: "down", Value: &p.Down, Range: setting.Between(1, time.Hour, "give how long a fault lasts"),
@@ -58,7 +59,8 @@ Other systems take longer to fail over. With --system, the defaults are --rate 2
 	a.experiment(cmd, c, "the full record", func() (experiment.Plan, error) {
 		switch {
 		case fs.Changed("duration"), fs.Changed("ops"):
-			return nil, cli.Usagef("failover: the number of failures determines the duration; use --kills, --down and --gap")
+			return nil, cli.Usagef("failover: the number of failures determines the duration; use --kills, --down " +
+				"and --gap")
 		case c.Load.Rate == 0:
 			return nil, cli.Usagef("failover: --rate must be above 0, because a closed loop stops sending while the " +
 				"cluster is unavailable")

@@ -71,7 +71,8 @@ func parseSSHHosts(text string) (hosts []string, err error) {
 		case name == "" || name[0] == '-' || strings.ContainsFunc(name, func(r rune) bool {
 			return unicode.IsSpace(r) || !unicode.IsPrint(r)
 		}):
-			return nil, fmt.Errorf("%q is not a host; write each as you would for ssh, and give ssh's options with --ssh",
+			return nil, fmt.Errorf("%q is not a host; write each as you would for ssh, and give ssh's options with "+
+				"--ssh",
 				name)
 		case slices.Contains(hosts, name):
 			return nil, fmt.Errorf("%s is listed twice; to run several nodes on a host, raise --nodes", name)
@@ -124,8 +125,8 @@ func useCommonLoad(fs *pflag.FlagSet, c *bench.Config) {
 	}
 }
 
-// Begin also warns about each setting of our engine that was given for a run of another system. It does so even if other
-// runs of the command use the setting, because the runs would then differ in a way that the user may not expect.
+// Begin also warns about each setting of our engine that was given for a run of another system. It does so even if
+// other runs of the command use the setting, because the runs would then differ in a way that the user may not expect.
 func (a *app) Begin() {
 	sets := a.RunFlags
 	if len(sets) == 0 && a.Cmd != nil { // a helper process has no Cmd
@@ -153,11 +154,11 @@ var hostSettings = strings.Fields("system system-option hosts load-hosts ssh hos
 func needsEngine(command string, c *bench.Config) error {
 	switch {
 	case isForeign(c.System):
-		return cli.Usagef("%s: --system %s cannot be used, because this command reads counters that only paxbench's own "+
-			"engine has; run, compare, sweep, search and failover work with every system", command, c.System)
+		return cli.Usagef("%s: --system %s cannot be used, because this command reads counters that only paxbench's "+
+			"own engine has; run, compare, sweep, search and failover work with every system", command, c.System)
 	case len(c.Hosts)+len(c.LoadHosts) > 0:
-		return cli.Usagef("%s: --hosts and --load-hosts cannot be used, because this command runs on one machine; run, "+
-			"compare, sweep, search and failover work with hosts", command)
+		return cli.Usagef("%s: --hosts and --load-hosts cannot be used, because this command runs on one machine; "+
+			"run, compare, sweep, search and failover work with hosts", command)
 	}
 	return nil
 }

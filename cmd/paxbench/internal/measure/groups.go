@@ -46,7 +46,8 @@ At the end it reads back all acknowledged writes. The defaults take about seven 
 			return nil, err
 		}
 		if i := slices.IndexFunc(follow, fs.Changed); i >= 0 {
-			return nil, cli.Usagef("groups: --%s cannot be used with this command; use --counts, --slices and --duration",
+			return nil, cli.Usagef("groups: --%s cannot be used with this command; use --counts, --slices and "+
+				"--duration",
 				follow[i])
 		}
 		c.seed()

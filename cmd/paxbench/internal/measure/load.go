@@ -55,7 +55,8 @@ then uses keys of its own, and removes them afterwards.`,
 			return cli.Usagef("load needs --targets: nodes of the cluster, host:port,host:port,...")
 		}
 		if isForeign(c.System) && c.TLS != "" {
-			return cli.Usagef("--tls cannot be used with --system %s: the certificate is for paxbench's own engine", c.System)
+			return cli.Usagef("--tls cannot be used with --system %s: the certificate is for paxbench's own engine",
+				c.System)
 		}
 		return a.measure(c)
 	})

@@ -23,7 +23,8 @@ type app struct {
 func Commands(shared *cli.App) []*cobra.Command { return (&app{App: shared}).commands() }
 
 func (a *app) commands() []*cobra.Command {
-	return []*cobra.Command{newRun(a), newLoad(a), newCompare(a), newReplay(a), newSweep(a), newSearch(a), newFailover(a),
+	return []*cobra.Command{newRun(a), newLoad(a), newCompare(a), newReplay(a), newSweep(a), newSearch(a),
+		newFailover(a),
 		newSystems(a), newMetastability(a), newScenario(a), newGroups(a), newProbe(a), newReport(a), newTrend(a),
 		newVerify(a),
 		// hidden commands
@@ -33,5 +34,6 @@ func (a *app) commands() []*cobra.Command {
 
 // signals handles the signals of a benchmark. The first one ends the load, but lets the checks and the report finish.
 func (a *app) signals() (ctx context.Context, stop <-chan struct{}, release func()) {
-	return a.Signals(fmt.Sprint("ending the load; checks and report follow within ", bench.EndLimit), bench.ErrInterrupted)
+	return a.Signals(fmt.Sprint("ending the load; checks and report follow within ", bench.EndLimit),
+		bench.ErrInterrupted)
 }

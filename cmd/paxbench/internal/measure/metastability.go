@@ -73,7 +73,8 @@ Exit codes: 0 recovered, 3 not recovered, 5 safety violated, 6 the usual load wa
 			c.Load.Inflight = min(overloadInflight, max(overloadBytes/c.Load.Values.Sizes.Max(), 64))
 		}
 		if i := slices.IndexFunc(follow, fs.Changed); i >= 0 {
-			return nil, cli.Usagef("metastability: --%s is determined by the phases; use --peak, --before, --for and --after", follow[i])
+			return nil, cli.Usagef("metastability: --%s is determined by the phases; use --peak, --before, --for and "+
+				"--after", follow[i])
 		}
 		c.seed()
 		return &p, nil

@@ -55,8 +55,8 @@ func (a *app) checkOutputs(o *outputConfig, c *bench.Config) error {
 		}
 		if d.flag == "output" && goesTo(d.path, a.Out) {
 			if o.format != "json" {
-				return cli.Usagef("--output %s: the report is also written there; to get the record instead, use --format "+
-					"json without --output", d.path)
+				return cli.Usagef("--output %s: the report is also written there; to get the record instead, use "+
+					"--format json without --output", d.path)
 			}
 			o.file = "" // the JSON report on standard output already is the record
 			continue
@@ -66,7 +66,8 @@ func (a *app) checkOutputs(o *outputConfig, c *bench.Config) error {
 			w    io.Writer
 		}{{"report", a.Out}, {"progress", a.Err}} {
 			if goesTo(d.path, other.w) {
-				return cli.Usagef("--%s %s: the %s is also written there; use a separate file", d.flag, d.path, other.what)
+				return cli.Usagef("--%s %s: the %s is also written there; use a separate file", d.flag, d.path,
+					other.what)
 			}
 		}
 		seen = append(seen, d)

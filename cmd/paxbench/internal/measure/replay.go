@@ -44,7 +44,8 @@ The exit codes are the same as for run.`,
 		runTable(&c.Config).Only("system hosts load-hosts ssh host-dir data-dir keep-data allow-tmpfs no-probe"),
 		historyTable(&c.Config), disturbedTable(&c.output),
 		outputTable(&c.output, "the full record of the new run", formats))
-	for name := range strings.FieldsSeq("output format data-dir keep-data allow-tmpfs no-probe history allow-disturbed") {
+	for name := range strings.FieldsSeq("output format data-dir keep-data allow-tmpfs no-probe history " +
+		"allow-disturbed") {
 		cli.Lookup(fs, name).Ignored = setting.If("print-command", "true", "--print-command runs nothing")
 	}
 	return cmd
@@ -59,8 +60,8 @@ func (a *app) replay(file string, c *runConfig, printOnly bool) error {
 		return err
 	}
 	if rec.run == nil || rec.experiment != nil {
-		return cli.Usagef("%s is the report of many runs; replay needs the record of one, as 'paxbench run --output FILE' "+
-			"writes it", file)
+		return cli.Usagef("%s is the report of many runs; replay needs the record of one, as 'paxbench run --output "+
+			"FILE' writes it", file)
 	}
 	args, left, err := replayArgs(rec.run, a.Cmd.Flags())
 	if err != nil {
@@ -121,8 +122,8 @@ func replayArgs(r *result.Result, given *pflag.FlagSet) (args, left []string, er
 			left = append(left, key+"="+f.String())
 		case v.UserOnly:
 			if f.String() != "" && f.String() != v.String() && !given.Changed(v.Name) {
-				err = errors.Join(err, fmt.Errorf("the recorded run used --%s %s; replay takes no program or host from a "+
-					"record, so give --%[1]s again", v.Name, cli.Quoted(f.Values)))
+				err = errors.Join(err, fmt.Errorf("the recorded run used --%s %s; replay takes no program or host "+
+					"from a record, so give --%[1]s again", v.Name, cli.Quoted(f.Values)))
 			}
 		case v.OwnOnly && isForeign(r.Config.System): // the record holds zeros for these
 		default:

@@ -31,8 +31,9 @@ type reportConfig struct {
 func newReport(a *app) *cobra.Command {
 	c := &reportConfig{format: "text", series: result.Series[0]}
 	cmd := &cobra.Command{
-		Use:   "report FILE...",
-		Short: "Turn records into text, JSON, Markdown, Go benchmark lines, HTML with plots, HdrHistogram files or JUnit",
+		Use: "report FILE...",
+		Short: "Turn records into text, JSON, Markdown, Go benchmark lines, HTML with plots, HdrHistogram files or " +
+			"JUnit",
 		Long: `report renders the records that 'paxbench run --output FILE' writes. It also renders the records of compare, failover,
 groups, metastability, scenario, search, sweep and systems as text, JSON, Markdown, HTML or JUnit. The other formats need
 a single run, so among those commands they work only for failover and metastability.
@@ -61,7 +62,8 @@ set PAXBENCH_MAX_INPUT_MIB to a higher limit.`,
 	}
 	fs := cmd.Flags()
 	cli.Add(fs, setting.Table{
-		{Name: "format", Value: &c.format, Choices: append(slices.Clone(runFormats), "hgrm", "hlog"), Usage: "output format"},
+		{Name: "format", Value: &c.format, Choices: append(slices.Clone(runFormats), "hgrm", "hlog"),
+			Usage: "output format"},
 		{Name: "output", Short: "o", Value: &c.file, Kind: setting.File,
 			Usage: "write to this file instead of standard output"},
 		{Name: "series", Value: &c.series, Choices: result.Series,
@@ -175,7 +177,8 @@ func (a *app) writeRecords(w io.Writer, c *reportConfig, records []*record) erro
 	case experiments == nil:
 		return a.writeReport(w, c, runs)
 	case runs != nil:
-		return cli.Usagef("report: the input mixes records of single runs with records of other commands; report the two kinds separately")
+		return cli.Usagef("report: the input mixes records of single runs with records of other commands; report the " +
+			"two kinds separately")
 	case c.format == "html":
 		return report.ExperimentsHTML(w, experiments)
 	}

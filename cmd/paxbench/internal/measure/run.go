@@ -74,7 +74,8 @@ killed, the next run reports the data that it left in --data-dir and offers to r
 	retry := retrySetting(&repeat.RetryFor)
 	retry.Ignored = setting.If("rounds", "1", "a single run is never repeated; give --rounds")
 	cli.Add(fs, setting.In("Rounds", setting.Table{
-		{Name: "rounds", Alias: "repeat", Value: &repeat.Rounds, Range: setting.Between(1, 1<<10, "6 rounds give 95% intervals"),
+		{Name: "rounds", Alias: "repeat", Value: &repeat.Rounds, Range: setting.Between(1, 1<<10,
+			"6 rounds give 95% intervals"),
 			Usage: "number of rounds; with more than one, the report gives medians with intervals"},
 		retry,
 	}), runTable(&c.Config), historyTable(&c.Config), disturbedTable(&c.output),
@@ -110,8 +111,8 @@ func deriveSettings(fs *pflag.FlagSet, c *bench.Config) {
 func checkObjectives(c *bench.Config) error {
 	for _, s := range c.SLOs {
 		if s.NeedsFault() && len(c.Faults) == 0 {
-			return cli.Usagef("--slo %s: recovery is timed from an injected fault, and this run has none; 'unavailable' "+
-				"limits any outage", s.Text)
+			return cli.Usagef("--slo %s: recovery is timed from an injected fault, and this run has none; "+
+				"'unavailable' limits any outage", s.Text)
 		}
 	}
 	return nil

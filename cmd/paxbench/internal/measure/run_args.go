@@ -64,7 +64,8 @@ func parseSettings(args []string, common bool, overrides ...string) (*pflag.Flag
 			return nil, nil, cli.ExplainFlagError(err)
 		}
 		if fs.NArg() > 0 {
-			return nil, nil, fmt.Errorf("%q is not a flag; give flags of the run command, as in '--window 8'", fs.Arg(0))
+			return nil, nil, fmt.Errorf("%q is not a flag; give flags of the run command, as in '--window 8'",
+				fs.Arg(0))
 		}
 	}
 	if common {

@@ -58,8 +58,8 @@ of Multi-Paxos: independent instances (--mode basic), and a leader that prepares
 			return nil, cli.Usagef("scenario %s: the scenario determines --fault and --duration; use --rounds", p.Name)
 		}
 		if fs.Changed("slo") {
-			return nil, cli.Usagef("scenario: --slo cannot be used, because a scenario has its own verdict; use 'paxbench " +
-				"run --fault' to check an objective")
+			return nil, cli.Usagef("scenario: --slo cannot be used, because a scenario has its own verdict; use " +
+				"'paxbench run --fault' to check an objective")
 		}
 		return p, nil
 	})

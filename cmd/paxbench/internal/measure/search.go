@@ -51,8 +51,8 @@ machine was busy.`,
 	}))
 	a.experiment(cmd, c, "the search", func() (experiment.Plan, error) {
 		if fs.Changed("rate") {
-			return nil, cli.Usagef("search: --rate cannot be set, because search finds the rate itself; use --from and " +
-				"--to as bounds")
+			return nil, cli.Usagef("search: --rate cannot be set, because search finds the rate itself; use --from " +
+				"and --to as bounds")
 		}
 		if isForeign(c.System) {
 			c.Load.Rate = p.From // commonLoad must know that the loop is open

@@ -63,8 +63,10 @@ func runTable(c *bench.Config) setting.Table {
 		{Name: "ops", Value: &c.Load.Ops, Record: "ops",
 			Usage: "stop after this many measured operations; 0 means that --duration decides"},
 		{Name: "fill", Value: &c.Fill, Choices: bench.Fills, Record: "extra.fill", Ignored: noKeys,
-			Usage: "whether to write the missing keys before the warm-up; auto does so if all keys and values take at most " +
-				load.FormatBytes(bench.FillBytesMax) + ", but on a running cluster only if the load both reads and writes"},
+			Usage: "whether to write the missing keys before the warm-up; auto does so if all keys and values take " +
+				"at most " +
+				load.FormatBytes(bench.FillBytesMax) + ", but on a running cluster only if the load both reads and " +
+				"writes"},
 		{Name: "arrival", Value: setting.Parsed(&c.Load.Arrival, load.ParseArrival), Kind: "uniform|poisson",
 			Suggest: enum(load.ParseArrival), Record: "arrival", Ignored: closedLoop,
 			Usage: "spacing of the operations in an open loop"},
@@ -109,8 +111,8 @@ func runTable(c *bench.Config) setting.Table {
 	}), setting.In(setting.Systems, setting.Table{
 		{Name: "system", Value: setting.Parsed(&c.System, parseSystem), Default: bench.Own, Kind: "name",
 			Suggest: knownSystems, Record: "system", UserOnly: true,
-			Usage: "system to measure: " + strings.Join(knownSystems, ", ") + ", or the path of an adapter program. With another " +
-				"system, the default load is 64 single calls in flight on 1,000 keys"},
+			Usage: "system to measure: " + strings.Join(knownSystems, ", ") + ", or the path of an adapter program. " +
+				"With another system, the default load is 64 single calls in flight on 1,000 keys"},
 		{Name: "system-option", Value: systemOptions(&c.SystemOptions), Kind: "name=value",
 			Record: "extra.system_option",
 			Usage:  "setting of another system (repeatable); an unknown name lists the valid ones"},
@@ -162,7 +164,9 @@ var (
 		setting.Unless("node-binary", "", "the program of --node-binary chooses its own keys")...)
 	noHosts = setting.When(func(f setting.Flags) bool { return f.Text("hosts")+f.Text("load-hosts") == "" },
 		"everything runs on this machine; give --hosts or --load-hosts")
-	noProxies = append(setting.When(func(f setting.Flags) bool { return isForeign(f.Text("system")) || f.Text("hosts") != "" },
+	noProxies = append(setting.When(func(f setting.Flags) bool {
+		return isForeign(f.Text("system")) || f.Text("hosts") != ""
+	},
 		"runs with --system or --hosts never use proxies"),
 		setting.When(func(f setting.Flags) bool { return !networkFault.MatchString(f.Text("fault")) },
 			"it applies to network faults; give --fault")...)
@@ -191,7 +195,8 @@ func disturbedTable(o *outputConfig) setting.Table {
 // outputTable returns the settings of a report and its progress messages. file says what --output receives.
 func outputTable(o *outputConfig, file string, formats []string) setting.Table {
 	return setting.In(setting.Output, setting.Table{
-		{Name: "output", Short: "o", Value: &o.file, Kind: setting.File, Usage: "write " + file + " to this file, as JSON"},
+		{Name: "output", Short: "o", Value: &o.file, Kind: setting.File, Usage: "write " + file +
+			" to this file, as JSON"},
 		{Name: "format", Value: &o.format, Default: "text", Choices: formats,
 			Usage: "report format; 'paxbench report --help' explains each"},
 		{Name: "quiet", Short: "q", Value: &o.quiet, Usage: "do not show progress"},

@@ -56,7 +56,8 @@ Exit codes: 0 ok, 1 a run failed, 5 safety violated, 6 a run is invalid for anot
 	fs := c.fs
 	var parts []string
 	lacks := func(part string) setting.Rules {
-		return setting.When(func(setting.Flags) bool { return !slices.Contains(parts, part) }, "--parts leaves out "+part)
+		return setting.When(func(setting.Flags) bool { return !slices.Contains(parts, part) },
+			"--parts leaves out "+part)
 	}
 	cli.Common(cmd, "systems hosts parts faults rounds parallel plots output format")
 	cli.Add(fs, setting.In("Comparison", setting.Table{
@@ -101,7 +102,9 @@ Exit codes: 0 ok, 1 a run failed, 5 safety violated, 6 a run is invalid for anot
 		outputTable(&c.output, "the record", formats))
 	fs.Lookup("keys").Usage = "number of distinct keys"
 	fs.Lookup("fsync").Usage = "when paxbench's own engine syncs its log: always, interval=10ms or never"
-	cli.Lookup(fs, "fsync").Ignored = setting.When(func(setting.Flags) bool { return !slices.Contains(p.Systems, bench.Own) },
+	cli.Lookup(fs, "fsync").Ignored = setting.When(func(setting.Flags) bool {
+		return !slices.Contains(p.Systems, bench.Own)
+	},
 		"it tunes paxbench's own engine; use --system-option")
 	a.ConfigFlags(cmd, func() (err error) {
 		deriveSettings(fs, &c.Config)

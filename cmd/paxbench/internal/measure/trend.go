@@ -53,7 +53,8 @@ A move does not change the exit code.`,
   paxbench trend history --format smaller-is-better -o latency.json`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return cli.Usagef("trend needs files that 'paxbench run --output FILE' has written, or a directory of them")
+				return cli.Usagef("trend needs files that 'paxbench run --output FILE' has written, or a directory " +
+					"of them")
 			}
 			return nil
 		},

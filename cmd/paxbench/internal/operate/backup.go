@@ -52,7 +52,8 @@ Use 'paxbench restore' to create a new cluster from the backup, or 'paxbench res
 	})
 	a.ConfigFlags(cmd, func() error {
 		if c.output == "" && cli.IsTerminal(a.Out) {
-			return cli.Usagef("a backup is binary data and cannot go to a terminal: name a file with --output, or use a pipe")
+			return cli.Usagef("a backup is binary data and cannot go to a terminal: name a file with --output, or " +
+				"use a pipe")
 		}
 		return a.backup(c)
 	})

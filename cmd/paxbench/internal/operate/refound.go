@@ -85,7 +85,8 @@ directory. If it is interrupted, run it again.`,
 func (a *app) refound(ctx context.Context, c *refoundConfig) error {
 	switch {
 	case len(c.From) == 0:
-		return cli.Usagef("refound needs --from: the data directory of a stopped node; repeat it for each surviving node")
+		return cli.Usagef("refound needs --from: the data directory of a stopped node; repeat it for each surviving " +
+			"node")
 	case c.Dir == "":
 		return cli.Usagef("refound needs --to: a new data directory")
 	}
@@ -156,7 +157,8 @@ func (c *refoundConfig) print(w io.Writer, p *engine.Refounding) {
 		fmt.Fprintf(w, "group %d: slots up to %d are kept; slots up to %d are known to be chosen, and the rest only "+
 			"have votes\n", g.Group, g.Last, g.Chosen)
 		if n := len(g.Holes); n > 0 {
-			fmt.Fprintf(w, "group %d: %d of these slots, starting at %d, have no vote in any directory and stay empty\n", g.Group, n, g.Holes[0])
+			fmt.Fprintf(w, "group %d: %d of these slots, starting at %d, have no vote in any directory and stay "+
+				"empty\n", g.Group, n, g.Holes[0])
 		}
 	}
 	for _, why := range p.Damaged {
@@ -175,8 +177,8 @@ func (c *refoundConfig) print(w io.Writer, p *engine.Refounding) {
 func confirm(in io.Reader, out io.Writer) error {
 	if f, ok := in.(*os.File); ok {
 		if st, err := f.Stat(); err == nil && st.Mode()&os.ModeCharDevice == 0 {
-			return cli.Usagef("nothing was written: standard input is not a terminal, so refound cannot prompt; confirm " +
-				"with --yes")
+			return cli.Usagef("nothing was written: standard input is not a terminal, so refound cannot prompt; " +
+				"confirm with --yes")
 		}
 	}
 	fmt.Fprint(out, "Type yes to continue: ")
@@ -198,8 +200,8 @@ func (c *refoundConfig) checkMajorityLost(ctx context.Context, p *engine.Refound
 	addrs := map[wire.NodeID]string{} // the members whose directories were not given
 	for _, in := range p.MayBeInForce() {
 		if len(in.Members) == 0 {
-			return cli.Usagef("nothing was written: the directories do not list the members, so a majority may still be " +
-				"alive; to create a separate cluster from a copy, add --copy")
+			return cli.Usagef("nothing was written: the directories do not list the members, so a majority may still " +
+				"be alive; to create a separate cluster from a copy, add --copy")
 		}
 		for _, m := range in.Members {
 			if !slices.Contains(p.From, m.Node) {

@@ -80,8 +80,8 @@ func lostDataRemedy(s engine.Situation) string {
 		" 'paxbench refound' creates a new cluster from the remaining data"
 	switch {
 	case s.Removed:
-		return "leave it as it is: it is no longer a member, and the cluster does not need its data. A new node needs " +
-			"an empty directory and an ID higher than any used before"
+		return "leave it as it is: it is no longer a member, and the cluster does not need its data. A new node " +
+			"needs an empty directory and an ID higher than any used before"
 	case s.ReadReplica:
 		return "move the directory away and start the node like a new one, with --join --start auto: a read " +
 			"replica has no votes to lose, and gets the data from the others"
@@ -93,7 +93,8 @@ func lostDataRemedy(s engine.Situation) string {
 		remedy = rejoinRemedy
 	}
 	if !s.Whole {
-		remedy += "\n  If members were added or removed since bootstrap ('paxbench members list'), " + replaceRemedy(s.Node)
+		remedy += "\n  If members were added or removed since bootstrap ('paxbench members list'), " +
+			replaceRemedy(s.Node)
 	}
 	return remedy
 }

@@ -126,7 +126,8 @@ func (a *app) restore(c *restoreConfig, name string) error {
 		return nil
 	}
 	old := r.Groups[0]
-	p := &engine.Refounding{Cluster: r.Cluster, Node: r.Node, Quorums: r.Quorums, Auxiliary: r.Auxiliary, Mode: old.Mode,
+	p := &engine.Refounding{Cluster: r.Cluster, Node: r.Node, Quorums: r.Quorums, Auxiliary: r.Auxiliary,
+		Mode:             old.Mode,
 		StateMachineName: old.StateMachine}
 	if old.GroupsFixed {
 		p.Fixed = old.Groups

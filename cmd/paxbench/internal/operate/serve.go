@@ -203,8 +203,8 @@ func (c *serveConfig) check() error {
 	case c.peers[wire.NodeID(c.node)] == "":
 		return cli.Usagef("--node %d is not among --peers %s", c.node, admin.FormatPeers(c.peers))
 	case c.rejoin && (c.bootstrap || c.acceptTorn):
-		return cli.Usagef("--rejoin recovers a lost log, --bootstrap is for a first start, and --accept-torn-tail asserts " +
-			"that no vote was lost: give only one, and remove any that is left from an earlier start")
+		return cli.Usagef("--rejoin recovers a lost log, --bootstrap is for a first start, and --accept-torn-tail " +
+			"asserts that no vote was lost: give only one, and remove any that is left from an earlier start")
 	case c.start != "" && c.bootstrap && !c.join: // for a joining node, both mean the same on an empty directory
 		return cli.Usagef("--start %s detects a first start automatically: leave out --bootstrap", c.start)
 	case c.start == startAlone && (len(c.peers) > 1 || c.join):
@@ -256,16 +256,16 @@ func (c *serveConfig) checkJoin() error {
 		return cli.Usagef("--rejoin only recovers initial members; a node with --join must be replaced: %s",
 			replaceRemedy(wire.NodeID(c.node)))
 	case c.settings.Mode != "multi" || c.settings.Learn != "one":
-		return cli.Usagef("--join: in mode %s with --learn %s the members are fixed; the cluster has to run with --mode "+
-			"multi --learn one", c.settings.Mode, c.settings.Learn)
+		return cli.Usagef("--join: in mode %s with --learn %s the members are fixed; the cluster has to run with "+
+			"--mode multi --learn one", c.settings.Mode, c.settings.Learn)
 	case len(c.peers) < 2:
 		return cli.Usagef("--join needs at least one existing member in --peers besides this node: "+
 			"1=host:port,%d=host:port", c.node)
 	case len(c.settings.AuxiliaryNodes()) > 0:
 		return cli.Usagef("--join: in a cluster with --auxiliary nodes the members are fixed")
 	case (c.bootstrap || c.start != "") && wire.NodeID(c.node) != last:
-		return cli.Usagef("--join: node %d is not above node %d of --peers; IDs are never reused, so a new node needs an "+
-			"ID higher than any used before", c.node, last)
+		return cli.Usagef("--join: node %d is not above node %d of --peers; IDs are never reused, so a new node "+
+			"needs an ID higher than any used before", c.node, last)
 	}
 	return nil
 }
@@ -365,7 +365,8 @@ func serve(a *app, c *serveConfig) error {
 		logger.Info("stopping: the parent is gone", "node", c.node)
 	case err := <-failed:
 		if isStoreDamage(err) {
-			err = fmt.Errorf("%w\n  start the node again: it checks its store, and rebuilds it or prints the remedy", err)
+			err = fmt.Errorf("%w\n  start the node again: it checks its store, and rebuilds it or prints the remedy",
+				err)
 		}
 		return errors.Join(fmt.Errorf("node %d failed: %w", c.node, err), node.Close())
 	}
@@ -432,14 +433,16 @@ func explainOpen(err error, c *serveConfig) error {
 	case errors.Is(err, wal.ErrInUse):
 		hint = "stop the other process, or check --node and --data-dir"
 	case errors.Is(err, wal.ErrNotBootstrapped) && c.join:
-		hint = "if this node has never run, start it once with --bootstrap as well\n  if it has, its data is gone: " + lostDataRemedy(situation())
+		hint = "if this node has never run, start it once with --bootstrap as well\n  if it has, its data is gone: " +
+			lostDataRemedy(situation())
 	case errors.Is(err, wal.ErrNotBootstrapped):
 		start := "auto"
 		if len(c.peers) == 1 {
 			start = "alone"
 		}
 		hint = "if this node has never run, start it with --start " + start + " each time, or once with --bootstrap\n" +
-			"  if it has, its data is gone, and --bootstrap would create a different cluster: " + lostDataRemedy(situation())
+			"  if it has, its data is gone, and --bootstrap would create a different cluster: " +
+			lostDataRemedy(situation())
 	case errors.Is(err, wal.ErrHistory) && c.start != "":
 		hint = "the node has run before, and its log is gone: " + lostDataRemedy(situation())
 	case errors.Is(err, engine.ErrMembersChanged):

@@ -106,8 +106,9 @@ func (a *app) status(c *statusConfig) error {
 func (c *statusConfig) show(w io.Writer, answer *diagnose.Status, failed error) error {
 	if c.format == "json" {
 		if failed != nil {
-			return cli.JSONEncoder(w).Encode(map[string]any{"schema_version": 1, "time": time.Now(), "cluster": c.clusterID,
-				"error": failed.Error()})
+			return cli.JSONEncoder(w).Encode(map[string]any{"schema_version": 1, "time": time.Now(),
+				"cluster": c.clusterID,
+				"error":   failed.Error()})
 		}
 		e := cli.JSONEncoder(w)
 		if c.watch == 0 {

@@ -50,7 +50,8 @@ number to skip the commands that you already have.`,
 	}
 	fs := cmd.Flags()
 	connection := cli.ClusterSettings(&c.targets, &c.clusterID, &c.tls)
-	connection[0].Alias, connection[0].Usage = "node", "node to read from, as host:port; of several, the first that answers"
+	connection[0].Alias, connection[0].Usage = "node", "node to read from, as host:port; of several, the first that "+
+		"answers"
 	cli.Add(fs, connection, setting.Table{
 		{Name: "group", Value: &c.group, Default: 1, Usage: "group whose log to print"},
 		{Name: "from", Value: &c.from, Usage: "first slot to print; 0 for the oldest that the node still has"},
@@ -159,7 +160,8 @@ func (c *subscribeConfig) watch(ctx context.Context, node client.NodeConfig, war
 
 // follow prints the messages from slot from onwards. It decrements *left for each one, and returns when *left reaches
 // zero.
-func (c *subscribeConfig) follow(ctx context.Context, n *client.Node, out *bufio.Writer, from wire.Slot, left *uint64) error {
+func (c *subscribeConfig) follow(ctx context.Context, n *client.Node, out *bufio.Writer, from wire.Slot,
+	left *uint64) error {
 	for d, err := range n.Subscribe(ctx, from) {
 		if err != nil {
 			return err

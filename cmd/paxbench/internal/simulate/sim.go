@@ -192,7 +192,8 @@ func (a *app) simMany(c *simConfig) error {
 	}
 	if len(s.Missing) > 0 && s.Schedules >= sim.VitalSpan {
 		return cli.Exit(cli.ExitInvalid,
-			fmt.Errorf("the harness is broken: %d schedules in a row produced no event of these kinds: %q", sim.VitalSpan,
+			fmt.Errorf("the harness is broken: %d schedules in a row produced no event of these kinds: %q",
+				sim.VitalSpan,
 				s.Missing))
 	}
 	if s.Schedules < c.seeds {
