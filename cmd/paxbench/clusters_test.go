@@ -19,7 +19,8 @@ func TestCommandsAgreeOnCluster(t *testing.T) {
 	c.peers[3] = c.format(3)
 	c.start(3, "--bootstrap")
 	run := func(args string) (int, string) {
-		code, out, errs := spawn(t, append(strings.Fields(args), "--targets", c.addrs[3]+","+c.addrs[1], "--cluster-id", "7")...)
+		args += " --cluster-id 7 --targets " + c.addrs[3] + "," + c.addrs[1]
+		code, out, errs := spawn(t, strings.Fields(args)...)
 		return code, out + errs
 	}
 	await(t, "status names the lone node", func() bool {

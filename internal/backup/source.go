@@ -1,10 +1,12 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
@@ -12,12 +14,13 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// dial returns connections to the nodes that answer. They may belong to several clusters.
+// dial returns connections to the nodes that answer, ordered by address. They may belong to several clusters.
 func dial(ctx context.Context, nodes admin.Nodes) (admin.Conns, error) {
 	s, err := (&admin.Surveyor{Nodes: nodes}).Survey(ctx)
 	if err != nil {
 		return nil, err
 	}
+	slices.SortFunc(s.Conns, func(a, b *admin.Conn) int { return cmp.Compare(a.Addr, b.Addr) })
 	return s.Conns.Where(func(c *admin.Conn) bool { return c.Err == nil }), nil
 }
 
