@@ -59,7 +59,7 @@ func LoadTLS(prefix string) (*tls.Config, error) {
 // read them as octal.
 func ParseClusterID(text string) (uint64, error) {
 	if units.Decimal(text) != text {
-		return 0, fmt.Errorf("write it without the zeros in front; commit 994317a read such an ID as octal, so a " +
+		return 0, fmt.Errorf("write it without the zeros in front; release v0.1.0 read such an ID as octal, so a " +
 			"cluster that it started with 010 has ID 8")
 	}
 	id, err := strconv.ParseUint(text, 0, 64)
