@@ -16,12 +16,13 @@ x-node: &node
     - --listen=0.0.0.0:7001
     - --http=0.0.0.0:7002
     - --data-dir=/data
-  environment:
-    PAXBENCH_KV_AUTO_COMPACT: "true" # not a flag, so that an older image still starts
   restart: always
   stop_grace_period: 30s
   ulimits:
     nofile: 65536
+
+x-environment: &environment
+  PAXBENCH_KV_AUTO_COMPACT: "true" # not a flag, so that an older image still starts
 
 services:
   n1:
@@ -29,17 +30,23 @@ services:
     build:
       context: ..
       dockerfile: deploy/Dockerfile
-    environment: {PAXBENCH_NODE: "1"}
+    environment:
+      <<: *environment
+      PAXBENCH_NODE: "1"
     ports: ["127.0.0.1:7001:7001", "127.0.0.1:7101:7002"]
     volumes: ["n1:/data"]
   n2:
     <<: *node
-    environment: {PAXBENCH_NODE: "2"}
+    environment:
+      <<: *environment
+      PAXBENCH_NODE: "2"
     ports: ["127.0.0.1:7002:7001", "127.0.0.1:7102:7002"]
     volumes: ["n2:/data"]
   n3:
     <<: *node
-    environment: {PAXBENCH_NODE: "3"}
+    environment:
+      <<: *environment
+      PAXBENCH_NODE: "3"
     ports: ["127.0.0.1:7003:7001", "127.0.0.1:7103:7002"]
     volumes: ["n3:/data"]
 

@@ -79,8 +79,9 @@ func readDeployment(t *testing.T, file string) (d deployment) {
 		}
 		for i := 1; i <= 3; i++ {
 			s := compose.Services[fmt.Sprintf("n%d", i)]
-			if d.args = s.Command; s.Environment["PAXBENCH_NODE"] != fmt.Sprint(i) {
-				t.Errorf("service n%d is node %s", i, s.Environment["PAXBENCH_NODE"])
+			if d.args = s.Command; s.Environment["PAXBENCH_NODE"] != fmt.Sprint(i) ||
+				s.Environment["PAXBENCH_KV_AUTO_COMPACT"] != "true" {
+				t.Errorf("service n%d has the environment %v", i, s.Environment)
 			}
 			if (s.Build != nil) != (i == 1) {
 				t.Errorf("service n%d: n1, and only n1, must build the image", i)
