@@ -194,7 +194,7 @@ func TestKVUpgrade(t *testing.T) {
 	agree()
 	c.swap(program, 3)
 	c.swap(program, 1)
-	c.awaitRequired()
+	testcluster.Eventually(t, "the level rises", func() bool { return raw.status(kv.AppendQuota(nil, 0)) != kv.StatusMalformed })
 	for _, cmd := range cmds {
 		if raw.status(cmd) == kv.StatusMalformed {
 			t.Errorf("%q is refused after the upgrade", cmd)

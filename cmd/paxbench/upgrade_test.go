@@ -187,6 +187,12 @@ func TestUpgradeEnds(t *testing.T) {
 	old := testrelease.Build(t, withGroups)
 	c := &upgradeCluster{memberCluster: founders(t, 3, 3), old: old}
 	l := c.bootstrapOld()
+	c.kill(3)
+	upgraded, before := c.dirs[3], filepath.Join(t.TempDir(), "data")
+	if err := os.CopyFS(before, os.DirFS(upgraded)); err != nil {
+		t.Fatal(err)
+	}
+	c.run(old, 3)
 	for _, id := range []wire.NodeID{1, 2, 3} {
 		c.swap(program, id)
 		l.goesOn(t)
@@ -197,8 +203,9 @@ func TestUpgradeEnds(t *testing.T) {
 	if err == nil || !strings.Contains(string(out), "run the build that wrote it") {
 		t.Errorf("%s on a directory of an upgraded cluster: %v\n%s", withDescriptors, err, out)
 	}
-	c.start(3)
-	c.swap(old, 3)
+	c.dirs[3] = before // the old release cannot read the newer snapshots
+	c.run(old, 3)
+	c.dirs[3] = upgraded
 	testcluster.Eventually(t, "status reports the older build", func() bool {
 		code, out, _ := c.admin("status")
 		return code != exitOK && strings.Contains(out, "does not compare settings")
