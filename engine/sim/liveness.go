@@ -188,6 +188,7 @@ func (w *world) checkProgress(property string, timeouts int) {
 		return true
 	}
 	limit := time.Duration(timeouts)*w.timeout() + 40*(w.k.Delay+w.k.Sync+w.k.Turn+w.k.Apply)
+	limit += time.Duration(w.replayBacklog()) * w.k.Apply
 	if w.k.Mode == paxos.ModeBasic { // Allow for several proposers backing off in turn, and for filling holes.
 		limit += time.Duration(400+8*w.k.HoleTicks) * w.k.Tick
 	}
@@ -202,6 +203,21 @@ func (w *world) checkProgress(property string, timeouts int) {
 			}
 		}
 	}
+}
+
+// replayBacklog returns the number of slots that must be applied before every group has a node that may propose. It is
+// 0 unless all nodes of a group lag by more than ApplyLagMax, as they do after a restart without a snapshot.
+func (w *world) replayBacklog() (slots wire.Slot) {
+	for i, o := range w.oracles {
+		applied := wire.Slot(w.k.ApplyLagMax)
+		for _, p := range w.procs {
+			if w.working(p) && !p.auxiliary() {
+				applied = max(applied, p.reps[i].applied+wire.Slot(w.k.ApplyLagMax))
+			}
+		}
+		slots = max(slots, o.prefix-min(o.prefix, applied))
+	}
+	return slots
 }
 
 // checkStalledLeader checks that a leader whose disk hangs forever loses leadership, even though it still sends
