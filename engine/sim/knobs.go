@@ -362,3 +362,8 @@ var VitalBeyond = []string{
 	"beyond: the same slot damaged on all", "beyond: other slots damaged on each",
 	"beyond: halted", "beyond: nodes refused", "beyond: nodes suspect", "beyond: refusals", "suspects that cannot heal",
 }
+
+// needsAll reports whether the other initial members are too few to form a recovery quorum.
+func (k *Knobs) needsAll() bool {
+	return paxos.Config{Nodes: k.IDs[:k.Nodes], Quorums: k.Quorums, Mode: k.Mode}.HealQuorum() >= k.Nodes
+}

@@ -235,7 +235,7 @@ func (p *proc) notStarted(err error) {
 	p.fs.dead, p.port.dead = true, true
 	var torn *wal.TornError
 	switch {
-	case errors.As(err, &torn) && (p.w.k.Nodes < 3 || !p.mayRecover()) && !p.lossState.lostData:
+	case errors.As(err, &torn) && (p.w.k.needsAll() || !p.mayRecover()) && !p.lossState.lostData:
 		// The last write to the log is incomplete, and the node cannot recover it from its peers. Act as the operator
 		// and confirm that the write was never acknowledged.
 		p.w.counts["torn tails accepted by an operator"]++

@@ -46,7 +46,7 @@ func (l *Loader) rejoin() error {
 			ErrMembersChanged, l.Node)
 	} else if s.NeedsAll {
 		return errors.New("engine: Rejoin (--rejoin) cannot finish with these quorums, because this node alone may have " +
-			"acknowledged a write: restore a copy of the directory, or create a new cluster ('paxbench refound')")
+			"formed one: restore a copy of the directory, or create a new cluster ('paxbench refound')")
 	}
 	stored, err := l.rejoinStores()
 	if err != nil {
