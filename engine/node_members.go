@@ -71,7 +71,7 @@ func (c clusterView) Invite(peer wire.NodeID, directory uint64) {
 func (g *Group) hears(id wire.NodeID) bool { return slices.Contains(g.loop.Members().Senders, id) }
 
 // whenCurrent calls fn once the published members include each change that was chosen before the call, in every group
-// that this node is a member of. If the leader of such a group does not confirm that, fn is not called.
+// that this node leads or is a member of. If the leader of such a group does not confirm that, fn is not called.
 func (n *Node) whenCurrent(fn func()) {
 	left := atomic.NewInt32(int32(len(n.groups)))
 	done := onSuccess(func() {
@@ -80,7 +80,7 @@ func (n *Node) whenCurrent(fn func()) {
 		}
 	})
 	for _, g := range n.groups {
-		if g.loop.Members().Newest().Has(n.c.Node) {
+		if g.ledHere() || g.loop.Members().Newest().Has(n.c.Node) { // a leader that is being removed is no member
 			_ = g.requests.GoReadBarrier(done) // the caller asks again
 		} else {
 			done()
