@@ -197,7 +197,7 @@ func (op *operation) send() {
 	attempt, to := op.attempt, op.c.guess
 	if op.anyNode && attempt%4 != 0 || (op.kind == opRead || w.k.Forward) && !w.net.calm && w.chance(2) {
 		// a random node may be a deposed leader that would serve stale data
-		to = w.anyProc().id
+		to = w.anyTarget()
 	}
 	if w.net.calm || !w.percent(w.k.Drop) {
 		w.net.carry(func() { op.arrive(to) })
@@ -209,14 +209,20 @@ func (op *operation) send() {
 	timeout := 2*time.Duration(w.k.ElectionTicks)*w.k.Tick + 4*w.k.Delay
 	w.after(w.between(timeout/2, timeout), func() {
 		if !op.done && op.attempt == attempt {
-			op.c.guess = w.anyProc().id
-			// After the faults, skip the nodes that are down. A run of unlucky guesses would look like a stuck group.
-			for i := 0; w.faultsOver && w.proc(op.c.guess).d == nil && i < 10; i++ {
-				op.c.guess = w.anyProc().id
-			}
+			op.c.guess = w.anyTarget()
 			op.send()
 		}
 	})
+}
+
+// anyTarget returns a random node for a request. After the faults, it avoids the nodes that are down or hang, because a
+// run of unlucky guesses would look like a stuck group.
+func (w *world) anyTarget() wire.NodeID {
+	p := w.anyProc()
+	for i := 0; w.faultsOver && !w.working(p) && i < 10; i++ {
+		p = w.anyProc()
+	}
+	return p.id
 }
 
 // arrive delivers the operation to a node.
