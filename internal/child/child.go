@@ -1,5 +1,5 @@
 // Package child starts and supervises child processes. A child does not outlive this process: on Linux the kernel kills
-// it, and elsewhere it must exit when its standard input is closed.
+// it, and elsewhere it must exit when its standard input is closed. Scope says what happens to its own children.
 package child
 
 import (
@@ -28,9 +28,9 @@ const (
 	// Single supervises only the child. It is for programs whose children must outlive them, such as a Guard or a
 	// shared connection of ssh.
 	Single
-	// Foreground is like a Tree whose processes have all left the group: the child stays in this process's group, so
-	// that it can read the terminal. In the other scopes, ^C reaches only this process, which can then stop its children
-	// in order.
+	// Foreground keeps the child in this process's group, so that it can read the terminal. Signals reach its
+	// descendants one by one, on Linux only. In the other scopes, ^C reaches only this process, which can then stop its
+	// children in order.
 	Foreground
 )
 
@@ -180,7 +180,7 @@ func (p *Process) signal(sig syscall.Signal) error {
 			_ = syscall.Kill(p.group, syscall.SIGCONT) // the guard must not be paused
 		}
 		_ = syscall.Kill(-p.PID(), sig) // the child may lead a group of its own
-		sig = 0                         // it has got the signal, unless that is not permitted
+		sig = 0                         // the group's signal has reached it, so only check for EPERM
 	}
 	if err := p.cmd.Process.Signal(sig); !errors.Is(err, os.ErrProcessDone) {
 		return err
@@ -192,7 +192,7 @@ func (p *Process) signal(sig syscall.Signal) error {
 // of PostgreSQL. An os.Process holds a pidfd, so a later signal cannot hit another process with the same ID.
 func (p *Process) findDetached(pid int) {
 	for _, id := range childrenOf(pid) {
-		if group, err := syscall.Getpgid(id); err == nil && group != p.group && group != p.PID() {
+		if group, err := syscall.Getpgid(id); err == nil && (p.scope == Foreground || group != p.group && group != p.PID()) {
 			p.detached[id], _ = os.FindProcess(id) // it never fails on Unix
 		}
 		p.findDetached(id)

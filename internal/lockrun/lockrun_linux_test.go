@@ -18,6 +18,9 @@ const script = `sh -c 'trap "" TERM; echo started; exec sleep 3600'; true`
 func TestChildrenEnd(t *testing.T) {
 	run := func(held context.Context, out *os.File, terminal bool) {
 		cmd := exec.Command("sh", "-c", script)
+		if terminal { // timeout starts a process group of its own, and cannot pass on SIGKILL
+			cmd = exec.Command("timeout", "3600", "sh", "-c", script)
+		}
 		cmd.Stdout = out
 		_ = Run(held, cmd, terminal, nil, time.Millisecond)
 	}
