@@ -19,7 +19,7 @@ import (
 //     could lead to a larger cluster that the caller never meant.
 //
 // A client (engine/client/poll.go) must decide without waiting for all nodes. It also goes by the number of nodes, but
-// passes over a leader only if a larger cluster has a majority.
+// ignores a leader only if a larger cluster has a majority.
 
 // of returns the answers that are not foreign to the cluster with the given UUID.
 func (all Conns) of(uuid string) Conns {
@@ -37,11 +37,14 @@ func (all Conns) count(uuid string) int {
 	return len(ids)
 }
 
-// Largest returns the UUID that the most nodes have, or "" if none has one. A leader breaks a tie.
+// Largest returns the UUID that the most nodes have, or "" if none has one. A target breaks a tie, and then a leader.
 func (all Conns) Largest() (uuid string) {
 	best := 0
 	for _, c := range all {
-		weight := 2 * all.count(c.Founding)
+		weight := 4 * all.count(c.Founding)
+		if all.hasTarget(c.Founding) {
+			weight += 2
+		}
 		if c.Leader == c.Node {
 			weight++
 		}
@@ -52,9 +55,13 @@ func (all Conns) Largest() (uuid string) {
 	return uuid
 }
 
+func (all Conns) hasTarget(uuid string) bool {
+	return slices.ContainsFunc(all, func(c *Conn) bool { return c.Target && c.Node != 0 && c.Founding == uuid })
+}
+
 // Certain reports whether a command may act on the cluster with the given UUID.
 func (all Conns) Certain(uuid string) bool {
-	named := slices.ContainsFunc(all, func(c *Conn) bool { return c.Target && c.Node != 0 && c.Founding == uuid })
+	named := all.hasTarget(uuid)
 	return !slices.ContainsFunc(all, func(c *Conn) bool {
 		return c.Founding != "" && c.Founding != uuid && (!named || all.count(c.Founding) >= all.count(uuid))
 	})

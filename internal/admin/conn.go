@@ -25,7 +25,7 @@ type Session interface {
 // process whose identity was checked.
 type Conn struct {
 	Addr   string
-	Target bool  // the caller has named the address; no node has reported it
+	Target bool  // the address is one of the targets
 	Err    error // why the answer is missing or incomplete
 
 	client.Welcome // Node is 0 if no node has answered

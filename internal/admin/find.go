@@ -15,7 +15,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Replica is a node of a running cluster, as discovered by Find.
+// Replica is a node of a running cluster, as a survey has found it.
 type Replica struct {
 	Node   wire.NodeID
 	Addr   string        // the address that responded or, failing that, the one that was tried
@@ -63,7 +63,7 @@ func Why(err error) string {
 	return err.Error()
 }
 
-// Found is the result of Find: the membership of a running cluster.
+// Found is the membership of a running cluster.
 type Found struct {
 	Members []Replica // sorted by node ID
 	// ReadReplicas are the non-voting nodes.

@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -84,6 +85,9 @@ func (v *Surveyor) FindLeader(ctx context.Context, g wire.GroupID) (found *Conn,
 			late = time.AfterFunc(wait, cancel)
 			defer late.Stop()
 		}
+		if leader != nil && conns.settled(leader, v.Addrs) {
+			break
+		}
 	}
 	if len(own) == 0 {
 		return nil, v.unreachable(conns)
@@ -94,4 +98,14 @@ func (v *Surveyor) FindLeader(ctx context.Context, g wire.GroupID) (found *Conn,
 		}
 	}
 	return cmp.Or(leader, own[0]), nil
+}
+
+// settled reports whether the answers so far show that leader is in the real cluster: a majority of its members has
+// answered, no other cluster has, and every target that has not is a member's address.
+func (all Conns) settled(leader *Conn, targets []string) bool {
+	members := slices.Collect(maps.Values(leader.Members))
+	return 2*all.count(leader.Founding) > len(members) && len(all.of("")) == len(all.of(leader.Founding)) &&
+		!slices.ContainsFunc(targets, func(addr string) bool {
+			return !slices.Contains(members, addr) && all.First(func(c *Conn) bool { return c.Addr == addr }) == nil
+		})
 }

@@ -21,7 +21,7 @@ type Surveyor struct {
 	uuid  string
 }
 
-// Bind decides for a cluster by the rule in choose.go, or returns an ErrSeveralClusters. From then on the surveyor stays
+// Bind chooses a cluster by the rule in choose.go, or returns an ErrSeveralClusters. From then on the surveyor stays
 // with that cluster, however many of its nodes fail.
 func (v *Surveyor) Bind(conns Conns) error {
 	if !v.bound && !conns.Certain(conns.Largest()) {

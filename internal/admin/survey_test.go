@@ -39,7 +39,8 @@ func TestRule(t *testing.T) {
 		"a new node":        {Conns{target(node(4, "")), node(1, "a")}, "a", true},
 		"a lone leader":     {Conns{leader(node(3, "b")), target(node(1, "a")), node(2, "a")}, "a", true},
 		"a tie":             {Conns{target(node(1, "a")), target(leader(node(3, "b")))}, "b", false},
-		"two addresses":     {Conns{target(node(3, "b")), target(node(3, "b")), node(1, "a")}, "a", false},
+		"two addresses":     {Conns{target(node(3, "b")), target(node(3, "b")), node(1, "a")}, "b", false},
+		"a stray leader":    {Conns{target(node(1, "b")), leader(node(3, "a"))}, "b", false},
 		"the wrong targets": {Conns{target(node(3, "b")), node(1, "a"), node(2, "a")}, "a", false},
 	} {
 		if got := x.conns.Largest(); got != x.want || x.conns.Certain(got) != x.certain {

@@ -100,7 +100,9 @@ func (r *Subject) refreshMembers(ctx context.Context) {
 	}
 	all, errs := r.nodes.Statuses(ctx)
 	for i := range r.members {
-		r.members[i].Status, r.members[i].Err = all[i], errs[i]
+		if !errors.Is(r.members[i].Err, admin.ErrForeign) { // a status does not show the cluster UUID
+			r.members[i].Status, r.members[i].Err = all[i], errs[i]
+		}
 	}
 }
 
