@@ -159,7 +159,8 @@ var layers = map[string]layer{
 		"internal/faultdisk", "internal/setting", "wire"}, closed: true},
 
 	// Only measure and main may import bench: a change to the benchmark must not change how a production node runs.
-	"cmd": {imports: append([]string{"cmd/paxbench/internal/operate", "cmd/paxbench/internal/kv", "bench", "bench/cluster",
+	"cmd": {imports: append([]string{"cmd/paxbench/internal/operate", "cmd/paxbench/internal/kv", "internal/child",
+		"bench", "bench/cluster",
 		"internal/bench/systems", "internal/bench/sides", "engine/history", "engine/sim"}, operatorImports...)},
 	"cmd/paxbench/internal/operate": {imports: operatorImports},
 	"cmd/paxbench/internal/kv":      {imports: operatorImports},

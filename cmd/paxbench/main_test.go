@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/child"
 	"github.com/paxbench/paxbench/internal/diagnose"
 	"github.com/paxbench/paxbench/internal/members"
 	"github.com/paxbench/paxbench/internal/testbin"
@@ -70,7 +71,7 @@ type (
 )
 
 var (
-	plainEnv, loadTLS = cli.PlainEnv, cli.LoadTLS
+	plainEnv, loadTLS = child.Env, cli.LoadTLS
 	stateCodes        = map[string]int{"ok": exitOK, "attention": exitAttention, "no_writes": exitNoWrites}
 )
 

@@ -223,6 +223,9 @@ func TestOldNames(t *testing.T) {
 				"file":        {args: []string{"--config", tempConfig(t, name+": "+c.value+"\n")}},
 			} {
 				_, out, errs := call(given.env, append([]string{c.command, "--print-config"}, given.args...)...)
+				if source == "environment" && name == c.name {
+					continue // that variable belongs to other commands
+				}
 				want := regexp.MustCompile("(?m)^" + c.name + ": '?" + c.value + "'? # " + source)
 				if !want.MatchString(out) || errs != "" || strings.Contains(out, "\n"+c.old+":") {
 					t.Errorf("%s, %s from %s:\n%s%s", c.command, name, source, out, errs)
@@ -231,7 +234,7 @@ func TestOldNames(t *testing.T) {
 		}
 	}
 	for _, c := range []struct{ command, env, file, want string }{
-		{"run", "PAXBENCH_ROUNDS=8 PAXBENCH_REPEAT=3", "", "rounds: 3 # environment"}, // the first was meant for compare
+		{"run", "PAXBENCH_ROUNDS=8", "", "rounds: 1 # default"}, // it is meant for compare
 		{"run", "", "repeat: 3\nrounds: 4\n", "rounds: set twice"},
 		{"sweep", "", "repeats: 3\nrepeat: 1 # default\n", "rounds: 3 # file"}, // an older run --print-config
 		{"failover", "", "repeat: 1 # default\n", "kills: "},
@@ -239,6 +242,16 @@ func TestOldNames(t *testing.T) {
 		_, out, errs := call(strings.Fields(c.env), c.command, "--print-config", "--config", tempConfig(t, c.file))
 		if !strings.Contains(out+errs, c.want) {
 			t.Errorf("%s with %q%q: want %q in:\n%s%s", c.command, c.env, c.file, c.want, out, errs)
+		}
+	}
+}
+
+// TestNoneReplacesAList checks that a later flag can still override a wrapper script's list, or its "none".
+func TestNoneReplacesAList(t *testing.T) {
+	for _, pair := range [][2]string{{"none", "3"}, {"3", "none"}} {
+		_, want, _ := call(nil, "run", "--print-config", "--auxiliary", pair[1])
+		if _, got, errs := call(nil, "run", "--print-config", "--auxiliary", pair[0], "--auxiliary", pair[1]); got != want {
+			t.Errorf("%q: %s%s", pair, got, errs)
 		}
 	}
 }

@@ -54,7 +54,7 @@ func fromEnv(flags *pflag.FlagSet, environ []string, from sources) error {
 	}
 	var failed error
 	flags.VisitAll(func(f *pflag.Flag) {
-		for _, name := range spellings(f) {
+		for _, name := range envSpellings(f) {
 			if value, ok := values[EnvName(name)]; ok && !Of(f).FlagOnly && from[f.Name] == "" && failed == nil {
 				if err := setAll(f, Of(f).Split(value)); err != nil {
 					failed = Usagef("environment variable %s: %v", EnvName(name), err)
@@ -69,6 +69,15 @@ func fromEnv(flags *pflag.FlagSet, environ []string, from sources) error {
 // spellings returns the names of a flag. An alias comes first, because it applies to fewer commands than the name does.
 func spellings(f *pflag.Flag) []string {
 	return slices.Concat(f.Annotations["alias"], []string{f.Name})
+}
+
+// envSpellings is like spellings, for the environment. A renamed flag keeps only its old variable, because scripts set
+// the new name's for other commands: PAXBENCH_ROUNDS for compare must not repeat every run.
+func envSpellings(f *pflag.Flag) []string {
+	if f.Name == "targets" { // it means the same for every command
+		return spellings(f)
+	}
+	return spellings(f)[:1]
 }
 
 func setAll(f *pflag.Flag, values []string) error {
@@ -310,10 +319,3 @@ func quoteYAML(value string) string {
 
 // plainYAML matches values that need no quotes in YAML.
 var plainYAML = regexp.MustCompile(`^[A-Za-z0-9./][A-Za-z0-9./_+-]*$`)
-
-// PlainEnv returns environ without the PAXBENCH_ variables. Child processes receive those settings as arguments
-// instead.
-func PlainEnv(environ []string) []string {
-	return slices.DeleteFunc(slices.Clone(environ),
-		func(entry string) bool { return strings.HasPrefix(entry, EnvPrefix) })
-}

@@ -110,7 +110,7 @@ func (v *Value) Texts() []string {
 
 // Set implements pflag.Value. A repeated list keeps its earlier elements, except those that text names again.
 func (v *Value) Set(text string) error {
-	if v.adds && v.String() != "" && text != "" {
+	if empty := []string{"", "none"}; v.adds && !slices.Contains(empty, v.String()) && !slices.Contains(empty, text) {
 		name := func(element string) string { return strings.TrimSpace(strings.Split(element, "=")[0]) }
 		added := strings.Split(text, ",")
 		kept := slices.DeleteFunc(strings.Split(v.String(), ","), func(old string) bool {

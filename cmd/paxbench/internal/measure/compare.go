@@ -17,6 +17,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/bench/sides"
+	"github.com/paxbench/paxbench/internal/child"
 	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -271,7 +272,7 @@ func (a *app) compareRuns(c *compareConfig) error {
 		a.Ignore("seed", "both runs of a pair share their seed; give it outside --a and --b")
 	}
 	a.chooseSlices(c, both)
-	c.plan.Sides, c.plan.Env, c.plan.Seed = [2]sides.Side{both[0].Side, both[1].Side}, cli.PlainEnv(a.Environ), c.seed()
+	c.plan.Sides, c.plan.Env, c.plan.Seed = [2]sides.Side{both[0].Side, both[1].Side}, child.Env(a.Environ), c.seed()
 	return a.runPlan(c.experimentConfig, &c.plan)
 }
 
