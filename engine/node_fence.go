@@ -46,8 +46,8 @@ type fence struct {
 	warned atomic.Bool
 }
 
-// Rival implements identity.Cluster.
-func (c clusterView) Rival(peer wire.NodeID, serving bool) {
+// ForeignPeer implements identity.Cluster.
+func (c clusterView) ForeignPeer(peer wire.NodeID, serving bool) {
 	n, v := c.n, c.View()
 	// Node.started is real time, which the simulator (n.driver) cannot use.
 	isNew := n.c.Bootstrap && !n.c.Join && n.driver == nil

@@ -139,7 +139,7 @@ func testRivalSparesHealthyCluster(t *testing.T) {
 		if size > 1 {
 			n = c.Start(c.halt(n.c.Node).Node)
 		}
-		if (clusterView{n}).Rival(9, serving); n.Err() != nil {
+		if (clusterView{n}).ForeignPeer(9, serving); n.Err() != nil {
 			t.Errorf("cluster of %d: %v", size, n.Err())
 		}
 		c.Close()

@@ -10,12 +10,12 @@ import (
 
 // Conflict makes clients of different nodes propose at the same time. It requires a closed loop.
 //
-// Clients come in pairs. The first client of a pair sends continuously to the first node. The second, called the rival,
+// Clients come in pairs. The first client of a pair sends continuously to the first node. The second, the contender,
 // uses one of the other nodes (assigned round-robin) and is normally idle. Each time the first client submits a block,
-// the rival may, at random, submit a block of the same size at the same moment.
+// the contender may, at random, submit a block of the same size at the same moment.
 //
 // Share is the fraction of all operations that are in such simultaneous blocks. At 0, one node proposes everything. At
-// 1, the rival matches every block.
+// 1, the contender matches every block.
 //
 // In modes where every node proposes (basic and fast), each of the two nodes uses the first slot that it believes to be
 // free. Unless one has already heard of the other's proposal, they pick the same slot and conflict. In a mode with a
@@ -27,8 +27,8 @@ type Conflict struct {
 
 // ConflictHelp is the help text for the --conflict flag.
 const ConflictHelp = "off, or the share of operations that two nodes propose at the same time, as in 10%. " +
-	"Clients form pairs: one uses the first node, and its rival uses another node. For that share of the " +
-	"operations, both submit a block of the same size at the same moment; otherwise the rival is idle. " +
+	"Clients form pairs: one uses the first node, and its contender uses another node. For that share of the " +
+	"operations, both submit a block of the same size at the same moment; otherwise the contender is idle. " +
 	"Needs a closed loop and an even number of --clients"
 
 // ParseConflict parses the value of --conflict.
@@ -52,7 +52,7 @@ func (c Conflict) String() string {
 	return strconv.FormatFloat(100*c.Share, 'g', 12, 64) + "%"
 }
 
-// perBlock returns the probability q with which the rival client matches a block. For each block of the first client,
+// perBlock returns the probability q with which the contender client matches a block. For each block of the first client,
 // the pair submits 1+q blocks on average, and 2q of them conflict. So Share = 2q/(1+q), which perBlock solves for q.
 func (c Conflict) perBlock() float64 { return c.Share / (2 - c.Share) }
 
@@ -71,19 +71,19 @@ func (c *Config) FirstNode(i, n int) int {
 // values.
 const conflictStream = 1 << 50
 
-// pair makes rival the client that submits blocks at the same time as d, to cause conflicts (see Conflict).
-func (d *driver) pair(rival *driver) {
+// pair makes contender the client that submits blocks at the same time as d, to cause conflicts (see Conflict).
+func (d *driver) pair(contender *driver) {
 	c := d.worker.run.config
-	d.rival, d.rng = rival, rand.New(rand.NewPCG(c.Seed, conflictStream|uint64(d.number)))
-	rival.isRival, rival.credit = true, 0
+	d.contender, d.rng = contender, rand.New(rand.NewPCG(c.Seed, conflictStream|uint64(d.number)))
+	contender.isContender, contender.credit = true, 0
 }
 
-// triggerRival is called after d has submitted a block of n operations. It decides at random whether the client paired
+// triggerContender is called after d has submitted a block of n operations. It decides at random whether the client paired
 // with d submits a conflicting block of the same size (see Conflict).
-func (d *driver) triggerRival(n int, now int64) {
-	if d.rival != nil && d.rng.Float64() < d.worker.run.config.Conflict.perBlock() {
-		d.rival.credit += n
-		d.rival.issueClosed(now)
+func (d *driver) triggerContender(n int, now int64) {
+	if d.contender != nil && d.rng.Float64() < d.worker.run.config.Conflict.perBlock() {
+		d.contender.credit += n
+		d.contender.issueClosed(now)
 	}
 }
 
@@ -102,7 +102,7 @@ func (c *Config) checkConflict() error {
 		{c.API == APICall, "it works on blocks: use --api block"},
 		{c.Part.Clients > 0, "both clients of a pair must run in one process: leave out --generators"},
 		{c.Groups > 1, "it needs a cluster with one group"},
-		{c.OneNode, "--one-node leaves no other node for the rivals"},
+		{c.OneNode, "--one-node leaves no other node for the contenders"},
 	} {
 		if bad.is {
 			return wrong("conflict", c.Conflict, "%s", bad.text)

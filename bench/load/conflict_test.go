@@ -34,7 +34,7 @@ func (c *counted) ops() (n int) {
 }
 
 // TestConflictShare checks that the requested fraction of operations conflicts. In each pair of clients, the second
-// (the rival) must submit only at the same moment as the first, and never a larger block. The load must also end
+// (the contender) must submit only at the same moment as the first, and never a larger block. The load must also end
 // normally.
 func TestConflictShare(t *testing.T) {
 	testlong.Only(t)
@@ -58,22 +58,22 @@ func TestConflictShare(t *testing.T) {
 		})
 		total, contended := 0, 0
 		for pair := range 2 {
-			steady, rival := targets[2*pair], targets[2*pair+1]
-			total += steady.ops() + rival.ops()
-			contended += 2 * rival.ops()
+			steady, contender := targets[2*pair], targets[2*pair+1]
+			total += steady.ops() + contender.ops()
+			contended += 2 * contender.ops()
 			at := map[time.Time]int{}
 			for k, when := range steady.at {
 				at[when] += steady.blocks[k]
 			}
-			for k, when := range rival.at {
-				if at[when] < rival.blocks[k] {
-					t.Fatalf("%g: a rival's block of %d operations at a moment at which the steady client submitted %d",
-						share, rival.blocks[k], at[when])
+			for k, when := range contender.at {
+				if at[when] < contender.blocks[k] {
+					t.Fatalf("%g: a contender's block of %d operations at a moment at which the steady client submitted %d",
+						share, contender.blocks[k], at[when])
 				}
 			}
 		}
 		if got := float64(contended) / float64(total); math.Abs(got-share) > 0.01 {
-			t.Errorf("want a rival for %g of the operations, got %.4f", share, got)
+			t.Errorf("want a contender for %g of the operations, got %.4f", share, got)
 		}
 		if reasons, _ := out.Judge(Limits{}); len(reasons) > 0 {
 			t.Errorf("%g: a run that did what it was asked for is called invalid: %q", share, reasons)

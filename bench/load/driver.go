@@ -27,15 +27,15 @@ type driver struct {
 	blocks      int // blocks or single commands in flight
 	queries     int
 
-	rival   *driver    // the client that submits blocks to conflict with this one's (see Conflict), or nil
-	rng     *rand.Rand // decides which blocks get a conflicting block (see Conflict)
-	isRival bool       // this client only submits blocks that conflict with another client's
-	credit  int        // in a closed loop, the number of operations that the client may send now
-	left    uint64     // in a closed loop with Config.Ops, measured operations still to be sent
-	pause   time.Duration
-	resume  int64 // in a closed loop, the end of the backoff after a failure
-	due     schedule
-	until   int64 // in an open loop, operations due at or after this time are not issued
+	contender   *driver    // the client that submits blocks to conflict with this one's (see Conflict), or nil
+	rng         *rand.Rand // decides which blocks get a conflicting block (see Conflict)
+	isContender bool       // this client only submits blocks that conflict with another client's
+	credit      int        // in a closed loop, the number of operations that the client may send now
+	left        uint64     // in a closed loop with Config.Ops, measured operations still to be sent
+	pause       time.Duration
+	resume      int64 // in a closed loop, the end of the backoff after a failure
+	due         schedule
+	until       int64 // in an open loop, operations due at or after this time are not issued
 	// freed is the last time at which a reply unblocked this client after it had reached an in-flight limit. It is 0 if
 	// the client never had to wait. Only an open loop uses it.
 	freed   int64
@@ -110,14 +110,14 @@ func (d *driver) issueClosed(now int64) int64 {
 			return never
 		}
 		d.credit -= n
-		d.triggerRival(n, now)
+		d.triggerContender(n, now)
 		if r.limited && now >= r.measure.Load() {
 			d.left -= uint64(n)
 		}
 		now = r.now()
 	}
-	if d.isRival {
-		// A rival (see Conflict) may have nothing in flight, so no reply will wake it when the load ends. Ask to be
+	if d.isContender {
+		// A contender (see Conflict) may have nothing in flight, so no reply will wake it when the load ends. Ask to be
 		// called again at that time.
 		if d.ended = now >= r.stop.Load(); !d.ended {
 			return r.stop.Load()
@@ -392,7 +392,7 @@ func (d *driver) finishSubmission(f *submission) {
 		d.blocked, d.freed = false, f.done
 	}
 	if !d.worker.run.open {
-		if !d.isRival {
+		if !d.isContender {
 			d.credit += f.count
 		}
 		d.backOff(f)

@@ -109,7 +109,7 @@ func flagLine(f *pflag.Flag) string {
 		text += ". Only on the command line"
 	}
 	if s.Alias != "" {
-		text += ". Formerly `--" + s.Alias + "`, which still works"
+		text += ". Formerly `--" + s.Alias + "`, which still works, and still names the environment variable"
 	}
 	escape := strings.NewReplacer("|", `\|`, "<", `\<`).Replace
 	return fmt.Sprintf("| `%s` | %s | %s |\n", strings.ReplaceAll(strings.TrimSpace(row.Label), "|", `\|`), value, escape(text))

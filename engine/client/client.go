@@ -72,13 +72,13 @@ type Client struct {
 
 	// link is the connection to the node that the client believes is the leader, or nil if there is none. While it is
 	// nil, c.hint may name the likely leader.
-	link    *link
-	links   map[*link]struct{} // all open connections
-	hint    wire.NodeID
-	lastErr error // why link is nil, for error messages
-	short   shortages
-	scouts  *scouts
-	queued  bool // the client waits for other clients to find the leader
+	link      *link
+	links     map[*link]struct{} // all open connections
+	hint      wire.NodeID
+	lastErr   error // why link is nil, for error messages
+	short     shortages
+	discovery *discovery
+	queued    bool // the client waits for other clients to find the leader
 
 	admission     admission
 	orphans       []orphan // timed-out blocks that the leader has yet to answer; at most Config.Window
@@ -119,7 +119,7 @@ func Dial(ctx context.Context, c Config) (*Client, error) {
 		return nil, err
 	}
 	cl := newClient(c.withDefaults())
-	cl.scouts = joinScouts(&cl.c)
+	cl.discovery = joinDiscovery(&cl.c)
 	cl.running.Add(1)
 	go newManager(cl).run()
 	timeout := time.NewTimer(cl.c.Timeout)

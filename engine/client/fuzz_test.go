@@ -10,7 +10,7 @@ import (
 // fuzzClient returns a client and a link that has no connection.
 func fuzzClient() (*Client, *link) {
 	c := newClient(Config{Cluster: testCluster, Addrs: []string{"x:1"}, Timeout: time.Hour}.withDefaults())
-	c.scouts = newScouts(&cohort{})
+	c.discovery = newDiscovery(&clientSet{})
 	l := &link{c: c, manager: newManager(c)}
 	close(c.quit) // no manager is running to receive events
 	return c, l

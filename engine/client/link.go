@@ -107,7 +107,7 @@ func (l *link) heard(c *Client, now int64) {
 	l.heardAt = now
 	l.attemptTimeout = c.attemptTimeout()
 	if !l.forwarding.Load() {
-		c.scouts.heard(now)
+		c.discovery.heard(now)
 	}
 }
 

@@ -15,17 +15,17 @@ import (
 // round costs one small frame per node. Each node is asked at most once per round, so two nodes that name each other as
 // leader cannot cause a busy loop. The client accepts a node as leader only when the node itself says so, because the
 // other nodes may be out of date. poll.go decides which node to believe, addresses.go where to look, and
-// scouts.go which clients of a process search.
+// discovery.go which clients of a process search.
 type manager struct {
 	c      *Client
 	events chan event
 
-	// A client that needs a leader is in one of three states. It waits for a scout (awaited is set), it searches as a
-	// scout (active), or it asks only the node that a scout has found (active, and guide is set).
-	awaited *finding
-	found   bool // awaited is done, and the client waits for its turn to ask that node
-	guide   *finding
-	active  bool
+	// A client that needs a leader is in one of three states. It waits for a searcher (awaited is set), it searches as a
+	// searcher (active), or it asks only the node that a searcher has found (active, and lastFound is set).
+	awaited   *finding
+	found     bool // awaited is done, and the client waits for its turn to ask that node
+	lastFound *finding
+	active    bool
 	// confirmed is set when the current node has confirmed that it is still the leader. The search then continues to
 	// the end of the round, so that the other nodes can report resource shortages.
 	confirmed bool
@@ -94,7 +94,7 @@ func (s *manager) post(e event) {
 func (s *manager) run() {
 	c := s.c
 	defer c.running.Done()
-	defer c.scouts.leave()
+	defer c.discovery.leave()
 	defer s.setActive(false)
 	clients.Add(1)
 	defer clients.Add(-1)
@@ -102,9 +102,9 @@ func (s *manager) run() {
 	for {
 		var turn, found chan struct{}
 		if s.found {
-			turn = c.scouts.guided
+			turn = c.discovery.direct
 		} else if s.awaited != nil {
-			turn, found = c.scouts.turns, s.awaited.done
+			turn, found = c.discovery.turns, s.awaited.done
 		}
 		select {
 		case <-c.quit:
@@ -156,8 +156,8 @@ func (s *manager) step() {
 	unresponsive := c.attemptTimedOut(now, &again)
 	current := c.link
 	heard := current != nil && current.heardAt > s.since
-	if s.active && s.guide == nil {
-		c.scouts.report(c.obstacles())
+	if s.active && s.lastFound == nil {
+		c.discovery.report(c.obstacles())
 	}
 	c.mu.Unlock()
 	lost.finish(c)
@@ -171,8 +171,8 @@ func (s *manager) step() {
 		s.seek()
 	case s.active && heard && (now >= s.roundAt || !s.confirmed):
 		s.end(current)
-	case s.guide != nil && now >= s.roundAt: // the scout's node does not serve this client
-		if p := s.contacts[s.guide.addr]; current == nil && p != nil {
+	case s.lastFound != nil && now >= s.roundAt: // the searcher's node does not serve this client
+		if p := s.contacts[s.lastFound.addr]; current == nil && p != nil {
 			s.closeOthers(p.link) // the node may only be overloaded, and a new connection would add to its load
 		} else {
 			s.closeOthers(current)
@@ -358,12 +358,12 @@ func (c *Client) attemptTimedOut(now int64, next *int64) bool {
 // the shared count of searching clients. A client that stops searching gives up its turn.
 func (s *manager) setActive(on bool) {
 	if s.active && !on {
-		if s.guide == nil {
-			<-s.c.scouts.turns
+		if s.lastFound == nil {
+			<-s.c.discovery.turns
 		} else {
-			<-s.c.scouts.guided
+			<-s.c.discovery.direct
 		}
-		s.guide, s.confirmed = nil, false
+		s.lastFound, s.confirmed = nil, false
 	}
 	switch shared := s.c.c.Connections; {
 	case shared == nil || on == s.active:
@@ -375,12 +375,12 @@ func (s *manager) setActive(on bool) {
 	s.active = on
 }
 
-// seek starts a search as a scout, or waits for the scouts if there are enough of them.
+// seek starts a search as a searcher, or waits for the searchers if there are enough of them.
 func (s *manager) seek() {
 	s.setActive(false)
-	next := s.c.scouts.await()
+	next := s.c.discovery.await()
 	select {
-	case s.c.scouts.turns <- struct{}{}:
+	case s.c.discovery.turns <- struct{}{}:
 		s.begin(nil)
 	default:
 		s.await(next)
@@ -395,8 +395,8 @@ func (s *manager) await(f *finding) {
 	s.c.mu.Unlock()
 }
 
-// takeTurn starts the search of a waiting client, which has just got a turn. It gives a scout's turn back if that was
-// free only because a scout has just found the leader.
+// takeTurn starts the search of a waiting client, which has just got a turn. It gives a searcher's turn back if that was
+// free only because a searcher has just found the leader.
 func (s *manager) takeTurn() {
 	if f := s.awaited; s.found {
 		s.await(nil)
@@ -405,7 +405,7 @@ func (s *manager) takeTurn() {
 	}
 	select {
 	case <-s.awaited.done:
-		<-s.c.scouts.turns
+		<-s.c.discovery.turns
 		s.follow()
 	default:
 		s.await(nil)
@@ -413,7 +413,7 @@ func (s *manager) takeTurn() {
 	}
 }
 
-// follow acts on the result of a scout's search.
+// follow acts on the result of a searcher's search.
 func (s *manager) follow() {
 	c, f := s.c, s.awaited
 	c.mu.Lock()
@@ -429,11 +429,11 @@ func (s *manager) follow() {
 	}
 }
 
-// begin starts a search for the leader. The client must have a turn: as a scout if guide is nil.
-func (s *manager) begin(guide *finding) {
+// begin starts a search for the leader. The client must have a turn: as a searcher if lastFound is nil.
+func (s *manager) begin(lastFound *finding) {
 	c, before, now := s.c, s.since, Now()
 	s.setActive(true)
-	s.since, s.round, s.pause, s.helloTook, s.guide = now, 0, c.c.RetryMin, 0, guide
+	s.since, s.round, s.pause, s.helloTook, s.lastFound = now, 0, c.c.RetryMin, 0, lastFound
 	s.poll, s.aside, s.named = poll{since: now}, nil, nil
 	c.mu.Lock()
 	current, hint := c.link, c.hint
@@ -444,7 +444,7 @@ func (s *manager) begin(guide *finding) {
 	}
 	for l := range c.links {
 		switch {
-		case l != current && guide != nil && l.addr != guide.addr:
+		case l != current && lastFound != nil && l.addr != lastFound.addr:
 			l.close()
 		case l == current && s.book.mayBalance(l.addr):
 			s.aside = l
@@ -454,9 +454,9 @@ func (s *manager) begin(guide *finding) {
 	}
 	c.stats.Searches++
 	c.mu.Unlock()
-	if guide != nil {
-		s.round, s.roundAt = 1, now+int64(guidedTimeout)
-		s.askOne(guide.addr)
+	if lastFound != nil {
+		s.round, s.roundAt = 1, now+int64(directTimeout)
+		s.askOne(lastFound.addr)
 		return
 	}
 	if current != nil { // the current node is unresponsive, so ask all nodes
@@ -520,7 +520,7 @@ func (s *manager) askOne(addr string) {
 		p = &contact{}
 		s.contacts[addr] = p
 		s.c.running.Add(1)
-		go s.dial(addr, s.guide != nil)
+		go s.dial(addr, s.lastFound != nil)
 	}
 	if p.asked == s.round {
 		return
@@ -531,13 +531,13 @@ func (s *manager) askOne(addr string) {
 	}
 }
 
-// dial connects to addr and posts the result to the manager. guided is set if a scout has just reached addr.
-func (s *manager) dial(addr string, guided bool) {
+// dial connects to addr and posts the result to the manager. direct is set if a searcher has just reached addr.
+func (s *manager) dial(addr string, direct bool) {
 	c := s.c
 	defer c.running.Done()
 	timeout := c.c.DialTimeout
-	if c.c.adaptiveDial && guided {
-		timeout = guidedTimeout
+	if c.c.adaptiveDial && direct {
+		timeout = directTimeout
 	}
 	l := &link{c: c, manager: s, addr: addr}
 	conn, err := c.c.dial(c.ctx, addr, timeout, func(conn connection) transport.ClientHandler {
@@ -563,14 +563,14 @@ func (s *manager) handle(e event) {
 	case eventWelcome:
 		s.helloTook = e.took
 		s.welcome(e.link, e.welcome)
-		if s.guide != nil {
+		if s.lastFound != nil {
 			s.roundAt = 0 // the one node has answered
 		}
 	case eventClosed:
 		if p := s.contacts[e.addr]; p != nil && p.link == e.link {
 			delete(s.contacts, e.addr)
 			s.poll.fail(e.addr)
-			if s.guide != nil {
+			if s.lastFound != nil {
 				s.roundAt = 0
 			}
 		}
@@ -609,7 +609,7 @@ func (s *manager) dialed(e event) {
 		// is redialed. Otherwise, if this is the leader's address, the search would never end.
 		delete(s.contacts, e.addr)
 		s.poll.fail(e.addr)
-		if s.guide != nil {
+		if s.lastFound != nil {
 			s.roundAt = 0
 		}
 		return
@@ -669,7 +669,7 @@ func (s *manager) welcome(l *link, w *Welcome) {
 	}
 	if !alive {
 		s.poll.disconnected(l)
-	} else if leader := s.book.prefer(w.Leader, w.Members[w.Leader]); leader != "" && w.Leader != w.Node && s.guide == nil {
+	} else if leader := s.book.prefer(w.Leader, w.Members[w.Leader]); leader != "" && w.Leader != w.Node && s.lastFound == nil {
 		s.askOne(leader)
 	}
 }
@@ -704,8 +704,8 @@ func (s *manager) end(l *link) {
 		if c.clusterUUID == "" && !l.welcome.legacy() {
 			pause = refreshMin
 		}
-		if s.guide == nil {
-			c.scouts.publish(l.addr, l.welcome, polled)
+		if s.lastFound == nil {
+			c.discovery.publish(l.addr, l.welcome, polled)
 		}
 	}
 	c.mu.Unlock()

@@ -88,7 +88,7 @@ func (p *poll) hasMajority(uuid string, members map[wire.NodeID]string) bool {
 // the other cluster has answered, and it has more answering nodes than w's cluster.
 func (p *poll) outvoted(w *Welcome) bool {
 	return slices.ContainsFunc(p.answers, func(a answer) bool {
-		return a.rivals(w) && p.hasMajority(a.Founding, a.Members) &&
+		return a.excludes(w) && p.hasMajority(a.Founding, a.Members) &&
 			p.votes(a.Founding, a.Members) > p.votes(w.Founding, w.Members)
 	})
 }
@@ -101,8 +101,8 @@ func (w *Welcome) legacy() bool { return w.Founding == "" && !w.Queries }
 // cluster that has just been bootstrapped.
 func (w *Welcome) belongsTo(uuid string) bool { return w.Founding == uuid || w.legacy() }
 
-// rivals reports whether the node that sent w has a cluster UUID, and the node that sent other is not in that cluster.
-func (w *Welcome) rivals(other *Welcome) bool {
+// excludes reports whether the node that sent w has a cluster UUID, and the node that sent other is not in that cluster.
+func (w *Welcome) excludes(other *Welcome) bool {
 	return w.Founding != "" && !other.belongsTo(w.Founding)
 }
 
@@ -148,11 +148,11 @@ const pollMax = 2 * time.Second
 // Config.DialTimeout.
 func (s *manager) heardEnough(w *Welcome, now int64) bool {
 	p, addrs := &s.poll, s.book.given
-	if slices.ContainsFunc(p.answers, func(a answer) bool { return a.rivals(w) }) {
+	if slices.ContainsFunc(p.answers, func(a answer) bool { return a.excludes(w) }) {
 		addrs = s.book.all()
 	} else if w.legacy() || 2*p.votes(w.Founding, w.Members) > len(addrs) {
 		return true
-	} else if s.guide != nil && s.guide.vetted && s.guide.welcome.Founding == w.Founding {
+	} else if s.lastFound != nil && s.lastFound.vetted && s.lastFound.welcome.Founding == w.Founding {
 		return true
 	}
 	p.waitingSince = cmp.Or(p.waitingSince, now)

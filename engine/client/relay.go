@@ -25,7 +25,7 @@ func (l *link) relayed() bool { return l.forwarding.Load() && l.welcome.Leader !
 func (s *manager) noteLeader(w *Welcome, uuid string) {
 	switch _, before := s.named[w.Leader]; {
 	case w.Leader == w.Node && (uuid == "" || w.belongsTo(uuid)):
-		s.c.scouts.heard(Now())
+		s.c.discovery.heard(Now())
 	case w.Forwards && !before && len(s.named) < reportedMax:
 		if s.named == nil {
 			s.named = make(map[wire.NodeID]int64)
@@ -37,18 +37,18 @@ func (s *manager) noteLeader(w *Welcome, uuid string) {
 // settlesFor reports whether the search should end with the follower that gave the answer a.
 func (s *manager) settlesFor(a answer, now int64) bool {
 	if !a.Forwards || s.confirmed || slices.ContainsFunc(s.poll.answers, func(b answer) bool {
-		return b.link != nil && (b.Node == a.Leader || b.Node == b.Leader) && !b.rivals(a.Welcome)
+		return b.link != nil && (b.Node == a.Leader || b.Node == b.Leader) && !b.excludes(a.Welcome)
 	}) {
 		return false
 	}
-	if s.guide != nil {
-		return s.guide.welcome.Leader != s.guide.welcome.Node // the scout has already waited
+	if s.lastFound != nil {
+		return s.lastFound.welcome.Leader != s.lastFound.welcome.Node // the searcher has already waited
 	}
 	// A leader that answers other clients or other groups of this process is only slow.
 	c := s.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	since, wait := max(s.named[a.Leader], c.scouts.heardAt.Load()), max(int64(relayAfter), 4*int64(s.helloTook))
+	since, wait := max(s.named[a.Leader], c.discovery.heardAt.Load()), max(int64(relayAfter), 4*int64(s.helloTook))
 	if l := c.link; l != nil && !l.relayed() {
 		since, wait = l.silentSince(since), max(wait, l.attemptTimeout/2)
 	}

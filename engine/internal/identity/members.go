@@ -42,9 +42,9 @@ type Cluster interface {
 	Dismiss()
 	// Invite is called when a joining peer is waiting for an invitation to the given directory.
 	Invite(peer wire.NodeID, directory uint64)
-	// Rival is called when a peer from a cluster with a different UUID expects a present or former member of that
+	// ForeignPeer is called when a peer from a cluster with a different UUID expects a present or former member of that
 	// cluster at this node's address. serving reports whether the peer's cluster has a leader.
-	Rival(peer wire.NodeID, serving bool)
+	ForeignPeer(peer wire.NodeID, serving bool)
 	// Outgrown is called when a peer with this cluster's UUID claims to be a voter, although this node believes that it
 	// is the only voter.
 	Outgrown(peer wire.NodeID)
@@ -117,7 +117,7 @@ func (b *Registry) checkClaim(peer wire.NodeID, s transport.Standing) {
 	}
 	switch v := b.c.Cluster.View(); {
 	case s.Founding != b.own.uuid && !b.knows(peer):
-		b.c.Cluster.Rival(peer, s.Flags&flagServing != 0)
+		b.c.Cluster.ForeignPeer(peer, s.Flags&flagServing != 0)
 	case s.Founding == b.own.uuid && s.Flags&flagVotes != 0 && v.Alone(b.c.Node) && !v.Members.Removes(peer):
 		b.c.Cluster.Outgrown(peer)
 	}

@@ -20,13 +20,13 @@ type fakeCluster struct {
 	calls []string
 }
 
-func (f *fakeCluster) View() View                  { return f.view }
-func (f *fakeCluster) Knows(id wire.NodeID) bool   { return f.view.Members.Has(id) }
-func (f *fakeCluster) Removed(id wire.NodeID) bool { return f.view.Members.Removes(id) }
-func (f *fakeCluster) Dismiss()                    { f.calls = append(f.calls, "dismiss") }
-func (f *fakeCluster) Invite(wire.NodeID, uint64)  { f.calls = append(f.calls, "invite") }
-func (f *fakeCluster) Rival(wire.NodeID, bool)     { f.calls = append(f.calls, "rival") }
-func (f *fakeCluster) Outgrown(wire.NodeID)        { f.calls = append(f.calls, "outgrown") }
+func (f *fakeCluster) View() View                    { return f.view }
+func (f *fakeCluster) Knows(id wire.NodeID) bool     { return f.view.Members.Has(id) }
+func (f *fakeCluster) Removed(id wire.NodeID) bool   { return f.view.Members.Removes(id) }
+func (f *fakeCluster) Dismiss()                      { f.calls = append(f.calls, "dismiss") }
+func (f *fakeCluster) Invite(wire.NodeID, uint64)    { f.calls = append(f.calls, "invite") }
+func (f *fakeCluster) ForeignPeer(wire.NodeID, bool) { f.calls = append(f.calls, "foreign peer") }
+func (f *fakeCluster) Outgrown(wire.NodeID)          { f.calls = append(f.calls, "outgrown") }
 
 // sees gives p a fake cluster in which the given nodes are the voters.
 func (p *testNode) sees(ids ...wire.NodeID) *fakeCluster {
@@ -251,7 +251,7 @@ func TestOnlyDialingRivalCounts(t *testing.T) {
 	if w.call(alone, other); len(f.calls) > 0 {
 		t.Errorf("after dialing: %q", f.calls)
 	}
-	if w.call(other, alone); !slices.Equal(f.calls, []string{"rival"}) {
+	if w.call(other, alone); !slices.Equal(f.calls, []string{"foreign peer"}) {
 		t.Errorf("after being dialed: %q", f.calls)
 	}
 }

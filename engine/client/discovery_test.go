@@ -11,7 +11,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// waitingClients returns the number of clients that wait for a scout.
+// waitingClients returns the number of clients that wait for a searcher.
 func waitingClients(all []*Client) (n int) {
 	for _, c := range all {
 		c.mu.Lock()
@@ -23,11 +23,11 @@ func waitingClients(all []*Client) (n int) {
 	return n
 }
 
-// TestOnlyScoutsSearch kills the leader of many clients. If each of them searched, it would connect to every node, and
+// TestFewClientsSearch kills the leader of many clients. If each of them searched, it would connect to every node, and
 // a process with thousands of clients would run out of file descriptors.
-func TestOnlyScoutsSearch(t *testing.T) { synctest.Test(t, testOnlyScoutsSearch) }
+func TestFewClientsSearch(t *testing.T) { synctest.Test(t, testFewClientsSearch) }
 
-func testOnlyScoutsSearch(t *testing.T) {
+func testFewClientsSearch(t *testing.T) {
 	const clients = 100
 	f := newFakeCluster(t, 3)
 	all := make([]*Client, clients)
@@ -37,7 +37,7 @@ func testOnlyScoutsSearch(t *testing.T) {
 	before := [3]int{0, f.nodes[1].dialCount(), f.nodes[2].dialCount()}
 	f.lead(0)
 	f.nodes[0].stop()
-	eventually(t, "all clients but the scouts wait", func() bool { return waitingClients(all) == clients-scoutsMax })
+	eventually(t, "all clients but the searchers wait", func() bool { return waitingClients(all) == clients-searchersMax })
 	f.lead(2)
 	for i, c := range all {
 		mustDo(t, c, name(i))
@@ -45,8 +45,8 @@ func testOnlyScoutsSearch(t *testing.T) {
 	if got := f.nodes[1].dialCount() - before[1]; got != clients {
 		t.Errorf("%d connections to the new leader, want %d", got, clients)
 	}
-	if got := f.nodes[2].dialCount() - before[2]; got > scoutsMax {
-		t.Errorf("%d connections to the follower, want at most %d", got, scoutsMax)
+	if got := f.nodes[2].dialCount() - before[2]; got > searchersMax {
+		t.Errorf("%d connections to the follower, want at most %d", got, searchersMax)
 	}
 }
 
@@ -58,8 +58,8 @@ func TestWaitingClientsKnowTheCause(t *testing.T) {
 		f.short = map[wire.NodeID]string{1: shortOfSpace}
 		cfg := testConfig(f)
 		var wait sync.WaitGroup
-		for i := range scoutsMax + 1 {
-			if i == scoutsMax {
+		for i := range searchersMax + 1 {
+			if i == searchersMax {
 				synctest.Wait()
 				cfg.Timeout /= 2
 			}
@@ -71,7 +71,7 @@ func TestWaitingClientsKnowTheCause(t *testing.T) {
 			})
 		}
 		wait.Wait()
-		if n := len(cohorts.by); n != 0 {
+		if n := len(clientSets.by); n != 0 {
 			t.Errorf("%d destinations remain after the last client has closed", n)
 		}
 	})
@@ -139,7 +139,7 @@ func TestOneUnansweredHello(t *testing.T) {
 // with the search, every client would settle for the follower that first reports the end of a long election.
 func TestNewLeaderGetsTimeToAnswer(t *testing.T) {
 	c := newClient(Config{Cluster: testCluster, Addrs: []string{"x:1"}}.withDefaults())
-	c.scouts = newScouts(&cohort{})
+	c.discovery = newDiscovery(&clientSet{})
 	s := newManager(c)
 	s.since = Now() - int64(time.Minute)
 	a := answer{Welcome: &Welcome{Node: 2, Leader: 3, Forwards: true}, link: &link{}}
