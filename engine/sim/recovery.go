@@ -4,6 +4,7 @@ import (
 	"math/bits"
 	"path/filepath"
 	"strings"
+	"slices"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -144,11 +145,15 @@ func (p *proc) acceptTornTail() {
 	p.restartLater()
 }
 
-// awaitRecovery checks that nodes with damaged logs finish recovery once enough peers are up.
+// awaitRecovery checks that nodes with damaged logs finish recovery once enough peers are up. The members do not answer
+// a node that has been removed.
 func (w *world) awaitRecovery() {
+	removed := func(p *proc) bool {
+		return slices.ContainsFunc(p.reps, func(r *replica) bool { return !r.member() && r.d.Status().Removed })
+	}
 	recoveringNode := func() *proc {
 		for _, p := range w.procs {
-			if w.working(p) && p.lossState.recovering != 0 && !(p.auxiliary() && w.mainLost()) {
+			if w.working(p) && p.lossState.recovering != 0 && !(p.auxiliary() && w.mainLost()) && !removed(p) {
 				return p
 			}
 		}
