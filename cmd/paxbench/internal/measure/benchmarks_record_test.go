@@ -9,7 +9,7 @@ import (
 // It also checks that each run has its own result file. Otherwise a control row would reuse the baseline's results.
 func TestPublishedPlanIsValid(t *testing.T) {
 	t.Parallel()
-	const dir = "../../results"
+	const dir = "../../../../results"
 	if _, err := os.Stat(dir); err != nil {
 		t.Skip("this copy has no results directory")
 	}
