@@ -3,8 +3,8 @@ package sim
 import (
 	"math/bits"
 	"path/filepath"
-	"strings"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/paxos"
