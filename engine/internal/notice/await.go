@@ -23,7 +23,8 @@ const AwaitTime = 3 * time.Second
 
 // Await runs the query req with read, and then waits for news if the state machine has none.
 func Await(ctx context.Context, read func(context.Context, []byte) ([]byte, error), req []byte) error {
-	over := time.After(AwaitTime) // a slow read must not make the answer late
+	poll, cancel := context.WithTimeout(ctx, AwaitTime) // a slow read must not make the answer late
+	defer cancel()
 	_, err := read(ctx, req)
 	news, ok := errors.AsType[Pending](err)
 	if !ok {
@@ -31,9 +32,8 @@ func Await(ctx context.Context, read func(context.Context, []byte) ([]byte, erro
 	}
 	select {
 	case <-news:
-	case <-over:
-	case <-ctx.Done():
+		return nil
+	case <-poll.Done():
 		return ctx.Err()
 	}
-	return nil
 }

@@ -190,9 +190,8 @@ func (f *follower) advance(a *changes.Answer) ([]kv.Row, error) {
 
 // sleep waits for d. It returns false if ctx ends first.
 func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
+	timed, cancel := context.WithTimeout(ctx, d)
+	defer cancel()
+	<-timed.Done()
 	return ctx.Err() == nil
 }
