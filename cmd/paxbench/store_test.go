@@ -32,7 +32,6 @@ type storeCluster struct {
 
 // startStores starts three nodes with the given flags, and writes enough for them to trim their logs.
 func startStores(t *testing.T, flags ...string) *storeCluster {
-	testlong.Only(t)
 	t.Parallel()
 	c := &storeCluster{t: t, addrs: freeAddrs(t, 4), servers: make([]*server, 3), values: map[string][]byte{},
 		flags: append([]string{"--snapshot-bytes", "64KiB", "--retain-bytes", "64KiB", "--start", "auto"}, flags...)}
@@ -124,6 +123,7 @@ func (c *storeCluster) damageStore(i int) {
 // The advice for a damaged store must bring the node back under its own ID after a membership change, when --rejoin no
 // longer can. It must work a second time, and for a store that is gone.
 func TestRebuildStore(t *testing.T) {
+	testlong.Only(t)
 	c := startStores(t, "--store", "disk", "--groups", "2")
 	startServer(t, serveArgs(4, t.TempDir(), fmt.Sprintf("1=%s,4=%s", c.addrs[0], c.addrs[3]),
 		append(c.flags, "--join")...)...)
@@ -155,6 +155,7 @@ func TestRebuildStore(t *testing.T) {
 
 // --rejoin must replace a damaged store. refound must name it, and use it for nothing.
 func TestDamagedStoreIsNeverKept(t *testing.T) {
+	testlong.Only(t)
 	c := startStores(t, "--store", "disk")
 	c.servers[2].end(t)
 	c.damageStore(2)
@@ -181,6 +182,7 @@ func TestDamagedStoreIsNeverKept(t *testing.T) {
 
 // The data must survive if a clean-up job deletes the stores of all running nodes.
 func TestAllStoresDeleted(t *testing.T) {
+	testlong.Only(t)
 	c := startStores(t, "--store", "disk", "--groups", "6", "--snapshot-bytes", "1KiB", "--retain-bytes", "1KiB")
 	c.servers[0].end(t) // so that this node has not read its tables
 	c.start(0)
@@ -232,6 +234,7 @@ func rewriteSnapshot(t *testing.T, path string, old, new []byte) {
 // A replica whose content differs while its running hash agrees must never be copied, whichever node it is, and under
 // load too. Without a majority to decide, the backup must fail.
 func TestBackupSkipsOddReplica(t *testing.T) {
+	testlong.Only(t)
 	c := startStores(t)
 	c.servers[2].end(t)
 	c.start(2, "--store", "disk") // the two stores must compare as equal
