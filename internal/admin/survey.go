@@ -31,7 +31,7 @@ func (v *Surveyor) Bind(conns Conns) error {
 	return nil
 }
 
-// clusterOf returns the UUID of the cluster that v is bound to, or else that of the largest cluster among conns.
+// clusterOf returns the UUID of the cluster that v is bound to, or else the largest cluster's.
 func (v *Surveyor) clusterOf(conns Conns) string { return cmp.Or(v.uuid, conns.Largest()) }
 
 // Survey is a picture of a running cluster.
