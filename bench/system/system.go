@@ -80,6 +80,11 @@ type Option struct {
 	Check func(value string) error
 }
 
+// Routing is an option for a system whose followers forward requests to the leader. If Info lists it, the benchmark
+// finds the leader with Status, passes it to Dial as first, and dials again whenever the leader changes.
+var Routing = Option{Name: "routing", Default: "leader", Server: true, Check: OneOf("leader", "stock"),
+	Help: "leader connects each client to the current leader; stock lets the client library choose the node"}
+
 // OneOf returns an Option.Check that accepts only the given values.
 func OneOf(values ...string) func(string) error {
 	return func(value string) error {
@@ -123,6 +128,10 @@ func (c Cluster) Addrs(first int) []string {
 	}
 	return addrs
 }
+
+// ToLeader reports whether the option Routing is in effect. A client should then send all requests to the node that it
+// was dialed with, for as long as it is connected to that node.
+func (c Cluster) ToLeader() bool { return !c.Running && c.Options[Routing.Name] == "leader" }
 
 // Duration returns the value of an option that CheckDuration has accepted.
 func (c Cluster) Duration(option string) time.Duration {

@@ -152,8 +152,13 @@ func (g *generator) readBack(ctx context.Context, keys []uint32, final map[uint3
 		return nil
 	}
 	var c system.Client
+	cluster := g.spec.Cluster
+	if cluster.ToLeader() { // no router moves this client, so it must not stay with one node
+		cluster.Options = maps.Clone(cluster.Options)
+		cluster.Options[system.Routing.Name] = "stock"
+	}
 	err := g.persist(ctx, []uint32{0}, func(ctx context.Context, _ uint32, _ int) (err error) {
-		c, err = g.system.Dial(ctx, g.spec.Cluster, 0)
+		c, err = g.system.Dial(ctx, cluster, 0)
 		return err
 	})
 	if err != nil {

@@ -21,6 +21,7 @@ type generator struct {
 	system  system.System
 	spec    generatorSpec
 	clients []system.Client
+	router  *router // nil unless the clients follow the leader
 	history *history
 
 	first     load.Config   // the load for which the clients were opened
@@ -36,24 +37,36 @@ func openGenerator(ctx context.Context, s system.System, spec generatorSpec, l l
 	l.Values.Seed = l.Seed
 	g := &generator{system: s, spec: spec, history: newHistory(opsMax), first: l, values: []load.Values{l.Values},
 		clients: make([]system.Client, l.Own())}
-	indexes := make([]uint32, len(g.clients))
-	for i := range indexes {
-		indexes[i] = uint32(i)
+	var err error
+	if spec.Cluster.ToLeader() {
+		g.router, err = g.route(ctx)
+	} else {
+		err = g.persist(ctx, indexes(len(g.clients)), func(ctx context.Context, i uint32, _ int) error {
+			c, err := s.Dial(ctx, spec.Cluster, l.FirstNode(l.Part.First+int(i), len(spec.Cluster.Nodes)))
+			if err == nil {
+				g.clients[i] = c
+			}
+			return err
+		})
 	}
-	err := g.persist(ctx, indexes, func(ctx context.Context, i uint32, _ int) error {
-		c, err := s.Dial(ctx, spec.Cluster, l.FirstNode(l.Part.First+int(i), len(spec.Cluster.Nodes)))
-		if err == nil {
-			g.clients[i] = c
-		}
-		return err
-	})
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("connect to %s: %w", spec.System, err), g.Close())
 	}
 	return g, nil
 }
 
+func indexes(n int) []uint32 {
+	all := make([]uint32, n)
+	for i := range all {
+		all[i] = uint32(i)
+	}
+	return all
+}
+
 func (g *generator) Close() error {
+	if g.router != nil {
+		g.router.close()
+	}
 	var errs []error
 	for _, c := range g.clients {
 		if c != nil {

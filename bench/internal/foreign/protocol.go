@@ -19,7 +19,7 @@ const (
 	greetingPrefix = "paxbench adapter protocol "
 	// protocolVersion must change whenever the two programs could misunderstand each other. It covers this file,
 	// findings, and everything that runner.Generate exchanges, including load.Config and load.Share.
-	protocolVersion = "1"
+	protocolVersion = "2"
 	greeting        = greetingPrefix + protocolVersion + "\n"
 )
 

@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/bench/output"
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/bench/system"
 	historyfile "github.com/paxbench/paxbench/engine/history"
 	"github.com/paxbench/paxbench/engine/kv"
 )
@@ -22,6 +23,11 @@ func (s *subject) Report(out *result.Result) {
 		Name: s.cluster.question.System, Version: d.Version, Durable: d.Durable && !c.Running,
 		DurabilityUnknown: c.Running, Linearizable: d.Linearizable && !c.StaleReads,
 		Settings: append(slices.Clip(d.Settings), "request timeout: "+s.spec.timeout(s.run.Load).String()),
+	}
+	if c.ToLeader() {
+		out.System.Settings = append(out.System.Settings, "routing: leader (each client follows the leader)")
+	} else if c.Options[system.Routing.Name] != "" {
+		out.System.Settings = append(out.System.Settings, "routing: stock (the client library chooses the node)")
 	}
 	if c.Running {
 		out.System.Settings = append(out.System.Settings, "sync and election timeout: unknown for a running cluster")

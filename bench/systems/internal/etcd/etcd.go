@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/connectivity"
 
 	"github.com/paxbench/paxbench/bench/system"
 )
@@ -47,6 +48,7 @@ func (System) Info() system.Info {
 			Help: "always, or never for --unsafe-no-fsync"},
 		{Name: "election-timeout", Default: "1s", Server: true, Check: system.CheckDuration,
 			Help: "etcd's --election-timeout; the heartbeat interval is a tenth of it"},
+		system.Routing,
 	}}
 }
 
@@ -77,7 +79,7 @@ func (System) Command(c system.Cluster, n system.Node) (system.Command, error) {
 		fmt.Sprint("--election-timeout=", election), fmt.Sprint("--heartbeat-interval=", election/10),
 		fmt.Sprint("--unsafe-no-fsync=", c.Options["fsync"] == "never"),
 		// Without compaction, a long run would fill the quota with old revisions.
-		"--quota-backend-bytes=8589934592", "--auto-compaction-retention=5m",
+		"--quota-backend-bytes=8589934592", "--auto-compaction-retention=1m",
 		// A saturated node would otherwise log every request as slow.
 		"--log-level=error",
 	}}, nil
@@ -121,15 +123,19 @@ func (System) Prepare(ctx context.Context, c system.Cluster) (system.Description
 			sync = "sync: before every acknowledgement"
 		}
 		election := c.Duration("election-timeout")
-		d.Settings = []string{sync, fmt.Sprintf("election timeout: %s, heartbeat %s", election, election/10)}
+		d.Settings = []string{sync, fmt.Sprintf("election timeout: %s, heartbeat %s", election, election/10),
+			"storage: quota 8 GiB, compaction every minute"}
 	}
 	reads := "reads: linearizable"
 	if c.StaleReads {
 		reads = "reads: serializable"
 	}
-	d.Settings = append(d.Settings, reads, fmt.Sprintf(
-		"client: round-robin over all nodes, keep-alive %s + %s, reconnect pause %s", keepAlive, keepAliveTimeout,
-		reconnectPause))
+	nodes := "round-robin over all nodes"
+	if c.ToLeader() {
+		nodes = "the leader, or all nodes while it is disconnected"
+	}
+	d.Settings = append(d.Settings, reads, fmt.Sprintf("client: %s, keep-alive %s + %s, reconnect pause %s", nodes,
+		keepAlive, keepAliveTimeout, reconnectPause))
 	return d, nil
 }
 
@@ -158,17 +164,35 @@ func (System) Dial(ctx context.Context, c system.Cluster, first int) (system.Cli
 	if err != nil {
 		return nil, err
 	}
-	cl := &client{conn, prefix(c), c.Running}
-	if _, err := cl.Get(ctx, "probe", true); err != nil { // gRPC connects on first use
-		return nil, errors.Join(err, conn.Close())
+	cl := &client{all: conn, first: conn, prefix: prefix(c), guarded: c.Running}
+	if c.ToLeader() {
+		if cl.first, err = connect(c.Addrs(first)[:1]); err != nil {
+			return nil, errors.Join(err, conn.Close())
+		}
+	}
+	// gRPC connects on first use.
+	if _, err := cl.first.Get(ctx, cl.prefix+"probe", clientv3.WithSerializable()); err != nil {
+		return nil, errors.Join(err, cl.Close())
 	}
 	return cl, nil
 }
 
 type client struct {
-	conn    *clientv3.Client
+	all     *clientv3.Client // uses all nodes in turn
+	first   *clientv3.Client // uses only the leader; it is the same as all with stock routing
 	prefix  string
 	guarded bool // see admit
+}
+
+// conn returns the connection for a request. Without its leader, the client behaves like the stock client.
+func (c *client) conn() *clientv3.Client {
+	switch leader := c.first.ActiveConnection(); leader.GetState() {
+	case connectivity.Ready:
+		return c.first
+	case connectivity.Idle:
+		leader.Connect()
+	}
+	return c.all
 }
 
 // Every write adds a revision to the database, and a cluster that exceeds its quota refuses the writes of all its users
@@ -197,7 +221,7 @@ func checkSpace(s *etcdserverpb.StatusResponse) error {
 // admit returns an error if the database is too full for a write of the given size.
 func (c *client) admit(ctx context.Context, size int64) error {
 	if total := space.written.Add(size); total/checkEvery != (total-size)/checkEvery && space.full.Load() == nil {
-		s, err := etcdserverpb.NewMaintenanceClient(c.conn.ActiveConnection()).Status(ctx, &etcdserverpb.StatusRequest{})
+		s, err := etcdserverpb.NewMaintenanceClient(c.all.ActiveConnection()).Status(ctx, &etcdserverpb.StatusRequest{})
 		if err != nil {
 			return err
 		}
@@ -219,7 +243,7 @@ func (c *client) Put(ctx context.Context, key string, value []byte) error {
 			return system.NotExecuted(err)
 		}
 	}
-	_, err := c.conn.Put(clientv3.WithRequireLeader(ctx), c.prefix+key, string(value))
+	_, err := c.conn().Put(clientv3.WithRequireLeader(ctx), c.prefix+key, string(value))
 	switch err {
 	case rpctypes.ErrNoLeader, rpctypes.ErrTooManyRequests, rpctypes.ErrRequestTooLarge:
 		return system.NotExecuted(err) // the node returns these before it proposes
@@ -234,11 +258,16 @@ func (c *client) Get(ctx context.Context, key string, stale bool) ([]byte, error
 	} else {
 		ctx = clientv3.WithRequireLeader(ctx)
 	}
-	r, err := c.conn.Get(ctx, c.prefix+key, options...)
+	r, err := c.conn().Get(ctx, c.prefix+key, options...)
 	if err != nil || len(r.Kvs) == 0 {
 		return nil, err
 	}
 	return r.Kvs[0].Value, nil
 }
 
-func (c *client) Close() error { return c.conn.Close() }
+func (c *client) Close() error {
+	if c.first != c.all {
+		defer c.first.Close()
+	}
+	return c.all.Close()
+}

@@ -46,6 +46,7 @@ func (System) Info() system.Info {
 	return system.Info{Name: "nats", Ports: 3, Options: []system.Option{
 		{Name: "fsync", Default: "always", Server: true, Check: system.OneOf("always", "default", "never"),
 			Help: "always, default for the server's own sync_interval of two minutes, or never"},
+		system.Routing,
 	}}
 }
 

@@ -2,6 +2,7 @@
 package zookeeper
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/go-zookeeper/zk"
 
@@ -30,6 +32,11 @@ const (
 // These limits, in ticks, come from ZooKeeper's sample configuration.
 const initLimit, syncLimit = 10, 5
 
+const (
+	electionDefault = syncLimit * 2 * time.Second
+	initTimeMin     = 2 * time.Second // with short ticks, a JVM that has just started needs more than initLimit
+)
+
 // System implements system.System.
 type System struct {
 	exists sync.Map // the paths that this process's clients have created; see client.Put
@@ -39,9 +46,15 @@ func (*System) Info() system.Info {
 	return system.Info{Name: "zookeeper", Ports: 3, Options: []system.Option{
 		{Name: "fsync", Default: "always", Server: true, Check: system.OneOf("always", "never"),
 			Help: "always, or never for forceSync=no"},
-		{Name: "tick-time", Default: "2s", Server: true, Check: system.CheckDuration,
-			Help: "tickTime; a node gives up on a silent peer after five ticks"},
+		{Name: "election-timeout", Default: electionDefault.String(), Server: true, Check: system.CheckDuration,
+			Help: "how long a node waits for a silent peer; tickTime is a fifth of it"},
+		{Name: "tick-time", Server: true, Check: system.CheckDuration, Help: "tickTime, in place of election-timeout"},
+		system.Routing,
 	}}
+}
+
+func tickTime(c system.Cluster) time.Duration {
+	return cmp.Or(c.Duration("tick-time"), c.Duration("election-timeout")/syncLimit).Truncate(time.Millisecond)
 }
 
 // debianJars are the jars that Debian's server needs. Copying them leaves only Java to be installed on other hosts.
@@ -68,11 +81,19 @@ func (*System) Find() (jars []string, err error) {
 }
 
 func (*System) Command(c system.Cluster, n system.Node) (system.Command, error) {
+	tick, election := tickTime(c), c.Duration("election-timeout")
+	if tick == 0 {
+		return system.Command{}, errors.New("--system-option election-timeout: ZooKeeper needs at least 5ms")
+	} else if c.Options["tick-time"] != "" && election != electionDefault && election != syncLimit*tick {
+		return system.Command{}, errors.New("--system-option tick-time contradicts election-timeout; give only one")
+	}
 	host, port, _ := net.SplitHostPort(c.Nodes[n.Index][clientPort])
 	config := fmt.Sprintf("tickTime=%d\ninitLimit=%d\nsyncLimit=%d\ndataDir=%s\ndataLogDir=%s\n"+
-		"clientPortAddress=%s\nclientPort=%s\nmaxClientCnxns=0\nadmin.enableServer=false\nforceSync=%s\n",
-		c.Duration("tick-time").Milliseconds(), initLimit, syncLimit, n.DataDir, n.DataDir, host, port,
-		map[string]string{"always": "yes", "never": "no"}[c.Options["fsync"]])
+		"clientPortAddress=%s\nclientPort=%s\nmaxClientCnxns=0\nadmin.enableServer=false\nforceSync=%s\n"+
+		"autopurge.purgeInterval=1\nmaxSessionTimeout=%d\n",
+		tick.Milliseconds(), max(initLimit, int(initTimeMin/tick)), syncLimit, n.DataDir, n.DataDir, host, port,
+		map[string]string{"always": "yes", "never": "no"}[c.Options["fsync"]],
+		max(20*tick, sessionTimeout).Milliseconds())
 	for i, addrs := range c.Nodes {
 		_, election, _ := net.SplitHostPort(addrs[electionPort])
 		config += fmt.Sprintf("server.%d=%s:%s\n", i+1, addrs[quorumPort], election)
@@ -144,7 +165,7 @@ func (s *System) Prepare(ctx context.Context, c system.Cluster) (system.Descript
 		if d.Durable = c.Options["fsync"] == "always"; d.Durable {
 			sync = "sync: before every acknowledgement (forceSync=yes)"
 		}
-		tick := c.Duration("tick-time")
+		tick := tickTime(c)
 		d.Settings = []string{sync, fmt.Sprintf("election timeout: %s (tickTime %s, syncLimit %d), or a closed connection",
 			syncLimit*tick, tick, syncLimit), "Java heap: 1 GiB"}
 	}
