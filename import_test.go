@@ -22,6 +22,7 @@ import (
 // may always import each other.
 var layers = map[string]layer{
 	"internal/huge":    {closed: true},
+	"internal/await":   {closed: true}, // every layer but the pure ones may import it
 	"internal/owner":   {closed: true},
 	"internal/testbin": {closed: true},
 	"wire":             {imports: []string{"internal/huge"}},

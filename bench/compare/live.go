@@ -20,6 +20,7 @@ import (
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/stats"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/rounds"
 )
 
@@ -108,7 +109,7 @@ func (d *driver) live(ctx context.Context, name string, round int, seed uint64) 
 // stopLimit is how long a pair may take to finish after d.Stop is closed.
 const stopLimit = 15 * time.Second
 
-func (d *driver) stopped() bool { return rounds.Stopped(d.Stop) }
+func (d *driver) stopped() bool { return await.Closed(d.Stop) }
 
 // abort terminates the sessions, which unblocks any goroutine waiting for them.
 func abort(sessions [2]Session) {

@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/rounds"
 )
 
@@ -82,7 +83,7 @@ func (p *Groups) measure(ctx context.Context, l *Lab, n int) (row *GroupsRow, er
 	var safety *result.Safety
 	defer func() { err = testbed.Close(safety, err) }()
 	row.Founded = int64(testbed.Founded)
-	if err := p.calm(ctx); err != nil {
+	if err := await.Sleep(ctx, p.Calm); err != nil {
 		return nil, err
 	}
 	if row.Rest, err = testbed.Rest(ctx, p.Rest); err != nil {
@@ -94,7 +95,7 @@ func (p *Groups) measure(ctx context.Context, l *Lab, n int) (row *GroupsRow, er
 	if row.Killed, err = testbed.Lose(ctx, false); err != nil {
 		return nil, err
 	}
-	if err := p.calm(ctx); err != nil {
+	if err := await.Sleep(ctx, p.Calm); err != nil {
 		return nil, err
 	}
 	if row.Silent, err = testbed.Lose(ctx, true); err != nil {
@@ -111,16 +112,6 @@ func (p *Groups) open(ctx context.Context, l *Lab, groups int) (*bench.Testbed, 
 	c := l.Config
 	c.Engine.Groups = groups
 	return bench.OpenTestbed(ctx, c)
-}
-
-// calm waits for p.Calm so that leader balancing can finish.
-func (p *Groups) calm(ctx context.Context) error {
-	select {
-	case <-time.After(p.Calm):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }
 
 // load alternates slices of load between testbed and a 1-group cluster. The first pair is a warm-up.

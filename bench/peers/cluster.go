@@ -18,6 +18,7 @@ import (
 	"github.com/paxbench/paxbench/bench/peers/node"
 	"github.com/paxbench/paxbench/bench/peers/peer"
 	"github.com/paxbench/paxbench/bench/proxy"
+	"github.com/paxbench/paxbench/internal/await"
 )
 
 const (
@@ -258,7 +259,7 @@ func (k *cluster) until(ctx context.Context, limit time.Duration, done func([]re
 		if time.Now().After(deadline) {
 			return what()
 		}
-		if err := sleep(ctx, pollInterval); err != nil {
+		if err := await.Sleep(ctx, pollInterval); err != nil {
 			return err
 		}
 	}
@@ -388,14 +389,5 @@ func (k *cluster) stop() {
 	}
 	if err := os.RemoveAll(k.dir); err != nil {
 		fmt.Fprintf(os.Stderr, "peers: %v\n", err)
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/paxbench/paxbench/bench/peers/node"
 	"github.com/paxbench/paxbench/bench/peers/peer"
 	"github.com/paxbench/paxbench/bench/peerstable"
+	"github.com/paxbench/paxbench/internal/await"
 )
 
 type (
@@ -107,7 +108,7 @@ func (rec failoverRecord) trial(ctx context.Context, e peer.Engine, fast bool, d
 			return t, err
 		}
 	}
-	if err := sleep(ctx, failoverLoad); err != nil {
+	if err := await.Sleep(ctx, failoverLoad); err != nil {
 		return t, err
 	}
 	var states []node.ReplicaState

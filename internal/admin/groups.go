@@ -9,6 +9,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -157,7 +158,7 @@ func (n Nodes) awaitLeaders(ctx context.Context, without wire.NodeID, followers 
 		if missing == 0 {
 			return leaders, nil
 		}
-		if waited := pause(ctx, pollEvery); waited != nil {
+		if waited := await.Sleep(ctx, pollEvery); waited != nil {
 			return leaders, fmt.Errorf("cluster: %d of %d groups have no leader: %w", missing, len(leaders),
 				errors.Join(append(errs, waited)...))
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -99,7 +100,7 @@ func (n Nodes) Leader(ctx context.Context) (wire.NodeID, error) {
 		if ctx.Err() == nil {
 			why = errors.Join(errs...) // after ctx has ended, the errors would only report the cancellation
 		}
-		if err := pause(ctx, pollEvery); err != nil {
+		if err := await.Sleep(ctx, pollEvery); err != nil {
 			return 0, fmt.Errorf("cluster: no leader: %w", errors.Join(why, err))
 		}
 	}
@@ -173,7 +174,7 @@ func (n Nodes) ConvergedGroups(ctx context.Context) ([][]engine.Status, error) {
 		if open = left; len(open) == 0 {
 			return all, nil
 		}
-		if err := pause(ctx, 4*pollEvery); err != nil {
+		if err := await.Sleep(ctx, 4*pollEvery); err != nil {
 			return all, fmt.Errorf("%w: %w", ErrApart, errors.Join(why, err))
 		}
 	}
@@ -229,7 +230,7 @@ func (n Nodes) CaughtUp(ctx context.Context, node wire.NodeID) error {
 		if open = open[:late]; late == 0 {
 			return nil
 		}
-		if waited := pause(ctx, pollEvery); waited != nil {
+		if waited := await.Sleep(ctx, pollEvery); waited != nil {
 			if errs[0] != nil {
 				return fmt.Errorf("cluster: node %d could not be confirmed as caught up in %d groups: %w", node, late,
 					errors.Join(errs[0], waited))
@@ -237,17 +238,5 @@ func (n Nodes) CaughtUp(ctx context.Context, node wire.NodeID) error {
 			return fmt.Errorf("cluster: node %d has applied slot %d of %d in group %d: %w", node, all[0].Applied,
 				targets[0], open[0], waited)
 		}
-	}
-}
-
-// pause sleeps for d. It returns an error if ctx ends first.
-func pause(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
 }

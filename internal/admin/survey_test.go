@@ -10,6 +10,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -85,7 +86,7 @@ func start(t *testing.T, at []net.Listener, first, last, up wire.NodeID) (nodes 
 	defer cancel()
 	for _, n := range nodes {
 		for n.ClusterUUID() == "" {
-			if err := pause(ctx, pollEvery); err != nil {
+			if err := await.Sleep(ctx, pollEvery); err != nil {
 				t.Fatal("no cluster UUID:", err)
 			}
 		}

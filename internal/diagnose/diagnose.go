@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/health"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -98,10 +99,7 @@ func Cluster(ctx context.Context, nodes admin.Nodes, tls string) (*Status, error
 	if leader, answers := survey.Leader(); leader != 0 && (!answers || !majority(&survey.Found)) ||
 		len(leaderless(survey.Members)) > 0 {
 		survey.Conns.Close()
-		select {
-		case <-time.After(recheckDelay):
-		case <-ctx.Done():
-		}
+		_ = await.Sleep(ctx, recheckDelay) // the survey reports a cancellation
 		if survey, err = v.Survey(ctx); err != nil {
 			return nil, err
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/health"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -64,9 +65,7 @@ func inspect(ctx context.Context, survey *admin.Survey, id wire.ClusterID, tls s
 		if !s.unsettled || s.State == StateNoWrites || pause > settlePause && time.Now().Add(pause).After(deadline) {
 			return s
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if await.Sleep(ctx, pause) != nil {
 			return s
 		}
 	}

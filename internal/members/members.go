@@ -13,6 +13,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/reconfig"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -79,15 +80,7 @@ func retry(ctx context.Context, err error, why *error) bool {
 	if ctx.Err() == nil || *why == nil {
 		*why = err
 	}
-	if errors.Is(err, admin.ErrSeveralClusters) {
-		return false
-	}
-	select {
-	case <-time.After(retryInterval):
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return !errors.Is(err, admin.ErrSeveralClusters) && await.Sleep(ctx, retryInterval) == nil
 }
 
 // List returns the members according to the leader, or to another node if none leads, and says which of them answer.

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/api"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -173,7 +174,7 @@ func Ensure(ctx context.Context, ch Change, find Find) (r Result, err error) {
 		if ctx.Err() == nil || why == nil { // an attempt that ctx cut short says less than the one before
 			why = err
 		}
-		if !sleep(ctx, retryInterval) {
+		if await.Sleep(ctx, retryInterval) != nil {
 			return r, fmt.Errorf("gave up: %w", why)
 		}
 	}
@@ -190,7 +191,7 @@ func request(ctx context.Context, l *Listing, ch Change, find Find) ([]byte, err
 	go func() {
 		defer close(watched)
 		defer stop()
-		for seen := time.Now(); time.Since(seen) < lostAfter && sleep(waiting, watchInterval); {
+		for seen := time.Now(); time.Since(seen) < lostAfter && await.Sleep(waiting, watchInterval) == nil; {
 			switch now, err := find(waiting); {
 			case errors.Is(err, api.ErrClosed), err == nil && now.Leader == now.Node && now.Node != l.Node:
 				return
@@ -206,13 +207,4 @@ func request(ctx context.Context, l *Listing, ch Change, find Find) ([]byte, err
 	stop()
 	<-watched
 	return reply, err
-}
-
-// sleep waits for d. It returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"github.com/paxbench/paxbench/internal/await"
 )
 
 // ErrInterrupted reports that the user stopped a measurement.
@@ -58,7 +60,7 @@ func (p Plan[C]) Run(ctx context.Context) error {
 				if try > 0 && spent >= allowed {
 					break
 				}
-				if Stopped(p.Stop) || ctx.Err() != nil {
+				if await.Closed(p.Stop) || ctx.Err() != nil {
 					return ErrInterrupted
 				}
 				begin := time.Now()
@@ -88,16 +90,6 @@ func Order[C any](cases []C, round int) []C {
 		slices.Reverse(cases)
 	}
 	return cases
-}
-
-// Stopped reports whether stop is closed.
-func Stopped(stop <-chan struct{}) bool {
-	select {
-	case <-stop:
-		return true
-	default:
-		return false
-	}
 }
 
 // Ratios returns value(a)/value(b) for all samples a and b that are paired, which usually means two given cases in the

@@ -13,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/notice"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/internal/changes"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -81,7 +82,7 @@ func (f *follower) run(ctx context.Context) error {
 				}
 				return fmt.Errorf("kv: the watch has ended because %w", err)
 			}
-			if !sleep(ctx, retryPause) {
+			if await.Sleep(ctx, retryPause) != nil {
 				return nil
 			}
 			continue
@@ -186,12 +187,4 @@ func (f *follower) advance(a *changes.Answer) ([]kv.Row, error) {
 		}
 	}
 	return slices.DeleteFunc(rows, isReserved), err
-}
-
-// sleep waits for d. It returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timed, cancel := context.WithTimeout(ctx, d)
-	defer cancel()
-	<-timed.Done()
-	return ctx.Err() == nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/clock"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/internal/await"
 )
 
 // ErrLockLost means that a lock has expired or is about to, or that its key was changed.
@@ -118,7 +119,7 @@ func (l *Lock) keep(sent int64) {
 		if left <= 0 {
 			l.end(fmt.Errorf("%w: it was not renewed in time: %v", ErrLockLost, why))
 		} else if age < l.ttl/4 {
-			sleep(l.ctx, min(l.ttl/4-age, time.Second)) // in steps, because timers stop while the machine is suspended
+			_ = await.Sleep(l.ctx, min(l.ttl/4-age, time.Second)) // in steps, because timers stop during a suspend
 		} else {
 			ctx, cancel := context.WithTimeout(l.ctx, left)
 			_, err := l.renew(ctx)
@@ -129,7 +130,7 @@ func (l *Lock) keep(sent int64) {
 				l.end(err)
 			default:
 				why = err
-				sleep(ctx, retryPause)
+				_ = await.Sleep(ctx, retryPause)
 			}
 			cancel()
 		}

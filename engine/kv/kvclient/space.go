@@ -8,6 +8,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/internal/await"
 )
 
 // Compact purges the deleted keys and frees their space. It works in short steps, and returns the number of keys that
@@ -71,7 +72,7 @@ func Maintain(ctx context.Context, node *engine.Node, p Policy) {
 				break
 			}
 		}
-		if !sleep(ctx, max(pause, time.Duration(len(groups))*time.Millisecond)) {
+		if await.Sleep(ctx, max(pause, time.Duration(len(groups))*time.Millisecond)) != nil {
 			return
 		}
 	}

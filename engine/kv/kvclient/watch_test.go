@@ -15,6 +15,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -70,7 +71,7 @@ func TestWatchesEndWithTheState(t *testing.T) {
 				for e, err := range Local(cluster.Nodes[2]).Watch(ctx, prefix) {
 					if err == nil {
 						m.note(t, e)
-						sleep(ctx, pause)
+						_ = await.Sleep(ctx, pause)
 					} else if ctx.Err() == nil {
 						t.Error(err)
 					}
@@ -78,7 +79,7 @@ func TestWatchesEndWithTheState(t *testing.T) {
 			})
 		}
 		resuming := func(m *mirror) {
-			for position, node := "", wire.NodeID(0); sleep(ctx, 7*time.Second); node++ {
+			for position, node := "", wire.NodeID(0); await.Sleep(ctx, 7*time.Second) == nil; node++ {
 				m.mu.Lock()
 				if clear(m.versions); position == "" {
 					clear(m.live)

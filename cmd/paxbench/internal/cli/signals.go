@@ -82,12 +82,3 @@ func drain(signals <-chan os.Signal, d time.Duration) {
 		}
 	}
 }
-
-func IsClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}

@@ -8,6 +8,7 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -101,7 +102,7 @@ func (a *app) supervise(c *runConfig, planned *bench.Config, many bool,
 	err = run(ctx, p)
 	p.end()
 	release()
-	return cli.IsClosed(stop), runError(err)
+	return await.Closed(stop), runError(err)
 }
 
 // finish writes the record to the --output file and the report to standard output. The returned error carries the exit

@@ -6,6 +6,7 @@ import (
 
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/diagnose"
 	"github.com/paxbench/paxbench/internal/plaintext"
 	"github.com/paxbench/paxbench/internal/setting"
@@ -94,9 +95,7 @@ func (a *app) status(c *statusConfig) error {
 			}
 			return nil
 		}
-		select {
-		case <-time.After(c.watch):
-		case <-ctx.Done():
+		if await.Sleep(ctx, c.watch) != nil {
 			return cli.Exit(cli.ExitInterrupted, nil)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
@@ -87,7 +88,7 @@ func (a *app) subscribe(c *subscribeConfig) error {
 	}
 	node := client.NodeConfig{Cluster: wire.ClusterID(c.clusterID), Group: wire.GroupID(c.group), TLS: own}
 	n, err := c.dial(ctx, &node)
-	if err != nil && cli.IsClosed(stop) {
+	if err != nil && await.Closed(stop) {
 		return cli.Exit(cli.ExitInterrupted, nil)
 	} else if err != nil {
 		return err
@@ -104,7 +105,7 @@ func (a *app) subscribe(c *subscribeConfig) error {
 		err = errors.Join(err, out.Flush())
 		var trimmed *client.TrimmedError
 		switch {
-		case cli.IsClosed(stop):
+		case await.Closed(stop):
 			return cli.Exit(cli.ExitInterrupted, nil)
 		case !errors.As(err, &trimmed):
 			return err

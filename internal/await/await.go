@@ -1,0 +1,26 @@
+// Package await holds the two ways to wait that the standard library lacks.
+package await
+
+import (
+	"context"
+	"time"
+)
+
+// Sleep waits for d, or until ctx ends. If ctx has ended, it returns the cause.
+func Sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return context.Cause(ctx)
+}
+
+// Closed reports whether c is closed, without waiting. Nothing may be sent on c.
+func Closed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
