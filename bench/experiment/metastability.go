@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/rounds"
 )
 
 // Metastability tests whether an overloaded cluster recovers once the load returns to normal. A cluster that does not
@@ -63,51 +64,45 @@ func (p *Metastability) First(c bench.Config) (bench.Config, error) {
 	return c, nil
 }
 
-// Run implements Plan.
+// Run implements Plan. It repeats the phases if they show that the measured peak was wrong, which can happen on a busy
+// machine.
 func (p *Metastability) Run(ctx context.Context, l *Lab) (Record, error) {
-	r, err := p.run(ctx, l)
-	if err != nil {
-		return nil, err
-	}
-	r.Run.Check(l.Config.SLOs)
-	return r, nil
-}
-
-func (p *Metastability) run(ctx context.Context, l *Lab) (*MetastabilityRecord, error) {
-	plan, c := *p, l.Config
-	var last *result.Result // the run that measured the peak
+	plan := *p
+	var peak *result.Result // the run that measured the peak
 	if p.Peak == 0 {
-		r, err := plan.measurePeak(ctx, l)
-		if err != nil {
+		var err error
+		if peak, err = plan.measurePeak(ctx, l); err != nil {
 			return nil, err
 		}
-		if r.Violates() || r.Partial || plan.Peak == 0 {
-			return plan.record(r), nil
+		if peak.Violates() || peak.Partial || plan.Peak == 0 {
+			return plan.record(peak), nil
 		}
-		last, c.NoProbe = r, true
 		l.Log("peak: %s operations/s in a closed loop", result.Count(plan.Peak))
 	}
-	for try := 1; ; try++ {
-		r, err := l.run(ctx, plan.phases(c))
-		if errors.Is(err, bench.ErrInterrupted) && last != nil { // at least the peak can be reported
-			last.Partial = true
-			return plan.record(last), nil
+	var out *MetastabilityRecord
+	err := l.retry(ctx, func(retry bool) error {
+		if retry {
+			plan.Peak = out.better
+			l.Log("%s; retrying with a peak of %s operations/s", out.Reasons[0], result.Count(plan.Peak))
 		}
+		r, err := l.measure(ctx, plan.phases(l.Config), false)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		out := plan.record(r)
-		if out.Verdict != result.Invalid || out.Partial || p.Peak != 0 || try == tries {
-			return out, nil
+		if out = plan.record(r); out.Verdict == result.Invalid && !out.Partial && peak != nil {
+			return rounds.ErrDisturbed
 		}
-		plan.Peak, c.NoProbe = out.better, true
-		l.Log("%s; retrying with a peak of %s operations/s", out.Reasons[0], result.Count(plan.Peak))
+		return nil
+	})
+	switch {
+	case errors.Is(err, bench.ErrInterrupted) && peak != nil: // at least the peak can be reported
+		peak.Partial = true
+		return plan.record(peak), nil
+	case err != nil:
+		return nil, err
 	}
+	return out, nil
 }
-
-// tries is the maximum number of attempts. The phases are repeated if they show that the measured peak was wrong, which
-// can happen on a busy machine.
-const tries = 3
 
 // phases returns the settings for a run with all three phases.
 func (p *Metastability) phases(c bench.Config) bench.Config {
@@ -125,11 +120,10 @@ func (p *Metastability) measurePeak(ctx context.Context, l *Lab) (r *result.Resu
 	c.Load.Rate, c.Load.Duration, c.Load.Ops = 0, peakTime, 0
 	for _, inflight := range []int{min(c.Load.Inflight, moderate), c.Load.Inflight} {
 		c.Load.Inflight = inflight
-		if r, err = l.run(ctx, c); err != nil || r.Violates() || r.Partial {
+		if r, err = l.measure(ctx, c, false); err != nil || r.Violates() || r.Partial {
 			return r, err
 		}
 		p.Peak = max(p.Peak, r.Throughput.OpsPerSec)
-		c.NoProbe = true
 	}
 	return r, nil
 }

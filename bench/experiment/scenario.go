@@ -16,6 +16,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/internal/rounds"
 )
 
 // Names of the scenarios.
@@ -146,30 +147,27 @@ func (p *Scenario) config(c bench.Config, v *variant) bench.Config {
 func (p *Scenario) Run(ctx context.Context, l *Lab) (Record, error) {
 	out := &ScenarioRecord{Head: Head{schemaVersion, KindScenario}, Scenario: p.Name, Rounds: p.Rounds, Rows: []ScenarioRow{}}
 	runs := slices.DeleteFunc(slices.Clone(variants), func(v variant) bool { return v.scenario != p.Name || !slices.Contains(p.Modes, v.mode) })
-	for _, v := range runs {
-		c := p.config(l.Config, &v)
-		v.label = v.mode + v.label
-		l.Log("%s: %s", p.Name, v.label)
+	measure := func(t rounds.Turn[variant]) error {
+		c, label := p.config(l.Config, &t.Case), t.Case.mode+t.Case.label
+		l.Log("%s: %s", p.Name, label)
 		r, err := l.run(ctx, c)
 		if endless := p.endless(&c, r, err); endless != "" {
-			out.Rows = append(out.Rows, ScenarioRow{
-				Label: v.label, Mode: c.Engine.Mode, Backoff: c.Engine.Backoff, Safety: result.Unchecked, Endless: endless, MinoritySlots: -1, MajoritySlots: -1,
-			})
-			continue
-		}
-		if errors.Is(err, bench.ErrInterrupted) && len(out.Rows) > 0 {
-			out.Partial = true
-			break
+			out.Rows = append(out.Rows, ScenarioRow{Label: label, Mode: c.Engine.Mode, Backoff: c.Engine.Backoff,
+				Safety: result.Unchecked, Endless: endless, MinoritySlots: -1, MajoritySlots: -1})
+			return nil
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%s, %s: %w", p.Name, v.label, err)
+			return fmt.Errorf("%s, %s: %w", p.Name, label, err)
 		}
-		out.Seed = r.Seed
-		out.Rows = append(out.Rows, scenarioRow(v.label, c.Engine.Mode, c.Engine.Backoff, r))
+		out.Seed, out.Rows = r.Seed, append(out.Rows, scenarioRow(label, c.Engine.Mode, c.Engine.Backoff, r))
 		if r.Partial {
-			out.Partial = true
-			break
+			return bench.ErrInterrupted
 		}
+		return nil
+	}
+	err := rounds.Plan[variant]{Cases: runs, Rounds: 1, Measure: measure, Stop: l.Config.Stop}.Run(ctx)
+	if out.Partial = errors.Is(err, bench.ErrInterrupted) && len(out.Rows) > 0; err != nil && !out.Partial {
+		return nil, err
 	}
 	out.conclude()
 	return out, nil

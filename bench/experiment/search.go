@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/rounds"
 )
 
 // Search finds the highest open-loop rate at which a cluster meets its objectives.
@@ -72,10 +73,6 @@ var (
 	errBusy = errors.New("search: the machine is busy")
 )
 
-// busyMax is the number of consecutive runs disturbed by other processes after which the search gives up. A disturbed
-// run says nothing about the cluster.
-const busyMax = 3
-
 type search struct {
 	ctx      context.Context
 	lab      *Lab
@@ -85,8 +82,7 @@ type search struct {
 	missed   float64 // lowest rate at which most runs missed them, or 0
 	violated *result.Result
 	system   *result.System
-	runs     uint64
-	busy     int // consecutive runs disturbed by other processes
+	busy     bool // the search has given up, because other processes disturbed every try at a rate
 }
 
 func (s *search) all() error {
@@ -131,7 +127,7 @@ func (s *search) all() error {
 	if err := s.curve(); !errors.Is(err, errBusy) {
 		return err
 	}
-	s.busy = 0 // the best rate is already known; only the curve is incomplete
+	s.busy = false // the best rate is already known; only the curve is incomplete
 	return nil
 }
 
@@ -181,7 +177,7 @@ func round(rate float64) float64 {
 // majority.
 func (s *search) quick(rate float64) (bool, error) {
 	p := s.point(rate)
-	for len(p.Runs) == 0 {
+	if len(p.Runs) == 0 {
 		if err := s.measure(p); err != nil {
 			return false, err
 		}
@@ -234,48 +230,44 @@ func (s *search) point(rate float64) *SearchPoint {
 	return p
 }
 
-// measure performs one run at p's rate, and retries it if the machine was busy.
+// measure adds a run at p's rate. A run that other processes disturbed says nothing about the cluster, so it is
+// repeated.
 func (s *search) measure(p *SearchPoint) error {
-	c := s.lab.Config
-	c.Load.Rate, c.Load.Seed = p.Rate, c.Load.Seed+s.runs
-	c.NoProbe = c.NoProbe || s.runs > 0 // probe the machine only once
-	r, err := s.lab.run(s.ctx, c)
-	if err == nil {
-		s.system = r.System
-	}
-	if err == nil && r.Partial && !r.Violates() {
-		if len(p.Runs) == 0 && r.Throughput.Ops > 0 { // keep a partial run if it is the only one at this rate
-			m := measured(r, c.SLOs)
-			m.Met, m.Valid, m.Reasons = false, false, append(m.Reasons, "interrupted")
-			p.Runs = append(p.Runs, m)
+	var disturbed []Measured // holds the last run if it was disturbed
+	err := s.lab.retry(s.ctx, func(bool) error {
+		c := s.lab.Config
+		c.Load.Rate, c.Load.Seed = p.Rate, c.Load.Seed+uint64(s.lab.runs)
+		r, err := s.lab.measure(s.ctx, c, false)
+		if err != nil {
+			return err
 		}
-		err = bench.ErrInterrupted
-	}
-	if err != nil {
-		if len(p.Runs) == 0 {
-			s.points = slices.DeleteFunc(s.points, func(q *SearchPoint) bool { return q == p })
+		if s.system = r.System; r.Violates() {
+			s.violated = r
+			return errEnd
 		}
-		return err
-	}
-	s.runs++
-	if r.Violates() {
-		s.violated = r
-		return errEnd
-	}
-	m := measured(r, c.SLOs)
-	s.lab.Log("%s/s: %s", result.Count(p.Rate), m.words())
-	if !r.Validity.Busy {
-		s.busy = 0
-		p.Runs = append(p.Runs, m)
+		m := measured(r, c.SLOs)
+		if r.Partial {
+			if len(p.Runs) == 0 && r.Throughput.Ops > 0 { // keep a partial run if it is the only one at this rate
+				m.Met, m.Valid, m.Reasons = false, false, append(m.Reasons, "interrupted")
+				p.Runs = append(p.Runs, m)
+			}
+			return bench.ErrInterrupted
+		}
+		if s.lab.Log("%s/s: %s", result.Count(p.Rate), m.words()); r.Validity.Busy {
+			disturbed = []Measured{m}
+			return rounds.ErrDisturbed
+		}
+		p.Runs, disturbed = append(p.Runs, m), nil
 		return nil
+	})
+	if s.busy = err == nil && disturbed != nil; s.busy {
+		if err = errBusy; len(p.Runs) == 0 {
+			p.Runs = disturbed
+		}
 	}
-	if s.busy++; s.busy < busyMax {
-		return s.measure(p)
-	}
-	if len(p.Runs) == 0 { // every point on the curve needs at least one run
-		p.Runs = append(p.Runs, m)
-	}
-	return errBusy
+	// Every point on the curve needs at least one run.
+	s.points = slices.DeleteFunc(s.points, func(p *SearchPoint) bool { return len(p.Runs) == 0 })
+	return err
 }
 
 // measured extracts the fields that the search needs from a run.
@@ -395,17 +387,16 @@ func (s *search) record(partial bool) *SearchRecord {
 	}
 	r.Best, r.Missed, r.Curve = s.best, s.missed, s.points
 	slices.SortFunc(r.Curve, func(a, b *SearchPoint) int { return cmp.Compare(a.Rate, b.Rate) })
-	busy := s.busy == busyMax
-	if partial || busy { // report the best rate found so far
+	if partial || s.busy { // report the best rate found so far
 		for _, p := range r.Curve {
 			if p.met() > 0 && 2*p.met() > len(p.Runs) {
 				r.Best = max(r.Best, p.Rate)
 			}
 		}
 	}
-	if busy {
+	if s.busy {
 		r.Verdict = Busy
-		r.Notes = append(r.Notes, fmt.Sprintf("the search ended early: %d runs in a row were disturbed by other processes on this machine; repeat it when they are done", busyMax))
+		r.Notes = append(r.Notes, fmt.Sprintf("the search ended early: %d runs in a row were disturbed by other processes on this machine; repeat it when they are done", tries))
 		return r
 	}
 	if r.Best == 0 {

@@ -228,7 +228,7 @@ func TestSearchWithABusyEnd(t *testing.T) {
 		}
 		return r, err
 	})
-	if err != nil || r.Verdict != Found || r.Best < 7500 || disturbed < busyMax {
+	if err != nil || r.Verdict != Found || r.Best < 7500 || disturbed < tries {
 		t.Errorf("%d runs were disturbed: %+v, %v", disturbed, r, err)
 	}
 }
