@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/paxbench/paxbench/bench/stats"
 	"github.com/paxbench/paxbench/bench/table"
 )
 
@@ -90,7 +91,7 @@ func (d Difference) interval() string {
 	if signed(d.From) == signed(d.To) {
 		return "-"
 	}
-	return signed(d.From) + " to " + signed(d.To)
+	return stats.Estimate{Lo: d.From, Hi: d.To}.Range(signed)
 }
 
 // signed formats a relative change as a percentage with a sign.

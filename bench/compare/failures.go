@@ -47,7 +47,7 @@ func significant(a, b tally) bool {
 // were paired, because only then did the other side face the same conditions.
 func (all attempts) failedLoad(paired bool, gates []string) (t [2]tally) {
 	for side, runs := range all {
-		other := stats.Median(slices.Sorted(slices.Values(values(all[1-side], timings[0].value))))
+		other := median(values(all[1-side], timings[0].value))
 		for _, r := range runs {
 			why := r.Validity.Reason(result.BySystem)
 			if why == "" && starved(r.Validity.First(result.BySetup).Code, r.Throughput.OpsPerSec, other, gates) {

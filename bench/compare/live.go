@@ -10,7 +10,6 @@ import (
 	"io"
 	"math"
 	"os/exec"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -19,7 +18,6 @@ import (
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/bench/stats"
 	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/rounds"
 )
@@ -257,9 +255,7 @@ func centers(pairs [2][]bench.Slice, of func(*bench.Slice) float64) (a, ratio fl
 	if len(logs) == 0 {
 		return 0, 1
 	}
-	slices.Sort(va)
-	slices.Sort(logs)
-	return stats.Median(va), math.Exp(stats.Median(logs))
+	return median(va), math.Exp(median(logs))
 }
 
 // Open starts `binary slices args...` as the cluster of a side.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/bench/stats"
 	"github.com/paxbench/paxbench/bench/table"
 )
 
@@ -96,6 +97,8 @@ type Summary struct {
 	Hi     float64 `json:"hi"`
 	N      int     `json:"n"`
 }
+
+func (s Summary) spread() string { return stats.Estimate{Lo: s.Lo, Hi: s.Hi}.Range(stats.Verb("%.4g")) }
 
 // Outcome returns the verdict and reports whether the comparison was interrupted.
 func (r *Report) Outcome() (verdict string, partial bool) { return r.Verdict, r.Partial }
@@ -214,7 +217,8 @@ func (m *Metric) timeRow() []string {
 	}
 	interval, confidence, detects := "-", "-", "-"
 	if m.Lo != nil {
-		interval, confidence = fmt.Sprintf("%.3f to %.3f", *m.Lo, *m.Hi), fmt.Sprintf("%.1f%%", 100*m.Confidence)
+		interval, confidence = stats.Estimate{Lo: *m.Lo, Hi: *m.Hi}.Range(stats.Verb("%.3f")),
+			fmt.Sprintf("%.1f%%", 100*m.Confidence)
 	}
 	if m.Detectable != nil {
 		detects = fmt.Sprintf("%.1f%%", 100**m.Detectable)
@@ -229,9 +233,8 @@ func countTable() table.Table {
 }
 
 func (m *Metric) countRow() []string {
-	spread := func(s Summary) string { return fmt.Sprintf("%.4g to %.4g", s.Lo, s.Hi) }
 	return []string{
-		m.Name, fmt.Sprintf("%.4g", m.A.Center), spread(m.A), fmt.Sprintf("%.4g", m.B.Center), spread(m.B),
+		m.Name, fmt.Sprintf("%.4g", m.A.Center), m.A.spread(), fmt.Sprintf("%.4g", m.B.Center), m.B.spread(),
 		decimals(m.Ratio, 3), fmt.Sprintf("%.3g%%", 100*m.Tolerance), m.Verdict,
 	}
 }
@@ -258,8 +261,8 @@ func (m *Metric) sentence(threshold float64) string {
 		if m.Stage == Load {
 			where = "under load"
 		}
-		return fmt.Sprintf("%s per command %s: %.4g to %.4g became %.4g to %.4g, beyond the tolerance of %.3g%%",
-			m.Name, where, m.A.Lo, m.A.Hi, m.B.Lo, m.B.Hi, 100*m.Tolerance)
+		return fmt.Sprintf("%s per command %s: %s became %s, beyond the tolerance of %.3g%%",
+			m.Name, where, m.A.spread(), m.B.spread(), 100*m.Tolerance)
 	}
 	return fmt.Sprintf("%s: B/A is %.3f, with %.1f%% confidence between %.3f and %.3f: entirely beyond %.3g%%",
 		m.Name, *m.Ratio, 100*m.Confidence, *m.Lo, *m.Hi, 100*threshold)

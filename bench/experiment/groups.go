@@ -11,6 +11,7 @@ import (
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/bench/stats"
 	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/rounds"
@@ -158,8 +159,8 @@ const maxTriesPerPair = 10
 // estimate returns the center of the ratios with its 95% confidence interval. If there are too few ratios for an
 // interval, it uses their range.
 func estimate(ratios []float64) Ratio {
-	f := NewRatio(ratios)
-	return Ratio{f.Median, f.Lo, f.Hi}
+	e := stats.OfRatios(ratios, confidence)
+	return Ratio{e.Center, e.Lo, e.Hi}
 }
 
 // KindGroups is the kind of a GroupsRecord.
@@ -184,7 +185,9 @@ type Ratio struct {
 	Hi     float64 `json:"hi"`
 }
 
-func (r Ratio) String() string { return fmt.Sprintf("%.2f (%.2f to %.2f)", r.Center, r.Lo, r.Hi) }
+func (r Ratio) String() string {
+	return stats.Estimate{Center: r.Center, Lo: r.Lo, Hi: r.Hi}.Format(stats.Verb("%.2f"))
+}
 
 // GroupsRow holds the measurements for one group count. Durations are in nanoseconds.
 type GroupsRow struct {

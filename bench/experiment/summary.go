@@ -71,15 +71,12 @@ func NewFigure(values []float64) Figure {
 // NewRatio returns the center of positive ratios and its interval, with the same statistics as a comparison. Each ratio
 // must come from one round. ratios must not be empty.
 func NewRatio(ratios []float64) Figure {
-	logs := make([]float64, len(ratios))
-	for i, r := range ratios {
-		logs[i] = math.Log(r)
-	}
-	e := stats.Paired(logs, confidence)
-	if !e.Finite() {
-		e.Lo, e.Hi, e.Confidence = slices.Min(logs), slices.Max(logs), stats.PairedConfidence(len(logs))
-	}
-	return Figure{Median: math.Exp(e.Center), Lo: math.Exp(e.Lo), Hi: math.Exp(e.Hi), Confidence: e.Confidence}
+	e := stats.OfRatios(ratios, confidence)
+	return Figure{Median: e.Center, Lo: e.Lo, Hi: e.Hi, Confidence: e.Confidence}
+}
+
+func (f Figure) estimate() stats.Estimate {
+	return stats.Estimate{Center: f.Median, Lo: f.Lo, Hi: f.Hi}
 }
 
 // Format returns the median and its interval, in the unit of the figure with the given key. An asterisk marks a figure
@@ -105,10 +102,10 @@ func (f Figure) Format(key string) string {
 	text, lo, hi := show(f.Median), show(f.Lo), show(f.Hi)
 	if lo != hi {
 		_, unit, _ := strings.Cut(text, " ")
-		if unit = " " + unit; strings.HasSuffix(lo, unit) && strings.HasSuffix(hi, unit) {
-			lo, hi = strings.TrimSuffix(lo, unit), strings.TrimSuffix(hi, unit)
+		if unit = " " + unit; !strings.HasSuffix(lo, unit) || !strings.HasSuffix(hi, unit) {
+			unit = ""
 		}
-		text += " (" + lo + " to " + hi + ")"
+		text += " (" + f.estimate().Range(func(v float64) string { return strings.TrimSuffix(show(v), unit) }) + ")"
 	}
 	return text + f.mark()
 }
@@ -124,7 +121,7 @@ func (f Figure) FormatRatio() string {
 		}
 		return fmt.Sprintf("%.2f", v)
 	}
-	text := fmt.Sprintf("%s (%s to %s)%s", show(f.Median), show(f.Lo), show(f.Hi), f.mark())
+	text := f.estimate().Format(show) + f.mark()
 	switch {
 	case f.Confidence < verdictMin:
 		text += ", too few rounds"

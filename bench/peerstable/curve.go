@@ -106,8 +106,7 @@ func (c *Curve) ratio(cell, window int) string {
 	if len(v) == 0 {
 		return ""
 	}
-	e := stats.OfMedian(v, 0.95)
-	return fmt.Sprintf("%.2f (%.2f - %.2f)", e.Center, e.Lo, e.Hi)
+	return stats.OfMedian(v, 0.95).Format(stats.Verb("%.2f"))
 }
 
 // Markdown returns the record as a Markdown table with one row per load.

@@ -92,7 +92,7 @@ func TestCurve(t *testing.T) {
 			c.Samples = append(c.Samples, CurveSample{Round: round, Window: window, PerSecond: machine * rate})
 		}
 	}
-	if out := c.Markdown(); !strings.Contains(out, "| 2 | 0.90 (0.90 - 0.90) | 1.80 (1.80 - 1.80) |") {
+	if out := c.Markdown(); !strings.Contains(out, "| 2 | 0.90 (0.90 to 0.90) | 1.80 (1.80 to 1.80) |") {
 		t.Error(out)
 	}
 }

@@ -122,7 +122,7 @@ func TestPeers(t *testing.T) {
 	document := made.Details["peers.md"] + made.Details["window.md"]
 	for _, want := range []string{"(./peers.json)", "(./peers-one-process.json)", "| 0.50 |", "| 1,000 - 1,000 | 0.25 |",
 		"(./peers-failover.json)", "| paxbench | 1 | 123 ms |", "(./curve.json)", "(./curve-slow.json)",
-		"| call 16B x 1 | 900 | 1,000 | 600 | 1 | 0.90 (0.90 - 0.90) | 1.50 (1.50 - 1.50) |"} {
+		"| call 16B x 1 | 900 | 1,000 | 600 | 1 | 0.90 (0.90 to 0.90) | 1.50 (1.50 to 1.50) |"} {
 		if !strings.Contains(document, want) {
 			t.Errorf("no %q in\n%s", want, document)
 		}

@@ -3,6 +3,7 @@
 package stats
 
 import (
+	"fmt"
 	"math"
 	"slices"
 
@@ -12,7 +13,8 @@ import (
 // Estimate is a point estimate with its confidence interval. Lo and Hi are infinite if there were too few values to
 // reach the requested confidence.
 //
-// Every figure of the benchmark is computed as an Estimate. The records copy it into their own, released JSON fields.
+// Every figure of the benchmark is computed and formatted as an Estimate. The types of the records are views of it, with
+// their own released JSON fields.
 type Estimate struct {
 	Center, Lo, Hi float64
 	Confidence     float64 // the actual confidence, at least as high as requested; 0 for an infinite interval
@@ -21,6 +23,19 @@ type Estimate struct {
 
 // Finite reports whether the interval is finite, which requires enough values.
 func (e Estimate) Finite() bool { return !math.IsInf(e.Lo, 0) && !math.IsInf(e.Hi, 0) }
+
+// Format returns the center and the interval, as in "1.02 (0.98 to 1.05)". show formats one value.
+func (e Estimate) Format(show func(float64) string) string {
+	return show(e.Center) + " (" + e.Range(show) + ")"
+}
+
+// Range returns the interval, as in "0.98 to 1.05".
+func (e Estimate) Range(show func(float64) string) string { return show(e.Lo) + " to " + show(e.Hi) }
+
+// Verb returns a function for Format and Range that uses a verb of package fmt, such as "%.2f".
+func Verb(verb string) func(float64) string {
+	return func(v float64) string { return fmt.Sprintf(verb, v) }
+}
 
 func infinite(center float64, n int) Estimate {
 	return Estimate{Center: center, Lo: math.Inf(-1), Hi: math.Inf(1), N: n}
@@ -88,6 +103,21 @@ func OfMedian(values []float64, confidence float64) Estimate {
 	if PairedConfidence(n) < confidence || math.IsInf(e.Lo, -1) { // otherwise Hi is infinite only if a value is
 		e.Lo, e.Hi, e.Confidence = s.Values[0], s.Values[n-1], PairedConfidence(n)
 	}
+	return e
+}
+
+// OfRatios estimates the center of positive ratios, each from one pair, with Paired on a logarithmic scale. With too few
+// ratios for the requested confidence, the interval is their range, as in OfMedian. ratios must not be empty.
+func OfRatios(ratios []float64, confidence float64) Estimate {
+	logs := make([]float64, len(ratios))
+	for i, r := range ratios {
+		logs[i] = math.Log(r)
+	}
+	e := Paired(logs, confidence)
+	if !e.Finite() {
+		e.Lo, e.Hi, e.Confidence = slices.Min(logs), slices.Max(logs), PairedConfidence(e.N)
+	}
+	e.Center, e.Lo, e.Hi = math.Exp(e.Center), math.Exp(e.Lo), math.Exp(e.Hi)
 	return e
 }
 
