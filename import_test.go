@@ -144,7 +144,7 @@ var layers = map[string]layer{
 	"bench/internal/runner": {imports: []string{"bench", "bench/internal/host", "bench/internal/fault",
 		"internal/rounds"}},
 
-	"internal/bench/sides": {imports: []string{"bench", "bench/cluster"}, closed: true},
+	"internal/bench/sides": {imports: []string{"bench", "bench/cluster", "internal/child"}, closed: true},
 	"internal/bench/systems": {imports: []string{"bench", "bench/cluster", "internal/rounds"},
 		closed: true}, // cmd cannot import bench/internal
 	"internal/admin": {imports: []string{"engine", "engine/client", "engine/paxos", "engine/transport", "wire"},

@@ -9,16 +9,15 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"os/exec"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/paxbench/paxbench/bench"
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/child"
 	"github.com/paxbench/paxbench/internal/rounds"
 )
 
@@ -260,33 +259,32 @@ func centers(pairs [2][]bench.Slice, of func(*bench.Slice) float64) (a, ratio fl
 
 // Open starts `binary slices args...` as the cluster of a side.
 func Open(binary string, args, env []string) (Session, error) {
-	s := &spawned{}
-	cmd := command(binary, append([]string{"slices"}, args...))
+	s, cmd := &spawned{binary: named(binary)}, command(binary, append([]string{"slices"}, args...))
 	cmd.Stderr, cmd.Env = &s.stderr, env
-	p, err := cluster.StartPiped(cmd)
-	if err != nil {
+	var err error
+	if s.Process, err = child.StartPiped(cmd, child.Single); err != nil {
 		return nil, crashError{fmt.Errorf("compare: %w", err)}
 	}
-	s.binary, s.cmd, s.orders, s.out, s.answers, s.ended = named(binary), cmd, p.In, p.Out,
-		bufio.NewReader(p.Out), p.Ended
+	s.answers = bufio.NewReader(s.Out())
 	return s, nil
 }
 
 // spawned is a Session backed by a child process.
 type spawned struct {
+	*child.Process
 	binary  string
-	cmd     *exec.Cmd
-	orders  io.WriteCloser
-	out     io.Closer
 	answers *bufio.Reader
-	stderr  strings.Builder
-	ended   <-chan error
-	over    bool
+	stderr  strings.Builder // valid once the process has exited
+}
+
+// crashed returns the error for a process that has exited with err.
+func (s *spawned) crashed(err error) error {
+	return crashError{fmt.Errorf("compare: %s slices: %w\n%s", s.binary, err, strings.TrimSpace(s.stderr.String()))}
 }
 
 func (s *spawned) Slice() (bench.Slice, error) {
 	// A failed write surfaces below as a missing answer.
-	_, _ = io.WriteString(s.orders, "go\n")
+	_, _ = io.WriteString(s.In(), "go\n")
 	a, err := s.answer()
 	if err == nil && a.Slice == nil {
 		err = errors.New("compare: expected a slice, got a verdict")
@@ -298,7 +296,7 @@ func (s *spawned) Slice() (bench.Slice, error) {
 }
 
 func (s *spawned) End() (*result.Safety, error) {
-	_ = s.orders.Close()
+	_ = s.In().Close()
 	a, err := s.answer()
 	if err != nil {
 		return nil, err
@@ -306,10 +304,8 @@ func (s *spawned) End() (*result.Safety, error) {
 	if a.Safety == nil {
 		return nil, errors.New("compare: expected a verdict, got a slice")
 	}
-	s.over = true
-	if err := <-s.ended; err != nil {
-		return nil, crashError{fmt.Errorf("compare: %s slices: %w\n%s", s.binary, err,
-			strings.TrimSpace(s.stderr.String()))}
+	if err := s.Wait(); err != nil {
+		return nil, s.crashed(err)
 	}
 	return a.Safety, nil
 }
@@ -317,9 +313,7 @@ func (s *spawned) End() (*result.Safety, error) {
 func (s *spawned) answer() (a Answer, err error) {
 	line, err := s.answers.ReadBytes('\n')
 	if err != nil { // the process has exited
-		s.over = true
-		return a, crashError{fmt.Errorf("compare: %s slices: %w\n%s", s.binary, errors.Join(<-s.ended, errNoResult),
-			strings.TrimSpace(s.stderr.String()))}
+		return a, s.crashed(errors.Join(s.Wait(), errNoResult))
 	}
 	if err := json.Unmarshal(line, &a); err != nil {
 		return a, crashError{fmt.Errorf("compare: %s slices: %w", s.binary, err)}
@@ -329,15 +323,15 @@ func (s *spawned) answer() (a Answer, err error) {
 
 // Kill stops the process. The process removes its own data, and its nodes die with it.
 func (s *spawned) Kill() {
-	defer s.out.Close()
-	if s.over {
+	defer s.Out().Close()
+	if await.Closed(s.Exited()) {
 		return
 	}
 	s.abort()
-	_ = s.orders.Close()
+	_ = s.In().Close()
 	_, _ = io.Copy(io.Discard, s.answers)
-	<-s.ended
+	<-s.Exited()
 }
 
 // abort terminates the process, which unblocks a pending read of its answer. It may be called at any time.
-func (s *spawned) abort() { go end(s.cmd.Process) }
+func (s *spawned) abort() { go end(s.Process) }

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench"
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/child"
 )
 
 func command(binary string, args []string) *exec.Cmd {
@@ -38,10 +38,15 @@ const (
 	abortWait      = 10 * time.Second
 )
 
-// end signals p until it exits. Another goroutine must wait for p.
-func end(p *os.Process) {
+// end signals p until it has exited.
+func end(p *child.Process) {
 	begin := time.Now()
-	for sig := syscall.SIGINT; p.Signal(sig) == nil; time.Sleep(signalInterval) { // an error means that p has exited
+	for sig := syscall.SIGINT; p.Signal(sig) == nil; {
+		select {
+		case <-p.Exited():
+			return
+		case <-time.After(signalInterval):
+		}
 		if sig = syscall.SIGTERM; time.Since(begin) > abortWait {
 			sig = syscall.SIGKILL
 		}
@@ -55,18 +60,17 @@ func Spawn(ctx context.Context, stop <-chan struct{}, binary string, args, env [
 	var out, errs bytes.Buffer
 	cmd := command(binary, append(append([]string{"run"}, args...), "--format", "json", "--quiet"))
 	cmd.Stdout, cmd.Stderr, cmd.Env = &out, &errs, env
-	ended, err := cluster.StartProcess(cmd)
+	p, err := child.Start(cmd, child.Single) // the side stops its own nodes, after it has read them back
 	if err != nil {
 		return nil, crashError{fmt.Errorf("compare: %w", err)}
 	}
 	select {
-	case err = <-ended:
-		return read(binary, err, out.Bytes(), errs.String())
+	case <-p.Exited():
+		return read(binary, p.Wait(), out.Bytes(), errs.String())
 	case <-stop:
 	case <-ctx.Done():
 	}
-	go end(cmd.Process)
-	<-ended
+	end(p)
 	return nil, bench.ErrInterrupted
 }
 

@@ -199,7 +199,8 @@ func (k *cluster) spawn(ctx context.Context, nc node.Config) (*process, error) {
 	}
 	env := host.WithProcs([]string{node.Variable + "=" + string(text), fmt.Sprintf("GOGC=%d", k.config.GOGC)},
 		procs(k.config.Engine, k.config.Replicas, k.config.Single))
-	command := host.Command{Path: self, Args: []string{self}, Env: env, Dir: work, Log: filepath.Join(work, "log")}
+	command := host.Command{Path: self, Args: []string{self}, Env: env, CleanEnv: true, Dir: work,
+		Log: filepath.Join(work, "log")}
 	p := &process{ids: nc.IDs}
 	// The next call reports an unexpected exit.
 	if p.Daemon, err = host.StartDaemon(ctx, host.NewLocal(work), name, command, func(error) {}); err != nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/child"
 )
 
 // A Side describes how to run side A or side B.
@@ -115,7 +116,8 @@ func (s *Side) lacksFill(env []string) bool {
 func (s *Side) accepts(env []string, args ...string) bool {
 	ask := exec.Command(s.Binary, append(args, "--help")...)
 	ask.Env = env
-	return ask.Run() == nil
+	p, err := child.Start(ask, child.Foreground)
+	return err == nil && p.Wait() == nil
 }
 
 // runArgs returns the arguments for one complete benchmark run, as opposed to a short slice of load on a running
