@@ -22,7 +22,7 @@ import (
 // may always import each other.
 var layers = map[string]layer{
 	"internal/huge":    {closed: true},
-	"internal/await":   {closed: true}, // every layer but the pure ones may import it
+	"internal/await":   {closed: true}, // see mayImport
 	"internal/owner":   {closed: true},
 	"internal/testbin": {closed: true},
 	"wire":             {imports: []string{"internal/huge"}},
@@ -374,6 +374,9 @@ func violations(module string, units []unit) (lines []string) {
 // mayImport reports whether u, which is in layer from, may import layer to. Tests may also import the test helpers and
 // any engine package, for example to test a transport with a client. The engine may never import bench or cmd.
 func mayImport(u unit, from, to string) bool {
+	if to == "internal/await" { // it stands in for the standard library, whose clock the pure layers must not use
+		return layers[from].std == nil
+	}
 	if from == to || slices.Contains(layers[from].imports, to) {
 		return true
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -178,5 +179,16 @@ func TestCancelledRunEnds(t *testing.T) {
 	case <-ended:
 	case <-time.After(30 * time.Second):
 		t.Fatal("the cluster does not stop")
+	}
+}
+
+// TestCleanEnvironment checks that a replica does not inherit the user's variables, with which a library might change
+// its settings or write outside the run's directory.
+func TestCleanEnvironment(t *testing.T) {
+	t.Setenv("ETCD_WAL_DIR", t.TempDir())
+	_, k := testCluster(t, engines()[0], true, false)
+	environ, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", k.processes[0].PID()))
+	if err != nil || strings.Contains(string(environ), "ETCD_WAL_DIR") || !strings.Contains(string(environ), "GOGC=400") {
+		t.Errorf("%v: the replica has ETCD_WAL_DIR, or lacks GOGC", err)
 	}
 }
