@@ -5,12 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/paxbench/paxbench/wire"
+	"github.com/paxbench/paxbench/internal/census"
 )
 
-// This file decides which node to believe when nodes report different cluster UUIDs. That happens if a cluster was
-// bootstrapped again and an old node was overlooked, or if a node that lost its data has bootstrapped on its own. The
-// other nodes reject such a node, but clients can still reach it, so a client cannot rely on one node's answer.
+// This file decides which node to believe when nodes report different cluster UUIDs. Package census has the rule.
 //
 //   - A client that has no cluster UUID yet picks the cluster that most nodes belong to.
 //   - A client that has a cluster UUID sends requests only to nodes with the same UUID.
@@ -69,42 +67,23 @@ func (p *poll) heardFrom(addrs []string) bool {
 	})
 }
 
-// votes returns how many of the members have answered as part of the cluster with the given UUID.
-func (p *poll) votes(uuid string, members map[wire.NodeID]string) (n int) {
-	for id := range members {
-		if slices.ContainsFunc(p.answers, func(a answer) bool { return a.Node == id && a.belongsTo(uuid) }) {
-			n++
-		}
+func (p *poll) census() (all census.Census) {
+	for _, a := range p.answers {
+		all = append(all, a.counted())
 	}
-	return n
+	return all
 }
 
-// hasMajority reports whether most of the members have answered as part of the cluster with the given UUID.
-func (p *poll) hasMajority(uuid string, members map[wire.NodeID]string) bool {
-	return 2*p.votes(uuid, members) > len(members)
-}
-
-// outvoted reports whether the client should prefer another cluster to the one that sent w. That is so if a majority of
-// the other cluster has answered, and it has more answering nodes than w's cluster.
-func (p *poll) outvoted(w *Welcome) bool {
-	return slices.ContainsFunc(p.answers, func(a answer) bool {
-		return a.excludes(w) && p.hasMajority(a.Founding, a.Members) &&
-			p.votes(a.Founding, a.Members) > p.votes(w.Founding, w.Members)
-	})
+func (w *Welcome) counted() census.Answer {
+	return census.Answer{Node: w.Node, UUID: w.Founding, Members: w.Members, AnyCluster: w.legacy()}
 }
 
 // legacy reports whether the node runs a build from before cluster UUIDs.
 func (w *Welcome) legacy() bool { return w.Founding == "" && !w.Queries }
 
-// belongsTo reports whether the node that sent w counts as part of the cluster with the given UUID. A node with a build
-// that predates UUIDs always counts. A newer node that has no UUID yet does not, because it may be in a different
-// cluster that has just been bootstrapped.
-func (w *Welcome) belongsTo(uuid string) bool { return w.Founding == uuid || w.legacy() }
+func (w *Welcome) belongsTo(uuid string) bool { return w.counted().BelongsTo(uuid) }
 
-// excludes reports whether the node that sent w has a cluster UUID, and the node that sent other is not in that cluster.
-func (w *Welcome) excludes(other *Welcome) bool {
-	return w.Founding != "" && !other.belongsTo(w.Founding)
-}
+func (w *Welcome) excludes(other *Welcome) bool { return w.counted().Excludes(other.counted()) }
 
 // decide ends the search if the answers so far reveal the leader or a follower to use instead, or show
 // that the client's cluster is gone.
@@ -118,7 +97,7 @@ func (s *manager) decide(now int64) {
 		relay := a.link != nil && s.settlesFor(a, now)
 		switch {
 		case !relay && (a.link == nil || a.link == current || a.Leader != a.Node):
-		case uuid != "" && !a.belongsTo(uuid), uuid == "" && p.outvoted(a.Welcome):
+		case uuid != "" && !a.belongsTo(uuid), uuid == "" && p.census().Outvoted(a.counted()):
 		case !relay && current != nil && current.welcome.Node == a.Node && current.welcome.Founding == a.Founding &&
 			(s.confirmed || now-s.since < int64(c.c.DialTimeout)):
 			// This is a second connection to a slow leader. Switching would only make the client resend everything.
@@ -150,7 +129,7 @@ func (s *manager) heardEnough(w *Welcome, now int64) bool {
 	p, addrs := &s.poll, s.book.given
 	if slices.ContainsFunc(p.answers, func(a answer) bool { return a.excludes(w) }) {
 		addrs = s.book.all()
-	} else if w.legacy() || 2*p.votes(w.Founding, w.Members) > len(addrs) {
+	} else if w.legacy() || 2*p.census().Votes(w.Founding, w.Members) > len(addrs) {
 		return true
 	} else if s.lastFound != nil && s.lastFound.vetted && s.lastFound.welcome.Founding == w.Founding {
 		return true
@@ -182,16 +161,16 @@ func (s *manager) displaced(uuid string) bool {
 // cluster counts as working if a majority of it answers. One node's claim to be its leader counts only if no node of
 // the client's cluster answers, because in modes basic and fast every node makes that claim.
 func (s *manager) superseded(uuid string) bool {
-	p, own := &s.poll, false
+	p, all, own := &s.poll, s.poll.census(), false
 	for _, a := range p.answers {
-		if a.belongsTo(uuid) && p.hasMajority(uuid, a.Members) {
+		if a.belongsTo(uuid) && all.HasMajority(uuid, a.Members) {
 			return false
 		}
 		own = own || a.belongsTo(uuid)
 	}
 	return slices.ContainsFunc(p.answers, func(a answer) bool {
 		leads := a.Leader == a.Node
-		return !a.belongsTo(uuid) && (leads && !own || (leads || a.Founding != "") && p.hasMajority(a.Founding, a.Members))
+		return !a.belongsTo(uuid) && (leads && !own || (leads || a.Founding != "") && all.HasMajority(a.Founding, a.Members))
 	})
 }
 

@@ -6,65 +6,26 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/paxbench/paxbench/internal/census"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// This file decides which cluster is the real one if nodes with the same cluster ID report different cluster UUIDs. That
-// happens if a cluster was bootstrapped again and an old node was overlooked, or if a node that lost its data has
-// bootstrapped on its own. The rule is:
-//
-//   - The real cluster is the one in which the most nodes answer. A command that only looks describes that one.
-//   - A command that acts must be certain: no other cluster has as many nodes, and a target belongs to this one.
-//   - Only the nodes that the targets' own clusters report are asked. Otherwise one stray node at a member's address
-//     could lead to a larger cluster that the caller never meant.
-//
-// A client (engine/client/poll.go) must decide without waiting for all nodes. It also goes by the number of nodes, but
-// ignores a leader only if a larger cluster has a majority.
+// This file applies the rule of package census to the answers of a survey. Only the nodes that the targets' own clusters
+// report are asked. Otherwise one stray node at a member's address could lead to a larger cluster that the caller never
+// meant.
 
 // of returns the answers that are not foreign to the cluster with the given UUID.
 func (all Conns) of(uuid string) Conns {
 	return all.Where(func(c *Conn) bool { return c.Node != 0 && !c.Foreign(uuid) })
 }
 
-// count returns the number of nodes that have the UUID. A node may answer at several addresses.
-func (all Conns) count(uuid string) int {
-	ids := map[wire.NodeID]bool{}
-	for _, c := range all {
-		if c.Node != 0 && c.Founding == uuid {
-			ids[c.Node] = true
-		}
+// Census returns the answers for deciding which cluster is the real one. A node without a UUID counts for no cluster.
+func (all Conns) Census() (answers census.Census) {
+	for _, c := range all.of("") {
+		answers = append(answers, census.Answer{Node: c.Node, UUID: c.Founding, Members: c.Members,
+			Leads: c.Leader == c.Node, Target: c.Target})
 	}
-	return len(ids)
-}
-
-// Largest returns the UUID that the most nodes have, or "" if none has one. A target breaks a tie, and then a leader.
-func (all Conns) Largest() (uuid string) {
-	best := 0
-	for _, c := range all {
-		weight := 4 * all.count(c.Founding)
-		if all.hasTarget(c.Founding) {
-			weight += 2
-		}
-		if c.Leader == c.Node {
-			weight++
-		}
-		if c.Founding != "" && (weight > best || weight == best && c.Founding < uuid) {
-			uuid, best = c.Founding, weight
-		}
-	}
-	return uuid
-}
-
-func (all Conns) hasTarget(uuid string) bool {
-	return slices.ContainsFunc(all, func(c *Conn) bool { return c.Target && c.Node != 0 && c.Founding == uuid })
-}
-
-// Certain reports whether a command may act on the cluster with the given UUID.
-func (all Conns) Certain(uuid string) bool {
-	named := all.hasTarget(uuid)
-	return !slices.ContainsFunc(all, func(c *Conn) bool {
-		return c.Founding != "" && c.Founding != uuid && (!named || all.count(c.Founding) >= all.count(uuid))
-	})
+	return answers
 }
 
 // targeted reports whether c may be in the same cluster as a target.

@@ -104,8 +104,9 @@ func (v *Surveyor) FindLeader(ctx context.Context, g wire.GroupID) (found *Conn,
 // answered, no other cluster has, and every target that has not is a member's address.
 func (all Conns) settled(leader *Conn, targets []string) bool {
 	members := slices.Collect(maps.Values(leader.Members))
-	return 2*all.count(leader.Founding) > len(members) && len(all.of("")) == len(all.of(leader.Founding)) &&
+	return all.Census().HasMajority(leader.Founding, leader.Members) &&
+		len(all.of("")) == len(all.of(leader.Founding)) &&
 		!slices.ContainsFunc(targets, func(addr string) bool {
-			return !slices.Contains(members, addr) && all.First(func(c *Conn) bool { return c.Addr == addr }) == nil
+			return !slices.Contains(members, addr) && all.At(addr) == nil
 		})
 }

@@ -21,10 +21,10 @@ type Surveyor struct {
 	uuid  string
 }
 
-// Bind chooses a cluster by the rule in choose.go, or returns an ErrSeveralClusters. From then on the surveyor stays
+// Bind chooses a cluster by the rule of package census, or returns an ErrSeveralClusters. From then on the surveyor stays
 // with that cluster, however many of its nodes fail.
 func (v *Surveyor) Bind(conns Conns) error {
-	if !v.bound && !conns.Certain(conns.Largest()) {
+	if all := conns.Census(); !v.bound && !all.Certain(all.Largest()) {
 		return conns.SeveralClusters()
 	}
 	v.bound, v.uuid = true, v.clusterOf(conns)
@@ -32,7 +32,7 @@ func (v *Surveyor) Bind(conns Conns) error {
 }
 
 // clusterOf returns the UUID of the cluster that v is bound to, or else the largest cluster's.
-func (v *Surveyor) clusterOf(conns Conns) string { return cmp.Or(v.uuid, conns.Largest()) }
+func (v *Surveyor) clusterOf(conns Conns) string { return cmp.Or(v.uuid, conns.Census().Largest()) }
 
 // Survey is a picture of a running cluster.
 type Survey struct {

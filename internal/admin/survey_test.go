@@ -44,8 +44,8 @@ func TestRule(t *testing.T) {
 		"a stray leader":    {Conns{target(node(1, "b")), leader(node(3, "a"))}, "b", false},
 		"the wrong targets": {Conns{target(node(3, "b")), node(1, "a"), node(2, "a")}, "a", false},
 	} {
-		if got := x.conns.Largest(); got != x.want || x.conns.Certain(got) != x.certain {
-			t.Errorf("%s: %q, certain %v", name, got, x.conns.Certain(got))
+		if got := x.conns.Census().Largest(); got != x.want || x.conns.Census().Certain(got) != x.certain {
+			t.Errorf("%s: %q, certain %v", name, got, x.conns.Census().Certain(got))
 		}
 	}
 }

@@ -98,7 +98,7 @@ func chooseCluster(ctx context.Context, limit time.Duration, sources admin.Conns
 	switch {
 	case len(working) == 0:
 		return "", errNoQuorum
-	case len(working) > 1 || !sources.Certain(working[0]):
+	case len(working) > 1 || !sources.Census().Certain(working[0]):
 		return "", sources.SeveralClusters()
 	}
 	return working[0], nil
