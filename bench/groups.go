@@ -62,7 +62,9 @@ func (b *Testbed) Lose(ctx context.Context, silent bool) (Loss, error) {
 		return Loss{}, err
 	}
 	nodes := c.Nodes()
-	leaders, err := nodes.Leaders(ctx)
+	waiting, cancel := context.WithTimeout(ctx, runner.ConvergeLimit)
+	defer cancel()
+	leaders, err := nodes.Leaders(waiting)
 	if err != nil {
 		return Loss{}, err
 	}
@@ -80,8 +82,6 @@ func (b *Testbed) Lose(ctx context.Context, silent bool) (Loss, error) {
 	if silent {
 		inject, repair = m.Pause, m.Resume
 	}
-	waiting, cancel := context.WithTimeout(ctx, runner.ConvergeLimit)
-	defer cancel()
 	begun := time.Now()
 	err = nodes.LedWithout(waiting, m.Node(), inject)
 	l := Loss{Led: led[m.Node()], Back: int64(time.Since(begun))}

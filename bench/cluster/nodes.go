@@ -47,7 +47,7 @@ func DefaultSettings() Settings { return nodeconfig.DefaultSettings() }
 
 // Find discovers a cluster's members by asking the nodes at addrs.
 func Find(ctx context.Context, id wire.ClusterID, addrs []string) (*Found, error) {
-	return admin.Find(ctx, id, addrs)
+	return Nodes{Cluster: id, Addrs: addrs}.Find(ctx)
 }
 
 // ParsePeers parses a list of the form 1=host:port,2=host:port.

@@ -108,11 +108,6 @@ func (e *UnreachableError) foreign() bool {
 	return true
 }
 
-// Find calls Nodes.Find without TLS.
-func Find(ctx context.Context, id wire.ClusterID, addrs []string) (*Found, error) {
-	return Nodes{Cluster: id, Addrs: addrs}.Find(ctx)
-}
-
 // Find discovers the cluster's membership. It queries n.Addrs for the member list, then queries the remaining members
 // at every address reported for them. One responding node is enough. Unresponsive nodes add at most 3 seconds, however
 // many there are, unless DNS is slow. A node of another cluster with the same ID counts as not responding.

@@ -3,13 +3,11 @@ package admin
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"sync"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
-	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -108,82 +106,4 @@ func (n Nodes) GroupStatuses(ctx context.Context, groups []wire.GroupID) (all []
 	}
 	wait.Wait()
 	return all, errs
-}
-
-// Leaders waits until every group has a leader that a majority follows, and returns the leaders in group order. It is
-// meant for clusters created by Start.
-func (n Nodes) Leaders(ctx context.Context) ([]wire.NodeID, error) {
-	if n.Groups <= 1 { // only the status of one group describes the modes without a leader
-		leader, err := n.Leader(ctx)
-		return []wire.NodeID{leader}, err
-	}
-	return n.awaitLeaders(ctx, 0, len(n.Addrs)/2+1, func() error { return nil })
-}
-
-// LedWithout calls remove, which must take down node gone, and waits until the remaining nodes lead all groups. It is
-// meant for clusters created by Start.
-func (n Nodes) LedWithout(ctx context.Context, gone wire.NodeID, remove func() error) error {
-	_, err := n.awaitLeaders(ctx, gone, 1, remove)
-	return err
-}
-
-// awaitLeaders connects to every node except without, and calls begin. It then waits until each group has a node that
-// claims to lead it, and that at least followers nodes name as the leader. Addrs must be ordered by node ID.
-func (n Nodes) awaitLeaders(ctx context.Context, without wire.NodeID, followers int,
-	begin func() error) ([]wire.NodeID, error) {
-	var conns Conns
-	defer func() { conns.Close() }()
-	for i, addr := range n.Addrs {
-		if wire.NodeID(i+1) != without {
-			node, err := n.Dial(ctx, addr, 0)
-			if err != nil {
-				return nil, err
-			}
-			conns = append(conns, &Conn{Session: node})
-		}
-	}
-	if err := begin(); err != nil {
-		return nil, err
-	}
-	for {
-		all, errs := make([]engine.GroupsStatus, len(conns)), make([]error, len(conns))
-		asking, cancel := context.WithTimeout(ctx, askLimit)
-		var wait sync.WaitGroup
-		for i, c := range conns {
-			wait.Go(func() { errs[i] = c.Ask(asking, 1, "groups", &all[i]) })
-		}
-		wait.Wait()
-		cancel()
-		leaders, missing := groupLeaders(all, max(n.Groups, 1), followers)
-		if missing == 0 {
-			return leaders, nil
-		}
-		if waited := await.Sleep(ctx, pollEvery); waited != nil {
-			return leaders, fmt.Errorf("cluster: %d of %d groups have no leader: %w", missing, len(leaders),
-				errors.Join(append(errs, waited)...))
-		}
-	}
-}
-
-// groupLeaders returns the leader of each group, or 0, and the number of groups without one.
-func groupLeaders(all []engine.GroupsStatus, groups, followers int) (leaders []wire.NodeID, missing int) {
-	leaders = make([]wire.NodeID, groups)
-	for g := range leaders {
-		named := func(s engine.GroupsStatus, id wire.NodeID) bool { return g < len(s.Leaders) && s.Leaders[g] == id }
-		for _, s := range all {
-			n := 0
-			for _, other := range all {
-				if named(other, s.Node) {
-					n++
-				}
-			}
-			if named(s, s.Node) && n >= followers {
-				leaders[g] = s.Node
-			}
-		}
-		if leaders[g] == 0 {
-			missing++
-		}
-	}
-	return leaders, missing
 }

@@ -19,13 +19,6 @@ import (
 // pollEvery is the interval between polls while waiting for the cluster to change.
 const pollEvery = 5 * time.Millisecond
 
-// Values of engine.Status.Role. roleLeader is a node that believes it is the leader. roleProposer is a node that
-// accepts proposals in a leaderless mode.
-const (
-	roleLeader   = "leader"
-	roleProposer = "proposer"
-)
-
 // askLimit is the timeout for one query to one node.
 const askLimit = 2 * time.Second
 
@@ -87,53 +80,6 @@ func (n Nodes) Statuses(ctx context.Context) (all []engine.Status, errs []error)
 	}
 	wait.Wait()
 	return all, errs
-}
-
-// Leader waits until there is a leader that a majority follows, and returns it.
-func (n Nodes) Leader(ctx context.Context) (wire.NodeID, error) {
-	var why error
-	for {
-		all, errs := n.Statuses(ctx)
-		if leader := leaderOf(all, errs); leader != 0 {
-			return leader, nil
-		}
-		if ctx.Err() == nil {
-			why = errors.Join(errs...) // after ctx has ended, the errors would only report the cancellation
-		}
-		if err := await.Sleep(ctx, pollEvery); err != nil {
-			return 0, fmt.Errorf("cluster: no leader: %w", errors.Join(why, err))
-		}
-	}
-}
-
-// leaderOf returns the node with the highest ballot that claims to be the leader and is followed by a majority of all
-// nodes, or 0 if there is none. The majority rule excludes a deposed leader that still claims the role.
-//
-// In a leaderless mode, leaderOf returns the first proposer if a majority of the nodes are proposers, and otherwise the
-// distinguished proposer that a majority follows.
-func leaderOf(all []engine.Status, errs []error) wire.NodeID {
-	followers := map[wire.NodeID]int{}
-	for i, s := range all {
-		if errs[i] == nil && s.Leader != 0 {
-			followers[s.Leader]++
-		}
-	}
-	var best engine.Status
-	var proposers []wire.NodeID
-	for i, s := range all {
-		if errs[i] == nil && s.Role == roleProposer {
-			proposers = append(proposers, s.Node)
-		}
-		if errs[i] == nil && s.Role == roleLeader && 2*followers[s.Node] > len(all) && s.Ballot > best.Ballot {
-			best = s
-		}
-	}
-	for _, p := range proposers {
-		if 2*len(proposers) > len(all) || 2*followers[p] > len(all) {
-			return p
-		}
-	}
-	return best.Node
 }
 
 // ErrApart reports that the replicas did not converge in time, because new slots kept arriving or a replica lagged.

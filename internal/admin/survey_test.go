@@ -152,13 +152,13 @@ func TestStrayNode(t *testing.T) {
 	look(t, surveyor(addrs[0]), nodes[0].ClusterUUID())
 }
 
-// TestGroupLeaders checks that a deposed leader does not count while a majority is required.
-func TestGroupLeaders(t *testing.T) {
-	all := []engine.GroupsStatus{{Node: 1, Leaders: []wire.NodeID{1, 1}}, {Node: 2, Leaders: []wire.NodeID{1, 3}}, {}}
-	if leaders, missing := groupLeaders(all, 2, 2); leaders[0] != 1 || missing != 1 {
-		t.Errorf("with a majority: %v", leaders)
+// TestAgreedLeader checks that a deposed leader does not count while a majority is required.
+func TestAgreedLeader(t *testing.T) {
+	views := []view{{node: 1, leader: 1, role: roleLeader}, {node: 2, leader: 3}, {}}
+	if majority, claim := agreedLeader(views, 2), agreedLeader(views, 1); majority != 0 || claim != 1 {
+		t.Errorf("node %d with a majority, node %d by its own claim", majority, claim)
 	}
-	if leaders, missing := groupLeaders(all, 2, 1); missing != 0 {
-		t.Errorf("by their own claim: %v", leaders)
+	if views[1].leader = 1; agreedLeader(views, 2) != 1 {
+		t.Error("a majority follows node 1, but it does not count")
 	}
 }
