@@ -9,6 +9,9 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/paxbench/paxbench/internal/nodeconfig"
+	"github.com/paxbench/paxbench/internal/nodehttp"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -53,21 +56,23 @@ func isLoopback(host string) bool {
 	return err == nil && ip.IsLoopback() || host == "localhost" || strings.HasSuffix(host, ".localhost")
 }
 
-// explainListen returns advice if err means that the listen address does not belong to this machine. For any other
-// error it returns "".
-func (c *serveConfig) explainListen(err error) string {
+// explainOpen adds a remedy to an error from opening the node's listen address or data directory.
+func (c *serveConfig) explainOpen(err error, node nodeconfig.NodeConfig) error {
 	var name *net.DNSError
-	what := ""
+	fix := ": correct --listen"
+	if c.listenByPeers {
+		fix = ": set the listen address separately from --peers: " + c.wildcardListenFlag()
+	}
 	switch {
 	case errors.As(err, &name):
-		what = fmt.Sprintf("%q does not resolve on this machine, or not yet", name.Name)
+		return fmt.Errorf("%w\n  %q does not resolve on this machine, or not yet%s", err, name.Name, fix)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		what = fmt.Sprintf("no interface of this machine has the address of %s", c.listen)
-	default:
-		return ""
+		return fmt.Errorf("%w\n  no interface of this machine has the address of %s%s", err, c.listen, fix)
+	case errors.Is(err, syscall.EADDRINUSE) && c.http == c.listen:
+		return fmt.Errorf("%w\n  --http uses the same address: give it another port", err)
+	case errors.Is(err, syscall.EADDRINUSE):
+		return fmt.Errorf("%w\n  %s; or give this node another address in --peers on every node", err,
+			nodehttp.PortTaken(c.listen))
 	}
-	if !c.listenByPeers {
-		return what + ": correct --listen"
-	}
-	return fmt.Sprintf("%s: set the listen address separately from --peers: %s", what, c.wildcardListenFlag())
+	return remedy.ForOpen(err, node)
 }

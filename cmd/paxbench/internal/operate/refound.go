@@ -2,24 +2,20 @@ package operate
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv/diskkv"
-	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/members"
 	"github.com/paxbench/paxbench/internal/newdir"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
@@ -98,11 +94,13 @@ func (a *app) refound(ctx context.Context, c *refoundConfig) error {
 	c.NewStore = func(wire.GroupID) engine.DiskStateMachine { return diskkv.NewReadOnly() }
 	p, err := engine.PlanRefounding(c.RefoundConfig)
 	if err != nil {
-		return explainDir(err)
+		return remedy.ForDir(err)
 	}
 	defer p.Close()
 	if !c.copied {
-		if err := c.checkMajorityLost(ctx, p); err != nil {
+		if err := members.CheckMajorityLost(ctx, p, c.peers); errors.As(err, new(members.UncheckedError)) {
+			return cli.Exit(cli.ExitUsage, err)
+		} else if err != nil {
 			return err
 		}
 	}
@@ -147,12 +145,11 @@ func (a *app) printServe(p *engine.Refounding, dir, peers, more string) {
 
 // print lists what the new cluster will contain and what may be missing from it.
 func (c *refoundConfig) print(w io.Writer, p *engine.Refounding) {
-	var members []wire.NodeID
+	var ids []wire.NodeID
 	for _, m := range p.Members.Members {
-		members = append(members, m.Node)
+		ids = append(ids, m.Node)
 	}
-	fmt.Fprintf(w, "read the directories of nodes %v; the members of cluster %d were %v\n", p.From, p.OldCluster(),
-		members)
+	fmt.Fprintf(w, "read the directories of nodes %v; the members of cluster %d were %v\n", p.From, p.OldCluster(), ids)
 	for _, g := range p.Groups {
 		fmt.Fprintf(w, "group %d: slots up to %d are kept; slots up to %d are known to be chosen, and the rest only "+
 			"have votes\n", g.Group, g.Last, g.Chosen)
@@ -190,76 +187,4 @@ func confirm(in io.Reader, out io.Writer) error {
 		return errors.New("nothing was written: the answer was not yes")
 	}
 	return nil
-}
-
-// memberTimeout is how long refound waits for a member of the old cluster to answer.
-const memberTimeout = 2 * time.Second
-
-// checkMajorityLost returns an error if a majority of the old cluster's members may still be alive.
-func (c *refoundConfig) checkMajorityLost(ctx context.Context, p *engine.Refounding) error {
-	addrs := map[wire.NodeID]string{} // the members whose directories were not given
-	for _, in := range p.MayBeInForce() {
-		if len(in.Members) == 0 {
-			return cli.Usagef("nothing was written: the directories do not list the members, so a majority may still " +
-				"be alive; to create a separate cluster from a copy, add --copy")
-		}
-		for _, m := range in.Members {
-			if !slices.Contains(p.From, m.Node) {
-				addrs[m.Node] = cmp.Or(c.peers[m.Node], m.Addr, addrs[m.Node])
-			}
-		}
-	}
-	alive := map[wire.NodeID]bool{}
-	var mu sync.Mutex
-	var wait sync.WaitGroup
-	for id, addr := range addrs {
-		wait.Go(func() {
-			if addr != "" && answers(ctx, addr, p, id) {
-				mu.Lock()
-				alive[id] = true
-				mu.Unlock()
-			}
-		})
-	}
-	wait.Wait()
-	for _, in := range p.MayBeInForce() {
-		var answer, unknown []wire.NodeID
-		for _, m := range in.Members {
-			if alive[m.Node] {
-				answer = append(answer, m.Node)
-			} else if addr, other := addrs[m.Node]; other && addr == "" {
-				unknown = append(unknown, m.Node)
-			}
-		}
-		majority := len(in.Members)/2 + 1
-		switch {
-		case len(answer) >= majority:
-			return fmt.Errorf("nothing was written: nodes %v answer; they are a majority of the %d members and have "+
-				"every acknowledged write. Bring the others back with 'serve --rejoin', or replace them ('members "+
-				"add')."+
-				" To create a separate cluster from a copy, add --copy", answer, len(in.Members))
-		case len(answer)+len(unknown) >= majority:
-			return cli.Usagef("nothing was written: the directories have no addresses for nodes %v, so a majority may "+
-				"still be alive: give the addresses with --peers, or add --copy to create a separate cluster from a "+
-				"copy", unknown)
-		}
-	}
-	return nil
-}
-
-// answers reports whether node id of the old cluster answers at addr.
-func answers(ctx context.Context, addr string, p *engine.Refounding, id wire.NodeID) bool {
-	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
-	defer cancel()
-	n, err := client.DialNode(ctx, addr, p.OldCluster(), 1)
-	if err != nil {
-		return false
-	}
-	defer n.Close()
-	w, err := n.Welcome(ctx)
-	var denied *transport.DeniedError
-	if errors.As(err, &denied) && denied.Reason == transport.RejectPlain {
-		return true // a node is running there, but it does not identify itself without TLS
-	}
-	return err == nil && w.Node == id
 }

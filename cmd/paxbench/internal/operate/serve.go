@@ -17,12 +17,12 @@ import (
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
-	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/internal/faultdisk"
 	"github.com/paxbench/paxbench/internal/machine"
 	"github.com/paxbench/paxbench/internal/nodeconfig"
 	"github.com/paxbench/paxbench/internal/nodehttp"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
@@ -146,7 +146,7 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
 				"member or a read replica"},
 		{Name: "rejoin", Value: &c.rejoin,
 			Usage: "recover from a lost, corrupt or outdated log; the node does not vote until it has recovered from " +
-				recoveryQuorum},
+				remedy.RecoveryQuorum},
 		{Name: "rebuild-store", Value: &c.rebuild,
 			Usage: "check the whole store, and replace a damaged or missing one with the state of another node"},
 		{Name: "accept-torn-tail", Value: &c.acceptTorn,
@@ -212,7 +212,7 @@ func (c *serveConfig) check() error {
 			"which asks the other nodes", len(c.peers))
 	case c.rejoin && len(c.peers) < 3:
 		return cli.Usagef("--rejoin needs at least three initial members, because the node recovers from %s. "+
-			"If the cluster has since grown to three or more, %s", recoveryQuorum, replaceRemedy(wire.NodeID(c.node)))
+			"If the cluster has since grown to three or more, %s", remedy.RecoveryQuorum, remedy.Replace(wire.NodeID(c.node)))
 	case c.join:
 		if err := c.checkJoin(); err != nil {
 			return err
@@ -254,7 +254,7 @@ func (c *serveConfig) checkJoin() error {
 	switch {
 	case c.rejoin:
 		return cli.Usagef("--rejoin only recovers initial members; a node with --join must be replaced: %s",
-			replaceRemedy(wire.NodeID(c.node)))
+			remedy.Replace(wire.NodeID(c.node)))
 	case c.settings.Mode != "multi" || c.settings.Learn != "one":
 		return cli.Usagef("--join: in mode %s with --learn %s the members are fixed; the cluster has to run with "+
 			"--mode multi --learn one", c.settings.Mode, c.settings.Learn)
@@ -312,12 +312,12 @@ func serve(a *app, c *serveConfig) error {
 	node, err := nc.Open(logger)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
 	if err != nil {
-		return explainOpen(err, c)
+		return c.explainOpen(err, nc)
 	}
 	if c.rejoin {
-		logger.Warn(rejoinWarning, "node", c.node)
+		logger.Warn(remedy.RejoinWarning, "node", c.node)
 	} else if c.acceptTorn {
-		logger.Warn(acceptTornWarning, "node", c.node)
+		logger.Warn(remedy.AcceptTornWarning, "node", c.node)
 	}
 	c.warnOfLoopback(node.Addr(), logger)
 	if !c.withParent { // a benchmark that starts nodes checks the machine itself
@@ -364,7 +364,7 @@ func serve(a *app, c *serveConfig) error {
 	case <-orphaned:
 		logger.Info("stopping: the parent is gone", "node", c.node)
 	case err := <-failed:
-		if isStoreDamage(err) {
+		if remedy.IsStoreDamage(err) {
 			err = fmt.Errorf("%w\n  start the node again: it checks its store, and rebuilds it or prints the remedy",
 				err)
 		}
@@ -406,88 +406,4 @@ func printReady(w io.Writer, format string, r admin.Ready) error {
 	}
 	_, err := fmt.Fprintf(w, "ready: node %d listens on %s, process %d\n", r.Node, r.Addr, r.PID)
 	return err
-}
-
-// explainOpen adds a remedy to an error from opening the node's data directory or listen address.
-func explainOpen(err error, c *serveConfig) error {
-	var identity *wal.IdentityError
-	var corrupt *wal.CorruptError
-	var torn *wal.TornError
-	var missing *engine.MissingError
-	var groups *engine.GroupsError
-	situation := func() engine.Situation {
-		return nodeconfig.NodeConfig{Node: wire.NodeID(c.node), Peers: c.peers, Join: c.join, Dir: c.dir,
-			Settings: c.settings}.Examine()
-	}
-	hint := c.explainListen(err)
-	switch {
-	case hint != "":
-	case errors.Is(err, engine.ErrAlone):
-		hint = "if this node has never run, or may start over without its data, start it with --start alone; if it " +
-			"has data elsewhere, check --data-dir\n  if it was a member of a larger cluster, leave it stopped: " +
-			replaceRemedy(wire.NodeID(c.node))
-	case errors.Is(err, syscall.EADDRINUSE) && c.http == c.listen:
-		hint = "--http uses the same address: give it another port"
-	case errors.Is(err, syscall.EADDRINUSE):
-		hint = nodehttp.PortTaken(c.listen) + "; or give this node another address in --peers on every node"
-	case errors.Is(err, wal.ErrInUse):
-		hint = "stop the other process, or check --node and --data-dir"
-	case errors.Is(err, wal.ErrNotBootstrapped) && c.join:
-		hint = "if this node has never run, start it once with --bootstrap as well\n  if it has, its data is gone: " +
-			lostDataRemedy(situation())
-	case errors.Is(err, wal.ErrNotBootstrapped):
-		start := "auto"
-		if len(c.peers) == 1 {
-			start = "alone"
-		}
-		hint = "if this node has never run, start it with --start " + start + " each time, or once with --bootstrap\n" +
-			"  if it has, its data is gone, and --bootstrap would create a different cluster: " +
-			lostDataRemedy(situation())
-	case errors.Is(err, wal.ErrHistory) && c.start != "":
-		hint = "the node has run before, and its log is gone: " + lostDataRemedy(situation())
-	case errors.Is(err, engine.ErrMembersChanged):
-		hint = "if --rejoin is only left from an earlier start, remove it instead; if only the store is damaged, " +
-			"use --rebuild-store"
-	case errors.Is(err, wal.ErrHistory):
-		hint = "leave out --bootstrap: the node has run before"
-	case errors.As(err, &identity) && identity.Lost():
-		hint = "restore the file 'identity' in " + identity.Dir + ", or " + lostDataRemedy(situation())
-	case errors.As(err, &identity):
-		hint = "check --node, --cluster-id, --peers, --mode, --quorum, --auxiliary, --join and --data-dir"
-		hint += "\n  --peers must keep the IDs from this node's first start, even after the members have changed"
-		if len(c.peers) > 1 {
-			hint += "\n  if the flags match the other nodes', this directory was not created for this cluster: " +
-				"move the directory away, keep it, and start the node with --start auto"
-		}
-	case errors.As(err, &groups):
-		hint = fmt.Sprintf("start it with --groups %d; to change the number, bootstrap a new cluster and copy the "+
-			"data into it", groups.Founded)
-	case errors.As(err, &torn):
-		hint = tornTailRemedy(situation(), c.dir)
-	case errors.As(err, &corrupt):
-		hint = fmt.Sprintf("'paxbench wal verify %s' shows the damage; the node must not run on this log: %s", c.dir,
-			corruptLogRemedy(situation(), c.dir))
-	case errors.Is(err, engine.ErrStandingDamaged):
-		hint = standingFileRemedy(situation())
-	case errors.Is(err, syscall.ENOTDIR):
-		hint = "check --data-dir: the path or one of its parents is a file"
-	case errors.As(err, &missing) && missing.Store != "" && c.settings.Store == "":
-		hint = "to move the state into memory, restore a backup into a new directory"
-		if !situation().Alone() {
-			hint = "to move this node's state into memory, " + admin.RebuildRemedy
-		}
-	case errors.Is(err, engine.ErrOutdatedLog):
-		hint = lostDataRemedy(situation())
-	case errors.As(err, &missing) && missing.Store != "", isStoreDamage(err):
-		hint = storeRemedy(situation())
-	case errors.Is(err, engine.ErrStoreLocked):
-		hint = "stop the other process; the store is not damaged"
-	case errors.Is(err, engine.ErrNoDonor):
-		hint = "start a node that has an intact store, and then this one again; if there is none, restore a backup"
-	case errors.As(err, &missing):
-		hint = "restore the snapshot, or " + lostDataRemedy(situation())
-	default:
-		return err
-	}
-	return fmt.Errorf("%w\n  %s", err, hint)
 }
