@@ -30,16 +30,26 @@ func ClusterSettings(targets *[]string, id *uint64, tls *string) setting.Table {
 	})
 }
 
-// TargetNodes validates the values of ClusterSettings and returns the nodes that they identify.
-func TargetNodes(command string, targets []string, id uint64, tls string) (nodes admin.Nodes, err error) {
+// Target holds the values of ClusterSettings.
+type Target struct {
+	Addrs     []string
+	ClusterID uint64
+	TLS       string
+}
+
+// Settings returns the ClusterSettings that fill in t.
+func (t *Target) Settings() setting.Table { return ClusterSettings(&t.Addrs, &t.ClusterID, &t.TLS) }
+
+// Nodes validates t and returns the nodes that it identifies.
+func (t *Target) Nodes(command string) (nodes admin.Nodes, err error) {
 	switch {
-	case len(targets) == 0:
+	case len(t.Addrs) == 0:
 		return nodes, Usagef("%s needs --targets: the address of a node, as host:port", command)
-	case id == 0:
+	case t.ClusterID == 0:
 		return nodes, Usagef("%s needs --cluster-id: the number that all nodes of the cluster share", command)
 	}
-	nodes.Cluster, nodes.Addrs = wire.ClusterID(id), targets
-	nodes.TLS, err = LoadTLS(tls)
+	nodes.Cluster, nodes.Addrs = wire.ClusterID(t.ClusterID), t.Addrs
+	nodes.TLS, err = LoadTLS(t.TLS)
 	return nodes, err
 }
 

@@ -29,9 +29,7 @@ import (
 // kvCommand holds the flags and arguments of a subcommand of kv.
 type kvCommand struct {
 	*cli.App
-	targets   []string
-	clusterID uint64
-	tls       string
+	cli.Target
 	timeout   time.Duration
 	format    string
 	id        string // the idempotency key
@@ -142,7 +140,7 @@ func (c *kvCommand) flags(cmd *cobra.Command) {
 			Usage: "also print positions; the first marks the end of the listing"},
 		{Name: "from-position", Value: &c.position, Usage: "print only what has changed since this `position`"},
 		{Name: "limit", Value: &c.limit, Usage: "exit after this many lines; 0 for no limit"},
-	}), cli.ClusterSettings(&c.targets, &c.clusterID, &c.tls), setting.Table{
+	}), c.Settings(), setting.Table{
 		{Name: "timeout", Value: &c.timeout, Default: 10 * time.Second, Section: cli.Connection,
 			Usage: "how long to wait for each answer of the cluster"},
 		cli.Format(&c.format, ""),
@@ -176,7 +174,7 @@ func (c *kvCommand) run(cmd *cobra.Command, op func(*kvCommand, context.Context)
 		return err
 	}
 	name := cmd.Name()
-	nodes, err := cli.TargetNodes("kv "+name, c.targets, c.clusterID, c.tls)
+	nodes, err := c.Nodes("kv " + name)
 	if err != nil {
 		return err
 	}

@@ -17,11 +17,9 @@ import (
 
 // backupConfig holds the flags of the backup command.
 type backupConfig struct {
-	targets   []string
-	clusterID uint64
-	tls       string
-	output    string
-	timeout   time.Duration
+	cli.Target
+	output  string
+	timeout time.Duration
 }
 
 func newBackup(a *app) *cobra.Command {
@@ -44,7 +42,7 @@ Use 'paxbench restore' to create a new cluster from the backup, or 'paxbench res
 		Args: cli.NoArgs,
 	}
 	fs := cmd.Flags()
-	cli.Add(fs, cli.ClusterSettings(&c.targets, &c.clusterID, &c.tls), setting.Table{
+	cli.Add(fs, c.Settings(), setting.Table{
 		{Name: "output", Short: "o", Value: &c.output, Kind: setting.File,
 			Usage: "file to write the backup to (default: standard output)"},
 		{Name: "timeout", Value: &c.timeout, Default: time.Hour,
@@ -67,7 +65,7 @@ func (a *app) backup(c *backupConfig) error {
 	a.Begin()
 	signaled, release := cli.Interruptible()
 	defer release()
-	nodes, err := cli.TargetNodes("backup", c.targets, c.clusterID, c.tls)
+	nodes, err := c.Nodes("backup")
 	if err != nil {
 		return err
 	}

@@ -16,13 +16,11 @@ import (
 
 // membersConfig holds the flags of the members command.
 type membersConfig struct {
-	targets   []string
-	clusterID uint64
-	tls       string
-	nodes     admin.Nodes // derived from targets, clusterID and tls
-	group     uint32
-	timeout   time.Duration
-	format    string
+	cli.Target
+	nodes   admin.Nodes // derived from Target
+	group   uint32
+	timeout time.Duration
+	format  string
 
 	replica bool
 
@@ -73,7 +71,7 @@ Exit codes: 0 done, 1 not done or outcome unknown, 2 usage error, 130 interrupte
 		},
 	}
 	fs := cmd.Flags()
-	cli.Add(fs, cli.ClusterSettings(&c.targets, &c.clusterID, &c.tls), setting.Table{
+	cli.Add(fs, c.Settings(), setting.Table{
 		{Name: "group", Value: &c.group, Usage: "list or change only this group; 0 for all groups"},
 		{Name: "replica", Value: &c.replica, Usage: "with add: make the node a read replica, which does not vote"},
 		{Name: "timeout", Value: &c.timeout,
@@ -90,7 +88,7 @@ Exit codes: 0 done, 1 not done or outcome unknown, 2 usage error, 130 interrupte
 		case c.replica:
 			c.change += members.ReplicaSuffix
 		}
-		if c.nodes, err = cli.TargetNodes("members", c.targets, c.clusterID, c.tls); err != nil {
+		if c.nodes, err = c.Nodes("members"); err != nil {
 			return err
 		}
 		return a.members(c)

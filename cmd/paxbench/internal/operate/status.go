@@ -15,11 +15,9 @@ import (
 
 // statusConfig holds the flags of the status command.
 type statusConfig struct {
-	targets   []string
-	clusterID uint64
-	watch     time.Duration
-	format    string
-	tls       string
+	cli.Target
+	watch  time.Duration
+	format string
 
 	nodes admin.Nodes
 }
@@ -56,7 +54,7 @@ groups accept no writes, 1 no node answers, 2 usage error, 130 interrupted.`,
 		Args: cli.NoArgs,
 	}
 	fs := cmd.Flags()
-	cli.Add(fs, cli.ClusterSettings(&c.targets, &c.clusterID, &c.tls), setting.Table{
+	cli.Add(fs, c.Settings(), setting.Table{
 		{Name: "watch", Value: &c.watch,
 			Usage: "refresh at this interval until interrupted; --watch alone means 2s, and 0s means once"},
 		cli.Format(&c.format, "; with --watch, json prints one object per refresh"),
@@ -66,7 +64,7 @@ groups accept no writes, 1 no node answers, 2 usage error, 130 interrupted.`,
 		if c.watch < 0 {
 			return cli.Usagef("--watch %s: it must be above 0s", c.watch)
 		}
-		if c.nodes, err = cli.TargetNodes("status", c.targets, c.clusterID, c.tls); err != nil {
+		if c.nodes, err = c.Nodes("status"); err != nil {
 			return err
 		}
 		return a.status(c)
@@ -79,7 +77,7 @@ func (a *app) status(c *statusConfig) error {
 	ctx, release := cli.Interruptible()
 	defer release()
 	for {
-		answer, err := diagnose.Cluster(ctx, c.nodes, cli.Quoted([]string{c.tls}))
+		answer, err := diagnose.Cluster(ctx, c.nodes, cli.Quoted([]string{c.TLS}))
 		if ctx.Err() != nil {
 			return cli.Exit(cli.ExitInterrupted, nil)
 		}
@@ -106,7 +104,7 @@ func (c *statusConfig) show(w io.Writer, answer *diagnose.Status, failed error) 
 	if c.format == "json" {
 		if failed != nil {
 			return cli.JSONEncoder(w).Encode(map[string]any{"schema_version": 1, "time": time.Now(),
-				"cluster": c.clusterID,
+				"cluster": c.ClusterID,
 				"error":   failed.Error()})
 		}
 		e := cli.JSONEncoder(w)

@@ -23,14 +23,12 @@ import (
 
 // subscribeConfig holds the flags of the subscribe command.
 type subscribeConfig struct {
-	tls       string
-	targets   []string
-	node      string // the target that is being read
-	clusterID uint64
-	group     uint32
-	from      uint64
-	count     uint64
-	format    string
+	cli.Target
+	node   string // the target that is being read
+	group  uint32
+	from   uint64
+	count  uint64
+	format string
 }
 
 func newSubscribe(a *app) *cobra.Command {
@@ -50,7 +48,7 @@ number to skip the commands that you already have.`,
 		Args: cli.NoArgs,
 	}
 	fs := cmd.Flags()
-	connection := cli.ClusterSettings(&c.targets, &c.clusterID, &c.tls)
+	connection := c.Settings()
 	connection[0].Alias, connection[0].Usage = "node", "node to read from, as host:port; of several, the first that "+
 		"answers"
 	cli.Add(fs, connection, setting.Table{
@@ -60,7 +58,7 @@ number to skip the commands that you already have.`,
 		cli.Format(&c.format, ""),
 	})
 	a.ConfigFlags(cmd, func() error {
-		if len(c.targets) == 0 || c.clusterID == 0 {
+		if len(c.Addrs) == 0 || c.ClusterID == 0 {
 			return cli.Usagef("subscribe needs --targets host:port and --cluster-id")
 		}
 		return a.subscribe(c)
@@ -82,12 +80,11 @@ func (a *app) subscribe(c *subscribeConfig) error {
 		case <-ctx.Done():
 		}
 	}()
-	own, err := cli.LoadTLS(c.tls)
+	nodes, err := c.Nodes("subscribe")
 	if err != nil {
 		return err
 	}
-	node := client.NodeConfig{Cluster: wire.ClusterID(c.clusterID), Group: wire.GroupID(c.group), TLS: own}
-	n, err := c.dial(ctx, &node)
+	n, err := c.dial(ctx, nodes)
 	if err != nil && await.Closed(stop) {
 		return cli.Exit(cli.ExitInterrupted, nil)
 	} else if err != nil {
@@ -97,7 +94,7 @@ func (a *app) subscribe(c *subscribeConfig) error {
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	defer cancel()
-	watching.Go(func() { c.watch(ctx, node, a.Warnf) })
+	watching.Go(func() { c.watch(ctx, nodes, a.Warnf) })
 	out := bufio.NewWriter(a.Out)
 	from, left := wire.Slot(c.from), c.count
 	for {
@@ -123,27 +120,15 @@ func (a *app) subscribe(c *subscribeConfig) error {
 
 // watch pings the node, and warns when it stops answering and when it is back. Without this, the user could not tell a
 // dead node from an idle log.
-func (c *subscribeConfig) watch(ctx context.Context, node client.NodeConfig, warnf func(string, ...any)) {
-	identify := func() error {
-		ctx, cancel := context.WithTimeout(ctx, subscribePingInterval)
-		defer cancel()
-		n, err := node.Dial(ctx)
-		if err != nil {
-			return err
+func (c *subscribeConfig) watch(ctx context.Context, nodes admin.Nodes, warnf func(string, ...any)) {
+	for missed, next := 0, time.Now().Add(subscribePingInterval); await.Sleep(ctx, time.Until(next)) == nil; {
+		next = time.Now().Add(subscribePingInterval)
+		asking, cancel := context.WithDeadline(ctx, next)
+		n, _, err := c.connect(asking, nodes, subscribePingInterval)
+		if cancel(); err == nil {
+			n.Close()
 		}
-		defer n.Close()
-		_, err = n.Welcome(ctx)
-		return err
-	}
-	ask := time.NewTicker(subscribePingInterval)
-	defer ask.Stop()
-	for missed := 0; ; {
-		select {
-		case <-ask.C:
-		case <-ctx.Done():
-			return
-		}
-		switch err := identify(); {
+		switch {
 		case ctx.Err() != nil:
 			return
 		case err != nil:
@@ -190,17 +175,21 @@ const (
 	subscribeMissedPings  = 3               // consecutive failed pings before a warning; a busy node may miss one
 )
 
-// dial connects to the first target that answers, and stores its address in c and node.
-func (c *subscribeConfig) dial(ctx context.Context, node *client.NodeConfig) (*client.Node, error) {
+// dial connects to the first target that answers, belongs to the cluster and has the group. It stores its address in c.
+func (c *subscribeConfig) dial(ctx context.Context, nodes admin.Nodes) (*client.Node, error) {
 	var errs []error
-	for _, addr := range c.targets {
-		c.node, node.Addr = addr, addr
-		n, err := node.Dial(ctx)
-		if err != nil {
-			err = fmt.Errorf("--targets %s: %s", addr, admin.Why(err))
-		} else if err = c.identify(ctx, n); err != nil {
+	for _, c.node = range nodes.Addrs {
+		n, w, err := c.connect(ctx, nodes, subscribeTimeout)
+		var denied *transport.DeniedError
+		switch {
+		case errors.As(err, &denied) && denied.Reason == transport.RejectCluster:
+			err = fmt.Errorf("--cluster-id %d: the node at %s belongs to another cluster", c.ClusterID, c.node)
+		case err != nil:
+			err = fmt.Errorf("--targets %s: %s", c.node, admin.Why(err))
+		case w.Groups > 0 && uint64(c.group) > uint64(w.Groups):
 			n.Close()
-		} else {
+			err = fmt.Errorf("--group %d: node %d has groups 1 to %d", c.group, w.Node, w.Groups)
+		default:
 			return n, nil
 		}
 		errs = append(errs, err)
@@ -208,21 +197,18 @@ func (c *subscribeConfig) dial(ctx context.Context, node *client.NodeConfig) (*c
 	return nil, errors.Join(errs...)
 }
 
-// identify checks that the node answers, belongs to the cluster and has the requested group.
-func (c *subscribeConfig) identify(ctx context.Context, n *client.Node) error {
-	ctx, cancel := context.WithTimeout(ctx, subscribeTimeout)
-	defer cancel()
-	w, err := n.Welcome(ctx)
-	var denied *transport.DeniedError
-	switch {
-	case errors.As(err, &denied) && denied.Reason == transport.RejectCluster:
-		return fmt.Errorf("--cluster-id %d: the node at %s belongs to another cluster", c.clusterID, c.node)
-	case err != nil:
-		return fmt.Errorf("--targets %s: %s", c.node, admin.Why(err))
-	case w.Groups > 0 && uint64(c.group) > uint64(w.Groups):
-		return fmt.Errorf("--group %d: node %d has groups 1 to %d", c.group, w.Node, w.Groups)
+// connect connects to c.node, and waits at most limit for its handshake.
+func (c *subscribeConfig) connect(ctx context.Context, nodes admin.Nodes,
+	limit time.Duration) (n *client.Node, w client.Welcome, err error) {
+	if n, err = nodes.Dial(ctx, c.node, wire.GroupID(c.group)); err != nil {
+		return nil, w, err
 	}
-	return nil
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	if w, err = n.Welcome(ctx); err != nil {
+		n.Close()
+	}
+	return n, w, err
 }
 
 func (c *subscribeConfig) line(w *bufio.Writer, s wire.Slot, m *client.Message) error {

@@ -25,7 +25,7 @@ before stopping a node with SIGTERM, because the others then elect a new leader 
 	fs := cmd.Flags()
 	cli.Add(fs, setting.Table{
 		{Name: "to", Value: &to, Usage: "ID of the node that should become the leader"},
-	}, cli.ClusterSettings(&c.targets, &c.clusterID, &c.tls), setting.Table{
+	}, c.Settings(), setting.Table{
 		{Name: "group", Value: &c.group, Default: 1, Usage: "group whose leadership to transfer"},
 		{Name: "timeout", Value: &c.timeout, Usage: "how long to keep trying"},
 	})
@@ -33,7 +33,7 @@ before stopping a node with SIGTERM, because the others then elect a new leader 
 		if to == 0 {
 			return cli.Usagef("transfer needs --to: the ID of the new leader")
 		}
-		if c.nodes, err = cli.TargetNodes("transfer", c.targets, c.clusterID, c.tls); err != nil {
+		if c.nodes, err = c.Nodes("transfer"); err != nil {
 			return err
 		}
 		a.Begin()
