@@ -11,6 +11,7 @@ import (
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/internal/diagnose"
+	"github.com/paxbench/paxbench/internal/nodeconfig"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -41,7 +42,7 @@ func TestServeListens(t *testing.T) {
 	_, err := net.Listen("tcp", "192.0.2.1:7001") // reserved for documentation, so no interface has this address
 	for _, err := range []error{err, fmt.Errorf("listen: %w", &net.DNSError{Name: "alpha", IsNotFound: true})} {
 		c := &serveConfig{node: 1, listen: "alpha:7001", listenByPeers: true}
-		if said := explainOpen(err, c).Error(); !strings.Contains(said, "--listen 0.0.0.0:7001") {
+		if said := c.explainOpen(err, nodeconfig.NodeConfig{}).Error(); !strings.Contains(said, "--listen 0.0.0.0:7001") {
 			t.Errorf("%v: %s", err, said)
 		}
 	}
