@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"encoding/xml"
 	"fmt"
 	"io"
@@ -78,8 +79,8 @@ func ComparisonsJUnit(w io.Writer, comparisons []Comparison, runs []Run) error {
 	return ExperimentsJUnit(w, all, runs)
 }
 
-// ExperimentsJUnit is like JUnit, but also writes a suite with the verdict of each experiment, followed by those of the
-// runs that its record holds. A comparison's suite also has a case for each metric and objective.
+// ExperimentsJUnit is like JUnit, but also writes a suite with the verdict of each experiment, followed by a suite for
+// each run in its record. A comparison's suite also has a case for each metric and objective.
 func ExperimentsJUnit(w io.Writer, experiments []Experiment, runs []Run) error {
 	var suites []junitSuite
 	for _, e := range experiments {
@@ -135,6 +136,8 @@ func verdictCase(e Experiment) junitCase {
 		c.Error = &junitMessage{"interrupted", why.Text}
 	case general != result.OK:
 		c.Error = why
+	default:
+		c.Output = cmp.Or(c.Output, why.Text)
 	}
 	return c
 }

@@ -39,7 +39,7 @@ func TestTrend(t *testing.T) {
 	for flag, want := range map[string]string{
 		"--format=text": "throughput: -50.0% at c6", "--order=files": "throughput: +100.0% at c5",
 		"--threshold=60%": "no move is shown", "--format=markdown": "**worse**", "--format=html": "c6 -50.0%</text>",
-		"--format=json": `"verdict": "worse"`,
+		"--format=json": `"verdict": "worse"`, "--format=junit": "<system-out>throughput: -50.0% at c6",
 	} {
 		if code, out, errs := call(nil, "trend", dir, flag); code != exitOK || !strings.Contains(out, want) {
 			t.Errorf("%s: exit %d, no %q in\n%s%s", flag, code, want, out, errs)

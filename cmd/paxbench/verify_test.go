@@ -69,6 +69,13 @@ func TestVerify(t *testing.T) {
 		!strings.Contains(errs, cut) {
 		t.Errorf("cut: exit %d, %s", code, errs)
 	}
+	for format, want := range map[string]string{"junit": `tests="3" failures="1" errors="1"`,
+		"markdown": "- **violation**: ", "html": "<b>violation</b>"} {
+		if code, out, _ := call(nil, "verify", "--format", format, good, cut, bad); code != exitViolated ||
+			!strings.Contains(out, want) {
+			t.Errorf("%s: exit %d, no %q in\n%s", format, code, want, out)
+		}
+	}
 	for _, args := range [][]string{{"verify"}, {"verify", filepath.Join(t.TempDir(), "none")}} {
 		if code, _, errs := call(nil, args...); code != exitUsage || errs == "" {
 			t.Errorf("%q: exit %d, %s", args, code, errs)

@@ -44,17 +44,14 @@ write them to a log with fdatasync, and acknowledgements come back.`,
 			if err != nil {
 				return runError(err)
 			}
-			if format == "json" {
-				return table.JSON(a.Out, out)
-			}
-			return out.text(a.Stdout())
+			return out.write(a.Out, format)
 		},
 	}
 	fs := cmd.Flags()
 	cli.Add(fs, setting.Table{
 		{Name: "data-dir", Value: &c.Dir, Kind: setting.Dir, Usage: "directory on the disk to measure"},
 		{Name: "quick", Value: &quick, Usage: "take the short probe that 'paxbench run' uses (under 2 seconds)"},
-		cli.Format(&format, ""),
+		formatSetting(&format, ""),
 		{Name: "quiet", Short: "q", Value: &quiet, Usage: "do not show progress"},
 	})
 	return cmd
@@ -84,10 +81,23 @@ func (a *app) probe(c bench.ProbeConfig) (*probeResult, error) {
 	return &probeResult{result.SchemaVersion, info, limits, span}, err
 }
 
-func (p *probeResult) text(w io.Writer) error {
-	l, e := &p.Limits, &p.Env
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	row := func(name, format string, args ...any) { fmt.Fprintf(t, name+"\t"+format+"\n", args...) }
+func (p *probeResult) write(w io.Writer, format string) error {
+	switch format {
+	case "json":
+		return table.JSON(w, p)
+	case "text":
+		t := tabwriter.NewWriter(cli.TextWriter{W: w}, 0, 0, 2, ' ', 0)
+		for _, l := range p.page().Lines {
+			fmt.Fprintf(t, "%s\t%s\n", l.Name, l.Text)
+		}
+		return t.Flush()
+	}
+	return writePage(w, judgedPage{p.page(), result.OK}, format, false)
+}
+
+func (p *probeResult) page() *table.Page {
+	l, e, page := &p.Limits, &p.Env, &table.Page{Name: "paxbench probe"}
+	row := page.Say
 	row("machine", "%s, %d cores, %s, Linux %s, %s", e.CPU, e.Cores, result.Bytes(float64(e.MemoryBytes)),
 		e.Kernel, e.Go)
 	if share := p.span.Share(p.span.Others); share > busyThreshold {
@@ -112,5 +122,5 @@ func (p *probeResult) text(w io.Writer) error {
 		l.PipeNodes, l.PipeFsync, l.Pipe.Window, result.Bytes(float64(l.Pipe.FrameBytes)), l.Pipe.Commands,
 		env.ProbeLoad.CommandBytes)
 	row("took", "%s", l.Took.Round(10*time.Millisecond))
-	return t.Flush()
+	return page
 }

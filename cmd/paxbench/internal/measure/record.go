@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/setting"
 )
 
 // A record is the content of a result file: either a single run or an experiment. For an experiment that consists of
@@ -35,10 +36,25 @@ func readAny(file string) (*record, error) {
 }
 
 var (
-	pageFormats = []string{"text", "json", "markdown", "html"} // for people, and for reading the record back
-	formats     = append(slices.Clip(pageFormats), "junit")    // of every command that measures
-	runFormats  = append(slices.Clip(formats), "go")           // of a single configuration, which benchstat can compare
+	formats    = []string{"text", "json", "markdown", "html", "junit"} // of every command that reports
+	runFormats = append(slices.Clip(formats), "go")                    // of a single configuration, which benchstat can compare
 )
+
+// formatSetting returns the setting --format of a command that reports without making a run.
+func formatSetting(to *string, usage string) setting.Setting {
+	s := cli.Format(to, usage)
+	s.Choices = formats
+	return s
+}
+
+// A judgedPage is the experiment.Record of a command that has no record of its own.
+type judgedPage struct {
+	page    *table.Page
+	verdict string
+}
+
+func (j judgedPage) Page() *table.Page       { return j.page }
+func (j judgedPage) Outcome() (string, bool) { return j.verdict, false }
 
 // writePage writes the report of a run, a replay or an experiment in one of its formats.
 func writePage(w io.Writer, r interface{ Page() *table.Page }, format string, noColor bool) error {

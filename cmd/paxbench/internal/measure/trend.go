@@ -37,7 +37,7 @@ func newTrend(a *app) *cobra.Command {
 		Short: "Follow the timings over the records of many commits, and find where they moved",
 		Long: `trend reads the records of runs, and shows throughput, p50, p99 and CPU time per operation for each commit. A
 directory stands for the *.json files directly inside it. A record names the commit of your own --node-binary or
-adapter, or else that of paxbench; if it names none, its file name is used. Runs with different settings form separate
+adapter, or else paxbench's commit; if it names none, its file name is used. Runs with different settings form separate
 series.
 
 With 6 or more commits, trend estimates the noise from the differences between neighboring commits. It reports a move
@@ -47,7 +47,7 @@ made at different times, so a change in the machine looks like a move: confirm i
 The formats bigger-is-better (throughput) and smaller-is-better (the other timings) hold the last commit's figures.
 github-action-benchmark reads them with the tools customBiggerIsBetter and customSmallerIsBetter.
 
-A move does not change the exit code.`,
+A move changes neither the exit code nor the result in JUnit.`,
 		Example: `  paxbench trend history
   paxbench trend history --format html -o trend.html
   paxbench trend history --format smaller-is-better -o latency.json`,
@@ -63,7 +63,7 @@ A move does not change the exit code.`,
 	fs := cmd.Flags()
 	cli.Add(fs, setting.Table{
 		{Name: "format", Value: &c.format,
-			Choices: append(slices.Clone(pageFormats), biggerIsBetter, smallerIsBetter),
+			Choices: append(slices.Clone(formats), biggerIsBetter, smallerIsBetter),
 			Usage:   "output format"},
 		{Name: "output", Short: "o", Value: &c.file, Kind: setting.File,
 			Usage: "write to this file instead of standard output"},
@@ -139,6 +139,8 @@ func (c *trendConfig) write(w io.Writer, t *compare.Trend) error {
 	switch c.format {
 	case "html":
 		return report.TrendHTML(w, t)
+	case "junit": // a move never fails a build
+		return writePage(w, judgedPage{t.Page(), result.OK}, c.format, false)
 	case biggerIsBetter, smallerIsBetter:
 		entries, err := t.ActionEntries(c.format == biggerIsBetter)
 		if err != nil {

@@ -1,13 +1,19 @@
 package measure
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/report"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine/history"
 	"github.com/paxbench/paxbench/internal/setting"
@@ -50,7 +56,7 @@ within --timeout.`,
 	fs := cmd.Flags()
 	cli.Add(fs, setting.Table{
 		{Name: "timeout", Alias: "limit", Value: &c.limit, Usage: "time limit for the Porcupine check of each file"},
-		cli.Format(&c.format, "; json prints one object per file"),
+		formatSetting(&c.format, "; json prints one object per file"),
 	})
 	return cmd
 }
@@ -65,21 +71,32 @@ func (a *app) verifyHistories(c *verifyConfig, files []string) error {
 	a.Begin()
 	worst := cli.ExitOK
 	var errs []error
+	var pages []report.Experiment
 	for _, file := range files {
 		j, err := verifyFile(file, c.limit)
+		page := judgedPage{&table.Page{Name: "paxbench verify", Title: file}, experiment.Failed}
 		if err != nil {
 			errs = append(errs, err)
-			continue
+			page.page.Say("FAILED", "%v", err)
+		} else {
+			switch page.verdict = j.Verdict(); page.verdict {
+			case result.Violated:
+				worst = cli.ExitViolated
+			case result.Unknown:
+				page.verdict, worst = result.Invalid, cmp.Or(worst, cli.ExitInvalid)
+			}
+			describeHistory(page.page, j)
+			if err := a.printVerdict(file, j, page.page, c.format); err != nil {
+				return err
+			}
 		}
-		switch v := j.Verdict(); {
-		case v == result.Violated:
-			worst = cli.ExitViolated
-		case v == result.Unknown && worst == cli.ExitOK:
-			worst = cli.ExitInvalid
-		}
-		if err := a.printVerdict(file, j, c.format); err != nil {
-			return err
-		}
+		pages = append(pages, report.Experiment{Name: file, Record: page})
+	}
+	switch c.format {
+	case "html":
+		errs = append(errs, report.ExperimentsHTML(a.Out, pages))
+	case "junit":
+		errs = append(errs, report.ExperimentsJUnit(a.Out, pages, nil))
 	}
 	err := errors.Join(errs...)
 	if worst == cli.ExitOK {
@@ -101,38 +118,51 @@ func verifyFile(file string, limit time.Duration) (*bench.Judged, error) {
 	return j, nil
 }
 
-func (a *app) printVerdict(file string, j *bench.Judged, format string) error {
-	if format == "json" {
+// printVerdict prints the report on one file. HTML and JUnit are left to the caller, because one document holds all files.
+func (a *app) printVerdict(file string, j *bench.Judged, p *table.Page, format string) (err error) {
+	switch format {
+	case "json":
 		return cli.JSONEncoder(a.Out).Encode(map[string]any{
 			"file": file, "verdict": j.Verdict(), "head": j.Head, "tail": j.Tail, "by_slot": j.Slots, "by_key": j.Keys,
 			"took_ns": j.Took,
 		})
+	case "markdown":
+		return p.Markdown(a.Out)
+	case "text":
+		text := p.Title + "\n"
+		for _, l := range p.Lines {
+			text += "  " + strings.TrimLeft(fmt.Sprintf("%-9s %s\n", l.Name, l.Text), " ")
+		}
+		_, err = io.WriteString(a.Stdout(), text)
 	}
+	return err
+}
+
+// describeHistory adds the verdict on a history and its details to p.
+func describeHistory(p *table.Page, j *bench.Judged) {
 	s, k := j.Slots, j.Keys
-	fmt.Fprintf(a.Stdout(), "%s: %s\n", file, j.Verdict())
-	fmt.Fprintf(a.Stdout(), "  recorded  %s, seed %d, %s: %d calls, with full operations for %d of %d keys\n",
+	p.Title += ": " + j.Verdict()
+	p.Say("recorded", "%s, seed %d, %s: %d calls, with full operations for %d of %d keys",
 		j.Head.Started.Format(time.DateTime), j.Head.Seed, j.Head.SM, j.Tail.Calls, j.Head.Sampled, j.Head.Keys)
-	fmt.Fprintf(a.Stdout(), "  by slot   %d calls in order, %d operations on %d keys re-executed: %d violations\n",
+	p.Say("by slot", "%d calls in order, %d operations on %d keys re-executed: %d violations",
 		s.Calls, s.Ops, s.Keys, s.Violations)
-	fmt.Fprintf(a.Stdout(), "  by key    %d operations, %d keys decided by porcupine, %d undecided: %d violations\n",
+	p.Say("by key", "%d operations, %d keys decided by porcupine, %d undecided: %d violations",
 		k.Ops, k.Keys, k.Undecided+k.Untried, k.Violations)
 	if s.Stale > 0 {
-		fmt.Fprintf(a.Stdout(), "  stale     %d stale reads, each checked against the slot that it names; %d missed "+
-			"an earlier acknowledged write\n", s.Stale, s.Behind)
+		p.Say("stale", "%d stale reads, each checked against the slot that it names; %d missed an earlier "+
+			"acknowledged write", s.Stale, s.Behind)
 	}
 	if j.Tail.Cut != history.Never {
-		fmt.Fprintf(a.Stdout(), "  note      operations sent after %v are not checked: the recording was full\n",
-			time.Duration(j.Tail.Cut))
+		p.Say("note", "operations sent after %v are not checked: the recording was full", time.Duration(j.Tail.Cut))
 	}
 	if n := j.Tail.Dropped + uint64(j.Skipped); n > 0 {
-		fmt.Fprintf(a.Stdout(), "  note      %d calls are missing from the history\n", n)
+		p.Say("note", "%d calls are missing from the history", n)
 	}
 	for _, finding := range j.Findings() {
-		fmt.Fprintf(a.Stdout(), "  VIOLATION %s\n", finding)
+		p.Say("VIOLATION", "%s", finding)
 	}
 	if shown, all := len(j.Findings()), s.Violations+k.Violations; shown < all {
-		fmt.Fprintf(a.Stdout(), "  and %d more\n", all-shown)
+		p.Say("", "and %d more", all-shown)
 	}
-	_, err := fmt.Fprintf(a.Stdout(), "  took      %v\n", j.Took.Round(time.Millisecond))
-	return err
+	p.Say("took", "%v", j.Took.Round(time.Millisecond))
 }
