@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -69,7 +70,7 @@ func (a *App) Execute(root *cobra.Command, args []string) int {
 		return code
 	}
 	text := plaintext.WithoutPackages(strings.TrimLeft(strings.TrimPrefix(err.Error(), "paxbench"), ": "))
-	fmt.Fprintf(a.Stderr(), "paxbench: %s\n", text)
+	fmt.Fprintf(a.Stderr(), "paxbench: %s\n", asTyped(text, cmd.Flags(), args))
 	if code == ExitUsage {
 		if cmd.HasParent() && cmd.Name() != "help" {
 			fmt.Fprintf(a.Stderr(), "See '%s --help' for usage.\n", cmd.CommandPath())
@@ -78,6 +79,17 @@ func (a *App) Execute(root *cobra.Command, args []string) int {
 		}
 	}
 	return code
+}
+
+// asTyped rewrites the flags in a message with the older names that args use, so that the user recognizes them.
+func asTyped(text string, flags *pflag.FlagSet, args []string) string {
+	for _, arg := range args {
+		typed, _, _ := strings.Cut(arg, "=")
+		if f := flags.Lookup(strings.TrimPrefix(typed, "--")); f != nil && strings.HasPrefix(typed, "--") {
+			text = regexp.MustCompile("--"+f.Name+`([^-\w]|$)`).ReplaceAllString(text, typed+"$1")
+		}
+	}
+	return text
 }
 
 // A Group is a list of commands under one title in the help. Commands without a title are listed last.
