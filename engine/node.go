@@ -238,7 +238,7 @@ func (n *Node) start(cores []*paxos.Replica) {
 	}
 	go n.supervise()
 	if listens {
-		n.awaitRivals()
+		n.awaitExistingCluster()
 		n.tcp.ServeClients(n.serveClient)
 	}
 }

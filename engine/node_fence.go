@@ -110,8 +110,8 @@ func (n *Node) listensFirst() bool {
 	return reg != nil && v.Alone(n.c.Node) && (n.c.Unattended && n.c.Bootstrap || reg.Copied())
 }
 
-// awaitRivals gives the members of an existing cluster time to stop this node before it serves its first client.
-func (n *Node) awaitRivals() {
+// awaitExistingCluster gives the members of such a cluster time to stop this node before it serves its first client.
+func (n *Node) awaitExistingCluster() {
 	select {
 	case <-n.stopping:
 	case <-time.After(listenFirst):

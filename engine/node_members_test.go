@@ -127,12 +127,14 @@ func TestWarnsWhenGrown(t *testing.T) {
 	}
 }
 
-// TestRivalSparesHealthyCluster checks that a healthy cluster keeps running when a node of another cluster dials it by
+// TestOtherClusterSparesHealthyCluster checks that a healthy cluster keeps running when a node of another cluster dials it by
 // mistake. It covers a single node that an operator bootstrapped explicitly, and a larger cluster whose node has been
 // restarted since the bootstrap.
-func TestRivalSparesHealthyCluster(t *testing.T) { synctest.Test(t, testRivalSparesHealthyCluster) }
+func TestOtherClusterSparesHealthyCluster(t *testing.T) {
+	synctest.Test(t, testOtherClusterSparesHealthyCluster)
+}
 
-func testRivalSparesHealthyCluster(t *testing.T) {
+func testOtherClusterSparesHealthyCluster(t *testing.T) {
 	for size, serving := range map[int]bool{1: false, 3: true} {
 		c := newCluster(t, size, false, nil)
 		n := c.leader()

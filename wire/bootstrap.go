@@ -40,7 +40,7 @@ func (b Block) Founding() (number uint64, step FoundingStep) {
 }
 
 // AppendLevel appends the block with which a leader tells the state machines, for the rest of its slot, that every member
-// supports the given level. The block looks like that of a cluster UUID, so that builds up to f9f75f0a, too, refuse it
+// supports the given level. The block looks like a cluster UUID block, so that builds up to f9f75f0a, too, refuse it
 // from clients.
 func AppendLevel(dst []byte, level uint8) []byte {
 	return AppendBlockHeader(dst, timeSession, foundingMark|Seq(FoundingOpen), Seq(level), 0, 0)

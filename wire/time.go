@@ -14,7 +14,7 @@ func AppendTime(dst []byte, unixNano int64) []byte {
 	return AppendBlockHeader(dst, timeSession, timeMark, Seq(unixNano), 0, 0)
 }
 
-// AppendTimeReset is like AppendTime, but the time may also be earlier than that of the previous batches. Builds up to
+// AppendTimeReset is like AppendTime, but the time may also be earlier than in the previous batches. Builds up to
 // f9f75f0a ignore the block.
 func AppendTimeReset(dst []byte, unixNano int64) []byte {
 	return AppendBlockHeader(dst, timeSession, resetMark, Seq(unixNano), 0, 0)

@@ -40,9 +40,9 @@ type manager struct {
 	backoffs  map[string]dialBackoff // addresses of nodes that are at capacity
 	book      addressBook
 	poll      poll
-	// aside holds the client's current connection while a search has removed it from contacts. The search can then open
-	// a second connection to the same address, which a load balancer may pass to another node.
-	aside *link
+	// detached holds the client's current connection while a search has removed it from contacts. The search can then
+	// open a second connection to the same address, which a load balancer may pass to another node.
+	detached *link
 
 	refreshAt    int64 // when to ask the current node for the members
 	refreshPause time.Duration
@@ -180,7 +180,7 @@ func (s *manager) step() {
 		s.seek()
 	case s.active && now >= s.roundAt:
 		s.ask(now)
-	case s.active && s.confirmed && s.aside != nil:
+	case s.active && s.confirmed && s.detached != nil:
 		// The current node is still the leader. Use the rest of the round to reach other nodes through a load balancer.
 		s.askAll(s.book.given, now)
 		again = min(again, now+int64(roundPauseMax))
@@ -434,7 +434,7 @@ func (s *manager) begin(lastFound *finding) {
 	c, before, now := s.c, s.since, Now()
 	s.setActive(true)
 	s.since, s.round, s.pause, s.helloTook, s.lastFound = now, 0, c.c.RetryMin, 0, lastFound
-	s.poll, s.aside, s.named = poll{since: now}, nil, nil
+	s.poll, s.detached, s.named = poll{since: now}, nil, nil
 	c.mu.Lock()
 	current, hint := c.link, c.hint
 	if current == nil || current.answered > before {
@@ -447,7 +447,7 @@ func (s *manager) begin(lastFound *finding) {
 		case l != current && lastFound != nil && l.addr != lastFound.addr:
 			l.close()
 		case l == current && s.book.mayBalance(l.addr):
-			s.aside = l
+			s.detached = l
 		case l == current || s.contacts[l.addr] == nil:
 			s.contacts[l.addr] = &contact{link: l, since: now}
 		}
@@ -493,8 +493,8 @@ const (
 // ask starts a new round of the search, and asks every node who the leader is.
 func (s *manager) ask(now int64) {
 	s.schedule(now)
-	if s.aside != nil {
-		s.aside.hello()
+	if s.detached != nil {
+		s.detached.hello()
 	}
 	s.askAll(s.book.all(), now)
 }

@@ -216,7 +216,7 @@ func (r *replay) failed(method string, err error) bool {
 	return r.err != nil
 }
 
-// expect compares an output with that of the first run.
+// expect compares an output with the first run's output.
 func (r *replay) expect(index int, what, arg, got string) {
 	call := replayCall{r.at, index, what, arg}
 	if want, ok := r.want[call]; !ok {

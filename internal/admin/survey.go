@@ -156,7 +156,7 @@ func (all Conns) answered(id wire.NodeID) *Conn {
 }
 
 // pendingAddrs returns the addresses still to be tried for the nodes that have not answered, in the cluster with the
-// given UUID and in those of the targets.
+// given UUID and in the targets' clusters.
 func (all Conns) pendingAddrs(uuid string) (next []string) {
 	uuids := map[string]bool{uuid: true}
 	for _, c := range all {

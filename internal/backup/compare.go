@@ -26,7 +26,7 @@ const (
 // errDiverged means that the replicas differ, and no majority shows which are right.
 var errDiverged = errors.New("the replicas differ, and no majority of the members agrees")
 
-// soundSources returns the sources whose state equals that of a majority of the members. If the states cannot be
+// soundSources returns the sources that have the same state as a majority of the members. If the states cannot be
 // compared, it says so, and returns all sources.
 func (t *groupTransfer) soundSources(ctx context.Context, p readPoint) (admin.Conns, error) {
 	var best health.Agreement

@@ -12,7 +12,7 @@ func Env(environ []string) []string {
 		func(entry string) bool { return strings.HasPrefix(entry, "PAXBENCH_") })
 }
 
-// essential lists the variables that a program needs to start. It includes those of the Go runtime, because the nodes
+// essential lists the variables that a program needs to start. It includes the Go runtime's settings, because the nodes
 // of our own engine inherit them, and a comparison must treat all systems alike.
 var essential = strings.Fields(`PATH HOME USER LOGNAME TMPDIR TZ LD_LIBRARY_PATH JAVA_HOME
 	GOMAXPROCS GOGC GOMEMLIMIT GODEBUG`)

@@ -79,7 +79,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, raw *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	conn := http.NewResponseController(w)
-	_ = conn.SetWriteDeadline(time.Time{}) // that of the connection's last response
+	_ = conn.SetWriteDeadline(time.Time{}) // clears the deadline of the connection's last response
 	if r.ContentLength != 0 {              // after a refusal, the server reads the rest of the body
 		_ = conn.SetReadDeadline(began.Add(pauseMax))
 	}

@@ -102,7 +102,7 @@ func Reason(reply []byte, err error) error {
 	return err
 }
 
-// Find returns the listing of the group's leader, or that of another node if none leads. Ensure gives up if the error
+// Find returns the listing of the group's leader, or another node's listing if none leads. Ensure gives up if the error
 // matches api.ErrInvalid, api.ErrClosed or api.ErrRemoved, or is an *api.NotLeaderError.
 type Find func(ctx context.Context) (*Listing, error)
 

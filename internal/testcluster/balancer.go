@@ -21,19 +21,19 @@ func Balancer(t testing.TB, backends ...string) string {
 		running.Wait()
 	})
 	running.Go(func() {
-		for front, err := ln.Accept(); err == nil; front, err = ln.Accept() {
+		for client, err := ln.Accept(); err == nil; client, err = ln.Accept() {
 			running.Go(func() {
-				defer front.Close()
-				defer context.AfterFunc(ctx, func() { front.Close() })()
-				back, err := net.Dial("tcp", backends[rand.N(len(backends))])
+				defer client.Close()
+				defer context.AfterFunc(ctx, func() { client.Close() })()
+				backend, err := net.Dial("tcp", backends[rand.N(len(backends))])
 				if err != nil {
 					return
 				}
 				running.Go(func() {
-					defer back.Close()
-					io.Copy(back, front)
+					defer backend.Close()
+					io.Copy(backend, client)
 				})
-				io.Copy(front, back)
+				io.Copy(client, backend)
 			})
 		}
 	})

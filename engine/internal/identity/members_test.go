@@ -235,10 +235,10 @@ func TestStartOnFullDisk(t *testing.T) {
 	}
 }
 
-// TestOnlyDialingRivalCounts checks that a node stops as a second cluster only when a member of the other cluster dials
+// TestOnlyDialingOtherClusterCounts checks that a node stops as a second cluster only when a member of the other cluster dials
 // it, and not when it dials that member. A healthy node keeps dialing a foreign node after an operator has tried to add
 // a member with a wrong address.
-func TestOnlyDialingRivalCounts(t *testing.T) {
+func TestOnlyDialingOtherClusterCounts(t *testing.T) {
 	w := newTestNet(t)
 	_, other, _ := w.three()
 	other.sees(1, 2, 3)

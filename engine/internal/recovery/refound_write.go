@@ -196,7 +196,7 @@ func dropSessions(w io.Writer, r io.Reader) error {
 	return view.Encode(w)
 }
 
-// firstPromise returns a ballot above those of the old cluster, so that epochs keep rising.
+// firstPromise returns a ballot above all ballots of the old cluster, so that epochs keep rising.
 func (p *refounding) firstPromise(g wire.GroupID) wire.Ballot {
 	var counter uint32
 	for _, st := range p.states(g) {

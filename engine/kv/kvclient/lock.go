@@ -25,7 +25,7 @@ const LockTTLMin = time.Second
 // A holder can be paused at any moment and act after it has lost the lock. To be safe against that, send Token with
 // each request to the resource that the lock protects, and let that refuse a lower token than it has seen.
 type Lock struct {
-	// Token is higher than that of every earlier holder, unless the cluster was restored from a backup in between.
+	// Token is higher than every earlier holder's token, unless the cluster was restored from a backup in between.
 	Token uint64
 
 	c     *Client

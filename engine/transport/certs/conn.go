@@ -55,8 +55,8 @@ func forHandshake(c *tls.Config) *tls.Config {
 // succeeds but the certificate is rejected, Server returns both the connection and the error, so that the caller can
 // send the reason.
 func Server(ctx context.Context, raw net.Conn, c *tls.Config) (*tls.Conn, Identity, error) {
-	front := forHandshake(c)
-	front.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	initial := forHandshake(c)
+	initial.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		now, err := resolve(c, hello)
 		if err != nil {
 			return nil, err
@@ -64,7 +64,7 @@ func Server(ctx context.Context, raw net.Conn, c *tls.Config) (*tls.Conn, Identi
 		c = now
 		return forHandshake(c), nil
 	}
-	conn := tls.Server(raw, front)
+	conn := tls.Server(raw, initial)
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return nil, Identity{}, err
 	}

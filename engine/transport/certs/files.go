@@ -46,9 +46,9 @@ func (f Files) Load() (*tls.Config, error) {
 	s.holder, _ = Own(first.config)
 	_, err = verifyOwn(first.config)
 	s.otherAuthority = errors.Is(err, ErrAuthority)
-	front := first.config.Clone()
-	front.GetConfigForClient = s.config
-	return front, nil
+	config := first.config.Clone()
+	config.GetConfigForClient = s.config
+	return config, nil
 }
 
 // contents holds the text of the certificate, key and authority files.

@@ -14,7 +14,7 @@ func addCompletionCommand(root *cobra.Command) {
 	root.InitDefaultCompletionCmd()
 	cmd, _, _ := root.Find([]string{"completion"})
 	cmd.Short = "Print a script that sets up tab completion in your shell"
-	cmd.Long = `completion prints a script that makes your shell complete commands, flags and values such as those of --mode,
+	cmd.Long = `completion prints a script that makes your shell complete commands, flags and the values of flags such as --mode,
 --fault and --format. paxbench must be in your PATH. Load the script from your shell's startup file:
 
   bash  source <(paxbench completion bash)

@@ -67,10 +67,10 @@ restore verifies the checksums, and loads each snapshot into the state machine, 
 		{Name: "cluster-id", Value: setting.Parsed(&c.clusterID, cli.ParseClusterID), Kind: "id",
 			Usage: "ID of the new cluster (default: the old cluster's ID)"},
 		{Name: "quorum", Value: setting.Parsed(&c.quorums, nodeconfig.ParseQuorums), Kind: "sizes",
-			Usage: "quorum sizes; same format as serve --quorum (default: those in the backup, if the member IDs are " +
+			Usage: "quorum sizes; same format as serve --quorum (default: the sizes in the backup, if the member IDs are " +
 				"the same)"},
 		{Name: "auxiliary", Value: setting.Parsed(&c.auxiliary, nodeconfig.ParseAuxiliary), Kind: "ids", List: true,
-			Usage: "auxiliary nodes; same format as serve --auxiliary (default: those in the backup, if the member " +
+			Usage: "auxiliary nodes; same format as serve --auxiliary (default: the nodes in the backup, if the member " +
 				"IDs are the same)"},
 		{Name: "epoch-margin", Value: &c.margin, Usage: epochMarginHelp},
 		{Name: "verify", Value: &c.verify, Usage: "only check that the backup can be restored; needs no --to"},
