@@ -138,7 +138,7 @@ func TestReplayRefuses(t *testing.T) {
 // TestProbeText checks that the text of probe has the figure that its help explains.
 func TestProbeText(t *testing.T) {
 	var text bytes.Buffer
-	if err := new(probeResult).text(&text); err != nil || !strings.Contains(text.String(), "bare pipe") {
+	if err := new(probeResult).write(&text, "text"); err != nil || !strings.Contains(text.String(), "bare pipe") {
 		t.Errorf("%v\n%s", err, &text)
 	}
 }

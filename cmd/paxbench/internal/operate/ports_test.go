@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/paxbench/paxbench/internal/nodeconfig"
 	"github.com/paxbench/paxbench/internal/nodehttp"
 )
 
@@ -32,7 +33,7 @@ func TestPortTaken(t *testing.T) {
 			t.Fatalf("%s is free", addr)
 		}
 		c := &serveConfig{listen: addr}
-		if said := explainOpen(err, c).Error(); !strings.Contains(said, want) ||
+		if said := c.explainOpen(err, nodeconfig.NodeConfig{}).Error(); !strings.Contains(said, want) ||
 			!strings.Contains(said, syscall.EADDRINUSE.Error()) {
 			t.Errorf("%s: %s", addr, said)
 		}
