@@ -35,3 +35,19 @@ func TestRefound(t *testing.T) {
 	c.start(1)
 	c.audit(l, 1)
 }
+
+// TestRefoundKeepsStore kills a node before its store has committed. The printed command must still say --store disk, or
+// the new node would keep in memory a state that may not fit there.
+func TestRefoundKeepsStore(t *testing.T) {
+	t.Parallel()
+	c := founders(t, 1, 1)
+	c.start(1, "--bootstrap", "--store", "disk")
+	if code, _, errs := spawn(t, "kv", "put", "a", "b", "--targets", c.addrs[1], "--cluster-id", "7"); code != exitOK {
+		t.Fatalf("exit %d: %s", code, errs)
+	}
+	c.kill(1)
+	code, out, errs := spawn(t, "refound", "--copy", "--yes", "--from", c.dirs[1], "--to", filepath.Join(t.TempDir(), "new"))
+	if code != exitOK || !strings.Contains(out, " --store disk") {
+		t.Errorf("exit %d\n%s%s", code, out, errs)
+	}
+}

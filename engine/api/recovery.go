@@ -152,7 +152,7 @@ type Refounding struct {
 	Auxiliary []wire.NodeID // the new cluster's Config.Auxiliary
 
 	StateMachineName string // the old cluster's Config.StateMachineName, which is kept; empty if it is not recorded
-	OnDisk           bool   // the state was read from a DiskStateMachine
+	OnDisk           bool   // a directory has the store of a DiskStateMachine
 
 	// Missing describes the acknowledged writes that may be in none of the directories. If it is empty, nothing is
 	// missing, provided that the directories are not outdated copies.

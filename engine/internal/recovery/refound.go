@@ -87,7 +87,9 @@ func (p *refounding) read() error {
 		if err := s.read(p.sys.at(dir)); err != nil {
 			return err
 		}
-		p.From, p.OnDisk = append(p.From, s.id.Node), p.OnDisk || len(s.stores)+len(s.damaged) > 0
+		settings := p.sys.at(dir)
+		files, _ := settings.storeFiles(1) // a node that crashed early has a store, but no checkpoint
+		p.From, p.OnDisk = append(p.From, s.id.Node), p.OnDisk || len(s.stores)+len(s.damaged)+len(files) > 0
 	}
 	if err := p.checkOneCluster(); err != nil {
 		return err
