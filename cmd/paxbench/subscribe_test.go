@@ -251,9 +251,9 @@ func TestSubscribeRefusals(t *testing.T) {
 	defer cl.Close()
 	node, id := cl.Addrs()[0], strconv.FormatUint(uint64(cl.ID()), 10)
 	for want, args := range map[string][]string{
-		"--targets " + silent.Addr().String(): {"--node", silent.Addr().String(), "--cluster-id", "7"},
-		"--cluster-id 9: ":                    {"--node", node, "--cluster-id", "9"},
-		"--group 3: ":                         {"--node", node, "--cluster-id", id, "--group", "3"},
+		"--node " + silent.Addr().String(): {"--node", silent.Addr().String(), "--cluster-id", "7"},
+		"--cluster-id 9: ":                 {"--node", node, "--cluster-id", "9"},
+		"--group 3: ":                      {"--node", node, "--cluster-id", id, "--group", "3"},
 	} {
 		if code, _, errs := call(nil, append([]string{"subscribe", "--count", "1"}, args...)...); code != exitRuntime ||
 			!strings.Contains(errs, want) {

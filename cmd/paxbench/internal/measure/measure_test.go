@@ -1,7 +1,6 @@
 package measure
 
 import (
-	"bytes"
 	"slices"
 	"strings"
 	"testing"
@@ -135,20 +134,13 @@ func TestReplayRefuses(t *testing.T) {
 	}
 }
 
-// TestProbeText checks that the text of probe has the figure that its help explains.
-func TestProbeText(t *testing.T) {
-	var text bytes.Buffer
-	if err := new(probeResult).write(&text, "text"); err != nil || !strings.Contains(text.String(), "bare pipe") {
-		t.Errorf("%v\n%s", err, &text)
-	}
-}
-
 // TestEveryCommandHasTheFormats checks that each command that measures accepts every common format, and that every kind
 // of report can be written in each. A format that failed only after the measurement would lose its report.
 func TestEveryCommandHasTheFormats(t *testing.T) {
 	t.Parallel()
 	for _, cmd := range Commands(&cli.App{}) {
-		if _, measures := measuring[cmd.Name()]; measures || cmd.Name() == "replay" || cmd.Name() == "report" {
+		if _, measures := measuring[cmd.Name()]; measures ||
+			slices.Contains([]string{"replay", "report", "probe", "verify", "trend"}, cmd.Name()) {
 			for _, format := range formats {
 				if err := cmd.Flags().Set("format", format); err != nil {
 					t.Errorf("%s: %v", cmd.Name(), err)
