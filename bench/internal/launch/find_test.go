@@ -37,7 +37,7 @@ func TestFind(t *testing.T) {
 	defer closed.Release()
 	deadAddr := closed.Addr
 
-	f, err := admin.Find(t.Context(), c.ID(), []string{first, "localhost:" + port, deadAddr})
+	f, err := admin.Nodes{Cluster: c.ID(), Addrs: []string{first, "localhost:" + port, deadAddr}}.Find(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
