@@ -41,17 +41,16 @@ func main() {
 	err := command(ctx, os.Args[1:])
 	stop()
 	removeRaft37()
-	switch {
-	case err == nil || errors.Is(err, flag.ErrHelp):
+	if err == nil || errors.Is(err, flag.ErrHelp) {
 		return
-	case errors.Is(err, errUsage):
-		fmt.Fprintf(os.Stderr, "peers: %v\n", err)
-		os.Exit(exitUsage)
-	case errors.Is(err, errInvalid):
-		fmt.Fprintf(os.Stderr, "peers: %v\n", err)
-		os.Exit(exitInvalid)
 	}
 	fmt.Fprintf(os.Stderr, "peers: %v\n", err)
+	switch {
+	case errors.Is(err, errUsage):
+		os.Exit(exitUsage)
+	case errors.Is(err, errInvalid):
+		os.Exit(exitInvalid)
+	}
 	os.Exit(exitError)
 }
 

@@ -197,21 +197,14 @@ func threeDigits(v float64) string {
 		return "0"
 	}
 	digits := max(2-int(math.Floor(math.Log10(math.Abs(v)))), 0)
-	s := strconv.FormatFloat(v, 'f', digits, 64)
-	if strings.Contains(s, ".") {
-		s = strings.TrimRight(strings.TrimRight(s, "0"), ".")
-	}
-	return s
+	return trim(strconv.FormatFloat(v, 'f', digits, 64))
 }
 
-// trim removes trailing zeros from a number with a unit, so that "1.00 ms" becomes "1 ms".
+// trim removes trailing zeros from a number that may have a unit, so that "1.00 ms" becomes "1 ms".
 func trim(s string) string {
-	number, unit, ok := strings.Cut(s, " ")
-	if !ok {
+	number, _, _ := strings.Cut(s, " ")
+	if !strings.Contains(number, ".") {
 		return s
 	}
-	if strings.Contains(number, ".") {
-		number = strings.TrimRight(strings.TrimRight(number, "0"), ".")
-	}
-	return number + " " + unit
+	return strings.TrimRight(strings.TrimRight(number, "0"), ".") + s[len(number):]
 }

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"sync"
 
@@ -71,11 +70,7 @@ func (n Nodes) StatusesOf(ctx context.Context, i int, groups []wire.GroupID) (al
 	err := n.EachGroup(ctx, n.Addrs[i], groups, func(ctx context.Context, at int, node *client.Node) error {
 		ctx, cancel := context.WithTimeout(ctx, askLimit)
 		defer cancel()
-		text, err := node.AdminOf(ctx, groups[at], "status")
-		if err == nil {
-			err = json.Unmarshal(text, &all[at])
-		}
-		if err != nil {
+		if err := (&Conn{Session: node}).Ask(ctx, groups[at], "status", &all[at]); err != nil {
 			errs[at] = failed(err)
 		}
 		return nil // keep going, because the other groups may still respond

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -50,13 +51,8 @@ func CheckAddr(text string) error {
 
 // FormatPeers formats peers in the syntax that ParsePeers accepts, ordered by node ID.
 func FormatPeers(peers map[wire.NodeID]string) string {
-	var ids []wire.NodeID
-	for id := range peers {
-		ids = append(ids, id)
-	}
-	slices.Sort(ids)
 	var parts []string
-	for _, id := range ids {
+	for _, id := range slices.Sorted(maps.Keys(peers)) {
 		parts = append(parts, strconv.FormatUint(uint64(id), 10)+"="+peers[id])
 	}
 	return strings.Join(parts, ",")

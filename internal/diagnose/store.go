@@ -22,15 +22,14 @@ func sizeText(n uint64) string {
 
 // storeTable returns the table of the nodes' states, or "" if no node reports its size.
 func (s *Status) storeTable() string {
-	t, rows := tabular.Table{Head: []string{"NODE", "KEYS", "DELETED", "STATE", "QUOTA", "STORE FILES", "SNAPSHOT NEEDS"}}, 0
+	t := tabular.Table{Head: []string{"NODE", "KEYS", "DELETED", "STATE", "QUOTA", "STORE FILES", "SNAPSHOT NEEDS"}}
 	for _, m := range s.all() {
 		if st := m.Store; st != (health.Store{}) {
 			t.Add(fmt.Sprint(m.Node), units.Count(float64(st.Keys)), units.Count(float64(st.DeletedKeys)),
 				sizeText(st.Bytes), sizeText(st.QuotaBytes), sizeText(st.DiskBytes), sizeText(st.SnapshotRoom))
-			rows++
 		}
 	}
-	if rows == 0 {
+	if t.Rows == nil {
 		return ""
 	}
 	return "\n" + t.Text()

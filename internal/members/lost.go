@@ -7,16 +7,12 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/wire"
 )
-
-// memberTimeout is how long refound waits for a member of the old cluster to answer.
-const memberTimeout = 2 * time.Second
 
 // UncheckedError means that CheckMajorityLost lacks the addresses to ask.
 type UncheckedError struct{ error }
@@ -76,17 +72,11 @@ func CheckMajorityLost(ctx context.Context, p *engine.Refounding, peers map[wire
 
 // answers reports whether node id of the old cluster answers at addr.
 func answers(ctx context.Context, addr string, p *engine.Refounding, id wire.NodeID) bool {
-	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
-	defer cancel()
-	n, err := client.DialNode(ctx, addr, p.OldCluster(), 1)
-	if err != nil {
-		return false
-	}
-	defer n.Close()
-	w, err := n.Welcome(ctx)
+	c := (&admin.Surveyor{Nodes: admin.Nodes{Cluster: p.OldCluster()}}).Identify(ctx, addr, 1)
+	admin.Conns{c}.Close()
 	var denied *transport.DeniedError
-	if errors.As(err, &denied) && denied.Reason == transport.RejectPlain {
+	if errors.As(c.Err, &denied) && denied.Reason == transport.RejectPlain {
 		return true // a node is running there, but it does not identify itself without TLS
 	}
-	return err == nil && w.Node == id
+	return c.Err == nil && c.Node == id
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/rounds"
 )
 
@@ -18,14 +19,7 @@ const (
 )
 
 // Stopped reports whether Config.Stop has been closed.
-func (c *Config) Stopped() bool {
-	select {
-	case <-c.Stop:
-		return true
-	default:
-		return false
-	}
-}
+func (c *Config) Stopped() bool { return await.Closed(c.Stop) }
 
 // salvage handles an error that occurred after the load. If the user stopped the run or a host was lost, salvage marks
 // the audit as unfinished and returns nil, so that the measurements are still reported.

@@ -3,6 +3,8 @@ package runner
 import (
 	"context"
 	"time"
+
+	"github.com/paxbench/paxbench/internal/await"
 )
 
 // A long wait is first logged after waitingFirst, and then every waitingAgain.
@@ -34,12 +36,5 @@ func (c *Config) Waiting(what func() string) (over func()) {
 	}
 }
 
-// Pause sleeps for d. If ctx is done first, it returns the cause.
-func Pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
+// Pause sleeps for d. If ctx is done, it returns the cause.
+func Pause(ctx context.Context, d time.Duration) error { return await.Sleep(ctx, d) }

@@ -76,6 +76,16 @@ func OneArg(what string) cobra.PositionalArgs {
 	}
 }
 
+// SomeArgs requires at least one positional argument. The error message describes the arguments as what.
+func SomeArgs(what string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return Usagef("%s needs %s", cmd.Name(), what)
+		}
+		return nil
+	}
+}
+
 // ExitCode returns the exit code for a command's error. ran is true if the command line was accepted and the command
 // started its work.
 func ExitCode(err error, ran bool) int {

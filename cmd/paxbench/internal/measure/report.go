@@ -52,12 +52,8 @@ set PAXBENCH_MAX_INPUT_MIB to a higher limit.`,
   paxbench report --format go w8-*.json > w8.txt && benchstat -col window w8.txt w32.txt
   paxbench report --format html -o report.html before.json after.json
   paxbench report --format hgrm --series service -o run.hgrm run.json`,
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return cli.Usagef("report needs a file that 'paxbench run --output FILE' has written")
-			}
-			return c.checkCount(len(args))
-		},
+		Args: cobra.MatchAll(cli.SomeArgs("a file that 'paxbench run --output FILE' has written"),
+			func(_ *cobra.Command, args []string) error { return c.checkCount(len(args)) }),
 		RunE: func(_ *cobra.Command, files []string) error { return a.runReport(c, files) },
 	}
 	fs := cmd.Flags()

@@ -51,13 +51,7 @@ A move changes neither the exit code nor the result in JUnit.`,
 		Example: `  paxbench trend history
   paxbench trend history --format html -o trend.html
   paxbench trend history --format smaller-is-better -o latency.json`,
-		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return cli.Usagef("trend needs files that 'paxbench run --output FILE' has written, or a directory " +
-					"of them")
-			}
-			return nil
-		},
+		Args: cli.SomeArgs("files that 'paxbench run --output FILE' has written, or a directory of them"),
 		RunE: func(_ *cobra.Command, paths []string) error { return a.runTrend(c, paths) },
 	}
 	fs := cmd.Flags()

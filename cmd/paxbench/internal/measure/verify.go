@@ -45,12 +45,7 @@ Exit codes: 0 linearizable, 1 damaged file (the message gives the offset), 2 usa
 within --timeout.`,
 		Example: `  paxbench run --history run.history --history-keys 1000
   paxbench verify run.history`,
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return cli.Usagef("verify needs a file that 'paxbench run --history FILE' has written")
-			}
-			return nil
-		},
+		Args: cli.SomeArgs("a file that 'paxbench run --history FILE' has written"),
 		RunE: func(_ *cobra.Command, files []string) error { return a.verifyHistories(c, files) },
 	}
 	fs := cmd.Flags()
