@@ -37,7 +37,7 @@ func TestFind(t *testing.T) {
 	defer closed.Release()
 	deadAddr := closed.Addr
 
-	f, err := admin.Nodes{Cluster: c.ID(), Addrs: []string{first, "localhost:" + port, deadAddr}}.Find(t.Context())
+	f, err := find(t, c.ID(), []string{first, "localhost:" + port, deadAddr})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +54,7 @@ func TestFind(t *testing.T) {
 	if err := c.Member(3).Stop(); err != nil {
 		t.Fatal(err)
 	}
-	if f, err = admin.Find(t.Context(), c.ID(), []string{c.Member(2).Addr()}); err != nil {
+	if f, err = find(t, c.ID(), []string{c.Member(2).Addr()}); err != nil {
 		t.Fatal(err)
 	}
 	if m := f.Members[2]; len(f.Members) != 3 || m.Err == nil || m.Node != 3 || m.Addr != c.Member(3).Addr() ||
@@ -64,7 +64,7 @@ func TestFind(t *testing.T) {
 	if slices.ContainsFunc(f.Members[:2], func(m admin.Replica) bool { return m.Err != nil }) {
 		t.Errorf("up: %+v", f.Members)
 	}
-	if _, err := admin.Find(t.Context(), c.ID(), []string{deadAddr}); err == nil ||
+	if _, err := find(t, c.ID(), []string{deadAddr}); err == nil ||
 		!strings.Contains(err.Error(), deadAddr+": connection refused") {
 		t.Errorf("no node at the address: %v", err)
 	}
@@ -91,8 +91,12 @@ func TestFindTwoClusters(t *testing.T) {
 		defer n.Close()
 		addrs = append(addrs, port.Addr)
 	}
-	if _, err := admin.Find(t.Context(), 7, addrs); err == nil ||
+	if _, err := find(t, 7, addrs); err == nil ||
 		!strings.Contains(err.Error(), "two clusters have this id") {
 		t.Errorf("%v", err)
 	}
+}
+
+func find(t *testing.T, id wire.ClusterID, addrs []string) (*admin.Found, error) {
+	return admin.Nodes{Cluster: id, Addrs: addrs}.Find(t.Context())
 }
