@@ -195,7 +195,7 @@ var benchImports = []string{
 	"engine/history", "engine/kv/diskkv", "internal/openfiles",
 	"batching", "wire", "internal/bounded", "internal/plaintext", "internal/admin", "internal/nodeconfig",
 	"internal/buildinfo", "internal/faultdisk", "internal/outfile", "internal/tabular", "internal/units", "internal/bench/systems",
-	"internal/machine", "internal/rounds", "internal/child",
+	"internal/machine", "internal/rounds", "internal/child", "internal/setting",
 	"bench", "bench/cluster", "bench/internal/launch", "bench/internal/own", "bench/internal/host",
 	"bench/internal/fault", "bench/internal/runner", "bench/system",
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/buildinfo"
 	"github.com/paxbench/paxbench/internal/nodeconfig"
+	"github.com/paxbench/paxbench/internal/setting"
 )
 
 // Recorded returns the configuration in the form that results store.
@@ -63,7 +64,7 @@ func (c *Config) recorded(r *result.Config) {
 		r.System, r.Mode, r.Procs, r.API = filepath.Base(c.System), "", 0, load.APICall.String()
 		var options []string
 		for _, name := range slices.Sorted(maps.Keys(c.SystemOptions)) {
-			options = append(options, name+"="+c.SystemOptions[name])
+			options = append(options, setting.HideSecret(name+"="+c.SystemOptions[name]))
 		}
 		if options != nil {
 			r.Extra["system_option"] = strings.Join(options, ",")

@@ -9,6 +9,7 @@ import (
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/internal/fault"
 	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -32,6 +33,7 @@ func (c *Config) Validate() error {
 	bad(c.Fill != "" && !slices.Contains(Fills, c.Fill), "--fill %s: want one of %s", c.Fill, strings.Join(Fills, ", "))
 	if c.Cluster == Remote {
 		bad(len(c.Targets) == 0, "--targets: give the cluster's addresses, host:port,...")
+		bad(strings.Contains(strings.Join(c.Targets, ","), "@"), "--targets: %s", setting.LoginInAddress)
 		bad(c.ClusterID == 0 && !c.foreign(), "--cluster-id: give the id that the cluster's nodes were started with")
 		bad(len(c.Faults) > 0, "--fault: faults can only be injected into a cluster that paxbench started; use paxbench run")
 	} else {
@@ -92,6 +94,10 @@ func (c *Config) validateSite(bad func(wrong bool, format string, args ...any)) 
 		"--system-option is for other systems; set this engine's options with their own flags, such as --fsync")
 	if !c.foreign() {
 		return
+	}
+	for name, value := range c.SystemOptions {
+		bad(value == setting.Redacted, "--system-option %s: a secret is never recorded or passed on; give it as "+
+			"%[1]s-file=FILE. To repeat a recorded run, edit the output of replay --print-command", name)
 	}
 	bad(cluster.NeedDisk(c.Faults), "--fault: only this engine can simulate slow, failing and full disks; "+
 		"use stall-disk or power-loss with --system %s", c.System)

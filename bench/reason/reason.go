@@ -37,6 +37,7 @@ const (
 	NotCaughtUp         Code = "not_caught_up"
 	LogsNotCompared     Code = "logs_not_compared"
 	NotReadBack         Code = "not_read_back"
+	NodeExited          Code = "node_exited"
 )
 
 // The setup allowed no measurement. A code that this build does not know counts as one of these.
@@ -46,7 +47,6 @@ const (
 	FsyncNotDurable    Code = "fsync_not_durable"
 	FaultsIncomplete   Code = "faults_incomplete"
 	HostLost           Code = "host_lost"
-	NodeExited         Code = "node_exited"
 	AuditIncomplete    Code = "audit_incomplete"
 	StalledBeforeFault Code = "stalled_before_fault"
 	Other              Code = "other"
@@ -83,7 +83,7 @@ func (c Code) ByMachine() bool { return c.Disturbs() != 0 }
 func (c Code) BySystem() bool {
 	switch c {
 	case Backlog, RateNotSustained, NothingAcknowledged, OperationsFailed, NotExecuted, ClientContract, NotCaughtUp,
-		LogsNotCompared, NotReadBack:
+		LogsNotCompared, NotReadBack, NodeExited:
 		return true
 	}
 	return false

@@ -51,7 +51,8 @@ func TestCodesDecide(t *testing.T) {
 		Validity
 		want Cause
 	}{
-		{Validity{Reasons: []string{busy}, Codes: []reason.Code{reason.NodeExited}}, BySetup},
+		{Validity{Reasons: []string{busy}, Codes: []reason.Code{reason.HostLost}}, BySetup},
+		{Validity{Reasons: []string{busy}, Codes: []reason.Code{reason.NodeExited}}, BySystem},
 		{Validity{Reasons: []string{"reworded"}, Codes: []reason.Code{reason.GeneratorLate}}, ByMachine},
 		{Validity{Reasons: []string{busy}, Codes: []reason.Code{"of_a_later_release"}}, BySetup},
 		{Validity{Reasons: []string{busy}}, ByMachine},

@@ -42,6 +42,23 @@ type System interface {
 	Remove(ctx context.Context, c Cluster) error
 }
 
+// Identifier is a System that can tell which cluster a node belongs to. Before the benchmark writes to a running cluster,
+// it calls Identify for each node, refuses nodes of different clusters, and leaves out those that do not answer.
+type Identifier interface {
+	// Identify connects to c.Nodes[index] alone, writes nothing, and names its cluster, or returns "" if it cannot tell.
+	Identify(ctx context.Context, c Cluster, index int) (string, error)
+}
+
+// ErrRefused marks an error of Identify or Prepare that a retry cannot cure, such as a wrong password.
+var ErrRefused = errors.New("refused")
+
+// Refusef formats an error that matches ErrRefused. It should name the cause and the remedy.
+func Refusef(format string, args ...any) error { return refusal{fmt.Errorf(format, args...)} }
+
+type refusal struct{ error }
+
+func (r refusal) Unwrap() []error { return []error{r.error, ErrRefused} }
+
 // Client reads and writes the keys in one namespace. It must be safe for concurrent use and must reconnect on its own.
 // Keys consist of letters and digits.
 type Client interface {
@@ -72,10 +89,17 @@ type Info struct {
 
 // Option is a setting that users change with --system-option name=value. Results record the options, and a replay
 // applies them, so an option must never name a program or pass arbitrary arguments to one.
+//
+// An option whose name ends in password, token or secret is never recorded or printed, and users can also give it as
+// name-file=PATH.
 type Option struct {
 	Name, Default, Help string
 	// Server is true if the option configures the nodes. Such an option is refused for a running cluster.
 	Server bool
+	// Running is true if the option applies only to a running cluster, as a login does.
+	Running bool
+	// File is true if the user gives the path of a text file. Cluster.Options then holds the file's contents.
+	File bool
 	// Check returns an error if a value is not valid. It may be nil.
 	Check func(value string) error
 }
@@ -116,6 +140,11 @@ type Cluster struct {
 	Namespace string
 	// StaleReads is true if the load calls Client.Get with stale set.
 	StaleReads bool
+	// Keys is the number of keys that the load may write, and Bytes the most that they and their values can take.
+	Keys  int
+	Bytes int64
+	// Generators is the number of processes that generate the load. They share the cluster's free space.
+	Generators int
 	// Options holds a valid value for every option.
 	Options map[string]string
 }

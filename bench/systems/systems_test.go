@@ -160,7 +160,7 @@ func TestPowerLoss(t *testing.T) {
 func TestRunning(t *testing.T) {
 	each(t, func(t *testing.T, s system.System, c bench.Config) {
 		ctx := t.Context()
-		other := startNode(t, s)
+		other := startNode(t, s, nil)
 		client, err := s.Dial(ctx, other, 0)
 		if err != nil {
 			t.Fatal(err)
@@ -189,26 +189,6 @@ func TestRunning(t *testing.T) {
 	})
 }
 
-// TestQuota checks that a load stops before it fills the quota of a running etcd, which would block all its writers.
-func TestQuota(t *testing.T) {
-	other := startNode(t, etcd.System{}, fmt.Sprint("--quota-backend-bytes=", 64<<20))
-	c := bench.DefaultConfig()
-	c.System, c.Cluster, c.Targets, c.Nodes = os.Args[0]+":etcd", bench.Remote, other.Addrs(0), 1
-	c.Load.Clients, c.Load.Inflight, c.Load.Keys, c.Load.Values.Sizes = 1, 1, 10, load.FixedSize(16<<10)
-	c.Load.Warmup, c.Load.Duration, c.Load.Ops, c.Load.Rate = 0, 0, 5000, 500
-	if r := run(t, c); len(r.Errors) != 1 || !strings.Contains(r.Errors[0].Text, "defrag") {
-		t.Errorf("errors %v", r.Errors)
-	}
-	client, err := etcd.System{}.Dial(t.Context(), other, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	if err := client.Put(t.Context(), "k", []byte("v")); err != nil {
-		t.Error(err)
-	}
-}
-
 // TestInstallCommands checks that the adapters' errors name the versions that "make systems" installs.
 func TestInstallCommands(t *testing.T) {
 	makefile, err := os.ReadFile("../../Makefile")
@@ -226,41 +206,56 @@ func TestInstallCommands(t *testing.T) {
 	}
 }
 
-// startNode starts a cluster of one node, and prepares the namespace "other" in it.
-func startNode(t *testing.T, s system.System, flags ...string) system.Cluster {
-	must := func(err error) {
-		if err != nil {
-			t.Fatal(err)
-		}
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
+}
+
+// startNode starts a cluster of one node, and prepares the namespace "other" in it. edit, if not nil, may change the
+// node's command, and the options with which clients reach it.
+func startNode(t *testing.T, s system.System, edit func(*system.Command, system.Cluster)) system.Cluster {
 	c := system.Cluster{Nodes: make([][]string, 1), Namespace: "other", Options: map[string]string{}}
 	for _, o := range s.Info().Options {
 		c.Options[o.Name] = o.Default
 	}
 	for range s.Info().Ports {
-		port, err := host.ReservePort()
-		must(err)
-		t.Cleanup(port.Release)
-		c.Nodes[0] = append(c.Nodes[0], port.Addr)
+		c.Nodes[0] = append(c.Nodes[0], freeAddr(t))
 	}
 	files, err := s.Find()
-	must(err)
+	must(t, err)
 	command, err := s.Command(c, system.Node{DataDir: t.TempDir(), ConfigDir: t.TempDir(), Files: files})
-	must(err)
-	for path, text := range command.Write {
-		must(os.WriteFile(path, []byte(text), 0o600))
+	must(t, err)
+	if edit != nil {
+		edit(&command, c)
 	}
-	node := exec.CommandContext(t.Context(), command.Args[0], append(command.Args[1:], flags...)...)
-	must(node.Start())
-	t.Cleanup(func() { _ = node.Wait() })
-	for range 300 {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	for path, text := range command.Write {
+		must(t, os.WriteFile(path, []byte(text), 0o600))
+	}
+	var log strings.Builder
+	node := exec.CommandContext(t.Context(), command.Args[0], command.Args[1:]...)
+	node.Stdout, node.Stderr = &log, &log
+	must(t, node.Start())
+	t.Cleanup(func() {
+		if _ = node.Wait(); err != nil {
+			t.Log(log.String())
+		}
+	})
+	for begun := time.Now(); time.Since(begun) < time.Minute; time.Sleep(100 * time.Millisecond) {
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		_, err = s.Prepare(ctx, c)
 		if cancel(); err == nil {
 			break
 		}
-		time.Sleep(100 * time.Millisecond)
 	}
-	must(err)
+	must(t, err)
 	return c
+}
+
+func freeAddr(t *testing.T) string {
+	port, err := host.ReservePort()
+	must(t, err)
+	t.Cleanup(port.Release)
+	return port.Addr
 }

@@ -133,6 +133,9 @@ func ask[T any](ctx context.Context, c *controller, method string, q Question, l
 		if errors.Is(call.Error, rpc.ErrShutdown) || errors.Is(call.Error, io.ErrUnexpectedEOF) {
 			return none, errAdapterExited
 		}
+		if text, ok := strings.CutPrefix(fmt.Sprint(call.Error), refusedPrefix); ok {
+			return none, system.Refusef("%s", text)
+		}
 		return *out, call.Error
 	case <-ctx.Done():
 		return none, context.Cause(ctx)

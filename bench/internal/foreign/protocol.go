@@ -21,6 +21,9 @@ const (
 	// findings, and everything that runner.Generate exchanges, including load.Config and load.Share.
 	protocolVersion = "2"
 	greeting        = greetingPrefix + protocolVersion + "\n"
+
+	// refusedPrefix starts the text of an error that matches system.ErrRefused, because package rpc sends only the text.
+	refusedPrefix = "refused\x00"
 )
 
 // Question holds the arguments of all methods of Control.
@@ -36,6 +39,7 @@ type Setup struct {
 	System  string // the system's own name
 	Ports   int
 	Options map[string]string // including the defaults
+	Read    map[string]string // the path of each option whose value is in a file
 	Files   []string          // empty for a running cluster
 }
 

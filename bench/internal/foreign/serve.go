@@ -14,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/system"
+	"github.com/paxbench/paxbench/internal/setting"
 )
 
 // This file is the adapter program's side of the protocol.
@@ -75,7 +76,9 @@ func answer[T any](c *Control, q Question, out *T, ask func(context.Context, sys
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), q.Limit)
 	defer cancel()
-	*out, err = ask(ctx, s)
+	if *out, err = ask(ctx, s); errors.Is(err, system.ErrRefused) {
+		return errors.New(refusedPrefix + err.Error())
+	}
 	return err
 }
 
@@ -84,7 +87,7 @@ func (c *Control) Setup(q Question, out *Setup) error {
 	return answer(c, q, out, func(_ context.Context, s system.System) (setup Setup, err error) {
 		info := s.Info()
 		setup = Setup{System: info.Name, Ports: max(info.Ports, 1)}
-		if setup.Options, err = resolveOptions(info, q.Cluster); err == nil && !q.Cluster.Running {
+		if err = setup.resolveOptions(info, q.Cluster); err == nil && !q.Cluster.Running {
 			setup.Files, err = s.Find()
 		}
 		return setup, err
@@ -131,30 +134,42 @@ var timeoutOption = system.Option{
 }
 
 // resolveOptions checks the options in c and adds the defaults.
-func resolveOptions(info system.Info, c system.Cluster) (map[string]string, error) {
-	all := map[string]string{}
-	for _, o := range append(slices.Clip(info.Options), timeoutOption) {
-		value, given := c.Options[o.Name]
-		switch {
-		case !given:
-			value = o.Default
+func (s *Setup) resolveOptions(info system.Info, c system.Cluster) error {
+	s.Options, s.Read = map[string]string{}, map[string]string{}
+	options := append(slices.Clip(info.Options), timeoutOption)
+	for _, o := range options {
+		s.Options[o.Name] = o.Default
+	}
+	for _, given := range slices.Sorted(maps.Keys(c.Options)) {
+		name, value := given, c.Options[given]
+		_, known := s.Options[name]
+		if secret, ok := strings.CutSuffix(name, "-file"); ok && !known && setting.IsSecret(secret) {
+			name = secret
+		}
+		i := slices.IndexFunc(options, func(o system.Option) bool { return o.Name == name })
+		if i < 0 {
+			return fmt.Errorf("--system-option %s: there is no such option. The options and their defaults are:\n%s",
+				given, strings.TrimRight(OptionHelp(info), "\n"))
+		}
+		switch o := options[i]; {
 		case o.Server && c.Running:
-			return nil, fmt.Errorf("--system-option %s configures the nodes, which are already running; leave it out",
-				o.Name)
+			return fmt.Errorf("--system-option %s is for a cluster that the benchmark starts, and this one is already "+
+				"running; leave it out", given)
+		case o.Running && !c.Running:
+			return fmt.Errorf("--system-option %s is for a running cluster; leave it out, or use paxbench load", given)
+		case name != given && c.Options[name] != "":
+			return fmt.Errorf("--system-option %s and %s: give only one", name, given)
+		case name != given || o.File:
+			s.Read[name] = value
+			continue
 		case o.Check != nil:
 			if err := o.Check(value); err != nil {
-				return nil, fmt.Errorf("--system-option %s=%s: %w", o.Name, value, err)
+				return fmt.Errorf("--system-option %s: %w", setting.HideSecret(name+"="+value), err)
 			}
 		}
-		all[o.Name] = value
+		s.Options[name] = value
 	}
-	for _, name := range slices.Sorted(maps.Keys(c.Options)) {
-		if _, ok := all[name]; !ok {
-			return nil, fmt.Errorf("--system-option %s: there is no such option. The options and their defaults are:\n%s",
-				name, strings.TrimRight(OptionHelp(info), "\n"))
-		}
-	}
-	return all, nil
+	return nil
 }
 
 // OptionHelp lists a system's options with their defaults, one per line.

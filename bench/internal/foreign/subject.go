@@ -93,8 +93,13 @@ func (s *subject) Check(ctx context.Context, site *host.Site) (err error) {
 	q.Cluster = system.Cluster{
 		Running: s.run.Running, Namespace: "paxbench-" + strings.ToLower(rand.Text()[:12]), Options: s.config.Options,
 		StaleReads: s.run.Load.Reads > 0 && s.run.Load.ReadMode == load.ReadStale,
+		Bytes:      int64(s.run.Load.Keys) * int64(load.KeySize+s.run.Load.Values.Sizes.Max()),
+		Keys:       s.run.Load.Keys, Generators: max(s.run.Generators, len(site.Load)),
 	}
 	if s.setup, err = ask[Setup](ctx, c.local, "Setup", *q, reachLimit); err != nil {
+		return err
+	}
+	if err := readOptions(s.setup); err != nil {
 		return err
 	}
 	s.site, q.System, q.Cluster.Options = site, s.setup.System, s.setup.Options
@@ -124,18 +129,9 @@ func checkLoad(l *load.Config) error {
 func (s *subject) Start(ctx context.Context, site *host.Site) (err error) {
 	c, setup := &s.cluster, s.setup
 	if s.run.Running {
-		for _, addr := range s.config.Targets {
-			c.question.Cluster.Nodes = append(c.question.Cluster.Nodes, []string{addr})
-		}
-		s.run.Nodes = len(s.config.Targets)
-		s.run.Log("the load's keys go under %s, and are removed afterwards", c.question.Cluster.Namespace)
-		if err := s.prepare(ctx, reachLimit); err != nil {
-			// An attempt that timed out may have created the namespace, but no key. The usual cause is a wrong
-			// address, so a failure here is not worth a second error.
-			_, _ = ask[bool](context.WithoutCancel(ctx), c.remote, "Remove", c.question, prepareLimit)
+		if err := s.attach(ctx); err != nil {
 			return fmt.Errorf("--targets %s: %w", strings.Join(s.config.Targets, ","), err)
 		}
-		s.touched = true
 		return nil
 	}
 	defer s.run.Waiting(func() string { return setup.System + " to start" })()
@@ -180,14 +176,17 @@ func (s *subject) prepare(ctx context.Context, limit time.Duration) (err error) 
 	c := &s.cluster
 	for begun := time.Now(); ; {
 		s.description, err = ask[system.Description](ctx, c.remote, "Prepare", c.question, prepareLimit)
-		if err == nil {
-			return nil
+		if err == nil || errors.Is(err, system.ErrRefused) {
+			return err
 		}
 		if time.Since(begun) > limit || errors.Is(err, errAdapterExited) || runner.Pause(ctx, 4*pollPause) != nil {
-			return fmt.Errorf("%s is not serving after %s: %w", c.question.System,
-				time.Since(begun).Round(time.Second), err)
+			return s.notServing(begun, err)
 		}
 	}
+}
+
+func (s *subject) notServing(since time.Time, err error) error {
+	return fmt.Errorf("%s is not serving after %s: %w", s.setup.System, time.Since(since).Round(time.Second), err)
 }
 
 // converge waits until all nodes serve and have caught up.

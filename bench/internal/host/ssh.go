@@ -168,13 +168,16 @@ func (s *Site) startSSH(r *remote) (shell, error) {
 	if len(args) == 0 {
 		args = []string{"ssh"}
 	}
-	cmd := exec.Command(args[0], slices.Concat(args[1:], []string{"-T", "-o", "BatchMode=yes", r.name, "sh"})...)
+	// The run has a connection of its own. A shared one would end the user's other sessions with the run, or the run
+	// with them, and the user's port forwardings belong to those sessions.
+	cmd := exec.Command(args[0], slices.Concat(args[1:], []string{"-T", "-o", "BatchMode=yes", "-o", "ControlMaster=no",
+		"-o", "ControlPath=none", "-o", "ClearAllForwardings=yes", r.name, "sh"})...)
 	r.messages = &messages{to: os.Stderr}
 	cmd.Stderr = r.messages
-	cmd.WaitDelay = 100 * time.Millisecond // a ControlMaster process may keep standard error open
+	cmd.WaitDelay = 100 * time.Millisecond // the ssh for a jump host may keep standard error open
 	// Without a terminal, even the ssh for a jump host, which ignores BatchMode, fails instead of prompting.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	p, err := child.StartPiped(cmd, child.Single) // a ControlMaster and its ProxyCommand may outlive it
+	p, err := child.StartPiped(cmd, child.Single) // a jump host's ControlMaster may outlive it
 	if err != nil {
 		return shell{}, fmt.Errorf("%w; install OpenSSH's client, or name another ssh program", err)
 	}

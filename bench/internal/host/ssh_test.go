@@ -123,6 +123,33 @@ func TestSSHRefuses(t *testing.T) {
 	awaitClean(t, labHosts...)
 }
 
+// TestControlMaster checks that a site neither ends the user's other session to a host nor ends with it, although the
+// user's configuration shares connections.
+func TestControlMaster(t *testing.T) {
+	testlong.Only(t)
+	needNamespaces(t)
+	if !inLab(t, "--hosts", "1", "--load-hosts", "0") {
+		return
+	}
+	sh(t, `printf 'Host *\nControlMaster auto\nControlPath /run/lab/master\n' >>/run/lab/ssh_config`)
+	plan := Plan{Nodes: 1, Hosts: labHosts[:1], NoProbe: true}
+	first := open(t, plan)
+	if _, err := os.Stat("/run/lab/master"); err == nil {
+		t.Fatal("the site's connection is a master")
+	}
+	user := exec.CommandContext(t.Context(), "ssh", "h1", "cat")
+	defer must(user.StdinPipe()).Close()
+	check(user.Start())
+	eventually(t, func() string { return sh(t, "ssh -O check h1 2>/dev/null || echo no master") })
+	second := open(t, plan)
+	check(first.Close(false))
+	sh(t, "ssh -O exit h1") // this fails if the user's session has ended
+	_ = user.Wait()
+	if got := run(second.Nodes[0].Host, "echo alive", ""); got != "alive" {
+		t.Errorf("the site ended with the user's session: %s", got)
+	}
+}
+
 // TestLostHost checks that a site notices a host that dies or goes silent before that host's processes count as exited,
 // and that all hosts end up clean, even the one that cannot be reached.
 func TestLostHost(t *testing.T) {

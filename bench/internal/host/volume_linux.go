@@ -85,7 +85,7 @@ func attachImage(dir string, size int64) (*os.File, error) {
 	}
 	control, err := os.OpenFile("/dev/loop-control", os.O_RDWR, 0)
 	if err != nil {
-		return nil, fmt.Errorf("%w; disk faults need loop devices: run 'modprobe loop', or use a privileged container", err)
+		return nil, loopError(err)
 	}
 	defer control.Close()
 	// Direct I/O avoids caching every page twice. The kernel ignores the flag if the image does not support it.
@@ -94,7 +94,7 @@ func attachImage(dir string, size int64) (*os.File, error) {
 	for tries := 0; ; tries++ {
 		n, err := unix.IoctlRetInt(int(control.Fd()), unix.LOOP_CTL_GET_FREE)
 		if err != nil {
-			return nil, fmt.Errorf("find a free loop device: %w", err)
+			return nil, loopError(fmt.Errorf("find a free loop device: %w", err))
 		}
 		device, err := os.OpenFile(fmt.Sprintf("/dev/loop%d", n), os.O_RDWR, 0)
 		if err == nil {
@@ -105,10 +105,20 @@ func attachImage(dir string, size int64) (*os.File, error) {
 		}
 		// Another process may have taken the device first, or may still be releasing it.
 		if !errors.Is(err, unix.EBUSY) && !errors.Is(err, unix.ENXIO) || tries == 1000 {
-			return nil, fmt.Errorf("attach /dev/loop%d, which needs Linux 5.8 or later: %w", n, err)
+			return nil, loopError(fmt.Errorf("attach /dev/loop%d: %w", n, err))
 		}
 		time.Sleep(time.Millisecond)
 	}
+}
+
+// loopError adds the cause and the remedy to a failure to get a loop device.
+func loopError(err error) error {
+	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOTTY) {
+		return fmt.Errorf("%w; disk faults need Linux 5.8 or later", err)
+	}
+	// A container has only the device files that existed when it started, even if it is privileged.
+	return fmt.Errorf("%w; disk faults need a loop device, and none is available here: run 'modprobe loop', and start "+
+		"a container with --privileged -v /dev:/dev", err)
 }
 
 func (v *volume) mount() error {

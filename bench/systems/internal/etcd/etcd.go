@@ -2,13 +2,11 @@
 package etcd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -20,6 +18,7 @@ import (
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/paxbench/paxbench/bench/system"
+	"github.com/paxbench/paxbench/bench/systems/internal/login"
 )
 
 // install builds the server in a temporary module. "go install" refuses it, because its go.mod has replace directives.
@@ -43,13 +42,14 @@ const (
 type System struct{}
 
 func (System) Info() system.Info {
-	return system.Info{Name: "etcd", Ports: 2, Options: []system.Option{
+	return system.Info{Name: "etcd", Ports: 2, Options: append([]system.Option{
 		{Name: "fsync", Default: "always", Server: true, Check: system.OneOf("always", "never"),
 			Help: "always, or never for --unsafe-no-fsync"},
 		{Name: "election-timeout", Default: "1s", Server: true, Check: system.CheckDuration,
 			Help: "etcd's --election-timeout; the heartbeat interval is a tenth of it"},
 		system.Routing,
-	}}
+	}, login.Options(login.Prefix, system.Option{Name: "quota", Running: true, Check: login.CheckSize,
+		Help: "the nodes' --quota-backend-bytes, if they do not report it"})...)}
 }
 
 func (System) Find() ([]string, error) {
@@ -85,36 +85,83 @@ func (System) Command(c system.Cluster, n system.Node) (system.Command, error) {
 	}}, nil
 }
 
-func connect(addrs []string) (*clientv3.Client, error) {
-	return clientv3.New(clientv3.Config{
+func connect(ctx context.Context, c system.Cluster, addrs ...string) (*clientv3.Client, error) {
+	secure, err := login.Config(c)
+	if err != nil {
+		return nil, err
+	}
+	config := clientv3.Config{
 		Endpoints: addrs, Logger: zap.NewNop(), DialKeepAliveTime: keepAlive, DialKeepAliveTimeout: keepAliveTimeout,
+		TLS: secure, Username: c.Options["user"], Password: c.Options["password"],
 		DialOptions: []grpc.DialOption{grpc.WithNoProxy(), grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff:           backoff.Config{BaseDelay: reconnectPause, Multiplier: 1, MaxDelay: reconnectPause},
 			MinConnectTimeout: time.Second,
 		})},
-	})
+	}
+	if secure != nil && secure.ServerName != "" { // gRPC would otherwise replace the name with the address
+		config.DialOptions = append(config.DialOptions, grpc.WithAuthority(secure.ServerName))
+	}
+	if deadline, ok := ctx.Deadline(); ok { // New logs in, and takes no context for that
+		config.DialTimeout = max(time.Until(deadline), 1)
+	}
+	conn, err := clientv3.New(config)
+	return conn, explain(c, err)
 }
 
-// status asks any of the given nodes. Unlike clientv3.Client.Status, it fails at once if they are all down.
-func status(ctx context.Context, addrs []string) (*etcdserverpb.StatusResponse, error) {
-	conn, err := connect(addrs)
+// explain adds the remedy to an error about the login.
+func explain(c system.Cluster, err error) error {
+	switch err := rpctypes.Error(err); err {
+	case rpctypes.ErrUserEmpty, rpctypes.ErrAuthFailed:
+		return login.Denied(c, err, "")
+	case rpctypes.ErrPermissionDenied:
+		return system.Refusef("%w; the user must be allowed to read the nodes' status, and to read and write under %s; "+
+			"--system-option prefix=/PATH moves the keys", err, prefix(c))
+	}
+	return err
+}
+
+// statusOf asks any of a client's nodes. Unlike clientv3.Client.Status, it fails at once if they are all down.
+func statusOf(ctx context.Context, conn *clientv3.Client) (*etcdserverpb.StatusResponse, error) {
+	return etcdserverpb.NewMaintenanceClient(conn.ActiveConnection()).Status(ctx, &etcdserverpb.StatusRequest{})
+}
+
+func status(ctx context.Context, c system.Cluster, addrs ...string) (*etcdserverpb.StatusResponse, error) {
+	conn, err := connect(ctx, c, addrs...)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close()
-	return etcdserverpb.NewMaintenanceClient(conn.ActiveConnection()).Status(ctx, &etcdserverpb.StatusRequest{})
+	s, err := statusOf(ctx, conn)
+	return s, explain(c, err)
 }
 
-func (System) Prepare(ctx context.Context, c system.Cluster) (system.Description, error) {
-	s, err := status(ctx, c.Addrs(0))
+func (System) Identify(ctx context.Context, c system.Cluster, index int) (string, error) {
+	try, cancel := context.WithTimeout(ctx, login.TryLimit)
+	defer cancel()
+	s, err := status(try, c, c.Nodes[index][0])
+	if err != nil {
+		return "", login.Diagnose(ctx, c, c.Nodes[index][0], err)
+	}
+	return fmt.Sprintf("cluster ID %x", s.Header.ClusterId), nil
+}
+
+func (e System) Prepare(ctx context.Context, c system.Cluster) (system.Description, error) {
+	s, err := status(ctx, c, c.Addrs(0)...)
 	if err != nil {
 		return system.Description{}, err
 	}
 	if s.Leader == 0 {
 		return system.Description{}, rpctypes.ErrNoLeader
 	}
-	if err := checkSpace(s); err != nil && c.Running {
-		return system.Description{}, err
+	if c.Running { // one write shows that there is space, and that the user may write
+		cl, err := e.Dial(ctx, c, 0)
+		if err != nil {
+			return system.Description{}, err
+		}
+		defer cl.Close()
+		if err := cl.Put(ctx, "probe", nil); err != nil {
+			return system.Description{}, explain(c, err)
+		}
 	}
 	d := system.Description{Version: s.Version, Linearizable: true}
 	if !c.Running {
@@ -140,17 +187,17 @@ func (System) Prepare(ctx context.Context, c system.Cluster) (system.Description
 }
 
 func (System) Status(ctx context.Context, c system.Cluster, index int) (system.Status, error) {
-	s, err := status(ctx, c.Addrs(index)[:1])
+	s, err := status(ctx, c, c.Nodes[index][0])
 	if err != nil {
 		return system.Status{}, err
 	}
 	return system.Status{Leader: s.Leader == s.Header.MemberId, Applied: s.RaftAppliedIndex}, nil
 }
 
-func prefix(c system.Cluster) string { return "/" + c.Namespace + "/" }
+func prefix(c system.Cluster) string { return login.Root(c) + "/" }
 
 func (System) Remove(ctx context.Context, c system.Cluster) error {
-	conn, err := connect(c.Addrs(0))
+	conn, err := connect(ctx, c, c.Addrs(0)...)
 	if err != nil {
 		return err
 	}
@@ -160,28 +207,32 @@ func (System) Remove(ctx context.Context, c system.Cluster) error {
 }
 
 func (System) Dial(ctx context.Context, c system.Cluster, first int) (system.Client, error) {
-	conn, err := connect(c.Addrs(first))
+	conn, err := connect(ctx, c, c.Addrs(first)...)
 	if err != nil {
 		return nil, err
 	}
-	cl := &client{all: conn, first: conn, prefix: prefix(c), guarded: c.Running}
+	cl := &client{all: conn, first: conn, prefix: prefix(c)}
 	if c.ToLeader() {
-		if cl.first, err = connect(c.Addrs(first)[:1]); err != nil {
+		if cl.first, err = connect(ctx, c, c.Nodes[first][0]); err != nil {
 			return nil, errors.Join(err, conn.Close())
 		}
 	}
 	// gRPC connects on first use.
-	if _, err := cl.first.Get(ctx, cl.prefix+"probe", clientv3.WithSerializable()); err != nil {
-		return nil, errors.Join(err, cl.Close())
+	if _, err = cl.first.Get(ctx, cl.prefix+"probe", clientv3.WithSerializable()); err == nil && c.Running {
+		cl.guard, err = openGuard(ctx, c)
+	}
+	if err != nil {
+		cl.Close()
+		return nil, explain(c, err)
 	}
 	return cl, nil
 }
 
 type client struct {
-	all     *clientv3.Client // uses all nodes in turn
-	first   *clientv3.Client // uses only the leader; it is the same as all with stock routing
-	prefix  string
-	guarded bool // see admit
+	all    *clientv3.Client // uses all nodes in turn
+	first  *clientv3.Client // uses only the leader; it is the same as all with stock routing
+	prefix string
+	guard  *guard // nil unless the cluster is running
 }
 
 // conn returns the connection for a request. Without its leader, the client behaves like the stock client.
@@ -195,54 +246,24 @@ func (c *client) conn() *clientv3.Client {
 	return c.all
 }
 
-// Every write adds a revision to the database, and a cluster that exceeds its quota refuses the writes of all its users
-// until an operator steps in. The load therefore stops writing to a running cluster well before that.
-const (
-	quotaDefault = 2 << 30 // for servers before 3.6, which do not report their quota
-	spaceShare   = 0.7
-	checkEvery   = 2 << 20 // bytes written
-	revisionSize = 256     // a generous estimate of a revision's size without its value
-)
-
-// space is shared by all clients of the process.
-var space struct {
-	written atomic.Int64
-	full    atomic.Pointer[error]
-}
-
-func checkSpace(s *etcdserverpb.StatusResponse) error {
-	if quota := cmp.Or(max(s.DbSizeQuota, 0), quotaDefault); float64(s.DbSize) > spaceShare*float64(quota) {
-		return fmt.Errorf("the database exceeds %.0f%% of its quota of %d MiB; run etcdctl compact and etcdctl defrag",
-			100*spaceShare, quota>>20)
-	}
-	return nil
-}
-
-// admit returns an error if the database is too full for a write of the given size.
-func (c *client) admit(ctx context.Context, size int64) error {
-	if total := space.written.Add(size); total/checkEvery != (total-size)/checkEvery && space.full.Load() == nil {
-		s, err := etcdserverpb.NewMaintenanceClient(c.all.ActiveConnection()).Status(ctx, &etcdserverpb.StatusRequest{})
-		if err != nil {
-			return err
-		}
-		if err := checkSpace(s); err != nil {
-			space.full.Store(&err)
-		}
-	}
-	if err := space.full.Load(); err != nil {
-		return *err
-	}
-	return nil
-}
-
 // Put relies on the library, which repeats a write only if it was never sent. WithRequireLeader makes a node without
 // a leader refuse the request instead of holding it.
 func (c *client) Put(ctx context.Context, key string, value []byte) error {
-	if c.guarded {
-		if err := c.admit(ctx, int64(len(value))+revisionSize); err != nil {
-			return system.NotExecuted(err)
-		}
+	if c.guard == nil {
+		return c.put(ctx, key, value)
 	}
+	cost := cost(c.prefix+key, value)
+	if err := c.guard.admit(ctx, cost); err != nil {
+		return system.NotExecuted(err)
+	}
+	err := c.put(ctx, key, value)
+	if err == nil || errors.Is(err, system.ErrNotExecuted) {
+		c.guard.end(cost)
+	}
+	return err
+}
+
+func (c *client) put(ctx context.Context, key string, value []byte) error {
 	_, err := c.conn().Put(clientv3.WithRequireLeader(ctx), c.prefix+key, string(value))
 	switch err {
 	case rpctypes.ErrNoLeader, rpctypes.ErrTooManyRequests, rpctypes.ErrRequestTooLarge:
@@ -266,6 +287,9 @@ func (c *client) Get(ctx context.Context, key string, stale bool) ([]byte, error
 }
 
 func (c *client) Close() error {
+	if c.guard != nil {
+		c.guard.release()
+	}
 	if c.first != c.all {
 		defer c.first.Close()
 	}

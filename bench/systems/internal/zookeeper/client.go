@@ -2,6 +2,7 @@ package zookeeper
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +14,7 @@ import (
 	"github.com/go-zookeeper/zk"
 
 	"github.com/paxbench/paxbench/bench/system"
+	"github.com/paxbench/paxbench/bench/systems/internal/login"
 )
 
 const (
@@ -24,20 +26,33 @@ const (
 	anyVersion     = -1
 )
 
-var openACL = zk.WorldACL(zk.PermAll)
+// errLoginEnforced is all that the library says when a server with enforce.auth closes a session without a login.
+const errLoginEnforced = "unknown error: -124"
 
 var errNoSession = errors.New("zk: not connected")
 
 type client struct {
 	conn   *zk.Conn
+	secure *tls.Config // nil without TLS
+	acl    []zk.ACL
 	root   string
 	exists *sync.Map
 }
 
 func (s *System) connect(ctx context.Context, c system.Cluster, first int) (*client, error) {
+	secure, err := login.Config(c)
+	if err != nil {
+		return nil, err
+	}
+	dialer := func(_, addr string, timeout time.Duration) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
+		defer cancel()
+		conn, err := dial(ctx, secure, addr)
+		return &handshakeConn{Conn: conn}, err
+	}
 	addrs := c.Addrs(first)
 	conn, events, err := zk.Connect(addrs, sessionTimeout, zk.WithHostProvider(&rotation{addrs: addrs}),
-		zk.WithDialer(dial), zk.WithLogger(log.New(io.Discard, "", 0)))
+		zk.WithDialer(dialer), zk.WithLogger(log.New(io.Discard, "", 0)))
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +64,19 @@ func (s *System) connect(ctx context.Context, c system.Cluster, first int) (*cli
 			return nil, fmt.Errorf("no server granted a session: %w", ctx.Err())
 		}
 	}
-	return &client{conn, "/" + c.Namespace, &s.exists}, nil
+	cl := &client{conn, secure, zk.WorldACL(zk.PermAll), login.Root(c), &s.exists}
+	if user := c.Options["user"]; user != "" {
+		cl.acl = zk.AuthACL(zk.PermAll)
+		_, err := await(ctx, func() (any, error) { return nil, conn.AddAuth("digest", []byte(user+":"+c.Options["password"])) })
+		if errors.Is(err, zk.ErrAuthFailed) {
+			err = login.Denied(c, err, "")
+		}
+		if err != nil {
+			go conn.Close()
+			return nil, err
+		}
+	}
+	return cl, nil
 }
 
 // rotation is a zk.HostProvider that tries the servers in order, and pauses after each round of failures.
@@ -72,9 +99,11 @@ func (r *rotation) Next() (addr string, retryStart bool) {
 	return addr, false
 }
 
-func dial(network, addr string, timeout time.Duration) (net.Conn, error) {
-	conn, err := net.DialTimeout(network, addr, timeout)
-	return &handshakeConn{Conn: conn}, err
+func dial(ctx context.Context, secure *tls.Config, addr string) (net.Conn, error) {
+	if secure != nil {
+		return (&tls.Dialer{Config: secure}).DialContext(ctx, "tcp", addr)
+	}
+	return new(net.Dialer).DialContext(ctx, "tcp", addr)
 }
 
 // handshakeConn shortens the first read deadline, which covers the handshake. The library would wait there for almost
@@ -125,7 +154,7 @@ func (c *client) Put(ctx context.Context, key string, value []byte) error {
 				return nil, err
 			}
 		}
-		_, err := c.conn.Create(path, value, 0, openACL)
+		_, err := c.conn.Create(path, value, 0, c.acl)
 		if errors.Is(err, zk.ErrNodeExists) {
 			err = set()
 		}

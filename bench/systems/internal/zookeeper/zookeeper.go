@@ -4,6 +4,7 @@ package zookeeper
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +22,8 @@ import (
 	"github.com/go-zookeeper/zk"
 
 	"github.com/paxbench/paxbench/bench/system"
+	"github.com/paxbench/paxbench/bench/systems/internal/login"
+	"github.com/paxbench/paxbench/internal/units"
 )
 
 // The indexes of a node's addresses.
@@ -43,14 +47,15 @@ type System struct {
 }
 
 func (*System) Info() system.Info {
-	return system.Info{Name: "zookeeper", Ports: 3, Options: []system.Option{
+	return system.Info{Name: "zookeeper", Ports: 3, Options: append([]system.Option{
 		{Name: "fsync", Default: "always", Server: true, Check: system.OneOf("always", "never"),
 			Help: "always, or never for forceSync=no"},
 		{Name: "election-timeout", Default: electionDefault.String(), Server: true, Check: system.CheckDuration,
 			Help: "how long a node waits for a silent peer; tickTime is a fifth of it"},
 		{Name: "tick-time", Server: true, Check: system.CheckDuration, Help: "tickTime, in place of election-timeout"},
 		system.Routing,
-	}}
+	}, login.Options(login.Prefix, system.Option{Name: "data-limit", Default: "64MiB", Running: true,
+		Check: login.CheckSize, Help: "how much of the servers' heap the load's znodes may take"})...)}
 }
 
 func tickTime(c system.Cluster) time.Duration {
@@ -109,8 +114,8 @@ func (*System) Command(c system.Cluster, n system.Node) (system.Command, error) 
 }
 
 // srvr returns the fields of the answer to the four-letter command srvr, which servers allow by default.
-func srvr(ctx context.Context, addr string) (map[string]string, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+func srvr(ctx context.Context, secure *tls.Config, addr string) (map[string]string, error) {
+	conn, err := dial(ctx, secure, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -132,7 +137,7 @@ func srvr(ctx context.Context, addr string) (map[string]string, error) {
 }
 
 func (*System) Status(ctx context.Context, c system.Cluster, index int) (system.Status, error) {
-	fields, err := srvr(ctx, c.Nodes[index][clientPort])
+	fields, err := srvr(ctx, nil, c.Nodes[index][clientPort])
 	if err != nil {
 		return system.Status{}, err
 	}
@@ -145,19 +150,68 @@ func (*System) Status(ctx context.Context, c system.Cluster, index int) (system.
 	return system.Status{Leader: leads, Applied: zxid}, err
 }
 
+// Identify names an ensemble by its servers' numbers and ports, because ZooKeeper has no ID for it, and the servers may
+// know each other under different host names.
+func (s *System) Identify(ctx context.Context, c system.Cluster, index int) (string, error) {
+	c.Nodes = c.Nodes[index:][:1]
+	try, cancel := context.WithTimeout(ctx, login.TryLimit)
+	defer cancel()
+	cl, err := s.connect(try, c, 0)
+	if err != nil {
+		return "", login.Diagnose(ctx, c, c.Nodes[0][0], err)
+	}
+	defer cl.Close()
+	config, err := await(ctx, func() ([]byte, error) {
+		config, _, err := cl.conn.Get("/zookeeper/config")
+		return config, err
+	})
+	if err != nil {
+		return "", nil // old servers do not have it, and others may hide it
+	}
+	var servers []string
+	for _, m := range serverLine.FindAllStringSubmatch(string(config), -1) {
+		servers = append(servers, m[1]+m[2])
+	}
+	if servers == nil {
+		return "standalone server " + c.Nodes[0][0], nil
+	}
+	slices.Sort(servers)
+	return "servers " + strings.Join(servers, " "), nil
+}
+
+var serverLine = regexp.MustCompile(`(?m)^server\.(\d+)=[^;\n]*(:\d+:\d+):[a-z]`)
+
+// znodeOverhead is a generous estimate of the heap that a znode takes besides its name and data.
+const znodeOverhead = 400
+
 func (s *System) Prepare(ctx context.Context, c system.Cluster) (system.Description, error) {
+	// A server keeps all znodes in its heap, and exits when that is full. Clients cannot ask how large it is.
+	limit, _ := units.ParseBytes(c.Options["data-limit"])
+	if need := c.Bytes + znodeOverhead*int64(c.Keys); c.Running && need > limit {
+		return system.Description{}, system.Refusef("the load's znodes may take %d MiB of each server's heap; lower "+
+			"--keys or --value-size, or raise --system-option data-limit if the servers have room", need>>20+1)
+	}
 	cl, err := s.connect(ctx, c, 0)
 	if err != nil {
 		return system.Description{}, err
 	}
 	defer cl.Close()
-	_, err = await(ctx, func() (string, error) { return cl.conn.Create(cl.root, nil, 0, openACL) })
-	if err != nil && !errors.Is(err, zk.ErrNodeExists) {
+	_, err = await(ctx, func() (string, error) { return cl.conn.Create(cl.root, nil, 0, cl.acl) })
+	switch {
+	case errors.Is(err, zk.ErrNoNode):
+		return system.Description{}, system.Refusef("--system-option prefix: %s does not exist", path.Dir(cl.root))
+	case errors.Is(err, zk.ErrNoAuth):
+		// A server accepts any password, and only then finds that it gives no rights.
+		return system.Description{}, fmt.Errorf("%w; the load must be allowed to create %s, and --system-option "+
+			"prefix=/PATH moves it", login.Denied(c, err, ""), cl.root)
+	case err != nil && err.Error() == errLoginEnforced:
+		return system.Description{}, login.Denied(c, err, "; SASL is not supported")
+	case err != nil && !errors.Is(err, zk.ErrNodeExists):
 		return system.Description{}, err
 	}
 	// A leader answers sync without asking a quorum, so one that has been replaced may return stale values.
 	d := system.Description{Linearizable: false}
-	if fields, err := srvr(ctx, cl.conn.Server()); err == nil {
+	if fields, err := srvr(ctx, cl.secure, cl.conn.Server()); err == nil {
 		d.Version, _, _ = strings.Cut(fields["Zookeeper version"], "-")
 	}
 	if !c.Running {

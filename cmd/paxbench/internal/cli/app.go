@@ -221,6 +221,9 @@ func ExplainFlagError(err error) error {
 		return err
 	}
 	f := invalid.GetFlag()
+	if errors.Is(err, errLoginInAddress) {
+		return fmt.Errorf("--%s: %w", f.Name, errLoginInAddress)
+	}
 	// Some parsers start their errors with the flag and the value. Don't print those twice.
 	text := strings.TrimPrefix(invalid.Unwrap().Error(), "--")
 	text = strings.TrimPrefix(text, fmt.Sprintf("%s %q: ", f.Name, invalid.GetValue()))

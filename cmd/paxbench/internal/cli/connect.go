@@ -2,6 +2,7 @@ package cli
 
 import (
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"math"
 	"strconv"
@@ -20,7 +21,7 @@ const Connection = "Connection"
 // ClusterSettings returns the settings that identify a running cluster.
 func ClusterSettings(targets *[]string, id *uint64, tls *string) setting.Table {
 	return setting.In(Connection, setting.Table{
-		{Name: "targets", Value: setting.Parsed(targets, ListOf(math.MaxInt, parseTarget)), Kind: "addresses",
+		{Name: "targets", Value: setting.Parsed(targets, parseTargets), Kind: "addresses",
 			List:  true,
 			Usage: "nodes to contact: host:port,host:port,...; one reachable node is enough"},
 		{Name: "cluster-id", Value: setting.Parsed(id, ParseClusterID), Kind: "id", Usage: "ID of the cluster"},
@@ -77,6 +78,16 @@ func ParseClusterID(text string) (uint64, error) {
 		return 0, fmt.Errorf("a cluster ID is a whole number other than 0, as in 7 or 0x1f")
 	}
 	return id, nil
+}
+
+// errLoginInAddress must not be printed with the flag's value.
+var errLoginInAddress = errors.New(setting.LoginInAddress)
+
+func parseTargets(text string) ([]string, error) {
+	if strings.Contains(text, "@") {
+		return nil, errLoginInAddress
+	}
+	return ListOf(math.MaxInt, parseTarget)(text)
 }
 
 func parseTarget(addr string) (string, error) {

@@ -136,7 +136,7 @@ func (v *Value) Replace(text string) (err error) {
 		err = v.parse(text)
 	default:
 		if err = p.Set(text); err == nil && p.Repeated {
-			v.texts = append(v.texts, text)
+			v.texts = append(v.texts, setting.HideSecret(text)) // texts are printed and recorded
 		} else if err == nil {
 			v.texts = []string{text}
 		}

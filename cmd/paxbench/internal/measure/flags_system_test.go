@@ -106,6 +106,39 @@ func TestReplayTrustsNoNames(t *testing.T) {
 	}
 }
 
+// TestSecrets checks that a secret in an option or an address reaches no record, argument or error, and that a replay
+// asks for it again.
+func TestSecrets(t *testing.T) {
+	const secret = "made-up"
+	fs, c, err := parseSettings([]string{"--system=etcd", "--system-option=api-token=" + secret}, false)
+	if err != nil || c.SystemOptions["api-token"] != secret {
+		t.Fatal(err)
+	}
+	r := &result.Result{Seed: 3, Config: c.Recorded()}
+	args, _, _ := replayArgs(r, fs)
+	_, again, err := parseSettings(args, false)
+	if err == nil {
+		err = again.Validate()
+	}
+	if !strings.Contains(fmt.Sprint(err), "api-token-file=FILE") {
+		t.Errorf("replay: %v", err)
+	}
+	shown := fmt.Sprint(r.Config, settingArgs(fs), err)
+	for _, addr := range []string{secret + "@h:1", "nats://ann:" + secret + "@h:1", "ann:" + secret + ",x=@h:1"} {
+		c.Cluster, c.Targets = bench.Remote, []string{addr}
+		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+		cli.Add(flags, cli.ClusterSettings(new([]string), new(uint64), new(string)))
+		for _, err := range []error{c.Validate(), cli.ExplainFlagError(flags.Set("targets", addr))} {
+			if shown += fmt.Sprint(err); !strings.Contains(fmt.Sprint(err), "cannot hold a login") {
+				t.Errorf("%s: %v", addr, err)
+			}
+		}
+	}
+	if strings.Contains(shown, secret) {
+		t.Error(shown)
+	}
+}
+
 // TestListsAreOverridden checks that a list in --a or --vary replaces the shared one, although a repeated flag adds to it.
 func TestListsAreOverridden(t *testing.T) {
 	t.Chdir(t.TempDir())

@@ -30,7 +30,8 @@ No other client should write the load's keys (k00000000, k00000001, ...) during 
 those writes as duplicates.
 
 With --system, --targets lists the client addresses of that system's nodes, and --cluster-id is not needed. The load
-then uses keys of its own, and removes them afterwards.`,
+then uses keys of its own, and removes them afterwards. --system-option sets up TLS and a login: tls-ca, tls-cert,
+tls-key, tls-server-name, user and password-file.`,
 		Example: `  paxbench load --targets 127.0.0.1:7001 --cluster-id 7
   paxbench load --targets 127.0.0.1:7001,127.0.0.1:7002 --cluster-id 7 --duration 1m -o load.json
   paxbench load --system etcd --targets 127.0.0.1:2379`,
@@ -55,8 +56,8 @@ then uses keys of its own, and removes them afterwards.`,
 			return cli.Usagef("load needs --targets: nodes of the cluster, host:port,host:port,...")
 		}
 		if isForeign(c.System) && c.TLS != "" {
-			return cli.Usagef("--tls cannot be used with --system %s: the certificate is for paxbench's own engine",
-				c.System)
+			return cli.Usagef("--tls cannot be used with --system %s: the certificate is for paxbench's own engine; "+
+				"give --system-option tls-ca=FILE, tls-cert=FILE and tls-key=FILE", c.System)
 		}
 		return a.measure(c)
 	})

@@ -1,0 +1,18 @@
+package setting
+
+import "regexp"
+
+// Redacted replaces a secret in everything that is printed or recorded.
+const Redacted = "REDACTED"
+
+var secretOption = regexp.MustCompile(`(?is)^([^=]*(password|passwd|token|secret)=).+`)
+
+// HideSecret returns an option of the form name=value, with Redacted for the value if the name is that of a secret.
+func HideSecret(option string) string { return secretOption.ReplaceAllString(option, "${1}"+Redacted) }
+
+// IsSecret reports whether the option with this name holds a secret.
+func IsSecret(name string) bool { return secretOption.MatchString(name + "=x") }
+
+// LoginInAddress is the remedy for an address that contains "@". The error must not repeat the address.
+const LoginInAddress = "an address cannot hold a login, because reports show it; for another system, give " +
+	"--system-option user=NAME and password-file=FILE, or token-file=FILE"
