@@ -177,7 +177,6 @@ func (n *Node) newRelay() *forward.Relay {
 // relayHost implements forward.Host.
 type relayHost struct{ runner }
 
-func (h relayHost) Now() int64                               { return h.n.nanotime() }
 func (h relayHost) Send(to wire.NodeID, f *wire.Buffer) bool { return h.n.net.Send(to, f) }
 func (h relayHost) Leader(g wire.GroupID) wire.NodeID        { return h.n.Group(g).loop.Leader() }
 

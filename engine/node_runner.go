@@ -6,6 +6,7 @@ import "time"
 // it leaves both to the driver. It implements forward.Runner.
 type runner struct{ n *Node }
 
+func (r runner) Now() int64                { return r.n.nanotime() }
 func (r runner) Stopping() <-chan struct{} { return r.n.stopping }
 
 func (r runner) Go(fn func()) bool {

@@ -254,3 +254,21 @@ func TestBlocksSurviveLeaderChanges(t *testing.T) {
 		t.Fatalf("session in the state: %+v, acknowledged %d with sum %d", r, count, sum)
 	}
 }
+
+// BenchmarkFewConnections measures three nodes with real logs, and clients that make one call at a time each. The ideal
+// is one slot for each round of all clients.
+func BenchmarkFewConnections(b *testing.B) {
+	for _, n := range []int{1, 2, 8, 16, 64} {
+		b.Run(fmt.Sprintf("clients=%d", n), func(b *testing.B) {
+			c := newClusterWith(b, 3, true, func(c *engine.Config) { c.SegmentBytes, c.SnapshotBytes = 0, 0 })
+			clients := make([]*client.Client, n)
+			for i := range clients {
+				clients[i] = c.dial()
+			}
+			g := c.Nodes[c.leader()].Group(1)
+			before := g.Metrics().Slots
+			client.RunCallers(b, clients)
+			b.ReportMetric(float64(g.Metrics().Slots-before)/float64(b.N), "slots/op")
+		})
+	}
+}

@@ -26,3 +26,6 @@ func (c *Config) Pipe() net.Listener {
 	c.dialer, c.Addrs = p, []string{l.Addr().String()}
 	return l
 }
+
+// RunCallers makes b.N calls, one at a time on each client.
+var RunCallers = runCallers

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -151,4 +152,37 @@ func TestRelayCompletesOnce(t *testing.T) {
 			}
 		})
 	}
+}
+
+// slowNode takes a millisecond to commit a block.
+type slowNode struct{ *node }
+
+func (n slowNode) Propose(block []byte, wait time.Duration, done api.Completion) (wire.Status, bool) {
+	time.Sleep(time.Millisecond)
+	return n.node.Propose(block, wait, done)
+}
+
+// TestReturningCallersShareABlock counts the blocks of callers that call again at once. If a block did not wait for
+// them, they would take turns in two blocks. They stop at different times, which must not hold up the others.
+func TestReturningCallersShareABlock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const callers, calls = 8, 100
+		n := slowNode{&node{}}
+		s := NewSession(n, request.NewTracker(nil, 1<<20))
+		var all sync.WaitGroup
+		for i := range callers {
+			all.Go(func() {
+				for range calls + i {
+					time.Sleep(time.Duration(i+1) * 20 * time.Microsecond)
+					if _, err := s.Do(t.Context(), []byte("x")); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		}
+		all.Wait()
+		if len(n.attempts) > calls+2*callers {
+			t.Errorf("%d callers made %d calls each in %d blocks", callers, calls, len(n.attempts))
+		}
+	})
 }

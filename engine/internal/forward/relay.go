@@ -18,6 +18,7 @@ import (
 // Runner runs background work. This package starts goroutines and blocks only through it, so that the simulator can
 // run the same code deterministically.
 type Runner interface {
+	Now() int64 // nanoseconds from any origin
 	// Go runs fn in the background. It returns false without running fn if the node is stopping.
 	Go(fn func()) bool
 	// Wait receives from a or b, and returns that channel. If limit is not 0, it returns nil after that long.
@@ -29,7 +30,6 @@ type Runner interface {
 // Host is the interface that a Relay needs from its node. Only Wait may block.
 type Host interface {
 	Runner
-	Now() int64 // nanoseconds from any origin
 	// Send sends a frame to a peer and takes over the reference to it. It returns false if it dropped the frame.
 	Send(to wire.NodeID, f *wire.Buffer) bool
 	// Leader returns the leader of a group, or 0.

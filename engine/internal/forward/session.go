@@ -11,6 +11,7 @@ import (
 
 	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/engine/api"
+	"github.com/paxbench/paxbench/engine/internal/linger"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
@@ -59,8 +60,10 @@ type Session struct {
 
 	mu      sync.Mutex
 	queue   []*call
-	running bool  // the goroutine that runs run is active
-	cause   error // why the commands are waiting, or nil
+	running bool           // the goroutine that runs run is active
+	cause   error          // why the commands are waiting, or nil
+	linger  linger.Tracker // all callers count as one client
+	arrived chan struct{}  // capacity 1; signals that the last awaited caller has returned
 
 	// The remaining fields belong to that goroutine.
 	id      wire.SessionID // 0 if no session is open
@@ -103,7 +106,7 @@ func (p *reply) InProcess() {}
 // NewSession returns a Session. It opens a client session when it has its first command.
 func NewSession(g Group, t *request.Tracker) *Session {
 	return &Session{group: g, requests: t, wait: waitMin, portion: batching.NewPortion(wire.SessionReplyBytesMax / 4),
-		reply: newReply()}
+		reply: newReply(), arrived: make(chan struct{}, 1)}
 }
 
 // Do implements engine.Group.Do.
@@ -126,6 +129,11 @@ func (s *Session) Do(ctx context.Context, cmd []byte) ([]byte, error) {
 		return nil, api.ErrClosed
 	}
 	s.running, s.queue = true, append(s.queue, c)
+	now := s.group.Now()
+	last := s.linger.Awaited(now) == 1
+	if s.linger.Arrived(0, now); last && len(s.arrived) == 0 {
+		s.arrived <- struct{}{}
+	}
 	s.mu.Unlock()
 	if s.group.Wait(0, c.done, ctx.Done()) == c.done {
 		return c.result, c.err
@@ -163,9 +171,23 @@ func (s *Session) run() {
 		}
 		if err == nil {
 			pause = backoff{}
+			s.awaitCallers()
 			s.execute()
 		} else if err = s.retry(err, &pause); err != nil {
 			s.failQueued(err)
+		}
+	}
+}
+
+// awaitCallers lets the callers of the last block join the next one.
+func (s *Session) awaitCallers() {
+	for {
+		s.mu.Lock()
+		now := s.group.Now()
+		awaited, limit := s.linger.Awaited(now), time.Duration(s.linger.Deadline()-now)
+		s.mu.Unlock()
+		if awaited == 0 || s.group.Wait(limit, s.arrived, s.group.Stopping()) != s.arrived {
+			return
 		}
 	}
 }
@@ -243,6 +265,7 @@ func (s *Session) open() error {
 func (s *Session) take() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.linger.Sent(s.group.Now())
 	s.block, s.cause = wire.AppendBlockHeader(s.block[:0], 0, 0, 0, 0, 0), nil
 	n := 0
 	for most := min(len(s.queue), s.portion.Commands(), blockCommands); n < most; n++ {
@@ -276,9 +299,14 @@ func (s *Session) execute() {
 	}()
 	s.maybe = false
 	for pause := (backoff{}); s.awaited(); {
+		sent := s.group.Now()
 		err := s.attempt(s.block)
 		switch {
 		case err == nil || errors.Is(err, api.ErrResultLost):
+			s.mu.Lock()
+			now := s.group.Now()
+			s.linger.Replied(0, len(s.sent), now, now-sent)
+			s.mu.Unlock()
 			s.deliver(err)
 			return
 		case errors.Is(err, api.ErrSessionGone):

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"math"
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/commit"
@@ -57,11 +58,11 @@ func (l *Loop) put(e event) bool {
 	return ok
 }
 
-// putCommands is like put for an event with new commands. It does not wake a leader whose window is full, which could
-// only queue them. The vote that frees the window wakes it instead.
+// putCommands is like put for an event with new commands. It does not wake a leader that could only queue them, because
+// its window is full or it waits for more clients. The vote that frees the window, or the last client, wakes it instead.
 func (l *Loop) putCommands(e event) bool {
 	ok := l.mailbox.PutUrgent(e)
-	if !l.shared.windowFull.Load() {
+	if s := &l.shared.spareBlocks; s.Load() <= 0 || s.Dec() < 0 {
 		l.wake()
 	}
 	return ok
@@ -79,8 +80,8 @@ func (l *Loop) wake() {
 func (l *Loop) takeEvents() {
 	s := &l.shared
 	s.woken.Store(false)
-	if s.windowFull.Load() {
-		s.windowFull.Store(false)
+	if s.spareBlocks.Load() != 0 {
+		s.spareBlocks.Store(0)
 	}
 	if s.spareVotes.Load() != 0 {
 		s.spareVotes.Store(0)
@@ -96,7 +97,9 @@ func (l *Loop) postponeEvents() {
 	}
 	l.shared.spareVotes.Store(uint64(l.chosen))
 	if l.inflights.len() >= l.window() {
-		l.shared.windowFull.Store(true)
+		l.shared.spareBlocks.Store(math.MaxInt32)
+	} else if n := l.linger.Awaited(l.now); n > 1 {
+		l.shared.spareBlocks.Store(int32(n - 1))
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/internal/linger"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -49,7 +50,9 @@ type Loop struct {
 
 	core       *paxos.Replica
 	batcher    *batching.Batcher[api.Completion]
-	autoWindow batching.Window // limit on slots in flight, adapted to network and disk latency
+	linger     linger.Tracker
+	blocked    []wire.SessionID // clients that have a block in the batcher, and send nothing until it is answered
+	autoWindow batching.Window  // limit on slots in flight, adapted to network and disk latency
 	events     []event
 	handled    int // number of events started so far; an iteration stops short of len(events) only on ErrDiverged
 	msg        wire.Message
@@ -155,8 +158,12 @@ func (l *Loop) Start(core *paxos.Replica, backupSlot wire.Slot) {
 // Leading reports whether this node accepts proposals.
 func (l *Loop) Leading() bool { return l.leading }
 
-// BatchDeadline returns the time at which the oldest queued block's batch delay expires.
+// BatchDeadline returns the time at which the next batch stops waiting for returning clients or for the batch delay.
 func (l *Loop) BatchDeadline() (nanos int64, ok bool) {
+	// The last awaited block wakes the loop, so a single client needs no timer.
+	if queued, _ := l.batcher.Len(); l.leading && l.linger.Awaited(l.now) > 0 {
+		return l.linger.Deadline(), queued+l.linger.Awaited(l.now) > 1
+	}
 	if l.c.Batching.Delay == 0 || !l.leading || l.held != nil || l.inflights.len() >= l.window() || l.core.Yielding() ||
 		l.overloaded() {
 		return 0, false

@@ -25,7 +25,7 @@ func (l *Loop) waits() bool {
 	if !l.leading || l.inflights.len() >= l.window() || l.core.Yielding() {
 		return false
 	}
-	return l.gathering || l.held != nil || l.batcher.Ready(l.now, l.inflights.len(), l.window())
+	return l.gathering || l.held != nil || l.ready()
 }
 
 // pump builds batches from the queued commands and proposes them, until no commands are ready or the limit on slots in
@@ -58,7 +58,7 @@ func (l *Loop) pump() {
 		}
 		l.gatherSlot()
 	}
-	for ; l.batcher.Ready(l.now, l.inflights.len(), l.window()); l.gatherSlot() {
+	for ; l.ready(); l.gatherSlot() {
 		start := l.host.Now()
 		f := request.GetInflight()
 		var accept *wire.Buffer
@@ -73,7 +73,11 @@ func (l *Loop) pump() {
 		accept, f.Waiters, oldest = l.batcher.TakeAfter(stamp, f.Waiters)
 		f.Proposed = l.host.Now()
 		blocks, _ := l.batcher.Len()
-		f.Full = blocks > 0
+		if f.Full = blocks > 0; !f.Full {
+			f.Blocked = append(f.Blocked, l.blocked...)
+		}
+		l.blocked = l.blocked[:0]
+		l.linger.Sent(start)
 		l.c.Stages.Queue.Record(start - oldest)
 		l.c.Stages.Batch.Record(f.Proposed - start)
 		if !l.propose(accept, f) {
@@ -205,6 +209,7 @@ func (l *Loop) add(e *event) {
 		}
 		if l.batcher.Add(e.at, batching.Item[api.Completion]{Frame: e.frame, Block: e.block, Waiter: e.done,
 			Expires: e.until}) {
+			l.noteArrival(e.block, e.at)
 			return
 		}
 		l.requests.Count.Busy.Inc()

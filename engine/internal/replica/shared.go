@@ -30,7 +30,7 @@ type shared struct {
 	lossReports aligned.Uint64 // number of calls to VotesLost
 	nudged      atomic.Bool    // an eventNudge is already in the mailbox; set by Nudge
 	woken       atomic.Bool    // Host.Wake has been called since the last iteration began
-	windowFull  atomic.Bool    // new commands need not wake the loop; see postponeEvents
+	spareBlocks atomic.Int32   // this many new blocks need not wake the loop; see postponeEvents
 	spareVotes  aligned.Uint64 // votes up to this slot need not wake the loop; see postponeEvents
 	wantDurable atomic.Bool    // the syncer must wake the loop when it advances
 	wasBusy     atomic.Bool    // the applier was busy at the last call to WatchApplier

@@ -13,6 +13,7 @@ type Inflight struct {
 	Slot     wire.Slot
 	Ballot   wire.Ballot
 	Waiters  []api.Completion // one per block, in block order
+	Blocked  []wire.SessionID // the clients that send nothing until they are answered
 	Proposed int64            // in nanotime
 	Learned  int64
 	Full     bool // more blocks were waiting than fit in the batch
@@ -27,7 +28,7 @@ func GetInflight() *Inflight { return inflightPool.Get().(*Inflight) }
 // PutInflight recycles f once all its clients have been answered.
 func PutInflight(f *Inflight) {
 	clear(f.Waiters)
-	*f = Inflight{Waiters: f.Waiters[:0]}
+	*f = Inflight{Waiters: f.Waiters[:0], Blocked: f.Blocked[:0]}
 	inflightPool.Put(f)
 }
 

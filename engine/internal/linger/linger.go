@@ -1,0 +1,142 @@
+// Package linger decides how long the next batch waits for the clients of the last one.
+//
+// A client that sends its next request as soon as it has a reply just misses the batch that starts with that reply. Such
+// clients split into two groups, and each group waits for the other's commit. If the next batch waits for them, they all
+// share one commit, which almost halves their latency and the number of syncs.
+//
+// Two rules keep the wait from delaying other loads. A batch waits only for clients that have been seen to return. And
+// every wait is scored: if waiting costs the queued requests more time than it saves the returning ones, batches stop
+// waiting for a while. Timing alone cannot replace the score, because a client that thinks briefly returns as fast as one
+// that only competes for the CPU with the other group's commit.
+package linger
+
+import "time"
+
+const (
+	// A client is late after lateAfter commit times, or after waitMax. It is awaited once it has been in time
+	// streakMin times in a row.
+	lateAfter = 4
+	waitMax   = int64(10 * time.Millisecond)
+	streakMin = 3
+
+	// savedShare is the part of a commit time that a request saves on average by joining the waiting batch.
+	savedShare = 0.75
+	// Scores are in commit times per request. A trial may lose trialLoss, and a period of gains buys balanceMax.
+	trialLoss, balanceMax = 1, 16
+
+	// After a loss, this many batches do not wait. The pause doubles with each failed trial.
+	pauseMin, pauseMax = 8, 1024
+
+	// ClientsMax bounds the number of clients that are remembered. More clients fill a batch without waiting.
+	ClientsMax = 1024
+)
+
+// Tracker follows the clients of one queue. Callers that cannot be told apart may share a client ID. All times are in
+// nanoseconds. The zero value is ready to use. It is not safe for concurrent use.
+type Tracker struct {
+	clients map[uint64]client
+	queued  int // requests that have arrived since the last batch
+	wait    wait
+	waits   uint64 // numbers the waits
+
+	balance      float64 // sum of the scores in this trial
+	pause, skips int     // length of the last pause, and what remains of it
+}
+
+// wait is the state of a batch that waits. It is the zero value if there is none.
+type wait struct {
+	since, until int64
+	commit       int64 // duration of the last commit
+	awaited      int   // requests that are still missing
+	joined       int   // requests that would have missed the batch
+	spared       int64 // sum of the times from since to the arrival of each request
+}
+
+type client struct {
+	streak int
+	due    int    // replies that no new request has followed yet
+	until  int64  // when those requests are late
+	wait   uint64 // the number of the wait that counts them, if any
+}
+
+// Replied records that a client is about to get n replies. A request that misses the next batch waits for commit.
+func (t *Tracker) Replied(id uint64, n int, now, commit int64) {
+	if t.clients == nil || len(t.clients) > ClientsMax {
+		t.clients = make(map[uint64]client)
+	}
+	c := t.clients[id]
+	if c.due > 0 {
+		t.missed(&c)
+	}
+	c.due, c.until, c.wait = n, now+min(lateAfter*commit, waitMax), 0
+	if c.streak >= streakMin && t.skips == 0 && commit > 0 {
+		if t.wait.commit == 0 {
+			t.wait = wait{since: now, until: c.until, commit: commit}
+			t.waits++
+		}
+		c.wait = t.waits
+		t.wait.awaited += n
+	}
+	t.clients[id] = c
+}
+
+// Arrived records a request that has joined the queue.
+func (t *Tracker) Arrived(id uint64, now int64) {
+	if w := &t.wait; w.commit != 0 {
+		w.joined += min(t.queued, 1)
+		w.spared += max(now-w.since, 0)
+	}
+	t.queued++
+	switch c := t.clients[id]; {
+	case c.due == 0:
+	case now > c.until:
+		t.missed(&c)
+		t.clients[id] = c
+	default:
+		if t.release(&c, 1); c.due == 0 {
+			c.streak = min(c.streak+1, streakMin)
+		}
+		t.clients[id] = c
+	}
+}
+
+func (t *Tracker) missed(c *client) {
+	t.release(c, c.due)
+	c.streak = 0
+}
+
+// release stops waiting for n of a client's requests.
+func (t *Tracker) release(c *client, n int) {
+	if c.due -= n; c.wait == t.waits && t.wait.commit != 0 {
+		t.wait.awaited -= n
+	}
+}
+
+// Awaited returns the number of requests for which the next batch should still wait.
+func (t *Tracker) Awaited(now int64) int {
+	if now < t.wait.since || now >= t.wait.until { // a simulated clock may jump back
+		return 0
+	}
+	return t.wait.awaited
+}
+
+// Deadline returns the time at which the wait ends, even if requests are missing.
+func (t *Tracker) Deadline() int64 { return t.wait.until }
+
+// Sent records that the queued requests have left in a batch, and scores its wait.
+func (t *Tracker) Sent(now int64) {
+	w, queued := t.wait, t.queued
+	t.wait, t.queued, t.skips = wait{}, 0, max(t.skips-1, 0)
+	if w.commit == 0 || queued == 0 || queued == 1 && w.spared > 0 && w.awaited == 0 {
+		return // no request was held back
+	}
+	lost := float64(int64(queued)*(now-w.since)-w.spared) / float64(w.commit)
+	score := (savedShare*float64(w.joined) - lost) / float64(queued)
+	switch t.balance += max(score, -lateAfter); {
+	case t.balance >= balanceMax:
+		t.balance, t.pause = balanceMax, 0
+	case t.balance < -trialLoss:
+		t.balance, t.pause = 0, min(max(2*t.pause, pauseMin), pauseMax)
+		t.skips = t.pause
+	}
+}
