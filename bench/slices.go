@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -99,6 +100,20 @@ func (b *Testbed) SliceOf(ctx context.Context, inflight int, length time.Duratio
 		s.Code, s.Invalid = why.Code, why.Text
 	}
 	return s, ctx.Err()
+}
+
+// Measure runs a slice in which each of the first clients keeps inflight operations in flight, of which the given share
+// are reads. It returns a record in which only the load's figures and the validity are set. Unlike SliceOf, it also
+// checks whether the machine was busy.
+func (b *Testbed) Measure(ctx context.Context, clients, inflight int, reads float64,
+	length time.Duration) (*result.Result, error) {
+	l := b.config.Load
+	if clients < max(b.config.Generators, len(b.config.LoadHosts), 1) || clients > l.Clients {
+		return nil, fmt.Errorf("bench: a slice needs one client for each generator, and at most %d; got %d", l.Clients,
+			clients)
+	}
+	l.Clients, l.Inflight, l.Reads, l.Duration = clients, inflight, reads, length
+	return b.session.AssessedSlice(ctx, l, load.Limits{Samples: 100})
 }
 
 // Audit closes the sessions and audits all acknowledged writes.

@@ -3,6 +3,7 @@ package experiment
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -15,18 +16,21 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/stats"
 	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/rounds"
 )
 
 // LossesMin is the minimum number of node losses for a meaningful distribution.
 const LossesMin = 20
 
 // Failover measures how long a cluster is unavailable when it loses a node. It injects the same fault repeatedly in one
-// run, and reports the distribution of unavailability after the injection ("cut") and after the repair ("heal").
+// run, and reports the distribution of the outages and of other durations.
 type Failover struct {
 	Fault string        // kind and target, such as kill:leader
 	Kills int           // number of faults to inject
 	Down  time.Duration // time from each injection to its repair
 	Gap   time.Duration // time from a repair to the next injection
+
+	RetryFor time.Duration // total time for repeating a run that the machine disturbed
 }
 
 // These are the fault-free periods before the first injection and after the last repair.
@@ -73,12 +77,23 @@ func (p *Failover) Run(ctx context.Context, l *Lab) (Record, error) {
 		return nil, err
 	}
 	l.Log("%d losses in %s, seed %d", p.Kills, c.Load.Duration, c.Load.Seed)
-	r, err := l.run(ctx, c)
-	if err != nil {
+	var last *result.Result
+	err = rounds.Plan[bench.Config]{Cases: []bench.Config{c}, Rounds: 1, Stop: c.Stop, RetryFor: p.RetryFor,
+		Measure: func(t rounds.Turn[bench.Config]) error {
+			if t.Retry {
+				l.Log("measuring again, because the machine disturbed that run")
+			}
+			r, err := l.measure(ctx, t.Case, t.Retry)
+			if err != nil {
+				return err
+			}
+			last = r
+			return afterRun(r)
+		}}.Run(ctx)
+	if last == nil || err != nil && !errors.Is(err, bench.ErrInterrupted) {
 		return nil, err
 	}
-	r.Check(c.SLOs)
-	return p.record(r), nil
+	return p.record(last), nil
 }
 
 // KindFailover is the kind of a FailoverRecord.
@@ -105,11 +120,23 @@ type Distribution struct {
 	Never  int     `json:"never"` // number of values that are result.Never; they sort last
 	Min    int64   `json:"min"`
 	P50    int64   `json:"p50"`
-	Lo     int64   `json:"p50_lo"` // 95% interval of the median, or the range if Count < 6
+	Lo     int64   `json:"p50_lo"` // the interval of the median, which is the range if Count < 6
 	Hi     int64   `json:"p50_hi"`
 	P90    int64   `json:"p90"`
 	Max    int64   `json:"max"`
 	Values []int64 `json:"values"` // in ascending order
+
+	// Confidence is the probability that such an interval holds the true median. It is 0 in old records.
+	Confidence float64 `json:"confidence"`
+}
+
+// Interval describes the interval of the median, with the confidence that the number of values gives.
+func (d *Distribution) Interval() string {
+	if d.Count < 2 {
+		return "-"
+	}
+	return fmt.Sprintf("%s to %s (%s)", result.Duration(d.Lo), result.Duration(d.Hi),
+		FormatConfidence(cmp.Or(d.Confidence, min(confidence, stats.PairedConfidence(d.Count)))))
 }
 
 // unknown stands for a duration that was not measured.
@@ -148,7 +175,7 @@ func (p *Failover) record(r *result.Result) *FailoverRecord {
 	of("cut", "from the fault until an operation due after it is acknowledged",
 		func(f *result.Fault) int64 { return f.Unavailable })
 	of("heal", "the same, measured from the repair", func(f *result.Fault) int64 { return f.UnavailableAfterHeal })
-	of("longest_gap", "longest time without an acknowledgement", func(f *result.Fault) int64 { return f.LongestGap })
+	of("longest_gap", "longest gap, even after the repair", func(f *result.Fault) int64 { return f.LongestGap })
 	of("recovered_95pct", "from the fault until throughput is back to 95%",
 		func(f *result.Fault) int64 { return f.Recovered })
 	of("recovered_after_heal_95pct", "the same, measured from the repair; 0 if it recovered earlier",
@@ -164,11 +191,11 @@ func (p *Failover) record(r *result.Result) *FailoverRecord {
 		}
 		return f.CaughtUp - f.Healed
 	})
+	of("outage", "longest time without an acknowledgement that began during the fault", r.OutageLength)
 	repaired := 0
 	for _, f := range r.Faults {
 		// Without a majority there can be no failover.
-		_, end := r.Outage(&f)
-		if f.Healed != result.Never && (end == result.Never || end >= f.Healed) && 2*len(f.Nodes) < r.Config.Nodes {
+		if f.Healed != result.Never && r.NoFailover(&f) && 2*len(f.Nodes) < r.Config.Nodes {
 			repaired++
 		}
 	}
@@ -199,6 +226,7 @@ func distribution(name, words string, values []float64) Distribution {
 	median := stats.OfMedian(values, confidence)
 	d.Min, d.P90, d.Max = nanos(values[0]), nanos(stats.Quantile(values, 0.9)), nanos(values[len(values)-1])
 	d.P50, d.Lo, d.Hi = nanos(median.Center), nanos(median.Lo), nanos(median.Hi)
+	d.Confidence = median.Confidence
 	return d
 }
 
@@ -224,6 +252,15 @@ func (r *FailoverRecord) Page() *table.Page {
 	p.Add("", "", r.table())
 	r.Run.AddSystem(p)
 	p.Say("OPS", "%s", r.Run.Throughput.Outcomes())
+	var during result.FaultCost
+	for _, f := range r.Run.Shown().Faults {
+		if f.FaultCost != nil {
+			during.EndedDuring, during.FailedDuring = during.EndedDuring+f.EndedDuring, during.FailedDuring+f.FailedDuring
+		}
+	}
+	if during.EndedDuring > 0 {
+		p.Say("OPS", "during the faults, %s failed or had an unknown outcome", result.Percent(during.FailedShare()))
+	}
 	r.Run.Say(p)
 	for _, note := range r.Notes {
 		p.Say("NOTE", "%s", note)
@@ -232,16 +269,18 @@ func (r *FailoverRecord) Page() *table.Page {
 }
 
 func (r *FailoverRecord) table() table.Table {
-	t := table.Table{Head: []string{"unavailable", "min", "p50", "95% interval of p50", "p90", "max", "count", "never",
-		""}, Left: map[int]bool{8: true}}
-	for i := range r.Distributions {
-		d := &r.Distributions[i]
+	t := table.Table{Head: []string{"unavailable", "min", "p50", "interval of p50 (confidence)", "p90", "max",
+		"count", "never", ""}, Left: map[int]bool{8: true}}
+	all := r.Distributions
+	if i := slices.IndexFunc(all, func(d Distribution) bool { return d.Name == "outage" }); i > 0 {
+		all = slices.Concat(all[i:], all[:i]) // it is last in the record, whose readers may rely on the positions
+	}
+	for _, d := range all {
 		if d.Count == 0 {
 			continue
 		}
 		t.Add(strings.ReplaceAll(strings.TrimSuffix(d.Name, "_95pct"), "_", " "), result.Duration(d.Min),
-			result.Duration(d.P50), result.Duration(d.Lo)+" to "+result.Duration(d.Hi), result.Duration(d.P90),
-			result.Duration(d.Max),
+			result.Duration(d.P50), d.Interval(), result.Duration(d.P90), result.Duration(d.Max),
 			fmt.Sprint(d.Count), fmt.Sprint(d.Never), d.Words)
 	}
 	return t

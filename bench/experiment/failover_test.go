@@ -9,6 +9,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 )
 
@@ -90,5 +91,26 @@ func TestDistributions(t *testing.T) {
 	}
 	if text := shows(t, r, "3 lost"); strings.Contains(text, " ms") || len(r.Distributions) > 0 {
 		t.Errorf("numbers of a lossy run:\n%s", text)
+	}
+}
+
+// TestFewKills checks that three kills claim only the confidence that three values give, and that a disturbed run is
+// repeated if there is time for it.
+func TestFewKills(t *testing.T) {
+	p, runs := losses(), 0
+	p.Kills, p.RetryFor = 3, time.Minute
+	r, err := try[*FailoverRecord](t, p, bench.DefaultConfig(),
+		func(ctx context.Context, c bench.Config) (*result.Result, error) {
+			r, err := faulty(ctx, c)
+			if runs++; runs == 1 {
+				r.Validity.Add(reason.MachineBusy.New("busy"))
+			}
+			return r, err
+		})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if text := shows(t, r, "(75%)"); strings.Contains(text, "95% interval") || runs != 2 || r.Run.Validity.Disturbed() {
+		t.Errorf("after %d runs:\n%s", runs, text)
 	}
 }

@@ -29,6 +29,7 @@ const (
 	FigureHitRate = "hit_rate"
 
 	// These figures are the worst among a run's faults. See result.Fault.
+	FigureOutage      = "outage_ns"
 	FigureUnavailable = "unavailable_ns"
 	FigureRecovered   = "recovered_95pct_ns"
 	FigureGap         = "longest_gap_ns"
@@ -185,7 +186,7 @@ func moreFigures(r *result.Result) map[string]float64 {
 	}
 	for _, f := range r.Faults {
 		for key, t := range map[string]int64{FigureUnavailable: f.Unavailable, FigureRecovered: f.Recovered,
-			FigureGap: f.LongestGap} {
+			FigureGap: f.LongestGap, FigureOutage: r.OutageLength(&f)} {
 			if all[key] = max(all[key], float64(t)); t == result.Never {
 				all[key] = never
 			}
@@ -304,7 +305,7 @@ func ratios(rounds, baseline []SweepRow) map[string]Figure {
 		if own == nil || others == nil {
 			continue // a run failed or was interrupted, which the outcome reports
 		}
-		for _, key := range []string{FigureOps, FigureP50, FigureP99, FigureCPU, FigureUnavailable, FigureGap} {
+		for _, key := range []string{FigureOps, FigureP50, FigureP99, FigureCPU, FigureOutage, FigureUnavailable, FigureGap} {
 			if a, b := own[key], others[key]; min(a, b) <= 0 || Unfinished(max(a, b)) {
 				unusable[key] = true
 			} else if values[key] = append(values[key], a/b); row.affects(key) || other.affects(key) {
@@ -372,5 +373,6 @@ var figureNames = []struct{ key, label string }{
 	{FigureOps, "ops/s"}, {FigureP50, "p50"}, {FigureP99, "p99"}, {FigureP999, "p99.9"}, {FigureCPU, "CPU/op"},
 	{FigureFsyncs, "fsyncs/op"}, {FigureLogBytes, "log/op"}, {FigureMessages, "messages/op"},
 	{FigureCollisions, "collisions/op"}, {FigureHitRate, "hit rate"},
+	{FigureOutage, "outage"},
 	{FigureUnavailable, "unavailable"}, {FigureRecovered, "95% of rate"}, {FigureGap, "longest gap"},
 }

@@ -91,6 +91,28 @@ func (t *Timeline) LongestGap(from, until int64) (length, at int64) {
 	return o.LongestGap, o.GapAt
 }
 
+// Silence returns the outage that a fault caused between at and repaired: the longest period without an acknowledgement
+// that began in that time. The first such period lasts from the fault until an operation that was due after it is
+// acknowledged. A period that outlasts the repair competes with its part before the repair, but is returned whole. end
+// is Never if it was still going on at until.
+func (t *Timeline) Silence(at, repaired, until int64) (begin, end int64) {
+	first := Outage{FirstSuccess: Never}
+	until = min(until, t.end())
+	if t.firstSuccess(&first, at, until); first.FirstSuccess == Never {
+		return at, Never
+	}
+	length, begin := t.LongestGap(at+first.FirstSuccess+1, min(repaired, until))
+	if length <= first.FirstSuccess {
+		return at, at + first.FirstSuccess
+	}
+	for i := t.bucket(begin) + 1; i < t.bucket(until); i++ {
+		if t.Done[i] > 0 {
+			return max(begin, at), t.start(i + 1)
+		}
+	}
+	return max(begin, at), Never
+}
+
 // longestGap finds the longest gap between buckets that contain an acknowledgement. A gap that is still open at until
 // is counted up to that time.
 func (t *Timeline) longestGap(o *Outage, at, until int64) {

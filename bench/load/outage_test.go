@@ -204,3 +204,27 @@ func TestGapWithoutEnd(t *testing.T) {
 		t.Errorf("it began at %v", time.Duration(at))
 	}
 }
+
+// TestSilence checks that no silence during a fault is too short to be its outage, and that none after the repair is
+// taken for it. The fault lasts from 1 s to 3 s.
+func TestSilence(t *testing.T) {
+	for name, c := range map[string]struct {
+		silences   [][2]int64
+		begin, end int64
+	}{
+		"failover":                 {[][2]int64{{1000, 1040}}, 1000, 1040},
+		"a short, late silence":    {[][2]int64{{1600, 1630}}, 1600, 1630},
+		"the longer of two":        {[][2]int64{{1000, 1040}, {1100, 1220}}, 1100, 1220},
+		"a longer one afterwards":  {[][2]int64{{1100, 1220}, {3100, 3900}}, 1100, 1220},
+		"one caused by the repair": {[][2]int64{{1100, 1220}, {2990, 3900}}, 1100, 1220},
+		"until after the repair":   {[][2]int64{{1500, 3200}}, 1500, 3200},
+	} {
+		begin, end := series(5000, constant(2), c.silences...).Silence(1000*ms, 3000*ms, 5000*ms)
+		if max(begin-c.begin*ms, c.begin*ms-begin, end-c.end*ms, c.end*ms-end) > 2*ms {
+			t.Errorf("%s: from %v to %v", name, time.Duration(begin), time.Duration(end))
+		}
+	}
+	if _, end := series(5000, constant(2), [2]int64{1500, 1 << 40}).Silence(1000*ms, 3000*ms, 5000*ms); end != Never {
+		t.Errorf("an outage without an end ended at %v", time.Duration(end))
+	}
+}

@@ -2,7 +2,6 @@ package load
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/gob"
 	"fmt"
 	"slices"
@@ -93,6 +92,7 @@ type Share struct {
 	Partial  bool
 	Window   time.Duration
 	Ops      uint64
+	Drained  uint64
 	Failed   uint64
 	Unknown  uint64
 	Unsent   uint64
@@ -122,7 +122,7 @@ func (r *Result) Share(cpu time.Duration, cores int) (*Share, error) {
 	}
 	return &Share{
 		Partial: r.Partial, Window: r.Window, Ops: r.Ops, Failed: r.Failed, Unknown: r.Unknown, Unsent: r.Unsent,
-		Expired:  r.Expired,
+		Expired: r.Expired, Drained: r.Drained,
 		OutRange: r.OutOfRange, Refused: r.Refused,
 		Response: Pack(r.Response), Service: Pack(r.Service), Lag: Pack(r.Lag), Reads: Pack(r.Reads),
 		Writes: Pack(r.Writes), OwnLag: Pack(r.OwnLag), Lookups: r.Lookups,
@@ -156,7 +156,7 @@ type gathered struct {
 	interval Interval
 	backlog  uint64
 	response *hdrhistogram.Histogram
-	reported int
+	reported int64 // the total length of the reports so far
 }
 
 // NewGather returns a Gather for the given parts. It calls c.Progress for each interval once all parts have reported
@@ -173,27 +173,44 @@ func NewGather(c Config, parts []Part, started time.Time) *Gather {
 }
 
 // Pulse adds one generator process's report for an interval. Each process's reports must arrive in order.
+//
+// A late process reports one long interval in place of several. The other processes' intervals in that period are then
+// combined too, because it is unknown to which of them its operations belong.
 func (g *Gather) Pulse(p *Pulse) error {
-	i, found := slices.BinarySearchFunc(g.open, p.Interval.Start,
-		func(o gathered, start int64) int { return cmp.Compare(o.interval.Start, start) })
-	if !found {
-		g.open = slices.Insert(g.open, i,
-			gathered{interval: Interval{Start: p.Interval.Start}, response: NewHistogram()})
-	}
-	o := &g.open[i]
-	o.reported++
-	o.backlog += p.Backlog
-	a, b := &o.interval, &p.Interval
-	a.Length = max(a.Length, b.Length) // a part's last interval may be short
-	a.Ops, a.Failed, a.Unknown = a.Ops+b.Ops, a.Failed+b.Failed, a.Unknown+b.Unknown
-	a.Outstanding, a.Waiting = a.Outstanding+b.Outstanding, a.Waiting+b.Waiting
+	o := gathered{p.Interval, p.Backlog, NewHistogram(), p.Interval.Length}
 	if err := p.Response.unpackInto(o.response); err != nil {
 		return err
 	}
-	for len(g.open) > 0 && g.open[0].reported == len(g.parts) {
+	from := 0
+	for from < len(g.open) && g.open[from].interval.end() <= p.Interval.Start {
+		from++
+	}
+	to := from
+	for ; to < len(g.open) && g.open[to].interval.Start < p.Interval.end(); to++ {
+		o.add(&g.open[to])
+	}
+	g.open = slices.Replace(g.open, from, to, o)
+	for len(g.open) > 0 && g.open[0].reported == int64(len(g.parts))*g.open[0].interval.Length {
 		g.endInterval()
 	}
 	return nil
+}
+
+func (i *Interval) end() int64 { return i.Start + i.Length }
+
+// add extends o by an interval that overlaps it.
+func (o *gathered) add(other *gathered) {
+	a, b := &o.interval, &other.interval
+	if b.end() > a.end() { // these figures are snapshots, and only those from the end count
+		a.Outstanding, a.Waiting, o.backlog = 0, 0, 0
+	}
+	if b.end() >= a.end() {
+		a.Outstanding, a.Waiting, o.backlog = a.Outstanding+b.Outstanding, a.Waiting+b.Waiting, o.backlog+other.backlog
+	}
+	start, end := min(a.Start, b.Start), max(a.end(), b.end())
+	a.Start, a.Length, o.reported = start, end-start, o.reported+other.reported
+	a.Ops, a.Failed, a.Unknown = a.Ops+b.Ops, a.Failed+b.Failed, a.Unknown+b.Unknown
+	merge(o.response, other.response)
 }
 
 // endInterval finalizes the earliest open interval.
@@ -240,6 +257,7 @@ func (g *Gather) add(i int, s *Share) error {
 	out.Ops, out.Failed, out.Unknown, out.Unsent, out.Expired = out.Ops+s.Ops, out.Failed+s.Failed,
 		out.Unknown+s.Unknown, out.Unsent+s.Unsent, out.Expired+s.Expired
 	out.OutOfRange, out.Refused = out.OutOfRange+s.OutRange, out.Refused+s.Refused
+	out.Drained += s.Drained
 	out.Lookups.add(s.Lookups)
 	out.OutstandingMean, out.BacklogEnd = out.OutstandingMean+s.Outstanding, out.BacklogEnd+s.BacklogEnd
 	for _, h := range []struct {

@@ -3,9 +3,11 @@ package load
 import (
 	"context"
 	"encoding/json"
+	"math"
 	"math/rand/v2"
 	"reflect"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -201,4 +203,56 @@ func TestKeyShares(t *testing.T) {
 	if len(used) != keys {
 		t.Errorf("%d of %d keys were used", len(used), keys)
 	}
+}
+
+// TestLateGenerator gives one of two generators a reader of its pulses that takes several intervals for each. If that
+// generator closed its overdue intervals one by one, it would book operations too early, and end with empty intervals.
+func TestLateGenerator(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := Config{SM: Null, Clients: 2, Rate: 1000, Warmup: 250 * time.Millisecond, Duration: 5 * time.Second,
+			Begin: time.Now(), Values: Values{Sizes: FixedSize(16)}, timers: true}
+		parts, targets := c.Parts(2), newFakeCluster(Null, time.Millisecond).targets(2)
+		gather, shares := NewGather(c, parts, c.Begin.Add(c.Warmup)), make([]*Share, 2)
+		var mu sync.Mutex
+		var all sync.WaitGroup
+		for i, own := range []Config{c, c} {
+			own.Part, own.Pulse = parts[i], func(p *Pulse) {
+				mu.Lock()
+				if err := gather.Pulse(p); err != nil {
+					t.Error(err)
+				}
+				mu.Unlock()
+				time.Sleep(time.Duration(i) * 330 * time.Millisecond)
+			}
+			all.Go(func() {
+				r, err := Run(t.Context(), own, targets[i:i+1])
+				if err == nil {
+					shares[i], err = r.Share(0, 1)
+				}
+				if err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		all.Wait()
+		r, err := gather.End(shares)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var ops uint64
+		var end int64
+		for _, v := range r.Intervals {
+			if v.Start != end {
+				t.Errorf("an interval starts at %d, but the previous one ended at %d", v.Start, end)
+			}
+			ops, end = ops+v.Ops, v.end()
+			// One operation completes every millisecond. Those of one overdue interval may be booked early.
+			if due := min(end, int64(c.Duration)) / ms; math.Abs(float64(ops)-float64(due)) > 100 {
+				t.Errorf("%d operations are booked by %v, want %d", ops, time.Duration(end), due)
+			}
+		}
+		if ops != r.Ops+r.Drained || len(r.Intervals) < 10 {
+			t.Errorf("%d intervals hold %d operations, want %d + %d", len(r.Intervals), ops, r.Ops, r.Drained)
+		}
+	})
 }

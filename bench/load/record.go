@@ -40,6 +40,7 @@ type recorder struct {
 	own      *hdrhistogram.Histogram // the part of lag that the generator caused itself; open loop only
 
 	ops      uint64 // operations acknowledged within the window
+	drained  uint64 // operations acknowledged after the window
 	last     int64  // time of the last acknowledgement
 	failed   uint64 // failed operations that were due within the window
 	unknown  uint64 // operations with an unknown outcome that were due within the window
@@ -52,8 +53,8 @@ type recorder struct {
 	// ownership by swapping the pointer. The worker leaves nil here while it records completions, and then puts the
 	// statistics back. At the end of an interval, run.interval exchanges them for empty ones, retrying while it finds
 	// nil. This way the worker never waits.
-	live atomic.Pointer[intervalStats]
-	held *intervalStats // the value taken from live by the begin method, until the end method puts it back
+	live atomic.Pointer[phaseStats]
+	held *phaseStats // the value taken from live by the begin method, until the end method puts it back
 
 	outstanding atomic.Int64 // operations in flight
 	backlog     atomic.Int64 // operations that are due but have no outcome yet
@@ -66,10 +67,36 @@ type intervalStats struct {
 	ops, failed, unknown uint64
 }
 
-func newIntervalStats() *intervalStats { return &intervalStats{response: NewHistogram()} }
+// phaseStats keeps the operations that completed during the warm-up apart from the later ones. An interval that is
+// closed late would otherwise move operations across the start of measurement.
+type phaseStats struct{ warmup, measured intervalStats }
+
+func newPhaseStats() *phaseStats {
+	return &phaseStats{intervalStats{response: NewHistogram()}, intervalStats{response: NewHistogram()}}
+}
+
+// of returns the statistics for operations that completed at the given time.
+func (p *phaseStats) of(r *run, at int64) *intervalStats {
+	if at < r.measure.Load() {
+		return &p.warmup
+	}
+	return &p.measured
+}
+
+// take moves the operations of from to p.
+func (p *intervalStats) take(from *intervalStats) {
+	if from.ops > 0 {
+		merge(p.response, from.response)
+		runtime.Gosched() // a merge takes up to a millisecond, so let the workers run
+	}
+	p.ops, p.failed, p.unknown = p.ops+from.ops, p.failed+from.failed, p.unknown+from.unknown
+	from.reset()
+}
 
 func (p *intervalStats) reset() {
-	p.response.Reset()
+	if p.ops > 0 {
+		p.response.Reset()
+	}
 	p.ops, p.failed, p.unknown = 0, 0, 0
 }
 
@@ -81,7 +108,7 @@ func newRecorder(r *run) *recorder {
 	if r.config.Reads > 0 {
 		rec.read, rec.write = NewHistogram(), NewHistogram()
 	}
-	rec.live.Store(newIntervalStats())
+	rec.live.Store(newPhaseStats())
 	return rec
 }
 
@@ -93,7 +120,7 @@ func (r *recorder) end() {
 }
 
 // swap returns the current interval's statistics and installs the given empty ones in their place.
-func (r *recorder) swap(empty *intervalStats) *intervalStats {
+func (r *recorder) swap(empty *phaseStats) *phaseStats {
 	for {
 		if p := r.live.Load(); p != nil && r.live.CompareAndSwap(p, empty) {
 			return p
@@ -104,15 +131,15 @@ func (r *recorder) swap(empty *intervalStats) *intervalStats {
 
 // record adds a completed submission. It must be called between begin and end.
 func (r *recorder) record(f *submission) {
-	switch f.outcome {
+	switch interval := r.held.of(r.run, f.done); f.outcome {
 	case Done:
-		r.recordDone(f)
+		r.recordDone(f, interval)
 		return
 	case Failed:
-		r.held.failed += uint64(f.count)
+		interval.failed += uint64(f.count)
 		r.failed += r.measured(f)
 	case Unknown:
-		r.held.unknown += uint64(f.count)
+		interval.unknown += uint64(f.count)
 		r.unknown += r.measured(f)
 	}
 	if n := r.measured(f); f.err != nil && n > 0 {
@@ -126,7 +153,7 @@ func (r *recorder) record(f *submission) {
 // abandoned adds a submission that was still in flight when the run ended.
 func (r *recorder) abandoned(f *submission) {
 	r.begin()
-	r.held.unknown += uint64(f.count)
+	r.held.of(r.run, r.run.now()).unknown += uint64(f.count)
 	r.unknown += r.measured(f)
 	r.end()
 }
@@ -136,21 +163,25 @@ func (r *recorder) measured(f *submission) uint64 { return uint64(f.count - r.fi
 
 func (r *recorder) firstMeasured(f *submission) int { return f.firstMeasured(r.run.measure.Load()) }
 
-func (r *recorder) recordDone(f *submission) {
-	r.held.ops += uint64(f.count)
+func (r *recorder) recordDone(f *submission, interval *intervalStats) {
+	interval.ops += uint64(f.count)
 	r.last = max(r.last, f.done)
-	if f.done >= r.run.measure.Load() && f.done < r.run.stop.Load() {
+	switch {
+	case f.done < r.run.measure.Load():
+	case f.done < r.run.stop.Load():
 		r.ops += uint64(f.count)
+	default:
+		r.drained += uint64(f.count)
 	}
 	r.refused += uint64(f.refused)
 	r.lookups.add(f.lookups)
 	r.run.timeline.add(f.done, f.count)
 	if r.run.open {
-		r.recordOpen(f)
+		r.recordOpen(f, interval)
 		return
 	}
 	r.run.timeline.due(f.sent, f.done)
-	put(r.held.response, f.done-f.sent, f.count)
+	put(interval.response, f.done-f.sent, f.count)
 	if f.round < r.run.measure.Load() {
 		return
 	}
@@ -163,13 +194,13 @@ func (r *recorder) recordDone(f *submission) {
 }
 
 // recordOpen records an open-loop submission, in which each operation has its own due time.
-func (r *recorder) recordOpen(f *submission) {
+func (r *recorder) recordOpen(f *submission, interval *intervalStats) {
 	from, kinds := r.firstMeasured(f), f.readCursor()
 	for i, due := range f.intended {
 		if i == 0 || !r.run.timeline.sameBucket(due, f.intended[i-1]) {
 			r.run.timeline.due(due, f.done)
 		}
-		put(r.held.response, f.done-due, 1)
+		put(interval.response, f.done-due, 1)
 		kind := r.write
 		if kinds.isRead(uint32(i)) {
 			kind = r.read

@@ -23,7 +23,7 @@ func TestSwapLosesNothing(t *testing.T) {
 	stop := make(chan struct{})
 	var ops, samples uint64
 	done.Go(func() {
-		spare := newIntervalStats()
+		spare := newPhaseStats()
 		for last := false; !last; {
 			select {
 			case <-stop:
@@ -31,9 +31,9 @@ func TestSwapLosesNothing(t *testing.T) {
 			default:
 			}
 			p := rec.swap(spare)
-			ops += p.ops
-			samples += uint64(p.response.TotalCount())
-			p.reset()
+			ops += p.measured.ops
+			samples += uint64(p.measured.response.TotalCount())
+			p.measured.reset()
 			spare = p
 		}
 	})

@@ -27,6 +27,8 @@ type Result struct {
 	// Ops is the number of operations acknowledged within the window, and OpsPerSecond is their rate.
 	Ops          uint64
 	OpsPerSecond float64
+	// Drained is the number of operations acknowledged after the window. Intervals add up to Ops + Drained.
+	Drained uint64
 
 	// These fields count operations that were due within the window but not acknowledged. Failed operations were
 	// certainly not executed. Unknown ones may have been executed. Unsent ones were still waiting in the generator when
@@ -94,6 +96,7 @@ func (r *run) result() *Result {
 	for _, w := range r.workers {
 		rec := w.rec
 		out.Ops += rec.ops
+		out.Drained += rec.drained
 		out.Failed += rec.failed
 		out.Unknown += rec.unknown
 		out.OutOfRange += rec.outRange

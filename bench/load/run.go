@@ -53,10 +53,10 @@ type run struct {
 	partial     bool
 	known       bool // whether the start time of measurement is final
 	settling    settling
-	complete    bool // the load ended because it reached Config.Ops
-	spare       *intervalStats
-	sum         *intervalStats
-	begun       int64 // start of the current interval
+	complete    bool          // the load ended because it reached Config.Ops
+	spares      []*phaseStats // for each worker, the statistics that it is not recording into
+	sum         *phaseStats   // the operations that were collected from the workers, but belong to no interval yet
+	begun       int64         // start of the current interval
 	intervals   []Interval
 	stretches   stretches
 	outstanding mean
@@ -113,12 +113,12 @@ func newRun(c *Config, targets []Target) *run {
 		answersFit: max(wire.AnswersBytes/(c.Values.Sizes.Max()+32), 1),
 		readsFit:   max(wire.BlockBytesMax/(c.Values.Sizes.Max()+32), 1),
 		timeline:   newTimeline(c.Warmup + c.Settle + length + c.Drain), ledger: NewLedger(c.SM, c.Values, c.Keys),
-		aborted: make(chan struct{}), over: make(chan struct{}), spare: newIntervalStats(), sum: newIntervalStats(),
+		aborted: make(chan struct{}), over: make(chan struct{}), sum: newPhaseStats(),
 	}
 	r.measureFrom(r.origin)
 	r.sample = newSample(c)
 	for i := range workers {
-		r.workers = append(r.workers, newWorker(r, i, workers, targets))
+		r.workers, r.spares = append(r.workers, newWorker(r, i, workers, targets)), append(r.spares, newPhaseStats())
 	}
 	return r
 }
@@ -269,13 +269,12 @@ func (r *run) boundary() int64 {
 //
 // If further boundaries have passed since first, lastBoundary returns the last of them, but never extends a warm-up
 // interval into the measurement window. The interval must grow because its statistics already include the operations
-// that completed during the delay. Closing the overdue intervals one by one would fall ever further behind, and would
-// count measured operations as warm-up.
+// that completed during the delay. Closing the overdue intervals one by one would fall ever further behind, book
+// operations too early, and end the run with empty intervals.
 //
-// In two cases all intervals must have the same length, so the scheduled end is kept: when several processes generate
-// the load, and while the warm-up waits for a steady throughput.
+// While the warm-up waits for a steady throughput, all intervals have their scheduled length.
 func (r *run) lastBoundary(first, now int64) int64 {
-	if !r.known || r.config.Pulse != nil {
+	if !r.known {
 		return first
 	}
 	if m := r.measure.Load(); r.begun < m && now >= m {
@@ -314,25 +313,24 @@ func (i *Interval) describe(h *hdrhistogram.Histogram) {
 // interval closes the current interval at end.
 func (r *run) interval(end int64) {
 	i := Interval{Start: r.begun - r.measure.Load(), Length: end - r.begun}
-	r.sum.reset()
-	for _, w := range r.workers {
-		p := w.rec.swap(r.spare)
-		if dropped := r.sum.response.Merge(p.response); dropped != 0 {
-			panic(fmt.Sprintf("BUG: load: %d samples dropped between histograms of equal range", dropped))
-		}
-		i.Ops, i.Failed, i.Unknown = i.Ops+p.ops, i.Failed+p.failed, i.Unknown+p.unknown
-		p.reset()
-		r.spare = p
+	for k, w := range r.workers { // all at once, so that the time for merging does not move operations into the interval
+		r.spares[k] = w.rec.swap(r.spares[k])
 		i.Outstanding += int(w.rec.outstanding.Load())
-		runtime.Gosched() // each merge takes up to a millisecond, so let the workers run in between
 	}
+	for _, p := range r.spares {
+		r.sum.warmup.take(&p.warmup)
+		r.sum.measured.take(&p.measured)
+	}
+	sum := r.sum.of(r, r.begun)
+	defer sum.reset()
+	i.Ops, i.Failed, i.Unknown = sum.ops, sum.failed, sum.unknown
 	backlog := r.backlog()
 	i.Waiting = backlog - min(backlog, uint64(i.Outstanding))
 	r.backlogPeak = max(r.backlogPeak, backlog)
-	i.describe(r.sum.response)
+	i.describe(sum.response)
 	if r.begun >= r.measure.Load() {
 		r.intervals = append(r.intervals, i)
-		r.stretches.add(i, r.sum.response)
+		r.stretches.add(i, sum.response)
 		if end < r.stop.Load() {
 			r.outstanding.add(float64(i.Outstanding))
 		}
@@ -341,9 +339,9 @@ func (r *run) interval(end int64) {
 	if !r.known {
 		r.checkWarmUp(i, end)
 	}
-	r.config.report(i, r.sum.response)
+	r.config.report(i, sum.response)
 	if r.config.Pulse != nil {
-		r.config.Pulse(&Pulse{Interval: i, Backlog: backlog, Response: Pack(r.sum.response)})
+		r.config.Pulse(&Pulse{Interval: i, Backlog: backlog, Response: Pack(sum.response)})
 	}
 }
 

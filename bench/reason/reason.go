@@ -49,6 +49,7 @@ const (
 	HostLost           Code = "host_lost"
 	AuditIncomplete    Code = "audit_incomplete"
 	StalledBeforeFault Code = "stalled_before_fault"
+	Inconsistent       Code = "inconsistent"
 	Other              Code = "other"
 )
 

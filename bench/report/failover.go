@@ -9,20 +9,26 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
+// outageName returns the name of the distribution of the outages. An old record has only the first silence of each.
+func outageName(all []experiment.Distribution) string {
+	if slices.ContainsFunc(all, func(d experiment.Distribution) bool { return d.Name == "outage" }) {
+		return "outage"
+	}
+	return "cut"
+}
+
 // outageFigures returns the headline numbers of a failover experiment, or nil if it measured no outage.
 func outageFigures(r *experiment.FailoverRecord) []figure {
-	i := slices.IndexFunc(r.Distributions, func(d experiment.Distribution) bool { return d.Name == "cut" && d.Count > 0 })
+	name := outageName(r.Distributions)
+	i := slices.IndexFunc(r.Distributions, func(d experiment.Distribution) bool { return d.Name == name && d.Count > 0 })
 	if i < 0 || r.Run.Violates() {
 		return nil
 	}
 	d := &r.Distributions[i]
 	all := []figure{duration("median outage", d.P50), duration("p90 outage", d.P90), duration("longest outage", d.Max),
 		{"failures", result.Count(float64(d.Count)), "", fmt.Sprintf("%d without recovery", d.Never)}}
-	all[0].Note = "95% interval: " + result.Duration(d.Lo) + " to " + result.Duration(d.Hi)
-	if d.Count < 6 {
-		all[0].Note = "too few failures for an interval"
-	}
-	all[1].Note, all[2].Note = "from the fault to the next write", "shortest: "+result.Duration(d.Min)
+	all[0].Note = "interval: " + d.Interval()
+	all[1].Note, all[2].Note = "time without a write", "shortest: "+result.Duration(d.Min)
 	return all
 }
 
@@ -35,11 +41,12 @@ func outagePlots(r *experiment.FailoverRecord) (all []plot) {
 		all = append(all, c.plot("The share of the outages that were at most this long, with a dot for each. "+
 			"A line ends below 100% if the cluster did not always recover."))
 	}
-	faults := slices.DeleteFunc(slices.Clone(r.Run.Faults), func(f result.Fault) bool { return f.Unavailable <= 0 })
+	length := r.Run.OutageLength
+	faults := slices.DeleteFunc(slices.Clone(r.Run.Faults), func(f result.Fault) bool { return length(&f) <= 0 })
 	if len(faults) == 0 {
 		return all
 	}
-	slices.SortStableFunc(faults, func(a, b result.Fault) int { return cmp.Compare(a.Unavailable, b.Unavailable) })
+	slices.SortStableFunc(faults, func(a, b result.Fault) int { return cmp.Compare(length(&a), length(&b)) })
 	f := &faults[(len(faults)-1)/2]
 	for _, c := range closeUps(r.Run, f) {
 		all = append(all, c.plot(fmt.Sprintf("The failure at %s, whose outage is the median. "+
@@ -55,7 +62,7 @@ func outagePlots(r *experiment.FailoverRecord) (all []plot) {
 // outageDistribution returns the cumulative distributions of the outages after the faults and after the repairs.
 func outageDistribution(all []experiment.Distribution) *chart {
 	c := &chart{title: "Distribution of outages", xLabel: "length of the outage"}
-	names := map[string]string{"cut": "after the fault", "heal": "after the repair"}
+	names := map[string]string{outageName(all): "after the fault", "heal": "after the repair"}
 	var outages []float64
 	for _, d := range all {
 		l := line{name: names[d.Name], color: len(c.lines), dots: true}
@@ -79,7 +86,8 @@ func closeUps(r *result.Result, f *result.Fault) (all []*chart) {
 	if len(r.Intervals) == 0 {
 		return nil
 	}
-	after := max(2*max(f.Unavailable, f.Recovered), 6*r.Intervals[0].Length)
+	begin, end := r.Outage(f)
+	after := max(2*max(end-f.At, f.Recovered), 6*r.Intervals[0].Length)
 	near := &result.Result{}
 	for _, v := range r.Intervals {
 		if v.Start -= f.At; v.Start+v.Length > -after/3 && v.Start < after {
@@ -93,7 +101,7 @@ func closeUps(r *result.Result, f *result.Fault) (all []*chart) {
 		}
 		c.title, c.xLabel = "One outage: "+[]string{"throughput", "response time"}[i], "time since the fault"
 		c.x.min = min(float64(near.Intervals[0].Start), 0)
-		c.bands = []band{{to: float64(f.Unavailable), label: "outage of " + result.Duration(f.Unavailable),
+		c.bands = []band{{from: float64(begin - f.At), to: float64(end - f.At), label: "outage of " + result.Duration(end-begin),
 			color: bandColor}}
 		all = append(all, c)
 	}

@@ -187,7 +187,8 @@ func (all knownOps) checkCounts(t *testing.T, r *result.Result) {
 	acked, measured := all.with(load.Done).doneIn(0, window).count(), all.dueFrom(0)
 	failed, unknown := measured.with(load.Failed).count(), measured.with(load.Unknown).count()
 	want := result.Throughput{Ops: acked, OpsPerSec: float64(acked) / window.Seconds(), Failed: failed, Unknown: unknown,
-		Window: int64(window), LongestGap: r.Throughput.LongestGap, GapAt: r.Throughput.GapAt}
+		Window: int64(window), LongestGap: r.Throughput.LongestGap, GapAt: r.Throughput.GapAt,
+		Drained: all.with(load.Done).doneIn(window, time.Hour).count()}
 	if r.Throughput != want || failed == 0 || unknown == 0 {
 		t.Errorf("throughput %+v, want %+v", r.Throughput, want)
 	}
@@ -266,6 +267,10 @@ func (all knownOps) checkFaults(t *testing.T, r *result.Result) {
 	if pause.LongestGap != r.Throughput.LongestGap || pause.GapAt != r.Throughput.GapAt {
 		t.Errorf("the longest gap does not match the pause: %+v", pause)
 	}
+	if all := r.Contradictions(); all != nil {
+		t.Error(all)
+	}
+	rounded(t, "outage of the pause", pause.Outage, max(first(time.Duration(pause.At)), back-max(gapAt, time.Duration(pause.At))))
 	for _, f := range r.Faults {
 		rounded(t, f.Kind+": unavailable", f.Unavailable, first(time.Duration(f.At)))
 		rounded(t, f.Kind+": unavailable after repair", f.UnavailableAfterHeal, first(time.Duration(f.Healed)))
@@ -326,8 +331,9 @@ func checkFormats(t *testing.T, r *result.Result) {
 	}
 	for i, f := range r.Faults {
 		page = append(page,
-			fmt.Sprintln(f.Kind, d(f.At), d(f.Healed), d(f.Unavailable), d(f.LongestGap), d(f.Recovered), d(f.UnavailableAfterHeal)),
-			fmt.Sprintln(f.Kind, d(f.RecoveredAfterHeal), n(f.Failed), n(f.Unknown), "-", d(f.ExtraLatency)))
+			fmt.Sprintln(f.Kind, d(f.At), d(f.Healed), d(f.Outage), d(f.Unavailable), d(f.LongestGap), d(f.Recovered), d(f.UnavailableAfterHeal)),
+			fmt.Sprintln(f.Kind, d(f.RecoveredAfterHeal), n(f.Failed), n(f.Unknown), "-", d(f.ExtraLatency),
+				result.Percent(f.FailedShare())))
 		lines = append(lines, fmt.Sprintf("%g fault%d-unavailable-ns", float64(f.Unavailable), i+1))
 	}
 	var logged []string

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"math"
 	"regexp"
 	"slices"
@@ -21,14 +20,18 @@ import (
 
 // These are the file names of the plots of a comparison of systems.
 const (
-	systemsLatencyPlot = "systems-latency.svg"
-	systemsOutagePlot  = "systems-outage.svg"
+	systemsLatencyPlot  = "systems-latency.svg"
+	systemsOutagePlot   = "systems-outage.svg"
+	systemsHeadlinePlot = "systems.svg"
 )
 
 // SystemsPlots returns the SVG files for a record of 'paxbench systems', by file name. It is empty for other records.
 func SystemsPlots(record experiment.Record) map[string]string {
 	files := map[string]string{}
 	if r, ok := record.(*systems.Record); ok {
+		if c := systemsHeadlines(r); c != nil {
+			files[systemsHeadlinePlot] = c.file()
+		}
 		if c := systemsLatency(r); c != nil {
 			files[systemsLatencyPlot] = c.file()
 		}
@@ -50,6 +53,25 @@ func systemsPlots(r *systems.Record) (all []plot) {
 	return all
 }
 
+// systemsHeadlines returns the chart of each system's throughput at the headline load, or nil if it was not measured.
+func systemsHeadlines(r *systems.Record) *rows {
+	c := &rows{title: "Writes per second with " + r.LoadWords(systems.Load{Outstanding: systems.Callers}), unit: perSecond,
+		label: fmt.Sprintf("%d nodes; longer is better; median and interval of %d rounds", r.Config.Nodes, r.Plan.Rounds)}
+	if r.LikeForLike() {
+		c.label = "a connection for each caller, paxbench's state on disk, " + c.label
+	}
+	for color, h := range r.Headlines() {
+		w := row{label: h.System, color: color, value: h.Rate.Median, lo: h.Rate.Lo, hi: h.Rate.Hi}
+		h.Rate.Lo, h.Rate.Hi = w.value, w.value // the error bar shows the interval
+		w.text = h.Rate.Format(experiment.FigureOps)
+		c.rows = append(c.rows, w)
+	}
+	if !slices.ContainsFunc(c.rows, func(w row) bool { return w.value > 0 }) {
+		return nil
+	}
+	return c
+}
+
 // systemsLatency returns the chart of latency over throughput, or nil if there is nothing to draw.
 func systemsLatency(r *systems.Record) *chart {
 	loads := slices.Sorted(slices.Values(r.Plan.Outstanding))
@@ -59,7 +81,7 @@ func systemsLatency(r *systems.Record) *chart {
 	for color, name := range r.Plan.Systems {
 		lines := [2]line{{name: name + " p50", color: color}, {name: name + " p99", color: color, dash: true, thin: true}}
 		for _, n := range loads {
-			rate, p50, p99 := r.Latency(name, n)
+			rate, p50, p99 := r.Latency(name, systems.Load{Outstanding: n})
 			if len(rate.Values) == 0 || len(p50.Values) == 0 {
 				continue
 			}
@@ -83,8 +105,8 @@ func systemsOutages(r *systems.Record) *rows {
 	c := &rows{title: "Outage after each fault: median and interval", unit: nanos, log: true}
 	down := float64(r.Plan.Down)
 	c.label = "time without writes; an arrow means over " + nanos.short(down)
-	for _, fault := range r.Plan.Faults {
-		heading := systems.FaultWords(fault)
+	for _, fault := range r.Plan.AllFaults() {
+		heading := r.FaultWords(fault)
 		for color, name := range r.Plan.Systems {
 			f := r.Outage(name, fault)
 			if f.Runs == 0 {
@@ -151,73 +173,73 @@ func readSystems(dir fs.FS) (all []publishedSystems, err error) {
 	return all, err
 }
 
-// writeSystems writes the section that compares whole systems.
+// writeSystems writes the section that compares whole systems. It adds the picture of the headline figures to plots,
+// for the README.
 func (p *Published) writeSystems(b *strings.Builder, where string, plots map[string]string) {
 	if len(p.systems) == 0 {
 		return
 	}
 	b.WriteString("## How does it compare with etcd, NATS and ZooKeeper?\n\nEach system runs from its own binary and is " +
-		"driven through its own Go client. `make results-systems` records this section, and " +
-		"[Comparing systems](docs/benchmark/comparing-systems.md) describes the method.\n\n")
+		"driven through its own Go client. [Compare systems](docs/benchmark/comparing-systems.md) describes the method.\n\n")
+	first := p.systems[0]
 	for i, r := range p.systems {
 		command := strings.TrimSpace("paxbench systems " + r.Plan.Flags)
 		if r.delay > 0 {
-			fmt.Fprintf(b, "### With %s of delay between hosts\n\nThe hosts are network namespaces on one machine, reached "+
-				"through ssh. ", nanos.short(float64(r.delay)))
+			fmt.Fprintf(b, "With %s of delay between the hosts, which are network namespaces on one machine:\n\n",
+				nanos.short(float64(r.delay)))
 			command = fmt.Sprintf("bench/lab.sh --delay %s %s", r.delay, command)
+		} else if c := systemsHeadlines(r.Record); c != nil {
+			plots[systemsHeadlinePlot] = c.file()
 		}
-		fmt.Fprintf(b, "`%s` recorded %s.\n\n", strings.ReplaceAll(plaintext.Line(command), "`", "'"),
+		t := r.table()
+		fmt.Fprintf(b, "%s\n- `%s` recorded %s.\n", t.Markdown(), strings.ReplaceAll(plaintext.Line(command), "`", "'"),
 			plaintext.Link(r.file, where+"/"+r.file))
 		r.writeLines(b, i == 0)
-		if r.delay == 0 {
-			files := SystemsPlots(r.Record)
-			maps.Copy(plots, files)
-			if latency := r.LatencyTable(); files[systemsLatencyPlot] != "" {
-				fmt.Fprintf(b, "%s\n%s\n", image("Latency over throughput", where, systemsLatencyPlot), latency.Markdown())
-			}
-			if files[systemsOutagePlot] != "" {
-				b.WriteString(image("Outage after each fault", where, systemsOutagePlot) + "\n")
-			}
-		}
-		if t := r.compact(r.delay > 0); len(t.Rows) > 0 {
-			b.WriteString(t.Markdown() + "\n")
-		}
 	}
-	b.WriteString("### Settings\n\n")
-	first := p.systems[0]
+	b.WriteString("### Settings, and what is unfair in either direction\n\n")
 	for _, name := range first.Plan.Systems {
 		if s := first.Systems[name]; s != nil {
 			part := s.Part()
 			fmt.Fprintf(b, "- **%s** %s.\n", table.Escape(part.Words), table.Escape(strings.Join(part.Text, "; ")))
 		}
 	}
-	b.WriteString("\n### What is unfair in either direction\n\n")
-	for _, part := range systems.Unfair {
+	for _, part := range first.Unfair() {
 		heading := strings.TrimSpace(part.Name[:1] + strings.ToLower(part.Name[1:]) + " " + part.Words)
-		fmt.Fprintf(b, "%s:\n\n- %s\n\n", heading, strings.Join(part.Text, "\n- "))
-	}
-}
-
-// writeLines writes the verdicts, the notes and the method. Unless full is set, it leaves out the parts of the method
-// that every comparison shares.
-func (r publishedSystems) writeLines(b *strings.Builder, full bool) {
-	page := r.Page()
-	if r.Partial {
-		b.WriteString("- The comparison was interrupted.\n")
-	}
-	for _, l := range slices.Concat(page.Setup, page.Lines) {
-		if !full && slices.Contains([]string{"latency", "data", "measure"}, l.Name) {
-			continue
-		}
-		name := strings.ToLower(l.Name)
-		fmt.Fprintf(b, "- %s%s: %s.\n", strings.ToUpper(name[:1]), name[1:], table.Escape(withoutPaths(l.Text)))
+		fmt.Fprintf(b, "- **%s.** %s\n", heading, strings.Join(part.Text, " "))
 	}
 	b.WriteString("\n")
 }
 
-// compact returns a table with a column for each system. It has the outages, and optionally the latency at the lowest
-// load and the throughput at the others.
-func (r publishedSystems) compact(latency bool) table.Table {
+// writeLines writes the method, the verdicts and the notes. Unless full is set, it leaves out the parts of the method
+// that every comparison shares.
+func (r publishedSystems) writeLines(b *strings.Builder, full bool) {
+	if r.Partial {
+		b.WriteString("- The comparison was interrupted.\n")
+	}
+	page := r.shown().Page()
+	for _, l := range slices.Concat(page.Setup, page.Lines) {
+		if name := strings.ToLower(l.Name); full || !slices.Contains([]string{"load", "latency", "data"}, name) {
+			fmt.Fprintf(b, "- %s%s: %s.\n", strings.ToUpper(name[:1]), name[1:], table.Escape(withoutPaths(l.Text)))
+		}
+	}
+	b.WriteString("\n")
+}
+
+// shown returns the parts of the record that are published. On the simulated hosts, the machine disturbs most outages,
+// so those are left out unless they went wrong.
+func (r publishedSystems) shown() *systems.Record {
+	if r.delay == 0 {
+		return r.Record
+	}
+	shown := *r.Record
+	shown.Plan.Faults, shown.Plan.ElectionTimeout = nil, 0
+	shown.Outages = slices.DeleteFunc(slices.Clone(r.Outages),
+		func(o systems.Outage) bool { return o.Safety != result.Violated })
+	return &shown
+}
+
+// table returns the figures, with a column for each system.
+func (r publishedSystems) table() table.Table {
 	t := table.Table{Head: append([]string{""}, r.Plan.Systems...)}
 	add := func(label string, cell func(system string) string) {
 		cells := []string{label}
@@ -226,35 +248,42 @@ func (r publishedSystems) compact(latency bool) table.Table {
 		}
 		t.Add(cells...)
 	}
-	for i, n := range r.Plan.Outstanding {
-		switch load := result.Count(float64(n)) + " outstanding"; {
-		case !latency:
-		case i == 0:
-			add("p50, "+load, func(s string) string { _, c, _ := r.Latency(s, n); return c.Format(experiment.FigureP50) })
-		default:
-			add("operations/s, "+load,
-				func(s string) string { c, _, _ := r.Latency(s, n); return c.Format(experiment.FigureOps) })
+	for _, l := range r.Plan.Loads() {
+		words, unit := r.LoadWords(l), "writes/s"
+		if l.Variant == systems.Reads {
+			unit = "operations/s"
+		}
+		if l.Outstanding == 1 { // its throughput would be the same figure again
+			add(words+": p50", func(s string) string { _, c, _ := r.Latency(s, l); return c.Format(experiment.FigureP50) })
+			continue
+		}
+		add(words+": "+unit, func(s string) string { c, _, _ := r.Latency(s, l); return c.Format(experiment.FigureOps) })
+		if l == (systems.Load{Outstanding: systems.Callers}) {
+			add(words+": p99", func(s string) string { _, _, c := r.Latency(s, l); return c.Format(experiment.FigureP99) })
 		}
 	}
-	for _, fault := range r.Plan.Faults {
-		add("outage, "+systems.FaultWords(fault), func(s string) string { return r.FormatOutage(s, fault) })
+	for i := 0; i < len(systems.LongColumns) && r.Plan.Long > 0; i++ {
+		add(fmt.Sprintf("%d callers for %g s: %s", systems.Callers, r.Plan.Long.Seconds(), systems.LongColumns[i]),
+			func(s string) string { return r.FormatLong(s)[i] })
+	}
+	for _, fault := range r.shown().Plan.AllFaults() {
+		add("Outage, "+r.FaultWords(fault), func(s string) string {
+			return strings.TrimSuffix(r.FormatOutage(s, fault)+"; "+r.FormatFailed(s, fault), "; ")
+		})
 	}
 	return t
 }
 
 // systemsHeadline returns the README's row for the comparison on one machine, or nil if there is none.
 func (p *Published) systemsHeadline() []string {
-	const outstanding = 64
-	if len(p.systems) == 0 || p.systems[0].delay > 0 || !slices.Contains(p.systems[0].Plan.Outstanding, outstanding) {
+	if len(p.systems) == 0 || p.systems[0].delay > 0 || p.systems[0].Headlines() == nil {
 		return nil
 	}
 	r := p.systems[0]
 	var figures []string
-	for _, name := range r.Plan.Systems {
-		rate, _, _ := r.Latency(name, outstanding)
-		figures = append(figures, name+" "+rate.Format(experiment.FigureOps))
+	for _, h := range r.Headlines() {
+		figures = append(figures, h.System+" "+h.Rate.Format(experiment.FigureOps))
 	}
 	return []string{"Compared with whole systems, which have more features",
-		fmt.Sprintf("%d calls in flight through each system's client", outstanding),
-		"writes/s: " + strings.Join(figures, ", ")}
+		r.LoadWords(systems.Load{Outstanding: systems.Callers}), "writes/s: " + strings.Join(figures, ", ")}
 }

@@ -26,8 +26,8 @@ func sampleSystems() *systems.Record {
 			c := systems.Curve{Trial: trial}
 			for _, n := range r.Plan.Outstanding {
 				p50 := int64((1000 + 30*n*(1+i*i)) * (9 + round) * 100)
-				c.Points = append(c.Points, systems.Point{Outstanding: n, OpsPerSec: float64(n) * 1e9 / float64(p50),
-					P50: p50, P99: 4 * p50})
+				c.Points = append(c.Points, systems.Point{Load: systems.Load{Outstanding: n},
+					OpsPerSec: float64(n) * 1e9 / float64(p50), P50: p50, P99: 4 * p50})
 			}
 			r.Curves = append(r.Curves, c)
 			for k, fault := range r.Plan.Faults {
@@ -59,14 +59,18 @@ func TestSystemsArePublished(t *testing.T) {
 	}
 	made := p.Pages("results")
 	rest, found := made.Document, false
-	for _, want := range []string{"`paxbench systems --rounds=3`", "4 clusters at a time", systemsLatencyPlot,
-		systemsOutagePlot, "no failover within 15 s in 1 of 3 | no failover within 15 s |", "With 1 ms", "With 10 ms",
-		"election timeout: 1s", "unfair"} {
+	for _, want := range []string{"64 callers sharing one client", "no failover within 15 s in 1 of 3 | no failover within 15 s |",
+		"`paxbench systems --rounds=3`", "4 clusters at a time", "ignored silences", "its state in memory", "With 1 ms",
+		"With 10 ms", "election timeout: 1s", "a map in memory", "packs concurrent calls"} {
 		if _, rest, found = strings.Cut(rest, want); !found {
 			t.Fatalf("%q is missing or out of order in:\n%s", want, made.Document)
 		}
 	}
-	if !strings.Contains(made.Plots[systemsOutagePlot], "no failover") || made.Plots[systemsLatencyPlot] == "" {
+	if n := strings.Count(made.Document, "Outage, leader killed"); n != 1 {
+		t.Errorf("%d tables have outages, but those on the simulated hosts must not be published", n)
+	}
+	if plots := SystemsPlots(sampleSystems()); !strings.Contains(plots[systemsOutagePlot], "no failover") ||
+		plots[systemsLatencyPlot] == "" || !strings.Contains(made.Plots[systemsHeadlinePlot], "sharing one client") {
 		t.Error("a plot is missing or incomplete")
 	}
 	if row := p.systemsHeadline(); row == nil || !strings.Contains(row[2], "zookeeper") {

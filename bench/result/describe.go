@@ -322,7 +322,7 @@ func latencyRow(name string, l Latency) []string {
 var latencyHead = []string{"", "p50", "p90", "p99", "p99.9", "max", "mean", "count"}
 
 // faultRow returns the table row for a fault.
-func faultRow(f *Fault) []string {
+func (r *Result) faultRow(f *Fault) []string {
 	name := strings.TrimSpace(f.Kind + " " + f.Target)
 	if f.Params != "" {
 		name += " " + strings.ReplaceAll(f.Params, ",", " ")
@@ -338,8 +338,8 @@ func faultRow(f *Fault) []string {
 	if f.Healed != Never {
 		afterRepair = Duration(f.UnavailableAfterHeal)
 	}
-	return []string{name, Duration(f.At), Duration(f.Healed), Duration(f.Unavailable), Duration(f.LongestGap),
-		f.recovery(f.Recovered), afterRepair}
+	return []string{name, Duration(f.At), Duration(f.Healed), Duration(r.OutageLength(f)), Duration(f.Unavailable),
+		Duration(f.LongestGap), f.recovery(f.Recovered), afterRepair}
 }
 
 // recovery formats a recovery time. It returns "-" if there was no throughput before the fault to compare with.
@@ -350,7 +350,7 @@ func (f *Fault) recovery(nanos int64) string {
 	return Duration(nanos)
 }
 
-var faultHead = []string{"injected at", "repaired at", "unavailable", "longest gap", "95% of rate after",
+var faultHead = []string{"injected at", "repaired at", "outage", "unavailable", "longest gap", "95% of rate after",
 	"unavailable after repair"}
 
 // faultNotes returns one line for each fault that has notes or a known leader before and after.

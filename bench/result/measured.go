@@ -46,7 +46,7 @@ func New(l *load.Result, limits load.Limits) *Result {
 		Safety:   Safety{Verdict: Unchecked, Linearizable: Unchecked},
 		Throughput: Throughput{
 			Ops: l.Ops, OpsPerSec: l.OpsPerSecond, Failed: l.Failed, Unknown: l.Unknown, Unsent: l.Unsent,
-			Expired: l.Expired, Window: int64(l.Window),
+			Expired: l.Expired, Window: int64(l.Window), Drained: l.Drained,
 		},
 		Latency: Latencies{Response: FromHistogram(l.Response), Service: FromHistogram(l.Service),
 			Lag: FromHistogram(l.Lag)},
@@ -92,6 +92,14 @@ func MeasureFaults(faults []Fault, l *load.Result) {
 		o := l.Timeline.Outage(f.At, until)
 		f.Unavailable, f.Recovered = o.FirstSuccess, o.Recovered
 		f.LongestGap, f.GapAt, f.RateBefore = o.LongestGap, o.GapAt, o.RateBefore
+		repaired := until
+		if f.Healed != Never {
+			repaired = f.Healed
+		}
+		begin, end := l.Timeline.Silence(f.At, repaired, until)
+		if f.OutageAt, f.Outage = begin, end-begin; end == Never {
+			f.Outage, end = Never, until
+		}
 		f.UnavailableAfterHeal, f.FaultCost = Never, &FaultCost{RecoveredAfterHeal: Never}
 		if f.Healed != Never && f.Healed < until {
 			f.UnavailableAfterHeal = l.Timeline.Outage(f.Healed, until).FirstSuccess
@@ -105,7 +113,7 @@ func MeasureFaults(faults []Fault, l *load.Result) {
 		} else if k := slices.IndexFunc(l.Intervals, func(v load.Interval) bool { return v.Start+v.Length > until }); k >= 0 {
 			until = min(until, l.Intervals[k].Start) // that interval counts toward the next fault, and only once
 		}
-		f.count(l.Intervals, until)
+		f.count(l.Intervals, max(repaired, end), until)
 	}
 }
 
@@ -135,8 +143,8 @@ func (f *Fault) boundRecovery() {
 // gapSlack is the time by which rounding to the timeline's buckets can delay the end of a gap.
 const gapSlack = int64(time.Millisecond)
 
-// count fills in Failed, Unknown and ExtraLatency from the intervals between f.At and until.
-func (f *Fault) count(all []load.Interval, until int64) {
+// count fills in the FaultCost from the intervals between f.At and until. The fault and its outage ended at over.
+func (f *Fault) count(all []load.Interval, over, until int64) {
 	var before []load.Interval
 	var during float64 // sum of the response times during the fault
 	var ops uint64
@@ -150,6 +158,9 @@ func (f *Fault) count(all []load.Interval, until int64) {
 			before = append(before, i)
 		case end > f.At && i.Start < until: // includes the interval in which the fault was injected
 			f.Failed, f.Unknown = f.Failed+i.Failed, f.Unknown+i.Unknown
+			if i.Start < over {
+				f.EndedDuring, f.FailedDuring = f.EndedDuring+i.Ops+i.Failed+i.Unknown, f.Failed+f.Unknown
+			}
 			if i.Start < areaEnd {
 				during, ops = during+float64(i.Ops)*float64(i.Mean), ops+i.Ops
 			}

@@ -1,40 +1,123 @@
 package result
 
-import "time"
+import (
+	"fmt"
+	"time"
 
-// noticeable is the shortest silence that counts as an outage although writes succeeded after the fault. It is above
-// the usual hiccups of a disk, and below the time that any system needs to notice a silent leader.
-const noticeable = int64(200 * time.Millisecond)
+	"github.com/paxbench/paxbench/bench/reason"
+)
 
-// Outage returns when the outage caused by one of the run's faults began and ended. end is Never if the outage lasted
-// until the end of the run.
-//
-// The outage normally lasts from the fault for f.Unavailable. But writes may slip through while a fault takes hold, so
-// a longer silence counts instead if it is noticeable and began before the repair.
+// Outage returns when the outage caused by one of the run's faults began and ended, as Fault.Outage defines it. end is
+// Never if the outage lasted until the next fault or the end of the run.
 func (r *Result) Outage(f *Fault) (begin, end int64) {
-	if f.Unavailable == Never {
+	switch {
+	case f.Outage == Never:
+		return f.OutageAt, Never
+	case f.Outage > 0:
+		return f.OutageAt, f.OutageAt + f.Outage
+	case f.Unavailable == Never:
 		return f.At, Never
 	}
-	begin, end = f.At, f.At+f.Unavailable
-	consider := func(from, to int64) {
-		from = max(from, f.At)
-		if to-from >= noticeable && to-from > end-begin && (f.Healed == Never || from < f.Healed) {
-			begin, end = from, to
-		}
-	}
-	if f.LongestGap > f.Unavailable && f.GapAt+f.LongestGap > end+noticeable/2 { // not the same silence again
-		consider(f.GapAt, f.GapAt+f.LongestGap)
-	}
-	// The longest gap may have come after the repair. The intervals show the others, rounded down.
-	for i := 0; i < len(r.Intervals); i++ {
-		from, to := r.Intervals[i].Start, int64(0)
-		for ; i < len(r.Intervals) && r.Intervals[i].Ops == 0; i++ {
-			to = r.Intervals[i].Start + r.Intervals[i].Length
-		}
-		consider(from, min(to, r.Throughput.Window))
-	}
-	if end != f.At+f.Unavailable && end >= r.Throughput.Window {
+	// An old record has only the longest gap, which may have come after the repair.
+	begin, end = f.GapAt, f.GapAt+f.LongestGap
+	switch {
+	case begin < f.At+f.Unavailable-gapSlack || f.LongestGap <= f.Unavailable || f.Healed != Never && begin >= f.Healed:
+		return f.At, f.At + f.Unavailable
+	case end >= r.Throughput.Window:
 		return begin, Never
 	}
 	return begin, end
+}
+
+// OutageLength returns the length of a fault's outage, or Never. Unlike Fault.Outage, it also works for old records.
+func (r *Result) OutageLength(f *Fault) int64 {
+	if begin, end := r.Outage(f); end != Never {
+		return end - begin
+	}
+	return Never
+}
+
+// NoFailover reports whether a fault's outage lasted until the repair, so that it measures the fault and not the
+// system. An outage that began in the second half of the fault does not count, because the system had then coped with
+// the fault for longer, and the repair itself can cause a short one.
+func (r *Result) NoFailover(f *Fault) bool {
+	begin, end := r.Outage(f)
+	return end == Never || f.Healed != Never && end >= f.Healed && begin <= (f.At+f.Healed)/2
+}
+
+// FailedShare returns the share of the operations during the fault that failed or have an unknown outcome.
+func (c *FaultCost) FailedShare() float64 {
+	return float64(c.FailedDuring) / float64(max(c.EndedDuring, 1))
+}
+
+// Percent formats a share. Only 0 is shown as 0%, and only 1 as 100%.
+func Percent(share float64) string {
+	switch {
+	case share > 0 && share < 0.01:
+		return "under 1%"
+	case share > 0.99 && share < 1:
+		return "over 99%"
+	}
+	return fmt.Sprintf("%.0f%%", 100*share)
+}
+
+// bookingSlack is how far from its completion an operation may be booked in the intervals of a busy generator.
+const bookingSlack = int64(time.Second)
+
+// Contradictions checks the summary of a run that was just measured against its intervals, which are counted
+// separately. It returns a reason for each figure that they contradict.
+func (r *Result) Contradictions() (all []reason.Reason) {
+	bad := func(format string, args ...any) {
+		all = append(all, reason.Inconsistent.New("the record contradicts itself: "+format, args...))
+	}
+	t := &r.Throughput
+	var ops uint64
+	var silent, longest int64
+	for _, v := range r.Intervals {
+		if ops, silent = ops+v.Ops, silent+min(v.Length, t.Window-v.Start); v.Ops > 0 {
+			silent = 0
+		}
+		longest = max(longest, silent)
+	}
+	if ops != t.Ops+t.Drained {
+		bad("the intervals hold %d operations, but %d were acknowledged", ops, t.Ops+t.Drained)
+	}
+	if longest > t.LongestGap+bookingSlack {
+		bad("the intervals show %s without an operation, but the longest gap is %s", Duration(longest),
+			Duration(t.LongestGap))
+	}
+	if n := r.ackedIn(t.GapAt, t.GapAt+t.LongestGap); n > 0 {
+		bad("%d operations were acknowledged during the longest gap", n)
+	}
+	for i := range r.Faults {
+		f := &r.Faults[i]
+		begin, end := r.Outage(f)
+		if end == Never {
+			if end = t.Window; i+1 < len(r.Faults) {
+				end = r.Faults[i+1].At
+			}
+		} else if end-begin > max(f.Unavailable, f.LongestGap) {
+			bad("the outage of %s after %s is longer than the longest gap", Duration(end-begin), f.Kind)
+		}
+		var backlog uint64 // operations that were due before the fault do not end its outage
+		for _, v := range r.Intervals {
+			if v.Start <= f.At {
+				backlog = max(backlog, uint64(v.Outstanding)+v.Waiting+v.Ops)
+			}
+		}
+		if n := r.ackedIn(begin, end); n > backlog {
+			bad("%d operations were acknowledged during the outage after %s", n, f.Kind)
+		}
+	}
+	return all
+}
+
+// ackedIn returns the number of operations that the intervals show to have completed between from and to.
+func (r *Result) ackedIn(from, to int64) (n uint64) {
+	for _, v := range r.Intervals {
+		if v.Start >= from+bookingSlack && v.Start+v.Length <= to-bookingSlack {
+			n += v.Ops
+		}
+	}
+	return n
 }

@@ -109,7 +109,7 @@ func (r *Result) Parts() []table.Part {
 	if r = r.Shown(); r.Voided {
 		faults := table.Table{Head: append([]string{""}, faultHead[:2]...)}
 		for i := range r.Faults {
-			faults.Add(faultRow(&r.Faults[i])[:3]...)
+			faults.Add(r.faultRow(&r.Faults[i])[:3]...)
 		}
 		p.Add("FAULTS", "injected during the run", faults)
 		return p.Parts
@@ -186,22 +186,26 @@ func (r *Result) stages(p *table.Page) {
 // the audit runs only at the end. The "lost" column is therefore 0 if the audit passed and "-" otherwise.
 func (r *Result) faults(p *table.Page) {
 	did := table.Table{Head: append([]string{""}, faultHead...)}
-	cost := table.Table{Head: []string{"", "95% of rate after repair", "failed", "unknown", "lost", "extra latency"}}
+	cost := table.Table{Head: []string{"", "95% of rate after repair", "failed", "unknown", "lost", "extra latency",
+		"failed during it"}}
 	lost := map[bool]string{true: "0", false: "-"}[r.Safety.Verdict == OK]
 	for i := range r.Faults {
 		f := &r.Faults[i]
-		row := faultRow(f)
+		row := r.faultRow(f)
 		did.Add(row...)
 		if f.FaultCost == nil {
 			continue
 		}
-		back := "-"
+		back, share := "-", "-"
+		if f.EndedDuring > 0 {
+			share = Percent(f.FailedShare())
+		}
 		if f.Healed != Never {
 			back = f.recovery(f.RecoveredAfterHeal)
 		}
-		cost.Add(row[0], back, Count(float64(f.Failed)), Count(float64(f.Unknown)), lost, Duration(f.ExtraLatency))
+		cost.Add(row[0], back, Count(float64(f.Failed)), Count(float64(f.Unknown)), lost, Duration(f.ExtraLatency), share)
 	}
-	p.Add("FAULTS", "unavailable: from the fault to the first acknowledged operation that was due after it", did)
+	p.Add("FAULTS", "outage: the longest time without an acknowledgement; unavailable: until the first new one", did)
 	p.Add("COST OF THE FAULTS", "operations during each fault; extra latency: their total waiting time above the usual", cost)
 	if notes := r.faultNotes(); notes != nil {
 		p.Parts[len(p.Parts)-1].Text = notes

@@ -201,6 +201,7 @@ type Throughput struct {
 	Resent    uint64  `json:"resent,omitempty"`  // blocks that the clients sent again, including during warm-up
 	Busy      uint64  `json:"busy,omitempty"`    // times a client was rejected because a queue was full
 	Window    int64   `json:"window_ns"`
+	Drained   uint64  `json:"drained,omitempty"` // operations acknowledged after the window
 
 	// LongestGap is the longest time within the window without any acknowledgement. It is 0 if it was not recorded.
 	LongestGap int64 `json:"longest_gap_ns,omitempty"`
@@ -277,6 +278,12 @@ type Fault struct {
 	// repair. It is 0 if that was not measured, and Never if they had not caught up by the end of the run.
 	CaughtUp int64 `json:"caught_up_ns,omitempty"`
 
+	// Outage is the longest time without an acknowledgement that began between At and Healed, and OutageAt is when it
+	// began. The first such time is Unavailable; a later one is longer if the fault took a while to take effect. Outage
+	// is Never if it did not end, and 0 in old records: use Result.Outage to read both.
+	Outage   int64 `json:"outage_ns,omitempty"`
+	OutageAt int64 `json:"outage_at_ns,omitempty"`
+
 	// Unavailable is the time from At to the first acknowledgement of an operation that was due after At.
 	// UnavailableAfterHeal is measured in the same way from Healed. Recovered is the time from At until throughput is
 	// back to 95% of its earlier level. It is never less than Unavailable. It is Never if RateBefore is 0.
@@ -303,6 +310,11 @@ type FaultCost struct {
 	// the run. Lost writes are counted only in Safety.Lost, because the audit cannot attribute them to one fault.
 	Failed  uint64 `json:"failed"`
 	Unknown uint64 `json:"unknown"`
+
+	// EndedDuring counts the operations that ended from the injection until the repair, or until the end of the outage
+	// if that is later. FailedDuring counts those that failed or have an unknown outcome. Both are 0 in old records.
+	EndedDuring  uint64 `json:"ended_during,omitempty"`
+	FailedDuring uint64 `json:"failed_during,omitempty"`
 
 	// ExtraLatency is the total waiting time that the fault added, in nanoseconds. For example, two operations that are
 	// each delayed by 2 s add 4 s. It is never negative.

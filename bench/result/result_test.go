@@ -441,22 +441,23 @@ func TestFaultCost(t *testing.T) {
 		all = append(all, iv)
 	}
 	f := Fault{At: 8*second + second/2, Healed: 11 * second, FaultCost: &FaultCost{}}
-	f.count(all, 27*second)
+	f.count(all, f.Healed, 27*second)
 	// The fault starts within the interval that begins at 8 s, so that interval counts. That gives three intervals of
 	// 10 operations, each 100 ns slower than usual.
-	if want := (FaultCost{Failed: 3, Unknown: 6, ExtraLatency: 3000}); *f.FaultCost != want {
+	if want := (FaultCost{Failed: 3, Unknown: 6, EndedDuring: 39, FailedDuring: 9,
+		ExtraLatency: 3000}); *f.FaultCost != want {
 		t.Errorf("%+v, want %+v", *f.FaultCost, want)
 	}
 	f = Fault{At: 8 * second, Healed: Never, FaultCost: &FaultCost{}}
-	if f.count(all, 9*second); f.Failed != 1 || f.ExtraLatency != 1000 {
+	if f.count(all, f.Healed, 9*second); f.Failed != 1 || f.ExtraLatency != 1000 {
 		t.Errorf("up to the next fault: %+v", *f.FaultCost)
 	}
 	f = Fault{At: 3 * second, Healed: 4 * second, FaultCost: &FaultCost{}}
-	if f.count(all, 5*second); f.ExtraLatency != 0 {
+	if f.count(all, f.Healed, 5*second); f.ExtraLatency != 0 {
 		t.Errorf("nothing happened: %+v", *f.FaultCost)
 	}
 	f = Fault{At: 0, Healed: second, FaultCost: &FaultCost{}}
-	if f.count(all, 2*second); f.ExtraLatency != 0 {
+	if f.count(all, f.Healed, 2*second); f.ExtraLatency != 0 {
 		t.Errorf("fault without a baseline: %+v", *f.FaultCost)
 	}
 }

@@ -432,7 +432,7 @@ var reviewed = map[string]string{
 		max-clients max-clients-per-addr
 		plain-too procs ready log-format http pprof with-parent with-disk-control mode backoff learn quorum auxiliary sm
 		fsync batch-bytes batch-delay window compress snapshot-bytes retain-bytes lease groups store kv-http segment-bytes
-		kv-quota kv-auto-compact`,
+		kv-quota kv-auto-compact election-timeout`,
 	"status":    "targets cluster-id tls watch format",
 	"members":   "targets cluster-id tls group replica timeout format",
 	"transfer":  "to targets cluster-id tls group timeout",

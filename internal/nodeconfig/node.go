@@ -202,6 +202,7 @@ func (c NodeConfig) OpenWith(machine func(wire.GroupID) engine.StateMachine, log
 		RetainBytes:   c.Settings.share(c.Settings.RetainBytes),
 		Groups:        c.Settings.Groups, GroupsFixed: true,
 		SegmentBytes: c.Settings.SegmentBytes, Lease: c.Settings.Lease, Logger: logger, Version: version(),
+		ElectionTicks: int(c.Settings.ElectionTimeout / tick),
 	}
 	if err := c.Settings.protocol(&config); err != nil {
 		return nil, err

@@ -35,6 +35,8 @@ type Settings struct {
 	Groups int `json:"groups,omitempty"`
 	// Store is "disk" if the key-value store keeps its state on disk, and empty if it keeps it in memory.
 	Store string `json:"store,omitempty"`
+	// ElectionTimeout fixes the election timeout. If it is 0, the timeout adapts to the network.
+	ElectionTimeout time.Duration `json:"election_timeout_ns,omitempty"`
 }
 
 // DefaultSettings returns the settings that the benchmark uses by default. They are the engine's defaults, spelled out
@@ -85,6 +87,10 @@ func Table(s *Settings) setting.Table {
 				"after hearing from the leader, even if it has died; 0s for no leases (a run with --read-mode lease " +
 				"defaults to " +
 				LeaseDefault.String() + ")"},
+		{Name: "election-timeout", Value: setting.Parsed(&s.ElectionTimeout, ParseElectionTimeout), Kind: "duration",
+			Record: "extra.election_timeout",
+			Usage: "how long a follower waits for a silent leader, plus up to as much again at random; 0s adapts it to " +
+				"the network, between 100ms and 600ms"},
 		{Name: "auxiliary", Value: setting.Parsed(&s.Auxiliary, ParseAuxiliary), Kind: "ids", List: true,
 			Suggest: []string{"none"}, Record: "extra.auxiliary",
 			Usage: "IDs of auxiliary nodes, which keep no state machine and vote only while another node is down; " +
@@ -120,6 +126,18 @@ func Table(s *Settings) setting.Table {
 			Range: setting.Between(1, wal.SegmentBytesMax, "64MiB is the default"),
 			Usage: "size of a preallocated log segment; the first segments of a new log are smaller"},
 	}))
+}
+
+// tick is the engine's default unit of time.
+const tick = 10 * time.Millisecond
+
+// ParseElectionTimeout parses a value of --election-timeout.
+func ParseElectionTimeout(text string) (time.Duration, error) {
+	d, err := time.ParseDuration(text)
+	if err != nil || d != 0 && (d < 10*tick || d > time.Minute || d%tick != 0) {
+		return 0, errors.New("give 100ms to 1m in steps of 10ms, or 0s for a timeout that adapts")
+	}
+	return d, nil
 }
 
 // parseStore converts a value of --store to Settings.Store.

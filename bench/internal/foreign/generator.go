@@ -82,8 +82,8 @@ func (g *generator) Run(ctx context.Context, l load.Config) (*load.Result, error
 		g.values[len(g.values)-1].Ratio != l.Values.Ratio {
 		g.values = append(g.values, l.Values)
 	}
-	targets := make([]load.Target, len(g.clients))
-	for i, c := range g.clients {
+	targets := make([]load.Target, l.Own()) // a slice may use fewer clients
+	for i, c := range g.clients[:len(targets)] {
 		targets[i] = newTarget(g, c, g.spec.timeout(l))
 		defer targets[i].Close()
 	}

@@ -27,7 +27,7 @@ func (c *clients) Run(ctx context.Context, l load.Config) (*load.Result, error) 
 		l.History = c.recording.writer
 		defer c.recording.end()
 	}
-	return load.Run(ctx, l, c.targets)
+	return load.Run(ctx, l, c.targets[:min(l.Targets(), len(c.targets))]) // a slice may use fewer clients
 }
 
 func (c *clients) Close() error { return closeTargets(c.targets) }

@@ -47,12 +47,16 @@ func (r *Subject) describe() *result.System {
 		return nil
 	}
 	policy, _ := wal.ParsePolicy(c.Engine.Fsync)
+	election := "adapts between 100 and 600 ms"
+	if t := c.Engine.ElectionTimeout; t > 0 {
+		election = t.String()
+	}
 	return &result.System{
 		Name: "paxbench", Durable: policy.Mode == wal.Always, Linearizable: c.Load.ReadMode != load.ReadStale,
 		Settings: []string{
 			"fsync: " + cmp.Or(c.Engine.Fsync, "always"),
 			"state: " + cmp.Or(c.Engine.Store, "memory"),
-			"election timeout: adapts between 100 and 600 ms; none if the leader's connections close",
+			"election timeout: " + election + "; none if the leader's connections close",
 			"client reconnect pause: 2 to 100 ms; a silent node is left after 250 ms",
 		},
 	}

@@ -98,14 +98,9 @@ func (r *Session) drive(ctx context.Context) (err error) {
 
 // counted returns the number of operations acknowledged while costs were counted, that is, during the measurement
 // window and the drain after it.
-func counted(loaded *load.Result) (n uint64) {
+func counted(loaded *load.Result) uint64 {
 	if loaded == nil {
 		return 0
 	}
-	for _, i := range loaded.Intervals {
-		if i.Start >= 0 {
-			n += i.Ops
-		}
-	}
-	return max(n, loaded.Ops) // if the last warm-up interval closed late, it holds some measured operations
+	return loaded.Ops + loaded.Drained
 }

@@ -179,6 +179,10 @@ const (
 // Run is like load.Run, spread over the generators. If a load host is lost, it returns an error together with the
 // result so far, whose ledger is incomplete and must not be audited.
 func (g *Generators) Run(ctx context.Context, l load.Config) (*load.Result, error) {
+	parts := l.Parts(len(g.all)) // a slice may use fewer clients than are open
+	for i, one := range g.all {
+		one.part.First, one.part.Clients = parts[i].First, parts[i].Clients
+	}
 	begin, err := g.begin(l)
 	if err != nil {
 		return nil, err
@@ -189,10 +193,6 @@ func (g *Generators) Run(ctx context.Context, l load.Config) (*load.Result, erro
 	}
 	defer g.relay(ctx, l.Abort)()
 
-	parts := make([]load.Part, len(g.all))
-	for i, one := range g.all {
-		parts[i] = one.part
-	}
 	var mu sync.Mutex
 	gather, shares := load.NewGather(l, parts, measuring), make([]*load.Share, len(g.all))
 	err = g.each(context.Background(), func(i int, one *generator) error {

@@ -97,9 +97,6 @@ func (r *Session) assessOneDisk(out *result.Result, where string, disk env.Disk,
 	}
 }
 
-// briefSyncs is how long to time fdatasync before a run. It is just long enough to detect a no-op fsync.
-const briefSyncs = 10 * time.Millisecond
-
 // MemoryDiskError reports that a run with fsync enabled has its data directory on an in-memory file system.
 type MemoryDiskError struct{ Disk env.Disk }
 

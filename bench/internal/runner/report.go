@@ -27,6 +27,9 @@ func (r *Session) result() *result.Result {
 		out.Validity.Add(reason.HostLost.New("%v; the report covers the time until then", err))
 	}
 	r.faults(out)
+	if r.lost() == nil { // a lost load host takes its timeline with it
+		out.Validity.Add(out.Contradictions()...)
+	}
 	r.assessCPU(out)
 	r.subject.Report(out)
 	r.assessDisk(out)

@@ -146,10 +146,11 @@ func (r *Session) Connect(ctx context.Context) error {
 		return nil
 	}
 	clients, err := r.subject.Connect(ctx)
-	if err == nil {
-		r.clients = clients
+	if err != nil {
+		return err
 	}
-	return err
+	r.clients = clients
+	return r.awaitQuiet(ctx)
 }
 
 // prepare makes the run's directory, describes and probes this machine, and opens the hosts.
@@ -188,7 +189,8 @@ func (r *Session) prepare(ctx context.Context) (err error) {
 	if !c.nodesHere() {
 		return nil
 	}
-	if r.syncs, err = env.SyncCalls(ctx, c.Dir, briefSyncs); err != nil || c.NoProbe {
+	r.syncs, err = quietSyncs(quietLimit, func() (env.Times, error) { return env.SyncCalls(ctx, c.Dir, briefSyncs) })
+	if err != nil || c.NoProbe {
 		return err
 	}
 	r.limits, err = c.Probe(ctx, c.Dir)
@@ -237,6 +239,10 @@ func (c *Config) nodeHosts(all []env.Host) []env.Host {
 func (r *Session) clean(good bool) error {
 	c := r.config
 	good = good || r.refused
+	if r.dir != nil && good && !c.KeepData {
+		size, _ := env.Bytes(c.Dir) // unreadable files are not counted
+		defer noteRemoval(filepath.Dir(c.Dir), size)
+	}
 	err := r.subject.Close(good)
 	if r.site != nil {
 		err = errors.Join(err, r.site.Close(!good || c.KeepData))

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 )
@@ -52,6 +53,24 @@ func (r *Session) Slice(ctx context.Context, l load.Config) (*load.Result, resul
 	}
 	r.loaded = loaded
 	return loaded, cost, nil
+}
+
+// AssessedSlice is like Slice, but returns a record in which the load's figures and the validity are set. The validity
+// also covers the machine, which takes some milliseconds and needs a slice of at least a second to be exact.
+func (r *Session) AssessedSlice(ctx context.Context, l load.Config, limits load.Limits) (*result.Result, error) {
+	if err := r.Connect(ctx); err != nil {
+		return nil, err
+	}
+	usage := env.ReadUsage()
+	loaded, cost, err := r.Slice(ctx, l)
+	if err != nil {
+		return nil, err
+	}
+	r.window.span, r.window.cost = env.ReadUsage().Since(usage), cost
+	out := result.New(loaded, limits)
+	out.Validity.Add(out.Contradictions()...)
+	r.assessCPU(out)
+	return out, ctx.Err()
 }
 
 // Audit closes the clients and audits the writes of all slices.

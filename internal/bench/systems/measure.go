@@ -26,14 +26,16 @@ type measurement struct {
 	record *Record
 }
 
-// describe records what a run of a system reveals about the system, the load and the machines.
-func (m *measurement) describe(system string, run *result.Result) {
+// describe records what a run of a system reveals about the system, the load and the machines. The settings of an
+// unusual run count only if the system has had no other.
+func (m *measurement) describe(system string, run *result.Result, unusual bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := m.record
 	if known := r.Systems[system]; known == nil && run.System != nil {
 		r.Systems[system] = run.System
-	} else if run.System != nil && len(run.Faults) > 0 { // a client may use other timeouts when it expects faults
+	} else if run.System != nil && len(run.Faults) > 0 && !unusual {
+		// A client may use other timeouts when it expects faults.
 		for _, s := range run.System.Settings {
 			if other := s + " in outage runs"; !slices.Contains(known.Settings, s) && !slices.Contains(known.Settings, other) {
 				known.Settings = append(known.Settings, other)
@@ -56,82 +58,174 @@ func (m *measurement) describe(system string, run *result.Result) {
 }
 
 // each measures the cases in rounds, until the user asks to stop. The record numbers the rounds from 1.
-func (m *measurement) each(cases []string, measure func(name string, round int)) {
-	_ = rounds.Plan[string]{Cases: cases, Rounds: m.Rounds, Measure: func(t rounds.Turn[string]) error {
+func (m *measurement) each(cases []string, n int, measure func(name string, round int)) {
+	_ = rounds.Plan[string]{Cases: cases, Rounds: n, Measure: func(t rounds.Turn[string]) error {
 		measure(t.Case, t.Round+1)
 		return nil // a failed run is recorded, and the others continue
 	}}.Run(m.stopping)
 }
+
+// ownInMemory is the case of the latency part that measures the variant Memory. No system can have this name.
+const ownInMemory = Own + " in memory"
 
 // latencies measures the latency part, one cluster at a time.
 func (m *measurement) latencies(ctx context.Context) {
 	if len(m.Outstanding) == 0 {
 		return
 	}
-	m.each(m.Systems, func(system string, round int) {
-		c := Curve{Trial: Trial{System: system, Round: round, Safety: result.Unchecked}}
+	cases := m.Systems
+	if m.has(Memory) {
+		cases = append(slices.Clip(cases), ownInMemory)
+	}
+	m.each(cases, m.Rounds, func(name string, round int) {
+		c := Curve{Trial: Trial{System: name, Round: round, Safety: result.Unchecked}, Points: []Point{}}
+		if name == ownInMemory {
+			c.System, c.InMemory = Own, true
+		}
 		err := m.curve(ctx, &c)
-		if m.stopping.Err() != nil && c.Safety != result.Violated && (err != nil || len(c.Points) == 0) {
+		if m.stopping.Err() != nil && c.Safety != result.Violated && (err != nil || len(c.points()) == 0) {
 			return
 		}
 		c.fail(err)
 		m.record.Curves = append(m.record.Curves, c)
-		m.lab.Log("round %d/%d, %s: %s", round, m.Rounds, system, c.progress())
+		m.lab.Log("round %d/%d, %s: %s", round, m.Rounds, name, c.progress())
 	})
 }
 
-// curve starts a cluster, runs one slice for each number of outstanding calls, and audits the writes.
+// curve starts a cluster, runs one slice for each load, and audits the writes.
 func (m *measurement) curve(ctx context.Context, c *Curve) (err error) {
-	testbed, err := bench.OpenTestbed(m.stopping, m.latencyConfig(m.lab.Config, c.System, c.Round))
+	config := m.latencyConfig(m.lab.Config, c.System, c.Round)
+	if c.InMemory {
+		config.Engine.Store = ""
+	}
+	testbed, err := bench.OpenTestbed(m.stopping, config)
 	if err != nil {
 		return err
 	}
 	var safety *result.Safety
 	defer func() { err = testbed.Close(safety, err) }()
-	if m.Warmup > 0 { // a JVM compiles its hot code only after many calls
-		if _, err := testbed.SliceOf(ctx, min(slices.Max(m.Outstanding), warmupInflight), m.Warmup); err != nil {
+	loads := slices.DeleteFunc(m.Loads(), func(l Load) bool { return c.InMemory != (l.Variant == Memory) })
+	if warmup := m.warmup(c.System); warmup > 0 {
+		reads := 0.0
+		if m.has(Reads) {
+			reads = 0.2 // a JVM compiles only the code that has run many times
+		}
+		if _, err := testbed.Measure(ctx, min(config.Load.Clients, Callers), warmupInflight, reads, warmup); err != nil {
 			return err
 		}
 	}
-	for _, n := range rounds.Order(m.Outstanding, c.Round-1) { // so that no point always has the least warm-up
+	for _, l := range rounds.Order(loads, c.Round-1) { // so that no load always has the least warm-up
 		if m.stopping.Err() != nil {
 			break
 		}
-		s, err := testbed.SliceOf(ctx, n, m.Slice)
-		if need := lengthNeeded(s, m.Slice); err == nil && need > m.Slice {
-			s, err = testbed.SliceOf(ctx, n, min(need*3/2, 10*m.Slice))
-		}
+		p, err := m.point(ctx, testbed, l)
 		if err != nil {
 			return err
 		}
-		c.Points = append(c.Points, Point{n, s.OpsPerSec, s.P50, s.P99, s.Invalid, s.Code})
+		if l.Variant == "" {
+			c.Points = append(c.Points, p)
+		} else {
+			c.Variants = append(c.Variants, p)
+		}
 	}
 	if safety, err = testbed.Audit(ctx); err != nil {
 		return err
 	}
 	run := testbed.Describe()
-	run.Safety = *safety
-	m.describe(c.System, run)
+	if run.Safety = *safety; !c.InMemory {
+		m.describe(c.System, run, false)
+	}
 	c.judge(run)
 	return nil
 }
 
-// lengthNeeded estimates how long a slice like s must be. It needs 100 samples to be valid. It must also outlast several
-// calls in a row, because it starts idle and the calls that are in flight at its end do not count.
-func lengthNeeded(s bench.Slice, length time.Duration) time.Duration {
-	return max(100*length/time.Duration(max(s.Ops, 1)), 4*time.Duration(s.P50))
+// warmupInflight is the number of calls that each client has in flight during the warm-up of the latency part.
+const warmupInflight = 4
+
+// point measures one slice.
+func (m *measurement) point(ctx context.Context, testbed *bench.Testbed, l Load) (Point, error) {
+	clients, reads := clientsOf(l.Outstanding), 0.0
+	switch l.Variant {
+	case Packed:
+		clients = 1
+	case Reads:
+		reads = readShare
+	}
+	run, err := testbed.Measure(ctx, clients, l.Outstanding/clients, reads, m.Slice)
+	if err == nil && lengthNeeded(run) > m.Slice {
+		run, err = testbed.Measure(ctx, clients, l.Outstanding/clients, reads, min(lengthNeeded(run)*3/2, 10*m.Slice))
+	}
+	if err != nil {
+		return Point{}, err
+	}
+	return pointOf(l, run), nil
 }
 
-// warmupInflight is the number of calls in flight during the warm-up of the latency part.
-const warmupInflight = 256
+// pointOf summarizes a closed loop without faults.
+func pointOf(l Load, run *result.Result) Point {
+	t := &run.Throughput
+	if n := t.Failed + t.Unknown; n > 0 {
+		run.Validity.Add(reason.OperationsFailed.New("%d operations failed or have an unknown outcome", n))
+	}
+	why := gravest(&run.Validity)
+	return Point{l, t.OpsPerSec, run.Latency.Response.P50, run.Latency.Response.P99, why.Text, why.Code}
+}
+
+// lengthNeeded estimates how long a slice like run must be. It needs 100 samples to be valid. It must also outlast
+// several calls in a row, because it starts idle and the calls that are in flight at its end do not count.
+func lengthNeeded(run *result.Result) time.Duration {
+	return time.Duration(max(100*run.Throughput.Window/int64(max(run.Throughput.Ops, 1)), 4*run.Latency.Response.P50))
+}
+
+// longRuns measures one long run of each system.
+func (m *measurement) longRuns(ctx context.Context) {
+	if m.Long == 0 {
+		return
+	}
+	m.each(m.Systems, 1, func(system string, round int) {
+		l := LongRun{Trial: Trial{System: system, Round: round, Safety: result.Unchecked}}
+		run, err := m.lab.Bench(ctx, m.longConfig(m.lab.Config, system))
+		if l.fail(err); err == nil {
+			m.describe(system, run, false)
+			if l.judge(run); !run.Violates() {
+				l.Point, l.LongestGap = pointOf(Load{Outstanding: Callers}, run), run.Throughput.LongestGap
+				l.WorstSecond = worstSecond(run)
+			}
+		}
+		if m.stopping.Err() == nil || l.Safety == result.Violated {
+			m.record.LongRuns = append(m.record.LongRuns, l)
+			m.lab.Log("long run, %s: %s", system, l.progress(result.Count(l.OpsPerSec)+"/s"))
+		}
+	})
+}
+
+// worstSecond returns the lowest throughput of any consecutive intervals that just cover a second.
+func worstSecond(run *result.Result) float64 {
+	worst := run.Throughput.OpsPerSec
+	for i, first := range run.Intervals {
+		var ops uint64
+		for _, v := range run.Intervals[i:] {
+			end := v.Start + v.Length
+			if ops += v.Ops; end-first.Start >= int64(time.Second) && end <= run.Throughput.Window {
+				worst = min(worst, float64(ops)/time.Duration(end-first.Start).Seconds())
+				break
+			}
+		}
+	}
+	return worst
+}
 
 // outages measures the outage part, with up to Parallel clusters at a time.
 func (m *measurement) outages(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	slots := make(chan struct{}, m.Parallel)
-	m.each(m.Faults, func(fault string, round int) {
+	n := cmp.Or(m.OutageRounds, m.Rounds)
+	m.each(m.AllFaults(), n, func(fault string, round int) {
 		for _, system := range rounds.Order(m.Systems, round-1) {
+			if !applies(system, fault) {
+				continue
+			}
 			if slots <- struct{}{}; m.stopping.Err() != nil {
 				return
 			}
@@ -145,7 +239,7 @@ func (m *measurement) outages(ctx context.Context) {
 				m.mu.Lock()
 				defer m.mu.Unlock()
 				m.record.Outages = append(m.record.Outages, o)
-				m.lab.Log("round %d/%d, %s, %s: %s", round, m.Rounds, system, fault, o.progress())
+				m.lab.Log("round %d/%d, %s, %s: %s", round, n, system, fault, o.progress())
 			})
 		}
 	})
@@ -158,14 +252,14 @@ func (m *measurement) outage(ctx context.Context, o *Outage) error {
 		return err
 	}
 	enough := make(chan struct{})
-	c.Enough, c.Progress = enough, whenRecovered(o.Fault, sync.OnceFunc(func() { close(enough) }))
+	c.Enough, c.Progress = enough, whenRecovered(o.Fault, m.Rate, sync.OnceFunc(func() { close(enough) }))
 	// The first run also probes the hosts.
-	c.NoProbe = len(c.Hosts) == 0 || o.Round > 1 || o.System != m.Systems[0] || o.Fault != m.Faults[0]
+	c.NoProbe = len(c.Hosts) == 0 || o.Round > 1 || o.System != m.Systems[0] || o.Fault != m.AllFaults()[0]
 	run, err := m.lab.Bench(ctx, c)
 	if err != nil {
 		return err
 	}
-	m.describe(o.System, run)
+	m.describe(o.System, run, o.Fault == equalPause)
 	if o.judge(run); run.Violates() {
 		return nil
 	}
@@ -183,8 +277,11 @@ func (m *measurement) outage(ctx context.Context, o *Outage) error {
 		return errors.New("the fault was not injected: " + cmp.Or(run.Validity.Reason(result.BySystem),
 			run.Validity.Reason(result.BySetup), "the run ended first"))
 	}
-	o.Outage = outageOf(run)
-	switch stalled := run.Faults[0].RateBefore == 0; {
+	f := &run.Faults[0]
+	if o.Outage = outageOf(run); f.FaultCost != nil {
+		o.Ended, o.Failed, o.StillFailing = f.EndedDuring, f.FailedDuring, stillFailing(run)
+	}
+	switch stalled := f.RateBefore == 0; {
 	case o.Outage == result.Never && run.Partial:
 		return errors.New("the run ended before the outage did")
 	case o.Outage == result.Never && stalled: // the fault may not be the cause
@@ -195,26 +292,41 @@ func (m *measurement) outage(ctx context.Context, o *Outage) error {
 	return nil
 }
 
-// whenRecovered returns a Progress callback that calls stop once writes have succeeded for recoveredFor after the fault.
-// A system can outlive the start of a stalled disk or a power loss, so those must have interrupted the writes first.
-func whenRecovered(fault string, stop func()) func(load.Interval) {
+// whenRecovered returns a Progress callback that calls stop once all writes have succeeded for recoveredFor after the
+// fault. Writes that fail or hang keep the run going, so that the record shows how long they do. A system can outlive
+// the start of a stalled disk or a power loss, so those must have interrupted the writes first.
+func whenRecovered(fault string, rate float64, stop func()) func(load.Interval) {
 	var working, silent time.Duration
 	interrupted := fault != stallDisk && fault != powerLoss
 	return func(i load.Interval) {
-		switch {
+		switch length := time.Duration(i.Length); {
 		case i.Start < int64(faultAt):
 		case i.Ops == 0:
-			working, silent = 0, silent+time.Duration(i.Length)
+			working, silent = 0, silent+length
 			interrupted = interrupted || silent >= longSilence
+		case i.Failed+i.Unknown > 0 || float64(i.Outstanding)+float64(i.Waiting) > max(rate/2, 1):
+			working, silent = 0, 0
 		default:
-			if working, silent = working+time.Duration(i.Length), 0; working >= recoveredFor && interrupted {
+			if working, silent = working+length, 0; working >= recoveredFor && interrupted {
 				stop()
 			}
 		}
 	}
 }
 
-// longSilence is the shortest silence that shows that a fault has struck, and not just a hiccup of the machine.
+// stillFailing reports whether operations failed in the last second before the repair, although the outage had ended
+// long enough before for its own victims to have timed out.
+func stillFailing(run *result.Result) bool {
+	f := &run.Faults[0]
+	_, end := run.Outage(f)
+	from := max(f.Healed-int64(time.Second), end+int64(recoveredFor))
+	return end != result.Never && slices.ContainsFunc(run.Intervals, func(v result.Interval) bool {
+		return v.Failed+v.Unknown > 0 && v.Start+v.Length > from && v.Start < f.Healed
+	})
+}
+
+// longSilence is the shortest silence after which a run may end early. A shorter one may be a hiccup of the machine
+// before the fault strikes. It plays no part in the length of an outage.
 const longSilence = 700 * time.Millisecond
 
 // outageOf returns the length of the outage that the run's fault caused. It returns result.Never if the outage lasted
@@ -227,7 +339,7 @@ func outageOf(run *result.Result) int64 {
 		return result.Never
 	case f.Kind == powerLoss:
 		return max(end-f.At-int64(powerOff), 1)
-	case f.Healed != result.Never && end >= f.Healed:
+	case run.NoFailover(f):
 		return result.Never
 	default:
 		return max(end-begin, 1)

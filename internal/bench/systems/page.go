@@ -1,7 +1,9 @@
 package systems
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -27,6 +29,9 @@ func (c Cell) Format(key string) string {
 
 // FormatOutage returns the text for an outage. It never gives a time for a system that waited for the repair.
 func (r *Record) FormatOutage(system, fault string) string {
+	if !applies(system, fault) {
+		return "timeout cannot be set"
+	}
 	c := r.Outage(system, fault)
 	text, within := c.Format(experiment.FigureUnavailable), fmt.Sprintf("%g s", r.Plan.Down.Seconds())
 	if len(c.Values) == 0 || c.Unrecovered == 0 {
@@ -47,24 +52,62 @@ func (r *Record) FormatOutage(system, fault string) string {
 		c.Unrecovered, c.Runs)
 }
 
-// FaultWords describes a fault.
-func FaultWords(fault string) string {
-	if words, ok := map[string]string{
-		"kill": "leader killed", "pause": "leader paused", "partition": "leader partitioned",
-		stallDisk: "leader's disk stalled", powerLoss: "power loss on all nodes",
-	}[fault]; ok {
-		return words
+// FormatFailed returns the share of the operations that failed during a fault, over all rounds. It returns "" if that
+// is unknown, or if safety was violated.
+func (r *Record) FormatFailed(system, fault string) string {
+	var ended, failed uint64
+	runs, still := 0, 0
+	for _, o := range r.Outages {
+		if o.System == system && o.Fault == fault && o.Error == "" {
+			if ended, failed, runs = ended+o.Ended, failed+o.Failed, runs+1; o.StillFailing {
+				still++
+			}
+		}
 	}
-	return fault
+	if ended == 0 || r.Outage(system, fault).Violated > 0 {
+		return ""
+	}
+	text := result.Percent(float64(failed)/float64(ended)) + " failed"
+	if still > 0 {
+		text += fmt.Sprintf(", in %d of %d rounds until the repair", still, runs)
+	}
+	return text
 }
 
-// LatencyTable returns a row for each system at each load.
-func (r *Record) LatencyTable() table.Table {
-	t := table.Table{Head: []string{"outstanding", "system", "operations/s", "p50", "p99"}, Left: map[int]bool{1: true}}
-	for _, n := range r.Plan.Outstanding {
+// FaultWords describes a fault.
+func (r *Record) FaultWords(fault string) string {
+	return cmp.Or(map[string]string{
+		"kill": "leader killed", "pause": "leader paused", "partition": "leader partitioned",
+		stallDisk: "leader's disk stalled", powerLoss: "power loss, from power-on",
+		equalPause: fmt.Sprintf("leader paused, all timeouts %s", r.Plan.ElectionTimeout),
+	}[fault], fault)
+}
+
+// LoadWords describes a load.
+func (r *Record) LoadWords(l Load) string {
+	words := result.Count(float64(l.Outstanding)) + " callers"
+	switch {
+	case l.Outstanding == 1:
+		return "1 caller"
+	case l.Variant == Packed || !r.Plan.OwnClients:
+		return words + " sharing one client"
+	case l.Variant == Reads:
+		return words + ", " + result.Percent(readShare) + " reads"
+	case l.Variant == Memory:
+		return words + ", state in memory"
+	case l.Outstanding > clientsMax:
+		return fmt.Sprintf("%s sharing %d clients", words, clientsOf(l.Outstanding))
+	}
+	return words
+}
+
+// latencyTable returns a row for each system at each load.
+func (r *Record) latencyTable() table.Table {
+	t := table.Table{Head: []string{"load", "system", "operations/s", "p50", "p99"}, Left: map[int]bool{1: true}}
+	for _, l := range r.Plan.Loads() {
 		for _, system := range r.Plan.Systems {
-			if rate, p50, p99 := r.Latency(system, n); rate.Runs > 0 {
-				t.Add(result.Count(float64(n)), system, rate.Format(experiment.FigureOps), p50.Format(experiment.FigureP50),
+			if rate, p50, p99 := r.Latency(system, l); rate.Runs > 0 {
+				t.Add(r.LoadWords(l), system, rate.Format(experiment.FigureOps), p50.Format(experiment.FigureP50),
 					p99.Format(experiment.FigureP99))
 			}
 		}
@@ -72,10 +115,31 @@ func (r *Record) LatencyTable() table.Table {
 	return t
 }
 
+// LongColumns names the figures that FormatLong returns.
+var LongColumns = []string{"writes/s", "writes in the worst second", "p99", "longest time without a write"}
+
+// FormatLong returns the figures of a system's long run.
+func (r *Record) FormatLong(system string) (texts []string) {
+	keys := []string{experiment.FigureOps, experiment.FigureOps, experiment.FigureP99, experiment.FigureGap}
+	cells := make([]Cell, len(keys))
+	for _, l := range r.LongRuns {
+		for i, v := range []float64{l.OpsPerSec, l.WorstSecond, float64(l.P99), float64(l.LongestGap)} {
+			if l.System == system {
+				cells[i].add(&l.Trial, max(v, math.SmallestNonzeroFloat64), l.Invalid != "") // 0 is a figure here
+			}
+		}
+	}
+	for i, c := range cells {
+		texts = append(texts, c.summarized().Format(keys[i]))
+	}
+	return texts
+}
+
 // outageTable returns a row for each system under each fault.
 func (r *Record) outageTable() table.Table {
-	t := table.Table{Head: []string{"fault", "system", "outage", "safety"}, Left: map[int]bool{1: true, 2: true, 3: true}}
-	for _, fault := range r.Plan.Faults {
+	t := table.Table{Head: []string{"fault", "system", "outage", "during the fault", "safety"},
+		Left: map[int]bool{1: true, 2: true, 3: true, 4: true}}
+	for _, fault := range r.Plan.AllFaults() {
 		for _, system := range r.Plan.Systems {
 			var trials []Trial
 			for _, o := range r.Outages {
@@ -83,8 +147,9 @@ func (r *Record) outageTable() table.Table {
 					trials = append(trials, o.Trial)
 				}
 			}
-			if len(trials) > 0 {
-				t.Add(FaultWords(fault), system, r.FormatOutage(system, fault), verdicts(trials))
+			if len(trials) > 0 || !applies(system, fault) {
+				t.Add(r.FaultWords(fault), system, r.FormatOutage(system, fault),
+					cmp.Or(r.FormatFailed(system, fault), "-"), cmp.Or(verdicts(trials), "-"))
 			}
 		}
 	}
@@ -113,28 +178,46 @@ func (r *Record) Method() []table.Line {
 	say := func(name, format string, args ...any) {
 		lines = append(lines, table.Line{Name: name, Text: fmt.Sprintf(format, args...)})
 	}
-	if len(p.Outstanding) > 0 {
-		say("latency", "closed loop of single calls from one client; a new cluster each round, with %s of warm-up and "+
-			"then %s at each load", p.Warmup, p.Slice)
+	warmup := p.Warmup.String()
+	if slices.Contains(p.Systems, jvm) && p.warmup(jvm) > p.Warmup {
+		warmup += fmt.Sprintf(" (%s for the JVM)", p.JVMWarmup)
 	}
-	if len(p.Faults) > 0 {
+	if clients := "its own client and connection"; len(p.Outstanding) > 0 || p.Long > 0 {
+		if !p.OwnClients {
+			clients = "one client that all share"
+		}
+		say("load", "each caller makes one call at a time, through %s; a new cluster has %s of warm-up", clients, warmup)
+	}
+	if len(p.Outstanding) > 0 {
+		say("latency", "%s at each load, on a new cluster in each round", p.Slice)
+	}
+	if len(p.AllFaults()) > 0 {
 		together := "one cluster at a time"
 		if p.Parallel > 1 {
 			together = fmt.Sprintf("%d clusters at a time, which disturb each other", p.Parallel)
 		}
-		say("outage", "open loop of %s calls/s from one client per node; a new cluster for each fault; %s",
-			result.Count(p.Rate), together)
-		say("measure", "an outage is the time without an acknowledged write; after a power loss, the time from power-on to the first one")
+		rule := fmt.Sprintf("the fault lasts until all writes have succeeded for %s, or %s at most", recoveredFor, p.Down)
+		if !p.OwnClients {
+			rule = "the release that recorded this ignored silences under 200 ms after the first write, and failed writes"
+		}
+		say("outage", "the longest time without an acknowledged write, at %s writes/s; %s; %s", result.Count(p.Rate),
+			together, rule)
 	}
 	figures := "single samples, without intervals"
 	if r.confidence() > 0 {
 		figures = fmt.Sprintf("medians of up to %d interleaved rounds, with their intervals at %s confidence or more",
-			p.Rounds, experiment.FormatConfidence(r.confidence()))
+			max(p.Rounds, p.OutageRounds), experiment.FormatConfidence(r.confidence()))
 	}
 	say("figures", "%s; * marks a figure with a disturbed or invalid round", figures)
 	if facts := run.Facts(); r.Env.Cores > 0 {
 		if slices.Contains(p.Faults, powerLoss) {
 			facts[1][1] += fmt.Sprintf("; a power loss uses at least %s keys and an empty store", result.Count(powerLossKeys))
+		}
+		if p.has(Reads) {
+			facts[1][1] = strings.Replace(facts[1][1], "no reads", "no reads unless stated", 1)
+		}
+		if slices.Contains(p.Systems, Own) {
+			facts[1][1] += "; paxbench keeps its state " + map[bool]string{true: "on disk", false: "in memory"}[p.Store == "disk"]
 		}
 		say("data", "%s", facts[1][1])
 		say("machine", "%s", facts[len(facts)-1][1])
@@ -151,11 +234,11 @@ func (r *Record) confidence() float64 {
 		}
 	}
 	for _, system := range r.Plan.Systems {
-		for _, n := range r.Plan.Outstanding {
-			rate, _, _ := r.Latency(system, n)
+		for _, l := range r.Plan.Loads() {
+			rate, _, _ := r.Latency(system, l)
 			add(rate)
 		}
-		for _, fault := range r.Plan.Faults {
+		for _, fault := range r.Plan.AllFaults() {
 			add(r.Outage(system, fault))
 		}
 	}
@@ -177,7 +260,12 @@ func (r *Record) Page() *table.Page {
 	if p.Title += fmt.Sprintf("; seed %d", r.Seed); r.Partial {
 		p.Title += "; interrupted"
 	}
-	p.Add("LATENCY OVER THROUGHPUT", "", r.LatencyTable())
+	p.Add("LATENCY OVER THROUGHPUT", "", r.latencyTable())
+	long := table.Table{Head: append([]string{"system"}, LongColumns...)}
+	for _, l := range r.LongRuns {
+		long.Add(append([]string{l.System}, r.FormatLong(l.System)...)...)
+	}
+	p.Add("LONG RUN", fmt.Sprintf("%d callers for %s, once", Callers, r.Plan.Long), long)
 	p.Add("OUTAGES", "", r.outageTable())
 	for _, name := range r.Plan.Systems {
 		if s := r.Systems[name]; s != nil {
@@ -185,35 +273,9 @@ func (r *Record) Page() *table.Page {
 		}
 	}
 	(&result.Result{Hosts: r.Hosts}).AddSystem(p)
-	if len(r.Plan.Systems) > 1 && slices.Contains(r.Plan.Systems, Own) {
-		p.Parts = append(p.Parts, Unfair...)
-	}
+	p.Parts = append(p.Parts, r.Unfair()...)
 	r.say(p)
 	return p
-}
-
-// Unfair lists the ways in which a comparison favors one side.
-var Unfair = []table.Part{
-	{Name: "UNFAIR", Words: "in paxbench's favor", Text: []string{
-		"It does less: its store is a map in memory, and the run uses no revisions, leases, watches or access control. " +
-			"etcd also maintains a multi-version B+tree on disk, NATS a stream, and ZooKeeper a tree with sessions and ACLs.",
-		"Its client packs concurrent calls into one request and talks to the leader. The other clients send a request " +
-			"for each call, possibly through a follower, and the latency part has only one client.",
-		"The load generator spends more on each call to another system: a goroutine switch, a timer and a history entry.",
-		"Its election timeout is short, and it starts an election as soon as the leader's connections close. The others " +
-			"keep their default timeouts, which suit slower networks and can be lowered.",
-		"Unless an option changes it, NATS syncs every write, for equal durability. That is not its own default.",
-		"Nodes that share a few cores with the load hurt gRPC and the JVM most, and a JVM is not warm after a few seconds.",
-	}},
-	{Name: "UNFAIR", Words: "in the others' favor", Text: []string{
-		"The load is single calls, so paxbench's faster block API is not used.",
-		"Nodes that share a disk make fsync dominate at low load, which narrows the differences.",
-		"Outages that are measured in parallel compete for the cores. That distorts the shortest outages most, " +
-			"although it also slows the restart of a JVM.",
-	}},
-	{Name: "NOT MEASURED", Text: []string{
-		"The data is small and the runs are short, so there is no compaction, no large snapshot and no long log to replay.",
-	}},
 }
 
 // say adds the verdicts and the notes to p.
@@ -231,6 +293,9 @@ func (r *Record) say(p *table.Page) {
 	}
 	for _, o := range r.Outages {
 		problems(&o.Trial, o.Fault)
+	}
+	for _, l := range r.LongRuns {
+		problems(&l.Trial, "long run")
 	}
 	var acked uint64
 	all, ok, undecided := r.trials(), 0, 0

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -26,6 +27,30 @@ const (
 	powerLoss = "power-loss"
 )
 
+// equalPause stands for a paused leader while all systems have Plan.ElectionTimeout.
+const equalPause = "pause-equal-timeouts"
+
+// Callers is the load of the headline figures, of the variants and of the long runs.
+const Callers = 64
+
+// A variant changes one thing about the load of Callers callers.
+const (
+	Reads  = "reads"  // readShare of the operations are reads
+	Packed = "packed" // all callers share one client, which may pack their calls into one request
+	Memory = "memory" // this engine keeps its state in memory
+)
+
+// Variants lists the variants.
+var Variants = []string{Reads, Packed, Memory}
+
+const readShare = 0.9
+
+// jvm is the system that needs Plan.JVMWarmup.
+const jvm = "zookeeper"
+
+// settableTimeout lists the systems whose election timeout can be set. NATS has a fixed one.
+var settableTimeout = []string{Own, "etcd", jvm}
+
 // Faults lists the faults that a comparison can inject. A power loss hits all nodes, and the others hit the leader.
 var Faults = []string{"kill", "pause", "partition", stallDisk, powerLoss}
 
@@ -34,17 +59,29 @@ type Plan struct {
 	Systems []string                     `json:"systems"`           // names or paths, as for --system
 	Options map[string]map[string]string `json:"options,omitempty"` // by system
 	Rounds  int                          `json:"rounds"`
+	Store   string                       `json:"store,omitempty"` // this engine's; empty in old records, which used memory
+
+	// OwnClients is true if each caller has its own client. In old records, all callers shared one.
+	OwnClients bool          `json:"client_per_caller,omitempty"`
+	Warmup     time.Duration `json:"warmup_ns"`
+	JVMWarmup  time.Duration `json:"jvm_warmup_ns,omitempty"`
 
 	// These fields describe the latency part, which is skipped if Outstanding is empty.
 	Outstanding []int         `json:"outstanding"`
 	Slice       time.Duration `json:"slice_ns"`
-	Warmup      time.Duration `json:"warmup_ns"`
+	Variants    []string      `json:"variants,omitempty"` // measured only if Outstanding has Callers
+
+	Long time.Duration `json:"long_ns,omitempty"` // the length of each system's long run; 0 skips that part
 
 	// These fields describe the outage part, which is skipped if Faults is empty.
 	Faults   []string      `json:"faults"`
 	Rate     float64       `json:"rate"`
 	Down     time.Duration `json:"down_ns"` // how long a system has to recover before the fault is repaired
 	Parallel int           `json:"parallel"`
+
+	// ElectionTimeout, if set, adds the outage of a paused leader with this timeout in all systems.
+	ElectionTimeout time.Duration `json:"election_timeout_ns,omitempty"`
+	OutageRounds    int           `json:"outage_rounds,omitempty"` // 0 means Rounds
 
 	Flags string `json:"flags"` // the command's flags, without those that name local paths
 }
@@ -55,7 +92,7 @@ const (
 	faultAt      = time.Second
 	powerOff     = time.Second     // how long the nodes stay off after a power loss
 	afterRepair  = time.Second     // how long the load continues after a fault that lasted for all of Plan.Down
-	recoveredFor = 2 * time.Second // how long writes must succeed before the run ends early
+	recoveredFor = 2 * time.Second // how long all writes must succeed before the run ends early
 )
 
 // powerLossKeys is the number of keys in a run with a power loss. With few keys, later writes would hide the lost ones.
@@ -68,6 +105,8 @@ const inflightOpen = 1024
 func (p *Plan) config(c bench.Config, system string, round int) bench.Config {
 	if c.SystemOptions = p.Options[system]; system != Own {
 		c.System = system
+	} else if p.Store != Memory {
+		c.Engine.Store = p.Store
 	}
 	c.Load.API = load.APICall
 	c.Load.Seed += uint64(round - 1)
@@ -75,11 +114,56 @@ func (p *Plan) config(c bench.Config, system string, round int) bench.Config {
 	return c
 }
 
-// latencyConfig returns the settings of the cluster on which all slices of one round run. It has one client, so that
-// any number of calls can be outstanding.
+// AllFaults returns Faults, followed by the pause at equal election timeouts if the plan has it.
+func (p *Plan) AllFaults() []string {
+	if p.ElectionTimeout > 0 {
+		return append(slices.Clip(p.Faults), equalPause)
+	}
+	return p.Faults
+}
+
+// applies reports whether a system can be measured under a fault.
+func applies(system, fault string) bool {
+	return fault != equalPause || slices.Contains(settableTimeout, system)
+}
+
+// has reports whether the plan measures a variant.
+func (p *Plan) has(variant string) bool {
+	return slices.Contains(p.Variants, variant) && slices.Contains(p.Outstanding, Callers) &&
+		(variant != Memory || p.Store != Memory && slices.Contains(p.Systems, Own))
+}
+
+func (p *Plan) warmup(system string) time.Duration {
+	if system == jvm {
+		return max(p.Warmup, p.JVMWarmup)
+	}
+	return p.Warmup
+}
+
+// clientsMax limits the clients of a load, because systems limit their connections.
+const clientsMax = 1024
+
+// clientsOf returns the number of clients for some callers: one each, or else the most that can share them evenly.
+func clientsOf(callers int) int {
+	n := min(callers, clientsMax)
+	for callers%n != 0 {
+		n--
+	}
+	return n
+}
+
+// latencyConfig returns the settings of the cluster on which all slices of one round run. A slice uses as many of its
+// clients as it needs.
 func (p *Plan) latencyConfig(c bench.Config, system string, round int) bench.Config {
 	c = p.config(c, system, round)
-	c.Load.Clients, c.Load.Inflight, c.Load.Duration = 1, slices.Max(p.Outstanding), p.Slice
+	c.Load.Clients, c.Load.Inflight, c.Load.Duration = min(slices.Max(p.Outstanding), clientsMax), Callers, p.Slice
+	return c
+}
+
+// longConfig returns the settings of a system's long run.
+func (p *Plan) longConfig(c bench.Config, system string) bench.Config {
+	c = p.config(c, system, 1)
+	c.Load.Clients, c.Load.Inflight, c.Load.Warmup, c.Load.Duration = Callers, 1, p.warmup(system), p.Long
 	return c
 }
 
@@ -89,6 +173,15 @@ func (p *Plan) outageConfig(c bench.Config, system, fault string, round int) (be
 	c = p.config(c, system, round)
 	c.Load.Clients, c.Load.Inflight, c.Load.Rate = c.Nodes, inflightOpen/max(c.Nodes, 1), p.Rate
 	c.Load.Warmup, c.Load.Duration = outageWarmup, faultAt+p.Down+afterRepair
+	if fault == equalPause {
+		if fault = "pause"; system == Own {
+			c.Engine.ElectionTimeout = p.ElectionTimeout
+		} else {
+			c.SystemOptions = map[string]string{}
+			maps.Copy(c.SystemOptions, p.Options[system])
+			c.SystemOptions["election-timeout"] = p.ElectionTimeout.String()
+		}
+	}
 	c.Isolate = fault == "partition"
 	text := fmt.Sprintf("%s:leader@%s+%s", fault, faultAt, p.Down)
 	if fault == powerLoss {
@@ -105,7 +198,13 @@ func (p *Plan) configs(base bench.Config, system string) (all []bench.Config, er
 	if len(p.Outstanding) > 0 {
 		all = append(all, p.latencyConfig(base, system, 1))
 	}
-	for _, fault := range p.Faults {
+	if p.Long > 0 {
+		all = append(all, p.longConfig(base, system))
+	}
+	for _, fault := range p.AllFaults() {
+		if !applies(system, fault) {
+			continue
+		}
 		c, err := p.outageConfig(base, system, fault, 1)
 		if err != nil {
 			return nil, err
@@ -117,7 +216,7 @@ func (p *Plan) configs(base bench.Config, system string) (all []bench.Config, er
 
 // First implements experiment.Plan. It validates the settings of every run.
 func (p *Plan) First(base bench.Config) (first bench.Config, err error) {
-	if len(p.Systems) == 0 || len(p.Outstanding)+len(p.Faults) == 0 {
+	if !slices.ContainsFunc(p.Systems, func(s string) bool { all, err := p.configs(base, s); return all != nil || err != nil }) {
 		return first, errors.New("there is nothing to measure; check --systems and --parts")
 	}
 	for _, system := range p.Systems {
@@ -171,9 +270,10 @@ func (p *Plan) Run(ctx context.Context, l *experiment.Lab) (experiment.Record, e
 		Seed: l.Config.Load.Seed, Systems: map[string]*result.System{},
 	}}
 	m.latencies(ctx)
+	m.longRuns(ctx)
 	m.outages(ctx)
 	r := m.record
-	if r.Partial = stopping.Err() != nil; ctx.Err() != nil || len(r.Curves)+len(r.Outages) == 0 {
+	if r.Partial = stopping.Err() != nil; ctx.Err() != nil || len(r.trials()) == 0 {
 		return nil, bench.ErrInterrupted
 	}
 	r.Elapsed = time.Since(r.Started)

@@ -13,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/rounds"
 )
 
 // Kind is the kind of a Record.
@@ -34,8 +35,9 @@ type Record struct {
 	Hosts   []env.Host                `json:"hosts,omitempty"`
 	Systems map[string]*result.System `json:"systems"` // lacks a system that never started
 
-	Curves  []Curve  `json:"curves"`
-	Outages []Outage `json:"outages"`
+	Curves   []Curve   `json:"curves"`
+	Outages  []Outage  `json:"outages"`
+	LongRuns []LongRun `json:"long_runs,omitempty"`
 }
 
 // Trial holds what is recorded about every cluster.
@@ -52,17 +54,48 @@ type Trial struct {
 // Curve is one round of the latency part for one system.
 type Curve struct {
 	Trial
-	Points []Point `json:"points"`
+	Points   []Point `json:"points"`
+	Variants []Point `json:"variants,omitempty"`
+	InMemory bool    `json:"in_memory,omitempty"` // the cluster measured only the variant Memory
+}
+
+func (c *Curve) points() []Point { return slices.Concat(c.Points, c.Variants) }
+
+// Load is a closed loop with a number of callers, which each make one call at a time.
+type Load struct {
+	Outstanding int    `json:"outstanding"`
+	Variant     string `json:"variant,omitempty"`
+}
+
+// Loads returns the loads of the latency part.
+func (p *Plan) Loads() (all []Load) {
+	for _, n := range p.Outstanding {
+		all = append(all, Load{Outstanding: n})
+	}
+	for _, v := range Variants {
+		if p.has(v) {
+			all = append(all, Load{Callers, v})
+		}
+	}
+	return all
+}
+
+// LongRun is a closed loop that lasts long enough to include a system's snapshots and compactions.
+type LongRun struct {
+	Trial
+	Point
+	WorstSecond float64 `json:"worst_second_ops_per_s"`
+	LongestGap  int64   `json:"longest_gap_ns"`
 }
 
 // Point is one slice of a closed loop.
 type Point struct {
-	Outstanding int         `json:"outstanding"`
-	OpsPerSec   float64     `json:"ops_per_s"`
-	P50         int64       `json:"p50_ns"`
-	P99         int64       `json:"p99_ns"`
-	Invalid     string      `json:"invalid,omitempty"`
-	Code        reason.Code `json:"code,omitempty"` // the code of Invalid; empty in old records
+	Load
+	OpsPerSec float64     `json:"ops_per_s"`
+	P50       int64       `json:"p50_ns"`
+	P99       int64       `json:"p99_ns"`
+	Invalid   string      `json:"invalid,omitempty"`
+	Code      reason.Code `json:"code,omitempty"` // the code of Invalid; empty in old records
 }
 
 // Outage is one run with one fault.
@@ -74,6 +107,13 @@ type Outage struct {
 	Outage  int64         `json:"outage_ns"`
 	Invalid []string      `json:"invalid,omitempty"`
 	Codes   []reason.Code `json:"codes,omitempty"` // the codes of Invalid; empty in old records
+
+	// Ended counts the operations that ended during the fault, and Failed those among them that failed or have an
+	// unknown outcome. StillFailing is true if failures went on until the repair, after the outage had ended. Old
+	// records have none of these.
+	Ended        uint64 `json:"ended,omitempty"`
+	Failed       uint64 `json:"failed"`
+	StillFailing bool   `json:"still_failing,omitempty"`
 }
 
 // judge records the safety verdict of a run.
@@ -107,8 +147,8 @@ func (t *Trial) progress(figures string) string {
 
 func (c *Curve) progress() string {
 	var rates []string
-	for _, p := range c.Points {
-		rates = append(rates, fmt.Sprintf("%s/s at %d", result.Count(p.OpsPerSec), p.Outstanding))
+	for _, p := range c.points() {
+		rates = append(rates, fmt.Sprintf("%s/s at %s", result.Count(p.OpsPerSec), p.name()))
 	}
 	return c.Trial.progress(strings.Join(rates, ", "))
 }
@@ -117,8 +157,10 @@ func (o *Outage) progress() string {
 	if o.Outage == result.Never {
 		return o.Trial.progress("did not recover in time")
 	}
-	return o.Trial.progress(result.Duration(o.Outage))
+	return o.Trial.progress(fmt.Sprintf("%s, %d of %d operations failed", result.Duration(o.Outage), o.Failed, o.Ended))
 }
+
+func (l Load) name() string { return strings.TrimSpace(fmt.Sprint(l.Outstanding, " ", l.Variant)) }
 
 // Decode decodes a record. It returns nil, nil if text is not the record of a comparison.
 func Decode(text []byte) (*Record, error) {
@@ -143,7 +185,7 @@ func Decode(text []byte) (*Record, error) {
 // ListMax is the most systems, and the most points on a curve, in one comparison.
 const ListMax = 32
 
-// trials returns the trials of both parts.
+// trials returns the trials of all parts.
 func (r *Record) trials() (all []Trial) {
 	for _, c := range r.Curves {
 		all = append(all, c.Trial)
@@ -151,11 +193,14 @@ func (r *Record) trials() (all []Trial) {
 	for _, o := range r.Outages {
 		all = append(all, o.Trial)
 	}
+	for _, l := range r.LongRuns {
+		all = append(all, l.Trial)
+	}
 	return all
 }
 
 // Outcome implements experiment.Record. A run that only the machine disturbed does not count as invalid: the report
-// marks it, and parallel runs always disturb each other.
+// marks it.
 func (r *Record) Outcome() (verdict string, partial bool) {
 	all := r.trials()
 	switch {
@@ -176,20 +221,29 @@ type flaw struct {
 }
 
 func (r *Record) flaws() (all []flaw) {
-	for _, c := range r.Curves {
-		for _, p := range c.Points {
-			if p.Invalid != "" {
-				all = append(all, flaw{c.System, fmt.Sprintf("%d outstanding", p.Outstanding), reason.Read(p.Code, p.Invalid)})
-			}
+	add := func(system, where string, p Point) {
+		if p.Invalid != "" {
+			all = append(all, flaw{system, where, reason.Read(p.Code, p.Invalid)})
 		}
+	}
+	for _, c := range r.Curves {
+		for _, p := range c.points() {
+			add(c.System, r.LoadWords(p.Load), p)
+		}
+	}
+	for _, l := range r.LongRuns {
+		add(l.System, "long run", l.Point)
 	}
 	for _, o := range r.Outages {
-		if v := (result.Validity{Reasons: o.Invalid, Codes: o.Codes}); len(o.Invalid) > 0 {
-			all = append(all, flaw{o.System, o.Fault, cmp.Or(v.First(result.BySystem), v.First(result.BySetup),
-				v.First(result.ByMachine))})
-		}
+		why := gravest(&result.Validity{Reasons: o.Invalid, Codes: o.Codes})
+		add(o.System, o.Fault, Point{Invalid: why.Text, Code: why.Code})
 	}
 	return all
+}
+
+// gravest returns the reason that decides the verdict: a disturbance must not hide another kind.
+func gravest(v *result.Validity) reason.Reason {
+	return cmp.Or(v.First(result.BySystem), v.First(result.BySetup), v.First(result.ByMachine))
 }
 
 // Cell summarizes the rounds of one system at one load or under one fault.
@@ -231,22 +285,65 @@ func (c Cell) summarized() Cell {
 	return c
 }
 
-// Latency summarizes one system's slices with the given number of outstanding calls.
-func (r *Record) Latency(system string, outstanding int) (rate, p50, p99 Cell) {
+// Latency summarizes one system's slices with the given load.
+func (r *Record) Latency(system string, l Load) (rate, p50, p99 Cell) {
 	for _, c := range r.Curves {
-		if c.System != system {
+		if c.System != system || c.InMemory != (l.Variant == Memory) {
 			continue
 		}
-		var p Point
-		if i := slices.IndexFunc(c.Points, func(p Point) bool { return p.Outstanding == outstanding }); i >= 0 {
-			p = c.Points[i]
-		}
+		p := c.at(l)
 		rate.add(&c.Trial, p.OpsPerSec, p.Invalid != "")
 		p50.add(&c.Trial, float64(p.P50), p.Invalid != "")
 		p99.add(&c.Trial, float64(p.P99), p.Invalid != "")
 	}
 	return rate.summarized(), p50.summarized(), p99.summarized()
 }
+
+// at returns the slice with the given load, or the zero value if there is none.
+func (c *Curve) at(l Load) Point {
+	for _, p := range c.points() {
+		if p.Load == l {
+			return p
+		}
+	}
+	return Point{}
+}
+
+// Headline is one system's throughput with Callers callers that only write.
+type Headline struct {
+	System string
+	Rate   Cell
+	// Ratio is this engine's throughput divided by the system's, from the ratios within each round. It is nil for this
+	// engine itself, and if either has no figure.
+	Ratio *experiment.Figure
+}
+
+// Headlines returns the headline of each system, or nil if the record lacks that load. The figures compare like with
+// like if LikeForLike says so.
+func (r *Record) Headlines() (all []Headline) {
+	l := Load{Outstanding: Callers}
+	if !slices.Contains(r.Plan.Outstanding, Callers) {
+		return nil
+	}
+	own, _, _ := r.Latency(Own, l)
+	rate := func(c Curve) float64 { return c.at(l).OpsPerSec }
+	for _, system := range r.Plan.Systems {
+		h := Headline{System: system}
+		h.Rate, _, _ = r.Latency(system, l)
+		ratios := rounds.Ratios(r.Curves, rate, func(a, b Curve) bool {
+			return a.System == Own && b.System == system && a.Round == b.Round && a.Error+b.Error == "" && rate(a) > 0
+		})
+		if system != Own && ratios != nil && own.Values != nil && h.Rate.Values != nil {
+			h.Ratio = new(experiment.NewRatio(ratios))
+			h.Ratio.Disturbed = own.Disturbed + h.Rate.Disturbed
+		}
+		all = append(all, h)
+	}
+	return all
+}
+
+// LikeForLike reports whether each caller had its own client, and this engine kept its state on disk.
+func (r *Record) LikeForLike() bool { return r.Plan.OwnClients && r.Plan.Store == "disk" }
 
 // Outage summarizes one system's runs with the given fault.
 func (r *Record) Outage(system, fault string) (c Cell) {

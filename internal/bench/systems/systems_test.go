@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -17,7 +18,7 @@ import (
 
 const ms = int64(time.Millisecond)
 
-// TestOutageOf checks that an outage is neither hidden by a write that slipped through, nor inflated by a hiccup, and
+// TestOutageOf checks that an outage is not hidden by a write that slipped through, however short it is, and
 // that waiting for the repair never passes for a failover.
 func TestOutageOf(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -25,7 +26,8 @@ func TestOutageOf(t *testing.T) {
 		unavailable, gapAt, gap, want int64
 	}{
 		"failover":                   {"kill", 20 * ms, 995 * ms, 25 * ms, 20 * ms},
-		"a later hiccup":             {"kill", 20 * ms, 3000 * ms, 150 * ms, 20 * ms},
+		"a short, later silence":     {stallDisk, 9 * ms, 1600 * ms, 120 * ms, 120 * ms},
+		"a hiccup at the repair":     {stallDisk, 9 * ms, 5990 * ms, 30 * ms, 30 * ms},
 		"a write slipped through":    {"partition", 2 * ms, 1010 * ms, 300 * ms, 300 * ms},
 		"the stall strikes later":    {stallDisk, 2 * ms, 3000 * ms, 900 * ms, 900 * ms},
 		"until the repair":           {"pause", 5010 * ms, 1000 * ms, 5010 * ms, result.Never},
@@ -40,34 +42,27 @@ func TestOutageOf(t *testing.T) {
 		if got := outageOf(run); got != c.want {
 			t.Errorf("%s: got %d, want %d", name, got, c.want)
 		}
-		if name != "a silence after the repair" {
-			continue
-		}
-		// That silence must not hide a shorter one during the fault.
-		run.Intervals = []result.Interval{{Start: 1900 * ms, Length: 100 * ms, Ops: 1},
-			{Start: 2000 * ms, Length: 200 * ms}, {Start: 2200 * ms, Length: 200 * ms}}
-		if got := outageOf(run); got != 400*ms {
-			t.Errorf("a hidden silence: got %d", got)
-		}
 	}
 }
 
 // TestWhenRecovered checks that a run does not end while its fault may still cause an outage. Each character is half a
-// second from the start of the fault, with or without acknowledgements.
+// second from the start of the fault, with or without acknowledgements, or with some writes that fail (f) or hang (h).
 func TestWhenRecovered(t *testing.T) {
 	for _, c := range []struct {
 		fault, writes string
 		want          bool
 	}{
 		{"kill", "++++", true}, {"kill", "+++-+++", false}, {"kill", "---++++", true},
+		{"kill", "--ffffffff", false}, {"kill", "--hhhhhhhh", false}, {"kill", "--ff++++", true},
 		{stallDisk, "++++++++", false}, {stallDisk, "+-++++", false}, {stallDisk, "+--++++", true},
 	} {
 		stopped := false
-		progress := whenRecovered(c.fault, func() { stopped = true })
+		progress := whenRecovered(c.fault, 200, func() { stopped = true })
 		progress(load.Interval{Length: int64(faultAt), Ops: 1})
 		for i, w := range c.writes {
 			progress(load.Interval{Start: int64(faultAt) + int64(i)*500*ms, Length: 500 * ms,
-				Ops: map[rune]uint64{'+': 1}[w]})
+				Ops: map[bool]uint64{true: 1}[w != '-'], Unknown: map[rune]uint64{'f': 1}[w],
+				Outstanding: map[rune]int{'h': 150}[w]})
 		}
 		if stopped != c.want {
 			t.Errorf("%s, %s: stopped is %t", c.fault, c.writes, stopped)
@@ -126,5 +121,57 @@ func TestBadRunsAreShown(t *testing.T) {
 	}
 	if verdict, _ := r.Outcome(); verdict != result.Violated {
 		t.Errorf("the verdict is %s", verdict)
+	}
+}
+
+// TestHeadlines checks that a ratio compares the same round, and that the variants stay out of the headline.
+func TestHeadlines(t *testing.T) {
+	r := &Record{Plan: Plan{Systems: []string{Own, "etcd"}, Outstanding: []int{Callers}, Variants: Variants,
+		Store: "disk", OwnClients: true}}
+	at := func(variant string, rate float64) []Point {
+		return []Point{{Load: Load{Callers, variant}, OpsPerSec: rate}}
+	}
+	for round, rate := range []float64{100, 900, 300} {
+		r.Curves = append(r.Curves, Curve{Trial: Trial{System: "etcd", Round: round}, Points: at("", rate)},
+			Curve{Trial: Trial{System: Own, Round: round}, Points: at("", 4*rate), Variants: at(Packed, 1e5)},
+			Curve{Trial: Trial{System: Own, Round: round}, InMemory: true, Variants: at(Memory, 1e6)})
+	}
+	h := r.Headlines()
+	if h[0].Rate.Median != 1200 || h[0].Rate.Runs != 3 || h[0].Ratio != nil ||
+		!strings.HasPrefix(h[1].Ratio.FormatRatio(), "4.00 (4.00 to 4.00)") {
+		t.Errorf("%+v", h)
+	}
+	if rate, _, _ := r.Latency(Own, Load{Callers, Memory}); rate.Median != 1e6 {
+		t.Errorf("in memory: %+v", rate)
+	}
+	if text := fmt.Sprint(r.Unfair()); strings.Contains(text, "map in memory") || strings.Contains(text, "NATS syncs") {
+		t.Errorf("this is not true of the record: %s", text)
+	}
+}
+
+// TestEqualTimeouts checks that each system gets the timeout in the run that claims it, and in no other.
+func TestEqualTimeouts(t *testing.T) {
+	p := &Plan{Faults: []string{"pause"}, ElectionTimeout: 2 * time.Second, Down: time.Second, Store: "disk",
+		Options: map[string]map[string]string{"etcd": {"fsync": "never"}}}
+	for system, want := range map[string]string{Own: "disk0s disk2s ", "etcd": "0s 0s2s ", "nats": "0s "} {
+		all, err := p.configs(bench.DefaultConfig(), system)
+		got := ""
+		for _, c := range all {
+			got += c.Engine.Store + c.Engine.ElectionTimeout.String() + c.SystemOptions["election-timeout"] + " "
+		}
+		if err != nil || got != want {
+			t.Errorf("%s: got %q, want %q; error %v", system, got, want, err)
+		}
+	}
+}
+
+// TestWorstSecond checks that a stall is found wherever it lies, and that the drain does not count as one.
+func TestWorstSecond(t *testing.T) {
+	run := &result.Result{Throughput: result.Throughput{Window: 3000 * ms, OpsPerSec: 150}}
+	for i, ops := range []uint64{100, 10, 20, 100, 120, 100, 1, 0} {
+		run.Intervals = append(run.Intervals, result.Interval{Start: int64(i) * 500 * ms, Length: 500 * ms, Ops: ops})
+	}
+	if got := worstSecond(run); got != 30 {
+		t.Errorf("got %v operations/s, want 30", got)
 	}
 }

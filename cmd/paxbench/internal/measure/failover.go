@@ -44,6 +44,8 @@ Other systems take longer to fail over. With --system, the defaults are --rate 2
 	c.Load.Rate, c.Load.Warmup = failoverRate, failoverWarmup
 	cli.Common(cmd, "fault kills down gap nodes rate slo output format")
 	fs := c.fs
+	retry := retrySetting(&p.RetryFor)
+	retry.Default = time.Duration(0) // the run takes minutes
 	cli.Add(fs, setting.In("Failover", setting.Table{
 		{Name: "fault", Value: setting.Parsed(&p.Fault, parseLoss), Kind: "kind[:target][:name=value,...]",
 			Complete: completeFault,
@@ -55,6 +57,7 @@ Other systems take longer to fail over. With --system, the defaults are --rate 2
 			Usage: "time from each failure to its repair"},
 		{Name: "gap", Value: &p.Gap, Range: setting.Between(1, time.Hour, "give the pause between two faults"),
 			Usage: "time from a repair to the next failure; up to 25% is added at random"},
+		retry,
 	}), disturbedTable(&c.output))
 	a.experiment(cmd, c, "the full record", func() (experiment.Plan, error) {
 		switch {

@@ -1,0 +1,61 @@
+package systems
+
+import (
+	"slices"
+
+	"github.com/paxbench/paxbench/bench/table"
+)
+
+// Unfair lists the ways in which this comparison favors one side. It is empty unless this engine is compared with
+// another system.
+func (r *Record) Unfair() []table.Part {
+	p := &r.Plan
+	has := func(system string) bool { return slices.Contains(p.Systems, system) }
+	if len(p.Systems) < 2 || !has(Own) {
+		return nil
+	}
+	parts := []table.Part{{Name: "UNFAIR", Words: "in paxbench's favor"}, {Name: "UNFAIR", Words: "in the others' favor"},
+		{Name: "NOT MEASURED"}}
+	const ours, theirs, missing = 0, 1, 2
+	shared, outages := r.Config.Extra["hosts"] == "", len(p.AllFaults()) > 0
+	weakReads := slices.ContainsFunc(p.Systems, func(s string) bool { return r.Systems[s] != nil && !r.Systems[s].Linearizable })
+	for _, item := range []struct {
+		part  int
+		holds bool
+		text  string
+	}{
+		{ours, true, "Its authors chose the load and tuned it for that; the others run with the settings shown. It also " +
+			"does less: etcd keeps a multi-version B+tree, NATS a stream, and ZooKeeper a tree with sessions and ACLs."},
+		{ours, p.Store != "disk", "Its store is a map in memory, while etcd's and NATS's are on disk."},
+		{ours, !p.OwnClients, "Its client packs concurrent calls into one request and talks to the leader. The other " +
+			"clients send a request for each call, possibly through a follower."},
+		{ours, p.OwnClients && p.has(Packed), "When callers share one client, its client packs their calls into one " +
+			"request, and the others send a request for each."},
+		{ours, true, "The load generator spends more on each call to another system: a goroutine switch, a timer and a " +
+			"history entry."},
+		{ours, len(p.Faults) > 0, "Its default election timeout is short, and it starts an election as soon as the " +
+			"leader's connections close. The others' defaults suit slower networks."},
+		{ours, outages && p.OwnClients, "Its client resends a write safely, so a failover only delays it. A write to " +
+			"another system is sent once, and counts as failed after the request timeout."},
+		{ours, has("nats") && r.Systems["nats"] != nil && r.Systems["nats"].Durable,
+			"NATS syncs every write, for equal durability. That is not its own default."},
+		{ours, shared, "The nodes share their cores with the load, which hurts the systems that need more CPU time."},
+		{ours, has(jvm), "A JVM may keep getting faster after the warm-up."},
+
+		{theirs, true, "The load is single calls, so paxbench's faster block API is not used."},
+		{theirs, p.OwnClients, "The adapters shorten the clients' reconnect pauses and, unless the routing setting " +
+			"says otherwise, send calls to the leader. An application has to do that itself."},
+		{theirs, p.has(Reads) && weakReads, "paxbench's reads are linearizable, which not every system promises."},
+		{theirs, shared, "The nodes share a disk, so fsync dominates at low load, which narrows the differences."},
+		{theirs, outages && p.Parallel > 1, "Outages that are measured in parallel compete for the cores, which " +
+			"distorts the shortest ones most."},
+
+		{missing, true, "Data that outgrows the memory, large snapshots, and long logs to replay."},
+		{missing, p.Long == 0, "Snapshots and compactions, because all runs are short."},
+	} {
+		if item.holds {
+			parts[item.part].Text = append(parts[item.part].Text, item.text)
+		}
+	}
+	return parts
+}
