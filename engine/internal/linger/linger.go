@@ -61,8 +61,11 @@ type client struct {
 
 // Replied records that a client is about to get n replies. A request that misses the next batch waits for commit.
 func (t *Tracker) Replied(id uint64, n int, now, commit int64) {
-	if t.clients == nil || len(t.clients) > ClientsMax {
+	if t.clients == nil {
 		t.clients = make(map[uint64]client)
+	} else if len(t.clients) > ClientsMax {
+		clear(t.clients)
+		t.wait = wait{}
 	}
 	c := t.clients[id]
 	if c.due > 0 {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/engine/api"
+	"github.com/paxbench/paxbench/engine/internal/linger"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
@@ -140,7 +141,7 @@ func (l *Loop) propose(accept *wire.Buffer, f *request.Inflight) bool {
 // and get the status in the argument proposed. Blocks that are still queued will never be executed, and get the status
 // in the argument waiting.
 func (l *Loop) lost(proposed, waiting wire.Status) {
-	l.leading = false
+	l.leading, l.linger, l.blocked = false, linger.Tracker{}, nil
 	for l.inflights.len() > 0 {
 		l.requests.FailInflight(l.inflights.pop(), proposed)
 	}
