@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -43,6 +44,9 @@ type guard struct {
 	quota   int64              // the smallest quota
 	stop    context.CancelFunc
 	users   int // guarded by guards
+
+	sizes   []int64 // of each node's database at the last check; only check uses it
+	settled int64   // the argument of the last check
 
 	mu      sync.Mutex
 	charged int64         // the cost of all admitted writes
@@ -173,18 +177,24 @@ func quotaMetric(ctx context.Context, c system.Cluster, addr string) int64 {
 
 // check sets the limit from the largest database. settled is the cost of the writes that its size includes.
 func (g *guard) check(ctx context.Context, settled int64) error {
-	size, errs := int64(-1), []error(nil)
-	for _, node := range g.nodes {
+	if g.sizes == nil {
+		g.sizes = make([]int64, len(g.nodes))
+	}
+	var errs []error
+	for i, node := range g.nodes {
 		asking, cancel := context.WithTimeout(ctx, 2*time.Second)
 		s, err := statusOf(asking, node)
 		if cancel(); err == nil {
-			size = max(size, s.DbSize)
+			g.sizes[i] = s.DbSize
+		} else { // a silent node may be the fullest, and it gets every write
+			g.sizes[i] += (settled - g.settled) * int64(max(g.cluster.Generators, 1))
+			errs = append(errs, err)
 		}
-		errs = append(errs, err)
 	}
-	if size < 0 {
+	if g.settled = settled; len(errs) == len(g.nodes) {
 		return errors.Join(errs...)
 	}
+	size := slices.Max(g.sizes)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.room = (int64(spaceShare*float64(g.quota)) - size) / int64(max(g.cluster.Generators, 1))
@@ -201,7 +211,7 @@ func (g *guard) check(ctx context.Context, settled int64) error {
 func (g *guard) admit(ctx context.Context, cost int64) error {
 	for {
 		g.mu.Lock()
-		fits, full, checked := g.charged+cost <= g.limit, cost > g.room, g.checked
+		fits, full, checked := g.charged+2*cost <= g.limit, 2*cost > g.room, g.checked // the file grows in larger steps
 		if fits {
 			g.charged += cost
 		}
