@@ -148,7 +148,8 @@ var layers = map[string]layer{
 		"internal/rounds"}},
 
 	"internal/bench/sides": {imports: []string{"bench", "bench/cluster", "internal/child"}, closed: true},
-	"internal/bench/systems": {imports: []string{"bench", "bench/cluster", "bench/system", "internal/rounds"},
+	"internal/bench/systems": {imports: []string{"bench", "bench/cluster", "bench/system", "internal/rounds",
+		"internal/setting"},
 		closed: true}, // cmd cannot import bench/internal
 	"internal/admin": {imports: []string{"engine", "engine/client", "engine/paxos", "engine/transport", "wire",
 		"internal/census"}, closed: true},

@@ -5,9 +5,10 @@ import "regexp"
 // Redacted replaces a secret in everything that is printed or recorded.
 const Redacted = "REDACTED"
 
-var secretOption = regexp.MustCompile(`(?is)^([^=]*(password|passwd|token|secret)=).+`)
+var secretOption = regexp.MustCompile(`(?is)^(.*?(password|passwd|token|secret)=).+`)
 
-// HideSecret returns an option of the form name=value, with Redacted for the value if the name is that of a secret.
+// HideSecret returns a text that may hold options of the form name=value. It puts Redacted in place of everything after
+// the first name of a secret.
 func HideSecret(option string) string { return secretOption.ReplaceAllString(option, "${1}"+Redacted) }
 
 // IsSecret reports whether the option with this name holds a secret.

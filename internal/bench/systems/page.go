@@ -68,6 +68,9 @@ func (r *Record) FormatFailed(system, fault string) string {
 		return ""
 	}
 	text := result.Percent(float64(failed)/float64(ended)) + " failed"
+	if failed > 0 && r.Plan.Rate > 0 { // the share depends on how long the fault lasted
+		text = fmt.Sprintf("of %.0f s of writes, %s", float64(ended)/float64(runs)/r.Plan.Rate, text)
+	}
 	if still > 0 {
 		text += fmt.Sprintf(", in %d of %d rounds until the repair", still, runs)
 	}
@@ -79,7 +82,7 @@ func (r *Record) FaultWords(fault string) string {
 	return cmp.Or(map[string]string{
 		"kill": "leader killed", "pause": "leader paused", "partition": "leader partitioned",
 		stallDisk: "leader's disk stalled", powerLoss: "power loss, from power-on",
-		equalPause: fmt.Sprintf("leader paused, all timeouts %s", r.Plan.ElectionTimeout),
+		equalPause: fmt.Sprintf("leader paused, election timeouts of %s", r.Plan.ElectionTimeout),
 	}[fault], fault)
 }
 
@@ -197,6 +200,9 @@ func (r *Record) Method() []table.Line {
 			together = fmt.Sprintf("%d clusters at a time, which disturb each other", p.Parallel)
 		}
 		rule := fmt.Sprintf("the fault lasts until all writes have succeeded for %s, or %s at most", recoveredFor, p.Down)
+		if slices.Contains(p.Faults, stallDisk) {
+			rule += fmt.Sprintf(", and a stalled disk that long unless it stops the writes for %s", longSilence)
+		}
 		if !p.OwnClients {
 			rule = "the release that recorded this ignored silences under 200 ms after the first write, and failed writes"
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/setting"
 )
 
 // Own is the name of this project's engine.
@@ -269,6 +270,7 @@ func (p *Plan) Run(ctx context.Context, l *experiment.Lab) (experiment.Record, e
 		Head: experiment.Head{SchemaVersion: schemaVersion, Kind: Kind}, Plan: *p, Started: time.Now().UTC(),
 		Seed: l.Config.Load.Seed, Systems: map[string]*result.System{},
 	}}
+	m.record.Plan.Options = withoutSecrets(p.Options)
 	m.latencies(ctx)
 	m.longRuns(ctx)
 	m.outages(ctx)
@@ -278,4 +280,18 @@ func (p *Plan) Run(ctx context.Context, l *experiment.Lab) (experiment.Record, e
 	}
 	r.Elapsed = time.Since(r.Started)
 	return r, nil
+}
+
+// withoutSecrets returns a copy of the options that may be recorded.
+func withoutSecrets(options map[string]map[string]string) map[string]map[string]string {
+	options = maps.Clone(options)
+	for system, all := range options {
+		options[system] = maps.Clone(all)
+		for name := range all {
+			if setting.IsSecret(name) {
+				options[system][name] = setting.Redacted
+			}
+		}
+	}
+	return options
 }

@@ -27,6 +27,10 @@ func (r *Record) Unfair() []table.Part {
 		{ours, true, "Its authors chose the load and tuned it for that; the others run with the settings shown. It also " +
 			"does less: etcd keeps a multi-version B+tree, NATS a stream, and ZooKeeper a tree with sessions and ACLs."},
 		{ours, p.Store != "disk", "Its store is a map in memory, while etcd's and NATS's are on disk."},
+		{ours, p.Store == "disk", "Its log is synced for every write, but its store commits only every few seconds, while " +
+			"etcd's commits every 100 ms. With few keys, its store therefore writes little."},
+		{ours, p.has(Reads) && (has("nats") || has(jvm)), "NATS and ZooKeeper use their strongest reads, which are slower " +
+			"than their defaults."},
 		{ours, !p.OwnClients, "Its client packs concurrent calls into one request and talks to the leader. The other " +
 			"clients send a request for each call, possibly through a follower."},
 		{ours, p.OwnClients && p.has(Packed), "When callers share one client, its client packs their calls into one " +
@@ -35,8 +39,9 @@ func (r *Record) Unfair() []table.Part {
 			"history entry."},
 		{ours, len(p.Faults) > 0, "Its default election timeout is short, and it starts an election as soon as the " +
 			"leader's connections close. The others' defaults suit slower networks."},
-		{ours, outages && p.OwnClients, "Its client resends a write safely, so a failover only delays it. A write to " +
-			"another system is sent once, and counts as failed after the request timeout."},
+		{ours, outages && p.OwnClients, "Its client resends a write safely for 10 s, so a failover only delays it. A " +
+			"write to another system is sent once, and counts as failed after 1 s, so the shares of failed writes are " +
+			"not comparable with its own."},
 		{ours, has("nats") && r.Systems["nats"] != nil && r.Systems["nats"].Durable,
 			"NATS syncs every write, for equal durability. That is not its own default."},
 		{ours, shared, "The nodes share their cores with the load, which hurts the systems that need more CPU time."},

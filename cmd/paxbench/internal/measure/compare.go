@@ -313,8 +313,8 @@ var lockstepOverrides = []string{"clients", "inflight", "rate", "arrival", "dura
 // side builds the arguments for side i. It parses them as the run command would, so that mistakes are reported before
 // anything starts. It only accepts flags that this binary knows, even if the side uses another binary.
 func (c *compareConfig) side(i int) (side, error) {
-	name := string("ab"[i])
-	s := side{Side: sides.Side{Program: "paxbench", Binary: cluster.SelfBinary, Label: c.flags[i]}}
+	name, shown := string("ab"[i]), setting.HideSecret(c.flags[i])
+	s := side{Side: sides.Side{Program: "paxbench", Binary: cluster.SelfBinary, Label: shown}}
 	if c.binaries[i] != "" {
 		var err error
 		if s.Program, err = exec.LookPath(c.binaries[i]); err == nil {
@@ -326,16 +326,16 @@ func (c *compareConfig) side(i int) (side, error) {
 		if err != nil {
 			return s, cli.Usagef("--binary-%s: %v", name, err)
 		}
-		s.Label = strings.TrimSpace(c.binaries[i] + " " + c.flags[i])
+		s.Label = strings.TrimSpace(c.binaries[i] + " " + shown)
 	}
 	if c.names[i] != "" {
-		s.Label = strings.TrimSpace(c.names[i] + " " + c.flags[i])
+		s.Label = strings.TrimSpace(c.names[i] + " " + shown)
 	} else if s.Label == "" {
 		s.Label = "defaults"
 	}
 	given, err := cli.Words(c.flags[i])
 	if err != nil {
-		return s, cli.Usagef("--%s '%s': %v", name, c.flags[i], err)
+		return s, cli.Usagef("--%s '%s': %v", name, shown, err)
 	}
 	base := []string{"--warmup=" + c.Load.Warmup.String()}
 	if c.Load.Duration > 0 {
@@ -344,7 +344,7 @@ func (c *compareConfig) side(i int) (side, error) {
 	base = append(base, settingArgs(c.fs, "seed")...)
 	fs, settings, err := parseSettings(base, c.foreign, given...)
 	if err != nil {
-		return s, cli.Usagef("--%s '%s': %v; 'paxbench run --help' lists the flags", name, c.flags[i], err)
+		return s, cli.Usagef("--%s '%s': %v; 'paxbench run --help' lists the flags", name, shown, err)
 	}
 	s.Args, s.Settings = settingArgs(fs, "seed", "profile"), *settings
 	if i == 0 {

@@ -134,7 +134,9 @@ func TestSecrets(t *testing.T) {
 			}
 		}
 	}
-	if strings.Contains(shown, secret) {
+	_, err = optionsBySystem(map[string]string{"typo:password": secret}, []string{"etcd"})
+	side, _ := (&compareConfig{flags: [2]string{"--system-option token=" + secret + " '"}}).side(0)
+	if shown += fmt.Sprint(err, side.Label); strings.Contains(shown, secret) {
 		t.Error(shown)
 	}
 }

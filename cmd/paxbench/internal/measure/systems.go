@@ -180,8 +180,8 @@ func optionsBySystem(options map[string]string, chosen []string) (map[string]map
 		colon := strings.LastIndexByte(name, ':') // the path of an adapter may contain one too
 		system, option := name[:max(colon, 0)], name[colon+1:]
 		if option == "" || !slices.Contains(chosen, system) {
-			return nil, cli.Usagef("--system-option %s=%s: write it as SYSTEM:name=value, with one of %s", name, value,
-				strings.Join(chosen, ", "))
+			return nil, cli.Usagef("--system-option %s: write it as SYSTEM:name=value, with one of %s",
+				setting.HideSecret(name+"="+value), strings.Join(chosen, ", "))
 		}
 		if all[system] == nil {
 			all[system] = map[string]string{}
