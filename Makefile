@@ -21,7 +21,6 @@ ONLY        ?= .
 ROUNDS      ?= 5
 RESULTFLAGS ?=
 SYSTEMFLAGS ?=
-LABROUNDS   ?= 3
 WORK        := .results/$(shell git rev-parse --short HEAD 2>/dev/null || echo tree)
 SIMFLAGS    ?=
 SEEDS       ?= 10000
@@ -197,30 +196,28 @@ run: ## a cluster of three processes under load (RUNFLAGS='--nodes 5 ...')
 
 # Measurements go to $(WORK) first, so the same command resumes where it stopped. The binary is kept there too: once a
 # record has changed the tree, a new build would differ and measure everything again.
-OTHERS := $(addprefix $(WORK)/,peers.json peers-failover.json groups.json curve-open.json)
+#
+# Only some cells of bench/peers are published: the smallest and the largest loads, and the reads, where the peers do best.
+PUBLISHED_PEERS := --cells call:16:1,call:16:256,block:16:16384,read:16:1,read:16:16384 \
+  --engines paxbench,etcd-raft,etcd-raft-3.7,hashicorp-raft,dragonboat,dragonboat-pebble
 
 # -j1 keeps the measurements from disturbing each other.
-results: ## record everything that is published, about 80 minutes; see results/README.md
-	$(MAKE) -j1 $(WORK)/paxbench $(OTHERS) peers peers-failover groups curve results-own results-systems
+results: ## record everything that is published, about 45 minutes; needs root and 'make systems'; see results/README.md
+	$(MAKE) -j1 $(WORK)/paxbench $(WORK)/peers.json $(WORK)/systems.json peers results-systems results-own PEERFLAGS='$(PUBLISHED_PEERS) $(PEERFLAGS)'
 
-results-own: $(WORK)/paxbench $(WORK)/example.json ## record results/experiments.txt, about 20 minutes (ONLY=regexp of names, ROUNDS=5, RESULTFLAGS=more flags)
+results-own: $(WORK)/paxbench $(WORK)/example.json ## record results/experiments.txt, about 5 minutes (ONLY=regexp of names, ROUNDS=5, RESULTFLAGS=more flags)
 	$(call publish,example.json)
 	$(WORK)/paxbench benchmarks $(RESULTS) --record $(WORK) --only '$(ONLY)' --rounds $(ROUNDS) --flags '$(RESULTFLAGS)'
 
-results-systems: $(WORK)/systems.json $(WORK)/systems-1ms.json $(WORK)/systems-10ms.json ## record the comparison with etcd, NATS and ZooKeeper, about 30 minutes; needs root and 'make systems' (ROUNDS=5, LABROUNDS=3, SYSTEMFLAGS=more flags)
+results-systems: $(WORK)/systems.json ## record the comparison with etcd, NATS and ZooKeeper, about 35 minutes; needs root and 'make systems' (ROUNDS=5, SYSTEMFLAGS=more flags)
 	$(call publish,systems.json)
-	$(call publish,systems-1ms.json)
-	$(call publish,systems-10ms.json)
 
 # Exit codes 1 and 6 with a record mean that some runs failed or are invalid, which the published page shows.
 SHOWN = case $$? in 1|6) [ -f $@.new ];; *) rm -f $@.new; false;; esac
 
 $(WORK)/systems.json: | $(WORK)/paxbench
-	$(WORK)/paxbench systems --rounds $(ROUNDS) --parallel 4 -o $@.new $(SYSTEMFLAGS) || $(SHOWN)
-	@mv $@.new $@
-
-$(WORK)/systems-%.json: | $(WORK)/paxbench
-	bench/lab.sh --delay $* $(WORK)/paxbench systems --hosts h1,h2,h3 --rounds $(LABROUNDS) --parallel 4 -o $@.new $(SYSTEMFLAGS) || $(SHOWN)
+	$(WORK)/paxbench systems --rounds $(ROUNDS) --inflight 1,64 --long 2m --faults kill,stall-disk --down 15s \
+	  -o $@.new $(SYSTEMFLAGS) || $(SHOWN)
 	@mv $@.new $@
 
 $(WORK)/paxbench:

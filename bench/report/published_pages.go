@@ -2,8 +2,8 @@ package report
 
 import (
 	"fmt"
-	"maps"
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -41,11 +41,13 @@ func (p *Published) Pages(where string) Pages {
 		fmt.Fprintf(&b, "`make results` records these figures in %s, with the flags in %s, and `make report` generates "+
 			"this page.\n\n%s", link, plaintext.Link(planFile, where+"/"+planFile),
 			p.method(slices.Concat(mainTables, modeTables)))
-		p.writeTables(&b, "##", mainTables, where, made.Plots)
 	} else {
 		fmt.Fprintf(&b, "`make report` generates this page from the records in %s.\n\n", link)
 	}
 	empty := b.Len()
+	p.writeSystems(&b, where, made.Plots)
+	p.writePeers(&b, where)
+	p.writeTables(&b, "##", mainTables, where, made.Plots)
 	p.writeRuns(&b, where, made.Plots)
 	p.writeCurve(&b, where, made.Plots)
 	p.writeGroups(&b, where)
@@ -53,8 +55,6 @@ func (p *Published) Pages(where string) Pages {
 		b.WriteString("## How do the modes of Paxos compare?\n\n")
 		p.writeTables(&b, "###", modeTables, where, made.Plots)
 	}
-	p.writePeers(&b, where)
-	p.writeSystems(&b, where, made.Plots)
 	if len(p.Experiments) == 0 && b.Len() == empty {
 		b.WriteString("Nothing is recorded yet. `paxbench run` measures a cluster on your own machine.\n\n")
 	}
@@ -79,12 +79,16 @@ func (p *Published) Fill(document string) (string, error) {
 	})
 }
 
-// writeTables writes each table under a heading that starts with level.
+// writeTables writes each table that the plan has rows for, under a heading that starts with level.
 func (p *Published) writeTables(b *strings.Builder, level string, tables []publishedTable, where string,
 	plots map[string]string) {
 	for i := range tables {
-		fmt.Fprintf(b, "%s %s\n\n", level, tables[i].title)
-		tables[i].write(b, p, where, plots)
+		if slices.ContainsFunc(p.Experiments, func(e *PublishedExperiment) bool {
+			return slices.ContainsFunc(e.Rows, func(row experiment.Setting) bool { return row.Name == tables[i].name })
+		}) {
+			fmt.Fprintf(b, "%s %s\n\n", level, tables[i].title)
+			tables[i].write(b, p, where, plots)
+		}
 	}
 }
 
@@ -111,14 +115,14 @@ func (p *Published) method(tables []publishedTable) string {
 		return ""
 	}
 	text := fmt.Sprintf("- Each table comes from one experiment, whose configurations took turns for at least %d "+
-		"rounds. Each run measured a new cluster for a few seconds at most.\n"+
+		"rounds. Outside the comparison of whole systems, a run measured a new cluster for a few seconds at most.\n"+
 		"- A figure is the median of the rounds, followed by its interval at %s confidence or more. A ratio compares "+
 		"runs of the same round. \"Within noise\" means that its interval includes 1.\n"+
 		"- `*` marks a figure that a busy machine or a late load generator disturbed in at least one round.\n"+
 		"- All nodes and the load generator shared one machine: %s.\n", fewest, experiment.FormatConfidence(level),
 		anyOf(machines))
 	if safe {
-		text += fmt.Sprintf("- The audits checked %s acknowledged writes, and none was lost or duplicated.\n",
+		text += fmt.Sprintf("- The audits of this engine's own experiments checked %s acknowledged writes, and none was lost or duplicated.\n",
 			result.Count(float64(acked)))
 	}
 	return text + "\n"
@@ -133,54 +137,38 @@ func machineOf(e env.Info) string {
 	return table.Escape(facts[len(facts)-1][1])
 }
 
-// headline returns the README's table of figures.
+// headline returns the README's picture and table of figures.
 func (p *Published) headline() string {
-	t := table.Table{Head: []string{"What", "Load", "Figure"}, Left: map[int]bool{1: true, 2: true}}
-	const full = "4,096 writes in flight, sent in blocks"
-	level := 1.0
+	t, picture := table.Table{Head: []string{"", ours}}, ""
 	var machines []string
-	for _, h := range []struct{ table, label, what, load string }{
-		{"store", "64 callers", "Key-value store", "64 callers through the client library, one call at a time each"},
-		{"store", "1 caller", "Key-value store", "1 caller, one call at a time"},
-		{"store", "full load", "Key-value store", full},
-		{"nodes", "3 nodes", "Replication only (null state machine)", full},
-		{"failover", "3 nodes", "The leader's process is killed", "1,000 writes/s"},
-	} {
-		e, rows := p.rowsOf(h.table)
-		i := slices.IndexFunc(rows, func(s experiment.Summary) bool { return labelOf(&s) == h.label })
-		if i < 0 {
-			continue
+	if len(p.systems) > 0 && p.systems[0].delay == 0 {
+		r := p.systems[0]
+		t, machines = r.table(true), []string{machineOf(r.Env)}
+		if c := systemsHeadlines(r.Record); c != nil {
+			picture = image(c.title, "results", systemsHeadlinePlot) + "\n"
 		}
-		s := &rows[i]
-		figure := s.Cell(opsColumn.key) + " writes/s, p50 " + s.Cell(p50Column.key)
-		if h.table == "failover" {
-			figure = "time until the next write is acknowledged: " + s.Cell(unavailableColumn.key)
+	}
+	if e, rows := p.rowsOf("store"); e != nil {
+		cells := []string{"4,096 writes in flight, sent in blocks, state in memory: writes/s", rows[0].Cell(opsColumn.key)}
+		if w := warning(&rows[0]); w != "" {
+			cells[1] += "; " + w
 		}
-		if f, ok := s.Figures[opsColumn.key]; !ok {
-			figure = warning(s)
-		} else if level = min(level, f.Confidence); warning(s) != "" {
-			figure += "; " + warning(s)
-		}
-		t.Add(h.what, h.load, figure)
+		t.Add(append(cells, slices.Repeat([]string{"-"}, len(t.Head)-2)...)...)
 		machines = append(machines, machineOf(e.Record.Env))
 	}
 	if len(t.Rows) == 0 {
 		return "\n" + notRecorded
 	}
-	note := "A figure is the median of several rounds, followed by its interval at " +
-		experiment.FormatConfidence(level) + " confidence."
-	if cells := p.systemsHeadline(); cells != nil {
-		t.Add(cells...)
+	text, note := intervalText.ReplaceAllString(t.Markdown(), ""), ""
+	if strings.Contains(text, "*") {
+		note = " `*` marks a figure with a disturbed or invalid round."
 	}
-	if cells := p.peersHeadline(); cells != nil {
-		t.Add(cells...)
-		note += " The last row is not an interval: it gives the lowest and the highest median among the workloads."
-	}
-	if strings.Contains(fmt.Sprint(t.Rows), "*") {
-		note += " `*` marks a figure that the machine disturbed in at least one round."
-	}
-	return fmt.Sprintf("\n%s\n%s\n\nMeasured on %s.%s\n\n", t.Markdown(), note, anyOf(machines), p.separateRecords())
+	return fmt.Sprintf("\n%s%s\nThese are medians of several rounds, measured on %s.%s\n\n", picture, text,
+		anyOf(machines), note)
 }
+
+// intervalText matches the interval after a figure. Every interval starts with a digit.
+var intervalText = regexp.MustCompile(` \(\d[^()]* to [^()]*\)`)
 
 // peersHeadline returns the README's row for the comparison with other engines, or nil if there is none.
 func (p *Published) peersHeadline() []string {
@@ -203,36 +191,9 @@ func anyOf(machines []string) string {
 	return strings.Join(slices.Compact(slices.Sorted(slices.Values(machines))), "; or ")
 }
 
-// separateRecords returns sentences that name the machine and commit of each record that is not an experiment. These
-// records can be older than the experiments.
-func (p *Published) separateRecords() (text string) {
-	topics := map[string][]string{}
-	add := func(topic string, e env.Info) { topics[machineOf(e)] = append(topics[machineOf(e)], topic) }
-	if len(p.peers.Runs) > 0 {
-		add("other engines", p.peers.Runs[0].Env)
-	}
-	if p.systemsHeadline() != nil {
-		add("whole systems", p.systems[0].Env)
-	}
-	if p.groups != nil {
-		add("groups", p.groups.Env)
-	}
-	if i := slices.IndexFunc(p.peers.Curves, CurveFile.Open); i >= 0 {
-		add("the adaptive window", p.peers.Curves[i].Env)
-	}
-	for _, machine := range slices.Sorted(maps.Keys(topics)) {
-		list := strings.Join(topics[machine], ", ")
-		if i := strings.LastIndex(list, ", "); i >= 0 {
-			list = list[:i] + " and " + list[i+2:]
-		}
-		text += fmt.Sprintf(" The figures for %s were recorded separately, on %s.", list, machine)
-	}
-	return text
-}
-
 // recordedBy returns the sentence that names a record, its command, its machine and its commit.
 func recordedBy(command, where, file string, e env.Info) string {
-	return fmt.Sprintf("`%s` recorded %s separately, on %s.", command, plaintext.Link(file, where+"/"+file), machineOf(e))
+	return fmt.Sprintf("`%s` recorded %s on %s.", command, plaintext.Link(file, where+"/"+file), machineOf(e))
 }
 
 // writeCurve writes the section that compares the adaptive window with the smallest and the largest fixed window.
@@ -334,8 +295,8 @@ func (p *Published) writePeers(b *strings.Builder, where string) {
 			t.Add(workload(c), peer, f.FormatRatio())
 		}
 	}
-	fmt.Fprintf(b, "## How does it compare with other engines?\n\nAll engines ran the same workloads with the same fsync "+
-		"policy, in %d interleaved rounds (%s confidence). The baseline of each row is the fastest other engine. "+
+	fmt.Fprintf(b, "## How does it compare with other engines?\n\nThese libraries ran the same workloads in the "+
+		"leader's process, with the same fsync policy, in %d interleaved rounds (%s confidence). The baseline of each row is the fastest other engine. "+
 		"[bench/peers](bench/peers/README.md) describes the method and where it favors either side. %s\n\n%s\n",
 		r.Config.Rounds, experiment.FormatConfidence(pairsConfidence(r.Config.Rounds)),
 		recordedBy("make peers", where, r.File, r.Env), t.Markdown())

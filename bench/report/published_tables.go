@@ -43,8 +43,7 @@ var (
 var mainTables = []publishedTable{
 	{name: "store", title: "How many writes per second can it handle?", first: "Load",
 		text: "Three nodes keep a filled key-value store with 100,000 keys and 16-byte values. Full load is 4 clients " +
-			"with 1,024 writes in flight each, sent in blocks. A caller has its own connection, and makes one call at a " +
-			"time through the client library.",
+			"with 1,024 writes in flight each, sent in blocks. The state is in memory unless a row says otherwise.",
 		columns: loadColumns, ratio: opsColumn},
 	{name: "rates", title: "How long does a write take?", first: "Rate",
 		text: "The same store is written at a fixed rate. Latency is measured from the time a write was due. Above " +
@@ -56,7 +55,7 @@ var mainTables = []publishedTable{
 		columns: append(slices.Clone(loadColumns), column{experiment.FigureHitRate, "hit rate"}), ratio: opsColumn},
 	{name: "nodes", title: "What does a larger cluster cost?", first: "Cluster",
 		text: "The cluster is under full load, and its state machine only counts the writes. All nodes share one " +
-			"machine, so each added node also adds load to that machine. The control measures the baseline a second time.",
+			"machine, so each added node also adds load to that machine. A control measures the baseline a second time.",
 		columns: loadColumns, ratio: opsColumn,
 		plot: barPlot("Throughput by cluster size", "writes per second", opsColumn.key, perSecond)},
 	{name: "settings", title: "Which settings matter?", first: "Change",
@@ -76,8 +75,8 @@ var mainTables = []publishedTable{
 // modeTables are the tables of BENCHMARKS.md that compare the modes of Paxos.
 var modeTables = []publishedTable{
 	{name: "modes", title: "One command at a time", first: "Mode",
-		text: "Three nodes run the null state machine. Conflicts is the share of commands that two nodes propose at " +
-			"the same time. The counts are per command, for all nodes together, and messages include the reply.",
+		text: "Three nodes run the null state machine. Two commands collide if two nodes propose them for " +
+			"the same slot. The counts are per command, for all nodes together, and messages include the reply.",
 		columns: []column{messagesColumn, {experiment.FigureFsyncs, "fsyncs"}, {experiment.FigureCollisions, "collisions"},
 			p50Column}, ratio: p50Column},
 	{name: "mode-load", title: "Under load", first: "Mode",

@@ -191,7 +191,7 @@ func (p *Published) writeSystems(b *strings.Builder, where string, plots map[str
 		} else if c := systemsHeadlines(r.Record); c != nil {
 			plots[systemsHeadlinePlot] = c.file()
 		}
-		t := r.table()
+		t := r.table(false)
 		fmt.Fprintf(b, "%s\n- `%s` recorded %s.\n", t.Markdown(), strings.ReplaceAll(plaintext.Line(command), "`", "'"),
 			plaintext.Link(r.file, where+"/"+r.file))
 		r.writeLines(b, i == 0)
@@ -238,8 +238,8 @@ func (r publishedSystems) shown() *systems.Record {
 	return &shown
 }
 
-// table returns the figures, with a column for each system.
-func (r publishedSystems) table() table.Table {
+// table returns the figures, with a column for each system. If brief is set, it returns only the README's rows.
+func (r publishedSystems) table(brief bool) table.Table {
 	t := table.Table{Head: append([]string{""}, r.Plan.Systems...)}
 	add := func(label string, cell func(system string) string) {
 		cells := []string{label}
@@ -253,37 +253,32 @@ func (r publishedSystems) table() table.Table {
 		if l.Variant == systems.Reads {
 			unit = "operations/s"
 		}
+		if brief && (l.Outstanding != 1 && l.Outstanding != systems.Callers || l.Variant != "" && l.Variant != systems.Reads) {
+			continue
+		}
 		if l.Outstanding == 1 { // its throughput would be the same figure again
-			add(words+": p50", func(s string) string { _, c, _ := r.Latency(s, l); return c.Format(experiment.FigureP50) })
+			add(words+": median latency", func(s string) string { _, c, _ := r.Latency(s, l); return c.Format(experiment.FigureP50) })
 			continue
 		}
 		add(words+": "+unit, func(s string) string { c, _, _ := r.Latency(s, l); return c.Format(experiment.FigureOps) })
-		if l == (systems.Load{Outstanding: systems.Callers}) {
+		if l == (systems.Load{Outstanding: systems.Callers}) && !brief {
 			add(words+": p99", func(s string) string { _, _, c := r.Latency(s, l); return c.Format(experiment.FigureP99) })
 		}
 	}
-	for i := 0; i < len(systems.LongColumns) && r.Plan.Long > 0; i++ {
+	for i := 0; i < len(systems.LongColumns) && r.Plan.Long > 0 && !brief; i++ {
 		add(fmt.Sprintf("%d callers for %g s: %s", systems.Callers, r.Plan.Long.Seconds(), systems.LongColumns[i]),
 			func(s string) string { return r.FormatLong(s)[i] })
 	}
 	for _, fault := range r.shown().Plan.AllFaults() {
-		add("Outage, "+r.FaultWords(fault), func(s string) string {
+		if brief && fault != "kill" && slices.Contains(r.Plan.Faults, fault) { // keeps the pause at equal timeouts
+			continue
+		}
+		add("Time without writes, "+r.FaultWords(fault), func(s string) string {
+			if brief {
+				return r.FormatOutage(s, fault)
+			}
 			return strings.TrimSuffix(r.FormatOutage(s, fault)+"; "+r.FormatFailed(s, fault), "; ")
 		})
 	}
 	return t
-}
-
-// systemsHeadline returns the README's row for the comparison on one machine, or nil if there is none.
-func (p *Published) systemsHeadline() []string {
-	if len(p.systems) == 0 || p.systems[0].delay > 0 || p.systems[0].Headlines() == nil {
-		return nil
-	}
-	r := p.systems[0]
-	var figures []string
-	for _, h := range r.Headlines() {
-		figures = append(figures, h.System+" "+h.Rate.Format(experiment.FigureOps))
-	}
-	return []string{"Compared with whole systems, which have more features",
-		r.LoadWords(systems.Load{Outstanding: systems.Callers}), "writes/s: " + strings.Join(figures, ", ")}
 }

@@ -66,14 +66,15 @@ func TestSystemsArePublished(t *testing.T) {
 			t.Fatalf("%q is missing or out of order in:\n%s", want, made.Document)
 		}
 	}
-	if n := strings.Count(made.Document, "Outage, leader killed"); n != 1 {
+	if n := strings.Count(made.Document, "Time without writes, leader killed"); n != 1 {
 		t.Errorf("%d tables have outages, but those on the simulated hosts must not be published", n)
 	}
 	if plots := SystemsPlots(sampleSystems()); !strings.Contains(plots[systemsOutagePlot], "no failover") ||
 		plots[systemsLatencyPlot] == "" || !strings.Contains(made.Plots[systemsHeadlinePlot], "sharing one client") {
 		t.Error("a plot is missing or incomplete")
 	}
-	if row := p.systemsHeadline(); row == nil || !strings.Contains(row[2], "zookeeper") {
-		t.Errorf("the README's row is %q", row)
+	if text := p.headline(); !strings.Contains(text, "zookeeper") || !strings.Contains(text, systemsHeadlinePlot) ||
+		strings.Count(text, "\n|") > 2+6 {
+		t.Errorf("the README must have the picture and at most six rows:\n%s", text)
 	}
 }
