@@ -18,8 +18,11 @@ const (
 	lateAfter = 4
 	waitMax   = int64(10 * time.Millisecond)
 	streakMin = 3
+	// A client that has sent a request without waiting for a reply needs a longer streak.
+	streakAfterOverlap = 64
 
-	// savedShare is the part of a commit time that a request saves on average by joining the waiting batch.
+	// savedShare is the part of a commit time that a request saves by joining the waiting batch right after another
+	// request. It saves less the later it comes, because the batch could have used that time to commit.
 	savedShare = 0.75
 	// Scores are in commit times per request. A trial may lose trialLoss, and a period of gains buys balanceMax.
 	trialLoss, balanceMax = 1, 16
@@ -46,10 +49,11 @@ type Tracker struct {
 // wait is the state of a batch that waits. It is the zero value if there is none.
 type wait struct {
 	since, until int64
-	commit       int64 // duration of the last commit
-	awaited      int   // requests that are still missing
-	joined       int   // requests that would have missed the batch
-	spared       int64 // sum of the times from since to the arrival of each request
+	commit       int64   // duration of the last commit
+	awaited      int     // requests that are still missing
+	last         int64   // when the last request arrived, or since
+	saved        float64 // by the requests that would have missed the batch, in commit times
+	spared       int64   // sum of the times from since to the arrival of each request
 }
 
 type client struct {
@@ -74,7 +78,7 @@ func (t *Tracker) Replied(id uint64, n int, now, commit int64) {
 	c.due, c.until, c.wait = n, now+min(lateAfter*commit, waitMax), 0
 	if c.streak >= streakMin && t.skips == 0 && commit > 0 {
 		if t.wait.commit == 0 {
-			t.wait = wait{since: now, until: c.until, commit: commit}
+			t.wait = wait{since: now, last: now, until: c.until, commit: commit}
 			t.waits++
 		}
 		c.wait = t.waits
@@ -86,8 +90,11 @@ func (t *Tracker) Replied(id uint64, n int, now, commit int64) {
 // Arrived records a request that has joined the queue.
 func (t *Tracker) Arrived(id uint64, now int64) {
 	if w := &t.wait; w.commit != 0 {
-		w.joined += min(t.queued, 1)
-		w.spared += max(now-w.since, 0)
+		at := max(now, w.last)
+		if t.queued > 0 {
+			w.saved += max(savedShare-float64(at-w.last)/float64(w.commit), 0)
+		}
+		w.last, w.spared = at, w.spared+at-w.since
 	}
 	t.queued++
 	switch c := t.clients[id]; {
@@ -103,9 +110,18 @@ func (t *Tracker) Arrived(id uint64, now int64) {
 	}
 }
 
+// Overlapped records that a client has more than one request in flight. Its requests follow its own clock and not the
+// replies, so it may return in time only by chance.
+func (t *Tracker) Overlapped(id uint64) {
+	if c, ok := t.clients[id]; ok {
+		c.streak = streakMin - streakAfterOverlap
+		t.clients[id] = c
+	}
+}
+
 func (t *Tracker) missed(c *client) {
 	t.release(c, c.due)
-	c.streak = 0
+	c.streak = min(c.streak, 0)
 }
 
 // release stops waiting for n of a client's requests.
@@ -134,7 +150,7 @@ func (t *Tracker) Sent(now int64) {
 		return // no request was held back
 	}
 	lost := float64(int64(queued)*(now-w.since)-w.spared) / float64(w.commit)
-	score := (savedShare*float64(w.joined) - lost) / float64(queued)
+	score := (w.saved - lost) / float64(queued)
 	switch t.balance += max(score, -lateAfter); {
 	case t.balance >= balanceMax:
 		t.balance, t.pause = balanceMax, 0

@@ -12,11 +12,12 @@ import (
 // than from sharing a commit.
 const lingerBytes = 4 << 10
 
-// noteArrival records that a client's block has been queued. A client with other blocks in flight does not wait for
-// its replies, so it is never awaited.
+// noteArrival records that a client's block has been queued.
 func (l *Loop) noteArrival(b wire.Block, at int64) {
 	l.linger.Arrived(uint64(b.Session()), at)
-	if b.Session() != 0 && b.First() == b.Acked() && len(b.Bytes()) <= lingerBytes && len(l.blocked) < linger.ClientsMax {
+	if b.First() != b.Acked() {
+		l.linger.Overlapped(uint64(b.Session()))
+	} else if b.Session() != 0 && len(b.Bytes()) <= lingerBytes && len(l.blocked) < linger.ClientsMax {
 		l.blocked = append(l.blocked, b.Session())
 	}
 }
