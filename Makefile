@@ -202,14 +202,14 @@ PUBLISHED_PEERS := --cells call:16:1,call:16:256,block:16:16384,read:16:1,read:1
   --engines paxbench,etcd-raft,etcd-raft-3.7,hashicorp-raft,dragonboat,dragonboat-pebble
 
 # -j1 keeps the measurements from disturbing each other.
-results: ## record everything that is published, about 45 minutes; needs root and 'make systems'; see results/README.md
+results: ## record everything that is published, about 40 minutes; needs root and 'make systems'; see results/README.md
 	$(MAKE) -j1 $(WORK)/paxbench $(WORK)/peers.json $(WORK)/systems.json peers results-systems results-own PEERFLAGS='$(PUBLISHED_PEERS) $(PEERFLAGS)'
 
-results-own: $(WORK)/paxbench $(WORK)/example.json ## record results/experiments.txt, about 5 minutes (ONLY=regexp of names, ROUNDS=5, RESULTFLAGS=more flags)
+results-own: $(WORK)/paxbench $(WORK)/example.json ## record results/experiments.txt, about 7 minutes (ONLY=regexp of names, ROUNDS=5, RESULTFLAGS=more flags)
 	$(call publish,example.json)
 	$(WORK)/paxbench benchmarks $(RESULTS) --record $(WORK) --only '$(ONLY)' --rounds $(ROUNDS) --flags '$(RESULTFLAGS)'
 
-results-systems: $(WORK)/systems.json ## record the comparison with etcd, NATS and ZooKeeper, about 35 minutes; needs root and 'make systems' (ROUNDS=5, SYSTEMFLAGS=more flags)
+results-systems: $(WORK)/systems.json ## record the comparison with etcd, NATS and ZooKeeper, about 30 minutes; needs root and 'make systems' (ROUNDS=5, SYSTEMFLAGS=more flags)
 	$(call publish,systems.json)
 
 # Exit codes 1 and 6 with a record mean that some runs failed or are invalid, which the published page shows.
@@ -222,6 +222,8 @@ $(WORK)/systems.json: | $(WORK)/paxbench
 
 $(WORK)/paxbench:
 	$(GO) build -buildvcs=true -o $@ ./cmd/paxbench
+	@$(GO) version -m $@ | grep vcs.revision >/dev/null || { rm $@; \
+	  echo 'the records would name no commit; record in a clone, not in a linked work tree or an archive' >&2; exit 1; }
 
 $(WORK)/example.json: | $(WORK)/paxbench
 	$(WORK)/paxbench run --clients 2 --inflight 256 --warmup 1s --duration 3s --seed 1 --allow-disturbed -o $@.new $(RESULTFLAGS) >/dev/null

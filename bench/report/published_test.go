@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -247,8 +246,18 @@ func TestPublishFailures(t *testing.T) {
 // TestPublishedIsOneSet checks that all published figures come from one commit. Otherwise a table could describe an
 // engine that no longer exists.
 func TestPublishedIsOneSet(t *testing.T) {
-	commits := regexp.MustCompile(`commit [0-9a-f]{12}[^.]*`).FindAllString(published(t).Pages("results").Document, -1)
-	if len(slices.Compact(commits)) != 1 {
-		t.Errorf("the figures come from %q; run make results", commits)
+	p := published(t)
+	commits := map[string]bool{}
+	for _, e := range p.Experiments {
+		commits[e.Record.Env.Commit] = true
+	}
+	for _, r := range p.systems {
+		commits[r.Env.Commit] = true
+	}
+	for _, r := range p.peers.Runs {
+		commits[r.Env.Commit] = true
+	}
+	if len(commits) != 1 {
+		t.Errorf("the figures come from the commits %v; run make results", commits)
 	}
 }
