@@ -115,7 +115,8 @@ func (p *Published) method(tables []publishedTable) string {
 		return ""
 	}
 	text := fmt.Sprintf("- Each table comes from one experiment, whose configurations took turns for at least %d "+
-		"rounds. Outside the comparison of whole systems, a run measured a new cluster for a few seconds at most.\n"+
+		"rounds, unless a row says \"one run\". "+
+		"Outside the comparison of whole systems, a run measured a new cluster for a few seconds at most.\n"+
 		"- A figure is the median of the rounds, followed by its interval at %s confidence or more. A ratio compares "+
 		"runs of the same round. \"Within noise\" means that its interval includes 1.\n"+
 		"- `*` marks a figure that a busy machine or a late load generator disturbed in at least one round.\n"+
@@ -148,12 +149,12 @@ func (p *Published) headline() string {
 			picture = image(c.title, "results", systemsHeadlinePlot) + "\n"
 		}
 	}
-	if e, rows := p.rowsOf("store"); e != nil {
-		cells := []string{"4,096 writes in flight, sent in blocks, state in memory: writes/s", rows[0].Cell(opsColumn.key)}
+	if e, rows := p.rowsOf("store"); e != nil && len(t.Rows) == 0 { // another load must not stand beside the comparison
+		cells := []string{"4,096 writes in flight, sent in blocks: writes/s", rows[0].Cell(opsColumn.key)}
 		if w := warning(&rows[0]); w != "" {
 			cells[1] += "; " + w
 		}
-		t.Add(append(cells, slices.Repeat([]string{"-"}, len(t.Head)-2)...)...)
+		t.Add(cells...)
 		machines = append(machines, machineOf(e.Record.Env))
 	}
 	if len(t.Rows) == 0 {
@@ -296,9 +297,11 @@ func (p *Published) writePeers(b *strings.Builder, where string) {
 		}
 	}
 	fmt.Fprintf(b, "## How does it compare with other engines?\n\nThese libraries ran the same workloads in the "+
-		"leader's process, with the same fsync policy, in %d interleaved rounds (%s confidence). The baseline of each row is the fastest other engine. "+
+		"leader's process, with the same fsync policy, in %d interleaved rounds (%s confidence). "+
+		"The baseline of each row is the other engine against which the median ratio is lowest. "+
+		"A sample lasts %s, the state machine does almost nothing, and we wrote the transport for etcd's raft. "+
 		"[bench/peers](bench/peers/README.md) describes the method and where it favors either side. %s\n\n%s\n",
-		r.Config.Rounds, experiment.FormatConfidence(pairsConfidence(r.Config.Rounds)),
+		r.Config.Rounds, experiment.FormatConfidence(pairsConfidence(r.Config.Rounds)), r.Config.Length,
 		recordedBy("make peers", where, r.File, r.Env), t.Markdown())
 	if f := p.peers.Failover; f != nil {
 		fmt.Fprintf(b, "The next table gives the time until the first write after the leader's process is killed, as a "+

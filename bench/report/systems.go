@@ -205,7 +205,7 @@ func (p *Published) writeSystems(b *strings.Builder, where string, plots map[str
 	}
 	for _, part := range first.Unfair() {
 		heading := strings.TrimSpace(part.Name[:1] + strings.ToLower(part.Name[1:]) + " " + part.Words)
-		fmt.Fprintf(b, "- **%s.** %s\n", heading, strings.Join(part.Text, " "))
+		fmt.Fprintf(b, "\n%s:\n\n- %s\n", heading, strings.Join(part.Text, "\n- "))
 	}
 	b.WriteString("\n")
 }
@@ -266,7 +266,7 @@ func (r publishedSystems) table(brief bool) table.Table {
 		}
 	}
 	for i := 0; i < len(systems.LongColumns) && r.Plan.Long > 0 && !brief; i++ {
-		add(fmt.Sprintf("%d callers for %g s: %s", systems.Callers, r.Plan.Long.Seconds(), systems.LongColumns[i]),
+		add(fmt.Sprintf("%d callers, one run of %g s: %s", systems.Callers, r.Plan.Long.Seconds(), systems.LongColumns[i]),
 			func(s string) string { return r.FormatLong(s)[i] })
 	}
 	for _, fault := range r.shown().Plan.AllFaults() {

@@ -24,7 +24,8 @@ func (r *Record) Unfair() []table.Part {
 		holds bool
 		text  string
 	}{
-		{ours, true, "Its authors chose the load and tuned it for that; the others run with the settings shown. It also " +
+		{ours, shared, "The nodes share their cores with the load, which hurts the systems that need more CPU time."},
+		{ours, true, "paxbench's authors chose the load and tuned it for that; the others run with the settings shown. It also " +
 			"does less: etcd keeps a multi-version B+tree, NATS a stream, and ZooKeeper a tree with sessions and ACLs."},
 		{ours, p.Store != "disk", "Its store is a map in memory, while etcd's and NATS's are on disk."},
 		{ours, p.Store == "disk", "Its log is synced for every write, but its store commits only every few seconds, while " +
@@ -36,7 +37,8 @@ func (r *Record) Unfair() []table.Part {
 		{ours, p.OwnClients && p.has(Packed), "When callers share one client, its client packs their calls into one " +
 			"request, and the others send a request for each."},
 		{ours, true, "The load generator spends more on each call to another system: a goroutine switch, a timer and a " +
-			"history entry."},
+			"history entry. Every system's writes are read back, but only the others' " +
+			"reads are checked for linearizability."},
 		{ours, len(p.Faults) > 0, "Its default election timeout is short, and it starts an election as soon as the " +
 			"leader's connections close. The others' defaults suit slower networks."},
 		{ours, outages && p.OwnClients, "Its client resends a write safely for 10 s, so a failover only delays it. A " +
@@ -44,7 +46,6 @@ func (r *Record) Unfair() []table.Part {
 			"not comparable with its own."},
 		{ours, has("nats") && r.Systems["nats"] != nil && r.Systems["nats"].Durable,
 			"NATS syncs every write, for equal durability. That is not its own default."},
-		{ours, shared, "The nodes share their cores with the load, which hurts the systems that need more CPU time."},
 		{ours, has(jvm), "A JVM may keep getting faster after the warm-up."},
 
 		{theirs, true, "The load is single calls, so paxbench's faster block API is not used."},
