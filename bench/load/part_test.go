@@ -246,7 +246,7 @@ func TestLateGenerator(t *testing.T) {
 				t.Errorf("an interval starts at %d, but the previous one ended at %d", v.Start, end)
 			}
 			ops, end = ops+v.Ops, v.end()
-			// One operation completes every millisecond. Those of one overdue interval may be booked early.
+			// One operation completes every millisecond. The operations of one overdue interval may be booked early.
 			if due := min(end, int64(c.Duration)) / ms; math.Abs(float64(ops)-float64(due)) > 100 {
 				t.Errorf("%d operations are booked by %v, want %d", ops, time.Duration(end), due)
 			}

@@ -42,7 +42,7 @@ func TestContradictions(t *testing.T) {
 }
 
 // TestOutageOfOldRecord checks that a record without Fault.Outage gives the same outage as far as it can, and that its
-// empty intervals, which a late generator used to write, are no outage.
+// empty intervals are no outage if only a late generator caused them.
 func TestOutageOfOldRecord(t *testing.T) {
 	const ms = int64(1e6)
 	r := &Result{Throughput: Throughput{Window: 7000 * ms}, Intervals: []Interval{{Start: 3000 * ms, Length: 4000 * ms}}}
