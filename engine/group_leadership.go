@@ -93,9 +93,21 @@ type tenure struct {
 	ended <-chan struct{} // the job's context is done
 }
 
-// Leads implements job.Job.
-func (t *tenure) Leads(clusterUUID string, g wire.GroupID) bool {
-	return g == t.g.id && clusterUUID != "" && clusterUUID == t.g.node.ClusterUUID()
+// Leads implements job.Job. The first job of a new cluster starts before the UUID is chosen, and clients learn the UUID
+// later still. Until both sides know it, a common member identifies the cluster.
+func (t *tenure) Leads(clusterUUID string, members map[wire.NodeID]string, g wire.GroupID) bool {
+	if g != t.g.id {
+		return false
+	}
+	if own := t.g.node.ClusterUUID(); own != "" && clusterUUID != "" {
+		return own == clusterUUID
+	}
+	for id, addr := range t.g.addresses() {
+		if sameAddr(addr, members[id]) {
+			return true
+		}
+	}
+	return false
 }
 
 // Do implements job.Job. It needs no session, because a leader answers every command until its leadership ends.

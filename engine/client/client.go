@@ -25,7 +25,8 @@ type Client struct {
 	closed         bool
 	clusterChanged bool // the cluster UUID has changed since Dial, so nothing more is sent
 
-	clusterUUID string // as reported by the node that the client is attached to; see boundUUID
+	clusterUUID string                 // as reported by the node that the client is attached to; see boundUUID
+	members     map[wire.NodeID]string // as reported by that node when the client attached; never modified
 	// unproven is set if the client has switched nodes and could not check that the new node has the same cluster UUID.
 	// If the new node recognizes the client's session, that proves that it is in the same cluster.
 	unproven bool

@@ -19,6 +19,13 @@ func (c *Client) Serving() string {
 	return c.link.addr
 }
 
+// ForgetClusterUUID leaves the client as if it had dialed before the cluster chose its UUID.
+func (c *Client) ForgetClusterUUID() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.clusterUUID = ""
+}
+
 // Pipe returns a listener in memory, and makes the client dial it.
 func (c *Config) Pipe() net.Listener {
 	p := &pipes{}

@@ -195,5 +195,6 @@ func (c *Client) join(w *Welcome) bool {
 	default:
 		return false
 	}
+	c.members = w.Members
 	return true
 }

@@ -137,9 +137,9 @@ func (c *Client) Do(ctx context.Context, cmd []byte) ([]byte, error) {
 	}
 	if j, ok := ctx.Value(job.Key{}).(job.Job); ok {
 		c.mu.Lock()
-		uuid, err := c.clusterUUID, c.writeErr()
+		uuid, members, err := c.clusterUUID, c.members, c.writeErr()
 		c.mu.Unlock()
-		if err == nil && j.Leads(uuid, c.c.Group) {
+		if err == nil && j.Leads(uuid, members, c.c.Group) {
 			ctx, cancel := context.WithTimeout(ctx, c.c.Timeout)
 			defer cancel()
 			return j.Do(ctx, cmd)
