@@ -94,13 +94,13 @@ type tenure struct {
 }
 
 // Leads implements job.Job. The first job of a new cluster starts before the UUID is chosen, and clients learn the UUID
-// later still. Until both sides know it, a common member identifies the cluster.
-func (t *tenure) Leads(clusterUUID string, members map[wire.NodeID]string, g wire.GroupID) bool {
-	if g != t.g.id {
+// later still. Until both sides know it, the cluster ID and a common member identify the cluster.
+func (t *tenure) Leads(cluster wire.ClusterID, uuid string, members map[wire.NodeID]string, g wire.GroupID) bool {
+	if g != t.g.id || cluster != t.g.node.c.Cluster {
 		return false
 	}
-	if own := t.g.node.ClusterUUID(); own != "" && clusterUUID != "" {
-		return own == clusterUUID
+	if own := t.g.node.ClusterUUID(); own != "" && uuid != "" {
+		return own == uuid
 	}
 	for id, addr := range t.g.addresses() {
 		if sameAddr(addr, members[id]) {

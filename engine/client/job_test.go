@@ -2,8 +2,11 @@ package client_test
 
 import (
 	"context"
+	"errors"
 	"testing"
+	"time"
 
+	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -32,7 +35,10 @@ func TestDeposedJobCannotWrite(t *testing.T) {
 			break
 		}
 	}
-	_ = c.Nodes[first.node].Group(1).Transfer(t.Context(), first.node%3+1) // fails if there was an election meanwhile
+	// The leader refuses until the target has answered. Any other error means that there was an election meanwhile.
+	for errors.Is(c.Nodes[first.node].Group(1).Transfer(t.Context(), first.node%3+1), engine.ErrTransfer) {
+		time.Sleep(time.Millisecond)
+	}
 	for (<-jobs).epoch <= first.epoch {
 	}
 	for _, when := range []string{"after Dial", "without the UUID"} {

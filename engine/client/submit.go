@@ -139,7 +139,7 @@ func (c *Client) Do(ctx context.Context, cmd []byte) ([]byte, error) {
 		c.mu.Lock()
 		uuid, members, err := c.clusterUUID, c.members, c.writeErr()
 		c.mu.Unlock()
-		if err == nil && j.Leads(uuid, members, c.c.Group) {
+		if err == nil && j.Leads(c.c.Cluster, uuid, members, c.c.Group) {
 			ctx, cancel := context.WithTimeout(ctx, c.c.Timeout)
 			defer cancel()
 			return j.Do(ctx, cmd)
