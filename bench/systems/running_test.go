@@ -90,22 +90,25 @@ func TestClones(t *testing.T) {
 }
 
 // TestQuota checks that a load stops before it fills the quota of a running etcd, which would block all its writers.
-// The writes in flight alone would fill it.
+// The writes in flight alone would fill it, and so would the removal of many small keys.
 func TestQuota(t *testing.T) {
-	for _, size := range []int{21_000, 1_000_000} {
+	for size, quota := range map[int]int{16: 1 << 20, 21_000: 16 << 20, 1_000_000: 16 << 20} {
 		other := startNode(t, etcd.System{}, func(command *system.Command, _ system.Cluster) {
-			command.Args = append(command.Args, fmt.Sprint("--quota-backend-bytes=", 16<<20))
+			command.Args = append(command.Args, fmt.Sprint("--quota-backend-bytes=", quota))
 		})
 		c := loadOn(etcd.System{}, nil, other.Nodes[0][0])
 		c.Load.Clients, c.Load.Inflight, c.Generators, c.Load.Values.Sizes = 2, 32, 2, load.FixedSize(size)
-		c.Load.Duration, c.Load.Ops, c.Load.Rate = 0, uint64(48<<20/size), 0
+		c.Load.Duration, c.Load.Ops, c.Load.Rate = 0, uint64(3*quota/(size+100)), 0
+		if size < 100 { // removing many keys takes almost as much space as writing them
+			c.Load.Keys = 1_000_000
+		}
 		if r := run(t, c); !strings.Contains(fmt.Sprint(r.Errors), "defrag") || r.Safety.Acked == 0 {
 			t.Errorf("errors %v, %+v", r.Errors, r.Safety)
 		}
 		client, err := etcd.System{}.Dial(t.Context(), other, 0)
 		must(t, err)
 		defer client.Close()
-		must(t, client.Put(t.Context(), "k", make([]byte, 1<<20)))
+		must(t, client.Put(t.Context(), "k", make([]byte, quota/16)))
 	}
 }
 

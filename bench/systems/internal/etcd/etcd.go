@@ -253,7 +253,7 @@ func (c *client) Put(ctx context.Context, key string, value []byte) error {
 		return c.put(ctx, key, value)
 	}
 	cost := cost(c.prefix+key, value)
-	if err := c.guard.admit(ctx, cost); err != nil {
+	if err := c.guard.admit(ctx, c.prefix+key, cost); err != nil {
 		return system.NotExecuted(err)
 	}
 	err := c.put(ctx, key, value)

@@ -36,6 +36,9 @@ const (
 // cost returns a generous estimate of the space that a write takes, in pages that are half full.
 func cost(key string, value []byte) int64 { return 2 * int64(len(key)+len(value)+128) }
 
+// tombstoneOverhead is the space, besides the key, that the removal of a key takes.
+const tombstoneOverhead = 56
+
 // guard admits the writes of one process. It charges each write when it is sent, and forgets it only once the size of
 // the database must include it. A write with an unknown outcome may land at any time, so it is never forgotten.
 type guard struct {
@@ -54,6 +57,9 @@ type guard struct {
 	room    int64         // this process's share of the free space, at the last check
 	limit   int64         // charged must not exceed it
 	checked chan struct{} // closed by the next check
+	// The clean-up adds a tombstone for each key. Any write may have been to a new key, until there are Cluster.Keys.
+	keys       int
+	tombstones int64
 }
 
 // guards holds the guard that this process's clients share, for each namespace.
@@ -194,9 +200,9 @@ func (g *guard) check(ctx context.Context, settled int64) error {
 	if g.settled = settled; len(errs) == len(g.nodes) {
 		return errors.Join(errs...)
 	}
-	size := slices.Max(g.sizes)
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	size := slices.Max(g.sizes) + g.tombstones
 	g.room = (int64(spaceShare*float64(g.quota)) - size) / int64(max(g.cluster.Generators, 1))
 	if float64(size) > stopShare*float64(g.quota) {
 		g.room = 0
@@ -208,12 +214,14 @@ func (g *guard) check(ctx context.Context, settled int64) error {
 }
 
 // admit charges a write. If only unsettled writes stand in its way, it waits for them.
-func (g *guard) admit(ctx context.Context, cost int64) error {
+func (g *guard) admit(ctx context.Context, key string, cost int64) error {
 	for {
 		g.mu.Lock()
 		fits, full, checked := g.charged+2*cost <= g.limit, 2*cost > g.room, g.checked // the file grows in larger steps
 		if fits {
 			g.charged += cost
+			n := min(max(g.cluster.Generators, 1), g.cluster.Keys-g.keys) // the other processes write as much
+			g.keys, g.tombstones = g.keys+n, g.tombstones+int64(n*(len(key)+tombstoneOverhead))
 		}
 		g.mu.Unlock()
 		if fits {
