@@ -70,6 +70,7 @@ func (c Census) Outvoted(own Answer) bool {
 }
 
 // Largest returns the UUID that the most nodes have, or "" if none has one. A target breaks a tie, and then a leader.
+// Read replicas count too, but cannot save a cluster that is Outvoted.
 func (c Census) Largest() (uuid string) {
 	best := 0
 	for _, a := range c {
@@ -80,7 +81,7 @@ func (c Census) Largest() (uuid string) {
 		if a.Leads {
 			weight++
 		}
-		if a.UUID != "" && (weight > best || weight == best && a.UUID < uuid) {
+		if a.UUID != "" && !c.Outvoted(a) && (weight > best || weight == best && a.UUID < uuid) {
 			uuid, best = a.UUID, weight
 		}
 	}
@@ -95,6 +96,9 @@ func (c Census) hasTarget(uuid string) bool {
 func (c Census) Certain(uuid string) bool {
 	named := c.hasTarget(uuid)
 	return !slices.ContainsFunc(c, func(a Answer) bool {
-		return a.UUID != "" && a.UUID != uuid && (!named || len(c.nodes(a.UUID)) >= len(c.nodes(uuid)))
+		if a.UUID == uuid {
+			return c.Outvoted(a)
+		}
+		return a.UUID != "" && (!named || len(c.nodes(a.UUID)) >= len(c.nodes(uuid)))
 	})
 }
