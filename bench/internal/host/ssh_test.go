@@ -133,10 +133,14 @@ func TestControlMaster(t *testing.T) {
 	}
 	sh(t, `printf 'Host *\nControlMaster auto\nControlPath /run/lab/master\n' >>/run/lab/ssh_config`)
 	plan := Plan{Nodes: 1, Hosts: labHosts[:1], NoProbe: true}
+	insisting := plan
+	insisting.SSH = []string{"ssh", "-o", "ControlMaster=auto", "-o", "ControlPath=/run/lab/master"}
 	first := open(t, plan)
+	third := open(t, insisting)
 	if _, err := os.Stat("/run/lab/master"); err == nil {
 		t.Fatal("the site's connection is a master")
 	}
+	check(third.Close(false))
 	user := exec.CommandContext(t.Context(), "ssh", "h1", "cat")
 	defer must(user.StdinPipe()).Close()
 	check(user.Start())
