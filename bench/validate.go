@@ -33,7 +33,7 @@ func (c *Config) Validate() error {
 	bad(c.Fill != "" && !slices.Contains(Fills, c.Fill), "--fill %s: want one of %s", c.Fill, strings.Join(Fills, ", "))
 	if c.Cluster == Remote {
 		bad(len(c.Targets) == 0, "--targets: give the cluster's addresses, host:port,...")
-		bad(strings.Contains(strings.Join(c.Targets, ","), "@"), "--targets: %s", setting.LoginInAddress)
+		bad(slices.ContainsFunc(c.Targets, setting.HoldsLogin), "--targets: %s", setting.LoginInAddress)
 		bad(c.ClusterID == 0 && !c.foreign(), "--cluster-id: give the id that the cluster's nodes were started with")
 		bad(len(c.Faults) > 0, "--fault: faults can only be injected into a cluster that paxbench started; use paxbench run")
 	} else {

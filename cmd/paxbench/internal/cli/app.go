@@ -221,8 +221,8 @@ func ExplainFlagError(err error) error {
 		return err
 	}
 	f := invalid.GetFlag()
-	if errors.Is(err, errLoginInAddress) {
-		return fmt.Errorf("--%s: %w", f.Name, errLoginInAddress)
+	if errors.Is(err, errLoginInAddress) || f.Name == "system-option" { // a mistyped secret cannot be recognized
+		return fmt.Errorf("--%s: %w", f.Name, invalid.Unwrap())
 	}
 	// Some parsers start their errors with the flag and the value. Don't print those twice.
 	text := strings.TrimPrefix(invalid.Unwrap().Error(), "--")

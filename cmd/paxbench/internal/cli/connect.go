@@ -84,7 +84,7 @@ func ParseClusterID(text string) (uint64, error) {
 var errLoginInAddress = errors.New(setting.LoginInAddress)
 
 func parseTargets(text string) ([]string, error) {
-	if strings.Contains(text, "@") {
+	if setting.HoldsLogin(text) {
 		return nil, errLoginInAddress
 	}
 	return ListOf(math.MaxInt, parseTarget)(text)

@@ -124,7 +124,12 @@ func TestSecrets(t *testing.T) {
 		t.Errorf("replay: %v", err)
 	}
 	shown := fmt.Sprint(r.Config, settingArgs(fs), err)
-	for _, addr := range []string{secret + "@h:1", "nats://ann:" + secret + "@h:1", "ann:" + secret + ",x=@h:1"} {
+	if _, _, err = parseSettings([]string{"--system-option=password:" + secret}, false); err == nil {
+		t.Error("an option without a value was accepted")
+	}
+	shown += fmt.Sprint(cli.ExplainFlagError(err))
+	for _, addr := range []string{secret + "@h:1", "nats://ann:" + secret + "@h:1", "ann:" + secret + ",x=@h:1",
+		"nats://h:1?token=" + secret} {
 		c.Cluster, c.Targets = bench.Remote, []string{addr}
 		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 		cli.Add(flags, cli.ClusterSettings(new([]string), new(uint64), new(string)))
