@@ -527,7 +527,7 @@ func addSummaries(p *table.Page, all []Summary) {
 	}
 	add("MEDIANS", "", all, (*Summary).Cell, FigureOps, FigureP50, FigureP99, FigureP999)
 	add("RATIOS", "to "+all[0].Name()+" in the same round; a difference is within noise if its interval includes 1",
-		all[1:], (*Summary).RatioCell, FigureOps, FigureP50, FigureP99, FigureUnavailable)
+		all[1:], (*Summary).RatioCell, FigureOps, FigureP50, FigureP99, FigureOutage, FigureUnavailable)
 	add("FAULTS", "", all, (*Summary).Cell, FigureOutage, FigureUnavailable, FigureRecovered, FigureGap)
 	add("PER OPERATION", "", all, (*Summary).Cell, FigureCPU, FigureFsyncs, FigureLogBytes, FigureHitRate)
 	explain(p, all)

@@ -21,7 +21,7 @@ type sweepFigure struct {
 var sweepFigures = []sweepFigure{
 	{experiment.FigureOps, "Throughput", perSecond}, {experiment.FigureP50, "p50 response time", nanos},
 	{experiment.FigureP99, "p99 response time", nanos}, {experiment.FigureCPU, "CPU time per operation", nanos},
-	{experiment.FigureUnavailable, "Outage after a fault", nanos},
+	{experiment.FigureOutage, "Outage after a fault", nanos},
 }
 
 // of returns the figure of a combination. It reports false if there is none, or if it is an unfinished time.

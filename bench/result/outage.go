@@ -38,11 +38,12 @@ func (r *Result) OutageLength(f *Fault) int64 {
 }
 
 // NoFailover reports whether a fault's outage lasted until the repair, so that it measures the fault and not the
-// system. An outage that began in the second half of the fault does not count, because the system had then coped with
-// the fault for longer, and the repair itself can cause a short one.
+// system. A short silence just before the repair does not count, because a system that copes with the fault has those
+// too, and the repair itself can cause one.
 func (r *Result) NoFailover(f *Fault) bool {
+	const short = int64(250 * time.Millisecond)
 	begin, end := r.Outage(f)
-	return end == Never || f.Healed != Never && end >= f.Healed && begin <= (f.At+f.Healed)/2
+	return end == Never || f.Healed != Never && end >= f.Healed && f.Healed-begin >= min(short, (f.Healed-f.At)/2)
 }
 
 // FailedShare returns the share of the operations during the fault that failed or have an unknown outcome.

@@ -53,3 +53,17 @@ func TestOutageOfOldRecord(t *testing.T) {
 		}
 	}
 }
+
+// TestNoFailover checks that a system that hangs until the repair gets no failover time, even if it limped on at first.
+func TestNoFailover(t *testing.T) {
+	const ms = int64(1e6)
+	for _, c := range []struct {
+		begin, end int64
+		want       bool
+	}{{0, 1200, false}, {0, 10_050, true}, {8000, 10_050, true}, {8000, 9000, false}, {9980, 10_050, false}} {
+		f := &Fault{Healed: 10_000 * ms, OutageAt: c.begin * ms, Outage: (c.end - c.begin) * ms}
+		if got := new(Result).NoFailover(f); got != c.want {
+			t.Errorf("%+v", c)
+		}
+	}
+}
