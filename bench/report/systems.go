@@ -59,6 +59,8 @@ func systemsHeadlines(r *systems.Record) *rows {
 		label: fmt.Sprintf("%d nodes; longer is better; median and interval of %d rounds", r.Config.Nodes, r.Plan.Rounds)}
 	if r.LikeForLike() {
 		c.label = "a connection for each caller, paxbench's state on disk, " + c.label
+	} else if r.Systems[systems.Own] != nil {
+		c.label = "not like for like (see the report), " + c.label
 	}
 	for color, h := range r.Headlines() {
 		w := row{label: h.System, color: color, value: h.Rate.Median, lo: h.Rate.Lo, hi: h.Rate.Hi}
@@ -128,7 +130,14 @@ func systemsOutages(r *systems.Record) *rows {
 			} else if len(f.Values) > 0 {
 				w.text = result.Duration(int64(f.Median))
 			}
-			w.text, _, _ = strings.Cut(w.text, " in ")
+			if w.text, _, _ = strings.Cut(w.text, " in "); f.Disturbed > 0 && !strings.Contains(w.text, "*") {
+				w.text += "*"
+			}
+			if !w.open && slices.ContainsFunc(r.Outages, func(o systems.Outage) bool {
+				return o.System == name && o.Fault == fault && o.StillFailing
+			}) {
+				w.text += ", then failures"
+			}
 			c.rows, heading = append(c.rows, w), ""
 		}
 	}

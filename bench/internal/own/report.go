@@ -51,7 +51,7 @@ func (r *Subject) describe() *result.System {
 	if t := c.Engine.ElectionTimeout; t > 0 {
 		election = t.String()
 	}
-	return &result.System{
+	s := &result.System{
 		Name: "paxbench", Durable: policy.Mode == wal.Always, Linearizable: c.Load.ReadMode != load.ReadStale,
 		Settings: []string{
 			"fsync: " + cmp.Or(c.Engine.Fsync, "always"),
@@ -60,6 +60,10 @@ func (r *Subject) describe() *result.System {
 			"client reconnect pause: 2 to 100 ms; a silent node is left after 250 ms",
 		},
 	}
+	if c.Load.Patience > 0 {
+		s.Settings = append(s.Settings, "request timeout: "+c.Load.Patience.String())
+	}
+	return s
 }
 
 // Degraded implements runner.Degraded.

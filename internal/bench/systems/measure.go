@@ -279,7 +279,8 @@ func (m *measurement) outage(ctx context.Context, o *Outage) error {
 	}
 	f := &run.Faults[0]
 	if o.Outage = outageOf(run); f.FaultCost != nil {
-		o.Ended, o.Failed, o.StillFailing = f.EndedDuring, f.FailedDuring, stillFailing(run)
+		expired := run.Throughput.Expired // these writes timed out before they could be sent
+		o.Ended, o.Failed, o.StillFailing = f.EndedDuring+expired, f.FailedDuring+expired, stillFailing(run)
 	}
 	switch stalled := f.RateBefore == 0; {
 	case o.Outage == result.Never && run.Partial:

@@ -182,7 +182,7 @@ func (r *Record) Method() []table.Line {
 		lines = append(lines, table.Line{Name: name, Text: fmt.Sprintf(format, args...)})
 	}
 	warmup := p.Warmup.String()
-	if slices.Contains(p.Systems, jvm) && p.warmup(jvm) > p.Warmup {
+	if p.compares(jvm) && p.warmup(jvm) > p.Warmup {
 		warmup += fmt.Sprintf(" (%s for the JVM)", p.JVMWarmup)
 	}
 	if clients := "its own client and connection"; len(p.Outstanding) > 0 || p.Long > 0 {
@@ -206,15 +206,21 @@ func (r *Record) Method() []table.Line {
 		if !p.OwnClients {
 			rule = "the release that recorded this ignored silences under 200 ms after the first write, and failed writes"
 		}
-		say("outage", "the longest time without an acknowledged write, at %s writes/s; %s; %s", result.Count(p.Rate),
-			together, rule)
+		if p.RequestTimeout > 0 {
+			rule += fmt.Sprintf("; every client gives up on a write after %s", p.RequestTimeout)
+		}
+		say("outage", "the longest time without an acknowledged write, at %s writes/s after %s of warm-up; %s; %s",
+			result.Count(p.Rate), outageWarmup, together, rule)
 	}
 	figures := "single samples, without intervals"
 	if r.confidence() > 0 {
 		figures = fmt.Sprintf("medians of up to %d interleaved rounds, with their intervals at %s confidence or more",
 			max(p.Rounds, p.OutageRounds), experiment.FormatConfidence(r.confidence()))
 	}
-	say("figures", "%s; * marks a figure with a disturbed or invalid round", figures)
+	if figures += "; * marks a figure with a disturbed or invalid round"; r.Config.Extra["hosts"] != "" {
+		figures += "; other load on the hosts is not marked"
+	}
+	say("figures", "%s", figures)
 	if facts := run.Facts(); r.Env.Cores > 0 {
 		if slices.Contains(p.Faults, powerLoss) {
 			facts[1][1] += fmt.Sprintf("; a power loss uses at least %s keys and an empty store", result.Count(powerLossKeys))

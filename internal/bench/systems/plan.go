@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -79,6 +80,9 @@ type Plan struct {
 	Rate     float64       `json:"rate"`
 	Down     time.Duration `json:"down_ns"` // how long a system has to recover before the fault is repaired
 	Parallel int           `json:"parallel"`
+	// RequestTimeout is how long every system's client waits for a write in these runs. It is 0 in old records, in
+	// which this engine's client waited longer than the others.
+	RequestTimeout time.Duration `json:"request_timeout_ns,omitempty"`
 
 	// ElectionTimeout, if set, adds the outage of a paused leader with this timeout in all systems.
 	ElectionTimeout time.Duration `json:"election_timeout_ns,omitempty"`
@@ -123,9 +127,17 @@ func (p *Plan) AllFaults() []string {
 	return p.Faults
 }
 
+// nameOf returns a system's name, without the path of its adapter program.
+func nameOf(system string) string { return system[strings.LastIndexByte(system, ':')+1:] }
+
+// compares reports whether the plan has the system with the given name.
+func (p *Plan) compares(name string) bool {
+	return slices.ContainsFunc(p.Systems, func(system string) bool { return nameOf(system) == name })
+}
+
 // applies reports whether a system can be measured under a fault.
 func applies(system, fault string) bool {
-	return fault != equalPause || slices.Contains(settableTimeout, system)
+	return fault != equalPause || slices.Contains(settableTimeout, nameOf(system))
 }
 
 // has reports whether the plan measures a variant.
@@ -135,7 +147,7 @@ func (p *Plan) has(variant string) bool {
 }
 
 func (p *Plan) warmup(system string) time.Duration {
-	if system == jvm {
+	if nameOf(system) == jvm {
 		return max(p.Warmup, p.JVMWarmup)
 	}
 	return p.Warmup
@@ -173,7 +185,7 @@ func (p *Plan) longConfig(c bench.Config, system string) bench.Config {
 func (p *Plan) outageConfig(c bench.Config, system, fault string, round int) (bench.Config, error) {
 	c = p.config(c, system, round)
 	c.Load.Clients, c.Load.Inflight, c.Load.Rate = c.Nodes, inflightOpen/max(c.Nodes, 1), p.Rate
-	c.Load.Warmup, c.Load.Duration = outageWarmup, faultAt+p.Down+afterRepair
+	c.Load.Warmup, c.Load.Duration, c.Load.Patience = outageWarmup, faultAt+p.Down+afterRepair, p.RequestTimeout
 	if fault == equalPause {
 		if fault = "pause"; system == Own {
 			c.Engine.ElectionTimeout = p.ElectionTimeout

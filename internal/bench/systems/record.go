@@ -342,8 +342,13 @@ func (r *Record) Headlines() (all []Headline) {
 	return all
 }
 
-// LikeForLike reports whether each caller had its own client, and this engine kept its state on disk.
-func (r *Record) LikeForLike() bool { return r.Plan.OwnClients && r.Plan.Store == "disk" }
+// LikeForLike reports whether each caller had its own client, and this engine synced every write and kept its
+// state on disk.
+func (r *Record) LikeForLike() bool {
+	return r.Plan.OwnClients && r.Plan.Store == "disk" && !r.skipsSyncs()
+}
+
+func (r *Record) skipsSyncs() bool { return r.Systems[Own] != nil && !r.Systems[Own].Durable }
 
 // Outage summarizes one system's runs with the given fault.
 func (r *Record) Outage(system, fault string) (c Cell) {

@@ -10,7 +10,7 @@ import (
 // another system.
 func (r *Record) Unfair() []table.Part {
 	p := &r.Plan
-	has := func(system string) bool { return slices.Contains(p.Systems, system) }
+	has := p.compares
 	if len(p.Systems) < 2 || !has(Own) {
 		return nil
 	}
@@ -28,7 +28,8 @@ func (r *Record) Unfair() []table.Part {
 		{ours, true, "paxbench's authors chose the load and tuned it for that; the others run with the settings shown. It also " +
 			"does less: etcd keeps a multi-version B+tree, NATS a stream, and ZooKeeper a tree with sessions and ACLs."},
 		{ours, p.Store != "disk", "Its store is a map in memory, while etcd's and NATS's are on disk."},
-		{ours, p.Store == "disk", "Its log is synced for every write, but its store commits only every few seconds, while " +
+		{ours, r.skipsSyncs(), "It does not sync every write, whereas the others do unless their settings say otherwise."},
+		{ours, p.Store == "disk", "Its store commits only every few seconds and relies on the log in between, while " +
 			"etcd's commits every 100 ms. With few keys, its store therefore writes little."},
 		{ours, p.has(Reads) && (has("nats") || has(jvm)), "NATS and ZooKeeper use their strongest reads, which are slower " +
 			"than their defaults."},
@@ -41,12 +42,14 @@ func (r *Record) Unfair() []table.Part {
 			"reads are checked for linearizability."},
 		{ours, len(p.Faults) > 0, "Its default election timeout is short, and it starts an election as soon as the " +
 			"leader's connections close. The others' defaults suit slower networks."},
-		{ours, outages && p.OwnClients, "Its client resends a write safely for 10 s, so a failover only delays it. A " +
+		{ours, outages && p.RequestTimeout > 0, "Its client resends a write safely until the request timeout, so a short " +
+			"failover only delays the write. A write to another system is sent once."},
+		{ours, outages && p.OwnClients && p.RequestTimeout == 0, "Its client resends a write safely for 10 s, so a failover only delays it. A " +
 			"write to another system is sent once, and counts as failed after 1 s, so the shares of failed writes are " +
 			"not comparable with its own."},
 		{ours, has("nats") && r.Systems["nats"] != nil && r.Systems["nats"].Durable,
 			"NATS syncs every write, for equal durability. That is not its own default."},
-		{ours, has(jvm), "A JVM may keep getting faster after the warm-up."},
+		{ours, has(jvm), "A JVM may keep getting faster after the warm-up, and it is still cold in an outage run."},
 
 		{theirs, true, "The load is single calls, so paxbench's faster block API is not used."},
 		{theirs, p.OwnClients, "The adapters shorten the clients' reconnect pauses and, unless the routing setting " +
