@@ -23,8 +23,8 @@ func CheckMajorityLost(ctx context.Context, p *engine.Refounding, peers map[wire
 	addrs := map[wire.NodeID]string{} // the members whose directories were not given
 	for _, in := range p.MayBeInForce() {
 		if len(in.Members) == 0 {
-			return UncheckedError{fmt.Errorf("nothing was written: the directories do not list the members, so a majority may still " +
-				"be alive; to create a separate cluster from a copy, add --copy")}
+			return UncheckedError{errors.New("nothing was written: the directories do not list the members, so a " +
+				"majority may still be alive; to create a separate cluster from a copy, add --copy")}
 		}
 		for _, m := range in.Members {
 			if !slices.Contains(p.From, m.Node) {

@@ -35,7 +35,7 @@ type Settings struct {
 	Groups int `json:"groups,omitempty"`
 	// Store is "disk" if the key-value store keeps its state on disk, and empty if it keeps it in memory.
 	Store string `json:"store,omitempty"`
-	// ElectionTimeout fixes the election timeout. If it is 0, the timeout adapts to the network.
+	// ElectionTimeout sets a fixed election timeout. If it is 0, the timeout adapts to the network.
 	ElectionTimeout time.Duration `json:"election_timeout_ns,omitempty"`
 }
 

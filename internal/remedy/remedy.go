@@ -142,7 +142,7 @@ func ForOpen(err error, c nodeconfig.NodeConfig) error {
 	var torn *wal.TornError
 	var missing *engine.MissingError
 	var groups *engine.GroupsError
-	situation := nodeconfig.NodeConfig{Node: c.Node, Peers: c.Peers, Join: c.Join, Dir: c.Dir, Settings: c.Settings}.Examine
+	situation := c.Examine
 	var hint string
 	switch {
 	case errors.Is(err, engine.ErrAlone):

@@ -6,8 +6,8 @@
 //
 // Two rules keep the wait from delaying other loads. A batch waits only for clients that have been seen to return. And
 // every wait is scored: if waiting costs the queued requests more time than it saves the returning ones, batches stop
-// waiting for a while. Timing alone cannot replace the score, because a client that thinks briefly returns as fast as one
-// that only competes for the CPU with the other group's commit.
+// waiting for a while. The score is needed because timing cannot tell a client that pauses briefly from one that is
+// waiting for the CPU.
 package linger
 
 import "time"
@@ -24,10 +24,11 @@ const (
 	// savedShare is the part of a commit time that a request saves by joining the waiting batch right after another
 	// request. It saves less the later it comes, because the batch could have used that time to commit.
 	savedShare = 0.75
-	// Scores are in commit times per request. A trial may lose trialLoss, and a period of gains buys balanceMax.
+	// Scores are in commit times per request. Batches stop waiting once the sum of the scores falls below -trialLoss.
+	// The sum is capped at balanceMax.
 	trialLoss, balanceMax = 1, 16
 
-	// After a loss, this many batches do not wait. The pause doubles with each failed trial.
+	// After a loss, this many batches do not wait. The pause doubles with each further loss.
 	pauseMin, pauseMax = 8, 1024
 
 	// ClientsMax bounds the number of clients that are remembered. More clients fill a batch without waiting.
@@ -42,7 +43,7 @@ type Tracker struct {
 	wait    wait
 	waits   uint64 // numbers the waits
 
-	balance      float64 // sum of the scores in this trial
+	balance      float64 // sum of the scores since the last pause
 	pause, skips int     // length of the last pause, and what remains of it
 }
 
@@ -53,7 +54,7 @@ type wait struct {
 	awaited      int     // requests that are still missing
 	last         int64   // when the last request arrived, or since
 	saved        float64 // by the requests that would have missed the batch, in commit times
-	spared       int64   // sum of the times from since to the arrival of each request
+	arrivals     int64   // sum of the times from since to the arrival of each request
 }
 
 type client struct {
@@ -94,7 +95,7 @@ func (t *Tracker) Arrived(id uint64, now int64) {
 		if t.queued > 0 {
 			w.saved += max(savedShare-float64(at-w.last)/float64(w.commit), 0)
 		}
-		w.last, w.spared = at, w.spared+at-w.since
+		w.last, w.arrivals = at, w.arrivals+at-w.since
 	}
 	t.queued++
 	switch c := t.clients[id]; {
@@ -146,10 +147,10 @@ func (t *Tracker) Deadline() int64 { return t.wait.until }
 func (t *Tracker) Sent(now int64) {
 	w, queued := t.wait, t.queued
 	t.wait, t.queued, t.skips = wait{}, 0, max(t.skips-1, 0)
-	if w.commit == 0 || queued == 0 || queued == 1 && w.spared > 0 && w.awaited == 0 {
+	if w.commit == 0 || queued == 0 || queued == 1 && w.arrivals > 0 && w.awaited == 0 {
 		return // no request was held back
 	}
-	lost := float64(int64(queued)*(now-w.since)-w.spared) / float64(w.commit)
+	lost := float64(int64(queued)*(now-w.since)-w.arrivals) / float64(w.commit)
 	score := (w.saved - lost) / float64(queued)
 	switch t.balance += max(score, -lateAfter); {
 	case t.balance >= balanceMax:
