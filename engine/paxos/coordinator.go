@@ -48,9 +48,14 @@ func (r *fast) sendAny() {
 }
 
 // reachable reports whether enough nodes are responding to form a fast quorum. If not, there is no point in waiting for
-// one.
+// one. A node with a stalled disk answers heartbeats, but its vote would come after the slot's recovery.
 func (l *leader) reachable() bool {
 	alive := l.alive()
+	for i := range l.peers {
+		if i != l.self && l.peers[i].writeTicks >= uint64(l.c.HoleTicks) {
+			alive = alive.without(i)
+		}
+	}
 	for c := range l.members.configs {
 		if m := &l.members.configs[c]; (alive & m.nodes).size() < m.fast {
 			return false
