@@ -19,8 +19,9 @@ type flusher struct {
 	running int
 }
 
-// connsPerFlusher is the backlog that justifies another goroutine.
-const connsPerFlusher = 128
+// connsPerFlusher is the backlog that justifies another goroutine. It is small because the next batch waits until the
+// last of these clients has had its reply and has returned.
+const connsPerFlusher = 4
 
 // flushers serves all connections of the process.
 var flushers flusher
