@@ -178,8 +178,8 @@ func (r *basic) onSlotPromise(m *wire.Message, from int) {
 		return
 	}
 	if m.Trimmed >= u.slot {
-		// The peer has trimmed the slot, so ask for its snapshot.
-		u.phase, u.at = waiting, r.now+uint64(r.c.RetransmitTicks)
+		// The peer has trimmed the slot, so its promise does not count. Ask for its snapshot, but keep the ballot going:
+		// the peer may be unable to send the snapshot, and a quorum of the others can still decide the slot.
 		r.learner.ask(m.From, max(m.Trimmed, r.learner.chosen+1))
 		return
 	}
