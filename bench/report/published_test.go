@@ -257,7 +257,7 @@ func TestPublishedIsOneSet(t *testing.T) {
 	for _, r := range p.peers.Runs {
 		commits[r.Env.Commit] = true
 	}
-	if len(commits) != 1 {
+	if len(commits) != 1 || commits[""] {
 		t.Errorf("the figures come from the commits %v; run make results", commits)
 	}
 }
