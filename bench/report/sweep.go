@@ -22,6 +22,7 @@ var sweepFigures = []sweepFigure{
 	{experiment.FigureOps, "Throughput", perSecond}, {experiment.FigureP50, "p50 response time", nanos},
 	{experiment.FigureP99, "p99 response time", nanos}, {experiment.FigureCPU, "CPU time per operation", nanos},
 	{experiment.FigureOutage, "Outage after a fault", nanos},
+	{experiment.FigureUnavailable, "First new write after a fault", nanos},
 }
 
 // of returns the figure of a combination. It reports false if there is none, or if it is an unfinished time.
