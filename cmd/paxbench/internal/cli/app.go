@@ -221,7 +221,7 @@ func ExplainFlagError(err error) error {
 		return err
 	}
 	f := invalid.GetFlag()
-	if errors.Is(err, errLoginInAddress) || f.Name == "system-option" { // a mistyped secret cannot be recognized
+	if errors.Is(err, errLoginInAddress) || f.Name == "system-option" { // the value may be a mistyped secret
 		return fmt.Errorf("--%s: %w", f.Name, invalid.Unwrap())
 	}
 	// Some parsers start their errors with the flag and the value. Don't print those twice.

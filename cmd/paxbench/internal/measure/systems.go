@@ -182,7 +182,7 @@ func optionsBySystem(options map[string]string, chosen []string) (map[string]map
 		system, option := name[:max(colon, 0)], name[colon+1:]
 		if option == "" || !slices.Contains(chosen, system) {
 			return nil, cli.Usagef("--system-option %s: write it as SYSTEM:name=value, with one of %s",
-				setting.HideSecret(name+"="+value), strings.Join(chosen, ", "))
+				name, strings.Join(chosen, ", "))
 		}
 		if all[system] == nil {
 			all[system] = map[string]string{}
