@@ -118,7 +118,8 @@ func (p *Published) method(tables []publishedTable) string {
 		"rounds, unless a row says \"one run\". "+
 		"Outside the comparison of whole systems, a run measured a new cluster for a few seconds at most.\n"+
 		"- A figure is the median of the rounds, followed by its interval at %s confidence or more. A ratio compares "+
-		"runs of the same round. \"Within noise\" means that its interval includes 1.\n"+
+		"runs of the same round, so it can differ from the ratio of two medians. "+
+		"\"Within noise\" means that its interval includes 1.\n"+
 		"- `*` marks a figure that a busy machine or a late load generator disturbed in at least one round.\n"+
 		"- All nodes and the load generator shared one machine: %s.\n", fewest, experiment.FormatConfidence(level),
 		anyOf(machines))
@@ -289,20 +290,25 @@ func (p *Published) writePeers(b *strings.Builder, where string) {
 		return
 	}
 	r := p.peers.Runs[0]
-	t := table.Table{Head: []string{"Workload", "baseline", "throughput vs. baseline"},
+	t := table.Table{Head: []string{"Workload", "baseline", "paxbench's throughput vs. baseline"},
 		Left: map[int]bool{1: true, 2: true}}
 	for at, c := range r.Cells {
 		if f, peer, ok := r.speedup(at); ok && workload(c) != "" {
 			t.Add(workload(c), peer, f.FormatRatio())
 		}
 	}
-	fmt.Fprintf(b, "## How does it compare with other engines?\n\nThese libraries ran the same workloads in the "+
+	var engines []string
+	for _, e := range r.Engines {
+		engines = append(engines, table.Escape(e.Name))
+	}
+	fmt.Fprintf(b, "## How does it compare with other engines?\n\nThe libraries %s ran the same workloads in the "+
 		"leader's process, with the same fsync policy, in %d interleaved rounds (%s confidence). "+
 		"The baseline of each row is the other engine against which the median ratio is lowest. "+
 		"A sample lasts %s, the state machine does almost nothing, and we wrote the transport for etcd's raft. "+
+		"paxbench packs concurrent single commands into one log entry, whereas the others log an entry for each. "+
 		"[bench/peers](bench/peers/README.md) describes the method and where it favors either side. %s\n\n%s\n",
-		r.Config.Rounds, experiment.FormatConfidence(pairsConfidence(r.Config.Rounds)), r.Config.Length,
-		recordedBy("make peers", where, r.File, r.Env), t.Markdown())
+		strings.Join(engines, ", "), r.Config.Rounds, experiment.FormatConfidence(pairsConfidence(r.Config.Rounds)),
+		r.Config.Length, recordedBy("make peers", where, r.File, r.Env), t.Markdown())
 	if f := p.peers.Failover; f != nil {
 		fmt.Fprintf(b, "The next table gives the time until the first write after the leader's process is killed, as a "+
 			"multiple of this engine's time in the same round. There were %d rounds (%s confidence). %s\n\n%s\n",

@@ -104,7 +104,7 @@ func systemsLatency(r *systems.Record) *chart {
 
 // systemsOutages returns the chart of the outages, or nil if none was measured.
 func systemsOutages(r *systems.Record) *rows {
-	c := &rows{title: "Outage after each fault: median and interval", unit: nanos, log: true}
+	c := &rows{title: "Outage after each fault: median and interval (* disturbed)", unit: nanos, log: true}
 	down := float64(r.Plan.Down)
 	c.label = "time without writes; an arrow means over " + nanos.short(down)
 	for _, fault := range r.Plan.AllFaults() {

@@ -70,7 +70,7 @@ func (c Census) Outvoted(own Answer) bool {
 }
 
 // Largest returns the UUID that the most nodes have, or "" if none has one. A target breaks a tie, and then a leader.
-// Read replicas count too, but cannot save a cluster that is Outvoted.
+// Read replicas count too, but an Outvoted cluster is never chosen.
 func (c Census) Largest() (uuid string) {
 	best := 0
 	for _, a := range c {

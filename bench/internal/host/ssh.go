@@ -170,7 +170,7 @@ func (s *Site) startSSH(r *remote) (shell, error) {
 	}
 	// The run has a connection of its own. A shared one would end the user's other sessions with the run, or the run
 	// with them, and the user's port forwardings belong to those sessions.
-	if filepath.Base(args[0]) == "ssh" { // the first value of an option wins
+	if filepath.Base(args[0]) == "ssh" { // the first value of an option wins, but a wrapper may not take options here
 		args = slices.Insert(slices.Clone(args), 1, "-o", "ControlMaster=no")
 	}
 	cmd := exec.Command(args[0], slices.Concat(args[1:], []string{"-T", "-o", "BatchMode=yes", "-o", "ControlMaster=no",

@@ -279,7 +279,7 @@ func (m *measurement) outage(ctx context.Context, o *Outage) error {
 	}
 	f := &run.Faults[0]
 	if o.Outage = outageOf(run); f.FaultCost != nil {
-		expired := run.Throughput.Expired // these writes timed out before they could be sent
+		expired := run.Throughput.Expired // these writes timed out in the backlog that the fault caused
 		o.Ended, o.Failed, o.StillFailing = f.EndedDuring+expired, f.FailedDuring+expired, stillFailing(run)
 	}
 	switch stalled := f.RateBefore == 0; {

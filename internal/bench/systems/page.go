@@ -348,8 +348,8 @@ func (r *Record) sayFlaws(p *table.Page) {
 	}
 	for _, f := range first {
 		if key(f) == (flaw{}) {
-			p.Say("NOTE", "samples that the machine disturbed: %d; the first: %s, %s: %s", count[key(f)], f.system,
-				f.where, f.Text)
+			p.Say("NOTE", "samples that the machine disturbed: %d. They count like the others, and the record says how "+
+				"badly each was disturbed. The first: %s, %s: %s", count[key(f)], f.system, f.where, f.Text)
 		} else {
 			p.Say("NOTE", "%s, %s: invalid in %d of the rounds: %s", f.system, f.where, count[key(f)], f.Text)
 		}

@@ -41,9 +41,10 @@ func (r *Record) Unfair() []table.Part {
 			"history entry. Every system's writes are read back, but only the others' " +
 			"reads are checked for linearizability."},
 		{ours, len(p.Faults) > 0, "Its default election timeout is short, and it starts an election as soon as the " +
-			"leader's connections close. The others' defaults suit slower networks."},
-		{ours, outages && p.RequestTimeout > 0, "Its client resends a write safely until the request timeout, so a short " +
-			"failover only delays the write. A write to another system is sent once."},
+			"leader's connections close. A machine that dies closes none. The others' defaults suit slower networks."},
+		{ours, outages && p.RequestTimeout > 0, "Its client resends a write safely until the request timeout, so a " +
+			"short failover only delays the write. A write to another system is sent once, so up to a second's worth " +
+			"more of them fail in an equally long outage."},
 		{ours, outages && p.OwnClients && p.RequestTimeout == 0, "Its client resends a write safely for 10 s, so a failover only delays it. A " +
 			"write to another system is sent once, and counts as failed after 1 s, so the shares of failed writes are " +
 			"not comparable with its own."},
@@ -53,9 +54,10 @@ func (r *Record) Unfair() []table.Part {
 
 		{theirs, true, "The load is single calls, so paxbench's faster block API is not used."},
 		{theirs, p.OwnClients, "The adapters shorten the clients' reconnect pauses and, unless the routing setting " +
-			"says otherwise, send calls to the leader. An application has to do that itself."},
+			"says otherwise, send calls to the leader, as paxbench's client does. An application has to do that itself. " +
+			"Spreading the calls over all nodes may give more throughput."},
 		{theirs, p.has(Reads) && weakReads, "paxbench's reads are linearizable, which not every system promises."},
-		{theirs, shared, "The nodes share a disk, so fsync dominates at low load, which narrows the differences."},
+		{theirs, shared, "The nodes share a disk, which may narrow the differences."},
 		{theirs, outages && p.Parallel > 1, "Outages that are measured in parallel compete for the cores, which " +
 			"distorts the shortest ones most."},
 
