@@ -656,6 +656,9 @@ func (b *Registry) checkEmpty(uuid uint64) error {
 			return err
 		}
 	}
+	// A restored directory has no identity file either. But this node starts without votes, so it will have a record of
+	// every peer whose votes it counts, and must not take a late one for a node that has lost its data.
+	b.older = false
 	return b.put(func(r *record) { r.cleared = true })
 }
 

@@ -244,6 +244,30 @@ func TestTwoClusters(t *testing.T) {
 	}
 }
 
+// TestRestoredNodeIsLate starts three nodes on directories without identity files or votes, as after a restore. Node 3
+// hears its peers while they are empty, but they vote before they have met it. They must accept it, because it has no
+// reason to recover and would be refused forever.
+func TestRestoredNodeIsLate(t *testing.T) {
+	w := newTestNet(t)
+	var n [4]*testNode
+	for id := wire.NodeID(1); id <= 3; id++ {
+		disk := vfs.NewMem()
+		if err := disk.MkdirAll("data"); err != nil {
+			t.Fatal(err)
+		}
+		n[id] = w.start(fmt.Sprint(id), id, disk, func(c *Config) { c.RecoveryQuorum = 1 })
+	}
+	w.meet(n[1], n[2])
+	for _, p := range n[1:3] {
+		_ = n[3].Check(p.id, p.IdentityFor(3, n[3].IdentityFor(p.id, transport.Standing{})))
+	}
+	n[1].Voted()
+	n[2].Voted()
+	w.meet(n[1:]...)
+	w.together(n[1], n[3], true)
+	w.together(n[2], n[3], true)
+}
+
 // TestOlderBuilds checks that a build without the identity handshake is accepted until the UUID is confirmed, and that
 // no UUID is proposed while such a build is a member.
 func TestOlderBuilds(t *testing.T) {
