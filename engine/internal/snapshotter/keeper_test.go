@@ -305,3 +305,15 @@ func TestMarks(t *testing.T) {
 		t.Error("a snapshot that failed counts as taken")
 	}
 }
+
+// TestEarlierSnapshotReplacesNothing checks that a damaged snapshot stays due for replacement if the replay of the log
+// causes a snapshot at an earlier slot.
+func TestEarlierSnapshotReplacesNothing(t *testing.T) {
+	k, h, _ := newKeeper(t)
+	k.damaged.Store(9)
+	for _, s := range []wire.Slot{5, 9} {
+		if h.take(t, k, s, "state"); k.Overdue(0, 9) != (s < 9) {
+			t.Errorf("after a snapshot at slot %d, overdue is %v", s, s >= 9)
+		}
+	}
+}

@@ -124,6 +124,9 @@ func (j *Job) Write(p Position, body Body) {
 	if j.all {
 		j.trim = p.Slot
 	}
+	if uint64(p.Slot) < j.damaged { // the log is still being replayed, and the damaged snapshot stays the newest
+		k.damaged.Store(j.damaged)
+	}
 	if !k.host.Go(j.run) {
 		body.Release()
 		<-k.busy
