@@ -332,7 +332,15 @@ func (s *Syncer) mark(w *Work) error {
 // trim frees the log up to w.Trim. If the disk is full, the trim is skipped, and the next one covers it. A trim that comes
 // with records waits for space as they did, because one of them already says that the segments are obsolete.
 func (s *Syncer) trim(w *Work) error {
-	trim := func() error { return s.log.Trim(w.group, w.Trim+1) }
+	trim := func() error {
+		if err := s.log.Trim(w.group, w.Trim+1); err != nil {
+			return err
+		}
+		// Without a sync, the next records would extend the trim record's commit group. That takes two writes, and a
+		// process that is killed between them leaves a torn tail, from which not every member can recover.
+		_, err := s.log.Sync()
+		return err
+	}
 	if len(w.Records) > 0 {
 		return s.retryWhileFull(trim)
 	}

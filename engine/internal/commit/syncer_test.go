@@ -168,10 +168,10 @@ func TestGroupCommit(t *testing.T) {
 	if len(a.notified) > 0 {
 		t.Fatal("durable before the sync")
 	}
-	j.hold <- struct{}{}
-	j.hold <- struct{}{}
+	close(j.hold)
 	s.Close()
-	checkLines(t, j, "sync", "send a", "append 2/7", "append 1/2", "sync", "send b", "send c", "send d", "trim 2/6")
+	checkLines(t, j, "sync", "send a", "append 2/7", "append 1/2", "sync", "send b", "send c", "send d", "trim 2/6",
+		"sync")
 	if a.durable != 2 || b.durable != 1 || a.backlog != 0 || b.backlog != 0 {
 		t.Errorf("durable %d and %d, backlog %d and %d", a.durable, b.durable, a.backlog, b.backlog)
 	}
@@ -341,7 +341,7 @@ func TestTrimOnAFullDisk(t *testing.T) {
 	testcluster.CheckReleased(t)
 	for records, want := range [][]string{
 		{},
-		{"append 1/1", "sync", "wait: write failed temporarily: no room", "trim 1/6"},
+		{"append 1/1", "sync", "wait: write failed temporarily: no room", "trim 1/6", "sync"},
 	} {
 		j, left := newJournal(), 1
 		close(j.hold)
