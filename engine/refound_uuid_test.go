@@ -162,7 +162,8 @@ func TestJoinBesideOldCluster(t *testing.T) {
 	d := c.successor(false, refusing(t, 1<<30, []uint64{old}))
 	d.Stop(1)
 	d.addToGroups(2, false, c.Members[2], func(n *Node) bool {
-		met := n.tcp.Stats().PeersIn > 0
+		// The survivor hangs up at once, but the new node keeps what it has learned about the survivor's build.
+		met := n.registry.Load().WithoutReadReplicas([]wire.NodeID{3}) == 0
 		if met {
 			c.Stop(3)
 			d.Start(1)
