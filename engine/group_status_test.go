@@ -69,6 +69,7 @@ func TestCloseLeavesAStuckStateMachine(t *testing.T) {
 	tokens := make(chan struct{}, 1)
 	c := newCluster(t, 1, true, gated(tokens))
 	g := behind(t, c, tokens, 3)
+	eventually(t, "the state machine is stuck", func() bool { return g.Status().Busy == "StateMachine.Apply" })
 	before := learned(g)
 	proposed, asked := make(chan error, 1), make(chan error, 1)
 	go func() {
