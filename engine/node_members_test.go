@@ -217,8 +217,12 @@ func testDivergenceIsAnError(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
 	c.propose("a")
 	n := c.followers(c.leader())[0]
+	peers := c.followers(n)
+	for _, peer := range peers {
+		c.Stop(peer.c.Node) // otherwise one of them could confirm the node's checksum between the two messages
+	}
 	eventually(t, "the node stops", func() bool {
-		for _, peer := range c.followers(n) {
+		for _, peer := range peers {
 			m := wire.Message{Kind: wire.KindSum, Group: 1, From: peer.c.Node, Slot: 1, Round: 1}
 			n.receive(m.From, m.Encode(n.c.Cluster))
 		}
