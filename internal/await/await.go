@@ -8,9 +8,11 @@ import (
 
 // Sleep waits for d, or until ctx ends. If ctx has ended, it returns the cause.
 func Sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
+	if d > 0 { // timers that expire at once, on several threads, have crashed the race detector under synctest
+		select {
+		case <-time.After(d):
+		case <-ctx.Done():
+		}
 	}
 	return context.Cause(ctx)
 }

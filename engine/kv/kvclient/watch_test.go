@@ -71,9 +71,7 @@ func TestWatchesEndWithTheState(t *testing.T) {
 				for e, err := range Local(cluster.Nodes[2]).Watch(ctx, prefix) {
 					if err == nil {
 						m.note(t, e)
-						if pause > 0 { // timers that expire at once on several threads crash the race detector under synctest
-							_ = await.Sleep(ctx, pause)
-						}
+						_ = await.Sleep(ctx, pause)
 					} else if ctx.Err() == nil {
 						t.Error(err)
 					}
