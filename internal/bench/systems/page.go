@@ -207,7 +207,8 @@ func (r *Record) Method() []table.Line {
 			rule = "the release that recorded this ignored silences under 200 ms after the first write, and failed writes"
 		}
 		if p.RequestTimeout > 0 {
-			rule += fmt.Sprintf("; every client gives up on a write after %s", p.RequestTimeout)
+			rule += fmt.Sprintf("; every client gives up on a write after %s, unless its settings say otherwise",
+				p.RequestTimeout)
 		}
 		say("outage", "the longest time without an acknowledged write, at %s writes/s after %s of warm-up; %s; %s",
 			result.Count(p.Rate), outageWarmup, together, rule)
