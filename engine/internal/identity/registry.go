@@ -436,6 +436,9 @@ func (b *Registry) Waits() string {
 func (b *Registry) Check(peer wire.NodeID, s transport.Standing) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	// A restored directory has no identity file either. But a node that starts without votes will have a record of every
+	// peer whose votes it counts, and must not take a late peer for one that has lost its data.
+	b.older = b.older && !b.empty
 	b.checkClaim(peer, s)
 	err := b.checkDescribed(peer, s)
 	if plant.Is(plant.StrangersCount) {
@@ -656,9 +659,6 @@ func (b *Registry) checkEmpty(uuid uint64) error {
 			return err
 		}
 	}
-	// A restored directory has no identity file either. But this node starts without votes, so it will have a record of
-	// every peer whose votes it counts, and must not take a late one for a node that has lost its data.
-	b.older = false
 	return b.put(func(r *record) { r.cleared = true })
 }
 

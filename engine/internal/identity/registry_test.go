@@ -255,7 +255,7 @@ func TestRestoredNodeIsLate(t *testing.T) {
 		if err := disk.MkdirAll("data"); err != nil {
 			t.Fatal(err)
 		}
-		n[id] = w.start(fmt.Sprint(id), id, disk, func(c *Config) { c.RecoveryQuorum = 1 })
+		n[id] = w.start(fmt.Sprint(id), id, disk, nil)
 	}
 	w.meet(n[1], n[2])
 	for _, p := range n[1:3] {
