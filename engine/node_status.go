@@ -127,6 +127,7 @@ func (l timedLog) Append(recs []wire.Record) (wire.LSN, error) {
 }
 
 func (l timedLog) Sync() (wire.LSN, error) {
+	l.since.CompareAndSwap(0, nanotime()) // the sync of a trim follows no Append
 	defer l.since.Store(0)
 	return l.Log.Sync()
 }

@@ -341,7 +341,7 @@ func TestTrimOnAFullDisk(t *testing.T) {
 	testcluster.CheckReleased(t)
 	for records, want := range [][]string{
 		{},
-		{"append 1/1", "sync", "wait: write failed temporarily: no room", "trim 1/6", "sync"},
+		{"append 1/1", "sync", "wait: engine: trim the log: write failed temporarily: no room", "trim 1/6", "sync"},
 	} {
 		j, left := newJournal(), 1
 		close(j.hold)
@@ -357,5 +357,27 @@ func TestTrimOnAFullDisk(t *testing.T) {
 		}
 		checkLines(t, j, want...)
 		steps.Close()
+	}
+}
+
+// TestVotesWaitForOneTrim checks that many groups that trim together do not hold up votes, as each trim costs a sync.
+func TestVotesWaitForOneTrim(t *testing.T) {
+	testcluster.CheckReleased(t)
+	j := newJournal()
+	close(j.hold)
+	s := New(j, j)
+	steps := s.Steps()
+	defer steps.Close()
+	for g := range wire.GroupID(2) {
+		w := newGroup(g+1).work(0, 0, "")
+		w.Trim = 5
+		s.Put(w)
+	}
+	for _, trim := range []string{"trim 1/6", "trim 2/6"} {
+		s.Put(newGroup(3).work(1, 1, "vote"))
+		if err := errors.Join(steps.Write(), steps.Sync()); err != nil {
+			t.Fatal(err)
+		}
+		checkLines(t, j, "append 3/1", "sync", "send vote", trim, "sync")
 	}
 }
