@@ -306,14 +306,22 @@ func TestMarks(t *testing.T) {
 	}
 }
 
-// TestEarlierSnapshotReplacesNothing checks that a damaged snapshot stays due for replacement if the replay of the log
-// causes a snapshot at an earlier slot.
+// TestEarlierSnapshotReplacesNothing checks what happens if the replay of the log causes a snapshot at an earlier slot
+// than the damaged ones. It must be kept, as the only valid one, and the damaged ones must stay due for replacement.
 func TestEarlierSnapshotReplacesNothing(t *testing.T) {
 	k, h, _ := newKeeper(t)
+	for s := range wire.Slot(Kept) {
+		if err := os.WriteFile(filepath.Join(k.c.Dir, snapshot.Name(1, 9-s)), []byte("damaged"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
 	k.damaged.Store(9)
 	for _, s := range []wire.Slot{5, 9} {
 		if h.take(t, k, s, "state"); k.Overdue(0, 9) != (s < 9) {
 			t.Errorf("after a snapshot at slot %d, overdue is %v", s, s >= 9)
+		}
+		if _, err := os.Stat(filepath.Join(k.c.Dir, snapshot.Name(1, s))); err != nil {
+			t.Error(err)
 		}
 	}
 }

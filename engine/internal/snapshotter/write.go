@@ -124,9 +124,6 @@ func (j *Job) Write(p Position, body Body) {
 	if j.all {
 		j.trim = p.Slot
 	}
-	if uint64(p.Slot) < j.damaged { // the log is still being replayed, and the damaged snapshot stays the newest
-		k.damaged.Store(j.damaged)
-	}
 	if !k.host.Go(j.run) {
 		body.Release()
 		<-k.busy
@@ -164,8 +161,14 @@ func (j *Job) run() {
 	}
 	// Keep snapshots at or after the trim point as fallbacks in case a newer one is damaged. Limit their number,
 	// because a long log reaches back to many.
-	if err := errors.Join(snapshot.RemoveOlder(c.FS, c.Dir, c.Group, oldest),
-		snapshot.KeepNewest(c.FS, c.Dir, c.Group, Kept)); err != nil {
+	err = snapshot.RemoveOlder(c.FS, c.Dir, c.Group, oldest)
+	if uint64(j.meta.Slot) < j.damaged {
+		// The log is still being replayed. The newest snapshots are damaged, so keeping only them would lose this one.
+		k.damaged.Store(j.damaged)
+	} else {
+		err = errors.Join(err, snapshot.KeepNewest(c.FS, c.Dir, c.Group, Kept))
+	}
+	if err != nil {
 		log.Error("old snapshots not removed", "err", err)
 	}
 	if trim > 0 {
