@@ -8,7 +8,7 @@ import (
 
 // Sleep waits for d, or until ctx ends. If ctx has ended, it returns the cause.
 func Sleep(ctx context.Context, d time.Duration) error {
-	if d > 0 { // timers that expire at once, on several threads, have crashed the race detector under synctest
+	if d > 0 { // timers of zero length on several threads have crashed the race detector under synctest
 		select {
 		case <-time.After(d):
 		case <-ctx.Done():
