@@ -245,20 +245,20 @@ type Config struct {
 func (c Config) withDefaults() Config {
 	c.Members, c.PeerAddrs, c.Auxiliary = maps.Clone(c.Members), maps.Clone(c.PeerAddrs), slices.Clone(c.Auxiliary)
 	c.Unattended = c.Unattended && !c.Rejoin
-	def(&c.Groups, 1)
-	def(&c.Listen, c.Members[c.Node])
+	c.Groups = cmp.Or(c.Groups, 1)
+	c.Listen = cmp.Or(c.Listen, c.Members[c.Node])
 	if c.Tick == 0 && c.HeartbeatTicks == 0 && c.ElectionTicks == 0 {
 		c.minElectionTicks = 10
 	}
-	def(&c.Tick, 10*time.Millisecond)
-	def(&c.HeartbeatTicks, 2)
-	def(&c.ElectionTicks, 30)
-	def(&c.Window, 32)
-	def(&c.BatchBytes, 1<<20)
-	def(&c.QueueBytes, 64<<20)
-	def(&c.SnapshotBytes, 64<<20)
-	def(&c.RetainBytes, 64<<20)
-	def(&c.SnapshotMaxSize, 1<<40)
+	c.Tick = cmp.Or(c.Tick, 10*time.Millisecond)
+	c.HeartbeatTicks = cmp.Or(c.HeartbeatTicks, 2)
+	c.ElectionTicks = cmp.Or(c.ElectionTicks, 30)
+	c.Window = cmp.Or(c.Window, 32)
+	c.BatchBytes = cmp.Or(c.BatchBytes, 1<<20)
+	c.QueueBytes = cmp.Or(c.QueueBytes, 64<<20)
+	c.SnapshotBytes = cmp.Or(c.SnapshotBytes, 64<<20)
+	c.RetainBytes = cmp.Or(c.RetainBytes, 64<<20)
+	c.SnapshotMaxSize = cmp.Or(c.SnapshotMaxSize, 1<<40)
 	if c.Seed == 0 {
 		c.Seed = uint64(time.Now().UnixNano())
 	}
@@ -266,13 +266,6 @@ func (c Config) withDefaults() Config {
 		c.Logger = slog.Default()
 	}
 	return c
-}
-
-func def[T comparable](p *T, v T) {
-	var zero T
-	if *p == zero {
-		*p = v
-	}
 }
 
 // GroupsMax is the upper limit for Config.Groups. Every group has its own buffers.

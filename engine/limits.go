@@ -1,6 +1,10 @@
 package engine
 
-import "github.com/paxbench/paxbench/wire"
+import (
+	"cmp"
+
+	"github.com/paxbench/paxbench/wire"
+)
 
 // Limits bounds the engine's internal queues. Limits on network and disk formats are in package wire. The zero value of
 // a field selects its default. Only simulations change these values, using small ones so that the limits are actually
@@ -50,17 +54,17 @@ type Limits struct {
 
 // withDefaults returns l with every zero field set to its default.
 func (l Limits) withDefaults() Limits {
-	def(&l.PeerItems, 1<<16)
-	def(&l.PeerBytes, 64<<20)
-	def(&l.ClientBytes, 64<<20)
-	def(&l.SyncBacklog, 128<<20)
-	def(&l.ApplyBacklog, 128<<20)
-	def(&l.ReceiverItems, 64)
-	def(&l.ReceiverBytes, 4<<20)
-	def(&l.Sessions, wire.SessionsMax)
-	def(&l.Frame, wire.FrameMax)
-	def(&l.TailBytes, 2<<20)
-	def(&l.BusyGroups, 8)
+	l.PeerItems = cmp.Or(l.PeerItems, 1<<16)
+	l.PeerBytes = cmp.Or(l.PeerBytes, 64<<20)
+	l.ClientBytes = cmp.Or(l.ClientBytes, 64<<20)
+	l.SyncBacklog = cmp.Or(l.SyncBacklog, 128<<20)
+	l.ApplyBacklog = cmp.Or(l.ApplyBacklog, 128<<20)
+	l.ReceiverItems = cmp.Or(l.ReceiverItems, 64)
+	l.ReceiverBytes = cmp.Or(l.ReceiverBytes, 4<<20)
+	l.Sessions = cmp.Or(l.Sessions, wire.SessionsMax)
+	l.Frame = cmp.Or(l.Frame, wire.FrameMax)
+	l.TailBytes = cmp.Or(l.TailBytes, 2<<20)
+	l.BusyGroups = cmp.Or(l.BusyGroups, 8)
 	return l
 }
 

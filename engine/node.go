@@ -238,7 +238,7 @@ func (n *Node) start(cores []*paxos.Replica) {
 	}
 	go n.supervise()
 	if listens {
-		n.awaitExistingCluster()
+		n.sleep(listenFirst) // members of an existing cluster get time to stop this node before it serves a client
 		n.tcp.ServeClients(n.serveClient)
 	}
 }

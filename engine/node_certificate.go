@@ -70,15 +70,8 @@ func (n *Node) checkFirstCertificate() error {
 
 // watchCertificate checks the certificate periodically, so that a bad renewal is logged even if no client connects.
 func (n *Node) watchCertificate() {
-	ticker := time.NewTicker(certificateInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			_ = n.ReloadCertificate() // ReloadCertificate logs its own error
-		case <-n.stopping:
-			return
-		}
+	for n.sleep(certificateInterval) {
+		_ = n.ReloadCertificate() // ReloadCertificate logs its own error
 	}
 }
 

@@ -31,15 +31,5 @@ const waitPause = 20 * time.Millisecond
 // steps down.
 func (c committer) Wait(err error) bool {
 	c.n.logBlocked(err)
-	if c.n.driver != nil {
-		return false
-	}
-	timer := time.NewTimer(waitPause)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-c.n.stopping:
-		return false
-	}
+	return c.n.driver == nil && c.n.sleep(waitPause)
 }

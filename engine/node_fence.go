@@ -110,14 +110,6 @@ func (n *Node) listensFirst() bool {
 	return reg != nil && v.Alone(n.c.Node) && (n.c.Unattended && n.c.Bootstrap || reg.Copied())
 }
 
-// awaitExistingCluster gives the members of such a cluster time to stop this node before it serves its first client.
-func (n *Node) awaitExistingCluster() {
-	select {
-	case <-n.stopping:
-	case <-time.After(listenFirst):
-	}
-}
-
 // warnIfGrown logs a warning, once, if the node runs with --start alone although membership m has other nodes. After
 // losing its data, such a node would bootstrap a second cluster.
 func (n *Node) warnIfGrown(m *wire.Membership) {

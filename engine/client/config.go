@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -107,32 +108,20 @@ func (c *Config) validate() error {
 }
 
 func (c Config) withDefaults() Config {
-	orInt := func(v *int, d int) {
-		if *v == 0 {
-			*v = d
-		}
-	}
-	orTime := func(v *time.Duration, d time.Duration) {
-		if *v == 0 {
-			*v = d
-		}
-	}
-	if c.Group == 0 {
-		c.Group = 1
-	}
-	orInt(&c.BlockBytes, 64<<10)
-	orInt(&c.BlockCommands, 4096)
-	orInt(&c.Pipeline, 4)
-	orInt(&c.Window, windowMax)
-	orInt(&c.QueueBlocks, 64)
-	orInt(&c.QueriesMax, 1024)
-	orTime(&c.Timeout, 10*time.Second)
+	c.Group = cmp.Or(c.Group, 1)
+	c.BlockBytes = cmp.Or(c.BlockBytes, 64<<10)
+	c.BlockCommands = cmp.Or(c.BlockCommands, 4096)
+	c.Pipeline = cmp.Or(c.Pipeline, 4)
+	c.Window = cmp.Or(c.Window, windowMax)
+	c.QueueBlocks = cmp.Or(c.QueueBlocks, 64)
+	c.QueriesMax = cmp.Or(c.QueriesMax, 1024)
+	c.Timeout = cmp.Or(c.Timeout, 10*time.Second)
 	c.adaptiveTimeout = c.adaptiveTimeout || c.AttemptTimeout == 0
-	orTime(&c.AttemptTimeout, 250*time.Millisecond)
+	c.AttemptTimeout = cmp.Or(c.AttemptTimeout, 250*time.Millisecond)
 	c.adaptiveDial = c.adaptiveDial || c.DialTimeout == 0
-	orTime(&c.DialTimeout, 500*time.Millisecond)
-	orTime(&c.RetryMin, 2*time.Millisecond)
-	orTime(&c.RetryMax, 100*time.Millisecond)
+	c.DialTimeout = cmp.Or(c.DialTimeout, 500*time.Millisecond)
+	c.RetryMin = cmp.Or(c.RetryMin, 2*time.Millisecond)
+	c.RetryMax = cmp.Or(c.RetryMax, 100*time.Millisecond)
 	c.RetryMax = max(c.RetryMax, c.RetryMin)
 	c.Pipeline = min(c.Pipeline, c.Window)
 	return c

@@ -269,31 +269,21 @@ func (c Config) LogBytesBound(frame int64) int64 {
 
 // WithDefaults returns c with every zero field set to its default.
 func (c Config) WithDefaults() Config {
-	def := func(p *int, v int) {
-		if *p == 0 {
-			*p = v
-		}
-	}
-	def(&c.Window, 32)
-	def(&c.Alpha, wire.WindowMax)
-	def(&c.HeartbeatTicks, 2)
-	def(&c.ElectionTicks, 30)
-	def(&c.RetransmitTicks, 20)
-	def(&c.HoleTicks, 10)
-	def(&c.StallTicks, 2*c.ElectionTicks)
-	def(&c.HangTicks, 10*c.ElectionTicks)
-	def(&c.SuspectTicks, 5*c.HeartbeatTicks)
-	def(&c.ApplyLagMax, 1024)
-	def(&c.PromiseBytes, wire.PromiseBytesMax)
-	bound := func(p *int64, v int64) {
-		if *p == 0 {
-			*p = v
-		}
-	}
-	bound(&c.LeaseDrift, (c.Lease+7)/8)
-	bound(&c.LogBytesMax, 1<<30)
-	bound(&c.AheadBytesMax, 256<<20)
-	bound(&c.PromiseTotalMax, 1<<30)
+	c.Window = cmp.Or(c.Window, 32)
+	c.Alpha = cmp.Or(c.Alpha, wire.WindowMax)
+	c.HeartbeatTicks = cmp.Or(c.HeartbeatTicks, 2)
+	c.ElectionTicks = cmp.Or(c.ElectionTicks, 30)
+	c.RetransmitTicks = cmp.Or(c.RetransmitTicks, 20)
+	c.HoleTicks = cmp.Or(c.HoleTicks, 10)
+	c.StallTicks = cmp.Or(c.StallTicks, 2*c.ElectionTicks)
+	c.HangTicks = cmp.Or(c.HangTicks, 10*c.ElectionTicks)
+	c.SuspectTicks = cmp.Or(c.SuspectTicks, 5*c.HeartbeatTicks)
+	c.ApplyLagMax = cmp.Or(c.ApplyLagMax, 1024)
+	c.PromiseBytes = cmp.Or(c.PromiseBytes, wire.PromiseBytesMax)
+	c.LeaseDrift = cmp.Or(c.LeaseDrift, (c.Lease+7)/8)
+	c.LogBytesMax = cmp.Or(c.LogBytesMax, 1<<30)
+	c.AheadBytesMax = cmp.Or(c.AheadBytesMax, 256<<20)
+	c.PromiseTotalMax = cmp.Or(c.PromiseTotalMax, 1<<30)
 	return c
 }
 

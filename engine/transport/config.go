@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -141,32 +142,22 @@ func (c *Config) validate() error {
 }
 
 func (c Config) withDefaults() Config {
-	orInt := func(v *int, d int) {
-		if *v == 0 {
-			*v = d
-		}
-	}
-	orTime := func(v *time.Duration, d time.Duration) {
-		if *v == 0 {
-			*v = d
-		}
-	}
-	orInt(&c.QueueItemsMax, 8192)
-	orInt(&c.QueueBytesMax, 32<<20)
-	orInt(&c.ClientQueueItemsMax, 8192)
-	orInt(&c.ClientQueueBytesMax, 16<<20)
-	orInt(&c.ClientsQueueBytesMax, 256<<20)
-	orInt(&c.ClientsMax, 1<<16)
-	orInt(&c.ClientsPerAddrMax, c.ClientsMax)
-	orInt(&c.UndecidedMax, 4096)
-	orTime(&c.DialTimeout, time.Second)
-	orTime(&c.RetryMin, time.Millisecond)
-	orTime(&c.RetryMax, 200*time.Millisecond)
-	orTime(&c.FirstBytesTimeout, 3*time.Second)
-	orTime(&c.FirstFrameTimeout, 10*time.Second)
-	orTime(&c.FrameTimeout, 30*time.Second)
-	orTime(&c.WriteTimeout, 10*time.Second)
-	orTime(&c.checkEvery, checkEvery)
+	c.QueueItemsMax = cmp.Or(c.QueueItemsMax, 8192)
+	c.QueueBytesMax = cmp.Or(c.QueueBytesMax, 32<<20)
+	c.ClientQueueItemsMax = cmp.Or(c.ClientQueueItemsMax, 8192)
+	c.ClientQueueBytesMax = cmp.Or(c.ClientQueueBytesMax, 16<<20)
+	c.ClientsQueueBytesMax = cmp.Or(c.ClientsQueueBytesMax, 256<<20)
+	c.ClientsMax = cmp.Or(c.ClientsMax, 1<<16)
+	c.ClientsPerAddrMax = cmp.Or(c.ClientsPerAddrMax, c.ClientsMax)
+	c.UndecidedMax = cmp.Or(c.UndecidedMax, 4096)
+	c.DialTimeout = cmp.Or(c.DialTimeout, time.Second)
+	c.RetryMin = cmp.Or(c.RetryMin, time.Millisecond)
+	c.RetryMax = cmp.Or(c.RetryMax, 200*time.Millisecond)
+	c.FirstBytesTimeout = cmp.Or(c.FirstBytesTimeout, 3*time.Second)
+	c.FirstFrameTimeout = cmp.Or(c.FirstFrameTimeout, 10*time.Second)
+	c.FrameTimeout = cmp.Or(c.FrameTimeout, 30*time.Second)
+	c.WriteTimeout = cmp.Or(c.WriteTimeout, 10*time.Second)
+	c.checkEvery = cmp.Or(c.checkEvery, checkEvery)
 	c.RetryMax = max(c.RetryMax, c.RetryMin)
 	if c.Logger == nil {
 		c.Logger = slog.Default()

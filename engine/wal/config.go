@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -147,17 +148,11 @@ func (c Config) withDefaults() (Config, error) {
 	if len(slices.Compact(slices.Clone(c.Members))) != len(c.Members) || slices.Contains(c.Members, 0) {
 		add("members %v contain a zero or duplicate id", c.Members)
 	}
-	if c.SegmentBytes == 0 {
-		c.SegmentBytes = SegmentBytesDefault
-	}
+	c.SegmentBytes = cmp.Or(c.SegmentBytes, SegmentBytesDefault)
 	c.SegmentBytes = max(alignUp(c.SegmentBytes, pageSize), segmentBytesMin)
-	if c.FirstBytes == 0 {
-		c.FirstBytes = FirstBytesDefault
-	}
+	c.FirstBytes = cmp.Or(c.FirstBytes, FirstBytesDefault)
 	c.FirstBytes = min(max(alignUp(c.FirstBytes, pageSize), segmentBytesMin), c.SegmentBytes)
-	if c.SparesMax == 0 {
-		c.SparesMax = SparesDefault
-	}
+	c.SparesMax = cmp.Or(c.SparesMax, SparesDefault)
 	if c.FS == nil {
 		if c.FS = vfs.OS(); c.Policy.Mode == Always {
 			c.FS = vfs.Direct()

@@ -20,7 +20,6 @@ const (
 // filler searches for the records that originally filled one damaged range of a segment. The search is depth-first and
 // bounded, and tries the most likely records first.
 type filler struct {
-	m     *segmentRepairer
 	r     *repair
 	w     *walker
 	head  *groupHeader // the damaged commit group's header, if it is intact
@@ -64,7 +63,7 @@ type cursor struct {
 }
 
 func newFiller(m *segmentRepairer, head *groupHeader, p proof) *filler {
-	f := &filler{m: m, r: m.r, w: m.w, head: head, proof: p, last: map[wire.GroupID]wire.Slot{},
+	f := &filler{r: m.r, w: m.w, head: head, proof: p, last: map[wire.GroupID]wire.Slot{},
 		after: map[wire.GroupID]wire.Slot{}, intact: map[int64]int{}, cache: map[candidateKey][]candidate{},
 		next: map[int64]int64{}}
 	for g, t := range m.r.last {

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/paxbench/paxbench/engine/api"
-	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -95,12 +94,7 @@ func snapshotGroups(fsys snapshot.FS, dir string) map[wire.GroupID]bool {
 
 // SnapshotMembers returns the configurations stored in a snapshot.
 func SnapshotMembers(f *snapshot.File) (paxos.Memberships, error) {
-	body, err := f.Open()
-	if err != nil {
-		return nil, err
-	}
-	defer body.Close()
-	members, _, err := apply.ReadMembers(body)
+	members, _, err := snapshotMembers(f)
 	return members, err
 }
 

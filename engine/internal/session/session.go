@@ -7,6 +7,7 @@
 package session
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/paxbench/paxbench/engine/internal/results"
@@ -40,17 +41,11 @@ type Limits struct {
 }
 
 func (l Limits) withDefaults() Limits {
-	def(&l.Sessions, wire.SessionsMax)
-	def(&l.Blocks, wire.SessionBlocksMax)
-	def(&l.Replies, wire.SessionReplyBytesMax)
-	def(&l.AllReplies, 256<<20)
+	l.Sessions = cmp.Or(l.Sessions, wire.SessionsMax)
+	l.Blocks = cmp.Or(l.Blocks, wire.SessionBlocksMax)
+	l.Replies = cmp.Or(l.Replies, wire.SessionReplyBytesMax)
+	l.AllReplies = cmp.Or(l.AllReplies, 256<<20)
 	return l
-}
-
-func def[T int | int64](v *T, to T) {
-	if *v == 0 {
-		*v = to
-	}
 }
 
 // entry is one client's session.

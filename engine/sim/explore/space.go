@@ -37,22 +37,21 @@ type local struct {
 
 // space holds the known states and steps of each node.
 type space struct {
-	c       *Scope
-	r       Reductions
-	v       *interner
-	enc     *encoder
-	disks   []map[string][]byte    // per node, a cache for node.recoveredForm
-	locals  [][]local              // indexed by node
-	byForm  []map[string]nodeState // indexed by node
-	taken   []map[uint64]nodeState // per node, maps a state and a message to the next state
-	arrive  []map[uint64][]edge    // per node, maps a state and a peer's outbox to the possible steps
-	outbox  map[string]uint32      // maps a set of messages to its index in boxes
-	boxes   [][]msgID
-	facts   map[string]uint32
-	known   []facts
-	counts  map[string]uint64 // number of distinct node steps in which each event occurred
-	steps   uint64            // steps computed with a real replica
-	replays uint64            // inputs replayed by materialize
+	c      *Scope
+	r      Reductions
+	v      *interner
+	enc    *encoder
+	disks  []map[string][]byte    // per node, a cache for node.recoveredForm
+	locals [][]local              // indexed by node
+	byForm []map[string]nodeState // indexed by node
+	taken  []map[uint64]nodeState // per node, maps a state and a message to the next state
+	arrive []map[uint64][]edge    // per node, maps a state and a peer's outbox to the possible steps
+	outbox map[string]uint32      // maps a set of messages to its index in boxes
+	boxes  [][]msgID
+	facts  map[string]uint32
+	known  []facts
+	counts map[string]uint64 // number of distinct node steps in which each event occurred
+	steps  uint64            // steps computed with a real replica
 }
 
 func newSpace(c *Scope, r Reductions, only []string) *space {
@@ -86,7 +85,6 @@ func (s *space) materialize(i int, at nodeState) *node {
 	n := newNode(s.c, s.v, i)
 	for _, in := range s.path(i, at) {
 		n.perform(in)
-		s.replays++
 	}
 	return n
 }

@@ -96,16 +96,6 @@ func advance(iov []unix.Iovec, n uint64) []unix.Iovec {
 // dropViews clears the references to the caller's buffers, so that they can be garbage collected before the next write.
 func (f *osFile) dropViews() { clear(f.iov[:cap(f.iov)]) }
 
-func (f *osFile) ReadAt(p []byte, off int64) (int, error) { return f.f.ReadAt(p, off) }
-
-func (f *osFile) Size() (int64, error) {
-	st, err := f.f.Stat()
-	if err != nil {
-		return 0, err
-	}
-	return st.Size(), nil
-}
-
 // Preallocate calls fallocate before it writes the zeros, so that a full disk is detected early and the blocks are
 // contiguous. If the file system does not support fallocate, it only writes the zeros.
 func (f *osFile) Preallocate(size int64) error {

@@ -22,16 +22,6 @@ func (f *osFile) Writev(bufs [][]byte, off int64) error {
 	return nil
 }
 
-func (f *osFile) ReadAt(p []byte, off int64) (int, error) { return f.f.ReadAt(p, off) }
-
-func (f *osFile) Size() (int64, error) {
-	st, err := f.f.Stat()
-	if err != nil {
-		return 0, err
-	}
-	return st.Size(), nil
-}
-
 func (f *osFile) Preallocate(size int64) error { return zeroFill(f, size) }
 func (f *osFile) Sync() error                  { return f.f.Sync() }
 func (f *osFile) Datasync() error              { return f.f.Sync() }
