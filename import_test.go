@@ -147,7 +147,9 @@ var layers = map[string]layer{
 	"bench/internal/runner": {imports: []string{"bench", "bench/internal/host", "bench/internal/fault",
 		"internal/rounds"}},
 
-	"internal/bench/sides": {imports: []string{"bench", "bench/cluster", "internal/child"}, closed: true},
+	"internal/bench/points":  {imports: []string{"bench", "internal/setting"}, closed: true},
+	"internal/bench/publish": {imports: []string{"bench", "internal/bench/points", "internal/bounded"}, closed: true},
+	"internal/bench/sides":   {imports: []string{"bench", "bench/cluster", "internal/child"}, closed: true},
 	"internal/bench/systems": {imports: []string{"bench", "bench/cluster", "bench/system", "internal/rounds",
 		"internal/setting"},
 		closed: true}, // cmd cannot import bench/internal
@@ -171,7 +173,8 @@ var layers = map[string]layer{
 	// Only measure and main may import bench: a change to the benchmark must not change how a production node runs.
 	"cmd": {imports: append([]string{"cmd/paxbench/internal/operate", "cmd/paxbench/internal/kv", "internal/child",
 		"bench", "bench/cluster",
-		"internal/bench/systems", "internal/bench/sides", "engine/history", "engine/sim"}, operatorImports...)},
+		"internal/bench/systems", "internal/bench/sides", "internal/bench/points", "internal/bench/publish",
+		"engine/history", "engine/sim"}, operatorImports...)},
 	"cmd/paxbench/internal/operate": {imports: operatorImports},
 	"cmd/paxbench/internal/kv":      {imports: operatorImports},
 	"cmd/paxbench/internal/cli":     {imports: operatorImports},

@@ -3,13 +3,13 @@ package measure
 import (
 	"cmp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/output"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/bench/points"
 	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -97,7 +97,7 @@ func completeAxis(string) (axes []string) {
 	return axes
 }
 
-// points returns every combination of the varied settings. It returns an error if any combination is invalid.
+// points checks the names and values of --vary, and parses the settings of every combination.
 func (c *sweepConfig) points() ([]experiment.Point, error) {
 	if len(c.axes) == 0 {
 		return nil, cli.Usagef("sweep needs --vary SETTING=V1,V2,..., as in --vary nodes=1,3,5")
@@ -112,47 +112,21 @@ func (c *sweepConfig) points() ([]experiment.Point, error) {
 			return nil, err
 		}
 	}
-	points, err := experiment.Combine(c.axes, c.repeats)
-	if err != nil {
-		return nil, cli.Usagef("--vary: %v", err)
-	}
-	seed := c.seed()
 	foreign := slices.ContainsFunc(c.axes, func(a experiment.Axis) bool {
 		return a.Name == "system" && slices.ContainsFunc(a.Values, isForeign)
 	})
-	for i := range points {
-		p := &points[i]
-		args := []string{"--seed=" + strconv.FormatUint(seed+uint64(p.Repeat-1), 10)}
-		for _, s := range p.Settings {
-			// An empty value for a repeatable flag means "none", as in a run without faults.
-			if !cli.Lookup(known, s.Name).Repeated() || s.Value != "" {
-				args = append(args, "--"+s.Name+"="+s.Value)
-			}
-		}
-		fs, config, err := parseSettings(settingArgs(c.fs, "seed"), foreign, args...)
-		if err == nil {
-			err = cmp.Or(cli.CheckRanges(fs), checkObjectives(config))
-		}
+	seed, shared := c.seed(), settingArgs(c.fs, "seed")
+	parse := func(flags []string) (*bench.Config, setting.Flags, error) {
+		fs, config, err := parseSettings(shared, foreign, flags...)
 		if err != nil {
-			return nil, cli.Usagef("--vary, at %s: %v", p, err)
+			return nil, nil, err
 		}
 		c.runFlags = append(c.runFlags, fs)
-		p.Config = *config
-		p.Config.Name = "run"
-		p.All = allSettings(fs, p)
+		return config, cli.Flags{FlagSet: fs}, cmp.Or(cli.CheckRanges(fs), checkObjectives(config))
 	}
-	return points, nil
-}
-
-// allSettings returns the settings that identify a point. It includes the defaults, because they may differ between
-// versions.
-func allSettings(fs *pflag.FlagSet, p *experiment.Point) (all []string) {
-	fs.VisitAll(func(f *pflag.Flag) {
-		varied := slices.ContainsFunc(p.Settings, func(s experiment.Setting) bool { return s.Name == f.Name })
-		if varied || !cli.Of(f).Local {
-			all = append(all, f.Name+"="+strings.TrimSpace(f.Value.String()))
-		}
-	})
-	slices.Sort(all)
-	return all
+	all, err := points.Builder{Table: runTable(&bench.Config{}), Parse: parse}.Combine(c.axes, c.repeats, seed)
+	if err != nil {
+		return nil, cli.Usagef("%v", err)
+	}
+	return all, nil
 }

@@ -3,6 +3,8 @@ package measure
 import (
 	"os"
 	"testing"
+
+	"github.com/paxbench/paxbench/internal/bench/publish"
 )
 
 // TestPublishedPlanIsValid parses the flags of every published experiment, so that a mistake shows before a recording.
@@ -13,13 +15,13 @@ func TestPublishedPlanIsValid(t *testing.T) {
 	if _, err := os.Stat(dir); err != nil {
 		t.Skip("this copy has no results directory")
 	}
-	all, err := (&recordConfig{rounds: 2}).recordings(dir)
+	all, err := recordings(publish.Config{Dir: dir, Rounds: 2}, "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, r := range all {
 		files := map[string]bool{}
-		for _, p := range r.sweep.Points {
+		for _, p := range r.Sweep.Points {
 			files[p.File()] = true
 		}
 		if len(files) != 2*len(r.Rows) {

@@ -1,0 +1,63 @@
+// Package points builds the points of a sweep from flags of the run command.
+package points
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/internal/setting"
+)
+
+// A Builder builds points. The command supplies it, because only the command can parse flags.
+type Builder struct {
+	Table setting.Table                                              // the settings of a run
+	Parse func(flags []string) (*bench.Config, setting.Flags, error) // parses and validates flags of a run
+}
+
+// Combine returns a point for every combination of the axes in every round. The points of a round share their seed,
+// which is seed in the first round, unless an axis sets it. Combine returns an error if any combination is invalid.
+func (b Builder) Combine(axes []experiment.Axis, rounds int, seed uint64) ([]experiment.Point, error) {
+	all, err := experiment.Combine(axes, rounds)
+	if err != nil {
+		return nil, fmt.Errorf("--vary: %w", err)
+	}
+	for i := range all {
+		p := &all[i]
+		flags := []string{fmt.Sprint("--seed=", seed+uint64(p.Repeat-1))}
+		for _, s := range p.Settings {
+			// An empty value for a repeatable flag means "none", as in a run without faults.
+			if s.Value != "" || !slices.ContainsFunc(b.Table.Only(s.Name), repeatable) {
+				flags = append(flags, "--"+s.Name+"="+s.Value)
+			}
+		}
+		if err := b.Set(p, flags); err != nil {
+			return nil, fmt.Errorf("--vary, at %s: %w", p, err)
+		}
+	}
+	return all, nil
+}
+
+func repeatable(s setting.Setting) bool {
+	p, _ := s.Value.(setting.Parser)
+	return p.Repeated
+}
+
+// Set gives p the configuration that flags stand for, and the settings that identify it. Those include the defaults,
+// because they may differ between versions.
+func (b Builder) Set(p *experiment.Point, flags []string) error {
+	config, parsed, err := b.Parse(flags)
+	if err != nil {
+		return err
+	}
+	p.Config = *config
+	for _, s := range b.Table {
+		if !s.Local || slices.ContainsFunc(p.Settings, func(v experiment.Setting) bool { return v.Name == s.Name }) {
+			p.All = append(p.All, s.Name+"="+strings.TrimSpace(parsed.Text(s.Name)))
+		}
+	}
+	slices.Sort(p.All)
+	return nil
+}
