@@ -10,7 +10,6 @@ import (
 	"io"
 	"math"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/paxbench/paxbench/bench"
@@ -126,12 +125,10 @@ func (d *driver) failed(ctx context.Context, side int, err error) error {
 
 // endBoth ends and audits both sessions concurrently.
 func (d *driver) endBoth(ctx context.Context, sessions [2]Session) (safety [2]*result.Safety, err error) {
-	var wait sync.WaitGroup
-	var errs [2]error
-	for side, s := range sessions {
-		wait.Go(func() { safety[side], errs[side] = s.End() })
-	}
-	wait.Wait()
+	errs := await.Each(sessions[:], func(side int, s Session) (err error) {
+		safety[side], err = s.End()
+		return err
+	})
 	for side, err := range errs {
 		if err != nil {
 			return safety, d.failed(ctx, side, err)

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -26,22 +27,16 @@ func Dial(ctx context.Context, cc client.Config, c Config) ([]Target, error) {
 	// Each block holds at least one command, so a queue of Inflight blocks is always large enough.
 	setDefault(&cc.QueueBlocks, min(max(c.Inflight, 64), 1<<20))
 	targets := make([]Target, c.Clients)
-	errs := make([]error, c.Clients)
 	slots := make(chan struct{}, dialsMax)
-	var all sync.WaitGroup
-	for i := range targets {
-		all.Go(func() {
-			slots <- struct{}{}
-			defer func() { <-slots }()
-			cl, err := client.Dial(ctx, cc)
-			if err != nil {
-				errs[i] = err
-				return
-			}
+	errs := await.Each(targets, func(i int, _ Target) error {
+		slots <- struct{}{}
+		defer func() { <-slots }()
+		cl, err := client.Dial(ctx, cc)
+		if err == nil {
 			targets[i] = NewTarget(cl)
-		})
-	}
-	all.Wait()
+		}
+		return err
+	})
 	for i, err := range errs {
 		if err != nil {
 			_ = Close(targets) // the dial error matters more than a close error
@@ -53,15 +48,12 @@ func Dial(ctx context.Context, cc client.Config, c Config) ([]Target, error) {
 
 // Close closes all targets concurrently.
 func Close(targets []Target) error {
-	errs := make([]error, len(targets))
-	var all sync.WaitGroup
-	for i, t := range targets {
-		if t != nil {
-			all.Go(func() { errs[i] = t.Close() })
+	return errors.Join(await.Each(targets, func(_ int, t Target) error {
+		if t == nil {
+			return nil
 		}
-	}
-	all.Wait()
-	return errors.Join(errs...)
+		return t.Close()
+	})...)
 }
 
 // session is a Target that uses the engine's client library. An application would use the same library, so its cost is

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
@@ -102,16 +101,12 @@ func (n Nodes) LedWithout(ctx context.Context, gone wire.NodeID, remove func() e
 func (n Nodes) awaitLeaders(ctx context.Context, quorum int,
 	read func(ctx context.Context, i int, views [][]view) error) ([]wire.NodeID, error) {
 	leaders := make([]wire.NodeID, max(n.Groups, 1))
-	views, errs := make([][]view, len(leaders)), make([]error, len(n.Addrs))
+	views := make([][]view, len(leaders))
 	for g := range views {
 		views[g] = make([]view, len(n.Addrs))
 	}
 	for why := error(nil); ; {
-		var wait sync.WaitGroup
-		for i := range n.Addrs {
-			wait.Go(func() { errs[i] = read(ctx, i, views) })
-		}
-		wait.Wait()
+		errs := await.Each(n.Addrs, func(i int, _ string) error { return read(ctx, i, views) })
 		missing := 0
 		for g := range leaders {
 			if leaders[g] = agreedLeader(views[g], quorum); leaders[g] == 0 {

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
@@ -73,13 +72,11 @@ func (n Nodes) Metrics(ctx context.Context, i int, reset bool) (engine.Metrics, 
 
 // Statuses queries all nodes concurrently. If the query to Addrs[i] fails, errs[i] holds the error.
 func (n Nodes) Statuses(ctx context.Context) (all []engine.Status, errs []error) {
-	all, errs = make([]engine.Status, len(n.Addrs)), make([]error, len(n.Addrs))
-	var wait sync.WaitGroup
-	for i := range n.Addrs {
-		wait.Go(func() { all[i], errs[i] = n.Status(ctx, i) })
-	}
-	wait.Wait()
-	return all, errs
+	all = make([]engine.Status, len(n.Addrs))
+	return all, await.Each(n.Addrs, func(i int, _ string) (err error) {
+		all[i], err = n.Status(ctx, i)
+		return err
+	})
 }
 
 // ErrApart reports that the replicas did not converge in time, because new slots kept arriving or a replica lagged.

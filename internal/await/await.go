@@ -1,8 +1,9 @@
-// Package await holds the two ways to wait that the standard library lacks.
+// Package await holds the ways to wait that the standard library lacks.
 package await
 
 import (
 	"context"
+	"sync"
 	"time"
 )
 
@@ -25,4 +26,15 @@ func Closed(c <-chan struct{}) bool {
 	default:
 		return false
 	}
+}
+
+// Each calls fn for all items concurrently, waits for the calls to return, and returns their errors in the items' order.
+func Each[T any](items []T, fn func(i int, item T) error) []error {
+	errs := make([]error, len(items))
+	var wait sync.WaitGroup
+	for i, item := range items {
+		wait.Go(func() { errs[i] = fn(i, item) })
+	}
+	wait.Wait()
+	return errs
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/health"
 	"github.com/paxbench/paxbench/internal/nodeconfig"
 	"github.com/paxbench/paxbench/wire"
@@ -76,12 +77,8 @@ func (t *groupTransfer) soundSources(ctx context.Context, p readPoint) (admin.Co
 // statuses returns the status of each source that has the group's log, and the highest slot that one knows to be chosen. It
 // drops the sources that do not answer.
 func (t *groupTransfer) statuses(ctx context.Context, p readPoint) (map[*admin.Conn]*engine.Status, wire.Slot) {
-	all, errs := make([]engine.Status, len(t.sources)), make([]error, len(t.sources))
-	var wait sync.WaitGroup
-	for i, s := range t.sources {
-		wait.Go(func() { errs[i] = t.status(ctx, s, &all[i]) })
-	}
-	wait.Wait()
+	all := make([]engine.Status, len(t.sources))
+	errs := await.Each(t.sources, func(i int, s *admin.Conn) error { return t.status(ctx, s, &all[i]) })
 	statuses, at := map[*admin.Conn]*engine.Status{}, p.Slot
 	for i, s := range slices.Clone(t.sources) {
 		if errs[i] != nil && ctx.Err() == nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/internal/host"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -170,13 +171,7 @@ func (i *Injector) watch(ctx context.Context, at int, done Injected) {
 }
 
 func forEach(nodes []wire.NodeID, fn func(wire.NodeID) error) error {
-	errs := make([]error, len(nodes))
-	var wait sync.WaitGroup
-	for k, node := range nodes {
-		wait.Go(func() { errs[k] = fn(node) })
-	}
-	wait.Wait()
-	return errors.Join(errs...)
+	return errors.Join(await.Each(nodes, func(_ int, node wire.NodeID) error { return fn(node) })...)
 }
 
 func (i *Injector) log(format string, args ...any) {

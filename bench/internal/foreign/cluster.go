@@ -18,6 +18,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/system"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -87,13 +88,7 @@ func (c *cluster) start(ctx context.Context, places []host.Place, setup Setup) e
 
 // each calls fn for all nodes concurrently, and returns the first error. The others are usually the same.
 func (c *cluster) each(fn func(*node) error) error {
-	errs := make([]error, len(c.nodes))
-	var wait sync.WaitGroup
-	for i, n := range c.nodes {
-		wait.Go(func() { errs[i] = fn(n) })
-	}
-	wait.Wait()
-	return cmp.Or(errs...)
+	return cmp.Or(await.Each(c.nodes, func(_ int, n *node) error { return fn(n) })...)
 }
 
 func (c *cluster) Node(id wire.NodeID) fault.Node { return c.nodes[id-1] }

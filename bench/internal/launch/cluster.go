@@ -13,13 +13,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
-	"sync"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/bench/proxy"
 	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/nodeconfig"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -176,13 +176,7 @@ func (c *Cluster) Credentials() string {
 
 // each calls fn for all members concurrently and joins the errors.
 func (c *Cluster) each(fn func(*Member) error) error {
-	errs := make([]error, len(c.members))
-	var wait sync.WaitGroup
-	for i, m := range c.members {
-		wait.Go(func() { errs[i] = fn(m) })
-	}
-	wait.Wait()
-	return errors.Join(errs...)
+	return errors.Join(await.Each(c.members, func(_ int, m *Member) error { return fn(m) })...)
 }
 
 // ID returns the cluster ID. It is random, so that a frame from one run is never accepted by the nodes of another.

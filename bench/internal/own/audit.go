@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/internal/runner"
@@ -15,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -228,20 +228,16 @@ func (r *Subject) auditStates(ctx context.Context) ([]*load.Findings, error) {
 	ctx, cancel := context.WithTimeout(ctx, auditLimit)
 	defer cancel()
 	findings := make([]*load.Findings, len(r.nodes.Addrs))
-	errs := make([]error, len(r.nodes.Addrs))
-	var wait sync.WaitGroup
-	for i := range r.nodes.Addrs {
-		wait.Go(func() {
-			var s engine.Status
-			if s, errs[i] = r.nodes.Status(ctx, i); errs[i] != nil || s.Auxiliary { // an auxiliary node has no state
-				return
-			}
-			if findings[i], errs[i] = r.auditState(ctx, i); findings[i] != nil {
-				findings[i].Node = int(s.Node)
-			}
-		})
-	}
-	wait.Wait()
+	errs := await.Each(r.nodes.Addrs, func(i int, _ string) error {
+		s, err := r.nodes.Status(ctx, i)
+		if err != nil || s.Auxiliary { // an auxiliary node has no state
+			return err
+		}
+		if findings[i], err = r.auditState(ctx, i); findings[i] != nil {
+			findings[i].Node = int(s.Node)
+		}
+		return err
+	})
 	findings = slices.DeleteFunc(findings, func(f *load.Findings) bool { return f == nil })
 	if err := errors.Join(errs...); err != nil {
 		return findings, fmt.Errorf("%w: %w", errNotRead, err)

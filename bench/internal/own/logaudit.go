@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
-	"sync"
 
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -59,15 +59,12 @@ type logPlace struct {
 func auditLogs(dirs []string, applied []wire.Slot, p *acknowledged) (logAudit, error) {
 	seed := maphash.MakeSeed()
 	logs := make([]logRead, len(dirs))
-	errs := make([]error, len(dirs))
-	var wait sync.WaitGroup
-	for i, dir := range dirs {
-		if dir == "" {
-			continue
+	errs := await.Each(dirs, func(i int, dir string) (err error) {
+		if dir != "" {
+			logs[i], err = readVotes(dir, applied, seed, p)
 		}
-		wait.Go(func() { logs[i], errs[i] = readVotes(dir, applied, seed, p) })
-	}
-	wait.Wait()
+		return err
+	})
 	if err := errors.Join(errs...); err != nil {
 		return logAudit{}, fmt.Errorf("bench: audit of the logs: %w", err)
 	}

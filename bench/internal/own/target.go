@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/openfiles"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -95,13 +96,10 @@ func dialClient(ctx context.Context, c client.Config) (*client.Client, error) {
 }
 
 func closeTargets(targets []load.Target) error {
-	var wait sync.WaitGroup
-	errs := make([]error, len(targets))
-	for i, t := range targets {
-		if t != nil {
-			wait.Go(func() { errs[i] = t.Close() })
+	return cmp.Or(await.Each(targets, func(_ int, t load.Target) error {
+		if t == nil {
+			return nil
 		}
-	}
-	wait.Wait()
-	return cmp.Or(errs...)
+		return t.Close()
+	})...)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/internal/await"
 )
 
 // Program describes how to start a generator process.
@@ -130,17 +131,12 @@ func (g *generator) receive(pulse func(*load.Pulse) error) (message, error) {
 
 // each calls fn for all generators concurrently, and returns the first error.
 func (g *Generators) each(ctx context.Context, fn func(int, *generator) error) error {
-	errs := make([]error, len(g.all))
-	var wait sync.WaitGroup
-	for i, one := range g.all {
-		wait.Go(func() {
-			if err := fn(i, one); err != nil {
-				errs[i] = causeOf(ctx, fmt.Errorf("bench: generator %d on %s: %w", i+1, one.host.Name(), err))
-			}
-		})
-	}
-	wait.Wait()
-	return cmp.Or(errs...)
+	return cmp.Or(await.Each(g.all, func(i int, one *generator) error {
+		if err := fn(i, one); err != nil {
+			return causeOf(ctx, fmt.Errorf("bench: generator %d on %s: %w", i+1, one.host.Name(), err))
+		}
+		return nil
+	})...)
 }
 
 func (g *Generators) kill() {
