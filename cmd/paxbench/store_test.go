@@ -290,3 +290,20 @@ func TestBackupSkipsOddReplica(t *testing.T) {
 		t.Errorf("restore has left %v", left)
 	}
 }
+
+// A backup does not record the store, so the command that restore prints would load the state of a disk store into
+// memory. restore must say so, and the printed command must work with the flag that it names.
+func TestRestoreNamesStore(t *testing.T) {
+	c := startStores(t, "--store", "disk")
+	file, dir := filepath.Join(t.TempDir(), "backup"), filepath.Join(t.TempDir(), "new")
+	c.expect(exitOK, c.online("backup", "-o", file))
+	const advice = "add --store disk"
+	c.expect(exitOK, []string{"restore", file, "--to", t.TempDir(), "--node", "1", "--peers", "1=a:1,2=b:1,3=c:1"}, advice)
+	_, command, _ := strings.Cut(c.expect(exitOK, []string{"restore", file, "--to", dir}, advice), "\n  paxbench ")
+	command, _, _ = strings.Cut(strings.Replace(command, "HOST:PORT", c.addrs[3], 1), "\n")
+	startServer(t, append(strings.Fields(command), "--store", "disk", "--segment-bytes", "1MiB", "--ready", "json")...)
+	c.holdsAll(c.addrs[3])
+	if _, err := os.Stat(filepath.Join(dir, "state")); err != nil {
+		t.Errorf("the restored node has no store on disk: %v", err)
+	}
+}

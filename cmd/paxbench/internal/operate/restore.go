@@ -133,6 +133,10 @@ func (a *app) restore(c *restoreConfig, name string) error {
 		p.Fixed = old.Groups
 	}
 	c.printNextSteps(a, p)
+	if old.StateMachine != "null" {
+		fmt.Fprintln(a.Stdout(), "The backup does not record --store: add --store disk if the old nodes used it, or "+
+			"the whole state is loaded into memory.")
+	}
 	return nil
 }
 
