@@ -19,7 +19,6 @@ type commands struct {
 	// Writes are numbered separately for each group, so that the writes in a block have consecutive numbers.
 	numbers   []uint64 // the next write's number, indexed by group
 	nullGroup int      // group that receives the next commands of a Null load; see rotate
-	readN     uint64   // number of reads generated so far
 
 	// The fields below describe the most recently generated command. The next method overwrites them.
 	bytes []byte // the encoded log command or query
@@ -69,7 +68,6 @@ func (g *commands) next() {
 	}
 	g.read = g.reads > 0 && float(g.rng.Uint64()) < g.reads
 	if g.read {
-		g.readN++
 		g.inLog = g.readsInLog
 		g.bytes = appendRead(g.bytes[:0], g.key, g.inLog)
 		return

@@ -142,10 +142,7 @@ func (s *groupsChange) countGroups(ctx context.Context, answer *Answer) error {
 
 // changeAll applies the change to every group.
 func (s *groupsChange) changeAll(ctx context.Context) error {
-	order := make([]wire.GroupID, s.groups)
-	for i := range order {
-		order[i] = wire.GroupID(i + 1)
-	}
+	order := admin.Nodes{Groups: s.groups}.AllGroups()
 	if s.ch.Remove != 0 { // change group 1 last, because nodes use its members to decide who belongs to the cluster
 		order = append(order[1:], 1)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/system"
+	"github.com/paxbench/paxbench/internal/await"
 )
 
 // This file attaches a run to a cluster that is already running, and holds its users' data.
@@ -149,22 +150,17 @@ func (c *Control) Mark(q Question, out *bool) error {
 		if err != nil {
 			return false, fmt.Errorf("no target accepts a write: %w", err)
 		}
-		errs := make([]error, len(q.Cluster.Nodes))
-		var wait sync.WaitGroup
-		for i, node := range q.Cluster.Nodes {
-			wait.Go(func() {
-				_ = through(node, func(ctx context.Context, c system.Client) error { // a node that is down proves nothing
-					for begun := time.Now(); time.Since(begun) < statusLimit; time.Sleep(4 * pollPause) { // reads may be stale
-						if value, err := c.Get(ctx, key, false); value != nil || err != nil {
-							return err
-						}
+		return true, errors.Join(await.Each(q.Cluster.Nodes, func(_ int, node []string) (apart error) {
+			_ = through(node, func(ctx context.Context, c system.Client) error { // a node that is down proves nothing
+				for begun := time.Now(); time.Since(begun) < statusLimit; time.Sleep(4 * pollPause) { // reads may be stale
+					if value, err := c.Get(ctx, key, false); value != nil || err != nil {
+						return err
 					}
-					errs[i] = twoClusters(q.Cluster.Nodes[first][0], node[0])
-					return nil
-				})
+				}
+				apart = twoClusters(q.Cluster.Nodes[first][0], node[0])
+				return nil
 			})
-		}
-		wait.Wait()
-		return true, errors.Join(errs...)
+			return apart
+		})...)
 	})
 }

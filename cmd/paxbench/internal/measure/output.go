@@ -122,12 +122,16 @@ func (a *app) saveRecord(record any, o *outputConfig) {
 	if o.file == "" {
 		return
 	}
-	if err := writeTo(o.file, func(w io.Writer) error { return table.JSON(w, record) }); err != nil {
+	if err := a.writeTo(o.file, func(w io.Writer) error { return table.JSON(w, record) }); err != nil {
 		a.outputFailed(err)
 	}
 }
 
-func writeTo(file string, encode func(io.Writer) error) error {
+// writeTo writes what encode produces to file, or to standard output if file is empty.
+func (a *app) writeTo(file string, encode func(io.Writer) error) error {
+	if file == "" {
+		return encode(a.Out)
+	}
 	var b bytes.Buffer
 	if err := encode(&b); err != nil {
 		return err

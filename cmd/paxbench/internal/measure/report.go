@@ -13,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/input"
 	"github.com/paxbench/paxbench/bench/report"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/bench/systems"
 	"github.com/paxbench/paxbench/internal/bounded"
@@ -139,15 +140,12 @@ func (a *app) runReport(c *reportConfig, files []string) error {
 	if err := c.checkCount(len(records)); err != nil {
 		return err
 	}
-	if c.file == "" {
-		return a.writeRecords(a.Out, c, records)
-	}
-	return writeTo(c.file, func(w io.Writer) error { return a.writeRecords(w, c, records) })
+	return a.writeTo(c.file, func(w io.Writer) error { return c.write(w, records) })
 }
 
-// writeRecords writes either runs or experiments. The formats for benchstat and HdrHistogram can describe only runs,
+// write writes either runs or experiments. The formats for benchstat and HdrHistogram can describe only runs,
 // so they use the run embedded in an experiment's record.
-func (a *app) writeRecords(w io.Writer, c *reportConfig, records []*record) error {
+func (c *reportConfig) write(w io.Writer, records []*record) error {
 	var runs []report.Run
 	var experiments []report.Experiment
 	for _, r := range records {
@@ -170,19 +168,32 @@ func (a *app) writeRecords(w io.Writer, c *reportConfig, records []*record) erro
 	switch {
 	case c.format == "junit":
 		return report.ExperimentsJUnit(w, experiments, runs)
-	case experiments == nil:
-		return a.writeReport(w, c, runs)
-	case runs != nil:
+	case experiments != nil && runs != nil:
 		return cli.Usagef("report: the input mixes records of single runs with records of other commands; report the " +
 			"two kinds separately")
-	case c.format == "html":
+	case c.format == "html" && experiments != nil:
 		return report.ExperimentsHTML(w, experiments)
+	case c.format == "html":
+		return report.HTML(w, runs)
+	case c.format == "markdown" && experiments == nil:
+		return report.Markdown(w, runs)
+	case c.format == "hgrm":
+		return report.Hgrm(w, runs[0].Result, c.series)
+	case c.format == "hlog":
+		return report.Hlog(w, runs[0].Result)
 	}
-	for i, e := range experiments {
-		if i > 0 && c.format != "json" {
+	var pages []interface{ Page() *table.Page }
+	for _, e := range experiments {
+		pages = append(pages, e.Record)
+	}
+	for _, run := range runs {
+		pages = append(pages, run.Result)
+	}
+	for i, page := range pages {
+		if i > 0 && (c.format == "text" || c.format == "markdown") {
 			fmt.Fprintln(w)
 		}
-		if err := writePage(w, e.Record, c.format, c.noColor); err != nil {
+		if err := writePage(w, page, c.format, c.noColor); err != nil {
 			return err
 		}
 	}
@@ -208,26 +219,4 @@ func recordName(files []string, i int) string {
 		}
 	}
 	return name
-}
-
-func (a *app) writeReport(w io.Writer, c *reportConfig, runs []report.Run) error {
-	switch c.format {
-	case "html":
-		return report.HTML(w, runs)
-	case "markdown":
-		return report.Markdown(w, runs)
-	case "hgrm":
-		return report.Hgrm(w, runs[0].Result, c.series)
-	case "hlog":
-		return report.Hlog(w, runs[0].Result)
-	}
-	for i, run := range runs {
-		if i > 0 && c.format == "text" {
-			fmt.Fprintln(w)
-		}
-		if err := writePage(w, run.Result, c.format, c.noColor); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -109,10 +109,7 @@ func (a *app) runTrend(c *trendConfig, paths []string) error {
 		slices.SortStableFunc(runs, func(a, b compare.TrendRun) int { return a.Started.Compare(b.Started) })
 	}
 	t := compare.TrendOf(runs, c.threshold, c.force)
-	if c.file == "" {
-		return c.write(a.Out, t)
-	}
-	return writeTo(c.file, func(w io.Writer) error { return c.write(w, t) })
+	return a.writeTo(c.file, func(w io.Writer) error { return c.write(w, t) })
 }
 
 // recordFiles replaces each directory in paths with the *.json files directly inside it.
