@@ -84,7 +84,7 @@ func (p *Process) supervise(started chan<- error) {
 		// If this process is killed, the kernel kills only the child. A guard therefore leads the child's process group,
 		// except on a system without a shell.
 		if guard, err := startGuard("kill -9 0", nil, &syscall.SysProcAttr{Setpgid: true}); err == nil {
-			defer guard.Fire() // Dismiss would write to a dead shell, and an agent exits on SIGPIPE
+			defer guard.Fire() // Dismiss would write to a dead shell
 			p.group = guard.cmd.Process.Pid
 			p.cmd.SysProcAttr.Pgid = p.group
 		}

@@ -22,11 +22,15 @@ import (
 const AgentCommand = "agent"
 
 // Agent serves one host of a site over in and out. It returns when the connection closes or goes silent, when ctx
-// ends, or on SIGTERM, SIGHUP or SIGPIPE. Before that, it undoes its faults and ends its children. If it is killed,
+// ends, or on SIGTERM or SIGHUP. Before that, it undoes its faults and ends its children. If it is killed,
 // the kernel and its guards do the same. The shell that started it removes its files.
 func Agent(ctx context.Context, in io.Reader, out io.Writer) error {
-	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPIPE)
+	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
+	// A write to a killed node raises SIGPIPE too, so it must not end the agent. Children would inherit signal.Ignore.
+	broken := make(chan os.Signal, 1)
+	signal.Notify(broken, syscall.SIGPIPE)
+	defer signal.Stop(broken)
 	if _, err := fmt.Fprintf(out, "\n%s\n", greeting); err != nil {
 		return err
 	}

@@ -130,6 +130,11 @@ func checkHost(t *testing.T, h Host) {
 	if <-p.Exited(); p.Exit().Text != "exit status 3" || p.Signal(syscall.SIGTERM) != nil {
 		t.Errorf("exit: %+v", p.Exit())
 	}
+	deaf := startShell(h, "exec sleep 600 <&-", "")
+	_, _ = deaf.In().Write(make([]byte, size)) // the broken pipe must not end the host's agent
+	if check(deaf.Signal(syscall.SIGKILL)); run(h, "echo alive", "") != "alive" {
+		t.Error("the host does not answer after a broken pipe")
+	}
 	if _, err := h.Start(ctx, Command{Path: "no-such-program"}); err == nil || !strings.Contains(err.Error(), "PATH") {
 		t.Errorf("a missing program: %v", err)
 	}
