@@ -89,6 +89,9 @@ type Config struct {
 	AllowMemory bool
 	// NoProbe skips measuring the machine's limits before the run.
 	NoProbe bool
+	// QuietHosts makes a run invalid if one of Hosts or LoadHosts was busy, as it is if this machine was. Otherwise the
+	// run only gets a note.
+	QuietHosts bool
 	// History, if set, is the file in which to save the operation history. Load.HistoryKeys sets how many keys are
 	// recorded in full. If History is empty, the history is removed after it is checked, unless the run failed or
 	// violated safety.

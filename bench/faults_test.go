@@ -200,3 +200,19 @@ func TestRunRestarts(t *testing.T) {
 		}
 	}
 }
+
+// TestPatienceLimitsTheClient checks that this engine's client gives up after Load.Patience, as other systems' clients
+// do. With its default timeout it would outwait the pause, and no write would fail.
+func TestPatienceLimitsTheClient(t *testing.T) {
+	testlong.Only(t)
+	c := quick(t)
+	f, err := cluster.ParseFault("pause:leader@100ms+2s")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.Nodes, c.Faults = 1, []cluster.Fault{f}
+	c.Load.Rate, c.Load.Patience, c.Load.Duration = 100, 300*time.Millisecond, 3*time.Second
+	if r := mustRun(t, c); r.Throughput.Failed+r.Throughput.Unknown == 0 {
+		t.Errorf("no write timed out: %+v", r.Throughput)
+	}
+}

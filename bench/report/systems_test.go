@@ -42,6 +42,42 @@ func sampleSystems() *systems.Record {
 	return r
 }
 
+// TestOutageChartMarks checks that the chart marks exactly the outages with a disturbed round, in each form of label.
+func TestOutageChartMarks(t *testing.T) {
+	for _, disturbed := range []bool{false, true} {
+		r := sampleSystems()
+		for i := range r.Outages {
+			o := &r.Outages[i]
+			if o.System == "etcd" && o.Fault == "pause" && o.Round > 1 { // the median did not recover, but one round did
+				o.Outage = result.Never
+			}
+			if disturbed && o.Round == 2 && o.System != systems.Own {
+				o.Invalid = []string{"the machine was busy"}
+			}
+		}
+		for _, w := range systemsOutages(r).rows {
+			if marks := strings.Count(w.text, "*"); marks > 1 || (marks == 1) != (disturbed && w.label != systems.Own) {
+				t.Errorf("disturbed is %t, and %s has the label %q", disturbed, w.label, w.text)
+			}
+		}
+	}
+}
+
+// TestSkippedSyncsAreShown checks that a comparison with --fsync never warns in the report and in the picture.
+func TestSkippedSyncsAreShown(t *testing.T) {
+	for _, durable := range []bool{true, false} {
+		r := sampleSystems()
+		r.Plan.OwnClients, r.Plan.Store, r.Systems[systems.Own].Durable = true, "disk", durable
+		var page strings.Builder
+		if err := r.Page().Text(&page); err != nil || strings.Contains(page.String(), "does not sync every") == durable {
+			t.Errorf("durable is %t: %v\n%s", durable, err, &page)
+		}
+		if strings.Contains(SystemsPlots(r)[systemsHeadlinePlot], "not like for like") == durable {
+			t.Errorf("durable is %t, and the picture says otherwise", durable)
+		}
+	}
+}
+
 // TestSystemsArePublished checks that each comparison in a published set appears in BENCHMARKS.md, in the order of
 // the delays, and that the section is left out without one.
 func TestSystemsArePublished(t *testing.T) {

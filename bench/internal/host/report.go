@@ -52,14 +52,15 @@ var opUsage = define("usage", func(a *agent, _ none, _ *stream) (env.Span, error
 	return span, nil
 })
 
-// Measure starts to measure the hosts' CPU use, and returns the function that ends the measurement.
-func (s *Site) Measure(ctx context.Context) (end func()) {
+// Measure starts to measure the hosts' CPU use, and returns the function that ends the measurement. That
+// function returns the CPU use of each host other than this machine, by name.
+func (s *Site) Measure(ctx context.Context) (end func() map[string]env.Span) {
 	begun := make([]bool, len(s.hosts))
 	_ = each(s.hosts, func(i int, r *remote) error {
 		begun[i] = opUsage.do(ctx, r, none{}) == nil
 		return nil
 	})
-	return func() {
+	return func() map[string]env.Span {
 		// An interrupted run still reports what it measured. A lost host reports no CPU use.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 		defer cancel()
@@ -71,7 +72,11 @@ func (s *Site) Measure(ctx context.Context) (end func()) {
 			return err
 		})
 		cores := func(i int, used time.Duration) float64 { return float64(used) / float64(max(spans[i].Length, 1)) }
+		remote := map[string]env.Span{}
 		for i, r := range s.hosts {
+			if r.self == nil {
+				remote[r.name] = spans[i]
+			}
 			own := cores(i, spans[i].Own)
 			for j, other := range s.hosts {
 				if other.parent == r {
@@ -83,6 +88,7 @@ func (s *Site) Measure(ctx context.Context) (end func()) {
 				h.Info.StealNanos, h.Info.ThrottledNanos = int64(spans[i].Stolen), int64(spans[i].Throttled)
 			})
 		}
+		return remote
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -163,18 +164,31 @@ func (s *Site) login(ctx context.Context, r *remote) error {
 	return nil
 }
 
-func (s *Site) startSSH(r *remote) (shell, error) {
-	args := s.plan.SSH
+// sshSwitches matches the leading options of an argument of ssh that take no value.
+var sshSwitches = regexp.MustCompile(`^-[46AaCfGgKkMNnqsTtVvXxYy]+`)
+
+// sshArgs returns the command that starts a shell on a host. The run has a connection of its own. A shared one would
+// end the user's other sessions with the run, or the run with them, and port forwardings belong to those sessions.
+func sshArgs(command []string, host string) []string {
+	args, seen := slices.Clone(command), false
 	if len(args) == 0 {
 		args = []string{"ssh"}
 	}
-	// The run has a connection of its own. A shared one would end the user's other sessions with the run, or the run
-	// with them, and the user's port forwardings belong to those sessions.
-	if filepath.Base(args[0]) == "ssh" { // the first value of an option wins, but a wrapper may not take options here
-		args = slices.Insert(slices.Clone(args), 1, "-o", "ControlMaster=no")
+	for i, arg := range args {
+		if seen = seen || filepath.Base(arg) == "ssh"; seen { // no option overrides -M, so it becomes the harmless -T
+			args[i] = sshSwitches.ReplaceAllStringFunc(arg, strings.NewReplacer("M", "T").Replace)
+		}
 	}
-	cmd := exec.Command(args[0], slices.Concat(args[1:], []string{"-T", "-o", "BatchMode=yes", "-o", "ControlMaster=no",
-		"-o", "ControlPath=none", "-o", "ClearAllForwardings=yes", r.name, "sh"})...)
+	if filepath.Base(args[0]) == "ssh" { // the first value of an option wins, but a wrapper may not take options here
+		args = slices.Insert(args, 1, "-o", "ControlMaster=no")
+	}
+	return append(args, "-T", "-o", "BatchMode=yes", "-o", "ControlMaster=no", "-o", "ControlPath=none",
+		"-o", "ClearAllForwardings=yes", host, "sh")
+}
+
+func (s *Site) startSSH(r *remote) (shell, error) {
+	args := sshArgs(s.plan.SSH, r.name)
+	cmd := exec.Command(args[0], args[1:]...)
 	r.messages = &messages{to: os.Stderr}
 	cmd.Stderr = r.messages
 	cmd.WaitDelay = 100 * time.Millisecond // the ssh for a jump host may keep standard error open

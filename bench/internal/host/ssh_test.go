@@ -51,7 +51,9 @@ func TestSSH(t *testing.T) {
 	})
 	end := s.Measure(ctx)
 	run(s.Nodes[0].Host, "head -c 50000000 /dev/zero | sha256sum", "")
-	end()
+	if spans := end(); len(spans) != 4 || spans["h1"].Own == 0 {
+		t.Errorf("CPU use: %+v", spans)
+	}
 	for i, h := range s.Report() {
 		node := i < 3
 		if h.Info.Host != h.Name || h.Load == node || (h.FsyncP50 > 0) != node || h.RTTP50 == 0 ||
@@ -121,6 +123,20 @@ func TestSSHRefuses(t *testing.T) {
 		t.Errorf("files remain: %s", left)
 	}
 	awaitClean(t, labHosts...)
+}
+
+// TestNeverMaster asks ssh what it makes of the arguments. A master would end the sessions that share its socket.
+func TestNeverMaster(t *testing.T) {
+	if _, err := exec.LookPath("ssh"); err != nil {
+		t.Skip(err)
+	}
+	for _, command := range []string{"ssh -M", "ssh -MM", "ssh -CMq", "env ssh -M", "ssh -o ControlMaster=yes"} {
+		args := sshArgs(strings.Fields(command+" -G -F /dev/null -S/My/socket"), "127.0.0.1") // -G only prints
+		out, err := exec.Command(args[0], args[1:]...).Output()
+		if !strings.Contains(string(out), "controlmaster false") || !strings.Contains(string(out), "controlpath /My/socket") {
+			t.Errorf("%q makes a master, or loses the socket: %v", args, err)
+		}
+	}
 }
 
 // TestControlMaster checks that a site neither ends the user's other session to a host nor ends with it, although the

@@ -15,8 +15,9 @@ import (
 
 // window holds what was observed beside the load during the measurement window.
 type window struct {
-	start     time.Time // the end of warm-up
-	span      env.Span  // this machine's CPU usage
+	start     time.Time           // the end of warm-up
+	span      env.Span            // this machine's CPU usage
+	hosts     map[string]env.Span // the other hosts' CPU usage
 	generator time.Duration
 	cost      result.Cost
 	injected  []fault.Injected
@@ -42,7 +43,7 @@ func (r *Session) drive(ctx context.Context) (err error) {
 	var (
 		wait     sync.WaitGroup
 		usage    env.Usage
-		measured = func() {}
+		measured = func() map[string]env.Span { return nil }
 		watched  func(context.Context, uint64) result.Cost // nil if the window was not reached
 		injector *fault.Injector
 		faultErr error
@@ -76,7 +77,7 @@ func (r *Session) drive(ctx context.Context) (err error) {
 	wait.Go(func() { after = env.ReadUsage() })
 	over()
 	wait.Wait()
-	measured()
+	w.hosts = measured()
 	if watched != nil {
 		w.span, w.generator = after.Since(usage), env.ProcessCPU()-w.generator
 		w.cost = watched(ctx, counted(r.loaded))

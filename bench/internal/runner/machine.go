@@ -2,6 +2,8 @@ package runner
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/env"
@@ -41,29 +43,41 @@ func (r *Session) assessCPU(out *result.Result) {
 			Note(out, "on %s, other processes used %.0f%% of the CPU time", h.Name, 100*others)
 		}
 	}
+	if c := r.config; c.QuietHosts && len(c.Hosts)+len(c.LoadHosts) > 0 {
+		for _, name := range slices.Sorted(maps.Keys(r.window.hosts)) {
+			assessSpan(out, "host "+name+": ", r.window.hosts[name])
+		}
+	}
 	if len(r.config.LoadHosts) > 0 {
 		return // nothing was measured on this machine
 	}
-	s := &r.window.span
-	if share := s.Share(s.Stolen); share > stolenInvalid {
-		out.Validity.Busy = true
-		out.Validity.Add(reason.CPUStolen.New("the hypervisor gave %.0f%% of the CPU time to other guests "+
-			"during the run; repeat it on a quieter machine", 100*share))
-	} else if share > stolenNote {
-		Note(out, "the hypervisor gave %.1f%% of the CPU time to other guests during the run; these pauses add to the latencies and delay the generator", 100*share)
-	}
-	others, idle := s.Share(r.others()), s.Share(s.Idle)
-	switch {
-	case others > othersInvalid && idle < idleEnough:
-		out.Validity.Busy = true
-		out.Validity.Add(reason.MachineBusy.New("the machine was busy: other processes used %.0f%% of the CPU time, "+
-			"and %.0f%% was idle; stop them, or repeat the run when they are done", 100*others, 100*idle))
-	case others > othersNote:
-		Note(out, "other processes used %.0f%% of the CPU time during the run; %.0f%% was idle", 100*others, 100*idle)
-	}
+	s := r.window.span
+	s.Others = r.others()
+	assessSpan(out, "", s)
 	if quota := r.env.CPUQuota; quota > 0 && quota < float64(s.Cores) {
 		Note(out, "a CPU quota allows the benchmark %.3g of %d cores; it throttled processes for %s, summed over the cores",
 			quota, s.Cores, s.Throttled.Round(time.Millisecond))
+	}
+}
+
+// assessSpan assesses the CPU usage of one machine. Its messages start with where.
+func assessSpan(out *result.Result, where string, s env.Span) {
+	if share := s.Share(s.Stolen); share > stolenInvalid {
+		out.Validity.Busy = true
+		out.Validity.Add(reason.CPUStolen.New("%sthe hypervisor gave %.0f%% of the CPU time to other guests "+
+			"during the run; repeat it on a quieter machine", where, 100*share))
+	} else if share > stolenNote {
+		Note(out, "%sthe hypervisor gave %.1f%% of the CPU time to other guests during the run; these pauses add to "+
+			"the latencies and delay the generator", where, 100*share)
+	}
+	switch others, idle := s.Share(s.Others), s.Share(s.Idle); {
+	case others > othersInvalid && idle < idleEnough:
+		out.Validity.Busy = true
+		out.Validity.Add(reason.MachineBusy.New("%sthe machine was busy: other processes used %.0f%% of the CPU time, "+
+			"and %.0f%% was idle; stop them, or repeat the run when they are done", where, 100*others, 100*idle))
+	case others > othersNote:
+		Note(out, "%sother processes used %.0f%% of the CPU time during the run; %.0f%% was idle", where, 100*others,
+			100*idle)
 	}
 }
 

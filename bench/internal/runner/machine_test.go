@@ -16,6 +16,12 @@ import (
 func TestAssessMachine(t *testing.T) {
 	t.Parallel()
 	share := func(percent int) time.Duration { return 4 * time.Second * time.Duration(percent) / 100 }
+	busyHost := func(quiet bool) func(*Session) {
+		return func(r *Session) {
+			r.config.Hosts, r.config.QuietHosts = []string{"a", "b"}, quiet
+			r.window.hosts = map[string]env.Span{"a": {}, "b": {Length: 2 * time.Second, Cores: 2, Others: share(45)}}
+		}
+	}
 	for name, c := range map[string]struct {
 		change        func(r *Session)
 		invalid, note string
@@ -27,6 +33,8 @@ func TestAssessMachine(t *testing.T) {
 		"remote nodes do not count": {func(r *Session) {
 			r.config.Running, r.window.span.Others, r.window.cost.CPU = true, share(70), float64(share(69))
 		}, "", ""},
+		"a busy host":                 {busyHost(true), "host b: the machine was busy: other processes used 45%", ""},
+		"a busy host, tolerated":      {busyHost(false), "", ""},
 		"stolen":                      {func(r *Session) { r.window.span.Stolen = share(11) }, "the hypervisor gave 11%", ""},
 		"some stolen":                 {func(r *Session) { r.window.span.Stolen = share(5) }, "", "the hypervisor gave 5.0%"},
 		"quota":                       {func(r *Session) { r.env.CPUQuota, r.window.span.Throttled = 1.5, 300*time.Millisecond }, "", "1.5 of 2 cores; it throttled processes for 300ms"},

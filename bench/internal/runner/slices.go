@@ -61,12 +61,12 @@ func (r *Session) AssessedSlice(ctx context.Context, l load.Config, limits load.
 	if err := r.Connect(ctx); err != nil {
 		return nil, err
 	}
-	usage := env.ReadUsage()
+	usage, measured := env.ReadUsage(), r.site.Measure(ctx)
 	loaded, cost, err := r.Slice(ctx, l)
 	if err != nil {
 		return nil, err
 	}
-	r.window.span, r.window.cost = env.ReadUsage().Since(usage), cost
+	r.window.span, r.window.hosts, r.window.cost = env.ReadUsage().Since(usage), measured(), cost
 	out := result.New(loaded, limits)
 	out.Validity.Add(out.Contradictions()...)
 	r.assessCPU(out)

@@ -67,6 +67,7 @@ type Config struct {
 	Syncs       bool // the nodes sync their writes, so their data must be on a disk
 	AllowMemory bool
 	NoProbe     bool
+	QuietHosts  bool
 
 	Stop     <-chan struct{}
 	Enough   <-chan struct{}

@@ -204,8 +204,11 @@ func TestKnownOutage(t *testing.T) {
 	if share := float64(o.Failed) / float64(o.Ended); share < 0.2 || share > 0.36 || !o.StillFailing {
 		t.Errorf("a third of the writes failed until the repair, but the record has %+v", o)
 	}
+	if r.Plan.RequestTimeout != time.Second || !slices.Contains(run.System.Settings, "request timeout: 1s") {
+		t.Errorf("the plan's timeout is %s, and the client has %q", r.Plan.RequestTimeout, run.System.Settings)
+	}
 	var page strings.Builder
-	if err := r.Page().Text(&page); err != nil || !strings.Contains(page.String(), "% failed, in 1 of 1 rounds until") {
+	if err := r.Page().Text(&page); err != nil || !strings.Contains(page.String(), "% failed in the first 5 s, and some") {
 		t.Errorf("%v\n%s", err, &page)
 	}
 	failover, err := (&experiment.Failover{Fault: "kill:leader", Kills: 1, Down: down, Gap: down}).Run(t.Context(),

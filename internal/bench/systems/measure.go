@@ -245,14 +245,14 @@ func (m *measurement) outages(ctx context.Context) {
 	})
 }
 
-// outage performs one run with one fault. The run ends as soon as the system has recovered.
+// outage performs one run with one fault. The run ends early if the system has recovered.
 func (m *measurement) outage(ctx context.Context, o *Outage) error {
 	c, err := m.outageConfig(m.lab.Config, o.System, o.Fault, o.Round)
 	if err != nil {
 		return err
 	}
 	enough := make(chan struct{})
-	c.Enough, c.Progress = enough, whenRecovered(o.Fault, m.Rate, sync.OnceFunc(func() { close(enough) }))
+	c.Enough, c.Progress = enough, m.whenRecovered(o.Fault, sync.OnceFunc(func() { close(enough) }))
 	// The first run also probes the hosts.
 	c.NoProbe = len(c.Hosts) == 0 || o.Round > 1 || o.System != m.Systems[0] || o.Fault != m.AllFaults()[0]
 	run, err := m.lab.Bench(ctx, c)
@@ -278,10 +278,8 @@ func (m *measurement) outage(ctx context.Context, o *Outage) error {
 			run.Validity.Reason(result.BySetup), "the run ended first"))
 	}
 	f := &run.Faults[0]
-	if o.Outage = outageOf(run); f.FaultCost != nil {
-		expired := run.Throughput.Expired // these writes timed out in the backlog that the fault caused
-		o.Ended, o.Failed, o.StillFailing = f.EndedDuring+expired, f.FailedDuring+expired, stillFailing(run)
-	}
+	o.Outage, o.StillFailing = outageOf(run), stillFailing(run)
+	o.Ended, o.Failed = m.failures(run)
 	switch stalled := f.RateBefore == 0; {
 	case o.Outage == result.Never && run.Partial:
 		return errors.New("the run ended before the outage did")
@@ -293,10 +291,32 @@ func (m *measurement) outage(ctx context.Context, o *Outage) error {
 	return nil
 }
 
+// failures counts the operations that ended within Window of the run's fault, and those among them that failed.
+func (p *Plan) failures(run *result.Result) (ended, failed uint64) {
+	var backlog float64 // operations that were pending when the window began
+	var length int64
+	for _, v := range run.Intervals {
+		pending := float64(v.Outstanding) + float64(v.Waiting)
+		if v.Start+v.Length <= run.Faults[0].At {
+			backlog = pending
+			continue
+		}
+		ended, failed, length = ended+v.Ops+v.Failed+v.Unknown, failed+v.Failed+v.Unknown, length+v.Length
+		if length+v.Length/2 >= int64(p.Window) {
+			// No interval counts the operations that timed out before they were sent, so they are the remainder.
+			due := backlog + p.Rate*time.Duration(length).Seconds()
+			expired := min(uint64(max(due-pending-float64(ended), 0)), run.Throughput.Expired)
+			return ended + expired, failed + expired
+		}
+	}
+	return 0, 0
+}
+
 // whenRecovered returns a Progress callback that calls stop once all writes have succeeded for recoveredFor after the
-// fault. Writes that fail or hang keep the run going, so that the record shows how long they do. A system can outlive
-// the start of a stalled disk or a power loss, so those must have interrupted the writes first.
-func whenRecovered(fault string, rate float64, stop func()) func(load.Interval) {
+// fault, and Window is over. Writes that fail or hang keep the run going, so that the record shows how long they do. A
+// system can outlive the start of a stalled disk or a power loss, so those must have interrupted the writes first.
+func (p *Plan) whenRecovered(fault string, stop func()) func(load.Interval) {
+	earliest := int64(faultAt + p.Window + afterRepair) // the fault strikes a little late
 	var working, silent time.Duration
 	interrupted := fault != stallDisk && fault != powerLoss
 	return func(i load.Interval) {
@@ -305,10 +325,10 @@ func whenRecovered(fault string, rate float64, stop func()) func(load.Interval) 
 		case i.Ops == 0:
 			working, silent = 0, silent+length
 			interrupted = interrupted || silent >= longSilence
-		case i.Failed+i.Unknown > 0 || float64(i.Outstanding)+float64(i.Waiting) > max(rate/2, 1):
+		case i.Failed+i.Unknown > 0 || float64(i.Outstanding)+float64(i.Waiting) > max(p.Rate/2, 1):
 			working, silent = 0, 0
 		default:
-			if working, silent = working+length, 0; working >= recoveredFor && interrupted {
+			if working, silent = working+length, 0; working >= recoveredFor && interrupted && i.Start+i.Length >= earliest {
 				stop()
 			}
 		}

@@ -52,8 +52,8 @@ func (r *Record) FormatOutage(system, fault string) string {
 		c.Unrecovered, c.Runs)
 }
 
-// FormatFailed returns the share of the operations that failed during a fault, over all rounds. It returns "" if that
-// is unknown, or if safety was violated.
+// FormatFailed returns the share of the operations that failed within Plan.Window of a fault, over all rounds. It
+// returns "" if that is unknown, or if safety was violated.
 func (r *Record) FormatFailed(system, fault string) string {
 	var ended, failed uint64
 	runs, still := 0, 0
@@ -64,15 +64,13 @@ func (r *Record) FormatFailed(system, fault string) string {
 			}
 		}
 	}
-	if ended == 0 || r.Outage(system, fault).Violated > 0 {
+	if ended == 0 || r.Plan.Window == 0 || r.Outage(system, fault).Violated > 0 {
 		return ""
 	}
-	text := result.Percent(float64(failed)/float64(ended)) + " failed"
-	if failed > 0 && r.Plan.Rate > 0 { // the share depends on how long the fault lasted
-		text = fmt.Sprintf("of %.0f s of writes, %s", float64(ended)/float64(runs)/r.Plan.Rate, text)
-	}
+	text := fmt.Sprintf("%s failed in the first %g s", result.Percent(float64(failed)/float64(ended)),
+		r.Plan.Window.Seconds())
 	if still > 0 {
-		text += fmt.Sprintf(", in %d of %d rounds until the repair", still, runs)
+		text += fmt.Sprintf(", and some until the repair in %d of %d rounds", still, runs)
 	}
 	return text
 }
@@ -140,7 +138,7 @@ func (r *Record) FormatLong(system string) (texts []string) {
 
 // outageTable returns a row for each system under each fault.
 func (r *Record) outageTable() table.Table {
-	t := table.Table{Head: []string{"fault", "system", "outage", "during the fault", "safety"},
+	t := table.Table{Head: []string{"fault", "system", "outage", "writes", "safety"},
 		Left: map[int]bool{1: true, 2: true, 3: true, 4: true}}
 	for _, fault := range r.Plan.AllFaults() {
 		for _, system := range r.Plan.Systems {
@@ -206,6 +204,10 @@ func (r *Record) Method() []table.Line {
 		if !p.OwnClients {
 			rule = "the release that recorded this ignored silences under 200 ms after the first write, and failed writes"
 		}
+		if p.Window > 0 {
+			rule += fmt.Sprintf("; failed writes are counted in the first %s after the fault, which every run waits for",
+				p.Window)
+		}
 		if p.RequestTimeout > 0 {
 			rule += fmt.Sprintf("; every client gives up on a write after %s, unless its settings say otherwise",
 				p.RequestTimeout)
@@ -218,8 +220,8 @@ func (r *Record) Method() []table.Line {
 		figures = fmt.Sprintf("medians of up to %d interleaved rounds, with their intervals at %s confidence or more",
 			max(p.Rounds, p.OutageRounds), experiment.FormatConfidence(r.confidence()))
 	}
-	if figures += "; * marks a figure with a disturbed or invalid round"; r.Config.Extra["hosts"] != "" {
-		figures += "; other load on the hosts is not marked"
+	if figures += "; * marks a figure with a disturbed or invalid round"; r.Config.Extra["hosts"] != "" && p.Window == 0 {
+		figures += "; the release that recorded this did not mark busy hosts"
 	}
 	say("figures", "%s", figures)
 	if facts := run.Facts(); r.Env.Cores > 0 {

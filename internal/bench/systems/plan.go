@@ -83,6 +83,9 @@ type Plan struct {
 	// RequestTimeout is how long every system's client waits for a write in these runs. It is 0 in old records, in
 	// which this engine's client waited longer than the others.
 	RequestTimeout time.Duration `json:"request_timeout_ns,omitempty"`
+	// Window is the time from the fault in which every system's failed writes are counted. It is 0 in old records.
+	// Run sets it and RequestTimeout.
+	Window time.Duration `json:"window_ns,omitempty"`
 
 	// ElectionTimeout, if set, adds the outage of a paused leader with this timeout in all systems.
 	ElectionTimeout time.Duration `json:"election_timeout_ns,omitempty"`
@@ -98,6 +101,7 @@ const (
 	powerOff     = time.Second     // how long the nodes stay off after a power loss
 	afterRepair  = time.Second     // how long the load continues after a fault that lasted for all of Plan.Down
 	recoveredFor = 2 * time.Second // how long all writes must succeed before the run ends early
+	windowMax    = 5 * time.Second // limits Plan.Window, which even a system that recovers at once has to wait out
 )
 
 // powerLossKeys is the number of keys in a run with a power loss. With few keys, later writes would hide the lost ones.
@@ -115,7 +119,7 @@ func (p *Plan) config(c bench.Config, system string, round int) bench.Config {
 	}
 	c.Load.API = load.APICall
 	c.Load.Seed += uint64(round - 1)
-	c.Fill, c.NoProbe = bench.FillAlways, true
+	c.Fill, c.NoProbe, c.QuietHosts = bench.FillAlways, true, true
 	return c
 }
 
@@ -271,6 +275,7 @@ func (p *Plan) check(ctx context.Context, base bench.Config) error {
 
 // Run implements experiment.Plan. A run that fails is recorded, and the others continue.
 func (p *Plan) Run(ctx context.Context, l *experiment.Lab) (experiment.Record, error) {
+	p.RequestTimeout, p.Window = time.Second, min(p.Down, windowMax)
 	stopping, release := bench.UntilStopped(ctx, l.Config.Stop)
 	defer release()
 	if err := p.check(stopping, l.Config); stopping.Err() != nil {

@@ -108,9 +108,9 @@ type Outage struct {
 	Invalid []string      `json:"invalid,omitempty"`
 	Codes   []reason.Code `json:"codes,omitempty"` // the codes of Invalid; empty in old records
 
-	// Ended counts the operations that ended during the fault, and Failed those among them that failed or have an
-	// unknown outcome. StillFailing is true if failures went on until the repair, after the outage had ended. Old
-	// records have none of these.
+	// Ended counts the operations that ended within Plan.Window of the fault, and Failed those among them that failed
+	// or have an unknown outcome. Both are 0 if the run did not cover that time. StillFailing is true if failures went
+	// on until the repair, after the outage had ended. Old records have none of these.
 	Ended        uint64 `json:"ended,omitempty"`
 	Failed       uint64 `json:"failed"`
 	StillFailing bool   `json:"still_failing,omitempty"`

@@ -57,7 +57,7 @@ func TestWhenRecovered(t *testing.T) {
 		{stallDisk, "++++++++", false}, {stallDisk, "+-++++", false}, {stallDisk, "+--++++", true},
 	} {
 		stopped := false
-		progress := whenRecovered(c.fault, 200, func() { stopped = true })
+		progress := (&Plan{Rate: 200}).whenRecovered(c.fault, func() { stopped = true })
 		progress(load.Interval{Length: int64(faultAt), Ops: 1})
 		for i, w := range c.writes {
 			progress(load.Interval{Start: int64(faultAt) + int64(i)*500*ms, Length: 500 * ms,
@@ -66,6 +66,64 @@ func TestWhenRecovered(t *testing.T) {
 		}
 		if stopped != c.want {
 			t.Errorf("%s, %s: stopped is %t", c.fault, c.writes, stopped)
+		}
+	}
+}
+
+// TestSameWindow measures made-up systems whose writes fail for different times. Each run must last until the window is
+// over, however early the system recovers, and nothing after the window may count.
+func TestSameWindow(t *testing.T) {
+	failFor := map[string]int64{"quick": 500 * ms, "slow": 2000 * ms, "dropping": 2000 * ms, "stuck": 9000 * ms}
+	p := &Plan{Systems: []string{"quick", "slow", "dropping", "stuck"}, Rounds: 1, Faults: []string{"kill"}, Rate: 100,
+		Down: 20 * time.Second, Window: windowMax, Parallel: 1}
+	lab := experiment.NewLab(bench.DefaultConfig(), t.Logf)
+	lab.Bench = func(_ context.Context, c bench.Config) (*result.Result, error) {
+		const at = 1300 * ms // later than planned
+		r := &result.Result{Faults: []result.Fault{{Kind: "kill", At: at, Healed: result.Never, Outage: failFor[c.System],
+			OutageAt: at, RateBefore: 100}}}
+		for start := int64(0); start < int64(c.Load.Duration); start += 100 * ms {
+			v := result.Interval{Start: start, Length: 100 * ms}
+			switch {
+			case start < at || start >= at+failFor[c.System]:
+				v.Ops = 10
+			case c.System == "dropping":
+				r.Throughput.Expired += 10
+			default:
+				v.Unknown = 10
+			}
+			r.Intervals = append(r.Intervals, v)
+			c.Progress(load.Interval{Start: v.Start, Length: v.Length, Ops: v.Ops, Unknown: v.Unknown})
+			select {
+			case <-c.Enough:
+				return r, nil
+			default:
+			}
+		}
+		return nil, errors.New("the run did not end early")
+	}
+	m := &measurement{Plan: p, lab: lab, stopping: t.Context(), record: &Record{Plan: *p}}
+	m.outages(t.Context())
+	for i, want := range []string{"10%", "40%", "40%", "100%"} {
+		o := m.record.Outages[i]
+		if got := m.record.FormatFailed(o.System, "kill"); o.Ended != 500 || got != want+" failed in the first 5 s" {
+			t.Errorf("got %q, want %s: %+v", got, want, o)
+		}
+	}
+}
+
+// TestSameConditions checks that every system's client gives up on a write after the same time in each outage run, and
+// that every run is marked if a host is busy.
+func TestSameConditions(t *testing.T) {
+	p := &Plan{Faults: Faults, ElectionTimeout: time.Second, Down: time.Second, RequestTimeout: 700 * time.Millisecond}
+	for _, system := range []string{Own, "etcd", "nats", jvm} {
+		all, err := p.configs(bench.DefaultConfig(), system)
+		if err != nil || len(all) < len(Faults) {
+			t.Fatal(system, len(all), err)
+		}
+		for _, c := range all {
+			if c.Load.Patience != p.RequestTimeout || !c.QuietHosts {
+				t.Errorf("%s, %v: timeout %s, quiet hosts %t", system, c.Faults, c.Load.Patience, c.QuietHosts)
+			}
 		}
 	}
 }

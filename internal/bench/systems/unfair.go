@@ -45,9 +45,6 @@ func (r *Record) Unfair() []table.Part {
 		{ours, outages && p.RequestTimeout > 0, "Its client resends a write safely until the request timeout, so a " +
 			"short failover only delays the write. A write to another system is sent once, so up to a second's worth " +
 			"more of them fail in an equally long outage."},
-		{ours, outages && p.OwnClients && p.RequestTimeout == 0, "Its client resends a write safely for 10 s, so a failover only delays it. A " +
-			"write to another system is sent once, and counts as failed after 1 s, so the shares of failed writes are " +
-			"not comparable with its own."},
 		{ours, has("nats") && r.Systems["nats"] != nil && r.Systems["nats"].Durable,
 			"NATS syncs every write, for equal durability. That is not its own default."},
 		{ours, has(jvm), "A JVM may keep getting faster after the warm-up, and it is still cold in an outage run."},

@@ -133,7 +133,6 @@ Exit codes: 0 ok, 1 a run failed, 5 safety violated, 6 a run is invalid for anot
 	a.ConfigFlags(cmd, func() (err error) {
 		deriveSettings(fs, &c.Config)
 		c.seed()
-		p.RequestTimeout = time.Second
 		if !slices.Contains(parts, "latency") {
 			p.Outstanding = nil
 		}
