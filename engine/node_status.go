@@ -126,6 +126,12 @@ func (l timedLog) Append(recs []wire.Record) (wire.LSN, error) {
 	return lsn, err
 }
 
+func (l timedLog) Trim(g wire.GroupID, below wire.Slot) error {
+	l.since.Store(nanotime())
+	defer l.since.Store(0)
+	return l.Log.Trim(g, below)
+}
+
 func (l timedLog) Sync() (wire.LSN, error) {
 	l.since.CompareAndSwap(0, nanotime()) // the sync of a trim follows no Append
 	defer l.since.Store(0)

@@ -21,7 +21,7 @@ import (
 )
 
 // Work is the disk work produced by one iteration of a group's loop. Work is processed in the order of the Put calls,
-// except that reads, and trims without records, may be delayed.
+// except that reads may be delayed.
 type Work struct {
 	Records   []wire.Record
 	Last      wire.LSN // the owner's sequence number for the last record, or 0 without records
@@ -32,7 +32,7 @@ type Work struct {
 	Gated       []Message
 	LossReports uint64
 
-	Trim           wire.Slot // if not 0, trim the group's records up to this slot; without Records, the only work
+	Trim           wire.Slot // if not 0, trim the group's records up to this slot
 	RecoveryReason string    // if not empty, mark the log as needing recovery for this reason
 	Recovered      bool      // the group has finished recovering
 	Read           *Read     // if not nil, the work consists of this read only
@@ -116,6 +116,7 @@ type Syncer struct {
 	done  chan struct{}
 
 	failed  bool  // a round has failed, so no other may follow
+	trimmed bool  // the round has trimmed the log
 	written int   // number of recs written before the disk filled up
 	began   int64 // Host.Now at the start of the round's write
 }
@@ -253,7 +254,7 @@ func (s *Syncer) finish() error {
 		s.host.Synced(now - s.began)
 	}
 	for i, w := range s.items {
-		if w == nil || w.Read != nil || w.Trim > 0 && len(w.Records) == 0 {
+		if w == nil || w.Read != nil {
 			continue
 		}
 		s.send(w)
@@ -263,11 +264,10 @@ func (s *Syncer) finish() error {
 			w.Last = 0
 		}
 		if w.Trim > 0 {
-			// This trim waits for space as its records did, because one of them already says that the segments are obsolete.
-			if err := s.retryWhileFull(func() error { return s.trim(w) }); err != nil {
-				return err
+			if err := s.trim(w); err != nil {
+				return fmt.Errorf("engine: trim the log: %w", err)
 			}
-			w.Trim = 0
+			w.Trim, s.trimmed = 0, true
 		}
 		if err := s.mark(w); err != nil {
 			return err
@@ -275,31 +275,37 @@ func (s *Syncer) finish() error {
 		w.release()
 		s.items[i] = nil
 	}
-	return s.delayable()
+	// Without this sync, the next round would extend the trim records' commit group. That takes two writes, and a process
+	// that is killed between them leaves a torn tail, from which not every member can recover. A sync for each trim would
+	// hold up votes when many groups trim together.
+	if s.trimmed {
+		s.trimmed = false
+		if _, err := s.log.Sync(); err != nil {
+			return fmt.Errorf("engine: sync the log: %w", err)
+		}
+	}
+	s.read()
+	return nil
 }
 
-// delayable performs the round's first read or trim and requeues the others, so that a vote never waits for more than one
-// of them. No other work is left in the round at this point.
-func (s *Syncer) delayable() (err error) {
+// read performs the round's first read and requeues the others, so that a vote never waits for more than one read. Only
+// reads are left in the round at this point.
+func (s *Syncer) read() {
 	first := true
 	for i, w := range s.items {
 		switch {
 		case w == nil:
 		case first:
 			first = false
-			if r := w.Read; r != nil {
-				r.Records, r.Err = s.log.Reread(w.group, r.First, r.Last)
-				r.Done(r)
-			} else if err = s.trim(w); errors.As(err, new(*wal.FullError)) {
-				err = nil // the next trim covers this one
-			}
+			r := w.Read
+			r.Records, r.Err = s.log.Reread(w.group, r.First, r.Last)
+			r.Done(r)
 			w.release()
 		default:
 			s.Put(w)
 		}
 		s.items[i] = nil
 	}
-	return err
 }
 
 // send sends the gated messages of w. It rechecks LossReports before each one, because sending a message can open a
@@ -333,16 +339,15 @@ func (s *Syncer) mark(w *Work) error {
 	return nil
 }
 
-// trim frees the log up to w.Trim.
+// trim frees the log up to w.Trim. If the disk is full, the trim is skipped, and the next one covers it. A trim that comes
+// with records waits for space as they did, because one of them already says that the segments are obsolete.
 func (s *Syncer) trim(w *Work) error {
-	err := s.log.Trim(w.group, w.Trim+1)
-	if err == nil {
-		// Without a sync, the next records would extend the trim record's commit group. That takes two writes, and a
-		// process that is killed between them leaves a torn tail, from which not every member can recover.
-		_, err = s.log.Sync()
+	trim := func() error { return s.log.Trim(w.group, w.Trim+1) }
+	if len(w.Records) > 0 {
+		return s.retryWhileFull(trim)
 	}
-	if err != nil {
-		return fmt.Errorf("engine: trim the log: %w", err)
+	if err := trim(); !errors.As(err, new(*wal.FullError)) {
+		return err
 	}
 	return nil
 }

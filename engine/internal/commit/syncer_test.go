@@ -340,8 +340,8 @@ func (l fullTrims) Trim(g wire.GroupID, below wire.Slot) error {
 func TestTrimOnAFullDisk(t *testing.T) {
 	testcluster.CheckReleased(t)
 	for records, want := range [][]string{
-		{},
-		{"append 1/1", "sync", "wait: engine: trim the log: write failed temporarily: no room", "trim 1/6", "sync"},
+		{"sync"},
+		{"append 1/1", "sync", "wait: write failed temporarily: no room", "trim 1/6", "sync"},
 	} {
 		j, left := newJournal(), 1
 		close(j.hold)
@@ -360,8 +360,8 @@ func TestTrimOnAFullDisk(t *testing.T) {
 	}
 }
 
-// TestVotesWaitForOneTrim checks that many groups that trim together do not hold up votes, as each trim costs a sync.
-func TestVotesWaitForOneTrim(t *testing.T) {
+// TestTrimsShareASync checks that groups that trim together cost one sync, which follows the round's votes.
+func TestTrimsShareASync(t *testing.T) {
 	testcluster.CheckReleased(t)
 	j := newJournal()
 	close(j.hold)
@@ -373,11 +373,9 @@ func TestVotesWaitForOneTrim(t *testing.T) {
 		w.Trim = 5
 		s.Put(w)
 	}
-	for _, trim := range []string{"trim 1/6", "trim 2/6"} {
-		s.Put(newGroup(3).work(1, 1, "vote"))
-		if err := errors.Join(steps.Write(), steps.Sync()); err != nil {
-			t.Fatal(err)
-		}
-		checkLines(t, j, "append 3/1", "sync", "send vote", trim, "sync")
+	s.Put(newGroup(3).work(1, 1, "vote"))
+	if err := errors.Join(steps.Write(), steps.Sync()); err != nil {
+		t.Fatal(err)
 	}
+	checkLines(t, j, "append 3/1", "sync", "trim 1/6", "trim 2/6", "send vote", "sync")
 }
