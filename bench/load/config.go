@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"time"
@@ -151,31 +152,24 @@ const (
 
 // withDefaults returns c with its zero fields set to their defaults.
 func (c Config) withDefaults() Config {
-	setDefault(&c.Clients, 4)
-	setDefault(&c.Inflight, 1024)
+	c.Clients = cmp.Or(c.Clients, 4)
+	c.Inflight = cmp.Or(c.Inflight, 1024)
 	if c.Duration == 0 && c.Ops == 0 {
 		c.Duration = 10 * time.Second
 	}
-	setDefault(&c.Keys, 100_000)
-	setDefault(&c.BlockCommands, 4096)
+	c.Keys = cmp.Or(c.Keys, 100_000)
+	c.BlockCommands = cmp.Or(c.BlockCommands, 4096)
 	if c.Blocks == 0 {
 		c.Blocks = 4
 		if c.Rate > 0 {
 			c.Blocks = 64
 		}
 	}
-	setDefault(&c.Interval, max(100*time.Millisecond, (c.Duration/600).Round(100*time.Millisecond)))
-	setDefault(&c.Drain, 10*time.Second)
-	setDefault(&c.BacklogMax, uint64(max(30*c.Rate, 10_000)))
+	c.Interval = cmp.Or(c.Interval, max(100*time.Millisecond, (c.Duration/600).Round(100*time.Millisecond)))
+	c.Drain = cmp.Or(c.Drain, 10*time.Second)
+	c.BacklogMax = cmp.Or(c.BacklogMax, uint64(max(30*c.Rate, 10_000)))
 	c.Values.Seed = c.Seed
 	return c
-}
-
-func setDefault[T comparable](p *T, v T) {
-	var zero T
-	if *p == zero {
-		*p = v
-	}
 }
 
 // Validate returns an error that lists every invalid setting, each with its flag name and a remedy. Run calls it.

@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,11 +22,11 @@ func Dial(ctx context.Context, cc client.Config, c Config) ([]Target, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
-	setDefault(&cc.BlockBytes, wire.BlockBytesMax)
-	setDefault(&cc.BlockCommands, c.BlockCommands)
-	setDefault(&cc.QueriesMax, queriesMax)
+	cc.BlockBytes = cmp.Or(cc.BlockBytes, wire.BlockBytesMax)
+	cc.BlockCommands = cmp.Or(cc.BlockCommands, c.BlockCommands)
+	cc.QueriesMax = cmp.Or(cc.QueriesMax, queriesMax)
 	// Each block holds at least one command, so a queue of Inflight blocks is always large enough.
-	setDefault(&cc.QueueBlocks, min(max(c.Inflight, 64), 1<<20))
+	cc.QueueBlocks = cmp.Or(cc.QueueBlocks, min(max(c.Inflight, 64), 1<<20))
 	targets := make([]Target, c.Clients)
 	slots := make(chan struct{}, dialsMax)
 	errs := await.Each(targets, func(i int, _ Target) error {

@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"testing"
@@ -16,7 +17,7 @@ import (
 func virtualGroups(t *testing.T, c Config, groups []*fakeCluster) (out *Result) {
 	t.Helper()
 	c.SM, c.Groups, c.timers, c.Workers = groups[0].sm, len(groups), true, 2
-	setDefault(&c.Interval, time.Second)
+	c.Interval = cmp.Or(c.Interval, time.Second)
 	c = c.withDefaults()
 	var targets []Target
 	for range c.Clients {

@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -37,11 +38,11 @@ type Limits struct {
 }
 
 func (l Limits) withDefaults() Limits {
-	setDefault(&l.OwnLag, time.Millisecond)
-	setDefault(&l.OwnLagShare, 1.0/3)
-	setDefault(&l.Samples, 1000)
-	setDefault(&l.Little, 0.4)
-	setDefault(&l.Drift, 0.2)
+	l.OwnLag = cmp.Or(l.OwnLag, time.Millisecond)
+	l.OwnLagShare = cmp.Or(l.OwnLagShare, 1.0/3)
+	l.Samples = cmp.Or(l.Samples, 1000)
+	l.Little = cmp.Or(l.Little, 0.4)
+	l.Drift = cmp.Or(l.Drift, 0.2)
 	return l
 }
 

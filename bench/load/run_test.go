@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"testing"
@@ -26,7 +27,7 @@ func virtual(t *testing.T, sm SM, latency time.Duration, c Config, prepare func(
 func runVirtual(t *testing.T, ctx context.Context, c Config, cluster *fakeCluster) *Result {
 	t.Helper()
 	c.SM, c.timers, c.Workers = cluster.sm, true, 2
-	setDefault(&c.Interval, time.Second) // closing an interval costs real time, especially with -race
+	c.Interval = cmp.Or(c.Interval, time.Second) // closing an interval costs real time, especially with -race
 	c = c.withDefaults()
 	r, err := Run(ctx, c, cluster.targets(c.Clients))
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"github.com/paxbench/paxbench/bench/env"
+	"github.com/paxbench/paxbench/internal/await"
 )
 
 // Plan describes the hosts that a run needs.
@@ -210,13 +211,7 @@ func (s *Site) nodeHosts() []*remote {
 
 // each calls fn for all hosts at once, and returns the error of the first in the list that failed.
 func each(hosts []*remote, fn func(int, *remote) error) error {
-	errs := make([]error, len(hosts))
-	var wg sync.WaitGroup
-	for i, r := range hosts {
-		wg.Go(func() { errs[i] = fn(i, r) })
-	}
-	wg.Wait()
-	return cmp.Or(errs...)
+	return cmp.Or(await.Each(hosts, fn)...)
 }
 
 func (s *Site) lose(err error) {

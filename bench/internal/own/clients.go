@@ -30,7 +30,7 @@ func (c *clients) Run(ctx context.Context, l load.Config) (*load.Result, error) 
 	return load.Run(ctx, l, c.targets[:min(l.Targets(), len(c.targets))]) // a slice may use fewer clients
 }
 
-func (c *clients) Close() error { return closeTargets(c.targets) }
+func (c *clients) Close() error { return load.Close(c.targets) }
 
 // traffic counts the clients' resends and busy rejections.
 type traffic struct{ Resent, Busy uint64 }

@@ -59,7 +59,7 @@ func fill(ctx context.Context, nodes admin.Nodes, of *load.Config, existing map[
 		return filled{}, err
 	}
 	ledger, err := load.Fill(ctx, l, targets, func(key uint32) bool { return existing[key] > 0 })
-	if err = errors.Join(err, closeTargets(targets)); err != nil {
+	if err = errors.Join(err, load.Close(targets)); err != nil {
 		return filled{}, fmt.Errorf("bench: filling the store (--fill never skips this): %w", err)
 	}
 	return filled{full: true, keys: ledger.Acked, ledger: ledger}, nil

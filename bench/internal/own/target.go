@@ -12,7 +12,6 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/internal/admin"
-	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/openfiles"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -76,7 +75,7 @@ func dial(ctx context.Context, nodes admin.Nodes, c load.Config) ([]load.Target,
 	}
 	wait.Wait()
 	if err := cmp.Or(errs...); err != nil { // report only the first error; the others are usually the same
-		return nil, errors.Join(err, closeTargets(targets))
+		return nil, errors.Join(err, load.Close(targets))
 	}
 	return targets, nil
 }
@@ -93,13 +92,4 @@ func dialClient(ctx context.Context, c client.Config) (*client.Client, error) {
 			return cl, err
 		}
 	}
-}
-
-func closeTargets(targets []load.Target) error {
-	return cmp.Or(await.Each(targets, func(_ int, t load.Target) error {
-		if t == nil {
-			return nil
-		}
-		return t.Close()
-	})...)
 }

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/paxbench/paxbench/bench"
@@ -17,6 +16,7 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/setting"
 )
 
@@ -250,23 +250,19 @@ func (p *Plan) First(base bench.Config) (first bench.Config, err error) {
 
 // check returns an error if a system, a host or a privilege is missing. It reports the first problem of each system.
 func (p *Plan) check(ctx context.Context, base bench.Config) error {
-	errs := make([]error, len(p.Systems))
-	var wg sync.WaitGroup
-	for i, system := range p.Systems {
-		wg.Go(func() {
-			all, err := p.configs(base, system)
-			for k := 0; k < len(all) && err == nil; k++ {
-				// One run shows that the system is installed. The privileges are the same for all systems.
-				if k == 0 || i == 0 {
-					err = all[k].Check(ctx)
-				}
+	errs := await.Each(p.Systems, func(i int, system string) error {
+		all, err := p.configs(base, system)
+		for k := 0; k < len(all) && err == nil; k++ {
+			// One run shows that the system is installed. The privileges are the same for all systems.
+			if k == 0 || i == 0 {
+				err = all[k].Check(ctx)
 			}
-			if err != nil {
-				errs[i] = fmt.Errorf("system %s: %w", system, err)
-			}
-		})
-	}
-	wg.Wait()
+		}
+		if err != nil {
+			return fmt.Errorf("system %s: %w", system, err)
+		}
+		return nil
+	})
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("%w\nnothing was measured; --systems and --faults choose what to compare", err)
 	}
