@@ -316,7 +316,7 @@ func (p *Plan) failures(run *result.Result) (ended, failed uint64) {
 // fault, and Window is over. Writes that fail or hang keep the run going, so that the record shows how long they do. A
 // system can outlive the start of a stalled disk or a power loss, so those must have interrupted the writes first.
 func (p *Plan) whenRecovered(fault string, stop func()) func(load.Interval) {
-	earliest := int64(faultAt + p.Window + afterRepair) // the fault strikes a little late
+	earliest := int64(faultAt + p.Window + time.Second) // the fault strikes a little late
 	var working, silent time.Duration
 	interrupted := fault != stallDisk && fault != powerLoss
 	return func(i load.Interval) {

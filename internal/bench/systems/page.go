@@ -56,11 +56,14 @@ func (r *Record) FormatOutage(system, fault string) string {
 // returns "" if that is unknown, or if safety was violated.
 func (r *Record) FormatFailed(system, fault string) string {
 	var ended, failed uint64
-	runs, still := 0, 0
+	runs, still, counted := 0, 0, 0
 	for _, o := range r.Outages {
 		if o.System == system && o.Fault == fault && o.Error == "" {
 			if ended, failed, runs = ended+o.Ended, failed+o.Failed, runs+1; o.StillFailing {
 				still++
+			}
+			if o.Ended > 0 { // a run can end before the window does, if its fault struck late
+				counted++
 			}
 		}
 	}
@@ -69,6 +72,9 @@ func (r *Record) FormatFailed(system, fault string) string {
 	}
 	text := fmt.Sprintf("%s failed in the first %g s", result.Percent(float64(failed)/float64(ended)),
 		r.Plan.Window.Seconds())
+	if counted < runs {
+		text += fmt.Sprintf(" of %d of %d rounds", counted, runs)
+	}
 	if still > 0 {
 		text += fmt.Sprintf(", and some until the repair in %d of %d rounds", still, runs)
 	}
@@ -205,8 +211,8 @@ func (r *Record) Method() []table.Line {
 			rule = "the release that recorded this ignored silences under 200 ms after the first write, and failed writes"
 		}
 		if p.Window > 0 {
-			rule += fmt.Sprintf("; failed writes are counted in the first %s after the fault, which every run waits for",
-				p.Window)
+			rule += fmt.Sprintf("; failed writes are counted in the first %s after the fault, and no fault is repaired "+
+				"before that; only paxbench's client resends a write, which lowers its share", p.Window)
 		}
 		if p.RequestTimeout > 0 {
 			rule += fmt.Sprintf("; every client gives up on a write after %s, unless its settings say otherwise",

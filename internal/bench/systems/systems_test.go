@@ -109,6 +109,12 @@ func TestSameWindow(t *testing.T) {
 			t.Errorf("got %q, want %s: %+v", got, want, o)
 		}
 	}
+	short := m.record.Outages[0]
+	short.Ended, short.Failed = 0, 0 // the run ended before the window did
+	m.record.Outages = append(m.record.Outages, short)
+	if got := m.record.FormatFailed("quick", "kill"); got != "10% failed in the first 5 s of 1 of 2 rounds" {
+		t.Errorf("with a round that has no share: %q", got)
+	}
 }
 
 // TestSameConditions checks that every system's client gives up on a write after the same time in each outage run, and

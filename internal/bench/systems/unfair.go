@@ -43,8 +43,8 @@ func (r *Record) Unfair() []table.Part {
 		{ours, len(p.Faults) > 0, "Its default election timeout is short, and it starts an election as soon as the " +
 			"leader's connections close. A machine that dies closes none. The others' defaults suit slower networks."},
 		{ours, outages && p.RequestTimeout > 0, "Its client resends a write safely until the request timeout, so a " +
-			"short failover only delays the write. A write to another system is sent once, so up to a second's worth " +
-			"more of them fail in an equally long outage."},
+			"short failover only delays the write. A write to another system is sent once, so more of them fail in " +
+			"an equally long outage."},
 		{ours, has("nats") && r.Systems["nats"] != nil && r.Systems["nats"].Durable,
 			"NATS syncs every write, for equal durability. That is not its own default."},
 		{ours, has(jvm), "A JVM may keep getting faster after the warm-up, and it is still cold in an outage run."},
