@@ -133,7 +133,6 @@ func (l timedLog) Trim(g wire.GroupID, below wire.Slot) error {
 }
 
 func (l timedLog) Sync() (wire.LSN, error) {
-	l.since.CompareAndSwap(0, nanotime()) // the sync of a trim follows no Append
 	defer l.since.Store(0)
 	return l.Log.Sync()
 }

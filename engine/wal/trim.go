@@ -8,9 +8,9 @@ import (
 // Trim tells the log that a durable snapshot covers Paxos group g's slots below the given one. Segments that no group
 // needs any more are then obsolete. They are kept for reuse or removed, oldest first.
 //
-// Trim appends a trim record, which normally becomes durable with the next Sync. If the record makes a segment
-// obsolete, Trim syncs the record first, whatever the fsync policy. The header written with the record names the oldest
-// segment still needed, which lets replay tell a removed segment from a lost one.
+// Trim appends a trim record and calls Sync. If the record makes a segment obsolete, Trim makes the record durable
+// first, whatever the fsync policy. The header written with the record names the oldest segment still needed, which
+// lets replay tell a removed segment from a lost one.
 //
 // After a *FullError, no trim record was written and no segment was freed. The log remembers the requested slot, so the
 // group's next Trim also does the work of the failed one.
@@ -34,7 +34,13 @@ func (l *Log) Trim(g wire.GroupID, below wire.Slot) error {
 	defer rec.Frame.Release()
 	defer l.noteHolders()
 	n, err := l.writeMark(s, rec)
-	if err != nil || n == 0 {
+	if err != nil {
+		return err
+	}
+	if n == 0 {
+		// Without a sync, the next record would extend this record's commit group. That takes two writes, and a process
+		// that is killed between them leaves a torn tail, from which not every member can recover.
+		_, err := l.Sync()
 		return err
 	}
 	freed := append([]segment(nil), l.sealed[:n]...)

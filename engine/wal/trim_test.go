@@ -354,3 +354,25 @@ func TestTrimAfterRestart(t *testing.T) {
 		t.Errorf("oldest segment is %d, %v", l.oldest, err)
 	}
 }
+
+// TestTrimEndsItsCommitGroup checks that no write after a trim extends the trim record's commit group. Extending
+// takes two writes, so a kill between them would tear the log's tail although no power was lost.
+func TestTrimEndsItsCommitGroup(t *testing.T) {
+	l := bootstrapped(t, memConfig(vfs.NewMem()))
+	defer l.Close()
+	slot := fill(t, l, 1, 1, 2)
+	before := l.stats.groups.Load()
+	for g := range wire.GroupID(3) {
+		if err := l.Trim(g+1, 2); err != nil { // frees no segment
+			t.Fatal(err)
+		}
+	}
+	recs := []wire.Record{acceptRecord(1, slot, wire.NewBallot(1, 2), 10)}
+	defer releaseAll(recs)
+	if _, err := l.Append(recs); err != nil {
+		t.Fatal(err)
+	}
+	if got := l.stats.groups.Load() - before; got != 4 {
+		t.Errorf("three trims and an append wrote %d commit groups, want 4", got)
+	}
+}

@@ -116,7 +116,6 @@ type Syncer struct {
 	done  chan struct{}
 
 	failed  bool  // a round has failed, so no other may follow
-	trimmed bool  // the round has trimmed the log
 	written int   // number of recs written before the disk filled up
 	began   int64 // Host.Now at the start of the round's write
 }
@@ -267,22 +266,13 @@ func (s *Syncer) finish() error {
 			if err := s.trim(w); err != nil {
 				return fmt.Errorf("engine: trim the log: %w", err)
 			}
-			w.Trim, s.trimmed = 0, true
+			w.Trim = 0
 		}
 		if err := s.mark(w); err != nil {
 			return err
 		}
 		w.release()
 		s.items[i] = nil
-	}
-	// Without this sync, the next round would extend the trim records' commit group. That takes two writes, and a process
-	// that is killed between them leaves a torn tail, from which not every member can recover. A sync for each trim would
-	// hold up votes when many groups trim together.
-	if s.trimmed {
-		s.trimmed = false
-		if _, err := s.log.Sync(); err != nil {
-			return fmt.Errorf("engine: sync the log: %w", err)
-		}
 	}
 	s.read()
 	return nil

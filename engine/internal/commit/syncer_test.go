@@ -168,10 +168,10 @@ func TestGroupCommit(t *testing.T) {
 	if len(a.notified) > 0 {
 		t.Fatal("durable before the sync")
 	}
-	close(j.hold)
+	j.hold <- struct{}{}
+	j.hold <- struct{}{}
 	s.Close()
-	checkLines(t, j, "sync", "send a", "append 2/7", "append 1/2", "sync", "send b", "send c", "send d", "trim 2/6",
-		"sync")
+	checkLines(t, j, "sync", "send a", "append 2/7", "append 1/2", "sync", "send b", "send c", "send d", "trim 2/6")
 	if a.durable != 2 || b.durable != 1 || a.backlog != 0 || b.backlog != 0 {
 		t.Errorf("durable %d and %d, backlog %d and %d", a.durable, b.durable, a.backlog, b.backlog)
 	}
@@ -340,8 +340,8 @@ func (l fullTrims) Trim(g wire.GroupID, below wire.Slot) error {
 func TestTrimOnAFullDisk(t *testing.T) {
 	testcluster.CheckReleased(t)
 	for records, want := range [][]string{
-		{"sync"},
-		{"append 1/1", "sync", "wait: write failed temporarily: no room", "trim 1/6", "sync"},
+		{},
+		{"append 1/1", "sync", "wait: write failed temporarily: no room", "trim 1/6"},
 	} {
 		j, left := newJournal(), 1
 		close(j.hold)
@@ -358,24 +358,4 @@ func TestTrimOnAFullDisk(t *testing.T) {
 		checkLines(t, j, want...)
 		steps.Close()
 	}
-}
-
-// TestTrimsShareASync checks that groups that trim together cost one sync, which follows the round's votes.
-func TestTrimsShareASync(t *testing.T) {
-	testcluster.CheckReleased(t)
-	j := newJournal()
-	close(j.hold)
-	s := New(j, j)
-	steps := s.Steps()
-	defer steps.Close()
-	for g := range wire.GroupID(2) {
-		w := newGroup(g+1).work(0, 0, "")
-		w.Trim = 5
-		s.Put(w)
-	}
-	s.Put(newGroup(3).work(1, 1, "vote"))
-	if err := errors.Join(steps.Write(), steps.Sync()); err != nil {
-		t.Fatal(err)
-	}
-	checkLines(t, j, "append 3/1", "sync", "trim 1/6", "trim 2/6", "send vote", "sync")
 }
