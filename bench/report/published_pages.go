@@ -117,9 +117,10 @@ func (p *Published) method(tables []publishedTable) string {
 	text := fmt.Sprintf("- Each table comes from one experiment, whose configurations took turns for at least %d "+
 		"rounds, unless a row says \"one run\". "+
 		"Outside the comparison of whole systems, a run measured a new cluster for a few seconds at most.\n"+
-		"- A figure is the median of the rounds, followed by its interval at %s confidence or more. A ratio compares "+
-		"runs of the same round, so it can differ from the ratio of two medians. "+
-		"\"Within noise\" means that its interval includes 1.\n"+
+		"- A figure is the median of the rounds, followed by its interval at %s confidence or more. With five rounds, "+
+		"the interval reaches from the lowest to the highest.\n"+
+		"- A ratio compares runs of the same round. Outside the comparison of libraries, it is the Hodges-Lehmann estimate "+
+		"of the rounds' ratios, on a logarithmic scale. \"Within noise\" means that its interval includes 1.\n"+
 		"- `*` marks a figure that a busy machine or a late load generator disturbed in at least one round.\n"+
 		"- All nodes and the load generator shared one machine: %s.\n", fewest, experiment.FormatConfidence(level),
 		anyOf(machines))
@@ -162,8 +163,11 @@ func (p *Published) headline() string {
 		return "\n" + notRecorded
 	}
 	text, note := intervalText.ReplaceAllString(t.Markdown(), ""), ""
+	if strings.Contains(text, "one run") {
+		note = " The long run was not repeated."
+	}
 	if strings.Contains(text, "*") {
-		note = " `*` marks a figure with a disturbed or invalid round."
+		note += " `*` marks a figure with a disturbed or invalid round."
 	}
 	return fmt.Sprintf("\n%s%s\nThese are medians of several rounds, measured on %s.%s\n\n", picture, text,
 		anyOf(machines), note)
@@ -306,6 +310,7 @@ func (p *Published) writePeers(b *strings.Builder, where string) {
 		"The baseline of each row is the other engine against which the median ratio is lowest. "+
 		"A sample lasts %s, the state machine does almost nothing, and we wrote the transport for etcd's raft. "+
 		"paxbench packs concurrent single commands into one log entry, whereas the others log an entry for each. "+
+		"Each engine has its own `GOMAXPROCS`, which the record gives. This table does not mark disturbed rounds. "+
 		"[bench/peers](bench/peers/README.md) describes the method and where it favors either side. %s\n\n%s\n",
 		strings.Join(engines, ", "), r.Config.Rounds, experiment.FormatConfidence(pairsConfidence(r.Config.Rounds)),
 		r.Config.Length, recordedBy("make peers", where, r.File, r.Env), t.Markdown())

@@ -46,8 +46,7 @@ var mainTables = []publishedTable{
 			"with 1,024 writes in flight each, sent in blocks. The state is in memory unless a row says otherwise.",
 		columns: loadColumns, ratio: opsColumn},
 	{name: "rates", title: "How long does a write take?", first: "Rate",
-		text: "The same store is written at a fixed rate. Latency is measured from the time a write was due. Above " +
-			"saturation, writes queue up and the latency grows with the length of the run, so those rounds are invalid. " +
+		text: "The same store is written at a fixed rate. Latency is measured from the time a write was due. " +
 			"At full load, the clients wait for replies instead, which limits the queue.",
 		columns: loadColumns, ratio: p50Column, baselineLast: "saturation (full load)", plot: ratesPlot},
 	{name: "reads", title: "How fast are reads?", first: "Reads",

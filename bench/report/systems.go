@@ -274,7 +274,7 @@ func (r publishedSystems) table(brief bool) table.Table {
 			add(words+": p99", func(s string) string { _, _, c := r.Latency(s, l); return c.Format(experiment.FigureP99) })
 		}
 	}
-	for i := 0; i < len(systems.LongColumns) && r.Plan.Long > 0 && !brief; i++ {
+	for i := 0; i < len(systems.LongColumns) && r.Plan.Long > 0 && (i == 0 || !brief); i++ {
 		add(fmt.Sprintf("%d callers, one run of %g s: %s", systems.Callers, r.Plan.Long.Seconds(), systems.LongColumns[i]),
 			func(s string) string { return r.FormatLong(s)[i] })
 	}

@@ -52,8 +52,8 @@ func (r *Record) FormatOutage(system, fault string) string {
 		c.Unrecovered, c.Runs)
 }
 
-// FormatFailed returns the share of the operations that failed within Plan.Window of a fault, over all rounds. It
-// returns "" if that is unknown, or if safety was violated.
+// FormatFailed returns the share of the operations that failed within Plan.Window of a fault. It pools the rounds
+// that lasted that long. It returns "" if that is unknown, or if safety was violated.
 func (r *Record) FormatFailed(system, fault string) string {
 	var ended, failed uint64
 	runs, still, counted := 0, 0, 0
@@ -73,7 +73,7 @@ func (r *Record) FormatFailed(system, fault string) string {
 	text := fmt.Sprintf("%s failed in the first %g s", result.Percent(float64(failed)/float64(ended)),
 		r.Plan.Window.Seconds())
 	if counted < runs {
-		text += fmt.Sprintf(" of %d of %d rounds", counted, runs)
+		text += fmt.Sprintf(" (counted in %d of %d rounds)", counted, runs)
 	}
 	if still > 0 {
 		text += fmt.Sprintf(", and some until the repair in %d of %d rounds", still, runs)
@@ -203,23 +203,25 @@ func (r *Record) Method() []table.Line {
 		if p.Parallel > 1 {
 			together = fmt.Sprintf("%d clusters at a time, which disturb each other", p.Parallel)
 		}
-		rule := fmt.Sprintf("the fault lasts until all writes have succeeded for %s, or %s at most", recoveredFor, p.Down)
-		if slices.Contains(p.Faults, stallDisk) {
-			rule += fmt.Sprintf(", and a stalled disk that long unless it stops the writes for %s", longSilence)
-		}
+		say("outage", "the longest time without an acknowledged write, at %s writes/s after %s of warm-up; %s; "+
+			"election timeouts are as in the settings, unless a row states them", result.Count(p.Rate), outageWarmup, together)
+		rule := fmt.Sprintf("a fault lasts until all writes have succeeded for %s, or %s at most", recoveredFor, p.Down)
 		if !p.OwnClients {
 			rule = "the release that recorded this ignored silences under 200 ms after the first write, and failed writes"
 		}
+		say("faults", "%s", rule)
+		if p.OwnClients && slices.Contains(p.Faults, stallDisk) {
+			say("stall", "the leader's file system is frozen, which some systems survive without an election; it stays "+
+				"frozen for %s unless the writes stop for %s", p.Down, longSilence)
+		}
 		if p.Window > 0 {
-			rule += fmt.Sprintf("; failed writes are counted in the first %s after the fault, and no fault is repaired "+
-				"before that; only paxbench's client resends a write, which lowers its share", p.Window)
+			say("failed", "the share of the writes of all rounds that failed in the first %s after the fault, which lasts "+
+				"at least that long; only paxbench's client resends a write, which lowers its share", p.Window)
 		}
 		if p.RequestTimeout > 0 {
-			rule += fmt.Sprintf("; every client gives up on a write after %s, unless its settings say otherwise",
+			say("timeout", "in outage runs, every client gives up on a write after %s, unless its settings say otherwise",
 				p.RequestTimeout)
 		}
-		say("outage", "the longest time without an acknowledged write, at %s writes/s after %s of warm-up; %s; %s",
-			result.Count(p.Rate), outageWarmup, together, rule)
 	}
 	figures := "single samples, without intervals"
 	if r.confidence() > 0 {

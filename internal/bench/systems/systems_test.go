@@ -112,7 +112,7 @@ func TestSameWindow(t *testing.T) {
 	short := m.record.Outages[0]
 	short.Ended, short.Failed = 0, 0 // the run ended before the window did
 	m.record.Outages = append(m.record.Outages, short)
-	if got := m.record.FormatFailed("quick", "kill"); got != "10% failed in the first 5 s of 1 of 2 rounds" {
+	if got := m.record.FormatFailed("quick", "kill"); got != "10% failed in the first 5 s (counted in 1 of 2 rounds)" {
 		t.Errorf("with a round that has no share: %q", got)
 	}
 }

@@ -25,12 +25,12 @@ func (r *Record) Unfair() []table.Part {
 		text  string
 	}{
 		{ours, shared, "The nodes share their cores with the load, which hurts the systems that need more CPU time."},
-		{ours, true, "paxbench's authors chose the load and tuned it for that; the others run with the settings shown. It also " +
-			"does less: etcd keeps a multi-version B+tree, NATS a stream, and ZooKeeper a tree with sessions and ACLs."},
+		{ours, true, "paxbench's authors chose the load and tuned paxbench for it; the others run with the settings shown. " +
+			"It also does less: etcd keeps a multi-version B+tree, NATS a stream, and ZooKeeper a tree with sessions and ACLs."},
 		{ours, p.Store != "disk", "Its store is a map in memory, while etcd's and NATS's are on disk."},
 		{ours, r.skipsSyncs(), "It does not sync every write, whereas the others do unless their settings say otherwise."},
-		{ours, p.Store == "disk", "Its store commits only every few seconds and relies on the log in between, while " +
-			"etcd's commits every 100 ms. With few keys, its store therefore writes little."},
+		{ours, p.Store == "disk", "Its store commits as rarely as every 10 s and relies on the log in between, while " +
+			"etcd's commits every 100 ms. A short sample may contain no commit, and with few keys a commit writes little."},
 		{ours, p.has(Reads) && (has("nats") || has(jvm)), "NATS and ZooKeeper use their strongest reads, which are slower " +
 			"than their defaults."},
 		{ours, !p.OwnClients, "Its client packs concurrent calls into one request and talks to the leader. The other " +
