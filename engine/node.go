@@ -26,6 +26,7 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -332,9 +333,10 @@ func (n *Node) down() bool {
 	}
 }
 
-// within returns a context that is cancelled after the given duration or when the node stops.
+// within returns a context that ends after the given duration or when the node stops. Each step of a connection's
+// handshake restarts the duration.
 func (n *Node) within(limit time.Duration) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	ctx, cancel := await.WithIdleTimeout(context.Background(), limit)
 	go func() {
 		select {
 		case <-n.stopping:

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -28,6 +29,14 @@ type ClientHandler interface {
 	Closed(err error)
 }
 
+// SlowFrameHandler is a ClientHandler that wants to know that a slow connection is still delivering data.
+type SlowFrameHandler interface {
+	ClientHandler
+	// Arriving is called on the reader goroutine when more bytes of a frame have arrived, at most every 20 ms, and not
+	// for a frame that takes less than that. The frame has not been checked yet.
+	Arriving(h wire.Header)
+}
+
 // ClientConn is either end of a connection between a client and a node. It carries frames in both directions and
 // batches them into few writes. It runs a reader goroutine, and a writer goroutine while there is something to write. It
 // is safe for concurrent use.
@@ -39,8 +48,11 @@ type ClientConn struct {
 	limit   int  // maximum size of an incoming frame
 	server  bool // this is the node's end
 	role    certs.Role
-	count   *counters
-	report  func(Reject, string, error) // counts and logs a rejection; nil at the client's end
+
+	frameTimeout time.Duration // in.timeout after the first frame
+
+	count  *counters
+	report func(Reject, string, error) // counts and logs a rejection; nil at the client's end
 
 	queue    *batching.Mailbox[*wire.Buffer]
 	total    *atomic.Int64 // queued bytes; shared by all client connections of a node
@@ -132,6 +144,9 @@ func (c *ClientConn) fail(err error) {
 // and then the callback in its last argument.
 func (c *ClientConn) start(serve func(*ClientConn) ClientHandler, gone func()) {
 	c.handler = serve(c)
+	if h, ok := c.handler.(SlowFrameHandler); ok {
+		c.in.arriving = h.Arriving
+	}
 	go func() {
 		c.fail(c.read())
 		c.framesMu.Lock() // wait for a write in progress, which fails on the closed connection
@@ -182,7 +197,7 @@ func (c *ClientConn) read() error {
 			return err
 		}
 		if c.in.strict {
-			c.in.strict, c.in.deadline = false, 0
+			c.in.strict, c.in.deadline, c.in.timeout = false, 0, c.frameTimeout
 			c.raw.SetReadDeadline(time.Time{})
 		}
 		if first {
@@ -331,7 +346,7 @@ func newClientConn(raw net.Conn, cluster wire.ClusterID, itemsMax, bytesMax int,
 		queue:   batching.NewMailbox[*wire.Buffer](itemsMax, bytesMax),
 		done:    make(chan struct{}),
 	}
-	c.writer = c.write
+	c.writer, c.frameTimeout = c.write, frameTimeout
 	return c
 }
 
@@ -345,7 +360,7 @@ func (t *TCP) newServerConn(raw net.Conn, role certs.Role) *ClientConn {
 	c.server, c.limit, c.role = true, clientFrameMax, role
 	c.count, c.report = &t.count, t.reject
 	c.total, c.totalMax = &t.clientsQueued, int64(t.c.ClientsQueueBytesMax)
-	c.in.strict, c.in.socket = true, socketOf(raw)
+	c.in.strict, c.in.socket, c.in.timeout = true, socketOf(raw), t.c.FirstFrameTimeout
 	raw.SetReadDeadline(time.Now().Add(t.c.FirstFrameTimeout))
 	return c
 }
@@ -359,7 +374,9 @@ type ClientConfig struct {
 	QueueBytesMax int
 	// DialTimeout limits the connection attempt, in addition to the context. The default is 1 s.
 	DialTimeout time.Duration
-	// FrameTimeout limits the time from a frame's header to its last byte. The default is 30 s.
+	// HandshakeTimeout limits the TLS handshake that follows. The default is DialTimeout.
+	HandshakeTimeout time.Duration
+	// FrameTimeout is how long a frame that has begun may take to arrive, or each 16 KiB of it. The default is 30 s.
 	FrameTimeout time.Duration
 	// WriteTimeout is how long a write may go without progress. The default is 10 s.
 	WriteTimeout time.Duration
@@ -413,7 +430,7 @@ func (cfg ClientConfig) dial(ctx context.Context, addr string, names lookup,
 	}
 	raw, err := dialClient(ctx, addr, &d, cfg.Dialer)
 	if err == nil && cfg.TLS != nil {
-		raw, err = clientTLS(ctx, raw, cfg.TLS, d.DialTimeout)
+		raw, err = clientTLS(ctx, raw, cfg.TLS, cmp.Or(cfg.HandshakeTimeout, d.DialTimeout))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("transport: %w", err)

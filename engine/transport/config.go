@@ -81,19 +81,20 @@ type Config struct {
 	// raises the soft RLIMIT_NOFILE to the hard limit.
 	FilesKept int
 
-	// DialTimeout limits one attempt to connect to a peer, including the handshake. Name resolution has a separate
-	// limit of 30 s. The default is 1 s.
+	// DialTimeout limits each round trip of an attempt to connect to a peer. It doubles after an attempt that timed out,
+	// up to four times its value. Name resolution has a separate limit of 30 s. The default is 1 s.
 	DialTimeout time.Duration
 	// RetryMin and RetryMax bound the backoff between connection attempts, which doubles from RetryMin to RetryMax,
 	// with jitter. The defaults are 1 ms and 200 ms.
 	RetryMin time.Duration
 	RetryMax time.Duration
-	// FirstBytesTimeout is how long a new connection may take to identify itself as a peer or a client. The default is
-	// 3 s.
+	// FirstBytesTimeout is how long a new connection may take for each step in identifying itself as a peer or a
+	// client. It grows while hundreds of connections do so at once. The default is 3 s.
 	FirstBytesTimeout time.Duration
-	// FirstFrameTimeout is how long a client may take to send its first complete frame. The default is 10 s.
+	// FirstFrameTimeout is how long a client may take to send its first frame, or each 16 KiB of it. The default is
+	// 10 s.
 	FirstFrameTimeout time.Duration
-	// FrameTimeout limits the time from a frame's header to its last byte. The default is 30 s.
+	// FrameTimeout is how long a frame that has begun may take to arrive, or each 16 KiB of it. The default is 30 s.
 	FrameTimeout time.Duration
 	// WriteTimeout is how long a write may go without progress. The default is 10 s.
 	WriteTimeout time.Duration
@@ -174,6 +175,9 @@ const (
 	// their frame, whereas the rest of a large frame is read into place. A larger buffer would thus cause more copying,
 	// and a smaller one more reads.
 	readBuffer = 16 << 10
+	// progressBytes is the part of a frame that must arrive to restart its timeout. If a single byte were enough, a
+	// sender could hold a frame's memory for ever.
+	progressBytes = 16 << 10
 	// firstReadBuffer replaces readBuffer on a client connection for as long as little data arrives at a time.
 	firstReadBuffer = 1 << 10
 	// writeBuffer is the largest batch of frames that is copied into one buffer for writing. Larger batches use a

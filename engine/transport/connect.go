@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net"
 	"syscall"
+
+	"github.com/paxbench/paxbench/internal/await"
 )
 
 // connect dials one resolved ip:port address. If the socket connects to itself, connect returns ECONNREFUSED.
@@ -18,6 +20,7 @@ func connect(ctx context.Context, d *net.Dialer, end string) (net.Conn, error) {
 		return nil, err
 	}
 	if raw.LocalAddr().String() != raw.RemoteAddr().String() {
+		await.Progress(ctx)
 		return raw, nil
 	}
 	if tcp, ok := raw.(*net.TCPConn); ok {

@@ -9,7 +9,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/paxbench/paxbench/internal/await"
 )
 
 // route is the list of addresses at which a link dials its peer. To change the list, the link replaces the route and
@@ -19,6 +22,8 @@ type route struct {
 	turn  int      // index of the address to dial, advanced on failure; used only by the dialing goroutine
 	ctx   context.Context
 	stop  context.CancelFunc
+
+	timeouts atomic.Int32 // handshakes that have timed out since the last one succeeded
 
 	mu    sync.Mutex
 	names map[string]name // cached lookups, keyed by address
@@ -37,6 +42,19 @@ func newRoute(link context.Context, addrs []string) *route {
 }
 
 func (r *route) String() string { return strings.Join(r.addrs, " ") }
+
+// timeout returns how long the peer may stay silent in a handshake. It doubles after each timeout, but only twice,
+// because an attempt that began during a partition delays the connection after it.
+func (r *route) timeout(c *Config) time.Duration { return c.DialTimeout << min(r.timeouts.Load(), 2) }
+
+// handshakeEnded adjusts the timeout to the result of a handshake.
+func (r *route) handshakeEnded(err error) {
+	if err == nil {
+		r.timeouts.Store(0)
+	} else if isTimeout(err) {
+		r.timeouts.Add(1)
+	}
+}
 
 // reroute replaces the peer's addresses. If the current connection goes to an address that is no longer listed, reroute
 // closes it before returning, so that no later frame goes to the old address.
@@ -68,6 +86,7 @@ func (l *link) dialOnce(r *route) (*peerOut, error) {
 	for _, end := range ends {
 		c, failed := l.dialEnd(r, addr, end)
 		if failed == nil {
+			r.handshakeEnded(nil)
 			return c, nil
 		}
 		if err == nil { // the first error is the most informative
@@ -75,6 +94,7 @@ func (l *link) dialOnce(r *route) (*peerOut, error) {
 		}
 	}
 	r.turn++
+	r.handshakeEnded(err)
 	return nil, err
 }
 
@@ -166,29 +186,31 @@ func (l *link) dialEnd(r *route, addr, end string) (*peerOut, error) {
 
 // dialAs connects and runs the handshake. If legacy is true, it uses version 2, which has no identity handshake.
 func (l *link) dialAs(r *route, addr, end string, legacy bool) (*peerOut, error) {
-	ctx, cancel := context.WithTimeout(r.ctx, l.t.c.DialTimeout)
+	timeout := r.timeout(&l.t.c)
+	ctx, cancel := await.WithIdleTimeout(r.ctx, timeout)
 	defer cancel()
 	d := net.Dialer{Control: controlSocket(peerUserTimeout), KeepAliveConfig: keepAlive}
 	raw, err := l.t.dialPeer(ctx, &d, end, l.to)
 	if err != nil {
 		return nil, err
 	}
-	// Closing the connection interrupts the handshake. ctx ends on a timeout, when the peer's addresses change, or when
-	// the link is closed.
-	unwatch := context.AfterFunc(ctx, func() { raw.Close() })
+	// Closing the connection interrupts the handshake. r.ctx ends when the peer's addresses change or the link is closed.
+	unwatch := context.AfterFunc(r.ctx, func() { raw.Close() })
 	defer unwatch()
+	raw.SetReadDeadline(time.Now().Add(timeout))
 	c := &peerOut{link: l, addr: addr, raw: raw}
 	c.out = output{raw: raw, socket: socketOf(raw), timeout: l.t.c.WriteTimeout}
 	if err := c.handshake(legacy); err != nil {
 		raw.Close()
-		if ctx.Err() != nil {
-			err = fmt.Errorf("transport: handshake: no answer: %w", ctx.Err())
+		if isTimeout(err) {
+			err = fmt.Errorf("transport: handshake: no answer: %w", context.DeadlineExceeded)
 		}
 		return nil, err
 	}
 	if !unwatch() {
 		raw.Close()
-		return nil, context.Cause(ctx)
+		return nil, context.Cause(r.ctx)
 	}
+	raw.SetReadDeadline(time.Time{})
 	return c, nil
 }

@@ -7,6 +7,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -76,6 +77,7 @@ func (t *TCP) answer(raw net.Conn, o *opening) error {
 		err = raw.SetWriteDeadline(time.Time{})
 	}
 	if err == nil && own.Details != "" && o.purpose == purposeConnect {
+		t.allowStep(raw)
 		o.identity.Details, err = readDetails(raw)
 	}
 	return err
@@ -93,7 +95,7 @@ func (t *TCP) verifyRunID(id wire.NodeID, s Standing) error {
 	if l == nil || l.runID.Load() == runID {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(t.ctx, t.c.DialTimeout/2)
+	ctx, cancel := await.WithIdleTimeout(t.ctx, l.route.Load().timeout(&t.c))
 	defer cancel()
 	there, err := t.Ask(ctx, id)
 	switch {
@@ -202,6 +204,10 @@ func (t *TCP) Part(id wire.NodeID) {
 	}
 }
 
+// verdictSteps is the number of round trips that a peer may need to accept an introduction: one for the Details, and
+// three in verifyRunID.
+const verdictSteps = 4
+
 // introduce sends this node's half of the handshake, reads the peer's identity, and calls Config.Admit. If legacy is
 // set, it uses the older handshake, which carries no identities.
 func (c *peerOut) introduce(legacy bool) error {
@@ -228,6 +234,7 @@ func (c *peerOut) introduce(legacy bool) error {
 	if err != nil {
 		return err
 	}
+	c.raw.SetReadDeadline(time.Now().Add(verdictSteps * l.route.Load().timeout(&t.c)))
 	l.runID.Store(s.Life)
 	l.features.Store(uint32(featuresKnown | o.features))
 	return t.c.Admit(l.to, s)

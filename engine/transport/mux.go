@@ -17,6 +17,7 @@ type undecided struct {
 	conn    net.Conn       // raw, or the TLS connection on top of it; used only by TCP.decide
 	who     certs.Identity // the identity in the certificate; without TLS, the role is Admin
 	since   int64          // accept time on the monotonic clock
+	valid   bool           // it began like a TLS handshake, or with a valid introduction; used only by TCP.decide
 	evicted bool           // guarded by TCP.mu
 }
 
@@ -76,14 +77,14 @@ func (t *TCP) admit(raw net.Conn) {
 func (t *TCP) decide(u *undecided) {
 	defer t.running.Done()
 	tuneSocket(u.raw, clientUserTimeout(t.c.WriteTimeout))
-	u.raw.SetReadDeadline(time.Now().Add(t.c.FirstBytesTimeout))
+	t.allowStep(u.raw)
 	first, err := t.secure(u)
 	var o opening
 	if err == nil {
 		o, err = readOpening(first, t.c.Cluster, t.c.Self, t.known)
 	}
 	if err == nil {
-		err = u.authorize(&o)
+		u.valid, err = true, u.authorize(&o)
 	}
 	if err == nil && o.peer {
 		err = t.checkPeer(u.conn, &o)
@@ -103,6 +104,18 @@ func (t *TCP) decide(u *undecided) {
 	default:
 		t.serveClient(u)
 	}
+}
+
+// handshakesPerTimeout is the number of concurrent handshakes that adds one FirstBytesTimeout to each of them. They
+// share the CPUs and the link, and a handshake that is cut off comes back as a new one.
+const handshakesPerTimeout = 100
+
+// allowStep sets the deadline for the next step in the handshake of an accepted connection.
+func (t *TCP) allowStep(c net.Conn) {
+	t.mu.Lock()
+	factor := time.Duration(1 + len(t.undecided)/handshakesPerTimeout)
+	t.mu.Unlock()
+	c.SetReadDeadline(time.Now().Add(factor * t.c.FirstBytesTimeout))
 }
 
 // markDecided removes u from the unidentified connections. It returns false if u had already been evicted.
@@ -132,11 +145,15 @@ func (t *TCP) refuse(u *undecided, err error) {
 		t.markDecided(u)
 		return
 	case !t.markDecided(u) || t.ctx.Err() != nil: // this side closed the connection
+	case blame && isTimeout(err) && u.valid:
+		t.reject(RejectSilent, addr, r.err)
+	case (!blame || u.valid) && (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
+		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)):
+		// The other side gave up, or disconnected without sending anything, as health checks do. That is not worth
+		// logging.
+		t.count.reject(RejectSilent)
 	case blame:
 		t.reject(r.reason, addr, err)
-	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
-		// The other side disconnected without sending anything, as health checks do. That is not worth logging.
-		t.count.reject(RejectSilent)
 	default:
 		t.reject(RejectSilent, addr, err)
 	}

@@ -27,10 +27,11 @@ func (r *rejection) Unwrap() error { return r.err }
 
 // input is the receiving half of a connection. It reads and validates frames, and is used by one goroutine.
 //
-// Once a frame has started, it must be complete within in.timeout. Between frames, a connection may be idle
-// indefinitely. Setting and clearing the deadline for every frame would cost two timer updates, so input leaves the
-// deadline set and extends it only after a quarter of the timeout has passed. If the deadline expires between frames,
-// Read ignores it.
+// Once a frame has started, its rest or another progressBytes must arrive within in.timeout. Between frames, a
+// connection may be idle indefinitely.
+//
+// Setting and clearing the deadline for every frame would cost two timer updates, so input leaves the deadline set and
+// extends it only after a quarter of the timeout has passed. If the deadline expires between frames, Read ignores it.
 type input struct {
 	raw      net.Conn
 	socket   *socket // used instead of raw for small transfers, if not nil
@@ -38,7 +39,15 @@ type input struct {
 	deadline int64 // raw's read deadline on the monotonic clock, or 0 if unset
 	strict   bool  // the read deadline applies even while idle; true until a client's first frame
 	inFrame  bool
+
+	received   int               // bytes of the current frame since its timeout was last restarted
+	reportedAt int64             // when the current frame began, or when arriving was last called
+	arriving   func(wire.Header) // see SlowFrameHandler; may be nil
+	header     wire.Header       // of the current frame
 }
+
+// slowFrameInterval is how long a frame must take before a SlowFrameHandler is told, and the time between two calls.
+const slowFrameInterval = 20 * time.Millisecond
 
 // Read implements io.Reader.
 func (in *input) Read(p []byte) (int, error) {
@@ -48,6 +57,9 @@ func (in *input) Read(p []byte) (int, error) {
 	}
 	for {
 		n, err := from.Read(p)
+		if n > 0 && in.inFrame {
+			in.progress(n)
+		}
 		if n > 0 || err == nil || in.inFrame || in.strict || !errors.Is(err, os.ErrDeadlineExceeded) {
 			return n, err
 		}
@@ -58,13 +70,21 @@ func (in *input) Read(p []byte) (int, error) {
 	}
 }
 
-// begin starts the timeout for a frame.
-func (in *input) begin() {
-	in.inFrame = true
-	if in.strict {
-		return
-	}
+// progress notes that n more bytes of the current frame have arrived.
+func (in *input) progress(n int) {
 	now := monotonic()
+	if in.received += n; in.received >= progressBytes {
+		in.restart(now)
+	}
+	if in.arriving != nil && now-in.reportedAt >= int64(slowFrameInterval) {
+		in.reportedAt = now
+		in.arriving(in.header)
+	}
+}
+
+// restart starts the timeout for the current frame again.
+func (in *input) restart(now int64) {
+	in.received = 0
 	if in.deadline-now < int64(in.timeout)*3/4 {
 		in.deadline = now + int64(in.timeout)
 		in.raw.SetReadDeadline(time.Now().Add(in.timeout)) // if this fails, the next read fails too
@@ -102,7 +122,8 @@ func (in *input) frame(br *bufio.Reader, limit, step int) (*wire.Buffer, wire.He
 			fmt.Errorf("%v frame of %d bytes, limit here %d", h.Kind, size, limit)}
 	}
 	if br.Buffered() < size {
-		in.begin()
+		in.inFrame, in.header, in.reportedAt = true, h, monotonic()
+		in.restart(in.reportedAt)
 	}
 	f, err := readFull(br, size, step)
 	in.inFrame = false
@@ -282,8 +303,11 @@ func denied(p []byte) error {
 	return &DeniedError{why}
 }
 
-// deny sends the rejection reason and closes the connection. The write and the close (see hangUp) each take at most 200
-// ms.
+// hangUpTimeout limits the last write to a connection, and the wait for the other side to close it. It exceeds a round
+// trip, because a reset may destroy data that the other side has not read yet.
+const hangUpTimeout = time.Second
+
+// deny sends the rejection reason and closes the connection.
 func deny(raw net.Conn, why Reject) {
 	var answer [wire.HeaderSize]byte
 	copy(answer[:], denial)
@@ -295,7 +319,7 @@ func deny(raw net.Conn, why Reject) {
 	default:
 		answer[len(denial)] = byte(why)
 	}
-	raw.SetDeadline(time.Now().Add(200 * time.Millisecond))
+	raw.SetDeadline(time.Now().Add(hangUpTimeout))
 	if _, err := raw.Write(answer[:]); err != nil {
 		raw.Close()
 		return
@@ -303,11 +327,11 @@ func deny(raw net.Conn, why Reject) {
 	hangUp(raw)
 }
 
-// hangUp closes a connection without losing the data written to it. It first discards incoming bytes for up to 200 ms,
+// hangUp closes a connection without losing the data written to it. It first discards incoming bytes for a while,
 // because closing a socket with unread data makes the kernel reset the connection.
 func hangUp(raw net.Conn) {
 	defer raw.Close()
-	raw.SetDeadline(time.Now().Add(200 * time.Millisecond))
+	raw.SetDeadline(time.Now().Add(hangUpTimeout))
 	if half, ok := raw.(interface{ CloseWrite() error }); ok {
 		half.CloseWrite()
 		io.Copy(io.Discard, io.LimitReader(raw, 1<<20))

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -38,10 +39,13 @@ func (t *TCP) secure(u *undecided) (io.Reader, error) {
 		_, _ = u.raw.Write([]byte(denial)) // best effort: a non-TLS answer tells the other side that TLS is off
 		return nil, &rejection{RejectGarbage, errors.New("the connection uses TLS, but this node has no certificate")}
 	}
+	u.valid = true
+	t.allowStep(u.raw)
 	conn, who, err := certs.Server(t.ctx, &replayed{u.raw, first}, t.c.TLS)
 	if conn == nil {
-		return nil, &rejection{RejectGarbage, err}
+		return nil, &rejection{RejectGarbage, fmt.Errorf("TLS handshake: %w", err)}
 	}
+	t.allowStep(u.raw)
 	u.conn, u.who = conn, who
 	if err != nil {
 		return nil, &rejection{reasonOfCert(err), err}
@@ -96,10 +100,12 @@ func (t *TCP) dialPeer(ctx context.Context, d *net.Dialer, end string, id wire.N
 		err = fmt.Errorf("transport: %s has a certificate %s, not of node %d", end, who, id)
 	}
 	if err == nil {
+		await.Progress(ctx)
 		return conn, nil
 	}
 	raw.Close()
 	if t.c.Plain && certs.MayBePlain(err) && ctx.Err() == nil {
+		await.Progress(ctx)
 		return connect(ctx, d, end)
 	}
 	return nil, fmt.Errorf("transport: TLS: %w", err)
@@ -115,6 +121,7 @@ func clientTLS(ctx context.Context, raw net.Conn, c *tls.Config, timeout time.Du
 	conn, who, err := certs.Client(ctx, raw, c)
 	switch {
 	case err == nil && who.Node != 0:
+		await.Progress(ctx)
 		return conn, nil
 	case err == nil:
 		err = fmt.Errorf("%s has a certificate %s, not of a node", addrOf(raw), who)

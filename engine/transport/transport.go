@@ -63,7 +63,7 @@ type Reject uint8
 
 const (
 	RejectGarbage   Reject = iota // the first bytes are not a valid peer or client preamble
-	RejectSilent                  // the first bytes did not arrive in time
+	RejectSilent                  // the handshake timed out, or was abandoned
 	RejectEvicted                 // evicted as the oldest of too many unidentified connections
 	RejectTotal                   // there are too many clients in total
 	RejectAddress                 // there are too many clients from one IP address
