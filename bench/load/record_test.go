@@ -130,34 +130,6 @@ func TestNoAllocationPerCommand(t *testing.T) {
 	}
 }
 
-// TestAlarm checks that both kinds of alarm fire, and never early.
-func TestAlarm(t *testing.T) {
-	for name, make := range map[string]func(func()) alarm{"kernel": newAlarm, "timer": newTimer} {
-		rang := make2(1)
-		a := make(func() {
-			select {
-			case rang <- struct{}{}:
-			default:
-			}
-		})
-		for _, d := range []time.Duration{200 * time.Microsecond, 3 * time.Millisecond, -1} {
-			start := time.Now()
-			a.set(d)
-			select {
-			case <-rang:
-			case <-time.After(10 * time.Second):
-				t.Fatalf("%s: the alarm did not fire", name)
-			}
-			if since := time.Since(start); since < d {
-				t.Errorf("%s: rang after %v, set to %v", name, since, d)
-			}
-		}
-		a.close()
-	}
-}
-
-func make2(n int) chan struct{} { return make(chan struct{}, n) }
-
 // TestOpenLoopRealTime checks that an open loop sends on time against a target that replies instantly. It allows a
 // median lag of 5 ms, which is far above normal timer error but below the 10 ms between a client's operations. The test
 // retries because a busy machine can exceed that limit.

@@ -2,6 +2,8 @@ package load
 
 import (
 	"time"
+
+	"github.com/paxbench/paxbench/bench/internal/alarm"
 )
 
 // worker is a goroutine that drives some of the clients.
@@ -9,7 +11,7 @@ type worker struct {
 	run             *run
 	drivers         []*driver
 	inbox           inbox
-	alarm           alarm
+	alarm           alarm.Alarm
 	rec             *recorder
 	historyRecorder *historyRecorder // nil if no history is recorded
 
@@ -43,11 +45,11 @@ func newWorker(r *run, number, workers int, targets []Target) *worker {
 // loop runs until the worker's clients have issued and completed all operations, or until the run is aborted.
 func (w *worker) loop() {
 	if w.run.config.timers {
-		w.alarm = newTimer(w.inbox.poke)
+		w.alarm = alarm.NewTimer(w.inbox.poke)
 	} else {
-		w.alarm = newAlarm(w.inbox.poke)
+		w.alarm = alarm.New(w.inbox.poke)
 	}
-	defer w.alarm.close()
+	defer w.alarm.Close()
 	for {
 		next, over := w.step()
 		if over {
@@ -57,7 +59,7 @@ func (w *worker) loop() {
 			continue
 		}
 		if next != never {
-			w.alarm.set(time.Duration(max(next, w.woken+int64(quantum)) - w.run.now()))
+			w.alarm.Set(time.Duration(max(next, w.woken+int64(quantum)) - w.run.now()))
 		}
 		select {
 		case <-w.inbox.wake:

@@ -1,4 +1,4 @@
-package load
+package alarm
 
 import (
 	"os"
@@ -14,10 +14,11 @@ type timerfd struct {
 	fd   int
 }
 
-func newAlarm(wake func()) alarm {
+// New returns the most accurate Alarm of this platform.
+func New(wake func()) Alarm {
 	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
 	if err != nil {
-		return newTimer(wake)
+		return NewTimer(wake)
 	}
 	a := &timerfd{file: os.NewFile(uintptr(fd), "timerfd"), fd: fd}
 	go func() {
@@ -32,11 +33,11 @@ func newAlarm(wake func()) alarm {
 	return a
 }
 
-func (a *timerfd) set(in time.Duration) {
+func (a *timerfd) Set(in time.Duration) {
 	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(max(int64(in), 1))} // a value of 0 would disarm the timer
 	if err := unix.TimerfdSettime(a.fd, 0, &spec, nil); err != nil {
-		panic("BUG: load: timerfd_settime: " + err.Error())
+		panic("BUG: alarm: timerfd_settime: " + err.Error())
 	}
 }
 
-func (a *timerfd) close() { a.file.Close() }
+func (a *timerfd) Close() { a.file.Close() }

@@ -1,0 +1,6 @@
+//go:build !linux
+
+package alarm
+
+// New returns the most accurate Alarm of this platform.
+func New(wake func()) Alarm { return NewTimer(wake) }

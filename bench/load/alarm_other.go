@@ -1,5 +1,0 @@
-//go:build !linux
-
-package load
-
-func newAlarm(wake func()) alarm { return newTimer(wake) }
