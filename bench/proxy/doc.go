@@ -19,11 +19,16 @@
 //   - Refuse resets existing connections, regardless of any data in flight, and resets new ones as soon as they are
 //     accepted.
 //
-// Latency delays each chunk that the proxy reads, and jitter adds a further random delay. As in TCP, the chunks of a
-// stream never overtake each other. Opening a connection costs one extra round trip. The bandwidth limit is shared by
-// all connections in one direction between two endpoints. Each connection has at most about 1 MiB in flight per
-// direction, which acts like a TCP window: with latency L, it carries at most 1 MiB per L. The proxy never reorders,
+// A path with a bandwidth limit works like a router's port. All connections share one queue of 20 ms, in which they
+// take turns, and a full queue stops the senders. Each chunk then travels for the latency, plus a random jitter. As in
+// TCP, the chunks of a stream never overtake each other. Opening a connection costs one extra round trip. A connection
+// can have bandwidth x latency in flight, up to 1 GiB; an unlimited bandwidth counts as 10 Gbit/s for that.
+//
+// The proxy has no packet loss, slow start or congestion control, and does not count TCP/IP headers. It never reorders,
 // duplicates or corrupts bytes within a stream; the simulator covers such faults.
+//
+// Socket buffers are small only on the paths of a Network with a bandwidth, because an open connection cannot shrink
+// them. If only Conditions limit the bandwidth, the kernel can hold megabytes in front of the queue.
 //
 // A connection to an endpoint that is not listening is accepted and then reset. Without a proxy, it would be refused.
 package proxy

@@ -5,117 +5,161 @@ import (
 	"math/rand/v2"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/paxbench/paxbench/bench/internal/alarm"
 )
 
-const (
-	chunkBytes = 16 << 10
-	chunks     = 64 // maximum chunks in flight per flow; chunks x chunkBytes is the window
-)
-
-// chunk is the data from one read, together with its earliest delivery time.
+// chunk is the data from one read, together with its earliest delivery time. It is empty at the end of a stream.
 type chunk struct {
-	bytes []byte // backed by a pooled buffer
+	bytes []byte
+	last  *buffer // the buffer behind bytes, if no later chunk uses it
 	at    time.Time
 	reset bool // the sender reset the connection
 }
 
-var buffers = sync.Pool{New: func() any { return new([chunkBytes]byte) }}
+// chunkOverhead is what a chunk counts toward the window beyond its bytes. It limits the number of tiny chunks.
+const chunkOverhead = 64
 
-func (p *chunk) release() {
-	if p.bytes != nil {
-		buffers.Put((*[chunkBytes]byte)(p.bytes[:chunkBytes]))
-		p.bytes = nil
-	}
-}
+// buffer holds consecutive chunks of one flow, so that a small chunk in flight takes little memory.
+type buffer [chunkMax]byte
+
+var buffers = sync.Pool{New: func() any { return new(buffer) }}
 
 func newFlow(c *conn, path *Path, src *net.TCPConn) *flow {
-	return &flow{conn: c, path: path, src: src, line: make(chan chunk, chunks), gone: make(chan struct{})}
+	return &flow{conn: c, path: path, src: src, added: make(chan struct{}, 1), released: make(chan struct{}, 1),
+		gone: make(chan struct{}), rang: make(chan struct{}, 1)}
 }
 
-// flow is one direction of one connection. Its reader buffers incoming data, up to the window, and its writer delivers
-// that data according to the path's conditions.
+// flow is one direction of one connection. Its reader takes data as fast as the path's queue and the window allow, and
+// its writer delivers that data when it is due.
 type flow struct {
 	conn *conn
 	path *Path
 	src  *net.TCPConn
-	line chan chunk    // the chunks in flight; the reader closes it at the end of the stream
-	gone chan struct{} // closed together with line
+
+	mu       sync.Mutex
+	line     []chunk       // the chunks that the writer has not taken yet
+	inflight atomic.Int64  // the bytes that were read and not yet released, with chunkOverhead
+	added    chan struct{} // signals that line has grown
+	released chan struct{} // signals that inflight has shrunk
+	gone     chan struct{} // closed when the reader has added the last chunk
 
 	// The remaining fields belong to the writer.
-	timer     *time.Timer
+	taken     []chunk
+	alarm     alarm.Alarm // nil until the first delay; Go's timers would add up to a millisecond to each
+	rang      chan struct{}
 	lostBytes bool // bytes were discarded, so the stream must not continue
 	broken    bool // the receiver is gone, so the rest of the stream is dropped
+}
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
 }
 
 // read queues the sender's data until the stream ends. A read error is queued as a reset, after the preceding data.
 func (f *flow) read(rng *rand.Rand) {
 	defer close(f.gone)
-	defer close(f.line)
-	var last time.Time
+	var (
+		buf  *buffer
+		free []byte // the unused end of buf
+	)
+	pause := time.NewTimer(time.Hour)
+	defer pause.Stop()
 	for {
-		buf := buffers.Get().(*[chunkBytes]byte)
-		n, err := f.src.Read(buf[:])
-		p := chunk{bytes: buf[:n], at: f.stamp(&last, rng), reset: err != nil && err != io.EOF}
-		if n == 0 {
-			p.release()
+		now, _ := f.path.look()
+		if buf == nil {
+			buf = buffers.Get().(*buffer)
+			free = buf[:]
 		}
-		if n > 0 || p.reset {
-			select {
-			case f.line <- p:
-			case <-f.conn.closed:
-				p.release()
-				return
-			}
+		n, err := f.src.Read(free[:min(len(free), now.chunkBytes())])
+		p := chunk{bytes: free[:n], reset: err != nil && err != io.EOF}
+		if free = free[n:]; len(free) < chunkMin || err != nil {
+			p.last, buf = buf, nil
 		}
-		if err != nil {
+		var admitted time.Time
+		admitted, p.at = f.path.transmit(n, rng)
+		f.inflight.Add(int64(n + chunkOverhead))
+		f.mu.Lock()
+		f.line = append(f.line, p)
+		f.mu.Unlock()
+		if signal(f.added); err != nil || !f.awaitRoom(admitted, pause) {
 			return
 		}
 	}
 }
 
-// stamp returns the delivery time for a chunk that was just read. It is never earlier than the previous chunk's.
-func (f *flow) stamp(last *time.Time, rng *rand.Rand) time.Time {
-	c := f.path.Conditions()
-	if c.Latency == 0 && c.Jitter == 0 && last.IsZero() {
-		return time.Time{}
+// awaitRoom blocks until the last chunk was admitted to the path's queue and the window has room. Meanwhile the
+// sender's socket fills up, which is its back pressure. awaitRoom returns false if the connection was closed.
+func (f *flow) awaitRoom(admitted time.Time, pause *time.Timer) bool {
+	if !admitted.IsZero() {
+		pause.Reset(time.Until(admitted))
+		select {
+		case <-pause.C:
+		case <-f.conn.closed:
+			return false
+		}
 	}
-	at := time.Now().Add(c.Latency)
-	if c.Jitter > 0 {
-		at = at.Add(time.Duration(rng.Int64N(int64(c.Jitter))))
+	for {
+		now, changed := f.path.look()
+		if f.inflight.Load() < now.window() {
+			return true
+		}
+		select {
+		case <-f.released:
+		case <-changed:
+		case <-f.conn.closed:
+			return false
+		}
 	}
-	if at.Before(*last) {
-		at = *last
+}
+
+// take returns the chunks that were read since the last call. The caller must release each before it calls take again.
+func (f *flow) take() []chunk {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	clear(f.taken)
+	f.taken, f.line = f.line, f.taken[:0]
+	return f.taken
+}
+
+func (f *flow) release(p *chunk) {
+	if p.last != nil {
+		buffers.Put(p.last)
 	}
-	*last = at
-	return at
+	f.inflight.Add(-int64(len(p.bytes) + chunkOverhead))
+	signal(f.released)
 }
 
 // write delivers chunks to dst until the stream or the connection ends.
 func (f *flow) write(dst *net.TCPConn) {
-	f.timer = time.NewTimer(time.Hour)
-	defer f.timer.Stop()
-	for {
+	for ended := false; !ended; {
 		now, changed := f.path.look()
 		if f.mustReset(now) {
 			f.conn.reset(f.path)
 			return
 		}
 		select {
-		case p, ok := <-f.line:
-			if !ok {
-				f.finish(dst)
-				return
-			}
-			over := f.deliver(dst, &p)
-			p.release()
-			if over {
-				return
-			}
+		case <-f.added:
+		case <-f.gone:
+			ended = true
 		case <-changed:
 		case <-f.conn.closed:
 			return
 		}
+		for _, p := range f.take() {
+			if f.deliver(dst, &p) {
+				return
+			}
+			f.release(&p)
+		}
+	}
+	if !f.broken {
+		f.finish(dst)
 	}
 }
 
@@ -156,9 +200,8 @@ func (f *flow) deliver(dst *net.TCPConn, p *chunk) (over bool) {
 		f.conn.reset(nil)
 		return true
 	}
-	// If the path is cut during this wait, the chunk is still delivered, like a packet that is already on the wire.
-	if done := f.path.reserve(len(p.bytes)); !done.IsZero() && !f.wait(done, nil) {
-		return true
+	if len(p.bytes) == 0 {
+		return false
 	}
 	n, err := dst.Write(p.bytes)
 	f.path.delivered.Add(uint64(n))
@@ -171,36 +214,41 @@ func (f *flow) deliver(dst *net.TCPConn, p *chunk) (over bool) {
 // wait blocks until time at, or until changed is closed. A zero at means no deadline. It returns false if the
 // connection was closed.
 func (f *flow) wait(at time.Time, changed <-chan struct{}) bool {
-	var expired <-chan time.Time
-	if !at.IsZero() {
-		f.timer.Reset(time.Until(at))
-		expired = f.timer.C
-	}
-	select {
-	case <-expired:
-	case <-changed:
-	case <-f.conn.closed:
-		return false
+	for at.IsZero() || time.Until(at) > 0 {
+		if !at.IsZero() {
+			if f.alarm == nil {
+				f.alarm = alarm.New(func() { signal(f.rang) })
+			}
+			f.alarm.Set(time.Until(at))
+		}
+		select {
+		case <-f.rang:
+		case <-changed:
+			return true
+		case <-f.conn.closed:
+			return false
+		}
 	}
 	return true
 }
 
-// finish forwards the end of the stream once the conditions allow it.
-func (f *flow) finish(dst *net.TCPConn) {
-	end := chunk{}
-	if f.broken || f.deliver(dst, &end) {
-		return
+// stopAlarm must be called when the writer is done.
+func (f *flow) stopAlarm() {
+	if f.alarm != nil {
+		f.alarm.Close()
 	}
-	if f.lostBytes { // the FIN was swallowed too, so wait for the reset
-		for f.lostBytes {
-			now, changed := f.path.look()
-			if f.mustReset(now) {
-				f.conn.reset(f.path)
-				return
-			}
-			if !f.wait(time.Time{}, changed) {
-				return
-			}
+}
+
+// finish forwards the end of the stream, whose empty chunk has been delivered.
+func (f *flow) finish(dst *net.TCPConn) {
+	for f.lostBytes { // the FIN was swallowed too, so wait for the reset
+		now, changed := f.path.look()
+		if f.mustReset(now) {
+			f.conn.reset(f.path)
+			return
+		}
+		if !f.wait(time.Time{}, changed) {
+			return
 		}
 	}
 	_ = dst.CloseWrite() // an error means that dst is already closed

@@ -3,6 +3,7 @@ package proxy
 import (
 	"errors"
 	"fmt"
+	"net"
 )
 
 // Clients is the endpoint number that stands for all clients together.
@@ -12,59 +13,86 @@ const Clients = 0
 // pair of endpoints.
 type Mesh struct {
 	nodes   int
+	seed    uint64
+	network Network
 	paths   [][]*Path  // indexed by sender, then receiver
-	proxies [][]*Proxy // indexed by dialer, then listener
+	addrs   [][]string // indexed by dialer, then listener
+	proxies []*Proxy
 }
 
 // NewMesh creates the network between the clients and the nodes. Node i+1 listens at addrs[i], though it need not be
 // listening yet.
-func NewMesh(addrs []string, seed uint64) (*Mesh, error) {
-	n := len(addrs)
-	m := &Mesh{nodes: n, paths: make([][]*Path, n+1), proxies: make([][]*Proxy, n+1)}
-	for from := range n + 1 {
-		m.paths[from], m.proxies[from] = make([]*Path, n+1), make([]*Proxy, n+1)
-		for to := range n + 1 {
-			m.paths[from][to] = NewPath()
+func NewMesh(addrs []string, seed uint64) (*Mesh, error) { return Network{}.NewMesh(addrs, seed) }
+
+// NewMesh is like the function NewMesh, but shapes the paths between nodes. The clients' paths have no limits.
+func (n Network) NewMesh(addrs []string, seed uint64) (_ *Mesh, err error) {
+	ends := len(addrs) + 1
+	m := &Mesh{nodes: len(addrs), seed: seed, network: n, paths: make([][]*Path, ends), addrs: make([][]string, ends)}
+	for from := range ends {
+		m.paths[from], m.addrs[from] = make([]*Path, ends), make([]string, ends)
+		for to := range ends {
+			if m.paths[from][to] = NewPath(); from != Clients && to != Clients && from != to {
+				m.paths[from][to] = n.newPath()
+			}
 		}
 	}
-	for from := range n + 1 {
-		for to := 1; to <= n; to++ {
+	for from := range ends {
+		for to := 1; to < ends; to++ {
 			if from == to {
 				continue
 			}
-			p, err := Listen(addrs[to-1], m.paths[from][to], m.paths[to][from], seed<<16^uint64(from)<<8^uint64(to))
+			m.addrs[from][to], err = m.listen(to, addrs[to-1], m.paths[from][to].network, func(net.Conn) int { return from })
 			if err != nil {
 				return nil, errors.Join(err, m.Close())
 			}
-			m.proxies[from][to] = p
 		}
 	}
 	return m, nil
+}
+
+// Share returns one address at which all nodes reach the address upstream of node to. It is for systems whose nodes
+// must agree on each other's addresses. dialer returns the endpoint that has opened a connection. Share must not be
+// called concurrently with other methods.
+func (m *Mesh) Share(to int, upstream string, dialer func(net.Conn) int) (string, error) {
+	return m.listen(to, upstream, m.network, dialer)
+}
+
+func (m *Mesh) listen(to int, upstream string, n Network, dialer func(net.Conn) int) (string, error) {
+	p, err := open(upstream, n, func(c net.Conn) (forth, back *Path) {
+		from := dialer(c)
+		return m.paths[from][to], m.paths[to][from]
+	}, m.seed<<16^uint64(len(m.proxies)))
+	if err != nil {
+		return "", err
+	}
+	m.proxies = append(m.proxies, p)
+	return p.Addr(), nil
 }
 
 // Nodes returns the number of nodes.
 func (m *Mesh) Nodes() int { return m.nodes }
 
 // Addr returns the address that endpoint from must dial to reach node to.
-func (m *Mesh) Addr(from, to int) string { return m.link(from, to).Addr() }
+func (m *Mesh) Addr(from, to int) string {
+	if m.addrs[from][to] == "" {
+		panic(fmt.Sprintf("BUG: proxy: no link from %d to %d of %d nodes", from, to, m.nodes))
+	}
+	return m.addrs[from][to]
+}
 
 // Path returns the path that carries bytes from one endpoint to another, regardless of which of them opened the
 // connection.
 func (m *Mesh) Path(from, to int) *Path { return m.paths[from][to] }
 
-// link returns the proxy for the connections that endpoint from opens to node to.
-func (m *Mesh) link(from, to int) *Proxy {
-	p := m.proxies[from][to]
-	if p == nil {
-		panic(fmt.Sprintf("BUG: proxy: no link from %d to %d of %d nodes", from, to, m.nodes))
+// Reset resets the connections that endpoint from opened to node to, and returns their number.
+func (m *Mesh) Reset(from, to int) (n int) {
+	for _, p := range m.proxies {
+		n += p.reset(m.paths[from][to])
 	}
-	return p
+	return n
 }
 
-// Reset resets the connections that endpoint from opened to node to, and returns their number.
-func (m *Mesh) Reset(from, to int) int { return m.link(from, to).Reset() }
-
-// Heal clears the conditions of all paths.
+// Heal clears the conditions of all paths, which returns them to the mesh's Network.
 func (m *Mesh) Heal() {
 	for _, row := range m.paths {
 		for _, p := range row {
@@ -78,12 +106,8 @@ func (m *Mesh) Heal() {
 // Close closes all proxies.
 func (m *Mesh) Close() error {
 	var errs []error
-	for _, row := range m.proxies {
-		for _, p := range row {
-			if p != nil {
-				errs = append(errs, p.Close())
-			}
-		}
+	for _, p := range m.proxies {
+		errs = append(errs, p.Close())
 	}
 	return errors.Join(errs...)
 }

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -15,25 +16,31 @@ const dialLimit = 2 * time.Second
 
 // Proxy accepts connections on its own address and forwards them to an upstream address.
 type Proxy struct {
-	listener    *net.TCPListener
-	upstream    string
-	forth, back *Path
-	seed        uint64
-	mu          sync.Mutex
-	conns       map[*conn]struct{}
-	number      uint64
-	shut        bool
-	running     sync.WaitGroup
+	listener *net.TCPListener
+	upstream string
+	route    func(net.Conn) (forth, back *Path) // chooses the paths of an accepted connection
+	seed     uint64
+	mu       sync.Mutex
+	conns    map[*conn]struct{}
+	number   uint64
+	shut     bool
+	running  sync.WaitGroup
 }
 
 // Listen starts a proxy for upstream on a free loopback port. Bytes sent to upstream are subject to the conditions of
 // forth, and replies to the conditions of back. seed seeds the jitter.
 func Listen(upstream string, forth, back *Path, seed uint64) (*Proxy, error) {
-	l, err := net.ListenTCP("tcp4", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	return open(upstream, forth.network, func(net.Conn) (_, _ *Path) { return forth, back }, seed)
+}
+
+func open(upstream string, n Network, route func(net.Conn) (forth, back *Path), seed uint64) (*Proxy, error) {
+	config := net.ListenConfig{Control: func(_, _ string, socket syscall.RawConn) error { return n.tune(socket) }}
+	config.SetMultipathTCP(false) // it does not support all the options
+	l, err := config.Listen(context.Background(), "tcp4", "127.0.0.1:0")
 	if err != nil {
 		return nil, fmt.Errorf("proxy: for %s: %w", upstream, err)
 	}
-	p := &Proxy{listener: l, upstream: upstream, forth: forth, back: back, seed: seed, conns: map[*conn]struct{}{}}
+	p := &Proxy{listener: l.(*net.TCPListener), upstream: upstream, route: route, seed: seed, conns: map[*conn]struct{}{}}
 	p.running.Go(p.accept)
 	return p, nil
 }
@@ -51,6 +58,7 @@ func (p *Proxy) accept() {
 			time.Sleep(10 * time.Millisecond)
 			continue
 		}
+		forth, back := p.route(raw)
 		p.mu.Lock()
 		if p.shut {
 			p.mu.Unlock()
@@ -58,7 +66,7 @@ func (p *Proxy) accept() {
 			continue
 		}
 		p.number++
-		c := &conn{proxy: p, number: p.number, near: raw, closed: make(chan struct{})}
+		c := &conn{proxy: p, number: p.number, near: raw, forth: forth, back: back, closed: make(chan struct{})}
 		p.conns[c] = struct{}{}
 		p.running.Go(c.run)
 		p.mu.Unlock()
@@ -66,13 +74,19 @@ func (p *Proxy) accept() {
 }
 
 // Reset resets all current connections and returns their number.
-func (p *Proxy) Reset() int {
+func (p *Proxy) Reset() int { return p.reset(nil) }
+
+// reset resets the connections whose dialer sends over the given path, or all if it is nil.
+func (p *Proxy) reset(forth *Path) (n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for c := range p.conns {
-		c.reset(p.forth)
+		if forth == nil || c.forth == forth {
+			c.reset(c.forth)
+			n++
+		}
 	}
-	return len(p.conns)
+	return n
 }
 
 // Close closes the proxy and all its connections, and waits for its goroutines to exit.
@@ -90,9 +104,10 @@ func (p *Proxy) Close() error {
 
 // conn is a proxied connection. near is the accepted side, and far is the side that goes upstream.
 type conn struct {
-	proxy  *Proxy
-	number uint64
-	near   *net.TCPConn
+	proxy       *Proxy
+	number      uint64
+	near        *net.TCPConn
+	forth, back *Path
 
 	mu     sync.Mutex
 	far    *net.TCPConn // nil until upstream has been dialed
@@ -110,7 +125,8 @@ func (c *conn) run() {
 		delete(p.conns, c)
 		p.mu.Unlock()
 	}()
-	forth := newFlow(c, p.forth, c.near)
+	forth := newFlow(c, c.forth, c.near)
+	defer forth.stopAlarm()
 	var flows sync.WaitGroup
 	defer flows.Wait()
 	defer c.close(false, nil)
@@ -118,7 +134,8 @@ func (c *conn) run() {
 	if !c.connect(forth) {
 		return
 	}
-	back := newFlow(c, p.back, c.far)
+	back := newFlow(c, c.back, c.far)
+	defer back.stopAlarm()
 	var both sync.WaitGroup
 	both.Go(func() { forth.write(c.far) })
 	both.Go(func() { back.write(c.near) })
@@ -132,15 +149,12 @@ func (p *Proxy) rng(stream uint64) *rand.Rand { return rand.New(rand.NewPCG(p.se
 // connect dials upstream once both paths are open, because a TCP handshake needs both directions. If the dialer gives
 // up before that, upstream never sees the connection.
 func (c *conn) connect(forth *flow) bool {
-	forth.timer = time.NewTimer(time.Hour)
-	defer forth.timer.Stop()
-	p := c.proxy
 	for {
-		f, forthChanged := p.forth.look()
-		b, backChanged := p.back.look()
+		f, forthChanged := c.forth.look()
+		b, backChanged := c.back.look()
 		open := f.Cut == Open && b.Cut == Open
 		if f.Cut == Refuse || b.Cut == Refuse || open && forth.lostBytes {
-			c.reset(p.forth)
+			c.reset(c.forth)
 			return false
 		}
 		if open {
@@ -149,15 +163,17 @@ func (c *conn) connect(forth *flow) bool {
 			}
 			return c.dial()
 		}
-		var hole <-chan chunk
+		var hole <-chan struct{}
 		if f.Cut == Swallow || b.Cut == Swallow {
-			hole = forth.line
+			hole = forth.added
 		}
 		select {
-		case lost := <-hole:
-			forth.lostBytes = true
-			p.forth.swallowed.Add(uint64(len(lost.bytes)))
-			lost.release()
+		case <-hole:
+			for _, lost := range forth.take() {
+				forth.lostBytes = true
+				c.forth.swallowed.Add(uint64(len(lost.bytes)))
+				forth.release(&lost)
+			}
 		case <-forth.gone:
 			return false
 		case <-forthChanged:
@@ -171,9 +187,8 @@ func (c *conn) connect(forth *flow) bool {
 func (c *conn) dial() bool {
 	// The kernel may pick the port of a stopped node as this connection's source port. SO_REUSEADDR lets that node
 	// still listen on it when it restarts.
-	d := net.Dialer{Timeout: dialLimit, Control: func(_, _ string, rc syscall.RawConn) (err error) {
-		control := rc.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1) })
-		return errors.Join(control, err)
+	d := net.Dialer{Timeout: dialLimit, Control: func(_, _ string, socket syscall.RawConn) error {
+		return errors.Join(setOption(socket, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1), c.back.network.tune(socket))
 	}}
 	raw, err := d.Dial("tcp", c.proxy.upstream)
 	if err != nil {

@@ -57,18 +57,24 @@ func echo(c *net.TCPConn) { io.Copy(c, c) }
 // rig is a proxy in front of a test server.
 type rig struct {
 	*Proxy
-	t *testing.T
+	forth, back *Path
+	t           *testing.T
 }
 
 func newRig(t *testing.T, serve func(*net.TCPConn)) *rig {
 	t.Helper()
-	upstream := listen(t, serve)
-	p, err := Listen(upstream, NewPath(), NewPath(), 1)
+	return newShapedRig(t, Network{}, serve)
+}
+
+func newShapedRig(t *testing.T, n Network, serve func(*net.TCPConn)) *rig {
+	t.Helper()
+	forth, back := n.newPath(), n.newPath()
+	p, err := Listen(listen(t, serve), forth, back, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { p.Close() })
-	return &rig{p, t}
+	return &rig{p, forth, back, t}
 }
 
 func (r *rig) dial() *net.TCPConn {
