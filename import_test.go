@@ -143,7 +143,7 @@ var layers = map[string]layer{
 	"bench/internal/own":    {imports: benchImports},
 	// These three serve every system, so they must not import the engine.
 	"bench/internal/host":  {imports: []string{"bench", "internal/machine", "internal/child"}},
-	"bench/internal/fault": {imports: []string{"bench", "bench/internal/host", "wire"}},
+	"bench/internal/fault": {imports: []string{"bench", "bench/internal/host", "internal/units", "wire"}},
 	"bench/internal/runner": {imports: []string{"bench", "bench/internal/host", "bench/internal/fault",
 		"internal/rounds"}},
 

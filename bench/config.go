@@ -4,6 +4,7 @@ package bench
 
 import (
 	"cmp"
+	"math"
 	"math/rand/v2"
 	"path/filepath"
 	"runtime"
@@ -13,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/own"
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/proxy"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -54,6 +56,9 @@ type Config struct {
 	Generators int
 	Faults     []cluster.Fault
 	SLOs       []result.SLO
+	// Network gives the links between the nodes a bandwidth and a round-trip time for the whole run. The clients'
+	// connections are not shaped. The nodes must run on this machine.
+	Network proxy.Network
 
 	// System is the system under test: "" or Own for this engine, and otherwise the name of another system or the path
 	// of its adapter (see package system). SystemOptions are that system's options; Engine does not apply to it.
@@ -67,7 +72,7 @@ type Config struct {
 	SSH              []string
 	HostDir          string
 	// Isolate injects network faults with network namespaces and packet filters instead of proxies. Runs of other
-	// systems and on other hosts always do.
+	// systems and on other hosts always do, unless Network is set.
 	Isolate bool
 
 	// Targets and ClusterID identify the remote cluster.
@@ -101,6 +106,9 @@ type Config struct {
 	// NodeBinary, if set, is a program that runs each node with its own state machine; see package custom. It needs a
 	// Process cluster and the null load.
 	NodeBinary string
+	// ServeBinary, if set, is the build of paxbench that runs the nodes, such as an older release. It needs a Process
+	// cluster.
+	ServeBinary string
 	// ProfileDir, if set, receives CPU profiles of the measurement window: one for this process and one for each node
 	// process.
 	ProfileDir string
@@ -141,7 +149,7 @@ func (c *Config) foreign() bool { return c.System != "" && c.System != Own }
 
 // filters reports whether network faults are injected with packet filters.
 func (c *Config) filters() bool {
-	return cluster.NeedNetwork(c.Faults) && (c.Isolate || c.foreign() || len(c.Hosts) > 0)
+	return cluster.NeedNetwork(c.Faults) && !c.Network.Shaped() && (c.Isolate || c.foreign() || len(c.Hosts) > 0)
 }
 
 // fillDefaults fills in unset fields of a validated Config. Both Run and OpenTestbed use it.
@@ -156,6 +164,29 @@ func (c *Config) fillDefaults() {
 	if c.Load.Drain == 0 {
 		c.Load.Drain = drainDefault
 	}
+}
+
+// LinkInflight returns the Load.Inflight with which a closed loop keeps a link of Network full. A usual number of large
+// values would take minutes to cross it, and time out. LinkInflight returns 0 for an open loop, an unlimited
+// bandwidth, or values so small that more than 8,192 would have to be in flight.
+func (c *Config) LinkInflight() int {
+	const beyondRTT = 200 * time.Millisecond // covers the disks and the clients
+	writes := float64(c.Network.Bandwidth) * (c.Network.RTT + beyondRTT).Seconds() / c.Load.Values.Sizes.Mean()
+	if c.Load.Rate > 0 || writes > 8192 {
+		return 0
+	}
+	return int(math.Ceil(writes / float64(max(c.Load.Clients, 1))))
+}
+
+// fillTimeMax is the longest time for which FillAuto keeps a link full.
+const fillTimeMax = 10 * time.Second
+
+// fillBytesMax returns the largest total size of keys and values that FillAuto writes in this run.
+func (c *Config) fillBytesMax() float64 {
+	if b := c.Network.Bandwidth; b > 0 {
+		return min(float64(b)*fillTimeMax.Seconds(), FillBytesMax)
+	}
+	return FillBytesMax
 }
 
 // groups returns the number of groups to load. It returns 0 if the load should use all groups of a remote cluster.
@@ -203,8 +234,8 @@ func newClusterID() wire.ClusterID { return wire.ClusterID(rand.Uint64() | 1) }
 
 // These are the values of Config.Fill.
 const (
-	// FillAuto writes all keys if they total at most FillBytesMax with their values. A remote cluster keeps the data
-	// after the run, so FillAuto fills it only if the load both reads and writes.
+	// FillAuto writes all keys if they total at most FillBytesMax with their values, and Config.Network carries that in
+	// 10 s. A remote cluster keeps the data after the run, so FillAuto fills it only if the load both reads and writes.
 	FillAuto   = own.FillAuto
 	FillAlways = own.FillAlways
 	FillNever  = own.FillNever

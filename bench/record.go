@@ -17,6 +17,7 @@ import (
 	"github.com/paxbench/paxbench/internal/buildinfo"
 	"github.com/paxbench/paxbench/internal/nodeconfig"
 	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/internal/units"
 )
 
 // Recorded returns the configuration in the form that results store.
@@ -57,6 +58,12 @@ func (c *Config) recorded(r *result.Config) {
 			r.Extra[name] = strings.Join(hosts, ",")
 		}
 	}
+	if b := c.Network.Bandwidth; b > 0 {
+		r.Extra["link_bandwidth"] = units.ExactBandwidth(b)
+	}
+	if c.Network.RTT > 0 {
+		r.Extra["link_rtt"] = c.Network.RTT.String()
+	}
 	if c.Isolate {
 		r.Extra["isolate"] = "true"
 	}
@@ -88,8 +95,9 @@ func (c *Config) recorded(r *result.Config) {
 	if c.Encrypt {
 		r.Extra["encrypt"] = "true"
 	}
-	if c.NodeBinary != "" { // not under the flag's name, because a replay must not run a program that a record names
-		r.Extra["program"] = filepath.Base(c.NodeBinary)
+	// Not under the flag's name, because a replay must not run a program that a record names.
+	if path := cmp.Or(c.NodeBinary, c.ServeBinary); path != "" {
+		r.Extra["program"] = filepath.Base(path)
 	}
 	// The other settings are recorded only if they differ from the default, so a new one leaves old records comparable.
 	defaults := cluster.DefaultSettings()
@@ -112,7 +120,7 @@ func (c *Config) recorded(r *result.Config) {
 
 // program returns the source of the user's own node program or adapter, or nil if the run uses neither.
 func (c *Config) program() *result.Program {
-	path := c.NodeBinary
+	path := cmp.Or(c.NodeBinary, c.ServeBinary)
 	if c.foreign() {
 		path = foreign.OwnAdapter(c.System)
 	}

@@ -51,13 +51,13 @@ func (c Config) subject() (*runner.Config, runner.Subject) {
 		Generators: c.Generators, Faults: c.Faults, Hosts: c.Hosts, LoadHosts: c.LoadHosts, SSH: c.SSH,
 		HostDir: c.HostDir, Filter: c.filters(), Binary: c.Binary, DataDir: c.DataDir, KeepData: c.KeepData,
 		Syncs: c.foreign() || c.Engine.Fsync != "never", AllowMemory: c.AllowMemory, NoProbe: c.NoProbe,
-		QuietHosts: c.QuietHosts,
-		Stop:       c.Stop, Enough: c.Enough, Log: c.log, Debug: c.debug, Progress: c.Progress, Probe: c.probe,
+		QuietHosts: c.QuietHosts, Network: c.Network,
+		Stop: c.Stop, Enough: c.Enough, Log: c.log, Debug: c.debug, Progress: c.Progress, Probe: c.probe,
 	}
 	oc := &own.Config{
 		Config: rc, Engine: c.Engine, Procs: c.Procs, Fill: c.Fill, Targets: c.Targets, ClusterID: c.ClusterID,
 		TLS: c.TLS, Encrypt: c.Encrypt, History: c.History, NodeBinary: c.NodeBinary, ProfileDir: c.ProfileDir,
-		Unwritten: c.unwritten, Hooks: c.hooks,
+		Unwritten: c.unwritten, Hooks: c.hooks, ServeBinary: c.ServeBinary, FillBytes: c.fillBytesMax(),
 	}
 	rc.Record = func(r *result.Config) {
 		c.Nodes, c.Load, c.Engine = rc.Nodes, rc.Load, oc.Engine // a running cluster reveals these
@@ -68,7 +68,7 @@ func (c Config) subject() (*runner.Config, runner.Subject) {
 			System: c.System, Options: c.SystemOptions, Targets: c.Targets, History: c.History, Unwritten: c.unwritten,
 			// Filling another system takes long, so FillAuto does it only for a load that reads.
 			Fill: c.Fill == FillAlways || c.Fill != FillNever && c.Load.Reads > 0 &&
-				float64(c.Load.Keys)*(load.KeySize+c.Load.Values.Sizes.Mean()) <= FillBytesMax,
+				float64(c.Load.Keys)*(load.KeySize+c.Load.Values.Sizes.Mean()) <= c.fillBytesMax(),
 		})
 	}
 	return rc, own.New(oc)

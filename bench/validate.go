@@ -62,8 +62,14 @@ func (c *Config) Validate() error {
 		errs = append(errs, c.Engine.CheckStore())
 		bad(c.NodeBinary != "" && (c.Cluster != Process || c.Load.SM != load.Null || c.ProfileDir != ""),
 			"--node-binary cannot be used with --cluster inproc, --sm kv or --profile")
+		bad(c.ServeBinary != "" && (c.Cluster != Process || c.NodeBinary != "" || c.foreign()),
+			"--serve-binary cannot be used with --cluster inproc, --node-binary or --system")
 		bad((c.Engine.StateMachine == "null") != (c.Load.SM == load.Null), "--sm: the load and the nodes disagree")
 	}
+	bad(c.Network.Bandwidth < 0 || c.Network.RTT < 0, "--link-bandwidth and --link-rtt cannot be negative")
+	bad(c.Network.Shaped() && (c.Cluster == Remote || len(c.Hosts) > 0 || c.Isolate),
+		"--link-bandwidth and --link-rtt cannot be used with --targets, --hosts or --isolate, because they need "+
+			"proxies between nodes on this machine's loopback interface; shape a real network with tc")
 	c.validateSite(bad)
 	l := c.Load
 	l.Groups = c.groups()
@@ -99,6 +105,7 @@ func (c *Config) validateSite(bad func(wrong bool, format string, args ...any)) 
 		bad(value == setting.Redacted, "--system-option %s: a secret is never recorded or passed on; give it as "+
 			"%[1]s-file=FILE. To repeat a recorded run, edit the output of replay --print-command", name)
 	}
+	bad(c.Network.Shaped(), "--link-bandwidth and --link-rtt cannot be used with --system %s", c.System)
 	bad(cluster.NeedDisk(c.Faults), "--fault: only this engine can simulate slow, failing and full disks; "+
 		"use stall-disk or power-loss with --system %s", c.System)
 	bad(c.Cluster == InProc || c.NodeBinary != "" || c.Encrypt || c.TLS != "" || c.groups() > 1 || c.Load.SM != load.KV ||

@@ -293,6 +293,10 @@ func TestRecorded(t *testing.T) {
 	if r, err := Recorded(read, s.B, false, DefaultOptions()); err != nil || r.Verdict != Regression || r.Paired {
 		t.Errorf("%+v, %v", r, err)
 	}
+	s.B[1].Config.Extra = map[string]string{"link_rtt": "50ms"}
+	if _, err := Recorded(read, s.B, false, DefaultOptions()); err == nil || !strings.Contains(err.Error(), "50ms") {
+		t.Errorf("a run on another network: %v", err)
+	}
 	for _, r := range s.B {
 		r.Env = env.Info{Host: "other"}
 		r.Config.Window = 7

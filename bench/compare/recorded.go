@@ -15,11 +15,12 @@ import (
 	"github.com/paxbench/paxbench/internal/bounded"
 )
 
-// HostError reports that the recorded sets come from different kinds of machines.
+// HostError reports that the recorded sets come from different kinds of machines, or differently shaped networks.
 type HostError struct{ Differences []string }
 
 func (e *HostError) Error() string {
-	return fmt.Sprintf("the sets come from different machines, whose timings cannot be compared: %s. Measure both on one machine, or use --force to compare them anyway",
+	return fmt.Sprintf("the sets come from different machines or networks, whose timings cannot be compared: %s. "+
+		"Measure both on the same, or use --force to compare them anyway",
 		strings.Join(e.Differences, "; "))
 }
 
@@ -81,7 +82,7 @@ func Recorded(a, b []*result.Result, force bool, o Options) (*Report, error) {
 			if !force {
 				return nil, &HostError{d}
 			}
-			notes = append(notes, "different machines, compared with --force: "+strings.Join(d, "; "))
+			notes = append(notes, "different machines or networks, compared with --force: "+strings.Join(d, "; "))
 		}
 		if d := settingsDiffer(a[0], b[0]); len(d) > 0 {
 			notes = append(notes, "settings differ: "+strings.Join(d, ", "))
@@ -106,10 +107,11 @@ func Recorded(a, b []*result.Result, force bool, o Options) (*Report, error) {
 	return r, nil
 }
 
-// unlike finds the first run whose machine differs from r's and returns the differences. It returns nil if all match.
+// unlike finds the first run whose machine or shaped network differs from r's and returns the differences. It returns nil if all match.
 func unlike(r *result.Result, runs []*result.Result) []string {
 	for _, other := range runs {
-		if d := hostsDiffer(&r.Env, &other.Env); len(d) > 0 {
+		networks := differ([][]string{{"network", r.Config.Network(), other.Config.Network()}})
+		if d := append(hostsDiffer(&r.Env, &other.Env), networks...); len(d) > 0 {
 			return d
 		}
 	}

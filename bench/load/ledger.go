@@ -24,6 +24,9 @@ type Ledger struct {
 	Failed  uint64 // certainly not executed
 	Unknown uint64 // possibly executed
 
+	// Written is the size in bytes of the acknowledged values. It leaves out the writes of Fill.
+	Written uint64
+
 	// Untold counts commands with an unknown outcome for which the target did not report a session. If it is nonzero,
 	// an audit of the null state machine can detect losses but not duplicates.
 	Untold uint64
@@ -108,6 +111,7 @@ func (l *Ledger) record(f *submission) {
 	switch f.outcome {
 	case Done:
 		l.Acked += writes
+		l.Written += l.Values.total(f.stamp, writes)
 		if l.SM == Null {
 			l.ackSession(sessionID{f.group, f.session}, seqRange{f.first, writes})
 		} else {
@@ -224,6 +228,7 @@ func (l *Ledger) Merge(other *Ledger) error {
 			l.SM, len(l.keys), l.Values.Seed, other.SM, len(other.keys), other.Values.Seed)
 	}
 	l.Acked += other.Acked
+	l.Written += other.Written
 	l.Failed += other.Failed
 	l.Unknown += other.Unknown
 	l.Untold += other.Untold

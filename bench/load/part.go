@@ -305,11 +305,11 @@ func (t *Timeline) add(o *Timeline) {
 
 // packedLedger is the serialized form of a Ledger. It includes only the keys that were written.
 type packedLedger struct {
-	Acked, Failed, Unknown, Untold, Overflow uint64
-	OpenSum                                  int
-	Sessions                                 []packedSession
-	Keys                                     []packedKey
-	Faults                                   []string
+	Acked, Failed, Unknown, Untold, Overflow, Written uint64
+	OpenSum                                           int
+	Sessions                                          []packedSession
+	Keys                                              []packedKey
+	Faults                                            []string
 }
 
 type packedSession struct {
@@ -328,7 +328,7 @@ type packedKey struct {
 
 func (l *Ledger) pack() ([]byte, error) {
 	p := packedLedger{Acked: l.Acked, Failed: l.Failed, Unknown: l.Unknown, Untold: l.Untold, Overflow: l.overflow,
-		OpenSum: l.openSum, Faults: l.faults}
+		OpenSum: l.openSum, Faults: l.faults, Written: l.Written}
 	flat := func(runs []seqRange) (out []uint64) {
 		for _, r := range runs {
 			out = append(out, r.first, r.count)
@@ -358,6 +358,7 @@ func unpackLedger(text []byte, c *Config) (*Ledger, error) {
 		return nil, fmt.Errorf("load: ledger of a generator: %w", err)
 	}
 	l := NewLedger(c.SM, c.Values, c.Keys)
+	l.Written = p.Written
 	l.Acked, l.Failed, l.Unknown, l.Untold, l.overflow, l.openSum, l.faults = p.Acked, p.Failed, p.Unknown, p.Untold,
 		p.Overflow, p.OpenSum, p.Faults
 	runs := func(flat []uint64) (out []seqRange) {

@@ -63,6 +63,17 @@ func (v *Values) check(s Stamp) uint64 { return mix(mix(v.Seed+golden) ^ uint64(
 // Size returns the size in bytes of the value for s.
 func (v *Values) Size(s Stamp) int { return v.Sizes.At(mix(v.check(s))) }
 
+// total returns the size in bytes of the values for n consecutive stamps.
+func (v *Values) total(first Stamp, n uint64) (sum uint64) {
+	if size := v.Sizes.Fixed(); size > 0 {
+		return n * uint64(size)
+	}
+	for i := range Stamp(n) {
+		sum += uint64(v.Size(first + i))
+	}
+	return sum
+}
+
 // Append appends the value for s to dst.
 func (v *Values) Append(dst []byte, s Stamp) []byte {
 	check := v.check(s)

@@ -110,6 +110,31 @@ func (r *Result) engine() string {
 	return strings.Join(append(parts, c.otherSettings()...), ", ")
 }
 
+// Network describes the links between the nodes. It returns "" if they were not shaped.
+func (c *Config) Network() string {
+	bandwidth, rtt := c.Extra["link_bandwidth"], c.Extra["link_rtt"]
+	if bandwidth+rtt == "" {
+		return ""
+	}
+	if bandwidth != "" {
+		bandwidth += "/s each way"
+	}
+	return fmt.Sprintf("links between nodes: %s, %s round trip; clients' connections are not shaped",
+		cmp.Or(bandwidth, "no bandwidth limit"), cmp.Or(rtt, "loopback's"))
+}
+
+// String describes how full the link was.
+func (l *Link) String() string {
+	text := significant(8*l.BytesPerSec/1e6) + " Mbit/s"
+	if l.Utilization > 0 {
+		text += ", " + significant(100*l.Utilization) + "% of its bandwidth"
+	}
+	if l.Amplification > 0 {
+		text += "; " + significant(l.Amplification) + " bytes for each byte of values written"
+	}
+	return text
+}
+
 // span describes the length of the measurement and its seed.
 func (r *Result) span() string {
 	s := Duration(r.Throughput.Window)

@@ -15,7 +15,11 @@ func (r *Result) Facts() [][]string {
 	if r.Config.foreign() {
 		settings = []string{"system", strings.Join(append([]string{r.Config.System}, r.Config.otherSettings()...), ", ")}
 	}
-	return [][]string{{"load", r.load()}, {"data", r.data()}, settings, {"measured", r.span()}, {"machine", r.machine()}}
+	facts := [][]string{{"load", r.load()}, {"data", r.data()}, settings}
+	if network := r.Config.Network(); network != "" {
+		facts = append(facts, []string{"network", network})
+	}
+	return append(facts, []string{"measured", r.span()}, []string{"machine", r.machine()})
 }
 
 // Page returns the human-readable report of the run.
@@ -115,6 +119,10 @@ func (r *Result) Parts() []table.Part {
 		return p.Parts
 	}
 	p.Parts = append(p.Parts, table.Part{Name: "THROUGHPUT", Text: r.throughput()})
+	if l := r.Link; l != nil {
+		p.Parts = append(p.Parts, table.Part{Name: "BUSIEST LINK", Words: fmt.Sprintf("from node %d to node %d", l.From, l.To),
+			Text: []string{l.String()}})
+	}
 	r.latencies(&p)
 	r.stages(&p)
 	if names, values := r.Cost.cells(); names != nil {
@@ -249,7 +257,9 @@ func (r *Result) limits(p *table.Page) {
 	}
 	if l.PipeOpsPerSec > 0 {
 		text := Count(l.PipeOpsPerSec) + " operations/s"
-		if r.Throughput.OpsPerSec > 0 && r.Config.Reads == 0 { // the pipe only writes
+		if r.Config.Network() != "" {
+			text += " on loopback, without this run's network"
+		} else if r.Throughput.OpsPerSec > 0 && r.Config.Reads == 0 { // the pipe only writes
 			text += fmt.Sprintf("; this run reaches %s%%", significant(100*r.Throughput.OpsPerSec/l.PipeOpsPerSec))
 		}
 		t.Add("bare replicated pipe", text)

@@ -42,6 +42,7 @@ type Result struct {
 	Store      *Store     `json:"store,omitempty"` // nil for the null state machine and in old records
 	Stages     Stages     `json:"stages_ns"`
 	Cost       Cost       `json:"cost_per_op"`
+	Link       *Link      `json:"busiest_link,omitempty"` // nil unless the network was shaped
 	Nodes      []Node     `json:"nodes,omitempty"`
 	Instances  *Instances `json:"instances,omitempty"` // nil in modes that have a leader
 	Takeovers  *Takeovers `json:"takeovers,omitempty"` // nil in modes without a leader
@@ -249,6 +250,19 @@ type Cost struct {
 	Allocs   float64 `json:"allocs"`
 }
 
+// Link describes the direction between two nodes that carried the most bytes in the measurement window. The proxy
+// counts the payload of TCP, without headers.
+type Link struct {
+	From        int     `json:"from"`
+	To          int     `json:"to"`
+	BytesPerSec float64 `json:"bytes_per_s"`
+	// Utilization is BytesPerSec as a fraction of the bandwidth. It is 0 if the bandwidth was unlimited.
+	Utilization float64 `json:"utilization,omitempty"`
+	// Amplification is the number of bytes that the link carried for each byte of acknowledged values, or 0 if there
+	// were none. It includes the warm-up and the drain, so that writes in flight at the window's ends do not skew it.
+	Amplification float64 `json:"bytes_per_written_byte,omitempty"`
+}
+
 // Instances counts the outcomes of slots in which any node may propose. Takeovers counts the outcomes of slots that a
 // previous leader left unfinished.
 type (
@@ -374,7 +388,7 @@ func (r *Result) Shown() *Result {
 	v.Voided = true
 	v.Throughput, v.Latency, v.Stages, v.Cost = Throughput{Window: r.Throughput.Window}, Latencies{}, Stages{}, Cost{}
 	v.Intervals, v.SLOs, v.Nodes, v.Histograms = []Interval{}, nil, nil, nil
-	v.Store = nil
+	v.Store, v.Link = nil, nil
 	v.Faults = make([]Fault, len(r.Faults))
 	for i, f := range r.Faults {
 		v.Faults[i] = Fault{

@@ -35,6 +35,41 @@ func ParseBytes(s string) (int64, error) {
 	return int64(v), nil
 }
 
+// bitUnits lists the units of bit rates, from the largest, with their sizes in bits.
+var bitUnits = []struct {
+	name string
+	size int64
+}{{"Gbit", 1e9}, {"Mbit", 1e6}, {"kbit", 1e3}}
+
+// ParseBandwidth parses a rate in bits, such as 100Mbit, or in bytes, such as 10MiB. Either may end in "/s". It returns
+// bytes per second.
+func ParseBandwidth(s string) (int64, error) {
+	s = strings.TrimSuffix(strings.ToLower(strings.TrimSpace(s)), "/s")
+	n, err := ParseBytes(s)
+	for _, u := range bitUnits {
+		if number, ok := strings.CutSuffix(s, strings.ToLower(u.name)); ok {
+			v, bad := strconv.ParseFloat(strings.TrimSpace(number), 64)
+			if v *= float64(u.size) / 8; bad == nil && (v == 0 || v >= 1 && v <= 1<<53) {
+				return int64(math.Round(v)), nil
+			}
+		}
+	}
+	if err != nil {
+		return 0, errors.New("want bits per second such as 100Mbit or 1Gbit, or bytes per second such as 10MiB")
+	}
+	return n, nil
+}
+
+// ExactBandwidth formats bytes per second so that ParseBandwidth returns exactly n. It prefers bits.
+func ExactBandwidth(n int64) string {
+	for _, u := range bitUnits {
+		if 8*n%u.size == 0 {
+			return strconv.FormatInt(8*n/u.size, 10) + u.name
+		}
+	}
+	return ExactBytes(n)
+}
+
 // leadingZeros matches the leading zeros of a decimal number. It does not match the prefixes 0x, 0b and 0o.
 var leadingZeros = regexp.MustCompile(`^([+-]?)0(_?0)*_?([0-9])`)
 

@@ -11,6 +11,7 @@ import (
 	"github.com/paxbench/paxbench/bench/disk"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/proxy"
+	"github.com/paxbench/paxbench/internal/units"
 )
 
 // Params are a fault's parameters. Each kind accepts a subset of them. A zero field means that the parameter was not
@@ -83,7 +84,7 @@ var params = []param{
 	{"jitter", "the maximum additional random delay, as in 2ms",
 		durationGet(func(p *Params) *time.Duration { return &p.Jitter }),
 		durationSet(func(p *Params) *time.Duration { return &p.Jitter })},
-	{"bandwidth", "bytes per second in each direction, as in 1MiB",
+	{"bandwidth", "bytes or bits per second in each direction, as in 1MiB or 100Mbit",
 		func(p *Params) string {
 			if p.Bandwidth == 0 {
 				return ""
@@ -91,7 +92,7 @@ var params = []param{
 			return load.FormatBytes(p.Bandwidth)
 		},
 		func(p *Params, v string) error {
-			n, err := load.ParseBytes("", v)
+			n, err := units.ParseBandwidth(v)
 			if err == nil && n <= 0 {
 				err = fmt.Errorf("it must be above 0")
 			}

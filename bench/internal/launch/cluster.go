@@ -55,6 +55,8 @@ type Config struct {
 	// Network routes every link, including the clients' links, through a proxy so that network faults can be injected.
 	// Without it, nodes and clients connect directly.
 	Network bool
+	// Links shapes the links between the nodes, which then go through proxies even without Network.
+	Links proxy.Network
 	// Disks enables each node's disk control channel so that disk faults can be injected.
 	Disks bool
 	// Encrypt makes all connections use TLS, with certificates generated for this cluster.
@@ -70,7 +72,7 @@ type Cluster struct {
 	ownsSite bool // Close closes the site
 	id       wire.ClusterID
 	members  []*Member   // members[i] is node i+1
-	mesh     *proxy.Mesh // nil unless Config.Network is set
+	mesh     *proxy.Mesh // nil unless Config.Network or Config.Links is set
 	tls      *tls.Config // the clients' TLS configuration, or nil without Config.Encrypt
 	failed   chan error  // holds the error for the first node that exits unexpectedly
 }
@@ -125,8 +127,8 @@ func (c *Cluster) prepare(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if c.config.Network {
-		c.mesh, err = proxy.NewMesh(c.Addrs(), uint64(c.id))
+	if c.config.Network || c.config.Links.Shaped() {
+		c.mesh, err = c.config.Links.NewMesh(c.Addrs(), uint64(c.id))
 	}
 	return err
 }
@@ -195,7 +197,7 @@ func (c *Cluster) Addrs() []string {
 // ClientAddrs returns the addresses that clients should dial. With Config.Network, these are the proxies' addresses.
 func (c *Cluster) ClientAddrs() []string {
 	addrs := c.Addrs()
-	if c.mesh != nil {
+	if c.config.Network {
 		for i := range addrs {
 			addrs[i] = c.mesh.Addr(proxy.Clients, i+1)
 		}

@@ -49,7 +49,7 @@ func (c *Config) wantsFill() bool {
 		(c.Fill == FillAlways || !c.Running || c.Load.Reads > 0 && c.Load.Reads < 1)
 }
 
-func (c *Config) tooLargeToFill() bool { return c.Fill != FillAlways && c.storeBytes() > FillBytesMax }
+func (c *Config) tooLargeToFill() bool { return c.Fill != FillAlways && c.storeBytes() > c.FillBytes }
 
 // fill writes the keys of the load, except those in existing. It uses its own sessions.
 func fill(ctx context.Context, nodes admin.Nodes, of *load.Config, existing map[uint32]uint64) (filled, error) {

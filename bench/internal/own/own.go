@@ -3,6 +3,7 @@
 package own
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,18 +30,20 @@ import (
 // Config holds the settings of a run of the engine. The fields are described in bench.Config.
 type Config struct {
 	*runner.Config
-	Engine     nodeconfig.Settings
-	Procs      int
-	Fill       string
-	Targets    []string
-	ClusterID  uint64
-	TLS        string
-	Encrypt    bool
-	History    string
-	NodeBinary string
-	ProfileDir string
-	Unwritten  func(error) // never nil
-	Hooks      Hooks
+	Engine      nodeconfig.Settings
+	Procs       int
+	Fill        string
+	FillBytes   float64 // the largest store that FillAuto fills
+	Targets     []string
+	ClusterID   uint64
+	TLS         string
+	Encrypt     bool
+	History     string
+	NodeBinary  string
+	ServeBinary string
+	ProfileDir  string
+	Unwritten   func(error) // never nil
+	Hooks       Hooks
 }
 
 // Hooks lets tests inject bugs that the audit must detect.
@@ -107,7 +110,8 @@ func (r *Subject) Start(ctx context.Context, site *host.Site) (err error) {
 		return r.reach(ctx)
 	}
 	r.cluster, err = launch.StartAt(ctx, launch.Config{
-		Nodes: c.Nodes, Dir: filepath.Join(c.Dir, runner.ClusterDir), InProcess: c.InProcess, Binary: c.Binary,
+		Nodes: c.Nodes, Dir: filepath.Join(c.Dir, runner.ClusterDir), InProcess: c.InProcess,
+		Binary: cmp.Or(c.ServeBinary, c.Binary), Links: c.Network,
 		NodeBinary: c.NodeBinary, Settings: c.Engine, Procs: c.Procs, Pprof: c.ProfileDir != "", Encrypt: c.Encrypt,
 		Network: c.proxied(), Disks: fault.NeedDisk(c.Faults),
 	}, site)

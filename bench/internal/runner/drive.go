@@ -20,6 +20,7 @@ type window struct {
 	hosts     map[string]env.Span // the other hosts' CPU usage
 	generator time.Duration
 	cost      result.Cost
+	link      *result.Link // nil unless the network is shaped
 	injected  []fault.Injected
 	impatient bool // the run did not wait for the nodes to catch up
 }
@@ -71,7 +72,7 @@ func (r *Session) drive(ctx context.Context) (err error) {
 			wait.Go(func() { faultErr = injector.Run(ctx, measuring, during.Done()) })
 		}
 	}
-	r.loaded, err = r.clients.Run(loading, l)
+	r.loaded, err = r.runLoad(loading, l)
 
 	var after env.Usage
 	wait.Go(func() { after = env.ReadUsage() })

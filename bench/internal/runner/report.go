@@ -18,6 +18,7 @@ func (r *Session) result() *result.Result {
 	degraded, ok := r.subject.(Degraded)
 	out := result.New(r.loaded, load.Limits{Faults: len(c.Faults) > 0 || ok && degraded.Degraded()})
 	out.Name, out.Env, out.Limits, out.Cost, out.Hosts = c.Name, r.env, r.limits, w.cost, r.site.Report()
+	out.Link = w.link
 	out.Cost.CPU = math.Round(out.Cost.CPU) // the record format requires whole nanoseconds
 	out.Env.StealNanos, out.Env.OthersNanos, out.Env.ThrottledNanos = int64(w.span.Stolen), int64(r.others()),
 		int64(w.span.Throttled)

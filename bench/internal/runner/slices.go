@@ -41,7 +41,7 @@ func (r *Session) Slice(ctx context.Context, l load.Config) (*load.Result, resul
 	watched := r.subject.Watch(ctx)
 	l.Series, l.Abort = r.slices, ctx.Done()
 	r.slices++
-	loaded, err := r.clients.Run(ctx, l)
+	loaded, err := r.runLoad(ctx, l)
 	time.Sleep(applyGrace)
 	cost := watched(ctx, counted(loaded))
 	if err == nil && r.loaded != nil {
@@ -68,6 +68,7 @@ func (r *Session) AssessedSlice(ctx context.Context, l load.Config, limits load.
 	}
 	r.window.span, r.window.hosts, r.window.cost = env.ReadUsage().Since(usage), measured(), cost
 	out := result.New(loaded, limits)
+	out.Link = r.window.link
 	out.Validity.Add(out.Contradictions()...)
 	r.assessCPU(out)
 	return out, ctx.Err()

@@ -9,6 +9,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/fault"
 	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/proxy"
 	"github.com/paxbench/paxbench/bench/result"
 )
 
@@ -56,6 +57,7 @@ type Config struct {
 	Load       load.Config
 	Generators int
 	Faults     []fault.Fault
+	Network    proxy.Network // if it is shaped, Subject.Nodes must be a fault.Proxied with a mesh
 
 	Hosts, LoadHosts, SSH []string
 	HostDir               string

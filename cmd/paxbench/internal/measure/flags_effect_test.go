@@ -89,6 +89,7 @@ var otherValues = map[string]string{
 	"rate": "123", "from": "123", "to": "12345", "peak": "123", "overload": "3", "lease": "300ms",
 	"failover fault": "pause:leader", "scenario mode": "basic", "store": "disk", "system": "etcd",
 	"system-option": "a=b", "hosts": "a,b,c", "load-hosts": "d", "systems": "etcd", "parts": "outage",
+	"link-bandwidth":   "10Mbit",
 	"systems inflight": "2", "faults": "kill", "variants": "reads", "systems store": "memory",
 }
 

@@ -1,6 +1,7 @@
 package measure
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -98,7 +99,7 @@ func parseCommand(text string) ([]string, error) {
 func commonLoad(c *bench.Config) map[string]string {
 	inflight := map[bool]int{false: 64, true: 1024}[c.Load.Rate > 0]
 	return map[string]string{"api": "call", "keys": "1000",
-		"inflight": strconv.Itoa(max(inflight/max(c.Load.Clients, 1), 1))}
+		"inflight": strconv.Itoa(cmp.Or(c.LinkInflight(), max(inflight/max(c.Load.Clients, 1), 1)))}
 }
 
 // foreignWarmup replaces the short warm-up of experiments for other systems, because a JVM starts slowly.

@@ -103,7 +103,7 @@ func replayArgs(r *result.Result, given *pflag.FlagSet) (args, left []string, er
 	}
 	if program := r.Config.Extra["program"]; program != "" {
 		return nil, nil, fmt.Errorf("the recorded run used the program %q, which replay does not start; use: paxbench "+
-			"run --node-binary ... --seed %d", program, r.Seed)
+			"run --node-binary ... --seed %d, or --serve-binary for a build of paxbench", program, r.Seed)
 	}
 	flags, _, _ := parseSettings([]string{"--seed=" + strconv.FormatUint(r.Seed, 10)}, false)
 	byKey := map[string]*cli.Value{}

@@ -47,7 +47,10 @@ every acknowledged write back from every replica, and prints a report.
 A fault is written as kind[:target][:name=value,...]@at+duration, as in kill:leader@5s+3s. 'paxbench help faults'
 lists the kinds: crashes, pauses, partitions, slow links, overload, and disks that are slow, hung, failing or full.
 Times count from the end of the warm-up, and faults may not overlap. Connections go through proxies only if there is a
-network fault, and files go through a fault layer only if there is a disk fault.
+network fault or a shaped network, and files go through a fault layer only if there is a disk fault.
+
+--link-bandwidth and --link-rtt shape the links between the nodes for the whole run. The report then says how full the
+busiest link was.
 
 --system measures etcd, NATS or ZooKeeper instead of paxbench's own engine, and --hosts runs the nodes on other
 machines, through ssh.
@@ -63,6 +66,7 @@ killed, the next run reports the data that it left in --data-dir and offers to r
 		Example: `  paxbench run
   paxbench run --nodes 5 --rate 2000 --duration 20s --fault kill:leader@5s+5s --format json
   paxbench run --rate 2000 --fault partition:leader@3s+3s --fault stall-fsync:leader@9s+3s
+  paxbench run --link-bandwidth 100Mbit --link-rtt 50ms --value-size 64KiB
   paxbench run --rounds 6 --duration 3s
   paxbench run --system etcd --rate 500 --fault stall-disk:leader@3s+8s
   paxbench run --hosts a,b,c --load-hosts d
@@ -97,6 +101,9 @@ func deriveSettings(fs *pflag.FlagSet, c *bench.Config) {
 	}
 	if len(c.Hosts) > 0 {
 		setDefaults(fs, map[string]string{"nodes": strconv.Itoa(len(c.Hosts))})
+	}
+	if n := c.LinkInflight(); n > 0 {
+		setDefaults(fs, map[string]string{"inflight": strconv.Itoa(n)})
 	}
 	if isForeign(c.System) {
 		setDefaults(fs, commonLoad(c))

@@ -16,6 +16,7 @@ import (
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/nodeconfig"
 	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/internal/units"
 )
 
 // runTable returns the settings of a run. All commands that start runs share them.
@@ -65,8 +66,8 @@ func runTable(c *bench.Config) setting.Table {
 		{Name: "fill", Value: &c.Fill, Choices: bench.Fills, Record: "extra.fill", Ignored: noKeys,
 			Usage: "whether to write the missing keys before the warm-up; auto does so if all keys and values take " +
 				"at most " +
-				load.FormatBytes(bench.FillBytesMax) + ", but on a running cluster only if the load both reads and " +
-				"writes"},
+				load.FormatBytes(bench.FillBytesMax) + " and cross --link-bandwidth in 10s, but on a running cluster " +
+				"only if the load both reads and writes"},
 		{Name: "arrival", Value: setting.Parsed(&c.Load.Arrival, load.ParseArrival), Kind: "uniform|poisson",
 			Suggest: enum(load.ParseArrival), Record: "arrival", Ignored: closedLoop,
 			Usage: "spacing of the operations in an open loop"},
@@ -95,10 +96,20 @@ func runTable(c *bench.Config) setting.Table {
 				"and an even number of --clients"},
 	}), setting.In(setting.Cluster, setting.Table{
 		{Name: "nodes", Value: &c.Nodes, Record: "nodes", Usage: "number of nodes"},
+		{Name: "link-bandwidth", Value: setting.Parsed(&c.Network.Bandwidth, units.ParseBandwidth), Default: 0,
+			Kind: "rate", Suggest: []string{"10Mbit", "100Mbit", "1Gbit"}, Record: "extra.link_bandwidth", Ignored: noLinks,
+			Usage: "bandwidth of each direction between two nodes, as in 100Mbit or 10MiB; 0 for no limit. The " +
+				"clients' connections are not shaped. With large values, the default of --inflight then just fills the link"},
+		{Name: "link-rtt", Value: &c.Network.RTT, Record: "extra.link_rtt", Ignored: noLinks,
+			Range: setting.Between(0, 10*time.Second, "50ms is typical between regions"),
+			Usage: "round-trip time between two nodes, as in 50ms; the clients' connections are not delayed"},
 	}), engine, setting.In(setting.Cluster, setting.Table{
 		{Name: "node-binary", Value: &c.NodeBinary, Kind: setting.File, UserOnly: true,
 			Usage: "run the nodes with this program, which has its own state machine (see package bench/custom); " +
 				"implies --sm null"},
+		{Name: "serve-binary", Value: &c.ServeBinary, Kind: setting.File, UserOnly: true,
+			Usage: "run the nodes with this build of paxbench, such as an older release; this build still supplies " +
+				"the clients and the network"},
 		{Name: "encrypt", Value: &c.Encrypt, Record: "extra.encrypt",
 			Usage: "use TLS for all connections, with certificates created for this run"},
 		{Name: "cluster", Value: setting.Parsed(&c.Cluster, parseCluster), Kind: "process|inproc",
@@ -135,7 +146,7 @@ func runTable(c *bench.Config) setting.Table {
 				"kind[:target][:name=value,...]@at+duration (see 'paxbench help faults')"},
 		{Name: "isolate", Value: &c.Isolate, Record: "extra.isolate", Ignored: noProxies,
 			Usage: "inject network faults with namespaces and firewall rules instead of proxies, as runs with " +
-				"--system or --hosts always do"},
+				"--system or --hosts do; not with --link-bandwidth or --link-rtt"},
 		{Name: "slo", Value: setting.Repeated(&c.SLOs, result.ParseSLO, nil), Kind: "slo", Record: "slos",
 			Usage: "objective to check, as in 'p99<5ms' (repeatable); the metric is any percentile (p95, p99.9), " +
 				"max, mean, ops_per_s, failed, unknown, unavailable or recovered. A missed objective exits with code " +
@@ -162,12 +173,13 @@ var (
 	closedLoop = setting.If("rate", "0", "a closed loop has no schedule; give --rate")
 	noKeys     = append(setting.If("sm", "null", "--sm null has no keys"),
 		setting.Unless("node-binary", "", "the program of --node-binary chooses its own keys")...)
+	noLinks = setting.If("nodes", "1", "a single node has no links")
 	noHosts = setting.When(func(f setting.Flags) bool { return f.Text("hosts")+f.Text("load-hosts") == "" },
 		"everything runs on this machine; give --hosts or --load-hosts")
 	noProxies = append(setting.When(func(f setting.Flags) bool {
 		return isForeign(f.Text("system")) || f.Text("hosts") != ""
 	},
-		"runs with --system or --hosts never use proxies"),
+		"runs with --system or --hosts inject network faults that way by default"),
 		setting.When(func(f setting.Flags) bool { return !networkFault.MatchString(f.Text("fault")) },
 			"it applies to network faults; give --fault")...)
 )

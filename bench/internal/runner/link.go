@@ -1,0 +1,80 @@
+package runner
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/paxbench/paxbench/bench/internal/fault"
+	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/proxy"
+	"github.com/paxbench/paxbench/bench/result"
+)
+
+// runLoad runs one load. On a shaped network, it also measures the busiest link.
+func (r *Session) runLoad(ctx context.Context, l load.Config) (*load.Result, error) {
+	if !r.config.Network.Shaped() || r.config.Nodes == 1 {
+		return r.clients.Run(ctx, l)
+	}
+	var (
+		mesh       = r.subject.Nodes().(fault.Proxied).Mesh()
+		idle       = readLinks(mesh)
+		begin, end linkCounts
+		wait       sync.WaitGroup
+		started    = l.Started
+	)
+	during, over := context.WithCancel(ctx)
+	l.Started = func(measuring time.Time) {
+		wait.Go(func() {
+			if Pause(during, time.Until(measuring)) != nil {
+				return
+			}
+			if begin = readLinks(mesh); l.Duration > 0 {
+				_ = Pause(during, time.Until(measuring.Add(l.Duration))) // the window also ends if the load does
+			} else {
+				<-during.Done()
+			}
+			end = readLinks(mesh)
+		})
+		if started != nil {
+			started(measuring)
+		}
+	}
+	loaded, err := r.clients.Run(ctx, l)
+	over()
+	wait.Wait()
+	if r.window.link = nil; loaded == nil || !end.at.After(begin.at) {
+		return loaded, err
+	}
+	for i := range end.sent {
+		end.sent[i] -= begin.sent[i]
+	}
+	i := slices.Index(end.sent, slices.Max(end.sent))
+	link := &result.Link{From: i/mesh.Nodes() + 1, To: i%mesh.Nodes() + 1,
+		BytesPerSec: float64(end.sent[i]) / end.at.Sub(begin.at).Seconds()}
+	if b := r.config.Network.Bandwidth; b > 0 {
+		link.Utilization = link.BytesPerSec / float64(b)
+	}
+	if written := loaded.Ledger.Written; written > 0 {
+		link.Amplification = float64(readLinks(mesh).sent[i]-idle.sent[i]) / float64(written)
+	}
+	r.window.link = link
+	return loaded, err
+}
+
+// linkCounts holds the bytes that the links between nodes had sent at one time, ordered by sender and then receiver.
+type linkCounts struct {
+	at   time.Time
+	sent []uint64
+}
+
+func readLinks(m *proxy.Mesh) (c linkCounts) {
+	for from := 1; from <= m.Nodes(); from++ {
+		for to := 1; to <= m.Nodes(); to++ {
+			c.sent = append(c.sent, m.Path(from, to).Sent())
+		}
+	}
+	c.at = time.Now()
+	return c
+}
