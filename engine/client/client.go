@@ -27,6 +27,7 @@ type Client struct {
 
 	clusterUUID string                 // as reported by the node that the client is attached to; see boundUUID
 	members     map[wire.NodeID]string // as reported by that node when the client attached; never modified
+	groups      int                    // likewise
 	// unproven is set if the client has switched nodes and could not check that the new node has the same cluster UUID.
 	// If the new node recognizes the client's session, that proves that it is in the same cluster.
 	unproven bool
@@ -208,6 +209,13 @@ func (c *Client) Session() wire.SessionID {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.session
+}
+
+// Groups returns the number of groups in the cluster.
+func (c *Client) Groups() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return max(c.groups, 1)
 }
 
 // Close shuts down the client. Commands that were never sent fail with ErrClosed, and unanswered commands fail with

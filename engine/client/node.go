@@ -5,8 +5,10 @@ import (
 	"crypto/tls"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -20,9 +22,18 @@ type Node struct {
 
 	mu      sync.Mutex
 	next    uint64
-	waiting map[uint64]chan nodeReply
+	waiting map[uint64]nodeCall
 	err     error // why the connection ended
 }
+
+// nodeCall is a request that awaits its reply.
+type nodeCall struct {
+	ctx   context.Context
+	reply chan nodeReply
+}
+
+// nodeDialTimeout limits each step in connecting a Node, which does not retry. It allows for one lost packet.
+const nodeDialTimeout = 2 * time.Second
 
 // nodeReply is a decoded reply that owns its memory.
 type nodeReply struct {
@@ -47,8 +58,9 @@ type NodeConfig struct {
 
 // Dial connects to the node.
 func (c NodeConfig) Dial(ctx context.Context) (*Node, error) {
-	n := &Node{cluster: c.Cluster, group: max(c.Group, 1), addr: c.Addr, waiting: make(map[uint64]chan nodeReply)}
-	conn, err := transport.DialClient(ctx, c.Addr, transport.ClientConfig{Cluster: c.Cluster, TLS: c.TLS},
+	n := &Node{cluster: c.Cluster, group: max(c.Group, 1), addr: c.Addr, waiting: make(map[uint64]nodeCall)}
+	conn, err := transport.DialClient(ctx, c.Addr,
+		transport.ClientConfig{Cluster: c.Cluster, TLS: c.TLS, DialTimeout: nodeDialTimeout},
 		func(c *transport.ClientConn) transport.ClientHandler {
 			n.conn = c
 			return (*nodeHandler)(n)
@@ -156,7 +168,7 @@ func (n *Node) ask(ctx context.Context, kind wire.Kind, write func(f *wire.Buffe
 	}
 	n.next++
 	id := n.next
-	n.waiting[id] = ch
+	n.waiting[id] = nodeCall{ctx, ch}
 	n.mu.Unlock()
 	defer func() {
 		n.mu.Lock()
@@ -168,6 +180,7 @@ func (n *Node) ask(ctx context.Context, kind wire.Kind, write func(f *wire.Buffe
 	n.conn.Send(f) // if Send fails, the connection is closing, which the select detects
 	select {
 	case r := <-ch:
+		await.Progress(ctx)
 		if r.kind != kind {
 			return nodeReply{}, fmt.Errorf("client: %s: received %v, want %v", n.addr, r.kind, kind)
 		}
@@ -194,9 +207,18 @@ func (h *nodeHandler) Frame(f *wire.Buffer) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if ch := h.waiting[id]; ch != nil {
+	if call, ok := h.waiting[id]; ok {
 		delete(h.waiting, id)
-		ch <- r
+		call.reply <- r
+	}
+}
+
+// Arriving implements transport.SlowFrameHandler. Any reply may be queued behind the frame, so it counts for all calls.
+func (h *nodeHandler) Arriving(wire.Header) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, call := range h.waiting {
+		await.Progress(call.ctx)
 	}
 }
 

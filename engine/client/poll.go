@@ -195,6 +195,6 @@ func (c *Client) join(w *Welcome) bool {
 	default:
 		return false
 	}
-	c.members = w.Members
+	c.members, c.groups = w.Members, w.Groups
 	return true
 }

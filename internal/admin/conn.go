@@ -10,6 +10,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -87,7 +88,7 @@ func (v *Surveyor) Identify(ctx context.Context, addr string, g wire.GroupID) *C
 	return v.connect(ctx, addr, g, nil)
 }
 
-// connect is like Identify, but also calls more within the same timeout, unless it is nil.
+// connect is like Identify, but also calls more, unless it is nil.
 func (v *Surveyor) connect(ctx context.Context, addr string, g wire.GroupID,
 	more func(*Conn, context.Context) error) *Conn {
 	c := &Conn{Addr: addr, Target: slices.Contains(v.Addrs, addr)}
@@ -95,7 +96,7 @@ func (v *Surveyor) connect(ctx context.Context, addr string, g wire.GroupID,
 	if c.Err = err; err != nil {
 		return c
 	}
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	ctx, cancel := await.WithIdleTimeout(ctx, askLimit)
 	defer cancel()
 	c.Session = n
 	if c.Welcome, c.Err = n.Welcome(ctx); c.Err == nil && more != nil {
@@ -166,7 +167,7 @@ func (v *Surveyor) ReadPoints(ctx context.Context, addrs []string, query []byte)
 	defer conns.Close()
 	own, points := conns.of(v.clusterOf(conns)), make([]ReadPoint, max(v.Groups, 1))
 	return points, EachOf(ctx, len(points), maxConcurrentQueries, func(ctx context.Context, at int) (err error) {
-		ctx, cancel := context.WithTimeout(ctx, askLimit)
+		ctx, cancel := await.WithIdleTimeout(ctx, askLimit)
 		defer cancel()
 		points[at], err = own.ReadPoint(ctx, wire.GroupID(at+1), query)
 		return err

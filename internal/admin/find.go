@@ -109,7 +109,7 @@ func (e *UnreachableError) foreign() bool {
 }
 
 // Find discovers the cluster's membership. It queries n.Addrs for the member list, then queries the remaining members
-// at every address reported for them. One responding node is enough. Unresponsive nodes add at most 3 seconds, however
+// at every address reported for them. One responding node is enough. Unresponsive nodes add at most 4 seconds, however
 // many there are, unless DNS is slow. A node of another cluster with the same ID counts as not responding.
 func (n Nodes) Find(ctx context.Context) (*Found, error) {
 	s, err := (&Surveyor{Nodes: n}).Survey(ctx)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -22,7 +23,7 @@ func (n Nodes) AllGroups() []wire.GroupID {
 // EachGroup dials addr once and calls fn for each of the groups, with bounded concurrency. It stops at the first error.
 func (n Nodes) EachGroup(ctx context.Context, addr string, groups []wire.GroupID,
 	fn func(ctx context.Context, at int, node *client.Node) error) error {
-	dialing, cancel := context.WithTimeout(ctx, askLimit)
+	dialing, cancel := await.WithIdleTimeout(ctx, askLimit)
 	defer cancel()
 	node, err := n.Dial(dialing, addr, 0)
 	if err != nil {
@@ -68,7 +69,7 @@ func (n Nodes) StatusesOf(ctx context.Context, i int, groups []wire.GroupID) (al
 	all, errs = make([]engine.Status, len(groups)), make([]error, len(groups))
 	failed := func(err error) error { return fmt.Errorf("cluster: status of %s: %w", n.Addrs[i], err) }
 	err := n.EachGroup(ctx, n.Addrs[i], groups, func(ctx context.Context, at int, node *client.Node) error {
-		ctx, cancel := context.WithTimeout(ctx, askLimit)
+		ctx, cancel := await.WithIdleTimeout(ctx, askLimit)
 		defer cancel()
 		if err := (&Conn{Session: node}).Ask(ctx, groups[at], "status", &all[at]); err != nil {
 			errs[at] = failed(err)

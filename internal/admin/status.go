@@ -18,7 +18,7 @@ import (
 // pollEvery is the interval between polls while waiting for the cluster to change.
 const pollEvery = 5 * time.Millisecond
 
-// askLimit is the timeout for one query to one node.
+// askLimit is how long a node may stay silent while it is being asked.
 const askLimit = 2 * time.Second
 
 // Nodes queries the nodes of a cluster.
@@ -35,7 +35,7 @@ func (n Nodes) Dial(ctx context.Context, addr string, group wire.GroupID) (*clie
 }
 
 func (n Nodes) ask(ctx context.Context, i int, op string, answer any) error {
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	ctx, cancel := await.WithIdleTimeout(ctx, askLimit)
 	defer cancel()
 	node, err := n.Dial(ctx, n.Addrs[i], 0)
 	if err == nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -24,9 +25,9 @@ func dial(ctx context.Context, nodes admin.Nodes) (admin.Conns, error) {
 	return s.Conns.Where(func(c *admin.Conn) bool { return c.Err == nil }), nil
 }
 
-// ask runs an administrative operation, and waits for the answer for at most limit.
+// ask runs an administrative operation, and fails if the node is silent for limit.
 func ask(ctx context.Context, s *admin.Conn, limit time.Duration, g wire.GroupID, op string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := await.WithIdleTimeout(ctx, limit)
 	defer cancel()
 	text, err := s.AdminOf(ctx, g, op)
 	if err != nil && ctx.Err() != nil {
@@ -52,7 +53,7 @@ var errNoQuorum = fmt.Errorf("%w; start a majority of the nodes, or use 'paxbenc
 	"directories", admin.ErrNoQuorum)
 
 func takeReadPoint(ctx context.Context, limit time.Duration, sources admin.Conns, g wire.GroupID) (readPoint, error) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := await.WithIdleTimeout(ctx, limit)
 	defer cancel()
 	p, err := sources.ReadPoint(ctx, g, nil)
 	if err != nil {

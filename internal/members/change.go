@@ -258,9 +258,6 @@ func (s *groupsChange) couldBeEarlier(l *reconfig.Listing) bool {
 	return initial || id <= l.Highest && (len(l.Initial) == 0 || id > slices.Max(l.Initial))
 }
 
-// addressTimeout limits checkAddress.
-const addressTimeout = 2 * time.Second
-
 // checkAddress rejects an add or move if a different node answers at the new address, a mistake that the members might
 // never notice. It accepts an address where no node answers, because the members may be able to reach a host that this
 // machine cannot.
@@ -268,7 +265,7 @@ func (c *Cluster) checkAddress(ctx context.Context, m wire.Member) error {
 	if m.Node == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, addressTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout/4) // the check is optional, and the change needs the rest
 	defer cancel()
 	n := c.Identify(ctx, m.Addr, c.group())
 	if n.Err != nil {

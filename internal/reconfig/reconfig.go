@@ -24,8 +24,8 @@ const (
 	listTimeout   = 2 * time.Second        // how long a node may take to list its members
 	retryInterval = 50 * time.Millisecond  // the pause between attempts
 	watchInterval = 250 * time.Millisecond // how often to check on the leader while a request awaits its reply
-	// lostAfter is how long a request may await its reply while the leader is not seen to work on it. It exceeds the
-	// time that a leader spends on checking an address.
+	// lostAfter is how long a request may await its reply while the leader is not seen to work on it. It doubles
+	// after each lost request, because a leader first checks the new address, which takes several round trips.
 	lostAfter = 3 * time.Second
 )
 
@@ -74,7 +74,7 @@ func (l *Listing) makes(ch Change) bool { return l.Changing != nil && *l.Changin
 
 // List asks a node for its listing.
 func List(ctx context.Context, node wire.NodeID, ask Ask) (*Listing, error) {
-	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	ctx, cancel := await.WithIdleTimeout(ctx, listTimeout)
 	defer cancel()
 	reply, err := ask(ctx, "members")
 	if errors.Is(err, api.ErrInvalid) {
@@ -127,6 +127,7 @@ func Ensure(ctx context.Context, ch Change, find Find) (r Result, err error) {
 		why            error    // why the last attempt failed
 		lost           bool     // a request of this call has an unknown outcome
 		open           bool     // a request of another caller may have made the change, or may still make it
+		limit          = lostAfter
 	)
 	defer func() { r.Unknown = err != nil && (lost || open) }()
 	for {
@@ -154,7 +155,7 @@ func Ensure(ctx context.Context, ch Change, find Find) (r Result, err error) {
 			first = cmp.Or(first, l)
 			var reply []byte
 			var after *Listing
-			if reply, err = request(ctx, l, ch, find); err == nil {
+			if reply, err = request(ctx, l, ch, find, limit); err == nil {
 				after, err = decode(l.Node, l.ask, reply)
 			}
 			switch {
@@ -167,7 +168,7 @@ func Ensure(ctx context.Context, ch Change, find Find) (r Result, err error) {
 			case errors.Is(err, api.ErrBusy):
 				open, reply, err = true, nil, errors.New("the leader is still busy with this change or an earlier one")
 			case !errors.Is(err, api.ErrNotLeader):
-				lost, why = true, nil
+				lost, why, limit = true, nil, min(2*limit, 8*lostAfter)
 			}
 			err = Reason(reply, err)
 		}
@@ -181,8 +182,8 @@ func Ensure(ctx context.Context, ch Change, find Find) (r Result, err error) {
 }
 
 // request asks the leader l for the change, which may take an hour. It stops waiting if another node leads, because l
-// may hang, or if l does not work on the change, because the request or its reply may be lost.
-func request(ctx context.Context, l *Listing, ch Change, find Find) ([]byte, error) {
+// may hang, or if l does not work on the change for limit, because the request or its reply may be lost.
+func request(ctx context.Context, l *Listing, ch Change, find Find, limit time.Duration) ([]byte, error) {
 	if ctx.Err() != nil {
 		return nil, api.ErrNotLeader // nothing was sent
 	}
@@ -191,7 +192,7 @@ func request(ctx context.Context, l *Listing, ch Change, find Find) ([]byte, err
 	go func() {
 		defer close(watched)
 		defer stop()
-		for seen := time.Now(); time.Since(seen) < lostAfter && await.Sleep(waiting, watchInterval) == nil; {
+		for seen := time.Now(); time.Since(seen) < limit && await.Sleep(waiting, watchInterval) == nil; {
 			switch now, err := find(waiting); {
 			case errors.Is(err, api.ErrClosed), err == nil && now.Leader == now.Node && now.Node != l.Node:
 				return

@@ -128,7 +128,7 @@ func (d *donors) ask(kind wire.Kind, g wire.GroupID, op string, limit time.Durat
 				return nil, fmt.Errorf("it answers %.300s", m.Text)
 			case m.Request == id:
 				return m.Text, nil
-			case json.Unmarshal(m.Text, &status) == nil && status.Progress > seen:
+			case m.Request == 0, json.Unmarshal(m.Text, &status) == nil && status.Progress > seen:
 				moved = time.Now()
 			}
 		case <-time.After(donorHello):
@@ -149,6 +149,13 @@ func (d *donors) close() {
 type replies chan wire.Control
 
 func (r replies) Closed(error) { close(r) }
+
+// Arriving implements transport.SlowFrameHandler. It reports the progress as an empty reply.
+func (r replies) Arriving(wire.Header) {
+	if len(r) == 0 {
+		r <- wire.Control{}
+	}
+}
 
 func (r replies) Frame(f *wire.Buffer) {
 	defer f.Release()

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	attemptTime = notice.AwaitTime + 2*time.Second // after this, a watch tries the next node
+	attemptTime = notice.AwaitTime + 2*time.Second // after this much silence, a watch tries the next node
 	giveUpTime  = 10 * time.Second                 // a watch fails when its attempts have failed for this long
 	retryPause  = 50 * time.Millisecond
 )
@@ -109,7 +109,7 @@ func (f *follower) run(ctx context.Context) error {
 
 // ask sends the next query to a node, after waiting for news if there was none.
 func (f *follower) ask(parent context.Context) (a changes.Answer, uuid string, err error) {
-	ctx, cancel := context.WithTimeout(parent, attemptTime)
+	ctx, cancel := await.WithIdleTimeout(parent, attemptTime)
 	defer cancel()
 	n, err := f.nodes.pick(ctx)
 	if err != nil {

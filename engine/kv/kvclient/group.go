@@ -2,10 +2,7 @@ package kvclient
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"sync"
-	"time"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
@@ -40,48 +37,16 @@ func Dial(ctx context.Context, c client.Config) (*Client, error) {
 		c.Connections = &client.Connections{}
 	}
 	first := &remote{config: c}
-	if _, err := first.dial(ctx); err != nil {
-		return nil, err
-	}
-	groups, err := countGroups(ctx, c)
+	session, err := first.dial(ctx)
 	if err != nil {
-		return nil, errors.Join(err, first.close())
+		return nil, err
 	}
 	all := newClient(newRemoteNodes(c))
 	all.groups = []group{first}
-	for c.Group = 2; int(c.Group) <= groups; c.Group++ {
+	for c.Group = 2; int(c.Group) <= session.Groups(); c.Group++ {
 		all.groups = append(all.groups, &remote{config: c})
 	}
 	return all, nil
-}
-
-// countGroups asks all nodes for the number of groups, and returns the first answer.
-func countGroups(ctx context.Context, c client.Config) (int, error) {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	type answer struct {
-		client.Welcome
-		err error
-	}
-	answers := make(chan answer, len(c.Addrs))
-	for _, addr := range c.Addrs {
-		go func() {
-			var a answer
-			n, err := client.NodeConfig{Addr: addr, Cluster: c.Cluster, TLS: c.TLS}.Dial(ctx)
-			if a.err = err; err == nil {
-				a.Welcome, a.err = n.Welcome(ctx)
-				n.Close()
-			}
-			answers <- a
-		}()
-	}
-	var a answer
-	for range c.Addrs {
-		if a = <-answers; a.err == nil {
-			return int(a.Groups), nil
-		}
-	}
-	return 0, fmt.Errorf("kv: cannot learn the number of groups: %w", a.err)
 }
 
 // remote is a group of a cluster in other processes. It opens its session on first use.

@@ -123,7 +123,7 @@ func (a *app) subscribe(c *subscribeConfig) error {
 func (c *subscribeConfig) watch(ctx context.Context, nodes admin.Nodes, warnf func(string, ...any)) {
 	for missed, next := 0, time.Now().Add(subscribePingInterval); await.Sleep(ctx, time.Until(next)) == nil; {
 		next = time.Now().Add(subscribePingInterval)
-		asking, cancel := context.WithDeadline(ctx, next)
+		asking, cancel := await.WithIdleTimeout(ctx, subscribePingInterval)
 		n, _, err := c.connect(asking, nodes, subscribePingInterval)
 		if cancel(); err == nil {
 			n.Close()
@@ -203,7 +203,7 @@ func (c *subscribeConfig) connect(ctx context.Context, nodes admin.Nodes,
 	if n, err = nodes.Dial(ctx, c.node, wire.GroupID(c.group)); err != nil {
 		return nil, w, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := await.WithIdleTimeout(ctx, limit)
 	defer cancel()
 	if w, err = n.Welcome(ctx); err != nil {
 		n.Close()
