@@ -96,7 +96,7 @@ func (d *GroupDriver) bound() {
 	set(usedBatcher, "batcher, bytes", max(int64(c.QueueBytes), frame+frame/2))
 	set(usedInflights, "flights", int64(c.Window))
 	set(usedReadBatches, "read batches", clients)
-	set(usedReadsCore, "reads in the core", clients+peers) // each follower may ask for one read index
+	set(usedReadsCore, "reads in the core", clients+peers*paxos.ReadIndexWindow)
 	set(usedReadsApplied, "reads to be applied", clients)
 	set(usedSync, "waiting for the disk, bytes", l.SyncBacklog+iteration)
 	// The entire log can be queued for the applier at once, after a restart or when a missing early slot is finally

@@ -13,20 +13,29 @@ import (
 //
 // A reply covers only the reads that began before its request was first sent. Later reads wait for the next request.
 
-// followerReads holds the reads of a replica that does not lead. One request is in flight at a time, and all reads that
-// arrive meanwhile share the next one.
+// followerReads holds the reads of a replica that does not lead. Reads that arrive together share a request. Several
+// requests may be in flight, spread over the round trip, so that a read does not wait for the reply to an earlier one.
 type followerReads struct {
 	*env
 
-	tokens []uint64    // the pending reads, oldest first
-	asked  int         // the request in flight covers tokens[:asked]; the last of those tokens identifies it
-	leader wire.NodeID // the node that the pending reads rely on
-	first  uint64      // tick at which the request was first sent
-	sent   uint64      // tick at which it was last sent
+	tokens   []uint64       // the pending reads, oldest first
+	requests []indexRequest // in flight, oldest first; at most ReadIndexWindow
+	leader   wire.NodeID    // the node that the pending reads rely on
+	sent     uint64         // tick at which a request was last sent or repeated
+	trip     uint64         // ticks that the last request took to be answered, or to fail
+	serial   uint64         // until this tick, only one request is in flight at a time
 }
 
-// readIndexTimeouts is the number of election timeouts after which a request for a read index fails.
-const readIndexTimeouts = 2
+type indexRequest struct {
+	covers int    // the request covers tokens[:covers]; the last of those tokens identifies it
+	first  uint64 // tick at which it was first sent
+}
+
+// ReadIndexWindow is the number of requests for a read index that a follower may have in flight.
+const ReadIndexWindow = 16
+
+// A request for a read index fails after twice followerReads.trip, but within these numbers of election timeouts.
+const readIndexTimeoutsMin, readIndexTimeoutsMax = 2, 32
 
 // ReadIndex starts a linearizable read on a replica that follows a leader in ModeMulti. The result appears in
 // Output().Reads, as for Read. The read fails if the leader changes or does not reply.
@@ -41,9 +50,10 @@ func (r *Replica) ReadIndex(token uint64) Outcome {
 		return NotLeader
 	}
 	f.tokens, f.leader = append(f.tokens, token), r.election.leader
-	if plant.Is(plant.ReadIndexCoversLater) && f.asked > 0 {
-		f.tokens[f.asked-1], f.tokens[f.asked] = token, f.tokens[f.asked-1]
-		f.asked++
+	if n := len(f.requests); plant.Is(plant.ReadIndexCoversLater) && n > 0 {
+		last := &f.requests[n-1]
+		f.tokens[last.covers-1], f.tokens[last.covers] = token, f.tokens[last.covers-1]
+		last.covers++
 	}
 	return Taken
 }
@@ -61,22 +71,32 @@ func (r *Replica) checkFollowerReads() {
 	if len(f.tokens) == 0 {
 		return
 	}
-	late := f.asked > 0 && r.now-f.first >= readIndexTimeouts*uint64(r.c.ElectionTicks)
-	if late || !r.follows() || r.election.leader != f.leader {
+	timeout := uint64(r.c.ElectionTicks)
+	timeout = min(max(2*f.trip, readIndexTimeoutsMin*timeout), readIndexTimeoutsMax*timeout)
+	switch {
+	case !r.follows() || r.election.leader != f.leader:
+		f.finish(len(f.tokens), ReadReady{})
+	case len(f.requests) > 0 && r.now-f.requests[0].first >= timeout:
+		f.trip = timeout
 		f.finish(len(f.tokens), ReadReady{})
 	}
 }
 
-// request sends the next request, or repeats the one in flight if it seems lost. It runs at the end of each Output.
+// request sends a request for the new reads, or repeats the last one if it seems lost. A reply to it covers the earlier
+// requests too. It runs at the end of each Output.
 func (f *followerReads) request() {
+	n := len(f.requests)
 	switch {
-	case len(f.tokens) == 0, f.asked > 0 && f.now-f.sent < uint64(f.c.RetransmitTicks):
+	case len(f.tokens) == 0:
 		return
-	case f.asked == 0:
-		f.asked, f.first = len(f.tokens), f.now
+	case n == 0 || f.requests[n-1].covers < len(f.tokens) && n < ReadIndexWindow && f.now >= f.serial &&
+		f.now-f.requests[n-1].first > f.trip/ReadIndexWindow:
+		f.requests = append(f.requests, indexRequest{len(f.tokens), f.now})
+	case f.now-f.sent < uint64(f.c.RetransmitTicks):
+		return
 	}
 	f.sent = f.now
-	f.send(f.leader, &wire.Message{Kind: wire.KindReadIndex, Round: f.tokens[f.asked-1]}, 0)
+	f.send(f.leader, &wire.Message{Kind: wire.KindReadIndex, Round: f.tokens[f.requests[len(f.requests)-1].covers-1]}, 0)
 }
 
 // finish reports the same result for the n oldest reads.
@@ -84,32 +104,47 @@ func (f *followerReads) finish(n int, result ReadReady) {
 	for _, result.Token = range f.tokens[:n] {
 		f.out.Reads = append(f.out.Reads, result)
 	}
-	f.tokens, f.asked = slices.Delete(f.tokens, 0, n), 0
+	f.tokens = slices.Delete(f.tokens, 0, n)
+	f.requests = slices.DeleteFunc(f.requests, func(q indexRequest) bool { return q.covers <= n })
+	for i := range f.requests {
+		f.requests[i].covers -= n
+	}
 }
 
-// onReadIndexAck completes the reads that the request in flight covers. The reply also announces the leader's chosen
+// onReadIndexAck completes the reads that a request in flight covers. The reply also announces the leader's chosen
 // prefix, so that the reads need not wait for the next heartbeat.
 func (r multi) onReadIndexAck(m *wire.Message) {
 	f := &r.followerReads
-	if f.asked == 0 || m.From != f.leader || m.Round != f.tokens[f.asked-1] && !plant.Is(plant.ReadIndexAnyReply) {
+	i := slices.IndexFunc(f.requests, func(q indexRequest) bool {
+		return m.Round == f.tokens[q.covers-1] || plant.Is(plant.ReadIndexAnyReply)
+	})
+	if i < 0 || m.From != f.leader {
 		return
 	}
-	f.finish(f.asked, ReadReady{Slot: m.Slot, Ballot: m.Ballot, OK: true})
+	if i > 0 { // a leader of build 89d753ca drops a request when the next arrives, so more requests only delay the reads
+		f.serial = f.now + readIndexTimeoutsMax*uint64(r.c.ElectionTicks)
+	}
+	f.trip = f.now - f.requests[i].first
+	f.finish(f.requests[i].covers, ReadReady{Slot: m.Slot, Ballot: m.Ballot, OK: true})
 	r.learner.noteChosen(m.Ballot, m.Chosen)
 }
 
-// onReadIndex queues a follower's request with the leader's own reads. A follower has one request in flight, so a new
-// one replaces the old, which bounds the queue.
+// onReadIndex queues a follower's request with the leader's own reads. Beyond ReadIndexWindow, a follower's new request
+// replaces its last one, which bounds the queue.
 func (r multi) onReadIndex(m *wire.Message) {
 	if r.proposer.leading == nil {
 		return
 	}
-	rs := &r.reads
-	if i := slices.IndexFunc(rs.queue, func(q pendingRead) bool { return q.follower == m.From }); i >= 0 {
-		if rs.queue[i].token == m.Round {
+	rs, queued, last := &r.reads, 0, 0
+	for i, q := range rs.queue {
+		if q.follower == m.From && q.token == m.Round {
 			return
+		} else if q.follower == m.From {
+			queued, last = queued+1, i
 		}
-		rs.queue = slices.Delete(rs.queue, i, i+1)
+	}
+	if queued == ReadIndexWindow {
+		rs.queue = slices.Delete(rs.queue, last, last+1)
 	}
 	r.confirmRead(pendingRead{token: m.Round, follower: m.From, ballot: r.election.ballot})
 }
