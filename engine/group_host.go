@@ -31,6 +31,7 @@ func (h groupHost) LeaseFrom() wire.Slot                        { return h.g.loo
 func (h groupHost) LeaseHolds(b wire.Ballot) bool               { return h.g.loop.Lease().Holds(b) }
 func (h groupHost) Progressed()                                 { h.g.loop.Nudge() }
 func (h groupHost) Confirm(q *request.Query)                    { h.g.loop.Query(q) }
+func (h groupHost) Resume(b *request.ReadBatch)                 { h.g.applier.Reads(b) }
 func (h groupHost) Route(q *request.Query, mode wire.QueryMode) { h.g.route(q, mode) }
 
 func (h groupHost) Wake() {

@@ -36,6 +36,7 @@ type requestHost struct{ *testHost }
 func (requestHost) Leader() wire.NodeID                        { return 0 }
 func (requestHost) Addr(wire.NodeID) string                    { return "" }
 func (requestHost) Missing() uint32                            { return 0 }
+func (h requestHost) Resume(*request.ReadBatch)                {}
 func (h requestHost) Route(q *request.Query, _ wire.QueryMode) { h.Confirm(q) }
 
 type keeperHost struct{ snapshotter.Host }

@@ -52,6 +52,7 @@ func (s stub) LeaseTime() int64                          { return s.f.LeaseTime(
 func (stub) Leader() wire.NodeID                         { return 1 }
 func (stub) Epoch() wire.Ballot                          { return 0 }
 func (stub) Missing() uint32                             { return 0 }
+func (stub) Resume(*request.ReadBatch)                   {}
 func (stub) Route(*request.Query, wire.QueryMode)        {}
 
 func (f *fixture) LeaseTime() int64 {

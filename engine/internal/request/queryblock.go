@@ -1,7 +1,9 @@
 package request
 
 import (
+	"encoding/binary"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/paxbench/paxbench/engine/api"
@@ -13,7 +15,6 @@ type queryBlock struct {
 	Query
 	t            *Tracker
 	queryBatcher *queryBatcher
-	mode         wire.QueryMode
 	dones        []api.CommandDone
 	causes       []cause
 	bytes        int64 // amount charged against Limits.ClientBytes
@@ -106,7 +107,7 @@ func (t *Tracker) join(a *queryBatcher, req []byte, mode wire.QueryMode, done ap
 	}
 	if first {
 		q = queryBlockPool.Get().(*queryBlock)
-		q.t, q.queryBatcher, q.mode, q.To, q.Callers, q.many = t, a, mode, q, q, q
+		q.t, q.queryBatcher, q.To, q.Callers, q.many = t, a, q, q, q
 		q.Anywhere = a == &t.reads || a == &t.readBarriers
 		a.open = q
 	}
@@ -137,19 +138,20 @@ func (q *Query) Seal() {
 	a.mu.Unlock()
 }
 
-// askAgain resubmits the queries in q.dones[first:]. They were left unanswered because the block hit its time or size
-// limit.
-func (q *queryBlock) askAgain(first int) {
-	reqs := wire.Questions(q.Req, q.Count)
-	for i, done := range q.dones {
-		req, _ := reqs.Next()
-		if i < first {
-			continue
-		}
-		if err := q.t.join(q.queryBatcher, req, q.mode, done); err != nil {
-			done.CommandDone(&api.CommandResult{Err: err})
-		}
+// resume queues the queries that were left unanswered because the block hit its time or size limit. They need no second
+// confirmation: the state that gave the answer a is recent enough for them, and so is every later one.
+func (q *queryBlock) resume(a *wire.Answer) {
+	end := 0
+	for range q.Covered {
+		size, w := binary.Uvarint(q.Req[end:])
+		end += w + int(size)
 	}
+	q.Req, q.dones = slices.Delete(q.Req, 0, end), slices.Delete(q.dones, 0, q.Covered)
+	q.Count, q.Covered = len(q.dones), 0
+	q.t.bytes.Add(q.bytes) // Finish has released them
+	b := GetReadBatch()
+	b.Queries, b.Slot, b.Epoch = append(b.Queries, &q.Query), a.Slot, a.Epoch
+	q.t.host.Resume(b)
 }
 
 // Gone implements Callers.
@@ -165,8 +167,9 @@ func (q *queryBlock) Answered(a *wire.Answer, addr string) {
 			q.result = api.CommandResult{Slot: a.Slot, Epoch: a.Epoch, Index: i}
 			done.CommandDone(&q.result)
 		}
-	} else {
-		q.deliver(a, addr)
+	} else if q.deliver(a, addr); a.Status == wire.StatusOK && q.Covered < q.Count {
+		q.resume(a)
+		return
 	}
 	q.recycle()
 }
@@ -192,9 +195,6 @@ func (q *queryBlock) deliver(a *wire.Answer, addr string) {
 			q.result.Result = body
 		}
 		done.CommandDone(&q.result)
-	}
-	if len(covered) < q.Count {
-		q.askAgain(len(covered))
 	}
 }
 

@@ -19,6 +19,8 @@ type Host interface {
 
 	// Route passes an admitted query to the stage that answers it.
 	Route(q *Query, mode wire.QueryMode)
+	// Resume passes confirmed queries back to the applier.
+	Resume(b *ReadBatch)
 }
 
 const (

@@ -15,6 +15,7 @@ func (*testHost) Leader() wire.NodeID                { return 2 }
 func (*testHost) Epoch() wire.Ballot                 { return 9 }
 func (*testHost) Addr(wire.NodeID) string            { return "b:1" }
 func (*testHost) Missing() uint32                    { return wire.MissingFiles }
+func (h *testHost) Resume(*ReadBatch)                {}
 func (h *testHost) Route(q *Query, _ wire.QueryMode) { h.routed = append(h.routed, q) }
 
 type errorList []error
