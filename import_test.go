@@ -70,7 +70,7 @@ var layers = map[string]layer{
 		"engine/internal/notice", "engine/internal/linger",
 		"engine/paxos", "batching", "wire"}},
 	"engine/internal/forward": {imports: []string{"engine/api", "engine/internal/request", "engine/internal/linger",
-		"batching", "wire"}},
+		"engine/internal/aligned", "batching", "wire"}},
 	"engine/internal/server": {imports: []string{"engine/internal/request", "engine/internal/aligned", "engine/paxos",
 		"engine/api", "engine/snapshot", "engine/transport", "internal/health", "internal/reconfig", "wire",
 		"engine/internal/notice"}},

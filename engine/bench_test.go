@@ -1,13 +1,16 @@
 package engine
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
+	"net"
 	"testing"
 	"time"
 
 	"go.uber.org/atomic"
 
+	"github.com/paxbench/paxbench/internal/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -74,6 +77,91 @@ func BenchmarkProposeBlock(b *testing.B) {
 			b.ReportMetric(float64(l.P99), "p99-ns")
 		})
 	}
+}
+
+// BenchmarkDo compares Do, on the leader and on a follower, with Propose. The three nodes run in this process and use
+// TCP and real logs. A follower's call needs two round trips, so "follower-x2" gives it twice the callers.
+func BenchmarkDo(b *testing.B) {
+	for _, trip := range []time.Duration{0, 50 * time.Millisecond} {
+		for _, load := range []struct{ size, callers int }{{16, 1}, {16, 8}, {16, 1024}, {16 << 10, 256}, {1 << 20, 16}} {
+			b.Run(fmt.Sprintf("rtt=%v/size=%d/callers=%d", trip, load.size, load.callers), func(b *testing.B) {
+				c := newCluster(b, 3, true, func(c *Config) {
+					withNull(c)
+					c.SegmentBytes, c.Tick, c.ElectionTicks, c.Prefer = 0, 0, 200, 1
+					c.PeerAddrs = map[wire.NodeID]string{}
+					for id, addr := range c.Members {
+						if trip > 0 && id != c.Node {
+							c.PeerAddrs[id] = delayingProxy(b, addr, trip/2)
+						}
+					}
+				})
+				leader, follower := c.Nodes[1].Group(1), c.Nodes[2].Group(1)
+				eventually(b, "node 1 leads", func() bool { return follower.Status().Leader == 1 })
+				run := func(name string, callers int, call func(context.Context, []byte) ([]byte, error)) {
+					cmd := make([]byte, load.size)
+					each := func(b *testing.B, calls int) {
+						inParallel(callers, func(int) {
+							for range calls {
+								if _, err := call(b.Context(), cmd); err != nil {
+									b.Error(err)
+									return
+								}
+							}
+						})
+					}
+					each(b, 3)                       // opens the session, and lets the windows adapt
+					b.Run(name, func(b *testing.B) { // an op is one call by every caller
+						each(b, b.N)
+						b.ReportMetric(float64(b.N*callers)/b.Elapsed().Seconds(), "commands/s")
+					})
+				}
+				run("Propose", load.callers, leader.Propose)
+				run("leader", load.callers, leader.Do)
+				run("follower", load.callers, follower.Do)
+				run("follower-x2", 2*load.callers, follower.Do)
+			})
+		}
+	}
+}
+
+// delayingProxy returns an address whose connections reach addr, with the given delay in each direction.
+func delayingProxy(b *testing.B, addr string, delay time.Duration) string {
+	type chunk struct {
+		*wire.Buffer
+		due time.Time
+	}
+	carry := func(to, from net.Conn) {
+		chunks := make(chan chunk, 4096)
+		defer close(chunks)
+		go func() {
+			defer to.Close()
+			for c := range chunks {
+				time.Sleep(time.Until(c.due))
+				_, _ = to.Write(c.Bytes()) // the other direction notices a broken connection
+				c.Release()
+			}
+		}()
+		for p := make([]byte, 256<<10); ; {
+			n, err := from.Read(p)
+			if err != nil {
+				return
+			}
+			chunks <- chunk{wire.GetCopy(p[:n]), time.Now().Add(delay)}
+		}
+	}
+	l := testcluster.Listen(b)
+	b.Cleanup(func() { l.Close() })
+	go func() {
+		for in, err := l.Accept(); err == nil; in, err = l.Accept() {
+			if out, err := net.Dial("tcp", addr); err != nil {
+				in.Close()
+			} else {
+				go carry(out, in)
+				go carry(in, out)
+			}
+		}
+	}()
+	return l.Addr().String()
 }
 
 // closedLoop keeps a fixed number of commands in flight, and sends them to its groups in turn.

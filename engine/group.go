@@ -51,7 +51,7 @@ func newGroup(n *Node, pc *paxos.Config, sm StateMachine) *Group {
 	host := groupHost{g}
 	g.upkeep.g = g
 	g.requests = request.NewTracker(host, l.ClientBytes)
-	g.session = forward.NewSession(sessionHost{runner{n}, g}, g.requests)
+	g.session = forward.NewSession(sessionHost{runner{n}, g}, 2*l.ClientBytes, &g.requests.Count.Busy)
 	g.snapshots = g.newSnapshots()
 	g.applier = apply.New(apply.Config{
 		Members: pc.Founding(), Alpha: pc.Alpha, Sessions: session.Limits{Sessions: l.Sessions},

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/forward"
 	"github.com/paxbench/paxbench/engine/internal/server"
@@ -16,7 +15,7 @@ import (
 
 // Do executes a command exactly once and returns the state machine's result. It works on any node: a node that does not
 // lead forwards the command to the leader. Do waits through elections, lost messages and a busy leader until ctx ends.
-// Concurrent calls share their round trips.
+// Concurrent calls share their round trips, and are executed in any order.
 //
 // On a node that does not lead, the local state machine may not have applied the command yet when Do returns. Use Read
 // or ReadBarrier to read it back.
@@ -122,14 +121,13 @@ func (g *Group) forwardTo() wire.NodeID {
 	return 0
 }
 
-// proposeAnywhere is like propose, but forwards the block if another node leads. wait is as in forward.Relay.Propose.
-func (g *Group) proposeAnywhere(frame *wire.Buffer, blk wire.Block, timeout uint64, wait time.Duration,
-	done Completion) wire.Status {
+// proposeAnywhere is like propose, but forwards the block if another node leads.
+func (g *Group) proposeAnywhere(frame *wire.Buffer, blk wire.Block, timeout uint64, done Completion) wire.Status {
 	leader := g.forwardTo()
 	if leader == 0 {
 		return g.propose(frame, blk, timeout, done)
 	}
-	status := g.node.relay.Propose(g.id, leader, blk.Bytes(), timeout, wait, done)
+	status := g.node.relay.Propose(g.id, leader, blk.Bytes(), timeout, done)
 	if status == wire.StatusOK {
 		frame.Release()
 	}
@@ -186,20 +184,21 @@ type sessionHost struct {
 	g *Group
 }
 
-func (h sessionHost) Reachable() error { return h.g.reachable() }
+func (h sessionHost) Reachable() error    { return h.g.reachable() }
+func (h sessionHost) Leader() wire.NodeID { return h.g.loop.Leader() }
+func (h sessionHost) SyncNanos() int64    { return h.n.syncNanos.Load() }
 
-func (h sessionHost) Propose(block []byte, wait time.Duration, done Completion) (_ wire.Status, repeats bool) {
+func (h sessionHost) Propose(block *wire.Buffer, done Completion) (_ wire.Status, repeats bool) {
 	if leader := h.g.forwardTo(); leader != 0 {
-		return h.n.relay.Propose(h.g.id, leader, block, 0, wait, done), h.n.duplicates()
+		return h.n.relay.Propose(h.g.id, leader, block.Bytes(), 0, done), h.n.duplicates()
 	}
-	frame := wire.GetCopy(block)
-	blk, _, err := wire.ParseBlock(frame.Bytes())
+	blk, _, err := wire.ParseBlock(block.Bytes())
 	if err != nil {
 		panic("BUG: engine: " + err.Error())
 	}
-	status := h.g.propose(frame, blk, 0, done)
+	status := h.g.propose(block.Retain(), blk, 0, done)
 	if status != wire.StatusOK {
-		frame.Release()
+		block.Release()
 	}
 	return status, false
 }

@@ -18,7 +18,8 @@ type Limits struct {
 
 	// ClientBytes bounds the memory used by blocks queued for a group's loop and by pending queries. Requests beyond it
 	// get ErrBusy. Each request counts as at least 2 KiB, which also bounds their number (64 MiB / 2 KiB =
-	// 32768). The budget is separate from PeerBytes so that clients cannot starve peers. The default is 64 MiB.
+	// 32768). The budget is separate from PeerBytes so that clients cannot starve peers. The commands of
+	// pending Group.Do calls have a budget of their own, twice as large. The default is 64 MiB.
 	ClientBytes int64
 
 	// SyncBacklog bounds the size of a group's records waiting to be synced, including the messages that wait for those

@@ -116,9 +116,8 @@ func (s servedGroup) Propose(frame *wire.Buffer, blk wire.Block, timeout uint64,
 	return s.g.propose(frame, blk, timeout, done)
 }
 
-func (s servedGroup) Forward(frame *wire.Buffer, blk wire.Block, timeout uint64, wait time.Duration,
-	done Completion) wire.Status {
-	return s.g.proposeAnywhere(frame, blk, timeout, wait, done)
+func (s servedGroup) Forward(frame *wire.Buffer, blk wire.Block, timeout uint64, done Completion) wire.Status {
+	return s.g.proposeAnywhere(frame, blk, timeout, done)
 }
 
 func (s servedGroup) Metrics(all, reset bool) any {

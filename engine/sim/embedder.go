@@ -71,14 +71,16 @@ func (r *replica) do(ctx context.Context, epoch wire.Ballot) {
 
 // executed is called when the reference model executes the call's command in slot s (S9). A job's command must
 // precede the commands of all later leaders.
-func (c *call) executed(w *world, s wire.Slot, result []byte) {
+func (c *call) executed(w *world, s wire.Slot, blk wire.Block, result []byte) {
 	switch {
 	case c.slot != 0:
 		w.fail("S9", 0, s, "a command of Do is executed again, after slot %d", c.slot)
 	case c.refused != nil:
 		w.fail("S9", 0, s, "a command is executed after Do has returned %q", c.refused)
 	}
-	c.slot, c.result = s, result
+	if c.slot, c.result = s, result; blk.First() != blk.Acked() {
+		w.counts["calls sent while others were in flight"]++
+	}
 	for _, b := range slices.Sorted(maps.Keys(c.o.barriers)) {
 		if start := c.o.barriers[b]; c.epoch != 0 && b > c.epoch && start < s {
 			w.fail("job", 0, s, "a job's command of epoch %v follows slot %d, where leader %v began", c.epoch, start, b)

@@ -148,7 +148,7 @@ func (m *model) execute(w *world, s wire.Slot, blk wire.Block) (results []byte) 
 		m.upgraded = m.upgraded || m.marked == s
 		result := m.command(w, s, cmd)
 		if c := m.calls[string(cmd)]; c != nil {
-			c.executed(w, s, result)
+			c.executed(w, s, blk, result)
 		}
 		results = wire.AppendCommand(results, result)
 	}

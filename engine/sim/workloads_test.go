@@ -24,6 +24,7 @@ func TestWorkloads(t *testing.T) {
 		t.Fatal(s.Violation)
 	}
 	for _, name := range []string{"blocks served through a follower", "calls served through a follower", "leader jobs",
+		"calls sent while others were in flight",
 		"frames held back", "clusters refounded", "clusters restored", "snapshots installed from before a recovery"} {
 		if s.Counts[name] == 0 && !raceEnabled {
 			t.Errorf("in %d schedules this never occurred: %s", s.Schedules, name)

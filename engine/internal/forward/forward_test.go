@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/api"
-	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -20,6 +20,7 @@ import (
 type node struct {
 	stopping chan struct{}
 	leader   atomic.Uint32
+	down     atomic.Bool // Send fails
 	sent     []*wire.Buffer
 
 	// script holds the outcome of each attempt to propose commands. Later attempts succeed.
@@ -27,16 +28,23 @@ type node struct {
 	attempts [][]byte
 	sessions wire.SessionID
 	repeats  bool
+	latency  time.Duration
 }
 
-// hangs is a script entry for an attempt that is never completed.
+// group is the node as a Group.
+type group struct{ *node }
+
+func (g group) Reachable() error    { return nil }
+func (g group) Leader() wire.NodeID { return g.node.Leader(1) }
+func (g group) SyncNanos() int64    { return int64(time.Millisecond) }
+
+// hangs is a script entry for an attempt that is never completed. Another node takes over a second later.
 const hangs wire.Status = 255
 
 func (n *node) Now() int64                      { return time.Now().UnixNano() }
 func (n *node) Go(fn func()) bool               { go fn(); return true }
 func (n *node) Stopping() <-chan struct{}       { return n.stopping }
 func (n *node) Leader(wire.GroupID) wire.NodeID { return wire.NodeID(n.leader.Load()) }
-func (n *node) Reachable() error                { return nil }
 
 func (n *node) Wait(limit time.Duration, a, b <-chan struct{}) <-chan struct{} {
 	select {
@@ -51,20 +59,22 @@ func (n *node) Wait(limit time.Duration, a, b <-chan struct{}) <-chan struct{} {
 
 func (n *node) Send(_ wire.NodeID, f *wire.Buffer) bool {
 	n.sent = append(n.sent, f)
-	return true
+	return !n.down.Load()
 }
 
-func (n *node) Propose(block []byte, _ time.Duration, done api.Completion) (wire.Status, bool) {
-	blk, _, _ := wire.ParseBlock(block)
+func (n group) Propose(block *wire.Buffer, done api.Completion) (wire.Status, bool) {
+	blk, _, _ := wire.ParseBlock(block.Bytes())
 	r := api.Result{Reply: wire.Reply{Empty: true, Count: uint32(blk.Count())}}
 	if blk.Count() == 0 {
 		n.sessions++
 		r.Session = n.sessions
-	} else if n.attempts = append(n.attempts, bytes.Clone(block)); len(n.script) > 0 {
+	} else if n.attempts = append(n.attempts, bytes.Clone(block.Bytes())); len(n.script) > 0 {
 		r.Status, n.script = n.script[0], n.script[1:]
 	}
-	if r.Status != hangs {
-		done.Complete(&r)
+	if r.Status == hangs {
+		time.AfterFunc(time.Second, func() { n.leader.Add(1) })
+	} else {
+		time.AfterFunc(n.latency, func() { done.Complete(&r) })
 	}
 	return wire.StatusOK, n.repeats
 }
@@ -87,15 +97,15 @@ func TestSessionRetries(t *testing.T) {
 		"invalid":                {[]wire.Status{wire.StatusInvalid}, 1, 1, api.ErrInvalid},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			n := &node{script: c.script, repeats: name == "evicted between copies"}
-			requests := request.NewTracker(nil, 1<<20)
+			n := &node{stopping: make(chan struct{}), script: c.script, repeats: name == "evicted between copies"}
+			s := NewSession(group{n}, 1<<20, nil)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			_, err := NewSession(n, requests).Do(ctx, []byte("x"))
+			_, err := s.Do(ctx, []byte("x"))
 			synctest.Wait()
-			if !errors.Is(err, c.err) || len(n.attempts) != c.attempts || n.sessions != c.sessions || requests.Bytes() != 0 {
+			if !errors.Is(err, c.err) || len(n.attempts) != c.attempts || n.sessions != c.sessions || s.charged != 0 {
 				t.Errorf("%s: %v after %d attempts in %d sessions, %d bytes charged", name, err, len(n.attempts),
-					n.sessions, requests.Bytes())
+					n.sessions, s.charged)
 			}
 			if same := bytes.Equal(n.attempts[0], n.attempts[len(n.attempts)-1]); same != (c.sessions == 1) {
 				t.Errorf("%s: the first and the last attempt are equal: %v", name, same)
@@ -108,19 +118,22 @@ type outcomes chan wire.Status
 
 func (o outcomes) Complete(r *api.Result) { o <- r.Status }
 
-// TestRelayCompletesOnce checks that a forwarded block ends exactly once, whatever happens to its reply.
+// TestRelayCompletesOnce checks that a forwarded block ends exactly once, whatever happens to its reply, and that it
+// is given up only on evidence. While it waits, the Relay may send only a few small probes.
 func TestRelayCompletesOnce(t *testing.T) {
-	const wait = time.Second
-	reply := func(n *node, r *Relay, from wire.NodeID) {
+	const waits wire.Status = 255
+	// reply answers the frame that was sent last. A slot of 0 makes it a refusal.
+	reply := func(n *node, r *Relay, from wire.NodeID, slot wire.Slot) {
+		synctest.Wait()
 		leader := &node{}
 		there := NewRelay(7, from, 0, leader)
-		propose, err := there.Receive(n.sent[0])
+		propose, err := there.Receive(n.sent[len(n.sent)-1])
 		if err != nil {
 			t.Fatal(err)
 		}
 		id, _, _, _ := wire.DecodePropose(propose.Bytes())
 		f := wire.Get(wire.ReplySize)
-		wire.AppendReply(f, 7, 1, from, &wire.Reply{Request: id})
+		wire.AppendReply(f, 7, 1, from, &wire.Reply{Request: id, Slot: slot})
 		there.Send(2, f)
 		if _, err := r.Receive(leader.sent[0]); err != nil {
 			t.Fatal(err)
@@ -129,37 +142,64 @@ func TestRelayCompletesOnce(t *testing.T) {
 	for name, c := range map[string]struct {
 		then   func(*node, *Relay)
 		status wire.Status
-		early  bool
 	}{
-		"two replies":           {func(n *node, r *Relay) { reply(n, r, 1); reply(n, r, 1) }, wire.StatusOK, true},
-		"reply of another node": {func(n *node, r *Relay) { reply(n, r, 3) }, wire.StatusUnknown, false},
-		"new leader":            {func(n *node, _ *Relay) { n.leader.Store(3) }, wire.StatusUnknown, true},
-		"stop":                  {func(n *node, _ *Relay) { close(n.stopping) }, wire.StatusUnknown, true},
+		"two replies":           {func(n *node, r *Relay) { reply(n, r, 1, 5); reply(n, r, 1, 5) }, wire.StatusOK},
+		"reply of another node": {func(n *node, r *Relay) { reply(n, r, 3, 5) }, waits},
+		"probe answered":        {func(n *node, r *Relay) { time.Sleep(time.Second); reply(n, r, 1, 5) }, wire.StatusUnknown},
+		"probe refused":         {func(n *node, r *Relay) { time.Sleep(time.Second); reply(n, r, 1, 0) }, waits},
+		"connection gone":       {func(n *node, _ *Relay) { n.down.Store(true) }, wire.StatusUnknown},
+		"new leader":            {func(n *node, _ *Relay) { n.leader.Store(3) }, wire.StatusUnknown},
+		"stop":                  {func(*node, *Relay) {}, waits},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			n, done := &node{stopping: make(chan struct{})}, make(outcomes, 2)
 			n.leader.Store(1)
 			r := NewRelay(7, 2, 100, n)
-			if s := r.Propose(1, 1, wire.AppendBlockHeader(nil, 0, 0, 0, 0, 0), 0, wait, done); s != wire.StatusOK {
+			if s := r.Propose(1, 1, wire.AppendBlockHeader(nil, 0, 0, 0, 0, 0), 0, done); s != wire.StatusOK {
 				t.Fatal(s)
 			}
 			c.then(n, r)
-			time.Sleep(wait / 2)
-			early := len(done) == 1
-			time.Sleep(wait)
-			if count := len(done); count != 1 || early != c.early || <-done != c.status {
-				t.Errorf("%s: completed %d times, early: %v; want once, with %v", name, count, early, c.status)
+			time.Sleep(time.Minute)
+			waited, want := len(done) == 0, c.status
+			if want == waits {
+				want = wire.StatusUnknown
+			}
+			close(n.stopping)
+			synctest.Wait()
+			if count := len(done); count != 1 || waited != (c.status == waits) || <-done != want || len(n.sent) > 40 {
+				t.Errorf("%s: completed %d times, waited: %v, %d frames; want once, with %v", name, count, waited,
+					len(n.sent), want)
 			}
 		})
 	}
 }
 
-// slowNode takes a millisecond to commit a block.
-type slowNode struct{ *node }
-
-func (n slowNode) Propose(block []byte, wait time.Duration, done api.Completion) (wire.Status, bool) {
-	time.Sleep(time.Millisecond)
-	return n.node.Propose(block, wait, done)
+// TestSessionStaysWithinItsLimits has more callers than the group's session and the memory limit allow. A block beyond
+// wire.SessionBlocksMax would be refused as invalid, and a caller that has given up must leave its space to others.
+func TestSessionStaysWithinItsLimits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const callers, size = 400, blockBytes/2 + 1
+		n, busy := &node{stopping: make(chan struct{}), latency: time.Second}, new(aligned.Uint64)
+		s, cmd := NewSession(group{n}, (callers+1)*size, busy), make([]byte, size)
+		ctx, cancel := context.WithTimeout(t.Context(), 1500*time.Millisecond)
+		defer cancel()
+		var unknown atomic.Int32
+		for range callers + 1 {
+			go func() {
+				if _, err := s.Do(ctx, cmd); errors.Is(err, api.ErrUnknown) {
+					unknown.Add(1)
+				}
+			}()
+		}
+		<-ctx.Done()
+		synctest.Wait()
+		if len(n.attempts) != wire.SessionBlocksMax || unknown.Load() != wire.SessionBlocksMax || busy.Load() != 1 {
+			t.Errorf("%d blocks in flight, %d unknown outcomes, %d refusals", len(n.attempts), unknown.Load(), busy.Load())
+		}
+		if _, err := s.Do(t.Context(), cmd); err != nil || s.charged != 0 || len(n.attempts) != wire.SessionBlocksMax+1 {
+			t.Errorf("afterwards: %v, %d bytes charged, %d blocks", err, s.charged, len(n.attempts))
+		}
+	})
 }
 
 // TestReturningCallersShareABlock counts the blocks of callers that call again at once. If a block did not wait for
@@ -167,8 +207,8 @@ func (n slowNode) Propose(block []byte, wait time.Duration, done api.Completion)
 func TestReturningCallersShareABlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const callers, calls = 8, 100
-		n := slowNode{&node{}}
-		s := NewSession(n, request.NewTracker(nil, 1<<20))
+		n := &node{stopping: make(chan struct{}), latency: time.Millisecond}
+		s := NewSession(group{n}, 1<<20, nil)
 		var all sync.WaitGroup
 		for i := range callers {
 			all.Go(func() {

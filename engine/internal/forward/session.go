@@ -3,14 +3,17 @@ package forward
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/engine/api"
+	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/engine/internal/linger"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/wire"
@@ -24,56 +27,75 @@ type Group interface {
 	// Reachable returns nil if a leader is known and can be sent blocks, and ErrNoLeader if that may soon be so. Any
 	// other error is final. Once the node is stopping, it is ErrClosed.
 	Reachable() error
-	// Propose passes a copy of an encoded block to the leader. If it returns StatusOK, it completes done later. wait is
-	// as in Relay.Propose. repeats means that the network may deliver the block twice. A refusal then proves nothing,
-	// because the other copy may be executed.
-	Propose(block []byte, wait time.Duration, done api.Completion) (_ wire.Status, repeats bool)
+	// Leader returns the leader, or 0.
+	Leader() wire.NodeID
+	// SyncNanos returns how long this node's last write and sync took.
+	SyncNanos() int64
+	// Propose passes an encoded block to the leader. The caller keeps its reference, and must not change the block. If
+	// Propose returns StatusOK, it completes done later, unless the local state machine hangs. repeats means that the
+	// network may deliver the block twice. A refusal then proves nothing, because the other copy may be executed.
+	Propose(block *wire.Buffer, done api.Completion) (_ wire.Status, repeats bool)
 }
 
 // ErrNoLeader is the cause reported when a context ends during an election.
 var ErrNoLeader = errors.New("no leader is known")
 
-// backoff is the pause before a request is tried again. The zero value is ready to use.
-type backoff struct{ pause time.Duration }
-
-// next returns the next pause. Each is twice as long as the last, up to a limit that is short compared to an election.
-func (b *backoff) next() time.Duration {
-	b.pause = min(max(2*b.pause, time.Millisecond), 20*time.Millisecond)
-	return b.pause
-}
-
 const (
-	blockBytes    = 64 << 10
+	blockBytes    = 256 << 10 // a larger command has a block to itself
 	blockCommands = 4096
 
-	// The wait for a block's reply doubles from waitMin to waitMax, in case the leader is only slow.
-	waitMin = 500 * time.Millisecond
-	waitMax = 8 * time.Second
+	// The window limits the bytes in flight. It shrinks if a reply takes longer than latencyMax, because a command can be
+	// withdrawn while it is queued here, but not from the queue of a slow link.
+	windowMin, windowMax = 2 * blockBytes, 48 << 20
+	latencyMax           = int64(2 * time.Second)
+
+	// The pause after a failure doubles up to a limit that is short compared to an election.
+	pauseMin, pauseMax = int64(time.Millisecond), int64(20 * time.Millisecond)
 )
 
-// Session executes commands exactly once. It holds one of the group's client sessions, and resends each block unchanged
-// until a leader answers. One block is in flight at a time, and the commands that arrive meanwhile share the next one.
-// It is safe for concurrent use.
+// Session executes commands exactly once. It holds one of the group's client sessions, and keeps many blocks in flight.
+// It resends a block, unchanged, only if it was refused or lost, or if the leader has changed. It is safe for concurrent
+// use.
 type Session struct {
-	group    Group
-	requests *request.Tracker // bounds the memory of the waiting commands
+	group Group
+	limit int64 // for charged
+	busy  *aligned.Uint64
+	wake  chan struct{} // capacity 1; signals that run may have work
 
 	mu      sync.Mutex
 	queue   []*call
+	queued  int            // bytes of the commands in queue
+	charged int64          // cost of all calls in progress
 	running bool           // the goroutine that runs run is active
 	cause   error          // why the commands are waiting, or nil
 	linger  linger.Tracker // all callers count as one client
-	arrived chan struct{}  // capacity 1; signals that the last awaited caller has returned
-
-	// The remaining fields belong to that goroutine.
-	id      wire.SessionID // 0 if no session is open
-	next    wire.Seq
-	wait    time.Duration // for the reply to the next attempt
 	portion batching.Portion
-	sent    []*call
-	block   []byte
-	maybe   bool // an earlier attempt, or a copy of one, may have executed the block
-	reply   *reply
+
+	// The remaining fields belong to that goroutine. Times are in nanoseconds.
+	id   wire.SessionID // 0 if no session is open
+	next wire.Seq
+
+	// blocks starts with the oldest block that has not ended. The group caches the replies of all of them.
+	// Invariant: they belong to one session, and there are at most wire.SessionBlocksMax.
+	blocks   []*block
+	commands int // in blocks
+
+	inflight, window int // bytes of the attempts that have no outcome yet, and their limit
+	attempts         int // number of those attempts
+	lastBlock        int64
+	latency          int64 // of the last reply
+	pause, resume    int64 // after a failure, nothing is sent before resume
+
+	sampled, sampledBytes int // the commands, and the size of their results, that portion has yet to learn from
+}
+
+// block is a block of commands. One without calls opens the session.
+type block struct {
+	frame   *wire.Buffer // nil once the block has ended
+	first   wire.Seq
+	calls   []*call
+	maybe   bool     // an earlier attempt, or a copy of one, may have executed the block
+	attempt *attempt // nil if the block is not in flight
 }
 
 // call is a command whose caller is waiting. Its fields are guarded by Session.mu until done is closed.
@@ -85,28 +107,43 @@ type call struct {
 	err       error
 }
 
-// reply receives the outcome of one attempt.
-type reply struct {
-	api.Result
-	done chan struct{} // capacity 1
+func (c *call) cost() int64 { return int64(len(c.cmd)) + request.CommandCost }
+
+// attempt is one transmission of a block.
+type attempt struct {
+	wake   chan<- struct{}
+	leader wire.NodeID
+	sent   int64
+	ahead  int // bytes in flight when it was sent, including its own
+
+	result api.Result
+	done   atomic.Bool // result is set
 }
 
-func newReply() *reply { return &reply{done: make(chan struct{}, 1)} }
-
 // Complete implements request.Completion.
-func (p *reply) Complete(r *api.Result) {
-	p.Result = *r
-	p.Results = bytes.Clone(r.Results)
-	p.done <- struct{}{}
+func (a *attempt) Complete(r *api.Result) {
+	a.result = *r
+	a.result.Results = bytes.Clone(r.Results)
+	a.done.Store(true)
+	signal(a.wake)
 }
 
 // InProcess implements request.InProcess.
-func (p *reply) InProcess() {}
+func (a *attempt) InProcess() {}
 
-// NewSession returns a Session. It opens a client session when it has its first command.
-func NewSession(g Group, t *request.Tracker) *Session {
-	return &Session{group: g, requests: t, wait: waitMin, portion: batching.NewPortion(wire.SessionReplyBytesMax / 4),
-		reply: newReply(), arrived: make(chan struct{}, 1)}
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// NewSession returns a Session. It opens a client session when it has its first command. It refuses a call, and counts
+// it in busy, if the commands in progress would exceed limit bytes. They are not charged to the group's request.Tracker,
+// where they could leave no space for their own blocks.
+func NewSession(g Group, limit int64, busy *aligned.Uint64) *Session {
+	return &Session{group: g, limit: limit, busy: busy, wake: make(chan struct{}, 1), window: windowMax,
+		portion: batching.NewPortion(wire.SessionReplyBytesMax / 4)}
 }
 
 // Do implements engine.Group.Do.
@@ -117,28 +154,35 @@ func (s *Session) Do(ctx context.Context, cmd []byte) ([]byte, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	cost := int64(len(cmd)) + request.CommandCost
-	if !s.requests.Admit(cost) {
-		return nil, api.ErrBusy
-	}
-	defer s.requests.Release(cost)
 	c := &call{cmd: cmd, done: make(chan struct{})}
 	s.mu.Lock()
+	if s.charged+c.cost() > s.limit {
+		s.mu.Unlock()
+		s.busy.Inc()
+		return nil, api.ErrBusy
+	}
 	if !s.running && !s.group.Go(s.run) {
 		s.mu.Unlock()
 		return nil, api.ErrClosed
 	}
-	s.running, s.queue = true, append(s.queue, c)
 	now := s.group.Now()
-	last := s.linger.Awaited(now) == 1
-	if s.linger.Arrived(0, now); last && len(s.arrived) == 0 {
-		s.arrived <- struct{}{}
-	}
+	wasFull, last := s.full(), s.linger.Awaited(now) == 1
+	s.running, s.queue, s.queued, s.charged = true, append(s.queue, c), s.queued+len(cmd), s.charged+c.cost()
+	s.linger.Arrived(0, now)
+	wake := last || len(s.queue) == 1 || s.full() != wasFull
 	s.mu.Unlock()
+	if wake {
+		signal(s.wake)
+	}
 	if s.group.Wait(0, c.done, ctx.Done()) == c.done {
 		return c.result, c.err
 	}
 	return s.abandon(c, ctx.Err())
+}
+
+// full reports whether the queued commands fill a block. mu must be held.
+func (s *Session) full() bool {
+	return s.queued >= blockBytes || len(s.queue) >= min(s.portion.Commands(), blockCommands)
 }
 
 // abandon returns the outcome of a call whose context has ended with err.
@@ -150,215 +194,281 @@ func (s *Session) abandon(c *call, err error) ([]byte, error) {
 		return c.result, c.err
 	default:
 	}
-	c.abandoned = true
+	c.abandoned, s.charged = true, s.charged-c.cost()
 	if s.cause != nil {
 		err = fmt.Errorf("%w: %v", err, s.cause) // not wrapped: most causes would imply that nothing was executed
 	}
 	if i := slices.Index(s.queue, c); i >= 0 {
-		s.queue = slices.Delete(s.queue, i, i+1)
+		s.queue, s.queued = slices.Delete(s.queue, i, i+1), s.queued-len(c.cmd)
 		return nil, err
 	}
 	return nil, fmt.Errorf("%w: %w", api.ErrUnknown, err)
 }
 
-// run executes the queued commands, and returns when there are none.
+// run executes the queued commands, and returns when all have ended.
 func (s *Session) run() {
-	for pause := (backoff{}); s.more(); {
-		// Commands stay in the queue until there is a leader and a session, so that their callers can withdraw them.
-		err := s.group.Reachable()
-		if err == nil && s.id == 0 {
-			err = s.open()
+	for stopping := false; ; {
+		s.collect(stopping)
+		wait := s.send(stopping)
+		if stopping {
+			s.failQueued(api.ErrClosed)
 		}
-		if err == nil {
-			pause = backoff{}
-			s.awaitCallers()
-			s.execute()
-		} else if err = s.retry(err, &pause); err != nil {
-			s.failQueued(err)
-		}
-	}
-}
-
-// awaitCallers lets the callers of the last block join the next one.
-func (s *Session) awaitCallers() {
-	for {
 		s.mu.Lock()
-		now := s.group.Now()
-		awaited, limit := s.linger.Awaited(now), time.Duration(s.linger.Deadline()-now)
+		more := len(s.queue)+len(s.blocks) > 0
+		s.running = more
 		s.mu.Unlock()
-		if awaited == 0 || s.group.Wait(limit, s.arrived, s.group.Stopping()) != s.arrived {
+		if !more {
 			return
 		}
+		stopping = s.group.Wait(time.Duration(wait), s.wake, s.group.Stopping()) == s.group.Stopping()
 	}
 }
 
-// more reports whether commands are queued. If not, the caller must return.
-func (s *Session) more() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.running = len(s.queue) > 0
-	return s.running
+// collect handles the attempts that have an outcome.
+func (s *Session) collect(stopping bool) {
+	leader := s.group.Leader()
+	for _, b := range s.blocks {
+		switch a := b.attempt; {
+		case a == nil:
+		case a.done.Load():
+			s.settle(b, a.result.Err())
+		case stopping || a.leader != leader: // if this node's state machine hangs, another node takes over
+			s.settle(b, api.ErrUnknown)
+		}
+	}
 }
 
-func (s *Session) note(cause error) {
+// settle ends the attempt of b with the outcome err.
+func (s *Session) settle(b *block, err error) {
+	a := b.attempt
+	b.attempt, s.attempts, s.inflight = nil, s.attempts-1, s.inflight-b.frame.Len()
+	switch {
+	case err == nil || errors.Is(err, api.ErrResultLost):
+		s.deliver(b, a)
+	case errors.Is(err, api.ErrSessionGone) && !b.maybe:
+		s.id = 0
+		s.requeue(b)
+	case errors.Is(err, api.ErrSessionGone):
+		s.id = 0
+		s.fail(b, err)
+	case errors.Is(err, api.ErrInvalid) || errors.Is(err, api.ErrTooLarge):
+		if s.fail(b, err); len(b.calls) == 0 {
+			s.failQueued(err)
+		}
+	case errors.Is(err, api.ErrUnknown):
+		b.maybe = true
+		s.backOff(err)
+	default: // refused, so sending as much again would only load the link
+		s.window = max(min(s.window, a.ahead/2), windowMin)
+		s.backOff(err)
+	}
+}
+
+// backOff starts a pause after a failure, unless one has already begun.
+func (s *Session) backOff(cause error) {
+	if now := s.group.Now(); now >= s.resume {
+		s.pause = min(max(2*s.pause, pauseMin), pauseMax)
+		s.resume = now + s.pause
+	}
 	s.mu.Lock()
 	s.cause = cause
 	s.mu.Unlock()
 }
 
-// retry pauses after an attempt that has failed with cause. It returns nil if another attempt may succeed, and
-// otherwise the error for the callers.
-func (s *Session) retry(cause error, pause *backoff) error {
-	if errors.Is(cause, api.ErrInvalid) || errors.Is(cause, api.ErrTooLarge) {
-		return cause
+// send sends the blocks that must be repeated, and then new ones. It returns how long run may wait for an event.
+func (s *Session) send(stopping bool) (wait int64) {
+	for {
+		for len(s.blocks) > 0 && s.blocks[0].frame == nil {
+			s.commands -= len(s.blocks[0].calls)
+			s.blocks = slices.Delete(s.blocks, 0, 1)
+		}
+		now := s.group.Now()
+		if now < s.resume && s.resume-now <= pauseMax && !stopping { // a simulated clock may jump back
+			return s.resume - now
+		}
+		var b *block
+		if i := slices.IndexFunc(s.blocks, (*block).waits); i >= 0 {
+			b = s.blocks[i]
+		} else if wait = s.holdBack(now); wait > 0 {
+			return wait
+		}
+		// Commands stay in the queue until there is a leader and a session, so that their callers can withdraw them.
+		switch err := s.group.Reachable(); {
+		case b != nil && !s.awaited(b):
+			s.fail(b, api.ErrUnknown)
+		case err == ErrNoLeader:
+			s.resume = 0
+			s.backOff(err)
+		case err != nil && b != nil:
+			s.fail(b, err)
+		case err != nil:
+			s.failQueued(err)
+		case s.attempts > 1 && s.inflight >= s.window: // with two blocks, one is sent while the other is replicated
+			return int64(checkInterval)
+		case b != nil:
+			s.try(b, now)
+		default:
+			s.take(now)
+		}
 	}
-	if err := s.group.Reachable(); err != nil && err != ErrNoLeader {
-		return err
+}
+
+// waits reports whether the block has yet to be sent, or must be sent again.
+func (b *block) waits() bool { return b.frame != nil && b.attempt == nil }
+
+// holdBack returns how long the next block must wait, which is not above 0 if it can be sent now.
+func (s *Session) holdBack(now int64) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	// A retry finds a block's results only while those of all unacknowledged blocks fit in the session's cache.
+	commands := s.commands + min(len(s.queue), s.portion.Commands(), blockCommands)
+	crowded := len(s.blocks) == wire.SessionBlocksMax || commands > 4*s.portion.Commands() ||
+		s.portion.Expect(commands) > wire.SessionReplyBytesMax*3/4
+	switch {
+	case len(s.queue) == 0, len(s.blocks) > 0 && (crowded || s.id == 0):
+		return int64(checkInterval)
+	case s.full():
+		return 0
+	case s.linger.Awaited(now) > 0: // let the callers of the last block join the next one
+		return s.linger.Deadline() - now
+	case len(s.blocks) == 0:
+		return 0
 	}
-	s.note(cause)
-	if s.group.Wait(pause.next(), s.group.Stopping(), nil) != nil {
-		return api.ErrClosed
+	// Partial blocks overlap only if the network takes longer than the disks. Otherwise they would wait for each other's
+	// commits instead of sharing one.
+	gap := max(s.latency/32, 2*s.group.SyncNanos(), int64(time.Millisecond))
+	return min(s.lastBlock+gap-now, int64(checkInterval))
+}
+
+// take adds a block to s.blocks. It has commands from the queue or, if there is no session, opens one. If the reply to
+// that is lost, the session stays unused until the group evicts it.
+func (s *Session) take(now int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.queue) == 0 {
+		return // the callers have just withdrawn their commands
 	}
-	return nil
+	if s.id == 0 {
+		s.blocks = append(s.blocks, &block{frame: wire.GetCopy(wire.AppendBlockHeader(nil, 0, 0, 0, 0, 0))})
+		return
+	}
+	n, size := 0, wire.BlockHeaderSize
+	for most := min(len(s.queue), s.portion.Commands(), blockCommands); n < most; n++ {
+		more := binary.MaxVarintLen32 + len(s.queue[n].cmd)
+		if n > 0 && size+more > blockBytes {
+			break
+		}
+		size += more
+	}
+	b := &block{frame: wire.Get(size), first: s.next, calls: slices.Clone(s.queue[:n])}
+	s.blocks, s.queue = append(s.blocks, b), slices.Delete(s.queue, 0, n)
+	p := b.frame.Extend(wire.BlockHeaderSize)
+	for _, c := range b.calls {
+		p, s.queued = wire.AppendCommand(p, c.cmd), s.queued-len(c.cmd)
+	}
+	wire.PutBlockHeader(p, s.id, b.first, s.blocks[0].first, n, len(p)-wire.BlockHeaderSize)
+	b.frame.SetBytes(p)
+	s.next, s.commands, s.lastBlock, s.cause = s.next+wire.Seq(n), s.commands+n, now, nil
+	s.linger.Sent(now)
+}
+
+// try sends a block once.
+func (s *Session) try(b *block, now int64) {
+	s.attempts, s.inflight = s.attempts+1, s.inflight+b.frame.Len()
+	b.attempt = &attempt{wake: s.wake, leader: s.group.Leader(), sent: now, ahead: s.inflight}
+	if status, repeats := s.group.Propose(b.frame, b.attempt); status != wire.StatusOK {
+		s.settle(b, request.StatusError(status, 0, ""))
+	} else if repeats && !plant.Is(plant.ForwardedRefusalTrusted) {
+		b.maybe = true
+	}
+}
+
+// awaited reports whether a caller still waits for b.
+func (s *Session) awaited(b *block) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(b.calls) == 0 && len(s.queue) > 0 || slices.ContainsFunc(b.calls, func(c *call) bool { return !c.abandoned })
+}
+
+// deliver passes the results of an executed block to its callers, and learns from the attempt.
+func (s *Session) deliver(b *block, a *attempt) {
+	now := s.group.Now()
+	s.latency, s.pause, s.window = now-a.sent, 0, min(s.window+b.frame.Len(), windowMax)
+	if s.latency > latencyMax {
+		s.window = max(int(min(int64(s.window), int64(a.ahead)*latencyMax/s.latency)), windowMin)
+	}
+	if len(b.calls) == 0 {
+		s.id, s.next = a.result.Session, 1
+	}
+	s.sampled, s.sampledBytes = s.sampled+len(b.calls), s.sampledBytes+len(a.result.Results)
+	if a.result.Status != wire.StatusOK { // some results were too large
+		s.sampledBytes += 2 * wire.SessionReplyBytesMax
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(b.calls) > 0 {
+		s.linger.Replied(0, len(b.calls), now, s.latency)
+		// A single small block says little about the results of all that are in flight.
+		if 2*s.sampled >= s.commands || s.sampledBytes >= wire.SessionReplyBytesMax/4 {
+			s.portion.Learn(s.sampled, s.sampledBytes)
+			s.sampled, s.sampledBytes = 0, 0
+		}
+	}
+	results := a.result.Iter()
+	for _, c := range b.calls {
+		if result, _ := results.Next(); result == nil {
+			s.finish(c, api.ErrResultLost)
+		} else {
+			c.result = append([]byte(nil), result...)
+			s.finish(c, nil)
+		}
+	}
+	b.end()
+}
+
+func (b *block) end() {
+	b.frame.Release()
+	b.frame = nil
+}
+
+// finish wakes the caller of c. mu must be held.
+func (s *Session) finish(c *call, err error) {
+	if !c.abandoned {
+		s.charged -= c.cost()
+	}
+	c.err = err
+	close(c.done)
+}
+
+// fail ends a block that has no results.
+func (s *Session) fail(b *block, err error) {
+	if b.end(); b.maybe {
+		err = fmt.Errorf("%w: %v", api.ErrUnknown, err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range b.calls {
+		s.finish(c, err)
+	}
 }
 
 func (s *Session) failQueued(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, c := range s.queue {
-		c.err = err
-		close(c.done)
+		s.finish(c, err)
 	}
-	s.queue = nil
-}
-
-// attempt sends a block once and waits for the outcome. It leaves a reply from the leader in s.reply.
-func (s *Session) attempt(block []byte) error {
-	status, repeats := s.group.Propose(block, s.wait, s.reply)
-	if status != wire.StatusOK {
-		return request.StatusError(status, 0, "")
-	}
-	s.maybe = s.maybe || repeats && !plant.Is(plant.ForwardedRefusalTrusted)
-	// This node's own attempts need the timeout too: if its state machine hangs, another node takes over.
-	limit := s.wait
-	s.wait = min(2*s.wait, waitMax)
-	if s.group.Wait(limit, s.reply.done, s.group.Stopping()) == s.reply.done {
-		if s.reply.Status != wire.StatusUnknown {
-			s.wait = waitMin
-		}
-		return s.reply.Err()
-	}
-	s.reply = newReply() // the old one may still be completed
-	return api.ErrUnknown
-}
-
-// open opens a session. If the reply is lost, that session stays unused until the group evicts it.
-func (s *Session) open() error {
-	err := s.attempt(wire.AppendBlockHeader(nil, 0, 0, 0, 0, 0))
-	if err == nil {
-		s.id, s.next = s.reply.Session, 1
-	}
-	return err
-}
-
-// take moves commands from the queue to s.sent, and encodes them in s.block.
-func (s *Session) take() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.linger.Sent(s.group.Now())
-	s.block, s.cause = wire.AppendBlockHeader(s.block[:0], 0, 0, 0, 0, 0), nil
-	n := 0
-	for most := min(len(s.queue), s.portion.Commands(), blockCommands); n < most; n++ {
-		cmd := s.queue[n].cmd
-		if n > 0 && len(s.block)+len(cmd) > blockBytes {
-			break
-		}
-		s.block = wire.AppendCommand(s.block, cmd)
-	}
-	s.sent = append(s.sent[:0], s.queue[:n]...)
-	s.queue = slices.Delete(s.queue, 0, n)
-	wire.PutBlockHeader(s.block, s.id, s.next, s.next, n, len(s.block)-wire.BlockHeaderSize)
-	s.next += wire.Seq(n)
-}
-
-// awaited reports whether a caller still waits for the block in flight.
-func (s *Session) awaited() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.ContainsFunc(s.sent, func(c *call) bool { return !c.abandoned })
-}
-
-// execute sends the next block until its outcome is known, or until no caller waits for it.
-func (s *Session) execute() {
-	s.take()
-	defer func() {
-		clear(s.sent)
-		if cap(s.block) > 2*blockBytes {
-			s.block = nil
-		}
-	}()
-	s.maybe = false
-	for pause := (backoff{}); s.awaited(); {
-		sent := s.group.Now()
-		err := s.attempt(s.block)
-		switch {
-		case err == nil || errors.Is(err, api.ErrResultLost):
-			s.mu.Lock()
-			now := s.group.Now()
-			s.linger.Replied(0, len(s.sent), now, now-sent)
-			s.mu.Unlock()
-			s.deliver(err)
-			return
-		case errors.Is(err, api.ErrSessionGone):
-			s.id = 0
-			if !s.maybe {
-				s.requeue()
-				return
-			}
-		default:
-			s.maybe = s.maybe || errors.Is(err, api.ErrUnknown)
-			if err = s.retry(err, &pause); err == nil {
-				continue
-			}
-		}
-		if s.maybe {
-			err = fmt.Errorf("%w: %v", api.ErrUnknown, err)
-		}
-		s.finish(func(c *call) { c.err = err })
-		return
-	}
-}
-
-// deliver passes the results in s.reply to the callers. err is nil, or ErrResultLost if some may be missing.
-func (s *Session) deliver(err error) {
-	size := len(s.reply.Results)
-	if err != nil {
-		size = 2 * wire.SessionReplyBytesMax
-	}
-	s.portion.Learn(len(s.sent), size)
-	results := s.reply.Iter()
-	s.finish(func(c *call) {
-		result, _ := results.Next()
-		if c.result = append([]byte(nil), result...); result == nil {
-			c.err = api.ErrResultLost
-		}
-	})
-	s.reply.Results = nil
-}
-
-// finish calls set for each call of the block in flight, in order, and wakes the callers.
-func (s *Session) finish(set func(*call)) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, c := range s.sent {
-		set(c)
-		close(c.done)
-	}
+	s.queue, s.queued = nil, 0
 }
 
 // requeue puts the commands of a block that was not executed back at the head of the queue.
-func (s *Session) requeue() {
+func (s *Session) requeue(b *block) {
+	b.end()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.queue = slices.Insert(s.queue, 0, slices.DeleteFunc(s.sent, func(c *call) bool { return c.abandoned })...)
+	calls := slices.DeleteFunc(slices.Clone(b.calls), func(c *call) bool { return c.abandoned })
+	for _, c := range calls {
+		s.queued += len(c.cmd)
+	}
+	s.queue = slices.Insert(s.queue, 0, calls...)
 }

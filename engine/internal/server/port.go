@@ -2,7 +2,6 @@ package server
 
 import (
 	"sync"
-	"time"
 
 	"go.uber.org/atomic"
 
@@ -102,8 +101,7 @@ func (p *Port) propose(g Group, group wire.GroupID, f *wire.Buffer) {
 		status = wire.StatusForbidden
 	} else if number, _ := blk.Founding(); g != nil && number == 0 && blk.Level() == 0 { // only a leader proposes these
 		if p.forwarded[group] {
-			// If the block or its reply is lost between the nodes, leave the client time to send it again.
-			status = g.Forward(f, blk, timeout, min(max(time.Duration(timeout/2), time.Second), time.Minute), c)
+			status = g.Forward(f, blk, timeout, c)
 		} else {
 			status = g.Propose(f, blk, timeout, c)
 		}

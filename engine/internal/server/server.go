@@ -43,9 +43,9 @@ type Group interface {
 	// Propose queues blk, which points into frame. If it returns StatusOK, it takes over the reference to frame and
 	// completes done later. The timeout is in nanoseconds, and 0 means none.
 	Propose(frame *wire.Buffer, blk wire.Block, timeout uint64, done api.Completion) wire.Status
-	// Forward is like Propose, but passes the block to the leader if another node leads. If no reply arrives within
-	// wait, it completes done with StatusUnknown.
-	Forward(frame *wire.Buffer, blk wire.Block, timeout uint64, wait time.Duration, done api.Completion) wire.Status
+	// Forward is like Propose, but passes the block to the leader if another node leads. If the block or its reply is
+	// lost on the way, it completes done with StatusUnknown.
+	Forward(frame *wire.Buffer, blk wire.Block, timeout uint64, done api.Completion) wire.Status
 	// Ask submits a query, which is then completed exactly once.
 	Ask(q *request.Query, mode wire.QueryMode)
 	// Read runs a linearizable query at this node.

@@ -1,0 +1,221 @@
+package engine
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// These tests count round trips and bytes in virtual time. A call that waits for the round trip of another, or a block
+// that is sent twice, shows as an exact excess.
+
+const distantTrip = 50 * time.Millisecond
+
+// distantCluster returns a cluster with the default timeouts whose nodes are distantTrip apart.
+func distantCluster(t *testing.T, config func(*Config)) (c *cluster, leader, follower *Group) {
+	c = newCluster(t, 3, false, func(c *Config) {
+		c.Tick, c.ElectionTicks, c.SegmentBytes, c.Prefer = 0, 0, 0, 1
+		config(c)
+	})
+	c.Net.SetFault(transport.Fault{DelayMin: distantTrip / 2, DelayMax: distantTrip / 2})
+	leader, follower = c.Nodes[1].Group(1), c.Nodes[2].Group(1)
+	eventually(t, "node 1 leads", func() bool { return follower.Status().Leader == 1 })
+	for _, g := range []*Group{leader, follower} {
+		if _, err := g.Do(t.Context(), nil); err != nil { // opens the session
+			t.Fatal(err)
+		}
+	}
+	return c, leader, follower
+}
+
+func withNull(c *Config) { c.NewStateMachine = func(wire.GroupID) StateMachine { return &null{} } }
+
+// inParallel runs fn for each of the callers, and returns how long they take.
+func inParallel(callers int, fn func(caller int)) time.Duration {
+	began := time.Now()
+	var all sync.WaitGroup
+	for i := range callers {
+		all.Go(func() { fn(i) })
+	}
+	all.Wait()
+	return time.Since(began)
+}
+
+// A call of Do needs one round trip on the leader and two on a follower, however many others are in flight.
+func TestDoPipelines(t *testing.T) {
+	for _, x := range []struct{ size, callers, calls int }{{16, 2000, 8}, {16 << 10, 128, 3}, {1 << 20, 8, 2}} {
+		t.Run(fmt.Sprint(x.size), virtual(func(t *testing.T) {
+			_, leader, follower := distantCluster(t, withNull)
+			cmd := make([]byte, x.size)
+			for trips, g := range map[int]*Group{1: leader, 2: follower} {
+				took := inParallel(x.callers, func(int) {
+					for range x.calls {
+						if _, err := g.Do(t.Context(), cmd); err != nil {
+							t.Error(err)
+						}
+					}
+				})
+				if least := time.Duration(trips*x.calls) * distantTrip; took > least*10/7 {
+					t.Errorf("calls of %d round trips took %v, and need %v", trips, took, least)
+				}
+			}
+		}))
+	}
+}
+
+// Calls that arrive while others are in flight must not wait for those.
+func TestLateCallsDoNotWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, leader, follower := distantCluster(t, withNull)
+		for _, x := range []struct {
+			name  string
+			call  func(context.Context, []byte) ([]byte, error)
+			trips time.Duration
+		}{
+			{"Do on the leader", leader.Do, 1}, {"Do on a follower", follower.Do, 2},
+			{"Read on the leader", leader.Read, 1}, {"Read on a follower", follower.Read, 2},
+		} {
+			const calls = 200
+			var slowest atomic.Int64
+			inParallel(calls, func(i int) {
+				time.Sleep(time.Duration(i) * 3 * time.Millisecond)
+				began := time.Now()
+				if _, err := x.call(t.Context(), nil); err != nil {
+					t.Error(err)
+				}
+				if took := time.Since(began); took > x.trips*distantTrip*5/4 {
+					slowest.Store(int64(took))
+				}
+			})
+			if took := slowest.Load(); took != 0 {
+				t.Errorf("%s took %v", x.name, time.Duration(took))
+			}
+		}
+	})
+}
+
+// The applier answers only wire.AnswersBytes at a time. The remaining reads must not need another round trip.
+func TestLargeAnswersShareARoundTrip(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const repeats = 16 << 10
+		_, leader, _ := distantCluster(t, func(c *Config) {
+			c.NewStateMachine = func(wire.GroupID) StateMachine {
+				return Simple{Do: func([]byte) []byte { return nil },
+					Read: func(req []byte) ([]byte, error) { return bytes.Repeat(req, repeats), nil }}
+			}
+		})
+		took := inParallel(200, func(i int) {
+			req := fmt.Append(nil, "key ", i)
+			if p, err := leader.Read(t.Context(), req); err != nil || !bytes.Equal(p, bytes.Repeat(req, repeats)) {
+				t.Errorf("%s: %.20q, %v", req, p, err)
+			}
+		})
+		if synctest.Wait(); took != distantTrip || leader.requests.Bytes() != 0 {
+			t.Errorf("the reads took %v, and left %d bytes charged", took, leader.requests.Bytes())
+		}
+	})
+}
+
+// slowForwarding is a transport that sends Forward frames at 1 Mbit/s, with an unlimited queue.
+type slowForwarding struct {
+	transport.Transport
+	free, bytes *atomic.Int64 // when the queue will be empty, and how much it has carried
+}
+
+func (s slowForwarding) Send(to wire.NodeID, f *wire.Buffer) bool {
+	if h, _ := wire.ParseHeader(f.Bytes()); h.Kind != wire.KindForward {
+		return s.Transport.Send(to, f)
+	}
+	now := time.Now().UnixNano()
+	s.bytes.Add(int64(f.Len()))
+	s.free.Store(max(s.free.Load(), now) + int64(f.Len())*int64(8*time.Microsecond))
+	time.AfterFunc(time.Duration(s.free.Load()-now), func() { s.Transport.Send(to, f) })
+	return true
+}
+
+// Commands must cross a slow link once, even if they wait in its queue for half a minute. Once the link is known to be
+// slow, they must wait in the session instead, so that callers that give up do not fill the link.
+func TestDoCrossesASlowLinkOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var free, sent atomic.Int64
+		_, _, follower := distantCluster(t, func(c *Config) {
+			if withNull(c); c.Node == 2 {
+				c.Transport = slowForwarding{c.Transport, &free, &sent}
+			}
+		})
+		cmd := make([]byte, 1<<20)
+		inParallel(4, func(int) {
+			if _, err := follower.Do(t.Context(), cmd); err != nil {
+				t.Error(err)
+			}
+		})
+		if n := sent.Swap(0); n > 4<<20+10<<10 {
+			t.Errorf("4 MiB of commands took %d bytes", n)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		inParallel(20, func(int) { _, _ = follower.Do(ctx, cmd) })
+		if _, err := follower.Do(t.Context(), nil); err != nil || sent.Load() > 3<<20 {
+			t.Errorf("callers that gave up have sent %d bytes: %v", sent.Load(), err)
+		}
+	})
+}
+
+// A leader that is only slow still holds its own blocks, so Do must not propose them again.
+func TestDoWaitsForASlowLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, leader, follower := distantCluster(t, func(c *Config) {
+			c.NewStateMachine = func(wire.GroupID) StateMachine {
+				return Simple{Do: func(cmd []byte) []byte { time.Sleep(time.Duration(len(cmd)) * time.Second); return nil }}
+			}
+		})
+		for _, g := range []*Group{leader, follower, leader} {
+			if _, err := g.Do(t.Context(), []byte("x")); err != nil {
+				t.Error(err)
+			}
+		}
+		if n := leader.applier.Count.Repeats.Load(); n != 0 {
+			t.Errorf("%d blocks were repeated", n)
+		}
+	})
+}
+
+// Forwarded blocks and replies are lost while many are in flight. Every command must be executed once, and every result
+// must still be in the session's cache when its block is repeated, although together they exceed it.
+func TestPipelinedResultsSurviveLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const callers, size = 60, 512 << 10
+		c, _, follower := distantCluster(t, func(c *Config) {
+			count := uint32(0)
+			c.NewStateMachine = func(wire.GroupID) StateMachine {
+				return Simple{Do: func([]byte) []byte { count++; return binary.BigEndian.AppendUint32(make([]byte, size), count) }}
+			}
+		})
+		var frames atomic.Int32
+		c.Net.Filter(func(_, _ wire.NodeID, f *wire.Buffer) bool {
+			h, _ := wire.ParseHeader(f.Bytes())
+			return h.Kind != wire.KindForward || frames.Add(1)%5 != 0
+		})
+		var seen sync.Map
+		inParallel(callers, func(int) {
+			p, err := follower.Do(t.Context(), nil)
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			n := binary.BigEndian.Uint32(p[size:])
+			if _, twice := seen.LoadOrStore(n, true); twice || n > callers+2 {
+				t.Errorf("a command returned %d", n)
+			}
+		})
+	})
+}
