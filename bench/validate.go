@@ -105,7 +105,6 @@ func (c *Config) validateSite(bad func(wrong bool, format string, args ...any)) 
 		bad(value == setting.Redacted, "--system-option %s: a secret is never recorded or passed on; give it as "+
 			"%[1]s-file=FILE. To repeat a recorded run, edit the output of replay --print-command", name)
 	}
-	bad(c.Network.Shaped(), "--link-bandwidth and --link-rtt cannot be used with --system %s", c.System)
 	bad(cluster.NeedDisk(c.Faults), "--fault: only this engine can simulate slow, failing and full disks; "+
 		"use stall-disk or power-loss with --system %s", c.System)
 	bad(c.Cluster == InProc || c.NodeBinary != "" || c.Encrypt || c.TLS != "" || c.groups() > 1 || c.Load.SM != load.KV ||

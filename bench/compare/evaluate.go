@@ -83,6 +83,15 @@ func Evaluate(s Sets, o Options) *Report {
 	if r.Verdict == Violated {
 		return r
 	}
+	for i, runs := range [][]*result.Result{s.A, s.B} {
+		var links []*result.Link
+		for _, run := range runs {
+			links = append(links, run.Link)
+		}
+		if l := result.MedianLink(links); l != nil {
+			r.Notes = append(r.Notes, fmt.Sprintf("the busiest link in the median run of %c: %s", 'A'+i, l))
+		}
+	}
 	for i := range counts {
 		if m, ok := exact(&counts[i], Lockstep, s.LockA, s.LockB); ok {
 			r.Metrics = append(r.Metrics, m)

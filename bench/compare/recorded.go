@@ -99,7 +99,7 @@ func Recorded(a, b []*result.Result, force bool, o Options) (*Report, error) {
 	notes = append(notes, "recorded at different times: a change in the machine since then would look like a change in the program")
 	s := Sets{A: valid(a, "A", &notes), B: valid(b, "B", &notes)}
 	r := Evaluate(s, o)
-	r.Notes = notes
+	r.Notes = append(notes, r.Notes...)
 	complete := func(runs []*result.Result) []*result.Result {
 		return slices.DeleteFunc(slices.Clone(runs), func(r *result.Result) bool { return r.Partial })
 	}

@@ -70,7 +70,7 @@ func Run(ctx context.Context, c Config) (*Report, error) {
 		return nil, err
 	}
 	r := Evaluate(d.sets, c.Options)
-	r.Paired, r.LabelA, r.LabelB, r.Seed, r.Notes = true, c.Labels[0], c.Labels[1], c.Seed, d.notes
+	r.Paired, r.LabelA, r.LabelB, r.Seed, r.Notes = true, c.Labels[0], c.Labels[1], c.Seed, append(d.notes, r.Notes...)
 	r.conclude(d.sets, d.attempts, c.Options, c.Live != nil)
 	if d.crash != nil && r.Verdict != Violated {
 		r.Cause = ""

@@ -28,6 +28,12 @@ const (
 
 	FigureHitRate = "hit_rate"
 
+	// Only runs on a shaped network have these figures. See result.Link.
+	FigureLinkUtilization   = "link_utilization"
+	FigureLinkAmplification = "link_bytes_per_written_byte"
+	FigureElections         = "elections" // won during the load; only this engine counts them
+	FigureReadP50           = "read_p50_ns"
+
 	// These figures are the worst among a run's faults. See result.Fault.
 	FigureOutage      = "outage_ns"
 	FigureUnavailable = "unavailable_ns"
@@ -93,6 +99,8 @@ func (f Figure) Format(key string) string {
 			return result.Count(v)
 		case key == FigureLogBytes:
 			return result.Bytes(v)
+		case key == FigureLinkUtilization:
+			return fmt.Sprintf("%.3g%%", 100*v)
 		case key == FigureHitRate && v < 1:
 			return fmt.Sprintf("%.3g%%", 100*min(v, 0.999))
 		case key == FigureHitRate:
@@ -184,6 +192,16 @@ func moreFigures(r *result.Result) map[string]float64 {
 	if i := r.Instances; i != nil && r.Throughput.Ops > 0 {
 		all[FigureCollisions] = float64(i.Collisions+i.Duels) / float64(r.Throughput.Ops)
 	}
+	if l := r.Link; l != nil {
+		all[FigureLinkUtilization], all[FigureLinkAmplification] = l.Utilization, l.Amplification
+		all[FigureReadP50] = float64(r.LatencyOf("reads").P50)
+		maps.DeleteFunc(all, func(key string, v float64) bool { return v == 0 && slices.Contains(linkFigures, key) })
+		for _, n := range r.Nodes {
+			if r.Config.System == "" {
+				all[FigureElections] += float64(n.Elections)
+			}
+		}
+	}
 	for _, f := range r.Faults {
 		for key, t := range map[string]int64{FigureUnavailable: f.Unavailable, FigureRecovered: f.Recovered,
 			FigureGap: f.LongestGap, FigureOutage: r.OutageLength(&f)} {
@@ -220,7 +238,7 @@ func (r *SweepRow) figures() map[string]float64 {
 func (r *SweepRow) affects(key string) bool {
 	latencies, throughput, cpu := r.Why().Affects()
 	switch key {
-	case FigureOps:
+	case FigureOps, FigureLinkUtilization:
 		return throughput
 	case FigureCPU:
 		return cpu
@@ -368,11 +386,15 @@ func explain(p *table.Page, all []Summary) {
 	p.Setup = append(p.Setup, table.Line{Name: "figures", Text: text})
 }
 
+var linkFigures = []string{FigureLinkUtilization, FigureLinkAmplification, FigureElections, FigureReadP50}
+
 // figureNames lists the figures in the order of a report, with their labels.
 var figureNames = []struct{ key, label string }{
 	{FigureOps, "ops/s"}, {FigureP50, "p50"}, {FigureP99, "p99"}, {FigureP999, "p99.9"}, {FigureCPU, "CPU/op"},
 	{FigureFsyncs, "fsyncs/op"}, {FigureLogBytes, "log/op"}, {FigureMessages, "messages/op"},
 	{FigureCollisions, "collisions/op"}, {FigureHitRate, "hit rate"},
+	{FigureLinkUtilization, "busiest link"}, {FigureLinkAmplification, "its bytes/byte"}, {FigureElections, "elections"},
+	{FigureReadP50, "read p50"},
 	{FigureOutage, "outage"},
 	{FigureUnavailable, "unavailable"}, {FigureRecovered, "95% of rate"}, {FigureGap, "longest gap"},
 }

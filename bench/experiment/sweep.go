@@ -528,6 +528,7 @@ func addSummaries(p *table.Page, all []Summary) {
 	add("MEDIANS", "", all, (*Summary).Cell, FigureOps, FigureP50, FigureP99, FigureP999)
 	add("RATIOS", "to "+all[0].Name()+" in the same round; a difference is within noise if its interval includes 1",
 		all[1:], (*Summary).RatioCell, FigureOps, FigureP50, FigureP99, FigureOutage, FigureUnavailable)
+	add("NETWORK", "", all, (*Summary).Cell, linkFigures...)
 	add("FAULTS", "", all, (*Summary).Cell, FigureOutage, FigureUnavailable, FigureRecovered, FigureGap)
 	add("PER OPERATION", "", all, (*Summary).Cell, FigureCPU, FigureFsyncs, FigureLogBytes, FigureHitRate)
 	explain(p, all)
@@ -561,7 +562,15 @@ func (r *SweepRecord) table() table.Table {
 	for _, s := range r.Rows[0].Settings {
 		t.Head = append(t.Head, s.Name)
 	}
-	t.Head = append(t.Head, "ops/s", "p50", "p99", "p99.9", "CPU/op", "fsyncs/op", "log/op", "")
+	t.Head = append(t.Head, "ops/s", "p50", "p99", "p99.9", "CPU/op", "fsyncs/op", "log/op")
+	var more []string
+	for _, f := range figureNames {
+		measured := slices.ContainsFunc(r.Rows, func(row SweepRow) bool { _, ok := row.More[f.key]; return ok })
+		if measured && slices.Contains(linkFigures, f.key) {
+			more, t.Head = append(more, f.key), append(t.Head, f.label)
+		}
+	}
+	t.Head = append(t.Head, "")
 	t.Left = map[int]bool{len(t.Head) - 1: true}
 	for i := range r.Rows {
 		row := &r.Rows[i]
@@ -581,6 +590,13 @@ func (r *SweepRecord) table() table.Table {
 			}
 			if c.CPU == 0 {
 				costs[0] = "-"
+			}
+		}
+		for _, key := range more {
+			if v, ok := row.More[key]; ok {
+				cells = append(cells, NewFigure([]float64{v}).Format(key))
+			} else {
+				cells = append(cells, "-")
 			}
 		}
 		t.Add(append(cells, sweepWords[row.outcome()])...)

@@ -51,16 +51,18 @@ func (n Network) NewMesh(addrs []string, seed uint64) (_ *Mesh, err error) {
 }
 
 // Share returns one address at which all nodes reach the address upstream of node to. It is for systems whose nodes
-// must agree on each other's addresses. dialer returns the endpoint that has opened a connection. Share must not be
-// called concurrently with other methods.
+// must agree on each other's addresses. dialer returns the endpoint that has opened a connection, or -1 to refuse it.
+// Share must not be called concurrently with other methods.
 func (m *Mesh) Share(to int, upstream string, dialer func(net.Conn) int) (string, error) {
 	return m.listen(to, upstream, m.network, dialer)
 }
 
 func (m *Mesh) listen(to int, upstream string, n Network, dialer func(net.Conn) int) (string, error) {
 	p, err := open(upstream, n, func(c net.Conn) (forth, back *Path) {
-		from := dialer(c)
-		return m.paths[from][to], m.paths[to][from]
+		if from := dialer(c); from >= 0 {
+			return m.paths[from][to], m.paths[to][from]
+		}
+		return nil, nil
 	}, m.seed<<16^uint64(len(m.proxies)))
 	if err != nil {
 		return "", err

@@ -18,7 +18,7 @@ const dialLimit = 2 * time.Second
 type Proxy struct {
 	listener *net.TCPListener
 	upstream string
-	route    func(net.Conn) (forth, back *Path) // chooses the paths of an accepted connection
+	route    func(net.Conn) (forth, back *Path) // chooses the paths of an accepted connection; nil refuses it
 	seed     uint64
 	mu       sync.Mutex
 	conns    map[*conn]struct{}
@@ -60,7 +60,7 @@ func (p *Proxy) accept() {
 		}
 		forth, back := p.route(raw)
 		p.mu.Lock()
-		if p.shut {
+		if p.shut || forth == nil {
 			p.mu.Unlock()
 			raw.Close()
 			continue

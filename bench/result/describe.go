@@ -135,6 +135,16 @@ func (l *Link) String() string {
 	return text
 }
 
+// MedianLink returns the link with the median rate, or the lower of the middle two. It ignores nil, and returns nil if
+// there is no link.
+func MedianLink(links []*Link) *Link {
+	if links = slices.DeleteFunc(slices.Clone(links), func(l *Link) bool { return l == nil }); len(links) == 0 {
+		return nil
+	}
+	slices.SortFunc(links, func(a, b *Link) int { return cmp.Compare(a.BytesPerSec, b.BytesPerSec) })
+	return links[(len(links)-1)/2]
+}
+
 // span describes the length of the measurement and its seed.
 func (r *Result) span() string {
 	s := Duration(r.Throughput.Window)

@@ -85,6 +85,9 @@ type Info struct {
 	Name    string // the value for --system
 	Ports   int    // the number of TCP ports that each node listens on
 	Options []Option
+	// Advertises is true if Command makes the nodes reach each other at Cluster.PeerAddr. A run with --link-bandwidth
+	// or --link-rtt needs that.
+	Advertises bool
 }
 
 // Option is a setting that users change with --system-option name=value. Results record the options, and a replay
@@ -132,6 +135,8 @@ type Cluster struct {
 	// Nodes holds each node's addresses, as host:port. The first one is for clients. A node has Info.Ports addresses,
 	// or only the first if Running is true.
 	Nodes [][]string
+	// Advertised holds a proxy's address for each address in Nodes. It is nil unless the run shapes the network.
+	Advertised [][]string
 	// Running is true if the benchmark did not start the cluster. The cluster may then hold other data, and its
 	// server options are unknown.
 	Running bool
@@ -156,6 +161,14 @@ func (c Cluster) Addrs(first int) []string {
 		addrs[i] = c.Nodes[(first+i)%len(c.Nodes)][0]
 	}
 	return addrs
+}
+
+// PeerAddr returns the address at which other nodes must reach c.Nodes[index][port]. It is the same for all of them.
+func (c Cluster) PeerAddr(index, port int) string {
+	if c.Advertised != nil {
+		return c.Advertised[index][port]
+	}
+	return c.Nodes[index][port]
 }
 
 // ToLeader reports whether the option Routing is in effect. A client should then send all requests to the node that it

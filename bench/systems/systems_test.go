@@ -91,6 +91,18 @@ func TestHealthy(t *testing.T) {
 	})
 }
 
+// TestShapedNetwork checks that each adapter sends its nodes through the proxies, also after a restart. Otherwise a
+// write would take less than a round trip, or no link would carry the values.
+func TestShapedNetwork(t *testing.T) {
+	each(t, func(t *testing.T, _ system.System, c bench.Config) {
+		c.Network.RTT, c.Load.Values.Sizes = 40*time.Millisecond, load.FixedSize(1024)
+		r := run(t, c, "restart:follower@1s+1s", "clients:leader@5s+500ms")
+		if wantSafe(t, r); r.Latency.Writes.P50 < int64(c.Network.RTT) || r.Link.Amplification < 1 || r.Faults[0].CaughtUp <= 0 {
+			t.Errorf("writes %+v, link %+v, faults %+v", r.Latency.Writes, r.Link, r.Faults)
+		}
+	})
+}
+
 // TestUserEnvironment checks that the variables of a user's own servers do not reach the nodes. Each of these would
 // keep a node from starting.
 func TestUserEnvironment(t *testing.T) {

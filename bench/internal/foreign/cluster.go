@@ -16,6 +16,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/fault"
 	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/bench/internal/runner"
+	"github.com/paxbench/paxbench/bench/proxy"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/system"
 	"github.com/paxbench/paxbench/internal/await"
@@ -36,6 +37,7 @@ type cluster struct {
 	local, remote *controller // on this machine, and where the nodes can be reached
 	question      Question
 	nodes         []*node
+	mesh          *proxy.Mesh // nil unless the network is shaped
 
 	failed chan error // has room for one error
 	// faulted is set by the first fault on a process. From then on, a node that exits is a finding of the run, such as
@@ -58,7 +60,7 @@ type node struct {
 }
 
 // start places the nodes and starts them.
-func (c *cluster) start(ctx context.Context, places []host.Place, setup Setup) error {
+func (c *cluster) start(ctx context.Context, run *runner.Config, places []host.Place, setup Setup) error {
 	for i, place := range places {
 		addrs := make([]string, setup.Ports)
 		for k := range addrs {
@@ -69,6 +71,11 @@ func (c *cluster) start(ctx context.Context, places []host.Place, setup Setup) e
 		}
 		c.question.Cluster.Nodes = append(c.question.Cluster.Nodes, addrs)
 		c.nodes = append(c.nodes, &node{cluster: c, index: i, place: place})
+	}
+	if run.Network.Shaped() {
+		if err := c.shape(run.Network, run.Load.Seed); err != nil {
+			return err
+		}
 	}
 	err := c.each(func(n *node) error {
 		for _, file := range setup.Files {

@@ -36,11 +36,12 @@ type Question struct {
 
 // Setup is the answer of Control.Setup.
 type Setup struct {
-	System  string // the system's own name
-	Ports   int
-	Options map[string]string // including the defaults
-	Read    map[string]string // the path of each option whose value is in a file
-	Files   []string          // empty for a running cluster
+	System     string // the system's own name
+	Ports      int
+	Advertises bool
+	Options    map[string]string // including the defaults
+	Read       map[string]string // the path of each option whose value is in a file
+	Files      []string          // empty for a running cluster
 }
 
 // generatorSpec configures a generator process.

@@ -13,6 +13,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -21,6 +22,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/proxy"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/system"
 	"github.com/paxbench/paxbench/wire"
@@ -99,6 +101,10 @@ func (s *subject) Check(ctx context.Context, site *host.Site) (err error) {
 	if s.setup, err = ask[Setup](ctx, c.local, "Setup", *q, reachLimit); err != nil {
 		return err
 	}
+	if s.run.Network.Shaped() && (!s.setup.Advertises || runtime.GOOS != "linux") {
+		return errors.New("--link-bandwidth and --link-rtt need Linux, and an adapter that sets Info.Advertises; " +
+			"rebuild the adapter, or see docs/benchmark/adapters.md")
+	}
 	if err := readOptions(s.setup); err != nil {
 		return err
 	}
@@ -135,7 +141,7 @@ func (s *subject) Start(ctx context.Context, site *host.Site) (err error) {
 		return nil
 	}
 	defer s.run.Waiting(func() string { return setup.System + " to start" })()
-	if err := c.start(ctx, site.Nodes, setup); err != nil {
+	if err := c.start(ctx, s.run, site.Nodes, setup); err != nil {
 		return err
 	}
 	ctx, abort := context.WithCancelCause(ctx)
@@ -204,6 +210,12 @@ func (s *subject) Connect(ctx context.Context) (_ runner.Clients, err error) {
 	s.spec = generatorSpec{System: q.System, Cluster: q.Cluster, Timeout: q.Cluster.Duration(timeoutOption.Name),
 		Faults: len(s.run.Faults) > 0, GiveUp: giveUpLimit, Linearizable: s.description.Linearizable,
 		Witnesses: slices.ContainsFunc(s.run.Faults, func(f fault.Fault) bool { return f.Kind == fault.PowerLoss })}
+	if mesh := s.cluster.mesh; mesh != nil && fault.NeedNetwork(s.run.Faults) { // so that faults can cut the clients off
+		s.spec.Cluster.Nodes = nil
+		for i, addrs := range q.Cluster.Nodes {
+			s.spec.Cluster.Nodes = append(s.spec.Cluster.Nodes, append([]string{mesh.Addr(proxy.Clients, i+1)}, addrs[1:]...))
+		}
+	}
 	s.generators, err = runner.StartGenerators(ctx, s.run, s.site, runner.Program{
 		Path: s.adapter, Args: []string{Argument, generatorRole},
 		Spec: func(host.Host) (any, error) { return s.spec, nil },
@@ -280,6 +292,9 @@ func (s *subject) Audit(ctx context.Context, _ *load.Result) error {
 func (s *subject) Close(bool) error {
 	c := &s.cluster
 	err := errors.Join(s.generators.Close(), c.each((*node).Kill))
+	if c.mesh != nil {
+		err = errors.Join(err, c.mesh.Close())
+	}
 	if s.touched {
 		err = errors.Join(err, s.remove())
 	}

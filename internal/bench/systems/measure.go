@@ -168,7 +168,7 @@ func pointOf(l Load, run *result.Result) Point {
 		run.Validity.Add(reason.OperationsFailed.New("%d operations failed or have an unknown outcome", n))
 	}
 	why := gravest(&run.Validity)
-	return Point{l, t.OpsPerSec, run.Latency.Response.P50, run.Latency.Response.P99, why.Text, why.Code}
+	return Point{l, t.OpsPerSec, run.Latency.Response.P50, run.Latency.Response.P99, why.Text, why.Code, run.Link}
 }
 
 // lengthNeeded estimates how long a slice like run must be. It needs 100 samples to be valid. It must also outlast

@@ -122,6 +122,30 @@ func (r *Record) latencyTable() table.Table {
 	return t
 }
 
+// linkTable returns a row for each system at each load, if the network was shaped.
+func (r *Record) linkTable() table.Table {
+	t := table.Table{Head: []string{"load", "system", ""}, Left: map[int]bool{1: true, 2: true}}
+	for _, l := range r.Plan.Loads() {
+		for _, system := range r.Plan.Systems {
+			var links []*result.Link
+			for _, c := range r.Curves {
+				if c.System == system && c.Safety != result.Violated {
+					links = append(links, c.at(l).Link)
+				}
+			}
+			if link := result.MedianLink(links); link != nil {
+				t.Add(r.LoadWords(l), system, link.String())
+			}
+		}
+	}
+	for _, l := range r.LongRuns {
+		if l.Link != nil {
+			t.Add("long run", l.System, l.Link.String())
+		}
+	}
+	return t
+}
+
 // LongColumns names the figures that FormatLong returns.
 var LongColumns = []string{"writes/s", "writes in the worst second", "p99", "longest time without a write"}
 
@@ -243,6 +267,9 @@ func (r *Record) Method() []table.Line {
 			facts[1][1] += "; paxbench keeps its state " + map[bool]string{true: "on disk", false: "in memory"}[p.Store == "disk"]
 		}
 		say("data", "%s", facts[1][1])
+		if network := r.Config.Network(); network != "" {
+			say("network", "%s", network)
+		}
 		say("machine", "%s", facts[len(facts)-1][1])
 	}
 	return lines
@@ -284,6 +311,7 @@ func (r *Record) Page() *table.Page {
 		p.Title += "; interrupted"
 	}
 	p.Add("LATENCY OVER THROUGHPUT", "", r.latencyTable())
+	p.Add("BUSIEST LINK", "in the median round", r.linkTable())
 	long := table.Table{Head: append([]string{"system"}, LongColumns...)}
 	for _, l := range r.LongRuns {
 		long.Add(append([]string{l.System}, r.FormatLong(l.System)...)...)

@@ -199,7 +199,7 @@ func (p *Plan) outageConfig(c bench.Config, system, fault string, round int) (be
 			c.SystemOptions["election-timeout"] = p.ElectionTimeout.String()
 		}
 	}
-	c.Isolate = fault == "partition"
+	c.Isolate = fault == "partition" && !c.Network.Shaped() // so that all systems are cut in the same way
 	text := fmt.Sprintf("%s:leader@%s+%s", fault, faultAt, p.Down)
 	if fault == powerLoss {
 		text, c.Load.Duration = fmt.Sprintf("%s:all@%s+%s", fault, faultAt, powerOff), faultAt+powerOff+p.Down

@@ -91,11 +91,12 @@ type LongRun struct {
 // Point is one slice of a closed loop.
 type Point struct {
 	Load
-	OpsPerSec float64     `json:"ops_per_s"`
-	P50       int64       `json:"p50_ns"`
-	P99       int64       `json:"p99_ns"`
-	Invalid   string      `json:"invalid,omitempty"`
-	Code      reason.Code `json:"code,omitempty"` // the code of Invalid; empty in old records
+	OpsPerSec float64      `json:"ops_per_s"`
+	P50       int64        `json:"p50_ns"`
+	P99       int64        `json:"p99_ns"`
+	Invalid   string       `json:"invalid,omitempty"`
+	Code      reason.Code  `json:"code,omitempty"`         // the code of Invalid; empty in old records
+	Link      *result.Link `json:"busiest_link,omitempty"` // nil unless the network was shaped
 }
 
 // Outage is one run with one fault.

@@ -42,7 +42,7 @@ const (
 type System struct{}
 
 func (System) Info() system.Info {
-	return system.Info{Name: "etcd", Ports: 2, Options: append([]system.Option{
+	return system.Info{Name: "etcd", Ports: 2, Advertises: true, Options: append([]system.Option{
 		{Name: "fsync", Default: "always", Server: true, Check: system.OneOf("always", "never"),
 			Help: "always, or never for --unsafe-no-fsync"},
 		{Name: "election-timeout", Default: "1s", Server: true, Check: system.CheckDuration,
@@ -63,8 +63,8 @@ func (System) Command(c system.Cluster, n system.Node) (system.Command, error) {
 		return system.Command{}, errors.New("--system-option election-timeout: etcd needs 10ms to 50s")
 	}
 	var members []string
-	for i, addrs := range c.Nodes {
-		members = append(members, fmt.Sprintf("node%d=http://%s", i+1, addrs[peerPort]))
+	for i := range c.Nodes {
+		members = append(members, fmt.Sprintf("node%d=http://%s", i+1, c.PeerAddr(i, peerPort)))
 	}
 	clients, peers := "http://"+c.Nodes[n.Index][clientPort], "http://"+c.Nodes[n.Index][peerPort]
 	var env []string
@@ -74,7 +74,7 @@ func (System) Command(c system.Cluster, n system.Node) (system.Command, error) {
 	return system.Command{CleanEnv: true, Env: env, Args: []string{n.Files[0],
 		fmt.Sprintf("--name=node%d", n.Index+1), "--data-dir=" + n.DataDir,
 		"--listen-client-urls=" + clients, "--advertise-client-urls=" + clients,
-		"--listen-peer-urls=" + peers, "--initial-advertise-peer-urls=" + peers,
+		"--listen-peer-urls=" + peers, "--initial-advertise-peer-urls=http://" + c.PeerAddr(n.Index, peerPort),
 		"--initial-cluster=" + strings.Join(members, ","), "--initial-cluster-token=" + c.Namespace,
 		fmt.Sprint("--election-timeout=", election), fmt.Sprint("--heartbeat-interval=", election/10),
 		fmt.Sprint("--unsafe-no-fsync=", c.Options["fsync"] == "never"),

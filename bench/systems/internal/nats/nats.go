@@ -46,7 +46,7 @@ var syncIntervals = map[string]string{"always": "always", "default": "2m", "neve
 type System struct{}
 
 func (System) Info() system.Info {
-	return system.Info{Name: "nats", Ports: 3, Options: append([]system.Option{
+	return system.Info{Name: "nats", Ports: 3, Advertises: true, Options: append([]system.Option{
 		{Name: "fsync", Default: "always", Server: true, Check: system.OneOf("always", "default", "never"),
 			Help: "always, default for the server's own sync_interval of two minutes, or never"},
 		system.Routing,
@@ -100,11 +100,11 @@ func (System) Command(c system.Cluster, n system.Node) (system.Command, error) {
 		nodeName(n.Index), own[clientPort], own[monitorPort], n.DataDir, sync)
 	if len(c.Nodes) > 1 {
 		var routes []string
-		for _, addrs := range c.Nodes {
-			routes = append(routes, fmt.Sprintf("%q", "nats://"+addrs[routePort]))
+		for i := range c.Nodes {
+			routes = append(routes, fmt.Sprintf("%q", "nats://"+c.PeerAddr(i, routePort)))
 		}
-		config += fmt.Sprintf("cluster { name: %q, listen: %q, routes: [%s] }\n", c.Namespace, own[routePort],
-			strings.Join(routes, ", "))
+		config += fmt.Sprintf("cluster { name: %q, listen: %q, advertise: %q, routes: [%s] }\n", c.Namespace,
+			own[routePort], c.PeerAddr(n.Index, routePort), strings.Join(routes, ", "))
 	}
 	file := path.Join(n.ConfigDir, "nats.conf")
 	return system.Command{Args: []string{n.Files[0], "-c", file}, Write: map[string]string{file: config},

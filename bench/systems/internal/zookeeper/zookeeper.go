@@ -47,7 +47,7 @@ type System struct {
 }
 
 func (*System) Info() system.Info {
-	return system.Info{Name: "zookeeper", Ports: 3, Options: append([]system.Option{
+	return system.Info{Name: "zookeeper", Ports: 3, Advertises: true, Options: append([]system.Option{
 		{Name: "fsync", Default: "always", Server: true, Check: system.OneOf("always", "never"),
 			Help: "always, or never for forceSync=no"},
 		{Name: "election-timeout", Default: electionDefault.String(), Server: true, Check: system.CheckDuration,
@@ -100,8 +100,12 @@ func (*System) Command(c system.Cluster, n system.Node) (system.Command, error) 
 		map[string]string{"always": "yes", "never": "no"}[c.Options["fsync"]],
 		max(20*tick, sessionTimeout).Milliseconds())
 	for i, addrs := range c.Nodes {
-		_, election, _ := net.SplitHostPort(addrs[electionPort])
-		config += fmt.Sprintf("server.%d=%s:%s\n", i+1, addrs[quorumPort], election)
+		quorum, votes := c.PeerAddr(i, quorumPort), c.PeerAddr(i, electionPort)
+		if i == n.Index { // a server listens at its own entry
+			quorum, votes = addrs[quorumPort], addrs[electionPort]
+		}
+		_, election, _ := net.SplitHostPort(votes)
+		config += fmt.Sprintf("server.%d=%s:%s\n", i+1, quorum, election)
 	}
 	file := path.Join(n.ConfigDir, "zoo.cfg")
 	return system.Command{

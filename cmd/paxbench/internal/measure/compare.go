@@ -306,9 +306,10 @@ func (a *app) chooseSlices(c *compareConfig, both [2]side) {
 	c.plan.Slices = 0
 }
 
-// lockstepOverrides lists the flags that a lockstep run does not take from the user.
+// lockstepOverrides lists the flags that a lockstep run does not take from the user. On a shaped network, its
+// operations would take minutes.
 var lockstepOverrides = []string{"clients", "inflight", "rate", "arrival", "duration", "warmup", "ops", "fault", "slo",
-	"seed", "profile", "generators", "conflict"}
+	"seed", "profile", "generators", "conflict", "link-bandwidth", "link-rtt"}
 
 // side builds the arguments for side i. It parses them as the run command would, so that mistakes are reported before
 // anything starts. It only accepts flags that this binary knows, even if the side uses another binary.
@@ -356,8 +357,10 @@ func (c *compareConfig) side(i int) (side, error) {
 	s.flags, s.ownSeed = fs, own.Changed("seed")
 	needs := map[string]bool{"fault": len(settings.Faults) > 0, "ops": settings.Load.Ops > 0,
 		"slo": len(settings.SLOs) > 0, "generators": settings.Generators > 1,
-		"system": isForeign(settings.System), "load-hosts": len(settings.LoadHosts) > 0}
-	for _, flag := range []string{"fault", "ops", "slo", "generators", "system", "load-hosts"} {
+		"system": isForeign(settings.System), "load-hosts": len(settings.LoadHosts) > 0,
+		// A slice would end before a slow or long link is full.
+		"link-bandwidth": settings.Network.Bandwidth > 0, "link-rtt": settings.Network.RTT > 0}
+	for _, flag := range []string{"fault", "ops", "slo", "generators", "system", "load-hosts", "link-bandwidth", "link-rtt"} {
 		if needs[flag] {
 			s.fullRun = append(s.fullRun, flag)
 		}

@@ -102,7 +102,7 @@ func deriveSettings(fs *pflag.FlagSet, c *bench.Config) {
 	if len(c.Hosts) > 0 {
 		setDefaults(fs, map[string]string{"nodes": strconv.Itoa(len(c.Hosts))})
 	}
-	if n := c.LinkInflight(); n > 0 {
+	if n := c.LinkInflight(); n > 0 && c.Name == "run" { // the other commands choose their own loads
 		setDefaults(fs, map[string]string{"inflight": strconv.Itoa(n)})
 	}
 	if isForeign(c.System) {
