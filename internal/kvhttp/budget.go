@@ -10,11 +10,15 @@ import (
 	"github.com/paxbench/paxbench/engine"
 )
 
-// The memory of requests is bounded by two budgets, so that clients that upload slowly cannot hold up the others.
+// The memory of requests is bounded by separate budgets, so that clients that upload or download slowly cannot hold up
+// the others.
 const (
 	uploadBytesMax = 128 << 20 // for bodies above smallBodyMax, from their first byte on
-	workBytesMax   = 128 << 20 // for requests from the end of their body to the end of their response
+	workBytesMax   = 128 << 20 // for writes from the end of their body to the end of their response
+	answerBytesMax = 128 << 20 // for the values that are read, until the end of the response
+	spareBytesMax  = 64 << 20  // for values that have grown while a transaction was in flight; no request waits for it
 	smallBodyMax   = 8 << 10   // about what a connection costs anyway
+	goroutineBytes = 4 << 10
 
 	queueTime = 5 * time.Second // how long a request waits for its share
 )
@@ -27,34 +31,23 @@ type share struct {
 	bytes  int64
 }
 
-// take waits for a share, in the order of arrival.
-func take(ctx context.Context, budget *semaphore.Weighted, bytes int64) (*share, error) {
-	if !budget.TryAcquire(bytes) {
-		ctx, cancel := context.WithTimeout(ctx, queueTime)
-		defer cancel()
-		if budget.Acquire(ctx, bytes) != nil {
-			return nil, errOverloaded
-		}
-	}
-	return &share{budget, bytes}, nil
-}
-
-// grow waits until the share has that many more bytes. It holds nothing meanwhile, or all holders could end up waiting
-// for each other.
-func (s *share) grow(ctx context.Context, bytes int64) error {
-	if s.tryGrow(bytes) {
+// take waits, in the order of arrival, until the share has that many bytes. It holds nothing meanwhile, or all holders
+// could end up waiting for each other.
+func (s *share) take(ctx context.Context, bytes int64) error {
+	if s.keep(bytes); s.tryGrow(bytes - s.bytes) {
 		return nil
 	}
-	bytes += s.bytes
 	s.keep(0)
-	_, err := take(ctx, s.budget, bytes)
-	if err == nil {
-		s.bytes = bytes
+	ctx, cancel := context.WithTimeout(ctx, queueTime)
+	defer cancel()
+	if s.budget.Acquire(ctx, bytes) != nil {
+		return errOverloaded
 	}
-	return err
+	s.bytes = bytes
+	return nil
 }
 
-// tryGrow is like grow, but does not wait.
+// tryGrow adds bytes to the share, if that needs no wait.
 func (s *share) tryGrow(bytes int64) bool {
 	ok := bytes <= 0 || s.budget.TryAcquire(bytes)
 	if ok {

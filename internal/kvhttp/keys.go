@@ -12,7 +12,7 @@ import (
 )
 
 func (h *Handler) get(ctx context.Context, r *request) (any, error) {
-	e, err := h.kv.Get(ctx, r.key)
+	e, err := h.replica.Get(ctx, r.key)
 	return EntryOf(e), withVersion(e.Version, err)
 }
 

@@ -16,13 +16,21 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
 	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// RequestTimeout is how long a request waits for the cluster's answer.
+// RequestTimeout is how long a request waits for the cluster's answer, unless large writes are in progress.
 const RequestTimeout = 10 * time.Second
+
+// The writes in progress need time to cross the links between the nodes. A request allows for that at slowestLink bytes
+// per second, up to a limit.
+const (
+	slowestLink       = 32 << 10
+	requestTimeoutMax = 2 * time.Minute
+)
 
 // An operation is a method on a path.
 type operation struct {
@@ -36,7 +44,7 @@ type operation struct {
 const keyPath = "/v1/kv/{key}"
 
 var operations = []operation{
-	{"get", http.MethodGet, keyPath, "", wire.CommandBytesMax, (*Handler).get},
+	{"get", http.MethodGet, keyPath, "", wire.CommandBytesMax * 3 / 2, (*Handler).get}, // base64 adds a third
 	{"put", http.MethodPut, keyPath, "old absent version ttl", 16 << 10, (*Handler).put},
 	{"delete", http.MethodDelete, keyPath, "version prefix", 16 << 10, (*Handler).delete},
 	{"txn", http.MethodPost, "/v1/txn", "", 16 << 10, (*Handler).txn},
@@ -51,14 +59,19 @@ type request struct {
 	key   string
 	query url.Values
 	body  []byte
-	work  *share
+
+	upload, work, answer, spare share
 }
 
 // Handler serves the API. On a TLS connection, it requires a role in the client's certificate, which the server must
 // have verified (see TLS).
 type Handler struct {
-	kv            *kvclient.Client
-	uploads, work *semaphore.Weighted
+	node        *engine.Node
+	groups      int
+	kv, replica *kvclient.Client // replica may be stale; see read
+
+	uploads, work, answers, spare *semaphore.Weighted
+	writing                       atomic.Int64 // bytes of the writes that wait for the cluster
 	metrics
 
 	watches    atomic.Int32
@@ -67,9 +80,13 @@ type Handler struct {
 }
 
 // New returns the API's handler.
-func New(kv *kvclient.Client) *Handler {
-	h := &Handler{kv: kv, uploads: semaphore.NewWeighted(uploadBytesMax), work: semaphore.NewWeighted(workBytesMax),
-		metrics: newMetrics()}
+func New(node *engine.Node) *Handler {
+	h := &Handler{node: node, kv: kvclient.Local(node), replica: kvclient.LocalStale(node), metrics: newMetrics(),
+		uploads: semaphore.NewWeighted(uploadBytesMax), work: semaphore.NewWeighted(workBytesMax),
+		answers: semaphore.NewWeighted(answerBytesMax), spare: semaphore.NewWeighted(spareBytesMax)}
+	for node.Group(wire.GroupID(h.groups+1)) != nil {
+		h.groups++
+	}
 	h.watching, h.endWatches = context.WithCancel(context.Background())
 	return h
 }
@@ -173,38 +190,64 @@ func (h *Handler) serve(w http.ResponseWriter, r *request) error {
 	} else if r.op.run == nil {
 		return h.watch(w, r)
 	}
+	r.upload.budget, r.work.budget, r.answer.budget, r.spare.budget = h.uploads, h.work, h.answers, h.spare
+	defer func() { r.upload.keep(0); r.keep(0) }()
 	if size > smallBodyMax {
-		upload, err := take(r.Context(), h.uploads, size)
-		if err != nil {
+		if err := r.upload.take(r.Context(), size); err != nil {
 			return err
 		}
-		defer upload.keep(0)
 	}
 	if r.body, err = readBody(w, r.Request); err != nil {
 		return err
 	}
-	r.work, err = take(r.Context(), h.work, r.op.bytes+4*int64(len(r.body))) // a command is copied on its way to the log
+	p, err := h.execute(r)
 	if err != nil {
 		return err
 	}
-	defer r.work.keep(0)
-	ctx, cancel := context.WithTimeout(r.Context(), RequestTimeout)
-	defer cancel()
-	answer, err := r.op.run(h, ctx, r)
-	if err != nil {
-		return err
-	}
-	p := encode(answer) // JSON needs six bytes for a control character
-	if !r.work.tryGrow(int64(len(p))-r.work.bytes) && r.op.method == http.MethodGet {
-		return errOverloaded
-	}
-	r.work.keep(int64(len(p)))
+	r.keep(int64(len(p)))
 	respond(w, http.StatusOK, p)
 	return nil
 }
 
+// keep gives back the memory that a response of the given size does not need.
+func (r *request) keep(bytes int64) {
+	for _, s := range []*share{&r.answer, &r.work, &r.spare} {
+		s.keep(bytes)
+		bytes -= s.bytes
+	}
+}
+
+// execute returns the encoded answer to a request.
+func (h *Handler) execute(r *request) ([]byte, error) {
+	size := int64(len(r.body))
+	if r.op.method != http.MethodGet {
+		if err := r.work.take(r.Context(), r.op.bytes+4*size); err != nil { // a command is copied on its way to the log
+			return nil, err
+		}
+		h.writing.Add(size)
+		defer h.writing.Add(-size)
+	}
+	transfer := time.Duration(h.writing.Load()/slowestLink) * time.Second
+	ctx, cancel := context.WithTimeout(r.Context(), min(RequestTimeout+transfer, requestTimeoutMax))
+	defer cancel()
+	if r.op.method == http.MethodGet {
+		return h.read(ctx, r)
+	}
+	answer, err := r.op.run(h, ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	return encode(answer), nil
+}
+
+// encoded is an answer that encode has already returned.
+type encoded []byte
+
 // encode returns v as one line of JSON.
 func encode(v any) []byte {
+	if p, ok := v.(encoded); ok {
+		return p
+	}
 	var line bytes.Buffer
 	out := json.NewEncoder(&line)
 	out.SetEscapeHTML(false)

@@ -22,7 +22,6 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/engine/kv/kvclient"
 	"github.com/paxbench/paxbench/internal/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -33,6 +32,8 @@ type api struct {
 	t     *testing.T
 	conns chan net.Conn
 	close func()
+
+	cluster *testcluster.Cluster[*engine.Node]
 }
 
 func (a *api) Addr() net.Addr { return &net.TCPAddr{} }
@@ -51,15 +52,18 @@ type loopback struct{ net.Conn }
 func (loopback) LocalAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)} }
 
 // withAPI runs test in virtual time.
-func withAPI(t *testing.T, test func(*testing.T, *api)) {
+func withAPI(t *testing.T, test func(*testing.T, *api)) { withNodes(t, 1, test) }
+
+// withNodes is like withAPI, for a cluster of the given size. The API runs on the last node, and node 1 leads.
+func withNodes(t *testing.T, nodes int, test func(*testing.T, *api)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := testcluster.New(t, 1, false, func(n testcluster.NodeConfig) (*engine.Node, error) {
-			return engine.Open(engine.Config{Node: 1, Cluster: 7, Members: n.Members, Dir: n.Dir, Bootstrap: true,
+		c := testcluster.New(t, nodes, false, func(n testcluster.NodeConfig) (*engine.Node, error) {
+			return engine.Open(engine.Config{Node: n.Node, Prefer: 1, Cluster: 7, Members: n.Members, Dir: n.Dir, Bootstrap: true,
 				Transport: n.Transport, Groups: 2, Logger: testcluster.Logger(t), SegmentBytes: 4 << 20,
 				NewStateMachine: func(wire.GroupID) engine.StateMachine { return kv.New() }})
 		})
-		a := &api{Handler: New(kvclient.Local(c.Nodes[1])), t: t, conns: make(chan net.Conn)}
+		a := &api{Handler: New(c.Nodes[wire.NodeID(nodes)]), t: t, cluster: c, conns: make(chan net.Conn)}
 		a.close = sync.OnceFunc(func() { close(a.conns) })
 		server := &http.Server{Handler: a.Handler}
 		go server.Serve(a)
@@ -204,7 +208,8 @@ func TestBudgets(t *testing.T) {
 		}
 		writers.Wait()
 		large := strings.Repeat("x", smallBodyMax+1)
-		uploads, _ := take(t.Context(), a.uploads, uploadBytesMax)
+		uploads := share{budget: a.uploads}
+		uploads.tryGrow(uploadBytesMax)
 		a.expect("PUT /v1/kv/small", "x", "200")
 		if h := a.expect("PUT /v1/kv/large", large, "503 too many requests"); h.Get("Retry-After") == "" {
 			t.Errorf("no Retry-After in %v", h)
@@ -214,7 +219,14 @@ func TestBudgets(t *testing.T) {
 		if synctest.Wait(); !a.work.TryAcquire(workBytesMax) || !a.uploads.TryAcquire(uploadBytesMax) {
 			t.Error("a request has kept its share")
 		}
+		a.expect("PUT /v1/kv/small", "x", "503 too many requests")
+		a.expect("GET /v1/kv/small", "", "200")
+		a.work.Release(workBytesMax)
+		if synctest.Wait(); !a.answers.TryAcquire(answerBytesMax) {
+			t.Error("a read has kept its share")
+		}
 		a.expect("GET /v1/kv/small", "", "503 too many requests")
+		a.expect("PUT /v1/kv/small", "x", "200")
 	})
 }
 
@@ -224,10 +236,11 @@ func TestSharesGrow(t *testing.T) {
 		budget := semaphore.NewWeighted(4)
 		var requests sync.WaitGroup
 		for range 2 {
-			s, _ := take(t.Context(), budget, 2)
+			s := share{budget: budget}
+			s.tryGrow(2)
 			requests.Go(func() {
 				time.Sleep(time.Second)
-				if err := s.grow(t.Context(), 1); err != nil {
+				if err := s.take(t.Context(), 3); err != nil {
 					t.Error(err)
 				}
 				s.keep(0)

@@ -25,7 +25,7 @@ func (h *Handler) scan(ctx context.Context, r *request) (_ any, err error) {
 			return p, invalid("limit must be a number from 1 to %d", scanMax)
 		}
 	}
-	for e, err := range h.kv.Scan(ctx, q.Get("prefix"), q.Get("from")) {
+	for e, err := range h.replica.Scan(ctx, q.Get("prefix"), q.Get("from")) {
 		if err != nil {
 			return p, err
 		}

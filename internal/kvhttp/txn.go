@@ -10,9 +10,9 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
-	"github.com/paxbench/paxbench/wire"
 )
 
 // pair is the JSON form of a key and a value in a transaction.
@@ -85,8 +85,8 @@ func (s step) decode() (op kvclient.Op, err error) {
 	return op, errors.New(`op must be "put" with a value and perhaps a ttl, or "get" or "delete" with only a key`)
 }
 
-// DecodeTxn decodes the JSON form of a transaction, and counts its gets. Its errors match kvclient.ErrTxn.
-func DecodeTxn(p []byte) (t kvclient.Txn, gets int, err error) {
+// DecodeTxn decodes the JSON form of a transaction, and lists the keys that it gets. Its errors match kvclient.ErrTxn.
+func DecodeTxn(p []byte) (t kvclient.Txn, gets []string, err error) {
 	var j *struct {
 		If         []condition
 		Then, Else []step
@@ -99,7 +99,7 @@ func DecodeTxn(p []byte) (t kvclient.Txn, gets int, err error) {
 		}
 	}
 	if err != nil {
-		return t, 0, fmt.Errorf("%w: %v", kvclient.ErrTxn, err)
+		return t, nil, fmt.Errorf("%w: %v", kvclient.ErrTxn, err)
 	}
 	steps := func(name string, list []step) (ops []kvclient.Op) {
 		for i, s := range list {
@@ -107,7 +107,8 @@ func DecodeTxn(p []byte) (t kvclient.Txn, gets int, err error) {
 			if ops = append(ops, op); bad != nil && err == nil {
 				err = fmt.Errorf("%w: %s[%d]: %v", kvclient.ErrTxn, name, i, bad)
 			} else if s.Op == "get" {
-				gets++
+				key, _, _ := s.pair.decode()
+				gets = append(gets, string(key))
 			}
 		}
 		return ops
@@ -115,7 +116,7 @@ func DecodeTxn(p []byte) (t kvclient.Txn, gets int, err error) {
 	for i, c := range j.If {
 		g, bad := c.decode()
 		if t.If = append(t.If, g); bad != nil {
-			return t, 0, fmt.Errorf("%w: if[%d]: %v", kvclient.ErrTxn, i, bad)
+			return t, nil, fmt.Errorf("%w: if[%d]: %v", kvclient.ErrTxn, i, bad)
 		}
 	}
 	t.Then, t.Else = steps("then", j.Then), steps("else", j.Else)
@@ -159,9 +160,23 @@ func (h *Handler) txn(ctx context.Context, r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := r.work.grow(ctx, int64(min(gets*wire.CommandBytesMax, wire.SessionReplyBytesMax))); err != nil {
-		return nil, err
+	if len(gets) > 0 {
+		if err := h.reserveValues(ctx, r, gets); err != nil {
+			return nil, err
+		}
 	}
 	result, err := client.Txn(ctx, t)
-	return TxnResultOf(result), err
+	if err != nil {
+		return nil, err
+	}
+	p := encode(TxnResultOf(result))
+	if !r.spare.tryGrow(int64(len(p)) - r.work.bytes - r.answer.bytes) { // the transaction cannot be refused any more
+		for i, op := range result.Results {
+			if len(op.Value) > 0 {
+				result.Results[i].Value, result.Results[i].Err = nil, engine.ErrTooLarge
+			}
+		}
+		p = encode(TxnResultOf(result))
+	}
+	return encoded(p), nil
 }

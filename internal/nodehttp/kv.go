@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/kv/kvclient"
 	"github.com/paxbench/paxbench/internal/httpserver"
 	"github.com/paxbench/paxbench/internal/kvhttp"
 )
@@ -16,7 +15,7 @@ import (
 // lets the requests in progress finish, so it must be called before the node is closed.
 func ServeKV(addr string, node *engine.Node, own *tls.Config, m *Monitor, logger *slog.Logger) (stop func(), at string,
 	err error) {
-	api := kvhttp.New(kvclient.Local(node))
+	api := kvhttp.New(node)
 	server := &http.Server{Handler: api, ReadHeaderTimeout: monitorTimeout, IdleTimeout: time.Minute,
 		MaxHeaderBytes: 64 << 10, ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelDebug)}
 	if own != nil {

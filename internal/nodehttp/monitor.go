@@ -34,8 +34,17 @@ type Monitor struct {
 	node     atomic.Pointer[engine.Node] // nil while the node is starting
 }
 
-// monitorTimeout limits the time to read an HTTP request and to write its response.
+// monitorTimeout limits the time to read an HTTP request, and to write each part of its response.
 const monitorTimeout = 10 * time.Second
+
+// patientWriter renews the write deadline with every write, so that a long response gets through a slow link.
+type patientWriter struct{ http.ResponseWriter }
+
+func (w patientWriter) Write(p []byte) (int, error) {
+	// If setting the deadline fails, so does Write.
+	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(time.Now().Add(monitorTimeout))
+	return w.ResponseWriter.Write(p)
+}
 
 // Start starts a monitor that listens on addr.
 func Start(addr string, cluster wire.ClusterID, node wire.NodeID) (m *Monitor, err error) {
@@ -45,7 +54,8 @@ func Start(addr string, cluster wire.ClusterID, node wire.NodeID) (m *Monitor, e
 	m.registry.MustRegister(collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
+	metrics := promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4})
+	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) { metrics.ServeHTTP(patientWriter{w}, r) })
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { writeHealth(w, m.healthy()) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { writeHealth(w, m.ready()) })
 	server := &http.Server{Handler: mux, ReadTimeout: monitorTimeout, WriteTimeout: monitorTimeout,

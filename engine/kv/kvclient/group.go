@@ -18,12 +18,26 @@ type group interface {
 
 // Local returns a client that uses a node in this process. The node need not be the leader.
 func Local(node *engine.Node) *Client {
+	return newLocal(node, func(g *engine.Group) group { return local{g} })
+}
+
+// LocalStale is like Local, but Get and Scan read the node's own replica without a round trip. They may therefore miss
+// writes, as engine.Group.QueryStale does.
+func LocalStale(node *engine.Node) *Client {
+	return newLocal(node, func(g *engine.Group) group { return stale{local{g}} })
+}
+
+func newLocal(node *engine.Node, access func(*engine.Group) group) *Client {
 	c := newClient(localNode{node})
 	for id := wire.GroupID(1); node.Group(id) != nil; id++ {
-		c.groups = append(c.groups, local{node.Group(id)})
+		c.groups = append(c.groups, access(node.Group(id)))
 	}
 	return c
 }
+
+type stale struct{ local }
+
+func (s stale) read(ctx context.Context, req []byte) ([]byte, error) { return s.g.QueryStale(ctx, req) }
 
 type local struct{ g *engine.Group }
 
