@@ -14,7 +14,7 @@ import (
 // chunk is the data from one read, together with its earliest delivery time. It is empty at the end of a stream.
 type chunk struct {
 	bytes []byte
-	last  *buffer // the buffer behind bytes, if no later chunk uses it
+	last  *[]byte // the buffer behind bytes, if no later chunk uses it
 	at    time.Time
 	reset bool // the sender reset the connection
 }
@@ -22,10 +22,18 @@ type chunk struct {
 // chunkOverhead is what a chunk counts toward the window beyond its bytes. It limits the number of tiny chunks.
 const chunkOverhead = 64
 
-// buffer holds consecutive chunks of one flow, so that a small chunk in flight takes little memory.
-type buffer [chunkMax]byte
+// A buffer holds consecutive chunks of one flow, so that a small chunk in flight takes little memory. It has at least
+// bufferBytes.
+var buffers sync.Pool
 
-var buffers = sync.Pool{New: func() any { return new(buffer) }}
+const bufferBytes = 64 << 10
+
+func newBuffer(chunkBytes int) *[]byte {
+	if buf, ok := buffers.Get().(*[]byte); ok && len(*buf) >= chunkBytes {
+		return buf
+	}
+	return new(make([]byte, max(chunkBytes, bufferBytes)))
+}
 
 func newFlow(c *conn, path *Path, src *net.TCPConn) *flow {
 	return &flow{conn: c, path: path, src: src, added: make(chan struct{}, 1), released: make(chan struct{}, 1),
@@ -65,20 +73,21 @@ func signal(c chan<- struct{}) {
 func (f *flow) read(rng *rand.Rand) {
 	defer close(f.gone)
 	var (
-		buf  *buffer
+		buf  *[]byte
 		free []byte // the unused end of buf
 	)
 	pause := time.NewTimer(time.Hour)
 	defer pause.Stop()
 	for {
 		now, _ := f.path.look()
+		size := now.chunkBytes()
 		if buf == nil {
-			buf = buffers.Get().(*buffer)
-			free = buf[:]
+			buf = newBuffer(size)
+			free = *buf
 		}
-		n, err := f.src.Read(free[:min(len(free), now.chunkBytes())])
+		n, err := f.src.Read(free[:min(len(free), size)])
 		p := chunk{bytes: free[:n], reset: err != nil && err != io.EOF}
-		if free = free[n:]; len(free) < chunkMin || err != nil {
+		if free = free[n:]; len(free) < size/2 || err != nil {
 			p.last, buf = buf, nil
 		}
 		var admitted time.Time

@@ -124,8 +124,8 @@ const (
 	// queueTime is the length of a path's queue, as the time that it takes to drain. It keeps the path busy while the
 	// proxy waits for a core.
 	queueTime = 20 * time.Millisecond
-	// A chunk holds two milliseconds of the bandwidth, within these limits in bytes.
-	chunkMin, chunkMax = 512, 64 << 10
+	// A chunk holds two milliseconds of the bandwidth, within these limits in bytes. Smaller ones cost more wake-ups.
+	chunkMin, chunkMax = 512, 256 << 10
 	// fastest stands in for an unlimited bandwidth where a window is computed. It is 10 Gbit/s.
 	fastest   = 1250e6
 	windowMax = 1 << 30
@@ -136,7 +136,7 @@ func (c Conditions) bytesIn(d time.Duration) int64 { return int64(float64(c.Band
 
 func (c Conditions) chunkBytes() int {
 	if c.Bandwidth <= 0 {
-		return chunkMax
+		return bufferBytes
 	}
 	return int(min(max(c.bytesIn(2*time.Millisecond), chunkMin), chunkMax))
 }

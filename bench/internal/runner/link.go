@@ -63,6 +63,16 @@ func (r *Session) runLoad(ctx context.Context, l load.Config) (*load.Result, err
 	return loaded, err
 }
 
+// noteFewOperations warns if the operations in flight at the window's ends can skew the throughput by more than a tenth.
+// With large values on a slow link, it can then even exceed the bandwidth.
+func noteFewOperations(out *result.Result) {
+	c := &out.Config
+	if inflight := uint64(c.Clients * c.Inflight); out.Link != nil && c.Rate == 0 && 10*inflight > out.Throughput.Ops {
+		Note(out, "only %d operations were acknowledged in the window, with %d in flight at its ends, so the throughput "+
+			"is rough; the busiest link's rate is exact", out.Throughput.Ops, inflight)
+	}
+}
+
 // linkCounts holds the bytes that the links between nodes had sent at one time, ordered by sender and then receiver.
 type linkCounts struct {
 	at   time.Time

@@ -42,6 +42,7 @@ func (r *Session) result() *result.Result {
 	}
 	r.assessFaults(out)
 	r.noteGenerators(out)
+	noteFewOperations(out)
 	return out
 }
 
