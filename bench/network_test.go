@@ -44,3 +44,17 @@ func TestNetworkRefused(t *testing.T) {
 		}
 	}
 }
+
+// TestLinkInflight checks that the default load can fill a fast and long link, and does not queue minutes of large
+// values on a slow one.
+func TestLinkInflight(t *testing.T) {
+	for _, want := range []struct{ bits, size, inflight int }{
+		{1e9, 4 << 10, 1908}, {1e7, 1e6, 1}, {1e8, 16, 0}, {0, 1e6, 0},
+	} {
+		c := DefaultConfig()
+		c.Network = proxy.Network{Bandwidth: int64(want.bits / 8), RTT: 50 * time.Millisecond}
+		if c.Load.Values.Sizes = load.FixedSize(want.size); c.LinkInflight() != want.inflight {
+			t.Errorf("%+v: got %d", want, c.LinkInflight())
+		}
+	}
+}

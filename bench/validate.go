@@ -44,7 +44,7 @@ func (c *Config) Validate() error {
 		if err := cluster.CheckFaults(c.Faults, c.Nodes, c.Load.Duration); err != nil {
 			errs = append(errs, fmt.Errorf("--fault: %w", err))
 		}
-		bad(c.Encrypt && cluster.NeedNetwork(c.Faults) && !c.filters(),
+		bad(c.Encrypt && cluster.NeedNetwork(c.Faults) && !c.filters() && !c.Network.Shaped(),
 			"--encrypt: network faults are injected by a proxy, which must be able to read the traffic")
 		bad(cluster.Bursts(c.Faults) != nil &&
 			c.Load.Rate == 0, "--fault overload: a closed loop has no rate to raise; give --rate")

@@ -31,8 +31,8 @@ func (n Network) tune(socket syscall.RawConn) error {
 	if n.Bandwidth <= 0 {
 		return nil
 	}
-	return errors.Join(setOption(socket, syscall.IPPROTO_TCP, syscall.TCP_MAXSEG, segmentBytes),
-		setOption(socket, syscall.SOL_SOCKET, syscall.SO_RCVBUF, int(min(max(n.Bandwidth/500, 4<<10), 1<<20))))
+	_ = setOption(socket, syscall.IPPROTO_TCP, syscall.TCP_MAXSEG, segmentBytes) // not every system allows it this early
+	return setOption(socket, syscall.SOL_SOCKET, syscall.SO_RCVBUF, int(min(max(n.Bandwidth/500, 4<<10), 1<<20)))
 }
 
 func setOption(socket syscall.RawConn, level, name, value int) (err error) {
