@@ -3,13 +3,12 @@ package client
 import (
 	"maps"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/wire"
 )
 
-// addressBook holds the addresses at which the client looks for the leader. Only the manager uses it.
+// addressBook holds the addresses at which the client looks for the leader. Only the search uses it.
 type addressBook struct {
 	given   []string
 	entries map[string]*entry // one for each given address
@@ -27,8 +26,8 @@ type entry struct {
 	advertised string      // the address that the node advertised for itself
 	direct     bool        // the cluster advertises this address for exactly one node, so it is not a load balancer's
 	balanced   bool        // different nodes have answered, as they do behind a load balancer
+	foreign    bool        // node belongs to another cluster, so this is not the address of the member with its ID
 	repeats    int         // consecutive redials that reached the same node
-	silences   int         // consecutive connections on which no node answered
 }
 
 // reportedMax limits the size of addressBook.reported, and the number of node answers kept during a leader search.
@@ -42,15 +41,18 @@ func newAddressBook(given []string) addressBook {
 	return b
 }
 
-// note records the handshake reply w, which came from a node at addr.
-func (b *addressBook) note(addr string, w *Welcome) {
-	owners := 0
+// note records the handshake reply w, which came from a node at addr. uuid is the client's cluster UUID, or "".
+func (b *addressBook) note(addr string, w *Welcome, uuid string) {
+	owners := make(map[string]int, len(w.Members))
 	for id, a := range w.Members {
 		if a != "" && len(b.reported) < reportedMax {
 			b.reported[a] = id
 		}
-		if a == addr {
-			owners++
+		owners[a]++
+	}
+	for a, e := range b.entries {
+		if e.node == 0 {
+			e.direct = owners[a] == 1
 		}
 	}
 	e := b.entries[addr]
@@ -60,8 +62,8 @@ func (b *addressBook) note(addr string, w *Welcome) {
 	if e.node != w.Node {
 		e.balanced, e.repeats = e.balanced || e.node != 0, 0
 	}
-	e.node, e.advertised, e.silences = w.Node, w.Members[w.Node], 0
-	e.direct = e.advertised == addr && owners == 1
+	e.node, e.advertised, e.foreign = w.Node, w.Members[w.Node], uuid != "" && !w.belongsTo(uuid)
+	e.direct = e.advertised == addr && owners[addr] == 1
 }
 
 // adopt makes members the current member list and forgets all other advertised addresses. This drops the old addresses
@@ -82,7 +84,7 @@ func (b *addressBook) mayBalance(addr string) bool {
 // and the node has not moved since. Otherwise prefer returns the advertised address.
 func (b *addressBook) prefer(id wire.NodeID, advertised string) string {
 	for _, a := range b.given {
-		if e := b.entries[a]; id != 0 && e.node == id && e.advertised == advertised && !e.balanced {
+		if e := b.entries[a]; id != 0 && e.node == id && e.advertised == advertised && !e.balanced && !e.foreign {
 			return a
 		}
 	}
@@ -100,8 +102,8 @@ func (b *addressBook) all() []string {
 	for _, id := range slices.Sorted(maps.Keys(b.members)) {
 		add(id, b.members[id])
 	}
-	for a, id := range b.reported {
-		add(id, a)
+	for _, a := range slices.Sorted(maps.Keys(b.reported)) {
+		add(b.reported[a], a)
 	}
 	return all
 }
@@ -116,31 +118,24 @@ const (
 	redialMax        = time.Second
 )
 
-// redial closes the connection p if addr may be a load balancer's and it is time to try for another node there. It
-// reports whether it closed the connection.
-func (s *manager) redial(addr string, p *contact, now int64) bool {
-	if p.link == nil || p.link == s.poll.waiting || !s.book.mayBalance(addr) {
-		return false
+// redial closes the connection p if its address may be a load balancer's and it is time to try for another node there.
+func (s *search) redial(p *contact) {
+	if p == s.poll.waiting || p == s.current || !s.book.mayBalance(p.addr) {
+		return
 	}
-	e := s.book.entries[addr]
-	wait := s.c.c.DialTimeout << min(e.silences, 3) // the node may be slow rather than hung
-	if p.welcome != nil {
-		wait = min(redialMin<<min(e.repeats, 16), redialMax)
-		if p.welcome.Leader == 0 {
-			wait = max(wait, redialLeaderless)
-		}
+	if !p.answered {
+		s.closeIfSilent(p)
+		return
 	}
-	if now-p.since < int64(wait) {
-		return false
+	e := s.book.entries[p.addr]
+	wait := min(redialMin<<min(e.repeats, 16), redialMax)
+	if p.welcome.Leader == 0 {
+		wait = max(wait, redialLeaderless)
 	}
-	if p.welcome != nil {
+	if s.now-p.since >= int64(wait) {
 		e.repeats++
-	} else {
-		e.silences++
+		s.close(p)
 	}
-	s.poll.disconnected(p.link)
-	p.link.close()
-	return true
 }
 
 // A client asks its node for the member list once per refreshInterval. Otherwise it would have no valid address left if
@@ -153,22 +148,16 @@ const (
 	refreshFactor   = 4
 )
 
-// clients is the number of open clients in this process.
-var clients atomic.Int64
-
-// refresh asks the current node for the member list if the time has come. It returns the time of the next request.
-func (s *manager) refresh(current *link, now int64) (again int64) {
-	if now >= s.refreshAt {
-		current.hello()
-		s.scheduleRefresh(now, 2*s.refreshPause)
+// refresh asks the current node for the member list if the time has come.
+func (s *search) refresh() {
+	if s.now >= s.refreshAt {
+		s.do(effectHello, s.current)
+		s.scheduleRefresh(2 * s.refreshPause)
 	}
-	return s.refreshAt
 }
 
-func (s *manager) scheduleRefresh(now int64, pause time.Duration) {
+func (s *search) scheduleRefresh(pause time.Duration) {
 	s.refreshPause = min(pause, refreshInterval)
-	s.c.mu.Lock()
-	slow := refreshFactor * time.Duration(min(s.c.admission.reply, int64(attemptTimeoutMax)))
-	s.c.mu.Unlock()
-	s.refreshAt = now + int64(jitter(max(s.refreshPause, time.Duration(clients.Load())*refreshMin, slow)))
+	slow := refreshFactor * time.Duration(min(s.replyLatency, int64(attemptTimeoutMax)))
+	s.refreshAt = s.now + int64(s.jitter(max(s.refreshPause, time.Duration(s.clients)*refreshMin, slow)))
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/paxbench/paxbench/internal/testcluster"
 	"github.com/paxbench/paxbench/internal/testlong"
@@ -47,7 +48,7 @@ func TestMovedNodeIsFound(t *testing.T) {
 func TestGivenAddressOverrides(t *testing.T) {
 	b := newAddressBook([]string{"proxy:1"})
 	members := map[wire.NodeID]string{1: "node:1", 2: "node:2"}
-	b.note("proxy:1", &Welcome{Node: 1, Members: members})
+	b.note("proxy:1", &Welcome{Node: 1, Members: members}, "")
 	b.adopt(members)
 	if all := b.all(); !slices.Equal(all, []string{"proxy:1", "node:2"}) {
 		t.Errorf("the client would dial %v", all)
@@ -56,7 +57,9 @@ func TestGivenAddressOverrides(t *testing.T) {
 
 // TestAllMembersAreReplaced checks that an idle client keeps its list of members up to date. Otherwise it would know no
 // address once the node that it is connected to has stopped.
-func TestAllMembersAreReplaced(t *testing.T) {
+func TestAllMembersAreReplaced(t *testing.T) { synctest.Test(t, testAllMembersAreReplaced) }
+
+func testAllMembersAreReplaced(t *testing.T) {
 	f := newFakeCluster(t, 3)
 	a := f.addrs()
 	f.advertise(a[0], a[1])
@@ -64,11 +67,7 @@ func TestAllMembersAreReplaced(t *testing.T) {
 	cfg.Addrs = a[:1]
 	c := dial(t, cfg)
 	f.advertise(a[0], "", a[2])
-	eventually(t, "the client has asked for the members again", func() bool {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		return c.link != nil && c.link.welcome.Members[3] != ""
-	})
+	time.Sleep(2 * refreshInterval)
 	before := f.nodes[1].dialCount()
 	f.nodes[0].stop()
 	f.lead(3)

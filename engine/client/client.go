@@ -81,6 +81,7 @@ type Client struct {
 	short     shortages
 	discovery *discovery
 	queued    bool // the client waits for other clients to find the leader
+	draining  bool // no new block is sent, so that the client can leave its node without resending any
 
 	admission     admission
 	orphans       []orphan // timed-out blocks that the leader has yet to answer; at most Config.Window
@@ -169,6 +170,7 @@ func newClient(c Config) *Client {
 		c:         c,
 		opened:    make(chan struct{}),
 		nextID:    1,
+		queued:    true,
 		window:    blockRing{base: 1},
 		queries:   make(map[uint64]*query),
 		links:     make(map[*link]struct{}),
@@ -189,7 +191,7 @@ func newClient(c Config) *Client {
 type Stats struct {
 	Blocks   uint64 // blocks sent, excluding resends
 	Commands uint64 // commands sent, excluding resends
-	Resends  uint64 // blocks resent after a redirect, a lost connection, Busy or a missing reply
+	Resends  uint64 // blocks resent after a redirect, a lost connection, Busy or a silent node
 	Busy     uint64 // requests refused because a queue was full
 	Expired  uint64 // blocks and queries that the leader or the client dropped for lack of time
 	Sessions uint64 // sessions opened

@@ -47,10 +47,12 @@ type Config struct {
 	Timeout time.Duration
 	// AttemptTimeout is how long the client waits for any reply from a node before it asks the other nodes who the
 	// leader is. It doubles, up to 2 s, each time the slow node confirms that it is still the leader. By default it is
-	// 250 ms, and follows the reply latency: down to 100 ms if replies are fast, and up to 2 s if they are slow.
+	// 250 ms, and follows the reply latency: down to 100 ms if replies are fast, and up to 2 s if they are slow or
+	// the node is distant.
 	AttemptTimeout time.Duration
-	// DialTimeout limits each connection attempt. By default it is 500 ms, or 3 s for a leader that another client in
-	// this process has just found.
+	// DialTimeout limits each connection attempt, and then its TLS handshake. By default it is 500 ms or four times as
+	// long as the nodes have recently taken, and doubles up to three times while an address stays silent. The handshake
+	// with a known member, and the connection to a leader that another client in this process has just found, get 3 s.
 	DialTimeout time.Duration
 	// RetryMin and RetryMax bound the backoff before the client retries a busy or leaderless cluster. The backoff
 	// doubles from RetryMin to RetryMax, with jitter. The defaults are 2 ms and 100 ms.
@@ -135,11 +137,6 @@ const attemptTimeoutFactor = 8
 
 // attemptTimeoutMax caps the attempt timeout as it grows for a slow leader.
 const attemptTimeoutMax = 2 * time.Second
-
-// resendAfter returns how long the client waits before it resends an unanswered request on the same connection. This is
-// only a safeguard, because a node answers every request as long as the connection is up. See Client.resendDue, which
-// avoids resending to a node that is merely slow.
-func (c *Config) resendAfter() int64 { return int64(min(3*time.Second, c.Timeout/4)) }
 
 // closesAt returns when a block that has the given deadline stops taking further requests.
 func (c *Config) closesAt(deadline int64) int64 { return deadline - int64(c.Timeout-c.Timeout/8) }

@@ -59,7 +59,6 @@ type destination struct {
 	group   wire.GroupID
 	addrs   string // sorted
 	tls     *tls.Config
-	shared  *Connections
 	dialer  transport.Dialer
 }
 
@@ -81,11 +80,7 @@ var clientSets struct {
 
 // joinDiscovery returns the discovery for a client with configuration c. The caller must call leave.
 func joinDiscovery(c *Config) *discovery {
-	d := destination{c.Cluster, c.Group, strings.Join(slices.Sorted(slices.Values(c.Addrs)), " "), c.TLS, c.Connections,
-		c.dialer}
-	if c.Connections != nil {
-		return newDiscovery(&clientSet{destination: d}) // each client has its own group; Connections paces them
-	}
+	d := destination{c.Cluster, c.Group, strings.Join(slices.Sorted(slices.Values(c.Addrs)), " "), c.TLS, c.dialer}
 	clientSets.mu.Lock()
 	defer clientSets.mu.Unlock()
 	k, order := clientSets.by[d], strings.Join(c.Addrs, " ")

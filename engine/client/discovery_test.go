@@ -134,21 +134,3 @@ func TestOneUnansweredHello(t *testing.T) {
 		}
 	})
 }
-
-// TestNewLeaderGetsTimeToAnswer checks that the wait for a leader starts when a follower first names it. If it started
-// with the search, every client would settle for the follower that first reports the end of a long election.
-func TestNewLeaderGetsTimeToAnswer(t *testing.T) {
-	c := newClient(Config{Cluster: testCluster, Addrs: []string{"x:1"}}.withDefaults())
-	c.discovery = newDiscovery(&clientSet{})
-	s := newManager(c)
-	s.since = Now() - int64(time.Minute)
-	a := answer{Welcome: &Welcome{Node: 2, Leader: 3, Forwards: true}, link: &link{}}
-	before := Now()
-	s.noteLeader(a.Welcome, "")
-	if s.settlesFor(a, before+int64(relayAfter)-1) {
-		t.Error("the client settles for the follower at once")
-	}
-	if !s.settlesFor(a, Now()+int64(relayAfter)) {
-		t.Error("the client does not settle for the follower")
-	}
-}

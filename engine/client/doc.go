@@ -15,7 +15,8 @@
 //
 // Dial opens a session through the log, and each command gets a sequence number in that session. The cluster executes
 // each sequence number once, and keeps the reply until the client acknowledges it. The client can therefore safely
-// resend an identical block after a redirect, a lost connection, a full queue or an unresponsive leader.
+// resend an identical block after a redirect, a lost connection, a full queue or an unresponsive leader. It
+// never resends a block on the connection that still holds it.
 //
 // The cluster evicts the least recently used session when there are too many. Blocks that were certainly not executed
 // then move to a new session. Blocks that may have been executed fail with ErrUnknown and ErrSessionGone, and are not
@@ -59,10 +60,12 @@
 // leader that is merely slow answers that question, and the client stays with it.
 //
 // If the leader does not answer for another 100 ms while a follower still hears from it, the client is served through
-// that follower. It tries to reach the leader about once a second, and returns to it when it can.
+// that follower. It waits longer for distant nodes and for a large request. It tries to reach the leader every few
+// seconds at least, and returns to it once the follower has answered the blocks in flight.
 //
-// Of the clients in one process that have the same Config, at most eight search at a time. The others wait for the
-// result and then connect straight to the leader, so thousands of clients don't flood the nodes during an election.
+// Of the clients in one process that use the same group, Addrs and TLS, at most eight search at a time. The others wait
+// for the result and then connect straight to the leader, so thousands of clients don't flood the nodes during an
+// election.
 //
 // The client learns the members' addresses from every node that it asks, and refreshes them about once a second. If an
 // address in Config.Addrs is not a member's own, the client reconnects to it until it reaches the leader, so a TCP load

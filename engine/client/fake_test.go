@@ -261,7 +261,7 @@ func (h *fakeHandler) control(f *wire.Buffer) {
 	if m.Kind == wire.KindHello {
 		c.mu.Lock()
 		c.hellos++
-		w := Welcome{Node: h.n.id, Cluster: testCluster, Leader: c.leader, Members: map[wire.NodeID]string{}, Groups: 1,
+		w := Welcome{Node: h.n.id, Cluster: testCluster, Leader: c.leader, Members: map[wire.NodeID]string{}, Groups: 256,
 			Short: c.short[h.n.id], Founding: c.clusterUUID, Queries: c.modern}
 		for _, n := range c.nodes {
 			w.Members[n.id] = n.addr
@@ -280,7 +280,8 @@ func (h *fakeHandler) control(f *wire.Buffer) {
 		}
 	}
 	b := wire.Get(1024)
-	wire.AppendControl(b, testCluster, 1, h.n.id, &out)
+	head, _ := wire.ParseHeader(f.Bytes())
+	wire.AppendControl(b, testCluster, head.Group, h.n.id, &out)
 	h.conn.Send(b)
 }
 

@@ -91,44 +91,6 @@ func testBusyIsRetried(t *testing.T) {
 	}
 }
 
-// TestConnectionEndsBeforeItIsReported covers a connection that is reset right after the dial, so that the manager
-// receives the close event before the dial event. The manager must redial the address. If it kept the dead connection
-// and the address were the leader's, the search would never end.
-func TestConnectionEndsBeforeItIsReported(t *testing.T) {
-	synctest.Test(t, testConnectionEndsBeforeItIsReported)
-}
-
-func testConnectionEndsBeforeItIsReported(t *testing.T) {
-	f := newFakeCluster(t, 1)
-	c := newClient(testConfig(f).withDefaults())
-	s := newManager(c)
-	next := func(want eventKind) event {
-		t.Helper()
-		select {
-		case e := <-s.events:
-			if e.kind != want || want == eventDialed && e.err != nil {
-				t.Fatalf("%+v", e)
-			}
-			return e
-		case <-time.After(10 * time.Second):
-			t.Fatal("nothing happens")
-		}
-		panic("unreachable")
-	}
-	s.active = true
-	s.schedule(Now())
-	s.askOne(f.nodes[0].addr)
-	dialed := next(eventDialed)
-	dialed.link.close()
-	s.handle(next(eventClosed))
-	s.handle(dialed)
-	s.ask(Now())
-	again := next(eventDialed)
-	again.link.close()
-	next(eventClosed)
-	c.running.Wait()
-}
-
 // TestUnresponsiveLeaderIsLeft checks that the client moves to a new leader well before its timeout when the old leader
 // hangs. This simulates SIGSTOP, where the kernel keeps the connection alive but the process never answers.
 func TestUnresponsiveLeaderIsLeft(t *testing.T) { synctest.Test(t, testUnresponsiveLeaderIsLeft) }
@@ -515,6 +477,13 @@ func TestChaos(t *testing.T) {
 		f.mu.Lock()
 		calm = true
 		f.mu.Unlock()
+		for _, n := range f.nodes { // a real node loses a request only together with its connection
+			n.mu.Lock()
+			for conn := range n.conns {
+				_ = conn.Close()
+			}
+			n.mu.Unlock()
+		}
 		ok, failed, unknown := x.check(t, f)
 		close(stop)
 		if ok == 0 {

@@ -83,21 +83,21 @@ func parseWelcomeText(status wire.Status, text []byte) (Welcome, error) {
 type link struct {
 	c       *Client
 	manager *manager
+	contact *contact // identifies the link to the search
 	addr    string
 	conn    connection
-	results results  // used only by the reader goroutine
-	fault   error    // the protocol violation that made the reader close the connection
-	welcome *Welcome // the node's latest answer to hello; the manager sets it under Client.mu
+	results results // used only by the reader goroutine
+	fault   error   // the protocol violation that made the reader close the connection
 
 	helloAt atomic.Int64 // when the unanswered Hello was sent, or 0 if there is none
 
 	forwarding atomic.Bool // the node has been asked to serve this client even if it does not lead; see relay.go
 
 	// The following fields are guarded by Client.mu.
-	heardAt        int64 // when the last frame arrived
-	answered       int64 // send time of the newest request that has been answered
-	resentAt       int64 // when a request was last resent on this connection for lack of an answer
-	attemptTimeout int64 // how long the node may stay silent while requests are in flight
+	heardAt        int64         // when the last frame arrived
+	answered       int64         // send time of the newest request that has been answered
+	roundTrip      time.Duration // the fastest answer to a Hello, or 0
+	attemptTimeout int64         // how long the node may stay silent while requests are in flight
 	node           wire.NodeID
 	multiQuery     bool // the node accepts several queries in one frame
 }
@@ -105,21 +105,30 @@ type link struct {
 // heard records that a reply has arrived, and resets the link's attempt timeout. mu must be held.
 func (l *link) heard(c *Client, now int64) {
 	l.heardAt = now
-	l.attemptTimeout = c.attemptTimeout()
+	l.attemptTimeout = c.attemptTimeout(l.roundTrip)
 	if !l.forwarding.Load() {
 		c.discovery.heard(now)
 	}
 }
 
-// attemptTimeout returns how long the client waits for a reply before it searches for another leader. mu must be held.
-func (c *Client) attemptTimeout() int64 {
+// waitLonger restarts and doubles the attempt timeout of a leader that is slow but alive. mu must be held.
+func (l *link) waitLonger(now int64) {
+	l.heardAt = now
+	l.attemptTimeout = max(l.attemptTimeout, min(2*l.attemptTimeout, int64(attemptTimeoutMax)))
+}
+
+// attemptTimeout returns how long the client waits for a reply before it searches for another leader. took is the time
+// that the node has needed for a request other than a block. mu must be held.
+func (c *Client) attemptTimeout(took time.Duration) int64 {
 	most := int64(c.c.AttemptTimeout)
-	if !c.c.adaptiveTimeout || c.admission.reply == 0 {
+	if !c.c.adaptiveTimeout {
 		return most
 	}
 	expected := c.admission.expected()
-	most = min(max(most, 2*expected), int64(attemptTimeoutMax))
-	return min(most, max(int64(attemptTimeoutMin), attemptTimeoutFactor*expected))
+	if c.admission.reply != 0 {
+		most = min(max(most, 2*expected), max(int64(attemptTimeoutMin), attemptTimeoutFactor*expected))
+	}
+	return min(max(most, 3*int64(took)), int64(attemptTimeoutMax))
 }
 
 // silentSince returns the time from which the node counts as silent, given that a request has been waiting since sent.
@@ -183,7 +192,7 @@ func (l *link) Frame(f *wire.Buffer) {
 			l.violation(err)
 			return
 		}
-		e := event{kind: eventWelcome, link: l, welcome: w}
+		e := event{kind: eventWelcome, contact: l.contact, welcome: w}
 		if at := l.helloAt.Swap(0); at != 0 {
 			e.took = time.Duration(Now() - at)
 		}
@@ -207,7 +216,7 @@ func (l *link) Closed(err error) {
 	}
 	c.detach(l, l.node) // the node may still be the leader, so try it first
 	c.mu.Unlock()
-	l.manager.post(event{kind: eventClosed, link: l, addr: l.addr, err: err})
+	l.manager.post(event{kind: eventClosed, contact: l.contact, err: err})
 }
 
 // abandonAttempts stops waiting for replies on l. It marks the affected blocks as possibly executed and requeues the
@@ -238,7 +247,7 @@ func (c *Client) attach(l *link, now int64) {
 	c.stats.Attaches++
 	c.orphans = c.orphans[:0] // replies to timed-out blocks cannot arrive on the new connection
 	c.paused, c.pauseStep = false, c.c.RetryMin
-	l.heardAt, l.attemptTimeout = now, c.attemptTimeout()
+	l.heardAt, l.attemptTimeout = now, c.attemptTimeout(l.roundTrip)
 	c.openSent = 0
 	c.openSession(now)
 	for i := range c.window.count {

@@ -25,31 +25,22 @@ type poll struct {
 	round int
 
 	// waiting is the connection to a leader that the client will use, unless most nodes are in another cluster.
-	waiting      *link
+	waiting      *contact
 	waitingSince int64 // when the search first had such a leader in waiting, or 0
 }
 
-// answer is a node's handshake reply, with the address and connection on which it arrived.
+// answer is a node's handshake reply, with the connection on which it arrived.
 type answer struct {
 	*Welcome
-	addr string
-	link *link // nil once the connection is closed
+	from *contact
 }
 
-func (p *poll) add(l *link, w *Welcome) {
-	a := answer{w, l.addr, l}
-	if i := slices.IndexFunc(p.answers, func(b answer) bool { return b.addr == l.addr && b.Node == w.Node }); i >= 0 {
+func (p *poll) add(from *contact, w *Welcome) {
+	a := answer{w, from}
+	if i := slices.IndexFunc(p.answers, func(b answer) bool { return b.from.addr == from.addr && b.Node == w.Node }); i >= 0 {
 		p.answers[i] = a
 	} else if len(p.answers) < reportedMax {
 		p.answers = append(p.answers, a)
-	}
-}
-
-func (p *poll) disconnected(l *link) {
-	for i := range p.answers {
-		if p.answers[i].link == l {
-			p.answers[i].link = nil
-		}
 	}
 }
 
@@ -63,7 +54,7 @@ func (p *poll) fail(addr string) {
 func (p *poll) heardFrom(addrs []string) bool {
 	return !slices.ContainsFunc(addrs, func(addr string) bool {
 		return !slices.Contains(p.failed, addr) &&
-			!slices.ContainsFunc(p.answers, func(a answer) bool { return a.addr == addr })
+			!slices.ContainsFunc(p.answers, func(a answer) bool { return a.from.addr == addr })
 	})
 }
 
@@ -85,57 +76,57 @@ func (w *Welcome) belongsTo(uuid string) bool { return w.counted().BelongsTo(uui
 
 func (w *Welcome) excludes(other *Welcome) bool { return w.counted().Excludes(other.counted()) }
 
-// decide ends the search if the answers so far reveal the leader or a follower to use instead, or show
-// that the client's cluster is gone.
-func (s *manager) decide(now int64) {
-	c, p := s.c, &s.poll
-	c.mu.Lock()
-	uuid, current := c.boundUUID(), c.link
-	c.mu.Unlock()
+// decide ends the search if the answers so far reveal the leader or a follower to use instead, or show that the
+// client's cluster is gone. It reports whether it did.
+func (s *search) decide() bool {
+	p, uuid, current := &s.poll, s.uuid, s.current
 	p.waiting = nil
 	for _, a := range p.answers {
-		relay := a.link != nil && s.settlesFor(a, now)
+		relay := !a.from.closed && s.settlesFor(a)
 		switch {
-		case !relay && (a.link == nil || a.link == current || a.Leader != a.Node):
+		case !relay && (a.from.closed || a.from == current || a.Leader != a.Node):
 		case uuid != "" && !a.belongsTo(uuid), uuid == "" && p.census().Outvoted(a.counted()):
 		case !relay && current != nil && current.welcome.Node == a.Node && current.welcome.Founding == a.Founding &&
-			(s.confirmed || now-s.since < int64(c.c.DialTimeout)):
+			(s.state == stateConfirmed || s.now-s.since < int64(s.answerTimeout())+s.uploadTime):
 			// This is a second connection to a slow leader. Switching would only make the client resend everything.
-		case uuid == "" && !s.heardEnough(a.Welcome, now):
-			p.waiting = cmp.Or(p.waiting, a.link)
+		case uuid == "" && !s.heardEnough(a.Welcome):
+			p.waiting = cmp.Or(p.waiting, a.from)
 		case relay:
-			s.relayThrough(s.keepRelay(current, a.link), now)
-			return
+			s.relayThrough(a.from)
+			return true
 		default:
-			s.end(a.link)
-			return
+			s.end(a.from)
+			return true
 		}
 	}
-	over := now-p.since > int64(min(c.c.Timeout/3, pollMax)) && s.round > p.round+1
+	over := s.now-p.since > int64(min(s.c.Timeout/3, pollMax)) && s.round > p.round+1
 	if uuid != "" && (s.displaced(uuid) || over && s.superseded(uuid)) {
-		c.failClusterChanged()
-	} else if over {
-		*p = poll{since: now, round: s.round, waitingSince: p.waitingSince}
+		s.do(effectClusterChanged, nil)
+		return true
 	}
+	if over {
+		*p = poll{since: s.now, round: s.round, waitingSince: p.waitingSince}
+	}
+	return false
 }
 
 // pollMax is the longest time that a client waits for a majority of its own cluster while another cluster answers.
 const pollMax = 2 * time.Second
 
 // heardEnough reports whether a client that has no cluster UUID yet has enough answers to trust the leader that sent w.
-// If not, it contacts the nodes that might belong to a different cluster. It waits for them for at most
-// Config.DialTimeout.
-func (s *manager) heardEnough(w *Welcome, now int64) bool {
+// If not, it contacts the nodes that might belong to a different cluster. It waits for them as long as a
+// working node may take to answer.
+func (s *search) heardEnough(w *Welcome) bool {
 	p, addrs := &s.poll, s.book.given
 	if slices.ContainsFunc(p.answers, func(a answer) bool { return a.excludes(w) }) {
 		addrs = s.book.all()
 	} else if w.legacy() || 2*p.census().Votes(w.Founding, w.Members) > len(addrs) {
 		return true
-	} else if s.lastFound != nil && s.lastFound.vetted && s.lastFound.welcome.Founding == w.Founding {
+	} else if s.finding != nil && s.finding.vetted && s.finding.welcome.Founding == w.Founding {
 		return true
 	}
-	p.waitingSince = cmp.Or(p.waitingSince, now)
-	if p.heardFrom(addrs) || now-p.waitingSince > int64(min(s.c.c.DialTimeout, s.c.c.Timeout/4)) {
+	p.waitingSince = cmp.Or(p.waitingSince, s.now)
+	if p.heardFrom(addrs) || s.now-p.waitingSince > int64(min(s.answerTimeout(), s.c.Timeout/4)) {
 		return true
 	}
 	for _, a := range addrs {
@@ -145,11 +136,11 @@ func (s *manager) heardEnough(w *Welcome, now int64) bool {
 }
 
 // displaced reports whether most member addresses of the client's cluster are now answered by nodes of other clusters.
-func (s *manager) displaced(uuid string) bool {
+func (s *search) displaced(uuid string) bool {
 	taken := 0
 	for _, addr := range s.book.members {
 		if !s.book.mayBalance(addr) && slices.ContainsFunc(s.poll.answers, func(a answer) bool {
-			return a.addr == addr && a.Founding != "" && a.Founding != uuid
+			return a.from.addr == addr && a.Founding != "" && a.Founding != uuid
 		}) {
 			taken++
 		}
@@ -160,7 +151,7 @@ func (s *manager) displaced(uuid string) bool {
 // superseded reports whether the client's cluster has no majority left while another cluster is working. The other
 // cluster counts as working if a majority of it answers. One node's claim to be its leader counts only if no node of
 // the client's cluster answers, because in modes basic and fast every node makes that claim.
-func (s *manager) superseded(uuid string) bool {
+func (s *search) superseded(uuid string) bool {
 	p, all, own := &s.poll, s.poll.census(), false
 	for _, a := range p.answers {
 		if a.belongsTo(uuid) && all.HasMajority(uuid, a.Members) {

@@ -142,7 +142,7 @@ func TestSuperseded(t *testing.T) {
 		"only a new leader":         {[]answer{says("new", 1, 1, 3)}, true},
 		"a new majority":            {[]answer{says("new", 1, 0, 3), says("new", 2, 0, 3), says("own", 3, 3, 3)}, true},
 	} {
-		if s := (&manager{poll: poll{answers: x.answers}}); s.superseded("own") != x.gone {
+		if s := (&search{poll: poll{answers: x.answers}}); s.superseded("own") != x.gone {
 			t.Errorf("%s: superseded is %v", name, !x.gone)
 		}
 	}

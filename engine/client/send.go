@@ -18,6 +18,9 @@ func (c *Client) flush() {
 	if c.resendBlocked {
 		c.sendAgain(Now())
 	}
+	if c.draining {
+		return
+	}
 	had := c.queue.count
 	for c.queue.count > 0 && c.window.count < c.c.Window && c.admission.open(c.outstanding()) && !c.paused &&
 		c.resultsFit(c.queue.at(0)) {

@@ -40,6 +40,13 @@ func (c *Connections) searchPause() time.Duration {
 	return time.Duration(c.searching.Load()) * searchPausePerClient
 }
 
+// countSearch adds n to the number of running searches. c may be nil.
+func (c *Connections) countSearch(n int64) {
+	if c != nil {
+		c.searching.Add(n)
+	}
+}
+
 // sharedGroupsMax is the maximum number of groups per connection. A node queues up to 8192 replies per connection, and
 // each client has up to 128 blocks in flight.
 const sharedGroupsMax = 64
@@ -66,9 +73,10 @@ type sharedConn struct {
 }
 
 // dial returns a connection to addr. If c.Connections is set, the underlying connection is shared with other clients.
-func (c *Config) dial(ctx context.Context, addr string, timeout time.Duration,
+func (c *Config) dial(ctx context.Context, addr string, connect, handshake time.Duration,
 	serve func(connection) transport.ClientHandler) (connection, error) {
-	cc := transport.ClientConfig{Cluster: c.Cluster, DialTimeout: timeout, TLS: c.TLS, Dialer: c.dialer}
+	cc := transport.ClientConfig{Cluster: c.Cluster, DialTimeout: connect, HandshakeTimeout: handshake, TLS: c.TLS,
+		Dialer: c.dialer}
 	if c.Connections == nil {
 		return transport.DialClient(ctx, addr, cc,
 			func(conn *transport.ClientConn) transport.ClientHandler { return serve(conn) })

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/paxbench/paxbench/wire"
 )
 
 // TestSharedSearchesArePaced checks that many clients that share connections send about a thousand Hello requests per
@@ -19,7 +21,9 @@ func TestSharedSearchesArePaced(t *testing.T) {
 		cfg := testConfig(f)
 		cfg.Timeout, cfg.Connections = length, &Connections{}
 		var wait sync.WaitGroup
-		for range clients {
+		for g := range wire.GroupID(clients) {
+			cfg := cfg
+			cfg.Group = g + 1
 			wait.Go(func() {
 				if _, err := Dial(context.Background(), cfg); !errors.Is(err, ErrNoLeader) {
 					t.Errorf("without a leader: %v", err)

@@ -27,7 +27,7 @@ func TestAttemptTimeoutFollowsReplies(t *testing.T) {
 	} {
 		c := &Client{c: Config{AttemptTimeout: x.set}.withDefaults()}
 		c.admission.reply = int64(x.reply)
-		if got := time.Duration(c.attemptTimeout()); got != x.want {
+		if got := time.Duration(c.attemptTimeout(0)); got != x.want {
 			t.Errorf("AttemptTimeout %v, latency %v: got %v, want %v", x.set, x.reply, got, x.want)
 		}
 	}
