@@ -194,6 +194,10 @@ func AppendReply(f *Buffer, c ClusterID, g GroupID, from NodeID, r *Reply) {
 	seal(f.Bytes()[start:])
 }
 
+// ReceiptRequest is the request ID of a Reply that answers no request. A node sends such replies while a block is
+// arriving slowly, as a sign of life.
+const ReceiptRequest = 0
+
 // DecodeReply decodes a Reply frame that passed CheckFrame. r.Results points into frame.
 func DecodeReply(frame []byte, r *Reply) error {
 	body, err := clientBody(frame, KindReply)

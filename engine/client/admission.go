@@ -1,6 +1,7 @@
 package client
 
 import (
+	"math"
 	"slices"
 
 	"github.com/paxbench/paxbench/wire"
@@ -22,11 +23,15 @@ import (
 //
 // Without these rules an overload would never end: each block would be sent just before its deadline, and no reply
 // would arrive in time.
+//
+// A count of blocks does not protect a slow link, which may need minutes for Config.Window large blocks. So the bytes in
+// flight are limited too, to those that the cluster has lately answered within the target latency.
 type admission struct {
 	max    float64 // Config.Window
 	target int64   // slower replies signal congestion; in nanoseconds
 
 	limit     float64 // blocks allowed in flight; 1 <= limit <= max
+	bytes     int     // a block is sent while fewer bytes are in flight; at least windowBytesMin
 	reply     int64   // smoothed reply latency in nanoseconds; 0 until the first reply
 	deviation int64   // moving average of how far a latency exceeds the smoothed one
 	cutAt     int64   // when limit was last lowered
@@ -36,12 +41,30 @@ type admission struct {
 // and for queueing in the client.
 const targetShare = 8
 
+// windowBytesMin is the first and lowest limit of the bytes in flight. They take 4 s at 1 Mbit/s.
+const windowBytesMin = 512 << 10
+
 func newAdmission(c *Config) admission {
-	return admission{max: float64(c.Window), limit: float64(c.Window), target: int64(c.Timeout) / targetShare}
+	return admission{max: float64(c.Window), limit: float64(c.Window), bytes: windowBytesMin,
+		target: int64(c.Timeout) / targetShare}
 }
 
 // open reports whether one more block may be sent, given the number of blocks in flight.
 func (a *admission) open(outstanding int) bool { return float64(outstanding+1) <= a.limit }
+
+// admits is like open, but also considers the bytes in flight. It allows a second large block as long as replies arrive
+// well before the timeout, because the client's link would otherwise be idle while the leader replicates the first.
+func (a *admission) admits(outstanding, bytes int) bool {
+	if outstanding == 1 && bytes >= windowBytesMin && a.reply != 0 && a.reply < targetShare/2*a.target {
+		return true
+	}
+	return a.open(outstanding) && bytes < a.bytes
+}
+
+// withinTarget returns how much is answered within the target latency, if amount was answered in the given time.
+func (a *admission) withinTarget(amount int, took int64) int {
+	return int(min(float64(amount)*float64(a.target)/float64(max(took, 1)), math.MaxInt32))
+}
 
 // limited reports whether congestion has pushed the limit below its maximum, Config.Window.
 func (a *admission) limited() bool { return a.limit < a.max }
@@ -128,9 +151,9 @@ func (c *Client) outstanding() int { return c.inFlight + len(c.orphans) }
 
 // abandon records that a block timed out while it was at the leader, and tracks it as an orphan. mu must be held.
 func (c *Client) abandon(b *block, now int64) {
-	c.admission.timedOut(b.heldSince, now, b.on.answered > b.heldSince)
+	c.admission.timedOut(b.lastSent, now, b.on.answered > b.lastSent)
 	if b.on == c.link && len(c.orphans) < c.c.Window {
-		c.orphans = append(c.orphans, orphan{b.id, b.heldSince, now + c.c.orphanMax()})
+		c.orphans = append(c.orphans, orphan{b.id, b.lastSent, now + c.c.orphanMax()})
 	}
 }
 

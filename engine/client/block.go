@@ -60,15 +60,13 @@ type block struct {
 	first    wire.Seq
 	sent     int64 // time of the first send
 	lastSent int64
-	// heldSince is when the block was sent on the current connection. If it has been resent there without an answer,
-	// heldSince keeps the earlier time, because the node answers the earlier copy first.
-	heldSince int64
-	on        *link // the connection of the latest attempt
-	awaited   bool  // the client is still waiting for a reply to the latest attempt
-	maybe     bool  // an earlier attempt got no answer, so the block may have been executed
-	refused   bool  // a node refused the block at least once
-	short     error // the resource shortage that caused the latest refusal, or nil
-	again     bool  // the block is waiting to be resent
+	ahead    int   // Client.bytes at that time
+	on       *link // the connection of the latest attempt
+	awaited  bool  // the client is still waiting for a reply to the latest attempt
+	maybe    bool  // an earlier attempt got no answer, so the block may have been executed
+	refused  bool  // a node refused the block at least once
+	short    error // the resource shortage that caused the latest refusal, or nil
+	again    bool  // the block is waiting to be resent
 }
 
 // blockBytesFirst is the initial size of a block's buffer. The buffer doubles as needed, using pooled buffers, so small

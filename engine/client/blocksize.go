@@ -79,5 +79,6 @@ func (c *Client) removeFromWindow(b *block) {
 	c.window.remove(b.id)
 	c.inFlight--
 	c.commands -= b.count
+	c.bytes -= b.frame.Len()
 	b.awaited = false
 }

@@ -51,6 +51,7 @@ type Client struct {
 	// inFlight is the number of non-nil blocks in window. Invariant: window.count <= Config.Window.
 	inFlight int
 	commands int // total number of commands in the in-flight blocks
+	bytes    int // their total size
 	portion  batching.Portion
 	// dispatching is the number of goroutines that are running callbacks. While it is nonzero, the client holds back
 	// new commands, so that all commands proposed by the callbacks share one block.
@@ -67,8 +68,10 @@ type Client struct {
 	asks        []*query  // query blocks waiting to be sent, in order
 	openQueries [3]*query // for each query mode, the unsent block that GoQuery appends to, or nil
 	asked       int
-	queried     int  // pending GoQuery and Ask calls; at most Config.QueriesMax
-	multiQuery  bool // the most recent leader accepts several queries in one frame
+	askLimit    int   // limits asked; below queryPipeline at first, and while large answers fill the link
+	answerTook  int64 // how long the latest large answer took; decays with each small one
+	queried     int   // pending GoQuery and Ask calls; at most Config.QueriesMax
+	multiQuery  bool  // the most recent leader accepts several queries in one frame
 	freeQuery   []*query
 	nextQuery   uint64
 
@@ -170,6 +173,7 @@ func newClient(c Config) *Client {
 		c:         c,
 		opened:    make(chan struct{}),
 		nextID:    1,
+		askLimit:  queryPipeline / 2,
 		queued:    true,
 		window:    blockRing{base: 1},
 		queries:   make(map[uint64]*query),
@@ -300,7 +304,7 @@ func (c *Client) failAll(lost *failures, cause, sent error) {
 			lost.add(b, b.outcome(cause, cause, sent))
 		}
 	}
-	c.window, c.inFlight, c.commands = blockRing{}, 0, 0
+	c.window, c.inFlight, c.commands, c.bytes = blockRing{}, 0, 0, 0
 	for c.queue.count > 0 {
 		lost.add(c.queue.pop(), cause)
 	}

@@ -50,7 +50,9 @@
 //
 // The client also limits the number of blocks in flight, aiming for a reply latency of at most an eighth of
 // Config.Timeout. When replies are slower, it sends fewer blocks and queues the others. It drops a queued block that
-// would be answered too late.
+// would be answered too late. It limits the bytes in flight and the queries with large answers in the same way, so
+// callers wait in the client when a link is full. Bytes that keep arriving, at the node or at the client, show that the
+// node is alive, however long a large frame takes.
 //
 // # Finding the leader
 //

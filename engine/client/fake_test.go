@@ -29,6 +29,12 @@ type fakeCluster struct {
 	listen func(network, addr string) (net.Listener, error)
 	dialer transport.Dialer // nil for sockets
 
+	// These fields are set before a client connects.
+	receipts    bool          // the nodes send receipts, unlike older builds
+	forwards    bool          // followers offer to serve clients
+	answerBytes int           // padding of each answer
+	replicate   time.Duration // if set, blocks have no results, and each takes this long
+
 	mu          sync.Mutex
 	leader      wire.NodeID
 	short       map[wire.NodeID]string // the resource shortage that each node reports, if any
@@ -227,6 +233,12 @@ func (h *fakeHandler) Closed(error) {
 	delete(h.n.conns, h.conn)
 }
 
+func (h *fakeHandler) Arriving(head wire.Header) {
+	if h.n.c.receipts && head.Kind == wire.KindPropose {
+		h.send(&wire.Reply{Request: wire.ReceiptRequest, Status: wire.StatusBusy})
+	}
+}
+
 func (h *fakeHandler) Frame(f *wire.Buffer) {
 	defer f.Release()
 	h.n.mu.Lock()
@@ -245,6 +257,8 @@ func (h *fakeHandler) Frame(f *wire.Buffer) {
 		h.propose(f)
 	case wire.KindQuery:
 		h.query(f)
+	case wire.KindQueries:
+		h.queries(f)
 	default:
 		h.control(f)
 	}
@@ -262,7 +276,7 @@ func (h *fakeHandler) control(f *wire.Buffer) {
 		c.mu.Lock()
 		c.hellos++
 		w := Welcome{Node: h.n.id, Cluster: testCluster, Leader: c.leader, Members: map[wire.NodeID]string{}, Groups: 256,
-			Short: c.short[h.n.id], Founding: c.clusterUUID, Queries: c.modern}
+			Short: c.short[h.n.id], Founding: c.clusterUUID, Queries: c.modern, Forwards: c.forwards && c.leader != h.n.id}
 		for _, n := range c.nodes {
 			w.Members[n.id] = n.addr
 		}
@@ -295,6 +309,7 @@ func (h *fakeHandler) query(f *wire.Buffer) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	a := wire.Answer{Request: q.Request, Leader: c.leader, Slot: c.slot, Body: append([]byte("answer to "), q.Body...)}
+	a.Body = append(a.Body, make([]byte, c.answerBytes)...)
 	act := c.decide(h.n, wire.KindQuery, wire.Block{})
 	switch {
 	case string(q.Body) == "bad":
@@ -311,6 +326,19 @@ func (h *fakeHandler) query(f *wire.Buffer) {
 	}
 	b := wire.Get(1024)
 	wire.AppendAnswer(b, testCluster, 1, h.n.id, &a)
+	h.conn.Send(b)
+}
+
+// queries answers the first query of a block, as a node does if the answers are large.
+func (h *fakeHandler) queries(f *wire.Buffer) {
+	var q wire.Queries
+	if err := wire.DecodeQueries(f.Bytes(), &q); err != nil {
+		h.n.c.t.Error(err)
+		return
+	}
+	body := wire.AppendAnswered(nil, wire.StatusOK, make([]byte, h.n.c.answerBytes))
+	b := wire.Get(wire.AnswersSize + len(body))
+	wire.AppendAnswers(b, testCluster, 1, h.n.id, &wire.Answers{Answer: wire.Answer{Request: q.Request, Body: body}, Count: 1})
 	h.conn.Send(b)
 }
 
@@ -384,6 +412,11 @@ func (h *fakeHandler) propose(f *wire.Buffer) {
 		h.send(&r)
 	case hold:
 		c.held = append(c.held, func() { h.send(&r) })
+		return
+	}
+	if c.replicate != 0 {
+		r.Results, r.Empty = nil, true
+		time.AfterFunc(c.replicate, func() { h.send(&r) })
 		return
 	}
 	h.send(&r)

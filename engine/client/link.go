@@ -111,6 +111,22 @@ func (l *link) heard(c *Client, now int64) {
 	}
 }
 
+// progress records that the connection is slowly carrying a frame, in either direction. The node is alive, and requests
+// that have timed out may still be queued behind that frame. mu must be held.
+func (l *link) progress(now int64) {
+	l.waitLonger(now)
+	for i := range l.c.orphans {
+		l.c.orphans[i].until = now + l.c.c.orphanMax()
+	}
+}
+
+// Arriving implements transport.SlowFrameHandler.
+func (l *link) Arriving(wire.Header) {
+	l.c.mu.Lock()
+	defer l.c.mu.Unlock()
+	l.progress(Now())
+}
+
 // waitLonger restarts and doubles the attempt timeout of a leader that is slow but alive. mu must be held.
 func (l *link) waitLonger(now int64) {
 	l.heardAt = now

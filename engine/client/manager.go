@@ -237,7 +237,7 @@ func (m *manager) releaseTurn() {
 func (l *link) dial(connect, handshake time.Duration) {
 	c := l.c
 	defer c.running.Done()
-	conn, err := c.c.dial(c.ctx, l.addr, connect, handshake, func(conn connection) transport.ClientHandler {
+	conn, err := c.c.dial(c.ctx, l.addr, connect, handshake, func(conn connection) transport.SlowFrameHandler {
 		l.conn = conn
 		c.mu.Lock()
 		c.links[l] = struct{}{}

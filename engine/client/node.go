@@ -54,13 +54,15 @@ type NodeConfig struct {
 	Cluster wire.ClusterID
 	Group   wire.GroupID // the default is 1
 	TLS     *tls.Config  // see Config.TLS
+
+	dialer transport.Dialer // see Config.dialer
 }
 
 // Dial connects to the node.
 func (c NodeConfig) Dial(ctx context.Context) (*Node, error) {
 	n := &Node{cluster: c.Cluster, group: max(c.Group, 1), addr: c.Addr, waiting: make(map[uint64]nodeCall)}
 	conn, err := transport.DialClient(ctx, c.Addr,
-		transport.ClientConfig{Cluster: c.Cluster, TLS: c.TLS, DialTimeout: nodeDialTimeout},
+		transport.ClientConfig{Cluster: c.Cluster, TLS: c.TLS, DialTimeout: nodeDialTimeout, Dialer: c.dialer},
 		func(c *transport.ClientConn) transport.ClientHandler {
 			n.conn = c
 			return (*nodeHandler)(n)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/paxbench/paxbench/wire"
 )
@@ -199,6 +200,7 @@ type query struct {
 	deadline int64
 	sent     int64 // time of the first send
 	lastSent int64
+	ahead    int // Client.asked at that time
 	on       *link
 	awaited  bool // the block was sent and has not been answered
 }
@@ -256,7 +258,7 @@ func (c *Client) ask() {
 	if c.link == nil || len(c.asks) == 0 {
 		return
 	}
-	most := queryPipeline
+	most := c.askLimit
 	if !c.link.multiQuery {
 		most = c.c.QueriesMax
 	}
@@ -266,7 +268,9 @@ func (c *Client) ask() {
 		if c.dispatching > 0 && c.openQueries[q.mode] == q {
 			break // running callbacks may still add to this block
 		}
-		if q.count > 1 && !c.link.multiQuery {
+		if c.asked > 0 && q.deadline-now < c.answerTook {
+			c.closeQuery(q) // leave it to expire, because its answer would be too late and would delay all others
+		} else if q.count > 1 && !c.link.multiQuery {
 			c.scatter(q)
 		} else if !c.sendQuery(q, now) {
 			break
@@ -304,7 +308,7 @@ func (c *Client) sendQuery(q *query, now int64) (ok bool) {
 		q.awaited = true
 		c.asked++
 	}
-	q.on, q.lastSent = c.link, now
+	q.on, q.lastSent, q.ahead = c.link, now, c.asked
 	c.arm(now + c.link.attemptTimeout)
 	return true
 }
@@ -441,6 +445,7 @@ func (c *Client) answered(l *link, a *wire.Answers) {
 			l.violation(fmt.Errorf("client: %d answers to %d queries", a.Count, q.count))
 			return
 		}
+		c.observeAnswer(l, q, len(a.Body), now-q.lastSent)
 	case wire.StatusInvalid, wire.StatusTooLarge, wire.StatusSessionGone, wire.StatusForbidden:
 		err = answerError(a.Status, a.Body)
 	case wire.StatusExpired:
@@ -477,6 +482,21 @@ func (c *Client) answered(l *link, a *wire.Answers) {
 	c.dispatching--
 	c.putQuery(q)
 	c.flush()
+}
+
+// largeAnswer is the size from which queryPipeline answers take seconds on a slow link.
+const largeAnswer = 16 << 10
+
+// observeAnswer adapts the limits to an answer of the given size and latency, as admission does for blocks. mu must be
+// held.
+func (c *Client) observeAnswer(l *link, q *query, size int, took int64) {
+	if size < largeAnswer {
+		c.askLimit, c.answerTook = min(c.askLimit+1, queryPipeline), c.answerTook-c.answerTook/4
+		return
+	}
+	c.askLimit = min(max(c.admission.withinTarget(q.ahead, took), 2), queryPipeline)
+	c.answerTook = min(took+took/4, int64(c.c.Timeout/2))
+	l.attemptTimeout = c.attemptTimeout(time.Duration(took))
 }
 
 // partialAnswer handles answers that cover only part of a block, and requeues the remaining queries. It returns a block

@@ -22,8 +22,8 @@ func (c *Client) flush() {
 		return
 	}
 	had := c.queue.count
-	for c.queue.count > 0 && c.window.count < c.c.Window && c.admission.open(c.outstanding()) && !c.paused &&
-		c.resultsFit(c.queue.at(0)) {
+	for c.queue.count > 0 && c.window.count < c.c.Window && c.admission.admits(c.outstanding(), c.bytes) &&
+		!c.paused && c.resultsFit(c.queue.at(0)) {
 		b := c.splitOff(c.queue.at(0))
 		if b == c.queue.at(0) {
 			c.queue.pop()
@@ -41,7 +41,7 @@ func (c *Client) flush() {
 	}
 	for c.open != nil && c.queue.count == 0 && !c.paused && c.dispatching == 0 && c.inFlight < c.c.Pipeline &&
 		c.window.count < c.c.Window &&
-		c.admission.open(c.outstanding()) && c.resultsFit(c.open) && !c.lingers() {
+		c.admission.admits(c.outstanding(), c.bytes) && c.resultsFit(c.open) && !c.lingers() {
 		b := c.splitOff(c.open)
 		if b == c.open {
 			c.open = nil
@@ -68,6 +68,7 @@ func (c *Client) sendNew(b *block) {
 	c.window.push(b)
 	c.inFlight++
 	c.commands += b.count
+	c.bytes += b.frame.Len()
 	c.returning, c.peak = max(c.returning-b.count, 0), max(c.peak-1, c.commands)
 	now := Now()
 	b.sent = now
@@ -79,10 +80,7 @@ func (c *Client) sendNew(b *block) {
 
 // send sends a block over the current connection. mu must be held.
 func (c *Client) send(b *block, now int64) {
-	if b.on != c.link || !b.awaited {
-		b.heldSince = now
-	}
-	b.on, b.lastSent, b.again = c.link, now, false
+	b.on, b.lastSent, b.ahead, b.again = c.link, now, c.bytes, false
 	c.stats.Resends++
 	b.seal(&c.c, maxWait(b.deadline-now))
 	if !c.link.conn.Send(b.frame.Retain()) {
@@ -152,6 +150,11 @@ func (c *Client) reply(l *link, f *wire.Buffer) {
 	}
 	now := Now()
 	c.mu.Lock()
+	if r.Request == wire.ReceiptRequest {
+		l.progress(now)
+		c.mu.Unlock()
+		return
+	}
 	l.heard(c, now)
 	switch {
 	case c.closed || r.Request == closeID:
@@ -180,8 +183,9 @@ func (c *Client) blockReply(l *link, b *block, r *wire.Reply, now int64) {
 		c.pauseStep = c.c.RetryMin
 		if last {
 			c.unproven = false
-			l.answered = max(l.answered, b.heldSince)
-			c.admission.replied(b.heldSince, now, c.outstanding())
+			l.answered = max(l.answered, b.lastSent)
+			c.admission.replied(b.lastSent, now, c.outstanding())
+			c.admission.bytes = max(windowBytesMin, c.admission.withinTarget(b.ahead, now-b.lastSent))
 		}
 		c.observeResults(b, r)
 		c.complete(l, b, r, nil, now)
@@ -202,7 +206,7 @@ func (c *Client) blockReply(l *link, b *block, r *wire.Reply, now int64) {
 		return
 	}
 	b.awaited, b.refused = false, true // this attempt was not executed
-	l.answered = max(l.answered, b.heldSince)
+	l.answered = max(l.answered, b.lastSent)
 	switch r.Status {
 	case wire.StatusNotLeader:
 		c.detach(l, r.Leader)
@@ -215,12 +219,12 @@ func (c *Client) blockReply(l *link, b *block, r *wire.Reply, now int64) {
 		}
 		c.stats.Busy++
 		if r.Status == wire.StatusBusy {
-			c.admission.refused(b.heldSince, now)
+			c.admission.refused(b.lastSent, now)
 		}
 		c.pause(now)
 	case wire.StatusExpired:
 		c.stats.Expired++
-		c.admission.refused(b.heldSince, now)
+		c.admission.refused(b.lastSent, now)
 		c.complete(l, b, r, b.outcome(errLateQueued, errLateQueued, errLateSent), now)
 	case wire.StatusSessionGone:
 		c.sessionGone(l, b, r, now)

@@ -74,7 +74,7 @@ type sharedConn struct {
 
 // dial returns a connection to addr. If c.Connections is set, the underlying connection is shared with other clients.
 func (c *Config) dial(ctx context.Context, addr string, connect, handshake time.Duration,
-	serve func(connection) transport.ClientHandler) (connection, error) {
+	serve func(connection) transport.SlowFrameHandler) (connection, error) {
 	cc := transport.ClientConfig{Cluster: c.Cluster, DialTimeout: connect, HandshakeTimeout: handshake, TLS: c.TLS,
 		Dialer: c.dialer}
 	if c.Connections == nil {
@@ -155,7 +155,7 @@ func (s *sharedConn) dial(ctx context.Context, cc transport.ClientConfig) {
 
 // branch returns a view of the shared connection for the client of group g. If the connection has already ended, the
 // handler's Closed method is called asynchronously.
-func (s *sharedConn) branch(g wire.GroupID, serve func(connection) transport.ClientHandler) *branch {
+func (s *sharedConn) branch(g wire.GroupID, serve func(connection) transport.SlowFrameHandler) *branch {
 	b := &branch{on: s, group: g, done: make(chan struct{})}
 	b.handler = serve(b)
 	s.mu.Lock()
@@ -184,6 +184,17 @@ func (s *sharedConn) Frame(f *wire.Buffer) {
 	}
 }
 
+// Arriving implements transport.SlowFrameHandler.
+func (s *sharedConn) Arriving(h wire.Header) {
+	s.heardAt.Store(Now())
+	s.mu.Lock()
+	b := s.branches[h.Group]
+	s.mu.Unlock()
+	if b != nil {
+		b.handler.Arriving(h)
+	}
+}
+
 // Closed implements transport.ClientHandler.
 func (s *sharedConn) Closed(err error) {
 	s.of.mu.Lock()
@@ -206,7 +217,7 @@ type branch struct {
 	done  chan struct{}
 
 	mu      sync.Mutex // held while the handler runs
-	handler transport.ClientHandler
+	handler transport.SlowFrameHandler
 	ended   bool
 }
 

@@ -54,6 +54,17 @@ func (p *Port) Frame(f *wire.Buffer) {
 	}
 }
 
+// Arriving implements transport.SlowFrameHandler. It tells the client that its block is still arriving. The client would
+// otherwise take the silence for a failure, and send the block to another node over the same slow link.
+func (p *Port) Arriving(h wire.Header) {
+	if h.Kind == wire.KindPropose {
+		f := wire.Get(wire.ReplySize)
+		wire.AppendReply(f, p.s.c.Cluster, h.Group, p.s.c.Node,
+			&wire.Reply{Request: wire.ReceiptRequest, Status: wire.StatusBusy})
+		p.conn.Send(f)
+	}
+}
+
 // cut disconnects a client that sent a malformed frame. No error reply is possible without a valid request.
 func (p *Port) cut(f *wire.Buffer) {
 	p.s.Invalid.Inc()

@@ -108,3 +108,16 @@ func TestAdminIsChecked(t *testing.T) {
 		}
 	}
 }
+
+// TestReceipts checks that a block that arrives slowly is confirmed. Other frames may come from a client.Node, which
+// would take a Reply for a protocol violation.
+func TestReceipts(t *testing.T) {
+	n := &testNode{}
+	p := New(Config{Cluster: 7, Node: 1}, n).Open(n)
+	p.Arriving(wire.Header{Kind: wire.KindQuery, Group: 1})
+	p.Arriving(wire.Header{Kind: wire.KindPropose, Group: 1})
+	var r wire.Reply
+	if len(n.sent) != 1 || wire.DecodeReply(n.sent[0], &r) != nil || r.Request != wire.ReceiptRequest {
+		t.Errorf("sent %q", n.sent)
+	}
+}
