@@ -45,7 +45,7 @@
 //	0       4               12
 //	| node  | number u64    |
 //
-// # Messages between replicas (kinds 1 to 29)
+// # Messages between replicas (kinds 1 to 31)
 //
 //	32              40              48              56              64
 //	 | ballot        | slot          | chosen        | word          | tail ...
@@ -85,8 +85,11 @@
 //	28 ReadIndexAck  as in ReadIndex  -; slot = the read index
 //	29 Forward       0                a Propose, Reply, Admin or AdminReply frame of the same group;
 //	                                  ballot, slot and chosen 0
+//	30 Piece         offset           total u64 | waited u64 (nanoseconds) | bytes of a frame, up to SnapChunkBytes;
+//	                                  ballot 0; slot = mark; chosen = the frame's number
+//	31 Receipt       broken frames    -; ballot and chosen 0; slot = mark
 //
-// Kinds 27 to 29 are sent only to a peer that has announced them in the handshake. Older builds do not support them.
+// Kinds 27 to 31 are sent only to a peer that has announced them in the handshake. Older builds do not support them.
 //
 // Votes are concatenated in strictly ascending slot order, and lie between the part's first and last slot:
 //

@@ -134,6 +134,12 @@ func peerVectors(t testing.TB) []vector {
 	AppendReply(inner, testCluster, testGroup, testNode, &Reply{Request: 7, Status: StatusBusy})
 	forward := Message{Kind: KindForward, Group: testGroup, From: testNode, Data: inner.Bytes()}
 	vs = append(vs, frameVector("forward", "Forward of the Reply busy to request 7", forward.Encode(testCluster)))
+	piece := Message{Kind: KindPiece, Group: 1, From: testNode, Slot: 77, Chosen: 5, Offset: 4096, Total: 9000,
+		Span: 1_500_000, Data: []byte("abc")}
+	vs = append(vs, frameVector("piece", "Piece with mark 77: 3 bytes at 4096 of 9000 of frame 5, queued 1.5 ms ago",
+		piece.Encode(testCluster)))
+	receipt := Message{Kind: KindReceipt, Group: 1, From: testNode, Slot: 77, Round: 2}
+	vs = append(vs, frameVector("receipt", "Receipt for mark 77, after 2 broken frames", receipt.Encode(testCluster)))
 	change := goldenMembership()
 	change.Slot, change.From = 0, 0
 	f := NewMembersAccept(change)

@@ -40,6 +40,8 @@ const (
 	KindReadIndex
 	KindReadIndexAck
 	KindForward
+	KindPiece
+	KindReceipt
 	kindPeerEnd
 )
 
@@ -109,6 +111,8 @@ var kinds = [kindRecEnd]kindInfo{
 	KindReadIndex:    {"ReadIndex", MessageSize, MessageSize, false},
 	KindReadIndexAck: {"ReadIndexAck", MessageSize, MessageSize, false},
 	KindForward:      {"Forward", MessageSize + HeaderSize, FrameMax - HeaderSize, false},
+	KindPiece:        {"Piece", MessageSize + pieceTail, MessageSize + pieceTail + SnapChunkBytes, false},
+	KindReceipt:      {"Receipt", MessageSize, MessageSize, false},
 
 	KindHello:      {"Hello", controlSize, controlSize + HelloBytesMax, false},
 	KindWelcome:    {"Welcome", controlSize, controlSize + ControlBytesMax, false},

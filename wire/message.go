@@ -11,6 +11,9 @@ const MessageSize = 32
 // AcceptHeadroom is the number of bytes before the batch in an Accept or Learn frame.
 const AcceptHeadroom = HeaderSize + MessageSize
 
+// pieceTail is the size in bytes of the fields between the fixed part of a Piece and its data.
+const pieceTail = 16
+
 // Message is a decoded frame sent between replicas. The kind determines which fields are used:
 //
 //   - Prepare asks for a promise of Ballot from Slot on, or only for Slot, depending on Scope.
@@ -50,6 +53,10 @@ const AcceptHeadroom = HeaderSize + MessageSize
 //   - ReadIndex asks the leader which slot a linearizable read must wait for. Round identifies the request.
 //   - ReadIndexAck answers with that Slot and echoes Round. A quorum has confirmed that the sender leads at Ballot.
 //   - Forward carries, in Data, a Propose frame to the leader or a Reply frame back.
+//   - Piece carries Data at Offset of a frame of Total bytes, whose number is in Chosen. Slot is the number of a mark,
+//     which the receiver echoes. Span is how long the frame has waited at the sender. A Piece without Data is only a mark.
+//   - Receipt echoes the mark in Slot, or has 0 there if it only reports that data is arriving. Round counts the frames
+//     that have lost a piece.
 //   - Lease uses Step, Ballot, Life, Owner, Span and Promised. Slot identifies the leased resource. See
 //     engine/paxos/lease.
 //
@@ -68,9 +75,9 @@ type Message struct {
 	Promised Ballot // Reject
 	Count    uint32 // Accepted, Chosen, FastAccepted, FastChosen
 	Tag      uint64 // FastAccepted, FastChosen: Batch.Tag of the first slot; each later slot adds 1
-	Round    uint64 // Heartbeat, HeartbeatAck, Back, Seen, ReadIndex, ReadIndexAck
+	Round    uint64 // Heartbeat, HeartbeatAck, Back, Seen, ReadIndex, ReadIndexAck, Receipt
 	Stamp    uint64 // Heartbeat, HeartbeatAck: timestamp in nanoseconds, with an arbitrary origin
-	Span     uint64 // Heartbeat, HeartbeatAck, Lease: lease duration in nanoseconds, or 0 for no lease
+	Span     uint64 // Heartbeat, HeartbeatAck, Lease: lease duration in nanoseconds, or 0 for no lease; also Piece
 	Chain    uint32 // Heartbeat, HeartbeatAck
 
 	Step  LeaseStep // Lease
@@ -82,12 +89,12 @@ type Message struct {
 	Part, Parts uint16 // Promise, HealReply: zero-based index of this part, and number of parts
 	First, Last Slot   // Promise, HealReply: this part holds all the sender's votes in this slot range
 	Granted     bool   // ProbeAck
-	Offset      uint64 // SnapChunk, SnapAck: byte offset in the snapshot file
-	Total       uint64 // SnapChunk, SnapAck: size of the snapshot file in bytes
+	Offset      uint64 // SnapChunk, SnapAck, Piece: byte offset in the snapshot file or the frame
+	Total       uint64 // SnapChunk, SnapAck, Piece: size of the snapshot file or the frame in bytes
 
 	Value   Batch  // Accept, Learn
 	Votes   []byte // Promise, HealReply: see VoteIter
-	Data    []byte // SnapChunk, Forward
+	Data    []byte // SnapChunk, Forward, Piece
 	Members []byte // Members: see ParseMembership
 
 	Incarnations []byte // see IterIncarnations
@@ -145,13 +152,13 @@ func (m *Message) decodeWord(word uint64) error {
 	case KindAccepted, KindChosen, KindFastAccepted, KindFastChosen:
 		m.Count = uint32(min(word, 1<<32-1)) // a clamped count is still far above the limit, so check rejects it
 		return nil
-	case KindHeartbeat, KindHeartbeatAck, KindBack, KindSeen, KindSum, KindReadIndex, KindReadIndexAck:
+	case KindHeartbeat, KindHeartbeatAck, KindBack, KindSeen, KindSum, KindReadIndex, KindReadIndexAck, KindReceipt:
 		m.Round = word
 		return nil
 	case KindFetch:
 		m.Until = Slot(word)
 		return nil
-	case KindSnapChunk, KindSnapAck:
+	case KindSnapChunk, KindSnapAck, KindPiece:
 		m.Offset = word
 		return nil
 	case KindProbeAck:
@@ -179,6 +186,8 @@ func (m *Message) decodeTail(tail []byte) (err error) {
 		err = checkVotes(m.Votes, m.First, m.Last)
 	case KindSnapChunk:
 		m.Total, m.Data = le.Uint64(tail), tail[snapTail:]
+	case KindPiece:
+		m.Total, m.Span, m.Data = le.Uint64(tail), le.Uint64(tail[8:]), tail[pieceTail:]
 	case KindSnapAck:
 		m.Total = le.Uint64(tail)
 	case KindForward:
@@ -259,6 +268,11 @@ func (m *Message) check() error {
 		ok = m.Ballot == 0 && m.Slot != 0
 	case KindSum:
 		ok = m.Ballot == 0 && m.Slot != 0 && uint32(m.Round) != 0 && m.Round>>33 == 0
+	case KindReceipt:
+		ok = m.Ballot == 0 && m.Chosen == 0
+	case KindPiece:
+		ok = m.Ballot == 0 && m.Span <= StampMax && m.Total <= FrameMax && m.Offset <= m.Total &&
+			uint64(len(m.Data)) <= m.Total-m.Offset
 	case KindSnapChunk, KindSnapAck:
 		// Compare by subtraction, because Offset+len(Data) could overflow for an offset near 2^64.
 		ok = m.Total <= SnapBytesMax && m.Offset <= m.Total && uint64(len(m.Data)) <= m.Total-m.Offset
@@ -292,7 +306,7 @@ func (m *Message) word() uint64 {
 		return uint64(m.Scope)
 	case KindAccepted, KindChosen, KindFastAccepted, KindFastChosen:
 		return uint64(m.Count)
-	case KindHeartbeat, KindHeartbeatAck, KindBack, KindSeen, KindSum, KindReadIndex, KindReadIndexAck:
+	case KindHeartbeat, KindHeartbeatAck, KindBack, KindSeen, KindSum, KindReadIndex, KindReadIndexAck, KindReceipt:
 		return m.Round
 	case KindFetch:
 		return uint64(m.Until)
@@ -300,7 +314,7 @@ func (m *Message) word() uint64 {
 		if m.Granted {
 			return 1
 		}
-	case KindSnapChunk, KindSnapAck:
+	case KindSnapChunk, KindSnapAck, KindPiece:
 		return m.Offset
 	}
 	return 0
@@ -332,6 +346,8 @@ func (m *Message) Encode(c ClusterID) *Buffer {
 		tail = promiseTail + len(m.Votes)
 	case KindSnapChunk:
 		tail = snapTail + len(m.Data)
+	case KindPiece:
+		tail = pieceTail + len(m.Data)
 	case KindSnapAck:
 		tail = snapTail
 	case KindForward:
@@ -363,6 +379,10 @@ func (m *Message) Encode(c ClusterID) *Buffer {
 	case KindSnapChunk:
 		le.PutUint64(rest, m.Total)
 		copy(rest[snapTail:], m.Data)
+	case KindPiece:
+		le.PutUint64(rest, m.Total)
+		le.PutUint64(rest[8:], m.Span)
+		copy(rest[pieceTail:], m.Data)
 	case KindSnapAck:
 		le.PutUint64(rest, m.Total)
 	case KindMembers:

@@ -175,6 +175,12 @@ func genMessage(t *rapid.T) Message {
 		defer inner.Release()
 		AppendReply(inner, testCluster, m.Group, m.From, &Reply{Request: rapid.Uint64().Draw(t, "request")})
 		m.Ballot, m.Slot, m.Chosen, m.Data = 0, 0, 0, bytes.Clone(inner.Bytes())
+	case KindPiece:
+		m.Ballot, m.Data = 0, rapid.SliceOfN(rapid.Byte(), 1, 100).Draw(t, "data")
+		m.Span, m.Offset = rapid.Uint64Range(0, StampMax).Draw(t, "waited"), rapid.Uint64Range(0, 1<<20).Draw(t, "offset")
+		m.Total = m.Offset + uint64(len(m.Data)) + rapid.Uint64Range(0, 1<<20).Draw(t, "rest")
+	case KindReceipt:
+		m.Ballot, m.Chosen, m.Round = 0, 0, rapid.Uint64().Draw(t, "broken")
 	case KindBack, KindReadIndex:
 		m.Ballot, m.Slot, m.Round = 0, 0, rapid.Uint64().Draw(t, "round")
 	case KindSeen, KindReadIndexAck:
