@@ -32,7 +32,7 @@ const legacyRunID = ^uint64(0)
 // identity returns the identity that this node sends to a peer.
 func (t *TCP) identity(peer wire.NodeID, asker Standing) Standing {
 	s := t.c.Standing(peer, asker)
-	s.Life, s.Flags = t.runID, s.Flags|servesFollowers
+	s.Life, s.Flags = t.runID, s.Flags|features
 	return s
 }
 

@@ -39,8 +39,7 @@ import (
 // 3, and the sender then redials with version 2.
 //
 // Version 3 is extensible. A node ignores flags that it does not know. Bit 30 announces the frames ReadIndex,
-// ReadIndexAck and Forward.
-// A sender that has Details sets flag bit 31. If
+// ReadIndexAck and Forward, and bit 29 the frames Piece and Receipt. A sender that has Details sets flag bit 31. If
 // the receiver has Details too, it sets the same bit and appends them to its answer. A sender that wants to send frames
 // then replies with its own:
 //
@@ -98,7 +97,9 @@ const (
 // in Standing.Flags.
 const (
 	servesFollowers Flags = 1 << 30 // see TCP.ServesFollowers
-	featuresKnown   Flags = 1       // set in link.features, and never sent
+	joinsPieces     Flags = 1 << 29 // see TCP.CarriesPieces
+	features              = servesFollowers | joinsPieces
+	featuresKnown   Flags = 1 // set in link.features, and never sent
 )
 
 // Tells reports whether the peer sent an identity. Older builds don't.
@@ -223,7 +224,7 @@ func readPeer(r io.Reader, p *[identitySize]byte, have int) (o opening, err erro
 			Starts:    binary.LittleEndian.Uint64(p[47:]), Life: binary.LittleEndian.Uint64(p[55:]),
 		}
 		o.detailed = o.identity.Flags&detailed != 0
-		o.features = o.identity.Flags & servesFollowers
+		o.features = o.identity.Flags & features
 		o.identity.Flags &^= detailed | o.features
 		if o.identity.Life == 0 {
 			return o, damaged

@@ -186,6 +186,9 @@ func (c *peerOut) readReceipts(p []byte) (int, error) {
 
 // arrived notes that bytes have arrived from the peer, and sends a receipt if one is due.
 func (c *peerIn) arrived() {
+	if c.in.inFrame && c.t.arriving != nil {
+		c.t.arriving(c.from)
+	}
 	if c.pulse.beat() && c.pulse.checked.Load() {
 		c.sendReceipt()
 	}

@@ -172,6 +172,14 @@ func (n *loopNode) Duplicates() bool {
 	return n.net.duplicates
 }
 
+// CarriesPieces is the optional method of Transport. While there is a Filter, frames stay in one piece, so that it sees
+// what they are.
+func (n *loopNode) CarriesPieces(wire.NodeID) bool {
+	n.net.mu.RLock()
+	defer n.net.mu.RUnlock()
+	return n.net.filter == nil
+}
+
 // deliver passes f and its reference to the handler. If the node is not serving, it returns false and the caller keeps
 // the reference.
 func (n *loopNode) deliver(from wire.NodeID, f *wire.Buffer) bool {
@@ -236,7 +244,7 @@ func (l *loopLink) send(f *wire.Buffer) bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	copies, dues, order := l.decider.next()
+	copies, dues, order := l.decider.next(size)
 	if copies == 0 {
 		return l.drop(f, DropFault)
 	}

@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/pipe"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -16,6 +17,8 @@ type Fault struct {
 	ReorderBy time.Duration
 	DelayMin  time.Duration // each frame gets a uniform delay from DelayMin to DelayMax, preserving order
 	DelayMax  time.Duration
+	Bandwidth int64 // bytes per second; 0 means no limit
+	Queue     int   // bytes that may wait for Bandwidth, beyond which frames are dropped; 0 means no limit
 }
 
 // reorderByDefault is used when Fault.ReorderBy is 0.
@@ -144,6 +147,7 @@ type faultDecider struct {
 	rule    linkRule
 	rng     *rand.Rand
 	order   uint64
+	pipe    pipe.Pipe
 	lastDue int64 // latest delivery time so far; to keep the order, later frames wait until then
 }
 
@@ -151,8 +155,8 @@ func (d *faultDecider) seed(seed uint64, k linkKey, start uint64) {
 	d.rng = rand.New(rand.NewPCG(seed, uint64(k.from)<<40|uint64(k.to)<<16|start&0xffff))
 }
 
-// next decides how many copies of the next frame arrive (0, 1 or 2), and when each is due.
-func (d *faultDecider) next() (copies int, dues [2]int64, order uint64) {
+// next decides how many copies of the next frame, which has the given size, arrive (0, 1 or 2), and when each is due.
+func (d *faultDecider) next(size int) (copies int, dues [2]int64, order uint64) {
 	order = d.order
 	d.order += 2
 	f := &d.rule.fault
@@ -176,8 +180,11 @@ func (d *faultDecider) next() (copies int, dues [2]int64, order uint64) {
 	if lost < f.Drop {
 		return 0, dues, order
 	}
-	now := monotonic()
-	due := now + int64(f.DelayMin) + int64(spread*float64(f.DelayMax-f.DelayMin))
+	leaves, ok := d.pipe.Send(monotonic(), size, f.Bandwidth, f.Queue)
+	if !ok {
+		return 0, dues, order
+	}
+	due := leaves + int64(f.DelayMin) + int64(spread*float64(f.DelayMax-f.DelayMin))
 	by := f.ReorderBy
 	if by <= 0 {
 		by = reorderByDefault

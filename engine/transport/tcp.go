@@ -27,6 +27,7 @@ type TCP struct {
 	rateLogger rateLogger
 	links      atomic.Pointer[map[wire.NodeID]*link] // one link per peer; the map is copied on every change
 	handler    func(from wire.NodeID, f *wire.Buffer)
+	arriving   func(from wire.NodeID) // may be nil
 
 	ctx      context.Context // canceled by Close
 	stop     context.CancelFunc
@@ -209,6 +210,16 @@ func (t *TCP) Send(to wire.NodeID, f *wire.Buffer) bool {
 	}
 	return l.send(f)
 }
+
+// CarriesPieces is the optional method of Transport. It answers according to the latest handshake with the peer.
+func (t *TCP) CarriesPieces(to wire.NodeID) bool {
+	l := t.link(to)
+	return l != nil && Flags(l.features.Load())&joinsPieces != 0
+}
+
+// OnArriving sets a function that is called whenever more bytes of an incomplete frame arrive from a peer. It must not
+// block. Call OnArriving before Serve.
+func (t *TCP) OnArriving(fn func(from wire.NodeID)) { t.arriving = fn }
 
 // Discard drops all frames that are queued for peers.
 func (t *TCP) Discard() {

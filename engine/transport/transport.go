@@ -12,6 +12,10 @@ import (
 //
 // A Transport that never delivers a frame twice should have a method Duplicates() bool that returns false. The engine
 // can then trust a leader's refusal of a forwarded command, and has to report an unknown outcome less often.
+//
+// The engine cuts large frames into pieces, and paces them by the receipts of its peers. It finds out by itself whether
+// a peer understands those frames, unless the Transport has a method CarriesPieces(to wire.NodeID) bool. A Transport
+// should keep frames in order where it can, because a frame whose pieces are reordered is lost.
 type Transport interface {
 	// Send sends one frame to a node. It always consumes one reference to f and never blocks. It returns false if it
 	// dropped the frame, and Stats counts the reason. A result of true does not guarantee delivery.
