@@ -62,6 +62,13 @@ groups:
         annotations:
           summary: Node {{ $labels.node }} of cluster {{ $labels.cluster }} lags by {{ $value }} slots
           description: Check whether this node's disk, network or CPU is slower than on the other nodes.
+      - alert: PaxbenchPeerLags
+        expr: paxbench_peer_lag_seconds > 10
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.peer }} of cluster {{ $labels.cluster }} is {{ $value }} s behind its leader
+          description: "Run 'paxbench status'. If the node is up, its link or its disk carries less than the clients write."
       - alert: PaxbenchDiskNearlyFull
         expr: |
           paxbench_disk_free_bytes

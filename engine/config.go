@@ -14,6 +14,7 @@ import (
 
 	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/internal/flow"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
@@ -390,6 +391,7 @@ func (c *Config) tcp() transport.Config {
 		Strangers: c.Mode == paxos.ModeMulti && c.Learn == paxos.LearnOne, Logger: c.Logger,
 		FilesKept: c.filesKept(), TLS: c.TLS, Plain: c.PlainToo, Gather: c.Groups > 1,
 		QueueItemsMax: max(8192, 16*c.Groups), // all groups may have frames for a peer at once
+		QueueBytesMax: 2 * flow.WindowMax,
 
 		ClientsMax: c.ClientsMax, ClientsPerAddrMax: c.ClientsPerAddrMax,
 	}

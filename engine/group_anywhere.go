@@ -175,7 +175,7 @@ func (n *Node) newRelay() *forward.Relay {
 // relayHost implements forward.Host.
 type relayHost struct{ runner }
 
-func (h relayHost) Send(to wire.NodeID, f *wire.Buffer) bool { return h.n.net.Send(to, f) }
+func (h relayHost) Send(to wire.NodeID, f *wire.Buffer) bool { return h.n.links.Send(to, f) }
 func (h relayHost) Leader(g wire.GroupID) wire.NodeID        { return h.n.Group(g).loop.Leader() }
 
 // sessionHost implements forward.Group.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/commit"
+	"github.com/paxbench/paxbench/engine/internal/flow"
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -55,7 +56,7 @@ func (h groupHost) Missing() uint32       { return h.g.node.waiting.missing() }
 
 // The network.
 
-func (h groupHost) Send(to wire.NodeID, f *wire.Buffer) { h.g.node.net.Send(to, f) }
+func (h groupHost) Send(to wire.NodeID, f *wire.Buffer) { h.g.node.links.Send(to, f) }
 func (h groupHost) Addr(id wire.NodeID) string          { return h.g.addr(id) }
 
 func (h groupHost) Contact(id wire.NodeID, addr string, trial bool) {
@@ -67,6 +68,7 @@ func (h groupHost) ServesFollowers(peer wire.NodeID) bool {
 	return ok
 }
 
+func (h groupHost) Link(to wire.NodeID, now int64) flow.State      { return h.g.node.links.State(to, now) }
 func (h groupHost) RoundTrip(to wire.NodeID) (time.Duration, bool) { return h.g.node.roundTrip(to) }
 
 // The members.

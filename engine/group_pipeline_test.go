@@ -57,13 +57,16 @@ func TestDoPipelines(t *testing.T) {
 			_, leader, follower := distantCluster(t, withNull)
 			cmd := make([]byte, x.size)
 			for trips, g := range map[int]*Group{1: leader, 2: follower} {
-				took := inParallel(x.callers, func(int) {
-					for range x.calls {
-						if _, err := g.Do(t.Context(), cmd); err != nil {
-							t.Error(err)
+				var took time.Duration
+				for range 2 { // the first run opens the links' windows
+					took = inParallel(x.callers, func(int) {
+						for range x.calls {
+							if _, err := g.Do(t.Context(), cmd); err != nil {
+								t.Error(err)
+							}
 						}
-					}
-				})
+					})
+				}
 				if least := time.Duration(trips*x.calls) * distantTrip; took > least*10/7 {
 					t.Errorf("calls of %d round trips took %v, and need %v", trips, took, least)
 				}
@@ -125,47 +128,27 @@ func TestLargeAnswersShareARoundTrip(t *testing.T) {
 	})
 }
 
-// slowForwarding is a transport that sends Forward frames at 1 Mbit/s, with an unlimited queue.
-type slowForwarding struct {
-	transport.Transport
-	free, bytes *atomic.Int64 // when the queue will be empty, and how much it has carried
-}
-
-func (s slowForwarding) Send(to wire.NodeID, f *wire.Buffer) bool {
-	if h, _ := wire.ParseHeader(f.Bytes()); h.Kind != wire.KindForward {
-		return s.Transport.Send(to, f)
-	}
-	now := time.Now().UnixNano()
-	s.bytes.Add(int64(f.Len()))
-	s.free.Store(max(s.free.Load(), now) + int64(f.Len())*int64(8*time.Microsecond))
-	time.AfterFunc(time.Duration(s.free.Load()-now), func() { s.Transport.Send(to, f) })
-	return true
-}
-
 // Commands must cross a slow link once, even if they wait in its queue for half a minute. Once the link is known to be
 // slow, they must wait in the session instead, so that callers that give up do not fill the link.
 func TestDoCrossesASlowLinkOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var free, sent atomic.Int64
-		_, _, follower := distantCluster(t, func(c *Config) {
-			if withNull(c); c.Node == 2 {
-				c.Transport = slowForwarding{c.Transport, &free, &sent}
-			}
-		})
+		c, _, follower := distantCluster(t, withNull)
+		c.Net.SetLink(2, 1, shaped(mbit, distantTrip))
+		sent := func() uint64 { return follower.Metrics().NetBytesSent }
 		cmd := make([]byte, 1<<20)
 		inParallel(4, func(int) {
 			if _, err := follower.Do(t.Context(), cmd); err != nil {
 				t.Error(err)
 			}
 		})
-		if n := sent.Swap(0); n > 4<<20+10<<10 {
+		if n := sent(); n > (4<<20)*11/10 {
 			t.Errorf("4 MiB of commands took %d bytes", n)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		inParallel(20, func(int) { _, _ = follower.Do(ctx, cmd) })
-		if _, err := follower.Do(t.Context(), nil); err != nil || sent.Load() > 3<<20 {
-			t.Errorf("callers that gave up have sent %d bytes: %v", sent.Load(), err)
+		if _, err := follower.Do(t.Context(), nil); err != nil || sent() > 8<<20 {
+			t.Errorf("callers that gave up have raised that to %d bytes: %v", sent(), err)
 		}
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/paxbench/paxbench/engine/internal/flow"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/wire"
@@ -81,6 +82,9 @@ func (h snapshotHost) Go(fn func()) bool         { return h.g.spawn(fn) }
 func (h snapshotHost) Stopping() <-chan struct{} { return h.g.node.stopping }
 func (h snapshotHost) Fail(err error)            { h.g.node.fail(err) }
 func (h snapshotHost) Trim(upTo wire.Slot)       { h.g.loop.Trim(upTo) }
+func (h snapshotHost) Covered(upTo wire.Slot)    { h.g.loop.Covered(upTo) }
+
+func (h snapshotHost) Link(to wire.NodeID) flow.State { return h.g.node.links.State(to, h.Now()) }
 
 func (h snapshotHost) Saving(s wire.Slot) {
 	h.g.loop.Saving(s)
@@ -91,7 +95,7 @@ func (h snapshotHost) Saving(s wire.Slot) {
 func (h snapshotHost) Send(to wire.NodeID, m *wire.Message) {
 	n := h.g.node
 	m.Group, m.From, m.Chosen = h.g.id, n.c.Node, h.Applied()
-	n.net.Send(to, m.Encode(n.c.Cluster))
+	n.links.Send(to, m.Encode(n.c.Cluster))
 }
 
 // Restore asks the applier to restore the snapshot and waits for the result.

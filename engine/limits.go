@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 
+	"github.com/paxbench/paxbench/engine/internal/flow"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -32,7 +33,7 @@ type Limits struct {
 	ApplyBacklog int64
 
 	// ReceiverItems and ReceiverBytes bound the received snapshot chunks waiting to be written. Excess chunks are
-	// dropped and retransmitted. The defaults, 64 and 4 MiB, are at least twice what a sender keeps in flight.
+	// dropped and retransmitted. The defaults, 256 and 64 MiB, are twice what a sender keeps in flight.
 	ReceiverItems int
 	ReceiverBytes int
 
@@ -48,6 +49,9 @@ type Limits struct {
 	// default is 2 MiB.
 	TailBytes int64
 
+	// PieceBytes is the smallest piece into which a frame is cut on a slow link. The default is 4 KiB.
+	PieceBytes int
+
 	// BusyGroups is the number of groups with slots in flight for which a node lengthens the heartbeat interval of its
 	// leaders by one step. The default is 8.
 	BusyGroups int
@@ -60,11 +64,12 @@ func (l Limits) withDefaults() Limits {
 	l.ClientBytes = cmp.Or(l.ClientBytes, 64<<20)
 	l.SyncBacklog = cmp.Or(l.SyncBacklog, 128<<20)
 	l.ApplyBacklog = cmp.Or(l.ApplyBacklog, 128<<20)
-	l.ReceiverItems = cmp.Or(l.ReceiverItems, 64)
-	l.ReceiverBytes = cmp.Or(l.ReceiverBytes, 4<<20)
+	l.ReceiverItems = cmp.Or(l.ReceiverItems, 256)
+	l.ReceiverBytes = cmp.Or(l.ReceiverBytes, 2*flow.WindowMax)
 	l.Sessions = cmp.Or(l.Sessions, wire.SessionsMax)
 	l.Frame = cmp.Or(l.Frame, wire.FrameMax)
 	l.TailBytes = cmp.Or(l.TailBytes, 2<<20)
+	l.PieceBytes = cmp.Or(l.PieceBytes, 4<<10)
 	l.BusyGroups = cmp.Or(l.BusyGroups, 8)
 	return l
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/engine/internal/commit"
+	"github.com/paxbench/paxbench/engine/internal/flow"
 	"github.com/paxbench/paxbench/engine/internal/forward"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
@@ -38,6 +39,7 @@ type Node struct {
 	wal      *wal.Log
 	net      transport.Transport
 	tcp      *transport.TCP // nil with a custom transport, which serves no clients
+	links    *flow.Links    // flow control on top of net
 	groups   []*Group       // indexed by group ID - 1
 	syncer   *commit.Syncer
 	server   *server.Server
@@ -133,6 +135,7 @@ func Open(c Config) (*Node, error) {
 	if err := n.listen(); err != nil {
 		return nil, err
 	}
+	n.links = n.newLinks()
 	// Leave half of the CPUs to the syncer, the connections and the state machines.
 	n.scheduler = sched.New(sched.Config{Loops: c.Groups, Workers: max(runtime.GOMAXPROCS(0)/2, 1), Now: nanotime, Tick: c.Tick})
 	n.loopsDone = make(chan struct{})
@@ -247,8 +250,13 @@ func (n *Node) start(cores []*paxos.Replica) {
 // receive routes a peer's frame to its group and takes over the reference to f. It runs on the connection's goroutine
 // and never blocks.
 func (n *Node) receive(from wire.NodeID, f *wire.Buffer) {
-	if n.monitor.canQuiesce {
-		n.monitor.peers.Heard(from)
+	n.heard(from)
+	f, err := n.links.Receive(from, f)
+	if f == nil {
+		if err != nil {
+			n.invalid.Inc()
+		}
+		return
 	}
 	h, err := wire.ParseHeader(f.Bytes())
 	g := n.Group(h.Group)
@@ -380,6 +388,7 @@ func (n *Node) supervise() {
 	if err := n.net.Close(); err != nil {
 		errs = append(errs, err)
 	}
+	n.links.Close()
 	n.registry.Load().Close()
 	if err := n.wal.Close(); err != nil && n.Err() == nil {
 		errs = append(errs, err)

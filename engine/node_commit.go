@@ -11,7 +11,7 @@ import (
 type committer struct{ n *Node }
 
 func (c committer) Now() int64                               { return c.n.nanotime() }
-func (c committer) Send(to wire.NodeID, f *wire.Buffer) bool { return c.n.net.Send(to, f) }
+func (c committer) Send(to wire.NodeID, f *wire.Buffer) bool { return c.n.links.Send(to, f) }
 func (c committer) Recovering() bool                         { return c.n.recoveringGroups.Load() > 0 }
 func (c committer) Resumed()                                 { c.n.logResumed() }
 func (c committer) Fail(err error)                           { c.n.fail(err) }

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -50,6 +51,10 @@ func (n *Node) health() *health.Report {
 		})
 	}
 	wait.Wait()
+	lags := n.lags()
+	for i, id := range peers {
+		r.Links[i].Lag = lags[id]
+	}
 	for _, m := range n.mismatches() {
 		if i := slices.Index(peers, m.Peer); i >= 0 && m.Setting == identity.Origin {
 			r.Links[i].Origin = m.Own
@@ -79,6 +84,17 @@ func (n *Node) peers() (ids []wire.NodeID) {
 	return ids
 }
 
+// lags returns how far each peer is behind in the groups that this node leads.
+func (n *Node) lags() map[wire.NodeID]health.Lag {
+	lags := make(map[wire.NodeID]health.Lag)
+	for _, g := range n.groups {
+		for _, l := range g.loop.Lags() {
+			lags[l.Node] = lags[l.Node].Max(health.Lag{Slots: l.Slots, Seconds: float64(l.Ticks) * n.c.Tick.Seconds()})
+		}
+	}
+	return lags
+}
+
 // measurePeers appends the metrics from which an alert can tell that a node or a link is missing.
 func (n *Node) measurePeers(m *measurements) {
 	peers, unreachable := n.peers(), 0
@@ -90,4 +106,10 @@ func (n *Node) measurePeers(m *measurements) {
 	m.gauge("peers_expected", float64(len(peers)), "Other members and read replicas that this node knows of.")
 	m.gauge("peers_unreachable", float64(unreachable),
 		"Other members and read replicas to which this node has no connection.")
+	lags := n.lags()
+	for _, id := range peers {
+		*m = append(*m, Measurement{Name: "paxbench_peer_lag_seconds", Label: "peer", LabelValue: fmt.Sprint(uint32(id)),
+			Value: lags[id].Seconds,
+			Help:  "Time since the oldest slot that a peer lacks was chosen, in the groups that this node leads."})
+	}
 }

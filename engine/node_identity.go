@@ -112,6 +112,7 @@ func (n *Node) startRecovery(why string) {
 	for _, g := range n.groups {
 		g.loop.VotesLost(why)
 	}
+	n.links.Discard()
 	if net, ok := n.net.(handshaker); ok {
 		net.Discard()
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
@@ -120,16 +119,6 @@ func (n *Node) measureRoundTrip() {
 		}
 	}
 	n.busy.SetRoundTrip(longest)
-}
-
-// roundTrip returns the round-trip time to a peer, if the transport measures it.
-func (n *Node) roundTrip(to wire.NodeID) (time.Duration, bool) {
-	if t, ok := n.net.(interface {
-		RoundTrip(wire.NodeID) (time.Duration, bool)
-	}); ok {
-		return t.RoundTrip(to)
-	}
-	return 0, false
 }
 
 // Once every vacateTicks ticks, the monitor asks up to vacateMax groups to take a snapshot, so that the oldest log

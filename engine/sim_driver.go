@@ -97,6 +97,7 @@ func NewDriver(c Config, dc DriverConfig) (*Driver, error) {
 	}
 	n := d.n
 	n.net = c.Transport
+	n.links = n.newLinks()
 	for range c.Groups {
 		d.groups = append(d.groups, &GroupDriver{d: d})
 	}
@@ -356,6 +357,7 @@ func (d *Driver) Close() error {
 	}
 	d.disk.Close()
 	errs = append(errs, n.closeStores(n.Err() == nil), n.net.Close(), n.wal.Close())
+	n.links.Close()
 	return errors.Join(errs...)
 }
 

@@ -87,9 +87,9 @@ func (d *GroupDriver) bound() {
 		pc.PromiseTotalMax) + 2*frame
 	log := pc.LogBytesBound(frame)
 	set := func(i int, name string, most int64) { d.usage[i] = Usage{Name: name, Max: most} }
-	// Besides peer frames and client requests, the mailbox holds at most one each of eventNudge, eventTrim and
-	// eventGathered.
-	set(usedMailboxItems, "mailbox, items", int64(l.PeerItems)+clients+3)
+	// Besides peer frames and client requests, the mailbox holds at most one each of eventNudge, eventTrim,
+	// eventCovered and eventGathered.
+	set(usedMailboxItems, "mailbox, items", int64(l.PeerItems)+clients+4)
 	set(usedMailboxBytes, "mailbox, bytes", max(int64(l.PeerBytes), promise))
 	set(usedClients, "clients waiting, bytes", l.ClientBytes)
 	// The batcher always accepts at least one frame, whose buffer may be 1.5 times as large as the frame.

@@ -202,6 +202,9 @@ func testOlderCopyIsNoticed(t *testing.T, store func(*Config)) {
 				c.propose(fmt.Sprint("later ", i))
 			}
 			c.Net.Heal()
+			// Without an identity handshake, only the leader's heartbeat exposes a wiped node. A follower that is still
+			// looking for a leader could win its vote first.
+			c.equal(1)
 			c.Stop(victim)
 			if err := os.RemoveAll(dir); err != nil {
 				t.Fatal(err)

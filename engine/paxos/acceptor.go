@@ -91,10 +91,15 @@ func (a *acceptor) report(kind wire.Kind, to int, b wire.Ballot, from wire.Slot)
 	if a.reported.has(to) {
 		return // send at most one of these large replies to a node per Output; a second would be identical
 	}
+	if from = max(from, 1); a.reporting(to, b, from) {
+		return
+	}
 	a.reported = a.reported.with(to)
-	from = max(from, 1)
 	gate := a.disk.lsn
 	parts := a.cutPromise(from)
+	if last := &parts[len(parts)-1]; len(last.votes) > 0 && a.peers[to].link.Window != 0 {
+		a.peers[to].report = report{b, from, min(last.last, a.log.last()), gate, a.now}
+	}
 	for i := range parts {
 		p := &parts[i]
 		a.send(a.nodes[to], &wire.Message{
@@ -102,6 +107,29 @@ func (a *acceptor) report(kind wire.Kind, to int, b wire.Ballot, from wire.Slot)
 			Part: uint16(i), Parts: uint16(len(parts)), First: p.first, Last: p.last, Votes: p.votes,
 			Incarnations: a.incarnations.stamp,
 		}, gate)
+	}
+}
+
+// report describes a reply that acceptor.report has sent.
+type report struct {
+	ballot      wire.Ballot
+	first, last wire.Slot
+	gate        wire.LSN
+	sent        uint64 // tick at which it entered the link
+}
+
+// reporting reports whether the link to a peer may still hold our votes from slot s on, as reported at ballot b.
+func (a *acceptor) reporting(to int, b wire.Ballot, s wire.Slot) bool {
+	r, k := &a.peers[to].report, &a.peers[to].link
+	return r.ballot == b && r.first <= s && s <= r.last && k.holds(&k.arrived, r.sent)
+}
+
+// reportsTick notes which replies are still waiting for the disk.
+func (a *acceptor) reportsTick() {
+	for i := range a.peers {
+		if r := &a.peers[i].report; r.gate > a.disk.durable {
+			r.sent = a.now
+		}
 	}
 }
 

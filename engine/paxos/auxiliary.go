@@ -132,7 +132,7 @@ func (l *leader) mainsUp() nodeSet {
 	up := nodeSet(0).with(l.self)
 	for i := range l.peers {
 		f := &l.followers[i]
-		if i != l.self && !l.aux.nodes.has(i) && l.now-f.seen < uint64(l.c.SuspectTicks) && !f.logFull &&
+		if i != l.self && !l.aux.nodes.has(i) && !l.silent(i, f.seen, uint64(l.c.SuspectTicks)) && !f.logFull &&
 			l.peers[i].chosen+closeSlots >= l.learner.chosen {
 			up = up.with(i)
 		}
@@ -152,7 +152,7 @@ func (l *leader) auxTick() {
 		a.chosen, a.moved = l.learner.chosen, l.now
 	}
 	timeout := uint64(l.c.SuspectTicks)
-	switch healthy := l.members.canChoose(l.mainsUp()) && l.now-a.moved < timeout; {
+	switch healthy := l.members.canChoose(l.mainsUp()) && !l.expired(a.moved, timeout); {
 	case !healthy:
 		a.healthySince = 0
 		if !a.engaged {
@@ -184,7 +184,7 @@ func (l *leader) engage() {
 	l.tellHeld()
 	for s := l.learner.chosen + 1; s < l.next; s++ {
 		if e := l.log.get(s); !e.chosen {
-			l.sendFrameTo(e.frame, 0, l.asked(s)&l.aux.nodes)
+			l.sendValue(e, e.frame, l.asked(s)&l.aux.nodes)
 		}
 	}
 }

@@ -243,8 +243,8 @@ func (r *basic) startAccept(u *run) {
 	r.acceptor.cast(e, u.slot, u.ballot, wire.ScopeSlot, r.learner.chosen, f)
 	u.phase, u.at = accepting, r.now
 	u.tight = u.slot > r.learner.chosen+1 && r.log.ahead() > r.c.AheadBytesMax
-	e.sent = r.now
-	r.sendFrameTo(f, 0, r.members.configOf(u.slot).nodes)
+	e.resends = 0
+	r.sendValue(e, f, r.members.configOf(u.slot).nodes)
 	r.acceptor.acknowledge(r.self, u.ballot, u.slot, 0)
 }
 
@@ -399,7 +399,7 @@ func (r *basic) giveUp(u *run, b wire.Ballot) {
 
 // roundTicks returns how many ticks u's round has taken, capped so that retransmissions do not inflate it.
 func (r *basic) roundTicks(u *run) uint64 {
-	return min(r.now-u.start, 2*uint64(r.c.RetransmitTicks)+r.slowTicks())
+	return min(r.now-u.start, 2*(uint64(r.c.RetransmitTicks)+r.farthest(r.members.voters))+r.slowTicks())
 }
 
 // backoffDoublings is how many times the back-off may double, starting from the duration of one Paxos round. A proposer

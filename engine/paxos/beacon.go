@@ -19,16 +19,19 @@ func (r *basic) tick() {
 			r.startRound(u) // end the back-off early, because no other node can finish the slot
 		case u.phase == preparing && r.disk.durable < u.lsn:
 			u.at = r.now // the first Prepare is still waiting for the disk, so do not repeat it yet
-		case u.phase == preparing && r.now-u.at >= uint64(r.c.RetransmitTicks):
+		case u.phase == preparing && r.expired(u.at, uint64(r.c.RetransmitTicks)):
 			r.askSlot(u)
-		case u.phase == accepting && (r.now-u.at >= uint64(r.c.RetransmitTicks) ||
-			u.tight && u.slot == r.learner.chosen+1):
+		case u.phase == accepting:
+			e := r.log.get(u.slot)
+			to := r.members.configOf(u.slot).nodes &^ e.votes.nodes
+			if next := u.tight && u.slot == r.learner.chosen+1; !next && !r.resendDue(e, u.at, to) {
+				continue
+			}
 			// u.tight means that the peers probably refused the value because their logs were full. That limit does not
 			// apply to the first undecided slot, so resend as soon as u.slot is that slot. If we waited, the peers
 			// would fill the slot with a no-op, and the value could lose every later slot in the same way.
 			u.at, u.tight = r.now, u.tight && u.slot > r.learner.chosen+1
-			e := r.log.get(u.slot)
-			r.resendFrame(e.frame, r.members.configOf(u.slot).nodes&^e.votes.nodes)
+			r.resendFrame(e, e.frame, to)
 		}
 	}
 	r.finishHoles()
@@ -41,7 +44,7 @@ func (r *basic) tick() {
 func (r *basic) hearsQuorum() bool {
 	n := 1
 	for i := range r.peers {
-		if i != r.self && r.now-r.peers[i].heard < uint64(r.c.ElectionTicks) {
+		if i != r.self && !r.silent(i, r.peers[i].heard, uint64(r.c.ElectionTicks)) {
 			n++
 		}
 	}
@@ -62,7 +65,7 @@ func (r *basic) onlyProposer() bool {
 
 // peerEligible reports whether peer i has recently announced that it hears from a quorum.
 func (r *basic) peerEligible(i int) bool {
-	return r.peers[i].eligible && r.now-r.peers[i].heard < uint64(r.c.ElectionTicks)
+	return r.peers[i].eligible && !r.silent(i, r.peers[i].heard, uint64(r.c.ElectionTicks))
 }
 
 // qualify updates whether this replica accepts proposals. It accepts them only while it hears from a quorum. With
@@ -168,7 +171,7 @@ func (r *basic) finishHoles() {
 		ticks := uint64(r.c.HoleTicks) + r.slowTicks()
 		r.timeout = ticks + r.rng.below(ticks)
 		return
-	case r.now-r.since < r.timeout:
+	case !r.expired(r.since, r.timeout):
 		return
 	}
 	if _, upTo := r.peerAhead(); upTo > r.learner.chosen && r.now-r.since < 4*r.timeout {
@@ -177,7 +180,7 @@ func (r *basic) finishHoles() {
 	for s := r.open; s <= min(last, r.learner.chosen+wire.Slot(r.c.Window)); s++ {
 		e := r.log.ensure(s)
 		began := max(e.sent, r.since)
-		if u, _ := r.find(s); u != nil || e.chosen || r.now-began < r.timeout {
+		if u, _ := r.find(s); u != nil || e.chosen || !r.expired(began, r.timeout) {
 			continue
 		}
 		if e.frame == nil && r.learner.full(s) {

@@ -38,14 +38,15 @@ const voterRound = 2
 func (l *leader) caughtUp(next *configuration) bool {
 	g := &l.change.round
 	prefix, up := l.prefixOf(next)
-	if l.now-g.began > g.ticks {
+	if l.now-g.began > g.ticks+2*l.farthest(^nodeSet(0)) { // a joining node learns of a slot, fetches it and reports it
 		l.nextRound(next, prefix)
 	}
 	if !up || prefix < g.goal {
 		return false
 	}
 	lag, learned, elapsed := l.learner.chosen-prefix, prefix-g.from, wire.Slot(l.now-g.began)
-	ok := l.addsReadReplica(next) || lag*elapsed <= learned*wire.Slot(voterRound*l.c.ElectionTicks)
+	ok := l.addsReadReplica(next) || lag*elapsed <= learned*wire.Slot(voterRound*uint64(l.c.ElectionTicks)+
+		2*l.farthest(^nodeSet(0)))
 	g.succeeded = g.succeeded || ok
 	return ok
 }
@@ -94,7 +95,7 @@ func (l *leader) prefixOf(next *configuration) (prefix wire.Slot, up bool) {
 func (l *leader) haveLearned(next *configuration, s wire.Slot) bool {
 	up := nodeSet(0).with(l.self)
 	for i := range l.peers {
-		if l.peers[i].chosen >= s && l.now-l.followers[i].seen <= uint64(l.c.ElectionTicks) {
+		if l.peers[i].chosen >= s && !l.silent(i, l.followers[i].seen, uint64(l.c.ElectionTicks)+1) {
 			up = up.with(i)
 		}
 	}

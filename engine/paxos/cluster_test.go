@@ -36,6 +36,8 @@ type gated struct {
 }
 
 type testNode struct {
+	links map[wire.NodeID]testLink
+
 	id   wire.NodeID
 	r    *Replica // nil while the node is down
 	disk [][]byte // encoded records; disk[:synced] always survives a crash
@@ -501,8 +503,29 @@ func (c *simCluster) tick(nd *testNode) {
 		nd.clock++ // without a clock rate, each tick is one unit of time
 	}
 	nd.r.Clock(nd.now(c))
+	nd.noteLinks()
 	nd.r.Tick()
 	c.collect(nd)
+}
+
+// testLink is the state of a link from the given tick on.
+type testLink struct {
+	Link
+	since uint64
+}
+
+// noteLinks tells the replica the state of the links that a trace has described.
+func (nd *testNode) noteLinks() {
+	if nd.links == nil {
+		return
+	}
+	nd.r.Links(func(peer wire.NodeID) Link {
+		k := nd.links[peer]
+		if k.Backlog > 0 {
+			k.Held = int(nd.r.now - k.since)
+		}
+		return k.Link
+	})
 }
 
 // propose proposes, on node nd, a batch whose only command is payload.

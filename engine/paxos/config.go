@@ -197,7 +197,8 @@ type Config struct {
 	// SilenceTicks, if not zero, makes the election timeout adapt to measured delays (timeout.go). The timeout then
 	// stays between SilenceTicks and ElectionTicks.
 	SilenceTicks int
-	// RetransmitTicks is the time after which an unanswered Accept, Prepare or Fetch is resent. The default is 20.
+	// RetransmitTicks is the time after which an unanswered Accept, Prepare or Fetch is resent. For an Accept it
+	// doubles twice. A value is never resent while its link holds it (see Replica.Links). The default is 20.
 	RetransmitTicks int
 	// HoleTicks is how long an open slot may be inactive before another node finishes it. ModeBasic picks a random time
 	// in [HoleTicks, 2*HoleTicks). The default is 10.

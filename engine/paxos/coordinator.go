@@ -275,7 +275,8 @@ func (r *fast) proposeIn(s wire.Slot, f *wire.Buffer) {
 	wire.SealAcceptIn(f, r.c.Cluster, r.c.Group, r.c.Self, b, s, r.learner.chosen, wire.ScopeSlot)
 	r.acceptor.cast(e, s, b, wire.ScopeSlot, r.learner.chosen, f)
 	r.acceptor.raiseSlot(e, b)
-	r.sendFrameTo(f, 0, r.members.configOf(s).nodes)
+	e.resends = 0
+	r.sendValue(e, f, r.members.configOf(s).nodes)
 	r.acceptor.acknowledge(r.self, b, s, 0)
 }
 
@@ -287,13 +288,13 @@ func (r *fast) recoverOpen() {
 		switch u := r.recoveryOf(s); {
 		case e.chosen:
 		case u != nil:
-			if r.now-u.at >= uint64(r.c.RetransmitTicks) {
+			if r.expired(u.at, uint64(r.c.RetransmitTicks)) {
 				r.askRecovery(u)
 			}
 		case e.frame != nil && e.ballot == classicOf(r.election.ballot):
-			if r.now-e.sent >= uint64(r.c.RetransmitTicks) {
+			if to := r.members.configOf(s).nodes &^ e.votes.nodes; r.resendDue(e, e.sent, to) {
 				e.sent = r.now
-				r.resendFrame(e.frame, r.members.configOf(s).nodes&^e.votes.nodes)
+				r.resendFrame(e, e.frame, to)
 			}
 		default:
 			if e.sent < r.proposer.leading.began || e.sent == 0 || e.frame == nil && r.learner.full(s) {
@@ -301,7 +302,7 @@ func (r *fast) recoverOpen() {
 				// first time, or our log has no space for the slot's value until all earlier slots are chosen.
 				e.sent = r.now
 			}
-			if r.now-e.sent >= uint64(r.c.HoleTicks) {
+			if r.expired(e.sent, uint64(r.c.HoleTicks)) {
 				r.recoverLate(s, e)
 			}
 		}

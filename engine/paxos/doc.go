@@ -71,6 +71,7 @@
 //	recovery     vote_recovery.go: lost votes; startup.go: rolled-back directories; incarnation.go
 //	audit        checksum.go: log checksums; divergence.go: resolving a mismatch
 //	reads        read.go: linearizable reads; read_index.go: reads on followers
+//	flow         link.go: resending and timeouts on slow or long links; lag.go: followers that lag
 //	eviction     evict.go: keeping older values only on disk
 //	grantor      lease.go: both sides of the leader's lease
 //	auxiliaries  auxiliary.go: acceptors without a state machine

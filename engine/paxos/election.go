@@ -19,23 +19,47 @@ type election struct {
 	deadline        uint64      // tick at which the election timeout expires
 	beat            uint64      // tick at which we last sent a heartbeat or a pre-vote request
 	leaderUncertain bool        // the leader may have stepped down, so keep ticking until it is heard from again
+	fruitless       bool        // an election has begun since a slot was last chosen or the timeout last expired
+	failures        int         // how often the timeout has doubled since a slot was last chosen
 	adaptiveTimeout adaptiveTimeout
 	balancing       balancing
 }
 
 // due reports whether the election timeout has expired.
-func (e *election) due() bool { return e.now >= e.deadline }
+func (e *election) due() bool { return e.now >= e.deadline && !e.leaderExcused() }
+
+// leaderExcused reports whether the leader's messages may be waiting behind its data.
+func (e *election) leaderExcused() bool {
+	return e.leader != 0 && e.excused(e.index(e.leader), e.heard)
+}
+
+// failuresMax is how often the election timeout can double.
+const failuresMax = 4
+
+// ticks returns the longest election timeout, before randomization. It doubles with every election that gets nothing
+// chosen, whatever the cause, so that it is eventually long enough.
+func (e *election) ticks() uint64 { return uint64(e.c.ElectionTicks) << e.failures }
+
+// timedOut is called when the election timeout has expired.
+func (e *election) timedOut() {
+	if e.fruitless {
+		e.fruitless, e.failures = false, min(e.failures+1, failuresMax)
+	}
+}
+
+// progressed is called when the chosen prefix has grown.
+func (e *election) progressed() { e.fruitless, e.failures = false, 0 }
 
 // beatDue reports whether it is time to send the next heartbeat or pre-vote request.
 func (e *election) beatDue() bool { return e.now-e.beat >= uint64(e.c.HeartbeatTicks) }
 
 // restart resets the election timer. The timeout is randomized so that two followers of a dead leader do not keep
 // starting competing elections. A candidate is silent until its promise is durable, so while there is no leader the
-// timeout allows for slow writes.
+// timeout allows for slow writes, and for the round trips of an election.
 func (e *election) restart() {
-	ticks := uint64(e.c.ElectionTicks)
+	ticks := e.ticks()
 	if e.leader == 0 {
-		ticks += 2 * e.slowWrite(e.disk.took)
+		ticks += 2 * (e.slowWrite(e.disk.took) + e.farthest(e.members.voters))
 	}
 	e.waitFor(ticks, ticks)
 }
@@ -78,7 +102,7 @@ func (e *election) giveUpLeader() {
 func (e *election) grantsPreVote(n wire.NodeID) bool {
 	silent := e.now - e.heard
 	quiet := e.leader == 0 || silent+2*uint64(e.c.HeartbeatTicks) >= uint64(e.c.ElectionTicks) || silent >= e.timeout()
-	return quiet && e.role != Leader && !e.leasedFrom(n) && !e.defersToPreferred(n)
+	return quiet && !e.leaderExcused() && e.role != Leader && !e.leasedFrom(n) && !e.defersToPreferred(n)
 }
 
 // leasedFrom reports whether a lease that we granted forbids a promise to node n.

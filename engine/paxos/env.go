@@ -43,6 +43,9 @@ type peer struct {
 
 	writeTicks uint64 // how long the peer's disk takes for a write, or 0 if it is not slow (disk.go)
 
+	link   link
+	report report // our last promise or recovery reply to the peer
+
 	promised wire.Ballot // ModeMulti: highest ballot that the peer has promised to us
 	diverged bool        // the peer has learned different values than a majority
 	answered bool        // the peer has replied to our startup check (startup.go)
@@ -130,12 +133,6 @@ func (x *env) sendFrameTo(f *wire.Buffer, gate wire.LSN, to nodeSet) {
 			x.sendFrame(n, f.Retain(), gate)
 		}
 	}
-}
-
-// resendFrame resends an Accept frame to the peers in the set.
-func (x *env) resendFrame(f *wire.Buffer, to nodeSet) {
-	x.count.resent += uint64(to.without(x.self).size())
-	x.sendFrameTo(f, 0, to)
 }
 
 // rng is the source of jitter. It is a seeded splitmix64 (Steele, Lea, Flood 2014), so runs are reproducible.

@@ -23,14 +23,25 @@ type eviction struct {
 	last  wire.Slot
 	next  wire.Slot // slot at which Evict resumes
 	bytes int64
+
+	reloaded      []reloaded // evicted slots that are in memory again, oldest first
+	reloadedBytes int64
+}
+
+type reloaded struct {
+	slot wire.Slot
+	size int32
 }
 
 // Evict releases the values of applied slots from memory. keep is the number of bytes of the most recent values to
 // retain. The caller must be able to read back the records that it received from Output (see Lacks). Only ModeMulti
 // evicts.
-func (r *Replica) Evict(keep int64) {
+func (r *Replica) Evict(keep int64) { r.EvictBut(keep, 0) }
+
+// EvictBut is like Evict, but also retains keepReloaded bytes of the values that were reloaded last.
+func (r *Replica) EvictBut(keep, keepReloaded int64) {
 	l, ev := &r.log, &r.log.eviction
-	if l.bytes-ev.bytes < keep {
+	if l.bytes-ev.bytes < keep && ev.reloadedBytes <= keepReloaded {
 		return
 	}
 	end := l.get(r.learner.applied)
@@ -39,6 +50,12 @@ func (r *Replica) Evict(keep int64) {
 	if end == nil || r.c.Mode != ModeMulti || r.onlyVotes() ||
 		r.election.role == Preparing && !plant.Is(plant.CandidateEvicts) {
 		return
+	}
+	for ; ev.reloadedBytes > keepReloaded; ev.reloaded = ev.reloaded[1:] {
+		ev.reloadedBytes -= int64(ev.reloaded[0].size)
+		if e := l.get(ev.reloaded[0].slot); e != nil && e.frame != evicted {
+			l.evict(e)
+		}
 	}
 	for ev.next = max(ev.next, ev.first, l.base); ev.next <= r.learner.applied; ev.next++ {
 		e := l.get(ev.next)
@@ -80,20 +97,25 @@ func (r *Replica) Lacks(m *wire.Message) wire.Slot {
 	case m.Kind == wire.KindAccept:
 		return r.Evicted(m.Slot, m.Slot)
 	case m.Kind == wire.KindFetch:
-		return r.lacksForFetch(m.Slot, m.Until)
+		return r.lacksForFetch(m, m.Until)
 	case m.Kind == wire.KindHealRequest && !r.recovery.near(m):
-		return r.lacksForFetch(m.Slot, r.learner.chosen)
+		return r.lacksForFetch(m, r.learner.chosen)
 	case m.Kind == wire.KindHealRequest, m.Kind == wire.KindPrepare && !plant.Is(plant.EvictedIsNoVote):
 		return r.lacksToReport(m.Slot)
 	}
 	return 0
 }
 
-func (r *Replica) lacksForFetch(first, until wire.Slot) wire.Slot {
-	if first <= r.learner.trimmed { // the reply will be a snapshot
-		return 0
+func (r *Replica) lacksForFetch(m *wire.Message, until wire.Slot) (lacks wire.Slot) {
+	if from := r.index(m.From); from >= 0 && m.Slot > r.learner.trimmed { // otherwise the reply will be a snapshot
+		r.learner.eachInReply(m, until, from, func(s wire.Slot, e *entry) bool {
+			if e.frame == evicted {
+				lacks = s
+			}
+			return lacks == 0
+		})
 	}
-	return r.Evicted(first, r.learner.lastInReply(first, until))
+	return lacks
 }
 
 // lacksToReport returns the first evicted slot >= first whose value a promise may need, or 0 if there is none.
@@ -147,5 +169,5 @@ func (r *Replica) Reload(rec *wire.Record) {
 		return
 	}
 	r.log.put(e, rec.Frame.Retain(), e.ballot)
-	ev.next = min(ev.next, rec.Slot)
+	ev.reloaded, ev.reloadedBytes = append(ev.reloaded, reloaded{rec.Slot, e.size}), ev.reloadedBytes+int64(e.size)
 }

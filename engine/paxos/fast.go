@@ -195,7 +195,7 @@ func (r *fast) offer(s wire.Slot, accept *wire.Buffer) {
 	e := r.log.ensure(s)
 	r.voteFast(e, s, b, accept, r.learner.chosen)
 	r.offers[i].tight = s > r.learner.chosen+1 && r.log.ahead() > r.c.AheadBytesMax
-	r.sendFrameTo(accept, 0, r.members.configOf(s).nodes)
+	r.sendValue(e, accept, r.members.configOf(s).nodes)
 	r.acceptor.acknowledge(r.self, b, s, e.tag())
 }
 
@@ -271,15 +271,15 @@ func (r *fast) resendOffers() {
 	for i := range r.offers {
 		o := &r.offers[i]
 		e := r.log.get(o.slot)
-		if next := o.tight && o.slot == r.learner.chosen+1; !next && r.now-o.at < uint64(r.c.RetransmitTicks) ||
-			e.ballot > o.ballot {
+		to := r.members.configOf(o.slot).nodes &^ e.votersAt(o.ballot)
+		if next := o.tight && o.slot == r.learner.chosen+1; e.ballot > o.ballot || !next && !r.resendDue(e, o.at, to) {
 			continue
 		}
 		// o.tight means that the peers probably refused the value because their logs were full. That limit does not
 		// apply to the first undecided slot, so resend as soon as o.slot is that slot. If we waited, the coordinator
 		// would decide the slot without the value, and the value could lose every later slot in the same way.
 		o.at, o.tight = r.now, o.tight && o.slot > r.learner.chosen+1
-		r.resendFrame(o.frame, r.members.configOf(o.slot).nodes&^e.votersAt(o.ballot))
+		r.resendFrame(e, o.frame, to)
 	}
 	if len(r.reads.queue) > 0 && r.now-r.asked >= uint64(r.c.HeartbeatTicks) {
 		r.askVoted()

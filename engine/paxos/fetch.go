@@ -4,13 +4,21 @@ import "github.com/paxbench/paxbench/wire"
 
 // This file lets the learner catch up. It sends a Fetch for the chosen slots that it missed and receives one Learn per
 // slot.
+//
+// With flow control (link.go), the learner asks for all that it lacks, and asks again whenever something has arrived. The
+// peer leaves out what is still on its way, and sends what its link has room for. A peer without flow control would
+// answer each request in full, so the learner asks it for one reply at a time.
 
-// A follower fetches between fetchSlotsMin and fetchSlots slots at a time, aiming for a reply of fetchBytes. That is
-// enough to keep a link busy for a round trip, but not enough to delay Accepts.
+// One reply holds up to fetchSlots slots and about fetchBytes. With flow control, the requests reach up to
+// fetchAheadSlots and about fetchAheadBytes beyond the chosen prefix, in at most fetchRuns runs of missing slots.
 const (
 	fetchSlots    = 128
 	fetchSlotsMin = 4
 	fetchBytes    = 4 << 20
+
+	fetchAheadSlots = 4096
+	fetchAheadBytes = 32 << 20
+	fetchRuns       = 4
 )
 
 // fetchState tracks a follower's progress in fetching the slots that it missed.
@@ -20,6 +28,10 @@ type fetchState struct {
 	until wire.Slot // last slot requested, or 0 if no Fetch is outstanding
 	sent  uint64    // tick of the last Fetch
 	size  int       // size of the last Learn frame, used to estimate how many slots to fetch next
+
+	paced   bool // the last Fetch went to a peer with flow control
+	due     bool // that peer is to be asked again with the next Output
+	crowded bool // see Replica.Crowded
 
 	missed wire.Slot // highest slot whose Accept from the leader was dropped for lack of space
 	again  bool      // frames were dropped since the last Fetch, so retry without the full timeout
@@ -62,9 +74,19 @@ func (l *learner) fetchTick() {
 	}
 	timeout := uint64(2)
 	if f.until != 0 && !f.again {
-		timeout = uint64(l.c.RetransmitTicks)
+		if timeout = uint64(l.c.RetransmitTicks); f.paced { // asking again costs little, but back off
+			timeout = min(max((l.now-f.since)/4, 2), timeout)
+		}
 	}
 	if l.now-f.since >= timeout && (f.until == 0 || l.now-f.sent >= timeout) {
+		l.sendFetch()
+	}
+}
+
+// fetchMore keeps a peer with flow control sending. It is called once per Output.
+func (l *learner) fetchMore() {
+	if l.fetch.due {
+		l.fetch.due, l.fetch.until = false, 0
 		l.sendFetch()
 	}
 }
@@ -75,13 +97,39 @@ func (l *learner) sendFetch() {
 	if from == 0 || upTo <= l.chosen {
 		return
 	}
-	n := fetchSlots
-	if l.fetch.size > 0 {
-		n = min(max(fetchBytes/l.fetch.size, fetchSlotsMin), fetchSlots)
+	f, i := &l.fetch, l.index(from)
+	f.sent, f.again, f.paced = l.now, false, i >= 0 && l.peers[i].link.Window != 0
+	n, bytes := fetchSlots, fetchBytes
+	if f.paced {
+		n, bytes = fetchAheadSlots, fetchAheadBytes
 	}
-	l.fetch.until = min(upTo, l.chosen+wire.Slot(n))
-	l.fetch.sent, l.fetch.again = l.now, false
-	l.ask(from, l.fetch.until)
+	if f.crowded {
+		n = 1
+	} else if f.size > 0 {
+		n = min(max(bytes/f.size, fetchSlotsMin), n)
+	}
+	if f.until = min(upTo, l.chosen+wire.Slot(n)); !f.paced {
+		l.ask(from, f.until)
+		return
+	}
+	for next, runs := l.chosen+1, 0; next <= f.until && runs < fetchRuns; next++ {
+		first := next
+		for ; next <= f.until && !l.hasValue(next); next++ {
+			if next > l.log.last() {
+				next = f.until
+			}
+		}
+		if next > first {
+			l.send(from, &wire.Message{Kind: wire.KindFetch, Slot: first, Until: next - 1}, 0)
+			runs++
+		}
+	}
+}
+
+// hasValue reports whether slot s will join the chosen prefix without another Learn.
+func (l *learner) hasValue(s wire.Slot) bool {
+	e := l.log.get(s)
+	return e != nil && e.frame != nil && (e.chosen || e.ballot == l.told.ballot)
 }
 
 // ask sends node n a Fetch for the slots in the range (l.chosen, until].
@@ -109,22 +157,34 @@ func (l *learner) onFetch(m *wire.Message, from int) (sent int, ok bool) {
 		}
 		return 0, false
 	}
-	for s, last := m.Slot, l.lastInReply(m.Slot, m.Until); s <= last; s++ {
-		e := l.log.get(s)
+	if l.peers[from].link.Window != 0 {
+		l.servesUntil = l.now + uint64(l.c.RetransmitTicks)
+	}
+	l.eachInReply(m, m.Until, from, func(s wire.Slot, e *entry) bool {
 		sent += e.frame.Len()
 		l.sendChosen(m.From, s, e)
-	}
+		l.noteSent(e, nodeSet(0).with(from))
+		return true
+	})
 	return sent, true
 }
 
-// lastInReply returns the last slot to include in the reply to a Fetch for the range [first, until]. The range must not
-// start in a trimmed slot.
-func (l *learner) lastInReply(first, until wire.Slot) wire.Slot {
-	s := first
-	for bytes := 0; s <= min(until, l.chosen, first+fetchSlots) && bytes < 2*fetchBytes; s++ {
-		bytes += int(l.log.get(s).size)
+// eachInReply calls fn, until it returns false, for the slots from m.Slot to until that the reply to m includes. m.Slot
+// must not be trimmed. The next two slots that the sender needs are included even if its link is full, so that the
+// link never idles and new slots cannot starve the old ones.
+func (l *learner) eachInReply(m *wire.Message, until wire.Slot, from int, fn func(wire.Slot, *entry) bool) {
+	room, slots := 2*fetchBytes, 0
+	if k := &l.peers[from].link; k.Window != 0 {
+		room = min(room, k.room())
 	}
-	return s - 1
+	for s := m.Slot; s <= min(until, l.chosen, m.Slot+fetchAheadSlots) && slots <= fetchSlots &&
+		(room > 0 || s <= m.Chosen+2); s++ {
+		if e := l.log.get(s); !l.onItsWay(e, from) {
+			if room, slots = room-int(e.size), slots+1; !fn(s, e) {
+				return
+			}
+		}
+	}
 }
 
 // sendChosen sends a peer the chosen value of slot s.

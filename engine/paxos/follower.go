@@ -30,14 +30,18 @@ func (r *Replica) leadershipStep(m *wire.Message, from int) {
 
 // onPreVote replies whether this replica would promise the sender's ballot. It would if it has not heard from a leader
 // recently and the sender is not too far behind. The sender is too far behind if its Prepare would ask for slots that
-// we have trimmed, or for more than two full windows of chosen slots.
+// we have trimmed, or for many chosen slots. Clients would have to wait until those had crossed the link.
 func (r *Replica) onPreVote(m *wire.Message) {
-	r.proposer.noteSeeksLeader(r.index(m.From))
+	from := r.index(m.From)
+	r.proposer.noteSeeksLeader(from)
 	if m.Ballot <= r.acceptor.promised {
 		r.acceptor.reject(m, m.Ballot, r.acceptor.promised)
 		return
 	}
 	near := r.acceptor.canReport(m.Chosen+1) && m.Chosen+2*wire.WindowMax >= r.learner.chosen
+	if r.peers[from].link.Window != 0 && m.Chosen < r.learner.chosen { // each refusal brings a Fetch; see fetch.go
+		near = near && r.log.bytesAbove(m.Chosen+1) <= wire.PromiseBytesMax
+	}
 	r.send(m.From, &wire.Message{Kind: wire.KindProbeAck, Ballot: m.Ballot, Granted: near &&
 		r.election.grantsPreVote(m.From)}, 0)
 }
@@ -54,9 +58,10 @@ func (r *Replica) onPrepare(m *wire.Message, from int) {
 			return // do not reply; the candidate will retry
 		}
 		r.raise(m.Ballot, "another node prepares")
-		r.election.leader = 0
-	} else if r.election.leader == 0 && r.disk.waited(r.now) >= uint64(r.c.RetransmitTicks) {
-		// The candidate asks again because our promise is waiting for a slow disk. Tell it to keep waiting.
+		r.election.leader, r.election.fruitless = 0, true
+	} else if r.election.leader == 0 && (r.disk.waited(r.now) >= uint64(r.c.RetransmitTicks) ||
+		r.acceptor.reporting(from, m.Ballot, m.Slot)) {
+		// The candidate asks again because our promise is waiting for a slow disk or link. Tell it to keep waiting.
 		r.send(m.From, &wire.Message{Kind: wire.KindHeartbeatAck, Ballot: m.Ballot, Chain: r.diskReport()}, 0)
 	}
 	r.election.restart()

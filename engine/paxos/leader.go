@@ -24,6 +24,7 @@ type leader struct {
 	readQuorum   nodeSet   // first quorum to confirm a read since the last tick, or empty
 	partialRound bool      // the last heartbeat round went only to readQuorum
 	logFullSince uint64    // tick since which our log has been full, or 0 if it is not full
+	leftOut      nodeSet   // the nodes that were not sent the last Accept, because they lag
 	followers    [wire.NodesMax]follower
 
 	pace       int    // see Replica.Pace; 0 counts as 1
@@ -48,6 +49,7 @@ type follower struct {
 	diskHung       bool      // the node reports that its disk has completed no write for a long time
 	leased         int64     // time until which the leader may rely on the node's lease grant
 	learned        wire.Slot // the node's last reported durable chosen prefix; see also leader.holds
+	lacksSince     uint64    // tick at which the first slot that the node lacks was chosen; see AppendLags
 	needsHeartbeat bool      // the node may not know the leader, so it needs a heartbeat
 }
 
@@ -149,8 +151,8 @@ func (l *leader) proposeNext(f *wire.Buffer) wire.Slot {
 			e.ballot, e.chosen))
 	}
 	l.acceptor.cast(e, s, b, wire.ScopeRange, l.learner.chosen, f)
-	e.sent, l.proposed = l.now, l.now
-	l.sendFrameTo(f, 0, l.asked(s)|l.members.replicas)
+	l.proposed, e.sentTo, e.resends = l.now, 0, 0
+	l.sendValue(e, f, l.recipients(s))
 	l.acceptor.acknowledge(l.self, b, s, 0)
 	return s
 }
@@ -169,16 +171,18 @@ func (l *leader) readSlot() wire.Slot {
 	return s
 }
 
-// resend resends each open slot's Accept to the nodes that have not acknowledged it within RetransmitTicks. Chosen
-// slots are not resent, because followers fetch them.
+// resend resends each open slot's Accept to the nodes that have not acknowledged it in time. Chosen slots are not
+// resent, because followers fetch them.
 func (l *leader) resend() {
 	for s := l.learner.chosen + 1; s < l.next; s++ {
 		e := l.log.get(s)
 		if e.chosen || l.now-e.sent < uint64(l.c.RetransmitTicks) {
 			continue
 		}
-		e.sent = l.now
-		l.resendFrame(e.frame, l.asked(s)&^e.votes.nodes)
+		if to := l.asked(s) &^ e.votes.nodes; l.resendDue(e, e.sent, to&e.sentTo) {
+			e.sent = l.now
+			l.resendFrame(e, e.frame, to)
+		}
 	}
 }
 
@@ -193,20 +197,19 @@ func (l *leader) resendFetched(m *wire.Message, from, sent int) {
 		sent < 2*fetchBytes; s++ {
 		if e := l.log.get(s); e.frame != nil && e.ballot == b && !e.votes.nodes.has(from) {
 			sent += e.frame.Len()
-			l.count.resent++
-			l.sendFrame(m.From, e.frame.Retain(), 0)
+			l.resendFrame(e, e.frame, nodeSet(0).with(from))
 		}
 	}
 }
 
 // alive returns this replica and the nodes that have replied to it within the election timeout.
-func (l *leader) alive() nodeSet { return l.heardWithin(l.c.ElectionTicks) }
+func (l *leader) alive() nodeSet { return l.heardWithin(int(l.election.ticks())) }
 
 // heardWithin returns this replica and the nodes that have replied to it within the given number of ticks.
 func (l *leader) heardWithin(ticks int) nodeSet {
 	alive := nodeSet(0).with(l.self)
 	for i := range l.peers {
-		if i != l.self && l.now-l.followers[i].seen < uint64(ticks) {
+		if i != l.self && !l.silent(i, l.followers[i].seen, uint64(ticks)) {
 			alive = alive.with(i)
 		}
 	}

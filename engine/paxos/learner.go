@@ -34,8 +34,11 @@ type learner struct {
 	chosen  wire.Slot // chosen prefix: every slot up to here is learned
 	applied wire.Slot // the state machine has executed every slot up to here
 	trimmed wire.Slot // slots up to here are only in a snapshot
+	covered wire.Slot // slots up to here are in the log only for peers that are catching up
 	told    announcement
 	fetch   fetchState
+
+	servesUntil uint64 // tick until which a peer's Fetch needs time to pass, for onItsWay to change
 }
 
 // learnerMode is the part of the mode that the learner uses.
@@ -182,7 +185,11 @@ func (l *learner) advance() {
 		l.mode.learned(s, l.log.get(s), 0)
 		l.deliver(s)
 	}
-	if l.chosen >= l.fetch.until && l.fetch.until != 0 {
+	if to > from {
+		l.election.progressed()
+		l.fetch.due = l.fetch.paced && l.fetch.until != 0
+	}
+	if l.chosen >= l.fetch.until && l.fetch.until != 0 && !l.fetch.due {
 		l.fetch.until = 0
 		if to > from {
 			l.sendFetch()
@@ -213,7 +220,7 @@ func extendPrefix(l *slotLog, prefix wire.Slot, a announcement) wire.Slot {
 func (l *learner) deliver(s wire.Slot) {
 	e := l.log.get(s)
 	l.log.deliver(e)
-	l.chosen = s
+	l.chosen, e.chosenAt = s, l.now
 	l.audit.extendChecksum(s, e)
 	if l.onlyVotes() { // an auxiliary has no state machine
 		l.applied = s
@@ -276,8 +283,9 @@ func (l *learner) recordSkipped(s wire.Slot) {
 	}
 }
 
-// hasSpace reports whether the log may grow, which it may while its untrimmed chosen slots are within LogBytesMax.
-func (l *learner) hasSpace() bool { return l.log.prefixBytes <= l.c.LogBytesMax }
+// hasSpace reports whether the log may grow, which it may while the chosen slots that it holds for itself are
+// within LogBytesMax.
+func (l *learner) hasSpace() bool { return l.log.bytesAbove(l.covered) <= l.c.LogBytesMax }
 
 // full reports whether the log has no space for a value in slot s. A value that is refused for this reason is later
 // resent or fetched.
@@ -290,7 +298,7 @@ func (l *learner) full(s wire.Slot) bool {
 		return l.log.bytes > l.c.LogBytesMax
 	}
 	ahead := l.c.AheadBytesMax
-	if s <= l.fetch.until {
+	if s <= min(l.fetch.until, l.chosen+fetchSlots) {
 		ahead += 2 * fetchBytes // allow for one reply to our Fetch
 	}
 	return !l.hasSpace() || s > l.chosen+1 && l.log.ahead() > ahead

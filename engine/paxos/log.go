@@ -15,6 +15,10 @@ type entry struct {
 	promised wire.Ballot // the promise for this slot only; see promisedUnder
 	votes    tally       // nodes that have voted at the highest ballot seen
 	sent     uint64      // tick of the last transmission; in ModeBasic and ModeFast, of any activity in the slot
+	sentTo   nodeSet     // the peers to which the value has been sent
+	sentAt   uint64      // tick at which it was last sent to one of them, also in reply to a Fetch
+	chosenAt uint64      // tick at which the slot joined the chosen prefix
+	resends  uint8       // how often the timeout for resending the slot has doubled
 	chosen   bool
 	prefix   bool   // the slot is in the chosen prefix and has been delivered
 	told     bool   // another node announced that the slot was chosen at the ballot in the votes field
@@ -58,6 +62,14 @@ type slotLog struct {
 
 // ahead returns the total size of the frames above the chosen prefix.
 func (l *slotLog) ahead() int64 { return l.bytes - l.prefixBytes }
+
+// bytesAbove returns the size of the untrimmed chosen slots above s, which must not be above the chosen prefix.
+func (l *slotLog) bytesAbove(s wire.Slot) int64 {
+	if e := l.get(s); e != nil {
+		return l.delivered - e.delivered
+	}
+	return l.prefixBytes
+}
 
 // deliver adds e to the chosen prefix.
 func (l *slotLog) deliver(e *entry) {

@@ -55,6 +55,7 @@ const undecidedFor = 8
 func (p *proposer) campaign() {
 	switch {
 	case p.election.due():
+		p.election.timedOut()
 		p.startPreVote()
 	case p.election.role == Probing && p.election.beatDue():
 		p.sendPreVote()
@@ -171,7 +172,7 @@ func (p *proposer) startPrepare() {
 		return
 	}
 	p.members.dropProposed() // phase 1 finds out which changes are still undecided
-	p.election.role = Preparing
+	p.election.role, p.election.fruitless = Preparing, true
 	p.ballots.use(p.election.ballot)
 	p.prepLSN = p.acceptor.promise(p.election.ballot)
 	p.promises.restart()
@@ -326,7 +327,7 @@ func (p *proposer) newLeader(found int) *leader {
 		p.led = p.election.ballot
 	}
 	for i := range p.peers {
-		l.followers[i] = follower{seen: p.now, needsHeartbeat: true}
+		l.followers[i] = follower{seen: p.now, lacksSince: p.now, needsHeartbeat: true}
 	}
 	l.startStandby(p.promises.from + wire.Slot(found))
 	return l

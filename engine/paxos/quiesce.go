@@ -24,7 +24,7 @@ func (r *Replica) Restful(up []wire.NodeID) bool { return r.mode.canQuiesce(up) 
 
 func (r multi) canQuiesce(up []wire.NodeID) bool {
 	if r.c.Lease != 0 || r.aux.nodes != 0 || r.passive() || r.election.balancing.delayedResign.at != 0 ||
-		!r.members.stable() {
+		!r.members.stable() || r.now < r.learner.servesUntil {
 		return false
 	}
 	if r.proposer.leading != nil {

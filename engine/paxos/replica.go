@@ -111,6 +111,7 @@ func (r *Replica) Output() *Output {
 	r.mode.output()
 	r.checkFollowerReads()
 	r.followerReads.request()
+	r.learner.fetchMore()
 	r.reads.roundOpen = false
 	r.handedOut = true
 	r.out.LastLSN = r.disk.lsn
@@ -130,6 +131,7 @@ func (r *Replica) Tick() {
 	r.begin()
 	r.now++
 	r.ballots.tick()
+	r.acceptor.reportsTick()
 	r.checkDisk()
 	r.checkApply()
 	if r.proposer.leading == nil {
@@ -183,6 +185,18 @@ func (r *Replica) Trim(s wire.Slot) {
 	r.begin()
 	r.learner.trim(s)
 }
+
+// Covered tells the replica that the slots up to s could be trimmed, but stay in the log for peers that are catching up.
+// In ModeMulti, which keeps them only on disk, they then no longer count toward Config.LogBytesMax.
+func (r *Replica) Covered(s wire.Slot) {
+	if r.c.Mode == ModeMulti {
+		r.learner.covered = min(s, r.learner.applied)
+	}
+}
+
+// Crowded tells the replica whether its disk or its state machine has a backlog. While it has, the replica fetches one
+// slot at a time, because the caller would have to drop the others.
+func (r *Replica) Crowded(crowded bool) { r.learner.fetch.crowded = crowded }
 
 // Saving tells the replica that a snapshot of the applied slot s is being written. The replica records that its log
 // holds the chosen values up to s. Without that record, a start from the snapshot discards the log before it.
@@ -302,7 +316,10 @@ type Held struct {
 }
 
 // Held returns the replica's resource usage. It is cheaper than Status.
-func (r *Replica) Held() Held { return Held{r.log.bytes, r.promises.bytes(), len(r.reads.queue)} }
+// LogBytes leaves out the slots that are Covered.
+func (r *Replica) Held() Held {
+	return Held{r.log.ahead() + r.log.bytesAbove(r.learner.covered), r.promises.bytes(), len(r.reads.queue)}
+}
 
 // Choked reports whether full logs prevent progress: either this replica's log is full, or it is the leader and the
 // nodes with log space do not form a quorum.

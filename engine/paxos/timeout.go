@@ -39,8 +39,8 @@ const (
 
 // timeout returns the current election timeout in ticks, before randomization.
 func (e *election) timeout() uint64 {
-	most := uint64(e.c.ElectionTicks)
-	if e.c.SilenceTicks == 0 || !e.adaptiveTimeout.known || e.now-e.adaptiveTimeout.since < timeoutWarmup*most {
+	most := e.ticks()
+	if e.c.SilenceTicks == 0 || e.failures > 0 || !e.adaptiveTimeout.known || e.now-e.adaptiveTimeout.since < timeoutWarmup*most {
 		return most
 	}
 	longest := max(e.adaptiveTimeout.longest[0], e.adaptiveTimeout.longest[1],

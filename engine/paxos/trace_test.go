@@ -25,6 +25,10 @@ import (
 //	run ticks=K                      tick every node and then settle, K times
 //	wait ticks=K                     like run, but no disk completes a write
 //	trip ticks=K                     tell all nodes the round-trip time
+//	link node=I peer=J [backlog=B] [trip=K] [busy]
+//	                                 give I's link to J flow control, with a window of 1,000 bytes and 10,000 bytes a
+//	                                 second; a backlog stays from now until the next such command
+//	lags node=I                      print the lags that leader I measures, and whether its links are congested
 //	late node=I ticks=K              tell node I that a tick fired K ticks late
 //	pace node=I factor=K             multiply leader I's heartbeat interval by K
 //	patience                         print each node's current election timeout
@@ -168,6 +172,18 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		for _, nd := range tr.c.nodes {
 			nd.r.RoundTrip(arg("ticks", 0))
 		}
+	case "link":
+		if nd.links == nil {
+			nd.links = map[wire.NodeID]testLink{}
+		}
+		nd.links[wire.NodeID(arg("peer", 0))] = testLink{Link{Window: 1000, Backlog: arg("backlog", 0), Bandwidth: 10_000,
+			RoundTrip: arg("trip", 0), Busy: d.HasArg("busy")}, nd.r.now}
+		nd.noteLinks()
+	case "lags":
+		for _, l := range nd.r.AppendLags(nil) {
+			fmt.Fprintf(&tr.out, "%d: %d slots, %d ticks\n", l.Node, l.Slots, l.Ticks)
+		}
+		fmt.Fprintf(&tr.out, "congested: %v\n", nd.r.Congested())
 	case "pace":
 		nd.r.Pace(arg("factor", 1))
 	case "late":

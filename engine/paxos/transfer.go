@@ -145,7 +145,7 @@ func (l *leader) transferTick() {
 		l.election.letOthersLead()
 		l.election.balancing.delayedResign = delayedResign{l.now + resignDelayTicks, b,
 			l.members.voters.without(l.self).without(l.index(to))}
-	case l.now-l.leaderTransfer.drainSince >= uint64(l.c.ElectionTicks)/2:
+	case l.expired(l.leaderTransfer.drainSince, uint64(l.c.ElectionTicks)/2):
 		l.leaderTransfer = leaderTransfer{}
 	}
 }
@@ -184,7 +184,7 @@ func (l *leader) balanceTick() {
 		l.election.letOthersLead()
 	case h.drainSince == 0:
 		h.drainSince = l.now
-	case l.now-h.drainSince >= uint64(l.c.ElectionTicks)/2:
+	case l.expired(h.drainSince, uint64(l.c.ElectionTicks)/2):
 		// Some proposals are still waiting for votes, so postpone the transfer.
 		h.drainSince, h.due = 0, now+long
 	}
@@ -196,6 +196,6 @@ func (l *leader) couldLead(i int) bool {
 		return false
 	}
 	f := &l.followers[i]
-	return l.now-f.seen <= uint64(l.replyTicks(3)) && !f.logFull && !l.peers[i].behind &&
+	return !l.silent(i, f.seen, uint64(l.replyTicks(3))+1) && !f.logFull && !l.peers[i].behind &&
 		l.peers[i].chosen+wire.WindowMax >= l.learner.chosen
 }

@@ -358,8 +358,8 @@ func (rc *recovery) serve(m *wire.Message) (near bool) {
 	if rc.near(m) {
 		return true
 	}
-	rc.learner.onFetch(&wire.Message{Kind: wire.KindFetch, From: m.From, Slot: m.Slot, Until: rc.learner.chosen},
-		rc.index(m.From))
+	rc.learner.onFetch(&wire.Message{Kind: wire.KindFetch, From: m.From, Slot: m.Slot, Chosen: m.Chosen,
+		Until: rc.learner.chosen}, rc.index(m.From))
 	return false
 }
 

@@ -18,6 +18,7 @@
 //	proc.go       a node: its process and its disk
 //	replica.go    one group's replica on a node
 //	net.go        the network
+//	links.go      bandwidth and round trips, and the schedules that fill the links
 //	disk.go       the disk, which observes writes and syncs
 //	client.go     clients
 //	embedder.go   calls of Group.Do, and leader jobs
@@ -72,6 +73,8 @@
 // down or keep a hung disk or state machine. Sometimes all nodes are up instead, but only some links work. The liveness checks begin
 // once the in-flight messages have arrived. In half of the schedules, clients stay busy during that wait.
 //
+// Every link has a bandwidth and a queue. One schedule in 23 has no faults, and fills the links with large values.
+//
 // In an eighth of the schedules, the fault phase ends in a disaster, and the cluster is recovered as a new one. That
 // cluster has a fault phase of its own, in which nodes join it.
 //
@@ -89,7 +92,7 @@
 //
 //   - F1, F2 (loss, reordering, duplication, late replay, corruption): sim; transport (BadFrames).
 //   - F3, F4 (partitions, partial connectivity): sim, also in the last phase for L2; processes (partition).
-//   - F5, F6 (clogged links, RST, reconnect storms): sim (clogged link); transport (ReconnectStorm,
+//   - F5, F6 (clogged links, RST, reconnect storms): sim (clogged link, full links); transport (ReconnectStorm,
 //     PeerThatNeverReads).
 //   - F7, F8 (clock skew, drift and jumps): sim, where each node has its own clock (clock jumps).
 //   - F9, F10 (pauses, slow machines): sim; engine (AllDisksSlow); processes (pause).
@@ -172,6 +175,7 @@
 //   - L8: a pending membership change ends, and a new one succeeds (checkChangesEnd, checkChangeSucceeds).
 //   - L9: once all nodes are up, auxiliary nodes hold no votes and are not asked to vote (engagedReplica).
 //   - L10: a value that could be proposed now does not wait for the next tick (turn).
+//   - L11, L12: full links carry writes without an election, and each byte about once (fill).
 //   - BUG: an internal invariant failed, or a node failed although no fault was injected.
 //
 // Under the fsync policies "interval" and "never", written records count as durable and machines never lose power. A

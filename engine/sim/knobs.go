@@ -74,6 +74,17 @@ type Knobs struct {
 	Late                  int           // percentage of frames that are delayed by up to LateBy
 	LateBy                time.Duration
 
+	// Each direction of a link between two nodes carries Bandwidth bytes per second, and queues up to Queue bytes. Zero
+	// means no limit. If RoundTrip is set, a frame that is not late takes half of it, so that frames stay in order.
+	Bandwidth int64
+	Queue     int
+	RoundTrip time.Duration
+
+	// If Writers is set, the schedule has no fault phase and no clients. That many callers fill the links with values of
+	// Value bytes instead (see links.go). Absent is "leader" or "follower" if that node is down for a while.
+	Writers int
+	Absent  string
+
 	// Each of these sets has a bit for each wire.Kind. During the fault phase, Singled percent of the frames of those
 	// kinds are held back across several elections, dropped or duplicated.
 	HeldKinds, DroppedKinds, RepeatedKinds uint32
@@ -351,6 +362,7 @@ var Vital = append(faultNames(),
 	"clusters closed", "nodes upgraded", "nodes taken back to the older build",
 	"blocks served through a follower", "calls served through a follower", "calls refused", "calls with an unknown end",
 	"keys purged", "keys expired",
+	"links filled", "pieces of frames", "frames refused by a full link",
 	"leader jobs", "clusters refounded", "clusters restored", "snapshots installed from before a recovery",
 )
 

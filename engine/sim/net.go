@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/pipe"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -18,6 +19,8 @@ type network struct {
 	old        []packet        // past frames that are kept for replay; each holds a reference
 	idle       []*packet       // free list of delivered packets
 	handshakes [][]handshake   // indexed by [from-1][to-1]
+	pipes      [][]pipe.Pipe   // indexed by [from-1][to-1]
+	traffic    *traffic        // nil unless the schedule fills the links
 	held       int             // number of frames that are being held back
 	last       int64           // latest arrival time of any frame or message in flight
 }
@@ -26,7 +29,8 @@ type network struct {
 type packet struct {
 	from, to wire.NodeID
 	frame    *wire.Buffer
-	heldFor  int // if not 0, the network holds the frame back until this many leaders have been elected in all
+	leaves   int64 // when the frame leaves the link's queue
+	heldFor  int   // if not 0, the network holds the frame back until this many leaders have been elected in all
 }
 
 func (n *network) init(w *world) {
@@ -34,7 +38,7 @@ func (n *network) init(w *world) {
 	size := slices.Max(w.k.IDs)
 	n.slow = make([]time.Duration, size)
 	for range size {
-		n.cut = append(n.cut, make([]bool, size))
+		n.cut, n.pipes = append(n.cut, make([]bool, size)), append(n.pipes, make([]pipe.Pipe, size))
 		n.handshakes = append(n.handshakes, make([]handshake, size))
 	}
 }
@@ -51,6 +55,9 @@ func (n *network) delay() time.Duration {
 	k := &n.w.k
 	if !n.calm && n.w.percent(k.Late) {
 		return n.w.between(k.Delay, k.LateBy)
+	}
+	if k.RoundTrip != 0 {
+		return k.RoundTrip / 2
 	}
 	return n.w.between(20*time.Microsecond, k.Delay)
 }
@@ -72,6 +79,16 @@ func (n *network) send(from, to wire.NodeID, f *wire.Buffer) bool {
 		f.Release()
 		return true // the sender does not notice the loss
 	}
+	if k.RoundTrip != 0 && n.w.proc(to).d == nil { // there is no connection
+		f.Release()
+		return false
+	}
+	leaves, ok := n.pipes[from-1][to-1].Send(n.w.now, f.Len(), k.Bandwidth, k.Queue)
+	if !ok {
+		n.w.counts["frames refused by a full link"]++
+		f.Release()
+		return false
+	}
 	repeats := !n.calm && !(kind == wire.KindForward && k.Forward)
 	if repeats && (rare(kind) || n.w.chance(40)) && len(n.old) < 64 {
 		n.old = append(n.old, packet{from: from, to: to, frame: f.Retain()})
@@ -83,7 +100,7 @@ func (n *network) send(from, to wire.NodeID, f *wire.Buffer) bool {
 	if !n.calm && n.w.percent(k.Corrupt) {
 		f = n.damage(f)
 	}
-	p := packet{from: from, to: to, frame: f}
+	p := packet{from: from, to: to, frame: f, leaves: leaves}
 	if !n.calm && n.held < heldMax && singled(k.HeldKinds) {
 		n.w.injected("frames held back")
 		p.heldFor = n.w.counts["leaders"] + 1 + n.w.rng.IntN(3*k.Groups)
@@ -121,7 +138,7 @@ func (n *network) damage(f *wire.Buffer) *wire.Buffer {
 }
 
 func (n *network) transmit(p packet) {
-	transit := n.delay() + n.slow[p.to-1]
+	transit := time.Duration(max(p.leaves-n.w.now, 0)) + n.delay() + n.slow[p.to-1]
 	if p.heldFor != 0 {
 		transit = n.w.between(0, n.w.timeout()/2)
 	}
@@ -210,6 +227,9 @@ type port struct {
 	p     *proc
 	calls map[wire.NodeID][]string // peer addresses set by Reach
 
+	pieces [][]byte // by node ID: the frame that is being sent to each peer in pieces
+
+	refused  bool // a piece has been refused, so the oracle may not have seen its frame
 	discards int  // number of calls to Discard
 	dead     bool // the process has exited, so its frames are dropped
 }
@@ -237,6 +257,9 @@ func (t *port) Send(to wire.NodeID, f *wire.Buffer) bool {
 		t.p.w.fail("S18", t.p.id, 0, "sends a malformed frame: %v", err)
 	}
 	discards := t.discards
+	if m.Kind == wire.KindPiece || m.Kind == wire.KindReceipt {
+		defer t.join(to, &m).Release()
+	}
 	peer := t.p.w.proc(to)
 	from, rejected := t.p, peer != nil && !t.p.w.net.connected(t.p, peer)
 	if discards != t.discards || rejected && (from.duplicate || from.lossState.unaware) {
@@ -251,7 +274,9 @@ func (t *port) Send(to wire.NodeID, f *wire.Buffer) bool {
 		// frame as if the real node had sent it, so that the oracle reports a violation.
 		from = t.p.w.proc(t.p.id)
 	}
-	t.p.w.oracles[m.Group-1].sent(from, to, &m)
+	if m.Kind != wire.KindPiece && m.Kind != wire.KindReceipt {
+		t.p.w.oracles[m.Group-1].sent(from, to, &m)
+	}
 	if rejected {
 		f.Release()
 		return true
@@ -264,7 +289,40 @@ func (t *port) Send(to wire.NodeID, f *wire.Buffer) bool {
 		f.Release()
 		return true
 	}
-	return t.p.w.net.send(t.p.id, to, f)
+	defer f.Retain().Release() // m points into it
+	ok := t.p.w.net.send(t.p.id, to, f)
+	t.refused = t.refused || !ok && m.Kind == wire.KindPiece && len(m.Data) > 0
+	if ok && t.p.w.net.traffic != nil && t.p.w.working(peer) {
+		t.p.w.net.traffic.count(to, &m)
+	}
+	return ok
+}
+
+// join collects the pieces of a frame, so that the oracle can check it. After the last piece, it replaces m with the
+// frame's message, and returns the buffer that m points into.
+func (t *port) join(to wire.NodeID, m *wire.Message) *wire.Buffer {
+	if len(m.Data) == 0 {
+		return nil
+	}
+	t.p.w.counts["pieces of frames"]++
+	if t.pieces == nil {
+		t.pieces = make([][]byte, len(t.p.w.byID))
+	}
+	frame := append(t.pieces[to][:m.Offset], m.Data...) // a piece that the link has refused comes again
+	if t.pieces[to] = frame; uint64(len(frame)) < m.Total {
+		return nil
+	}
+	f := wire.GetCopy(frame)
+	if err := wire.DecodeMessage(f, m); err != nil {
+		t.p.w.fail("S18", t.p.id, 0, "sends the pieces of a malformed frame: %v", err)
+	}
+	return f
+}
+
+// CarriesPieces stands in for the handshake, like ServesFollowers.
+func (t *port) CarriesPieces(id wire.NodeID) bool {
+	ok, _ := t.ServesFollowers(id)
+	return ok
 }
 
 // Serve implements transport.Transport.

@@ -473,11 +473,11 @@ func (o *oracle) chosenAt(s wire.Slot, b wire.Ballot) bool {
 // checkNoHole checks that a leader leaves no gap in the log (S7). When it proposes a slot, the preceding slot must
 // already be chosen, or proposed at the same ballot. Slots after a gap would never be applied.
 func (o *oracle) checkNoHole(p *proc, m *wire.Message) {
-	if m.Slot-1 <= o.prefix || o.slot(m.Slot-1).chosen {
+	if m.Slot-1 <= o.prefix || o.slot(m.Slot-1).chosen || p.port.refused {
 		return
 	}
-	if c := o.decides(m.Slot - 1); len(c.Members) == 1 && c.Has(p.id) {
-		return // p is the only member for that slot, so it sends no Accept
+	if c := o.decides(m.Slot - 1); (len(c.Members) == 1 || o.w.k.Quorums.Accept == 1) && c.Has(p.id) {
+		return // p is a quorum for that slot, so it need not have sent an Accept
 	}
 	for _, r := range o.slots[m.Slot-1].rounds {
 		if r.ballot == m.Ballot {

@@ -107,6 +107,10 @@ func Run(o Options) (r *Result) {
 		}
 		w.close()
 	}()
+	if k.Writers > 0 {
+		w.fill()
+		return nil
+	}
 	w.start()
 	w.chaos()
 	for range k.Disasters {
@@ -147,6 +151,10 @@ func (w *world) fail(property string, node wire.NodeID, slot wire.Slot, format s
 	panic(&Violation{Property: property, Node: node, Slot: slot, Detail: fmt.Sprintf(format, args...)})
 }
 
+// One in fillEvery schedules fills the links instead of injecting faults. It is a prime, because other settings also
+// follow from the seed's remainders.
+const fillEvery = 23
+
 // epoch is the virtual time at which every schedule starts.
 const epoch = int64(time.Second)
 
@@ -156,7 +164,11 @@ func newWorld(o Options) *world {
 		o.Nodes = 3 + 2*w.rng.IntN(2)
 	}
 	w.k = pickKnobs(w.rng, o.Nodes)
-	if o.Knobs == nil && !o.Beyond { // these random settings could conflict with a caller's settings or with Beyond
+	own := o.Knobs == nil && !o.Beyond // the settings below could conflict with a caller's settings or with Beyond
+	if own {
+		w.k.pickLinks(o.Seed, o.Nodes == 0 && o.Seed%fillEvery == fillEvery-1)
+	}
+	if own && w.k.Writers == 0 {
 		w.k.pickOperations(o.Seed)
 		w.k.pickAuxiliary(o.Seed)
 		w.k.pickAdaptive(o.Seed)

@@ -58,11 +58,13 @@ type Member struct {
 	Error   string      `json:"error,omitempty"` // why the node did not answer
 	// Lag is the number of chosen slots that the node has not applied. With several groups it is the maximum over all
 	// groups.
-	Lag    wire.Slot      `json:"lag"`
-	Leads  int            `json:"leads,omitempty"`  // number of groups that the node leads, if there are several
-	Status *engine.Status `json:"status,omitempty"` // as reported by the node; older builds omit some fields
-	Links  []health.Link  `json:"links,omitempty"`  // the node's connections with its peers; older builds omit them
-	Store  health.Store   `json:"store,omitzero"`   // the size of the node's state; older builds omit it
+	Lag wire.Slot `json:"lag"`
+	// LagSeconds is the time since the oldest slot that the node lacks was chosen, as the leader measures it.
+	LagSeconds float64        `json:"lag_seconds,omitempty"`
+	Leads      int            `json:"leads,omitempty"`  // number of groups that the node leads, if there are several
+	Status     *engine.Status `json:"status,omitempty"` // as reported by the node; older builds omit some fields
+	Links      []health.Link  `json:"links,omitempty"`  // the node's connections with its peers; older builds omit them
+	Store      health.Store   `json:"store,omitzero"`   // the size of the node's state; older builds omit it
 
 	refuses   bool // the node is running but rejected our connection
 	foreign   bool // the node's cluster UUID is not the cluster's
@@ -174,6 +176,9 @@ func diagnose(found *admin.Found, seen *inspection, id wire.ClusterID, tls strin
 		if g := m.Groups; g != nil {
 			member.groups, member.Lag, member.Leads = g, max(member.Lag, g.Lag), leads(g)
 		}
+		if l := seen.lagOf(m.Node); member.Answers && l.Seconds >= lagShown {
+			member.Lag, member.LagSeconds = max(member.Lag, l.Slots), l.Seconds
+		}
 		if i < len(found.Members) {
 			s.Members = append(s.Members, member)
 		} else {
@@ -193,6 +198,27 @@ func diagnose(found *admin.Found, seen *inspection, id wire.ClusterID, tls strin
 	}
 	s.MayStopOne = s.State == StateOK && len(s.Members) > smallCluster
 	return s
+}
+
+// lagShown is the lag in seconds from which the leader's measurement counts. Below it, slots are only on their way.
+const lagShown = 1
+
+// lagOf returns the lag that the leaders have measured for a node. Unlike the node itself, they know of every chosen slot.
+func (o *inspection) lagOf(id wire.NodeID) (lag health.Lag) {
+	if o == nil {
+		return lag
+	}
+	for _, n := range o.nodes {
+		if n.report == nil {
+			continue
+		}
+		for _, l := range n.report.Links {
+			if l.Peer == id {
+				lag = lag.Max(l.Lag)
+			}
+		}
+	}
+	return lag
 }
 
 // lag returns the number of chosen slots that a member has not applied. The nodes are queried at different moments

@@ -21,6 +21,7 @@ type Finding struct {
 
 const (
 	lagThreshold = 128                    // in slots; followers of a busy leader are briefly several windows behind
+	lagSeconds   = 4                      // a node that lags for this long is not ready either
 	writeSlow    = 500 * time.Millisecond // a log write that takes this long is reported
 	writeHung    = 2 * time.Second        // a log write that takes this long is considered hung
 	diskReserve  = 256 << 20              // free bytes required on top of the space for a new log and a new snapshot
@@ -172,7 +173,9 @@ func (s *Status) memberFindings(m *Member) (all []Finding) {
 	add(st.Removed, "stop its process", "is no longer a member")
 	follows := st.Leader == s.Leader || s.Leader == 0 || st.Suspect != ""
 	add(!follows && st.Mode != "basic", "check the connections between it and the leader: its log names the peers that it cannot reach", "does not follow the leader")
-	add(follows && m.Lag > max(lagThreshold, 4*wire.Slot(st.Window)), "check again: the lag should shrink. If it grows, the node's disk or network is too slow", "lags by %s slots", units.Count(float64(m.Lag)))
+	add(follows && (m.Lag > max(lagThreshold, 4*wire.Slot(st.Window)) || m.LagSeconds >= lagSeconds),
+		"check again: the lag should shrink. If it grows, the node's disk or network is too slow",
+		"lags by %s slots%s", units.Count(float64(m.Lag)), m.lagTime())
 	if g := m.groups; g != nil {
 		some := fmt.Sprintf("of %d groups", len(g.Leaders))
 		add(st.Suspect == "" && g.Suspect > 0, recovery, "does not vote in %d %s, because it may have lost votes", g.Suspect, some)

@@ -100,7 +100,15 @@ func (m *Member) cells() []string {
 		free = fmt.Sprintf("%s of %s", bytes(s.DiskFree), bytes(s.DiskSize))
 	}
 	return []string{id, m.Addr, s.Role, cmp.Or(s.Version, "-"), uptime(s.UptimeNanos), count(uint64(s.Applied)),
-		count(uint64(m.Lag)), snapshot, bytes(s.LogDiskBytes), free}
+		count(uint64(m.Lag)) + m.lagTime(), snapshot, bytes(s.LogDiskBytes), free}
+}
+
+// lagTime returns the text that follows the number of slots by which m lags.
+func (m *Member) lagTime() string {
+	if m.LagSeconds == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" (%s)", uptime(int64(m.LagSeconds*1e9)))
 }
 
 // uptime formats a duration in a single unit, such as 5m or 3d.

@@ -42,10 +42,21 @@ type Link struct {
 	Reason  string      `json:"reason,omitempty"` // if one side rejects the other, the reason= value from its log
 	Inbound bool        `json:"inbound"`          // the peer has a connection to the node
 
+	Lag Lag `json:"lag,omitzero"` // of the peer, in the groups that the node leads
+
 	// Origin is set if the two nodes refuse each other because they started from different data. It is a digest of the
 	// backup that the reporting node was restored from, or NoOrigin.
 	Origin string `json:"origin,omitempty"`
 }
+
+// Lag is how far a node is behind, as its leader measures it. With several groups, each field is the maximum.
+type Lag struct {
+	Slots   wire.Slot `json:"slots"`   // chosen slots that the node lacks
+	Seconds float64   `json:"seconds"` // time since the first of them was chosen
+}
+
+// Max returns the larger value of each field.
+func (l Lag) Max(o Lag) Lag { return Lag{max(l.Slots, o.Slots), max(l.Seconds, o.Seconds)} }
 
 // NoOrigin is the origin of a node that was not restored from a backup.
 const NoOrigin = "none"

@@ -8,6 +8,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/commit"
+	"github.com/paxbench/paxbench/engine/internal/flow"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -24,6 +25,8 @@ type Host interface {
 
 	// Send sends a frame to a peer and takes over the reference to it.
 	Send(to wire.NodeID, f *wire.Buffer)
+	// Link returns the state of the link to a peer at time now.
+	Link(to wire.NodeID, now int64) flow.State
 	// RoundTrip returns the round-trip time to a peer, if it is known.
 	RoundTrip(to wire.NodeID) (time.Duration, bool)
 	// ServesFollowers reports whether a peer is known to answer requests for a read index.

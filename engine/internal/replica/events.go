@@ -30,6 +30,7 @@ const (
 	eventUUIDProposed                  // the proposal of the cluster UUID has completed
 	eventSaving                        // a snapshot of slot is being written
 	eventTrim                          // a snapshot is durable, so the log can be trimmed up to slot
+	eventCovered                       // the log could be trimmed up to slot, but a peer needs it
 	eventRead                          // the syncer has read slots back from disk that were evicted from memory
 )
 
@@ -224,6 +225,9 @@ func (l *Loop) Dismiss() { l.put(event{kind: eventDismissed}) }
 
 // Saving reports that a snapshot or a checkpoint of slot s is being written.
 func (l *Loop) Saving(s wire.Slot) { l.put(event{kind: eventSaving, slot: s}) }
+
+// Covered reports that the slots up to s are in the log only for peers that are catching up.
+func (l *Loop) Covered(s wire.Slot) { l.put(event{kind: eventCovered, slot: s}) }
 
 // Trim reports that a durable snapshot covers the slots up to s.
 func (l *Loop) Trim(s wire.Slot) { l.put(event{kind: eventTrim, slot: s}) }

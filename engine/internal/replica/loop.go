@@ -198,6 +198,7 @@ func (l *Loop) Iterate(tick bool) {
 	} else {
 		l.makeUpTicks(tick)
 	}
+	l.noteLinks()
 	for l.handled = 0; l.handled < len(l.events); {
 		l.handled++
 		l.handle(&l.events[l.handled-1])
@@ -277,6 +278,9 @@ func (l *Loop) handle(e *event) {
 		l.proposingUUID = false
 	case eventSaving:
 		l.core.Saving(e.slot)
+	case eventCovered:
+		l.notices() // the core must first know that the slot is applied
+		l.core.Covered(e.slot)
 	case eventTrim:
 		l.trim(e.slot)
 	case eventRead:
@@ -297,6 +301,9 @@ func (l *Loop) step(f *wire.Buffer) {
 		l.Count.PeerDropped.Inc()
 		l.miss()
 		return
+	}
+	if m := &l.msg; m.Kind == wire.KindFetch && slices.Contains(l.Members().Senders, m.From) {
+		l.snapshots.Fetching(m.From, m.Chosen)
 	}
 	if s := l.core.Lacks(&l.msg); s != 0 {
 		l.park(f, s)

@@ -10,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/commit"
+	"github.com/paxbench/paxbench/engine/internal/flow"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -34,6 +35,7 @@ type stub struct{ f *fixture }
 func (s stub) Now() int64                                { return s.f.now }
 func (s stub) Send(_ wire.NodeID, f *wire.Buffer)        { s.f.sent++; f.Release() }
 func (stub) ServesFollowers(wire.NodeID) bool            { return true }
+func (stub) Link(wire.NodeID, int64) flow.State          { return flow.State{} }
 func (stub) RoundTrip(wire.NodeID) (time.Duration, bool) { return 0, false }
 func (s stub) Submit(w *commit.Work)                     { s.f.syncer.Put(w) }
 func (stub) SyncNanos() int64                            { return 0 }

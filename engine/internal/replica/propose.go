@@ -13,8 +13,8 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// window returns how many slots may be in flight.
-func (l *Loop) window() int {
+// slotWindow returns how many slots may be in flight if the links have room.
+func (l *Loop) slotWindow() int {
 	if n := int(l.shared.window.Load()); n > 0 {
 		return n
 	}

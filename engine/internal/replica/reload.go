@@ -14,7 +14,7 @@ import (
 type reloads struct {
 	reading   bool
 	parked    []parked
-	keep      int       // ticks left during which nothing is evicted
+	keep      int       // ticks left during which more of the log stays in memory
 	failed    wire.Slot // the last slot that could not be read
 	pause     int       // ticks to wait before reading slot r.failed, or an earlier slot, again
 	warnAfter int64     // nanotime before which further failures are not logged
@@ -24,6 +24,7 @@ type reloads struct {
 type parked struct {
 	from  wire.NodeID
 	kind  wire.Kind
+	first bool // for a Fetch: it asks for the slot that the peer needs next
 	frame *wire.Buffer
 }
 
@@ -41,9 +42,11 @@ const (
 	parkedMax      = 64
 	parkedBytesMax = 8 << 20
 
-	// keepTicks is how long the group stops evicting slots from memory after a peer or subscriber has needed older
-	// slots. New slots then stay in memory until that reader has caught up, and need not be read from disk too.
-	keepTicks = 100
+	// For keepTicks after a peer or subscriber has needed older slots, the group keeps readerTails times as much of the
+	// log's tail in memory, and as much again of what it has read from disk. A reader that lags by more is served from
+	// disk until it is that close.
+	keepTicks   = 100
+	readerTails = 8
 
 	reloadPauseTicks = 10
 	reloadWarnPause  = int64(10 * time.Second)
@@ -52,8 +55,12 @@ const (
 // evict drops all but the tail of the log from the core's memory. All records must already have been given to the
 // syncer, so that a later read finds them.
 func (l *Loop) evict() {
-	if r := &l.reloads; !r.reading && r.keep == 0 {
+	switch r := &l.reloads; {
+	case r.reading:
+	case r.keep == 0:
 		l.core.Evict(l.c.TailBytes)
+	default:
+		l.core.EvictBut(readerTails*l.c.TailBytes, readerTails*l.c.TailBytes)
 	}
 }
 
@@ -63,8 +70,9 @@ func (l *Loop) evict() {
 func (l *Loop) park(f *wire.Buffer, s wire.Slot) {
 	l.reload(s)
 	r, m, bytes := &l.reloads, &l.msg, 0
+	first := m.Kind == wire.KindFetch && m.Slot == m.Chosen+1
 	r.parked = slices.DeleteFunc(r.parked, func(p parked) bool {
-		if p.from == m.From && p.kind == m.Kind && m.Kind != wire.KindAccept {
+		if p.from == m.From && p.kind == m.Kind && p.first == first && m.Kind != wire.KindAccept {
 			p.frame.Release()
 			return true
 		}
@@ -75,7 +83,7 @@ func (l *Loop) park(f *wire.Buffer, s wire.Slot) {
 		l.Count.PeerDropped.Inc()
 		return
 	}
-	r.parked = append(r.parked, parked{m.From, m.Kind, f.Retain()})
+	r.parked = append(r.parked, parked{m.From, m.Kind, first, f.Retain()})
 }
 
 // reload asks the syncer to read the evicted slot s and some of the following slots. Only one read runs at a time.

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"slices"
 	"sync"
 
 	"go.uber.org/atomic"
@@ -39,6 +40,7 @@ type shared struct {
 	mu      sync.Mutex
 	status  paxos.Status // guarded by mu
 	catchUp catchUp      // guarded by mu
+	lags    []paxos.Lag  // guarded by mu
 }
 
 // Members holds a group's known configurations. It is never modified once published.
@@ -113,6 +115,13 @@ func (l *Loop) Status() paxos.Status {
 	return l.shared.status
 }
 
+// Lags returns how far each peer was behind at the last tick. It returns nothing unless this node leads.
+func (l *Loop) Lags() []paxos.Lag {
+	l.shared.mu.Lock()
+	defer l.shared.mu.Unlock()
+	return slices.Clone(l.shared.lags)
+}
+
 // Progress returns the slot that the replica must have applied to be ready, and whether its state machine hangs.
 func (l *Loop) Progress() (goal wire.Slot, hung bool) {
 	s := &l.shared
@@ -148,7 +157,7 @@ func (l *Loop) publish(st paxos.Status) {
 		l.cluster.Voted()
 	}
 	s.mu.Lock()
-	s.status = st
+	s.status, s.lags = st, l.core.AppendLags(s.lags[:0])
 	s.catchUp.update(&s.status, l.c.Mode, l.host.Now())
 	s.mu.Unlock()
 }

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"sync/atomic"
 
+	"github.com/paxbench/paxbench/engine/internal/flow"
 	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/wire"
@@ -37,7 +38,7 @@ type Config struct {
 	Every    int64 // bytes of log between snapshots; grows with the snapshot size
 	EveryMax int64 // limit on the growth of Every
 	Retain   int64 // bytes of log kept before a snapshot; grows along with Every
-	PinMax   int64 // limit on the bytes of log kept for peers that are receiving a snapshot
+	PinMax   int64 // limit on the bytes of log kept for peers that are catching up; grows with the snapshot size
 
 	// ChunkItems and ChunkBytes bound the received chunks waiting to be written. Excess chunks are dropped and
 	// retransmitted.
@@ -53,6 +54,7 @@ type Host interface {
 	Applied() wire.Slot                   // the last applied slot
 	LogBytes() int64                      // size of the untrimmed log
 	Send(to wire.NodeID, m *wire.Message) // fills in the sender's fields and sends m
+	Link(to wire.NodeID) flow.State
 
 	// Restore replaces the state with the snapshot f and returns when done. After an error, the state is unusable.
 	Restore(f *snapshot.File) error
@@ -60,6 +62,8 @@ type Host interface {
 	Saving(s wire.Slot)
 	// Trim is called when a durable snapshot covers the slots up to upTo, so that they can be removed from the log.
 	Trim(upTo wire.Slot)
+	// Covered is called when the slots up to upTo stay in the log only because a peer needs them.
+	Covered(upTo wire.Slot)
 
 	Go(fn func()) bool         // runs fn in the background, or returns false if the node is stopping
 	Stopping() <-chan struct{} // closed when the node starts to shut down
@@ -81,6 +85,7 @@ type Keeper struct {
 	all   bool   // the next snapshot replaces the entire log (see Vacate); owned by the applier
 	steps *Steps // set only in a simulation
 	sends sends
+	needs needs
 	store *store // nil unless the state machine stores its own state
 
 	busy    chan struct{} // holds a token while a snapshot is being written or restored
@@ -96,7 +101,8 @@ type Keeper struct {
 func New(c Config, h Host) *Keeper {
 	return &Keeper{
 		c: c, host: h, marks: newMarks(c.Retain), sends: sends{byPeer: make(map[wire.NodeID]*send)},
-		busy: make(chan struct{}, 1),
+		needs: needs{byPeer: make(map[wire.NodeID]need)},
+		busy:  make(chan struct{}, 1),
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/flow"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -25,14 +26,16 @@ type host struct {
 	failed   error
 }
 
-func (h *host) Now() int64                { return h.now }
-func (h *host) Applied() wire.Slot        { return h.applied }
-func (h *host) LogBytes() int64           { return h.logBytes }
-func (h *host) Trim(upTo wire.Slot)       { h.trimmed = upTo }
-func (h *host) Saving(wire.Slot)          {}
-func (h *host) Go(fn func()) bool         { h.jobs = append(h.jobs, fn); return true }
-func (h *host) Stopping() <-chan struct{} { return h.stopping }
-func (h *host) Fail(err error)            { h.failed = err }
+func (h *host) Now() int64                  { return h.now }
+func (h *host) Applied() wire.Slot          { return h.applied }
+func (h *host) LogBytes() int64             { return h.logBytes }
+func (h *host) Covered(wire.Slot)           {}
+func (h *host) Link(wire.NodeID) flow.State { return flow.State{} }
+func (h *host) Trim(upTo wire.Slot)         { h.trimmed = upTo }
+func (h *host) Saving(wire.Slot)            {}
+func (h *host) Go(fn func()) bool           { h.jobs = append(h.jobs, fn); return true }
+func (h *host) Stopping() <-chan struct{}   { return h.stopping }
+func (h *host) Fail(err error)              { h.failed = err }
 
 func (h *host) Send(_ wire.NodeID, m *wire.Message) {
 	kept := *m
@@ -158,8 +161,8 @@ func TestSendAfterOneGivenUp(t *testing.T) {
 	ask(1, "after it had time to")
 }
 
-// TestLogIsKeptForAPeer checks that the log is not trimmed past a snapshot that a peer is receiving, unless the log has
-// exceeded PinMax.
+// TestLogIsKeptForAPeer checks that the log is not trimmed past a snapshot that a peer is receiving, nor past the slots
+// that it then fetches, however long that takes. The log is trimmed once it is too large, or the peer falls silent.
 func TestLogIsKeptForAPeer(t *testing.T) {
 	k, h, p := newKeeper(t)
 	h.take(t, k, 10, "state")
@@ -176,9 +179,20 @@ func TestLogIsKeptForAPeer(t *testing.T) {
 	if at := next(100); at != 10 {
 		t.Errorf("trimmed to %d while a peer receives the snapshot of 10", at)
 	}
-	h.logBytes = 4001
-	if at := next(200); at <= 10 {
+	for s := wire.Slot(11); s < 15; s++ {
+		h.now += int64(grace)
+		k.Fetching(2, s)
+		if at := next(100 * s); at != s {
+			t.Errorf("trimmed to %d while a peer fetches the slots above %d", at, s)
+		}
+	}
+	h.logBytes = 5000
+	if at := next(2000); at <= 15 {
 		t.Errorf("trimmed to %d although the log is too large", at)
+	}
+	h.logBytes, h.now = 0, h.now+int64(grace)+1
+	if at := next(3000); at <= 15 {
+		t.Errorf("trimmed to %d although the peer is silent", at)
 	}
 }
 

@@ -131,7 +131,7 @@ func (r *Receiver) chunk(f *wire.Buffer) {
 		k.Count.Dropped.Add(1)
 		return
 	}
-	if k.store != nil && k.steps == nil && m.Offset+uint64(len(m.Data)) == m.Total {
+	if k.steps == nil && m.Offset+uint64(len(m.Data)) == m.Total {
 		defer r.keepSender(m)()
 	}
 	r.parts.SetHave(k.Newest())
@@ -191,22 +191,14 @@ func (r *Receiver) wait(cause transient.Cause, err error, offset, total uint64) 
 		r.pause = min(max(2*r.pause, pauseMin), pauseMax)
 		pause = r.pause
 		// Also require the free space to grow. If a quota caused the error, the disk itself may already have enough.
-		r.enough = max(int64(total), r.free()+max(int64(total-offset), 1))
+		r.enough = max(int64(total), r.k.free()+max(int64(total-offset), 1))
 	}
 	r.short, r.next = cause, r.k.host.Now()+int64(pause)
 }
 
 // paused reports whether the receiver must still drop chunks after a transient error.
 func (r *Receiver) paused() bool {
-	return r.short != transient.None && r.k.host.Now() < r.next && (r.enough == 0 || r.free() < r.enough)
-}
-
-// free returns the free bytes on the disk, or 0 if they are unknown.
-func (r *Receiver) free() int64 {
-	if r.k.c.Free == nil {
-		return 0
-	}
-	return r.k.c.Free()
+	return r.short != transient.None && r.k.host.Now() < r.next && (r.enough == 0 || r.k.free() < r.enough)
 }
 
 // progress records the current time if the partial snapshot has changed.

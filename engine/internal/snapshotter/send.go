@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/flow"
 	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/wire"
@@ -14,21 +15,22 @@ import (
 )
 
 const (
-	// Retry is how long a sender waits for an acknowledgement before retransmitting. After giveUp without any
-	// acknowledgement, it aborts the transfer.
-	Retry  = 500 * time.Millisecond
-	giveUp = 15 * time.Second
+	// Retry is how long a sender waits for an acknowledgement of chunks that have left the link. It then sends them again,
+	// and doubles the wait up to retriesDoubled times. After giveUp without any progress, it aborts the transfer.
+	Retry          = 500 * time.Millisecond
+	retriesDoubled = 2
+	giveUp         = 15 * time.Second
 
-	// acksMax bounds the acknowledgements queued for a sender.
-	acksMax = 16
+	// firstWindow is the number of bytes that may be unacknowledged at first. A peer without flow control has space for
+	// no more.
+	firstWindow = 4 * wire.SnapChunkBytes
+
+	// acksMax bounds the acknowledgements queued for a sender. There is space for one for each chunk in flight.
+	acksMax = 2 * flow.WindowMax / wire.SnapChunkBytes
 
 	// restartsMax is how many times a sender restarts from the first byte before it gives up. The next transfer then
 	// picks the newest snapshot that is still valid.
 	restartsMax = 10
-
-	// grace is how long a finished transfer keeps the log from being trimmed past its snapshot. It gives the receiver
-	// time to restore the snapshot and fetch the following slots.
-	grace = 10 * time.Second
 )
 
 // sends tracks the group's outgoing snapshot transfers, at most one per peer. Each runs on its own goroutine, so the
@@ -54,10 +56,14 @@ type send struct {
 	// The remaining fields are owned by the sending goroutine.
 	file     *snapshot.Sender // nil until the file is opened
 	buf      []byte
-	began    int64 // Host.Now at the start of the transfer
-	heard    int64 // Host.Now at the last acknowledgement
-	quiet    bool  // no acknowledgement has arrived since the last retry check
-	restarts int   // number of restarts from the first byte
+	began    int64  // Host.Now at the start of the transfer
+	heard    int64  // Host.Now at the last acknowledgement
+	pushed   int64  // Host.Now when the last chunk was sent
+	sent     uint64 // offset of the next chunk
+	window   uint64 // bytes that may be unacknowledged; grows with each acknowledgement, and starts over after a loss
+	quiet    int    // number of retry checks since the last acknowledgement or retransmission
+	retries  int    // number of retransmissions since the last progress, up to retriesDoubled
+	restarts int    // number of restarts from the first byte
 }
 
 // Ack reports that a peer has received all bytes before Offset.
@@ -108,26 +114,6 @@ func (k *Keeper) Acked(peer wire.NodeID, a Ack) {
 	}
 }
 
-// pin lowers the trim point so that the log is not trimmed past a snapshot that a peer is receiving or has just
-// received. Otherwise the peer would immediately need another snapshot and might never catch up. The pinned log is
-// bounded by Config.PinMax plus the growth of the snapshot interval. Beyond that, the log is trimmed anyway.
-func (k *Keeper) pin(trim wire.Slot) wire.Slot {
-	t := &k.sends
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	bound := k.c.PinMax + k.interval() - k.c.Every
-	for peer, x := range t.byPeer {
-		if x.over && k.host.Now()-x.ended > int64(grace) {
-			delete(t.byPeer, peer)
-			continue
-		}
-		if x.slot < trim && k.host.LogBytes() <= bound {
-			trim = x.slot
-		}
-	}
-	return trim
-}
-
 // run performs one transfer. It sends the newest valid snapshot, a few chunks at a time, until the peer has all of it.
 func (k *Keeper) run(x *send) error {
 	for k.awaits(x) {
@@ -175,25 +161,33 @@ func (k *Keeper) open(x *send) error {
 	if file.Meta.Slot < x.need {
 		return errOutdated
 	}
-	if x.file, err = snapshot.NewSender(file, 0); err != nil {
+	if x.file, err = snapshot.NewSender(file, flow.WindowMax); err != nil {
 		return err
 	}
 	k.sends.mu.Lock()
 	x.slot = x.file.Slot()
 	k.sends.mu.Unlock()
-	x.buf = make([]byte, wire.SnapChunkBytes)
+	k.needed(x.peer, x.slot, int64(x.file.Total()))
+	x.buf, x.window = make([]byte, wire.SnapChunkBytes), firstWindow
 	x.heard = k.host.Now() // verifying a large file takes long
 	return nil
 }
 
-// push sends as many chunks as the transfer's window allows.
+// push sends as many chunks as the link has room for. Two are allowed even on a full link, so that it never idles
+// and the log cannot starve the transfer.
 func (k *Keeper) push(x *send) error {
-	s := x.file
+	s, link := x.file, k.host.Link(x.peer)
 	for {
+		unacked := max(x.sent, s.Acked()) - s.Acked()
+		if unacked >= x.window || link.Window == 0 && unacked >= firstWindow ||
+			link.Window != 0 && link.Backlog >= 2*link.Window && unacked >= 2*wire.SnapChunkBytes {
+			return nil
+		}
 		offset, n, err := s.Next(x.buf)
 		if err != nil || n == 0 {
 			return err
 		}
+		x.sent, x.pushed, link.Backlog = offset+uint64(n), k.host.Now(), link.Backlog+n
 		k.host.Send(x.peer, &wire.Message{Kind: wire.KindSnapChunk, Slot: s.Slot(), Offset: offset, Total: s.Total(),
 			Data: x.buf[:n]})
 	}
@@ -207,20 +201,33 @@ func (k *Keeper) acked(x *send, a Ack) error {
 	if plant.Is(plant.TransferAcksIgnored) {
 		a.Offset = 0
 	}
+	before := x.file.Acked()
 	if err := x.file.Ack(a.Offset, a.Total); err != nil {
 		return err
 	}
-	x.heard, x.quiet = k.host.Now(), false
+	if progress := x.file.Acked() - before; progress > 0 {
+		x.window, x.retries = x.window+min(progress, wire.SnapChunkBytes), 0
+	}
+	x.heard, x.quiet = k.host.Now(), 0
+	k.needed(x.peer, x.slot, int64(a.Total))
 	return nil
 }
 
-// retry is called once per Retry interval. It retransmits if no acknowledgement has arrived since the previous call.
+// retry is called once per Retry interval. It retransmits if the acknowledgements have stopped although the link no
+// longer holds a chunk.
 func (k *Keeper) retry(x *send) error {
+	if link, now := k.host.Link(x.peer), k.host.Now(); link.Backlog > 0 && now-int64(link.Held) <= x.pushed {
+		if x.quiet = 0; link.Busy {
+			x.heard = now
+		}
+	}
 	if k.host.Now()-x.heard > int64(giveUp) {
 		return fmt.Errorf("engine: node %d has acknowledged nothing for %v", x.peer, giveUp)
 	}
-	if x.quiet {
+	if x.quiet >= 1<<x.retries {
 		x.file.Retry()
+		x.sent, x.window = x.file.Acked(), 2*wire.SnapChunkBytes
+		x.quiet, x.retries = 0, min(x.retries+1, retriesDoubled)
 		if x.file.Acked() == 0 {
 			x.restarts++
 		}
@@ -228,7 +235,7 @@ func (k *Keeper) retry(x *send) error {
 	if x.restarts > restartsMax { // the file may have been corrupted since it was verified
 		return fmt.Errorf("engine: node %d keeps rejecting the snapshot", x.peer)
 	}
-	x.quiet = true
+	x.quiet++
 	return nil
 }
 

@@ -41,8 +41,9 @@ connected in both directions, their state hashes are equal, and the quorums leav
 or two members can never spare one; status says so, and exits with 0 if all else is well. It also says what it could not
 check, for example on nodes that run an older build.
 
-LAG is the number of chosen slots that a node has not applied. SNAPSHOT is the slot and size of the newest snapshot,
-and LOG is the size of the log files. With several groups, LAG is the maximum over all groups, LEADS is the number of
+LAG is the number of chosen slots that a node has not applied. From one second on, it also shows how long ago the
+oldest of them was chosen. SNAPSHOT is the slot and size of the newest snapshot, and LOG is the size of the log files.
+With several groups, LAG is the maximum over all groups, LEADS is the number of
 groups that the node leads, and the other columns describe group 1. The second table shows each node's state, summed
 over its groups. SNAPSHOT NEEDS is the free disk space that a backup or a lagging peer needs on that node.
 

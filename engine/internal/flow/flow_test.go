@@ -1,0 +1,175 @@
+package flow
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// pair is two nodes on a network that the test controls. Package engine and the simulator test links with a bandwidth.
+type pair struct {
+	t        *testing.T
+	now      int64
+	nodes    [2]*Links
+	send     func(to wire.NodeID, f *wire.Buffer) bool // the default is to deliver before it returns
+	received [][]byte
+	pieces   int
+}
+
+func newPair(t *testing.T, carries func(wire.NodeID) bool) *pair {
+	p, before := &pair{t: t, now: 1}, wire.Outstanding()
+	p.send = p.deliver
+	for i := range p.nodes {
+		p.nodes[i] = New(Config{Cluster: 7, Node: wire.NodeID(i + 1), Transport: p, Now: func() int64 { return p.now },
+			CarriesPieces: carries, PieceBytes: 1 << 10})
+	}
+	t.Cleanup(func() {
+		p.nodes[0].Close()
+		p.nodes[1].Close()
+		if n := wire.Outstanding() - before; n != 0 {
+			t.Errorf("%d buffers were not released", n)
+		}
+	})
+	return p
+}
+
+func always(wire.NodeID) bool { return true }
+
+func (p *pair) Send(to wire.NodeID, f *wire.Buffer) bool { return p.send(to, f) }
+
+func (p *pair) deliver(to wire.NodeID, f *wire.Buffer) bool {
+	if kindOf(f) == wire.KindPiece && f.Len() > 100 {
+		p.pieces++
+	}
+	whole, err := p.nodes[to-1].Receive(3-to, f)
+	if err != nil {
+		p.t.Error(err)
+	}
+	if whole != nil && isBulk(kindOf(whole)) {
+		p.received = append(p.received, bytes.Clone(whole.Bytes()))
+	}
+	whole.Release()
+	return true
+}
+
+func lose(_ wire.NodeID, f *wire.Buffer) bool   { f.Release(); return true }
+func refuse(_ wire.NodeID, f *wire.Buffer) bool { f.Release(); return false }
+
+func bulk(size int) *wire.Buffer {
+	m := wire.Message{Kind: wire.KindSnapChunk, Group: 1, From: 1, Slot: 1, Total: uint64(size), Data: make([]byte, size)}
+	rand.NewChaCha8([32]byte{byte(size)}).Read(m.Data)
+	return m.Encode(7)
+}
+
+// beat lets time pass, during which the nodes exchange control frames.
+func (p *pair) beat(d time.Duration) {
+	for end := p.now + int64(d); p.now < end; p.now += int64(20 * time.Millisecond) {
+		for i, n := range p.nodes {
+			m := wire.Message{Kind: wire.KindHeld, Group: 1, From: wire.NodeID(i + 1), Slot: 1}
+			n.Send(wire.NodeID(2-i), m.Encode(7))
+		}
+	}
+}
+
+// TestFramesArriveIntactAndInOrder uses a transport that delivers before Send returns, which would deadlock a link that
+// held its lock.
+func TestFramesArriveIntactAndInOrder(t *testing.T) {
+	p := newPair(t, always)
+	var want [][]byte
+	for _, size := range []int{wire.SnapChunkBytes, 1, 2049, 100_000, 3} {
+		f := bulk(size)
+		want = append(want, bytes.Clone(f.Bytes()))
+		p.nodes[0].Send(2, f)
+	}
+	if !bytes.Equal(bytes.Join(p.received, nil), bytes.Join(want, nil)) || p.pieces == 0 {
+		t.Errorf("%d of %d frames arrived in %d pieces, or they differ", len(p.received), len(want), p.pieces)
+	}
+}
+
+// TestLostReceipts checks that a link whose marks were all lost is not blocked for good, and that it holds the frames
+// until then.
+func TestLostReceipts(t *testing.T) {
+	p := newPair(t, always)
+	p.send = lose
+	p.nodes[0].Send(2, bulk(50_000))
+	p.nodes[0].Send(2, bulk(60_000))
+	p.beat(time.Minute)
+	if s := p.nodes[0].State(2, p.now); s.Backlog < 110_000 || s.Held < time.Minute || s.Busy {
+		t.Errorf("while nothing arrives: %+v", s)
+	}
+	p.send = p.deliver
+	p.beat(time.Second)
+	if s := p.nodes[0].State(2, p.now); s.Backlog != 0 || len(p.received) != 1 {
+		t.Errorf("%d frames arrived, of which one had lost its start: %+v", len(p.received), s)
+	}
+}
+
+// TestLinkDown checks that frames do not pile up for a peer without a connection, and that the caller learns of that.
+func TestLinkDown(t *testing.T) {
+	p := newPair(t, always)
+	p.send = lose
+	p.nodes[0].Send(2, bulk(50_000))
+	p.send = refuse
+	p.beat(time.Second)
+	if ok, s := p.nodes[0].Send(2, bulk(50_000)), p.nodes[0].State(2, p.now); ok || s.Backlog != 0 {
+		t.Errorf("Send returned %v: %+v", ok, s)
+	}
+}
+
+// TestDiscard checks that no queued frame leaves a node after Discard, even if the transport itself calls it. Such a
+// frame could be a promise of a node that has lost its votes.
+func TestDiscard(t *testing.T) {
+	p := newPair(t, always)
+	p.send = func(to wire.NodeID, f *wire.Buffer) bool {
+		if p.pieces == 3 {
+			p.nodes[0].Discard()
+		}
+		return p.deliver(to, f)
+	}
+	p.nodes[0].Send(2, bulk(100_000))
+	if p.beat(time.Second); len(p.received) != 0 {
+		t.Error("the frame arrived")
+	}
+}
+
+// TestOlderBuild replaces a peer by a build without flow control and back, on a transport that cannot tell. Frames must
+// reach the older build in one piece, and it must not be flooded with marks.
+func TestOlderBuild(t *testing.T) {
+	p, marks := newPair(t, nil), 0
+	older := func(to wire.NodeID, f *wire.Buffer) bool {
+		if k := kindOf(f); k == wire.KindPiece || k == wire.KindReceipt {
+			marks += int(to - 1)
+			return lose(to, f)
+		}
+		return p.deliver(to, f)
+	}
+	p.beat(time.Second)
+	if p.nodes[0].Send(2, bulk(100_000)); len(p.received) != 1 || p.pieces == 0 {
+		t.Fatalf("%d frames arrived in %d pieces", len(p.received), p.pieces)
+	}
+	p.send = older
+	p.nodes[0].Send(2, bulk(wire.SnapChunkBytes))
+	p.beat(10 * time.Second)
+	p.received, marks = nil, 0
+	p.nodes[0].Send(2, bulk(wire.SnapChunkBytes))
+	if p.beat(10 * time.Minute); len(p.received) != 1 || marks > 20 {
+		t.Errorf("the older build got %d frames and %d marks", len(p.received), marks)
+	}
+	p.send = p.deliver
+	if p.beat(2 * time.Minute); p.nodes[0].State(2, p.now).Window == 0 {
+		t.Error("the upgraded peer has no flow control")
+	}
+}
+
+// TestPiecesOfAnotherNode checks that pieces cannot smuggle in a frame that the transport would have refused.
+func TestPiecesOfAnotherNode(t *testing.T) {
+	p, inner := newPair(t, always), bulk(10) // from node 1
+	defer inner.Release()
+	m := wire.Message{Kind: wire.KindPiece, Group: 1, From: 2, Chosen: 1, Total: uint64(inner.Len()), Data: inner.Bytes()}
+	if f, err := p.nodes[0].Receive(2, m.Encode(7)); f != nil || err == nil {
+		t.Errorf("got a frame: %v, and the error %v", f != nil, err)
+	}
+}

@@ -1,0 +1,304 @@
+package flow
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/internal/aligned"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// sender passes the bulk frames for one peer to the transport, as the window allows.
+//
+// It learns what has left the link from marks. A mark is a numbered Piece frame, with or without data, which the peer
+// answers with a Receipt. Everything sent before the mark has then arrived or is lost. A lost mark or receipt only delays
+// that news until the next mark.
+type sender struct {
+	c  *Config
+	to wire.NodeID
+
+	moved       aligned.Int64 // when bulk data last made progress in either direction, or 0
+	understands atomic.Bool   // the peer has sent a piece or a receipt
+	heard       atomic.Bool   // the peer has sent a control frame since the last mark
+
+	// mu is released around every call to the transport, which may deliver the frame and its receipt before it returns.
+	mu      sync.Mutex
+	pumping bool // a goroutine is in pump; one at a time keeps the frames in order
+	closed  bool
+	window  window
+
+	queue    []queued // from head on
+	head     int
+	waiting  int    // bytes in queue that have not been sent
+	offset   int    // bytes of the first frame that have been sent, in pieces
+	discards uint64 // calls to discard
+
+	// These count the bytes of bulk frames. Invariant: acked <= marked <= sent.
+	sent, marked, acked int64
+	limited             int64 // the value of sent when the window last held something back
+	since               int64 // when the oldest unacknowledged frame was queued, or earlier
+
+	marks               []mark // without a receipt, oldest first
+	markAt              int64  // when the last mark was sent
+	lastMark, lastFrame uint64
+	probeEvery          time.Duration
+	ignored             int // marks without a receipt although the peer was heard
+
+	peerBroken uint64 // the peer's count of frames that lost a piece
+	brokenAt   int64  // when that count last changed
+	wholeSince int64  // when the link was found to lose pieces, or 0
+}
+
+type queued struct {
+	frame *wire.Buffer
+	at    int64
+}
+
+// mark is the state of the link when a mark was sent.
+type mark struct {
+	number   uint64
+	at       int64
+	sent     int64
+	inFlight int
+	since    int64 // the value for sender.since once the mark is acknowledged
+}
+
+const (
+	// markEvery is how long bytes stay unacknowledged before a mark asks for them. probeEvery is the interval of marks
+	// on a link that carries only small frames, where they measure the round trip.
+	markEvery  = 50 * time.Millisecond
+	probeEvery = time.Second
+
+	marksMax = 256
+	// ignoredMax is the number of marks that a peer may ignore before it is taken for an older build.
+	ignoredMax = 100
+
+	// lossMemory is how long a link sends frames in one piece after two of them have lost a piece. Where the transport
+	// drops frames at random, a frame of many pieces would hardly ever arrive.
+	lossMemory = 10 * time.Second
+
+	// The queue holds at least one frame, and otherwise stays within these bounds.
+	queueBytesMax = 64 << 20
+	queueItemsMax = 1 << 16
+)
+
+// paced reports whether the peer takes part in flow control. If not, frames go to the transport as they come.
+func (s *sender) paced() bool {
+	if s.c.CarriesPieces != nil {
+		return s.c.CarriesPieces(s.to)
+	}
+	return s.understands.Load()
+}
+
+func (s *sender) inFlight() int { return int(s.sent - s.acked) }
+
+// send implements Links.Send.
+func (s *sender) send(f *wire.Buffer) (ok bool) {
+	now, bulk := s.c.Now(), isBulk(kindOf(f))
+	if !bulk {
+		ok = s.c.Transport.Send(s.to, f)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch items := len(s.queue) - s.head; {
+	case !bulk:
+		s.pump(now)
+	case s.closed || items >= queueItemsMax || items > 0 && s.waiting+f.Len() > queueBytesMax:
+		f.Release()
+	default:
+		if items == 0 && s.inFlight() == 0 {
+			s.since = now
+		}
+		s.queue, s.waiting = append(s.queue, queued{f, now}), s.waiting+f.Len()
+		ok = !s.pump(now) || items > 0
+	}
+	if elapsed(now, s.markAt, s.probeEvery) && !s.pumping && (s.c.CarriesPieces == nil || s.paced()) {
+		if s.paced() {
+			s.probeEvery = probeEvery
+		} else if s.heard.Swap(false) || s.probeEvery < probeEvery { // an older build counts each mark as an invalid frame
+			s.probeEvery = min(max(2*s.probeEvery, markEvery), time.Minute)
+		}
+		s.sendMark(now)
+	}
+	return ok
+}
+
+// pump sends what the window allows, and a mark if one is due. It reports whether the first frame was dropped.
+func (s *sender) pump(now int64) (firstDropped bool) {
+	if s.pumping || s.head == len(s.queue) && s.inFlight() == 0 {
+		return false
+	}
+	s.pumping = true
+	defer func() { s.pumping = false }()
+	if s.inFlight() > 0 && elapsed(now, s.markAt, markEvery) && elapsed(now, s.since, markEvery) {
+		if s.heard.Swap(false) {
+			if s.ignored++; s.ignored > ignoredMax {
+				s.understands.Store(false)
+			}
+		}
+		if !s.paced() || !s.sendMark(now) { // the connection is gone, with all that it held
+			s.forget()
+		}
+	}
+	for first := true; s.head < len(s.queue); first = false {
+		if s.inFlight() >= s.window.bytes {
+			s.limited = s.sent
+			break
+		}
+		discards := s.discards
+		if s.sendNext(now) || discards != s.discards {
+			continue
+		}
+		if s.inFlight() > leastPieces*s.c.PieceBytes { // the transport's queue is full, so try again after a receipt
+			s.window.shrink(s.inFlight() * 3 / 4)
+			break
+		}
+		s.pop()
+		firstDropped = firstDropped || first
+	}
+	return firstDropped
+}
+
+// sendNext passes the first frame, or its next piece, to the transport. It reports whether the transport took it.
+func (s *sender) sendNext(now int64) bool {
+	f, w, paced, discards := s.queue[s.head].frame, &s.window, s.paced(), s.discards
+	whole := s.offset == 0 && (f.Len() <= max(2*w.pieceBytes(), min(w.bytes-s.inFlight(), w.bytes/2)) ||
+		s.wholeSince != 0 && !elapsed(now, s.wholeSince, lossMemory)) || !paced
+	size := f.Len() - s.offset
+	if whole {
+		f.Retain()
+	} else {
+		if size = min(size, w.pieceBytes()); s.offset == 0 {
+			s.lastFrame++
+		}
+		s.limited = s.sent + int64(size)
+		f = s.encode(&wire.Message{Kind: wire.KindPiece, Slot: s.newMark(now, size), Chosen: wire.Slot(s.lastFrame),
+			Span: uint64(max(now-s.queue[s.head].at, 0)), Offset: uint64(s.offset), Total: uint64(f.Len()),
+			Data: f.Bytes()[s.offset:][:size]})
+	}
+	if paced { // count the bytes first, because the receipt may arrive before the transport returns
+		s.sent += int64(size)
+	}
+	ok := s.unlockedSend(f)
+	if !ok && paced {
+		s.sent -= int64(size)
+		s.marked, s.acked = min(s.marked, s.sent), min(s.acked, s.sent)
+	}
+	if !ok || discards != s.discards {
+		return ok
+	}
+	if s.offset, s.waiting = s.offset+size, s.waiting-size; s.offset == s.queue[s.head].frame.Len() {
+		s.pop()
+	}
+	if s.sent-s.marked >= int64(w.bytes/4) {
+		s.sendMark(now)
+	}
+	return true
+}
+
+// pop removes the first frame from the queue.
+func (s *sender) pop() {
+	f := s.queue[s.head].frame
+	s.waiting -= f.Len() - s.offset
+	f.Release()
+	s.queue[s.head], s.offset = queued{}, 0
+	if s.head++; 2*s.head >= len(s.queue) {
+		s.queue, s.head = slices.Delete(s.queue, 0, s.head), 0
+	}
+}
+
+// newMark returns the number of a new mark, which follows size more bytes.
+func (s *sender) newMark(now int64, size int) wire.Slot {
+	s.lastMark++
+	s.marked, s.markAt = s.sent+int64(size), now
+	m := mark{number: s.lastMark, at: now, sent: s.marked, inFlight: s.inFlight() + size, since: now}
+	if s.head < len(s.queue) {
+		m.since = s.queue[s.head].at
+	}
+	if len(s.marks) == marksMax {
+		s.marks = slices.Delete(s.marks, 0, 1)
+	}
+	s.marks = append(s.marks, m)
+	return wire.Slot(m.number)
+}
+
+// sendMark sends a mark without data, and reports whether the transport took it.
+func (s *sender) sendMark(now int64) bool {
+	return s.unlockedSend(s.encode(&wire.Message{Kind: wire.KindPiece, Slot: s.newMark(now, 0)}))
+}
+
+// unlockedSend passes f to the transport. The caller holds mu, which is released meanwhile.
+func (s *sender) unlockedSend(f *wire.Buffer) bool {
+	s.mu.Unlock()
+	defer s.mu.Lock()
+	return s.c.Transport.Send(s.to, f)
+}
+
+func (s *sender) encode(m *wire.Message) *wire.Buffer {
+	m.Group, m.From = 1, s.c.Node
+	return m.Encode(s.c.Cluster)
+}
+
+// forget stops waiting for the bytes in flight.
+func (s *sender) forget() {
+	if s.acked, s.marked, s.marks = s.sent, s.sent, s.marks[:0]; s.head < len(s.queue) {
+		s.since = s.queue[s.head].at
+	}
+}
+
+// onReceipt handles a receipt, which names a mark or only says that data is arriving.
+func (s *sender) onReceipt(r *wire.Message, now int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if r.Round > s.peerBroken {
+		if s.brokenAt != 0 && !elapsed(now, s.brokenAt, lossMemory) {
+			s.wholeSince = now
+		}
+		s.brokenAt = now
+		s.window.shrink(s.window.bytes / 2)
+	}
+	s.peerBroken, s.ignored = r.Round, 0
+	busy := r.Slot == 0
+	if i := slices.IndexFunc(s.marks, func(m mark) bool { return m.number == uint64(r.Slot) }); i >= 0 {
+		m := &s.marks[i]
+		acked := int(max(min(m.sent, s.sent)-s.acked, 0))
+		limited := acked > 0 && m.sent <= s.limited
+		queued := s.window.sample(m, now, acked, limited)
+		if busy = limited || queued && acked > 0; acked > 0 {
+			s.acked, s.since = s.acked+int64(acked), m.since
+		}
+		s.marks = slices.Delete(s.marks, 0, i+1)
+	}
+	if busy {
+		s.moved.Store(now)
+	}
+	s.pump(now)
+}
+
+// state implements Links.State, except for the field Busy.
+func (s *sender) state(now int64) State {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.pump(now); !s.paced() {
+		return State{}
+	}
+	w := &s.window
+	st := State{Window: w.bytes, Backlog: s.waiting + s.inFlight(), Bandwidth: w.bandwidth(),
+		RoundTrip: time.Duration(w.roundTrip)}
+	if st.Backlog > 0 {
+		st.Held = time.Duration(max(now-s.since, 0))
+	}
+	return st
+}
+
+// discard drops the queued frames. If final is set, it also refuses new ones.
+func (s *sender) discard(final bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for s.head < len(s.queue) {
+		s.pop()
+	}
+	s.discards, s.closed = s.discards+1, s.closed || final
+}

@@ -1,0 +1,82 @@
+package snapshotter
+
+import (
+	"sync"
+	"time"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// grace is how long the log is kept for a peer that has stopped asking for it.
+const grace = 10 * time.Second
+
+// needs tracks the peers that are catching up from the log.
+type needs struct {
+	mu     sync.Mutex
+	byPeer map[wire.NodeID]need
+}
+
+// need says that a peer needs the slots above slot.
+type need struct {
+	slot     wire.Slot
+	at       int64 // when the peer last showed that it is catching up, as a Host.Now time
+	snapshot int64 // size of the snapshot that it was sent, or 0
+}
+
+// Fetching notes that a peer asks for the slots above its chosen prefix.
+func (k *Keeper) Fetching(peer wire.NodeID, prefix wire.Slot) { k.needed(peer, prefix, 0) }
+
+// needed notes that a peer needs the slots above s, or above a later slot that it has or is being sent.
+func (k *Keeper) needed(peer wire.NodeID, s wire.Slot, snapshot int64) {
+	k.needs.mu.Lock()
+	defer k.needs.mu.Unlock()
+	n, now := k.needs.byPeer[peer], k.host.Now()
+	if now-n.at > int64(grace) {
+		n = need{}
+	}
+	k.needs.byPeer[peer] = need{max(n.slot, s), now, max(n.snapshot, snapshot)}
+}
+
+// pin lowers the trim point to keep the log that peers need to catch up. Otherwise a peer would need another snapshot as
+// soon as it has one, and might never finish.
+//
+// If a peer's link carries more than the clients write, the log grows by less than the size of the snapshot while the
+// peer receives it, and shrinks from then on. The log is trimmed anyway once it is well beyond that, or the disk is
+// nearly full.
+func (k *Keeper) pin(trim wire.Slot) wire.Slot {
+	pinned, logBytes, bound := trim, k.host.LogBytes(), k.c.PinMax+k.interval()-k.c.Every
+	k.sends.mu.Lock()
+	for _, x := range k.sends.byPeer {
+		if !x.over && x.slot == 0 && logBytes <= bound { // it has not picked its snapshot yet
+			pinned = 0
+		}
+	}
+	k.sends.mu.Unlock()
+	k.needs.mu.Lock()
+	for peer, n := range k.needs.byPeer {
+		if k.host.Now()-n.at > int64(grace) {
+			delete(k.needs.byPeer, peer)
+		} else if logBytes <= bound || logBytes <= bound+2*n.snapshot && k.spacious() {
+			pinned = min(pinned, n.slot)
+		}
+	}
+	k.needs.mu.Unlock()
+	if pinned < trim {
+		k.host.Covered(trim)
+	}
+	return pinned
+}
+
+// spacious reports whether the disk has space for the log to grow until it is next trimmed, and for the next snapshot.
+func (k *Keeper) spacious() bool {
+	free := k.free()
+	return free == 0 || free > 2*k.c.EveryMax+k.size.Load()
+}
+
+// free returns the free bytes on the disk, or 0 if they are unknown.
+func (k *Keeper) free() int64 {
+	if k.c.Free == nil {
+		return 0
+	}
+	return k.c.Free()
+}
