@@ -136,8 +136,10 @@ func TestDoCrossesASlowLinkOnce(t *testing.T) {
 		c.Net.SetLink(2, 1, shaped(mbit, distantTrip))
 		sent := func() uint64 { return follower.Metrics().NetBytesSent }
 		cmd := make([]byte, 1<<20)
+		patient, stop := context.WithTimeout(t.Context(), 2*time.Minute) // resends could fill the link for ever
+		defer stop()
 		inParallel(4, func(int) {
-			if _, err := follower.Do(t.Context(), cmd); err != nil {
+			if _, err := follower.Do(patient, cmd); err != nil {
 				t.Error(err)
 			}
 		})
@@ -147,7 +149,7 @@ func TestDoCrossesASlowLinkOnce(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		inParallel(20, func(int) { _, _ = follower.Do(ctx, cmd) })
-		if _, err := follower.Do(t.Context(), nil); err != nil || sent() > 8<<20 {
+		if _, err := follower.Do(patient, nil); err != nil || sent() > 8<<20 {
 			t.Errorf("callers that gave up have raised that to %d bytes: %v", sent(), err)
 		}
 	})
