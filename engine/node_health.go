@@ -108,7 +108,7 @@ func (n *Node) measurePeers(m *measurements) {
 		"Other members and read replicas to which this node has no connection.")
 	lags := n.lags()
 	for _, id := range peers {
-		*m = append(*m, Measurement{Name: "paxbench_peer_lag_seconds", Label: "peer", LabelValue: fmt.Sprint(uint32(id)),
+		*m = append(*m, Measurement{Name: "peer_lag_seconds", Label: "peer", LabelValue: fmt.Sprint(uint32(id)),
 			Value: lags[id].Seconds,
 			Help:  "Time since the oldest slot that a peer lacks was chosen, in the groups that this node leads."})
 	}

@@ -15,7 +15,8 @@ import (
 func TestMetricsReference(t *testing.T) {
 	t.Parallel()
 	const file, header = "../../docs/reference/metrics.md", "| Metric | Type | Meaning |\n|---|---|---|\n"
-	c := founders(t, 1, 1)
+	c := founders(t, 2, 2) // some metrics describe a peer
+	c.start(2, "--bootstrap")
 	c.start(1, "--bootstrap", "--kv-http", "127.0.0.1:0", "--http", "127.0.0.1:0")
 	var metrics string
 	testcluster.Eventually(t, "the first request has created its histogram", func() bool {
