@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/wire"
@@ -215,4 +216,59 @@ func TestCatchUpFinishes(t *testing.T) {
 			t.Errorf("the log grew to %d bytes, with up to %d in memory; its usual limit is %d", longest, inMemory, limit)
 		}
 	})
+}
+
+// TestOperationsOnHardLinks transfers leadership, adds a member and loses the leader, on a long link and on a full one.
+// Each of these has timeouts of its own, which would never be met if they ignored the link.
+func TestOperationsOnHardLinks(t *testing.T) {
+	for name, x := range map[string]struct {
+		link          transport.Fault
+		callers, size int
+	}{
+		"long": {shaped(100*mbit, 300*time.Millisecond), 8, 1000},
+		"full": {shaped(4*mbit, 20*time.Millisecond), 4, 200_000},
+	} {
+		t.Run(name, virtual(func(t *testing.T) {
+			c, first := linkCluster(t, x.link, 0, nil)
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+			var running sync.WaitGroup
+			defer running.Wait()
+			defer cancel()
+			for range x.callers {
+				running.Go(func() {
+					for ctx.Err() == nil {
+						if _, err := first.Group(1).Do(ctx, make([]byte, x.size)); err != nil && ctx.Err() == nil {
+							t.Errorf("write: %v", err)
+							return
+						}
+					}
+				})
+			}
+			within := func(limit time.Duration, what string, do func() error) {
+				time.Sleep(3 * time.Second)
+				began := time.Now()
+				if err := do(); err != nil || time.Since(began) > limit {
+					t.Fatalf("%s took %v: %v", what, time.Since(began), err)
+				}
+			}
+			next := c.followers(first)[0]
+			within(3*time.Second, "the transfer", func() error { return first.Group(1).Transfer(ctx, next.c.Node) })
+			within(40*time.Second, "the addition", func() error {
+				n := c.Members
+				c.Members = map[wire.NodeID]string{1: n[1], 2: n[2], 3: n[3], 4: "node4:1"}
+				c.config = func(config func(*Config)) func(*Config) {
+					return func(cfg *Config) { config(cfg); cfg.Join = true }
+				}(c.config)
+				if _, err := c.Open(4, true, nil); err != nil {
+					return err
+				}
+				return next.Group(1).ChangeMembers(ctx, paxos.Change{Add: wire.Member{Node: 4, Addr: "node4:1"}})
+			})
+			within(10*time.Second, "the failover", func() error {
+				c.Net.Isolate(next.c.Node, true)
+				_, err := first.Group(1).Do(ctx, nil)
+				return err
+			})
+		}))
+	}
 }

@@ -60,6 +60,8 @@ func (e *election) restart() {
 	ticks := e.ticks()
 	if e.leader == 0 {
 		ticks += 2 * (e.slowWrite(e.disk.took) + e.farthest(e.members.voters))
+	} else if i := e.index(e.leader); i >= 0 { // a lost packet delays the leader's messages by a round trip
+		ticks += uint64(e.peers[i].link.RoundTrip)
 	}
 	e.waitFor(ticks, ticks)
 }

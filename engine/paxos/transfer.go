@@ -36,9 +36,9 @@ type delayedResign struct {
 	to     nodeSet
 }
 
-// resignDelayTicks is the successor's head start. The successor begins its election within 2 * HeartbeatTicks. The
-// other nodes infer from the delay that there is a successor, and wait a little longer before starting their own
-// elections.
+// resignDelayTicks is the successor's head start, besides the two round trips of its election. The successor begins its
+// election within 2 * HeartbeatTicks. The other nodes infer from the delay that there is a successor, and wait a little
+// longer before starting their own elections.
 const resignDelayTicks = 6
 
 // balanceRepeatMax limits how many times the wait between leadership transfers doubles. The longest wait is about ten
@@ -143,7 +143,7 @@ func (l *leader) transferTick() {
 		l.stepDown(fmt.Sprintf("it is transferring leadership to node %d", to))
 		l.send(to, &wire.Message{Kind: wire.KindResign, Ballot: b}, 0)
 		l.election.letOthersLead()
-		l.election.balancing.delayedResign = delayedResign{l.now + resignDelayTicks, b,
+		l.election.balancing.delayedResign = delayedResign{l.now + resignDelayTicks + 2*l.farthest(l.members.voters), b,
 			l.members.voters.without(l.self).without(l.index(to))}
 	case l.expired(l.leaderTransfer.drainSince, uint64(l.c.ElectionTicks)/2):
 		l.leaderTransfer = leaderTransfer{}
