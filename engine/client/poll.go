@@ -37,7 +37,8 @@ type answer struct {
 
 func (p *poll) add(from *contact, w *Welcome) {
 	a := answer{w, from}
-	if i := slices.IndexFunc(p.answers, func(b answer) bool { return b.from.addr == from.addr && b.Node == w.Node }); i >= 0 {
+	i := slices.IndexFunc(p.answers, func(b answer) bool { return b.from.addr == from.addr && b.Node == w.Node })
+	if i >= 0 {
 		p.answers[i] = a
 	} else if len(p.answers) < reportedMax {
 		p.answers = append(p.answers, a)

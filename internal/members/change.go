@@ -208,6 +208,8 @@ func (s *groupsChange) progress(ctx context.Context, g wire.GroupID, l *reconfig
 	case id == 0:
 		return text + fmt.Sprintf("waiting for node %d, the leader", l.Node)
 	}
+	ctx, cancel := context.WithTimeout(ctx, s.c.Timeout/4) // the change waits for this report
+	defer cancel()
 	nodes := s.c.Nodes
 	nodes.Addrs = []string{cmp.Or(s.ch.Add.Addr, l.Newest().ReadReplicas[id], l.Newest().Members[id])}
 	all, errs := nodes.StatusesOf(ctx, 0, []wire.GroupID{g})
