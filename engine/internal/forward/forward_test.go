@@ -226,3 +226,26 @@ func TestReturningCallersShareABlock(t *testing.T) {
 		}
 	})
 }
+
+// A caller that has given up on a command, and then overwrites its effect, must not be overwritten in turn. The first
+// command may still be resent, because it shares a block with a caller that waits.
+func TestAbandonedCommandKeepsItsPlace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &node{stopping: make(chan struct{}), script: []wire.Status{hangs}, latency: time.Millisecond}
+		s := NewSession(group{n}, 1<<20, new(aligned.Uint64))
+		var patient sync.WaitGroup
+		patient.Go(func() { _, _ = s.Do(t.Context(), []byte("patient")) })
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		if _, err := s.Do(ctx, []byte("older")); !errors.Is(err, api.ErrUnknown) {
+			t.Fatal(err)
+		}
+		if _, err := s.Do(t.Context(), []byte("newer")); err != nil {
+			t.Fatal(err)
+		}
+		patient.Wait()
+		if len(n.attempts) != 3 || !bytes.Contains(n.attempts[1], []byte("older")) {
+			t.Errorf("the blocks were sent in this order: %q", n.attempts)
+		}
+	})
+}

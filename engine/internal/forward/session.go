@@ -64,12 +64,15 @@ type Session struct {
 
 	mu      sync.Mutex
 	queue   []*call
-	queued  int            // bytes of the commands in queue
-	charged int64          // cost of all calls in progress
-	running bool           // the goroutine that runs run is active
-	cause   error          // why the commands are waiting, or nil
-	linger  linger.Tracker // all callers count as one client
-	portion batching.Portion
+	queued  int   // bytes of the commands in queue
+	charged int64 // cost of all calls in progress
+	running bool  // the goroutine that runs run is active
+	// draining is set when a caller gives up on a command in flight. No new block is made until the others have ended,
+	// or that command could be executed after the caller's next one.
+	draining bool
+	cause    error          // why the commands are waiting, or nil
+	linger   linger.Tracker // all callers count as one client
+	portion  batching.Portion
 
 	// The remaining fields belong to that goroutine. Times are in nanoseconds.
 	id   wire.SessionID // 0 if no session is open
@@ -202,6 +205,7 @@ func (s *Session) abandon(c *call, err error) ([]byte, error) {
 		s.queue, s.queued = slices.Delete(s.queue, i, i+1), s.queued-len(c.cmd)
 		return nil, err
 	}
+	s.draining = true
 	return nil, fmt.Errorf("%w: %w", api.ErrUnknown, err)
 }
 
@@ -324,8 +328,8 @@ func (s *Session) holdBack(now int64) int64 {
 	commands := s.commands + min(len(s.queue), s.portion.Commands(), blockCommands)
 	crowded := len(s.blocks) == wire.SessionBlocksMax || commands > 4*s.portion.Commands() ||
 		s.portion.Expect(commands) > wire.SessionReplyBytesMax*3/4
-	switch {
-	case len(s.queue) == 0, len(s.blocks) > 0 && (crowded || s.id == 0):
+	switch s.draining = s.draining && len(s.blocks) > 0; {
+	case len(s.queue) == 0, len(s.blocks) > 0 && (crowded || s.id == 0 || s.draining):
 		return int64(checkInterval)
 	case s.full():
 		return 0
@@ -345,8 +349,8 @@ func (s *Session) holdBack(now int64) int64 {
 func (s *Session) take(now int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.queue) == 0 {
-		return // the callers have just withdrawn their commands
+	if len(s.queue) == 0 || s.draining {
+		return // callers have just given up
 	}
 	if s.id == 0 {
 		s.blocks = append(s.blocks, &block{frame: wire.GetCopy(wire.AppendBlockHeader(nil, 0, 0, 0, 0, 0))})
