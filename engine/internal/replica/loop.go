@@ -211,7 +211,7 @@ func (l *Loop) Iterate(tick bool) {
 	l.askReads()
 	out := l.core.Output()
 	voted := len(out.Records) > 0 && !l.leading
-	freed := len(out.Chosen)+len(out.Moved) > 0
+	freed := len(out.Chosen)+len(out.Moved)+len(out.Events) > 0 // a change of leadership empties the window too
 	l.publishLease()
 	l.noteMembers()
 	l.dispatch(out)
