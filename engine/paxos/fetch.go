@@ -170,19 +170,23 @@ func (l *learner) onFetch(m *wire.Message, from int) (sent int, ok bool) {
 }
 
 // eachInReply calls fn, until it returns false, for the slots from m.Slot to until that the reply to m includes. m.Slot
-// must not be trimmed. The next two slots that the sender needs are included even if its link is full, so that the
-// link never idles and new slots cannot starve the old ones.
+// must not be trimmed.
+//
+// A link that new slots keep full must not starve the old ones, nor idle between two large ones. So the sender may always
+// have its next two slots on their way, and one window of slots unless the link is overfull.
 func (l *learner) eachInReply(m *wire.Message, until wire.Slot, from int, fn func(wire.Slot, *entry) bool) {
-	room, slots := 2*fetchBytes, 0
-	if k := &l.peers[from].link; k.Window != 0 {
-		room = min(room, k.room())
+	k, room, share, slots := &l.peers[from].link, 2*fetchBytes, 0, 0
+	if k.Window != 0 {
+		room, share = min(room, k.room()), min(k.Window, k.room()+2*k.Window, fetchBytes)
 	}
 	for s := m.Slot; s <= min(until, l.chosen, m.Slot+fetchAheadSlots) && slots <= fetchSlots &&
-		(room > 0 || s <= m.Chosen+2); s++ {
-		if e := l.log.get(s); !l.onItsWay(e, from) {
-			if room, slots = room-int(e.size), slots+1; !fn(s, e) {
-				return
-			}
+		(room > 0 || share > 0 || s <= m.Chosen+2); s++ {
+		e := l.log.get(s)
+		if share -= int(e.size); l.onItsWay(e, from) {
+			continue
+		}
+		if room, slots = room-int(e.size), slots+1; !fn(s, e) {
+			return
 		}
 	}
 }

@@ -150,6 +150,8 @@ type Status struct {
 	Reads    int   // number of reads waiting for confirmation from a quorum
 	LogBytes int64 // total size of the frames of the slots above Trimmed
 
+	ElectionTicks int // Config.ElectionTicks, doubled for each election since a slot was last chosen
+
 	EvictedBytes int64 // the part of LogBytes that is only on disk
 	AheadBytes   int64 // the part of LogBytes that is above the chosen prefix
 	PromiseBytes int64 // total size of the promises collected

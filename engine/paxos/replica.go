@@ -295,7 +295,7 @@ func (r *Replica) Status() Status {
 		Window: r.c.Window, LogBytes: r.log.bytes, AheadBytes: r.log.ahead(), PromiseBytes: r.promises.bytes(),
 		Reads:   len(r.reads.queue),
 		Ignored: r.count.ignored, Stale: r.count.stale, Resent: r.count.resent, Refused: r.count.refused,
-		Leased: r.count.leased,
+		Leased: r.count.leased, ElectionTicks: int(r.election.ticks()),
 	}
 	r.recovery.status(&st)
 	if !r.recovery.state.on {

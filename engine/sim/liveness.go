@@ -80,8 +80,8 @@ func (w *world) endFaults() {
 	partial := !w.needsAllLinks() && !w.awaitsBootstrap() && len(w.procs) > 2 &&
 		(w.chance(3) || w.features&recoveringNode != 0) && w.net.partial()
 	// Keep the clients busy in only half of the schedules. Recovery must be tested under load, but load makes the
-	// simulation much slower.
-	w.clientsActive = w.chance(2)
+	// simulation much slower. A node can only catch up if its link carries more than the clients write.
+	w.clientsActive = w.chance(2) && (w.k.Bandwidth == 0 || w.k.Bandwidth > 1e6)
 	// Messages that are still in flight count as part of the fault phase.
 	w.runUntil(max(w.net.last, w.now+int64(100*time.Millisecond)), nil)
 	w.runUntil(w.now+int64(time.Second), w.allUp)
@@ -171,6 +171,17 @@ func (w *world) timeout() time.Duration {
 	return time.Duration(float64(2*w.k.ElectionTicks) * float64(w.k.Tick) / 0.95)
 }
 
+// grownTimeout is like timeout, but allows for the elections without progress that have lengthened it so far.
+func (w *world) grownTimeout() time.Duration {
+	ticks := w.k.ElectionTicks
+	for _, p := range w.procs {
+		for i := 0; p.d != nil && i < len(p.reps); i++ {
+			ticks = max(ticks, p.reps[i].d.Status().ElectionTicks)
+		}
+	}
+	return w.timeout() * time.Duration(ticks/w.k.ElectionTicks)
+}
+
 // checkProgress checks that every group chooses a new slot within the given number of election timeouts. The property
 // is L1 if all links are up, and L2 otherwise. L2 allows more time, because leadership may first have to move to a node
 // that is up to date and can reach a quorum.
@@ -187,7 +198,7 @@ func (w *world) checkProgress(property string, timeouts int) {
 		}
 		return true
 	}
-	limit := time.Duration(timeouts)*w.timeout() + 40*(w.k.Delay+w.k.Sync+w.k.Turn+w.k.Apply)
+	limit := time.Duration(timeouts)*w.grownTimeout() + 40*(w.k.Delay+w.k.Sync+w.k.Turn+w.k.Apply)
 	limit += time.Duration(w.replayBacklog()) * w.k.Apply
 	if w.k.Mode == paxos.ModeBasic { // Allow for several proposers backing off in turn, and for filling holes.
 		limit += time.Duration(400+8*w.k.HoleTicks) * w.k.Tick
@@ -345,7 +356,7 @@ func (w *world) checkCatchUpEnds() {
 		}
 		return true
 	}
-	if !w.runUntil(w.now+int64(10*time.Second), sent) {
+	if !w.runUntil(w.now+int64(20*time.Second), sent) { // a sender gives up on a silent peer after 15 s
 		w.fail("L7", 0, 0, "a snapshot is still being sent to a node that has caught up")
 	}
 	// A node that is stuck fetching slots would cause Learn frames every RetransmitTicks. So wait for a longer period

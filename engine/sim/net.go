@@ -229,7 +229,6 @@ type port struct {
 
 	pieces [][]byte // by node ID: the frame that is being sent to each peer in pieces
 
-	refused  bool // a piece has been refused, so the oracle may not have seen its frame
 	discards int  // number of calls to Discard
 	dead     bool // the process has exited, so its frames are dropped
 }
@@ -291,7 +290,6 @@ func (t *port) Send(to wire.NodeID, f *wire.Buffer) bool {
 	}
 	defer f.Retain().Release() // m points into it
 	ok := t.p.w.net.send(t.p.id, to, f)
-	t.refused = t.refused || !ok && m.Kind == wire.KindPiece && len(m.Data) > 0
 	if ok && t.p.w.net.traffic != nil && t.p.w.working(peer) {
 		t.p.w.net.traffic.count(to, &m)
 	}

@@ -207,6 +207,9 @@ func (o *oracle) durable(d *disk, r *witnessed) {
 			o.w.fail("S5", d.id, r.slot, "%v at ballot %v is recorded after a promise of ballot %v", r.kind,
 				r.ballot, was)
 		}
+		if r.kind == wire.KindAccept && !r.single && !r.any && r.ballot.Node() == d.id {
+			o.checkNoHole(d.id, r.slot, r.ballot)
+		}
 	case wire.KindLearn:
 		if t := o.slot(r.slot); !t.chosen || t.hash != r.hash {
 			o.w.fail("S7", d.id, r.slot, "records that it learned value %s, which is not chosen: %s", short(r.hash),
@@ -383,9 +386,6 @@ func (o *oracle) sent(p *proc, to wire.NodeID, m *wire.Message) {
 		if m.Scope == wire.ScopeAny {
 			o.tag(p.id, m.Slot, m.Value.Tag(), hash)
 		}
-		if m.Scope == wire.ScopeRange {
-			o.checkNoHole(p, m)
-		}
 	case wire.KindPrepare:
 		own := owned{m.Ballot, 0}
 		if m.Scope == wire.ScopeSlot {
@@ -472,21 +472,19 @@ func (o *oracle) chosenAt(s wire.Slot, b wire.Ballot) bool {
 
 // checkNoHole checks that a leader leaves no gap in the log (S7). When it proposes a slot, the preceding slot must
 // already be chosen, or proposed at the same ballot. Slots after a gap would never be applied.
-func (o *oracle) checkNoHole(p *proc, m *wire.Message) {
-	if m.Slot-1 <= o.prefix || o.slot(m.Slot-1).chosen || p.port.refused {
+//
+// It looks at the leader's own vote, because flow control may hold an Accept back or leave it out.
+func (o *oracle) checkNoHole(leader wire.NodeID, s wire.Slot, b wire.Ballot) {
+	if s-1 <= o.prefix || o.slot(s-1).chosen {
 		return
 	}
-	if c := o.decides(m.Slot - 1); (len(c.Members) == 1 || o.w.k.Quorums.Accept == 1) && c.Has(p.id) {
-		return // p is a quorum for that slot, so it need not have sent an Accept
-	}
-	for _, r := range o.slots[m.Slot-1].rounds {
-		if r.ballot == m.Ballot {
+	for _, r := range o.slots[s-1].rounds {
+		if r.ballot == b {
 			return
 		}
 	}
-	o.w.fail("S7", p.id, m.Slot,
-		"proposes at ballot %v above a hole: slot %d is neither chosen nor proposed at this ballot: %s", m.Ballot,
-		m.Slot-1, o.ballotsOf(m.Slot-1))
+	o.w.fail("S7", leader, s, "proposes at ballot %v above a hole: slot %d is neither chosen nor proposed at this ballot: %s",
+		b, s-1, o.ballotsOf(s-1))
 }
 
 // countBallot counts the ballots started after the faults have ended, and reports a violation (L3) if there are too

@@ -172,7 +172,9 @@ func newWorld(o Options) *world {
 		w.k.pickOperations(o.Seed)
 		w.k.pickAuxiliary(o.Seed)
 		w.k.pickAdaptive(o.Seed)
-		w.k.pickUpgrade(o.Seed)
+		if w.k.pickUpgrade(o.Seed); w.k.Upgrade { // the older build has no flow control
+			w.k.Bandwidth = max(w.k.Bandwidth, 100e6)
+		}
 		w.k.pickWorkloads(o.Seed)
 	}
 	if o.Beyond {
