@@ -44,7 +44,8 @@ var bitUnits = []struct {
 // ParseBandwidth parses a rate in bits, such as 100Mbit, or in bytes, such as 10MiB. Either may end in "/s". It returns
 // bytes per second.
 func ParseBandwidth(s string) (int64, error) {
-	s = strings.TrimSuffix(strings.ToLower(strings.TrimSpace(s)), "/s")
+	s = bitsPerSecond.ReplaceAllString(strings.TrimSpace(s), "${1}bit")
+	s = strings.TrimSuffix(strings.ToLower(s), "/s")
 	n, err := ParseBytes(s)
 	for _, u := range bitUnits {
 		if number, ok := strings.CutSuffix(s, strings.ToLower(u.name)); ok {
@@ -59,6 +60,9 @@ func ParseBandwidth(s string) (int64, error) {
 	}
 	return n, nil
 }
+
+// bitsPerSecond matches the ends of 100Mb/s and 100Mbps, whose small b means bits.
+var bitsPerSecond = regexp.MustCompile(`([kKMG])b(/s|ps)$`)
 
 // ExactBandwidth formats bytes per second so that ParseBandwidth returns exactly n. It prefers bits.
 func ExactBandwidth(n int64) string {
