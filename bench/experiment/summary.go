@@ -393,7 +393,7 @@ var figureNames = []struct{ key, label string }{
 	{FigureOps, "ops/s"}, {FigureP50, "p50"}, {FigureP99, "p99"}, {FigureP999, "p99.9"}, {FigureCPU, "CPU/op"},
 	{FigureFsyncs, "fsyncs/op"}, {FigureLogBytes, "log/op"}, {FigureMessages, "messages/op"},
 	{FigureCollisions, "collisions/op"}, {FigureHitRate, "hit rate"},
-	{FigureLinkUtilization, "busiest link"}, {FigureLinkAmplification, "its bytes/byte"}, {FigureElections, "elections"},
+	{FigureLinkUtilization, "busiest link"}, {FigureLinkAmplification, "sent/written"}, {FigureElections, "elections"},
 	{FigureReadP50, "read p50"},
 	{FigureOutage, "outage"},
 	{FigureUnavailable, "unavailable"}, {FigureRecovered, "95% of rate"}, {FigureGap, "longest gap"},

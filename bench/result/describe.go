@@ -130,7 +130,7 @@ func (l *Link) String() string {
 		text += ", " + significant(100*l.Utilization) + "% of its bandwidth"
 	}
 	if l.Amplification > 0 {
-		text += "; " + significant(l.Amplification) + " bytes for each byte of values written"
+		text += "; " + significant(l.Amplification) + " bytes per follower for each byte of values written"
 	}
 	return text
 }

@@ -258,8 +258,8 @@ type Link struct {
 	BytesPerSec float64 `json:"bytes_per_s"`
 	// Utilization is BytesPerSec as a fraction of the bandwidth. It is 0 if the bandwidth was unlimited.
 	Utilization float64 `json:"utilization,omitempty"`
-	// Amplification is the number of bytes that the link carried for each byte of acknowledged values, or 0 if there
-	// were none. It includes the warm-up and the drain, so that writes in flight at the window's ends do not skew it.
+	// Amplification is the number of bytes that all links carried, per follower and byte of acknowledged values, or 0 if
+	// there were none. It includes the warm-up and the drain, so that writes in flight at the window's ends do not skew it.
 	Amplification float64 `json:"bytes_per_written_byte,omitempty"`
 }
 

@@ -57,7 +57,11 @@ func (r *Session) runLoad(ctx context.Context, l load.Config) (*load.Result, err
 		link.Utilization = link.BytesPerSec / float64(b)
 	}
 	if written := loaded.Ledger.Written; written > 0 {
-		link.Amplification = float64(readLinks(mesh).sent[i]-idle.sent[i]) / float64(written)
+		var sent uint64 // on all links, because several nodes may have led
+		for i, n := range readLinks(mesh).sent {
+			sent += n - idle.sent[i]
+		}
+		link.Amplification = float64(sent) / float64(written) / float64(mesh.Nodes()-1)
 	}
 	r.window.link = link
 	return loaded, err

@@ -98,6 +98,9 @@ func parseCommand(text string) ([]string, error) {
 // and filling its 100,000 keys would take them a minute. An open loop needs room for the operations that wait.
 func commonLoad(c *bench.Config) map[string]string {
 	inflight := map[bool]int{false: 64, true: 1024}[c.Load.Rate > 0]
+	if c.Load.Rate == 0 && c.Network.Bandwidth > 0 {
+		inflight = 8192 // where LinkInflight ends, so that smaller values do not suddenly get a lighter load
+	}
 	return map[string]string{"api": "call", "keys": "1000",
 		"inflight": strconv.Itoa(cmp.Or(c.LinkInflight(), max(inflight/max(c.Load.Clients, 1), 1)))}
 }
