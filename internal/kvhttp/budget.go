@@ -16,7 +16,6 @@ const (
 	uploadBytesMax = 128 << 20 // for bodies above smallBodyMax, from their first byte on
 	workBytesMax   = 128 << 20 // for writes from the end of their body to the end of their response
 	answerBytesMax = 128 << 20 // for the values that are read, until the end of the response
-	spareBytesMax  = 64 << 20  // for values that have grown while a transaction was in flight; no request waits for it
 	smallBodyMax   = 8 << 10   // about what a connection costs anyway
 	goroutineBytes = 4 << 10
 
@@ -31,7 +30,7 @@ type share struct {
 	bytes  int64
 }
 
-// take waits, in the order of arrival, until the share has that many bytes. It holds nothing meanwhile, or all holders
+// take waits, in the order of arrival, until the share has that many bytes. The share is empty meanwhile, or all holders
 // could end up waiting for each other.
 func (s *share) take(ctx context.Context, bytes int64) error {
 	if s.keep(bytes); s.tryGrow(bytes - s.bytes) {

@@ -60,7 +60,8 @@ type request struct {
 	query url.Values
 	body  []byte
 
-	upload, work, answer, spare share
+	upload, work, answer share
+	overdrawn            bool // the response is larger than the shares
 }
 
 // Handler serves the API. On a TLS connection, it requires a role in the client's certificate, which the server must
@@ -70,8 +71,9 @@ type Handler struct {
 	groups      int
 	kv, replica *kvclient.Client // replica may be stale; see read
 
-	uploads, work, answers, spare *semaphore.Weighted
-	writing                       atomic.Int64 // bytes of the writes that wait for the cluster
+	uploads, work, answers *semaphore.Weighted
+	overdrawn              atomic.Int32 // responses that are larger than their shares
+	writing                atomic.Int64 // bytes of the writes that wait for the cluster
 	metrics
 
 	watches    atomic.Int32
@@ -83,7 +85,7 @@ type Handler struct {
 func New(node *engine.Node) *Handler {
 	h := &Handler{node: node, kv: kvclient.Local(node), replica: kvclient.LocalStale(node), metrics: newMetrics(),
 		uploads: semaphore.NewWeighted(uploadBytesMax), work: semaphore.NewWeighted(workBytesMax),
-		answers: semaphore.NewWeighted(answerBytesMax), spare: semaphore.NewWeighted(spareBytesMax)}
+		answers: semaphore.NewWeighted(answerBytesMax)}
 	for node.Group(wire.GroupID(h.groups+1)) != nil {
 		h.groups++
 	}
@@ -190,8 +192,14 @@ func (h *Handler) serve(w http.ResponseWriter, r *request) error {
 	} else if r.op.run == nil {
 		return h.watch(w, r)
 	}
-	r.upload.budget, r.work.budget, r.answer.budget, r.spare.budget = h.uploads, h.work, h.answers, h.spare
-	defer func() { r.upload.keep(0); r.keep(0) }()
+	r.upload.budget, r.work.budget, r.answer.budget = h.uploads, h.work, h.answers
+	defer func() {
+		r.upload.keep(0)
+		r.keep(0)
+		if r.overdrawn {
+			h.overdrawn.Add(-1)
+		}
+	}()
 	if size > smallBodyMax {
 		if err := r.upload.take(r.Context(), size); err != nil {
 			return err
@@ -211,7 +219,7 @@ func (h *Handler) serve(w http.ResponseWriter, r *request) error {
 
 // keep gives back the memory that a response of the given size does not need.
 func (r *request) keep(bytes int64) {
-	for _, s := range []*share{&r.answer, &r.work, &r.spare} {
+	for _, s := range []*share{&r.answer, &r.work} {
 		s.keep(bytes)
 		bytes -= s.bytes
 	}
@@ -219,16 +227,17 @@ func (r *request) keep(bytes int64) {
 
 // execute returns the encoded answer to a request.
 func (h *Handler) execute(r *request) ([]byte, error) {
-	size := int64(len(r.body))
+	size, timeout := int64(len(r.body)), RequestTimeout
 	if r.op.method != http.MethodGet {
 		if err := r.work.take(r.Context(), r.op.bytes+4*size); err != nil { // a command is copied on its way to the log
 			return nil, err
 		}
-		h.writing.Add(size)
+		if seconds := h.writing.Add(size) / slowestLink; seconds > 0 && h.hasLeader(r.Context()) {
+			timeout = min(timeout+time.Duration(seconds)*time.Second, requestTimeoutMax)
+		}
 		defer h.writing.Add(-size)
 	}
-	transfer := time.Duration(h.writing.Load()/slowestLink) * time.Second
-	ctx, cancel := context.WithTimeout(r.Context(), min(RequestTimeout+transfer, requestTimeoutMax))
+	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()
 	if r.op.method == http.MethodGet {
 		return h.read(ctx, r)
@@ -238,6 +247,15 @@ func (h *Handler) execute(r *request) ([]byte, error) {
 		return nil, err
 	}
 	return encode(answer), nil
+}
+
+// hasLeader reports whether the node knows a leader. If not, its writes are not slow but stuck, and their clients should
+// try another node soon.
+func (h *Handler) hasLeader(ctx context.Context) bool {
+	for l := range h.node.Group(1).Leadership(ctx) {
+		return l.Leader != 0
+	}
+	return false
 }
 
 // encoded is an answer that encode has already returned.

@@ -63,6 +63,9 @@ func (h *Handler) catchUp(ctx context.Context, r *request) error {
 
 // reserveValues reserves memory for the values that a transaction gets, at the sizes that they have in the replica now.
 func (h *Handler) reserveValues(ctx context.Context, r *request, keys []string) error {
+	if h.overdrawn.Load() > 0 {
+		return errOverloaded
+	}
 	if err := r.answer.take(ctx, wire.CommandBytesMax); err != nil {
 		return err
 	}

@@ -101,17 +101,21 @@ func TestLargeAnswersStayWithinTheBudget(t *testing.T) {
 	})
 }
 
-// A value may be larger than the replica knew when the transaction began. It must be returned while the reserve lasts.
+// A value may be larger than the replica knew when the transaction began. The transaction may have deleted it, so it must
+// be returned even if no memory is left.
 func TestValueGrowsUnderATransaction(t *testing.T) {
 	withDistantFollower(t, func(t *testing.T, a *api, leader *kvclient.Client) {
-		for _, want := range []string{`200 "value":"xxx`, `200 "code":"too_large"`} {
-			a.expect("PUT /v1/kv/k", "small", "200")
-			if _, err := leader.Put(t.Context(), "k", []byte(strings.Repeat("x", 100<<10))); err != nil {
-				t.Fatal(err)
+		a.expect("PUT /v1/kv/k", "small", "200")
+		if _, err := leader.Put(t.Context(), "k", []byte(strings.Repeat("x", 900<<10))); err != nil {
+			t.Fatal(err)
+		}
+		time.AfterFunc(time.Millisecond, func() { // while the transaction is in flight
+			for a.answers.TryAcquire(1 << 10) {
 			}
-			a.expect("POST /v1/txn", getTxn, want)
-			synctest.Wait()
-			a.spare.TryAcquire(spareBytesMax)
+		})
+		a.expect("POST /v1/txn", getTxn, `200 "value":"xxx`)
+		if synctest.Wait(); a.overdrawn.Load() != 0 {
+			t.Error("later transactions are still refused")
 		}
 	})
 }

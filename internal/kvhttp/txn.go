@@ -10,7 +10,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
 )
@@ -170,13 +169,8 @@ func (h *Handler) txn(ctx context.Context, r *request) (any, error) {
 		return nil, err
 	}
 	p := encode(TxnResultOf(result))
-	if !r.spare.tryGrow(int64(len(p)) - r.work.bytes - r.answer.bytes) { // the transaction cannot be refused any more
-		for i, op := range result.Results {
-			if len(op.Value) > 0 {
-				result.Results[i].Value, result.Results[i].Err = nil, engine.ErrTooLarge
-			}
-		}
-		p = encode(TxnResultOf(result))
+	if r.overdrawn = !r.answer.tryGrow(int64(len(p)) - r.work.bytes - r.answer.bytes); r.overdrawn {
+		h.overdrawn.Add(1) // this transaction has been executed, so refuse later ones instead
 	}
 	return encoded(p), nil
 }
