@@ -179,9 +179,13 @@ func TestRelayCompletesOnce(t *testing.T) {
 func TestSessionStaysWithinItsLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const callers, size = 400, blockBytes/2 + 1
-		n, busy := &node{stopping: make(chan struct{}), latency: time.Second}, new(aligned.Uint64)
+		n, busy := &node{stopping: make(chan struct{}), latency: time.Millisecond}, new(aligned.Uint64)
 		s, cmd := NewSession(group{n}, (callers+1)*size, busy), make([]byte, size)
-		ctx, cancel := context.WithTimeout(t.Context(), 1500*time.Millisecond)
+		if _, err := s.Do(t.Context(), cmd); err != nil { // a quick reply opens the window
+			t.Fatal(err)
+		}
+		n.latency, n.attempts = time.Second, nil
+		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		defer cancel()
 		var unknown atomic.Int32
 		for range callers + 1 {

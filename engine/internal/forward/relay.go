@@ -43,7 +43,7 @@ type Host interface {
 }
 
 const (
-	// pendingMax bounds the blocks that await a reply. The transport's queue bounds their bytes.
+	// pendingMax bounds the blocks that await a reply. The queue of flow control bounds their bytes.
 	pendingMax = 1 << 16
 	// checkInterval is how often a Relay looks for blocks whose reply will not come.
 	checkInterval = 10 * time.Millisecond

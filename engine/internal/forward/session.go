@@ -44,7 +44,7 @@ const (
 	blockBytes    = 256 << 10 // a larger command has a block to itself
 	blockCommands = 4096
 
-	// The window limits the bytes in flight. It shrinks if a reply takes longer than latencyMax, because a command can be
+	// The window limits the bytes in flight. It is what the replies show to take latencyMax, because a command can be
 	// withdrawn while it is queued here, but not from the queue of a slow link.
 	windowMin, windowMax = 2 * blockBytes, 48 << 20
 	latencyMax           = int64(2 * time.Second)
@@ -89,7 +89,8 @@ type Session struct {
 	latency          int64 // of the last reply
 	pause, resume    int64 // after a failure, nothing is sent before resume
 
-	sampled, sampledBytes int // the commands, and the size of their results, that portion has yet to learn from
+	sampled, sampledBytes int  // the commands, and the size of their results, that portion has yet to learn from
+	learned               bool // portion has an estimate
 }
 
 // block is a block of commands. One without calls opens the session.
@@ -145,7 +146,7 @@ func signal(c chan<- struct{}) {
 // it in busy, if the commands in progress would exceed limit bytes. They are not charged to the group's request.Tracker,
 // where they could leave no space for their own blocks.
 func NewSession(g Group, limit int64, busy *aligned.Uint64) *Session {
-	return &Session{group: g, limit: limit, busy: busy, wake: make(chan struct{}, 1), window: windowMax,
+	return &Session{group: g, limit: limit, busy: busy, wake: make(chan struct{}, 1), window: windowMin,
 		portion: batching.NewPortion(wire.SessionReplyBytesMax / 4)}
 }
 
@@ -327,6 +328,7 @@ func (s *Session) holdBack(now int64) int64 {
 	// A retry finds a block's results only while those of all unacknowledged blocks fit in the session's cache.
 	commands := s.commands + min(len(s.queue), s.portion.Commands(), blockCommands)
 	crowded := len(s.blocks) == wire.SessionBlocksMax || commands > 4*s.portion.Commands() ||
+		!s.learned && commands > s.portion.Commands() ||
 		s.portion.Expect(commands) > wire.SessionReplyBytesMax*3/4
 	switch s.draining = s.draining && len(s.blocks) > 0; {
 	case len(s.queue) == 0, len(s.blocks) > 0 && (crowded || s.id == 0 || s.draining):
@@ -397,9 +399,10 @@ func (s *Session) awaited(b *block) bool {
 // deliver passes the results of an executed block to its callers, and learns from the attempt.
 func (s *Session) deliver(b *block, a *attempt) {
 	now := s.group.Now()
-	s.latency, s.pause, s.window = now-a.sent, 0, min(s.window+b.frame.Len(), windowMax)
-	if s.latency > latencyMax {
-		s.window = max(int(min(int64(s.window), int64(a.ahead)*latencyMax/s.latency)), windowMin)
+	s.latency, s.pause = now-a.sent, 0
+	fits := int(min(max(int64(a.ahead)*latencyMax/max(s.latency, 1), windowMin), windowMax))
+	if s.latency > latencyMax || fits > s.window { // a quick reply to a few bytes is no reason to shrink
+		s.window = fits
 	}
 	if len(b.calls) == 0 {
 		s.id, s.next = a.result.Session, 1
@@ -415,7 +418,7 @@ func (s *Session) deliver(b *block, a *attempt) {
 		// A single small block says little about the results of all that are in flight.
 		if 2*s.sampled >= s.commands || s.sampledBytes >= wire.SessionReplyBytesMax/4 {
 			s.portion.Learn(s.sampled, s.sampledBytes)
-			s.sampled, s.sampledBytes = 0, 0
+			s.sampled, s.sampledBytes, s.learned = 0, 0, true
 		}
 	}
 	results := a.result.Iter()
