@@ -16,6 +16,7 @@ var Commits = []string{
 	"994317a",
 	"ba983e5",
 	"f9f75f0a",
+	"89d753ca",
 }
 
 // checkout returns the root of the repository.
