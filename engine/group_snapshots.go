@@ -7,6 +7,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/flow"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
+	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -46,7 +47,7 @@ func (g *Group) newSnapshots() *snapshotter.Keeper {
 		First: c.firstSnapshotBytes(), Every: c.SnapshotBytes, EveryMax: c.snapshotBytesMax(), Retain: c.RetainBytes,
 		PinMax:     pinFactor * c.RetainBytes,
 		ChunkItems: l.ReceiverItems, ChunkBytes: l.ReceiverBytes, Log: g.log,
-		Free: c.snapshotSpace,
+		Free: c.snapshotSpace, LogOnDisk: c.Mode == paxos.ModeMulti, Sending: &g.node.snapshotsSent,
 	}, snapshotHost{g})
 }
 

@@ -33,7 +33,7 @@ type Limits struct {
 	ApplyBacklog int64
 
 	// ReceiverItems and ReceiverBytes bound the received snapshot chunks waiting to be written. Excess chunks are
-	// dropped and retransmitted. The defaults, 256 and 64 MiB, are twice what a sender keeps in flight.
+	// dropped and retransmitted. The defaults, 256 and 64 MiB, hold all that a sender keeps in flight.
 	ReceiverItems int
 	ReceiverBytes int
 
@@ -90,7 +90,7 @@ func (c *Config) snapshotBytesMax() int64 {
 // The limit is about twice the size that the log reaches in normal operation. That size is the sum of:
 //
 //   - the growth between two snapshots (snapshotBytesMax)
-//   - the log retained for lagging peers (RetainBytes, or up to pinFactor times as much)
+//   - the log retained for lagging peers (RetainBytes, or up to pinFactor times as much; mode multi counts no more)
 //   - a few frames, because the log is trimmed only at slot boundaries
 //
 // The limit also leaves space for the slots that are waiting to be applied.
@@ -100,7 +100,8 @@ func (c *Config) logBytesMax(l *Limits) int64 {
 
 // Limits that cannot be configured.
 const (
-	// pinFactor bounds the log kept for peers that are receiving a snapshot, as a multiple of Config.RetainBytes.
+	// pinFactor bounds the log kept for peers that are catching up, as a multiple of Config.RetainBytes. In mode multi,
+	// twice the size of a snapshot is added.
 	pinFactor = 4
 
 	// snapshotStretch bounds the log growth between two large snapshots, as a multiple of Config.SnapshotBytes.

@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	stdatomic "sync/atomic"
 	"time"
 
 	"go.uber.org/atomic"
@@ -68,13 +69,14 @@ type Node struct {
 	waiting          waiting
 	fileFacts        fileFacts
 	certificate      certificateWatch
-	writing          aligned.Int64  // nanotime at which the current log write began, or 0
-	syncedAt         aligned.Int64  // nanotime at which the last write and sync ended
-	syncNanos        aligned.Int64  // duration of the last write and sync; 0 if the fsync policy doesn't wait for syncs
-	recoveringGroups atomic.Int32   // number of groups that are recovering
-	snapshotting     atomic.Int32   // snapshots being written
-	invalid          aligned.Uint64 // peer frames that were malformed or misaddressed
-	fewer            atomic.Bool    // set after logging, once, that a peer has more groups than this node
+	writing          aligned.Int64   // nanotime at which the current log write began, or 0
+	syncedAt         aligned.Int64   // nanotime at which the last write and sync ended
+	syncNanos        aligned.Int64   // duration of the last write and sync; 0 if the fsync policy doesn't wait for syncs
+	recoveringGroups atomic.Int32    // number of groups that are recovering
+	snapshotting     atomic.Int32    // snapshots being written
+	snapshotsSent    stdatomic.Int32 // snapshots being sent
+	invalid          aligned.Uint64  // peer frames that were malformed or misaddressed
+	fewer            atomic.Bool     // set after logging, once, that a peer has more groups than this node
 
 	// stopping is closed when the node fails or Close is called. stopped is closed when shutdown is complete.
 	stopping     chan struct{}

@@ -11,7 +11,7 @@ import (
 func (n *Node) newLinks() *flow.Links {
 	c := flow.Config{Cluster: n.c.Cluster, Node: n.c.Node, Transport: n.net, Now: n.nanotime,
 		PieceBytes: n.limits.PieceBytes, First: n.randomID()}
-	if t, ok := n.net.(interface{ CarriesPieces(wire.NodeID) bool }); ok {
+	if t, ok := n.net.(interface{ CarriesPieces(wire.NodeID) bool }); ok && (n.tcp == nil || n.tcp.Life() != 0) {
 		c.CarriesPieces = t.CarriesPieces
 	}
 	links := flow.New(c)

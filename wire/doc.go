@@ -90,6 +90,7 @@
 //	31 Receipt       broken frames    -; ballot and chosen 0; slot = mark
 //
 // Kinds 27 to 31 are sent only to a peer that has announced them in the handshake. Older builds do not support them.
+// Over a transport without a handshake, a SnapAck of slot 0 announces kinds 30 and 31.
 //
 // Votes are concatenated in strictly ascending slot order, and lie between the part's first and last slot:
 //

@@ -16,7 +16,8 @@ var (
 	ErrUnknown = errors.New("outcome unknown")
 
 	// ErrResultLost is returned when the command was executed but its result was too large. If the results of a block
-	// exceed wire.SessionReplyBytesMax, or a slot's results exceed ResultsBytesMax, the large ones are dropped. A
+	// exceed wire.SessionReplyBytesMax, or a slot's results exceed ResultsBytesMax, the large ones are dropped. It can
+	// also follow a change of leader, if results have suddenly grown and those in flight exceed that limit together. A
 	// caller that built the block itself gets this error for the entire block. It also matches ErrUnknown, so that the
 	// caller does not repeat the command.
 	ErrResultLost error = &narrowError{"executed, but the result is lost: it exceeded the size limit for results",

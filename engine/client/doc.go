@@ -15,8 +15,8 @@
 //
 // Dial opens a session through the log, and each command gets a sequence number in that session. The cluster executes
 // each sequence number once, and keeps the reply until the client acknowledges it. The client can therefore safely
-// resend an identical block after a redirect, a lost connection, a full queue or an unresponsive leader. It
-// never resends a block on the connection that still holds it.
+// resend an identical block after a redirect, a lost connection, a full queue or an unresponsive leader. No
+// timer resends a block on the connection that still holds it.
 //
 // The cluster evicts the least recently used session when there are too many. Blocks that were certainly not executed
 // then move to a new session. Blocks that may have been executed fail with ErrUnknown and ErrSessionGone, and are not

@@ -92,6 +92,7 @@ func (a *acceptor) report(kind wire.Kind, to int, b wire.Ballot, from wire.Slot)
 		return // send at most one of these large replies to a node per Output; a second would be identical
 	}
 	if from = max(from, 1); a.reporting(to, b, from) {
+		a.learner.servesUntil = a.now + uint64(a.c.RetransmitTicks)
 		return
 	}
 	a.reported = a.reported.with(to)

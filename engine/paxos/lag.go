@@ -37,13 +37,15 @@ func (r *Replica) AppendLags(lags []Lag) []Lag {
 // recipients returns the nodes to which the Accept for slot s goes. It leaves out those that lag, if the others are a
 // quorum. They fetch the slot from the log once it is chosen, at the pace of their links.
 func (l *leader) recipients(s wire.Slot) nodeSet {
-	to, lagging := l.asked(s)|l.members.replicas, nodeSet(0)
+	to, lagging, slowDisks := l.asked(s)|l.members.replicas, nodeSet(0), nodeSet(0)
 	for i := range l.peers {
 		if to.has(i) && l.lags(i) {
 			lagging = lagging.with(i)
+		} else if l.peers[i].writeTicks != 0 {
+			slowDisks = slowDisks.with(i)
 		}
 	}
-	if lagging != 0 && !l.members.configOf(s).chooses(to&l.alive()&l.withLogSpace()&^lagging) {
+	if lagging != 0 && !l.members.configOf(s).chooses(to&l.alive()&l.withLogSpace()&^lagging&^slowDisks) {
 		lagging &= l.members.replicas
 	}
 	l.leftOut = lagging

@@ -176,7 +176,7 @@ func (l *leader) readSlot() wire.Slot {
 func (l *leader) resend() {
 	for s := l.learner.chosen + 1; s < l.next; s++ {
 		e := l.log.get(s)
-		if e.chosen || l.now-e.sent < uint64(l.c.RetransmitTicks) {
+		if e.chosen {
 			continue
 		}
 		if to := l.asked(s) &^ e.votes.nodes; l.resendDue(e, e.sent, to&e.sentTo) {

@@ -38,7 +38,7 @@ type learner struct {
 	told    announcement
 	fetch   fetchState
 
-	servesUntil uint64 // tick until which a peer's Fetch needs time to pass, for onItsWay to change
+	servesUntil uint64 // do not quiesce before this tick: without ticks, a reply would seem to be on its way forever
 }
 
 // learnerMode is the part of the mode that the learner uses.

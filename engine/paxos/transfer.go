@@ -136,7 +136,7 @@ func (r multi) transfer(to wire.NodeID) (Outcome, error) {
 func (l *leader) transferTick() {
 	to, b := l.leaderTransfer.target, l.election.ballot
 	switch {
-	case l.couldLead(l.index(to)) && l.inFlight() == 0:
+	case l.couldLead(l.index(to)) && l.drained(l.index(to)):
 		// Suppress the Resign that stepDown would broadcast, which would start competing elections. The other nodes get
 		// a delayed Resign instead, which also releases their lease grants.
 		l.announceResign = false
@@ -174,7 +174,7 @@ func (l *leader) balanceTick() {
 	case h.readySince == 0: // randomize the wait so that groups do not all transfer at once
 		h.readySince, h.due = l.now, now+long+l.rng.below(long)
 	case now < h.due:
-	case l.inFlight() == 0:
+	case l.drained(l.index(f)):
 		if s.repeat = min(s.repeat+1, balanceRepeatMax); s.last == 0 || now-s.last > 4*long {
 			s.repeat = 0
 		}
@@ -188,6 +188,12 @@ func (l *leader) balanceTick() {
 		// Some proposals are still waiting for votes, so postpone the transfer.
 		h.drainSince, h.due = 0, now+long
 	}
+}
+
+// drained reports whether all proposals are chosen and, with flow control, known to peer i. A Resign would overtake the
+// Accepts that are still queued for that peer, and they would then end its election.
+func (l *leader) drained(i int) bool {
+	return l.inFlight() == 0 && (l.peers[i].link.Window == 0 || l.peers[i].prefix == l.learner.chosen)
 }
 
 // couldLead reports whether peer i is ready to take over: it responds, has log space and is caught up.

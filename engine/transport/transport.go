@@ -25,7 +25,7 @@ type Transport interface {
 	// only once.
 	//
 	// h owns one reference to f and must not block. It is called concurrently for different senders, but sequentially
-	// for each sender. The frame's CRC, cluster and sender have been checked. No call starts after Close has returned.
+	// for each sender, and may call Send. The frame's CRC, cluster and sender have been checked. No call starts after Close has returned.
 	Serve(h func(from wire.NodeID, f *wire.Buffer)) error
 
 	// Close stops the transport and releases all queued frames. A second Close returns nil.

@@ -11,6 +11,7 @@ package flow
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -31,8 +32,8 @@ type Config struct {
 	Transport Transport
 	Now       func() int64 // nanoseconds from any origin
 
-	// CarriesPieces reports whether Piece and Receipt frames may be sent to a peer. If it is nil, a link finds out by
-	// sending marks, which an older build ignores.
+	// CarriesPieces reports whether Piece and Receipt frames may be sent to a peer. If it is nil, the nodes say hello
+	// to find out.
 	CarriesPieces func(to wire.NodeID) bool
 
 	PieceBytes int    // size of the smallest piece
@@ -73,7 +74,7 @@ func (ls *Links) link(peer wire.NodeID) *link {
 	if all[peer] == nil && len(all) < linksMax {
 		first := ls.c.First % (wire.SlotMax / 2)
 		all[peer] = &link{sender: sender{c: &ls.c, to: peer, window: newWindow(ls.c.PieceBytes), lastMark: first,
-			lastFrame: first}}
+			lastFrame: first, markAt: math.MinInt64 / 2}}
 		ls.all.Store(&all)
 	}
 	return all[peer]
@@ -91,6 +92,16 @@ func isBulk(k wire.Kind) bool {
 	return false
 }
 
+// emptyPromiseBytes is the size of a promise without votes, but with a few incarnations.
+const emptyPromiseBytes = 160
+
+// overtakes reports whether f passes the queue. An empty promise does, or an election would wait for the values of all
+// other groups.
+func overtakes(f *wire.Buffer) bool {
+	k := kindOf(f)
+	return !isBulk(k) || (k == wire.KindPromise || k == wire.KindHealReply) && f.Len() <= emptyPromiseBytes
+}
+
 // Send is like Transport.Send. Bulk frames keep their order.
 func (ls *Links) Send(to wire.NodeID, f *wire.Buffer) bool {
 	l := ls.link(to)
@@ -100,6 +111,15 @@ func (ls *Links) Send(to wire.NodeID, f *wire.Buffer) bool {
 	return l.send(f)
 }
 
+// hello is the Offset and the Total of a SnapAck of slot 0, with which a node says that it understands pieces. An older
+// build ignores that frame, but might close its connection on a frame of an unknown kind.
+const hello = 0x666c6f77
+
+func isHello(f *wire.Buffer) bool {
+	var m wire.Message
+	return kindOf(f) == wire.KindSnapAck && wire.DecodeMessage(f, &m) == nil && m.Slot == 0 && m.Total == hello
+}
+
 // Receive takes a frame from the transport, and the reference to it. It returns the frame that the node must handle, or
 // nil if there is none.
 func (ls *Links) Receive(from wire.NodeID, f *wire.Buffer) (*wire.Buffer, error) {
@@ -107,6 +127,14 @@ func (ls *Links) Receive(from wire.NodeID, f *wire.Buffer) (*wire.Buffer, error)
 		return f, nil
 	}
 	kind := kindOf(f)
+	if isHello(f) {
+		if l := ls.link(from); l != nil {
+			set(&l.understands)
+			l.sendReceipt(0, ls.c.Now())
+		}
+		f.Release()
+		return nil, nil
+	}
 	if kind != wire.KindPiece && kind != wire.KindReceipt {
 		if l := (*ls.all.Load())[from]; l != nil && !isBulk(kind) {
 			set(&l.heard)
@@ -124,7 +152,8 @@ func (ls *Links) Receive(from wire.NodeID, f *wire.Buffer) (*wire.Buffer, error)
 	}
 	now := ls.c.Now()
 	set(&l.understands)
-	if set(&l.prompt); kind == wire.KindReceipt {
+	set(&l.prompt)
+	if kind == wire.KindReceipt {
 		l.onReceipt(&m, now)
 		return nil, nil
 	}
@@ -153,7 +182,8 @@ func (ls *Links) Arriving(from wire.NodeID) {
 	case l.prompt.Swap(false):
 		l.promptAt.Store(now)
 	case elapsed(now, l.promptAt.Load(), markEvery):
-		if l.moved.Store(now); elapsed(now, l.receiptAt.Load(), markEvery) && l.paced() {
+		l.moved.Store(now)
+		if elapsed(now, l.receiptAt.Load(), markEvery) && l.paced() {
 			l.sendReceipt(0, now)
 		}
 	}

@@ -136,12 +136,15 @@ func TestDiscard(t *testing.T) {
 }
 
 // TestOlderBuild replaces a peer by a build without flow control and back, on a transport that cannot tell. Frames must
-// reach the older build in one piece, and it must not be flooded with marks.
+// reach the older build in one piece. It must get no frames of unknown kinds, on which it may close its connection.
 func TestOlderBuild(t *testing.T) {
 	p, marks := newPair(t, nil), 0
 	older := func(to wire.NodeID, f *wire.Buffer) bool {
 		if k := kindOf(f); k == wire.KindPiece || k == wire.KindReceipt {
 			marks += int(to - 1)
+			return lose(to, f)
+		}
+		if isHello(f) {
 			return lose(to, f)
 		}
 		return p.deliver(to, f)
@@ -152,14 +155,15 @@ func TestOlderBuild(t *testing.T) {
 	}
 	p.send = older
 	p.nodes[0].Send(2, bulk(wire.SnapChunkBytes))
+	p.nodes[1].link(1).understands.Store(false) // it has restarted
 	p.beat(10 * time.Second)
 	p.received, marks = nil, 0
 	p.nodes[0].Send(2, bulk(wire.SnapChunkBytes))
-	if p.beat(10 * time.Minute); len(p.received) != 1 || marks > 20 {
+	if p.beat(10 * time.Minute); len(p.received) != 1 || marks > 0 {
 		t.Errorf("the older build got %d frames and %d marks", len(p.received), marks)
 	}
 	p.send = p.deliver
-	if p.beat(2 * time.Minute); p.nodes[0].State(2, p.now).Window == 0 {
+	if p.beat(2 * time.Second); p.nodes[0].State(2, p.now).Window == 0 {
 		t.Error("the upgraded peer has no flow control")
 	}
 }
@@ -171,5 +175,37 @@ func TestPiecesOfAnotherNode(t *testing.T) {
 	m := wire.Message{Kind: wire.KindPiece, Group: 1, From: 2, Chosen: 1, Total: uint64(inner.Len()), Data: inner.Bytes()}
 	if f, err := p.nodes[0].Receive(2, m.Encode(7)); f != nil || err == nil {
 		t.Errorf("got a frame: %v, and the error %v", f != nil, err)
+	}
+}
+
+// TestPauseIsNoRoundTrip answers a mark very late, as a paused peer does. Timeouts follow the round trip, so the link
+// must correct it even if it is never used again.
+func TestPauseIsNoRoundTrip(t *testing.T) {
+	p := newPair(t, always)
+	p.beat(time.Second)
+	var held []*wire.Buffer
+	p.send = func(_ wire.NodeID, f *wire.Buffer) bool { held = append(held, f); return true }
+	p.now += int64(time.Second)
+	m := wire.Message{Kind: wire.KindHeld, Group: 1, From: 1, Slot: 1}
+	p.nodes[0].Send(2, m.Encode(7))
+	p.now, p.send = p.now+int64(4*time.Second), p.deliver
+	for _, f := range held {
+		p.deliver(2, f)
+	}
+	if s := p.nodes[0].State(2, p.now); len(held) != 2 || s.RoundTrip > time.Millisecond {
+		t.Errorf("after %d late frames: %+v", len(held), s)
+	}
+}
+
+// TestEmptyPromiseOvertakes checks that the election of an idle group does not wait for the values of other groups.
+func TestEmptyPromiseOvertakes(t *testing.T) {
+	p := newPair(t, always)
+	p.send = lose
+	p.nodes[0].Send(2, bulk(100_000))
+	p.send = p.deliver
+	m := wire.Message{Kind: wire.KindPromise, Group: 2, From: 1, Ballot: wire.NewBallot(1, 2), Slot: 1, Parts: 1, First: 1,
+		Last: ^wire.Slot(0)}
+	if p.nodes[0].Send(2, m.Encode(7)); len(p.received) != 1 || p.nodes[0].State(2, p.now).Backlog < 100_000 {
+		t.Errorf("%d frames arrived", len(p.received))
 	}
 }

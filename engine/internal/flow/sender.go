@@ -20,7 +20,7 @@ type sender struct {
 	to wire.NodeID
 
 	moved       aligned.Int64 // when bulk data last made progress in either direction, or 0
-	understands atomic.Bool   // the peer has sent a piece or a receipt
+	understands atomic.Bool   // the peer has said hello, or has sent a piece or a receipt
 	heard       atomic.Bool   // the peer has sent a control frame since the last mark
 
 	// mu is released around every call to the transport, which may deliver the frame and its receipt before it returns.
@@ -43,7 +43,6 @@ type sender struct {
 	marks               []mark // without a receipt, oldest first
 	markAt              int64  // when the last mark was sent
 	lastMark, lastFrame uint64
-	probeEvery          time.Duration
 	ignored             int // marks without a receipt although the peer was heard
 
 	peerBroken uint64 // the peer's count of frames that lost a piece
@@ -96,7 +95,7 @@ func (s *sender) inFlight() int { return int(s.sent - s.acked) }
 
 // send implements Links.Send.
 func (s *sender) send(f *wire.Buffer) (ok bool) {
-	now, bulk := s.c.Now(), isBulk(kindOf(f))
+	now, bulk := s.c.Now(), !overtakes(f)
 	if !bulk {
 		ok = s.c.Transport.Send(s.to, f)
 	}
@@ -114,13 +113,13 @@ func (s *sender) send(f *wire.Buffer) (ok bool) {
 		s.queue, s.waiting = append(s.queue, queued{f, now}), s.waiting+f.Len()
 		ok = !s.pump(now) || items > 0
 	}
-	if elapsed(now, s.markAt, s.probeEvery) && !s.pumping && (s.c.CarriesPieces == nil || s.paced()) {
-		if s.paced() {
-			s.probeEvery = probeEvery
-		} else if s.heard.Swap(false) || s.probeEvery < probeEvery { // an older build counts each mark as an invalid frame
-			s.probeEvery = min(max(2*s.probeEvery, markEvery), time.Minute)
-		}
+	switch {
+	case s.pumping || !elapsed(now, s.markAt, probeEvery):
+	case s.paced():
 		s.sendMark(now)
+	case s.c.CarriesPieces == nil:
+		s.markAt = now
+		s.unlockedSend(s.encode(&wire.Message{Kind: wire.KindSnapAck, Offset: hello, Total: hello}))
 	}
 	return ok
 }
@@ -243,7 +242,8 @@ func (s *sender) encode(m *wire.Message) *wire.Buffer {
 
 // forget stops waiting for the bytes in flight.
 func (s *sender) forget() {
-	if s.acked, s.marked, s.marks = s.sent, s.sent, s.marks[:0]; s.head < len(s.queue) {
+	s.acked, s.marked, s.marks = s.sent, s.sent, s.marks[:0]
+	if s.head < len(s.queue) {
 		s.since = s.queue[s.head].at
 	}
 }
@@ -260,7 +260,7 @@ func (s *sender) onReceipt(r *wire.Message, now int64) {
 		s.window.shrink(s.window.bytes / 2)
 	}
 	s.peerBroken, s.ignored = r.Round, 0
-	busy := r.Slot == 0
+	busy, roundTrip := r.Slot == 0, s.window.roundTrip
 	if i := slices.IndexFunc(s.marks, func(m mark) bool { return m.number == uint64(r.Slot) }); i >= 0 {
 		m := &s.marks[i]
 		acked := int(max(min(m.sent, s.sent)-s.acked, 0))
@@ -274,6 +274,9 @@ func (s *sender) onReceipt(r *wire.Message, now int64) {
 	if busy {
 		s.moved.Store(now)
 	}
+	if s.window.roundTrip > roundTrip+int64(queueTarget)/2 && !s.pumping {
+		s.sendMark(now) // the peer may only have been paused, and an idle link would never correct that
+	}
 	s.pump(now)
 }
 
@@ -281,7 +284,8 @@ func (s *sender) onReceipt(r *wire.Message, now int64) {
 func (s *sender) state(now int64) State {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.pump(now); !s.paced() {
+	s.pump(now)
+	if !s.paced() {
 		return State{}
 	}
 	w := &s.window

@@ -48,6 +48,9 @@ const (
 	keepTicks   = 100
 	readerTails = 8
 
+	// parkedNeedsMax is how much of what was read stays in memory while frames wait for more. It covers the largest reply.
+	parkedNeedsMax = 64 << 20
+
 	reloadPauseTicks = 10
 	reloadWarnPause  = int64(10 * time.Second)
 )
@@ -57,6 +60,7 @@ const (
 func (l *Loop) evict() {
 	switch r := &l.reloads; {
 	case r.reading:
+		l.core.EvictBut(readerTails*l.c.TailBytes, parkedNeedsMax)
 	case r.keep == 0:
 		l.core.Evict(l.c.TailBytes)
 	default:

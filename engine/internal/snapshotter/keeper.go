@@ -24,7 +24,7 @@ import (
 // damaged, and are kept only while the log reaches back to them.
 const Kept = 3
 
-// Config configures the Keeper of one group. All fields except FS, Free and First are required.
+// Config configures the Keeper of one group. All fields except FS, Free, First, LogOnDisk and Sending are required.
 type Config struct {
 	FS      snapshot.FS // nil selects the OS file system
 	Dir     string
@@ -38,7 +38,12 @@ type Config struct {
 	Every    int64 // bytes of log between snapshots; grows with the snapshot size
 	EveryMax int64 // limit on the growth of Every
 	Retain   int64 // bytes of log kept before a snapshot; grows along with Every
-	PinMax   int64 // limit on the bytes of log kept for peers that are catching up; grows with the snapshot size
+	PinMax   int64 // limit on the bytes of log kept for peers that are catching up
+
+	// LogOnDisk is set if the log that is kept for peers takes no memory. It may then grow with the snapshot's size.
+	LogOnDisk bool
+	// Sending counts the transfers of all groups of the node, which share one limit for unacknowledged chunks.
+	Sending *atomic.Int32
 
 	// ChunkItems and ChunkBytes bound the received chunks waiting to be written. Excess chunks are dropped and
 	// retransmitted.
@@ -99,6 +104,7 @@ type Keeper struct {
 
 // New returns a Keeper. Recovered must be called before any snapshot is written or received.
 func New(c Config, h Host) *Keeper {
+	c.Sending = cmp.Or(c.Sending, new(atomic.Int32))
 	return &Keeper{
 		c: c, host: h, marks: newMarks(c.Retain), sends: sends{byPeer: make(map[wire.NodeID]*send)},
 		needs: needs{byPeer: make(map[wire.NodeID]need)},

@@ -7,8 +7,11 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// grace is how long the log is kept for a peer that has stopped asking for it.
-const grace = 10 * time.Second
+// The log is kept for a peer until it has not asked for grace, or has made no progress for stuckAfter.
+const (
+	grace      = 10 * time.Second
+	stuckAfter = time.Minute
+)
 
 // needs tracks the peers that are catching up from the log.
 type needs struct {
@@ -20,21 +23,26 @@ type needs struct {
 type need struct {
 	slot     wire.Slot
 	at       int64 // when the peer last showed that it is catching up, as a Host.Now time
+	moved    int64 // when it last made progress
 	snapshot int64 // size of the snapshot that it was sent, or 0
 }
 
 // Fetching notes that a peer asks for the slots above its chosen prefix.
 func (k *Keeper) Fetching(peer wire.NodeID, prefix wire.Slot) { k.needed(peer, prefix, 0) }
 
-// needed notes that a peer needs the slots above s, or above a later slot that it has or is being sent.
+// needed notes that a peer needs the slots above s, or above a later slot that it has or is being sent. snapshot is the
+// size of the snapshot that it is receiving, or 0.
 func (k *Keeper) needed(peer wire.NodeID, s wire.Slot, snapshot int64) {
 	k.needs.mu.Lock()
 	defer k.needs.mu.Unlock()
 	n, now := k.needs.byPeer[peer], k.host.Now()
 	if now-n.at > int64(grace) {
-		n = need{}
+		n = need{moved: now}
 	}
-	k.needs.byPeer[peer] = need{max(n.slot, s), now, max(n.snapshot, snapshot)}
+	if s > n.slot || snapshot != 0 {
+		n.moved = now
+	}
+	k.needs.byPeer[peer] = need{max(n.slot, s), now, n.moved, max(n.snapshot, snapshot)}
 }
 
 // pin lowers the trim point to keep the log that peers need to catch up. Otherwise a peer would need another snapshot as
@@ -54,9 +62,11 @@ func (k *Keeper) pin(trim wire.Slot) wire.Slot {
 	k.sends.mu.Unlock()
 	k.needs.mu.Lock()
 	for peer, n := range k.needs.byPeer {
-		if k.host.Now()-n.at > int64(grace) {
+		switch now := k.host.Now(); {
+		case now-n.at > int64(grace):
 			delete(k.needs.byPeer, peer)
-		} else if logBytes <= bound || logBytes <= bound+2*n.snapshot && k.spacious() {
+		case now-n.moved > int64(stuckAfter):
+		case logBytes <= bound, k.c.LogOnDisk && logBytes <= bound+2*max(n.snapshot, k.size.Load()) && k.spacious():
 			pinned = min(pinned, n.slot)
 		}
 	}

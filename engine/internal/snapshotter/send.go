@@ -41,7 +41,7 @@ type sends struct {
 	short  transient.Cause // the transient error that was last logged, if any
 }
 
-// send is a snapshot transfer to one peer, either in progress or recently finished.
+// send is a snapshot transfer to one peer, either in progress or its last one.
 type send struct {
 	peer  wire.NodeID
 	acks  chan Ack
@@ -114,7 +114,7 @@ func (k *Keeper) Acked(peer wire.NodeID, a Ack) {
 	}
 }
 
-// run performs one transfer. It sends the newest valid snapshot, a few chunks at a time, until the peer has all of it.
+// run performs one transfer. It sends the newest valid snapshot until the peer has all of it.
 func (k *Keeper) run(x *send) error {
 	for k.awaits(x) {
 		select {
@@ -167,6 +167,7 @@ func (k *Keeper) open(x *send) error {
 	k.sends.mu.Lock()
 	x.slot = x.file.Slot()
 	k.sends.mu.Unlock()
+	k.c.Sending.Add(1)
 	k.needed(x.peer, x.slot, int64(x.file.Total()))
 	x.buf, x.window = make([]byte, wire.SnapChunkBytes), firstWindow
 	x.heard = k.host.Now() // verifying a large file takes long
@@ -177,6 +178,7 @@ func (k *Keeper) open(x *send) error {
 // and the log cannot starve the transfer.
 func (k *Keeper) push(x *send) error {
 	s, link := x.file, k.host.Link(x.peer)
+	x.window = min(x.window, max(firstWindow, flow.WindowMax/uint64(k.c.Sending.Load()))) // bounds the peer's memory
 	for {
 		unacked := max(x.sent, s.Acked()) - s.Acked()
 		if unacked >= x.window || link.Window == 0 && unacked >= firstWindow ||
@@ -216,13 +218,17 @@ func (k *Keeper) acked(x *send, a Ack) error {
 // retry is called once per Retry interval. It retransmits if the acknowledgements have stopped although the link no
 // longer holds a chunk.
 func (k *Keeper) retry(x *send) error {
-	if link, now := k.host.Link(x.peer), k.host.Now(); link.Backlog > 0 && now-int64(link.Held) <= x.pushed {
-		if x.quiet = 0; link.Busy {
-			x.heard = now
-		}
+	link := k.host.Link(x.peer)
+	held := link.Backlog > 0 && k.host.Now()-int64(link.Held) <= x.pushed
+	if held && link.Busy {
+		x.heard = k.host.Now()
 	}
 	if k.host.Now()-x.heard > int64(giveUp) {
 		return fmt.Errorf("engine: node %d has acknowledged nothing for %v", x.peer, giveUp)
+	}
+	if held {
+		x.quiet = 0
+		return nil
 	}
 	if x.quiet >= 1<<x.retries {
 		x.file.Retry()
@@ -246,6 +252,7 @@ func (k *Keeper) finish(x *send, err error) {
 	bytes := uint64(0)
 	if x.file != nil {
 		bytes = x.file.Total()
+		k.c.Sending.Add(-1)
 		_ = x.file.Close() // the file was only read
 	}
 	t := &k.sends
