@@ -79,7 +79,11 @@ func testReadReplica(t *testing.T, store func(*Config)) {
 	eventually(t, "the read replica knows that there is no leader", func() bool { return replica.Status().Leader == 0 })
 	reads("a")
 	c.Start(gone)
-	c.propose("b")
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	if _, err := c.leader().Group(1).Do(ctx, []byte("b")); err != nil { // exactly once, even if the leader changes again
+		t.Fatal(err)
+	}
 	reads("b")
 
 	// After promotion, the replica's vote counts.
