@@ -111,7 +111,7 @@ func TestUpgrade(t *testing.T) {
 							c.awaitSnapshot(id)
 						}
 						c.kill(id) // roll back after a crash, then upgrade again
-						if flags[0] == "--store" {
+						if flags[0] == "--store" && commit == withDescriptors { // the only release with disk store 1
 							c.rollBackStore(id)
 						} else {
 							c.run(c.old, id)
