@@ -16,7 +16,7 @@ import (
 // Do executes a command exactly once and returns the state machine's result. It works on any node: a node that does not
 // lead forwards the command to the leader. Do waits through elections, lost messages and a busy leader until ctx ends.
 // Concurrent calls share their round trips, and are executed in any order. Once Do has returned, even with
-// ErrUnknown, its command is never executed after that of a later call on this Group. To keep that order, later calls
+// ErrUnknown, its command is never executed after a later command on this Group. To keep that order, later calls
 // wait for the commands in flight when a caller gives up.
 //
 // On a node that does not lead, the local state machine may not have applied the command yet when Do returns. Use Read

@@ -29,7 +29,7 @@ const beforeReadReplicas = "76e9426"
 // withGroups is the first release that has serve --groups and the identity file.
 const withGroups = "ba983e5"
 
-// withDescriptors is the first release that compares the cluster's settings.
+// withDescriptors is the first release that compares the cluster's settings. It is the only one with disk store 1.
 const withDescriptors = "f9f75f0a"
 
 // releasesBefore returns the releases that precede the given one.
@@ -111,7 +111,7 @@ func TestUpgrade(t *testing.T) {
 							c.awaitSnapshot(id)
 						}
 						c.kill(id) // roll back after a crash, then upgrade again
-						if flags[0] == "--store" && commit == withDescriptors { // the only release with disk store 1
+						if flags[0] == "--store" && commit == withDescriptors {
 							c.rollBackStore(id)
 						} else {
 							c.run(c.old, id)

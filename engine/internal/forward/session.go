@@ -325,7 +325,7 @@ func (b *block) waits() bool { return b.frame != nil && b.attempt == nil }
 func (s *Session) holdBack(now int64) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// A retry finds a block's results only while those of all unacknowledged blocks fit in the session's cache.
+	// A retry finds a block's results only while the results of all unacknowledged blocks fit in the session's cache.
 	commands := s.commands + min(len(s.queue), s.portion.Commands(), blockCommands)
 	crowded := len(s.blocks) == wire.SessionBlocksMax || commands > 4*s.portion.Commands() ||
 		!s.learned && commands > s.portion.Commands() ||
