@@ -144,7 +144,7 @@ func (n *fakeNode) start(addr string) {
 		defer n.mu.Unlock()
 		n.dials++
 		n.conns[conn] = true
-		return &fakeHandler{n, conn}
+		return &fakeHandler{n: n, conn: conn}
 	})
 	if err := tcp.Serve(func(_ wire.NodeID, f *wire.Buffer) { f.Release() }); err != nil {
 		n.c.t.Fatal(err)
@@ -225,6 +225,7 @@ func (c *fakeCluster) heldCount() int {
 type fakeHandler struct {
 	n    *fakeNode
 	conn *transport.ClientConn
+	cut  bool // the script has cut the connection, so the frames that were read ahead are lost too
 }
 
 func (h *fakeHandler) Closed(error) {
@@ -244,7 +245,7 @@ func (h *fakeHandler) Frame(f *wire.Buffer) {
 	h.n.mu.Lock()
 	frozen := h.n.frozen
 	h.n.mu.Unlock()
-	if frozen {
+	if frozen || h.cut {
 		return
 	}
 	head, err := wire.ParseHeader(f.Bytes())
@@ -317,6 +318,7 @@ func (h *fakeHandler) query(f *wire.Buffer) {
 	case act == busy:
 		a.Status = wire.StatusBusy
 	case act == cutBefore:
+		h.cut = true
 		_ = h.conn.Close()
 		return
 	case act == swallow:
