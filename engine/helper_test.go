@@ -180,6 +180,9 @@ func (c *cluster) trimmed(at wire.Slot) {
 		}
 		return true
 	})
+	for _, n := range c.Nodes {
+		n.links.Discard() // the queue for a node that has only just stopped may still hold the slots
+	}
 }
 
 // leader waits until a node leads group 1 and no other node is campaigning with a higher ballot, and returns that node.
