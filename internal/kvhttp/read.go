@@ -21,6 +21,9 @@ const catchUpGroups = 64
 // read executes a get or a scan, and returns the encoded answer. The read is linearizable, because the replica has first
 // caught up with every write that was acknowledged before the request.
 func (h *Handler) read(ctx context.Context, r *request) ([]byte, error) {
+	if err := h.checkRead(ctx, r); err != nil {
+		return nil, err
+	}
 	if err := h.catchUp(ctx, r); err != nil {
 		return nil, err
 	}
@@ -37,6 +40,17 @@ func (h *Handler) read(ctx context.Context, r *request) ([]byte, error) {
 			return p, nil
 		}
 	}
+}
+
+// checkRead refuses a malformed read, which must not have to wait for a quorum. With a context that has ended, the
+// operation checks its arguments and reads nothing.
+func (h *Handler) checkRead(ctx context.Context, r *request) error {
+	ctx, cancel := context.WithCancel(ctx)
+	cancel()
+	if _, err := r.op.run(h, ctx, r); !errors.Is(err, context.Canceled) {
+		return err
+	}
+	return nil
 }
 
 // catchUp waits until the groups that r reads are current. It uses a query with a small answer, because ReadBarrier would

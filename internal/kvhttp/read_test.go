@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/testcluster"
@@ -67,6 +68,16 @@ func TestReadsAreLinearizable(t *testing.T) {
 				a.expect(fmt.Sprint("GET ", path, i), "", fmt.Sprintf(`200 "value":%q`, path))
 			}
 		}
+	})
+}
+
+// A malformed read must get its 400 from a node without a quorum too. A 503 would make the client try again for ever.
+func TestMalformedReadNeedsNoQuorum(t *testing.T) {
+	withNodes(t, 3, func(t *testing.T, a *api) {
+		a.cluster.Net.SetFault(transport.Fault{Drop: 1})
+		a.expect("GET /v1/scan?limit=0", "", "400 limit")
+		a.expect("GET /v1/kv/"+strings.Repeat("k", kv.KeyBytesMax+1), "", "400 key")
+		a.expect("GET /v1/kv/k", "", "503")
 	})
 }
 
