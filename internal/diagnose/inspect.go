@@ -73,8 +73,6 @@ func inspect(ctx context.Context, survey *admin.Survey, id wire.ClusterID, tls s
 
 // round requests a health report from every node that is connected.
 func (in *inspection) round(ctx context.Context, found *admin.Found) {
-	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
-	defer cancel()
 	var wait sync.WaitGroup
 	for _, n := range in.nodes {
 		if n.Err == nil {
@@ -96,6 +94,8 @@ func (in *inspection) round(ctx context.Context, found *admin.Found) {
 
 // ask replaces the node's report and samples.
 func (n *inspected) ask(ctx context.Context) {
+	ctx, cancel := await.WithIdleTimeout(ctx, reportTimeout)
+	defer cancel()
 	var r health.Report
 	n.report, n.samples = nil, nil
 	switch n.err = n.Ask(ctx, 1, health.Op, &r); {
