@@ -3,7 +3,9 @@ package engine
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
+	"math/rand/v2"
 	"net"
 	"testing"
 	"time"
@@ -91,7 +93,7 @@ func BenchmarkDo(b *testing.B) {
 					c.PeerAddrs = map[wire.NodeID]string{}
 					for id, addr := range c.Members {
 						if trip > 0 && id != c.Node {
-							c.PeerAddrs[id] = delayingProxy(b, addr, trip/2)
+							c.PeerAddrs[id] = delayingProxy(b, addr, trip/2, 0)
 						}
 					}
 				})
@@ -124,8 +126,90 @@ func BenchmarkDo(b *testing.B) {
 	}
 }
 
-// delayingProxy returns an address whose connections reach addr, with the given delay in each direction.
-func delayingProxy(b *testing.B, addr string, delay time.Duration) string {
+// BenchmarkCatchUp measures the share of its link at which a node gets five seconds' worth of log or snapshot, from its
+// start until it has applied everything. Only that node's links are shaped.
+func BenchmarkCatchUp(b *testing.B) {
+	for _, from := range []string{"log", "snapshot"} {
+		for _, mbit := range []int{100, 1000} {
+			for _, trip := range []time.Duration{time.Millisecond, 50 * time.Millisecond} {
+				b.Run(fmt.Sprintf("%s/%dMbit/rtt=%v", from, mbit, trip), func(b *testing.B) {
+					for range b.N {
+						b.ReportMetric(100*catchUpShare(b, from == "snapshot", mbit*1e6/8, trip), "%link")
+					}
+				})
+			}
+		}
+	}
+}
+
+// noise is a state machine whose snapshots are random bytes.
+type noise struct {
+	null
+	size int64
+}
+
+func (m *noise) Snapshot() (Snapshot, error) { return m, nil }
+func (m *noise) Release()                    {}
+func (m *noise) Restore(r io.Reader) error   { _, err := io.Copy(io.Discard, r); return err }
+
+func (m *noise) WriteTo(w io.Writer) (int64, error) {
+	return io.CopyN(w, rand.NewChaCha8([32]byte{}), m.size)
+}
+
+func catchUpShare(b *testing.B, snapshot bool, rate int, trip time.Duration) float64 {
+	piece := make([]byte, 500_000)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(piece)
+	pieces := 5 * rate / len(piece)
+	state := 0
+	if snapshot {
+		state = pieces * len(piece)
+	}
+	c := newCluster(b, 3, true, func(c *Config) {
+		c.NewStateMachine = func(wire.GroupID) StateMachine { return &noise{size: int64(state)} }
+		c.SegmentBytes, c.Tick, c.ElectionTicks, c.Prefer, c.SnapshotBytes, c.RetainBytes = 0, 0, 0, 1, 1<<30, 1
+		c.PeerAddrs = map[wire.NodeID]string{}
+		for id, addr := range c.Members {
+			if id != c.Node && (id == 3 || c.Node == 3) {
+				c.PeerAddrs[id] = delayingProxy(b, addr, trip/2, rate)
+			}
+		}
+	})
+	defer c.Close()
+	leader := c.Nodes[1].Group(1)
+	eventually(b, "node 3 follows node 1", func() bool { s := c.Nodes[3].Group(1).Status(); return s.Leader == 1 && s.Applied > 0 })
+	c.Stop(3)
+	writes := pieces
+	if snapshot {
+		writes = 40                  // more than the queues for node 3 keep
+		time.Sleep(11 * time.Second) // until the leader no longer keeps the log for node 3
+	}
+	for range writes {
+		if _, err := leader.Do(b.Context(), piece); err != nil {
+			b.Fatal(err)
+		}
+	}
+	if snapshot {
+		if _, err := leader.Snapshot(b.Context()); err != nil {
+			b.Fatal(err)
+		}
+	}
+	time.Sleep(2 * time.Second)
+	began := time.Now()
+	c.Start(3)
+	late := c.Nodes[3].Group(1)
+	for late.Status().Commands < leader.Status().Commands && time.Since(began) < time.Minute {
+		time.Sleep(5 * time.Millisecond)
+	}
+	took := time.Since(began)
+	if installs := late.Metrics().SnapInstalls; installs > 0 != snapshot {
+		b.Fatalf("%d snapshots were installed", installs)
+	}
+	return float64(pieces*len(piece)) / float64(rate) / took.Seconds()
+}
+
+// delayingProxy returns an address whose connections reach addr, with the given delay in each direction. rate limits each
+// direction of a connection to that many bytes per second, unless it is 0.
+func delayingProxy(b *testing.B, addr string, delay time.Duration, rate int) string {
 	type chunk struct {
 		*wire.Buffer
 		due time.Time
@@ -141,12 +225,18 @@ func delayingProxy(b *testing.B, addr string, delay time.Duration) string {
 				c.Release()
 			}
 		}()
-		for p := make([]byte, 256<<10); ; {
+		for p, sent := make([]byte, 256<<10), time.Now(); ; {
 			n, err := from.Read(p)
 			if err != nil {
 				return
 			}
-			chunks <- chunk{wire.GetCopy(p[:n]), time.Now().Add(delay)}
+			if now := time.Now(); sent.Before(now) {
+				sent = now
+			}
+			if rate > 0 {
+				sent = sent.Add(time.Duration(n) * time.Second / time.Duration(rate))
+			}
+			chunks <- chunk{wire.GetCopy(p[:n]), sent.Add(delay)}
 		}
 	}
 	l := testcluster.Listen(b)
