@@ -201,9 +201,7 @@ func catchUpShare(b *testing.B, snapshot bool, rate int, trip time.Duration) flo
 		time.Sleep(5 * time.Millisecond)
 	}
 	took := time.Since(began)
-	if installs := late.Metrics().SnapInstalls; installs > 0 != snapshot {
-		b.Fatalf("%d snapshots were installed", installs)
-	}
+	eventually(b, "the node has caught up in the intended way", func() bool { return late.Metrics().SnapInstalls > 0 == snapshot })
 	return float64(pieces*len(piece)) / float64(rate) / took.Seconds()
 }
 

@@ -163,7 +163,7 @@ func (s *sender) pump(now int64) (firstDropped bool) {
 // sendNext passes the first frame, or its next piece, to the transport. It reports whether the transport took it.
 func (s *sender) sendNext(now int64) bool {
 	f, w, paced, discards := s.queue[s.head].frame, &s.window, s.paced(), s.discards
-	whole := s.offset == 0 && (f.Len() <= max(2*w.pieceBytes(), min(w.bytes-s.inFlight(), w.bytes/2)) ||
+	whole := s.offset == 0 && (f.Len() <= max(2*w.pieceBytes(), min(w.bytes-s.inFlight(), w.queueBytes()/2)) ||
 		s.wholeSince != 0 && !elapsed(now, s.wholeSince, lossMemory)) || !paced
 	size := f.Len() - s.offset
 	if whole {

@@ -40,6 +40,10 @@ func (w *window) target() int64 { return max(int64(queueTarget), w.roundTrip/4, 
 // bandwidth returns the bytes per second that the window allows.
 func (w *window) bandwidth() int { return int(int64(w.bytes) * 1e9 / (w.roundTrip + w.target())) }
 
+// queueBytes returns the part of the window that is meant to wait in the link's queue. A frame that is not well below that
+// must be cut, or the link would run dry before the receipt for it arrives.
+func (w *window) queueBytes() int { return int(int64(w.bytes) * w.target() / (w.roundTrip + w.target())) }
+
 // shrink reduces the window to at most the given size.
 func (w *window) shrink(bytes int) { w.bytes = max(min(w.bytes, bytes), leastPieces*w.piece) }
 
