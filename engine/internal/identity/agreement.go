@@ -33,7 +33,6 @@ type Agreement struct {
 	// descriptors. It may be nil.
 	MarkLog func(native bool) error
 
-	details    transport.Details
 	peers      map[wire.NodeID]bool // for each admitted peer, whether it has a descriptor
 	supports   map[wire.NodeID]int  // for each admitted peer, the highest level that it supports
 	mismatches map[wire.NodeID]seenMismatch
@@ -95,47 +94,31 @@ func (b *Registry) describe(fresh bool) {
 // publishDescriptor updates what this node tells its peers. If stale is set, those that it has admitted must see that too.
 func (b *Registry) publishDescriptor(stale bool) {
 	a := b.c.Descriptor
-	a.details = a.present().With(restoredKey, yes(a.Stored.Restored)).With(nativeKey, yes(b.own.native))
+	b.details = a.present().With(restoredKey, yes(a.Stored.Restored)).With(nativeKey, yes(b.own.native))
 	if stale && len(a.peers) > 0 && a.Reconnect != nil {
 		a.Reconnect()
 	}
 	a.level.Store(int32(a.Stored.Level))
 }
 
-// descriptorDetails returns the part of this node's identity that describes its cluster.
-func (b *Registry) descriptorDetails() transport.Details {
-	if b.c.Descriptor == nil {
-		return ""
-	}
-	return b.c.Descriptor.details
-}
-
 // described reports whether the peer has presented a descriptor.
 func described(s transport.Standing) bool { return s.Details.Get(Mode.Key()) != "" }
 
-// checkDescribed compares the peer's descriptor with this node's, and then calls checkPeer. A peer with different
-// settings is rejected before checkPeer, so that its claims about this node have no effect. A peer with a different
-// cluster UUID does reach checkPeer, because the UUID is the more useful reason to report.
-func (b *Registry) checkDescribed(peer wire.NodeID, s transport.Standing) error {
-	a := b.c.Descriptor
+// admitSettings completes a handshake after decision d. If the peer is admitted, it saves the settings that this node
+// takes from the peer. It returns the final verdict.
+func (b *Registry) admitSettings(d *decision, s transport.Standing) error {
+	a, peer := b.c.Descriptor, d.v.peer
 	if a == nil {
-		return b.checkPeer(peer, s)
+		return d.verdict
 	}
-	if delete(a.supports, peer); !described(s) {
+	a.noteMismatch(peer, d.mismatch)
+	if delete(a.supports, peer); !described(s) || d.differs {
 		delete(a.peers, peer)
 	}
-	if err := b.compare(peer, s); err != nil {
-		delete(a.peers, peer)
-		if b.foreign(s) {
-			return cmp.Or(b.checkPeer(peer, s), err)
-		}
-		delete(b.heard, peer)
-		return err
+	if d.verdict != nil {
+		return d.verdict
 	}
-	if err := b.checkPeer(peer, s); err != nil {
-		return err
-	}
-	if !b.stranger(peer) {
+	if !b.stranger(d.v) {
 		if err := b.agreeWith(s); err != nil {
 			return err
 		}
@@ -144,51 +127,53 @@ func (b *Registry) checkDescribed(peer wire.NodeID, s transport.Standing) error 
 	return nil
 }
 
-// compare returns an error if the peer's descriptor differs from this node's, or is missing although it is required.
-func (b *Registry) compare(peer wire.NodeID, s transport.Standing) error {
-	a := b.c.Descriptor
+// noteMismatch replaces the peer's mismatch with m, which is nil if there is none.
+func (a *Agreement) noteMismatch(peer wire.NodeID, m *Mismatch) {
 	maps.DeleteFunc(a.mismatches, func(id wire.NodeID, m seenMismatch) bool {
 		return id == peer || time.Since(m.at) > mismatchKept
 	})
+	if m != nil && len(a.mismatches) < wire.NodesMax {
+		a.mismatches[peer] = seenMismatch{*m, time.Now()}
+	}
+}
+
+// compare returns an error if the peer's descriptor differs from this node's, or is missing although it is required.
+func (st *state) compare(v view, s transport.Standing) (*Mismatch, error) {
 	if !described(s) {
-		if b.refusesOlderBuilds() {
-			return transport.Refuse(transport.RejectVersion,
-				"node %d runs a build that does not compare settings, which this cluster requires: upgrade it", peer)
+		if st.refusesOlderBuilds(v.stored) {
+			return nil, transport.Refuse(transport.RejectVersion,
+				"node %d runs a build that does not compare settings, which this cluster requires: upgrade it", v.peer)
 		}
-		return nil
+		return nil, nil
 	}
-	if level := a.Stored.Level; numberIn(s.Details, supportsKey) < level && (!b.empty || a.Stored.Restored) {
-		return transport.Refuse(transport.RejectVersion,
-			"node %d runs a build that does not support level %d, which this cluster has reached: upgrade it", peer, level)
+	if level := v.stored.Level; numberIn(s.Details, supportsKey) < level && (!st.empty || v.stored.Restored) {
+		return nil, transport.Refuse(transport.RejectVersion,
+			"node %d runs a build that does not support level %d, which this cluster has reached: upgrade it", v.peer, level)
 	}
-	own, theirs := a.Own, descriptorOf(s.Details)
-	if s.Founding != 0 && s.Founding == b.own.uuid || b.takesOrigin(s) ||
-		!b.empty && !hasData(s) && s.Details.Get(restoredKey) == "" {
+	own, theirs := v.settings, descriptorOf(s.Details)
+	if s.Founding != 0 && s.Founding == st.own.uuid || st.takesOrigin(v.stored, s) ||
+		!st.empty && !hasData(s) && s.Details.Get(restoredKey) == "" {
 		// Do not compare origins if the shared UUID proves them equal, or if one node will adopt the other's.
 		theirs[Origin] = ""
 	}
 	setting, differs := own.Differs(theirs)
 	if !differs {
-		return nil
+		return nil, nil
 	}
-	m := Mismatch{b.c.Node, peer, setting, own[setting], theirs[setting]}
-	if len(a.mismatches) < wire.NodesMax {
-		a.mismatches[peer] = seenMismatch{m, time.Now()}
-	}
-	return transport.Refuse(transport.RejectSettings, "%s: %s", m.Difference(), m.Remedy())
+	m := Mismatch{st.node, v.peer, setting, own[setting], theirs[setting]}
+	return &m, transport.Refuse(transport.RejectSettings, "%s: %s", m.Difference(), m.Remedy())
 }
 
-func (b *Registry) refusesOlderBuilds() bool {
-	a := b.c.Descriptor
-	return a.Stored.Required || a.Stored.Restored || (b.own.native || a.Stored.Level > 0) && !b.empty
+func (st *state) refusesOlderBuilds(stored Stored) bool {
+	return stored.Required || stored.Restored || (st.own.native || stored.Level > 0) && !st.empty
 }
 
 // takesOrigin reports whether this node adopts the peer's origin, which identifies the backup that the cluster started
 // from. A node without data cannot know the origin, so it takes it from a peer that has data. A peer that was restored
 // from a backup but has never voted does not qualify. Otherwise the empty nodes could outvote the only node that has
 // the backup.
-func (b *Registry) takesOrigin(s transport.Standing) bool {
-	return b.empty && !b.c.Descriptor.Stored.Restored && hasData(s)
+func (st *state) takesOrigin(stored Stored, s transport.Standing) bool {
+	return st.empty && !stored.Restored && hasData(s)
 }
 
 // agreeWith is called just before a peer is admitted. It copies from the peer the settings that this node cannot know
@@ -198,13 +183,13 @@ func (b *Registry) agreeWith(s transport.Standing) error {
 	a, theirs := b.c.Descriptor, descriptorOf(s.Details)
 	own, stored := a.Own, a.Stored
 	if hasData(s) {
-		if b.takesOrigin(s) {
+		if b.takesOrigin(stored, s) {
 			own[Origin] = cmp.Or(theirs[Origin], own[Origin])
 		}
 		own.Fill(theirs, Members, Origin)
 	}
 	stored.Descriptor[Members], stored.Descriptor[Origin] = own[Members], own[Origin]
-	stored.Descriptor[Lease], stored.Level = own[Lease], b.levelWith(s)
+	stored.Descriptor[Lease], stored.Level = own[Lease], b.levelWith(stored, s)
 	if theirs[StateMachine] != "" {
 		stored.Fill(own, StateMachine)
 	}
@@ -250,10 +235,12 @@ func (b *Registry) CheckNew(peer wire.NodeID, s transport.Standing) error {
 	case b.foreign(s):
 		return fmt.Errorf("node %d has cluster UUID %016x, but this cluster has %016x: %s", peer, s.Founding, b.own.uuid,
 			remedy)
-	case s.Flags&transport.Suspect != 0 && !b.knows(peer): // only members get help to recover
+	case s.Flags&transport.Suspect != 0 && !b.view(peer).knows: // only members get help to recover
 		return fmt.Errorf("node %d believes that it has lost votes, so it cannot be added: %s", peer, remedy)
 	}
-	return b.compare(peer, s)
+	m, err := b.compare(b.view(peer), s)
+	b.c.Descriptor.noteMismatch(peer, m)
+	return err
 }
 
 // Mismatches returns the peers that are being refused for a different setting, ordered by ID.
@@ -301,7 +288,7 @@ func (b *Registry) InitialMembers() string {
 func (b *Registry) RefusesOlderBuilds() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.refusesOlderBuilds()
+	return b.refusesOlderBuilds(b.c.Descriptor.Stored)
 }
 
 // Native reports whether the cluster has used descriptors since its bootstrap. A node without data only assumes this at

@@ -69,12 +69,12 @@ func (b *Registry) Copied() bool {
 
 // witnesses returns the voters that have checked this node's directory against what they remember of it. It also
 // reports whether there are enough of them to confirm a copy.
-func (b *Registry) witnesses(v *View) (ids []wire.NodeID, enough bool) {
-	for id, s := range b.heard {
+func (st *state) witnesses(v *View) (ids []wire.NodeID, enough bool) {
+	for id, s := range st.heard {
 		// The peer must not have lost its own data. An auxiliary node may never have voted, so a known directory ID
 		// counts too.
-		kept := hasData(s) || b.empty || b.own.met[id].directory == s.Directory
-		if s.Flags&transport.Judges != 0 && s.Flags&(transport.Suspect|transport.Older) == 0 && !b.foreign(s) &&
+		kept := hasData(s) || st.empty || st.own.met[id].directory == s.Directory
+		if s.Flags&transport.Judges != 0 && s.Flags&(transport.Suspect|transport.Older) == 0 && !st.foreign(s) &&
 			kept && (v.Members.Has(id) || len(v.Members.Members) == 0) {
 			ids = append(ids, id)
 		}
@@ -84,22 +84,22 @@ func (b *Registry) witnesses(v *View) (ids []wire.NodeID, enough bool) {
 
 // confirmCopy lets a node that runs on a copied directory stop waiting, once enough voters have answered or the node
 // has started recovery.
-func (b *Registry) confirmCopy() {
-	if !b.copied {
+func (d *decision) confirmCopy() {
+	if !d.copied {
 		return
 	}
-	if v := b.c.Cluster.View(); !b.recovering && !v.Members.Removes(b.c.Node) {
-		ids, enough := b.witnesses(&v)
+	if v := &d.v.View; !d.recovering && !v.Members.Removes(d.node) {
+		ids, enough := d.witnesses(v)
 		if !enough {
 			return
 		}
-		ids = slices.DeleteFunc(ids, func(id wire.NodeID) bool { return b.heard[id].Flags&flagIntact == 0 })
-		if v.Unchanged && len(ids) >= b.c.RecoveryQuorum &&
-			b.startRecovery("its data directory is a copy, and may be an older copy") != nil {
+		ids = slices.DeleteFunc(ids, func(id wire.NodeID) bool { return d.heard[id].Flags&flagIntact == 0 })
+		if v.Unchanged && len(ids) >= d.recoveryQuorum &&
+			d.startRecovery("its data directory is a copy, and may be an older copy") != nil {
 			return
 		}
 	}
-	b.countStart()
+	d.countStart()
 }
 
 func (b *Registry) copyWaits() string {

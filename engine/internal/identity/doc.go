@@ -4,6 +4,7 @@
 // assumptions: a mistyped address, an old data directory left over after bootstrapping a cluster again, a copied
 // directory, or a restored backup. A single frame reveals none of this. Nodes therefore exchange identities
 // (transport.Standing) when they connect, and this package checks the peer's identity before any frame is accepted.
+// The check is the pure function decide. Registry saves the record that it returns, and then performs its actions.
 //
 // # A node's identity
 //

@@ -15,21 +15,21 @@ import (
 // accepted.
 
 // uninvited reports whether this node is waiting for an invitation.
-func (b *Registry) uninvited() bool {
-	return b.c.Joining && b.empty && !b.recovering && !b.own.cleared && !plant.Is(plant.UninvitedVotes)
+func (st *state) uninvited() bool {
+	return st.joining && st.empty && !st.recovering && !st.own.cleared && !plant.Is(plant.UninvitedVotes)
 }
 
 // stranger reports whether this node is waiting for an invitation, and has not been configured with the peer. It takes
 // neither its UUID nor its settings from such a peer, which may be left over from an old cluster that had this address.
-func (b *Registry) stranger(peer wire.NodeID) bool { return b.uninvited() && !b.knows(peer) }
+func (st *state) stranger(v view) bool { return st.uninvited() && !v.knows }
 
 // join stores the UUID of the cluster that this node joins, unless it has one. s is the identity of a member. The node
 // must do this before it acts on that member's frames, which may bring it the UUID of an earlier cluster.
-func (b *Registry) join(s transport.Standing) error {
-	if b.own.uuid != 0 || s.Founding == 0 || plant.Is(plant.JoinsWithoutUUID) && s.Flags&flagUncounted != 0 {
+func (d *decision) join(s transport.Standing) error {
+	if d.own.uuid != 0 || s.Founding == 0 || plant.Is(plant.JoinsWithoutUUID) && s.Flags&flagUncounted != 0 {
 		return nil
 	}
-	return b.put(func(r *record) { r.uuid, r.confirmed = s.Founding, s.Flags&transport.Closed != 0 })
+	return d.put(func(r *record) { r.uuid, r.confirmed = s.Founding, s.Flags&transport.Closed != 0 })
 }
 
 // Uninvited reports whether this node is still waiting for a leader's invitation to join. While it is, the caller must
@@ -62,7 +62,8 @@ func (b *Registry) Invited(peer wire.NodeID, directory uint64, slot wire.Slot) b
 	if invites := s.Flags&flagInvites != 0; invites && directory != b.own.directory || !invites && b.joinsNative() {
 		return false
 	}
-	if b.join(s) != nil || b.c.Descriptor != nil && b.agreeWith(s) != nil {
+	if b.apply(view{}, func(d *decision) { d.verdict = d.join(s) }).verdict != nil ||
+		b.c.Descriptor != nil && b.agreeWith(s) != nil {
 		return false
 	}
 	return b.put(func(r *record) { r.cleared, r.starts = true, r.starts+uint64(slot)*startsPerSlot }) == nil
@@ -70,8 +71,8 @@ func (b *Registry) Invited(peer wire.NodeID, directory uint64, slot wire.Slot) b
 
 // joinsNative reports whether a member has said that its cluster has never run an older build. Such a cluster always
 // sends invitations.
-func (b *Registry) joinsNative() bool {
-	for _, s := range b.heard {
+func (st *state) joinsNative() bool {
+	for _, s := range st.heard {
 		if s.Details.Get(nativeKey) != "" && hasData(s) {
 			return true
 		}
@@ -82,12 +83,12 @@ func (b *Registry) joinsNative() bool {
 // checkInvitation handles invitations during a handshake. If the peer is waiting for an invitation, it asks the node to
 // send one. If this node is waiting for one but the peer knows it as a voter, this node has lost its data. It then
 // starts recovery, so that it can follow the log and report that it must be replaced.
-func (b *Registry) checkInvitation(peer wire.NodeID, s transport.Standing) error {
-	if s.Flags&flagUninvited != 0 && b.c.Cluster != nil {
-		b.c.Cluster.Invite(peer, s.Directory)
+func (d *decision) checkInvitation(peer wire.NodeID, s transport.Standing) error {
+	if s.Flags&flagUninvited != 0 && d.v.running {
+		d.actions = append(d.actions, actInvite)
 	}
-	if b.uninvited() && s.Flags&transport.Forgotten != 0 {
-		return b.startRecovery(fmt.Sprintf("its data directory is empty, and node %d knows it as a voting member", peer))
+	if d.uninvited() && s.Flags&transport.Forgotten != 0 {
+		return d.startRecovery(fmt.Sprintf("its data directory is empty, and node %d knows it as a voting member", peer))
 	}
 	return nil
 }

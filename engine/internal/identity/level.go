@@ -54,9 +54,9 @@ func (a *Agreement) allSupport(self wire.NodeID, members []wire.NodeID) bool {
 }
 
 // levelWith returns this node's level after it has admitted a peer.
-func (b *Registry) levelWith(s transport.Standing) int {
-	own, theirs := b.c.Descriptor.Stored, min(numberIn(s.Details, levelKey), Level)
-	if theirs > own.Level && hasData(s) || theirs < own.Level && b.empty && !own.Restored {
+func (st *state) levelWith(own Stored, s transport.Standing) int {
+	theirs := min(numberIn(s.Details, levelKey), Level)
+	if theirs > own.Level && hasData(s) || theirs < own.Level && st.empty && !own.Restored {
 		return theirs
 	}
 	return own.Level

@@ -64,62 +64,36 @@ type View struct {
 // Alone reports whether the given node is the only voter.
 func (v *View) Alone(id wire.NodeID) bool { return len(v.Members.Members) == 1 && v.Members.Has(id) }
 
-// knows reports whether the peer is a member, as far as this node knows. A non-member may connect, but its identity is
-// not recorded, and its claims about this node are ignored.
-func (b *Registry) knows(peer wire.NodeID) bool { return b.c.Cluster == nil || b.c.Cluster.Knows(peer) }
-
-// memberFlags returns the flags that describe this node's cluster to a peer.
-func (b *Registry) memberFlags(peer wire.NodeID) (f transport.Flags) {
-	if b.c.Cluster == nil {
-		return 0
-	}
-	v := b.c.Cluster.View()
-	votes := v.Members.Has(b.c.Node)
-	set := func(on bool, flag transport.Flags) {
-		if on {
-			f |= flag
-		}
-	}
-	set(true, flagInvites)
-	set(b.uninvited(), flagUninvited)
-	set(b.uncounted || b.unjudged, flagUncounted)
-	set(v.Unchanged && !b.empty && !b.recovering && !b.uncounted, flagIntact)
-	set(peer <= v.Members.Last && (votes || v.Members.HasReadReplica(b.c.Node)), flagClaims)
-	set(votes, flagVotes)
-	set(v.Leader != 0 && v.Leader != peer, flagServing)
-	return f
-}
-
 // mayDismiss reports whether this node believes a peer that says it was removed. A leftover node of an earlier cluster
 // must not stop a new one, so this node needs evidence that the peer belongs to its cluster. A node without data or
 // without an identity file cannot have such evidence. An empty initial member instead waits until so many peers agree
 // that it could not bootstrap a cluster without one of them.
-func (b *Registry) mayDismiss(peer wire.NodeID, s transport.Standing) bool {
-	if b.own.uuid != 0 && s.Founding == b.own.uuid || b.own.met[peer].directory == s.Directory || b.older {
+func (st *state) mayDismiss(peer wire.NodeID, s transport.Standing) bool {
+	if st.own.uuid != 0 && s.Founding == st.own.uuid || st.own.met[peer].directory == s.Directory || st.older {
 		return true
 	}
 	agreeing := 0
-	for _, s := range b.heard {
+	for _, s := range st.heard {
 		if s.Flags&flagRemoved != 0 {
 			agreeing++
 		}
 	}
-	return b.empty && (b.c.Joining || agreeing >= b.c.RecoveryQuorum)
+	return st.empty && (st.joining || agreeing >= st.recoveryQuorum)
 }
 
 // checkClaim looks for evidence that this node has accidentally started a second cluster, after losing its data or
 // being restored from an old copy. The evidence comes from the members of the real cluster, which keep dialing this
 // node's address.
-func (b *Registry) checkClaim(peer wire.NodeID, s transport.Standing) {
+func (d *decision) checkClaim(s transport.Standing) {
 	const claims = flagClaims | transport.Closed
-	if b.c.Cluster == nil || s.Flags&(claims|transport.Empty) != claims || b.recovering || b.unverified() {
+	if !d.v.running || s.Flags&(claims|transport.Empty) != claims || d.recovering || d.unverified() {
 		return
 	}
-	switch v := b.c.Cluster.View(); {
-	case s.Founding != b.own.uuid && !b.knows(peer):
-		b.c.Cluster.ForeignPeer(peer, s.Flags&flagServing != 0)
-	case s.Founding == b.own.uuid && s.Flags&flagVotes != 0 && v.Alone(b.c.Node) && !v.Members.Removes(peer):
-		b.c.Cluster.Outgrown(peer)
+	switch v := &d.v; {
+	case s.Founding != d.own.uuid && !v.knows:
+		d.actions, d.serving = append(d.actions, actForeignPeer), s.Flags&flagServing != 0
+	case s.Founding == d.own.uuid && s.Flags&flagVotes != 0 && v.Alone(d.node) && !v.Members.Removes(v.peer):
+		d.actions = append(d.actions, actOutgrown)
 	}
 }
 
@@ -171,23 +145,17 @@ type reviewed struct {
 func (b *Registry) toReview() (list []reviewed) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.copied {
-		b.confirmCopy() // normally a handshake confirms a copy, but a node without peers has none
-	} else {
-		b.countStart()
-	}
+	b.apply(b.view(b.node), (*decision).retryStart)
 	for id, s := range b.heard {
 		if s.Founding == b.own.uuid {
-			b.checkClaim(id, s) // repeat the check, which had no effect if this node did not lead at the handshake
+			// Repeat the check, which had no effect if this node did not lead at the handshake.
+			b.apply(b.view(id), func(d *decision) { d.checkClaim(s) })
 		}
 	}
 	for id, changing := range b.changing {
-		if changing && !b.again[id] && b.knows(id) {
+		if changing && !b.again[id] && b.view(id).knows {
 			b.again[id] = false
 		}
-	}
-	if len(b.again) == 0 {
-		return nil
 	}
 	for _, id := range slices.Sorted(maps.Keys(b.again)) {
 		list = append(list, reviewed{id, b.heard[id].Life, b.again[id]})

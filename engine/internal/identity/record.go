@@ -50,10 +50,8 @@ const (
 )
 
 func (r *record) meet(id wire.NodeID, m meeting) {
-	met := maps.Clone(r.met) // copy, because Registry.put may roll back to the old map
-	if met == nil {
-		met = make(map[wire.NodeID]meeting)
-	}
+	met := make(map[wire.NodeID]meeting, len(r.met)+1) // copies of the record share the old map
+	maps.Copy(met, r.met)
 	met[id] = m
 	r.met = met
 }

@@ -1,0 +1,116 @@
+package identity
+
+import (
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// state is what a node knows about itself and its peers. It is a plain value: its maps are replaced and never modified,
+// so a copy is independent of the original.
+type state struct {
+	node           wire.NodeID // this and the next three fields are as in Config
+	joining        bool
+	recoveryQuorum int
+	initialMembers []wire.NodeID
+
+	own        record
+	details    transport.Details // the descriptor, as peers see it
+	runID      uint64            // ID of this process run
+	empty      bool              // the node has neither voted nor learned a value
+	older      bool              // the directory was created by a build without identity files
+	recovering bool
+	copied     bool                               // the directory is a copy, and the peers have not confirmed it yet
+	uncounted  bool                               // the start count does not include this start yet (see postponeCount)
+	unjudged   bool                               // no peer has judged this start, so it is not counted yet (see Started)
+	heard      map[wire.NodeID]transport.Standing // the identities that peers have presented during this process run
+}
+
+// view is the input of a decision that comes from the running node.
+type view struct {
+	View
+	peer wire.NodeID
+	// knows is false if the peer is not a member, as far as this node knows. A non-member may connect, but its identity
+	// is not recorded, and its claims about this node are ignored.
+	knows                         bool
+	member, removed, readReplicas bool       // the results of Config.Member, Cluster.Removed and Config.ReadReplicas
+	running, described            bool       // whether Config.Cluster and Config.Descriptor are set
+	settings                      Descriptor // Agreement.Own
+	stored                        Stored     // Agreement.Stored
+	saveErr                       error      // why the record cannot be saved; it is nil until a save has failed
+}
+
+// identity returns the identity to present to v.peer. See Registry.IdentityFor.
+func (st *state) identity(v view, asker transport.Standing) transport.Standing {
+	s := transport.Standing{Founding: st.own.uuid, Directory: st.own.directory, Starts: st.own.starts, Life: st.runID,
+		Flags: transport.ReadReplicas, Details: st.details}
+	set := func(on bool, f transport.Flags) {
+		if on {
+			s.Flags |= f
+		}
+	}
+	if st.uncounted || st.unjudged {
+		s.Starts++
+	}
+	set(st.empty, transport.Empty)
+	set(st.recovering, transport.Suspect)
+	set(st.joining, transport.Joining)
+	set(st.own.confirmed, transport.Closed)
+	set(st.empty && st.witness(), transport.Witness)
+	if v.running {
+		votes := v.Members.Has(st.node)
+		s.Flags |= flagInvites
+		set(st.uninvited(), flagUninvited)
+		set(st.uncounted || st.unjudged, flagUncounted)
+		set(v.Unchanged && !st.empty && !st.recovering && !st.uncounted, flagIntact)
+		// Only the dialing node can claim that the other address belongs to a member.
+		set(!asker.Tells() && v.peer <= v.Members.Last && (votes || v.Members.HasReadReplica(st.node)), flagClaims)
+		set(votes, flagVotes)
+		set(v.Leader != 0 && v.Leader != v.peer, flagServing)
+	}
+	if asker.Tells() && !st.foreign(asker) {
+		s.Flags |= transport.Judges | st.checkHistory(v, asker)
+		set(v.removed, flagRemoved)
+	}
+	return s
+}
+
+// foreign reports whether s has a different cluster UUID from this node.
+func (st *state) foreign(s transport.Standing) bool {
+	return s.Founding != 0 && st.own.uuid != 0 && s.Founding != st.own.uuid
+}
+
+// checkHistory compares the directory and start count that a peer presents with the ones on record. It returns
+// Forgotten for a replaced directory, Older for an outdated copy, and 0 otherwise.
+func (st *state) checkHistory(v view, s transport.Standing) transport.Flags {
+	m, met := st.own.met[v.peer]
+	switch joins := s.Flags&transport.Joining != 0; {
+	case s.Flags&transport.Suspect != 0 || st.empty:
+		return 0
+	case joins && s.Flags&transport.Empty != 0:
+		if v.member {
+			return transport.Forgotten
+		}
+		return 0
+	case !met && !hasData(s) && (st.own.confirmed || st.older):
+		// Treat an unknown peer with an empty directory as having lost votes. A confirmed UUID proves that every member
+		// once had data. A directory that predates identity files has no record of whom it met.
+		return transport.Forgotten
+	case !met:
+		return 0
+	case m.directory != s.Directory:
+		if joins && s.Starts < m.starts && m.starts >= startsPerSlot && v.member {
+			return transport.Older // the peer abandoned this directory while it was a read replica (see Invited)
+		}
+		if s.Founding != 0 && s.Founding == st.own.uuid && s.Flags&transport.Empty == 0 {
+			return 0 // the peer has completed recovery on the new directory
+		}
+		return transport.Forgotten
+	case s.Starts < m.starts || s.Starts == m.starts && s.Life != m.runID:
+		return transport.Older
+	}
+	return 0
+}
+
+// hasData reports whether a peer has voted or learned a value. A recovering peer counts too: it may have lost votes,
+// but it still remembers which directories it has met.
+func hasData(s transport.Standing) bool { return s.Flags&transport.Empty == 0 }
