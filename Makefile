@@ -40,7 +40,7 @@ RATES       := rate:16:300,rate:16:1000,rate:16:3000,rate:16:10000,rate:16:30000
 # The packages with goroutines or shared buffers; the race detector costs them the most and finds the most there.
 CORE := ./wire/... ./batching/... ./engine/...
 
-.PHONY: help build cross test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim search monkey mutants planted upgrade-test explore bench run check results results-own results-systems report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test clean
+.PHONY: help build cross test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim search monkey mutants clauses planted upgrade-test explore bench run check results results-own results-systems report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test clean
 
 help: ## this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-12s %s\n", $$1, $$2}'
@@ -184,6 +184,10 @@ mutants: ## 100 random one-line mistakes, and the test that notices each; an hou
 	ulimit -d 6000000 || true; $(GO) test -count 1 -timeout 0 -v ./internal/mutate -args -seed $(or $(SEED),1) -only '$(ONLY)' \
 	  -draw engine/paxos=40,engine/internal/replica=20,engine/internal/apply=20,engine/internal/commit=10,engine/internal/forward=10 \
 	  -then 'engine/sim engine/sim/explore engine engine/enginetest engine/kv/... engine/client'
+
+clauses: ## each clause of each && and || dropped in turn, against the package's own tests (PACKAGE=engine/internal/identity, THEN=more packages to test, ONLY=regexp of file:line)
+	ulimit -d 6000000 || true; $(GO) test -count 1 -timeout 0 -v ./internal/mutate -args -clauses -only '$(ONLY)' \
+	  -draw $(or $(PACKAGE),engine/internal/identity)=-1 -then '$(THEN)'
 
 explore: ## every state of the core in the large scopes, minutes each (SCOPES='full back'; SIMFLAGS=more flags)
 	@set -e; for s in $(SCOPES); do $(GO) run ./cmd/paxbench sim --explore $$s --explore-ends 1000 $(SIMFLAGS); done

@@ -1,5 +1,6 @@
 // Package mutate measures the tests with mistakes that no person chose. 'make mutants' draws random one-line changes
 // (mutants), builds each through an overlay so that the tree is never edited, and reports the first test that fails.
+// 'make clauses' instead drops each clause of each compound condition, a mistake that a random draw rarely includes.
 // The same seed and sources give the same mutants. A survivor needs a new test, unless it cannot change any result.
 package mutate
 
@@ -23,11 +24,12 @@ import (
 )
 
 var (
-	draw = flag.String("draw", "", "comma-separated directory=count: how many mutants to draw from each package")
-	then = flag.String("then", "", "the packages to test after the mutant's own, in order")
-	seed = flag.Uint64("seed", 1, "selects the mutants")
-	only = flag.String("only", "", "test only the mutants whose description matches this regular expression")
-	skip = flag.String("skip", "^$", "the tests to leave out, as for go test")
+	draw    = flag.String("draw", "", "comma-separated directory=count: how many mutants to draw from each package; -1 for all")
+	then    = flag.String("then", "", "the packages to test after the mutant's own, in order")
+	seed    = flag.Uint64("seed", 1, "selects the mutants")
+	only    = flag.String("only", "", "test only the mutants whose description matches this regular expression")
+	clauses = flag.Bool("clauses", false, "draw only the mutants that drop one clause of a compound condition")
+	skip    = flag.String("skip", "^$", "the tests to leave out, as for go test")
 )
 
 // mutant replaces src[from:to] with text.
@@ -35,6 +37,7 @@ type mutant struct {
 	file, src string
 	from, to  int
 	text      string
+	clause    bool // it drops an operand of && or ||
 }
 
 func (m mutant) String() string {
@@ -47,6 +50,7 @@ func (m mutant) String() string {
 var (
 	swaps = map[string]string{"<": "<=", "<=": "<", ">": ">=", ">=": ">", "&&": "||", "||": "&&", "min": "max",
 		"max": "min"}
+	neutral = map[token.Token]string{token.LAND: "(true || %s)", token.LOR: "(false && (%s))"}
 	// planted matches a condition that only a planted bug makes true.
 	planted = regexp.MustCompile(`(?s)^([^|]*&&\s+)?plant\.Is\([^|]*$`)
 	// message matches a call that only logs or builds text, or a block that starts with a panic.
@@ -60,7 +64,18 @@ func mutants(file, src string) (all []mutant) {
 	add := func(at token.Pos, old, format string) {
 		if !strings.Contains(old, "plant.") {
 			from := int(at - 1)
-			all = append(all, mutant{file, src, from, from + len(old), strings.Replace(format, "%s", old, 1)})
+			all = append(all, mutant{file, src, from, from + len(old), strings.Replace(format, "%s", old, 1), false})
+		}
+	}
+	// drop makes an operand of op neutral, and keeps its variables in use. An operand that has the same operator is no
+	// clause but a list of them, which the walk visits next.
+	drop := func(op token.Token, e ast.Expr) {
+		if b, ok := ast.Unparen(e).(*ast.BinaryExpr); ok && b.Op == op {
+			return
+		}
+		n := len(all)
+		if add(e.Pos(), text(e), neutral[op]); len(all) > n {
+			all[n].clause = true
 		}
 	}
 	ast.Inspect(f, func(n ast.Node) bool {
@@ -96,6 +111,10 @@ func mutants(file, src string) (all []mutant) {
 			}
 			if swap := swaps[n.Op.String()]; swap != "" && !strings.Contains(text(n.Y), "plant.") {
 				add(n.OpPos, n.Op.String(), swap)
+			}
+			if neutral[n.Op] != "" {
+				drop(n.Op, n.X)
+				drop(n.Op, n.Y)
 			}
 			if (n.Op == token.ADD || n.Op == token.SUB) && text(n.Y) == "1" {
 				add(n.Y.Pos(), "1", "0")
@@ -165,11 +184,15 @@ func TestMain(m *testing.M) {
 			file := filepath.Join(dir, name)
 			all = append(all, mutants(file, string(must(os.ReadFile(file))))...)
 		}
+		all = slices.DeleteFunc(all, func(m mutant) bool { return *clauses && !m.clause })
 		for _, i := range rand.New(rand.NewPCG(*seed, 0)).Perm(len(all)) {
 			mu, overlay := all[i], "-overlay="+tmp+"/overlay.json"
 			replace := map[string]map[string]string{"Replace": {mu.file: tmp + "/mutant.go"}}
 			must(0, os.WriteFile(tmp+"/overlay.json", must(json.Marshal(replace)), 0o600))
 			must(0, os.WriteFile(tmp+"/mutant.go", []byte(mu.src[:mu.from]+mu.text+mu.src[mu.to:]), 0o600))
+			if count < 0 && !must(regexp.MatchString(*only, mu.String())) {
+				continue // nothing is counted, so it does not matter whether this one compiles
+			}
 			if count == 0 || exec.Command("go", "build", overlay, "./"+dir).Run() != nil {
 				continue
 			}
@@ -198,9 +221,34 @@ func TestMutants(t *testing.T) {
 		if a < b || c { x = min(a, b+1) }
 		if a > b && plant.Is(plant.Bug) { x++ }
 		l.log.Info("text", a+1) }`
-	const want = "[:2:6: a < b || c => !(a < b || c) :2:12: || => && :2:8: < => <= " +
+	const want = "[:2:6: a < b || c => !(a < b || c) :2:12: || => && " +
+		":2:6: a < b => (false && (a < b)) :2:15: c => (false && (c)) :2:8: < => <= " +
 		":2:19: x = min(a, b+1) => if false { x = min(a, b+1) } :2:23: min => max :2:32: 1 => 0 :2:32: 1 => 2]"
 	if got := fmt.Sprint(mutants("", src)); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
+	}
+}
+
+// TestClauses checks that each clause is dropped exactly once, however the condition is nested and wherever it stands,
+// and that the clauses beside a planted bug are dropped too.
+func TestClauses(t *testing.T) {
+	for condition, want := range map[string]string{
+		"a && b && c":                   "a && b && (true || c); (true || a) && b && c; a && (true || b) && c",
+		"a || (b || c)":                 "(false && (a)) || (b || c); a || ((false && (b)) || c); a || (b || (false && (c)))",
+		"a || b && c":                   "(false && (a)) || b && c; a || (false && (b && c)); a || (true || b) && c; a || b && (true || c)",
+		"a && !plant.Is(plant.Bug)":     "(true || a) && !plant.Is(plant.Bug)",
+		"a || b && plant.Is(plant.Bug)": "(false && (a)) || b && plant.Is(plant.Bug)",
+		"a < b":                         "",
+	} {
+		const prefix = "package p; var x = "
+		var got []string
+		for _, m := range mutants("", prefix+condition) {
+			if m.clause {
+				got = append(got, m.src[len(prefix):m.from]+m.text+m.src[m.to:])
+			}
+		}
+		if got := strings.Join(got, "; "); got != want {
+			t.Errorf("%s:\ngot  %s\nwant %s", condition, got, want)
+		}
 	}
 }
