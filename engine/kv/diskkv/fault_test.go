@@ -9,17 +9,20 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/vfs"
 	"github.com/cockroachdb/pebble/vfs/errorfs"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/internal/testcluster"
 	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -401,5 +404,50 @@ func TestOlderFiles(t *testing.T) {
 		if must(0, disk.Close()); !isClear(err, name) || !files.equal(readTree(db.fs, "store")) {
 			t.Errorf("an older %s changed the directory, or: %v", name, err)
 		}
+	}
+}
+
+// A commit must survive a power loss while a compaction is still syncing the directory. Pebble would skip the commit's own
+// sync, and the manifest would name a table that no longer exists.
+func TestPowerLossDuringDirectorySync(t *testing.T) {
+	t.Parallel()
+	mem := vfs.NewStrictMem()
+	must(0, errors.Join(mem.MkdirAll("store", 0o700), syncDir(mem, "")))
+	var compacting, flushing, syncing, lost, armed atomic.Bool
+	meet := func(reached, other *atomic.Bool) {
+		for reached.Store(true); !other.Load() && !t.Failed(); {
+			time.Sleep(time.Millisecond)
+		}
+	}
+	disk := storeOn(errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op, path string) error {
+		writes := op == errorfs.OpFileWrite && isTable(path)
+		switch compaction := bytes.Contains(debug.Stack(), []byte("compact1")); {
+		case writes && compaction:
+			meet(&compacting, &flushing)
+		case writes && armed.Load():
+			meet(&flushing, &syncing)
+		case op == errorfs.OpOpenDir && compaction:
+			meet(&syncing, &lost)
+		}
+		return nil
+	})))
+	must(disk.Open("store"))
+	for s := wire.Slot(1); s <= 4; s++ {
+		feed(disk, s, commands(s)...)
+		must(0, commit(disk, s))
+	}
+	testcluster.Eventually(t, "a compaction", compacting.Load)
+	armed.Store(true)
+	feed(disk, 5, commands(5)...)
+	must(0, commit(disk, 5))
+	mem.SetIgnoreSyncs(true)
+	lost.Store(true)
+	must(0, disk.Close())
+	mem.ResetToSyncedState()
+	mem.SetIgnoreSyncs(false)
+	disk = storeOn(mem)
+	defer disk.Close()
+	if mark, err := disk.Open("store"); err != nil || mark != "5" {
+		t.Errorf("mark %q, %v", mark, err)
 	}
 }

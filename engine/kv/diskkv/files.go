@@ -1,6 +1,7 @@
 package diskkv
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -113,7 +114,7 @@ func (f *files) paged(file vfs.File, name string, report func(error) error) *pag
 
 func (f *files) Create(name string) (vfs.File, error) {
 	if isLog(name) {
-		return nothing(func() error { return nil }), nil // Pebble creates a log even if it uses none
+		return nothing(), nil // Pebble creates a log even if it uses none
 	}
 	file, err := patiently(func() (vfs.File, error) { return f.FS.Create(name) })
 	switch {
@@ -121,14 +122,31 @@ func (f *files) Create(name string) (vfs.File, error) {
 		return nil, f.report(err)
 	case isTable(name):
 		f.held.hold(f.FS, name)
-		return f.paged(file, name, f.report), nil
-	case isManifest(name):
+		return f.paged(newTable{file, f.FS, name}, name, f.report), nil
+	}
+	// A marker is valid as soon as it exists. Pebble does not sync it, and removes the previous one at once.
+	if err := cmp.Or(file.Sync(), syncDir(f.FS, filepath.Dir(name))); err != nil {
+		file.Close()
+		return nil, f.report(err)
+	}
+	if isManifest(name) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		f.manifest = written{name: name}
 		return manifestFile{file, f}, nil
 	}
 	return file, nil
+}
+
+// newTable is a table that is being written. Its sync also makes its name durable.
+type newTable struct {
+	vfs.File
+	fs   vfs.FS
+	name string
+}
+
+func (t newTable) SyncData() error {
+	return cmp.Or(t.File.SyncData(), syncDir(t.fs, filepath.Dir(t.name)))
 }
 
 func (f *files) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
@@ -179,15 +197,9 @@ func (f *files) Remove(name string) error {
 // Lock does nothing, because the store has locked the parent directory.
 func (*files) Lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }
 
-// OpenDir opens the directory only for each sync. Pebble would hold four descriptors of it.
-func (f *files) OpenDir(name string) (vfs.File, error) {
-	return nothing(func() error {
-		if err := syncDir(f.FS, name); err != nil {
-			f.Fatalf("%v", err)
-		}
-		return nil // Pebble panics on this error, and the next write of the manifest fails instead
-	}), nil
-}
+// OpenDir ignores Pebble's syncs of the directory, because each new file syncs its own name. Pebble skips a sync while
+// another is running, although that one may have begun before the file existed (cockroachdb/pebble#3755).
+func (*files) OpenDir(string) (vfs.File, error) { return nothing(), nil }
 
 func syncDir(fsys vfs.FS, name string) error {
 	dir, err := patiently(func() (vfs.File, error) { return fsys.OpenDir(name) })
@@ -198,15 +210,12 @@ func syncDir(fsys vfs.FS, name string) error {
 }
 
 // nothing returns a file that discards what is written to it.
-func nothing(sync func() error) vfs.File { return &emptyFile{vfs.NewMemFile(nil), sync} }
+func nothing() vfs.File { return &emptyFile{vfs.NewMemFile(nil)} }
 
-type emptyFile struct {
-	vfs.File
-	sync func() error
-}
+type emptyFile struct{ vfs.File }
 
 func (emptyFile) Write(p []byte) (int, error) { return len(p), nil }
-func (f emptyFile) Sync() error               { return f.sync() }
+func (emptyFile) Sync() error                 { return nil }
 
 // manifestFile is a manifest that is being written. A table becomes part of the store only through it.
 type manifestFile struct {
