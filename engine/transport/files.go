@@ -5,10 +5,12 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/paxbench/paxbench/internal/openfiles"
 )
 
-// This file keeps clients from using up the file descriptors that the node needs for its log, its snapshots and its
-// peers.
+// This file keeps clients from using up the file descriptors that the node needs for its log, its snapshots, its
+// stores and its peers.
 //
 // The kernel always assigns the lowest free descriptor. If a new connection's descriptor is above a threshold, all
 // descriptors below the threshold must be in use. A client with such a descriptor is rejected, which reserves the
@@ -49,7 +51,8 @@ func (t *TCP) clientFileLimit() int {
 // clientFileLimit. The bound lets a few clients connect even if the open-file limit is very low.
 func (t *TCP) filesKept() (kept, least int) {
 	peers := len(*t.links.Load())
-	return t.c.FilesKept + peerFiles*peers + undecidedFiles, fileNumber(t.listener) + nodeFiles + 2*peers + clientsLeast
+	kept = t.c.FilesKept + openfiles.Reserved() + peerFiles*peers + undecidedFiles
+	return kept, fileNumber(t.listener) + nodeFiles + 2*peers + clientsLeast
 }
 
 // warnLowFileLimit logs a warning if the process's open-file limit is too low for a node.

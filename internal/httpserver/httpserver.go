@@ -1,5 +1,5 @@
 // Package httpserver runs the HTTP servers of a node. It keeps their connections from taking the file descriptors that
-// the log needs, and stops them without breaking a request.
+// the log and the stores need, and stops them without breaking a request.
 //
 // Both work the same way. The server stops accepting, marks each response as the last of its connection, and closes the
 // connections that have been idle for a while. Closing one that was used a moment ago would probably cross the client's
@@ -32,7 +32,7 @@ const (
 // Limits says when a server has too many connections. Further clients then wait in the kernel's queue.
 type Limits struct {
 	Conns int     // open connections
-	Files float64 // the share of the process's open-file limit that is in use
+	Files float64 // the share of openfiles.Available that is in use
 
 	Logger *slog.Logger // gets a warning every minute while clients wait; may be nil
 }
@@ -138,5 +138,6 @@ func (l listener) Accept() (net.Conn, error) {
 
 func (s *Server) full() bool {
 	n := s.Conns()
-	return n >= s.limits.Conns || n >= connsLeast && float64(openfiles.Next()) >= s.limits.Files*float64(openfiles.Limit())
+	return n >= s.limits.Conns ||
+		n >= connsLeast && float64(openfiles.Next()) >= s.limits.Files*float64(openfiles.Available())
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // watchesMax leaves connections for other requests, because a watch keeps its own for good.
-func watchesMax() int32 { return int32(min(4096, openfiles.Limit()/2)) }
+func watchesMax() int32 { return int32(min(4096, openfiles.Available()/2)) }
 
 // EndWatches ends all watches, and refuses new ones. A server that stops calls it, because a watch never finishes.
 func (h *Handler) EndWatches() { h.endWatches() }

@@ -20,6 +20,7 @@ import (
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/internal/tables"
 	snapfile "github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/internal/openfiles"
 )
 
 // New returns a store for engine.Config.NewStateMachine. It accepts the same commands and queries as kv.KV, and gives
@@ -73,6 +74,7 @@ func (d *database) Open(dir string) (old *tables.Old, err error) {
 		return nil, failed(err)
 	}
 	d.caller, d.dir, d.lock, d.label = newCaller(), dir, lock, label{}
+	openfiles.AddStores(1)
 	if err = d.do(func() error { old, err = d.open(); return err }); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
@@ -183,6 +185,7 @@ func (d *database) Close() error {
 	})
 	_ = d.flock(syscall.LOCK_UN) // a forked child may hold a copy of the descriptor
 	d.caller.close()
+	openfiles.AddStores(-1)
 	err, d.lock = errors.Join(err, d.lock.Close()), nil
 	return err
 }

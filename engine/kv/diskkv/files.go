@@ -36,7 +36,7 @@ func (o osFS) Create(name string) (vfs.File, error) {
 	return o.OpenReadWrite(name)
 }
 
-// patiently opens a file. It waits out a lack of descriptors, which clients can cause, rather than stop the node.
+// patiently opens a file. It waits out a lack of descriptors rather than stop the node.
 func patiently(open func() (vfs.File, error)) (vfs.File, error) {
 	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
 		if f, err := open(); transient.Of(err) != transient.Files || time.Now().After(end) {
@@ -116,13 +116,16 @@ func (f *files) Create(name string) (vfs.File, error) {
 	if isLog(name) {
 		return nothing(), nil // Pebble creates a log even if it uses none
 	}
-	file, err := patiently(func() (vfs.File, error) { return f.FS.Create(name) })
+	create := f.FS.Create
+	if isTable(name) {
+		create = func(name string) (vfs.File, error) { return f.held.create(f.FS, name) }
+	}
+	file, err := patiently(func() (vfs.File, error) { return create(name) })
 	switch {
 	case err != nil:
 		return nil, f.report(err)
 	case isTable(name):
-		f.held.hold(f.FS, name)
-		return f.paged(newTable{file, f.FS, name}, name, f.report), nil
+		return f.paged(file, name, f.report), nil
 	}
 	// A marker is valid as soon as it exists. Pebble does not sync it, and removes the previous one at once.
 	if err := cmp.Or(file.Sync(), syncDir(f.FS, filepath.Dir(name))); err != nil {
@@ -138,21 +141,10 @@ func (f *files) Create(name string) (vfs.File, error) {
 	return file, nil
 }
 
-// newTable is a table that is being written. Its sync also makes its name durable.
-type newTable struct {
-	vfs.File
-	fs   vfs.FS
-	name string
-}
-
-func (t newTable) SyncData() error {
-	return cmp.Or(t.File.SyncData(), syncDir(t.fs, filepath.Dir(t.name)))
-}
-
 func (f *files) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
 	switch {
 	case isTable(name):
-		return f.openTable(name, f.report, func() (vfs.File, error) { return f.held.open(f.FS, name, options...) })
+		return f.openTable(name, f.report, func() (vfs.File, error) { return f.held.open(f.FS, name) })
 	case isLog(name), strings.HasPrefix(filepath.Base(name), "OPTIONS-"): // they hold nothing that a store needs
 		return vfs.NewMemFile(nil), nil
 	case isManifest(name):
@@ -179,7 +171,7 @@ func (f *files) openTable(name string, report func(error) error, open func() (vf
 func (f *files) Stat(name string) (fs.FileInfo, error) {
 	info, err := f.FS.Stat(name)
 	if err == nil && isTable(name) {
-		f.held.hold(f.FS, name) // Pebble asks for the size of every table when it opens
+		_, _ = f.held.open(f.FS, name) // to hold it: Pebble asks for the size of every table when it opens
 		info = pagedInfo{info}
 	}
 	return info, err

@@ -22,8 +22,8 @@ import (
 
 // These limits hold for all stores of a process together.
 const (
-	cacheBytes    = 128 << 20
-	openTablesMax = 1000
+	cacheBytes   = 128 << 20
+	cachedTables = 1000
 )
 
 // shared holds the caches while any instance is open.
@@ -39,7 +39,7 @@ func acquireCaches() (*pebble.Cache, *pebble.TableCache) {
 	defer shared.Unlock()
 	if shared.users++; shared.users == 1 {
 		shared.blocks = pebble.NewCache(cacheBytes)
-		shared.tables = pebble.NewTableCache(shared.blocks, 1, openTablesMax)
+		shared.tables = pebble.NewTableCache(shared.blocks, 1, cachedTables)
 	}
 	return shared.blocks, shared.tables
 }

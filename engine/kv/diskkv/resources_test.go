@@ -19,6 +19,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/internal/openfiles"
 	"github.com/paxbench/paxbench/internal/testcluster"
 	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/paxbench/paxbench/wire"
@@ -156,7 +157,7 @@ func TestManyStores(t *testing.T) {
 		apply(disk, 1, commands(1)...)
 		must(0, commit(disk, 1))
 	}
-	if files, goroutines := count(); files-filesBefore > 2*stores+openTablesMax || goroutines-goroutinesBefore > 3*stores {
+	if files, goroutines := count(); files-filesBefore > 2*stores+openfiles.Tables() || goroutines-goroutinesBefore > 3*stores {
 		t.Errorf("%d files and %d goroutines", files-filesBefore, goroutines-goroutinesBefore)
 	}
 	apply(disk, 2, kv.AppendPut(nil, nil, make([]byte, 200_000)))

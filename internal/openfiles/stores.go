@@ -1,0 +1,34 @@
+package openfiles
+
+import "sync/atomic"
+
+// This file divides the limit between the stores on disk and everything that accepts clients.
+
+const (
+	tablesMax     = 2000
+	filesPerStore = 2 // open for as long as the store is: its directory and its manifest
+
+	// TableWriters is how many tables all stores together may be writing beyond Tables.
+	TableWriters = 16
+)
+
+var stores atomic.Int32
+
+// AddStores notes that n stores were opened, or closed if n is negative.
+func AddStores(n int32) { stores.Add(n) }
+
+// Tables returns how many tables all stores together may keep open.
+func Tables() int { return max(0, min(tablesMax, (Limit()-filesPerStore*int(stores.Load()))/3)) }
+
+// Reserved returns how many descriptors clients must leave to the stores. It includes the tables that are open already,
+// because a client could take each one's descriptor when a compaction replaces it.
+func Reserved() int {
+	n := int(stores.Load())
+	if n == 0 {
+		return 0
+	}
+	return Tables() + min(6*n, 2*TableWriters) // a flush and two compactions each write one file and briefly open another
+}
+
+// Available returns the limit without the descriptors that are reserved for the stores.
+func Available() int { return Limit() - Reserved() }
