@@ -28,6 +28,7 @@ type disk struct {
 	mark    string     // the mark of the last commit
 	durable string     // the mark that the database is known to hold
 	flushed chan error // receives the result of the last commit; nil once that has been received
+	gone    error      // says that the files were deleted; the buffers then keep all later writes
 	opened  bool
 
 	encoded []byte // buffer

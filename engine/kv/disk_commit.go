@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/kv/internal/tables"
 )
 
@@ -17,7 +18,7 @@ func (d *disk) Open(dir string) (mark string, err error) {
 		return "", err
 	}
 	openStores.Add(1)
-	d.opened, d.err = true, nil
+	d.opened, d.err, d.gone = true, nil, nil
 	switch d.reset(); {
 	case old == nil:
 		mark = d.loadHead()
@@ -96,6 +97,15 @@ func (d *disk) settle() (err error) {
 	return err
 }
 
+// settleCommit is settle for a commit. A failure stops the store, unless the state can still be saved.
+func (d *disk) settleCommit() {
+	if err := d.settle(); errors.Is(err, snapshotter.ErrStoreDeleted) {
+		d.gone = err
+	} else {
+		d.fail(err)
+	}
+}
+
 // flush starts to write the buffer, as a commit unless mark is nil. The last flush must have been settled.
 func (d *disk) flush(mark *string) {
 	if mark != nil {
@@ -117,19 +127,20 @@ func (d *disk) WriteBufferFull() bool { return d.dirty.full() }
 
 // Commit implements engine.DiskStateMachine. It waits for the previous commit, and starts this one in the background.
 func (d *disk) Commit(mark string) (durable string, err error) {
-	if !d.fail(d.settle()) && mark != d.mark {
+	d.settleCommit()
+	if err = cmp.Or(d.err, d.gone); err == nil && mark != d.mark {
 		d.flush(&mark)
 	}
-	return d.durable, d.err
+	return d.durable, err
 }
 
 // Check implements engine.Checker.
 func (d *disk) Check(from []byte) (next []byte, err error) {
 	if len(d.flushed) > 0 {
-		d.fail(d.settle())
+		d.settleCommit()
 	}
-	if d.err != nil {
-		return nil, d.err
+	if err := cmp.Or(d.err, d.gone); err != nil {
+		return nil, err
 	}
 	if next, err = d.db.Check(from); err != nil {
 		return nil, err
@@ -142,11 +153,18 @@ func (d *disk) Check(from []byte) (next []byte, err error) {
 
 // Snapshot implements engine.StateMachine.
 func (d *disk) Snapshot() (engine.Snapshot, error) {
+	var unwritten buffer
 	switch {
 	case d.old != nil:
 		return frozen{d.old.WriteTo, func() {}}, nil
 	case d.err != nil:
 		return nil, d.err
+	case d.gone != nil:
+		for _, b := range d.buffers {
+			for key, value := range b.all {
+				unwritten.put(key, value)
+			}
+		}
 	case d.dirty.count > 0 || d.flushed != nil:
 		return nil, errors.New("kv: Snapshot was called with uncommitted writes")
 	}
@@ -154,7 +172,7 @@ func (d *disk) Snapshot() (engine.Snapshot, error) {
 	return frozen{func(w io.Writer) (int64, error) {
 		var state executor // holds the first error
 		var got totals
-		in := diskReader{from: view, failed: state.fail}
+		in := diskReader{from: view, buffers: []*buffer{&unwritten}, failed: state.fail}
 		records := in.byKey(nil, true)
 		if h.level == 0 {
 			records = in.byRow(0)

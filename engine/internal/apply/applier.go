@@ -301,7 +301,7 @@ func (a *Applier) drop(it *item) {
 }
 
 func (a *Applier) handle(it *item) {
-	if a.dead {
+	if a.dead && (it.kind != itemScrub || !a.store.paused) {
 		a.drop(it)
 		return
 	}

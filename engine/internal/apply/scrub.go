@@ -39,13 +39,24 @@ func (a *Applier) scrub(missing func() error, verify bool) {
 			}
 			return
 		}
-		a.log.Error("files of the store are missing or unusable: saving the state in a snapshot; do not stop this node", "err", err)
+		a.loseStore(err)
+	}
+	switch {
+	case a.Saved() || !a.snapshots.MayRetry():
+	case st.paused:
+		a.snapshot()
+	default:
+		a.maintainStore(&item{asked: true})
+	}
+}
+
+// loseStore notes that the next start cannot use the store, which makes the node save the state and stop.
+func (a *Applier) loseStore(why error) {
+	if a.StoreLost() == nil {
+		a.log.Error("files of the store are missing or unusable: saving the state in a snapshot; do not stop this node", "err", why)
 		a.snapshots.KeepLog()
 		a.shared.lostAt.Store(uint64(a.applied))
-		a.shared.storeLost.Store(err)
-	}
-	if !a.Saved() && a.snapshots.MayRetry() {
-		a.maintainStore(&item{asked: true})
+		a.shared.storeLost.Store(why)
 	}
 }
 

@@ -22,6 +22,8 @@ type store struct {
 	commands       uint64 // commands executed up to last.slot
 	rawBytes       int64  // uncompressed size of the slots after last.slot
 
+	deleted bool   // a commit has returned snapshotter.ErrStoreDeleted, so none is attempted any more
+	paused  bool   // the applier is dead only because a deleted store can hold no more; it still saves the state
 	scrubAt []byte // the position of the scrub, or nil between two passes
 }
 
@@ -81,10 +83,10 @@ func (a *Applier) LoadCheckpoint(f *snapshot.File, mark string) (paxos.Membershi
 }
 
 // commit commits the applied slots. If wait is set, it returns only when they are durable. If the checkpoint cannot be
-// written, nothing is committed, and a retry is scheduled. An error is fatal.
+// written, nothing is committed, and a retry is scheduled. Nor does a deleted store commit. An error is fatal.
 func (a *Applier) commit(wait bool) error {
 	st := a.store
-	if a.applied > st.last.slot {
+	if a.applied > st.last.slot && !st.deleted {
 		head := frozen{members: AppendMembers(nil, a.members, a.uuid), sessions: a.sessions.View()}
 		mark, ok := a.snapshots.Checkpoint(a.position(), head.encodeHead)
 		if head.sessions.Release(); !ok {
@@ -96,10 +98,10 @@ func (a *Applier) commit(wait bool) error {
 			return err
 		}
 	}
-	if !wait || st.finished {
+	if !wait || st.finished || st.deleted {
 		return nil
 	}
-	if err := a.callCommit(); err != nil || st.finished {
+	if err := a.callCommit(); err != nil || st.finished || st.deleted {
 		return err
 	}
 	return fmt.Errorf("engine: DiskStateMachine.Commit did not return the mark %q when it was called with it again",
@@ -124,7 +126,11 @@ func (a *Applier) callCommit() error {
 	a.enter(callCommit)
 	durable, err := st.sm.Commit(st.last.mark)
 	a.enter(callNone)
-	if err != nil {
+	if errors.Is(err, snapshotter.ErrStoreDeleted) {
+		st.deleted, st.finished = true, false
+		a.loseStore(err)
+		return nil
+	} else if err != nil {
 		return fmt.Errorf("engine: DiskStateMachine.Commit of slot %d: %w", st.last.slot, err)
 	}
 	if st.finished = durable == st.last.mark; st.finished {
@@ -141,6 +147,8 @@ func (a *Applier) callCommit() error {
 // commitIfDue commits if enough has been applied since the last commit. retry permits repeating a failed checkpoint.
 func (a *Applier) commitIfDue(retry bool) {
 	if !a.dead && a.snapshots.CommitDue(a.sessions.Commands-a.store.commands, a.store.rawBytes, retry) {
+		// A deleted store keeps its writes in memory. If that ran out, the last copy of the state could be lost.
+		a.dead, a.store.paused = a.store.deleted, a.store.deleted
 		a.stopOn(a.commit(false))
 	}
 }
@@ -153,10 +161,10 @@ func (a *Applier) maintainStore(it *item) {
 		a.snapshots.RemoveUnused()
 		return
 	}
-	if a.stopOn(a.commit(true)); a.dead || a.store.last.slot < a.applied {
+	if a.stopOn(a.commit(true)); a.dead || a.store.last.slot < a.applied && !a.store.deleted {
 		return
 	}
-	if it.vacate {
+	if it.vacate && !a.store.deleted {
 		a.snapshots.Committed(a.applied, true)
 	}
 	if wanted {

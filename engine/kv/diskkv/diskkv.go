@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"iter"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -17,6 +18,7 @@ import (
 	"github.com/cockroachdb/pebble/vfs"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/internal/tables"
 	snapfile "github.com/paxbench/paxbench/engine/snapshot"
@@ -192,16 +194,27 @@ func (d *database) Close() error {
 
 func (d *database) Write(puts iter.Seq2[[]byte, []byte], size int, commit bool) error {
 	return d.do(func() error {
-		if err := d.write(puts, size, commit); err != nil || !commit {
-			return err
-		}
+		err := d.write(puts, size, commit)
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		d.label.commits = d.commits
-		err := d.label.write(d.fs, d.dir)
-		d.migrating = d.migrating && err != nil
-		return d.files.report(err)
+		if err == nil && commit {
+			d.label.commits = d.commits
+			err = d.label.write(d.fs, d.dir)
+			d.migrating = d.migrating && err != nil
+		}
+		if err = d.files.report(err); err != nil && d.deleted(err) {
+			return fmt.Errorf("%w: %w", snapshotter.ErrStoreDeleted, err)
+		}
+		return err
 	})
+}
+
+// deleted reports whether files are missing after a write has failed with err, while the state is still readable.
+func (d *database) deleted(err error) bool {
+	d.files.mu.Lock()
+	defer d.files.mu.Unlock()
+	levels, _ := d.db.SSTables() // it fails only with options
+	return d.files.reportRead(nil) == nil && (errors.Is(err, fs.ErrNotExist) || d.checkNames(slices.Concat(levels...)) != nil)
 }
 
 func (d *database) Reclaim(liveBytes uint64) { d.call(func() { d.reclaim(liveBytes) }) }

@@ -21,6 +21,7 @@ import (
 	"github.com/cockroachdb/pebble/vfs/errorfs"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/internal/testcluster"
 	"github.com/paxbench/paxbench/internal/testlong"
@@ -365,13 +366,41 @@ func TestScrub(t *testing.T) {
 		must(0, os.Rename(filepath.Join(dir, "aside"), path))
 		must(0, scrub(disk))
 	}
+}
 
-	// The engine saves the state of a deleted store.
-	must(0, errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)))
-	apply(memory, 3, commands(3)...)
-	apply(disk, 3, commands(3)...)
-	if must(0, commit(disk, 3)); !bytes.Equal(snapshot(disk), snapshot(memory)) {
-		t.Error("the snapshots differ")
+// Whichever operation of a flush, a compaction or a commit the deletion of a store precedes, the store must still give
+// the right answers and the right snapshot, including the writes that it could not commit.
+func TestDeletedAtAnyPoint(t *testing.T) {
+	t.Parallel()
+	t.Run("few", func(t *testing.T) { deleteAt(t, 11) })
+	t.Run("many", func(t *testing.T) { testlong.Only(t); deleteAt(t, 1) })
+}
+
+func deleteAt(t *testing.T, stride int64) {
+	for at, struck := int64(1), true; struck; at += stride {
+		var left atomic.Int64
+		var db *database
+		var disk engine.DiskStateMachine
+		disk, db = openInMemory(t, func(op errorfs.Op, _ string) error {
+			if op.OpKind() == errorfs.OpKindWrite && left.Add(-1) == 0 {
+				return db.fs.RemoveAll("store")
+			}
+			return nil
+		})
+		left.Store(at)
+		memory := kv.New()
+		for s := wire.Slot(1); s <= 6; s++ {
+			apply(memory, s, commands(s)...)
+			apply(disk, s, commands(s)...)
+			if err := commit(disk, s); err != nil && !errors.Is(err, snapshotter.ErrStoreDeleted) {
+				t.Fatalf("at write %d: %v", at, err)
+			}
+		}
+		if err := compare(disk, memory); err != nil || !bytes.Equal(snapshot(disk), snapshot(memory)) {
+			t.Fatalf("at write %d: the snapshots differ, or: %v", at, err)
+		}
+		must(0, disk.Close())
+		struck = left.Load() <= 0
 	}
 }
 

@@ -47,6 +47,7 @@ func patiently(open func() (vfs.File, error)) (vfs.File, error) {
 
 // files is the file system and the logger of one Pebble instance. It records the instance's first error, wherever that
 // occurs, and lets nothing more become durable afterwards. Pebble would retry some errors forever and exit on others.
+// Reading continues until a read fails, so that the node can save the state of a deleted store.
 type files struct {
 	vfs.FS
 	id   string // see pageSum
@@ -56,6 +57,8 @@ type files struct {
 	err    error         // may be read once failed is closed
 	failed chan struct{} // closed at the first error
 	frozen atomic.Bool   // Pebble no longer knows what its manifest holds, so it must not remove tables
+
+	readErr atomic.Pointer[error] // the first error of a read
 
 	mu       sync.Mutex // keeps files from being removed, and guards manifest
 	manifest written    // the newest manifest
@@ -79,6 +82,19 @@ func (f *files) report(err error) error {
 	default:
 		return nil
 	}
+}
+
+// reportRead is report for the result of a read. It returns the first error of a read.
+func (f *files) reportRead(err error) error {
+	if err != nil {
+		first := err // only this copy escapes to the heap
+		f.readErr.CompareAndSwap(nil, &first)
+		_ = f.report(err)
+	}
+	if first := f.readErr.Load(); first != nil {
+		return *first
+	}
+	return nil
 }
 
 func (*files) Infof(string, ...any) {}
@@ -116,6 +132,9 @@ func (f *files) Create(name string) (vfs.File, error) {
 	if isLog(name) {
 		return nothing(), nil // Pebble creates a log even if it uses none
 	}
+	if err := f.report(nil); err != nil {
+		return nil, err
+	}
 	create := f.FS.Create
 	if isTable(name) {
 		create = func(name string) (vfs.File, error) { return f.held.create(f.FS, name) }
@@ -144,7 +163,7 @@ func (f *files) Create(name string) (vfs.File, error) {
 func (f *files) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
 	switch {
 	case isTable(name):
-		return f.openTable(name, f.report, func() (vfs.File, error) { return f.held.open(f.FS, name) })
+		return f.openTable(name, f.reportRead, func() (vfs.File, error) { return f.held.open(f.FS, name) })
 	case isLog(name), strings.HasPrefix(filepath.Base(name), "OPTIONS-"): // they hold nothing that a store needs
 		return vfs.NewMemFile(nil), nil
 	case isManifest(name):

@@ -163,8 +163,7 @@ func (in *instance) write(puts iter.Seq2[[]byte, []byte], size int, commit bool)
 			break
 		}
 	}
-	// If the directory has been deleted, this lets the engine commit once more, and save the state from the open files.
-	if err := in.files.report(in.files.MkdirAll(in.path, 0)); err != nil {
+	if err := in.files.report(nil); err != nil {
 		return err
 	}
 	b := in.db.NewBatchWithSize(size + 64)
@@ -264,7 +263,7 @@ func (r reader) get(dst, key []byte) ([]byte, error) {
 	} else if err == pebble.ErrNotFound {
 		err = nil
 	}
-	return dst, r.of.files.report(err)
+	return dst, r.of.files.reportRead(err)
 }
 
 func (r reader) Get(dst, key []byte) ([]byte, error) {
@@ -301,7 +300,7 @@ func (r reader) Range(from, to []byte, fn func(key, value []byte) bool) error {
 			}
 			r.of.compact(bytes.Clone(from), bytes.Clone(end))
 		}
-		_ = r.of.files.report(it.Close())
+		_ = r.of.files.reportRead(it.Close())
 	}
 	step := func() {
 		if it != nil {
@@ -315,9 +314,9 @@ func (r reader) Range(from, to []byte, fn func(key, value []byte) bool) error {
 		it, _ = r.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to}) // its error is always nil
 		valid = it.First()
 	}
-	for r.call(step); valid && r.of.files.report(nil) == nil && fn(it.Key(), it.Value()); r.call(step) {
+	for r.call(step); valid && r.of.files.reportRead(nil) == nil && fn(it.Key(), it.Value()); r.call(step) {
 		keys, read = keys+1, read+len(it.Key())+len(it.Value())
 	}
 	r.call(closeIterator)
-	return failed(r.of.files.report(nil))
+	return failed(r.of.files.reportRead(nil))
 }

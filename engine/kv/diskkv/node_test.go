@@ -328,6 +328,34 @@ func TestDamageStopsNode(t *testing.T) {
 	}
 }
 
+// A node whose store is deleted while it takes writes must save its state without writing to the store, and have every
+// acknowledged write after a restart. A file in place of the directory keeps it from creating anything there.
+func TestDeletedUnderLoad(t *testing.T) {
+	c := newCluster(t, 1, onDisk)
+	c.write(50)
+	node, dir := c.Nodes[1], c.path(1, "state/1")
+	delete(c.Nodes, 1)
+	defer node.Close()
+	must(0, errors.Join(os.Rename(dir, dir+".trash"), os.WriteFile(dir, nil, 0o600), os.RemoveAll(dir+".trash")))
+	acknowledged := uint64(c.count)
+	for node.Err() == nil {
+		if _, err := node.Group(1).Do(t.Context(), kv.AppendIncr(nil, []byte("k"), 1)); err != nil {
+			break
+		}
+		acknowledged++
+	}
+	testcluster.Eventually(t, "the node stops", func() bool { return node.Err() != nil })
+	if err := node.Close(); !strings.Contains(fmt.Sprint(err), "the state is saved") || acknowledged > 500 {
+		t.Fatalf("after %d writes: %v", acknowledged, err)
+	}
+	must(0, os.Remove(dir))
+	g := c.Start(1).Group(1)
+	r := must(kv.DecodeResult(must(g.Do(t.Context(), kv.AppendIncr(nil, []byte("k"), 0)))))
+	if got, _ := r.Int(); got < int64(acknowledged) || got > int64(acknowledged)+1 {
+		t.Errorf("%d increments were acknowledged, and the key is %d", acknowledged, got)
+	}
+}
+
 // repeating writes snapshots in which the key k2 has become a second k1, as a diverged replica can.
 type repeating struct{ *kv.KV }
 
