@@ -107,6 +107,22 @@ func TestLostReceipts(t *testing.T) {
 	}
 }
 
+// TestOneLateReceiptIsNoRoundTrip delays the first receipt, as a fault does, and then kills the peer. The protocol adds the
+// round trip to its timeouts, so it must not be told of this one.
+func TestOneLateReceiptIsNoRoundTrip(t *testing.T) {
+	p := newPair(t, always)
+	p.send = func(to wire.NodeID, f *wire.Buffer) bool {
+		if kindOf(f) == wire.KindReceipt {
+			p.now, p.send = p.now+int64(3*time.Second), lose
+		}
+		return p.deliver(to, f)
+	}
+	p.beat(10 * time.Second)
+	if s := p.nodes[0].State(2, p.now); s.RoundTrip != 0 {
+		t.Errorf("%+v", s)
+	}
+}
+
 // TestLinkDown checks that frames do not pile up for a peer without a connection, and that the caller learns of that.
 func TestLinkDown(t *testing.T) {
 	p := newPair(t, always)

@@ -289,8 +289,7 @@ func (s *sender) state(now int64) State {
 		return State{}
 	}
 	w := &s.window
-	st := State{Window: w.bytes, Backlog: s.waiting + s.inFlight(), Bandwidth: w.bandwidth(),
-		RoundTrip: time.Duration(w.roundTrip)}
+	st := State{Window: w.bytes, Backlog: s.waiting + s.inFlight(), Bandwidth: w.bandwidth(), RoundTrip: w.confirmed()}
 	if st.Backlog > 0 {
 		st.Held = time.Duration(max(now-s.since, 0))
 	}

@@ -13,6 +13,7 @@ type window struct {
 	bytes     int
 	piece     int   // the smallest piece
 	roundTrip int64 // on an idle link, in nanoseconds; 0 before the first receipt
+	before    int64 // roundTrip before the latest receipt
 	jitter    int64 // typical deviation of the round trip on an idle link
 	raisedAt  int64 // when roundTrip was last raised
 }
@@ -42,15 +43,22 @@ func (w *window) bandwidth() int { return int(int64(w.bytes) * 1e9 / (w.roundTri
 
 // queueBytes returns the part of the window that is meant to wait in the link's queue. A frame that is not well below that
 // must be cut, or the link would run dry before the receipt for it arrives.
-func (w *window) queueBytes() int { return int(int64(w.bytes) * w.target() / (w.roundTrip + w.target())) }
+func (w *window) queueBytes() int {
+	return int(int64(w.bytes) * w.target() / (w.roundTrip + w.target()))
+}
 
 // shrink reduces the window to at most the given size.
 func (w *window) shrink(bytes int) { w.bytes = max(min(w.bytes, bytes), leastPieces*w.piece) }
+
+// confirmed returns the round trip that two receipts have shown. A single one may have waited for a fault to end, and if the
+// peer then dies, that time would be added to the protocol's timeouts for good.
+func (w *window) confirmed() time.Duration { return time.Duration(min(w.roundTrip, w.before)) }
 
 // measure updates the round trip with the time that mark m took. Only a mark with hardly any bytes ahead of it can raise
 // the round trip, or the window would keep growing with its own queue.
 func (w *window) measure(m *mark, now, took int64) {
 	idle := m.inFlight <= (leastPieces+1)*w.piece
+	w.before = w.roundTrip
 	switch {
 	case w.roundTrip == 0 || took < w.roundTrip/3: // the first mark may have waited for a connection
 		w.roundTrip, w.jitter = took, min(w.jitter, took/2)
