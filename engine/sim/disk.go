@@ -335,7 +335,7 @@ func (f *diskFile) Writev(bufs [][]byte, off int64) error {
 			f.pending = append(f.pending, r)
 		}
 	}
-	if f.fs.d.w.relaxed() {
+	if f.fs.d.w.relaxed() && !headerFollows(bufs) {
 		// With the fsync policies "interval" and "never", the simulator injects no power loss, so a record counts as
 		// durable as soon as it is written.
 		f.fs.d.durable(f.pending)
@@ -343,6 +343,10 @@ func (f *diskFile) Writev(bufs [][]byte, off int64) error {
 	}
 	return nil
 }
+
+// headerFollows reports whether a write to the log starts with the marker that stands in for a commit group's header. Its
+// records are not in the log before the next write.
+func headerFollows(bufs [][]byte) bool { return len(bufs) > 1 && bytes.HasPrefix(bufs[0], []byte("PXG1\x0c")) }
 
 // witness parses p if it holds exactly one log record.
 func witness(p []byte) (r witnessed, ok bool) {

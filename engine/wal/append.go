@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -14,13 +15,14 @@ var zeros [aheadMax]byte
 
 // Append writes recs to the end of the log and returns the LSN of the last one. The records are not durable until Sync.
 // Append passes the frames to the file system without copying them and keeps no reference, so the caller may release
-// them when Append returns.
+// them when Append returns. Under the policy Always, it first syncs the records of an earlier Append. A trim record
+// among recs has the effect of Trim, at the next Sync.
 //
 // After a transient failure, such as a full disk, Append returns a *FullError, and the caller may retry with
 // recs[FullError.Written:].
 //
 // The LSNs of consecutive Appends need not be adjacent, because the log writes records of its own at the start of each
-// segment and in Trim.
+// segment.
 func (l *Log) Append(recs []wire.Record) (wire.LSN, error) {
 	if err := l.ready(); err != nil {
 		return 0, err
@@ -55,12 +57,7 @@ func partial(err error, written int) error {
 
 // fit returns how many of the leading records in recs fit into the active segment, and their total size.
 func (l *Log) fit(recs []wire.Record) (n int, bytes int) {
-	a := &l.active
-	from := a.pos + groupHeaderSize
-	if a.open.header.Count > 0 {
-		from = a.open.start + groupHeaderSize + int64(a.open.header.Length)
-	}
-	space := a.size - sealSize - from
+	space := tableStart(l.active.size) - sealSize - l.active.pos - groupHeaderSize
 	for i := range recs {
 		size := recs[i].Frame.Len()
 		if int64(bytes+size) > space {
@@ -71,21 +68,18 @@ func (l *Log) fit(recs []wire.Record) (n int, bytes int) {
 	return n, bytes
 }
 
-// write appends recs to the active segment as part of a commit group, which is a batch of records under one header. It
-// extends the open commit group if there is one, and starts a new one otherwise. The caller must have checked that the
-// records fit.
-func (l *Log) write(recs []wire.Record, bytes int) (err error) {
+// write appends recs to the active segment as one commit group. The caller must have checked that they fit.
+func (l *Log) write(recs []wire.Record, bytes int) error {
 	a := &l.active
-	h := a.open.header
-	grow := h.Count > 0
-	start := a.open.start
-	if !grow {
-		start = a.pos
-		h = groupHeader{Segment: a.id, First: a.next, Durable: wire.LSN(l.durable.Load()), Prev: a.chain, Body: a.seed}
-		if l.c.Policy.Mode != Always {
-			h.Flags = flagRelaxed
-		}
+	h := groupHeader{Segment: a.id, First: a.next, Count: uint32(len(recs)), Length: uint32(bytes), Prev: a.chain,
+		Body: a.seed}
+	if l.c.Policy.Mode != Always {
+		h.Flags = flagRelaxed
+	} else if err := l.flush(); err != nil { // Replay takes a commit group as proof that the one before it was durable
+		return err
 	}
+	obsolete := l.obsoleteAfter(recs)
+	h.Durable, h.Oldest = wire.LSN(l.durable.Load()), l.oldest+uint64(obsolete)
 	l.vec = append(l.vec[:0], l.hdr[:])
 	for i := range recs {
 		p := recs[i].Frame.Bytes()
@@ -93,34 +87,24 @@ func (l *Log) write(recs []wire.Record, bytes int) (err error) {
 		h.Body = wire.UpdateFrameCRC(h.Body, p)
 		l.vec = append(l.vec, p)
 	}
-	body := start + groupHeaderSize + int64(h.Length)
-	h.Oldest = l.oldest
-	h.Count += uint32(len(recs))
-	h.Length += uint32(bytes)
 	h.encode(l.hdr[:], a.seed)
-	end := start + groupHeaderSize + int64(h.Length)
+	end := a.pos + groupHeaderSize + int64(bytes)
 	mark := h.endMark()
 	mark.encode(l.mark[:], a.seed)
 	align, pad := padding(end, a.size)
-	l.vec = append(l.vec, align, l.mark[:], pad)
+	l.vec = append(l.vec, align)
+	table := a.table.add(l.vec...)
+	l.vec = append(l.vec, l.mark[:], pad)
 	padded := end + int64(len(align)+len(l.mark)+len(pad))
 	ahead := l.zerosAhead(padded, bytes)
 	if ahead > 0 {
 		l.vec = append(l.vec, zeros[:ahead])
 	}
-	if grow {
-		// Write the new records first and the updated header last. Until the header is rewritten, it covers only the
-		// earlier records, so replay does not read the new ones.
-		if err = a.file.Writev(l.vec[1:], body); err == nil {
-			err = l.clearCuts() // this can fail, so do it before the header write, which cannot be undone
-		}
-		if err == nil {
-			err = a.file.Writev(l.vec[:1], start)
-		}
-	} else if err = a.file.Writev(l.vec, start); err == nil {
+	err := l.writeGroup(padded - a.pos)
+	clear(l.vec)
+	if err == nil {
 		err = l.clearCuts()
 	}
-	clear(l.vec)
 	if err != nil {
 		if isTransient(err) {
 			l.noteCut()
@@ -129,26 +113,40 @@ func (l *Log) write(recs []wire.Record, bytes int) (err error) {
 		// write.
 		return l.failWrite(fmt.Errorf("wal: append to segment %d: %w", a.id, err))
 	}
-	l.notePlaces(recs, body)
-	if !grow {
-		l.stats.groups.Add(1)
-	}
+	l.notePlaces(recs, a.pos+groupHeaderSize)
+	l.noteTrims(recs, obsolete)
+	l.stats.groups.Add(1)
 	l.stats.records.Add(uint64(len(recs)))
 	l.stats.bytes.Add(uint64(bytes))
 	l.stats.written.Add(uint64(alignUp(end, sectorSize) - a.pos))
 	a.next += wire.LSN(len(recs))
-	a.pos = alignUp(end, sectorSize)
-	a.chain = h.CRC
+	a.pos, a.chain, a.table = alignUp(end, sectorSize), h.CRC, table
 	a.filled = max(a.filled, padded+ahead)
-	if l.c.Policy.Mode == Always {
-		a.open = openGroup{start: start, header: h}
-	}
 	l.appended.Store(uint64(a.next - 1))
 	if !a.ahead && a.pos >= a.size/spareShare {
 		a.ahead = true
 		l.spareManager.ask(l.c.after(a.size))
 	}
 	return nil
+}
+
+// writeGroup writes l.vec, of which the commit group and its end marker take size bytes. If a kill could interrupt that,
+// it writes the header last. Replay would otherwise find a header whose records are missing, as it does after damage.
+func (l *Log) writeGroup(size int64) error {
+	a := &l.active
+	if vfs.Uninterrupted(a.file, l.vec, a.pos, size) || plant.Is(plant.HeaderWrittenFirst) {
+		return a.file.Writev(l.vec, a.pos)
+	}
+	for i, n := 0, 0; n < sectorSize; i++ { // a whole sector, because direct I/O writes no less
+		n += copy(l.sector[n:], l.vec[i])
+	}
+	writing := writingMark(a.id, a.next, a.chain)
+	writing.encode(l.hdr[:], a.seed)
+	if err := a.file.Writev(l.vec, a.pos); err != nil {
+		return err
+	}
+	l.vec[0] = l.sector[:]
+	return a.file.Writev(l.vec[:1], a.pos)
 }
 
 // spareShare determines how early the log prepares the file for its next segment. The log requests that file once the
@@ -194,7 +192,7 @@ func padding(end, size int64) (align, pad []byte) {
 	return zeros[:mark-end], zeros[:to-mark-groupHeaderSize]
 }
 
-// note updates the log's in-memory state for record r, whose encoded frame is p.
+// note updates the log's in-memory state for record r, whose encoded frame is p. A trim record waits for noteTrims.
 func (l *Log) note(r *wire.Record, p []byte) {
 	h, err := wire.ParseHeader(p)
 	if err != nil || h.Size() != len(p) || h.Kind != r.Kind || h.Group != r.Group || h.Cluster != l.id.Cluster {
@@ -203,9 +201,9 @@ func (l *Log) note(r *wire.Record, p []byte) {
 	}
 	if r.Kind == wire.KindRecMembers {
 		l.noteMembers(p)
-		return
+	} else if r.Kind != wire.KindRecTrim {
+		l.groups.note(r)
 	}
-	l.groups.note(r)
 }
 
 func (l *Log) noteMembers(frame []byte) {
@@ -217,17 +215,21 @@ func (l *Log) noteMembers(frame []byte) {
 }
 
 // Sync applies the fsync policy and returns the LSN up to which the caller may act on records. Under Always it calls
-// fdatasync once, unless nothing was appended since the last sync. Under Interval and Never it returns immediately.
+// fdatasync once, unless nothing was appended since the last sync. Under Interval and Never it does so only if a trim
+// record has made segments obsolete. It then frees those.
 func (l *Log) Sync() (wire.LSN, error) {
 	if err := l.ready(); err != nil {
 		return 0, err
 	}
-	if l.c.Policy.Mode == Always {
+	if plant.Is(plant.SegmentReusedEarly) {
+		_ = l.freeObsolete() // flush reports a fatal error too
+	}
+	if l.c.Policy.Mode == Always || len(l.obsolete) > 0 {
 		if err := l.flush(); err != nil {
 			return 0, err
 		}
 	}
-	return wire.LSN(l.appended.Load()), nil
+	return wire.LSN(l.appended.Load()), l.freeObsolete()
 }
 
 // Flush makes every appended record durable, regardless of the fsync policy.
@@ -256,9 +258,6 @@ func (l *Log) flush() error {
 		return l.fail(fmt.Errorf("wal: sync segment %d: %w", l.active.id, err))
 	}
 	l.durable.Store(upTo)
-	if l.c.Policy.Mode == Always {
-		l.active.open = openGroup{}
-	}
 	return nil
 }
 

@@ -70,6 +70,10 @@ type Config struct {
 	// the write.
 	Heals func() bool
 
+	// Discards, if set, reports whether a tail that looks like an unfinished write may be discarded although the node
+	// cannot recover it (see Verdict.Unfinished). Replay then does not call Heals, and Log.Unfinished reports true.
+	Discards func(Verdict) bool
+
 	// SparesMax is the maximum number of obsolete segments that are kept for reuse. Any others are removed. The default
 	// is 8. Disk use is at most (segments in use + SparesMax) * SegmentBytes.
 	SparesMax int

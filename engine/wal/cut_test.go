@@ -28,9 +28,9 @@ func fillUp(m *vfs.Mem, space int64) {
 	})
 }
 
-// cutLog returns a log that holds slot 1, and whose write of slot 2 was cut short after the given number of bytes. If
-// synced is false, the second write extends the commit group of the first.
-func cutLog(t *testing.T, space int64, synced bool) (*vfs.Mem, Config, *Log) {
+// cutLog returns a log that holds slot 1, and whose write of slot 2 was cut short after the given number of bytes. size
+// is the size of that value, and synced says whether the first write was synced.
+func cutLog(t *testing.T, size int, space int64, synced bool) (*vfs.Mem, Config, *Log) {
 	t.Helper()
 	m := vfs.NewMem()
 	c := memConfig(m)
@@ -41,13 +41,13 @@ func cutLog(t *testing.T, space int64, synced bool) (*vfs.Mem, Config, *Log) {
 		mustSync(t, l)
 	}
 	fillUp(m, space)
-	appendFails(t, l, 2)
+	appendFails(t, l, 2, size)
 	return m, c, l
 }
 
-func appendFails(t *testing.T, l *Log, s wire.Slot) {
+func appendFails(t *testing.T, l *Log, s wire.Slot, size int) {
 	t.Helper()
-	recs := []wire.Record{acceptRecord(1, s, wire.NewBallot(1, 2), 5000)}
+	recs := []wire.Record{acceptRecord(1, s, wire.NewBallot(1, 2), size)}
 	defer releaseAll(recs)
 	if _, err := l.Append(recs); !errors.As(err, new(*FullError)) {
 		t.Fatalf("append on a full disk: %v", err)
@@ -90,7 +90,7 @@ func TestCutWriteIsNotDamage(t *testing.T) {
 	for space := int64(0); space < 6<<10; space += sectorSize {
 		for _, how := range []string{"closed", "killed", "closed, unsynced", "killed, unsynced"} {
 			t.Run(fmt.Sprint(space, " ", how), func(t *testing.T) {
-				m, c, l := cutLog(t, space, !strings.HasSuffix(how, "unsynced"))
+				m, c, l := cutLog(t, 5000, space, !strings.HasSuffix(how, "unsynced"))
 				if strings.HasPrefix(how, "killed") {
 					m.Reboot()
 					fillUp(m, 0)
@@ -98,7 +98,7 @@ func TestCutWriteIsNotDamage(t *testing.T) {
 				l.Close()
 				for range 2 {
 					l, _ = reopenClean(t, c)
-					appendFails(t, l, 3)
+					appendFails(t, l, 3, 5000)
 					l.Close()
 				}
 				l, before := reopenClean(t, c)
@@ -128,9 +128,9 @@ func TestCutExcusesNoDamage(t *testing.T) {
 	for _, when := range []string{"before", "retried", "complete"} {
 		space := int64(1024)
 		if when == "complete" {
-			space = 5120 + sectorSize // everything but the end marker fits, so a restart finds the complete record
+			space = 1536 // everything but the end marker fits, so a restart finds the complete record
 		}
-		m, c, l := cutLog(t, space, true)
+		m, c, l := cutLog(t, 1200, space, true)
 		switch when {
 		case "retried":
 			m.SetHook(nil)
@@ -156,7 +156,7 @@ func TestCutExcusesNoDamage(t *testing.T) {
 // has no space for the old and the new file at once.
 func TestNoteInFullDirectory(t *testing.T) {
 	t.Parallel()
-	m, c, l := cutLog(t, 5120+sectorSize, true) // the record is complete, but its end marker is missing
+	m, c, l := cutLog(t, 1200, 1536, true) // the record is complete, but its end marker is missing
 	l.Close()
 	places := 0
 	m.SetHook(func(op vfs.Op) error {

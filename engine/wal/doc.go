@@ -15,7 +15,7 @@
 //   - The opening group is a segment's first commit group. It repeats the state that must outlive older segments.
 //   - The end marker is a header without records that follows the last commit group and marks the end of the log.
 //   - The seal is a header without records that ends a full segment.
-//   - A torn tail is an incomplete write at the end of the log, as a crash leaves it. Replay truncates it.
+//   - A torn tail is an incomplete write at the end of the log, as a power loss leaves it. Replay truncates it.
 //   - A suspect log may have lost acknowledged records. Its node must recover from its peers before it votes again.
 //
 // # Goals
@@ -52,10 +52,10 @@
 //
 // All integers are little endian. Every part of a segment starts at a multiple of 512 bytes, the sector size:
 //
-//	+---------+---------+--------+--------+-----+--------+------------+------------------------+
-//	| segment | opening | commit | commit | ... | commit | end marker | zeros, or stale data   |
-//	| header  | group   | group  | group  |     | group  | or seal    | if the file was reused |
-//	+---------+---------+--------+--------+-----+--------+------------+------------------------+
+//	+---------+---------+--------+-----+--------+------------+------------------------+--------+
+//	| segment | opening | commit | ... | commit | end marker | zeros, or stale data   | sector |
+//	| header  | group   | group  |     | group  | or seal    | if the file was reused | table  |
+//	+---------+---------+--------+-----+--------+------------+------------------------+--------+
 //
 // The segment header takes 512 bytes. Bytes that are not listed are zero:
 //
@@ -98,14 +98,20 @@
 // the marker, a final one-sector commit group that was zeroed, or that the disk acknowledged but never wrote, would
 // look like a clean end of the log.
 //
+// The sector table fills the file's last pages. It has a u32 for each sector: the CRC32C of what the sector held when
+// the file was last sealed. Replay uses it only to recognize an unfinished write. Builds up to 89d753ca take it for
+// stale data and may overwrite it, so the format's version is the same with and without it.
+//
 // # Writing
 //
 // Append writes one commit group with a single pwritev: the header, the records straight from the caller's buffers, the
 // padding and the end marker. Sync is a single fdatasync.
 //
-// Under "always", a second Append before the next Sync extends the open commit group. It writes the new records after
-// the old ones, and then rewrites the header. At most one commit group is therefore unsynced at any time, and every
-// commit group's durable LSN is the LSN just before its first record.
+// A kill can interrupt a buffered write between two pages, and a direct one between two system calls. Such a write has
+// a special end marker in place of its header, and a second write then replaces that sector.
+//
+// Under "always", a second Append before the next Sync syncs first. At most one commit group is therefore unsynced at
+// any time, and every commit group's durable LSN is the LSN just before its first record.
 //
 // Under "interval" and "never", each Append writes its own commit group and sets a flag in its header. The durable LSN
 // is the point that the last sync had reached.
@@ -115,11 +121,11 @@
 //	1  fdatasync N                                              all of N is durable
 //	2  write the header and opening group to a spare, sync it
 //	3  rename the spare to seg-N+1, sync the directory          N+1 exists
-//	4  write the seal to N, fdatasync N                         replay now requires N+1
+//	4  write the seal and the sector table to N, fdatasync N    replay now requires N+1
 //	5  append to N+1
 //
-// Trim writes a trim record, in a commit group whose header names the oldest segment still needed. It syncs that before
-// it renames or removes any file. So all segments from the oldest needed one to the newest must exist, and a gap means
+// A trim is an ordinary record, and its commit group's header names the oldest segment still needed. No file is renamed
+// or removed before that is durable. So all segments from the oldest needed one to the newest must exist, and a gap means
 // that data was lost.
 //
 // # Replay
@@ -129,7 +135,7 @@
 // first offset P that holds no intact commit group.
 //
 // The end is clean if P holds the expected end marker, the rest of that page is zero, and no header of this segment
-// follows.
+// follows. It is also clean if P holds the marker that stands in for a header, and no commit group follows.
 //
 // Otherwise Replay looks for a witness: an intact header or end marker of this segment, at or after P, whose durable
 // LSN is at or above the LSN expected at P. A witness proves that the data at P was once durable, so the log is
@@ -137,6 +143,9 @@
 //
 // If there is no witness, the tail is torn. This includes the case that P holds only zeros. Replay marks the log as
 // suspect if so configured, zeroes the segment from P on, and continues writing at P.
+//
+// A torn tail is unfinished (Verdict.Unfinished) if a sector of the last write holds what it did before: the previous
+// end marker, zeros, or data that matches the sector table. A single flipped bit never counts, whatever the values are.
 //
 // Replay also refuses the log in these cases:
 //
@@ -176,15 +185,13 @@
 //   - After that, but before the first record: Open accepts the empty log with or without Bootstrap.
 //   - During a write, or before its fdatasync: the commit group and its end marker may be complete, partial or absent.
 //     Replay keeps a complete commit group and makes it durable, and truncates a partial one. Both are correct, because
-//     the records were never acknowledged.
-//   - While the header of an extended commit group is rewritten: if the old header survives, Replay keeps the records
-//     of the earlier Appends and truncates the others.
+//     the records were never acknowledged. Only a power loss makes the partial one a torn tail.
 //   - In rotation step 1 or 2: a partly written spare remains, and N is still the newest segment.
 //   - Between rotation steps 3 and 4: N+1 exists but N has no seal. Replay recomputes the seal, checks it against the
 //     CRC in the header of N+1, and writes it.
 //   - After rotation step 4: N is sealed, and N+1 is the newest segment.
-//   - In Trim, before its fdatasync: the trim record may be missing, but all needed segments exist.
-//   - In Trim, after its fdatasync: some obsolete segments may remain. Replay recycles them without reading them.
+//   - Before a trim record is durable: it may be missing, but all needed segments exist.
+//   - After that: some obsolete segments may remain. Replay recycles them without reading them.
 //   - While a spare is created or removed: Replay removes temporary files and reuses the spares.
 //   - In Replay itself: the next Replay repeats the same steps.
 //
@@ -208,46 +215,9 @@
 //     the disk acknowledged the last write or sync without performing it, and then lost power.
 //
 // Any other result fails the tests. Crashes and failed operations must end as complete or torn, and damage must never
-// end as "needs peers". These counts come from go test -run Enumerate -v ./engine/wal (add -args -wal.scripts=20 for
-// more random scripts):
-//
-//	fault                                              complete     torn  refused ambiguous needs peers
-//	crash during recovery, at every operation             15900     1729        0         0           0
-//	power loss at every operation, LoseAll                  506        0        0         0           0
-//	power lost right after recovery                       12034        0        0         0           0
-//	used after recovery, power lost again                  9865     2169        0         0           0
-//	power loss at every operation, LoseNone                 484       22        0         0           0
-//	power loss at every operation, KeepPrefix               902      110        0         0           0
-//	power loss at every operation, KeepSectors              744      268        0         0           0
-//	power loss at every operation, KeepGarbage              737      275        0         0           0
-//	power loss at every operation, KeepNames                506        0        0         0           0
-//	power loss at every operation, KeepContents             484       22        0         0           0
-//	process crash at every operation                        484       22        0         0           0
-//	EIO                                                     559       85        0         0           0
-//	ENOSPC, temporary or permanent                         1051      157        0         0           0
-//	EDQUOT, temporary or permanent                         1126      162        0         0           0
-//	short write, temporary or permanent                     893      107        0         0           0
-//	short write inside a sector                             323      177        0         0           0
-//	EIO in one sync                                         396        0        0         0           0
-//	ENOSPC or EINTR in one sync                             792        0        0         0           0
-//	EMFILE, temporary or permanent                          454       18        0         0           0
-//	EINTR in fallocate, temporary or permanent               53        3        0         0           0
-//	EIO in a read                                           112        0        0         0           0
-//	lost write, then power loss                              88        0       29         0           1
-//	skipped sync, then power loss                           531       29        0        58          75
-//	bit flip in the identity file                             0        0      616         0           0
-//	bit flip in a segment                                 20984     4096    59992      9136           0
-//	bit flip in a segment (unused part)                    4096      512        0         0           0
-//	bit flip in a spare                                    8192        0        0         0           0
-//	a sector zeroed                                          18        2       44         5           0
-//	a sector reverted to its old content                     18        2       44         5           0
-//	a sector overwritten by another                        1161      138     1622       193           0
-//	misdirected write                                       419       64     2127       153           0
-//	a sector of another node's log                           10        2       20         2           0
-//	a sector unreadable                                      16        0       64         0           0
-//	file tail zeroed                                         29        2       39        10           0
-//	a page zeroed                                            24        0       48         8           0
-//	files lost, truncated or replaced                         7        0       28         0           0
+// end as "needs peers". A power loss may end as torn only if the tail looks unfinished or a sector holds garbage, and a
+// kill never. TEST_LONG=1 go test -run 'Enumerate|Kill' -v ./engine/wal prints the counts for each fault (add -args
+// -wal.scripts=20 for more random scripts).
 //
 // vfs.Loss describes the kinds of power loss. TestPlanted (build tag planted) enables deliberate bugs in the log, and
 // checks that these tests detect them.
@@ -295,21 +265,8 @@
 // Repair replaces files only after it has verified all segments. It saves the old content as *.lost, and then installs
 // the new file with one rename. A crash leaves either the old or the new file, and Repair can be run again.
 //
-// The table shows the results of damaging each sector of two logs, with two peers' logs available (go test -run
-// EnumerateRepair -v ./engine/wal). "Repaired" means restored byte for byte. The flipped bits that needed no repair
-// were in padding.
-//
-//	fault                                              no need    repaired   torn left     refused
-//	a sector zeroed                                          0          47           0           2
-//	a sector reverted to its old content                     0          47           0           2
-//	a sector overwritten by another                          0          45           0           2
-//	a sector overwritten by the next                         0          37           0           2
-//	a sector unreadable                                      0          47           0           2
-//	a page zeroed                                            0           2           1           4
-//	bit flip                                               216         911           0           0
-//	a file truncated by half                                 0           3           1           0
-//	a file lost                                              0           0           0           4
-//
+// TestEnumerateRepair damages each sector of two logs, with two peers' logs available. Repair must restore the sector
+// byte for byte, except in the cases listed above.
 // TestRepairEach damages three logs and repairs each one from the other two.
 //
 // # Errors
@@ -347,7 +304,8 @@
 //     reports the LSN from which records may be missing. With Config.SuspectTorn, the log is marked as suspect before
 //     the truncation, so that the node consults its peers before it votes again.
 //   - If the disk acknowledges the last write but stores none of it, the log ends cleanly in its previous state. Only
-//     peers can detect this. If any part of the write was stored, the Verdict reports a torn tail.
+//     peers can detect this. The same holds if it stores all but a header that was written last. If another part of
+//     the write is missing, the Verdict reports a torn tail.
 //   - If the entire directory is replaced by an older copy, the result is a valid log. Only peers can detect this, so a
 //     starting node asks them before it votes (see package paxos).
 //   - Under "interval" and "never", a power loss can lose unsynced records, including votes and promises.

@@ -110,7 +110,7 @@ func TestEnumerateGrowth(t *testing.T) {
 	testlong.Only(t)
 	all := newTally()
 	for i, script := range scripts() {
-		enumerateGrowing(t, all, append(slices.Clone(script), fixedScript...), Policy{}, 4*segmentBytesMin, uint64(i))
+		enumerateGrowing(t, all, append(slices.Clone(script), fixedScript...), Policy{}, 3*segmentBytesMin, uint64(i))
 	}
 	all.must(t, complete, torn)
 }
@@ -139,6 +139,10 @@ func enumerateGrowing(t testing.TB, all *tally, script []string, policy Policy, 
 				salt := uint64(at)<<8 | uint64(loss)<<4 | try
 				m.PowerLoss(loss, seed<<32|salt)
 				what := fmt.Sprintf("script %d, operation %d of %d, try %d", seed, at, ops, try)
+				if rep, _ := InspectFS(m, testDir, nil); rep.Verdict.Torn && !rep.Verdict.Unfinished &&
+					policy.Mode == Always && loss != vfs.KeepGarbage {
+					all.note(row, silent, fmt.Errorf("an unfinished write looks like damage: %v", rep.Verdict), what)
+				}
 				if try == 0 {
 					r.recoverTwice(all, m, salt, what)
 				}

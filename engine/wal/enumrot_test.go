@@ -22,7 +22,7 @@ var smallScript = []string{
 	"append 2/200", "sync", "trim 1 0", "trim 2 0", // These trims free the first segment.
 	"append 1/1500", "sync", "append 1/2500", "sync", // This starts the third segment, in the first segment's file.
 	// The next line starts the fourth segment.
-	"append 1/30", "append 1/20 2/10", "sync", "append 1/2900", "sync", "append 2/1900", "sync",
+	"append 1/30 1/20 2/10", "sync", "append 1/2900", "sync", "append 2/100", "sync",
 	"trim 1 2", "trim 2 1", // These trims free the second segment.
 	"append 1/900", "sync",
 }

@@ -27,8 +27,8 @@ const (
 	sealSize          = sectorSize // space reserved at the end of a segment for its closing header (the seal)
 
 	// segmentBytesMin is the smallest segment size, which tests use. It has space for the segment header, the records
-	// that start every segment, and one small batch of appended records.
-	segmentBytesMin = 2 * pageSize
+	// that start every segment, one small batch of appended records, and the sector table.
+	segmentBytesMin = 3 * pageSize
 )
 
 // segmentMagic is the first 8 bytes of a segment file. The CR LF detects files that were copied in text mode.
@@ -132,6 +132,7 @@ const (
 	flagSeal    uint16 = 1 << iota // a seal: this segment is finished and the next one exists
 	flagRelaxed                    // written under the Interval or Never policy
 	flagEnd                        // an end marker: the log ends here
+	flagWriting                    // with flagEnd: a commit group is being written here, with its header last
 )
 
 // groupHeader is the header of a commit group, which is a batch of records that were written together. The seal that
@@ -206,6 +207,12 @@ func (h *groupHeader) endMark() groupHeader {
 		Flags: flagEnd, Segment: h.Segment, First: h.First + wire.LSN(h.Count), Durable: h.Durable, Oldest: h.Oldest,
 		Prev: h.CRC,
 	}
+}
+
+// writingMark returns the end marker that holds the place of a commit group's header until the records are written. An
+// older build takes it for a torn tail.
+func writingMark(segment uint64, next wire.LSN, chain uint32) groupHeader {
+	return groupHeader{Flags: flagEnd | flagWriting, Segment: segment, First: next, Prev: chain}
 }
 
 // versionsAhead bounds the version numbers that can plausibly come from a newer build. It applies to a segment header

@@ -92,17 +92,6 @@ func (s *groupSet) drainMax() []slotMax {
 	return all
 }
 
-// needed reports whether a segment is still needed, given each Paxos group's highest slot in it. It is needed if any of
-// these slots has not been trimmed.
-func (s *groupSet) needed(max []slotMax) bool {
-	for _, m := range max {
-		if m.slot > s.byID[m.group].trimmed {
-			return true
-		}
-	}
-	return false
-}
-
 // opening returns the records that start every segment: the membership, and each Paxos group's promise and trim point.
 // They carry over all state from older segments except the votes. The caller must release the frames.
 func (l *Log) opening() []wire.Record {

@@ -41,6 +41,11 @@ func acceptRecord(g wire.GroupID, s wire.Slot, b wire.Ballot, size int) wire.Rec
 	for i := range cmd {
 		cmd[i] = byte(uint64(s)*31 + uint64(i))
 	}
+	return acceptOf(g, s, b, cmd)
+}
+
+// acceptOf returns a vote for the given command.
+func acceptOf(g wire.GroupID, s wire.Slot, b wire.Ballot, cmd []byte) wire.Record {
 	run := wire.AppendCommand(nil, cmd)
 	block := append(wire.AppendBlockHeader(nil, 0, 1, 1, 1, len(run)), run...)
 	f := wire.NewAccept(wire.BatchHeaderSize + len(block))

@@ -16,6 +16,8 @@ type Verdict struct {
 	// crash during a write, and nothing in the log shows that the write was acknowledged. However, a final write that
 	// was acknowledged and later damaged looks the same (see "Limitations" in the package comment).
 	Torn bool
+	// Unfinished is true if the torn tail looks as a power loss leaves it: whole sectors have their earlier contents.
+	Unfinished bool
 
 	File   string   // the newest segment
 	Offset int64    // the byte offset at which the log now ends
@@ -29,9 +31,13 @@ func (v Verdict) String() string {
 	if !v.Torn {
 		return "clean"
 	}
+	reason := v.Reason
+	if v.Unfinished {
+		reason += ", as after a write that a power loss left unfinished"
+	}
 	return fmt.Sprintf("torn tail truncated in %s at offset %d: %d bytes, including %d intact commit groups, "+
 		"starting at LSN %d; none of it is known to have been acknowledged (%s)",
-		v.File, v.Offset, v.Bytes, v.Groups, v.LSN, v.Reason)
+		v.File, v.Offset, v.Bytes, v.Groups, v.LSN, reason)
 }
 
 // history is the result of reading a log directory without modifying it.
@@ -44,14 +50,16 @@ type history struct {
 	tmps      []string
 	cuts      []string // names of the files that record writes cut short by a full disk; see Log.noteCut
 	cut       bool     // the log ends with a write that a full disk cut short
+	killed    bool     // the log ends with a write whose header, which comes last, was not written
 }
 
 // sealed holds the header that closes a segment (its seal), and the place where that header belongs. The header may be
 // missing on disk if a crash interrupted the switch to the next segment.
 type sealed struct {
-	name string
-	off  int64
-	seal [groupHeaderSize]byte
+	name      string
+	off, size int64
+	seal      [groupHeaderSize]byte
+	table     sectorTable // the sectors below off
 }
 
 // historyVisitor holds the callbacks that readHistory calls, in log order. Any of them may be nil.
@@ -97,11 +105,16 @@ func readSegments(fsys FS, dir string, owner Identity, v historyVisitor) (*histo
 		}
 		end, err := w.walk(v.of(w))
 		if err == nil && i < len(ids)-1 {
-			err = h.link(fsys, dir, w, end)
+			if err = h.link(fsys, dir, w, end); err == nil && i == len(ids)-2 {
+				h.lastSeal.table = sectorTable{}.add(w.p[:w.off])
+			}
 		} else if err == nil {
 			h.tail = w
 			h.verdict, err = classifyEnd(dir, w, end)
 			h.verdict = h.explainCut(id, h.verdict)
+			if h.killed = h.verdict.Torn && end.writing && h.verdict.Groups == 0; h.killed {
+				h.verdict = Verdict{File: w.name, Offset: w.off}
+			}
 		}
 		if v.end != nil {
 			v.end(w, end)
@@ -193,7 +206,7 @@ func (h *history) link(fsys FS, dir string, w *walker, end ending) error {
 	if err != nil {
 		return err
 	}
-	s := &sealed{name: w.name, off: w.off}
+	s := &sealed{name: w.name, off: w.off, size: w.header.Size}
 	seal := sealOf(w.header.ID, w.next, next.Oldest, w.chain)
 	seal.encode(s.seal[:], w.seed)
 	switch follows := next.Prev == seal.CRC && next.First == w.next; {
@@ -258,7 +271,7 @@ func classifyEnd(dir string, w *walker, end ending) (Verdict, error) {
 	if end.reason == "" && len(later) == 0 {
 		return v, nil
 	}
-	v.Torn, v.LSN, v.Reason = true, w.next, reason
+	v.Torn, v.Unfinished, v.LSN, v.Reason = true, w.unfinished(later), w.next, reason
 	v.Bytes = min(v.Bytes, int64(len(w.p))-w.off)
 	return v, nil
 }

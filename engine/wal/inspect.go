@@ -18,6 +18,8 @@ type Report struct {
 	GivenUp  int             // number of obsolete segments that the next Replay will reuse or remove
 	Verdict  Verdict         // how the log ends; valid only if Inspect returned no error
 	Suspect  string          // why the node must recover before it may vote, or "" if it may vote
+
+	Unfinished bool // Suspect is only about an unfinished write; see Log.Unfinished
 }
 
 // SegmentReport describes one segment.
@@ -68,7 +70,7 @@ func InspectFS(fsys FS, dir string, fn func(*Entry) error) (Report, error) {
 		return rep, damage
 	}
 	suspect, unread := readSuspect(fsys, dir)
-	rep.Suspect = suspect.why
+	rep.Suspect, rep.Unfinished = suspect.why, suspect.unfinished()
 	if isVersion(unread) {
 		return rep, unread
 	}

@@ -54,11 +54,14 @@ type Log struct {
 	oldest uint64    // ID of the oldest segment still needed
 	groups groupSet
 
+	obsolete []segment // the segments before oldest, until the next Sync frees them
+
 	holders atomic.Pointer[[]wire.GroupID] // the value that Holders returns
 
-	hdr  [groupHeaderSize]byte
-	mark [groupHeaderSize]byte
-	vec  [][]byte
+	hdr    [groupHeaderSize]byte
+	mark   [groupHeaderSize]byte
+	vec    [][]byte
+	sector [sectorSize]byte
 
 	spareManager *spareManager
 	stopSync     chan struct{} // closed to stop the background sync of the Interval policy
@@ -80,21 +83,13 @@ type active struct {
 	size  int64
 	file  vfs.File
 	seed  uint32
-	pos   int64    // offset of the next commit group; sector-aligned and at most size - sealSize
-	next  wire.LSN // LSN of the next record
-	chain uint32   // CRC of the last commit group's header
-	open  openGroup
-	ahead bool // whether the file for the next segment has been requested
+	pos   int64       // offset of the next commit group; sector-aligned and at most size - sealSize
+	next  wire.LSN    // LSN of the next record
+	chain uint32      // CRC of the last commit group's header
+	table sectorTable // the sectors below pos
+	ahead bool        // whether the file for the next segment has been requested
 
 	filled int64 // offset from which the file's disk blocks may still be unwritten; see zerosAhead
-}
-
-// openGroup is the commit group (batch of records) that was written since the last sync, under the Always policy.
-// Further Appends extend it until the next Sync, so a new commit group starts only after the previous one is durable.
-// Replay relies on this: if a damaged commit group is followed by another one, the damaged one must have been durable.
-type openGroup struct {
-	start  int64
-	header groupHeader // header.Count is 0 if no commit group is open
 }
 
 // segment describes a finished segment, to which no more records are appended.

@@ -15,7 +15,7 @@ func TestPlanted(t *testing.T) {
 	for _, bug := range []plant.Bug{
 		plant.SyncRetried, plant.TornTailAlways, plant.EmptyDirectoryVotes, plant.ZeroIsEnd, plant.SegmentNameNotSynced,
 		plant.SegmentReusedEarly, plant.RecoveredNotSynced, plant.TailNotWiped, plant.TrimMarkForgotten,
-		plant.RejoinVotes, plant.RepairUnproven, plant.DescriptorsEndLog,
+		plant.RejoinVotes, plant.RepairUnproven, plant.DescriptorsEndLog, plant.HeaderWrittenFirst,
 	} {
 		t.Run(bug.String(), func(t *testing.T) {
 			plant.Choose(bug)
@@ -47,6 +47,7 @@ func runEnumerations(t *testing.T) []string {
 		func(all *tally) {
 			enumerateSectors(t, all, closedRun(t, fixedScript, false), closedRun(t, fixedScript, true))
 		},
+		func(all *tally) { enumerateKills(t, all) },
 		func(all *tally) { enumerateFailures(t, all, fixedScript, 0) },
 		func(all *tally) { enumerateCrashes(t, all, fixedScript, Policy{}, 0) },
 		func(all *tally) { enumerateCrashes(t, all, fixedScript, Policy{Mode: Never}, 0) },

@@ -37,10 +37,11 @@ func (l *Log) Replay(fn func(*wire.Record) error) error {
 	if err != nil {
 		return l.fail(err)
 	}
-	if h.verdict.Torn && (l.c.RefuseTorn || l.c.SuspectTorn && l.c.Heals != nil && !l.c.Heals()) {
+	unfinished := h.verdict.Unfinished && l.c.Discards != nil && l.c.Discards(h.verdict)
+	if h.verdict.Torn && (l.c.RefuseTorn || l.c.SuspectTorn && !unfinished && l.c.Heals != nil && !l.c.Heals()) {
 		return l.fail(&TornError{h.verdict})
 	}
-	if err := l.checkSuspect(h.verdict); err != nil {
+	if err := l.checkSuspect(h.verdict, unfinished); err != nil {
 		return l.fail(err)
 	}
 	if err := l.recover(h); err != nil {
@@ -111,10 +112,7 @@ func (l *Log) finishRotation(s *sealed) error {
 		return fmt.Errorf("wal: open segment: %w", err)
 	}
 	defer f.Close()
-	if err := f.Writev([][]byte{s.seal[:]}, s.off); err != nil {
-		return fmt.Errorf("wal: seal %s: %w", s.name, err)
-	}
-	if err := l.datasync(f); err != nil {
+	if err := l.writeSeal(f, s); err != nil {
 		return fmt.Errorf("wal: seal %s: %w", s.name, err)
 	}
 	return nil
@@ -130,7 +128,7 @@ func (l *Log) finishRotation(s *sealed) error {
 // then checks that the disk already holds them.
 func (l *Log) secureTail(h *history) error {
 	w, f := h.tail, l.active.file
-	if plant.Is(plant.RecoveredNotSynced) && !h.verdict.Torn && !h.cut {
+	if plant.Is(plant.RecoveredNotSynced) && !h.verdict.Torn && !h.cut && !h.killed {
 		return l.clearCuts()
 	}
 	from := w.unproven[0].off
@@ -140,13 +138,13 @@ func (l *Log) secureTail(h *history) error {
 	_, pad := padding(w.off, l.active.size)
 	stale := h.stale(w.off + groupHeaderSize + int64(len(pad)))
 	err := l.runOrPostpone(func() error {
-		if err := f.Writev([][]byte{unproven, mark[:], pad}, from); err != nil {
-			return fmt.Errorf("wal: rewrite the end of %s: %w", l.verdict.File, err)
-		}
-		for _, s := range stale {
+		for _, s := range stale { // these go first, or a kill would leave a torn tail behind the new end marker
 			if err := f.Writev([][]byte{zeros[:s.size]}, s.off); err != nil {
 				return fmt.Errorf("wal: erase the torn tail of %s: %w", l.verdict.File, err)
 			}
+		}
+		if err := f.Writev([][]byte{unproven, mark[:], pad}, from); err != nil {
+			return fmt.Errorf("wal: rewrite the end of %s: %w", l.verdict.File, err)
 		}
 		if err := l.datasync(f); err != nil {
 			return fmt.Errorf("wal: sync %s: %w", l.verdict.File, err)
@@ -178,7 +176,7 @@ func (h *history) stale(from int64) (parts []extent) {
 		for _, later := range h.tail.later(from - sectorSize) {
 			parts = append(parts, extent{later.off, sectorSize})
 		}
-	case h.verdict.Torn && !plant.Is(plant.TailNotWiped):
+	case (h.verdict.Torn || h.killed) && !plant.Is(plant.TailNotWiped):
 		for off := from; off < size; off += int64(len(zeros)) {
 			parts = append(parts, extent{off, min(int64(len(zeros)), size-off)})
 		}
@@ -196,7 +194,7 @@ func (l *Log) reopenActive(f vfs.File, w *walker) {
 	}
 	l.active = active{
 		id: w.header.ID, size: w.header.Size, file: f, seed: w.seed,
-		pos: w.off, next: w.next, chain: w.chain,
+		pos: w.off, next: w.next, chain: w.chain, table: sectorTable{}.add(w.p[:w.off]),
 	}
 	l.oldest = w.oldest
 	l.appended.Store(uint64(w.next - 1))

@@ -16,7 +16,8 @@ import (
 //  1. Sync the active segment.
 //  2. Write the new segment's header and first commit group into a spare file, and sync it.
 //  3. Rename the spare and sync the directory. The new segment now exists.
-//  4. End the old segment with a seal, a header which states that the next segment exists, and sync it.
+//  4. End the old segment with a seal, a header which states that the next segment exists, write its sector table, and
+//     sync both.
 //  5. Switch appends to the new segment.
 //
 // The seal is written after the new segment exists, so that a crash between steps 3 and 4 does not look like a lost
@@ -76,17 +77,27 @@ func (l *Log) finishRotating() error {
 		r.named = true
 	}
 	old := &l.active
-	if err := old.file.Writev([][]byte{r.seal[:]}, old.pos); err != nil {
+	if err := l.writeSeal(old.file, &sealed{off: old.pos, size: old.size, seal: r.seal, table: old.table}); err != nil {
 		return l.failWrite(fmt.Errorf("wal: seal segment %d: %w", old.id, err))
-	}
-	if err := l.datasync(old.file); err != nil {
-		return l.fail(fmt.Errorf("wal: seal segment %d: %w", old.id, err))
 	}
 	l.sealed = append(l.sealed, segment{old.id, old.size, l.groups.drainMax()})
 	l.noteHolders()
 	l.rotation = nil
 	l.holdPlace() // retry reserving a directory entry, in case the disk was full last time
 	return l.activate(r.file, r.img, r.used)
+}
+
+// writeSeal durably writes a segment's seal, and the sector table for the next use of its file. The table's entries
+// beyond the seal stay as they are, like their sectors. An older build may have left no space for the table.
+func (l *Log) writeSeal(f vfs.File, s *sealed) error {
+	err := f.Writev([][]byte{s.seal[:]}, s.off)
+	if at := tableStart(s.size); err == nil && s.off < at {
+		err = f.Writev([][]byte{s.table.add(s.seal[:], zeros[:sealSize-groupHeaderSize])}, at)
+	}
+	if err != nil {
+		return err
+	}
+	return l.datasync(f)
 }
 
 // nameNext durably renames the prepared file to the new segment's name. If the file is missing on a retry, an earlier
@@ -146,7 +157,7 @@ func (l *Log) activate(f vfs.File, img *image, used bool) error {
 	old := l.active.file
 	l.active = active{
 		id: img.header.ID, size: img.header.Size, file: f, seed: img.header.seed(),
-		pos: img.pos, next: img.next(), chain: img.group.CRC,
+		pos: img.pos, next: img.next(), chain: img.group.CRC, table: l.active.table[:0].add(img.bytes[:img.pos]),
 	}
 	if used {
 		l.active.filled = l.active.size

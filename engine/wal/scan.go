@@ -45,10 +45,11 @@ type visitor struct {
 
 // ending describes why a walk stopped.
 type ending struct {
-	sealed bool
-	seal   groupHeader
-	reason string // describes the invalid data at w.off; "" for a valid end marker or seal
-	claims int64  // the estimated size of the invalid data in bytes
+	sealed  bool
+	seal    groupHeader
+	reason  string // describes the invalid data at w.off; "" for a valid end marker or seal
+	claims  int64  // the estimated size of the invalid data in bytes
+	writing bool   // the data starts with the marker that holds the place of a header; see Log.writeGroup
 }
 
 // openWalker loads the named file and checks that it has the given segment ID and belongs to the given node. It reads
@@ -269,6 +270,8 @@ func (w *walker) checkEndMark(h *groupHeader) (ending, error) {
 	case h.Durable >= w.next:
 		return ending{}, w.corrupt("an end marker shows that the log was durable through LSN %d, but it ends before LSN %d",
 			h.Durable, w.next)
+	case *h == w.writingMark():
+		return ending{reason: fmt.Sprintf("the header of the group at LSN %d was not written", w.next), writing: true}, nil
 	case *h != w.mark:
 		return ending{
 			reason: fmt.Sprintf("found the end marker for LSN %d, expected the marker or group for LSN %d", h.First,

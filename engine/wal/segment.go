@@ -29,7 +29,9 @@ func newImage(h segmentHeader, opening []wire.Record, size int64, need int) *ima
 	end := int64(segmentHeaderSize + groupHeaderSize + length)
 	img.pos = alignUp(end, sectorSize)
 	least := img.pos + alignUp(groupHeaderSize+int64(need), sectorSize) + sealSize
-	img.header.Size = max(size, alignUp(least, pageSize))
+	for img.header.Size = max(size, alignUp(least, pageSize)); tableStart(img.header.Size) < least; {
+		img.header.Size += pageSize
+	}
 
 	p := img.header.encode()
 	var hdr [groupHeaderSize]byte

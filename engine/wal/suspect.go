@@ -30,6 +30,15 @@ type suspectMark struct {
 	lost bool   // Rejoin replaced the entire log, so any earlier record may be lost
 }
 
+// unfinishedLabel starts the reason if all that is missing is a write that looked unfinished. It is part of the reason, so
+// that older builds read the file as they do for any torn tail.
+const unfinishedLabel = "unfinished write: "
+
+func (m suspectMark) unfinished() bool { return strings.HasPrefix(m.why, unfinishedLabel) }
+
+// doubtsData reports whether there is a sign that acknowledged records are lost.
+func (m suspectMark) doubtsData() bool { return m.why != "" && !m.unfinished() }
+
 func (m suspectMark) encode() []byte {
 	lost := ""
 	if m.lost {
@@ -89,11 +98,14 @@ func writeSuspect(fsys FS, dir string, m suspectMark) error {
 // only after Replay.
 func (l *Log) Suspect() string { return l.suspect.why }
 
+// Unfinished reports whether the log is suspect only because Replay has discarded what looked like an unfinished write.
+func (l *Log) Unfinished() bool { return l.suspect.unfinished() }
+
 // Lost reports whether the log may have lost records because Rejoin replaced it. It is valid only after Replay.
 func (l *Log) Lost() bool { return l.suspect.lost }
 
 // MarkSuspect durably records that the log may have lost records, for the given reason. If the log is already marked,
-// the earlier reason is kept. The call may be retried after a *FullError.
+// the earlier reason is kept, unless that was an unfinished write. The call may be retried after a *FullError.
 func (l *Log) MarkSuspect(why string) error {
 	if err := l.ready(); err != nil {
 		return err
@@ -102,7 +114,7 @@ func (l *Log) MarkSuspect(why string) error {
 }
 
 func (l *Log) markSuspect(why string) error {
-	if l.suspect.why != "" {
+	if l.suspect.doubtsData() {
 		return nil
 	}
 	m := suspectMark{why: why}
@@ -143,13 +155,17 @@ func (l *Log) clearSuspect() error {
 
 // checkSuspect loads the file that marks the log as possibly missing records. If the log ends with an incomplete write
 // and Config.SuspectTorn is set, it creates that file. It must run before the incomplete write is truncated.
-func (l *Log) checkSuspect(v Verdict) (err error) {
+func (l *Log) checkSuspect(v Verdict, unfinished bool) (err error) {
 	if l.suspect, err = readSuspect(l.c.FS, l.c.Dir); err != nil {
 		return err
 	}
-	if v.Torn && l.c.SuspectTorn && l.suspect.why == "" {
+	if v.Torn && l.c.SuspectTorn && !l.suspect.doubtsData() {
 		l.suspect.why = fmt.Sprintf("its log ended at LSN %d in %s, offset %d, "+
 			"with something that may have been acknowledged: %s", v.LSN, filepath.Base(v.File), v.Offset, v.Reason)
+		if unfinished {
+			l.suspect.why = fmt.Sprintf(unfinishedLabel+"it was at LSN %d in %s, offset %d, and has been discarded",
+				v.LSN, filepath.Base(v.File), v.Offset)
+		}
 		// On a full disk, this write is postponed, and so is the truncation that follows it. A restart in between finds
 		// the torn tail again, so the evidence is not lost.
 		return l.runOrPostpone(func() error { return writeSuspect(l.c.FS, l.c.Dir, l.suspect) })

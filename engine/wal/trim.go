@@ -1,6 +1,8 @@
 package wal
 
 import (
+	"slices"
+
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -8,9 +10,8 @@ import (
 // Trim tells the log that a durable snapshot covers Paxos group g's slots below the given one. Segments that no group
 // needs any more are then obsolete. They are kept for reuse or removed, oldest first.
 //
-// Trim appends a trim record and calls Sync. If the record makes a segment obsolete, Trim makes the record durable
-// first, whatever the fsync policy. The header written with the record names the oldest segment still needed, which
-// lets replay tell a removed segment from a lost one.
+// Trim appends a trim record and calls Sync. The header written with the record names the oldest segment still needed,
+// which lets replay tell a removed segment from a lost one.
 //
 // After a *FullError, no trim record was written and no segment was freed. The log remembers the requested slot, so the
 // group's next Trim also does the work of the failed one.
@@ -24,74 +25,75 @@ func (l *Log) Trim(g wire.GroupID, below wire.Slot) error {
 	s := l.groups.get(g)
 	s.asked = max(s.asked, below-1)
 	s.places.trim(below)
-	if s.asked <= s.trimmed && l.unneeded() == 0 {
+	if s.asked <= s.trimmed && l.unneeded(nil) == 0 {
 		return nil
-	}
-	if err := l.catchUp(); err != nil {
-		return err
 	}
 	rec := wire.TrimRecord(l.id.Cluster, g, l.id.Node, max(s.asked, s.trimmed))
 	defer rec.Frame.Release()
-	defer l.noteHolders()
-	n, err := l.writeMark(s, rec)
-	if err != nil {
-		return err
+	_, err := l.Append([]wire.Record{rec})
+	if err == nil {
+		_, err = l.Sync()
 	}
-	if n == 0 {
-		// Without a sync, the next record would extend this record's commit group. That takes two writes, and a process
-		// that is killed between them leaves a torn tail, from which not every member can recover.
-		_, err := l.Sync()
-		return err
-	}
-	freed := append([]segment(nil), l.sealed[:n]...)
-	l.sealed = append(l.sealed[:0], l.sealed[n:]...)
-	l.stats.live.Add(-int64(n))
-	for _, s := range freed {
-		l.stats.size.Add(-s.size)
-	}
-	if !plant.Is(plant.SegmentReusedEarly) {
-		if err := l.flush(); err != nil {
-			return err
-		}
-	}
-	return l.spareManager.recycle(freed)
+	return err
 }
 
-// writeMark writes the trim record rec and returns the number of segments that it makes obsolete. The header written
-// with the record must name the new oldest segment, so writeMark advances s.trimmed and l.oldest before it writes. It
-// restores both if the write fails. Otherwise the next header would declare segments obsolete without a trim record
-// that covers their votes.
-func (l *Log) writeMark(s *groupState, rec wire.Record) (n int, err error) {
-	recs := []wire.Record{rec}
-	if fits, _ := l.fit(recs); fits == 0 {
-		if err := l.rotate(rec.Frame.Len()); err != nil {
-			return 0, err
-		}
+func isTrim(r wire.Record) bool { return r.Kind == wire.KindRecTrim }
+
+// obsoleteAfter returns how many segments the trim records among recs make obsolete. It changes nothing, because the
+// write may fail. The next header would then declare segments obsolete without a trim record that covers their votes.
+func (l *Log) obsoleteAfter(recs []wire.Record) int {
+	if !slices.ContainsFunc(recs, isTrim) {
+		return 0
 	}
-	was := s.trimmed
-	s.trimmed = rec.Slot
-	n = l.unneeded()
-	l.oldest += uint64(n)
-	if err = l.write(recs, rec.Frame.Len()); err == nil {
-		return n, nil
-	}
+	trims := slices.DeleteFunc(slices.Clone(recs), func(r wire.Record) bool { return !isTrim(r) })
+	n := l.unneeded(trims)
 	if plant.Is(plant.TrimMarkForgotten) {
-		l.sealed = l.sealed[n:]
-		return n, err
+		l.noteTrims(trims, n)
+		return 0
 	}
-	s.trimmed = was
-	l.oldest -= uint64(n)
-	return n, err
+	return n
 }
 
-// unneeded returns how many of the oldest segments are no longer needed by any Paxos group. It stops counting at the
-// first segment that is still needed. The log must have no gaps, because each segment passes its promises and trim
+// unneeded returns how many of the oldest segments no Paxos group needs, given some more trim records. It stops counting
+// at the first segment that is still needed. The log must have no gaps, because each segment passes its promises and trim
 // points on to the next one.
-func (l *Log) unneeded() (n int) {
-	for n < len(l.sealed) && !l.groups.needed(l.sealed[n].max) {
+func (l *Log) unneeded(trims []wire.Record) (n int) {
+	needed := func(m slotMax) bool {
+		return m.slot > l.groups.byID[m.group].trimmed &&
+			!slices.ContainsFunc(trims, func(r wire.Record) bool { return r.Group == m.group && r.Slot >= m.slot })
+	}
+	for n < len(l.sealed) && !slices.ContainsFunc(l.sealed[n].max, needed) {
 		n++
 	}
 	return n
+}
+
+// noteTrims applies the trim records among recs, which have been written and make n segments obsolete.
+func (l *Log) noteTrims(recs []wire.Record, n int) {
+	if !slices.ContainsFunc(recs, isTrim) {
+		return
+	}
+	for i := range recs {
+		if isTrim(recs[i]) {
+			l.groups.note(&recs[i])
+		}
+	}
+	for _, s := range l.sealed[:n] {
+		l.stats.live.Add(-1)
+		l.stats.size.Add(-s.size)
+	}
+	l.obsolete = append(l.obsolete, l.sealed[:n]...)
+	l.sealed, l.oldest = slices.Delete(l.sealed, 0, n), l.oldest+uint64(n)
+	l.noteHolders()
+}
+
+// freeObsolete gives up the files of the obsolete segments. The header that declares them obsolete must be durable.
+func (l *Log) freeObsolete() error {
+	freed := l.obsolete
+	if l.obsolete = nil; freed == nil {
+		return nil
+	}
+	return l.spareManager.recycle(freed)
 }
 
 // noteHolders recomputes the value that Holders returns.

@@ -55,6 +55,7 @@
 //	wiped acceptor votes as new                  EmptyDirectoryVotes, RejoinVotes           sim, wal; wal
 //	wiped node that had joined votes as new      UninvitedVotes                             sim
 //	node votes from a damaged or outdated log    SuspectVotes; BackAtOnce, VoteNoPromise    sim, core; core
+//	killed write looks damaged                   HeaderWrittenFirst                         wal
 //	configuration active at proposal             ConfigAtProposal                           core
 //	today's quorum for an old slot               TodaysQuorum                               core
 //	configuration missing from the snapshot      MembersNotInSnapshot                       core
@@ -300,6 +301,7 @@ const (
 	ForwardedRefusalTrusted
 	JobCommandResent
 	JobCommandPipelined
+	HeaderWrittenFirst
 )
 
 // newer describes the bugs after SlowApply, in order.
@@ -331,6 +333,7 @@ var newer = []struct {
 	{"refusal of a duplicated forwarded block is trusted", true},
 	{"a leader job's command is sent to the next leader", true},
 	{"a leader job's command is proposed behind open slots", true},
+	{"a commit group's header is written first", false},
 }
 
 func (b Bug) String() string {

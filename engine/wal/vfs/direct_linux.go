@@ -89,6 +89,15 @@ func (d *directFile) writev(bufs [][]byte, off int64) error {
 	return nil
 }
 
+// writesAtOnce reports whether the first size bytes of a write take one direct system call.
+func (f *osFile) writesAtOnce(bufs [][]byte, off, size int64) bool {
+	if !f.direct.canWrite(bufs, off) {
+		return false
+	}
+	f.direct.grow(off + size)
+	return size <= int64(len(f.direct.bounce)-bounceAlign)
+}
+
 // pieces reads several slices as one.
 type pieces struct {
 	now  []byte

@@ -77,6 +77,16 @@ func Reserve(f File, size int64) error {
 	return f.Preallocate(size)
 }
 
+// Uninterrupted reports whether a process that is killed in f.Writev(bufs, off) writes either all or none of the first
+// size bytes. The kernel looks for a kill before each page of a buffered write, but completes a direct one.
+func Uninterrupted(f File, bufs [][]byte, off, size int64) bool {
+	const page = 4096
+	d, ok := f.(interface {
+		writesAtOnce([][]byte, int64, int64) bool
+	})
+	return off%page+size <= page || ok && d.writesAtOnce(bufs, off, size)
+}
+
 // ErrLocked matches every *LockedError in errors.Is.
 var ErrLocked = errors.New("locked by another process")
 

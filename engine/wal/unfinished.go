@@ -1,0 +1,87 @@
+package wal
+
+import (
+	"hash/crc32"
+	"slices"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// This file tells a write that a power loss left unfinished from damage. An unfinished write leaves whole sectors with
+// their earlier contents. In a new file those are zeros. For a reused file, the sector table has their CRCs.
+
+// tableStart returns the offset of the sector table in a segment of the given size. The table takes whole pages, so that
+// the padding of an end marker never reaches it.
+func tableStart(size int64) int64 { return size - alignUp(size/sectorSize*crc32.Size, pageSize) }
+
+// sectorTable holds the CRC of each sector of a segment, from the first one on.
+type sectorTable []byte
+
+// add appends the sectors that bufs hold. Their total size must be a multiple of the sector size.
+func (t sectorTable) add(bufs ...[]byte) sectorTable {
+	crc, room := uint32(0), sectorSize
+	for _, p := range bufs {
+		for len(p) > 0 {
+			n := min(room, len(p))
+			crc, p = crc32.Update(crc, wire.Castagnoli, p[:n]), p[n:]
+			if room -= n; room == 0 {
+				t, crc, room = le.AppendUint32(t, crc), 0, sectorSize
+			}
+		}
+	}
+	return t
+}
+
+// untouched reports whether the sector at off holds what it did before this segment was begun.
+func (w *walker) untouched(off int64) bool {
+	p, size := w.p[off:off+sectorSize], int64(len(w.p))
+	return allZero(p) || crc32.Checksum(p, wire.Castagnoli) == le.Uint32(w.p[tableStart(size)+off/sectorSize*crc32.Size:])
+}
+
+// unfinished reports whether the torn tail at w.off looks like an unfinished write. later holds the headers that follow.
+func (w *walker) unfinished(later []laterHeader) bool {
+	var h groupHeader
+	switch {
+	case !h.decode(w.at(w.off), w.header.ID, w.seed):
+		// Only the previous write can have left this out, as its end marker. A later header proves that it was complete.
+		return w.untouched(w.off) && len(later) == 0
+	case h.Flags&flagEnd != 0: // the write's first sector is missing
+		return h == w.mark || h == w.writingMark()
+	}
+	for off := w.off + sectorSize; off <= alignUp(w.off+groupHeaderSize+int64(h.Length), sectorSize); off += sectorSize {
+		if w.untouched(off) {
+			return !w.oneBitFlipped(&h) // a value may itself hold what the sector did, above all zeros
+		}
+	}
+	return false
+}
+
+// oneBitFlipped reports whether flipping one bit repairs the records of the commit group at w.off, whose header is h.
+func (w *walker) oneBitFlipped(h *groupHeader) bool {
+	body := w.at(w.off + groupHeaderSize)[:h.Length]
+	// A CRC is linear. The difference that a flipped bit makes to it depends only on the bit's distance from the end.
+	difference, effect := crc32.Update(w.seed, wire.Castagnoli, body)^h.Body, uint32(1)
+	for bit := 8*int64(len(body)) - 1; bit >= 0; bit-- {
+		if effect = effect>>1 ^ crc32.Castagnoli&-(effect&1); effect != difference {
+			continue
+		}
+		// In a large group, some bit may fit by chance. The CRCs of the records rule out most such bits.
+		body = slices.Clone(body)
+		for body[bit/8] ^= 1 << (bit % 8); len(body) > 0; {
+			frame, err := wire.CheckFrame(body)
+			if err != nil {
+				return false
+			}
+			body = body[frame.Size():]
+		}
+		return true
+	}
+	return false
+}
+
+// writingMark returns the header that is at w.off while a commit group is written there with its header last.
+func (w *walker) writingMark() groupHeader {
+	m := writingMark(w.header.ID, w.next, w.chain)
+	m.encode(make([]byte, groupHeaderSize), w.seed) // sets m.CRC
+	return m
+}

@@ -1,0 +1,110 @@
+package wal
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"syscall"
+	"testing"
+
+	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// killAt makes the nth point at which a kill can interrupt a write the end of the process. Such a point precedes each page
+// of a write. The result reports whether the point was reached.
+func killAt(m *vfs.Mem, n int) (killed *bool) {
+	killed = new(bool)
+	m.SetHook(func(op vfs.Op) error {
+		if *killed {
+			return syscall.EIO
+		}
+		for done := int64(0); op.Kind == "writev" && done < op.Len; done = alignUp(op.Off+done+1, pageSize) - op.Off {
+			if n--; n < 0 {
+				*killed = true
+				return &vfs.PartialError{Bytes: done, Err: syscall.EIO}
+			}
+		}
+		return nil
+	})
+	return killed
+}
+
+// TestKillLeavesNoTornTail kills the process before each page that it writes, and then the next process likewise while it
+// replays. A log that looks torn would keep a single node from starting.
+func TestKillLeavesNoTornTail(t *testing.T) {
+	all := newTally()
+	enumerateKills(t, all)
+	all.must(t, complete)
+	all.report(t)
+}
+
+func enumerateKills(t testing.TB, all *tally) {
+	for first := 0; ; first++ {
+		r := newRun(t, vfs.NewMem(), 1, Policy{})
+		killed := killAt(r.m, first)
+		if r.play(fixedScript); !*killed {
+			return
+		}
+		r.m.Reboot()
+		for second, again := 0, new(true); *again; second++ {
+			m := r.m.Clone()
+			again = killAt(m, second)
+			_, _, _ = openReplay(r.configOn(m, 1))
+			m.Reboot()
+			f := *r
+			f.m = m
+			f.replayed(all, "killed twice", fmt.Sprint("kills at ", first, " and ", second), func(*vfs.Mem) {}, complete)
+		}
+	}
+}
+
+// TestDamageIsNotUnfinished damages the last write in a new and in a reused file, with a value of zeros and of random bytes.
+// Only whole sectors with their earlier contents may pass as an unfinished write, which is discarded without an operator.
+func TestDamageIsNotUnfinished(t *testing.T) {
+	rng := rand.NewChaCha8([32]byte{})
+	for _, reused := range []bool{false, true} {
+		for _, zeros := range []bool{false, true} {
+			m := vfs.NewMem()
+			c := memConfig(m)
+			l, slot := bootstrapped(t, c), wire.Slot(0)
+			for ; reused && (l.Stats().Recycled < 2 || l.active.pos > pageSize); slot++ {
+				appendVotes(t, l, 1000, slot+1)
+				if err := l.Trim(1, slot); err != nil {
+					t.Fatal(err)
+				}
+			}
+			name, start, value := segmentFile(l.active.id), l.active.pos, make([]byte, 3000)
+			earlier, _ := vfs.ReadFile(m, name)
+			if !zeros {
+				_, _ = rng.Read(value)
+			}
+			recs := []wire.Record{acceptOf(1, slot+1, wire.NewBallot(1, 2), value)}
+			_, err := l.Append(recs)
+			end := start + groupHeaderSize + int64(recs[0].Frame.Len())
+			if releaseAll(recs); err != nil || l.Close() != nil || allZero(earlier[end-sectorSize:end]) == reused {
+				t.Fatalf("reused %v: the write is not in such a file: %v", reused, err)
+			}
+			check := func(what string, at int64, want bool, damage func(p []byte)) {
+				image := m.Clone()
+				image.Corrupt(name, func(p []byte) []byte { damage(p[at:]); return p })
+				if rep, err := InspectFS(image, c.Dir, nil); err != nil || !rep.Verdict.Torn || rep.Verdict.Unfinished != want {
+					t.Fatalf("reused %v, zeros %v, %s at %d: %v, %v", reused, zeros, what, at, rep.Verdict, err)
+				}
+			}
+			for at := start; at < end; at += 7 {
+				check("a flipped bit", at, false, func(p []byte) { p[0] ^= 1 << (at % 8) })
+			}
+			now, _ := vfs.ReadFile(m, name)
+			for at := start; at < end+sectorSize; at += sectorSize {
+				if was := earlier[at : at+sectorSize]; !bytes.Equal(was, now[at:at+sectorSize]) {
+					check("the earlier sector", at, true, func(p []byte) { copy(p, was) })
+				}
+				if !zeros {
+					check("a sector of garbage", at, false, func(p []byte) { _, _ = rng.Read(p[:sectorSize]) })
+					check("16 bytes of garbage", at, false, func(p []byte) { _, _ = rng.Read(p[:16]) })
+				}
+			}
+		}
+	}
+}
