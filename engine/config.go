@@ -63,17 +63,23 @@ type Config struct {
 	// again.
 	Bootstrap bool
 
-	// AcceptTornTail asserts that a torn write at the end of the log was caused by a power loss and so was never
-	// acknowledged. The node truncates the torn tail and votes as usual.
+	// AcceptTornTail asserts that a bad last write in the log was never acknowledged. The node truncates it and votes as
+	// usual. Set it for one start only, because it also accepts any later damage, which can lose acknowledged writes.
 	//
-	// Without AcceptTornTail, a node with a torn tail starts in recovery: it serves chosen data, but does not vote
-	// until it has recovered its acceptor state, as with Rejoin. Recovery is impossible in a cluster of one or two
-	// nodes, or after a membership change, and Open then returns a *wal.TornError. [Examine] reports which case
-	// applies. Set AcceptTornTail in those cases, or when too many nodes are recovering at once to form a majority.
-	// Set it for one start only, because it also accepts any later damage, which can lose acknowledged writes.
+	// A crash or a power loss does not need it. A node whose last write looks unfinished discards that write. It votes
+	// again once it has recovered as with Rejoin, or else has heard from every other member. Set AcceptTornTail if such a
+	// member is gone for good.
+	//
+	// Any other bad last write is damage, and the node must recover as with Rejoin. That is impossible in a cluster of one
+	// or two nodes, or after a membership change, and Open then returns a *wal.TornError. [Examine] reports which case
+	// applies.
 	//
 	// With an fsync policy other than always, a torn tail is truncated regardless of this field.
 	AcceptTornTail bool
+
+	// StrictTornTail treats a last write that looks unfinished as damage. No acknowledged write is then lost even if every
+	// disk that has it erases it, but a power loss can need AcceptTornTail.
+	StrictTornTail bool
 
 	// Rejoin brings a node back under its old ID when its log is lost, corrupt or known to be an outdated copy. The
 	// node does not vote until it has recovered its acceptor state from a majority of the cluster, not counting itself

@@ -39,6 +39,7 @@ type Group struct {
 
 	applying   *sched.Task  // runs the applier; nil in a simulation
 	recovering atomic.Bool  // the replica may have lost votes; counted in Node.recoveringGroups
+	tornTail   atomic.Bool  // the replica is recovering only from an unfinished write; counted in Node.tornTailGroups
 	driver     *GroupDriver // set only in a simulation
 }
 
@@ -62,7 +63,7 @@ func newGroup(n *Node, pc *paxos.Config, sm StateMachine) *Group {
 		Group: id, Node: c.Node, Join: c.Join, Mode: c.Mode, Tick: c.Tick, Lease: c.Lease, Window: c.Window,
 		Batching: c.batching(), PeerItems: l.PeerItems, PeerBytes: l.PeerBytes, SyncBacklog: l.SyncBacklog,
 		ApplyBacklog: l.ApplyBacklog, TailBytes: l.TailBytes, FirstToken: n.randomID(),
-		BusyGroups: l.BusyGroups, Load: &n.busy,
+		BusyGroups: l.BusyGroups, Load: &n.busy, ClusterID: c.Cluster,
 		Requests: g.requests, Applier: g.applier, Snapshots: g.snapshots, Log: g.log, Routine: n.routine,
 		Stages: replica.Stages{Queue: g.stages.queue, Batch: g.stages.batch, WAL: g.stages.wal, Quorum: g.stages.quorum,
 			Learn: g.stages.learn},

@@ -124,6 +124,9 @@ func (h groupHost) Voted() {
 
 func (h groupHost) Recovering(on bool) {
 	n := h.g.node
+	if h.g.tornTail.Swap(false) {
+		defer n.tornTailGroups.Dec()
+	}
 	switch was := h.g.recovering.Swap(on); {
 	case on == was:
 		return

@@ -59,6 +59,8 @@ type Status struct {
 	Healing     int    `json:"healing,omitempty"`
 	HealQuorum  int    `json:"heal_quorum,omitempty"`
 	Incarnation uint32 `json:"incarnation,omitempty"`
+	// TornTail reports that the replica is recovering only from an unfinished write; see Config.AcceptTornTail.
+	TornTail bool `json:"torn_tail,omitempty"`
 
 	// SnapshotError is the error from the last attempt to write a snapshot, or empty if that attempt succeeded. Failed
 	// snapshots are retried, and the log grows in the meantime.
@@ -126,6 +128,7 @@ func (g *Group) statusNow(a *apply.State, busy string) Status {
 		Auxiliary: c.Auxiliary, Engaged: c.Engaged, Waiting: g.node.waiting.String(), Removed: c.Removed,
 		ReadReplica: c.Replica,
 		Suspect:     c.Suspect, Healing: c.Healing, HealQuorum: c.HealQuorum, Incarnation: uint32(c.Incarnation >> 32),
+		TornTail: c.TornTail,
 		Commands: g.applier.Commands(), Sessions: g.applier.Sessions(), Busy: busy,
 		SnapshotError: g.snapshots.Fault(), LogFull: g.loop.LogFull(), SnapshotProgress: g.snapshots.Progress.Load(),
 		SnapshotReceived: g.snapshots.Incoming.Have.Load(), SnapshotExpected: g.snapshots.Incoming.Total.Load(),

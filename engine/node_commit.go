@@ -12,9 +12,13 @@ type committer struct{ n *Node }
 
 func (c committer) Now() int64                               { return c.n.nanotime() }
 func (c committer) Send(to wire.NodeID, f *wire.Buffer) bool { return c.n.links.Send(to, f) }
-func (c committer) Recovering() bool                         { return c.n.recoveringGroups.Load() > 0 }
 func (c committer) Resumed()                                 { c.n.logResumed() }
 func (c committer) Fail(err error)                           { c.n.fail(err) }
+
+// Recovering reads the counts in this order because a group enters the second before it leaves the first.
+func (c committer) Recovering() bool {
+	return c.n.tornTailGroups.Load() > 0 || c.n.recoveringGroups.Load() > 0
+}
 
 func (c committer) Synced(nanos int64) {
 	if c.n.c.Fsync.Mode == wal.Always { // with other policies, commits don't wait for the sync

@@ -64,8 +64,8 @@ func (n *Node) load() ([]*paxos.State, error) {
 	net, ok := n.net.(handshaker)
 	l := &recovery.Loader{
 		Settings: *c.settings(), Bootstrap: c.Bootstrap, Rejoin: c.Rejoin, Unattended: c.Unattended,
-		AcceptTornTail: c.AcceptTornTail, Tuning: n.walConfig(), Handshake: ok && net.Life() != 0,
-		Simulated: n.driver != nil, Host: loaderHost{n}, Log: n.log,
+		AcceptTornTail: c.AcceptTornTail, StrictTornTail: c.StrictTornTail, Tuning: n.walConfig(),
+		Handshake: ok && net.Life() != 0, Simulated: n.driver != nil, Host: loaderHost{n}, Log: n.log,
 		NewStateMachine: c.NewStateMachine, RebuildStore: c.RebuildStore, PeerAddrs: c.PeerAddrs, TLS: c.TLS,
 	}
 	var err error
@@ -90,7 +90,13 @@ func (n *Node) load() ([]*paxos.State, error) {
 	if reg := n.registry.Load(); err == nil && reg != nil && l.Refounded != 0 {
 		err = reg.Refounded(l.Refounded)
 	}
-	if err == nil && n.wal.Suspect() != "" {
+	if err == nil && n.wal.Unfinished() && !c.AcceptTornTail {
+		// The node's identity does not say that it is recovering, so peers still check whether its directory is a copy.
+		for _, g := range n.groups {
+			g.tornTail.Store(true)
+		}
+		n.tornTailGroups.Store(int32(len(n.groups)))
+	} else if err == nil && n.wal.Suspect() != "" {
 		for _, g := range n.groups {
 			g.recovering.Store(true)
 		}

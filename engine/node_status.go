@@ -126,12 +126,6 @@ func (l timedLog) Append(recs []wire.Record) (wire.LSN, error) {
 	return lsn, err
 }
 
-func (l timedLog) Trim(g wire.GroupID, below wire.Slot) error {
-	l.since.Store(nanotime())
-	defer l.since.Store(0)
-	return l.Log.Trim(g, below)
-}
-
 func (l timedLog) Sync() (wire.LSN, error) {
 	defer l.since.Store(0)
 	return l.Log.Sync()

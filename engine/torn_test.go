@@ -1,15 +1,22 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -40,6 +47,94 @@ func testSingleNodeRefusesDamagedTail(t *testing.T) {
 	if got := c.propose("acked"); got != "acked:1" {
 		t.Errorf("after the cut the command counts %q: the damaged one was read", got)
 	}
+}
+
+// TestPowerLossDuringLargeWrites cuts the power of all nodes while each is writing, before and after a membership change.
+// The nodes must come back without a flag, and with every acknowledged command.
+func TestPowerLossDuringLargeWrites(t *testing.T) {
+	testlong.Slow(t)
+	losses := 4
+	if testlong.Enabled() {
+		losses = 50
+	}
+	for _, size := range []int{1, 2, 3, 5} {
+		t.Run(fmt.Sprint(size), virtual(func(t *testing.T) {
+			disks, large, unfinished := map[wire.NodeID]*vfs.Mem{}, strings.Repeat("large", 8000), 0
+			c := newCluster(t, size, false, func(c *Config) {
+				disks[c.Node] = cmp.Or(disks[c.Node], vfs.NewMem())
+				c.FS, c.SegmentBytes, c.SnapshotBytes, c.RetainBytes = disks[c.Node], 128<<10, 128<<10, 1
+			})
+			for i := range losses {
+				if i == losses/2 && size == 5 {
+					if err := c.change(paxos.Change{Remove: 5}); err != nil {
+						t.Fatal(err)
+					}
+					c.Stop(5)
+				}
+				if got, err := c.leader().Group(1).Do(t.Context(), []byte("a")); string(got) != fmt.Sprint("a:", i+1) {
+					t.Fatalf("after %d power losses: %q, %v", i, got, err)
+				}
+				c.equal(1)
+				for id := range c.Nodes {
+					disks[id].SetHook(func(op vfs.Op) error {
+						if op.Kind == "datasync" {
+							return vfs.ErrCrashed
+						}
+						return nil
+					})
+				}
+				c.proposeAsync(large)
+				time.Sleep(10 * time.Millisecond)
+				ids := slices.Sorted(maps.Keys(c.Nodes))
+				for _, id := range ids {
+					_ = c.Nodes[id].Close() // the disk's error
+					delete(c.Nodes, id)
+				}
+				for _, id := range ids {
+					disks[id].PowerLoss(vfs.KeepSectors, uint64(i)<<8|uint64(id))
+					if c.Start(id); c.Nodes[id].wal.Verdict().Unfinished {
+						unfinished++
+					}
+				}
+			}
+			if c.equal(1); unfinished == 0 {
+				t.Error("no write was left unfinished")
+			}
+			t.Logf("%d power losses left %d unfinished writes", losses, unfinished)
+		}))
+	}
+}
+
+// TestErasedWriteIsDamage erases a sector of a single node's last write. The node must refuse to start if a clean stop proves
+// that the write was complete, and also with StrictTornTail.
+func TestErasedWriteIsDamage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, false, nil)
+		c.propose(strings.Repeat("x", 4000))
+		c.Close()
+		var last wal.Entry
+		_, _ = wal.Inspect(c.walDir(1), func(e *wal.Entry) error {
+			if e.Record.Frame.Len() > 4000 {
+				last = *e
+			}
+			return nil
+		})
+		p, _ := os.ReadFile(last.File)
+		clear(p[(last.Offset+1024)&^511:])
+		if err := os.WriteFile(last.File, p, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		for _, strict := range []bool{false, true} {
+			c.config = func(c *Config) { c.StrictTornTail = strict }
+			if _, err := c.Open(1, false, nil); !errors.As(err, new(*wal.TornError)) {
+				t.Fatalf("strict %v: %v", strict, err)
+			}
+			_ = os.Remove(filepath.Join(c.dirOf(1), "snap", "log-length")) // as if the node had crashed
+		}
+		c.config = nil
+		c.Start(1)
+		c.propose("works")
+	})
 }
 
 // damageTail flips a bit in the last record of a node that is down.

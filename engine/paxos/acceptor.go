@@ -87,7 +87,7 @@ func (a *acceptor) recordInherited() { a.recordPrefix(a.members.current().From -
 //
 // The size of a reply is limited because a promise with many large batches would overflow the queues between two nodes.
 // The queues would drop its tail every time, and no node would ever be elected.
-func (a *acceptor) report(kind wire.Kind, to int, b wire.Ballot, from wire.Slot) {
+func (a *acceptor) report(kind wire.Kind, to int, b wire.Ballot, from wire.Slot, incarnations []byte) {
 	if a.reported.has(to) {
 		return // send at most one of these large replies to a node per Output; a second would be identical
 	}
@@ -106,7 +106,7 @@ func (a *acceptor) report(kind wire.Kind, to int, b wire.Ballot, from wire.Slot)
 		a.send(a.nodes[to], &wire.Message{
 			Kind: kind, Ballot: b, Slot: from, Trimmed: a.learner.trimmed,
 			Part: uint16(i), Parts: uint16(len(parts)), First: p.first, Last: p.last, Votes: p.votes,
-			Incarnations: a.incarnations.stamp,
+			Incarnations: incarnations,
 		}, gate)
 	}
 }

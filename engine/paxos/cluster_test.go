@@ -190,7 +190,9 @@ func (c *simCluster) start(nd *testNode) {
 	st.Members(nd.snapshot.members)
 	cfg.Seed ^= nd.starts << 32
 	nd.starts++
-	if nd.recoveryReason != "" {
+	if nd.recoveryReason == unfinishedWrite {
+		st.TornTail(nd.recoveryReason)
+	} else if nd.recoveryReason != "" {
 		st.Suspect(nd.recoveryReason)
 	}
 	if nd.vouched {
@@ -240,6 +242,9 @@ func (c *simCluster) crash(nd *testNode, keep int) {
 	nd.disk, nd.said = nd.disk[:nd.synced], nd.said[:nd.synced]
 	nd.waiting = nil
 }
+
+// unfinishedWrite is the recoveryReason of a node whose log ends with what looks like an unfinished write.
+const unfinishedWrite = "its last write is unfinished"
 
 // rot removes the last n records, synced or not, from a stopped node's disk. The node will start in recovery.
 func (c *simCluster) rot(nd *testNode, n int) {

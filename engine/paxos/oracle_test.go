@@ -289,9 +289,9 @@ func (c *simCluster) claims(nd *testNode, ch *Chosen) {
 func (c *simCluster) checkMessage(nd *testNode, m *wire.Message) {
 	switch m.Kind {
 	case wire.KindLearn, wire.KindFetch, wire.KindHealRequest, wire.KindSeen, wire.KindHeld, wire.KindChosen,
-		wire.KindFastChosen:
+		wire.KindFastChosen, wire.KindBack, wire.KindMembers:
 	default:
-		if nd.recoveryReason != "" && nd.r.recovery.state.on {
+		if nd.recoveryReason != "" && nd.r.recovery.state.on && !isUnsure(m) {
 			c.t.Fatalf("AMNESIA: node %d sends %v while it is recovering", nd.id, m.Kind)
 		}
 	}

@@ -90,6 +90,7 @@ const (
 	EventRemoved                       // the configuration chosen in Slot removes us, effective at slot To
 	EventDispute                       // a peer's log checksum differs at Slot; we stop voting until a majority decides
 	EventAstray                        // Peer's log up to Slot diverges from a majority that includes us
+	EventTornTail                      // we discarded an unfinished write (see Reason), and do not vote until EventHealed
 )
 
 var eventNames = [...]string{
@@ -98,6 +99,7 @@ var eventNames = [...]string{
 	"proposing", "not proposing", "duel", "displaced", "finishing", "collision",
 	"contact", "changing members", "members chosen", "members in force", "members changed", "members not changed",
 	"auxiliaries engaged", "auxiliaries released", "votes forgotten", "removed", "dispute", "astray",
+	"torn tail",
 }
 
 func (k EventKind) String() string { return eventNames[k] }
@@ -159,6 +161,7 @@ type Status struct {
 	Suspect     string // why the replica stopped voting (lost votes or checksum mismatch), or ""
 	Healing     int    // while Suspect is set, the number of peers that have replied in full
 	HealQuorum  int    // while Suspect is set, the number of peers that must reply
+	TornTail    bool   // Suspect is only about an unfinished write, so HealQuorum counts all other voters
 	Incarnation uint64 // 0 if the replica has never recovered lost votes
 
 	Behind bool // the state machine lags so much that the replica avoids leading

@@ -141,7 +141,7 @@ func (r *Replica) Tick() {
 		r.members.checkRemoved(&r.members.newest().Membership)
 	}
 	switch {
-	case r.recovery.state.on:
+	case r.recovery.state.on && !r.recovery.startup.waiting():
 		r.recovery.tick()
 	case r.audit.divergence.on:
 		r.audit.tick()

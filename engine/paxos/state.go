@@ -24,6 +24,7 @@ type State struct {
 	reloads  bool      // the values in older are evicted
 
 	recoveryReason string
+	tornTail       bool
 	vouched        bool
 	incarnations   map[wire.NodeID]uint64
 	memberships    Memberships
@@ -32,6 +33,10 @@ type State struct {
 // Suspect marks the state as possibly missing durable records, for the given reason. The replica then does not vote
 // until it has recovered its promises and votes from its peers.
 func (s *State) Suspect(why string) { s.recoveryReason = why }
+
+// TornTail is like Suspect, for a log that has lost only what looks like an unfinished write. The replica can then also
+// recover without a recovery quorum, once every member has replied.
+func (s *State) TornTail(why string) { s.recoveryReason, s.tornTail = why, true }
 
 // Vouch records an operator's assertion that the disk has lost nothing. It overrides Suspect.
 func (s *State) Vouch() { s.vouched = true }

@@ -72,7 +72,7 @@ func (r *Replica) route(m *wire.Message, from int) {
 		r.proposer.noteSeeksLeader(from)
 		r.recovery.onBack(m, from)
 	case wire.KindSeen:
-		if !distrusted {
+		if !distrusted || r.recovery.state.tornTail {
 			r.recovery.onSeen(m, from)
 		}
 	case wire.KindHealRequest:

@@ -297,6 +297,8 @@ func (s *swarm) crashNode(nd *testNode) {
 		s.rot(nd, 1+s.rng.IntN(4))
 	} else if s.chance(50) {
 		s.fallBack(nd)
+	} else if nd.recoveryReason == "" && s.chance(30) {
+		nd.recoveryReason = unfinishedWrite
 	}
 }
 

@@ -74,7 +74,8 @@ import (
 // Only nodes that are not recovering themselves can reply. If those nodes are fewer than a majority of the cluster, X
 // stays in recovery and emits EventCannotHeal. This happens if two of three nodes are recovering, if one is recovering
 // and one is down (no event is emitted then), and always in a cluster of two. A value that the remaining nodes lack may
-// have been chosen, and filling its slot with a no-op would lose it (docs/reference/faults.md F25).
+// have been chosen, and filling its slot with a no-op would lose it (docs/reference/faults.md F25). torn_tail.go
+// has the one exception.
 type recovery struct {
 	*env
 	log          *slotLog
@@ -106,6 +107,9 @@ type recoveryState struct {
 	others  nodeSet  // peers known to be recovering too
 	stuck   bool     // EventCannotHeal has been emitted
 	lsn     wire.LSN // LSN of the record that completes recovery, or 0 while collecting replies
+
+	tornTail bool    // all that is missing looks like an unfinished write; see torn_tail.go
+	unsure   nodeSet // peers whose reply does not count toward a recovery quorum
 }
 
 // start decides whether the state loaded from disk can be trusted, and starts recovery if it cannot.
@@ -116,6 +120,8 @@ func (rc *recovery) start(st *State) {
 	switch {
 	case st.vouched:
 		rc.vouched()
+	case st.tornTail && rc.c.Self != unsureEntry.Node:
+		rc.startAfterTornTail(st.recoveryReason)
 	case st.recoveryReason != "" && !plant.Is(plant.SuspectVotes):
 		rc.startRecovering(st.recoveryReason)
 	}
@@ -223,7 +229,7 @@ func (rc *recovery) checkVote(m *wire.Message) {
 // recovery.
 func (r *Replica) Doubt(why string) {
 	r.begin()
-	if !r.recovery.state.on {
+	if !r.recovery.doubted() {
 		r.recovery.startRecovering(why)
 	}
 }
@@ -283,6 +289,9 @@ func (rc *recovery) mayAnswer() bool {
 
 // checkStuck emits EventCannotHeal once if the membership has changed or too few peers are able to reply.
 func (rc *recovery) checkStuck() {
+	if rc.state.tornTail {
+		return
+	}
 	if rc.members.changed() && !rc.state.stuck {
 		rc.state.stuck = true
 		rc.event(Event{Kind: EventCannotHeal, Reason: "the membership has changed since bootstrap, " +
@@ -299,18 +308,20 @@ func (rc *recovery) checkStuck() {
 
 // tick starts the first recovery attempt, or resends requests that have had no reply.
 func (rc *recovery) tick() {
+	if rc.state.tornTail && rc.now%uint64(rc.c.HeartbeatTicks) == 0 {
+		rc.learnWithoutLeader()
+	}
 	switch {
 	case rc.state.lsn != 0: // all replies are in, and we are waiting for the disk
 	case rc.state.attempt == 0:
 		rc.beginAttempt(0)
 		rc.checkStuck()
-	case rc.answered() >= rc.quorum():
-		// Enough replies had already arrived, but they could not be counted until this replica learned who the members
-		// are.
+	case rc.answered() >= rc.quorum() || rc.allReplied():
+		// The replies had already arrived, but they could not be counted until this replica learned who the members are.
 		rc.adoptReplies()
 	default:
 		for i := range rc.peers {
-			if rc.members.voters.has(i) && rc.promises.overdue(i) {
+			if rc.members.voters.has(i) && rc.now-rc.promises.parts[i].asked >= uint64(rc.c.RetransmitTicks) {
 				rc.ask(i)
 			}
 		}
@@ -322,7 +333,7 @@ func (rc *recovery) tick() {
 func (rc *recovery) beginAttempt(above uint64) {
 	counter := max(above, rc.state.attempt, rc.incarnations.own())>>32 + 1
 	rc.state.attempt = counter<<32 | rc.unique(math.MaxUint32)
-	rc.state.lsn = 0
+	rc.state.lsn, rc.state.unsure = 0, 0
 	rc.promises.restart()
 	rc.askAll()
 }
@@ -337,19 +348,23 @@ func (rc *recovery) askAll() {
 }
 
 // ask asks peer i for its promise and for its votes in the slots that its reply does not cover yet. It skips slots that
-// we have learned in the meantime.
+// we have learned in the meantime. A peer whose complete reply was unsure is asked for an ordinary one.
 func (rc *recovery) ask(i int) {
 	p := &rc.promises.parts[i]
-	if i == rc.self || p.complete {
+	if i == rc.self || p.complete && !rc.state.unsure.has(i) {
 		return
 	}
-	if p.need <= rc.learner.chosen {
+	if !p.complete && p.need <= rc.learner.chosen {
 		p.restart(rc.learner.chosen + 1)
 	}
 	p.asked = rc.now
-	rc.send(rc.nodes[i], &wire.Message{
-		Kind: wire.KindHealRequest, Slot: p.need, Incarnations: rc.incarnations.encode(nil, rc.state.attempt),
-	}, 0)
+	m := wire.Message{Kind: wire.KindHealRequest, Slot: p.need, Incarnations: rc.incarnations.encode(nil, rc.state.attempt)}
+	if p.complete {
+		m.Slot = rc.learner.chosen + 1
+	} else if rc.state.tornTail {
+		m.Incarnations = unsureStamp(rc.c.Self, rc.state.attempt)
+	}
+	rc.send(rc.nodes[i], &m, 0)
 }
 
 // serve reports whether the recovering sender of m is nearly caught up. If it is not, serve sends it chosen values so
@@ -377,32 +392,56 @@ func (rc *recovery) onHealRequest(m *wire.Message, from int) {
 		return
 	}
 	rc.election.notePassive(m.From)
-	if !rc.serve(m) || !rc.mayAnswer() {
-		return
+	if rc.serve(m) {
+		rc.reply(m, from, rc.mayAnswer())
+	}
+}
+
+// reply answers the recovery request m. Unless sure is set, it does so only if the sender accepts an unsure reply.
+func (rc *recovery) reply(m *wire.Message, from int, sure bool) {
+	stamp := rc.incarnations.stamp
+	if !sure {
+		if !isUnsure(m) || rc.incarnations.numbers[from] == 0 || m.From == unsureEntry.Node {
+			return
+		}
+		stamp = unsureStamp(m.From, rc.incarnations.numbers[from])
 	}
 	if !rc.incarnations.recorded {
 		rc.acceptor.renew()
 	}
-	rc.acceptor.report(wire.KindHealReply, from, rc.acceptor.highestPromise(), m.Slot)
+	rc.acceptor.report(wire.KindHealReply, from, rc.acceptor.highestPromise(), m.Slot, stamp)
 }
 
-// onRequestWhileRecovering handles a recovery request while this replica's own state cannot be trusted either. Neither
-// replica can help the other to recover its votes.
+// onRequestWhileRecovering handles a recovery request while this replica's own state cannot be trusted either. At
+// best, the sender gets an unsure reply.
 func (rc *recovery) onRequestWhileRecovering(m *wire.Message, from int) {
 	rc.state.others = rc.state.others.with(from)
-	rc.serve(m)
+	if rc.serve(m) {
+		rc.reply(m, from, false)
+	}
 	rc.checkStuck()
 }
 
 // onHealReply handles one message of a peer's reply to our recovery request. Once a quorum has replied in full, this
 // replica adopts the reported promises and votes.
 func (rc *recovery) onHealReply(m *wire.Message, from int) {
-	p := &rc.promises.parts[from]
+	p, unsure := &rc.promises.parts[from], isUnsure(m)
 	if !rc.state.on || rc.state.lsn != 0 || incarnationOf(m, rc.c.Self) != rc.state.attempt ||
-		!rc.incarnations.isCurrent(m, from) || p.complete {
+		unsure && !rc.state.tornTail || !unsure && !rc.incarnations.isCurrent(m, from) {
 		return
 	}
-	rc.state.others, rc.state.stuck = rc.state.others.without(from), false
+	if !unsure && p.complete && rc.state.unsure.has(from) {
+		rc.state.unsure = rc.state.unsure.without(from)
+		p.restart(rc.learner.chosen + 1)
+	}
+	switch {
+	case p.complete:
+		return
+	case unsure:
+		rc.state.unsure = rc.state.unsure.with(from)
+	default:
+		rc.state.others, rc.state.stuck = rc.state.others.without(from), false
+	}
 	if m.Trimmed >= p.need {
 		if m.Trimmed > rc.learner.chosen {
 			rc.learner.ask(m.From, m.Trimmed)
@@ -419,7 +458,7 @@ func (rc *recovery) onHealReply(m *wire.Message, from int) {
 		rc.promises.drop()
 		rc.learner.catchUpWith(m)
 	case p.complete:
-		if rc.answered() >= rc.quorum() {
+		if rc.answered() >= rc.quorum() || rc.allReplied() {
 			rc.adoptReplies()
 		}
 	case p.ended:
@@ -427,11 +466,11 @@ func (rc *recovery) onHealReply(m *wire.Message, from int) {
 	}
 }
 
-// answered returns the number of members whose reply is complete. It is 0 on a joining node that does not know the
+// answered returns the number of members whose reply is complete and sure. It is 0 on a joining node that does not know the
 // members yet.
 func (rc *recovery) answered() (n int) {
 	for i := range rc.peers {
-		if rc.members.current().nodes.has(i) && rc.promises.parts[i].complete {
+		if rc.members.current().nodes.has(i) && rc.promises.parts[i].complete && !rc.state.unsure.has(i) {
 			n++
 		}
 	}
@@ -444,6 +483,11 @@ func (rc *recovery) answered() (n int) {
 // adoptReplies adopts the highest promise and the votes that the recovery quorum has reported.
 func (rc *recovery) adoptReplies() {
 	rc.promises.from = rc.learner.chosen + 1
+	for i := range rc.peers {
+		if rc.state.unsure.has(i) && rc.answered() >= rc.quorum() { // its missing votes would count in ModeFast
+			rc.promises.reset(i)
+		}
+	}
 	found, ok := rc.promises.merge(false)
 	if !ok { // some votes are too far ahead to store, so we must learn the earlier slots first
 		rc.promises.drop()
@@ -480,5 +524,9 @@ func (rc *recovery) status(st *Status) {
 	if rc.state.on {
 		st.Suspect, st.HealQuorum = rc.state.why, rc.quorum()
 		st.Healing = rc.answered()
+	}
+	if rc.state.tornTail {
+		st.TornTail, st.HealQuorum = true, rc.members.voters.without(rc.self).size()
+		st.Healing = st.HealQuorum - rc.awaited().size()
 	}
 }

@@ -211,7 +211,6 @@ func (w *world) stabilize() {
 		if p.lossState.recovering != 0 {
 			p.acceptTornTail()
 		}
-		p.acceptTorn = p.acceptTorn || !p.lossState.lostData && !p.lossState.logSetAside
 		if p.lossState.lostData && p.lossState.recovering == 0 && p.d != nil {
 			p.crash(false) // restart the node so that it detects its damaged sector
 			p.restartLater()

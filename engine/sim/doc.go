@@ -61,8 +61,8 @@
 // By default, every fault is one that the protocol promises to survive. Disks may lose synced data (a damaged log tail,
 // a bad sector in a log or snapshot, a wiped directory), but never on more nodes at a time than the others can recover.
 // A node that has lost data never votes. It either recovers or refuses to start, in which case the simulated operator
-// follows the error message (serve --rejoin). If a power loss tore the log's tail, the operator may accept the torn
-// tail. Some damage is applied to a copy of the disk, on which the node must either refuse to start or work without the
+// follows the error message (serve --rejoin). After a crash or a power loss, the operator accepts a torn tail only if a
+// sector holds garbage, or another node is gone for good. Some damage is applied to a copy of the disk, on which the node must either refuse to start or work without the
 // damaged data.
 //
 // Once the voters have changed, a node that has lost data cannot recover. The operator then removes it or leaves it

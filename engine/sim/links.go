@@ -137,7 +137,6 @@ func (w *world) fill() {
 	if k.Absent != "" {
 		w.runUntil(w.now+int64(limit), func() bool { return absent != nil })
 		w.write(1, 16, limit)
-		absent.acceptTorn = true
 		absent.start(false)
 	}
 	for _, p := range w.procs {

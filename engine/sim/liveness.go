@@ -68,8 +68,6 @@ func (w *world) endFaults() {
 			if p.lossState.recovering != 0 {
 				p.acceptTornTail()
 			}
-			// Let the node start even if a power loss tore the end of its log, unless it has really lost data.
-			p.acceptTorn = p.acceptTorn || !p.lossState.lostData && !p.lossState.logSetAside
 			if p.d == nil {
 				p.start(false)
 			}
@@ -79,6 +77,7 @@ func (w *world) endFaults() {
 	// Sometimes leave only some links up.
 	partial := !w.needsAllLinks() && !w.awaitsBootstrap() && len(w.procs) > 2 &&
 		(w.chance(3) || w.features&recoveringNode != 0) && w.net.partial()
+	w.linksGone = partial
 	// Keep the clients busy in only half of the schedules. Recovery must be tested under load, but load makes the
 	// simulation much slower. A node can only catch up if its link carries more than the clients write.
 	w.clientsActive = w.chance(2) && (w.k.Bandwidth == 0 || w.k.Bandwidth > 1e6)

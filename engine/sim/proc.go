@@ -171,9 +171,12 @@ func (p *proc) start(bootstrap bool) {
 	if d.Verdict().Torn {
 		w.counts["torn tails"]++
 	}
-	p.rejoin, p.bootstraps = false, false
+	p.checkTail(d.Verdict())
+	p.rejoin, p.bootstraps, p.acceptTorn, p.lossState.lostPower, p.lossState.garbled = false, false, false, false, false
 	p.checkRecovered()
-	p.acceptTornLater()
+	if p.lossState.recovering != 0 {
+		p.acceptTornLater()
+	}
 	for _, r := range p.reps {
 		r.checkApplied()
 		if w.k.Jobs && !p.oldBuild {
@@ -236,8 +239,10 @@ func (p *proc) notStarted(err error) {
 	var torn *wal.TornError
 	switch {
 	case errors.As(err, &torn) && (p.w.k.needsAll() || !p.mayRecover()) && !p.lossState.lostData:
-		// The last write to the log is incomplete, and the node cannot recover it from its peers. Act as the operator
-		// and confirm that the write was never acknowledged.
+		// The last write to the log is damaged, and the node cannot recover it from its peers. Act as the operator and
+		// confirm that the write was never acknowledged.
+		torn.Verdict.Unfinished = false
+		p.checkTail(torn.Verdict)
 		p.w.counts["torn tails accepted by an operator"]++
 		p.acceptTorn = true
 		p.disk.mem.Reboot()
@@ -556,6 +561,7 @@ func (p *proc) powerLoss() {
 	loss := losses[p.w.rng.IntN(len(losses))]
 	p.w.injected("power losses")
 	p.w.note(p.id, 0, "power loss", uint64(loss), 0, 0)
+	p.lossState.lostPower, p.lossState.garbled = true, p.lossState.garbled || loss == vfs.KeepGarbage
 	p.disk.mem.PowerLoss(loss, p.w.rng.Uint64())
 	clear(p.disk.dirty)
 	clear(p.disk.named)

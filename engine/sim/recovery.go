@@ -34,6 +34,10 @@ type lossState struct {
 	// doomed means that the node has lost data and must be replaced. It cannot recover, because the membership has
 	// changed or is changing.
 	doomed bool
+
+	tornTail bool // the node is recovering only from an unfinished write
+	// Since the node last started, it has lost power, and that may have left garbage in a sector, which counts as damage.
+	lostPower, garbled bool
 }
 
 // unawareIn reports whether the node has lost votes in group g without knowing it. A wiped node has lost none in a
@@ -97,7 +101,11 @@ func (p *proc) onRecoveryEvent(g wire.GroupID, e *paxos.Event) {
 		c["nodes told that they were removed"]++
 	case paxos.EventSuspect:
 		c["suspects"]++
-		p.lossState.unaware, p.lossState.rolledBack = false, false
+		p.lossState.unaware, p.lossState.rolledBack, p.lossState.tornTail = false, false, false
+		p.lossState.recovering |= bit
+	case paxos.EventTornTail:
+		c["unfinished writes discarded"]++
+		p.lossState.tornTail = true
 		p.lossState.recovering |= bit
 	case paxos.EventCannotHeal:
 		c["suspects that cannot heal"]++
@@ -113,28 +121,32 @@ func (p *proc) onRecoveryEvent(g wire.GroupID, e *paxos.Event) {
 	}
 }
 
-// acceptTornLater is called after a process starts. If the node is waiting to recover from its peers, a simulated
-// operator steps in after a random delay and restarts it with AcceptTornTail. The operator does so only if the node has
-// lost no acknowledged records.
+// checkTail checks how a starting node has judged the end of its log. Unless the disk was damaged, a crash must leave no
+// torn tail, and a power loss only an unfinished write.
+func (p *proc) checkTail(v wal.Verdict) {
+	s := &p.lossState
+	if v.Torn && !(v.Unfinished && s.lostPower) && !s.garbled && !s.lostData && !s.olderCopy && !s.unaware {
+		p.w.fail("S15", p.id, 0, "finds a torn tail on an intact disk (power loss: %v): %v", s.lostPower, v)
+	}
+}
+
+// acceptTornLater is called after a process starts. While the node is waiting to recover from its peers, a simulated
+// operator looks at it from time to time.
 func (p *proc) acceptTornLater() {
-	if p.w.k.Nodes > 1 {
-		p.acceptTorn = false
-	}
-	if p.lossState.recovering == 0 {
-		return
-	}
 	runID := p.runID
 	p.w.after(p.w.between(100*time.Millisecond, time.Second), func() {
 		if p.runID == runID && p.d != nil && p.lossState.recovering != 0 {
+			p.acceptTornLater()
 			p.acceptTornTail()
 		}
 	})
 }
 
 // acceptTornTail restarts a recovering node with AcceptTornTail, as an operator would. It does nothing if the node has
-// really lost data.
+// really lost data. After an unfinished write, the node must manage alone unless another one is gone for good.
 func (p *proc) acceptTornTail() {
-	if p.lossState.lostData || p.lossState.logSetAside || p.lost {
+	gone := p.w.linksGone || slices.ContainsFunc(p.w.procs, func(q *proc) bool { return q.lost || q.staysDown })
+	if s := &p.lossState; s.lostData || s.logSetAside || p.lost || s.tornTail && !gone {
 		return
 	}
 	p.w.counts["torn tails accepted by an operator"]++

@@ -89,6 +89,7 @@ type world struct {
 	features      feature // the features that were in use at sampledAt
 	sampledAt     int64
 	clientsActive bool // whether clients start new operations
+	linksGone     bool // some links stay down after the fault phase
 	faultsOver    bool // the fault phase has ended and its in-flight frames have arrived
 	unsurvivable  bool // more data has been destroyed than the cluster can recover (see beyond.go)
 	learnFrames   int  // number of Learn frames sent to nodes with a working disk

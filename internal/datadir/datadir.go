@@ -81,6 +81,9 @@ func (t Tool) printRecovery(dir string, report wal.Report) {
 	}
 	s := situationIn(dir)
 	switch {
+	case report.Verdict.Unfinished && report.Suspect == "", report.Unfinished && (report.Verdict.Unfinished || !report.Verdict.Torn):
+		fmt.Fprintln(t.Out, remedy.Unfinished)
+		return
 	case report.Suspect != "":
 		fmt.Fprintf(t.Out, "suspect: %s\n", report.Suspect)
 	case !s.CanRejoin():
@@ -252,7 +255,9 @@ func (t Tool) Repair(dir string, from []string, dryRun bool) error {
 		return err
 	}
 	fmt.Fprintf(t.Out, "%s: log of node %d, ends: %s\n", report.Dir, report.Identity.Node, report.Verdict)
-	if report.Verdict.Torn {
+	if report.Verdict.Unfinished {
+		fmt.Fprintln(t.Out, remedy.Unfinished)
+	} else if report.Verdict.Torn {
 		fmt.Fprintln(t.Out, "none of the given logs can restore the torn tail: "+remedy.UnrepairedTail(situationIn(dir)))
 	}
 	switch {

@@ -1,12 +1,21 @@
 package monkey
 
 import (
+	"context"
+	crand "crypto/rand"
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
+
+	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/engine/wal"
 )
 
 // setups are the ways in which a sequence creates its cluster.
@@ -153,10 +162,62 @@ func (s *site) startOne() bool {
 	return n != nil
 }
 
-// outage kills all nodes, and starts some of the members again in a random order.
+// outage kills all nodes, and starts some of the members again in a random order. Sometimes it cuts their power instead.
 func (s *site) outage() bool {
+	if s.chance(2) && s.powerLoss() {
+		return true
+	}
 	s.stop(syscall.SIGKILL, s.nodes...)
 	s.startSome()
+	return true
+}
+
+// powerLoss cuts the power of a healthy cluster during large writes. The operator only starts the nodes again.
+func (s *site) powerLoss() bool {
+	if s.heal(); len(s.mistakes) > 0 || slices.ContainsFunc(s.nodes, func(n *node) bool { return n.binary != s.builds.tested }) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), patient)
+	defer cancel()
+	c, err := s.dial(ctx, s.ledger, 1, addrs(s.those(isMember)))
+	s.must(err)
+	defer c.Close()
+	value, written := make([]byte, 300_000), make(chan struct{}, 1)
+	_, _ = crand.Read(value)
+	var writers sync.WaitGroup
+	defer writers.Wait()
+	for range 8 {
+		writers.Go(func() {
+			for ctx.Err() == nil {
+				_, _ = c.Do(ctx, kv.AppendPut(nil, []byte("large"), value))
+				select {
+				case written <- struct{}{}:
+				default:
+				}
+			}
+		})
+	}
+	<-written
+	members := s.those(isMember)
+	s.stop(syscall.SIGKILL, s.nodes...)
+	cancel()
+	for _, n := range members { // a kill keeps the page cache, so add the later sectors of one more write
+		s.note("# the power fails while node %d writes", n.id)
+		log, err := wal.Inspect(filepath.Join(s.path(n.dir), "wal"), nil)
+		s.must(err)
+		f, err := os.OpenFile(log.Verdict.File, os.O_WRONLY, 0)
+		s.must(err)
+		if at := log.Verdict.Offset + 512; at%4096 != 0 {
+			_, err = f.WriteAt(value[:4096-at%4096], at)
+		}
+		s.must(errors.Join(err, f.Close()))
+	}
+	for _, n := range members {
+		s.start(n)
+	}
+	if !s.eventually(func() bool { return s.status().code == 0 }) {
+		s.fail(4, "the cluster needs an operator after a power loss\n%s", s.describe())
+	}
 	return true
 }
 

@@ -47,6 +47,7 @@ type NodeConfig struct {
 	Bootstrap bool // initialize an empty data directory
 
 	AcceptTornTail bool            // see engine.Config
+	StrictTornTail bool            // see engine.Config
 	Rejoin         bool            // see engine.Config
 	RebuildStore   bool            // see engine.Config
 	Join           bool            // see engine.Config
@@ -194,7 +195,8 @@ func (c NodeConfig) OpenWith(machine func(wire.GroupID) engine.StateMachine, log
 	config := engine.Config{
 		Node: c.Node, Cluster: c.Cluster, Members: c.Peers, PeerAddrs: c.PeerAddrs, Listen: c.Listen, Dir: c.Dir,
 		Bootstrap: c.Bootstrap, AcceptTornTail: c.AcceptTornTail, Rejoin: c.Rejoin, Join: c.Join,
-		Unattended: c.Unattended, Prefer: c.Prefer, ClientsMax: c.ClientsMax, ClientsPerAddrMax: c.ClientsPerAddrMax,
+		StrictTornTail: c.StrictTornTail,
+		Unattended:     c.Unattended, Prefer: c.Prefer, ClientsMax: c.ClientsMax, ClientsPerAddrMax: c.ClientsPerAddrMax,
 		StateMachineName: cmp.Or(c.Settings.StateMachine, "kv"), RebuildStore: c.RebuildStore,
 		NewStateMachine: machine, Fsync: policy, Window: c.Settings.Window, BatchBytes: c.Settings.BatchBytes,
 		BatchDelay: c.Settings.BatchDelay, Compress: c.Settings.Compress == "s2",

@@ -42,6 +42,10 @@ const (
 		"--accept-torn-tail\n  " + AcceptTornWarning
 )
 
+// Unfinished is the advice for a log whose last write looks unfinished.
+const Unfinished = "the last write looks unfinished, as after a power loss: start the node as it is. Unless it had stopped " +
+	"cleanly or runs with --strict-torn-tail, it discards the write, and votes again at the latest when all members are up"
+
 // CorruptLog returns advice for a corrupt log.
 func CorruptLog(s engine.Situation, dir string) string {
 	return fmt.Sprintf("repair it from the other nodes' logs or from a copy ('paxbench wal repair %s --from DIR "+

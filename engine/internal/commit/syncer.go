@@ -32,11 +32,10 @@ type Work struct {
 	Gated       []Message
 	LossReports uint64
 
-	Trim           wire.Slot // if not 0, trim the group's records up to this slot
-	RecoveryReason string    // if not empty, mark the log as needing recovery for this reason
-	Recovered      bool      // the group has finished recovering
-	Read           *Read     // if not nil, the work consists of this read only
-	Bytes          int64     // passed to Owner.Done
+	RecoveryReason string // if not empty, mark the log as needing recovery for this reason
+	Recovered      bool   // the group has finished recovering
+	Read           *Read  // if not nil, the work consists of this read only
+	Bytes          int64  // passed to Owner.Done
 
 	owner Owner
 	group wire.GroupID
@@ -100,7 +99,6 @@ type Host interface {
 type Log interface {
 	Append(recs []wire.Record) (wire.LSN, error)
 	Sync() (wire.LSN, error)
-	Trim(g wire.GroupID, below wire.Slot) error
 	Reread(g wire.GroupID, first, last wire.Slot) ([]wire.Record, error)
 	MarkSuspect(why string) error
 	ClearSuspect() error
@@ -262,12 +260,6 @@ func (s *Syncer) finish() error {
 			w.owner.Durable(w.Last, now-w.Submitted)
 			w.Last = 0
 		}
-		if w.Trim > 0 {
-			if err := s.trim(w); err != nil {
-				return fmt.Errorf("engine: trim the log: %w", err)
-			}
-			w.Trim = 0
-		}
 		if err := s.mark(w); err != nil {
 			return err
 		}
@@ -325,19 +317,6 @@ func (s *Syncer) mark(w *Work) error {
 		if err := s.retryWhileFull(s.log.ClearSuspect); err != nil {
 			return fmt.Errorf("engine: clear the log's recovery marker: %w", err)
 		}
-	}
-	return nil
-}
-
-// trim frees the log up to w.Trim. If the disk is full, the trim is skipped, and the next one covers it. A trim that comes
-// with records waits for space as they did, because one of them already says that the segments are obsolete.
-func (s *Syncer) trim(w *Work) error {
-	trim := func() error { return s.log.Trim(w.group, w.Trim+1) }
-	if len(w.Records) > 0 {
-		return s.retryWhileFull(trim)
-	}
-	if err := trim(); !errors.As(err, new(*wal.FullError)) {
-		return err
 	}
 	return nil
 }

@@ -69,11 +69,6 @@ func (j *journal) Sync() (wire.LSN, error) {
 	return 0, j.failing
 }
 
-func (j *journal) Trim(g wire.GroupID, below wire.Slot) error {
-	j.note("trim %d/%d", g, below)
-	return nil
-}
-
 func (j *journal) Reread(g wire.GroupID, _, _ wire.Slot) ([]wire.Record, error) {
 	j.note("read of group %d", g)
 	return nil, nil
@@ -161,9 +156,6 @@ func TestGroupCommit(t *testing.T) {
 	s.Put(b.work(7, 1, "b"))
 	s.Put(a.work(2, 2, "c"))
 	s.Put(a.work(0, 0, "d")) // has no record, but must wait for the earlier ones
-	trim := b.work(0, 0, "")
-	trim.Trim = 5
-	s.Put(trim)
 	checkLines(t, j, "append 1/1")
 	if len(a.notified) > 0 {
 		t.Fatal("durable before the sync")
@@ -171,7 +163,7 @@ func TestGroupCommit(t *testing.T) {
 	j.hold <- struct{}{}
 	j.hold <- struct{}{}
 	s.Close()
-	checkLines(t, j, "sync", "send a", "append 2/7", "append 1/2", "sync", "send b", "send c", "send d", "trim 2/6")
+	checkLines(t, j, "sync", "send a", "append 2/7", "append 1/2", "sync", "send b", "send c", "send d")
 	if a.durable != 2 || b.durable != 1 || a.backlog != 0 || b.backlog != 0 {
 		t.Errorf("durable %d and %d, backlog %d and %d", a.durable, b.durable, a.backlog, b.backlog)
 	}
@@ -320,42 +312,4 @@ func TestHostLearnsOfRealWritesOnly(t *testing.T) {
 	full, mark := &wal.FullError{Err: errors.New("no room")}, g.work(0, 0, "")
 	j.full, mark.RecoveryReason = []error{full}, "a sector is gone"
 	round(mark, "mark suspect", "wait: "+full.Error(), "mark suspect", "resumed")
-}
-
-// fullTrims is a log whose first trims meet a full disk.
-type fullTrims struct {
-	*journal
-	left *int
-}
-
-func (l fullTrims) Trim(g wire.GroupID, below wire.Slot) error {
-	if *l.left--; *l.left >= 0 {
-		return &wal.FullError{Err: errors.New("no room")}
-	}
-	return l.journal.Trim(g, below)
-}
-
-// TestTrimOnAFullDisk checks that a trim is skipped on a full disk, unless its record is in the log already. The segments
-// would then stay, and an idle group would never free them.
-func TestTrimOnAFullDisk(t *testing.T) {
-	testcluster.CheckReleased(t)
-	for records, want := range [][]string{
-		{},
-		{"append 1/1", "sync", "wait: write failed temporarily: no room", "trim 1/6"},
-	} {
-		j, left := newJournal(), 1
-		close(j.hold)
-		s := New(j, fullTrims{j, &left})
-		steps, w := s.Steps(), newGroup(1).work(0, 0, "")
-		if records > 0 {
-			w = newGroup(1).work(1, 1, "")
-		}
-		w.Trim = 5
-		s.Put(w)
-		if err := errors.Join(steps.Write(), steps.Sync()); err != nil {
-			t.Fatal(err)
-		}
-		checkLines(t, j, want...)
-		steps.Close()
-	}
 }

@@ -64,7 +64,7 @@ func (l *Loader) checkAge() error {
 	if noted <= l.log.Durable() {
 		return nil
 	}
-	if l.log.Suspect() == "" && !l.Bootstrap && !(l.AcceptTornTail && l.log.Verdict().Torn) {
+	if (l.log.Suspect() == "" || l.log.Unfinished()) && !l.Bootstrap && !(l.AcceptTornTail && l.log.Verdict().Torn) {
 		why := fmt.Sprintf("the log is an older copy than the rest of the directory: it ends at record %d, but had "+
 			"reached record %d", l.log.Durable(), noted)
 		// AcceptTornTail would end the recovery. It is no remedy, because some programs set it at every start.

@@ -48,11 +48,12 @@ type Loader struct {
 	// These inputs are documented at engine.Config. OpenLog changes Bootstrap and Rejoin to the kind of start that it has
 	// chosen, and may change Quorums.
 	Settings
-	Bootstrap, Rejoin, Unattended, AcceptTornTail bool
-	NewStateMachine                               func(wire.GroupID) api.StateMachine
-	RebuildStore                                  bool
-	PeerAddrs                                     map[wire.NodeID]string
-	TLS                                           *tls.Config
+	Bootstrap, Rejoin, Unattended  bool
+	AcceptTornTail, StrictTornTail bool
+	NewStateMachine                func(wire.GroupID) api.StateMachine
+	RebuildStore                   bool
+	PeerAddrs                      map[wire.NodeID]string
+	TLS                            *tls.Config
 
 	Tuning    wal.Config // the log's configuration; the Loader fills in its location and identity
 	Handshake bool       // the transport performs the identity handshake
@@ -119,6 +120,11 @@ func (l *Loader) load() error {
 	}
 	if v := l.log.Verdict(); v.Torn {
 		l.Log.Warn("log recovered", "verdict", v.String())
+	}
+	if l.StrictTornTail && l.log.Unfinished() {
+		if err := l.log.MarkSuspect("an earlier start has discarded the last write of its log"); err != nil {
+			return err
+		}
 	}
 	if l.Rejoin {
 		if err := l.log.MarkSuspect(rejoinWhy); err != nil {
@@ -224,9 +230,12 @@ func (l *Loader) applyRecoveryMark() error {
 		return errLostAccepted(why)
 	}
 	for _, g := range l.groups {
-		if l.AcceptTornTail {
+		switch {
+		case l.AcceptTornTail:
 			g.state.Vouch()
-		} else {
+		case l.log.Unfinished():
+			g.state.TornTail(why)
+		default:
 			g.state.Suspect(why)
 		}
 	}

@@ -75,15 +75,16 @@ type Monitor interface {
 
 // Config holds the settings and the collaborators of a Loop. Package engine documents the settings.
 type Config struct {
-	Group    wire.GroupID
-	Node     wire.NodeID
-	Join     bool
-	Mode     paxos.Mode
-	Tick     time.Duration
-	Lease    time.Duration
-	Window   int
-	Batching batching.Config
-	WallTime func() int64 // if not nil, gives each batch its time
+	ClusterID wire.ClusterID
+	Group     wire.GroupID
+	Node      wire.NodeID
+	Join      bool
+	Mode      paxos.Mode
+	Tick      time.Duration
+	Lease     time.Duration
+	Window    int
+	Batching  batching.Config
+	WallTime  func() int64 // if not nil, gives each batch its time
 
 	FirstToken uint64 // start of the read tokens, which must not repeat an earlier run's; see paxos.ReadIndex
 

@@ -53,9 +53,6 @@ func (l *Loop) dispatchRecords(out *paxos.Output) {
 		w.Records = append(w.Records, out.Records...)
 		for _, r := range out.Records {
 			w.Bytes += int64(r.Frame.Len())
-			if r.Kind == wire.KindRecTrim { // the record alone frees no segment
-				w.Trim = r.Slot
-			}
 		}
 		w.Last, w.Submitted = out.LastLSN, l.host.Now()
 		l.voteRecorded(out.Records, w.Submitted)
@@ -262,6 +259,10 @@ func (l *Loop) recoveryEvent(e *paxos.Event) {
 		w := l.newWork()
 		w.RecoveryReason = e.Reason
 		l.out.submit(w)
+	case paxos.EventTornTail:
+		l.Count.RecoveriesStarted.Inc()
+		l.log.Log(context.Background(), l.c.Routine, "recovering after an unfinished write: this node votes again once it "+
+			"has recovered from a majority of the cluster, not counting itself, or has heard from all members")
 	case paxos.EventDispute:
 		l.log.Warn("log divergence: another node has different chosen values; "+
 			"this node does not vote until a majority confirms which are right", "slot", uint64(e.Slot))

@@ -394,7 +394,7 @@ func (l *Loop) trimLog(s wire.Slot) {
 	}
 	l.trimmed = s
 	w := l.newWork()
-	w.Trim = s
+	w.Records = append(w.Records, wire.TrimRecord(l.c.ClusterID, l.c.Group, l.c.Node, s))
 	l.out.submit(w)
 }
 

@@ -38,6 +38,7 @@ type serveConfig struct {
 	dir        string
 	bootstrap  bool
 	acceptTorn bool
+	strictTorn bool
 	rejoin     bool
 	rebuild    bool
 	join       bool
@@ -90,9 +91,9 @@ auto instead. --rejoin and --accept-torn-tail work with --start auto. Remove the
 TORN LOG. If the last write in the log is incomplete, the node may have lost a vote, so it starts in recovery (status
 shows it as "suspect"). It serves chosen values, but only votes again once it has heard from a majority of the cluster,
 not counting itself: 2 other nodes in a cluster of 3, and 3 in a cluster of 4 or 5. A --quorum below a majority raises
-that number. Recovery requires at least three initial members and a membership that has never changed. Otherwise the
-node refuses to start and explains what to do. --accept-torn-tail truncates the incomplete write. Use it only after a
-power loss, when that write cannot have been acknowledged, and never for a damaged disk.
+that number. That requires at least three initial members and a membership that has never changed. After a power loss
+it is also enough to hear from all members, so no flag is needed. If the write is damaged instead, and the node cannot
+recover, it refuses to start and explains what to do.
 
 LOST LOG. If the log is lost, is rejected as corrupt, or was restored from an older copy, start the node once with
 --rejoin. If it cannot use the old log, it keeps it as *.lost. It then recovers as after a torn log, with the same
@@ -150,8 +151,10 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
 		{Name: "rebuild-store", Value: &c.rebuild,
 			Usage: "check the whole store, and replace a damaged or missing one with the state of another node"},
 		{Name: "accept-torn-tail", Value: &c.acceptTorn,
-			Usage: "truncate an incomplete write at the end of the log, and vote; use only after a power loss, never " +
-				"for a damaged disk"},
+			Usage: "truncate a bad last write in the log, and vote at once; it may have been acknowledged, unless a " +
+				"power loss tore it"},
+		{Name: "strict-torn-tail", Value: &c.strictTorn,
+			Usage: "treat a last write that looks unfinished as damage, so that a power loss can need --accept-torn-tail"},
 	}), setting.In("Security", setting.Table{
 		{Name: "tls", Value: &c.tls, Kind: setting.File,
 			Usage: "require TLS, using this certificate; reads `PREFIX`.crt, PREFIX.key, and ca.crt from the same " +
@@ -291,7 +294,8 @@ func serve(a *app, c *serveConfig) error {
 		PeerAddrs: c.peerAddrs,
 		Dir:       c.dir, Bootstrap: c.bootstrap && c.start == "" || c.start == startAlone,
 		AcceptTornTail: c.acceptTorn, Rejoin: c.rejoin, Join: c.join, Unattended: c.start != "",
-		Settings: c.settings, Prefer: wire.NodeID(c.prefer), TLS: c.tls, PlainToo: c.plainToo,
+		StrictTornTail: c.strictTorn,
+		Settings:       c.settings, Prefer: wire.NodeID(c.prefer), TLS: c.tls, PlainToo: c.plainToo,
 		RebuildStore: c.rebuild, ClientsMax: c.clients, ClientsPerAddrMax: c.perAddr,
 	}
 	if c.withDisk {

@@ -1,0 +1,66 @@
+package paxos
+
+import (
+	"math"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// This file ends the recovery of a replica whose log has lost only what looks like an unfinished write.
+//
+// Such a replica recovers like any other if it can (vote_recovery.go). But after a power loss, too many nodes may be
+// recovering, and some clusters never have a recovery quorum. So the replica also accepts *unsure* replies, from peers
+// that may not answer an ordinary request. Once every other voter has replied in one way or the other, it adopts what they
+// have reported and votes again.
+//
+// If the write really was unfinished, the replica has lost nothing that it had acknowledged. Adopting more is then safe:
+// a higher promise only refuses more, and an adopted vote completes no quorum. If the disk has erased an acknowledged
+// write instead, the replica gets the vote back from any voter that has it.
+//
+// Evidence that acknowledged records are lost makes it an ordinary recovery. That evidence can come from Replica.Doubt, or
+// from the startup check (startup.go), which therefore comes first: a peer forgets its evidence at our request.
+
+// unsureEntry ends the incarnations of a request that accepts an unsure reply, and of such a reply. No recovery picks its
+// number, and an older build ignores its node as unknown.
+var unsureEntry = wire.Incarnation{Node: math.MaxUint32, Number: 1}
+
+func isUnsure(m *wire.Message) bool { return incarnationOf(m, unsureEntry.Node) == unsureEntry.Number }
+
+// unsureStamp returns the incarnations of a message about the given recovery attempt of a node.
+func unsureStamp(of wire.NodeID, attempt uint64) []byte {
+	return wire.AppendIncarnation(wire.AppendIncarnation(nil, wire.Incarnation{Node: of, Number: attempt}), unsureEntry)
+}
+
+// startAfterTornTail starts the recovery from an unfinished write.
+func (rc *recovery) startAfterTornTail(why string) {
+	rc.state = recoveryState{on: true, why: why, tornTail: true}
+	rc.event(Event{Kind: EventTornTail, Reason: why})
+}
+
+// doubted reports whether this replica is recovering from more than an unfinished write.
+func (rc *recovery) doubted() bool { return rc.state.on && !rc.state.tornTail }
+
+// learnWithoutLeader fetches the chosen slots that peers have. Those may remove a voter that will never reply.
+func (rc *recovery) learnWithoutLeader() {
+	for i := range rc.peers {
+		if prefix := rc.peers[i].prefix; prefix > rc.learner.chosen && rc.election.leader == 0 {
+			rc.learner.ask(rc.nodes[i], min(prefix, rc.learner.chosen+fetchSlots))
+		}
+	}
+}
+
+// awaited returns the voters that a replica with a torn tail has yet to hear from.
+func (rc *recovery) awaited() (missing nodeSet) {
+	for i := range rc.peers {
+		if i != rc.self && rc.members.voters.has(i) && !rc.promises.parts[i].complete {
+			missing = missing.with(i)
+		}
+	}
+	return missing
+}
+
+// allReplied reports whether a replica with a torn tail has heard from every voter. One that is not a voter itself needs no
+// reply, and would get none before it is added.
+func (rc *recovery) allReplied() bool {
+	return rc.state.tornTail && (!rc.members.voters.has(rc.self) || rc.awaited() == 0)
+}
