@@ -110,7 +110,7 @@ var layers = map[string]layer{
 
 	"internal/compat": {imports: []string{"internal/testrelease"}, closed: true},
 	"internal/monkey": {imports: []string{"engine/client", "engine/kv", "engine/kv/kvclient", "engine/transport", "wire",
-		"bench", "internal/testbin", "internal/testrelease"}, closed: true},
+		"engine/wal", "bench", "internal/testbin", "internal/testrelease"}, closed: true},
 	"internal/mutate":      {closed: true},
 	"internal/testrelease": {closed: true},
 	"internal/testalloc":   {closed: true},

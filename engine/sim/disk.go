@@ -346,7 +346,9 @@ func (f *diskFile) Writev(bufs [][]byte, off int64) error {
 
 // headerFollows reports whether a write to the log starts with the marker that stands in for a commit group's header. Its
 // records are not in the log before the next write.
-func headerFollows(bufs [][]byte) bool { return len(bufs) > 1 && bytes.HasPrefix(bufs[0], []byte("PXG1\x0c")) }
+func headerFollows(bufs [][]byte) bool {
+	return len(bufs) > 1 && bytes.HasPrefix(bufs[0], []byte("PXG1\x0c"))
+}
 
 // witness parses p if it holds exactly one log record.
 func witness(p []byte) (r witnessed, ok bool) {
