@@ -19,12 +19,13 @@ type env struct {
 	peers []peer        // indexed like nodes; our own entry is unused
 	aux   auxiliaries
 
-	out       Output
-	handedOut bool       // out was returned to the caller, so the next call starts a new Output
-	prefix    *wire.Slot // the learner's chosen prefix, which every message carries
-	disk      disk
-	apply     applying
-	count     counters
+	out        Output
+	handedOut  bool       // out was returned to the caller, so the next call starts a new Output
+	prefix     *wire.Slot // the learner's chosen prefix, which every message carries
+	advancedAt uint64     // tick at which that prefix last grew
+	disk       disk
+	apply      applying
+	count      counters
 }
 
 // counters holds statistics that do not affect the protocol. Status documents them.

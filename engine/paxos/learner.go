@@ -220,7 +220,7 @@ func extendPrefix(l *slotLog, prefix wire.Slot, a announcement) wire.Slot {
 func (l *learner) deliver(s wire.Slot) {
 	e := l.log.get(s)
 	l.log.deliver(e)
-	l.chosen, e.chosenAt = s, l.now
+	l.chosen, e.chosenAt, l.advancedAt = s, l.now, l.now
 	l.audit.extendChecksum(s, e)
 	if l.onlyVotes() { // an auxiliary has no state machine
 		l.applied = s

@@ -39,6 +39,7 @@ var leftOut = map[string]string{
 	"entry.sentAt":            "as peer.link",
 	"entry.sentTo":            "as peer.link",
 	"entry.chosenAt":          "used only for statistics",
+	"env.advancedAt":          "as entry.resends",
 	"entry.resends":           "time: RetransmitTicks are out of reach",
 	"election.fruitless":      "time: it only lengthens the deadline",
 	"election.failures":       "as election.fruitless",
