@@ -96,7 +96,10 @@ func (d *decision) checkPeer(peer wire.NodeID, s transport.Standing) error {
 			"node %d may have lost votes: it was a member before, but its data directory is empty or an older copy", peer)
 	}
 	if s.Flags&transport.Older != 0 && !d.recovering {
-		why := fmt.Sprintf("node %d knows of a later start of this node: its data directory is an older copy", peer)
+		d.outdatedBy = peer
+	}
+	if by := d.outdatedBy; by != 0 { // after a failed save, a peer that knows of no later start must not be admitted
+		why := fmt.Sprintf("node %d knows of a later start of this node: its data directory is an older copy", by)
 		if err := d.startRecovery(why); err != nil {
 			return err
 		}
@@ -166,7 +169,7 @@ func (d *decision) startRecovery(why string) error {
 	if err := d.put(func(r *record) { r.recoveryReason = why }); err != nil {
 		return err
 	}
-	d.recovering = true
+	d.recovering, d.outdatedBy = true, 0
 	d.actions = append(d.actions, actRecover)
 	return nil
 }

@@ -34,16 +34,10 @@ func (st *state) missing() (ids []wire.NodeID) {
 // witness reports whether this node, whose directory is empty, is known not to have lost data, so that other empty
 // nodes can trust its response. That requires at least one peer with data. Every such peer must also have confirmed
 // that it does not remember this node on a different directory.
-func (st *state) witness() (aware bool) {
-	for _, s := range st.heard {
-		if hasData(s) {
-			aware = true
-			if s.Flags&transport.Judges == 0 || knewEarlier(s) {
-				return false
-			}
-		}
-	}
-	return aware
+func (st *state) witness() bool {
+	return st.heardAny(hasData) && !st.heardAny(func(s transport.Standing) bool {
+		return hasData(s) && (s.Flags&transport.Judges == 0 || knewEarlier(s))
+	})
 }
 
 // knewEarlier reports whether a peer's identity s proves that this node, whose directory is empty, once had data.
@@ -66,12 +60,9 @@ func (st *state) mayBeLate(s transport.Standing) bool {
 // knowsOfData reports whether any peer has data. If the argument is false, it ignores peers that remember this node on
 // a different directory.
 func (st *state) knowsOfData(remembered bool) bool {
-	for _, s := range st.heard {
-		if hasData(s) && (remembered || s.Flags&transport.Forgotten == 0) {
-			return true
-		}
-	}
-	return false
+	return st.heardAny(func(s transport.Standing) bool {
+		return hasData(s) && (remembered || s.Flags&transport.Forgotten == 0)
+	})
 }
 
 // checkEmpty determines whether this node, whose directory is empty, has ever voted. Any peer that counted one of its
@@ -85,6 +76,8 @@ func (st *state) knowsOfData(remembered bool) bool {
 func (d *decision) checkEmpty(uuid uint64) error {
 	responded, withData, forgotten := 0, 0, wire.NodeID(0)
 	data := d.knowsOfData(true)
+	// Beside a confirmed UUID, data without a UUID is from another cluster or an older copy, and must not be counted.
+	confirmed := d.heardAny(func(s transport.Standing) bool { return hasData(s) && s.Flags&transport.Closed != 0 })
 	for id, s := range d.heard {
 		switch {
 		case s.Flags&transport.Judges == 0:
@@ -92,7 +85,7 @@ func (d *decision) checkEmpty(uuid uint64) error {
 		case hasData(s) && s.Founding == 0 && d.own.met[id].directory == s.Directory:
 			// This node met the peer while both were empty. Its data comes from a new bootstrap, and says nothing
 			// about an earlier cluster.
-		case hasData(s) && (s.Founding == uuid || s.Founding == 0 || uuid == 0):
+		case hasData(s) && (s.Founding == 0 && !confirmed || s.Founding != 0 && (s.Founding == uuid || uuid == 0)):
 			withData++
 		case hasData(s), data && s.Flags&transport.Witness == 0:
 			continue

@@ -72,12 +72,7 @@ func (b *Registry) Invited(peer wire.NodeID, directory uint64, slot wire.Slot) b
 // joinsNative reports whether a member has said that its cluster has never run an older build. Such a cluster always
 // sends invitations.
 func (st *state) joinsNative() bool {
-	for _, s := range st.heard {
-		if s.Details.Get(nativeKey) != "" && hasData(s) {
-			return true
-		}
-	}
-	return false
+	return st.heardAny(func(s transport.Standing) bool { return s.Details.Get(nativeKey) != "" && hasData(s) })
 }
 
 // checkInvitation handles invitations during a handshake. If the peer is waiting for an invitation, it asks the node to

@@ -1,6 +1,8 @@
 package identity
 
 import (
+	"errors"
+	"syscall"
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/transport"
@@ -91,5 +93,26 @@ func TestWhenStartIsCounted(t *testing.T) {
 		if saved, err := ReadSaved(a.disk, "data/standing"); err != nil || (saved.Count == 1) != native {
 			t.Errorf("native %v: start count %d, %v", native, saved.Count, err)
 		}
+	}
+}
+
+// TestFailedSaveDoesNotHideRollback tells a node that it runs on an older copy just when it cannot save that. It must
+// not act as if it were recovering, and must not vote with a lagging peer once the disk works again.
+func TestFailedSaveDoesNotHideRollback(t *testing.T) {
+	w := newTestNet(t)
+	a, b, lagging := w.three()
+	old := b.disk.(*vfs.Mem).Clone()
+	w.meet(a, w.start("b", 2, b.disk, nil))
+	b = w.start("b", 2, old, func(c *Config) { c.Loading = true })
+	b.Voted()
+	b.Started()
+	old.SetHook(func(vfs.Op) error { return syscall.ENOSPC })
+	if err, _ := w.call(b, a); !errors.Is(err, syscall.ENOSPC) || len(b.recoveries) > 0 ||
+		b.Own().Flags&transport.Suspect != 0 {
+		t.Fatalf("on a full disk: %v, recoveries %q, identity %+v", err, b.recoveries, b.Own())
+	}
+	old.SetHook(nil)
+	if w.meet(b, lagging); len(b.recoveries) != 1 {
+		t.Errorf("recoveries %q, want one", b.recoveries)
 	}
 }

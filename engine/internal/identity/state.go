@@ -1,6 +1,9 @@
 package identity
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -22,6 +25,7 @@ type state struct {
 	copied     bool                               // the directory is a copy, and the peers have not confirmed it yet
 	uncounted  bool                               // the start count does not include this start yet (see postponeCount)
 	unjudged   bool                               // no peer has judged this start, so it is not counted yet (see Started)
+	outdatedBy wire.NodeID                        // a peer that knows of a later start, until the recovery is saved
 	heard      map[wire.NodeID]transport.Standing // the identities that peers have presented during this process run
 }
 
@@ -109,6 +113,11 @@ func (st *state) checkHistory(v view, s transport.Standing) transport.Flags {
 		return transport.Older
 	}
 	return 0
+}
+
+// heardAny reports whether f holds for the identity of any peer.
+func (st *state) heardAny(f func(transport.Standing) bool) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(st.heard)), f)
 }
 
 // hasData reports whether a peer has voted or learned a value. A recovering peer counts too: it may have lost votes,
