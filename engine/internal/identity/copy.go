@@ -52,8 +52,8 @@ func markHome(file string) {
 // openHome checks whether the data directory is a copy. If so, this start is not counted until the peers have confirmed
 // the copy. Otherwise repeated restarts could raise an outdated copy's start count to the value that the peers
 // remember, and hide that it is outdated.
-func (b *Registry) openHome(fresh bool) {
-	if b.copied = !fresh && b.own.starts > 1 && isCopy(b.c.Home); b.copied {
+func (b *Registry) openHome() {
+	if b.copied = b.own.starts > 1 && isCopy(b.c.Home); b.copied {
 		b.postponeCount()
 	} else {
 		markHome(b.c.Home)

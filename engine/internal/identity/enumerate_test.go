@@ -242,7 +242,8 @@ func (m *model) intern(st state, lost, unaided bool) int32 {
 	}
 	for id := range wire.NodeID(4) {
 		met := st.own.met[id]
-		key = fmt.Appendf(key, " %d %d %d %d", met.directory, met.starts, met.runID, m.number(relevant(&st, st.heard[id])))
+		key = fmt.Appendf(key, " %d %d %d %d", met.directory, met.starts, met.runID,
+			m.number(relevant(&st, st.heard[id])))
 	}
 	key = fmt.Append(key, " ", st.runID, st.outdatedBy)
 	if m.nodeIDs[string(key)] == 0 {
@@ -467,7 +468,8 @@ func (m *model) explore(dirs [3]dirKind, mishaps int) int {
 						continue
 					}
 					next.nodes[a] = o.next
-					visit(next, [...]string{"A hears B's answer", "A hears B's hello", "A hears B's answer and cannot save",
+					visit(next, [...]string{"A hears B's answer", "A hears B's hello",
+						"A hears B's answer and cannot save",
 						"A hears B's hello and cannot save"}[k], a, b)
 					if now := m.nodes[o.next]; o.admits && now.lost && !now.recovering && dirs[a] != foreignDir &&
 						!m.excused(dirs, a, now) {

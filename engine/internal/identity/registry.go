@@ -85,7 +85,7 @@ func Open(c Config, runID uint64, fresh bool) (*Registry, error) {
 		b.own, b.older = record{directory: b.randomID(), cleared: c.RecoveryQuorum == 0}, !fresh
 	}
 	b.own.starts++
-	b.openHome(fresh)
+	b.openHome()
 	b.describe(fresh)
 	b.recovering = b.own.recoveryReason != ""
 	if c.Loading && b.own.starts > 1 {

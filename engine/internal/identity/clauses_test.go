@@ -1,0 +1,293 @@
+package identity
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// These tests are like those in decide_test.go, for the conditions in the Registry's methods.
+
+// registry returns a Registry that is in the situation.
+func (x *situation) registry() *Registry {
+	disk := vfs.NewMem()
+	if err := disk.MkdirAll("data"); err != nil {
+		panic(err)
+	}
+	f := &fakeCluster{view: x.v.View}
+	c := Config{Node: 1, Joining: x.joining, FS: disk, File: "data/standing", Member: f.Knows, Cluster: f,
+		StartRecovery: func(string) {}}
+	from(NoOrigin)(&c)
+	b, err := Open(c, 1, true)
+	if err != nil {
+		panic(err)
+	}
+	if b.state = x.state; x.v.saveErr != nil {
+		failWrites(b, "")
+	}
+	for _, edit := range x.edits {
+		edit(b)
+	}
+	return b
+}
+
+// failWrites makes the writes to each file whose name contains part fail.
+func failWrites(b *Registry, part string) {
+	b.c.FS.(*vfs.Mem).SetHook(func(op vfs.Op) error {
+		if op.Kind == "writev" && strings.Contains(op.Name, part) {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+}
+
+func edit(f func(*Registry)) func(*situation) {
+	return func(x *situation) { x.edits = append(x.edits, f) }
+}
+
+// on observes a Registry that has heard x.s from node 2.
+func on(f func(*Registry) bool) func(*situation) bool {
+	return func(x *situation) bool {
+		if x.s.Tells() {
+			x.heard[2] = x.s
+		}
+		return f(x.registry())
+	}
+}
+
+func confirmed(x *situation) { x.own.confirmed = true }
+func noUUID(x *situation)    { x.own.uuid = 0 }
+func isNative(x *situation)  { x.own.native = true }
+func notHeard(x *situation)  { x.s = transport.Standing{} }
+func refused(x *situation)   { edit(func(b *Registry) { b.refused[2] = true })(x) }
+
+var members = []wire.NodeID{1, 2}
+
+func TestPollingClauses(t *testing.T) {
+	polls := func(refused bool) func(*situation) bool {
+		return on(func(b *Registry) bool { return len(b.PeersToPoll(members, refused)) > 0 })
+	}
+	vary(t, "polls", polls(false), peerHas(0), changes{
+		"neither has a UUID": noUUID,
+		"unverified":         all(peerHas(ownUUID), isEmpty, func(x *situation) { x.own.cleared = false }),
+	}, changes{
+		"same UUID": peerHas(ownUUID), "older build": notHeard, "refused": refused,
+		"cleared":   all(peerHas(ownUUID), isEmpty),
+		"has voted": all(peerHas(ownUUID), func(x *situation) { x.own.cleared = false }),
+		"joining":   all(peerHas(ownUUID), isEmpty, isJoining, func(x *situation) { x.own.cleared = false }),
+		"itself":    all(notHeard, func(x *situation) { x.heard[1] = transport.Standing{} }),
+	})
+	vary(t, "polls refused peers", polls(true), refused, nil, nil)
+	vary(t, "belongs", on(func(b *Registry) bool { return b.Belongs(2) }), confirmed,
+		changes{"unconfirmed": all(peerHas(0), func(x *situation) { x.own.confirmed = false })},
+		changes{"other UUID": peerHas(otherUUID), "empty": peerIs(empty)})
+
+	changing, again := edit(func(b *Registry) { b.changing[2] = true }), edit(func(b *Registry) { b.JudgeAgain(2) })
+	vary(t, "reviews", on(func(b *Registry) bool { return len(b.toReview()) > 0 }), changing, nil,
+		changes{"non-member": voters(3, 1, 3)})
+	parts := func(s transport.Standing, err error) func(*situation) bool {
+		return on(func(b *Registry) (parted bool) {
+			b.Review(func(wire.NodeID) (transport.Standing, error) { return s, err }, func(wire.NodeID) { parted = true })
+			return parted
+		})
+	}
+	onlyChanging := changes{"only a refresh": func(x *situation) { x.edits = x.edits[:1] }}
+	vary(t, "parts without an answer", parts(answerOf(2, 0), errors.New("no answer")), all(changing, again), nil,
+		onlyChanging)
+	vary(t, "parts on a refusal", parts(transport.Standing{Founding: otherUUID, Life: 2}, nil),
+		all(changing, again), nil, onlyChanging)
+}
+
+func TestLearningClauses(t *testing.T) {
+	learns := func(confirmed bool) func(*situation) bool {
+		return on(func(b *Registry) bool { return b.Learned(otherUUID, confirmed) == nil && b.own.uuid == otherUUID })
+	}
+	vary(t, "learns a confirmed UUID", learns(true), asIs, nil, changes{"has one": confirmed})
+	vary(t, "learns an open UUID", learns(false), noUUID, nil,
+		changes{"has one": func(x *situation) { x.own.uuid = ownUUID }})
+	vary(t, "takes the recovered UUID",
+		on(func(b *Registry) bool { return b.Refounded(otherUUID) == nil && b.own.uuid == otherUUID }), asIs, nil,
+		changes{"joining": isJoining})
+	for _, is := range []bool{false, true} {
+		vary(t, "needs no write", on(func(b *Registry) bool { return b.Learned(ownUUID, is) == nil }),
+			func(x *situation) { cannotSave(x); x.own.confirmed = is }, nil, nil)
+	}
+	vary(t, "needs no retry", on((*Registry).RetrySave), confirmed, changes{"full disk": cannotSave}, changes{
+		"open":    func(x *situation) { x.own.confirmed = false },
+		"unsaved": all(cannotSave, edit(func(b *Registry) { b.learned = record{uuid: otherUUID} })),
+	})
+	vary(t, "awaits a UUID", on((*Registry).AwaitsUUID), all(noUUID, isNative), nil,
+		changes{"not native": func(x *situation) { x.own.native = false }})
+	vary(t, "confirms", on(func(b *Registry) bool { uuid, _ := b.Next([]wire.NodeID{3, 2}); return uuid != 0 }),
+		func(x *situation) { x.heard[3] = answerOf(3, 0) }, nil, changes{
+			"refused": refused, "last lacks it": peerHas(0),
+			"first lacks it": func(x *situation) { x.heard[3] = transport.Standing{} },
+		})
+}
+
+func TestAgreementClauses(t *testing.T) {
+	agreement := func(f func(*Agreement)) func(*situation) { return edit(func(b *Registry) { f(b.c.Descriptor) }) }
+	says := func(origin string, native bool, level int) func(*situation) {
+		return func(x *situation) {
+			d := usual
+			d[Origin] = origin
+			x.s.Details = d.details().With(nativeKey, yes(native)).With(levelKey, number(level)).With(supportsKey, "1")
+		}
+	}
+	admitted := agreement(func(a *Agreement) { a.peers[2] = true })
+	plain, native := says(NoOrigin, false, 0), says(NoOrigin, true, 0)
+	recordFails := edit(func(b *Registry) { failWrites(b, "standing") })
+	agrees := func(observe func(*Registry, *bool)) func(*situation) bool {
+		return func(x *situation) (seen bool) {
+			b := x.registry()
+			observe(b, &seen)
+			_ = b.agreeWith(x.s)
+			return seen
+		}
+	}
+	reconnects := agrees(func(b *Registry, seen *bool) { b.c.Descriptor.Reconnect = func() { *seen = true } })
+	vary(t, "reconnects", reconnects, all(admitted, native), changes{
+		"new level":                          says(NoOrigin, false, 1),
+		"new origin":                         all(isEmpty, says("a", false, 0)),
+		"new level, though the record fails": all(says(NoOrigin, true, 1), recordFails),
+	}, changes{
+		"no peers": func(x *situation) { x.edits = nil }, "nothing new": plain, "already native": isNative,
+		"empty peer": peerIs(empty), "record fails": recordFails,
+		"voted as native": all(plain, isNative), "empty and native": all(isEmpty, isNative),
+		"empty and not native": all(isEmpty, plain),
+		"first origin":         all(plain, agreement(func(a *Agreement) { a.Own[Origin] = "" })),
+	})
+	marks := agrees(func(b *Registry,
+		seen *bool) {
+		b.c.Descriptor.MarkLog = func(bool) error { *seen = true; return nil }
+	})
+	vary(t, "marks the log", marks, plain, nil,
+		changes{"closed": edit((*Registry).Close), "record fails": all(native, recordFails)})
+
+	counts := func(x *situation) bool { b := x.registry(); _ = b.Check(2, x.s); return b.AllDescribed(members) }
+	vary(t, "peer stays described", counts, all(admitted, plain, peerHas(otherUUID), neverMet), nil, changes{
+		"other origin": says("a", false, 0), "older build": func(x *situation) { x.s.Details = "" },
+	})
+	vary(t, "all described", on(func(b *Registry) bool { return b.AllDescribed(members) }), admitted, nil,
+		changes{"non-member": edit(func(b *Registry) { b.c.Node = 3; b.c.Descriptor.peers[1] = true })})
+	vary(t, "may be added", func(x *situation) bool { return x.registry().CheckNew(2, x.s) == nil },
+		all(plain, peerIs(suspect)),
+		nil, changes{"non-member": voters(3, 1, 3)})
+	vary(t, "stays required", on(func(b *Registry) bool { return b.RequireDescriptor() == nil && b.c.Descriptor.Stored.Required }),
+		all(isNative, agreement(func(a *Agreement) { a.Stored.Required = true })), nil, nil)
+	vary(t, "unsure whether native", on(func(b *Registry) bool { _, certain := b.Native(1); return !certain }),
+		all(isNative, isEmpty), nil,
+		changes{"voted": hasVoted, "admitted a peer": admitted,
+			"not native": func(x *situation) { x.own.native = false }})
+	supported := agreement(func(a *Agreement) { a.supports[2] = Level })
+	vary(t, "level raised", on(func(b *Registry) bool { return b.RaiseLevel(members) }), supported, nil, changes{
+		"empty": isEmpty, "non-member": edit(func(b *Registry) { b.c.Node = 3; b.c.Descriptor.supports[1] = Level })})
+	vary(t, "raises once", on(func(b *Registry) bool {
+		n := 0
+		b.c.Descriptor.Reconnect = func() { n++ }
+		b.RaiseLevel(members)
+		return b.RaiseLevel(members) && n == 1
+	}), all(supported, admitted), nil, nil)
+
+	invites := peerIs(flagInvites)
+	vary(t, "invited by any frame", on(func(b *Registry) bool { return b.Invited(2, 0, 0) }), plain, nil, changes{
+		"build invites": invites, "native cluster": native,
+		"descriptor fails": all(says(NoOrigin, false, 1), edit(func(b *Registry) { failWrites(b, "descriptor") })),
+	})
+	vary(t, "invited", on(func(b *Registry) bool { return b.Invited(2, 1, 0) }), all(native, invites), nil, nil)
+}
+
+// TestMismatchesAreBounded checks that a mismatch is forgotten once it is corrected or old, and that refused peers cannot
+// fill the memory.
+func TestMismatchesAreBounded(t *testing.T) {
+	a := &Agreement{mismatches: map[wire.NodeID]seenMismatch{1: {at: time.Now().Add(-2 * mismatchKept)},
+		2: {at: time.Now()}}}
+	if a.noteMismatch(2, nil); len(a.mismatches) > 0 {
+		t.Errorf("still has %v", a.mismatches)
+	}
+	for id := range wire.NodeID(wire.NodesMax + 1) {
+		a.noteMismatch(id, &Mismatch{})
+	}
+	if len(a.mismatches) > wire.NodesMax {
+		t.Errorf("%d mismatches", len(a.mismatches))
+	}
+}
+
+func TestStartClauses(t *testing.T) {
+	uncounted := func(x *situation) { x.uncounted = true }
+	vary(t, "awaits a verdict", on(func(b *Registry) bool { b.Started(); return b.unjudged }), uncounted, nil, changes{
+		"counted": func(x *situation) { x.uncounted = false }, "copy": func(x *situation) { x.copied = true }})
+	vary(t, "review counts", on(func(b *Registry) bool { b.toReview(); return b.own.starts == 3 }), uncounted, nil,
+		changes{"counted": func(x *situation) { x.uncounted = false }})
+	vary(t, "counts for an older build", on(func(b *Registry) bool {
+		b.IdentityFor(1, transport.Standing{}) // its own ID, which is no peer
+		was := b.unjudged
+		b.IdentityFor(2, transport.Standing{})
+		return was && !b.unjudged
+	}), func(x *situation) { x.unjudged = true }, nil, nil)
+	vary(t, "cleared by a vote", on(func(b *Registry) bool { b.Voted(); return b.own.cleared }), asIs,
+		changes{"no identity file": func(x *situation) { x.own.cleared, x.older = false, true }}, nil)
+	reason := func(x *situation) { x.own.recoveryReason = "why" }
+	for _, is := range []bool{false, true} {
+		vary(t, "record unchanged", on(func(b *Registry) bool { return b.SetRecovering(is) == nil && b.own.starts == 2 }),
+			func(x *situation) {
+				if is {
+					reason(x)
+				}
+			}, nil, nil)
+	}
+	vary(t, "says that the cluster has data", on(func(b *Registry) bool { return b.Waits() != "" }), (*situation).wipe,
+		nil,
+		changes{"cleared": isCleared, "no data": peerIs(empty)})
+	vary(t, "waiting is no refusal", on(func(b *Registry) bool {
+		b.c.Descriptor = nil
+		return b.Check(2, answerOf(2, 0)) == ErrWait && !b.refused[2]
+	}), uncounted, nil, nil)
+}
+
+// TestOpenClauses checks which starts Open postpones or fails. A first start has no count that peers could remember.
+func TestOpenClauses(t *testing.T) {
+	w := newTestNet(t)
+	home := filepath.Join(t.TempDir(), "home")
+	if err := os.WriteFile(home, []byte("1\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	disk := w.start("", 1, nil, nil).disk.(*vfs.Mem)
+	c := w.start("", 1, disk, nil).c
+	if b, err := Open(c, 9, true); err != nil || b.own.starts != 1 {
+		t.Errorf("a fresh directory keeps its identity: %+v, %v", b.own, err)
+	}
+	if err := disk.Remove(c.File); err != nil {
+		t.Fatal(err)
+	}
+	p := w.start("", 1, disk, func(c *Config) { from("a")(c); c.Home, c.Loading = home, true })
+	if p.copied || p.uncounted || !p.own.native {
+		t.Errorf("first start on a restored directory: %+v", p.state)
+	}
+	failWrites(p.Registry, "")
+	if _, err := Open(c, 9, true); !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("a fresh directory without an identity: %v", err)
+	}
+	if err := os.WriteFile(home, nil, 0o600); err != nil || isCopy(home) {
+		t.Errorf("a file that a full disk left empty is taken for a copy (%v)", err)
+	}
+}
+
+func TestExchangeClauses(t *testing.T) {
+	x := NewExchange(1, vfs.OS(), &Agreement{Dir: t.TempDir(), Own: Descriptor{Origin: NoOrigin}})
+	x.Receive(2, NewExchange(2, vfs.OS(), &Agreement{Own: Descriptor{Origin: "a"}}).Ask(1))
+	if x.RaiseLevel(members, false); x.Refuses(2) || x.a.Level() != 0 {
+		t.Errorf("a node without an origin that is not ready: refuses: %v, level %d", x.Refuses(2), x.a.Level())
+	}
+	if d := (Descriptor{Quorums: "p1=1,p2=1"}); d.Normal() != d {
+		t.Error("quorum sizes count as a majority of unknown members")
+	}
+}
