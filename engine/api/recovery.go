@@ -132,8 +132,9 @@ type RefoundConfig struct {
 	NewStore func(wire.GroupID) DiskStateMachine
 
 	// Verify returns an empty state machine, which must accept a group's snapshot before a backup is restored. A
-	// DiskStateMachine gets a temporary directory. stateBytes is the size of the state, so that a large one can be tried
-	// on disk. If Verify or its result is nil, only the checksums and the engine's part of the snapshot are checked.
+	// DiskStateMachine gets a temporary directory, which that of package diskkv rarely needs. stateBytes is the size of
+	// the state, so that a large one can be tried on disk. If Verify or its result is nil, only the checksums and the
+	// engine's part of the snapshot are checked.
 	Verify func(b Backup, stateBytes int64) StateMachine
 }
 

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"io"
+	"slices"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
@@ -210,4 +212,22 @@ func (d *disk) Restore(src io.Reader) error {
 		d.fail(cmp.Or(flush(), d.settle()))
 	}
 	return d.err
+}
+
+// verifyKeysMax bounds the memory of VerifySnapshot, which needs 8 bytes for each key.
+const verifyKeysMax = 32 << 20
+
+// VerifySnapshot checks a snapshot without storing it. If there are too many keys, or two have the same hash, it is not
+// sure, and only restoring the snapshot and reading it back shows whether a key is repeated.
+func (*disk) VerifySnapshot(src io.Reader) (sure bool, err error) {
+	var hashes []uint64
+	seed := maphash.MakeSeed()
+	h, err := readSnapshot(src, func(it *item) error {
+		if len(hashes) < verifyKeysMax {
+			hashes = append(hashes, maphash.Bytes(seed, it.key))
+		}
+		return nil
+	})
+	slices.Sort(hashes)
+	return uint64(len(slices.Compact(hashes))) == h.rows, err
 }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 
 	"github.com/paxbench/paxbench/engine/api"
@@ -12,8 +13,14 @@ import (
 	"github.com/paxbench/paxbench/engine/snapshot"
 )
 
+// A streamVerifier is a store that can usually judge a snapshot by reading it once. It need not be open.
+type streamVerifier interface {
+	api.DiskStateMachine
+	VerifySnapshot(io.Reader) (sure bool, err error)
+}
+
 // tryRestore returns an error unless a node could start from the snapshot f with the state machine sm. It checks only
-// the engine's part if sm is nil. A DiskStateMachine gets a temporary directory inside dir.
+// the engine's part if sm is nil. A DiskStateMachine that must restore f gets a temporary directory inside dir.
 func tryRestore(f *snapshot.File, sm api.StateMachine, dir string) (err error) {
 	file, err := f.Open()
 	if err != nil {
@@ -30,6 +37,15 @@ func tryRestore(f *snapshot.File, sm api.StateMachine, dir string) (err error) {
 	}
 	if sessions.Release(); sm == nil {
 		return nil
+	}
+	if v, ok := sm.(streamVerifier); ok {
+		sure, err := v.VerifySnapshot(body)
+		if err != nil {
+			return fmt.Errorf("the state machine cannot restore it: %w", err)
+		} else if sure {
+			return nil
+		}
+		return tryRestore(f, struct{ api.DiskStateMachine }{v}, dir) // the struct hides VerifySnapshot
 	}
 	if store, ok := sm.(api.DiskStateMachine); ok {
 		if dir, err = os.MkdirTemp(dir, "verify"); err != nil {

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/cockroachdb/pebble/vfs"
+
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
@@ -367,17 +369,19 @@ func (r repeating) Snapshot() (engine.Snapshot, error) {
 	return snapshotBytes{bytes.NewReader(bytes.ReplaceAll(snapshot(r.KV), []byte("\x02k2"), []byte("\x02k1")))}, nil
 }
 
-// Large backups are verified with a store on disk, whose Restore does not look for repeated keys.
+// Large backups are verified with a store on disk, whose Restore does not look for repeated keys. An intact backup must
+// pass without a store being built.
 func TestVerifyRepeatedKey(t *testing.T) {
 	c := newCluster(t, 1, func() engine.StateMachine { return repeating{kv.New()} })
 	for _, key := range []string{"k1", "k2"} {
 		must(c.client.Do(t.Context(), kv.AppendPut(nil, []byte(key), nil)))
 		var backup bytes.Buffer
 		must(c.Nodes[1].Backup(t.Context(), &backup))
+		db := &database{fs: osFS{vfs.Default}}
 		_, err := engine.Restore(engine.RefoundConfig{Dir: t.TempDir(),
-			Verify: func(engine.Backup, int64) engine.StateMachine { return New() }}, &backup)
-		if (err == nil) != (key == "k1") {
-			t.Errorf("after %s: %v", key, err)
+			Verify: func(engine.Backup, int64) engine.StateMachine { return kv.OnDisk(db) }}, &backup)
+		if intact, built := key == "k1", db.dir != ""; (err == nil) != intact || built == intact {
+			t.Errorf("after %s: a store was built: %v; error: %v", key, built, err)
 		}
 	}
 }
