@@ -167,10 +167,9 @@ const (
 
 // While writes follow each other within busyInterval, a compaction waits for flushesPerCompaction of them, which costs
 // far less than one for each. The interval is shorter than that of the engine's commits under a light load.
-const (
-	busyInterval         = 5 * time.Second
-	flushesPerCompaction = 4
-)
+const flushesPerCompaction = 4
+
+var busyInterval = 5 * time.Second // tests change it
 
 func (in *instance) compactionsMax() int {
 	if in.deferring.Load() && !in.compacting.Load() {
