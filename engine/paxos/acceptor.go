@@ -97,9 +97,13 @@ func (a *acceptor) report(kind wire.Kind, to int, b wire.Ballot, from wire.Slot,
 	}
 	a.reported = a.reported.with(to)
 	gate := a.disk.lsn
-	parts := a.cutPromise(from)
+	until := a.log.last()
+	if kind == wire.KindHealReply {
+		until = min(until, a.peers[to].votesUntil)
+	}
+	parts := a.cutPromise(from, until)
 	if last := &parts[len(parts)-1]; len(last.votes) > 0 && a.peers[to].link.Window != 0 {
-		a.peers[to].report = report{b, from, min(last.last, a.log.last()), gate, a.now}
+		a.peers[to].report = report{b, from, min(last.last, until), gate, a.now}
 	}
 	for i := range parts {
 		p := &parts[i]
@@ -143,10 +147,10 @@ type promisePart struct {
 // PromiseBurst is the maximum number of parts that an acceptor sends in reply to one Prepare.
 const PromiseBurst = 4
 
-// cutPromise encodes the votes in slots >= from into at most PromiseBurst parts of about Config.PromiseBytes each.
-func (a *acceptor) cutPromise(from wire.Slot) []promisePart {
+// cutPromise encodes the votes in the given slots into at most PromiseBurst parts of about Config.PromiseBytes each.
+func (a *acceptor) cutPromise(from, until wire.Slot) []promisePart {
 	parts := []promisePart{{first: from, last: ^wire.Slot(0)}}
-	for s := max(from, a.log.base); s <= a.log.last(); s++ {
+	for s := max(from, a.log.base); s <= until; s++ {
 		e := a.log.get(s)
 		if e.frame == nil || e.frame == evicted && plant.Is(plant.EvictedIsNoVote) {
 			continue

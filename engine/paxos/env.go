@@ -33,6 +33,10 @@ type counters struct{ ignored, stale, resent, refused, leased uint64 }
 
 // peer is what a replica knows about another replica.
 type peer struct {
+	// recovering is the incarnation that the peer last asked for, and votesUntil the end of our log at our first reply.
+	recovering uint64
+	votesUntil wire.Slot
+
 	heard    uint64    // tick of the peer's last message
 	prefix   wire.Slot // chosen prefix in the peer's last message
 	chosen   wire.Slot // highest chosen prefix that the peer reported while we were leader or candidate

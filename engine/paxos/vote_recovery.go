@@ -409,6 +409,11 @@ func (rc *recovery) reply(m *wire.Message, from int, sure bool) {
 	if !rc.incarnations.recorded {
 		rc.acceptor.renew()
 	}
+	// Our later votes carry the new incarnation (case 2), so the replies end where the log did at the first one. Under load,
+	// a reply that takes several requests would otherwise never reach the end.
+	if p := &rc.peers[from]; p.recovering != rc.incarnations.numbers[from] {
+		p.recovering, p.votesUntil = rc.incarnations.numbers[from], rc.log.last()
+	}
 	rc.acceptor.report(wire.KindHealReply, from, rc.acceptor.highestPromise(), m.Slot, stamp)
 }
 
