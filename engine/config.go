@@ -77,8 +77,8 @@ type Config struct {
 	// With an fsync policy other than always, a torn tail is truncated regardless of this field.
 	AcceptTornTail bool
 
-	// StrictTornTail treats a last write that looks unfinished as damage. No acknowledged write is then lost even if every
-	// disk that has it erases it, but a power loss can need AcceptTornTail.
+	// StrictTornTail treats a last write that looks unfinished as damage. The node then does not discard an
+	// acknowledged write of which its disk has erased some sectors, but a power loss can need AcceptTornTail.
 	StrictTornTail bool
 
 	// Rejoin brings a node back under its old ID when its log is lost, corrupt or known to be an outdated copy. The

@@ -15,6 +15,7 @@ type GroupsStatus struct {
 
 	// The number of groups in each abnormal state. See Status for the states; Suspect means recovering.
 	Suspect         int `json:"suspect,omitempty"`
+	TornTail        int `json:"torn_tail,omitempty"`
 	Removed         int `json:"removed,omitempty"`
 	SnapshotFailing int `json:"snapshot_failing,omitempty"`
 	LogFull         int `json:"log_full,omitempty"`
@@ -44,6 +45,7 @@ func (n *Node) groupsStatus() GroupsStatus {
 		s := g.statusNow(nil, "")
 		all.Leaders = append(all.Leaders, s.Leader)
 		count(&all.Suspect, s.Suspect != "")
+		count(&all.TornTail, s.TornTail)
 		count(&all.Removed, s.Removed)
 		count(&all.SnapshotFailing, s.SnapshotError != "")
 		count(&all.LogFull, s.LogFull)

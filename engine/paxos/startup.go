@@ -54,7 +54,7 @@ func (c *startupCheck) waiting() bool { return c.until != 0 }
 
 // beginStartupCheck starts the startup check, unless this replica does not need one.
 func (rc *recovery) beginStartupCheck() {
-	if rc.c.Fresh || rc.doubted() || rc.members.voters.without(rc.self) == 0 || plant.Is(plant.BackAtOnce) {
+	if rc.c.Fresh || rc.lostVotes() || rc.members.voters.without(rc.self) == 0 || plant.Is(plant.BackAtOnce) {
 		return
 	}
 	rc.startup = startupCheck{until: rc.now + uint64(rc.c.ElectionTicks+1)/2, number: 1 + rc.unique(math.MaxInt64)}
@@ -104,7 +104,7 @@ func (rc *recovery) onSeen(m *wire.Message, from int) {
 			m.From, m.Ballot, rc.acceptor.promised))
 		return
 	}
-	if rc.checkVote(m); rc.doubted() {
+	if rc.checkVote(m); rc.lostVotes() {
 		return
 	}
 	rc.peers[from].answered = true

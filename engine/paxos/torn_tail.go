@@ -9,7 +9,7 @@ import (
 // This file ends the recovery of a replica whose log has lost only what looks like an unfinished write.
 //
 // Such a replica recovers like any other if it can (vote_recovery.go). But after a power loss, too many nodes may be
-// recovering, and some clusters never have a recovery quorum. So the replica also accepts *unsure* replies, from peers
+// recovering, and some clusters never have a recovery quorum. So the replica also accepts best-effort replies, from peers
 // that may not answer an ordinary request. Once every other voter has replied in one way or the other, it adopts what they
 // have reported and votes again.
 //
@@ -20,15 +20,17 @@ import (
 // Evidence that acknowledged records are lost makes it an ordinary recovery. That evidence can come from Replica.Doubt, or
 // from the startup check (startup.go), which therefore comes first: a peer forgets its evidence at our request.
 
-// unsureEntry ends the incarnations of a request that accepts an unsure reply, and of such a reply. No recovery picks its
+// bestEffortEntry ends the incarnations of a request that accepts a best-effort reply, and of such a reply. No recovery picks its
 // number, and an older build ignores its node as unknown.
-var unsureEntry = wire.Incarnation{Node: math.MaxUint32, Number: 1}
+var bestEffortEntry = wire.Incarnation{Node: math.MaxUint32, Number: 1}
 
-func isUnsure(m *wire.Message) bool { return incarnationOf(m, unsureEntry.Node) == unsureEntry.Number }
+func isBestEffort(m *wire.Message) bool {
+	return incarnationOf(m, bestEffortEntry.Node) == bestEffortEntry.Number
+}
 
-// unsureStamp returns the incarnations of a message about the given recovery attempt of a node.
-func unsureStamp(of wire.NodeID, attempt uint64) []byte {
-	return wire.AppendIncarnation(wire.AppendIncarnation(nil, wire.Incarnation{Node: of, Number: attempt}), unsureEntry)
+// bestEffortStamp returns the incarnations of a message about the given recovery attempt of a node.
+func bestEffortStamp(of wire.NodeID, attempt uint64) []byte {
+	return wire.AppendIncarnation(wire.AppendIncarnation(nil, wire.Incarnation{Node: of, Number: attempt}), bestEffortEntry)
 }
 
 // startAfterTornTail starts the recovery from an unfinished write.
@@ -37,8 +39,8 @@ func (rc *recovery) startAfterTornTail(why string) {
 	rc.event(Event{Kind: EventTornTail, Reason: why})
 }
 
-// doubted reports whether this replica is recovering from more than an unfinished write.
-func (rc *recovery) doubted() bool { return rc.state.on && !rc.state.tornTail }
+// lostVotes reports whether this replica is recovering from more than an unfinished write.
+func (rc *recovery) lostVotes() bool { return rc.state.on && !rc.state.tornTail }
 
 // learnWithoutLeader fetches the chosen slots that peers have. Those may remove a voter that will never reply.
 func (rc *recovery) learnWithoutLeader() {

@@ -108,8 +108,8 @@ type recoveryState struct {
 	stuck   bool     // EventCannotHeal has been emitted
 	lsn     wire.LSN // LSN of the record that completes recovery, or 0 while collecting replies
 
-	tornTail bool    // all that is missing looks like an unfinished write; see torn_tail.go
-	unsure   nodeSet // peers whose reply does not count toward a recovery quorum
+	tornTail   bool    // all that is missing looks like an unfinished write; see torn_tail.go
+	bestEffort nodeSet // peers whose reply does not count toward a recovery quorum
 }
 
 // start decides whether the state loaded from disk can be trusted, and starts recovery if it cannot.
@@ -120,7 +120,7 @@ func (rc *recovery) start(st *State) {
 	switch {
 	case st.vouched:
 		rc.vouched()
-	case st.tornTail && rc.c.Self != unsureEntry.Node:
+	case st.tornTail && rc.c.Self != bestEffortEntry.Node:
 		rc.startAfterTornTail(st.recoveryReason)
 	case st.recoveryReason != "" && !plant.Is(plant.SuspectVotes):
 		rc.startRecovering(st.recoveryReason)
@@ -229,7 +229,7 @@ func (rc *recovery) checkVote(m *wire.Message) {
 // recovery.
 func (r *Replica) Doubt(why string) {
 	r.begin()
-	if !r.recovery.doubted() {
+	if !r.recovery.lostVotes() {
 		r.recovery.startRecovering(why)
 	}
 }
@@ -333,7 +333,7 @@ func (rc *recovery) tick() {
 func (rc *recovery) beginAttempt(above uint64) {
 	counter := max(above, rc.state.attempt, rc.incarnations.own())>>32 + 1
 	rc.state.attempt = counter<<32 | rc.unique(math.MaxUint32)
-	rc.state.lsn, rc.state.unsure = 0, 0
+	rc.state.lsn, rc.state.bestEffort = 0, 0
 	rc.promises.restart()
 	rc.askAll()
 }
@@ -348,10 +348,10 @@ func (rc *recovery) askAll() {
 }
 
 // ask asks peer i for its promise and for its votes in the slots that its reply does not cover yet. It skips slots that
-// we have learned in the meantime. A peer whose complete reply was unsure is asked for an ordinary one.
+// we have learned in the meantime. A peer whose complete reply was best-effort is asked for an ordinary one.
 func (rc *recovery) ask(i int) {
 	p := &rc.promises.parts[i]
-	if i == rc.self || p.complete && !rc.state.unsure.has(i) {
+	if i == rc.self || p.complete && !rc.state.bestEffort.has(i) {
 		return
 	}
 	if !p.complete && p.need <= rc.learner.chosen {
@@ -362,7 +362,7 @@ func (rc *recovery) ask(i int) {
 	if p.complete {
 		m.Slot = rc.learner.chosen + 1
 	} else if rc.state.tornTail {
-		m.Incarnations = unsureStamp(rc.c.Self, rc.state.attempt)
+		m.Incarnations = bestEffortStamp(rc.c.Self, rc.state.attempt)
 	}
 	rc.send(rc.nodes[i], &m, 0)
 }
@@ -397,14 +397,14 @@ func (rc *recovery) onHealRequest(m *wire.Message, from int) {
 	}
 }
 
-// reply answers the recovery request m. Unless sure is set, it does so only if the sender accepts an unsure reply.
-func (rc *recovery) reply(m *wire.Message, from int, sure bool) {
+// reply answers the recovery request m. Unless intact is set, it does so only if the sender accepts a best-effort reply.
+func (rc *recovery) reply(m *wire.Message, from int, intact bool) {
 	stamp := rc.incarnations.stamp
-	if !sure {
-		if !isUnsure(m) || rc.incarnations.numbers[from] == 0 || m.From == unsureEntry.Node {
+	if !intact {
+		if !isBestEffort(m) || rc.incarnations.numbers[from] == 0 || m.From == bestEffortEntry.Node {
 			return
 		}
-		stamp = unsureStamp(m.From, rc.incarnations.numbers[from])
+		stamp = bestEffortStamp(m.From, rc.incarnations.numbers[from])
 	}
 	if !rc.incarnations.recorded {
 		rc.acceptor.renew()
@@ -418,7 +418,7 @@ func (rc *recovery) reply(m *wire.Message, from int, sure bool) {
 }
 
 // onRequestWhileRecovering handles a recovery request while this replica's own state cannot be trusted either. At
-// best, the sender gets an unsure reply.
+// best, the sender gets a best-effort reply.
 func (rc *recovery) onRequestWhileRecovering(m *wire.Message, from int) {
 	rc.state.others = rc.state.others.with(from)
 	if rc.serve(m) {
@@ -430,20 +430,20 @@ func (rc *recovery) onRequestWhileRecovering(m *wire.Message, from int) {
 // onHealReply handles one message of a peer's reply to our recovery request. Once a quorum has replied in full, this
 // replica adopts the reported promises and votes.
 func (rc *recovery) onHealReply(m *wire.Message, from int) {
-	p, unsure := &rc.promises.parts[from], isUnsure(m)
+	p, bestEffort := &rc.promises.parts[from], isBestEffort(m)
 	if !rc.state.on || rc.state.lsn != 0 || incarnationOf(m, rc.c.Self) != rc.state.attempt ||
-		unsure && !rc.state.tornTail || !unsure && !rc.incarnations.isCurrent(m, from) {
+		bestEffort && !rc.state.tornTail || !bestEffort && !rc.incarnations.isCurrent(m, from) {
 		return
 	}
-	if !unsure && p.complete && rc.state.unsure.has(from) {
-		rc.state.unsure = rc.state.unsure.without(from)
+	if !bestEffort && p.complete && rc.state.bestEffort.has(from) {
+		rc.state.bestEffort = rc.state.bestEffort.without(from)
 		p.restart(rc.learner.chosen + 1)
 	}
 	switch {
 	case p.complete:
 		return
-	case unsure:
-		rc.state.unsure = rc.state.unsure.with(from)
+	case bestEffort:
+		rc.state.bestEffort = rc.state.bestEffort.with(from)
 	default:
 		rc.state.others, rc.state.stuck = rc.state.others.without(from), false
 	}
@@ -471,11 +471,11 @@ func (rc *recovery) onHealReply(m *wire.Message, from int) {
 	}
 }
 
-// answered returns the number of members whose reply is complete and sure. It is 0 on a joining node that does not know the
+// answered returns the number of members whose reply is complete, and not best-effort. It is 0 on a joining node that does not know the
 // members yet.
 func (rc *recovery) answered() (n int) {
 	for i := range rc.peers {
-		if rc.members.current().nodes.has(i) && rc.promises.parts[i].complete && !rc.state.unsure.has(i) {
+		if rc.members.current().nodes.has(i) && rc.promises.parts[i].complete && !rc.state.bestEffort.has(i) {
 			n++
 		}
 	}
@@ -489,7 +489,7 @@ func (rc *recovery) answered() (n int) {
 func (rc *recovery) adoptReplies() {
 	rc.promises.from = rc.learner.chosen + 1
 	for i := range rc.peers {
-		if rc.state.unsure.has(i) && rc.answered() >= rc.quorum() { // its missing votes would count in ModeFast
+		if rc.state.bestEffort.has(i) && rc.answered() >= rc.quorum() { // its missing votes would count in ModeFast
 			rc.promises.reset(i)
 		}
 	}

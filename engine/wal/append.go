@@ -172,7 +172,7 @@ func (l *Log) zerosAhead(end int64, bytes int) int64 {
 	if end <= a.filled || bytes >= largeWrite || l.c.Policy.Mode != Always {
 		return 0
 	}
-	return min(max(alignUp(int64(bytes)*aheadWrites, pageSize), aheadMin), a.size-end)
+	return min(max(alignUp(int64(bytes)*aheadWrites, pageSize), aheadMin), tableStart(a.size)-end)
 }
 
 // padding returns the zeros to write before and after the end marker, which is the header that marks the end of the

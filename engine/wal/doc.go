@@ -135,17 +135,19 @@
 // first offset P that holds no intact commit group.
 //
 // The end is clean if P holds the expected end marker, the rest of that page is zero, and no header of this segment
-// follows. It is also clean if P holds the marker that stands in for a header, and no commit group follows.
+// follows. It is also clean if P holds the marker that stands in for a header, and no commit group follows. If that
+// group's records and end marker are complete, Replay restores the header and keeps the group.
 //
 // Otherwise Replay looks for a witness: an intact header or end marker of this segment, at or after P, whose durable
 // LSN is at or above the LSN expected at P. A witness proves that the data at P was once durable, so the log is
 // corrupt. The search checks every sector boundary, and does not trust the length of the damaged commit group.
 //
 // If there is no witness, the tail is torn. This includes the case that P holds only zeros. Replay marks the log as
-// suspect if so configured, zeroes the segment from P on, and continues writing at P.
+// suspect if so configured, zeroes what was written from P on, and continues writing at P.
 //
 // A torn tail is unfinished (Verdict.Unfinished) if a sector of the last write holds what it did before: the previous
-// end marker, zeros, or data that matches the sector table. A single flipped bit never counts, whatever the values are.
+// end marker, zeros, or data that matches the sector table. A single flipped bit never counts. Wider damage does
+// count if the same record holds such a sector as part of its value.
 //
 // Replay also refuses the log in these cases:
 //
@@ -167,8 +169,8 @@
 // starts. B must not be read as A's successor. B's LSN may match. Its chained CRC matches too if A has the same records
 // and durable LSN as the commit group that originally preceded B, and this can happen.
 //
-// The chain alone is therefore not enough. Before Replay returns, it overwrites everything from P to the end of the
-// segment with an end marker and zeros, and syncs the file. If a crash interrupts this, the next Replay stops at the
+// The chain alone is therefore not enough. Before Replay returns, it overwrites everything that was written from P
+// on with an end marker and zeros, and syncs the file. If a crash interrupts this, the next Replay stops at the
 // same P. The data that remains after P is a subset of what was there before, so it still contains no witness. Once the
 // zeros are durable, no intact commit group of this segment lies beyond P, and new ones are only ever added at the end
 // of the chain.
@@ -304,8 +306,8 @@
 //     reports the LSN from which records may be missing. With Config.SuspectTorn, the log is marked as suspect before
 //     the truncation, so that the node consults its peers before it votes again.
 //   - If the disk acknowledges the last write but stores none of it, the log ends cleanly in its previous state. Only
-//     peers can detect this. The same holds if it stores all but a header that was written last. If another part of
-//     the write is missing, the Verdict reports a torn tail.
+//     peers can detect this. If any part of the write was stored, the Verdict reports a torn tail, or Replay restores a
+//     header that was written last.
 //   - If the entire directory is replaced by an older copy, the result is a valid log. Only peers can detect this, so a
 //     starting node asks them before it votes (see package paxos).
 //   - Under "interval" and "never", a power loss can lose unsynced records, including votes and promises.

@@ -13,7 +13,7 @@ import (
 // Verdict describes the state in which Replay found the end of the log. Damage anywhere else makes Replay fail instead.
 type Verdict struct {
 	// Torn is true if the log ended with an incomplete write, which Replay truncated. This is the normal result of a
-	// crash during a write, and nothing in the log shows that the write was acknowledged. However, a final write that
+	// power loss during a write, and nothing in the log shows that the write was acknowledged. However, a final write that
 	// was acknowledged and later damaged looks the same (see "Limitations" in the package comment).
 	Torn bool
 	// Unfinished is true if the torn tail looks as a power loss leaves it: whole sectors have their earlier contents.
@@ -50,7 +50,6 @@ type history struct {
 	tmps      []string
 	cuts      []string // names of the files that record writes cut short by a full disk; see Log.noteCut
 	cut       bool     // the log ends with a write that a full disk cut short
-	killed    bool     // the log ends with a write whose header, which comes last, was not written
 }
 
 // sealed holds the header that closes a segment (its seal), and the place where that header belongs. The header may be
@@ -99,7 +98,7 @@ func readSegments(fsys FS, dir string, owner Identity, v historyVisitor) (*histo
 		if err != nil {
 			return h, err
 		}
-		buf = w.p
+		buf, w.restores = w.p, h.restores()
 		if v.begin != nil {
 			v.begin(w)
 		}
@@ -112,7 +111,7 @@ func readSegments(fsys FS, dir string, owner Identity, v historyVisitor) (*histo
 			h.tail = w
 			h.verdict, err = classifyEnd(dir, w, end)
 			h.verdict = h.explainCut(id, h.verdict)
-			if h.killed = h.verdict.Torn && end.writing && h.verdict.Groups == 0; h.killed {
+			if end.writing && h.verdict.Groups == 0 { // the header comes last, so the write was not acknowledged
 				h.verdict = Verdict{File: w.name, Offset: w.off}
 			}
 		}
@@ -125,6 +124,10 @@ func readSegments(fsys FS, dir string, owner Identity, v historyVisitor) (*histo
 	}
 	return h, nil
 }
+
+// restores reports whether a header that was to be written last is restored. After a full disk has cut a write short, the
+// group was not acknowledged, and there may be no space to write its header.
+func (h *history) restores() bool { return len(h.cuts) == 0 }
 
 // The of method converts v to the visitor type that w.walk takes.
 func (v historyVisitor) of(w *walker) visitor {
@@ -172,6 +175,7 @@ func (h *history) neededOf(fsys FS, dir string, owner Identity, ids []uint64) (n
 	if err != nil {
 		return nil, nil, err
 	}
+	w.restores = h.restores()
 	_, damage := w.walk(visitor{})
 	from, _ := slices.BinarySearch(ids, w.oldest)
 	h.leftovers = ids[:from]

@@ -128,7 +128,7 @@ func (l *Log) finishRotation(s *sealed) error {
 // then checks that the disk already holds them.
 func (l *Log) secureTail(h *history) error {
 	w, f := h.tail, l.active.file
-	if plant.Is(plant.RecoveredNotSynced) && !h.verdict.Torn && !h.cut && !h.killed {
+	if plant.Is(plant.RecoveredNotSynced) && !h.verdict.Torn && !h.cut {
 		return l.clearCuts()
 	}
 	from := w.unproven[0].off
@@ -166,19 +166,24 @@ func (l *Log) secureTail(h *history) error {
 // extent is a range of bytes in a segment.
 type extent struct{ off, size int64 }
 
-// stale returns the parts of the newest segment, from the given offset on, that must be zeroed so that truncated
-// records never reappear. Otherwise a new commit group could end exactly where a stale one begins, and replay would
-// read the stale one as its successor. If a full disk cut the last write short, stale returns only the commit group
-// headers, to need as little space as possible.
+// stale returns the parts of the newest segment, from the given offset on, that must be zeroed. Those are the remains of
+// incomplete writes. Otherwise a new commit group could end exactly where a stale one begins, and replay would read the
+// stale one as its successor. The remains would also make the next unfinished write look like damage. If a full disk cut
+// the last write short, stale returns only the commit group headers, to need as little space as possible.
 func (h *history) stale(from int64) (parts []extent) {
-	switch size := h.tail.header.Size; {
-	case h.cut:
-		for _, later := range h.tail.later(from - sectorSize) {
-			parts = append(parts, extent{later.off, sectorSize})
+	w := h.tail
+	if plant.Is(plant.TailNotWiped) && !h.cut {
+		return nil
+	}
+	for off := from; off < w.header.Size; off += sectorSize {
+		var header groupHeader
+		if !header.decode(w.at(off), w.header.ID, w.seed) && (h.cut || off >= tableStart(w.header.Size) || w.untouched(off)) {
+			continue
 		}
-	case (h.verdict.Torn || h.killed) && !plant.Is(plant.TailNotWiped):
-		for off := from; off < size; off += int64(len(zeros)) {
-			parts = append(parts, extent{off, min(int64(len(zeros)), size-off)})
+		if n := len(parts) - 1; n >= 0 && parts[n].off+parts[n].size == off && parts[n].size < int64(len(zeros)) {
+			parts[n].size += sectorSize
+		} else {
+			parts = append(parts, extent{off, sectorSize})
 		}
 	}
 	return parts

@@ -27,6 +27,9 @@ func (l *Log) rotate(need int) error {
 	if err := l.flush(); err != nil {
 		return err
 	}
+	if err := l.freeObsolete(); err != nil { // on a full disk, the next segment may need their space
+		return err
+	}
 	old := &l.active
 	recs := l.opening()
 	seal := sealOf(old.id, old.next, l.oldest, old.chain)
@@ -130,17 +133,23 @@ func (l *Log) prepareNext(r *rotation) (err error) {
 }
 
 // openSpare opens the file for the new segment and stores it in r.file. It uses a spare file of the right size if there
-// is one, and creates a file otherwise.
+// is one, unless an older build has left it without a sector table. Otherwise it creates a file.
 func (l *Log) openSpare(r *rotation) (err error) {
 	if r.img.header.Size == l.c.after(l.active.size) {
 		if s := l.spareManager.claim(r.img.header.Size); s.name != "" {
 			r.name, r.used = filepath.Join(l.c.Dir, s.name), s.used
 			if r.file, err = l.c.FS.Open(r.name); err != nil {
 				l.spareManager.publish([]spare{s})
+				return err
 			}
-			return err
+			if hasTable(r.file, s.size) {
+				return nil
+			}
+			r.file.Close()
+			_ = l.c.FS.Remove(r.name) // best effort: the next Replay deals with a leftover file
 		}
 	}
+	r.used = false
 	r.name = filepath.Join(l.c.Dir, segmentName(r.img.header.ID)+tmpSuffix)
 	if r.file, err = createZeroed(l.c.FS, r.name, r.img.header.Size); err != nil {
 		return err

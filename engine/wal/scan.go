@@ -11,7 +11,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// walker reads one segment, one commit group at a time, without modifying it. It holds the entire file in memory and
+// walker reads one segment, one commit group at a time, without modifying the file. It holds the entire file in memory and
 // never allocates based on length fields, which may be damaged.
 type walker struct {
 	name   string
@@ -25,6 +25,8 @@ type walker struct {
 	oldest uint64      // ID of the oldest segment still needed, according to the headers read so far
 	mark   groupHeader // the header that should be at w.off if the log ends there
 	groups int
+
+	restores bool // walk may change p; see restoreHeader
 
 	// unproven lists the commit groups that may not be durable, oldest first. A commit group leaves the list when a
 	// later header in this segment states that its records were durable.
@@ -130,6 +132,9 @@ func (w *walker) walk(v visitor) (ending, error) {
 		intact := h.decode(w.at(w.off), w.header.ID, w.seed)
 		if !intact {
 			return w.invalidEnding(), nil
+		}
+		if w.restores && h.Flags&flagWriting != 0 && h == w.writingMark() && w.restoreHeader() {
+			continue
 		}
 		if h.Flags&flagEnd != 0 {
 			return w.checkEndMark(&h)

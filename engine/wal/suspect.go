@@ -36,8 +36,8 @@ const unfinishedLabel = "unfinished write: "
 
 func (m suspectMark) unfinished() bool { return strings.HasPrefix(m.why, unfinishedLabel) }
 
-// doubtsData reports whether there is a sign that acknowledged records are lost.
-func (m suspectMark) doubtsData() bool { return m.why != "" && !m.unfinished() }
+// damaged reports whether there is a sign that acknowledged records are lost.
+func (m suspectMark) damaged() bool { return m.why != "" && !m.unfinished() }
 
 func (m suspectMark) encode() []byte {
 	lost := ""
@@ -114,7 +114,7 @@ func (l *Log) MarkSuspect(why string) error {
 }
 
 func (l *Log) markSuspect(why string) error {
-	if l.suspect.doubtsData() {
+	if l.suspect.damaged() {
 		return nil
 	}
 	m := suspectMark{why: why}
@@ -159,7 +159,7 @@ func (l *Log) checkSuspect(v Verdict, unfinished bool) (err error) {
 	if l.suspect, err = readSuspect(l.c.FS, l.c.Dir); err != nil {
 		return err
 	}
-	if v.Torn && l.c.SuspectTorn && !l.suspect.doubtsData() {
+	if v.Torn && l.c.SuspectTorn && !l.suspect.damaged() {
 		l.suspect.why = fmt.Sprintf("its log ended at LSN %d in %s, offset %d, "+
 			"with something that may have been acknowledged: %s", v.LSN, filepath.Base(v.File), v.Offset, v.Reason)
 		if unfinished {

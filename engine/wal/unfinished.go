@@ -4,6 +4,7 @@ import (
 	"hash/crc32"
 	"slices"
 
+	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -48,9 +49,26 @@ func (w *walker) unfinished(later []laterHeader) bool {
 	case h.Flags&flagEnd != 0: // the write's first sector is missing
 		return h == w.mark || h == w.writingMark()
 	}
-	for off := w.off + sectorSize; off <= alignUp(w.off+groupHeaderSize+int64(h.Length), sectorSize); off += sectorSize {
+	from, end := w.off+groupHeaderSize, w.off+groupHeaderSize+int64(h.Length)
+	if w.untouched(alignUp(end, sectorSize)) { // the end marker is missing
+		return true
+	}
+	// A value may itself hold what its sector did, above all zeros. So only the first bad record counts.
+	for from < end {
+		frame, err := wire.CheckFrame(w.p[from:end])
+		if err != nil {
+			break
+		}
+		from += int64(frame.Size())
+	}
+	if frame, err := wire.ParseHeader(w.p[from:end]); err == nil {
+		end = min(end, from+max(int64(frame.Size()), wire.HeaderSize))
+	} else {
+		end = min(end, from+wire.HeaderSize)
+	}
+	for off := from &^ (sectorSize - 1); off < end; off += sectorSize {
 		if w.untouched(off) {
-			return !w.oneBitFlipped(&h) // a value may itself hold what the sector did, above all zeros
+			return !w.oneBitFlipped(&h)
 		}
 	}
 	return false
@@ -77,6 +95,43 @@ func (w *walker) oneBitFlipped(h *groupHeader) bool {
 		return true
 	}
 	return false
+}
+
+// restoreHeader replaces the marker at w.off with the header that was to follow it, if the records and their end marker are
+// complete. The write may then have been acknowledged, and only the disk have lost its last sector.
+func (w *walker) restoreHeader() bool {
+	h := groupHeader{Segment: w.header.ID, First: w.next, Prev: w.chain, Body: w.seed}
+	for end := w.off + groupHeaderSize; ; {
+		frame, err := wire.CheckFrame(w.at(end))
+		if err != nil {
+			return false
+		}
+		h.Body = wire.UpdateFrameCRC(h.Body, w.at(end)[:frame.Size()])
+		h.Count, h.Length, end = h.Count+1, h.Length+uint32(frame.Size()), end+int64(frame.Size())
+		var mark groupHeader
+		if !mark.decode(w.at(alignUp(end, sectorSize)), h.Segment, w.seed) {
+			continue
+		}
+		h.Durable, h.Oldest = mark.Durable, mark.Oldest
+		for _, h.Flags = range []uint16{0, flagRelaxed} {
+			var p [groupHeaderSize]byte
+			if h.encode(p[:], w.seed); h.CRC == mark.Prev {
+				copy(w.at(w.off), p[:])
+				return true
+			}
+		}
+	}
+}
+
+// hasTable reports whether the spare file f is new, or has the sector table of its last use.
+func hasTable(f vfs.File, size int64) bool {
+	var first [sectorSize]byte
+	var entry [crc32.Size]byte
+	_, err := f.ReadAt(first[:], 0)
+	if err == nil {
+		_, err = f.ReadAt(entry[:], tableStart(size))
+	}
+	return err == nil && (allZero(first[:]) || crc32.Checksum(first[:], wire.Castagnoli) == le.Uint32(entry[:]))
 }
 
 // writingMark returns the header that is at w.off while a commit group is written there with its header last.

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"path/filepath"
+	"slices"
 	"syscall"
 	"testing"
 
@@ -55,6 +57,59 @@ func enumerateKills(t testing.TB, all *tally) {
 			f := *r
 			f.m = m
 			f.replayed(all, "killed twice", fmt.Sprint("kills at ", first, " and ", second), func(*vfs.Mem) {}, complete)
+		}
+	}
+}
+
+// TestLostHeaderIsRestored lets the disk lose the header of an acknowledged write, which was written last. The marker in its
+// place must not make the log look as if it ended there.
+func TestLostHeaderIsRestored(t *testing.T) {
+	m := vfs.NewMem()
+	l := bootstrapped(t, memConfig(m))
+	m.SetHook(func(op vfs.Op) error {
+		if op.Kind == "writev" && op.Len == sectorSize {
+			return vfs.ErrLie
+		}
+		return nil
+	})
+	appendVotes(t, l, 2000, 1, 2)
+	mustSync(t, l)
+	for range 2 {
+		m.PowerLoss(vfs.LoseAll, 0)
+		if _, slots := reopenClean(t, memConfig(m)); len(slots) != 2 {
+			t.Errorf("replayed slots %v", slots)
+		}
+	}
+}
+
+// TestPowerLossesInARow tears write after write in a log that an older build has filled, and so has no sector tables.
+// Neither those files nor the remains of one write may make a later one look like damage.
+func TestPowerLossesInARow(t *testing.T) {
+	m := vfs.NewMem()
+	c := memConfig(m)
+	c.SegmentBytes, c.FirstBytes = 256<<10, 256<<10
+	l := bootstrapped(t, c)
+	for slot := range wire.Slot(600) {
+		appendVotes(t, l, 40_000, slot+1)
+		if slot >= 20 {
+			m.PowerLoss(vfs.KeepSectors, uint64(slot))
+			if slot == 20 {
+				names, _ := m.List(c.Dir)
+				for _, name := range slices.DeleteFunc(names, func(n string) bool { return filepath.Ext(n) != walSuffix }) {
+					m.Corrupt(filepath.Join(c.Dir, name), func(p []byte) []byte { clear(p[tableStart(int64(len(p))):]); return p })
+				}
+			}
+			var err error
+			if l, _, err = openReplay(c); err != nil || slot > 20 && l.Verdict().Torn && !l.Verdict().Unfinished {
+				t.Fatalf("write %d: %v, %v", slot, l.Verdict(), err)
+			}
+			if slot%3 != 0 {
+				continue
+			}
+			appendVotes(t, l, 40_000, slot+1)
+		}
+		if err := l.Trim(1, slot); err != nil {
+			t.Fatal(err)
 		}
 	}
 }

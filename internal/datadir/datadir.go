@@ -81,7 +81,7 @@ func (t Tool) printRecovery(dir string, report wal.Report) {
 	}
 	s := situationIn(dir)
 	switch {
-	case report.Verdict.Unfinished && report.Suspect == "", report.Unfinished && (report.Verdict.Unfinished || !report.Verdict.Torn):
+	case onlyUnfinished(report):
 		fmt.Fprintln(t.Out, remedy.Unfinished)
 		return
 	case report.Suspect != "":
@@ -100,6 +100,11 @@ func (t Tool) printRecovery(dir string, report wal.Report) {
 		fmt.Fprintln(t.Out, "the node will serve chosen values, but will not vote, because it cannot recover "+
 			"from the other nodes: "+remedy.LostData(s))
 	}
+}
+
+// onlyUnfinished reports whether all that a log may have lost, now or at an earlier start, looks like an unfinished write.
+func onlyUnfinished(r wal.Report) bool {
+	return r.Verdict.Torn == r.Verdict.Unfinished && (r.Suspect == "" || r.Unfinished)
 }
 
 // situationIn returns the engine.Situation of the node whose data directory or log directory is dir.

@@ -159,8 +159,8 @@ func (s *Status) memberFindings(m *Member) (all []Finding) {
 	add(st.TimeAheadNanos > 0, "correct the clock that is wrong; if it was a leader's, then call Group.ResetTime",
 		"has a clock that is %s behind the replicated time", units.Duration(st.TimeAheadNanos))
 	recovery := "leave it running, and start the members that do not answer: it needs them to recover"
-	if st.TornTail {
-		recovery += "; if a member is gone for good, start this node once with --accept-torn-tail"
+	if st.TornTail || st.Suspect == "" && m.groups != nil && m.groups.TornTail > 0 {
+		recovery += "; upgrade members of an older release; if a member is gone for good, start this node once with --accept-torn-tail"
 	} else if !s.canRecover() {
 		recovery = "if this does not end within a minute, the node cannot recover in this cluster: " +
 			s.discardRemedy(m.Node)
