@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/internal/snapshotter"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv/internal/tables"
 )
 
@@ -101,7 +101,7 @@ func (d *disk) settle() (err error) {
 
 // settleCommit is settle for a commit. A failure stops the store, unless the state can still be saved.
 func (d *disk) settleCommit() {
-	if err := d.settle(); errors.Is(err, snapshotter.ErrStoreDeleted) {
+	if err := d.settle(); errors.Is(err, upkeep.ErrStoreDeleted) {
 		d.gone = err
 	} else {
 		d.fail(err)

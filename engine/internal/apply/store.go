@@ -7,6 +7,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/wire"
@@ -22,7 +23,7 @@ type store struct {
 	commands       uint64 // commands executed up to last.slot
 	rawBytes       int64  // uncompressed size of the slots after last.slot
 
-	deleted bool   // a commit has returned snapshotter.ErrStoreDeleted, so none is attempted any more
+	deleted bool   // a commit has returned upkeep.ErrStoreDeleted, so none is attempted any more
 	paused  bool   // the applier is dead only because a deleted store can hold no more; it still saves the state
 	scrubAt []byte // the position of the scrub, or nil between two passes
 }
@@ -126,7 +127,7 @@ func (a *Applier) callCommit() error {
 	a.enter(callCommit)
 	durable, err := st.sm.Commit(st.last.mark)
 	a.enter(callNone)
-	if errors.Is(err, snapshotter.ErrStoreDeleted) {
+	if errors.Is(err, upkeep.ErrStoreDeleted) {
 		st.deleted, st.finished = true, false
 		a.loseStore(err)
 		return nil

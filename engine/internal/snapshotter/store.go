@@ -48,10 +48,6 @@ const (
 // bufferedCommitBytes of log, so a key that is written often reaches the disk rarely.
 type WriteBuffer interface{ WriteBufferFull() bool }
 
-// ErrStoreDeleted is wrapped by the error of a commit that failed because files of the store are gone. The store promises
-// that everything applied is still readable, and that Apply, Query and Snapshot keep working without a commit.
-var ErrStoreDeleted = errors.New("files were deleted")
-
 const bufferedCommitBytes = 32 << 20
 
 // commitAge is how long an applied slot may stay uncommitted. It bounds the work after a crash if commands are slow or

@@ -1,7 +1,14 @@
 // Package upkeep defines what the engine does for its own key-value store beyond the public interfaces.
 package upkeep
 
-import "time"
+import (
+	"errors"
+	"time"
+)
+
+// ErrStoreDeleted is wrapped by the error of a commit that failed because files of the store are gone. The store promises
+// that everything applied is still readable, and that Apply, Query and Snapshot keep working without a commit.
+var ErrStoreDeleted = errors.New("files were deleted")
 
 // Machine is a state machine whose commands depend on the cluster's level. Once every member supports this build's
 // level, the leader marks batches with it until one of them has reached Apply; see wire.Batch.Level. The state machine

@@ -18,7 +18,7 @@ import (
 	"github.com/cockroachdb/pebble/vfs"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/internal/snapshotter"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/internal/tables"
 	snapfile "github.com/paxbench/paxbench/engine/snapshot"
@@ -203,7 +203,7 @@ func (d *database) Write(puts iter.Seq2[[]byte, []byte], size int, commit bool) 
 			d.migrating = d.migrating && err != nil
 		}
 		if err = d.files.report(err); err != nil && d.deleted(err) {
-			return fmt.Errorf("%w: %w", snapshotter.ErrStoreDeleted, err)
+			return fmt.Errorf("%w: %w", upkeep.ErrStoreDeleted, err)
 		}
 		return err
 	})

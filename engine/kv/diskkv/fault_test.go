@@ -21,7 +21,7 @@ import (
 	"github.com/cockroachdb/pebble/vfs/errorfs"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/internal/snapshotter"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/internal/testcluster"
 	"github.com/paxbench/paxbench/internal/testlong"
@@ -392,7 +392,7 @@ func deleteAt(t *testing.T, stride int64) {
 		for s := wire.Slot(1); s <= 6; s++ {
 			apply(memory, s, commands(s)...)
 			apply(disk, s, commands(s)...)
-			if err := commit(disk, s); err != nil && !errors.Is(err, snapshotter.ErrStoreDeleted) {
+			if err := commit(disk, s); err != nil && !errors.Is(err, upkeep.ErrStoreDeleted) {
 				t.Fatalf("at write %d: %v", at, err)
 			}
 		}

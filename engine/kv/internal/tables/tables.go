@@ -19,7 +19,7 @@ type DB interface {
 
 	// Write stores keys and values of about the given size, atomically and durably. An empty value deletes its key. If the
 	// process stops before the first Write that has commit set, the database is empty again. After an error that wraps
-	// snapshotter.ErrStoreDeleted, reads still work, and may or may not see these writes.
+	// upkeep.ErrStoreDeleted, reads still work, and may or may not see these writes.
 	Write(puts iter.Seq2[[]byte, []byte], size int, commit bool) error
 
 	// Reclaim starts to free disk space if the files are much larger than the given size of all keys and values.
