@@ -98,7 +98,7 @@ func (r *Replica) Lacks(m *wire.Message) wire.Slot {
 		return r.Evicted(m.Slot, m.Slot)
 	case m.Kind == wire.KindFetch:
 		return r.lacksForFetch(m, m.Until)
-	case m.Kind == wire.KindHealRequest && !r.recovery.near(m):
+	case m.Kind == wire.KindHealRequest && !r.recovery.near(m) && !r.recovery.skipsTrimmed(m):
 		return r.lacksForFetch(m, r.learner.chosen)
 	case m.Kind == wire.KindHealRequest, m.Kind == wire.KindPrepare && !plant.Is(plant.EvictedIsNoVote):
 		return r.lacksToReport(m.Slot)

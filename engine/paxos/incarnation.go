@@ -17,6 +17,7 @@ type incarnations struct {
 	remembered map[wire.NodeID]uint64 // incarnation numbers loaded from disk, including nodes not yet in env.nodes
 	stamp      []byte                 // wire encoding of the numbers field; empty if all numbers are 0
 	recorded   bool                   // whether the current incarnation numbers have been written in a promise record
+	requested  uint64                 // our latest attempt to recover from an unfinished write, which promise records list as our number
 	order      []int                  // scratch space for the ascending method
 }
 

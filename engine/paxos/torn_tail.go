@@ -51,6 +51,13 @@ func (rc *recovery) learnWithoutLeader() {
 	}
 }
 
+// skipsTrimmed reports whether the request m gets a best-effort reply although it asks for trimmed slots. An auxiliary
+// neither takes nor sends a snapshot, so the sender would otherwise wait for a leader that may need its vote.
+func (rc *recovery) skipsTrimmed(m *wire.Message) bool {
+	i := rc.index(m.From)
+	return (rc.aux.self || i >= 0 && rc.aux.nodes.has(i)) && m.Slot <= rc.learner.trimmed && isBestEffort(m)
+}
+
 // awaited returns the voters that a replica with a torn tail has yet to hear from.
 func (rc *recovery) awaited() (missing nodeSet) {
 	for i := range rc.peers {

@@ -108,8 +108,9 @@ type recoveryState struct {
 	stuck   bool     // EventCannotHeal has been emitted
 	lsn     wire.LSN // LSN of the record that completes recovery, or 0 while collecting replies
 
-	tornTail   bool    // all that is missing looks like an unfinished write; see torn_tail.go
-	bestEffort nodeSet // peers whose reply does not count toward a recovery quorum
+	gate       wire.LSN // LSN of the record that the requests wait for, or 0
+	tornTail   bool     // all that is missing looks like an unfinished write; see torn_tail.go
+	bestEffort nodeSet  // peers whose reply does not count toward a recovery quorum
 }
 
 // start decides whether the state loaded from disk can be trusted, and starts recovery if it cannot.
@@ -331,9 +332,14 @@ func (rc *recovery) tick() {
 // beginAttempt sends a recovery request to all peers, with an incarnation higher than all known ones. The parameter
 // above is an incarnation of ours that a peer has reported, or 0 if there is none.
 func (rc *recovery) beginAttempt(above uint64) {
-	counter := max(above, rc.state.attempt, rc.incarnations.own())>>32 + 1
+	counter := max(above, rc.state.attempt, rc.incarnations.own(), rc.incarnations.requested)>>32 + 1
 	rc.state.attempt = counter<<32 | rc.unique(math.MaxUint32)
 	rc.state.lsn, rc.state.bestEffort = 0, 0
+	if rc.state.tornTail {
+		// A forgotten request could later make the directory look like an older copy, from which not every node can recover.
+		rc.incarnations.requested = rc.state.attempt
+		rc.state.gate = rc.acceptor.renew()
+	}
 	rc.promises.restart()
 	rc.askAll()
 }
@@ -364,7 +370,7 @@ func (rc *recovery) ask(i int) {
 	} else if rc.state.tornTail {
 		m.Incarnations = bestEffortStamp(rc.c.Self, rc.state.attempt)
 	}
-	rc.send(rc.nodes[i], &m, 0)
+	rc.send(rc.nodes[i], &m, rc.state.gate)
 }
 
 // serve reports whether the recovering sender of m is nearly caught up. If it is not, serve sends it chosen values so
@@ -392,15 +398,16 @@ func (rc *recovery) onHealRequest(m *wire.Message, from int) {
 		return
 	}
 	rc.election.notePassive(m.From)
-	if rc.serve(m) {
-		rc.reply(m, from, rc.mayAnswer())
-	}
+	rc.reply(m, from, rc.mayAnswer())
 }
 
 // reply answers the recovery request m. Unless intact is set, it does so only if the sender accepts a best-effort reply.
 func (rc *recovery) reply(m *wire.Message, from int, intact bool) {
-	stamp := rc.incarnations.stamp
-	if !intact {
+	near, stamp := rc.serve(m), rc.incarnations.stamp
+	if !near && !rc.skipsTrimmed(m) {
+		return
+	}
+	if !intact || !near {
 		if !isBestEffort(m) || rc.incarnations.numbers[from] == 0 || m.From == bestEffortEntry.Node {
 			return
 		}
@@ -421,9 +428,7 @@ func (rc *recovery) reply(m *wire.Message, from int, intact bool) {
 // best, the sender gets a best-effort reply.
 func (rc *recovery) onRequestWhileRecovering(m *wire.Message, from int) {
 	rc.state.others = rc.state.others.with(from)
-	if rc.serve(m) {
-		rc.reply(m, from, false)
-	}
+	rc.reply(m, from, false)
 	rc.checkStuck()
 }
 
@@ -447,7 +452,7 @@ func (rc *recovery) onHealReply(m *wire.Message, from int) {
 	default:
 		rc.state.others, rc.state.stuck = rc.state.others.without(from), false
 	}
-	if m.Trimmed >= p.need {
+	if m.Trimmed >= p.need && !(bestEffort && (rc.aux.self || rc.aux.nodes.has(from))) {
 		if m.Trimmed > rc.learner.chosen {
 			rc.learner.ask(m.From, m.Trimmed)
 		}
