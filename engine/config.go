@@ -295,6 +295,8 @@ func (c *Config) validate() error {
 	fault(c.Groups < 1 || c.Groups > GroupsMax, "%d groups: need 1 to %d", c.Groups, GroupsMax)
 	fault(c.Rejoin && c.Bootstrap,
 		"Rejoin and Bootstrap are both set: use Bootstrap for a node's first start, Rejoin after data loss")
+	fault(c.StrictTornTail && c.Fsync.Mode != wal.Always,
+		"StrictTornTail (--strict-torn-tail) needs the fsync policy always, because the others truncate every torn tail")
 	fault(c.Rejoin && c.AcceptTornTail,
 		"Rejoin and AcceptTornTail are both set: use Rejoin if the log may have lost acknowledged data, "+
 			"AcceptTornTail if it has not")
