@@ -150,6 +150,20 @@ func TestExact(t *testing.T) {
 	}
 }
 
+// TestBackgroundAllocations checks that a fraction of an allocation per command is no regression, even if the runs of each
+// side agree. Timers cause those, so a slower moment of the machine would fail a build against itself.
+func TestBackgroundAllocations(t *testing.T) {
+	for more, want := range map[float64]string{0.1: Info, 1: Worse} {
+		s := drifting(1, 10, 0)
+		for i := range s.LockA {
+			s.LockA[i].Cost.Allocs, s.LockB[i].Cost.Allocs = 0.33, 0.33+more
+		}
+		if m := find(t, Evaluate(s, DefaultOptions()), Lockstep, "allocations"); m.Verdict != want {
+			t.Errorf("%v more: %+v", more, m)
+		}
+	}
+}
+
 // TestPerCommand checks that costs are divided by the commands in the same reading. If the nodes are first read late,
 // dividing by all operations would understate the cost.
 func TestPerCommand(t *testing.T) {

@@ -154,11 +154,14 @@ func exact(c *count, stage string, a, b []*result.Result) (Metric, bool) {
 	m.A.Lo, m.A.Hi, m.B.Lo, m.B.Hi = slices.Min(va), slices.Max(va), slices.Min(vb), slices.Max(vb)
 	m.Ratio = number(m.B.Center / m.A.Center)
 	m.Exact = len(va) >= exactMin && len(vb) >= exactMin && spread(va) <= c.tolerance && spread(vb) <= c.tolerance
+	rises, falls := m.B.Lo/m.A.Hi-1 > c.tolerance, m.A.Lo/m.B.Hi-1 > c.tolerance
+	if (rises || falls) && stage == Lockstep && math.Abs(m.B.Center-m.A.Center) < c.background {
+		m.Exact = false // the runs of each side have agreed by chance
+	}
 	if !m.Exact {
 		return m, true
 	}
 	m.Gate = true
-	rises, falls := m.B.Lo/m.A.Hi-1 > c.tolerance, m.A.Lo/m.B.Hi-1 > c.tolerance
 	m.Verdict = verdictOf(rises, falls, !rises && !falls, c.higher)
 	return m, true
 }
@@ -287,16 +290,19 @@ type count struct {
 	name      string
 	higher    bool
 	tolerance float64
-	value     func(*result.Result) float64
+	// background is how much the work that depends on time can add per command in lockstep. A change on the path of a
+	// command adds at least 1.
+	background float64
+	value      func(*result.Result) float64
 }
 
 var counts = []count{
-	{"fsyncs", false, 0.10, func(r *result.Result) float64 { return perCommand(r, r.Cost.Fsyncs) }},
-	{"messages", false, 0.03, func(r *result.Result) float64 { return perCommand(r, r.Cost.Messages) }},
-	{"log bytes", false, 0.01, func(r *result.Result) float64 { return perCommand(r, r.Cost.WALBytes) }},
-	{"network bytes", false, 0.03, func(r *result.Result) float64 { return perCommand(r, r.Cost.NetBytes) }},
-	{"allocations", false, 0.10, func(r *result.Result) float64 { return perCommand(r, r.Cost.Allocs) }},
-	{"batch occupancy", true, 0.02, occupancy},
+	{"fsyncs", false, 0.10, 0, func(r *result.Result) float64 { return perCommand(r, r.Cost.Fsyncs) }},
+	{"messages", false, 0.03, 0, func(r *result.Result) float64 { return perCommand(r, r.Cost.Messages) }},
+	{"log bytes", false, 0.01, 0, func(r *result.Result) float64 { return perCommand(r, r.Cost.WALBytes) }},
+	{"network bytes", false, 0.03, 0, func(r *result.Result) float64 { return perCommand(r, r.Cost.NetBytes) }},
+	{"allocations", false, 0.10, 0.75, func(r *result.Result) float64 { return perCommand(r, r.Cost.Allocs) }},
+	{"batch occupancy", true, 0.02, 0, occupancy},
 }
 
 // perCommand converts a cost per acknowledged operation into a cost per executed command. The generator counts
