@@ -9,15 +9,11 @@ import (
 	"path/filepath"
 	"testing"
 	"testing/iotest"
-	"time"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/wire"
 )
-
-// Tests count on the fourth commit to start the first compaction, however slow the machine is.
-func init() { busyInterval = time.Hour }
 
 func must[T any](v T, err error) T {
 	if err != nil {

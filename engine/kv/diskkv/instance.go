@@ -53,8 +53,7 @@ func releaseCaches() {
 	}
 }
 
-func (in *instance) options(readOnly bool) *pebble.Options {
-	f := in.files
+func options(f *files, readOnly bool) *pebble.Options {
 	o := &pebble.Options{
 		FS: f, Logger: f, EventListener: &pebble.EventListener{BackgroundError: f.backgroundError},
 		FormatMajorVersion: pebble.FormatVirtualSSTables, ReadOnly: readOnly, MaxManifestFileSize: 1 << 20,
@@ -63,9 +62,7 @@ func (in *instance) options(readOnly bool) *pebble.Options {
 		MemTableSize: 32 << 10,
 		// Pebble's write stall cannot be interrupted, so write has one of its own.
 		MemTableStopWritesThreshold: 1 << 20, L0StopWritesThreshold: math.MaxInt32,
-		// Every flush spans all keys, so compacting it rewrites the whole next level, which must therefore be small. It is
-		// due at once, or a few small writes would later pay for the large ones before them.
-		LBaseMaxBytes: 512 << 10, L0CompactionThreshold: 2, MaxConcurrentCompactions: in.compactionsMax,
+		L0CompactionThreshold: 8, LBaseMaxBytes: 256 << 20, MaxConcurrentCompactions: func() int { return 2 },
 		Levels: make([]pebble.LevelOptions, 7),
 	}
 	for i := range o.Levels {
@@ -76,7 +73,6 @@ func (in *instance) options(readOnly bool) *pebble.Options {
 			o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 		}
 	}
-	o.Experimental.LevelMultiplier = 16
 	o.Experimental.ReadSamplingMultiplier = -1
 	o.Local.ReadaheadConfigFn = func() pebble.ReadaheadConfig { // the default opens each table a second time
 		const sysReadahead = 1 // its package is not in the Pebble of bench/peers, where 'go mod tidy' would fail
@@ -95,9 +91,7 @@ type instance struct {
 	users      sync.WaitGroup // the goroutine of compact
 	views      atomic.Int32
 	compacting atomic.Bool
-	deferring  atomic.Bool // compactions wait for more flushes
-	wroteAt    time.Time   // when the last write ended, or the instance was opened
-	unflushed  bool        // a flush has failed, and the goroutine of compact may wait for it forever
+	unflushed  bool // a flush has failed, and the goroutine of compact may wait for it forever
 }
 
 var commitsKey = []byte{0}
@@ -107,9 +101,7 @@ var errDamaged = errors.New("is damaged or incomplete")
 // openInstance opens the instance that l names. It creates one only if l has no commits.
 func openInstance(fsys vfs.FS, dir string, l label, readOnly bool) (_ *instance, err error) {
 	in := &instance{files: &files{FS: fsys, id: l.dir, failed: make(chan struct{})}, path: filepath.Join(dir, l.dir)}
-	in.wroteAt = time.Now()
-	in.deferring.Store(true) // until the first write
-	o := in.options(readOnly)
+	o := options(in.files, readOnly)
 	o.ErrorIfNotExists = l.commits > 0
 	o.Cache, o.TableCache = acquireCaches()
 	defer func() {
@@ -165,26 +157,9 @@ const (
 	sublevelWait = 200 * time.Millisecond
 )
 
-// While writes follow each other within busyInterval, a compaction waits for flushesPerCompaction of them, which costs
-// far less than one for each. The interval is shorter than that of the engine's commits under a light load.
-const flushesPerCompaction = 4
-
-var busyInterval = 5 * time.Second // tests change it
-
-func (in *instance) compactionsMax() int {
-	if in.deferring.Load() && !in.compacting.Load() {
-		return 0
-	}
-	return 2
-}
-
-func (in *instance) sublevels() int32 { return in.db.Metrics().Levels[0].Sublevels }
-
 func (in *instance) write(puts iter.Seq2[[]byte, []byte], size int, commit bool) error {
-	in.deferring.Store(time.Since(in.wroteAt) < busyInterval && in.sublevels()+1 < flushesPerCompaction)
-	defer func() { in.wroteAt = time.Now() }()
 	for start := time.Now(); in.files.report(nil) == nil; time.Sleep(5 * time.Millisecond) {
-		if time.Since(start) >= time.Duration(in.sublevels()-sublevelsMax)*sublevelWait {
+		if time.Since(start) >= time.Duration(in.db.Metrics().Levels[0].Sublevels-sublevelsMax)*sublevelWait {
 			break
 		}
 	}
