@@ -27,6 +27,7 @@ type Client struct {
 
 	clusterUUID string                 // as reported by the node that the client is attached to; see boundUUID
 	members     map[wire.NodeID]string // as reported by that node when the client attached; never modified
+	advertised  map[wire.NodeID]string // like members, but follows membership changes
 	groups      int                    // likewise
 	// unproven is set if the client has switched nodes and could not check that the new node has the same cluster UUID.
 	// If the new node recognizes the client's session, that proves that it is in the same cluster.
@@ -222,6 +223,15 @@ func (c *Client) Groups() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return max(c.groups, 1)
+}
+
+// Discovered returns the addresses that the cluster advertises for the members that Config.Addrs does not name.
+func (c *Client) Discovered() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	book := newAddressBook(c.c.Addrs)
+	book.adopt(c.advertised)
+	return book.all()[len(book.given):]
 }
 
 // Close shuts down the client. Commands that were never sent fail with ErrClosed, and unanswered commands fail with

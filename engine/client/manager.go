@@ -276,7 +276,7 @@ func (c *Client) welcomed(l *link, w *Welcome, took time.Duration, asking bool) 
 			c.failClusterChanged()
 			return
 		}
-		c.clusterUUID = w.Founding
+		c.clusterUUID, c.advertised = w.Founding, w.Members
 	}
 	defer c.mu.Unlock()
 	l.node, l.multiQuery = w.Node, w.Queries

@@ -187,6 +187,6 @@ func (c *Client) join(w *Welcome) bool {
 	default:
 		return false
 	}
-	c.members, c.groups = w.Members, w.Groups
+	c.members, c.advertised, c.groups = w.Members, w.Members, w.Groups
 	return true
 }

@@ -55,7 +55,7 @@ func Dial(ctx context.Context, c client.Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := newClient(newRemoteNodes(c))
+	all := newClient(newRemoteNodes(c, session.Discovered))
 	all.groups = []group{first}
 	for c.Group = 2; int(c.Group) <= session.Groups(); c.Group++ {
 		all.groups = append(all.groups, &remote{config: c})

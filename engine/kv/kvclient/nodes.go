@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"reflect"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -45,22 +47,37 @@ func (l localNode) query(ctx context.Context, g wire.GroupID, req []byte) ([]byt
 	return p, l.ClusterUUID(), err
 }
 
-// remoteNodes keeps a connection to one of the configured addresses, and tries them in turn.
+// remoteNodes keeps a connection to one node, and tries the others in turn when it fails.
 type remoteNodes struct {
-	config  client.Config
-	dialing chan struct{} // holds a token while pick runs, and guards next
-	next    int
+	config     client.Config
+	discovered func() []string
+	dialing    chan struct{} // holds a token while pick runs, and guards next
+	next       int
 
 	mu      sync.Mutex
 	current *remoteNode
 	closed  bool
 }
 
-func newRemoteNodes(c client.Config) *remoteNodes {
-	return &remoteNodes{config: c, dialing: make(chan struct{}, 1), next: rand.N(len(c.Addrs))}
+func newRemoteNodes(c client.Config, discovered func() []string) *remoteNodes {
+	c.Addrs = slices.Clone(c.Addrs)
+	rand.Shuffle(len(c.Addrs), reflect.Swapper(c.Addrs))
+	return &remoteNodes{config: c, discovered: discovered, dialing: make(chan struct{}, 1)}
 }
 
-func (r *remoteNodes) count() int { return len(r.config.Addrs) }
+// addrs returns the addresses to try. Configured ones alternate with discovered ones, because a client behind a load
+// balancer may not be able to reach the latter.
+func (r *remoteNodes) addrs() (all []string) {
+	given, others := r.config.Addrs, r.discovered()
+	for i := range max(len(given), len(others)) {
+		if all = append(all, given[i%len(given)]); i < len(others) {
+			all = append(all, others[i])
+		}
+	}
+	return all
+}
+
+func (r *remoteNodes) count() int { return len(r.addrs()) }
 
 func (r *remoteNodes) pick(ctx context.Context) (node, error) {
 	select {
@@ -75,9 +92,9 @@ func (r *remoteNodes) pick(ctx context.Context) (node, error) {
 	if current != nil {
 		return current, nil
 	}
-	r.next++
-	conn, err := client.NodeConfig{Addr: r.config.Addrs[r.next%r.count()], Cluster: r.config.Cluster, TLS: r.config.TLS}.Dial(ctx)
-	if err != nil {
+	addrs := r.addrs()
+	conn, err := client.NodeConfig{Addr: addrs[r.next%len(addrs)], Cluster: r.config.Cluster, TLS: r.config.TLS}.Dial(ctx)
+	if r.next++; err != nil {
 		return nil, err
 	}
 	r.mu.Lock()
