@@ -34,6 +34,28 @@ const (
 	opTick
 )
 
+// operations says what each operation needs, and what it may be part of. The entry of an unknown one is zero.
+var operations = [256]struct {
+	level     uint8 // the lowest level at which the store executes it
+	inMulti   bool  // it may be in the lists of a multi
+	inOnce    bool  // it may have an idempotency key
+	writesKey bool  // it may change Command.Key, and no other key
+}{
+	OpGet:          {inMulti: true},
+	OpPut:          {inMulti: true, inOnce: true, writesKey: true},
+	OpDelete:       {inMulti: true, inOnce: true, writesKey: true},
+	OpCAS:          {inMulti: true, inOnce: true, writesKey: true},
+	OpIncr:         {inMulti: true, inOnce: true, writesKey: true},
+	OpMulti:        {inOnce: true},
+	OpPutIf:        {level: 1, inMulti: true, inOnce: true, writesKey: true},
+	OpDeleteIf:     {level: 1, inMulti: true, inOnce: true, writesKey: true},
+	OpDeletePrefix: {level: 1, inOnce: true},
+	OpOnce:         {level: 1},
+	OpCompact:      {level: 1},
+	OpQuota:        {level: 1},
+	opTick:         {level: 1},
+}
+
 // Status is the outcome of a KV command. It is the first byte of the result.
 type Status uint8
 
@@ -204,7 +226,7 @@ func (c *Command) decode(p []byte) (ok bool) {
 // decodeUpgraded decodes the arguments of an operation of level 1.
 func (c *Command) decodeUpgraded(args []byte) bool {
 	d := decoder{p: args}
-	switch c.level = 1; c.Op {
+	switch c.level = uint64(operations[c.Op].level); c.Op {
 	case OpPutIf:
 		c.conditions, c.version, c.number = d.byte(), d.uvarint(), d.uvarint()
 		c.Value = d.p
@@ -221,7 +243,7 @@ func (c *Command) decodeUpgraded(args []byte) bool {
 		}
 		c.Old, c.Value = args[:resultAt], args[resultAt:]
 		var inner Command
-		return Op(c.Value[0]) > OpGet && Op(c.Value[0]) <= OpDeletePrefix && inner.decode(c.Value)
+		return operations[c.Value[0]].inOnce && inner.decode(c.Value)
 	case OpCompact:
 	case OpQuota:
 		c.number = d.uvarint()

@@ -133,7 +133,7 @@ func cutList(p []byte) (list multiList, rest []byte, ok bool) {
 	rest = p
 	for range list.n {
 		var c []byte
-		if c, rest, ok = cutBytes(rest); !ok || len(c) == 0 || Op(c[0]) == OpMulti || Op(c[0]) > OpDeleteIf {
+		if c, rest, ok = cutBytes(rest); !ok || len(c) == 0 || !operations[c[0]].inMulti {
 			return list, nil, false
 		}
 		decoded, ok := DecodeCommand(c)
@@ -244,11 +244,10 @@ func WrittenKeys(cmd []byte) iter.Seq[[]byte] {
 		if ok && c.Op == OpOnce {
 			c, _ = DecodeCommand(c.Value)
 		}
-		if !ok || c.Op == OpGet || c.Op > OpDeleteIf {
-			return
-		}
-		if c.Op != OpMulti {
+		if ok && operations[c.Op].writesKey {
 			yield(c.Key)
+		}
+		if !ok || c.Op != OpMulti {
 			return
 		}
 		n, p, _ := cutCount(c.Multi)
@@ -259,7 +258,7 @@ func WrittenKeys(cmd []byte) iter.Seq[[]byte] {
 			var list multiList
 			list, p, _ = cutList(p)
 			for cmd := range list.all {
-				if Op(cmd[0]) != OpGet && !yield(keyOf(cmd)) {
+				if operations[cmd[0]].writesKey && !yield(keyOf(cmd)) {
 					return
 				}
 			}

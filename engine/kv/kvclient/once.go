@@ -70,7 +70,7 @@ type receipt struct {
 // known beforehand for that, so emulateOnce reads the key, and tries again if the key or the list changes meanwhile.
 func emulateOnce(ctx context.Context, g group, id string, cmd []byte) (kv.Result, error) {
 	c, _ := kv.DecodeCommand(cmd)
-	if c.Op >= kv.OpMulti {
+	if !slices.Contains([]kv.Op{kv.OpPut, kv.OpDelete, kv.OpCAS, kv.OpIncr}, c.Op) { // predict knows only these
 		return kv.Result{}, engine.ErrNotUpgraded
 	}
 	idSum, cmdSum := sha256.Sum256([]byte(id)), sha256.Sum256(cmd)
