@@ -104,7 +104,7 @@ paths:
         - {name: prefix, in: query, schema: {type: string}}
         - name: position
           in: query
-          description: Adds lines with positions. Unless it is empty, the watch resumes from there.
+          description: Adds lines with positions. Unless it is empty, the watch resumes from there. A position never falls inside a transaction.
           schema: {type: string}
       responses:
         "200":

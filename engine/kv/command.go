@@ -110,7 +110,7 @@ const (
 
 // PutOptions are the conditions and the time to live of a put.
 type PutOptions struct {
-	IfVersion bool // the key's version must be Version
+	IfVersion bool // the key's version must be Version; implied unless Version is 0
 	Version   uint64
 	IfAbsent  bool // the key must have no value
 
@@ -122,6 +122,7 @@ type PutOptions struct {
 // AppendPutIf appends a put with options. If a condition does not hold, the result has StatusMismatch and the key's
 // version.
 func AppendPutIf(dst, key, value []byte, o PutOptions) []byte {
+	o.IfVersion = o.IfVersion || o.Version != 0
 	dst = append(appendKey(dst, OpPutIf, key), byte(btoi(o.IfVersion)*ifVersion|btoi(o.IfAbsent)*ifAbsent))
 	ttl := uint64(0)
 	if o.TTL != 0 {

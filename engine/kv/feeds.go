@@ -6,6 +6,7 @@ import (
 	"sort"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/notice"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -26,6 +27,10 @@ const (
 	feedBytesMax = 16 << 20
 	feedKeep     = 10 * time.Second // a change is kept for one or two of these
 	feedIdle     = time.Minute      // a feed that no watch reads is kept this long
+
+	// feedAbandoned replaces feedIdle when a new feed needs the space. An open watch reads more often, and a refused one
+	// keeps trying for longer.
+	feedAbandoned = notice.AwaitTime + time.Second
 )
 
 type feed struct {
@@ -70,7 +75,10 @@ func (fs *feeds) open(prefix []byte, now wire.Slot) *feed {
 	i := fs.search(prefix)
 	if i == 0 || !bytes.Equal(fs.all[i-1].prefix, prefix) {
 		if len(fs.all) == feedsMax {
-			return nil
+			if fs.dropIdle(feedAbandoned); len(fs.all) == feedsMax {
+				return nil
+			}
+			i = fs.search(prefix)
 		}
 		fs.all, fs.linked = slices.Insert(fs.all, i, &feed{prefix: bytes.Clone(prefix), from: now}), false
 		i++
@@ -122,11 +130,18 @@ func (fs *feeds) sweep(now wire.Slot) {
 		return
 	}
 	fs.drop(fs.sweptSlot)
-	fs.swept, fs.sweptSlot, fs.linked = time.Now(), now, false
+	fs.swept, fs.sweptSlot = time.Now(), now
+	fs.dropIdle(feedIdle)
+}
+
+// dropIdle drops the feeds that no watch has read for longer than limit.
+func (fs *feeds) dropIdle(limit time.Duration) {
+	before := time.Now().Add(-limit)
 	fs.all = slices.DeleteFunc(fs.all, func(f *feed) bool {
-		idle := fs.swept.Sub(f.read) > feedIdle
+		idle := f.read.Before(before)
 		if idle {
-			fs.bytes -= len(f.rows)
+			f.wake()
+			fs.bytes, fs.linked = fs.bytes-len(f.rows), false
 		}
 		return idle
 	})

@@ -148,8 +148,11 @@ func (m *model) single(rng *rand.Rand) op {
 	}
 	o := kv.PutOptions{IfVersion: rng.IntN(3) == 0, Version: version, IfAbsent: rng.IntN(3) == 0,
 		TTL: time.Duration(rng.IntN(4)) * 300 * time.Millisecond}
+	if !o.IfVersion && version%2 == 0 {
+		o.Version = 0
+	}
 	return op{kv.AppendPutIf(nil, []byte(key), []byte(value), o), func() []byte {
-		if k := m.get(key); o.IfVersion && k.version != version || o.IfAbsent && k.present {
+		if k := m.get(key); (o.IfVersion || o.Version != 0) && k.version != version || o.IfAbsent && k.present {
 			return result(kv.StatusMismatch, k.version, "")
 		} else if o.TTL == 0 {
 			return put(value, 0)

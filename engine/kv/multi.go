@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"iter"
+	"math"
 
 	"github.com/paxbench/paxbench/wire"
 )
@@ -38,11 +39,14 @@ type Guard struct {
 
 // AppendMulti appends a command that executes the list then if all guards hold, and the list otherwise if they don't.
 // Both lists contain encoded commands on single keys. A multi is malformed if it has more than MultiMax guards, or more
-// than MultiMax commands in a list.
+// than MultiMax commands in a list, or a guard with a field that its kind does not use.
 func AppendMulti(dst []byte, guards []Guard, then, otherwise [][]byte) []byte {
 	dst = append(dst, byte(OpMulti))
 	dst = binary.AppendUvarint(dst, uint64(len(guards)))
 	for _, g := range guards {
+		if g.Version != 0 && g.Kind != GuardVersion || len(g.Value) != 0 && g.Kind != GuardEquals {
+			g.Kind = math.MaxUint8 // no store knows this kind
+		}
 		dst = append(dst, byte(g.Kind))
 		dst = wire.AppendCommand(dst, g.Key)
 		switch g.Kind {

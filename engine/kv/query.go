@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv/internal/changes"
@@ -213,6 +214,8 @@ func (x *executor) Query(dst, req []byte) (_ []byte, err error) {
 		dst, err = x.queryRange(dst, req[1:], req[0] == queryRange)
 	case req[0] == changes.QueryAwait || req[0] == changes.QueryNext:
 		dst, err = x.queryChanges(dst, req)
+	case req[0] == changes.QueryTime && len(req) == 1:
+		dst = binary.AppendVarint(dst, time.Now().Unix())
 	case req[0] == queryDigest && len(req) == 1:
 		dst = appendDigest(dst, Digest{uint64(x.hash), x.slot, x.rows, x.commands})
 	case req[0] == queryStats && len(req) == 1:

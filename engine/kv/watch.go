@@ -39,6 +39,9 @@ func (x *executor) queryChanges(dst, req []byte) ([]byte, error) {
 			next := len(f.rows) - len(rows.d.p)
 			if uint64(next-start) > min(cmp.Or(q.Budget, rangeBytesMax), rangeBytesMax) && (q.Budget != 0 || end > start) {
 				_, first := f.after(row.Slot - 1)
+				if first > start { // end with a slot if possible, because a watch has a position only there
+					end = first
+				}
 				a.Status, a.Position = changes.More, changes.Position{Slot: row.Slot - 1, Skip: uint64(end - first)}
 				break
 			}

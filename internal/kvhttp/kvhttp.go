@@ -175,8 +175,8 @@ func (r *request) parse(w http.ResponseWriter) (err error) {
 			return invalid("the parameter %s takes no value", name)
 		}
 	}
-	if need == certs.Write && r.Header.Get("If-Match")+r.Header.Get("If-None-Match") != "" {
-		return invalid("If-Match and If-None-Match are not supported: use ?version=N or ?absent")
+	if need == certs.Write && r.Header.Get("If-Match")+r.Header.Get("If-None-Match")+r.Header.Get("If-Unmodified-Since") != "" {
+		return invalid("If-Match, If-None-Match and If-Unmodified-Since are not supported: use ?version=N or ?absent")
 	}
 	return nil
 }
@@ -207,6 +207,9 @@ func (h *Handler) serve(w http.ResponseWriter, r *request) error {
 	}
 	if r.body, err = readBody(w, r.Request); err != nil {
 		return err
+	}
+	if len(r.body) > 0 && r.op.method == http.MethodDelete {
+		return invalid("DELETE takes no body: put its condition in the URL, as ?version=N")
 	}
 	p, err := h.execute(r)
 	if err != nil {

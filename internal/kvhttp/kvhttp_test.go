@@ -150,10 +150,11 @@ func TestRequests(t *testing.T) {
 			"GET /v1/kv/k\nOrigin: http://localhost:3000":   "200 whole",
 			"GET /v1/scan?limit=1\nX-Forwarded-For: ::1":    "200 whole",
 			"GET /v1/kv/other\nContent-Encoding: Identity":  "404 not_found",
-			"DELETE /v1/kv/other\nIdempotency-Key: another": "404 not_found",
+			"DELETE /v1/kv/other\nIdempotency-Key: another": "400 no body",
 		} {
 			a.expect(head, "x", want)
 		}
+		a.expect("DELETE /v1/kv/other\nIdempotency-Key: another", "", "404 not_found")
 		a.exchange("PUT /v1/kv/k\nTransfer-Encoding: chunked", text("1\r\nx\r\nnonsense\r\n"), "400 broken")
 		a.exchange("PUT /v1/kv/k\nTransfer-Encoding: chunked", text("200000\r\n"+strings.Repeat("x", 2<<20)), "413 too_large")
 		a.exchange("PUT /v1/kv/k\nContent-Length: 1000000000000", text(""), "413 too_large")

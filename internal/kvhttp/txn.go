@@ -90,6 +90,9 @@ func DecodeTxn(p []byte) (t kvclient.Txn, gets []string, err error) {
 		If         []condition
 		Then, Else []step
 	}
+	if err := checkJSON(p); err != nil {
+		return t, nil, fmt.Errorf("%w: %v", kvclient.ErrTxn, err)
+	}
 	in := json.NewDecoder(bytes.NewReader(p))
 	in.DisallowUnknownFields() // a misspelled condition must not be left out
 	if err = in.Decode(&j); err == nil {

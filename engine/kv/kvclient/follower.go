@@ -48,7 +48,7 @@ type batch struct {
 	group   wire.GroupID
 	uuid    string
 	rows    []kv.Row
-	slot    wire.Slot // every change up to this slot has been read; Nowhere during a listing
+	slot    wire.Slot // every change up to this slot has been read; Nowhere during a listing or inside a slot
 	hasTurn bool      // the receiver must release the turn
 }
 
@@ -96,7 +96,7 @@ func (f *follower) run(ctx context.Context) error {
 			return err
 		}
 		b := batch{f.group, uuid, rows, f.Slot, f.Budget == 0}
-		if f.Listing {
+		if f.Listing || f.Skip > 0 {
 			b.slot = changes.Nowhere
 		}
 		select {

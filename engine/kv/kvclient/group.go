@@ -3,6 +3,7 @@ package kvclient
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
@@ -66,6 +67,7 @@ func Dial(ctx context.Context, c client.Config) (*Client, error) {
 // remote is a group of a cluster in other processes. It opens its session on first use.
 type remote struct {
 	config client.Config
+	clock  atomic.Pointer[clockReading]
 
 	mu     sync.Mutex
 	client *client.Client

@@ -12,6 +12,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/engine/kv/internal/changes"
 )
 
 // Errors of writes that have an idempotency key. The write was not executed.
@@ -36,11 +37,39 @@ func (c *Client) Once(id string) *Client {
 
 // writeOnce executes cmd unless the store has a receipt for id.
 func writeOnce(ctx context.Context, g group, id string, cmd []byte) (kv.Result, error) {
-	r, err := do(ctx, g, kv.AppendOnce(nil, id, time.Now(), cmd))
+	now := time.Now()
+	if g, ok := g.(*remote); ok {
+		var err error
+		if now, err = g.now(ctx); err != nil {
+			return kv.Result{}, err
+		}
+	}
+	r, err := do(ctx, g, kv.AppendOnce(nil, id, now, cmd))
 	if err == nil && r.Status == kv.StatusMalformed {
 		return emulateOnce(ctx, g, id, cmd)
 	}
 	return r, err
+}
+
+// clockReading is the leader's time, and the local time at which it arrived.
+type clockReading struct{ leader, local time.Time }
+
+// now returns the time by the leader's clock. A receipt with the time of a wrong local clock would evict other callers'
+// receipts early, or block its list for long.
+func (r *remote) now(ctx context.Context) (time.Time, error) {
+	c := r.clock.Load()
+	if c == nil || time.Since(c.local) > time.Minute {
+		p, err := r.read(ctx, []byte{changes.QueryTime})
+		if err != nil && !errors.Is(err, kv.ErrQuery) {
+			return time.Time{}, err
+		}
+		c = &clockReading{time.Now(), time.Now()}
+		if seconds, n := binary.Varint(p); err == nil && n > 0 { // older builds don't tell their time
+			c.leader = time.Unix(seconds, 0)
+		}
+		r.clock.Store(c)
+	}
+	return c.leader.Add(time.Since(c.local)), nil
 }
 
 // The rest of this file serves clusters that are not upgraded. It maintains the lists of receipts that package kv

@@ -9,6 +9,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/wire"
 )
 
 // ErrTxn is returned for a transaction that cannot be executed as it is written.
@@ -51,7 +52,7 @@ type TxnResult struct {
 type OpResult struct {
 	Entry
 	// Err is ErrNotFound if a get or delete found no value. It is engine.ErrTooLarge if the answer had no space for the
-	// value of a get. A transaction that is repeated with Once returns only short values.
+	// value of a get. A transaction that is repeated with Once returns a long value only if it is unchanged.
 	Err error
 }
 
@@ -82,9 +83,14 @@ func (c *Client) Txn(ctx context.Context, t Txn) (result TxnResult, err error) {
 	}
 	cmd := kv.AppendMulti(nil, t.If, lists[0], lists[1])
 	if _, ok := kv.DecodeCommand(cmd); !ok {
-		return result, fmt.Errorf("%w: it may have %d conditions, and as many operations in each branch", ErrTxn, kv.MultiMax)
+		return result, fmt.Errorf("%w: it may have %d conditions, and as many operations in each branch; a condition "+
+			"with Version needs Kind kv.GuardVersion, and one with Value needs kv.GuardEquals", ErrTxn, kv.MultiMax)
 	}
 	g, _ := c.groupOf(keys[0])
+	saved, err := saveValues(ctx, g, t)
+	if err != nil {
+		return result, err
+	}
 	r, err := doWrite(ctx, g, c.id, cmd)
 	if err == nil && r.Status != kv.StatusGuard {
 		err = statusError(r.Status)
@@ -102,10 +108,53 @@ func (c *Client) Txn(ctx context.Context, t Txn) (result TxnResult, err error) {
 		one := OpResult{Entry{Key: ops[i].key, Version: r.Version}, statusError(r.Status)}
 		if r.Status == kv.StatusTooLarge {
 			one.Err = engine.ErrTooLarge
-		} else if r.Status == kv.StatusOK && kv.Op(ops[i].cmd[0]) == kv.OpGet {
+		} else if r.Status == kv.StatusOK && ops[i].isGet() {
 			one.Value = r.Value
 		}
 		result.Results = append(result.Results, one)
 	}
+	restoreValues(ctx, g, result.Results, saved)
 	return result, err
+}
+
+func (op Op) isGet() bool { return kv.Op(op.cmd[0]) == kv.OpGet }
+
+// saveValues reads the keys that t gets and then overwrites. The store omits a value if other callers' results have
+// filled the reply, and executes the transaction all the same, so such a value could not be read afterwards.
+func saveValues(ctx context.Context, g group, t Txn) (map[string]kv.GetAnswer, error) {
+	saved := map[string]kv.GetAnswer{}
+	for _, ops := range [][]Op{t.Then, t.Else} {
+		size := 0
+		for i, op := range ops {
+			overwrites := func(later Op) bool { return later.key == op.key && !later.isGet() }
+			if op.isGet() && size < wire.SessionReplyBytesMax && slices.ContainsFunc(ops[i:], overwrites) {
+				a, err := get(ctx, g, []byte(op.key))
+				if err != nil {
+					return nil, err
+				}
+				saved[op.key], size = a, size+len(a.Value)
+			}
+		}
+	}
+	return saved, nil
+}
+
+// restoreValues fills in omitted values, up to the limit of one answer. A key's version identifies its value.
+func restoreValues(ctx context.Context, g group, results []OpResult, saved map[string]kv.GetAnswer) {
+	left := wire.SessionReplyBytesMax
+	for _, r := range results {
+		left -= len(r.Value)
+	}
+	for i, r := range results {
+		if !errors.Is(r.Err, engine.ErrTooLarge) {
+			continue
+		}
+		a := saved[r.Key]
+		if a.Version != r.Version {
+			a, _ = get(ctx, g, []byte(r.Key)) // after an error, the version is 0
+		}
+		if a.Version == r.Version && len(a.Value) <= left {
+			results[i].Value, results[i].Err, left = a.Value, nil, left-len(a.Value)
+		}
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -90,7 +91,8 @@ const (
 
 // WatchFrom is like Watch, but also yields positions, and can resume from one. Without a position, it first yields the
 // keys that have a value. With one, it first yields those that were written or deleted since. The first position marks
-// the end of that listing. Another follows each burst of changes, and at least one every few seconds.
+// the end of that listing. Another follows each burst of changes, and one every few seconds while the caller keeps up.
+// A position never falls inside a transaction.
 //
 // A position is valid at every node, and for the same prefix only. A resumed watch may yield a state again that was
 // yielded around the position, so ignore a version that is not above the last one. On a custom engine.Transport, a
@@ -121,7 +123,7 @@ func (c *Client) watch(ctx context.Context, prefix, position string, first wire.
 			slots[i] = changes.Nowhere
 			running.Go(func() { cancel(f.run(ctx)) })
 		}
-		listing, news, marked := len(slots), true, time.Time{}
+		news, marked := true, time.Time{}
 		for {
 			var b batch
 			select {
@@ -138,13 +140,8 @@ func (c *Client) watch(ctx context.Context, prefix, position string, first wire.
 			if b.hasTurn {
 				<-turn
 			}
-			if b.slot != changes.Nowhere {
-				if slots[b.group-first] == changes.Nowhere {
-					listing--
-				}
-				uuid, slots[b.group-first] = max(uuid, b.uuid), b.slot // a new cluster has no UUID at first
-			}
-			if listing == 0 && ctx.Err() == nil && (news || time.Since(marked) >= heartbeat) {
+			uuid, slots[b.group-first] = max(uuid, b.uuid), b.slot // a new cluster has no UUID at first
+			if (news || time.Since(marked) >= heartbeat) && !slices.Contains(slots, changes.Nowhere) && ctx.Err() == nil {
 				if !yield(Event{Position: formatPosition(uuid, slots)}, nil) {
 					return
 				}

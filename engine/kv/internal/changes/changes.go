@@ -1,4 +1,4 @@
-// Package changes defines the two queries with which package kvclient watches one group's store.
+// Package changes defines the private queries of package kvclient, mainly those that watch one group's store.
 //
 // The store keeps a feed of recent changes for each prefix that is being watched. A watch that starts, or that finds
 // its position missing from the feed, lists the keys instead. Each query returns the feed's new changes, and only after
@@ -17,6 +17,7 @@ import (
 const (
 	QueryAwait = 0x40 + iota // succeeds if QueryNext has news, and otherwise fails with a notice.Pending
 	QueryNext                // returns an Answer
+	QueryTime                // returns the node's wall clock as a varint of Unix seconds, for idempotency keys
 )
 
 // FeedPrefixMax is the length of a feed's prefix at most, which lets QueryAwait fit in an admin operation. A watch with
