@@ -3,14 +3,11 @@ package kvhttp
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
 )
 
@@ -33,25 +30,7 @@ func (h *Handler) put(ctx context.Context, r *request) (any, error) {
 	default:
 		e.Version, err = kv.PutWith(ctx, r.key, r.body, o)
 	}
-	if err == nil {
-		err = h.announce(ctx, r, o)
-	}
 	return e, withVersion(e.Version, err)
-}
-
-// announce makes an executed write visible to watches of v0.3.0. They look for keys in the log, and skip the command
-// that carries an idempotency key, although their release had that feature. So a transaction that can never take effect
-// names the key again.
-func (h *Handler) announce(ctx context.Context, r *request, o kvclient.PutOptions) error {
-	if r.Header.Get("Idempotency-Key") == "" || o.IfVersion || o.TTL != 0 {
-		return nil
-	}
-	never := []kv.Guard{{Kind: kv.GuardPresent}, {Kind: kv.GuardAbsent}}
-	never[0].Key, never[1].Key = []byte(r.key), []byte(r.key)
-	if _, err := h.kv.Txn(ctx, kvclient.Txn{If: never, Then: []kvclient.Op{kvclient.OpDelete(r.key)}}); err != nil {
-		return fmt.Errorf("%w: %v", engine.ErrUnknown, err) // the caller's repetition announces the write
-	}
-	return nil
 }
 
 // DeletedKeys is the answer to the deletion of a prefix.
@@ -75,9 +54,6 @@ func (h *Handler) delete(ctx context.Context, r *request) (any, error) {
 		e.Version, err = kv.DeleteIf(ctx, r.key, o.Version)
 	default:
 		e.Version, err = kv.Delete(ctx, r.key)
-	}
-	if err == nil {
-		err = h.announce(ctx, r, o)
 	}
 	return e, withVersion(e.Version, err)
 }

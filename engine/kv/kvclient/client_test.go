@@ -183,7 +183,7 @@ func TestBounds(t *testing.T) {
 	cluster, _ := start(t, 1)
 	ctx, g := t.Context(), local{cluster.Nodes[1].Group(1)}
 	h := &hooked{group: g, before: func() { must(g.do(ctx, kv.AppendIncr(nil, []byte("k"), 1))) }}
-	if _, err := emulateOnce(ctx, h, "id", kv.AppendIncr(nil, []byte("k"), 1)); !errors.Is(err, engine.ErrBusy) {
+	if _, err := emulateOnce(ctx, h, "id", kv.AppendIncr(nil, []byte("k"), 1), onceAttempts); !errors.Is(err, engine.ErrBusy) {
 		t.Errorf("emulated, on a busy key: %v", err)
 	}
 	if _, err := (&Client{groups: []group{h}}).Once("id").Add(ctx, "k", 1); err != nil {

@@ -26,9 +26,9 @@ var (
 // again, and returns its first result. That makes it safe to retry after an unknown outcome or a crash of the caller.
 // With an empty id, which usually means that a variable is not set, the write fails with engine.ErrInvalid.
 //
-// The store remembers an id for at least 10 minutes, and usually until millions of others have followed it. Until every
-// member runs a current build, such a write costs two reads more than a plain one, and fails with engine.ErrBusy if other
-// writes to the key keep intervening. The returned client shares c's connections.
+// The store remembers an id for at least 10 minutes, and usually until millions of others have followed it. With Local, and until
+// every member runs a current build, such a write costs two reads more than a plain one. Until then, it also fails with
+// engine.ErrBusy if other writes to the key keep intervening. The returned client shares c's connections.
 func (c *Client) Once(id string) *Client {
 	once := *c
 	once.id = &id
@@ -37,6 +37,14 @@ func (c *Client) Once(id string) *Client {
 
 // writeOnce executes cmd unless the store has a receipt for id.
 func writeOnce(ctx context.Context, g group, id string, cmd []byte) (kv.Result, error) {
+	// A node writes for HTTP clients, which have not chosen a new build. Watches of v0.3.0 skip kv.OpOnce, so the node
+	// prefers the commands of that release.
+	if _, ok := g.(local); ok {
+		r, err := emulateOnce(ctx, g, id, cmd, localOnceAttempts)
+		if !errors.Is(err, errContended) && !errors.Is(err, engine.ErrNotUpgraded) && !errors.Is(err, engine.ErrTooLarge) {
+			return r, err
+		}
+	}
 	now := time.Now()
 	if g, ok := g.(*remote); ok {
 		var err error
@@ -46,7 +54,7 @@ func writeOnce(ctx context.Context, g group, id string, cmd []byte) (kv.Result, 
 	}
 	r, err := do(ctx, g, kv.AppendOnce(nil, id, now, cmd))
 	if err == nil && r.Status == kv.StatusMalformed {
-		return emulateOnce(ctx, g, id, cmd)
+		return emulateOnce(ctx, g, id, cmd, onceAttempts)
 	}
 	return r, err
 }
@@ -72,7 +80,8 @@ func (r *remote) now(ctx context.Context) (time.Time, error) {
 	return c.leader.Add(time.Since(c.local)), nil
 }
 
-// The rest of this file serves clusters that are not upgraded. It maintains the lists of receipts that package kv
+// The rest of this file serves clusters and watches that are not upgraded. It
+// maintains the lists of receipts that package kv
 // describes, as builds up to f9f75f0a do.
 const (
 	receiptsMax   = 64
@@ -80,7 +89,7 @@ const (
 )
 
 // onceAttempts bounds how often a write starts again because another write intervened.
-const onceAttempts = 200
+const onceAttempts, localOnceAttempts = 200, 8
 
 var errContended = fmt.Errorf("kv: the key changes too often for a write with an idempotency key: try again later: %w",
 	engine.ErrBusy)
@@ -97,14 +106,14 @@ type receipt struct {
 
 // emulateOnce executes cmd and stores its receipt in one atomic command, unless the receipt exists. The result must be
 // known beforehand for that, so emulateOnce reads the key, and tries again if the key or the list changes meanwhile.
-func emulateOnce(ctx context.Context, g group, id string, cmd []byte) (kv.Result, error) {
+func emulateOnce(ctx context.Context, g group, id string, cmd []byte, attempts int) (kv.Result, error) {
 	c, _ := kv.DecodeCommand(cmd)
 	if !slices.Contains([]kv.Op{kv.OpPut, kv.OpDelete, kv.OpCAS, kv.OpIncr}, c.Op) { // predict knows only these
 		return kv.Result{}, engine.ErrNotUpgraded
 	}
 	idSum, cmdSum := sha256.Sum256([]byte(id)), sha256.Sum256(cmd)
 	listKey := append([]byte(reserved), idSum[16:18]...)
-	for range onceAttempts {
+	for range attempts {
 		r := receipt{ID: [16]byte(idSum[:]), Command: [8]byte(cmdSum[:]), Time: time.Now().Unix()}
 		list, err := get(ctx, g, listKey)
 		if err != nil {
