@@ -185,9 +185,9 @@ mutants: ## 100 random one-line mistakes, and the test that notices each; an hou
 	  -draw engine/paxos=40,engine/internal/replica=20,engine/internal/apply=20,engine/internal/commit=10,engine/internal/forward=10 \
 	  -then 'engine/sim engine/sim/explore engine engine/enginetest engine/kv/... engine/client'
 
-clauses: ## each clause of each && and || dropped in turn, against the package's own tests (PACKAGE=engine/internal/identity, THEN=more packages to test, ONLY=regexp of file:line)
-	ulimit -d 6000000 || true; $(GO) test -count 1 -timeout 0 -v ./internal/mutate -args -clauses -only '$(ONLY)' \
-	  -draw $(or $(PACKAGE),engine/internal/identity)=-1 -then '$(THEN)'
+clauses: ## each clause of each && and || dropped in turn (PACKAGES='engine/paxos engine/wal', THEN=more packages to test, ONLY=regexp of file:line, BUDGET=2s of tests for each)
+	ulimit -d 6000000 || true; $(GO) test -count 1 -timeout 0 -v ./internal/mutate -args -only '$(ONLY)' \
+	  -clauses '$(or $(PACKAGES),engine/internal/identity)' -then '$(THEN)' -budget $(or $(BUDGET),2s)
 
 explore: ## every state of the core in the large scopes, minutes each (SCOPES='full back'; SIMFLAGS=more flags)
 	@set -e; for s in $(SCOPES); do $(GO) run ./cmd/paxbench sim --explore $$s --explore-ends 1000 $(SIMFLAGS); done

@@ -24,12 +24,11 @@ import (
 )
 
 var (
-	draw    = flag.String("draw", "", "comma-separated directory=count: how many mutants to draw from each package; -1 for all")
-	then    = flag.String("then", "", "the packages to test after the mutant's own, in order")
-	seed    = flag.Uint64("seed", 1, "selects the mutants")
-	only    = flag.String("only", "", "test only the mutants whose description matches this regular expression")
-	clauses = flag.Bool("clauses", false, "draw only the mutants that drop one clause of a compound condition")
-	skip    = flag.String("skip", "^$", "the tests to leave out, as for go test")
+	draw = flag.String("draw", "", "comma-separated directory=count: how many mutants to draw from each package; -1 for all")
+	then = flag.String("then", "", "the packages to test after the mutant's own, in order")
+	seed = flag.Uint64("seed", 1, "selects the mutants")
+	only = flag.String("only", "", "test only the mutants whose description matches this regular expression")
+	skip = flag.String("skip", "^$", "the tests to leave out, as for go test")
 )
 
 // mutant replaces src[from:to] with text.
@@ -37,7 +36,7 @@ type mutant struct {
 	file, src string
 	from, to  int
 	text      string
-	clause    bool // it drops an operand of && or ||
+	op        token.Token // the operator, && or ||, if the mutant drops one of its operands
 }
 
 func (m mutant) String() string {
@@ -64,7 +63,7 @@ func mutants(file, src string) (all []mutant) {
 	add := func(at token.Pos, old, format string) {
 		if !strings.Contains(old, "plant.") {
 			from := int(at - 1)
-			all = append(all, mutant{file, src, from, from + len(old), strings.Replace(format, "%s", old, 1), false})
+			all = append(all, mutant{file, src, from, from + len(old), strings.Replace(format, "%s", old, 1), 0})
 		}
 	}
 	// drop makes an operand of op neutral, and keeps its variables in use. An operand that has the same operator is no
@@ -75,7 +74,7 @@ func mutants(file, src string) (all []mutant) {
 		}
 		n := len(all)
 		if add(e.Pos(), text(e), neutral[op]); len(all) > n {
-			all[n].clause = true
+			all[n].op = op
 		}
 	}
 	ast.Inspect(f, func(n ast.Node) bool {
@@ -169,12 +168,16 @@ func killer(overlay string, packages []string) string {
 }
 
 func TestMain(m *testing.M) {
-	if flag.Parse(); *draw == "" {
+	if flag.Parse(); *draw == "" && *clauses == "" {
 		os.Exit(m.Run())
 	}
 	must(0, os.Chdir("../.."))
 	tmp := must(os.MkdirTemp("", "mutate"))
 	defer os.RemoveAll(tmp)
+	if *clauses != "" {
+		dropClauses(tmp)
+		return
+	}
 	for part := range strings.SplitSeq(*draw, ",") {
 		var dir string
 		var count int
@@ -184,7 +187,6 @@ func TestMain(m *testing.M) {
 			file := filepath.Join(dir, name)
 			all = append(all, mutants(file, string(must(os.ReadFile(file))))...)
 		}
-		all = slices.DeleteFunc(all, func(m mutant) bool { return *clauses && !m.clause })
 		for _, i := range rand.New(rand.NewPCG(*seed, 0)).Perm(len(all)) {
 			mu, overlay := all[i], "-overlay="+tmp+"/overlay.json"
 			replace := map[string]map[string]string{"Replace": {mu.file: tmp + "/mutant.go"}}
@@ -243,7 +245,7 @@ func TestClauses(t *testing.T) {
 		const prefix = "package p; var x = "
 		var got []string
 		for _, m := range mutants("", prefix+condition) {
-			if m.clause {
+			if m.op != 0 {
 				got = append(got, m.src[len(prefix):m.from]+m.text+m.src[m.to:])
 			}
 		}
