@@ -124,6 +124,7 @@ func (h groupHost) Voted() {
 
 func (h groupHost) Recovering(on bool) {
 	n := h.g.node
+	defer n.noteCaughtUp()
 	if h.g.tornTail.Swap(false) {
 		defer n.tornTailGroups.Dec()
 	}

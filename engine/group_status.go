@@ -59,7 +59,8 @@ type Status struct {
 	Healing     int    `json:"healing,omitempty"`
 	HealQuorum  int    `json:"heal_quorum,omitempty"`
 	Incarnation uint32 `json:"incarnation,omitempty"`
-	// TornTail reports that the replica is recovering only from an unfinished write; see Config.AcceptTornTail.
+	// TornTail reports that the replica is recovering only from an unfinished write (see Config.AcceptTornTail), or
+	// because its directory is a copy.
 	TornTail bool `json:"torn_tail,omitempty"`
 
 	// SnapshotError is the error from the last attempt to write a snapshot, or empty if that attempt succeeded. Failed

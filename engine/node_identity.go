@@ -138,6 +138,14 @@ func (n *Node) publishRecovering() {
 	}
 }
 
+// noteCaughtUp tells the node's identity when no group is recovering any more. A group that changes from one kind of
+// recovery to the other leaves tornTailGroups last, so that count is read first.
+func (n *Node) noteCaughtUp() {
+	if reg := n.registry.Load(); reg != nil && n.tornTailGroups.Load() == 0 && n.recoveringGroups.Load() == 0 {
+		reg.CaughtUp()
+	}
+}
+
 func idsOf(configs []wire.Membership) (ids []wire.NodeID) {
 	for _, c := range configs {
 		for _, m := range c.Members {

@@ -165,6 +165,35 @@ func testCopyRecovers(t *testing.T, store func(*Config)) {
 	c.awaitRecovered(n)
 }
 
+// TestCopyAdoptsVotes starts a member on a copy after a membership change, which rules out an ordinary recovery. The copy
+// may lack votes that only the member that is down has, so the node must not vote without it, even after a restart.
+func TestCopyAdoptsVotes(t *testing.T) {
+	testlong.Slow(t)
+	c := newCluster(t, 5, true, nil)
+	c.awaitUUID()
+	c.must(c.join(6, paxos.Change{}))
+	c.must(c.change(paxos.Change{Remove: 6}))
+	c.halt(6)
+	eventually(t, "node 2 knows of the change", func() bool { return c.Nodes[2].Group(1).loop.Members().Changed })
+	cfg, down := c.copied(c.halt(2)), c.halt(1)
+	if home, _ := os.ReadFile(filepath.Join(cfg.Dir, homeFile)); len(home) == 0 {
+		t.Skip("the file system does not record when a file was created")
+	}
+	for range 2 {
+		n := c.resume(cfg)
+		eventually(t, "the others have answered", func() bool { return n.Group(1).Status().Healing == 3 })
+		if s := n.Group(1).Status(); !strings.Contains(s.Suspect, "copy") {
+			t.Fatalf("the node votes: %+v", s)
+		}
+		c.halt(2)
+	}
+	c.resume(down)
+	c.awaitRecovered(c.resume(cfg))
+	if n := c.resume(c.halt(2)); n.tornTailGroups.Load() != 0 {
+		t.Error("the directory still counts as a copy")
+	}
+}
+
 // TestRemovedNodeIsTold checks that a removed node learns of its removal when it restarts, even though no member dials
 // it any more.
 func TestRemovedNodeIsTold(t *testing.T) { forBothStores(t, testRemovedNodeIsTold) }

@@ -86,11 +86,13 @@ func (n *Node) load() ([]*paxos.State, error) {
 	if c.Groups > groupsLogged {
 		c.SnapshotFS = snapshot.Index(c.SnapshotFS, c.snapDir())
 	}
+	reg := n.registry.Load()
+	l.Copied = reg != nil && reg.Copied()
 	states, err := l.Load()
-	if reg := n.registry.Load(); err == nil && reg != nil && l.Refounded != 0 {
+	if err == nil && reg != nil && l.Refounded != 0 {
 		err = reg.Refounded(l.Refounded)
 	}
-	if err == nil && n.wal.Unfinished() && !c.AcceptTornTail {
+	if err == nil && (n.wal.Unfinished() && !c.AcceptTornTail || l.Copied && n.wal.Suspect() == "") {
 		// The node's identity does not say that it is recovering, so peers still check whether its directory is a copy.
 		for _, g := range n.groups {
 			g.tornTail.Store(true)

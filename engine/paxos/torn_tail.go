@@ -6,7 +6,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// This file ends the recovery of a replica whose log has lost only what looks like an unfinished write.
+// This file ends the recovery of a replica whose log has lost only what looks like an unfinished write. A replica on a
+// copy of its last run's log is treated alike, because the copy may lack the end of that log.
 //
 // Such a replica recovers like any other if it can (vote_recovery.go). But after a power loss, too many nodes may be
 // recovering, and some clusters never have a recovery quorum. So the replica also accepts best-effort replies, from peers

@@ -19,7 +19,9 @@ import (
 // A copy may also be up to date, for example after a move to a larger disk. To find out, the node exchanges no frames
 // until View.Witnesses voters have answered its handshake. Every quorum that included this node also includes one of
 // those voters, so at least one of them knows of any later start. Even if none does, the copy may have been made while
-// the node was running. The node therefore recovers its votes anyway, if all of those voters can help it to.
+// the node was running. The node therefore recovers its votes anyway, if all of those voters can help it to. Otherwise
+// it adopts the votes of all other voters, as after an unfinished write (paxos.State.TornTail). Config.Home stays as it
+// is until then, so that a restart does not skip this.
 
 // isCopy reports whether the file was copied since markHome wrote it.
 func isCopy(file string) bool {
@@ -54,10 +56,21 @@ func markHome(file string) {
 // remember, and hide that it is outdated.
 func (b *Registry) openHome() {
 	if b.copied = b.own.starts > 1 && isCopy(b.c.Home); b.copied {
+		b.behind = true
 		b.postponeCount()
 	} else {
 		markHome(b.c.Home)
 	}
+}
+
+// CaughtUp is called when no group is recovering any more. The directory then stops counting as a copy.
+func (b *Registry) CaughtUp() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.behind && !b.copied && !b.closed {
+		markHome(b.c.Home)
+	}
+	b.behind = false
 }
 
 // Copied reports whether this node runs on a copy of its directory that is not confirmed yet.

@@ -15,7 +15,8 @@ import (
 
 // TestEnumerate restarts a cluster of three on every combination of directories, and visits every state that any order
 // of handshakes can reach. A mistake in decide would let a node vote after it has lost votes, or keep two intact nodes
-// apart. The model has no Paxos: a node votes if it admits a peer while it is not recovering.
+// apart. The model has no Paxos: a node votes if it admits a peer while it is neither recovering nor
+// adopting its peers' votes.
 func TestEnumerate(t *testing.T) {
 	testlong.Slow(t)
 	scopes := []scope{{faulty: 2}}
@@ -125,19 +126,18 @@ type model struct {
 type modelNode struct {
 	state
 	lost     bool // the node has lost votes, and has not recovered them
-	unaided  bool // it has counted its start without recovering, on answers that could not tell or help it
+	unaided  bool // it has counted its start without recovering, on answers that could not tell it
 	shows    map[int32]int32
 	outcomes map[int32]outcome
 	after    [steps]int32 // the result of each step, or 0 if it is not computed yet
 }
 
+func (n *modelNode) votes() bool { return !n.recovering && !n.behind }
+
 // unaidedIn returns the value of unaided for the node's next state.
 func (n *modelNode) unaidedIn(next *state) bool {
-	switch {
-	case n.unaided || !n.lost || next.recovering:
+	if n.unaided || !n.lost || next.recovering {
 		return n.unaided
-	case n.copied && !next.copied:
-		return next.heardAny(func(s transport.Standing) bool { return s.Flags&flagIntact == 0 })
 	}
 	return n.unjudged && !next.unjudged &&
 		next.heardAny(func(s transport.Standing) bool { return s.Flags&transport.Judges != 0 })
@@ -207,7 +207,7 @@ func (m *model) open(id wire.NodeID, r record, runID uint64, empty, copied bool)
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	if b.copied = copied; copied {
+	if b.copied, b.behind = copied, copied; copied {
 		b.postponeCount()
 	}
 	if !empty {
@@ -237,7 +237,7 @@ func (m *model) start(i int, k dirKind) int32 {
 func (m *model) intern(st state, lost, unaided bool) int32 {
 	key := fmt.Appendf(nil, "%d %x %d %d %t %t", st.node, st.own.uuid, st.own.directory, st.own.starts, lost, unaided)
 	for _, f := range []bool{st.own.confirmed, st.own.cleared, st.own.recoveryReason != "", st.empty, st.older,
-		st.recovering, st.copied, st.uncounted, st.unjudged} {
+		st.recovering, st.copied, st.behind, st.uncounted, st.unjudged} {
 		key = append(key, yes(f)+","...)
 	}
 	for id := range wire.NodeID(4) {
@@ -255,12 +255,14 @@ func (m *model) intern(st state, lost, unaided bool) int32 {
 }
 
 // relevant returns the part of an identity in st.heard that can affect a later handshake. States that differ only in
-// the rest count as one. A node that has data and is not on a copy uses only the verdicts.
+// the rest count as one. A node that has data and is not on a copy uses only the verdicts, and the UUIDs if it has none.
 func relevant(st *state, s transport.Standing) transport.Standing {
 	switch {
 	case st.copied, st.empty:
 		s.Starts, s.Flags = 0, s.Flags&^(flagUncounted|flagClaims)
 		return s
+	case st.own.uuid == 0 && s.Founding != 0:
+		return transport.Standing{Life: s.Life, Flags: s.Flags & verdicts, Founding: s.Founding}
 	case s.Flags&verdicts != 0:
 		return transport.Standing{Life: s.Life, Flags: s.Flags & verdicts}
 	}
@@ -333,7 +335,7 @@ func (m *model) after(node int32, step int) int32 {
 			d.retryStart()
 			b.state = d.state
 		case stepRestart:
-			b = m.open(n.node, n.own, n.runID+runsApart, n.empty, n.copied)
+			b = m.open(n.node, n.own, n.runID+runsApart, n.empty, n.copied || n.behind)
 			b.recovering = b.recovering || n.recovering && n.own.recoveryReason == "" // the tail is still damaged
 		default:
 			b.Voted()
@@ -341,6 +343,7 @@ func (m *model) after(node int32, step int) int32 {
 		if step == stepRecover && b.SetRecovering(false) != nil {
 			m.t.Fatal("cannot save the recovery")
 		}
+		b.behind = b.behind && step != stepRecover
 		n.after[step] = m.intern(b.state, n.lost && step != stepRecover, n.unaidedIn(&b.state))
 	}
 	return n.after[step]
@@ -384,13 +387,6 @@ func (m *model) excused(dirs [3]dirKind, i int, n *modelNode) bool {
 			}
 		}
 		return true
-	case copiedOlder, copiedRunning: // a peer could not help it to recover, and none has seen a later start
-		for j := range dirs {
-			if dirs[i] == copiedOlder && j != i && m.remembers(dirs, j) {
-				return false
-			}
-		}
-		return n.unaided
 	case emptied: // a quorum starts empty with --bootstrap, or all nodes do with --start auto
 		empty := 0
 		for _, k := range dirs {
@@ -404,10 +400,9 @@ func (m *model) excused(dirs [3]dirKind, i int, n *modelNode) bool {
 }
 
 // mixes reports whether node a is foreign, and node b is promised never to vote with it. That excludes a node that has
-// never run, and a cluster without a UUID in which a node may recover beside a foreign node that it has never met.
+// never run.
 func (m *model) mixes(dirs [3]dirKind, a, b int) bool {
-	exposed := !m.history.uuid && m.last[a].directory == 0 && (dirs[0] != intact || dirs[1] != intact)
-	return dirs[a] == foreignDir && m.last[b].directory != 0 && !exposed
+	return dirs[a] == foreignDir && m.last[b].directory != 0
 }
 
 // remembers reports whether node i has a log and knows of the cluster's last run.
@@ -451,7 +446,7 @@ func (m *model) explore(dirs [3]dirKind, mishaps int) int {
 		}
 		for a, node := range c.nodes {
 			n, helpers := m.nodes[node], c
-			helped := n.recovering
+			helped := !n.votes()
 			for b, peer := range c.nodes {
 				if a == b {
 					continue
@@ -471,7 +466,7 @@ func (m *model) explore(dirs [3]dirKind, mishaps int) int {
 					visit(next, [...]string{"A hears B's answer", "A hears B's hello",
 						"A hears B's answer and cannot save",
 						"A hears B's hello and cannot save"}[k], a, b)
-					if now := m.nodes[o.next]; o.admits && now.lost && !now.recovering && dirs[a] != foreignDir &&
+					if now := m.nodes[o.next]; o.admits && now.lost && now.votes() && dirs[a] != foreignDir &&
 						!m.excused(dirs, a, now) {
 						fail(next, "node %d admits node %d and votes", a+1, b+1)
 					}
@@ -479,7 +474,7 @@ func (m *model) explore(dirs [3]dirKind, mishaps int) int {
 				next := c
 				ok := m.dial(&next, a, b)
 				visit(next, "A dials B", a, b)
-				if ok && !m.nodes[next.nodes[a]].recovering && !m.nodes[next.nodes[b]].recovering {
+				if ok && m.nodes[next.nodes[a]].votes() && m.nodes[next.nodes[b]].votes() {
 					if m.mixes(dirs, a, b) || m.mixes(dirs, b, a) {
 						fail(c, "nodes %d and %d of different clusters vote together", a+1, b+1)
 					}
@@ -490,7 +485,9 @@ func (m *model) explore(dirs [3]dirKind, mishaps int) int {
 					(!m.connects(&next, a, b) || m.nodes[next.nodes[a]].recovering || m.nodes[next.nodes[b]].recovering) {
 					fail(c, "the intact nodes %d and %d cannot vote together", a+1, b+1)
 				}
-				helped = helped && m.connects(&helpers, a, b) && !m.nodes[helpers.nodes[b]].recovering
+				// A node on a copy needs an answer from every peer. A recovering node needs them from peers that vote.
+				helped = helped && m.connects(&helpers, a, b) &&
+					(!m.nodes[helpers.nodes[a]].recovering || m.nodes[helpers.nodes[b]].votes())
 			}
 			reviewed := c
 			reviewed.nodes[a] = m.after(node, stepReview)

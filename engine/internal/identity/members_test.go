@@ -176,7 +176,10 @@ func TestCopyWaits(t *testing.T) {
 		}
 		w.meet(a, b, lagging)
 		w.together(b, lagging, true)
-		if (len(b.recoveries) > 0) != older || isCopy(home) {
+		if !isCopy(home) {
+			t.Errorf("older: %v: a restart would let the node vote before it has adopted its peers' votes", older)
+		}
+		if b.CaughtUp(); (len(b.recoveries) > 0) != older || isCopy(home) {
 			t.Errorf("older: %v: recoveries %q, still a copy: %v", older, b.recoveries, isCopy(home))
 		}
 	}

@@ -34,7 +34,9 @@ func (st *state) postponeCount() {
 func (d *decision) countStart() {
 	if d.uncounted && d.put(func(r *record) { r.starts++ }) == nil {
 		d.uncounted, d.copied = false, false
-		d.actions = append(d.actions, actMarkHome)
+		if !d.behind {
+			d.actions = append(d.actions, actMarkHome)
+		}
 	}
 }
 

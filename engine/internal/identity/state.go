@@ -23,6 +23,7 @@ type state struct {
 	older      bool              // the directory was created by a build without identity files
 	recovering bool
 	copied     bool                               // the directory is a copy, and the peers have not confirmed it yet
+	behind     bool                               // the directory is a copy, and the node has yet to adopt its peers' votes
 	uncounted  bool                               // the start count does not include this start yet (see postponeCount)
 	unjudged   bool                               // no peer has judged this start, so it is not counted yet (see Started)
 	outdatedBy wire.NodeID                        // a peer that knows of a later start, until the recovery is saved

@@ -28,6 +28,18 @@ func (st *state) adoptsUUID(s transport.Standing) bool {
 	return st.own.uuid == 0 && s.Founding != 0 && (st.recovering || s.Flags&flags == transport.Judges)
 }
 
+// ofOwnCluster reports whether a recovering node without a UUID can believe the UUID in s. A lone node that it has
+// never met may be left over from another cluster.
+func (st *state) ofOwnCluster(peer wire.NodeID, s transport.Standing) bool {
+	agreeing := 0
+	for _, other := range st.heard {
+		if other.Founding == s.Founding {
+			agreeing++
+		}
+	}
+	return st.own.met[peer].directory == s.Directory || agreeing >= st.recoveryQuorum
+}
+
 const fromElsewhere = "one of the two data directories is from an earlier bootstrap or from another cluster with this id; " +
 	"if it is the other node's, move that directory away and start the node on an empty one; " +
 	"otherwise correct the members' addresses"
@@ -37,6 +49,9 @@ func (d *decision) checkUUID(peer wire.NodeID, s transport.Standing) error {
 	const new = transport.Empty | transport.Suspect | transport.Joining
 	// This node has no UUID, although every member of the peer's cluster has stored one.
 	lacks := d.own.uuid == 0 && s.Flags&transport.Closed != 0
+	if d.recovering && !d.joining && d.own.uuid == 0 && s.Founding != 0 && !d.ofOwnCluster(peer, s) {
+		return ErrWait
+	}
 	if d.recovering || d.joining || (s.Flags&new != 0 || d.empty) && !lacks {
 		return nil
 	}

@@ -65,6 +65,9 @@ type Loader struct {
 	Descriptor     *identity.Agreement
 	SpelledQuorums paxos.Quorums // explicit sizes that were replaced by the default because they equal a majority
 
+	// Copied is set before Load if the directory is a copy. It may then lack votes, although its log is intact.
+	Copied bool
+
 	// Load sets Refounded to the UUID of the last recovery as a new cluster, if group 1 has yet to apply one.
 	Refounded uint64
 
@@ -224,6 +227,11 @@ func (r *loadedGroup) loadSnapshot(snapshots Snapshots, applier Applier) error {
 func (l *Loader) applyRecoveryMark() error {
 	why := l.log.Suspect()
 	switch {
+	case why == "" && l.Copied:
+		for _, g := range l.groups {
+			g.state.TornTail("its data directory is a copy, which may lack its last votes")
+		}
+		return nil
 	case why == "":
 		return nil
 	case l.log.Lost() && l.AcceptTornTail:

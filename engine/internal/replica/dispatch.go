@@ -261,8 +261,9 @@ func (l *Loop) recoveryEvent(e *paxos.Event) {
 		l.out.submit(w)
 	case paxos.EventTornTail:
 		l.Count.RecoveriesStarted.Inc()
-		l.log.Log(context.Background(), l.c.Routine, "recovering after an unfinished write: this node votes again once it "+
-			"has recovered from a majority of the cluster, not counting itself, or has heard from all members")
+		l.log.Log(context.Background(), l.c.Routine, "recovering after an unfinished write or on a copy: this node votes "+
+			"again once it has recovered from a majority of the cluster, not counting itself, or has heard from all members",
+			"reason", e.Reason)
 	case paxos.EventDispute:
 		l.log.Warn("log divergence: another node has different chosen values; "+
 			"this node does not vote until a majority confirms which are right", "slot", uint64(e.Slot))
