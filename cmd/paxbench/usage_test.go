@@ -439,7 +439,7 @@ var reviewed = map[string]string{
 	"subscribe": "targets cluster-id tls group from limit format",
 	"cert":      "dir nodes node clients valid hosts",
 	"txn":       "targets cluster-id tls idempotency-key timeout format",
-	"lock":      "targets cluster-id tls ttl wait timeout",
+	"lock":      "targets cluster-id tls ttl wait no-wait timeout",
 	"put":       "targets cluster-id tls absent if-version ttl idempotency-key timeout format",
 	"delete":    "targets cluster-id tls if-version prefix idempotency-key timeout format",
 	"cas":       "targets cluster-id tls absent idempotency-key timeout format",

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"strings"
 	"testing"
 	"time"
 )
@@ -24,10 +25,10 @@ func TestChildrenEnd(t *testing.T) {
 		cmd.Stdout = out
 		_ = Run(held, cmd, terminal, nil, time.Millisecond)
 	}
-	if os.Getenv("TEST_HOLDER") != "" {
-		run(context.Background(), os.Stdout, false)
+	if how := os.Getenv("TEST_HOLDER"); how != "" {
+		run(context.Background(), os.Stdout, how != "killed")
 	}
-	for _, how := range []string{"lost", "lost with a terminal", "killed"} {
+	for _, how := range []string{"lost", "lost with a terminal", "killed", "killed with a terminal"} {
 		r, w, err := os.Pipe()
 		if err != nil {
 			t.Fatal(err)
@@ -36,10 +37,11 @@ func TestChildrenEnd(t *testing.T) {
 		held, end := context.WithCancel(t.Context())
 		defer end()
 		holder := exec.Command(os.Args[0], "-test.run", t.Name())
-		if how != "killed" {
+		killed := strings.HasPrefix(how, "killed")
+		if !killed {
 			go func() { run(held, w, how != "lost"); w.Close() }()
 		} else {
-			holder.Env, holder.Stdout = append(os.Environ(), "TEST_HOLDER=1"), w
+			holder.Env, holder.Stdout = append(os.Environ(), "TEST_HOLDER="+how), w
 			if err := holder.Start(); err != nil {
 				t.Fatal(err)
 			}
@@ -49,7 +51,7 @@ func TestChildrenEnd(t *testing.T) {
 		if _, err := bufio.NewReader(r).ReadString('\n'); err != nil {
 			t.Fatalf("%s: %v", how, err)
 		}
-		if end(); how == "killed" {
+		if end(); killed {
 			_ = holder.Process.Kill()
 			_ = holder.Wait()
 		}

@@ -159,8 +159,7 @@ func (f *follower) advance(a *changes.Answer) ([]kv.Row, error) {
 		return nil, nil
 	}
 	was := f.Slot
-	// The changes are the rows of a last page.
-	feed, err := kv.DecodeRangePage(append(append(binary.LittleEndian.AppendUint32(nil, uint32(len(a.Changes))), a.Changes...), 0))
+	feed, err := decodeChanges(a.Changes)
 	f.Position, f.drained, f.large = a.Position, a.Status == changes.Current, a.Status == changes.More && len(feed.Rows) == 0
 	rows := slices.DeleteFunc(feed.Rows, func(r kv.Row) bool {
 		rest, ok := bytes.CutPrefix(r.Key, f.Prefix)
@@ -187,4 +186,9 @@ func (f *follower) advance(a *changes.Answer) ([]kv.Row, error) {
 		}
 	}
 	return slices.DeleteFunc(rows, isReserved), err
+}
+
+// decodeChanges decodes the changes of an answer, which are the rows of a last page.
+func decodeChanges(p []byte) (kv.RangePage, error) {
+	return kv.DecodeRangePage(append(append(binary.LittleEndian.AppendUint32(nil, uint32(len(p))), p...), 0))
 }

@@ -1,6 +1,8 @@
 package kvclient
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -17,18 +19,23 @@ import (
 // ErrLockLost means that a lock has expired or is about to, or that its key was changed.
 var ErrLockLost = errors.New("kv: the lock is lost")
 
+// ErrLocked is returned by TryLock if another caller holds the lock or waits for it.
+var ErrLocked = errors.New("kv: the lock is taken")
+
 // LockTTLMin is the shortest time to live of a lock.
 const LockTTLMin = time.Second
 
 // A Lock is a key with a time to live, whose value names its holder. The client renews it in the background.
 //
 // A holder can be paused at any moment and act after it has lost the lock. To be safe against that, send Token with
-// each request to the resource that the lock protects, and let that refuse a lower token than it has seen.
+// each request to the resource that the lock protects, and let that refuse a lower token than it has seen. If the
+// resource is this store, write in a transaction with the condition Guard.
 type Lock struct {
 	// Token is higher than every earlier holder's token, unless the cluster was restored from a backup in between.
 	Token uint64
 
 	c     *Client
+	group group
 	name  string
 	owner []byte
 	ttl   time.Duration
@@ -38,62 +45,176 @@ type Lock struct {
 	renewed chan struct{} // closed when renewing has ended
 }
 
-// Lock waits until it holds the lock with the given name, or ctx ends. Waiting callers are not served in order. If the
-// holder fails, the lock is free again after ttl. Lock waits through elections, but returns the error of a cluster
-// that stays unavailable; the lock may then be taken for ttl.
+// Lock waits until it holds the lock with the given name, or ctx ends. Callers are served in the order of their
+// arrival. If the holder fails, the lock is free again after ttl. Lock waits through elections and the failure of
+// nodes, but returns the error of a cluster that stays unavailable.
+//
+// Before Lock returns an error, it withdraws its request, which takes up to 3 seconds after ctx has ended. If the
+// cluster does not confirm that in time and may have granted the lock, the error matches engine.ErrUnknown. The client
+// then keeps trying to release it. After any other error, the lock is not taken for this call and never will be.
 func (c *Client) Lock(ctx context.Context, name string, ttl time.Duration) (*Lock, error) {
+	return c.lock(ctx, name, ttl, true)
+}
+
+// TryLock is like Lock, but returns ErrLocked if another caller holds the lock or waits for it.
+func (c *Client) TryLock(ctx context.Context, name string, ttl time.Duration) (*Lock, error) {
+	return c.lock(ctx, name, ttl, false)
+}
+
+const (
+	lockAttempts = 3 // one failure may only mean that this process was paused
+	withdrawTime = 3 * time.Second
+)
+
+// A lockRequest is the state of a call that does not hold its lock yet.
+type lockRequest struct {
+	*Lock
+	waiter waiter
+	wait   bool
+	free   []kv.Guard // the conditions of the last write that may have taken the lock, or nil
+}
+
+func (c *Client) lock(ctx context.Context, name string, ttl time.Duration, wait bool) (*Lock, error) {
 	if ttl < LockTTLMin {
 		return nil, fmt.Errorf("%w: a lock's time to live must be at least %v", engine.ErrInvalid, LockTTLMin)
+	}
+	g, err := c.groupOf(name)
+	if err != nil {
+		return nil, err
 	}
 	host, _ := os.Hostname() // it only tells operators who the holder is
 	plain := *c
 	plain.id = nil
-	l := &Lock{c: &plain, name: name, ttl: ttl, owner: fmt.Appendf(nil, "%s/%d/%s", host, os.Getpid(), rand.Text())}
-	for {
-		sent := clock.Lease()
-		var err error
-		l.Token, err = l.c.PutWith(ctx, name, l.owner, PutOptions{IfAbsent: true, TTL: ttl})
-		if late := time.Duration(clock.Lease()-sent) > ttl/4; err == nil && late || errors.Is(err, engine.ErrUnknown) {
-			sent = clock.Lease()
-			if l.Token, err = l.renew(ctx); err != nil && !errors.Is(err, ErrLockLost) {
-				return nil, fmt.Errorf("%w: the lock may stay taken for %v: %w", engine.ErrUnknown, ttl, err)
+	l := &Lock{c: &plain, group: g, name: name, ttl: ttl, owner: fmt.Appendf(nil, "%s/%d/%s", host, os.Getpid(), rand.Text())}
+	r := lockRequest{Lock: l, wait: wait, waiter: waiter{group: g, prefix: queuePrefix(name), ttl: min(ttl, entryTTLMax)}}
+	waiting, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	defer context.AfterFunc(c.open, func() { stop(engine.ErrClosed) })()
+	for failures := 0; failures < lockAttempts && waiting.Err() == nil && !errors.Is(err, ErrLocked); failures++ {
+		var sent int64
+		for err = nil; l.Token == 0 && err == nil; {
+			if sent, err = r.step(waiting); err == nil && r.free == nil {
+				failures = 0
 			}
 		}
-		switch {
-		case err == nil && time.Duration(clock.Lease()-sent) < ttl/2:
+		if err == nil && waiting.Err() == nil {
 			l.ctx, l.end = context.WithCancelCause(context.WithoutCancel(ctx))
 			l.renewed = make(chan struct{})
 			go l.keep(sent)
 			return l, nil
-		case err == nil || errors.Is(err, ErrMismatch) || errors.Is(err, ErrLockLost): // too late to use, or taken
-			err = l.awaitFree(ctx)
-		}
-		if err != nil {
-			return nil, err
 		}
 	}
+	if waiting.Err() != nil {
+		err = cmp.Or(ctx.Err(), engine.ErrClosed)
+	} else if errors.Is(err, kv.ErrQuery) {
+		err = fmt.Errorf("%w: %w", engine.ErrNotUpgraded, err)
+	} else if errors.Is(err, engine.ErrUnknown) { // withdraw settles the outcome
+		err = fmt.Errorf("kv: the lock was not obtained: %v", err)
+	}
+	stop(nil)
+	withdrawn := make(chan bool, 1)
+	go func() { withdrawn <- r.withdraw() }()
+	done := false
+	select {
+	case done = <-withdrawn:
+	case <-time.After(withdrawTime):
+	}
+	if !done && r.free != nil {
+		return nil, fmt.Errorf("%w: the lock may stay taken for %v: %w", engine.ErrUnknown, ttl, err)
+	}
+	return nil, err
 }
 
-// awaitFree returns when the lock may be free.
-func (l *Lock) awaitFree(ctx context.Context) error {
-	held := false
-	for e, err := range l.c.watch(ctx, l.name, "", kv.GroupOf([]byte(l.name), len(l.c.groups)), 1) {
+// step waits for the waiter ahead, joins the queue or tries to take the lock. If it gets the lock, it sets Token and
+// returns the time from which the time to live counts.
+func (r *lockRequest) step(ctx context.Context) (sent int64, err error) {
+	w, key := &r.waiter, []byte(r.name)
+	ahead, used, err := w.read(ctx)
+	var now kv.GetAnswer
+	if err == nil && (!ahead.Present || r.free != nil) {
+		now, err = get(ctx, r.group, key)
+	}
+	if err != nil {
+		return 0, err
+	}
+	taken := now.Status == kv.StatusOK
+	if taken && bytes.Equal(now.Value, r.owner) { // the answer to the last attempt was lost or late
+		sent = clock.Lease()
+		version, err := r.renew(ctx)
+		if took := time.Duration(clock.Lease() - sent); err == nil && took >= r.ttl/2 {
+			err = fmt.Errorf("kv: a write takes %v, which is too long for a lock with a time to live of %v", took, r.ttl)
+		} else if err == nil {
+			r.Token = version
+		}
+		return sent, err
+	}
+	if r.free != nil && now.Version != r.free[1].Version {
+		r.free = nil
+	}
+	if ahead.Present || taken {
 		switch {
-		case errors.Is(err, ErrBehind), errors.Is(err, errCompacted):
-		case err != nil:
-			return err
-		case e.Position == "" && e.Key == l.name:
-			held = !e.Deleted
-		case e.Position != "" && !held:
-			return nil
+		case !r.wait:
+			return 0, ErrLocked
+		case w.queued == nil || w.queued.Err() != nil || !used[string(w.key)]:
+			return 0, w.join(ctx, r.owner, ahead, used)
+		case ahead.Present:
+			_, err = r.awaitChange(w.queued, ahead.Key, ahead.Value)
+		default:
+			now, err = r.awaitChange(w.queued, key, now.Value)
+		}
+		if w.queued.Err() != nil {
+			return 0, ctx.Err()
+		} else if err != nil || ahead.Present || now.Status == kv.StatusOK {
+			return 0, err
 		}
 	}
-	return nil
+	// The condition on the version lets withdraw void this write while it is in flight.
+	free := []kv.Guard{{Kind: kv.GuardAbsent, Key: key}, {Kind: kv.GuardVersion, Key: key, Version: now.Version}}
+	cmds := [][]byte{appendPut(r.name, r.owner, PutOptions{TTL: r.ttl})}
+	guards := free
+	if w.key != nil {
+		guards, cmds = append(free, w.guard()), append(cmds, kv.AppendDelete(nil, w.key))
+	}
+	sent = clock.Lease()
+	ok, err := doIf(ctx, r.group, guards, cmds...)
+	if err == nil && !ok && w.key != nil { // the entry may have expired, and its key may be another waiter's by now
+		return 0, w.join(ctx, r.owner, ahead, used)
+	}
+	if ok || engine.MayBeDone(err) {
+		r.free = free
+	}
+	if ok && time.Duration(clock.Lease()-sent) <= r.ttl/4 {
+		r.Token = now.Version + 1
+	}
+	return sent, err
+}
+
+// withdraw undoes what the request may have written, and reports whether it has succeeded.
+func (r *lockRequest) withdraw() bool {
+	ctx, cancel := context.WithTimeout(r.c.open, max(r.ttl, giveUpTime))
+	defer cancel()
+	must := func(guards []kv.Guard, cmds ...[]byte) bool {
+		for {
+			if _, err := doIf(ctx, r.group, guards, cmds...); err == nil || await.Sleep(ctx, 4*retryPause) != nil {
+				return err == nil
+			}
+		}
+	}
+	key := []byte(r.name)
+	return (r.free == nil || must(r.free, kv.AppendPut(nil, key, r.owner), kv.AppendDelete(nil, key)) &&
+		must([]kv.Guard{r.Guard()}, kv.AppendDelete(nil, key))) &&
+		(r.waiter.key == nil || must([]kv.Guard{r.waiter.guard()}, kv.AppendDelete(nil, r.waiter.key)))
+}
+
+// Guard returns a condition for Txn.If that holds for as long as this holder has the lock, and never again. Its Value is
+// text, so another process can use it too.
+func (l *Lock) Guard() kv.Guard {
+	return kv.Guard{Kind: kv.GuardEquals, Key: []byte(l.name), Value: bytes.Clone(l.owner)}
 }
 
 // ifHeld executes op if the lock is still ours, and returns the key's version.
 func (l *Lock) ifHeld(ctx context.Context, op Op) (uint64, error) {
-	r, err := l.c.Txn(ctx, Txn{If: []kv.Guard{{Kind: kv.GuardEquals, Key: []byte(l.name), Value: l.owner}}, Then: []Op{op}})
+	r, err := l.c.Txn(ctx, Txn{If: []kv.Guard{l.Guard()}, Then: []Op{op}})
 	if err != nil {
 		return 0, err
 	} else if !r.Succeeded {

@@ -3,10 +3,16 @@ package kvclient
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/internal/testcluster"
 )
 
@@ -47,6 +53,123 @@ func TestLock(t *testing.T) {
 		<-c.Context().Done()
 		if err := c.Unlock(ctx); !errors.Is(err, ErrLockLost) || string(must(second.Get(ctx, "l")).Value[:5]) != "taken" {
 			t.Errorf("Unlock of a key that was overwritten: %v", err)
+		}
+	})
+}
+
+// intercepted passes a group's writes through a function.
+type intercepted struct {
+	group
+	hook func(ctx context.Context, g group, cmd []byte) ([]byte, error)
+}
+
+func (h intercepted) do(ctx context.Context, cmd []byte) ([]byte, error) {
+	return h.hook(ctx, h.group, cmd)
+}
+
+func withHook(c *Client, hook func(context.Context, group, []byte) ([]byte, error)) *Client {
+	for i, g := range c.groups {
+		c.groups[i] = intercepted{g, hook}
+	}
+	return c
+}
+
+// Waiters must get the lock one at a time, in order and for a few commands each, although one of them gives up, one is
+// killed, a node fails and the first holder comes back for more. Only the holder's guard may admit a write.
+func TestLockQueue(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, cluster *testcluster.Cluster[*engine.Node]) {
+		const ttl, waiters, quitter, killed = time.Minute, 12, 3, 6
+		var commands atomic.Int64
+		ctx, c := t.Context(), withHook(Local(cluster.Nodes[2]), func(ctx context.Context, g group, cmd []byte) ([]byte, error) {
+			commands.Add(1)
+			return g.do(ctx, cmd)
+		})
+		guarded := func(l *Lock) bool { return must(c.Txn(ctx, Txn{If: []kv.Guard{l.Guard()}})).Succeeded }
+		first, doomed := must(c.TryLock(ctx, "l", ttl)), Local(cluster.Nodes[3])
+		quitting, quit := context.WithCancel(ctx)
+		var all sync.WaitGroup
+		var mu sync.Mutex
+		var order []int
+		last := first
+		take := func(ctx context.Context, c *Client, i int) {
+			l, err := c.Lock(ctx, "l", ttl)
+			if err != nil {
+				return
+			}
+			mu.Lock()
+			if l.Token <= last.Token || last.Context().Err() == nil {
+				t.Errorf("token %d follows %d, whose holder has seen %v", l.Token, last.Token, last.Context().Err())
+			}
+			order, last = append(order, i), l
+			mu.Unlock()
+			time.Sleep(time.Millisecond)
+			if err := l.Unlock(ctx); err != nil {
+				t.Error(err)
+			}
+		}
+		for i := range waiters {
+			switch i {
+			case quitter:
+				all.Go(func() { take(quitting, c, i) })
+			case killed:
+				all.Go(func() { take(ctx, doomed, i) })
+			default:
+				all.Go(func() { take(ctx, c, i) })
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		if _, err := c.TryLock(ctx, "l", ttl); !errors.Is(err, ErrLocked) {
+			t.Errorf("TryLock of a lock that is taken: %v", err)
+		}
+		quit()
+		doomed.Close()
+		cluster.Stop(1)
+		time.Sleep(ttl / 3)
+		for e := range c.Scan(ctx, "", "") {
+			if e.Key != "l" {
+				t.Errorf("a scan shows %q", e.Key)
+			}
+		}
+		if !guarded(first) {
+			t.Error("the holder's guard fails after a renewal")
+		}
+		commands.Store(0)
+		if err := first.Unlock(ctx); err != nil {
+			t.Fatal(err)
+		}
+		take(ctx, c, waiters)
+		all.Wait()
+		if n := commands.Load(); len(order) != waiters-1 || !slices.IsSorted(order) || n > 4*waiters || guarded(first) {
+			t.Errorf("%d commands served the waiters %v; the first guard holds: %v", n, order, guarded(first))
+		}
+	})
+}
+
+// A caller that gives up while its write is in flight must not hold the lock, whether that write is executed before
+// Lock returns or afterwards.
+func TestLockGivenUp(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, cluster *testcluster.Cluster[*engine.Node]) {
+		for _, late := range []bool{false, true} {
+			ctx, cancel := context.WithCancel(t.Context())
+			var deliver func()
+			c := withHook(Local(cluster.Nodes[1]), func(ctx context.Context, g group, cmd []byte) ([]byte, error) {
+				if deliver != nil {
+					return g.do(ctx, cmd)
+				}
+				if deliver = sync.OnceFunc(func() { must(g.do(t.Context(), cmd)) }); !late {
+					deliver()
+				}
+				cancel()
+				return nil, fmt.Errorf("%w: %w", engine.ErrUnknown, ctx.Err())
+			})
+			if _, err := c.Lock(ctx, "l", time.Hour); !errors.Is(err, context.Canceled) || engine.MayBeDone(err) {
+				t.Errorf("late %v: %v", late, err)
+			}
+			deliver()
+			synctest.Wait()
+			if err := must(c.TryLock(t.Context(), "l", time.Hour)).Unlock(t.Context()); err != nil {
+				t.Error(err)
+			}
 		}
 	})
 }

@@ -40,6 +40,7 @@ type kvCommand struct {
 	position  string
 	positions bool
 	wait      time.Duration
+	noWait    bool
 
 	args []string
 	kv   *kvclient.Client
@@ -117,7 +118,7 @@ func (c *kvCommand) flags(cmd *cobra.Command) {
 	own := map[string]string{"put": "absent if-version ttl idempotency-key",
 		"delete": "if-version prefix idempotency-key",
 		"cas":    "absent idempotency-key", "txn": "idempotency-key", "scan": "from-key limit",
-		"watch": "positions from-position limit", "lock": "ttl wait"}[cmd.Name()]
+		"watch": "positions from-position limit", "lock": "ttl wait no-wait"}[cmd.Name()]
 	ttl := setting.Setting{Name: "ttl", Value: &c.options.TTL, FlagOnly: true,
 		Usage: "delete the key after this time, unless it is written again"}
 	shared := "targets cluster-id tls timeout format"
@@ -132,6 +133,7 @@ func (c *kvCommand) flags(cmd *cobra.Command) {
 			Usage: "expect the key to have this `version`"},
 		ttl,
 		{Name: "wait", Value: &c.wait, Usage: "how long to wait for the lock; 0 for no limit"},
+		{Name: "no-wait", Value: &c.noWait, FlagOnly: true, Usage: "exit with 9 if the lock is taken, instead of waiting"},
 		{Name: "prefix", Value: &c.byPrefix, FlagOnly: true, Usage: "delete every key that starts with KEY, in steps"},
 		{Name: "idempotency-key", Value: &c.id,
 			Usage: "unique `name` for this write; repeating the command with it does not execute the write again"},
@@ -157,6 +159,8 @@ func (c *kvCommand) check(cmd *cobra.Command) error {
 		return cli.Usagef("kv lock needs NAME -- COMMAND")
 	case name == "lock" && (c.options.TTL < kvclient.LockTTLMin || c.wait < 0):
 		return cli.Usagef("--ttl must be at least %s, and --wait must not be negative", kvclient.LockTTLMin)
+	case c.noWait && given("wait"):
+		return cli.Usagef("--no-wait cannot be combined with --wait")
 	case given("ttl") && c.options.TTL <= 0:
 		return cli.Usagef("--ttl %s: it must be above 0s; leave it out for a key that does not expire", c.options.TTL)
 	case given("idempotency-key") && c.id == "":
