@@ -406,3 +406,36 @@ func TestForeseePanicFailsNoOtherQuery(t *testing.T) {
 		wg.Wait()
 	})
 }
+
+// stored answers the query "stored" with a part of its state, and appends any other query to dst.
+type stored struct {
+	pages
+}
+
+func (m *stored) Query(dst, req []byte) ([]byte, error) {
+	switch string(req) {
+	case "stored":
+		return m.page[:3], nil
+	case "failing":
+		return m.page, errors.New("failed")
+	}
+	return append(dst, req...), nil
+}
+
+// If the engine used a slice that Query has returned as its next buffer, a read would change the state of one replica.
+func TestQueryMayReturnStoredValue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const state = "900, and the next value"
+		sm := &stored{pages{page: []byte(state)}}
+		c := newCluster(t, 1, false, func(c *Config) { c.NewStateMachine = func(wire.GroupID) StateMachine { return sm } })
+		g := c.leader().Group(1)
+		for _, read := range []func(context.Context, []byte) ([]byte, error){g.Read, g.Query, g.QueryLease, g.QueryStale} {
+			for _, req := range []string{"stored", "a longer answer", "failing", "x", "stored"} {
+				answer, _ := read(t.Context(), []byte(req))
+				if clear(answer); string(sm.page) != state { // the caller owns the answer
+					t.Fatalf("after the query %q, the state is %q", req, sm.page)
+				}
+			}
+		}
+	})
+}

@@ -34,8 +34,9 @@ type StateMachine interface {
 	Apply(s wire.Slot, b wire.Batch, out *Replies)
 
 	// Query answers a read-only request from the applied state. It appends the answer to dst and returns the extended
-	// slice. If it returns an error, a local caller gets an error that wraps it, and a remote client gets its text in a
-	// client.QueryError.
+	// slice. It may instead return a slice of its own, such as a stored value, which the engine only reads. It must not
+	// keep dst or req, because the engine reuses them. If it returns an error, a local caller gets an error that wraps
+	// it, and a remote client gets its text in a client.QueryError.
 	Query(dst, req []byte) ([]byte, error)
 
 	// Snapshot returns a point-in-time view of the state, which another goroutine writes out while Apply continues.

@@ -171,7 +171,7 @@ func (a *Applier) readSome(q *request.Query, reqs [][]byte, foreseer api.Foresee
 			} else {
 				a.appendAnswer(q, body, err)
 			}
-			a.reuse(body)
+			a.growAnswer(body)
 		}
 		if len(a.answers) >= wire.AnswersBytes {
 			return
@@ -190,10 +190,11 @@ func (a *Applier) appendAnswer(q *request.Query, body []byte, err error) {
 	q.Covered++
 }
 
-// reuse keeps an answer's buffer for the next query.
-func (a *Applier) reuse(body []byte) {
-	if body != nil && cap(body) <= 2*wire.QueryBytesMax { // don't keep an oversized buffer forever
-		a.answer = body[:0]
+// growAnswer enlarges the buffer for the next query if body has outgrown it. It must not adopt body, which may be a
+// part of the state: the next answer would overwrite it.
+func (a *Applier) growAnswer(body []byte) {
+	if cap(body) > cap(a.answer) && cap(body) <= 2*wire.QueryBytesMax { // don't keep an oversized buffer forever
+		a.answer = make([]byte, 0, cap(body))
 	}
 }
 
@@ -213,7 +214,7 @@ func (a *Applier) query(req []byte) (body []byte, err error) {
 	}()
 	body, err = a.sm.Query(a.answer[:0], req)
 	a.checkQuery(err)
-	a.reuse(body)
+	a.growAnswer(body)
 	return body, err
 }
 
