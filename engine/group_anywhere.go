@@ -29,7 +29,7 @@ import (
 //
 // With the context of a WhileLeading job, Do never forwards or resends the command; see WhileLeading.
 func (g *Group) Do(ctx context.Context, cmd []byte) ([]byte, error) {
-	if t, ok := ctx.Value(g).(*tenure); ok && !plant.Is(plant.JobCommandResent) {
+	if t := g.tenureOf(ctx); t != nil && !plant.Is(plant.JobCommandResent) {
 		return t.Do(ctx, cmd)
 	}
 	return g.session.Do(ctx, cmd)

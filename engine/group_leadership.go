@@ -40,7 +40,8 @@ func (g *Group) Leadership(ctx context.Context) iter.Seq[Leadership] {
 // The group's own log is protected: a command that is sent to it with the job's context, or one derived from it, takes
 // its place before all commands of later leaders, or is never executed. That holds for Do, Propose and the clients of
 // this module. Go and ProposeBlock take no context, and are not covered. Once the leadership has ended, the call fails
-// with an error that matches context.Canceled.
+// with an error that matches context.Canceled. The context of a nested job is protected in the groups of the enclosing
+// jobs too. A context that context.WithoutCancel has detached from the job is an ordinary one, and is not protected.
 //
 // For any other system or group, epoch is a fencing token: it is higher for each new leader. Pass it along with the
 // job's actions, and have their receiver refuse an epoch lower than one that it has seen.
@@ -58,9 +59,7 @@ func (g *Group) WhileLeading(ctx context.Context, job func(ctx context.Context, 
 			end()
 		}
 		if l.Leading && g.catchUp(term) {
-			t := &tenure{g, l.Epoch, term.Done()}
-			bound := context.WithValue(context.WithValue(term, g, t), jobKey, t)
-			if err := job(bound, l.Epoch); err != nil && term.Err() == nil && !g.node.down() {
+			if err := job(g.jobContext(term, l.Epoch), l.Epoch); err != nil && term.Err() == nil && !g.node.down() {
 				end()
 				return err
 			}
@@ -83,10 +82,18 @@ func (g *Group) catchUp(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
-var jobKey job.Key
+// jobContext returns the context for a job in the given epoch, whose end cancels term.
+func (g *Group) jobContext(term context.Context, epoch wire.Ballot) context.Context {
+	return job.With(term, &tenure{g, epoch, term.Done()})
+}
 
-// tenure is one leadership of this node. A job's context holds it under two keys, so that a Group finds its own job, and a
-// client the innermost one.
+// tenureOf returns the leadership of g whose end cancels ctx, or nil if there is none.
+func (g *Group) tenureOf(ctx context.Context) *tenure {
+	t, _ := job.Find(ctx, func(j job.Job) bool { return j.(*tenure).g == g }).(*tenure)
+	return t
+}
+
+// tenure is one leadership of this node.
 type tenure struct {
 	g     *Group
 	epoch wire.Ballot

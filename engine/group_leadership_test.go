@@ -53,6 +53,35 @@ func TestJobCommandNeverFollowsSuccessor(t *testing.T) {
 	})
 }
 
+// lateContext is a context that its parent's cancellation has not reached yet.
+type lateContext struct {
+	context.Context
+	done chan struct{}
+}
+
+func (c lateContext) Done() <-chan struct{} { return c.done }
+func (c lateContext) Err() error            { return nil }
+
+// A context that is detached from its job outlives the leadership. Do must execute its command exactly once, whether
+// the leadership ends before the call or during it.
+func TestDetachedJobContextIsNotFenced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, false, nil)
+		old := c.leader()
+		g := old.Group(1)
+		bound := jobContext(t, g)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(bound), time.Hour)
+		defer cancel()
+		c.Net.Isolate(old.c.Node, true)
+		context.AfterFunc(bound, func() { c.Net.Isolate(old.c.Node, false) })
+		for _, want := range []string{"last:1", "last:2"} {
+			if got, err := g.Do(ctx, []byte("last")); string(got) != want || bound.Err() == nil {
+				t.Errorf("result %q, want %q: %v; the job's context has %v", got, want, err, bound.Err())
+			}
+		}
+	})
+}
+
 // A job that has not noticed the end of its leadership must not write: not through the next leader, and not in a later
 // leadership of its own node.
 func TestDeposedJobCannotWrite(t *testing.T) {
@@ -60,7 +89,7 @@ func TestDeposedJobCannotWrite(t *testing.T) {
 		c := newCluster(t, 3, false, store)
 		old := c.leader()
 		g := old.Group(1)
-		unaware := context.WithoutCancel(jobContext(t, g))
+		unaware := lateContext{jobContext(t, g), make(chan struct{})}
 		for _, to := range []*Node{c.followers(old)[0], old} {
 			c.equal(1)
 			if err := c.leader().Group(1).Transfer(t.Context(), to.c.Node); err != nil {

@@ -66,7 +66,7 @@ func (g *Group) Go(cmd []byte, done CommandDone) error { return g.loop.Go(cmd, 0
 // *NotLeaderError, and ctx.Err() by itself if the context had ended before the call. ErrUnknown means that it may have
 // been executed, and wraps ctx.Err() if the context ended the wait.
 func (g *Group) Propose(ctx context.Context, cmd []byte) ([]byte, error) {
-	if t, ok := ctx.Value(g).(*tenure); ok {
+	if t := g.tenureOf(ctx); t != nil {
 		return t.propose(ctx, cmd)
 	}
 	return g.proposeIn(ctx, cmd, 0)

@@ -11,8 +11,18 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
+// lateContext is a context that its parent's cancellation has not reached yet.
+type lateContext struct {
+	context.Context
+	done chan struct{}
+}
+
+func (c lateContext) Done() <-chan struct{} { return c.done }
+func (c lateContext) Err() error            { return nil }
+
 // A leader's job may write through a client. That must work only during its leadership, and must not affect a client of
 // another cluster with the same ID. Both must hold even if the client has not learned the cluster's UUID yet.
+// A nested job must not hide the deposed one, and a detached context must work.
 func TestDeposedJobCannotWrite(t *testing.T) {
 	t.Parallel()
 	c, other := newCluster(t, 3, false), newCluster(t, 1, false)
@@ -24,7 +34,7 @@ func TestDeposedJobCannotWrite(t *testing.T) {
 	jobs := make(chan job, 100)
 	for id, n := range c.Nodes {
 		go n.Group(1).WhileLeading(t.Context(), func(ctx context.Context, epoch wire.Ballot) error {
-			jobs <- job{context.WithoutCancel(ctx), id, epoch}
+			jobs <- job{lateContext{ctx, make(chan struct{})}, id, epoch}
 			return nil
 		})
 	}
@@ -40,6 +50,18 @@ func TestDeposedJobCannotWrite(t *testing.T) {
 		time.Sleep(time.Millisecond)
 	}
 	for (<-jobs).epoch <= first.epoch {
+	}
+	done := errors.New("done")
+	if err := other.Nodes[1].Group(1).WhileLeading(first.ctx, func(ctx context.Context, _ wire.Ballot) error {
+		if _, err := cl.Do(ctx, kv.AppendIncr(nil, key, 1)); err == nil {
+			t.Error("the command of a job inside the deposed one was executed")
+		}
+		return done
+	}); err != done {
+		t.Error(err)
+	}
+	if _, err := cl.Do(context.WithoutCancel(first.ctx), kv.AppendIncr(nil, key, 1)); err != nil {
+		t.Errorf("with a detached context: %v", err)
 	}
 	for _, when := range []string{"after Dial", "without the UUID"} {
 		if _, err := cl.Do(first.ctx, kv.AppendIncr(nil, key, 1)); err == nil {

@@ -135,15 +135,15 @@ func (c *Client) Do(ctx context.Context, cmd []byte) ([]byte, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	if j, ok := ctx.Value(job.Key{}).(job.Job); ok {
+	if j := job.Find(ctx, func(j job.Job) bool {
 		c.mu.Lock()
 		uuid, members, err := c.clusterUUID, c.members, c.writeErr()
 		c.mu.Unlock()
-		if err == nil && j.Leads(c.c.Cluster, uuid, members, c.c.Group) {
-			ctx, cancel := context.WithTimeout(ctx, c.c.Timeout)
-			defer cancel()
-			return j.Do(ctx, cmd)
-		}
+		return err == nil && j.Leads(c.c.Cluster, uuid, members, c.c.Group)
+	}); j != nil {
+		ctx, cancel := context.WithTimeout(ctx, c.c.Timeout)
+		defer cancel()
+		return j.Do(ctx, cmd)
 	}
 	w := c.newWaiter()
 	for {

@@ -1,14 +1,13 @@
-// Package job lets a remote client recognize the context of a job that Group.WhileLeading runs in the same process.
+// Package job finds the jobs of Group.WhileLeading to which a context belongs, for a Group and for a remote client in the
+// same process.
 package job
 
 import (
 	"context"
+	"reflect"
 
 	"github.com/paxbench/paxbench/wire"
 )
-
-// Key is the context key of the innermost Job.
-type Key struct{}
 
 // Job is one leadership of a group.
 type Job interface {
@@ -17,4 +16,54 @@ type Job interface {
 	Leads(cluster wire.ClusterID, uuid string, members map[wire.NodeID]string, g wire.GroupID) bool
 	// Do executes a command in this leadership or never.
 	Do(ctx context.Context, cmd []byte) ([]byte, error)
+}
+
+// key is the context key of the innermost binding.
+type key struct{}
+
+type binding struct {
+	job   Job
+	outer *binding // the enclosing job whose end cancels this one; it is nil if there is none
+}
+
+// With returns the context for j. The end of j must cancel ctx.
+func With(ctx context.Context, j Job) context.Context {
+	return context.WithValue(ctx, key{}, &binding{j, innermost(ctx)})
+}
+
+// Find returns a job that matches and whose end cancels ctx, or nil. Of nested jobs it returns the outermost, because
+// that leadership is the oldest: as long as it lasts, so do the others of its group.
+func Find(ctx context.Context, matches func(Job) bool) (found Job) {
+	for b := innermost(ctx); b != nil; b = b.outer {
+		if matches(b.job) {
+			found = b.job
+		}
+	}
+	return found
+}
+
+// innermost returns the innermost job whose end cancels ctx, or nil. A value alone proves nothing, because
+// context.WithoutCancel keeps the values, so it looks for an ancestor below the job that can never be cancelled. If a
+// context hides its parent, the job counts: refusing a command is safe, and executing a deposed job's is not.
+func innermost(ctx context.Context) *binding {
+	b, _ := ctx.Value(key{}).(*binding)
+	for ; b != nil && ctx != nil && ctx.Value(key{}) == b; ctx = parent(ctx) {
+		if ctx.Done() == nil {
+			return nil
+		}
+	}
+	return b
+}
+
+// parent returns the context that ctx embeds as its first field, or nil. Package context has no function for that, but
+// its types that pass on a cancellation all have this layout.
+func parent(ctx context.Context) (p context.Context) {
+	v := reflect.Indirect(reflect.ValueOf(ctx))
+	for v.Kind() == reflect.Struct && v.NumField() > 0 {
+		v = v.Field(0)
+	}
+	if v.Kind() == reflect.Interface && v.CanInterface() {
+		p, _ = v.Interface().(context.Context)
+	}
+	return p
 }
