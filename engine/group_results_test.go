@@ -222,3 +222,36 @@ func TestSmallResultsSurviveARetry(t *testing.T) {
 		}
 	})
 }
+
+// The limit on results must not count their length prefixes. Results of exactly that size must arrive on every path, and
+// again when the client retries at a new leader.
+func TestResultsOfExactlyTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, false, nil)
+		leader, follower := c.leader().Group(1), c.followers(c.leader())[0].Group(1)
+		for i, write := range []func(context.Context, []byte) ([]byte, error){leader.Propose, leader.Do, follower.Do} {
+			if got, err := write(t.Context(), []byte("large 8")); len(got) != wire.SessionReplyBytesMax {
+				t.Errorf("call %d returns %d bytes: %v", i, len(got), err)
+			}
+		}
+		id := c.openSession()
+		send := func(first wire.Seq, cmds ...string) {
+			done := make(chan struct{})
+			if err := c.leader().Group(1).ProposeBlock(encodeBlock(id, first, 0, cmds...), CompletionFunc(func(r *Result) {
+				if r.Err() != nil || len(r.Results) <= wire.SessionReplyBytesMax {
+					t.Errorf("%q returns %d bytes: %v", cmds, len(r.Results), r.Err())
+				}
+				close(done)
+			})); err != nil {
+				t.Fatal(err)
+			}
+			<-done
+		}
+		send(1, "large 8")
+		send(2, "large 3", "large 5")
+		c.equal(1)
+		c.Stop(c.leader().c.Node)
+		send(1, "large 8")
+		send(2, "large 3", "large 5")
+	})
+}

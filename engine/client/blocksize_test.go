@@ -79,7 +79,10 @@ func TestResultTooLargeForAReply(t *testing.T) {
 		cfg.NewStateMachine = func(wire.GroupID) engine.StateMachine { return pager{} }
 	})
 	cl := c.dial()
-	_, err := cl.Do(context.Background(), page(wire.SessionReplyBytesMax))
+	if got, err := cl.Do(t.Context(), page(wire.SessionReplyBytesMax)); len(got) != wire.SessionReplyBytesMax {
+		t.Errorf("the largest result arrives with %d bytes: %v", len(got), err)
+	}
+	_, err := cl.Do(context.Background(), page(wire.SessionReplyBytesMax+1))
 	if !errors.Is(err, client.ErrResultLost) || !client.MayBeDone(err) {
 		t.Errorf("%v", err)
 	}

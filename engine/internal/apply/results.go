@@ -39,7 +39,8 @@ func (a *Applier) Keep(i int) bool {
 func (a *Applier) Fits(i, n, size, total int) bool {
 	switch limit := int(a.sessions.ReplyMax()); {
 	case a.run.blocks[i].session != 0:
-		return size <= limit || n <= limit/a.replies.Blocks[i].Count
+		m := &a.replies.Blocks[i]
+		return size <= limit || m.Filled <= limit || n <= limit/m.Count
 	case a.run.waiters == nil:
 		return false
 	}
@@ -62,7 +63,7 @@ func (a *Applier) answerBlock(i int) {
 		a.recall(rb)
 	case single:
 		a.result.Results = encoded // a block of Group.Go commands; Gathered.Complete detects dropped results
-	case m.Cut || len(encoded) > wire.SessionReplyBytesMax:
+	case m.Cut || m.Filled > wire.SessionReplyBytesMax:
 		limit := wire.SessionReplyBytesMax
 		if _, local := r.waiters[r.index+i].(request.InProcess); local {
 			limit = api.ResultsBytesMax

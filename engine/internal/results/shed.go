@@ -24,7 +24,7 @@ func Shed(encoded []byte, count, limit int) (kept []byte) {
 	slices.SortStableFunc(bySize, func(i, j int) int { return len(list[i]) - len(list[j]) })
 	for _, i := range bySize {
 		n := len(list[i])
-		if left -= n; left < 0 || uvarintLen(n)+n > wire.SessionReplyBytesMax {
+		if left -= n; left < 0 || n > wire.SessionReplyBytesMax {
 			list[i] = nil
 		}
 	}

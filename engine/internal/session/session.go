@@ -7,6 +7,7 @@
 package session
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 
@@ -28,6 +29,7 @@ type Table struct {
 	newest     *entry
 	replyBytes int64 // total size of all sessions' cached replies
 	smallBytes int64 // total size of all blocks' small results
+	extraBytes int64 // total size of all blocks' extra results
 	limits     Limits
 }
 
@@ -76,6 +78,10 @@ type Block struct {
 	// small holds the smaller results if state is forgotten, for the callers that shared the block with a large one. It
 	// is not part of the replicated state: it affects no decision, and snapshots omit it.
 	small []byte
+
+	// extra holds all results if state is forgotten only because their length prefixes take them over Limits.Replies.
+	// Like small, it is not replicated: released builds forget such a block, and refuse a snapshot that has it.
+	extra []byte
 }
 
 type state uint8
@@ -209,6 +215,12 @@ func (t *Table) Executed(id wire.SessionID, first wire.Seq, results []byte, allE
 		at.state = empty
 		return
 	case results == nil || int64(len(results)) > t.limits.Replies:
+		if size := int64(len(results)); size > 0 && t.extraBytes+size <= t.limits.AllReplies/2 &&
+			payload(results, at.count) <= t.limits.Replies {
+			at.state, at.extra = forgotten, bytes.Clone(results)
+			t.extraBytes += size
+			return
+		}
 		t.Overflowed(id, first, results)
 		return
 	}
@@ -224,6 +236,16 @@ func (t *Table) Executed(id wire.SessionID, first wire.Seq, results []byte, allE
 	for t.replyBytes > t.limits.AllReplies && t.oldest != t.newest {
 		t.remove(t.oldest)
 	}
+}
+
+// payload returns the size of count encoded results without their length prefixes.
+func payload(encoded []byte, count uint32) (size int64) {
+	it := (&wire.Reply{Count: count, Results: encoded}).Iter()
+	for range count {
+		result, _ := it.Next()
+		size += int64(len(result))
+	}
+	return size
 }
 
 // Overflowed is like Executed, for results that exceed ReplyMax. Some of them may have been dropped already.
@@ -288,6 +310,7 @@ func (t *Table) dropFirst(e *entry) {
 	t.forget(e, b)
 	e.smallBytes -= int64(len(b.small))
 	t.smallBytes -= int64(len(b.small))
+	t.extraBytes -= int64(len(b.extra))
 	*b = Block{}
 	e.head = (e.head + 1) & (len(e.blocks) - 1)
 	e.count--
@@ -303,6 +326,9 @@ func (b *Block) Fill(r *wire.Reply) {
 		r.Status, r.Results = wire.StatusOK, b.results.Bytes()
 	case forgotten:
 		r.Status, r.Results = wire.StatusUnknown, b.small
+		if b.extra != nil {
+			r.Status, r.Results = wire.StatusOK, b.extra
+		}
 	default:
 		panic(fmt.Sprintf("BUG: session: reply of a block in state %d", b.state))
 	}
