@@ -41,10 +41,15 @@ func main() {
 	http.HandleFunc("POST /{key}", func(w http.ResponseWriter, r *http.Request) {
 		respond(w, r, g.Do, "add "+r.FormValue("ttl")+" "+r.PathValue("key"))
 	})
-	go func() { log.Fatal(http.ListenAndServe(fmt.Sprintf("%s:%d", *host, 8000+*id), nil)) }()
-
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
+	server := &http.Server{Addr: fmt.Sprintf("%s:%d", *host, 8000+*id), ReadTimeout: 10 * time.Second}
+	go func() {
+		if err := server.ListenAndServe(); err != http.ErrServerClosed {
+			log.Fatal(err)
+		}
+	}()
+
 	_ = g.WhileLeading(ctx, func(ctx context.Context, epoch wire.Ballot) error { // until a signal, or the node fails
 		log.Print("expiring counters in epoch ", epoch)
 		for tick := time.Tick(time.Second); ctx.Err() == nil; <-tick {
@@ -52,7 +57,10 @@ func main() {
 		}
 		return nil
 	})
-	if err := node.Close(); err != nil {
+	// Finish the requests first, because they need the node.
+	ending, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	defer cancel()
+	if err := errors.Join(server.Shutdown(ending), node.Close()); err != nil {
 		log.Fatal(err)
 	}
 }

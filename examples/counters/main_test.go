@@ -1,10 +1,12 @@
 package main
 
 import (
+	"bufio"
 	"flag"
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -40,6 +42,17 @@ type cluster struct {
 	t         *testing.T
 	dir, host string
 	processes [4]*exec.Cmd // indexed by node ID
+}
+
+func startCluster(t *testing.T) *cluster {
+	pid := os.Getpid()
+	c := &cluster{t: t, dir: t.TempDir(), host: fmt.Sprintf("127.%d.%d.%d", 1+pid>>14&0x7f, pid>>7&0x7f, 1+pid&0x7f)}
+	for id := 1; id <= 3; id++ {
+		c.start(id)
+		t.Cleanup(func() { c.kill(id) })
+	}
+	c.await("the first write", func() bool { _, ok := c.call(1, http.MethodPost, "brief?ttl=0s"); return ok })
+	return c
 }
 
 func (c *cluster) log() string { return filepath.Join(c.dir, "log") }
@@ -102,13 +115,7 @@ func (c *cluster) read(id int, key string) (count int) {
 // to a new counter. Meanwhile the test kills processes. In the end, it reads every counter from every replica.
 func TestKillsUnderLoad(t *testing.T) {
 	testlong.Only(t)
-	pid := os.Getpid()
-	c := &cluster{t: t, dir: t.TempDir(), host: fmt.Sprintf("127.%d.%d.%d", 1+pid>>14&0x7f, pid>>7&0x7f, 1+pid&0x7f)}
-	for id := 1; id <= 3; id++ {
-		c.start(id)
-		defer func() { c.kill(id) }()
-	}
-	c.await("the first write", func() bool { _, ok := c.call(1, http.MethodPost, "brief?ttl=0s"); return ok })
+	c := startCluster(t)
 
 	type outcome struct{ least, most int }
 	var counters sync.Map // key -> outcome
@@ -181,4 +188,37 @@ func TestKillsUnderLoad(t *testing.T) {
 	log, _ := os.ReadFile(c.log())
 	t.Logf("%d kills, %d acknowledged writes checked, %d snapshots installed", *kills, acknowledged.Load(),
 		strings.Count(string(log), "snapshot installed"))
+}
+
+// SIGTERM must not cut off a request. This one holds back its body until the service has stopped listening.
+func TestSignalFinishesRequests(t *testing.T) {
+	c := startCluster(t)
+	addr := c.host + ":8001"
+	conn, err := net.Dial("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	responses := bufio.NewReader(conn)
+	exchange := func(text string, want int) {
+		t.Helper()
+		_, _ = io.WriteString(conn, text)
+		if response, err := http.ReadResponse(responses, nil); err != nil || response.StatusCode != want {
+			t.Fatalf("want status %d, got %v: %v", want, response, err)
+		}
+	}
+	exchange("POST /tea HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 6\r\n"+
+		"Content-Type: application/x-www-form-urlencoded\r\n\r\n", http.StatusContinue)
+	_ = c.processes[1].Process.Signal(syscall.SIGTERM)
+	c.await("the service stops listening", func() bool {
+		probe, err := net.Dial("tcp", addr)
+		if err == nil {
+			probe.Close()
+		}
+		return err != nil
+	})
+	exchange("ttl=1h", http.StatusOK)
+	if err := c.processes[1].Wait(); err != nil {
+		t.Errorf("the service did not shut down cleanly: %v", err)
+	}
 }
