@@ -2,6 +2,7 @@ package kv
 
 import (
 	"encoding/binary"
+	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
@@ -15,9 +16,15 @@ import (
 //     to live, as if the next tick had already moved the clock as far as any tick can.
 //   - Beyond that point, later ticks count only time that has passed since that next tick was answered.
 //   - A tick names the time that it moves the clock from, so a repeated tick, or one of a former leader, has no effect.
+//
+// If a commit takes longer than tickInterval, one tick at a time cannot keep up. The leader then queues ticks without
+// waiting for their answers, and counts from the moment at which a tick was queued instead. A write that precedes that
+// tick in the log has reached the leader by then.
 const (
 	tickInterval = 100 * time.Millisecond
 	tickMax      = 250 // milliseconds
+
+	ticksInFlightMax = 32
 )
 
 func appendTick(dst []byte, from, step uint64) []byte {
@@ -42,29 +49,51 @@ func (x *executor) Upkeep() upkeep.Job {
 	return runClock
 }
 
-// runClock proposes ticks until h returns an error.
+// runClock proposes ticks until h returns an error, or a tick that it did not wait for fails.
 func runClock(h upkeep.Host) error {
+	var (
+		latency  atomic.Int64 // of the last tick that was answered
+		inFlight atomic.Int64
+		failed   atomic.Bool
+	)
 	// The clock shows now, and may count the time since anchor. The first tick only finds out what it shows.
 	now, anchor, step := uint64(0), time.Duration(0), uint64(0)
-	for first := true; ; first = false {
-		p, err := h.Propose(appendTick(nil, now, step))
+	for first := true; !failed.Load(); first = false {
+		cmd, sent := appendTick(nil, now, step), h.Now()
+		r := Result{Version: now + step} // the result of a tick that succeeds
+		var err error
+		if h.Ordered() && time.Duration(latency.Load()) > tickInterval {
+			inFlight.Add(1)
+			err = h.Go(cmd, func(p []byte, err error) {
+				if r, bad := DecodeResult(p); err != nil || bad != nil || r.Status != StatusOK {
+					failed.Store(true)
+				}
+				latency.Store(int64(h.Now() - sent))
+				inFlight.Add(-1)
+			})
+		} else if cmd, err = h.Propose(cmd); err == nil {
+			latency.Store(int64(h.Now() - sent))
+			r, err = DecodeResult(cmd)
+		}
 		if err != nil {
 			return err
 		}
-		r, err := DecodeResult(p)
-		if err != nil {
-			return err
-		}
-		if answered := h.Now(); first || r.Status != StatusOK {
-			anchor = answered
+		if ordered := h.Now(); first || r.Status != StatusOK {
+			anchor = ordered
 		} else if step > 0 {
-			anchor = max(anchor+time.Duration(step)*time.Millisecond, answered-time.Duration(tickMax-step)*time.Millisecond)
+			anchor = max(anchor+time.Duration(step)*time.Millisecond, ordered-time.Duration(tickMax-step)*time.Millisecond)
 		}
 		if s, _ := DecodeStep(r); !s.More {
-			if err := h.Sleep(anchor + tickInterval - h.Now()); err != nil {
-				return err
-			}
+			err = h.Sleep(anchor + tickInterval - h.Now())
+		}
+		// Ticks must not pile up during a stall, or the keys that were written meanwhile would expire as soon as it ends.
+		for err == nil && inFlight.Load() > min(2*latency.Load()/int64(tickInterval), ticksInFlightMax-1) {
+			err = h.Sleep(tickInterval / 4)
+		}
+		if err != nil {
+			return err
 		}
 		now, step = r.Version, uint64(min(max(h.Now()-anchor, 0).Milliseconds(), tickMax))
 	}
+	return nil
 }

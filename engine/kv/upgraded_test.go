@@ -206,6 +206,10 @@ const testTTL = 20 * time.Second
 
 func (h *clockHost) Now() time.Duration { return h.now }
 
+func (h *clockHost) Ordered() bool { return false }
+
+func (h *clockHost) Go([]byte, func([]byte, error)) error { panic("the host is not ordered") }
+
 func (h *clockHost) Sleep(d time.Duration) error {
 	if h.now += max(d, 0); h.rng.IntN(20) == 0 {
 		k := fmt.Sprint(h.now)
