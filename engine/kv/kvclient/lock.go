@@ -82,6 +82,9 @@ func (c *Client) lock(ctx context.Context, name string, ttl time.Duration, wait 
 	if err != nil {
 		return nil, err
 	}
+	if s, ok := g.(stale); ok { // a waiter must see its own entry
+		g = s.local
+	}
 	host, _ := os.Hostname() // it only tells operators who the holder is
 	plain := *c
 	plain.id = nil
@@ -177,7 +180,7 @@ func (r *lockRequest) step(ctx context.Context) (sent int64, err error) {
 	}
 	sent = clock.Lease()
 	ok, err := doIf(ctx, r.group, guards, cmds...)
-	if err == nil && !ok && w.key != nil { // the entry may have expired, and its key may be another waiter's by now
+	if err == nil && !ok && r.wait { // another caller was faster, or the entry has expired
 		return 0, w.join(ctx, r.owner, ahead, used)
 	}
 	if ok || engine.MayBeDone(err) {
