@@ -62,7 +62,8 @@ func options(f *files, readOnly bool) *pebble.Options {
 		MemTableSize: 32 << 10,
 		// Pebble's write stall cannot be interrupted, so write has one of its own.
 		MemTableStopWritesThreshold: 1 << 20, L0StopWritesThreshold: math.MaxInt32,
-		L0CompactionThreshold: 8, LBaseMaxBytes: 256 << 20, MaxConcurrentCompactions: func() int { return 2 },
+		// Every flush spans all keys, so compacting it rewrites the whole next level, which must therefore be small.
+		L0CompactionThreshold: 8, LBaseMaxBytes: 512 << 10, MaxConcurrentCompactions: func() int { return 2 },
 		Levels: make([]pebble.LevelOptions, 7),
 	}
 	for i := range o.Levels {
@@ -73,6 +74,7 @@ func options(f *files, readOnly bool) *pebble.Options {
 			o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 		}
 	}
+	o.Experimental.LevelMultiplier = 16
 	o.Experimental.ReadSamplingMultiplier = -1
 	o.Local.ReadaheadConfigFn = func() pebble.ReadaheadConfig { // the default opens each table a second time
 		const sysReadahead = 1 // its package is not in the Pebble of bench/peers, where 'go mod tidy' would fail
@@ -86,7 +88,8 @@ type instance struct {
 	db      *pebble.DB
 	files   *files
 	path    string
-	commits uint64 // the value of commitsKey
+	commits uint64    // the value of commitsKey
+	wroteAt time.Time // when the last write ended; zero if there was none
 
 	users      sync.WaitGroup // the goroutine of compact
 	views      atomic.Int32
@@ -157,7 +160,16 @@ const (
 	sublevelWait = 200 * time.Millisecond
 )
 
+// Pebble compacts level 0 after four flushes, whatever their size. When a burst ends with backlogBytes there, they are
+// compacted at once, so that later reads need not search them and later small writes do not pay for them. pauseMin is
+// shorter than the interval of the engine's commits under a light load.
+const (
+	pauseMin     = 5 * time.Second
+	backlogBytes = 8 << 20
+)
+
 func (in *instance) write(puts iter.Seq2[[]byte, []byte], size int, commit bool) error {
+	paused := !in.wroteAt.IsZero() && time.Since(in.wroteAt) >= pauseMin
 	for start := time.Now(); in.files.report(nil) == nil; time.Sleep(5 * time.Millisecond) {
 		if time.Since(start) >= time.Duration(in.db.Metrics().Levels[0].Sublevels-sublevelsMax)*sublevelWait {
 			break
@@ -188,6 +200,9 @@ func (in *instance) write(puts iter.Seq2[[]byte, []byte], size int, commit bool)
 		case <-in.files.failed:
 			in.unflushed = true
 		}
+	}
+	if in.wroteAt = time.Now(); paused && in.files.report(err) == nil && in.db.Metrics().Levels[0].Size >= backlogBytes {
+		in.compact(commitsKey, commitsKey) // every commit has this key, and Pebble adds the tables that overlap those
 	}
 	return in.files.report(err)
 }

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble"
 	"github.com/cockroachdb/pebble/vfs"
@@ -38,6 +39,39 @@ func openInMemory(t *testing.T, inject func(errorfs.Op, string) error) (engine.D
 }
 
 func tableBytes(db *database) int64 { return db.db.Metrics().Total().Size }
+
+// Each commit touches both ends of the key space. Small ones must not rewrite the state between, whether they are rare or
+// frequent, and whichever keys they write.
+func TestSmallCommitsWriteLittle(t *testing.T) {
+	t.Parallel()
+	const keys, valueBytes = 240, 50_000
+	disk, db := openInMemory(t, nil)
+	s := wire.Slot(0)
+	write := func(rare bool, cmds ...[]byte) uint64 {
+		if s, db.wroteAt = s+1, (time.Time{}); rare {
+			db.wroteAt = time.Now().Add(-pauseMin)
+		}
+		apply(disk, s, cmds...)
+		must(0, commit(disk, s))
+		testcluster.Eventually(t, "the compactions end", func() bool {
+			return !db.compacting.Load() && db.db.Metrics().Compact.NumInProgress == 0
+		})
+		return db.db.Metrics().Total().BytesCompacted
+	}
+	var before uint64
+	for part := range 3 { // too few for Pebble to compact them by itself
+		var cmds [][]byte
+		for i := part; i < keys; i += 3 {
+			cmds = append(cmds, kv.AppendPut(nil, fmt.Append(nil, i), make([]byte, valueBytes)))
+		}
+		before = write(part == 2, cmds...)
+	}
+	for i := range 24 {
+		if n := write(i < 12, kv.AppendPut(nil, fmt.Append(nil, i*37%keys), []byte("small"))) - before; n > 1<<20 {
+			t.Fatalf("%d small commits have rewritten %d of %d bytes", i+1, n, keys*valueBytes)
+		}
+	}
+}
 
 // Deleting large values writes too little to make Pebble compact.
 func TestSpaceComesBack(t *testing.T) {
