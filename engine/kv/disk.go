@@ -31,6 +31,8 @@ type disk struct {
 	gone    error      // says that the files were deleted; the buffers then keep all later writes
 	opened  bool
 
+	restoring *sortedRun // takes the live records during Restore; it is nil at other times
+
 	encoded []byte // buffer
 }
 
@@ -77,7 +79,11 @@ func (d *disk) purge(old record) {
 	d.index(tableDeadRows, old.row(), nil, nil, false)
 }
 
-func (d *disk) put(t byte, key, value []byte) { d.dirty.put(d.tableKey(t, key), value) }
+func (d *disk) put(t byte, key, value []byte) {
+	if key = d.tableKey(t, key); d.restoring == nil || t != tableLive || !d.restoring.add(key, value) {
+		d.dirty.put(key, value)
+	}
+}
 
 // index adds or removes the entry of an index that leads from a number and a suffix to key.
 func (d *disk) index(t byte, number uint64, suffix, key []byte, listed bool) {

@@ -35,9 +35,9 @@ const (
 
 var openStores atomic.Int32
 
-func (b *buffer) full() bool {
-	return 2*b.data+b.count*bufferEntryOverhead >= bufferBudget/max(1, int(openStores.Load()))
-}
+func bufferShare() int { return bufferBudget / max(1, int(openStores.Load())) }
+
+func (b *buffer) full() bool { return 2*b.data+b.count*bufferEntryOverhead >= bufferShare() }
 
 func (b *buffer) get(key []byte) (value []byte, ok bool) {
 	t := &b.tables[key[0]]
@@ -95,5 +95,34 @@ func (b *buffer) all(yield func(key, value []byte) bool) {
 				return
 			}
 		}
+	}
+}
+
+// sortedRun holds writes whose keys ascend, which the database can store without sorting or compacting them.
+type sortedRun struct {
+	data  []byte // key length u32 | value length u32 | key | value, for each write
+	last  []byte // the highest key so far
+	ended bool   // a key was out of order; further tables would overlap the ordinary writes from then on
+}
+
+// add stores copies of key and value, and reports whether the order allowed that.
+func (r *sortedRun) add(key, value []byte) bool {
+	if r.ended = r.ended || bytes.Compare(key, r.last) <= 0; r.ended {
+		return false
+	}
+	r.last = append(r.last[:0], key...)
+	r.data = le.AppendUint32(le.AppendUint32(r.data, uint32(len(key))), uint32(len(value)))
+	r.data = append(append(r.data, key...), value...)
+	return true
+}
+
+func (r *sortedRun) all(yield func(key, value []byte) bool) {
+	for p := r.data; len(p) > 0; {
+		keyEnd := 8 + le.Uint32(p)
+		end := keyEnd + le.Uint32(p[4:])
+		if !yield(p[8:keyEnd], p[keyEnd:end]) {
+			return
+		}
+		p = p[end:]
 	}
 }

@@ -189,7 +189,8 @@ func (d *disk) Snapshot() (engine.Snapshot, error) {
 	}, view.Close}, nil
 }
 
-// Restore implements engine.StateMachine.
+// Restore implements engine.StateMachine. It ingests the live records for as long as their keys ascend, which they do
+// throughout in a snapshot of a store on disk from level 1 on.
 func (d *disk) Restore(src io.Reader) error {
 	if d.fail(d.settle()) || d.fail(d.db.Clear()) {
 		return d.err
@@ -201,15 +202,28 @@ func (d *disk) Restore(src io.Reader) error {
 		}
 		return d.err
 	}
+	run := new(sortedRun)
+	d.restoring = run
+	defer func() { d.restoring = nil }()
+	ingest := func() error {
+		if len(run.data) > 0 && !d.fail(d.settle()) {
+			d.fail(d.db.Ingest(run.all, len(run.data)))
+			run.data = run.data[:0]
+		}
+		return d.err
+	}
 	h, err := readSnapshot(src, func(it *item) error {
-		if d.write(nil, it); d.dirty.full() {
+		switch d.write(nil, it); {
+		case run.ended && len(run.data) > 0, 2*len(run.data) >= bufferShare():
+			return ingest()
+		case d.dirty.full():
 			return flush()
 		}
 		return nil
 	})
 	if !d.fail(err) {
 		d.head = h
-		d.fail(cmp.Or(flush(), d.settle()))
+		d.fail(cmp.Or(ingest(), flush(), d.settle()))
 	}
 	return d.err
 }

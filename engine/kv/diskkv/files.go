@@ -53,6 +53,8 @@ type files struct {
 	id   string // see pageSum
 	held heldTables
 
+	ingesting []byte // the table that Ingest is adding; only its goroutine uses it
+
 	once   sync.Once
 	err    error         // may be read once failed is closed
 	failed chan struct{} // closed at the first error
@@ -162,6 +164,8 @@ func (f *files) Create(name string) (vfs.File, error) {
 
 func (f *files) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
 	switch {
+	case name == ingestName:
+		return vfs.NewMemFile(f.ingesting), nil
 	case isTable(name):
 		return f.openTable(name, f.reportRead, func() (vfs.File, error) { return f.held.open(f.FS, name) })
 	case isLog(name), strings.HasPrefix(filepath.Base(name), "OPTIONS-"): // they hold nothing that a store needs
@@ -199,7 +203,7 @@ func (f *files) Stat(name string) (fs.FileInfo, error) {
 func (f *files) Remove(name string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.held.drop(name); f.frozen.Load() {
+	if f.held.drop(name); f.frozen.Load() || name == ingestName {
 		return nil
 	}
 	return f.FS.Remove(name)

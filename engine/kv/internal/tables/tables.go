@@ -22,6 +22,10 @@ type DB interface {
 	// upkeep.ErrStoreDeleted, reads still work, and may or may not see these writes.
 	Write(puts iter.Seq2[[]byte, []byte], size int, commit bool) error
 
+	// Ingest is a cheaper Write without commit, for keys that ascend and have values. There must be at least one, and no
+	// Write may be running.
+	Ingest(puts iter.Seq2[[]byte, []byte], size int) error
+
 	// Reclaim starts to free disk space if the files are much larger than the given size of all keys and values.
 	Reclaim(liveBytes uint64)
 
