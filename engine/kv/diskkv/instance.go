@@ -160,12 +160,12 @@ const (
 	sublevelWait = 200 * time.Millisecond
 )
 
-// Pebble compacts level 0 after four flushes, whatever their size. When a burst ends with backlogBytes there, they are
-// compacted at once, so that later reads need not search them and later small writes do not pay for them. pauseMin is
-// shorter than the interval of the engine's commits under a light load.
+// Pebble compacts level 0 after four flushes, whatever their size. When a burst ends with much of the store there, that
+// is compacted at once, so that reads need not search it and later small writes do not pay for it.
 const (
-	pauseMin     = 5 * time.Second
+	pauseMin     = 5 * time.Second // shorter than the interval of the engine's commits under a light load
 	backlogBytes = 8 << 20
+	backlogShare = 8 // the store is at most this many times the backlog, which bounds the cost for each byte written
 )
 
 func (in *instance) write(puts iter.Seq2[[]byte, []byte], size int, commit bool) error {
@@ -201,8 +201,10 @@ func (in *instance) write(puts iter.Seq2[[]byte, []byte], size int, commit bool)
 			in.unflushed = true
 		}
 	}
-	if in.wroteAt = time.Now(); paused && in.files.report(err) == nil && in.db.Metrics().Levels[0].Size >= backlogBytes {
-		in.compact(commitsKey, commitsKey) // every commit has this key, and Pebble adds the tables that overlap those
+	if in.wroteAt = time.Now(); paused && in.files.report(err) == nil {
+		if m := in.db.Metrics(); m.Levels[0].Size >= max(backlogBytes, m.Total().Size/backlogShare) {
+			in.compactAll()
+		}
 	}
 	return in.files.report(err)
 }
@@ -217,19 +219,25 @@ func (in *instance) reclaim(liveBytes uint64) {
 		size += t.Size
 	}
 	if size > 2*liveBytes+slackBytes {
-		// A compaction frees nothing before it ends, so a nearly full disk has room only for one table at a time.
-		var last []pebble.SSTableInfo
-		for _, level := range levels[1:] {
-			if len(level) > 0 {
-				last = level
-			}
-		}
-		bounds := [][]byte{{0}}
-		for _, t := range last {
-			bounds = append(bounds, bytes.Clone(t.Largest.UserKey))
-		}
-		in.compact(append(bounds, []byte{0xff})...)
+		in.compactAll()
 	}
+}
+
+// compactAll starts to move everything into the last level. A compaction frees nothing before it ends, so a nearly full
+// disk has room only for one table at a time.
+func (in *instance) compactAll() {
+	levels, _ := in.db.SSTables() // it fails only with options
+	var last []pebble.SSTableInfo
+	for _, level := range levels[1:] {
+		if len(level) > 0 {
+			last = level
+		}
+	}
+	bounds := [][]byte{{0}}
+	for _, t := range last {
+		bounds = append(bounds, bytes.Clone(t.Largest.UserKey))
+	}
+	in.compact(append(bounds, []byte{0xff})...)
 }
 
 // compact starts to remove the garbage between each two of the given keys, which it keeps. It does nothing if a view

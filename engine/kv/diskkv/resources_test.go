@@ -44,7 +44,7 @@ func tableBytes(db *database) int64 { return db.db.Metrics().Total().Size }
 // frequent, and whichever keys they write.
 func TestSmallCommitsWriteLittle(t *testing.T) {
 	t.Parallel()
-	const keys, valueBytes = 240, 50_000
+	const keys, valueBytes = 240, 120_000 // a flush makes several tables
 	disk, db := openInMemory(t, nil)
 	s := wire.Slot(0)
 	write := func(rare bool, cmds ...[]byte) uint64 {
@@ -61,8 +61,8 @@ func TestSmallCommitsWriteLittle(t *testing.T) {
 	var before uint64
 	for part := range 3 { // too few for Pebble to compact them by itself
 		var cmds [][]byte
-		for i := part; i < keys; i += 3 {
-			cmds = append(cmds, kv.AppendPut(nil, fmt.Append(nil, i), make([]byte, valueBytes)))
+		for i := range keys / 3 {
+			cmds = append(cmds, kv.AppendPut(nil, fmt.Append(nil, part*keys/3+i), make([]byte, valueBytes)))
 		}
 		before = write(part == 2, cmds...)
 	}
