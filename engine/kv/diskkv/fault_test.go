@@ -480,3 +480,22 @@ func TestPowerLossDuringDirectorySync(t *testing.T) {
 		t.Errorf("mark %q, %v", mark, err)
 	}
 }
+
+// A kill between the two writes of a manifest record that spans two blocks must only lose that commit. A long key makes it
+// certain that the first block ends within it, which is where Pebble would take the end of the file for damage.
+func TestKillWithinManifestRecord(t *testing.T) {
+	t.Parallel()
+	const blockBytes = 32 << 10
+	disk, db := openInMemory(t, nil)
+	apply(disk, 1, commands(1)...)
+	must(0, commit(disk, 1))
+	before := readTree(db.fs, "store")
+	key := bytes.Repeat([]byte("k"), 2*blockBytes)
+	must(0, db.Write(func(yield func(key, value []byte) bool) { yield(key, key) }, 0, true))
+	manifest := must(filepath.Rel("store", db.files.manifest.name))
+	must(0, disk.Close())
+	tree{manifest: readTree(db.fs, "store")[manifest][:blockBytes], fileName: before[fileName]}.write(db.fs, "store")
+	if mark, err := disk.Open("store"); err != nil || mark != "1" {
+		t.Errorf("mark %q, %v", mark, err)
+	}
+}

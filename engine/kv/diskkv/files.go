@@ -1,12 +1,14 @@
 package diskkv
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/pebble/record"
 	"github.com/cockroachdb/pebble/vfs"
 
 	"github.com/paxbench/paxbench/engine/internal/transient"
@@ -172,8 +175,27 @@ func (f *files) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
 		return vfs.NewMemFile(nil), nil
 	case isManifest(name):
 		f.manifest.name = name // Pebble reads a manifest only before it starts any goroutine that uses files
+		p, err := readStart(f.FS, name, math.MaxInt)
+		return vfs.NewMemFile(withoutUnfinishedRecord(p)), err
 	}
 	return f.FS.Open(name, options...)
+}
+
+// withoutUnfinishedRecord cuts off a manifest's last record if the file ends within it. A record that spans two blocks
+// takes two writes, and Pebble may call the manifest corrupt after a crash between them (cockroachdb/pebble#4562).
+func withoutUnfinishedRecord(manifest []byte) []byte {
+	for records := record.NewReader(bytes.NewReader(manifest), 0); ; {
+		start := records.Offset()
+		r, err := records.Next()
+		if err == nil {
+			_, err = io.Copy(io.Discard, r)
+		}
+		if err == io.ErrUnexpectedEOF {
+			return manifest[:start]
+		} else if err != nil {
+			return manifest
+		}
+	}
 }
 
 func (f *files) openTable(name string, report func(error) error, open func() (vfs.File, error)) (vfs.File, error) {
