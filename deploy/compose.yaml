@@ -23,6 +23,8 @@ x-node: &node
 
 x-environment: &environment
   PAXBENCH_KV_AUTO_COMPACT: "true" # not a flag, so that an older image still starts
+  PAXBENCH_KV_HTTP: 0.0.0.0:8001
+  PAXBENCH_STORE: ${NODE_STORE:-memory}
 
 services:
   n1:
@@ -33,21 +35,21 @@ services:
     environment:
       <<: *environment
       PAXBENCH_NODE: "1"
-    ports: ["127.0.0.1:7001:7001", "127.0.0.1:7101:7002"]
+    ports: ["127.0.0.1:7001:7001", "127.0.0.1:7101:7002", "127.0.0.1:8001:8001"]
     volumes: ["n1:/data"]
   n2:
     <<: *node
     environment:
       <<: *environment
       PAXBENCH_NODE: "2"
-    ports: ["127.0.0.1:7002:7001", "127.0.0.1:7102:7002"]
+    ports: ["127.0.0.1:7002:7001", "127.0.0.1:7102:7002", "127.0.0.1:8002:8001"]
     volumes: ["n2:/data"]
   n3:
     <<: *node
     environment:
       <<: *environment
       PAXBENCH_NODE: "3"
-    ports: ["127.0.0.1:7003:7001", "127.0.0.1:7103:7002"]
+    ports: ["127.0.0.1:7003:7001", "127.0.0.1:7103:7002", "127.0.0.1:8003:8001"]
     volumes: ["n3:/data"]
 
 volumes: {n1: {}, n2: {}, n3: {}}

@@ -26,12 +26,14 @@ spec:
     runAsUser: 65532
     runAsGroup: 65532
     fsGroup: 65532
+    fsGroupChangePolicy: OnRootMismatch # the default makes all data writable by the group at each mount
     seccompProfile: {type: RuntimeDefault}
   # A volume may be tied to the machine on which it is first used, so spread these pods like the nodes.
   topologySpreadConstraints:
     - maxSkew: 1
       topologyKey: kubernetes.io/hostname
       whenUnsatisfiable: DoNotSchedule
+      nodeTaintsPolicy: Honor # or a tainted control plane counts as an empty machine, and a pod stays pending
       labelSelector:
         matchLabels: {app: paxbench-restore}
   containers:

@@ -6,19 +6,23 @@ metadata:
   name: paxbench
   labels: {app: paxbench}
 # The --config file of each pod. To repair or replace one node, change only its entry: see "Kubernetes" in
-# docs/operate/deploy.md. For TLS, create the secret paxbench-certs and enable the tls lines.
+# docs/operate/deploy.md. For TLS, create the secret paxbench-certs and enable the tls lines. For a state larger
+# than the memory, enable the store lines.
 data:
   paxbench-1: |
     node: 1
     peers: 1=paxbench-1.paxbench:7001,2=paxbench-2.paxbench:7001,3=paxbench-3.paxbench:7001
+    # store: disk
     # tls: /certs/node-1
   paxbench-2: |
     node: 2
     peers: 1=paxbench-1.paxbench:7001,2=paxbench-2.paxbench:7001,3=paxbench-3.paxbench:7001
+    # store: disk
     # tls: /certs/node-2
   paxbench-3: |
     node: 3
     peers: 1=paxbench-1.paxbench:7001,2=paxbench-2.paxbench:7001,3=paxbench-3.paxbench:7001
+    # store: disk
     # tls: /certs/node-3
 ---
 apiVersion: v1
@@ -34,6 +38,7 @@ spec:
   ports:
     - {name: paxbench, port: 7001}
     - {name: http, port: 7002}
+    - {name: kv-http, port: 8001}
 ---
 # Evict only one node at a time. The next eviction waits until the previous node is voting again (/readyz).
 apiVersion: policy/v1
@@ -79,11 +84,13 @@ spec:
         runAsUser: 65532
         runAsGroup: 65532
         fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch # the default makes all data writable by the group at each mount
         seccompProfile: {type: RuntimeDefault}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
+          nodeTaintsPolicy: Honor # or a tainted control plane counts as an empty machine, and a pod stays pending
           labelSelector:
             matchLabels: {app: paxbench}
       containers:
@@ -99,12 +106,14 @@ spec:
             - --data-dir=/data
           env:
             - {name: PAXBENCH_KV_AUTO_COMPACT, value: "true"} # not a flag, so that an older image still starts
+            - {name: PAXBENCH_KV_HTTP, value: "0.0.0.0:8001"}
             - name: POD_NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
           ports:
             - {name: paxbench, containerPort: 7001}
             - {name: http, containerPort: 7002}
+            - {name: kv-http, containerPort: 8001}
           livenessProbe:
             httpGet: {path: /healthz, port: http}
             timeoutSeconds: 5
@@ -115,7 +124,7 @@ spec:
             timeoutSeconds: 5
             periodSeconds: 5
           resources:
-            requests: {cpu: 500m, memory: 512Mi}
+            requests: {cpu: 500m, memory: 1Gi} # enough for the store on disk; the store in memory needs the state too
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -63,6 +63,9 @@ func dashboardQueries(t *testing.T) map[string]string {
 	queries := map[string]string{}
 	for _, p := range board.Panels {
 		for _, q := range p.Targets {
+			if strings.Contains(q.Expr, "job=") {
+				t.Errorf("the panel %q is empty if the job has another name, as under Kubernetes", p.Title)
+			}
 			queries[p.Title+" "+q.RefID] = strings.NewReplacer("$cluster", "7", "$__rate_interval", "30s", "$__range",
 				"5m").Replace(q.Expr)
 		}

@@ -153,7 +153,8 @@ func TestDocumentedReplacement(t *testing.T) {
 	c.kill(2)
 	local := strings.NewReplacer(append(c.localHosts(d), "127.0.0.1:7001", c.addrs[1])...)
 	for line := range strings.Lines(local.Replace(codeAfter(t, "operate/deploy.md", heading, "sh"))) {
-		_, args, isExec := strings.Cut(strings.TrimSuffix(line, "; do sleep 2; done\n"), "exec paxbench-1 -- paxbench ")
+		command, _, loops := strings.Cut(line, "; do ")
+		_, args, isExec := strings.Cut(command, "exec paxbench-1 -- paxbench ")
 		var err error
 		switch {
 		case isExec:
@@ -162,6 +163,11 @@ func TestDocumentedReplacement(t *testing.T) {
 				t.Log(out, errs)
 				return code == exitOK
 			})
+			if loops { // the loop repeats a command whose answer was lost
+				if code, out, errs := spawn(t, strings.Fields(args)...); code != exitOK {
+					t.Errorf("%s again: exit %d\n%s%s", args, code, out, errs)
+				}
+			}
 		case line == "kubectl apply -f deploy/kubernetes.yaml\n":
 			var entry map[string]string
 			err = yaml.Unmarshal([]byte(codeAfter(t, "operate/deploy.md", heading, "yaml")), &entry)
@@ -170,7 +176,7 @@ func TestDocumentedReplacement(t *testing.T) {
 			err = os.RemoveAll(c.dirs[2])
 		case line == "kubectl delete pod paxbench-2\n":
 			c.deploy(d, 2)
-		case !slices.Contains([]string{"(\n", "set -e\n", ")\n"}, line):
+		case !slices.Contains([]string{"(\n", "set -e\n", "tries=0\n", ")\n"}, line):
 			err = errors.New("unknown command")
 		}
 		if err != nil {

@@ -29,6 +29,16 @@ func TestMembersClaimsOnlyChanges(t *testing.T) {
 					t.Errorf("%s: exit %d, %+v\n%s", change, code, m, errs)
 				}
 			}
+			// --ensure accepts what is in effect, and nothing that only resembles it.
+			for change, inEffect := range map[string]bool{
+				"add " + self: true, "promote 1": true, "remove 33": true,
+				"add " + self + " --replica": false, "add 1=" + freeAddrs(t, 1)[0]: false, "promote 33": false, "remove 1": false,
+			} {
+				code, m, errs := c.members(strings.Fields(change + " --ensure")...)
+				if (code == exitOK) != inEffect || m.Unchanged != inEffect {
+					t.Errorf("%s --ensure: exit %d, %+v\n%s", change, code, m, errs)
+				}
+			}
 			c.change("[1]", "move", self) // the first move records the address in the log
 			if code, out, errs := c.admin("members", "move", self); code != exitOK || strings.Contains(out, "done") ||
 				!strings.Contains(out, "nothing was changed") {

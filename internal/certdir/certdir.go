@@ -7,9 +7,11 @@ import (
 	"encoding/pem"
 	"fmt"
 	"io"
+	"io/fs"
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,7 +26,7 @@ type Request struct {
 	Nodes uint32 // nodes 1 to Nodes get one
 	Node  uint32 // if set, only this node gets one, and no client does
 	Roles []certs.Role
-	Hosts []string // nil keeps each certificate's names
+	Hosts []string // nil keeps each certificate's names, and gives a new node those that all others share
 	Valid time.Duration
 }
 
@@ -45,10 +47,18 @@ func (c *Request) Issue(out io.Writer, warnf func(string, ...any)) error {
 			}
 		}
 	}
+	shared, named := sharedHosts(c.Dir)
 	for n := first; n <= last; n++ {
 		name, hosts := fmt.Sprintf("node-%d", n), c.Hosts
-		if hosts == nil {
-			hosts = hostsIn(filepath.Join(c.Dir, name+".crt"))
+		file := filepath.Join(c.Dir, name+".crt")
+		switch _, err := os.Stat(file); {
+		case hosts != nil:
+		case err == nil:
+			hosts = hostsIn(file)
+		case named:
+			hosts = shared
+			warnf("node %d is new, so it gets only the host names that all other nodes share; if clients of --kv-http "+
+				"reach it by another name, run cert again with --node %[1]d --hosts NAMES", n)
 		}
 		issue(name, certs.Identity{Node: wire.NodeID(n)}, hosts, "  hosts: "+cmp.Or(strings.Join(hosts, ","), "none"))
 	}
@@ -96,6 +106,19 @@ func withoutAuthority(dir string) (certificate string) {
 		}
 	}
 	return certificate
+}
+
+// sharedHosts returns the host names that all node certificates in dir list, and whether any of them lists a name.
+func sharedHosts(dir string) (shared []string, named bool) {
+	files, _ := fs.Glob(os.DirFS(dir), "node-*.crt")
+	for i, file := range files {
+		hosts := hostsIn(filepath.Join(dir, file))
+		if named = named || len(hosts) > 0; i == 0 {
+			shared = hosts
+		}
+		shared = slices.DeleteFunc(shared, func(host string) bool { return !slices.Contains(hosts, host) })
+	}
+	return shared, named
 }
 
 // hostsIn returns the host names and IP addresses in a certificate file, or nil if the file is missing or damaged.

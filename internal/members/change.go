@@ -93,8 +93,8 @@ func (c *Cluster) apply(ctx, first context.Context, report func(string, ...any))
 			}
 		}
 	}
-	if err == nil && !s.happened() {
-		err = s.inEffect()
+	if err == nil && !s.happened() && !c.Ensure {
+		err = fmt.Errorf("%w; with --ensure, that counts as success", s.inEffect())
 	}
 	answer.Change, answer.Outcome = c.change, outcomeNotDone
 	done := int(s.done.Load())

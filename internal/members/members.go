@@ -23,6 +23,7 @@ type Cluster struct {
 	admin.Surveyor
 	Group   wire.GroupID  // 0 for all groups; a listing and a transfer then concern group 1
 	Timeout time.Duration // the time limit for each group
+	Ensure  bool          // a change that is already in effect succeeds
 
 	change string // the argument of Change, or "" for a listing
 }

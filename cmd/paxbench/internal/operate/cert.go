@@ -49,7 +49,8 @@ Anyone who can read ca.key can impersonate any node or client, so do not store i
 			Usage: "lifetime of the certificates; a new authority is valid ten times as long"},
 		{Name: "hosts", Value: setting.Parsed(&c.Hosts, parseHosts), Kind: "names", List: true,
 			Usage: "host names and IP addresses to list in the nodes' certificates, or none (default: the names in the " +
-				"certificate being replaced); only clients of serve --kv-http need them"},
+				"certificate being replaced, or for a new node those that all others share); " +
+				"only clients of serve --kv-http need them"},
 	})
 	a.ConfigFlags(cmd, func() error {
 		if c.Valid <= 0 {

@@ -22,7 +22,7 @@ type membersConfig struct {
 	timeout time.Duration
 	format  string
 
-	replica bool
+	replica, ensure bool
 
 	// change is the argument of members.Cluster.Change, or empty for a listing.
 	change string
@@ -52,8 +52,8 @@ everything that was chosen before it.
 
 --targets may name any node, because the command finds the leader. It waits through elections and earlier changes until
 --timeout, and reports a new node's progress meanwhile. If a change fails, the message says whether it is certainly not
-done or may be done; in the second case, run the same command again, or check with 'paxbench members list'. Membership
-changes require --mode multi with --learn one.
+done or may be done; in the second case, run the same command again, or check with 'paxbench members list'. A change
+that is already in effect fails, unless you give --ensure. Membership changes require --mode multi with --learn one.
 
 In a cluster with several groups (serve --groups), each group has its own membership, and a change applies to all of
 them. If it is interrupted, run the same command again to continue. Use --group to list or change a single group.
@@ -74,6 +74,7 @@ Exit codes: 0 done, 1 not done or outcome unknown, 2 usage error, 130 interrupte
 	cli.Add(fs, c.Settings(), setting.Table{
 		{Name: "group", Value: &c.group, Usage: "list or change only this group; 0 for all groups"},
 		{Name: "replica", Value: &c.replica, Usage: "with add: make the node a read replica, which does not vote"},
+		{Name: "ensure", Value: &c.ensure, Usage: "succeed if the change is already in effect, so that a script can repeat it"},
 		{Name: "timeout", Value: &c.timeout,
 			Usage: "time limit for finding the leader and making the change; applies to each group"},
 		cli.Format(&c.format, ""),
@@ -129,7 +130,8 @@ func parseMembersArgs(args []string) (string, error) {
 }
 
 func (c *membersConfig) cluster() *members.Cluster {
-	return &members.Cluster{Surveyor: admin.Surveyor{Nodes: c.nodes}, Group: wire.GroupID(c.group), Timeout: c.timeout}
+	return &members.Cluster{Surveyor: admin.Surveyor{Nodes: c.nodes}, Group: wire.GroupID(c.group), Timeout: c.timeout,
+		Ensure: c.ensure}
 }
 
 func (a *app) members(c *membersConfig) error {

@@ -31,7 +31,8 @@ type refoundConfig struct {
 	yes       bool
 }
 
-const epochMarginHelp = "start the epochs, which serve as fencing tokens, this many elections above those in the data"
+const epochMarginHelp = "start the leaders' epochs this many elections above those in the data; does not raise the " +
+	"tokens of locks"
 
 func newRefound(a *app) *cobra.Command {
 	c := &refoundConfig{}
