@@ -40,7 +40,7 @@ RATES       := rate:16:300,rate:16:1000,rate:16:3000,rate:16:10000,rate:16:30000
 # The packages with goroutines or shared buffers; the race detector costs them the most and finds the most there.
 CORE := ./wire/... ./batching/... ./engine/...
 
-.PHONY: help build cross test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim search monkey mutants clauses planted upgrade-test explore bench run check results results-own results-systems report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test clean
+.PHONY: help build cross test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim search monkey mutants clauses planted upgrade-test explore bench run check results results-own results-systems report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test tags clean
 
 help: ## this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-12s %s\n", $$1, $$2}'
@@ -280,6 +280,14 @@ peers-scale: ## many groups against dragonboat, and many connections against a b
 
 peers-quick:
 	cd bench/peers && $(GO) run -buildvcs=true . run --quick --output $(abspath $(WORK))/peers-quick.json $(PEERFLAGS)
+
+tags: ## create the tag of each release in docs/reference/formats.md, and push none; needs the repository's history
+	@sed -nE 's/^\| (v[0-9.]+) \| ([0-9a-f]+) \|$$/\1 \2/p' docs/reference/formats.md | while read -r tag commit; do \
+	  commit=$$(git rev-parse --verify "$$commit^{commit}"); \
+	  git show-ref --quiet --verify "refs/tags/$$tag" || git tag -a -m "paxbench $$tag" "$$tag" "$$commit"; \
+	  [ "$$(git rev-parse "refs/tags/$$tag^{commit}")" = "$$commit" ] || { echo "the tag $$tag exists, but is not $$commit" >&2; exit 1; }; \
+	  echo "$$tag is $$commit; publish it with: git push origin $$tag"; \
+	done
 
 clean: ## remove what builds and runs leave behind
 	rm -rf .results .test paxbench paxbench-data *.test *.prof
