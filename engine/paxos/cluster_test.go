@@ -97,6 +97,8 @@ type simCluster struct {
 	rotted   bool                 // some disk has lost durable records
 	time     int64                // simulated real time
 	asked    []leaseRead
+
+	intercept func(packet) // if set, it is called instead of handAsIs
 }
 
 func newTestCluster(t testing.TB, n int, cfg Config) *simCluster {
@@ -470,6 +472,14 @@ func (c *simCluster) deliver(i int) {
 }
 
 func (c *simCluster) hand(p packet) {
+	if c.intercept != nil {
+		c.intercept(p)
+	} else {
+		c.handAsIs(p)
+	}
+}
+
+func (c *simCluster) handAsIs(p packet) {
 	if int(p.to) > len(c.nodes) {
 		return // no such node exists
 	}

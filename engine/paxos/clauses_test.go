@@ -1,0 +1,390 @@
+package paxos
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// The tests in this file each fail if one clause of a safety condition is dropped; see internal/mutate.
+
+// TestAckRunJoinsOnlyItsOwnVotes checks that one acknowledgment never claims a vote that differs from the one cast.
+func TestAckRunJoinsOnlyItsOwnVotes(t *testing.T) {
+	classic, fast := ackRun{2, 7, 10, 1, 0}, ackRun{2, 7, 10, 1, 50}
+	for name, c := range map[string]struct {
+		run, next ackRun
+		want      bool
+	}{
+		"next slot":          {classic, ackRun{2, 7, 11, 1, 0}, true},
+		"next tag":           {fast, ackRun{2, 7, 11, 1, 51}, true},
+		"another receiver":   {classic, ackRun{4, 7, 11, 1, 0}, false},
+		"another ballot":     {classic, ackRun{2, 8, 11, 1, 0}, false},
+		"a gap":              {classic, ackRun{2, 7, 12, 1, 0}, false},
+		"another tag":        {fast, ackRun{2, 7, 11, 1, 52}, false},
+		"classic after fast": {fast, ackRun{2, 7, 11, 1, 0}, false},
+		"full":               {ackRun{2, 7, 10, wire.WindowMax, 0}, ackRun{2, 7, 10 + wire.WindowMax, 1, 0}, false},
+	} {
+		if got := c.run.add(c.next.to, c.next.ballot, c.next.first, c.next.tag); got != c.want {
+			t.Errorf("%s: joined: %v", name, got)
+		}
+	}
+}
+
+// TestAdoptKeepsBetterVotes checks that a recovery never replaces a chosen value or lowers a vote.
+func TestAdoptKeepsBetterVotes(t *testing.T) {
+	r := played(t, "cluster nodes=3; elect node=1; propose node=1 values=(a); settle; propose node=1 values=(b)").c.node(1).r
+	f := testAccept("other")
+	defer f.Release()
+	wire.SealAccept(f, testCluster, 1, 1, r.election.ballot, 1, 0)
+	chosen, higher := r.learner.chosen, wire.NewBallot(9, 2)
+	for _, c := range []struct {
+		slot   wire.Slot
+		ballot wire.Ballot
+		want   string
+	}{{chosen, higher, "a"}, {chosen + 1, r.election.ballot - 1, "b"}, {chosen + 1, higher, "other"}} {
+		r.acceptor.adopt(c.slot, wire.Vote{Ballot: c.ballot, Value: wire.TrustedValue(f)})
+		if got := payload(r.log.get(c.slot).value()); got != c.want {
+			t.Errorf("slot %d holds %q after a vote at %v, want %q", c.slot, got, c.ballot, c.want)
+		}
+	}
+}
+
+// TestOnlyASuccessorChangesTheMembers checks that a chosen change has no effect unless it follows the configuration in
+// force. Otherwise two changes from one base could leave quorums that don't overlap.
+func TestOnlyASuccessorChangesTheMembers(t *testing.T) {
+	members := []wire.Member{{Node: 1, Addr: "a"}, {Node: 2, Addr: "b"}}
+	h := Memberships{{Slot: 5, From: 10, Last: 3, Members: members}}
+	for name, c := range map[string]struct {
+		slot, base wire.Slot
+		last       wire.NodeID
+		want       int
+	}{
+		"successor": {10, 5, 3, 2}, "another base": {10, 4, 3, 1}, "base not in force": {9, 5, 3, 1}, "frees an ID": {10, 5, 2, 1},
+	} {
+		f := wire.NewMembersAccept(&wire.Membership{Base: c.base, Last: c.last, Members: members})
+		wire.SealAccept(f, testCluster, 1, 1, wire.NewBallot(1, 1), c.slot, 0)
+		if got := h.After(c.slot, wire.TrustedValue(f), 4); len(got) != c.want {
+			t.Errorf("%s: %+v", name, got)
+		}
+		f.Release()
+	}
+}
+
+// TestEachSlotHasItsConfiguration checks that a slot is decided by the members in force for it, not by the newest ones.
+func TestEachSlotHasItsConfiguration(t *testing.T) {
+	ms := membership{configs: []configuration{{Membership: wire.Membership{From: 3}}, {Membership: wire.Membership{From: 10}}}}
+	for s, want := range map[wire.Slot]wire.Slot{1: 3, 9: 3, 10: 10, 11: 10} {
+		if got := ms.configOf(s).From; got != want {
+			t.Errorf("slot %d has the configuration from %d", s, got)
+		}
+	}
+}
+
+// TestAnyTraceOfAChangeCounts checks every sign that the members have changed. A replica that missed one would recover
+// its votes from a quorum of the wrong nodes.
+func TestAnyTraceOfAChangeCounts(t *testing.T) {
+	grown := func(ms *membership) configuration {
+		c := *ms.current()
+		c.Last = 4
+		return c
+	}
+	for name, change := range map[string]func(*membership){
+		"none":          func(*membership) {},
+		"a peer's word": func(ms *membership) { ms.others = true },
+		"upcoming":      func(ms *membership) { ms.configs = append(ms.configs, grown(ms)) },
+		"current":       func(ms *membership) { ms.configs = slices.Insert(ms.configs, 0, grown(ms)) },
+		"joined":        func(ms *membership) { ms.c.Join = true },
+	} {
+		ms := &played(t, "cluster nodes=3").c.node(1).r.members
+		if change(ms); ms.changed() != (name != "none") {
+			t.Errorf("%s: changed: %v", name, ms.changed())
+		}
+	}
+}
+
+// TestChangeWaitsForItsPredecessors checks each reason why a leader may not begin a membership change yet.
+func TestChangeWaitsForItsPredecessors(t *testing.T) {
+	for name, delay := range map[string]func(*leader){
+		"none":                       func(*leader) {},
+		"a change is proposed":       func(l *leader) { l.members.proposed = append(l.members.proposed, *l.members.current()) },
+		"inherited slots are open":   func(l *leader) { l.barrier = l.learner.chosen + 1 },
+		"no quorum has them on disk": func(l *leader) { l.inherited = false },
+	} {
+		l := played(t, "cluster nodes=3; elect node=1; run ticks=5").c.node(1).r.proposer.leading
+		delay(l)
+		if o, err := l.beginChange(Change{Remove: 3}); err != nil || (o == Taken) != (name == "none") {
+			t.Errorf("%s: %v, %v", name, o, err)
+		}
+	}
+}
+
+// TestLearnedMeansOnDisk checks who counts as having the slots before a change: a node that a power loss could rob of them
+// does not.
+func TestLearnedMeansOnDisk(t *testing.T) {
+	l := played(t, "cluster nodes=3; elect node=1").c.node(1).r.proposer.leading
+	l.followers[0].learned, l.followers[1].learned, l.followers[2].learned = 5, 5, 4
+	if got := l.learned(5, l.disk.durable); got != nodeSet(0).with(0).with(1) {
+		t.Errorf("with the leader's record on disk: %b", got)
+	}
+	if got := l.learned(5, l.disk.durable+1); got != nodeSet(0).with(1) {
+		t.Errorf("without it: %b", got)
+	}
+}
+
+// TestLatePromiseCoversTheNextConfiguration checks that a promise counts toward a change only if it reports all slots
+// that the new members may decide, and no other leader's vote in them.
+func TestLatePromiseCoversTheNextConfiguration(t *testing.T) {
+	f := testAccept("x")
+	defer f.Release()
+	wire.SealAccept(f, testCluster, 1, 1, wire.NewBallot(1, 1), 1, 0)
+	vote := func(m *wire.Message, s wire.Slot, b wire.Ballot) {
+		m.Votes = wire.AppendVote(nil, wire.Vote{Slot: s, Ballot: b, Value: wire.TrustedValue(f)})
+	}
+	for name, c := range map[string]struct {
+		alter  func(m *wire.Message, first wire.Slot)
+		counts bool
+	}{
+		"complete":              {func(*wire.Message, wire.Slot) {}, true},
+		"starts late":           {func(m *wire.Message, first wire.Slot) { m.First = first + 1 }, false},
+		"ends early":            {func(m *wire.Message, first wire.Slot) { m.Last = first }, false},
+		"another leader's vote": {func(m *wire.Message, first wire.Slot) { vote(m, first, m.Ballot-1) }, false},
+		"an earlier slot":       {func(m *wire.Message, first wire.Slot) { vote(m, first-1, m.Ballot-1) }, true},
+		"our own proposal":      {func(m *wire.Message, first wire.Slot) { vote(m, first, m.Ballot) }, true},
+	} {
+		l := played(t, "cluster nodes=3; isolate node=3; elect node=1; run ticks=5; change node=1 remove=2").c.node(1).r.proposer.leading
+		m := wire.Message{Kind: wire.KindPromise, From: 3, Ballot: l.election.ballot, First: 1, Last: ^wire.Slot(0)}
+		c.alter(&m, l.next+wire.Slot(l.c.Alpha))
+		if l.onLatePromise(&m, 2); l.grants.nodes.has(2) != c.counts {
+			t.Errorf("%s: counted: %v", name, !c.counts)
+		}
+	}
+}
+
+// TestLeaderStaysWithinAlpha checks that a new leader proposes no inherited value in a slot whose members it cannot know
+// yet, and no new value before the inherited ones.
+func TestLeaderStaysWithinAlpha(t *testing.T) {
+	l := played(t, "cluster nodes=3 window=2 alpha=2; elect node=1; run ticks=5").c.node(1).r.proposer.leading
+	limit := l.learner.chosen + 2
+	for s := l.next; s <= limit+2; s++ {
+		l.put(s, testAccept("x"))
+	}
+	if l.proposePending(); l.next != limit+1 || l.canPropose(100) {
+		t.Errorf("the next slot is %d, want %d; takes new values: %v", l.next, limit+1, l.canPropose(100))
+	}
+}
+
+// TestVotesNeedTheirValue checks that a quorum of votes chooses nothing on a node that lacks the value voted for.
+func TestVotesNeedTheirValue(t *testing.T) {
+	r := played(t, "cluster nodes=3 mode=fast; elect node=1; run ticks=5; propose node=1 values=(a)").c.node(1).r
+	s := r.log.last()
+	e, fast := r.log.get(s), r.mode.(*fast)
+	v := fast.votesAt(e, e.ballot)
+	if fast.valueAt(e, e.tag()) == nil || fast.valueAt(e, e.tag()+1) != nil {
+		t.Error("valueAt confuses two values")
+	}
+	if fast.checkFastQuorum(s, e); e.chosen {
+		t.Error("chosen without a quorum")
+	}
+	v.won, v.ballot = e.tag(), wire.NewBallot(e.ballot.Counter()+2, 1)
+	if fast.checkFastQuorum(s, e); e.chosen || fast.valueAt(e, e.tag()) != nil {
+		t.Error("our vote at a lower ballot passes for the value of a higher one")
+	}
+}
+
+// TestModesRefuseEachOthersMessages checks that a Prepare or an Accept is valid only with a scope of its mode. The scope
+// says which promise it needs and, after a restart, which promise its record stands for.
+func TestModesRefuseEachOthersMessages(t *testing.T) {
+	for mode, own := range map[string]wire.Scope{"multi": wire.ScopeRange, "basic": wire.ScopeSlot, "fast": wire.ScopeSlot} {
+		r := played(t, "cluster nodes=3 mode="+mode).c.node(1).r
+		b := r.ballots.classic(wire.NewBallot(4, 2))
+		for _, kind := range []wire.Kind{wire.KindPrepare, wire.KindAccept} {
+			for _, scope := range []wire.Scope{wire.ScopeRange, wire.ScopeSlot} {
+				if got := r.mode.valid(&wire.Message{Kind: kind, Ballot: b, Scope: scope}); got != (scope == own) {
+					t.Errorf("%s: %v with scope %v: valid: %v", mode, kind, scope, got)
+				}
+			}
+		}
+	}
+}
+
+// TestRetainedSlotsMustBeProven checks when a restarted node may serve the slots below its snapshot from its log. A vote
+// there may be for a value that was not chosen.
+func TestRetainedSlotsMustBeProven(t *testing.T) {
+	for name, c := range map[string]struct {
+		state State
+		want  bool
+	}{
+		"recorded as chosen": {State{snapshot: 5, recorded: 5, checksum: 1}, true},
+		"none left":          {State{snapshot: 5, trimmed: 5}, true},
+		"not recorded":       {State{snapshot: 5, recorded: 4, checksum: 1}, false},
+		"no checksum":        {State{snapshot: 5, recorded: 5}, false},
+	} {
+		if got := c.state.proven(); got != c.want {
+			t.Errorf("%s: proven: %v", name, got)
+		}
+	}
+}
+
+// TestLoadRestoresPromises checks that each kind of record restores the promise that it stands for, and no other.
+func TestLoadRestoresPromises(t *testing.T) {
+	for name, c := range map[string]struct {
+		record    wire.Record
+		all, slot wire.Ballot
+	}{
+		"promise":         {wire.Record{Kind: wire.KindRecPromise}, 7, 0},
+		"slot promise":    {wire.Record{Kind: wire.KindRecPromise, Slot: 1}, 0, 7},
+		"leader's vote":   {wire.Record{Kind: wire.KindAccept, Slot: 1, Scope: wire.ScopeRange}, 7, 0},
+		"proposer's vote": {wire.Record{Kind: wire.KindAccept, Slot: 1, Scope: wire.ScopeSlot}, 0, 7},
+	} {
+		s := NewState(0)
+		c.record.Ballot = 7
+		if s.promise(&c.record); s.promised != c.all || s.log.ensure(1).promised != c.slot {
+			t.Errorf("%s: promised %v, and %v for the slot", name, s.promised, s.log.get(1).promised)
+		}
+	}
+}
+
+// TestSnapshotEndsACampaign checks that a candidate gives up when it installs a snapshot, which may hide the votes that
+// it has asked for.
+func TestSnapshotEndsACampaign(t *testing.T) {
+	tr := played(t, "cluster nodes=3; elect node=1; isolate node=3; propose node=1 values=(a,b); settle; snap node=1")
+	r := tr.c.node(3).r
+	r.election.role = Preparing
+	if tr.then(t, "install from=1 to=3"); r.election.role != Follower {
+		t.Errorf("the node is %v", r.election.role)
+	}
+}
+
+// TestOwnPromiseCountsOnceDurable checks that a candidate does not count its own promise before it is on disk.
+func TestOwnPromiseCountsOnceDurable(t *testing.T) {
+	p := &played(t, "cluster nodes=3; elect node=1; resign node=1").c.node(1).r.proposer
+	p.election.role, p.prepLSN = Preparing, p.disk.durable+1
+	p.grants.reset(p.election.ballot)
+	if p.ownPromiseDurable(); p.grants.nodes != 0 {
+		t.Errorf("counted %b", p.grants.nodes)
+	}
+}
+
+// TestAuxiliaryForgetsOnlyWhatMainNodesHold checks that only a vote at the leader's ballot in a chosen slot shows that a
+// node holds that slot. An auxiliary drops its votes on that evidence.
+func TestAuxiliaryForgetsOnlyWhatMainNodesHold(t *testing.T) {
+	for name, alter := range map[string]func(*entry){
+		"held":           func(*entry) {},
+		"not chosen":     func(e *entry) { e.prefix = false },
+		"another ballot": func(e *entry) { e.votes.ballot++ },
+	} {
+		l := played(t, "cluster nodes=3 aux=(3); elect node=1; propose node=1 values=(a); settle").c.node(1).r.proposer.leading
+		s := l.learner.chosen
+		l.followers[1].learned = s - 1
+		if alter(l.log.get(s)); (l.holds(1) == s) != (name == "held") {
+			t.Errorf("%s: node 2 holds %d of %d", name, l.holds(1), s)
+		}
+	}
+}
+
+// TestLaterIncarnationMeansLostVotes checks when a node may simply take on a higher incarnation number of its own. In
+// any other case, the number proves that the node has lost votes.
+func TestLaterIncarnationMeansLostVotes(t *testing.T) {
+	const first = 1 << 32
+	for name, c := range map[string]struct {
+		own, heard uint64
+		alter      func(*Replica)
+		adopts     bool
+	}{
+		"same recovery":          {first, first + 1, func(*Replica) {}, true},
+		"later recovery":         {first, 2 * first, func(*Replica) {}, false},
+		"never recovered":        {0, 1, func(*Replica) {}, false},
+		"collecting replies":     {first, first + 1, func(r *Replica) { r.recovery.startRecovering("test") }, false},
+		"joined voter":           {0, first, func(r *Replica) { r.c.Join = true }, false},
+		"removed initial member": {0, first, func(r *Replica) { r.members.voters = 6 }, false},
+		"joined non-voter":       {0, first, func(r *Replica) { r.c.Join, r.members.voters = true, 6 }, true},
+		"recovering non-voter": {0, first, func(r *Replica) {
+			r.c.Join, r.members.voters = true, 6
+			r.recovery.startRecovering("test")
+		}, false},
+	} {
+		tr := played(t, "cluster nodes=3")
+		r := tr.c.node(1).r
+		r.incarnations.numbers[r.self] = c.own
+		c.alter(r)
+		r.recovery.onOwnIncarnation(c.heard, 2)
+		if adopts := r.incarnations.own() == c.heard; adopts != c.adopts || r.recovery.state.on == adopts {
+			t.Errorf("%s: adopts: %v, recovers: %v", name, adopts, r.recovery.state.on)
+		}
+	}
+}
+
+// TestRecoveryCountsOnlySoundReplies checks the replies that must not end the recovery of lost votes, and that the
+// recovery ends only when its record is durable.
+func TestRecoveryCountsOnlySoundReplies(t *testing.T) {
+	for name, alter := range map[string]func(*wire.Message, *Replica){
+		"sound": func(*wire.Message, *Replica) {},
+		"best effort": func(m *wire.Message, r *Replica) {
+			m.Incarnations = bestEffortStamp(1, r.recovery.state.attempt)
+		},
+		"the peer has since lost votes": func(m *wire.Message, r *Replica) { r.incarnations.numbers[1] = 1 << 32 },
+	} {
+		r := played(t, "cluster nodes=3; crash node=1; rot node=1; restart node=1; tick node=1").c.node(1).r
+		rc := &r.recovery
+		m := wire.Message{Kind: wire.KindHealReply, Group: 1, From: 2, Slot: 1, Parts: 1, First: 1, Last: ^wire.Slot(0),
+			Incarnations: r.incarnations.encode(nil, rc.state.attempt)}
+		alter(&m, r)
+		f := m.Encode(testCluster)
+		m = mustDecode(f)
+		if rc.onHealReply(&m, 1); r.promises.parts[1].complete != (name == "sound") {
+			t.Errorf("%s: accepted: %v", name, r.promises.parts[1].complete)
+		}
+		f.Release()
+		rc.adoptReplies()
+		if rc.checkDurable(); !rc.state.on {
+			t.Error("the node votes before its adopted votes are durable")
+		}
+	}
+}
+
+// TestDivergenceCountsOneSlot checks that a checksum of another slot does not settle a divergence, and that a node in
+// doubt does not help another one to recover.
+func TestDivergenceCountsOneSlot(t *testing.T) {
+	tr := played(t, "cluster nodes=3 compares; elect node=1; propose node=1 values=(a,b); settle; run ticks=5")
+	r := tr.c.node(1).r
+	s := r.learner.chosen
+	sum := func(from int, s wire.Slot, flip uint32) {
+		r.audit.onSum(&wire.Message{From: r.nodes[from], Slot: s, Round: uint64(r.audit.checksumAt(s) ^ flip)}, from)
+	}
+	sum(1, s, 1)
+	if sum(2, s-1, 0); !r.audit.divergence.on {
+		t.Fatal("the checksum of an earlier slot has settled the divergence")
+	}
+	if r.audit.stateReplaced(s - 1); !r.audit.divergence.on {
+		t.Fatal("a snapshot of an earlier slot has settled the divergence")
+	}
+	if sum(2, s, 0); r.audit.divergence.on {
+		t.Error("a majority has not settled the divergence")
+	}
+}
+
+// TestSalvagePrefersAChosenValue checks that a vote in one directory does not replace the value that another knows to be
+// chosen, in either order.
+func TestSalvagePrefersAChosenValue(t *testing.T) {
+	state := func(value string, chosen bool) *State {
+		s, f := NewState(0), testAccept(value)
+		wire.SealAccept(f, testCluster, 1, 1, wire.NewBallot(1, 1), 1, 0)
+		e := s.log.ensure(1)
+		s.log.put(e, f, wire.NewBallot(1, 1))
+		e.chosen = chosen
+		t.Cleanup(func() { s.log.dropTo(1) })
+		return s
+	}
+	for _, states := range [][]*State{{state("a", true), state("b", false)}, {state("b", false), state("a", true)}} {
+		err := Salvage(Config{Nodes: []wire.NodeID{1, 2, 3}}, 1, states, func(_ wire.Slot, kept Salvaged) error {
+			if got := payload(kept.Value); got != "a" || !kept.Known {
+				t.Errorf("kept %q, known: %v", got, kept.Known)
+			}
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
