@@ -175,7 +175,8 @@ func dropClauses(tmp string) {
 					return nil
 				}
 			}
-			fmt.Printf("SURVIVED\t%v\t%s\t%s\n", m, m.function(), cmp.Or(why[[2]string{m.file, m.function()}], "NO REASON"))
+			fmt.Printf("SURVIVED\t%v\t%s\t%s\n", m, m.function(),
+				cmp.Or(why[[2]string{m.file, m.function()}], why[[2]string{m.file, "*"}], "NO REASON"))
 			return nil
 		})
 	}
@@ -196,7 +197,7 @@ func TestSwitches(t *testing.T) {
 func TestSurvivorsExist(t *testing.T) {
 	for at := range reasons("testdata/survivors.txt") {
 		src, err := os.ReadFile(filepath.Join("../..", at[0]))
-		if err != nil || !regexp.MustCompile(`\nfunc (\([^)]*\) )?`+at[1]+`\b`).Match(src) {
+		if err != nil || at[1] != "*" && !regexp.MustCompile(`\nfunc (\([^)]*\) )?`+at[1]+`\b`).Match(src) {
 			t.Errorf("survivors.txt names %s in %s, which no longer exists", at[1], at[0])
 		}
 	}
