@@ -180,5 +180,15 @@ func TestKVLock(t *testing.T) {
 	if code, out := kv("lock", "l", "--wait", "100ms", "--", "true"); code != exitNoMatch || !strings.Contains(out, "--wait") {
 		t.Errorf("a second caller: exit %d, %s", code, out)
 	}
+	if code, out := kv("lock", "l", "--no-wait", "--", "echo", "ran"); code != exitNoMatch || strings.Contains(out, "ran") ||
+		!strings.Contains(out, "the lock is taken") {
+		t.Errorf("--no-wait for a lock that is taken: exit %d, %s", code, out)
+	}
 	kv("delete", "l")
+	if code, out := kv("lock", "free", "--no-wait", "--", "echo", "ran"); code != exitOK || out != "ran\n" {
+		t.Errorf("--no-wait for a free lock: exit %d, %s", code, out)
+	}
+	if code, out := kv("lock", "free", "--no-wait", "--wait", "1s", "--", "true"); code != exitUsage {
+		t.Errorf("--no-wait with --wait: exit %d, %s", code, out)
+	}
 }

@@ -30,48 +30,61 @@ func foregroundGroup() int {
 	return int(group)
 }
 
+// settleTime lets the command restore the terminal after Ctrl-Z, and the holder notice an expired lock after fg.
+const settleTime = 100 * time.Millisecond
+
 // Run runs cmd, and passes signals on to it. When held ends, Run sends it SIGTERM, and SIGKILL after grace.
 //
 // The signals also go to the command's children, and those do not outlive it; see child.Tree. If the command shares a
-// terminal with this process, child.Foreground applies instead.
+// terminal with this process, child.Foreground applies instead, and they outlive a command that got no signal.
 func Run(held context.Context, cmd *exec.Cmd, terminal bool, signals <-chan os.Signal, grace time.Duration) error {
-	scope := child.Foreground
-	if !terminal {
-		scope = child.Tree
-		stops := make(chan os.Signal, 1) // Ctrl-Z would stop the renewals, but not the command
-		signal.Notify(stops, syscall.SIGTSTP)
-		defer signal.Stop(stops)
-	} else {
-		// The command has no process group of its own, so a variable marks its descendants. On Linux, a guard kills them
-		// if this process is killed or the lock is lost.
+	scope, interrupted := child.Tree, false
+	if terminal {
+		// The command has no process group of its own, so a variable marks its descendants for a guard, on Linux.
 		mark := "PAXLOCK_" + rand.Text() + "=1"
-		cmd.Env = append(cmd.Environ(), mark)
+		scope, cmd.Env = child.Foreground, append(cmd.Environ(), mark)
 		script := "kill -9 $(grep -lsF " + mark + " /proc/[0-9]*/environ | cut -d/ -f3 | grep -vx $$)"
 		if guard, err := child.StartGuard("unset UNDO; " + script); err == nil {
-			defer guard.Dismiss()
 			defer func() {
-				if held.Err() != nil {
+				if interrupted || held.Err() != nil || cmd.ProcessState.ExitCode() < 0 {
 					guard.Fire()
 				}
+				guard.Dismiss()
 			}()
 		}
 	}
+	jobControl := make(chan os.Signal, 2) // by default, Ctrl-Z would stop the renewals, but perhaps not the command
+	signal.Notify(jobControl, syscall.SIGTSTP, syscall.SIGCONT)
+	defer signal.Stop(jobControl)
 	p, err := child.Start(cmd, scope)
 	if err != nil {
 		return err
 	}
-	lost := held.Done()
-	var kill <-chan time.Time
-	for {
+	var kill, settled <-chan time.Time
+	var last os.Signal
+	for lost := held.Done(); ; {
 		select {
 		case <-p.Exited():
 			return p.Wait()
 		case s := <-signals:
-			typed := (s == os.Interrupt || s == syscall.SIGQUIT) && terminal && foregroundGroup() == syscall.Getpgrp()
-			if !typed { // otherwise the terminal has sent it to the command too
+			group, _ := syscall.Getpgid(p.PID()) // in the foreground, it has had SIGINT and SIGQUIT from the terminal
+			if s != os.Interrupt && s != syscall.SIGQUIT || !terminal || group != foregroundGroup() {
 				_ = p.Signal(s.(syscall.Signal))
 			}
 			_ = p.Signal(syscall.SIGCONT) // a stopped command would keep the lock for ever
+			interrupted = true
+		case last = <-jobControl:
+			session, _, _ := syscall.RawSyscall(syscall.SYS_GETSID, 0, 0, 0)
+			if terminal && int(session) != syscall.Getpgrp() { // otherwise no shell could resume this job
+				settled = time.After(settleTime)
+			}
+		case <-settled:
+			if last == syscall.SIGTSTP {
+				_ = p.Signal(syscall.SIGSTOP)
+				_ = syscall.Kill(os.Getpid(), syscall.SIGSTOP)
+			} else if held.Err() == nil {
+				_ = p.Signal(syscall.SIGCONT)
+			}
 		case <-lost:
 			_ = p.Signal(syscall.SIGTERM)
 			lost, kill = nil, time.After(grace)
