@@ -27,8 +27,8 @@ type Client struct {
 
 	clusterUUID string                 // as reported by the node that the client is attached to; see boundUUID
 	members     map[wire.NodeID]string // as reported by that node when the client attached; never modified
-	advertised  map[wire.NodeID]string // like members, but follows membership changes
 	groups      int                    // likewise
+	advertised  map[wire.NodeID]string // like members, but follows membership changes
 	// unproven is set if the client has switched nodes and could not check that the new node has the same cluster UUID.
 	// If the new node recognizes the client's session, that proves that it is in the same cluster.
 	unproven bool

@@ -27,7 +27,7 @@ var (
 var ErrQuota = errors.New("kv: the store has reached its size quota: delete keys and run 'paxbench kv compact', or " +
 	"raise --kv-quota on every node")
 
-// reserved starts the keys that hold the records of idempotency keys.
+// reserved starts the keys that hold the records of idempotency keys and the queues of locks.
 const reserved = "\xff\xff"
 
 // Entry is the state of a key.

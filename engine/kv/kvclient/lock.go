@@ -173,8 +173,7 @@ func (r *lockRequest) step(ctx context.Context) (sent int64, err error) {
 	}
 	// The condition on the version lets withdraw void this write while it is in flight.
 	free := []kv.Guard{{Kind: kv.GuardAbsent, Key: key}, {Kind: kv.GuardVersion, Key: key, Version: now.Version}}
-	cmds := [][]byte{appendPut(r.name, r.owner, PutOptions{TTL: r.ttl})}
-	guards := free
+	guards, cmds := free, [][]byte{appendPut(r.name, r.owner, PutOptions{TTL: r.ttl})}
 	if w.key != nil {
 		guards, cmds = append(free, w.guard()), append(cmds, kv.AppendDelete(nil, w.key))
 	}
@@ -203,7 +202,7 @@ func (r *lockRequest) withdraw() bool {
 			}
 		}
 	}
-	key := []byte(r.name)
+	key := []byte(r.name) // writing and deleting the free key raises its version, which voids a write in flight
 	return (r.free == nil || must(r.free, kv.AppendPut(nil, key, r.owner), kv.AppendDelete(nil, key)) &&
 		must([]kv.Guard{r.Guard()}, kv.AppendDelete(nil, key))) &&
 		(r.waiter.key == nil || must([]kv.Guard{r.waiter.guard()}, kv.AppendDelete(nil, r.waiter.key)))

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/clock"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/internal/changes"
 )
@@ -26,9 +27,9 @@ var (
 // again, and returns its first result. That makes it safe to retry after an unknown outcome or a crash of the caller.
 // With an empty id, which usually means that a variable is not set, the write fails with engine.ErrInvalid.
 //
-// The store remembers an id for at least 10 minutes, and usually until millions of others have followed it. With Local, and until
-// every member runs a current build, such a write costs two reads more than a plain one. Until then, it also fails with
-// engine.ErrBusy if other writes to the key keep intervening. The returned client shares c's connections.
+// The store remembers an id for at least 10 minutes, and usually until millions of others have followed it. Such a write
+// costs two more reads with Local, or while a member runs v0.3.0. In the second case, it fails with engine.ErrBusy if
+// other writes to the key keep intervening. The returned client shares c's connections.
 func (c *Client) Once(id string) *Client {
 	once := *c
 	once.id = &id
@@ -45,12 +46,9 @@ func writeOnce(ctx context.Context, g group, id string, cmd []byte) (kv.Result, 
 			return r, err
 		}
 	}
-	now := time.Now()
-	if g, ok := g.(*remote); ok {
-		var err error
-		if now, err = g.now(ctx); err != nil {
-			return kv.Result{}, err
-		}
+	now, err := clusterTime(ctx, g)
+	if err != nil {
+		return kv.Result{}, err
 	}
 	r, err := do(ctx, g, kv.AppendOnce(nil, id, now, cmd))
 	if err == nil && r.Status == kv.StatusMalformed {
@@ -59,30 +57,33 @@ func writeOnce(ctx context.Context, g group, id string, cmd []byte) (kv.Result, 
 	return r, err
 }
 
-// clockReading is the leader's time, and the local time at which it arrived.
-type clockReading struct{ leader, local time.Time }
+// clockReading is the leader's Unix time, and the value of clock.Lease when it arrived. That clock counts a suspend.
+type clockReading struct{ leader, at int64 }
 
-// now returns the time by the leader's clock. A receipt with the time of a wrong local clock would evict other callers'
-// receipts early, or block its list for long.
-func (r *remote) now(ctx context.Context) (time.Time, error) {
+// clusterTime returns the time by a node's clock. A receipt with the time of a client's wrong clock would evict other
+// callers' receipts early, or block its list for long.
+func clusterTime(ctx context.Context, g group) (time.Time, error) {
+	r, ok := g.(*remote)
+	if !ok {
+		return time.Now(), nil
+	}
 	c := r.clock.Load()
-	if c == nil || time.Since(c.local) > time.Minute {
+	if c == nil || time.Duration(clock.Lease()-c.at) > time.Minute {
 		p, err := r.read(ctx, []byte{changes.QueryTime})
 		if err != nil && !errors.Is(err, kv.ErrQuery) {
 			return time.Time{}, err
 		}
-		c = &clockReading{time.Now(), time.Now()}
+		c = &clockReading{time.Now().Unix(), clock.Lease()}
 		if seconds, n := binary.Varint(p); err == nil && n > 0 { // older builds don't tell their time
-			c.leader = time.Unix(seconds, 0)
+			c.leader = seconds
 		}
 		r.clock.Store(c)
 	}
-	return c.leader.Add(time.Since(c.local)), nil
+	return time.Unix(c.leader, clock.Lease()-c.at), nil
 }
 
-// The rest of this file serves clusters and watches that are not upgraded. It
-// maintains the lists of receipts that package kv
-// describes, as builds up to f9f75f0a do.
+// The rest of this file serves clusters and watches that are not upgraded. It maintains the lists of receipts that
+// package kv describes, as v0.3.0 does.
 const (
 	receiptsMax   = 64
 	receiptMinAge = 10 * time.Minute // a full list drops its oldest receipt only at this age

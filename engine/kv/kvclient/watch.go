@@ -99,13 +99,8 @@ const (
 // restore of the cluster may go unnoticed. Besides the errors of Watch, WatchFrom returns ErrGone, ErrBehind and
 // ErrPosition.
 func (c *Client) WatchFrom(ctx context.Context, prefix, position string) iter.Seq2[Event, error] {
-	return c.watch(ctx, prefix, position, 1, len(c.groups))
-}
-
-// watch is WatchFrom for the given number of groups, starting with first.
-func (c *Client) watch(ctx context.Context, prefix, position string, first wire.GroupID, groups int) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
-		uuid, slots, err := parsePosition(position, groups)
+		uuid, slots, err := parsePosition(position, len(c.groups))
 		if err != nil {
 			yield(Event{}, err)
 			return
@@ -117,7 +112,7 @@ func (c *Client) watch(ctx context.Context, prefix, position string, first wire.
 		defer context.AfterFunc(c.open, func() { cancel(engine.ErrClosed) })()
 		batches, turn := make(chan batch), make(chan struct{}, 1)
 		for i, slot := range slots {
-			f := &follower{nodes: c.nodes, group: first + wire.GroupID(i), uuid: uuid, batches: batches, turn: turn,
+			f := &follower{nodes: c.nodes, group: wire.GroupID(i + 1), uuid: uuid, batches: batches, turn: turn,
 				budget: uint64(watchPageBytes/len(slots) + 1)}
 			f.Slot, f.Prefix = slot, []byte(prefix)
 			slots[i] = changes.Nowhere
@@ -140,7 +135,7 @@ func (c *Client) watch(ctx context.Context, prefix, position string, first wire.
 			if b.hasTurn {
 				<-turn
 			}
-			uuid, slots[b.group-first] = max(uuid, b.uuid), b.slot // a new cluster has no UUID at first
+			uuid, slots[b.group-1] = max(uuid, b.uuid), b.slot // a new cluster has no UUID at first
 			if (news || time.Since(marked) >= heartbeat) && !slices.Contains(slots, changes.Nowhere) && ctx.Err() == nil {
 				if !yield(Event{Position: formatPosition(uuid, slots)}, nil) {
 					return
