@@ -343,8 +343,7 @@ func TestRecoveryCountsOnlySoundReplies(t *testing.T) {
 	}
 }
 
-// TestDivergenceCountsOneSlot checks that a checksum of another slot does not settle a divergence, and that a node in
-// doubt does not help another one to recover.
+// TestDivergenceCountsOneSlot checks that a checksum of another slot does not settle a divergence.
 func TestDivergenceCountsOneSlot(t *testing.T) {
 	tr := played(t, "cluster nodes=3 compares; elect node=1; propose node=1 values=(a,b); settle; run ticks=5")
 	r := tr.c.node(1).r
@@ -385,6 +384,215 @@ func TestSalvagePrefersAChosenValue(t *testing.T) {
 		})
 		if err != nil {
 			t.Fatal(err)
+		}
+	}
+}
+
+// voteFor returns a vote and the frame that holds its value.
+func voteFor(t *testing.T, value string, s wire.Slot, b wire.Ballot) (wire.Vote, *wire.Buffer) {
+	f := testAccept(value)
+	t.Cleanup(f.Release)
+	wire.SealAccept(f, testCluster, 1, b.Node(), b, s, 0)
+	return wire.Vote{Slot: s, Ballot: b, Value: wire.TrustedValue(f)}, f
+}
+
+// proposing returns node 1 of mode basic in phase 1 for a value of its own.
+func proposing(t *testing.T) (*basic, *run) {
+	r := played(t, "cluster nodes=3 mode=basic; run ticks=10; propose node=1 values=(a)").c.node(1).r.mode.(*basic)
+	return r, r.runs[0]
+}
+
+// TestBasicPhase1 checks that a proposer keeps the highest vote in any order of promises, and does not count the promise
+// that it recorded for an earlier ballot.
+func TestBasicPhase1(t *testing.T) {
+	r, u := proposing(t)
+	for _, counter := range []uint32{1, 3, 2} {
+		u.see(voteFor(t, "v", u.slot, wire.NewBallot(counter, 2)))
+	}
+	if u.found.Ballot.Counter() != 3 {
+		t.Errorf("kept the vote at %v", u.found.Ballot)
+	}
+	if r.recorded(ownRecord{slot: u.slot, ballot: u.ballot - 1, promise: true}); u.grants.nodes != 0 {
+		t.Error("counted the promise of an earlier ballot")
+	}
+}
+
+// TestSentValueKeepsItsSlot checks that a value that may still be chosen in its slot is not proposed in a second one.
+func TestSentValueKeepsItsSlot(t *testing.T) {
+	for name, lose := range map[string]func(*basic, wire.Slot){
+		"snapshot": (*basic).skipTo,
+		"higher ballot": func(r *basic, s wire.Slot) {
+			v, f := voteFor(t, "other", s, wire.NewBallot(9, 2))
+			r.log.put(r.log.get(s), f.Retain(), v.Ballot)
+			r.overtaken(s, v.Ballot)
+		},
+	} {
+		for _, sent := range []bool{false, true} {
+			r, u := proposing(t)
+			if sent {
+				u.sent = u.ballot
+			}
+			if lose(r, u.slot); (r.stats.Displaced == 0) != sent {
+				t.Errorf("%s, sent: %v: moved %d times", name, sent, r.stats.Displaced)
+			}
+		}
+	}
+}
+
+// coordinating returns the coordinator of mode fast, which has offered a value in slot s.
+func coordinating(t *testing.T) (r *fast, s wire.Slot, e *entry) {
+	r = played(t, "cluster nodes=5 mode=fast; elect node=1; run ticks=5; propose node=1 values=(a)").c.node(1).r.mode.(*fast)
+	return r, r.log.last(), r.log.get(r.log.last())
+}
+
+// TestCoordinatorNeedsThePossiblyChosenValue checks that a coordinator that lacks the value which a fast quorum may have
+// chosen runs phase 1, and counts only the promises of that phase.
+func TestCoordinatorNeedsThePossiblyChosenValue(t *testing.T) {
+	r, s, e := coordinating(t)
+	v := r.votesAt(e, e.ballot)
+	v.add(e.tag(), 0)
+	for i := 1; i <= 3; i++ {
+		v.add(e.tag()+1, i)
+	}
+	r.recoverByVotes(s, e)
+	u := r.recoveryOf(s)
+	if u == nil {
+		t.Fatal("the coordinator has proposed its own value")
+	}
+	earlier := u.grants.ballot - 1
+	r.recoveryRecorded(s, earlier)
+	if r.onRecoveryPromise(&wire.Message{From: 2, Ballot: earlier, Slot: s, First: s, Last: s}, 1); u.grants.nodes != 0 {
+		t.Errorf("counted the earlier promises of %b", u.grants.nodes)
+	}
+	r.recoveryRecorded(s, u.grants.ballot)
+	if r.recoveryRecorded(s, u.grants.ballot); u.found.votes != 1 {
+		t.Errorf("counted its own vote %d times", u.found.votes)
+	}
+}
+
+// TestFastCandidateCountsItselfOnceDurable checks that a candidate's own vote is left out while its promise is not in the
+// quorum. One vote too many can make two values look possibly chosen.
+func TestFastCandidateCountsItselfOnceDurable(t *testing.T) {
+	r, s, _ := coordinating(t)
+	r.promises.restart()
+	for _, durable := range []bool{false, true} {
+		if found, _ := r.promises.merge(durable); (r.promises.from+wire.Slot(len(found)) > s) != durable {
+			t.Errorf("durable: %v: found %d votes", durable, len(found))
+		}
+	}
+}
+
+// TestChangeWaitsForItsQuorum checks that a change is proposed only when a quorum of the new members has promised and has
+// the earlier slots on disk, and a joining node that has lost votes has promised too.
+func TestChangeWaitsForItsQuorum(t *testing.T) {
+	for name, delay := range map[string]func(*leader){
+		"none":                        func(*leader) {},
+		"earlier slots not on disk":   func(l *leader) { l.members.configs[0].From = 2 },
+		"the joiner has not promised": func(l *leader) { l.change.join, l.incarnations.numbers[2] = 2, 1 },
+	} {
+		l := played(t, "cluster nodes=3; elect node=1; run ticks=5").c.node(1).r.proposer.leading
+		l.grants.nodes = nodeSet(0).with(0).with(1)
+		l.change = changing{on: true, next: wire.Membership{Last: 3}, join: -1, move: -1, since: l.now,
+			progressed: l.now, round: catchUp{began: l.now, ticks: 10}}
+		l.change.next.Members = []wire.Member{{Node: 1, Addr: "a"}, {Node: 2, Addr: "b"}, {Node: 3, Addr: "c"}}
+		delay(l)
+		if l.driveChange(); (l.change.slot != 0) != (name == "none") {
+			t.Errorf("%s: proposed in slot %d", name, l.change.slot)
+		}
+	}
+}
+
+// TestLeaderIgnoresOtherPromises checks that a promise counts neither for a leader of another ballot, nor after the
+// candidate has given up.
+func TestLeaderIgnoresOtherPromises(t *testing.T) {
+	tr := played(t, "cluster nodes=3; isolate node=3; elect node=1; run ticks=5; change node=1 remove=2")
+	p := &tr.c.node(1).r.proposer
+	m := wire.Message{Kind: wire.KindPromise, From: 3, Ballot: p.election.ballot + 1, First: 1, Last: ^wire.Slot(0)}
+	if p.onPromise(&m, 2); p.grants.nodes.has(2) {
+		t.Error("a promise of another ballot counts toward the change")
+	}
+	tr.then(t, "resign node=1")
+	if m.Ballot = p.election.ballot; p.awaits(&m, 2) {
+		t.Error("a follower awaits promises")
+	}
+}
+
+// TestChosenValueDeposesLeader checks both signs in a Learn that another leader exists. A leader that went on would
+// announce its own proposal in that slot as chosen.
+func TestChosenValueDeposesLeader(t *testing.T) {
+	r := played(t, "cluster nodes=3; elect node=1; propose node=1 values=(a)").c.node(1).r
+	s, b := r.log.last(), r.election.ballot
+	_, other := voteFor(t, "other", s, b-1)
+	for name, c := range map[string]struct {
+		m    wire.Message
+		want bool
+	}{
+		"higher ballot": {wire.Message{Slot: s + 1, Ballot: b + 1, Frame: other}, true},
+		"another value": {wire.Message{Slot: s, Ballot: b - 1, Frame: other}, true},
+		"our value":     {wire.Message{Slot: s, Ballot: b - 1, Frame: r.log.get(s).frame}, false},
+	} {
+		if got := r.learner.overrules(&c.m); got != c.want {
+			t.Errorf("%s: deposed: %v", name, got)
+		}
+	}
+}
+
+// TestOnlyMembersMakeARecoveryQuorum checks that a non-member's reply is not counted.
+func TestOnlyMembersMakeARecoveryQuorum(t *testing.T) {
+	r := played(t, "cluster nodes=3; crash node=1; rot node=1; restart node=1; tick node=1").c.node(1).r
+	r.promises.parts[r.members.contact(wire.Member{Node: 4}, false)].complete = true
+	if n := r.recovery.answered(); n != 0 {
+		t.Errorf("%d replies count", n)
+	}
+}
+
+// TestPeerRevealsAChange checks that a node that hears of other members no longer takes the initial ones for current.
+func TestPeerRevealsAChange(t *testing.T) {
+	ms := &played(t, "cluster nodes=3").c.node(1).r.members
+	for _, c := range []wire.Membership{
+		{Slot: 5, From: 9, Last: 4, Members: []wire.Member{{Node: 1}, {Node: 2}, {Node: 3}, {Node: 4}}},
+		{Slot: 2, From: 6, Last: 3, Members: []wire.Member{{Node: 1}, {Node: 2}, {Node: 3}}}, // an older message
+	} {
+		if ms.onMembers(&wire.Message{Members: wire.AppendMembership(nil, &c)}); !ms.changed() {
+			t.Errorf("unchanged after the members of slot %d", c.Slot)
+		}
+	}
+}
+
+// TestLoadKeepsChosenApartFromVoted checks that a vote neither hides that its slot is chosen, nor marks earlier votes as
+// chosen unless a leader of all slots has sent it.
+func TestLoadKeepsChosenApartFromVoted(t *testing.T) {
+	b := wire.NewBallot(1, 1)
+	load := func(records ...wire.Record) *State {
+		s := NewState(0)
+		t.Cleanup(func() { s.log.dropTo(3) })
+		for _, r := range records {
+			_, r.Frame = voteFor(t, "v", r.Slot, b)
+			if r.Ballot = b; s.Load(&r) != nil {
+				t.Fatal("the record is refused")
+			}
+		}
+		return s
+	}
+	if s := load(wire.Record{Kind: wire.KindLearn, Slot: 2}, wire.Record{Kind: wire.KindAccept, Slot: 2}); !s.log.get(2).chosen {
+		t.Error("a vote hides that its slot is chosen")
+	}
+	vote := wire.Record{Kind: wire.KindAccept, Slot: 1, Scope: wire.ScopeSlot}
+	if s := load(vote, wire.Record{Kind: wire.KindAccept, Slot: 2, Chosen: 1, Scope: wire.ScopeSlot}); s.chosen != 0 {
+		t.Error("the prefix of another proposer marks our vote as chosen")
+	}
+}
+
+// TestTornTailWithAuxiliaries cuts the power of a cluster whose main nodes have trimmed their logs. The auxiliary takes no
+// snapshot, so it must be answered although it asks for trimmed slots, or the cluster never comes back.
+func TestTornTailWithAuxiliaries(t *testing.T) {
+	tr := played(t, "cluster nodes=3 aux=(3); elect node=1; propose node=1 values=(a,b); run ticks=10; snap node=1; snap node=2")
+	for _, command := range []string{"crash", "torn", "restart"} {
+		tr.then(t, command+" node=1;"+command+" node=2;"+command+" node=3")
+	}
+	for _, nd := range tr.then(t, "run ticks=100").c.nodes {
+		if nd.r.recovery.state.on {
+			t.Errorf("node %d is still recovering", nd.id)
 		}
 	}
 }
