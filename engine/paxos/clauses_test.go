@@ -245,14 +245,15 @@ func TestLoadRestoresPromises(t *testing.T) {
 	}
 }
 
-// TestSnapshotEndsACampaign checks that a candidate gives up when it installs a snapshot, which may hide the votes that
+// TestSnapshotEndsACampaign checks that a candidate or a leader gives up when it installs a snapshot, which may hide the votes that
 // it has asked for.
 func TestSnapshotEndsACampaign(t *testing.T) {
-	tr := played(t, "cluster nodes=3; elect node=1; isolate node=3; propose node=1 values=(a,b); settle; snap node=1")
-	r := tr.c.node(3).r
-	r.election.role = Preparing
-	if tr.then(t, "install from=1 to=3"); r.election.role != Follower {
-		t.Errorf("the node is %v", r.election.role)
+	for _, role := range []Role{Preparing, Leader} {
+		r := played(t, "cluster nodes=3; elect node=1").c.node(1).r
+		r.election.role = role
+		if r.Install(r.learner.chosen+5, nil, 0); r.election.role != Follower {
+			t.Errorf("the node is still %v", r.election.role)
+		}
 	}
 }
 
@@ -583,8 +584,8 @@ func TestLoadKeepsChosenApartFromVoted(t *testing.T) {
 	}
 }
 
-// TestTornTailWithAuxiliaries cuts the power of a cluster whose main nodes have trimmed their logs. The auxiliary takes no
-// snapshot, so it must be answered although it asks for trimmed slots, or the cluster never comes back.
+// TestTornTailWithAuxiliaries cuts the power of a cluster whose main nodes have trimmed their logs. All nodes
+// must vote again, although the auxiliary takes no snapshot.
 func TestTornTailWithAuxiliaries(t *testing.T) {
 	tr := played(t, "cluster nodes=3 aux=(3); elect node=1; propose node=1 values=(a,b); run ticks=10; snap node=1; snap node=2")
 	for _, command := range []string{"crash", "torn", "restart"} {
@@ -594,5 +595,71 @@ func TestTornTailWithAuxiliaries(t *testing.T) {
 		if nd.r.recovery.state.on {
 			t.Errorf("node %d is still recovering", nd.id)
 		}
+	}
+}
+
+// TestStartupCheckNeedsFreshReplies checks that a reply to an earlier start, or about an earlier incarnation, does not
+// prove that this start has lost nothing.
+func TestStartupCheckNeedsFreshReplies(t *testing.T) {
+	for name, alter := range map[string]func(*wire.Message, *Replica){
+		"fresh":               func(*wire.Message, *Replica) {},
+		"earlier start":       func(m *wire.Message, _ *Replica) { m.Round++ },
+		"earlier incarnation": func(_ *wire.Message, r *Replica) { r.incarnations.numbers[r.self] = 1 << 32 },
+	} {
+		r := played(t, "cluster nodes=3; crash node=1; restart node=1 asks").c.node(1).r
+		m := wire.Message{From: 2, Round: r.recovery.startup.number}
+		alter(&m, r)
+		if r.recovery.onSeen(&m, 1); r.peers[1].answered != (name == "fresh") {
+			t.Errorf("%s: counted: %v", name, r.peers[1].answered)
+		}
+	}
+}
+
+// TestOutsiderIntroducesOnlyOurCluster checks that a node believes a non-member's list of members only if both are on it.
+func TestOutsiderIntroducesOnlyOurCluster(t *testing.T) {
+	for _, c := range []struct {
+		nodes   string
+		members []wire.Member
+		want    bool
+	}{
+		{"3", []wire.Member{{Node: 1}, {Node: 4}}, true},
+		{"3", []wire.Member{{Node: 1}, {Node: 2}}, false},
+		{"3", []wire.Member{{Node: 2}, {Node: 4}}, false},
+		{"1", []wire.Member{{Node: 1}, {Node: 4}}, false}, // the only voter would know of any change
+	} {
+		r := played(t, "cluster nodes="+c.nodes).c.node(1).r
+		m := wire.Message{From: 4, Members: wire.AppendMembership(nil, &wire.Membership{Slot: 5, From: 9, Last: 4, Members: c.members})}
+		if got := r.needsIntroduction(&m); got != c.want {
+			t.Errorf("%+v: believed: %v", c, got)
+		}
+	}
+}
+
+// TestWindowLimitsProposals checks the limit that keeps a leader within Alpha slots of the chosen prefix.
+func TestWindowLimitsProposals(t *testing.T) {
+	l := played(t, "cluster nodes=3 window=2; elect node=1; run ticks=5; propose node=1 values=(a,b)").c.node(1).r.proposer.leading
+	if l.canPropose(2) || !l.canPropose(3) {
+		t.Errorf("%d slots are in flight", l.inFlight())
+	}
+}
+
+// TestNewNodeTakesNoMembersIndex contacts more nodes than there are indexes. A member whose index was reused would have
+// its votes counted for another node.
+func TestNewNodeTakesNoMembersIndex(t *testing.T) {
+	r := played(t, "cluster nodes=3").c.node(1).r
+	for id := wire.NodeID(4); id < 2*wire.NodesMax; id++ {
+		if i := r.members.contact(wire.Member{Node: id}, false); i < 3 {
+			t.Fatalf("node %d has index %d", id, i)
+		}
+	}
+}
+
+// TestCandidateNeedsWhatAuxiliariesForgot checks that a candidate recovers if it lacks a value that an auxiliary has
+// dropped because this node held it.
+func TestCandidateNeedsWhatAuxiliariesForgot(t *testing.T) {
+	r := played(t, "cluster nodes=3 aux=(3)").c.node(1).r
+	r.log.ensure(1)
+	if r.recovery.heldHere(1, 3); !r.recovery.state.on || r.log.get(1).chosen {
+		t.Error("a slot without a value passes as held")
 	}
 }
