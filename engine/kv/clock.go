@@ -19,7 +19,8 @@ import (
 //
 // If a commit takes longer than tickInterval, one tick at a time cannot keep up. The leader then queues ticks without
 // waiting for their answers, and counts from the moment at which a tick was queued instead. A write that precedes that
-// tick in the log has reached the leader by then.
+// tick in the log has reached the leader by then. The exception is a write of the next leader, if a third one finds the
+// queued ticks in later slots; docs/reference/faults.md gives the bound.
 const (
 	tickInterval = 100 * time.Millisecond
 	tickMax      = 250 // milliseconds
