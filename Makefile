@@ -40,7 +40,7 @@ RATES       := rate:16:300,rate:16:1000,rate:16:3000,rate:16:10000,rate:16:30000
 # The packages with goroutines or shared buffers; the race detector costs them the most and finds the most there.
 CORE := ./wire/... ./batching/... ./engine/...
 
-.PHONY: help build cross test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim search monkey mutants clauses planted upgrade-test explore bench run check results results-own results-systems report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test tags clean
+.PHONY: help build cross test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim search monkey mutants clauses planted upgrade-test compose-test explore bench run check results results-own results-systems report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test tags clean
 
 help: ## this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-12s %s\n", $$1, $$2}'
@@ -113,6 +113,7 @@ lint: ## gofmt, go vet, staticcheck (pinned; fetched on first use)
 	$(GO) vet -tags invariants $(CORE)
 	$(GO) vet -tags compat ./internal/compat
 	$(GO) vet -tags pages ./bench/report
+	$(GO) vet -tags compose ./deploy
 	$(STATICCHECK) ./...
 
 peers-vet: ## build and vet the module bench/peers and its nested module
@@ -176,6 +177,9 @@ planted: ## known bugs, one at a time, that the simulator, the core's schedules 
 upgrade-test: export TEST_LONG := 1
 upgrade-test: ## clusters of each release in every mode, upgraded node by node under load, and back; needs the repository's history
 	$(call gotest,-timeout 30m -run '^TestUpgrade' ./cmd/paxbench -upgrade.long,-v)
+
+compose-test: ## build the image, and follow the manual's recipes for Compose; needs Docker and the repository's history, but pulls no image
+	$(call gotest,-timeout 60m -tags compose -run '^TestCompose$$' ./deploy,-logs)
 
 search: ## random inputs to the core alone, in all modes, with new seeds for FOR=5m
 	$(GO) test -count 1 -timeout 0 -run '^TestRandomSchedules$$' -v ./engine/paxos -args -paxos.for=$(FOR)

@@ -1,30 +1,35 @@
 # A three-node cluster on one machine, for trying paxbench out: docker compose -f deploy/compose.yaml up -d
 # The machine is a single point of failure. To use several machines, see kubernetes.yaml and paxbench.service.
 # Reach it from this machine: paxbench status --cluster-id 7 --targets 127.0.0.1:7001
+# Set the NODE_ variables in deploy/.env: see "Compose" in docs/operate/deploy.md.
 name: paxbench
 
 x-node: &node
-  image: paxbench
+  image: ${NODE_IMAGE:-paxbench}
   pull_policy: never # n1 builds the image, and the other nodes use it
   command:
     - serve
     - --start=auto
     - --cluster-id=7
-    # Clients are redirected to the addresses in --peers, so those are the published ports. The nodes use --peer-addrs.
-    - --peers=1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003
-    - --peer-addrs=1=n1:7001,2=n2:7001,3=n3:7001
+    # The nodes reach each other by their services' names. The spare IDs let a node join without a restart of the others.
+    - --peer-addrs=1=n1:7001,2=n2:7001,3=n3:7001,4=n4:7001,5=n5:7001,6=n6:7001
     - --listen=0.0.0.0:7001
     - --http=0.0.0.0:7002
     - --data-dir=/data
   restart: always
   stop_grace_period: 30s
+  cpus: ${NODE_CPUS:-0}
+  mem_limit: ${NODE_MEMORY:-0}
   ulimits:
-    nofile: 65536
+    nofile: ${NODE_FILES:-65536}
 
 x-environment: &environment
+  # Clients are redirected to these addresses, so they are the published ports.
+  PAXBENCH_PEERS: 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003
   PAXBENCH_KV_AUTO_COMPACT: "true" # not a flag, so that an older image still starts
   PAXBENCH_KV_HTTP: 0.0.0.0:8001
   PAXBENCH_STORE: ${NODE_STORE:-memory}
+  GOMEMLIMIT: ${NODE_GOMEMLIMIT:-off}
 
 services:
   n1:

@@ -87,11 +87,15 @@ func readDeployment(t *testing.T, file string) (d deployment) {
 				t.Errorf("service n%d: n1, and only n1, must build the image", i)
 			}
 			// Clients are redirected to the node's address in --peers, so that port must be published.
-			if len(s.Ports) == 0 || !strings.Contains(strings.Join(s.Command, " "),
+			if len(s.Ports) == 0 || !strings.Contains(s.Environment["PAXBENCH_PEERS"],
 				fmt.Sprintf("%d=%s", i, strings.TrimSuffix(s.Ports[0], ":7001"))) {
-				t.Errorf("service n%d publishes %q, but runs %q", i, s.Ports, s.Command)
+				t.Errorf("service n%d publishes %q, but has the environment %v", i, s.Ports, s.Environment)
 			}
 			d.published = true
+		}
+		d.env = func(i int) []string {
+			return []string{fmt.Sprint("PAXBENCH_NODE=", i),
+				"PAXBENCH_PEERS=" + compose.Services[fmt.Sprint("n", i)].Environment["PAXBENCH_PEERS"]}
 		}
 		d.stop = seconds(`stop_grace_period: (\d+)s`)
 	case "kubernetes.yaml":

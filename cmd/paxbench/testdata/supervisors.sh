@@ -22,7 +22,7 @@ docker() {
   if [ "$1" = -p ]; then COMPOSE_PROJECT_NAME=$2; shift 2; fi
   case "$*" in
   "run --rm -T n"*) restore_into "${COMPOSE_PROJECT_NAME}_$4" "${@:5}" ;;
-  "down") if [[ $(readlink running/1) == */"$COMPOSE_PROJECT_NAME"_n1 ]]; then rm running/*; fi ;;
+  "down --remove-orphans") if [[ $(readlink running/1) == */"$COMPOSE_PROJECT_NAME"_n1 ]]; then rm running/*; fi ;;
   "down --volumes") rm -rf running/* volumes/"$COMPOSE_PROJECT_NAME"_* ;;
   "up -d")
     [ ! -L running/1 ] || { echo "the ports are in use" >&2; return 1; }

@@ -1,0 +1,273 @@
+//go:build compose
+
+package deploy_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/paxbench/paxbench/internal/testrelease"
+)
+
+// prelude precedes every script. It gives 'docker build' the local base images and no network, and falls back to
+// Compose 1 where Docker has no plugin.
+const prelude = `set -e
+docker() {
+  case $1 in
+  build) command docker build -q --network none --build-arg BUILD_IMAGE=$NAME:go --build-arg BASE_IMAGE=$NAME:base "${@:2}" ;;
+  compose) command $COMPOSE "${@:2}" ;;
+  *) command docker "$@" ;;
+  esac
+}
+`
+
+// operator runs commands in a copy of the repository. Its projects, images and loopback address are its own, so that it
+// cannot touch a cluster that already runs on this machine.
+type operator struct {
+	t          *testing.T
+	dir        string
+	name, host string
+	env        []string
+}
+
+// local adapts the manual's names and addresses.
+func (o *operator) local(text string) string {
+	return strings.NewReplacer("127.0.0.1", o.host, "image=paxbench", "image="+o.name, "new=paxbench", "new="+o.name,
+		"name: paxbench\n", "", // Compose 1 refuses this key, so deploy/.env names the project
+	).Replace(text)
+}
+
+func (o *operator) run(script string) string {
+	o.t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "bash", "-c", prelude+script)
+	cmd.Dir, cmd.Env, cmd.SysProcAttr = o.dir, o.env, &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	out, err := cmd.CombinedOutput()
+	o.t.Logf("$ %s\n%s", strings.TrimSpace(script), out[max(len(out)-1500, 0):])
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	return string(out)
+}
+
+// block returns the first code block in the given language that follows a heading in a page of docs/operate.
+func (o *operator) block(page, heading, language string) string {
+	o.t.Helper()
+	text, err := os.ReadFile(filepath.Join("../docs/operate", page))
+	_, rest, _ := strings.Cut(string(text), heading)
+	_, rest, _ = strings.Cut(rest, "```"+language+"\n")
+	code, _, found := strings.Cut(rest, "```")
+	if !found {
+		o.t.Fatalf("%s has no %s after %q: %v", page, language, heading, err)
+	}
+	return o.local(code)
+}
+
+// follow runs a recipe of deploy.md twice, because an operator who is interrupted runs it again.
+func (o *operator) follow(heading, variables string) {
+	o.t.Helper()
+	for range 2 {
+		o.run(variables + o.block("deploy.md", heading, "sh"))
+	}
+}
+
+// configure writes compose.yaml with the changes in diff, in which each run of removed lines precedes its replacement.
+func (o *operator) configure(diff string) {
+	o.t.Helper()
+	raw, err := os.ReadFile("compose.yaml")
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	text, from, to := o.local(string(raw)), "", ""
+	for line := range strings.Lines(diff + " \n") {
+		if line[0] != '+' && to != "" {
+			if strings.Count(text, from) != 1 {
+				o.t.Fatalf("compose.yaml must have %q once", from)
+			}
+			text, from, to = strings.Replace(text, from, to, 1), "", ""
+		}
+		switch line[0] {
+		case '-':
+			from += line[1:]
+		case '+':
+			to += line[1:]
+		}
+	}
+	if err := os.WriteFile(filepath.Join(o.dir, "deploy/compose.yaml"), []byte(text), 0o644); err != nil {
+		o.t.Fatal(err)
+	}
+}
+
+// expect waits until the cluster is healthy. It then checks how many nodes run the old image, and that all have the
+// manual's limits, and have neither crashed nor run out of memory.
+func (o *operator) expect(old int) {
+	o.t.Helper()
+	o.run(o.local(`until paxbench status --cluster-id 7 --targets 127.0.0.1:7001 >status.txt; do sleep 1; done; cat status.txt`))
+	out := o.run(`docker inspect $(docker compose -f deploy/compose.yaml ps -q) -f '{{.Config.Image}} ` +
+		`{{.State.Status}} {{.RestartCount}} {{.State.OOMKilled}} {{.HostConfig.NanoCpus}} {{.HostConfig.Memory}}'`)
+	if strings.Count(out, ":old ") != old || strings.Count(out, " running 0 false 1000000000 1073741824\n") != 3 {
+		o.t.Fatalf("want three nodes within their limits, %d of them old", old)
+	}
+	for n := 1; n <= 3; n++ {
+		if metrics, _ := o.request("GET", 7100+n, "/metrics"); !strings.Contains(metrics, "go_gc_gomemlimit_bytes 8.388608e+08") {
+			o.t.Fatalf("the node on port %d does not know its memory limit", 7100+n)
+		}
+	}
+}
+
+var client = &http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{}}
+
+func (o *operator) request(method string, port int, path string) (body string, ok bool) {
+	r, _ := http.NewRequest(method, fmt.Sprintf("http://%s:%d%s", o.host, port, path), nil)
+	response, err := client.Do(r)
+	if err != nil {
+		return "", false
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	return string(text), err == nil && response.StatusCode/100 == 2
+}
+
+// write puts new keys through the HTTP API of each node in turn, until the test ends. The function that it returns waits
+// until every node has acknowledged another write, and returns all acknowledged keys.
+func (o *operator) write() (acknowledged func() []string) {
+	var mu sync.Mutex
+	var keys []string
+	written := make(chan int)
+	go func() {
+		for i := 0; o.t.Context().Err() == nil; i++ {
+			key := fmt.Sprintf("steady-%07d", i)
+			if _, ok := o.request("PUT", 8001+i%3, "/v1/kv/"+key); ok {
+				mu.Lock()
+				keys = append(keys, key)
+				mu.Unlock()
+				select {
+				case written <- i % 3:
+				default:
+				}
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
+	}()
+	return func() []string {
+		for nodes, timeout := map[int]bool{}, time.After(2*time.Minute); len(nodes) < 3; {
+			select {
+			case n := <-written:
+				nodes[n] = true
+			case <-timeout:
+				o.t.Fatalf("only %d nodes acknowledge writes", len(nodes))
+			}
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		return slices.Clone(keys)
+	}
+}
+
+// audit checks that the cluster has the keys.
+func (o *operator) audit(keys []string) {
+	o.t.Helper()
+	o.run(o.local(`paxbench kv scan steady- --cluster-id 7 --targets 127.0.0.1:7001 >keys.txt`))
+	stored, err := os.ReadFile(filepath.Join(o.dir, "keys.txt"))
+	for _, key := range keys {
+		if !strings.Contains(string(stored), key) {
+			o.t.Fatalf("the acknowledged key %s is lost: %v", key, err)
+		}
+	}
+	o.t.Logf("all %d acknowledged keys are there", len(keys))
+}
+
+// TestCompose builds the image, and executes the manual's recipes for Compose on a real Docker engine, under a steady
+// writer. No recipe may fail, fail to be repeated, or lose an acknowledged write.
+func TestCompose(t *testing.T) {
+	pid, bin := os.Getpid(), t.TempDir()
+	o := &operator{t: t, dir: t.TempDir(), name: fmt.Sprint("paxbench-test", pid),
+		host: fmt.Sprintf("127.%d.%d.%d", 1+pid>>14&0x7f, pid>>7&0x7f, 1+pid&0x7f)}
+	compose := "docker compose"
+	if exec.Command("docker", "compose", "version").Run() != nil {
+		compose = "docker-compose"
+	}
+	root, err := filepath.Abs("..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	testrelease.Run(t, root, "docker", "version")
+	testrelease.Run(t, root, "go", "build", "-o", bin, "./cmd/paxbench")
+	o.env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "NAME="+o.name, "COMPOSE="+compose, "ROOT="+root,
+		"TMPDIR="+t.TempDir(), "OLD="+testrelease.Build(t, testrelease.Commits[len(testrelease.Commits)-1]))
+	t.Cleanup(func() {
+		if t.Failed() {
+			o.run(`docker compose -f deploy/compose.yaml logs --tail 3 || true`)
+		}
+		o.run(`docker ps -a --format '{{.Names}}' | grep "^$NAME[-_]" | xargs -r docker rm -f
+docker volume ls -q | grep "^$NAME[-_]" | xargs -r docker volume rm
+docker network ls --format '{{.Name}}' | grep "^$NAME[-_]" | xargs -r docker network rm
+docker images "$NAME" --format "$NAME:{{.Tag}}" | xargs -r docker rmi >/dev/null`)
+	})
+
+	o.run(`git init -q; (cd "$ROOT"; git ls-files -z -co --exclude-standard | tar -c --null --ignore-failed-read -T -) | tar -x`)
+	o.configure("")
+	o.run(`git add -A; git -c user.name=test -c user.email=test@example.com commit -qm test
+bash deploy/testdata/images.sh $NAME "$OLD"
+paxbench cert --dir certs >/dev/null; paxbench cert --dir deploy/certs >/dev/null; rm deploy/certs/*.crt
+printf '%s\n' COMPOSE_PROJECT_NAME=$NAME NODE_IMAGE=$NAME:old NODE_FILES=4096 >deploy/.env`)
+
+	o.run(o.block("deploy.md", "### Limit CPU and memory", "sh"))
+	o.follow("### Start", "")
+	o.expect(3)
+	acknowledged := o.write()
+	acknowledged()
+
+	o.follow("### Upgrade", "")
+	o.run(`docker build --target build -f deploy/Dockerfile -t $NAME:build .
+docker run --rm --network none $NAME:build sh -c '[ -e go.mod ] && [ ! -e certs ] && [ ! -e deploy/certs/ca.key ]'
+docker run --rm --network none $NAME:$(git rev-parse --short HEAD) version | grep " $(git rev-parse HEAD) go"`)
+	o.follow("### Restart the nodes", "only='n1 n2'\n")
+	o.expect(1)
+	acknowledged()
+	o.follow("### Roll back", "")
+	o.follow("### Restart the nodes", "")
+	o.expect(3)
+	o.audit(acknowledged())
+	o.run(o.block("deploy.md", "### Upgrade", "sh"))
+	o.follow("### Restart the nodes", "")
+	o.expect(0)
+	o.audit(acknowledged())
+
+	o.run(o.local(`paxbench load --cluster-id 7 --targets 127.0.0.1:7001 --duration 5s -q >load.txt || [ $? = 6 ]; head -20 load.txt`))
+	o.expect(0)
+
+	o.configure(o.block("deploy.md", "### Replace a node", "diff"))
+	o.follow("### Replace a node", "")
+	o.expect(0)
+	if out := o.run(o.local(`paxbench members --cluster-id 7 --targets 127.0.0.1:7001`)); !strings.Contains(out, "node 4 ") ||
+		strings.Contains(out, "node 2 ") {
+		t.Fatal("node 4 has not replaced node 2")
+	}
+	saved := acknowledged()
+	o.audit(saved)
+
+	o.follow("### Back up and restore", "")
+	o.run(o.local(`paxbench kv put colour red --cluster-id 7 --targets 127.0.0.1:7001`))
+	o.configure("") // the recipe asks for the original IDs
+	for range 2 {
+		o.run(o.block("backup.md", "### With Compose", "sh"))
+		o.expect(0)
+	}
+	acknowledged()
+	o.audit(saved)
+	o.run(o.local(`paxbench kv get colour --cluster-id 7 --targets 127.0.0.1:7001 | grep green`))
+}
