@@ -33,8 +33,8 @@ func (g *Group) Leadership(ctx context.Context) iter.Seq[Leadership] {
 	}
 }
 
-// WhileLeading calls job each time this node becomes the leader, once it has applied all earlier commands. The job's
-// context is cancelled when the leadership ends. Two calls of job never overlap on one node.
+// WhileLeading calls run, the job, each time this node becomes the leader, once it has applied all earlier commands. The
+// job's context is cancelled when the leadership ends. Two calls of run never overlap on one node.
 //
 // A node that is paused or cut off learns late that it has been replaced, so for a moment the job can run on two nodes.
 // The group's own log is protected: a command that is sent to it with the job's context, or one derived from it, takes
@@ -46,9 +46,9 @@ func (g *Group) Leadership(ctx context.Context) iter.Seq[Leadership] {
 // For any other system or group, epoch is a fencing token: it is higher for each new leader. Pass it along with the
 // job's actions, and have their receiver refuse an epoch lower than one that it has seen.
 //
-// WhileLeading blocks until ctx ends, the node stops, or job fails while its context is live. It then returns
+// WhileLeading blocks until ctx ends, the node stops, or the job fails while its context is live. It then returns
 // ctx.Err(), ErrClosed or the job's error. A job that returns nil runs again when this node is next elected.
-func (g *Group) WhileLeading(ctx context.Context, job func(ctx context.Context, epoch wire.Ballot) error) error {
+func (g *Group) WhileLeading(ctx context.Context, run func(ctx context.Context, epoch wire.Ballot) error) error {
 	if mode := g.node.c.Mode; mode != paxos.ModeMulti {
 		return fmt.Errorf("engine: mode %v has no stable leader: WhileLeading needs Config.Mode multi", mode)
 	}
@@ -59,7 +59,8 @@ func (g *Group) WhileLeading(ctx context.Context, job func(ctx context.Context, 
 			end()
 		}
 		if l.Leading && g.catchUp(term) {
-			if err := job(g.jobContext(term, l.Epoch), l.Epoch); err != nil && term.Err() == nil && !g.node.down() {
+			bound := job.With(term, &tenure{g, l.Epoch, term.Done()})
+			if err := run(bound, l.Epoch); err != nil && term.Err() == nil && !g.node.down() {
 				end()
 				return err
 			}
@@ -80,11 +81,6 @@ func (g *Group) catchUp(ctx context.Context) bool {
 		}
 	}
 	return ctx.Err() == nil
-}
-
-// jobContext returns the context for a job in the given epoch, whose end cancels term.
-func (g *Group) jobContext(term context.Context, epoch wire.Ballot) context.Context {
-	return job.With(term, &tenure{g, epoch, term.Done()})
 }
 
 // tenureOf returns the leadership of g whose end cancels ctx, or nil if there is none.

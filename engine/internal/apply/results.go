@@ -18,6 +18,9 @@ func (a *Applier) remember(i int) {
 		a.sessions.Overflowed(rb.session, rb.first, encoded)
 	} else {
 		a.sessions.Executed(rb.session, rb.first, encoded, a.replies.AllEmpty(i))
+		if limit := int(a.sessions.ReplyMax()); len(encoded) > limit && a.replies.Blocks[i].Filled <= limit {
+			a.sessions.KeepExtra(rb.session, rb.first, encoded)
+		}
 	}
 }
 
@@ -39,8 +42,7 @@ func (a *Applier) Keep(i int) bool {
 func (a *Applier) Fits(i, n, size, total int) bool {
 	switch limit := int(a.sessions.ReplyMax()); {
 	case a.run.blocks[i].session != 0:
-		m := &a.replies.Blocks[i]
-		return size <= limit || m.Filled <= limit || n <= limit/m.Count
+		return size <= limit || a.replies.Blocks[i].Filled <= limit || n <= limit/a.replies.Blocks[i].Count
 	case a.run.waiters == nil:
 		return false
 	}

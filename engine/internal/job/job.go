@@ -1,5 +1,4 @@
-// Package job finds the jobs of Group.WhileLeading to which a context belongs, for a Group and for a remote client in the
-// same process.
+// Package job finds the jobs of Group.WhileLeading to which a context belongs, for a Group or a client in that process.
 package job
 
 import (
@@ -42,28 +41,22 @@ func Find(ctx context.Context, matches func(Job) bool) (found Job) {
 	return found
 }
 
-// innermost returns the innermost job whose end cancels ctx, or nil. A value alone proves nothing, because
-// context.WithoutCancel keeps the values, so it looks for an ancestor below the job that can never be cancelled. If a
-// context hides its parent, the job counts: refusing a command is safe, and executing a deposed job's is not.
+// innermost returns the innermost job whose end cancels ctx, or nil. context.WithoutCancel keeps the values, so it looks
+// for an ancestor below the job that can never be cancelled. Package context does not expose a parent, but its types that
+// pass on a cancellation all embed it as their first field. If a context hides its parent, the job counts, which is safe.
 func innermost(ctx context.Context) *binding {
 	b, _ := ctx.Value(key{}).(*binding)
-	for ; b != nil && ctx != nil && ctx.Value(key{}) == b; ctx = parent(ctx) {
+	for b != nil && ctx != nil && ctx.Value(key{}) == b {
 		if ctx.Done() == nil {
 			return nil
 		}
+		v := reflect.Indirect(reflect.ValueOf(ctx))
+		for v.Kind() == reflect.Struct && v.NumField() > 0 {
+			v = v.Field(0)
+		}
+		if ctx = nil; v.Kind() == reflect.Interface && v.CanInterface() {
+			ctx, _ = v.Interface().(context.Context)
+		}
 	}
 	return b
-}
-
-// parent returns the context that ctx embeds as its first field, or nil. Package context has no function for that, but
-// its types that pass on a cancellation all have this layout.
-func parent(ctx context.Context) (p context.Context) {
-	v := reflect.Indirect(reflect.ValueOf(ctx))
-	for v.Kind() == reflect.Struct && v.NumField() > 0 {
-		v = v.Field(0)
-	}
-	if v.Kind() == reflect.Interface && v.CanInterface() {
-		p, _ = v.Interface().(context.Context)
-	}
-	return p
 }

@@ -215,12 +215,6 @@ func (t *Table) Executed(id wire.SessionID, first wire.Seq, results []byte, allE
 		at.state = empty
 		return
 	case results == nil || int64(len(results)) > t.limits.Replies:
-		if size := int64(len(results)); size > 0 && t.extraBytes+size <= t.limits.AllReplies/2 &&
-			payload(results, at.count) <= t.limits.Replies {
-			at.state, at.extra = forgotten, bytes.Clone(results)
-			t.extraBytes += size
-			return
-		}
 		t.Overflowed(id, first, results)
 		return
 	}
@@ -238,14 +232,11 @@ func (t *Table) Executed(id wire.SessionID, first wire.Seq, results []byte, allE
 	}
 }
 
-// payload returns the size of count encoded results without their length prefixes.
-func payload(encoded []byte, count uint32) (size int64) {
-	it := (&wire.Reply{Count: count, Results: encoded}).Iter()
-	for range count {
-		result, _ := it.Next()
-		size += int64(len(result))
+// KeepExtra follows Executed for results that exceed ReplyMax only with their length prefixes; see Block.extra.
+func (t *Table) KeepExtra(id wire.SessionID, first wire.Seq, encoded []byte) {
+	if b, size := t.Find(id, first), int64(len(encoded)); b != nil && t.extraBytes+size <= t.limits.AllReplies/2 {
+		b.extra, t.extraBytes = bytes.Clone(encoded), t.extraBytes+size
 	}
-	return size
 }
 
 // Overflowed is like Executed, for results that exceed ReplyMax. Some of them may have been dropped already.
