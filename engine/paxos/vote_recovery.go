@@ -517,7 +517,12 @@ func (rc *recovery) adoptReplies() {
 	rc.skipBallots(promised.Counter())
 	rc.state.lsn = rc.acceptor.promise(rc.mode.rejoin(promised))
 	rc.promises.drop()
+	known := rc.members.voters
 	rc.learner.advance()
+	if rc.state.tornTail && rc.members.voters&^known != 0 {
+		// The replies have revealed new voters. A copy from before they were added may lack votes that only they have.
+		rc.beginAttempt(0)
+	}
 }
 
 // checkDurable completes recovery once all adopted promises and votes are durable.
