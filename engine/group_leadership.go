@@ -59,8 +59,8 @@ func (g *Group) WhileLeading(ctx context.Context, run func(ctx context.Context, 
 			end()
 		}
 		if l.Leading && g.catchUp(term) {
-			bound := job.With(term, &tenure{g, l.Epoch, term.Done()})
-			if err := run(bound, l.Epoch); err != nil && term.Err() == nil && !g.node.down() {
+			err := run(job.With(term, &tenure{g, l.Epoch, term.Done()}), l.Epoch)
+			if err != nil && term.Err() == nil && !g.node.down() {
 				end()
 				return err
 			}

@@ -49,7 +49,6 @@ func main() {
 			log.Fatal(err)
 		}
 	}()
-
 	_ = g.WhileLeading(ctx, func(ctx context.Context, epoch wire.Ballot) error { // until a signal, or the node fails
 		log.Print("expiring counters in epoch ", epoch)
 		for tick := time.Tick(time.Second); ctx.Err() == nil; <-tick {

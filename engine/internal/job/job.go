@@ -17,8 +17,7 @@ type Job interface {
 	Do(ctx context.Context, cmd []byte) ([]byte, error)
 }
 
-// key is the context key of the innermost binding.
-type key struct{}
+type key struct{} // the context key of the innermost binding
 
 type binding struct {
 	job   Job

@@ -31,8 +31,7 @@ type refoundConfig struct {
 	yes       bool
 }
 
-const epochMarginHelp = "start the leaders' epochs this many elections above those in the data; does not raise the " +
-	"tokens of locks"
+const epochMarginHelp = "start the leaders' epochs this many elections above those in the data; lock tokens do not rise"
 
 func newRefound(a *app) *cobra.Command {
 	c := &refoundConfig{}
