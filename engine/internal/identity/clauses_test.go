@@ -291,3 +291,44 @@ func TestExchangeClauses(t *testing.T) {
 		t.Error("quorum sizes count as a majority of unknown members")
 	}
 }
+
+// TestRecoveryClauses checks that a recovering node does not take its UUID from a leftover node of another cluster, and
+// that a copy stays one until it has caught up. After a restart, it would otherwise vote without its peers' votes.
+func TestRecoveryClauses(t *testing.T) {
+	vary(t, "waits for a second opinion", func(x *situation) bool { return x.decide().verdict == ErrWait },
+		all(noUUID, isRecovering, neverMet), nil, changes{
+			"not recovering": func(x *situation) { x.recovering = false },
+			"has a UUID":     func(x *situation) { x.own.uuid = ownUUID },
+			"peer has none":  peerHas(0),
+			"met before":     func(x *situation) { x.own.meet(2, meeting{2, 2, 2}) },
+			"two agree":      func(x *situation) { x.heard[3] = answerOf(3, 0) },
+		})
+	vary(t, "older copy recovers", recovers, peerIs(transport.Older), nil, changes{"already recovering": isRecovering})
+	vary(t, "ceases to be a copy", on(func(b *Registry) bool {
+		b.c.Home = filepath.Join(t.TempDir(), "home")
+		b.CaughtUp()
+		_, err := os.Stat(b.c.Home)
+		return err == nil
+	}), func(x *situation) { x.behind = true }, nil, changes{
+		"was none":    func(x *situation) { x.behind = false },
+		"unconfirmed": func(x *situation) { x.copied = true },
+		"closed":      edit((*Registry).Close),
+	})
+}
+
+// TestEmptyNodeClauses checks that an empty node takes no frames from a lone peer that remembers it on another directory,
+// or from a cluster whose UUID it has failed to save. It could vote again, or adopt an earlier cluster's UUID.
+func TestEmptyNodeClauses(t *testing.T) {
+	vary(t, "waits beside its past", func(x *situation) bool { return x.decide().verdict == ErrWait },
+		all((*situation).wipe, peerIs(forgotten)), nil, nil)
+	vary(t, "needs the UUID saved", on(func(b *Registry) bool {
+		fault := error(syscall.EIO)
+		b.c.FS.(*vfs.Mem).SetHook(func(op vfs.Op) (err error) {
+			if op.Kind == "writev" {
+				err, fault = fault, nil
+			}
+			return err
+		})
+		return !b.Invited(2, 0, 0)
+	}), noUUID, nil, nil)
+}
