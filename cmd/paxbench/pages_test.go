@@ -89,7 +89,8 @@ func TestPageCommands(t *testing.T) {
 					t.Errorf("%s: %q: %v", c.page, c.line, err)
 				}
 			}
-		case "bench/lab.sh", "curl", "cd", "mv", "openssl", "systemctl", "docker", "kubectl", "for", "until", "done":
+		case "bench/lab.sh", "curl", "cd", "mv", "openssl", "systemctl", "docker", "kubectl", "for", "until", "done",
+			"printf", "sed":
 		default:
 			t.Errorf("%s: %q: what is %s?", c.page, c.line, args[0])
 		}

@@ -71,14 +71,14 @@ Exit codes: 0 done, 1 not done or outcome unknown, 2 usage error, 130 interrupte
 		},
 	}
 	fs := cmd.Flags()
-	cli.Add(fs, c.Settings(), setting.Table{
+	cli.Common(cmd, "targets cluster-id tls replica ensure timeout format")
+	cli.Add(fs, c.Settings(), setting.In("Change", setting.Table{
 		{Name: "group", Value: &c.group, Usage: "list or change only this group; 0 for all groups"},
 		{Name: "replica", Value: &c.replica, Usage: "with add: make the node a read replica, which does not vote"},
 		{Name: "ensure", Value: &c.ensure, Usage: "succeed if the change is already in effect, so that a script can repeat it"},
 		{Name: "timeout", Value: &c.timeout,
 			Usage: "time limit for finding the leader and making the change; applies to each group"},
-		cli.Format(&c.format, ""),
-	})
+	}), setting.Table{cli.Format(&c.format, "")})
 	a.ConfigFlags(cmd, func() (err error) {
 		switch {
 		case c.timeout <= 0:
