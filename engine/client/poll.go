@@ -17,6 +17,7 @@ import (
 // poll holds the latest answer of each node during a search for the leader.
 type poll struct {
 	answers []answer // in the order in which the nodes first answered
+	replies int      // includes repeated answers
 	failed  []string // addresses at which a connection has failed
 
 	// since and round are the time and the round at which the poll started. A long search starts new polls, so that
@@ -37,6 +38,7 @@ type answer struct {
 
 func (p *poll) add(from *contact, w *Welcome) {
 	a := answer{w, from}
+	p.replies++
 	i := slices.IndexFunc(p.answers, func(b answer) bool { return b.from.addr == from.addr && b.Node == w.Node })
 	if i >= 0 {
 		p.answers[i] = a
@@ -100,7 +102,7 @@ func (s *search) decide() bool {
 			return true
 		}
 	}
-	over := s.now-p.since > int64(min(s.c.Timeout/3, pollMax)) && s.round > p.round+1
+	over := s.now-p.since > int64(min(s.c.Timeout/3, pollMax)) && s.round > p.round+1 && s.sampled(uuid)
 	if uuid != "" && (s.displaced(uuid) || over && s.superseded(uuid)) {
 		s.do(effectClusterChanged, nil)
 		return true
@@ -113,6 +115,17 @@ func (s *search) decide() bool {
 
 // pollMax is the longest time that a client waits for a majority of its own cluster while another cluster answers.
 const pollMax = 2 * time.Second
+
+// balancerSamples is the number of replies after which a load balancer has probably reached each working node.
+const balancerSamples = 24
+
+// sampled reports whether the poll has enough replies to take a node's silence for its absence. A load balancer picks
+// nodes at random, so a few replies may all be from another cluster's node although the client's own cluster works.
+func (s *search) sampled(uuid string) bool {
+	return uuid == "" || s.poll.replies >= balancerSamples || !slices.ContainsFunc(s.poll.answers, func(a answer) bool {
+		return !a.belongsTo(uuid) && s.book.mayBalance(a.from.addr)
+	})
+}
 
 // heardEnough reports whether a client that has no cluster UUID yet has enough answers to trust the leader that sent w.
 // If not, it contacts the nodes that might belong to a different cluster. It waits for them as long as a

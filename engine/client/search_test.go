@@ -400,3 +400,18 @@ func TestSearchWaitsForOverloadedNodes(t *testing.T) {
 		}
 	}
 }
+
+// TestFewRepliesOfABalancerProveNothing checks that a client does not give up its cluster because a load balancer has
+// passed a few connections to a leftover node, and the rest to a hung one.
+func TestFewRepliesOfABalancerProveNothing(t *testing.T) {
+	c := Config{Cluster: testCluster, Addrs: []string{balancerAddr}}.withDefaults()
+	s := newSearch(&c, func(d time.Duration) time.Duration { return d })
+	s.uuid, s.now, s.round = "own", int64(time.Minute), 10
+	leftover := &Welcome{Node: 1, Leader: 1, Founding: "old", Queries: true, Members: map[wire.NodeID]string{1: "hidden:1"}}
+	for replies := 1; replies <= balancerSamples; replies++ {
+		s.poll.add(&contact{addr: balancerAddr, closed: true}, leftover)
+		if gaveUp := s.decide(); gaveUp != (replies == balancerSamples) {
+			t.Fatalf("after %d replies: gave up: %v", replies, gaveUp)
+		}
+	}
+}
