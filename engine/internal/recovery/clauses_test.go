@@ -1,11 +1,14 @@
 package recovery
 
 import (
+	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -17,6 +20,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
@@ -477,17 +481,19 @@ func sourceWith(t *testing.T, values ...wire.Batch) *source {
 	return s
 }
 
+// uuidEntry returns a batch with one step of choosing the cluster UUID.
+func uuidEntry(uuid uint64, step wire.FoundingStep) wire.Batch {
+	enc, blk := make([]byte, wire.BatchHeaderSize), wire.AppendFounding(nil, uuid, step)
+	wire.PutBatchHeader(enc, wire.BatchBlocks, wire.CompressNone, 1, 0, len(blk), len(blk))
+	return parsed(append(enc, blk...))
+}
+
 // TestUUIDFromTheLog checks that only a recovery as a new cluster replaces a confirmed UUID. With an earlier cluster's,
 // a directory could be merged with that cluster's directories.
 func TestUUIDFromTheLog(t *testing.T) {
 	const first, second = uint64(wire.FoundingMin), uint64(wire.FoundingMin + 1<<40)
-	entry := func(uuid uint64, step wire.FoundingStep) wire.Batch {
-		enc, blk := make([]byte, wire.BatchHeaderSize), wire.AppendFounding(nil, uuid, step)
-		wire.PutBatchHeader(enc, wire.BatchBlocks, wire.CompressNone, 1, 0, len(blk), len(blk))
-		return parsed(append(enc, blk...))
-	}
 	for step, want := range map[wire.FoundingStep]uint64{wire.FoundingClosed: first, wire.FoundingAnew: second} {
-		s := sourceWith(t, entry(first, wire.FoundingClosed), entry(second, step))
+		s := sourceWith(t, uuidEntry(first, wire.FoundingClosed), uuidEntry(second, step))
 		if err := s.findUUID(); err != nil || s.stored.UUID != want {
 			t.Errorf("step %v: UUID %x: %v", step, s.stored.UUID, err)
 		}
@@ -676,5 +682,568 @@ func TestStateOfOtherDirectories(t *testing.T) {
 		if err := (&refounding{dirs: []*source{a, b}}).checkDamaged(1, 0); (err == nil) != covers {
 			t.Errorf("protocol %q: %v", protocol, err)
 		}
+	}
+}
+
+// loader completes l for the directory.
+func (d *testDir) loader(l Loader) *Loader {
+	l.Settings, l.Host, l.Log = d.Settings, testHost{s: &d.Settings}, slog.New(slog.DiscardHandler)
+	l.Tuning.SegmentBytes = 1 << 20
+	return &l
+}
+
+// TestTornTailDoesNotExcuseAge checks that a torn tail explains a short log only if the operator accepts it. With a
+// relaxed fsync policy, nothing else would make an older copy of the log recover its votes.
+func TestTornTailDoesNotExcuseAge(t *testing.T) {
+	for _, accept := range []bool{false, true} {
+		d, vote := newTestDir(t, 3).bootstrap(), recordOf(wire.KindAccept, 1, 1, 1, 0, emptyBatch())
+		d.append(vote)
+		names, err := d.mem.List(d.WALDir())
+		d.must(err)
+		for _, name := range names {
+			d.mem.Corrupt(filepath.Join(d.WALDir(), name), func(p []byte) []byte {
+				if i := bytes.Index(p, vote.Frame.Bytes()); i >= 0 {
+					p[i+40] ^= 1
+				}
+				return p
+			})
+		}
+		d.NoteLogLength(1000)
+		if recovering, err := start(d.Settings, Loader{AcceptTornTail: accept}); recovering == accept || err != nil {
+			t.Errorf("accepted: %v, recovering: %v, %v", accept, recovering, err)
+		}
+	}
+}
+
+// unsyncedFS cannot sync a directory. Its Remove only returns a fixed result.
+type unsyncedFS struct {
+	snapshot.FS
+	removed error
+}
+
+func (f unsyncedFS) Remove(string) error { return f.removed }
+func (unsyncedFS) SyncDir(string) error  { return syscall.EIO }
+
+// TestStaleLengthIsRemovedDurably checks that a start syncs the removal of a stale log length. If a power loss brought
+// it back, the recovered log would be taken for an older copy again.
+func TestStaleLengthIsRemovedDurably(t *testing.T) {
+	for _, removed := range []error{nil, os.ErrNotExist} {
+		d := newTestDir(t, 3).bootstrap()
+		d.NoteLogLength(1000)
+		d.SnapshotFS = unsyncedFS{snapshot.OS(), removed}
+		if _, err := start(d.Settings, Loader{}); !errors.Is(err, syscall.EIO) {
+			t.Errorf("Remove returns %v: %v", removed, err)
+		}
+	}
+}
+
+// TestForeignLogIsNamed checks that another node's log is reported as such, even if its settings differ too. The
+// operator would otherwise be told to adapt the settings to the wrong directory.
+func TestForeignLogIsNamed(t *testing.T) {
+	d := newTestDir(t, 3).bootstrap()
+	d.Mode = paxos.ModeBasic
+	node, cluster := d.Settings, d.Settings
+	node.Node, cluster.Cluster = 2, 8
+	for want, s := range map[string]Settings{"not of node 2": node, "not of cluster 8": cluster} {
+		if _, err := start(s, Loader{}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+// TestOtherStateMachineIsRefused checks that neither a rejoin nor a change of the members lets a node start with
+// another state machine. The log does not record its name, so no later check would notice.
+func TestOtherStateMachineIsRefused(t *testing.T) {
+	for _, rejoin := range []bool{false, true} {
+		d := newTestDir(t, 3)
+		d.StateMachineName = "kv"
+		d.bootstrap().StateMachineName = "queue"
+		if !rejoin {
+			d.append(recordOf(wire.KindLearn, 1, 1, 1, 0, changeOfMembers()))
+		}
+		if _, err := start(d.Settings, Loader{Rejoin: rejoin}); !errors.As(err, new(*wal.IdentityError)) {
+			t.Errorf("rejoin: %v: %v", rejoin, err)
+		}
+	}
+}
+
+// TestWhatIsAmended checks that a lost log does not count as a change of the settings, which would forget the stored
+// lease, and that a joining node without votes may correct its list of peers.
+func TestWhatIsAmended(t *testing.T) {
+	d := newTestDir(t, 3)
+	if a, err := d.loader(Loader{}).compareDescriptor(); err != nil || a.Amended {
+		t.Errorf("a directory without a log is amended or refused: %v", err)
+	}
+	d.Join = true
+	d.bootstrap().Members[4] = ""
+	if _, err := start(d.Settings, Loader{Handshake: true}); err != nil {
+		t.Errorf("a joining node with another peer: %v", err)
+	}
+}
+
+// TestWhatAStartStores checks which starts raise the level, mark the log and store the state machine's name. Older
+// builds must not open a new log, and a restart must not store a name that no peer has confirmed.
+func TestWhatAStartStores(t *testing.T) {
+	type result struct{ raised, marked, named bool }
+	for name, c := range map[string]struct {
+		l       Loader
+		amended bool
+		want    result
+	}{
+		"bootstrap":          {Loader{Bootstrap: true}, false, result{true, true, true}},
+		"unattended":         {Loader{Bootstrap: true, Unattended: true, Handshake: true}, false, result{true, true, true}},
+		"rejoin":             {Loader{Bootstrap: true, Rejoin: true}, false, result{false, true, true}},
+		"amended":            {Loader{Handshake: true}, true, result{true, true, true}},
+		"restart":            {Loader{}, false, result{false, false, true}},
+		"restart, handshake": {Loader{Handshake: true}, false, result{}},
+	} {
+		var got result
+		d := newTestDir(t, 3)
+		d.StateMachineName = "kv"
+		d.must(d.loader(c.l).storeDescriptor(&identity.Agreement{Own: d.descriptor(), Amended: c.amended,
+			MarkLog: func(on bool) error { got.marked = on; return nil }}))
+		s, err := identity.ReadDescriptor(d.mem, d.Dir)
+		got.raised, got.named = s.Level == identity.Level, s.Descriptor[identity.StateMachine] == "kv"
+		if got != c.want || err != nil {
+			t.Errorf("%s: %+v, want %+v: %v", name, got, c.want, err)
+		}
+	}
+}
+
+// TestLogMarkFollows checks that the mark for older builds follows every change. A missing mark lets them execute the
+// log differently, and a stale one prevents a downgrade.
+func TestLogMarkFollows(t *testing.T) {
+	d := newTestDir(t, 3).bootstrap()
+	if d.loader(Loader{}).logMarker() != nil || d.loader(Loader{Handshake: true, Simulated: true}).logMarker() != nil {
+		t.Error("a node that never uses salts marks its log")
+	}
+	d.must(wal.RefuseOlderBuilds(d.mem, d.WALDir(), true))
+	mark := d.loader(Loader{Handshake: true}).logMarker()
+	for i, want := range []bool{false, true, false} {
+		d.must(mark(want))
+		text, err := vfs.ReadSmall(d.mem, filepath.Join(d.WALDir(), "identity"), 4096)
+		if bytes.Contains(text, []byte("newer build")) != want || err != nil {
+			t.Errorf("call %d: the log's identity is %q: %v", i, text, err)
+		}
+	}
+}
+
+// fakeDonor gives its answers in order. Before each one, it refuses a request that the client is not waiting for.
+type fakeDonor struct {
+	conn    *transport.ClientConn
+	answers []string
+}
+
+func (*fakeDonor) Closed(error) {}
+
+func (d *fakeDonor) Frame(f *wire.Buffer) {
+	defer f.Release()
+	var m wire.Control
+	if wire.DecodeControl(f.Bytes(), &m) != nil || len(d.answers) == 0 {
+		_ = d.conn.Close()
+		return
+	}
+	for _, reply := range []wire.Control{
+		{Kind: wire.KindAdminReply, Request: m.Request + 100, Status: wire.StatusBusy},
+		{Kind: wire.KindAdminReply, Request: m.Request, Status: wire.StatusOK, Text: []byte(d.answers[0])},
+	} {
+		out := wire.Get(256)
+		wire.AppendControl(out, 7, 1, 2, &reply)
+		d.conn.Send(out)
+	}
+	d.answers = d.answers[1:]
+}
+
+// TestWhichDonorIsUsed checks that a rebuild stores a peer's snapshot only if it is of this cluster and reaches the log.
+// The node would otherwise serve another cluster's state, or give up its store for a snapshot that it cannot use.
+func TestWhichDonorIsUsed(t *testing.T) {
+	const uuid = uint64(wire.FoundingMin)
+	file, err := os.ReadFile(newTestDir(t, 3).snapshot(nil, 1, 5, uuid))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct {
+		uuid           uint64
+		welcome, offer string // more JSON fields
+		need           wire.Slot
+		ok             bool
+	}{
+		"same cluster":      {uuid, "", "", 5, true},
+		"other cluster":     {uuid + 1, "", "", 5, false},
+		"older snapshot":    {uuid, "", "", 6, false},
+		"malformed welcome": {uuid, `,"founding":1`, "", 5, false},
+		"malformed offer":   {uuid, "", `,"node":"two"`, 5, false},
+	} {
+		peer, err := transport.Listen(transport.Config{Self: 2, Cluster: 7, Addr: "127.0.0.1:0"})
+		d := newTestDir(t, 3).bootstrap()
+		d.must(err)
+		t.Cleanup(func() { _ = peer.Close() })
+		peer.ServeClients(func(conn *transport.ClientConn) transport.ClientHandler {
+			return &fakeDonor{conn, []string{fmt.Sprintf(`{"founding":"%016x"%s}`, c.uuid, c.welcome),
+				fmt.Sprintf(`{"slot":5,"size":%d%s}`, len(file), c.offer), string(file)}}
+		})
+		d.must(peer.Serve(func(wire.NodeID, *wire.Buffer) {}))
+		d.must(identity.Create(d.mem, filepath.Join(d.Dir, IdentityFile), uuid, 1))
+		peers := &donors{Loader: d.loader(Loader{}), addrs: []string{peer.Addr().String()}}
+		err = peers.fetch(1, c.need)
+		if peers.close(); (err == nil) != c.ok || d.hasSnapshot(1, 1) != c.ok {
+			t.Errorf("%s: has a snapshot: %v, %v", name, d.hasSnapshot(1, 1), err)
+		}
+	}
+}
+
+// snapshotHost is a node whose groups all have the same state machine and snapshot. It counts what they are given.
+type snapshotHost struct {
+	testHost
+	sm                 api.StateMachine
+	latest             *snapshot.File // nil if there is none
+	restored, replayed int
+}
+
+func (h *snapshotHost) NewGroup(*paxos.Config) (Snapshots, Applier, error) { return h, h, nil }
+func (h *snapshotHost) Machine() api.StateMachine                          { return h.sm }
+func (h *snapshotHost) Replayed(wire.Slot, int64)                          { h.replayed++ }
+func (*snapshotHost) UseStore(wire.NodeID, func() error) error             { return nil }
+
+func (h *snapshotHost) Latest() (*snapshot.File, error) {
+	if h.latest == nil {
+		return nil, snapshot.ErrNone
+	}
+	return h.latest, nil
+}
+
+func (h *snapshotHost) Load(*snapshot.File) (paxos.Memberships, error) {
+	h.restored++
+	return h.s.Paxos(1).Founding(), nil
+}
+
+func (h *snapshotHost) LoadCheckpoint(*snapshot.File, string) (paxos.Memberships, error) {
+	return h.s.Paxos(1).Founding(), nil
+}
+
+// withSnapshotHost returns a loader whose groups have the state machine sm, and a snapshot of slot s unless s is 0.
+func (d *testDir) withSnapshotHost(sm api.StateMachine, s wire.Slot) (*Loader, *snapshotHost) {
+	l, h := d.loader(Loader{}), &snapshotHost{testHost: testHost{s: &d.Settings}, sm: sm}
+	if l.Host = h; s > 0 {
+		h.latest = &snapshot.File{Meta: snapshot.Meta{Slot: s}}
+	}
+	return l, h
+}
+
+// TestReplayAroundASnapshot restarts from a snapshot of slot 5. The node must keep the log before it, and must not take
+// a UUID from there or from another group, because that may be an earlier cluster's.
+func TestReplayAroundASnapshot(t *testing.T) {
+	const uuid = uint64(wire.FoundingMin)
+	value := uuidEntry(uuid, wire.FoundingAnew)
+	for name, c := range map[string]struct {
+		rec      wire.Record
+		uuid     uint64
+		replayed int
+	}{
+		"after the snapshot": {recordOf(wire.KindLearn, 1, 1, 6, 5, value), uuid, 0},
+		"in the snapshot":    {recordOf(wire.KindLearn, 1, 1, 5, 4, value), 0, 1},
+		"other group":        {recordOf(wire.KindLearn, 2, 1, 6, 5, value), 0, 0},
+		"promise":            {wire.PromiseRecord(7, 1, 1, wire.NewBallot(1, 1), 0, nil), 0, 0},
+	} {
+		d := newTestDir(t, 3)
+		d.Groups = 2
+		d.bootstrap().append(c.rec)
+		l, h := d.withSnapshotHost(nil, 5)
+		log, err := l.OpenLog()
+		d.must(err)
+		d.must(errors.Join(l.load(), log.Close()))
+		trimmed := scanDir(d.Settings).groups[c.rec.Group].trimmed
+		if l.Refounded != c.uuid || h.replayed != c.replayed || trimmed != 0 {
+			t.Errorf("%s: UUID %x, %d records in the snapshot, trimmed to %d", name, l.Refounded, h.replayed, trimmed)
+		}
+	}
+}
+
+// TestStartTrimsOnAFullDisk checks that a start goes on if there is no room to finish trimming the log. The node could
+// otherwise not start until an operator makes room.
+func TestStartTrimsOnAFullDisk(t *testing.T) {
+	d := newTestDir(t, 3).bootstrap()
+	l := d.loader(Loader{})
+	log, err := l.OpenLog()
+	d.must(err)
+	defer log.Close()
+	l.Groups, l.groups = 0, []loadedGroup{{state: paxos.NewState(5), slot: 5, trimmed: 5}} // so that Trim must write
+	d.mem.SetHook(func(op vfs.Op) error {
+		if op.Kind == "writev" {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	d.must(l.load())
+}
+
+// TestWhenASnapshotOverwritesAStore checks that an older snapshot does not overwrite a store, which would lose the
+// commands between them, and that a foreign store is not used if the snapshot that should overwrite it has vanished.
+func TestWhenASnapshotOverwritesAStore(t *testing.T) {
+	for slot, want := range map[wire.Slot]int{3: 0, 7: 1} {
+		d := newTestDir(t, 3)
+		d.snapshot(nil, 1, slot, 0)
+		l, h := d.withSnapshotHost(d.store(nil), slot)
+		if err := l.loadGroup(1); err != nil || h.restored != want {
+			t.Errorf("the snapshot of slot %d was restored %d times: %v", slot, h.restored, err)
+		}
+	}
+	d := newTestDir(t, 3)
+	d.snapshot(nil, 1, 7, 0)
+	l, _ := d.withSnapshotHost(fakeStore{mark: snapshotter.Mark{Cluster: 8, Node: 1, Group: 1, Slot: 5}.String()}, 0)
+	if err := l.loadGroup(1); !errors.Is(err, snapshot.ErrNone) {
+		t.Errorf("a foreign store: %v", err)
+	}
+}
+
+// TestForeignStoreIsRefused checks that a store with a foreign mark is neither taken for empty, so that the log would be
+// executed on top of its data, nor for evidence that this node has lost votes.
+func TestForeignStoreIsRefused(t *testing.T) {
+	d := newTestDir(t, 3)
+	for _, mark := range []string{
+		"not a mark",
+		snapshotter.Mark{Cluster: 8, Node: 1, Group: 1, Slot: 5}.String(),
+		snapshotter.Mark{Cluster: 7, Node: 2, Group: 1, Slot: 5}.String(),
+		snapshotter.Mark{Cluster: 7, Node: 1, Group: 2, Slot: 5}.String(),
+	} {
+		if _, err := d.checkpointOf(1, mark); !isDamage(err) || errors.Is(err, ErrOutdatedLog) {
+			t.Errorf("%q: %v", mark, err)
+		}
+	}
+}
+
+// checkedStore is a store that is checked in three steps. The second one returns err.
+type checkedStore struct{ fakeStore }
+
+func (s checkedStore) Check(from []byte) ([]byte, error) {
+	switch string(from) {
+	case "":
+		return []byte("second"), nil
+	case "second":
+		return []byte("third"), s.err
+	}
+	return nil, nil
+}
+
+// TestCheckEndsAtDamage checks that an intact part of a store does not hide the damage in the part before it.
+func TestCheckEndsAtDamage(t *testing.T) {
+	for _, want := range []error{nil, errCorrupt} {
+		if err := readAll(checkedStore{fakeStore{err: want}}); !errors.Is(err, want) {
+			t.Errorf("got %v, want %v", err, want)
+		}
+	}
+}
+
+// TestWhichStoreIsReported checks that CheckStores reports a store that is damaged or has lost its state, unless a start
+// would replace it. An operator relies on the answer to decide whether the directory is usable.
+func TestWhichStoreIsReported(t *testing.T) {
+	empty, corrupt := fakeStore{}, fakeStore{err: errCorrupt}
+	for name, c := range map[string]struct {
+		sm                            api.StateMachine
+		checkpoint, trimmed, snapshot wire.Slot
+		noFiles, damaged              bool
+	}{
+		"not on disk":           {checkpoint: 5},
+		"files are gone":        {sm: empty, checkpoint: 5, noFiles: true, damaged: true},
+		"damaged, no commit":    {sm: corrupt, damaged: true},
+		"damaged, but replaced": {sm: corrupt, checkpoint: 5, snapshot: 6},
+		"empty, complete log":   {sm: empty, checkpoint: 5},
+		"empty, trimmed log":    {sm: empty, checkpoint: 5, trimmed: 3, damaged: true},
+		"empty, with snapshot":  {sm: empty, checkpoint: 5, trimmed: 3, snapshot: 3},
+	} {
+		d := newTestDir(t, 3).bootstrap()
+		d.append(recordOf(wire.KindAccept, 1, 1, 1, 0, emptyBatch()))
+		if !c.noFiles {
+			d.mem.WriteFile(filepath.Join(d.StoreDir(1), "db"), []byte("state"))
+		}
+		if c.checkpoint > 0 {
+			d.snapshot(snapshotter.Checkpoints(nil), 1, c.checkpoint, 0)
+		}
+		if c.trimmed > 0 {
+			d.append(wire.TrimRecord(7, 1, 1, c.trimmed))
+		}
+		if c.snapshot > 0 {
+			d.snapshot(nil, 1, c.snapshot, 0)
+		}
+		_, err := CheckStores(d.Settings, func(wire.GroupID) api.StateMachine { return c.sm })
+		if isDamage(err) != c.damaged || err != nil && !c.damaged {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// TestEveryStoreIsChecked checks that a rejoin and a rebuild find a damaged store whatever state group 1 is in. They
+// must leave alone the files of an auxiliary node, which has no store, and the lost+found of a mount point.
+func TestEveryStoreIsChecked(t *testing.T) {
+	for how, check := range map[string]func(*Loader) error{
+		"rebuild": (*Loader).rebuildStores,
+		"rejoin":  func(l *Loader) error { _, err := l.rejoinStores(); return err },
+	} {
+		for name, c := range map[string]struct {
+			group     wire.GroupID
+			file      string
+			auxiliary []wire.NodeID
+			moved     bool
+		}{
+			"no checkpoint":       {1, "db", nil, true},
+			"first store is gone": {2, "db", nil, true},
+			"auxiliary":           {1, "db", []wire.NodeID{1}, false},
+			"mount point":         {1, "lost+found", nil, false},
+		} {
+			d := newTestDir(t, 3).bootstrap()
+			d.Groups, d.Auxiliary = 2, c.auxiliary
+			d.mem.WriteFile(filepath.Join(d.StoreDir(c.group), c.file), []byte("state"))
+			if c.group > 1 {
+				d.snapshot(snapshotter.Checkpoints(nil), 1, 5, 0)
+			}
+			d.must(check(d.loader(Loader{RebuildStore: true,
+				NewStateMachine: func(wire.GroupID) api.StateMachine { return fakeStore{err: errCorrupt} }})))
+			if names, err := d.mem.List(d.StoreDir(c.group)); err != nil || slices.Contains(names, c.file) == c.moved {
+				t.Errorf("%s, %s: the store has the files %v: %v", how, name, names, err)
+			}
+		}
+	}
+}
+
+// TestPlanSeesAnyStore checks that a plan reports a store in any of its directories. The new node would otherwise be
+// started with a state machine that keeps everything in memory.
+func TestPlanSeesAnyStore(t *testing.T) {
+	a, b := newTestDir(t, 3), newTestDir(t, 3)
+	b.Node = 2
+	a.bootstrap().append(recordOf(wire.KindAccept, 1, 1, 1, 0, emptyBatch()))
+	b.bootstrap().append(recordOf(wire.KindAccept, 1, 1, 1, 0, emptyBatch()))
+	a.mem.WriteFile(filepath.Join(a.StoreDir(1), "db"), []byte("state"))
+	mems := map[string]*vfs.Mem{a.Dir: a.mem, b.Dir: b.mem}
+	sys := System{Files: func(dir string) (wal.FS, snapshot.FS) { return mems[dir], nil }}
+	p := sys.newRefounding(api.RefoundConfig{From: []string{a.Dir, b.Dir}})
+	defer p.Close()
+	if err := p.read(); !p.OnDisk {
+		t.Errorf("the plan has no store: %v", err)
+	}
+}
+
+// TestWhatIsPlanned checks that a plan keeps a fixed group without data, because keys are mapped by the number of groups.
+// It must not create a cluster from nothing, or let the epochs fall.
+func TestWhatIsPlanned(t *testing.T) {
+	p := &refounding{dirs: []*source{sourceWith(t, emptyBatch())}}
+	p.dirs[0].id.Protocol = "multi groups=2"
+	if err := p.plan(); err != nil || len(p.Groups) != 2 {
+		t.Errorf("two fixed groups: %+v, %v", p.Groups, err)
+	}
+	p = &refounding{dirs: []*source{sourceWith(t)}}
+	clear(p.dirs[0].states)
+	if err := p.plan(); !errors.Is(err, ErrNoData) {
+		t.Errorf("no data: %v", err)
+	}
+	p = &refounding{c: api.RefoundConfig{EpochMargin: -1}, dirs: []*source{sourceWith(t, emptyBatch())}}
+	if p.plan() == nil {
+		t.Error("a negative epoch margin is accepted")
+	}
+}
+
+// TestChosenChangeAfterAHole checks that a change of the members that is known to be chosen replaces the members before
+// it. The plan would otherwise ask for the directories of nodes that were removed.
+func TestChosenChangeAfterAHole(t *testing.T) {
+	p, change := &refounding{dirs: []*source{sourceWith(t)}}, recordOf(wire.KindLearn, 1, 1, 2, 0, changeOfMembers())
+	c := p.config()
+	c.Alpha = 1
+	if err := errors.Join(p.dirs[0].states[1].Load(&change), p.planGroup(c, 1)); err != nil || len(p.force) != 1 {
+		t.Errorf("may be in force: %+v, %v", p.force, err)
+	}
+}
+
+// TestWhereTheVotesBegin checks the slot after which a recovery loads a directory's votes. Only a damaged store may leave
+// a gap before the log, because only then does the plan look for those slots in other directories.
+func TestWhereTheVotesBegin(t *testing.T) {
+	for name, c := range map[string]struct {
+		damaged                 bool
+		snapshot, trimmed, want wire.Slot
+	}{
+		"no store":          {false, 3, 4, 3},
+		"no snapshot":       {true, 0, 4, 4},
+		"older snapshot":    {true, 3, 4, 4},
+		"covering snapshot": {true, 3, 2, 3},
+	} {
+		d, s := newTestDir(t, 3), newSource("dir")
+		s.id, s.trimmed[1] = wal.Identity{Cluster: 7, Node: 1}, c.trimmed
+		if c.damaged {
+			sm := d.store(errCorrupt)
+			s.newStore = func(wire.GroupID) api.DiskStateMachine { return sm }
+		}
+		if c.snapshot > 0 {
+			d.snapshot(nil, 1, c.snapshot, 0)
+		}
+		st, err := s.state(&d.Settings, 1)
+		if d.must(err); st.Chosen() != c.want {
+			t.Errorf("%s: slot %d, want %d", name, st.Chosen(), c.want)
+		}
+	}
+}
+
+// TestNewAuxiliaryGetsNoData checks that a restore writes no state to an auxiliary node, which must hold none.
+func TestNewAuxiliaryGetsNoData(t *testing.T) {
+	d, p := newTestDir(t, 3), &refounding{dirs: []*source{sourceWith(t, emptyBatch())}}
+	d.Auxiliary = []wire.NodeID{1}
+	p.Cluster, p.Node, p.c.Members, p.Groups = 7, 1, d.Members, []api.RefoundedGroup{{Group: 1, Last: 1}}
+	log, err := wal.Open(d.WAL(wal.Config{SegmentBytes: 1 << 20, Bootstrap: true}))
+	d.must(err)
+	d.must(errors.Join(p.writeGroups(&d.Settings, log, wire.FoundingMin), log.Close()))
+	if dir := scanDir(d.Settings); len(dir.groups) > 0 || dir.err != nil {
+		t.Errorf("the directory has data of %d groups: %v", len(dir.groups), dir.err)
+	}
+}
+
+// TestSpellingOfSettings checks that equal settings are recorded alike. Nodes would otherwise refuse each other, or
+// their own logs.
+func TestSpellingOfSettings(t *testing.T) {
+	if p := (&Settings{Groups: 1, GroupsFixed: true}).protocol(); p != "" {
+		t.Errorf("one fixed group is recorded as %q", p)
+	}
+	for _, s := range []Settings{{Learn: paxos.LearnAll}, {Auxiliary: []wire.NodeID{3}}} {
+		s.Members, s.Quorums = map[wire.NodeID]string{1: "", 2: "", 3: ""}, paxos.Quorums{Prepare: 3}
+		if got := s.descriptor()[identity.Quorums]; got != "p1=3,p2=2" {
+			t.Errorf("%+v: the quorums are recorded as %q", s, got)
+		}
+	}
+}
+
+// TestRoleOfANode checks what a directory says about its node. An operator who is wrongly told that the node was removed,
+// or has never voted, may delete its votes.
+func TestRoleOfANode(t *testing.T) {
+	c := paxos.Config{Nodes: []wire.NodeID{1}}.WithDefaults()
+	scan := memberScan{known: paxos.Memberships{{From: 1, Last: 5, Members: []wire.Member{{Node: 1}},
+		ReadReplicas: []wire.Member{{Node: 2}, {Node: 3}}}}}
+	promotion := recordOf(wire.KindAccept, 1, 1, 1, 0, changeOfMembers())
+	scan.load(&promotion)
+	for _, id := range []wire.NodeID{1, 2, 3, 4, 6} {
+		s := api.Situation{Node: id}
+		if addGroup(&s, &scan, c); s.ReadReplica != (id == 3) || s.Removed != (id == 4) || s.NeedsAll {
+			t.Errorf("%+v", s)
+		}
+	}
+	for _, join := range []bool{false, true} { // a joining node lists only the nodes that it contacts
+		s := api.Situation{Node: 1}
+		c.Nodes, c.Join, c.Quorums = []wire.NodeID{1, 2, 3}, join, paxos.Quorums{Prepare: 3, Accept: 1}
+		if addGroup(&s, &scan, c); s.NeedsAll == join {
+			t.Errorf("join: %v: %+v", join, s)
+		}
+	}
+}
+
+// TestScanOfSnapshots checks that the members come from the newest snapshot or checkpoint, and that a directory counts as
+// fully read unless one of them is damaged. A damaged one may hide a change of the members.
+func TestScanOfSnapshots(t *testing.T) {
+	d := newTestDir(t, 3).bootstrap()
+	d.append(recordOf(wire.KindAccept, 1, 1, 1, 0, emptyBatch()))
+	d.snapshot(snapshotter.Checkpoints(nil), 1, 5, 0)
+	path := d.snapshot(nil, 1, 7, 0)
+	if dir := scanDir(d.Settings); !dir.whole || dir.groups[1].slot != 7 {
+		t.Errorf("fully read: %v, with the members of slot %d", dir.whole, dir.groups[1].slot)
+	}
+	if d.must(os.WriteFile(path, []byte("damaged"), 0o600)); scanDir(d.Settings).whole {
+		t.Error("a damaged snapshot is not noticed")
+	}
+	if d.must(os.RemoveAll(d.SnapDir())); !scanDir(d.Settings).whole {
+		t.Error("a node without a directory for snapshots counts as damaged")
 	}
 }
