@@ -2,10 +2,12 @@ package forward
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -81,4 +83,60 @@ func TestLargeCommandGetsABlock(t *testing.T) {
 		}
 		synctest.Wait()
 	})
+}
+
+// TestFinalOutcomeEndsABlock checks that a block is not resent if that cannot change its outcome. Its callers would wait
+// until they give up.
+func TestFinalOutcomeEndsABlock(t *testing.T) {
+	for _, err := range []error{api.ErrResultLost, api.ErrTooLarge} {
+		s, c := NewSession(group{&node{}}, 1<<20, nil), &call{done: make(chan struct{})}
+		b := &block{frame: wire.GetCopy(probe), calls: []*call{c}, attempt: &attempt{sent: s.group.Now()}}
+		if s.settle(b, err); b.waits() || !errors.Is(c.err, err) {
+			t.Errorf("after %v: resent: %v, the caller gets %v", err, b.waits(), c.err)
+		}
+	}
+}
+
+// TestResultsInFlightFitTheCache checks that a block waits if its results could push earlier ones out of the session's
+// cache. A retry would find its results lost.
+func TestResultsInFlightFitTheCache(t *testing.T) {
+	const large = wire.SessionReplyBytesMax / 4
+	for _, c := range []struct {
+		learned        bool
+		size, portions int // of one result, and in flight
+		waits          bool
+	}{
+		{false, 0, 0, false},
+		{false, 0, 1, true},
+		{true, 0, 3, false},
+		{true, 0, 4, true},
+		{true, large, 2, false},
+		{true, large, 3, true},
+	} {
+		s := NewSession(group{&node{}}, 1<<20, nil)
+		s.portion.Learn(1, c.size)
+		s.id, s.learned, s.blocks, s.queue = 1, c.learned, []*block{{}}, []*call{{}}
+		s.commands = c.portions * s.portion.Commands()
+		if waits := s.holdBack(int64(time.Hour)) > 0; waits != c.waits {
+			t.Errorf("%+v: waits: %v", c, waits)
+		}
+	}
+}
+
+// TestUnwantedBlockIsNotResent checks that a queued command keeps alive only the block that opens its session. An
+// abandoned command would otherwise be executed long after its caller has left.
+func TestUnwantedBlockIsNotResent(t *testing.T) {
+	for name, c := range map[string]struct {
+		calls, queue []*call
+		awaited      bool
+	}{
+		"opens a session":       {nil, []*call{{}}, true},
+		"opens a needless one":  {nil, nil, false},
+		"its callers have left": {[]*call{{abandoned: true}}, []*call{{}}, false},
+	} {
+		s := &Session{queue: c.queue}
+		if s.awaited(&block{calls: c.calls}) != c.awaited {
+			t.Errorf("%s: awaited: %v", name, !c.awaited)
+		}
+	}
 }

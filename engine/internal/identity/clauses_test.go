@@ -2,6 +2,7 @@ package identity
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -331,4 +332,18 @@ func TestEmptyNodeClauses(t *testing.T) {
 		})
 		return !b.Invited(2, 0, 0)
 	}), noUUID, nil, nil)
+}
+
+// TestNoCopyWithoutCreationTime reads a home file from a pipe, which has no creation time. If that counted as a copy, a
+// node on such a file system would wait for its peers at every start.
+func TestNoCopyWithoutCreationTime(t *testing.T) {
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	_, err = w.WriteString("1\n")
+	if err = errors.Join(err, w.Close()); err != nil || isCopy(fmt.Sprint("/dev/fd/", r.Fd())) {
+		t.Errorf("a file without a creation time is taken for a copy (%v)", err)
+	}
 }

@@ -1,10 +1,12 @@
 package snapshotter
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -96,6 +98,48 @@ func TestStartKeepsTheOnlyValidSnapshot(t *testing.T) {
 		}
 		if s, err := NewestName(nil, k.c.Dir, 2); s != 0 || err != nil {
 			t.Errorf("group 2 has a snapshot of slot %d: %v", s, err)
+		}
+	}
+}
+
+// TestWhoLeavesSpaceFree checks that a snapshot is refused only beside a store, and only if the disk is known to be short
+// of space. Any other node needs the snapshot to trim its log.
+func TestWhoLeavesSpaceFree(t *testing.T) {
+	little, unknown := func() int64 { return 1 }, func() int64 { return 0 }
+	for name, c := range map[string]struct {
+		free           func() int64
+		store, refused bool
+	}{
+		"short of space": {little, true, true},
+		"no store":       {little, false, false},
+		"space unknown":  {unknown, true, false},
+		"not measured":   {nil, true, false},
+	} {
+		k, _, _ := newKeeper(t)
+		if c.store {
+			k, _ = storeKeeper(t, 5)
+		}
+		k.c.Free = c.free
+		if err := k.checkSpace(100); (err != nil) != c.refused {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// TestOnlyAFailedStoreStopsAHash checks that no other error while the state is hashed stops the node. One request for the
+// hashes could otherwise stop every member.
+func TestOnlyAFailedStoreStopsAHash(t *testing.T) {
+	for _, c := range []struct {
+		err          error
+		store, stops bool
+	}{{api.ErrStoreFailed, true, true}, {api.ErrStoreFailed, false, false}, {io.ErrUnexpectedEOF, true, false}} {
+		k, h, _ := newKeeper(t)
+		if c.store {
+			k, h = storeKeeper(t, 5)
+		}
+		k.Read(func() (api.Snapshot, error) { return nil, c.err }, nil, func([]byte) {})
+		if (h.failed != nil) != c.stops {
+			t.Errorf("%+v: the node's error is %v", c, h.failed)
 		}
 	}
 }
