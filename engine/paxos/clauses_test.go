@@ -484,20 +484,26 @@ func TestFastCandidateCountsItselfOnceDurable(t *testing.T) {
 }
 
 // TestChangeWaitsForItsQuorum checks that a change is proposed only when a quorum of the new members has promised and has
-// the earlier slots on disk, and a joining node that has lost votes has promised too.
+// the earlier slots on disk, a joining voter that has lost votes has promised too, and a moved node has answered.
 func TestChangeWaitsForItsQuorum(t *testing.T) {
 	for name, delay := range map[string]func(*leader){
 		"none":                        func(*leader) {},
 		"earlier slots not on disk":   func(l *leader) { l.members.configs[0].From = 2 },
 		"the joiner has not promised": func(l *leader) { l.change.join, l.incarnations.numbers[2] = 2, 1 },
+		"a moved node is silent":      func(l *leader) { l.change.move, l.change.asked = 2, l.round+1 },
+		"a read replica joins": func(l *leader) {
+			next := &l.change.next
+			next.Members, next.ReadReplicas = next.Members[:2], next.Members[2:]
+			l.change.join, l.incarnations.numbers[2] = 2, 1
+		},
 	} {
 		l := played(t, "cluster nodes=3; elect node=1; run ticks=5").c.node(1).r.proposer.leading
-		l.grants.nodes = nodeSet(0).with(0).with(1)
-		l.change = changing{on: true, next: wire.Membership{Last: 3}, join: -1, move: -1, since: l.now,
+		l.grants.nodes, l.followers[2].seen = nodeSet(0).with(0).with(1), l.now
+		l.change = changing{on: true, next: wire.Membership{Last: 3}, join: -1, move: -1, since: l.now - 1,
 			progressed: l.now, round: catchUp{began: l.now, ticks: 10}}
 		l.change.next.Members = []wire.Member{{Node: 1, Addr: "a"}, {Node: 2, Addr: "b"}, {Node: 3, Addr: "c"}}
 		delay(l)
-		if l.driveChange(); (l.change.slot != 0) != (name == "none") {
+		if l.driveChange(); (l.change.slot != 0) != (name == "none" || name == "a read replica joins") {
 			t.Errorf("%s: proposed in slot %d", name, l.change.slot)
 		}
 	}
@@ -661,5 +667,315 @@ func TestCandidateNeedsWhatAuxiliariesForgot(t *testing.T) {
 	r.log.ensure(1)
 	if r.recovery.heldHere(1, 3); !r.recovery.state.on || r.log.get(1).chosen {
 		t.Error("a slot without a value passes as held")
+	}
+}
+
+// withTornTail returns a node that is collecting replies after an unfinished write.
+func withTornTail(t *testing.T, options string, id wire.NodeID) *Replica {
+	r := played(t, "cluster "+options).c.node(id).r
+	r.recovery.startAfterTornTail("test")
+	r.recovery.beginAttempt(0)
+	return r
+}
+
+// giveHealReply gives r a reply that covers all slots and has the sender, votes and trimmed slot of m. It reports
+// whether r then holds a complete reply from that sender.
+func giveHealReply(r *Replica, m wire.Message, bestEffort bool) bool {
+	m.Kind, m.Group, m.Slot, m.Parts, m.First, m.Last = wire.KindHealReply, 1, 1, 1, 1, ^wire.Slot(0)
+	m.Incarnations = r.incarnations.encode(nil, r.recovery.state.attempt)
+	if bestEffort {
+		m.Incarnations = bestEffortStamp(r.c.Self, r.recovery.state.attempt)
+	}
+	f := m.Encode(testCluster)
+	defer f.Release()
+	m = mustDecode(f)
+	r.recovery.onHealReply(&m, r.index(m.From))
+	return r.promises.parts[r.index(m.From)].complete
+}
+
+// TestRecoveryAdoptsPossiblyChosenVotes checks which votes a node of mode fast adopts. Leaving out one that may be
+// chosen loses it, and adopting any other can make a second value look possibly chosen.
+func TestRecoveryAdoptsPossiblyChosenVotes(t *testing.T) {
+	for name, c := range map[string]struct {
+		counter   uint32
+		lastVoter wire.NodeID
+		want      bool
+	}{"one fast vote": {2, 2, false}, "two fast votes": {2, 3, true}, "one classic vote": {3, 2, true}} {
+		r := withTornTail(t, "nodes=5 mode=fast", 1)
+		v, _ := voteFor(t, "v", 1, wire.NewBallot(c.counter, 1))
+		for from := wire.NodeID(2); from <= 4; from++ {
+			m := wire.Message{From: from}
+			if from <= c.lastVoter {
+				m.Votes = wire.AppendVote(nil, v)
+			}
+			giveHealReply(r, m, false)
+		}
+		if adopted := r.acceptor.lastVoted() == 1; adopted != c.want || r.recovery.state.lsn == 0 {
+			t.Errorf("%s: adopted: %v, last record: %d", name, adopted, r.recovery.state.lsn)
+		}
+	}
+}
+
+// TestLateHealRepliesChangeNothing checks that a late reply neither discards a complete one, nor counts once the node
+// has stopped collecting. A second quorum would make it adopt votes again.
+func TestLateHealRepliesChangeNothing(t *testing.T) {
+	for _, bestEffort := range []bool{false, true} {
+		r := withTornTail(t, "nodes=3", 1)
+		giveHealReply(r, wire.Message{From: 2}, bestEffort)
+		if !giveHealReply(r, wire.Message{From: 2, Trimmed: 5}, bestEffort) {
+			t.Errorf("best effort: %v: the complete reply is discarded", bestEffort)
+		}
+		giveHealReply(r, wire.Message{From: 3}, bestEffort)
+		if giveHealReply(r, wire.Message{From: 2}, bestEffort) {
+			t.Errorf("best effort: %v: a reply counts after the votes were adopted", bestEffort)
+		}
+		if r.recovery.state = (recoveryState{}); giveHealReply(r, wire.Message{From: 2}, false) {
+			t.Error("a reply counts after the recovery")
+		}
+	}
+}
+
+// TestHealReplyWithTrimmedSlots checks that a reply that leaves out trimmed slots, and so may hide lost votes, is taken
+// only as a best-effort reply to or from an auxiliary.
+func TestHealReplyWithTrimmedSlots(t *testing.T) {
+	for _, c := range []struct {
+		self, from       wire.NodeID
+		bestEffort, want bool
+	}{{1, 3, true, true}, {3, 1, true, true}, {1, 2, true, false}, {1, 3, false, false}} {
+		r := withTornTail(t, "nodes=3 aux=(3)", c.self)
+		if got := giveHealReply(r, wire.Message{From: c.from, Trimmed: 5}, c.bestEffort); got != c.want {
+			t.Errorf("%+v: taken: %v", c, got)
+		}
+	}
+}
+
+// healReplyTo gives r the recovery request m, and returns the kind of its reply: "ordinary", "best effort" or "none".
+func healReplyTo(r *Replica, m *wire.Message) string {
+	m.Kind, m.Group = wire.KindHealRequest, 1
+	r.Step(m)
+	kind := "none"
+	release(drainSeeing(r, func(reply *wire.Message) {
+		if reply.Kind == wire.KindHealReply {
+			if kind = "ordinary"; isBestEffort(reply) {
+				kind = "best effort"
+			}
+		}
+	}))
+	return kind
+}
+
+// TestHealRequestForTrimmedSlots checks that a reply without the trimmed slots never counts toward a recovery quorum,
+// and is sent only where no snapshot can be: to or from an auxiliary.
+func TestHealRequestForTrimmedSlots(t *testing.T) {
+	for _, c := range []struct {
+		self, from wire.NodeID
+		slot       wire.Slot
+		bestEffort bool
+		want       string
+	}{
+		{1, 3, 5, true, "best effort"}, {3, 1, 5, true, "best effort"}, {1, 3, 6, true, "ordinary"},
+		{1, 2, 5, true, "none"}, {1, 3, 5, false, "none"}, {1, 9, 5, true, "none"},
+	} {
+		r := played(t, "cluster nodes=3 aux=(3)").c.node(c.self).r
+		r.learner.trimmed = 5
+		m := wire.Message{From: c.from, Slot: c.slot,
+			Incarnations: wire.AppendIncarnation(nil, wire.Incarnation{Node: c.from, Number: 1 << 32})}
+		if c.bestEffort {
+			m.Incarnations = bestEffortStamp(c.from, 1<<32)
+		}
+		if got := healReplyTo(r, &m); got != c.want || r.recovery.skipsTrimmed(&m) != (got == "best effort") {
+			t.Errorf("%+v: reply: %s, skips trimmed slots: %v", c, got, r.recovery.skipsTrimmed(&m))
+		}
+	}
+}
+
+// TestTornTailNeedsNoVotingPeer checks two cases in which a node with an unfinished write could wait forever: a peer is
+// in a divergence check, or the node itself is no voter.
+func TestTornTailNeedsNoVotingPeer(t *testing.T) {
+	r := played(t, "cluster nodes=3").c.node(1).r
+	r.audit.beginDivergenceCheck(1, 7)
+	if got := healReplyTo(r, &wire.Message{From: 2, Slot: 1, Incarnations: bestEffortStamp(2, 1<<32)}); got != "best effort" {
+		t.Errorf("reply during a divergence check: %s", got)
+	}
+	r = withTornTail(t, "nodes=3", 1)
+	if r.members.voters = r.members.voters.without(r.self); !r.recovery.allReplied() {
+		t.Error("a non-voter waits for replies")
+	}
+}
+
+// TestOnlyARequestCanFindItsCounterTaken checks that any other news of a higher incarnation is believed. Otherwise the
+// votes that the node has lost would still count.
+func TestOnlyARequestCanFindItsCounterTaken(t *testing.T) {
+	for _, c := range []struct {
+		kind     wire.Kind
+		from     wire.NodeID
+		known    uint64
+		believed bool
+	}{
+		{wire.KindHealRequest, 2, 1 << 32, false}, {wire.KindHealRequest, 2, 0, true},
+		{wire.KindHealRequest, 3, 1 << 32, true}, {wire.KindPromise, 2, 1 << 32, true},
+	} {
+		r := played(t, "cluster nodes=3").c.node(1).r
+		r.incarnations.numbers[1] = c.known
+		r.recovery.noteIncarnations(&wire.Message{Kind: c.kind, From: c.from,
+			Incarnations: wire.AppendIncarnation(nil, wire.Incarnation{Node: 2, Number: c.known + 1})})
+		if (r.incarnations.numbers[1] != c.known) != c.believed {
+			t.Errorf("%+v: node 2 has incarnation %x", c, r.incarnations.numbers[1])
+		}
+	}
+}
+
+// TestMergeKeepsWhatOnlyWeKnow checks what phase 1 takes from our own log while our promise does not count: every vote
+// in mode multi, and a chosen value in mode fast. Another value could otherwise be proposed over it.
+func TestMergeKeepsWhatOnlyWeKnow(t *testing.T) {
+	f, _, e := coordinating(t)
+	e.chosen = true
+	for _, r := range []*Replica{f.Replica, played(t, "cluster nodes=3; elect node=1; propose node=1 values=(a)").c.node(1).r} {
+		r.promises.restart()
+		if found, _ := r.promises.merge(false); r.promises.from+wire.Slot(len(found)) <= r.log.last() {
+			t.Errorf("%v: found %d votes", r.c.Mode, len(found))
+		}
+	}
+}
+
+// TestDisplacedValueKeepsThePromise checks that a value that lost its slot is not offered again at a fast ballot that
+// has just ended. The node would vote below its own promise.
+func TestDisplacedValueKeepsThePromise(t *testing.T) {
+	r, s, _ := coordinating(t)
+	next := wire.NewBallot(r.offering.Counter()+2*wire.NodesMax, 1)
+	r.open.ballot, r.acceptor.promised = next, next
+	if r.displace(offer{slot: s, frame: r.offers[0].frame.Retain()}); r.log.last() != s {
+		t.Errorf("voted in slot %d", r.log.last())
+	}
+}
+
+// TestFastReadTakesOnlyItsOwnReplies checks that neither a reply to another node's read counts, which may predate our
+// read, nor a slot out of reach, after which this node could not propose.
+func TestFastReadTakesOnlyItsOwnReplies(t *testing.T) {
+	for _, c := range []struct {
+		reader wire.NodeID
+		ahead  wire.Slot
+		want   bool
+	}{{1, 5, true}, {3, 5, false}, {1, wire.SlotsAheadMax + 1, false}} {
+		r, _, _ := coordinating(t)
+		m := wire.Message{Kind: wire.KindHeartbeatAck, From: 2, Ballot: wire.NewBallot(0, c.reader), Slot: r.learner.chosen + c.ahead}
+		if r.step(&m, 1); (r.used == m.Slot) != c.want {
+			t.Errorf("%+v: the last used slot is %d", c, r.used)
+		}
+	}
+}
+
+// TestDivergenceNeedsAMajorityOfMembers checks that a non-member's checksum does not let a node vote again, and that a
+// node stops as soon as no checksum can have a majority.
+func TestDivergenceNeedsAMajorityOfMembers(t *testing.T) {
+	const own = 7
+	for _, c := range []struct {
+		nodes string
+		told  []uint32 // by node index; the non-member comes after the members
+		stops bool
+	}{{"3", []uint32{0, 8, 0, own}, false}, {"3", []uint32{0, 8, 9}, true}, {"5", []uint32{0, 8, 9, 10}, true}} {
+		r := played(t, "cluster nodes="+c.nodes).c.node(1).r
+		r.members.contact(wire.Member{Node: 9}, false)
+		r.audit.beginDivergenceCheck(1, own)
+		copy(r.audit.divergence.told, c.told)
+		func() {
+			defer func() {
+				if _, stops := recover().(*DivergenceError); stops != c.stops || !r.audit.divergence.on {
+					t.Errorf("%+v: stops: %v, votes again: %v", c, stops, !r.audit.divergence.on)
+				}
+			}()
+			r.audit.countChecksums()
+		}()
+	}
+}
+
+// TestOnlyTheChangeInForceCompletes checks that a leader reports no change as complete while another is pending, and
+// does not forget a change from another slot.
+func TestOnlyTheChangeInForceCompletes(t *testing.T) {
+	l := played(t, "cluster nodes=3; elect node=1; run ticks=5").c.node(1).r.proposer.leading
+	l.inherited, l.change = false, changing{on: true, slot: 7, join: -1, move: -1}
+	l.members.propose(*l.members.current())
+	if l.checkInherited(); l.inherited {
+		t.Error("complete although a change is proposed")
+	}
+	l.members.dropProposed()
+	if l.checkInherited(); !l.inherited || !l.change.on {
+		t.Errorf("complete: %v, the other change goes on: %v", l.inherited, l.change.on)
+	}
+}
+
+// TestMembersSurviveWhatChangesNothing checks that a node keeps its members after a chosen change from another base,
+// and that a joined node, whose settings name no initial members, takes them from a snapshot.
+func TestMembersSurviveWhatChangesNothing(t *testing.T) {
+	ms := &played(t, "cluster nodes=3").c.node(1).r.members
+	f := wire.NewMembersAccept(&wire.Membership{Base: 4, Last: 3, Members: []wire.Member{{Node: 1, Addr: "a"}}})
+	defer f.Release()
+	wire.SealAccept(f, testCluster, 1, 1, wire.NewBallot(1, 1), 10, 0)
+	ms.learn(10, wire.TrustedValue(f))
+	joined := Config{Join: true, Self: 4, Nodes: []wire.NodeID{1, 4}}
+	if h := joined.Own(ms.chosen()); len(h) != 1 || len(h[0].Members) != 3 {
+		t.Errorf("%+v", h)
+	}
+}
+
+// TestOutsiderIsHeardOnlyToEndItsTerm sends near misses of the messages that a non-member may send. Any of them could
+// let it act as a leader or change whom this node hears.
+func TestOutsiderIsHeardOnlyToEndItsTerm(t *testing.T) {
+	members := wire.Membership{Slot: 900, From: 902, Last: 9, Members: []wire.Member{{Node: 1}, {Node: 4}}}
+	for name, m := range map[string]wire.Message{
+		"a removed node's members": {Kind: wire.KindMembers, From: 4, Members: wire.AppendMembership(nil, &members)},
+		"another node's ballot":    {Kind: wire.KindHeartbeat, From: 4, Ballot: wire.NewBallot(1, 2)},
+		"removed and unknown":      {Kind: wire.KindHeartbeat, From: 5, Ballot: wire.NewBallot(1, 5)},
+		"never a member":           {Kind: wire.KindHeartbeat, From: 8, Ballot: wire.NewBallot(1, 8)},
+	} {
+		r := played(t, "cluster nodes=3").c.node(1).r
+		r.members.current().Slot, r.members.current().Last = 1, 5 // nodes 4 and 5 were removed
+		r.members.contact(wire.Member{Node: 4}, false)
+		r.members.contact(wire.Member{Node: 8}, false)
+		r.acceptor.promised, m.Group = wire.NewBallot(2, 2), 1
+		if r.Step(&m); r.count.ignored != 1 {
+			t.Errorf("%s: not ignored", name)
+		}
+	}
+}
+
+// TestValidateKnowsOfFormerMembers checks that a ballot of an unknown node is valid once the members may have changed,
+// or a value that a former member had chosen could not be learned. A scope of another mode is never valid.
+func TestValidateKnowsOfFormerMembers(t *testing.T) {
+	for _, c := range []struct{ met, others bool }{{false, false}, {true, false}, {false, true}} {
+		r := played(t, "cluster nodes=3").c.node(1).r
+		r.members.met, r.members.others = c.met, c.others
+		if got := r.validate(&wire.Message{Kind: wire.KindLearn, From: 2, Slot: 1, Ballot: wire.NewBallot(1, 9)}); got != (c.met || c.others) {
+			t.Errorf("%+v: valid: %v", c, got)
+		}
+		if r.validate(&wire.Message{Kind: wire.KindPrepare, From: 2, Slot: 1, Ballot: wire.NewBallot(1, 2), Scope: wire.ScopeSlot}) {
+			t.Error("mode multi takes a Prepare for one slot")
+		}
+	}
+}
+
+// TestOnlyAuxiliariesForget checks that a trim record does not make a main node skip slots that its snapshot lacks, and
+// that an older record does not make an auxiliary claim slots that it has dropped.
+func TestOnlyAuxiliariesForget(t *testing.T) {
+	for want, s := range map[wire.Slot]*State{0: NewState(0), 5: NewAuxiliaryState()} {
+		s.forget(5)
+		if s.forget(3); s.snapshot != want || s.chosen != want {
+			t.Errorf("starts after slot %d with %d chosen, want %d", s.snapshot, s.chosen, want)
+		}
+	}
+}
+
+// TestRetainedSlotsHaveNoGap checks that a slot below the snapshot is not served as chosen if the log has no value for it.
+func TestRetainedSlotsHaveNoGap(t *testing.T) {
+	s := NewState(3)
+	defer s.log.dropTo(3)
+	s.Retain(ModeBasic)
+	s.recorded, s.checksum = 3, 1
+	for _, slot := range []wire.Slot{1, 3} {
+		v, f := voteFor(t, "v", slot, wire.NewBallot(1, 1))
+		s.loadOlder(&wire.Record{Kind: wire.KindAccept, Slot: slot, Ballot: v.Ballot, Frame: f})
+	}
+	if trimmed := s.retain(); trimmed != 2 {
+		t.Errorf("the log starts after slot %d", trimmed)
 	}
 }

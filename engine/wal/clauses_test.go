@@ -4,12 +4,15 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
@@ -518,4 +521,136 @@ func TestRepairRareDamage(t *testing.T) {
 			}
 		}
 	}
+}
+
+// TestNoteTakesTheReservedEntry notes a cut write in a full directory. Without the note the tail would count as torn,
+// and a note that outlived the next write would hide damage to it.
+func TestNoteTakesTheReservedEntry(t *testing.T) {
+	m := vfs.NewMem()
+	l := bootstrapped(t, memConfig(m))
+	exists := func(name string) bool {
+		names, err := m.List(testDir)
+		noError(t, err)
+		return slices.Contains(names, name)
+	}
+	m.WriteFile(filepath.Join(testDir, cutPlace), nil) // Mem has no hard links
+	l.placeHeld = true
+	failTimes(m, "create", 1, syscall.ENOSPC)
+	note := l.cutName()
+	if l.noteCut(); !exists(note) || exists(cutPlace) {
+		t.Error("the note has not replaced the placeholder")
+	}
+	if appendVotes(t, l, 100, 1); exists(note) {
+		t.Error("the note outlives the next write")
+	}
+}
+
+// TestReservedEntryIsKnown checks that the log knows of its reserved directory entry, whether this run or an earlier one
+// made it. It would otherwise not free the entry for a cut note.
+func TestReservedEntryIsKnown(t *testing.T) {
+	dir := t.TempDir()
+	noError(t, os.WriteFile(filepath.Join(dir, lockName), nil, 0o600))
+	for run := range 2 {
+		l := &Log{c: Config{FS: vfs.OS(), Dir: dir}}
+		if l.holdPlace(); !l.placeHeld {
+			t.Errorf("run %d holds no entry", run)
+		}
+	}
+}
+
+// TestRepairUsesEveryKindOfVote checks that Repair does not give up on a vote that a peer has logged in another form. It
+// must try the vote as an adopted one, and in the form of this node's previous vote.
+func TestRepairUsesEveryKindOfVote(t *testing.T) {
+	rec := acceptRecord(1, 1, wire.NewBallot(1, 2), 10)
+	defer rec.Frame.Release()
+	for kind, want := range map[wire.Kind]int{wire.KindAccept: 2, wire.KindLearn: 2, wire.KindRecVote: 1} {
+		m := wire.Message{Kind: kind, Group: 1, From: 2, Ballot: rec.Ballot, Slot: 1, Value: wire.TrustedValue(rec.Frame)}
+		frame := m.Encode(testCluster)
+		f := filler{r: &repair{owner: Identity{Cluster: testCluster, Node: 1},
+			last: map[wire.GroupID]lastVote{1: {head: frame.Bytes()[:wire.AcceptHeadroom]}}}}
+		got := 0
+		f.asOwn(frame.Bytes(), func(own wire.Record) { got++; own.Frame.Release() })
+		frame.Release()
+		if isVote := (&poolFrame{kind: kind}).vote(); !isVote || got != want {
+			t.Errorf("%v: is a vote: %v, %d candidates, want %d", kind, isVote, got, want)
+		}
+	}
+}
+
+// TestRepairLimitsItsGuesses checks that the search ends after proofsMax guesses, even if the next would match. Each
+// guess is a chance for wrong records to fit the CRC.
+func TestRepairLimitsItsGuesses(t *testing.T) {
+	for _, guesses := range []int{proofsMax - 1, proofsMax} {
+		f := filler{w: &walker{}, head: &groupHeader{Count: 1}, proofs: guesses}
+		if got := f.from(cursor{count: 1}); got != (guesses < proofsMax) {
+			t.Errorf("after %d guesses: found: %v", guesses, got)
+		}
+	}
+}
+
+// TestRepairOutdatedHeader gives a commit group an intact header that covers only its first record. The damage then
+// seems to start after that group, where no search can succeed.
+func TestRepairOutdatedHeader(t *testing.T) {
+	m := vfs.NewMem()
+	c := memConfig(m)
+	c.SegmentBytes, c.FirstBytes = 32<<10, 32<<10
+	l := bootstrapped(t, c)
+	appendVotes(t, l, 100, 1)
+	at, seed := l.active.pos, l.active.seed
+	appendVotes(t, l, 1000, 2, 3)
+	appendVotes(t, l, 100, 4)
+	noError(t, l.Close())
+	editSegment(m, 1, func(p []byte) {
+		var h groupHeader
+		h.decode(p[at:], 1, seed)
+		h.Count, h.Length = 1, h.Length/2
+		h.Body = crc32.Update(seed, wire.Castagnoli, p[at+groupHeaderSize:][:h.Length])
+		h.encode(p[at:], seed)
+	})
+	noError(t, m.MkdirAll("/peer"))
+	_, err := Repair(RepairConfig{Dir: testDir, From: []string{"/peer"}, FS: m})
+	noError(t, err)
+	if _, slots := reopenClean(t, c); !slices.Equal(slots, slotRange(1, 4)) {
+		t.Errorf("replayed slots %v", slots)
+	}
+}
+
+// TestSparesOnAFullDisk checks that the background goroutine does not keep trying to create a spare on a full disk, but
+// still removes obsolete segments, which is what frees space.
+func TestSparesOnAFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := vfs.NewMem()
+		l := bootstrapped(t, memConfig(m))
+		defer l.Close()
+		k := l.spareManager
+		m.WriteFile(segmentFile(9), nil)
+		failTimes(m, "create", 1, syscall.ENOSPC)
+		k.ask(2 * segmentBytesMin)
+		k.start()
+		if synctest.Wait(); l.stats.spare.Load() != 0 {
+			t.Error("tried again to create the spare")
+		}
+		noError(t, k.recycle([]segment{{id: 9}}))
+		if synctest.Wait(); l.stats.removed.Load() != 1 {
+			t.Error("the obsolete segment is still there")
+		}
+	})
+}
+
+// TestClaimLeavesRecyclingToTheGoroutine checks that an append neither waits for a goroutine that is paused or has
+// stopped, which would deadlock here, nor recycles the segments that the goroutine may be working on.
+func TestClaimLeavesRecyclingToTheGoroutine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := vfs.NewMem()
+		l := bootstrapped(t, memConfig(m))
+		defer l.Close()
+		m.WriteFile(segmentFile(9), nil)
+		for _, paused := range []bool{true, false} {
+			k := newSpareManager(l)
+			k.started, k.paused, k.closed, k.freed = true, paused, !paused, []segment{{id: 9}}
+			if k.claim(segmentBytesMin); len(k.freed) != 1 {
+				t.Errorf("paused: %v: the caller has recycled the segment", paused)
+			}
+		}
+	})
 }
