@@ -979,3 +979,66 @@ func TestRetainedSlotsHaveNoGap(t *testing.T) {
 		t.Errorf("the log starts after slot %d", trimmed)
 	}
 }
+
+// TestOfferAtANewBallotGetsAVote checks that a vote at an earlier fast ballot does not pass for one at the new ballot.
+// The node would acknowledge a vote that it has not recorded.
+func TestOfferAtANewBallotGetsAVote(t *testing.T) {
+	for _, sameValue := range []bool{false, true} {
+		r, s, e := coordinating(t)
+		v, f := voteFor(t, "other", s, wire.NewBallot(e.ballot.Counter()+2*wire.NodesMax, 1))
+		if sameValue {
+			f = e.frame
+		}
+		m := wire.Message{From: 2, Ballot: v.Ballot, Slot: s, Scope: wire.ScopeAny, Value: wire.TrustedValue(f), Frame: f}
+		if r.onOffer(&m, 1, e); e.ballot != m.Ballot {
+			t.Errorf("same value: %v: the vote is at %v", sameValue, e.ballot)
+		}
+	}
+}
+
+// TestCollisionAfterAHigherBallot checks that a coordinator that has counted a vote at a higher ballot survives a
+// collision at its own, and keeps no value for it.
+func TestCollisionAfterAHigherBallot(t *testing.T) {
+	r, s, e := coordinating(t)
+	votes := r.votesAt(e, wire.NewBallot(e.ballot.Counter()+2, 2))
+	v, f := voteFor(t, "other", s, e.ballot)
+	if r.collided(&wire.Message{Ballot: v.Ballot, Slot: s, Value: v.Value, Frame: f}, e); len(votes.kept) != 0 {
+		t.Error("the value is kept at the wrong ballot")
+	}
+}
+
+// TestOnlyALeadersOpenProposalConflicts checks that a chosen value may differ from a follower's vote, or be for a slot
+// that the leader has not reached. learner.store stops the node on a conflict.
+func TestOnlyALeadersOpenProposalConflicts(t *testing.T) {
+	r := played(t, "cluster nodes=3; elect node=1; propose node=1 values=(a)").c.node(1).r
+	_, other := voteFor(t, "other", r.log.last(), r.election.ballot)
+	if r.learner.proposedOther(nil, other) || r.learner.proposedOther(r.log.get(r.learner.chosen), other) {
+		t.Error("a slot without an open proposal conflicts")
+	}
+	if r.election.role = Follower; r.learner.proposedOther(r.log.get(r.log.last()), other) {
+		t.Error("a follower's vote conflicts")
+	}
+}
+
+// TestAuxiliaryLoadsADistantVote checks that an auxiliary can restart after it was first asked to vote in a late slot.
+func TestAuxiliaryLoadsADistantVote(t *testing.T) {
+	v, f := voteFor(t, "v", 3*wire.SlotsAheadMax, wire.NewBallot(1, 1))
+	s := NewAuxiliaryState()
+	defer s.Close()
+	if err := s.Load(&wire.Record{Kind: wire.KindAccept, Slot: v.Slot, Ballot: v.Ballot, Frame: f}); err != nil {
+		t.Error(err)
+	}
+}
+
+// TestNoEntryAndNoBallot checks two rare states that must not crash a node: a vote in a slot that its log does not
+// hold, and an election after the last ballot.
+func TestNoEntryAndNoBallot(t *testing.T) {
+	r := played(t, "cluster nodes=3").c.node(1).r
+	if r.acceptor.hasCounted(1, wire.NewBallot(1, 2)) {
+		t.Error("a vote is counted in a slot without an entry")
+	}
+	r.ballots.counter = ^uint32(0)
+	if r.proposer.startPreVote(); r.election.role != Follower {
+		t.Errorf("the node is %v without a ballot", r.election.role)
+	}
+}
