@@ -170,7 +170,11 @@ func dropClauses(tmp string) {
 					break
 				}
 				// A test must fail twice, because a busy machine can make it miss the limit once.
-				if limit := 2*time.Second + 4*t.took; !t.passes(limit, "CLAUSE="+n) && !t.passes(limit, "CLAUSE="+n) {
+				limit := 2*time.Second + 4*t.took
+				if t.passes(limit, "CLAUSE="+n) {
+					continue
+				}
+				if !t.passes(limit, "CLAUSE="+n) {
 					fmt.Printf("killed\t%v\t%s %s\n", m, t.dir, t.name)
 					return nil
 				}
