@@ -49,7 +49,7 @@ func TestReplyToAnEarlierRun(t *testing.T) {
 	})
 }
 
-// TestNewBlockWaits checks that no block is made beside those of an evicted session, whose sequence numbers it would
+// TestNewBlockWaits checks that no block is made beside the blocks of an evicted session, whose sequence numbers it would
 // acknowledge, or beside an abandoned command, which it could overtake.
 func TestNewBlockWaits(t *testing.T) {
 	for _, c := range []struct {

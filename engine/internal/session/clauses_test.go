@@ -45,7 +45,7 @@ func TestImpossibleTablesAreRefused(t *testing.T) {
 	}
 }
 
-// TestResultsStayWithTheirBlock acknowledges a block before it is executed. Its results must not become those of the
+// TestResultsStayWithTheirBlock acknowledges a block before it is executed. Its results must not be given to the
 // next block, whose retry would then get the wrong reply.
 func TestResultsStayWithTheirBlock(t *testing.T) {
 	tb := New(Limits{})

@@ -16,7 +16,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// skewed is a store whose node's clock differs from that of the test's clients.
+// skewed is a store whose node's clock differs from the clients' clock.
 type skewed struct {
 	*kv.KV
 	by time.Duration
