@@ -286,7 +286,9 @@ peers-quick:
 	cd bench/peers && $(GO) run -buildvcs=true . run --quick --output $(abspath $(WORK))/peers-quick.json $(PEERFLAGS)
 
 tags: ## create the tag of each release in docs/reference/formats.md, and push none; needs the repository's history
-	@sed -nE 's/^\| (v[0-9.]+) \| ([0-9a-f]+) \|$$/\1 \2/p' docs/reference/formats.md | while read -r tag commit; do \
+	@releases=$$(sed -nE 's/^\| (v[0-9.]+) \| ([0-9a-f]+) \|$$/\1 \2/p' docs/reference/formats.md); \
+	[ -n "$$releases" ] || { echo 'docs/reference/formats.md has no row of the form "| v1.2.3 | commit |"' >&2; exit 1; }; \
+	echo "$$releases" | while read -r tag commit; do \
 	  commit=$$(git rev-parse --verify "$$commit^{commit}"); \
 	  git show-ref --quiet --verify "refs/tags/$$tag" || git tag -a -m "paxbench $$tag" "$$tag" "$$commit"; \
 	  [ "$$(git rev-parse "refs/tags/$$tag^{commit}")" = "$$commit" ] || { echo "the tag $$tag exists, but is not $$commit" >&2; exit 1; }; \
