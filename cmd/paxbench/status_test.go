@@ -3,11 +3,16 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/testcluster"
+	"github.com/paxbench/paxbench/wire"
 )
 
 // statusUntil runs "paxbench status" against one node until the exit code is want. It fails the test after a minute.
@@ -79,5 +84,51 @@ func TestStatus(t *testing.T) {
 	}
 	if code, _, errs := spawn(t, "status", "--targets", c.addrs[dead], "--cluster-id", "7"); code != exitRuntime || !strings.Contains(errs, "connection refused") {
 		t.Errorf("a dead target: exit %d, %s", code, errs)
+	}
+}
+
+// TestStatusReportsDifferentResults gives node 3 a state machine that answers one command differently, and has no
+// Hasher. Only the running hash of the results can show that, and status must then name the node and exit with 7.
+func TestStatusReportsDifferentResults(t *testing.T) {
+	t.Parallel()
+	c := founders(t, 3, 3)
+	var group *engine.Group
+	for id := range c.addrs {
+		node, err := engine.Open(engine.Config{Node: id, Cluster: 7, Members: c.addrs, Dir: c.dirs[id], Bootstrap: true,
+			SegmentBytes: 1 << 20, Logger: slog.New(slog.DiscardHandler),
+			NewStateMachine: func(wire.GroupID) engine.StateMachine {
+				return engine.Simple{Do: func(cmd []byte) []byte {
+					if id == 3 && string(cmd) == "new" {
+						return []byte("unknown command")
+					}
+					return cmd
+				}}
+			}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { node.Close() })
+		group = node.Group(1)
+	}
+	do := func(cmd string) {
+		if _, err := group.Do(t.Context(), []byte(cmd)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var code int
+	var out string
+	testcluster.Eventually(t, "status finds equal hashes", func() bool {
+		do("old") // the hash starts with the first command after the level has risen
+		code, out, _ = c.admin("status")
+		return code == exitOK && !strings.Contains(out, "NOT CHECKED")
+	})
+	do("new")
+	testcluster.Eventually(t, "status names node 3", func() bool {
+		code, out, _ = c.admin("status")
+		return strings.Contains(out, "the state of nodes 1, 2 differs from the state of node 3")
+	})
+	if code != exitAttention || !strings.Contains(out, "Group.ResetResultHash") ||
+		!strings.Contains(out, "discard the state of node 3") || strings.Contains(out, "any one node may be stopped") {
+		t.Errorf("exit %d\n%s", code, out)
 	}
 }
