@@ -540,3 +540,27 @@ func TestProbeCommand(t *testing.T) {
 		t.Error("the probe's directory is still there")
 	}
 }
+
+// TestServePrintsItsFailureOnce makes a running node's disk fail. Node.Wait and Node.Close both return that error, and
+// the command's last message must not repeat it.
+func TestServePrintsItsFailureOnce(t *testing.T) {
+	t.Parallel()
+	c := founders(t, 1, 1)
+	c.start(1, "--bootstrap", "--with-parent", "--with-disk-control")
+	c.waitLeader()
+	s := c.servers[1]
+	if _, err := io.WriteString(s.input, `{"fail_sync":true}`+"\n"); err != nil {
+		t.Fatal(err)
+	}
+	testcluster.Eventually(t, "a write fails", func() bool {
+		code, _, _ := c.admin("kv", "put", "a", "1", "--timeout", "1s")
+		return code != exitOK
+	})
+	s.awaitLog(t, "node 1 failed")
+	s.cmd.Wait()
+	_, message, _ := strings.Cut(s.log.String(), "node 1 failed")
+	message, _, _ = strings.Cut(message, "\ntime=") // the log is written asynchronously
+	if s.cmd.ProcessState.ExitCode() != exitRuntime || strings.Count(message, syscall.EIO.Error()) != 1 {
+		t.Errorf("%v\n%s", s.cmd.ProcessState, s.log)
+	}
+}

@@ -354,11 +354,11 @@ func serve(a *app, c *serveConfig) error {
 	case <-orphaned:
 		logger.Info("stopping: the parent is gone", "node", c.Node)
 	case err := <-failed:
+		advice := ""
 		if remedy.IsStoreDamage(err) {
-			err = fmt.Errorf("%w\n  start the node again: it checks its store, and rebuilds it or prints the remedy",
-				err)
+			advice = "\n  start the node again: it checks its store, and rebuilds it or prints the remedy"
 		}
-		return errors.Join(fmt.Errorf("node %d failed: %w", c.Node, err), node.Close())
+		return fmt.Errorf("node %d failed: %w%s", c.Node, node.Close(), advice) // Close returns err too
 	}
 	stopKV()
 	return node.Close()
