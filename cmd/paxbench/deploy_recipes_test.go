@@ -137,8 +137,6 @@ func TestDocumentedRestore(t *testing.T) {
 	}
 }
 
-const setNamespace = "ns=$(kubectl get pod paxbench-1 -o jsonpath='{.metadata.namespace}')\n"
-
 // TestDocumentedReplacement replaces a node under Kubernetes as the manual says, and plays the part of kubectl. The pod
 // must come back as a member with a new ID at its old address, and no acknowledged write may be lost.
 func TestDocumentedReplacement(t *testing.T) {
@@ -153,8 +151,7 @@ func TestDocumentedReplacement(t *testing.T) {
 	l := c.load()
 	l.goesOn(t)
 	c.kill(2)
-	local := strings.NewReplacer(append(c.localHosts(d), "127.0.0.1:7001", c.addrs[1],
-		"paxbench-2.paxbench.$ns.svc:7001", c.addrs[2])...)
+	local := strings.NewReplacer(append(c.localHosts(d), "127.0.0.1:7001", c.addrs[1])...)
 	for line := range strings.Lines(local.Replace(codeAfter(t, "operate/deploy.md", heading, "sh"))) {
 		command, _, loops := strings.Cut(line, "; do ")
 		_, args, isExec := strings.Cut(command, "exec paxbench-1 -- paxbench ")
@@ -179,7 +176,7 @@ func TestDocumentedReplacement(t *testing.T) {
 			err = os.RemoveAll(c.dirs[2])
 		case line == "kubectl delete pod paxbench-2\n":
 			c.deploy(d, 2)
-		case !slices.Contains([]string{"(\n", "set -e\n", "tries=0\n", setNamespace, ")\n"}, line):
+		case !slices.Contains([]string{"(\n", "set -e\n", "tries=0\n", ")\n"}, line):
 			err = errors.New("unknown command")
 		}
 		if err != nil {

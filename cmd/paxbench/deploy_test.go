@@ -174,6 +174,7 @@ type network struct {
 	t     *testing.T
 	hosts string
 	links int
+	env   []string // more variables for run
 }
 
 // newNetwork creates a network and moves the calling goroutine into it. Child processes of that goroutine are in the
@@ -251,7 +252,7 @@ func (n *network) machine(addr string, env []string, args ...string) *exec.Cmd {
 // run runs paxbench outside the machines, with the same names.
 func (n *network) run(args string) ([]byte, error) {
 	cmd := exec.Command("sh", "-c", `mount --bind `+n.hosts+` /etc/hosts && exec "$0" `+args, program)
-	cmd.Env = plainEnv(os.Environ())
+	cmd.Env = append(plainEnv(os.Environ()), n.env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
 	return cmd.CombinedOutput()
 }
@@ -384,12 +385,13 @@ func TestOtherNamespace(t *testing.T) {
 				n.waitHealthy(first)
 			}
 			recipe := codeAfter(t, "operate/deploy.md", "**Clients in other namespaces**", "sh")
-			move, ok := strings.CutPrefix(strings.Trim(recipe, "()\n"), setNamespace+"kubectl exec paxbench-1 -- paxbench ")
+			move, ok := strings.CutPrefix(strings.TrimSpace(recipe), "kubectl exec paxbench-1 -- paxbench ")
 			if !ok {
 				t.Fatalf("unknown commands: %s", recipe)
 			}
+			n.env = []string{"PAXBENCH_PEER_DOMAIN=" + d.domain} // kubectl exec runs a command in the pod's environment
 			for i := 1; changed && i <= 3; i++ {
-				must(n, strings.NewReplacer("$ns", namespace, "127.0.0.1:7001", first,
+				must(n, strings.NewReplacer("127.0.0.1:7001", first,
 					"1=paxbench-1", fmt.Sprintf("%d=paxbench-%[1]d", i)).Replace(move))
 			}
 			for _, short := range d.hosts {

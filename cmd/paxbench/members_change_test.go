@@ -95,3 +95,27 @@ func TestMembersRepeatedWhileSlow(t *testing.T) {
 		})
 	}
 }
+
+// TestMembersCompletesTheDomain checks that add and move take the domain from a pod's environment, as serve does.
+// Otherwise the log would hold a name that clients in other namespaces cannot resolve.
+func TestMembersCompletesTheDomain(t *testing.T) {
+	t.Parallel()
+	target := freeAddrs(t, 1)[0] // no node runs there, but the answer still names the change
+	for _, x := range []struct {
+		args, want string
+		warns      bool
+	}{
+		{"add 4=a.db:7001", `"add 4=a.db.prod.svc:7001"`, false},
+		{"move 4=a.db:7001", `"move 4=a.db.prod.svc:7001"`, false},
+		{"add 4=a.db:7001 --peer-domain db.test.svc", `"add 4=a.db.test.svc:7001"`, false},
+		{"add 4=a.db:7001 --peer-domain db", "is not a domain", false},
+		{"remove 4", `"remove 4"`, false},
+		{"remove 4 --peer-domain db.test.svc", `"remove 4"`, true},
+	} {
+		_, out, errs := call([]string{"PAXBENCH_PEER_DOMAIN=db.prod.svc"},
+			strings.Fields("members --format json --timeout 10ms --cluster-id 7 --targets "+target+" "+x.args)...)
+		if !strings.Contains(out+errs, x.want) || strings.Contains(errs, "is ignored") != x.warns {
+			t.Errorf("%s:\n%s%s", x.args, out, errs)
+		}
+	}
+}

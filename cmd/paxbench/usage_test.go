@@ -434,7 +434,7 @@ var reviewed = map[string]string{
 		fsync batch-bytes batch-delay window compress snapshot-bytes retain-bytes lease groups store kv-http segment-bytes
 		kv-quota kv-auto-compact election-timeout`,
 	"status":    "targets cluster-id tls watch format",
-	"members":   "targets cluster-id tls group replica ensure timeout format",
+	"members":   "targets cluster-id tls group replica ensure peer-domain timeout format",
 	"transfer":  "to targets cluster-id tls group timeout",
 	"subscribe": "targets cluster-id tls group from limit format",
 	"cert":      "dir nodes node clients valid hosts",

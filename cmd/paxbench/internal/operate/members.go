@@ -23,6 +23,7 @@ type membersConfig struct {
 	format  string
 
 	replica, ensure bool
+	peerDomain      string
 
 	// change is the argument of members.Cluster.Change, or empty for a listing.
 	change string
@@ -65,8 +66,12 @@ Exit codes: 0 done, 1 not done or outcome unknown, 2 usage error, 130 interrupte
   paxbench members remove 3 --targets 127.0.0.1:7001,127.0.0.1:7002 --cluster-id 7
   paxbench members move 4=127.0.0.1:7014 --targets 127.0.0.1:7001 --cluster-id 7`,
 		ValidArgs: memberOperations,
-		Args: func(_ *cobra.Command, args []string) (err error) {
-			c.change, err = parseMembersArgs(args)
+		Args: func(_ *cobra.Command, args []string) error {
+			// The environment is read later. Every pod sets the domain there, which is no reason for a warning.
+			if c.peerDomain != "" && (len(args) == 0 || args[0] != "add" && args[0] != "move") {
+				a.Ignore("peer-domain", "it only applies to add and move")
+			}
+			_, err := parseMembersArgs(args, "")
 			return err
 		},
 	}
@@ -76,11 +81,14 @@ Exit codes: 0 done, 1 not done or outcome unknown, 2 usage error, 130 interrupte
 		{Name: "group", Value: &c.group, Usage: "list or change only this group; 0 for all groups"},
 		{Name: "replica", Value: &c.replica, Usage: "with add: make the node a read replica, which does not vote"},
 		{Name: "ensure", Value: &c.ensure, Usage: "succeed if the change is already in effect, so that a script can repeat it"},
+		{Name: "peer-domain", Value: &c.peerDomain, Usage: "with add or move: complete the host as 'serve --peer-domain' does"},
 		{Name: "timeout", Value: &c.timeout,
 			Usage: "time limit for finding the leader and making the change; applies to each group"},
 	}), setting.Table{cli.Format(&c.format, "")})
 	a.ConfigFlags(cmd, func() (err error) {
-		switch {
+		switch c.change, err = parseMembersArgs(fs.Args(), c.peerDomain); {
+		case err != nil:
+			return err
 		case c.timeout <= 0:
 			return cli.Usagef("--timeout %s: it must be above 0s", c.timeout)
 		case c.replica && !strings.HasPrefix(c.change, "add "):
@@ -98,7 +106,7 @@ Exit codes: 0 done, 1 not done or outcome unknown, 2 usage error, 130 interrupte
 }
 
 // parseMembersArgs returns the requested change in the form of membersConfig.change. It returns "" for a listing.
-func parseMembersArgs(args []string) (string, error) {
+func parseMembersArgs(args []string, domain string) (string, error) {
 	if len(args) == 0 || len(args) == 1 && args[0] == "list" {
 		return "", nil
 	}
@@ -112,6 +120,9 @@ func parseMembersArgs(args []string) (string, error) {
 		}
 		if len(peers) != 1 {
 			return "", cli.Usagef("members %s %s: one node at a time", args[0], args[1])
+		}
+		if err := admin.AddDomain(peers, domain); err != nil {
+			return "", cli.Usagef("--peer-domain: %v", err)
 		}
 		return args[0] + " " + admin.FormatPeers(peers), nil
 	case (args[0] == "remove" || args[0] == "promote") && len(args) == 2:
