@@ -206,7 +206,7 @@ run: ## a cluster of three processes under load (RUNFLAGS='--nodes 5 ...')
 # record has changed the tree, a new build would differ and measure everything again.
 #
 # Only some cells of bench/peers are published: the smallest and the largest loads, and the reads, where the peers do best.
-PUBLISHED_PEERS := --cells call:16:1,call:16:256,block:16:16384,read:16:1,read:16:16384 \
+PUBLISHED_PEERS := --cells do:16:1,do:16:256,block:16:16384,read:16:1,read:16:256 \
   --engines paxbench,etcd-raft,etcd-raft-3.7,hashicorp-raft,dragonboat,dragonboat-pebble
 
 # -j1 keeps the measurements from disturbing each other.

@@ -24,15 +24,20 @@ func TestMain(m *testing.M) {
 
 func testCluster(t *testing.T, e peer.Engine, single, fsync bool) (context.Context, *cluster) {
 	t.Helper()
-	if e.Program != nil { // build the program before the timeout starts
-		if _, err := e.Program(); err != nil {
+	return testClusterOf(t, clusterConfig{Engine: e, Single: single, Fsync: fsync})
+}
+
+func testClusterOf(t *testing.T, c clusterConfig) (context.Context, *cluster) {
+	t.Helper()
+	if c.Engine.Program != nil { // build the program before the timeout starts
+		if _, err := c.Engine.Program(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Second)
 	t.Cleanup(cancel)
-	k, err := startCluster(ctx, clusterConfig{Engine: e, Replicas: 3, Single: single, Dir: t.TempDir(), Fsync: fsync,
-		GOGC: 400})
+	c.Replicas, c.Dir, c.GOGC = 3, t.TempDir(), 400
+	k, err := startCluster(ctx, c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,15 +84,37 @@ func TestAdapters(t *testing.T) {
 			if e.Bare {
 				return // the pipe has no reads and no state to verify
 			}
-			for _, reads := range []int{10, 9} {
+			for _, reads := range []int{10, 9, 0} {
 				r, _, err := k.load(ctx, peer.Load{Outstanding: 200, Count: 1, Size: 16, Length: 50 * time.Millisecond,
-					Reads: reads})
-				if off := int(r.Reads) - int(r.Commands)*reads/10; err != nil || off < -1 || off > 1 {
+					Callers: true, Reads: reads})
+				// In a mix, each caller may be one write ahead or behind.
+				if off := int(r.Reads) - int(r.Commands)*reads/10; err != nil || max(off, -off) > 200*min(reads%10, 1) {
 					t.Errorf("%d reads in ten: %+v, %v", reads, r, err)
 				}
 			}
 			if err := k.verify(ctx); err != nil {
 				t.Error(err)
+			}
+		})
+	}
+}
+
+// TestReadsTakeARoundTrip checks the engines whose reads the tables do not label as weaker. A read that confirms
+// leadership after the call cannot be faster than a round trip.
+func TestReadsTakeARoundTrip(t *testing.T) {
+	const delay = 25 * time.Millisecond
+	reads := &record{Cells: []cell{read(1)}}
+	for _, e := range engines() {
+		if e.Bare || reads.Label(e.Name, 0) != e.Name || strings.HasPrefix(e.Name, "dragonboat") {
+			continue // dragonboat panics if nodes know a member by different addresses, as they do behind the proxies
+		}
+		t.Run(e.Name, func(t *testing.T) {
+			t.Parallel()
+			ctx, k := testClusterOf(t, clusterConfig{Engine: e, Fsync: true, Delay: delay})
+			drive(t, ctx, k, 1, 1, 16, 1)
+			r, _, err := k.measure(ctx, loadOf(read(1)), 0, time.Second)
+			if err != nil || r.Reads == 0 || r.Reads > uint64(time.Second/(2*delay)) {
+				t.Errorf("in a second with a round trip of %s: %+v, %v", 2*delay, r, err)
 			}
 		})
 	}

@@ -14,7 +14,7 @@ func loadOf(c cell) peer.Load {
 	if c.PerSecond > 0 {
 		return peer.Load{Outstanding: openOutstanding, Count: 1, Size: c.Size, Rate: c.PerSecond}
 	}
-	return peer.Load{Outstanding: c.Outstanding / c.Block, Count: c.Block, Size: c.Size, Reads: readsOf[c.API]}
+	return peer.Load{Outstanding: c.Outstanding / c.Block, Count: c.Block, Size: c.Size, Callers: c.Callers, Reads: readsOf[c.API]}
 }
 
 // readsOf maps a cell's API to the number of reads in every ten operations.
@@ -51,15 +51,19 @@ func call(size, outstanding int) cell {
 	return cell{API: "call", Size: size, Outstanding: outstanding, Block: 1}
 }
 
-// read returns a cell of linearizable reads, which write nothing to the log.
-func read(outstanding int) cell {
-	return cell{API: "read", Size: 16, Outstanding: outstanding, Block: 1}
+// callers returns a cell in which n goroutines make blocking calls.
+func callers(api string, size, n int) cell {
+	return cell{API: api, Size: size, Outstanding: n, Block: 1, Callers: true}
 }
 
+// do returns a cell of single commands.
+func do(size, n int) cell { return callers("call", size, n) }
+
+// read returns a cell of linearizable reads, which write nothing to the log.
+func read(n int) cell { return callers("read", 16, n) }
+
 // mix returns a cell with nine linearizable reads for every write.
-func mix(outstanding int) cell {
-	return cell{API: "mix", Size: 16, Outstanding: outstanding, Block: 1}
-}
+func mix(n int) cell { return callers("mix", 16, n) }
 
 func block(size, outstanding int) cell {
 	return cell{API: "block", Size: size, Outstanding: outstanding, Block: blockOf[outstanding]}
@@ -80,18 +84,18 @@ func connections(size, n int) cell {
 // matrices are the named sets of cells that --cells accepts.
 var matrices = map[string][]cell{
 	"quick": {
-		call(16, 1), call(16, 256), call(16, 16384), openHalf(16, 16384), block(16, 256), block(16, 16384),
+		do(16, 1), do(16, 256), call(16, 16384), openHalf(16, 16384), block(16, 256), block(16, 16384),
 		block(1024, 256),
 	},
-	"brief": {call(16, 1), call(16, 256), call(16, 16384), block(16, 256), block(16, 16384)},
+	"brief": {do(16, 1), do(16, 256), call(16, 16384), block(16, 256), block(16, 16384)},
 	"standard": {
-		call(16, 1), call(16, 16), call(16, 256), call(16, 4096), call(16, 16384), openHalf(16, 16384),
-		call(128, 1), call(128, 16), call(128, 256), call(128, 16384), call(1024, 1), call(1024, 256), call(1024, 4096),
+		do(16, 1), do(16, 16), do(16, 256), call(16, 4096), call(16, 16384), openHalf(16, 16384),
+		do(128, 1), do(128, 16), do(128, 256), call(128, 16384), do(1024, 1), do(1024, 256), call(1024, 4096),
 		block(16, 256), block(16, 4096), block(16, 16384),
 		block(128, 256), block(128, 16384), block(1024, 256), block(1024, 16384),
-		read(1), read(256), read(16384), mix(256), mix(16384),
+		read(1), read(16), read(256), mix(16), mix(256),
 	},
-	"reads": {read(1), read(256), read(16384), mix(256), mix(16384)},
+	"reads": {read(1), read(16), read(256), mix(16), mix(256)},
 	"heavy": {call(16, 16384), block(16, 16384), block(1024, 16384)},
 	"peak":  {call(16, 4096), call(16, 16384), block(16, 16384)},
 	"scale": {
@@ -115,6 +119,7 @@ func allCells() []cell {
 
 // parseCells parses the name of a matrix or a comma-separated list of cells. For example, "call:16:256" is single
 // 16-byte commands with 256 in flight, and "block:16:16384" is blocks of such commands with 16384 commands in flight.
+// "do:16:256" is like the first, but has 256 callers that block, as "read:16:256" and "mix:16:256" do.
 // "rate:16:1000" is an open loop of 1,000 single commands per second. "groups:16:256" spreads single commands over 256
 // groups, and "connections:16:1000" sends them over 1,000 connections.
 func parseCells(text string) ([]cell, error) {
@@ -134,7 +139,11 @@ func parseCells(text string) ([]cell, error) {
 			c.Outstanding, c.Block = many, blockOf[many]
 		case "groups":
 			c = groups(c.Size, many)
-		case "call", "open", "read", "mix", "connections":
+		case "do":
+			c = do(c.Size, many)
+		case "read", "mix":
+			c = callers(api, c.Size, many)
+		case "call", "open", "connections":
 			c.Outstanding = many
 		default:
 			err = errUsage
@@ -142,7 +151,7 @@ func parseCells(text string) ([]cell, error) {
 		if err != nil || c.Size < 8 || many < 1 || c.Block == 0 {
 			return nil, fmt.Errorf("%w: cells %q: want quick, brief, standard, reads, heavy, peak, scale, all, "+
 				"or a list of API:BYTES:OUTSTANDING such as call:16:256,block:16:16384 "+
-				"(API is call, block, open, read or mix; block needs 16, 256, 4096 or 16384 outstanding); "+
+				"(API is do, call, block, open, read or mix; block needs 16, 256, 4096 or 16384 outstanding); "+
 				"groups:BYTES:GROUPS and connections:BYTES:CONNECTIONS; "+
 				"curve also accepts rate:BYTES:PER_SECOND", errUsage, part)
 		}

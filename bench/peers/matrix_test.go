@@ -10,14 +10,15 @@ import (
 
 // TestCells checks that each cell produces the load that its name describes, and that invalid cells are rejected.
 func TestCells(t *testing.T) {
-	cells, err := parseCells("call:16:256,open:16:256,block:128:16384,rate:16:3000")
-	if err != nil || len(cells) != 4 {
+	cells, err := parseCells("call:16:256,open:16:256,block:128:16384,rate:16:3000,do:16:4,read:16:4")
+	if err != nil || len(cells) != 6 {
 		t.Fatalf("%v, %v", cells, err)
 	}
 	for i, want := range []peer.Load{
 		// an open cell's rate is set later
 		{Outstanding: 256, Count: 1, Size: 16}, {Outstanding: 256, Count: 1, Size: 16},
 		{Outstanding: 32, Count: 512, Size: 128}, {Outstanding: openOutstanding, Count: 1, Size: 16, Rate: 3000},
+		{Outstanding: 4, Count: 1, Size: 16, Callers: true}, {Outstanding: 4, Count: 1, Size: 16, Callers: true, Reads: 10},
 	} {
 		if got := loadOf(cells[i]); got != want {
 			t.Errorf("%s: %+v, want %+v", cells[i], got, want)

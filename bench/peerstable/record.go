@@ -99,6 +99,10 @@ type Cell struct {
 
 	PerSecond float64 `json:"commands_per_s,omitempty"` // the offered rate if API is "rate", otherwise 0
 	Groups    int     `json:"groups,omitempty"`         // if set, the commands go round-robin to this many groups
+
+	// Callers means that each operation in flight is a goroutine that makes blocking calls, and that reads are queries
+	// whose answers are checked. Otherwise one goroutine makes asynchronous calls, and a read only confirms leadership.
+	Callers bool `json:"callers,omitempty"`
 }
 
 func (c Cell) String() string {
@@ -110,6 +114,9 @@ func (c Cell) String() string {
 	}
 	if c.Groups > 0 {
 		return fmt.Sprintf("%s %dB x %d, groups: %d", c.API, c.Size, c.Outstanding, c.Groups)
+	}
+	if c.Callers {
+		return fmt.Sprintf("%s %dB x %d, blocking", c.API, c.Size, c.Outstanding)
 	}
 	if c.Block == 1 {
 		return fmt.Sprintf("%s %dB x %d", c.API, c.Size, c.Outstanding)

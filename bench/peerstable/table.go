@@ -66,7 +66,7 @@ func (r *Record) Markdown() string {
 		t := r.table(at)
 		fmt.Fprintf(&b, "\n**%s**\n\n%s", table.Escape(cell.String()), t.Markdown())
 	}
-	b.WriteString("\n")
+	b.WriteString("\n" + r.ReadsNote())
 	for _, e := range r.Engines {
 		given := ""
 		if e.Procs > 0 {
@@ -106,10 +106,10 @@ func (r *Record) table(at int) table.Table {
 	for _, e := range r.Engines {
 		all := r.values(e.Name, at, rate)
 		if len(all) == 0 {
-			t.Add(append([]string{e.Name}, slices.Repeat([]string{"-"}, len(t.Head)-1)...)...)
+			t.Add(append([]string{r.Label(e.Name, at)}, slices.Repeat([]string{"-"}, len(t.Head)-1)...)...)
 			continue
 		}
-		row := []string{e.Name}
+		row := []string{r.Label(e.Name, at)}
 		for _, c := range shown {
 			row = append(row, c.show(median(r.values(e.Name, at, c.of))))
 		}
@@ -125,14 +125,15 @@ func (r *Record) best() table.Table {
 	t := table.Table{Head: []string{"workload", "throughput", "fastest other engine", "p50", "p99.9", "CPU",
 		"throughput vs. pipe", "p50 vs. pipe"}, Left: map[int]bool{2: true}}
 	for at, c := range r.Cells {
-		if v, peer := r.against(at, true, rate); peer != "" {
+		for _, r := range r.Comparisons(at) {
+			v, peer := r.against(at, true, rate)
 			if c.API == "open" {
 				v = math.NaN()
 			}
 			p50s, _ := r.against(at, false, p50)
 			p999s, _ := r.against(at, false, p999)
 			cpus, _ := r.against(at, false, cpu)
-			t.Add(c.String(), ratio(v), peer, ratio(p50s), ratio(p999s), ratio(cpus),
+			t.Add(c.String(), ratio(v), r.Label(peer, at), ratio(p50s), ratio(p999s), ratio(cpus),
 				ratio(r.byRound(r.ours(), bare, at, rate)), ratio(r.byRound(r.ours(), bare, at, p50)))
 		}
 	}
@@ -205,6 +206,42 @@ func (r *Record) groups() table.Table {
 func (r *Record) Best(at int) (ratio float64, peer string, ok bool) {
 	ratio, peer = r.against(at, true, rate)
 	return ratio, peer, peer != "" && r.Cells[at].API != "open"
+}
+
+// weakReader is the engine whose reads do not confirm its leadership after the call. A test in bench/peers shows that.
+const weakReader = "hashicorp-raft"
+
+// Label returns the name under which tables show an engine in a cell. ReadsNote explains the label.
+func (r *Record) Label(engine string, at int) string {
+	if api := r.Cells[at].API; engine == weakReader && (api == "read" || api == "mix") {
+		return engine + " (weaker reads)"
+	}
+	return engine
+}
+
+// ReadsNote returns a Markdown paragraph that explains what Label adds, or "" if the record has no such label.
+func (r *Record) ReadsNote() string {
+	if !slices.ContainsFunc(r.Samples, func(s Sample) bool { return r.Label(s.Engine, s.Cell) != s.Engine }) {
+		return ""
+	}
+	return "Weaker reads: hashicorp/raft's `VerifyLeader` also counts replies to heartbeats that were sent before the " +
+		"call, so it can return in less than a round trip. The other engines confirm their leadership after the " +
+		"call. Where hashicorp/raft is the fastest, the next row compares with the fastest of those.\n\n"
+}
+
+// Comparisons returns a record for each row that a summary shows for a cell: r itself and, if the fastest other engine
+// has weaker reads, a copy without that engine. It leaves out a record that has no other engine to compare with.
+func (r *Record) Comparisons(at int) []*Record {
+	_, peer := r.against(at, true, rate)
+	switch {
+	case peer == "":
+		return nil
+	case r.Label(peer, at) == peer:
+		return []*Record{r}
+	}
+	rest := *r
+	rest.Engines = slices.DeleteFunc(slices.Clone(r.Engines), func(e Engine) bool { return e.Name == peer })
+	return append([]*Record{r}, rest.Comparisons(at)...)
 }
 
 // Rate returns an engine's median throughput in a cell, or 0 if it was not measured.

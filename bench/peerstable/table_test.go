@@ -42,6 +42,33 @@ func TestTable(t *testing.T) {
 	}
 }
 
+// TestWeakerReadsAreLabelled checks that hashicorp/raft's reads are labelled but not hidden, that the summary also has
+// the fastest engine without that label, and that its writes are not labelled.
+func TestWeakerReadsAreLabelled(t *testing.T) {
+	r := &Record{
+		Engines: []Engine{{Name: "paxbench"}, {Name: "dragonboat"}, {Name: "hashicorp-raft"}, {Name: "etcd-raft"}},
+		Cells:   []Cell{{API: "call", Size: 16, Outstanding: 1, Block: 1}, {API: "read", Size: 16, Outstanding: 1, Block: 1}},
+	}
+	for at := range r.Cells {
+		if strings.Contains(r.Markdown(), "Weaker reads") {
+			t.Errorf("a note without a read:\n%s", r.Markdown())
+		}
+		for i, rate := range []float64{100, 25, 200, 50} {
+			r.Samples = append(r.Samples, Sample{Engine: r.Engines[i].Name, Cell: at, PerSecond: rate})
+		}
+	}
+	out := r.Markdown()
+	for text, want := range map[string]int{
+		"| call 16B x 1 |": 1, "| call 16B x 1 | 0.50 | hashicorp-raft |": 1, "| read 16B x 1 |": 2,
+		"| read 16B x 1 | 0.50 | hashicorp-raft (weaker reads) |": 1, "| read 16B x 1 | 2.00 | etcd-raft |": 1,
+		"| hashicorp-raft (weaker reads) | 200 |": 1, "| hashicorp-raft | 200 |": 1, "Weaker reads: ": 1,
+	} {
+		if got := strings.Count(out, text); got != want {
+			t.Errorf("%q appears %d times, want %d, in\n%s", text, got, want, out)
+		}
+	}
+}
+
 // TestFailoverTable checks that trials are grouped by engine and by set of timeouts.
 func TestFailoverTable(t *testing.T) {
 	r := &Failover{Engines: []Engine{{Name: "paxbench"}, {Name: "etcd-raft"}},

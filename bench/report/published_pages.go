@@ -298,20 +298,24 @@ func (p *Published) writePeers(b *strings.Builder, where string) {
 	t := table.Table{Head: []string{"Workload", "baseline", "paxbench's throughput vs. baseline"},
 		Left: map[int]bool{1: true, 2: true}}
 	for at, c := range r.Cells {
-		if f, peer, ok := r.speedup(at); ok && workload(c) != "" {
-			t.Add(workload(c), peer, f.FormatRatio())
+		for _, record := range r.Comparisons(at) {
+			if f, peer, ok := (PeersRun{Record: record}).speedup(at); ok && workload(c) != "" {
+				t.Add(workload(c), r.Label(peer, at), f.FormatRatio())
+			}
 		}
 	}
 	engines := units.List(r.Engines, ", ", func(e peerstable.Engine) string { return table.Escape(e.Name) })
 	fmt.Fprintf(b, "## How does it compare with other engines?\n\nThe libraries %s ran the same workloads in the "+
 		"leader's process, with the same fsync policy, in %d interleaved rounds (%s confidence). "+
 		"The baseline of each row is the other engine against which the median ratio is lowest. "+
+		"In a row with `Do` or `Read`, goroutines make each engine's blocking calls, and every read is a checked query. "+
 		"A sample lasts %s, the state machine does almost nothing, and we wrote the transport for etcd's raft. "+
 		"paxbench packs concurrent single commands into one log entry, whereas the others log an entry for each. "+
 		"Each engine has its own `GOMAXPROCS`, which the record gives. This table does not mark disturbed rounds. "+
 		"[bench/peers](bench/peers/README.md) describes the method and where it favors either side. %s\n\n%s\n",
 		engines, r.Config.Rounds, experiment.FormatConfidence(pairsConfidence(r.Config.Rounds)),
 		r.Config.Length, recordedBy("make peers", where, r.File, r.Env), t.Markdown())
+	b.WriteString(r.ReadsNote())
 	if f := p.peers.Failover; f != nil {
 		fmt.Fprintf(b, "The next table gives the time until the first write after the leader's process is killed, as a "+
 			"multiple of this engine's time in the same round. There were %d rounds (%s confidence). %s\n\n%s\n",
@@ -348,16 +352,19 @@ func workload(c peerstable.Cell) string {
 	if c.Size != 16 && c.Size != 1024 || c.Outstanding != 1 && c.Outstanding != 256 && c.Outstanding != 16384 {
 		return ""
 	}
-	work := fmt.Sprintf("single commands of %d bytes", c.Size)
+	work, calls := fmt.Sprintf("single commands of %d bytes", c.Size), "Do"
 	switch c.API {
 	case "block":
 		work = fmt.Sprintf("blocks of %d commands of %d bytes", c.Block, c.Size)
 	case "read":
-		work = "linearizable reads"
+		work, calls = "linearizable reads", "Read"
 	case "mix":
-		work = "nine reads for each write"
+		work, calls = "nine reads for each write", "Read and Do"
 	}
-	return fmt.Sprintf("%s, %s in flight", work, result.Count(float64(c.Outstanding)))
+	if !c.Callers {
+		calls = "asynchronous"
+	}
+	return fmt.Sprintf("%s (%s), %s in flight", work, calls, result.Count(float64(c.Outstanding)))
 }
 
 const largerMachineSection = `## What should I expect of a larger machine?

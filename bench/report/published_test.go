@@ -14,6 +14,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/peerstable"
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 )
@@ -259,5 +260,32 @@ func TestPublishedIsOneSet(t *testing.T) {
 	}
 	if len(commits) != 1 || commits[""] {
 		t.Errorf("the figures come from the commits %v; run make results", commits)
+	}
+}
+
+// TestPeersRows checks that each row names the calls that it measured, and that a loss to the engine with weaker reads
+// is shown with its label, followed by the fastest of the other engines.
+func TestPeersRows(t *testing.T) {
+	r := &peerstable.Record{
+		Config:  peerstable.Config{Rounds: 1},
+		Engines: []peerstable.Engine{{Name: ours}, {Name: "hashicorp-raft"}, {Name: "etcd-raft"}},
+		Cells: []peerstable.Cell{{API: "call", Size: 16, Outstanding: 1, Callers: true},
+			{API: "read", Size: 16, Outstanding: 256, Callers: true}, {API: "call", Size: 16, Outstanding: 16384}},
+	}
+	for at := range r.Cells {
+		for i, rate := range []float64{100, 200, 50} {
+			r.Samples = append(r.Samples, peerstable.Sample{Engine: r.Engines[i].Name, Cell: at, PerSecond: rate})
+		}
+	}
+	var b strings.Builder
+	(&Published{peers: Peers{Runs: []PeersRun{{Record: r}}}}).writePeers(&b, "results")
+	for _, want := range []string{
+		"(Do), 1 in flight | hashicorp-raft | 0.50", "(asynchronous), 16,384 in flight | hashicorp-raft | 0.50",
+		"(Read), 256 in flight | hashicorp-raft (weaker reads) | 0.50", "(Read), 256 in flight | etcd-raft | 2.00",
+		"Weaker reads: ",
+	} {
+		if !strings.Contains(b.String(), want) {
+			t.Errorf("no %q in\n%s", want, &b)
+		}
 	}
 }

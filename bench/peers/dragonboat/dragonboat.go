@@ -2,6 +2,7 @@
 package dragonboat
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -58,7 +59,7 @@ func Engine(shards int, store LogStore) peer.Engine {
 	}
 	return peer.Engine{
 		Name: name, Module: "github.com/lni/dragonboat/v4", GroupsMax: groupsMax,
-		Settings: fmt.Sprintf("%s LogDB, %d shard(s), all led by one node; concurrent state machine, CheckQuorum, PreVote, RTT 10 ms, no-op sessions, 1 exec worker, IncomingProposalQueueLength and IncomingReadIndexQueueLength 65536 (less beyond 16 shards); results awaited in order by one goroutine per shard; reads: ReadIndex and ReadLocalNode for each", store, shards),
+		Settings: fmt.Sprintf("%s LogDB, %d shard(s), all led by one node; concurrent state machine, CheckQuorum, PreVote, RTT 10 ms, no-op sessions, 1 exec worker, IncomingProposalQueueLength and IncomingReadIndexQueueLength 65536 (less beyond 16 shards); callers: SyncPropose and SyncRead; otherwise results awaited in order by one goroutine per shard", store, shards),
 		Files: func(groups int) map[string]string {
 			// With the default lengths of 2048 and 4096, larger loads would be rejected as busy.
 			n := queueLength(max(shards, groups))
@@ -91,13 +92,11 @@ type shard struct {
 	session *client.Session
 	machine peer.Machine
 	waiting chan request
-	reads   chan request // a separate queue, so that reads do not wait behind writes
 }
 
 type request struct {
 	state *dragonboat.RequestState
 	op    *peer.Op
-	read  bool
 }
 
 func open(c peer.Config, shards int, store LogStore) (*replica, error) {
@@ -150,7 +149,7 @@ func open(c peer.Config, shards int, store LogStore) (*replica, error) {
 type raftTimes struct{ rtt, election, heartbeat uint64 }
 
 func (r *replica) start(id uint64, members map[uint64]dragonboat.Target, times raftTimes, queue int) error {
-	s := &shard{id: id, session: r.host.GetNoOPSession(id), waiting: make(chan request, queue), reads: make(chan request, queue)}
+	s := &shard{id: id, session: r.host.GetNoOPSession(id), waiting: make(chan request, queue)}
 	err := r.host.StartConcurrentReplica(members, false,
 		func(uint64, uint64) sm.IConcurrentStateMachine { return &machine{&s.machine} },
 		config.Config{
@@ -164,8 +163,7 @@ func (r *replica) start(id uint64, members map[uint64]dragonboat.Target, times r
 		return err
 	}
 	r.shards = append(r.shards, s)
-	r.wait.Go(func() { waiter(r.host, s.waiting) })
-	r.wait.Go(func() { waiter(r.host, s.reads) })
+	r.wait.Go(s.waiter)
 	return nil
 }
 
@@ -202,30 +200,16 @@ func (r *replica) State() (peer.State, error) {
 	return st, nil
 }
 
-// Propose implements peer.Replica.
+// Propose implements peer.Replica. It proposes to the next shard in round-robin order, and retries while that is busy.
 func (r *replica) Propose(o *peer.Op) {
 	r.entry = peer.AppendEntry(r.entry[:0], o)
-	r.ask(o, false, func(s *shard) (*dragonboat.RequestState, error) { return s.user.Propose(s.session, r.entry, timeout) })
-}
-
-// Read implements peer.Reader with the same steps as dragonboat's SyncRead, but asynchronously.
-func (r *replica) Read(o *peer.Op) {
-	r.ask(o, true, func(s *shard) (*dragonboat.RequestState, error) { return s.user.ReadIndex(timeout) })
-}
-
-// ask sends a request to the next shard in round-robin order, retrying while the shard is busy.
-func (r *replica) ask(o *peer.Op, read bool, what func(*shard) (*dragonboat.RequestState, error)) {
 	s := r.shards[r.turn]
 	r.turn = (r.turn + 1) % len(r.shards)
-	waiting := s.waiting
-	if read {
-		waiting = s.reads
-	}
 	for {
-		state, err := what(s)
+		state, err := s.user.Propose(s.session, r.entry, timeout)
 		switch {
 		case err == nil:
-			waiting <- request{state, o, read}
+			s.waiting <- request{state, o}
 			return
 		case !errors.Is(err, dragonboat.ErrSystemBusy):
 			o.Complete(peer.Now(), err)
@@ -235,15 +219,26 @@ func (r *replica) ask(o *peer.Op, read bool, what func(*shard) (*dragonboat.Requ
 	}
 }
 
+// Do implements peer.Callee. A caller always uses the same shard, so that its reads see its writes.
+func (r *replica) Do(ctx context.Context, o *peer.Op) error {
+	o.Buffer = peer.AppendEntry(o.Buffer[:0], o)
+	_, err := r.host.SyncPropose(ctx, r.shards[o.Caller%len(r.shards)].session, o.Buffer)
+	return err
+}
+
+// Read implements peer.Callee.
+func (r *replica) Read(ctx context.Context, o *peer.Op) error {
+	_, err := r.host.SyncRead(ctx, r.shards[o.Caller%len(r.shards)].id, o)
+	return err
+}
+
 // waiter waits for results in the order of the calls, which is also the log order.
-func waiter(host *dragonboat.NodeHost, waiting chan request) {
-	for q := range waiting {
+func (s *shard) waiter() {
+	for q := range s.waiting {
 		result := <-q.state.ResultC()
 		now := peer.Now()
 		var err error
-		if result.Completed() && q.read {
-			_, err = host.ReadLocalNode(q.state, nil)
-		} else if !result.Completed() {
+		if !result.Completed() {
 			err = fmt.Errorf("dragonboat: request not completed: timeout %v, dropped %v, terminated %v, rejected %v",
 				result.Timeout(), result.Dropped(), result.Terminated(), result.Rejected())
 		}
@@ -256,7 +251,6 @@ func (r *replica) Close() error {
 	close(r.stop)
 	for _, s := range r.shards {
 		close(s.waiting)
-		close(s.reads)
 	}
 	r.host.Close()
 	r.wait.Wait()
@@ -276,8 +270,12 @@ func (m *machine) Update(entries []sm.Entry) ([]sm.Entry, error) {
 	return entries, nil
 }
 
-// Lookup implements statemachine.IConcurrentStateMachine.
-func (m *machine) Lookup(any) (any, error) { return nil, nil }
+// Lookup implements statemachine.IConcurrentStateMachine. It answers in the operation's buffer, to allocate nothing.
+func (m *machine) Lookup(query any) (any, error) {
+	o := query.(*peer.Op)
+	o.Buffer = m.Query(o.Buffer[:0], o.Payload)
+	return nil, nil
+}
 
 // PrepareSnapshot implements statemachine.IConcurrentStateMachine. The benchmark never takes snapshots.
 func (m *machine) PrepareSnapshot() (any, error) { return nil, nil }

@@ -3,6 +3,7 @@ package hashicorp
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"math"
@@ -24,7 +25,7 @@ const (
 	cacheEntries  = 1 << 14
 	rpcsInFlight  = 64
 	segmentBytes  = 64 << 20
-	// futuresMax is the capacity of the queues of futures. It exceeds what any closed loop keeps in flight.
+	// futuresMax is the capacity of the queue of futures. It exceeds what any closed loop keeps in flight.
 	futuresMax = 1 << 16
 )
 
@@ -32,7 +33,7 @@ const (
 func Engine() peer.Engine {
 	return peer.Engine{
 		Name: "hashicorp-raft", Module: "github.com/hashicorp/raft",
-		Settings: "raft-wal with a log cache of 16384; BatchApplyCh, MaxAppendEntries 1024 (the maximum), MaxRPCsInFlight 64, BatchingFSM; futures awaited in order by one goroutine; reads: VerifyLeader for each",
+		Settings: "raft-wal with a log cache of 16384; BatchApplyCh, MaxAppendEntries 1024 (the maximum), MaxRPCsInFlight 64, BatchingFSM; callers: Apply and VerifyLeader; otherwise futures awaited in order by one goroutine",
 		Open:     func(c peer.Config) (peer.Replica, error) { return open(c) },
 	}
 }
@@ -43,7 +44,6 @@ type replica struct {
 	net     *raft.NetworkTransport
 	machine machine
 	futures chan future
-	reads   chan future // a separate queue, so that reads do not wait behind writes
 	wait    sync.WaitGroup
 }
 
@@ -53,7 +53,7 @@ type future struct {
 }
 
 func open(c peer.Config) (_ *replica, err error) {
-	r := &replica{futures: make(chan future, futuresMax), reads: make(chan future, futuresMax)}
+	r := &replica{futures: make(chan future, futuresMax)}
 	logger := hclog.New(&hclog.LoggerOptions{Level: hclog.Error, Output: os.Stderr})
 	dir := filepath.Join(c.Dir, "wal")
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -97,8 +97,7 @@ func open(c peer.Config) (_ *replica, err error) {
 	if r.raft, err = raft.NewRaft(conf, &r.machine, cache, r.log, snaps, r.net); err != nil {
 		return nil, fmt.Errorf("hashicorp: %w", err)
 	}
-	r.wait.Go(func() { r.waiter(r.futures) })
-	r.wait.Go(func() { r.waiter(r.reads) })
+	r.wait.Go(r.waiter)
 	return r, nil
 }
 
@@ -106,22 +105,30 @@ func (r *replica) Leads() bool { return r.raft.State() == raft.Leader }
 
 func (r *replica) State() (peer.State, error) { return r.machine.State(), nil }
 
-// Propose implements peer.Replica.
-func (r *replica) Propose(o *peer.Op) {
+func (r *replica) apply(o *peer.Op) raft.Future {
 	// The library retains the entry, so the buffer cannot be reused.
-	f := r.raft.Apply(peer.AppendEntry(make([]byte, 0, peer.EntrySize(o)), o), 0)
-	r.futures <- future{f, o}
+	return r.raft.Apply(peer.AppendEntry(make([]byte, 0, peer.EntrySize(o)), o), 0)
 }
 
-// Read implements peer.Reader. Verifying leadership is enough, because the leader has applied every command that it
-// acknowledged.
-func (r *replica) Read(o *peer.Op) { r.reads <- future{r.raft.VerifyLeader(), o} }
+// Propose implements peer.Replica.
+func (r *replica) Propose(o *peer.Op) { r.futures <- future{r.apply(o), o} }
+
+// Do implements peer.Callee.
+func (r *replica) Do(_ context.Context, o *peer.Op) error { return r.apply(o).Error() }
+
+// Read implements peer.Callee as the library's users do: the leader has applied every command that it acknowledged, so
+// it only verifies that it still leads. VerifyLeader also counts replies to messages that were sent before the call,
+// which is weaker than what the other engines do; TestVerifyLeaderCountsEarlierHeartbeats shows it.
+func (r *replica) Read(_ context.Context, o *peer.Op) error {
+	err := r.raft.VerifyLeader().Error()
+	o.Buffer = r.machine.Query(o.Buffer[:0], o.Payload)
+	return err
+}
 
 // waiter waits for the futures in the order of the calls, which is also the log order.
-func (r *replica) waiter(futures chan future) {
-	for f := range futures {
+func (r *replica) waiter() {
+	for f := range r.futures {
 		err := f.Error() // blocks until the future completes
-		r.machine.Commands()
 		f.op.Complete(peer.Now(), err)
 	}
 }
@@ -129,7 +136,6 @@ func (r *replica) waiter(futures chan future) {
 func (r *replica) Close() error {
 	err := r.raft.Shutdown().Error()
 	close(r.futures)
-	close(r.reads)
 	r.wait.Wait()
 	r.net.Close()
 	return cmp.Or(err, r.log.Close())

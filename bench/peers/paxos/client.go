@@ -15,7 +15,7 @@ import (
 func ClientEngine() peer.Engine {
 	return peer.Engine{
 		Name: "paxbench-client", Module: "github.com/paxbench/paxbench", NoFsync: true,
-		Settings: "defaults; engine/client over loopback TCP from the leader's process: Go per command, Submit per block, exactly-once session; GOMAXPROCS: each process's share of the cores", ShareCores: true,
+		Settings: "defaults; engine/client over loopback TCP from the leader's process: Do and Query for callers, otherwise Go per command and Submit per block, exactly-once session; GOMAXPROCS: each process's share of the cores", ShareCores: true,
 		Dial: dialConnections,
 		Open: func(c peer.Config) (peer.Replica, error) {
 			all, err := open(c)
@@ -60,8 +60,7 @@ func (v *viaClient) Close() error {
 
 // Propose implements peer.Replica.
 func (v *viaClient) Propose(o *peer.Op) {
-	v.dial()
-	if v.err != nil {
+	if v.dial(); v.err != nil {
 		o.Complete(peer.Now(), v.err)
 		return
 	}
@@ -85,16 +84,22 @@ func (v *viaClient) Propose(o *peer.Op) {
 	}
 }
 
-// Read implements peer.Reader.
-func (v *viaClient) Read(o *peer.Op) {
-	v.dial()
-	err := v.err
-	if err == nil {
-		err = v.client.GoQuery(nil, wire.QueryLinearizable, (*opDone)(o))
+// Do implements peer.Callee.
+func (v *viaClient) Do(ctx context.Context, o *peer.Op) error {
+	if v.dial(); v.err != nil {
+		return v.err
 	}
-	if err != nil {
-		o.Complete(peer.Now(), err)
+	_, err := v.client.Do(ctx, o.Payload)
+	return err
+}
+
+// Read implements peer.Callee.
+func (v *viaClient) Read(ctx context.Context, o *peer.Op) (err error) {
+	if v.dial(); v.err != nil {
+		return v.err
 	}
+	o.Buffer, err = v.client.Query(ctx, o.Payload, wire.QueryLinearizable)
+	return err
 }
 
 // opDone adapts an operation to the client library's callback interfaces.

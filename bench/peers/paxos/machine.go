@@ -1,7 +1,6 @@
 package paxos
 
 import (
-	"encoding/binary"
 	"fmt"
 	"io"
 
@@ -37,10 +36,8 @@ func (m *machine) Apply(_ wire.Slot, b wire.Batch, out *engine.Replies) {
 // StateHash implements engine.Hasher.
 func (m *machine) StateHash() uint64 { return m.Digest() }
 
-// Query implements engine.StateMachine. It returns the number of applied commands.
-func (m *machine) Query(dst, _ []byte) ([]byte, error) {
-	return binary.AppendUvarint(dst, m.Commands()), nil
-}
+// Query implements engine.StateMachine.
+func (m *machine) Query(dst, req []byte) ([]byte, error) { return m.Machine.Query(dst, req), nil }
 
 // Snapshot implements engine.StateMachine.
 func (m *machine) Snapshot() (engine.Snapshot, error) {

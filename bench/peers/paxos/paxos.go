@@ -2,6 +2,7 @@
 package paxos
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"os"
@@ -16,12 +17,12 @@ import (
 
 const cluster = wire.ClusterID(5)
 
-// Engine returns the engine that proposes directly in the leader's process, as the other libraries do. It uses Group.Go
-// for single commands and Group.ProposeBlock for blocks.
+// Engine returns the engine that proposes directly in the leader's process, as the other libraries do. Blocking calls
+// use Group.Do and Group.Read. Other loads use Group.Go for single commands and Group.ProposeBlock for blocks.
 func Engine() peer.Engine {
 	return peer.Engine{
 		Name: "paxbench", Module: "github.com/paxbench/paxbench", NoFsync: true,
-		Settings:   "defaults (window 32, batch 1 MiB, delay 0, snapshots and trimming on); proposals without a session, in the leader's process; GOMAXPROCS: each process's share of the cores",
+		Settings:   "defaults (window 32, batch 1 MiB, delay 0, snapshots and trimming on); in the leader's process; callers: Do, with its exactly-once session, and Read; otherwise Go and ProposeBlock, without a session; GOMAXPROCS: each process's share of the cores",
 		ShareCores: true,
 		GroupsMax:  engine.GroupsMax,
 		Open: func(c peer.Config) (peer.Replica, error) {
@@ -105,11 +106,16 @@ func (r *replica) Propose(o *peer.Op) {
 	}
 }
 
-// Read implements peer.Reader.
-func (r *replica) Read(o *peer.Op) {
-	if err := r.group.GoBarrier((*read)(r.proposalOf(o))); err != nil {
-		o.Complete(peer.Now(), err)
-	}
+// Do implements peer.Callee.
+func (r *replica) Do(ctx context.Context, o *peer.Op) error {
+	_, err := r.group.Do(ctx, o.Payload)
+	return err
+}
+
+// Read implements peer.Callee.
+func (r *replica) Read(ctx context.Context, o *peer.Op) (err error) {
+	o.Buffer, err = r.group.Read(ctx, o.Payload)
+	return err
 }
 
 // encode encodes an operation's commands as a block.
@@ -139,15 +145,6 @@ func (p *proposal) CommandDone(res *engine.CommandResult) {
 		p.r.now.Store(peer.Now())
 	}
 	p.op.Complete(p.r.now.Load(), res.Err)
-}
-
-// read receives the engine's callback for a read in flight.
-type read proposal
-
-// CommandDone implements engine.CommandDone. It reads the state machine's counter, as the other adapters do.
-func (p *read) CommandDone(res *engine.CommandResult) {
-	p.r.machine.Commands()
-	(*proposal)(p).CommandDone(res)
 }
 
 // proposalOf returns the proposal that an operation keeps for reuse.

@@ -20,8 +20,9 @@ type Load struct {
 	Count       int           `json:"count"`       // commands per operation
 	Size        int           `json:"size"`        // bytes per command, at least 8
 	Length      time.Duration `json:"length_ns"`
-	Rate        float64       `json:"rate,omitempty"`  // operations per second, or 0 for a closed loop
-	Reads       int           `json:"reads,omitempty"` // linearizable reads per ten operations; needs a Reader
+	Rate        float64       `json:"rate,omitempty"`    // operations per second, or 0 for a closed loop
+	Callers     bool          `json:"callers,omitempty"` // a closed loop of blocking calls with single commands; needs a Callee
+	Reads       int           `json:"reads,omitempty"`   // linearizable reads per ten operations; needs Callers
 }
 
 // Times summarizes the latencies of a load.
@@ -51,7 +52,6 @@ var ErrStuck = errors.New("peer: some operations never completed")
 type load struct {
 	Load
 	replica Proposer
-	reader  Reader
 	inbox   inbox
 	ops     []Op
 	latency *hdrhistogram.Histogram
@@ -68,16 +68,12 @@ func Run(r Proposer, l Load, base uint64) (Result, error) {
 	if loader, ok := r.(Loader); ok {
 		return loader.Load(l)
 	}
-	if l.Outstanding < 1 || l.Count < 1 || l.Size < 8 || l.Rate < 0 {
-		return Result{}, fmt.Errorf("peer: invalid load of %d operations of %d commands of %d bytes", l.Outstanding,
-			l.Count, l.Size)
-	}
-	reader, ok := r.(Reader)
-	if l.Reads > 0 && !ok {
-		return Result{}, errors.New("peer: this engine does not support reads")
+	callee, ok := r.(Callee)
+	if l.Outstanding < 1 || l.Count < 1 || l.Size < 8 || l.Rate < 0 || l.Reads > 0 && !l.Callers || l.Callers && !ok {
+		return Result{}, fmt.Errorf("peer: the load %+v is invalid for a %T", l, r)
 	}
 	g := &load{
-		Load: l, replica: r, reader: reader, ops: make([]Op, l.Outstanding), number: base,
+		Load: l, replica: r, ops: make([]Op, l.Outstanding), number: base,
 		latency: hdrhistogram.New(1, int64(time.Hour), 3),
 	}
 	g.inbox.wake = make(chan struct{}, 1)
@@ -96,12 +92,15 @@ func Run(r Proposer, l Load, base uint64) (Result, error) {
 	start := Now()
 	g.end = start + int64(l.Length)
 	var err error
-	if l.Rate > 0 {
+	if l.Callers {
+		g.callers(callee)
+	} else if l.Rate > 0 {
 		err = g.open(start)
 	} else {
 		err = g.loop()
 	}
-	g.finish()
+	g.result.PerSecond = float64(g.within) / g.Length.Seconds()
+	g.result.Latency = TimesOf(g.latency)
 	return g.result, err
 }
 
@@ -109,12 +108,7 @@ func (g *load) propose(o *Op, now int64) {
 	number(o, g.number)
 	g.number++
 	o.sent = now
-	if g.number%10 < uint64(g.Reads) {
-		g.result.Reads++
-		g.reader.Read(o)
-	} else {
-		g.replica.Propose(o)
-	}
+	g.replica.Propose(o)
 }
 
 // loop runs a closed loop. It reissues each operation when it completes, until the end of the load, and then waits for
@@ -201,11 +195,6 @@ func (g *load) record(o *Op) {
 		// RecordValue cannot fail, because the value is at least 1 and far below an hour.
 		_ = g.latency.RecordValue(max(1, o.done-o.sent))
 	}
-}
-
-func (g *load) finish() {
-	g.result.PerSecond = float64(g.within) / g.Length.Seconds()
-	g.result.Latency = TimesOf(g.latency)
 }
 
 // TimesOf summarizes a histogram of latencies.

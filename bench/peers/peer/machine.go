@@ -50,6 +50,26 @@ func (m *Machine) Add(first []byte, count uint64) error {
 	return nil
 }
 
+// values is the table that queries read. It never changes, so no engine needs a lock to query it during Apply.
+var values = func() map[uint64][]byte {
+	m := map[uint64][]byte{}
+	for key := range uint64(keys) {
+		m[key] = fmt.Appendf(nil, "value-%010d", key)
+	}
+	return m
+}()
+
+const keys = 1024
+
+// keyOf returns the key that a query asks for, which follows from the operation's number.
+func keyOf(query []byte) uint64 { return binary.LittleEndian.Uint64(query) % keys }
+
+// Query appends the 16-byte value of the query's key and the number of applied commands to dst. It may be called from
+// any goroutine.
+func (m *Machine) Query(dst, query []byte) []byte {
+	return binary.LittleEndian.AppendUint64(append(dst, values[keyOf(query)]...), m.Commands())
+}
+
 // Set restores the state from a snapshot.
 func (m *Machine) Set(commands, digest uint64) {
 	m.commands.Store(commands)

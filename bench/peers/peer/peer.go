@@ -101,7 +101,9 @@ type State struct {
 type Op struct {
 	Payload []byte // the concatenation of Count commands of equal size
 	Count   int
-	Adapter any // for the adapter's use; preserved when the Op is reused
+	Adapter any    // for the adapter's use; preserved when the Op is reused
+	Caller  int    // in a load with Callers, the number of the goroutine that owns the Op
+	Buffer  []byte // the answer after Callee.Read; an adapter may reuse its memory in any call
 
 	sent, done int64
 	err        error
@@ -118,6 +120,12 @@ func (o *Op) Size() int { return len(o.Payload) / o.Count }
 func (o *Op) Complete(now int64, err error) {
 	o.done, o.err = now, err
 	o.inbox.put(o)
+}
+
+// Wait waits for Complete and returns its error. It lets a Callee build a blocking call from an asynchronous one.
+func (o *Op) Wait() error {
+	<-o.inbox.wake
+	return o.inbox.drain().err
 }
 
 var started = time.Now()

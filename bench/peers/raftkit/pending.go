@@ -56,6 +56,12 @@ func (p *pending) fail(err error) {
 	p.current, p.batches = pendingBatch{}, nil
 	p.mu.Unlock()
 	for _, b := range all {
-		finish(b.ops, err)
+		fail(b.ops, err)
+	}
+}
+
+func fail(ops []*peer.Op, err error) {
+	for _, o := range ops {
+		o.Complete(peer.Now(), err)
 	}
 }

@@ -1,64 +1,32 @@
 package raftkit
 
 import (
-	"errors"
-	"math"
+	"context"
 
-	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/bench/peers/peer"
+	"github.com/paxbench/paxbench/internal/await"
 )
 
-var errReads = errors.New("raftkit: closed with the read in flight")
-
-// reads batches linearizable reads. All waiting reads share one ReadIndex, as in etcd's server.
-type reads struct {
-	box   *batching.Mailbox[*peer.Op]
-	ended chan struct{}
+// readRound is one ReadIndex. All reads that arrive before it begins share it, as in etcd's server.
+type readRound struct {
+	done chan struct{}
+	err  error // valid once done is closed
 }
 
-// newReads starts serving reads from m. confirm must block until m reflects every command that was acknowledged before
-// confirm was called.
-func newReads(m *peer.Machine, confirm func() error) *reads {
-	r := &reads{box: batching.NewMailbox[*peer.Op](math.MaxInt, math.MaxInt), ended: make(chan struct{})}
-	go r.run(m, confirm)
-	return r
-}
-
-func (r *reads) run(m *peer.Machine, confirm func() error) {
-	defer close(r.ended)
-	var ops []*peer.Op
-	for range r.box.Wait() {
-		if ops = r.box.Swap(ops); r.box.Closed() {
-			finish(ops, errReads)
-			return
-		}
-		if len(ops) > 0 {
-			err := confirm()
-			for range ops {
-				m.Commands()
-			}
-			finish(ops, err)
-		}
+// reader runs one round at a time.
+func (r *Replica[M, E, H]) reader() {
+	for awake(r.readWanted, r.stop) {
+		round := r.nextRound.Swap(&readRound{done: make(chan struct{})})
+		round.err = r.confirm()
+		close(round.done)
 	}
 }
 
-func finish(ops []*peer.Op, err error) {
-	now := peer.Now()
-	for _, o := range ops {
-		o.Complete(now, err)
-	}
-}
-
-// Read implements peer.Reader.
-func (r *reads) Read(o *peer.Op) {
-	if !r.box.PutUrgent(o) {
-		o.Complete(peer.Now(), errReads)
-	}
-}
-
-// close fails the waiting reads and stops the goroutine. It does not interrupt a call to confirm, so the caller must
-// make sure that one returns.
-func (r *reads) close() {
-	finish(r.box.Close(), errReads)
-	<-r.ended
+// Read implements peer.Callee. The query runs in the caller's goroutine. Close must not be called meanwhile.
+func (r *Replica[M, E, H]) Read(_ context.Context, o *peer.Op) error {
+	round := r.nextRound.Load()
+	await.Offer(r.readWanted, struct{}{})
+	<-round.done
+	o.Buffer = r.machine.Query(o.Buffer[:0], o.Payload)
+	return round.err
 }

@@ -1,6 +1,7 @@
 package raftkit
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -89,6 +90,7 @@ type event[M any] struct {
 //   - loop owns the RawNode. It drains the mailbox, combines all proposals into one MsgProp, and dispatches each Ready.
 //   - appender writes all queued appends with one Save (one fdatasync) and delivers the responses.
 //   - applier applies committed entries to the state machine and completes their operations.
+//   - reader confirms the leadership for waiting reads.
 //   - The transport's goroutines keep a TCP connection to each peer and send many messages per write.
 type Replica[M, E, H any] struct {
 	id      uint64
@@ -103,14 +105,15 @@ type Replica[M, E, H any] struct {
 	net     *transport[M]
 	machine peer.Machine
 
-	mailbox *batching.Mailbox[event[M]]
-	appends *batching.Mailbox[M]
-	applies *batching.Mailbox[M]
-	pending pending
-	*reads
-	reading chan uint64 // receives the result of the latest ReadIndex; used only by loop
-	asked   uint64      // the number of the latest ReadIndex; used only by loop
-	applied atomic.Uint64
+	mailbox    *batching.Mailbox[event[M]]
+	appends    *batching.Mailbox[M]
+	applies    *batching.Mailbox[M]
+	pending    pending
+	nextRound  atomic.Pointer[readRound] // the round that a new read joins; it has not begun
+	readWanted chan struct{}             // capacity 1
+	reading    chan uint64               // receives the result of the latest ReadIndex; used only by loop
+	asked      uint64                    // the number of the latest ReadIndex; used only by loop
+	applied    atomic.Uint64
 
 	leads   atomic.Bool
 	compact atomic.Uint64 // the result of compactIndex as of the last tick
@@ -122,17 +125,18 @@ type Replica[M, E, H any] struct {
 func Open[M, E, H any](c peer.Config, v *Version[M, E, H]) (*Replica[M, E, H], error) {
 	r := &Replica[M, E, H]{
 		id: uint64(c.ID), tick: tick, version: v, storage: raft.NewMemoryStorage(), stop: make(chan struct{}),
-		mailbox: batching.NewMailbox[event[M]](mailboxItems, math.MaxInt),
-		appends: batching.NewMailbox[M](mailboxItems, math.MaxInt),
-		applies: batching.NewMailbox[M](mailboxItems, math.MaxInt),
+		readWanted: make(chan struct{}, 1),
+		mailbox:    batching.NewMailbox[event[M]](mailboxItems, math.MaxInt),
+		appends:    batching.NewMailbox[M](mailboxItems, math.MaxInt),
+		applies:    batching.NewMailbox[M](mailboxItems, math.MaxInt),
 	}
+	r.nextRound.Store(&readRound{done: make(chan struct{})})
 	if err := r.open(c); err != nil {
 		return nil, fmt.Errorf("raftkit: %w", err)
 	}
-	for _, f := range []func(){r.loop, r.appender, r.applier, r.ticker} {
+	for _, f := range []func(){r.loop, r.appender, r.applier, r.reader, r.ticker} {
 		r.wait.Go(f)
 	}
-	r.reads = newReads(&r.machine, r.confirm)
 	return r, nil
 }
 
@@ -185,10 +189,15 @@ func (r *Replica[M, E, H]) Propose(o *peer.Op) {
 	}
 }
 
+// Do implements peer.Callee.
+func (r *Replica[M, E, H]) Do(_ context.Context, o *peer.Op) error {
+	r.Propose(o)
+	return o.Wait()
+}
+
 // Close implements peer.Replica.
 func (r *Replica[M, E, H]) Close() error {
 	close(r.stop)
-	r.reads.close()
 	r.wait.Wait()
 	r.net.close()
 	r.mailbox.Close()

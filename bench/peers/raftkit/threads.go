@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/bench/peers/peer"
 	"github.com/paxbench/paxbench/internal/await"
 	"go.etcd.io/raft/v3"
@@ -20,7 +19,7 @@ func (r *Replica[M, E, H]) loop() {
 	var events []event[M]
 	var ops []*peer.Op
 	var entries [][]byte
-	for awake(r.mailbox, r.stop) {
+	for awake(r.mailbox.Wait(), r.stop) {
 		for events = r.mailbox.Swap(events); len(events) > 0; events = r.mailbox.Swap(events) {
 			ops = ops[:0]
 			for i := range events {
@@ -104,7 +103,7 @@ func (r *Replica[M, E, H]) propose(ops []*peer.Op, entries [][]byte) [][]byte {
 		clear(entries)
 	}
 	if err != nil {
-		finish(ops, err)
+		fail(ops, err)
 		return entries
 	}
 	r.pending.add(r.version.Term(r.raw), ops)
@@ -127,7 +126,7 @@ func (r *Replica[M, E, H]) deliver(responses []M) {
 func (r *Replica[M, E, H]) appender() {
 	var msgs []M
 	var entries []E
-	for awake(r.appends, r.stop) {
+	for awake(r.appends.Wait(), r.stop) {
 		msgs = r.appends.Swap(msgs)
 		var err error
 		if entries, err = r.save(msgs, entries[:0]); err != nil {
@@ -190,7 +189,7 @@ func (r *Replica[M, E, H]) applier() {
 			o.Complete(now, nil)
 		}
 	}
-	for awake(r.applies, r.stop) {
+	for awake(r.applies.Wait(), r.stop) {
 		msgs = r.applies.Swap(msgs)
 		for _, m := range msgs {
 			now = peer.Now()
@@ -238,10 +237,10 @@ func (r *Replica[M, E, H]) ticker() {
 	await.Every(r.stop, r.tick, func() { r.mailbox.PutUrgent(event[M]{kind: eventTick}) })
 }
 
-// awake waits for mail, and returns false if stop is closed first.
-func awake[T any](box *batching.Mailbox[T], stop <-chan struct{}) bool {
+// awake waits for a signal, and returns false if stop is closed first.
+func awake(wake, stop <-chan struct{}) bool {
 	select {
-	case <-box.Wait():
+	case <-wake:
 		return true
 	case <-stop:
 		return false

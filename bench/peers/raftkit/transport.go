@@ -95,7 +95,7 @@ func (t *transport[M]) write(k *link[M]) {
 			conn.Close()
 		}
 	}()
-	for awake(k.queue, t.open.Done()) {
+	for awake(k.queue.Wait(), t.open.Done()) {
 		msgs = k.queue.Swap(msgs)
 		if conn == nil {
 			var err error
