@@ -80,7 +80,9 @@ func (n *Node) whenCurrent(fn func()) {
 		}
 	})
 	for _, g := range n.groups {
-		if g.ledHere() || g.loop.Members().Newest().Has(n.c.Node) { // a leader that is being removed is no member
+		// A leader that is being removed is no member. A node that was removed while it was down still finds itself in
+		// its last configuration, but gets no more reads confirmed.
+		if g.ledHere() || g.loop.Members().Newest().Has(n.c.Node) && !g.loop.Status().Removed {
 			_ = g.requests.GoReadBarrier(done) // the caller asks again
 		} else {
 			done()

@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -89,4 +91,57 @@ func TestNewMemberCrashesWithoutValues(t *testing.T) {
 			t.Error("the members reject the new node")
 		}
 	}
+}
+
+// TestInvitationByNodeThatLeftAnotherGroup removes a node from group 2 while it is down, and then lets it add a node to
+// group 1. If it waited for group 2 to confirm its members, the new node would never be invited.
+func TestInvitationByNodeThatLeftAnotherGroup(t *testing.T) {
+	w := newWorld(Options{Seed: 1, Nodes: 3, Knobs: func(k *Knobs) {
+		withChanges(k)
+		k.Groups, k.Standing, k.Fsync, k.SnapshotBytes, k.Clients = 2, true, always, 1<<20, 1
+		k.Drop, k.Corrupt, k.Late, k.Sync, k.Think, k.ApplyLagMax = 0, 0, 0, 100*time.Microsecond, time.Second, 1024
+	}})
+	defer w.close()
+	w.start()
+	w.nemesis.over = true
+	await := func(what string, until func() bool) {
+		t.Helper()
+		if !w.runUntil(w.now+int64(time.Minute), until) {
+			t.Fatalf("%s: %s", what, w.roles())
+		}
+	}
+	leader := func(g int) (p *proc) {
+		await("no leader", func() bool {
+			i := slices.IndexFunc(w.procs, func(p *proc) bool {
+				return p.d != nil && p.reps[g].d.Status().Role == paxos.Leader
+			})
+			p = w.procs[max(i, 0)]
+			return i >= 0
+		})
+		return p
+	}
+	change := func(p *proc, g int, ch paxos.Change) {
+		t.Helper()
+		pending := errors.New("pending")
+		outcome := pending
+		if err := p.reps[g].d.ChangeMembers(ch, func(err error) { outcome = err }); err != nil {
+			t.Fatal(err)
+		}
+		p.poke()
+		if await("the change did not end", func() bool { return outcome != pending }); outcome != nil {
+			t.Fatalf("%+v: %v", ch, outcome)
+		}
+	}
+	settle := func() { w.runUntil(w.now+int64(3*time.Second), nil) }
+	settle()
+	p := w.proc(w.preferred())
+	p.kill()
+	settle()
+	change(leader(1), 1, paxos.Change{Remove: p.id})
+	p.start(false)
+	await("the node was not told of its removal", func() bool { return p.reps[1].d.Status().Removed })
+	await("the preferred leader did not return", func() bool { return p.reps[0].d.Status().Role == paxos.Leader })
+	settle()
+	w.addProc(4).start(true)
+	change(p, 0, paxos.Change{Add: wire.Member{Node: 4, Addr: initialAddr(4)}})
 }
