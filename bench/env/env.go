@@ -32,6 +32,9 @@ type Info struct {
 	Modified    bool   `json:"modified"`        // the source had uncommitted changes
 	Build       string `json:"build,omitempty"` // identifies the executable; see Build
 	Disk        Disk   `json:"disk"`
+	// SyncNanos is the median time of an fdatasync of 4 KiB on Disk, just before the nodes started. A record of several
+	// runs has the median of their times. It is 0 if it was not measured.
+	SyncNanos int64 `json:"sync_ns,omitempty"`
 	// CPUQuota is the cgroup CPU limit for this process and its children, in cores. It is 0 if there is no limit.
 	CPUQuota float64 `json:"cpu_quota,omitempty"`
 	// StealNanos is the CPU time that the hypervisor gave to other virtual machines during the measurement, summed over

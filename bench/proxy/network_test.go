@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net"
@@ -105,4 +106,18 @@ func TestFaultsOnNetwork(t *testing.T) {
 	check(2, 1, Conditions{Latency: 5, Bandwidth: 1000})
 	check(Clients, 1, Conditions{})
 	check(1, Clients, Conditions{})
+}
+
+// TestRoundTrip checks that the measured round trip includes both directions. A slow machine only lengthens it.
+func TestRoundTrip(t *testing.T) {
+	n := Network{RTT: 20 * time.Millisecond, Bandwidth: 1e6}
+	var got time.Duration
+	for length := 300 * time.Millisecond; got == 0 && length < time.Minute; length *= 2 {
+		ctx, cancel := context.WithTimeout(t.Context(), length)
+		got = n.RoundTrip(ctx)
+		cancel()
+	}
+	if got < n.RTT {
+		t.Errorf("got %s, want at least %s", got, n.RTT)
+	}
 }

@@ -134,6 +134,9 @@ func (l *Link) String() string {
 	if l.Amplification > 0 {
 		text += "; " + significant(l.Amplification) + " bytes per follower for each byte of values written"
 	}
+	if l.RoundTrip > 0 {
+		text += "; measured round trip " + Duration(l.RoundTrip)
+	}
 	return text
 }
 

@@ -269,6 +269,9 @@ type Link struct {
 	// Amplification is the number of bytes that all links carried, per follower and byte of acknowledged values, or 0 if
 	// there were none. It includes the warm-up and the drain, so that writes in flight at the window's ends do not skew it.
 	Amplification float64 `json:"bytes_per_written_byte,omitempty"`
+	// RoundTrip is the median round trip of an idle link with the same settings, measured during the load. It is 0 in
+	// old records, and if the load was too short.
+	RoundTrip int64 `json:"idle_round_trip_ns,omitempty"`
 }
 
 // Instances counts the outcomes of slots in which any node may propose. Takeovers counts the outcomes of slots that a

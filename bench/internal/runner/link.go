@@ -13,7 +13,7 @@ import (
 	"github.com/paxbench/paxbench/internal/await"
 )
 
-// runLoad runs one load. On a shaped network, it also measures the busiest link.
+// runLoad runs one load. On a shaped network, it also measures the busiest link and the round trip.
 func (r *Session) runLoad(ctx context.Context, l load.Config) (*load.Result, error) {
 	if !r.config.Network.Shaped() || r.config.Nodes == 1 {
 		return r.clients.Run(ctx, l)
@@ -22,6 +22,7 @@ func (r *Session) runLoad(ctx context.Context, l load.Config) (*load.Result, err
 		mesh       = r.subject.Nodes().(fault.Proxied).Mesh()
 		idle       = readLinks(mesh)
 		begin, end linkCounts
+		roundTrip  time.Duration
 		wait       sync.WaitGroup
 		started    = l.Started
 	)
@@ -31,6 +32,7 @@ func (r *Session) runLoad(ctx context.Context, l load.Config) (*load.Result, err
 			if await.Sleep(during, time.Until(measuring)) != nil {
 				return
 			}
+			wait.Go(func() { roundTrip = r.config.Network.RoundTrip(during) })
 			if begin = readLinks(mesh); l.Duration > 0 {
 				_ = await.Sleep(during, time.Until(measuring.Add(l.Duration))) // the window also ends if the load does
 			} else {
@@ -52,7 +54,7 @@ func (r *Session) runLoad(ctx context.Context, l load.Config) (*load.Result, err
 		end.sent[i] -= begin.sent[i]
 	}
 	i := slices.Index(end.sent, slices.Max(end.sent))
-	link := &result.Link{From: i/mesh.Nodes() + 1, To: i%mesh.Nodes() + 1,
+	link := &result.Link{From: i/mesh.Nodes() + 1, To: i%mesh.Nodes() + 1, RoundTrip: int64(roundTrip),
 		BytesPerSec: float64(end.sent[i]) / end.at.Sub(begin.at).Seconds()}
 	if b := r.config.Network.Bandwidth; b > 0 {
 		link.Utilization = link.BytesPerSec / float64(b)

@@ -190,7 +190,7 @@ func (r *Session) prepare(ctx context.Context) (err error) {
 		return nil
 	}
 	r.syncs, err = quietSyncs(quietLimit, func() (env.Times, error) { return env.SyncCalls(ctx, c.Dir, briefSyncs) })
-	if err != nil || c.NoProbe {
+	if r.env.SyncNanos = r.syncs.P50; err != nil || c.NoProbe {
 		return err
 	}
 	r.limits, err = c.Probe(ctx, c.Dir)
