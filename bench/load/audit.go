@@ -254,8 +254,8 @@ func (l *Ledger) holds(row *kv.Row, s Stamp) bool {
 		return false
 	}
 	if row.Value != nil {
-		return l.Values.Is(s, row.Value)
+		return l.valuesOf(s).Is(s, row.Value)
 	}
 	var scratch [512]byte
-	return kv.ValueHash(l.Values.Append(scratch[:0], s)) == row.Hash
+	return kv.ValueHash(l.valuesOf(s).Append(scratch[:0], s)) == row.Hash
 }

@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sort"
@@ -38,6 +39,7 @@ type Ledger struct {
 	openSum  int                           // number of entries with an unknown outcome listed so far; see UnknownMax
 	overflow uint64                        // unknown writes beyond UnknownMax, which are not listed
 	base     map[uint32]uint64             // for KV, each key's version before the run
+	resized  map[Stamp]*Values             // for merged loads with other value sizes, by stamp>>seriesBits
 	faults   []string                      // errors made by the target, such as acknowledging a command twice
 }
 
@@ -244,15 +246,29 @@ func (l *Ledger) Merge(other *Ledger) error {
 			}
 		}
 	}
+	resized := l.Values.Sizes.String() != other.Values.Sizes.String() || other.resized != nil
+	if resized && l.resized == nil {
+		l.resized = map[Stamp]*Values{}
+	}
+	adopt := func(stamps ...Stamp) {
+		for i := 0; resized && i < len(stamps); i++ {
+			l.resized[stamps[i]>>seriesBits] = other.valuesOf(stamps[i])
+		}
+	}
 	for k := range other.keys {
 		e, o := &l.keys[k], &other.keys[k]
 		e.acked += o.acked
 		if o.acked > 0 && o.place >= e.place {
 			e.place, e.stamp = o.place, o.stamp
+			adopt(o.stamp)
 		}
 	}
 	for k, stamps := range other.open {
 		l.open[k] = append(l.open[k], stamps...)
+		adopt(stamps...)
 	}
 	return nil
 }
+
+// valuesOf returns the values of the load that made the write s.
+func (l *Ledger) valuesOf(s Stamp) *Values { return cmp.Or(l.resized[s>>seriesBits], &l.Values) }

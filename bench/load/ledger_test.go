@@ -270,3 +270,28 @@ func TestUnknownOverflow(t *testing.T) {
 		t.Errorf("%+v", f)
 	}
 }
+
+// TestMergeOtherSizes checks that the audit expects each write's own size after loads with different sizes. A small
+// value is a prefix of the large one with the same stamp, so accepting either size would hide a truncated value.
+func TestMergeOtherSizes(t *testing.T) {
+	small, large := Values{Seed: 1, Sizes: FixedSize(16)}, Values{Seed: 1, Sizes: FixedSize(100)}
+	loads := []struct {
+		right, wrong Values
+		outcome      Outcome
+	}{{small, large, Done}, {large, small, Done}, {large, small, Unknown}, {small, large, Done}}
+	stamp := func(series int) Stamp { return NewStamp(0, uint64(series)<<seriesBits) }
+	all := NewLedger(KV, small, len(loads))
+	for i, l := range loads {
+		one := NewLedger(KV, l.right, len(loads))
+		one.record(&submission{outcome: l.outcome, count: 1, stamp: stamp(i), keys: []uint32{uint32(i)}})
+		if err := all.Merge(one); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for i, l := range loads {
+		holds := func(v Values) bool { return all.holds(&kv.Row{Present: true, Value: v.Append(nil, stamp(i))}, stamp(i)) }
+		if !holds(l.right) || holds(l.wrong) {
+			t.Errorf("load %d: the right value passes: %t; the wrong one: %t", i, holds(l.right), holds(l.wrong))
+		}
+	}
+}
