@@ -21,6 +21,7 @@ ONLY        ?= .
 ROUNDS      ?= 5
 RESULTFLAGS ?=
 SYSTEMFLAGS ?=
+CONDITIONS  := systems-one-region.json systems-across-regions.json
 WORK        := .results/$(shell git rev-parse --short HEAD 2>/dev/null || echo tree)
 SIMFLAGS    ?=
 SEEDS       ?= 10000
@@ -40,7 +41,7 @@ RATES       := rate:16:300,rate:16:1000,rate:16:3000,rate:16:10000,rate:16:30000
 # The packages with goroutines or shared buffers; the race detector costs them the most and finds the most there.
 CORE := ./wire/... ./batching/... ./engine/...
 
-.PHONY: help build cross test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim search monkey mutants clauses planted upgrade-test compose-test explore bench run check results results-own results-systems report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test tags clean
+.PHONY: help build cross test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim search monkey mutants clauses planted upgrade-test compose-test explore bench run check results results-own results-systems results-conditions report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test tags clean
 
 help: ## this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-12s %s\n", $$1, $$2}'
@@ -210,21 +211,29 @@ PUBLISHED_PEERS := --cells do:16:1,do:16:256,block:16:16384,read:16:1,read:16:25
   --engines paxbench,etcd-raft,etcd-raft-3.7,hashicorp-raft,dragonboat,dragonboat-pebble
 
 # -j1 keeps the measurements from disturbing each other.
-results: ## record everything that is published, about 40 minutes; needs root and 'make systems'; see results/README.md
-	$(MAKE) -j1 $(WORK)/paxbench $(WORK)/peers.json $(WORK)/systems.json peers results-systems results-own PEERFLAGS='$(PUBLISHED_PEERS) $(PEERFLAGS)'
+results: ## record everything that is published, about 65 minutes; needs root and 'make systems'; see results/README.md
+	$(MAKE) -j1 $(WORK)/paxbench $(WORK)/peers.json $(WORK)/systems.json $(CONDITIONS:%=$(WORK)/%) \
+	  peers results-systems results-conditions results-own PEERFLAGS='$(PUBLISHED_PEERS) $(PEERFLAGS)'
 
-results-own: $(WORK)/paxbench $(WORK)/example.json ## record results/experiments.txt, about 7 minutes (ONLY=regexp of names, ROUNDS=5, RESULTFLAGS=more flags)
+results-own: $(WORK)/paxbench $(WORK)/example.json ## record results/experiments.txt, about 11 minutes (ONLY=regexp of names, ROUNDS=5, RESULTFLAGS=more flags)
 	$(call publish,example.json)
 	$(WORK)/paxbench benchmarks $(RESULTS) --record $(WORK) --only '$(ONLY)' --rounds $(ROUNDS) --flags '$(RESULTFLAGS)'
 
-results-systems: $(WORK)/systems.json ## record the comparison with etcd, NATS and ZooKeeper, about 30 minutes; needs root and 'make systems' (ROUNDS=5, SYSTEMFLAGS=more flags)
+results-systems: $(WORK)/systems.json ## record the comparison with etcd, NATS and ZooKeeper on this machine, about 33 minutes; needs root and 'make systems' (ROUNDS=5, SYSTEMFLAGS=more flags)
 	$(call publish,systems.json)
+
+results-conditions: $(CONDITIONS:%=$(WORK)/%) ## record that comparison in one region and across regions, about 18 minutes; needs 'make systems' (ROUNDS=5, SYSTEMFLAGS=more flags)
+	$(call publish,systems-one-region.json)
+	$(call publish,systems-across-regions.json)
 
 # Exit codes 1 and 6 with a record mean that some runs failed or are invalid, which the published page shows.
 SHOWN = case $$? in 1|6) [ -f $@.new ];; *) rm -f $@.new; false;; esac
 
-$(WORK)/systems.json: | $(WORK)/paxbench
-	$(WORK)/paxbench systems --rounds $(ROUNDS) --inflight 1,64 --long 2m --faults kill,stall-disk --down 15s \
+$(WORK)/systems.json: CONDITION = --variants reads,packed --long 2m --faults kill,stall-disk --down 15s
+$(WORK)/systems-one-region.json: CONDITION = --parts latency --variants none --link-rtt 1ms --link-bandwidth 1Gbit
+$(WORK)/systems-across-regions.json: CONDITION = --parts latency --variants none --link-rtt 50ms --link-bandwidth 100Mbit
+$(WORK)/systems.json $(CONDITIONS:%=$(WORK)/%): | $(WORK)/paxbench
+	$(WORK)/paxbench systems --rounds $(ROUNDS) --inflight 1,64 --large-values 16KiB --slice 3s $(CONDITION) \
 	  -o $@.new $(SYSTEMFLAGS) || $(SHOWN)
 	@mv $@.new $@
 

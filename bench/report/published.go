@@ -9,6 +9,7 @@ import (
 	"path"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -40,6 +41,8 @@ type Published struct {
 // PublishedExperiment is one experiment of a published set.
 type PublishedExperiment struct {
 	Name string
+	// Times multiplies the number of rounds. It is more than 1 for an experiment whose figures vary much.
+	Times int
 	// Rows lists the configurations, starting with the baseline. In each, Name is the table that shows it, and Value is
 	// the label of its row.
 	Rows   []experiment.Setting
@@ -101,7 +104,12 @@ func parsePlan(text string) (all []*PublishedExperiment, err error) {
 		switch cells := strings.Split(line, "|"); {
 		case line == "" || line[0] == '#':
 		case header && line[0] == '[':
-			all, shared = append(all, &PublishedExperiment{Name: name[1:]}), flags
+			e := &PublishedExperiment{Name: name[1:], Times: 1}
+			if before, times, ok := strings.Cut(e.Name, " x"); ok {
+				n, _ := strconv.Atoi(times)
+				e.Name, e.Times = before, max(n, 1)
+			}
+			all, shared = append(all, e), flags
 		case len(cells) == 3 && len(all) > 0:
 			e := all[len(all)-1]
 			e.Rows = append(e.Rows, experiment.Setting{Name: strings.TrimSpace(cells[0]),
@@ -144,6 +152,7 @@ func readPublishedRecord(dir fs.FS, file string) (*PublishedRecord, error) {
 func Compact(sweep *experiment.SweepRecord, runs fs.FS, flags []string) (*PublishedRecord, error) {
 	r := &PublishedRecord{Flags: allWithoutPaths(flags), SweepRecord: experiment.SweepRecord{Head: sweep.Head,
 		Rows: []experiment.SweepRow{}, Summaries: slices.Clone(sweep.Summarize())}}
+	var syncs []float64
 	for i, s := range r.Summaries {
 		r.Summaries[i].Reasons = allWithoutPaths(s.Reasons)
 		all := load.NewHistogram()
@@ -163,11 +172,15 @@ func Compact(sweep *experiment.SweepRecord, runs fs.FS, flags []string) (*Publis
 				r.Started, r.Env = run.Started, run.Env
 				r.Env.Disk.Path, r.Env.Disk.Mount = withoutPaths(r.Env.Disk.Path), withoutPaths(r.Env.Disk.Mount)
 			}
+			syncs = append(syncs, float64(run.Env.SyncNanos))
 			if h, _ := run.Distribution("response"); h != nil && s.Figures != nil { // Decode has checked the histogram
 				all.Merge(h)
 			}
 		}
 		r.Histograms = append(r.Histograms, result.NewHistogram(all))
+	}
+	if syncs != nil {
+		r.Env.SyncNanos = int64(experiment.NewFigure(syncs).Median)
 	}
 	return r, nil
 }

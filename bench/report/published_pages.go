@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"regexp"
@@ -96,35 +97,34 @@ func (p *Published) writeTables(b *strings.Builder, level string, tables []publi
 // method explains how to read the tables, and says where they were measured.
 func (p *Published) method(tables []publishedTable) string {
 	var seen []*PublishedExperiment
-	var machines []string
 	var acked uint64
-	fewest, level, safe := math.MaxInt, 1.0, true
+	level, safe := 1.0, true
 	for _, t := range tables {
 		e, _ := p.rowsOf(t.name)
 		if e == nil || slices.Contains(seen, e) {
 			continue
 		}
-		seen, machines, acked = append(seen, e), append(machines, machineOf(e.Record.Env)), acked+e.Record.Acked
+		seen, acked = append(seen, e), acked+e.Record.Acked
 		for _, s := range e.Record.Summaries {
 			safe = safe && s.Outcome != result.Violated
 			if f, ok := s.Figures[experiment.FigureOps]; ok {
-				fewest, level = min(fewest, s.Rounds), min(level, f.Confidence)
+				level = min(level, f.Confidence)
 			}
 		}
 	}
-	if fewest == math.MaxInt {
+	if seen == nil {
 		return ""
 	}
-	text := fmt.Sprintf("- Each table comes from one experiment, whose configurations took turns for at least %d "+
-		"rounds, unless a row says \"one run\". "+
-		"Outside the comparison of whole systems, a run measured a new cluster for a few seconds at most.\n"+
-		"- A figure is the median of the rounds, followed by its interval at %s confidence or more. With five rounds, "+
-		"the interval reaches from the lowest to the highest.\n"+
+	for _, r := range p.systems {
+		level = min(level, cmp.Or(r.Confidence(), 1))
+	}
+	text := fmt.Sprintf("- A figure is the median of interleaved rounds, followed by its interval at %s confidence or "+
+		"more. With five rounds, that reaches from the lowest to the highest. Outside the comparison of whole systems, "+
+		"a round measured a new cluster for a few seconds at most.\n"+
 		"- A ratio compares runs of the same round. Outside the comparison of libraries, it is the Hodges-Lehmann estimate "+
 		"of the rounds' ratios, on a logarithmic scale. \"Within noise\" means that its interval includes 1.\n"+
-		"- `*` marks a figure that a busy machine or a late load generator disturbed in at least one round.\n"+
-		"- All nodes and the load generator shared one machine: %s.\n", fewest, experiment.FormatConfidence(level),
-		anyOf(machines))
+		"- `*` marks a figure with a disturbed or invalid round; its record says why.\n"+
+		"- All nodes and the load generator shared one machine: %s.\n", experiment.FormatConfidence(level), p.machine())
 	if safe {
 		text += fmt.Sprintf("- The audits of this engine's own experiments checked %s acknowledged writes, and none was lost or duplicated.\n",
 			result.Count(float64(acked)))
@@ -141,13 +141,40 @@ func machineOf(e env.Info) string {
 	return table.Escape(facts[len(facts)-1][1])
 }
 
+// machine describes the machine that the top of the page names. It returns "" if there is none.
+func (p *Published) machine() string {
+	for _, e := range p.Experiments {
+		if e.Record != nil {
+			return machineOf(e.Record.Env)
+		}
+	}
+	return ""
+}
+
+// setting returns the clauses that follow a record's name: its machine, unless the top of the page names it, and its
+// disk's sync time. If the record lacks that time, the example run supplies it, provided that it is of the same set.
+func (p *Published) setting(e env.Info) (text string) {
+	if machineOf(e) != p.machine() {
+		text = ", on " + machineOf(e)
+	}
+	if e.SyncNanos > 0 {
+		return text + "; a sync took " + result.Duration(e.SyncNanos)
+	}
+	if r := find(p.runs, exampleRun); r != nil && r.Limits.FsyncP50 > 0 && machineOf(r.Env) == machineOf(e) {
+		return text + "; a sync took " + result.Duration(r.Limits.FsyncP50) + " in a separate run"
+	}
+	return text
+}
+
 // headline returns the README's picture and table of figures.
 func (p *Published) headline() string {
 	t, picture := table.Table{Head: []string{"", ours}}, ""
 	var machines []string
-	if len(p.systems) > 0 && p.systems[0].delay == 0 {
+	var note string
+	if len(p.systems) > 0 && p.systems[0].condition == thisMachine {
 		r := p.systems[0]
-		t, machines = r.table(true), []string{machineOf(r.Env)}
+		t, note = p.systemsBrief()
+		machines = []string{machineOf(r.Env)}
 		if c := systemsHeadlines(r.Record); c != nil {
 			picture = image(c.title, "results", systemsHeadlinePlot) + "\n"
 		}
@@ -163,9 +190,9 @@ func (p *Published) headline() string {
 	if len(t.Rows) == 0 {
 		return "\n" + notRecorded
 	}
-	text, note := intervalText.ReplaceAllString(t.Markdown(), ""), ""
+	text := intervalText.ReplaceAllString(t.Markdown(), "")
 	if strings.Contains(text, "one run") {
-		note = " The long run was not repeated."
+		note += " The long run was not repeated."
 	}
 	if strings.Contains(text, "*") {
 		note += " `*` marks a figure with a disturbed or invalid round."
@@ -198,9 +225,9 @@ func anyOf(machines []string) string {
 	return strings.Join(slices.Compact(slices.Sorted(slices.Values(machines))), "; or ")
 }
 
-// recordedBy returns the sentence that names a record, its command, its machine and its commit.
-func recordedBy(command, where, file string, e env.Info) string {
-	return fmt.Sprintf("`%s` recorded %s on %s.", command, plaintext.Link(file, where+"/"+file), machineOf(e))
+// recordedBy returns the sentence that names a record, its command and its setting.
+func (p *Published) recordedBy(command, where, file string, e env.Info) string {
+	return fmt.Sprintf("`%s` recorded %s%s.", command, plaintext.Link(file, where+"/"+file), p.setting(e))
 }
 
 // writeCurve writes the section that compares the adaptive window with the smallest and the largest fixed window.
@@ -241,7 +268,7 @@ func (p *Published) writeCurve(b *strings.Builder, where string, plots map[strin
 	fmt.Fprintf(b, "## Does the window need tuning?\n\nThe window setting is an upper limit. Below it, the leader adapts "+
 		"the number of slots in flight to the round-trip time and the disk's speed. Here the load runs in the leader's "+
 		"process, and the intervals have %s confidence. %s\n\n%s\n", experiment.FormatConfidence(level),
-		recordedBy("make curve", where, c.File, c.Env), image(drawn.title, where, "window.svg"))
+		p.recordedBy("make curve", where, c.File, c.Env), image(drawn.title, where, "window.svg"))
 }
 
 func (p *Published) writeGroups(b *strings.Builder, where string) {
@@ -268,7 +295,7 @@ func (p *Published) writeGroups(b *strings.Builder, where string) {
 		"logs. Full load alternated between each cluster and the baseline, a second cluster with 1 group. The intervals "+
 		"have %s confidence, and it takes five rounds to judge a difference. Memory is a single reading. %s\n\n%s\n",
 		experiment.FormatConfidence(pairsConfidence(pairs)),
-		recordedBy("make groups", where, groupsFile, p.groups.Env), t.Markdown())
+		p.recordedBy("make groups", where, groupsFile, p.groups.Env), t.Markdown())
 	for _, w := range p.groups.Warnings() {
 		fmt.Fprintf(b, "Note: %s.\n\n", table.Escape(withoutPaths(w)))
 	}
@@ -314,13 +341,13 @@ func (p *Published) writePeers(b *strings.Builder, where string) {
 		"Each engine has its own `GOMAXPROCS`, which the record gives. This table does not mark disturbed rounds. "+
 		"[bench/peers](bench/peers/README.md) describes the method and where it favors either side. %s\n\n%s\n",
 		engines, r.Config.Rounds, experiment.FormatConfidence(pairsConfidence(r.Config.Rounds)),
-		r.Config.Length, recordedBy("make peers", where, r.File, r.Env), t.Markdown())
+		r.Config.Length, p.recordedBy("make peers", where, r.File, r.Env), t.Markdown())
 	b.WriteString(r.ReadsNote())
 	if f := p.peers.Failover; f != nil {
 		fmt.Fprintf(b, "The next table gives the time until the first write after the leader's process is killed, as a "+
 			"multiple of this engine's time in the same round. There were %d rounds (%s confidence). %s\n\n%s\n",
 			f.Config.Trials, experiment.FormatConfidence(pairsConfidence(f.Config.Trials)),
-			recordedBy("make peers-failover", where, p.peers.FailoverFile, f.Env), failoverRatios(f).Markdown())
+			p.recordedBy("make peers-failover", where, p.peers.FailoverFile, f.Env), failoverRatios(f).Markdown())
 	}
 }
 
@@ -369,8 +396,6 @@ func workload(c peerstable.Cell) string {
 
 const largerMachineSection = `## What should I expect of a larger machine?
 
-The engine was tuned and measured on two cores, shared by all nodes and the load generator. It has not been measured on more.
-` + "`paxbench run`" + ` uses all available cores. One group can keep several cores of a node busy, because its event loop, its state machine,
-the log and each connection run in separate goroutines. A state machine uses only one core, so if that is the bottleneck, add [groups](docs/operate/groups.md#several-groups). [What bounds the figures](docs/benchmark/bottlenecks.md#what-bounds-the-figures) explains which figures are limited by the disk instead.
+The engine was tuned and measured on two cores, and never on more. [What bounds the figures](docs/benchmark/bottlenecks.md#what-bounds-the-figures) says where more cores can help.
 
 `

@@ -19,7 +19,7 @@ type publishedTable struct {
 	first        string // heading of the first column
 	columns      []column
 	ratio        column // the figure that is compared with the baseline
-	baselineLast string // if set, the label of a last row that shows the baseline
+	plotBaseline bool   // plot gets the baseline, from another table, as its last row
 	plot         func(rows []experiment.Summary) string
 }
 
@@ -48,13 +48,13 @@ var mainTables = []publishedTable{
 	{name: "rates", title: "How long does a write take?", first: "Rate",
 		text: "The same store is written at a fixed rate. Latency is measured from the time a write was due. " +
 			"At full load, the clients wait for replies instead, which limits the queue.",
-		columns: loadColumns, ratio: p50Column, baselineLast: "saturation (full load)", plot: ratesPlot},
+		columns: []column{p50Column, p99Column}, ratio: p50Column, plotBaseline: true, plot: ratesPlot},
 	{name: "reads", title: "How fast are reads?", first: "Reads",
 		text:    "The same store is under full load. All read modes except `stale` are linearizable.",
 		columns: append(slices.Clone(loadColumns), column{experiment.FigureHitRate, "hit rate"}), ratio: opsColumn},
 	{name: "nodes", title: "What does a larger cluster cost?", first: "Cluster",
-		text: "The cluster is under full load, and its state machine only counts the writes. All nodes share one " +
-			"machine, so each added node also adds load to that machine. A control measures the baseline a second time.",
+		text: "The cluster is under full load, and its state machine only counts the writes. Each added node " +
+			"also adds load to the machine. A control measures the baseline a second time.",
 		columns: loadColumns, ratio: opsColumn,
 		plot: barPlot("Throughput by cluster size", "writes per second", opsColumn.key, perSecond)},
 	{name: "settings", title: "Which settings matter?", first: "Change",
@@ -120,22 +120,18 @@ func (t *publishedTable) write(b *strings.Builder, p *Published, where string, p
 		return
 	}
 	baseline := &e.Record.Summaries[0]
-	fmt.Fprintf(b, "%s Baseline: %s, in the experiment %s.\n\n", t.text, table.Escape(labelOf(baseline)),
-		plaintext.Link(e.Name, where+"/"+e.File()))
+	fmt.Fprintf(b, "%s Record: %s, %d rounds%s.\n\n", t.text, plaintext.Link(e.Name, where+"/"+e.File()), baseline.Rounds,
+		p.setting(e.Record.Env))
 	if t.first == "Cluster" { // sort by cluster size; the record starts with the baseline instead
 		slices.SortStableFunc(rows, func(a, b experiment.Summary) int { return leadingNumber(&a) - leadingNumber(&b) })
-	}
-	if t.baselineLast != "" {
-		rows = append(rows, *baseline)
-		rows[len(rows)-1].Settings = []experiment.Setting{{Value: t.baselineLast}}
 	}
 	out := table.Table{Head: []string{t.first}, Left: map[int]bool{len(t.columns) + 1: true}}
 	for _, c := range t.columns {
 		out.Head = append(out.Head, c.head)
 	}
-	out.Head = append(out.Head, t.ratio.head+" vs. baseline")
+	out.Head = append(out.Head, t.ratio.head+" vs. "+labelOf(baseline))
 	var notes []string
-	if w := warning(baseline); w != "" && t.baselineLast == "" && baseline.Settings[0].Name != t.name {
+	if w := warning(baseline); w != "" && baseline.Settings[0].Name != t.name {
 		notes = append(notes, "The baseline: "+w) // the baseline has no row here, but every ratio depends on it
 	}
 	for i := range rows {
@@ -145,7 +141,7 @@ func (t *publishedTable) write(b *strings.Builder, p *Published, where string, p
 			cells = append(cells, s.Cell(c.key))
 		}
 		ratio := s.RatioCell(t.ratio.key)
-		if s.Name() == baseline.Name() || labelOf(s) == t.baselineLast {
+		if s.Name() == baseline.Name() {
 			ratio = "baseline"
 		}
 		out.Add(append(cells, ratio)...)
@@ -159,6 +155,9 @@ func (t *publishedTable) write(b *strings.Builder, p *Published, where string, p
 	}
 	if t.plot == nil {
 		return
+	}
+	if t.plotBaseline {
+		rows = append(rows, *baseline)
 	}
 	if svg := t.plot(rows); svg != "" {
 		plots[t.name+".svg"] = svg

@@ -153,6 +153,7 @@ func TestPublish(t *testing.T) {
 	lab.Bench = func(_ context.Context, c bench.Config) (*result.Result, error) {
 		r := *one
 		r.Throughput.OpsPerSec = []float64{100, 200, 100, 777}[c.Nodes] * float64(c.Procs)
+		r.Env.SyncNanos = int64(c.Procs) * 100_000
 		if c.Nodes == 1 && c.Procs == 2 {
 			r.Validity.Add(reason.MachineBusy.New("the machine was busy"))
 		} else if c.Nodes == 3 && c.Procs == 2 {
@@ -181,7 +182,7 @@ func TestPublish(t *testing.T) {
 		t.Fatal(err)
 	}
 	page := p.Pages("results").Document
-	for _, want := range []string{"at least 5 rounds", "93% confidence", "Baseline: 3 nodes",
+	for _, want := range []string{"5 rounds; a sync took 300 µs", "93% confidence", "vs. 3 nodes",
 		"| 3 nodes | 300 (100 to 500) |",
 		`| 1 node | 600 (200 to 1,000)\* |`, `| 2.00 (2.00 to 2.00)\* |`, "| 1.00 (1.00 to 1.00), within noise |",
 		"| 9 nodes | - | - | - | - |", "9 nodes: SAFETY VIOLATED", "plots/nodes.svg"} {

@@ -1,21 +1,14 @@
 package report
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
-	"io/fs"
 	"math"
-	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/internal/bench/systems"
-	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
 // These are the file names of the plots of a comparison of systems.
@@ -62,10 +55,11 @@ func systemsHeadlines(r *systems.Record) *rows {
 	} else if r.Systems[systems.Own] != nil {
 		c.label = "not like for like (see the report), " + c.label
 	}
-	for color, h := range r.Headlines() {
-		w := row{label: h.System, color: color, value: h.Rate.Median, lo: h.Rate.Lo, hi: h.Rate.Hi}
-		h.Rate.Lo, h.Rate.Hi = w.value, w.value // the error bar shows the interval
-		w.text = h.Rate.Format(experiment.FigureOps)
+	for color, name := range r.Plan.Systems {
+		rate, _, _ := r.Latency(name, systems.Load{Outstanding: systems.Callers})
+		w := row{label: name, color: color, value: rate.Median, lo: rate.Lo, hi: rate.Hi}
+		rate.Lo, rate.Hi = w.value, w.value // the error bar shows the interval
+		w.text = rate.Format(experiment.FigureOps)
 		c.rows = append(c.rows, w)
 	}
 	if !slices.ContainsFunc(c.rows, func(w row) bool { return w.value > 0 }) {
@@ -143,149 +137,4 @@ func systemsOutages(r *systems.Record) *rows {
 		return nil
 	}
 	return c
-}
-
-// systemsPrefix starts the file names of the published comparisons. systems.json was measured on one machine, and a
-// file such as systems-10ms.json on hosts with that delay between them.
-const systemsPrefix = "systems"
-
-// publishedSystems is a published comparison of systems.
-type publishedSystems struct {
-	*systems.Record
-	file  string
-	delay time.Duration // 0 on one machine
-}
-
-var systemsFile = regexp.MustCompile(`^` + systemsPrefix + `(?:-(\d+ms))?\.json$`)
-
-// readSystems returns the published comparisons, ordered by their delay.
-func readSystems(dir fs.FS) (all []publishedSystems, err error) {
-	err = records(dir, systemsPrefix, func(name string, text []byte) error {
-		m := systemsFile.FindStringSubmatch(name)
-		if m == nil {
-			return nil
-		}
-		r, err := systems.Decode(text)
-		if err == nil && r == nil {
-			err = errors.New("the file was not written by 'paxbench systems'")
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", name, err)
-		}
-		delay, _ := time.ParseDuration(m[1]) // 0 if the name has none
-		all = append(all, publishedSystems{r, name, delay})
-		return nil
-	})
-	slices.SortFunc(all, func(a, b publishedSystems) int { return cmp.Compare(a.delay, b.delay) })
-	return all, err
-}
-
-// writeSystems writes the section that compares whole systems. It adds the picture of the headline figures to plots,
-// for the README.
-func (p *Published) writeSystems(b *strings.Builder, where string, plots map[string]string) {
-	if len(p.systems) == 0 {
-		return
-	}
-	b.WriteString("## How does it compare with etcd, NATS and ZooKeeper?\n\nEach system runs from its own binary and is " +
-		"driven through its own Go client. [Compare systems](docs/benchmark/comparing-systems.md) describes the method.\n\n")
-	first := p.systems[0]
-	for i, r := range p.systems {
-		command := strings.TrimSpace("paxbench systems " + r.Plan.Flags)
-		if r.delay > 0 {
-			fmt.Fprintf(b, "With %s of delay between the hosts, which are network namespaces on one machine:\n\n",
-				nanos.short(float64(r.delay)))
-			command = fmt.Sprintf("bench/lab.sh --delay %s %s", r.delay, command)
-		} else if c := systemsHeadlines(r.Record); c != nil {
-			plots[systemsHeadlinePlot] = c.file()
-		}
-		t := r.table(false)
-		fmt.Fprintf(b, "%s\n- `%s` recorded %s.\n", t.Markdown(), strings.ReplaceAll(plaintext.Line(command), "`", "'"),
-			plaintext.Link(r.file, where+"/"+r.file))
-		r.writeLines(b, i == 0)
-	}
-	b.WriteString("### Settings, and what is unfair in either direction\n\n")
-	for _, name := range first.Plan.Systems {
-		if s := first.Systems[name]; s != nil {
-			part := s.Part()
-			fmt.Fprintf(b, "- **%s** %s.\n", table.Escape(part.Words), table.Escape(strings.Join(part.Text, "; ")))
-		}
-	}
-	for _, part := range first.Unfair() {
-		heading := strings.TrimSpace(part.Name[:1] + strings.ToLower(part.Name[1:]) + " " + part.Words)
-		fmt.Fprintf(b, "\n%s:\n\n- %s\n", heading, strings.Join(part.Text, "\n- "))
-	}
-	b.WriteString("\n")
-}
-
-// writeLines writes the method, the verdicts and the notes. Unless full is set, it leaves out the parts of the method
-// that every comparison shares.
-func (r publishedSystems) writeLines(b *strings.Builder, full bool) {
-	if r.Partial {
-		b.WriteString("- The comparison was interrupted.\n")
-	}
-	page := r.shown().Page()
-	for _, l := range slices.Concat(page.Setup, page.Lines) {
-		if name := strings.ToLower(l.Name); full || !slices.Contains([]string{"load", "latency", "data"}, name) {
-			fmt.Fprintf(b, "- %s%s: %s.\n", strings.ToUpper(name[:1]), name[1:], table.Escape(withoutPaths(l.Text)))
-		}
-	}
-	b.WriteString("\n")
-}
-
-// shown returns the parts of the record that are published. On the simulated hosts, the machine disturbs most outages,
-// so those are left out unless they went wrong.
-func (r publishedSystems) shown() *systems.Record {
-	if r.delay == 0 {
-		return r.Record
-	}
-	shown := *r.Record
-	shown.Plan.Faults, shown.Plan.ElectionTimeout = nil, 0
-	shown.Outages = slices.DeleteFunc(slices.Clone(r.Outages),
-		func(o systems.Outage) bool { return o.Safety != result.Violated })
-	return &shown
-}
-
-// table returns the figures, with a column for each system. If brief is set, it returns only the README's rows.
-func (r publishedSystems) table(brief bool) table.Table {
-	t := table.Table{Head: append([]string{""}, r.Plan.Systems...)}
-	add := func(label string, cell func(system string) string) {
-		cells := []string{label}
-		for _, name := range r.Plan.Systems {
-			cells = append(cells, cell(name))
-		}
-		t.Add(cells...)
-	}
-	for _, l := range r.Plan.Loads() {
-		words, unit := r.LoadWords(l), "writes/s"
-		if l.Variant == systems.Reads {
-			unit = "operations/s"
-		}
-		if brief && (l.Outstanding != 1 && l.Outstanding != systems.Callers || l.Variant != "" && l.Variant != systems.Reads) {
-			continue
-		}
-		if l.Outstanding == 1 { // its throughput would be the same figure again
-			add(words+": median latency", func(s string) string { _, c, _ := r.Latency(s, l); return c.Format(experiment.FigureP50) })
-			continue
-		}
-		add(words+": "+unit, func(s string) string { c, _, _ := r.Latency(s, l); return c.Format(experiment.FigureOps) })
-		if l == (systems.Load{Outstanding: systems.Callers}) && !brief {
-			add(words+": p99", func(s string) string { _, _, c := r.Latency(s, l); return c.Format(experiment.FigureP99) })
-		}
-	}
-	for i := 0; i < len(systems.LongColumns) && r.Plan.Long > 0 && (i == 0 || !brief); i++ {
-		add(fmt.Sprintf("%d callers, one run of %g s: %s", systems.Callers, r.Plan.Long.Seconds(), systems.LongColumns[i]),
-			func(s string) string { return r.FormatLong(s)[i] })
-	}
-	for _, fault := range r.shown().Plan.AllFaults() {
-		if brief && fault != "kill" && slices.Contains(r.Plan.Faults, fault) { // keeps the pause at equal timeouts
-			continue
-		}
-		add("Time without writes, "+r.FaultWords(fault), func(s string) string {
-			if brief {
-				return r.FormatOutage(s, fault)
-			}
-			return strings.TrimSuffix(r.FormatOutage(s, fault)+"; "+r.FormatFailed(s, fault), "; ")
-		})
-	}
-	return t
 }

@@ -78,39 +78,106 @@ func TestSkippedSyncsAreShown(t *testing.T) {
 	}
 }
 
-// TestSystemsArePublished checks that each comparison in a published set appears in BENCHMARKS.md, in the order of
-// the delays, and that the section is left out without one.
-func TestSystemsArePublished(t *testing.T) {
-	text, _ := json.Marshal(sampleSystems())
+// publishSystems returns a published set with the given comparisons.
+func publishSystems(t *testing.T, files map[string]*systems.Record) *Published {
+	t.Helper()
 	dir := fstest.MapFS{planFile: {}}
-	if p, err := ReadPublished(dir); err != nil || strings.Contains(p.Pages("results").Document, "ZooKeeper") {
-		t.Fatalf("there is a section without records, or an error: %v", err)
-	}
-	for _, name := range []string{"systems.json", "systems-10ms.json", "systems-1ms.json"} {
+	for name, r := range files {
+		text, _ := json.Marshal(r)
 		dir[name] = &fstest.MapFile{Data: text}
 	}
 	p, err := ReadPublished(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	made := p.Pages("results")
-	rest, found := made.Document, false
-	for _, want := range []string{"64 callers sharing one client", "no failover within 15 s in 1 of 3 | no failover within 15 s |",
-		"`paxbench systems --rounds=3`", "4 clusters at a time", "ignored silences", "its state in memory", "With 1 ms",
-		"With 10 ms", "election timeout: 1s", "a map in memory", "packs concurrent calls"} {
-		if _, rest, found = strings.Cut(rest, want); !found {
-			t.Fatalf("%q is missing or out of order in:\n%s", want, made.Document)
+	return p
+}
+
+// sampleCondition returns a comparison without faults in which this engine wins every row. Unless rtt is 0, the links
+// are shaped, and their measured round trip grows by a tenth with each system.
+func sampleCondition(rtt time.Duration) *systems.Record {
+	r := sampleSystems()
+	r.Plan.Faults, r.Outages, r.Plan.Outstanding, r.Plan.OwnClients, r.Plan.LargeValues = nil, nil, []int{1, 64}, true, 16<<10
+	r.Env.SyncNanos, r.Config.Extra = 150_000+int64(rtt/1000), map[string]string{}
+	for k := range r.Curves {
+		c, i := &r.Curves[k], int64(k/r.Plan.Rounds)
+		c.Points = nil
+		for _, l := range r.Plan.Loads() {
+			p := systems.Point{Load: l, OpsPerSec: float64(1200 / (1 + i)), P50: 1e6 * (1 + i), P99: 4e6 * (1 + i)}
+			if rtt > 0 {
+				r.Config.Extra["link_rtt"], r.Config.Extra["link_bandwidth"] = rtt.String(), "1Gbit"
+				p.Link = &result.Link{Utilization: 0.8 / float64(1+i), RoundTrip: int64(rtt) * (11 + i) / 10}
+			}
+			c.Points = append(c.Points, p)
 		}
 	}
-	if n := strings.Count(made.Document, "Time without writes, leader killed"); n != 1 {
-		t.Errorf("%d tables have outages, but those on the simulated hosts must not be published", n)
+	return r
+}
+
+func wantInOrder(t *testing.T, text string, all ...string) {
+	t.Helper()
+	rest, found := text, false
+	for _, want := range all {
+		if _, rest, found = strings.Cut(rest, want); !found {
+			t.Fatalf("%q is missing or out of order in:\n%s", want, text)
+		}
 	}
-	if plots := SystemsPlots(sampleSystems()); !strings.Contains(plots[systemsOutagePlot], "no failover") ||
+}
+
+// TestSystemsArePublished checks that the records of old releases appear in BENCHMARKS.md, in the order of the delays,
+// and that the section is left out without one.
+func TestSystemsArePublished(t *testing.T) {
+	if strings.Contains(publishSystems(t, nil).Pages("results").Document, "ZooKeeper") {
+		t.Fatal("there is a section without records")
+	}
+	r := sampleSystems()
+	p := publishSystems(t, map[string]*systems.Record{"systems.json": r, "systems-10ms.json": r, "systems-1ms.json": r})
+	made := p.Pages("results")
+	wantInOrder(t, made.Document, "64 callers sharing one client", "1 ms apart", "10 ms apart", "| no failover within 15 s |",
+		"nats had no failover within 15 s in 1 of 3 rounds", "4 clusters at a time", "ignored silences",
+		"its state in memory", "election timeout: 1s", "a map in memory", "packs concurrent calls")
+	for _, once := range []string{"Leader killed", "election timeout: 1s", "of warm-up; 4 clusters"} {
+		if n := strings.Count(made.Document, once); n != 1 {
+			t.Errorf("the page has %q %d times", once, n)
+		}
+	}
+	if plots := SystemsPlots(r); !strings.Contains(plots[systemsOutagePlot], "no failover") ||
 		plots[systemsLatencyPlot] == "" || !strings.Contains(made.Plots[systemsHeadlinePlot], "sharing one client") {
 		t.Error("a plot is missing or incomplete")
 	}
-	if text := p.headline(); !strings.Contains(text, "zookeeper") || !strings.Contains(text, systemsHeadlinePlot) ||
-		strings.Count(text, "\n|") > 2+6 {
-		t.Errorf("the README must have the picture and at most six rows:\n%s", text)
+	wantInOrder(t, p.headline(), systemsHeadlinePlot, "zookeeper")
+}
+
+// TestConditionsArePublished checks that the page states what each condition measured and what it leaves unshaped, and
+// that the README hides neither a condition, nor this engine's worst row, nor a violation.
+func TestConditionsArePublished(t *testing.T) {
+	far := sampleCondition(50 * time.Millisecond)
+	files := map[string]*systems.Record{"systems.json": sampleCondition(0),
+		"systems-one-region.json": sampleCondition(time.Millisecond), "systems-across-regions.json": far}
+	p := publishSystems(t, files)
+	wantInOrder(t, p.Pages("results").Document, "| This machine | 1 caller, 16 B", "64 callers, 16 KiB",
+		"| One region: 1Gbit/s each way, 1ms round trip |", "| Across regions: ", "64 callers, 16 KiB", "a sync took 150 µs", "a sync took 151 µs",
+		"paxbench 1.10 ms to 1.10 ms, etcd 1.20 ms", "80% full", "a sync took 200 µs", "zookeeper 70.0 ms",
+		"clients' connections are not shaped", "in all 36 runs")
+	text := p.headline()
+	wantInOrder(t, text, "| This machine |", "| One region: ", "| 64 callers, 16 B", "50ms round trip | 64 callers, 16 B")
+	if strings.Contains(text, "16 KiB") || strings.Contains(text, "does not win") {
+		t.Errorf("this engine wins every row, but the README has:\n%s", text)
 	}
+
+	far.Curves[3].Points[2].P50 = 0.9e6 // in one round, etcd answers a large write sooner
+	wantInOrder(t, publishSystems(t, files).headline(), "1 caller, 16 KiB: median latency |", "does not win")
+	for round := range 3 { // NATS always writes more large values
+		far.Curves[6+round].Points[3].OpsPerSec = 1300
+	}
+	text = publishSystems(t, files).headline()
+	wantInOrder(t, text, "64 callers, 16 KiB: writes/s | 1,200 | 600 | 1,300 |", "(across regions)")
+	if strings.Contains(text, "1 caller, 16 KiB") {
+		t.Errorf("the README has more than the worst row:\n%s", text)
+	}
+
+	far.Curves[0].Safety = result.Violated
+	p = publishSystems(t, files)
+	wantInOrder(t, p.headline(), "UNSAFE in 1 of 3")
+	wantInOrder(t, p.Pages("results").Document, "VIOLATED: paxbench, across regions")
 }

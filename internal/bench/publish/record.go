@@ -47,10 +47,10 @@ func (c Config) Plan(set []*report.PublishedExperiment, only *regexp.Regexp, b p
 	var all []Recording
 	for _, e := range set {
 		r := Recording{PublishedExperiment: e, Sweep: &experiment.Sweep{Dir: filepath.Join(c.Work, e.Name),
-			WholeRounds: true, RetryFor: time.Duration(len(e.Rows)) * retryPerRow}}
+			WholeRounds: true, RetryFor: time.Duration(len(e.Rows)*e.Times) * retryPerRow}}
 		for i, row := range e.Rows {
 			r.flags = append(r.flags, strings.TrimSpace(e.Flags[i]+" "+c.Flags))
-			for round := 1; round <= c.Rounds; round++ {
+			for round := 1; round <= c.Rounds*e.Times; round++ {
 				p := experiment.Point{Settings: []experiment.Setting{row}, Repeat: round}
 				if err := b.Set(&p, strings.Fields(fmt.Sprintf("--no-probe --seed %d %s", round, r.flags[i]))); err != nil {
 					return nil, fmt.Errorf("experiment %s, %s: %w", e.Name, row.Value, err)
@@ -89,7 +89,7 @@ func (c Config) Record(ctx context.Context, all []Recording, base bench.Config,
 			log("%s %s (%d/%d): %s", time.Since(begin).Round(time.Second), r.Name, i+1, len(all),
 				fmt.Sprintf(format, args...))
 		})
-		if r.done(c.Rounds) {
+		if r.done(c.Rounds * r.Times) {
 			lab.Log("already recorded")
 			continue
 		}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/proxy"
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/system"
@@ -45,6 +46,7 @@ func TestMain(m *testing.M) {
 const (
 	knownLatency = 10 * time.Millisecond
 	knownOutage  = 500 * time.Millisecond
+	knownLarge   = 2048 // a write of this many bytes takes three times as long
 )
 
 // known is a system whose first node always leads. A write takes knownLatency. When the leader dies, writes wait for
@@ -61,7 +63,7 @@ var state struct {
 }
 
 func (known) Info() system.Info {
-	return system.Info{Name: "known", Ports: 1, Options: []system.Option{{Name: "exclusive"}}}
+	return system.Info{Name: "known", Ports: 1, Advertises: true, Options: []system.Option{{Name: "exclusive"}}}
 }
 
 func (known) Find() ([]string, error) {
@@ -114,7 +116,9 @@ func (c *knownClient) Put(_ context.Context, key string, value []byte) error {
 	if c.inflight.Add(1) > 1 && c.exclusive {
 		return system.NotExecuted(errors.New("the client is shared"))
 	}
-	time.Sleep(knownLatency)
+	if time.Sleep(knownLatency); len(value) >= knownLarge {
+		time.Sleep(2 * knownLatency)
+	}
 	if died := state.died.Load(); died != nil {
 		if time.Sleep(time.Until(died.Add(knownOutage))); state.puts.Add(1)%3 == 0 {
 			return system.NotExecuted(errors.New("sent to the dead leader"))
@@ -134,7 +138,7 @@ func (*knownClient) Get(_ context.Context, key string, _ bool) ([]byte, error) {
 func (*knownClient) Close() error { return nil }
 
 // measureKnown runs a plan on the known system. It returns the record as read from its JSON form, and the last run.
-func measureKnown(t *testing.T, p *Plan, options map[string]string) (r *Record, run *result.Result) {
+func measureKnown(t *testing.T, p *Plan, options map[string]string, network proxy.Network) (r *Record, run *result.Result) {
 	t.Parallel()
 	self, err := os.Executable()
 	if err != nil {
@@ -144,6 +148,7 @@ func measureKnown(t *testing.T, p *Plan, options map[string]string) (r *Record, 
 	p.Rounds, p.Parallel, p.OwnClients = 1, 1, true
 	c := bench.DefaultConfig()
 	c.DataDir, c.AllowMemory, c.Load.Keys, c.Load.Seed = t.TempDir(), true, 20, 1
+	c.Network = network
 	lab := experiment.NewLab(c, t.Logf)
 	lab.Bench = func(ctx context.Context, c bench.Config) (_ *result.Result, err error) {
 		run, err = bench.Run(ctx, c)
@@ -162,7 +167,8 @@ func measureKnown(t *testing.T, p *Plan, options map[string]string) (r *Record, 
 			t.Fatalf("%+v", trial)
 		}
 	}
-	if i := slices.IndexFunc(r.flaws(), func(f flaw) bool { return f.Code == reason.Inconsistent }); i >= 0 {
+	if i := slices.IndexFunc(r.flaws(), func(f flaw) bool { return f.Code == reason.Inconsistent }); i >= 0 &&
+		!network.Shaped() {
 		t.Error(r.flaws()[i])
 	}
 	return r, run
@@ -172,7 +178,7 @@ func measureKnown(t *testing.T, p *Plan, options map[string]string) (r *Record, 
 // than the system can be.
 func TestKnownLoads(t *testing.T) {
 	r, run := measureKnown(t, &Plan{Outstanding: []int{8, Callers}, Variants: Variants, Slice: 300 * time.Millisecond,
-		Long: 1500 * time.Millisecond}, map[string]string{"exclusive": "true"})
+		Long: 1500 * time.Millisecond}, map[string]string{"exclusive": "true"}, proxy.Network{})
 	c, long := &r.Curves[0], &r.LongRuns[0]
 	if len(r.Curves) != 1 || len(c.points()) != 4 {
 		t.Fatalf("%+v", r.Curves)
@@ -191,12 +197,27 @@ func TestKnownLoads(t *testing.T) {
 	}
 }
 
+// TestKnownCondition checks that large values really are written, and that the record holds the measured round trip and
+// sync time. The known system does not replicate, so its writes must be exposed as too fast for the network.
+func TestKnownCondition(t *testing.T) {
+	const rtt = 200 * time.Millisecond
+	r, _ := measureKnown(t, &Plan{Outstanding: []int{Callers}, LargeValues: knownLarge, Slice: 2500 * time.Millisecond},
+		nil, proxy.Network{RTT: rtt})
+	p := r.Curves[0].at(Load{Callers, Large})
+	if p.P50 < int64(3*knownLatency) || r.Env.SyncNanos <= 0 || r.Config.ValueSize != "16" {
+		t.Errorf("%+v, a sync of %d ns, values of %s bytes", p, r.Env.SyncNanos, r.Config.ValueSize)
+	}
+	if p.Link == nil || p.Link.RoundTrip < int64(rtt) || p.P50 < int64(rtt) && p.Code != reason.Inconsistent {
+		t.Errorf("%+v, %+v", p, p.Link)
+	}
+}
+
 // TestKnownOutage checks that the report shows the outage and the writes that keep failing after it, and that run,
 // failover and systems give the same figure.
 func TestKnownOutage(t *testing.T) {
 	testlong.Only(t)
 	const down = 5 * time.Second
-	r, run := measureKnown(t, &Plan{Faults: []string{"kill"}, Rate: 200, Down: down}, nil)
+	r, run := measureKnown(t, &Plan{Faults: []string{"kill"}, Rate: 200, Down: down}, nil, proxy.Network{})
 	o, f := r.Outages[0], &run.Faults[0]
 	if o.Outage < int64(knownOutage)*3/4 || o.Outage != f.Outage || f.Healed-f.At < int64(down) {
 		t.Errorf("%+v, %+v", o, f)

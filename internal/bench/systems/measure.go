@@ -24,6 +24,7 @@ type measurement struct {
 
 	mu     sync.Mutex
 	record *Record
+	syncs  []float64 // the disk's sync time before each run
 }
 
 // describe records what a run of a system reveals about the system, the load and the machines. The settings of an
@@ -32,6 +33,7 @@ func (m *measurement) describe(system string, run *result.Result, unusual bool) 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := m.record
+	m.syncs = append(m.syncs, float64(run.Env.SyncNanos))
 	if known := r.Systems[system]; known == nil && run.System != nil {
 		r.Systems[system] = run.System
 	} else if run.System != nil && len(run.Faults) > 0 && !unusual {
@@ -114,9 +116,19 @@ func (m *measurement) curve(ctx context.Context, c *Curve) (err error) {
 			return err
 		}
 	}
-	for _, l := range rounds.Order(loads, c.Round-1) { // so that no load always has the least warm-up
+	// The order changes, so that no load always has the least warm-up. Large values come last, because the compactions
+	// that they cause would slow the other loads.
+	large := slices.IndexFunc(append(loads, Load{Variant: Large}), func(l Load) bool { return l.Variant == Large })
+	for i, l := range slices.Concat(rounds.Order(loads[:large], c.Round-1), rounds.Order(loads[large:], c.Round-1)) {
 		if m.stopping.Err() != nil {
 			break
+		}
+		if i == large {
+			if testbed.SetValueSizes(load.FixedSize(m.LargeValues)); m.Warmup > 0 {
+				if _, err := testbed.Measure(ctx, min(config.Load.Clients, Callers), 1, 0, m.Warmup); err != nil {
+					return err
+				}
+			}
 		}
 		p, err := m.point(ctx, testbed, l)
 		if err != nil {
@@ -151,12 +163,18 @@ func (m *measurement) point(ctx context.Context, testbed *bench.Testbed, l Load)
 	case Reads:
 		reads = readShare
 	}
-	run, err := testbed.Measure(ctx, clients, l.Outstanding/clients, reads, m.Slice)
-	if err == nil && lengthNeeded(run) > m.Slice {
+	rtt := m.lab.Config.Network.RTT
+	length := max(m.Slice, min(120*rtt/time.Duration(l.Outstanding), 10*m.Slice)) // usually saves the second attempt
+	run, err := testbed.Measure(ctx, clients, l.Outstanding/clients, reads, length)
+	if err == nil && lengthNeeded(run) > length {
 		run, err = testbed.Measure(ctx, clients, l.Outstanding/clients, reads, min(lengthNeeded(run)*3/2, 10*m.Slice))
 	}
 	if err != nil {
 		return Point{}, err
+	}
+	if p50 := run.Latency.Response.P50; run.Link != nil && reads == 0 && p50 > 0 && p50 < int64(rtt) {
+		run.Validity.Add(reason.Inconsistent.New("writes took %s, less than the round trip between nodes, so they were "+
+			"not replicated over the shaped links before their acknowledgement", result.Duration(p50)))
 	}
 	return pointOf(l, run), nil
 }

@@ -94,6 +94,8 @@ func (r *Record) FaultWords(fault string) string {
 func (r *Record) LoadWords(l Load) string {
 	words := result.Count(float64(l.Outstanding)) + " callers"
 	switch {
+	case l.Variant == Large:
+		return r.LoadWords(Load{Outstanding: l.Outstanding}) + ", " + r.ValueWords(l)
 	case l.Outstanding == 1:
 		return "1 caller"
 	case l.Variant == Packed || !r.Plan.OwnClients:
@@ -108,62 +110,62 @@ func (r *Record) LoadWords(l Load) string {
 	return words
 }
 
-// latencyTable returns a row for each system at each load.
-func (r *Record) latencyTable() table.Table {
-	t := table.Table{Head: []string{"load", "system", "operations/s", "p50", "p99"}, Left: map[int]bool{1: true}}
+// ValueWords returns the size of a load's values, as in "16 KiB".
+func (r *Record) ValueWords(l Load) string {
+	if l.Variant != Large {
+		return r.Config.ValueSize + " B"
+	}
+	return strings.NewReplacer(".00 ", " ", ".0 ", " ").Replace(result.Bytes(float64(r.Plan.LargeValues)))
+}
+
+// Link returns the busiest link in the median round of a system's load, or nil unless the network was shaped.
+func (r *Record) Link(system string, l Load) *result.Link {
+	var links []*result.Link
+	for _, c := range r.Curves {
+		if c.System == system && c.Safety != result.Violated {
+			links = append(links, c.at(l).Link)
+		}
+	}
+	return result.MedianLink(links)
+}
+
+// loadTables returns two tables with a row for each system at each load. links is empty unless the network was shaped.
+func (r *Record) loadTables() (latency, links table.Table) {
+	latency = table.Table{Head: []string{"load", "system", "operations/s", "p50", "p99"}, Left: map[int]bool{1: true}}
+	links = table.Table{Head: []string{"load", "system", ""}, Left: map[int]bool{1: true, 2: true}}
 	for _, l := range r.Plan.Loads() {
 		for _, system := range r.Plan.Systems {
 			if rate, p50, p99 := r.Latency(system, l); rate.Runs > 0 {
-				t.Add(r.LoadWords(l), system, rate.Format(experiment.FigureOps), p50.Format(experiment.FigureP50),
+				latency.Add(r.LoadWords(l), system, rate.Format(experiment.FigureOps), p50.Format(experiment.FigureP50),
 					p99.Format(experiment.FigureP99))
 			}
-		}
-	}
-	return t
-}
-
-// linkTable returns a row for each system at each load, if the network was shaped.
-func (r *Record) linkTable() table.Table {
-	t := table.Table{Head: []string{"load", "system", ""}, Left: map[int]bool{1: true, 2: true}}
-	for _, l := range r.Plan.Loads() {
-		for _, system := range r.Plan.Systems {
-			var links []*result.Link
-			for _, c := range r.Curves {
-				if c.System == system && c.Safety != result.Violated {
-					links = append(links, c.at(l).Link)
-				}
-			}
-			if link := result.MedianLink(links); link != nil {
-				t.Add(r.LoadWords(l), system, link.String())
+			if link := r.Link(system, l); link != nil {
+				links.Add(r.LoadWords(l), system, link.String())
 			}
 		}
 	}
 	for _, l := range r.LongRuns {
 		if l.Link != nil {
-			t.Add("long run", l.System, l.Link.String())
+			links.Add("long run", l.System, l.Link.String())
 		}
 	}
-	return t
+	return latency, links
 }
 
-// LongColumns names the figures that FormatLong returns.
-var LongColumns = []string{"writes/s", "writes in the worst second", "p99", "longest time without a write"}
+// LongColumns names the figures of a long run, and LongKeys gives their units.
+var (
+	LongColumns = []string{"writes/s", "writes in the worst second", "p99", "longest time without a write"}
+	LongKeys    = []string{experiment.FigureOps, experiment.FigureOps, experiment.FigureP99, experiment.FigureGap}
+)
 
-// FormatLong returns the figures of a system's long run.
-func (r *Record) FormatLong(system string) (texts []string) {
-	keys := []string{experiment.FigureOps, experiment.FigureOps, experiment.FigureP99, experiment.FigureGap}
-	cells := make([]Cell, len(keys))
+// Long returns the figure LongColumns[i] of a system's long run.
+func (r *Record) Long(system string, i int) (c Cell) {
 	for _, l := range r.LongRuns {
-		for i, v := range []float64{l.OpsPerSec, l.WorstSecond, float64(l.P99), float64(l.LongestGap)} {
-			if l.System == system {
-				cells[i].add(&l.Trial, max(v, math.SmallestNonzeroFloat64), l.Invalid != "") // 0 is a figure here
-			}
+		if v := []float64{l.OpsPerSec, l.WorstSecond, float64(l.P99), float64(l.LongestGap)}[i]; l.System == system {
+			c.add(&l.Trial, max(v, math.SmallestNonzeroFloat64), l.Invalid != "") // 0 is a figure here
 		}
 	}
-	for i, c := range cells {
-		texts = append(texts, c.summarized().Format(keys[i]))
-	}
-	return texts
+	return c.summarized()
 }
 
 // outageTable returns a row for each system under each fault.
@@ -220,7 +222,11 @@ func (r *Record) Method() []table.Line {
 		say("load", "each caller makes one call at a time, through %s; a new cluster has %s of warm-up", clients, warmup)
 	}
 	if len(p.Outstanding) > 0 {
-		say("latency", "%s at each load, on a new cluster in each round", p.Slice)
+		text := fmt.Sprintf("%s at each load, or longer for 100 calls, on a new cluster in each round", p.Slice)
+		if p.LargeValues > 0 {
+			text += fmt.Sprintf("; values of %s come last, after another %s of warm-up", r.ValueWords(Load{Variant: Large}), p.Warmup)
+		}
+		say("latency", "%s", text)
 	}
 	if len(p.AllFaults()) > 0 {
 		together := "one cluster at a time"
@@ -248,9 +254,9 @@ func (r *Record) Method() []table.Line {
 		}
 	}
 	figures := "single samples, without intervals"
-	if r.confidence() > 0 {
+	if r.Confidence() > 0 {
 		figures = fmt.Sprintf("medians of up to %d interleaved rounds, with their intervals at %s confidence or more",
-			max(p.Rounds, p.OutageRounds), experiment.FormatConfidence(r.confidence()))
+			max(p.Rounds, p.OutageRounds), experiment.FormatConfidence(r.Confidence()))
 	}
 	if figures += "; * marks a figure with a disturbed or invalid round"; r.Config.Extra["hosts"] != "" && p.Window == 0 {
 		figures += "; the release that recorded this did not mark busy hosts"
@@ -260,8 +266,8 @@ func (r *Record) Method() []table.Line {
 		if slices.Contains(p.Faults, powerLoss) {
 			facts[1][1] += fmt.Sprintf("; a power loss uses at least %s keys and an empty store", result.Count(powerLossKeys))
 		}
-		if p.has(Reads) {
-			facts[1][1] = strings.Replace(facts[1][1], "no reads", "no reads unless stated", 1)
+		if p.has(Reads) || p.LargeValues > 0 {
+			facts[1][1] = "unless stated, " + facts[1][1]
 		}
 		if slices.Contains(p.Systems, Own) {
 			facts[1][1] += "; paxbench keeps its state " + map[bool]string{true: "on disk", false: "in memory"}[p.Store == "disk"]
@@ -270,13 +276,16 @@ func (r *Record) Method() []table.Line {
 		if network := r.Config.Network(); network != "" {
 			say("network", "%s", network)
 		}
+		if r.Env.SyncNanos > 0 {
+			say("disk", "a sync took %s", result.Duration(r.Env.SyncNanos))
+		}
 		say("machine", "%s", facts[len(facts)-1][1])
 	}
 	return lines
 }
 
-// confidence returns the lowest confidence of any interval, or 0 if no figure has more than one round.
-func (r *Record) confidence() float64 {
+// Confidence returns the lowest confidence of any interval, or 0 if no figure has more than one round.
+func (r *Record) Confidence() float64 {
 	var levels []float64
 	add := func(c Cell) {
 		if len(c.Values) > 1 {
@@ -310,11 +319,16 @@ func (r *Record) Page() *table.Page {
 	if p.Title += fmt.Sprintf("; seed %d", r.Seed); r.Partial {
 		p.Title += "; interrupted"
 	}
-	p.Add("LATENCY OVER THROUGHPUT", "", r.latencyTable())
-	p.Add("BUSIEST LINK", "in the median round", r.linkTable())
+	latency, links := r.loadTables()
+	p.Add("LATENCY OVER THROUGHPUT", "", latency)
+	p.Add("BUSIEST LINK", "in the median round", links)
 	long := table.Table{Head: append([]string{"system"}, LongColumns...)}
 	for _, l := range r.LongRuns {
-		long.Add(append([]string{l.System}, r.FormatLong(l.System)...)...)
+		cells := []string{l.System}
+		for i, key := range LongKeys {
+			cells = append(cells, r.Long(l.System, i).Format(key))
+		}
+		long.Add(cells...)
 	}
 	p.Add("LONG RUN", fmt.Sprintf("%d callers for %s, once", Callers, r.Plan.Long), long)
 	p.Add("OUTAGES", "", r.outageTable())
@@ -370,6 +384,9 @@ func (r *Record) say(p *table.Page) {
 	r.sayFlaws(p)
 }
 
+// DisturbedNote starts the note about the samples that the machine disturbed.
+const DisturbedNote = "samples that the machine disturbed"
+
 // sayFlaws adds a note for each figure that has invalid rounds, and one for all rounds that the machine disturbed.
 func (r *Record) sayFlaws(p *table.Page) {
 	var first []flaw
@@ -387,8 +404,8 @@ func (r *Record) sayFlaws(p *table.Page) {
 	}
 	for _, f := range first {
 		if key(f) == (flaw{}) {
-			p.Say("NOTE", "samples that the machine disturbed: %d. They count like the others, and the record says how "+
-				"badly each was disturbed. The first: %s, %s: %s", count[key(f)], f.system, f.where, f.Text)
+			p.Say("NOTE", DisturbedNote+": %d. They count like the others, and the record says how badly each was "+
+				"disturbed. The first: %s, %s: %s", count[key(f)], f.system, f.where, f.Text)
 		} else {
 			p.Say("NOTE", "%s, %s: invalid in %d of the rounds: %s", f.system, f.where, count[key(f)], f.Text)
 		}

@@ -42,6 +42,9 @@ const (
 	Memory = "memory" // this engine keeps its state in memory
 )
 
+// Large marks a load with values of Plan.LargeValues bytes. Unlike a variant, it exists for every number of callers.
+const Large = "large"
+
 // Variants lists the variants.
 var Variants = []string{Reads, Packed, Memory}
 
@@ -72,6 +75,8 @@ type Plan struct {
 	Outstanding []int         `json:"outstanding"`
 	Slice       time.Duration `json:"slice_ns"`
 	Variants    []string      `json:"variants,omitempty"` // measured only if Outstanding has Callers
+	// LargeValues, if set, repeats each of Outstanding with values of this many bytes.
+	LargeValues int `json:"large_value_bytes,omitempty"`
 
 	Long time.Duration `json:"long_ns,omitempty"` // the length of each system's long run; 0 skips that part
 
@@ -291,7 +296,9 @@ func (p *Plan) Run(ctx context.Context, l *experiment.Lab) (experiment.Record, e
 	if r.Partial = stopping.Err() != nil; ctx.Err() != nil || len(r.trials()) == 0 {
 		return nil, bench.ErrInterrupted
 	}
-	r.Elapsed = time.Since(r.Started)
+	if r.Elapsed = time.Since(r.Started); m.syncs != nil {
+		r.Env.SyncNanos = int64(experiment.NewFigure(m.syncs).Median)
+	}
 	return r, nil
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/rounds"
 )
 
 // Kind is the kind of a Record.
@@ -76,6 +75,9 @@ func (p *Plan) Loads() (all []Load) {
 		if p.has(v) {
 			all = append(all, Load{Callers, v})
 		}
+	}
+	for i := 0; i < len(p.Outstanding) && p.LargeValues > 0; i++ {
+		all = append(all, Load{p.Outstanding[i], Large})
 	}
 	return all
 }
@@ -308,39 +310,6 @@ func (c *Curve) at(l Load) Point {
 		}
 	}
 	return Point{}
-}
-
-// Headline is one system's throughput with Callers callers that only write.
-type Headline struct {
-	System string
-	Rate   Cell
-	// Ratio is this engine's throughput divided by the system's, from the ratios within each round. It is nil for this
-	// engine itself, and if either has no figure.
-	Ratio *experiment.Figure
-}
-
-// Headlines returns the headline of each system, or nil if the record lacks that load. The figures compare like with
-// like if LikeForLike says so.
-func (r *Record) Headlines() (all []Headline) {
-	l := Load{Outstanding: Callers}
-	if !slices.Contains(r.Plan.Outstanding, Callers) {
-		return nil
-	}
-	own, _, _ := r.Latency(Own, l)
-	rate := func(c Curve) float64 { return c.at(l).OpsPerSec }
-	for _, system := range r.Plan.Systems {
-		h := Headline{System: system}
-		h.Rate, _, _ = r.Latency(system, l)
-		ratios := rounds.Ratios(r.Curves, rate, func(a, b Curve) bool {
-			return a.System == Own && b.System == system && a.Round == b.Round && a.Error+b.Error == "" && rate(a) > 0
-		})
-		if system != Own && ratios != nil && own.Values != nil && h.Rate.Values != nil {
-			h.Ratio = new(experiment.NewRatio(ratios))
-			h.Ratio.Disturbed = own.Disturbed + h.Rate.Disturbed
-		}
-		all = append(all, h)
-	}
-	return all
 }
 
 // LikeForLike reports whether each caller had its own client, and this engine synced every write and kept its

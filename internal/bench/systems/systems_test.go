@@ -188,8 +188,8 @@ func TestBadRunsAreShown(t *testing.T) {
 	}
 }
 
-// TestHeadlines checks that a ratio compares the same round, and that the variants stay out of the headline.
-func TestHeadlines(t *testing.T) {
+// TestVariantsStayApart checks that the variants do not count toward the plain load's figures.
+func TestVariantsStayApart(t *testing.T) {
 	r := &Record{Plan: Plan{Systems: []string{Own, "etcd"}, Outstanding: []int{Callers}, Variants: Variants,
 		Store: "disk", OwnClients: true}}
 	at := func(variant string, rate float64) []Point {
@@ -200,10 +200,8 @@ func TestHeadlines(t *testing.T) {
 			Curve{Trial: Trial{System: Own, Round: round}, Points: at("", 4*rate), Variants: at(Packed, 1e5)},
 			Curve{Trial: Trial{System: Own, Round: round}, InMemory: true, Variants: at(Memory, 1e6)})
 	}
-	h := r.Headlines()
-	if h[0].Rate.Median != 1200 || h[0].Rate.Runs != 3 || h[0].Ratio != nil ||
-		!strings.HasPrefix(h[1].Ratio.FormatRatio(), "4.00 (4.00 to 4.00)") {
-		t.Errorf("%+v", h)
+	if rate, _, _ := r.Latency(Own, Load{Outstanding: Callers}); rate.Median != 1200 || rate.Runs != 3 {
+		t.Errorf("%+v", rate)
 	}
 	if rate, _, _ := r.Latency(Own, Load{Callers, Memory}); rate.Median != 1e6 {
 		t.Errorf("in memory: %+v", rate)

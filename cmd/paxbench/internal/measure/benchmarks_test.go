@@ -1,6 +1,7 @@
 package measure
 
 import (
+	"cmp"
 	"os"
 	"testing"
 
@@ -24,7 +25,7 @@ func TestPublishedPlanIsValid(t *testing.T) {
 		for _, p := range r.Sweep.Points {
 			files[p.File()] = true
 		}
-		if len(files) != 2*len(r.Rows) {
+		if len(files) != 2*len(r.Rows)*cmp.Or(map[string]int{"replication": 3}[r.Name], 1) {
 			t.Errorf("%s: %d files for two rounds of %d rows", r.Name, len(files), len(r.Rows))
 		}
 	}

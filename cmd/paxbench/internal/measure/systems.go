@@ -96,6 +96,9 @@ Exit codes: 0 ok, 1 a run failed, 5 safety violated, 6 a run is invalid for anot
 			}, "it needs the part latency, and 64 in --inflight"),
 			Usage: "further loads of 64 callers: 90% reads, packed calls through one client, paxbench's state in " +
 				"memory, or none"},
+		{Name: "large-values", Value: &p.LargeValues, Kind: setting.Size, Ignored: lacks("latency"),
+			Range: setting.Between(0, 512<<10, "16KiB is typical; for more, use --value-size"),
+			Usage: "measure each number of callers again with values of this size, on the same clusters"},
 		{Name: "slice", Value: &p.Slice, Default: 5 * time.Second,
 			Range: setting.Between(1, time.Hour, "5s is typical"), Ignored: lacks("latency"),
 			Usage: "how long to measure each load"},
@@ -151,6 +154,8 @@ Exit codes: 0 ok, 1 a run failed, 5 safety violated, 6 a run is invalid for anot
 		switch p.Options, err = optionsBySystem(c.SystemOptions, p.Systems); {
 		case err != nil:
 			return err
+		case p.LargeValues > 0 && p.LargeValues <= max(c.Load.Values.Sizes.Max(), 16):
+			return cli.Usagef("--large-values %d: give more than 16 bytes, and more than --value-size", p.LargeValues)
 		case p.Rate == 0:
 			return cli.Usagef("systems: --rate must be above 0, because a closed loop stops sending during an outage")
 		case len(c.LoadHosts) > 1 && len(p.Outstanding) > 0:
