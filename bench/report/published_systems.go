@@ -56,7 +56,8 @@ func readSystems(dir fs.FS) (all []publishedSystems, err error) {
 		all = append(all, publishedSystems{r, name, condition, delay + rtt/2})
 		return nil
 	})
-	slices.SortFunc(all, func(a, b publishedSystems) int { return cmp.Compare(a.delay, b.delay) })
+	// A record in which no run succeeded has no delay, and must still not come before systems.json.
+	slices.SortFunc(all, func(a, b publishedSystems) int { return cmp.Or(cmp.Compare(a.delay, b.delay), len(a.file)-len(b.file)) })
 	return all, err
 }
 

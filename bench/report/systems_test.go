@@ -176,8 +176,8 @@ func TestConditionsArePublished(t *testing.T) {
 		t.Errorf("the README has more than the worst row:\n%s", text)
 	}
 
-	far.Curves[0].Safety = result.Violated
+	far.Curves[0].Safety, far.Config = result.Violated, result.Config{} // as if no run had got far enough to describe it
 	p = publishSystems(t, files)
-	wantInOrder(t, p.headline(), "UNSAFE in 1 of 3")
+	wantInOrder(t, p.headline(), "This machine", "UNSAFE in 1 of 3")
 	wantInOrder(t, p.Pages("results").Document, "VIOLATED: paxbench, across regions")
 }

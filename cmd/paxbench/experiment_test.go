@@ -38,6 +38,7 @@ func TestScenarioUsage(t *testing.T) {
 		{[]string{"failover", "--kills", "0"}, "--kills 0"},
 		{[]string{"failover", "--fault", "kill:leader@1s+1s"}, "without a time"},
 		{[]string{"failover", "--duration", "3s"}, "use --kills"},
+		{[]string{"systems", "--large-values", "8"}, "more than --value-size"},
 		{[]string{"failover", "--rate", "0"}, "--rate must be above 0"},
 		{[]string{"failover", "--fault", "kill:node9"}, "no node 9"},
 		{[]string{"groups", "--counts", "1,0"}, "each number must be 1 to 4096"},
