@@ -289,7 +289,9 @@ func TestMergeOtherSizes(t *testing.T) {
 		}
 	}
 	for i, l := range loads {
-		holds := func(v Values) bool { return all.holds(&kv.Row{Present: true, Value: v.Append(nil, stamp(i))}, stamp(i)) }
+		holds := func(v Values) bool {
+			return all.holds(&kv.Row{Present: true, Value: v.Append(nil, stamp(i))}, stamp(i))
+		}
 		if !holds(l.right) || holds(l.wrong) {
 			t.Errorf("load %d: the right value passes: %t; the wrong one: %t", i, holds(l.right), holds(l.wrong))
 		}
