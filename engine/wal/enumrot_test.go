@@ -27,6 +27,11 @@ var smallScript = []string{
 	"append 1/900", "sync",
 }
 
+// sectorScripts are the logs in which each sector is damaged. The last one has no trims, so only the groups that follow a
+// damaged one show that it is not a torn write.
+var sectorScripts = [][]string{smallScript, fixedScript,
+	{"append 1/100", "sync", "append 2/100", "sync", "append 1/100", "sync", "append 2/100", "sync"}}
+
 // closedRun runs the script and closes the log cleanly, so that all records are acknowledged. Tests then damage copies
 // of this log. If cluster is true, the log belongs to node 2 instead of node 1.
 func closedRun(t testing.TB, script []string, cluster bool) *run {
@@ -132,7 +137,7 @@ func enumerateBits(t testing.TB, all *tally, r *run) {
 func TestEnumerateSectors(t *testing.T) {
 	testlong.Slow(t)
 	all := newTally()
-	for _, script := range [][]string{smallScript, fixedScript} {
+	for _, script := range sectorScripts {
 		enumerateSectors(t, all, closedRun(t, script, false), closedRun(t, script, true))
 	}
 	all.report(t)

@@ -45,7 +45,9 @@ func runEnumerations(t *testing.T) []string {
 			enumerateFiles(t, all, closedRun(t, smallScript, false), closedRun(t, smallScript, true))
 		},
 		func(all *tally) {
-			enumerateSectors(t, all, closedRun(t, fixedScript, false), closedRun(t, fixedScript, true))
+			for _, script := range sectorScripts {
+				enumerateSectors(t, all, closedRun(t, script, false), closedRun(t, script, true))
+			}
 		},
 		func(all *tally) { enumerateKills(t, all) },
 		func(all *tally) { enumerateFailures(t, all, fixedScript, 0) },

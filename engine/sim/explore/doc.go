@@ -59,7 +59,7 @@
 // The counts are the same on every machine but change with the core, so treat them as orders of magnitude. The last two
 // rows come from a later version of the core, in which takeover has 113,246 states. The scope successor has not been
 // exhausted: it was stopped after 25,168,527 states at depth 30 (556 MiB), long after the last new node state had
-// appeared. The scope rival does not fit in memory, and exists because it finds planted bugs early.
+// appeared. The scopes contest and rival do not fit in memory, and exist because they find planted bugs early.
 //
 // # What is not enumerated
 //
