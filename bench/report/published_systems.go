@@ -189,7 +189,7 @@ func (p *Published) systemsBrief() (t table.Table, note string) {
 	for _, w := range p.systemsRows() {
 		if lead := w.lead(p.systems[0].Plan.Systems); lead < least {
 			worst, least = w, lead
-			note = fmt.Sprintf(" Of the rows of this comparison that paxbench does not win, \"%s\" (%s) is its worst.",
+			note = fmt.Sprintf(" In the full comparison, paxbench's weakest row is \"%s\" (%s).",
 				table.Escape(w.label), strings.ToLower(w.of.condition))
 		}
 	}
@@ -210,6 +210,9 @@ func (r publishedSystems) measuredLinks() string {
 				least, most = min(cmp.Or(least, math.MaxInt64), link.RoundTrip), max(most, link.RoundTrip)
 				fullest = max(fullest, link.Utilization)
 			}
+		}
+		if most == 0 {
+			return table.Escape(name) + " unknown"
 		}
 		return fmt.Sprintf("%s %s to %s", table.Escape(name), result.Duration(least), result.Duration(most))
 	})
