@@ -161,12 +161,12 @@ func TestConditionsArePublished(t *testing.T) {
 		"clients' connections are not shaped", "in all 36 runs")
 	text := p.headline()
 	wantInOrder(t, text, "| This machine |", "| One region: ", "| 64 callers, 16 B", "50ms round trip | 64 callers, 16 B")
-	if strings.Contains(text, "16 KiB") || strings.Contains(text, "does not win") {
+	if strings.Contains(text, "16 KiB") || strings.Contains(text, "weakest row") {
 		t.Errorf("this engine wins every row, but the README has:\n%s", text)
 	}
 
 	far.Curves[3].Points[2].P50 = 0.9e6 // in one round, etcd answers a large write sooner
-	wantInOrder(t, publishSystems(t, files).headline(), "1 caller, 16 KiB: median latency |", "does not win")
+	wantInOrder(t, publishSystems(t, files).headline(), "1 caller, 16 KiB: median latency |", "weakest row")
 	for round := range 3 { // NATS always writes more large values
 		far.Curves[6+round].Points[3].OpsPerSec = 1300
 	}
