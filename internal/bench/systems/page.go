@@ -222,7 +222,7 @@ func (r *Record) Method() []table.Line {
 		say("load", "each caller makes one call at a time, through %s; a new cluster has %s of warm-up", clients, warmup)
 	}
 	if len(p.Outstanding) > 0 {
-		text := fmt.Sprintf("%s at each load, or longer for 100 calls, on a new cluster in each round", p.Slice)
+		text := fmt.Sprintf("%s at each load, or as long as 100 calls take, on a new cluster in each round", p.Slice)
 		if p.LargeValues > 0 {
 			text += fmt.Sprintf("; values of %s come last, after another %s of warm-up", r.ValueWords(Load{Variant: Large}), p.Warmup)
 		}

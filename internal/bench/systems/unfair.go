@@ -37,8 +37,8 @@ func (r *Record) Unfair() []table.Part {
 			"clients send a request for each call, possibly through a follower."},
 		{ours, p.OwnClients && p.has(Packed), "When callers share one client, its client packs their calls into one " +
 			"request, and the others send a request for each."},
-		{ours, true, "The load generator spends more on each call to another system: a goroutine switch, a timer, and " +
-			"a history entry, because only their reads are checked for linearizability."},
+		{ours, true, "The load generator spends more on each call to another system: a goroutine switch, a timer and a " +
+			"history entry. Every system's writes are read back, but only the others' reads are checked for linearizability."},
 		{ours, len(p.Faults) > 0, "Its default election timeout is short, and it starts an election as soon as the " +
 			"leader's connections close. A machine that dies closes none. The others' defaults suit slower networks."},
 		{ours, outages && p.RequestTimeout > 0, "Its client resends a write safely until the request timeout, so a " +
