@@ -458,11 +458,13 @@ func (ms *membership) tell(to wire.NodeID) {
 // introduce sends the newest configuration to the nodes in the set to that may not have learned it yet. Without it, a
 // node that was down while all other members were replaced would reject the messages of every current member.
 //
-// The parameter silent holds the nodes that have not replied recently. Silent non-voters are always sent the
-// configuration. Such a node may be joining, or be a read replica with an empty data directory. It may then not know
-// this replica, and has no other way to learn the initial configuration.
+// The parameter silent holds the nodes that have not replied recently. They are always sent the configuration, because
+// they may not know this replica: a node that is joining, a read replica with an empty data directory, or a new voter
+// that crashed before the slot of its addition was on its disk. Only the initial members need none.
 func (ms *membership) introduce(to, silent nodeSet) {
-	silent &^= ms.voters
+	if ms.newest().Slot == 0 {
+		silent &^= ms.newest().nodes
+	}
 	for i, n := range ms.nodes {
 		if i != ms.self && to.has(i) && (ms.peers[i].chosen < ms.newest().Slot || silent.has(i)) {
 			ms.tell(n)

@@ -108,13 +108,7 @@ func (p *proposer) startPreVote() {
 
 func (p *proposer) sendPreVote() {
 	p.election.beat = p.now
-	p.members.introduce(p.members.voters, 0)
-	for i, n := range p.nodes {
-		if p.members.onlyProposed().has(i) && p.peers[i].chosen >= p.members.newest().Slot {
-			// Send the configuration to a joining node that membership.introduce skipped. It may not know us yet.
-			p.members.tell(n)
-		}
-	}
+	p.members.introduce(p.members.voters, p.members.voters) // none of them has answered yet
 	p.members.broadcast(&wire.Message{Kind: wire.KindProbe, Ballot: p.election.ballot,
 		Incarnations: p.incarnations.stamp}, 0)
 }
