@@ -390,7 +390,11 @@ func (r *basic) giveUp(u *run, b wire.Ballot) {
 		r.startRound(u)
 		return
 	}
-	u.at = r.now + 1 + r.rng.below(max(r.pace, 1)<<min(u.lost, backoffDoublings))
+	doublings := min(u.lost, backoffDoublings)
+	if r.c.Backoff == BackoffDistinguished && r.election.role == Proposer {
+		doublings = min(u.lost, backoffDoublings/2) // every later slot waits for this node, so the others give way
+	}
+	u.at = r.now + 1 + r.rng.below(max(r.pace, 1)<<doublings)
 }
 
 // roundTicks returns how many ticks u's round has taken, capped so that retransmissions do not inflate it.

@@ -35,3 +35,17 @@ func TestOnlyProposerEndsBackoff(t *testing.T) {
 		t.Error("the only node with a quorum is still backing off")
 	}
 }
+
+// TestDistinguishedProposerRetriesSoon lets the distinguished proposer lose many rounds in one slot. If its back-off
+// grew as far as any other node's, the whole log would wait for that slot long after the competition had ended.
+func TestDistinguishedProposerRetriesSoon(t *testing.T) {
+	script := "cluster nodes=3 mode=basic backoff=distinguished; run ticks=10; propose node=1 values=(a)"
+	r := played(t, script).c.node(1).r.mode.(*basic)
+	u := r.runs[0]
+	for range 100 {
+		u.phase = preparing
+		if r.giveUp(u, u.ballot); u.at-r.now > 8*max(r.pace, 1) {
+			t.Fatalf("after %d lost rounds of %d ticks, it waits for %d ticks", u.lost, r.pace, u.at-r.now)
+		}
+	}
+}
