@@ -41,6 +41,8 @@ func (h groupHost) Wake() {
 	}
 }
 
+func (h groupHost) Run() { h.g.node.scheduler.RunHere(int(h.g.id - 1)) }
+
 func (h groupHost) Schedule() {
 	if h.g.applying != nil {
 		h.g.applying.Wake()

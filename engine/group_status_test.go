@@ -134,3 +134,48 @@ func testCloseDropsWhatIsFarBehind(t *testing.T) {
 	c.Start(1)
 	eventually(t, "the next start executes them", func() bool { return c.Nodes[1].Group(1).Status().Commands == 101 })
 }
+
+// blockingDone is a callback that breaks its contract by blocking.
+type blockingDone struct {
+	entered chan error
+	release chan struct{}
+}
+
+func (d blockingDone) CommandDone(r *CommandResult) {
+	d.entered <- r.Err
+	<-d.release
+}
+
+// TestCloseLeavesAStuckCallback deposes a leader with a heartbeat, so that a connection's reader runs the loop and
+// fails a pending read. If that callback hangs, Close must not wait for the reader for ever.
+func TestCloseLeavesAStuckCallback(t *testing.T) {
+	c := newCluster(t, 3, true, func(c *Config) { c.ElectionTicks = 250 })
+	c.propose("a")
+	n := c.leader()
+	peer, stuck := c.followers(n)[0], blockingDone{make(chan error), make(chan struct{})}
+	ballot := wire.NewBallot(n.Group(1).loop.Epoch().Counter()+1, peer.c.Node)
+	barrier := func(n *Node) {
+		if err := n.Group(1).GoBarrier(stuck); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, f := range c.followers(n) { // its loop refuses the barrier and hangs, so it confirms no more reads
+		barrier(f)
+		<-stuck.entered
+	}
+	barrier(n)
+	eventually(t, "the read has a round", func() bool { return n.Group(1).loop.Waiting() == 0 })
+	m := wire.Message{Kind: wire.KindHeartbeat, Group: 1, From: peer.c.Node, Ballot: ballot}
+	peer.net.Send(n.c.Node, m.Encode(n.c.Cluster))
+	if err := <-stuck.entered; !errors.Is(err, ErrNotLeader) {
+		t.Errorf("the pending read: %v", err)
+	}
+	n.closeTimeout = 50 * time.Millisecond
+	if err := n.Close(); !errors.Is(err, ErrAbandoned) {
+		t.Errorf("close: %v", err)
+	}
+	delete(c.Nodes, n.c.Node)
+	close(stuck.release)
+	<-n.loopsDone
+	<-n.Group(1).applier.Done()
+}

@@ -300,6 +300,9 @@ func (n *Node) receive(from wire.NodeID, f *wire.Buffer) {
 		}
 		f.Release()
 	default:
+		if n.tcp != nil && g.loop.Claim(h.Kind) {
+			defer g.loop.RunClaimed()
+		}
 		g.loop.Receive(h.Kind, f)
 	}
 }
@@ -385,7 +388,7 @@ func (n *Node) supervise() {
 	_ = n.wal.Flush() // so that the exact length is noted; a failure makes the log's Close fail too
 	n.noteLogLength()
 	// Close the transport only now, so that it has had time to send the last replies.
-	if err := n.net.Close(); err != nil {
+	if err := n.closeTransport(); err != nil {
 		errs = append(errs, err)
 	}
 	n.links.Close()
@@ -395,6 +398,22 @@ func (n *Node) supervise() {
 	}
 	n.closeErr = errors.Join(errs...)
 	close(n.stopped)
+}
+
+// closeTransport closes the transport, which waits for its readers. If a loop hangs, it may be running on one of them,
+// so the wait is then limited.
+func (n *Node) closeTransport() error {
+	if await.Closed(n.loopsDone) {
+		return n.net.Close()
+	}
+	closed := make(chan error, 1)
+	go func() { closed <- n.net.Close() }()
+	select {
+	case err := <-closed:
+		return err
+	case <-time.After(n.closeTimeout / 5):
+		return nil // awaitGoroutines has reported the loop
+	}
 }
 
 // awaitGoroutines waits until only the syncer and the transport are running, or until the close timeout. A goroutine

@@ -48,7 +48,11 @@ func (n *Node) newServer() *server.Server {
 }
 
 // serveClient creates the handler for a new client connection.
-func (n *Node) serveClient(c *transport.ClientConn) transport.ClientHandler { return n.server.Open(c) }
+func (n *Node) serveClient(c *transport.ClientConn) transport.ClientHandler {
+	p := n.server.Open(c)
+	p.OwnReader = true
+	return p
+}
 
 // serverHost implements server.Host for a node.
 type serverHost struct{ n *Node }
@@ -107,6 +111,8 @@ type encodedWelcome struct {
 type servedGroup struct{ g *Group }
 
 func (s servedGroup) Ask(q *request.Query, mode wire.QueryMode) { s.g.requests.Ask(q, mode) }
+func (s servedGroup) Claim(kind wire.Kind) bool                 { return s.g.loop.Claim(kind) }
+func (s servedGroup) RunClaimed()                               { s.g.loop.RunClaimed() }
 func (s servedGroup) Feed(f *request.Feed) bool                 { return s.g.loop.Feed(f) }
 func (s servedGroup) Status(fn func(any))                       { s.g.readStatus(func(st Status) { fn(st) }) }
 

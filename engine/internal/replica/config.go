@@ -22,6 +22,8 @@ type Host interface {
 
 	// Wake arranges a call to Step. It is called at most once between two iterations.
 	Wake()
+	// Run is called instead of Wake by a goroutine that could call Step and Flush itself.
+	Run()
 
 	// Send sends a frame to a peer and takes over the reference to it.
 	Send(to wire.NodeID, f *wire.Buffer)

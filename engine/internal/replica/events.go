@@ -71,7 +71,7 @@ func (l *Loop) putCommands(e event) bool {
 
 // wake makes sure that an iteration begins after this call.
 func (l *Loop) wake() {
-	if !l.shared.woken.Load() && !l.shared.woken.Swap(true) {
+	if !l.shared.woken.Load() && !l.shared.woken.Swap(true) && !l.shared.claim.CompareAndSwap(claimed, claimedDue) {
 		l.host.Wake()
 	}
 }

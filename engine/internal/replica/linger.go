@@ -14,6 +14,7 @@ const lingerBytes = 4 << 10
 
 // noteArrival records that a client's block has been queued.
 func (l *Loop) noteArrival(b wire.Block, at int64) {
+	l.arrived += b.Count()
 	l.linger.Arrived(uint64(b.Session()), at)
 	if b.First() != b.Acked() {
 		l.linger.Overlapped(uint64(b.Session()))

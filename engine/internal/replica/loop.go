@@ -29,8 +29,8 @@ import (
 // the transport. Each iteration handles every queued event, so under load more work shares one iteration, one write and
 // one fdatasync.
 //
-// The methods in events.go and shared.go are safe for concurrent use. All others belong to the goroutine that runs the
-// loop.
+// The methods in events.go and shared.go, Claim and RunClaimed are safe for concurrent use. All others belong to the
+// goroutine that runs the loop.
 type Loop struct {
 	Count Counters
 
@@ -64,6 +64,9 @@ type Loop struct {
 	leading   bool // this node accepts proposals
 	busy      bool // this group is counted in Load.groups
 	mayPace   bool // at the last tick, all peers tolerated rare heartbeats
+
+	arrived int // commands and queries in the current iteration
+	lone    int // requests in a row that had the group to themselves, up to loneStreak
 
 	voted []voteTime // when this replica voted in each recent slot, indexed by slot modulo the length
 
@@ -155,9 +158,6 @@ func (l *Loop) Start(core *paxos.Replica, backupSlot wire.Slot) {
 	l.publishMembers(core.Memberships())
 }
 
-// Leading reports whether this node accepts proposals.
-func (l *Loop) Leading() bool { return l.leading }
-
 // BatchDeadline returns the time at which the next batch stops waiting for returning clients or for the batch delay.
 func (l *Loop) BatchDeadline() (nanos int64, ok bool) {
 	// The last awaited block wakes the loop, so a single client needs no timer.
@@ -209,6 +209,7 @@ func (l *Loop) Iterate(tick bool) {
 	}
 	l.pump()
 	l.askReads()
+	l.countRequests()
 	out := l.core.Output()
 	voted := len(out.Records) > 0 && !l.leading
 	freed := len(out.Chosen)+len(out.Moved)+len(out.Events) > 0 // a change of leadership empties the window too
@@ -257,6 +258,7 @@ func (l *Loop) handle(e *event) {
 			e.query.Seal()
 		}
 		l.asked = append(l.asked, e.query)
+		l.arrived += max(e.query.Count, 1)
 	case eventGathered:
 		l.gathering = true
 	case eventFeed:

@@ -47,6 +47,7 @@ func (stub) Contact(wire.NodeID, string, bool)           {}
 func (stub) CheckChange(paxos.Change) error              { return nil }
 func (stub) MembersChanged(_, _ *Members)                {}
 func (stub) Wake()                                       {}
+func (stub) Run()                                        {}
 func (stub) Voted()                                      {}
 func (stub) Recovering(bool)                             {}
 func (stub) NextUUID() (uint64, wire.FoundingStep)       { return 0, 0 }
@@ -116,7 +117,7 @@ func newFixture(t *testing.T, lease time.Duration) *fixture {
 		Load: &Load{}, Requests: requests, Applier: f.applier, Snapshots: snapshots, Log: log, Stages: Stages{s, s, s, s, s},
 	}, s, s, nil)
 	f.Start(paxos.New(pc, paxos.NewState(0)), 0)
-	for i := 0; !f.Leading(); i++ {
+	for i := 0; !f.leading; i++ {
 		if i == 1000 {
 			t.Fatalf("no leader: %+v", f.core.Status())
 		}

@@ -30,7 +30,9 @@ type shared struct {
 	window      aligned.Int64  // written by SetWindow
 	lossReports aligned.Uint64 // number of calls to VotesLost
 	nudged      atomic.Bool    // an eventNudge is already in the mailbox; set by Nudge
-	woken       atomic.Bool    // Host.Wake has been called since the last iteration began
+	woken       atomic.Bool    // an iteration has been requested since the last one began
+	lone        atomic.Bool    // requests come one at a time; see inline.go
+	claim       atomic.Int32   // written by Claim, wake and RunClaimed
 	spareBlocks atomic.Int32   // this many new blocks need not wake the loop; see postponeEvents
 	spareVotes  aligned.Uint64 // votes up to this slot need not wake the loop; see postponeEvents
 	wantDurable atomic.Bool    // the syncer must wake the loop when it advances

@@ -20,8 +20,9 @@ type Loop interface {
 	// Deadline returns the time at which Step must run even if no event arrives, or Never.
 	Deadline() int64
 
-	// Leading reports whether the loop builds batches, and Waiting returns the number of queued events and commands.
-	Leading() bool
+	// ExpectsBursts reports whether the loop should wait for more events before it builds a batch, and Waiting returns the
+	// number of queued events and commands.
+	ExpectsBursts() bool
 	Waiting() int
 
 	// Shutdown fails the pending requests. No other method is called afterwards.
@@ -40,7 +41,7 @@ type Config struct {
 	Tick time.Duration // how long loops wait if too many deadlines pass at once
 }
 
-// Scheduler runs many loops on a few workers. Each loop always runs on the same worker, so its steps and its output stay
+// Scheduler runs many loops on a few workers. Each loop always belongs to the same worker, so its steps and its output stay
 // in order.
 type Scheduler struct {
 	workers []*worker
@@ -60,6 +61,14 @@ func New(c Config) *Scheduler {
 
 // Wake makes sure that loop i gets a step after this call. It never blocks.
 func (s *Scheduler) Wake(i int) { s.workers[i/s.each].ready.PutUrgent(i % s.each) }
+
+// RunHere is like Wake, but steps and flushes the loop on the calling goroutine if its worker is idle and has no other
+// loop. Several loops gain more from sharing a flush.
+func (s *Scheduler) RunHere(i int) {
+	if !s.workers[i/s.each].runHere() {
+		s.Wake(i)
+	}
+}
 
 // Run gives every loop a first step, and runs the loops until stop is closed. It then shuts them down and returns.
 func (s *Scheduler) Run(loops []Loop, stop <-chan struct{}) {

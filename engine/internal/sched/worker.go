@@ -3,6 +3,7 @@ package sched
 import (
 	"runtime"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/paxbench/paxbench/batching"
@@ -36,6 +37,11 @@ type worker struct {
 	// list.
 	ready *batching.Mailbox[int]
 
+	// mu guards the remaining fields and the loops. The worker releases it only while it sleeps, for runHere.
+	mu    sync.Mutex
+	timer *time.Timer
+	armed int64 // when the timer fires
+
 	loops     []Loop
 	deadlines []int64 // indexed like loops
 	earliest  int64   // Invariant: no deadline is earlier
@@ -52,28 +58,57 @@ func newWorker(c Config, budget int) *worker {
 }
 
 func (w *worker) run(loops []Loop, stop <-chan struct{}) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	w.start(loops)
-	timer, armed := time.NewTimer(Never), int64(Never)
-	defer timer.Stop()
+	w.timer, w.armed = time.NewTimer(Never), Never
+	defer w.timer.Stop()
 	for !w.failed {
-		if at := w.wakeAt(); at != armed {
-			armed = at
-			timer.Reset(time.Duration(at - w.c.Now()))
-		}
+		w.arm()
+		w.mu.Unlock()
+		stopped, fired := false, false
 		select {
 		case <-stop:
-			w.failed = true
-			continue
+			stopped = true
 		case <-w.ready.Wait():
-		case <-timer.C:
-			armed = Never
+		case <-w.timer.C:
+			fired = true
 		}
-		w.round()
+		w.mu.Lock()
+		if fired {
+			w.armed = Never
+		}
+		if w.failed = w.failed || stopped; !w.failed {
+			w.round()
+		}
 	}
 	w.ready.Close()
 	for _, l := range loops {
 		l.Shutdown()
 	}
+}
+
+// arm sets the timer to the earliest deadline.
+func (w *worker) arm() {
+	if at := w.wakeAt(); at != w.armed {
+		w.armed = at
+		w.timer.Reset(time.Duration(at - w.c.Now()))
+	}
+}
+
+// runHere steps and flushes the worker's only loop. If it returns false, the worker must be woken.
+func (w *worker) runHere() bool {
+	if !w.mu.TryLock() {
+		return false
+	}
+	defer w.mu.Unlock()
+	if len(w.loops) != 1 || w.failed {
+		return false
+	}
+	w.step(0, false)
+	w.flush()
+	w.arm()
+	return !w.failed
 }
 
 // start gives every loop its first step.
@@ -109,7 +144,7 @@ func (w *worker) round() {
 // keep growing. Otherwise the first commands of a burst would get a slot to themselves, which costs far more than the
 // wait.
 func (w *worker) awaitBurst() {
-	i := slices.IndexFunc(w.woken, func(i int) bool { return w.loops[i].Leading() })
+	i := slices.IndexFunc(w.woken, func(i int) bool { return w.loops[i].ExpectsBursts() })
 	if i < 0 {
 		return
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/atomic"
@@ -33,11 +34,11 @@ func (l *fakeLoop) Step(timer bool) bool {
 	return l.onStep == nil || l.onStep()
 }
 
-func (l *fakeLoop) Flush()          { l.note("flush") }
-func (l *fakeLoop) Deadline() int64 { return l.deadline }
-func (l *fakeLoop) Leading() bool   { return false }
-func (l *fakeLoop) Waiting() int    { return 0 }
-func (l *fakeLoop) Shutdown()       { l.stopped = true }
+func (l *fakeLoop) Flush()              { l.note("flush") }
+func (l *fakeLoop) Deadline() int64     { return l.deadline }
+func (l *fakeLoop) ExpectsBursts() bool { return false }
+func (l *fakeLoop) Waiting() int        { return 0 }
+func (l *fakeLoop) Shutdown()           { l.stopped = true }
 
 func fakeLoops(n int, deadline int64) (fakes []*fakeLoop, loops []Loop) {
 	for i := range n {
@@ -137,4 +138,48 @@ func BenchmarkRound(b *testing.B) {
 			}
 		})
 	}
+}
+
+// TestRunHere checks that a caller steps an idle worker's only loop itself, and that the worker then keeps the loop's
+// new deadline and notices its failure. In every other case the worker must get the step.
+func TestRunHere(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		s := New(Config{Loops: 3, Workers: 2, Now: func() int64 { return int64(time.Since(start)) }})
+		fakes, loops := fakeLoops(3, Never)
+		alone, stop := fakes[2], make(chan struct{})
+		defer close(stop)
+		if s.workers[1].runHere() {
+			t.Error("a loop ran before its first step")
+		}
+		go s.Run(loops, stop)
+		synctest.Wait()
+		if s.workers[0].runHere() {
+			t.Error("a loop ran without the others that share its flush")
+		}
+
+		var log []string
+		alone.log, alone.onStep = &log, func() bool {
+			if alone.deadline = Never; alone.timers == 0 {
+				alone.deadline = int64(time.Second)
+			}
+			if s.workers[1].runHere() {
+				t.Error("two steps overlapped")
+			}
+			return true
+		}
+		if s.RunHere(2); strings.Join(log, " ") != "step2 flush2" {
+			t.Errorf("calls before RunHere returned: %v", log)
+		}
+		time.Sleep(2 * time.Second)
+		if synctest.Wait(); alone.timers != 1 {
+			t.Errorf("%d steps for the new deadline", alone.timers)
+		}
+
+		alone.onStep = func() bool { return false }
+		s.RunHere(2)
+		if synctest.Wait(); !alone.stopped {
+			t.Error("the worker kept running after a failed step")
+		}
+	})
 }

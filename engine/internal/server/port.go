@@ -22,6 +22,8 @@ type Conn interface {
 // goroutine that completes a request sends the reply, and replies completed together are written together. Nothing here
 // blocks, because the transport disconnects a client that does not read its replies.
 type Port struct {
+	OwnReader bool // Frame is called by a goroutine that does nothing but read this connection
+
 	s    *Server
 	conn Conn
 	feed atomic.Pointer[request.Feed] // the pending subscription request, if any; see deliver
@@ -40,6 +42,9 @@ func (p *Port) Frame(f *wire.Buffer) {
 		panic("BUG: engine: the transport passed on a bad frame: " + err.Error())
 	}
 	g := p.s.host.Group(h.Group)
+	if p.OwnReader && g != nil && g.Claim(h.Kind) {
+		defer g.RunClaimed()
+	}
 	switch h.Kind {
 	case wire.KindPropose:
 		p.propose(g, h.Group, f)

@@ -48,6 +48,9 @@ type Group interface {
 	Forward(frame *wire.Buffer, blk wire.Block, timeout uint64, done api.Completion) wire.Status
 	// Ask submits a query, which is then completed exactly once.
 	Ask(q *request.Query, mode wire.QueryMode)
+	// Claim and RunClaimed let the caller run the group's loop for the request that it submits; see replica.Loop.Claim.
+	Claim(wire.Kind) bool
+	RunClaimed()
 	// Read runs a linearizable query at this node.
 	Read(ctx context.Context, req []byte) ([]byte, error)
 	// Feed submits a subscriber's request. It returns false if the group has stopped.
