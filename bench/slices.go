@@ -56,7 +56,7 @@ type Testbed struct {
 	config  *runner.Config
 	subject runner.Subject
 	session *runner.Session
-	sizes   load.Sizes // see SetValueSizes
+	sizes   *load.Sizes // see SetValueSizes; a pointer, so that Testbed stays comparable
 }
 
 // OpenTestbed starts the cluster that c describes. c must specify a local cluster, a duration and no faults.
@@ -68,7 +68,7 @@ func OpenTestbed(ctx context.Context, c Config) (*Testbed, error) {
 		return nil, errors.New("bench: slices need a duration and a local cluster, and do not support faults")
 	}
 	c.NoProbe, c.Load.Warmup, c.Load.Settle = true, 0, 0
-	b := &Testbed{sizes: c.Load.Values.Sizes}
+	b := &Testbed{sizes: new(c.Load.Values.Sizes)}
 	b.config, b.subject = c.subject()
 	var err error
 	if b.session, b.Founded, err = runner.Open(ctx, b.config, b.subject); err != nil {
@@ -78,7 +78,7 @@ func OpenTestbed(ctx context.Context, c Config) (*Testbed, error) {
 }
 
 // SetValueSizes sets the sizes of the values that the following slices write.
-func (b *Testbed) SetValueSizes(sizes load.Sizes) { b.sizes = sizes }
+func (b *Testbed) SetValueSizes(sizes load.Sizes) { b.sizes = &sizes }
 
 // Slice runs one slice of load. The first call opens the sessions.
 func (b *Testbed) Slice(ctx context.Context) (Slice, error) {
@@ -88,7 +88,7 @@ func (b *Testbed) Slice(ctx context.Context) (Slice, error) {
 // SliceOf is like Slice with another length and another number of operations in flight per client.
 func (b *Testbed) SliceOf(ctx context.Context, inflight int, length time.Duration) (Slice, error) {
 	l := b.config.Load
-	l.Inflight, l.Duration, l.Values.Sizes = inflight, length, b.sizes
+	l.Inflight, l.Duration, l.Values.Sizes = inflight, length, *b.sizes
 	loaded, cost, err := b.session.Slice(ctx, l)
 	if err != nil {
 		return Slice{}, err
@@ -122,7 +122,7 @@ func (b *Testbed) Measure(ctx context.Context, clients, inflight int, reads floa
 		return nil, fmt.Errorf("bench: a slice needs one client for each generator, and at most %d; got %d", l.Clients,
 			clients)
 	}
-	l.Clients, l.Inflight, l.Reads, l.Duration, l.Values.Sizes = clients, inflight, reads, length, b.sizes
+	l.Clients, l.Inflight, l.Reads, l.Duration, l.Values.Sizes = clients, inflight, reads, length, *b.sizes
 	return b.session.AssessedSlice(ctx, l, load.Limits{Samples: 100})
 }
 
