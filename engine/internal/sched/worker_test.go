@@ -168,9 +168,12 @@ func TestRunHere(t *testing.T) {
 			}
 			return true
 		}
-		if s.RunHere(2); strings.Join(log, " ") != "step2 flush2" {
+		s.RunHere(2)
+		s.workers[1].mu.Lock() // the worker appends to log when its timer fires
+		if strings.Join(log, " ") != "step2 flush2" {
 			t.Errorf("calls before RunHere returned: %v", log)
 		}
+		s.workers[1].mu.Unlock()
 		time.Sleep(2 * time.Second)
 		if synctest.Wait(); alone.timers != 1 {
 			t.Errorf("%d steps for the new deadline", alone.timers)
