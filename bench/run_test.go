@@ -231,16 +231,11 @@ func TestRunGenerators(t *testing.T) {
 		c := quick(t)
 		c.Load.Clients, c.Generators, c.Cluster, c.Load.HistoryKeys = 5, 3, InProc, 64
 		c.Engine.StateMachine, c.Load.SM = machine.String(), machine
-		var seen, warmup uint64 // the warm-up's intervals may lack operations that were recorded late
-		c.Progress = func(i load.Interval) {
-			if seen += i.Ops; i.Start < 0 {
-				warmup += i.Ops
-			}
-		}
+		var seen uint64
+		c.Progress = func(i load.Interval) { seen += i.Ops + i.LateWarmupOps }
 		r := mustRun(t, c)
-		acked := r.Safety.Acked - map[load.SM]uint64{load.KV: uint64(c.Load.Keys)}[machine]
-		if r.Config.Generators != 3 || r.Latency.Response.Count != 1200 || acked < 1600-1 || seen > acked ||
-			seen-warmup < 1200 {
+		filled := map[load.SM]uint64{load.KV: uint64(c.Load.Keys)}[machine]
+		if r.Config.Generators != 3 || r.Latency.Response.Count != 1200 || r.Safety.Acked != seen+filled || seen < 1600-1 {
 			t.Errorf("%v: %d generators, %d latencies of 1200 operations due, %d acknowledged, %d seen in intervals", machine, r.Config.Generators, r.Latency.Response.Count, r.Safety.Acked, seen)
 		}
 		if h, err := r.Distribution("response"); err != nil || h.TotalCount() != 1200 {

@@ -209,6 +209,7 @@ func (o *gathered) add(other *gathered) {
 	start, end := min(a.Start, b.Start), max(a.end(), b.end())
 	a.Start, a.Length, o.reported = start, end-start, o.reported+other.reported
 	a.Ops, a.Failed, a.Unknown = a.Ops+b.Ops, a.Failed+b.Failed, a.Unknown+b.Unknown
+	a.LateWarmupOps += b.LateWarmupOps
 	merge(o.response, other.response)
 }
 

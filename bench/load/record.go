@@ -68,8 +68,7 @@ type intervalStats struct {
 }
 
 // phaseStats keeps the operations that completed during the warm-up apart from the later ones. An interval that is
-// closed late would otherwise move operations across the start of measurement. An operation of the warm-up that is
-// recorded after the warm-up's last interval was closed appears in no interval.
+// closed late would otherwise move operations across the start of measurement.
 type phaseStats struct{ warmup, measured intervalStats }
 
 func newPhaseStats() *phaseStats {

@@ -51,6 +51,25 @@ func TestSwapLosesNothing(t *testing.T) {
 	}
 }
 
+// TestLateWarmup records operations of the warm-up after its last interval was closed. They must be reported once, and
+// must not count as measured.
+func TestLateWarmup(t *testing.T) {
+	var got []Interval
+	c := Config{Clients: 1, SM: Null, Warmup: time.Second, Progress: func(i Interval) { got = append(got, i) }}.withDefaults()
+	r := newRun(&c, []Target{NewDiscard()})
+	start, rec := r.measure.Load(), r.workers[0].rec
+	r.interval(start)
+	rec.begin()
+	rec.record(&submission{count: 3, done: start - 1})
+	rec.record(&submission{count: 5, done: start + 1})
+	rec.end()
+	r.interval(start + 10)
+	r.interval(start + 20)
+	if got[1].Ops != 5 || got[1].LateWarmupOps != 3 || got[2].LateWarmupOps != 0 || rec.ops != 5 {
+		t.Errorf("intervals %+v and %d measured operations; want 5 measured and 3 late ones", got, rec.ops)
+	}
+}
+
 // TestClamped checks that out-of-range samples are clamped and counted rather than dropped.
 func TestClamped(t *testing.T) {
 	h := NewHistogram()

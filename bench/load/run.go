@@ -289,6 +289,10 @@ type Interval struct {
 	Ops, Failed, Unknown uint64
 	P50, P99, Max, Mean  int64 // response times of the acknowledged operations, in nanoseconds
 
+	// LateWarmupOps counts the acknowledged operations that completed during the warm-up, but were recorded only after its
+	// last interval had been closed. They are not part of Ops, because they must not count as measured.
+	LateWarmupOps uint64
+
 	Outstanding int    // operations in flight at the end of the interval
 	Waiting     uint64 // operations due but not yet sent at the end of the interval; open loop only
 
@@ -322,6 +326,8 @@ func (r *run) interval(end int64) {
 	r.backlogPeak = max(r.backlogPeak, backlog)
 	i.describe(sum.response)
 	if r.begun >= r.measure.Load() {
+		i.LateWarmupOps = r.sum.warmup.ops
+		r.sum.warmup.reset()
 		r.intervals = append(r.intervals, i)
 		r.stretches.add(i, sum.response)
 		if end < r.stop.Load() {
