@@ -33,7 +33,8 @@ BASE        ?=
 TIMES       ?= 10
 COMPAREFLAGS ?=
 TARGETS     ?= linux/arm linux/arm64 linux/386 darwin/amd64 darwin/arm64
-SCOPES      ?= elections turns reads fetch gap full back fast
+SCOPES      ?= elections turns reads fetch gap full back fast contest successor
+STATES      ?= 100000000
 PEERFLAGS   ?=
 GROUPFLAGS  ?=
 RATES       := rate:16:300,rate:16:1000,rate:16:3000,rate:16:10000,rate:16:30000,rate:16:100000,rate:16:300000,rate:16:1000000
@@ -194,8 +195,12 @@ clauses: ## each clause of each && and || dropped in turn (PACKAGES='engine/paxo
 	ulimit -d 6000000 || true; $(GO) test -count 1 -timeout 0 -v ./internal/mutate -args -only '$(ONLY)' \
 	  -clauses '$(or $(PACKAGES),engine/internal/identity)' -then '$(THEN)' -budget $(or $(BUDGET),2s)
 
-explore: ## every state of the core in the large scopes, minutes each (SCOPES='full back'; SIMFLAGS=more flags)
-	@set -e; for s in $(SCOPES); do $(GO) run ./cmd/paxbench sim --explore $$s --explore-ends 1000 $(SIMFLAGS); done
+# These scopes do not fit in memory.
+BOUNDED := contest successor rival
+
+explore: ## every state of the core in the large scopes, or the first STATES=100000000 of the largest, minutes each (SCOPES='full back'; SIMFLAGS=more flags)
+	@$(foreach s,$(SCOPES),$(GO) run ./cmd/paxbench sim --explore $s --explore-ends 1000 \
+	  $(if $(filter $s,$(BOUNDED)),--explore-states $(STATES)) $(SIMFLAGS);)
 
 bench: ## Go benchmarks of the library: throughput and allocations (BENCH=regexp)
 	$(GO) test -run '^$$' -bench '$(BENCH)' $(BENCHFLAGS) ./wire ./batching ./engine/...

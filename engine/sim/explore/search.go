@@ -13,6 +13,7 @@ type Options struct {
 	Reductions *Reductions // nil means AllReductions
 	Only       []string    // properties to check, or nil for all; the search continues past violations of the others
 	BytesMax   int64       // memory limit for cluster states; the default is 4 GiB
+	StatesMax  int         // number of states after which to stop; 0 means no limit
 	Ends       int         // number of terminal states to check for liveness; 0 means all and -1 means none
 	Progress   func(*Report)
 	Stop       <-chan struct{}
@@ -29,6 +30,7 @@ type Report struct {
 	Ends        uint64 // terminal states, which have no next step
 	EndsTried   uint64 // terminal states that were checked for liveness
 	Exhausted   bool   // whether every state in the scope was visited
+	Bounded     bool   // whether the search stopped at Options.StatesMax
 	Why         string // why the search stopped, if Exhausted is false
 	Elapsed     time.Duration
 	Bytes       int64 // memory used for cluster states
@@ -152,6 +154,9 @@ func (s *search) walk() {
 func (s *search) withinLimits() bool {
 	s.rep.Bytes = s.set.bytes()
 	switch {
+	case s.o.StatesMax > 0 && int64(s.set.len()) >= int64(s.o.StatesMax):
+		s.rep.Why, s.rep.Bounded = "reached the limit of states", true
+		return false
 	case s.rep.Bytes > s.o.BytesMax:
 		s.rep.Why = "out of memory for states"
 		return false

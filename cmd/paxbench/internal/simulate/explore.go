@@ -27,7 +27,8 @@ func (a *app) explore(c *simConfig) error {
 	}
 	_, stop, release := a.Signals("stopping the search", nil)
 	defer release()
-	o := explore.Options{Scope: scope, BytesMax: int64(c.exploreMiB) << 20, Ends: c.exploreEnds, Stop: stop}
+	o := explore.Options{Scope: scope, BytesMax: int64(c.exploreMiB) << 20, StatesMax: c.exploreStates,
+		Ends: c.exploreEnds, Stop: stop}
 	if c.exploreOnly != "" {
 		o.Only = strings.Split(c.exploreOnly, ",")
 		for _, p := range o.Only {
@@ -50,7 +51,7 @@ func (a *app) explore(c *simConfig) error {
 		return cli.Exit(cli.ExitViolated, nil)
 	}
 	fmt.Fprintln(a.Stdout(), "0 violations")
-	if !r.Exhausted {
+	if !r.Exhausted && !r.Bounded {
 		return cli.Exit(cli.ExitInterrupted, nil)
 	}
 	return nil

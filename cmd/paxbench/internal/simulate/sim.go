@@ -29,10 +29,11 @@ type simConfig struct {
 	one           bool // run a single schedule: --seed was given without --seeds
 	fresh         bool
 
-	explore     string // name of the scope to explore
-	exploreOnly string // comma-separated properties to check
-	exploreMiB  int
-	exploreEnds int
+	explore       string // name of the scope to explore
+	exploreOnly   string // comma-separated properties to check
+	exploreMiB    int
+	exploreEnds   int
+	exploreStates int
 }
 
 type app struct{ *cli.App }
@@ -73,6 +74,9 @@ command that reproduces the schedule.`,
 			}
 			if c.workers < 1 {
 				return cli.Usagef("sim: --workers %d: it must be 1 or more", c.workers)
+			}
+			if c.exploreStates < 0 {
+				return cli.Usagef("sim: --explore-states %d: it must be 0 or more", c.exploreStates)
 			}
 			if c.maxViolations < 1 {
 				return cli.Usagef("sim: --findings %d: it must be 1 or more", c.maxViolations)
@@ -128,6 +132,8 @@ command that reproduces the schedule.`,
 			Ignored: needsExplore, Usage: "check only these `properties`, as in S1,S7"},
 		{Name: "explore-memory", Value: &c.exploreMiB, Default: 4096, Ignored: needsExplore,
 			Usage: "memory for visited states, in MiB; the search stops early when it is full"},
+		{Name: "explore-states", Value: &c.exploreStates, Ignored: needsExplore,
+			Usage: "stop after this many states, and exit with 0 if none violates a property; 0 means all"},
 		{Name: "explore-ends", Value: &c.exploreEnds, Ignored: needsExplore,
 			Usage: "number of final states to check for progress; 0 for all, -1 for none"},
 	}))
