@@ -8,6 +8,7 @@ import "github.com/paxbench/paxbench/wire"
 // The nodes catch up in timed rounds. If a future voter is still behind at the end of a round, the load may be more
 // than it can follow. The leader then throttles its clients. Otherwise the change would either never complete, or stall
 // writes for seconds when it does. A read replica is not part of any quorum, so it gets longer rounds instead.
+// If the nodes keep falling behind all the same, the leader aborts the change, which would block every other one.
 
 // catchUp is one timed round in which the future members try to catch up. It succeeds if they learn every slot up to
 // goal before the round ends. Voters must also be fast enough that they would learn the slots chosen since then within
@@ -69,6 +70,24 @@ func (l *leader) nextRound(next *configuration, prefix wire.Slot) {
 		g.quota = uint64(g.from-last.from+1) / 2
 	}
 	l.change.round = g
+}
+
+// lagSample is how far the future members were behind the leader at one tick.
+type lagSample struct {
+	at            uint64
+	prefix, slots wire.Slot
+}
+
+// fallsBehind reports whether the members of next have lost ground in the last changeBehind timeouts although they were
+// learning. A node that has learned nothing may be receiving a snapshot.
+func (l *leader) fallsBehind(next *configuration) bool {
+	last := l.change.lag
+	if l.now-last.at < changeBehind*uint64(l.c.ElectionTicks) {
+		return false
+	}
+	prefix, _ := l.prefixOf(next)
+	l.change.lag = lagSample{l.now, prefix, l.learner.chosen - prefix}
+	return prefix > last.prefix && l.change.lag.slots > last.slots
 }
 
 // addsReadReplica reports whether the joining node is a read replica in next.

@@ -223,8 +223,6 @@ func (w *world) changing() bool { return slices.ContainsFunc(w.oracles, (*oracle
 
 // checkChangesEnd checks that every pending membership change completes or is abandoned (L8).
 func (w *world) checkChangesEnd() {
-	defer func(was bool) { w.clientsActive = was }(w.clientsActive)
-	w.clientsActive = w.clientsActive && w.k.carriesLoad()
 	if !w.runUntil(w.now+int64(time.Minute), func() bool { return !w.changing() }) {
 		w.fail("L8", 0, w.oracles[0].prefix,
 			"a membership change is still pending a minute after the faults stopped: %s", w.roles())
@@ -237,7 +235,7 @@ func (w *world) checkChangeSucceeds() {
 		return
 	}
 	// Usually run without load, because simulating load until a change times out is slow.
-	w.clientsActive = w.chance(4) && w.k.carriesLoad()
+	w.clientsActive = w.chance(4)
 	defer func() { w.clientsActive = true }()
 	made := w.counts["changes of members"]
 	o, asked := pick(w.rng, w.oracles...), int64(0)
