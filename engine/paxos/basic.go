@@ -363,8 +363,9 @@ func (r *basic) overtaken(s wire.Slot, b wire.Ballot) {
 	if u == nil || b <= u.ballot {
 		return
 	}
-	if e := r.log.get(s); e.frame != nil && e.ballot == b && u.sent == 0 {
-		// The other value is likely to win, and ours was never sent, so leave the slot to the other proposer.
+	if e := r.log.get(s); e.frame != nil && e.ballot == b && u.sent == 0 && !u.hole {
+		// The other value is likely to win, and ours was never sent, so leave the slot to the other proposer. A run
+		// that fills a hole stays, because it would soon start again without its back-off.
 		if u.value != nil {
 			r.displace(u)
 		}

@@ -373,6 +373,9 @@ func (r *fast) rejoin(promised wire.Ballot) wire.Ballot {
 // valid reports whether m is well formed for ModeFast. Each ballot's counter must belong to the ballot's node (see
 // pairOwner), and m's kind and scope must suit the type of its ballot, fast or classic.
 func (r *fast) valid(m *wire.Message) bool {
+	if m.Kind == wire.KindHealReply {
+		return true // it reports the sender's promise, which after a restore is not a ballot that any node owns
+	}
 	for _, b := range [...]wire.Ballot{m.Ballot, m.Promised} {
 		asks := b.Counter() == 0 && (m.Kind == wire.KindHeartbeat || m.Kind == wire.KindHeartbeatAck)
 		if b != 0 && !asks && (!pairOwner(b) || b.Counter() == 0) {

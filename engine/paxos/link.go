@@ -1,6 +1,10 @@
 package paxos
 
-import "github.com/paxbench/paxbench/wire"
+import (
+	"cmp"
+
+	"github.com/paxbench/paxbench/wire"
+)
 
 // This file holds what the replica knows about the links to its peers, and the rules that follow from it: when a frame
 // may be sent again, how much may be sent, and how long a peer may be silent. Safety does not depend on it.
@@ -94,10 +98,21 @@ func (x *env) farthest(peers nodeSet) (ticks uint64) {
 	return ticks
 }
 
+// answering returns the peers that are not silent, or all peers if each of them is. The round trip to a silent peer is
+// no longer measured, and its last samples may be far too high.
+func (x *env) answering() (set nodeSet) {
+	for i := range x.peers {
+		if i != x.self && !x.silent(i, x.peers[i].heard, uint64(x.c.ElectionTicks)) {
+			set = set.with(i)
+		}
+	}
+	return cmp.Or(set, ^nodeSet(0))
+}
+
 // expired reports whether work that began at the given tick, and needs values to cross the links, has had the given
 // ticks. Two round trips do not count, and neither does the wait for values that a busy link got within those ticks.
 func (x *env) expired(began, ticks uint64) bool {
-	deadline := began + ticks + 2*x.farthest(^nodeSet(0))
+	deadline := began + ticks + 2*x.farthest(x.answering())
 	for i := range x.peers {
 		if k := &x.peers[i].link; k.Busy && k.holds(&k.answered, deadline) {
 			return false
