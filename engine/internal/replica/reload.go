@@ -146,5 +146,6 @@ func (l *Loop) unreadable(s wire.Slot, err error) {
 		return
 	}
 	r.pause = SnapshotRetryTicks
+	l.snapshots.Unreadable(s)
 	l.applier.Vacate()
 }

@@ -93,10 +93,11 @@ type Keeper struct {
 	needs needs
 	store *store // nil unless the state machine stores its own state
 
-	busy    chan struct{} // holds a token while a snapshot is being written or restored
-	newest  atomic.Uint64 // slot of the newest snapshot on the disk
-	size    atomic.Int64  // size of the last snapshot written or restored
-	damaged atomic.Uint64 // slot of the newest damaged snapshot that is not yet being replaced, or 0
+	busy       chan struct{} // holds a token while a snapshot is being written or restored
+	newest     atomic.Uint64 // slot of the newest snapshot on the disk
+	size       atomic.Int64  // size of the last snapshot written or restored
+	damaged    atomic.Uint64 // slot of the newest damaged snapshot that is not yet being replaced, or 0
+	unreadable atomic.Uint64 // the highest slot that could not be read from the log, or 0
 
 	failed atomic.Bool            // the last snapshot failed and has not been retried
 	fault  atomic.Pointer[string] // error text of the last snapshot, or nil if it succeeded

@@ -45,6 +45,10 @@ func (k *Keeper) needed(peer wire.NodeID, s wire.Slot, snapshot int64) {
 	k.needs.byPeer[peer] = need{max(n.slot, s), now, n.moved, max(n.snapshot, snapshot)}
 }
 
+// Unreadable records that slot s cannot be read from the log. A peer that needs it must get a snapshot, so pin no longer
+// keeps it.
+func (k *Keeper) Unreadable(s wire.Slot) { k.unreadable.Store(max(k.unreadable.Load(), uint64(s))) }
+
 // pin lowers the trim point to keep the log that peers need to catch up. Otherwise a peer would need another snapshot as
 // soon as it has one, and might never finish.
 //
@@ -71,7 +75,7 @@ func (k *Keeper) pin(trim wire.Slot) wire.Slot {
 		}
 	}
 	k.needs.mu.Unlock()
-	if pinned < trim {
+	if pinned = max(pinned, min(trim, wire.Slot(k.unreadable.Load()))); pinned < trim {
 		k.host.Covered(trim)
 	}
 	return pinned
