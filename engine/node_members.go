@@ -82,12 +82,19 @@ func (n *Node) whenCurrent(fn func()) {
 	for _, g := range n.groups {
 		// A leader that is being removed is no member. A node that was removed while it was down still finds itself in
 		// its last configuration, but gets no more reads confirmed.
-		if g.ledHere() || g.loop.Members().Newest().Has(n.c.Node) && !g.loop.Status().Removed {
+		if g.ledHere() || g.loop.Members().Newest().Has(n.c.Node) && !g.loop.Status().Removed && !g.ledByOldBuild() {
 			_ = g.requests.GoReadBarrier(done) // the caller asks again
 		} else {
 			done()
 		}
 	}
+}
+
+// ledByOldBuild reports whether the group's leader runs a build that confirms no reads for followers. Such a build sends
+// no invitations either, and any of its frames counts as one, so waiting for it would protect nothing.
+func (g *Group) ledByOldBuild() bool {
+	ok, known := g.node.servesFollowers(g.loop.Leader())
+	return known && !ok
 }
 
 // onSuccess is a CommandDone that ignores failures.
