@@ -141,6 +141,8 @@ func (h groupHost) Recovering(on bool) {
 	n.publishRecovering()
 }
 
+func (h groupHost) AnyRecovering() bool { return h.g.node.recoveringGroups.Load() > 0 }
+
 // NextUUID lets group 1 choose and confirm the cluster UUID. The other groups only log the confirmed one.
 func (h groupHost) NextUUID() (uint64, wire.FoundingStep) {
 	reg := h.g.node.registry.Load()

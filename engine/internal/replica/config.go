@@ -61,6 +61,8 @@ type Cluster interface {
 	Voted()
 	// Recovering is called when the replica starts or finishes recovering its votes.
 	Recovering(bool)
+	// AnyRecovering reports whether any group of this node is recovering from more than an unfinished write.
+	AnyRecovering() bool
 	// NextUUID returns the cluster UUID entry that a leader should propose now. The number is 0 if there is none.
 	NextUUID() (number uint64, step wire.FoundingStep)
 }

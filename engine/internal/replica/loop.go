@@ -304,6 +304,9 @@ func (l *Loop) step(f *wire.Buffer) {
 		l.miss()
 		return
 	}
+	if l.msg.Kind == wire.KindPrepare && l.declinesVote() {
+		return
+	}
 	if m := &l.msg; m.Kind == wire.KindFetch && slices.Contains(l.Members().Senders, m.From) {
 		l.snapshots.Fetching(m.From, m.Chosen)
 	}

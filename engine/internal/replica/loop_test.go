@@ -44,6 +44,7 @@ func (stub) Refusal() wire.Status                        { return wire.StatusOK 
 func (stub) Fail(err error)                              { panic(err) }
 func (stub) Addr(wire.NodeID) string                     { return "" }
 func (stub) Contact(wire.NodeID, string, bool)           {}
+func (stub) AnyRecovering() bool                         { return false }
 func (stub) CheckChange(paxos.Change) error              { return nil }
 func (stub) MembersChanged(_, _ *Members)                {}
 func (stub) Wake()                                       {}

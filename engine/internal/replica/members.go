@@ -3,6 +3,7 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -38,6 +39,13 @@ func (l *Loop) change(q *changeRequest) {
 	default:
 		q.done(api.ErrBusy)
 	}
+}
+
+// declinesVote reports whether this replica must withhold the promise that a leader needs to make it a voter. The log
+// has one recovery marker for all groups. While another group keeps it set, a restart would put this group into recovery
+// again, and after a change of its voters it could never finish.
+func (l *Loop) declinesVote() bool {
+	return l.cluster.AnyRecovering() && !slices.Contains(l.Members().Voters, l.c.Node)
 }
 
 // changed completes the membership change in progress, if any, with err.
