@@ -252,7 +252,7 @@ func TestStartClauses(t *testing.T) {
 	}
 	vary(t, "says that the cluster has data", on(func(b *Registry) bool { return b.Waits() != "" }), (*situation).wipe,
 		nil,
-		changes{"cleared": isCleared, "no data": peerIs(empty)})
+		changes{"cleared": isCleared, "no data": func(x *situation) { peerIs(empty)(x); x.s.Founding = 0 }})
 	vary(t, "waiting is no refusal", on(func(b *Registry) bool {
 		b.c.Descriptor = nil
 		return b.Check(2, answerOf(2, 0)) == ErrWait && !b.refused[2]

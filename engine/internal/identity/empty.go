@@ -48,21 +48,23 @@ func knewEarlier(s transport.Standing) bool {
 }
 
 // mayBeLate reports whether this node, whose directory is empty, is connecting to a cluster that already has data, and
-// so must first find out whether it was a member before. An empty peer shows that too, if it has a cluster UUID or is a
-// witness: the two could otherwise form a quorum that lacks this node's lost votes.
+// so must first find out whether it was a member before.
 //
 // There is one exception. If the only peers with data remember this node on a different directory, it may still connect
 // to other empty nodes, because the operator is bootstrapping the cluster again. The exception does not apply to an
 // unattended start (Config.InitialMembers), where no operator made that decision.
 func (st *state) mayBeLate(s transport.Standing) bool {
-	return hasData(s) || s.Founding != 0 && st.own.uuid == 0 || s.Flags&transport.Witness != 0 || st.knowsOfData(st.initialMembers != nil)
+	return hasData(s) || st.knowsOfData(st.initialMembers != nil)
 }
 
-// knowsOfData reports whether any peer has data. If the argument is false, it ignores peers that remember this node on
-// a different directory.
+// knowsOfData reports whether any peer has data, or is empty but has heard of data. If the argument is false, it
+// ignores peers with data that remember this node on a different directory.
 func (st *state) knowsOfData(remembered bool) bool {
 	return st.heardAny(func(s transport.Standing) bool {
-		return hasData(s) && (remembered || s.Flags&transport.Forgotten == 0)
+		if hasData(s) {
+			return remembered || s.Flags&transport.Forgotten == 0
+		}
+		return s.Flags&transport.Witness != 0 || s.Founding != 0 && st.own.uuid == 0
 	})
 }
 

@@ -413,3 +413,25 @@ func TestRecoveredCopyStaysRecovered(t *testing.T) {
 		}
 	}
 }
+
+// TestWipedNodeAndNodeThatNeverVoted wipes one of the two nodes with data, and cuts off the other. The wiped node must
+// not form a quorum with the third, which has only heard that the cluster has data.
+func TestWipedNodeAndNodeThatNeverVoted(t *testing.T) {
+	for _, uuid := range []uint64{0, 7} {
+		w := newTestNet(t)
+		a, b, c := w.start("a", 1, nil, nil), w.start("b", 2, nil, nil), w.start("c", 3, nil, nil)
+		w.meet(a, b, c)
+		for _, p := range []*testNode{b, c} {
+			if p.Voted(); uuid != 0 && p.Learned(uuid, false) != nil {
+				t.Fatal("cannot save the UUID")
+			}
+		}
+		w.meet(a, b, c)
+		if uuid != 0 { // the UUID outlasts a restart
+			a = w.start("a", 1, a.disk, nil)
+		}
+		c = w.start("c", 3, nil, nil)
+		w.meet(a, c)
+		w.together(a, c, false)
+	}
+}
