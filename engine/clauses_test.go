@@ -446,14 +446,23 @@ func testWhoInvitesWhom(t *testing.T) {
 	}
 }
 
+// oldPeers is a transport whose peers run a build that confirms no reads for followers.
+type oldPeers struct{ transport.Transport }
+
+func (oldPeers) ServesFollowers(wire.NodeID) (ok, known bool) { return false, true }
+
 // TestCurrentNeedsEveryOwnGroup checks that whenCurrent gives up if a group that this node leads or votes in cannot
-// confirm its members. A peer could otherwise be invited although that group has made it a voter.
+// confirm its members. A peer could otherwise be invited although that group has made it a voter. It must not wait
+// for a leader that can never confirm them.
 func TestCurrentNeedsEveryOwnGroup(t *testing.T) { synctest.Test(t, testCurrentNeedsEveryOwnGroup) }
 
 func testCurrentNeedsEveryOwnGroup(t *testing.T) {
 	stopped := stoppedNode(t, 1)
-	for _, c := range []struct{ leads, member bool }{{false, false}, {true, false}, {false, true}} {
+	for _, c := range []struct{ leads, member, oldLeader bool }{{}, {leads: true}, {member: true}, {false, true, true}} {
 		n, called := standIn(t, stopped), false
+		if c.oldLeader {
+			n.net = oldPeers{}
+		}
 		g := n.groups[0]
 		g.requests = stopped.Group(1).requests // fails every barrier
 		setLeading(n, c.leads)
@@ -462,7 +471,7 @@ func testCurrentNeedsEveryOwnGroup(t *testing.T) {
 			members[0].Node = n.c.Node
 		}
 		g.loop.Members().Configs = []wire.Membership{{Members: members}}
-		if n.whenCurrent(func() { called = true }); called != (!c.leads && !c.member) {
+		if n.whenCurrent(func() { called = true }); called != (!c.leads && !c.member || c.oldLeader) {
 			t.Errorf("%+v: called: %v", c, called)
 		}
 	}

@@ -294,3 +294,23 @@ func TestEnsureMembersOverTCP(t *testing.T) {
 		}
 	}
 }
+
+// TestNoVoteWhileAnotherGroupRecovers promotes a read replica that has recovered in this group, but not in another. A
+// restart would put this group into recovery again, which a voter cannot finish after a membership change.
+func TestNoVoteWhileAnotherGroupRecovers(t *testing.T) {
+	c := newCluster(t, 3, true, nil)
+	c.propose("a")
+	c.must(c.join(4, paxos.Change{ReadReplica: true}))
+	n := c.Nodes[4]
+	n.Group(1).loop.VotesLost("the test says so")
+	eventually(t, "the read replica recovers", func() bool {
+		s := n.Group(1).Status()
+		return s.Incarnation != 0 && s.Suspect == ""
+	})
+	n.recoveringGroups.Inc()
+	if err := c.change(paxos.Change{Promote: 4}); !errors.Is(err, ErrMembers) {
+		t.Fatalf("promotion during the recovery: %v, want a refusal", err)
+	}
+	n.recoveringGroups.Dec()
+	c.must(c.change(paxos.Change{Promote: 4}))
+}

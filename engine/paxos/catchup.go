@@ -76,18 +76,20 @@ func (l *leader) nextRound(next *configuration, prefix wire.Slot) {
 type lagSample struct {
 	at            uint64
 	prefix, slots wire.Slot
+	grew          bool // the lag has grown since the previous sample, although they were learning
 }
 
-// fallsBehind reports whether the members of next have lost ground in the last changeBehind timeouts although they were
-// learning. A node that has learned nothing may be receiving a snapshot.
+// fallsBehind reports whether the lag of next's members has grown in two periods in a row. One period is no evidence,
+// because the nodes may have spent most of it on receiving a snapshot.
 func (l *leader) fallsBehind(next *configuration) bool {
 	last := l.change.lag
 	if l.now-last.at < changeBehind*uint64(l.c.ElectionTicks) {
 		return false
 	}
 	prefix, _ := l.prefixOf(next)
-	l.change.lag = lagSample{l.now, prefix, l.learner.chosen - prefix}
-	return prefix > last.prefix && l.change.lag.slots > last.slots
+	slots := l.learner.chosen - prefix
+	l.change.lag = lagSample{l.now, prefix, slots, prefix > last.prefix && slots > last.slots}
+	return last.grew && l.change.lag.grew
 }
 
 // addsReadReplica reports whether the joining node is a read replica in next.

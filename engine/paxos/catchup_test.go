@@ -46,7 +46,7 @@ func TestSlowJoiner(t *testing.T) {
 			c.change(nd, Change{Add: wire.Member{Node: joiner.id}, ReadReplica: s.replica})
 			slowed, idle := false, 0
 			pending := func() bool { return nd.r.members.newest().Slot == 0 && nd.r.proposer.leading.change.on }
-			for tick := 0; tick < 2*changeBehind*timeout && pending(); tick++ {
+			for tick := 0; tick < 4*changeBehind*timeout && pending(); tick++ {
 				taken := write(s.load)
 				if idle++; taken > 0 || s.load == 0 {
 					idle = 0

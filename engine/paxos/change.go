@@ -56,10 +56,11 @@ type changing struct {
 	join       int       // index of the joining node, or -1
 	move       int       // index of the node whose address changes, or -1
 	back       address   // the moved node's previous address
-	asked      uint64    // heartbeat round that a moved or promoted node must answer, or 0
+	asked      uint64    // heartbeat round that the moved node must answer from its new address
 	slot       wire.Slot // slot in which the change was proposed, or 0 before that
 	since      uint64    // tick at which the change began
 	progressed uint64    // tick at which the change last made progress
+	ready      uint64    // last tick at which the joining node could not be expected to promise yet
 	best       wire.Slot // highest chosen prefix that the joining node has reported
 	mark       wire.LSN  // LSN of the leader's latest record when the change began
 	waits      bool      // the change is waiting for space in the window; other proposals are blocked meanwhile
@@ -70,10 +71,10 @@ type changing struct {
 // These constants are timeouts for a change that has not been proposed yet, in multiples of ElectionTicks. changeStuck
 // is how long the change may go without progress, and changeLong is how long it may take in total. With the defaults,
 // changeLong is an hour, because a new node may need a large snapshot. To abort a change earlier, stop the joining
-// node. changeBehind is how long the future members may keep falling further behind.
+// node. changeBehind is the period at which the leader samples how far the future members lag.
 const (
 	changeStuck  = 20
-	changeBehind = 60
+	changeBehind = 30
 	changeLong   = 12_000
 )
 
@@ -135,7 +136,7 @@ func (l *leader) beginChange(ch Change) (Outcome, error) {
 		return NotLeader, nil
 	}
 	g := changing{
-		on: true, next: next, join: -1, move: -1, since: l.now, progressed: l.now, mark: l.disk.lsn,
+		on: true, next: next, join: -1, move: -1, since: l.now, progressed: l.now, ready: l.now, mark: l.disk.lsn,
 		round: catchUp{goal: l.learner.chosen, began: l.now, ticks: uint64(l.c.ElectionTicks)},
 		lag:   lagSample{at: l.now, slots: l.learner.chosen},
 	}
@@ -148,12 +149,9 @@ func (l *leader) beginChange(ch Change) (Outcome, error) {
 	case ch.Move.Node != 0 && ch.Move.Node != l.c.Self:
 		g.move = l.index(ch.Move.Node)
 		g.back = l.members.addrs[g.move]
-		l.members.setAddr(g.move, ch.Move.Addr, true)
-	}
-	if g.move >= 0 || ch.Promote != 0 {
-		// Replies that are still in flight may come from the old address, or from a directory that has been lost since.
 		l.round++
 		g.asked, l.reads.roundOpen = l.round, false
+		l.members.setAddr(g.move, ch.Move.Addr, true)
 	}
 	if g.join >= 0 {
 		l.peers[g.join].chosen, l.followers[g.join].seen = 0, 0
@@ -273,25 +271,28 @@ func (l *leader) driveChange() {
 	}
 	c := l.members.configure(g.next)
 	if !(l.reached() && l.caughtUp(&c)) && !plant.Is(plant.ChangeUncovered) {
-		if l.changeStalled() {
+		if g.ready = l.now; l.changeStalled() {
 			l.abortChange(l.stallReason(&c))
-		} else if l.fallsBehind(&c) {
-			l.abortChange(l.stallReason(&c) + "; the load is more than it can follow, so reduce the load")
+		} else if l.reached() && l.fallsBehind(&c) {
+			l.abortChange(l.stallReason(&c) + "; the lag keeps growing, so reduce the load")
 		}
 		return
 	}
 	learned := l.learned(l.members.current().From-1, g.mark)
-	// A read replica that has started over on an empty directory has forgotten its incarnation number. It learns the
-	// number from our Prepare, so it must have promised before it becomes a voter (see recovery.onOwnIncarnation).
-	informed := g.join < 0 || !c.nodes.has(g.join) || l.incarnations.numbers[g.join] == 0 || l.grants.nodes.has(g.join)
+	// A read replica must have promised before it becomes a voter. Its other replies may come from a directory that it has
+	// lost since. A node that has started over on an empty directory also learns its incarnation number from our Prepare
+	// (see recovery.onOwnIncarnation).
+	informed := g.join < 0 || !c.nodes.has(g.join) || l.grants.nodes.has(g.join) ||
+		l.incarnations.numbers[g.join] == 0 && !l.members.current().replicas.has(g.join)
+	if informed || l.peers[g.join].writeTicks > 0 {
+		g.ready = l.now
+	}
 	if !(informed && c.prepared(l.grants.nodes) && c.chooses(learned)) && !plant.Is(plant.ChangeUncovered) {
 		l.askLate(c.nodes&^(l.grants.nodes&learned), l.members.current().From-1)
-		switch {
-		case !l.changeStalled():
-		case !informed:
-			l.abortChange(fmt.Sprintf("node %d has not promised, and does not while any of its groups is recovering: "+
-				"check its status", l.nodes[g.join]))
-		default:
+		if l.expired(g.ready, changeStuck*uint64(l.c.ElectionTicks)) {
+			l.abortChange(fmt.Sprintf("node %d answers, but declines a vote: check whether one of its groups is recovering",
+				l.nodes[g.join]))
+		} else if l.changeStalled() {
 			l.abortChange("too few members of the new configuration have promised and caught up")
 		}
 		return
@@ -314,8 +315,7 @@ func (l *leader) driveChange() {
 // reached reports whether the joining or moved node has responded at its address.
 func (l *leader) reached() bool {
 	g := &l.change
-	i := max(g.join, g.move)
-	return (g.join < 0 || l.followers[i].seen > g.since) && (i < 0 || l.peers[i].round >= g.asked)
+	return (g.join < 0 || l.followers[g.join].seen > g.since) && (g.move < 0 || l.peers[g.move].round >= g.asked)
 }
 
 // stallReason describes the node that prevents the members of next from deciding slots.

@@ -61,7 +61,7 @@ type Cluster interface {
 	Voted()
 	// Recovering is called when the replica starts or finishes recovering its votes.
 	Recovering(bool)
-	// AnyRecovering reports whether any group of this node is recovering from more than an unfinished write.
+	// AnyRecovering reports whether any group of this node is recovering lost votes. An unfinished write does not count.
 	AnyRecovering() bool
 	// NextUUID returns the cluster UUID entry that a leader should propose now. The number is 0 if there is none.
 	NextUUID() (number uint64, step wire.FoundingStep)

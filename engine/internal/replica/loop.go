@@ -304,7 +304,7 @@ func (l *Loop) step(f *wire.Buffer) {
 		l.miss()
 		return
 	}
-	if l.msg.Kind == wire.KindPrepare && l.declinesVote() {
+	if l.msg.Kind == wire.KindPrepare && l.declinesVote(&l.msg) {
 		return
 	}
 	if m := &l.msg; m.Kind == wire.KindFetch && slices.Contains(l.Members().Senders, m.From) {

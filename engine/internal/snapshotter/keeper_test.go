@@ -339,3 +339,16 @@ func TestEarlierSnapshotReplacesNothing(t *testing.T) {
 		}
 	}
 }
+
+// TestUnreadableSlotIsNotKept checks that the log is trimmed past a slot that a peer needs but that cannot be read. The
+// peer would otherwise get neither the slot nor a snapshot.
+func TestUnreadableSlotIsNotKept(t *testing.T) {
+	k, _, _ := newKeeper(t)
+	k.Fetching(2, 4)
+	if trim := k.pin(11); trim != 4 {
+		t.Errorf("trims up to slot %d, but the peer needs slot 5", trim)
+	}
+	if k.Unreadable(5); k.pin(11) != 5 || k.pin(3) != 3 {
+		t.Errorf("trims up to slots %d and %d, want 5 and 3", k.pin(11), k.pin(3))
+	}
+}

@@ -60,6 +60,7 @@
 // rows come from a later version of the core, in which takeover has 113,246 states. The scope successor has not been
 // exhausted: it was stopped after 25,168,527 states at depth 30 (556 MiB), long after the last new node state had
 // appeared. The scopes contest and rival do not fit in memory, and exist because they find planted bugs early.
+// "make explore" runs contest and successor up to a bound (Options.StatesMax).
 //
 // # What is not enumerated
 //
