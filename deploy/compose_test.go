@@ -243,6 +243,7 @@ docker run --rm --network none $NAME:$(git rev-parse --short HEAD) version | gre
 	o.expect(3)
 	o.audit(acknowledged())
 	o.run(o.block("deploy.md", "### Upgrade", "sh"))
+	o.run(`docker compose -f deploy/compose.yaml stop n3`) // as after an interrupted restart
 	o.follow("### Restart the nodes", "")
 	o.expect(0)
 	o.audit(acknowledged())

@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -41,5 +42,30 @@ func TestKubernetes(t *testing.T) {
 	if out, err := exec.Command(program, wrong).CombinedOutput(); err == nil ||
 		!strings.Contains(string(out), "podManagmentPolicy") {
 		t.Errorf("a misspelt field is not found: %v\n%s", err, out)
+	}
+}
+
+// TestSettingsThatNoRunCovers pins settings whose loss would show only on a real Kubernetes cluster or systemd host, or
+// would silently switch the store of an existing deployment.
+func TestSettingsThatNoRunCovers(t *testing.T) {
+	for file, settings := range map[string][]string{
+		"kubernetes.yaml":         {"nodeTaintsPolicy: Honor", "fsGroupChangePolicy: OnRootMismatch", "memory: 1Gi"},
+		"kubernetes-restore.yaml": {"nodeTaintsPolicy: Honor", "fsGroupChangePolicy: OnRootMismatch"},
+		"paxbench.service":        {"RequiresMountsFor=/var/lib/private/paxbench"},
+		"compose.yaml":            {"PAXBENCH_STORE: ${NODE_STORE:-memory}"},
+	} {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		active := regexp.MustCompile(`(?m)#.*$`).ReplaceAllString(string(text), "")
+		for _, s := range settings {
+			if !strings.Contains(active, s) {
+				t.Errorf("%s lacks %q", file, s)
+			}
+		}
+		if s := regexp.MustCompile(`(?i)store\W+disk`).FindString(active); s != "" {
+			t.Errorf("%s switches the store: %s", file, s)
+		}
 	}
 }

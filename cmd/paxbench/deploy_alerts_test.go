@@ -12,7 +12,8 @@ import (
 )
 
 // TestDeployedAlertsSeeMissingPods checks that an alert fires when pods disappear, even though Prometheus then stops
-// scraping them instead of marking them as down. No alert may fire for a member that was removed on purpose.
+// scraping them instead of marking them as down. No alert may fire for a member that was removed on purpose. Replicas that
+// diverge must raise an alert too.
 func TestDeployedAlertsSeeMissingPods(t *testing.T) {
 	testlong.Only(t)
 	t.Parallel()
@@ -34,6 +35,7 @@ func TestDeployedAlertsSeeMissingPods(t *testing.T) {
 	}{
 		{"all is well", 3, 2, false, ""},
 		{"a member was removed", 2, 1, false, ""},
+		{"replicas diverge", 3, 2, false, "PaxbenchReplicasDiverged"},
 		{"one pod is gone", 2, 2, false, "PaxbenchNodesMissing"},
 		{"one pod of an older build is gone", 2, 0, false, "PaxbenchNodesMissing"},
 		{"all pods are gone", 0, 2, false, "PaxbenchAllDown"},
@@ -52,6 +54,9 @@ func TestDeployedAlertsSeeMissingPods(t *testing.T) {
 			if series("ready", 7, node, 1, 1); x.expected > 0 {
 				series("peers_expected", 7, node, 2, x.expected)
 			}
+		}
+		if x.alert == "PaxbenchReplicasDiverged" {
+			series("divergent_replicas", 7, 1, 0, 1)
 		}
 		if x.neighbour {
 			series("ready", 8, 1, 1, 1)
