@@ -233,6 +233,7 @@ func (l *leader) tick() bool {
 		l.election.letOthersLead()
 		return false
 	}
+	l.reads.confirm() // after a membership change, the replies that have already arrived may be a quorum
 	l.readQuorum = 0
 	if l.now >= l.nextHeartbeat() || l.partialRound && len(l.reads.queue) > 0 {
 		l.sendHeartbeat()
