@@ -196,7 +196,7 @@ clauses: ## each clause of each && and || dropped in turn (PACKAGES='engine/paxo
 	  -clauses '$(or $(PACKAGES),engine/internal/identity)' -then '$(THEN)' -budget $(or $(BUDGET),2s)
 
 # These scopes do not fit in memory.
-BOUNDED := contest successor rival
+BOUNDED := contest rival
 
 explore: ## every state of the core in the large scopes, or the first STATES=100000000 of the largest, minutes each (SCOPES='full back'; SIMFLAGS=more flags)
 	@$(foreach s,$(SCOPES),$(GO) run ./cmd/paxbench sim --explore $s --explore-ends 1000 \

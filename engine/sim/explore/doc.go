@@ -57,10 +57,9 @@
 //	fast       15,954,039   98,512,979     33   64 s    320 MiB
 //
 // The counts are the same on every machine but change with the core, so treat them as orders of magnitude. The last two
-// rows come from a later version of the core, in which takeover has 113,246 states. The scope successor has not been
-// exhausted: it was stopped after 25,168,527 states at depth 30 (556 MiB), long after the last new node state had
-// appeared. The scopes contest and rival do not fit in memory, and exist because they find planted bugs early.
-// "make explore" runs contest and successor up to a bound (Options.StatesMax).
+// rows come from a later version of the core, in which takeover has 113,246 states. The scopes contest and
+// rival do not fit in memory, and exist because they find planted bugs early. "make explore" runs contest up to a bound
+// (Options.StatesMax), and exhausts the other large scopes.
 //
 // # What is not enumerated
 //
