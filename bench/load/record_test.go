@@ -57,6 +57,7 @@ func TestLateWarmup(t *testing.T) {
 	var got []Interval
 	c := Config{Clients: 1, SM: Null, Warmup: time.Second, Progress: func(i Interval) { got = append(got, i) }}.withDefaults()
 	r := newRun(&c, []Target{NewDiscard()})
+	r.base, r.known = time.Now(), true
 	start, rec := r.measure.Load(), r.workers[0].rec
 	r.interval(start)
 	rec.begin()
