@@ -352,3 +352,17 @@ func TestUnreadableSlotIsNotKept(t *testing.T) {
 		t.Errorf("trims up to slots %d and %d, want 5 and 3", k.pin(11), k.pin(3))
 	}
 }
+
+// TestFetchEndsTransfer loses all acknowledgements of a snapshot. The peer's request for the next slot must end the
+// transfer, and a request for an earlier one must not.
+func TestFetchEndsTransfer(t *testing.T) {
+	k, _, _ := newKeeper(t)
+	x := &send{peer: 2, slot: 30, total: 500, acks: make(chan Ack, 1)}
+	k.sends.byPeer[2] = x
+	if k.Fetching(2, 29); len(x.acks) != 0 {
+		t.Fatal("the transfer ends before the peer has the snapshot")
+	}
+	if k.Fetching(2, 30); len(x.acks) != 1 || <-x.acks != (Ack{Slot: 30, Offset: 500, Total: 500}) {
+		t.Error("the transfer continues although the peer has the snapshot")
+	}
+}

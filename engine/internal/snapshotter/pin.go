@@ -28,7 +28,10 @@ type need struct {
 }
 
 // Fetching notes that a peer asks for the slots above its chosen prefix.
-func (k *Keeper) Fetching(peer wire.NodeID, prefix wire.Slot) { k.needed(peer, prefix, 0) }
+func (k *Keeper) Fetching(peer wire.NodeID, prefix wire.Slot) {
+	k.needed(peer, prefix, 0)
+	k.installed(peer, prefix)
+}
 
 // needed notes that a peer needs the slots above s, or above a later slot that it has or is being sent. snapshot is the
 // size of the snapshot that it is receiving, or 0.

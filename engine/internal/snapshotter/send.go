@@ -10,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/flow"
 	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -47,6 +48,7 @@ type send struct {
 	acks  chan Ack
 	need  wire.Slot // with a store, the transfer waits for a snapshot of at least this slot; otherwise 0
 	slot  wire.Slot // the snapshot's slot, or 0 until the file is opened
+	total uint64    // the snapshot's size in bytes, set together with slot
 	over  bool
 	err   error // the result once over is set; nil if the peer has the snapshot
 	ended int64 // Host.Now when over was set
@@ -114,6 +116,16 @@ func (k *Keeper) Acked(peer wire.NodeID, a Ack) {
 	}
 }
 
+// installed ends the transfer to a peer whose chosen prefix shows that it has installed the snapshot. If its last
+// acknowledgement was lost, the transfer would otherwise hold up a newer one until the next retransmission.
+func (k *Keeper) installed(peer wire.NodeID, prefix wire.Slot) {
+	k.sends.mu.Lock()
+	defer k.sends.mu.Unlock()
+	if x := k.sends.byPeer[peer]; x != nil && !x.over && x.slot != 0 && x.slot == prefix {
+		await.Offer(x.acks, Ack{Slot: x.slot, Offset: x.total, Total: x.total})
+	}
+}
+
 // run performs one transfer. It sends the newest valid snapshot until the peer has all of it.
 func (k *Keeper) run(x *send) error {
 	for k.awaits(x) {
@@ -165,7 +177,7 @@ func (k *Keeper) open(x *send) error {
 		return err
 	}
 	k.sends.mu.Lock()
-	x.slot = x.file.Slot()
+	x.slot, x.total = x.file.Slot(), x.file.Total()
 	k.sends.mu.Unlock()
 	k.c.Sending.Add(1)
 	k.needed(x.peer, x.slot, int64(x.file.Total()))
