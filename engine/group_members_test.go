@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -298,9 +300,18 @@ func TestEnsureMembersOverTCP(t *testing.T) {
 // TestNoVoteWhileAnotherGroupRecovers promotes a read replica that has recovered in this group, but not in another. A
 // restart would put this group into recovery again, which a voter cannot finish after a membership change.
 func TestNoVoteWhileAnotherGroupRecovers(t *testing.T) {
-	c := newCluster(t, 3, true, nil)
+	synctest.Test(t, testNoVoteWhileAnotherGroupRecovers) // a real pause could depose the leader, which aborts a change
+}
+
+func testNoVoteWhileAnotherGroupRecovers(t *testing.T) {
+	c := newCluster(t, 3, false, func(cfg *Config) {
+		cfg.Members, cfg.Join = maps.Clone(cfg.Members), cfg.Node == 4
+		cfg.Members[cfg.Node] = fmt.Sprint("node-", cfg.Node)
+	})
 	c.propose("a")
-	c.must(c.join(4, paxos.Change{ReadReplica: true}))
+	_, err := c.Open(4, true, nil)
+	c.must(err)
+	c.must(c.change(paxos.Change{Add: wire.Member{Node: 4, Addr: "node-4"}, ReadReplica: true}))
 	n := c.Nodes[4]
 	n.Group(1).loop.VotesLost("the test says so")
 	eventually(t, "the read replica recovers", func() bool {
