@@ -60,7 +60,7 @@ type changing struct {
 	slot       wire.Slot // slot in which the change was proposed, or 0 before that
 	since      uint64    // tick at which the change began
 	progressed uint64    // tick at which the change last made progress
-	ready      uint64    // last tick at which the joining node could not be expected to promise yet
+	ready      uint64    // last tick at which the future members had not caught up
 	best       wire.Slot // highest chosen prefix that the joining node has reported
 	mark       wire.LSN  // LSN of the leader's latest record when the change began
 	waits      bool      // the change is waiting for space in the window; other proposals are blocked meanwhile
@@ -284,12 +284,9 @@ func (l *leader) driveChange() {
 	// (see recovery.onOwnIncarnation).
 	informed := g.join < 0 || !c.nodes.has(g.join) || l.grants.nodes.has(g.join) ||
 		l.incarnations.numbers[g.join] == 0 && !l.members.current().replicas.has(g.join)
-	if informed || l.peers[g.join].writeTicks > 0 {
-		g.ready = l.now
-	}
 	if !(informed && c.prepared(l.grants.nodes) && c.chooses(learned)) && !plant.Is(plant.ChangeUncovered) {
 		l.askLate(c.nodes&^(l.grants.nodes&learned), l.members.current().From-1)
-		if l.expired(g.ready, changeStuck*uint64(l.c.ElectionTicks)) {
+		if !informed && l.expired(g.ready, changeStuck*uint64(l.c.ElectionTicks)+slowFactor*l.peers[g.join].writeTicks) {
 			l.abortChange(fmt.Sprintf("node %d answers, but declines a vote: check whether one of its groups is recovering",
 				l.nodes[g.join]))
 		} else if l.changeStalled() {

@@ -45,11 +45,7 @@ func (l *Loop) change(q *changeRequest) {
 // log has one recovery marker for all groups. While another group keeps it set, a restart would put this group into
 // recovery again, and after a change of its voters it could never finish. A candidate's Prepare is always answered.
 func (l *Loop) declinesVote(m *wire.Message) bool {
-	if !l.cluster.AnyRecovering() || slices.Contains(l.Members().Voters, l.c.Node) {
-		return false
-	}
-	st := l.core.Status()
-	return st.Leader == m.From && st.Ballot == m.Ballot
+	return l.cluster.AnyRecovering() && !slices.Contains(l.Members().Voters, l.c.Node) && l.core.Status().Ballot == m.Ballot
 }
 
 // changed completes the membership change in progress, if any, with err.

@@ -110,10 +110,7 @@ func (k *Keeper) Acked(peer wire.NodeID, a Ack) {
 	if x == nil {
 		return
 	}
-	select {
-	case x.acks <- a:
-	default: // acknowledgements are cumulative, so dropping one is harmless
-	}
+	await.Offer(x.acks, a) // acknowledgements are cumulative, so dropping one is harmless
 }
 
 // installed ends the transfer to a peer whose chosen prefix shows that it has installed the snapshot. If its last
