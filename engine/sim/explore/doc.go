@@ -59,7 +59,7 @@
 // The counts are the same on every machine but change with the core, so treat them as orders of magnitude. The last two
 // rows come from a later version of the core, in which takeover has 113,246 states. The scopes contest and
 // rival do not fit in memory, and exist because they find planted bugs early. "make explore" runs contest up to a bound
-// (Options.StatesMax), and exhausts the other large scopes.
+// (Options.StatesMax). It runs rival only on request, and exhausts the other large scopes.
 //
 // # What is not enumerated
 //
