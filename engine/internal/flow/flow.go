@@ -208,6 +208,7 @@ type State struct {
 }
 
 // busyFor is how long a link counts as busy after its last progress. It covers a piece on a link of 1 Mbit/s.
+// State adds the round trip, for which a sender with a full window pauses.
 const busyFor = 150 * time.Millisecond
 
 // State returns the state of the link to a peer at time now.
@@ -217,9 +218,9 @@ func (ls *Links) State(peer wire.NodeID, now int64) State {
 		return State{}
 	}
 	s := l.state(now)
-	moved := l.moved.Load()
-	s.Busy = moved != 0 && !elapsed(now, moved, busyFor)
-	if at := l.pieceAt.Load(); at != 0 && !elapsed(now, at, busyFor) {
+	moved, pause := l.moved.Load(), busyFor+s.RoundTrip
+	s.Busy = moved != 0 && !elapsed(now, moved, pause)
+	if at := l.pieceAt.Load(); at != 0 && !elapsed(now, at, pause) {
 		s.PeerHeld = time.Duration(max(now-l.queuedAt.Load(), 0))
 	}
 	return s

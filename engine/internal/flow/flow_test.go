@@ -225,3 +225,27 @@ func TestEmptyPromiseOvertakes(t *testing.T) {
 		t.Errorf("%d frames arrived", len(p.received))
 	}
 }
+
+// TestBusyBetweenWindows checks that a long link stays busy while the sender waits for a receipt, and that a frame's age
+// covers a sender whose clock is 10% slower. Otherwise a node would take over a slot whose value is still arriving.
+func TestBusyBetweenWindows(t *testing.T) {
+	const roundTrip, queued = 300 * time.Millisecond, 20 * time.Second
+	p := newPair(t, always)
+	p.send = func(to wire.NodeID, f *wire.Buffer) bool {
+		if kindOf(f) == wire.KindReceipt {
+			p.now += int64(roundTrip)
+		}
+		return p.deliver(to, f)
+	}
+	p.beat(time.Minute)
+	piece := wire.Message{Kind: wire.KindPiece, Group: 1, From: 1, Slot: 1, Chosen: 1, Span: uint64(queued), Total: 2 << 10,
+		Data: make([]byte, 1<<10)}
+	p.send = lose
+	p.deliver(2, piece.Encode(7))
+	if s := p.nodes[1].State(1, p.now+int64(roundTrip)); !s.Busy || s.PeerHeld < queued*11/10 {
+		t.Errorf("a round trip after a piece: %+v", s)
+	}
+	if s := p.nodes[1].State(1, p.now+int64(3*roundTrip)); s.Busy || s.PeerHeld != 0 {
+		t.Errorf("three round trips after a piece: %+v", s)
+	}
+}

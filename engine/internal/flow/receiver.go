@@ -36,7 +36,7 @@ func (r *receiver) join(m *wire.Message, cluster wire.ClusterID, now int64) (*wi
 	defer r.joining.Unlock()
 	if m.Chosen != r.number {
 		r.breakFrame()
-		r.queuedAt.Store(now - int64(m.Span))
+		r.queuedAt.Store(now - int64(m.Span+m.Span/8)) // the peer's clock may be slower, and a low age ends waits early
 		r.number, r.partial = m.Chosen, wire.Get(int(min(m.Total, partialStep)))
 	}
 	f := r.partial
