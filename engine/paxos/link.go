@@ -154,7 +154,7 @@ const resendsDoubled = 2
 // resendDue reports whether the Accept for e's slot, last sent at the given tick, must be sent again to the peers in the
 // set, which have not voted. It waits as long as the link to one of them holds the frame, unless that peer is silent.
 func (x *env) resendDue(e *entry, sent uint64, to nodeSet) bool {
-	if x.advancedAt > sent { // peers that had no space for the slot may have some now, so do not back off
+	if x.advancedAt >= sent { // peers that had no space for the slot may have some now, so do not back off
 		e.resends = 0
 	}
 	if x.now-sent < uint64(x.c.RetransmitTicks)<<e.resends {
