@@ -309,7 +309,7 @@ func TestLaterIncarnationMeansLostVotes(t *testing.T) {
 		r := tr.c.node(1).r
 		r.incarnations.numbers[r.self] = c.own
 		c.alter(r)
-		r.recovery.onOwnIncarnation(c.heard, 2)
+		r.recovery.onOwnIncarnation(c.heard, &wire.Message{Kind: wire.KindHealReply, From: 2})
 		if adopts := r.incarnations.own() == c.heard; adopts != c.adopts || r.recovery.state.on == adopts {
 			t.Errorf("%s: adopts: %v, recovers: %v", name, adopts, r.recovery.state.on)
 		}

@@ -170,7 +170,7 @@ func (rc *recovery) noteIncarnations(m *wire.Message) {
 		switch i := rc.index(in.Node); {
 		case i < 0 || in.Number <= rc.incarnations.numbers[i] || rc.incarnations.counterTaken(m, in):
 		case i == rc.self:
-			rc.onOwnIncarnation(in.Number, m.From)
+			rc.onOwnIncarnation(in.Number, m)
 		default:
 			rc.incarnations.set(i, in.Number)
 			rc.host.peerForgot(i)
@@ -180,7 +180,7 @@ func (rc *recovery) noteIncarnations(m *wire.Message) {
 
 // onOwnIncarnation is called when a peer knows a higher incarnation number for this replica than the replica itself
 // does. This replica must have requested that number and then forgotten it, so it may have lost other records too.
-func (rc *recovery) onOwnIncarnation(number uint64, from wire.NodeID) {
+func (rc *recovery) onOwnIncarnation(number uint64, m *wire.Message) {
 	own := rc.incarnations.own()
 	switch {
 	case own != 0 && number>>32 == own>>32 && (!rc.state.on || rc.state.lsn != 0):
@@ -190,10 +190,14 @@ func (rc *recovery) onOwnIncarnation(number uint64, from wire.NodeID) {
 		// because it has no votes to lose. A voter that runs on a copy from before its promotion also gets here, but
 		// the identity handshake detects that case by its start count.
 		rc.adoptIncarnation(number)
-	case rc.state.on && number != rc.state.attempt && number>>32 >= rc.state.attempt>>32:
+	case rc.state.on && m.Kind == wire.KindHealReply && number != rc.state.attempt && number>>32 >= rc.state.attempt>>32:
 		rc.beginAttempt(number)
+	case rc.state.on && number>>32 > rc.state.attempt>>32:
+		// Only a reply waits for its sender's disk, so match this counter and do not exceed it. If both nodes crashed,
+		// a higher request could arrive after a recovery with a lower counter, and would start another one.
+		rc.beginAttempt(number - 1<<32)
 	case !rc.state.on:
-		rc.startRecovering(fmt.Sprintf("node %d knows a later incarnation of this node, so this data directory is an older copy", from))
+		rc.startRecovering(fmt.Sprintf("node %d knows a later incarnation of this node, so this data directory is an older copy", m.From))
 	}
 }
 
