@@ -97,8 +97,10 @@ func (w *world) change(o *oracle) {
 	}
 	h := p.reps[o.g-1].d.Memberships()
 	ch := w.pickChange(&h[len(h)-1])
-	// Removing a node that is gone for good never makes matters worse, and it may be the only way forward.
-	if ch.Remove != 0 && w.proc(ch.Remove).lost || ch != (paxos.Change{}) && o.tolerates(nil, &request{Change: ch}) {
+	// Removing a node that is gone for good never makes matters worse, and it may be the only way forward. The same holds
+	// for a move once all nodes are reachable: it supersedes an addition of a lost node whose outcome is unknown.
+	harmless := ch.Remove != 0 && w.proc(ch.Remove).lost || ch.Move.Node != 0 && w.allReachable
+	if harmless || ch != (paxos.Change{}) && o.tolerates(nil, &request{Change: ch}) {
 		w.request(p, o, ch)
 	}
 }
