@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
@@ -200,12 +201,19 @@ func (w *world) checkProgress(property string, timeouts int) {
 }
 
 // replayBacklog returns the number of slots that must be applied before every group has a node that may propose. It is
-// 0 unless all nodes of a group lag by more than ApplyLagMax, as they do after a restart without a snapshot.
+// 0 unless all voters of a group lag by more than ApplyLagMax or ApplyBacklog, as after a restart without a snapshot.
 func (w *world) replayBacklog() (slots wire.Slot) {
+	overloaded := func(u engine.Usage) bool {
+		return u.Name == "waiting to be applied, bytes" && u.Used > w.k.Limits.ApplyBacklog
+	}
 	for i, o := range w.oracles {
-		applied := wire.Slot(w.k.ApplyLagMax)
+		var applied wire.Slot
 		for _, p := range w.procs {
-			if w.working(p) && !p.auxiliary() {
+			switch {
+			case !w.working(p) || p.auxiliary() || !o.newest().Has(p.id):
+			case slices.ContainsFunc(p.reps[i].d.Usage(), overloaded):
+				applied = max(applied, p.reps[i].applied)
+			default:
 				applied = max(applied, p.reps[i].applied+wire.Slot(w.k.ApplyLagMax))
 			}
 		}
