@@ -1042,3 +1042,21 @@ func TestNoEntryAndNoBallot(t *testing.T) {
 		t.Errorf("the node is %v without a ballot", r.election.role)
 	}
 }
+
+// TestCounterOfNextAttempt checks how a recovering node answers a report of an incarnation that it has forgotten. It must
+// exceed the number of a vouch, under which it may have voted although no quorum has recorded that number.
+func TestCounterOfNextAttempt(t *testing.T) {
+	for _, c := range []struct {
+		kind        wire.Kind
+		heard, want uint64
+	}{
+		{wire.KindHealReply, 5 << 32, 6},
+		{wire.KindHeartbeat, 5 << 32, 5},
+		{wire.KindHeartbeat, vouchJump, vouchJump>>32 + 1},
+	} {
+		rc := &played(t, "cluster nodes=3; crash node=1; rot node=1; restart node=1; tick node=1").c.node(1).r.recovery
+		if rc.onOwnIncarnation(c.heard, &wire.Message{Kind: c.kind, From: 2}); rc.state.attempt>>32 != c.want {
+			t.Errorf("after counter %d in a %v: counter %d, want %d", c.heard>>32, c.kind, rc.state.attempt>>32, c.want)
+		}
+	}
+}

@@ -60,7 +60,7 @@ import (
 //     ballot again. That is harmless: X has proposed nothing at that ballot, and a Promise means the same whichever of
 //     the two Prepares it answers.
 //
-// Case 4: X never reuses the number of an earlier incarnation, or the counter in the number's high half. A recovery
+// Case 4: X never recovers with an earlier incarnation's number, or the counter in that number's high half. A recovery
 // quorum has recorded that number, and any two recovery quorums share a node. If X asks with the same counter, that
 // node replies with the recorded number (counterTaken), and X retries with a higher counter. The low half of a number
 // is random, so X cannot mistake a reply to a forgotten attempt for a reply to a later one.
@@ -181,21 +181,22 @@ func (rc *recovery) noteIncarnations(m *wire.Message) {
 // onOwnIncarnation is called when a peer knows a higher incarnation number for this replica than the replica itself
 // does. This replica must have requested that number and then forgotten it, so it may have lost other records too.
 func (rc *recovery) onOwnIncarnation(number uint64, m *wire.Message) {
-	own := rc.incarnations.own()
+	own, counter := rc.incarnations.own(), number>>32
 	switch {
-	case own != 0 && number>>32 == own>>32 && (!rc.state.on || rc.state.lsn != 0):
+	case own != 0 && counter == own>>32 && (!rc.state.on || rc.state.lsn != 0):
 		rc.adoptIncarnation(number)
 	case rc.c.Join && !rc.state.on && !rc.members.voters.has(rc.self):
 		// A read replica that has started over on an empty directory simply adopts its earlier incarnation number,
 		// because it has no votes to lose. A voter that runs on a copy from before its promotion also gets here, but
 		// the identity handshake detects that case by its start count.
 		rc.adoptIncarnation(number)
-	case rc.state.on && m.Kind == wire.KindHealReply && number != rc.state.attempt && number>>32 >= rc.state.attempt>>32:
-		rc.beginAttempt(number)
-	case rc.state.on && number>>32 > rc.state.attempt>>32:
-		// Only a reply waits for its sender's disk, so match this counter and do not exceed it. If both nodes crashed,
-		// a higher request could arrive after a recovery with a lower counter, and would start another one.
-		rc.beginAttempt(number - 1<<32)
+	case rc.state.on && number != rc.state.attempt && counter >= rc.state.attempt>>32 &&
+		(m.Kind == wire.KindHealReply || number >= vouchJump): // case 4 does not cover the number of a vouch
+		rc.beginAttempt(counter + 1)
+	case rc.state.on && counter > rc.state.attempt>>32:
+		// The sender may not have recorded this number yet, so ask with the same counter. If both nodes crashed, a request
+		// with a higher counter could arrive after a recovery with this one, and would start another recovery.
+		rc.beginAttempt(counter)
 	case !rc.state.on:
 		rc.startRecovering(fmt.Sprintf("node %d knows a later incarnation of this node, so this data directory is an older copy", m.From))
 	}
@@ -331,10 +332,10 @@ func (rc *recovery) tick() {
 	}
 }
 
-// beginAttempt sends a recovery request to all peers, with an incarnation higher than all known ones. The parameter
-// above is an incarnation of ours that a peer has reported, or 0 if there is none.
-func (rc *recovery) beginAttempt(above uint64) {
-	counter := max(above, rc.state.attempt, rc.incarnations.own(), rc.incarnations.requested)>>32 + 1
+// beginAttempt sends a recovery request to all peers, with a counter that exceeds all of our own that we remember, and
+// is at least the given one.
+func (rc *recovery) beginAttempt(counter uint64) {
+	counter = max(counter, max(rc.state.attempt, rc.incarnations.own(), rc.incarnations.requested)>>32+1)
 	rc.state.attempt = counter<<32 | rc.unique(math.MaxUint32)
 	rc.state.lsn, rc.state.bestEffort = 0, 0
 	if rc.state.tornTail {
