@@ -208,7 +208,7 @@ type State struct {
 }
 
 // busyFor is how long a link counts as busy after its last progress. It covers a piece on a link of 1 Mbit/s.
-// State adds the round trip, for which a sender with a full window pauses.
+// State adds the round trip, for which a sender with a full window pauses. It caps that, because the estimate may be stale.
 const busyFor = 150 * time.Millisecond
 
 // State returns the state of the link to a peer at time now.
@@ -218,7 +218,7 @@ func (ls *Links) State(peer wire.NodeID, now int64) State {
 		return State{}
 	}
 	s := l.state(now)
-	moved, pause := l.moved.Load(), busyFor+s.RoundTrip
+	moved, pause := l.moved.Load(), busyFor+min(s.RoundTrip, 2*busyFor)
 	s.Busy = moved != 0 && !elapsed(now, moved, pause)
 	if at := l.pieceAt.Load(); at != 0 && !elapsed(now, at, pause) {
 		s.PeerHeld = time.Duration(max(now-l.queuedAt.Load(), 0))
