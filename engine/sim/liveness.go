@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
@@ -203,23 +202,28 @@ func (w *world) checkProgress(property string, timeouts int) {
 // replayBacklog returns the number of slots that must be applied before every group has a node that may propose. It is
 // 0 unless all voters of a group lag by more than ApplyLagMax or ApplyBacklog, as after a restart without a snapshot.
 func (w *world) replayBacklog() (slots wire.Slot) {
-	overloaded := func(u engine.Usage) bool {
-		return u.Name == "waiting to be applied, bytes" && u.Used > w.k.Limits.ApplyBacklog
-	}
 	for i, o := range w.oracles {
 		var applied wire.Slot
 		for _, p := range w.procs {
-			switch {
-			case !w.working(p) || p.auxiliary() || !o.newest().Has(p.id):
-			case slices.ContainsFunc(p.reps[i].d.Usage(), overloaded):
-				applied = max(applied, p.reps[i].applied)
-			default:
-				applied = max(applied, p.reps[i].applied+wire.Slot(w.k.ApplyLagMax))
+			if w.working(p) && !p.auxiliary() && o.newest().Has(p.id) {
+				applied = max(applied, p.reps[i].applied+p.reps[i].lagMax())
 			}
 		}
 		slots = max(slots, o.prefix-min(o.prefix, applied))
 	}
 	return slots
+}
+
+// lagMax returns how many of its chosen slots may still wait for the state machine when the replica proposes again.
+func (r *replica) lagMax() wire.Slot {
+	k := &r.p.w.k
+	for _, u := range r.d.Usage() {
+		if u.Name == "waiting to be applied, bytes" && u.Used > k.Limits.ApplyBacklog {
+			lag := int64(r.d.Status().Chosen - r.applied)
+			return wire.Slot(min(int64(k.ApplyLagMax), lag*k.Limits.ApplyBacklog/u.Used))
+		}
+	}
+	return wire.Slot(k.ApplyLagMax)
 }
 
 // checkStalledLeader checks that a leader whose disk hangs forever loses leadership, even though it still sends
