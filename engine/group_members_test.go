@@ -319,9 +319,22 @@ func testNoVoteWhileAnotherGroupRecovers(t *testing.T) {
 		return s.Incarnation != 0 && s.Suspect == ""
 	})
 	n.recoveringGroups.Inc()
+	promises := func() bool { // to a node that has sent no heartbeat, as is the case after a restart
+		m := wire.Message{Kind: wire.KindPrepare, Group: 1, From: 1, Ballot: wire.NewBallot(999, 1), Slot: 1}
+		n.receive(1, m.Encode(n.c.Cluster))
+		time.Sleep(2 * n.c.Tick)
+		return n.Group(1).Status().Promised == m.Ballot
+	}
+	if promises() {
+		t.Fatal("the first Prepare was answered, although it may have come from a leader")
+	}
 	if err := c.change(paxos.Change{Promote: 4}); !errors.Is(err, ErrMembers) {
 		t.Fatalf("promotion during the recovery: %v, want a refusal", err)
 	}
+	if !promises() {
+		t.Fatal("a candidate's repeated Prepare was not answered")
+	}
+	time.Sleep(10 * time.Second) // for the election that the promise causes
 	n.recoveringGroups.Dec()
 	c.must(c.change(paxos.Change{Promote: 4}))
 }

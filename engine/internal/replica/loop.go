@@ -86,6 +86,8 @@ type Loop struct {
 	missedBallot wire.Ballot
 	missedSlot   wire.Slot
 
+	prepareSeen bool // a Prepare has arrived since the start; see declinesVote
+
 	lossReports uint64 // number of eventVotesLost events handled so far; catches up with shared.lossReports
 	// lossReportsAtStart is the value of lossReports when this iteration began. If votes are reported lost after that,
 	// the syncer drops the messages that this iteration gave it.

@@ -43,9 +43,15 @@ func (l *Loop) change(q *changeRequest) {
 
 // declinesVote reports whether this replica must ignore the Prepare m, by which its leader wants to make it a voter. The
 // log has one recovery marker for all groups. While another group keeps it set, a restart would put this group into
-// recovery again, and after a change of its voters it could never finish. A candidate's Prepare is always answered.
+// recovery again, and after a change of its voters it could never finish.
+//
+// A candidate must get an answer, but only a heartbeat tells it from a leader. After a restart, a Prepare may arrive
+// before the first heartbeat, so the first one is ignored. Its sender repeats it.
 func (l *Loop) declinesVote(m *wire.Message) bool {
-	return l.cluster.AnyRecovering() && !slices.Contains(l.Members().Voters, l.c.Node) && l.core.Status().Ballot == m.Ballot
+	first := !l.prepareSeen
+	l.prepareSeen = true
+	return l.cluster.AnyRecovering() && !slices.Contains(l.Members().Voters, l.c.Node) &&
+		(first || l.core.Status().Ballot == m.Ballot)
 }
 
 // changed completes the membership change in progress, if any, with err.
