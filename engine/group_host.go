@@ -131,12 +131,15 @@ func (h groupHost) Recovering(on bool) {
 		defer n.tornTailGroups.Dec()
 	}
 	switch was := h.g.recovering.Swap(on); {
-	case on == was:
+	case !on && !was:
 		return
-	case on:
-		n.recoveringGroups.Inc()
-	default:
+	case !on:
 		n.recoveringGroups.Dec()
+	case !was:
+		n.recoveringGroups.Inc()
+	}
+	if reg := n.registry.Load(); on && reg != nil && int(n.recoveringGroups.Load()) == len(n.groups) {
+		reg.RecoversAll()
 	}
 	n.publishRecovering()
 }

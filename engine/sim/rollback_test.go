@@ -2,7 +2,10 @@ package sim
 
 import (
 	"testing"
+	"time"
 
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -85,5 +88,32 @@ func TestVoteRepeatedAfterRecoveryCounts(t *testing.T) {
 	}
 	if r.cast(2, recovered); !r.complete(2) {
 		t.Error("the repeated vote does not count")
+	}
+}
+
+// TestRecoveryRaisesStartCount lets the core, and not the handshake, find that a node has lost votes. Unless the node
+// then raises its start count, a peer that was down would take it for an outdated copy once more.
+func TestRecoveryRaisesStartCount(t *testing.T) {
+	for groups, raises := range map[int]bool{1: true, 2: false} { // the second group has not recovered
+		w := newWorld(Options{Seed: 1, Nodes: 3, Knobs: func(k *Knobs) {
+			k.Mode, k.Quorums, k.Groups, k.Standing, k.Upgrade, k.Changes = paxos.ModeMulti, paxos.Quorums{}, groups, true, false, false
+			k.Drop, k.Corrupt, k.Late = 0, 0, 0
+		}})
+		w.start()
+		w.nemesis.over = true
+		w.runUntil(w.now+int64(2*time.Second), nil)
+		p := w.procs[0]
+		before := p.d.Tell(2, transport.Standing{}).Starts
+		m := wire.Message{Kind: wire.KindBack, Group: 1, From: 2,
+			Incarnations: wire.AppendIncarnation(nil, wire.Incarnation{Node: 1, Number: 1 << 32})}
+		p.handler(2, m.Encode(clusterID))
+		p.poke()
+		if !w.runUntil(w.now+int64(10*time.Second), func() bool { return w.counts["suspects healed"] > 0 }) {
+			t.Fatalf("%d groups: the node has not recovered", groups)
+		}
+		if after := p.d.Tell(2, transport.Standing{}).Starts; (after > before) != raises {
+			t.Errorf("%d groups: the start count went from %d to %d", groups, before, after)
+		}
+		w.close()
 	}
 }
