@@ -131,15 +131,13 @@ func (h groupHost) Recovering(on bool) {
 		defer n.tornTailGroups.Dec()
 	}
 	switch was := h.g.recovering.Swap(on); {
-	case !on && !was:
+	case on == was:
 		return
-	case !on:
-		n.recoveringGroups.Dec()
-	case !was:
+	case on:
 		n.recoveringGroups.Inc()
-	}
-	if reg := n.registry.Load(); on && reg != nil && int(n.recoveringGroups.Load()) == len(n.groups) {
-		reg.RecoversAll()
+		n.recoverAll(fmt.Sprintf("group %d may have lost votes, and all groups share its log", h.g.id))
+	default:
+		n.recoveringGroups.Dec()
 	}
 	n.publishRecovering()
 }

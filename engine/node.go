@@ -74,6 +74,7 @@ type Node struct {
 	syncedAt         aligned.Int64   // nanotime at which the last write and sync ended
 	syncNanos        aligned.Int64   // duration of the last write and sync; 0 if the fsync policy doesn't wait for syncs
 	recoveringGroups atomic.Int32    // number of groups that are recovering
+	publishing       sync.Mutex      // keeps an older value of recoveringGroups from reaching the registry after a newer one
 	tornTailGroups   atomic.Int32    // number of other groups that are recovering only from an unfinished write
 	snapshotting     atomic.Int32    // snapshots being written
 	snapshotsSent    stdatomic.Int32 // snapshots being sent

@@ -119,6 +119,14 @@ func (n *Node) startRecovery(why string) {
 	}
 }
 
+// recoverAll extends the recovery that one group has started to all groups. Peers do not check whether a recovering node
+// runs on an outdated copy, so the other groups would never learn that they have lost votes too.
+func (n *Node) recoverAll(why string) {
+	if reg := n.registry.Load(); reg != nil && reg.Doubt(why) != nil {
+		n.startRecovery(why) // the reason is not saved, but the log's marker will be
+	}
+}
+
 // identityFor returns the identity that this node presents to a peer in the handshake.
 func (n *Node) identityFor(peer wire.NodeID, asker transport.Standing) transport.Standing {
 	return n.registry.Load().IdentityFor(peer, asker)
@@ -132,6 +140,8 @@ func (n *Node) admit(peer wire.NodeID, s transport.Standing) error {
 
 // publishRecovering updates the flag in the node's identity that shows peers whether it is recovering.
 func (n *Node) publishRecovering() {
+	n.publishing.Lock()
+	defer n.publishing.Unlock()
 	if reg := n.registry.Load(); reg != nil {
 		if err := reg.SetRecovering(n.recoveringGroups.Load() > 0); err != nil {
 			n.log.Warn("cannot save that recovery is complete: the node will recover again after a restart", "err", err)

@@ -91,10 +91,11 @@ func TestVoteRepeatedAfterRecoveryCounts(t *testing.T) {
 	}
 }
 
-// TestRecoveryRaisesStartCount lets the core, and not the handshake, find that a node has lost votes. Unless the node
-// then raises its start count, a peer that was down would take it for an outdated copy once more.
-func TestRecoveryRaisesStartCount(t *testing.T) {
-	for groups, raises := range map[int]bool{1: true, 2: false} { // the second group has not recovered
+// TestOneGroupFindsLostVotes lets a group, and not the handshake, find that a node has lost votes. The other groups share
+// its log, so they must recover too. Unless the node then raises its start count, a peer that was down would take it for
+// an outdated copy once more.
+func TestOneGroupFindsLostVotes(t *testing.T) {
+	for _, groups := range []int{1, 3} {
 		w := newWorld(Options{Seed: 1, Nodes: 3, Knobs: func(k *Knobs) {
 			k.Mode, k.Quorums, k.Groups, k.Standing, k.Upgrade, k.Changes = paxos.ModeMulti, paxos.Quorums{}, groups, true, false, false
 			k.Drop, k.Corrupt, k.Late = 0, 0, 0
@@ -108,10 +109,10 @@ func TestRecoveryRaisesStartCount(t *testing.T) {
 			Incarnations: wire.AppendIncarnation(nil, wire.Incarnation{Node: 1, Number: 1 << 32})}
 		p.handler(2, m.Encode(clusterID))
 		p.poke()
-		if !w.runUntil(w.now+int64(10*time.Second), func() bool { return w.counts["suspects healed"] > 0 }) {
-			t.Fatalf("%d groups: the node has not recovered", groups)
+		if !w.runUntil(w.now+int64(10*time.Second), func() bool { return w.counts["suspects healed"] == groups }) {
+			t.Fatalf("%d groups: only %d have recovered", groups, w.counts["suspects healed"])
 		}
-		if after := p.d.Tell(2, transport.Standing{}).Starts; (after > before) != raises {
+		if after := p.d.Tell(2, transport.Standing{}).Starts; after <= before {
 			t.Errorf("%d groups: the start count went from %d to %d", groups, before, after)
 		}
 		w.close()

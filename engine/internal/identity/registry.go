@@ -64,8 +64,6 @@ type Registry struct {
 
 	learned  record // the UUID and its confirmation as read from the log, until they are saved
 	proposal uint64 // the cluster UUID that this node proposes if it is the leader
-
-	recoversAll bool // see RecoversAll
 }
 
 // Open loads the node's identity, creating one if the directory has none, and increments the start count. runID
@@ -213,23 +211,25 @@ func (b *Registry) Voted() {
 	b.own.cleared = b.own.cleared || b.older // the node voted before identity files existed
 }
 
-// RecoversAll records that every group is recovering its votes. Once they have, it no longer matters whether the
-// directory was an outdated copy. If only some groups recover, a peer must still be able to report that.
-func (b *Registry) RecoversAll() {
+// Doubt puts the whole node into recovery, unless it is recovering already.
+func (b *Registry) Doubt(why string) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.recoversAll = true
+	if b.recovering {
+		return nil
+	}
+	return b.apply(view{}, func(d *decision) { d.verdict = d.startRecovery(why) }).verdict
 }
 
-// SetRecovering records whether this node is recovering. When recovery completes, it clears the stored recovery reason.
+// SetRecovering records whether this node is recovering. When recovery completes, it clears the stored recovery reason
+// and raises the start count.
 func (b *Registry) SetRecovering(on bool) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.recovering = on
-	if on || b.own.recoveryReason == "" && !b.recoversAll {
+	if on || b.own.recoveryReason == "" {
 		return nil
 	}
-	b.recoversAll = false
 	return b.put(func(r *record) { r.recoveryReason, r.starts = "", r.starts+startsSkipped })
 }
 
