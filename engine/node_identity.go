@@ -110,6 +110,11 @@ func (n *Node) anyMembership(is func(*wire.Membership) bool) bool {
 // It also drops the outgoing messages that are waiting for a sync or a connection. Those messages were created before
 // the loss was known, and a peer would mistake them for messages from a healthy member.
 func (n *Node) startRecovery(why string) {
+	for _, g := range n.groups { // count them first, or the quickest group would clear the marker for all
+		if !g.recovering.Swap(true) {
+			n.recoveringGroups.Inc()
+		}
+	}
 	for _, g := range n.groups {
 		g.loop.VotesLost(why)
 	}
@@ -122,8 +127,8 @@ func (n *Node) startRecovery(why string) {
 // recoverAll extends the recovery that one group has started to all groups. Peers do not check whether a recovering node
 // runs on an outdated copy, so the other groups would never learn that they have lost votes too.
 func (n *Node) recoverAll(why string) {
-	if reg := n.registry.Load(); reg != nil && reg.Doubt(why) != nil {
-		n.startRecovery(why) // the reason is not saved, but the log's marker will be
+	if reg := n.registry.Load(); reg == nil || reg.Doubt(why) != nil {
+		n.startRecovery(why) // the identity does not hold the reason, but the log's marker will
 	}
 }
 

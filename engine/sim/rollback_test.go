@@ -91,29 +91,35 @@ func TestVoteRepeatedAfterRecoveryCounts(t *testing.T) {
 	}
 }
 
+// findLostVotes starts a cluster, and shows the first group of one node that the node has lost votes. If identity is not
+// set, the transport has no identity handshake.
+func findLostVotes(groups int, identity bool) (*world, *proc) {
+	w := newWorld(Options{Seed: 1, Nodes: 3, Knobs: func(k *Knobs) {
+		k.Mode, k.Quorums, k.Groups, k.Standing = paxos.ModeMulti, paxos.Quorums{}, groups, identity
+		k.Drop, k.Corrupt, k.Late, k.Upgrade, k.Changes, k.Rollbacks = 0, 0, 0, false, false, false
+	}})
+	w.start()
+	w.nemesis.over = true
+	w.runUntil(w.now+int64(2*time.Second), nil)
+	p := w.procs[0]
+	m := wire.Message{Kind: wire.KindBack, Group: 1, From: 2,
+		Incarnations: wire.AppendIncarnation(nil, wire.Incarnation{Node: 1, Number: 1 << 32})}
+	p.handler(2, m.Encode(clusterID))
+	p.poke()
+	return w, p
+}
+
 // TestOneGroupFindsLostVotes lets a group, and not the handshake, find that a node has lost votes. The other groups share
 // its log, so they must recover too. Unless the node then raises its start count, a peer that was down would take it for
 // an outdated copy once more.
 func TestOneGroupFindsLostVotes(t *testing.T) {
-	for _, groups := range []int{1, 3} {
-		w := newWorld(Options{Seed: 1, Nodes: 3, Knobs: func(k *Knobs) {
-			k.Mode, k.Quorums, k.Groups, k.Standing, k.Upgrade, k.Changes = paxos.ModeMulti, paxos.Quorums{}, groups, true, false, false
-			k.Drop, k.Corrupt, k.Late = 0, 0, 0
-		}})
-		w.start()
-		w.nemesis.over = true
-		w.runUntil(w.now+int64(2*time.Second), nil)
-		p := w.procs[0]
-		before := p.d.Tell(2, transport.Standing{}).Starts
-		m := wire.Message{Kind: wire.KindBack, Group: 1, From: 2,
-			Incarnations: wire.AppendIncarnation(nil, wire.Incarnation{Node: 1, Number: 1 << 32})}
-		p.handler(2, m.Encode(clusterID))
-		p.poke()
-		if !w.runUntil(w.now+int64(10*time.Second), func() bool { return w.counts["suspects healed"] == groups }) {
-			t.Fatalf("%d groups: only %d have recovered", groups, w.counts["suspects healed"])
+	for _, identity := range []bool{true, false} {
+		w, p := findLostVotes(3, identity)
+		if !w.runUntil(w.now+int64(10*time.Second), func() bool { return w.counts["suspects healed"] == 3 }) {
+			t.Errorf("identity %v: only %d groups have recovered", identity, w.counts["suspects healed"])
 		}
-		if after := p.d.Tell(2, transport.Standing{}).Starts; after <= before {
-			t.Errorf("%d groups: the start count went from %d to %d", groups, before, after)
+		if identity && p.d.Tell(2, transport.Standing{}).Starts == 1 {
+			t.Error("the start count is still 1")
 		}
 		w.close()
 	}
