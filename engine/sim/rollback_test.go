@@ -124,3 +124,25 @@ func TestOneGroupFindsLostVotes(t *testing.T) {
 		w.close()
 	}
 }
+
+// TestSlowGroupKeepsNodeRecovering lets one group recover before the other has heard of the loss. If the node counted as
+// recovered then, a crash would let the second group vote on an outdated log.
+func TestSlowGroupKeepsNodeRecovering(t *testing.T) {
+	w, p := findLostVotes(2, true)
+	defer w.close()
+	p.pausedUntil = 1 << 62 // the test runs the first group and the disk itself
+	for end := w.now + int64(10*time.Second); w.counts["suspects healed"] == 0; w.runUntil(w.now+int64(w.k.Tick), nil) {
+		if w.now > end {
+			t.Fatal("the first group has not recovered")
+		}
+		p.reps[0].turn(true)
+		p.reps[0].d.Flush()
+		for p.d.WriteDue() || p.d.SyncDue() {
+			p.d.Write()
+			p.d.Sync()
+		}
+	}
+	if w.counts["suspects"] != 1 || p.d.Tell(2, transport.Standing{}).Flags&transport.Suspect == 0 {
+		t.Errorf("%d groups have begun to recover, and the node does not say that it is recovering", w.counts["suspects"])
+	}
+}
