@@ -157,14 +157,14 @@ func (p *proc) acceptTornTail() {
 }
 
 // awaitRecovery checks that nodes with damaged logs finish recovery once enough peers are up. The members do not answer
-// a node that has been removed.
+// a node in a group from which it has been removed.
 func (w *world) awaitRecovery() {
-	removed := func(p *proc) bool {
-		return slices.ContainsFunc(p.reps, func(r *replica) bool { return !r.member() && r.d.Status().Removed })
+	recovers := func(r *replica) bool {
+		return r.p.lossState.recovering>>r.o.g&1 != 0 && (r.member() || !r.d.Status().Removed)
 	}
 	recoveringNode := func() *proc {
 		for _, p := range w.procs {
-			if w.working(p) && p.lossState.recovering != 0 && !(p.auxiliary() && w.mainLost()) && !removed(p) {
+			if w.working(p) && slices.ContainsFunc(p.reps, recovers) && !(p.auxiliary() && w.mainLost()) {
 				return p
 			}
 		}
