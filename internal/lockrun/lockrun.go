@@ -43,7 +43,9 @@ func Run(held context.Context, cmd *exec.Cmd, terminal bool, signals <-chan os.S
 		// The command has no process group of its own, so a variable marks its descendants for a guard, on Linux.
 		mark := "PAXLOCK_" + rand.Text() + "=1"
 		scope, cmd.Env = child.Foreground, append(cmd.Environ(), mark)
-		script := "kill -9 $(grep -lsF " + mark + " /proc/[0-9]*/environ | cut -d/ -f3 | grep -vx $$)"
+		// One search would miss a process that is being forked, or one in execve, whose environment reads as empty.
+		script := "for pause in 0.01 0.02 0.05 0.2 0; do kill -9 $(grep -lsF " + mark +
+			" /proc/[0-9]*/environ | cut -d/ -f3 | grep -vx $$); sleep $pause; done"
 		if guard, err := child.StartGuard("unset UNDO; " + script); err == nil {
 			defer func() {
 				if interrupted || held.Err() != nil || cmd.ProcessState.ExitCode() < 0 {

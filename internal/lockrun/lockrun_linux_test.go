@@ -60,3 +60,40 @@ func TestChildrenEnd(t *testing.T) {
 		}
 	}
 }
+
+// TestLateChildEnds lets a child appear only after the guard's first search, as one does that is in execve at that time.
+func TestLateChildEnds(t *testing.T) {
+	grep, err := exec.LookPath("grep")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	blind := `#!/bin/sh
+[ "$1" != -lsF ] || ! mkdir "$0.ran" 2>/dev/null || exit 1
+exec ` + grep + ` "$@"`
+	if err := os.WriteFile(dir+"/grep", []byte(blind), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	held, end := context.WithCancel(t.Context())
+	defer end()
+	cmd := exec.Command("sh", "-c", strings.Replace(script, "3600", "60", 1))
+	cmd.Stdout = w
+	go func() { _ = Run(held, cmd, true, nil, time.Millisecond); w.Close() }()
+	_ = r.SetDeadline(time.Now().Add(30 * time.Second))
+	if _, err := bufio.NewReader(r).ReadString('\n'); err != nil {
+		t.Fatal(err)
+	}
+	end()
+	if _, err := io.ReadAll(r); err != nil {
+		t.Errorf("a child still runs: %v", err)
+	}
+	if _, err := os.Stat(dir + "/grep.ran"); err != nil {
+		t.Errorf("no search was made to miss the child: %v", err)
+	}
+}
