@@ -80,16 +80,18 @@ exec ` + grep + ` "$@"`
 		t.Fatal(err)
 	}
 	defer r.Close()
-	held, end := context.WithCancel(t.Context())
-	defer end()
-	cmd := exec.Command("sh", "-c", strings.Replace(script, "3600", "60", 1))
-	cmd.Stdout = w
-	go func() { _ = Run(held, cmd, true, nil, time.Millisecond); w.Close() }()
+	holder := exec.Command(os.Args[0], "-test.run", "^TestChildrenEnd$")
+	holder.Env, holder.Stdout = append(os.Environ(), "TEST_HOLDER=killed with a terminal"), w
+	if err := holder.Start(); err != nil {
+		t.Fatal(err)
+	}
+	w.Close()
 	_ = r.SetDeadline(time.Now().Add(30 * time.Second))
 	if _, err := bufio.NewReader(r).ReadString('\n'); err != nil {
 		t.Fatal(err)
 	}
-	end()
+	_ = holder.Process.Kill()
+	_ = holder.Wait()
 	if _, err := io.ReadAll(r); err != nil {
 		t.Errorf("a child still runs: %v", err)
 	}
