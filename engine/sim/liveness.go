@@ -200,30 +200,18 @@ func (w *world) checkProgress(property string, timeouts int) {
 }
 
 // replayBacklog returns the number of slots that must be applied before every group has a node that may propose. It is
-// 0 unless all voters of a group lag by more than ApplyLagMax or ApplyBacklog, as after a restart without a snapshot.
+// 0 unless all nodes of a group lag by more than ApplyLagMax, as they do after a restart without a snapshot.
 func (w *world) replayBacklog() (slots wire.Slot) {
 	for i, o := range w.oracles {
-		var applied wire.Slot
+		applied := wire.Slot(w.k.ApplyLagMax)
 		for _, p := range w.procs {
-			if w.working(p) && !p.auxiliary() && o.newest().Has(p.id) {
-				applied = max(applied, p.reps[i].applied+p.reps[i].lagMax())
+			if w.working(p) && !p.auxiliary() {
+				applied = max(applied, p.reps[i].applied+wire.Slot(w.k.ApplyLagMax))
 			}
 		}
 		slots = max(slots, o.prefix-min(o.prefix, applied))
 	}
 	return slots
-}
-
-// lagMax returns how many of its chosen slots may still wait for the state machine when the replica proposes again.
-func (r *replica) lagMax() wire.Slot {
-	k := &r.p.w.k
-	for _, u := range r.d.Usage() {
-		if u.Name == "waiting to be applied, bytes" && u.Used > k.Limits.ApplyBacklog {
-			lag := int64(r.d.Status().Chosen - r.applied)
-			return wire.Slot(min(int64(k.ApplyLagMax), lag*k.Limits.ApplyBacklog/u.Used))
-		}
-	}
-	return wire.Slot(k.ApplyLagMax)
 }
 
 // checkStalledLeader checks that a leader whose disk hangs forever loses leadership, even though it still sends
