@@ -224,9 +224,8 @@ func (r *Record) ReadsNote() string {
 	if !slices.ContainsFunc(r.Samples, func(s Sample) bool { return r.Label(s.Engine, s.Cell) != s.Engine }) {
 		return ""
 	}
-	return "Weaker reads: hashicorp/raft's `VerifyLeader` also counts replies to heartbeats that were sent before the " +
-		"call, so it can return in less than a round trip. The other engines confirm their leadership after the " +
-		"call. Where hashicorp/raft is the fastest, the next row compares with the fastest of those.\n\n"
+	return "Weaker reads: hashicorp/raft's `VerifyLeader` also counts replies to heartbeats sent before the call, so " +
+		"it can return in less than a round trip. The other engines confirm their leadership after the call.\n\n"
 }
 
 // Comparisons returns a record for each row that a summary shows for a cell: r itself and, if the fastest other engine

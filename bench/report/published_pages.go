@@ -60,7 +60,6 @@ func (p *Published) Pages(where string) Pages {
 	if len(p.Experiments) == 0 && b.Len() == empty {
 		b.WriteString("Nothing is recorded yet. `paxbench run` measures a cluster on your own machine.\n\n")
 	}
-	b.WriteString(largerMachineSection)
 	made.Document = strings.TrimRight(b.String(), "\n") + "\n"
 	return made
 }
@@ -81,16 +80,20 @@ func (p *Published) Fill(document string) (string, error) {
 	})
 }
 
-// writeTables writes each table that the plan has rows for, under a heading that starts with level.
+// writeTables writes each table that the plan has rows for, under a heading that starts with level. The only table of a
+// section needs no subheading.
 func (p *Published) writeTables(b *strings.Builder, level string, tables []publishedTable, where string,
 	plots map[string]string) {
-	for i := range tables {
-		if slices.ContainsFunc(p.Experiments, func(e *PublishedExperiment) bool {
-			return slices.ContainsFunc(e.Rows, func(row experiment.Setting) bool { return row.Name == tables[i].name })
-		}) {
-			fmt.Fprintf(b, "%s %s\n\n", level, tables[i].title)
-			tables[i].write(b, p, where, plots)
+	tables = slices.DeleteFunc(slices.Clone(tables), func(t publishedTable) bool {
+		return !slices.ContainsFunc(p.Experiments, func(e *PublishedExperiment) bool {
+			return slices.ContainsFunc(e.Rows, func(row experiment.Setting) bool { return row.Name == t.name })
+		})
+	})
+	for _, t := range tables {
+		if level == "##" || len(tables) > 1 {
+			fmt.Fprintf(b, "%s %s\n\n", level, t.title)
 		}
+		t.write(b, p, where, plots)
 	}
 }
 
@@ -118,18 +121,18 @@ func (p *Published) method(tables []publishedTable) string {
 	for _, r := range p.systems {
 		level = min(level, cmp.Or(r.Confidence(), 1))
 	}
-	text := fmt.Sprintf("- A figure is the median of interleaved rounds, followed by its interval at %s confidence or "+
-		"more. With five rounds, that reaches from the lowest to the highest. Outside the comparison of whole systems, "+
-		"a round measured a new cluster for a few seconds at most.\n"+
-		"- A ratio compares runs of the same round. Outside the comparison of libraries, it is the Hodges-Lehmann estimate "+
-		"of the rounds' ratios, on a logarithmic scale. \"Within noise\" means that its interval includes 1.\n"+
-		"- `*` marks a figure with a disturbed or invalid round; its record says why.\n"+
-		"- All nodes and the load generator shared one machine: %s.\n", experiment.FormatConfidence(level), p.machine())
+	text := fmt.Sprintf("- A figure is the median of short, interleaved rounds, with its interval at %s confidence or "+
+		"more: for five rounds, the lowest to the highest. `*` marks a disturbed or invalid round; the record says why.\n"+
+		"- A ratio compares runs of the same round. It is the Hodges-Lehmann estimate on a logarithmic scale, or the "+
+		"median for libraries. \"Within noise\" means that its interval includes 1.\n"+
+		"- All nodes and the load shared one machine: %s. "+
+		"[More cores may help](docs/benchmark/bottlenecks.md#what-bounds-the-figures).",
+		experiment.FormatConfidence(level), p.machine())
 	if safe {
-		text += fmt.Sprintf("- The audits of this engine's own experiments checked %s acknowledged writes, and none was lost or duplicated.\n",
-			result.Count(float64(acked)))
+		text += fmt.Sprintf(" This engine's own experiments audited %s acknowledged writes, and none was lost or "+
+			"duplicated.", result.Count(float64(acked)))
 	}
-	return text + "\n"
+	return text + "\n\n"
 }
 
 // pairsConfidence returns the lowest confidence that an interval from n pairs can have.
@@ -332,15 +335,12 @@ func (p *Published) writePeers(b *strings.Builder, where string) {
 		}
 	}
 	engines := units.List(r.Engines, ", ", func(e peerstable.Engine) string { return table.Escape(e.Name) })
-	fmt.Fprintf(b, "## How does it compare with other engines?\n\nThe libraries %s ran the same workloads in the "+
-		"leader's process, with the same fsync policy, in %d interleaved rounds (%s confidence). "+
-		"The baseline of each row is the other engine against which the median ratio is lowest. "+
-		"In a row with `Do` or `Read`, goroutines make each engine's blocking calls, and every read is a checked query. "+
-		"A sample lasts %s, the state machine does almost nothing, and we wrote the transport for etcd's raft. "+
-		"paxbench packs concurrent single commands into one log entry, whereas the others log an entry for each. "+
-		"Each engine has its own `GOMAXPROCS`, which the record gives. This table does not mark disturbed rounds. "+
-		"[bench/peers](bench/peers/README.md) describes the method and where it favors either side. %s\n\n%s\n",
-		engines, r.Config.Rounds, experiment.FormatConfidence(pairsConfidence(r.Config.Rounds)),
+	fmt.Fprintf(b, "## How does it compare with other engines?\n\nThe libraries %s ran the load in the leader's "+
+		"process, with the same fsync policy, in %d rounds (%s confidence) of %s. Each row's baseline is the best other "+
+		"engine. `Do` and `Read` are blocking calls, and `Read` is a checked query. The state machine does almost "+
+		"nothing, we wrote the transport for etcd's raft, and only paxbench packs concurrent commands into one log entry. "+
+		"Disturbed rounds are not marked. [bench/peers](bench/peers/README.md) says where the method favors either "+
+		"side. %s\n\n%s\n", engines, r.Config.Rounds, experiment.FormatConfidence(pairsConfidence(r.Config.Rounds)),
 		r.Config.Length, p.recordedBy("make peers", where, r.File, r.Env), t.Markdown())
 	b.WriteString(r.ReadsNote())
 	if f := p.peers.Failover; f != nil {
@@ -393,9 +393,3 @@ func workload(c peerstable.Cell) string {
 	}
 	return fmt.Sprintf("%s (%s), %s in flight", work, calls, result.Count(float64(c.Outstanding)))
 }
-
-const largerMachineSection = `## What should I expect of a larger machine?
-
-The engine was tuned and measured on two cores, and never on more. [What bounds the figures](docs/benchmark/bottlenecks.md#what-bounds-the-figures) says where more cores can help.
-
-`

@@ -153,7 +153,7 @@ func (p *Published) systemsTable(named bool, keep func(systemsRow) bool) (t tabl
 			text, more, ok := strings.Cut(text, "; ")
 			if cells = append(cells, text); ok {
 				subject, _, _ := strings.Cut(w.label, ":")
-				notes += table.Escape(fmt.Sprintf("%s: %s had %s rounds.", subject, name, more)) + "\n\n"
+				notes += "- " + table.Escape(fmt.Sprintf("%s: %s had %s rounds.", subject, name, more)) + "\n"
 			}
 		}
 		t.Add(cells[len(cells)-len(t.Head):]...)
@@ -216,14 +216,13 @@ func (r publishedSystems) measuredLinks() string {
 		}
 		return fmt.Sprintf("%s %s to %s", table.Escape(name), result.Duration(least), result.Duration(most))
 	})
-	return fmt.Sprintf(" Measured round trip, by load: %s. The fullest link was %s full.", trips, result.Percent(fullest))
+	return fmt.Sprintf(" Measured round trips: %s. Links were up to %s full.", trips, result.Percent(fullest))
 }
 
 // emulatedLinks explains the conditions with shaped links.
-const emulatedLinks = "The clients' connections are not shaped. The disk is never " +
-	"slowed, because paxbench cannot do that for all systems alike. " +
-	"The links are [proxies](docs/benchmark/comparing-systems.md#conditions) that share " +
-	"the cores, which hurts a system that sends more messages or needs more CPU time.\n\n"
+const emulatedLinks = "- The links are [proxies](docs/benchmark/comparing-systems.md#conditions) that share the cores, " +
+	"which hurts a system that sends more. The clients' connections are not shaped. Syncs are " +
+	"not slowed, because paxbench cannot do that for all systems alike.\n"
 
 // writeSystems writes the section that compares whole systems. It adds the picture of the headline figures to plots,
 // for the README.
@@ -231,8 +230,8 @@ func (p *Published) writeSystems(b *strings.Builder, where string, plots map[str
 	if len(p.systems) == 0 {
 		return
 	}
-	b.WriteString("## How does it compare with etcd, NATS and ZooKeeper?\n\nEach system runs from its own binary and is " +
-		"driven through its own Go client. [Compare systems](docs/benchmark/comparing-systems.md) describes the method.\n\n")
+	b.WriteString("## How does it compare with etcd, NATS and ZooKeeper?\n\nEach caller makes one call at a time, " +
+		"through the system's Go client. [Compare systems](docs/benchmark/comparing-systems.md) describes the method.\n\n")
 	first := p.systems[0]
 	if c := systemsHeadlines(first.Record); c != nil && first.condition == thisMachine {
 		plots[systemsHeadlinePlot] = c.file()
@@ -249,7 +248,7 @@ func (p *Published) writeSystems(b *strings.Builder, where string, plots map[str
 		}
 		b.WriteString("\n")
 	}
-	b.WriteString("\n" + caveat)
+	b.WriteString(caveat + "\n")
 	if t, notes := p.systemsTable(false, func(w systemsRow) bool { return !w.common }); t.Rows != nil {
 		fmt.Fprintf(b, "%s, continued%s:\n\n%s\n%s", first.condition, p.setting(first.Env), t.Markdown(), notes)
 	}
@@ -258,7 +257,11 @@ func (p *Published) writeSystems(b *strings.Builder, where string, plots map[str
 	first.writeSettings(b)
 	for _, part := range first.Unfair() {
 		heading := strings.TrimSpace(capitalized(strings.ToLower(part.Name)) + " " + part.Words)
-		fmt.Fprintf(b, "\n%s:\n\n- %s\n", heading, strings.Join(part.Text, "\n- "))
+		if len(part.Text) < 5 {
+			fmt.Fprintf(b, "\n**%s.** %s\n", heading, strings.Join(part.Text, " "))
+		} else {
+			fmt.Fprintf(b, "\n**%s:**\n\n- %s\n", heading, strings.Join(part.Text, "\n- "))
+		}
 	}
 	b.WriteString("\n")
 }
@@ -283,7 +286,8 @@ func (p *Published) writeMethod(b *strings.Builder) {
 		}
 		for _, l := range r.Method() {
 			if slices.Contains(said, l) || slices.Contains(strings.Fields("network disk machine timeout failed stall"), l.Name) ||
-				l.Name == "faults" && r.Plan.OwnClients || l.Name == "figures" && p.machine() != "" && r.Confidence() > 0 {
+				(l.Name == "faults" || l.Name == "load") && r.Plan.OwnClients ||
+				l.Name == "figures" && p.machine() != "" && r.Confidence() > 0 {
 				continue
 			}
 			said = append(said, l)
@@ -301,24 +305,36 @@ func (p *Published) writeMethod(b *strings.Builder) {
 	b.WriteString("\n")
 }
 
-// writeSettings writes each setting once, after the names of the systems that have it.
+// writeSettings writes each setting once: a line for each system's own, and one for those that systems share.
 func (r publishedSystems) writeSettings(b *strings.Builder) {
-	for _, name := range r.Plan.Systems {
+	settings := func(name string) []string {
 		if r.Systems[name] == nil {
-			continue
+			return nil
 		}
-		part, groups := r.Systems[name].Part(), map[string][]string{}
-		for _, text := range part.Text {
+		text := r.Systems[name].Part().Text
+		return append(strings.Split(text[0], "; "), text[1:]...) // the first line has two promises
+	}
+	groups := map[string][]string{} // by the systems that have them
+	for _, name := range r.Plan.Systems {
+		for _, text := range settings(name) {
 			owners := slices.DeleteFunc(slices.Clone(r.Plan.Systems), func(s string) bool {
-				return r.Systems[s] == nil || !slices.Contains(r.Systems[s].Part().Text, text)
+				return !slices.Contains(settings(s), text)
 			})
 			if group := strings.Join(owners, ", "); owners[0] == name {
 				groups[group] = append(groups[group], text)
 			}
 		}
-		for _, group := range slices.Sorted(maps.Keys(groups)) {
-			words := cmp.Or(map[string]string{name: part.Words}[group], group) // a system's own line has its version
-			fmt.Fprintf(b, "- **%s**: %s.\n", table.Escape(words), table.Escape(strings.Join(groups[group], "; ")))
+	}
+	clause := func(words, group string) string {
+		return fmt.Sprintf("**%s**: %s.", table.Escape(words), table.Escape(strings.Join(groups[group], "; ")))
+	}
+	for _, name := range r.Plan.Systems {
+		if groups[name] != nil {
+			fmt.Fprintf(b, "- %s\n", clause(r.Systems[name].Part().Words, name)) // with its version
+			delete(groups, name)
 		}
+	}
+	if shared := slices.Sorted(maps.Keys(groups)); shared != nil {
+		fmt.Fprintf(b, "- %s\n", units.List(shared, " ", func(group string) string { return clause(group, group) }))
 	}
 }

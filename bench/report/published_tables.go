@@ -54,7 +54,7 @@ var mainTables = []publishedTable{
 		columns: append(slices.Clone(loadColumns), column{experiment.FigureHitRate, "hit rate"}), ratio: opsColumn},
 	{name: "nodes", title: "What does a larger cluster cost?", first: "Cluster",
 		text: "The cluster is under full load, and its state machine only counts the writes. Each added node " +
-			"also adds load to the machine. A control measures the baseline a second time.",
+			"also adds load to the machine.",
 		columns: loadColumns, ratio: opsColumn,
 		plot: barPlot("Throughput by cluster size", "writes per second", opsColumn.key, perSecond)},
 	{name: "settings", title: "Which settings matter?", first: "Change",
