@@ -148,6 +148,8 @@ const (
 	// the client has not acknowledged yet.
 	blocksMax  = wire.SessionBlocksMax / 2
 	queriesMax = 1 << 10
+	// listsMax is the number of query lists that the client library sends at a time. It queues the others.
+	listsMax = 16
 )
 
 // withDefaults returns c with its zero fields set to their defaults.

@@ -54,6 +54,7 @@ type lane struct {
 	reader  ReadTarget // target as a ReadTarget, or nil if it cannot batch queries
 	queries Queries    // the query list being filled, or nil
 	asked   *submission
+	lists   int // query lists in flight
 }
 
 // pauseMax is the longest backoff of a closed-loop client after a failure.
@@ -228,14 +229,16 @@ func (d *driver) ask(now int64) bool {
 		return d.sendQuery(now)
 	}
 	if to.queries == nil {
-		if d.queries >= queriesMax {
+		// An open loop would start a list for each read, and the library's queue of lists would cap the rate. Reads that
+		// wait here share the next list.
+		if d.queries >= queriesMax || d.worker.run.open && to.lists >= listsMax {
 			d.cmds.hold()
 			return false
 		}
 		d.fill(to)
 		to.queries, to.asked = to.reader.NewQueries(d.worker.run.config.ReadMode), d.getSubmission(&d.freeQueries)
 		to.asked.query = true
-		d.queries++
+		d.queries, to.lists, to.asked.list = d.queries+1, to.lists+1, to
 	}
 	if to.asked.count == d.worker.run.answersFit || !to.queries.Add(d.cmds.bytes) {
 		d.cmds.hold()
@@ -382,7 +385,9 @@ func (d *driver) finishSubmission(f *submission) {
 	d.outstanding -= f.count
 	d.worker.outstanding -= f.count
 	if f.query {
-		d.queries--
+		if d.queries--; f.list != nil {
+			f.list.lists--
+		}
 		d.freeQueries = append(d.freeQueries, f)
 	} else {
 		d.blocks--
@@ -398,7 +403,7 @@ func (d *driver) finishSubmission(f *submission) {
 		d.backOff(f)
 	}
 	f.state.Store(idle)
-	f.query, f.count, f.reads, f.err = false, 0, 0, nil
+	f.query, f.list, f.count, f.reads, f.err = false, nil, 0, 0, nil
 	f.keys, f.ops, f.intended, f.readAt = f.keys[:0], f.ops[:0], f.intended[:0], f.readAt[:0]
 }
 

@@ -524,3 +524,33 @@ func TestIntervalsClosedLate(t *testing.T) {
 		t.Errorf("%d intervals", len(r.Intervals))
 	}
 }
+
+// listTarget is a fakeTarget that takes lists of queries, and records how many submissions were in flight at most.
+type listTarget struct{ *fakeTarget }
+
+func (t listTarget) NewQueries(ReadMode) Queries { return &fakeBlock{} }
+
+func (t listTarget) Ask(_ Queries, done Completion) error {
+	c := t.cluster
+	c.mu.Lock()
+	c.most = max(c.most, c.under+1)
+	c.mu.Unlock()
+	return t.Query(nil, 0, done)
+}
+
+// TestOpenLoopSharesLists checks that an open loop sends no more lists than the client library keeps in flight. The
+// library would queue the others, which caps the rate on a long link and counts as the cluster's service time.
+func TestOpenLoopSharesLists(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := newFakeCluster(KV, 50*time.Millisecond)
+		c := Config{SM: KV, Clients: 1, Inflight: 1024, Rate: 1000, Reads: 1, Duration: 2 * time.Second,
+			Interval: time.Second, timers: true}
+		r, err := Run(t.Context(), c, []Target{listTarget{cluster.targets(1)[0].(*fakeTarget)}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if n := r.Response.TotalCount(); cluster.most != listsMax || n != 2000 || r.Lag.Max() > int64(cluster.latency) {
+			t.Errorf("%d lists in flight, %d of 2000 reads answered, lag of up to %d ns", cluster.most, n, r.Lag.Max())
+		}
+	})
+}

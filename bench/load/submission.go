@@ -17,8 +17,9 @@ type submission struct {
 	// The worker sets these fields before it calls the target.
 	group wire.GroupID
 	query bool
-	count int // number of operations
-	reads int // how many of the operations are reads
+	list  *lane // the lane that counts this submission as a query list, or nil
+	count int   // number of operations
+	reads int   // how many of the operations are reads
 	// readAt holds the positions of the reads among the commands of a block, in ascending order. It is empty for
 	// queries, which are all reads.
 	readAt []uint32
