@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/internal/rounds"
@@ -292,6 +293,11 @@ func measured(r *result.Result, slos []result.SLO) Measured {
 		}
 		m.Generator = sent.Check(slos) && r.Latency.Lag.P99 > r.Latency.Service.P99
 	}
+	if i := slices.Index(r.Validity.Codes, reason.GeneratorLate); m.Generator && i >= 0 {
+		m.WhyLate = r.Validity.Reasons[i]
+	} else if l := r.Bottleneck.Limit; m.Generator && (l == result.LimitGenerator || l == result.LimitInflight) {
+		m.WhyLate = r.Bottleneck.Text
+	}
 	return m
 }
 
@@ -335,6 +341,7 @@ type Measured struct {
 	Reasons   []string       `json:"reasons,omitempty"`
 	Missed    []string       `json:"missed,omitempty"`
 	Generator bool           `json:"generator_late,omitempty"` // operations were served in time but sent late
+	WhyLate   string         `json:"why_late,omitempty"`       // the cause and the remedy, if the run names them
 	OpsPerSec float64        `json:"ops_per_s"`
 	Response  result.Latency `json:"response_ns"`
 	Service   result.Latency `json:"service_ns"`
@@ -411,8 +418,12 @@ func (s *search) record(partial bool) *SearchRecord {
 		late := p.count(func(m *Measured) bool { return m.Generator })
 		if late > 0 && 2*late >= len(p.Runs)-p.met() {
 			r.Verdict = Generator
-			r.Notes = append(r.Notes, fmt.Sprintf("at %s/s the generator is the limit, not the cluster: operations were served in time but sent late; raise --inflight or --clients, or give it more CPU",
-				result.Count(p.Rate)))
+			why := "the cause is unclear"
+			for _, m := range p.Runs {
+				why = cmp.Or(m.WhyLate, why)
+			}
+			r.Notes = append(r.Notes, fmt.Sprintf("at %s/s the generator is the limit, not the cluster: operations were "+
+				"served in time but sent late; %s", result.Count(p.Rate), why))
 		} else if n := p.invalid(); n > 0 {
 			bad := p.Runs[slices.IndexFunc(p.Runs, func(m Measured) bool { return !m.Valid })]
 			r.Notes = append(r.Notes, fmt.Sprintf("at %s/s %d of %d runs were invalid, which counts as not met: %s. On a quieter machine the cluster may do more",

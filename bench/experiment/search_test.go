@@ -109,6 +109,32 @@ func TestLucky(t *testing.T) {
 	}
 }
 
+// TestLateGeneratorCause checks that a search gives the run's own cause for a late generator, and guesses none. A
+// generator that the hypervisor delayed does not need more CPU time.
+func TestLateGeneratorCause(t *testing.T) {
+	for want, change := range map[string]func(*result.Result){
+		"the cause is unclear": func(r *result.Result) { r.Bottleneck = result.Bottleneck{Limit: result.LimitLink, Text: "x"} },
+		"raise --inflight": func(r *result.Result) {
+			r.Bottleneck = result.Bottleneck{Limit: result.LimitInflight, Text: "raise --inflight"}
+		},
+		"the hypervisor took 7%": func(r *result.Result) { r.Validity.Add(reason.GeneratorLate.New("the hypervisor took 7%%")) },
+	} {
+		p, c := searched(t, "p99<5ms")
+		s := newLoaded(1e4)
+		s.generator = true
+		r, err := try[*SearchRecord](t, p, c, func(ctx context.Context, c bench.Config) (*result.Result, error) {
+			r, err := s.run(ctx, c)
+			if r.Latency.Response.P99 >= 5e6 {
+				change(r)
+			}
+			return r, err
+		})
+		if err != nil || r.Verdict != Generator || !strings.HasSuffix(r.Notes[0], "sent late; "+want) {
+			t.Errorf("want %q, got %+v, %v", want, r, err)
+		}
+	}
+}
+
 // TestNoAnswer checks the outcomes in which the search cannot name the cluster's maximum rate: no rate passes, --to or
 // the generator is the limit, runs are invalid or violate safety, or the search is interrupted.
 func TestNoAnswer(t *testing.T) {
