@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -115,6 +116,22 @@ func TestUserEnvironment(t *testing.T) {
 			c.Load.Rate, c.Load.Warmup, c.Load.Duration = 200, 0, time.Second
 			wantSafe(t, run(t, c))
 		})
+	}
+}
+
+// TestProgramsIncludeJava checks that a sweep would notice another Java, but only for the system that runs on it.
+func TestProgramsIncludeJava(t *testing.T) {
+	sums := func(name string) []string {
+		return bench.Config{System: os.Args[0] + ":" + name}.Programs(t.Context())
+	}
+	etcd, zookeeper, dir := sums("etcd"), sums("zookeeper"), t.TempDir()
+	if err := os.WriteFile(dir+"/java", []byte("#!/bin/sh\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	if !slices.Equal(etcd, sums("etcd")) || slices.Equal(zookeeper, sums("zookeeper")) {
+		t.Errorf("with another Java, etcd has %q instead of %q, and ZooKeeper %q instead of %q",
+			sums("etcd"), etcd, sums("zookeeper"), zookeeper)
 	}
 }
 

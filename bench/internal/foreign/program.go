@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -58,7 +59,7 @@ func OwnAdapter(value string) string {
 }
 
 // Programs returns the paths of the adapter for a value of --system, and of the server's files unless the cluster is
-// already running. It returns what it could find; a run reports the errors.
+// already running. A server that consists of jars includes "java". It returns what it could find; a run reports the errors.
 func Programs(ctx context.Context, value string, options map[string]string, running bool) []string {
 	path, name, err := findAdapter(value)
 	if err != nil {
@@ -71,6 +72,9 @@ func Programs(ctx context.Context, value string, options map[string]string, runn
 	defer c.close()
 	q := Question{System: name, Cluster: system.Cluster{Running: running, Options: options}}
 	setup, _ := ask[Setup](ctx, c, "Setup", q, reachLimit)
+	if slices.ContainsFunc(setup.Files, func(file string) bool { return filepath.Ext(file) == ".jar" }) {
+		setup.Files = append(setup.Files, "java")
+	}
 	return append([]string{path}, setup.Files...)
 }
 
