@@ -95,7 +95,7 @@ func TestBottlenecksAtLength(t *testing.T) {
 				return r
 			}
 			before := run(tc.plant)
-			// The nodes cannot use up cores that other programs take. The report must then name no limit.
+			// The nodes cannot use up cores that other programs take. The report may then say "unclear".
 			b, needsCores := before.Bottleneck, tc.limit == result.LimitNodeCPU || tc.limit == result.LimitDiskBandwidth
 			crowded := needsCores && before.Env.OthersNanos > before.Throughput.Window/10 && b.Limit == result.LimitUnclear
 			if !crowded && (b.Limit != tc.limit || b.Setting != tc.setting) {

@@ -159,6 +159,9 @@ func machineKind(e *env.Info) string {
 	if e.CPU == "" {
 		text += "host " + k["host"] + ", "
 	}
+	if e.CPUQuota > 0 {
+		text += "quota " + k["cpu-quota"] + ", "
+	}
 	return text + fmt.Sprintf("memory %.0f GiB", float64(e.MemoryBytes)/(1<<30))
 }
 

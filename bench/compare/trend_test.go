@@ -174,6 +174,7 @@ func TestOneMeaningOfComparable(t *testing.T) {
 		"kernel":     {func(r *result.Result) { r.Env.Kernel = "b" }, false},
 		"cores":      {func(r *result.Result) { r.Env.Cores = 8 }, false},
 		"gomaxprocs": {func(r *result.Result) { r.Env.GOMAXPROCS = 8 }, false},
+		"quota":      {func(r *result.Result) { r.Env.CPUQuota = 0.5 }, false},
 	} {
 		a := &result.Result{}
 		a.Env.Host, a.Env.CPU, a.Env.Disk.Device = "a", "a", "/dev/sda"

@@ -51,13 +51,16 @@ type Info struct {
 // keys of the Go benchmark format. The host name is empty unless the CPU is unknown, because every container and CI job
 // has its own. Memory is left out, because it needs a tolerance.
 func (i *Info) Kind() [][2]string {
-	host := ""
+	host, quota := "", ""
 	if i.CPU == "" {
 		host = i.Host
 	}
+	if i.CPUQuota > 0 {
+		quota = strconv.FormatFloat(i.CPUQuota, 'g', 3, 64)
+	}
 	return [][2]string{{"goos", i.OS}, {"goarch", i.Arch}, {"cpu", i.CPU}, {"host", host}, {"kernel", i.Kernel},
 		{"disk", i.Disk.Type}, {"device", cmp.Or(deviceKind.FindString(i.Disk.Device), i.Disk.Device)},
-		{"cores", strconv.Itoa(i.Cores)}, {"gomaxprocs", strconv.Itoa(i.GOMAXPROCS)}}
+		{"cores", strconv.Itoa(i.Cores)}, {"gomaxprocs", strconv.Itoa(i.GOMAXPROCS)}, {"cpu-quota", quota}}
 }
 
 // deviceKind matches a device's name without its number, which is arbitrary for volumes attached to containers.

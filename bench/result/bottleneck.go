@@ -46,6 +46,10 @@ const (
 func (r *Result) Explain() {
 	r.Bottleneck = cmp.Or(r.saturation(), r.longestStage())
 	if i := slices.Index(r.Validity.Codes, reason.GeneratorLate); i >= 0 {
+		if slices.ContainsFunc(r.Validity.Codes, func(c reason.Code) bool { return c != reason.GeneratorLate && c.ByMachine() }) {
+			// The reason ends with the latencies that still hold, but the other disturbance affects those too.
+			r.Validity.Reasons[i], _, _ = strings.Cut(r.Validity.Reasons[i], "; ")
+		}
 		cause, advice := r.lateness()
 		r.Validity.Reasons[i] += "; " + cause + "; " + advice
 	}
@@ -130,6 +134,10 @@ func (r *Result) dominates(stage int64) bool {
 	return (stage >= longStageBusy || stage >= longStage && !r.Validity.Busy) && 5*stage >= 3*(b.Disk+b.Quorum+b.Apply)
 }
 
+// takesMost reports whether a round trip explains most of an operation's time. An operation that is clearly faster than
+// a round trip, such as a stale read, has not waited for one.
+func takesMost(roundTrip, mean int64) bool { return 5*roundTrip >= 3*mean && 4*roundTrip <= 5*mean }
+
 // fewerBytes advises compression if the values allow it, and returns otherwise if not.
 func (r *Result) fewerBytes(otherwise string) string {
 	if c := &r.Config; c.Compress == "none" && c.ValueRatio < 1 {
@@ -150,7 +158,7 @@ func (r *Result) longestStage() Bottleneck {
 		case b.Batch > 2*pipeline:
 			return "keep more batches in flight with a larger --window"
 		case c.Rate == 0:
-			return "raise --inflight so that more writes share the wait"
+			return "raise --inflight so that more operations share the wait"
 		}
 		return open
 	}
@@ -164,6 +172,9 @@ func (r *Result) longestStage() Bottleneck {
 		cause, advice := r.lateness()
 		return limit(LimitGenerator, advice, "the load generator is the limit: it sent operations %s late on average; %s",
 			Duration(r.Latency.Lag.Mean), cause)
+	case b.Mean == 0 && r.Link != nil && takesMost(r.Link.RoundTrip, r.Latency.Response.Mean):
+		return limit(LimitRoundTrip, share("lower --link-rtt"), "the round trip between nodes is the limit: it takes %s, "+
+			"and an operation %s", Duration(r.Link.RoundTrip), Duration(r.Latency.Response.Mean))
 	case b.Mean == 0:
 		return unclear("no link or CPU was saturated, and the stages of a write were not measured")
 	case 2*b.Unexplained > b.Mean:

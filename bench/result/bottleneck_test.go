@@ -86,6 +86,9 @@ func TestBottleneck(t *testing.T) {
 	lagging := func(r *Result) {
 		r.Config.Rate, r.Latency.Lag.Mean, r.Latency.Service.Mean = 20_000, 99*ms, 1600*us
 	}
+	reads := func(mean int64) func(*Result) {
+		return func(r *Result) { r.Link, r.Latency.Response.Mean = &Link{RoundTrip: 50 * ms}, mean }
+	}
 	backlog := fast
 	backlog.Mean, backlog.Client = 100*ms, 99*ms
 	for _, c := range []struct {
@@ -150,6 +153,9 @@ func TestBottleneck(t *testing.T) {
 			func(r *Result) { r.Config.BatchDelay = 5 * ms }, LimitInflight, "batch-delay"},
 		{"mostly unexplained", Breakdown{Mean: 20 * ms, Disk: 6 * ms, Unexplained: 14 * ms}, nothing, LimitUnclear, ""},
 		{"two equal stages", Breakdown{Mean: 10 * ms, Disk: 5 * ms, Apply: 5 * ms}, nothing, LimitUnclear, ""},
+		{"reads over a long link", Breakdown{}, reads(55 * ms), LimitRoundTrip, "inflight"},
+		{"reads that do not cross that link", Breakdown{}, reads(ms), LimitUnclear, ""},
+		{"reads that mostly wait for something else", Breakdown{}, reads(200 * ms), LimitUnclear, ""},
 		{"no stages", Breakdown{}, nothing, LimitUnclear, ""},
 		{"no operations", fast, func(r *Result) { r.Throughput.Ops = 0 }, LimitUnclear, ""},
 	} {
@@ -183,6 +189,18 @@ func TestLateGeneratorAdvice(t *testing.T) {
 		got := r.Validity.Reasons[1]
 		if !strings.Contains(got, want) || strings.Contains(got, "--rate") != strings.Contains(want, "--rate") {
 			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+// TestNothingHoldsOnBusyMachine checks that a report does not vouch for latencies that a second disturbance affects.
+func TestNothingHoldsOnBusyMachine(t *testing.T) {
+	for other, holds := range map[reason.Code]bool{reason.TooFewSamples: true, reason.MachineBusy: false} {
+		r := idle(ms)
+		r.Validity.Add(reason.GeneratorLate.New("generator late; the service times still hold"), other.New("x"))
+		r.Explain()
+		if got := r.Validity.Reasons[0]; strings.Contains(got, "still hold") != holds || !strings.Contains(got, "timers") {
+			t.Errorf("with %s: %s", other, got)
 		}
 	}
 }

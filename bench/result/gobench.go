@@ -33,7 +33,7 @@ func (r *Result) GoBench(w io.Writer) error {
 	}
 	fmt.Fprintf(&b, "# seed %d\n", r.Seed)
 	for _, kv := range [][2]string{{"version", r.Env.Version}, {"commit", r.Env.Commit}, {"go", r.Env.Go},
-		{"host", r.Env.Host}, {"cpu-quota", measured(r.Env.CPUQuota, significant)}, {"safety", r.Safety.Verdict}} {
+		{"host", r.Env.Host}, {"safety", r.Safety.Verdict}} {
 		if kv[1] != "" && kv[1] != "-" {
 			fmt.Fprintf(&b, "# %s %s\n", kv[0], oneLine(kv[1]))
 		}

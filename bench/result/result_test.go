@@ -374,7 +374,11 @@ func TestSLOFigures(t *testing.T) {
 		"nodes.heap_bytes_max<2MiB": "false 3.00 MiB", "nodes.heap_bytes_max>2MiB": "false 1.00 MiB",
 		"nodes.elections<1": "true 0", "throughput.unsent<1": "false 7", "faults.extra_latency_ns<1h": "true 311 s",
 		"faults.caught_up_ns<1h": "false nothing", "hosts.run_cores<1": "false nothing",
+		"write_latency_ns.disk<1ms": "false nothing", "generator_cores<1": "false nothing",
 	})
+	r.Breakdown, r.GeneratorCores = Breakdown{Mean: 2e6, Disk: 2e6}, 0.5
+	check(r, map[string]string{"write_latency_ns.disk<1ms": "false 2.00 ms", "write_latency_ns.apply<1ms": "true",
+		"generator_cores<1": "true 0.5", "stale<1": "true 0"})
 	check(faulty(), map[string]string{"outage<1h": "false never", "faults.unavailable_ns<1h": "false never"})
 	check(closed(), map[string]string{"writes.p99<1s": "true 12.3 ms", "reads.max<1s": "false nothing",
 		"outage<1s": "false nothing", "hit_rate>0": "false nothing", "stages_ns.wal.p99<1s": "true"})
