@@ -123,8 +123,8 @@ func (p *Published) method(tables []publishedTable) string {
 	}
 	text := fmt.Sprintf("- A figure is the median of short, interleaved rounds, with its interval at %s confidence or "+
 		"more: for five rounds, the lowest to the highest. `*` marks a disturbed or invalid round; the record says why.\n"+
-		"- A ratio compares runs of the same round. It is the Hodges-Lehmann estimate on a logarithmic scale, or the "+
-		"median for libraries. \"Within noise\" means that its interval includes 1.\n"+
+		"- A ratio compares runs of the same round. The rounds' ratios are combined by the Hodges-Lehmann estimator, or "+
+		"for libraries by their median. \"Within noise\" means that its interval includes 1.\n"+
 		"- All nodes and the load shared one machine: %s. "+
 		"[More cores may help](docs/benchmark/bottlenecks.md#what-bounds-the-figures).",
 		experiment.FormatConfidence(level), p.machine())
@@ -178,6 +178,9 @@ func (p *Published) headline() string {
 		r := p.systems[0]
 		t, note = p.systemsBrief()
 		machines = []string{machineOf(r.Env)}
+		if r.Env.SyncNanos > 0 {
+			note = " A sync took " + result.Duration(r.Env.SyncNanos) + "." + note
+		}
 		if c := systemsHeadlines(r.Record); c != nil {
 			picture = image(c.title, "results", systemsHeadlinePlot) + "\n"
 		}
@@ -336,12 +339,12 @@ func (p *Published) writePeers(b *strings.Builder, where string) {
 	}
 	engines := units.List(r.Engines, ", ", func(e peerstable.Engine) string { return table.Escape(e.Name) })
 	fmt.Fprintf(b, "## How does it compare with other engines?\n\nThe libraries %s ran the load in the leader's "+
-		"process, with the same fsync policy, in %d rounds (%s confidence) of %s. Each row's baseline is the best other "+
-		"engine. `Do` and `Read` are blocking calls, and `Read` is a checked query. The state machine does almost "+
-		"nothing, we wrote the transport for etcd's raft, and only paxbench packs concurrent commands into one log entry. "+
+		"process, with the same fsync policy, in %d rounds (%s confidence) of %s. The baseline is the best other engine; "+
+		"after one with weaker reads, a second row has the best of the rest. `Do` and `Read` are blocking calls, and `Read` is a checked query. The state machine does almost "+
+		"nothing, we wrote the transport for etcd's raft, and only paxbench packs single commands into one log entry. "+
 		"Disturbed rounds are not marked. [bench/peers](bench/peers/README.md) says where the method favors either "+
 		"side. %s\n\n%s\n", engines, r.Config.Rounds, experiment.FormatConfidence(pairsConfidence(r.Config.Rounds)),
-		r.Config.Length, p.recordedBy("make peers", where, r.File, r.Env), t.Markdown())
+		r.Config.Length, p.recordedBy("make results", where, r.File, r.Env), t.Markdown())
 	b.WriteString(r.ReadsNote())
 	if f := p.peers.Failover; f != nil {
 		fmt.Fprintf(b, "The next table gives the time until the first write after the leader's process is killed, as a "+

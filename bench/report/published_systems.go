@@ -221,7 +221,7 @@ func (r publishedSystems) measuredLinks() string {
 
 // emulatedLinks explains the conditions with shaped links.
 const emulatedLinks = "- The links are [proxies](docs/benchmark/comparing-systems.md#conditions) that share the cores, " +
-	"which hurts a system that sends more. The clients' connections are not shaped. Syncs are " +
+	"which hurts a system that sends more messages. The clients' connections are not shaped. Syncs are " +
 	"not slowed, because paxbench cannot do that for all systems alike.\n"
 
 // writeSystems writes the section that compares whole systems. It adds the picture of the headline figures to plots,
@@ -230,8 +230,7 @@ func (p *Published) writeSystems(b *strings.Builder, where string, plots map[str
 	if len(p.systems) == 0 {
 		return
 	}
-	b.WriteString("## How does it compare with etcd, NATS and ZooKeeper?\n\nEach caller makes one call at a time, " +
-		"through the system's Go client. [Compare systems](docs/benchmark/comparing-systems.md) describes the method.\n\n")
+	b.WriteString("## How does it compare with etcd, NATS and ZooKeeper?\n\n")
 	first := p.systems[0]
 	if c := systemsHeadlines(first.Record); c != nil && first.condition == thisMachine {
 		plots[systemsHeadlinePlot] = c.file()
@@ -269,6 +268,7 @@ func (p *Published) writeSystems(b *strings.Builder, where string, plots map[str
 // writeMethod writes the method of all conditions, and their verdicts. It leaves out what the page or the manual says
 // elsewhere.
 func (p *Published) writeMethod(b *strings.Builder) {
+	b.WriteString("- Method: [Compare systems](docs/benchmark/comparing-systems.md).\n")
 	var said []table.Line
 	say := func(name, text string) {
 		fmt.Fprintf(b, "- %s: %s.\n", capitalized(name), table.Escape(withoutPaths(text)))
@@ -286,8 +286,7 @@ func (p *Published) writeMethod(b *strings.Builder) {
 		}
 		for _, l := range r.Method() {
 			if slices.Contains(said, l) || slices.Contains(strings.Fields("network disk machine timeout failed stall"), l.Name) ||
-				(l.Name == "faults" || l.Name == "load") && r.Plan.OwnClients ||
-				l.Name == "figures" && p.machine() != "" && r.Confidence() > 0 {
+				l.Name == "faults" && r.Plan.OwnClients || l.Name == "figures" && p.machine() != "" && r.Confidence() > 0 {
 				continue
 			}
 			said = append(said, l)

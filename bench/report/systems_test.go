@@ -160,7 +160,8 @@ func TestConditionsArePublished(t *testing.T) {
 		"paxbench 1.10 ms to 1.10 ms, etcd 1.20 ms", "80% full", "a sync took 200 µs", "zookeeper 70.0 ms",
 		"clients' connections are not shaped", "in all 36 runs")
 	text := p.headline()
-	wantInOrder(t, text, "| This machine |", "| One region: ", "| 64 callers, 16 B", "50ms round trip | 64 callers, 16 B")
+	wantInOrder(t, text, "| This machine |", "| One region: ", "| 64 callers, 16 B", "50ms round trip | 64 callers, 16 B",
+		"A sync took 150 µs")
 	if strings.Contains(text, "16 KiB") || strings.Contains(text, "weakest row") {
 		t.Errorf("this engine wins every row, but the README has:\n%s", text)
 	}
