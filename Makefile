@@ -216,18 +216,18 @@ PUBLISHED_PEERS := --cells do:16:1,do:16:256,block:16:16384,read:16:1,read:16:25
   --engines paxbench,etcd-raft,etcd-raft-3.7,hashicorp-raft,dragonboat,dragonboat-pebble
 
 # -j1 keeps the measurements from disturbing each other.
-results: ## record everything that is published, about 65 minutes; needs root and 'make systems'; see results/README.md
+results: ## record everything that is published, about 70 minutes; needs root and 'make systems'; see results/README.md
 	$(MAKE) -j1 $(WORK)/paxbench $(WORK)/peers.json $(WORK)/systems.json $(CONDITIONS:%=$(WORK)/%) \
 	  peers results-systems results-conditions results-own PEERFLAGS='$(PUBLISHED_PEERS) $(PEERFLAGS)'
 
-results-own: $(WORK)/paxbench $(WORK)/example.json ## record results/experiments.txt, about 11 minutes (ONLY=regexp of names, ROUNDS=5, RESULTFLAGS=more flags)
+results-own: $(WORK)/paxbench $(WORK)/example.json ## record results/experiments.txt, about 14 minutes (ONLY=regexp of names, ROUNDS=5, RESULTFLAGS=more flags)
 	$(call publish,example.json)
 	$(WORK)/paxbench benchmarks $(RESULTS) --record $(WORK) --only '$(ONLY)' --rounds $(ROUNDS) --flags '$(RESULTFLAGS)'
 
-results-systems: $(WORK)/systems.json ## record the comparison with etcd, NATS and ZooKeeper on this machine, about 33 minutes; needs root and 'make systems' (ROUNDS=5, SYSTEMFLAGS=more flags)
+results-systems: $(WORK)/systems.json ## record the comparison with etcd, NATS and ZooKeeper on this machine, about 32 minutes; needs root and 'make systems' (ROUNDS=5, SYSTEMFLAGS=more flags)
 	$(call publish,systems.json)
 
-results-conditions: $(CONDITIONS:%=$(WORK)/%) ## record that comparison in one region and across regions, about 18 minutes; needs 'make systems' (ROUNDS=5, SYSTEMFLAGS=more flags)
+results-conditions: $(CONDITIONS:%=$(WORK)/%) ## record that comparison in one region and across regions, about 19 minutes; needs 'make systems' (ROUNDS=5, SYSTEMFLAGS=more flags)
 	$(call publish,systems-one-region.json)
 	$(call publish,systems-across-regions.json)
 
