@@ -159,7 +159,7 @@ func machineKind(e *env.Info) string {
 	if e.CPU == "" {
 		text += "host " + k["host"] + ", "
 	}
-	if e.CPUQuota > 0 {
+	if k["cpu-quota"] != "" {
 		text += "quota " + k["cpu-quota"] + ", "
 	}
 	return text + fmt.Sprintf("memory %.0f GiB", float64(e.MemoryBytes)/(1<<30))

@@ -175,9 +175,10 @@ func TestOneMeaningOfComparable(t *testing.T) {
 		"cores":      {func(r *result.Result) { r.Env.Cores = 8 }, false},
 		"gomaxprocs": {func(r *result.Result) { r.Env.GOMAXPROCS = 8 }, false},
 		"quota":      {func(r *result.Result) { r.Env.CPUQuota = 0.5 }, false},
+		"idle quota": {func(r *result.Result) { r.Env.CPUQuota = 4 }, true},
 	} {
 		a := &result.Result{}
-		a.Env.Host, a.Env.CPU, a.Env.Disk.Device = "a", "a", "/dev/sda"
+		a.Env.Host, a.Env.CPU, a.Env.Disk.Device, a.Env.Cores = "a", "a", "/dev/sda", 2
 		b := *a
 		c.change(&b)
 		benchstat, compare := slices.Equal(keys(a), keys(&b)), unlike(a, []*result.Result{&b}) == nil

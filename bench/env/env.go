@@ -55,7 +55,7 @@ func (i *Info) Kind() [][2]string {
 	if i.CPU == "" {
 		host = i.Host
 	}
-	if i.CPUQuota > 0 {
+	if i.CPUQuota > 0 && i.CPUQuota < float64(i.Cores) { // a larger one limits nothing
 		quota = strconv.FormatFloat(i.CPUQuota, 'g', 3, 64)
 	}
 	return [][2]string{{"goos", i.OS}, {"goarch", i.Arch}, {"cpu", i.CPU}, {"host", host}, {"kernel", i.Kernel},

@@ -418,7 +418,7 @@ func (s *search) record(partial bool) *SearchRecord {
 		late := p.count(func(m *Measured) bool { return m.Generator })
 		if late > 0 && 2*late >= len(p.Runs)-p.met() {
 			r.Verdict = Generator
-			why := "the cause is unclear"
+			why := "the cause is unclear; if they waited for earlier operations, raise --inflight"
 			for _, m := range p.Runs {
 				why = cmp.Or(m.WhyLate, why)
 			}

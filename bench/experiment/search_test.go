@@ -113,7 +113,9 @@ func TestLucky(t *testing.T) {
 // generator that the hypervisor delayed does not need more CPU time.
 func TestLateGeneratorCause(t *testing.T) {
 	for want, change := range map[string]func(*result.Result){
-		"the cause is unclear": func(r *result.Result) { r.Bottleneck = result.Bottleneck{Limit: result.LimitLink, Text: "x"} },
+		"the cause is unclear; if they waited for earlier operations, raise --inflight": func(r *result.Result) {
+			r.Bottleneck = result.Bottleneck{Limit: result.LimitLink, Text: "x"}
+		},
 		"raise --inflight": func(r *result.Result) {
 			r.Bottleneck = result.Bottleneck{Limit: result.LimitInflight, Text: "raise --inflight"}
 		},

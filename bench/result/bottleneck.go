@@ -134,9 +134,12 @@ func (r *Result) dominates(stage int64) bool {
 	return (stage >= longStageBusy || stage >= longStage && !r.Validity.Busy) && 5*stage >= 3*(b.Disk+b.Quorum+b.Apply)
 }
 
-// takesMost reports whether a round trip explains most of an operation's time. An operation that is clearly faster than
-// a round trip, such as a stale read, has not waited for one.
-func takesMost(roundTrip, mean int64) bool { return 5*roundTrip >= 3*mean && 4*roundTrip <= 5*mean }
+// waitsForLink reports whether a shaped link's round trip explains most of an operation's time. Stale reads and reads
+// under a lease do not cross the link, and neither has an operation that is clearly faster than a round trip.
+func (r *Result) waitsForLink() bool {
+	local, mean := r.Config.ReadMode == "stale" || r.Config.ReadMode == "lease", r.Latency.Response.Mean
+	return r.Link != nil && (r.Config.Reads == 0 || !local) && 5*r.Link.RoundTrip >= 3*mean && 4*r.Link.RoundTrip <= 5*mean
+}
 
 // fewerBytes advises compression if the values allow it, and returns otherwise if not.
 func (r *Result) fewerBytes(otherwise string) string {
@@ -172,7 +175,7 @@ func (r *Result) longestStage() Bottleneck {
 		cause, advice := r.lateness()
 		return limit(LimitGenerator, advice, "the load generator is the limit: it sent operations %s late on average; %s",
 			Duration(r.Latency.Lag.Mean), cause)
-	case b.Mean == 0 && r.Link != nil && takesMost(r.Link.RoundTrip, r.Latency.Response.Mean):
+	case b.Mean == 0 && r.waitsForLink():
 		return limit(LimitRoundTrip, share("lower --link-rtt"), "the round trip between nodes is the limit: it takes %s, "+
 			"and an operation %s", Duration(r.Link.RoundTrip), Duration(r.Latency.Response.Mean))
 	case b.Mean == 0:

@@ -156,6 +156,10 @@ func TestBottleneck(t *testing.T) {
 		{"reads over a long link", Breakdown{}, reads(55 * ms), LimitRoundTrip, "inflight"},
 		{"reads that do not cross that link", Breakdown{}, reads(ms), LimitUnclear, ""},
 		{"reads that mostly wait for something else", Breakdown{}, reads(200 * ms), LimitUnclear, ""},
+		{"stale reads that happen to take a round trip", Breakdown{}, func(r *Result) {
+			reads(55 * ms)(r)
+			r.Config.Reads, r.Config.ReadMode = 1, "stale"
+		}, LimitUnclear, ""},
 		{"no stages", Breakdown{}, nothing, LimitUnclear, ""},
 		{"no operations", fast, func(r *Result) { r.Throughput.Ops = 0 }, LimitUnclear, ""},
 	} {

@@ -10,7 +10,7 @@ import (
 // figureParts lists the parts of a record that hold figures. It maps each to whether 0 is a measured value in it;
 // elsewhere, 0 also stands for a figure that was not measured.
 var figureParts = map[string]bool{"throughput": true, "faults": true, "nodes": true, "store": true, "instances": true,
-	"takeovers": true, "stale": true, "write_latency_ns": true, "stages_ns": false, "cost_per_op": false,
+	"takeovers": true, "write_latency_ns": true, "stages_ns": false, "cost_per_op": false,
 	"busiest_link": false, "limits": false, "hosts": false, "generator_cores": false}
 
 // figure returns the metric for the number at a dotted path in the JSON record, or nil if there is no such figure. In a
@@ -51,7 +51,9 @@ func figure(path string, upper bool) *metric {
 	m.value = func(r *Result) (float64, string) {
 		values := numbersAt(reflect.ValueOf(r), fields)
 		// The nodes of other systems report only some of their figures.
-		zeroCounts := zeroCounts && path != "faults.caught_up_ns" && !(keys[0] == "nodes" && r.Config.foreign()) &&
+		// A write's network stages come from a probe, which may not have run.
+		unprobed := path == "write_latency_ns.network" || path == "write_latency_ns.reply"
+		zeroCounts := zeroCounts && !unprobed && path != "faults.caught_up_ns" && !(keys[0] == "nodes" && r.Config.foreign()) &&
 			!(keys[0] == "write_latency_ns" && r.Breakdown.Mean == 0)
 		if len(values) == 0 || !zeroCounts && slices.Contains(values, 0) {
 			return 0, "the record has no such figure"

@@ -378,7 +378,7 @@ func TestSLOFigures(t *testing.T) {
 	})
 	r.Breakdown, r.GeneratorCores = Breakdown{Mean: 2e6, Disk: 2e6}, 0.5
 	check(r, map[string]string{"write_latency_ns.disk<1ms": "false 2.00 ms", "write_latency_ns.apply<1ms": "true",
-		"generator_cores<1": "true 0.5", "stale<1": "true 0"})
+		"generator_cores<1": "true 0.5", "write_latency_ns.reply<1ms": "false nothing"})
 	check(faulty(), map[string]string{"outage<1h": "false never", "faults.unavailable_ns<1h": "false never"})
 	check(closed(), map[string]string{"writes.p99<1s": "true 12.3 ms", "reads.max<1s": "false nothing",
 		"outage<1s": "false nothing", "hit_rate>0": "false nothing", "stages_ns.wal.p99<1s": "true"})
