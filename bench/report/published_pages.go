@@ -40,9 +40,8 @@ func (p *Published) Pages(where string) Pages {
 	var b strings.Builder
 	b.WriteString("# Benchmarks\n\n")
 	if link := plaintext.Link(where+"/", where+"/README.md"); len(p.Experiments) > 0 {
-		fmt.Fprintf(&b, "`make results` records these figures in %s, with the flags in %s, and `make report` generates "+
-			"this page.\n\n%s", link, plaintext.Link(planFile, where+"/"+planFile),
-			p.method(slices.Concat(mainTables, modeTables)))
+		fmt.Fprintf(&b, "`make results` records these figures in %s, and `make report` generates this page.\n\n%s",
+			link, p.method(slices.Concat(mainTables, modeTables)))
 	} else {
 		fmt.Fprintf(&b, "`make report` generates this page from the records in %s.\n\n", link)
 	}
@@ -122,7 +121,7 @@ func (p *Published) method(tables []publishedTable) string {
 		level = min(level, cmp.Or(r.Confidence(), 1))
 	}
 	text := fmt.Sprintf("- A figure is the median of short, interleaved rounds, with its interval at %s confidence or "+
-		"more: for five rounds, the lowest to the highest. `*` marks a disturbed or invalid round; the record says why.\n"+
+		"more: for five rounds, the lowest to the highest. `*` marks a disturbed or invalid round.\n"+
 		"- A ratio compares runs of the same round. The rounds' ratios are combined by the Hodges-Lehmann estimator, or "+
 		"for libraries by their median. \"Within noise\" means that its interval includes 1.\n"+
 		"- All nodes and the load shared one machine: %s. "+
@@ -339,11 +338,12 @@ func (p *Published) writePeers(b *strings.Builder, where string) {
 	}
 	engines := units.List(r.Engines, ", ", func(e peerstable.Engine) string { return table.Escape(e.Name) })
 	fmt.Fprintf(b, "## How does it compare with other engines?\n\nThe libraries %s ran the load in the leader's "+
-		"process, with the same fsync policy, in %d rounds (%s confidence) of %s. The baseline is the best other engine; "+
-		"after one with weaker reads, a second row has the best of the rest. `Do` and `Read` are blocking calls, and `Read` is a checked query. The state machine does almost "+
-		"nothing, we wrote the transport for etcd's raft, and only paxbench packs single commands into one log entry. "+
-		"Disturbed rounds are not marked. [bench/peers](bench/peers/README.md) says where the method favors either "+
-		"side. %s\n\n%s\n", engines, r.Config.Rounds, experiment.FormatConfidence(pairsConfidence(r.Config.Rounds)),
+		"process, with the same fsync policy, in %d rounds (%s confidence). A sample lasts %s. The baseline is the best "+
+		"other engine. If its reads are weaker, a second row has the next best. `Do` and `Read` are blocking calls, and "+
+		"`Read` is a checked query. The state machine does almost nothing, we wrote the transport for etcd's raft, and "+
+		"only paxbench packs single commands into one log entry. Each engine has its own `GOMAXPROCS`. Disturbed rounds "+
+		"are not marked. [bench/peers](bench/peers/README.md) says where the method favors either side. %s\n\n%s\n",
+		engines, r.Config.Rounds, experiment.FormatConfidence(pairsConfidence(r.Config.Rounds)),
 		r.Config.Length, p.recordedBy("make results", where, r.File, r.Env), t.Markdown())
 	b.WriteString(r.ReadsNote())
 	if f := p.peers.Failover; f != nil {
