@@ -94,6 +94,8 @@ func (r *Result) saturation() Bottleneck {
 			"it was %s full", l.From, l.To, wholePercent(l.Utilization))
 	case slices.Contains(r.Validity.Codes, reason.GeneratorCPU):
 		return limit(LimitGenerator, "raise --generators", "the load generator is the limit: a process used all its cores")
+	case full && r.GeneratorCores > nodes && r.lagging() && slices.Contains(r.Validity.Codes, reason.GeneratorLate):
+		return Bottleneck{} // the cause decides: more cores do not help a generator whose own thread is saturated
 	case full && r.GeneratorCores > nodes:
 		return limit(LimitGenerator, c.ownMachine(), "the load generator is the limit: "+
 			"it used %.2f of %.3g cores, and the nodes %.2f", r.GeneratorCores, machine, nodes)
@@ -134,6 +136,9 @@ func (r *Result) dominates(stage int64) bool {
 	return (stage >= longStageBusy || stage >= longStage && !r.Validity.Busy) && 5*stage >= 3*(b.Disk+b.Quorum+b.Apply)
 }
 
+// lagging reports whether operations spent most of their time waiting to be sent.
+func (r *Result) lagging() bool { return 2*r.Latency.Lag.Mean > r.Latency.Response.Mean }
+
 // waitsForLink reports whether a shaped link's round trip explains most of an operation's time. Stale reads and reads
 // under a lease do not cross the link, and neither has an operation that is clearly faster than a round trip.
 func (r *Result) waitsForLink() bool {
@@ -153,7 +158,7 @@ func (r *Result) fewerBytes(otherwise string) string {
 // follows from a slow stage that keeps the earlier batches in flight, so it is named only if no such stage dominates.
 func (r *Result) longestStage() Bottleneck {
 	b, c := &r.Breakdown, &r.Config
-	pipeline, lagging := b.Disk+b.Quorum+b.Apply, 2*r.Latency.Lag.Mean > r.Latency.Response.Mean
+	pipeline, lagging := b.Disk+b.Quorum+b.Apply, r.lagging()
 	takes := func(stage int64) string { return Duration(stage) + " of a write's " + Duration(b.Mean) }
 	// In a closed loop, a fixed wait costs less if more writes share it.
 	share := func(open string) string {

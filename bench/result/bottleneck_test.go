@@ -147,6 +147,11 @@ func TestBottleneck(t *testing.T) {
 			r.GeneratorCores = 1
 			r.Validity.Add(reason.GeneratorLate.New("x"))
 		}, LimitGenerator, "rate"},
+		{"the same, and it fills the machine", backlog, func(r *Result) {
+			lagging(r)
+			r.GeneratorCores = 3
+			r.Validity.Add(reason.GeneratorLate.New("x"))
+		}, LimitGenerator, "rate"},
 		{"an open loop reaches --inflight", backlog, lagging, LimitInflight, "inflight"},
 		{"a backlog after an outage", backlog, func(r *Result) { lagging(r); r.Config.Inflight = 1000 }, LimitUnclear, ""},
 		{"batches wait to fill", Breakdown{Mean: 6 * ms, Batch: 5 * ms, Disk: 500 * us},
