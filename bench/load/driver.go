@@ -19,11 +19,11 @@ type driver struct {
 	submissions []*submission // every submission allocated so far
 	free        []*submission // idle submissions for log commands
 	freeQueries []*submission
-	filling     []*lane // groups for which the current call to send has started a block or query list
+	filling     []*lane // groups to which the current call to send has added a block or a query list
 
 	// Invariant: 0 <= outstanding <= Inflight, 0 <= queries <= queriesMax, and 0 <= blocks <= blockLimit. With APICall,
 	// the limit on blocks is Inflight instead.
-	outstanding int // operations in flight
+	outstanding int // operations in flight, or in a list that waits
 	blocks      int // blocks or single commands in flight
 	queries     int
 
@@ -52,7 +52,7 @@ type lane struct {
 	submission *submission
 
 	reader  ReadTarget // target as a ReadTarget, or nil if it cannot batch queries
-	queries Queries    // the query list being filled, or nil
+	queries Queries    // the query list being filled, or nil; between calls to send, it waits for one in flight
 	asked   *submission
 	lists   int // query lists in flight
 }
@@ -188,7 +188,7 @@ func (d *driver) send(want int, now int64) int {
 		}
 		to := &d.groups[d.cmds.group]
 		if to.block == nil {
-			d.fill(to)
+			d.filling = append(d.filling, to)
 			to.block, to.submission = to.target.NewBlock(), d.getSubmission(&d.free)
 		}
 		if d.cmds.read && to.submission.reads == r.readsFit || !to.block.Add(d.cmds.bytes) {
@@ -205,20 +205,15 @@ func (d *driver) send(want int, now int64) int {
 		if to.block != nil {
 			d.submit(to, now)
 		}
-		if to.queries != nil {
+		// An open loop starts a list for almost every read, and the library's queue of lists would cap the rate. A list
+		// that waits here collects the next reads, and holds up no write.
+		if to.queries != nil && (!r.open || to.lists < listsMax) {
 			d.askAll(to, now)
 		}
 	}
 	d.filling = d.filling[:0]
 	d.cmds.rotate()
 	return sent
-}
-
-// fill adds a group's lane to d.filling, the list of lanes that send must flush, unless it is already listed.
-func (d *driver) fill(to *lane) {
-	if to.block == nil && to.queries == nil {
-		d.filling = append(d.filling, to)
-	}
 }
 
 // ask adds the current command to its group's list of queries. If a limit prevents that, ask keeps the command for a
@@ -229,16 +224,14 @@ func (d *driver) ask(now int64) bool {
 		return d.sendQuery(now)
 	}
 	if to.queries == nil {
-		// An open loop would start a list for each read, and the library's queue of lists would cap the rate. Reads that
-		// wait here share the next list.
-		if d.queries >= queriesMax || d.worker.run.open && to.lists >= listsMax {
+		if d.queries >= queriesMax {
 			d.cmds.hold()
 			return false
 		}
-		d.fill(to)
+		d.filling = append(d.filling, to)
 		to.queries, to.asked = to.reader.NewQueries(d.worker.run.config.ReadMode), d.getSubmission(&d.freeQueries)
-		to.asked.query = true
-		d.queries, to.lists, to.asked.list = d.queries+1, to.lists+1, to
+		to.asked.query, to.asked.list = true, to
+		d.queries++
 	}
 	if to.asked.count == d.worker.run.answersFit || !to.queries.Add(d.cmds.bytes) {
 		d.cmds.hold()
@@ -251,7 +244,7 @@ func (d *driver) ask(now int64) bool {
 // askAll sends a group's query list. It is the counterpart of submit for queries.
 func (d *driver) askAll(to *lane, now int64) {
 	list, f := to.queries, to.asked
-	to.queries, to.asked = nil, nil
+	to.queries, to.asked, to.lists = nil, nil, to.lists+1
 	f.round = now
 	d.launch(f, d.worker.run.now())
 	if err := to.reader.Ask(list, f); err != nil {
@@ -358,6 +351,8 @@ func (d *driver) load(f *submission) {
 		}
 	}
 	f.count++
+	d.outstanding++
+	d.worker.outstanding++
 	if d.worker.run.open {
 		f.intended = append(f.intended, d.due.at)
 		d.due.advance()
@@ -368,8 +363,6 @@ func (d *driver) load(f *submission) {
 func (d *driver) launch(f *submission, now int64) {
 	f.sent = now
 	f.state.Store(inFlight)
-	d.outstanding += f.count
-	d.worker.outstanding += f.count
 	if d.worker.run.open {
 		d.worker.rec.ownLag(f, d.freed)
 	}
@@ -385,9 +378,7 @@ func (d *driver) finishSubmission(f *submission) {
 	d.outstanding -= f.count
 	d.worker.outstanding -= f.count
 	if f.query {
-		if d.queries--; f.list != nil {
-			f.list.lists--
-		}
+		d.queries--
 		d.freeQueries = append(d.freeQueries, f)
 	} else {
 		d.blocks--
@@ -395,6 +386,12 @@ func (d *driver) finishSubmission(f *submission) {
 	}
 	if d.blocked {
 		d.blocked, d.freed = false, f.done
+	}
+	if to := f.list; to != nil {
+		if to.lists--; to.queries != nil {
+			d.freed = f.done
+			d.askAll(to, f.done)
+		}
 	}
 	if !d.worker.run.open {
 		if !d.isContender {

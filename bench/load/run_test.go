@@ -554,3 +554,22 @@ func TestOpenLoopSharesLists(t *testing.T) {
 		}
 	})
 }
+
+// TestWaitingListDelaysNoWrite checks that an open loop's writes leave on time while its reads wait for a list.
+// Otherwise a long link would seem to slow the writes down.
+func TestWaitingListDelaysNoWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := newFakeCluster(KV, 50*time.Millisecond)
+		c := Config{SM: KV, Clients: 1, Inflight: 1024, Rate: 1000, Reads: 0.9, Duration: 2 * time.Second,
+			Interval: time.Second, timers: true}
+		r, err := Run(t.Context(), c, []Target{listTarget{cluster.targets(1)[0].(*fakeTarget)}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		onTime := int64(cluster.latency + time.Millisecond)
+		if n := r.Response.TotalCount(); n != 2000 || r.Reads.Max() <= onTime || r.Writes.Max() > onTime {
+			t.Errorf("%d of 2000 operations answered, reads within %d ns, writes within %d ns", n, r.Reads.Max(),
+				r.Writes.Max())
+		}
+	})
+}
