@@ -7,24 +7,43 @@ import (
 	"strings"
 )
 
-// figureParts lists the parts of a record that hold figures. It maps each to whether 0 is a measured value in it;
-// elsewhere, 0 also stands for a figure that was not measured.
-var figureParts = map[string]bool{"throughput": true, "faults": true, "nodes": true, "store": true, "instances": true,
-	"takeovers": true, "write_latency_ns": true, "stages_ns": false, "cost_per_op": false,
-	"busiest_link": false, "limits": false, "hosts": false, "generator_cores": false}
+// measuresZero reports whether a 0 at the given path is a measured value. If not, it stands for a missing figure.
+func (r *Result) measuresZero(path string) bool {
+	switch part, field, _ := strings.Cut(path, "."); part {
+	case "throughput", "store", "instances", "takeovers", "faults":
+		return field != "caught_up_ns"
+	case "nodes", "stale": // other systems report only some of these
+		return !r.Config.foreign()
+	case "write_latency_ns": // the network stages come from a probe, which may not have run
+		return r.Breakdown.Mean != 0 && field != "network" && field != "reply"
+	case "safety": // in other systems, repeated writes leave no trace, and the audit sees no replicas or log
+		return r.Safety.Verdict != Unchecked && field != "replicas" &&
+			!(r.Config.foreign() && (field == "duplicated" || field == "history.calls"))
+	case "env":
+		return r.Env.OS == "linux" && !r.Config.elsewhere() &&
+			(field == "steal_ns" || field == "others_ns" || field == "throttled_ns")
+	}
+	return false
+}
+
+// notFigures lists the parts of a record that an objective cannot name. A percentile under latency_ns has a name of its
+// own, which checks that there were enough operations.
+var notFigures = []string{"schema_version", "config", "seed", "latency_ns", "slos", "intervals"}
 
 // figure returns the metric for the number at a dotted path in the JSON record, or nil if there is no such figure. In a
 // list, such as the nodes, it takes the highest value if upper is true, and otherwise the lowest.
 func figure(path string, upper bool) *metric {
+	if path == "nodes.cores" { // the report prints the CPU time in this unit
+		return &metric{path, inNumbers, func(r *Result) (float64, string) {
+			nanos, unmeasured := figure("nodes.cpu_ns", upper).value(r)
+			return nanos / float64(max(r.nodeSpan(), 1)), unmeasured
+		}}
+	}
 	keys := strings.Split(path, ".")
-	zeroCounts, ok := figureParts[keys[0]]
 	var fields [][]int
 	t := reflect.TypeFor[Result]()
 	for _, key := range keys {
-		if t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice {
-			t = t.Elem()
-		}
-		if !ok || t.Kind() != reflect.Struct {
+		if slices.Contains(notFigures, keys[0]) || t.Kind() != reflect.Struct {
 			return nil
 		}
 		all := reflect.VisibleFields(t)
@@ -35,6 +54,9 @@ func figure(path string, upper bool) *metric {
 			return nil
 		}
 		fields, t = append(fields, all[i].Index), all[i].Type
+		if t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice {
+			t = t.Elem()
+		}
 	}
 	if !t.ConvertibleTo(reflect.TypeFor[float64]()) {
 		return nil
@@ -50,12 +72,10 @@ func figure(path string, upper bool) *metric {
 	}
 	m.value = func(r *Result) (float64, string) {
 		values := numbersAt(reflect.ValueOf(r), fields)
-		// The nodes of other systems report only some of their figures.
-		// A write's network stages come from a probe, which may not have run.
-		unprobed := path == "write_latency_ns.network" || path == "write_latency_ns.reply"
-		zeroCounts := zeroCounts && !unprobed && path != "faults.caught_up_ns" && !(keys[0] == "nodes" && r.Config.foreign()) &&
-			!(keys[0] == "write_latency_ns" && r.Breakdown.Mean == 0)
-		if len(values) == 0 || !zeroCounts && slices.Contains(values, 0) {
+		if path == "errors.count" && len(values) == 0 {
+			return 0, ""
+		}
+		if len(values) == 0 || !r.measuresZero(path) && slices.Contains(values, 0) {
 			return 0, "the record has no such figure"
 		} else if upper {
 			return slices.Max(values), ""

@@ -36,3 +36,11 @@ type NodeSample struct {
 	Slots     uint64 `json:"slots,omitempty"` // slots applied since the node's process started
 	Leads     bool   `json:"leads,omitempty"` // the node believed that it was the leader
 }
+
+// nodeSpan returns the time that the nodes' counters cover, which includes the drain.
+func (r *Result) nodeSpan() int64 {
+	if n := len(r.Intervals); n > 0 {
+		return max(r.Throughput.Window, r.Intervals[n-1].Start+r.Intervals[n-1].Length)
+	}
+	return r.Throughput.Window
+}

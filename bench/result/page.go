@@ -212,10 +212,7 @@ func (r *Result) faults(p *table.Page) {
 func (r *Result) nodes(p *table.Page) {
 	t := table.Table{Head: []string{"", "cpu", "commands", "fsyncs", "log written", "heap max", "GC cycles", "disk max",
 		"elections won"}}
-	span := r.Throughput.Window
-	if n := len(r.Intervals); n > 0 { // the counters also cover the drain
-		span = max(span, r.Intervals[n-1].Start+r.Intervals[n-1].Length)
-	}
+	span := r.nodeSpan()
 	for _, n := range r.Nodes {
 		cores := "-"
 		if span > 0 {
@@ -248,8 +245,8 @@ func (r *Result) limits(p *table.Page) {
 		text := Count(l.PipeOpsPerSec) + " operations/s"
 		if r.Config.Network() != "" {
 			text += " on loopback, without this run's network"
-		} else if r.Throughput.OpsPerSec > 0 && r.Config.Reads == 0 && r.Config.Rate == 0 { // like the pipe
-			text += fmt.Sprintf("; this run reaches %s%%", significant(100*r.Throughput.OpsPerSec/l.PipeOpsPerSec))
+		} else if share, _ := r.pipeShare(); share > 0 {
+			text += fmt.Sprintf("; this run reaches %s%%", significant(100*share))
 		}
 		t.Add("bare replicated pipe", text)
 	}

@@ -382,7 +382,21 @@ func TestSLOFigures(t *testing.T) {
 	check(faulty(), map[string]string{"outage<1h": "false never", "faults.unavailable_ns<1h": "false never"})
 	check(closed(), map[string]string{"writes.p99<1s": "true 12.3 ms", "reads.max<1s": "false nothing",
 		"outage<1s": "false nothing", "hit_rate>0": "false nothing", "stages_ns.wal.p99<1s": "true"})
-	for _, text := range []string{"p99<1%", "ops_per_s>1%", "failed<101%", "failed<%", "reads.<1s", "reads.failed<1",
+	r.Safety, r.Stale, r.Errors = Safety{Verdict: OK, Acked: 9, History: &History{Behind: 2}}, 0, nil
+	r.Env.OS, r.Env.StealNanos, r.Env.Cores = "linux", 0, 2
+	r.Nodes[0].CPU, r.Nodes[1].CPU = r.nodeSpan()/4, r.nodeSpan()/2
+	check(r, map[string]string{"safety.acked>9": "false 9", "safety.duplicated<1": "true 0", "stale<1": "true 0",
+		"safety.history.behind<1": "false 2", "safety.history.cut_ns>1s": "false nothing", "errors.count<1": "true 0",
+		"env.steal_ns<1ms": "true", "env.cores>=2": "true 2", "env.cpu_quota<1": "false nothing",
+		"writes.count>100": "false 100", "nodes.cores<0.3": "false 0.5", "nodes.cores>0.2": "true 0.25",
+		"pipe_share>0": "false nothing"})
+	r.Config.System, r.Env.OS, r.Errors = "etcd", "darwin", []Error{{"busy", 3}}
+	check(r, map[string]string{"safety.lost<1": "true 0", "safety.duplicated<1": "false nothing",
+		"stale<1": "false nothing", "env.steal_ns<1ms": "false nothing", "errors.count<1": "false 3"})
+	r = closed()
+	r.Safety.Verdict, r.Limits.PipeOpsPerSec = Unchecked, 4*r.Throughput.OpsPerSec
+	check(r, map[string]string{"safety.lost<1": "false nothing", "pipe_share>20%": "true 25%"})
+	for _, text := range []string{"latency_ns.response.p99<1s", "count<1s", "p99<1%", "ops_per_s>1%", "failed<101%", "failed<%", "reads.<1s", "reads.failed<1",
 		"cost_per_op<1", "cost_per_op.cpu_ns<1", "cost_per_op.fsyncs.x<1", "faults.kind<1", "config.nodes<1",
 		"nodes.elections<1KiB", ".p99<1s"} {
 		if _, err := ParseSLO(text); err == nil {

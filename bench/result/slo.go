@@ -63,11 +63,20 @@ var metrics = []metric{
 		}
 		return 0, "no key was read"
 	}},
+	{"pipe_share", inShare, (*Result).pipeShare},
 }
 
 // share returns n as a fraction of the operations that have an outcome.
 func (t *Throughput) share(n uint64) float64 {
 	return float64(n) / float64(max(t.Ops+t.Failed+t.Unknown, 1))
+}
+
+// pipeShare returns the throughput as a fraction of the bare pipe's, which is a closed loop of writes on loopback.
+func (r *Result) pipeShare() (share float64, unmeasured string) {
+	if c := &r.Config; r.Limits.PipeOpsPerSec == 0 || c.Network() != "" || c.elsewhere() || c.Reads > 0 || c.Rate > 0 {
+		return 0, "it needs the baselines, and a closed loop of writes on loopback"
+	}
+	return r.Throughput.OpsPerSec / r.Limits.PipeOpsPerSec, ""
 }
 
 func failedDuring(r *Result) (most float64, unmeasured string) {
@@ -101,22 +110,22 @@ func (s SLO) NeedsFault() bool {
 		slices.Contains([]string{"recovered", "outage", "failed_during", "faults"}, strings.Split(s.metric.name, ".")[0])
 }
 
-var latencyName = regexp.MustCompile(`^(?:([a-z]+)\.)?(max|mean|p999|p([0-9]{1,2}(?:\.[0-9]+)?|100))$`)
+var latencyName = regexp.MustCompile(`^(?:([a-z]+)\.)?(count|max|mean|p999|p([0-9]{1,2}(?:\.[0-9]+)?|100))$`)
 
-// latency returns the metric for a name such as p95, mean or writes.p99.9, or nil if the name is not a latency. It also
-// accepts p999, which is how records spell p99.9.
+// latency returns the metric for a name such as p95, reads.count or writes.p99.9, or nil if the name is not a latency. It
+// also accepts p999, which is how records spell p99.9.
 func latency(name string) *metric {
 	parts := latencyName.FindStringSubmatch(name)
 	if parts == nil {
 		return nil
 	}
-	series, mean := cmp.Or(parts[1], "response"), parts[2] == "mean"
+	series, mean, count := cmp.Or(parts[1], "response"), parts[2] == "mean", parts[2] == "count"
 	// This cannot fail, because the pattern matched.
 	q, _ := strconv.ParseFloat(cmp.Or(parts[3], map[string]string{"p999": "99.9"}[parts[2]], "100"), 64)
 	if q == 0 || !slices.Contains(Series, series) {
 		return nil
 	}
-	return &metric{name, inNanos, func(r *Result) (float64, string) {
+	return &metric{name, map[bool]unit{false: inNanos, true: inNumbers}[count], func(r *Result) (float64, string) {
 		series := series
 		if series == "writes" && r.Config.Reads == 0 { // the record has no separate series then
 			series = "response"
@@ -125,6 +134,8 @@ func latency(name string) *metric {
 		if need := math.Round(100 / (100 - q)); q < 100 && float64(l.Count) < need {
 			return 0, fmt.Sprintf("%s needs %s operations, and the run has %s", name, Count(need),
 				Count(float64(l.Count)))
+		} else if count {
+			return float64(l.Count), ""
 		} else if l.Count == 0 {
 			return 0, "the run has no " + series
 		} else if mean {
