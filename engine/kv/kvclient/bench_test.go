@@ -19,11 +19,15 @@ import (
 
 // benchCluster returns two clients of three nodes, which use TCP and sync their logs.
 func benchCluster(b *testing.B) (writer, watcher *Client) {
+	return benchClusterOf(b, func(wire.GroupID) engine.StateMachine { return kv.New() })
+}
+
+func benchClusterOf(b *testing.B, machine func(wire.GroupID) engine.StateMachine) (writer, watcher *Client) {
 	log := testcluster.Logger(b)
 	c := testcluster.New(b, 3, true, func(n testcluster.NodeConfig) (*engine.Node, error) {
 		return engine.Open(engine.Config{
 			Node: n.Node, Cluster: 7, Members: n.Members, Dir: n.Dir, Bootstrap: n.Bootstrap, Listener: n.Listener,
-			Logger: log, NewStateMachine: func(wire.GroupID) engine.StateMachine { return kv.New() },
+			Logger: log, NewStateMachine: machine,
 		})
 	})
 	config := client.Config{Cluster: 7, Addrs: []string{c.Members[1], c.Members[2], c.Members[3]}}
@@ -128,4 +132,65 @@ func BenchmarkIdleWatches(b *testing.B) {
 		running.Wait()
 	}
 	reportRange(b, "ratio", ratios)
+}
+
+// BenchmarkScan measures by what factor a steady scan of 100,000 keys raises the p99 of 8 callers' writes, in pairs. The
+// store answers the pages in the background ("concurrent") or between the commands ("serial"). "spin" is the control: a
+// goroutine that only uses a core.
+func BenchmarkScan(b *testing.B) {
+	for _, kind := range []string{"concurrent", "serial", "spin"} {
+		b.Run(kind, func(b *testing.B) {
+			c, scanner := benchClusterOf(b, func(wire.GroupID) engine.StateMachine {
+				if kind == "serial" {
+					return kv.New()
+				}
+				return kv.New().Concurrent()
+			})
+			const keys = 100_000
+			put := func(n int) { must(c.Put(b.Context(), strconv.Itoa(n%keys), make([]byte, 100))) }
+			for first := written.Load(); written.Load() < first+keys; {
+				rate(1024, put)
+			}
+			var stop atomic.Bool
+			scan := func() {
+				for e, err := range scanner.Scan(b.Context(), "", "") {
+					if must(e, err); stop.Load() {
+						return
+					}
+				}
+			}
+			scan() // the first one sorts the keys
+			p99 := func() float64 {
+				var mu sync.Mutex
+				var took []time.Duration
+				rate(8, func(n int) {
+					start := time.Now()
+					put(n)
+					d := time.Since(start)
+					mu.Lock()
+					defer mu.Unlock()
+					took = append(took, d)
+				})
+				slices.Sort(took)
+				return float64(took[len(took)*99/100])
+			}
+			var ratios []float64
+			for b.Loop() {
+				alone := p99()
+				var running sync.WaitGroup
+				stop.Store(false)
+				running.Go(func() {
+					for !stop.Load() {
+						if kind != "spin" {
+							scan()
+						}
+					}
+				})
+				ratios = append(ratios, p99()/alone)
+				stop.Store(true)
+				running.Wait()
+			}
+			reportRange(b, "ratio", ratios)
+		})
+	}
 }
