@@ -3,6 +3,7 @@ package load
 import (
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/paxbench/paxbench/wire"
@@ -19,7 +20,7 @@ type driver struct {
 	submissions []*submission // every submission allocated so far
 	free        []*submission // idle submissions for log commands
 	freeQueries []*submission
-	filling     []*lane // groups to which the current call to send has added a block or a query list
+	filling     []*lane // groups with an unsent block or query list
 
 	// Invariant: 0 <= outstanding <= Inflight, 0 <= queries <= queriesMax, and 0 <= blocks <= blockLimit. With APICall,
 	// the limit on blocks is Inflight instead.
@@ -52,9 +53,10 @@ type lane struct {
 	submission *submission
 
 	reader  ReadTarget // target as a ReadTarget, or nil if it cannot batch queries
-	queries Queries    // the query list being filled, or nil; between calls to send, it waits for one in flight
+	queries Queries    // the query list being filled, or nil; it may wait until a list in flight completes
 	asked   *submission
-	lists   int // query lists in flight
+	lists   int   // query lists in flight
+	freed   int64 // like driver.freed, for a list that had to wait
 }
 
 // pauseMax is the longest backoff of a closed-loop client after a failure.
@@ -79,6 +81,7 @@ func newDriver(w *worker, number int, targets []Target) *driver {
 // issue sends the operations that are ready at time now. It returns the time at which to call it again. If nothing can
 // be sent until an operation completes, it returns the constant never.
 func (d *driver) issue(now int64) (again int64) {
+	d.flush(now)
 	switch {
 	case d.ended:
 		return never
@@ -163,7 +166,12 @@ func (d *driver) giveUp() {
 	if r := d.worker.run; r.open && !d.ended {
 		_, d.unsent = d.due.skip(r.stop.Load(), r.measure.Load())
 	}
-	d.ended = true
+	for _, to := range d.filling { // each has a list that waits
+		d.unsent += d.worker.rec.measured(to.asked)
+		d.outstanding -= to.asked.count
+		to.queries, to.asked = nil, nil
+	}
+	d.ended, d.filling = true, nil
 }
 
 // send issues up to want operations and returns how many it issued. It issues fewer if it reaches an in-flight limit
@@ -188,7 +196,7 @@ func (d *driver) send(want int, now int64) int {
 		}
 		to := &d.groups[d.cmds.group]
 		if to.block == nil {
-			d.filling = append(d.filling, to)
+			d.fill(to)
 			to.block, to.submission = to.target.NewBlock(), d.getSubmission(&d.free)
 		}
 		if d.cmds.read && to.submission.reads == r.readsFit || !to.block.Add(d.cmds.bytes) {
@@ -201,19 +209,30 @@ func (d *driver) send(want int, now int64) int {
 		d.load(to.submission)
 		sent++
 	}
-	for _, to := range d.filling {
+	d.flush(now)
+	d.cmds.rotate()
+	return sent
+}
+
+// flush sends the blocks and query lists that have been filled. An open loop starts a list for almost every read, and
+// the library's queue of lists would cap the rate. Its list therefore waits here, and collects the next reads.
+func (d *driver) flush(now int64) {
+	d.filling = slices.DeleteFunc(d.filling, func(to *lane) bool {
 		if to.block != nil {
 			d.submit(to, now)
 		}
-		// An open loop starts a list for almost every read, and the library's queue of lists would cap the rate. A list
-		// that waits here collects the next reads, and holds up no write.
-		if to.queries != nil && (!r.open || to.lists < listsMax) {
+		if to.queries != nil && (!d.worker.run.open || to.lists < listsMax) {
 			d.askAll(to, now)
 		}
+		return to.queries == nil
+	})
+}
+
+// fill adds a group's lane to d.filling, unless it is already listed.
+func (d *driver) fill(to *lane) {
+	if to.block == nil && to.queries == nil {
+		d.filling = append(d.filling, to)
 	}
-	d.filling = d.filling[:0]
-	d.cmds.rotate()
-	return sent
 }
 
 // ask adds the current command to its group's list of queries. If a limit prevents that, ask keeps the command for a
@@ -228,7 +247,7 @@ func (d *driver) ask(now int64) bool {
 			d.cmds.hold()
 			return false
 		}
-		d.filling = append(d.filling, to)
+		d.fill(to)
 		to.queries, to.asked = to.reader.NewQueries(d.worker.run.config.ReadMode), d.getSubmission(&d.freeQueries)
 		to.asked.query, to.asked.list = true, to
 		d.queries++
@@ -352,7 +371,6 @@ func (d *driver) load(f *submission) {
 	}
 	f.count++
 	d.outstanding++
-	d.worker.outstanding++
 	if d.worker.run.open {
 		f.intended = append(f.intended, d.due.at)
 		d.due.advance()
@@ -363,7 +381,10 @@ func (d *driver) load(f *submission) {
 func (d *driver) launch(f *submission, now int64) {
 	f.sent = now
 	f.state.Store(inFlight)
-	if d.worker.run.open {
+	d.worker.outstanding += f.count
+	if f.list != nil && d.worker.run.open {
+		d.worker.rec.ownLag(f, max(d.freed, f.list.freed))
+	} else if d.worker.run.open {
 		d.worker.rec.ownLag(f, d.freed)
 	}
 }
@@ -389,8 +410,7 @@ func (d *driver) finishSubmission(f *submission) {
 	}
 	if to := f.list; to != nil {
 		if to.lists--; to.queries != nil {
-			d.freed = f.done
-			d.askAll(to, f.done)
+			to.freed = f.done
 		}
 	}
 	if !d.worker.run.open {

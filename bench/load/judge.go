@@ -94,8 +94,9 @@ func (r *Result) Assess(l Limits) (reasons []reason.Reason, notes []string) {
 	}
 	if !l.Faults {
 		reasons = append(reasons, r.little(l))
-		if drift := r.drift(l); drift != "" {
-			notes = append(notes, drift)
+		if first, last := r.Thirds(); first > 0 && math.Abs(last/first-1) > l.Drift {
+			notes = append(notes, fmt.Sprintf("not steady: the rate went from %.0f/s in the first third to %.0f/s in "+
+				"the last; a longer --warmup may help", first, last))
 		}
 	}
 	return slices.DeleteFunc(reasons, func(r reason.Reason) bool { return r.Code == "" }), notes
@@ -196,18 +197,13 @@ func (r *Result) little(l Limits) reason.Reason {
 		"but %.0f operations were in flight", through, asked)
 }
 
-// drift compares the throughput in the first and the last third of the window.
-func (r *Result) drift(l Limits) string {
+// Thirds returns the throughput in the first and the last third of the window. Both are 0 if the window is too short.
+func (r *Result) Thirds() (first, last float64) {
 	rates := r.Rates()
-	third := len(rates) / 3
-	if third < 3 {
-		return ""
+	if third := len(rates) / 3; third >= 3 {
+		return average(rates[:third]), average(rates[len(rates)-third:])
 	}
-	first, last := average(rates[:third]), average(rates[len(rates)-third:])
-	if first == 0 || math.Abs(last/first-1) <= l.Drift {
-		return ""
-	}
-	return fmt.Sprintf("not steady: the rate went from %.0f/s in the first third to %.0f/s in the last; a longer --warmup may help", first, last)
+	return 0, 0
 }
 
 // Rates returns the throughput of each complete interval in the window, in operations per second.

@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 
@@ -146,12 +147,8 @@ func (l *Ledger) AuditGroups(groups int, query func(group wire.GroupID, req []by
 		for group := wire.GroupID(1); int(group) <= groups; group++ {
 			for from, more := uint64(0), true; more; {
 				answer, err := query(group, kv.AppendQueryScan(nil, from, 0, false))
-				if err != nil {
-					failed = fmt.Errorf("load: audit: scan of group %d from row %d: %w", group, from, err)
-					return
-				}
-				page, err := kv.DecodeScanPage(answer)
-				if err != nil {
+				page, malformed := kv.DecodeScanPage(answer)
+				if err = cmp.Or(err, malformed); err != nil {
 					failed = fmt.Errorf("load: audit: scan of group %d from row %d: %w", group, from, err)
 					return
 				}

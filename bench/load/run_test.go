@@ -573,3 +573,20 @@ func TestWaitingListDelaysNoWrite(t *testing.T) {
 		}
 	})
 }
+
+// TestWaitingListIsUnsent checks that reads that still wait for a list at the end of a run count as unsent. They never
+// reached the cluster, so they neither failed nor have an unknown outcome.
+func TestWaitingListIsUnsent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := newFakeCluster(KV, time.Hour)
+		c := Config{SM: KV, Clients: 1, Inflight: 1024, Rate: 100, Reads: 1, Duration: time.Second,
+			Interval: time.Second, timers: true}
+		r, err := Run(t.Context(), c, []Target{listTarget{cluster.targets(1)[0].(*fakeTarget)}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if r.Unknown != listsMax || r.Unsent != 100-listsMax || r.Failed != 0 {
+			t.Errorf("of 100 reads, %d are unknown, %d unsent and %d failed", r.Unknown, r.Unsent, r.Failed)
+		}
+	})
+}

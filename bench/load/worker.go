@@ -152,12 +152,6 @@ func (w *worker) closeTargets() {
 // returned.
 func (w *worker) abandon() {
 	for _, d := range w.drivers {
-		for i := range d.groups {
-			if to := &d.groups[i]; to.queries != nil { // the loop below must count a list that still waits
-				to.queries = nil
-				to.asked.state.Store(inFlight)
-			}
-		}
 		for _, f := range d.submissions {
 			if f.state.CompareAndSwap(inFlight, abandoned) {
 				w.rec.abandoned(f)
