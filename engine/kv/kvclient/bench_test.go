@@ -134,9 +134,9 @@ func BenchmarkIdleWatches(b *testing.B) {
 	reportRange(b, "ratio", ratios)
 }
 
-// BenchmarkScan measures by what factor a steady scan of 100,000 keys raises the p99 of 8 callers' writes, in pairs. The
-// store answers the pages in the background ("concurrent") or between the commands ("serial"). "spin" is the control: a
-// goroutine that only uses a core.
+// BenchmarkScan compares the p99 of 8 callers' writes with and without a client that scans 100,000 keys as fast as it
+// can. The store answers the pages in the background ("concurrent") or between the commands ("serial"). "spin" is the
+// control: a goroutine that only uses a core. The nodes and the clients share this process and its garbage collector.
 func BenchmarkScan(b *testing.B) {
 	for _, kind := range []string{"concurrent", "serial", "spin"} {
 		b.Run(kind, func(b *testing.B) {
@@ -152,14 +152,17 @@ func BenchmarkScan(b *testing.B) {
 				rate(1024, put)
 			}
 			var stop atomic.Bool
+			scanned := 0
 			scan := func() {
 				for e, err := range scanner.Scan(b.Context(), "", "") {
 					if must(e, err); stop.Load() {
 						return
 					}
+					scanned++
 				}
 			}
 			scan() // the first one sorts the keys
+			scanned = 0
 			p99 := func() float64 {
 				var mu sync.Mutex
 				var took []time.Duration
@@ -191,6 +194,7 @@ func BenchmarkScan(b *testing.B) {
 				running.Wait()
 			}
 			reportRange(b, "ratio", ratios)
+			b.ReportMetric(float64(scanned)/(b.Elapsed().Seconds()/2), "keys/s")
 		})
 	}
 }
