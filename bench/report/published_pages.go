@@ -344,7 +344,7 @@ func (p *Published) writePeers(b *strings.Builder, where string) {
 		"only paxbench packs single commands into one log entry. Each engine has its own `GOMAXPROCS`. Disturbed rounds "+
 		"are not marked. [bench/peers](bench/peers/README.md) says where the method favors either side. %s\n\n%s\n",
 		engines, r.Config.Rounds, experiment.FormatConfidence(pairsConfidence(r.Config.Rounds)),
-		r.Config.Length, p.recordedBy("make results", where, r.File, r.Env), t.Markdown())
+		r.Config.Length, p.recordedBy("make peers", where, r.File, r.Env), t.Markdown())
 	b.WriteString(r.ReadsNote())
 	if f := p.peers.Failover; f != nil {
 		fmt.Fprintf(b, "The next table gives the time until the first write after the leader's process is killed, as a "+
