@@ -38,6 +38,11 @@ func mustRun(t *testing.T, c Config) *result.Result {
 	if r.Throughput.Ops == 0 || r.Latency.Response.Count == 0 {
 		t.Errorf("measured nothing: %+v", r.Throughput)
 	}
+	for name := range r.Figures {
+		if _, err := result.ParseSLO("figures." + name + ">=0"); err != nil {
+			t.Errorf("a note's figure cannot be an objective: %v", err)
+		}
+	}
 	var b bytes.Buffer
 	if err := r.Encode(&b); err != nil {
 		t.Fatal(err)
@@ -108,6 +113,9 @@ func TestRunFaults(t *testing.T) {
 		if !cameBack(r, &f) {
 			t.Errorf("%s: the service never came back", want)
 		}
+	}
+	if got := r.Figures["catch_up_ns"]; len(got) != len(r.Faults) {
+		t.Errorf("times to catch up: %v", got)
 	}
 	if r.Faults[3].Nodes[0] != 2 {
 		t.Errorf("node2 is %v", r.Faults[3].Nodes)

@@ -95,7 +95,7 @@ func (r *Result) saturation() Bottleneck {
 	case slices.Contains(r.Validity.Codes, reason.GeneratorCPU):
 		return limit(LimitGenerator, "raise --generators", "the load generator is the limit: a process used all its cores")
 	case full && r.GeneratorCores > nodes && r.lagging() && slices.Contains(r.Validity.Codes, reason.GeneratorLate):
-		return Bottleneck{} // the cause decides: more cores do not help a generator whose own thread is saturated
+		return Bottleneck{} // longestStage names the cause; more cores do not help a saturated thread
 	case full && r.GeneratorCores > nodes:
 		return limit(LimitGenerator, c.ownMachine(), "the load generator is the limit: "+
 			"it used %.2f of %.3g cores, and the nodes %.2f", r.GeneratorCores, machine, nodes)
@@ -140,7 +140,7 @@ func (r *Result) dominates(stage int64) bool {
 func (r *Result) lagging() bool { return 2*r.Latency.Lag.Mean > r.Latency.Response.Mean }
 
 // waitsForLink reports whether a shaped link's round trip explains most of an operation's time. Stale reads and reads
-// under a lease do not cross the link, and neither has an operation that is clearly faster than a round trip.
+// under a lease do not cross the link. An operation that is clearly faster than a round trip cannot have crossed it.
 func (r *Result) waitsForLink() bool {
 	local, mean := r.Config.ReadMode == "stale" || r.Config.ReadMode == "lease", r.Latency.Response.Mean
 	return r.Link != nil && (r.Config.Reads == 0 || !local) && 5*r.Link.RoundTrip >= 3*mean && 4*r.Link.RoundTrip <= 5*mean

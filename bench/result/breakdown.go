@@ -78,12 +78,10 @@ func (b *Breakdown) addTo(p *table.Page) {
 	t := table.Table{Left: map[int]bool{3: true}, Head: []string{"", "mean", "share", ""}}
 	for _, s := range b.Each() {
 		if b.Mean > 0 {
-			t.Add(s.Name, Duration(*s.Nanos), percentOf(*s.Nanos, b.Mean), s.Words)
+			t.Add(s.Name, Duration(*s.Nanos), wholePercent(float64(*s.Nanos)/float64(b.Mean)), s.Words)
 		}
 	}
 	p.Add("WHERE A WRITE'S TIME GOES", "the stages add up to the mean response time of "+Duration(b.Mean), t)
 }
-
-func percentOf(part, whole int64) string { return wholePercent(float64(part) / float64(whole)) }
 
 func wholePercent(share float64) string { return fmt.Sprintf("%.0f%%", 100*share) }

@@ -348,7 +348,6 @@ func (s *Stages) Each() []Stage {
 
 // latencyRow returns the table row for a latency summary.
 func latencyRow(name string, l Latency) []string {
-
 	return []string{name, Duration(l.P50), Duration(l.P90), Duration(l.P99), Duration(l.P999), Duration(l.Max),
 		Duration(l.Mean), Count(float64(l.Count))}
 }

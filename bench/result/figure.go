@@ -7,37 +7,51 @@ import (
 	"strings"
 )
 
+// noteFigures lists the names that Result.Figures may hold.
+var noteFigures = []string{"stolen_share", "others_share", "idle_share", "drift_share", "settled_ns", "catch_up_ns",
+	"generator_cores", "generator_ops", "generator_lag_p99_ns", "skew_ns", "lease_reads", "lease_lapses", "takeover_ns",
+	"hole_ns", "ballots_per_batch", "auxiliary_engaged", "auxiliary_fsyncs_per_op", "log_slots", "log_submissions",
+	"log_trimmed"}
+
+// AddFigure appends v to the named list in r.Figures.
+func (r *Result) AddFigure(name string, v float64) {
+	if r.Figures == nil {
+		r.Figures = map[string][]float64{}
+	}
+	r.Figures[name] = append(r.Figures[name], v)
+}
+
 // measuresZero reports whether a 0 at the given path is a measured value. If not, it stands for a missing figure.
 func (r *Result) measuresZero(path string) bool {
+	own := !r.Config.foreign()
 	switch part, field, _ := strings.Cut(path, "."); part {
-	case "throughput", "store", "instances", "takeovers", "faults":
-		return field != "caught_up_ns"
-	case "nodes", "stale": // other systems report only some of these
-		return !r.Config.foreign()
+	case "store", "instances", "errors", "figures":
+		return true
+	case "throughput":
+		return !strings.HasPrefix(field, "longest_gap") && (own || field != "resent" && field != "busy")
+	case "faults":
+		return field != "caught_up_ns" &&
+			(field != "extra_latency_ns" || !slices.ContainsFunc(r.Faults, func(f Fault) bool { return f.RateBefore == 0 }))
+	case "nodes", "stale", "takeovers": // the peaks and the latencies are sampled, and may have no sample
+		return own && !strings.HasSuffix(field, "_max") && !strings.HasPrefix(field, "learn_ns")
 	case "write_latency_ns": // the network stages come from a probe, which may not have run
 		return r.Breakdown.Mean != 0 && field != "network" && field != "reply"
-	case "safety": // in other systems, repeated writes leave no trace, and the audit sees no replicas or log
-		return r.Safety.Verdict != Unchecked && field != "replicas" &&
-			!(r.Config.foreign() && (field == "duplicated" || field == "history.calls"))
-	case "env":
-		return r.Env.OS == "linux" && !r.Config.elsewhere() &&
-			(field == "steal_ns" || field == "others_ns" || field == "throttled_ns")
+	case "safety": // for another system, the audit sees only the last value of each key
+		s := &r.Safety
+		return s.Verdict != Unchecked && (own || field == "lost" || field == "wrong" || field == "unknown") &&
+			!(field == "duplicated" && s.Incomplete) && !(field == "history.behind" && s.History.Stale == 0)
 	}
-	return false
+	return r.Env.OS == "linux" && (strings.HasSuffix(path, "env.steal_ns") || strings.HasSuffix(path, "env.throttled_ns"))
 }
 
 // notFigures lists the parts of a record that an objective cannot name. A percentile under latency_ns has a name of its
 // own, which checks that there were enough operations.
 var notFigures = []string{"schema_version", "config", "seed", "latency_ns", "slos", "intervals"}
 
-// figure returns the metric for the number at a dotted path in the JSON record, or nil if there is no such figure. In a
-// list, such as the nodes, it takes the highest value if upper is true, and otherwise the lowest.
-func figure(path string, upper bool) *metric {
-	if path == "nodes.cores" { // the report prints the CPU time in this unit
-		return &metric{path, inNumbers, func(r *Result) (float64, string) {
-			nanos, unmeasured := figure("nodes.cpu_ns", upper).value(r)
-			return nanos / float64(max(r.nodeSpan(), 1)), unmeasured
-		}}
+// numbersOf returns a function that reads the numbers at a dotted path in the JSON record, or nil if there are none.
+func numbersOf(path string) func(*Result) []float64 {
+	if name, ok := strings.CutPrefix(path, "figures."); ok && slices.Contains(noteFigures, name) {
+		return func(r *Result) []float64 { return numbersAt(reflect.ValueOf(r.Figures[name]), nil) }
 	}
 	keys := strings.Split(path, ".")
 	var fields [][]int
@@ -61,28 +75,53 @@ func figure(path string, upper bool) *metric {
 	if !t.ConvertibleTo(reflect.TypeFor[float64]()) {
 		return nil
 	}
-	m := &metric{name: path}
+	return func(r *Result) []float64 {
+		all := numbersAt(reflect.ValueOf(r), fields)
+		if all == nil && (keys[0] == "errors" || keys[0] == "takeovers" && r.Config.Mode == "multi") {
+			return []float64{0} // a record omits these if nothing happened
+		}
+		return all
+	}
+}
+
+// figure returns the metric for the number at a dotted path in the JSON record, or nil if there is no such figure. In a
+// list, such as the nodes, it takes the highest value if upper is true, and otherwise the lowest.
+func figure(path string, upper bool) *metric {
+	if path == "nodes.cores" {
+		return figure("nodes.cpu_ns", upper).per(inNumbers, (*Result).nodeSpan)
+	}
+	numbers, m := numbersOf(path), &metric{name: path}
 	switch {
+	case numbers == nil:
+		return nil
 	case strings.Contains(path, "_ns") && !strings.HasSuffix(path, ".count"):
 		m.unit = inNanos
 	case strings.Contains(path, "bytes") && path != "busiest_link.bytes_per_written_byte":
 		m.unit = inBytes
-	case path == "busiest_link.utilization":
+	case path == "busiest_link.utilization" || strings.HasSuffix(path, "_share"):
 		m.unit = inShare
 	}
 	m.value = func(r *Result) (float64, string) {
-		values := numbersAt(reflect.ValueOf(r), fields)
-		if path == "errors.count" && len(values) == 0 {
-			return 0, ""
-		}
-		if len(values) == 0 || !r.measuresZero(path) && slices.Contains(values, 0) {
+		values := numbers(r)
+		switch {
+		case len(values) == 0 || !r.measuresZero(path) && slices.Contains(values, 0):
 			return 0, "the record has no such figure"
-		} else if upper {
+		case (strings.HasPrefix(path, "nodes.") || path == "stale") && len(r.Nodes) < r.Config.Nodes:
+			return 0, "a node did not report"
+		case upper:
 			return slices.Max(values), ""
 		}
 		return slices.Min(values), ""
 	}
 	return m
+}
+
+// per returns the metric m divided by a duration of the run.
+func (m *metric) per(u unit, whole func(*Result) int64) *metric {
+	return &metric{m.name, u, func(r *Result) (float64, string) {
+		v, unmeasured := m.value(r)
+		return v / float64(max(whole(r), 1)), unmeasured
+	}}
 }
 
 // numbersAt follows a path of fields from v, through pointers and every element of a list. It returns Never as the

@@ -196,8 +196,7 @@ func (r *Result) SetSafety(audits []*load.Findings, diverged bool) {
 		return
 	}
 	s := &r.Safety
-	s.Replicas, s.Diverged, s.Verdict = 0, diverged, OK
-	complete := true
+	s.Replicas, s.Diverged, s.Verdict, s.Incomplete = 0, diverged, OK, false
 	for i, f := range audits {
 		if f == nil {
 			continue
@@ -206,7 +205,7 @@ func (r *Result) SetSafety(audits []*load.Findings, diverged bool) {
 		s.Acked, s.Unknown = f.Acked, f.Unknown
 		// A write that is missing on several replicas counts as one lost write.
 		s.Lost, s.Duplicated, s.Wrong = max(s.Lost, f.Lost), max(s.Duplicated, f.Duplicated), max(s.Wrong, f.Wrong)
-		complete = complete && f.Complete
+		s.Incomplete = s.Incomplete || !f.Complete
 		name := fmt.Sprintf("replica %d", i+1)
 		if f.Node != 0 {
 			name = fmt.Sprintf("node %d", f.Node)
@@ -221,7 +220,7 @@ func (r *Result) SetSafety(audits []*load.Findings, diverged bool) {
 	if diverged {
 		s.Verdict = Violated
 	}
-	if !complete {
+	if s.Incomplete {
 		r.Validity.Notes = append(r.Validity.Notes,
 			"the audit could not rule out that writes with an unknown outcome were applied twice")
 	}

@@ -61,6 +61,10 @@ type Result struct {
 	// nodes' process, and in old records.
 	GeneratorCores float64 `json:"generator_cores,omitempty"`
 
+	// Figures holds the numbers that only the notes state, for objectives. A list has an entry for each machine, generator,
+	// node or fault. docs/benchmark/gating.md lists the names.
+	Figures map[string][]float64 `json:"figures,omitempty"`
+
 	// Histograms holds the full distributions. It is nil in old records and if the run violated safety.
 	Histograms *Histograms `json:"histograms,omitempty"`
 }
@@ -164,6 +168,9 @@ type Safety struct {
 	Replicas int      `json:"replicas,omitempty"` // number of replicas that were read back
 	Diverged bool     `json:"diverged,omitempty"` // replicas or their logs contradict each other
 	Details  []string `json:"details,omitempty"`  // a description of each violation
+
+	// Incomplete is true if the audit could not rule out that writes with an unknown outcome were applied twice.
+	Incomplete bool `json:"incomplete,omitempty"`
 
 	// Unread lists the members that could not be read back, so their state is unknown.
 	Unread []Unread `json:"not_read_back,omitempty"`
@@ -398,7 +405,7 @@ func (r *Result) Shown() *Result {
 	v := *r
 	v.Voided = true
 	v.Throughput, v.Latency, v.Stages, v.Cost = Throughput{Window: r.Throughput.Window}, Latencies{}, Stages{}, Cost{}
-	v.Intervals, v.SLOs, v.Nodes, v.Histograms = []Interval{}, nil, nil, nil
+	v.Intervals, v.SLOs, v.Nodes, v.Histograms, v.Figures = []Interval{}, nil, nil, nil, nil
 	v.Store, v.Link, v.Breakdown, v.Bottleneck = nil, nil, Breakdown{}, Bottleneck{}
 	v.Faults = make([]Fault, len(r.Faults))
 	for i, f := range r.Faults {

@@ -347,7 +347,7 @@ func TestSLOFigures(t *testing.T) {
 	r := faulty()
 	r.Faults, r.Cost, r.Store = r.Faults[:1], Cost{CPU: 812}, &Store{Hits: 3, Misses: 1}
 	r.Faults[0].EndedDuring, r.Faults[0].FailedDuring = 10, 1
-	r.Nodes = []Node{{HeapBytesMax: 1 << 20}, {HeapBytesMax: 3 << 20}}
+	r.Nodes, r.Config.Nodes = []Node{{HeapBytesMax: 1 << 20}, {HeapBytesMax: 3 << 20}}, 2
 	r.Latency.Writes = &Latency{P99: 7e6, Count: 100}
 	check := func(r *Result, cases map[string]string) {
 		t.Helper()
@@ -382,7 +382,7 @@ func TestSLOFigures(t *testing.T) {
 	check(faulty(), map[string]string{"outage<1h": "false never", "faults.unavailable_ns<1h": "false never"})
 	check(closed(), map[string]string{"writes.p99<1s": "true 12.3 ms", "reads.max<1s": "false nothing",
 		"outage<1s": "false nothing", "hit_rate>0": "false nothing", "stages_ns.wal.p99<1s": "true"})
-	r.Safety, r.Stale, r.Errors = Safety{Verdict: OK, Acked: 9, History: &History{Behind: 2}}, 0, nil
+	r.Safety, r.Stale, r.Errors = Safety{Verdict: OK, Acked: 9, History: &History{Stale: 5, Behind: 2}}, 0, nil
 	r.Env.OS, r.Env.StealNanos, r.Env.Cores = "linux", 0, 2
 	r.Nodes[0].CPU, r.Nodes[1].CPU = r.nodeSpan()/4, r.nodeSpan()/2
 	check(r, map[string]string{"safety.acked>9": "false 9", "safety.duplicated<1": "true 0", "stale<1": "true 0",
@@ -390,13 +390,25 @@ func TestSLOFigures(t *testing.T) {
 		"env.steal_ns<1ms": "true", "env.cores>=2": "true 2", "env.cpu_quota<1": "false nothing",
 		"writes.count>100": "false 100", "nodes.cores<0.3": "false 0.5", "nodes.cores>0.2": "true 0.25",
 		"pipe_share>0": "false nothing"})
+	r.AddFigure("catch_up_ns", 5e6)
+	r.AddFigure("stolen_share", 0)
+	r.Takeovers, r.Safety.Incomplete, r.Safety.History = nil, true, &History{}
+	check(r, map[string]string{"figures.catch_up_ns<6ms": "true 5.00 ms", "figures.stolen_share<1%": "true 0%",
+		"figures.lease_lapses<1": "false nothing", "write_latency_ns.disk<50%": "false 100%", "takeovers.won<1": "true 0",
+		"safety.duplicated<1": "false nothing", "safety.history.behind<1": "false nothing",
+		"nodes.disk_bytes_max<1GiB": "false nothing", "nodes.learn_ns.p99<1s": "false nothing"})
+	r.AddFigure("catch_up_ns", Never)
+	r.Config.Nodes = 3
+	check(r, map[string]string{"figures.catch_up_ns<1h": "false never", "nodes.elections<1": "false nothing (a node"})
 	r.Config.System, r.Env.OS, r.Errors = "etcd", "darwin", []Error{{"busy", 3}}
 	check(r, map[string]string{"safety.lost<1": "true 0", "safety.duplicated<1": "false nothing",
-		"stale<1": "false nothing", "env.steal_ns<1ms": "false nothing", "errors.count<1": "false 3"})
+		"stale<1": "false nothing", "throughput.resent<1": "false nothing",
+		"env.steal_ns<1ms": "false nothing", "errors.count<1": "false 3"})
 	r = closed()
 	r.Safety.Verdict, r.Limits.PipeOpsPerSec = Unchecked, 4*r.Throughput.OpsPerSec
 	check(r, map[string]string{"safety.lost<1": "false nothing", "pipe_share>20%": "true 25%"})
-	for _, text := range []string{"latency_ns.response.p99<1s", "count<1s", "p99<1%", "ops_per_s>1%", "failed<101%", "failed<%", "reads.<1s", "reads.failed<1",
+	for _, text := range []string{"latency_ns.response.p99<1s", "count<1s", "figures.other<1",
+		"p99<1%", "ops_per_s>1%", "failed<101%", "failed<%", "reads.<1s", "reads.failed<1",
 		"cost_per_op<1", "cost_per_op.cpu_ns<1", "cost_per_op.fsyncs.x<1", "faults.kind<1", "config.nodes<1",
 		"nodes.elections<1KiB", ".p99<1s"} {
 		if _, err := ParseSLO(text); err == nil {

@@ -190,8 +190,10 @@ func ParseSLO(text string) (SLO, error) {
 	}
 	if s.metric == nil {
 		return fail("there is no metric " + strconv.Quote(name) + ": want a percentile such as p95 or writes.p99.9, " +
-			"a figure of the JSON record such as cost_per_op.cpu_ns, or one of max, mean, " +
+			"a figure of the JSON record such as cost_per_op.cpu_ns, or one of max, mean, count, " +
 			strings.Join(slices.Compact(names), ", "))
+	} else if inPercent && strings.HasPrefix(name, "write_latency_ns.") {
+		s.metric = s.metric.per(inShare, func(r *Result) int64 { return r.Breakdown.Mean })
 	}
 	var err error
 	want, most := "a number, such as 100000", math.Inf(1)

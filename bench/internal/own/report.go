@@ -95,13 +95,13 @@ func (r *Subject) assess(out *result.Result) {
 			i.Won, i.Fast, i.Collisions, i.Recovered, i.Ballots, i.Holes, i.Displaced)
 	} else if i.Won > 0 {
 		note("every slot was a separate Paxos instance: %d ballots for %d batches (%.2f each), %d duels, %d batches displaced to another slot, %d abandoned slots finished, on average %s after their last activity",
-			i.Ballots, i.Won, float64(i.Ballots)/float64(i.Won), i.Duels, i.Displaced, i.Holes,
-			(time.Duration(i.HoleNanos) / time.Duration(max(i.Holes, 1))).Round(time.Millisecond))
+			i.Ballots, i.Won, runner.Figure(out, "ballots_per_batch", float64(i.Ballots)/float64(i.Won)), i.Duels, i.Displaced,
+			i.Holes, runner.Figure(out, "hole_ns", time.Duration(i.HoleNanos/max(i.Holes, 1))).Round(time.Millisecond))
 	}
 	if t := r.spent.takeovers; t.Won > 0 {
 		note("leaders: %d elections won in %d ballots; new leaders re-proposed %d slots and filled %d holes with no-ops, in %s per takeover",
 			t.Won, t.Prepared, t.Reproposed, t.Holes,
-			(time.Duration(t.FillNanos) / time.Duration(t.Won)).Round(10*time.Microsecond))
+			runner.Figure(out, "takeover_ns", time.Duration(t.FillNanos/t.Won)).Round(10*time.Microsecond))
 	}
 	if r.cluster == nil {
 		for _, s := range r.spent.downtimes {
@@ -115,13 +115,14 @@ func (r *Subject) assess(out *result.Result) {
 	for _, n := range out.Nodes {
 		if ops := r.spent.ops; n.Auxiliary && ops > 0 {
 			note("node %d is an auxiliary node: %d fsyncs and %s of log while %d operations were acknowledged (%.4f fsyncs each); leaders engaged auxiliary nodes %d times",
-				n.Node, n.Fsyncs, result.Bytes(float64(n.WALBytes)), ops, float64(n.Fsyncs)/float64(ops),
-				r.spent.engaged)
+				n.Node, n.Fsyncs, result.Bytes(float64(n.WALBytes)), ops,
+				runner.Figure(out, "auxiliary_fsyncs_per_op", float64(n.Fsyncs)/float64(ops)),
+				runner.Figure(out, "auxiliary_engaged", r.spent.engaged))
 		}
 	}
 	if ByLease(&r.config.Load) {
 		note("%d reads were answered by lease; %d times the lease expired during the read, which then fell back to a quorum",
-			r.spent.leaseReads, r.spent.leaseLapses)
+			runner.Figure(out, "lease_reads", r.spent.leaseReads), runner.Figure(out, "lease_lapses", r.spent.leaseLapses))
 	}
 	if why := r.verdict.apart; why != "" {
 		out.Validity.Add(reason.LogsNotCompared.New("%s; the nodes' logs were not compared", why))
@@ -129,7 +130,8 @@ func (r *Subject) assess(out *result.Result) {
 		note("all nodes were restarted from disk and read back again; logs on other hosts or on volumes are not compared")
 	} else if r.verdict.complete {
 		note("all nodes were restarted from disk and read back again; their logs agree in %d slots and hold %d acknowledged submissions at the right positions with the right values (%d more are covered by snapshots)",
-			r.verdict.log.Slots, r.verdict.log.Blocks, r.verdict.log.Trimmed)
+			runner.Figure(out, "log_slots", r.verdict.log.Slots), runner.Figure(out, "log_submissions", r.verdict.log.Blocks),
+			runner.Figure(out, "log_trimmed", r.verdict.log.Trimmed))
 	}
 	if r.config.proxied() {
 		note("all links went through proxies in the generator's process to inject network faults, which adds latency")

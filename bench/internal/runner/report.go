@@ -42,6 +42,7 @@ func (r *Session) result() *result.Result {
 	}
 	r.assessFaults(out)
 	r.noteGenerators(out)
+	r.addSteadiness(out)
 	noteFewOperations(out)
 	r.SetBreakdown(out)
 	out.Explain()
@@ -51,6 +52,22 @@ func (r *Session) result() *result.Result {
 // Note adds a remark that does not make the run invalid.
 func Note(out *result.Result, format string, args ...any) {
 	out.Validity.Notes = append(out.Validity.Notes, fmt.Sprintf(format, args...))
+}
+
+// Figure records a number that a note states, so that an objective can bound it. It returns v.
+func Figure[T ~int | ~int64 | ~uint64 | ~float64](out *result.Result, name string, v T) T {
+	out.AddFigure(name, float64(v))
+	return v
+}
+
+// addSteadiness records the figures of the load's notes about its rate.
+func (r *Session) addSteadiness(out *result.Result) {
+	if first, last := r.loaded.Thirds(); first > 0 {
+		Figure(out, "drift_share", math.Abs(last/first-1))
+	}
+	if r.loaded.Settled > 0 && !r.loaded.Unsettled {
+		Figure(out, "settled_ns", r.loaded.Settled)
+	}
 }
 
 func (r *Session) faults(out *result.Result) {
@@ -95,13 +112,16 @@ func (r *Session) assessFaults(out *result.Result) {
 		if s, ok := r.subject.(CatchUp); ok {
 			from = ", " + s.CaughtUpFrom(&i)
 		}
+		if i.CaughtUp.IsZero() {
+			Figure(out, "catch_up_ns", result.Never)
+		}
 		if i.CaughtUp.IsZero() && r.window.impatient {
 			Note(out, "%s: it is unknown whether %s caught up", i.Fault, strings.Join(names, ", "))
 		} else if i.CaughtUp.IsZero() {
 			out.Validity.Add(reason.NotCaughtUp.New("after %s %s did not catch up", i.Fault, strings.Join(names, ", ")))
 		} else {
 			Note(out, "%s: %s had caught up %s after the repair%s", i.Fault, strings.Join(names, ", "),
-				i.CaughtUp.Sub(i.Healed).Round(time.Millisecond), from)
+				Figure(out, "catch_up_ns", i.CaughtUp.Sub(i.Healed)).Round(time.Millisecond), from)
 		}
 	}
 }
@@ -120,12 +140,13 @@ func (r *Session) noteGenerators(out *result.Result) {
 	for i, g := range all {
 		if len(all) > 1 || len(c.LoadHosts) > 0 {
 			Note(out, "generator %d of %d: %d clients, %d operations, %.2f cores, own lag p99 %s", i+1, len(all),
-				g.Clients, g.Ops, g.CPU.Seconds()/seconds, time.Duration(g.OwnLag).Round(time.Microsecond))
+				g.Clients, Figure(out, "generator_ops", g.Ops), Figure(out, "generator_cores", g.CPU.Seconds()/seconds),
+				Figure(out, "generator_lag_p99_ns", time.Duration(g.OwnLag)).Round(time.Microsecond))
 		}
 	}
 	if len(c.LoadHosts) > 0 {
 		Note(out, "each load host timed its own operations; their timelines and the faults' times are aligned by a "+
-			"start message, to within %s", c.skew.Round(10*time.Microsecond))
+			"start message, to within %s", Figure(out, "skew_ns", c.skew).Round(10*time.Microsecond))
 	}
 }
 
