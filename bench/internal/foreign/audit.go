@@ -20,7 +20,6 @@ type findings struct {
 	Acked, Unknown uint64 // writes with these outcomes
 	Keys, Ops      int    // keys and operations that were checked for linearizability
 	Reads          int    // how many of Ops are reads by the load
-	ReadBack       int    // keys whose final value was read
 	Lost           int    // acknowledged writes that a key's final value lacks
 	Wrong          int    // reads of impossible values
 	Stale          int    // reads that contradict linearizability
@@ -42,7 +41,7 @@ func addExamples(to []string, more ...string) []string {
 
 func (f *findings) add(o *findings) {
 	f.Acked, f.Unknown, f.Keys, f.Ops = f.Acked+o.Acked, f.Unknown+o.Unknown, f.Keys+o.Keys, f.Ops+o.Ops
-	f.Reads, f.ReadBack = f.Reads+o.Reads, f.ReadBack+o.ReadBack
+	f.Reads += o.Reads
 	f.Lost, f.Wrong, f.Stale = f.Lost+o.Lost, f.Wrong+o.Wrong, f.Stale+o.Stale
 	f.Losses, f.Wrongs = addExamples(f.Losses, o.Losses...), addExamples(f.Wrongs, o.Wrongs...)
 	f.Stales = addExamples(f.Stales, o.Stales...)
@@ -67,7 +66,6 @@ func (f *findings) check(h *history, key uint32, ops, final []op) {
 	}
 	r := newRegister(ops)
 	if len(final) > 0 {
-		f.ReadBack++
 		last := final[len(final)-1]
 		// After the cut, the history forgets the writes that were replaced.
 		pruned := h.cut != never && r.values[last.Stamp] == nil && last.Stamp != garbled
