@@ -1,14 +1,15 @@
 package fault
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
-	"sort"
 	"strings"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/proxy"
+	"github.com/paxbench/paxbench/internal/units"
 )
 
 // Fault is one entry in a fault timeline. It says what is injected, into which nodes, when, and for how long.
@@ -63,7 +64,8 @@ func parseFault(spec string) (f Fault, err error) {
 	parts := strings.Split(what, ":")
 	k := kindOf(FaultKind(parts[0]))
 	if k == nil {
-		return f, fmt.Errorf("unknown kind %q; there are %s", parts[0], strings.Join(kindNames(), ", "))
+		names := units.List(kinds, ", ", func(k kind) string { return string(k.name) })
+		return f, fmt.Errorf("unknown kind %q; there are %s", parts[0], names)
 	}
 	f.Kind, f.Target, f.Params = k.name, k.target, k.defaults
 	parts = parts[1:]
@@ -137,9 +139,7 @@ func CheckFaults(faults []Fault, nodes int, run time.Duration) error {
 
 // Sorted returns a copy of faults, ordered by injection time.
 func Sorted(faults []Fault) []Fault {
-	sorted := append([]Fault(nil), faults...)
-	sort.SliceStable(sorted, func(i, j int) bool { return sorted[i].At < sorted[j].At })
-	return sorted
+	return slices.SortedStableFunc(slices.Values(faults), func(a, b Fault) int { return cmp.Compare(a.At, b.At) })
 }
 
 // NeedNetwork reports whether any of the faults acts on links.

@@ -148,14 +148,6 @@ func kindOf(name FaultKind) *kind {
 	return &kinds[i]
 }
 
-func kindNames() []string {
-	var names []string
-	for _, k := range kinds {
-		names = append(names, string(k.name))
-	}
-	return names
-}
-
 // WriteFaultHelp writes a description of every fault kind, target and parameter to w. If a width is given, it wraps
 // the descriptions at that column.
 func WriteFaultHelp(w io.Writer, width ...int) error {
@@ -194,13 +186,8 @@ func (k *kind) usage() string {
 	if k.instant {
 		text = f.What() + "@at[+duration]"
 	}
-	var more []string
-	for _, p := range k.params {
-		if !strings.Contains(f.Params.String(), p+"=") {
-			more = append(more, p)
-		}
-	}
-	if more != nil {
+	shown := func(param string) bool { return strings.Contains(f.Params.String(), param+"=") }
+	if more := slices.DeleteFunc(slices.Clone(k.params), shown); len(more) > 0 {
 		text += "   (also " + strings.Join(more, ", ") + ")"
 	}
 	return text

@@ -79,11 +79,9 @@ var params = []param{
 			p.Clients = v == "yes"
 			return nil
 		}},
-	{"latency", "the delay to add, as in 5ms", durationGet(func(p *Params) *time.Duration { return &p.Latency }),
-		durationSet(func(p *Params) *time.Duration { return &p.Latency })},
-	{"jitter", "the maximum additional random delay, as in 2ms",
-		durationGet(func(p *Params) *time.Duration { return &p.Jitter }),
-		durationSet(func(p *Params) *time.Duration { return &p.Jitter })},
+	durationParam("latency", "the delay to add, as in 5ms", func(p *Params) *time.Duration { return &p.Latency }),
+	durationParam("jitter", "the maximum additional random delay, as in 2ms",
+		func(p *Params) *time.Duration { return &p.Jitter }),
 	{"bandwidth", "bytes or bits per second in each direction, as in 1MiB or 100Mbit",
 		func(p *Params) string {
 			if p.Bandwidth == 0 {
@@ -99,9 +97,8 @@ var params = []param{
 			p.Bandwidth = n
 			return err
 		}},
-	{"reset", "the mean time between connection resets on each link, as in 500ms",
-		durationGet(func(p *Params) *time.Duration { return &p.Reset }),
-		durationSet(func(p *Params) *time.Duration { return &p.Reset })},
+	durationParam("reset", "the mean time between connection resets on each link, as in 500ms",
+		func(p *Params) *time.Duration { return &p.Reset }),
 	{"full", "write (all writes fail) or grow (only writes that need new space fail)",
 		func(p *Params) string { return string(p.Full) },
 		func(p *Params, v string) error {
@@ -130,17 +127,15 @@ var params = []param{
 
 func oneOf(values ...string) error { return fmt.Errorf("there are %s", strings.Join(values, ", ")) }
 
-func durationGet(of func(*Params) *time.Duration) func(*Params) string {
-	return func(p *Params) string {
+// durationParam returns a parameter whose value is the positive duration in the field that of selects.
+func durationParam(name, help string, of func(*Params) *time.Duration) param {
+	get := func(p *Params) string {
 		if d := *of(p); d != 0 {
 			return d.String()
 		}
 		return ""
 	}
-}
-
-func durationSet(of func(*Params) *time.Duration) func(*Params, string) error {
-	return func(p *Params, v string) error {
+	set := func(p *Params, v string) error {
 		d, err := time.ParseDuration(v)
 		if err != nil || d <= 0 {
 			return fmt.Errorf("it must be a duration with a unit, as in 5ms")
@@ -148,6 +143,7 @@ func durationSet(of func(*Params) *time.Duration) func(*Params, string) error {
 		*of(p) = d
 		return nil
 	}
+	return param{name, help, get, set}
 }
 
 // String returns the parameters in the syntax that ParseFault accepts, or "" if none is set.

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/paxbench/paxbench/internal/units"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -63,11 +64,7 @@ func parseNodes(text string) ([]wire.NodeID, error) {
 }
 
 func formatNodes(nodes []wire.NodeID) string {
-	var parts []string
-	for _, n := range nodes {
-		parts = append(parts, "node"+strconv.FormatUint(uint64(n), 10))
-	}
-	return strings.Join(parts, "/")
+	return units.List(nodes, "/", func(n wire.NodeID) string { return fmt.Sprintf("node%d", n) })
 }
 
 // checkTarget returns an error if the fault's target makes no sense in a cluster of the given size.
