@@ -1,6 +1,7 @@
 package host
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -8,7 +9,6 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"sync"
 
 	"github.com/paxbench/paxbench/bench/env"
@@ -37,10 +37,7 @@ func (*Local) Forward(_ context.Context, addr string) (string, error)  { return 
 func (*Local) Size(_ context.Context, dir string) (int64, error)       { return env.Bytes(dir) }
 
 func (*Local) WriteFile(_ context.Context, path string, data []byte) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return err
-	}
-	return os.WriteFile(path, data, 0o600)
+	return createFrom(path, 0o600, bytes.NewReader(data))
 }
 
 func (*Local) Open(_ context.Context, path string, tail int64) (io.ReadCloser, error) {
