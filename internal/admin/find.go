@@ -99,13 +99,10 @@ func (e *UnreachableError) Error() string {
 
 // foreign reports whether every address belongs to a node of a different cluster.
 func (e *UnreachableError) foreign() bool {
-	for _, err := range e.Errs {
-		var denied *transport.DeniedError
-		if !errors.As(err, &denied) || denied.Reason != transport.RejectCluster {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(e.Errs, func(err error) bool {
+		denied, ok := errors.AsType[*transport.DeniedError](err)
+		return !ok || denied.Reason != transport.RejectCluster
+	})
 }
 
 // Find discovers the cluster's membership. It queries n.Addrs for the member list, then queries the remaining members
