@@ -171,18 +171,14 @@ func Commands(cmd *cobra.Command) []*cobra.Command {
 // top-level help instead.
 func rejectUnknownHelpTopics(root *cobra.Command) {
 	root.InitDefaultHelpCmd()
-	for _, help := range root.Commands() {
-		if help.Name() != "help" {
-			continue
+	help, _, _ := root.Find([]string{"help"})
+	help.Short, help.Long = "Show the full help for a command or topic", ""
+	help.Run, help.RunE = nil, func(_ *cobra.Command, args []string) error {
+		cmd, rest, err := root.Find(args)
+		if err != nil || len(rest) > 0 {
+			return NoSuchCommand(cmd, rest)
 		}
-		help.Short, help.Long = "Show the full help for a command or topic", ""
-		help.Run, help.RunE = nil, func(_ *cobra.Command, args []string) error {
-			cmd, rest, err := root.Find(args)
-			if err != nil || len(rest) > 0 {
-				return NoSuchCommand(cmd, rest)
-			}
-			return cmd.Help()
-		}
+		return cmd.Help()
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"io"
 	"regexp"
 	"slices"
-	"sort"
 	"strconv"
 	"strings"
 	"unicode"
@@ -94,19 +93,17 @@ func setAll(f *pflag.Flag, values []string) error {
 // are not errors, because users often do not control their whole environment.
 func unknownEnv(environ []string, known []string) []string {
 	var warnings []string
-	names := map[string]bool{}
 	for i, name := range known {
 		known[i] = EnvName(name)
-		names[known[i]] = true
 	}
 	for _, entry := range environ {
 		name, value, _ := strings.Cut(entry, "=")
-		if strings.HasPrefix(name, EnvPrefix) && !names[name] && !isServiceVariable(name, value) {
+		if strings.HasPrefix(name, EnvPrefix) && !slices.Contains(known, name) && !isServiceVariable(name, value) {
 			warnings = append(warnings, fmt.Sprintf("environment variable %s is ignored: no such setting%s", name,
 				DidYouMean(name, known)))
 		}
 	}
-	sort.Strings(warnings)
+	slices.Sort(warnings)
 	return warnings
 }
 
