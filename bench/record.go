@@ -72,12 +72,9 @@ func (c *Config) recorded(r *result.Config) {
 	}
 	if c.foreign() {
 		r.System, r.Mode, r.Procs, r.API = filepath.Base(c.System), "", 0, load.APICall.String()
-		var options []string
-		for _, name := range slices.Sorted(maps.Keys(c.SystemOptions)) {
-			options = append(options, setting.HideSecret(name+"="+c.SystemOptions[name]))
-		}
-		if options != nil {
-			r.Extra["system_option"] = strings.Join(options, ",")
+		if len(c.SystemOptions) > 0 {
+			option := func(name string) string { return setting.HideSecret(name + "=" + c.SystemOptions[name]) }
+			r.Extra["system_option"] = units.List(slices.Sorted(maps.Keys(c.SystemOptions)), ",", option)
 		}
 	}
 	if c.Cluster == Remote {

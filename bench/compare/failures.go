@@ -1,6 +1,7 @@
 package compare
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -162,10 +163,7 @@ func (r *Report) explain(all attempts, t [2]tally, counts string) {
 	var why string
 	switch {
 	case t[0].certain+t[1].certain > 0:
-		if r.Cause, why = result.BySystem, t[1].why; why == "" {
-			why = t[0].why
-		}
-		why = counts + ": " + why
+		r.Cause, why = result.BySystem, counts+": "+cmp.Or(t[1].why, t[0].why)
 	case len(unfit) > len(disturbed):
 		r.Cause, why = result.BySetup, fmt.Sprintf("%d runs were invalid: %s", len(unfit), unfit[0])
 	case len(disturbed) > 0:

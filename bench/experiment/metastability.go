@@ -209,13 +209,8 @@ func (p *Metastability) record(r *result.Result) *MetastabilityRecord {
 
 // between returns the intervals that lie within [from, to).
 func between(r *result.Result, from, to int64) []result.Interval {
-	var out []result.Interval
-	for _, i := range r.Intervals {
-		if i.Start >= from && i.Start+i.Length <= to {
-			out = append(out, i)
-		}
-	}
-	return out
+	outside := func(i result.Interval) bool { return i.Start < from || i.Start+i.Length > to }
+	return slices.DeleteFunc(slices.Clone(r.Intervals), outside)
 }
 
 // good reports whether the recovery conditions hold during the first second of the intervals.

@@ -375,10 +375,8 @@ func (r *ScenarioRecord) conclude() {
 		missing(one.BallotsPerSlot < random.BallotsPerSlot && one.BallotsPerSlot < distinguishedBallots, "a distinguished proposer takes %.2f ballots per slot", one.BallotsPerSlot)
 		missing(none.OpsPerS < one.OpsPerS, "without back-off %.0f operations/s, with a distinguished proposer %.0f", none.OpsPerS, one.OpsPerS)
 	}
-	for _, w := range r.Rows {
-		if w.Safety == result.Violated {
-			r.Verdict = result.Violated
-		}
+	if slices.ContainsFunc(r.Rows, func(w ScenarioRow) bool { return w.Safety == result.Violated }) {
+		r.Verdict = result.Violated
 	}
 }
 

@@ -3,6 +3,7 @@ package report
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 	"github.com/paxbench/paxbench/bench/result"
@@ -39,14 +40,9 @@ func curveOf(r *result.Result, series string) []point {
 	if l.Count == 0 {
 		return nil
 	}
-	out := []point{}
-	for _, p := range []point{{2, float64(l.P50)}, {10, float64(l.P90)}, {100, float64(l.P99)}, {1000, float64(l.P999)},
-		{float64(l.Count), float64(l.Max)}} {
-		if p.x <= float64(l.Count) {
-			out = append(out, p)
-		}
-	}
-	return out
+	known := []point{{2, float64(l.P50)}, {10, float64(l.P90)}, {100, float64(l.P99)}, {1000, float64(l.P999)},
+		{float64(l.Count), float64(l.Max)}}
+	return slices.DeleteFunc(known, func(p point) bool { return p.x > float64(l.Count) })
 }
 
 // extent returns the largest x and the range of y over all lines. If positive is set, it ignores y values of 0 or less.
@@ -237,10 +233,8 @@ func memory(runs []Run) *chart {
 		}
 		c.addLine(l)
 	}
-	for _, l := range c.lines {
-		if len(l.points) < 3 {
-			return nil
-		}
+	if slices.ContainsFunc(c.lines, func(l line) bool { return len(l.points) < 3 }) {
+		return nil
 	}
 	return c.overTime(runs, byteSize, false)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/units"
 )
 
 // Kind is the kind of a Record.
@@ -149,11 +150,8 @@ func (t *Trial) progress(figures string) string {
 }
 
 func (c *Curve) progress() string {
-	var rates []string
-	for _, p := range c.points() {
-		rates = append(rates, fmt.Sprintf("%s/s at %s", result.Count(p.OpsPerSec), p.name()))
-	}
-	return c.Trial.progress(strings.Join(rates, ", "))
+	rate := func(p Point) string { return fmt.Sprintf("%s/s at %s", result.Count(p.OpsPerSec), p.name()) }
+	return c.Trial.progress(units.List(c.points(), ", ", rate))
 }
 
 func (o *Outage) progress() string {
