@@ -119,9 +119,7 @@ func (r *remote) connect(ctx context.Context, in *bufio.Reader, lose func(error)
 			why = "its agent or the connection ended (" + r.lastWords(250*time.Millisecond) + ")"
 		}
 		r.err = fmt.Errorf("%s was lost: %s", r.title(), why)
-		r.mu.Lock()
-		r.report.Failed = why
-		r.mu.Unlock()
+		r.note(func(h *env.Host) { h.Failed = why })
 		lose(r.err)
 	}()
 	return nil

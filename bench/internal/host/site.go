@@ -227,12 +227,10 @@ func (s *Site) Lost() <-chan struct{} { return s.lost }
 
 // Err returns nil unless a host was lost.
 func (s *Site) Err() error {
-	select {
-	case <-s.lost:
+	if await.Closed(s.lost) {
 		return s.err
-	default:
-		return nil
 	}
+	return nil
 }
 
 // Close ends all processes, undoes all faults, and removes the files on other hosts. If keep is true, it first copies
