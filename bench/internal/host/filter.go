@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/internal/child"
-	"github.com/paxbench/paxbench/internal/units"
 )
 
 // table is the run's own nftables table on one host. It exists only while packets are dropped.
@@ -107,8 +106,11 @@ func match(addrField string, addr netip.Addr, portField string, owner *remote) [
 	if addr.Is6() {
 		family = "ip6"
 	}
-	ports := units.List(owner.ports, ", ", func(port uint16) string { return strconv.Itoa(int(port)) })
-	return []string{fmt.Sprintf("%s %s %s tcp %s { %s }", family, addrField, addr, portField, ports)}
+	var ports []string
+	for _, port := range owner.ports {
+		ports = append(ports, strconv.Itoa(int(port)))
+	}
+	return []string{fmt.Sprintf("%s %s %s tcp %s { %s }", family, addrField, addr, portField, strings.Join(ports, ", "))}
 }
 
 // Heal undoes Cut.

@@ -13,7 +13,6 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/units"
 )
 
 // Kind is the kind of a Record.
@@ -150,8 +149,11 @@ func (t *Trial) progress(figures string) string {
 }
 
 func (c *Curve) progress() string {
-	rate := func(p Point) string { return fmt.Sprintf("%s/s at %s", result.Count(p.OpsPerSec), p.name()) }
-	return c.Trial.progress(units.List(c.points(), ", ", rate))
+	var rates []string
+	for _, p := range c.points() {
+		rates = append(rates, fmt.Sprintf("%s/s at %s", result.Count(p.OpsPerSec), p.name()))
+	}
+	return c.Trial.progress(strings.Join(rates, ", "))
 }
 
 func (o *Outage) progress() string {
