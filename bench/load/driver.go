@@ -55,8 +55,7 @@ type lane struct {
 	reader  ReadTarget // target as a ReadTarget, or nil if it cannot batch queries
 	queries Queries    // the query list being filled, or nil; it may wait until a list in flight completes
 	asked   *submission
-	lists   int   // query lists in flight
-	freed   int64 // like driver.freed, for a list that had to wait
+	lists   int // query lists in flight
 }
 
 // pauseMax is the longest backoff of a closed-loop client after a failure.
@@ -161,7 +160,8 @@ func (d *driver) issueOpen(now int64) int64 {
 	}
 }
 
-// giveUp stops the client from issuing operations. In an open loop, it counts the measured operations that remain.
+// giveUp stops the client from issuing operations. In an open loop, it counts the measured operations that remain,
+// including those in lists that wait.
 func (d *driver) giveUp() {
 	if r := d.worker.run; r.open && !d.ended {
 		_, d.unsent = d.due.skip(r.stop.Load(), r.measure.Load())
@@ -215,7 +215,8 @@ func (d *driver) send(want int, now int64) int {
 }
 
 // flush sends the blocks and query lists that have been filled. An open loop starts a list for almost every read, and
-// the library's queue of lists would cap the rate. Its list therefore waits here, and collects the next reads.
+// the library's queue of lists would cap the rate. While listsMax are in flight, the next list therefore waits here and
+// collects reads. Writes pass it until it is full.
 func (d *driver) flush(now int64) {
 	d.filling = slices.DeleteFunc(d.filling, func(to *lane) bool {
 		if to.block != nil {
@@ -243,7 +244,8 @@ func (d *driver) ask(now int64) bool {
 		return d.sendQuery(now)
 	}
 	if to.queries == nil {
-		if d.queries >= queriesMax {
+		// With Config.Patience, reads must wait in the schedule, where they can expire.
+		if r := d.worker.run; d.queries >= queriesMax || r.open && r.config.Patience > 0 && to.lists >= listsMax {
 			d.cmds.hold()
 			return false
 		}
@@ -382,10 +384,8 @@ func (d *driver) launch(f *submission, now int64) {
 	f.sent = now
 	f.state.Store(inFlight)
 	d.worker.outstanding += f.count
-	if f.list != nil && d.worker.run.open {
-		d.worker.rec.ownLag(f, max(d.freed, f.list.freed))
-	} else if d.worker.run.open {
-		d.worker.rec.ownLag(f, d.freed)
+	if d.worker.run.open {
+		d.worker.rec.ownLag(f, max(d.freed, f.freed))
 	}
 }
 
@@ -410,7 +410,7 @@ func (d *driver) finishSubmission(f *submission) {
 	}
 	if to := f.list; to != nil {
 		if to.lists--; to.queries != nil {
-			to.freed = f.done
+			to.asked.freed = f.done
 		}
 	}
 	if !d.worker.run.open {

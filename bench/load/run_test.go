@@ -590,3 +590,20 @@ func TestWaitingListIsUnsent(t *testing.T) {
 		}
 	})
 }
+
+// TestWaitingReadsExpire checks that Patience also drops the reads that wait for a list. Otherwise they would be sent
+// late, and add latencies that no caller would have waited for.
+func TestWaitingReadsExpire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := newFakeCluster(KV, time.Second)
+		c := Config{SM: KV, Clients: 1, Inflight: 1024, Rate: 100, Reads: 1, Duration: 2 * time.Second,
+			Patience: 100 * time.Millisecond, Interval: time.Second, timers: true}
+		r, err := Run(t.Context(), c, []Target{listTarget{cluster.targets(1)[0].(*fakeTarget)}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if r.Expired == 0 || r.Lag.Max() > int64(c.Patience+time.Millisecond) {
+			t.Errorf("%d reads expired, and others were sent up to %d ns late", r.Expired, r.Lag.Max())
+		}
+	})
+}

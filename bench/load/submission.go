@@ -18,6 +18,7 @@ type submission struct {
 	group wire.GroupID
 	query bool
 	list  *lane // the lane that counts this submission as a query list, or nil
+	freed int64 // like driver.freed, for a list that had to wait
 	count int   // number of operations
 	reads int   // how many of the operations are reads
 	// readAt holds the positions of the reads among the commands of a block, in ascending order. It is empty for
