@@ -3,37 +3,30 @@ package result
 import (
 	"math"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 )
 
 // noteFigures lists the names that Result.Figures may hold.
 var noteFigures = []string{"stolen_share", "others_share", "idle_share", "drift_share", "settled_ns", "catch_up_ns",
-	"generator_cores", "generator_ops", "generator_lag_p99_ns", "skew_ns", "lease_reads", "lease_lapses", "takeover_ns",
-	"hole_ns", "ballots_per_batch", "auxiliary_engaged", "auxiliary_fsyncs_per_op", "log_slots", "log_submissions",
-	"log_trimmed"}
-
-// AddFigure appends v to the named list in r.Figures.
-func (r *Result) AddFigure(name string, v float64) {
-	if r.Figures == nil {
-		r.Figures = map[string][]float64{}
-	}
-	r.Figures[name] = append(r.Figures[name], v)
-}
+	"generator_process_cores", "generator_ops", "generator_lag_p99_ns", "skew_ns", "lease_reads", "lease_lapses",
+	"takeover_ns", "hole_ns", "ballots_per_batch", "auxiliary_engaged", "auxiliary_fsyncs_per_op", "log_slots",
+	"log_submissions", "log_trimmed"}
 
 // measuresZero reports whether a 0 at the given path is a measured value. If not, it stands for a missing figure.
 func (r *Result) measuresZero(path string) bool {
 	own := !r.Config.foreign()
 	switch part, field, _ := strings.Cut(path, "."); part {
 	case "store", "instances", "errors", "figures":
-		return true
+		return field != "generator_lag_p99_ns" && field != "hole_ns"
 	case "throughput":
 		return !strings.HasPrefix(field, "longest_gap") && (own || field != "resent" && field != "busy")
 	case "faults":
 		return field != "caught_up_ns" &&
 			(field != "extra_latency_ns" || !slices.ContainsFunc(r.Faults, func(f Fault) bool { return f.RateBefore == 0 }))
-	case "nodes", "stale", "takeovers": // the peaks and the latencies are sampled, and may have no sample
-		return own && !strings.HasSuffix(field, "_max") && !strings.HasPrefix(field, "learn_ns")
+	case "nodes", "stale", "takeovers": // the peaks, learn_ns and the samples may lack a reading
+		return own && !strings.HasSuffix(field, "_max") && !strings.Contains(field, ".")
 	case "write_latency_ns": // the network stages come from a probe, which may not have run
 		return r.Breakdown.Mean != 0 && field != "network" && field != "reply"
 	case "safety": // for another system, the audit sees only the last value of each key
@@ -41,12 +34,15 @@ func (r *Result) measuresZero(path string) bool {
 		return s.Verdict != Unchecked && (own || field == "lost" || field == "wrong" || field == "unknown") &&
 			!(field == "duplicated" && s.Incomplete) && !(field == "history.behind" && s.History.Stale == 0)
 	}
-	return r.Env.OS == "linux" && (strings.HasSuffix(path, "env.steal_ns") || strings.HasSuffix(path, "env.throttled_ns"))
+	return r.Env.OS == "linux" && slices.Contains([]string{"env.steal_ns", "env.others_ns", "env.throttled_ns"}, path)
 }
 
 // notFigures lists the parts of a record that an objective cannot name. A percentile under latency_ns has a name of its
 // own, which checks that there were enough operations.
 var notFigures = []string{"schema_version", "config", "seed", "latency_ns", "slos", "intervals"}
+
+// fromNodes matches the paths of the figures that come from the nodes' counters.
+var fromNodes = regexp.MustCompile(`^(nodes|stale|takeovers|instances|figures\.(lease|takeover|hole|ballots|auxiliary))`)
 
 // numbersOf returns a function that reads the numbers at a dotted path in the JSON record, or nil if there are none.
 func numbersOf(path string) func(*Result) []float64 {
@@ -106,7 +102,7 @@ func figure(path string, upper bool) *metric {
 		switch {
 		case len(values) == 0 || !r.measuresZero(path) && slices.Contains(values, 0):
 			return 0, "the record has no such figure"
-		case (strings.HasPrefix(path, "nodes.") || path == "stale") && len(r.Nodes) < r.Config.Nodes:
+		case fromNodes.MatchString(path) && len(r.Nodes) < r.Config.Nodes:
 			return 0, "a node did not report"
 		case upper:
 			return slices.Max(values), ""

@@ -61,7 +61,7 @@ type Result struct {
 	// nodes' process, and in old records.
 	GeneratorCores float64 `json:"generator_cores,omitempty"`
 
-	// Figures holds the numbers that only the notes state, for objectives. A list has an entry for each machine, generator,
+	// Figures holds the numbers that only the notes state, for objectives. A list has an entry for each generator,
 	// node or fault. docs/benchmark/gating.md lists the names.
 	Figures map[string][]float64 `json:"figures,omitempty"`
 

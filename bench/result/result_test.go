@@ -390,16 +390,19 @@ func TestSLOFigures(t *testing.T) {
 		"env.steal_ns<1ms": "true", "env.cores>=2": "true 2", "env.cpu_quota<1": "false nothing",
 		"writes.count>100": "false 100", "nodes.cores<0.3": "false 0.5", "nodes.cores>0.2": "true 0.25",
 		"pipe_share>0": "false nothing"})
-	r.AddFigure("catch_up_ns", 5e6)
-	r.AddFigure("stolen_share", 0)
+	r.Figures = map[string][]float64{"catch_up_ns": {5e6}, "stolen_share": {0}, "hole_ns": {0}}
 	r.Takeovers, r.Safety.Incomplete, r.Safety.History = nil, true, &History{}
 	check(r, map[string]string{"figures.catch_up_ns<6ms": "true 5.00 ms", "figures.stolen_share<1%": "true 0%",
 		"figures.lease_lapses<1": "false nothing", "write_latency_ns.disk<50%": "false 100%", "takeovers.won<1": "true 0",
 		"safety.duplicated<1": "false nothing", "safety.history.behind<1": "false nothing",
 		"nodes.disk_bytes_max<1GiB": "false nothing", "nodes.learn_ns.p99<1s": "false nothing"})
-	r.AddFigure("catch_up_ns", Never)
+	r.Figures["catch_up_ns"] = []float64{5e6, Never}
 	r.Config.Nodes = 3
-	check(r, map[string]string{"figures.catch_up_ns<1h": "false never", "nodes.elections<1": "false nothing (a node"})
+	check(r, map[string]string{"figures.catch_up_ns<1h": "false never", "nodes.elections<1": "false nothing (a node",
+		"takeovers.won<1": "false nothing (a node"})
+	r.Config.Nodes = 2
+	check(r, map[string]string{"figures.hole_ns<1s": "false nothing"})
+	check(closed(), map[string]string{"figures.catch_up_ns<1h": "false nothing (no fault"})
 	r.Config.System, r.Env.OS, r.Errors = "etcd", "darwin", []Error{{"busy", 3}}
 	check(r, map[string]string{"safety.lost<1": "true 0", "safety.duplicated<1": "false nothing",
 		"stale<1": "false nothing", "throughput.resent<1": "false nothing",

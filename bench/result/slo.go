@@ -106,8 +106,8 @@ func recovered(r *Result) (float64, string) {
 
 // NeedsFault reports whether only a run with an injected fault can measure the objective.
 func (s SLO) NeedsFault() bool {
-	return s.metric != nil &&
-		slices.Contains([]string{"recovered", "outage", "failed_during", "faults"}, strings.Split(s.metric.name, ".")[0])
+	return s.metric != nil && (s.metric.name == "figures.catch_up_ns" ||
+		slices.Contains([]string{"recovered", "outage", "failed_during", "faults"}, strings.Split(s.metric.name, ".")[0]))
 }
 
 var latencyName = regexp.MustCompile(`^(?:([a-z]+)\.)?(count|max|mean|p999|p([0-9]{1,2}(?:\.[0-9]+)?|100))$`)

@@ -127,7 +127,7 @@ var params = []param{
 
 func oneOf(values ...string) error { return fmt.Errorf("there are %s", strings.Join(values, ", ")) }
 
-// durationParam returns a parameter whose value is the positive duration in the field that of selects.
+// durationParam returns a parameter whose value is a positive duration. The function of returns its field.
 func durationParam(name, help string, of func(*Params) *time.Duration) param {
 	get := func(p *Params) string {
 		if d := *of(p); d != 0 {

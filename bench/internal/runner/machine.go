@@ -54,6 +54,11 @@ func (r *Session) assessCPU(out *result.Result) {
 	s := r.window.span
 	s.Others = r.others()
 	assessSpan(out, "", s)
+	if s.Cores > 0 {
+		Figure(out, "stolen_share", s.Share(s.Stolen))
+		Figure(out, "others_share", s.Share(s.Others))
+		Figure(out, "idle_share", s.Share(s.Idle))
+	}
 	if quota := r.env.CPUQuota; quota > 0 && quota < float64(s.Cores) {
 		Note(out, "a CPU quota allows the benchmark %.3g of %d cores; it throttled processes for %s, summed over the cores",
 			quota, s.Cores, s.Throttled.Round(time.Millisecond))
@@ -62,10 +67,7 @@ func (r *Session) assessCPU(out *result.Result) {
 
 // assessSpan assesses the CPU usage of one machine. Its messages start with where.
 func assessSpan(out *result.Result, where string, s env.Span) {
-	if s.Cores == 0 {
-		return // not measured
-	}
-	if share := Figure(out, "stolen_share", s.Share(s.Stolen)); share > stolenInvalid {
+	if share := s.Share(s.Stolen); share > stolenInvalid {
 		out.Validity.Busy = true
 		out.Validity.Add(reason.CPUStolen.New("%sthe hypervisor gave %.0f%% of the CPU time to other guests "+
 			"during the run; repeat it on a quieter machine", where, 100*share))
@@ -73,7 +75,7 @@ func assessSpan(out *result.Result, where string, s env.Span) {
 		Note(out, "%sthe hypervisor gave %.1f%% of the CPU time to other guests during the run; these pauses add to "+
 			"the latencies and delay the generator", where, 100*share)
 	}
-	switch others, idle := Figure(out, "others_share", s.Share(s.Others)), Figure(out, "idle_share", s.Share(s.Idle)); {
+	switch others, idle := s.Share(s.Others), s.Share(s.Idle); {
 	case others > othersInvalid && idle < idleEnough:
 		out.Validity.Busy = true
 		out.Validity.Add(reason.MachineBusy.New("%sthe machine was busy: other processes used %.0f%% of the CPU time, "+

@@ -56,7 +56,10 @@ func Note(out *result.Result, format string, args ...any) {
 
 // Figure records a number that a note states, so that an objective can bound it. It returns v.
 func Figure[T ~int | ~int64 | ~uint64 | ~float64](out *result.Result, name string, v T) T {
-	out.AddFigure(name, float64(v))
+	if out.Figures == nil {
+		out.Figures = map[string][]float64{}
+	}
+	out.Figures[name] = append(out.Figures[name], float64(v))
 	return v
 }
 
@@ -140,7 +143,7 @@ func (r *Session) noteGenerators(out *result.Result) {
 	for i, g := range all {
 		if len(all) > 1 || len(c.LoadHosts) > 0 {
 			Note(out, "generator %d of %d: %d clients, %d operations, %.2f cores, own lag p99 %s", i+1, len(all),
-				g.Clients, Figure(out, "generator_ops", g.Ops), Figure(out, "generator_cores", g.CPU.Seconds()/seconds),
+				g.Clients, Figure(out, "generator_ops", g.Ops), Figure(out, "generator_process_cores", g.CPU.Seconds()/seconds),
 				Figure(out, "generator_lag_p99_ns", time.Duration(g.OwnLag)).Round(time.Microsecond))
 		}
 	}
