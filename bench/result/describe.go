@@ -292,11 +292,8 @@ func (r *Result) SafetyWords() string {
 	if s.Diverged {
 		found = append(found, "replicas contradict each other")
 	}
-	if len(found) == 0 {
-		found = []string{"see below"}
-	}
 	return fmt.Sprintf("the audit read back %s acknowledged writes%s: %s%s", Count(float64(s.Acked)), where,
-		strings.Join(found, ", "), lin)
+		cmp.Or(strings.Join(found, ", "), "see below"), lin)
 }
 
 // unread returns a clause that lists the members that were not read back, or "" if there are none.
