@@ -225,7 +225,7 @@ func (r *Record) ReadsNote() string {
 		return ""
 	}
 	return "Weaker reads: hashicorp/raft's `VerifyLeader` also counts replies to heartbeats sent before the call, so " +
-		"it can return in less than a round trip. The other engines confirm their leadership after the call.\n\n"
+		"it can return in less than a round trip.\n\n"
 }
 
 // Comparisons returns a record for each row that a summary shows for a cell: r itself and, if the fastest other engine

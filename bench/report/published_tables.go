@@ -42,19 +42,18 @@ var (
 // mainTables are the tables of BENCHMARKS.md.
 var mainTables = []publishedTable{
 	{name: "store", title: "How many writes per second can it handle?", first: "Load",
-		text: "Three nodes keep a filled key-value store with 100,000 keys and 16-byte values. Full load is 4 clients " +
+		text: "Three nodes store 100,000 keys with 16-byte values. Full load is 4 clients " +
 			"with 1,024 writes in flight each, sent in blocks. The state is in memory unless a row says otherwise.",
 		columns: loadColumns, ratio: opsColumn},
 	{name: "rates", title: "How long does a write take?", first: "Rate",
-		text: "The same store is written at a fixed rate. Latency is measured from the time a write was due. " +
+		text: "The same store is written at a fixed rate. Latency counts from when a write was due. " +
 			"At full load, the clients wait for replies instead, which limits the queue.",
 		columns: []column{p50Column, p99Column}, ratio: p50Column, plotBaseline: true, plot: ratesPlot},
 	{name: "reads", title: "How fast are reads?", first: "Reads",
 		text:    "The same store is under full load. All read modes except `stale` are linearizable.",
 		columns: append(slices.Clone(loadColumns), column{experiment.FigureHitRate, "hit rate"}), ratio: opsColumn},
 	{name: "nodes", title: "What does a larger cluster cost?", first: "Cluster",
-		text: "The cluster is under full load, and its state machine only counts the writes. Each added node " +
-			"also adds load to the machine.",
+		text: "The load is full, and the state machine only counts the writes. Each node adds load to the machine.",
 		columns: loadColumns, ratio: opsColumn,
 		plot: barPlot("Throughput by cluster size", "writes per second", opsColumn.key, perSecond)},
 	{name: "settings", title: "Which settings matter?", first: "Change",
@@ -74,8 +73,8 @@ var mainTables = []publishedTable{
 // modeTables are the tables of BENCHMARKS.md that compare the modes of Paxos.
 var modeTables = []publishedTable{
 	{name: "modes", title: "One command at a time", first: "Mode",
-		text: "Three nodes run the null state machine. Two commands collide if two nodes propose them for " +
-			"the same slot. The counts are per command, for all nodes together, and messages include the reply.",
+		text: "Three nodes run the null state machine. Commands collide if two nodes propose them for " +
+			"the same slot. Counts are per command, summed over the nodes, and messages include the reply.",
 		columns: []column{messagesColumn, {experiment.FigureFsyncs, "fsyncs"}, {experiment.FigureCollisions, "collisions"},
 			p50Column}, ratio: p50Column},
 	{name: "mode-load", title: "Under load", first: "Mode",
