@@ -53,7 +53,7 @@ var mainTables = []publishedTable{
 		text:    "The same store is under full load. All read modes except `stale` are linearizable.",
 		columns: append(slices.Clone(loadColumns), column{experiment.FigureHitRate, "hit rate"}), ratio: opsColumn},
 	{name: "nodes", title: "What does a larger cluster cost?", first: "Cluster",
-		text: "The load is full, and the state machine only counts the writes. Each node adds load to the machine.",
+		text:    "The load is full, and the state machine only counts the writes. Each node adds load to the machine.",
 		columns: loadColumns, ratio: opsColumn,
 		plot: barPlot("Throughput by cluster size", "writes per second", opsColumn.key, perSecond)},
 	{name: "settings", title: "Which settings matter?", first: "Change",
