@@ -6,7 +6,7 @@ SHELL := bash
 
 GO          ?= go
 ACTIONLINT  ?= $(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
-STATICCHECK ?= $(GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2
+STATICCHECK ?= $(GO) tool -modfile="$(CURDIR)/.ci/tools.mod" staticcheck
 TESTFLAGS   ?=
 PACKAGES    ?=
 RUN         ?= .
@@ -42,7 +42,7 @@ RATES       := rate:16:300,rate:16:1000,rate:16:3000,rate:16:10000,rate:16:30000
 # The packages with goroutines or shared buffers; the race detector costs them the most and finds the most there.
 CORE := ./wire/... ./batching/... ./engine/...
 
-.PHONY: help build cross test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim search monkey mutants clauses planted upgrade-test compose-test explore bench run check results results-own results-systems results-conditions report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test tags clean
+.PHONY: help build cross test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim search monkey mutants clauses survivors planted upgrade-test compose-test explore model bench run check results results-own results-systems results-conditions results-filled report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test tags clean
 
 help: ## this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-12s %s\n", $$1, $$2}'
@@ -195,12 +195,20 @@ clauses: ## each clause of each && and || dropped in turn (PACKAGES='engine/paxo
 	ulimit -d 6000000 || true; $(GO) test -count 1 -timeout 0 -v ./internal/mutate -args -only '$(ONLY)' \
 	  -clauses '$(or $(PACKAGES),engine/internal/identity)' -then '$(THEN)' -budget $(or $(BUDGET),2s)
 
+survivors: ## like clauses, and then each survivor runs in the simulator (PACKAGES='engine/paxos engine/wal', SCHEDULES=500, SEED=n, ONLY, BUDGET, LIMIT=10m for a random sample)
+	ulimit -d 6000000 || true; $(GO) test -count 1 -timeout 0 -v ./internal/mutate -args -only '$(ONLY)' \
+	  -clauses '$(or $(PACKAGES),engine/paxos engine/wal)' -budget $(or $(BUDGET),5s) \
+	  -schedules $(or $(SCHEDULES),500) -seed $(or $(SEED),1) -limit $(or $(LIMIT),0)
+
 # These scopes do not fit in memory.
 BOUNDED := contest rival
 
 explore: ## every state of the core in the large scopes, or the first STATES=100000000 of the largest, minutes each (SCOPES='full back'; SIMFLAGS=more flags)
 	@$(foreach s,$(SCOPES),$(GO) run ./cmd/paxbench sim --explore $s --explore-ends 1000 \
 	  $(if $(filter $s,$(BOUNDED)),--explore-states $(STATES)) $(SIMFLAGS);)
+
+model: ## check the model of recovery, with all its rules and without each; needs spin
+	engine/sim/explore/check-model
 
 bench: ## Go benchmarks of the library: throughput and allocations (BENCH=regexp)
 	$(GO) test -run '^$$' -bench '$(BENCH)' $(BENCHFLAGS) ./wire ./batching ./engine/...
@@ -216,9 +224,9 @@ PUBLISHED_PEERS := --cells do:16:1,do:16:256,block:16:16384,read:16:1,read:16:25
   --engines paxbench,etcd-raft,etcd-raft-3.7,hashicorp-raft,dragonboat,dragonboat-pebble
 
 # -j1 keeps the measurements from disturbing each other.
-results: ## record everything that is published, about 70 minutes; needs root and 'make systems'; see results/README.md
-	$(MAKE) -j1 $(WORK)/paxbench $(WORK)/peers.json $(WORK)/systems.json $(CONDITIONS:%=$(WORK)/%) \
-	  peers results-systems results-conditions results-own PEERFLAGS='$(PUBLISHED_PEERS) $(PEERFLAGS)'
+results: ## record everything that is published, about 85 minutes; needs root and 'make systems'; see results/README.md
+	$(MAKE) -j1 $(WORK)/paxbench $(WORK)/peers.json $(WORK)/systems.json $(CONDITIONS:%=$(WORK)/%) $(WORK)/systems-filled.json \
+	  peers results-systems results-conditions results-filled results-own PEERFLAGS='$(PUBLISHED_PEERS) $(PEERFLAGS)'
 
 results-own: $(WORK)/paxbench $(WORK)/example.json ## record results/experiments.txt, about 14 minutes (ONLY=regexp of names, ROUNDS=5, RESULTFLAGS=more flags)
 	$(call publish,example.json)
@@ -231,6 +239,9 @@ results-conditions: $(CONDITIONS:%=$(WORK)/%) ## record that comparison in one r
 	$(call publish,systems-one-region.json)
 	$(call publish,systems-across-regions.json)
 
+results-filled: $(WORK)/systems-filled.json ## record that comparison with 2 GB in the store, about 17 minutes; needs root, 'make systems', 22 GB of memory and 50 GB of disk (ROUNDS=5, SYSTEMFLAGS=more flags)
+	$(call publish,systems-filled.json)
+
 # Exit codes 1 and 6 with a record mean that some runs failed or are invalid, which the published page shows.
 SHOWN = case $$? in 1|6) [ -f $@.new ];; *) rm -f $@.new; false;; esac
 
@@ -239,6 +250,14 @@ $(WORK)/systems-one-region.json: CONDITION = --parts latency --variants none --l
 $(WORK)/systems-across-regions.json: CONDITION = --parts latency --variants none --link-rtt 50ms --link-bandwidth 100Mbit
 $(WORK)/systems.json $(CONDITIONS:%=$(WORK)/%): | $(WORK)/paxbench
 	$(WORK)/paxbench systems --rounds $(ROUNDS) --inflight 1,64 --large-values 16KiB --slice 3s $(CONDITION) \
+	  -o $@.new $(SYSTEMFLAGS) || $(SHOWN)
+	@mv $@.new $@
+
+# NATS's cluster does not fit into memory beside the others. Some virtual machines evict idle pages,
+# which would slow etcd down several times without --pin-mapped.
+$(WORK)/systems-filled.json: | $(WORK)/paxbench
+	$(WORK)/paxbench systems --rounds $(ROUNDS) --parts filled --keys 250000 --value-size 8KiB --slice 2s --overwrites 2 \
+	  --apart nats --pin-mapped \
 	  -o $@.new $(SYSTEMFLAGS) || $(SHOWN)
 	@mv $@.new $@
 

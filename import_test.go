@@ -23,6 +23,7 @@ import (
 var layers = map[string]layer{
 	"internal/huge":    {closed: true},
 	"internal/await":   {closed: true}, // see mayImport
+	"internal/budget":  {closed: true},
 	"internal/owner":   {closed: true},
 	"internal/testbin": {closed: true},
 	"wire":             {imports: []string{"internal/huge"}},
@@ -51,21 +52,22 @@ var layers = map[string]layer{
 	"engine/internal/upkeep":  {closed: true},
 	"engine/internal/linger":  {closed: true},
 	"engine/internal/level":   {closed: true},
-	"engine/enginetest": {imports: []string{"engine/internal/upkeep",
+	"engine/workload":         {imports: []string{"engine", "wire"}, closed: true},
+	"engine/enginetest": {imports: []string{"engine/workload", "engine/internal/upkeep",
 		"engine", "engine/paxos", "engine/internal/clock", "engine/transport",
 		"internal/machine", "internal/testcluster", "wire"}, closed: true},
 	"engine/internal/sched":    {imports: []string{"batching"}, closed: true},
 	"engine/internal/liveness": {imports: []string{"wire"}},
 	"engine/internal/job":      {imports: []string{"wire"}, closed: true},
-	"engine/internal/hidden":   {closed: true},
+	"internal/hidden":          {closed: true},
 	"engine/internal/fields":   {closed: true},
 	"engine/internal/results":  {imports: []string{"wire"}, closed: true},
-	"engine/api": {imports: []string{"engine/internal/hidden", "engine/internal/results", "engine/paxos", "wire"},
+	"engine/api": {imports: []string{"internal/hidden", "engine/internal/results", "engine/paxos", "wire"},
 		closed: true},
-	"engine/internal/request": {imports: []string{"engine/api", "engine/internal/hidden", "engine/internal/aligned",
+	"engine/internal/request": {imports: []string{"engine/api", "internal/hidden", "engine/internal/aligned",
 		"engine/paxos", "wire"}},
 	"engine/internal/apply": {imports: []string{"engine/internal/upkeep", "engine/internal/request", "engine/internal/session",
-		"engine/api", "engine/internal/hidden", "engine/internal/results",
+		"engine/api", "internal/hidden", "engine/internal/results",
 		"engine/internal/snapshotter", "engine/internal/aligned", "engine/paxos", "engine/snapshot", "internal/health",
 		"engine/internal/transient", "engine/internal/level", "batching", "wire"}},
 	"engine/internal/replica": {imports: []string{"engine/internal/apply", "internal/huge",
@@ -78,25 +80,28 @@ var layers = map[string]layer{
 	"engine/internal/server": {imports: []string{"engine/internal/request", "engine/internal/aligned", "engine/paxos",
 		"engine/api", "engine/snapshot", "engine/transport", "internal/health", "internal/reconfig", "wire",
 		"engine/internal/notice"}},
+	"engine/internal/join": {imports: []string{"engine/api", "engine/client", "internal/reconfig", "wire"}},
 	"engine/internal/recovery": {imports: []string{"engine/internal", "engine/internal/apply",
 		"engine/internal/session", "engine/internal/snapshotter", "engine/internal/transient", "engine/paxos",
-		"engine/api", "engine/internal/hidden", "engine/wal", "engine/snapshot", "engine/transport", "internal/newdir",
+		"engine/api", "internal/hidden", "engine/wal", "engine/snapshot", "engine/transport", "internal/newdir",
 		"wire"},
 		closed: true},
+	"engine/internal/admission": {imports: []string{"engine/internal", "engine/internal/recovery",
+		"engine/internal/replica", "engine/paxos", "engine/transport", "engine/wal", "internal/health", "wire"}, closed: true},
 	"engine": {imports: []string{"engine/internal", "engine/internal/commit", "engine/internal/aligned",
-		"engine/internal/flow",
+		"engine/internal/flow", "engine/internal/admission",
 		"engine/internal/sched", "engine/internal/liveness", "engine/internal/request", "engine/internal/apply",
 		"engine/internal/replica", "engine/internal/server", "engine/internal/recovery", "internal/backupfile",
 		"engine/api", "engine/internal/job", "engine/internal/upkeep", "engine/internal/forward", "engine/internal/clock",
 		"engine/internal/session", "engine/internal/snapshotter", "engine/paxos", "engine/wal", "engine/snapshot",
 		"engine/transport", "engine/internal/transient", "internal/health", "internal/newdir", "internal/reconfig",
-		"batching", "wire"}},
+		"engine/internal/join", "batching", "wire"}},
 	"engine/kv": {imports: []string{"internal/huge", "engine/internal/fields", "engine", "engine/kv/internal",
 		"engine/internal/upkeep", "engine/internal/notice", "batching", "wire"}, closed: true},
-	"engine/kv/internal": {imports: []string{"engine/internal/fields", "wire"}, closed: true},
+	"engine/kv/internal": {imports: []string{"engine/internal/fields", "engine/internal/upkeep", "wire"}, closed: true},
 	"engine/kv/diskkv": {imports: []string{"engine", "engine/kv", "engine/kv/internal", "engine/snapshot",
 		"engine/internal/clock", "engine/internal/transient", "engine/internal/upkeep", "internal/openfiles",
-		"internal/owner", "wire"}},
+		"engine/internal/fields", "engine/internal/unlink", "internal/owner", "wire"}},
 	"engine/kv/kvclient": {imports: []string{"engine", "engine/kv", "engine/client", "engine/kv/internal",
 		"engine/internal/notice", "engine/internal/clock", "wire"}, closed: true},
 	"internal/kvhttp": {imports: []string{"engine", "engine/kv/kvclient", "engine/transport", "internal/openfiles",
@@ -107,9 +112,9 @@ var layers = map[string]layer{
 	"engine/client": {imports: []string{"internal/census", "engine/api", "engine/internal/job", "engine/internal/clock",
 		"engine/transport", "batching", "wire"}},
 	"engine/history": {imports: []string{"engine/internal/fields", "engine/kv", "wire"}},
-	"engine/sim": {imports: []string{"engine/internal/upkeep", "engine/internal/pipe",
+	"engine/sim": {imports: []string{"engine/internal/replica", "engine/internal/upkeep", "engine/internal/pipe",
 		"engine", "engine/paxos", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv", "engine/client",
-		"engine/history", "engine/internal/snapshotter", "engine/internal/recovery", "batching", "wire"}},
+		"engine/history", "engine/internal/snapshotter", "engine/internal/recovery", "engine/internal", "batching", "wire"}},
 
 	"internal/compat": {imports: []string{"internal/testrelease"}, closed: true},
 	"internal/monkey": {imports: []string{"engine/client", "engine/kv", "engine/kv/kvclient", "engine/transport", "wire",
@@ -136,7 +141,7 @@ var layers = map[string]layer{
 	"internal/machine":     {},
 	"internal/outfile":     {},
 	"internal/tabular":     {imports: []string{"internal/plaintext"}, closed: true},
-	"internal/faultdisk":   {imports: []string{"engine/snapshot", "engine/wal"}, closed: true},
+	"internal/faultdisk":   {imports: []string{"engine/snapshot", "engine/wal"}},
 	"internal/health":      {imports: []string{"wire"}, closed: true},
 	"internal/testlog":     {closed: true},
 	"internal/testcluster": {imports: []string{"engine/transport", "wire"}, closed: true}, // for tests alone
@@ -151,13 +156,13 @@ var layers = map[string]layer{
 	"bench/internal/host":  {imports: []string{"bench", "internal/machine", "internal/child"}},
 	"bench/internal/fault": {imports: []string{"bench", "bench/internal/host", "internal/units", "wire"}},
 	"bench/internal/runner": {imports: []string{"bench", "bench/internal/host", "bench/internal/fault",
-		"internal/rounds"}},
+		"internal/rounds", "wire"}},
 
 	"internal/bench/points":  {imports: []string{"bench", "internal/setting"}, closed: true},
 	"internal/bench/publish": {imports: []string{"bench", "internal/bench/points", "internal/bounded"}, closed: true},
 	"internal/bench/sides":   {imports: []string{"bench", "bench/cluster", "internal/child"}, closed: true},
 	"internal/bench/systems": {imports: []string{"bench", "bench/cluster", "bench/system", "internal/rounds",
-		"internal/setting"},
+		"internal/setting", "internal/units"},
 		closed: true}, // cmd cannot import bench/internal
 	"internal/admin": {imports: []string{"internal/units", "engine", "engine/client", "engine/paxos", "engine/transport", "wire",
 		"internal/census"}, closed: true},
@@ -174,7 +179,7 @@ var layers = map[string]layer{
 		"internal/backupfile", "internal/health", "internal/nodeconfig", "internal/units", "wire"}, closed: true},
 	"internal/nodeconfig": {imports: []string{"engine", "engine/kv", "engine/kv/diskkv", "engine/paxos",
 		"engine/snapshot", "engine/transport", "engine/wal", "internal/admin", "internal/buildinfo",
-		"internal/faultdisk", "internal/setting", "wire"}, closed: true},
+		"internal/faultdisk", "internal/machine", "internal/setting", "wire"}, closed: true},
 
 	// Only measure and main may import bench: a change to the benchmark must not change how a production node runs.
 	"cmd": {imports: append([]string{"cmd/paxbench/internal/operate", "cmd/paxbench/internal/kv", "internal/child",
@@ -189,7 +194,8 @@ var layers = map[string]layer{
 	"examples": {imports: []string{"engine", "engine/enginetest", "wire"}, closed: true}, // users copy these, so they must be self-contained
 	"examples/adapter": {imports: []string{"bench", "bench/cluster", "bench/system", "engine", "engine/client",
 		"engine/history", "engine/kv/kvclient", "internal/testbin"}, closed: true},
-	"examples/bank": {imports: []string{"bench", "bench/cluster", "engine", "wire"}, closed: true},
+	"examples/bank":     {imports: []string{"bench", "bench/cluster", "engine", "engine/workload", "wire"}, closed: true},
+	"examples/counters": {imports: []string{"bench", "engine", "engine/enginetest", "wire"}, closed: true},
 }
 
 var operatorImports = []string{
@@ -204,7 +210,7 @@ var operatorImports = []string{
 
 var benchImports = []string{
 	"engine", "engine/paxos", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv", "engine/client",
-	"engine/history", "engine/kv/diskkv", "internal/openfiles",
+	"engine/history", "engine/kv/diskkv", "internal/openfiles", "engine/workload", "internal/members",
 	"batching", "wire", "internal/bounded", "internal/plaintext", "internal/admin", "internal/nodeconfig",
 	"internal/buildinfo", "internal/faultdisk", "internal/outfile", "internal/tabular", "internal/units", "internal/bench/systems",
 	"internal/machine", "internal/rounds", "internal/child", "internal/setting",
@@ -374,7 +380,7 @@ func violations(module string, units []unit) (lines []string) {
 				}
 			case u.test:
 			case strings.Contains(first, "."):
-				if r.closed && (name != "examples" || imp != "go.etcd.io/bbolt") {
+				if r.closed && (!under(name, "examples") || imp != "go.etcd.io/bbolt") {
 					bad(u, "imports %s, a package of another module", imp)
 				} else if strings.HasPrefix(imp, "github.com/cockroachdb/pebble") && name != "engine/kv/diskkv" {
 					bad(u, "imports %s, which is for engine/kv/diskkv", imp)
@@ -392,7 +398,8 @@ func violations(module string, units []unit) (lines []string) {
 // mayImport reports whether u, which is in layer from, may import layer to. Tests may also import the test helpers and
 // any engine package, for example to test a transport with a client. The engine may never import bench or cmd.
 func mayImport(u unit, from, to string) bool {
-	if to == "internal/await" { // it stands in for the standard library, whose clock the pure layers must not use
+	// These stand in for the standard library, whose clock and atomics the pure layers must not use.
+	if to == "internal/await" || to == "internal/budget" || to == "internal/hidden" {
 		return layers[from].std == nil
 	}
 	if from == to || slices.Contains(layers[from].imports, to) {

@@ -84,13 +84,12 @@ type queued[W any] struct {
 type Batcher[W any] struct {
 	c       Config
 	queue   []queued[W]
-	head    int    // index in queue of the oldest queued block
-	bytes   int    // total size of the queued blocks
-	cmds    int    // number of commands in the queued blocks
-	held    int    // memory held by the queued frames; see Held
-	soonest int64  // lower bound on the deadlines of the queued blocks
-	scratch []byte // reusable buffer for compressing a batch
-	arrival int64  // see MeanArrival
+	head    int   // index in queue of the oldest queued block
+	bytes   int   // total size of the queued blocks
+	cmds    int   // number of commands in the queued blocks
+	held    int   // memory held by the queued frames; see Held
+	soonest int64 // lower bound on the deadlines of the queued blocks
+	arrival int64 // see MeanArrival
 }
 
 // New returns an empty batcher. It panics if c fails Config.Validate.
@@ -251,10 +250,9 @@ func (b *Batcher[W]) cut(blocksMax, bytesMax int) (n, bytes, cmds int) {
 
 // compress returns accept with its payload compressed, or accept itself if that would not make it smaller.
 func (b *Batcher[W]) compress(accept *wire.Buffer, blocks, cmds, raw int) *wire.Buffer {
-	if need := s2.MaxEncodedLen(raw); cap(b.scratch) < need {
-		b.scratch = make([]byte, 0, need)
-	}
-	enc, ok := wire.CompressInto(b.scratch[:0], accept.Bytes()[wire.AcceptHeadroom+wire.BatchHeaderSize:])
+	scratch := wire.Get(s2.MaxEncodedLen(raw))
+	defer scratch.Release()
+	enc, ok := wire.CompressInto(scratch.Bytes(), accept.Bytes()[wire.AcceptHeadroom+wire.BatchHeaderSize:])
 	if !ok {
 		return accept
 	}

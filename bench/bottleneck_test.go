@@ -51,15 +51,11 @@ func TestBottlenecksAtLength(t *testing.T) {
 		limit, setting string
 		plant, follow  func(*Config)
 	}{
-		{result.LimitDiskSync, "inflight", func(c *Config) {
-			f, err := cluster.ParseFault("slow-fsync:all:latency=50ms@0s+2900ms")
-			if err != nil {
-				t.Fatal(err)
-			}
-			c.Faults = []cluster.Fault{f}
-		}, moreInflight},
+		{result.LimitDiskSync, "inflight", func(c *Config) { c.SyncTime = 50 * time.Millisecond }, moreInflight},
+		{result.LimitInflight, "batch-bytes", func(c *Config) {
+			c.SyncTime, c.Engine.Window, c.Engine.BatchBytes = 10*time.Millisecond, 1, 64
+		}, func(c *Config) { c.Engine.BatchBytes = 1 << 20 }},
 		{result.LimitDiskBandwidth, "compress", func(c *Config) {
-			c.NoProbe = false // only the idle sync time tells bandwidth from slow syncs
 			c.Nodes, c.Load.Values, c.Load.Inflight = 1, load.Values{Sizes: load.FixedSize(256 << 10), Ratio: 0.02}, 64
 		}, compress},
 		{result.LimitLink, "compress", func(c *Config) {
@@ -95,9 +91,9 @@ func TestBottlenecksAtLength(t *testing.T) {
 				return r
 			}
 			before := run(tc.plant)
-			// The nodes cannot use up cores that other programs take. The report may then say "unclear".
+			// The nodes cannot use up cores that other programs take. The report may then name those.
 			b, needsCores := before.Bottleneck, tc.limit == result.LimitNodeCPU || tc.limit == result.LimitDiskBandwidth
-			crowded := needsCores && before.Env.OthersNanos > before.Throughput.Window/10 && b.Limit == result.LimitUnclear
+			crowded := needsCores && before.Env.OthersNanos > before.Throughput.Window/10 && b.Limit == result.LimitNodeCPU
 			if !crowded && (b.Limit != tc.limit || b.Setting != tc.setting) {
 				t.Errorf("the report names %s and --%s, want --%s", b.Limit, b.Setting, tc.setting)
 			}

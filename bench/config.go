@@ -49,6 +49,9 @@ type Config struct {
 	Procs  int
 	Engine cluster.Settings
 	Load   load.Config
+	// Workload, if set, chooses the operations. It is one of load.YCSBNames, or the path, with a slash, of a program that
+	// uses package custom.
+	Workload string
 	// Fill selects whether the keys of a KV load are written before the warm-up. It is one of Fills; "" means FillAuto.
 	Fill string
 	// Generators is the number of processes that generate load. If it is 0 or 1, this process generates the load. The
@@ -57,8 +60,12 @@ type Config struct {
 	Faults     []cluster.Fault
 	SLOs       []result.SLO
 	// Network gives the links between the nodes a bandwidth and a round-trip time for the whole run. The clients'
-	// connections are not shaped. The nodes must run on this machine.
+	// connections are not shaped, unless Load.Places is set. The nodes must run on this machine.
 	Network proxy.Network
+	// Leader, if set, is the node that leads all groups. It applies only to mode multi.
+	Leader int
+	// SyncTime, if set, is the least time that a sync of a node's log or snapshot takes, as on a slower disk.
+	SyncTime time.Duration
 
 	// System is the system under test: "" or Own for this engine, and otherwise the name of another system or the path
 	// of its adapter (see package system). SystemOptions are that system's options; Engine does not apply to it.
@@ -147,6 +154,14 @@ func DefaultConfig() Config {
 // foreign reports whether the system under test is not this engine.
 func (c *Config) foreign() bool { return c.System != "" && c.System != Own }
 
+// leader returns the node that is to lead, or 0.
+func (c *Config) leader() int {
+	if cmp.Or(c.Engine.Mode, "multi") != "multi" {
+		return 0
+	}
+	return c.Leader
+}
+
 // filters reports whether network faults are injected with packet filters.
 func (c *Config) filters() bool {
 	return cluster.NeedNetwork(c.Faults) && !c.Network.Shaped() && (c.Isolate || c.foreign() || len(c.Hosts) > 0)
@@ -154,6 +169,7 @@ func (c *Config) filters() bool {
 
 // fillDefaults fills in unset fields of a validated Config. Both Run and OpenTestbed use it.
 func (c *Config) fillDefaults() {
+	c.useWorkload()
 	c.Load.Groups = c.groups()
 	if c.byLease() && c.Engine.Lease == 0 {
 		c.Engine.Lease = cluster.LeaseDefault
@@ -169,7 +185,11 @@ func (c *Config) fillDefaults() {
 // bandwidth, or values so small that more than 8,192 would have to be in flight.
 func (c *Config) LinkInflight() int {
 	const beyondRTT = 200 * time.Millisecond // covers the disks and the clients
-	writes := float64(c.Network.Bandwidth) * (c.Network.RTT + beyondRTT).Seconds() / c.Load.Values.Sizes.Mean()
+	rtt := c.Network.RTT
+	for node := range min(c.Nodes, wire.NodesMax) {
+		rtt = max(rtt, c.Network.Between(max(c.Leader, 1), node+1))
+	}
+	writes := float64(c.Network.Bandwidth) * (rtt + beyondRTT).Seconds() / c.Load.Values.Sizes.Mean()
 	if c.Load.Rate > 0 || writes > 8192 {
 		return 0
 	}
@@ -205,7 +225,9 @@ func (c *Config) nodeProcs() int {
 }
 
 // byLease reports whether the load has reads that are served under the leader's lease.
-func (c *Config) byLease() bool { return own.ByLease(&c.Load) }
+func (c *Config) byLease() bool {
+	return own.ByLease(&c.Load) || c.Load.ReadMode == load.ReadLease && c.Workload+c.NodeBinary != ""
+}
 
 func (c *Config) log(format string, args ...any) {
 	if c.Log != nil {

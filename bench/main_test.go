@@ -13,6 +13,7 @@ import (
 var program string
 
 func TestMain(m *testing.M) {
+	serveWorkload()
 	serveSlowMachine()
 	testbin.Main(m, &program)
 }

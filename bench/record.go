@@ -25,6 +25,7 @@ import (
 
 // Recorded returns the configuration in the form that results store.
 func (c Config) Recorded() result.Config {
+	c.useWorkload()
 	r := result.ConfigOf(&c.Load)
 	c.recorded(&r)
 	return r
@@ -47,6 +48,12 @@ func (c *Config) recorded(r *result.Config) {
 	}
 	c.forgetIneffective(r)
 	r.Extra = map[string]string{}
+	if c.Load.YCSB != "" {
+		r.Extra["workload"] = c.Load.YCSB
+	}
+	if path := c.workloadProgram(); path != "" {
+		r.Extra["workload"] = filepath.Base(path)
+	}
 	if c.Load.Conflict.On {
 		r.Extra["conflict"] = c.Load.Conflict.String()
 	}
@@ -66,6 +73,18 @@ func (c *Config) recorded(r *result.Config) {
 	}
 	if c.Network.RTT > 0 {
 		r.Extra["link_rtt"] = c.Network.RTT.String()
+	}
+	if c.Network.Regions != "" {
+		r.Extra["regions"] = string(c.Network.Regions)
+	}
+	if len(c.Load.Places) > 0 {
+		r.Extra["clients_at"] = units.List(c.Load.Places, "/", strconv.Itoa)
+	}
+	if c.leader() != 0 {
+		r.Extra["leader"] = strconv.Itoa(c.Leader)
+	}
+	if c.SyncTime > 0 {
+		r.Extra["sync_time"] = c.SyncTime.String()
 	}
 	if c.Isolate {
 		r.Extra["isolate"] = "true"
@@ -120,7 +139,7 @@ func (c *Config) recorded(r *result.Config) {
 
 // program returns the source of the user's own node program or adapter, or nil if the run uses neither.
 func (c *Config) program() *result.Program {
-	path := cmp.Or(c.NodeBinary, c.ServeBinary)
+	path := cmp.Or(c.workloadProgram(), c.NodeBinary, c.ServeBinary)
 	if c.foreign() {
 		path = foreign.OwnAdapter(c.System)
 	}
@@ -137,7 +156,7 @@ func (c *Config) program() *result.Program {
 // Programs returns a checksum of each program that a run would start, apart from this one: the programs of the nodes, the
 // adapter, and the files of another system's server. The checksum of a file that cannot be read is empty.
 func (c Config) Programs(ctx context.Context) (sums []string) {
-	paths := []string{c.Binary, c.NodeBinary, c.ServeBinary}
+	paths := []string{c.Binary, c.NodeBinary, c.ServeBinary, c.workloadProgram()}
 	if c.foreign() {
 		paths = append(paths, foreign.Programs(ctx, c.System, c.SystemOptions, c.Cluster == Remote)...)
 	}
@@ -157,7 +176,7 @@ func (c *Config) forgetIneffective(r *result.Config) {
 	if c.Load.Rate == 0 {
 		r.Arrival = usual.Arrival
 	}
-	if c.Load.Reads == 0 {
+	if c.Load.Reads == 0 && !c.ownOperations() {
 		r.ReadMode = usual.ReadMode
 	}
 	if c.Load.SM == load.Null {

@@ -31,6 +31,9 @@ type Slice struct {
 	Breakdown result.Breakdown `json:"write_latency_ns,omitzero"`
 }
 
+// SliceSamplesMin is the number of operations that a valid slice needs.
+const SliceSamplesMin = 100
+
 // Slices starts the cluster that c describes. For each value received from next, it runs one slice of load for
 // c.Load.Duration and passes the result to told. When next is closed, it audits all acknowledged writes as Run does and
 // returns the verdict.
@@ -101,7 +104,7 @@ func (b *Testbed) SliceOf(ctx context.Context, inflight int, length time.Duratio
 	timed := result.New(loaded, load.Limits{})
 	b.session.SetBreakdown(timed)
 	s.Breakdown = timed.Breakdown
-	reasons, _ := loaded.Assess(load.Limits{Samples: 100})
+	reasons, _ := loaded.Assess(load.Limits{Samples: SliceSamplesMin})
 	if s.Failed > 0 { // an old release's compare reads the number from this text
 		reasons = []reason.Reason{reason.OperationsFailed.New("%d operations failed or have an unknown outcome", s.Failed)}
 	}
@@ -123,7 +126,7 @@ func (b *Testbed) Measure(ctx context.Context, clients, inflight int, reads floa
 			clients)
 	}
 	l.Clients, l.Inflight, l.Reads, l.Duration, l.Values.Sizes = clients, inflight, reads, length, *b.sizes
-	return b.session.AssessedSlice(ctx, l, load.Limits{Samples: 100})
+	return b.session.AssessedSlice(ctx, l, load.Limits{Samples: SliceSamplesMin})
 }
 
 // Audit closes the sessions and audits all acknowledged writes.

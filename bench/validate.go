@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -59,21 +60,24 @@ func (c *Config) Validate() error {
 		bad(c.byLease() && c.Engine.Mode != "multi" && c.Engine.Mode != "",
 			"--read-mode lease with --mode %s: this mode has no leader to hold a lease; use quorum, log or stale",
 			c.Engine.Mode)
-		errs = append(errs, c.Engine.CheckStore())
-		bad(c.NodeBinary != "" && (c.Cluster != Process || c.Load.SM != load.Null || c.ProfileDir != ""),
-			"--node-binary cannot be used with --cluster inproc, --sm kv or --profile")
+		errs = append(errs, c.Engine.CheckStore(), c.Engine.CheckMemory())
+		bad(c.NodeBinary != "" && (c.Cluster != Process || c.Load.SM != load.Null),
+			"--node-binary cannot be used with --cluster inproc or --sm kv")
 		bad(c.ServeBinary != "" && (c.Cluster != Process || c.NodeBinary != "" || c.foreign()),
 			"--serve-binary cannot be used with --cluster inproc, --node-binary or --system")
 		bad((c.Engine.StateMachine == "null") != (c.Load.SM == load.Null), "--sm: the load and the nodes disagree")
 	}
 	bad(c.Network.Bandwidth < 0 || c.Network.RTT < 0, "--link-bandwidth and --link-rtt cannot be negative")
 	bad(c.Network.Shaped() && (c.Cluster == Remote || len(c.Hosts) > 0 || c.Isolate),
-		"--link-bandwidth and --link-rtt cannot be used with --targets, --hosts or --isolate, because they need "+
+		"--regions, --link-bandwidth and --link-rtt cannot be used with --targets, --hosts or --isolate, because they need "+
 			"proxies between nodes on this machine's loopback interface; shape a real network with tc")
 	c.validateSite(bad)
-	l := c.Load
-	l.Groups = c.groups()
-	errs = append(errs, l.Validate())
+	c.validateWorkload(bad)
+	c.validateDeployment(bad)
+	run := *c
+	run.useWorkload()
+	run.Load.Groups = c.groups()
+	errs = append(errs, run.Load.Validate())
 	return errors.Join(errs...)
 }
 
@@ -110,4 +114,32 @@ func (c *Config) validateSite(bad func(wrong bool, format string, args ...any)) 
 	bad(c.Cluster == InProc || c.NodeBinary != "" || c.Encrypt || c.TLS != "" || c.groups() > 1 || c.Load.SM != load.KV ||
 		c.Load.Conflict.On, "--system %s cannot be used with --cluster inproc, --node-binary, --encrypt, --tls, --groups, "+
 		"--conflict or --sm null", c.System)
+}
+
+// validateDeployment checks the settings that emulate regions, a slower disk, and the replacement of a node.
+func (c *Config) validateDeployment(bad func(wrong bool, format string, args ...any)) {
+	places, replaces := c.Load.Places, fault.Replacements(c.Faults) > 0
+	bad((c.foreign() || c.Cluster == Remote) &&
+		(c.SyncTime != 0 || c.Leader != 0 || c.Network.Regions != "" || len(places) > 0 || replaces),
+		"--sync-time, --regions, --clients-at, --leader and --fault replace need a cluster of paxbench's own engine that the "+
+			"run starts")
+	bad(c.SyncTime < 0, "--sync-time cannot be negative")
+	err := c.Network.CheckRegions(c.Nodes)
+	bad(err != nil, "--regions: %v", err)
+	bad(c.Leader < 0 || c.Leader > c.Nodes || slices.Contains(c.Engine.AuxiliaryNodes(), wire.NodeID(c.Leader)),
+		"--leader %d: give one of the nodes 1 to %d that is not auxiliary", c.Leader, c.Nodes)
+	e := &c.Engine
+	bad(replaces && (cmp.Or(e.Mode, "multi") != "multi" || cmp.Or(e.Learn, "one") != "one" || len(e.AuxiliaryNodes()) > 0),
+		"--fault replace: the members cannot change with this --mode, --learn or --auxiliary")
+	if len(places) == 0 {
+		return
+	}
+	bad(slices.Min(places) < 1 || slices.Max(places) > c.Nodes, "--clients-at: there are the nodes 1 to %d", c.Nodes)
+	bad(!c.Network.Shaped(), "--clients-at: all nodes are equally close; give --regions or --link-rtt")
+	bad(c.Load.Clients < len(places), "--clients %d: each of the %d places needs a client; give more, or fewer places with "+
+		"--clients-at", c.Load.Clients, len(places))
+	bad(c.Load.OneNode || c.Load.Conflict.On, "--one-node and --conflict choose the clients' nodes, as --regions and "+
+		"--clients-at do; give one of them")
+	bad(slices.ContainsFunc(c.Faults, func(f cluster.Fault) bool { return f.Kind == fault.Clients || f.Params.Clients }),
+		"--fault: with --regions or --clients-at, clients use their node's links, so they cannot be cut off alone")
 }

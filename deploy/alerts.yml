@@ -75,6 +75,13 @@ groups:
         annotations:
           summary: Node {{ $labels.peer }} of cluster {{ $labels.cluster }} is {{ $value }} s behind its leader
           description: "Run 'paxbench status'. If the node is up, its link or its disk carries less than the clients write."
+      - alert: PaxbenchMemoryBudgetFull
+        expr: avg_over_time(paxbench_memory_used_bytes{part!~"cache|stores|watches"}[5m]) > 0.5 * paxbench_memory_budget_bytes
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The queue "{{ $labels.part }}" of {{ $labels.instance }} keeps most of its memory budget in use
+          description: "Clients wait or get 'busy'. Look for a slow disk, link or client, or raise serve --memory-budget."
       - alert: PaxbenchDiskNearlyFull
         expr: |
           paxbench_disk_free_bytes

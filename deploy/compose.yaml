@@ -29,7 +29,7 @@ x-environment: &environment
   PAXBENCH_KV_AUTO_COMPACT: "true" # not a flag, so that an older image still starts
   PAXBENCH_KV_HTTP: 0.0.0.0:8001
   PAXBENCH_STORE: ${NODE_STORE:-memory}
-  GOMEMLIMIT: ${NODE_GOMEMLIMIT:-off}
+  GOMEMLIMIT: ${NODE_GOMEMLIMIT:-}
 
 services:
   n1:

@@ -16,12 +16,12 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -36,70 +36,24 @@ func stoppedNode(t *testing.T, size int) *Node {
 	return c.Nodes[1]
 }
 
-// standIn returns a node that runs nothing, so that a test can change its fields. It sees the members of like, if that
-// is not nil.
+// standIn returns a node that runs nothing, so that a test can change its fields. It sees the members of like.
 func standIn(t *testing.T, like *Node) *Node {
-	n := &Node{log: slog.New(slog.DiscardHandler), started: time.Now(), stopping: make(chan struct{}),
-		peerNews: make(chan struct{}, 1)}
-	if like != nil {
-		n.c = Config{Node: like.c.Node, Cluster: like.c.Cluster, Members: like.c.Members, Dir: t.TempDir()}
-		n.groups = []*Group{{id: 1, node: n, loop: like.Group(1).loop}}
-	}
+	n := &Node{log: slog.New(slog.DiscardHandler), started: time.Now(), stopping: make(chan struct{})}
+	n.c = Config{Node: like.c.Node, Cluster: like.c.Cluster, Members: like.c.Members, Dir: t.TempDir()}
+	n.groups = []*Group{{id: 1, node: n, loop: like.Group(1).loop}}
+	giveAdmission(t, n, identity.Stored{})
 	return n
+}
+
+func giveAdmission(t *testing.T, n *Node, stored identity.Stored) {
+	if err := n.openAdmission(&identity.Agreement{Dir: n.c.Dir, Stored: stored}, false); err != nil {
+		t.Fatal(err)
+	}
+	n.admission.AddGroup(admissionGroup{n.groups[0].loop, n.groups[0]})
 }
 
 // copiedHome is the content of a home file that shows its directory to be a copy.
 const copiedHome = "1\n"
-
-// giveIdentity gives a stand-in an identity, and returns the path of its home file.
-func giveIdentity(t *testing.T, n *Node, copied bool) (home string) {
-	dir := t.TempDir()
-	c := identity.Config{Node: 1, FS: vfs.OS(), File: filepath.Join(dir, "standing"), Home: filepath.Join(dir, homeFile),
-		Member: func(wire.NodeID) bool { return true }}
-	reg, err := identity.Open(c, 1, true)
-	if err == nil && copied {
-		if err = os.WriteFile(c.Home, []byte(copiedHome), 0o600); err == nil {
-			reg, err = identity.Open(c, 2, false)
-		}
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	if reg.Copied() != copied {
-		t.Skip("the file system does not record when a file was created")
-	}
-	n.registry.Store(reg)
-	return c.Home
-}
-
-// TestWhichClusterStops checks when a member of another cluster stops this node. A second cluster that goes on accepts
-// writes that the real one never sees, but a mistyped address must not stop a healthy cluster.
-func TestWhichClusterStops(t *testing.T) { synctest.Test(t, testWhichClusterStops) }
-
-func testWhichClusterStops(t *testing.T) {
-	one, three := stoppedNode(t, 1), stoppedNode(t, 3)
-	for name, c := range map[string]struct {
-		like                                             *Node
-		bootstrap, join, unattended, old, serving, stops bool
-	}{
-		"alone":                       {like: one, serving: true, stops: true},
-		"alone, no leader there":      {like: one, bootstrap: true},
-		"restarted, no leader there":  {like: one, unattended: true},
-		"new":                         {like: three, bootstrap: true, serving: true, stops: true},
-		"unattended, no leader there": {like: three, bootstrap: true, unattended: true, stops: true},
-		"joined":                      {like: three, bootstrap: true, join: true, serving: true},
-		"old":                         {like: three, bootstrap: true, old: true, serving: true},
-		"restarted":                   {like: three, serving: true},
-	} {
-		n := standIn(t, c.like)
-		if n.c.Bootstrap, n.c.Join, n.c.Unattended = c.bootstrap, c.join, c.unattended; c.old {
-			n.started = n.started.Add(-newFor)
-		}
-		if (clusterView{n}).ForeignPeer(9, c.serving); errors.Is(n.Err(), ErrSecondCluster) != c.stops {
-			t.Errorf("%s: %v", name, n.Err())
-		}
-	}
-}
 
 // TestOnlyASoleVoterIsOutgrown checks that an unknown voter stops only a leader that believes itself to be the only one.
 // Any other leader may just have missed a change.
@@ -109,37 +63,11 @@ func TestOnlyASoleVoterIsOutgrown(t *testing.T) {
 			c := newCluster(t, size, false, nil)
 			c.propose("a")
 			n := c.leader()
-			clusterView{n}.Outgrown(9)
+			n.admission.Outgrown(9)
 			if time.Sleep(time.Second); errors.Is(n.Err(), ErrSecondCluster) != (size == 1) {
 				t.Errorf("the node's error is %v", n.Err())
 			}
 		}))
-	}
-}
-
-// TestWhoListensFirst checks which nodes give the real cluster time to stop them before they serve a client.
-func TestWhoListensFirst(t *testing.T) { synctest.Test(t, testWhoListensFirst) }
-
-func testWhoListensFirst(t *testing.T) {
-	one, two := stoppedNode(t, 1), stoppedNode(t, 2)
-	if (clusterView{two}).View().Unchanged {
-		t.Error("one of two members is told that the other can help it to recover")
-	}
-	for _, c := range []struct {
-		like                                   *Node
-		bootstrap, unattended, copied, listens bool
-	}{
-		{like: one, bootstrap: true, unattended: true, listens: true},
-		{like: one, bootstrap: true},
-		{like: one, unattended: true},
-		{like: two, bootstrap: true, unattended: true},
-		{like: one, copied: true, listens: true},
-	} {
-		n := standIn(t, c.like)
-		n.c.Bootstrap, n.c.Unattended = c.bootstrap, c.unattended
-		if giveIdentity(t, n, c.copied); n.listensFirst() != c.listens {
-			t.Errorf("%+v: listens first: %v", c, !c.listens)
-		}
 	}
 }
 
@@ -172,29 +100,26 @@ func TestNoClientWhileListening(t *testing.T) {
 	}
 }
 
-// TestRecoveryOfAnyGroupCounts checks that the log's marker and the sign of a copy both stay while any group is in either
-// kind of recovery. After a restart without them, that group would vote although it lacks votes.
-func TestRecoveryOfAnyGroupCounts(t *testing.T) {
-	for _, c := range [][2]int32{{0, 0}, {1, 0}, {0, 1}} {
-		n, recovering := standIn(t, nil), c != [2]int32{}
-		n.tornTailGroups.Store(c[0])
-		n.recoveringGroups.Store(c[1])
-		if (committer{n}).Recovering() != recovering {
-			t.Errorf("%v groups: the marker stays: %v", c, !recovering)
+// TestEitherRecoveryKeepsTheMarker checks that the log's marker stays during either kind of recovery. After a restart
+// without it, the node would vote although it lacks votes.
+func TestEitherRecoveryKeepsTheMarker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := stoppedNode(t, 1)
+		for s, stays := range map[admission.State]bool{admission.Intact: false, admission.TornTail: true, admission.VotesLost: true} {
+			n.admission.Loaded(s)
+			if (committer{n}).Recovering() != stays {
+				t.Errorf("state %v: the marker stays: %v", s, !stays)
+			}
 		}
-		home := giveIdentity(t, n, true)
-		n.registry.Load().Review(nil, nil) // without peers, this confirms the copy
-		n.noteCaughtUp()
-		if text, err := os.ReadFile(home); err != nil || (string(text) == copiedHome) != recovering {
-			t.Errorf("%v groups: the home file holds %q: %v", c, text, err)
-		}
-	}
+	})
 }
 
 // TestStartKnowsItsRecovery checks which kind of recovery a node is in when Open returns. If it were in none, the first
 // group to finish would clear the log's marker for all.
 func TestStartKnowsItsRecovery(t *testing.T) {
-	for mark, want := range map[string][2]int32{"": {0, 0}, "unfinished write: torn": {1, 0}, "a sector is gone": {0, 1}} {
+	for mark, want := range map[string]admission.State{
+		"": admission.Intact, "unfinished write: torn": admission.TornTail, "a sector is gone": admission.VotesLost,
+	} {
 		t.Run(mark, virtual(func(t *testing.T) {
 			c := newCluster(t, 3, false, nil)
 			c.propose("a")
@@ -206,41 +131,21 @@ func TestStartKnowsItsRecovery(t *testing.T) {
 				c.must(errors.Join(log.MarkSuspect(mark), log.Close()))
 			}
 			n := c.Start(1)
-			if got := [2]int32{n.tornTailGroups.Load(), n.recoveringGroups.Load()}; got != want {
-				t.Errorf("groups with a torn tail, and with lost votes: %v, want %v", got, want)
+			if got := n.admission.State(); got != want {
+				t.Errorf("state %v, want %v", got, want)
 			}
 		}))
 	}
 }
 
-// TestOlderBuildsAndOtherBlocks checks that a cluster at level 0 gets no entries that older builds would misread, and that
-// only a block that opens a session is replaced by a salted one. Any other would lose its commands or its effect.
-func TestOlderBuildsAndOtherBlocks(t *testing.T) {
-	if n := (&Node{descriptor: &identity.Agreement{}}); n.levelsAbove(identity.Levels{}).Level != 0 {
-		t.Error("a cluster at level 0 counts as upgraded")
-	}
+// TestOnlyOpeningBlocksAreSalted checks that only a block that opens a session is replaced by a salted one. Any other would
+// lose its commands or its effect.
+func TestOnlyOpeningBlocksAreSalted(t *testing.T) {
 	for _, f := range []*wire.Buffer{encodeBlock(0, 0, 0, "a"), encodeBlock(9, 1, 0)} {
 		if blk, _, err := wire.ParseBlock(f.Bytes()); err != nil || opensSession(blk) {
 			t.Errorf("block %x opens a session: %v", f.Bytes(), err)
 		}
 		f.Release()
-	}
-}
-
-// TestNewMembersAreJudgedAgain checks that a peer is checked again when its messages or its votes begin to count. It was
-// admitted with weaker checks, and may have lost its data.
-func TestNewMembersAreJudgedAgain(t *testing.T) {
-	peer := []wire.NodeID{2}
-	ranks := []replica.Members{{}, {Senders: peer}, {Senders: peer, Voters: peer}}
-	n := standIn(t, nil)
-	giveIdentity(t, n, false)
-	for i, was := range ranks {
-		for j, now := range ranks {
-			now.Configs, n.peerNews = make([]wire.Membership, 1), make(chan struct{}, 1)
-			if (groupHost{&Group{node: n}}).MembersChanged(&was, &now); (len(n.peerNews) > 0) != (j > i) {
-				t.Errorf("from %+v to %+v: judged again: %v", was, now, j <= i)
-			}
-		}
 	}
 }
 
@@ -259,8 +164,8 @@ func testJobKnowsItsGroup(t *testing.T) {
 	check("only the client has a UUID", n.c.Cluster, uuid, 1, true)
 	check("other group", n.c.Cluster, "", 2, false)
 	check("other cluster ID", n.c.Cluster+1, "", 1, false)
-	giveIdentity(t, n, false)
-	if err := n.registry.Load().Learned(wire.FoundingMin, true); err != nil {
+	giveAgreement(t, n, identity.Stored{})
+	if err := n.admission.Registry().Learned(wire.FoundingMin, true); err != nil {
 		t.Fatal(err)
 	}
 	check("only the node has a UUID", n.c.Cluster, "", 1, true)
@@ -274,7 +179,9 @@ func TestMisplacedInputIsRefused(t *testing.T) { synctest.Test(t, testMisplacedI
 
 func testMisplacedInputIsRefused(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
-	for _, blk := range [][]byte{wire.AppendTime(nil, 1<<62), wire.AppendLevel(nil, 1)} {
+	for _, blk := range [][]byte{wire.AppendTime(nil, 1<<62), wire.AppendLevel(nil, 1),
+		wire.Directive{Kind: wire.DirectiveUUID, Value: wire.FoundingMin, Arg: 3}.Append(nil, 3),
+		wire.Directive{Kind: wire.DirectiveSaltedOpen}.Append(nil, 0)} {
 		err := c.leader().Group(1).ProposeBlock(wire.GetCopy(blk), CompletionFunc(func(*Result) {}))
 		if !errors.Is(err, ErrInvalid) {
 			t.Errorf("block %x: %v", blk, err)
@@ -342,15 +249,9 @@ func setLeading(n *Node, leads bool) {
 }
 
 // giveAgreement gives a stand-in the identity of a node that has been upgraded from a build without descriptors.
-func giveAgreement(t *testing.T, n *Node, stored identity.Stored) *identity.Registry {
-	n.descriptor = &identity.Agreement{Dir: n.c.Dir, Stored: stored}
-	reg, err := identity.Open(identity.Config{Node: n.c.Node, FS: vfs.OS(), File: filepath.Join(n.c.Dir, "standing"),
-		Member: n.isMember, Descriptor: n.descriptor}, 1, false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	n.registry.Store(reg)
-	return reg
+func giveAgreement(t *testing.T, n *Node, stored identity.Stored) {
+	n.net = handshaking{}
+	giveAdmission(t, n, stored)
 }
 
 // handshaking is a transport that only claims to have a handshake.
@@ -358,46 +259,6 @@ type handshaking struct{ transport.Transport }
 
 func (handshaking) Life() uint64 { return 1 }
 func (handshaking) Discard()     {}
-
-// firstIdentity opens a stand-in's identity as on its first start.
-func firstIdentity(t *testing.T, n *Node) *identity.Registry {
-	n.net, n.c.Bootstrap = handshaking{}, true
-	if err := n.openIdentity(); err != nil {
-		t.Fatal(err)
-	}
-	return n.registry.Load()
-}
-
-// encodeFrame encodes m. If malformed is set, decoding fails, but only after it has filled in the fixed fields.
-func encodeFrame(m wire.Message, malformed bool) (wire.Header, *wire.Buffer) {
-	f := m.Encode(77)
-	if malformed {
-		f.Bytes()[wire.HeaderSize+23] = 0xff // puts Chosen beyond wire.SlotMax
-	}
-	return wire.Header{Kind: m.Kind, Group: m.Group, From: m.From}, f
-}
-
-// TestOnlyAnInvitationAdmits checks that no other frame lets a joining node take part. It may be a voter that has lost
-// its data.
-func TestOnlyAnInvitationAdmits(t *testing.T) { synctest.Test(t, testOnlyAnInvitationAdmits) }
-
-func testOnlyAnInvitationAdmits(t *testing.T) {
-	three := stoppedNode(t, 3)
-	n, peer := standIn(t, three), standIn(t, three)
-	n.c.Node, n.c.Join, peer.c.Node = 4, true, 2
-	reg := firstIdentity(t, n)
-	_ = reg.Check(2, firstIdentity(t, peer).IdentityFor(4, transport.Standing{})) // shows that the peer's build invites
-	for _, c := range []struct {
-		kind               wire.Kind
-		malformed, ignored bool
-	}{{wire.KindReadIndex, false, true}, {wire.KindSeen, true, true}, {wire.KindSeen, false, false}} {
-		h, f := encodeFrame(wire.Message{Kind: c.kind, Group: 1, From: 2, Round: reg.Own().Directory}, c.malformed)
-		if n.ignores(n.groups[0], h, f) != c.ignored {
-			t.Errorf("%+v: ignored: %v", c, !c.ignored)
-		}
-		f.Release()
-	}
-}
 
 // invitationCounter is a transport that counts and drops the invitations to invitedDirectory.
 type invitationCounter struct {
@@ -409,7 +270,7 @@ const invitedDirectory = 0xd1d1d1d1
 
 func (c invitationCounter) Send(to wire.NodeID, f *wire.Buffer) bool {
 	var m wire.Message
-	if wire.DecodeMessage(f, &m) != nil || m.Kind != wire.KindSeen || m.Round != invitedDirectory {
+	if wire.DecodeMessage(f, &m) != nil || m.Kind != wire.KindInvite || m.Round != invitedDirectory {
 		return c.Transport.Send(to, f)
 	}
 	c.count.Add(1)
@@ -438,65 +299,12 @@ func testWhoInvitesWhom(t *testing.T) {
 		from, to wire.NodeID
 		want     int32
 	}{{leader, 4, 1}, {follower, 4, 0}, {leader, 9, 0}, {leader, follower, 0}} {
-		clusterView{c.Nodes[x.from]}.Invite(x.to, invitedDirectory)
+		c.Nodes[x.from].admission.Invite(x.to, invitedDirectory)
 		time.Sleep(time.Second)
 		if got := sent.Swap(0); got != x.want {
 			t.Errorf("%+v: %d invitations with node %d as the leader", x, got, leader)
 		}
 	}
-}
-
-// oldPeers is a transport whose peers run a build that confirms no reads for followers.
-type oldPeers struct{ transport.Transport }
-
-func (oldPeers) ServesFollowers(wire.NodeID) (ok, known bool) { return false, true }
-
-// TestCurrentNeedsEveryOwnGroup checks that whenCurrent gives up if a group that this node leads or votes in cannot
-// confirm its members. A peer could otherwise be invited although that group has made it a voter. It must not wait
-// for a leader that can never confirm them.
-func TestCurrentNeedsEveryOwnGroup(t *testing.T) { synctest.Test(t, testCurrentNeedsEveryOwnGroup) }
-
-func testCurrentNeedsEveryOwnGroup(t *testing.T) {
-	stopped := stoppedNode(t, 1)
-	for _, c := range []struct{ leads, member, oldLeader bool }{{}, {leads: true}, {member: true}, {false, true, true}} {
-		n, called := standIn(t, stopped), false
-		if c.oldLeader {
-			n.net = oldPeers{}
-		}
-		g := n.groups[0]
-		g.requests = stopped.Group(1).requests // fails every barrier
-		setLeading(n, c.leads)
-		members := []wire.Member{{Node: 9}}
-		if c.member {
-			members[0].Node = n.c.Node
-		}
-		g.loop.Members().Configs = []wire.Membership{{Members: members}}
-		if n.whenCurrent(func() { called = true }); called != (!c.leads && !c.member || c.oldLeader) {
-			t.Errorf("%+v: called: %v", c, called)
-		}
-	}
-}
-
-// TestFramesOfNonMembers checks which frames of a non-member reach a group. Its snapshot could replace the state, and a
-// node of another cluster could report members that this one never had.
-func TestFramesOfNonMembers(t *testing.T) { synctest.Test(t, testFramesOfNonMembers) }
-
-func testFramesOfNonMembers(t *testing.T) {
-	n := standIn(t, stoppedNode(t, 1))
-	check := func(kind wire.Kind, want bool) {
-		t.Helper()
-		if n.ignores(n.groups[0], wire.Header{Kind: kind, From: 4}, nil) != want {
-			t.Errorf("%v: ignored: %v", kind, !want)
-		}
-	}
-	check(wire.KindSnapChunk, true)
-	check(wire.KindMembers, false)
-	giveIdentity(t, n, false)
-	if err := n.registry.Load().Learned(wire.FoundingMin, true); err != nil {
-		t.Fatal(err)
-	}
-	check(wire.KindMembers, true)
-	check(wire.KindPrepare, false) // the core decides
 }
 
 // TestViewFollowsChanges checks what a membership change does to the handshake. Before one, no node may be told that it
@@ -508,7 +316,7 @@ func testViewFollowsChanges(t *testing.T) {
 	for slot, changed := range map[wire.Slot]bool{0: false, 7: true} {
 		*n.Group(1).loop.Members() = replica.Members{Changed: changed,
 			Configs: []wire.Membership{{Slot: slot, Last: 5, Members: []wire.Member{{Node: 1}, {Node: 2}, {Node: 5}}}}}
-		if v := (clusterView{n}); v.Removed(3) != changed || v.View().Unchanged == changed {
+		if v := n.admission; v.Removed(3) != changed || v.View().Unchanged == changed {
 			t.Errorf("members of slot %d: node 3 is removed: %v, %+v", slot, v.Removed(3), v.View())
 		}
 	}
@@ -525,24 +333,9 @@ func testRemovedVoterStopsNoLeader(t *testing.T) {
 	c.must(c.change(paxos.Change{Remove: removed}))
 	time.Sleep(time.Second)
 	for _, peer := range []wire.NodeID{removed, 9} {
-		clusterView{n}.Outgrown(peer)
+		n.admission.Outgrown(peer)
 		if time.Sleep(time.Second); errors.Is(n.Err(), ErrSecondCluster) != (peer == 9) {
 			t.Errorf("after the claim of node %d: %v", peer, n.Err())
-		}
-	}
-}
-
-// TestWhoWaitsForAllMembers checks that only an unattended start needs every initial member. An operator could
-// otherwise not bootstrap a cluster while one of its nodes is down.
-func TestWhoWaitsForAllMembers(t *testing.T) { synctest.Test(t, testWhoWaitsForAllMembers) }
-
-func testWhoWaitsForAllMembers(t *testing.T) {
-	three := stoppedNode(t, 3)
-	for _, unattended := range []bool{false, true} {
-		n := standIn(t, three)
-		n.c.Unattended = unattended
-		if why := firstIdentity(t, n).Waits(); (why != "") != unattended {
-			t.Errorf("unattended: %v, waits: %q", unattended, why)
 		}
 	}
 }
@@ -563,14 +356,14 @@ func TestCopyKnowsItsRecovery(t *testing.T) {
 			}
 			c.must(os.WriteFile(filepath.Join(cfg.Dir, homeFile), []byte(copiedHome), 0o600))
 			cfg.Listener = testcluster.Listen(t)
-			n, want := c.resume(cfg), [2]int32{}
+			n, want := c.resume(cfg), admission.Intact
 			if mark != "" {
-				want[1] = 1
-			} else if n.registry.Load().Copied() { // false on a file system without creation times
-				want[0] = 1
+				want = admission.VotesLost
+			} else if n.admission.Registry().Copied() { // false on a file system without creation times
+				want = admission.TornTail
 			}
-			if got := [2]int32{n.tornTailGroups.Load(), n.recoveringGroups.Load()}; got != want {
-				t.Errorf("groups with a torn tail, and with lost votes: %v, want %v", got, want)
+			if got := n.admission.State(); got != want {
+				t.Errorf("state %v, want %v", got, want)
 			}
 		})
 	}
@@ -592,68 +385,6 @@ func TestStartAfterRecoveryAsNewCluster(t *testing.T) {
 	cfg.Listener = testcluster.Listen(t)
 	if n, err := Open(cfg); err == nil {
 		t.Errorf("the node starts on an outdated log, and closes with %v", n.Close())
-	}
-}
-
-// TestWhenAnUpgradeIsComplete checks when a node starts to refuse older builds, and when it stops trying. Too early
-// would lock out a member, and giving up would leave the cluster open to those builds.
-func TestWhenAnUpgradeIsComplete(t *testing.T) {
-	for name, x := range map[string]struct {
-		size                                       int
-		unready, unwritable, empty, required, ends bool
-	}{
-		"complete":      {size: 1, required: true, ends: true},
-		"peers not met": {size: 3},
-		"not ready":     {size: 1, unready: true},
-		"cannot save":   {size: 1, unwritable: true},
-		"has not voted": {size: 1, empty: true, required: true},
-	} {
-		t.Run(name, virtual(func(t *testing.T) {
-			c := newCluster(t, x.size, false, nil)
-			c.propose("a")
-			live := c.leader()
-			eventually(t, "the leader is ready", func() bool { return live.Ready() == nil })
-			n, done := standIn(t, live), make(chan struct{}, 1)
-			n.groups = live.groups
-			reg := giveAgreement(t, n, identity.Stored{Level: identity.Level})
-			if !x.empty {
-				reg.Voted()
-			}
-			if x.unready {
-				n.err.Store(ErrClosed)
-			}
-			if x.unwritable {
-				reg.Close()
-			}
-			go func() { n.awaitDescriptors(); done <- struct{}{} }()
-			synctest.Wait()
-			ends := len(done) > 0
-			close(n.stopping)
-			if <-done; ends != x.ends || n.descriptor.Stored.Required != x.required {
-				t.Errorf("ends: %v, stored: %+v", ends, n.descriptor.Stored)
-			}
-		}))
-	}
-}
-
-// TestExchangeNeedsEvidence checks that a node that is not ready keeps its level, because it may not know of a member with
-// an older build, and that a malformed frame is not taken for a descriptor.
-func TestExchangeNeedsEvidence(t *testing.T) { synctest.Test(t, testExchangeNeedsEvidence) }
-
-func testExchangeNeedsEvidence(t *testing.T) {
-	n := standIn(t, stoppedNode(t, 1))
-	n.descriptor = &identity.Agreement{Dir: n.c.Dir}
-	n.exchange = identity.NewExchange(1, vfs.OS(), n.descriptor)
-	close(n.stopping) // the node is not ready, and makes only one round
-	if n.exchangeDescriptors(); n.descriptor.Level() != 0 {
-		t.Error("a node that is not ready has raised the level")
-	}
-	for _, malformed := range []bool{true, false} {
-		h, f := encodeFrame(wire.Message{Kind: wire.KindSnapChunk, Group: 1, From: 2, Total: 1, Data: []byte("x")}, malformed)
-		if n.takesDetails(n.Group(1), h, f) == malformed {
-			t.Errorf("malformed: %v, taken: %v", malformed, malformed)
-		}
-		f.Release()
 	}
 }
 
@@ -760,7 +491,8 @@ func testForwardedChange(t *testing.T) {
 		t.Errorf("an address that is too long: %v", err)
 	}
 	n := standIn(t, follower)
-	n.descriptor, n.relay = &identity.Agreement{}, follower.relay
+	giveAgreement(t, n, identity.Stored{})
+	n.relay = follower.relay
 	if _, err := n.groups[0].leaderListing(ctx); !errors.Is(err, ErrNotLeader) {
 		t.Errorf("at level 0: %v", err)
 	}

@@ -22,11 +22,12 @@ import (
 	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Config configures a node. Node, Cluster, Members, Dir and NewStateMachine are required. For all other fields, the
-// zero value selects the default.
+// Config configures a node. Node, Cluster, Members, Dir and NewStateMachine are required, except that a joining node
+// needs no Members. For all other fields, the zero value selects the default.
 //
 // All nodes must agree on the IDs in Members and on Mode, Quorums, Auxiliary, Groups, Lease, Learn and StateMachineName.
 // These settings are called the cluster's descriptor, and are stored in the data directory. Nodes whose descriptors differ
@@ -53,9 +54,21 @@ type Config struct {
 	Dir string
 
 	// Join marks a node that was not an initial member of the cluster. Such a node replicates the log, and starts
-	// voting once [Group.ChangeMembers] has added it. Members must then list this node and the nodes that may contact
-	// it. Keep Join set for the lifetime of the data directory, or Open rejects the directory.
+	// voting once [Group.ChangeMembers] has added it. Members then lists this node and any members that it should
+	// contact, and may differ between starts. If Members is empty, the node's address is the one that it listens on.
+	// A restart needs Join only if Members lists other nodes.
 	Join bool
+
+	// JoinVia holds the addresses of one or more members of a running cluster. The node asks that cluster to add it to
+	// every group, and keeps trying in the background; [Node.Ready] says what it is waiting for. Its ID may be any that the
+	// cluster has never used. JoinVia implies Join, and Unattended unless Bootstrap is set. It requires the TCP transport.
+	//
+	// A node that is a member, or has been removed, ignores JoinVia. A restart therefore does not need it, but a node
+	// that has lost its data does.
+	JoinVia []string
+
+	// JoinAsReplica makes JoinVia add the node as a read replica instead of a voter.
+	JoinAsReplica bool
 
 	// Bootstrap creates the data directory. Set it for the first start only. With Bootstrap, Open rejects a directory
 	// that has been used. Without it, Open rejects an empty or missing directory, because a node that has lost its
@@ -66,13 +79,11 @@ type Config struct {
 	// AcceptTornTail asserts that a bad last write in the log was never acknowledged. The node truncates it and votes as
 	// usual. Set it for one start only, because it also accepts any later damage, which can lose acknowledged writes.
 	//
-	// A crash or a power loss does not need it. A node whose last write looks unfinished discards that write. It votes
-	// again once it has recovered as with Rejoin, or else has heard from every other member. Set AcceptTornTail if such a
-	// member is gone for good.
+	// A crash or a power loss does not need it. A node whose last write looks unfinished discards that write. It asks
+	// the other members for their votes, waits up to ten election timeouts for those beyond a quorum, and votes again.
 	//
-	// Any other bad last write is damage, and the node must recover as with Rejoin. That is impossible in a cluster of one
-	// or two nodes, or after a membership change, and Open then returns a *wal.TornError. [Examine] reports which case
-	// applies.
+	// Any other bad last write is damage, and the node must recover as with Rejoin. If that is impossible, Open returns a
+	// *wal.TornError.
 	//
 	// With an fsync policy other than always, a torn tail is truncated regardless of this field.
 	AcceptTornTail bool
@@ -83,9 +94,9 @@ type Config struct {
 
 	// Rejoin brings a node back under its old ID when its log is lost, corrupt or known to be an outdated copy. The
 	// node does not vote until it has recovered its acceptor state from a majority of the cluster, not counting itself
-	// (see docs/reference/faults.md). An unusable log is moved aside; any other log is kept. The cluster must have at
-	// least three nodes. Rejoin overrides Unattended. Set it for one start only: every such start gives up the node's
-	// vote until it has recovered, so a cluster whose nodes restart together with Rejoin stops.
+	// (see docs/reference/faults.md). Unusable or diverged data is moved aside; any other log is kept. A single node cannot
+	// rejoin; see [Situation.CanRejoin]. Rejoin overrides Unattended. Set it for one start only: every such start gives up
+	// the node's vote until it has recovered, so a cluster whose nodes restart together with Rejoin stops.
 	Rejoin bool
 
 	// RebuildStore makes Open read each DiskStateMachine completely, and replace a damaged or missing one with a peer's
@@ -98,8 +109,9 @@ type Config struct {
 	// started with the same settings, for example by an orchestrator. It requires the TCP transport.
 	//
 	// A node that has data restarts normally. If the directories of all members are empty, the cluster is bootstrapped,
-	// which requires all members to be up. If only this node's directory is empty, the node recovers as with Rejoin. A
-	// single-node cluster has no peer to ask, so it needs Bootstrap as well, on every start.
+	// which requires all members to be up. If only this node's directory is empty, the node recovers as with Rejoin. So
+	// does a node with a damaged or diverged log, if the others have a leader. A single-node cluster has no peer to ask, so
+	// it needs Bootstrap as well, on every start.
 	Unattended bool
 
 	// Groups is the number of replicated logs, which have the IDs 1 to Groups. It must be the same on every node. The
@@ -161,8 +173,9 @@ type Config struct {
 	PlainToo bool
 
 	// ClientsMax limits the number of client connections, and ClientsPerAddrMax the number from one IP address. The
-	// default of ClientsMax is 65536. ClientsPerAddrMax defaults to ClientsMax, because all clients may be behind one
-	// NAT or load balancer. The process's open-file limit also applies.
+	// default of ClientsMax is 65536, and less in proportion if MemoryBudget is below 1 GiB. ClientsPerAddrMax defaults
+	// to ClientsMax, because all clients may be behind one NAT or load balancer. The process's open-file limit also
+	// applies.
 	ClientsMax        int
 	ClientsPerAddrMax int
 
@@ -235,12 +248,25 @@ type Config struct {
 	// Compress compresses batches with S2 if that makes them smaller.
 	Compress bool
 
-	// QueueBytes limits the total size of the blocks waiting to be batched. The default is 64 MiB.
+	// MemoryBudget is the memory, in bytes, that the node may use for queues, caches, replies and streams. All groups and
+	// clients share it. It does not include the state machines' own memory, except for the store of package diskkv. At
+	// the budget, calls wait or return ErrBusy. Go's garbage collector needs memory on top; see docs/operate/sizing.md.
+	//
+	// The default is 1 GiB, or 16 times QueueBytes if that is more. The minimum is 64 MiB, and more with over 1,024
+	// groups or with batches above 2 MiB.
+	MemoryBudget int64
+
+	// QueueBytes limits the total size of a group's blocks that are waiting to be batched. All groups together have a
+	// sixteenth of MemoryBudget for them, which is also the default.
 	QueueBytes int
 
 	// SnapshotBytes is how much the log grows between snapshots. If snapshots are large, the engine lets the log grow
-	// by up to 4 times this amount. The default is 64 MiB.
+	// by up to 4 times this amount. The default is 64 MiB, with StretchLog.
 	SnapshotBytes int64
+
+	// StretchLog also lets the log grow by twice the size of the state between snapshots, as far as the disk has ample
+	// space. The cost of a write then does not grow with the state. It has an effect only in paxos.ModeMulti.
+	StretchLog bool
 
 	// RetainBytes is how much of the log is kept even though a snapshot covers it, so that lagging peers can catch up
 	// from the log. As with SnapshotBytes, the amount grows if snapshots are large. The default is 64 MiB.
@@ -265,6 +291,7 @@ type Config struct {
 // withDefaults returns c with every zero field set to its default. It shares no map or slice with the caller.
 func (c Config) withDefaults() Config {
 	c.Members, c.PeerAddrs, c.Auxiliary = maps.Clone(c.Members), maps.Clone(c.PeerAddrs), slices.Clone(c.Auxiliary)
+	c.completeJoin()
 	c.Unattended = c.Unattended && !c.Rejoin
 	c.Groups = cmp.Or(c.Groups, 1)
 	c.Listen = cmp.Or(c.Listen, c.Members[c.Node])
@@ -276,7 +303,9 @@ func (c Config) withDefaults() Config {
 	c.ElectionTicks = cmp.Or(c.ElectionTicks, 30)
 	c.Window = cmp.Or(c.Window, 32)
 	c.BatchBytes = cmp.Or(c.BatchBytes, 1<<20)
-	c.QueueBytes = cmp.Or(c.QueueBytes, 64<<20)
+	c.MemoryBudget = cmp.Or(c.MemoryBudget, max(budget.Default, 16*int64(c.QueueBytes)))
+	c.QueueBytes = cmp.Or(c.QueueBytes, c.queueBytes())
+	c.StretchLog = c.StretchLog || c.SnapshotBytes == 0
 	c.SnapshotBytes = cmp.Or(c.SnapshotBytes, 64<<20)
 	c.RetainBytes = cmp.Or(c.RetainBytes, 64<<20)
 	c.SnapshotMaxSize = cmp.Or(c.SnapshotMaxSize, 1<<40)
@@ -316,9 +345,6 @@ func (c *Config) validate() error {
 		len(c.Members) > 1, "Unattended with Bootstrap is only for a single-node cluster: remove Bootstrap in a cluster of %d", len(c.Members))
 	fault(c.Unattended && c.Transport != nil, "Unattended needs the TCP transport: remove Transport")
 	fault(c.RebuildStore && c.Transport != nil, "RebuildStore needs the TCP transport: remove Transport")
-	fault(c.Rejoin && len(c.Members) < recovery.RejoinMinMembers,
-		"Rejoin in a cluster of %d: recovery needs at least 3 nodes, so that the others form a majority",
-		len(c.Members))
 	fault(c.Tick < time.Millisecond || c.Tick > time.Minute, "tick of %v: need 1ms to 1m", c.Tick)
 	beat := time.Duration(c.HeartbeatTicks) * c.Tick
 	fault(c.Lease != 0 && c.Mode != paxos.ModeMulti, "Lease is set in mode %v: leases need mode multi", c.Mode)
@@ -327,6 +353,9 @@ func (c *Config) validate() error {
 		"Prefer is set in mode %v: a preferred leader needs mode multi", c.Mode)
 	fault(c.Prefer != 0 && slices.Contains(c.Auxiliary, c.Prefer),
 		"Prefer names node %d, which is auxiliary and never leads", c.Prefer)
+	needed := budget.Needed(c.Groups, c.BatchBytes)
+	fault(c.MemoryBudget < needed, "MemoryBudget of %d bytes is too small: need at least %d with Groups %d and BatchBytes %d",
+		c.MemoryBudget, needed, c.Groups, c.BatchBytes)
 	fault(c.ClientsMax < 0, "ClientsMax %d is negative", c.ClientsMax)
 	fault(c.ClientsPerAddrMax < 0, "ClientsPerAddrMax %d is negative", c.ClientsPerAddrMax)
 	fault(c.SnapshotBytes < 0, "SnapshotBytes %d is negative", c.SnapshotBytes)
@@ -350,7 +379,7 @@ func (c *Config) validate() error {
 				addr, id)
 		}
 	}
-	errs = append(errs, c.paxos(1).Validate(), c.batching().Validate())
+	errs = append(errs, c.validateJoin(), c.paxos(1).Validate(), c.batching().Validate())
 	return errors.Join(errs...)
 }
 
@@ -412,9 +441,12 @@ func (c *Config) tcp() transport.Config {
 		Strangers: c.Mode == paxos.ModeMulti && c.Learn == paxos.LearnOne, Logger: c.Logger,
 		FilesKept: c.filesKept(), TLS: c.TLS, Plain: c.PlainToo, Gather: c.Groups > 1,
 		QueueItemsMax: max(8192, 16*c.Groups), // all groups may have frames for a peer at once
-		QueueBytesMax: 2 * flow.WindowMax,
+		QueueBytesMax: budget.Scale(2*flow.WindowMax, c.MemoryBudget),
 
-		ClientsMax: c.ClientsMax, ClientsPerAddrMax: c.ClientsPerAddrMax,
+		// Queries get "busy" long before this limit. The results of commands cannot, so they may overdraw the pool.
+		ClientsQueueBytesMax: c.queueBytes() + wire.FrameMax,
+
+		ClientsMax: cmp.Or(c.ClientsMax, budget.Scale(1<<16, c.MemoryBudget)), ClientsPerAddrMax: c.ClientsPerAddrMax,
 	}
 }
 

@@ -6,8 +6,6 @@ import (
 	"log/slog"
 	"time"
 
-	"go.uber.org/atomic"
-
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/forward"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
@@ -33,14 +31,13 @@ type Group struct {
 	receiver  *snapshotter.Receiver
 	session   *forward.Session
 	stages    stages
+	base      activityBase
 	upkeep    upkeeper
 
 	store *recovery.StoreWatch // nil unless the state machine is a DiskStateMachine
 
-	applying   *sched.Task  // runs the applier; nil in a simulation
-	recovering atomic.Bool  // the replica may have lost votes; counted in Node.recoveringGroups
-	tornTail   atomic.Bool  // the replica is recovering only from an unfinished write; counted in Node.tornTailGroups
-	driver     *GroupDriver // set only in a simulation
+	applying *sched.Task  // runs the applier; nil in a simulation
+	driver   *GroupDriver // set only in a simulation
 }
 
 // newGroup creates the parts of a group and connects them. pc is the configuration of the group's Paxos core.
@@ -50,20 +47,22 @@ func newGroup(n *Node, pc *paxos.Config, sm StateMachine) *Group {
 		id: id, node: n, log: n.log.With("group", uint32(id)), stages: n.newStages(),
 	}
 	host := groupHost{g}
+	b := n.budget()
 	g.upkeep.g = g
-	g.requests = request.NewTracker(host, l.ClientBytes)
-	g.session = forward.NewSession(sessionHost{runner{n}, g}, 2*l.ClientBytes, &g.requests.Count.Busy)
+	g.requests = request.NewTracker(host, l.ClientBytes, b.Requests)
+	g.session = forward.NewSession(sessionHost{runner{n}, g}, 2*l.ClientBytes, b.Calls, &g.requests.Count.Busy)
 	g.snapshots = g.newSnapshots()
 	g.applier = apply.New(apply.Config{
 		Members: pc.Founding(), Alpha: pc.Alpha, Sessions: session.Limits{Sessions: l.Sessions},
 		Requests: g.requests, Snapshots: g.snapshots, Snapshotting: &n.snapshotting, Log: g.log, Latency: g.stages.apply,
-		Version: c.StateMachineVersion, LevelsAbove: n.levelsAbove, SetUpkeep: g.upkeep.set, Go: g.spawn,
+		Version: c.StateMachineVersion, LevelsAbove: n.admission.LevelsAbove, SetUpkeep: g.upkeep.set, Go: g.spawnQuery,
+		Backlog: b.Apply, Cache: b.Cache,
 	}, host, sm)
 	rc := replica.Config{
 		Group: id, Node: c.Node, Join: c.Join, Mode: c.Mode, Tick: c.Tick, Lease: c.Lease, Window: c.Window,
 		Batching: c.batching(), PeerItems: l.PeerItems, PeerBytes: l.PeerBytes, SyncBacklog: l.SyncBacklog,
 		ApplyBacklog: l.ApplyBacklog, TailBytes: l.TailBytes, FirstToken: n.randomID(),
-		BusyGroups: l.BusyGroups, Load: &n.busy, ClusterID: c.Cluster,
+		BusyGroups: l.BusyGroups, Load: &n.busy, ClusterID: c.Cluster, Budget: *b,
 		Requests: g.requests, Applier: g.applier, Snapshots: g.snapshots, Log: g.log, Routine: n.routine,
 		Stages: replica.Stages{Queue: g.stages.queue, Batch: g.stages.batch, WAL: g.stages.wal, Quorum: g.stages.quorum,
 			Learn: g.stages.learn},
@@ -82,6 +81,7 @@ func newGroup(n *Node, pc *paxos.Config, sm StateMachine) *Group {
 		monitor = host
 	}
 	g.loop = replica.New(rc, host, host, monitor)
+	n.admission.AddGroup(admissionGroup{g.loop, g})
 	if c.FixedWindow {
 		g.SetWindow(c.Window)
 	}
@@ -102,6 +102,15 @@ func (g *Group) spawn(fn func()) bool {
 		defer g.node.background.Done()
 		fn()
 	}()
+	return true
+}
+
+// spawnQuery is spawn for a background query, which a simulation schedules apart from the snapshots.
+func (g *Group) spawnQuery(fn func()) bool {
+	if g.driver == nil {
+		return g.spawn(fn)
+	}
+	g.driver.queries = append(g.driver.queries, fn)
 	return true
 }
 

@@ -144,7 +144,7 @@ func (n *Node) receiveForward(g *Group, from wire.NodeID, f *wire.Buffer) {
 	case err != nil:
 		n.invalid.Inc()
 	case request == nil:
-	case g.hears(from):
+	case g.loop.Members().Hears(from):
 		n.server.ServePeer(from, request, func() server.Conn {
 			return trustedConn(func(reply *wire.Buffer) bool { return n.relay.Send(from, reply) })
 		})
@@ -158,6 +158,7 @@ func (n *Node) receiveForward(g *Group, from wire.NodeID, f *wire.Buffer) {
 type trustedConn func(*wire.Buffer) bool
 
 func (c trustedConn) Send(f *wire.Buffer) bool { return c(f) }
+func (c trustedConn) HasRoom(int) bool         { return true }
 func (c trustedConn) Role() certs.Role         { return certs.Admin }
 func (c trustedConn) Close() error             { return nil }
 

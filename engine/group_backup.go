@@ -20,7 +20,7 @@ func (g *Group) describeBackup(s *snapshot.Sender) Backup {
 		GroupsFixed: c.GroupsFixed, Quorums: c.Quorums.String(), Auxiliary: c.settings().AuxiliaryList(),
 		StateMachine: c.StateMachineName,
 	}
-	if ids := g.node.initialMembers(); len(ids) > 0 {
+	if ids := g.node.admission.InitialMembers(); len(ids) > 0 {
 		// On a node that joined later, Config.Members does not list the initial members.
 		b.Founders = ids
 	}

@@ -120,6 +120,39 @@ func TestConcurrentQueries(t *testing.T) {
 	}
 }
 
+// Calls that arrive together share a block. Its slow queries must overlap, and its quick ones must not wait for them.
+func TestQueriesOfOneBlockOverlap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, machine := viewerCluster(t, 3, false)
+		c.propose("a")
+		n := c.leader()
+		g, m := n.Group(1), machine(n)
+		var answers atomic.Int32
+		count := commandDone(func(r *CommandResult) {
+			if string(r.Result) == "1" {
+				answers.Add(1)
+			}
+		})
+		// The applier cannot take the block while it runs this function.
+		c.must(g.GoQuery([]byte("a"), wire.QueryStale, commandDone(func(*CommandResult) {
+			for _, req := range []string{"slow a", "slow a", "a", "slow a", "a"} {
+				if err := g.GoQuery([]byte(req), wire.QueryStale, count); err != nil {
+					t.Error(err)
+				}
+			}
+		})))
+		synctest.Wait()
+		if answers.Load() != 2 || m.begun.Load() != 2 {
+			t.Errorf("%d quick answers, beside %d slow queries", answers.Load(), m.begun.Load())
+		}
+		close(m.gate)
+		synctest.Wait()
+		if answers.Load() != 5 || g.requests.Bytes() != 0 {
+			t.Errorf("%d answers, and %d bytes still charged", answers.Load(), g.requests.Bytes())
+		}
+	})
+}
+
 // A leader that is cut off must not answer a slow query from its old state, with or without a lease.
 func TestConcurrentQueryOnDeposedLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

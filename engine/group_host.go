@@ -2,17 +2,18 @@ package engine
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
-	"slices"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/commit"
 	"github.com/paxbench/paxbench/engine/internal/flow"
+	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -22,7 +23,13 @@ type groupHost struct{ g *Group }
 
 func (h groupHost) Now() int64       { return h.g.node.nanotime() }
 func (h groupHost) LeaseTime() int64 { return h.g.node.leaseTime() }
-func (h groupHost) Fail(err error)   { h.g.node.fail(err) }
+
+func (h groupHost) Fail(err error) {
+	h.g.node.fail(err)
+	if errors.Is(err, ErrDiverged) { // even if the node was already stopping
+		h.g.node.writeMarker(recovery.DivergedFile, err.Error())
+	}
+}
 
 // The loop, as seen by requests and by the applier.
 
@@ -38,10 +45,19 @@ func (h groupHost) Route(q *request.Query, mode wire.QueryMode) { h.g.route(q, m
 func (h groupHost) Wake() {
 	if s := h.g.node.scheduler; s != nil {
 		s.Wake(int(h.g.id - 1))
+	} else if d := h.g.driver; d != nil {
+		d.woken = true
 	}
 }
 
-func (h groupHost) Run() { h.g.node.scheduler.RunHere(int(h.g.id - 1)) }
+func (h groupHost) Run() {
+	if d := h.g.driver; d != nil {
+		d.woken = true
+		d.d.c.Inline(h.g.id)
+		return
+	}
+	h.g.node.scheduler.RunHere(int(h.g.id - 1))
+}
 
 func (h groupHost) Schedule() {
 	if h.g.applying != nil {
@@ -75,6 +91,8 @@ func (h groupHost) RoundTrip(to wire.NodeID) (time.Duration, bool) { return h.g.
 
 // The members.
 
+func (h groupHost) Level() int { return h.g.node.admission.Levels().Level }
+
 func (h groupHost) OwnMembers(m paxos.Memberships) paxos.Memberships {
 	return h.g.node.paxos(h.g.id).Own(m)
 }
@@ -86,86 +104,39 @@ func (h groupHost) CheckChange(ch paxos.Change) error {
 	if ch.Move.Node != 0 {
 		target = ch.Move
 	}
-	configs := g.loop.Members().Configs
-	for _, m := range configs[0].All() {
+	for _, m := range g.loop.Members().Configs[0].All() {
 		if g.node.tcp != nil && m.Node != target.Node && sameAddr(g.addr(m.Node), target.Addr) {
 			return &MembersError{Reason: fmt.Sprintf("node %d is at %s", m.Node, cmp.Or(ch.Add.Addr, ch.Move.Addr))}
 		}
 	}
-	if reg := g.node.registry.Load(); reg != nil && ch.ReadReplica {
-		if old := reg.WithoutReadReplicas(idsOf(configs)); old != 0 {
-			return &MembersError{Reason: fmt.Sprintf("node %d does not answer, or runs a build that does not support "+
-				"read replicas: start it with a newer build", old)}
-		}
+	if ch.ReadReplica {
+		return refusedChange(g.node.admission.CheckReadReplicas(g.id))
 	}
 	return nil
 }
 
-// MembersChanged schedules a new check of the identity of each peer that has become a member or a voter.
 func (h groupHost) MembersChanged(was, now *replica.Members) {
-	h.g.node.warnIfGrown(now.Newest())
-	reg := h.g.node.registry.Load()
-	if was == nil || reg == nil {
-		return
-	}
-	for _, id := range now.Senders {
-		if !slices.Contains(was.Senders, id) || slices.Contains(now.Voters, id) && !slices.Contains(was.Voters, id) {
-			reg.JudgeAgain(id)
-			h.g.node.notePeerNews()
-		}
-	}
+	h.g.node.admission.MembersChanged(was, now)
 }
 
 // The node's identity.
 
-func (h groupHost) Voted() {
-	if reg := h.g.node.registry.Load(); reg != nil {
-		reg.Voted()
-	}
-}
+func (h groupHost) EntryLevel() int     { return h.g.node.admission.EntryLevel() }
+func (h groupHost) MayRollBack() bool   { return h.g.node.admission.MayRollBack() }
+func (h groupHost) Voted()              { h.g.node.admission.Voted() }
+func (h groupHost) AnyRecovering() bool { return h.g.node.admission.State() == admission.VotesLost }
 
 func (h groupHost) Recovering(on bool) {
-	n := h.g.node
-	defer n.noteCaughtUp()
-	if h.g.tornTail.Swap(false) {
-		defer n.tornTailGroups.Dec()
-	}
-	switch was := h.g.recovering.Swap(on); {
-	case on == was:
-		return
-	case on:
-		n.recoveringGroups.Inc()
-		n.recoverAll(fmt.Sprintf("group %d may have lost votes, and all groups share its log", h.g.id))
-	default:
-		n.recoveringGroups.Dec()
-	}
-	n.publishRecovering()
-}
-
-func (h groupHost) AnyRecovering() bool { return h.g.node.recoveringGroups.Load() > 0 }
-
-// NextUUID lets group 1 choose and confirm the cluster UUID. The other groups only log the confirmed one.
-func (h groupHost) NextUUID() (uint64, wire.FoundingStep) {
-	reg := h.g.node.registry.Load()
-	if reg == nil {
-		return 0, 0
-	}
-	if h.g.id == 1 {
-		return reg.Next(idsOf(h.g.loop.Members().Configs))
-	}
-	if own := reg.Own(); own.Flags&transport.Closed != 0 {
-		return own.Founding, wire.FoundingClosed
-	}
-	return 0, 0
-}
-
-func (h groupHost) LearnedUUID(u apply.UUID) {
-	if reg := h.g.node.registry.Load(); reg != nil {
-		if err := reg.Learned(u.Number, u.Confirmed); err != nil { // pollIdentities retries the write
-			h.g.log.Warn("cannot save the cluster UUID; will retry", "err", err)
-		}
+	if on {
+		h.g.node.admission.Recovering(h.g.id)
+	} else {
+		h.g.node.admission.Recovered(h.g.id, h.g.loop.LossesHandled())
 	}
 }
+
+func (h groupHost) NextUUID() (uint64, wire.FoundingStep) { return h.g.node.admission.NextUUID(h.g.id) }
+
+func (h groupHost) LearnedUUID(u apply.UUID) { h.g.node.admission.LearnedUUID(u.Number, u.Confirmed) }
 
 // The monitor.
 
@@ -180,6 +151,5 @@ func (h groupHost) NeedsHeartbeats() bool {
 // SupportQuiescence checks the peers' builds. Builds that predate read replicas would start an election when heartbeats
 // stop.
 func (h groupHost) SupportQuiescence(peers []wire.NodeID) bool {
-	reg := h.g.node.registry.Load()
-	return reg == nil || reg.WithoutReadReplicas(peers) == 0
+	return h.g.node.admission.WithoutReadReplicas(peers) == 0
 }

@@ -8,6 +8,7 @@ import (
 	"net"
 
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -48,9 +49,10 @@ func (g *Group) Members() (list []Membership) {
 // ChangeMembers adds, removes, promotes or moves a node. It must be called on the leader. It returns once the change is
 // in effect and a quorum of the new configuration has every earlier slot. [Group.EnsureMembers] works on any node.
 //
-// To add a node, give it an empty data directory and an ID higher than any used before, and start it with Config.Join.
+// To add a node, give it an empty data directory and an ID that no node has had before, and start it with Config.Join.
 // Then call ChangeMembers with the address at which the other members can reach it. The leader sends it the log and
-// makes it a voter once it has caught up. A node whose settings differ from the cluster's is refused.
+// makes it a voter once it has caught up. A node whose settings differ from the cluster's is refused. With
+// Config.JoinVia, the node requests its addition by itself.
 //
 // Set Change.ReadReplica to add the node as a non-voting read replica. A read replica replicates the log and answers
 // queries from its own state. It never leads, and its failure does not affect the other nodes. If it loses its data,
@@ -128,12 +130,44 @@ func (g *Group) checkChange(ch paxos.Change) error {
 		return g.node.checkNewAddr(ch.Move)
 	}
 	if !ch.ReadReplica {
-		if err := g.checkGrowth(); err != nil {
-			return err
+		if err := g.node.admission.CheckGrowth(g.id); err != nil {
+			return refusedChange(err)
 		}
 	}
 	if ch.Add.Node != 0 {
 		return g.node.checkNewMember(ch.Add)
 	}
 	return nil
+}
+
+// checkNewMember contacts node m before it is added, and returns an error if its settings or cluster UUID do not match.
+// If m does not answer, it returns nil, and the Paxos core abandons the change later.
+func (n *Node) checkNewMember(m wire.Member) error {
+	if !n.admission.HasHandshake() || m.Node == n.c.Node {
+		return nil
+	}
+	if addr := n.c.PeerAddrs[m.Node]; addr != "" {
+		m.Addr = addr
+	}
+	ctx, cancel := n.within(addrCheckTimeout)
+	defer cancel()
+	// Without a UUID, the new node could connect this cluster to a leftover node of another, and mix their logs.
+	for n.admission.AwaitsUUID() {
+		if n.groups[0].pause(ctx) != nil {
+			return ErrBusy
+		}
+	}
+	s, err := n.tcp.AskAt(ctx, m.Node, m.Addr)
+	if no := (*transport.DeniedError)(nil); err != nil && (!errors.As(err, &no) || no.Reason != transport.RejectVersion) {
+		return nil
+	}
+	return refusedChange(n.admission.CheckNew(m.Node, s))
+}
+
+// refusedChange turns the reason for refusing a membership change into a *MembersError. It returns nil if why is nil.
+func refusedChange(why error) error {
+	if why == nil {
+		return nil
+	}
+	return &MembersError{Reason: why.Error()}
 }

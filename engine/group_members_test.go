@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/testcluster"
@@ -318,8 +319,8 @@ func testNoVoteWhileAnotherGroupRecovers(t *testing.T) {
 		s := n.Group(1).Status()
 		return s.Incarnation != 0 && s.Suspect == ""
 	})
-	n.recoveringGroups.Inc()
-	promises := func() bool { // to a node that has sent no heartbeat, as is the case after a restart
+	n.admission.Loaded(admission.VotesLost) // as if another group were recovering
+	promises := func() bool {               // to a node that has sent no heartbeat, as is the case after a restart
 		m := wire.Message{Kind: wire.KindPrepare, Group: 1, From: 1, Ballot: wire.NewBallot(999, 1), Slot: 1}
 		n.receive(1, m.Encode(n.c.Cluster))
 		time.Sleep(2 * n.c.Tick)
@@ -335,6 +336,6 @@ func testNoVoteWhileAnotherGroupRecovers(t *testing.T) {
 		t.Fatal("a candidate's repeated Prepare was not answered")
 	}
 	time.Sleep(10 * time.Second) // for the election that the promise causes
-	n.recoveringGroups.Dec()
+	n.admission.Loaded(admission.Intact)
 	c.must(c.change(paxos.Change{Promote: 4}))
 }

@@ -30,8 +30,9 @@ func (g *Group) ResetMetrics() Metrics { return g.metrics(false, true) }
 // metrics returns the group's metrics. If all is set, the counters are summed over all groups of the node. The histograms
 // still cover only group g, because merging the histograms of thousands of groups would be slow.
 func (g *Group) metrics(all, reset bool) Metrics {
-	m := g.counts()
+	m, groups := g.counts(), []*Group{g}
 	if all {
+		groups = g.node.groups
 		for _, o := range g.node.groups {
 			if o != g {
 				m.add(o.counts())
@@ -40,6 +41,8 @@ func (g *Group) metrics(all, reset bool) Metrics {
 	}
 	m.Queue, m.Batch, m.WAL = g.stages.queue.read(reset), g.stages.batch.read(reset), g.stages.wal.read(reset)
 	m.Quorum, m.Apply, m.Learn = g.stages.quorum.read(reset), g.stages.apply.read(reset), g.stages.learn.read(reset)
+	m.Activity = g.node.busiest(groups, reset)
+	m.Tuning = g.tuning()
 	g.node.readMetrics(&m, reset)
 	m.readProcess()
 	return m
@@ -61,7 +64,7 @@ func (m *Metrics) add(o Metrics) {
 		{&m.Suspicions, o.Suspicions}, {&m.Heals, o.Heals},
 		{&m.Snapshots, o.Snapshots}, {&m.SnapInstalls, o.SnapInstalls}, {&m.SnapSent, o.SnapSent}, {&m.Stale, o.Stale},
 		{&m.Reloaded, o.Reloaded}, {&m.Timed, o.Timed}, {&m.BatchNanos, o.BatchNanos}, {&m.QuorumNanos, o.QuorumNanos},
-		{&m.ApplyNanos, o.ApplyNanos},
+		{&m.ApplyNanos, o.ApplyNanos}, {&m.ConfirmNanos, o.ConfirmNanos}, {&m.AnswerNanos, o.AnswerNanos},
 	} {
 		*c.to += c.n
 	}
@@ -89,7 +92,7 @@ func (g *Group) counts() Metrics {
 		Suspicions: l.RecoveriesStarted.Load(), Heals: l.RecoveriesDone.Load(),
 		Snapshots: s.Written.Load(), SnapInstalls: s.Installed.Load(), SnapSent: s.Sent.Load(),
 		Timed: a.Timed.Load(), BatchNanos: a.BatchNanos.Load(), QuorumNanos: a.QuorumNanos.Load(),
-		ApplyNanos: a.ApplyNanos.Load(),
+		ApplyNanos: a.ApplyNanos.Load(), ConfirmNanos: a.ConfirmNanos.Load(), AnswerNanos: a.AnswerNanos.Load(),
 	}
 	st := g.loop.Status()
 	m.Stale, m.Leads = st.Stale, st.Role == paxos.Leader && !g.node.down()

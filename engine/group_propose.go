@@ -14,7 +14,7 @@ import (
 // is completed later. Otherwise the caller keeps the reference, and done is not called. The timeout is in nanoseconds,
 // and 0 means none.
 func (g *Group) propose(frame *wire.Buffer, blk wire.Block, timeout uint64, done Completion) wire.Status {
-	if _, ok := blk.Time(); ok || blk.Level() != 0 {
+	if blk.Directive().Kind != 0 {
 		return wire.StatusInvalid // a client could otherwise move the replicated time or the level ahead for good
 	}
 	if opensSession(blk) {

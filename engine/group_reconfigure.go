@@ -62,11 +62,13 @@ func (g *Group) leaderListing(ctx context.Context) (*reconfig.Listing, error) {
 			})).Frame(f)
 			return true
 		}
-	case n.exchange == nil && n.descriptor.Level() >= 1: // an older leader would drop the request
-	case n.exchange == nil:
-		return nil, &NotLeaderError{Leader: leader, Addr: g.addr(leader)}
-	case !n.exchange.Answered(leader): // without a handshake, an older build looks like a descriptor that is late
-		return nil, fmt.Errorf("node %d leads, and may run an older build: make the change on that node", leader)
+	default:
+		switch ok, known := n.admission.ServesChanges(leader); {
+		case !known:
+			return nil, fmt.Errorf("node %d leads, and may run an older build: make the change on that node", leader)
+		case !ok: // the leader would drop the request
+			return nil, &NotLeaderError{Leader: leader, Addr: g.addr(leader)}
+		}
 	}
 	return reconfig.List(ctx, leader, func(ctx context.Context, op string) ([]byte, error) {
 		return n.relay.Ask(ctx, g.id, op, send)

@@ -66,6 +66,7 @@ func testLargeResultsArrive(t *testing.T) {
 	if len(bad) > 0 {
 		t.Errorf("of %d results were lost: %v", count, bad)
 	}
+	synctest.Wait() // the applier may free its buffers after the last result
 	if held := g.applier.Steps(nil).ResultBytes(); held > 2*ResultsBytesMax {
 		t.Errorf("%d bytes are held for results", held)
 	}
@@ -99,6 +100,7 @@ func testResultsBeyondTheBound(t *testing.T) {
 	}
 	check := func() {
 		a := c.Nodes[1].Group(1).applier
+		synctest.Wait() // the applier may free its buffers after the last result
 		if held := a.Steps(nil).ResultBytes(); held > 2*ResultsBytesMax {
 			t.Errorf("%d bytes are held for results", held)
 		}

@@ -3,7 +3,6 @@ package engine
 import (
 	"math/rand/v2"
 
-	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -21,22 +20,17 @@ func opensSession(blk wire.Block) bool { return blk.Count() == 0 && blk.Session(
 // proposeSession is like propose, for a block that opens a session.
 func (g *Group) proposeSession(frame *wire.Buffer, blk wire.Block, timeout uint64, done Completion) wire.Status {
 	n := g.node
-	reg := n.registry.Load()
-	switch {
-	case blk.First() == apply.SaltMark:
-		// A client must not add a salt, because it cannot know whether all members support salts.
-		return wire.StatusInvalid
-	case reg == nil || n.driver != nil:
-		return g.loop.Propose(frame, blk, timeout, done)
-	}
-	switch native, certain := reg.Native(len(n.c.Members) / 2); {
+	switch native, certain := n.admission.Native(); {
 	case !certain:
 		return wire.StatusNotLeader
 	case !native:
 		return g.loop.Propose(frame, blk, timeout, done)
 	}
-	salted := wire.AppendBlockHeader(nil, 0, apply.SaltMark, wire.Seq(rand.Uint64()), 0, 0)
-	status := g.loop.ProposeOwn(salted, timeout, done)
+	salted := wire.Directive{Kind: wire.DirectiveSaltedOpen, Value: rand.Uint64()}
+	if n.driver != nil {
+		salted.Value = n.driver.c.Salt()
+	}
+	status := g.loop.ProposeDirective(salted, timeout, done)
 	if status == wire.StatusOK {
 		frame.Release()
 	}

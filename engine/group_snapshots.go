@@ -45,25 +45,56 @@ func (g *Group) newSnapshots() *snapshotter.Keeper {
 	return snapshotter.New(snapshotter.Config{
 		FS: c.SnapshotFS, Dir: c.snapDir(), Cluster: c.Cluster, Group: g.id, SizeMax: c.SnapshotMaxSize,
 		First: c.firstSnapshotBytes(), Every: c.SnapshotBytes, EveryMax: c.snapshotBytesMax(), Retain: c.RetainBytes,
-		PinMax:     pinFactor * c.RetainBytes,
-		ChunkItems: l.ReceiverItems, ChunkBytes: l.ReceiverBytes, Log: g.log,
+		PinMax:       pinFactor * c.RetainBytes,
+		SlotBytesMin: c.slotBytesMin(), StateBytes: g.stateBytes,
+		ChunkItems: l.ReceiverItems, ChunkBytes: l.ReceiverBytes, ChunkMemory: g.node.budget().Chunks, Log: g.log,
 		Free: c.snapshotSpace, LogOnDisk: c.Mode == paxos.ModeMulti, Sending: &g.node.snapshotsSent,
+		LogFree: g.node.logSpace, Groups: c.Groups, Stretch: c.StretchLog,
 	}, snapshotHost{g})
 }
 
-// snapshotSpace returns the free bytes on the disk that holds the snapshots, or 0 if they are unknown.
+// stateBytes returns the size of the state, or else of its store's files. It is 0 if both are unknown.
+func (g *Group) stateBytes() int64 {
+	if n := g.applier.StateSize().Bytes; n > 0 || g.store == nil {
+		return int64(n)
+	}
+	return g.store.Bytes.Load()
+}
+
+// snapshotSpace returns the free bytes on the disk that holds the snapshots, or snapshotter.UnknownSpace.
 func (c *Config) snapshotSpace() int64 {
 	if c.FS != nil { // with a custom file system, the free space on the real disks is irrelevant
-		return 0
+		return snapshotter.UnknownSpace
 	}
-	free, _, _ := diskSpace(c.snapDir()) // free is 0 after an error
+	return freeSpace(c.snapDir())
+}
+
+func freeSpace(dir string) int64 {
+	free, _, err := diskSpace(dir)
+	if err != nil {
+		return snapshotter.UnknownSpace
+	}
 	return free
+}
+
+// logSpace returns the free bytes that a longer log can count on, or snapshotter.UnknownSpace.
+func (n *Node) logSpace() int64 {
+	if n.driver != nil {
+		return 1 << 40 // a simulated disk has no size
+	}
+	if n.admission.Levels().Level < 3 {
+		return 0 // the node may be rolled back to a build that loads its whole log into memory
+	}
+	return min(freeSpace(n.c.walDir()), n.c.snapshotSpace())
 }
 
 // firstSnapshotBytes returns the log size at which this node writes a group's first snapshot. Each member uses a
 // different fraction of SnapshotBytes. Otherwise all members would snapshot at the same time, and every quorum would be
 // slow.
 func (c *Config) firstSnapshotBytes() int64 {
+	if c.Join && len(c.Members) == 1 { // the other members are unknown, so assume three with consecutive IDs
+		return c.SnapshotBytes - c.SnapshotBytes/3*int64((c.Node-1)%3)
+	}
 	var rank int64
 	for id := range c.Members {
 		if id < c.Node {
@@ -104,6 +135,9 @@ func (h snapshotHost) Restore(f *snapshot.File) error {
 	done := h.g.applier.Restore(f)
 	if h.g.driver != nil {
 		h.g.driver.applyAll() // a simulation has no applier goroutine
+		if len(done) == 0 {   // an earlier item has stopped the node
+			return snapshotter.ErrStopping
+		}
 	}
 	err := <-done
 	if errors.Is(err, ErrClosed) {

@@ -87,7 +87,7 @@ type Status struct {
 	SnapshotReceived uint64 `json:"snapshot_received,omitempty"`
 	SnapshotExpected uint64 `json:"snapshot_expected,omitempty"`
 
-	// LastID is the highest ID that any member has ever had. A new node needs a higher one.
+	// LastID is the highest ID that any member has ever had. Every higher ID is free for a new node.
 	LastID wire.NodeID `json:"last_id,omitempty"`
 
 	// FixedMembers reports whether the cluster's settings rule out membership changes. Needed is the number of voters

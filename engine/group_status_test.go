@@ -31,7 +31,7 @@ func behind(t *testing.T, c *cluster, tokens chan struct{}, count int) *Group {
 	c.propose("first")
 	g := c.leader().Group(1)
 	eventually(t, "the leader proposes nothing of its own any more",
-		func() bool { return g.node.registry.Load() == nil || g.applier.UUIDConfirmed() })
+		func() bool { return g.node.admission.Registry() == nil || g.applier.UUIDConfirmed() })
 	before := learned(g)
 	for i := range count {
 		if err := g.ProposeBlock(encodeBlock(0, 0, 0, fmt.Sprint(i)), CompletionFunc(func(*Result) {})); err != nil {

@@ -176,6 +176,7 @@ func testSubscriberIsBusyWhileTheLogIsTrimmed(t *testing.T) {
 	c.retry(id, 1, 1, "once") // puts a duplicate in the log
 	repeat := g.Status().Applied
 	c.retry(id, 2, 2, "last")
+	synctest.Wait() // the reply comes before the slot counts as applied, and the first delivery must hold that slot
 	var got []string
 	for d, err := range g.Subscribe(context.Background(), 1) {
 		if err != nil {

@@ -2,11 +2,8 @@ package engine
 
 import (
 	"context"
-	"fmt"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/identity"
-	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -14,27 +11,7 @@ import (
 // clock has been far ahead and has been corrected; until then, a [Clocked] state machine's time does not advance. It must
 // be called on the leader, and returns ErrNotUpgraded or the errors of [Group.Propose].
 func (g *Group) ResetTime(ctx context.Context) error {
-	return g.proposeAtLevel(ctx, 1, wire.AppendTimeReset(nil, g.node.wallTime()))
-}
-
-// proposeAtLevel proposes a block without commands that needs the given level, and waits until it is executed.
-func (g *Group) proposeAtLevel(ctx context.Context, level int, block []byte) error {
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	if g.node.levelsAbove(identity.Levels{}).Level < level {
-		return ErrNotUpgraded
-	}
-	done := make(chan error, 1)
-	if s := g.loop.ProposeOwn(block, 0, CompletionFunc(func(r *Result) { done <- r.Err() })); s != wire.StatusOK {
-		return request.StatusError(s, 0, "")
-	}
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		return fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())
-	}
+	return g.proposeAtLevel(ctx, 1, wire.Directive{Kind: wire.DirectiveTimeReset, Value: uint64(g.node.wallTime())})
 }
 
 // timeAheadMin is how far the replicated time may be ahead of a node's clock before the node reports it.
@@ -56,7 +33,7 @@ func (n *Node) timeAhead() time.Duration {
 // watchTime logs when the replicated time gets ahead of this node's clock.
 func (n *Node) watchTime() {
 	warned := false
-	n.repeat(time.Second, func() bool {
+	for running := true; running; running = n.sleep(time.Second) {
 		ahead := n.timeAhead()
 		if ahead > 0 && !warned {
 			n.log.Warn("the replicated time is ahead of this node's clock, and does not advance until a leader's clock "+
@@ -64,6 +41,5 @@ func (n *Node) watchTime() {
 				"ahead", ahead.Round(time.Second))
 		}
 		warned = ahead > 0
-		return true
-	})
+	}
 }

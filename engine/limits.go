@@ -2,18 +2,25 @@ package engine
 
 import (
 	"cmp"
+	"math"
 
-	"github.com/paxbench/paxbench/engine/internal/flow"
+	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // Limits bounds the engine's internal queues. Limits on network and disk formats are in package wire. The zero value of
 // a field selects its default. Only simulations change these values, using small ones so that the limits are actually
 // reached and tested.
+//
+// The limits in bytes hold for each group, in addition to Config.MemoryBudget for the whole node. Their defaults follow
+// the budget, and are given here for a budget of 1 GiB.
 type Limits struct {
+	// Memory replaces Config.MemoryBudget as the memory that the groups share, and has no minimum.
+	Memory int64
+
 	// PeerItems and PeerBytes limit the number and total size of the frames from peers that are queued for a group's
 	// event loop. They should allow at least 128 frames, the most that a peer sends in response to one catch-up request
-	// (Fetch). Excess frames are dropped, and their senders retransmit them. The defaults are 65536 and 64 MiB.
+	// (Fetch). Excess frames are dropped, and their senders retransmit them. The defaults are 65536 and 128 MiB.
 	PeerItems int
 	PeerBytes int
 
@@ -46,7 +53,7 @@ type Limits struct {
 	Frame int64
 
 	// TailBytes is how much of a group's applied log stays in memory when no peer or subscriber needs older slots. The
-	// default is 2 MiB.
+	// default is 2 MiB. A group keeps less if the node cannot spare it.
 	TailBytes int64
 
 	// PieceBytes is the smallest piece into which a frame is cut on a slow link. The default is 4 KiB.
@@ -58,20 +65,37 @@ type Limits struct {
 }
 
 // withDefaults returns l with every zero field set to its default.
-func (l Limits) withDefaults() Limits {
+func (l Limits) withDefaults(c *Config) Limits {
+	queue := c.queueBytes()
+	l.Memory = cmp.Or(l.Memory, c.MemoryBudget)
 	l.PeerItems = cmp.Or(l.PeerItems, 1<<16)
-	l.PeerBytes = cmp.Or(l.PeerBytes, 64<<20)
-	l.ClientBytes = cmp.Or(l.ClientBytes, 64<<20)
-	l.SyncBacklog = cmp.Or(l.SyncBacklog, 128<<20)
-	l.ApplyBacklog = cmp.Or(l.ApplyBacklog, 128<<20)
+	l.PeerBytes = cmp.Or(l.PeerBytes, 2*queue)
+	l.ClientBytes = cmp.Or(l.ClientBytes, int64(max(queue, 2*wire.QueryBytesMax)))
+	l.SyncBacklog = cmp.Or(l.SyncBacklog, 2*int64(queue))
+	l.ApplyBacklog = cmp.Or(l.ApplyBacklog, 2*int64(queue))
 	l.ReceiverItems = cmp.Or(l.ReceiverItems, 256)
-	l.ReceiverBytes = cmp.Or(l.ReceiverBytes, 2*flow.WindowMax)
+	l.ReceiverBytes = cmp.Or(l.ReceiverBytes, queue)
 	l.Sessions = cmp.Or(l.Sessions, wire.SessionsMax)
 	l.Frame = cmp.Or(l.Frame, wire.FrameMax)
 	l.TailBytes = cmp.Or(l.TailBytes, 2<<20)
 	l.PieceBytes = cmp.Or(l.PieceBytes, 4<<10)
 	l.BusyGroups = cmp.Or(l.BusyGroups, 8)
 	return l
+}
+
+// queueBytes returns the size of a typical pool of the memory budget. It is capped so that twice as much fits in an int.
+func (c *Config) queueBytes() int {
+	return int(min(max(c.MemoryBudget, budget.Min)/16, math.MaxInt/2, 1<<40))
+}
+
+// slotBytesMin returns the least that a slot counts toward SnapshotBytes and RetainBytes. Each slot of the log has an
+// entry in memory, and a small budget cannot afford the half million that the defaults allow.
+func (c *Config) slotBytesMin() int64 {
+	const smallSlot = 128
+	if c.MemoryBudget >= budget.Default {
+		return 0
+	}
+	return smallSlot * budget.Default / c.MemoryBudget
 }
 
 // snapshotBytesMax returns how much the log may grow between two snapshots. The engine takes large snapshots less
@@ -93,7 +117,8 @@ func (c *Config) snapshotBytesMax() int64 {
 //   - the log retained for lagging peers (RetainBytes, or up to pinFactor times as much; mode multi counts no more)
 //   - a few frames, because the log is trimmed only at slot boundaries
 //
-// The limit also leaves space for the slots that are waiting to be applied.
+// The limit also leaves space for the slots that are waiting to be applied. It rises with a large state; see
+// snapshotter.Keeper.ExtraLog.
 func (c *Config) logBytesMax(l *Limits) int64 {
 	return 2*c.snapshotBytesMax() + (pinFactor+2)*c.RetainBytes + l.ApplyBacklog + 4*l.Frame
 }

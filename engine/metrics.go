@@ -65,6 +65,13 @@ type Metrics struct {
 	BatchNanos  uint64 `json:"batch_total_ns"`
 	QuorumNanos uint64 `json:"quorum_total_ns"`
 	ApplyNanos  uint64 `json:"apply_total_ns"`
+	// These sum the time that Queries waited for a quorum to confirm the leader, and then for their answers.
+	ConfirmNanos uint64 `json:"confirm_total_ns"`
+	AnswerNanos  uint64 `json:"answer_total_ns"`
+
+	// If the counters are summed over all groups, Activity describes the group in which requests spent the most time.
+	Activity Activity `json:"activity"`
+	Tuning   Tuning   `json:"tuning"`
 
 	Instances *Instances `json:"instances,omitempty"` // nil in multi mode
 	Takeovers *Takeovers `json:"takeovers,omitempty"` // nil in basic mode, which has no leader

@@ -14,21 +14,23 @@ import (
 
 	"go.uber.org/atomic"
 
+	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/engine/internal/commit"
 	"github.com/paxbench/paxbench/engine/internal/flow"
 	"github.com/paxbench/paxbench/engine/internal/forward"
-	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/internal/sched"
 	"github.com/paxbench/paxbench/engine/internal/server"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/internal/transient"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -51,35 +53,31 @@ type Node struct {
 	driver   *Driver // set only in a simulation
 	limits   Limits
 
+	nodeBudget
+	storeMemory upkeep.StoreMemory
+
 	scheduler *sched.Scheduler // runs the loops; nil in a simulation
 	loopsDone chan struct{}    // closed when the loops have shut down
 	pool      sched.Pool       // runs the appliers and the snapshot receivers
 	busy      replica.Load
 
-	registry atomic.Pointer[identity.Registry] // nil if the transport has no identity handshake
-	peerNews chan struct{}                     // see notePeerNews
-	// descriptor holds the cluster's shared settings. Once the registry is open, its lock guards them.
-	descriptor *identity.Agreement
-	exchange   *identity.Exchange // nil if the transport has a handshake
+	admission *admission.Controller // decides whether the node votes, and which peers it listens to
 
-	fence   fence
 	monitor monitor
 	routine slog.Level // log level for leader changes
 
-	waiting          waiting
-	fileFacts        fileFacts
-	hashes           hashTable
-	certificate      certificateWatch
-	writing          aligned.Int64   // nanotime at which the current log write began, or 0
-	syncedAt         aligned.Int64   // nanotime at which the last write and sync ended
-	syncNanos        aligned.Int64   // duration of the last write and sync; 0 if the fsync policy doesn't wait for syncs
-	recoveringGroups atomic.Int32    // number of groups that are recovering
-	publishing       sync.Mutex      // keeps an older value of recoveringGroups from reaching the registry after a newer one
-	tornTailGroups   atomic.Int32    // number of other groups that are recovering only from an unfinished write
-	snapshotting     atomic.Int32    // snapshots being written
-	snapshotsSent    stdatomic.Int32 // snapshots being sent
-	invalid          aligned.Uint64  // peer frames that were malformed or misaddressed
-	fewer            atomic.Bool     // set after logging, once, that a peer has more groups than this node
+	waiting       waiting
+	fileFacts     fileFacts
+	joining       atomic.Error // why Config.JoinVia has not made the node a member yet, or nil
+	certificate   certificateWatch
+	writing       aligned.Int64 // nanotime at which the current log write began, or 0
+	syncedAt      aligned.Int64 // nanotime at which the last write and sync ended
+	logTimes      logTimes
+	syncNanos     aligned.Int64   // duration of the last write and sync; 0 if the fsync policy doesn't wait for syncs
+	snapshotting  atomic.Int32    // snapshots being written
+	snapshotsSent stdatomic.Int32 // snapshots being sent
+	invalid       aligned.Uint64  // peer frames that were malformed or misaddressed
+	fewer         atomic.Bool     // set after logging, once, that a peer has more groups than this node
 
 	// stopping is closed when the node fails or Close is called. stopped is closed when shutdown is complete.
 	stopping     chan struct{}
@@ -89,6 +87,8 @@ type Node struct {
 
 	err   atomic.Error // the fatal error that stopped the node, or nil; set under mu
 	addrs addressBook
+
+	moved bool // see recovery.Loader.Moved
 
 	mu        sync.Mutex
 	isDown    bool  // the stopping channel has been closed
@@ -108,16 +108,20 @@ type Node struct {
 //   - from another node or cluster, or used with other settings: *wal.IdentityError
 //   - damaged: *wal.CorruptError or *MissingError
 //   - a second cluster in the place of an existing cluster's member: ErrSecondCluster
+//   - known to hold other values than the cluster has chosen: ErrDiverged
 //   - left incomplete by an interrupted [Refounding.Write]
 func Open(c Config) (*Node, error) {
+	given, listener := c, &keptListener{Listener: c.Listener}
 	c = c.withDefaults()
+	if c.Unattended && c.Listener != nil {
+		c.Listener = listener
+	}
 	c.Logger = PatientLogger(c.Logger)
 	n := &Node{
 		c: c, log: c.Logger.With("node", uint32(c.Node)), fsync: newHistogram(), started: time.Now(),
-		limits:   c.limits.withDefaults(),
 		stopping: make(chan struct{}), stopped: make(chan struct{}), closeTimeout: closeTimeout,
-		peerNews: make(chan struct{}, 1),
 	}
+	n.divideMemory(c.limits)
 	n.monitor.start(&c)
 	n.server, n.relay = n.newServer(), n.newRelay()
 	if c.Groups > groupsLogged {
@@ -147,7 +151,15 @@ func Open(c Config) (*Node, error) {
 	cores, err := n.recover()
 	if err != nil {
 		_ = n.noteStoreFailure(err) // Open is already failing
+		rejoin := n.rejoinsAfter(err)
+		listener.keep = rejoin
 		n.abandon()
+		if rejoin {
+			n.log.Warn("this node's data is unusable, and its cluster runs without it: it rejoins", "err", err)
+			given.Rejoin = true
+			given.Bootstrap = false
+			return Open(given)
+		}
 		if cause := transient.Of(err); cause != transient.None {
 			err = fmt.Errorf("%w: %s", err, cause.Remedy())
 		}
@@ -172,8 +184,13 @@ func (n *Node) listen() error {
 		return nil
 	}
 	c := n.c.tcp()
+	*hidden.In(&c) = *n.budget()
 	c.PeerGone = n.peerGone
-	c.Standing, c.Admit = n.identityFor, n.admit
+	// n.admission is not set yet, but will be before the first handshake.
+	c.Standing = func(peer wire.NodeID, asker transport.Standing) transport.Standing {
+		return n.admission.IdentityFor(peer, asker)
+	}
+	c.Admit = func(peer wire.NodeID, s transport.Standing) error { return n.admission.Admit(peer, s) }
 	tcp, err := transport.Listen(c)
 	if err != nil {
 		return err
@@ -194,7 +211,7 @@ func (n *Node) peerGone(id wire.NodeID) {
 func (n *Node) abandon() {
 	n.stop(nil)       // ends the upkeep that a restored state may have started
 	_ = n.net.Close() // ignore the error, because Open is already failing with another one
-	n.registry.Load().Close()
+	n.admission.Close()
 	_ = n.closeStores(false)
 	if n.wal != nil {
 		_ = n.wal.Close()
@@ -204,11 +221,12 @@ func (n *Node) abandon() {
 	}
 }
 
+// listenFirst is how long a node delays serving if it may have started a second cluster by accident. That gives the real
+// cluster's members time to dial it, which they try several times a second.
+const listenFirst = time.Second
+
 // start starts the node's goroutines. It begins receiving frames only after the groups are running.
 func (n *Node) start(cores []*paxos.Replica) {
-	if n.registry.Load() == nil {
-		n.exchange = identity.NewExchange(n.c.Node, n.c.dirFS(), n.descriptor)
-	}
 	n.startScrub()
 	n.syncer = commit.New(committer{n}, timedLog{n.wal, &n.writing})
 	go n.syncer.Run()
@@ -223,24 +241,16 @@ func (n *Node) start(cores []*paxos.Replica) {
 		defer close(n.loopsDone)
 		n.scheduler.Run(loops, n.stopping)
 	}()
-	listens := n.listensFirst()
+	listens := n.admission.ListensFirst()
 	if n.tcp != nil && !listens {
 		n.tcp.ServeClients(n.serveClient)
 	}
 	if err := n.net.Serve(n.receive); err != nil {
 		n.fail(fmt.Errorf("engine: serve: %w", err))
 	}
-	if n.registry.Load() != nil {
-		n.background.Go(n.pollIdentities)
-		n.background.Go(n.awaitDescriptors)
-	} else {
-		n.background.Go(n.exchangeDescriptors)
-	}
+	n.background.Go(n.runAdmission)
 	if slices.ContainsFunc(n.groups, func(g *Group) bool { return g.applier.Clocked() }) {
 		n.background.Go(n.watchTime)
-	}
-	if !n.c.auxiliary() {
-		n.background.Go(n.exchangeHashes)
 	}
 	if n.monitor.on {
 		n.background.Go(n.runMonitor)
@@ -248,6 +258,7 @@ func (n *Node) start(cores []*paxos.Replica) {
 	if n.c.TLS != nil {
 		n.background.Go(n.watchCertificate)
 	}
+	n.startJoining()
 	go n.supervise()
 	if listens {
 		n.sleep(listenFirst) // members of an existing cluster get time to stop this node before it serves a client
@@ -278,7 +289,7 @@ func (n *Node) receive(from wire.NodeID, f *wire.Buffer) {
 		f.Release()
 		return
 	}
-	if n.takesDetails(g, h, f) || n.ignores(g, h, f) {
+	if !n.admission.Receive(h, f) {
 		f.Release()
 		return
 	}
@@ -301,7 +312,7 @@ func (n *Node) receive(from wire.NodeID, f *wire.Buffer) {
 		}
 		f.Release()
 	default:
-		if n.tcp != nil && g.loop.Claim(h.Kind) {
+		if (n.tcp != nil || n.driver.runsInline()) && g.loop.Claim(h.Kind) {
 			defer g.loop.RunClaimed()
 		}
 		g.loop.Receive(h.Kind, f)
@@ -393,9 +404,14 @@ func (n *Node) supervise() {
 		errs = append(errs, err)
 	}
 	n.links.Close()
-	n.registry.Load().Close()
+	n.admission.Close()
 	if err := n.wal.Close(); err != nil && n.Err() == nil {
 		errs = append(errs, err)
+	}
+	state := n.admission.State()
+	complete := state == admission.Intact || n.moved && state == admission.TornTail
+	if errors.Join(errs...) == nil && n.Err() == nil && complete {
+		n.c.settings().NoteCleanStop(n.wal.Durable())
 	}
 	n.closeErr = errors.Join(errs...)
 	close(n.stopped)
@@ -489,6 +505,7 @@ func (n *Node) readMetrics(m *Metrics, reset bool) {
 	m.NetBytesSent = t.BytesSent + t.ClientBytesSent
 	m.MessagesSent = t.FramesSent + t.ClientFramesSent
 	m.PeerInvalid += n.invalid.Load()
+	m.Busy += n.server.Busy.Load()
 	m.ClientInvalid = n.server.Invalid.Load()
 	m.UptimeNanos = uint64(time.Since(n.started))
 }

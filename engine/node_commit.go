@@ -3,6 +3,7 @@ package engine
 import (
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -15,12 +16,10 @@ func (c committer) Send(to wire.NodeID, f *wire.Buffer) bool { return c.n.links.
 func (c committer) Resumed()                                 { c.n.logResumed() }
 func (c committer) Fail(err error)                           { c.n.fail(err) }
 
-// Recovering reads the counts in this order because a group enters the second before it leaves the first.
-func (c committer) Recovering() bool {
-	return c.n.tornTailGroups.Load() > 0 || c.n.recoveringGroups.Load() > 0
-}
+func (c committer) Recovering() bool { return c.n.admission.State() != admission.Intact }
 
 func (c committer) Synced(nanos int64) {
+	c.n.logTimes.add(uint64(nanos))
 	if c.n.c.Fsync.Mode == wal.Always { // with other policies, commits don't wait for the sync
 		c.n.syncNanos.Store(nanos)
 		c.n.syncedAt.Store(c.n.nanotime())

@@ -31,14 +31,12 @@ func testDifferentResultsAreReported(t *testing.T) {
 			}
 		}
 	})
-	expect := func(when string, want ...float64) {
+	expect := func(when string, want ...int) {
 		t.Helper()
-		time.Sleep((idleHashEvery + 1) * hashInterval)
-		var got []float64
+		time.Sleep(65 * time.Second) // an idle group sends its hashes once a minute
+		var got []int
 		for id := range wire.NodeID(3) {
-			var m measurements
-			c.Nodes[id+1].hashes.measure(&m)
-			got = append(got, m[0].Value)
+			got = append(got, c.Nodes[id+1].admission.Divergent())
 		}
 		if !slices.Equal(got, want) {
 			t.Fatalf("%s, the nodes report %v divergent replicas, want %v", when, got, want)

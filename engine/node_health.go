@@ -20,8 +20,8 @@ const linkCheckTimeout = time.Second
 // hangs.
 func (n *Node) health() *health.Report {
 	peers := n.peers()
-	r := &health.Report{Run: n.tcp.Life(), Waits: n.unconfirmed(), Links: make([]health.Link, len(peers)),
-		Groups: make([]health.Group, len(n.groups)), Store: n.storeReport()}
+	r := &health.Report{Run: n.tcp.Life(), Waits: n.admission.Waits(), Links: make([]health.Link, len(peers)),
+		Groups: make([]health.Group, len(n.groups)), Store: n.storeReport(), Memory: n.memoryReport()}
 	ctx, cancel := n.within(linkCheckTimeout)
 	defer cancel()
 	var wait sync.WaitGroup
@@ -55,7 +55,7 @@ func (n *Node) health() *health.Report {
 	for i, id := range peers {
 		r.Links[i].Lag = lags[id]
 	}
-	for _, m := range n.mismatches() {
+	for _, m := range n.admission.Mismatches() {
 		if i := slices.Index(peers, m.Peer); i >= 0 && m.Setting == identity.Origin {
 			r.Links[i].Origin = m.Own
 		}
@@ -68,7 +68,10 @@ func (n *Node) health() *health.Report {
 
 // peers returns the other members and read replicas of all groups, in ascending order.
 func (n *Node) peers() []wire.NodeID {
-	ids := replicasOf(n.groups...)
+	var ids []wire.NodeID
+	for _, g := range n.groups {
+		ids = append(ids, g.loop.Members().Replicas()...)
+	}
 	slices.Sort(ids)
 	return slices.DeleteFunc(slices.Compact(ids), func(id wire.NodeID) bool { return id == n.c.Node })
 }

@@ -10,7 +10,7 @@ import (
 // newLinks returns the flow control for the node's transport.
 func (n *Node) newLinks() *flow.Links {
 	c := flow.Config{Cluster: n.c.Cluster, Node: n.c.Node, Transport: n.net, Now: n.nanotime,
-		PieceBytes: n.limits.PieceBytes, First: n.randomID()}
+		PieceBytes: n.limits.PieceBytes, First: n.randomID(), Memory: n.budget().Links}
 	if t, ok := n.net.(interface{ CarriesPieces(wire.NodeID) bool }); ok && (n.tcp == nil || n.tcp.Life() != 0) {
 		c.CarriesPieces = t.CarriesPieces
 	}

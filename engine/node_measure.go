@@ -100,8 +100,10 @@ func (n *Node) Measurements() []Measurement {
 	n.measureGroups(&m)
 	n.measureNode(&m)
 	n.measureStores(&m)
+	n.measureMemory(&m)
 	n.measureMismatches(&m)
-	n.hashes.measure(&m)
+	m = append(m, Measurement{Name: "divergent_replicas", Kind: Gauge, Value: float64(n.admission.Divergent()),
+		Help: "Replicas on other nodes whose state or results differ from this node's."})
 	n.measurePeers(&m)
 	return m
 }
@@ -186,7 +188,7 @@ func (n *Node) measureGroups(m *measurements) {
 		"Blocks that were chosen and not executed: their session is gone, or they are invalid.")
 	m.counter("queries_total", sum.Queries, "Reads answered.")
 	m.counter("lease_reads_total", sum.LeaseReads, "Reads answered by the leader's lease.")
-	m.counter("busy_total", sum.Busy, "Commands and reads rejected because a queue was full.")
+	m.counter("busy_total", sum.Busy+n.server.Busy.Load(), "Commands and reads rejected because a queue was full.")
 	m.counter("expired_total", sum.Expired, "Commands and reads rejected because their deadline had passed.")
 	m.counter("elections_won_total", sum.Elections, "Elections that this node has won.")
 	m.counter("leads_lost_total", sum.LossesOfLead, "Times that this node has lost leadership.")
@@ -246,4 +248,19 @@ func (n *Node) measureNode(m *measurements) {
 			"Connections that were rejected or closed by this node.")
 	}
 	m.histogram("fsync_seconds", n.fsync.sinceStart(), "Duration of the system call that makes the log durable.")
+}
+
+// measureMismatches appends a metric for each peer that is refused because of a different setting.
+func (n *Node) measureMismatches(m *measurements) {
+	list := n.admission.Mismatches()
+	add := func(difference string, v float64) {
+		*m = append(*m, Measurement{Name: "settings_mismatch", Kind: Gauge, Label: "difference", LabelValue: difference,
+			Value: v, Help: "1 for each peer that is refused because one of its settings differs."})
+	}
+	for _, x := range list {
+		add(x.Difference(), 1)
+	}
+	if len(list) == 0 {
+		add("none", 0)
+	}
 }

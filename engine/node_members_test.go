@@ -1,9 +1,7 @@
 package engine
 
 import (
-	"bytes"
 	"errors"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/testlong"
@@ -115,18 +114,6 @@ func TestSecondClusterStops(t *testing.T) {
 	}
 }
 
-// TestWarnsWhenGrown checks that a node that runs with --start alone logs exactly one warning when its cluster grows.
-func TestWarnsWhenGrown(t *testing.T) {
-	var log bytes.Buffer
-	n := &Node{log: slog.New(slog.NewTextHandler(&log, nil)), fence: fence{alone: true}}
-	for size, want := range []int{0, 0, 1, 1} {
-		n.warnIfGrown(&wire.Membership{Members: make([]wire.Member, size)})
-		if got := strings.Count(log.String(), "--start alone"); got != want {
-			t.Errorf("%d warnings with %d members, want %d", got, size, want)
-		}
-	}
-}
-
 // TestOtherClusterSparesHealthyCluster checks that a healthy cluster keeps running when a node of another cluster dials it by
 // mistake. It covers a single node that an operator bootstrapped explicitly, and a larger cluster whose node has been
 // restarted since the bootstrap.
@@ -141,7 +128,7 @@ func testOtherClusterSparesHealthyCluster(t *testing.T) {
 		if size > 1 {
 			n = c.Start(c.halt(n.c.Node).Node)
 		}
-		if (clusterView{n}).ForeignPeer(9, serving); n.Err() != nil {
+		if n.admission.ForeignPeer(9, serving); n.Err() != nil {
 			t.Errorf("cluster of %d: %v", size, n.Err())
 		}
 		c.Close()
@@ -160,22 +147,21 @@ func testCopyRecovers(t *testing.T, store func(*Config)) {
 		t.Skip("the file system does not record when a file was created")
 	}
 	n := c.resume(cfg)
-	eventually(t, "it waits for node 1", func() bool { return strings.Contains(n.unconfirmed(), "and 1 have") })
+	eventually(t, "it waits for node 1", func() bool { return strings.Contains(n.admission.Waits(), "and 1 have") })
 	c.resume(other)
 	c.awaitRecovered(n)
 }
 
-// TestCopyAdoptsVotes starts a member on a copy after a membership change, which rules out an ordinary recovery. The copy
+// TestCopyAdoptsVotes starts two members on copies of running nodes, which rules out an ordinary recovery. A copy
 // may lack votes that only the member that is down has, so the node must not vote without it, even after a restart.
 func TestCopyAdoptsVotes(t *testing.T) {
 	testlong.Slow(t)
 	c := newCluster(t, 5, true, nil)
 	c.awaitUUID()
-	c.must(c.join(6, paxos.Change{}))
-	c.must(c.change(paxos.Change{Remove: 6}))
-	c.halt(6)
-	eventually(t, "node 2 knows of the change", func() bool { return c.Nodes[2].Group(1).loop.Members().Changed })
-	cfg, down := c.copied(c.halt(2)), c.halt(1)
+	cfg, other, down := c.copied(c.halt(2)), c.copied(c.halt(3)), c.halt(1)
+	c.must(os.Remove(filepath.Join(cfg.Dir, "last-run")))
+	c.must(os.Remove(filepath.Join(other.Dir, "last-run")))
+	c.resume(other)
 	if home, _ := os.ReadFile(filepath.Join(cfg.Dir, homeFile)); len(home) == 0 {
 		t.Skip("the file system does not record when a file was created")
 	}
@@ -189,7 +175,7 @@ func TestCopyAdoptsVotes(t *testing.T) {
 	}
 	c.resume(down)
 	c.awaitRecovered(c.resume(cfg))
-	if n := c.resume(c.halt(2)); n.tornTailGroups.Load() != 0 {
+	if n := c.resume(c.halt(2)); n.admission.State() != admission.Intact {
 		t.Error("the directory still counts as a copy")
 	}
 }
@@ -229,9 +215,11 @@ func TestOutsiderFrames(t *testing.T) {
 	c := newCluster(t, 3, true, nil)
 	c.awaitUUID()
 	n := c.Nodes[1]
+	f := wire.Get(0)
+	defer f.Release()
 	for _, kind := range []wire.Kind{wire.KindSnapChunk, wire.KindMembers} {
 		for from, want := range map[wire.NodeID]bool{2: false, 4: true} {
-			if got := n.ignores(n.Group(1), wire.Header{Kind: kind, From: from}, nil); got != want {
+			if got := !n.admission.Receive(wire.Header{Kind: kind, Group: 1, From: from}, f); got != want {
 				t.Errorf("%v from node %d: ignored: %v", kind, from, got)
 			}
 		}
@@ -260,6 +248,14 @@ func testDivergenceIsAnError(t *testing.T) {
 	if err := n.Wait(); !errors.Is(err, ErrDiverged) || !strings.Contains(err.Error(), "--rejoin") {
 		t.Error(err)
 	}
+	again, err := Open(Config{Node: n.c.Node, Cluster: n.c.Cluster, Members: n.c.Members, Dir: n.c.Dir,
+		NewStateMachine: newTally, Transport: n.net})
+	if err == nil {
+		again.Close()
+	}
+	if !errors.Is(err, ErrDiverged) || !strings.Contains(err.Error(), "move its data directory away") {
+		t.Errorf("a restart by a supervisor: %v", err)
+	}
 }
 
 // TestUpgradeOnFullDisk starts a node on a directory that has no descriptor file, as after an upgrade, while the disk
@@ -277,7 +273,7 @@ func TestUpgradeOnFullDisk(t *testing.T) {
 		return nil
 	})
 	n := c.resume(cfg)
-	eventually(t, "the node waits for space", func() bool { return strings.Contains(n.unconfirmed(), "the disk is full") })
+	eventually(t, "the node waits for space", func() bool { return strings.Contains(n.admission.Waits(), "the disk is full") })
 	disks[3].SetHook(nil)
 	c.propose("a")
 	c.equal(1)

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"log/slog"
 	"slices"
 	"sync/atomic"
@@ -9,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/liveness"
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -73,7 +74,7 @@ func (n *Node) monitorTick() {
 		}
 	}
 	if !w.uuidConfirmed.Load() {
-		if reg := n.registry.Load(); reg != nil && reg.Own().Flags&transport.Closed != 0 {
+		if _, confirmed := n.admission.UUID(); confirmed {
 			w.uuidConfirmed.Store(true)
 			for _, g := range n.groups {
 				if g.ledHere() {
@@ -122,8 +123,12 @@ const (
 // be deleted. A group with few writes might otherwise not take one for a long time, and all later segments would stay
 // on disk too.
 func (n *Node) vacate() {
+	holders := n.wal.Holders()
+	if len(holders) == 0 || n.stretchExplainsLog() {
+		return
+	}
 	asked := 0
-	for _, id := range n.wal.Holders() {
+	for _, id := range holders {
 		g := n.Group(id)
 		if g == nil || n.c.auxiliary() || g.snapshots.Fault() != "" && n.monitor.ticks%replica.SnapshotRetryTicks != 0 {
 			continue
@@ -134,6 +139,16 @@ func (n *Node) vacate() {
 			}
 		}
 	}
+}
+
+// stretchExplainsLog reports whether the log exceeds Config.holdMax only because large states have long snapshot intervals.
+func (n *Node) stretchExplainsLog() bool {
+	var extra int64
+	for _, g := range n.groups {
+		extra += 3 * g.snapshots.Stretch() // the interval, the retained log, and the writes during a snapshot
+	}
+	segments := extra / cmp.Or(n.c.SegmentBytes, wal.SegmentBytesDefault)
+	return segments > 0 && n.wal.Stats().Live <= int64(n.c.holdMax())+segments
 }
 
 // leaderCounts holds the number of groups that this node leads and the number with no known leader.

@@ -188,9 +188,9 @@ func TestQuiescentFollowersReplaceLeaderOnLiveNode(t *testing.T) {
 // its own log is wrong. The test fails if an idle follower does not notice that the UUID was confirmed.
 func TestQuiescentFollowerAsksMajorityAboutChecksums(t *testing.T) {
 	c := newQuiescentCluster(t, 0)
-	closing := wire.GetCopy(wire.AppendFounding(nil, wire.FoundingMin, wire.FoundingClosed))
-	if err := c.replica(2).Group().ProposeBlock(closing, CompletionFunc(func(*Result) {})); err != nil {
-		t.Fatal(err)
+	closing := wire.Directive{Kind: wire.DirectiveUUID, Value: wire.FoundingMin, Arg: uint8(wire.FoundingClosed)}
+	if s := c.replica(2).Group().loop.ProposeDirective(closing, 0, CompletionFunc(func(*Result) {})); s != wire.StatusOK {
+		t.Fatal(s)
 	}
 	c.run(20)
 	st := c.replica(2).Status()

@@ -39,7 +39,10 @@ func (n *Node) Ready() error {
 	case writing != 0 && nanotime()-writing > int64(replica.ReadyDelay):
 		return errors.New("the disk has not finished a write to the log")
 	}
-	if why := n.unconfirmed(); why != "" {
+	if err := n.joinError(); err != nil {
+		return err
+	}
+	if why := n.admission.Waits(); why != "" {
 		return errors.New(why)
 	}
 	for _, g := range n.groups {

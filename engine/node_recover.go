@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"reflect"
 
+	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -14,12 +15,15 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
+// RecoveryLevel is the cluster level from which a node recovers lost votes after any membership history.
+const RecoveryLevel = paxos.RecoveryLevel
+
 // ErrAlone is returned by Open when a single-node cluster is started with Config.Unattended on an empty data directory.
 // No peer exists that could tell a new node from one that has lost its data.
 var ErrAlone = recovery.ErrAlone
 
-// ErrMembersChanged is returned by Open when Config.Rejoin is set but the membership has changed since bootstrap. The
-// node cannot recover its vote in that case and must be replaced.
+// ErrMembersChanged is returned by Open when Config.Rejoin is set on a removed node, or after a membership change in a
+// cluster below level 3. The node cannot recover its vote, and must be replaced.
 var ErrMembersChanged = recovery.ErrMembersChanged
 
 // ErrLogLost is returned by Open when Config.AcceptTornTail is set after Config.Rejoin has moved the log aside. The
@@ -40,7 +44,7 @@ func (n *Node) recover() ([]*paxos.Replica, error) {
 		}
 	}
 	if err == nil {
-		n.registry.Load().Started()
+		n.admission.Started()
 		return cores, nil
 	}
 	for _, c := range cores {
@@ -53,25 +57,25 @@ func (n *Node) recover() ([]*paxos.Replica, error) {
 // load opens the log and the node's identity, and creates the groups. It returns their acceptor states, some of them
 // even after an error.
 func (n *Node) load() ([]*paxos.State, error) {
-	if err := n.checkFence(); err != nil {
+	if err := n.checkMarkers(); err != nil {
 		return nil, err
 	}
 	c := &n.c
-	n.fence.alone = c.Unattended && c.Bootstrap
-	net, ok := n.net.(handshaker)
+	startsAlone := c.Unattended && c.Bootstrap && !c.Join
 	l := &recovery.Loader{
 		Settings: *c.settings(), Bootstrap: c.Bootstrap, Rejoin: c.Rejoin, Unattended: c.Unattended,
 		AcceptTornTail: c.AcceptTornTail, StrictTornTail: c.StrictTornTail, Tuning: n.walConfig(),
-		Handshake: ok && net.Life() != 0, Simulated: n.driver != nil, Host: loaderHost{n}, Log: n.log,
-		NewStateMachine: c.NewStateMachine, RebuildStore: c.RebuildStore, PeerAddrs: c.PeerAddrs, TLS: c.TLS,
+		TailBytes: n.budget().Tail(n.limits.TailBytes),
+		Handshake: n.runID() != 0, Simulated: n.driver != nil, Host: loaderHost{n}, Log: n.log,
+		NewStateMachine: n.newStateMachine, RebuildStore: c.RebuildStore, PeerAddrs: c.PeerAddrs, TLS: c.TLS,
+		JoinVia: c.JoinVia,
 	}
 	var err error
 	if n.wal, err = l.OpenLog(); err != nil {
 		return nil, err
 	}
 	c.Bootstrap, c.Rejoin, c.Quorums, c.spelledQuorums = l.Bootstrap, l.Rejoin, l.Quorums, l.SpelledQuorums
-	n.descriptor = l.Descriptor
-	if err := n.openIdentity(); err != nil {
+	if err := n.openAdmission(l.Descriptor, startsAlone); err != nil {
 		return nil, err
 	}
 	if c.SnapshotFS == nil {
@@ -83,27 +87,19 @@ func (n *Node) load() ([]*paxos.State, error) {
 	if c.Groups > groupsLogged {
 		c.SnapshotFS = snapshot.Index(c.SnapshotFS, c.snapDir())
 	}
-	reg := n.registry.Load()
-	l.Copied = reg != nil && reg.Copied()
+	l.Copied = n.admission.Copied()
 	states, err := l.Load()
-	if err == nil && reg != nil && l.Refounded != 0 {
-		err = reg.Refounded(l.Refounded)
+	if err == nil && l.Refounded != 0 {
+		err = n.admission.Refounded(l.Refounded)
 	}
 	if err != nil {
 		return states, err
 	}
-	if n.wal.Unfinished() && !c.AcceptTornTail || l.Copied && n.wal.Suspect() == "" {
-		// The node's identity does not say that it is recovering, so peers still check whether its directory is a copy.
-		for _, g := range n.groups {
-			g.tornTail.Store(true)
-		}
-		n.tornTailGroups.Store(int32(len(n.groups)))
+	n.moved = l.Moved
+	if n.wal.Unfinished() && !c.AcceptTornTail || (l.Copied || l.Rebooted) && n.wal.Suspect() == "" {
+		n.admission.Loaded(admission.TornTail)
 	} else if n.wal.Suspect() != "" {
-		for _, g := range n.groups {
-			g.recovering.Store(true)
-		}
-		n.recoveringGroups.Store(int32(len(n.groups)))
-		n.publishRecovering()
+		n.admission.Loaded(admission.VotesLost)
 	}
 	return states, nil
 }
@@ -125,17 +121,12 @@ func (n *Node) closeStores(commit bool) error {
 type loaderHost struct{ n *Node }
 
 func (h loaderHost) Paxos(g wire.GroupID) paxos.Config { return h.n.paxos(g) }
-func (h loaderHost) Reconnect(peers []wire.NodeID)     { h.n.reconnect(peers) }
+func (h loaderHost) Reconnect(peers []wire.NodeID)     { h.n.admission.Reconnect(peers) }
 
-func (h loaderHost) RecoveryReason() string {
-	if reg := h.n.registry.Load(); reg != nil {
-		return reg.RecoveryReason()
-	}
-	return ""
-}
+func (h loaderHost) RecoveryReason() string { return h.n.admission.RecoveryReason() }
 
 func (h loaderHost) NewGroup(pc *paxos.Config) (recovery.Snapshots, recovery.Applier, error) {
-	sm := h.n.c.NewStateMachine(pc.Group)
+	sm := h.n.newStateMachine(pc.Group)
 	if simple, ok := sm.(interface{ check() error }); ok {
 		if err := simple.check(); err != nil {
 			return nil, nil, err
@@ -164,6 +155,7 @@ func (n *Node) walConfig() wal.Config {
 func (n *Node) paxos(g wire.GroupID) paxos.Config {
 	pc := n.c.paxos(g)
 	pc.LogBytesMax, pc.Nonce = n.c.logBytesMax(&n.limits), n.randomID()
+	pc.AheadBytesMax = n.budget().Votes.Limit()
 	if n.driver != nil {
 		n.driver.c.Core(&pc)
 	}

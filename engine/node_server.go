@@ -11,6 +11,7 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/internal/health"
 	"github.com/paxbench/paxbench/internal/reconfig"
 	"github.com/paxbench/paxbench/wire"
@@ -44,7 +45,7 @@ type Welcome struct {
 // newServer creates the server for the node's remote clients.
 func (n *Node) newServer() *server.Server {
 	return server.New(server.Config{Cluster: n.c.Cluster, Node: n.c.Node, Groups: n.c.Groups,
-		Auxiliary: n.c.auxiliary()}, serverHost{n})
+		Auxiliary: n.c.auxiliary(), BackupChunkBytes: budget.Scale(wire.ControlBytesMax, n.c.MemoryBudget)}, serverHost{n})
 }
 
 // serveClient creates the handler for a new client connection.
@@ -112,6 +113,7 @@ type servedGroup struct{ g *Group }
 
 func (s servedGroup) Ask(q *request.Query, mode wire.QueryMode) { s.g.requests.Ask(q, mode) }
 func (s servedGroup) Claim(kind wire.Kind) bool                 { return s.g.loop.Claim(kind) }
+func (s servedGroup) RoomSoon(within time.Duration) bool        { return s.g.loop.RoomSoon(within) }
 func (s servedGroup) RunClaimed()                               { s.g.loop.RunClaimed() }
 func (s servedGroup) Feed(f *request.Feed) bool                 { return s.g.loop.Feed(f) }
 func (s servedGroup) Status(fn func(any))                       { s.g.readStatus(func(st Status) { fn(st) }) }
@@ -135,7 +137,11 @@ func (s servedGroup) Members(history bool) any {
 	}
 	m := map[string]any{"leader": s.g.loop.Leader(), "configurations": s.g.Members()}
 	if history {
-		m["initial"], m["highest"] = s.g.node.initialMembers(), s.g.loop.Members().Newest().Last
+		newest := s.g.loop.Members().Newest()
+		m["initial"], m["highest"] = s.g.node.admission.InitialMembers(), newest.Last
+		if unused := newest.UnusedAfter(0); len(unused) > 0 || s.g.node.admission.Levels().Level >= 3 {
+			m["unused"] = append([]wire.IDRange{}, unused...)
+		}
 		m["changing"] = changing
 	}
 	return m

@@ -96,8 +96,8 @@ func (n *Node) about(g *Group) NodeStatus {
 	files := n.wal.Stats()
 	s := NodeStatus{
 		Version: n.c.Version, Groups: n.c.Groups, UptimeNanos: int64(time.Since(n.started)),
-		LogDiskBytes: files.Size, StartsAlone: n.fence.alone, TimeAheadNanos: int64(n.timeAhead()),
-		Level: n.descriptor.Level(), LevelSupported: identity.Level,
+		LogDiskBytes: files.Size, StartsAlone: n.admission.StartsAlone(), TimeAheadNanos: int64(n.timeAhead()),
+		Level: n.admission.Levels().Level, LevelSupported: identity.Level,
 		StateMachineVersionSupported: n.c.StateMachineVersion, HoldUpgrade: n.c.HoldUpgrade,
 	}
 	if g != nil {

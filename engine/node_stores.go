@@ -102,10 +102,7 @@ func (n *Node) storeReport() (r health.Store) {
 		if s.Quota > 0 {
 			r.QuotaUsed = max(r.QuotaUsed, float64(s.Bytes)/float64(s.Quota))
 		}
-		if s.Bytes == 0 {
-			s.Bytes = files
-		}
-		r.SnapshotRoom += g.snapshots.Room(s.Bytes)
+		r.SnapshotRoom += g.snapshots.Room(uint64(g.stateBytes()))
 	}
 	return r
 }

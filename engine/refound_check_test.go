@@ -75,13 +75,13 @@ func TestRefoundingOfDoubtfulDirectories(t *testing.T) {
 	c.waitConfirmed()
 	c.propose("a")
 	c.equal(1)
-	first := c.Nodes[2].registry.Load().Own()
+	first := c.Nodes[2].admission.Registry().Own()
 	c.stopAll()
 	older := copyDir(t, c.dirOf(2))
 	c.startAll()
 	c.propose("b")
 	eventually(t, "node 3 has recorded node 2's start", func() bool { // that can take a poll after the handshake
-		return c.Nodes[3].registry.Load().IdentityFor(2, first).Flags&transport.Older != 0
+		return c.Nodes[3].admission.Registry().IdentityFor(2, first).Flags&transport.Older != 0
 	})
 	c.equal(1)
 	c.Stop(3)

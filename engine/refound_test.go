@@ -267,7 +267,7 @@ func TestEmptiedMemberRecovers(t *testing.T) {
 	}
 	eventually(t, "every member has met the others", func() bool {
 		for _, n := range c.Nodes {
-			if n.registry.Load().Own().Flags&transport.Closed == 0 {
+			if n.admission.Registry().Own().Flags&transport.Closed == 0 {
 				return false
 			}
 		}

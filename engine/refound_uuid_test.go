@@ -77,7 +77,7 @@ func (c *cluster) useGroups() uint64 {
 			}
 		}
 	}
-	return c.Nodes[1].registry.Load().Own().Founding
+	return c.Nodes[1].admission.Registry().Own().Founding
 }
 
 // addToGroups starts node id, which knows only node 1, and waits for ready. It then adds the node to every group.
@@ -144,7 +144,7 @@ func TestOldUUIDsStayAway(t *testing.T) {
 			d.equal(1)
 			d.equal(2)
 			for id, n := range d.Nodes {
-				if got := n.registry.Load().Own().Founding; got != now || slices.Contains(old, got) {
+				if got := n.admission.Registry().Own().Founding; got != now || slices.Contains(old, got) {
 					t.Errorf("node %d has UUID %x; want %x, which must not be one of %x", id, got, now, old)
 				}
 			}
@@ -163,7 +163,7 @@ func TestJoinBesideOldCluster(t *testing.T) {
 	d.Stop(1)
 	d.addToGroups(2, false, c.Members[2], func(n *Node) bool {
 		// The survivor hangs up at once, but the new node keeps what it has learned about the survivor's build.
-		met := n.registry.Load().WithoutReadReplicas([]wire.NodeID{3}) == 0
+		met := n.admission.Registry().WithoutReadReplicas([]wire.NodeID{3}) == 0
 		if met {
 			c.Stop(3)
 			d.Start(1)

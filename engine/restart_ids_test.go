@@ -41,7 +41,7 @@ func TestIdentifiersAreNotReused(t *testing.T) {
 				c.Stop(3)
 				c.Start(3)
 			}
-			c.Nodes[3].startRecovery("a test says so")
+			c.Nodes[3].admission.StartRecovery("a test says so")
 			for range 3 { // the recovery never ends, because idTap drops its requests
 				time.Sleep(time.Second)
 				c.Stop(3)

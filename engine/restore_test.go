@@ -69,7 +69,7 @@ func (c *cluster) waitConfirmed() {
 	c.T.Helper()
 	for _, n := range c.Nodes {
 		eventually(c.T, "the cluster UUID is confirmed",
-			func() bool { return n.c.auxiliary() || n.registry.Load().Own().Flags&transport.Closed != 0 })
+			func() bool { return n.c.auxiliary() || n.admission.Registry().Own().Flags&transport.Closed != 0 })
 	}
 }
 
@@ -172,7 +172,7 @@ func testRestoredNodesRefuseOthers(t *testing.T, store func(*Config)) {
 			c.config = func(c *Config) { store(c); c.Unattended = true }
 			c.startAll()
 			eventually(t, "the restored node refuses both peers",
-				func() bool { return len(c.Nodes[1].registry.Load().Mismatches()) == 2 })
+				func() bool { return len(c.Nodes[1].admission.Registry().Mismatches()) == 2 })
 			if other == "nothing" {
 				eventually(t, "the health reports show which node is not restored", func() bool {
 					own := c.Nodes[1].health().Links[0].Origin
@@ -180,7 +180,7 @@ func testRestoredNodesRefuseOthers(t *testing.T, store func(*Config)) {
 				})
 			}
 			for id, n := range c.Nodes {
-				if (id == 1 || other != "old data") && n.registry.Load().Own().Flags&transport.Empty == 0 {
+				if (id == 1 || other != "old data") && n.admission.Registry().Own().Flags&transport.Empty == 0 {
 					t.Errorf("node %d has voted", id)
 				}
 			}

@@ -4,8 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/commit"
 	"github.com/paxbench/paxbench/engine/internal/request"
@@ -26,8 +28,10 @@ import (
 //	applier           GroupDriver.Apply         when ApplyDue
 //	receiver          GroupDriver.Receive       when ReceiveDue
 //	snapshot writer   GroupDriver.Job           when JobDue
+//	background query  GroupDriver.Query         while Queries is not 0
 //	snapshot sender   GroupDriver.Transfer      when TransferDue, and with retry set every TransferRetry
 //	monitor           Driver.Watch              on every tick
+//	admission         Driver.Inquire            when InquireDue
 //	background sync   Driver.Flush              periodically, with the interval fsync policy
 //	connections       the handler passed to the Transport, and Driver.Connect
 //	Do, WhileLeading  DriverConfig.Go and DriverConfig.Wait
@@ -38,6 +42,9 @@ type Driver struct {
 	c      DriverConfig
 	groups []*GroupDriver
 	disk   *commit.Steps
+	usage  []Usage
+
+	inquireAt int64 // by DriverConfig.Clock
 }
 
 // GroupDriver runs the steps of one group of a Driver. It is for simulators.
@@ -45,10 +52,14 @@ type GroupDriver struct {
 	d         *Driver
 	g         *Group
 	applier   *apply.Steps
-	jobs      []func() // pending snapshot writes and background queries
+	jobs      []func() // pending snapshot writes
+	queries   []func() // pending background queries
 	snapshots *snapshotter.Steps
 	usage     [usedKinds]Usage
-	contacts  int // value of paxos.Replica.Contacts when the limits in d.usage were last computed
+	woken     bool // the loop has asked its scheduler for an iteration
+	contacts  int  // value of paxos.Replica.Contacts when the limits in d.usage were last computed
+
+	promisesPeak, logPeak int64 // the most bytes that the core has held of each
 }
 
 // DriverConfig supplies a simulated node's clocks, randomness and hooks. The fields up to Chosen are required.
@@ -57,13 +68,18 @@ type DriverConfig struct {
 	Now func() int64
 	// Clock returns the monotonic time used for leases, in nanoseconds since an arbitrary origin.
 	Clock  func() int64
-	Salt   func() uint64                                                  // random numbers for log segments
+	Salt   func() uint64                                                  // random numbers for log segments and IDs
 	Core   func(*paxos.Config)                                            // may modify each core's configuration
 	Event  func(wire.GroupID, paxos.Event)                                // called for every state transition
 	Chosen func(g wire.GroupID, s wire.Slot, b wire.Ballot, v wire.Batch) // called for each slot before it is applied
 	Limits Limits
 
-	FirstSegment int64 // size of the log's first segment in bytes, or 0 for the default
+	FirstSegment int64         // size of the log's first segment in bytes, or 0 for the default
+	HashInterval time.Duration // how often the replicas compare their hashes, or 0 for the default
+
+	// If Inline is set, connections may run a group's loop themselves, as they do over TCP. Inline is then called while a
+	// frame is being delivered. It may call GroupDriver.Turn, or leave the loop due.
+	Inline func(wire.GroupID)
 
 	// Go and Wait let a simulator run Group.Do, Group.WhileLeading and forwarding as coroutines. Go starts one. Wait
 	// suspends the current one until it has received from one of the channels, which it returns. If limit is not 0, Wait
@@ -84,9 +100,10 @@ func NewDriver(c Config, dc DriverConfig) (*Driver, error) {
 	c = c.withDefaults()
 	d := &Driver{c: dc}
 	d.n = &Node{
-		c: c, log: c.Logger.With("node", uint32(c.Node)), driver: d, limits: dc.Limits.withDefaults(),
+		c: c, log: c.Logger.With("node", uint32(c.Node)), driver: d,
 		stopping: make(chan struct{}), stopped: make(chan struct{}),
 	}
+	d.n.divideMemory(dc.Limits)
 	d.n.monitor.start(&c)
 	d.n.server, d.n.relay = d.n.newServer(), d.n.newRelay()
 	if err := c.validate(); err != nil {
@@ -174,8 +191,13 @@ func (d *Driver) Flush() {
 
 // Connect opens a client connection. The node passes its frames to reply, and the result takes the client's frames.
 func (d *Driver) Connect(reply func(*wire.Buffer) bool) (send func(*wire.Buffer)) {
-	return d.n.server.Open(trustedConn(reply)).Frame
+	port := d.n.server.Open(trustedConn(reply))
+	port.OwnReader = d.runsInline()
+	return port.Frame
 }
+
+// runsInline reports whether DriverConfig.Inline is set. d may be nil.
+func (d *Driver) runsInline() bool { return d != nil && d.c.Inline != nil }
 
 // Group returns the underlying group. Call its blocking methods only from a coroutine (see DriverConfig.Go).
 func (d *GroupDriver) Group() *Group { return d.g }
@@ -205,6 +227,7 @@ func (d *GroupDriver) Turn(tick bool) {
 // a tick.
 func (d *GroupDriver) Step(tick bool) {
 	if d.d.Err() == nil {
+		d.woken = false
 		d.g.loop.Iterate(tick)
 	}
 }
@@ -241,7 +264,7 @@ func (d *GroupDriver) Lease() paxos.Lease { return d.g.loop.Lease().Load() }
 func (d *GroupDriver) LeaseReads() uint64 { return d.g.applier.Count.LeaseReads.Load() }
 
 // TurnDue reports whether the loop has something to do.
-func (d *GroupDriver) TurnDue() bool { return d.g.loop.Due() }
+func (d *GroupDriver) TurnDue() bool { return d.woken && d.g.loop.Due() }
 
 // Overlooked reports whether the event loop has missed a wakeup, which is a bug. In that state, commands are ready to
 // be proposed, but nothing will run the loop before the next tick.
@@ -280,16 +303,32 @@ func (d *GroupDriver) ReceiveDue() bool { return d.snapshots.ReceiveDue() }
 func (d *GroupDriver) Receive() { d.snapshots.Receive() }
 
 // JobDue reports whether a snapshot waits to be written, or a background query to be run.
-func (d *GroupDriver) JobDue() bool { return len(d.jobs) > 0 }
+func (d *GroupDriver) JobDue() bool { return len(d.jobs)+len(d.queries) > 0 }
 
 // Job writes the next pending snapshot, or runs the next query. Its state was captured when it became due.
 func (d *GroupDriver) Job() {
-	if len(d.jobs) == 0 || d.d.Err() != nil {
+	if len(d.jobs) == 0 {
+		d.Query(0)
+		return
+	}
+	if d.d.Err() != nil {
 		return
 	}
 	job := d.jobs[0]
 	d.jobs = d.jobs[1:]
 	job()
+}
+
+// Queries returns the number of background queries that wait to be run.
+func (d *GroupDriver) Queries() int { return len(d.queries) }
+
+// Query runs the pending background query with index i, if there is one.
+func (d *GroupDriver) Query(i int) {
+	if i < len(d.queries) && d.d.Err() == nil {
+		query := d.queries[i]
+		d.queries = slices.Delete(d.queries, i, i+1)
+		query()
+	}
 }
 
 // Transfers returns the number of snapshots being sent.
@@ -365,7 +404,7 @@ func (d *GroupDriver) close() error {
 	d.g.loop.Shutdown()
 	d.applier.Close()
 	err := d.snapshots.Close()
-	for _, job := range d.jobs {
+	for _, job := range slices.Concat(d.jobs, d.queries) {
 		job()
 	}
 	return err
@@ -377,31 +416,55 @@ func (d *GroupDriver) ChangeMembers(ch paxos.Change, done func(error)) error {
 	return d.g.changeMembers(ch, done)
 }
 
+// Introduce tells a joining replica who the members are, as Config.JoinVia does.
+func (d *GroupDriver) Introduce(members []wire.Member) { d.g.loop.Introduce(members) }
+
 // Memberships returns the configurations known to the replica.
 func (d *GroupDriver) Memberships() paxos.Memberships { return d.g.loop.Core().Memberships() }
 
 // Tell returns the identity that the node presents to a peer in the handshake (see transport.Config.Standing). The
 // node's transport must have a Life method, which returns a random ID for this run of the process.
 func (d *Driver) Tell(peer wire.NodeID, asker transport.Standing) transport.Standing {
-	return d.n.identityFor(peer, asker)
+	return d.n.admission.IdentityFor(peer, asker)
 }
 
 // Asks reports whether the node started on an empty directory and is still waiting for enough peers to confirm that it
 // has never voted.
 func (d *Driver) Asks() bool {
-	reg := d.n.registry.Load()
+	reg := d.n.admission.Registry()
 	return reg != nil && reg.Unverified()
 }
 
 // Judge returns an error if the node must not exchange frames with the peer. It is the non-blocking form of
 // transport.Config.Admit.
 func (d *Driver) Judge(peer wire.NodeID, s transport.Standing) error {
-	return d.n.registry.Load().Check(peer, s)
+	return d.n.admission.Check(peer, s)
 }
 
-// Inquire runs one round of the goroutine that polls the peers' identities until the cluster UUID is confirmed.
-func (d *Driver) Inquire(round int, ask func(wire.NodeID) (transport.Standing, error), part func(wire.NodeID)) {
-	if d.Err() == nil && d.n.registry.Load() != nil {
-		d.n.pollIdentitiesOnce(round, ask, part)
-	}
+// InquireDue reports whether Inquire has something to do.
+func (d *Driver) InquireDue() bool {
+	return len(d.n.admission.Wake()) > 0 || d.c.Clock() >= d.inquireAt
 }
+
+// Inquire runs one step of the goroutine that polls the peers' identities, raises the cluster's levels and compares the
+// replicas' hashes. The round is ignored, because DriverConfig.Clock decides what is due.
+func (d *Driver) Inquire(round int, ask func(wire.NodeID) (transport.Standing, error), part func(wire.NodeID)) {
+	if d.Err() != nil {
+		return
+	}
+	select {
+	case <-d.n.admission.Wake():
+	default:
+	}
+	wait := d.n.admission.Step(admission.Peers{Ask: ask, Disconnect: part})
+	d.inquireAt = d.c.Clock() + int64(wait)
+}
+
+// Levels returns the cluster's level and state machine version, as this node has stored them.
+func (d *Driver) Levels() (level, version int) {
+	l := d.n.admission.Levels()
+	return l.Level, l.Version
+}
+
+// Divergent returns the number of replicas on other nodes whose hashes differ from this node's.
+func (d *Driver) Divergent() int { return d.n.admission.Divergent() }

@@ -3,6 +3,7 @@ package engine
 import (
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -52,14 +53,17 @@ func (d *GroupDriver) Usage() []Usage {
 	items, bytes := d.snapshots.Chunks()
 	u[usedChunkItems].Used, u[usedChunkBytes].Used = int64(items), int64(bytes)
 	held := g.loop.Core().Held()
-	u[usedReadsCore].Used, u[usedLog].Used, u[usedPromises].Used = int64(held.Reads), held.LogBytes, held.PromiseBytes
+	u[usedReadsCore].Used = int64(held.Reads)
+	u[usedPromises].Used = held.PromiseBytes
+	d.promisesPeak = max(d.promisesPeak, held.PromiseBytes)
+	u[usedLog].Used = max(held.LogBytes-g.snapshots.ExtraLog(), 0)
 	u[usedClients].Used = g.requests.Bytes()
 	u[usedBatcher].Used = int64(loop.BatcherBytes)
 	u[usedInflights].Used = int64(loop.Inflights)
 	u[usedReadBatches].Used = int64(loop.ReadBatches)
 	u[usedReadsApplied].Used = int64(d.applier.WaitingReads())
 	u[usedSync].Used = g.loop.SyncBacklog()
-	u[usedApply].Used = g.applier.Backlog()
+	u[usedApply].Used = g.loop.ApplyBacklog()
 	u[usedTransfers].Used = int64(d.snapshots.Peers())
 	u[usedJobs].Used = int64(len(d.jobs))
 	t := d.applier.Sessions().Usage()
@@ -88,8 +92,8 @@ func (d *GroupDriver) bound() {
 	log := pc.LogBytesBound(frame)
 	set := func(i int, name string, most int64) { d.usage[i] = Usage{Name: name, Max: most} }
 	// Besides peer frames and client requests, the mailbox holds at most one each of eventNudge, eventTrim,
-	// eventCovered and eventGathered.
-	set(usedMailboxItems, "mailbox, items", int64(l.PeerItems)+clients+4)
+	// eventCovered, eventGathered and eventReplay.
+	set(usedMailboxItems, "mailbox, items", int64(l.PeerItems)+clients+5)
 	set(usedMailboxBytes, "mailbox, bytes", max(int64(l.PeerBytes), promise))
 	set(usedClients, "clients waiting, bytes", l.ClientBytes)
 	// The batcher always accepts at least one frame, whose buffer may be 1.5 times as large as the frame.
@@ -111,4 +115,39 @@ func (d *GroupDriver) bound() {
 	set(usedSessions, "sessions", int64(t.Sessions))
 	set(usedBlocks, "blocks of a session", int64(t.Blocks))
 	set(usedReplies, "kept replies, bytes", t.Replies)
+}
+
+// Usage returns the current size and the maximum of each part of the node's memory budget. The slice is valid until the
+// next call. Max includes the amount by which a part may be overdrawn.
+func (d *Driver) Usage() []Usage {
+	n, b := d.n, d.n.budget()
+	frame := n.limits.Frame
+	groups := int64(n.c.Groups)
+	peers := int64(d.groups[0].g.loop.Core().Contacts())
+	// A node cannot refuse the votes that it finds in its log or in promises, nor its next slot. Only mode multi refuses any.
+	votes := 2*b.Votes.Limit() + 2*groups*frame
+	if n.c.Mode != paxos.ModeMulti {
+		votes = groups * d.groups[0].g.loop.Core().Config().LogBytesBound(frame)
+	}
+	// Promises and recovery replies are outside the budget. They may carry chosen slots, of which an auxiliary holds many.
+	replies := int64(0)
+	for _, g := range d.groups {
+		core := g.g.loop.Core()
+		votes += 2 * g.promisesPeak
+		g.logPeak = max(g.logPeak, core.Held().LogBytes)
+		replies += min(paxos.PromiseBurst*int64(core.Config().PromiseBytes), 2*g.logPeak)
+	}
+	d.usage = d.usage[:0]
+	add := func(p *budget.Pool, over int64) {
+		d.usage = append(d.usage, Usage{Name: p.Name, Used: p.Used(), Max: 2*p.Limit() + over})
+	}
+	add(b.Calls, frame)
+	add(b.Requests, max(frame, request.ItemBytes))
+	add(b.Batches, max(frame, 2*request.GatherBytes))
+	add(b.Inbox, frame)
+	add(b.Chunks, 2*wire.SnapChunkBytes)
+	add(b.Votes, votes)
+	add(b.Sync, votes+peers*frame+replies)
+	add(b.Apply, votes+frame)
+	return d.usage
 }

@@ -26,15 +26,15 @@ func TestSituation(t *testing.T) {
 		recovers       bool
 	}{
 		{"one", 1, nil, 1, Situation{Node: 1, Members: ids(1)}, false},
-		{"two", 2, nil, 2, Situation{Node: 2, Members: ids(1, 2)}, false},
+		{"two", 2, nil, 2, Situation{Node: 2, Members: ids(1, 2)}, true},
 		{"three", 3, nil, 2, Situation{Node: 2, Members: ids(1, 2, 3)}, true},
 		{"five", 5, nil, 5, Situation{Node: 5, Members: ids(1, 2, 3, 4, 5)}, true},
 		{"three with a read replica", 3, func(c *cluster) { c.must(c.join(4, paxos.Change{ReadReplica: true})) }, 2,
 			Situation{Node: 2, Members: ids(1, 2, 3)}, true},
 		{"grown", 1, func(c *cluster) { c.must(c.add(2)); c.must(c.add(3)) }, 1,
-			Situation{Node: 1, Members: ids(1, 2, 3), Changed: true}, false},
+			Situation{Node: 1, Members: ids(1, 2, 3), Changed: true}, true},
 		{"joined", 1, func(c *cluster) { c.must(c.add(2)) }, 2,
-			Situation{Node: 2, Members: ids(1, 2), Changed: true}, false},
+			Situation{Node: 2, Members: ids(1, 2), Changed: true}, true},
 		{"shrunk", 2, func(c *cluster) { c.must(c.change(paxos.Change{Remove: 2})); c.Stop(2) }, 1,
 			Situation{Node: 1, Members: ids(1), Changed: true}, false},
 	} {

@@ -138,7 +138,7 @@ func (c *cluster) awaitVersion(want int) {
 	for id, n := range c.Nodes {
 		for _, g := range n.groups {
 			eventually(c.T, fmt.Sprintf("node %d has version %d", id, want), func() bool {
-				return n.c.auxiliary() || g.StateMachineVersion() == want && n.descriptor.Levels().Version == want
+				return n.c.auxiliary() || g.StateMachineVersion() == want && n.admission.Levels().Version == want
 			})
 		}
 	}
@@ -148,9 +148,9 @@ func (c *cluster) awaitVersion(want int) {
 func (c *cluster) staysAt(want int) {
 	c.T.Helper()
 	for _, n := range c.Nodes {
-		if reg := n.registry.Load(); reg != nil {
-			eventually(c.T, "all peers are admitted", func() bool { return reg.AllDescribed(n.replicas()) })
-			reg.RaiseLevel(n.replicas())
+		if reg := n.admission.Registry(); reg != nil {
+			eventually(c.T, "all peers are admitted", func() bool { return reg.AllDescribed(n.Group(1).loop.Members().Replicas()) })
+			reg.RaiseLevel(n.Group(1).loop.Members().Replicas())
 		} else {
 			time.Sleep(time.Second) // virtual
 		}
@@ -235,7 +235,7 @@ func TestVersionIsKept(t *testing.T) {
 
 		clear(b.seen)
 		d, _ := c.refounded(1, 2)
-		if d.propose("c"); d.Nodes[1].descriptor.Levels().Version != 2 || d.Nodes[1].Group(1).StateMachineVersion() != 2 {
+		if d.propose("c"); d.Nodes[1].admission.Levels().Version != 2 || d.Nodes[1].Group(1).StateMachineVersion() != 2 {
 			t.Error("the recovered cluster has lost the version")
 		}
 		d.stopAll()
@@ -328,7 +328,7 @@ func TestVersionRisesDuringJoin(t *testing.T) {
 	c.awaitVersion(2)
 	b.awaitLog("node 4 runs a build that does not support state machine version 2")
 	open()
-	if c.propose("b"); joiner.Err() != nil || leader.isMember(4) {
+	if c.propose("b"); joiner.Err() != nil || leader.Group(1).loop.Members().Newest().Has(4) {
 		t.Errorf("the new node has become a member, or has received the version: %v", joiner.Err())
 	}
 }

@@ -224,7 +224,7 @@ func Run(payload []byte, count, commands int) Batch {
 	return Batch{payload: payload, blocks: uint32(count), commands: uint32(commands), kind: BatchBlocks}
 }
 
-// Level returns the level with which the leader has marked the batch's slot, or 0; see AppendLevel. It is set only in a
+// Level returns the level with which the leader has marked the batch's slot, or 0; see DirectiveLevels. It is set only in a
 // batch that the engine passes to a state machine.
 func (b Batch) Level() uint8 { return b.level }
 

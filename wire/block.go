@@ -9,7 +9,8 @@ import (
 const BlockHeaderSize = 32
 
 // Block is a sequence of consecutively numbered commands from one client. It points into the encoded bytes, which the
-// client writes once and which are not parsed into commands until Apply. Session and Count determine its meaning:
+// client writes once and which are not parsed into commands until Apply. Unless it is a Directive, Session and Count
+// determine its meaning:
 //
 //	Session = 0, Count > 0: anonymous commands; never resent, so applied at most once.
 //	Session = 0, Count = 0: opens a session; First is a nonce; the reply carries the new ID.
@@ -46,6 +47,9 @@ func ParseBlock(p []byte) (Block, int, error) {
 	if len(p) < BlockHeaderSize {
 		return Block{}, 0, fmt.Errorf("%w: block header cut short", ErrFormat)
 	}
+	if p[blockKindAt] != 0 {
+		return parseDirective(p)
+	}
 	count, length := le.Uint32(p[24:]), le.Uint32(p[28:])
 	if count > BlockCommandsMax || length > BlockBytesMax {
 		return Block{}, 0, fmt.Errorf("%w: block of %d commands, %d bytes exceeds the limits %d, %d", ErrFormat, count,
@@ -76,7 +80,7 @@ func (b Block) First() Seq { return Seq(le.Uint64(b.b[8:])) }
 func (b Block) Acked() Seq { return Seq(le.Uint64(b.b[16:])) }
 
 // Count returns the number of commands.
-func (b Block) Count() int { return int(le.Uint32(b.b[24:])) }
+func (b Block) Count() int { return int(le.Uint32(b.b[24:]) & 0xffffff) }
 
 // Bytes returns the complete encoding, header included.
 func (b Block) Bytes() []byte { return b.b }

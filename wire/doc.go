@@ -30,7 +30,7 @@
 //	 | magic |v|k| n | cluster       | group | from  | length| CRC   | body ...
 //
 //	magic    u32  "PXB1"
-//	v        u8   RecordVersion in Accept, Learn and log records, or RecordVersionReplicas; Version in all others
+//	v        u8   RecordVersion in Accept, Learn and log records, or higher for some memberships; Version in all others
 //	k        u8   Kind
 //	n        u16  number of incarnations at the end of the body; 0 until some node has recovered lost votes
 //	cluster  u64  ClusterID
@@ -45,7 +45,7 @@
 //	0       4               12
 //	| node  | number u64    |
 //
-// # Messages between replicas (kinds 1 to 31)
+// # Messages between replicas (kinds 1 to 31, and 48 to 50)
 //
 //	32              40              48              56              64
 //	 | ballot        | slot          | chosen        | word          | tail ...
@@ -88,9 +88,13 @@
 //	30 Piece         offset           total u64 | waited u64 (nanoseconds) | bytes of a frame, up to SnapChunkBytes;
 //	                                  ballot 0; slot = mark; chosen = the frame's number
 //	31 Receipt       broken frames    -; ballot and chosen 0; slot = mark
+//	48 Invite        directory ID     -; ballot and slot 0
+//	49 Descriptor    0                lines of "key value"; ballot, slot and chosen 0
+//	50 Hashes        0                1 to 64 x (slot u64 | hash u64 | of results u8); ballot, slot and chosen 0
 //
 // Kinds 27 to 31 are sent only to a peer that has announced them in the handshake. Older builds do not support them.
-// Over a transport without a handshake, a SnapAck of slot 0 announces kinds 30 and 31.
+// Over a transport without a handshake, a SnapAck of slot 0 announces kinds 30 and 31. Kinds 48 to 50 are sent from
+// level 3 on. The table in legacy.go shows what takes their place below that.
 //
 // Votes are concatenated in strictly ascending slot order, and lie between the part's first and last slot:
 //
@@ -115,14 +119,18 @@
 // # Block: one client's consecutive commands
 //
 //	 0               8               16              24      28      32
-//	 | session       | first         | acked         | count | length| commands
+//	 | session       | first         | acked         |count|k| length| commands
 //
 //	session  u64  SessionID, or 0 for none
 //	first    u64  Seq of the first command; a nonce if the block opens a session
 //	acked    u64  Seq below which the client has every reply
-//	count    u32  commands
+//	count    u24  commands
+//	k        u8   0, or a DirectiveKind
 //	length   u32  bytes of the commands
 //	command       uvarint length | that many bytes
+//
+// In a Directive, first holds the value and acked the argument. Its session, count and length are 0. Below level 3, k is
+// always 0, and directives are encoded as the table in legacy.go shows.
 //
 // # Log records (kinds 64 to 67; and Accept and Learn, verbatim)
 //

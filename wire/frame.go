@@ -30,6 +30,9 @@ const RecordVersion = 2
 // rejects these frames by their version, both on the network and in a log.
 const RecordVersionReplicas = 3
 
+// RecordVersionUnused is like RecordVersionReplicas, for a configuration that lists unused IDs.
+const RecordVersionUnused = 4
+
 // HeaderSize is the size in bytes of a frame's header.
 const HeaderSize = 32
 
@@ -69,7 +72,8 @@ func ParseHeader(p []byte) (Header, error) {
 	if le.Uint32(p) != Magic {
 		return Header{}, ErrMagic
 	}
-	if v := Kind(p[5]).version(); p[4] != v && (p[4] != RecordVersionReplicas || !Kind(p[5]).hasValue()) {
+	if v := Kind(p[5]).version(); p[4] != v &&
+		(p[4] < RecordVersionReplicas || p[4] > RecordVersionUnused || !Kind(p[5]).hasValue()) {
 		return Header{}, fmt.Errorf("%w: got version %d, this build speaks %d", ErrVersion, p[4], v)
 	}
 	h := Header{
@@ -145,11 +149,15 @@ func seal(frame []byte) {
 }
 
 // valueVersion returns the version for a frame that ends with a slot's value. The version depends on whether the value
-// has read replicas.
+// has read replicas or unused IDs.
 func valueVersion(frame []byte) byte {
-	if value := frame[AcceptHeadroom:]; value[0] == BatchMembers && len(value) >= BatchHeaderSize+membershipSize &&
-		value[BatchHeaderSize+29] != 0 {
-		return RecordVersionReplicas
+	if value := frame[AcceptHeadroom:]; value[0] == BatchMembers && len(value) >= BatchHeaderSize+membershipSize {
+		switch m := value[BatchHeaderSize:]; {
+		case m[28]&unusedFlag != 0:
+			return RecordVersionUnused
+		case m[29] != 0:
+			return RecordVersionReplicas
+		}
 	}
 	return Kind(frame[5]).version()
 }

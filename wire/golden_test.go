@@ -140,6 +140,15 @@ func peerVectors(t testing.TB) []vector {
 		piece.Encode(testCluster)))
 	receipt := Message{Kind: KindReceipt, Group: 1, From: testNode, Slot: 77, Round: 2}
 	vs = append(vs, frameVector("receipt", "Receipt for mark 77, after 2 broken frames", receipt.Encode(testCluster)))
+	for _, c := range legacyMessages {
+		m := c.own
+		m.Group = testGroup
+		m.From = testNode
+		vs = append(vs, frameVector(strings.ToLower(m.Kind.String()), m.Kind.String()+", from level 3 on", m.Encode(testCluster)))
+	}
+	directives := Message{Kind: KindLearn, Group: testGroup, From: testNode, Ballot: b, Slot: 1001,
+		Value: mustBatch(t, directivesBatch())}
+	vs = append(vs, frameVector("learn-directives", "Learn of each kind of directive, from level 3 on", directives.Encode(testCluster)))
 	change := goldenMembership()
 	change.Slot, change.From = 0, 0
 	f := NewMembersAccept(change)
@@ -150,6 +159,10 @@ func peerVectors(t testing.TB) []vector {
 	SealAccept(f, testCluster, testGroup, testNode, b, 1001, 999)
 	vs = append(vs, frameVector("accept-read-replica",
 		"Accept of a change of the membership to 1 and 4, and read replica 2", f))
+	change.Unused = []IDRange{{3, 3}}
+	f = NewMembersAccept(change)
+	SealAccept(f, testCluster, testGroup, testNode, b, 1001, 999)
+	vs = append(vs, frameVector("accept-unused-ids", "Accept of a membership in which ID 3 has never been used", f))
 	lease := Message{Kind: KindLease, Step: LeasePropose, Group: testGroup, From: testNode, Ballot: b, Slot: 3,
 		Owner: 2, Life: 0x1112131415161718, Span: 200_000_000}
 	vs = append(vs, frameVector("lease", "Lease: propose owner 2 of resource 3 for 200 ms", lease.Encode(testCluster)))

@@ -42,7 +42,6 @@ const (
 	KindForward
 	KindPiece
 	KindReceipt
-	kindPeerEnd
 )
 
 // Frames between clients and nodes (see client.go).
@@ -59,6 +58,16 @@ const (
 	KindAnswers
 	kindClientEnd
 )
+
+// More frames between replicas, which are sent from level 3 on (see legacy.go).
+const (
+	KindInvite Kind = 48 + iota
+	KindDescriptor
+	KindHashes
+)
+
+// descriptorMax limits the text of a Descriptor message, in bytes.
+const descriptorMax = 8 << 10
 
 // Frames that appear only in the log. Accept and Learn frames are also logged, unchanged (see Record).
 const (
@@ -113,6 +122,9 @@ var kinds = [kindRecEnd]kindInfo{
 	KindForward:      {"Forward", MessageSize + HeaderSize, FrameMax - HeaderSize, false},
 	KindPiece:        {"Piece", MessageSize + pieceTail, MessageSize + pieceTail + SnapChunkBytes, false},
 	KindReceipt:      {"Receipt", MessageSize, MessageSize, false},
+	KindInvite:       {"Invite", MessageSize, MessageSize, false},
+	KindDescriptor:   {"Descriptor", MessageSize + 1, MessageSize + descriptorMax, false},
+	KindHashes:       {"Hashes", MessageSize + hashSize, MessageSize + hashesMax*hashSize, false},
 
 	KindHello:      {"Hello", controlSize, controlSize + HelloBytesMax, false},
 	KindWelcome:    {"Welcome", controlSize, controlSize + ControlBytesMax, false},
@@ -144,7 +156,7 @@ func (k Kind) String() string {
 }
 
 // IsPeer reports whether frames of this kind are sent between replicas.
-func (k Kind) IsPeer() bool { return k >= KindPrepare && k < kindPeerEnd && k.known() }
+func (k Kind) IsPeer() bool { return k < KindRecPromise && !k.IsClient() && k.known() }
 
 // IsClient reports whether frames of this kind are sent between a client and a node.
 func (k Kind) IsClient() bool { return k >= KindHello && k < kindClientEnd }

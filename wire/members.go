@@ -22,14 +22,22 @@ type Member struct {
 //
 // Builds without read replica support read bytes 28 and 29 as one number, which exceeds NodesMax if there are any read
 // replicas. They therefore reject such a configuration instead of miscounting votes. See RecordVersionReplicas.
+//
+// If Unused is not empty, byte 28 has its top bit set, which older builds reject too, and the nodes are followed by:
+//
+//	| ranges u8 | per range: first u32 | last u32
 type Membership struct {
 	Slot    Slot     // slot in which this configuration was chosen, or 0 for the initial one
 	From    Slot     // first slot to which this configuration applies
 	Base    Slot     // the Slot field of the configuration that this one replaces
-	Last    NodeID   // highest node ID so far; new nodes get higher IDs, so no ID is reused
+	Last    NodeID   // highest node ID so far
 	Members []Member // voters in ascending ID order; empty if unknown, as on a node that just joined
 
 	ReadReplicas []Member // non-voters in ascending ID order
+
+	// Unused lists, in ascending order, the IDs below Last that no node has ever had. It is empty in the initial
+	// configuration, which has used only its members' IDs, and below level 3.
+	Unused []IDRange
 }
 
 const (
@@ -46,9 +54,9 @@ func (m *Membership) Has(n NodeID) bool { return holds(m.Members, n) }
 // HasReadReplica reports whether node n is a read replica.
 func (m *Membership) HasReadReplica(n NodeID) bool { return holds(m.ReadReplicas, n) }
 
-// Removes reports whether m rules out node n: n is not listed, and its ID is too low for it to be added later.
+// Removes reports whether m rules out node n: n is not listed, and its ID can never be added.
 func (m *Membership) Removes(n NodeID) bool {
-	return len(m.Members) > 0 && n <= m.Last && !m.Has(n) && !m.HasReadReplica(n)
+	return len(m.Members) > 0 && m.Used(n) && !m.Has(n) && !m.HasReadReplica(n)
 }
 
 func holds(list []Member, n NodeID) bool {
@@ -70,6 +78,10 @@ func AppendMembership(dst []byte, m *Membership) []byte {
 		dst = append(le.AppendUint32(dst, uint32(n.Node)), byte(len(n.Addr)))
 		dst = append(dst, n.Addr...)
 	}
+	if len(m.Unused) > 0 {
+		dst[at+28] |= unusedFlag
+		dst = appendUnused(dst, m.Unused)
+	}
 	if n, err := checkMembership(dst[at:]); err != nil || n != len(dst)-at {
 		panic(fmt.Sprintf("BUG: wire: membership %+v: %v", *m, err))
 	}
@@ -84,14 +96,19 @@ func ParseMembership(p []byte) (m Membership, n int, err error) {
 	}
 	m = Membership{Slot: Slot(le.Uint64(p)), From: Slot(le.Uint64(p[8:])), Base: Slot(le.Uint64(p[16:])),
 		Last: NodeID(le.Uint32(p[24:]))}
-	for at := membershipSize; at < n; {
+	members := int(p[28] &^ unusedFlag)
+	at := membershipSize
+	for range members + int(p[29]) {
 		end := at + memberSize + int(p[at+4])
 		list := &m.Members
-		if len(m.Members) == int(p[28]) {
+		if len(m.Members) == members {
 			list = &m.ReadReplicas
 		}
 		*list = append(*list, Member{NodeID(le.Uint32(p[at:])), string(p[at+memberSize : end])})
 		at = end
+	}
+	for at++; at < n; at += idRangeSize {
+		m.Unused = append(m.Unused, parseIDRange(p[at:]))
 	}
 	return m, n, nil
 }
@@ -102,14 +119,14 @@ func checkMembership(p []byte) (n int, err error) {
 		return 0, fmt.Errorf("%w: membership cut short", ErrFormat)
 	}
 	slot, from, base, last := Slot(le.Uint64(p)), Slot(le.Uint64(p[8:])), Slot(le.Uint64(p[16:])), le.Uint32(p[24:])
-	members, replicas := int(p[28]), int(p[29])
+	members, replicas := int(p[28]&^unusedFlag), int(p[29])
 	count := members + replicas
 	if slot > SlotMax || from > SlotMax || base > SlotMax || count > NodesMax {
 		return 0, fmt.Errorf("%w: membership exceeds the limits: slot %d, from slot %d, base slot %d, %d nodes",
 			ErrFormat, slot, from, base, count)
 	}
 	n, node := membershipSize, uint32(0)
-	voters := [NodesMax]uint32{}
+	var ids [NodesMax]NodeID
 	for i := range count {
 		if len(p) < n+memberSize || len(p) < n+memberSize+int(p[n+4]) {
 			return 0, fmt.Errorf("%w: membership of %d nodes cut short", ErrFormat, count)
@@ -122,15 +139,18 @@ func checkMembership(p []byte) (n int, err error) {
 			return 0, fmt.Errorf("%w: members not in ascending order, or above the highest id %d: %d after %d",
 				ErrFormat, last, next, node)
 		}
-		if i < members {
-			voters[i] = next
-		} else if slices.Contains(voters[:members], next) {
+		ids[i] = NodeID(next)
+		if i >= members && slices.Contains(ids[:members], ids[i]) {
 			return 0, fmt.Errorf("%w: node %d is a member and a read replica", ErrFormat, next)
 		}
 		node = next
 		n += memberSize + int(p[n+4])
 	}
-	return n, nil
+	if p[28]&unusedFlag == 0 {
+		return n, nil
+	}
+	size, err := checkUnused(p[n:min(len(p), MembershipBytesMax)], NodeID(last), ids[:count])
+	return n + size, err
 }
 
 // NewMembersAccept returns an unsealed Accept frame that proposes m as the new membership. m must have at least one
@@ -155,7 +175,7 @@ func (b Batch) checkChange() error {
 		return err
 	}
 	if n != len(b.payload) || b.blocks != 0 || b.commands != 0 || le.Uint64(b.payload) != 0 ||
-		le.Uint64(b.payload[8:]) != 0 || b.payload[28] == 0 {
+		le.Uint64(b.payload[8:]) != 0 || b.payload[28]&^unusedFlag == 0 {
 		return fmt.Errorf("%w: invalid membership change (%d bytes in a payload of %d)", ErrFormat, n, len(b.payload))
 	}
 	return nil

@@ -57,6 +57,9 @@ const pieceTail = 16
 //     which the receiver echoes. Span is how long the frame has waited at the sender. A Piece without Data is only a mark.
 //   - Receipt echoes the mark in Slot, or has 0 there if it only reports that data is arriving. Round counts the frames
 //     that have lost a piece.
+//   - Invite lets a joining node take part on the data directory whose ID is Round. Chosen is the sender's applied slot.
+//   - Descriptor carries, in Data, the sender's settings and levels as text, over a transport without a handshake.
+//   - Hashes carries, in Data, recent hashes of the sender's replica; see AppendHashes.
 //   - Lease uses Step, Ballot, Life, Owner, Span and Promised. Slot identifies the leased resource. See
 //     engine/paxos/lease.
 //
@@ -75,7 +78,7 @@ type Message struct {
 	Promised Ballot // Reject
 	Count    uint32 // Accepted, Chosen, FastAccepted, FastChosen
 	Tag      uint64 // FastAccepted, FastChosen: Batch.Tag of the first slot; each later slot adds 1
-	Round    uint64 // Heartbeat, HeartbeatAck, Back, Seen, ReadIndex, ReadIndexAck, Receipt
+	Round    uint64 // Heartbeat, HeartbeatAck, Back, Seen, ReadIndex, ReadIndexAck, Receipt, Invite
 	Stamp    uint64 // Heartbeat, HeartbeatAck: timestamp in nanoseconds, with an arbitrary origin
 	Span     uint64 // Heartbeat, HeartbeatAck, Lease: lease duration in nanoseconds, or 0 for no lease; also Piece
 	Chain    uint32 // Heartbeat, HeartbeatAck
@@ -94,7 +97,7 @@ type Message struct {
 
 	Value   Batch  // Accept, Learn
 	Votes   []byte // Promise, HealReply: see VoteIter
-	Data    []byte // SnapChunk, Forward, Piece
+	Data    []byte // SnapChunk, Forward, Piece, Descriptor, Hashes
 	Members []byte // Members: see ParseMembership
 
 	Incarnations []byte // see IterIncarnations
@@ -152,7 +155,8 @@ func (m *Message) decodeWord(word uint64) error {
 	case KindAccepted, KindChosen, KindFastAccepted, KindFastChosen:
 		m.Count = uint32(min(word, 1<<32-1)) // a clamped count is still far above the limit, so check rejects it
 		return nil
-	case KindHeartbeat, KindHeartbeatAck, KindBack, KindSeen, KindSum, KindReadIndex, KindReadIndexAck, KindReceipt:
+	case KindHeartbeat, KindHeartbeatAck, KindBack, KindSeen, KindSum, KindReadIndex, KindReadIndexAck, KindReceipt,
+		KindInvite:
 		m.Round = word
 		return nil
 	case KindFetch:
@@ -190,7 +194,7 @@ func (m *Message) decodeTail(tail []byte) (err error) {
 		m.Total, m.Span, m.Data = le.Uint64(tail), le.Uint64(tail[8:]), tail[pieceTail:]
 	case KindSnapAck:
 		m.Total = le.Uint64(tail)
-	case KindForward:
+	case KindForward, KindDescriptor, KindHashes:
 		m.Data = tail
 	case KindMembers:
 		var n int
@@ -257,12 +261,14 @@ func (m *Message) check() error {
 		ok = m.Ballot == 0
 	case KindReadIndexAck:
 		ok = m.Ballot != 0 && m.Slot != 0
+	case KindDescriptor, KindHashes:
+		ok = m.Ballot == 0 && m.Slot == 0 && m.Chosen == 0 && (m.Kind == KindDescriptor || validHashes(m.Data))
 	case KindForward:
 		h, err := ParseHeader(m.Data)
 		ok = m.Ballot == 0 && m.Slot == 0 && m.Chosen == 0 && err == nil && h.Size() == len(m.Data) &&
 			h.Group == m.Group &&
 			(h.Kind == KindPropose || h.Kind == KindReply || h.Kind == KindAdmin || h.Kind == KindAdminReply)
-	case KindBack, KindReadIndex:
+	case KindBack, KindReadIndex, KindInvite:
 		ok = m.Ballot == 0 && m.Slot == 0
 	case KindHeld:
 		ok = m.Ballot == 0 && m.Slot != 0
@@ -306,7 +312,8 @@ func (m *Message) word() uint64 {
 		return uint64(m.Scope)
 	case KindAccepted, KindChosen, KindFastAccepted, KindFastChosen:
 		return uint64(m.Count)
-	case KindHeartbeat, KindHeartbeatAck, KindBack, KindSeen, KindSum, KindReadIndex, KindReadIndexAck, KindReceipt:
+	case KindHeartbeat, KindHeartbeatAck, KindBack, KindSeen, KindSum, KindReadIndex, KindReadIndexAck, KindReceipt,
+		KindInvite:
 		return m.Round
 	case KindFetch:
 		return uint64(m.Until)
@@ -350,7 +357,7 @@ func (m *Message) Encode(c ClusterID) *Buffer {
 		tail = pieceTail + len(m.Data)
 	case KindSnapAck:
 		tail = snapTail
-	case KindForward:
+	case KindForward, KindDescriptor, KindHashes:
 		tail = len(m.Data)
 	case KindMembers:
 		tail = len(m.Members)
@@ -387,7 +394,7 @@ func (m *Message) Encode(c ClusterID) *Buffer {
 		le.PutUint64(rest, m.Total)
 	case KindMembers:
 		copy(rest, m.Members)
-	case KindForward:
+	case KindForward, KindDescriptor, KindHashes:
 		copy(rest, m.Data)
 	case KindFastAccepted, KindFastChosen:
 		le.PutUint64(rest, m.Tag)

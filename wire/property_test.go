@@ -132,8 +132,8 @@ func TestBatchRoundTrip(t *testing.T) {
 
 // peerKinds returns every kind of message sent between replicas.
 func peerKinds() (all []Kind) {
-	for k := KindPrepare; k.IsPeer(); k++ {
-		if k.known() {
+	for k := range kindRecEnd {
+		if k.IsPeer() {
 			all = append(all, k)
 		}
 	}
@@ -181,7 +181,10 @@ func genMessage(t *rapid.T) Message {
 		m.Total = m.Offset + uint64(len(m.Data)) + rapid.Uint64Range(0, 1<<20).Draw(t, "rest")
 	case KindReceipt:
 		m.Ballot, m.Chosen, m.Round = 0, 0, rapid.Uint64().Draw(t, "broken")
-	case KindBack, KindReadIndex:
+	case KindDescriptor, KindHashes:
+		h := Hash{m.Slot, rapid.Uint64().Draw(t, "hash"), rapid.Bool().Draw(t, "results")}
+		m = Message{Kind: m.Kind, Group: m.Group, From: m.From, Data: AppendHashes(nil, []Hash{h})}
+	case KindBack, KindReadIndex, KindInvite:
 		m.Ballot, m.Slot, m.Round = 0, 0, rapid.Uint64().Draw(t, "round")
 	case KindSeen, KindReadIndexAck:
 		m.Round = rapid.Uint64().Draw(t, "round")

@@ -92,6 +92,12 @@ func (m Membership) String() string {
 	if len(m.ReadReplicas) > 0 {
 		s += ", read replicas" + listText(m.ReadReplicas)
 	}
+	if len(m.Unused) > 0 {
+		s += ", unused ids"
+	}
+	for _, r := range m.Unused {
+		s += fmt.Sprintf(" %d..%d", r.First, r.Last)
+	}
 	if m.From == 0 {
 		return fmt.Sprintf("of%s, made from slot %d", s, m.Base)
 	}

@@ -36,9 +36,10 @@ jobs:
           cat compare.md
           go run ./cmd/paxbench report --format html -o compare.html compare.json
           go run ./cmd/paxbench report --format junit -o compare.xml compare.json
+          jq -r '.undecided[]? | "::warning::undecided: " + .' compare.json
           # 6 means inconclusive. That passes only if the machine was the cause, and not if a side failed the load.
           if [ "$code" = 6 ] && [ "$(jq -r .cause compare.json)" = machine ]; then
-            echo "::warning::the comparison is inconclusive: the machine disturbed too many runs"
+            echo "::warning::the comparison is inconclusive: the machine was too noisy to decide"
             exit 0
           fi
           exit "$code"

@@ -22,7 +22,8 @@ type (
 	Injected = fault.Injected
 )
 
-// The kinds of faults. WriteFaultHelp describes each of them. PowerLoss and StallDisk work only through bench.Run.
+// The kinds of faults. WriteFaultHelp describes each of them. PowerLoss, StallDisk and Replace work only through
+// bench.Run.
 const (
 	Kill       = fault.Kill
 	Power      = fault.Power
@@ -35,6 +36,7 @@ const (
 	Clients    = fault.Clients
 	SlowLink   = fault.SlowLink
 	StallDisk  = fault.StallDisk
+	Replace    = fault.Replace
 	SlowFsync  = fault.SlowFsync
 	StallFsync = fault.StallFsync
 	FailFsync  = fault.FailFsync

@@ -176,7 +176,7 @@ func TestPerCommand(t *testing.T) {
 		t.Errorf("%v fsyncs per command", got)
 	}
 	r.Config.Reads = 0.5
-	if got := perCommand(r, 2); got != 2 {
+	if got := perOperation(r, 2); got != 2 {
 		t.Errorf("with reads: %v", got)
 	}
 }

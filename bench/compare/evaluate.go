@@ -60,7 +60,7 @@ type Sets struct {
 }
 
 // Evaluate compares the sides. It is a pure function. If any run violated safety, the verdict is Violated. The caller
-// must remove invalid runs first.
+// must first remove the runs that have no usable timings.
 func Evaluate(s Sets, o Options) *Report {
 	r := &Report{
 		SchemaVersion: SchemaVersion, Kind: Kind, Threshold: o.Threshold, Paired: s.Paired, RunsA: len(s.A),
@@ -111,6 +111,12 @@ func Evaluate(s Sets, o Options) *Report {
 		}
 	}
 	r.Stages = s.stages(o.Threshold)
+	r.noteUnchecked(s)
+	if s.mixesPrograms() {
+		r.refuseMix()
+		return r
+	}
+	r.noteUndecided()
 	r.decide()
 	return r
 }
@@ -184,7 +190,7 @@ func (s *Sets) timed(t *timing, level, threshold float64) (Metric, bool) {
 		for i := range lb {
 			lb[i] -= la[i]
 		}
-		e = stats.Paired(lb, level)
+		e = s.widened(stats.Paired(lb, level))
 	} else {
 		e = stats.Unpaired(la, lb, level)
 	}
@@ -299,44 +305,58 @@ type count struct {
 
 var counts = []count{
 	{"fsyncs", false, 0.10, 0, func(r *result.Result) float64 { return perCommand(r, r.Cost.Fsyncs) }},
-	{"messages", false, 0.03, 0, func(r *result.Result) float64 { return perCommand(r, r.Cost.Messages) }},
+	{"messages", false, 0.03, 0, func(r *result.Result) float64 { return perOperation(r, r.Cost.Messages) }},
 	{"log bytes", false, 0.01, 0, func(r *result.Result) float64 { return perCommand(r, r.Cost.WALBytes) }},
-	{"network bytes", false, 0.03, 0, func(r *result.Result) float64 { return perCommand(r, r.Cost.NetBytes) }},
-	{"allocations", false, 0.10, 0.75, func(r *result.Result) float64 { return perCommand(r, r.Cost.Allocs) }},
+	{"network bytes", false, 0.03, 0, func(r *result.Result) float64 { return perOperation(r, r.Cost.NetBytes) }},
+	{"allocations", false, 0.10, 0.75, func(r *result.Result) float64 { return perOperation(r, r.Cost.Allocs) }},
 	{"batch occupancy", true, 0.02, 0, occupancy},
 }
 
 // perCommand converts a cost per acknowledged operation into a cost per executed command. The generator counts
 // operations from the end of warm-up, but on a busy machine the nodes' counters are read tens of milliseconds later,
 // which skews a short lockstep run by several percent. Commands and costs come from the same reading, so their ratio
-// has no such skew. If the load has reads, which are not commands, the cost is returned unchanged.
+// has no such skew. Nor does it depend on how many of a short run's operations happened to be reads.
 func perCommand(r *result.Result, cost float64) float64 {
 	executed, counted := 0.0, 0.0
-	for _, n := range r.Nodes {
-		executed += float64(n.Commands) / float64(len(r.Nodes))
+	replicas := slices.DeleteFunc(slices.Clone(r.Nodes), func(n result.Node) bool { return n.Auxiliary })
+	for _, n := range replicas {
+		executed += float64(n.Commands) / float64(len(replicas))
 	}
 	for _, i := range r.Intervals {
 		if i.Start >= 0 {
 			counted += float64(i.Ops)
 		}
 	}
-	if r.Config.Reads > 0 || executed == 0 || counted == 0 {
+	if r.Config.Reads == 1 || executed == 0 || counted == 0 {
 		return cost
 	}
 	return cost * counted / executed
 }
 
-// occupancy returns the commands per batch: the highest command count of any node, divided by the number of batches
-// that the leader built.
-func occupancy(r *result.Result) float64 {
-	most := uint64(0)
-	for _, n := range r.Nodes {
-		most = max(most, n.Commands)
+// perOperation is like perCommand for a cost that reads have too. With reads, it returns the cost unchanged.
+func perOperation(r *result.Result, cost float64) float64 {
+	if r.Config.Reads > 0 || r.Latency.Reads != nil {
+		return cost
 	}
-	if r.Stages.Batch.Count == 0 {
+	return perCommand(r, cost)
+}
+
+// occupancy returns the commands per batch: the highest command count of any node, divided by the number of batches.
+func occupancy(r *result.Result) float64 {
+	var most result.Node
+	for _, n := range r.Nodes {
+		if n.Commands > most.Commands {
+			most = n
+		}
+	}
+	batches := float64(r.Stages.Batch.Count)
+	if r.Config.Groups > 1 { // the stages cover one group, or the groups that one node leads
+		batches = float64(most.Slots)
+	}
+	if batches == 0 {
 		return 0
 	}
-	return float64(most) / float64(r.Stages.Batch.Count)
+	return float64(most.Commands) / batches
 }
 
 func (r *Report) reason(format string, args ...any) {

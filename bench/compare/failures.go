@@ -132,7 +132,7 @@ func (r *Report) conclude(s Sets, all attempts, o Options, sliced bool) {
 		r.Verdict = Inconclusive
 		r.reason("the runs measured none of the gates (%s); choose others with --gate", strings.Join(gates, ", "))
 	}
-	if r.Verdict == Inconclusive {
+	if r.Verdict == Inconclusive && r.Cause == "" {
 		r.explain(all, t, counts)
 	}
 }
@@ -141,6 +141,7 @@ func (r *Report) conclude(s Sets, all attempts, o Options, sliced bool) {
 func (r *Report) fail(verdict, why string) {
 	if r.Verdict == Inconclusive {
 		r.Reasons = nil // more runs are no longer the remedy
+		r.Cause = ""
 	}
 	if r.Verdict != Regression {
 		r.Verdict = verdict
@@ -187,28 +188,43 @@ type Objective struct {
 	// Met is true if more than half of B's runs met the objective. A is only shown for comparison, so that a change
 	// that repairs a missed objective passes.
 	Met bool `json:"met"`
+	// Undecided is true if B missed the objective only on a disturbed machine, and not significantly more often than A.
+	Undecided bool `json:"undecided,omitempty"`
+}
+
+// misses counts the runs that missed an objective. A miss is certain unless the machine disturbed that figure.
+func misses(runs []*result.Result, slo result.SLO) tally {
+	t := tally{runs: len(runs)}
+	for _, run := range runs {
+		checked := *run // Check overwrites the run's own objectives
+		if checked.Check([]result.SLO{slo}) {
+			continue
+		}
+		t.bad++
+		t.why = checked.SLOs[0].Shown()
+		if !run.Excuses(checked.SLOs[0]) {
+			t.certain++
+		}
+	}
+	return t
 }
 
 func (r *Report) checkObjectives(s Sets, slos []result.SLO) {
 	for _, slo := range slos {
-		count := func(runs []*result.Result) (met int, missed string) {
-			for _, run := range runs {
-				checked := *run // Check overwrites the run's own objectives
-				if checked.Check([]result.SLO{slo}) {
-					met++
-				} else {
-					missed = checked.SLOs[0].Shown()
-				}
+		a, b := misses(s.A, slo), misses(s.B, slo)
+		o := Objective{Text: slo.Text, MetA: a.runs - a.bad, MetB: b.runs - b.bad, Met: 2*b.bad < b.runs}
+		why := fmt.Sprintf("B missed %s in %d of %d runs; the last of them measured %s", slo.Text, b.bad, b.runs, b.why)
+		switch {
+		case o.Met || b.runs == 0:
+		case b.certain >= max(o.MetB, 1) || significant(a, b):
+			r.fail(result.Missed, why)
+		default:
+			o.Undecided = true
+			if r.Verdict == OK {
+				r.Verdict = Inconclusive
+				r.reason("%s", why)
 			}
-			return met, missed
 		}
-		a, _ := count(s.A)
-		b, missed := count(s.B)
-		o := Objective{Text: slo.Text, MetA: a, MetB: b, Met: 2*b > len(s.B)}
 		r.Objectives = append(r.Objectives, o)
-		if !o.Met && len(s.B) > 0 {
-			r.fail(result.Missed, fmt.Sprintf("B missed %s in %d of %d runs; the last of them measured %s", slo.Text,
-				len(s.B)-b, len(s.B), missed))
-		}
 	}
 }

@@ -91,6 +91,11 @@ func TestFailures(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, r := range []*Report{recorded, paired} {
+			if name == "late generator" && r.Paired { // pairs share the machine's noise, so they are kept
+				c.verdict = OK
+				c.cause = ""
+				c.says = ""
+			}
 			if r.Verdict != c.verdict || r.Cause != c.cause || !strings.Contains(strings.Join(r.Reasons, "\n"), c.says) {
 				t.Errorf("%s, paired %t: %s, cause %q: %q", name, r.Paired, r.Verdict, r.Cause, r.Reasons)
 			}
@@ -152,7 +157,7 @@ func TestLiveFailures(t *testing.T) {
 		{[2]fixedSession{failed(1), failed(10)}, Regression, "1% of B's"},
 		{[2]fixedSession{session(""), {err: crashError{errors.New("signal: killed")}}}, Regression, "signal: killed"},
 		{[2]fixedSession{session(behind), session("")}, Inconclusive, behind},
-		{[2]fixedSession{session(late), session("")}, Inconclusive, "the machine disturbed"},
+		{[2]fixedSession{session(late), session("")}, OK, ""},
 	} {
 		var log strings.Builder
 		r, err := Run(t.Context(), Config{Options: DefaultOptions(), Rounds: 6, Slices: 3,

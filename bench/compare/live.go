@@ -85,6 +85,7 @@ func (d *driver) live(ctx context.Context, name string, round int, seed uint64) 
 		return pair, err
 	}
 	pair = d.center(all)
+	d.shortfall = max(shortfall(all[0]), shortfall(all[1]))
 	for side, r := range pair {
 		r.Safety, r.Seed = *safety[side], seed
 	}
@@ -149,6 +150,28 @@ func withCode(s bench.Slice) bench.Slice {
 	return s
 }
 
+// shortfall returns the factor by which a side's slices must be longer, or 0 if enough of them have enough samples.
+func shortfall(all []bench.Slice) float64 {
+	var short []float64
+	for _, s := range all {
+		if s.Code == reason.TooFewSamples {
+			short = append(short, bench.SliceSamplesMin/float64(min(max(s.Ops, 1), bench.SliceSamplesMin-1)))
+		}
+	}
+	if 3*len(short) <= len(all) {
+		return 0
+	}
+	return median(short)
+}
+
+// unusable returns the reason why a slice has no timings to compare, if there is one.
+func unusable(s bench.Slice) reason.Reason {
+	if s.Code.ByMachine() {
+		return reason.Reason{}
+	}
+	return reasonOf(s)
+}
+
 func reasonOf(s bench.Slice) reason.Reason { return reason.Reason{Code: s.Code, Text: s.Invalid} }
 
 // assess returns a side's result without its timings. The result is invalid if the side failed the load in more than a
@@ -185,18 +208,22 @@ func (d *driver) behind(all [2][]bench.Slice, side int) (n int) {
 	return n
 }
 
-// center reduces the slices to one result per side. It drops every pair that contains an invalid slice. If more than a
+// center reduces the slices to one result per side. It drops every pair that contains an unusable slice. If more than a
 // third of the pairs are dropped, the round is invalid: for the side that failed the load, or else for both.
 func (d *driver) center(all [2][]bench.Slice) (pair [2]*result.Result) {
 	why, usable := reason.Reason{}, [2][]bench.Slice{}
+	var disturbed []reason.Reason
 	for i := range all[0] {
-		if bad := cmp.Or(reasonOf(all[0][i]), reasonOf(all[1][i])); bad.Code != "" {
+		if bad := cmp.Or(unusable(all[0][i]), unusable(all[1][i])); bad.Code != "" {
 			if why.Code == "" || !bad.Code.BySystem() { // assess counts the failures
 				why = bad
 			}
 			continue
 		}
 		usable[0], usable[1] = append(usable[0], all[0][i]), append(usable[1], all[1][i])
+		if noise := cmp.Or(reasonOf(all[0][i]), reasonOf(all[1][i])); noise.Code != "" {
+			disturbed = append(disturbed, noise)
+		}
 	}
 	pair = [2]*result.Result{d.assess(all[0], all[1]), d.assess(all[1], all[0])}
 	for side, r := range pair {
@@ -210,6 +237,11 @@ func (d *driver) center(all [2][]bench.Slice) (pair [2]*result.Result) {
 		for _, r := range pair {
 			r.Validity.Add(why.Code.New("%d of %d slices are invalid: %s", len(all[0])-len(usable[0]),
 				len(all[0]), why.Text))
+		}
+	} else if !blamed && 3*len(disturbed) > len(all[0]) {
+		for _, r := range pair {
+			r.Validity.Add(disturbed[0].Code.New("%d of %d slices were disturbed: %s", len(disturbed), len(all[0]),
+				disturbed[0].Text))
 		}
 	}
 	if len(usable[0]) == 0 {

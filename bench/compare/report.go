@@ -3,6 +3,7 @@ package compare
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/stats"
@@ -19,7 +20,7 @@ const (
 const (
 	OK           = "ok"           // no regression was shown; one smaller than Metric.Detectable may be missed
 	Regression   = "regression"   // a metric got worse by more than the threshold, or B failed or crashed
-	Inconclusive = "inconclusive" // too few usable runs
+	Inconclusive = "inconclusive" // too few usable runs, or too much noise
 	Violated     = "violated"     // a run violated safety, which overrides all other verdicts
 )
 
@@ -67,6 +68,9 @@ type Report struct {
 	// Cause says why the verdict is Inconclusive. It is empty for other verdicts.
 	Cause      result.Cause `json:"cause,omitempty"`
 	Objectives []Objective  `json:"slos,omitempty"`
+
+	// Undecided has a sentence for each gate whose interval neither shows a regression nor rules one out.
+	Undecided []string `json:"undecided,omitempty"`
 
 	// Systems describes the systems of A and B. It is nil if both are this project's engine.
 	Systems []result.System `json:"systems,omitempty"`
@@ -121,6 +125,9 @@ func (r *Report) Page() *table.Page {
 	for _, reason := range append(slices.Clone(r.Reasons), r.better()...) {
 		p.Say("", "%s", reason)
 	}
+	if r.Verdict == OK && len(r.Undecided) > 0 {
+		p.Say("UNDECIDED", "%s; more --rounds or a quieter machine would tell", strings.Join(r.Undecided, ", "))
+	}
 	r.addStages(p)
 	for _, o := range r.Objectives {
 		word := "MISSED"
@@ -128,6 +135,8 @@ func (r *Report) Page() *table.Page {
 			word = "met"
 		} else if r.RunsB == 0 {
 			word = "not measured"
+		} else if o.Undecided {
+			word = "undecided"
 		}
 		p.Say("SLO", "%s: %s holds in %d of %d runs of B, and in %d of %d runs of A", word, o.Text, o.MetB, r.RunsB,
 			o.MetA, r.RunsA)

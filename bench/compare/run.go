@@ -46,6 +46,9 @@ type Config struct {
 	Slices int
 	Rates  [2]float64 // the operations per second that each side's load asks for; 0 for a closed loop
 	Stop   <-chan struct{}
+	// Extend, if set, is called when a pair had too few samples. It makes the following runs or slices of both sides
+	// longer by at least the given factor, and reports whether it could.
+	Extend func(shortfall float64) bool
 	// Log, if set, receives progress messages.
 	Log func(format string, args ...any)
 }
@@ -59,8 +62,9 @@ func (c *Config) roundsMax() int { return max(c.Rounds, c.RoundsMax) }
 func (c *Config) triesMax() int  { return c.roundsMax()*3/2 + 2 }
 
 // Run performs the runs in the order A B, B A, A B and so on, so that drift in the machine affects both sides equally,
-// and evaluates them. A pair with an invalid run is left out of the timings and repeated. It is a regression if B fails
-// the load where A does not, or if B's process crashes or does not start. If Run returns an error, there is no report.
+// and evaluates them. A pair that the machine disturbed is kept. A pair that is invalid for another reason is left out of
+// the timings and repeated. It is a regression if B fails the load where A does not, or if B's process crashes or does
+// not start. If Run returns an error, there is no report.
 func Run(ctx context.Context, c Config) (*Report, error) {
 	if c.Live != nil && c.Gates == nil { // slice results do not record whether the load was an open loop
 		c.Gates = DefaultGates(c.Rates[0] > 0)
@@ -73,6 +77,7 @@ func Run(ctx context.Context, c Config) (*Report, error) {
 	r := Evaluate(d.sets, c.Options)
 	r.Paired, r.LabelA, r.LabelB, r.Seed, r.Notes = true, c.Labels[0], c.Labels[1], c.Seed, append(d.notes, r.Notes...)
 	r.conclude(d.sets, d.attempts, c.Options, c.Live != nil)
+	r.weighDisturbance(d.sets, c.Detect)
 	if d.crash != nil && r.Verdict != Violated {
 		r.Cause = ""
 		r.fail(Regression, "B crashed or did not start:")
@@ -90,13 +95,14 @@ const crashLinesMax = 40
 
 type driver struct {
 	Config
-	attempts attempts
-	crash    error // how B crashed, or nil
-	sets     Sets
-	notes    []string
-	begun    bool
-	invalid  [2]int
-	why      string // reason why the most recent invalid run was invalid
+	attempts  attempts
+	crash     error // how B crashed, or nil
+	sets      Sets
+	notes     []string
+	begun     bool
+	invalid   [2]int
+	shortfall float64 // the factor by which the slices of the latest live pair lacked samples
+	why       string  // reason why the most recent invalid run was invalid
 }
 
 // errViolated stops the comparison after a safety violation.
@@ -167,6 +173,9 @@ func (d *driver) pairs(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if d.extended(pair) {
+			return nil
+		}
 		d.attempts = attempts{append(d.attempts[0], pair[0]), append(d.attempts[1], pair[1])}
 		if d.usable(pair) {
 			d.sets.A, d.sets.B = append(d.sets.A, pair[0]), append(d.sets.B, pair[1])
@@ -208,11 +217,23 @@ func (d *driver) violated(name string, pair [2]*result.Result) error {
 	return nil
 }
 
-// usable reports whether both runs are valid. It counts and logs invalid runs.
+// extended lengthens the following measurements if the pair had too few samples, and reports whether it did. If B has
+// failed the load, or is far slower than A, it needs no more samples to be judged.
+func (d *driver) extended(pair [2]*result.Result) bool {
+	failed := attempts{pair[:1], pair[1:]}.failedLoad(true, d.gates(pair[:1]))
+	shortfall := max(d.shortfall, pair[0].Shortfall(d.SLOs), pair[1].Shortfall(d.SLOs))
+	if shortfall <= 1 || failed[1].bad > 0 || d.Extend == nil || !d.Extend(shortfall) {
+		return false
+	}
+	d.log("  too few samples; the next pairs are measured for longer")
+	return true
+}
+
+// usable reports whether both runs are valid or merely disturbed. It counts and logs invalid runs.
 func (d *driver) usable(pair [2]*result.Result) bool {
 	ok := true
 	for side, r := range pair {
-		if r.Validity.Verdict == result.Invalid {
+		if r.Validity.Verdict == result.Invalid && !r.Validity.Disturbed() {
 			ok = false
 			d.invalid[side]++
 			d.why = strings.Join(r.Validity.Reasons, "; ")

@@ -7,33 +7,27 @@ import (
 	"errors"
 	"hash/crc32"
 	"io"
-	"math/rand/v2"
-	"slices"
 	"strings"
 	"time"
 
+	"github.com/paxbench/paxbench/bench/internal/own"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// audited wraps the user's state machine. To the load and the audit, it looks like kv.Null.
+// audited wraps the user's state machine. It answers the audit's queries as kv.Null does.
 type audited struct {
-	inner   engine.StateMachine
-	command func(dst []byte, r *rand.Rand) []byte
+	inner engine.StateMachine
 
 	counts  *kv.Null
 	results uint32 // running checksum of inner's results
 
-	seed             rand.PCG
-	rng              *rand.Rand
-	cmd, body, batch []byte // buffers
-	replies          engine.Replies
+	replies engine.Replies
 }
 
-func audit(inner engine.StateMachine, command func([]byte, *rand.Rand) []byte) engine.StateMachine {
-	a := &audited{inner: inner, command: command, counts: kv.NewNull()}
-	a.rng = rand.New(&a.seed)
+func audit(inner engine.StateMachine) engine.StateMachine {
+	a := &audited{inner: inner, counts: kv.NewNull()}
 	if disk, ok := inner.(engine.DiskStateMachine); ok {
 		return auditedDisk{a, disk}
 	}
@@ -41,33 +35,23 @@ func audit(inner engine.StateMachine, command func([]byte, *rand.Rand) []byte) e
 }
 
 func (a *audited) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
-	a.batch = a.batch[:0]
-	for blocks := b.Blocks(); ; {
-		blk, ok := blocks.Next()
-		if !ok {
-			break
-		}
-		a.body = a.body[:0]
-		a.seed.Seed(uint64(blk.Session()), uint64(blk.First()))
-		for range blk.Count() {
-			cmd := a.command(a.cmd[:0], a.rng) // it may be the user's own memory, so it is not passed back
-			a.body, a.cmd = wire.AppendCommand(a.body, cmd), slices.Grow(a.cmd, len(cmd))
-		}
-		a.batch = wire.AppendBlockHeader(a.batch, blk.Session(), blk.First(), blk.Acked(), blk.Count(), len(a.body))
-		a.batch = append(a.batch, a.body...)
-	}
-	own := wire.Run(a.batch, b.BlockCount(), b.Commands()).WithLevel(b.Level()).WithVersion(b.Version())
-	a.replies.Reset(own)
-	a.inner.Apply(s, own, &a.replies)
+	a.replies.Reset(b)
+	a.inner.Apply(s, b, &a.replies)
 	if err := a.replies.Err(); err != nil {
 		out.Fail(err)
 		return
 	}
 	for i := range b.BlockCount() {
-		results, _ := a.replies.Block(i)
+		results, count := a.replies.Block(i)
 		a.results = crc32.Update(a.results, wire.Castagnoli, results)
+		for range count {
+			size, n := binary.Uvarint(results)
+			out.Append(results[n : n+int(size)])
+			results = results[n+int(size):]
+		}
 	}
-	a.counts.Apply(s, b, out)
+	a.replies.Reset(b)
+	a.counts.Apply(s, b, &a.replies)
 }
 
 func (a *audited) SetTime(now time.Time) {
@@ -76,7 +60,23 @@ func (a *audited) SetTime(now time.Time) {
 	}
 }
 
-func (a *audited) Query(dst, req []byte) ([]byte, error) { return a.counts.Query(dst, req) }
+func (a *audited) Query(dst, req []byte) ([]byte, error) {
+	if req, ok := bytes.CutPrefix(req, []byte(own.AuditPrefix)); ok {
+		return a.counts.Query(dst, req)
+	}
+	return a.inner.Query(dst, req)
+}
+
+func (a *audited) QueryConcurrency(req []byte) int {
+	if c, ok := a.inner.(engine.ConcurrentQuerier); ok && !bytes.HasPrefix(req, []byte(own.AuditPrefix)) {
+		return c.QueryConcurrency(req)
+	}
+	return 0
+}
+
+func (a *audited) BeginQuery(req []byte) func(dst []byte) ([]byte, error) {
+	return a.inner.(engine.ConcurrentQuerier).BeginQuery(req)
+}
 
 func (a *audited) StateHash() uint64 {
 	hash := a.counts.StateHash() + uint64(a.results)

@@ -1,12 +1,13 @@
-// Package custom puts your own state machine under the benchmark's load, faults, audit and comparisons. Write a program
-// that calls Main, and pass it to "paxbench run --node-binary". Build both from the same version of this module.
+// Package custom puts your own workload and state machine under the benchmark's faults, audit and comparisons. Write a
+// program that calls Serve, and pass it to paxbench as --workload. Build both from the same version of this module.
 //
-// The audit checks that every acknowledged command reached the state machine exactly once on every replica, and that
-// all replicas returned the same results, also after restarts and snapshots. If the state machine implements
-// engine.Hasher, the audit compares that hash too.
+// If the benchmark starts the nodes with your state machine, the audit checks that every acknowledged command reached it
+// exactly once on every replica, and that all replicas returned the same results, also after restarts and snapshots. If
+// the state machine implements engine.Hasher, the audit compares that hash too. The report says what was not checked.
 package custom
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,35 +16,66 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/signal"
+	"sync"
 	"syscall"
 
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/disk"
+	"github.com/paxbench/paxbench/bench/internal/launch"
+	"github.com/paxbench/paxbench/bench/internal/own"
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/workload"
+	"github.com/paxbench/paxbench/internal/nodeconfig"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Main runs one node of a benchmark, and exits the process when the node stops.
-//
-// command appends one of the state machine's commands to dst. It must take all its choices from r, because every
-// replica calls it, with the same random numbers, for each command of the load. The log holds the load's own commands,
-// so set --value-size to the typical size of yours.
-func Main(newStateMachine func(wire.GroupID) engine.StateMachine, command func(dst []byte, r *rand.Rand) []byte) {
-	var c cluster.NodeConfig
-	if len(os.Args) != 3 || os.Args[1] != "node" || json.Unmarshal([]byte(os.Args[2]), &c) != nil {
-		fmt.Fprintf(os.Stderr, "This program is a node of a benchmark. Use it like this: paxbench run --node-binary %s\n",
-			os.Args[0])
-		os.Exit(2)
+// Serve runs a node or a load generator for w, and then exits, if paxbench has started this process. Otherwise it returns
+// at once. Call it first in main, or in TestMain to use the binary of go test -c.
+func Serve(w workload.Workload) {
+	if len(os.Args) != 3 || os.Args[1] != launch.ProgramCommand {
+		return
 	}
-	if err := serve(c, func(g wire.GroupID) engine.StateMachine { return audit(newStateMachine(g), command) }); err != nil {
+	var c launch.ProgramNode
+	var err error
+	switch role := os.Args[2]; {
+	case role == own.ProgramClient:
+		out := os.Stdout
+		os.Stdout = os.Stderr // a workload that prints would corrupt the protocol
+		err = own.ServeWorkload(context.Background(), os.Stdin, out, &w)
+	case json.Unmarshal([]byte(role), &c) != nil:
+		return
+	case !c.Workload || w.Configure == nil:
+		err = errors.New("paxbench did not get this program's workload; build both from the same version of the module")
+	default:
+		err = serve(c, w.Configure)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 	os.Exit(0)
 }
 
+// Main is Serve for a workload of only commands, and does not return. command appends one to dst, and should take its
+// choices from r. The state machine runs at version 0. To set StateMachineVersion or other fields of engine.Config, to
+// read, or to check results, use Serve.
+func Main(newStateMachine func(wire.GroupID) engine.StateMachine, command func(dst []byte, r *rand.Rand) []byte) {
+	var mu sync.Mutex // command may reuse a buffer of its own
+	Serve(workload.Workload{
+		Configure: func(c *engine.Config) { c.NewStateMachine = newStateMachine },
+		Next: func(c *workload.Client, op *workload.Op) {
+			mu.Lock()
+			defer mu.Unlock()
+			op.Request = append(op.Request, command(op.Request, c.Rand)...)
+		},
+	})
+	fmt.Fprintf(os.Stderr, "This program is a node of a benchmark. Use it like this: paxbench run --node-binary %s\n",
+		os.Args[0])
+	os.Exit(2)
+}
+
 // serve runs the node until it fails, receives SIGTERM, or loses its parent.
-func serve(c cluster.NodeConfig, machine func(wire.GroupID) engine.StateMachine) error {
+func serve(c launch.ProgramNode, configure func(*engine.Config)) error {
 	stop := make(chan os.Signal, 3)
 	signal.Notify(stop, syscall.SIGTERM, syscall.SIGINT)
 	if c.Disk != nil {
@@ -56,13 +88,24 @@ func serve(c cluster.NodeConfig, machine func(wire.GroupID) engine.StateMachine)
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		stop <- nil
 	}()
-	node, err := c.OpenWith(machine, slog.Default())
+	node, err := nodeconfig.Open(c.NodeConfig, slog.Default(), func(config *engine.Config) {
+		configure(config)
+		if create := config.NewStateMachine; create != nil {
+			config.NewStateMachine = func(g wire.GroupID) engine.StateMachine { return audit(create(g)) }
+		}
+	})
 	if err != nil {
 		return err
 	}
 	go func() { _ = node.Wait(); stop <- nil }() // Close returns the error
 	ready := cluster.Ready{Ready: true, Node: uint32(c.Node), Addr: node.Addr().String(), PID: os.Getpid()}
-	if err = json.NewEncoder(os.Stdout).Encode(ready); err == nil {
+	if c.Pprof {
+		ready.Pprof, err = own.ServeProfiles()
+	}
+	if err == nil {
+		err = json.NewEncoder(os.Stdout).Encode(ready)
+	}
+	if err == nil {
 		<-stop
 	}
 	return errors.Join(err, node.Close())

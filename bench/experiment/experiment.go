@@ -162,15 +162,12 @@ func (l *Lab) measure(ctx context.Context, c bench.Config, retry bool) (*result.
 	return r, nil
 }
 
-// retry calls measure until it no longer returns rounds.ErrDisturbed, at most tries times. It is for an experiment whose
+// retry calls measure until it no longer returns rounds.ErrDisturbed, at most three times. It is for an experiment whose
 // next run depends on this one, so that a repetition cannot wait for the end of a round.
 func (l *Lab) retry(ctx context.Context, measure func(retry bool) error) error {
 	return rounds.Plan[int]{Cases: []int{0}, Rounds: 1, Stop: l.Config.Stop, RetryFor: math.MaxInt64,
 		Measure: func(t rounds.Turn[int]) error { return measure(t.Retry) }}.Run(ctx)
 }
-
-// tries is the most runs that retry makes.
-const tries = 1 + rounds.RetriesMax
 
 // afterRun returns what rounds.Plan.Measure must return once it has recorded r.
 func afterRun(r *result.Result) error {

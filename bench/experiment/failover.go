@@ -250,6 +250,7 @@ func (r *FailoverRecord) Page() *table.Page {
 		Title: fmt.Sprintf("%d of %d x %s on %d nodes, %s operations/s open loop, %s, seed %d",
 			r.Losses, r.Asked, r.Fault, c.Nodes, result.Count(c.Rate), cmp.Or(c.System, "fsync "+c.Fsync), r.Seed)}
 	p.Add("", "", r.table())
+	p.Add("AROUND THE FAULTS", "medians over the losses", r.phases())
 	r.Run.AddSystem(p)
 	p.Say("OPS", "%s", r.Run.Throughput.Outcomes())
 	var during result.FaultCost
@@ -282,6 +283,41 @@ func (r *FailoverRecord) table() table.Table {
 		t.Add(strings.ReplaceAll(strings.TrimSuffix(d.Name, "_95pct"), "_", " "), result.Duration(d.Min),
 			result.Duration(d.P50), d.Interval(), result.Duration(d.P90), result.Duration(d.Max),
 			fmt.Sprint(d.Count), fmt.Sprint(d.Never), d.Words)
+	}
+	return t
+}
+
+// phases returns the median rate and percentiles before, during and after the faults.
+func (r *FailoverRecord) phases() table.Table {
+	var names []string
+	all := map[string][]*result.Phase{}
+	for _, f := range r.Run.Shown().Faults {
+		f.EachPhase(func(name string, p *result.Phase) {
+			if all[name] == nil {
+				names = append(names, name)
+			}
+			all[name] = append(all[name], p)
+		})
+	}
+	t := table.Table{Head: []string{"", "per second", "p50", "p90", "p99", "max"}}
+	for _, name := range names {
+		var rates []float64
+		var times [4][]float64
+		for _, p := range all[name] {
+			rates = append(rates, p.OpsPerSec)
+			for i, v := range []int64{p.Response.P50, p.Response.P90, p.Response.P99, p.Response.Max} {
+				if p.Response.Count > 0 {
+					times[i] = append(times[i], float64(v))
+				}
+			}
+		}
+		row := []string{name, result.Count(NewFigure(rates).Median), "-", "-", "-", "-"}
+		for i, v := range times {
+			if v != nil {
+				row[2+i] = result.Duration(int64(NewFigure(v).Median))
+			}
+		}
+		t.Add(row...)
 	}
 	return t
 }

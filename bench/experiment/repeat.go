@@ -122,6 +122,7 @@ func (r *RepeatRecord) Page() *table.Page {
 		each.Add(slices.Concat([]string{fmt.Sprint(run.Seed)}, cells, []string{run.Safety.Short(), row.words()})...)
 	}
 	p.Add("MEDIANS", "", r.medians())
+	addClasses(p, []Summary{*s})
 	if len(r.Runs) > 0 {
 		r.Runs[0].AddSystem(p)
 	}

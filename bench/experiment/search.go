@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/reason"
@@ -56,34 +57,32 @@ var curveShares = []float64{0.25, 0.5, 0.75, 0.9}
 // Run implements Plan. It doubles the rate until the objectives are missed, then bisects between the highest passing
 // rate and the lowest failing rate.
 func (p *Search) Run(ctx context.Context, l *Lab) (Record, error) {
-	s := &search{ctx: ctx, lab: l, plan: *p}
+	s := &search{ctx: ctx, lab: l, plan: *p, length: map[float64]time.Duration{}}
 	if s.plan.To == 0 || s.plan.To > rateMax {
 		s.plan.To = rateMax
 	}
 	err := s.all()
-	if err != nil && (!errors.Is(err, errEnd) && !errors.Is(err, errBusy) && !errors.Is(err, bench.ErrInterrupted) ||
+	if err != nil && (!errors.Is(err, errEnd) && !errors.Is(err, bench.ErrInterrupted) ||
 		len(s.points) == 0) {
 		return nil, err
 	}
 	return s.record(errors.Is(err, bench.ErrInterrupted)), nil
 }
 
-// These errors end a search early.
-var (
-	errEnd  = errors.New("search: safety violated")
-	errBusy = errors.New("search: the machine is busy")
-)
+// errEnd ends a search early.
+var errEnd = errors.New("search: safety violated")
 
 type search struct {
-	ctx      context.Context
-	lab      *Lab
-	plan     Search
-	points   []*SearchPoint
-	best     float64 // highest rate at which most runs met the objectives, or 0
-	missed   float64 // lowest rate at which most runs missed them, or 0
-	violated *result.Result
-	system   *result.System
-	busy     bool // the search has given up, because other processes disturbed every try at a rate
+	ctx       context.Context
+	lab       *Lab
+	plan      Search
+	points    []*SearchPoint
+	best      float64 // highest rate at which most runs met the objectives, or 0
+	missed    float64 // lowest rate at which most runs missed them, or 0
+	violated  *result.Result
+	unchecked []string // see result.Safety.NotChecked
+	system    *result.System
+	length    map[float64]time.Duration // of the runs at the rates that need more than the configured duration
 }
 
 func (s *search) all() error {
@@ -105,6 +104,9 @@ func (s *search) all() error {
 			break
 		}
 		s.missed = low
+		if p := s.point(low); p.missedWhileBusy() && p.count(func(m *Measured) bool { return m.Met && !m.Busy }) > p.quietMisses() {
+			return nil // the rate passed before the disturbance began, so it is the lower bound
+		}
 		if low = s.below(low); low == 0 {
 			return nil
 		}
@@ -125,11 +127,7 @@ func (s *search) all() error {
 			s.missed = rate
 		}
 	}
-	if err := s.curve(); !errors.Is(err, errBusy) {
-		return err
-	}
-	s.busy = false // the best rate is already known; only the curve is incomplete
-	return nil
+	return s.curve()
 }
 
 // bracket returns the highest rate that met the objectives and the lowest that missed them. Either is 0 if there is no
@@ -196,7 +194,7 @@ func (s *search) majority(rate float64) (bool, error) {
 		switch met := p.met(); {
 		case met > half:
 			return true, nil
-		case len(p.Runs)-met > half:
+		case len(p.Runs)-met > half, met == 0 && len(p.Runs)+p.repeated() > half: // repetitions never outvote a pass
 			return false, nil
 		}
 		if err := s.measure(p); err != nil {
@@ -231,22 +229,49 @@ func (s *search) point(rate float64) *SearchPoint {
 	return p
 }
 
-// measure adds a run at p's rate. A run that other processes disturbed says nothing about the cluster, so it is
-// repeated.
-func (s *search) measure(p *SearchPoint) error {
-	var disturbed []Measured // holds the last run if it was disturbed
-	err := s.lab.retry(s.ctx, func(bool) error {
+// run makes a run at rate. If that has too few samples to tell whether it meets the objectives, run makes a longer one.
+func (s *search) run(rate float64) (*result.Result, error) {
+	for {
 		c := s.lab.Config
-		c.Load.Rate, c.Load.Seed = p.Rate, c.Load.Seed+uint64(s.lab.runs)
+		c.Load.Rate = rate
+		c.Load.Seed += uint64(s.lab.runs)
+		c.Load.Duration = max(c.Load.Duration, s.length[rate])
 		r, err := s.lab.measure(s.ctx, c, false)
+		if err != nil || r.Partial || r.Violates() || c.Load.Ops > 0 || !isEvidence(r) || r.Refutes(c.SLOs) {
+			return r, err
+		}
+		longer := result.Extend(c.Load.Duration, r.Shortfall(c.SLOs))
+		if longer == c.Load.Duration {
+			return r, nil
+		}
+		s.length[rate] = longer
+		s.lab.Log("%s/s: too few samples; measuring for %s", result.Count(rate), longer)
+	}
+}
+
+// isEvidence reports whether a run that meets the objectives shows that the cluster does. A disturbance only makes the
+// figures worse, and each percentile checks its own number of samples.
+func isEvidence(r *result.Result) bool {
+	return !slices.ContainsFunc(r.Validity.All(), func(why reason.Reason) bool {
+		return !why.Code.ByMachine() && why.Code != reason.TooFewSamples
+	})
+}
+
+// measure adds a run at p's rate. A miss on a busy machine is repeated, and counts once if the repetitions miss too.
+func (s *search) measure(p *SearchPoint) error {
+	var disturbed []Measured
+	err := s.lab.retry(s.ctx, func(bool) error {
+		r, err := s.run(p.Rate)
 		if err != nil {
 			return err
 		}
-		if s.system = r.System; r.Violates() {
+		s.system = r.System
+		s.unchecked = r.Safety.NotChecked
+		if r.Violates() {
 			s.violated = r
 			return errEnd
 		}
-		m := measured(r, c.SLOs)
+		m := measured(r, s.lab.Config.SLOs)
 		if r.Partial {
 			if len(p.Runs) == 0 && r.Throughput.Ops > 0 { // keep a partial run if it is the only one at this rate
 				m.Met, m.Valid, m.Reasons = false, false, append(m.Reasons, "interrupted")
@@ -254,17 +279,17 @@ func (s *search) measure(p *SearchPoint) error {
 			}
 			return bench.ErrInterrupted
 		}
-		if s.lab.Log("%s/s: %s", result.Count(p.Rate), m.words()); r.Validity.Busy {
-			disturbed = []Measured{m}
+		s.lab.Log("%s/s: %s", result.Count(p.Rate), m.words())
+		m.Repeated = len(disturbed)
+		if m.Busy && !m.Met {
+			disturbed = append(disturbed, m)
 			return rounds.ErrDisturbed
 		}
 		p.Runs, disturbed = append(p.Runs, m), nil
 		return nil
 	})
-	if s.busy = err == nil && disturbed != nil; s.busy {
-		if err = errBusy; len(p.Runs) == 0 {
-			p.Runs = disturbed
-		}
+	if err == nil && disturbed != nil {
+		p.Runs = append(p.Runs, disturbed[len(disturbed)-1])
 	}
 	// Every point on the curve needs at least one run.
 	s.points = slices.DeleteFunc(s.points, func(p *SearchPoint) bool { return len(p.Runs) == 0 })
@@ -275,7 +300,8 @@ func (s *search) measure(p *SearchPoint) error {
 func measured(r *result.Result, slos []result.SLO) Measured {
 	m := Measured{
 		Valid: r.Validity.Verdict == result.Valid, Reasons: r.Validity.Reasons, OpsPerSec: r.Throughput.OpsPerSec,
-		Response: r.Latency.Response, Service: r.Latency.Service, Lag: r.Latency.Lag,
+		Response: r.Latency.Response, Service: r.Latency.Service, Lag: r.Latency.Lag, Busy: r.Validity.Busy,
+		Limit: r.Bottleneck.Text,
 	}
 	met := r.Check(slos)
 	for _, slo := range r.SLOs {
@@ -283,7 +309,7 @@ func measured(r *result.Result, slos []result.SLO) Measured {
 			m.Missed = append(m.Missed, slo.Text)
 		}
 	}
-	m.Met = met && m.Valid
+	m.Met = met && isEvidence(r)
 	if !m.Met {
 		// Check whether the objectives would have been met without the queueing delay in the generator.
 		sent := *r
@@ -336,7 +362,9 @@ type SearchPoint struct {
 
 // Measured is one run at a rate. Latencies are nanoseconds.
 type Measured struct {
-	Met       bool           `json:"met"` // the run was valid and met all objectives
+	Met       bool           `json:"met"`             // the run met all objectives, perhaps despite a disturbance
+	Busy      bool           `json:"busy,omitempty"`  // other programs were using the machine
+	Limit     string         `json:"limit,omitempty"` // see result.Bottleneck.Text
 	Valid     bool           `json:"valid"`
 	Reasons   []string       `json:"reasons,omitempty"`
 	Missed    []string       `json:"missed,omitempty"`
@@ -346,10 +374,27 @@ type Measured struct {
 	Response  result.Latency `json:"response_ns"`
 	Service   result.Latency `json:"service_ns"`
 	Lag       result.Latency `json:"lag_ns"`
+	Repeated  int            `json:"repeated,omitempty"` // the misses on a busy machine that this run replaces
 }
 
 func (p *SearchPoint) met() int     { return p.count(func(m *Measured) bool { return m.Met }) }
 func (p *SearchPoint) invalid() int { return p.count(func(m *Measured) bool { return !m.Valid }) }
+
+func (p *SearchPoint) quietMisses() int {
+	return p.count(func(m *Measured) bool { return !m.Met && !m.Busy })
+}
+
+func (p *SearchPoint) repeated() (n int) {
+	for _, m := range p.Runs {
+		n += m.Repeated
+	}
+	return n
+}
+
+// missedWhileBusy reports whether most misses at this rate happened on a busy machine.
+func (p *SearchPoint) missedWhileBusy() bool {
+	return 2*p.count(func(m *Measured) bool { return m.Busy && !m.Met }) > len(p.Runs)-p.met()
+}
 
 // count returns the number of runs that satisfy the predicate.
 func (p *SearchPoint) count(is func(*Measured) bool) (n int) {
@@ -392,18 +437,26 @@ func (s *search) record(partial bool) *SearchRecord {
 		r.Verdict, r.Violation = result.Violated, &s.violated.Safety
 		return r
 	}
+	if s.unchecked != nil {
+		r.Notes = append(r.Notes, "not checked: "+strings.Join(s.unchecked, "; "))
+	}
 	r.Best, r.Missed, r.Curve = s.best, s.missed, s.points
 	slices.SortFunc(r.Curve, func(a, b *SearchPoint) int { return cmp.Compare(a.Rate, b.Rate) })
-	if partial || s.busy { // report the best rate found so far
+	busy := s.missed != 0 && s.point(s.missed).missedWhileBusy()
+	if partial || busy && s.best == 0 { // report the best rate found so far
 		for _, p := range r.Curve {
-			if p.met() > 0 && 2*p.met() > len(p.Runs) {
+			if p.met() > p.quietMisses() {
 				r.Best = max(r.Best, p.Rate)
 			}
 		}
 	}
-	if s.busy {
+	if busy {
 		r.Verdict = Busy
-		r.Notes = append(r.Notes, fmt.Sprintf("the search ended early: %d runs in a row were disturbed by other processes on this machine; repeat it when they are done", tries))
+		r.Notes = append(r.Notes, fmt.Sprintf("other processes disturbed the runs that missed the objectives at %s/s, so "+
+			"the cluster may do more; repeat the search when they are done", result.Count(s.missed)))
+		if r.Missed <= r.Best {
+			r.Missed = 0
+		}
 		return r
 	}
 	if r.Best == 0 {
@@ -424,9 +477,9 @@ func (s *search) record(partial bool) *SearchRecord {
 			}
 			r.Notes = append(r.Notes, fmt.Sprintf("at %s/s the generator is the limit, not the cluster: operations were "+
 				"served in time but sent late; %s", result.Count(p.Rate), why))
-		} else if n := p.invalid(); n > 0 {
-			bad := p.Runs[slices.IndexFunc(p.Runs, func(m Measured) bool { return !m.Valid })]
-			r.Notes = append(r.Notes, fmt.Sprintf("at %s/s %d of %d runs were invalid, which counts as not met: %s. On a quieter machine the cluster may do more",
+		} else if n := p.count(func(m *Measured) bool { return !m.Valid && !m.Met }); n > 0 {
+			bad := p.Runs[slices.IndexFunc(p.Runs, func(m Measured) bool { return !m.Valid && !m.Met })]
+			r.Notes = append(r.Notes, fmt.Sprintf("at %s/s %d of %d runs were invalid and did not meet the objectives: %s",
 				result.Count(p.Rate), n, len(p.Runs), strings.Join(bad.Reasons, "; ")))
 		}
 	}
@@ -438,12 +491,17 @@ func (r *SearchRecord) Outcome() (verdict string, partial bool) { return r.Verdi
 
 // Page implements Record.
 func (r *SearchRecord) Page() *table.Page {
-	p := &table.Page{Name: "paxbench search", Title: strings.Join(r.SLOs, ", ")}
+	p := &table.Page{Name: "paxbench search", Title: strings.Join(r.SLOs, ", "), Width: 120}
 	p.Add("", "", r.table())
 	if isForeign(r.System) {
 		p.Parts = append(p.Parts, r.System.Part())
 	}
 	p.Say("RESULT", "%s", r.sentence())
+	for _, point := range r.Curve {
+		if limit := point.Middle().Limit; point.Rate == r.Missed && limit != "" {
+			p.Say("LIMIT", "at %s/s, %s", result.Count(point.Rate), limit)
+		}
+	}
 	for _, note := range r.Notes {
 		p.Say("NOTE", "%s", note)
 	}
@@ -456,7 +514,7 @@ func (r *SearchRecord) sentence() string {
 		tail = " (interrupted: this is a partial result)"
 	}
 	if r.Verdict == Busy {
-		tail = " (the machine was too busy: this is a partial result)"
+		tail = " (the machine was busy: this is a lower bound)"
 	}
 	switch {
 	case r.Verdict == result.Violated:
@@ -465,7 +523,7 @@ func (r *SearchRecord) sentence() string {
 			return "SAFETY VIOLATED: " + strings.Join(found[:min(len(found), 2)], "; ") + "; performance numbers are withheld"
 		}
 		return fmt.Sprintf("SAFETY VIOLATED: %d lost, %d duplicated, %d otherwise wrong; performance numbers are withheld",
-			r.Violation.Lost, r.Violation.Duplicated, r.Violation.Wrong)
+			r.Violation.Lost, r.Violation.Duplicated, r.Violation.Wrong+r.Violation.Rejected)
 	case r.Best == 0:
 		return "no rate was found that meets the objectives" + tail
 	case r.Missed == 0:
@@ -485,6 +543,9 @@ func (r *SearchRecord) table() table.Table {
 			mark = "<- best"
 		} else if n := p.invalid(); n > 0 {
 			mark = fmt.Sprintf("%d invalid", n)
+		}
+		if n := p.repeated(); n > 0 {
+			mark = strings.TrimSpace(fmt.Sprintf("%s (%d repeated)", mark, n))
 		}
 		l := &m.Response
 		t.Add(result.Count(p.Rate), result.Count(m.OpsPerSec), result.Duration(l.P50), result.Duration(l.P90),

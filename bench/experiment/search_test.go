@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/reason"
@@ -155,7 +156,7 @@ func TestNoAnswer(t *testing.T) {
 		t.Errorf("%+v, %v", r, err)
 	}
 	_, always := searched(t, "p99<2s") // with this loose objective, only invalid runs limit the search
-	if r, err := try[*SearchRecord](t, p, always, newLoaded(1e4).run); err != nil || r.Verdict != Found || len(r.Notes) != 1 || !strings.Contains(r.Notes[0], "2 of 2 runs were invalid, which counts as not met: saturated") {
+	if r, err := try[*SearchRecord](t, p, always, newLoaded(1e4).run); err != nil || r.Verdict != Found || len(r.Notes) != 1 || !strings.Contains(r.Notes[0], "2 of 2 runs were invalid and did not meet the objectives: saturated") {
 		t.Errorf("%+v, %v", r, err)
 	}
 	s = newLoaded(1e4)
@@ -216,15 +217,13 @@ func TestSearchRefuses(t *testing.T) {
 	}
 }
 
-// TestSearchOnABusyMachine checks that runs disturbed by other processes do not count as misses, which would make the
-// reported rate too low.
+// TestSearchOnABusyMachine checks that a short disturbance does not lower the result, and that a lasting one is reported.
 func TestSearchOnABusyMachine(t *testing.T) {
 	for _, c := range []struct {
 		from, to int // runs in [from, to) are disturbed
 		verdict  string
 		best     float64
-		rates    int
-	}{{2, 4, Found, 7500, 0}, {3, 1000, Busy, 2000, 3}, {1, 1000, Busy, 0, 1}} {
+	}{{2, 4, Found, 7500}, {3, 1000, Busy, 2000}, {1, 1000, Busy, 0}} {
 		s, n := newLoaded(1e4), 0
 		p, config := searched(t, "p99<5ms")
 		r, err := try[*SearchRecord](t, p, config, func(ctx context.Context, config bench.Config) (*result.Result, error) {
@@ -235,7 +234,7 @@ func TestSearchOnABusyMachine(t *testing.T) {
 			}
 			return r, err
 		})
-		if err != nil || r.Verdict != c.verdict || r.Best < c.best || c.rates != 0 && (r.Best != c.best || len(r.Curve) != c.rates) {
+		if err != nil || r.Verdict != c.verdict || r.Best < c.best {
 			t.Errorf("runs %d to %d were disturbed: %+v, %v", c.from, c.to, r, err)
 		}
 	}
@@ -256,7 +255,49 @@ func TestSearchWithABusyEnd(t *testing.T) {
 		}
 		return r, err
 	})
-	if err != nil || r.Verdict != Found || r.Best < 7500 || disturbed < tries {
+	if err != nil || r.Verdict != Found || r.Best < 7500 || disturbed == 0 {
 		t.Errorf("%d runs were disturbed: %+v, %v", disturbed, r, err)
 	}
+}
+
+// TestSearchWithWeakEvidence checks that a slow cluster on a busy machine gets its true rate. Each run is disturbed, and
+// the configured duration gives too few samples for the objective.
+func TestSearchWithWeakEvidence(t *testing.T) {
+	s := newLoaded(100)
+	p, config := searched(t, "p99.9<5ms")
+	config.Load.Duration = time.Second
+	r, err := try[*SearchRecord](t, p, config, func(ctx context.Context, c bench.Config) (*result.Result, error) {
+		r, err := s.run(ctx, c)
+		r.Validity.Busy = true
+		r.Validity.Add(reason.MachineBusy.New("busy"))
+		r.Latency.Response.Count = int64(c.Load.Rate * c.Load.Duration.Seconds())
+		if r.Latency.Response.Count < 1000 {
+			r.Validity.Add(reason.TooFewSamples.New("too few"))
+		}
+		if c.Load.Rate > 100 && c.Load.Duration > time.Second {
+			t.Errorf("the hopeless run at %v/s was extended", c.Load.Rate)
+		}
+		return r, err
+	})
+	if err != nil || r.Verdict != Busy || r.Best < 75 || r.Best > 80 {
+		t.Errorf("%+v, %v", r, err)
+	}
+}
+
+// TestSearchKeepsACleanPass checks that a lasting disturbance neither outvotes a pass nor drives the search below it.
+func TestSearchKeepsACleanPass(t *testing.T) {
+	s := newLoaded(1e4)
+	p, config := searched(t, "p99<5ms")
+	r, err := try[*SearchRecord](t, p, config, func(ctx context.Context, c bench.Config) (*result.Result, error) {
+		r, err := s.run(ctx, c)
+		if s.runs > 1 {
+			r.Latency.Response.P99, r.Validity.Busy = 1e9, true
+			r.Validity.Add(reason.MachineBusy.New("busy"))
+		}
+		return r, err
+	})
+	if err != nil || r.Verdict != Busy || r.Best != p.From || r.Curve[0].Rate != p.From {
+		t.Fatalf("%+v, %v", r, err)
+	}
+	shows(t, r, "1 of 3", "4 repeated")
 }

@@ -189,6 +189,9 @@ func moreFigures(r *result.Result) map[string]float64 {
 	if rate, ok := r.Store.HitRate(); ok {
 		all[FigureHitRate] = rate
 	}
+	for _, c := range r.Classes {
+		all[c.Label()+classSuffix] = float64(c.Response.P50)
+	}
 	if i := r.Instances; i != nil && r.Throughput.Ops > 0 {
 		all[FigureCollisions] = float64(i.Collisions+i.Duels) / float64(r.Throughput.Ops)
 	}
@@ -397,4 +400,28 @@ var figureNames = []struct{ key, label string }{
 	{FigureReadP50, "read p50"},
 	{FigureOutage, "outage"},
 	{FigureUnavailable, "unavailable"}, {FigureRecovered, "95% of rate"}, {FigureGap, "longest gap"},
+}
+
+// classSuffix follows the label of a result.Class in the key of its median response time.
+const classSuffix = " " + FigureP50
+
+// addClasses adds a table of the median response time for each named operation and each place.
+func addClasses(p *table.Page, all []Summary) {
+	labels := map[string]bool{}
+	for _, s := range all {
+		for key := range s.Figures {
+			if label, ok := strings.CutSuffix(key, classSuffix); ok {
+				labels[label] = true
+			}
+		}
+	}
+	t := table.Table{Head: append([]string{""}, slices.Sorted(maps.Keys(labels))...)}
+	for i := 0; i < len(all) && len(labels) > 0; i++ {
+		row := []string{all[i].Name()}
+		for _, label := range t.Head[1:] {
+			row = append(row, all[i].Cell(label+classSuffix))
+		}
+		t.Add(row...)
+	}
+	p.Add("P50", "by operation and place", t)
 }

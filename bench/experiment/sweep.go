@@ -480,6 +480,7 @@ func (r *SweepRecord) Page() *table.Page {
 		return p
 	}
 	p.Add("", "", r.table())
+	addClasses(p, r.Summarize())
 	r.addSystems(p)
 	for i := range r.Rows {
 		row := &r.Rows[i]
@@ -531,6 +532,7 @@ func addSummaries(p *table.Page, all []Summary) {
 	add("MEDIANS", "", all, (*Summary).Cell, FigureOps, FigureP50, FigureP99, FigureP999)
 	add("RATIOS", "to "+all[0].Name()+" in the same round; a difference is within noise if its interval includes 1",
 		all[1:], (*Summary).RatioCell, FigureOps, FigureP50, FigureP99, FigureOutage, FigureUnavailable)
+	addClasses(p, all)
 	add("NETWORK", "", all, (*Summary).Cell, linkFigures...)
 	add("FAULTS", "", all, (*Summary).Cell, FigureOutage, FigureUnavailable, FigureRecovered, FigureGap)
 	add("PER OPERATION", "", all, (*Summary).Cell, FigureCPU, FigureFsyncs, FigureLogBytes, FigureHitRate)

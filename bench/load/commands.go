@@ -14,7 +14,10 @@ type commands struct {
 	rng    *rand.PCG
 	keys   sampler
 	// The client uses only its share of the keys 0 to keyCount-1. See Part.
-	keyShare, keyShares, keyCount uint32
+	part     Part
+	keyCount uint32
+
+	source *source // nil unless the commands come from a workload
 
 	// Writes are numbered separately for each group, so that the writes in a block have consecutive numbers.
 	numbers   []uint64 // the next write's number, indexed by group
@@ -41,28 +44,27 @@ func newCommands(c *Config, client int) commands {
 	return commands{
 		client: client, numbers: numbers, sm: c.SM, values: &c.Values, reads: c.Reads, rng: rng,
 		keys: newSampler(c.Dist, c.Keys, rng), readsInLog: c.ReadMode == ReadLog,
-		keyShare: uint32(c.Part.KeyShare), keyShares: uint32(c.Part.KeyShares), keyCount: uint32(c.Keys),
+		part: c.Part, keyCount: uint32(c.Keys),
 	}
 }
 
 // next generates a new command. If the current command could not be sent (see hold), next keeps that one instead.
-func (g *commands) next() {
+// It returns false if the workload has failed.
+func (g *commands) next() bool {
 	if g.held {
 		g.held = false
-		return
+		return true
+	}
+	if g.source != nil {
+		return g.nextOperation()
 	}
 	if g.sm == Null {
 		g.group, g.inLog = g.nullGroup, true
 		g.number()
 		g.bytes = g.values.Append(g.bytes[:0], g.stamp)
-		return
+		return true
 	}
-	g.key = g.keys.next()
-	if g.keyShares > 1 { // move to the nearest key of the share, which keeps the distribution's shape
-		if g.key += g.keyShare - g.key%g.keyShares; g.key >= g.keyCount {
-			g.key -= g.keyShares
-		}
-	}
+	g.key = g.part.ownKey(g.keys.next(), g.keyCount)
 	if len(g.numbers) > 1 {
 		g.group = int(groupOf(g.key, len(g.numbers))) - 1
 	}
@@ -70,11 +72,12 @@ func (g *commands) next() {
 	if g.read {
 		g.inLog = g.readsInLog
 		g.bytes = appendRead(g.bytes[:0], g.key, g.inLog)
-		return
+		return true
 	}
 	g.inLog = true
 	g.number()
 	g.bytes = appendWrite(g.bytes[:0], g.key, g.values, g.stamp)
+	return true
 }
 
 // number gives the current write its unique Stamp. The stamp encodes the client, the group and the write's sequence

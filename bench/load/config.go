@@ -8,6 +8,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/history"
+	"github.com/paxbench/paxbench/engine/workload"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -63,6 +64,15 @@ type Config struct {
 	SM       SM
 	API      API
 
+	// Workload, if set, supplies the operations instead of Values, Keys, Dist and Reads. SM must be Null, because the
+	// ledger can only count its commands. Run calls only its Next and Check.
+	Workload *workload.Workload `json:"-"`
+	// YCSB, if set, is one of YCSBNames. That workload decides Dist and Reads, and needs a store that Fill has filled.
+	YCSB string
+
+	// Places, if set, lists the nodes beside which the clients are placed, in turn. See Result.Classes.
+	Places []int
+
 	// Seed determines every random choice of the load: keys, values, which operations are reads, and arrival times. It
 	// does not make the timing reproducible. Client w uses rand.NewPCG(Seed, w).
 	Seed uint64
@@ -79,6 +89,8 @@ type Config struct {
 	// Series distinguishes successive loads that use the same seed on the same cluster. Number them from 0. Each number
 	// gives different commands, so every written value stays unique and the loads' ledgers can be merged.
 	Series int
+	// From is the previous load's Result.Reached. Without it, a workload would create the same keys again.
+	From Position
 
 	// Blocks is the maximum number of blocks (batches of commands) that a client has in flight, and may be at most 128.
 	//
@@ -95,6 +107,9 @@ type Config struct {
 	// Interval is the length of each entry in Result.Intervals. The default is 100 ms or Duration/600, whichever is
 	// longer.
 	Interval time.Duration
+
+	// Heatmap makes the load record Result.Heatmap.
+	Heatmap bool
 
 	// Drain is how long Run waits for outcomes after issuing the last operation; the default is 10 s. Run then closes
 	// the targets that still have operations in flight.
@@ -171,6 +186,9 @@ func (c Config) withDefaults() Config {
 	c.Drain = cmp.Or(c.Drain, 10*time.Second)
 	c.BacklogMax = cmp.Or(c.BacklogMax, uint64(max(30*c.Rate, 10_000)))
 	c.Values.Seed = c.Seed
+	if c.YCSB != "" {
+		c.UseYCSB(c.YCSB)
+	}
 	return c
 }
 
@@ -225,7 +243,7 @@ func (c Config) Validate() error {
 		c.Part.KeyShares)
 	check(c.Series >= 0 && c.Series < seriesMax, "series", c.Series, "want 0 to %d", seriesMax-1)
 	check(c.Workers >= 0, "workers", c.Workers, "want a number of goroutines, or 0 for one per core")
-	errs = append(errs, c.checkConflict())
+	errs = append(errs, c.checkConflict(), c.checkWorkload())
 	return errors.Join(errs...)
 }
 
@@ -254,8 +272,11 @@ func (c *Config) minRefill() int {
 	return 1
 }
 
+// mayRead reports whether the load may have reads.
+func (c *Config) mayRead() bool { return c.Reads > 0 || c.Workload != nil }
+
 // queries reports whether the load sends reads as queries rather than as log commands.
-func (c *Config) queries() bool { return c.Reads > 0 && c.ReadMode != ReadLog }
+func (c *Config) queries() bool { return c.mayRead() && c.ReadMode != ReadLog }
 
 // blockLimit returns the number of blocks that a client may have in flight. This is normally Blocks, with these
 // exceptions:
@@ -264,8 +285,9 @@ func (c *Config) queries() bool { return c.Reads > 0 && c.ReadMode != ReadLog }
 //   - A closed loop also gets more if some operations are queries, because each block then holds fewer commands.
 //   - With several groups the limit is Inflight, so that a group without a leader cannot use up the blocks and stall
 //     the other groups.
+//   - The limit is also Inflight for a workload's closed loop, whose shares of queries and of large commands are unknown.
 func (c *Config) blockLimit() int {
-	if c.Groups > 1 {
+	if c.Groups > 1 || c.Rate == 0 && (c.Workload != nil || c.YCSB != "") {
 		return c.Inflight
 	}
 	if c.Rate > 0 {

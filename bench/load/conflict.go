@@ -59,6 +59,8 @@ func (c Conflict) perBlock() float64 { return c.Share / (2 - c.Share) }
 // FirstNode returns the zero-based index of the node that client i connects to first, in a cluster of n nodes.
 func (c *Config) FirstNode(i, n int) int {
 	switch {
+	case len(c.Places) > 0:
+		return (c.Place(i) - 1) % n
 	case c.Conflict.On && n > 1 && i%2 == 1:
 		return 1 + i/2%(n-1)
 	case c.Conflict.On || c.OneNode:
@@ -100,7 +102,7 @@ func (c *Config) checkConflict() error {
 		{c.Clients%2 == 1, "clients come in pairs: give an even number of --clients"},
 		{c.Ops > 0, "give --duration, not --ops"},
 		{c.API == APICall, "it works on blocks: use --api block"},
-		{c.Part.Clients > 0, "both clients of a pair must run in one process: leave out --generators"},
+		{c.Own() < c.Clients, "both clients of a pair must run in one process: leave out --generators"},
 		{c.Groups > 1, "it needs a cluster with one group"},
 		{c.OneNode, "--one-node leaves no other node for the contenders"},
 	} {

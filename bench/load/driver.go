@@ -64,8 +64,12 @@ const pauseMax = 100 * time.Millisecond
 // newDriver returns the driver for a client. targets has one entry per group.
 func newDriver(w *worker, number int, targets []Target) *driver {
 	d := &driver{worker: w, number: number, cmds: newCommands(w.run.config, number)}
+	d.cmds.follow(w.run.workload, w.run.config.From)
 	for _, t := range targets {
 		reader, _ := t.(ReadTarget)
+		if w.run.workload != nil {
+			reader = nil
+		}
 		d.groups = append(d.groups, lane{target: t, reader: reader})
 	}
 	if w.run.open {
@@ -186,7 +190,10 @@ func (d *driver) send(want int, now int64) int {
 	}
 	sent := 0
 	for sent < want && (!r.open || d.due.at <= now && d.due.at < d.until) {
-		d.cmds.next()
+		if !d.cmds.next() {
+			d.ended = true
+			break
+		}
 		if !d.cmds.inLog {
 			if !d.ask(now) {
 				break
@@ -299,7 +306,10 @@ func (d *driver) sendCalls(want int, now int64) int {
 		if sent%clockEvery == clockEvery-1 {
 			now = r.now()
 		}
-		d.cmds.next()
+		if !d.cmds.next() {
+			d.ended = true
+			break
+		}
 		if !d.cmds.inLog {
 			if !d.sendQuery(now) {
 				break
@@ -353,30 +363,38 @@ func (d *driver) getSubmission(free *[]*submission) *submission {
 
 // load adds the current command to a submission.
 func (d *driver) load(f *submission) {
-	f.group = wire.GroupID(d.cmds.group + 1)
-	if d.worker.historyRecorder.wants(&d.cmds) {
-		f.ops = append(f.ops, d.cmds.op(f.count))
+	d.describe(f, &d.cmds)
+	if s := d.cmds.source; s != nil {
+		f.operations = append(f.operations, s.current)
 	}
-	switch {
-	case d.cmds.read:
-		f.reads++
-		if !f.query {
-			f.readAt = append(f.readAt, uint32(f.count))
-		}
-	case f.writes() == 0:
-		f.stamp = d.cmds.stamp
-		fallthrough
-	default:
-		if d.cmds.sm == KV {
-			f.keys = append(f.keys, d.cmds.key)
-		}
-	}
-	f.count++
 	d.outstanding++
 	if d.worker.run.open {
 		f.intended = append(f.intended, d.due.at)
 		d.due.advance()
 	}
+}
+
+// describe notes in f what the ledger and the history must know about g's current command.
+func (d *driver) describe(f *submission, g *commands) {
+	f.group = wire.GroupID(g.group + 1)
+	if d.worker.historyRecorder.wants(g) {
+		f.ops = append(f.ops, g.op(f.count))
+	}
+	switch {
+	case g.read:
+		f.reads++
+		if !f.query {
+			f.readAt = append(f.readAt, uint32(f.count))
+		}
+	case f.writes() == 0:
+		f.stamp = g.stamp
+		fallthrough
+	default:
+		if g.sm == KV {
+			f.keys = append(f.keys, g.key)
+		}
+	}
+	f.count++
 }
 
 // launch marks a submission as in flight, just before it is passed to the target.
@@ -400,10 +418,18 @@ func (d *driver) finishSubmission(f *submission) {
 	d.worker.outstanding -= f.count
 	if f.query {
 		d.queries--
-		d.freeQueries = append(d.freeQueries, f)
 	} else {
 		d.blocks--
+	}
+	if f.query || f.continued {
+		d.freeQueries = append(d.freeQueries, f)
+	} else {
 		d.free = append(d.free, f)
+	}
+	if s := d.cmds.source; s != nil {
+		s.free = append(s.free, f.operations...)
+		f.operations = f.operations[:0]
+		f.continued = false
 	}
 	if d.blocked {
 		d.blocked, d.freed = false, f.done

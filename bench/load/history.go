@@ -30,7 +30,7 @@ type sample struct {
 }
 
 func (s *sample) has(key uint32) bool {
-	return s.some[uint8(key>>6)]>>(key&63)&1 == 1 && s.keys[key>>6]>>(key&63)&1 == 1
+	return s.some[uint8(key>>6)]>>(key&63)&1 == 1 && int(key>>6) < len(s.keys) && s.keys[key>>6]>>(key&63)&1 == 1
 }
 
 // add adds up to 64 keys to the sample, by ORing the mask keys into the given word of the bit set.
@@ -56,13 +56,15 @@ func newSample(c *Config) *sample {
 		return s
 	}
 	var first []commands
+	w := c.newWorkload()
 	for i := range min(c.Clients, sampleClients) {
 		first = append(first, newCommands(c, i))
+		first[i].follow(w, c.From)
 	}
 	// Limit the attempts, because a skewed distribution may take too long to produce enough distinct keys.
 	for n, tries := 0, 0; n < c.HistoryKeys && tries < 64*c.HistoryKeys; tries++ {
 		g := &first[tries%len(first)]
-		if g.next(); !s.has(g.key) {
+		if g.next() && g.key < g.keyCount && !s.has(g.key) {
 			s.add(int(g.key>>6), 1<<(g.key&63))
 			n++
 		}

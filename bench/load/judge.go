@@ -37,10 +37,13 @@ type Limits struct {
 	Faults bool
 }
 
+// SamplesMin is the default of Limits.Samples.
+const SamplesMin = 1000
+
 func (l Limits) withDefaults() Limits {
 	l.OwnLag = cmp.Or(l.OwnLag, time.Millisecond)
 	l.OwnLagShare = cmp.Or(l.OwnLagShare, 1.0/3)
-	l.Samples = cmp.Or(l.Samples, 1000)
+	l.Samples = cmp.Or(l.Samples, SamplesMin)
 	l.Little = cmp.Or(l.Little, 0.4)
 	l.Drift = cmp.Or(l.Drift, 0.2)
 	return l
@@ -132,12 +135,24 @@ func (r *Result) saturated(l Limits) reason.Reason {
 		return reason.Backlog.New("generator saturated: up to %d operations (%s) were due but had no outcome, "+
 			"and the limit is %d; lower --rate",
 			r.BacklogPeak, worth(r.BacklogPeak), c.BacklogMax)
-	case !l.Faults && !r.Partial && float64(r.BacklogEnd) > max(0.1*c.Rate, 0.05*float64(r.Response.TotalCount())):
+	case !l.Faults && !r.Partial && r.backlogGrowth() > max(0.1*c.Rate, 0.05*float64(r.Response.TotalCount())):
 		return reason.RateNotSustained.New("the rate was not sustained: when measurement ended, %d operations "+
 			"(%s) were due but had no outcome, so latencies depend on the length of the run; lower --rate",
 			r.BacklogEnd, worth(r.BacklogEnd))
 	}
 	return reason.Reason{}
+}
+
+// backlogGrowth returns the final backlog without the operations that were in flight after a tenth of the window. A
+// distant cluster always has a round trip's worth of the rate in flight, even if it keeps up.
+func (r *Result) backlogGrowth() float64 {
+	early := 0
+	for _, i := range r.Intervals {
+		if i.Start+i.Length <= int64(r.Window)/10 {
+			early = i.Outstanding
+		}
+	}
+	return float64(r.BacklogEnd) - float64(early)
 }
 
 // late returns a reason to reject the run if the generator itself delayed operations too much.

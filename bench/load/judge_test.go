@@ -54,6 +54,8 @@ func TestJudge(t *testing.T) {
 		{"backlog", "had no outcome", false, func(r *Result) { r.BacklogPeak = r.Config.BacklogMax + 1 }},
 		{"rate not sustained", "not sustained", false, func(r *Result) { r.BacklogEnd = 10_001 }},
 		{"rate not sustained, with a fault", "", true, func(r *Result) { r.BacklogEnd = 10_001 }},
+		{"a long round trip", "", false, func(r *Result) { r.Intervals[9].Outstanding, r.BacklogEnd = 10_000, 10_001 }},
+		{"a growing backlog", "not sustained", false, func(r *Result) { r.Intervals[9].Outstanding, r.BacklogEnd = 1000, 10_001 }},
 		{"late", "generator late", false, func(r *Result) { r.OwnLag = filled(1100*time.Microsecond, 100) }},
 		{"late at every percentile", "; the service times still hold", false,
 			func(r *Result) { r.OwnLag = filled(1100*time.Microsecond, 100) }},

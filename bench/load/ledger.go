@@ -33,6 +33,12 @@ type Ledger struct {
 	// an audit of the null state machine can detect losses but not duplicates.
 	Untold uint64
 
+	// Rejected counts the results that the workload's Check rejected, and Rejections describes the first few.
+	Rejected   uint64
+	Rejections []string
+
+	keyCount int // the length of keys before any insert
+
 	sessions map[sessionID]*sessionAccount // used only for Null
 	keys     []keyAccount                  // used only for KV
 	open     map[uint32][]Stamp            // for KV, the writes with an unknown outcome, by key
@@ -93,11 +99,26 @@ func NewLedger(sm SM, values Values, keys int) *Ledger {
 	l := &Ledger{SM: sm, Values: values}
 	if sm == KV {
 		l.keys = make([]keyAccount, keys)
+		l.keyCount = keys
 		l.open = make(map[uint32][]Stamp)
 	} else {
 		l.sessions = make(map[sessionID]*sessionAccount)
 	}
 	return l
+}
+
+// grow makes space for n keys.
+func (l *Ledger) grow(n int) {
+	for len(l.keys) < n {
+		l.keys = append(l.keys, keyAccount{})
+	}
+}
+
+func (l *Ledger) reject(n uint64, why ...string) {
+	const shown = 3
+	l.Rejected += n
+	l.Rejections = append(l.Rejections, why...)
+	l.Rejections = l.Rejections[:min(len(l.Rejections), shown)]
 }
 
 // Baseline sets the version that a key had before the run. Use it if the cluster was not empty.
@@ -114,7 +135,13 @@ func (l *Ledger) record(f *submission) {
 	switch f.outcome {
 	case Done:
 		l.Acked += writes
-		l.Written += l.Values.total(f.stamp, writes)
+		if l.SM == Null && len(f.operations) > 0 {
+			for _, op := range f.operations {
+				l.Written += uint64(len(op.Request))
+			}
+		} else {
+			l.Written += l.Values.total(f.stamp, writes)
+		}
 		if l.SM == Null {
 			l.ackSession(sessionID{f.group, f.session}, seqRange{f.first, writes})
 		} else {
@@ -192,6 +219,7 @@ func (l *Ledger) openSession(id sessionID, r seqRange) {
 
 func (l *Ledger) ackKeys(place uint64, stamp Stamp, keys []uint32) {
 	for i, k := range keys {
+		l.grow(int(k) + 1)
 		e := &l.keys[k]
 		e.acked++
 		if place >= e.place { // equal means a later write in the same block
@@ -202,6 +230,7 @@ func (l *Ledger) ackKeys(place uint64, stamp Stamp, keys []uint32) {
 
 func (l *Ledger) openKeys(stamp Stamp, keys []uint32) {
 	for i, k := range keys {
+		l.grow(int(k) + 1)
 		if l.openSum >= UnknownMax {
 			l.overflow++
 			continue
@@ -221,10 +250,12 @@ func (l *Ledger) fault(format string, args ...any) {
 // Merge adds the entries of other, which must come from different clients of the same run. It returns an error if the
 // ledgers differ in state machine, number of keys or seed.
 func (l *Ledger) Merge(other *Ledger) error {
-	if l.SM != other.SM || len(l.keys) != len(other.keys) || l.Values.Seed != other.Values.Seed {
+	if l.SM != other.SM || l.keyCount != other.keyCount || l.Values.Seed != other.Values.Seed {
 		return fmt.Errorf("load: cannot merge the ledgers of different loads: %v, %d keys, seed %d and %v, %d keys, seed %d",
 			l.SM, len(l.keys), l.Values.Seed, other.SM, len(other.keys), other.Values.Seed)
 	}
+	l.grow(len(other.keys))
+	l.reject(other.Rejected, other.Rejections...)
 	l.Acked += other.Acked
 	l.Written += other.Written
 	l.Failed += other.Failed

@@ -26,6 +26,17 @@ type Part struct {
 	KeyShare, KeyShares int
 }
 
+// ownKey returns the nearest key of the part's share, which keeps a distribution's shape.
+func (p *Part) ownKey(key, keys uint32) uint32 {
+	if shares := uint32(p.KeyShares); shares > 1 {
+		key += uint32(p.KeyShare) - key%shares
+		if key >= keys {
+			key -= shares
+		}
+	}
+	return key
+}
+
 // Own returns the number of clients that this process drives.
 func (c *Config) Own() int {
 	if c.Part.Clients > 0 {
@@ -106,10 +117,14 @@ type Share struct {
 	Response, Service, Lag, Reads, Writes, OwnLag Packed
 
 	Timeline    Timeline
+	Streams     []Stream
+	Heatmap     *Heatmap
+	Classes     map[Class]Packed
 	Ledger      []byte
 	Outstanding float64
 	BacklogPeak uint64
 	BacklogEnd  uint64
+	Reached     Position
 	Errors      []ErrorCount
 	CPU         time.Duration // CPU time that the process used during the window
 	Cores       int           // number of cores that the process may use
@@ -129,8 +144,8 @@ func (r *Result) Share(cpu time.Duration, cores int) (*Share, error) {
 		Response: Pack(r.Response), Service: Pack(r.Service), Lag: Pack(r.Lag), Reads: Pack(r.Reads),
 		Writes: Pack(r.Writes), OwnLag: Pack(r.OwnLag), Lookups: r.Lookups,
 		Timeline: *r.Timeline, Ledger: ledger, Outstanding: r.OutstandingMean, BacklogPeak: r.BacklogPeak,
-		BacklogEnd: r.BacklogEnd,
-		Errors:     r.Errors, CPU: cpu, Cores: cores,
+		BacklogEnd: r.BacklogEnd, Streams: r.Streams, Heatmap: r.Heatmap, Classes: r.Classes.pack(), Reached: r.Reached,
+		Errors: r.Errors, CPU: cpu, Cores: cores,
 	}, nil
 }
 
@@ -169,7 +184,7 @@ func NewGather(c Config, parts []Part, started time.Time) *Gather {
 		config: c, parts: parts,
 		out: &Result{
 			Config: c, Started: started, Response: NewHistogram(), Service: NewHistogram(), Lag: NewHistogram(),
-			Reads: NewHistogram(), Writes: NewHistogram(), OwnLag: NewHistogram(),
+			Reads: NewHistogram(), Writes: NewHistogram(), OwnLag: NewHistogram(), Classes: Classes{},
 		},
 	}
 }
@@ -259,6 +274,9 @@ func (g *Gather) add(i int, s *Share) error {
 	out.OutOfRange, out.Refused = out.OutOfRange+s.OutRange, out.Refused+s.Refused
 	out.Drained += s.Drained
 	out.Lookups.add(s.Lookups)
+	out.Reached.advance(s.Reached)
+	out.Streams = mergeStreams(out.Streams, s.Streams, 0)
+	out.Heatmap = out.Heatmap.merged(s.Heatmap)
 	out.OutstandingMean, out.BacklogEnd = out.OutstandingMean+s.Outstanding, out.BacklogEnd+s.BacklogEnd
 	own := NewHistogram()
 	if err := cmp.Or(s.Response.unpackInto(out.Response), s.Service.unpackInto(out.Service), s.Lag.unpackInto(out.Lag),
@@ -266,6 +284,11 @@ func (g *Gather) add(i int, s *Share) error {
 		return err
 	}
 	merge(out.OwnLag, own)
+	for class, p := range s.Classes {
+		if err := p.unpackInto(out.Classes.of(class)); err != nil {
+			return err
+		}
+	}
 	out.Generators = append(out.Generators, Generator{Clients: g.parts[i].Clients, Ops: s.Ops, CPU: s.CPU,
 		Cores: s.Cores, OwnLag: own.ValueAtQuantile(99)})
 	if out.Timeline == nil || len(out.Timeline.Done) == 0 {
@@ -302,7 +325,8 @@ type packedLedger struct {
 	OpenSum                                           int
 	Sessions                                          []packedSession
 	Keys                                              []packedKey
-	Faults                                            []string
+	Faults, Rejections                                []string
+	Rejected                                          uint64
 }
 
 type packedSession struct {
@@ -321,7 +345,7 @@ type packedKey struct {
 
 func (l *Ledger) pack() ([]byte, error) {
 	p := packedLedger{Acked: l.Acked, Failed: l.Failed, Unknown: l.Unknown, Untold: l.Untold, Overflow: l.overflow,
-		OpenSum: l.openSum, Faults: l.faults, Written: l.Written}
+		OpenSum: l.openSum, Faults: l.faults, Written: l.Written, Rejected: l.Rejected, Rejections: l.Rejections}
 
 	for id, s := range l.sessions {
 		p.Sessions = append(p.Sessions, packedSession{id.group, id.session, s.count, s.sum, s.acked, s.open})
@@ -346,6 +370,7 @@ func unpackLedger(text []byte, c *Config) (*Ledger, error) {
 	}
 	l := NewLedger(c.SM, c.Values, c.Keys)
 	l.Written = p.Written
+	l.reject(p.Rejected, p.Rejections...)
 	l.Acked, l.Failed, l.Unknown, l.Untold, l.overflow, l.openSum, l.faults = p.Acked, p.Failed, p.Unknown, p.Untold,
 		p.Overflow, p.OpenSum, p.Faults
 
@@ -354,6 +379,9 @@ func unpackLedger(text []byte, c *Config) (*Ledger, error) {
 			open: s.Open}
 	}
 	for _, k := range p.Keys {
+		if c.Inserts() && k.Key < KeysMax {
+			l.grow(int(k.Key) + 1)
+		}
 		if uint64(k.Key) >= uint64(len(l.keys)) {
 			return nil, fmt.Errorf("load: ledger of a generator: key %d of %d", k.Key, len(l.keys))
 		}

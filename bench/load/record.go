@@ -105,7 +105,7 @@ func newRecorder(r *run) *recorder {
 	if r.open {
 		rec.lag, rec.own = NewHistogram(), NewHistogram()
 	}
-	if r.config.Reads > 0 {
+	if r.config.mayRead() {
 		rec.read, rec.write = NewHistogram(), NewHistogram()
 	}
 	rec.live.Store(newPhaseStats())

@@ -60,7 +60,11 @@ type Result struct {
 	Intervals []Interval // covers the measurement window and the drain
 	Stretches []Stretch  // the same period as Intervals, in longer steps and with full histograms
 	Timeline  *Timeline
+	Streams   []Stream // nil if the load has only the writes of one group, from one place
+	Heatmap   *Heatmap // nil without Config.Heatmap
+	Classes   Classes
 	Ledger    *Ledger
+	Reached   Position // see Config.From
 
 	OutstandingMean float64 // mean operations in flight, sampled at the end of each interval in the window
 	BacklogPeak     uint64  // peak number of due operations without an outcome, sampled per interval
@@ -91,6 +95,12 @@ func (r *run) result() *Result {
 		Ledger:          r.ledger,
 		OutstandingMean: r.outstanding.value(), BacklogPeak: max(r.backlogPeak, r.backlogEnd), BacklogEnd: r.backlogEnd,
 	}
+	out.Classes = r.classes
+	out.Streams = mergeStreams(nil, r.streams, r.measure.Load())
+	if r.heatmap != nil {
+		out.Heatmap = r.heatmap
+		out.Heatmap.Start = -r.measure.Load()
+	}
 	errs := make(map[string]uint64)
 	var last int64
 	for _, w := range r.workers {
@@ -115,6 +125,9 @@ func (r *run) result() *Result {
 		for _, d := range w.drivers {
 			out.Unsent += d.unsent
 			out.Expired += d.expired
+			if s := d.cmds.source; s != nil {
+				out.Reached.advance(Position{s.client.Seq, s.inserts})
+			}
 		}
 	}
 	stop := r.stop.Load()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
+	"github.com/paxbench/paxbench/engine/workload"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -45,6 +46,11 @@ type run struct {
 	sample   *sample // the keys that the history records in full
 	ledgerMu sync.Mutex
 	ledger   *Ledger
+	streams  []Stream // guarded by ledgerMu; nil if timeline says the same
+	heatmap  *Heatmap // guarded by ledgerMu; nil without Config.Heatmap
+	classes  Classes  // guarded by ledgerMu
+
+	workload *workload.Workload // nil unless the load has one
 
 	giveUp    atomic.Bool   // set when the wait for operations in flight (Config.Drain) has timed out
 	aborted   chan struct{} // closed to make the workers return immediately
@@ -81,7 +87,8 @@ func (m *mean) value() float64 { return m.sum / float64(max(m.n, 1)) }
 //
 // When ctx is cancelled, Run stops issuing operations, waits up to Config.Drain for those in flight, and marks the
 // result as partial. Closing Config.Abort skips that wait. Run closes the targets that still have operations in flight
-// when the drain ends, and leaves the others open. If Run returns an error, it has not sent anything.
+// when the drain ends, and leaves the others open. If Run returns an error, it has not sent anything, unless the
+// workload made an invalid operation.
 func Run(ctx context.Context, c Config, targets []Target) (*Result, error) {
 	c = c.withDefaults()
 	if err := c.Validate(); err != nil {
@@ -93,6 +100,9 @@ func Run(ctx context.Context, c Config, targets []Target) (*Result, error) {
 	r := newRun(&c, targets)
 	r.start()
 	r.control(ctx)
+	if err := r.workloadErr(); err != nil {
+		return nil, err
+	}
 	return r.result(), nil
 }
 
@@ -112,6 +122,7 @@ func newRun(c *Config, targets []Target) *run {
 		readsFit:   max(wire.BlockBytesMax/(c.Values.Sizes.Max()+32), 1),
 		timeline:   newTimeline(c.Warmup + c.Settle + length + c.Drain), ledger: NewLedger(c.SM, c.Values, c.Keys),
 		aborted: make(chan struct{}), over: make(chan struct{}), sum: newPhaseStats(),
+		streams: newStreams(c), heatmap: newHeatmap(c), classes: Classes{}, workload: c.newWorkload(),
 	}
 	r.measureFrom(r.origin)
 	r.sample = newSample(c)

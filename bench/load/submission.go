@@ -23,10 +23,12 @@ type submission struct {
 	reads int   // how many of the operations are reads
 	// readAt holds the positions of the reads among the commands of a block, in ascending order. It is empty for
 	// queries, which are all reads.
-	readAt []uint32
-	stamp  Stamp        // the first write's stamp; the other writes follow consecutively
-	keys   []uint32     // for KV, the keys of the writes, in order
-	ops    []history.Op // the operations that the history records in full, in order; Complete fills in their results
+	readAt     []uint32
+	stamp      Stamp        // the first write's stamp; the other writes follow consecutively
+	keys       []uint32     // for KV, the keys of the writes, in order
+	ops        []history.Op // the operations that the history records in full, in order; Complete fills in their results
+	operations []*operation // empty without a workload
+	continued  bool         // it began as a query, and is now a command
 	// round is the time at which the client began to build the submission. In a closed loop, it decides whether the
 	// operations belong to the warm-up or are measured.
 	round    int64
@@ -72,7 +74,8 @@ func (f *submission) Complete(r *Reply) {
 	f.place = uint64(r.Slot)<<16 | uint64(r.Index)&0xffff
 	f.session, f.first = uint64(r.Session), uint64(r.First)
 	f.refused, f.hasResults, f.lookups = 0, false, Lookups{}
-	if (f.query || len(f.keys)+f.reads > 0) && r.Outcome == Done {
+	f.copyResults(r)
+	if f.hasLookups() && r.Outcome == Done {
 		f.refused, f.hasResults = f.results(r, uint32(f.firstMeasured(w.run.measure.Load())))
 	}
 	w.inbox.put(f)
@@ -90,6 +93,23 @@ func (f *submission) firstMeasured(measure int64) int {
 	}
 	return f.count
 }
+
+// eachDue calls fn for the submission's operations, n at a time if they are of one kind and were due together.
+func (f *submission) eachDue(fn func(read bool, due int64, n int)) {
+	kinds := f.readCursor()
+	for i, due := range f.intended {
+		fn(kinds.isRead(uint32(i)), due, 1)
+	}
+	if len(f.intended) == 0 && f.reads > 0 {
+		fn(true, f.sent, f.reads)
+	}
+	if len(f.intended) == 0 && f.writes() > 0 {
+		fn(false, f.sent, f.writes())
+	}
+}
+
+// isMeasured is like firstMeasured for one operation, which was due at the given time.
+func (f *submission) isMeasured(due, measure int64) bool { return min(due, f.round) >= measure }
 
 // readCursor reports which operations of a submission are reads. Call isRead once for each position, in ascending
 // order.

@@ -3,6 +3,7 @@ package load
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
 )
 
 // Stamp identifies one write of a run, as client<<40 | number. Each value contains its stamp, so a value that is read
@@ -99,6 +100,7 @@ func (v *Values) Append(dst []byte, s Stamp) []byte {
 
 // appendBody appends the rest of a value after its 16-byte header: size bytes of pseudo-random data and filler.
 func (v *Values) appendBody(dst []byte, state uint64, size int) []byte {
+	dst = slices.Grow(dst, size)
 	random := size
 	if v.Ratio > 0 && v.Ratio < 1 {
 		random = min(max(int(v.Ratio*float64(size+16))-16, 0), size)

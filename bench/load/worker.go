@@ -108,6 +108,9 @@ func (w *worker) step() (next int64, over bool) {
 // entire batch.
 func (w *worker) collect() {
 	f := w.inbox.drain()
+	if w.run.workload != nil {
+		f = w.check(f)
+	}
 	if f == nil {
 		return
 	}
@@ -117,6 +120,8 @@ func (w *worker) collect() {
 		next := f.next
 		f.next = nil
 		w.rec.record(f)
+		w.run.recordKinds(f, f.done, f.outcome == Done)
+		w.run.recordClasses(f)
 		w.historyRecorder.record(f)
 		if !f.query {
 			w.run.ledger.record(f)
@@ -155,6 +160,7 @@ func (w *worker) abandon() {
 		for _, f := range d.submissions {
 			if f.state.CompareAndSwap(inFlight, abandoned) {
 				w.rec.abandoned(f)
+				w.run.recordKinds(f, w.run.now(), false)
 				w.historyRecorder.abandoned(f, w.run.now())
 				if !f.query {
 					// Record the writes as unknown. Their keys are known, but their sequence numbers are not, because

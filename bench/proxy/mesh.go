@@ -26,13 +26,21 @@ func NewMesh(addrs []string, seed uint64) (*Mesh, error) { return Network{}.NewM
 
 // NewMesh is like the function NewMesh, but shapes the paths between nodes. The clients' paths have no limits.
 func (n Network) NewMesh(addrs []string, seed uint64) (_ *Mesh, err error) {
+	trips, err := n.Regions.pairs()
+	if err != nil {
+		return nil, err
+	}
 	ends := len(addrs) + 1
 	m := &Mesh{nodes: len(addrs), seed: seed, network: n, paths: make([][]*Path, ends), addrs: make([][]string, ends)}
 	for from := range ends {
 		m.paths[from], m.addrs[from] = make([]*Path, ends), make([]string, ends)
 		for to := range ends {
 			if m.paths[from][to] = NewPath(); from != Clients && to != Clients && from != to {
-				m.paths[from][to] = n.newPath()
+				link := n
+				if rtt, ok := trips[[2]int{min(from, to), max(from, to)}]; ok {
+					link.RTT = rtt
+				}
+				m.paths[from][to] = link.newPath()
 			}
 		}
 	}

@@ -10,6 +10,7 @@ import (
 type Network struct {
 	Bandwidth int64         // bytes per second in each direction between two nodes; 0 means unlimited
 	RTT       time.Duration // round-trip time; each direction gets half
+	Regions   Regions       // replaces RTT for the pairs that it lists
 }
 
 // Shaped reports whether the network has a bandwidth limit or a delay.

@@ -257,9 +257,31 @@ func (all knownOps) checkIntervals(t *testing.T, r *result.Result) {
 func (all knownOps) checkFaults(t *testing.T, r *result.Result) {
 	acked := all.with(load.Done)
 	slices.SortFunc(acked, func(a, b knownOp) int { return int(a.done - b.done) })
-	first := func(dueFrom time.Duration) time.Duration { return acked.dueFrom(dueFrom)[0].done - dueFrom }
+	var kinds []knownOps // the figures describe the kind that fared worst
+	for _, read := range []bool{false, true} {
+		if own := acked.where(func(o knownOp) bool { return o.read == read }); len(own) > 0 {
+			kinds = append(kinds, own)
+		}
+	}
+	first := func(from time.Duration) time.Duration {
+		wait := acked.dueFrom(from)[0].done - from
+		for _, own := range kinds {
+			for _, o := range all.dueFrom(from).where(func(o knownOp) bool { return o.read == own[0].read }) {
+				wait = max(wait, (own.dueFrom(from)[0].done - o.due).Truncate(time.Millisecond))
+			}
+		}
+		return wait
+	}
 	before := acked.doneIn(0, outageTo)
 	gapAt, back := before[len(before)-1].done, acked.doneIn(outageTo, window)[0].done
+	longest := back.Truncate(time.Millisecond) + time.Millisecond - gapAt.Truncate(time.Millisecond) // in whole buckets
+	for _, own := range kinds {
+		before, after := own.doneIn(0, outageTo), own.doneIn(outageTo, window)
+		waiting := slices.MinFunc(after, func(a, b knownOp) int { return int(a.due - b.due) }).due
+		if from := max(before[len(before)-1].done, waiting); after[0].done-from > longest {
+			gapAt, back, longest = from, after[0].done, after[0].done-from
+		}
+	}
 	pause, clients := &r.Faults[0], &r.Faults[1]
 
 	rounded(t, "longest gap of the run", r.Throughput.LongestGap, back-gapAt)

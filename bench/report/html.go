@@ -85,6 +85,9 @@ func (p *page) add(runs []Run) error {
 	for i, run := range runs {
 		shown[i], names[i], results[i] = Run{run.Name, run.Result.Shown()}, run.Name, run.Result
 		verdict, tables := divide(run.Result.Page())
+		verdict.Lines = slices.DeleteFunc(verdict.Lines, func(l table.Line) bool { // the page has its own headline figures
+			return l.Name == "RATE" || l.Name == "LATENCY" || l.Name == "OUTAGE"
+		})
 		verdict.Name, verdict.Title = run.Name, ""
 		if len(runs) > 1 {
 			tables.Name, tables.Title = run.Name, run.Result.Title()

@@ -17,6 +17,7 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/bench/systems"
 	"github.com/paxbench/paxbench/internal/bounded"
 )
 
@@ -36,6 +37,7 @@ type Published struct {
 	peers   Peers
 	groups  *experiment.GroupsRecord
 	systems []publishedSystems
+	filled  *systems.Record // nil if it has not been recorded
 }
 
 // PublishedExperiment is one experiment of a published set.
@@ -89,6 +91,9 @@ func ReadPublished(dir fs.FS) (*Published, error) {
 		return nil, err
 	}
 	if p.systems, err = readSystems(dir); err != nil {
+		return nil, err
+	}
+	if p.filled, err = readFilled(dir); err != nil {
 		return nil, err
 	}
 	p.groups, err = ReadGroups(dir)

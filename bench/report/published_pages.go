@@ -47,6 +47,7 @@ func (p *Published) Pages(where string) Pages {
 	}
 	empty := b.Len()
 	p.writeSystems(&b, where, made.Plots)
+	p.writeFilled(&b, where)
 	p.writePeers(&b, where)
 	p.writeTables(&b, "##", mainTables, where, made.Plots)
 	p.writeRuns(&b, where, made.Plots)
@@ -172,10 +173,11 @@ func (p *Published) setting(e env.Info) (text string) {
 func (p *Published) headline() string {
 	t, picture := table.Table{Head: []string{"", ours}}, ""
 	var machines []string
-	var note string
+	var note, filled string
 	if len(p.systems) > 0 && p.systems[0].condition == thisMachine {
 		r := p.systems[0]
 		t, note = p.systemsBrief()
+		filled = p.addFilledRow(&t)
 		machines = []string{machineOf(r.Env)}
 		if r.Env.SyncNanos > 0 {
 			note = " A sync took " + result.Duration(r.Env.SyncNanos) + "." + note
@@ -203,7 +205,7 @@ func (p *Published) headline() string {
 		note += " `*` marks a figure with a disturbed or invalid round."
 	}
 	return fmt.Sprintf("\n%s%s\nThese are medians of several rounds, measured on %s.%s\n\n", picture, text,
-		anyOf(machines), note)
+		anyOf(machines), note+filled)
 }
 
 // intervalText matches the interval after a figure. Every interval starts with a digit.

@@ -155,7 +155,7 @@ func records(dir fs.FS, prefix string, read func(name string, text []byte) error
 func ReadRuns(dir fs.FS) (runs []Run, err error) {
 	err = records(dir, "", func(name string, text []byte) error {
 		if strings.HasPrefix(name, peersPrefix) || strings.HasPrefix(name, curvePrefix) || name == groupsFile ||
-			systemsFile.MatchString(name) {
+			systemsFile.MatchString(name) || name == filledFile {
 			return nil
 		}
 		all, err := result.DecodeAll(bytes.NewReader(text))

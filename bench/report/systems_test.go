@@ -182,3 +182,23 @@ func TestConditionsArePublished(t *testing.T) {
 	wantInOrder(t, p.headline(), "This machine", "UNSAFE in 1 of 3")
 	wantInOrder(t, p.Pages("results").Document, "VIOLATED: paxbench, across regions")
 }
+
+// The README must show the filled store even if this engine loses, in the right columns and with its own commit.
+func TestFilledIsPublished(t *testing.T) {
+	r := sampleCondition(0)
+	r.Curves = nil
+	r.Plan = systems.Plan{Systems: []string{"etcd", "zookeeper", ours}, Rounds: 1, Overwrites: 1}
+	r.Env.Commit = "feedfacecafe"
+	r.Config.Keys = 250_000
+	r.Config.ValueSize = "8192"
+	r.NotFilled = map[string]string{"zookeeper": "its heap is too small"}
+	for name, rate := range map[string]float64{ours: 1900, "etcd": 3900} {
+		r.Filled = append(r.Filled, systems.Filled{Trial: systems.Trial{System: name, Safety: result.OK},
+			Writes: []systems.FilledWrites{{Point: systems.Point{OpsPerSec: rate}, Ops: 250_000}}})
+	}
+	p := publishSystems(t, map[string]*systems.Record{"systems.json": sampleCondition(0), filledFile: r})
+	wantInOrder(t, p.headline(), "250,000 keys of 8 KiB", "| 1,900 | 3,900 | not run | not run |", "feedfacecafe",
+		"its heap is too small")
+	wantInOrder(t, p.Pages("results").Document, "with a filled store?", "feedfacecafe", "| 3,900 | not run | 1,900 |",
+		"anonymous memory", "its heap is too small")
+}

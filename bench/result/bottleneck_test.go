@@ -7,6 +7,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/reason"
+	"github.com/paxbench/paxbench/engine"
 )
 
 const (
@@ -70,110 +71,90 @@ func TestOldRecordIsMarked(t *testing.T) {
 	}
 }
 
-// TestBottleneck checks that each kind of evidence names its limit and its setting, and that weak or contradictory
-// evidence names none.
+// TestBottleneck checks that the sentence names the largest stage, and that the same stage gets a different cause and
+// setting for each thing that the nodes measured.
 func TestBottleneck(t *testing.T) {
-	var (
-		fast  = Breakdown{Mean: ms, Batch: 300 * us, Disk: 400 * us, Quorum: 100 * us, Apply: 50 * us}
-		disk  = Breakdown{Mean: 12 * ms, Batch: 5 * ms, Disk: 6 * ms, Quorum: 100 * us}
-		far   = Breakdown{Mean: 60 * ms, Batch: 9 * ms, Disk: 400 * us, Quorum: 50 * ms}
-		apply = Breakdown{Mean: 30 * ms, Batch: 20 * ms, Disk: 400 * us, Apply: 9 * ms}
-		queue = Breakdown{Mean: 10 * ms, Batch: 9500 * us, Disk: 400 * us}
-	)
-	nothing := func(*Result) {}
-	shaped := func(r *Result) { r.Config.Extra["link_rtt"] = "50ms" }
-	inproc := func(r *Result) { r.Config.Cluster, r.Config.Procs, r.GeneratorCores = "inproc", 0, 0 }
-	lagging := func(r *Result) {
-		r.Config.Rate, r.Latency.Lag.Mean, r.Latency.Service.Mean = 20_000, 99*ms, 1600*us
-	}
-	reads := func(mean int64) func(*Result) {
-		return func(r *Result) { r.Link, r.Latency.Response.Mean = &Link{RoundTrip: 50 * ms}, mean }
-	}
-	backlog := fast
-	backlog.Mean, backlog.Client = 100*ms, 99*ms
+	type activity = engine.Activity
+	slowApply := func(_ *Result, a *activity) { a.Applier.Apply = 95e7 }
 	for _, c := range []struct {
-		name           string
-		stages         Breakdown
-		change         func(*Result)
-		limit, setting string
+		stage                string
+		change               func(*Result, *activity)
+		limit, setting, text string
 	}{
-		{"nothing is used up", fast, nothing, LimitInflight, "inflight"},
-		{"the same at a fixed rate", fast, func(r *Result) { r.Config.Rate = 10_000 }, LimitUnclear, ""},
-		{"the same on a busy machine", fast, func(r *Result) { r.Validity.Busy = true }, LimitUnclear, ""},
-		{"a window of one", queue, func(r *Result) { r.Config.Window, r.Config.Inflight = 1, 4096 }, LimitInflight, "window"},
-		{"a long wait although the window cannot fill", queue, func(r *Result) { r.Config.Window = 32 }, LimitUnclear, ""},
-		{"most of the time in the client", Breakdown{Mean: ms, Client: 800 * us, Disk: 200 * us}, nothing, LimitUnclear, ""},
-		{"a long time in the client", Breakdown{Mean: 3 * ms, Client: 1200 * us, Batch: 900 * us, Disk: 900 * us}, nothing,
-			LimitUnclear, ""},
-		{"the leader uses one core of many", fast, func(r *Result) { r.Env.Cores, r.Config.Procs, r.Nodes[0].CPU = 64, 64, 1e9 },
-			LimitUnclear, ""},
-		{"one process uses all cores", fast, func(r *Result) { inproc(r); r.Cost.CPU = 350_000 }, LimitUnclear, ""},
-		{"one process uses one core", fast, func(r *Result) { inproc(r); r.Cost.CPU = 100_000 }, LimitUnclear, ""},
-		{"slow writes that wait for no sync", disk, func(r *Result) { r.Config.Fsync = "interval=10ms" }, LimitUnclear, ""},
-		{"large syncs without a baseline", disk, func(r *Result) { r.Cost.WALBytes, r.Limits = 1<<20, Limits{} }, LimitUnclear, ""},
-		{"small syncs without a baseline", disk, func(r *Result) { r.Limits = Limits{} }, LimitDiskSync, "inflight"},
-		{"a distant running cluster", far, func(r *Result) { r.Config.Rate, r.Config.Cluster = 100, "remote" }, LimitRoundTrip, ""},
-		{"slow syncs", disk, nothing, LimitDiskSync, "inflight"},
-		{"slow syncs at a fixed rate", disk, func(r *Result) { r.Config.Rate = 100 }, LimitDiskSync, "data-dir"},
-		{"slow syncs, or waiting for a core", disk, func(r *Result) { r.Validity.Busy = true }, LimitUnclear, ""},
-		{"slow writes without syncs", disk, func(r *Result) { r.Config.Fsync, r.Cost.Fsyncs = "never", 0 }, LimitUnclear, ""},
-		{"large syncs", disk, func(r *Result) { r.Cost.WALBytes = 1 << 20 }, LimitDiskBandwidth, "data-dir"},
-		{"large syncs of compressible values", disk, func(r *Result) { r.Cost.WALBytes, r.Config.ValueRatio = 1<<20, 0.2 },
-			LimitDiskBandwidth, "compress"},
-		{"large syncs that take as long as small ones", disk,
-			func(r *Result) { r.Cost.WALBytes, r.Limits.FsyncP50 = 1<<20, 5*ms }, LimitDiskSync, "inflight"},
-		{"a long round trip", far, shaped, LimitRoundTrip, "inflight"},
-		{"a long round trip at a fixed rate", far, func(r *Result) { shaped(r); r.Config.Rate = 100 }, LimitRoundTrip, "link-rtt"},
-		{"a full window", Breakdown{Mean: 400 * ms, Batch: 350 * ms, Quorum: 50 * ms}, shaped, LimitRoundTrip, "window"},
-		{"a slow quorum on loopback", far, nothing, LimitUnclear, ""},
-		{"a full link", far, func(r *Result) { shaped(r); r.Link = &Link{Utilization: 0.95} }, LimitLink, "link-bandwidth"},
-		{"a half-full link", far, func(r *Result) { shaped(r); r.Link = &Link{Utilization: 0.5} }, LimitRoundTrip, "inflight"},
-		{"a slow state machine", apply, nothing, LimitStateMachine, "groups"},
-		{"a state machine that computes", apply, func(r *Result) { r.Cost.CPU = 350_000 }, LimitStateMachine, "groups"},
-		{"the store on disk", apply, func(r *Result) { r.Config.Extra["store"] = "disk" }, LimitStateMachine, "store"},
-		{"the nodes use all cores", disk, func(r *Result) { r.Cost.CPU = 350_000 }, LimitNodeCPU, "hosts"},
-		{"the same without batching", fast, func(r *Result) { r.Cost.CPU, r.Cost.Messages = 350_000, 2 }, LimitNodeCPU, "inflight"},
-		{"the same under a quota", fast, func(r *Result) { r.Env.CPUQuota = 0.9 }, LimitNodeCPU, "hosts"},
-		{"busy nodes on other hosts", fast, func(r *Result) { r.Cost.CPU, r.Config.Cluster, r.Config.Procs = 350_000, "remote", 0 },
-			LimitUnclear, ""},
-		{"one node uses its share", fast, func(r *Result) { r.Config.Procs, r.Nodes[1].CPU = 1, 95e7 }, LimitNodeCPU, "procs"},
-		{"the generator uses all cores", fast, func(r *Result) { r.GeneratorCores = 3 }, LimitGenerator, "hosts"},
-		{"the same with a running cluster", fast, func(r *Result) { r.GeneratorCores, r.Config.Cluster = 4, "remote" },
-			LimitGenerator, "load-hosts"},
-		{"a generator process is saturated", fast, func(r *Result) { r.Validity.Add(reason.GeneratorCPU.New("x")) },
-			LimitGenerator, "generators"},
-		{"the generator falls behind", backlog, func(r *Result) {
-			lagging(r)
-			r.GeneratorCores = 1
-			r.Validity.Add(reason.GeneratorLate.New("x"))
-		}, LimitGenerator, "rate"},
-		{"the same, and it fills the machine", backlog, func(r *Result) {
-			lagging(r)
-			r.GeneratorCores = 3
-			r.Validity.Add(reason.GeneratorLate.New("x"))
-		}, LimitGenerator, "rate"},
-		{"an open loop reaches --inflight", backlog, lagging, LimitInflight, "inflight"},
-		{"a backlog after an outage", backlog, func(r *Result) { lagging(r); r.Config.Inflight = 1000 }, LimitUnclear, ""},
-		{"batches wait to fill", Breakdown{Mean: 6 * ms, Batch: 5 * ms, Disk: 500 * us},
-			func(r *Result) { r.Config.BatchDelay = 5 * ms }, LimitInflight, "batch-delay"},
-		{"mostly unexplained", Breakdown{Mean: 20 * ms, Disk: 6 * ms, Unexplained: 14 * ms}, nothing, LimitUnclear, ""},
-		{"two equal stages", Breakdown{Mean: 10 * ms, Disk: 5 * ms, Apply: 5 * ms}, nothing, LimitUnclear, ""},
-		{"reads over a long link", Breakdown{}, reads(55 * ms), LimitRoundTrip, "inflight"},
-		{"reads that do not cross that link", Breakdown{}, reads(ms), LimitUnclear, ""},
-		{"reads that mostly wait for something else", Breakdown{}, reads(200 * ms), LimitUnclear, ""},
-		{"stale reads that happen to take a round trip", Breakdown{}, func(r *Result) {
-			reads(55 * ms)(r)
-			r.Config.Reads, r.Config.ReadMode = 1, "stale"
-		}, LimitUnclear, ""},
-		{"no stages", Breakdown{}, nothing, LimitUnclear, ""},
-		{"no operations", fast, func(r *Result) { r.Throughput.Ops = 0 }, LimitUnclear, ""},
+		{"batch", func(r *Result, a *activity) { a.Waits.Window, r.Breakdown.Quorum = 9, ms }, LimitInflight, "window", "1 slot"},
+		{"batch", func(_ *Result, a *activity) { a.Waits.Window, a.FullBatches = 9, 90 }, LimitInflight, "batch-bytes", "90% of the batches"},
+		{"batch", func(_ *Result, a *activity) { a.Waits.Window, a.Waits.Delay = 1, 9 }, LimitInflight, "batch-delay", "to fill"},
+		{"batch", func(_ *Result, a *activity) { a.Waits.Pipeline = 9 }, LimitDiskSync, "inflight", "earlier batches"},
+		{"batch", func(_ *Result, a *activity) { a.Waits.Link = 9 }, LimitLink, "", "node 2's links"},
+		{"batch", func(_ *Result, a *activity) { a.Waits.Memory = 9 }, LimitMemory, "memory-budget", "no memory"},
+		{"batch", func(_ *Result, a *activity) { a.Waits.LogFull = 9 }, LimitSnapshot, "snapshot-bytes", "log was full"},
+		{"batch", func(r *Result, a *activity) { a.Waits.Protocol = 9; slowApply(r, a) }, LimitStateMachine, "groups", "95%"},
+		{"batch", func(_ *Result, a *activity) { *a = activity{} }, LimitUnclear, "", "does not measure"},
+		{"disk", func(r *Result, _ *activity) { r.Config.Rate = 100 }, LimitDiskSync, "data-dir", "5.00 ms for each"},
+		{"disk", func(_ *Result, a *activity) { a.LogBytes = 1e9 }, LimitDiskSync, "inflight", "sync"},
+		{"disk", func(_ *Result, a *activity) { a.LogBytes, a.LogFastest = 1e9, 1e5 }, LimitDiskBandwidth, "data-dir", "MiB"},
+		{"disk", func(r *Result, a *activity) { r.Cost.CPU, a.LogFastest = 350_000, 1e5 }, LimitNodeCPU, "hosts", "3.50 of 4"},
+		{"quorum", func(_ *Result, a *activity) { a.RoundTrip = 6e6 }, LimitRoundTrip, "inflight", "6.00 ms"},
+		{"quorum", func(r *Result, a *activity) { a.RoundTrip, a.Waits.Window, r.Breakdown.Batch = 6e6, 9, 3*ms },
+			LimitInflight, "window", "another 30%"},
+		{"quorum", func(r *Result, _ *activity) { r.Link = &Link{Utilization: 0.95} }, LimitLink, "link-bandwidth", "95% full"},
+		{"quorum", func(r *Result, _ *activity) { r.Validity.Busy = true }, LimitNodeCPU, "", "other programs"},
+		{"quorum", func(r *Result, _ *activity) {
+			r.Faults = []Fault{{Kind: "slow-link", Writes: &Phases{During: Phase{Response: Latency{Count: 90, Mean: 11 * ms}},
+				After: Phase{Response: Latency{Count: 10, Mean: ms}}}}}
+		}, LimitFault, "fault", "slow-link caused 90%"},
+		{"apply", func(r *Result, a *activity) { r.Config.Groups = 4; slowApply(r, a) }, LimitStateMachine, "groups", "in group 3"},
+		{"apply", func(_ *Result, a *activity) { a.Applier.Snapshot = 5e8 }, LimitSnapshot, "snapshot-bytes", "with snapshots"},
+		{"apply", func(r *Result, a *activity) {
+			r.Latency.Reads, a.Applier.Query, r.Breakdown = &r.Latency.Response, 9e8, Breakdown{}
+			r.SetReadBreakdown(ms, 6*ms)
+		}, LimitStateMachine, "groups", "of a read's"},
+		{"apply", func(r *Result, a *activity) {
+			r.Latency.Reads, a.Applier.Apply, r.Breakdown = &r.Latency.Response, 1e7, Breakdown{}
+			r.SetReadBreakdown(ms, 6*ms)
+		}, LimitUnclear, "", "background"},
+		{"quorum", func(r *Result, a *activity) { // read-modify-writes
+			a.RoundTrip, r.Breakdown.Quorum, r.Breakdown.Unexplained, r.ReadBreakdown.Quorum = 3e6, 3*ms, 4*ms, 3*ms
+			r.Streams = []Stream{{Kind: "writes", Ops: 9, AfterRead: 9}}
+		}, LimitRoundTrip, "inflight", "3.00 ms"},
+		{"disk", func(r *Result, a *activity) { a.LogBytes, a.LogFastest, r.Limits.FsyncP50 = 1e9, 1e5, 4*ms },
+			LimitDiskSync, "inflight", "sync"},
+		{"disk", func(r *Result, _ *activity) {
+			r.Config.Extra["quorum"], r.Nodes[0].Activity = "p1=2,p2=1", activity{Log: 1e6, LogWrites: 1}
+		}, LimitDiskSync, "inflight", "node 1's log"},
+		{"disk", func(r *Result, _ *activity) { // an overload beside a harmless fault
+			phase := func(mean int64) Phase { return Phase{Response: Latency{Count: 90, Mean: mean}} }
+			r.Faults = []Fault{{Kind: "pause", Writes: &Phases{Before: phase(ms), During: phase(10 * ms), After: phase(20 * ms)}}}
+		}, LimitDiskSync, "inflight", "sync"},
+		{"unexplained", func(r *Result, a *activity) { r.Env.Cores, a.Loop = 64, 9e8 }, LimitNodeCPU, "groups", "event loop"},
+		{"unexplained", func(r *Result, _ *activity) { r.Env.Cores, r.Nodes[1].CPU = 64, 2e9 }, LimitInflight, "inflight", "free"},
+		{"unexplained", func(r *Result, _ *activity) { r.Config.Rate = 100 }, LimitRate, "rate", "free"},
+		{"unexplained", func(r *Result, _ *activity) { r.Nodes[1].CPU, r.Config.Procs = 95e7, 1 }, LimitNodeCPU, "procs", "node 2"},
+		{"unexplained", func(r *Result, _ *activity) { r.GeneratorCores = 3 }, LimitGenerator, "hosts", "generator"},
+		{"client", func(r *Result, _ *activity) { r.Config.Rate = 1e5 }, LimitInflight, "inflight", "limit of 8"},
+		{"client", func(r *Result, a *activity) { r.Config.Rate, r.Breakdown.Apply = 1e5, ms; slowApply(r, a) },
+			LimitStateMachine, "groups", "earlier operations"},
+		{"client", func(r *Result, _ *activity) { r.Validity.Add(reason.GeneratorCPU.New("x")) }, LimitGenerator, "generators", "cores"},
+		{"", func(r *Result, _ *activity) { r.Link = &Link{RoundTrip: 9 * ms} }, LimitRoundTrip, "inflight", "9.00 ms"},
+		{"", func(r *Result, _ *activity) { r.Link = &Link{RoundTrip: 50 * ms} }, LimitUnclear, "", "not measured"},
+		{"", func(r *Result, _ *activity) { r.Throughput.Ops = 0 }, LimitUnclear, "", "nothing"},
 	} {
-		r := idle(c.stages.Mean)
-		r.Breakdown = c.stages
-		c.change(r)
+		r := idle(10 * ms)
+		r.Config.Window, r.Config.BatchBytes, r.Latency.Response.Count = 1, 1024, 100
+		r.Nodes[1].Activity = activity{Group: 3, Elapsed: 1e9, Requests: 1, Batches: 100, Log: 5e8, LogWrites: 100,
+			LogBytes: 1e4, LogFastest: 4e6}
+		for _, s := range r.Breakdown.Each() {
+			if s.Name == c.stage {
+				r.Breakdown = Breakdown{Mean: 10 * ms, Disk: 100 * us}
+				*s.Nanos = 6 * ms
+			}
+		}
+		c.change(r, &r.Nodes[1].Activity)
 		r.Explain()
-		if b := r.Bottleneck; b.Limit != c.limit || b.Setting != c.setting {
-			t.Errorf("%s: got %+v, want %s and --%s", c.name, b, c.limit, c.setting)
+		b := r.Bottleneck
+		if b.Stage != c.stage || b.Limit != c.limit || b.Setting != c.setting || !strings.Contains(b.Text, c.text) ||
+			c.stage != "" && !strings.HasPrefix(b.Text, stageSubjects[c.stage]+" takes 60%") {
+			t.Errorf("got %+v, want %s, %s, --%s and %q", b, c.stage, c.limit, c.setting, c.text)
 		}
 	}
 }

@@ -54,16 +54,55 @@ func (r *Result) SetBreakdown(measured Breakdown) {
 		b.Batch, b.Disk, b.Quorum, b.Apply = s.Queue.Mean+s.Batch.Mean, s.WAL.Mean, s.Quorum.Mean, s.Apply.Mean
 		b.Method = cmp.Or(b.Method, "per_batch")
 	}
-	if b.Quorum == 0 || writes.Mean == 0 || r.Config.Reads == 1 {
+	if b.Quorum == 0 {
 		return
 	}
-	roundTrip := r.Limits.LoopbackRTTP50
+	if r.Config.ReadMode == "log" && r.Latency.Reads != nil {
+		r.ReadBreakdown = r.fit(b, r.Latency.Reads.Mean)
+	}
+	if writes.Mean > 0 && r.Config.Reads < 1 && (r.Latency.Reads == nil || r.Latency.Writes != nil) {
+		r.Breakdown = r.fit(b, writes.Mean)
+	}
+}
+
+// SetReadBreakdown sets r.ReadBreakdown from the mean times that queries waited for a quorum, and then for their answers.
+func (r *Result) SetReadBreakdown(confirm, answer int64) {
+	if reads := r.Latency.Reads; reads != nil {
+		r.ReadBreakdown = r.fit(Breakdown{Quorum: confirm, Apply: answer}, reads.Mean)
+	}
+}
+
+// addReadSteps moves the time that read-modify-writes spent reading from a write's unexplained time to its stages.
+func (r *Result) addReadSteps() {
+	var writes, afterRead float64
+	for _, s := range r.Streams {
+		if s.Kind == "writes" {
+			writes += float64(s.Ops)
+			afterRead += float64(s.AfterRead)
+		}
+	}
+	read := r.ReadBreakdown
+	read.Client = 0 // the operation waited to be sent only once
+	read.Unexplained = 0
+	for i, s := range r.Breakdown.Each() {
+		moved := min(int64(float64(*read.Each()[i].Nanos)*afterRead/max(writes, 1)), r.Breakdown.Unexplained)
+		*s.Nanos += moved
+		r.Breakdown.Unexplained -= moved
+	}
+}
+
+// fit completes the measured stages, so that they add up to mean.
+func (r *Result) fit(b Breakdown, mean int64) Breakdown {
+	roundTrip := r.Limits.LoopbackRTTP50 + r.ClientRoundTrip
 	for _, h := range r.Hosts {
 		if h.Load {
 			roundTrip = h.RTTP50
 		}
 	}
-	b.Mean, b.Unexplained, b.Network, b.Reply = writes.Mean, writes.Mean, roundTrip/2, roundTrip/2
+	b.Mean = mean
+	b.Unexplained = mean
+	b.Network = roundTrip / 2
+	b.Reply = roundTrip / 2
 	b.Client, b.Disk, b.Quorum = b.Client+r.Latency.Lag.Mean, min(b.Disk, b.Quorum), max(b.Quorum-b.Disk, 0)
 	// The nodes and the clients measure over slightly different periods, so the sum can exceed the mean. The stages
 	// that are known least exactly come last and give way.
@@ -71,17 +110,17 @@ func (r *Result) SetBreakdown(measured Breakdown) {
 		*stage = min(*stage, b.Unexplained)
 		b.Unexplained -= *stage
 	}
-	r.Breakdown = b
+	return b
 }
 
-func (b *Breakdown) addTo(p *table.Page) {
+func (b *Breakdown) addTo(p *table.Page, kind string) {
 	t := table.Table{Left: map[int]bool{3: true}, Head: []string{"", "mean", "share", ""}}
 	for _, s := range b.Each() {
-		if b.Mean > 0 {
+		if b.Mean > 0 && (kind == "WRITE" || *s.Nanos > 0) {
 			t.Add(s.Name, Duration(*s.Nanos), wholePercent(float64(*s.Nanos)/float64(b.Mean)), s.Words)
 		}
 	}
-	p.Add("WHERE A WRITE'S TIME GOES", "the stages add up to the mean response time of "+Duration(b.Mean), t)
+	p.Add("WHERE A "+kind+"'S TIME GOES", "the stages add up to the mean response time of "+Duration(b.Mean), t)
 }
 
 func wholePercent(share float64) string { return fmt.Sprintf("%.0f%%", 100*share) }

@@ -43,7 +43,11 @@ func (r *Result) Title() string {
 	if mode, ok := map[string]string{"multi": "Multi-Paxos", "basic": "basic Paxos", "fast": "Fast Paxos"}[c.Mode]; ok {
 		parts = append(parts, mode)
 	}
-	parts = append(parts, "fsync "+cmp.Or(c.Fsync, "-"), c.SM+" state machine")
+	what := c.SM + " state machine"
+	if r.Workload != nil {
+		what = "workload " + r.Workload.Name
+	}
+	parts = append(parts, "fsync "+cmp.Or(c.Fsync, "-"), what)
 	return strings.Join(parts, ", ")
 }
 
@@ -68,6 +72,9 @@ func (r *Result) load() string {
 // data describes the values, keys and share of reads.
 func (r *Result) data() string {
 	c := &r.Config
+	if w := r.Workload; w != nil {
+		return fmt.Sprintf("the operations of %s, at version %d of the state machine; %s reads", w.Name, w.Version, c.ReadMode)
+	}
 	what := "values"
 	if c.SM == "null" {
 		what = "commands"
@@ -78,6 +85,9 @@ func (r *Result) data() string {
 	}
 	if c.ValueRatio > 0 && c.ValueRatio < 1 {
 		parts[0] += fmt.Sprintf(", compressible to %g", c.ValueRatio)
+	}
+	if name := c.Extra["workload"]; name != "" {
+		parts = slices.Insert(parts, 0, name)
 	}
 	if c.SM != "null" {
 		parts = append(parts, fmt.Sprintf("%s keys %s", Count(float64(c.Keys)), c.Dist))
@@ -115,14 +125,21 @@ func (r *Result) engine() string {
 // Network describes the links between the nodes. It returns "" if they were not shaped.
 func (c *Config) Network() string {
 	bandwidth, rtt := c.Extra["link_bandwidth"], c.Extra["link_rtt"]
+	if regions := c.Extra["regions"]; regions != "" {
+		rtt = strings.TrimSuffix(strings.ReplaceAll(regions, "/", ", ")+", otherwise "+rtt, ", otherwise ")
+	}
+	clients := "clients' connections are not shaped"
+	if at := c.Extra["clients_at"]; at != "" {
+		clients = "clients beside node " + strings.ReplaceAll(at, "/", ", ")
+	}
 	if bandwidth+rtt == "" {
 		return ""
 	}
 	if bandwidth != "" {
 		bandwidth += "/s each way"
 	}
-	return fmt.Sprintf("links between nodes: %s, %s round trip; clients' connections are not shaped",
-		cmp.Or(bandwidth, "no bandwidth limit"), cmp.Or(rtt, "loopback's"))
+	return fmt.Sprintf("links between nodes: %s, %s round trip; %s",
+		cmp.Or(bandwidth, "no bandwidth limit"), cmp.Or(rtt, "loopback's"), clients)
 }
 
 // String describes how full the link was.
@@ -259,6 +276,15 @@ func (r *Result) SafetyWords() string {
 		lin += " (" + r.historyCoverage() + ")"
 	}
 	lin += s.unread()
+	if len(s.NotChecked) > 0 {
+		lin += "; not checked: " + strings.Join(s.NotChecked, "; ")
+	}
+	if s.Verdict == Unchecked && r.Workload != nil {
+		return "no violation was found" + lin
+	}
+	if s.Rejected > 0 && s.Lost+s.Duplicated+s.Wrong == 0 && !s.Diverged {
+		return "the workload rejected " + plural(s.Rejected, "result") + lin
+	}
 	if s.Verdict == Unchecked {
 		return "not checked" + lin
 	}
@@ -276,6 +302,10 @@ func (r *Result) SafetyWords() string {
 		if r.Config.foreign() { // without a version per key, overwritten and repeated writes leave no trace
 			return fmt.Sprintf("after %s acknowledged writes, each key's last value was read back: none lost%s%s",
 				Count(float64(s.Acked)), unknown, lin)
+		}
+		if r.Workload != nil {
+			return fmt.Sprintf("all %s acknowledged commands were executed once on each of %s, with equal results%s%s",
+				Count(float64(s.Acked)), plural(uint64(s.Replicas), "replica"), unknown, lin)
 		}
 		return fmt.Sprintf("all %s acknowledged writes were read back%s: none lost, none duplicated%s%s",
 			Count(float64(s.Acked)), where, unknown, lin)
@@ -390,6 +420,12 @@ func (r *Result) faultNotes() (lines []string) {
 				f.LeaderAfter))
 		case f.LeaderBefore != 0 && f.LeaderBefore == f.LeaderAfter:
 			parts = append(parts, fmt.Sprintf("node %d was the leader before and after", f.LeaderBefore))
+		}
+		if len(parts) > 0 && r.Config.Groups > 1 {
+			parts[0] += " in group 1"
+		}
+		if f.OutageOf != "" {
+			parts = append(parts, "the "+f.OutageOf+" had the longest outage")
 		}
 		parts = append(parts, f.Notes...)
 		if len(parts) > 0 {

@@ -23,7 +23,7 @@ func (r *Result) measuresZero(path string) bool {
 	case "throughput":
 		return !strings.HasPrefix(field, "longest_gap") && (own || field != "resent" && field != "busy")
 	case "faults":
-		return field != "caught_up_ns" &&
+		return field != "caught_up_ns" && !strings.Contains(field, "response_ns") &&
 			(field != "extra_latency_ns" || !slices.ContainsFunc(r.Faults, func(f Fault) bool { return f.RateBefore == 0 }))
 	case "nodes", "stale", "takeovers": // the peaks, learn_ns and the samples may lack a reading
 		return own && !strings.HasSuffix(field, "_max") && !strings.Contains(field, ".")
@@ -114,7 +114,7 @@ func figure(path string, upper bool) *metric {
 
 // per returns the metric m divided by a duration of the run.
 func (m *metric) per(u unit, whole func(*Result) int64) *metric {
-	return &metric{m.name, u, func(r *Result) (float64, string) {
+	return &metric{name: m.name, unit: u, value: func(r *Result) (float64, string) {
 		v, unmeasured := m.value(r)
 		return v / float64(max(whole(r), 1)), unmeasured
 	}}

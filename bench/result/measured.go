@@ -50,11 +50,12 @@ func New(l *load.Result, limits load.Limits) *Result {
 		},
 		Latency: Latencies{Response: FromHistogram(l.Response), Service: FromHistogram(l.Service),
 			Lag: FromHistogram(l.Lag)},
-		Histograms: histogramsOf(l),
+		Histograms: histogramsOf(l), Classes: classesOf(l),
 	}
 	if l.Timeline != nil {
 		r.Throughput.LongestGap, r.Throughput.GapAt = l.Timeline.LongestGap(0, int64(l.Window))
 	}
+	r.setStreams(l)
 	if reads := FromHistogram(l.Reads); reads.Count > 0 {
 		r.Latency.Reads = &reads
 	}
@@ -83,6 +84,7 @@ func New(l *load.Result, limits load.Limits) *Result {
 // Nodes, At and Healed, and faults must be in the order of injection. Everything that happens between one fault and the
 // next is attributed to the earlier one.
 func MeasureFaults(faults []Fault, l *load.Result) {
+	streams, since := timelinesOf(l), int64(0)
 	for i := range faults {
 		f := &faults[i]
 		until := int64(l.Window)
@@ -103,11 +105,20 @@ func MeasureFaults(faults []Fault, l *load.Result) {
 		f.UnavailableAfterHeal, f.FaultCost = Never, &FaultCost{RecoveredAfterHeal: Never}
 		if f.Healed != Never && f.Healed < until {
 			f.UnavailableAfterHeal = l.Timeline.Outage(f.Healed, until).FirstSuccess
-			if o.Recovered != Never {
-				f.RecoveredAfterHeal = max(f.At+o.Recovered-f.Healed, 0)
-			}
+		}
+		for k := range streams {
+			f.include(&streams[k], end-begin, repaired, until)
+		}
+		if f.Outage == Never {
+			end = until
+		}
+		end = max(end, f.OutageAt+f.Outage)
+		if f.Healed != Never && f.Healed < until && f.Recovered != Never {
+			f.RecoveredAfterHeal = max(f.At+f.Recovered-f.Healed, 0)
 		}
 		f.boundRecovery()
+		f.setPhases(l, since, repaired, until)
+		since = repaired
 		if i+1 == len(faults) {
 			until = math.MaxInt64 // the operations that the last fault delayed may end only during the drain
 		} else if k := slices.IndexFunc(l.Intervals, func(v load.Interval) bool { return v.Start+v.Length > until }); k >= 0 {

@@ -1,5 +1,7 @@
 package result
 
+import "github.com/paxbench/paxbench/engine"
+
 // Node records one node's resource usage during the measurement, across all of its restarts. In an in-process cluster,
 // the CPU time, heap size and GC count are for the entire process.
 type Node struct {
@@ -23,6 +25,9 @@ type Node struct {
 	// the node's last restart.
 	Learn Latency `json:"learn_ns"`
 
+	// Activity describes the node's group in which requests spent the most time. After a restart, it covers one of the
+	// node's processes. It is zero for other systems, older builds and old records.
+	Activity engine.Activity `json:"activity,omitzero"`
 	// Samples holds periodic readings, which show whether memory and disk use stay bounded.
 	Samples []NodeSample `json:"samples,omitempty"`
 }

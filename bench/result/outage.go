@@ -87,7 +87,7 @@ func (r *Result) Contradictions() (all []reason.Reason) {
 		bad("the intervals show %s without an operation, but the longest gap is %s", Duration(longest),
 			Duration(t.LongestGap))
 	}
-	if n := r.ackedIn(t.GapAt, t.GapAt+t.LongestGap); n > 0 {
+	if n := r.ackedIn(t.GapAt, t.GapAt+t.LongestGap); n > 0 && t.GapOf == "" {
 		bad("%d operations were acknowledged during the longest gap", n)
 	}
 	for i := range r.Faults {
@@ -106,7 +106,7 @@ func (r *Result) Contradictions() (all []reason.Reason) {
 				backlog = max(backlog, uint64(v.Outstanding)+v.Waiting+v.Ops)
 			}
 		}
-		if n := r.ackedIn(begin, end); n > backlog {
+		if n := r.ackedIn(begin, end); n > backlog && f.OutageOf == "" {
 			bad("%d operations were acknowledged during the outage after %s", n, f.Kind)
 		}
 	}

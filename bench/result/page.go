@@ -25,7 +25,7 @@ func (r *Result) Facts() [][]string {
 // Page returns the human-readable report of the run.
 func (r *Result) Page() *table.Page {
 	r = r.Shown()
-	p := &table.Page{Name: strings.TrimSpace("paxbench " + r.Name), Title: r.Title()}
+	p := &table.Page{Name: strings.TrimSpace("paxbench " + r.Name), Title: r.Title(), VerdictFirst: true, Width: pageWidth}
 	for _, f := range r.Facts() {
 		p.Setup = append(p.Setup, table.Line{Name: f[0], Text: f[1]})
 	}
@@ -42,9 +42,10 @@ func (r *Result) Page() *table.Page {
 	}
 	p.Parts = append(p.Parts, r.Parts()...)
 	r.AddSystem(p)
+	r.headline(p)
 	r.Say(p)
-	if r.Bottleneck.Text != "" {
-		p.Say("LIMIT", "%s", r.Bottleneck.Text)
+	if i := slices.IndexFunc(p.Lines, func(l table.Line) bool { return l.Name == "VALIDITY" }); r.Bottleneck.Text != "" {
+		p.Lines = slices.Insert(p.Lines, i, table.Line{Name: "LIMIT", Text: r.Bottleneck.Text})
 	}
 	for _, n := range r.Validity.Notes {
 		if !r.Voided {
@@ -127,7 +128,12 @@ func (r *Result) Parts() []table.Part {
 			Text: []string{l.String()}})
 	}
 	r.latencies(&p)
-	r.Breakdown.addTo(&p)
+	r.classes(&p)
+	r.histogram(&p)
+	r.groups(&p)
+	r.Breakdown.addTo(&p, "WRITE")
+	r.ReadBreakdown.addTo(&p, "READ")
+	r.activity(&p)
 	if names, values := r.Cost.cells(); names != nil {
 		p.Add("COST PER OPERATION", "all nodes together", table.Table{Head: names, Rows: [][]string{values}})
 	}
@@ -136,6 +142,7 @@ func (r *Result) Parts() []table.Part {
 		r.limits(&p)
 	}
 	r.faults(&p)
+	r.phases(&p)
 	return p.Parts
 }
 
@@ -151,6 +158,9 @@ func (r *Result) throughput() []string {
 	if t.LongestGap > 0 { // 0 means not recorded, or too short to measure
 		lines = append(lines, fmt.Sprintf("longest time without an acknowledgement: %s, starting at %s",
 			Duration(t.LongestGap), Duration(t.GapAt)))
+		if t.GapOf != "" {
+			lines[len(lines)-1] += ", for the " + t.GapOf
+		}
 	}
 	lines = append(lines, r.Store.lookups()...)
 	for _, e := range r.Errors {

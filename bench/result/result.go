@@ -55,8 +55,15 @@ type Result struct {
 	Errors     []Error    `json:"errors,omitempty"`
 	Intervals  []Interval `json:"intervals"`
 
-	Breakdown  Breakdown  `json:"write_latency_ns,omitzero"`
-	Bottleneck Bottleneck `json:"bottleneck,omitzero"`
+	Streams   []Stream  `json:"streams,omitempty"`  // nil if the load has only the writes of one group, from one place
+	Classes   []Class   `json:"classes,omitempty"`  // nil unless operations have names, or clients have places
+	Workload  *Workload `json:"workload,omitempty"` // nil unless a user's program supplied the operations
+	Breakdown Breakdown `json:"write_latency_ns,omitzero"`
+	// ReadBreakdown has no batch and no disk, unless the reads went through the log.
+	ReadBreakdown Breakdown  `json:"read_latency_ns,omitzero"`
+	Bottleneck    Bottleneck `json:"bottleneck,omitzero"`
+	// ClientRoundTrip is the mean round trip that the network added between placed clients and the nodes that served them.
+	ClientRoundTrip int64 `json:"client_round_trip_ns,omitempty"`
 	// GeneratorCores is the load generator's CPU time in cores. It is 0 if the generator ran on other hosts or in the
 	// nodes' process, and in old records.
 	GeneratorCores float64 `json:"generator_cores,omitempty"`
@@ -172,6 +179,12 @@ type Safety struct {
 	// Incomplete is true if the audit could not rule out that writes with an unknown outcome were applied twice.
 	Incomplete bool `json:"incomplete,omitempty"`
 
+	// Rejected counts the results that the workload's own check rejected.
+	Rejected uint64 `json:"rejected,omitempty"`
+	// NotChecked lists what the audit could not check about a workload.
+	NotChecked []string `json:"not_checked,omitempty"`
+	// CommandsFrom says where a user's program made its commands: "client", or "apply" for a program of v0.5.0.
+	CommandsFrom string `json:"commands_from,omitempty"`
 	// Unread lists the members that could not be read back, so their state is unknown.
 	Unread []Unread `json:"not_read_back,omitempty"`
 
@@ -219,9 +232,11 @@ type Throughput struct {
 	Window    int64   `json:"window_ns"`
 	Drained   uint64  `json:"drained,omitempty"` // operations acknowledged after the window
 
-	// LongestGap is the longest time within the window without any acknowledgement. It is 0 if it was not recorded.
-	LongestGap int64 `json:"longest_gap_ns,omitempty"`
-	GapAt      int64 `json:"longest_gap_at_ns,omitempty"`
+	// LongestGap is the longest time within the window without an acknowledgement. It is 0 if it was not recorded.
+	// GapOf names the operations that waited, such as "writes of group 2". It is empty if the gap concerned all.
+	LongestGap int64  `json:"longest_gap_ns,omitempty"`
+	GapAt      int64  `json:"longest_gap_at_ns,omitempty"`
+	GapOf      string `json:"longest_gap_of,omitempty"`
 }
 
 // Latency summarizes a distribution of durations in nanoseconds.
@@ -315,6 +330,13 @@ type Fault struct {
 	// is Never if it did not end, and 0 in old records: use Result.Outage to read both.
 	Outage   int64 `json:"outage_ns,omitempty"`
 	OutageAt int64 `json:"outage_at_ns,omitempty"`
+	// Outage, Unavailable and LongestGap describe the kind of operation and the group that fared worst. OutageOf names
+	// them, as in "writes of group 2". It is empty if the outage concerned all operations.
+	OutageOf string `json:"outage_of,omitempty"`
+
+	// Writes and Reads are nil if the load had no such operations, and in old records.
+	Writes *Phases `json:"writes,omitempty"`
+	Reads  *Phases `json:"reads,omitempty"`
 
 	// Unavailable is the time from At to the first acknowledgement of an operation that was due after At.
 	// UnavailableAfterHeal is measured in the same way from Healed. Recovered is the time from At until throughput is
@@ -407,6 +429,9 @@ func (r *Result) Shown() *Result {
 	v.Throughput, v.Latency, v.Stages, v.Cost = Throughput{Window: r.Throughput.Window}, Latencies{}, Stages{}, Cost{}
 	v.Intervals, v.SLOs, v.Nodes, v.Histograms, v.Figures = []Interval{}, nil, nil, nil, nil
 	v.Store, v.Link, v.Breakdown, v.Bottleneck = nil, nil, Breakdown{}, Bottleneck{}
+	v.Streams = nil
+	v.Classes = nil
+	v.ReadBreakdown = Breakdown{}
 	v.Faults = make([]Fault, len(r.Faults))
 	for i, f := range r.Faults {
 		v.Faults[i] = Fault{

@@ -35,7 +35,8 @@ func (c *Config) otherSettings() (flags []string) {
 			value = load.FormatBytes(n)
 		}
 		switch {
-		case value == usualSettings[name], name == "hosts", strings.HasPrefix(name, "link_"): // see Title and Network
+		case value == usualSettings[name], name == "hosts", name == "workload", name == "regions", name == "clients_at",
+			strings.HasPrefix(name, "link_"): // see Title and Network
 		case name == "encrypt":
 			flags = append(flags, "encrypted with TLS")
 		case name == "program":

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/internal/units"
 )
 
@@ -33,6 +34,9 @@ type metric struct {
 	unit unit
 	// value returns the measured value, or else the reason why there is none.
 	value func(*Result) (v float64, unmeasured string)
+
+	series  string  // for a latency, its name in Series
+	samples float64 // for a percentile, the number of operations that it needs
 }
 
 // unit says how a metric's bound is written, and how its value is shown.
@@ -48,22 +52,34 @@ const (
 // metrics lists the metrics that are neither latencies nor paths in the record. Of two with the same name, the second
 // applies to a bound in percent.
 var metrics = []metric{
-	{"ops_per_s", inNumbers, func(r *Result) (float64, string) { return r.Throughput.OpsPerSec, "" }},
-	{"failed", inNumbers, func(r *Result) (float64, string) { return float64(r.Throughput.Failed), "" }},
-	{"failed", inShare, func(r *Result) (float64, string) { return r.Throughput.share(r.Throughput.Failed), "" }},
-	{"unknown", inNumbers, func(r *Result) (float64, string) { return float64(r.Throughput.Unknown), "" }},
-	{"unknown", inShare, func(r *Result) (float64, string) { return r.Throughput.share(r.Throughput.Unknown), "" }},
-	{"unavailable", inNanos, unavailable},
-	{"recovered", inNanos, recovered},
-	{"outage", inNanos, func(r *Result) (float64, string) { return worst(r, r.OutageLength), "" }},
-	{"failed_during", inShare, failedDuring},
-	{"hit_rate", inShare, func(r *Result) (float64, string) {
+	{name: "ops_per_s", unit: inNumbers, value: func(r *Result) (float64, string) {
+		return r.Throughput.OpsPerSec, ""
+	}},
+	{name: "failed", unit: inNumbers, value: func(r *Result) (float64, string) {
+		return float64(r.Throughput.Failed), ""
+	}},
+	{name: "failed", unit: inShare, value: func(r *Result) (float64, string) {
+		return r.Throughput.share(r.Throughput.Failed), ""
+	}},
+	{name: "unknown", unit: inNumbers, value: func(r *Result) (float64, string) {
+		return float64(r.Throughput.Unknown), ""
+	}},
+	{name: "unknown", unit: inShare, value: func(r *Result) (float64, string) {
+		return r.Throughput.share(r.Throughput.Unknown), ""
+	}},
+	{name: "unavailable", unit: inNanos, value: unavailable},
+	{name: "recovered", unit: inNanos, value: recovered},
+	{name: "outage", unit: inNanos, value: func(r *Result) (float64, string) {
+		return worst(r, r.OutageLength), ""
+	}},
+	{name: "failed_during", unit: inShare, value: failedDuring},
+	{name: "hit_rate", unit: inShare, value: func(r *Result) (float64, string) {
 		if rate, ok := r.Store.HitRate(); ok {
 			return rate, ""
 		}
 		return 0, "no key was read"
 	}},
-	{"pipe_share", inShare, (*Result).pipeShare},
+	{name: "pipe_share", unit: inShare, value: (*Result).pipeShare},
 }
 
 // share returns n as a fraction of the operations that have an outcome.
@@ -73,7 +89,8 @@ func (t *Throughput) share(n uint64) float64 {
 
 // pipeShare returns the throughput as a fraction of the bare pipe's, which is a closed loop of writes on loopback.
 func (r *Result) pipeShare() (share float64, unmeasured string) {
-	if c := &r.Config; r.Limits.PipeOpsPerSec == 0 || c.Network() != "" || c.elsewhere() || c.Reads > 0 || c.Rate > 0 {
+	if c := &r.Config; r.Limits.PipeOpsPerSec == 0 || c.Network() != "" || c.elsewhere() || c.Reads > 0 || c.Rate > 0 ||
+		r.Latency.Reads != nil {
 		return 0, "it needs the baselines, and a closed loop of writes on loopback"
 	}
 	return r.Throughput.OpsPerSec / r.Limits.PipeOpsPerSec, ""
@@ -125,13 +142,17 @@ func latency(name string) *metric {
 	if q == 0 || !slices.Contains(Series, series) {
 		return nil
 	}
-	return &metric{name, map[bool]unit{false: inNanos, true: inNumbers}[count], func(r *Result) (float64, string) {
-		series := series
-		if series == "writes" && r.Config.Reads == 0 { // the record has no separate series then
-			series = "response"
-		}
+	m := &metric{name: name, unit: inNanos, series: series}
+	if count {
+		m.unit = inNumbers
+	}
+	if q < 100 {
+		m.samples = math.Round(100 / (100 - q))
+	}
+	m.value = func(r *Result) (float64, string) {
+		series := r.seriesFor(series)
 		l := r.LatencyOf(series)
-		if need := math.Round(100 / (100 - q)); q < 100 && float64(l.Count) < need {
+		if need := m.samples; float64(l.Count) < need {
 			return 0, fmt.Sprintf("%s needs %s operations, and the run has %s", name, Count(need),
 				Count(float64(l.Count)))
 		} else if count {
@@ -149,7 +170,8 @@ func latency(name string) *metric {
 			return 0, "the record has no histogram"
 		}
 		return float64(h.ValueAtQuantile(q)), ""
-	}}
+	}
+	return m
 }
 
 // worst returns the maximum of a duration over all faults. It treats Never as longer than any bound.
@@ -246,6 +268,21 @@ func (r *Result) Check(slos []SLO) (met bool) {
 		r.SLOs = append(r.SLOs, s)
 	}
 	return met
+}
+
+// Excuses reports whether a disturbance of the run can explain that it missed s, which Check has filled in.
+func (r *Result) Excuses(s SLO) bool {
+	figure := reason.Throughput
+	switch m := s.metric; {
+	case s.Unmeasured != "" && r.latencyFor(s).Count > 0: // too few samples
+	case s.Unmeasured != "" || m.unit == inBytes && !strings.HasSuffix(m.name, "_per_s"):
+		return false
+	case strings.Contains(m.name, "cpu"):
+		figure = reason.CPUTime
+	case m.unit == inNanos || strings.Contains(m.name, "_ns"):
+		figure = reason.Latencies
+	}
+	return r.Validity.Disturbed() && r.Validity.affects()&figure != 0
 }
 
 // Shown formats the measured value with its unit. For an objective that was decoded from a record, it parses Text to

@@ -113,3 +113,28 @@ func TestObjectivesNeedData(t *testing.T) {
 		}
 	}
 }
+
+// TestExcuses checks that a late generator excuses only a missed latency, and how many samples each objective needs.
+func TestExcuses(t *testing.T) {
+	for text, want := range map[string]bool{"mean<1us": true, "cost_per_op.cpu_ns<1ns": false, "ops_per_s>1e9": false,
+		"reads.p99<1s": false, "p99.99<1s": false} {
+		slo, err := ParseSLO(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := idle(ms)
+		r.Latency.Response.Count = 1000
+		r.Validity.Add(reason.GeneratorLate.New("late"))
+		if r.Check([]SLO{slo}) || r.Excuses(r.SLOs[0]) != want || (SamplesFor(r.SLOs, 0) == 1e4) != (text == "p99.99<1s") {
+			t.Errorf("%+v: want excused = %v; it needs %v samples", r.SLOs[0], want, SamplesFor(r.SLOs, 0))
+		}
+	}
+}
+
+// A run that mostly reads needs more operations to measure a percentile of its writes.
+func TestSamplesForRareWrites(t *testing.T) {
+	slo, err := ParseSLO("writes.p99.99<1s")
+	if n := SamplesFor([]SLO{slo}, 0.75); err != nil || n != 4e4 {
+		t.Errorf("%v operations, %v", n, err)
+	}
+}

@@ -73,6 +73,13 @@ type Client interface {
 	Close() error
 }
 
+// Scanner is a Client that reads ranges of keys, which --workload ycsb-e needs. See Info.Scans.
+type Scanner interface {
+	// Scan calls each for the first limit keys of the namespace that are not below from, in ascending order. stale is as
+	// for Get.
+	Scan(ctx context.Context, from string, limit int, stale bool, each func(key, value []byte)) error
+}
+
 // ErrNotExecuted marks the error of a write that has not taken effect and never will. A timeout is never such an error.
 // The audit reports a violation if it reads the value of such a write.
 var ErrNotExecuted = errors.New("not executed")
@@ -88,6 +95,8 @@ type Info struct {
 	// Advertises is true if Command makes the nodes reach each other at Cluster.PeerAddr. A run with --link-bandwidth
 	// or --link-rtt needs that.
 	Advertises bool
+	// Scans is true if the system's clients implement Scanner.
+	Scans bool
 }
 
 // Option is a setting that users change with --system-option name=value. Results record the options, and a replay

@@ -21,6 +21,7 @@ type Page struct {
 	Lines []Line // verdicts and notes, most important first
 
 	VerdictFirst bool // the text format also puts the verdicts first
+	Width        int  // if it is not 0, the text format wraps lines and splits tables at this column
 }
 
 // Split divides p.Lines into the verdicts and the notes, which are the lines named NOTE.
@@ -105,7 +106,7 @@ func (p *Page) Text(w io.Writer, color ...bool) error {
 		for _, l := range lines {
 			verdict, rest, class := l.verdict()
 			fmt.Fprintf(&b, "%s  %s%s\n", style(bold, fmt.Sprintf("%-8s", l.Name)), style(colors[class], verdict),
-				indented(rest, 12))
+				indented(strings.TrimPrefix(p.wrap(verdict+rest, 12), verdict), 12))
 		}
 	}
 	last := p.Lines
@@ -117,7 +118,12 @@ func (p *Page) Text(w io.Writer, color ...bool) error {
 	}
 	setup := Table{Left: map[int]bool{1: true}}
 	for _, l := range p.Setup {
-		setup.Add(l.Name, l.Text)
+		for i, line := range p.fold(l.Text, 12) {
+			if i > 0 {
+				l.Name = ""
+			}
+			setup.Add(l.Name, line)
+		}
 	}
 	b.WriteString(setup.Text())
 	for _, part := range p.Parts {
@@ -126,9 +132,9 @@ func (p *Page) Text(w io.Writer, color ...bool) error {
 			b.WriteString(strings.TrimRight(style(bold, part.Name)+"  "+style(faint, part.Words), " ") + "\n")
 		}
 		for _, line := range part.Text {
-			b.WriteString("  " + indented(line, 4) + "\n")
+			b.WriteString("  " + indented(p.wrap(line, 4), 4) + "\n")
 		}
-		b.WriteString(part.Table.Text())
+		b.WriteString(p.fitted(part.Table))
 	}
 	say(last)
 	return p.write(w, b.String())

@@ -79,22 +79,25 @@ func TestCertKeepsHosts(t *testing.T) {
 }
 
 // Without host names, HTTPS clients refuse the node that replaces another. It must get the names that the others share,
-// but not those of a single machine, and the command must print them.
+// but no name of a single machine, and the operator must be warned.
 func TestCertForNewNode(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	for _, x := range []struct{ args, hosts string }{
-		{"--nodes 2", "none"},
-		{"--node 3", "none"},
-		{"--nodes 3 --hosts kv.example,a.example", "kv.example,a.example"},
-		{"--node 4", "kv.example,a.example"},
-		{"--node 2 --hosts b.example,kv.example", "b.example,kv.example"},
-		{"--node 5", "kv.example"},
-		{"--node 6 --hosts none", "none"},
-		{"--node 7", "none"},
+	for _, x := range []struct {
+		args, hosts string
+		warns       bool
+	}{
+		{"--nodes 2", "none", false},
+		{"--node 3", "none", false},
+		{"--nodes 3 --hosts kv.example,a.example", "kv.example,a.example", false},
+		{"--node 4", "kv.example,a.example", true},
+		{"--node 2 --hosts b.example,kv.example", "b.example,kv.example", false},
+		{"--node 5", "kv.example", true},
+		{"--node 6 --hosts none", "none", false},
+		{"--node 7", "none", true},
 	} {
 		code, out, errs := call(nil, append([]string{"cert", "--dir", dir}, strings.Fields(x.args)...)...)
-		if code != exitOK || !strings.Contains(out, "hosts: "+x.hosts+"\n") {
+		if code != exitOK || !strings.Contains(out, "hosts: "+x.hosts+"\n") || strings.Contains(errs, "--hosts") != x.warns {
 			t.Errorf("%s: exit %d\n%s%s", x.args, code, out, errs)
 		}
 	}

@@ -84,7 +84,7 @@ func TestPageCommands(t *testing.T) {
 				what = args[2]
 			}
 			what = strings.TrimPrefix(strings.TrimPrefix(strings.TrimSuffix(what, "@latest"), "github.com/paxbench/paxbench"), "/")
-			if args[1] != "test" {
+			if args[1] != "test" && args[1] != "tool" {
 				if _, err := os.Stat(filepath.Join(root, what)); err != nil {
 					t.Errorf("%s: %q: %v", c.page, c.line, err)
 				}

@@ -49,8 +49,8 @@ func TestServeStartAuto(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.start(4, "--join", "--start", "auto")
-	c.servers[4].awaitLog(t, "reason=forgotten_votes")
-	c.change("[1 2 3]", "remove", "4") // such a node cannot recover and must be replaced
+	c.waitRecovered(4)
+	c.change("[1 2 3]", "remove", "4")
 	c.servers[4].end(t)
 
 	alone := serveArgs(1, filepath.Join(t.TempDir(), "data"), "1="+freeAddrs(t, 1)[0])

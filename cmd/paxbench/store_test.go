@@ -120,8 +120,8 @@ func (c *storeCluster) damageStore(i int) {
 	}
 }
 
-// The advice for a damaged store must bring the node back under its own ID after a membership change, when --rejoin no
-// longer can. It must work a second time, and for a store that is gone.
+// The advice for a damaged store must bring the node back under its own ID after a membership change. It
+// must work a second time, and for a store that is gone.
 func TestRebuildStore(t *testing.T) {
 	testlong.Only(t)
 	c := startStores(t, "--store", "disk", "--groups", "2")

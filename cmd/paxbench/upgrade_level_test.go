@@ -20,6 +20,9 @@ import (
 // withLevel1 is the only release whose highest level is 1.
 const withLevel1 = "89d753ca"
 
+// withLevel2 is the only release whose highest level is 2.
+const withLevel2 = "67339fb4"
+
 // hasLevel reports whether a node's directory has the given level.
 func (c *upgradeCluster) hasLevel(id wire.NodeID, level int) bool {
 	p, _ := os.ReadFile(filepath.Join(c.dirs[id], "descriptor"))
@@ -38,7 +41,7 @@ func (c *upgradeCluster) oldRefuses(why string, args ...string) {
 
 // TestUpgradeFromLevel1 checks that a cluster keeps level 1 and its commands while one member supports no more, even if a
 // new node loses its directory, and while a node holds the upgrade back.
-// Once the level is 2, the old build must get none of the cluster's data.
+// Once the level is 3, the old build must get none of the cluster's data.
 func TestUpgradeFromLevel1(t *testing.T) {
 	testlong.Only(t)
 	t.Parallel()
@@ -67,8 +70,8 @@ func TestUpgradeFromLevel1(t *testing.T) {
 	l.goesOn(t)
 	testcluster.Eventually(t, "status shows the held upgrade", func() bool {
 		code, out, _ := c.admin("status")
-		return code == exitOK && strings.Contains(out, "node 1, 3: level 1 (supports 2)\n") &&
-			strings.Contains(out, "node 2: level 1 (supports 2), holds the upgrade back\n")
+		return code == exitOK && strings.Contains(out, "node 1, 3: level 1 (supports 3)\n") &&
+			strings.Contains(out, "node 2: level 1 (supports 3), holds the upgrade back\n")
 	})
 	c.swap(c.old, 1)
 	l.goesOn(t)
@@ -77,13 +80,13 @@ func TestUpgradeFromLevel1(t *testing.T) {
 	c.run(c.old, 4, "--join", "--bootstrap") // it connects, but is not a member
 	l.goesOn(t)
 	c.swap(program, 2)
-	for _, line := range []string{"cluster_level=2 previous_level=1", "node 4 runs a build that does not support level 2"} {
+	for _, line := range []string{"cluster_level=3 previous_level=1", "node 4 runs a build that does not support level 3"} {
 		testcluster.Eventually(t, "node 1 logs "+line, func() bool { return strings.Contains(c.servers[1].log.String(), line) })
 	}
 	for id := range wire.NodeID(3) {
-		testcluster.Eventually(t, "the level is 2", func() bool { return c.hasLevel(id+1, 2) })
+		testcluster.Eventually(t, "the level is 3", func() bool { return c.hasLevel(id+1, 3) })
 	}
-	raw.await("the store is at level 2", func(s kv.Stats) bool { return s.Level == 2 })
+	raw.await("the store is at level 3", func(s kv.Stats) bool { return s.Level == 3 })
 
 	backup := filepath.Join(t.TempDir(), "backup")
 	if code, _, errs := spawn(t, "backup", "--targets", c.addrs[1], "--cluster-id", "7", "-o", backup); code != exitOK {
@@ -94,9 +97,53 @@ func TestUpgradeFromLevel1(t *testing.T) {
 		if code == exitOK {
 			t.Fatal("the old build was added")
 		}
-		return strings.Contains(errs, "does not support level 2")
+		return strings.Contains(errs, "does not support level 3")
 	}, "add", "4="+c.addrs[4])
 	c.audit(l, 1, 2, 3)
 	c.kill(3)
-	c.oldRefuses("the cluster is at level 2, this build supports level 1", c.args(3)...)
+	c.oldRefuses("the cluster is at level 3, this build supports level 1", c.args(3)...)
+}
+
+// TestUpgradeToValueFiles checks that the last release without value files reads the large values that this build has
+// stored while the upgrade was held. Once the level is 3, there must be value files, and that release must refuse them.
+func TestUpgradeToValueFiles(t *testing.T) {
+	testlong.Only(t)
+	t.Parallel()
+	c := &upgradeCluster{founders(t, 3, 3), testrelease.Build(t, withLevel2),
+		[]string{"--store", "disk", "--snapshot-bytes", "65536"}}
+	l := c.bootstrapOld()
+	raw := dialRaw(t, c.addrs[1], c.addrs[2], c.addrs[3])
+	value := func(key, round int) []byte { return fmt.Appendf(nil, "%4000d %d", key, round) }
+	round := 0
+	// replace swaps all nodes, and then replaces each value if it is the expected one. A replica that reads another value
+	// gets another hash, which the audit finds.
+	replace := func(binary string, level int, flags ...string) (valueFiles int) {
+		for id := range wire.NodeID(3) {
+			c.swap(binary, id+1, flags...)
+			l.goesOn(t)
+		}
+		raw.await(fmt.Sprint("the store is at level ", level), func(s kv.Stats) bool { return int(s.Level) == level })
+		for key := range 64 {
+			var old []byte
+			if round > 0 {
+				old = value(key, round-1)
+			}
+			if s := raw.status(kv.AppendCAS(nil, fmt.Append(nil, "large", key), old, value(key, round))); s != kv.StatusOK {
+				t.Fatalf("round %d, key %d: %v", round, key, s)
+			}
+		}
+		round++
+		names, _ := filepath.Glob(filepath.Join(c.dirs[1], "state/1/*/*.val"))
+		return len(names)
+	}
+	if n := replace(program, 2, "--hold-upgrade") + replace(c.old, 2); n > 0 {
+		t.Errorf("%d value files below level 3", n)
+	}
+	replace(program, 3)
+	if replace(program, 3) == 0 {
+		t.Error("no value files at level 3")
+	}
+	c.audit(l, 1, 2, 3)
+	c.kill(3)
+	c.oldRefuses("run the build that wrote it", append(c.args(3), c.flags...)...)
 }

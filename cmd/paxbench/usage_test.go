@@ -170,11 +170,11 @@ func TestUsageErrors(t *testing.T) {
 		{"serve --peers 1=a:1,1=b:2", "named twice"},
 		{"serve --node 1 --cluster-id 7 --peers 1=a:1 --data-dir x --listen a:http", "port must be a number"},
 		{"serve --node 1 --cluster-id 7 --peers 1=a:1 --data-dir x --pprof here", "--pprof"},
-		{"serve --node 4 --cluster-id 7 --peers 4=d:4 --data-dir x --join", "at least one existing member"},
-		{"serve --node 4 --cluster-id 7 --peers 1=a:1,4=d:4,5=e:5 --data-dir x --join --bootstrap",
-			"node 4 is not above node 5"},
-		{"serve --node 4 --cluster-id 7 --peers 1=a:1,2=b:2,4=d:4 --data-dir x --join --rejoin",
-			"'paxbench members remove 4'"},
+		{"serve --node 4 --cluster-id 7 --data-dir x --join-via 127.0.0.1:1", "needs --listen"},
+		{"serve --node 4 --cluster-id 7 --data-dir x --join-via 1=127.0.0.1:1", "leave out the node's ID"},
+		{"serve --node 4 --cluster-id 7 --data-dir x --listen 127.0.0.1:4 --join --join-as-replica", "needs --join-via"},
+		{"serve --node 4 --cluster-id 7 --data-dir x --listen 127.0.0.1:4", "serve needs --peers"},
+		{"serve --node 1 --cluster-id 7 --peers 1=a:1 --data-dir x --rejoin", "--join --start auto"},
 		{"serve --node 4 --cluster-id 7 --peers 1=a:1,4=d:4 --data-dir x --join --mode basic",
 			"in mode basic with --learn one the members are fixed"},
 		{"serve --node 4 --cluster-id 7 --peers 1=a:1,4=d:4 --data-dir x --join --learn all",
@@ -422,7 +422,7 @@ func TestHelp(t *testing.T) {
 // effect. That may need a rule in its Ignored.
 var reviewed = map[string]string{
 	"paxbench": "version",
-	"replay": `output format quiet verbose no-color allow-disturbed data-dir keep-data allow-tmpfs no-probe history
+	"replay": `workload output format quiet verbose no-color allow-disturbed data-dir keep-data allow-tmpfs no-probe history
 		print-command system hosts load-hosts ssh host-dir`,
 	"probe":  "data-dir quick format quiet",
 	"report": "format output series no-color",
@@ -432,8 +432,9 @@ var reviewed = map[string]string{
 		max-clients max-clients-per-addr strict-torn-tail peer-domain hold-upgrade
 		plain-too procs ready log-format http pprof with-parent with-disk-control mode backoff learn quorum auxiliary sm
 		fsync batch-bytes batch-delay window compress snapshot-bytes retain-bytes lease groups store kv-http segment-bytes
+		memory-budget join-via join-as-replica
 		kv-quota kv-auto-compact election-timeout`,
-	"status":    "targets cluster-id tls watch format",
+	"status":    "targets cluster-id tls watch may-stop format",
 	"members":   "targets cluster-id tls group replica ensure peer-domain timeout format",
 	"transfer":  "to targets cluster-id tls group timeout",
 	"subscribe": "targets cluster-id tls group from limit format",

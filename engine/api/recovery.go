@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/paxbench/paxbench/engine/internal/hidden"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -68,6 +68,8 @@ type Situation struct {
 	ReadReplica bool // the node is a read replica and has never voted
 	NeedsAll    bool // the quorums are such that the other members can neither recover nor replace this node
 
+	Level int // the cluster's level; an empty directory is assumed to have the highest
+
 	StateMachineName string // Config.StateMachineName; empty if it is not recorded
 }
 
@@ -78,7 +80,12 @@ func (s Situation) Alone() bool {
 
 // CanRejoin reports whether the node can recover its vote from its peers (see Config.Rejoin), assuming that a majority
 // of the cluster is intact.
-func (s Situation) CanRejoin() bool { return !s.Changed && !s.NeedsAll && len(s.Members) >= 3 }
+func (s Situation) CanRejoin() bool {
+	if s.Level < paxos.RecoveryLevel {
+		return !s.Changed && !s.NeedsAll && len(s.Members) >= 3
+	}
+	return !s.Removed && !s.NeedsAll && !slices.Equal(s.Members, []wire.NodeID{s.Node})
+}
 
 // CanBeReplaced reports whether the other members form a quorum without this node, so that they can replace it using
 // Group.ChangeMembers. It returns true if the members are unknown.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"iter"
 
-	"github.com/paxbench/paxbench/engine/internal/hidden"
 	"github.com/paxbench/paxbench/engine/internal/results"
+	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 

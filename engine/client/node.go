@@ -54,6 +54,7 @@ type NodeConfig struct {
 	Cluster wire.ClusterID
 	Group   wire.GroupID // the default is 1
 	TLS     *tls.Config  // see Config.TLS
+	AsNode  bool         // TLS has a node's certificate; see transport.ClientConfig
 
 	dialer transport.Dialer // see Config.dialer
 }
@@ -62,7 +63,8 @@ type NodeConfig struct {
 func (c NodeConfig) Dial(ctx context.Context) (*Node, error) {
 	n := &Node{cluster: c.Cluster, group: max(c.Group, 1), addr: c.Addr, waiting: make(map[uint64]nodeCall)}
 	conn, err := transport.DialClient(ctx, c.Addr,
-		transport.ClientConfig{Cluster: c.Cluster, TLS: c.TLS, DialTimeout: nodeDialTimeout, Dialer: c.dialer},
+		transport.ClientConfig{Cluster: c.Cluster, TLS: c.TLS, AsNode: c.AsNode, DialTimeout: nodeDialTimeout,
+			Dialer: c.dialer},
 		func(c *transport.ClientConn) transport.ClientHandler {
 			n.conn = c
 			return (*nodeHandler)(n)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/workload"
 	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -60,10 +61,50 @@ func TestBenchmark(t *testing.T) {
 	}
 }
 
+// TestBenchmarkWorkload checks that the set-up runs first and at the declared version, that continued operations finish,
+// and that a wrong result leaves no figures.
+func TestBenchmarkWorkload(t *testing.T) {
+	benchtime := flag.Lookup("test.benchtime").Value
+	defer benchtime.Set(benchtime.String())
+	benchtime.Set("1x")
+	for version, want := range []int{0, 1} {
+		steps := 0
+		w := workload.Workload{
+			Configure: func(c *engine.Config) {
+				c.StateMachineVersion = version
+				c.NewStateMachine = func(wire.GroupID) engine.StateMachine {
+					var state []byte
+					return engine.Simple{
+						DoVersioned: func(v int, _ []byte) []byte { state = fmt.Append(nil, v); return state },
+						Read:        func([]byte) ([]byte, error) { return state, nil },
+					}
+				}
+			},
+			SetUp: func(ctx context.Context, groups []workload.Group) error {
+				_, err := groups[0].Do(ctx, nil)
+				return err
+			},
+			Next: func(_ *workload.Client, op *workload.Op) { op.Read = true },
+			Check: func(op *workload.Op, result []byte) error {
+				if string(result) != "1" {
+					return errors.New("wrong version")
+				}
+				steps++
+				op.Again, op.Read = op.Read, false
+				return nil
+			},
+		}
+		if r := testing.Benchmark(func(b *testing.B) { BenchmarkWorkload(b, 1, 1, w) }); r.N != want || steps != 2*want {
+			t.Errorf("version %d: %d operations in %d steps", version, r.N, steps)
+		}
+	}
+}
+
 const userBenchmark = `package user
 
 import (
 	"context"
+	"os"
 	"testing"
 	"time"
 
@@ -73,6 +114,9 @@ import (
 )
 
 func BenchmarkDo(b *testing.B) {
+	if _, err := os.Stat("testdata/input"); err != nil {
+		b.Fatal(err)
+	}
 	enginetest.Benchmark(b, 1, 1, func(c *engine.Config) {
 		c.NewStateMachine = func(wire.GroupID) engine.StateMachine {
 			return engine.Simple{Do: func([]byte) []byte { time.Sleep(%d * time.Millisecond); return nil }}
@@ -97,7 +141,7 @@ func TestDocumentedGate(t *testing.T) {
 		t.Helper()
 		cmd := exec.Command("sh", "-c", script)
 		cmd.Dir, cmd.Env = dir, append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "ROOT="+root, "BIN="+bin,
-			"BASE=HEAD", "ROUNDS=5", "BENCHTIME=1x", "OLD="+fmt.Sprintf(userBenchmark, 0),
+			"BASE=HEAD", "PACKAGE=./store", "ROUNDS=5", "BENCHTIME=1x", "OLD="+fmt.Sprintf(userBenchmark, 0),
 			"NEW="+fmt.Sprintf(userBenchmark, 300))
 		if out, err := cmd.CombinedOutput(); (err == nil) != passes || !strings.Contains(string(out), shows) {
 			t.Fatalf("%s\n%v, want %q:\n%s", script, err, shows, out)
@@ -109,13 +153,15 @@ func TestDocumentedGate(t *testing.T) {
 		chmod u+w go.*
 		us=github.com/paxbench/paxbench
 		go mod edit -module user -require $us@v0.0.0 -replace "$us=$ROOT"
-		printf %s "$OLD" >user_test.go
+		mkdir -p store/testdata; : >store/testdata/input
+		printf %s "$OLD" >store/user_test.go
 		git init -q; git add .; git -c user.name=test -c user.email=test@localhost commit -qm old
-		printf %s "$NEW" >user_test.go`, true, "")
+		printf %s "$NEW" >store/user_test.go`, true, "")
 	measure, gate := scripts[0][1], scripts[1][1]
 	run(measure, true, "p99-sec")
 	run(gate, false, "slower: Do")
 	run("mv old.txt x; mv new.txt old.txt; mv x new.txt\n"+gate, true, "")
 	run("cp old.txt new.txt\n"+gate, true, "")
 	run("sed -i 's/^cpu: .*/cpu: other/; s/^goos: .*/goos: other/' new.txt\n"+gate, false, "nothing was compared")
+	run("rm store/testdata/input\n"+measure, false, "testdata/input: no such file")
 }

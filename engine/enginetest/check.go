@@ -93,7 +93,9 @@ func (c *Cluster) replay(dir string) {
 			return // the state machine hangs, and so might the replay
 		}
 	}
-	for g, log := range c.logs {
+	replays := 0
+	for _, g := range slices.Sorted(maps.Keys(c.logs)) {
+		log := c.logs[g]
 		seen := map[reflect.Type]bool{nil: true} // an auxiliary node needs no state machine
 		for _, id := range slices.Sorted(maps.Keys(c.configs)) {
 			m := c.machines[replica{id, g}]
@@ -102,6 +104,8 @@ func (c *Cluster) replay(dir string) {
 			}
 			seen[reflect.TypeOf(m.sm)] = true
 			r := replay{steps: log.steps, queries: log.queries.all(), root: dir}
+			replays++
+			r.skipsClock = replays > clockChecksMax
 			r.create = func(dir string) engine.StateMachine {
 				config := c.configs[id]
 				config.Dir = dir

@@ -141,6 +141,14 @@ func (m *machine) Upkeep() upkeep.Job {
 	return nil
 }
 
+func (m *machine) UseMemory(budget *upkeep.StoreMemory) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if b, ok := m.sm.(upkeep.Budgeted); ok {
+		b.UseMemory(budget)
+	}
+}
+
 func (m *machine) StateHash() uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -26,6 +26,8 @@ type replay struct {
 	create  func(dir string) engine.StateMachine
 	root    string // holds the directory of the current run
 
+	skipsClock bool // leave out checkClock
+
 	want        map[replayCall]string
 	early, late map[int][]byte // each point's snapshot, written at once, and written after further steps
 
@@ -39,7 +41,8 @@ type replay struct {
 	replies engine.Replies
 	err     error
 
-	played atomic.Int64 // counts the steps of all runs
+	played   atomic.Int64 // counts the steps of all runs
+	sleeping mutex        // held while the replay itself lets time pass
 }
 
 // replayCall identifies a call at a point. index tells the commands of one step apart.
@@ -56,14 +59,15 @@ const (
 
 // check returns the first mistake that it finds. If it could not try every point, skipped says why.
 func (r *replay) check() (mistake, skipped error) {
+	r.sleeping = make(mutex, 1)
 	done := make(chan [2]error, 1)
 	go func() {
 		var errs [2]error
 		defer func() { done <- errs }() // the state machine may call t.Fatal
 		errs[0], errs[1] = r.tryPoints()
 	}()
-	for last := int64(-1); last != r.played.Load(); {
-		last = r.played.Load()
+	for last := int64(-1); last != r.progress(); {
+		last = r.progress()
 		select {
 		case errs := <-done:
 			return errs[0], errs[1]
@@ -71,6 +75,13 @@ func (r *replay) check() (mistake, skipped error) {
 		}
 	}
 	return nil, errors.New("the state machine blocks, perhaps because it reports each command to the test")
+}
+
+// progress returns a number that rises unless the state machine blocks.
+func (r *replay) progress() int64 {
+	r.sleeping.Lock()
+	defer r.sleeping.Unlock()
+	return r.played.Load()
 }
 
 func (r *replay) tryPoints() (mistake, skipped error) {
@@ -135,7 +146,10 @@ func (r *replay) tryPoints() (mistake, skipped error) {
 			}
 		}
 	}
-	return nil, nil
+	if r.skipsClock {
+		return nil, nil
+	}
+	return r.checkClock()
 }
 
 // run calls fn with a new state machine in a new directory.

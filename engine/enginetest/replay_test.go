@@ -56,6 +56,9 @@ func (m *tallies) Apply(_ wire.Slot, b wire.Batch, out *engine.Replies) {
 			m.rows[key] = &row{}
 		}
 		m.rows[key].Count++
+		if m.quirk == "stores the date" {
+			m.now = time.Now().Truncate(24 * time.Hour)
+		}
 		if m.rows[key].At = m.now.UTC(); cmd[0] == '-' {
 			delete(m.rows, key)
 		}
@@ -67,6 +70,9 @@ func (m *tallies) Apply(_ wire.Slot, b wire.Batch, out *engine.Replies) {
 func (m *tallies) Query(dst, key []byte) ([]byte, error) {
 	if m.rows[string(key)] == nil && m.quirk != "query panics" {
 		return dst, nil
+	}
+	if m.quirk == "answers with the date" {
+		dst = time.Now().AppendFormat(dst, time.DateOnly)
 	}
 	return fmt.Append(dst, *m.rows[string(key)]), nil
 }
@@ -187,16 +193,18 @@ func TestReplayNamesMistakes(t *testing.T) {
 		"memory/shallow":      "not frozen",
 		"memory/omits a row":  "leaves out some state",
 
-		"disk/sound":                 "",
-		"disk/merges":                "Restore merges",
-		"disk/reads the last commit": "not frozen",
-		"disk/eager":                 "the store commits by itself",
-		"disk/spills":                "the store commits by itself",
-		"disk/eager after a commit":  "the store commits by itself",
-		"disk/eager after a restore": "after Restore",
-		"disk/keeps rows on disk":    "after Restore",
-		"disk/loses the mark":        "the mark from Open",
-		"disk/loses a row":           "loses a part of a commit",
+		"disk/sound":                   "",
+		"disk/merges":                  "Restore merges",
+		"disk/reads the last commit":   "not frozen",
+		"disk/eager":                   "the store commits by itself",
+		"disk/spills":                  "the store commits by itself",
+		"disk/eager after a commit":    "the store commits by itself",
+		"disk/eager after a restore":   "after Restore",
+		"disk/keeps rows on disk":      "after Restore",
+		"disk/loses the mark":          "the mark from Open",
+		"memory/stores the date":       "must not call time.Now",
+		"memory/answers with the date": "",
+		"disk/loses a row":             "loses a part of a commit",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

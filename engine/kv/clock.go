@@ -40,7 +40,7 @@ func (x *executor) tick(dst []byte, c *Command) []byte {
 	if c.number > 0 {
 		x.now, x.slack = x.now+c.number, c.slack
 	}
-	_, next := x.step(x.store.expiring(), x.expired, func(key []byte) { x.current(key) })
+	_, next := x.step(x.store.expiring(), x.expired, func(key []byte) { x.peekCurrent(key) })
 	if dst = appendStep(dst, x.now, next != nil); x.level >= 2 {
 		dst = binary.AppendUvarint(dst, x.stepMax())
 	}

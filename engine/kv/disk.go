@@ -6,6 +6,7 @@ import (
 	"iter"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv/internal/tables"
 )
 
@@ -16,7 +17,8 @@ type disk struct {
 	diskReader
 	db     tables.DB
 	totals totals
-	old    *tables.Old // a store of format 1 that was opened for reading
+	usage  tables.Usage // of the database, once the last flush has ended
+	old    *tables.Old  // a store of format 1 that was opened for reading
 
 	dirty    buffer // the writes since the last commit began
 	flushing buffer // the writes of the last commit, which also serve as a cache
@@ -29,7 +31,10 @@ type disk struct {
 	durable string     // the mark that the database is known to hold
 	flushed chan error // receives the result of the last commit; nil once that has been received
 	gone    error      // says that the files were deleted; the buffers then keep all later writes
-	opened  bool
+
+	budget *upkeep.StoreMemory
+	pool   *tables.Buffers // the write buffers' part of budget
+	used   int64           // what both count for this store's buffers
 
 	restoring *sortedRun // takes the live records during Restore; it is nil at other times
 
@@ -38,13 +43,16 @@ type disk struct {
 
 // OnDisk is plumbing for package diskkv. Call diskkv.New instead.
 func OnDisk(db tables.DB) engine.DiskStateMachine {
-	d := &disk{db: db}
+	d := &disk{db: db, budget: tables.DefaultMemory, pool: new(tables.Buffers)}
 	d.store, d.diskReader = d, diskReader{from: db, buffers: []*buffer{&d.flushing, &d.dirty}, failed: d.fail}
 	return d
 }
 
 // lookup implements store.
-func (d *disk) lookup(key []byte) record { return d.find(key, d.dead > 0) }
+func (d *disk) lookup(key []byte) record { return d.withValue(d.peek(key)) }
+
+// peek implements store.
+func (d *disk) peek(key []byte) record { return d.find(key, d.dead > 0) }
 
 // write implements store.
 func (d *disk) write(old record, it *item) {
@@ -66,7 +74,7 @@ func (d *disk) write(old record, it *item) {
 	if was.deadline != it.deadline && it.deadline != 0 {
 		d.index(tableDeadlines, it.deadline, it.key, it.key, true)
 	}
-	d.encoded = appendStored(d.encoded[:0], row, it)
+	d.encoded = appendStored(d.encoded[:0], row, it, d.level)
 	d.totals.add(it.key, d.encoded, 1)
 	d.put(tableOf(it.present), it.key, d.encoded)
 }

@@ -3,7 +3,6 @@ package kv
 import (
 	"bytes"
 	"iter"
-	"sync/atomic"
 	"unsafe"
 )
 
@@ -11,6 +10,7 @@ import (
 type buffer struct {
 	tables  [tableCount]bufferTable
 	data    int  // bytes of keys and values
+	bodies  int  // the part of data that the database stores outside its tables
 	count   int  // entries
 	durable bool // the database holds these writes too
 	viewed  bool // a view may refer to the values, so they must not be overwritten
@@ -27,18 +27,11 @@ type bufferTable struct {
 
 type bufferEntry struct{ key, value []byte }
 
-// bufferBudget is the memory for the writes of one commit, which the open stores of a process share equally. Keys and
-// values count twice, because the database copies them. Two commits can be in memory at a time.
-const (
-	bufferBudget        = 32 << 20
-	bufferEntryOverhead = 80
-)
+const bufferEntryOverhead = 80
 
-var openStores atomic.Int32
-
-func bufferShare() int { return bufferBudget / max(1, int(openStores.Load())) }
-
-func (b *buffer) full() bool { return 2*b.data+b.count*bufferEntryOverhead >= bufferShare() }
+// memory returns the bytes that b needs until it is written. Keys and values count twice, because the database copies
+// them, except for bodies. An eighth more covers what the allocator adds to those.
+func (b *buffer) memory() int { return 2*b.data - b.bodies + b.bodies/8 + b.count*bufferEntryOverhead }
 
 func (b *buffer) get(key []byte) (value []byte, ok bool) {
 	t := &b.tables[key[0]]
@@ -50,9 +43,11 @@ func (b *buffer) get(key []byte) (value []byte, ok bool) {
 
 // put stores copies of key and value.
 func (b *buffer) put(key, value []byte) {
+	b.bodies += bodyLen(value)
 	t := &b.tables[key[0]]
 	if i, ok := t.index[string(key)]; ok {
 		e := &t.entries[i]
+		b.bodies -= bodyLen(e.value)
 		if b.data -= cap(e.value); b.viewed {
 			e.value = nil
 		}
@@ -109,9 +104,10 @@ func (b *buffer) all(yield func(key, value []byte) bool) {
 
 // sortedRun holds writes whose keys ascend, which the database can store without sorting or compacting them.
 type sortedRun struct {
-	data  []byte // key length u32 | value length u32 | key | value, for each write
-	last  []byte // the highest key so far
-	ended bool   // a key was out of order; further tables would overlap the ordinary writes from then on
+	data   []byte // key length u32 | value length u32 | key | value, for each write
+	bodies int    // see buffer
+	last   []byte // the highest key so far
+	ended  bool   // a key was out of order; further tables would overlap the ordinary writes from then on
 }
 
 // add stores copies of key and value, and reports whether the order allowed that.
@@ -119,6 +115,7 @@ func (r *sortedRun) add(key, value []byte) bool {
 	if r.ended = r.ended || bytes.Compare(key, r.last) <= 0; r.ended {
 		return false
 	}
+	r.bodies += bodyLen(value)
 	r.last = append(r.last[:0], key...)
 	r.data = le.AppendUint32(le.AppendUint32(r.data, uint32(len(key))), uint32(len(value)))
 	r.data = append(append(r.data, key...), value...)

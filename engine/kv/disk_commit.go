@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"bufio"
 	"cmp"
 	"errors"
 	"fmt"
@@ -15,12 +16,13 @@ import (
 
 // Open implements engine.DiskStateMachine.
 func (d *disk) Open(dir string) (mark string, err error) {
-	old, err := d.db.Open(dir)
+	old, err := d.db.Open(dir, d.budget)
 	if err != nil {
 		return "", err
 	}
-	openStores.Add(1)
-	d.opened, d.err, d.gone = true, nil, nil
+	d.pool = d.db.Buffers()
+	d.err = nil
+	d.gone = nil
 	switch d.reset(); {
 	case old == nil:
 		mark = d.loadHead()
@@ -38,6 +40,7 @@ func (d *disk) Open(dir string) (mark string, err error) {
 
 func (d *disk) reset() {
 	d.feeds.reset()
+	d.usage = tables.Usage{}
 	d.head, d.totals, d.old, d.mark, d.durable = head{}, totals{}, nil, "", ""
 	d.dirty, d.flushing, d.fronts = buffer{}, buffer{}, [tableCount][]byte{}
 }
@@ -48,12 +51,28 @@ func (d *disk) loadHead() (mark string) {
 		return ""
 	}
 	p, err := d.head.unmarshal(p)
-	if err != nil || len(p) < totalsSize {
+	sums := d.totals.fields(d.level)
+	if err != nil || len(p) < 8*len(sums) {
 		d.fail(errInconsistent("its header is malformed"))
 		return ""
 	}
-	d.totals = totals{le.Uint64(p), le.Uint64(p[8:])}
-	return string(p[totalsSize:])
+	for _, sum := range sums {
+		*sum = le.Uint64(p)
+		p = p[8:]
+	}
+	d.noteUsage()
+	return string(p)
+}
+
+func (d *disk) noteUsage() {
+	d.usage = tables.Usage{Keys: d.head.rows - d.dead, TableBytes: d.totals.size, BodyBytes: d.totals.bodies}
+}
+
+// reclaim lets the database free space, unless a flush is running.
+func (d *disk) reclaim() {
+	if d.flushed == nil && d.err == nil && d.gone == nil && !d.db.ReadOnly() {
+		d.db.Reclaim(d.usage)
+	}
 }
 
 // migrate copies a store of format 1 into the empty database.
@@ -82,11 +101,11 @@ func (d *disk) migrate(old *tables.Old) error {
 
 // Close implements engine.DiskStateMachine.
 func (d *disk) Close() error {
-	if d.opened {
-		d.opened = false
-		openStores.Add(-1)
-	}
-	return errors.Join(d.settle(), d.db.Close())
+	err := errors.Join(d.settle(), d.db.Close())
+	d.dirty = buffer{}
+	d.flushing = buffer{}
+	d.setUsed(0)
+	return err
 }
 
 // settle waits for the last flush.
@@ -112,28 +131,37 @@ func (d *disk) settleCommit() {
 func (d *disk) flush(mark *string) {
 	if mark != nil {
 		d.mark = *mark
-		p := le.AppendUint64(le.AppendUint64(d.head.marshal(nil), d.totals.hashes), d.totals.size)
+		p := d.head.marshal(nil)
+		for _, sum := range d.totals.fields(d.level) {
+			p = le.AppendUint64(p, *sum)
+		}
 		d.put(tableHead, nil, append(p, d.mark...))
 	}
-	b, size, done := &d.flushing, d.totals.size, make(chan error, 1)
+	if d.level >= largeLevel {
+		d.db.AllowLarge()
+	}
+	d.noteUsage()
+	b := &d.flushing
+	done := make(chan error, 1)
 	d.flushing, d.dirty, d.flushed = d.dirty, buffer{}, done
+	d.pool.Flushes.Add(1)
 	go func() {
-		err := d.db.Write(b.all, b.data+8*b.count, mark != nil)
-		d.db.Reclaim(size)
+		err := d.db.Write(b.all, b.data-b.bodies+16*b.count, mark != nil)
+		d.pool.Flushes.Add(-1)
 		done <- err
 	}()
 }
 
-// WriteBufferFull tells the engine when to commit.
-func (d *disk) WriteBufferFull() bool { return d.dirty.full() }
-
 // Commit implements engine.DiskStateMachine. It waits for the previous commit, and starts this one in the background.
 func (d *disk) Commit(mark string) (durable string, err error) {
 	d.settleCommit()
-	if err = cmp.Or(d.err, d.gone); err == nil && mark != d.mark {
+	d.reclaim()
+	if d.err == nil && d.gone == nil && mark != d.mark {
 		d.flush(&mark)
+		d.freeOversized()
+		d.account(0)
 	}
-	return d.durable, err
+	return d.durable, cmp.Or(d.err, d.gone)
 }
 
 // Check implements engine.Checker.
@@ -144,12 +172,11 @@ func (d *disk) Check(from []byte) (next []byte, err error) {
 	if err := cmp.Or(d.err, d.gone); err != nil {
 		return nil, err
 	}
+	d.account(0)
 	if next, err = d.db.Check(from); err != nil {
 		return nil, err
 	}
-	if !d.db.ReadOnly() {
-		d.db.Reclaim(d.totals.size)
-	}
+	d.reclaim()
 	return next, nil
 }
 
@@ -196,27 +223,36 @@ func (d *disk) Restore(src io.Reader) error {
 		return d.err
 	}
 	d.reset()
+	run := new(sortedRun)
 	flush := func() error {
 		if !d.fail(d.settle()) {
 			d.flush(nil)
+			d.account(2 * cap(run.data))
 		}
 		return d.err
 	}
-	run := new(sortedRun)
 	d.restoring = run
-	defer func() { d.restoring = nil }()
+	defer func() {
+		d.restoring = nil
+		d.freeOversized()
+		d.account(0)
+	}()
 	ingest := func() error {
 		if len(run.data) > 0 && !d.fail(d.settle()) {
-			d.fail(d.db.Ingest(run.all, len(run.data)))
+			d.account(2 * cap(run.data))
+			d.fail(d.db.Ingest(run.all, len(run.data)-run.bodies))
+			run.bodies = 0
 			run.data = run.data[:0]
 		}
 		return d.err
 	}
-	h, err := readSnapshot(src, func(it *item) error {
+	in := bufio.NewReaderSize(src, flushBytes)
+	d.level = peekLevel(in)
+	h, err := readSnapshot(in, func(it *item) error {
 		switch d.write(nil, it); {
-		case run.ended && len(run.data) > 0, 2*len(run.data) >= bufferShare():
+		case run.ended && len(run.data) > 0, 2*len(run.data) >= d.share()/3:
 			return ingest()
-		case d.dirty.full():
+		case d.WriteBufferFull():
 			return flush()
 		}
 		return nil
@@ -228,16 +264,22 @@ func (d *disk) Restore(src io.Reader) error {
 	return d.err
 }
 
-// verifyKeysMax bounds the memory of VerifySnapshot, which needs 8 bytes for each key.
-const verifyKeysMax = 32 << 20
+// peekLevel returns the level of a snapshot, which decides how its records are stored.
+func peekLevel(in *bufio.Reader) uint64 {
+	var h head
+	p, _ := in.Peek(headSize + 8)
+	_, _ = h.unmarshal(p) // it fails at level 0, and readSnapshot reports other errors
+	return h.level
+}
 
 // VerifySnapshot checks a snapshot without storing it. If there are too many keys, or two have the same hash, it is not
 // sure, and only restoring the snapshot and reading it back shows whether a key is repeated.
-func (*disk) VerifySnapshot(src io.Reader) (sure bool, err error) {
+func (d *disk) VerifySnapshot(src io.Reader) (sure bool, err error) {
 	var hashes []uint64
+	keysMax := d.budget.Limit / 20 // 8 bytes for each, and a larger copy while the slice grows
 	seed := maphash.MakeSeed()
 	h, err := readSnapshot(src, func(it *item) error {
-		if len(hashes) < verifyKeysMax {
+		if int64(len(hashes)) < keysMax {
 			hashes = append(hashes, maphash.Bytes(seed, it.key))
 		}
 		return nil

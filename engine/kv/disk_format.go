@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/kv/internal/tables"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -22,6 +23,12 @@ const (
 	tableCount
 )
 
+// From largeLevel on, a record with a long value is written as a tables.Large, whose body is the value. Records that were
+// written before keep their form.
+const largeLevel = 3
+
+var _ = [1]int{}[tableLive-tables.LargeTable] // they must be equal
+
 func tableOf(present bool) byte {
 	if present {
 		return tableLive
@@ -31,42 +38,94 @@ func tableOf(present bool) byte {
 
 func (r record) row() uint64 { return r.epoch() }
 
-func appendStored(dst []byte, row uint64, it *item) []byte {
+func appendStored(dst []byte, row uint64, it *item, level uint64) []byte {
+	if level < largeLevel || len(it.value) < tables.BodyBytesMin {
+		return append(appendFields(dst, row, it), it.value...)
+	}
+	var fields [1 + 4*binary.MaxVarintLen64]byte
+	return tables.AppendLarge(dst, appendFields(fields[:0], row, it), it.value)
+}
+
+func appendFields(dst []byte, row uint64, it *item) []byte {
 	dst = append(dst, it.flags())
 	for _, n := range [...]uint64{row, it.version, uint64(it.slot), it.deadline} {
 		dst = binary.AppendUvarint(dst, n)
 	}
-	return append(dst, it.value...)
+	return dst
 }
 
-// decode returns the record whose stored form is p, or nil if p is empty. It is valid until the next call.
+// bodyLen returns the length of the body of a value of the database, or 0 if it has none.
+func bodyLen(stored []byte) int {
+	if !tables.IsLarge(stored) {
+		return 0
+	}
+	return tables.Large(stored).BodyLen()
+}
+
+// decode returns the record whose stored form is p, or nil if p is empty. It is valid until the next call. The bytes of
+// its value are undefined until withValue is called.
 func (d *diskReader) decode(key, p []byte) record {
-	if d.stored = p; len(p) == 0 {
+	d.stored = p
+	if len(p) == 0 {
 		return nil
+	}
+	if tables.IsLarge(p) && tables.Large(p).Valid() {
+		p = tables.Large(p).Fields()
 	}
 	in := decode(p[1:])
 	row := in.Uvarint()
 	it := item{key: key, present: p[0] != 0, version: in.Uvarint(), slot: wire.Slot(in.Uvarint()), deadline: in.Uvarint()}
-	if it.value = in.Rest; in.Bad {
+	if in.Bad || p[0] != it.flags() {
 		d.failed(errInconsistent("a record is malformed"))
 		return nil
 	}
-	d.last = slices.Grow(d.last[:0], it.size())[:it.size()]
+	it.value = in.Rest
+	body := bodyLen(d.stored)
+	d.last = slices.Grow(d.last[:0], it.size()+body)[:it.size()+body]
+	if body > 0 {
+		it.value = d.last[recordHeadBytes+len(key):][:body] // set copies it onto itself, which costs nothing
+	}
 	d.last.set(&it)
 	d.last.setEpoch(row)
 	return d.last
 }
 
+// withValue completes r, the last result of decode. It returns nil if r is nil or its value cannot be read.
+func (d *diskReader) withValue(r record) record { return d.withValueFrom(r, nil) }
+
+// withValueFrom is withValue for a scan in key order.
+func (d *diskReader) withValueFrom(r record, ahead *tables.ReadAhead) record {
+	switch l := tables.Large(d.stored); {
+	case r == nil || !tables.IsLarge(l):
+	case l.HasBody():
+		copy(r.value(), l.Tail())
+	case d.failed(d.from.ReadBody(r.value(), l, ahead)):
+		return nil
+	}
+	return r
+}
+
 // totals holds sums over all records. They don't depend on the order of the writes.
 type totals struct {
 	hashes uint64 // proves that a snapshot holds exactly what was written
-	size   uint64 // at least the bytes that the records and their index entries need on disk
+	size   uint64 // at least the bytes that the records and their index entries need in the tables
+	bodies uint64 // the bytes of the values that are stored outside the tables
 }
 
-const totalsSize = 16
+// fields returns the sums that a store of the given level keeps in tableHead, where each is a u64.
+func (t *totals) fields(level uint64) []*uint64 {
+	if level < largeLevel {
+		return []*uint64{&t.hashes, &t.size}
+	}
+	return []*uint64{&t.hashes, &t.size, &t.bodies}
+}
 
 // add adds a record n times. The sums wrap around, so that the highest n subtracts it.
 func (t *totals) add(key, stored []byte, n uint64) {
+	if tables.IsLarge(stored) {
+		t.bodies += n * uint64(bodyLen(stored))
+		stored = tables.Large(stored).Head() // which has the body's checksum
+	}
 	t.hashes += n * mix(uint64(crc32.Checksum(key, wire.Castagnoli))<<32|uint64(crc32.Checksum(stored, wire.Castagnoli)))
 	t.size += n * uint64(len(stored)+4*len(key)+64)
 }

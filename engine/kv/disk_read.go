@@ -41,7 +41,7 @@ func (d *diskReader) get(t byte, key []byte) []byte {
 	return d.value
 }
 
-// find returns the record of key, or nil. It looks among the deleted keys only if asked to.
+// find returns the record of key as decode does, or nil. It looks among the deleted keys only if asked to.
 func (d *diskReader) find(key []byte, deleted bool) record {
 	if p := d.get(tableLive, key); len(p) > 0 || !deleted {
 		return d.decode(key, p)
@@ -96,8 +96,10 @@ func (d *diskReader) byKey(from []byte, deleted bool) iter.Seq[record] {
 		all = merge(d.entries(append([]byte{tableDead}, from...)), all)
 	}
 	return func(yield func(record) bool) {
+		ahead := tables.NewReadAhead()
+		defer ahead.Release()
 		for key, p := range all {
-			if r := d.decode(key, p); r == nil || !yield(r) {
+			if r := d.withValueFrom(d.decode(key, p), ahead); r == nil || !yield(r) {
 				return
 			}
 		}
@@ -108,7 +110,7 @@ func (d *diskReader) byKey(from []byte, deleted bool) iter.Seq[record] {
 func (d *diskReader) byRow(from uint64) iter.Seq[record] {
 	return func(yield func(record) bool) {
 		for _, r := range d.listed(binary.BigEndian.AppendUint64([]byte{tableRows}, from)) {
-			if !yield(r) {
+			if d.withValue(r) == nil || !yield(r) {
 				return
 			}
 		}

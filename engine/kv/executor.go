@@ -107,8 +107,14 @@ func (x *executor) run(dst []byte, c *Command) []byte {
 		x.quota = c.number
 		return appendResult(dst, StatusOK, 0)
 	}
-	r := x.current(c.Key)
-	now, deletes := x.visible(r), c.Op == OpDelete || c.Op == OpDeleteIf
+	deletes := c.Op == OpDelete || c.Op == OpDeleteIf
+	var r record
+	if deletes || c.Op == OpPut || c.Op == OpPutIf {
+		r = x.peekCurrent(c.Key)
+	} else {
+		r = x.current(c.Key)
+	}
+	now := x.visible(r)
 	switch {
 	case c.conditions&ifVersion != 0 && now.version != c.version, c.conditions&ifAbsent != 0 && now.present:
 		return appendResult(dst, StatusMismatch, now.version)
@@ -142,6 +148,16 @@ func (x *executor) current(key []byte) record {
 	if x.expired(r) {
 		x.change(r, key, nil, false, 0)
 		return x.store.lookup(key)
+	}
+	return r
+}
+
+// peekCurrent is current for a caller that does not read the value; see store.peek.
+func (x *executor) peekCurrent(key []byte) record {
+	r := x.store.peek(key)
+	if x.expired(r) {
+		x.change(r, key, nil, false, 0)
+		return x.store.peek(key)
 	}
 	return r
 }

@@ -7,15 +7,16 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/notice"
+	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // feeds holds the recent changes under each prefix that is being watched. It is no part of the replicated state, and
 // may forget anything at any time, because a watch can list the keys instead. See package changes.
 type feeds struct {
-	all    []*feed // ordered by prefix
-	linked bool    // every feed's parent is set
-	bytes  int     // of all rows
+	all    []*feed        // ordered by prefix
+	linked bool           // every feed's parent is set
+	bytes  budget.Account // of all rows
 
 	swept     time.Time
 	sweptSlot wire.Slot
@@ -104,11 +105,18 @@ func (fs *feeds) add(it *item) {
 		}
 		before := len(f.rows)
 		f.rows = appendRow(f.rows, *it, true)
-		if fs.bytes += len(f.rows) - before; fs.bytes > feedBytesMax {
+		fs.bytes.Add(int64(len(f.rows) - before))
+		if fs.bytes.Used() > fs.limit() {
 			fs.shrink(it.slot)
 		}
 	}
 }
+
+// UseWatchMemory is for the engine, which limits the memory for the changes that watches have yet to read.
+func (x *executor) UseWatchMemory(p *budget.Pool) { x.feeds.bytes.Pool = p }
+
+// limit returns how many bytes of changes the feeds may keep now.
+func (fs *feeds) limit() int64 { return min(fs.bytes.Allowance(), feedBytesMax) }
 
 // shrink drops the oldest changes until half of the space is free.
 func (fs *feeds) shrink(now wire.Slot) {
@@ -118,7 +126,7 @@ func (fs *feeds) shrink(now wire.Slot) {
 			upTo = min(upTo, f.marks[0].slot)
 		}
 	}
-	for fs.bytes > feedBytesMax/2 {
+	for fs.bytes.Used() > fs.limit()/2 {
 		upTo += (now - upTo + 1) / 2
 		fs.drop(upTo)
 	}
@@ -141,7 +149,8 @@ func (fs *feeds) dropIdle(limit time.Duration) {
 		idle := f.read.Before(before)
 		if idle {
 			f.wake()
-			fs.bytes, fs.linked = fs.bytes-len(f.rows), false
+			fs.bytes.Release(int64(len(f.rows)))
+			fs.linked = false
 		}
 		return idle
 	})
@@ -158,7 +167,7 @@ func (fs *feeds) drop(upTo wire.Slot) {
 		for i := range f.marks {
 			f.marks[i].at -= at
 		}
-		fs.bytes -= at
+		fs.bytes.Release(int64(at))
 	}
 }
 
@@ -167,7 +176,8 @@ func (fs *feeds) reset() {
 	for _, f := range fs.all {
 		f.wake()
 	}
-	*fs = feeds{}
+	fs.bytes.Set(0)
+	*fs = feeds{bytes: budget.Account{Pool: fs.bytes.Pool}}
 }
 
 // after returns the index of the first mark, and the offset of the first row, that follow slot s.

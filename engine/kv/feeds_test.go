@@ -46,8 +46,8 @@ func TestFeeds(t *testing.T) {
 			t.Errorf("the feed of %q has %d bytes after slot %d, want %d", f.prefix, len(f.rows), f.from, len(want))
 		}
 	}
-	if total != fs.bytes || total > feedBytesMax || total == 0 {
-		t.Errorf("%d bytes, counted as %d", total, fs.bytes)
+	if int64(total) != fs.bytes.Used() || total > feedBytesMax || total == 0 {
+		t.Errorf("%d bytes, counted as %d", total, fs.bytes.Used())
 	}
 }
 

@@ -30,6 +30,7 @@ func New() *KV {
 
 // Apply implements engine.StateMachine.
 func (m *KV) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
+	m.records.reuseSwept()
 	m.applyBatch(s, b, out, m.applyBlock)
 }
 

@@ -274,3 +274,6 @@ func (n rowNumbers) from(first, end int) iter.Seq2[int, uint64] {
 		}
 	}
 }
+
+// peek implements store.
+func (m *memory) peek(key []byte) record { return m.lookup(key) }

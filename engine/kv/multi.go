@@ -203,7 +203,7 @@ func (x *executor) replyOf(list multiList) int {
 		if op := Op(cmd[0]); x.level < 2 || op != OpGet && op != OpCAS {
 			continue
 		}
-		size := len(x.visible(x.current(keyOf(cmd))).value)
+		size := len(x.visible(x.peekCurrent(keyOf(cmd))).value)
 		for other := range list.all { // it may write the key first
 			if bytes.Equal(keyOf(other), keyOf(cmd)) && Op(other[0]) != OpGet {
 				size = max(size, len(other))
@@ -219,9 +219,9 @@ func (x *executor) growthOf(list multiList) (sum uint64) {
 	for cmd := range list.all {
 		switch c, _ := DecodeCommand(cmd); c.Op {
 		case OpPut, OpPutIf, OpCAS:
-			sum += growth(x.current(c.Key), c.Key, len(c.Value))
+			sum += growth(x.peekCurrent(c.Key), c.Key, len(c.Value))
 		case OpIncr:
-			sum += growth(x.current(c.Key), c.Key, 8)
+			sum += growth(x.peekCurrent(c.Key), c.Key, 8)
 		}
 	}
 	return sum

@@ -88,7 +88,7 @@ func (x *executor) once(dst []byte, c *Command) []byte {
 		rest = rest[copy(p[resultAt:], rest):]
 		x.list = append(x.list, p[:]...)
 	}
-	x.change(x.current(c.Key), c.Key, x.list, true, 0)
+	x.change(x.peekCurrent(c.Key), c.Key, x.list, true, 0)
 	return dst
 }
 

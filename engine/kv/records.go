@@ -21,6 +21,7 @@ type records struct {
 	used   int                    // bytes allocated from the last chunk
 	spare  [smallUnits + 1]spares // free lists, indexed by size in units
 	unused []uint32               // free rows of long
+	sweep  sweep
 }
 
 // ref is the location of a record, or 0 for none. For a small record, the low 6 bits are its size in units, the rest of
@@ -55,7 +56,7 @@ const (
 )
 
 func newRecords() records {
-	return records{rows: &table[ref]{}, long: &table[record]{}, live: new(atomic.Int32)}
+	return records{rows: &table[ref]{}, long: &table[record]{}, live: new(atomic.Int32), sweep: sweep{at: new(atomic.Int64)}}
 }
 
 // len returns the number of positions.
@@ -80,14 +81,24 @@ func (m *records) viewed() bool { return m.live.Load() != 0 }
 // shared reports whether an open view may read r. Such a record must not be modified or reused.
 func (m *records) shared(r record) bool { return m.viewed() && r.epoch() < m.rows.epoch }
 
-// fits reports whether r can be overwritten with n bytes: no view may read it, and it is neither too small nor much too
-// large.
-func (m *records) fits(r record, n int) bool { return len(r) >= n && len(r) <= 4*n && !m.shared(r) }
+// fits reports whether r can be overwritten with n bytes: it suits them, and no view may read it.
+func (m *records) fits(r record, n int) bool { return r.suits(n) && !m.shared(r) }
+
+// suits reports whether r is neither too small nor much too large for n bytes.
+func (r record) suits(n int) bool { return len(r) >= n && len(r) <= 4*n }
 
 // edit returns r, the record of e, for writing n bytes. It moves the record unless it fits. Only the key survives a move.
 func (m *records) edit(e *entry, r record, n int) record {
 	if m.fits(r, n) {
 		return r
+	}
+	if e.at.long() && m.shared(r) {
+		switch pos, ok := m.swept(); {
+		case ok && int(e.row) >= pos:
+			m.sweep.hold(int(e.row), r)
+		case ok && r.suits(n):
+			return r
+		}
 	}
 	at, moved := m.alloc(n)
 	moved.setKey(r.key())
@@ -132,7 +143,7 @@ func (m *records) allocSmall(units int) ref {
 }
 
 func (m *records) allocLong(n int) (ref, record) {
-	r := make(record, roundUp(n))
+	r := newLong(n)
 	if last := len(m.unused) - 1; last >= 0 {
 		i := m.unused[last]
 		m.unused = m.unused[:last]
@@ -190,6 +201,8 @@ func (m *records) freeze() recordsView {
 	for i := range m.spare {
 		m.reclaim(&m.spare[i])
 	}
+	m.reuseSwept()
+	m.sweep = sweep{at: m.sweep.at} // each view makes a key move again, so the replaced records would have no bound
 	m.live.Add(1)
 	return recordsView{rows: m.rows.freeze(), long: m.long.freeze(), chunks: m.chunks, live: m.live}
 }

@@ -10,9 +10,12 @@ import (
 	"io"
 	"iter"
 	"math"
+	"runtime"
 	"slices"
+	"sync/atomic"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -63,17 +66,40 @@ func readHead(r io.Reader, magic string) (snapHead, error) {
 
 // Snapshot implements engine.StateMachine. It copies only one pointer per 4096 keys.
 func (m *KV) Snapshot() (engine.Snapshot, error) {
-	v, h, numbers := m.records.freeze(), m.head, m.numbers
-	return frozen{func(w io.Writer) (int64, error) {
-		v.copyRefs()
-		return writeSnapshot(w, h, func(yield func(uint64, record) bool) {
-			for i, row := range numbers.from(0, len(v.refs)) {
-				if r := v.at(i); r != nil && !yield(row, r) {
-					return
-				}
+	return &memorySnapshot{m.records.freeze(), m.head, m.numbers, m.records.sweep.at}, nil
+}
+
+// memorySnapshot implements engine.Snapshot and upkeep.OnceWriter for a KV.
+type memorySnapshot struct {
+	view    recordsView
+	head    head
+	numbers rowNumbers
+	sweep   *atomic.Int64 // see sweep.at
+}
+
+func (s *memorySnapshot) Release() { s.view.release() }
+
+func (s *memorySnapshot) WriteTo(w io.Writer) (int64, error) { return s.write(w, new(atomic.Int64)) }
+
+func (s *memorySnapshot) WriteOnce(w io.Writer) (int64, error) {
+	defer s.sweep.Store(0)
+	return s.write(w, s.sweep)
+}
+
+// write writes the snapshot, and publishes its progress in at.
+func (s *memorySnapshot) write(w io.Writer, at *atomic.Int64) (int64, error) {
+	v := &s.view
+	v.copyRefs()
+	return writeSnapshot(w, s.head, func(yield func(uint64, record) bool) {
+		for i, row := range s.numbers.from(0, len(v.refs)) {
+			if v.refs[i].long() {
+				at.Store(int64(i) + 1)
 			}
-		})
-	}, v.release}, nil
+			if r := v.at(i); r != nil && !yield(row, r) {
+				return
+			}
+		}
+	})
 }
 
 // Snapshot implements engine.StateMachine.
@@ -157,7 +183,12 @@ func appendSnapSession(dst []byte, r *SessionRow) []byte {
 
 // Restore implements engine.StateMachine. It reads src to the end, and replaces the state only if the entire snapshot
 // is valid. Open snapshots of the old state remain valid.
+//
+// The exception is a call by a node, which stops if Restore fails. The old state is then dropped first, to save memory.
 func (m *KV) Restore(src io.Reader) error {
+	if _, ok := src.(upkeep.FinalSource); ok {
+		m.drop()
+	}
 	type placed struct {
 		row uint64
 		at  ref
@@ -185,6 +216,18 @@ func (m *KV) Restore(src io.Reader) error {
 	m.head, m.memory = h, *next
 	m.feeds.reset()
 	return nil
+}
+
+// collectBytes is the size of a dropped state that is worth a garbage collection.
+const collectBytes = 16 << 20
+
+// drop frees the records. Without a collection, the heap could double before their memory is reused.
+func (m *KV) drop() {
+	large := m.memory.used >= collectBytes
+	m.memory = *newMemory()
+	if large {
+		runtime.GC()
+	}
 }
 
 // readSnapshot reads a store's snapshot to its end, and passes each item to add. It does not look for duplicates.
@@ -283,7 +326,7 @@ func atEnd(in *bufio.Reader) error {
 	}
 }
 
-// Restore implements engine.StateMachine, with the same guarantees as KV.Restore.
+// Restore implements engine.StateMachine. It replaces the state only if the entire snapshot is valid.
 func (m *Null) Restore(src io.Reader) error {
 	in := bufio.NewReaderSize(src, flushBytes)
 	head, err := readHead(in, nullMagic)

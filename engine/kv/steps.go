@@ -82,7 +82,7 @@ func (x *executor) deletePrefix(dst, prefix, from []byte) []byte {
 	if x.unsorted == 0 {
 		within := func(r record) bool { return bytes.HasPrefix(r.key(), prefix) && string(r.key()) < "\xff\xff" }
 		_, next = x.step(x.store.keys(from, false), within, func(key []byte) {
-			if r := x.current(key); r != nil && r.present() {
+			if r := x.peekCurrent(key); r != nil && r.present() {
 				x.change(r, key, nil, false, 0)
 				deleted++
 			}

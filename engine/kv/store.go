@@ -14,8 +14,10 @@ import (
 type store interface {
 	// lookup returns the record of key, or nil if there is none.
 	lookup(key []byte) record
-	// write stores a copy of it. old is the result of the previous call, a lookup of the same key. If that is nil, the
-	// key gets the row it.row, which is higher than all others. Otherwise it keeps its row.
+	// peek is a cheaper lookup. The value of its result has the right length, but undefined bytes.
+	peek(key []byte) record
+	// write stores a copy of it. old is the result of the previous call, a lookup or peek of the same key. If that is
+	// nil, the key gets the row it.row, which is higher than all others. Otherwise it keeps its row.
 	write(old record, it *item)
 	// purge forgets a deleted key. old is the result of the previous call, a lookup of that key.
 	purge(old record)
@@ -29,7 +31,7 @@ type store interface {
 	rows(from uint64) iter.Seq2[uint64, record]
 	// deleted yields the records of deleted keys, in row order.
 	deleted() iter.Seq[record]
-	// expiring yields the records that have a deadline, ordered by deadline and then by key.
+	// expiring yields the records that have a deadline, ordered by deadline and then by key, as peek returns them.
 	expiring() iter.Seq[record]
 }
 
@@ -61,7 +63,7 @@ func (h *head) fields() []*uint64 {
 }
 
 // levelMax is the highest level that this build executes.
-const levelMax = 2
+const levelMax = 3
 
 // headSize is the size of the head at level 1. From level 2 on, slack follows.
 const headSize = 8 + 15*8
@@ -102,7 +104,7 @@ func (h *head) count(old record, it *item) {
 		it.row = h.nextRow
 		h.nextRow, h.rows, h.unsorted = h.nextRow+1, h.rows+1, h.unsorted+1
 	} else {
-		h.add(old.key(), len(old.value()), old.flags(), subtract)
+		h.add(old.key(), old.valueLen(), old.flags(), subtract)
 	}
 	h.add(it.key, len(it.value), it.flags(), 1)
 }

@@ -58,23 +58,9 @@ func (bs *ballots) above(counter uint32) wire.Ballot {
 	return wire.NewBallot(uint32(pair<<1), bs.self)
 }
 
-// recoverySkip is the number of ballot counters that a replica skips after recovering from data loss, so that it is
-// unlikely to prepare a ballot that it has forgotten. This is a precaution, and safety does not depend on it (case 3 on
-// the recovery type). In ModeFast each of a node's elections takes 2*wire.NodesMax counters, so it skips more.
-const (
-	recoverySkip      = 64
-	recoverySkipPairs = 8 * 2 * wire.NodesMax
-)
-
-// skipAhead advances the counter by one such skip, from the higher of seen and its current value.
-func (bs *ballots) skipAhead(seen uint32) {
-	skip := uint32(recoverySkip)
-	if bs.pairs {
-		skip = recoverySkipPairs
-	}
-	bs.counter = max(bs.counter, seen)
-	bs.counter += min(skip, math.MaxUint32-bs.counter)
-}
+// trustPeers lets the next message raise the counter to half of its range. It is for a replica that has no idea of
+// the cluster's ballots, which restores may have raised by any multiple of wire.BallotJumpMax.
+func (bs *ballots) trustPeers() { bs.jump = max(bs.jump, math.MaxInt32-min(bs.counter, math.MaxInt32)) }
 
 // classic returns the ballot at which the leader of b proposes its own values. That is b itself, except in ModeFast,
 // where it is the classic (non-fast) ballot paired with b.

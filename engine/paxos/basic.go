@@ -450,9 +450,12 @@ func (r *basic) listen(m *wire.Message) {
 }
 
 // rejoin returns the ballot that this replica promises for all slots after it has recovered lost votes. The ballot is
-// one of our own rather than the one that the peers reported. That is safe in ModeBasic, where other nodes rely only on
-// promises for single slots.
-func (r *basic) rejoin(wire.Ballot) wire.Ballot { return wire.NewBallot(r.ballots.counter, r.c.Self) }
+// one of our own, above the one that the peers reported.
+func (r *basic) rejoin(promised wire.Ballot) wire.Ballot {
+	promised = max(promised, r.ballots.next())
+	r.ballots.use(promised)
+	return promised
+}
 
 func (r *basic) uncount(i int) {
 	for _, u := range r.runs {

@@ -38,6 +38,10 @@ import (
 // nodes that are leaving and a joining node must together fit into a set of wire.NodesMax bits.
 const MembersMax = wire.NodesMax - 4
 
+// levelUnusedIDs is the level from which a configuration may list unused IDs. Older builds cannot decode the list, and
+// take every ID below the highest one for used.
+const levelUnusedIDs = 3
+
 // Change describes a membership change: adding a node, removing a node, promoting a read replica or changing a node's
 // address. It must request exactly one of these.
 type Change struct {
@@ -64,6 +68,7 @@ type changing struct {
 	best       wire.Slot // highest chosen prefix that the joining node has reported
 	mark       wire.LSN  // LSN of the leader's latest record when the change began
 	waits      bool      // the change is waiting for space in the window; other proposals are blocked meanwhile
+	stored     nodeSet   // see storedIncarnations
 	round      catchUp
 	lag        lagSample
 }
@@ -173,6 +178,7 @@ func (l *leader) plan(ch Change) (next wire.Membership, err error) {
 	next = wire.Membership{Base: now.Slot, Last: now.Last}
 	n, all := len(now.Members), now.All()
 	known := func(n wire.NodeID) bool { return now.Has(n) || now.HasReadReplica(n) }
+	listsUnused := l.level >= levelUnusedIDs || len(now.Unused) > 0
 	asked := 0
 	for _, n := range [...]wire.NodeID{ch.Add.Node, ch.Remove, ch.Promote, ch.Move.Node} {
 		if n != 0 {
@@ -190,9 +196,12 @@ func (l *leader) plan(ch Change) (next wire.Membership, err error) {
 		return refuse("node %d is a read replica already: promote it to give it a vote", ch.Add.Node)
 	case ch.Promote != 0 && !now.HasReadReplica(ch.Promote):
 		return refuse("node %d is not a read replica", ch.Promote)
-	case ch.Add.Node != 0 && ch.Add.Node <= now.Last:
+	case ch.Add.Node != 0 && now.Used(ch.Add.Node):
 		return refuse("node id %d may have been used before, and ids are never used again; the next free id is %d",
 			ch.Add.Node, now.Last+1)
+	case ch.Add.Node != 0 && ch.Add.Node < now.Last && !listsUnused:
+		return refuse("node id %d is below the highest id, which needs level %d: upgrade every member, or use id %d",
+			ch.Add.Node, levelUnusedIDs, now.Last+1)
 	case ch.Add.Node != 0 && len(all) >= MembersMax:
 		return refuse("the cluster already has %d members, and the limit is %d", len(all), MembersMax)
 	case ch.Remove != 0 && !known(ch.Remove):
@@ -204,7 +213,10 @@ func (l *leader) plan(ch Change) (next wire.Membership, err error) {
 	}
 	if ch.Add.Node != 0 {
 		all = append(all, ch.Add)
-		next.Last = ch.Add.Node
+		next.Last = max(next.Last, ch.Add.Node)
+	}
+	if listsUnused {
+		next.Unused = now.UnusedAfter(ch.Add.Node)
 	}
 	slices.SortFunc(all, func(a, b wire.Member) int { return cmp.Compare(a.Node, b.Node) })
 	for _, m := range all {
@@ -278,7 +290,7 @@ func (l *leader) driveChange() {
 		}
 		return
 	}
-	learned := l.learned(l.members.current().From-1, g.mark)
+	learned := l.learned(l.members.current().From-1, g.mark) & l.storedIncarnations()
 	// A read replica must have promised before it becomes a voter. Its other replies may come from a directory that it has
 	// lost since. A node that has started over on an empty directory also learns its incarnation number from our Prepare
 	// (see recovery.onOwnIncarnation).
@@ -428,6 +440,9 @@ func (l *leader) onLatePromise(m *wire.Message, from int) {
 				v.Ballot))
 			return
 		}
+	}
+	if l.incarnations.knownTo(m, l.members.current().all()) {
+		l.change.stored = l.change.stored.with(from)
 	}
 	l.grants.add(l.election.ballot, from)
 	l.driveChange()

@@ -45,14 +45,21 @@ type boundary struct {
 
 // extendChecksum adds slot s, the next slot of the chosen prefix, to the checksum.
 func (a *audit) extendChecksum(s wire.Slot, e *entry) {
-	if a.checksums.last == 0 && s%wire.ChainLength != 1 {
-		return // the checksum restarts every ChainLength slots; wait for the next restart
+	if e.frame != evicted { // otherwise State.Load has computed it
+		e.checksum = nextChecksum(a.checksums.last, s, e)
 	}
-	a.checksums.last = wire.ChainCRC(a.checksums.last, s, e.frame)
-	e.checksum = a.checksums.last
-	if s%wire.ChainLength == 0 {
+	a.checksums.last = e.checksum
+	if e.checksum != 0 && s%wire.ChainLength == 0 {
 		a.sendBoundary(s)
 	}
+}
+
+// nextChecksum returns the checksum up to slot s, given the one up to the slot before. Either is 0 if it is unknown.
+func nextChecksum(last uint32, s wire.Slot, e *entry) uint32 {
+	if last == 0 && s%wire.ChainLength != 1 {
+		return 0 // the checksum restarts every ChainLength slots; wait for the next restart
+	}
+	return wire.ChainCRC(last, s, e.frame)
 }
 
 // resume continues from a snapshot of slot s. checksum is the one stored in the snapshot, or 0.

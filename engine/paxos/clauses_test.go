@@ -337,7 +337,9 @@ func TestRecoveryCountsOnlySoundReplies(t *testing.T) {
 			t.Errorf("%s: accepted: %v", name, r.promises.parts[1].complete)
 		}
 		f.Release()
-		rc.adoptReplies()
+		r.promises.parts[1].complete = true
+		r.promises.parts[2].complete = true
+		rc.tryFinish()
 		if rc.checkDurable(); !rc.state.on {
 			t.Error("the node votes before its adopted votes are durable")
 		}
@@ -798,7 +800,7 @@ func TestTornTailNeedsNoVotingPeer(t *testing.T) {
 		t.Errorf("reply during a divergence check: %s", got)
 	}
 	r = withTornTail(t, "nodes=3", 1)
-	if r.members.voters = r.members.voters.without(r.self); !r.recovery.allReplied() {
+	if r.members.voters = r.members.voters.without(r.self); !r.recovery.waitedEnough() {
 		t.Error("a non-voter waits for replies")
 	}
 }

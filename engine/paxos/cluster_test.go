@@ -36,6 +36,8 @@ type gated struct {
 }
 
 type testNode struct {
+	streams bool // it starts with State.Stream
+
 	links map[wire.NodeID]testLink
 
 	id   wire.NodeID
@@ -97,6 +99,7 @@ type simCluster struct {
 	rotted   bool                 // some disk has lost durable records
 	time     int64                // simulated real time
 	asked    []leaseRead
+	level    int
 
 	intercept func(packet) // if set, it is called instead of handAsIs
 }
@@ -118,6 +121,16 @@ func newTestCluster(t testing.TB, n int, cfg Config) *simCluster {
 		c.start(nd)
 	}
 	return c
+}
+
+// setLevel tells all nodes the cluster's level.
+func (c *simCluster) setLevel(level int) {
+	c.level = level
+	for _, nd := range c.nodes {
+		if nd.r != nil {
+			nd.r.SetLevel(level)
+		}
+	}
 }
 
 // join starts a node that is not a member yet.
@@ -154,6 +167,10 @@ func (c *simCluster) start(nd *testNode) {
 	}
 	if st.Checksum(nd.snapshot.checksum); c.random && !nd.auxiliary(c) {
 		st.Retain(c.cfg.Mode)
+	}
+	if nd.streams {
+		st.Retain(c.cfg.Mode)
+		st.Stream(0)
 	}
 	nd.forgets = nd.trimmed
 	mark := wire.TrimRecord(testCluster, 1, nd.id, nd.trimmed)
@@ -208,6 +225,7 @@ func (c *simCluster) start(nd *testNode) {
 	nd.proposed = map[wire.Slot]string{}
 	cfg.Fresh = nd.starts == 1 || c.told
 	nd.r = New(cfg, st)
+	nd.r.SetLevel(c.level)
 	if nd.r.c.Lease > 0 && c.told && nd.starts > 1 {
 		nd.r.lease.unknown = true
 	}
@@ -505,14 +523,17 @@ func (c *simCluster) handAsIs(p packet) {
 }
 
 // reload reads a node's evicted values back from its disk.
-func (c *simCluster) reload(nd *testNode) {
+func (c *simCluster) reload(nd *testNode) { c.reread(nd, nd.r.Reload) }
+
+// reread passes every record of nd to fn.
+func (c *simCluster) reread(nd *testNode, fn func(*wire.Record)) {
 	c.flush(nd)
 	for _, p := range nd.disk {
 		var rec wire.Record
 		if err := wire.DecodeRecord(wire.GetCopy(p), &rec); err != nil {
 			c.t.Fatalf("node %d: record does not decode: %v", nd.id, err)
 		}
-		nd.r.Reload(&rec)
+		fn(&rec)
 		rec.Frame.Release()
 	}
 	c.stats["reloads"]++

@@ -14,6 +14,9 @@ type env struct {
 	now uint64 // current time in ticks
 	rng rng
 
+	level       int  // see Replica.SetLevel
+	mayRollBack bool // see Replica.SetMayRollBack
+
 	self  int           // this replica's index in nodes
 	nodes []wire.NodeID // all past, current and future members that we know; bit i of a nodeSet is nodes[i]
 	peers []peer        // indexed like nodes; our own entry is unused
@@ -94,6 +97,9 @@ func (x *env) send(to wire.NodeID, m *wire.Message, gate wire.LSN) {
 		// This message may lead the leader to make this joining node a member. If the node then crashed with its log
 		// still empty, it would be treated as having lost its data. So hold the message until the first records are
 		// durable.
+		if x.disk.stalled { // every reply to a heartbeat would pile up behind the disk
+			return
+		}
 		gate = x.disk.lsn
 	}
 	x.sign(m)

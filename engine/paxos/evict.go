@@ -17,7 +17,7 @@ var evicted = new(wire.Buffer)
 
 // eviction tracks which of a log's values are evicted.
 //
-// Invariant: every evicted slot s is applied, and first <= s <= last.
+// Invariant: every evicted slot s is applied or was chosen before the start (replay.go), and first <= s <= last.
 type eviction struct {
 	first wire.Slot // lower slots cannot be read back, and stay in memory until they are trimmed (see State.Retain)
 	last  wire.Slot
@@ -44,10 +44,10 @@ func (r *Replica) EvictBut(keep, keepReloaded int64) {
 	if l.bytes-ev.bytes < keep && ev.reloadedBytes <= keepReloaded {
 		return
 	}
-	end := l.get(r.learner.applied)
+	end := l.get(r.learner.applied) // nil if no applied slot is left, in which case the last loop does nothing
 	// A candidate must not evict. Phase 1 needs the values of our own votes to compare them with the peers' votes, even
 	// in slots that have been chosen since phase 1 began.
-	if end == nil || r.c.Mode != ModeMulti || r.onlyVotes() ||
+	if r.c.Mode != ModeMulti || r.onlyVotes() ||
 		r.election.role == Preparing && !plant.Is(plant.CandidateEvicts) {
 		return
 	}
@@ -165,9 +165,14 @@ func (r *Replica) EvictedRun(first wire.Slot) (last wire.Slot) {
 // caller must have checked the frame's CRC, and keeps its own reference to the frame.
 func (r *Replica) Reload(rec *wire.Record) {
 	e, ev := r.log.get(rec.Slot), &r.log.eviction
-	if e == nil || e.frame != evicted || rec.Group != r.c.Group || rec.Ballot != e.ballot || crcOf(rec.Frame) != e.crc {
+	if e == nil || e.frame != evicted || !r.isRecordOf(e, rec) {
 		return
 	}
 	r.log.put(e, rec.Frame.Retain(), e.ballot)
 	ev.reloaded, ev.reloadedBytes = append(ev.reloaded, reloaded{rec.Slot, e.size}), ev.reloadedBytes+int64(e.size)
+}
+
+// isRecordOf reports whether rec holds the frame that was evicted from e.
+func (r *Replica) isRecordOf(e *entry, rec *wire.Record) bool {
+	return rec.Group == r.c.Group && rec.Ballot == e.ballot && crcOf(rec.Frame) == e.crc
 }

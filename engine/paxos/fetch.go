@@ -106,7 +106,7 @@ func (l *learner) sendFetch() {
 	if f.crowded {
 		n = 1
 	} else if f.size > 0 {
-		n = min(max(bytes/f.size, fetchSlotsMin), n)
+		n = min(max(bytes/f.size, fetchSlotsMin), n, max(l.fetchLimit/f.size, 1))
 	}
 	if f.until = min(upTo, l.chosen+wire.Slot(n)); !f.paced {
 		l.ask(from, f.until)

@@ -70,6 +70,16 @@ func (ins *incarnations) counterTaken(m *wire.Message, in wire.Incarnation) bool
 	return m.Kind == wire.KindHealRequest && in.Node == m.From && known != 0 && in.Number>>32 == known>>32
 }
 
+// knownTo reports whether the sender of m knows the incarnations of the given nodes, or later ones.
+func (ins *incarnations) knownTo(m *wire.Message, nodes nodeSet) bool {
+	for i, n := range ins.nodes {
+		if nodes.has(i) && incarnationOf(m, n)>>32 < ins.numbers[i]>>32 {
+			return false
+		}
+	}
+	return true
+}
+
 // incarnationOf returns the incarnation that m lists for a node, or 0 if it lists none.
 func incarnationOf(m *wire.Message, of wire.NodeID) uint64 {
 	for it := wire.IterIncarnations(m.Incarnations); ; {

@@ -35,8 +35,13 @@ type learner struct {
 	applied wire.Slot // the state machine has executed every slot up to here
 	trimmed wire.Slot // slots up to here are only in a snapshot
 	covered wire.Slot // slots up to here are in the log only for peers that are catching up
+	extra   int64     // see Replica.ExtendLog
 	told    announcement
 	fetch   fetchState
+	replay  replay
+
+	aheadLimit int64 // see Replica.LimitMemory
+	fetchLimit int
 
 	servesUntil uint64 // do not quiesce before this tick: without ticks, a reply would seem to be on its way forever
 }
@@ -226,9 +231,11 @@ func (l *learner) deliver(s wire.Slot) {
 		l.applied = s
 		return
 	}
-	c, _ := l.at(s)
-	c.Frame.Retain()
-	l.out.Chosen = append(l.out.Chosen, c)
+	c, _ := l.at(s) // an evicted value is not a membership change
+	if !l.replay.has(s) {
+		c.Frame.Retain()
+		l.out.Chosen = append(l.out.Chosen, c)
+	}
 	if c.Value.IsMembers() || l.members.upcoming() {
 		l.members.learn(s, c.Value)
 	}
@@ -240,7 +247,7 @@ func (l *learner) at(s wire.Slot) (c Chosen, ok bool) {
 	if e == nil || s > l.chosen || e.frame == evicted {
 		return c, false
 	}
-	return Chosen{Slot: s, Ballot: e.ballot, Own: e.own, Value: e.value(), Frame: e.frame, Checksum: e.checksum}, true
+	return e.asChosen(s, e.frame), true
 }
 
 // markApplied notes that the state machine has executed every slot up to s.
@@ -249,6 +256,7 @@ func (l *learner) markApplied(s wire.Slot) {
 		panic(fmt.Sprintf("BUG: paxos: slot %d applied, chosen prefix is %d", s, l.chosen))
 	}
 	l.applied = max(l.applied, s)
+	l.replay.skipTo(s) // a snapshot may overtake the replay
 }
 
 // applyLags reports whether the state machine is too far behind for more proposals.
@@ -270,6 +278,7 @@ func (l *learner) trim(s wire.Slot) {
 // s, or 0 if it is unknown.
 func (l *learner) skipTo(s wire.Slot, checksum uint32) {
 	l.chosen, l.applied = s, s
+	l.replay.skipTo(s)
 	l.audit.resume(s, checksum)
 	l.fetch.reset()
 }
@@ -285,7 +294,7 @@ func (l *learner) recordSkipped(s wire.Slot) {
 
 // hasSpace reports whether the log may grow, which it may while the chosen slots that it holds for itself are
 // within LogBytesMax.
-func (l *learner) hasSpace() bool { return l.log.bytesAbove(l.covered) <= l.c.LogBytesMax }
+func (l *learner) hasSpace() bool { return l.log.bytesAbove(l.covered) <= l.c.LogBytesMax+l.extra }
 
 // full reports whether the log has no space for a value in slot s. A value that is refused for this reason is later
 // resent or fetched.
@@ -297,9 +306,9 @@ func (l *learner) full(s wire.Slot) bool {
 	if l.onlyVotes() { // an auxiliary has a single limit, whether or not its slots are chosen
 		return l.log.bytes > l.c.LogBytesMax
 	}
-	ahead := l.c.AheadBytesMax
+	ahead := min(l.c.AheadBytesMax, l.aheadLimit)
 	if s <= min(l.fetch.until, l.chosen+fetchSlots) {
-		ahead += 2 * fetchBytes // allow for one reply to our Fetch
+		ahead += int64(min(2*fetchBytes, l.fetchLimit)) // allow for one reply to our Fetch
 	}
 	return !l.hasSpace() || s > l.chosen+1 && l.log.ahead() > ahead
 }

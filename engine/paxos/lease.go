@@ -63,7 +63,9 @@ type grantor struct {
 }
 
 func newGrantor(c *Config) grantor {
-	return grantor{span: c.Lease, unknown: c.Lease > 0 && !c.Fresh && !plant.Is(plant.GrantForgotten)}
+	// A joining node may be a read replica that has started over, and whose last grant counts once it is promoted.
+	mayHaveGranted := !c.Fresh || c.Join
+	return grantor{span: c.Lease, unknown: c.Lease > 0 && mayHaveGranted && !plant.Is(plant.GrantForgotten)}
 }
 
 // Clock sets the current time, in non-negative nanoseconds of a monotonic clock with any origin. Call it after

@@ -39,6 +39,11 @@ func (e *entry) vote(s wire.Slot) wire.Vote {
 	return wire.Vote{Slot: s, Ballot: e.ballot, Value: e.value()}
 }
 
+// asChosen describes e, the entry for the chosen slot s, whose value is in f.
+func (e *entry) asChosen(s wire.Slot, f *wire.Buffer) Chosen {
+	return Chosen{Slot: s, Ballot: e.ballot, Own: e.own, Value: wire.TrustedValue(f), Frame: f, Checksum: e.checksum}
+}
+
 // slotLog holds the entries for the slots above the snapshot. It is a ring indexed by slot, so lookups need no search
 // and trimming moves no entries.
 //

@@ -121,6 +121,9 @@ type configuration struct {
 	fast            int     // fast quorum size; any two fast quorums and a phase 1 quorum share a node
 }
 
+// all returns the voters and the read replicas.
+func (m *configuration) all() nodeSet { return m.nodes | m.replicas }
+
 // prepared reports whether set contains a phase 1 quorum.
 func (m *configuration) prepared(set nodeSet) bool { return (set & m.nodes).size() >= m.prepare }
 
@@ -132,12 +135,7 @@ func (ms *membership) configure(m wire.Membership) configuration {
 	// Start with unreachable quorum sizes, so that a configuration without members decides nothing.
 	c := configuration{Membership: m, prepare: wire.NodesMax + 1, accept: wire.NodesMax + 1, fast: wire.NodesMax + 1}
 	if n := len(m.Members); n > 0 {
-		q := ms.c.Quorums.of(n)
-		if q.Prepare+q.Accept <= n {
-			// These sizes were a majority of the initial members, but are too small now. Use a majority of the new
-			// members.
-			q = Quorums{}.of(n)
-		}
+		q := ms.quorumsOf(n)
 		if plant.Is(plant.QuorumsApart) {
 			q.Prepare = max(1, n-q.Accept)
 		}
@@ -157,6 +155,14 @@ func (ms *membership) configure(m wire.Membership) configuration {
 		}
 	}
 	return c
+}
+
+// quorumsOf returns the quorum sizes for n voters.
+func (ms *membership) quorumsOf(n int) Quorums {
+	if q := ms.c.Quorums.of(n); q.Prepare+q.Accept > n {
+		return q
+	}
+	return Quorums{}.of(n) // the configured sizes were a majority of the initial members, but are too small now
 }
 
 // set replaces the known configurations.
@@ -277,12 +283,12 @@ func (c Config) Founded(m *wire.Membership) bool {
 		slices.EqualFunc(m.Members, c.Nodes, func(m wire.Member, n wire.NodeID) bool { return m.Node == n })
 }
 
-// Afresh returns instructions for an operator on how to bring back a member whose data is unusable. They depend on the
-// membership, because vote recovery works only while the initial members are unchanged.
+// Afresh returns instructions for an operator on how to bring back a member whose data is unusable. Below RecoveryLevel,
+// they depend on the membership.
 func (r *Replica) Afresh() string { return r.members.remedy() }
 
 func (ms *membership) remedy() string {
-	if ms.changed() {
+	if ms.changeForbidsRecovery() {
 		return "while a majority of the members is up, remove this node and add a new one (Group.ChangeMembers, 'paxbench members')"
 	}
 	return "move its data directory away and start it once with Rejoin (serve --rejoin)"
@@ -441,7 +447,7 @@ func (ms *membership) checkRemoved(m *wire.Membership) {
 // allowed to start elections.
 func (ms *membership) wasRemoved(n wire.NodeID) bool {
 	c := &ms.configs[0]
-	if c.Slot == 0 || n > c.Last {
+	if c.Slot == 0 || !c.Used(n) {
 		return false
 	}
 	i := ms.index(n)
@@ -487,11 +493,17 @@ func (ms *membership) onMembers(m *wire.Message) (removed bool) {
 		return false
 	}
 	ms.others = ms.others || !ms.c.Founded(&c)
-	for _, n := range all {
-		i := ms.contact(n, false)
-		ms.announced = ms.announced.with(i)
-	}
+	ms.announce(all)
 	ms.locate(&c)
 	ms.checkRemoved(&c)
 	return ms.removed
+}
+
+// announce makes this replica hear the given nodes, and returns them as a set.
+func (ms *membership) announce(nodes []wire.Member) (set nodeSet) {
+	for _, n := range nodes {
+		set = set.with(ms.contact(n, false))
+	}
+	ms.announced |= set
+	return set
 }

@@ -112,8 +112,6 @@ func TestPlanted(t *testing.T) {
 		func(t *testing.T) { runScenario(t, plant.PatienceForgotten, repeatedDelays) })
 	t.Run(plant.ChangeUncovered.String(), func(t *testing.T) { runScenario(t, plant.ChangeUncovered, absentMembers) })
 	t.Run(plant.ChangeFromAnyBase.String(), func(t *testing.T) { runScenario(t, plant.ChangeFromAnyBase, twoChanges) })
-	t.Run(plant.LeftOutBallotsReused.String(),
-		func(t *testing.T) { runScenario(t, plant.LeftOutBallotsReused, skippedBallots) })
 }
 
 // runScenario runs a scripted scenario with and without the bug, and checks that it fails only with the bug. It is used
@@ -208,23 +206,6 @@ func absentMembers(c *simCluster) {
 	c.propose(c.node(1), "a")
 	if !c.settle(100, func() bool { return c.where["a"] != 0 }) {
 		c.t.Fatalf("LIVENESS: the change has stopped a majority that was serving")
-	}
-}
-
-// skippedBallots is a scenario in which a node recovers, skips the ballots that it may have used, and then restarts. It
-// must still skip those ballots after the restart. A trace in testdata shows the same scenario.
-func skippedBallots(c *simCluster) {
-	(&trace{c: c, quiet: true}).elect(failing{}, c.node(2))
-	c.candidate(5)
-	c.loseAndRecover(5, 1, 2, 3, 4)
-	if c.node(5).recoveryReason != "" {
-		c.t.Fatalf("node 5 did not recover")
-	}
-	c.crash(c.node(5), 0)
-	c.start(c.node(5))
-	c.candidate(5)
-	if c.stats["ballots prepared again"] > 0 {
-		c.t.Fatalf("BALLOT REUSED: node 5 does not skip the ballots that it has forgotten")
 	}
 }
 

@@ -84,6 +84,11 @@ type foundVote struct {
 // it and cast such a vote, so merge does not count this replica as a reporting node. Recovery always passes false,
 // because some of our votes may have been lost.
 func (ps *promises) merge(ownDurable bool) (found []foundVote, ok bool) {
+	return ps.mergeWithout(0, ownDurable)
+}
+
+// mergeWithout is like merge, but ignores the promises of the given nodes.
+func (ps *promises) mergeWithout(ignored nodeSet, ownDurable bool) (found []foundVote, ok bool) {
 	own := !ps.ballots.pairs || ownDurable
 	add := func(v wire.Vote, chosen bool) {
 		if v.Slot < ps.from {
@@ -109,7 +114,7 @@ func (ps *promises) merge(ownDurable bool) (found []foundVote, ok bool) {
 		}
 	}
 	for i := range ps.parts {
-		if !ps.parts[i].complete {
+		if !ps.parts[i].complete || ignored.has(i) {
 			continue
 		}
 		if plant.Is(plant.AuxiliaryVotesIgnored) && ps.aux.nodes.has(i) {

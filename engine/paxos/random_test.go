@@ -33,7 +33,7 @@ type variant struct {
 var (
 	multiVariant = variant{"multi", ModeMulti, false, []string{"leading", "lost leadership", "holes", "reproposed", "healed",
 		"lease reads", "follower reads", "reloads", "auxiliaries engaged", "auxiliaries released", "votes forgotten"}}
-	changesVariant = variant{"changes", ModeMulti, true, []string{"leading", "lost leadership", "reproposed", "changes",
+	changesVariant = variant{"changes", ModeMulti, true, []string{"leading", "lost leadership", "reproposed", "changes", "healed",
 		"members in force", "members not changed", "moves", "read replicas", "promoted", "removed", "removed leaders",
 		"changes by the next leader", "changes with quorums that are no majorities"}}
 	fastVariant = variant{"fast", ModeFast, false, []string{"leading", "lost leadership", "holes", "reproposed", "healed",
@@ -89,7 +89,10 @@ func randomSchedule(t testing.TB, v variant, seed uint64, total map[string]int) 
 	rng, before := rand.New(rand.NewPCG(seed, 1)), wire.Outstanding()
 	c := randomCluster(t, v, seed, rng)
 	newSwarm(c, v, rng).run()
-	if v.mode != ModeBasic || c.cfg.Backoff != BackoffNone { // proposers without back-off may livelock
+	switch {
+	case v.mode == ModeBasic && c.cfg.Backoff == BackoffNone: // proposers without back-off may livelock
+	case v.changes && c.lostTooMany():
+	default:
 		c.recovers()
 	}
 	if c.close(); wire.Outstanding() != before {
@@ -126,6 +129,7 @@ func randomCluster(t testing.TB, v variant, seed uint64, rng *rand.Rand) *simClu
 		c.randomAuxiliary(seed)
 	}
 	c.random = true
+	c.setLevel(oneOf(rng, 0, RecoveryLevel, RecoveryLevel))
 	if cfg.Alpha != 0 && c.cfg.Fixed() == "" && (!v.changes || rng.IntN(3) == 0) {
 		c.readReplica() // adding a read replica must not prevent a member from recovering later
 	}
@@ -243,4 +247,18 @@ func (c *simCluster) recovers() {
 		}
 		c.t.Fatalf("LIVENESS: without faults, not all proposals are learned everywhere\n%+v%s", c.cfg, state)
 	}
+}
+
+// lostTooMany reports whether one of the last two configurations lacks a recovery quorum. The schedule keeps the losses within
+// what the newest one survives, but may then remove a member.
+func (c *simCluster) lostTooMany() bool {
+	return slices.ContainsFunc(c.configs[max(len(c.configs)-2, 0):], func(m wire.Membership) bool {
+		n, lost := len(m.Members), 0
+		for _, member := range m.Members {
+			if why := c.node(member.Node).recoveryReason; why != "" && why != unfinishedWrite && why != copiedLog {
+				lost++
+			}
+		}
+		return lost > 0 && n-lost < recoveryQuorum(n, c.cfg.Quorums.of(n), ModeMulti)
+	})
 }

@@ -1,6 +1,7 @@
 package paxos
 
 import (
+	"math"
 	"slices"
 
 	"github.com/paxbench/paxbench/wire"
@@ -33,8 +34,8 @@ type Replica struct {
 }
 
 // New returns a replica that starts from st, the state loaded from disk, and takes ownership of st. A nil st stands for
-// an empty disk. The first Output delivers the loaded chosen slots above the snapshot. New panics if c is invalid (see
-// Config.Validate).
+// an empty disk. The first Output delivers the loaded chosen slots above the snapshot (but see State.Stream). New panics
+// if c is invalid (see Config.Validate).
 func New(c Config, st *State) *Replica {
 	if err := c.Validate(); err != nil {
 		panic("BUG: " + err.Error())
@@ -82,7 +83,8 @@ func assemble(c Config, st *State) *Replica {
 	r.learner = learner{
 		env: &r.env, log: &r.log, ballots: &r.ballots, members: &r.members, election: &r.election, audit: &r.audit,
 		mode:   r.mode,
-		chosen: st.snapshot, applied: st.snapshot, trimmed: trimmed, told: st.told,
+		chosen: st.snapshot, applied: st.snapshot, trimmed: trimmed, told: st.told, replay: st.stream.replay,
+		aheadLimit: math.MaxInt64, fetchLimit: fetchAheadBytes,
 	}
 	r.acceptor = acceptor{
 		env: &r.env, log: &r.log, members: &r.members, incarnations: &r.incarnations, learner: &r.learner,
@@ -193,6 +195,9 @@ func (r *Replica) Covered(s wire.Slot) {
 		r.learner.covered = min(s, r.learner.applied)
 	}
 }
+
+// ExtendLog lets the chosen slots exceed Config.LogBytesMax by the given bytes. The caller must Evict them from memory.
+func (r *Replica) ExtendLog(bytes int64) { r.learner.extra = bytes }
 
 // Crowded tells the replica whether its disk or its state machine has a backlog. While it has, the replica fetches one
 // slot at a time, because the caller would have to drop the others.
@@ -372,6 +377,9 @@ func (r *Replica) contactDropped(i int) {
 }
 
 func (r *Replica) membersInForce() {
+	if r.election.role == Preparing && r.level >= RecoveryLevel { // rule 4 in recovery_quorum.go
+		r.proposer.stepDown("the members have changed")
+	}
 	if l := r.proposer.leading; l != nil {
 		l.inherited, l.inheritMark, l.lateAsked = false, 0, 0
 	}

@@ -55,7 +55,8 @@ func (s *State) retain() (trimmed wire.Slot) {
 		e, from := l.ensure(slot), older.get(slot)
 		*e, *from = *from, entry{}
 		if e.chosen, l.bytes = true, l.bytes+int64(e.size); e.frame == evicted {
-			l.eviction.last, l.eviction.bytes = slot, l.eviction.bytes+int64(e.size)
+			l.eviction.last = max(l.eviction.last, slot)
+			l.eviction.bytes += int64(e.size)
 		}
 		l.deliver(e)
 	}

@@ -58,6 +58,15 @@ func (r *Replica) Dismiss() {
 	}
 }
 
+// Introduce makes a joining replica treat the given nodes as if Config.Nodes listed them. It does nothing once the
+// replica has learned a configuration, which is a better source.
+func (r *Replica) Introduce(nodes []wire.Member) {
+	r.begin()
+	if len(r.members.newest().Members) == 0 {
+		r.members.announce(nodes)
+	}
+}
+
 // stepOutsider handles a message from a node that is not a member.
 func (r *Replica) stepOutsider(m *wire.Message, from int) {
 	switch removed := r.members.wasRemoved(m.From); {
@@ -74,12 +83,12 @@ func (r *Replica) stepOutsider(m *wire.Message, from int) {
 
 // needsIntroduction reports whether to accept the configuration in m, which an unknown node has sent. The sender must
 // be a voter in that configuration, and the configuration must not remove this replica. The answer is always false if
-// this replica has a leader, which will send it any change. It is also false if this replica is the only voter, because
-// it then cannot have missed a change.
+// this replica has a leader, which will send it any change. It is also false if this replica is the only voter and has
+// lost nothing, because it then cannot have missed a change.
 func (r *Replica) needsIntroduction(m *wire.Message) bool {
 	e, ms := &r.election, &r.members
 	if e.role == Leader || e.leader != 0 && r.now-e.heard < uint64(r.c.ElectionTicks) ||
-		ms.voters == nodeSet(0).with(r.self) {
+		ms.voters == nodeSet(0).with(r.self) && !r.recovery.lostVotes() {
 		return false
 	}
 	c, _, err := wire.ParseMembership(m.Members)

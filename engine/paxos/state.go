@@ -22,10 +22,12 @@ type State struct {
 	recorded wire.Slot // the highest chosen prefix in a promise record
 	older    *slotLog  // the slots up to snapshot, or nil if they are not kept (retain.go)
 	reloads  bool      // the values in older are evicted
+	stream   streaming
 
 	recoveryReason string
 	tornTail       bool
 	copied         bool
+	needsAll       bool
 	vouched        bool
 	incarnations   map[wire.NodeID]uint64
 	memberships    Memberships
@@ -36,11 +38,21 @@ type State struct {
 func (s *State) Suspect(why string) { s.recoveryReason = why }
 
 // TornTail is like Suspect, for a log that has lost only what looks like an unfinished write. The replica can then also
-// recover without a recovery quorum, once every member has replied.
+// recover without a recovery quorum, once every member has replied or a few election timeouts have passed.
 func (s *State) TornTail(why string) { s.recoveryReason, s.tornTail = why, true }
 
-// Copied is like TornTail, for a log that is a copy. It may lack everything that the replica has written since.
-func (s *State) Copied(why string) { s.recoveryReason, s.tornTail, s.copied = why, true, true }
+// Moved is like TornTail, for a copy of a stopped replica's log. The caller must check that the replica has not run since.
+func (s *State) Moved(why string) {
+	s.TornTail(why)
+	s.copied = true
+}
+
+// Copied is like Moved, for a copy that may lack everything that the replica has written since. Without a recovery quorum,
+// the replica waits for every member, however long that takes.
+func (s *State) Copied(why string) {
+	s.Moved(why)
+	s.needsAll = true
+}
 
 // Vouch records an operator's assertion that the disk has lost nothing. It overrides Suspect.
 func (s *State) Vouch() { s.vouched = true }
@@ -119,13 +131,14 @@ func (s *State) Load(r *wire.Record) error {
 		e := s.log.ensure(r.Slot)
 		s.log.put(e, r.Frame.Retain(), r.Ballot)
 		e.chosen = e.chosen || r.Kind == wire.KindLearn
+		s.evict(r.Slot, e)
 	} else {
 		s.loadOlder(r)
 	}
 	if r.Kind == wire.KindAccept && r.Scope == wire.ScopeRange {
 		s.told.note(r.Ballot, r.Chosen)
 	}
-	s.chosen = extendPrefix(&s.log, s.chosen, s.told)
+	s.extendPrefix()
 	return nil
 }
 
@@ -162,5 +175,5 @@ func (s *State) learned(upTo wire.Slot) {
 			e.chosen = true
 		}
 	}
-	s.chosen = extendPrefix(&s.log, s.chosen, s.told)
+	s.extendPrefix()
 }

@@ -109,11 +109,14 @@ func (r *Replica) passive() bool {
 // and slots that are too far ahead (docs/reference/faults.md F36 and F40). It also notes the highest ballot seen, so
 // that our next ballot exceeds it.
 func (r *Replica) validate(m *wire.Message) bool {
+	if r.recovery.lostVotes() || r.c.Join && r.acceptor.promised == 0 {
+		r.ballots.trustPeers()
+	}
 	for _, b := range [...]wire.Ballot{m.Ballot, m.Promised} {
 		if r.ballots.tooHigh(b) {
 			return false
 		}
-		if b != 0 && r.index(b.Node()) < 0 && !r.members.met && !r.members.changed() {
+		if b != 0 && r.index(b.Node()) < 0 && r.knowsAllNodes() {
 			return false
 		}
 	}
@@ -139,6 +142,12 @@ func (r *Replica) validate(m *wire.Message) bool {
 		r.ballots.see(max(m.Ballot, m.Promised))
 	}
 	return true
+}
+
+// knowsAllNodes reports whether this replica is sure that it knows every node that has ever been a member.
+func (r *Replica) knowsAllNodes() bool {
+	ms := &r.members
+	return !ms.met && !ms.changed() && ms.newest().Slot == 0 && !r.recovery.lostVotes()
 }
 
 // withinReach reports whether the slots that m refers to are close enough to the chosen prefix for this replica to

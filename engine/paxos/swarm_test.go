@@ -49,7 +49,7 @@ const (
 
 func newSwarm(c *simCluster, v variant, rng *rand.Rand) *swarm {
 	s := &swarm{simCluster: c, rng: rng, fates: map[wire.Kind]fate{}, late: make([][]packet, wire.KindForward), turnover: oneOf(rng, 10, 30, 100), loss: oneOf(rng, 0, 0, 2, rng.IntN(20)),
-		overloads: oneOf(rng, 0, 30, 100), pauses: rng.IntN(5) > 0, term: oneOf(rng, 0, 30, 100, 100, 300), rots: !v.changes && rng.IntN(2) == 0}
+		overloads: oneOf(rng, 0, 30, 100), pauses: rng.IntN(5) > 0, term: oneOf(rng, 0, 30, 100, 100, 300), rots: (!v.changes || c.level >= RecoveryLevel) && rng.IntN(2) == 0}
 	misused := oneOf(rng, 0, 10, 30) // percentage of the kinds
 	share := func(percents ...int) int {
 		if s.chance(misused) {
@@ -286,15 +286,16 @@ func (s *swarm) batch(nd *testNode) {
 }
 
 // mayLoseVotes reports whether one more node can enter recovery without halting the cluster.
-func (s *swarm) mayLoseVotes() bool {
-	return s.rots && s.recoveringNodes() < len(s.cfg.Nodes)-s.quorum()
+func (s *swarm) mayLoseVotes(nd *testNode) bool {
+	voters := len(s.configs[len(s.configs)-1].Members)
+	return s.rots && (!nd.joined || s.level >= RecoveryLevel) && s.recoveringNodes() < voters-s.quorum()
 }
 
 func (s *swarm) crashNode(nd *testNode) {
 	s.crash(nd, s.rng.IntN(4))
 	s.stats["crashes"]++
-	if !nd.joined && s.mayLoseVotes() && s.chance(50) {
-		s.rot(nd, 1+s.rng.IntN(4))
+	if s.mayLoseVotes(nd) && s.chance(50) {
+		s.rot(nd, 1+s.rng.IntN(oneOf(s.rng, 4, 4, 100)))
 	} else if s.chance(50) {
 		s.fallBack(nd)
 	} else if nd.recoveryReason == "" && s.chance(30) {
@@ -373,7 +374,7 @@ func (s *swarm) command(nd *testNode) {
 		nd.r.Resign("it is told to")
 	case k == 1:
 		nd.r.Transfer(oneOf(s.rng, s.nodes...).id)
-	case k == 2 && !nd.joined && s.mayLoseVotes():
+	case k == 2 && s.mayLoseVotes(nd):
 		nd.waiting = nil // the engine cancels these messages too
 		nd.r.Doubt("a peer says so")
 	case k == 3 && s.decides(s.maxSeen+1).Removes(nd.id):

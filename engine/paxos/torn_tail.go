@@ -11,12 +11,13 @@ import (
 //
 // Such a replica recovers like any other if it can (vote_recovery.go). But after a power loss, too many nodes may be
 // recovering, and some clusters never have a recovery quorum. So the replica also accepts best-effort replies, from peers
-// that may not answer an ordinary request. Once every other voter has replied in one way or the other, it adopts what they
-// have reported and votes again.
+// that may not answer an ordinary request. It adopts what they have reported and votes again once every other voter has
+// replied in one way or the other. After tornTailWait, the replies of a quorum are enough, counting its own vote. A copy of
+// a log that was in use may lack any number of votes, so it has no such deadline.
 //
 // If the write really was unfinished, the replica has lost nothing that it had acknowledged. Adopting more is then safe:
 // a higher promise only refuses more, and an adopted vote completes no quorum. If the disk has erased an acknowledged
-// write instead, the replica gets the vote back from any voter that has it.
+// write instead, the replica gets the vote back from any voter that has it and replies in time.
 //
 // Evidence that acknowledged records are lost makes it an ordinary recovery. That evidence can come from Replica.Doubt, or
 // from the startup check (startup.go), which therefore comes first: a peer forgets its evidence at our request.
@@ -36,7 +37,7 @@ func bestEffortStamp(of wire.NodeID, attempt uint64) []byte {
 
 // startAfterTornTail starts the recovery from an unfinished write.
 func (rc *recovery) startAfterTornTail(st *State) {
-	rc.state = recoveryState{on: true, why: st.recoveryReason, tornTail: true, copied: st.copied}
+	rc.state = recoveryState{on: true, why: st.recoveryReason, tornTail: true, copied: st.copied, needsAll: st.needsAll}
 	rc.event(Event{Kind: EventTornTail, Reason: st.recoveryReason})
 }
 
@@ -60,30 +61,39 @@ func (rc *recovery) skipsTrimmed(m *wire.Message) bool {
 }
 
 // awaited returns the voters that a replica with a torn tail has yet to hear from.
-func (rc *recovery) awaited() (missing nodeSet) {
-	for i := range rc.peers {
-		if i != rc.self && rc.members.voters.has(i) && !rc.promises.parts[i].complete {
-			missing = missing.with(i)
-		}
-	}
-	return missing
+func (rc *recovery) awaited() nodeSet { return rc.members.voters.without(rc.self) &^ rc.replied() }
+
+// needsNoReply reports whether a replica with a torn tail has no votes to lose. One that runs on a copy may have become a
+// voter since the copy was made. Once peers know of an attempt, it must end with that attempt's number.
+func (rc *recovery) needsNoReply() bool {
+	return rc.state.tornTail && rc.state.attempt == 0 && !rc.members.voters.has(rc.self) && !rc.state.copied
 }
 
-// allReplied reports whether a replica with a torn tail has heard from every voter. One that is not a voter itself needs no
-// reply, unless it runs on a copy: it may have become a voter since the copy was made.
-func (rc *recovery) allReplied() bool {
+// tornTailWait is how long a replica with a torn tail waits for further replies, in election timeouts.
+const tornTailWait = 10
+
+// waitedEnough reports whether a replica with a torn tail may vote without a recovery quorum.
+func (rc *recovery) waitedEnough() bool {
 	switch ms := rc.members; {
 	case !rc.state.tornTail:
 		return false
-	case ms.voters.has(rc.self):
-		return rc.awaited() == 0
-	case !rc.state.copied || ms.removed:
+	case !ms.voters.has(rc.self) && (!rc.state.copied || ms.removed):
 		return true
-	case ms.replicas.has(rc.self):
-		return rc.awaited() == 0
+	case (ms.voters | ms.replicas).has(rc.self):
+		return rc.awaited() == 0 || rc.pastDeadline()
 	}
 	// Only a leader knows a joining node, because it is adding the node or has added it. In the second case
 	// its reply reveals new voters, and the recovery starts again.
 	i := rc.index(rc.election.leader)
 	return i >= 0 && rc.promises.parts[i].complete
+}
+
+// pastDeadline reports whether the replica gives up on the voters that have not replied. A quorum must have stored its new
+// incarnation all the same, so that a later recovery picks a higher one.
+func (rc *recovery) pastDeadline() bool {
+	if rc.state.needsAll || rc.now-rc.state.lastReply < tornTailWait*rc.election.ticks() {
+		return false
+	}
+	c, informed := rc.members.current(), rc.replied().with(rc.self)
+	return c.prepared(informed) || c.chooses(informed)
 }

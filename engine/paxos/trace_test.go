@@ -24,6 +24,8 @@ import (
 //	tick node=I [count=K]            tick node I K times
 //	run ticks=K                      tick every node and then settle, K times
 //	wait ticks=K                     like run, but no disk completes a write
+//	level to=N                       tell all nodes the cluster's level, which is 0 at first
+//	may-roll-back is=0|1             tell the running nodes whether a member could return to a lower level
 //	trip ticks=K                     tell all nodes the round-trip time
 //	link node=I peer=J [backlog=B] [trip=K] [busy]
 //	                                 give I's link to J flow control, with a window of 1,000 bytes and 10,000 bytes a
@@ -33,6 +35,7 @@ import (
 //	pace node=I factor=K             multiply leader I's heartbeat interval by K
 //	patience                         print each node's current election timeout
 //	missed node=I slot=S             tell node I that it has dropped its leader's Accept for slot S
+//	memory node=I ahead=B fetch=B    tell node I how much memory it has for votes and for fetched slots
 //	gone node=I peer=J               tell node I that J's process has exited
 //	hang node=I [query]              make node I's state machine hang, in its next slot or at once in a query
 //	resume node=I                    undo hang
@@ -66,7 +69,10 @@ import (
 //	install from=I to=J              copy I's snapshot to J
 //	evict node=I                     drop the values of applied slots from memory
 //	reload node=I                    read the evicted values back from disk
+//	extend node=I bytes=N            raise the limit of the log by N bytes
+//	replay node=I                    pass the records to a node that was restarted with the argument streams
 //	join [knows=J]                   start a new non-member that knows all initial members, or only J
+//	introduce node=I peer=J          tell joining node I that J is a member, and print whom I hears
 //	change node=I add=J [replica]|promote=J|remove=J|move=J [addr=A]
 //	                                 ask node I to change the membership
 //	move node=I addr=A               move node I to another address
@@ -169,6 +175,14 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		for range arg("count", 1) {
 			tr.c.tick(nd)
 		}
+	case "level":
+		tr.c.setLevel(arg("to", 0))
+	case "may-roll-back":
+		for _, nd := range tr.c.nodes {
+			if nd.r != nil {
+				nd.r.SetMayRollBack(arg("is", 0) == 1)
+			}
+		}
 	case "trip":
 		for _, nd := range tr.c.nodes {
 			nd.r.RoundTrip(arg("ticks", 0))
@@ -267,6 +281,7 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 	case "crash":
 		tr.c.crash(nd, arg("keep", 0))
 	case "restart":
+		nd.streams = d.HasArg("streams")
 		tr.c.told = !d.HasArg("asks")
 		tr.c.start(nd)
 		tr.c.told = false
@@ -298,6 +313,18 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 	case "reload":
 		tr.c.reload(nd)
 		fmt.Fprintf(&tr.out, "%d bytes evicted\n", nd.r.Status().EvictedBytes)
+	case "memory":
+		nd.r.LimitMemory(int64(arg("ahead", 0)), int64(arg("fetch", 0)))
+	case "replay":
+		tr.c.reread(nd, func(rec *wire.Record) {
+			if c, ok := nd.r.Replay(rec); ok {
+				nd.r.begin()
+				nd.r.out.Chosen = append(nd.r.out.Chosen, c) // the cluster applies what it collects
+			}
+		})
+		tr.c.collect(nd)
+	case "extend":
+		nd.r.ExtendLog(int64(arg("bytes", 0)))
 	case "missed":
 		nd.r.Missed(nd.r.election.ballot, wire.Slot(arg("slot", 0)))
 	case "snap":
@@ -306,6 +333,10 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		tr.c.install(tr.c.node(wire.NodeID(arg("from", 0))).snapshot, tr.c.node(wire.NodeID(arg("to", 0))))
 	case "join":
 		tr.c.join(wire.NodeID(arg("knows", 0)))
+	case "introduce":
+		nd.r.Introduce([]wire.Member{{Node: wire.NodeID(arg("peer", 0))}})
+		tr.c.collect(nd)
+		fmt.Fprintf(&tr.out, "hears %v\n", nd.r.Senders(nil))
 	case "move":
 		d.ScanArgs(t, "addr", &nd.addr)
 	case "change":

@@ -69,11 +69,13 @@ import (
 // Objects Without Stable Storage, DISC 2017. In that paper nothing is durable. Here each node's vector is durable, so
 // only a damaged disk starts a new incarnation.)
 //
+// recovery_quorum.go extends the argument to membership changes.
+//
 // # When recovery cannot finish
 //
 // Only nodes that are not recovering themselves can reply. If those nodes are fewer than a majority of the cluster, X
 // stays in recovery and emits EventCannotHeal. This happens if two of three nodes are recovering, if one is recovering
-// and one is down (no event is emitted then), and always in a cluster of two. A value that the remaining nodes lack may
+// and one is down (no event is emitted then). A value that the remaining nodes lack may
 // have been chosen, and filling its slot with a no-op would lose it (docs/reference/faults.md F25). torn_tail.go
 // has the one exception.
 type recovery struct {
@@ -108,17 +110,19 @@ type recoveryState struct {
 	stuck   bool     // EventCannotHeal has been emitted
 	lsn     wire.LSN // LSN of the record that completes recovery, or 0 while collecting replies
 
+	configs   configSlots // the configurations when the attempt began
+	future    nodeSet     // voters of an undecided change, if their replies are needed
+	lastReply uint64      // tick at which the attempt began or a reply last made progress
+
 	gate       wire.LSN // LSN of the record that the requests wait for, or 0
 	tornTail   bool     // all that is missing looks like an unfinished write; see torn_tail.go
 	copied     bool     // with tornTail: the log is a copy, which may lack more than its last write
+	needsAll   bool     // with copied: the log may have been in use when it was copied
 	bestEffort nodeSet  // peers whose reply does not count toward a recovery quorum
 }
 
 // start decides whether the state loaded from disk can be trusted, and starts recovery if it cannot.
 func (rc *recovery) start(st *State) {
-	if rc.incarnations.own() != 0 && !plant.Is(plant.LeftOutBallotsReused) {
-		rc.skipBallots(0) // the counter that the last recovery advanced may never have reached the disk
-	}
 	switch {
 	case st.vouched:
 		rc.vouched()
@@ -129,27 +133,10 @@ func (rc *recovery) start(st *State) {
 	}
 }
 
-// skipBallots advances the ballot counter, from at least seen, past any ballots that this replica might have used and
-// forgotten. It skips once for each past recovery, because the records of those recoveries may be lost too.
-func (rc *recovery) skipBallots(seen uint32) {
-	for range min(max(recoveryCount(rc.incarnations.own()), 1), recoveryCountMax) {
-		rc.ballots.skipAhead(seen)
-	}
-}
-
 // vouchJump is added to the incarnation number when an operator asserts that the disk has lost nothing. The result must
 // exceed every number that the replica requested in earlier recovery attempts. Each attempt raises the number by only
 // about 1<<32, so this jump covers 1<<16 of them.
 const vouchJump = 1 << 16 << 32
-
-// recoveryCount returns an upper bound on how many times a replica has recovered, given its incarnation number. The
-// high 32 bits of that number are a counter, which every recovery attempt increments. Multiples of vouchJump are left
-// out, because they come from an operator's assertion and not from a recovery.
-func recoveryCount(incarnation uint64) uint64 { return incarnation % vouchJump >> 32 }
-
-// recoveryCountMax limits how many times skipBallots advances the ballot counter. Without the limit, our next ballot
-// could be so high that peers would drop it as invalid.
-const recoveryCountMax = wire.BallotJumpMax / recoverySkipPairs / 16
 
 // vouched acts on an operator's assertion that the disk has lost nothing. The replica keeps its state, picks a new
 // incarnation without asking its peers, and votes again once that incarnation is durable.
@@ -176,6 +163,9 @@ func (rc *recovery) noteIncarnations(m *wire.Message) {
 			rc.host.peerForgot(i)
 		}
 	}
+	if !rc.incarnations.recorded && rc.level >= RecoveryLevel { // a Promise must show what we have stored; see storedIncarnations
+		rc.acceptor.renew()
+	}
 }
 
 // onOwnIncarnation is called when a peer knows a higher incarnation number for this replica than the replica itself
@@ -185,10 +175,10 @@ func (rc *recovery) onOwnIncarnation(number uint64, m *wire.Message) {
 	switch {
 	case own != 0 && counter == own>>32 && (!rc.state.on || rc.state.lsn != 0):
 		rc.adoptIncarnation(number)
-	case rc.c.Join && !rc.state.on && !rc.members.voters.has(rc.self):
+	case rc.c.Join && !rc.state.on && !rc.members.voters.has(rc.self) && (rc.c.Fresh || rc.level < RecoveryLevel):
 		// A read replica that has started over on an empty directory simply adopts its earlier incarnation number,
-		// because it has no votes to lose. A voter that runs on a copy from before its promotion also gets here, but
-		// the identity handshake detects that case by its start count.
+		// because it has no votes to lose. On any other directory, it could be a voter that was rolled back to before its
+		// promotion. Below RecoveryLevel, the identity handshake detects that by its start count.
 		rc.adoptIncarnation(number)
 	case rc.state.on && number != rc.state.attempt && counter >= rc.state.attempt>>32 &&
 		(m.Kind == wire.KindHealReply || number >= vouchJump): // case 4 does not cover the number of a vouch
@@ -244,90 +234,36 @@ func (rc *recovery) startRecovering(why string) {
 	rc.event(Event{Kind: EventSuspect, Reason: why})
 }
 
-// quorum returns the number of peers that must reply to a recovery request. They must include a node of every quorum
-// that this replica belongs to, and any two recovery quorums must share a node.
-func (rc *recovery) quorum() int {
-	c := rc.members.current()
-	return recoveryQuorum(c.nodes.size(), Quorums{c.prepare, c.accept, c.fast}, rc.c.Mode)
-}
-
-// HealQuorum returns the size of a recovery quorum: the number of other initial members that must reply to guarantee
-// that one of them knows of any vote that this replica has lost.
-func (c Config) HealQuorum() int {
-	return recoveryQuorum(len(c.Nodes), c.Quorums.of(len(c.Nodes)), c.Mode)
-}
-
-func recoveryQuorum(n int, q Quorums, m Mode) int {
-	need := max(majority(n), n-min(q.Prepare, q.Accept)+1)
-	if m == ModeFast { // require enough replies to identify the one value that a fast quorum may have chosen
-		need = max(need, 2*(n-q.Fast)+1)
-	}
-	return need
-}
-
-// mayAnswer reports whether this replica may reply to a recovery request. There are two conditions:
-//
-//   - As far as it knows, the members are still the initial ones.
-//   - It knows the configuration of every slot that it has voted in.
-//
-// The reason is that the safety argument on the recovery type covers only one configuration, and a recovering replica
-// may have forgotten others. After a membership change, a node that may have lost votes must be replaced instead.
-//
-// This is safe even if some replying nodes are unaware of a change. Let C be the configuration after the first change,
-// and suppose that the recovering node X lost a vote in a slot that C decides. C differs from the initial configuration
-// by one node, so some other node Y in that vote's quorum is also in the recovery quorum. If Y voted before the
-// recovery request arrived, it knew of C and did not reply. If Y votes afterwards, case 2 of the safety argument
-// applies. A second change must be chosen by a quorum of C, so the same reasoning covers it. Adding read replicas does
-// not change the quorums. If voters were added and removed again, a node that replies has either learned every slot
-// that they decided, and X learns those slots from it, or has voted in none of them.
-//
-// In ModeBasic, in ModeFast and with auxiliary nodes, the membership never changes, so the replica may always reply,
-// however far above the chosen prefix it has voted.
-func (rc *recovery) mayAnswer() bool {
-	if rc.members.fixed || len(rc.c.Auxiliary) > 0 {
-		return true
-	}
-	return !rc.members.changed() && rc.log.last() <= rc.learner.chosen+wire.Slot(rc.c.Alpha)
-}
-
-// checkStuck emits EventCannotHeal once if the membership has changed or too few peers are able to reply.
-func (rc *recovery) checkStuck() {
-	if !rc.lostVotes() {
-		return
-	}
-	if rc.members.changed() && !rc.state.stuck {
-		rc.state.stuck = true
-		rc.event(Event{Kind: EventCannotHeal, Reason: "the membership has changed since bootstrap, " +
-			"so this node cannot recover its votes and must be replaced by a new one"})
-	}
-	members := rc.members.current().nodes
-	if left := (members &^ rc.state.others).without(rc.self).size(); left < rc.quorum() && !rc.state.stuck {
-		rc.state.stuck = true
-		rc.event(Event{Kind: EventCannotHeal, Reason: fmt.Sprintf("%d of %d nodes may have lost votes, "+
-			"but recovery needs %d other nodes with intact logs",
-			members.size()-left, members.size(), rc.quorum())})
-	}
-}
-
 // tick starts the first recovery attempt, or resends requests that have had no reply.
 func (rc *recovery) tick() {
-	if rc.state.tornTail && rc.now%uint64(rc.c.HeartbeatTicks) == 0 {
+	if (rc.state.tornTail || rc.level >= RecoveryLevel) && rc.now%uint64(rc.c.HeartbeatTicks) == 0 {
 		rc.learnWithoutLeader()
 	}
 	switch {
 	case rc.state.lsn != 0: // all replies are in, and we are waiting for the disk
-	case rc.state.attempt == 0:
+	case rc.needsNoReply():
+		rc.state.lsn = rc.acceptor.renew()
+	case rc.state.attempt == 0 || rc.outdated():
 		rc.beginAttempt(0)
-		rc.checkStuck()
-	case rc.answered() >= rc.quorum() || rc.allReplied():
-		// The replies had already arrived, but they could not be counted until this replica learned who the members are.
-		rc.adoptReplies()
 	default:
-		for i := range rc.peers {
-			if (rc.members.voters.has(i) || rc.nodes[i] == rc.election.leader) &&
-				rc.now-rc.promises.parts[i].asked >= uint64(rc.c.RetransmitTicks) {
-				rc.ask(i)
-			}
+		rc.tryFinish()
+		rc.askAgain()
+	}
+	if rc.learner.chosen > 0 && rc.state.lsn == 0 { // a node without data knows neither the members nor the level
+		rc.checkStuck()
+	}
+}
+
+// askAgain repeats the requests that have had no reply in time. It sends none while the first ones wait for the disk,
+// because they would pile up behind a disk that hangs.
+func (rc *recovery) askAgain() {
+	if rc.state.lsn != 0 || rc.disk.durable < rc.state.gate {
+		return
+	}
+	for i := range rc.peers {
+		if ((rc.members.voters | rc.state.future).has(i) || rc.nodes[i] == rc.election.leader) &&
+			rc.now-rc.promises.parts[i].asked >= uint64(rc.c.RetransmitTicks) {
+			rc.ask(i)
 		}
 	}
 }
@@ -337,7 +273,10 @@ func (rc *recovery) tick() {
 func (rc *recovery) beginAttempt(counter uint64) {
 	counter = max(counter, max(rc.state.attempt, rc.incarnations.own(), rc.incarnations.requested)>>32+1)
 	rc.state.attempt = counter<<32 | rc.unique(math.MaxUint32)
-	rc.state.lsn, rc.state.bestEffort = 0, 0
+	rc.state.lsn = 0
+	rc.state.bestEffort = 0
+	rc.state.configs = rc.members.slots()
+	rc.state.lastReply = rc.now
 	if rc.state.tornTail {
 		// A forgotten request could later make the directory look like an older copy, from which not every node can recover.
 		rc.incarnations.requested = rc.state.attempt
@@ -390,6 +329,10 @@ func (rc *recovery) serve(m *wire.Message) (near bool) {
 // near reports whether the recovering sender of m is nearly caught up, so that the slots it lacks fit into a recovery
 // reply.
 func (rc *recovery) near(m *wire.Message) bool {
+	// The sender must hold the replies of all peers in memory. Under load, it lags by as much as a leader has in flight.
+	if m.Slot < rc.learner.chosen && rc.log.bytesAbove(m.Slot) > rc.c.AheadBytesMax+2*fetchBytes {
+		return false
+	}
 	return m.Slot > rc.learner.trimmed && m.Slot+2*wire.WindowMax >= rc.learner.chosen
 }
 
@@ -466,47 +409,78 @@ func (rc *recovery) onHealReply(m *wire.Message, from int) {
 	if !p.add(m) {
 		return
 	}
+	rc.state.lastReply = rc.now
 	switch {
 	case rc.promises.bytes() > rc.c.PromiseTotalMax: // catch up first, which makes the replies smaller
 		rc.promises.drop()
 		rc.learner.catchUpWith(m)
 	case p.complete:
-		if rc.answered() >= rc.quorum() || rc.allReplied() {
-			rc.adoptReplies()
-		}
+		rc.tryFinish()
 	case p.ended:
 		rc.ask(from)
 	}
 }
 
-// answered returns the number of members whose reply is complete, and not best-effort. It is 0 on a joining node that does not know the
-// members yet.
-func (rc *recovery) answered() (n int) {
+// replied returns the nodes whose reply is complete.
+func (rc *recovery) replied() (set nodeSet) {
 	for i := range rc.peers {
-		if rc.members.current().nodes.has(i) && rc.promises.parts[i].complete && !rc.state.bestEffort.has(i) {
-			n++
+		if rc.promises.parts[i].complete {
+			set = set.with(i)
 		}
 	}
+	return set
+}
+
+// answered returns the number of members whose reply is complete, and not best-effort. It is 0 on a joining node that does
+// not know the members yet.
+func (rc *recovery) answered() int {
+	n := (rc.members.current().nodes & rc.replied() &^ rc.state.bestEffort).size()
 	if plant.Is(plant.HealCountsSelf) {
 		n++
 	}
 	return n
 }
 
-// adoptReplies adopts the highest promise and the votes that the recovery quorum has reported.
-func (rc *recovery) adoptReplies() {
+// tryFinish adopts the highest promise and the votes in the replies, if enough peers have replied.
+func (rc *recovery) tryFinish() {
 	rc.promises.from = rc.learner.chosen + 1
-	for i := range rc.peers {
-		if rc.state.bestEffort.has(i) && rc.answered() >= rc.quorum() { // its missing votes would count in ModeFast
-			rc.promises.reset(i)
-		}
+	var found []foundVote
+	ok, enough := true, false
+	if rc.answered() >= rc.quorum() {
+		// The sender of a best-effort reply may have diverged, and its missing votes would count in ModeFast.
+		found, ok = rc.promises.mergeWithout(rc.state.bestEffort, false)
+		enough = rc.coversChanges(found)
 	}
-	found, ok := rc.promises.merge(false)
+	if !enough && rc.waitedEnough() {
+		found, ok = rc.promises.merge(false)
+		enough = true
+	}
 	if !ok { // some votes are too far ahead to store, so we must learn the earlier slots first
 		rc.promises.drop()
 		return
 	}
+	if enough || found != nil {
+		rc.adoptVotes(found)
+	}
+	if rc.outdated() {
+		rc.beginAttempt(0)
+		return
+	}
+	if !enough {
+		return
+	}
 	promised := max(rc.acceptor.promised, rc.promises.highest())
+	rc.ballots.use(promised)
+	rc.incarnations.set(rc.self, rc.state.attempt)
+	rc.state.lsn = rc.acceptor.promise(rc.mode.rejoin(promised))
+	if rc.acceptor.promised < promised {
+		panic(fmt.Sprintf("BUG: paxos: recovery found the promise %v, but made only %v", promised, rc.acceptor.promised))
+	}
+	rc.promises.drop()
+}
+
+// adoptVotes stores the merged replies.
+func (rc *recovery) adoptVotes(found []foundVote) {
 	for i := range found {
 		v := &found[i]
 		s := rc.promises.from + wire.Slot(i)
@@ -516,16 +490,11 @@ func (rc *recovery) adoptReplies() {
 			rc.acceptor.adopt(s, v.Vote)
 		}
 	}
-	rc.incarnations.set(rc.self, rc.state.attempt)
-	rc.skipBallots(promised.Counter())
-	rc.state.lsn = rc.acceptor.promise(rc.mode.rejoin(promised))
-	rc.promises.drop()
-	known := rc.members.voters
-	rc.learner.advance()
-	if rc.state.tornTail && rc.members.voters&^known != 0 {
-		// The replies have revealed new voters, perhaps this replica. A copy from before they were added may lack votes.
-		rc.beginAttempt(0)
+	// The votes that we have recovered predate the peers' new incarnations, so our replies must not end before them.
+	for i := range rc.peers {
+		rc.peers[i].votesUntil = rc.log.last()
 	}
+	rc.learner.advance()
 }
 
 // checkDurable completes recovery once all adopted promises and votes are durable.
@@ -542,6 +511,9 @@ func (rc *recovery) status(st *Status) {
 	if rc.state.on {
 		st.Suspect, st.HealQuorum = rc.state.why, rc.quorum()
 		st.Healing = rc.answered()
+		if rc.state.future != 0 && rc.state.lsn == 0 { // see coversChanges
+			st.HealQuorum = max(st.HealQuorum, st.Healing+1)
+		}
 	}
 	if rc.state.tornTail {
 		st.TornTail, st.HealQuorum = true, rc.members.voters.without(rc.self).size()

@@ -99,7 +99,11 @@ func (o *oracle) checkRead(p *proc, at arrival, a *wire.Answers, mode wire.Query
 			o.w.fail("S10", p.id, a.Slot, "answers a read with a read index that it requested before the read arrived")
 		}
 		o.checkConfirmed(o.w.proc(leader), at)
-	} else if _, holds := p.publishedLease(int(o.g) - 1); mode != wire.QueryLease || !holds {
+		return
+	}
+	// A slow query needs the lease when it is queued, and may be answered long afterwards.
+	_, holds := p.publishedLease(int(o.g) - 1)
+	if mode != wire.QueryLease || !holds && p.reps[o.g-1].slowUnderLease < at.event {
 		o.checkConfirmed(p, at)
 	}
 }

@@ -4,14 +4,12 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // clocked is a key-value store that asks for the replicated time, and shows it to the oracle.
 type clocked struct {
-	*kv.KV
-	r   *replica
+	*observed
 	now int64
 }
 
@@ -24,7 +22,7 @@ func (c *clocked) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
 	if !c.r.p.duplicate {
 		c.r.o.checkTime(c.r.p, s, c.now)
 	}
-	c.KV.Apply(s, b, out)
+	c.observed.Apply(s, b, out)
 }
 
 // checkTime checks that a slot has the same time on every replica, and that the time never goes backwards (S8).

@@ -189,7 +189,7 @@ func (p *proc) bootstrapSoon() {
 	p.runID++ // cancel any pending restart
 	p.bootstraps = true
 	for _, o := range p.w.oracles {
-		if !o.hasVoter(p.id) {
+		if !p.mayVote() {
 			delete(o.grants, p.id) // the node is not a voter, so no lease depends on its grant
 		}
 	}

@@ -41,6 +41,7 @@ type disk struct {
 	known []durable             // indexed by group ID - 1
 
 	copied bool // the disk is a copy of another node's disk (see startDuplicate)
+	isCopy bool // the file system shows that the directory was copied (see restoreCopy)
 }
 
 type snapshotID struct {

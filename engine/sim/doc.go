@@ -32,6 +32,9 @@
 //	recovery.go   nodes that lose votes, and what "chosen" means then
 //	dataloss.go   bad sectors and wiped directories
 //	rollback.go   directories restored from older copies
+//	copy.go       copies that the file system reveals
+//	levels.go     rolling upgrades of the level and the state machine version
+//	machine.go    the state machine, and its queries in the background
 //	refound.go    recovery as a new cluster, from directories or a backup
 //	beyond.go     unsurvivable data loss
 //	identity.go   identity handshake and operator mistakes
@@ -106,7 +109,7 @@
 //   - F20, F32 (a lost file, a lost directory, another node's directory): wal, for each file; sim (directory gone,
 //     emptied directory); processes (ServeRejoin).
 //   - F21 (a directory rolled back): engine/paxos (the traces rollback_detected_by_heartbeat and startup_check*, and
-//     planted bugs); sim (directory copied for a rollback).
+//     planted bugs); sim (directory copied for a rollback, directory copied for a restore).
 //   - F22 (a disk or a state machine hangs): sim (disk stall, and a permanent stall for L4); engine
 //     (HungLeaderStepsDown); processes (stall-fsync).
 //   - F23 (power loss on all nodes): sim.
@@ -165,6 +168,9 @@
 //   - S18: a frame with impossible content changes nothing (sendBogusFrame).
 //   - epoch: a reply's epoch is at least as high as any that clients had seen before the request (checkEpoch).
 //   - UUID: no node of a recovered cluster presents an earlier cluster's UUID (identityFor).
+//   - version: a version is chosen only once every member has run a build with it, no older build executes it, and the
+//     levels rise in the end (raise, checkVersion, checkUpgradeEnds).
+//   - hashes: replicas with equal states never report that their hashes differ (inquire).
 //   - job: a leader's jobs do not overlap, have rising epochs, and start from a current state (job).
 //   - L1, L4: a slot is chosen within 4 election timeouts, even if a disk or a state machine hangs (checkProgress,
 //     checkStalledLeader, checkHungLeader).
@@ -226,7 +232,9 @@
 //     "interval" and "never". The protocol makes no promise in those cases.
 //   - Clients are a model. Package client is not used, because it starts goroutines.
 //   - The old cluster's nodes do not run after a disaster, and the recovery itself is not interrupted.
-//   - Directories are rolled back only if every voter has seen a later start of the node.
+//   - Every node runs this build's code, so a cluster is at level 0 or at the highest. "make upgrade-test" has the others.
+//   - A request for a peer's identity takes no time.
+//   - Directories are rolled back without a trace only if every voter has seen a later start of the node.
 //     Whether the engine detects other rollbacks depends on what each peer has been told (engine/paxos/startup.go),
 //     which the oracle does not track. Starting nodes do wait for their peers' answers.
 //   - When every node has damage in a different place (F24), the simulator only checks the refusal to start. The tests

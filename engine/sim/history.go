@@ -98,7 +98,7 @@ func (op *operation) recordReply(r *wire.Reply) {
 func (op *operation) recordAnswer(a *wire.Answers) (arrived func()) {
 	var ops []history.Op
 	it := a.Iter()
-	for i, key := range op.keys {
+	for i, key := range op.keys[:a.Count] {
 		o := history.Op{At: uint32(i), Kind: kv.OpGet, Key: keyNumber(key)}
 		if _, body, _ := it.Next(); !o.TakeAnswer(body) {
 			op.c.w.fail("S10", 0, a.Slot, "the answer to a read is malformed: %x", body)

@@ -38,6 +38,8 @@ func (n *network) connected(from, to *proc) bool {
 		return true
 	case from.d == nil || to.d == nil, from.duplicate && !from.foreign && !plant.Is(plant.TwinCounts):
 		return false
+	case from.foreign && to.trustsAddresses(), to.foreign && from.trustsAddresses():
+		return false // the node has started after the check in startForeignNode
 	}
 	m := &n.handshakes[from.id-1][to.id-1]
 	if from.duplicate || to.duplicate {
@@ -59,6 +61,11 @@ func (n *network) connected(from, to *proc) bool {
 		}
 	}
 	return m.ok
+}
+
+// trustsAddresses reports whether p would join whichever cluster answers at the members' addresses.
+func (p *proc) trustsAddresses() bool {
+	return p.w.k.AnyOrder && !p.oldBuild && p.d.Tell(p.id, transport.Standing{}).Founding == 0
 }
 
 // identityFor returns the identity that p sends to a peer in a handshake. If p is replying, asker is the identity that
@@ -97,9 +104,26 @@ func (t *port) Life() uint64 {
 // Discard tells Send to drop the current frame. The engine may call it from within Send, during the identity handshake.
 func (t *port) Discard() { t.discards++ }
 
-// pollPeers stands in for the goroutine that polls a node's peers until the cluster UUID is final.
-func (p *proc) pollPeers(round int) {
-	if p.d == nil || p.oldBuild {
+// Part forces a new handshake with a peer.
+func (t *port) Part(id wire.NodeID) {
+	if !t.dead && !t.p.duplicate && t.p.w.proc(id) != nil {
+		t.p.w.net.disconnect(t.p.id, id)
+	}
+}
+
+// pollPeers stands in for the goroutines that connect to a node's peers, and for the one that runs package admission.
+func (p *proc) pollPeers() {
+	if p.d == nil {
+		return
+	}
+	if p.outdated() && !p.lost {
+		p.w.counts["refused builds upgraded"]++
+		p.crash(false)
+		p.restartWithin(2 * time.Millisecond)
+		return
+	}
+	p.after(10*time.Millisecond, p.pollPeers)
+	if p.oldBuild {
 		return
 	}
 	p.awaitsPeers = p.d.Asks()
@@ -117,12 +141,11 @@ func (p *proc) pollPeers(round int) {
 				p.w.net.connected(p, q)
 			}
 		}
-		if round%10 == 0 {
-			p.d.Inquire(round/10, ask, func(id wire.NodeID) { p.w.net.disconnect(p.id, id) })
+		if p.d.InquireDue() {
+			p.inquire(ask)
 		}
 		p.schedule()
 	}
-	p.after(10*time.Millisecond, func() { p.pollPeers(round + 1) })
 }
 
 // operatorFaults lists the operator mistakes that the identity handshake must detect. They are injected only if the
@@ -131,6 +154,7 @@ var operatorFaults = []fault{
 	{"copy of a directory started", 2, (*nemesis).startCopy},
 	{"another cluster's node at the address", 2, (*nemesis).startForeignNode},
 	{"founded again by mistake", 2, (*nemesis).bootstrapAgain},
+	{"directory copied for a restore", 3, (*nemesis).restoreCopy},
 }
 
 // startCopy starts a second process on a copy of a node's directory. The copy dials the other members and also receives
@@ -233,7 +257,7 @@ func (n *nemesis) startDuplicate(p *proc, foreign bool) {
 // --bootstrap would. The peers remember the node's previous directory, so the node must recover before it votes.
 //
 // It wipes an initial member only if the other initial members remember it. Otherwise the node would legitimately start
-// a new cluster. A node that joined later needs no such condition, because such a node must never vote again, whatever
+// a new cluster. A node that joined later needs no such condition, because such a node must recover first, whatever
 // its peers know.
 func (n *nemesis) bootstrapAgain(p *proc) {
 	w := n.w
@@ -261,7 +285,7 @@ func (p *proc) wipeAndBootstrap() {
 	p.crash(false)
 	p.disk = newDisk(p.w, p.id)
 	p.markDataLoss()
-	// A node that joined later must be replaced. That holds even if its addition is still pending and it has cast no
+	// A node that joined later counts as damaged. That holds even if its addition is still pending and it has cast no
 	// vote, because the members may reject it once the addition is chosen.
 	p.lossState.unaware, p.lossState.doomed = p.hasVoted(), p.joined()
 	p.lossState.neverVoted = 0
@@ -314,6 +338,7 @@ func (p *proc) upgrade() {
 			break
 		}
 	}
+	p.oldBuild = p.oldBuild && !p.w.refusesOldBuilds
 	switch {
 	case oldBuild && !p.oldBuild:
 		p.w.counts["nodes upgraded"]++

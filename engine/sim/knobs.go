@@ -36,10 +36,12 @@ type Knobs struct {
 	Suspect   int  // ticks that the leader waits for an unresponsive node before it asks auxiliary nodes to vote
 	Standing  bool // whether nodes exchange identities in a handshake when they connect
 	Upgrade   bool // whether nodes start on a version without the identity handshake and are then upgraded
+	Versions  bool // whether nodes restart on builds with other versions of the state machine
 	Rollbacks bool // whether directories are rolled back to older copies
 	Most      int  // maximum number of nodes, including those that join later
 
-	IDs          []wire.NodeID // the IDs of those nodes in ascending order; the default is 1 to Most
+	IDs          []wire.NodeID // the IDs of those nodes as they join, the initial ones ascending; the default is 1 to Most
+	AnyOrder     bool          // the IDs of joining nodes do not ascend, and those nodes are configured with no member
 	ReplicaFirst bool          // whether a read replica is added before the faults begin
 	MissedJoin   bool          // whether the schedule begins by adding a voter while another member is down
 	Disasters    int           // how often the cluster is recovered as a new one
@@ -67,6 +69,8 @@ type Knobs struct {
 	AheadBytes      int64
 	PromiseTotal    int64
 	Limits          engine.Limits
+	Inline          bool // whether connections run the loops of their groups
+	Background      int  // how many queries of a group may run in the background
 
 	// Network settings. Drop, Repeat and Corrupt are percentages of all frames.
 	Drop, Repeat, Corrupt int
@@ -223,8 +227,21 @@ func (k *Knobs) pickOperations(seed uint64) {
 // operationsStream selects the random stream that pickOperations uses.
 const operationsStream = 0x09e5
 
+// pickOrder shuffles the IDs in half of the schedules that add nodes at the highest level.
+func (k *Knobs) pickOrder(seed uint64) {
+	r := rand.New(rand.NewPCG(seed, orderStream))
+	k.AnyOrder = k.Changes && k.Standing && !k.Upgrade && r.IntN(2) == 0
+	if k.AnyOrder {
+		r.Shuffle(len(k.IDs), func(i, j int) { k.IDs[i], k.IDs[j] = k.IDs[j], k.IDs[i] })
+		slices.Sort(k.IDs[:k.Nodes])
+	}
+}
+
+// orderStream selects the random stream that pickOrder uses.
+const orderStream = 0x04de
+
 // hasGaps reports whether the node IDs are not simply 1, 2, 3 and so on.
-func (k *Knobs) hasGaps() bool { return int(k.IDs[len(k.IDs)-1]) != len(k.IDs) }
+func (k *Knobs) hasGaps() bool { return int(slices.Max(k.IDs)) != len(k.IDs) }
 
 // pickAuxiliary adds auxiliary nodes to a quarter of the Multi-Paxos schedules. Just enough nodes for an accept quorum
 // remain main nodes, and the others become auxiliary. pickAuxiliary uses its own random stream, so that it does not
@@ -353,10 +370,12 @@ var Vital = append(faultNames(),
 	"leaders beside votes of auxiliaries", "changes refused or given up", "changes with an unknown end",
 	"leaders that removed themselves", "nodes told that they were removed",
 	"read replicas added", "read replicas promoted", "nodes that could not recover", "nodes without a vote started as new",
-	"wiped voters beside a member that missed their addition",
+	"wiped voters beside a member that missed their addition", "nodes added below the highest id",
 	"clusters closed", "nodes upgraded", "nodes taken back to the older build",
 	"blocks served through a follower", "calls served through a follower", "calls refused", "calls with an unknown end",
-	"keys purged", "keys expired",
+	"recoveries after a membership change", "keys purged", "keys expired",
+	"levels raised", "versions raised", "hashes sent", "copies detected", "salted sessions", "inline iterations",
+	"queries in the background",
 	"links filled", "pieces of frames", "frames refused by a full link",
 	"leader jobs", "clusters refounded", "clusters restored", "snapshots installed from before a recovery",
 )
@@ -374,3 +393,15 @@ var VitalBeyond = []string{
 func (k *Knobs) needsAll() bool {
 	return paxos.Config{Nodes: k.IDs[:k.Nodes], Quorums: k.Quorums, Mode: k.Mode}.HealQuorum() >= k.Nodes
 }
+
+// pickMemory gives a third of the schedules a memory budget whose parts hold only a few batches.
+func (k *Knobs) pickMemory(seed uint64) {
+	r := rand.New(rand.NewPCG(seed, memoryStream))
+	if r.IntN(3) == 0 {
+		k.BatchBytes = min(k.BatchBytes, 4096)
+		k.Limits.Memory = pick[int64](r, 32, 64, 256) * max(frameMax(k), 2<<10)
+	}
+}
+
+// memoryStream selects the random stream that pickMemory uses.
+const memoryStream = 0xb0d6

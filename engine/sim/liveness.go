@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
@@ -99,6 +100,7 @@ func (w *world) endFaults() {
 	w.checkCaughtUp()
 	w.checkAddresses()
 	w.checkCatchUpEnds()
+	w.checkCaughtUp() // a node restarts if the version has risen beyond its build meanwhile
 }
 
 // needsAllLinks reports whether a node is down for good or has lost data. A node that has lost data must reach a
@@ -192,26 +194,66 @@ func (w *world) checkProgress(property string, timeouts int) {
 	if w.k.Mode == paxos.ModeFast { // allow for filling holes one at a time
 		limit += time.Duration(8*(w.k.HoleTicks+w.k.RetransmitTicks)) * w.k.Tick
 	}
-	if !w.runUntil(w.now+int64(limit), func() bool { return !slices.ContainsFunc(w.oracles, stuck) }) {
-		o := w.oracles[slices.IndexFunc(w.oracles, stuck)]
-		w.fail(property, 0, o.prefix, "group %d: nothing was chosen for %v after the faults had stopped: %s", o.g,
-			time.Duration(w.now-begun), w.roles())
+	for {
+		var applied []wire.Slot
+		for _, o := range w.oracles {
+			applied = append(applied, o.appliedSum())
+		}
+		if w.runUntil(w.now+int64(limit), func() bool { return !slices.ContainsFunc(w.oracles, stuck) }) {
+			return
+		}
+		for i, o := range w.oracles {
+			// The quorum may need a node that replays its log, with a read of the disk for each slot.
+			// It may also need a snapshot, whose sender retries far more slowly than elections take.
+			sending := o.sendsSnapshot() && w.now-begun < int64(10*engine.TransferRetry)
+			if stuck(o) && o.appliedSum() <= applied[i] && !sending {
+				w.fail(property, 0, o.prefix, "group %d: nothing was chosen for %v after the faults had stopped: %s", o.g,
+					time.Duration(w.now-begun), w.roles())
+			}
+		}
 	}
 }
 
+func (o *oracle) sendsSnapshot() bool {
+	return slices.ContainsFunc(o.w.procs, func(p *proc) bool { return p.d != nil && p.reps[o.g-1].d.Transfers() > 0 })
+}
+
+// appliedSum returns the number of slots that the group's running replicas have applied.
+func (o *oracle) appliedSum() (sum wire.Slot) {
+	for _, p := range o.w.procs {
+		if p.d != nil {
+			sum += p.reps[o.g-1].applied
+		}
+	}
+	return sum
+}
+
 // replayBacklog returns the number of slots that must be applied before every group has a node that may propose. It is
-// 0 unless all nodes of a group lag by more than ApplyLagMax, as they do after a restart without a snapshot.
+// 0 unless all voters of a group lag by more than ApplyLagMax slots or ApplyBacklog bytes, as they do after a restart
+// without a snapshot.
 func (w *world) replayBacklog() (slots wire.Slot) {
 	for i, o := range w.oracles {
-		applied := wire.Slot(w.k.ApplyLagMax)
+		least := o.prefix
 		for _, p := range w.procs {
-			if w.working(p) && !p.auxiliary() {
-				applied = max(applied, p.reps[i].applied+wire.Slot(w.k.ApplyLagMax))
+			if w.working(p) && !p.auxiliary() && o.newest().Has(p.id) {
+				least = min(least, p.reps[i].replayBacklog())
 			}
 		}
-		slots = max(slots, o.prefix-min(o.prefix, applied))
+		slots = max(slots, least)
 	}
 	return slots
+}
+
+// replayBacklog returns how many slots the replica may have to apply before it can propose.
+func (r *replica) replayBacklog() wire.Slot {
+	k := &r.p.w.k
+	lag := r.o.prefix - min(r.o.prefix, r.applied)
+	for _, u := range r.d.Usage() {
+		if u.Name == "waiting to be applied, bytes" && u.Used > k.Limits.ApplyBacklog && k.Limits.ApplyBacklog > 0 {
+			return lag
+		}
+	}
+	return lag - min(lag, wire.Slot(k.ApplyLagMax))
 }
 
 // checkStalledLeader checks that a leader whose disk hangs forever loses leadership, even though it still sends
@@ -282,7 +324,7 @@ func (w *world) checkCaughtUp() {
 		}
 		return w.engagedReplica() == nil
 	}
-	if !w.runUntil(w.now+int64(time.Minute), same) {
+	if !w.runWhileApplying(same) {
 		for _, p := range w.procs {
 			if !w.working(p) {
 				if !p.lost {
@@ -301,6 +343,27 @@ func (w *world) checkCaughtUp() {
 				w.roles(), r.d.Status())
 		}
 	}
+}
+
+// runWhileApplying waits a minute for done, and up to three if slots are still being applied. The smallest queues and the
+// duels of mode basic work off a backlog that slowly.
+func (w *world) runWhileApplying(done func() bool) bool {
+	applied := func() (sum wire.Slot) {
+		for _, o := range w.oracles {
+			sum += o.appliedSum()
+		}
+		return sum
+	}
+	for begun := w.now; w.now-begun < int64(3*time.Minute); {
+		before := applied()
+		if w.runUntil(w.now+int64(20*time.Second), done) {
+			return true
+		}
+		if w.now-begun >= int64(time.Minute) && applied() == before {
+			break
+		}
+	}
+	return false
 }
 
 // engagedReplica checks that auxiliary nodes are idle while all nodes are up (L9). It returns an auxiliary replica that

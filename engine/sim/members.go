@@ -36,17 +36,35 @@ var initialAddrs = func() (addrs [wire.NodesMax]string) {
 }()
 
 // peers returns the addresses that the node is configured with, and whether it joins an existing cluster. An initial
-// member knows all initial members, and a joining node knows one of them.
+// member knows all initial members, and a joining node knows one of them, or none (see introduce).
 func (p *proc) peers() (members map[wire.NodeID]string, join bool) {
 	members = map[wire.NodeID]string{}
 	join = p.joined()
 	for i, id := range p.w.k.IDs[:p.w.k.Nodes] {
-		if !join || i == int(p.id)%p.w.k.Nodes {
+		if !join || !p.w.k.AnyOrder && i == int(p.id)%p.w.k.Nodes {
 			members[id] = initialAddr(id)
 		}
 	}
 	members[p.id] = p.addr
 	return members, join
+}
+
+// introduce stands in for Config.JoinVia. It keeps telling a joining node who the voters are, until it knows them.
+func (p *proc) introduce() {
+	if p.d == nil {
+		return
+	}
+	again := false
+	for _, r := range p.reps {
+		if h := r.d.Memberships(); len(h[len(h)-1].Members) == 0 {
+			r.d.Introduce(r.o.newest().Members)
+			again = true
+		}
+	}
+	if again {
+		p.after(200*time.Millisecond, p.introduce)
+		p.poke()
+	}
 }
 
 // Reach records the addresses at which this process dials a peer. The engine calls it when a peer's address changes.
@@ -122,7 +140,7 @@ func (o *oracle) changeChosen(s wire.Slot) {
 	for _, x := range next.All() {
 		i := slices.IndexFunc(was, func(y wire.Member) bool { return x.Node == y.Node })
 		switch {
-		case i < 0 && x.Node <= last.Last:
+		case i < 0 && o.hasHad(x.Node):
 			o.w.fail("S13", 0, s, "node %d becomes a member again: %v follows %v", x.Node, next, last)
 		case last.Has(x.Node) && next.HasReadReplica(x.Node):
 			o.w.fail("S13", 0, s, "node %d has lost its vote: %v follows %v", x.Node, next, last)
@@ -133,6 +151,7 @@ func (o *oracle) changeChosen(s wire.Slot) {
 			apart++
 		}
 	}
+	o.checkUsedIDs(last, next)
 	p1, a1 := o.sizes(last)
 	p2, a2 := o.sizes(next)
 	if all := max(len(last.Members), len(next.Members)); apart > 1 || next.Last < last.Last || p1+a2 <= all ||
@@ -143,6 +162,26 @@ func (o *oracle) changeChosen(s wire.Slot) {
 	o.configs = append(o.configs, *next)
 	o.w.note(0, o.g, "members chosen", uint64(s), uint64(next.From), uint64(len(next.Members)))
 	o.w.counts["members chosen"]++
+}
+
+// hasHad reports whether the node is or was a voter or a read replica of the group.
+func (o *oracle) hasHad(id wire.NodeID) bool {
+	return slices.ContainsFunc(o.configs, func(m wire.Membership) bool { return belongs(&m, id) })
+}
+
+// checkUsedIDs checks that configuration next, which follows last, offers no ID again (S13). From level 3 on, it
+// must also keep offering all others (L8).
+func (o *oracle) checkUsedIDs(last, next *wire.Membership) {
+	for _, id := range o.w.k.IDs {
+		switch had := o.hasHad(id); {
+		case had && !next.Used(id):
+			o.w.fail("S13", 0, next.Slot, "node %d could become a member again: %v follows %v", id, next, last)
+		case !had && next.Removes(id) && !o.skipsIDs:
+			o.w.fail("L8", 0, next.Slot, "node %d can never join: %v follows %v", id, next, last)
+		case !had && belongs(next, id) && id < last.Last:
+			o.w.counts["nodes added below the highest id"]++
+		}
+	}
 }
 
 // membershipIn decodes a value that is a membership change.
@@ -163,7 +202,8 @@ func (o *oracle) checkMembership(p *proc, r *replica) {
 		}
 	}
 	if last.Slot != want.Slot || last.From != want.From || last.Slot != 0 &&
-		(!slices.Equal(last.Members, want.Members) || !slices.Equal(last.ReadReplicas, want.ReadReplicas)) {
+		(!slices.Equal(last.Members, want.Members) || !slices.Equal(last.ReadReplicas, want.ReadReplicas) ||
+			!slices.Equal(last.Unused, want.Unused)) {
 		o.w.fail("S13", p.id, chosen, "uses configuration %v, expected %v", last, want)
 	}
 }
@@ -202,7 +242,7 @@ func (o *oracle) changeEnded(p *proc, ch paxos.Change, err error) {
 			c := &o.configs[i]
 			if c.From <= o.prefix+1 && (ch.ReadReplica && c.HasReadReplica(ch.Add.Node) ||
 				!ch.ReadReplica && c.Has(ch.Add.Node) || c.Has(ch.Promote) ||
-				ch.Remove != 0 && !belongs(c, ch.Remove) && c.Last >= ch.Remove || slices.Contains(c.All(), ch.Move)) {
+				ch.Remove != 0 && !belongs(c, ch.Remove) && c.Used(ch.Remove) || slices.Contains(c.All(), ch.Move)) {
 				o.completed = max(o.completed, i)
 				return
 			}

@@ -21,6 +21,8 @@ type model struct {
 	liveSessions int
 	blocks       uint64   // number of blocks seen so far
 	commands     []uint64 // total number of commands executed up to each slot
+	version      int      // of the state machine
+	versions     []int    // the version after each slot
 
 	uuids []uint64         // every cluster UUID in the log
 	calls map[string]*call // the calls of Group.Do, by command
@@ -49,6 +51,7 @@ type modelResult struct {
 func (m *model) init(sessionsMax int) {
 	m.max = sessionsMax
 	m.keys, m.sessions, m.commands = map[string][]version{}, map[wire.SessionID]*modelSession{}, []uint64{0}
+	m.versions = []int{0}
 	m.receipts = map[string][]byte{}
 	m.ids, m.calls = map[wire.SessionID]wire.SessionID{}, map[string]*call{}
 }
@@ -84,6 +87,7 @@ func (m *model) apply(w *world, s wire.Slot, b wire.Batch) {
 		}
 	}
 	m.commands = append(m.commands, n)
+	m.versions = append(m.versions, m.version)
 }
 
 // block executes a block of client commands, unless it was executed before or its session is unknown. It returns the
@@ -91,6 +95,7 @@ func (m *model) apply(w *world, s wire.Slot, b wire.Batch) {
 func (m *model) block(w *world, s wire.Slot, i int, blk wire.Block) uint64 {
 	if m.blocks++; blk.Level() != 0 {
 		m.marked, m.mark = s, blk.Level()
+		m.raise(w, s, blk.Version())
 		return 0
 	}
 	if number, step := blk.Founding(); number != 0 {
@@ -100,6 +105,9 @@ func (m *model) block(w *world, s wire.Slot, i int, blk wire.Block) uint64 {
 			m.closed = wire.SessionID(number)
 			w.counts["clusters closed"]++
 		}
+		return 0
+	}
+	if _, ok := blk.Time(); ok {
 		return 0
 	}
 	if blk.Session() == 0 && blk.Count() > 0 { // a job's commands need no session
@@ -113,6 +121,10 @@ func (m *model) block(w *world, s wire.Slot, i int, blk wire.Block) uint64 {
 		m.liveSessions++
 		id := wire.NewSessionID(s, i)
 		m.ids[id] = id ^ m.closed
+		if d := blk.Directive(); d.Kind == wire.DirectiveSaltedOpen {
+			m.ids[id] ^= wire.SessionID(d.Value)
+			w.counts["salted sessions"]++
+		}
 		m.sessions[m.ids[id]] = &modelSession{used: m.blocks, done: map[wire.Seq]modelResult{}}
 		return 0
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
@@ -78,6 +79,9 @@ func (n *nemesis) init(w *world) {
 			f.weight *= pick(w.rng, 0, 1, 1, 4)
 			n.add(f)
 		}
+	}
+	if w.k.Versions {
+		n.add(fault{"new build", pick(w.rng, 30, 100), (*nemesis).rollOut})
 	}
 	if w.k.Rollbacks {
 		n.add(fault{"directory copied for a rollback", pick(w.rng, 4, 16), (*nemesis).rollBack})
@@ -360,6 +364,9 @@ func (n *nemesis) sendBogusFrame(p *proc) {
 	}
 	before := r.d.Status()
 	from := n.w.procs[(slices.Index(n.w.procs, p)+1)%n.w.k.Nodes].id
+	if p.joined() && n.w.k.Standing && before.Promised == 0 {
+		return // the node may await an invitation, and would take a frame without a handshake for an old build's
+	}
 	far := wire.NewBallot(1<<31, from)
 	m := []wire.Message{
 		{Kind: wire.KindPrepare, Ballot: far, Slot: 1},
@@ -441,6 +448,7 @@ func (n *nemesis) tryDamagedLog(p *proc) {
 			switch {
 			case errors.As(err, new(*wal.CorruptError)):
 				n.w.counts["damaged logs refused"]++
+			case errors.Is(err, syscall.EIO) && image.Bad(): // the start has come to an unreadable sector first
 			case err == nil && n.w.relaxed() && d.Verdict().Torn:
 				// If the log is not synced on every write, damage in the middle can look like an interrupted final
 				// write (a torn tail). The node may report it as such.

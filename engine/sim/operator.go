@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -149,7 +151,7 @@ func (w *world) newcomer(m *wire.Membership) wire.Member {
 			p = w.addProc(id)
 			p.start(true)
 		}
-		if id > m.Last && !p.lost && !p.lossState.doomed && !p.lossState.unaware {
+		if !m.Used(id) && !p.lost && !p.lossState.doomed && !p.lossState.unaware {
 			return wire.Member{Node: id, Addr: p.addr}
 		}
 	}
@@ -159,6 +161,7 @@ func (w *world) newcomer(m *wire.Membership) wire.Member {
 // request asks node p for a membership change.
 func (w *world) request(p *proc, o *oracle, ch paxos.Change) {
 	w.note(p.id, o.g, "change", uint64(ch.Add.Node+ch.Promote), uint64(ch.Remove), uint64(ch.Move.Node))
+	o.skipsIDs = o.skipsIDs || p.presentedLevel() < 3
 	q := &request{Change: ch}
 	w.nemesis.soon(4)
 	o.requests = append(o.requests, q)
@@ -172,6 +175,15 @@ func (w *world) request(p *proc, o *oracle, ch paxos.Change) {
 		ended(err)
 	}
 	p.poke()
+}
+
+// presentedLevel returns the level that p presents in a handshake, which is 0 if it makes none.
+func (p *proc) presentedLevel() int {
+	if p.port.Life() == 0 {
+		return 0
+	}
+	n, _ := strconv.Atoi(p.d.Tell(p.id, transport.Standing{}).Details.Get("level"))
+	return n
 }
 
 // moves restarts node p at a new address. Later membership changes tell the other nodes about that address. moves does
@@ -286,17 +298,28 @@ func (p *proc) joining() bool {
 }
 
 // joined reports whether p joined the cluster later, as opposed to being an initial member.
-func (p *proc) joined() bool { return p.id > p.w.k.IDs[p.w.k.Nodes-1] }
+func (p *proc) joined() bool { return !slices.Contains(p.w.k.IDs[:p.w.k.Nodes], p.id) }
 
 // mayRecover reports whether the engine promises that p can recover lost votes from its peers. Otherwise the node has
 // to be replaced.
-func (p *proc) mayRecover() bool { return !p.joined() && !p.w.votersChanged }
+func (p *proc) mayRecover() bool {
+	w := p.w
+	if !p.joined() && !w.votersChanged {
+		return true
+	}
+	highestLevel := w.k.Standing && !w.k.Upgrade
+	knowsPeers := p.joined() || w.k.Nodes > 1
+	return highestLevel && knowsPeers && !p.staysDown && !slices.ContainsFunc(w.oracles, func(o *oracle) bool {
+		prepare, accept := o.sizes(o.newest())
+		return !o.newest().Has(p.id) || min(prepare, accept) == 1
+	})
+}
 
 // noteProposed is called for every configuration that a node has voted for, and sets w.votersChanged if it has
-// different voters than the initial one. From then on, nodes can no longer recover lost votes.
+// different voters than the initial one. From then on, nodes recover lost votes only at paxos.RecoveryLevel.
 func (w *world) noteProposed(m wire.Membership) {
 	for i, id := range w.k.IDs {
-		if initial := i < w.k.Nodes; id <= m.Last && (initial && !m.Has(id) || !initial && !m.HasReadReplica(id)) {
+		if initial := i < w.k.Nodes; m.Used(id) && (initial && !m.Has(id) || !initial && !m.HasReadReplica(id)) {
 			w.votersChanged = true
 		}
 	}

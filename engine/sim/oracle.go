@@ -56,6 +56,7 @@ type oracle struct {
 	requests  []*request // see openRequests
 	completed int        // index of the newest configuration whose change was reported as done
 	promoted  bool       // a read replica has become a voter
+	skipsIDs  bool       // a change was requested below level 3, so it may have used up the lower IDs
 }
 
 // owned identifies a ballot for which a node sent Prepare. slot is 0 if the Prepare covered all slots.
@@ -452,6 +453,8 @@ func (o *oracle) sent(p *proc, to wire.NodeID, m *wire.Message) {
 			// acknowledgement.
 			o.w.fail("S3", p.id, m.Slot, "acknowledges a snapshot that its disk does not hold")
 		}
+	case wire.KindHashes:
+		o.w.counts["hashes sent"]++
 	case wire.KindReject:
 		o.w.counts["ballot races"]++
 	}
@@ -618,11 +621,12 @@ func (o *oracle) answered(by wire.NodeID, op *operation, a *wire.Answers) {
 	if op.mode != wire.QueryStale && a.Slot < op.after {
 		o.w.fail("S10", by, a.Slot, "a linearizable read answers from slot %d, but clients had seen slot %d before the request", a.Slot, op.after)
 	}
-	if a.Count != len(op.keys) {
+	// A slow query splits its block, and only the first part is answered.
+	if a.Count == 0 || a.Count > len(op.keys) || a.Count < len(op.keys) && o.w.k.Background == 0 {
 		o.w.fail("S10", by, a.Slot, "%d answers to %d reads", a.Count, len(op.keys))
 	}
 	it := a.Iter()
-	for _, key := range op.keys {
+	for _, key := range op.keys[:a.Count] {
 		_, body, _ := it.Next()
 		g, err := kv.DecodeGetAnswer(body)
 		if err != nil {

@@ -126,9 +126,10 @@ var faultRows = []faultRow{
 	{name: "logs damaged at the end", unsurvived: relaxedFsync},
 	{name: "sectors decayed under a running node", unsurvived: relaxedFsync},
 	{name: "directories emptied for good"},
-	// An old build has no identity handshake, so it notices none of the next three mistakes.
+	// An old build has no identity handshake, so it notices none of the next four mistakes.
 	{name: "directories founded again by mistake", unsurvived: mixedBuilds},
 	{name: "directories rolled back", unsurvived: mixedBuilds},
+	{name: "directories replaced by a copy", unsurvived: mixedBuilds},
 	{name: "nodes of other clusters met", unsurvived: mixedBuilds},
 	{name: "copies of directories started"},
 	{name: "leadership transfers", refused: modeBasic | modeFast | changeUnderWay},

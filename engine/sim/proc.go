@@ -2,11 +2,14 @@ package sim
 
 import (
 	"errors"
+	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	loop "github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/paxos/lease"
@@ -50,6 +53,8 @@ type proc struct {
 	bootstraps      bool // whether the next start sets Config.Bootstrap, because the directory was wiped
 	staysDown       bool // the node refused to start, and the operator will not make it rejoin
 	lossState       lossState
+	build           int   // see levels.go
+	newestBuild     int   // the newest build that the node has ever run
 	oldBuild        bool  // the node runs an old build, which has no identity handshake
 	duplicate       bool  // the process runs on a copy of the node's directory, at another address
 	foreign         bool  // the process has this node's ID but belongs to another cluster
@@ -74,17 +79,19 @@ const (
 	stageDeadline
 	stageOutput
 	stageTask
+	stageQuery
 	stages
 	stageTick // a clock tick, which has no goroutine of its own
 )
 
 var stageNames = [stages]string{"turn", "write", "sync", "apply", "receive", "snapshot job", "transfer", "batch delay",
-	"output", "goroutine"}
+	"output", "goroutine", "query"}
 
 func newProc(w *world, id wire.NodeID) *proc {
 	return &proc{
 		w: w, id: id, addr: initialAddr(id), disk: newDisk(w, id), rate: 1 + clockRate/1e6*(2*w.rng.Float64()-1),
 		skew: w.rng.Int64N(int64(time.Hour)), origin: w.rng.Int64N(int64(time.Hour)),
+		build: w.build, newestBuild: w.build,
 	}
 }
 
@@ -114,7 +121,8 @@ func (p *proc) config(bootstrap bool) engine.Config {
 		LeaseDrift: drift(k.Lease), Groups: k.Groups, Fsync: k.Fsync, Window: k.Window, BatchBytes: k.BatchBytes,
 		BatchDelay: k.BatchDelay, Compress: k.Compress, QueueBytes: k.QueueBytes,
 		SnapshotBytes: k.SnapshotBytes, RetainBytes: k.RetainBytes, AcceptTornTail: p.acceptTorn && !p.rejoin,
-		Rejoin: p.rejoin,
+		Rejoin: p.rejoin, StretchLog: p.w.o.Seed%3 == 0,
+		StateMachineVersion: p.build, HoldUpgrade: p.holdsUpgrade(),
 	}
 }
 
@@ -122,9 +130,10 @@ func (p *proc) config(bootstrap bool) engine.Config {
 func (p *proc) newMachine(g wire.GroupID) engine.StateMachine {
 	r := p.reps[g-1]
 	r.state = kv.New()
-	var sm machine = r.state
+	base := &observed{KV: r.state, r: r}
+	var sm machine = base
 	if p.w.usesTime() {
-		sm = &clocked{KV: r.state, r: r}
+		sm = &clocked{observed: base}
 	}
 	if !p.onDisk() {
 		return sm
@@ -147,6 +156,7 @@ func (p *proc) start(bootstrap bool) {
 	p.due = [stages]bool{}
 	p.lossState.recovering = 0
 	p.resume()
+	p.pickBuild()
 	p.reps = p.newReplicas()
 	p.disk.injected, p.disk.held = false, false
 	p.fs = &diskFS{Mem: p.disk.mem, d: p.disk}
@@ -182,17 +192,22 @@ func (p *proc) start(bootstrap bool) {
 		}
 	}
 	w.step(w.between(0, w.k.Tick), action{p: p, s: stageTick, runID: p.runID})
+	if w.k.AnyOrder && p.joined() {
+		p.after(w.between(0, 20*time.Millisecond), p.introduce)
+	}
 	if w.k.Fsync.Mode == wal.Interval {
 		p.after(w.between(0, w.k.Fsync.Every), p.flush)
 	}
-	if w.k.Standing {
-		p.pollPeers(1)
-	}
+	p.pollPeers()
 	p.poke()
 }
 
 func (p *proc) driverConfig() engine.DriverConfig {
 	w := p.w
+	var inline func(wire.GroupID)
+	if w.k.Inline && !p.duplicate {
+		inline = p.runInline
+	}
 	return engine.DriverConfig{
 		Now:   func() int64 { return p.skew + int64(float64(w.now)*p.rate) },
 		Clock: p.clock,
@@ -212,9 +227,19 @@ func (p *proc) driverConfig() engine.DriverConfig {
 			}
 			c.AheadBytesMax, c.PromiseTotalMax = w.k.AheadBytes, w.k.PromiseTotal
 		},
-		Limits: w.k.Limits, FirstSegment: w.k.FirstSegment,
+		Limits: w.k.Limits, FirstSegment: w.k.FirstSegment, HashInterval: hashInterval, Inline: inline,
 		Event:  p.event,
 		Chosen: func(g wire.GroupID, s wire.Slot, b wire.Ballot, v wire.Batch) { w.oracles[g-1].delivered(p, s, b, v) },
+	}
+}
+
+// runInline runs a group's loop on the goroutine of a connection. A worker that is busy keeps the iteration for itself.
+func (p *proc) runInline(g wire.GroupID) {
+	if r := p.reps[g-1]; p.pausedUntil <= p.w.now && !r.d.FlushDue() && !p.w.chance(4) {
+		p.w.counts["inline iterations"]++
+		p.w.note(p.id, g, "inline turn", uint64(r.applied), 0, 0)
+		r.turn(false)
+		r.d.Flush()
 	}
 }
 
@@ -490,6 +515,10 @@ func (p *proc) event(g wire.GroupID, e paxos.Event) {
 func (p *proc) failed(err error) {
 	if p.onDisk() && p.disk.held && errors.Is(err, errFiles) {
 		p.w.counts["nodes stopped by their store"]++
+	} else if p.lossState.lostData && errors.Is(err, loop.ErrReplay) {
+		p.w.counts["logs decayed during their replay"]++
+	} else if p.leftBehind() && strings.Contains(err.Error(), "this build supports") {
+		p.w.counts["former members stopped by a version"]++
 	} else if !p.disk.injected {
 		p.w.fail("BUG", p.id, 0, "the node failed without a fault: %v", err)
 	}
@@ -560,7 +589,10 @@ func (p *proc) powerLoss() {
 	p.lossState.lostPower, p.lossState.garbled = true, p.lossState.garbled || loss == vfs.KeepGarbage
 	p.disk.mem.PowerLoss(loss, p.w.rng.Uint64())
 	clear(p.disk.dirty)
-	clear(p.disk.named)
+	if len(p.disk.named) > 0 { // a name that has survived counts once the next start has synced it
+		left, _ := p.disk.mem.Clone().List(p.disk.snap) // the clone has no faults
+		maps.DeleteFunc(p.disk.named, func(name string, _ snapshotID) bool { return !slices.Contains(left, filepath.Base(name)) })
+	}
 }
 
 // relaxed reports whether the fsync policy lets nodes act on records before they are synced.

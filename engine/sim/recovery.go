@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"maps"
 	"math/bits"
 	"path/filepath"
 	"slices"
@@ -31,8 +32,8 @@ type lossState struct {
 	neverVoted uint64
 	// the node gave up its damaged log and must recover from its peers, so AcceptTornTail is not allowed
 	logSetAside bool
-	// doomed means that the node has lost data and must be replaced. It cannot recover, because the membership has
-	// changed or is changing.
+	// doomed means that the node has lost data after a membership change, or during one. It must be replaced unless
+	// mayRecover holds.
 	doomed bool
 
 	tornTail bool // the node is recovering only from an unfinished write
@@ -113,10 +114,18 @@ func (p *proc) onRecoveryEvent(g wire.GroupID, e *paxos.Event) {
 		p.lossState.recovering &^= bit
 		p.lossState.logSetAside = p.lossState.logSetAside && p.lossState.recovering != 0
 		p.lossState.olderCopy = p.lossState.olderCopy && p.lossState.recovering != 0
+		p.lossState.doomed = p.lossState.doomed && (p.lossState.recovering != 0 || p.lossState.tornTail)
 		c["suspects healed"]++
 		if p.lossState.lostData {
 			c["damaged logs healed"]++
+			// The node may prepare a forgotten ballot again. No quorum has promised one above those that it has recovered.
+			maps.DeleteFunc(p.w.oracles[g-1].owners, func(o owned, _ int) bool {
+				return o.ballot.Node() == p.id && o.ballot > e.Ballot
+			})
 			p.lossState.lostData = p.lossState.recovering != 0
+			if p.joined() || p.w.votersChanged {
+				c["recoveries after a membership change"]++
+			}
 		}
 	}
 }
@@ -142,10 +151,9 @@ func (p *proc) acceptTornLater() {
 }
 
 // acceptTornTail restarts a recovering node with AcceptTornTail, as an operator would. It does nothing if the node has
-// really lost data. After an unfinished write, the node must manage alone unless another one is gone for good.
+// really lost data. After an unfinished write, the node must manage alone unless it cannot reach a quorum.
 func (p *proc) acceptTornTail() {
-	gone := p.w.linksGone || slices.ContainsFunc(p.w.procs, func(q *proc) bool { return q.lost || q.staysDown })
-	if s := &p.lossState; s.lostData || s.logSetAside || p.lost || s.tornTail && !gone {
+	if s := &p.lossState; s.lostData || s.logSetAside || p.lost || s.tornTail && !p.w.linksGone {
 		return
 	}
 	p.w.counts["torn tails accepted by an operator"]++

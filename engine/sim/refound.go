@@ -41,6 +41,7 @@ func (w *world) disaster() {
 	for id := range wire.NodeID(k.Most) {
 		k.IDs = append(k.IDs, id+1)
 	}
+	k.pickOrder(w.o.Seed)
 
 	var disks []*disk
 	members, complete := map[wire.NodeID]string{}, false
@@ -76,7 +77,8 @@ func (w *world) disaster() {
 	w.close()
 	old := w.oracles
 	*w = world{o: w.o, k: k, rng: w.rng, now: w.now, events: w.events, hash: w.hash, counts: w.counts, pairs: w.pairs,
-		oldUUIDs: slices.Concat(w.oldUUIDs, old[0].model.uuids), generation: w.generation + 1}
+		oldUUIDs: slices.Concat(w.oldUUIDs, old[0].model.uuids), generation: w.generation + 1,
+		build: w.build, reached: w.build}
 	w.populate()
 	for i, p := range w.procs {
 		p.disk, disks[i].copied, p.awaitsPeers = disks[i], false, k.Nodes > 1
@@ -126,7 +128,7 @@ func (w *world) planRecovery(d *disk, survivors []*proc, backup bool, members ma
 			c.From = append(c.From, p.disk.root)
 		}
 		c.NewStore = func(g wire.GroupID) engine.DiskStateMachine {
-			return oldStore{&store{machine: kv.New(), g: g}, files}
+			return oldStore{&store{machine: &observed{KV: kv.New()}, g: g}, files}
 		}
 		return sys.PlanRefounding(c)
 	}

@@ -24,6 +24,8 @@ type replica struct {
 	candidacy  wire.Ballot // the ballot that was in phase 1 after the last loop iteration, or 0
 	leaseReads uint64      // value of d.LeaseReads when it was last read
 
+	slowUnderLease int // the last event in which the applier met a slow query while the lease held
+
 	leaseRequests []leaseRequest         // lease requests that arrived since the last loop iteration
 	grantedAt     map[leaseRequest]int64 // for each earlier lease request, the time at which the loop handled it
 	preVotes      []wire.Ballot          // pre-votes that arrived since the last loop iteration
@@ -65,6 +67,9 @@ func (r *replica) poke() {
 	if !r.due[stageJob] && d.JobDue() {
 		r.p.arm(r, stageJob, 20*k.Sync)
 	}
+	if !r.due[stageQuery] && d.Queries() > 0 {
+		r.p.arm(r, stageQuery, 4*(k.Sync+k.Apply))
+	}
 	if !r.due[stageTransfer] && d.TransferDue() {
 		r.p.arm(r, stageTransfer, k.Turn)
 	}
@@ -85,6 +90,14 @@ func (r *replica) checkBounds() {
 			r.p.w.fail("S17", r.p.id, r.applied, "group %d: %s: %d, at most %d", r.o.g, u.Name, u.Used, u.Max)
 		}
 	}
+	if r.p.w.k.Limits.Memory == 0 {
+		return
+	}
+	for _, u := range r.p.d.Usage() {
+		if u.Used > u.Max || u.Used < 0 {
+			r.p.w.fail("S17", r.p.id, r.applied, "memory budget: %s: %d, at most %d", u.Name, u.Used, u.Max)
+		}
+	}
 }
 
 // step runs one step of stage s.
@@ -102,6 +115,8 @@ func (r *replica) step(s stage) {
 		r.checkApplied()
 	case stageJob:
 		r.d.Job()
+	case stageQuery:
+		r.d.Query(r.p.w.rng.IntN(max(r.d.Queries(), 1)))
 	case stageTransfer:
 		r.d.Transfer(false)
 		r.retryTransfers()
@@ -119,7 +134,8 @@ func (r *replica) turn(tick bool) {
 		r.d.Flush()
 	}
 	r.endTurn()
-	if events { // Skip the checks after a mere tick, which changes neither the promise nor the log. Status is costly.
+	// A mere tick changes neither the promise nor the log, and Status is costly. A failed node has only an old status.
+	if events && r.p.d.Err() == nil {
 		st := r.d.Status()
 		r.checkPromise(&st)
 		r.checkEviction(&st)

@@ -12,6 +12,7 @@ import (
 
 var (
 	seedFlag  = flag.Uint64("sim.seed", 0, "play only this schedule, and print every event")
+	firstFlag = flag.Uint64("sim.first", 1, "seed of the first schedule of TestSchedules")
 	seedsFlag = flag.Uint64("sim.seeds", 300, "number of schedules")
 )
 
@@ -26,7 +27,7 @@ func TestSchedules(t *testing.T) {
 		}
 		return
 	}
-	b := Batch{First: 1, Seeds: *seedsFlag}
+	b := Batch{First: *firstFlag, Seeds: *seedsFlag}
 	switch {
 	case raceEnabled, testing.Short():
 		b.Seeds = min(b.Seeds, 12)

@@ -68,3 +68,34 @@ func used(t *testing.T, usage []engine.Usage, name string) int64 {
 	t.Fatalf("no usage entry is named %q", name)
 	return 0
 }
+
+// TestStalledDiskStaysWithinBudget stalls a follower's disk while the others go on. Neither its number of groups nor
+// catching up one slot at a time may let it queue more than its budget, and it must finish once the disk resumes.
+func TestStalledDiskStaysWithinBudget(t *testing.T) {
+	const memory = 512 << 10
+	w := newWorld(Options{Seed: 1, Nodes: 3, Knobs: func(k *Knobs) {
+		k.Mode, k.Learn, k.Quorums, k.Fsync = paxos.ModeMulti, paxos.LearnOne, paxos.Quorums{}, always
+		k.Groups, k.Clients, k.Value, k.BatchBytes, k.Compress = 3, 3, 1000, 1, false
+		k.Drop, k.Corrupt, k.Late, k.Think = 0, 0, 0, time.Millisecond
+		k.SnapshotBytes, k.RetainBytes = 8<<20, 8<<20
+		k.Limits = engine.Limits{Memory: memory, Sessions: 1 << 14}
+	}})
+	defer w.close()
+	w.start()
+	w.nemesis.over = true
+	w.runUntil(w.now+int64(time.Second), nil)
+	p := w.procs[2]
+	p.stalledUntil = w.now + int64(6*time.Second)
+	w.runUntil(p.stalledUntil-1, nil)
+	if n := used(t, p.d.Usage(), "sync"); n < memory/32 || n > memory/16+3*w.k.Limits.Frame {
+		t.Errorf("%d bytes wait for the disk, whose part of the budget is %d", n, memory/16)
+	}
+	goal := w.procs[0].reps[0].applied
+	if p.reps[0].applied >= goal {
+		t.Fatalf("the stalled node has kept up to slot %d", goal)
+	}
+	w.runUntil(w.now+int64(10*time.Second), func() bool { return p.reps[0].applied >= goal })
+	if p.reps[0].applied < goal {
+		t.Errorf("the node has reached slot %d of %d", p.reps[0].applied, goal)
+	}
+}

@@ -75,7 +75,8 @@ func (e *entry) detail() string {
 	switch e.what {
 	case "chosen":
 		return fmt.Sprintf("slot %d at ballot %v, value %s", e.a, wire.Ballot(e.b), short(e.c))
-	case "turn", "apply", "receive", "snapshot job", "transfer", "batch delay":
+	case "turn", "apply", "receive", "snapshot job",
+		"query", "inline turn", "transfer", "batch delay":
 		return fmt.Sprintf("applied %d", e.a)
 	case "request":
 		return fmt.Sprintf("client %d, attempt %d: %v", e.a, e.c, e.op)
@@ -146,6 +147,9 @@ func valueText(b wire.Batch) string {
 
 // blockText formats a block as its first sequence number, its session and its commands.
 func blockText(blk wire.Block) string {
+	if d := blk.Directive(); d.Kind != 0 {
+		return fmt.Sprintf("directive %+v", d)
+	}
 	if blk.Session() == 0 {
 		return "open a session"
 	}

@@ -78,6 +78,10 @@ type world struct {
 	oracles       []*oracle // indexed by group ID - 1
 	nemesis       nemesis
 
+	build            int  // the newest build (see levels.go)
+	reached          int  // the highest version that a node with data has stored
+	refusesOldBuilds bool // a node has stored that every member has the handshake
+
 	generation int      // number of times that the cluster was recovered as a new one (see refound.go)
 	oldUUIDs   []uint64 // the UUIDs of the earlier clusters
 
@@ -124,6 +128,7 @@ func Run(o Options) (r *Result) {
 	}
 	w.endFaults()
 	w.checkEnd()
+	w.checkUpgradeEnds()
 	return nil
 }
 
@@ -177,6 +182,9 @@ func newWorld(o Options) *world {
 			w.k.Bandwidth = max(w.k.Bandwidth, 100e6)
 		}
 		w.k.pickWorkloads(o.Seed)
+		w.k.pickMemory(o.Seed)
+		w.k.pickOrder(o.Seed)
+		w.k.pickAdmission(o.Seed)
 	}
 	if o.Beyond {
 		w.k.Fsync, w.k.Quorums, w.k.Changes = always, paxos.Quorums{}, false

@@ -16,6 +16,10 @@ import (
 // large file all at once, and delay the write-ahead log's syncs on the same disk.
 const syncBytes = 8 << 20
 
+// cachedBytes is how much of a new snapshot stays in the page cache. Few snapshots are ever read, and reusing the same
+// pages costs less than taking gigabytes from other files.
+const cachedBytes = 64 << 20
+
 // Write creates the snapshot described by m in dir, with the content that body writes. It returns the file's path and
 // size in bytes. On success, the file is complete and durable under its final name. On error, the directory is
 // unchanged, except for a temporary file that Clean removes. If a snapshot of the same slot existed, it may have been
@@ -140,6 +144,9 @@ func (w *fileWriter) Write(p []byte) (int, error) {
 			return n, fmt.Errorf("snapshot: sync: %w", err)
 		}
 		w.synced = w.at
+		if f, ok := w.f.(interface{ uncache(from int64) }); ok && w.at > cachedBytes {
+			f.uncache(cachedBytes)
+		}
 	}
 	return n, nil
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -47,16 +48,17 @@ type ClientConn struct {
 	cluster wire.ClusterID
 	limit   int  // maximum size of an incoming frame
 	server  bool // this is the node's end
-	role    certs.Role
+	who     certs.Identity
 
 	frameTimeout time.Duration // in.timeout after the first frame
 
 	count  *counters
 	report func(Reject, string, error) // counts and logs a rejection; nil at the client's end
 
-	queue    *batching.Mailbox[*wire.Buffer]
-	total    *atomic.Int64 // queued bytes; shared by all client connections of a node
-	totalMax int64
+	queue     *batching.Mailbox[*wire.Buffer]
+	unwritten atomic.Int64    // bytes that are queued or being written
+	total     *budget.Account // queued bytes; shared by all client connections of a node
+	totalMax  int64
 
 	writer      func()      // c.write, stored because a method value allocates at each use
 	writing     atomic.Bool // a flusher or the writer has the right to write, or the writer has ended the connection
@@ -84,13 +86,13 @@ func (c *ClientConn) Send(f *wire.Buffer) bool {
 	if c.closing.Load() {
 		return c.count.discard(f, DropClosed)
 	}
-	if c.total.Load()+int64(size) <= c.totalMax {
-		c.total.Add(int64(size)) // concurrent senders may each exceed totalMax by one frame
+	if c.fits(size) {
+		c.charge(size) // concurrent senders may each exceed totalMax by one frame
 		if c.queue.Put(f, size) {
 			c.wakeWriter()
 			return true
 		}
-		c.total.Add(int64(-size))
+		c.charge(-size)
 	}
 	if c.queue.Closed() {
 		return c.count.discard(f, DropClosed)
@@ -147,7 +149,7 @@ func (c *ClientConn) start(serve func(*ClientConn) ClientHandler, gone func()) {
 		left := c.queue.Close()
 		c.framesMu.Unlock()
 		for _, f := range left {
-			c.total.Add(int64(-f.Len()))
+			c.charge(-f.Len())
 			c.count.discard(f, DropDisconnected)
 		}
 		c.handler.Closed(c.reason())
@@ -174,6 +176,7 @@ func (c *ClientConn) reason() error {
 // read passes frames to the handler until the connection ends, and returns the reason.
 func (c *ClientConn) read() error {
 	br := bufio.NewReaderSize(&c.in, firstReadBuffer)
+	defer c.in.upload.end()
 	var group wire.GroupID
 	for first := true; ; first = false {
 		f, h, err := c.in.frame(br, c.limit, clientStep)
@@ -205,6 +208,7 @@ func (c *ClientConn) read() error {
 		c.count.clientFramesReceived.Add(1)
 		c.count.clientBytesReceived.Add(uint64(f.Len()))
 		c.handler.Frame(f)
+		c.in.upload.end()
 	}
 }
 
@@ -315,7 +319,7 @@ func (c *ClientConn) written(frames []*wire.Buffer, size int, err error) {
 	for _, f := range frames {
 		f.Release()
 	}
-	c.total.Add(int64(-size))
+	c.charge(-size)
 	if err != nil {
 		c.count.drop(DropDisconnected, len(frames))
 		return
@@ -345,15 +349,22 @@ func newClientConn(raw net.Conn, cluster wire.ClusterID, itemsMax, bytesMax int,
 }
 
 // Role returns the client's level of access. It is meaningful only at the node's end.
-func (c *ClientConn) Role() certs.Role { return c.role }
+func (c *ClientConn) Role() certs.Role { return c.who.Role }
+
+// Node returns the node whose certificate the client has presented, or 0 if there is none. It is meaningful only at the
+// node's end.
+func (c *ClientConn) Node() wire.NodeID { return c.who.Node }
 
 // newServerConn returns the node's end of a client connection.
-func (t *TCP) newServerConn(raw net.Conn, role certs.Role) *ClientConn {
+func (t *TCP) newServerConn(raw net.Conn, who certs.Identity) *ClientConn {
 	c := newClientConn(raw, t.c.Cluster, t.c.ClientQueueItemsMax, t.c.ClientQueueBytesMax, t.c.FrameTimeout,
 		t.c.WriteTimeout)
-	c.server, c.limit, c.role = true, clientFrameMax, role
+	c.server = true
+	c.limit = clientFrameMax
+	c.who = who
 	c.count, c.report = &t.count, t.reject
 	c.total, c.totalMax = &t.clientsQueued, int64(t.c.ClientsQueueBytesMax)
+	c.in.upload.of = &t.uploads
 	c.in.strict, c.in.socket, c.in.timeout = true, socketOf(raw), t.c.FirstFrameTimeout
 	raw.SetReadDeadline(time.Now().Add(t.c.FirstFrameTimeout))
 	return c
@@ -430,7 +441,7 @@ func (cfg ClientConfig) dial(ctx context.Context, addr string, names lookup,
 	c := newClientConn(raw, cfg.Cluster, d.QueueItemsMax, d.QueueBytesMax, d.FrameTimeout, d.WriteTimeout)
 	c.limit = wire.FrameMax
 	c.count = new(counters)
-	c.total, c.totalMax = new(atomic.Int64), int64(d.QueueBytesMax)+wire.FrameMax
+	c.total, c.totalMax = new(budget.Account), int64(d.QueueBytesMax)+wire.FrameMax
 	preamble := wire.ClientPreamble
 	if cfg.AsNode && cfg.TLS != nil {
 		preamble = readerPreamble

@@ -191,7 +191,7 @@ func TestClientThatNeverReads(t *testing.T) {
 			raw := dialRaw(t, n, wire.ClientPreamble)
 			node := <-boxes
 			for node.conn.Send(query(testCluster, 1, 60_000)) {
-				if n.clientsQueued.Load() > 20<<20 {
+				if n.clientsQueued.Used() > 20<<20 {
 					t.Fatal("unbounded")
 				}
 			}
@@ -199,8 +199,8 @@ func TestClientThatNeverReads(t *testing.T) {
 				t.Errorf("end: %v", err)
 			}
 			<-node.conn.Done()
-			if s := n.Stats(); s.Rejected[RejectOverflow] != 1 || s.Clients != 0 || n.clientsQueued.Load() != 0 {
-				t.Errorf("stats: %+v, %d bytes wait", s, n.clientsQueued.Load())
+			if s := n.Stats(); s.Rejected[RejectOverflow] != 1 || s.Clients != 0 || n.clientsQueued.Used() != 0 {
+				t.Errorf("stats: %+v, %d bytes wait", s, n.clientsQueued.Used())
 			}
 			raw.Close()
 			noneOutstanding(t, mark)

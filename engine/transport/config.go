@@ -99,6 +99,7 @@ type Config struct {
 	// WriteTimeout is how long a write may go without progress. The default is 10 s.
 	WriteTimeout time.Duration
 
+	nodeBudget
 	lookup     lookup        // resolves host names; the default is the system resolver
 	checkEvery time.Duration // interval of the liveness check; set only by tests
 }

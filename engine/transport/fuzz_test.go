@@ -117,7 +117,7 @@ func TestFrameBufferGrowsGradually(t *testing.T) {
 		want := copyOf(newFrame(2, size, 1))
 		for _, step := range []int{128, 4096, peerStep} {
 			meter := &growth{rest: want}
-			f, err := readFull(bufio.NewReaderSize(meter, 16), len(want), step)
+			f, err := new(input).readFull(bufio.NewReaderSize(meter, 16), len(want), step)
 			if err != nil || !bytes.Equal(f.Bytes(), want) {
 				t.Fatalf("size %d, step %d: %v", size, step, err)
 			}

@@ -207,19 +207,21 @@ func (l *link) connect() *peerOut {
 		l.since = 0
 		l.lastErr.Store(&err)
 		l.t.count.dialErrors.Add(1)
+		refusal, byPeer := errors.AsType[*DeniedError](err)
+		refused, bySelf := errors.AsType[*rejection](err)
 		if now := monotonic(); l.failing == 0 {
 			l.failing = now
-		} else if !l.warned && now-l.failing > int64(unreachableAfter) {
+		} else if !l.warned && !byPeer && !bySelf && now-l.failing > int64(unreachableAfter) {
 			l.warned = true
 			l.t.c.Logger.Warn("peer unreachable", "node", l.t.c.Self, "peer", l.to, "addr", r.String(), "for",
 				unreachableAfter, "err", err)
 		}
-		if refusal, ok := errors.AsType[*DeniedError](err); ok {
-			l.t.rateLogger.warnOnce("by"+r.String()+refusal.Reason.String(), "refused by a peer", "node", l.t.c.Self,
+		if byPeer {
+			l.t.dialLogger.warnOnce("by"+r.String()+refusal.Reason.String(), "refused by a peer", "node", l.t.c.Self,
 				"peer", l.to, "addr", r.String(), "reason", refusal.Reason.String(), "err", refusal.Reason.hint())
 		}
-		if refused, ok := errors.AsType[*rejection](err); ok {
-			l.t.rateLogger.warnOnce("of"+r.String()+refused.err.Error(), "peer refused", "node", l.t.c.Self, "peer",
+		if bySelf {
+			l.t.dialLogger.warnOnce(refused.err.Error(), "peer refused", "node", l.t.c.Self, "peer",
 				l.to, "addr", r.String(), "reason", refused.reason.String(), "err", refused.err)
 		}
 	}

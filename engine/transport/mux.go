@@ -136,8 +136,11 @@ func (t *TCP) refuse(u *undecided, err error) {
 	switch {
 	case blame && r.reason != RejectGarbage:
 		t.count.reject(r.reason)
-		t.rateLogger.warnOnce(r.reason.String()+ipOf(u.raw).String()+r.err.Error(), "peer refused", "node", t.c.Self,
-			"reason", r.reason.String(), "remote", addr, "err", r.err)
+		log, key := &t.rateLogger, r.reason.String()+ipOf(u.raw).String()+r.err.Error()
+		if u.valid && slices.Contains([]Reject{RejectSettings, RejectFounding, RejectForgotten, RejectVersion}, r.reason) {
+			log, key = &t.dialLogger, r.err.Error() // Config.Admit gives the same verdict when this node dials
+		}
+		log.warnOnce(key, "peer refused", "node", t.c.Self, "reason", r.reason.String(), "remote", addr, "err", r.err)
 		deny(u.conn, r.reason)
 		t.markDecided(u)
 		return
@@ -178,7 +181,7 @@ func (t *TCP) serveClient(u *undecided) {
 	case t.perAddr[ip] >= t.c.ClientsPerAddrMax:
 		why = RejectAddress
 	default:
-		c := t.newServerConn(u.conn, u.who.Role)
+		c := t.newServerConn(u.conn, u.who)
 		t.clients[c] = struct{}{}
 		t.perAddr[ip]++
 		t.running.Add(1)

@@ -39,6 +39,7 @@ type input struct {
 	deadline int64 // raw's read deadline on the monotonic clock, or 0 if unset
 	strict   bool  // the read deadline applies even while idle; true until a client's first frame
 	inFrame  bool
+	upload   upload
 
 	received   int               // bytes of the current frame since its timeout was last restarted
 	reportedAt int64             // when the current frame began, or when arriving was last called
@@ -125,7 +126,7 @@ func (in *input) frame(br *bufio.Reader, limit, step int) (*wire.Buffer, wire.He
 		in.inFrame, in.header, in.reportedAt = true, h, monotonic()
 		in.restart(in.reportedAt)
 	}
-	f, err := readFull(br, size, step)
+	f, err := in.readFull(br, size, step)
 	in.inFrame = false
 	if err != nil {
 		if errors.Is(err, net.ErrClosed) {
@@ -142,11 +143,11 @@ func (in *input) frame(br *bufio.Reader, limit, step int) (*wire.Buffer, wire.He
 
 // readFull reads size bytes into a new buffer. The last argument limits the buffer's initial size; the buffer then
 // doubles as data arrives.
-func readFull(br *bufio.Reader, size, step int) (*wire.Buffer, error) {
+func (in *input) readFull(br *bufio.Reader, size, step int) (*wire.Buffer, error) {
 	if plant.Is(plant.LengthBelieved) {
 		step = size
 	}
-	f := wire.Get(min(size, step))
+	f := in.buffer(min(size, step))
 	for {
 		n := min(size, f.Cap())
 		if _, err := io.ReadFull(br, f.Extend(n-f.Len())); err != nil {
@@ -156,11 +157,19 @@ func readFull(br *bufio.Reader, size, step int) (*wire.Buffer, error) {
 		if n == size {
 			return f, nil
 		}
-		next := wire.Get(min(size, 2*n))
+		next := in.buffer(min(size, 2*n))
 		next.Append(f.Bytes())
 		f.Release()
 		f = next
 	}
+}
+
+// buffer returns a buffer for size bytes of the current frame, once the node has the memory.
+func (in *input) buffer(size int) *wire.Buffer {
+	if in.upload.grow(size) {
+		in.restart(monotonic()) // the wait was not the sender's fault
+	}
+	return wire.Get(size)
 }
 
 // incomplete wraps an error that occurred in the middle of a frame. The result is a *rejection, which blames the other

@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/paxbench/paxbench/internal/budget"
+	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/internal/openfiles"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -25,6 +27,7 @@ type TCP struct {
 	runID      uint64 // random ID of this process run, sent as Standing.Life
 	count      counters
 	rateLogger rateLogger
+	dialLogger rateLogger                            // for refusals between members, which no flood of other connections may hide
 	links      atomic.Pointer[map[wire.NodeID]*link] // one link per peer; the map is copied on every change
 	handler    func(from wire.NodeID, f *wire.Buffer)
 	arriving   func(from wire.NodeID) // may be nil
@@ -33,7 +36,8 @@ type TCP struct {
 	stop     context.CancelFunc
 	handover chan net.Conn // passes peer connections to fastrpc's server
 
-	clientsQueued atomic.Int64 // bytes queued for all clients
+	clientsQueued budget.Account // bytes queued for all clients
+	uploads       uploads
 
 	// running counts the goroutines and connections that Close waits for. It is incremented only under mu, and only
 	// before Close.
@@ -76,6 +80,7 @@ func Listen(c Config) (*TCP, error) {
 	t := &TCP{
 		c: c, listener: ln, runID: 1 + rand.Uint64N(legacyRunID-1),
 		rateLogger: rateLogger{log: c.Logger},
+		dialLogger: rateLogger{log: c.Logger},
 		handover:   make(chan net.Conn),
 		peersIn:    make(map[wire.NodeID]*peerIn),
 		clients:    make(map[*ClientConn]struct{}),
@@ -83,6 +88,9 @@ func Listen(c Config) (*TCP, error) {
 
 		fileLimit: openfiles.Limit,
 	}
+	t.clientsQueued.Pool = hidden.Get(&c.nodeBudget).Replies
+	t.uploads.memory.Pool = hidden.Get(&c.nodeBudget).Uploads
+	t.uploads.overdraft = make(chan struct{}, overdraftsMax)
 	openfiles.RaiseLimit()
 	t.ctx, t.stop = context.WithCancel(context.Background())
 	links := make(map[wire.NodeID]*link, len(c.Peers))
@@ -285,41 +293,43 @@ type rateLogger struct {
 	muted atomic.Uint64
 
 	mu     sync.Mutex
-	logged map[string]int64 // when warnOnce last logged each key, on the monotonic clock
+	logged map[string]int64 // when each key that warnOnce has logged last occurred, on the monotonic clock
 }
 
-// The limits of warnOnce: the time after which a message may be logged again, and the number of keys remembered.
+// The limits of warnOnce: how long a problem must be absent to count as new, and the number of keys remembered.
 const (
 	againAfter = int64(time.Minute)
 	loggedMax  = 256
 )
 
-// warnOnce is like warn, but logs at most once per minute for each key, which is its first argument. It is for problems
-// that persist until an operator fixes them.
-func (n *rateLogger) warnOnce(what, msg string, args ...any) {
+// warnOnce is like warn, but logs a problem only once for as long as it keeps occurring. If the rate limit drops the line,
+// the next occurrence is logged instead.
+func (n *rateLogger) warnOnce(key, msg string, args ...any) {
 	now := monotonic()
 	n.mu.Lock()
-	at, again := n.logged[what]
-	if again = again && now < at+againAfter; !again {
-		if n.logged == nil || len(n.logged) >= loggedMax {
-			n.logged = make(map[string]int64)
-		}
-		n.logged[what] = now
-	}
+	at, known := n.logged[key]
 	n.mu.Unlock()
-	if !again {
-		n.warn(msg, args...)
+	if isNew := !known || now >= at+againAfter; isNew && !n.warn(msg, args...) {
+		return
 	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.logged == nil || len(n.logged) >= loggedMax {
+		n.logged = make(map[string]int64)
+	}
+	n.logged[key] = now
 }
 
-func (n *rateLogger) warn(msg string, args ...any) {
+// warn logs a line unless the rate limit forbids it, and reports whether it did.
+func (n *rateLogger) warn(msg string, args ...any) bool {
 	now, next := monotonic(), n.next.Load()
 	if now < next || !n.next.CompareAndSwap(next, now+int64(time.Second)) {
 		n.muted.Add(1)
-		return
+		return false
 	}
 	if muted := n.muted.Swap(0); muted > 0 {
 		args = append(args, "unlogged", muted)
 	}
 	n.log.Warn(msg, args...)
+	return true
 }

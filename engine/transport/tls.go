@@ -80,7 +80,7 @@ func (u *undecided) authorize(o *opening) error {
 	case u.conn == u.raw: // without TLS there is nothing to check
 	case o.peer && u.who.Node != o.from:
 		return Refuse(RejectIdentity, "the certificate %s cannot be used to connect as node %d", u.who, o.from)
-	case o.reader && u.who.Node != 0: // it rebuilds its store; see docs/operate/security.md
+	case o.reader && u.who.Node != 0: // it joins or rebuilds its store; see docs/operate/security.md
 		u.who.Role = certs.Read
 	case !o.peer && u.who.Role == certs.None:
 		return Refuse(RejectIdentity, "the certificate %s cannot be used to connect as a client", u.who)

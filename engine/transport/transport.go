@@ -125,6 +125,9 @@ func (r Reject) hint() string {
 	case RejectFiles:
 		return "it may open no more files for clients: " +
 			"raise its limit of open files (ulimit -n, or LimitNOFILE= in systemd), or use fewer connections"
+	case RejectVersion:
+		return "one of the two runs a build that is too old for the other, or for the cluster's level or state machine " +
+			"version: upgrade the older one"
 	case RejectCluster:
 		return "it belongs to another cluster: check the address, and the cluster ids"
 	case RejectNode:

@@ -46,6 +46,7 @@ func (v Verdict) String() string {
 type history struct {
 	tail      *walker // the reader of the newest segment, positioned at the end of the log
 	verdict   Verdict
+	stale     []extent // see findStale
 	lastSeal  *sealed  // the closing header of the second-newest segment, or nil if there is only one segment
 	leftovers []uint64 // IDs of obsolete segments whose files still exist
 	spares    []string
@@ -100,14 +101,15 @@ func readSegments(fsys FS, dir string, owner Identity, v historyVisitor) (*histo
 		if err != nil {
 			return h, err
 		}
-		buf, w.restores = w.p, h.restores()
+		w.restores = h.restores()
+		w.keepsTable = i >= len(ids)-2
 		if v.begin != nil {
 			v.begin(w)
 		}
 		end, err := w.walk(v.of(w))
 		if err == nil && i < len(ids)-1 {
 			if err = h.link(fsys, dir, w, end); err == nil && i == len(ids)-2 {
-				h.lastSeal.table = sectorTable{}.add(w.p[:w.off])
+				h.lastSeal.table = w.usedTable()
 			}
 		} else if err == nil {
 			h.tail = w
@@ -116,7 +118,11 @@ func readSegments(fsys FS, dir string, owner Identity, v historyVisitor) (*histo
 			if end.writing && h.verdict.Groups == 0 { // the header comes last, so the write was not acknowledged
 				h.verdict = Verdict{File: w.name, Offset: w.off}
 			}
+			h.stale = h.findStale()
+			err = cmp.Or(w.err, err)
 		}
+		w.file.Close()
+		buf = w.p
 		if v.end != nil {
 			v.end(w, end)
 		}
@@ -177,8 +183,12 @@ func (h *history) neededOf(fsys FS, dir string, owner Identity, ids []uint64) (n
 	if err != nil {
 		return nil, nil, err
 	}
+	defer w.file.Close()
 	w.restores = h.restores()
 	_, damage := w.walk(visitor{})
+	if w.err != nil {
+		return nil, nil, w.err
+	}
 	from, _ := slices.BinarySearch(ids, w.oldest)
 	h.leftovers = ids[:from]
 	ids = ids[from:]
@@ -272,6 +282,6 @@ func classifyEnd(dir string, w *walker, end ending) (Verdict, error) {
 		return v, nil
 	}
 	v.Torn, v.Unfinished, v.LSN, v.Reason = true, w.unfinished(later), w.next, reason
-	v.Bytes = min(v.Bytes, int64(len(w.p))-w.off)
+	v.Bytes = min(v.Bytes, w.header.Size-w.off)
 	return v, nil
 }

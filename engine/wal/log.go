@@ -242,8 +242,9 @@ func unused(fsys FS, path string, id Identity) bool {
 	if err != nil {
 		return false
 	}
+	defer w.file.Close()
 	end, err := w.walk(visitor{})
-	return err == nil && !end.sealed && end.reason == "" && w.groups == 1 && len(w.later(w.off)) == 0
+	return err == nil && !end.sealed && end.reason == "" && w.groups == 1 && len(w.later(w.off)) == 0 && w.err == nil
 }
 
 // Made reports whether Open created the log. It returns false if the log already existed, even if it had never been

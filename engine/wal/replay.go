@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"slices"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
@@ -128,13 +127,12 @@ func (l *Log) secureTail(h *history) error {
 		return l.clearCuts()
 	}
 	from := w.unproven[0].off
-	unproven := slices.Clone(w.p[from:w.off])
+	unproven := w.at(from)[:w.off-from]
 	var mark [groupHeaderSize]byte
 	w.mark.encode(mark[:], w.seed)
 	_, pad := padding(w.off, l.active.size)
-	stale := h.stale(w.off + groupHeaderSize + int64(len(pad)))
 	err := l.runOrPostpone(func() error {
-		for _, s := range stale { // these go first, or a kill would leave a torn tail behind the new end marker
+		for _, s := range h.stale { // these go first, or a kill would leave a torn tail behind the new end marker
 			if err := f.Writev([][]byte{zeros[:s.size]}, s.off); err != nil {
 				return fmt.Errorf("wal: erase the torn tail of %s: %w", l.verdict.File, err)
 			}
@@ -162,18 +160,19 @@ func (l *Log) secureTail(h *history) error {
 // extent is a range of bytes in a segment.
 type extent struct{ off, size int64 }
 
-// stale returns the parts of the newest segment, from the given offset on, that must be zeroed. Those are the remains of
+// findStale returns the parts of the newest segment, after the end marker, that must be zeroed. Those are the remains of
 // incomplete writes. Otherwise a new commit group could end exactly where a stale one begins, and replay would read the
 // stale one as its successor. The remains would also make the next unfinished write look like damage. If a full disk cut
-// the last write short, stale returns only the commit group headers, to need as little space as possible.
-func (h *history) stale(from int64) (parts []extent) {
+// the last write short, it returns only the commit group headers, to need as little space as possible.
+func (h *history) findStale() (parts []extent) {
 	w := h.tail
 	if plant.Is(plant.TailNotWiped) && !h.cut {
 		return nil
 	}
-	for off := from; off < w.header.Size; off += sectorSize {
+	_, pad := padding(w.off, w.header.Size)
+	for off := w.off + groupHeaderSize + int64(len(pad)); off < w.header.Size; off += sectorSize {
 		var header groupHeader
-		if !header.decode(w.at(off), w.header.ID, w.seed) && (h.cut || off >= tableStart(w.header.Size) || w.untouched(off)) {
+		if !header.decode(w.sector(off), w.header.ID, w.seed) && (h.cut || off >= tableStart(w.header.Size) || w.untouched(off)) {
 			continue
 		}
 		if n := len(parts) - 1; n >= 0 && parts[n].off+parts[n].size == off && parts[n].size < int64(len(zeros)) {
@@ -195,7 +194,7 @@ func (l *Log) reopenActive(f vfs.File, w *walker) {
 	}
 	l.active = active{
 		id: w.header.ID, size: w.header.Size, file: f, seed: w.seed,
-		pos: w.off, next: w.next, chain: w.chain, table: sectorTable{}.add(w.p[:w.off]),
+		pos: w.off, next: w.next, chain: w.chain, table: w.usedTable(),
 	}
 	l.oldest = w.oldest
 	l.appended.Store(uint64(w.next - 1))

@@ -6,17 +6,16 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"slices"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// walker reads one segment, one commit group at a time, without modifying the file. It holds the entire file in memory and
-// never allocates based on length fields, which may be damaged.
+// walker reads one segment, one commit group at a time, without modifying the file. It never allocates more than the
+// file's size, because length fields may be damaged.
 type walker struct {
+	window
 	name   string
-	p      []byte
 	header segmentHeader
 	seed   uint32
 
@@ -54,52 +53,54 @@ type ending struct {
 	writing bool   // the data starts with the marker that holds the place of a header; see Log.writeGroup
 }
 
-// openWalker loads the named file and checks that it has the given segment ID and belongs to the given node. It reads
-// into buf if buf is large enough. buf may be nil.
+// openWalker opens the named file and checks that it has the given segment ID and belongs to the given node. It reads
+// into buf if buf is large enough. buf may be nil. The caller must close the walker's file.
 func openWalker(fsys FS, name string, id uint64, owner Identity, buf []byte) (*walker, error) {
 	f, err := fsys.OpenRead(name)
 	if err != nil {
 		return nil, fmt.Errorf("wal: open segment: %w", err)
 	}
-	defer f.Close()
+	h, err := readSegmentHeader(f, name, id, owner)
+	if err != nil {
+		f.Close()
+		return nil, err
+	}
+	w := newWalker(name, buf[:0], h)
+	w.file = f
+	return w, nil
+}
+
+// readSegmentHeader reads and checks the header of the segment f.
+func readSegmentHeader(f vfs.File, name string, id uint64, owner Identity) (h segmentHeader, err error) {
 	size, err := f.Size()
 	if err != nil {
-		return nil, fmt.Errorf("wal: size of %s: %w", name, err)
+		return h, fmt.Errorf("wal: size of %s: %w", name, err)
 	}
-	head, err := readAt(f, name, 0, min(size, segmentHeaderSize), nil)
-	if err != nil {
-		return nil, err
+	head := make([]byte, min(size, segmentHeaderSize))
+	if err := readAt(f, name, head, 0); err != nil {
+		return h, err
 	}
-	h, err := decodeSegmentHeader(name, head)
-	if err != nil {
-		return nil, err
+	if h, err = decodeSegmentHeader(name, head); err != nil {
+		return h, err
 	}
-	if err := checkSegmentHeader(name, &h, id, owner, size); err != nil {
-		return nil, err
-	}
-	p, err := readAt(f, name, 0, size, buf)
-	if err != nil {
-		return nil, err
-	}
-	return newWalker(name, p, h), nil
+	return h, checkSegmentHeader(name, &h, id, owner, size)
 }
 
 func newWalker(name string, p []byte, h segmentHeader) *walker {
-	return &walker{name: name, p: p, header: h, seed: h.seed(), off: segmentHeaderSize, next: h.First, chain: h.CRC,
-		oldest: h.Oldest}
+	return &walker{window: window{p: p}, name: name, header: h, seed: h.seed(), off: segmentHeaderSize, next: h.First,
+		chain: h.CRC, oldest: h.Oldest}
 }
 
-// readAt reads n bytes at off, into buf if it is large enough.
-func readAt(f vfs.File, name string, off, n int64, buf []byte) ([]byte, error) {
-	p := slices.Grow(buf[:0], int(n))[:n]
+// readAt fills p from the given offset.
+func readAt(f vfs.File, name string, p []byte, off int64) error {
 	got, err := f.ReadAt(p, off)
-	if int64(got) == n {
-		return p, nil
+	if got == len(p) {
+		return nil
 	}
 	if err == io.EOF {
 		err = io.ErrUnexpectedEOF
 	}
-	return nil, &CorruptError{File: name, Offset: off + int64(got), Reason: fmt.Sprintf("cannot be read: %v", err),
+	return &CorruptError{File: name, Offset: off + int64(got), Reason: fmt.Sprintf("cannot be read: %v", err),
 		Err: err}
 }
 
@@ -127,7 +128,13 @@ func checkSegmentHeader(name string, h *segmentHeader, id uint64, owner Identity
 // walk reads commit groups from w.off until it reaches a seal, an end marker or invalid data. It returns a
 // *CorruptError, a *VersionError, or an error from v.
 func (w *walker) walk(v visitor) (ending, error) {
+	end, err := w.walkGroups(v)
+	return end, cmp.Or(w.err, err)
+}
+
+func (w *walker) walkGroups(v visitor) (ending, error) {
 	for {
+		w.load(w.off + pageSize)
 		var h groupHeader
 		intact := h.decode(w.at(w.off), w.header.ID, w.seed)
 		if !intact {
@@ -145,6 +152,7 @@ func (w *walker) walk(v visitor) (ending, error) {
 		if h.Flags&flagSeal != 0 {
 			return ending{sealed: true}, nil
 		}
+		w.load(w.off + groupHeaderSize + int64(h.Length))
 		body := w.at(w.off + groupHeaderSize)[:h.Length]
 		if crc32.Update(w.seed, wire.Castagnoli, body) != h.Body {
 			return ending{
@@ -158,19 +166,11 @@ func (w *walker) walk(v visitor) (ending, error) {
 	}
 }
 
-// at returns the segment's bytes from off to the end of the file, or nil if off is past the end.
-func (w *walker) at(off int64) []byte {
-	if off >= int64(len(w.p)) {
-		return nil
-	}
-	return w.p[off:]
-}
-
 // follows checks that the intact header h is a valid successor of the previous commit group. A mismatch means
 // corruption. A crash cannot cause a mismatch, because Replay erases any incomplete write before new records are
 // appended.
 func (w *walker) follows(h *groupHeader) error {
-	space := int64(len(w.p)) - sealSize - w.off - groupHeaderSize
+	space := w.header.Size - sealSize - w.off - groupHeaderSize
 	sealed := h.Flags&flagSeal != 0
 	switch {
 	case h.First != w.next || h.Prev != w.chain:
@@ -249,9 +249,9 @@ func (w *walker) group(h *groupHeader, body []byte, v visitor) error {
 func unknownRecord(name string, frame []byte, err error) error {
 	switch {
 	case errors.Is(err, wire.ErrVersion):
-		return &VersionError{File: name, Got: uint32(frame[4]), Want: wire.RecordVersionReplicas,
+		return &VersionError{File: name, Got: uint32(frame[4]), Want: wire.RecordVersionUnused,
 			Reason: fmt.Sprintf("log records of version %d, this build reads up to version %d", frame[4],
-				wire.RecordVersionReplicas)}
+				wire.RecordVersionUnused)}
 	case errors.Is(err, wire.ErrKind):
 		return &VersionError{File: name, Got: Version, Want: Version,
 			Reason: fmt.Sprintf("a log record of kind %d, which this build does not know", frame[5])}
@@ -262,7 +262,7 @@ func unknownRecord(name string, frame []byte, err error) error {
 // page returns the bytes from w.off to the end of that page. If the log ends at w.off, they hold the end marker and its
 // padding.
 func (w *walker) page() []byte {
-	return w.p[w.off:min(alignUp(w.off+sectorSize, pageSize), int64(len(w.p)))]
+	return w.at(w.off)[:min(alignUp(w.off+sectorSize, pageSize), w.header.Size)-w.off]
 }
 
 // invalidEnding describes the data at w.off when it is neither a valid commit group header nor an end marker.
@@ -320,9 +320,9 @@ type laterHeader struct {
 // boundary, because headers are sector-aligned and the length of a damaged commit group cannot be trusted.
 func (w *walker) later(off int64) []laterHeader {
 	var all []laterHeader
-	for off += sectorSize; off < int64(len(w.p)); off += sectorSize {
+	for off += sectorSize; off < w.header.Size; off += sectorSize {
 		var h groupHeader
-		if h.decode(w.p[off:], w.header.ID, w.seed) {
+		if h.decode(w.sector(off), w.header.ID, w.seed) {
 			all = append(all, laterHeader{off, h})
 		}
 	}

@@ -201,19 +201,26 @@ func (k *spareManager) recycleFreed() error {
 }
 
 // retireFreed renames each obsolete segment to a spare, or removes it.
+//
+// Removing gigabytes takes seconds, and the log must not wait that long for its next segment. In the background,
+// retireFreed therefore returns before a removal unless that is its first step, so that the new spares become available.
 func (k *spareManager) retireFreed() error {
 	fsys, dir := k.l.c.FS, k.l.c.Dir
-	for {
+	for first := true; ; first = false {
 		k.mu.Lock()
 		if len(k.freed) == 0 {
 			k.mu.Unlock()
 			return nil
 		}
 		s, kept := k.freed[0], len(k.spares)+len(k.renamed)
+		background := k.started
 		k.mu.Unlock() // removing a large file can be slow, so do it without the lock
 		from, name := filepath.Join(dir, segmentName(s.id)), ""
 		var err error
 		if kept >= k.l.c.SparesMax || s.size != k.l.c.SegmentBytes {
+			if background && !first {
+				return nil
+			}
 			err = fsys.Remove(from)
 		} else {
 			k.serial++

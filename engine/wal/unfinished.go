@@ -35,8 +35,12 @@ func (t sectorTable) add(bufs ...[]byte) sectorTable {
 
 // untouched reports whether the sector at off holds what it did before this segment was begun.
 func (w *walker) untouched(off int64) bool {
-	p, size := w.p[off:off+sectorSize], int64(len(w.p))
-	return allZero(p) || crc32.Checksum(p, wire.Castagnoli) == le.Uint32(w.p[tableStart(size)+off/sectorSize*crc32.Size:])
+	if size := w.header.Size; w.oldTable == nil {
+		w.oldTable = make(sectorTable, size-tableStart(size))
+		w.read(w.oldTable, tableStart(size))
+	}
+	p := w.sector(off)
+	return allZero(p) || crc32.Checksum(p, wire.Castagnoli) == le.Uint32(w.oldTable[off/sectorSize*crc32.Size:])
 }
 
 // unfinished reports whether the torn tail at w.off looks like an unfinished write. later holds the headers that follow.
@@ -55,13 +59,13 @@ func (w *walker) unfinished(later []laterHeader) bool {
 	}
 	// A value may itself hold what its sector did, above all zeros. So only the first bad record counts.
 	for from < end {
-		frame, err := wire.CheckFrame(w.p[from:end])
+		frame, err := wire.CheckFrame(w.at(from)[:end-from])
 		if err != nil {
 			break
 		}
 		from += int64(frame.Size())
 	}
-	if frame, err := wire.ParseHeader(w.p[from:end]); err == nil {
+	if frame, err := wire.ParseHeader(w.at(from)[:end-from]); err == nil {
 		end = min(end, from+max(int64(frame.Size()), wire.HeaderSize))
 	} else {
 		end = min(end, from+wire.HeaderSize)
@@ -102,6 +106,10 @@ func (w *walker) oneBitFlipped(h *groupHeader) bool {
 func (w *walker) restoreHeader() bool {
 	h := groupHeader{Segment: w.header.ID, First: w.next, Prev: w.chain, Body: w.seed}
 	for end := w.off + groupHeaderSize; ; {
+		w.load(end + wire.HeaderSize)
+		if next, err := wire.ParseHeader(w.at(end)); err == nil {
+			w.load(end + int64(next.Size()) + 2*sectorSize) // the record, and an end marker after it
+		}
 		frame, err := wire.CheckFrame(w.at(end))
 		if err != nil {
 			return false

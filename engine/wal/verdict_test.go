@@ -38,6 +38,7 @@ func groupsOf(t testing.TB, m *vfs.Mem, id uint64) (offsets []int64, end int64) 
 	if err != nil {
 		t.Fatal(err)
 	}
+	defer w.file.Close()
 	if _, err := w.walk(visitor{group: func(off int64, _ *groupHeader) error { offsets = append(offsets, off); return nil }}); err != nil {
 		t.Fatal(err)
 	}

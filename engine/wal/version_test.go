@@ -62,8 +62,8 @@ func TestNewerVersion(t *testing.T) {
 			text("paxbench-log 3\nanything\n"), true},
 		{"suspect", suspect, "format version 3, this build reads version 2",
 			text("paxbench-suspect 3\nanything\n"), false},
-		{"record", newest, "log records of version 4, this build reads up to version 3",
-			record(func(f []byte) { f[4] += 2 }), false},
+		{"record", newest, "log records of version 5, this build reads up to version 4",
+			record(func(f []byte) { f[4] += 3 }), false},
 		{"kind of record", newest, "a log record of kind 99, which this build does not know",
 			record(func(f []byte) { f[5] = 99 }), false},
 	} {

@@ -41,6 +41,10 @@ jobs:
           code=0
           ./paxbench compare --a '--node-binary ./base' --b '--node-binary ./head' --threshold 5% \
             --format markdown -o compare.json >> "$GITHUB_STEP_SUMMARY" || code=$?
+          jq -r '.undecided[]? | "::warning::undecided: " + .' compare.json || true
           # 6 means inconclusive. That passes only if the machine was the cause.
-          if [ "$code" = 6 ] && [ "$(jq -r .cause compare.json)" = machine ]; then code=0; fi
+          if [ "$code" = 6 ] && [ "$(jq -r .cause compare.json)" = machine ]; then
+            echo "::warning::the comparison is inconclusive: the machine was too noisy to decide"
+            code=0
+          fi
           exit "$code"

@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/bench/custom"
 	"github.com/paxbench/paxbench/internal/testlong"
 )
 
@@ -28,6 +29,7 @@ var kills = flag.Int("kills", 3, "number of processes to kill")
 const asService = "COUNTERS_SERVICE"
 
 func TestMain(m *testing.M) {
+	custom.Serve(visits)
 	if os.Getenv(asService) != "" {
 		config.SnapshotBytes, config.RetainBytes = 4<<10, 4<<10 // commit often, and make peers need snapshots
 		main()

@@ -24,6 +24,9 @@ const (
 	compareGrace    = time.Second           // how long it waits at least for the other replicas once a majority agrees
 )
 
+// A build that supports this level puts the hash of the results in its digest, if the state machine has no hash.
+const resultDigestLevel = 3
+
 // errDiverged means that the replicas differ, and no majority shows which are right.
 var errDiverged = errors.New("the replicas differ, and no majority of the members agrees")
 
@@ -59,7 +62,7 @@ func (t *groupTransfer) soundSources(ctx context.Context, p readPoint) (admin.Co
 		t.warnf("group %d: the state could not be compared with that of a majority", t.group)
 		return t.sources, nil
 	case !best.Content:
-		t.warnf("group %d: only the replicas' state hashes could be compared, and not their content", t.group)
+		t.warnf("group %d: only the replicas' hashes could be compared, and not their content", t.group)
 	}
 	if best.Odd != nil {
 		t.warnf("group %d: the state of %s differs from the majority's, and is not copied: stop such a node, move the "+
@@ -114,15 +117,21 @@ func (t *groupTransfer) compare(ctx context.Context, at wire.Slot, statuses map[
 		node  wire.NodeID
 		final bool
 	}
+	byResults := true // during an upgrade that adds a Hasher, the two kinds of hash must not be compared
+	for _, status := range statuses {
+		byResults = byResults && status.StateHash == ""
+	}
 	answers, begun := make(chan answer, len(statuses)), time.Now()
 	for s, status := range statuses {
 		wait.Go(func() {
 			// An older build has only its current running hash.
 			x := answer{health.Digest{Slot: status.Applied, Hash: status.StateHash}, s.Node, true}
-			if status.StateHash != "" || status.Busy != "" {
+			content := status.StateHash != "" || status.Busy != ""
+			if content || byResults && status.LevelSupported >= resultDigestLevel {
 				var d health.Digest
 				err := t.await(ctx, s, fmt.Sprint(health.DigestOp, at), status.SnapshotProgress, &d)
-				if x.final = d.Content != "" || errors.Is(err, client.ErrInvalid); err == nil {
+				x.final = d.Content != "" || !content && d.Slot == at || errors.Is(err, client.ErrInvalid)
+				if err == nil {
 					x.Digest = d
 				}
 			}
@@ -134,10 +143,16 @@ func (t *groupTransfer) compare(ctx context.Context, at wire.Slot, statuses map[
 	for range statuses {
 		select {
 		case x := <-answers:
-			if more = more || !x.final; x.Slot == at {
+			more = more || !x.final
+			onlyResults := byResults && x.Results != ""
+			if onlyResults {
+				x.Hash = x.Results
+			}
+			if x.Slot == at {
 				digests[x.node] = x.Digest
 			}
-			if a = health.Agree(digests, voters); a.Content && enough == nil {
+			a = health.Agree(digests, voters)
+			if (a.Content || onlyResults && a.Sound != nil) && enough == nil {
 				enough = time.After(max(compareGrace, time.Since(begun)))
 			}
 		case <-enough:

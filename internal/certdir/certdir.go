@@ -47,10 +47,18 @@ func (c *Request) Issue(out io.Writer, warnf func(string, ...any)) error {
 			}
 		}
 	}
+	shared, named := sharedHosts(c.Dir)
 	for n := first; n <= last; n++ {
 		name, hosts := fmt.Sprintf("node-%d", n), c.Hosts
-		if hosts == nil {
-			hosts = defaultHosts(c.Dir, name+".crt")
+		file := filepath.Join(c.Dir, name+".crt")
+		switch _, err := os.Stat(file); {
+		case hosts != nil:
+		case err == nil:
+			hosts = hostsIn(file)
+		case named:
+			hosts = shared
+			warnf("node %d is new, so it gets only the host names that all other nodes share; if clients of --kv-http "+
+				"reach it by another name, run cert again with --node %[1]d --hosts NAMES", n)
 		}
 		issue(name, certs.Identity{Node: wire.NodeID(n)}, hosts, "  hosts: "+cmp.Or(strings.Join(hosts, ","), "none"))
 	}
@@ -100,15 +108,18 @@ func withoutAuthority(dir string) (certificate string) {
 	return certificate
 }
 
-// defaultHosts returns the host names in the certificate name, or if it is new, those that all nodes in dir share.
-func defaultHosts(dir, name string) []string {
+// sharedHosts returns the host names that all node certificates in dir list, and whether any of them lists a name.
+func sharedHosts(dir string) (shared []string, named bool) {
 	files, _ := fs.Glob(os.DirFS(dir), "node-*.crt")
-	if len(files) == 0 || slices.Contains(files, name) {
-		files = []string{name}
+	for i, file := range files {
+		hosts := hostsIn(filepath.Join(dir, file))
+		named = named || len(hosts) > 0
+		if i == 0 {
+			shared = hosts
+		}
+		shared = slices.DeleteFunc(shared, func(host string) bool { return !slices.Contains(hosts, host) })
 	}
-	return slices.DeleteFunc(hostsIn(filepath.Join(dir, files[0])), func(host string) bool {
-		return slices.ContainsFunc(files, func(f string) bool { return !slices.Contains(hostsIn(filepath.Join(dir, f)), host) })
-	})
+	return shared, named
 }
 
 // hostsIn returns the host names and IP addresses in a certificate file, or nil if the file is missing or damaged.

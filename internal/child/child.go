@@ -52,6 +52,7 @@ type Process struct {
 // Exit describes how a process ended.
 type Exit struct {
 	Success bool
+	Killed  bool   // SIGKILL ended it
 	Text    string // such as "exit status 1" or "signal: killed"
 	CPU     int64  // the CPU time that it used, in nanoseconds
 }
@@ -148,7 +149,9 @@ func (p *Process) Exit() Exit {
 	if s == nil {
 		return Exit{Text: "ended"}
 	}
-	return Exit{Success: s.Success(), Text: s.String(), CPU: int64(s.UserTime() + s.SystemTime())}
+	status, _ := s.Sys().(syscall.WaitStatus)
+	return Exit{Success: s.Success(), Killed: status.Signal() == syscall.SIGKILL, Text: s.String(),
+		CPU: int64(s.UserTime() + s.SystemTime())}
 }
 
 // Signal sends a signal to the processes in the child's scope. It returns nil if they have already exited.
@@ -198,3 +201,20 @@ func (p *Process) findDetached(pid int) {
 		p.findDetached(id)
 	}
 }
+
+// Unreachable returns the processes in the child's tree that this one may not signal, because they belong to
+// another user. It finds descendants on Linux only.
+func (p *Process) Unreachable() (ids []int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for queue := []int{p.PID()}; len(queue) > 0 && !p.reaped; queue = queue[1:] {
+		if IsUnreachable(queue[0]) {
+			ids = append(ids, queue[0])
+		}
+		queue = append(queue, childrenOf(queue[0])...)
+	}
+	return ids
+}
+
+// IsUnreachable reports whether a process exists that this one may not signal.
+func IsUnreachable(pid int) bool { return syscall.Kill(pid, 0) == syscall.EPERM }

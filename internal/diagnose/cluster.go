@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/internal/admin"
@@ -187,10 +188,12 @@ func concerns(findings []Finding, id wire.NodeID) bool {
 
 // canRecover reports whether a member that has lost its votes can recover them from the others.
 func (s *Status) canRecover() bool {
-	return len(s.Members) > smallCluster &&
-		!slices.ContainsFunc(s.inspectedNodes(), func(m Member) bool {
-			return m.report != nil && m.report.Changed || m.Status.HealQuorum > len(s.Members)-1
-		})
+	return len(s.Members) > 1 && !slices.ContainsFunc(s.inspectedNodes(), func(m Member) bool {
+		if m.Status.Level >= engine.RecoveryLevel {
+			return m.Status.HealQuorum == len(s.Members)
+		}
+		return len(s.Members) <= smallCluster || m.report != nil && m.report.Changed || m.Status.HealQuorum >= len(s.Members)
+	})
 }
 
 // discardRemedy returns advice for a running node whose data is unusable.
@@ -199,10 +202,10 @@ func (s *Status) discardRemedy(id wire.NodeID) string {
 	switch {
 	case s.isReadReplica(id):
 		return empty + "like a new read replica, with --join --start auto"
-	case len(s.Members) <= smallCluster:
-		return "stop all nodes, and create a new cluster from the other member's directory: paxbench refound --from DIR"
 	case s.canRecover():
 		return empty + "with --start auto while the others are running"
+	case len(s.Members) <= smallCluster:
+		return "stop all nodes, and create a new cluster from the other member's directory: paxbench refound --from DIR"
 	}
 	return "replace it: " + s.replacement(id)
 }

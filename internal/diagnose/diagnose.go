@@ -47,7 +47,8 @@ type Status struct {
 
 	tls       string // the --tls value to use in suggested commands
 	seen      *inspection
-	unsettled bool // a problem may be transient, so it is worth asking the nodes again
+	linkEnds  map[Finding][]wire.NodeID // the two nodes of each finding about a link
+	unsettled bool                      // a problem may be transient, so it is worth asking the nodes again
 }
 
 // Member is the observed state of one member.
@@ -64,6 +65,7 @@ type Member struct {
 	Leads      int            `json:"leads,omitempty"`  // number of groups that the node leads, if there are several
 	Status     *engine.Status `json:"status,omitempty"` // as reported by the node; older builds omit some fields
 	Links      []health.Link  `json:"links,omitempty"`  // the node's connections with its peers; older builds omit them
+	Memory     health.Memory  `json:"memory,omitzero"`  // the use of the memory budget; older builds omit it
 	Store      health.Store   `json:"store,omitzero"`   // the size of the node's state; older builds omit it
 
 	refuses   bool // the node is running but rejected our connection
@@ -164,6 +166,7 @@ func diagnose(found *admin.Found, seen *inspection, id wire.ClusterID, tls strin
 		if member.Answers = m.Err == nil; member.Answers && seen != nil {
 			n := seen.nodes[m.Addr]
 			if member.report, member.reportErr = n.report, n.err; n.report != nil {
+				member.Memory = n.report.Memory
 				member.Links, member.Store = n.report.Links, n.report.Store
 			}
 		}

@@ -160,8 +160,8 @@ func (s *Status) memberFindings(m *Member) (all []Finding) {
 		"has a clock that is %s behind the replicated time", units.Duration(st.TimeAheadNanos))
 	recovery := "leave it running, and start the members that do not answer: it needs them to recover"
 	if st.TornTail || st.Suspect == "" && m.groups != nil && m.groups.TornTail > 0 {
-		recovery += "; upgrade members of an older release; if a member is gone for good, start this node once with " +
-			"--accept-torn-tail, or, if its directory is an up-to-date copy, remove the file home from it"
+		recovery += "; upgrade members of an older release; if a member is gone for good, and this node's directory is " +
+			"an up-to-date copy, remove the file home from it"
 	} else if !s.canRecover() {
 		recovery = "if this does not end within a minute, the node cannot recover in this cluster: " +
 			s.discardRemedy(m.Node)

@@ -63,7 +63,7 @@ func (s *Status) Text() string {
 		}
 		t.Add(cells...)
 	}
-	b.WriteString(t.Text() + s.storeTable() + s.levelsText())
+	b.WriteString(t.Text() + s.storeTable() + s.memoryText() + s.levelsText())
 	if len(s.Attention) > 0 {
 		b.WriteString("\nATTENTION\n")
 	}

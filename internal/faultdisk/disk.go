@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // Full selects which writes a full disk rejects.
@@ -30,6 +32,8 @@ type Conditions struct {
 	Stall       bool          `json:"stall,omitempty"`           // syncs block until the conditions change
 	FailSync    bool          `json:"fail_sync,omitempty"`       // syncs fail with EIO
 	Full        Full          `json:"full,omitempty"`            // writes fail with ENOSPC
+	// SyncTime is the least time that a sync takes, before SyncLatency is added. It stands for a slower disk.
+	SyncTime time.Duration `json:"sync_time_ns,omitempty"`
 	// Tear makes the next large write to the log skip a page. Every later sync blocks for good, as if the power had failed.
 	Tear bool `json:"tear,omitempty"`
 }
@@ -111,7 +115,18 @@ func (d *Disk) sync(name string, do func() error) error {
 			d.slowed.Add(1)
 			time.Sleep(now.SyncLatency)
 		}
-		return do()
+		end := time.Now().Add(now.SyncTime)
+		err := do()
+		blockUntil(end)
+		return err
+	}
+}
+
+// blockUntil waits in a system call, as a sync does. time.Sleep would round the time up to whole milliseconds.
+func blockUntil(end time.Time) {
+	for left := time.Until(end); left > 0; left = time.Until(end) {
+		timeout := unix.NsecToTimeval(int64(left))
+		_, _ = unix.Select(0, nil, nil, nil, &timeout) // the loop makes up for an interruption
 	}
 }
 

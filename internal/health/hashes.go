@@ -9,13 +9,7 @@ import (
 )
 
 // Sample is a replica's state hash after a slot.
-type Sample struct {
-	Slot wire.Slot `json:"slot"`
-	Hash uint64    `json:"hash"`
-	// Results is set in the last sample of a list if the hashes cover the results, for lack of an engine.Hasher. The two
-	// kinds cannot be compared, and both occur during an upgrade to a build that adds the interface.
-	Results bool `json:"results,omitempty"`
-}
+type Sample = wire.Hash
 
 // samplesMax limits the state hashes kept per group, so that the Report of a node with 4,096 groups fits in
 // wire.ControlBytesMax.

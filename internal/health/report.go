@@ -20,7 +20,22 @@ type Report struct {
 	// replaced.
 	Changed bool `json:"changed,omitempty"`
 
-	Store Store `json:"store,omitzero"`
+	Store  Store  `json:"store,omitzero"`
+	Memory Memory `json:"memory,omitzero"`
+}
+
+// Memory is the use of a node's memory budget.
+type Memory struct {
+	Budget int64        `json:"budget_bytes"`
+	Used   int64        `json:"used_bytes"`
+	Parts  []MemoryPart `json:"parts"`
+}
+
+// MemoryPart is the use of one part of the budget.
+type MemoryPart struct {
+	Name   string `json:"name"`
+	Budget int64  `json:"budget_bytes"`
+	Used   int64  `json:"used_bytes"`
 }
 
 // Store is the size of a node's state, summed over its groups. The metrics of the same names explain the fields.

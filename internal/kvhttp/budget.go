@@ -8,15 +8,11 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/budget"
 )
 
-// The memory of requests is bounded by separate budgets, so that clients that upload or download slowly cannot hold up
-// the others.
 const (
-	uploadBytesMax = 128 << 20 // for bodies above smallBodyMax, from their first byte on
-	workBytesMax   = 128 << 20 // for writes from the end of their body to the end of their response
-	answerBytesMax = 128 << 20 // for the values that are read, until the end of the response
-	smallBodyMax   = 8 << 10   // about what a connection costs anyway
+	smallBodyMax   = 8 << 10 // about what a connection costs anyway
 	goroutineBytes = 4 << 10
 
 	queueTime = 5 * time.Second // how long a request waits for its share
@@ -24,16 +20,31 @@ const (
 
 var errOverloaded = fmt.Errorf("too many requests are in progress: %w", engine.ErrBusy)
 
-// A share is a request's part of a budget.
+// A quota is a third of the HTTP API's part of the node's memory budget. Uploads, writes and answers each have one, so
+// that clients that upload or download slowly cannot hold up the others.
+type quota struct {
+	*semaphore.Weighted
+	size int64
+	used budget.Account
+}
+
+func newQuota(pool *budget.Pool) *quota {
+	size := pool.Limit() / 3
+	return &quota{Weighted: semaphore.NewWeighted(size), size: size, used: budget.Account{Pool: pool}}
+}
+
+// A share is a request's part of a quota. A request that needs more than the whole quota takes all of it.
 type share struct {
-	budget *semaphore.Weighted
+	budget *quota
 	bytes  int64
 }
 
 // take waits, in the order of arrival, until the share has that many bytes. The share is empty meanwhile, or all holders
 // could end up waiting for each other.
 func (s *share) take(ctx context.Context, bytes int64) error {
-	if s.keep(bytes); s.tryGrow(bytes - s.bytes) {
+	bytes = min(bytes, s.budget.size)
+	s.keep(bytes)
+	if s.tryGrow(bytes - s.bytes) {
 		return nil
 	}
 	s.keep(0)
@@ -42,15 +53,16 @@ func (s *share) take(ctx context.Context, bytes int64) error {
 	if s.budget.Acquire(ctx, bytes) != nil {
 		return errOverloaded
 	}
-	s.bytes = bytes
+	s.set(bytes)
 	return nil
 }
 
 // tryGrow adds bytes to the share, if that needs no wait.
 func (s *share) tryGrow(bytes int64) bool {
+	bytes = min(bytes, s.budget.size-s.bytes)
 	ok := bytes <= 0 || s.budget.TryAcquire(bytes)
 	if ok {
-		s.bytes += max(bytes, 0)
+		s.set(s.bytes + max(bytes, 0))
 	}
 	return ok
 }
@@ -59,6 +71,11 @@ func (s *share) tryGrow(bytes int64) bool {
 func (s *share) keep(bytes int64) {
 	if bytes < s.bytes {
 		s.budget.Release(s.bytes - bytes)
-		s.bytes = bytes
+		s.set(bytes)
 	}
+}
+
+func (s *share) set(bytes int64) {
+	s.budget.used.Add(bytes - s.bytes)
+	s.bytes = bytes
 }

@@ -14,11 +14,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
 	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -71,9 +70,12 @@ type Handler struct {
 	groups      int
 	kv, replica *kvclient.Client // replica may be stale; see read
 
-	uploads, work, answers *semaphore.Weighted
-	overdrawn              atomic.Int32 // responses that are larger than their shares
-	writing                atomic.Int64 // bytes of the writes that wait for the cluster
+	uploads *quota // for bodies above smallBodyMax, from their first byte on
+	work    *quota // for writes from the end of their body to the end of their response
+	answers *quota // for the values that are read, until the end of the response
+
+	overdrawn atomic.Int32 // responses that are larger than their shares
+	writing   atomic.Int64 // bytes of the writes that wait for the cluster
 	metrics
 
 	watches    atomic.Int32
@@ -83,9 +85,9 @@ type Handler struct {
 
 // New returns the API's handler.
 func New(node *engine.Node) *Handler {
+	pool := hidden.In(node).HTTP
 	h := &Handler{node: node, kv: kvclient.Local(node), replica: kvclient.LocalStale(node), metrics: newMetrics(),
-		uploads: semaphore.NewWeighted(uploadBytesMax), work: semaphore.NewWeighted(workBytesMax),
-		answers: semaphore.NewWeighted(answerBytesMax)}
+		uploads: newQuota(pool), work: newQuota(pool), answers: newQuota(pool)}
 	for node.Group(wire.GroupID(h.groups+1)) != nil {
 		h.groups++
 	}
@@ -232,7 +234,7 @@ func (r *request) keep(bytes int64) {
 func (h *Handler) execute(r *request) ([]byte, error) {
 	size, timeout := int64(len(r.body)), RequestTimeout
 	if r.op.method != http.MethodGet {
-		if err := r.work.take(r.Context(), r.op.bytes+4*size); err != nil { // a command is copied on its way to the log
+		if err := r.work.take(r.Context(), r.op.bytes+size); err != nil { // the engine charges its own copies
 			return nil, err
 		}
 		if seconds := h.writing.Add(size) / slowestLink; seconds > 0 && h.hasLeader(r.Context()) {

@@ -210,20 +210,20 @@ func TestBudgets(t *testing.T) {
 		writers.Wait()
 		large := strings.Repeat("x", smallBodyMax+1)
 		uploads := share{budget: a.uploads}
-		uploads.tryGrow(uploadBytesMax)
+		uploads.tryGrow(a.uploads.size)
 		a.expect("PUT /v1/kv/small", "x", "200")
 		if h := a.expect("PUT /v1/kv/large", large, "503 too many requests"); h.Get("Retry-After") == "" {
 			t.Errorf("no Retry-After in %v", h)
 		}
 		time.AfterFunc(queueTime/2, func() { uploads.keep(0) })
 		a.expect("PUT /v1/kv/large", large, `200 {"version":1}`)
-		if synctest.Wait(); !a.work.TryAcquire(workBytesMax) || !a.uploads.TryAcquire(uploadBytesMax) {
+		if synctest.Wait(); !a.work.TryAcquire(a.work.size) || !a.uploads.TryAcquire(a.uploads.size) {
 			t.Error("a request has kept its share")
 		}
 		a.expect("PUT /v1/kv/small", "x", "503 too many requests")
 		a.expect("GET /v1/kv/small", "", "200")
-		a.work.Release(workBytesMax)
-		if synctest.Wait(); !a.answers.TryAcquire(answerBytesMax) {
+		a.work.Release(a.work.size)
+		if synctest.Wait(); !a.answers.TryAcquire(a.answers.size) {
 			t.Error("a read has kept its share")
 		}
 		a.expect("GET /v1/kv/small", "", "503 too many requests")
@@ -234,7 +234,7 @@ func TestBudgets(t *testing.T) {
 // Requests that hold the whole budget, and all need more, must not wait for each other.
 func TestSharesGrow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		budget := semaphore.NewWeighted(4)
+		budget := &quota{Weighted: semaphore.NewWeighted(4), size: 4}
 		var requests sync.WaitGroup
 		for range 2 {
 			s := share{budget: budget}

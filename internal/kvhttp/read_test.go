@@ -86,7 +86,7 @@ func TestLargeAnswersStayWithinTheBudget(t *testing.T) {
 	withAPI(t, func(t *testing.T, a *api) {
 		const size, fit = 200 << 10, 8
 		a.expect("PUT /v1/kv/k", strings.Repeat("\x00", size), "200") // six times as large in JSON
-		a.answers.TryAcquire(answerBytesMax - fit*(6*size+100))
+		a.answers.TryAcquire(a.answers.size - fit*(6*size+100))
 		for _, x := range [][2]string{{"GET /v1/kv/k"}, {"GET /v1/scan?limit=1"}, {"POST /v1/txn", getTxn}} {
 			var clients sync.WaitGroup
 			answered, read := make(chan bool, 2*fit), make(chan struct{})

@@ -5,11 +5,15 @@ import (
 	"net/http"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/budget"
+	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/internal/openfiles"
 )
 
 // watchesMax leaves connections for other requests, because a watch keeps its own for good.
-func watchesMax() int32 { return int32(min(4096, openfiles.Available()/2)) }
+func (h *Handler) watchesMax() int32 {
+	return int32(min(budget.Scale(4096, hidden.In(h.node).Total), openfiles.Available()/2))
+}
 
 // EndWatches ends all watches, and refuses new ones. A server that stops calls it, because a watch never finishes.
 func (h *Handler) EndWatches() { h.endWatches() }
@@ -17,7 +21,7 @@ func (h *Handler) EndWatches() { h.endWatches() }
 // watch streams one entry per line. If the watch fails, the last line is the error.
 func (h *Handler) watch(w http.ResponseWriter, r *request) error {
 	defer h.watches.Add(-1)
-	if h.watches.Add(1) > watchesMax() || h.watching.Err() != nil {
+	if h.watches.Add(1) > h.watchesMax() || h.watching.Err() != nil {
 		return engine.ErrBusy
 	}
 	ctx, cancel := context.WithCancel(r.Context())

@@ -36,8 +36,10 @@ const settleTime = 100 * time.Millisecond
 // Run runs cmd, and passes signals on to it. When held ends, Run sends it SIGTERM, and SIGKILL after grace.
 //
 // The signals also go to the command's children, and those do not outlive it; see child.Tree. If the command shares a
-// terminal with this process, child.Foreground applies instead, and they outlive a command that got no signal.
-func Run(held context.Context, cmd *exec.Cmd, terminal bool, signals <-chan os.Signal, grace time.Duration) error {
+// terminal with this process, child.Foreground applies instead, and they outlive a command that got no signal. Run warns
+// of processes that it may not signal.
+func Run(held context.Context, cmd *exec.Cmd, terminal bool, signals <-chan os.Signal, grace time.Duration,
+	warnf func(format string, args ...any)) error {
 	scope, interrupted := child.Tree, false
 	if terminal {
 		// The command has no process group of its own, so a variable marks its descendants for a guard, on Linux.
@@ -62,12 +64,17 @@ func Run(held context.Context, cmd *exec.Cmd, terminal bool, signals <-chan os.S
 	if err != nil {
 		return err
 	}
+	others := unreachable{warnf: warnf}
+	poll := time.Tick(unreachablePoll)
 	var kill, settled <-chan time.Time
 	var last os.Signal
 	for lost := held.Done(); ; {
 		select {
 		case <-p.Exited():
+			others.checkGone(p)
 			return p.Wait()
+		case <-poll:
+			others.poll(p)
 		case s := <-signals:
 			group, _ := syscall.Getpgid(p.PID()) // in the foreground, it has had SIGINT and SIGQUIT from the terminal
 			if s != os.Interrupt && s != syscall.SIGQUIT || !terminal || group != foregroundGroup() {
@@ -88,6 +95,7 @@ func Run(held context.Context, cmd *exec.Cmd, terminal bool, signals <-chan os.S
 				_ = p.Signal(syscall.SIGCONT)
 			}
 		case <-lost:
+			others.poll(p)
 			_ = p.Signal(syscall.SIGTERM)
 			lost, kill = nil, time.After(grace)
 		case <-kill:

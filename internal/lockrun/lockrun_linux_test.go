@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -23,7 +24,7 @@ func TestChildrenEnd(t *testing.T) {
 			cmd = exec.Command("timeout", "3600", "sh", "-c", script)
 		}
 		cmd.Stdout = out
-		_ = Run(held, cmd, terminal, nil, time.Millisecond)
+		_ = Run(held, cmd, terminal, nil, time.Millisecond, t.Errorf)
 	}
 	if how := os.Getenv("TEST_HOLDER"); how != "" {
 		run(context.Background(), os.Stdout, how != "killed")
@@ -97,5 +98,35 @@ exec ` + grep + ` "$@"`
 	}
 	if _, err := os.Stat(dir + "/grep.ran"); err != nil {
 		t.Errorf("no search was made to miss the child: %v", err)
+	}
+}
+
+// A command under sudo cannot be stopped. Its holder must say so while the command runs.
+func TestWarnsOfAnotherUser(t *testing.T) {
+	as := func(user uint32, cmd *exec.Cmd) *exec.Cmd {
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: user, NoSetGroups: true}}
+		cmd.Dir = "/"
+		return cmd
+	}
+	if os.Getenv("TEST_HOLDER") != "" {
+		cmd := as(61002, exec.Command("/bin/cat"))
+		in, err := cmd.StdinPipe()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := Run(t.Context(), cmd, false, nil, time.Second, func(string, ...any) { in.Close() }); err != nil {
+			t.Error(err)
+		}
+		return
+	}
+	if os.Getuid() != 0 {
+		t.Skip("it takes root to become other users")
+	}
+	const capSetuid = 7
+	holder := as(61001, exec.Command("/proc/self/exe", "-test.run", t.Name(), "-test.timeout", "30s"))
+	holder.SysProcAttr.AmbientCaps = []uintptr{capSetuid}
+	holder.Env = append(os.Environ(), "TEST_HOLDER=1")
+	if out, err := holder.CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
 	}
 }

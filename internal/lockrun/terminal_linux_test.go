@@ -81,7 +81,7 @@ func TestPrompt(t *testing.T) {
 		signal.Notify(signals, os.Interrupt)
 		cmd := exec.Command("sh", "-c", script)
 		cmd.Stdin, cmd.Stdout = os.Stdin, os.Stdout
-		_ = Run(context.Background(), cmd, HasTerminal(), signals, time.Second)
+		_ = Run(context.Background(), cmd, HasTerminal(), signals, time.Second, t.Errorf)
 		os.Exit(0)
 	}
 	u := atTerminal(t, "echo data | "+holder, `echo Password:; read word </dev/tty; echo "got $word $(cat)"`)

@@ -74,18 +74,63 @@ func TestQuota(t *testing.T) {
 		}, Quota{}},
 		"no control groups": {nil, Quota{}},
 	} {
-		root := t.TempDir()
-		for file, text := range c.files {
-			file = filepath.Join(root, file)
-			if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
-				t.Fatal(err)
-			}
-			if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if got := quotaUnder(root); got != c.want {
+		if got := quotaUnder(tree(t, c.files)); got != c.want {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)
+		}
+	}
+}
+
+// tree writes files to a new directory, and returns it.
+func tree(t *testing.T, files map[string]string) string {
+	root := t.TempDir()
+	for file, text := range files {
+		file = filepath.Join(root, file)
+		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return root
+}
+
+// A limit may be set on an ancestor, even a hidden one, and each cgroup version has its own way to say "no limit".
+func TestMemoryLimit(t *testing.T) {
+	const (
+		v1   = "40 30 0:30 /docker/abc /cg ro - cgroup cgroup rw,memory\n"
+		v2   = "30 25 0:26 / /cg rw - cgroup2 cgroup2 rw\n"
+		none = "9223372036854771712\n"
+	)
+	for name, c := range map[string]struct {
+		mount        string
+		files        map[string]string
+		limit, kills int64
+	}{
+		"v2, on an ancestor": {v2, map[string]string{
+			"cg/memory.max":            "max\n",
+			"cg/pod/memory.max":        "4096\n",
+			"cg/pod/memory.events":     "oom_kill 7\n",
+			"cg/pod/box/memory.max":    "8192\n",
+			"cg/pod/box/memory.events": "oom 5\noom_kill 2\n",
+		}, 4096, 2},
+		"v2, none": {v2, map[string]string{"cg/pod/box/memory.max": "max\n"}, 0, 0},
+		"v1": {v1, map[string]string{
+			"cg/memory.limit_in_bytes": "8192\n",
+			"cg/memory.oom_control":    "oom_kill_disable 0\noom_kill 3\n",
+		}, 8192, 3},
+		"v1, on a hidden ancestor": {v1, map[string]string{
+			"cg/memory.limit_in_bytes": none,
+			"cg/memory.stat":           "rss 1\nhierarchical_memory_limit 4096\n",
+		}, 4096, 0},
+		"v1, none": {v1, map[string]string{"cg/memory.limit_in_bytes": none}, 0, 0},
+	} {
+		c.files["proc/self/cgroup"] = "5:memory:/docker/abc\n0::/pod/box\n"
+		c.files["proc/self/mountinfo"] = c.mount
+		root := tree(t, c.files)
+		limit, ok := memoryLimitUnder(root)
+		if kills := oomKillsUnder(root); limit != c.limit || ok != (c.limit > 0) || kills != c.kills {
+			t.Errorf("%s: limit %d, %v and %d kills, want %d and %d", name, limit, ok, kills, c.limit, c.kills)
 		}
 	}
 }

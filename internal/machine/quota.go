@@ -2,8 +2,6 @@ package machine
 
 import (
 	"os"
-	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -21,50 +19,13 @@ func ReadQuota() Quota { return quotaUnder("/") }
 
 // quotaUnder is like ReadQuota but resolves all paths under root.
 func quotaUnder(root string) (q Quota) {
-	mounts, err := os.ReadFile(filepath.Join(root, "proc/self/mountinfo"))
-	if err != nil {
-		return q
-	}
-	groups, err := os.ReadFile(filepath.Join(root, "proc/self/cgroup"))
-	if err != nil {
-		return q
-	}
-	for line := range strings.Lines(string(groups)) { // id:controllers:path; controllers is empty in v2
-		f := strings.SplitN(strings.TrimSpace(line), ":", 3)
-		if len(f) != 3 || f[1] != "" && !slices.Contains(strings.Split(f[1], ","), "cpu") {
-			continue
-		}
-		for mount := range strings.Lines(string(mounts)) {
-			m, ok := parseMount(mount)
-			v2 := f[1] == "" && m.Type == "cgroup2"
-			v1 := f[1] != "" && m.Type == "cgroup" && slices.Contains(m.options, "cpu")
-			if !ok || !v1 && !v2 {
-				continue
-			}
-			// In a container, the root of the mount may be the container's own cgroup, while /proc/self/cgroup still
-			// shows the full path on the host.
-			below, err := filepath.Rel(m.root, f[2])
-			if err != nil || strings.HasPrefix(below, "..") {
-				below = "."
-			}
-			q.addHierarchy(filepath.Join(root, m.Mount), below, v2)
-			break
-		}
-	}
-	return q
-}
-
-// addHierarchy adds the limits of the cgroup at mount/below and of its ancestors to q.
-func (q *Quota) addHierarchy(mount, below string, v2 bool) {
-	for {
-		dir := filepath.Join(mount, below)
+	for _, g := range cgroups(root, "cpu") {
 		var limit, period string
-		if v2 {
-			limit, period, _ = strings.Cut(ReadLine(filepath.Join(dir, "cpu.max")), " ") // for example "max 100000"
+		if g.v2 {
+			limit, period, _ = strings.Cut(g.line("cpu.max"), " ") // for example "max 100000"
 		} else {
-			// the quota is -1 if there is no limit
-			limit, period = ReadLine(filepath.Join(dir, "cpu.cfs_quota_us")),
-				ReadLine(filepath.Join(dir, "cpu.cfs_period_us"))
+			limit = g.line("cpu.cfs_quota_us") // -1 if there is no limit
+			period = g.line("cpu.cfs_period_us")
 		}
 		allowed, err1 := strconv.ParseFloat(limit, 64)
 		every, err2 := strconv.ParseFloat(period, 64)
@@ -72,33 +33,19 @@ func (q *Quota) addHierarchy(mount, below string, v2 bool) {
 			if cores := allowed / every; q.Cores == 0 || cores < q.Cores {
 				q.Cores = cores
 			}
-			q.Throttled += throttled(filepath.Join(dir, "cpu.stat"))
+			q.Throttled += g.throttled()
 		}
-		if below == "." {
-			return
-		}
-		below = filepath.Dir(below)
 	}
+	return q
 }
 
-// throttled returns the throttled time from a cpu.stat file. The file has microseconds in v2 and nanoseconds in v1.
-func throttled(file string) time.Duration {
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return 0
+// throttled returns how long the cgroup was throttled. The file has microseconds in v2 and nanoseconds in v1.
+func (g cgroup) throttled() time.Duration {
+	if micros, ok := g.stat("cpu.stat", "throttled_usec"); ok {
+		return time.Duration(micros) * time.Microsecond
 	}
-	for line := range strings.Lines(string(text)) {
-		name, value, _ := strings.Cut(strings.TrimSpace(line), " ")
-		n, err := strconv.ParseInt(value, 10, 64)
-		switch {
-		case err != nil:
-		case name == "throttled_usec":
-			return time.Duration(n) * time.Microsecond
-		case name == "throttled_time":
-			return time.Duration(n)
-		}
-	}
-	return 0
+	nanos, _ := g.stat("cpu.stat", "throttled_time")
+	return time.Duration(nanos)
 }
 
 // ReadLine returns the first line of a file, or "" if it cannot be read.

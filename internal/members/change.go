@@ -259,8 +259,12 @@ func (s *groupsChange) couldBeEarlier(l *reconfig.Listing) bool {
 	if s.ch.Remove == 0 {
 		return !initial && l.Configurations[0].Slot != 0
 	}
+	if l.Unused != nil {
+		m := wire.Membership{Last: l.Highest, Unused: l.Unused}
+		return m.Used(id)
+	}
 	// The node may once have been a member if it is an initial member, or if its ID is in the range of added nodes.
-	// Every added node has a higher ID than all nodes before it.
+	// Below level 3, every added node has a higher ID than all nodes before it.
 	return initial || id <= l.Highest && (len(l.Initial) == 0 || id > slices.Max(l.Initial))
 }
 

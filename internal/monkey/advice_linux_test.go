@@ -97,8 +97,12 @@ func (s *site) followFor(n *node, advice string, st status) bool {
 		s.start(n, "--rebuild-store")
 	case strings.Contains(advice, "start the node again"):
 		s.start(n)
-	case rejoin >= 0 && (replace < 0 || rejoin < replace) && !slices.Contains(n.cmd.Args, "--rejoin") &&
-		!slices.Contains(n.usual, "--join"):
+	case strings.Contains(advice, "from now on start it with --join"):
+		s.shell("rm -rf %s", n.dir)
+		n.peers = s.those(isMember)
+		n.usual = []string{"--join", "--start", "auto"}
+		s.start(n)
+	case rejoin >= 0 && (replace < 0 || rejoin < replace) && !slices.Contains(n.cmd.Args, "--rejoin"):
 		s.stop(syscall.SIGTERM, n)
 		s.start(n, "--rejoin")
 	case isReplica(n) && strings.Contains(advice, "--bootstrap"):

@@ -44,6 +44,8 @@ var actions = []kind{
 	{"refound", 2, (*site).refound},
 	{"bootstrap", 2, (*site).bootstrapAgain},
 	{"wipe", 4, (*site).wipe},
+	{"lose", 3, (*site).lose},
+	{"replace", 0, (*site).replace}, // only for TestLossesAtLength
 	{"rot", 4, (*site).damageStore},
 	{"clean", 2, (*site).deleteStores},
 	{"old", 2, (*site).oldDirectory},

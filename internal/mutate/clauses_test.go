@@ -9,6 +9,8 @@ import (
 	"go/build"
 	"go/token"
 	"log"
+	"maps"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,19 +18,23 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 )
 
-// This file runs 'make clauses'. There are thousands of clauses, so it builds each test binary only once, with a switch
-// in every clause. A first run of each test shows which switches it reaches, and only those tests run for a mutant.
+// This file runs 'make clauses' and 'make survivors'. There are thousands of clauses, so it builds each test binary only
+// once, with a switch in every clause. A first run of each test shows which switches it reaches, and only those tests run
+// for a mutant.
 
 var (
-	clauses = flag.String("clauses", "", "the packages in which to drop each clause of each compound condition")
-	budget  = flag.Duration("budget", 2*time.Second, "how long the tests of one clause may take; the quickest run first")
-	workers = flag.Int("workers", 2, "how many tests run at a time")
+	clauses   = flag.String("clauses", "", "the packages in which to drop each clause of each compound condition")
+	budget    = flag.Duration("budget", 2*time.Second, "how long the tests of one clause may take; the quickest run first")
+	workers   = flag.Int("workers", 2, "how many tests run at a time")
+	schedules = flag.Int("schedules", 0, "how many of the simulator's schedules to try on the clauses that survive the tests")
+	limit     = flag.Duration("limit", 0, "start no further clause after this long, and take them in random order; 0 for no limit")
 )
 
 // switchSource is added to each package. The program calls dropped only if dropping the clause changes its value.
@@ -88,6 +94,7 @@ func instrument(tmp string) (all []mutant) {
 // test is a test function, with the result of its run without a mutant.
 type test struct {
 	dir, binary, name string
+	args              []string
 	took              time.Duration
 	reaches           []string // the numbers of the clauses
 }
@@ -96,39 +103,66 @@ func (t *test) passes(limit time.Duration, env string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, t.binary, "-test.failfast", "-test.run=^"+t.name+"$")
+	cmd.Args = append(cmd.Args, t.args...)
 	cmd.Dir, cmd.Env = t.dir, append(os.Environ(), env)
 	return cmd.Run() == nil
 }
 
-// survey builds the test binaries, and returns the tests that pass within the budget, the quickest first.
-func survey(tmp string) (all []*test) {
-	var g errgroup.Group
-	g.SetLimit(*workers)
-	for i, dir := range strings.Fields(*clauses + " " + *then) {
-		binary := fmt.Sprintf("%s/%d.test", tmp, i)
-		cmd := exec.Command("go", "test", "-c", "-vet=off", "-overlay="+tmp+"/overlay.json", "-o", binary, "./"+dir)
-		cmd.Stderr = os.Stderr
-		must(0, cmd.Run())
+func (t *test) String() string { return strings.Join(append([]string{t.dir, t.name}, t.args...), " ") }
+
+// compile builds the test binary of a package with the switches. The file does not exist if the package has no tests.
+func compile(tmp, dir string) string {
+	binary := filepath.Join(tmp, strings.ReplaceAll(dir, "/", "_")+".test")
+	cmd := exec.Command("go", "test", "-c", "-vet=off", "-overlay="+tmp+"/overlay.json", "-o", binary, "./"+dir)
+	cmd.Stderr = os.Stderr
+	must(0, cmd.Run())
+	return binary
+}
+
+func packageTests(tmp string) (all []*test) {
+	for _, dir := range strings.Fields(*clauses + " " + *then) {
+		binary := compile(tmp, dir)
 		if _, err := os.Stat(binary); err != nil {
-			continue // the package has no tests
+			continue
 		}
 		for _, name := range strings.Fields(string(must(exec.Command(binary, "-test.list=^(Test|Fuzz)").Output()))) {
-			if must(regexp.MatchString(*skip, name)) {
-				continue
+			if !must(regexp.MatchString(*skip, name)) {
+				all = append(all, &test{dir: dir, binary: binary, name: name})
 			}
-			t := &test{dir: dir, binary: binary, name: name}
-			all = append(all, t)
-			g.Go(func() error {
-				file, start := binary+name, time.Now()
-				must(0, os.WriteFile(file, nil, 0o600))
-				if t.passes(*budget, "CLAUSE_LOG="+file) {
-					t.took, t.reaches = time.Since(start), strings.Fields(string(must(os.ReadFile(file))))
-				} else {
-					log.Printf("left out, because it is too slow or fails: %s %s", dir, name)
-				}
-				return nil
-			})
 		}
+	}
+	return all
+}
+
+// simulations returns one test for each schedule.
+func simulations(tmp string) (all []*test) {
+	if *schedules == 0 {
+		return nil
+	}
+	const dir = "engine/sim"
+	binary := compile(tmp, dir)
+	for i := range uint64(*schedules) {
+		all = append(all, &test{dir: dir, binary: binary, name: "TestSchedules",
+			args: []string{"-sim.seeds=1", fmt.Sprint("-sim.first=", *seed+i)}})
+	}
+	return all
+}
+
+// survey notes which clauses each test reaches if it passes within the budget. It returns the tests, the quickest first.
+func survey(all []*test) []*test {
+	var g errgroup.Group
+	g.SetLimit(*workers)
+	for i, t := range all {
+		g.Go(func() error {
+			file, start := fmt.Sprint(t.binary, i), time.Now()
+			must(0, os.WriteFile(file, nil, 0o600))
+			if t.passes(*budget, "CLAUSE_LOG="+file) {
+				t.took, t.reaches = time.Since(start), strings.Fields(string(must(os.ReadFile(file))))
+			} else {
+				log.Printf("left out, because it is too slow or fails: %v", t)
+			}
+			return nil
+		})
 	}
 	must(0, g.Wait())
 	slices.SortFunc(all, func(a, b *test) int { return cmp.Compare(a.took, b.took) })
@@ -140,51 +174,99 @@ var functionName = regexp.MustCompile(`(?s)^.*\nfunc (?:\([^)]*\) )?(\w+).*`)
 // function returns the name of the function that contains the mutant.
 func (m mutant) function() string { return functionName.ReplaceAllString(m.src[:m.from], "$1") }
 
-// reasons returns the entries of survivors.txt by file and function.
-func reasons(file string) map[[2]string]string {
-	all := map[[2]string]string{}
+// key returns the first three fields of the clause's line in survivors.txt.
+func (m mutant) key() [3]string {
+	return [3]string{m.file, m.function(), strings.Join(strings.Fields(m.src[m.from:m.to]), " ")}
+}
+
+// proofs returns the entries of survivors.txt by mutant.key.
+func proofs(file string) map[[3]string]string {
+	all := map[[3]string]string{}
 	for line := range strings.Lines(string(must(os.ReadFile(file)))) {
-		if f := strings.Split(strings.TrimSpace(line), "\t"); len(f) == 3 {
-			all[[2]string{f[0], f[1]}] = f[2]
+		if f := strings.Split(strings.TrimSpace(line), "\t"); len(f) == 4 {
+			all[[3]string(f)] = f[3]
+		} else if !strings.HasPrefix(line, "#") {
+			log.Fatalf("%s: need a file, a function, a clause and a proof: %s", file, line)
 		}
 	}
 	return all
 }
 
+// firstFailure drops clause n, and runs the tests that reach it until one fails or the budget is spent. It returns the
+// failed test or nil, and how many tests have run.
+func firstFailure(tests []*test, n int) (failed *test, ran int) {
+	env, left := fmt.Sprint("CLAUSE=", n), *budget
+	for _, t := range tests {
+		if !slices.Contains(t.reaches, strconv.Itoa(n)) {
+			continue
+		}
+		if left -= t.took; left < 0 {
+			break
+		}
+		ran++
+		// A test must fail twice, because a busy machine can make it miss the limit once.
+		limit := 2*time.Second + 4*t.took
+		if t.passes(limit, env) {
+			continue
+		}
+		if !t.passes(limit, env) {
+			return t, ran
+		}
+	}
+	return nil, ran
+}
+
+// judge returns what becomes of clause n, and the evidence. proof is its entry in survivors.txt, or "".
+func judge(n int, tests, simulated []*test, proof string) (verdict, evidence string) {
+	if failed, _ := firstFailure(tests, n); failed != nil {
+		return "killed", failed.String()
+	}
+	switch failed, ran := firstFailure(simulated, n); {
+	case failed != nil:
+		return "killed by the simulator", failed.String()
+	case proof != "":
+		return "redundant", proof
+	case ran > 0:
+		return "UNTESTED, though simulated", fmt.Sprint(ran, " schedules pass without it")
+	}
+	return "UNTESTED", ""
+}
+
 func dropClauses(tmp string) {
-	all, tests, why := instrument(tmp), survey(tmp), reasons("internal/mutate/testdata/survivors.txt")
+	start := time.Now()
+	all, proven := instrument(tmp), proofs("internal/mutate/testdata/survivors.txt")
+	tests, simulated := survey(packageTests(tmp)), survey(simulations(tmp))
+	order := rand.New(rand.NewPCG(*seed, 0)).Perm(len(all))
+	if *limit == 0 {
+		slices.Sort(order)
+	}
 	selected := regexp.MustCompile(*only)
+	var mu sync.Mutex
+	counts := map[string]int{}
 	var g errgroup.Group
 	g.SetLimit(*workers)
-	for i, m := range all {
+	for _, i := range order {
+		m := all[i]
 		if !selected.MatchString(m.String()) {
 			continue
 		}
 		g.Go(func() error {
-			n, left := strconv.Itoa(i+1), *budget
-			for _, t := range tests {
-				if !slices.Contains(t.reaches, n) {
-					continue
-				}
-				if left -= t.took; left < 0 {
-					break
-				}
-				// A test must fail twice, because a busy machine can make it miss the limit once.
-				limit := 2*time.Second + 4*t.took
-				if t.passes(limit, "CLAUSE="+n) {
-					continue
-				}
-				if !t.passes(limit, "CLAUSE="+n) {
-					fmt.Printf("killed\t%v\t%s %s\n", m, t.dir, t.name)
-					return nil
-				}
+			verdict := "not tried"
+			if *limit == 0 || time.Since(start) < *limit {
+				var evidence string
+				verdict, evidence = judge(i+1, tests, simulated, proven[m.key()])
+				fmt.Printf("%s\t%v\t%s\n", verdict, m, evidence)
 			}
-			fmt.Printf("SURVIVED\t%v\t%s\t%s\n", m, m.function(),
-				cmp.Or(why[[2]string{m.file, m.function()}], why[[2]string{m.file, "*"}], "NO REASON"))
+			mu.Lock()
+			defer mu.Unlock()
+			counts[verdict]++
 			return nil
 		})
 	}
 	must(0, g.Wait())
+	for _, verdict := range slices.Sorted(maps.Keys(counts)) {
+		fmt.Printf("%6d %s\n", counts[verdict], verdict)
+	}
 }
 
 // TestSwitches checks that nested clauses get their own switches, each of which makes its clause neutral.
@@ -197,12 +279,12 @@ func TestSwitches(t *testing.T) {
 	}
 }
 
-// TestSurvivorsExist checks that each reason names a function that still exists.
+// TestSurvivorsExist checks that each proof is about exactly one clause, so that it excuses no other.
 func TestSurvivorsExist(t *testing.T) {
-	for at := range reasons("testdata/survivors.txt") {
-		src, err := os.ReadFile(filepath.Join("../..", at[0]))
-		if err != nil || at[1] != "*" && !regexp.MustCompile(`\nfunc (\([^)]*\) )?`+at[1]+`\b`).Match(src) {
-			t.Errorf("survivors.txt names %s in %s, which no longer exists", at[1], at[0])
+	for key := range proofs("testdata/survivors.txt") {
+		all := clausesOf(key[0], string(must(os.ReadFile(filepath.Join("../..", key[0])))))
+		if n := len(slices.DeleteFunc(all, func(m mutant) bool { return m.key() != key })); n != 1 {
+			t.Errorf("survivors.txt: %d clauses match %q", n, key)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
@@ -52,6 +53,8 @@ type NodeConfig struct {
 	Rejoin         bool            // see engine.Config
 	RebuildStore   bool            // see engine.Config
 	Join           bool            // see engine.Config
+	JoinVia        []string        // see engine.Config
+	JoinAsReplica  bool            // see engine.Config
 	Unattended     bool            // see engine.Config
 	Prefer         wire.NodeID     // see engine.Config
 	TLS            string          // path prefix of the node's certificate files (see certs.Beside), or "" for no TLS
@@ -60,6 +63,9 @@ type NodeConfig struct {
 	Settings       Settings
 
 	ClientsMax, ClientsPerAddrMax int // see engine.Config
+
+	// SnapshotBytesGiven makes Settings.SnapshotBytes an explicit limit even if it equals the default.
+	SnapshotBytesGiven bool
 }
 
 // Protocols and Backoffs list the valid values of Settings.Mode and Settings.Backoff.
@@ -152,6 +158,12 @@ func (c NodeConfig) Args() []string {
 	if c.Join {
 		args = append(args, "--join")
 	}
+	if len(c.JoinVia) > 0 {
+		args = append(args, "--join-via", strings.Join(c.JoinVia, ","))
+	}
+	if c.JoinAsReplica {
+		args = append(args, "--join-as-replica")
+	}
 	if c.PlainToo {
 		args = append(args, "--plain-too")
 	}
@@ -167,9 +179,15 @@ func (c NodeConfig) Args() []string {
 	add("max-clients-per-addr", strconv.Itoa(c.ClientsPerAddrMax), c.ClientsPerAddrMax == 0)
 	for _, s := range Table(&c.Settings) {
 		value := fmt.Sprint(s.Variable())
-		add(s.Name, value, s.Variable().IsZero() || value == fmt.Sprint(s.Default))
+		add(s.Name, value, s.Variable().IsZero() || value == fmt.Sprint(s.Default) ||
+			s.Name == "snapshot-bytes" && c.stretchLog())
 	}
 	return args
+}
+
+// stretchLog reports whether the snapshot interval follows the state's size, because the user has not limited it.
+func (c NodeConfig) stretchLog() bool {
+	return !c.SnapshotBytesGiven && c.Settings.SnapshotBytes == DefaultSettings().SnapshotBytes
 }
 
 // Open starts the replica in this process.
@@ -183,6 +201,11 @@ func (c NodeConfig) Open(logger *slog.Logger) (*engine.Node, error) {
 
 // OpenWith is like Open, but runs the given state machine.
 func (c NodeConfig) OpenWith(machine func(wire.GroupID) engine.StateMachine, logger *slog.Logger) (*engine.Node, error) {
+	return Open(c, logger, func(config *engine.Config) { config.NewStateMachine = machine })
+}
+
+// Open starts the replica in this process, after configure has completed its configuration.
+func Open(c NodeConfig, logger *slog.Logger, configure func(*engine.Config)) (*engine.Node, error) {
 	policy, err := wal.ParsePolicy(c.Settings.Fsync)
 	if err != nil {
 		return nil, err
@@ -190,16 +213,17 @@ func (c NodeConfig) OpenWith(machine func(wire.GroupID) engine.StateMachine, log
 	config := engine.Config{
 		Node: c.Node, Cluster: c.Cluster, Members: c.Peers, PeerAddrs: c.PeerAddrs, Listen: c.Listen, Dir: c.Dir,
 		Bootstrap: c.Bootstrap, AcceptTornTail: c.AcceptTornTail, Rejoin: c.Rejoin, Join: c.Join,
-		StrictTornTail: c.StrictTornTail, HoldUpgrade: c.HoldUpgrade,
+		StrictTornTail: c.StrictTornTail, HoldUpgrade: c.HoldUpgrade, JoinVia: c.JoinVia, JoinAsReplica: c.JoinAsReplica,
 		Unattended: c.Unattended, Prefer: c.Prefer, ClientsMax: c.ClientsMax, ClientsPerAddrMax: c.ClientsPerAddrMax,
 		StateMachineName: cmp.Or(c.Settings.StateMachine, "kv"), RebuildStore: c.RebuildStore,
-		NewStateMachine: machine, Fsync: policy, Window: c.Settings.Window, BatchBytes: c.Settings.BatchBytes,
+		Fsync: policy, Window: c.Settings.Window, BatchBytes: c.Settings.BatchBytes,
 		BatchDelay: c.Settings.BatchDelay, Compress: c.Settings.Compress == "s2",
 		SnapshotBytes: c.Settings.share(c.Settings.SnapshotBytes),
+		StretchLog:    c.stretchLog(),
 		RetainBytes:   c.Settings.share(c.Settings.RetainBytes),
 		Groups:        c.Settings.Groups, GroupsFixed: true,
 		SegmentBytes: c.Settings.SegmentBytes, Lease: c.Settings.Lease, Logger: logger, Version: version(),
-		ElectionTicks: int(c.Settings.ElectionTimeout / tick),
+		ElectionTicks: int(c.Settings.ElectionTimeout / tick), MemoryBudget: c.Settings.MemoryBudget,
 	}
 	if err := c.Settings.protocol(&config); err != nil {
 		return nil, err
@@ -221,6 +245,7 @@ func (c NodeConfig) OpenWith(machine func(wire.GroupID) engine.StateMachine, log
 		}
 		config.FS, config.SnapshotFS = c.Disk.Log(log), c.Disk.Snapshots(snapshot.OS())
 	}
+	configure(&config)
 	return engine.Open(config)
 }
 

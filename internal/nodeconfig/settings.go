@@ -37,6 +37,8 @@ type Settings struct {
 	Store string `json:"store,omitempty"`
 	// ElectionTimeout sets a fixed election timeout. If it is 0, the timeout adapts to the network.
 	ElectionTimeout time.Duration `json:"election_timeout_ns,omitempty"`
+	// MemoryBudget is the memory that a node may use beside its state. If it is 0, serve derives it from its limit.
+	MemoryBudget int64 `json:"memory_budget,omitempty"`
 }
 
 // DefaultSettings returns the settings that the benchmark uses by default. They are the engine's defaults, spelled out
@@ -114,14 +116,18 @@ func Table(s *Settings) setting.Table {
 				"sends immediately"},
 		{Name: "compress", Value: &s.Compress, Choices: []string{"none", "s2"}, Record: "compress",
 			Usage: "compression for batches; a batch that does not shrink is left uncompressed"},
+		{Name: "memory-budget", Value: &s.MemoryBudget, Kind: setting.Size, Record: "extra.memory_budget",
+			Range: setting.Between(int64(0), 1<<40, "64MiB to 1GiB is typical"),
+			Usage: "memory that a node may use beside its state, for queues, caches, replies and streams; at least " +
+				"64MiB. 0 means half of the cgroup's memory limit or of GOMEMLIMIT, and at most 1GiB"},
 		{Name: "snapshot-bytes", Value: &s.SnapshotBytes, Kind: setting.Size, Record: "snapshot_bytes",
 			Range: setting.Between(int64(1), 1<<40, "64MiB is the default"),
 			Usage: "log growth that triggers a snapshot; up to 4 times as much if snapshots are large, and shared " +
-				"among all groups"},
+				"among all groups. By default, the log may also grow by twice the size of a state in memory"},
 		{Name: "retain-bytes", Value: &s.RetainBytes, Kind: setting.Size, Record: "retain_bytes",
 			Range: setting.Between(int64(1), 1<<40, "64MiB is the default; 1B keeps almost nothing"),
-			Usage: "amount of log kept behind a snapshot for lagging replicas; up to 4 times as much if snapshots " +
-				"are large, and shared among all groups"},
+			Usage: "amount of log kept behind a snapshot for lagging replicas; grows with the distance between " +
+				"snapshots, and is shared among all groups"},
 		{Name: "segment-bytes", Value: &s.SegmentBytes, Kind: setting.Size, Record: "extra.segment_bytes",
 			Range: setting.Between(1, wal.SegmentBytesMax, "64MiB is the default"),
 			Usage: "size of a preallocated log segment; the first segments of a new log are smaller"},

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/budget"
+	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/internal/httpserver"
 	"github.com/paxbench/paxbench/internal/kvhttp"
 )
@@ -25,7 +27,8 @@ func ServeKV(addr string, node *engine.Node, own *tls.Config, m *Monitor, logger
 	if err != nil {
 		return nil, "", err
 	}
-	running := httpserver.Start(l, server, httpserver.Limits{Conns: 10_000, Files: 0.75, Logger: logger})
+	conns := budget.Scale(10_000, hidden.In(node).Total)
+	running := httpserver.Start(l, server, httpserver.Limits{Conns: conns, Files: 0.75, Logger: logger})
 	if m != nil {
 		api.Register(m.labelled, running.Conns)
 	}

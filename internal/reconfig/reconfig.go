@@ -61,6 +61,7 @@ type Listing struct {
 	Configurations []Configuration // the one in effect, followed by one that is only chosen
 	Initial        []wire.NodeID   // the initial members; empty if the node does not know them
 	Highest        wire.NodeID     // the highest ID that the group has ever had; 0 if the node runs an older build
+	Unused         []wire.IDRange  // the IDs below Highest that were never used; nil if the cluster does not track them
 	Changing       *string         // the change that this leader is making, or ""; nil if it runs an older build
 
 	Node wire.NodeID `json:"-"` // the node that answered

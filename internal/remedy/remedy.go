@@ -42,9 +42,12 @@ const (
 		"--accept-torn-tail\n  " + AcceptTornWarning
 )
 
+// JoinAgain is the advice for the first node of a cluster that has grown. Without its data, it knows no other member.
+const JoinAgain = "move the directory away, add the members to --peers, and from now on start it with --join --start auto"
+
 // Unfinished is the advice for a log whose last write looks unfinished.
 const Unfinished = "the last write looks unfinished, as after a power loss: start the node as it is. Unless it had stopped " +
-	"cleanly or runs with --strict-torn-tail, it discards the write, and votes again at the latest when all members are up"
+	"cleanly or runs with --strict-torn-tail, it discards the write, and votes again a few seconds after a majority is up"
 
 // CorruptLog returns advice for a corrupt log.
 func CorruptLog(s engine.Situation, dir string) string {
@@ -85,18 +88,24 @@ func LostData(s engine.Situation) string {
 	switch {
 	case s.Removed:
 		return "leave it as it is: it is no longer a member, and the cluster does not need its data. A new node " +
-			"needs an empty directory and an ID higher than any used before"
+			"needs an empty directory and an ID that was never used"
 	case s.ReadReplica:
 		return "move the directory away and start the node like a new one, with --join --start auto: a read " +
 			"replica has no votes to lose, and gets the data from the others"
 	case s.Alone():
 		return "restore a copy of the whole directory: no other member has its data"
-	case s.Changed && s.CanBeReplaced():
+	case s.Changed && s.CanBeReplaced() && !s.CanRejoin():
 		return "while a majority of all nodes is running, " + Replace(s.Node)
 	case s.CanRejoin():
 		remedy = rejoinRemedy
 	}
-	if !s.Whole {
+	switch {
+	case s.Whole:
+	case s.Level >= engine.RecoveryLevel:
+		if !s.CanRejoin() {
+			remedy += "\n  If the cluster has grown since bootstrap, " + JoinAgain
+		}
+	default:
 		remedy += "\n  If members were added or removed since bootstrap ('paxbench members list'), " +
 			Replace(s.Node)
 	}
@@ -132,11 +141,10 @@ func standingFileRemedy(s engine.Situation) string {
 	return "if there is no copy, " + LostData(s)
 }
 
-// Replace returns advice to replace a node. This is the remedy for a node that has lost its votes in a cluster
-// whose membership has changed.
+// Replace returns advice to replace a node. This is the remedy for a node that cannot recover its votes.
 func Replace(node wire.NodeID) string {
 	return fmt.Sprintf("remove it ('paxbench members remove %d') and add a new node with an empty directory and an ID "+
-		"higher than any used before", node)
+		"that was never used", node)
 }
 
 // ForOpen adds a remedy to an error from opening the node's data directory.
@@ -149,8 +157,7 @@ func ForOpen(err error, c nodeconfig.NodeConfig) error {
 	switch {
 	case errors.Is(err, engine.ErrAlone):
 		hint = "if this node has never run, or may start over without its data, start it with --start alone; if it " +
-			"has data elsewhere, check --data-dir\n  if it was a member of a larger cluster, leave it stopped: " +
-			Replace(c.Node)
+			"has data elsewhere, check --data-dir\n  if it was a member of a larger cluster, " + JoinAgain
 	case errors.Is(err, wal.ErrInUse):
 		hint = "stop the other process, or check --node and --data-dir"
 	case errors.Is(err, wal.ErrNotBootstrapped) && c.Join:

@@ -14,7 +14,7 @@ import (
 // ignored if the name of any function on its stack contains one of these strings.
 var background = []string{
 	"replica.(*Loop).afterTicks",
-	"engine.(*Node).pollIdentities",
+	"engine.(*Node).runAdmission",
 	"transport.(*TCP).accept", // incoming identity polls
 	"transport.(*TCP).decide",
 	"internal/snapshotter.",

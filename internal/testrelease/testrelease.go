@@ -17,6 +17,7 @@ var Commits = []string{
 	"ba983e5",
 	"f9f75f0a",
 	"89d753ca",
+	"67339fb4",
 }
 
 // checkout returns the root of the repository.

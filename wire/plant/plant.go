@@ -24,7 +24,7 @@
 //	Accept that does not raise the promise       AcceptKeepsPromise                         sim, explore, conform
 //	< for <= on ballots                          EqualBallotRefused                         sim
 //	a node's reply counted twice                 VotesCountedTwice, FastVotesTwice          sim, explore, core, conform; explore, core, conform
-//	ballot reused after restart                  BallotNotRecorded, LeftOutBallotsReused    sim, explore; core
+//	ballot reused after restart                  BallotNotRecorded                          sim, explore
 //	tie without node id                          TieWithoutNode                             sim, explore, conform
 //	new leader skips gap slots                   GapsSkipped                                sim, explore
 //	commit over holes                            AnnouncedBeyondPrefix                      sim, explore
@@ -183,8 +183,8 @@ const (
 
 	// The random schedules and trace tests in engine/paxos find the following bugs.
 	IncarnationIgnored
-	LeaseWithoutDrift // the simulator would need maximum clock drift and an election just as a lease ends
-	LeftOutBallotsReused
+	LeaseWithoutDrift    // the simulator would need maximum clock drift and an election just as a lease ends
+	LeftOutBallotsReused // has no effect: preparing a forgotten ballot again is harmless
 	BackAtOnce
 	VoteNoPromise
 	PromiseOfEarlierLife

@@ -2,6 +2,7 @@ package fault
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -83,4 +84,17 @@ func (n *activeFault) roll() error {
 	}
 	sleepUntil(n.ctx, n.due(), n.loadDone)
 	return nil
+}
+
+func (n *activeFault) replace() error {
+	cluster, ok := n.i.Cluster.(Replacer)
+	if !ok {
+		return errors.New("this system cannot replace a node")
+	}
+	begun := time.Now()
+	id, err := cluster.Replace(n.ctx, n.Nodes[0])
+	if err == nil {
+		n.note("node %d took the place of node %d, and voted after %s", id, n.Nodes[0], time.Since(begun).Round(time.Millisecond))
+	}
+	return err
 }

@@ -42,3 +42,10 @@ type Instrumented interface {
 	BreakDisk(ctx context.Context, c disk.Conditions) (disk.Counts, error)
 	MendDisk(ctx context.Context, limit time.Duration) (counts disk.Counts, lastWords string, err error)
 }
+
+// Replacer is a Cluster that can change its members.
+type Replacer interface {
+	// Replace removes a dead node, and adds an empty one. It returns the new node's ID once that votes. For all other
+	// methods, the new node has the number of the old one.
+	Replace(ctx context.Context, id wire.NodeID) (wire.NodeID, error)
+}

@@ -24,6 +24,9 @@ func (n *activeFault) powerOff() error {
 	var torn atomic.Int32
 	began := time.Now()
 	err := n.each(func(node Node) error { return n.tearWrite(node, &torn) })
+	if late := time.Now().Add(-2 * tearLimit); late.After(began) { // the nodes served while they waited for a write
+		began = late
+	}
 	if err := errors.Join(err, n.pause()); err != nil {
 		return err
 	}
@@ -34,8 +37,12 @@ func (n *activeFault) powerOff() error {
 	return errors.Join(n.eachVolume(host.Volume.PowerOff), n.kill())
 }
 
-// tearLimit is how long a power loss waits for a large write.
-const tearLimit = 100 * time.Millisecond
+// A power loss waits tearLimit for each node's large write. On a slow machine, writes are further apart, so it waits up
+// to firstTearLimit until any node has torn one.
+const (
+	tearLimit      = 100 * time.Millisecond
+	firstTearLimit = time.Second
+)
 
 // tearWrite waits until the node has torn a write, if it can. A real file system finishes a paused process's write.
 func (n *activeFault) tearWrite(target Node, torn *atomic.Int32) error {
@@ -44,7 +51,11 @@ func (n *activeFault) tearWrite(target Node, torn *atomic.Int32) error {
 		return nil
 	}
 	first, err := node.BreakDisk(n.ctx, disk.Conditions{Tear: true})
-	for now, begin := first, time.Now(); err == nil && time.Since(begin) < tearLimit; time.Sleep(time.Millisecond) {
+	begin := time.Now()
+	waits := func() bool {
+		return time.Since(begin) < tearLimit || torn.Load() == 0 && time.Since(begin) < firstTearLimit
+	}
+	for now := first; err == nil && waits(); time.Sleep(time.Millisecond) {
 		if now, err = node.BreakDisk(n.ctx, disk.Conditions{Tear: true}); now.Stalled > first.Stalled {
 			torn.Add(1)
 			break

@@ -174,3 +174,13 @@ func Bursts(faults []Fault) []load.Burst {
 func anyNeeds(faults []Fault, n need) bool {
 	return slices.ContainsFunc(faults, func(f Fault) bool { k := kindOf(f.Kind); return k != nil && k.need == n })
 }
+
+// Replacements returns the number of faults that replace a node.
+func Replacements(faults []Fault) (n int) {
+	for _, f := range faults {
+		if f.Kind == Replace {
+			n++
+		}
+	}
+	return n
+}

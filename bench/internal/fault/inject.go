@@ -186,7 +186,7 @@ func sleepUntil(ctx context.Context, at time.Time, stop <-chan struct{}) bool {
 	defer timer.Stop()
 	select {
 	case <-timer.C:
-		return true
+		return !await.Closed(stop) // both are ready if the previous repair outlasted the load
 	case <-stop:
 	case <-ctx.Done():
 	}

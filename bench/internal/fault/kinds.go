@@ -32,6 +32,7 @@ const (
 	Overload   FaultKind = "overload"
 	PowerLoss  FaultKind = "power-loss"
 	StallDisk  FaultKind = "stall-disk"
+	Replace    FaultKind = "replace"
 )
 
 // need is the cluster feature that a kind of fault requires.
@@ -87,6 +88,9 @@ func init() {
 		{name: Rolling, target: TargetAll, during: (*activeFault).roll, heal: (*activeFault).start,
 			help: "Gracefully restarts the target nodes one at a time, spread over the duration, with the leader " +
 				"last. Each restart waits until the previous node has caught up."},
+		{name: Replace, target: TargetFollower, instant: true, inject: (*activeFault).kill, heal: (*activeFault).replace,
+			help: "Kills the target for good. After the duration, if there is one, removes it from the members, and adds " +
+				"an empty node at its address. The fault ends when the new node has received the state and votes."},
 		{name: Partition, target: TargetLeader, needsOthers: true, params: []string{"how", "clients"},
 			defaults: Params{How: proxy.Hold}, need: needNetwork,
 			inject: (*activeFault).partition, heal: (*activeFault).healNetwork,

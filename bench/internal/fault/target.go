@@ -96,6 +96,9 @@ func (f Fault) checkTarget(nodes int) error {
 		}
 		size = len(named)
 	}
+	if f.Kind == Replace && (size != 1 || f.Target == TargetFollowers || nodes < 3) {
+		return fmt.Errorf("it replaces one node, in a cluster of at least 3")
+	}
 	if k.needsOthers && (size == 0 || size >= nodes) {
 		return fmt.Errorf("in a cluster of %d, target %s leaves no node on the other side of the cut", nodes, f.Target)
 	}

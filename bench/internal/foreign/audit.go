@@ -162,18 +162,19 @@ func (g *generator) readBack(ctx context.Context, keys []uint32, final map[uint3
 	}
 	defer c.Close()
 	var mu sync.Mutex
-	left := len(keys)
+	g.tally.Restart(len(keys))
 	err = g.persist(ctx, keys, func(ctx context.Context, key uint32, _ int) error {
 		o, err := g.get(ctx, c, key, false)
 		if err == nil {
 			mu.Lock()
 			defer mu.Unlock()
 			final[key] = append(final[key], o)
-			left--
+			g.tally.Done.Add(1)
 		}
 		return err
 	})
 	if err != nil {
+		left := len(keys) - int(g.tally.Done.Load())
 		return fmt.Errorf("%d of %d keys could not be read back: %w", left, len(keys), err)
 	}
 	return nil

@@ -43,6 +43,8 @@ type cluster struct {
 	// faulted is set by the first fault on a process. From then on, a node that exits is a finding of the run, such as
 	// a node that cannot recover its data, and no reason to abort it.
 	faulted atomic.Bool
+	// testbed is set if the nodes are suspended and restarted only to take turns. No exit is expected then.
+	testbed bool
 }
 
 // node is one node, across restarts.
@@ -61,6 +63,7 @@ type node struct {
 
 // start places the nodes and starts them.
 func (c *cluster) start(ctx context.Context, run *runner.Config, places []host.Place, setup Setup) error {
+	c.testbed = run.Sliced
 	for i, place := range places {
 		addrs := make([]string, setup.Ports)
 		for k := range addrs {
@@ -255,7 +258,7 @@ func (n *node) exited(run int, err error) {
 		n.crash = err
 	}
 	n.mu.Unlock()
-	if !n.cluster.faulted.Load() {
+	if n.cluster.testbed || !n.cluster.faulted.Load() {
 		await.Offer(n.cluster.failed, err)
 	}
 }
@@ -272,7 +275,14 @@ func (n *node) signal(do func(*host.Daemon) error) error {
 	return do(d)
 }
 
-func (n *node) Kill() error   { return n.signal((*host.Daemon).Kill) }
+// Kill fails in a testbed if the node has already exited, because the restart would hide that.
+func (n *node) Kill() error {
+	if err := n.crashed(); err != nil && n.cluster.testbed {
+		return err
+	}
+	return n.signal((*host.Daemon).Kill)
+}
+
 func (n *node) Pause() error  { return n.signal((*host.Daemon).Pause) }
 func (n *node) Resume() error { return n.signal((*host.Daemon).Resume) }
 

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/system"
 )
@@ -23,6 +24,7 @@ type generator struct {
 	clients []system.Client
 	router  *router // nil unless the clients follow the leader
 	history *history
+	tally   runner.Tally
 
 	first     load.Config   // the load for which the clients were opened
 	values    []load.Values // of every load so far; they differ at most in size
@@ -151,6 +153,9 @@ func keyName(key uint32) string {
 	return string(load.AppendKey(name[:0], key))
 }
 
+// Tally implements runner.Tallied.
+func (g *generator) Tally() *runner.Tally { return &g.tally }
+
 func (g *generator) Answer(ctx context.Context, text []byte) ([]byte, error) {
 	var r request
 	if err := json.Unmarshal(text, &r); err != nil {
@@ -170,10 +175,14 @@ func (g *generator) fill(ctx context.Context) error {
 	for key := g.first.Part.KeyShare; key < g.first.Keys; key += max(g.first.Part.KeyShares, 1) {
 		keys = append(keys, uint32(key))
 	}
+	g.tally.Restart(len(keys))
 	return g.persist(ctx, keys, func(ctx context.Context, key uint32, attempt int) error {
 		// A retry needs a new value, because the first attempt may still take effect. No client has this number.
 		stamp := load.NewStamp(load.ClientsMax, uint64(attempt)*load.KeysMax+uint64(key))
 		_, err := g.put(ctx, g.clients[int(key)%len(g.clients)], key, g.values[0].Append(nil, stamp))
+		if err == nil {
+			g.tally.Done.Add(1)
+		}
 		return err
 	})
 }

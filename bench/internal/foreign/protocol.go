@@ -39,6 +39,8 @@ type Setup struct {
 	System     string // the system's own name
 	Ports      int
 	Advertises bool
+	YCSB       bool // the adapter's build knows load.Config.YCSB; an older one would ignore it
+	Scans      bool
 	Options    map[string]string // including the defaults
 	Read       map[string]string // the path of each option whose value is in a file
 	Files      []string          // empty for a running cluster

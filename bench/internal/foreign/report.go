@@ -58,7 +58,7 @@ func (s *subject) Report(out *result.Result) {
 	}
 	for _, err := range s.crashes {
 		out.Validity.Add(reason.NodeExited.New("%v", err))
-		out.Safety.Apart = cmp.Or(out.Safety.Apart, "a node exited after a fault")
+		out.Safety.Apart = cmp.Or(out.Safety.Apart, "a node exited: "+err.Error())
 	}
 }
 

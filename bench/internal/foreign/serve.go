@@ -86,7 +86,7 @@ func answer[T any](c *Control, q Question, out *T, ask func(context.Context, sys
 func (c *Control) Setup(q Question, out *Setup) error {
 	return answer(c, q, out, func(_ context.Context, s system.System) (setup Setup, err error) {
 		info := s.Info()
-		setup = Setup{System: info.Name, Ports: max(info.Ports, 1), Advertises: info.Advertises}
+		setup = Setup{System: info.Name, Ports: max(info.Ports, 1), Advertises: info.Advertises, YCSB: true, Scans: info.Scans}
 		if err = setup.resolveOptions(info, q.Cluster); err == nil && !q.Cluster.Running {
 			setup.Files, err = s.Find()
 		}

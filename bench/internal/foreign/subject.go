@@ -105,6 +105,11 @@ func (s *subject) Check(ctx context.Context, site *host.Site) (err error) {
 		return errors.New("--link-bandwidth and --link-rtt need Linux, and an adapter that sets Info.Advertises; " +
 			"rebuild the adapter, or see docs/benchmark/adapters.md")
 	}
+	if l := &s.run.Load; l.YCSB != "" && !s.setup.YCSB {
+		return errors.New("the adapter's build does not know --workload; rebuild it")
+	} else if l.Scans() && !s.setup.Scans {
+		return fmt.Errorf("--workload %s needs scans, which this adapter does not offer; choose another workload", l.YCSB)
+	}
 	if err := readOptions(s.setup); err != nil {
 		return err
 	}
@@ -223,11 +228,9 @@ func (s *subject) Connect(ctx context.Context) (_ runner.Clients, err error) {
 	if err != nil || !s.config.Fill {
 		return s.generators, err
 	}
-	defer s.run.Waiting(func() string {
-		return fmt.Sprintf("the store to be filled with %s keys (see --keys and --fill)",
-			result.Count(float64(s.run.Load.Keys)))
-	})()
-	if _, err := s.generators.Ask(ctx, request{Fill: true}); err != nil {
+	tally, over := s.run.Counting("the store to be filled (see --keys and --fill)")
+	defer over()
+	if _, err := s.generators.AskCounting(ctx, request{Fill: true}, tally); err != nil {
 		return nil, fmt.Errorf("bench: filling the store (--fill never skips this): %w", err)
 	}
 	return s.generators, s.converge(ctx)
@@ -250,12 +253,13 @@ func (s *subject) Watch(ctx context.Context) func(context.Context, uint64) resul
 }
 
 func (s *subject) Audit(ctx context.Context, _ *load.Result) error {
-	defer s.run.Waiting(func() string { return "the audit to read back the written keys" })()
+	tally, over := s.run.Counting("the audit to read back the written keys")
+	defer over()
 	r := request{}
 	if s.config.History != "" {
 		r.Sample = s.run.Load.HistoryKeys
 	}
-	answers, err := s.generators.Ask(ctx, r)
+	answers, err := s.generators.AskCounting(ctx, r, tally)
 	s.crashes = s.cluster.crashes()
 	if err != nil {
 		return err

@@ -32,6 +32,7 @@ type target struct {
 type call struct {
 	key   uint32
 	value []byte // nil for a read
+	scan  int    // the number of records, if the read is a scan
 	stale bool
 	done  load.Completion
 }
@@ -58,11 +59,11 @@ func (t *target) Call(cmd []byte, done load.Completion) error {
 }
 
 func (t *target) Query(req []byte, mode load.ReadMode, done load.Completion) error {
-	key, ok := load.ParseKey(req[1:])
+	key, records, ok := parseQuery(req)
 	if !ok {
-		panic("BUG: foreign: the load sent a query other than a get")
+		panic("BUG: foreign: the load sent a query other than a get or a scan")
 	}
-	return t.start(call{key: key, stale: mode == load.ReadStale, done: done})
+	return t.start(call{key: key, scan: records, stale: mode == load.ReadStale, done: done})
 }
 
 func (t *target) start(c call) error {
@@ -99,6 +100,9 @@ var (
 )
 
 func (t *target) do(ctx context.Context, c call) load.Reply {
+	if c.scan > 0 {
+		return t.scan(ctx, c)
+	}
 	if c.value != nil {
 		outcome, err := t.g.put(ctx, t.client, c.key, c.value)
 		return load.Reply{Outcome: outcome, Err: err}

@@ -17,6 +17,7 @@ type Daemon struct {
 	host     Host
 	name     string
 	log      string
+	oomKills int64       // this cgroup's count before the start
 	expected atomic.Bool // set before every signal or fault that may end the process
 }
 
@@ -25,11 +26,15 @@ func StartDaemon(ctx context.Context, h Host, name string, c Command, unexpected
 	if !h.Direct() {
 		name += " on " + h.Name()
 	}
+	kills := oomKills()
 	p, err := h.Start(ctx, c)
 	if err != nil {
 		return nil, fmt.Errorf("cluster: %s: %w", name, err)
 	}
-	d := &Daemon{Process: p, host: h, name: name, log: c.Log}
+	if h.Direct() {
+		killFirst(p.PID())
+	}
+	d := &Daemon{Process: p, host: h, name: name, log: c.Log, oomKills: kills}
 	go func() {
 		<-p.Exited()
 		if !d.expected.Load() {
@@ -47,7 +52,7 @@ func (d *Daemon) ExpectExit(expected bool) { d.expected.Store(expected) }
 
 // ExitError describes an unexpected exit. Call it only after the exit.
 func (d *Daemon) ExitError() error {
-	return fmt.Errorf("cluster: %s exited unexpectedly (%s)%s", d.name, d.Exit().Text, d.Tail())
+	return fmt.Errorf("cluster: %s exited unexpectedly (%s)%s", d.name, d.ExitText(), d.Tail())
 }
 
 // Tail returns the end of the log, formatted to follow an error message.
@@ -62,7 +67,7 @@ func (d *Daemon) Tail() string {
 // LastWords returns the exit status and the last line of the log. Call it only after the exit.
 func (d *Daemon) LastWords() string {
 	tail := d.lastLines()
-	return d.Exit().Text + ": " + tail[strings.LastIndexByte(tail, '\n')+1:]
+	return d.ExitText() + ": " + tail[strings.LastIndexByte(tail, '\n')+1:]
 }
 
 // Limits for reading the end of a log.

@@ -9,9 +9,11 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
+	"slices"
 	"sync"
 
 	"github.com/paxbench/paxbench/bench/env"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/child"
 )
 
@@ -21,6 +23,7 @@ type Local struct {
 	ip    netip.Addr // where ports are reserved
 	mu    sync.Mutex
 	ports []*Port
+	nodes []Process // the processes that have a log, including some that have exited
 }
 
 // NewLocal returns this machine as a host whose files go to dir. Close releases its ports.
@@ -75,7 +78,23 @@ func (l *Local) Close() {
 	}
 }
 
-func (*Local) Start(_ context.Context, c Command) (Process, error) { return startLocal(c) }
+func (l *Local) Start(_ context.Context, c Command) (Process, error) {
+	p, err := startLocal(c)
+	if err == nil && c.Log != "" {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.nodes = append(l.nodes, p)
+	}
+	return p, err
+}
+
+// Nodes returns the running processes that have a log, as only nodes do. It includes those that are still starting.
+func (l *Local) Nodes() []Process {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.nodes = slices.DeleteFunc(l.nodes, func(p Process) bool { return await.Closed(p.Exited()) })
+	return slices.Clone(l.nodes)
+}
 
 func startLocal(c Command) (Process, error) {
 	cmd, environ := exec.Command(cmp.Or(c.Path, SelfBinary)), child.Env

@@ -282,3 +282,6 @@ func (s *Site) finish(r *remote, keepLogs bool) error {
 	}
 	return err
 }
+
+// Remote reports whether the nodes run on machines that are reached with ssh.
+func (s *Site) Remote() bool { return len(s.plan.Hosts) > 0 }

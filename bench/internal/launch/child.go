@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
@@ -11,8 +12,19 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/child"
+	"github.com/paxbench/paxbench/internal/machine"
 	"github.com/paxbench/paxbench/internal/nodeconfig"
 )
+
+// ProgramCommand is the first argument of a program that uses package custom.
+const ProgramCommand = "node"
+
+// ProgramNode is the second argument of such a program, as JSON, if it is to run a node.
+type ProgramNode struct {
+	nodeconfig.NodeConfig
+	Workload bool // the clients send the commands of the program's workload
+	Pprof    bool
+}
 
 // startChild runs `paxbench serve` for the member and waits until it listens. The caller holds m.mu.
 func startChild(ctx context.Context, m *Member, nc nodeconfig.NodeConfig) (runner, error) {
@@ -30,24 +42,43 @@ func startChild(ctx context.Context, m *Member, nc nodeconfig.NodeConfig) (runne
 		if c.Disks {
 			nc.Disk = disk.New() // tells the child to create its own
 		}
-		config, err := json.Marshal(nc)
+		config, err := json.Marshal(ProgramNode{nc, !c.NullLoad, c.Pprof})
 		if err != nil {
 			return nil, err
 		}
-		args = []string{"paxbench", "node", string(config)}
+		args = []string{"paxbench", ProgramCommand, string(config)}
 	}
 	binary, err := m.place.Host.Install(ctx, cmp.Or(c.NodeBinary, c.Binary))
 	if err != nil {
 		return nil, err
 	}
-	p, err := StartProcess(ctx, m.place.Host, fmt.Sprintf("node %d", m.node),
-		host.Command{Path: binary, Args: args, Env: host.WithProcs(nil, c.Procs), Log: m.place.Log, Scope: scope},
+	environ := host.WithProcs(nil, c.Procs)
+	if share, ok := MemoryShare(m.cluster); ok {
+		environ = append(environ, fmt.Sprint("GOMEMLIMIT=", share))
+	}
+	p, err := StartProcess(ctx, m.place.Host, fmt.Sprintf("node %d", m.Node()),
+		host.Command{Path: binary, Args: args, Env: environ, Log: m.place.Log, Scope: scope},
 		m.cluster.fail)
 	if err != nil {
 		return nil, err
 	}
+	p.syncTime = c.SyncTime
+	if c.SyncTime > 0 {
+		if _, err := p.setDisk(ctx, disk.Conditions{}, false); err != nil {
+			return nil, errors.Join(err, p.Kill())
+		}
+	}
 	m.pprof, *m.processes = p.Ready.Pprof, append(*m.processes, p)
 	return p, nil
+}
+
+// MemoryShare returns the GOMEMLIMIT of c's node processes, if they share a cgroup's limit with the load. Each would
+// otherwise size its heap and its queues as if it had the whole limit.
+func MemoryShare(c *Cluster) (bytes int64, ok bool) {
+	if c.config.InProcess || c.site.Remote() {
+		return 0, false
+	}
+	return machine.MemoryShare(c.config.Nodes + 1)
 }
 
 // DeadCPU returns the CPU time, user and system, of the member's processes that have exited.

@@ -48,6 +48,8 @@ type Config struct {
 	Binary string
 	// NodeBinary, if set, is a program that calls custom.Main. The nodes run it instead of Binary.
 	NodeBinary string
+	// NullLoad says that NodeBinary must make up its own commands, as programs of v0.5.0 do. Later ones refuse to start.
+	NullLoad bool
 	// Settings are the engine settings that all nodes use.
 	Settings nodeconfig.Settings
 	// Procs is the GOMAXPROCS of each child process. If it is zero, children inherit it from the environment.
@@ -59,6 +61,15 @@ type Config struct {
 	Links proxy.Network
 	// Disks enables each node's disk control channel so that disk faults can be injected.
 	Disks bool
+	// SyncTime is the least time that a sync of the log or of a snapshot takes. It needs Disks.
+	SyncTime time.Duration
+	// Prefer is the preferred leader, or 0.
+	Prefer wire.NodeID
+	// Placed makes the nodes advertise addresses at which nothing listens, as behind a NAT. A redirection then cannot lead
+	// a client past the proxies of AddrsFrom. It needs Links.
+	Placed bool
+	// Replacements is the number of times that a node will be replaced.
+	Replacements int
 	// Tears makes a power loss tear a write. It needs Disks.
 	Tears bool
 	// Encrypt makes all connections use TLS, with certificates generated for this cluster.
@@ -73,7 +84,8 @@ type Cluster struct {
 	site     *host.Site
 	ownsSite bool // Close closes the site
 	id       wire.ClusterID
-	members  []*Member   // members[i] is node i+1
+	members  []*Member   // members[i] is node i+1, or the node that has replaced it
+	replaced int         // the number of replacements so far
 	mesh     *proxy.Mesh // nil unless Config.Network or Config.Links is set
 	tls      *tls.Config // the clients' TLS configuration, or nil without Config.Encrypt
 	failed   chan error  // holds the error for the first node that exits unexpectedly
@@ -116,6 +128,12 @@ func StartAt(ctx context.Context, config Config, site *host.Site) (*Cluster, err
 func (c *Cluster) prepare(ctx context.Context) (err error) {
 	for i, place := range c.site.Nodes {
 		m := &Member{cluster: c, node: wire.NodeID(i + 1), place: place, processes: new([]*Process)}
+		m.id.Store(uint32(m.node))
+		if c.config.Placed {
+			if m.advertised, err = place.Host.ReservePort(ctx); err != nil {
+				return err
+			}
+		}
 		if m.addr, err = place.Host.ReservePort(ctx); err != nil {
 			return err
 		}
@@ -149,9 +167,9 @@ func (c *Cluster) encrypt(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, m := range c.members {
-		name := fmt.Sprintf("node-%d", m.node)
-		if err := ca.Issue(name, certs.Identity{Node: m.node}, certLife); err != nil {
+	for id := range c.ids() {
+		name := fmt.Sprintf("node-%d", id)
+		if err := ca.Issue(name, certs.Identity{Node: id}, certLife); err != nil {
 			return err
 		}
 	}
@@ -163,7 +181,7 @@ func (c *Cluster) encrypt(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		m.tls = filepath.Join(there, fmt.Sprintf("node-%d", m.node))
+		m.certs = there
 	}
 	c.tls, err = certs.Beside(c.Credentials()).Load()
 	return err
@@ -202,6 +220,17 @@ func (c *Cluster) ClientAddrs() []string {
 	if c.config.Network {
 		for i := range addrs {
 			addrs[i] = c.mesh.Addr(proxy.Clients, i+1)
+		}
+	}
+	return addrs
+}
+
+// AddrsFrom returns the addresses for a client beside the given node. It reaches the others over that node's links.
+func AddrsFrom(c *Cluster, node int) []string {
+	addrs := c.ClientAddrs()
+	for i := range addrs {
+		if i+1 != node {
+			addrs[i] = c.mesh.Addr(node, i+1)
 		}
 	}
 	return addrs

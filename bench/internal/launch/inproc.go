@@ -25,6 +25,10 @@ func startInProcess(m *Member, nc nodeconfig.NodeConfig) (runner, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cluster: log of node %d: %w", m.node, err)
 	}
+	if d := m.cluster.config.SyncTime; d > 0 {
+		nc.Disk = disk.New()
+		nc.Disk.Set(disk.Conditions{SyncTime: d})
+	}
 	node, err := openWithRetry(nc, slog.New(slog.NewTextHandler(log, nil)))
 	if err != nil {
 		log.Close()

@@ -1,10 +1,13 @@
 package launch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/disk"
@@ -15,12 +18,14 @@ import (
 
 // Member is one node of a cluster. It remains valid across restarts of the node.
 type Member struct {
-	cluster   *Cluster
-	node      wire.NodeID
-	addr      string
-	forwarded string // the address at which this process reaches addr
-	place     host.Place
-	tls       string // path prefix of the node's certificate files, or "" without TLS
+	cluster    *Cluster
+	node       wire.NodeID   // the ID of the first node in this place
+	id         atomic.Uint32 // the ID of the current one
+	advertised string        // see Config.Placed; "" without it
+	addr       string
+	forwarded  string // the address at which this process reaches addr
+	place      host.Place
+	certs      string // the directory of the certificate files, or "" without TLS
 
 	mu     sync.Mutex
 	run    runner // nil while the node is down
@@ -48,13 +53,18 @@ type runner interface {
 }
 
 // Node returns the member's node ID.
-func (m *Member) Node() wire.NodeID { return m.node }
+func (m *Member) Node() wire.NodeID { return wire.NodeID(m.id.Load()) }
 
 // Addr returns the member's address, which does not change across restarts.
 func (m *Member) Addr() string { return m.addr }
 
 // Dir returns the member's data directory.
-func (m *Member) Dir() string { return m.place.Dir }
+func (m *Member) Dir() string {
+	if id := m.Node(); id != m.node { // below the first node's, so that it is on the same volume
+		return filepath.Join(m.place.Dir, fmt.Sprint("node", id))
+	}
+	return m.place.Dir
+}
 
 // Start starts the node and returns when it is listening. The first start bootstraps the data directory, and later
 // starts reuse it. Start does nothing if the node is already running.
@@ -64,13 +74,21 @@ func (m *Member) Start(ctx context.Context) error {
 	if m.run != nil {
 		return nil
 	}
+	joins := m.Node() != m.node
 	nc := nodeconfig.NodeConfig{
-		Node: m.node, Cluster: m.cluster.id, Listen: m.addr, Dir: m.place.Dir, Bootstrap: !m.booted,
+		Node: m.Node(), Cluster: m.cluster.id, Listen: m.addr, Dir: m.Dir(), Bootstrap: !m.booted, Join: joins,
 		Peers: map[wire.NodeID]string{}, PeerAddrs: m.cluster.peerAddrs(m.node), Settings: m.cluster.config.Settings,
-		TLS: m.tls,
+		Prefer: m.cluster.config.Prefer,
 	}
-	for i, addr := range m.cluster.ClientAddrs() {
-		nc.Peers[wire.NodeID(i+1)] = addr
+	if m.certs != "" {
+		nc.TLS = filepath.Join(m.certs, fmt.Sprint("node-", nc.Node))
+	}
+	for _, peer := range m.cluster.members {
+		id := peer.node // an initial member always starts with the initial members
+		if joins {
+			id = peer.Node()
+		}
+		nc.Peers[id] = peer.advertisedAddr()
 	}
 	run, err := m.launch(ctx, nc)
 	if err != nil {
@@ -81,6 +99,10 @@ func (m *Member) Start(ctx context.Context) error {
 	return nil
 }
 
+func (m *Member) advertisedAddr() string {
+	return cmp.Or(m.advertised, m.cluster.ClientAddrs()[m.node-1])
+}
+
 // peerAddrs returns the proxy addresses at which node from reaches its peers. It returns nil if the cluster has no
 // proxies.
 func (c *Cluster) peerAddrs(from wire.NodeID) map[wire.NodeID]string {
@@ -88,9 +110,9 @@ func (c *Cluster) peerAddrs(from wire.NodeID) map[wire.NodeID]string {
 		return nil
 	}
 	addrs := map[wire.NodeID]string{}
-	for _, m := range c.members {
-		if m.node != from {
-			addrs[m.node] = c.mesh.Addr(int(from), int(m.node))
+	for id, place := range c.ids() {
+		if place != from {
+			addrs[id] = c.mesh.Addr(int(from), int(place))
 		}
 	}
 	return addrs

@@ -21,8 +21,9 @@ const answerLimit = 20 * time.Second
 // Process is one run of `paxbench serve`, or of a program that speaks the same protocol on its standard streams.
 type Process struct {
 	*host.Daemon
-	Ready   admin.Ready
-	answers chan disk.Answer
+	Ready    admin.Ready
+	answers  chan disk.Answer
+	syncTime time.Duration // a part of all disk conditions
 }
 
 // StartProcess starts a process and waits for its Ready line. If the process exits first, the error includes the end
@@ -68,6 +69,7 @@ func (p *Process) readOutput(ready chan<- admin.Ready) {
 // setDisk implements runner.setDisk. The member's lock serializes calls.
 func (p *Process) setDisk(ctx context.Context, c disk.Conditions, mayEnd bool) (disk.Counts, error) {
 	p.ExpectExit(mayEnd)
+	c.SyncTime = p.syncTime
 	order, err := json.Marshal(c)
 	if err != nil {
 		return disk.Counts{}, err
@@ -83,6 +85,9 @@ func (p *Process) setDisk(ctx context.Context, c disk.Conditions, mayEnd bool) (
 	case a := <-p.answers:
 		if a.Error != "" {
 			return a.Counts, fmt.Errorf("cluster: %s rejected the disk control request %s: %s", p.Name(), order, a.Error)
+		}
+		if a.Disk.SyncTime != c.SyncTime {
+			return a.Counts, fmt.Errorf("cluster: the build of %s does not know --sync-time; use a newer one", p.Name())
 		}
 		return a.Counts, nil
 	case <-p.Exited():
@@ -107,7 +112,7 @@ func (p *Process) exited(ctx context.Context, limit time.Duration) string {
 func (p *Process) stop(limit time.Duration) error {
 	exit, err := p.Stop(limit)
 	if err == nil && !exit.Success {
-		return fmt.Errorf("cluster: %s ended with %s%s", p.Name(), exit.Text, p.Tail())
+		return fmt.Errorf("cluster: %s ended with %s%s", p.Name(), p.ExitText(), p.Tail())
 	}
 	return err
 }

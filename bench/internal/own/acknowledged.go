@@ -18,6 +18,7 @@ type acknowledged struct {
 	values load.Values
 	sm     load.SM
 	groups int
+	opaque bool // the commands are a workload's, so only their positions are known
 }
 
 // acknowledged returns the acknowledged submissions in the run's history, or nil if there is no readable history.
@@ -26,7 +27,7 @@ func (r *Subject) acknowledged() *acknowledged {
 		return nil
 	}
 	return &acknowledged{blocks: r.recordings[0].read.History.Blocks(), values: r.loaded.Ledger.Values,
-		sm: r.config.Load.SM, groups: max(r.config.Load.Groups, 1)}
+		sm: r.config.Load.SM, groups: max(r.config.Load.Groups, 1), opaque: r.program != nil}
 }
 
 // placeOf returns the group and slot of a submission.
@@ -99,7 +100,7 @@ func (p *acknowledged) compare(b *judge.Block, in wire.Block) string {
 		if !ok {
 			return fmt.Sprintf("command %d is missing", n)
 		}
-		value, write := cmd, true
+		value, write := cmd, !p.opaque
 		if p.sm == load.KV {
 			c, good := kv.DecodeCommand(cmd)
 			if !good {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"path/filepath"
 	"slices"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
@@ -155,8 +157,12 @@ func (r *Subject) auditDisks(ctx context.Context) error {
 		}
 	}
 	r.verdict.diverged = append(r.verdict.diverged, divergedGroups(all)...)
+	unknown := r.loaded.Ledger.Unknown
+	if r.unaudited() {
+		unknown = math.MaxInt64 // the store adds commands of its own if the workload's keys expire
+	}
 	for g := range all {
-		if why := restarted(r.final[g][0].Commands, all[g][0].Commands, r.loaded.Ledger.Unknown); why != "" {
+		if why := restarted(r.final[g][0].Commands, all[g][0].Commands, unknown); why != "" {
 			r.verdict.diverged = append(r.verdict.diverged, inGroup(g, len(all), why))
 		}
 	}
@@ -213,15 +219,17 @@ func diverged(all []engine.Status) (why []string) {
 
 // auditStates checks the state of all replicas against the ledger, concurrently.
 func (r *Subject) auditStates(ctx context.Context) ([]*load.Findings, error) {
-	ctx, cancel := context.WithTimeout(ctx, auditLimit)
+	ctx, cancel := context.WithTimeout(ctx, auditLimit+time.Duration(r.config.storeBytes()/auditRateMin)*time.Second)
 	defer cancel()
+	tally, over := r.config.Counting(readingBack)
+	defer over()
 	findings := make([]*load.Findings, len(r.nodes.Addrs))
 	errs := await.Each(r.nodes.Addrs, func(i int, _ string) error {
 		s, err := r.nodes.Status(ctx, i)
 		if err != nil || s.Auxiliary { // an auxiliary node has no state
 			return err
 		}
-		if findings[i], err = r.auditState(ctx, i); findings[i] != nil {
+		if findings[i], err = r.auditState(ctx, i, tally); findings[i] != nil {
 			findings[i].Node = int(s.Node)
 		}
 		return err
@@ -236,20 +244,43 @@ func (r *Subject) auditStates(ctx context.Context) ([]*load.Findings, error) {
 // errNotRead means that a replica stopped answering during the audit.
 var errNotRead = errors.New("bench: not all replicas could be read back")
 
-// auditState checks the state of replica i against the ledger.
-func (r *Subject) auditState(ctx context.Context, i int) (f *load.Findings, err error) {
-	return f, r.scan(ctx, r.nodes.Addrs[i], func(query func(wire.GroupID, []byte) ([]byte, error)) error {
-		if hook := r.config.Hooks.Query; hook != nil {
-			plain := query
-			query = func(g wire.GroupID, req []byte) ([]byte, error) {
-				a, err := plain(g, req)
-				return hook(i, a), err
+// readingBack names the step in which auditState runs.
+const readingBack = "the audit to read back all replicas"
+
+// auditState checks the state of replica i against the ledger. It adds the replica's keys to tally.
+func (r *Subject) auditState(ctx context.Context, i int, tally *runner.Tally) (f *load.Findings, err error) {
+	if r.unaudited() {
+		return nil, nil
+	}
+	if r.filled.full && r.cluster != nil && !r.config.Load.Inserts() { // otherwise the number of keys is unknown
+		tally.Total.Add(int64(r.config.Load.Keys))
+	}
+	err = r.scan(ctx, r.nodes.Addrs[i], func(query func(wire.GroupID, []byte) ([]byte, error)) (err error) {
+		f, err = r.loaded.Ledger.AuditGroups(max(r.nodes.Groups, 1), func(g wire.GroupID, req []byte) ([]byte, error) {
+			if r.program != nil {
+				req = append([]byte(AuditPrefix), req...)
 			}
-		}
-		var err error
-		f, err = r.loaded.Ledger.AuditGroups(max(r.nodes.Groups, 1), query)
+			answer, err := query(g, req)
+			if hook := r.config.Hooks.Query; hook != nil {
+				answer = hook(i, answer)
+			}
+			if r.config.Load.SM == load.KV {
+				tally.Done.Add(keysIn(answer))
+			}
+			return answer, err
+		})
 		return err
 	})
+	return f, err
+}
+
+// keysIn counts the keys in a page of a scan.
+func keysIn(answer []byte) (n int64) {
+	page, _ := kv.DecodeScanPage(answer) // the audit reports a malformed page
+	for _, ok := page.Next(); ok; _, ok = page.Next() {
+		n++
+	}
+	return n
 }
 
 // pageLimit is the timeout for one audit query.

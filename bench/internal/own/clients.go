@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/engine/workload"
 	"github.com/paxbench/paxbench/internal/admin"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -53,14 +54,15 @@ func (c *clients) traffic() (sum traffic) {
 type spec struct {
 	Cluster wire.ClusterID
 	Addrs   []string
+	Routes  map[int][]string // see dial
 	TLS     *certs.Files
 	Dir     string // where to write the history; "" records none
 	Ops     uint64 // see history.Limits
 }
 
-// request is a question to a generator. If Fill is set, the answer is the number of keys written; otherwise it is a
-// trace.
-type request struct{ Fill bool }
+// request is a question to a generator. If Fill is set, the answer is the number of keys written. SetUp has no answer.
+// Otherwise the answer is a trace.
+type request struct{ Fill, SetUp bool }
 
 // trace is a generator's account of its loads.
 type trace struct {
@@ -74,11 +76,23 @@ type generator struct {
 	nodes  admin.Nodes
 	load   load.Config
 	filled filled
+	tally  runner.Tally
 }
+
+// Tally implements runner.Tallied.
+func (g *generator) Tally() *runner.Tally { return &g.tally }
 
 // Generate is the main function of a generator process.
 func Generate(ctx context.Context, in io.Reader, out io.Writer) error {
-	return runner.Generate(ctx, in, out, openGenerator)
+	return generate(ctx, in, out, nil)
+}
+
+func generate(ctx context.Context, in io.Reader, out io.Writer, w *workload.Workload) error {
+	open := func(ctx context.Context, spec json.RawMessage, l load.Config) (runner.Generator, error) {
+		l.Workload = w
+		return openGenerator(ctx, spec, l)
+	}
+	return runner.Generate(ctx, in, out, open)
 }
 
 func openGenerator(ctx context.Context, text json.RawMessage, l load.Config) (_ runner.Generator, err error) {
@@ -98,11 +112,12 @@ func openGenerator(ctx context.Context, text json.RawMessage, l load.Config) (_ 
 			return nil, err
 		}
 	}
-	g.targets, err = dial(ctx, g.nodes, l)
+	g.targets, err = dial(ctx, g.nodes, s.Routes, l)
 	return g, err
 }
 
 func (g *generator) Run(ctx context.Context, l load.Config) (*load.Result, error) {
+	l.Workload = g.load.Workload
 	loaded, err := g.clients.Run(ctx, l)
 	if err == nil {
 		err = g.filled.addTo(loaded.Ledger)
@@ -115,10 +130,13 @@ func (g *generator) Answer(ctx context.Context, text []byte) ([]byte, error) {
 	if err := json.Unmarshal(text, &r); err != nil {
 		return nil, err
 	}
+	if r.SetUp {
+		return nil, g.setUp(ctx)
+	}
 	if r.Fill {
 		var err error
 		if g.load.Part.First == 0 {
-			g.filled, err = fill(ctx, g.nodes, &g.load, nil)
+			g.filled, err = fill(ctx, g.nodes, &g.load, nil, &g.tally)
 		}
 		return strconv.AppendUint(nil, g.filled.keys, 10), err
 	}

@@ -1,6 +1,7 @@
 package own
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -47,8 +48,9 @@ type track struct {
 	base, last engine.Metrics
 	sum        counts
 	restarts   uint64
-	seen       bool // whether base has been set
-	fresh      bool // whether last was read in the current round
+	earlier    engine.Activity // of the earlier process in which requests spent the most time
+	seen       bool            // whether base has been set
+	fresh      bool            // whether last was read in the current round
 	downtime   downtime
 	heapMax    uint64
 	diskMax    int64
@@ -70,6 +72,7 @@ type counts struct {
 	engaged   uint64 // number of times that a leader engaged auxiliary nodes
 
 	timed, batchNanos, quorumNanos, applyNanos uint64 // see engine.Metrics.Timed
+	queries, confirmNanos, answerNanos         uint64
 }
 
 func countsOf(m *engine.Metrics) counts {
@@ -78,6 +81,7 @@ func countsOf(m *engine.Metrics) counts {
 		allocs: m.Mallocs, gc: m.GCCount, commands: m.Commands, elections: m.Elections, snapshots: m.Snapshots,
 		installs:   m.SnapInstalls,
 		leaseReads: m.LeaseReads, leaseLapses: m.LeaseLapses,
+		queries: m.Queries, confirmNanos: m.ConfirmNanos, answerNanos: m.AnswerNanos,
 	}
 	if m.Instances != nil {
 		c.instances = *m.Instances
@@ -98,6 +102,7 @@ func (c counts) plus(o counts) counts {
 		c.leaseReads + o.leaseReads, c.leaseLapses + o.leaseLapses, c.instances.Plus(o.instances),
 		c.takeovers.Plus(o.takeovers), c.stale + o.stale, c.slots + o.slots, c.engaged + o.engaged,
 		c.timed + o.timed, c.batchNanos + o.batchNanos, c.quorumNanos + o.quorumNanos, c.applyNanos + o.applyNanos,
+		c.queries + o.queries, c.confirmNanos + o.confirmNanos, c.answerNanos + o.answerNanos,
 	}
 }
 
@@ -109,6 +114,7 @@ func (c counts) minus(o counts) counts {
 		c.leaseReads - o.leaseReads, c.leaseLapses - o.leaseLapses, c.instances.Minus(o.instances),
 		c.takeovers.Minus(o.takeovers), c.stale - o.stale, c.slots - o.slots, c.engaged - o.engaged,
 		c.timed - o.timed, c.batchNanos - o.batchNanos, c.quorumNanos - o.quorumNanos, c.applyNanos - o.applyNanos,
+		c.queries - o.queries, c.confirmNanos - o.confirmNanos, c.answerNanos - o.answerNanos,
 	}
 }
 
@@ -121,7 +127,12 @@ func (c *collector) begin(ctx context.Context) {
 			c.tracks[i].downtime.begin(0)
 		}
 	}
-	c.each(ctx, lastLimit, true, func(t *track, m *engine.Metrics) { t.base, t.last, t.seen = *m, *m, true })
+	c.each(ctx, lastLimit, true, func(t *track, m *engine.Metrics) {
+		m.Activity = engine.Activity{} // it covers the time before the window
+		t.base = *m
+		t.last = *m
+		t.seen = true
+	})
 	for i := range c.tracks {
 		if t := &c.tracks[i]; !t.seen && !t.downtime.silent { // the node was still answering before the load
 			t.downtime.begin(0)
@@ -200,6 +211,7 @@ func (t *track) add(m *engine.Metrics, since time.Duration) {
 		t.base, t.seen = *m, true
 	case !t.seen || m.UptimeNanos < t.last.UptimeNanos:
 		t.sum = t.total()
+		t.earlier = t.activity()
 		if t.seen {
 			t.restarts++
 		}
@@ -216,12 +228,23 @@ func (t *track) total() counts {
 	return t.sum.plus(countsOf(&t.last).minus(countsOf(&t.base)))
 }
 
+// activity returns the activity of the node's process in which requests spent the most time.
+func (t *track) activity() engine.Activity {
+	if t.earlier.Requests > t.last.Activity.Requests {
+		return t.earlier
+	}
+	return t.last.Activity
+}
+
 // spent holds the resources used during the measurement window.
 type spent struct {
 	counts           // summed over all nodes
 	ops       uint64 // operations acknowledged meanwhile
 	stages    result.Stages
-	logTimes  []int64 // each node's mean time to write and sync its log
+	served    []uint64      // each node's number of commands proposed and queries answered
+	tuning    engine.Tuning // of the node that led the longest
+	procs     int           // that node's GOMAXPROCS
+	logTimes  []int64       // each node's mean time to write and sync its log
 	nodes     []result.Node
 	downtimes []string // which nodes were unresponsive, and when
 }
@@ -229,7 +252,7 @@ type spent struct {
 // end takes a final reading and returns the totals.
 func (c *collector) end(ctx context.Context) spent {
 	c.each(ctx, lastLimit, false, func(t *track, m *engine.Metrics) { t.add(m, time.Since(c.begun)) })
-	var s spent
+	s := spent{served: make([]uint64, len(c.tracks))}
 	lead := &track{}
 	for i := range c.tracks {
 		t := &c.tracks[i]
@@ -243,6 +266,7 @@ func (c *collector) end(ctx context.Context) spent {
 			s.logTimes = append(s.logTimes, t.last.WAL.Mean)
 		}
 		n := t.total()
+		s.served[i] = n.timed + n.queries
 		s.nodes = append(s.nodes, t.node(int(c.id(i)), n))
 		if c.shared && i > 0 {
 			n.cpu, n.allocs, n.gc = 0, 0, 0 // this process has already been counted
@@ -254,6 +278,8 @@ func (c *collector) end(ctx context.Context) spent {
 		}
 	}
 	m := &lead.last
+	s.tuning = m.Tuning
+	s.procs = m.Procs
 	s.stages = result.Stages{
 		Queue: result.Latency(m.Queue), Batch: result.Latency(m.Batch), WAL: result.Latency(m.WAL),
 		Quorum: result.Latency(m.Quorum), Apply: result.Latency(m.Apply),
@@ -288,7 +314,7 @@ func (t *track) node(id int, n counts) result.Node {
 		Node: id, CPU: int64(n.cpu), Restarts: t.restarts, Commands: n.commands, Slots: n.slots, Fsyncs: n.fsyncs,
 		WALBytes: n.walBytes, Elections: n.elections,
 		Learn: result.Latency(t.last.Learn), Snapshots: n.snapshots, SnapInstalls: n.installs, GCCount: n.gc,
-		HeapBytesMax: t.heapMax, DiskBytesMax: t.diskMax, Samples: thin,
+		HeapBytesMax: t.heapMax, DiskBytesMax: t.diskMax, Samples: thin, Activity: t.activity(),
 	}
 }
 
@@ -313,4 +339,22 @@ func (r *Subject) Breakdown() (b result.Breakdown) {
 	}
 	b.Client = int64(r.traffic.WaitNanos / max(r.traffic.Commands, 1))
 	return b
+}
+
+// clientTrip returns the mean round trip from the places of the clients to the nodes that served them.
+func (r *Subject) clientTrip(out *result.Result) int64 {
+	if cmp.Or(r.config.Engine.Mode, "multi") != "multi" {
+		return 0 // every node serves its own clients
+	}
+	var sum, weights float64
+	for node, served := range r.spent.served {
+		for _, c := range out.Classes {
+			if c.Place != 0 {
+				weight := float64(served) * float64(c.Response.Count)
+				sum += weight * float64(r.config.Network.Between(c.Place, node+1))
+				weights += weight
+			}
+		}
+	}
+	return int64(sum / max(weights, 1))
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/paxbench/paxbench/bench/internal/host"
+	"github.com/paxbench/paxbench/bench/internal/launch"
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/engine/transport/certs"
@@ -26,7 +27,7 @@ func (r *Subject) Connect(ctx context.Context) (_ runner.Clients, err error) {
 	if r.base, err = r.baseline(ctx); err != nil {
 		return nil, err
 	}
-	if c.Generators > 1 || !r.site.Load[0].Direct() {
+	if c.Generators > 1 || r.program != nil || !r.site.Load[0].Direct() {
 		err = r.startGenerators(ctx)
 	} else if err = r.fill(ctx); err == nil {
 		err = r.openClients(ctx)
@@ -43,7 +44,7 @@ func (r *Subject) Connect(ctx context.Context) (_ runner.Clients, err error) {
 func (r *Subject) openClients(ctx context.Context) error {
 	c := r.config
 	over := c.Waiting(func() string { return "the cluster to open the clients' sessions" })
-	targets, err := dial(ctx, r.clientView(), c.Load)
+	targets, err := dial(ctx, r.clientView(), r.routes(), c.Load)
 	if over(); err != nil {
 		return r.refused(ctx, err)
 	}
@@ -62,8 +63,12 @@ func (r *Subject) openClients(ctx context.Context) error {
 func (r *Subject) startGenerators(ctx context.Context) (err error) {
 	c := r.config
 	p := runner.Program{Path: cmp.Or(c.Binary, host.SelfBinary), Args: []string{GenerateCommand}}
+	if r.program != nil {
+		p = runner.Program{Path: r.program.path, Args: programArgs,
+			Greeting: func(out *bufio.Reader) error { return new(program).read(out) }}
+	}
 	p.Spec = func(h host.Host) (any, error) {
-		s := spec{Cluster: r.nodes.Cluster, Addrs: r.clientView().Addrs,
+		s := spec{Cluster: r.nodes.Cluster, Addrs: r.clientView().Addrs, Routes: r.routes(),
 			Ops: historyOps / uint64(max(c.Generators, len(r.site.Load)))}
 		switch {
 		case c.Sliced:
@@ -89,6 +94,9 @@ func (r *Subject) startGenerators(ctx context.Context) (err error) {
 	if r.generators, err = runner.StartGenerators(ctx, c.Config, r.site, p, c.ManyClocks()); err != nil {
 		return r.refused(ctx, err)
 	}
+	if r.program != nil {
+		return r.setUp(ctx)
+	}
 	return r.fill(ctx)
 }
 
@@ -105,6 +113,15 @@ func (r *Subject) clientView() admin.Nodes {
 		}
 	}
 	return view
+}
+
+// routes returns the addresses for the clients at each place.
+func (r *Subject) routes() map[int][]string {
+	all := map[int][]string{}
+	for _, node := range r.config.Load.Places {
+		all[node] = launch.AddrsFrom(r.cluster, node)
+	}
+	return all
 }
 
 // Run implements runner.Clients.
@@ -126,7 +143,7 @@ func (r *Subject) endLoad(ctx context.Context) error {
 		r.traffic = r.clients.traffic()
 	}
 	if r.generators != nil {
-		answers, err := ask[trace](ctx, r.generators, request{})
+		answers, err := ask[trace](ctx, r.generators, request{}, &runner.Tally{})
 		if err != nil {
 			return err
 		}
@@ -179,8 +196,8 @@ func (r *Subject) disconnect() (err error) {
 }
 
 // ask sends a request to all generators, and decodes their answers.
-func ask[T any](ctx context.Context, g *runner.Generators, r request) ([]T, error) {
-	texts, err := g.Ask(ctx, r)
+func ask[T any](ctx context.Context, g *runner.Generators, r request, tally *runner.Tally) ([]T, error) {
+	texts, err := g.AskCounting(ctx, r, tally)
 	if err != nil {
 		return nil, err
 	}

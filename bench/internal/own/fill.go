@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/admin"
@@ -51,14 +52,20 @@ func (c *Config) wantsFill() bool {
 
 func (c *Config) tooLargeToFill() bool { return c.Fill != FillAlways && c.storeBytes() > c.FillBytes }
 
-// fill writes the keys of the load, except those in existing. It uses its own sessions.
-func fill(ctx context.Context, nodes admin.Nodes, of *load.Config, existing map[uint32]uint64) (filled, error) {
+// fill writes the keys of the load, except those in existing. It uses its own sessions. It counts a key when it
+// queues the write, which is a few blocks ahead of the acknowledgements.
+func fill(ctx context.Context, nodes admin.Nodes, of *load.Config, existing map[uint32]uint64,
+	tally *runner.Tally) (filled, error) {
 	l := load.Config{Clients: 1, Groups: of.Groups, Keys: of.Keys, Values: of.Values, Seed: of.Seed}
-	targets, err := dial(ctx, nodes, l)
+	targets, err := dial(ctx, nodes, nil, l)
 	if err != nil {
 		return filled{}, err
 	}
-	ledger, err := load.Fill(ctx, l, targets, func(key uint32) bool { return existing[key] > 0 })
+	tally.Restart(l.Keys)
+	ledger, err := load.Fill(ctx, l, targets, func(key uint32) bool {
+		tally.Done.Add(1)
+		return existing[key] > 0
+	})
 	if err = errors.Join(err, load.Close(targets)); err != nil {
 		return filled{}, fmt.Errorf("bench: filling the store (--fill never skips this): %w", err)
 	}
@@ -76,28 +83,33 @@ func (r *Subject) fill(ctx context.Context) (err error) {
 		c.Log("filling the store: writing any of the load's %s keys that are missing; they stay in the cluster "+
 			"(--fill never skips this)", result.Count(float64(c.Load.Keys)))
 	}
-	defer c.Waiting(func() string { return "the store to be filled" })()
+	tally, over := c.Counting("the store to be filled")
+	defer over()
 	begun := time.Now()
 	if r.cluster == nil || r.site.Load[0].Direct() {
-		r.filled, err = fill(ctx, r.nodes, &c.Load, r.base)
+		r.filled, err = fill(ctx, r.nodes, &c.Load, r.base, tally)
 	} else {
 		var keys []uint64
-		if keys, err = ask[uint64](ctx, r.generators, request{Fill: true}); err == nil {
+		if keys, err = ask[uint64](ctx, r.generators, request{Fill: true}, tally); err == nil {
 			r.filled = filled{full: true, keys: keys[0]}
 		}
 	}
 	if err != nil {
 		return r.refused(ctx, err)
 	}
+	r.awaitApplied(ctx)
+	c.Debug("filled the store with %d keys in %s", r.filled.keys, time.Since(begun).Round(time.Millisecond))
+	return ctx.Err()
+}
+
+// awaitApplied waits for all replicas to apply the writes so far. Otherwise stale reads would find keys missing, and the
+// work of applying would count as a cost of the load. The audit reports a replica that does not catch up.
+func (r *Subject) awaitApplied(ctx context.Context) {
 	if r.cluster != nil {
-		// Wait for all replicas to apply these writes. Otherwise stale reads would find keys missing, and the work of
-		// applying would count as a cost of the load. The audit reports a replica that does not catch up.
 		applying, cancel := context.WithTimeout(ctx, fillApplyLimit)
 		defer cancel()
 		_, _ = r.nodes.ConvergedGroups(applying)
 	}
-	c.Debug("filled the store with %d keys in %s", r.filled.keys, time.Since(begun).Round(time.Millisecond))
-	return ctx.Err()
 }
 
 // describeStore records whether the store was filled.

@@ -32,6 +32,8 @@ type Config struct {
 	*runner.Config
 	Engine      nodeconfig.Settings
 	Procs       int
+	SyncTime    time.Duration
+	Leader      int
 	Fill        string
 	FillBytes   float64 // the largest store that FillAuto fills
 	Targets     []string
@@ -39,6 +41,7 @@ type Config struct {
 	TLS         string
 	Encrypt     bool
 	History     string
+	Workload    string // the path of a program, or ""
 	NodeBinary  string
 	ServeBinary string
 	ProfileDir  string
@@ -65,6 +68,12 @@ const (
 	auditLimit  = 5 * time.Minute
 )
 
+// auditRateMin, in bytes per second, extends auditLimit for a large store.
+const auditRateMin = 10 << 20
+
+// scarceMemory is the GOMEMLIMIT below which not even a node's smallest memory budget fits.
+const scarceMemory = 64 << 20
+
 // Subject implements runner.Subject.
 type Subject struct {
 	config      *Config
@@ -77,6 +86,7 @@ type Subject struct {
 
 	base       map[uint32]uint64 // the keys' versions before the load
 	filled     filled
+	program    *program           // nil unless a user's program supplies the workload
 	clients    *clients           // nil if generator processes drive the load
 	generators *runner.Generators // nil if this process does
 	ran        bool               // a load was completed
@@ -114,17 +124,29 @@ func (r *Subject) Start(ctx context.Context, site *host.Site) (err error) {
 		slices.ContainsFunc(c.Faults, func(f fault.Fault) bool { return f.Kind == fault.PowerLoss })
 	r.cluster, err = launch.StartAt(ctx, launch.Config{
 		Nodes: c.Nodes, Dir: filepath.Join(c.Dir, runner.ClusterDir), InProcess: c.InProcess,
-		Binary: cmp.Or(c.ServeBinary, c.Binary), Links: c.Network,
+		Binary: cmp.Or(c.ServeBinary, c.Binary), Links: c.Network, NullLoad: r.program == nil,
 		NodeBinary: c.NodeBinary, Settings: c.Engine, Procs: c.Procs, Pprof: c.ProfileDir != "", Encrypt: c.Encrypt,
-		Network: c.proxied(), Disks: fault.NeedDisk(c.Faults) || tears, Tears: tears,
+		Network: c.proxied(), Disks: fault.NeedDisk(c.Faults) || tears || c.SyncTime > 0, Tears: tears,
+		SyncTime: c.SyncTime, Prefer: wire.NodeID(c.Leader), Placed: len(c.Load.Places) > 0,
+		Replacements: fault.Replacements(c.Faults),
 	}, site)
 	if err != nil {
 		return err
+	}
+	if share, ok := launch.MemoryShare(r.cluster); ok && share < scarceMemory {
+		c.Log("the cgroup's memory limit leaves each node only %s, so the run may stall or be killed; raise the limit",
+			result.Bytes(float64(share)))
 	}
 	r.nodes, r.credentials = r.cluster.Nodes(), r.cluster.Credentials()
 	waiting, cancel := context.WithTimeout(ctx, leaderLimit+time.Duration(c.Load.Groups)*groupLimit)
 	defer cancel()
 	leaders, err := r.nodes.Leaders(waiting)
+	if err == nil && c.Leader != 0 {
+		if err := launch.Lead(waiting, r.cluster); err != nil {
+			return fmt.Errorf("--leader %d: %w", c.Leader, err)
+		}
+		leaders, err = r.nodes.Leaders(waiting)
+	}
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/pprof"
+	"strconv"
 	"sync"
 	"time"
 
@@ -113,4 +114,23 @@ func profileNode(ctx context.Context, addr string, length time.Duration) ([]byte
 		return nil, fmt.Errorf("%s answers %s", addr, answer.Status)
 	}
 	return io.ReadAll(answer.Body)
+}
+
+// ServeProfiles answers profileNode for this process, at the returned address. Importing net/http/pprof instead would add
+// its routes to the default mux of a user's program.
+func ServeProfiles() (addr string, err error) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return "", err
+	}
+	go http.Serve(l, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		seconds, _ := strconv.Atoi(r.FormValue("seconds"))
+		profile, err := profileSelf(r.Context(), min(time.Duration(seconds)*time.Second, profileMax))
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusConflict)
+			return
+		}
+		_, _ = w.Write(profile) // profileNode reports a broken connection
+	}))
+	return l.Addr().String(), nil
 }

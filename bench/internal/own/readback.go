@@ -42,12 +42,13 @@ func (r *Subject) readBack(ctx context.Context) error {
 	}
 	v, why := &r.verdict, make([]error, len(r.members))
 	v.findings = make([]*load.Findings, len(r.members))
+	tally, over := r.config.Counting(readingBack)
 	var wait sync.WaitGroup
 	for i, m := range r.members {
 		switch {
 		case m.Auxiliary: // an auxiliary node has no state
 		case err == nil:
-			wait.Go(func() { v.findings[i], why[i] = r.readReplica(ctx, i, last, begun) })
+			wait.Go(func() { v.findings[i], why[i] = r.readReplica(ctx, i, last, begun, tally) })
 		case m.Err != nil:
 			why[i] = errors.New(m.Why())
 		default:
@@ -55,6 +56,7 @@ func (r *Subject) readBack(ctx context.Context) error {
 		}
 	}
 	wait.Wait()
+	over()
 	v.diverged = append(v.diverged, divergedGroups(r.settledStatuses(ctx, why))...)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -128,15 +130,18 @@ func (r *Subject) readBackApart(ctx context.Context, why error) error {
 
 // readReplica waits until replica i has applied the given slots, then checks its state against the acknowledged writes.
 // The error explains why the replica could not be read. since is the time at which the read-back began.
-func (r *Subject) readReplica(ctx context.Context, i int, slots []wire.Slot, since time.Time) (*load.Findings, error) {
+func (r *Subject) readReplica(ctx context.Context, i int, slots []wire.Slot, since time.Time,
+	tally *runner.Tally) (*load.Findings, error) {
 	if err := r.caughtUp(ctx, i, slots, since); err != nil {
 		return nil, err
 	}
-	f, err := r.auditState(ctx, i)
+	f, err := r.auditState(ctx, i, tally)
 	if err != nil {
 		return nil, fmt.Errorf("connection lost during the read-back: %s", admin.Why(err))
 	}
-	f.Node = int(r.members[i].Node)
+	if f != nil {
+		f.Node = int(r.members[i].Node)
+	}
 	return f, nil
 }
 

@@ -204,12 +204,18 @@ func (r *Subject) checkCompatible(ctx context.Context, leader string) error {
 	defer n.Close()
 	ctx, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
+	if r.program != nil && l.ReadMode == load.ReadLease {
+		return r.checkLease(ctx, n)
+	} else if r.program != nil {
+		return nil
+	}
 	_, _, err = n.Query(ctx, kv.AppendQueryGet(nil, nil), wire.QueryStale)
 	switch machine := map[bool]load.SM{true: load.KV, false: load.Null}[err == nil]; {
 	case err != nil && !errors.Is(err, client.ErrInvalid):
 		return fmt.Errorf("bench: %w", err)
 	case machine != l.SM:
-		return fmt.Errorf("bench: --sm %s: the nodes of this cluster run the %s state machine; use --sm %s", l.SM, machine, machine)
+		return fmt.Errorf("bench: --sm %s: the nodes of this cluster run the %s state machine; use --sm %s, "+
+			"or --workload for one of your own", l.SM, machine, machine)
 	case ByLease(&r.config.Load):
 		return r.checkLease(ctx, n)
 	}
@@ -230,7 +236,8 @@ func (r *Subject) checkLease(ctx context.Context, n *client.Node) error {
 		return m.LeaseReads + m.LeaseLapses, err
 	}
 	for before, err := count(); err == nil; err = await.Sleep(ctx, remotePause) {
-		if _, _, err := n.Query(ctx, kv.AppendQueryDigest(nil), wire.QueryLease); err != nil {
+		if _, _, err := n.Query(ctx, kv.AppendQueryDigest(nil), wire.QueryLease); err != nil &&
+			!errors.Is(err, client.ErrInvalid) { // a user's state machine does not know the query
 			break
 		}
 		if now, err := count(); err == nil && now > before {

@@ -6,10 +6,12 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/internal/fault"
+	"github.com/paxbench/paxbench/bench/internal/launch"
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/wire"
@@ -29,6 +31,19 @@ func (r *Subject) Report(out *result.Result) {
 			}
 		}
 	}
+	out.ClientRoundTrip = r.clientTrip(out)
+	if c.SyncTime > 0 && (c.Engine.Store != "" || c.NodeBinary != "") {
+		runner.Note(out, "--sync-time slowed the log and the snapshots, but not the files of the state machine")
+	}
+	if p50 := out.Limits.FsyncP50; c.SyncTime > 0 && p50 > int64(c.SyncTime) {
+		runner.Note(out, "this disk's own syncs take %s, which is more than --sync-time", result.Duration(p50))
+	}
+	if s := &r.spent; s.answerNanos > 0 {
+		out.SetReadBreakdown(int64(s.confirmNanos/max(s.queries, 1)), int64(s.answerNanos/max(s.queries, 1)))
+	}
+	if c.Running {
+		r.recordTuning(&out.Config)
+	}
 	out.Stale = r.spent.stale
 	if i := r.spent.instances; i != (result.Instances{}) {
 		out.Instances = &i
@@ -37,10 +52,31 @@ func (r *Subject) Report(out *result.Result) {
 		out.Takeovers = &t
 	}
 	r.safety(out)
+	r.describeProgram(out)
 	r.assess(out)
 }
 
-// describe returns the engine's promises and timeouts. The settings of a running cluster are unknown.
+// recordTuning records the settings that a running cluster's leader reports. Older builds report none.
+func (r *Subject) recordTuning(c *result.Config) {
+	t := r.spent.tuning
+	if t == (engine.Tuning{}) {
+		return
+	}
+	c.Window = t.Window
+	c.BatchBytes = t.BatchBytes
+	c.BatchDelay = int64(t.BatchDelay)
+	c.Fsync = t.Fsync
+	c.Procs = r.spent.procs
+	c.Compress = "none"
+	if t.Compress {
+		c.Compress = "s2"
+	}
+	if t.OnDisk {
+		c.Extra["store"] = "disk"
+	}
+}
+
+// describe returns the engine's promises and timeouts. They are unknown for a running cluster.
 func (r *Subject) describe() *result.System {
 	c := r.config
 	if c.Running {
@@ -84,6 +120,9 @@ func (r *Subject) safety(out *result.Result) {
 	}
 }
 
+// ampleMemory is the GOMEMLIMIT from which a node has its full default memory budget.
+const ampleMemory = 2 << 30
+
 // assess adds the notes and invalidity reasons that only this engine's counters and audits reveal.
 func (r *Subject) assess(out *result.Result) {
 	note := func(format string, args ...any) { runner.Note(out, format, args...) }
@@ -107,7 +146,7 @@ func (r *Subject) assess(out *result.Result) {
 		for _, s := range r.spent.downtimes {
 			note("%s", s)
 		}
-		if out.Safety.Verdict == result.Unchecked && r.loaded != nil && r.loaded.Ledger.Acked > 0 {
+		if out.Safety.Verdict == result.Unchecked && r.loaded != nil && r.loaded.Ledger.Acked > 0 && !r.unaudited() {
 			out.Validity.Add(reason.NotReadBack.New("no replica could be read back: it is unknown whether the %d "+
 				"acknowledged writes survived", r.loaded.Ledger.Acked))
 		}
@@ -126,12 +165,22 @@ func (r *Subject) assess(out *result.Result) {
 	}
 	if why := r.verdict.apart; why != "" {
 		out.Validity.Add(reason.LogsNotCompared.New("%s; the nodes' logs were not compared", why))
+	} else if r.verdict.complete && r.program != nil && (r.logsAreHere() || r.unaudited()) {
+		note("all nodes were restarted from disk; their logs were compared in %d slots, and hold %d acknowledged "+
+			"submissions at the right positions (%d more are covered by snapshots)",
+			runner.Figure(out, "log_slots", r.verdict.log.Slots), runner.Figure(out, "log_submissions", r.verdict.log.Blocks),
+			runner.Figure(out, "log_trimmed", r.verdict.log.Trimmed))
 	} else if r.verdict.complete && !r.logsAreHere() {
 		note("all nodes were restarted from disk and read back again; logs on other hosts or on volumes are not compared")
 	} else if r.verdict.complete {
 		note("all nodes were restarted from disk and read back again; their logs agree in %d slots and hold %d acknowledged submissions at the right positions with the right values (%d more are covered by snapshots)",
 			runner.Figure(out, "log_slots", r.verdict.log.Slots), runner.Figure(out, "log_submissions", r.verdict.log.Blocks),
 			runner.Figure(out, "log_trimmed", r.verdict.log.Trimmed))
+	}
+	if r.cluster != nil {
+		if share, ok := launch.MemoryShare(r.cluster); ok && share < ampleMemory {
+			note("the run shares a cgroup's memory limit, so each node had a GOMEMLIMIT of %s", result.Bytes(float64(share)))
+		}
 	}
 	if r.config.proxied() {
 		note("all links went through proxies in the generator's process to inject network faults, which adds latency")

@@ -27,8 +27,8 @@ const dialsMax = 64
 const ownFiles = 64
 
 // dial concurrently opens one session for each combination of load client and group. The sessions of one client share
-// their connections.
-func dial(ctx context.Context, nodes admin.Nodes, c load.Config) ([]load.Target, error) {
+// their connections. routes holds the addresses for the clients at each of c.Places.
+func dial(ctx context.Context, nodes admin.Nodes, routes map[int][]string, c load.Config) ([]load.Target, error) {
 	config := client.Config{
 		Cluster: nodes.Cluster, Addrs: nodes.Addrs, TLS: nodes.TLS, QueueBlocks: queueBlocks,
 		// The load builds its own blocks, and the library must not split them.
@@ -57,7 +57,11 @@ func dial(ctx context.Context, nodes admin.Nodes, c load.Config) ([]load.Target,
 			// Choose the node that the client contacts first. In modes where any node can propose, the client stays
 			// with that node.
 			first := c.FirstNode(c.Part.First+i, len(nodes.Addrs))
-			own.Addrs = slices.Concat(nodes.Addrs[first:], nodes.Addrs[:first])
+			addrs := nodes.Addrs
+			if place := c.Place(c.Part.First + i); place != 0 {
+				addrs = routes[place]
+			}
+			own.Addrs = slices.Concat(addrs[first:], addrs[:first])
 			if groups > 1 {
 				own.Connections = &client.Connections{}
 			}

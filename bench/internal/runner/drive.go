@@ -56,6 +56,7 @@ func (r *Session) drive(ctx context.Context) (err error) {
 	}
 	l := c.Load
 	l.Abort, l.Progress = draining.Done(), c.Progress
+	l.Heatmap = injector != nil
 	l.Started = func(measuring time.Time) {
 		w.start = measuring
 		wait.Go(func() {

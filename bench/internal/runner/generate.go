@@ -28,6 +28,8 @@ type order struct {
 	// In is the delay until the load starts. It applies if Load.Begin is zero, because the parent has another clock.
 	In      time.Duration `json:",omitempty"`
 	Request []byte        `json:",omitempty"` // for doAsk
+	// Count asks for counts before the answer to doAsk. An older parent would take one for the answer.
+	Count bool `json:",omitempty"`
 }
 
 // The orders. Each gets one final message, except doStop and doAbort, which act on the running load.
@@ -40,13 +42,20 @@ const (
 	doAbort = "abort" // also stop waiting for those in flight
 )
 
-// message is one interval of a load if Pulse is set, and otherwise the final answer to an order.
+// message is one interval of a load if Pulse is set, the progress of a request if Count is set, and otherwise the final
+// answer to an order.
 type message struct {
 	Pulse  *load.Pulse
+	Count  *count
 	Share  *load.Share
 	Answer []byte
 	Err    string
 }
+
+// count is a reading of a generator's Tally. A generator sends one in each countEvery.
+type count struct{ Done, Total int64 }
+
+const countEvery = 250 * time.Millisecond
 
 // Generate is the main function of a generator process. open connects the clients that l.Part selects.
 func Generate(ctx context.Context, in io.Reader, out io.Writer,
@@ -78,7 +87,7 @@ func Generate(ctx context.Context, in io.Reader, out io.Writer,
 		case j.Do == doRun && j.Load != nil && g != nil:
 			m.Share, err = j.run(g, messages)
 		case j.Do == doAsk && g != nil:
-			m.Answer, err = g.Answer(ctx, j.Request)
+			m.Answer, err = j.answer(ctx, g, messages)
 		default:
 			err = fmt.Errorf("unexpected order %q; only paxbench itself, of the same version, starts this command", j.Do)
 		}
@@ -132,6 +141,24 @@ func readOrders(ctx context.Context, in io.Reader, jobs chan<- job) error {
 			return nil
 		}
 	}
+}
+
+// answer handles a request, and meanwhile sends its progress to the parent.
+func (j *job) answer(ctx context.Context, g Generator, messages *gob.Encoder) ([]byte, error) {
+	if tallied, ok := g.(Tallied); ok && j.Count {
+		t := tallied.Tally()
+		t.Restart(0)
+		var sender sync.WaitGroup
+		defer sender.Wait()
+		answering, answered := context.WithCancel(ctx)
+		defer answered()
+		sender.Go(func() {
+			for await.Sleep(answering, countEvery) == nil {
+				_ = messages.Encode(&message{Count: &count{t.Done.Load(), t.Total.Load()}}) // the answer would fail too
+			}
+		})
+	}
+	return g.Answer(ctx, j.Request)
 }
 
 // run generates one load, and sends its intervals to the parent.

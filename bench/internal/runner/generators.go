@@ -23,6 +23,8 @@ import (
 type Program struct {
 	Path string   // a program on this machine, which is installed on each load host
 	Args []string // its arguments, without the program's name
+	// Greeting, if set, reads what the process prints before its first message.
+	Greeting func(*bufio.Reader) error
 	// Spec returns the value that the process's open function receives as JSON.
 	Spec func(h host.Host) (any, error)
 }
@@ -39,6 +41,7 @@ type generator struct {
 	host     host.Host
 	part     load.Part
 	process  host.Process
+	out      *bufio.Reader
 	messages *gob.Decoder
 	mu       sync.Mutex // serializes orders
 }
@@ -73,13 +76,18 @@ func (g *generator) start(ctx context.Context, p Program) error {
 	}
 	process, err := g.host.Start(ctx, host.Command{Path: path, Args: append([]string{p.Path}, p.Args...)})
 	if err == nil {
-		g.process, g.messages = process, gob.NewDecoder(bufio.NewReader(process.Out()))
+		g.process = process
+		g.out = bufio.NewReader(process.Out())
+		g.messages = gob.NewDecoder(g.out)
 	}
 	return err
 }
 
 func (g *generator) open(p Program, l load.Config) error {
 	spec, err := p.Spec(g.host)
+	if err == nil && p.Greeting != nil {
+		err = p.Greeting(g.out)
+	}
 	if err != nil {
 		return err
 	}
@@ -153,6 +161,11 @@ func (g *Generators) Host(i int) host.Host { return g.all[i].host }
 // Ask sends a request to every generator and returns their answers. The answer of a lost host is nil. If ctx ends
 // first, Ask kills the generators.
 func (g *Generators) Ask(ctx context.Context, question any) ([][]byte, error) {
+	return g.AskCounting(ctx, question, &Tally{})
+}
+
+// AskCounting is like Ask, and meanwhile adds the generators' tallies to sum.
+func (g *Generators) AskCounting(ctx context.Context, question any, sum *Tally) ([][]byte, error) {
 	request, err := json.Marshal(question)
 	if err != nil {
 		return nil, err
@@ -160,7 +173,14 @@ func (g *Generators) Ask(ctx context.Context, question any) ([][]byte, error) {
 	defer context.AfterFunc(ctx, g.kill)()
 	answers := make([][]byte, len(g.all))
 	return answers, g.each(ctx, func(i int, one *generator) error {
-		m, err := one.call(order{Do: doAsk, Request: request}, nil)
+		m, err := one.call(order{Do: doAsk, Request: request, Count: true}, nil)
+		var last count
+		for err == nil && m.Count != nil {
+			sum.Total.Add(m.Count.Total - last.Total)
+			sum.Done.Add(m.Count.Done - last.Done)
+			last = *m.Count
+			m, err = one.receive(nil)
+		}
 		if answers[i] = m.Answer; errors.Is(err, errGone) && g.site.Err() != nil {
 			return nil
 		}

@@ -32,7 +32,9 @@ func (r *Session) runLoad(ctx context.Context, l load.Config) (*load.Result, err
 			if await.Sleep(during, time.Until(measuring)) != nil {
 				return
 			}
-			wait.Go(func() { roundTrip = r.config.Network.RoundTrip(during) })
+			if r.config.Network.Regions == "" { // otherwise no one round trip stands for all links
+				wait.Go(func() { roundTrip = r.config.Network.RoundTrip(during) })
+			}
 			if begin = readLinks(mesh); l.Duration > 0 {
 				_ = await.Sleep(during, time.Until(measuring.Add(l.Duration))) // the window also ends if the load does
 			} else {

@@ -33,6 +33,7 @@ func (r *Session) result() *result.Result {
 	}
 	r.assessCPU(out)
 	r.subject.Report(out)
+	r.addChecks(&out.Safety)
 	r.assessDisk(out)
 	if r.unfinished != "" {
 		if out.Partial = true; out.Safety.Verdict == result.OK {
@@ -47,6 +48,20 @@ func (r *Session) result() *result.Result {
 	r.SetBreakdown(out)
 	out.Explain()
 	return out
+}
+
+// addChecks adds the results that the workload rejected to the audit's verdict.
+func (r *Session) addChecks(s *result.Safety) {
+	if r.config.Load.Scans() {
+		s.NotChecked = append(s.NotChecked, "whether scans returned the latest values and inserts")
+	}
+	if l := r.loaded.Ledger; l != nil && l.Rejected > 0 {
+		s.Verdict = result.Violated
+		s.Rejected = l.Rejected
+		for _, why := range l.Rejections {
+			s.Details = append(s.Details, "wrong result for "+why)
+		}
+	}
 }
 
 // Note adds a remark that does not make the run invalid.
@@ -95,11 +110,21 @@ func (r *Session) faults(out *result.Result) {
 		out.Faults = append(out.Faults, f)
 	}
 	result.MeasureFaults(out.Faults, r.loaded)
+	if len(out.Faults) > 0 && r.loaded.Heatmap == nil && r.lost() == nil {
+		Note(out, "the load generator is of an older build, so an answered read ends an outage of the writes; "+
+			"rebuild the adapter")
+	}
 }
 
 func (r *Session) assessFaults(out *result.Result) {
 	all, injected := r.config.Faults, r.window.injected
-	if missed := len(all) - len(injected); missed > 0 && !out.Partial {
+	missed := len(all) - len(injected)
+	for _, i := range injected {
+		if i.Kind == fault.Replace && i.Healed.Sub(r.window.start) > r.loaded.Window { // its length is not known in advance
+			missed++
+		}
+	}
+	if missed > 0 && !out.Partial {
 		out.Validity.Add(reason.FaultsIncomplete.New("the load ended before %d of %d faults had been injected "+
 			"and repaired; run longer", missed, len(all)))
 	}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/env"
@@ -38,6 +39,7 @@ type Session struct {
 	window     window
 	system     *result.System // set by Audit
 	slices     int            // number of slices run so far
+	paused     atomic.Bool    // see Pause
 	refused    bool           // Checker.Check failed, so there is nothing to keep
 	unfinished string         // why the audit was cut short, if it was
 }
@@ -81,6 +83,8 @@ func (r *Session) all(user context.Context) (*result.Result, error) {
 	ctx, cancel := context.WithCancelCause(user)
 	defer cancel(nil)
 	c.Stop = r.supervise(ctx, cancel)
+	early, release = UntilStopped(early, ctx.Done()) // a long fill must not outlast a node
+	defer release()
 	if err := r.Connect(early); err != nil {
 		return nil, causeOf(ctx, causeOf(early, err))
 	}

@@ -41,6 +41,9 @@ func (r *Session) Slice(ctx context.Context, l load.Config) (*load.Result, resul
 	watched := r.subject.Watch(ctx)
 	l.Series, l.Abort = r.slices, ctx.Done()
 	r.slices++
+	if r.loaded != nil {
+		l.From = r.loaded.Reached
+	}
 	loaded, err := r.runLoad(ctx, l)
 	time.Sleep(applyGrace)
 	cost := watched(ctx, counted(loaded))
@@ -86,6 +89,7 @@ func (r *Session) Audit(ctx context.Context) (*result.Safety, error) {
 	}
 	r.config.Record(&out.Config)
 	r.subject.Report(out)
+	r.addChecks(&out.Safety)
 	if r.system = out.System; out.Safety.Apart != "" && out.Safety.Verdict != result.Violated {
 		return nil, errors.New("bench: " + out.Safety.Apart)
 	}
@@ -104,6 +108,12 @@ func (r *Session) Describe() *result.Result {
 func (r *Session) Close(safety *result.Safety, err error) error {
 	if errors.Is(err, context.Canceled) {
 		err = ErrInterrupted
+	} else if err != nil {
+		select {
+		case exit := <-r.subject.Failed(): // the likely cause
+			err = errors.Join(err, exit)
+		default:
+		}
 	}
 	good := err == nil && (safety == nil || safety.Verdict != result.Violated)
 	return errors.Join(err, r.clean(good || errors.Is(err, ErrInterrupted)))

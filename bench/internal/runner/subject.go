@@ -120,6 +120,11 @@ type Generator interface {
 	Close() error
 }
 
+// Tallied is a Generator that counts the keys that Answer has handled.
+type Tallied interface {
+	Tally() *Tally
+}
+
 // ConvergeLimit is how long a replica may take to catch up.
 const ConvergeLimit = 120 * time.Second
 

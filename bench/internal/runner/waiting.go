@@ -1,7 +1,11 @@
 package runner
 
 import (
+	"fmt"
+	"sync/atomic"
 	"time"
+
+	"github.com/paxbench/paxbench/bench/result"
 )
 
 // A long wait is first logged after waitingFirst, and then every waitingAgain.
@@ -31,4 +35,35 @@ func (c *Config) Waiting(what func() string) (over func()) {
 		close(done)
 		<-ended
 	}
+}
+
+// Tally counts the keys that a fill or an audit has handled. It is safe for concurrent use.
+type Tally struct {
+	Done  atomic.Int64
+	Total atomic.Int64 // 0 until it is known
+}
+
+// Restart begins a new step with total keys.
+func (t *Tally) Restart(total int) {
+	t.Done.Store(0)
+	t.Total.Store(int64(total))
+}
+
+// describe returns what, followed by as much of the count as is known.
+func (t *Tally) describe(what string) string {
+	done := t.Done.Load()
+	switch total := t.Total.Load(); {
+	case total > 0 && done <= total:
+		return fmt.Sprintf("%s: %s of %s keys (%d%%)", what, result.Count(float64(done)), result.Count(float64(total)),
+			100*done/total)
+	case done > 0:
+		return fmt.Sprintf("%s: %s keys so far", what, result.Count(float64(done)))
+	}
+	return what
+}
+
+// Counting is like Waiting, and also logs the returned tally.
+func (c *Config) Counting(what string) (t *Tally, over func()) {
+	t = &Tally{}
+	return t, c.Waiting(func() string { return t.describe(what) })
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/aligned"
-	"github.com/paxbench/paxbench/engine/internal/hidden"
 	"github.com/paxbench/paxbench/engine/internal/level"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/results"
@@ -23,6 +22,8 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/internal/budget"
+	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -95,6 +96,9 @@ type Config struct {
 	Snapshots    *snapshotter.Keeper
 	Snapshotting *atomic.Int32 // number of snapshots being written, shared by all groups of a node
 
+	Backlog *budget.Pool // for the chosen slots that wait
+	Cache   *budget.Pool // for the buffers that are kept for reuse
+
 	Go func(fn func()) bool // runs fn in the background, unless the node is stopping; only for an api.ConcurrentQuerier
 
 	Version int // the highest version of the state machine that this build supports
@@ -112,6 +116,7 @@ type Counters struct {
 
 	// Timed counts the commands of the batches that this replica proposed. The others sum their time in each stage.
 	Timed, BatchNanos, QuorumNanos, ApplyNanos aligned.Uint64
+	ConfirmNanos, AnswerNanos                  aligned.Uint64 // the same for Queries
 }
 
 // Applier owns a group's state machine and sessions. It executes chosen slots in order and replies to the waiting
@@ -160,7 +165,8 @@ type Applier struct {
 	answer  []byte               // reusable buffer for a single answer
 	answers []byte               // reusable buffer for the answers to a block of queries
 	coming  [readChunk][]byte
-	out     wire.Answer // the answer being built
+	buffers budget.Account // the reusable buffers, between two steps
+	out     wire.Answer    // the answer being built
 
 	concurrent  api.ConcurrentQuerier // sm, or nil if it is not one
 	concurrency int                   // positive if the last read stopped at a query that must run in the background
@@ -170,6 +176,7 @@ type Applier struct {
 	panicAt aligned.Int64 // nanotime of the last logged panic, or 0
 	status  statusRequests
 	digests []*digestRequest
+	watch   stopwatch
 	calling atomic.Uint32 // which state machine method is running, as a userCall value
 	// turn changes with each item that the applier handles, so that the loop can detect a hang. It is 0 when idle.
 	turn atomic.Uint32
@@ -206,6 +213,8 @@ func New(c Config, h Host, sm api.StateMachine) *Applier {
 	a.sizer, _ = sm.(api.Sizer)
 	a.concurrent, _ = sm.(api.ConcurrentQuerier)
 	a.kept, _ = sm.(upkeep.Machine)
+	a.shared.backlog.Pool = c.Backlog
+	a.buffers.Pool = c.Cache
 	a.box.Notify(h.Schedule)
 	a.replies = hidden.In(&a.sink)
 	a.replies.Keeper, a.replies.Max = a, api.ResultsBytesMax
@@ -223,10 +232,10 @@ func (a *Applier) Chosen(c paxos.Chosen, f *request.Inflight) {
 func (a *Applier) Reads(b *request.ReadBatch) { a.put(item{kind: itemReads, reads: b}) }
 
 // Query queues a query that is answered from the current state.
-func (a *Applier) Query(q *request.Query) { a.put(item{kind: itemQuery, query: q}) }
+func (a *Applier) Query(q *request.Query) { a.putQuery(itemQuery, q) }
 
 // LeaseQuery queues a query that is answered under the lease of q.Ballot, once the slot q.From is applied.
-func (a *Applier) LeaseQuery(q *request.Query) { a.put(item{kind: itemLease, query: q}) }
+func (a *Applier) LeaseQuery(q *request.Query) { a.putQuery(itemLease, q) }
 
 // put queues an item and takes ownership of the buffer references in it.
 func (a *Applier) put(it item) {
@@ -241,6 +250,8 @@ func (a *Applier) Step() {
 		return
 	}
 	a.items = a.box.Swap(a.items)
+	a.watch.last = a.host.Now()
+	a.watch.running = true
 	for i := range a.items {
 		if a.shared.dropQueued.Load() {
 			a.drop(&a.items[i])
@@ -253,10 +264,27 @@ func (a *Applier) Step() {
 			a.answerStatus(a.state())
 		}
 	}
+	a.lap()
+	a.watch.running = false
 	a.turn.Store(0)
+	a.chargeBuffers()
 	a.reportProgress()
 	if a.box.Closed() {
 		a.Release()
+	}
+}
+
+// chargeBuffers frees the reusable buffers if the node cannot spare them. Each of many groups would otherwise keep space
+// for the largest answer that it has ever given.
+func (a *Applier) chargeBuffers() {
+	const free = 4 << 10 // so that small commands and queries never allocate
+	a.buffers.Set(int64(max(cap(a.answer)+cap(a.answers)+cap(a.replies.Bytes)-free, 0)))
+	if a.buffers.Used() > a.buffers.Allowance() {
+		a.answer = nil
+		a.answers = nil
+		a.replies.Bytes = nil
+		a.result.Results = nil
+		a.buffers.Set(0)
 	}
 }
 
@@ -300,7 +328,7 @@ func (a *Applier) Done() <-chan struct{} { return a.done }
 func (a *Applier) drop(it *item) {
 	switch it.kind {
 	case itemChosen:
-		a.shared.backlog.Sub(int64(it.chosen.Frame.Len()))
+		a.shared.backlog.Release(int64(it.chosen.Frame.Len()))
 		it.chosen.Frame.Release()
 		if it.inflight != nil {
 			a.requests.FailInflight(it.inflight, wire.StatusUnknown)
@@ -381,7 +409,7 @@ func (a *Applier) handle(it *item) {
 // slot executes a chosen slot.
 func (a *Applier) slot(it *item) {
 	c, size := &it.chosen, int64(it.chosen.Frame.Len())
-	a.shared.backlog.Sub(size)
+	a.shared.backlog.Release(size)
 	if c.Slot <= a.applied {
 		// A snapshot that includes this slot was restored while the slot was waiting in the queue.
 		c.Frame.Release()
@@ -553,18 +581,22 @@ func (a *Applier) block(i int, blk wire.Block, at int) {
 func (a *Applier) openOrClose(i int, blk wire.Block) {
 	r := a.reply(blk)
 	r.Slot, r.Index, r.Empty = a.run.slot, uint32(i), true
-	if blk.Session() == 0 {
-		a.openSession(r, blk)
-	} else if number, step := blk.Founding(); number != 0 {
-		a.applyUUID(UUID{number, step != wire.FoundingOpen}, step == wire.FoundingAnew)
-	} else if blk.Level() != 0 {
+	switch d := blk.Directive(); d.Kind {
+	case wire.DirectiveUUID:
+		step := wire.FoundingStep(d.Arg)
+		a.applyUUID(UUID{d.Value, step != wire.FoundingOpen}, step == wire.FoundingAnew)
+	case wire.DirectiveLevels, wire.DirectiveResultsReset:
 		a.applyLevels(blk)
-	} else if at, ok := blk.Time(); ok {
-		if at > a.sessions.Time || blk.ResetsTime() {
-			a.sessions.Time = at
+	case wire.DirectiveTime:
+		a.sessions.Time = max(a.sessions.Time, int64(d.Value))
+	case wire.DirectiveTimeReset:
+		a.sessions.Time = int64(d.Value)
+	default: // a client's block, or a DirectiveSaltedOpen, which has no session either
+		if blk.Session() == 0 {
+			a.openSession(r, blk)
+		} else if !a.sessions.Close(blk.Session()) {
+			r.Status = wire.StatusSessionGone
 		}
-	} else if !a.sessions.Close(blk.Session()) {
-		r.Status = wire.StatusSessionGone
 	}
 	a.complete(i)
 }

@@ -67,7 +67,7 @@ func (m *counter) Query(dst, _ []byte) ([]byte, error) { return append(dst, m.n)
 func newTestApplier(h *testHost, sm api.StateMachine) *Applier {
 	log := slog.New(slog.DiscardHandler)
 	return New(Config{
-		Requests: request.NewTracker(requestHost{h}, 1<<20), Log: log, Latency: h,
+		Requests: request.NewTracker(requestHost{h}, 1<<20, nil), Log: log, Latency: h,
 		Snapshots: snapshotter.New(snapshotter.Config{First: 1 << 30, Every: 1 << 30, EveryMax: 1 << 30, Log: log}, keeperHost{}),
 	}, h, sm)
 }

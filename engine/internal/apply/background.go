@@ -11,6 +11,10 @@ import (
 // backgroundMax limits the queries that one group runs in the background, and with them its views and answers.
 const backgroundMax = 16
 
+// detachedMax is the length of the queue from which a block waits as a whole. A query of its own takes more of the memory
+// that commands need too.
+const detachedMax = 256
+
 // backgroundQuery is a query of an api.ConcurrentQuerier, or the first of a block. Its read index has been applied, or
 // its lease checked, so the current state and every later one may answer it. Only the state machine's function runs on
 // another goroutine: the applier delivers the answer.

@@ -167,6 +167,10 @@ func TestOnlyDamageStopsTheScrub(t *testing.T) {
 	}
 }
 
+type hashedMachine struct{ api.StateMachine }
+
+func (hashedMachine) StateHash() uint64 { return 1 }
+
 // TestDigestIsOfItsSlot checks that a store that lags behind the applied slot is not hashed. A healthy replica would seem
 // to have diverged.
 func TestDigestIsOfItsSlot(t *testing.T) {
@@ -178,6 +182,7 @@ func TestDigestIsOfItsSlot(t *testing.T) {
 		if s.apply(1); !c.onDisk {
 			s.a.store = nil
 		}
+		s.a.sm = hashedMachine{s.a.sm}
 		s.a.digest(done)
 		if d := <-done; (d.Content == "") != c.lags {
 			t.Errorf("%+v: %+v", c, d)
@@ -271,7 +276,7 @@ func TestSaltsDoNotCollide(t *testing.T) {
 	a := newTestApplier(&testHost{}, &counter{})
 	for _, id := range []wire.SessionID{0, 1} {
 		salt := wire.NewSessionID(a.applied+1, 0) ^ id
-		applyBlocks(t, a, 0, wire.AppendBlockHeader(nil, 0, SaltMark, wire.Seq(salt), 0, 0))
+		applyBlocks(t, a, 0, wire.Directive{Kind: wire.DirectiveSaltedOpen, Value: uint64(salt)}.Append(nil, 3))
 	}
 	if a.sessions.Has(0) || a.Sessions() != 2 {
 		t.Errorf("%d sessions; one has the ID 0: %v", a.Sessions(), a.sessions.Has(0))

@@ -55,8 +55,15 @@ func (a *Applier) serveDigests() {
 // digest hashes the current state in the background. The result has no content if a snapshot cannot be taken now.
 func (a *Applier) digest(done chan<- health.Digest) {
 	d := health.Digest{Slot: a.applied}
-	if hash, ok := a.stateHash(); ok {
-		d.Hash = fmt.Sprintf("%016x", hash)
+	if x, ok := a.sample(); ok && a.Hasher() {
+		d.Hash = fmt.Sprintf("%016x", x.Hash)
+	} else if ok {
+		d.Results = fmt.Sprintf("%016x", x.Hash)
+	}
+	digester, exact := a.sm.(api.Digester)
+	if !exact && !a.Hasher() { // nothing suggests that equal states have equal snapshots
+		done <- d
+		return
 	}
 	if a.store != nil && !a.dead {
 		a.stopOn(a.commit(true))
@@ -65,7 +72,6 @@ func (a *Applier) digest(done chan<- health.Digest) {
 		done <- d
 		return
 	}
-	digester, exact := a.sm.(api.Digester)
 	a.enter(callSnapshot)
 	defer a.enter(callNone)
 	a.snapshots.Read(a.sm.Snapshot, func(r io.Reader) (sum []byte, err error) {

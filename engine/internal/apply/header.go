@@ -26,11 +26,13 @@ import (
 //   - Version 4 is used when there are read replicas. It always has the UUID field, which is 0 until the UUID is
 //     confirmed.
 //   - Version 5 is like 4, and adds the state machine version. It is used if that is not 0.
+//   - Version 6 is like 5, and is used when a membership lists unused IDs.
 const (
 	membersPlain     = 2
 	membersUUID      = 3
 	membersReplicas  = 4
 	membersVersioned = 5
+	membersUnused    = 6
 	membersBytesMax  = 64 * wire.MembershipBytesMax
 )
 
@@ -53,13 +55,16 @@ func AppendMembers(dst []byte, h paxos.Memberships, f UUID, machineVersion int) 
 	if machineVersion != 0 {
 		version = membersVersioned
 	}
+	if slices.ContainsFunc(h, func(m wire.Membership) bool { return len(m.Unused) > 0 }) {
+		version = membersUnused
+	}
 	dst = binary.LittleEndian.AppendUint32(dst, version)
 	at := len(dst)
 	dst = append(dst, 0, 0, 0, 0)
 	if version != membersPlain {
 		dst = binary.LittleEndian.AppendUint64(dst, f.Number)
 	}
-	if version == membersVersioned {
+	if version >= membersVersioned {
 		dst = binary.LittleEndian.AppendUint32(dst, uint32(machineVersion))
 	}
 	dst = append(dst, byte(len(h)), byte(len(h)>>8), 0, 0)
@@ -77,9 +82,9 @@ func ReadMembers(src io.Reader) (m paxos.Memberships, f UUID, machineVersion int
 		return nil, f, 0, fmt.Errorf("%w: %w", errMembersSection, err)
 	}
 	version, n := binary.LittleEndian.Uint32(h[:]), binary.LittleEndian.Uint32(h[4:])
-	if version < membersPlain || version > membersVersioned {
+	if version < membersPlain || version > membersUnused {
 		return nil, f, 0, fmt.Errorf("%w: its layout is %d, this build reads %d to %d: run the build that wrote it",
-			ErrSnapshotVersion, version, membersPlain, membersVersioned)
+			ErrSnapshotVersion, version, membersPlain, membersUnused)
 	}
 	if n > membersBytesMax {
 		return nil, f, 0, fmt.Errorf("%w: %d bytes", errMembersSection, n)
@@ -96,7 +101,7 @@ func ReadMembers(src io.Reader) (m paxos.Memberships, f UUID, machineVersion int
 		f.Confirmed = f.Number != 0
 		p = p[8:]
 	}
-	if version == membersVersioned {
+	if version >= membersVersioned {
 		if len(p) < 4 {
 			return nil, f, 0, errMembersSection
 		}

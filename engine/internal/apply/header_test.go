@@ -44,13 +44,13 @@ func TestMembersSection(t *testing.T) {
 func TestSnapshotVersions(t *testing.T) {
 	// version 1 starts with a session table, here an empty one
 	old := []byte{1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}
-	if _, _, _, err := ReadMembers(bytes.NewReader(old)); !errors.Is(err, ErrSnapshotVersion) || !strings.Contains(err.Error(), "its layout is 1, this build reads 2 to 5") {
+	if _, _, _, err := ReadMembers(bytes.NewReader(old)); !errors.Is(err, ErrSnapshotVersion) || !strings.Contains(err.Error(), "its layout is 1, this build reads 2 to 6") {
 		t.Errorf("version 1: %v", err)
 	}
 	h := paxos.Memberships{{From: 1, Last: 1, Members: []wire.Member{{Node: 1, Addr: "a:1"}}}}
 	now := AppendMembers(nil, h, UUID{}, 0)
-	for v, between := range map[byte][]byte{now[4]: now[4:], 6: append([]byte{6, 0, 0, 0}, now[4:]...)} {
-		// The two inputs are a section that lacks the version field and a section with the future version 6.
+	for v, between := range map[byte][]byte{now[4]: now[4:], 7: append([]byte{7, 0, 0, 0}, now[4:]...)} {
+		// The two inputs are a section that lacks the version field and a section with the future version 7.
 		if _, _, _, err := ReadMembers(bytes.NewReader(between)); !errors.Is(err, ErrSnapshotVersion) {
 			t.Errorf("first word %d: %v", v, err)
 		}
@@ -91,5 +91,18 @@ func TestVersionedSection(t *testing.T) {
 	short := append([]byte{membersVersioned, 0, 0, 0, 9, 0, 0, 0}, sample[8:]...)
 	if _, _, _, err := ReadMembers(bytes.NewReader(short)); !errors.Is(err, errMembersSection) {
 		t.Errorf("a section that ends within the version: %v", err)
+	}
+}
+
+// The sample of layout 6 must keep its meaning, and must never be regenerated.
+func TestUnusedIDsSection(t *testing.T) {
+	sample, err := os.ReadFile("testdata/layout6")
+	if err != nil {
+		t.Fatal(err)
+	}
+	h, uuid, version, err := ReadMembers(bytes.NewReader(sample))
+	if err != nil || h[0].Used(2) || h[0].Used(3) || !h[0].Removes(4) || !h[0].Has(5) ||
+		!bytes.Equal(AppendMembers(nil, h, uuid, version), sample) {
+		t.Errorf("%v, %v, %v, %v", h, uuid, version, err)
 	}
 }

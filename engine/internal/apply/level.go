@@ -27,7 +27,7 @@ func (a *Applier) MissingLevels() level.Levels {
 	return a.c.LevelsAbove(have)
 }
 
-// applyLevels executes a block made by wire.AppendLevels.
+// applyLevels executes a wire.DirectiveLevels or a wire.DirectiveResultsReset.
 func (a *Applier) applyLevels(blk wire.Block) {
 	if a.run.level = blk.Level(); a.run.level >= 2 && a.sessions.Results == 0 || blk.ResetsResults() {
 		a.sessions.Results = 1 // all replicas start here, because older builds' snapshots lack the hash

@@ -54,11 +54,14 @@ func (a *Applier) answerQuery(q *request.Query, epoch wire.Ballot) {
 // first.
 func (a *Applier) finish(q *request.Query, epoch wire.Ballot) {
 	if a.concurrency > 0 && q.Covered == 0 {
+		if len(a.queued) < detachedMax {
+			q = q.DetachFirst(&wire.Answer{Slot: a.applied, Epoch: epoch})
+		}
 		a.queued = append(a.queued, &backgroundQuery{q: q, epoch: epoch, limit: a.concurrency})
 		a.startQueries()
 		return
 	}
-	a.Count.Queries.Add(uint64(max(q.Covered, 1)))
+	a.countAnswered(q)
 	a.out.Epoch = epoch
 	q.Finish(a.requests, &a.out)
 	a.out.Body = nil

@@ -4,6 +4,7 @@ import (
 	"go.uber.org/atomic"
 
 	"github.com/paxbench/paxbench/engine/internal/aligned"
+	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -16,7 +17,7 @@ type shared struct {
 	sessions  aligned.Int64            // open sessions
 	time      aligned.Int64            // see Time
 	portion   aligned.Int64            // see Portion
-	backlog   aligned.Int64            // see Backlog; increased by Chosen
+	backlog   budget.Account           // see Backlog; increased by Chosen
 
 	level         atomic.Uint32 // the highest level of a batch that has reached Apply
 	version       atomic.Int32  // see Version
@@ -54,7 +55,10 @@ func (a *Applier) Sessions() int { return int(a.shared.sessions.Load()) }
 func (a *Applier) Portion() int { return int(a.shared.portion.Load()) }
 
 // Backlog returns the total size of the chosen slots that are waiting to be applied.
-func (a *Applier) Backlog() int64 { return a.shared.backlog.Load() }
+func (a *Applier) Backlog() int64 { return a.shared.backlog.Used() }
+
+// Room returns how much the backlog may grow within the node's memory budget.
+func (a *Applier) Room() int64 { return a.shared.backlog.Room() }
 
 // UUIDConfirmed reports whether the log records that every member has stored the cluster UUID.
 func (a *Applier) UUIDConfirmed() bool { return a.shared.uuidConfirmed.Load() }

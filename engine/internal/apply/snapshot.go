@@ -11,6 +11,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/level"
 	"github.com/paxbench/paxbench/engine/internal/session"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/wire"
@@ -111,7 +112,11 @@ func (f *frozen) Encode(w io.Writer) error {
 	if err := f.encodeHead(w); err != nil {
 		return err
 	}
-	_, err := f.state.WriteTo(w)
+	write := f.state.WriteTo
+	if once, ok := f.state.(upkeep.OnceWriter); ok {
+		write = once.WriteOnce
+	}
+	_, err := write(w)
 	return err
 }
 
@@ -131,6 +136,9 @@ func (a *Applier) restore(f *snapshot.File) error {
 		defer a.enter(callNone)
 		if a.store != nil {
 			return a.restoreStore(f.Meta.Slot, src)
+		}
+		if a.kept != nil {
+			src = upkeep.FinalSource{Reader: src}
 		}
 		return a.sm.Restore(src)
 	})
@@ -189,7 +197,7 @@ func (a *Applier) decode(f *snapshot.File, state func(io.Reader) error) error {
 	if uuid.Number != 0 && !(a.uuid.Confirmed && plant.Is(plant.SnapshotKeepsUUID)) {
 		a.setUUID(uuid) // the UUID so far may be an earlier cluster's
 	}
-	a.snapshots.Restored(a.applied, f.Size)
+	a.snapshots.Restored(a.applied, f.Size, f.Raw)
 	return nil
 }
 

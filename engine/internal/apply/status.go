@@ -23,6 +23,7 @@ type State struct {
 // statusRequests holds the pending requests for the applier's state.
 type statusRequests struct {
 	urgent   atomic.Bool // if set, the applier answers the requests before handling its next item
+	sampling atomic.Bool // a request of ReadSamples is pending
 	mu       sync.Mutex
 	requests []*statusRequest
 
@@ -108,7 +109,10 @@ var callNames = [...]string{"a callback of a command, block or query", "StateMac
 func (a *Applier) BusyWith() string { return callNames[a.calling.Load()] }
 
 // enter records which state machine method the applier is about to call. Pass callNone after the method returns.
-func (a *Applier) enter(c userCall) { a.calling.Store(uint32(c)) }
+func (a *Applier) enter(c userCall) {
+	a.lap()
+	a.calling.Store(uint32(c))
+}
 
 // state returns the applier's state, or nil if the state machine has failed.
 func (a *Applier) state() *State {
@@ -160,6 +164,22 @@ func (a *Applier) Samples() []health.Sample {
 	samples := a.status.hashes.Request(x)
 	samples[len(samples)-1].Results = !a.Hasher()
 	return samples
+}
+
+// ReadSamples passes the result of Samples to fn, once the applier has worked through its queue. It does nothing while an
+// earlier call is pending, so that requests do not pile up behind a state machine that hangs.
+func (a *Applier) ReadSamples(fn func([]health.Sample)) {
+	if a.status.sampling.Swap(true) {
+		return
+	}
+	q := &statusRequest{fn: func(st *State) {
+		a.status.sampling.Store(false)
+		if st != nil {
+			fn(a.Samples())
+		}
+	}}
+	a.status.add(q)
+	a.put(item{kind: itemStatus, status: q})
 }
 
 // sample returns the hash of a Hasher, or else the hash of the results.

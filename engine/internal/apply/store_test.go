@@ -54,7 +54,7 @@ func openLazyStore(t *testing.T, dir string) *lazyStore {
 	keeper := snapshotter.New(snapshotter.Config{FS: s, Dir: dir, Cluster: 7, Group: 1, Every: 1, EveryMax: 1, Retain: 1,
 		Log: log}, lazyHost{s})
 	members := paxos.Config{Nodes: []wire.NodeID{1}}.Founding()
-	s.a = New(Config{Members: members, Requests: request.NewTracker(requestHost{}, 1<<20), Log: log, Latency: &testHost{},
+	s.a = New(Config{Members: members, Requests: request.NewTracker(requestHost{}, 1<<20, nil), Log: log, Latency: &testHost{},
 		Snapshots: keeper, Snapshotting: new(atomic.Int32)}, &storeHost{}, lazyMachine{s})
 	if err := s.a.UseStore(1, func() error { s.unsyncedNames = false; return nil }); err != nil {
 		t.Fatal(err)

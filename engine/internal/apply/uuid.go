@@ -19,7 +19,7 @@ type UUID struct {
 //
 // Before that, the UUID cannot be used: some members may run older builds that have none, and all members must compute
 // the same IDs. Clusters that never ran an older build mix a random salt into the ID during that time (see
-// SaltMark).
+// wire.DirectiveSaltedOpen).
 func (f UUID) session(s wire.Slot, i int) wire.SessionID {
 	id := wire.NewSessionID(s, i)
 	if f.Confirmed && !plant.Is(plant.SessionsAlike) {
@@ -32,7 +32,7 @@ func (f UUID) session(s wire.Slot, i int) wire.SessionID {
 func (a *Applier) openSession(r *wire.Reply, blk wire.Block) {
 	id := a.uuid.session(r.Slot, int(r.Index))
 	if !plant.Is(plant.SessionsAlike) {
-		id ^= saltOf(blk)
+		id ^= wire.SessionID(blk.Directive().Value) // the salt, or 0
 	}
 	for id == 0 || a.sessions.Has(id) { // the random salt can, very rarely, produce an ID that is in use
 		id++
@@ -61,16 +61,4 @@ func (a *Applier) setUUID(f UUID) {
 	a.uuid = f
 	a.shared.uuidConfirmed.Store(f.Confirmed)
 	a.host.LearnedUUID(f)
-}
-
-// SaltMark marks a session-opening block that carries a salt. It is stored as the block's first sequence number, and
-// the salt is stored in the Acked field.
-const SaltMark wire.Seq = 0x544c415342585000 // "\x00PXBSALT"
-
-// saltOf returns the salt of a block that opens a session, or 0 if it has none.
-func saltOf(blk wire.Block) wire.SessionID {
-	if blk.First() != SaltMark {
-		return 0
-	}
-	return wire.SessionID(blk.Acked())
 }

@@ -23,7 +23,7 @@ func (uuidHost) OwnMembers(m paxos.Memberships) paxos.Memberships { return m }
 func TestSnapshotReplacesUUID(t *testing.T) {
 	dir, log := t.TempDir(), slog.New(slog.DiscardHandler)
 	h := uuidHost{&testHost{}}
-	a := New(Config{Requests: request.NewTracker(nil, 1<<20), Log: log, Latency: h,
+	a := New(Config{Requests: request.NewTracker(nil, 1<<20, nil), Log: log, Latency: h,
 		Snapshots: snapshotter.New(snapshotter.Config{Dir: dir, Cluster: 7, Group: 1, First: 1 << 30, Every: 1 << 30,
 			EveryMax: 1 << 30, Log: log}, keeperHost{})}, h, &counter{})
 	uuids := []UUID{{wire.FoundingMin + 1<<40, true}, {wire.FoundingMin + 2<<40, true}}

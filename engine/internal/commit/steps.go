@@ -20,7 +20,7 @@ func (s *Syncer) Steps() *Steps { return &Steps{s: s} }
 // WriteDue reports whether there is work for the disk and the disk is free.
 func (p *Steps) WriteDue() bool {
 	items, _ := p.s.box.Len()
-	return (items > 0 || p.full) && !p.writing
+	return (items+len(p.s.later) > 0 || p.full) && !p.writing
 }
 
 // SyncDue reports whether a Write is waiting for its Sync.
@@ -36,7 +36,7 @@ func (p *Steps) Write() error {
 	if p.full {
 		err = p.s.append()
 	} else {
-		p.s.items = p.s.box.Swap(p.s.items)
+		p.s.begin(p.s.box.Swap(p.s.items))
 		err = p.s.write()
 	}
 	p.full = errors.As(err, new(*wal.FullError))

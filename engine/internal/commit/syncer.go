@@ -10,8 +10,10 @@
 package commit
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/paxbench/paxbench/batching"
@@ -110,6 +112,7 @@ type Syncer struct {
 	log   Log
 	box   *batching.Mailbox[*Work]
 	items []*Work // the current round's work; finished entries are nil
+	later []*Work // taken from box while the disk was full; it begins the next round
 	recs  []wire.Record
 	done  chan struct{}
 
@@ -149,7 +152,8 @@ func (s *Syncer) Close() {
 
 // last runs one round for the work that was queued at Close. An error loses nothing that was acknowledged.
 func (s *Syncer) last(left []*Work) {
-	if s.items = left; !s.failed {
+	s.begin(left)
+	if !s.failed {
 		_ = s.round()
 	}
 	s.dropRound()
@@ -159,7 +163,7 @@ func (s *Syncer) last(left []*Work) {
 func (s *Syncer) Run() {
 	defer close(s.done)
 	for range s.box.Wait() {
-		s.items = s.box.Swap(s.items)
+		s.begin(s.box.Swap(s.items))
 		if !s.failed {
 			if err := s.round(); err != nil {
 				// Never retry: a failed fsync may have dropped its pages even if the next one succeeds.
@@ -172,6 +176,37 @@ func (s *Syncer) Run() {
 			return
 		}
 	}
+}
+
+// begin starts a round with the given work from the mailbox.
+func (s *Syncer) begin(work []*Work) {
+	s.items = slices.Insert(work, 0, s.later...)
+	s.later = nil
+}
+
+// wait waits after the transient error err, and reports whether to retry. It first performs all reads, because a node
+// that has started on a full disk must still replay its log. Their records may not be written yet, so they get err.
+func (s *Syncer) wait(err error) bool {
+	s.later = append(s.later, s.box.Swap(nil)...)
+	for _, work := range [][]*Work{s.items, s.later} {
+		for i, w := range work {
+			if w != nil && w.Read != nil {
+				s.reread(w, err)
+				work[i] = nil
+			}
+		}
+	}
+	s.later = slices.DeleteFunc(s.later, func(w *Work) bool { return w == nil })
+	return s.host.Wait(err)
+}
+
+// reread performs the read of w, and releases w. The read gets the error err unless it has its own.
+func (s *Syncer) reread(w *Work, err error) {
+	r := w.Read
+	r.Records, r.Err = s.log.Reread(w.group, r.First, r.Last)
+	r.Err = cmp.Or(r.Err, err)
+	r.Done(r)
+	w.release()
 }
 
 // dropRound releases the current round's unfinished work.
@@ -215,7 +250,7 @@ func (s *Syncer) append() error {
 			return fmt.Errorf("engine: write to the log: %w", err)
 		}
 		s.written += full.Written
-		if !s.host.Wait(err) {
+		if !s.wait(err) {
 			return fmt.Errorf("engine: write to the log: %w", err)
 		}
 	}
@@ -279,10 +314,7 @@ func (s *Syncer) read() {
 		case w == nil:
 		case first:
 			first = false
-			r := w.Read
-			r.Records, r.Err = s.log.Reread(w.group, r.First, r.Last)
-			r.Done(r)
-			w.release()
+			s.reread(w, nil)
 		default:
 			s.Put(w)
 		}
@@ -328,7 +360,7 @@ func (s *Syncer) retryWhileFull(step func() error) error {
 		if err == nil {
 			s.host.Resumed()
 		}
-		if err == nil || !errors.As(err, new(*wal.FullError)) || !s.host.Wait(err) {
+		if err == nil || !errors.As(err, new(*wal.FullError)) || !s.wait(err) {
 			return err
 		}
 	}

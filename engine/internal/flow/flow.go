@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -25,7 +26,7 @@ type Transport interface {
 	Send(to wire.NodeID, f *wire.Buffer) bool
 }
 
-// Config configures the links of one node. All fields but CarriesPieces are required.
+// Config configures the links of one node. All fields but CarriesPieces and Memory are required.
 type Config struct {
 	Cluster   wire.ClusterID
 	Node      wire.NodeID
@@ -35,6 +36,8 @@ type Config struct {
 	// CarriesPieces reports whether Piece and Receipt frames may be sent to a peer. If it is nil, the nodes say hello
 	// to find out.
 	CarriesPieces func(to wire.NodeID) bool
+
+	Memory *budget.Pool // for the queues; it also limits the windows
 
 	PieceBytes int    // size of the smallest piece
 	First      uint64 // random start of the numbers of marks and frames, so that a restarted node reuses none
@@ -73,8 +76,8 @@ func (ls *Links) link(peer wire.NodeID) *link {
 	all := maps.Clone(*ls.all.Load())
 	if all[peer] == nil && len(all) < linksMax {
 		first := ls.c.First % (wire.SlotMax / 2)
-		all[peer] = &link{sender: sender{c: &ls.c, to: peer, window: newWindow(ls.c.PieceBytes), lastMark: first,
-			lastFrame: first, markAt: math.MinInt64 / 2}}
+		all[peer] = &link{sender: sender{c: &ls.c, to: peer, window: newWindow(&ls.c), lastMark: first,
+			lastFrame: first, markAt: math.MinInt64 / 2, waiting: budget.Account{Pool: ls.c.Memory}}}
 		ls.all.Store(&all)
 	}
 	return all[peer]
@@ -108,16 +111,12 @@ func (ls *Links) Send(to wire.NodeID, f *wire.Buffer) bool {
 	if l == nil {
 		return ls.c.Transport.Send(to, f)
 	}
-	return l.send(f)
+	return l.send(f, len(*ls.all.Load()))
 }
-
-// hello is the Offset and the Total of a SnapAck of slot 0, with which a node says that it understands pieces. An older
-// build ignores that frame, but might close its connection on a frame of an unknown kind.
-const hello = 0x666c6f77
 
 func isHello(f *wire.Buffer) bool {
 	var m wire.Message
-	return kindOf(f) == wire.KindSnapAck && wire.DecodeMessage(f, &m) == nil && m.Slot == 0 && m.Total == hello
+	return kindOf(f) == wire.KindSnapAck && wire.DecodeMessage(f, &m) == nil && m.IsFlowHello()
 }
 
 // Receive takes a frame from the transport, and the reference to it. It returns the frame that the node must handle, or

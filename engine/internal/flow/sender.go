@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/aligned"
+	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -31,9 +32,9 @@ type sender struct {
 
 	queue    []queued // from head on
 	head     int
-	waiting  int    // bytes in queue that have not been sent
-	offset   int    // bytes of the first frame that have been sent, in pieces
-	discards uint64 // calls to discard
+	waiting  budget.Account // bytes in queue that have not been sent
+	offset   int            // bytes of the first frame that have been sent, in pieces
+	discards uint64         // calls to discard
 
 	// These count the bytes of bulk frames. Invariant: acked <= marked <= sent.
 	sent, marked, acked int64
@@ -78,8 +79,6 @@ const (
 	// drops frames at random, a frame of many pieces would hardly ever arrive.
 	lossMemory = 10 * time.Second
 
-	// The queue holds at least one frame, and otherwise stays within these bounds.
-	queueBytesMax = 64 << 20
 	queueItemsMax = 1 << 16
 )
 
@@ -93,8 +92,15 @@ func (s *sender) paced() bool {
 
 func (s *sender) inFlight() int { return int(s.sent - s.acked) }
 
-// send implements Links.Send.
-func (s *sender) send(f *wire.Buffer) (ok bool) {
+// full reports whether the queue takes no more frames. Each of the node's links may always have an equal share of the
+// pool, and two windows. A peer that hangs would otherwise make the others lose frames, although all queues mostly hold
+// the same ones.
+func (s *sender) full(links int) bool {
+	return s.waiting.Full() && s.waiting.Used() > max(s.c.Memory.Limit()/int64(links), 2*int64(s.window.bytes))
+}
+
+// send implements Links.Send, on one of the given number of links.
+func (s *sender) send(f *wire.Buffer, links int) (ok bool) {
 	now, bulk := s.c.Now(), !overtakes(f)
 	if !bulk {
 		ok = s.c.Transport.Send(s.to, f)
@@ -104,13 +110,14 @@ func (s *sender) send(f *wire.Buffer) (ok bool) {
 	switch items := len(s.queue) - s.head; {
 	case !bulk:
 		s.pump(now)
-	case s.closed || items >= queueItemsMax || items > 0 && s.waiting+f.Len() > queueBytesMax:
+	case s.closed || items >= queueItemsMax || s.full(links):
 		f.Release()
 	default:
 		if items == 0 && s.inFlight() == 0 {
 			s.since = now
 		}
-		s.queue, s.waiting = append(s.queue, queued{f, now}), s.waiting+f.Len()
+		s.queue = append(s.queue, queued{f, now})
+		s.waiting.Add(int64(f.Len()))
 		ok = !s.pump(now) || items > 0
 	}
 	switch {
@@ -119,7 +126,7 @@ func (s *sender) send(f *wire.Buffer) (ok bool) {
 		s.sendMark(now)
 	case s.c.CarriesPieces == nil:
 		s.markAt = now
-		s.unlockedSend(s.encode(&wire.Message{Kind: wire.KindSnapAck, Offset: hello, Total: hello}))
+		s.unlockedSend(s.encode(wire.FlowHello()))
 	}
 	return ok
 }
@@ -188,7 +195,9 @@ func (s *sender) sendNext(now int64) bool {
 	if !ok || discards != s.discards {
 		return ok
 	}
-	if s.offset, s.waiting = s.offset+size, s.waiting-size; s.offset == s.queue[s.head].frame.Len() {
+	s.offset += size
+	s.waiting.Release(int64(size))
+	if s.offset == s.queue[s.head].frame.Len() {
 		s.pop()
 	}
 	if s.sent-s.marked >= int64(w.bytes/4) {
@@ -200,7 +209,7 @@ func (s *sender) sendNext(now int64) bool {
 // pop removes the first frame from the queue.
 func (s *sender) pop() {
 	f := s.queue[s.head].frame
-	s.waiting -= f.Len() - s.offset
+	s.waiting.Release(int64(f.Len() - s.offset))
 	f.Release()
 	s.queue[s.head], s.offset = queued{}, 0
 	if s.head++; 2*s.head >= len(s.queue) {
@@ -289,7 +298,7 @@ func (s *sender) state(now int64) State {
 		return State{}
 	}
 	w := &s.window
-	st := State{Window: w.bytes, Backlog: s.waiting + s.inFlight(), Bandwidth: w.bandwidth(), RoundTrip: w.confirmed()}
+	st := State{Window: w.bytes, Backlog: int(s.waiting.Used()) + s.inFlight(), Bandwidth: w.bandwidth(), RoundTrip: w.confirmed()}
 	if st.Backlog > 0 {
 		st.Held = time.Duration(max(now-s.since, 0))
 	}

@@ -11,6 +11,7 @@ import (
 // as TCP Vegas does.
 type window struct {
 	bytes     int
+	most      int   // the largest window
 	piece     int   // the smallest piece
 	roundTrip int64 // on an idle link, in nanoseconds; 0 before the first receipt
 	before    int64 // roundTrip before the latest receipt
@@ -29,7 +30,11 @@ const (
 	firstPieces, leastPieces = 4, 2
 )
 
-func newWindow(piece int) window { return window{bytes: firstPieces * piece, piece: piece} }
+// newWindow returns the first window of a link. The protocol keeps up to two windows on a link, which must fit in memory.
+func newWindow(c *Config) window {
+	first := firstPieces * c.PieceBytes
+	return window{bytes: first, piece: c.PieceBytes, most: max(int(min(c.Memory.Limit()/2, WindowMax)), first)}
+}
 
 // pieceBytes returns the size of a piece. Several fit into the window, so that receipts keep it moving.
 func (w *window) pieceBytes() int { return min(max(w.bytes/8, w.piece), wire.SnapChunkBytes) }
@@ -80,12 +85,12 @@ func (w *window) sample(m *mark, now int64, acked int, limited bool) (queued boo
 	took := max(now-m.at, 1)
 	w.measure(m, now, took)
 	delay, target := took-w.roundTrip, w.target()
-	fits := int(min(int64(m.inFlight)*(w.roundTrip+target)/took, WindowMax)) // would have caused the target delay
+	fits := int(min(int64(m.inFlight)*(w.roundTrip+target)/took, int64(w.most))) // would have caused the target delay
 	switch {
 	case delay > target:
 		w.shrink(max(fits, w.bytes-acked))
 	case limited && delay < target/2:
-		w.bytes = min(w.bytes+acked, WindowMax) // doubles with each round trip
+		w.bytes = min(w.bytes+acked, w.most) // doubles with each round trip
 	case limited:
 		w.bytes = max(w.bytes, fits)
 	}

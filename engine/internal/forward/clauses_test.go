@@ -56,7 +56,7 @@ func TestNewBlockWaits(t *testing.T) {
 		id              wire.SessionID
 		draining, waits bool
 	}{{1, false, false}, {0, false, true}, {1, true, true}} {
-		s := NewSession(group{&node{}}, 1<<20, nil)
+		s := NewSession(group{&node{}}, 1<<20, nil, nil)
 		s.id, s.draining, s.learned, s.blocks, s.queue = c.id, c.draining, true, []*block{{}}, []*call{{}}
 		if waits := s.holdBack(int64(time.Hour)) > 0; waits != c.waits {
 			t.Errorf("%+v: waits: %v", c, waits)
@@ -65,7 +65,7 @@ func TestNewBlockWaits(t *testing.T) {
 			t.Error("a block is made beside an abandoned command")
 		}
 	}
-	s := NewSession(group{&node{}}, 1<<20, nil)
+	s := NewSession(group{&node{}}, 1<<20, nil, nil)
 	s.id = 1
 	if s.take(0); len(s.blocks) > 0 {
 		t.Error("a block is made without commands, which closes the session")
@@ -78,7 +78,7 @@ func TestLargeCommandGetsABlock(t *testing.T) {
 		n := &node{stopping: make(chan struct{}), latency: time.Millisecond}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := NewSession(group{n}, 1<<20, nil).Do(ctx, make([]byte, blockBytes)); err != nil {
+		if _, err := NewSession(group{n}, 1<<20, nil, nil).Do(ctx, make([]byte, blockBytes)); err != nil {
 			t.Error(err)
 		}
 		synctest.Wait()
@@ -89,7 +89,7 @@ func TestLargeCommandGetsABlock(t *testing.T) {
 // until they give up.
 func TestFinalOutcomeEndsABlock(t *testing.T) {
 	for _, err := range []error{api.ErrResultLost, api.ErrTooLarge} {
-		s, c := NewSession(group{&node{}}, 1<<20, nil), &call{done: make(chan struct{})}
+		s, c := NewSession(group{&node{}}, 1<<20, nil, nil), &call{done: make(chan struct{})}
 		b := &block{frame: wire.GetCopy(probe), calls: []*call{c}, attempt: &attempt{sent: s.group.Now()}}
 		if s.settle(b, err); b.waits() || !errors.Is(c.err, err) {
 			t.Errorf("after %v: resent: %v, the caller gets %v", err, b.waits(), c.err)
@@ -113,7 +113,7 @@ func TestResultsInFlightFitTheCache(t *testing.T) {
 		{true, large, 2, false},
 		{true, large, 3, true},
 	} {
-		s := NewSession(group{&node{}}, 1<<20, nil)
+		s := NewSession(group{&node{}}, 1<<20, nil, nil)
 		s.portion.Learn(1, c.size)
 		s.id, s.learned, s.blocks, s.queue = 1, c.learned, []*block{{}}, []*call{{}}
 		s.commands = c.portions * s.portion.Commands()

@@ -98,7 +98,7 @@ func TestSessionRetries(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			n := &node{stopping: make(chan struct{}), script: c.script, repeats: name == "evicted between copies"}
-			s := NewSession(group{n}, 1<<20, nil)
+			s := NewSession(group{n}, 1<<20, nil, nil)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			_, err := s.Do(ctx, []byte("x"))
@@ -180,7 +180,7 @@ func TestSessionStaysWithinItsLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const callers, size = 400, blockBytes/2 + 1
 		n, busy := &node{stopping: make(chan struct{}), latency: time.Millisecond}, new(aligned.Uint64)
-		s, cmd := NewSession(group{n}, (callers+1)*size, busy), make([]byte, size)
+		s, cmd := NewSession(group{n}, (callers+1)*size, nil, busy), make([]byte, size)
 		if _, err := s.Do(t.Context(), cmd); err != nil { // a quick reply opens the window
 			t.Fatal(err)
 		}
@@ -212,7 +212,7 @@ func TestReturningCallersShareABlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const callers, calls = 8, 100
 		n := &node{stopping: make(chan struct{}), latency: time.Millisecond}
-		s := NewSession(group{n}, 1<<20, nil)
+		s := NewSession(group{n}, 1<<20, nil, nil)
 		var all sync.WaitGroup
 		for i := range callers {
 			all.Go(func() {
@@ -236,7 +236,7 @@ func TestReturningCallersShareABlock(t *testing.T) {
 func TestAbandonedCommandKeepsItsPlace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &node{stopping: make(chan struct{}), script: []wire.Status{hangs}, latency: time.Millisecond}
-		s := NewSession(group{n}, 1<<20, new(aligned.Uint64))
+		s := NewSession(group{n}, 1<<20, nil, new(aligned.Uint64))
 		var patient sync.WaitGroup
 		patient.Go(func() { _, _ = s.Do(t.Context(), []byte("patient")) })
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)

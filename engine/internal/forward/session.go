@@ -17,6 +17,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/linger"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -58,10 +59,11 @@ const (
 // It resends a block, unchanged, only if it was refused or lost, or if the leader has changed. It is safe for concurrent
 // use.
 type Session struct {
-	group Group
-	limit int64 // for charged
-	busy  *aligned.Uint64
-	wake  chan struct{} // capacity 1; signals that run may have work
+	group  Group
+	limit  int64          // for charged
+	memory budget.Account // the frames of the blocks
+	busy   *aligned.Uint64
+	wake   chan struct{} // capacity 1; signals that run may have work
 
 	mu      sync.Mutex
 	queue   []*call
@@ -138,10 +140,10 @@ func (a *attempt) InProcess() {}
 
 // NewSession returns a Session. It opens a client session when it has its first command. It refuses a call, and counts
 // it in busy, if the commands in progress would exceed limit bytes. They are not charged to the group's request.Tracker,
-// where they could leave no space for their own blocks.
-func NewSession(g Group, limit int64, busy *aligned.Uint64) *Session {
+// where they could leave no space for their own blocks. Those blocks are copies, and wait for room in pool.
+func NewSession(g Group, limit int64, pool *budget.Pool, busy *aligned.Uint64) *Session {
 	return &Session{group: g, limit: limit, busy: busy, wake: make(chan struct{}, 1), window: windowMin,
-		portion: batching.NewPortion(wire.SessionReplyBytesMax / 4)}
+		portion: batching.NewPortion(wire.SessionReplyBytesMax / 4), memory: budget.Account{Pool: pool}}
 }
 
 // Do implements engine.Group.Do.
@@ -304,6 +306,8 @@ func (s *Session) send(stopping bool) (wait int64) {
 			return int64(checkInterval)
 		case b != nil:
 			s.try(b, now)
+		case s.memory.Full():
+			return int64(checkInterval)
 		default:
 			s.take(now)
 		}
@@ -366,6 +370,7 @@ func (s *Session) take(now int64) {
 	}
 	wire.PutBlockHeader(p, s.id, b.first, s.blocks[0].first, n, len(p)-wire.BlockHeaderSize)
 	b.frame.SetBytes(p)
+	s.memory.Add(b.cost())
 	s.next, s.commands, s.lastBlock, s.cause = s.next+wire.Seq(n), s.commands+n, now, nil
 	s.linger.Sent(now)
 }
@@ -422,10 +427,14 @@ func (s *Session) deliver(b *block, a *attempt) {
 			s.finish(c, nil)
 		}
 	}
-	b.end()
+	s.end(b)
 }
 
-func (b *block) end() {
+// cost returns what the block is charged until it ends.
+func (b *block) cost() int64 { return int64(b.frame.Len() - wire.BlockHeaderSize) }
+
+func (s *Session) end(b *block) {
+	s.memory.Release(b.cost())
 	b.frame.Release()
 	b.frame = nil
 }
@@ -441,7 +450,8 @@ func (s *Session) finish(c *call, err error) {
 
 // fail ends a block that has no results.
 func (s *Session) fail(b *block, err error) {
-	if b.end(); b.maybe {
+	s.end(b)
+	if b.maybe {
 		err = fmt.Errorf("%w: %v", api.ErrUnknown, err)
 	}
 	s.mu.Lock()
@@ -462,7 +472,7 @@ func (s *Session) failQueued(err error) {
 
 // requeue puts the commands of a block that was not executed back at the head of the queue.
 func (s *Session) requeue(b *block) {
-	b.end()
+	s.end(b)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	calls := slices.DeleteFunc(slices.Clone(b.calls), func(c *call) bool { return c.abandoned })

@@ -116,9 +116,12 @@ func (b *Registry) admitSettings(d *decision, s transport.Standing) error {
 		return d.verdict
 	}
 	a.noteMismatch(peer, d.mismatch)
-	if delete(a.offers, peer); !described(s) || d.differs {
+	if !described(s) || d.differs {
 		delete(a.peers, peer)
+	} else if d.foreign(s) { // the member may still be connected, so its offer stays
+		return d.verdict
 	}
+	delete(a.offers, peer)
 	if d.verdict != nil {
 		return d.verdict
 	}

@@ -181,6 +181,9 @@ func TestFormats(t *testing.T) {
 	if s, err := ReadDescriptor(vfs.OS(), "testdata/3"); err != nil || s.Level != 2 || s.Version != 7 {
 		t.Errorf("got %+v, %v", s, err)
 	}
+	if s, err := ReadDescriptor(vfs.OS(), "testdata/settled"); err != nil || s.Level != 3 || !s.Settled {
+		t.Errorf("the settled descriptor: %+v, %v", s, err)
+	}
 	sample, _ := os.ReadFile("testdata/descriptor")
 	for want, change := range map[string][2]string{
 		"is damaged": {"groups 1", "groups 2"}, "run the build that wrote it": {"descriptor 1", "descriptor 4"},

@@ -20,8 +20,26 @@ import (
 // until View.Witnesses voters have answered its handshake. Every quorum that included this node also includes one of
 // those voters, so at least one of them knows of any later start. Even if none does, the copy may have been made while
 // the node was running. The node therefore recovers its votes anyway, if all of those voters can help it to. Otherwise
-// it adopts the votes of all other voters, as after an unfinished write (paxos.State.TornTail). Config.Home stays as it
+// it adopts the votes of the other voters, as after an unfinished write (paxos.State.TornTail). Config.Home stays as it
 // is until then, so that a restart does not skip this.
+
+// CopyDetector tells whether Config.Home was copied. A simulated Config.FS implements it, because it has no creation times.
+type CopyDetector interface {
+	IsCopy(file string) bool
+	MarkHome(file string)
+}
+
+type creationTimes struct{}
+
+func (creationTimes) IsCopy(file string) bool { return isCopy(file) }
+func (creationTimes) MarkHome(file string)    { markHome(file) }
+
+func (b *Registry) copies() CopyDetector {
+	if d, ok := b.c.FS.(CopyDetector); ok {
+		return d
+	}
+	return creationTimes{}
+}
 
 // isCopy reports whether the file was copied since markHome wrote it.
 func isCopy(file string) bool {
@@ -55,11 +73,11 @@ func markHome(file string) {
 // the copy. Otherwise repeated restarts could raise an outdated copy's start count to the value that the peers
 // remember, and hide that it is outdated.
 func (b *Registry) openHome() {
-	if b.copied = b.own.starts > 1 && isCopy(b.c.Home); b.copied {
+	if b.copied = b.own.starts > 1 && b.copies().IsCopy(b.c.Home); b.copied {
 		b.behind = true
 		b.postponeCount()
 	} else {
-		markHome(b.c.Home)
+		b.copies().MarkHome(b.c.Home)
 	}
 }
 
@@ -68,7 +86,7 @@ func (b *Registry) CaughtUp() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.behind && !b.copied && !b.closed {
-		markHome(b.c.Home)
+		b.copies().MarkHome(b.c.Home)
 	}
 	b.behind = false
 }

@@ -104,6 +104,9 @@ func (d *decision) checkPeer(peer wire.NodeID, s transport.Standing) error {
 			return err
 		}
 	}
+	if err := d.checkNamedVoter(peer, s); err != nil {
+		return err
+	}
 	if s.Flags&transport.Judges != 0 {
 		d.judged()
 	}

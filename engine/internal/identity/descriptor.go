@@ -106,8 +106,9 @@ func (d Descriptor) Normal() Descriptor {
 //	learn one
 //	restored yes
 //	required yes
-//	level 2
+//	level 3
 //	state_machine_version 1
+//	settled yes
 //	crc32c 1a2b3c4d
 //
 // Unknown and false values are left out. Builds up to ba983e5 ignore the file. While the level is 0, the file has
@@ -118,6 +119,7 @@ type Stored struct {
 	Required bool // every member has presented a descriptor, so builds without one are refused
 	Level    int  // see level.go
 	Version  int  // of the state machine; see level.go
+	Settled  bool // every member has stored level.Recovery; it is set only without a handshake
 }
 
 const (
@@ -125,6 +127,7 @@ const (
 	descriptorVersion = 3
 	restoredKey       = "restored"
 	requiredKey       = "required"
+	settledKey        = "settled"
 )
 
 // yes encodes a boolean for the descriptor file. It returns "" for false, so that the key is left out.
@@ -158,7 +161,7 @@ func (s Stored) encode() []byte {
 	}
 	p := fmt.Appendf(nil, "paxbench-descriptor %d\n%s", version,
 		s.details().With(restoredKey, yes(s.Restored)).With(requiredKey, yes(s.Required)).With(levelKey, number(s.Level)).
-			With(versionKey, number(s.Version)))
+			With(versionKey, number(s.Version)).With(settledKey, yes(s.Settled)))
 	return fmt.Appendf(p, "crc32c %08x\n", crc32.Checksum(p, wire.Castagnoli))
 }
 
@@ -188,7 +191,7 @@ func ReadDescriptor(fsys vfs.FS, dir string) (Stored, error) {
 	}
 	text := transport.Details(p)
 	s := Stored{Descriptor: descriptorOf(text), Restored: text.Get(restoredKey) != "",
-		Required: text.Get(requiredKey) != ""}.withLevels(reachedIn(text))
+		Required: text.Get(requiredKey) != "", Settled: text.Get(settledKey) != ""}.withLevels(reachedIn(text))
 	// Only a node can check the version, because a tool does not know the state machine.
 	if err := (Levels{Level: Level}).Check(Levels{Level: s.Level}); err != nil {
 		return Stored{}, fmt.Errorf("engine: %s: %w: %w", file, ErrVersion, err)

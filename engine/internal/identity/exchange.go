@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/paxbench/paxbench/engine/internal/level"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
@@ -22,6 +23,9 @@ type Exchange struct {
 	heard   Levels                                   // the highest levels that a peer has presented
 	stored  map[wire.NodeID]Levels                   // the levels of each peer that has answered
 	refused atomic.Pointer[map[wire.NodeID]Mismatch] // replaced, never modified
+
+	heardSettled bool        // a peer has presented Stored.Settled
+	settled      atomic.Bool // a copy of Stored.Settled
 }
 
 const askKey = "ask"
@@ -31,15 +35,16 @@ func NewExchange(node wire.NodeID, fs vfs.FS, a *Agreement) *Exchange {
 	x := &Exchange{node: node, fs: fs, a: a, stored: map[wire.NodeID]Levels{}}
 	a.offers = map[wire.NodeID]Levels{}
 	a.publishLevels()
+	x.settled.Store(a.Stored.Settled)
 	x.refused.Store(&map[wire.NodeID]Mismatch{})
 	return x
 }
 
-// Ask returns the text to send to a peer, or "" if the peer has presented its descriptor and this build's levels.
+// Ask returns the text to send to a peer, or "" if there is nothing more to learn from it.
 func (x *Exchange) Ask(peer wire.NodeID) transport.Details {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.stored[peer].Covers(x.a.Supported()) {
+	if x.stored[peer].Covers(x.a.Supported()) && x.Settled() {
 		return ""
 	}
 	return x.a.present().With(askKey, "yes")
@@ -65,6 +70,7 @@ func (x *Exchange) Receive(peer wire.NodeID, text transport.Details) (reply tran
 		delete(refused, peer)
 		x.a.offers[peer], x.stored[peer] = offeredIn(text), reachedIn(text)
 		x.heard = x.heard.Max(reachedIn(text).Min(x.a.Supported()))
+		x.heardSettled = x.heardSettled || text.Get(settledKey) != ""
 	} else if now := (Mismatch{x.node, peer, s, own[s], theirs[s]}); refused[peer] != now {
 		refused[peer], m = now, &now
 		delete(x.a.offers, peer)
@@ -82,22 +88,28 @@ func (x *Exchange) Receive(peer wire.NodeID, text transport.Details) (reply tran
 // a peer is rolled back. Only one goroutine may call RaiseLevel.
 func (x *Exchange) RaiseLevel(members []wire.NodeID, ready bool) {
 	x.mu.Lock()
-	s, levels := x.a.Stored, x.a.Stored.levels().Max(x.heard)
+	was := x.a.Stored
+	levels := was.levels().Max(x.heard)
 	if ready {
 		levels = levels.Max(x.a.offered(x.node, members))
 	}
+	s := was.withLevels(levels)
+	storedByAll := ready && lowest(x.node, levels, members, x.stored).Level >= level.Recovery
+	s.Settled = s.Settled || x.heardSettled || storedByAll
 	clear(x.a.offers)
 	x.mu.Unlock() // a slow disk must not hold up the frames that wait for Receive
-	if s.levels() == levels {
-		return
-	}
-	if s = s.withLevels(levels); s.Write(x.fs, x.a.Dir) == nil {
+	if s != was && s.Write(x.fs, x.a.Dir) == nil {
 		x.mu.Lock()
 		defer x.mu.Unlock()
 		x.a.Stored = s
 		x.a.publishLevels()
+		x.settled.Store(s.Settled)
 	}
 }
+
+// Settled reports whether every member has stored level.Recovery, so that none can be rolled back to a build that lacks
+// its rules. Unlike Levels, it needs no answer from the peers after a restart.
+func (x *Exchange) Settled() bool { return x.settled.Load() }
 
 // Levels returns the highest levels that all members have stored. Only that keeps older builds out, because no handshake
 // refuses them.

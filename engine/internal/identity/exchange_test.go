@@ -33,11 +33,24 @@ func TestExchangeWithRollback(t *testing.T) {
 	if round(2, 3); x.a.Level() != Level {
 		t.Fatal("the level has not risen")
 	}
-	if round(3); x.Levels(members).Level != 0 {
+	if round(3); x.Levels(members).Level != 0 || x.Settled() {
 		t.Error("node 2 counts as raised before it has stored the level")
 	}
 	if round(2); x.Levels(members).Level != Level || x.Ask(2) != "" {
 		t.Error("the exchange has not ended")
+	}
+
+	// Recovery must also work while a member is down: after a restart, and with the help of a node that was wiped.
+	stored, err := ReadDescriptor(vfs.OS(), x.a.Dir)
+	if err != nil || !NewExchange(1, vfs.OS(), &Agreement{Stored: stored}).Settled() {
+		t.Errorf("a restart has unsettled the level: %+v, %v", stored, err)
+	}
+	wiped := NewExchange(2, vfs.OS(), &Agreement{Dir: t.TempDir()})
+	reply, _ := x.Receive(2, wiped.Ask(1))
+	wiped.Receive(1, reply)
+	wiped.RaiseLevel(members, false)
+	if !wiped.Settled() {
+		t.Error("a wiped node has not learned that the level is settled")
 	}
 }
 

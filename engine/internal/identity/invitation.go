@@ -14,6 +14,18 @@ import (
 // invitation contains the ID of the node's current directory, so one that was sent before the data was lost is not
 // accepted.
 
+// invitation returns the number in an invitation to a directory, from the cluster with the given UUID. other is the
+// identity of the node at the other end. Builds up to 67339fb4 leave the UUID out.
+//
+// The invited node takes its UUID from the last handshake under the sender's ID. It cannot verify that ID while it lacks
+// the sender's address, so the handshake may have been with a node of another cluster. The number then does not match.
+func invitation(directory, uuid uint64, other transport.Standing) uint64 {
+	if supportedIn(other.Details).Level < 3 {
+		return directory
+	}
+	return directory ^ uuid
+}
+
 // uninvited reports whether this node is waiting for an invitation.
 func (st *state) uninvited() bool {
 	return st.joining && st.empty && !st.recovering && !st.own.cleared && !plant.Is(plant.UninvitedVotes)
@@ -49,17 +61,21 @@ func (b *Registry) Uninvited() bool {
 const startsPerSlot = 16 * startsSkipped
 
 // Invited handles a frame that arrives while this node is waiting for an invitation, and reports whether the node may
-// process it. If the frame is an invitation, directory is the directory ID in it and slot is the leader's applied slot.
+// process it. If the frame is an invitation, number is the number in it and slot is the leader's applied slot.
 // Otherwise both are 0. Builds up to ba983e5 send no invitations, so any frame from them counts as one.
 //
 // A read replica may abandon its directory and start over on an empty one. Invited adds a multiple of slot to the start
 // count, so the newer directory always has the higher count. If the node is later promoted and restarted on the
 // abandoned directory, its peers see that the count is too low.
-func (b *Registry) Invited(peer wire.NodeID, directory uint64, slot wire.Slot) bool {
+func (b *Registry) Invited(peer wire.NodeID, number uint64, slot wire.Slot) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s := b.heard[peer]
-	if invites := s.Flags&flagInvites != 0; invites && directory != b.own.directory || !invites && b.joinsNative() {
+	invites := s.Flags&flagInvites != 0
+	if invites && number != invitation(b.own.directory, s.Founding, s) || !invites && b.joinsNative() {
+		if number != 0 {
+			b.again[peer] = true // s may be outdated, or another process's
+		}
 		return false
 	}
 	if b.apply(view{}, func(d *decision) { d.verdict = d.join(s) }).verdict != nil ||
@@ -77,7 +93,7 @@ func (st *state) joinsNative() bool {
 
 // checkInvitation handles invitations during a handshake. If the peer is waiting for an invitation, it asks the node to
 // send one. If this node is waiting for one but the peer knows it as a voter, this node has lost its data. It then
-// starts recovery, so that it can follow the log and report that it must be replaced.
+// starts recovery.
 func (d *decision) checkInvitation(peer wire.NodeID, s transport.Standing) error {
 	if s.Flags&flagUninvited != 0 && d.v.running {
 		d.actions = append(d.actions, actInvite)

@@ -69,7 +69,9 @@ func offeredIn(text transport.Details) Levels {
 func (s Stored) levels() Levels { return Levels{Level: s.Level, Version: s.Version} }
 
 func (s Stored) withLevels(l Levels) Stored {
-	s.Level, s.Version = l.Level, l.Version
+	s.Level = l.Level
+	s.Version = l.Version
+	s.Settled = s.Settled && l.Level >= level.Recovery // older builds cannot read it
 	return s
 }
 
@@ -99,7 +101,8 @@ func (a *Agreement) publishLevels() {
 // present returns the descriptor and the levels, as peers see them.
 func (a *Agreement) present() transport.Details {
 	return a.Own.details().With(levelKey, number(a.Stored.Level)).With(supportsKey, number(Level)).
-		With(versionKey, number(a.Stored.Version)).With(supportsVersionKey, number(a.Version)).With(holdsKey, yes(a.Hold))
+		With(versionKey, number(a.Stored.Version)).With(supportsVersionKey, number(a.Version)).With(holdsKey, yes(a.Hold)).
+		With(settledKey, yes(a.Stored.Settled))
 }
 
 // lowest returns the lowest levels of the members. Node self has the levels own, and a member that is missing from peers

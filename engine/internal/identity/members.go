@@ -40,8 +40,8 @@ type Cluster interface {
 
 	// Dismiss is called when a member reports that this node has been removed.
 	Dismiss()
-	// Invite is called when a joining peer is waiting for an invitation to the given directory.
-	Invite(peer wire.NodeID, directory uint64)
+	// Invite is called when a joining peer is waiting for an invitation, which must carry the given number.
+	Invite(peer wire.NodeID, number uint64)
 	// ForeignPeer is called when a peer from a cluster with a different UUID expects a present or former member of that
 	// cluster at this node's address. serving reports whether the peer's cluster has a leader.
 	ForeignPeer(peer wire.NodeID, serving bool)
@@ -124,6 +124,7 @@ func (b *Registry) JudgeAgain(peer wire.NodeID) {
 // Review repeats the handshake checks whose outcome may have changed since. It calls the function ask to fetch a peer's
 // identity, and the function part to disconnect a peer that is no longer acceptable. Call it periodically.
 func (b *Registry) Review(ask func(wire.NodeID) (transport.Standing, error), part func(wire.NodeID)) {
+	_ = b.UpdateRecovering(func() bool { return b.recovering }) // retries a failed save, and so does the next call
 	for _, p := range b.toReview() {
 		switch s, err := ask(p.id); {
 		case p.again && (err != nil || s.Life != p.runID):

@@ -31,6 +31,10 @@ type Config struct {
 	// count, and the caller must call Started once the node is up.
 	Loading bool
 
+	// Vouched means that an operator's word may end a recovery. That alone must not raise the start count, which could
+	// hide an outdated copy.
+	Vouched bool
+
 	// Descriptor holds the settings that peers must share. If it is nil, they are not compared.
 	Descriptor *Agreement
 
@@ -64,6 +68,8 @@ type Registry struct {
 
 	learned  record // the UUID and its confirmation as read from the log, until they are saved
 	proposal uint64 // the cluster UUID that this node proposes if it is the leader
+
+	startsDue uint64 // the start count that the last recovery calls for
 }
 
 // Open loads the node's identity, creating one if the directory has none, and increments the start count. runID
@@ -189,11 +195,12 @@ func (b *Registry) apply(v view, step func(*decision)) decision {
 		case actRecover:
 			b.c.StartRecovery(b.own.recoveryReason)
 		case actMarkHome:
-			markHome(b.c.Home)
+			b.copies().MarkHome(b.c.Home)
 		case actDismiss:
 			b.c.Cluster.Dismiss()
 		case actInvite:
-			b.c.Cluster.Invite(v.peer, b.heard[v.peer].Directory)
+			s := b.heard[v.peer]
+			b.c.Cluster.Invite(v.peer, invitation(s.Directory, b.own.uuid, s))
 		case actForeignPeer:
 			b.c.Cluster.ForeignPeer(v.peer, d.serving)
 		case actOutgrown:
@@ -223,14 +230,29 @@ func (b *Registry) Doubt(why string) error {
 
 // SetRecovering records whether this node is recovering. When recovery completes, it clears the stored recovery reason
 // and raises the start count.
-func (b *Registry) SetRecovering(on bool) error {
+func (b *Registry) SetRecovering(on bool) error { return b.UpdateRecovering(func() bool { return on }) }
+
+// UpdateRecovering is like SetRecovering, but reads the value with the Registry locked. A value that was read earlier could
+// clear the reason for a recovery that a handshake has started since.
+func (b *Registry) UpdateRecovering(recovering func() bool) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	on := recovering()
+	if b.recovering && !on && !b.c.Vouched { // only the log has the reason after Rejoin, or if the disk was full
+		b.startsDue = b.own.starts + startsSkipped
+	}
 	b.recovering = on
-	if on || b.own.recoveryReason == "" {
+	if on || b.own.recoveryReason == "" && b.own.starts >= b.startsDue {
 		return nil
 	}
-	return b.put(func(r *record) { r.recoveryReason, r.starts = "", r.starts+startsSkipped })
+	starts := b.own.starts
+	if b.joining { // a new directory must count as later than the one that was invited; see Invited
+		starts = max(starts, uint64(b.view(b.node).Members.Slot)*startsPerSlot)
+	}
+	return b.put(func(r *record) {
+		r.recoveryReason = ""
+		r.starts = starts + startsSkipped
+	})
 }
 
 // ErrWait is returned by Check when the decision depends on information that has not arrived yet. Rejections by Check
@@ -269,13 +291,13 @@ func (b *Registry) Waits() string {
 		return "the disk is full, so this node cannot record its start: free space on the disk that holds its data"
 	case b.uninvited():
 		return "this node's data directory is empty: it is waiting to be added ('paxbench members add'); if it was a " +
-			"voting member before, remove it and add a node with a new ID"
+			"voting member before, start the other members"
 	case len(missing) > 0:
 		return fmt.Sprintf("this node's data directory is empty: it is waiting for nodes %v to report whether they "+
-			"have data; if the members have changed since bootstrap, remove it and add a node with a new ID", missing)
+			"have data; if the members have changed since bootstrap, start the current ones", missing)
 	case b.unverified() && b.knowsOfData(b.c.InitialMembers != nil):
 		return fmt.Sprintf("this node's data directory is empty, but the cluster has data: %d other nodes must respond "+
-			"before it votes; if that cluster was restored without this node, or its members have changed, start a "+
+			"before it votes; if that cluster was restored without this node, start a "+
 			"node with --join on an empty directory and add it; if a majority has lost its data, use "+
 			"'paxbench refound'", b.c.RecoveryQuorum)
 	}

@@ -3,6 +3,7 @@ package identity
 import (
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/wire"
@@ -66,10 +67,13 @@ func (st *state) identity(v view, asker transport.Standing) transport.Standing {
 		s.Flags |= flagInvites
 		set(st.uninvited(), flagUninvited)
 		set(st.uncounted || st.unjudged, flagUncounted)
-		set(v.Unchanged && !st.empty && !st.recovering && !st.uncounted, flagIntact)
+		set(v.Unchanged && !st.empty && !st.recovering && !st.uncounted && !st.behind, flagIntact)
 		// Only the dialing node can claim that the other address belongs to a member.
-		set(!asker.Tells() && v.peer <= v.Members.Last && (votes || v.Members.HasReadReplica(st.node)), flagClaims)
+		set(!asker.Tells() && v.Members.Used(v.peer) && (votes || v.Members.HasReadReplica(st.node)), flagClaims)
 		set(votes, flagVotes)
+		if st.namesVoter(v) {
+			s.Details = s.Details.With(voterInKey, strconv.FormatUint(uint64(v.Members.Slot), 10))
+		}
 		set(v.Leader != 0 && v.Leader != v.peer, flagServing)
 	}
 	if asker.Tells() && !st.foreign(asker) {

@@ -125,7 +125,7 @@ func TestLogThatMayLackVotes(t *testing.T) {
 		"older":                     {3, "", true, Loader{}, "damaged"},
 		"older and unfinished":      {3, unfinished, true, Loader{}, "damaged"},
 		"older, with accepted tail": {3, "", true, Loader{AcceptTornTail: true}, "refused"},
-		"older, without a quorum":   {2, "", true, Loader{}, "refused"},
+		"older, without a quorum":   {1, "", true, Loader{}, "refused"},
 		"older and known damaged":   {2, damaged, true, Loader{}, "damaged"},
 		"new, beside an old length": {3, "", true, Loader{Bootstrap: true}, "intact"},
 		"unfinished":                {3, unfinished, false, Loader{}, "unfinished"},

@@ -46,13 +46,15 @@ func (l *Loader) compareDescriptor() (*identity.Agreement, error) {
 			// Skip the members if a joined node is started without Join. Opening the log gives a clearer error for
 			// that.
 			was[identity.Members] = d[identity.Members]
+		} else {
+			c.loggedNodes = id.Members
 		}
 		if _, differs := was.Differs(a.Own); !differs {
 			c.loggedQuorums = &logged.Quorums
 		}
 	}
 	setting, differs := was.Differs(a.Own)
-	if !differs && (!hasLog || id.Protocol == c.protocol() && slices.Equal(id.Members, c.Nodes())) {
+	if !differs && (!hasLog || id.Protocol == c.protocol() && slices.Equal(id.Members, c.logNodes())) {
 		return a, nil
 	}
 	if a.Amended, err = l.amend(stored, hasLog); err != nil {
@@ -62,7 +64,7 @@ func (l *Loader) compareDescriptor() (*identity.Agreement, error) {
 	case a.Amended:
 		l.Log.Info("the settings have changed since the last start; accepted, because this node has never voted")
 		a.Stored = identity.Stored{}
-	case l.Rejoin && Examine(*c).Changed: // changing a setting would not help; Loader.rejoin reports the real problem
+	case l.Rejoin && errors.Is(checkRejoin(Examine(*c)), ErrMembersChanged): // Loader.rejoin reports the real problem
 	case differs:
 		why := fmt.Sprintf("this node has %v %s on disk, but is started with %s", setting, was[setting], a.Own[setting])
 		if setting == identity.Mode && hasLog {
@@ -105,7 +107,9 @@ func (l *Loader) storeDescriptor(a *identity.Agreement) error {
 	}
 	if (l.Bootstrap || a.Amended) && l.Handshake || l.Bootstrap && !c.Join && !l.Rejoin && !l.Unattended && !l.Simulated {
 		// A handshake lowers it if the cluster has older builds. Without one, only a new cluster starts this high.
-		a.Stored.Level, a.Stored.Version = identity.Level, a.Version
+		a.Stored.Level = identity.Level
+		a.Stored.Version = a.Version
+		a.Stored.Settled = !l.Handshake
 	}
 	if (l.Bootstrap || a.Amended) && a.MarkLog != nil {
 		// Mark the log as unreadable by older builds. The first handshake undoes this if the cluster has ever run one.

@@ -27,6 +27,13 @@ type donors struct {
 	conn    *transport.ClientConn // to addrs[0], or nil
 	replies replies
 	request uint64
+	welcome peerWelcome
+}
+
+// peerWelcome is a part of engine.Welcome.
+type peerWelcome struct {
+	Founding string
+	Leader   wire.NodeID
 }
 
 const (
@@ -99,8 +106,9 @@ func (d *donors) connect() error {
 	if err != nil {
 		return err
 	}
-	var welcome struct{ Founding string }
-	if err := json.Unmarshal(text, &welcome); err != nil || welcome.Founding != fmt.Sprintf("%016x", own.UUID) {
+	welcome := &d.welcome
+	*welcome = peerWelcome{}
+	if err := json.Unmarshal(text, welcome); err != nil || welcome.Founding != fmt.Sprintf("%016x", own.UUID) {
 		return fmt.Errorf("its cluster UUID is %q, and this node's is %016x", welcome.Founding, own.UUID)
 	}
 	return nil

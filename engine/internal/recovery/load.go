@@ -52,10 +52,12 @@ type Loader struct {
 	AcceptTornTail, StrictTornTail bool
 	NewStateMachine                func(wire.GroupID) api.StateMachine
 	RebuildStore                   bool
+	JoinVia                        []string
 	PeerAddrs                      map[wire.NodeID]string
 	TLS                            *tls.Config
 
 	Tuning    wal.Config // the log's configuration; the Loader fills in its location and identity
+	TailBytes int64      // how much of each group's chosen log is loaded into memory; the group's loop reads the rest
 	Handshake bool       // the transport performs the identity handshake
 	Simulated bool       // the node has no real clock and never meets older builds
 	Host      Host
@@ -70,6 +72,11 @@ type Loader struct {
 
 	// Load sets Refounded to the UUID of the last recovery as a new cluster, if group 1 has yet to apply one.
 	Refounded uint64
+
+	// Load sets Rebooted if the machine may have lost votes that the node had not synced.
+	Rebooted bool
+	// Load sets Moved if the directory is a copy of a node that had stopped cleanly.
+	Moved bool
 
 	log    *wal.Log
 	groups []loadedGroup
@@ -139,6 +146,9 @@ func (l *Loader) load() error {
 			return err
 		}
 	}
+	if err := l.checkLastRun(); err != nil {
+		return fmt.Errorf("engine: record this start: %w", err)
+	}
 	// A crash may have come between a trim record and the removal of the segments that it covers.
 	for i, r := range l.groups {
 		if r.trimmed == 0 {
@@ -193,6 +203,7 @@ func (l *Loader) loadGroup(id wire.GroupID) error {
 		r.state.Members(r.configs)
 		r.state.Checksum(r.checksum)
 	}
+	r.state.Stream(l.TailBytes)
 	r.members.begin(r.configs, r.slot)
 	l.groups = append(l.groups, r)
 	return nil
@@ -229,7 +240,22 @@ func (l *Loader) applyRecoveryMark() error {
 	switch {
 	case l.Copied && (why == "" || l.log.Unfinished() && !l.AcceptTornTail):
 		for _, g := range l.groups {
-			g.state.Copied("its data directory is a copy, which may lack its last votes")
+			if l.Moved && !l.StrictTornTail {
+				g.state.Moved("its data directory is a copy")
+			} else {
+				g.state.Copied("its data directory is a copy, which may lack its last votes")
+			}
+		}
+		return nil
+	case why == "" && l.Rebooted:
+		// Unlike an unfinished write, the lost records may include the node's own promotion, so it starts as on a copy.
+		const why = "its machine has restarted before it had synced its log"
+		for _, g := range l.groups {
+			if l.StrictTornTail {
+				g.state.Copied(why)
+			} else {
+				g.state.Moved(why)
+			}
 		}
 		return nil
 	case why == "":
@@ -274,7 +300,7 @@ func relyOnSnapshots(log *wal.Log, recs []loadedGroup) error {
 
 // situation returns the node's Situation according to the snapshots and log records loaded so far.
 func (l *Loader) situation() api.Situation {
-	s := api.Situation{Node: l.Node, Whole: true}
+	s := api.Situation{Node: l.Node, Whole: true, Level: l.Descriptor.Stored.Level}
 	for i := range l.groups {
 		addGroup(&s, &l.groups[i].members, l.Host.Paxos(wire.GroupID(i+1)).WithDefaults())
 	}
@@ -334,6 +360,9 @@ func (l *Loader) replay() error {
 			l.Refounded = cmp.Or(refoundedAs(wire.TrustedValue(rec.Frame)), l.Refounded)
 		}
 		r.members.load(rec)
+		if r.trimmed > r.slot && !l.IsAuxiliary() {
+			return nil // the start will be refused, and the values after the gap could not be evicted
+		}
 		return r.state.Load(rec)
 	})
 }

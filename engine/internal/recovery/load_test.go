@@ -38,7 +38,7 @@ func start(s Settings, l Loader) (recovering bool, err error) {
 	for _, st := range states {
 		st.Close()
 	}
-	return log.Suspect() != "", errors.Join(err, log.Close())
+	return log.Suspect() != "" || l.Rebooted, errors.Join(err, log.Close())
 }
 
 // TestKindsOfStart takes one directory through a series of starts. A node must never vote from an empty directory

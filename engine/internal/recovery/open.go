@@ -47,11 +47,11 @@ func (l *Loader) chooseStart() (*wal.Log, error) {
 	if !errors.Is(err, wal.ErrNotBootstrapped) {
 		return log, err
 	}
-	if len(l.Members) == 1 && !alone {
+	if len(l.Members) == 1 && !alone && !l.Join {
 		return nil, fmt.Errorf("engine: %s: %w", l.Dir, ErrAlone)
 	}
 	log, err = l.openAs(true, false)
-	if errors.Is(err, wal.ErrHistory) && !l.Join && len(l.Members) >= RejoinMinMembers {
+	if errors.Is(err, wal.ErrHistory) && Examine(l.Settings).CanRejoin() {
 		return l.openAs(false, true)
 	}
 	return log, err

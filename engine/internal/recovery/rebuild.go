@@ -46,7 +46,7 @@ func (l *Loader) rebuildStores() error {
 	if dir.err != nil {
 		return dir.err
 	}
-	peers := &donors{Loader: l, addrs: l.peerAddrs(dir)}
+	peers := &donors{Loader: l, addrs: append(l.peerAddrs(dir), l.JoinVia...)}
 	defer peers.close()
 	for g := wire.GroupID(1); int(g) <= l.Groups; g++ {
 		var have, need wire.Slot

@@ -10,11 +10,11 @@ import (
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/apply"
-	"github.com/paxbench/paxbench/engine/internal/hidden"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -131,7 +131,7 @@ func (p *refounding) config() (c paxos.Config) {
 
 // plan works out what is kept of each group, and what may be missing.
 func (p *refounding) plan() error {
-	// A new node ignores a ballot that is more than BallotJumpMax above those that it has seen.
+	// Every margin uses up a part of the ballot counter for good.
 	if m, most := p.c.EpochMargin, wire.BallotJumpMax/4/p.countersPerElection(); m < 0 || m > most {
 		return fmt.Errorf("engine: EpochMargin (--epoch-margin) is %d: need 0 to %d elections", m, most)
 	}

@@ -95,6 +95,9 @@ func (s *source) read(c Settings) error {
 	if _, err := os.Stat(filepath.Join(s.dir, FenceFile)); err == nil {
 		s.doubt = "its node was stopped for running a second cluster, and the real cluster has other data"
 	}
+	if _, err := os.Stat(filepath.Join(s.dir, DivergedFile)); err == nil {
+		s.doubt = "its node was stopped because other members had chosen different values"
+	}
 	s.doubt = cmp.Or(tailDoubt(&rep), rep.Suspect, s.stored.RecoveryReason, s.doubt)
 	if err := s.load(&c); err != nil {
 		return fmt.Errorf("engine: %s: %w", s.dir, err)

@@ -254,7 +254,7 @@ func (p *refounding) writeLog(log *wal.Log, g *api.RefoundedGroup, number uint64
 	if err != nil {
 		return err
 	}
-	blk := wire.AppendFounding(nil, number, wire.FoundingAnew)
+	blk := wire.Directive{Kind: wire.DirectiveUUID, Value: number, Arg: uint8(wire.FoundingAnew)}.Append(nil, identity.Level)
 	enc := make([]byte, wire.BatchHeaderSize, wire.BatchHeaderSize+len(blk))
 	wire.PutBatchHeader(enc, wire.BatchBlocks, wire.CompressNone, 1, 0, len(blk), len(blk))
 	value, err := wire.ParseBatch(append(enc, blk...))

@@ -9,6 +9,7 @@ import (
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/wire"
@@ -18,7 +19,7 @@ import (
 // directory is an outdated copy, which the node cannot detect locally.
 const rejoinWhy = "it was told to rejoin"
 
-// RejoinMinMembers is the size of the smallest cluster in which a node can recover from its peers.
+// RejoinMinMembers is the size of the smallest cluster in which a node can recover at any level.
 const RejoinMinMembers = 3
 
 // rejoin prepares the data directory for Config.Rejoin. If the log is incomplete or corrupt, it moves the log aside.
@@ -40,13 +41,11 @@ func (l *Loader) rejoin() error {
 			return err
 		}
 	}
-	if s := Examine(l.Settings); s.Changed {
-		return fmt.Errorf("engine: Rejoin (--rejoin): %w: replace node %d with a new node "+
-			"whose id is higher than any used before (Group.ChangeMembers, 'paxbench members')",
-			ErrMembersChanged, l.Node)
-	} else if s.NeedsAll {
-		return errors.New("engine: Rejoin (--rejoin) cannot finish with these quorums, because this node alone may have " +
-			"formed one: restore a copy of the directory, or create a new cluster ('paxbench refound')")
+	if err := checkRejoin(Examine(l.Settings)); err != nil {
+		return err
+	}
+	if err := l.discardDiverged(); err != nil {
+		return err
 	}
 	stored, err := l.rejoinStores()
 	if err != nil {
@@ -58,6 +57,26 @@ func (l *Loader) rejoin() error {
 	}
 	l.Log.Warn("rejoin: moving the log aside", "reason", why)
 	return wal.Rejoin(wc, "its log was put aside: "+why)
+}
+
+// checkRejoin returns an error if a node in situation s could never finish its recovery.
+func checkRejoin(s api.Situation) error {
+	const refound = "restore a copy of the directory, or create a new cluster ('paxbench refound')"
+	switch {
+	case s.CanRejoin():
+		return nil
+	case s.Removed:
+		return fmt.Errorf("engine: Rejoin (--rejoin): %w, and node %d was removed", ErrMembersChanged, s.Node)
+	case s.Changed && s.Level < paxos.RecoveryLevel:
+		return fmt.Errorf("engine: Rejoin (--rejoin): %w, and the cluster is below level %d: replace node %d with a new "+
+			"node whose id is higher than any used before (Group.ChangeMembers, 'paxbench members')",
+			ErrMembersChanged, paxos.RecoveryLevel, s.Node)
+	case s.NeedsAll:
+		return errors.New("engine: Rejoin (--rejoin) cannot finish with these quorums, because this node alone may have " +
+			"formed one: " + refound)
+	}
+	return fmt.Errorf("engine: Rejoin in a cluster of %d: too few nodes remain to recover from. If the cluster has grown, "+
+		"move the directory away and start the node with Join (--join). Otherwise %s", len(s.Members), refound)
 }
 
 // unusableLog returns the reason why the node cannot start from its log, or "" if it can. It returns an error for
@@ -93,8 +112,8 @@ func (l *Loader) unusableLog(wc *wal.Config, stored map[wire.GroupID]wire.Slot) 
 	return "", nil
 }
 
-// ErrMembersChanged is returned by Open when Config.Rejoin is set but the membership has changed since bootstrap. The
-// node cannot recover its vote in that case and must be replaced.
+// ErrMembersChanged is returned by Open when Config.Rejoin is set on a removed node, or after a membership change in a
+// cluster below level 3. The node cannot recover its vote, and must be replaced.
 var ErrMembersChanged = errors.New("the membership has changed since bootstrap")
 
 // ErrLogLost is returned by Open when Config.AcceptTornTail is set after Config.Rejoin has moved the log aside. The

@@ -28,6 +28,9 @@ const IdentityFile = "standing"
 // FenceFile is the file in the data directory that records why the node stopped with ErrSecondCluster.
 const FenceFile = "fenced"
 
+// DivergedFile is the file in the data directory that records why the node stopped with ErrDiverged.
+const DivergedFile = "diverged"
+
 // Settings is the part of a node's configuration that locates its data directory or is recorded there. The fields are
 // documented at engine.Config.
 type Settings struct {
@@ -53,6 +56,9 @@ type Settings struct {
 	HoldUpgrade         bool
 
 	loggedQuorums *paxos.Quorums // Quorums exactly as an existing log records them; nil if there is no log
+	// loggedNodes holds the IDs that Members listed at a joined node's first start. The log's identity keeps them, although
+	// they were only contacts. It is nil on other nodes, and if there is no log.
+	loggedNodes []wire.NodeID
 }
 
 // Paxos returns the configuration of group g's core, without the settings that only tune it.
@@ -72,8 +78,25 @@ func (c *Settings) Paxos(g wire.GroupID) paxos.Config {
 // WAL returns base with the location and the identity of the log filled in.
 func (c *Settings) WAL(base wal.Config) wal.Config {
 	base.Dir, base.FS = c.WALDir(), c.FS
-	base.Cluster, base.Node, base.Members, base.Protocol = c.Cluster, c.Node, c.Nodes(), c.protocol()
+	base.Cluster = c.Cluster
+	base.Node = c.Node
+	base.Members = c.logNodes()
+	base.Protocol = c.protocol()
 	return base
+}
+
+// logNodes returns the members for the log's identity.
+func (c *Settings) logNodes() []wire.NodeID {
+	if c.loggedNodes != nil {
+		return c.loggedNodes
+	}
+	return c.Nodes()
+}
+
+// Joined reports whether the data directory was created with Join.
+func (c *Settings) Joined() bool {
+	id, ok := wal.Whose(c.FS, c.WALDir())
+	return ok && joined(id)
 }
 
 // IsAuxiliary reports whether this node is an acceptor only.

@@ -19,8 +19,9 @@ import (
 
 // Examine reads the data directory of a stopped node without changing it. The directory may be damaged. Config.Dir is
 // required. Node, Members and Join are used if the directory does not provide them.
-func Examine(c Settings) api.Situation {
-	dir := scanDir(c)
+func Examine(c Settings) api.Situation { return scanDir(c).situation(c) }
+
+func (dir dirScan) situation(c Settings) api.Situation {
 	s := api.Situation{Node: dir.paxos.Self, Whole: dir.whole}
 	for _, g := range dir.groups {
 		addGroup(&s, g, dir.paxos)
@@ -30,6 +31,10 @@ func Examine(c Settings) api.Situation {
 	}
 	file, _ := identity.ReadDescriptor(c.DirFS(), c.Dir) // without it, the name is unknown
 	s.StateMachineName = file.Descriptor[identity.StateMachine]
+	s.Level = file.Level
+	if s.Level == 0 && len(dir.groups) == 0 {
+		s.Level = identity.Level
+	}
 	return s
 }
 
@@ -117,10 +122,13 @@ func addGroup(s *api.Situation, g *memberScan, c paxos.Config) {
 	}
 	s.NeedsAll = !c.Join && len(c.Nodes) >= RejoinMinMembers && c.HealQuorum() >= len(c.Nodes)
 	now := known[len(known)-1]
+	if n := len(now.Members); n == 2 || n > 2 && s.Changed {
+		q := c.Quorums.Of(n)
+		s.NeedsAll = min(q.Prepare, q.Accept) == 1
+	}
 	voted := slices.Contains(s.Members, s.Node)
 	s.ReadReplica = !voted && now.HasReadReplica(s.Node)
-	// IDs only increase, so a non-member whose ID is at most now.Last counts as removed
-	s.Removed = now.Last >= s.Node && !voted && !s.ReadReplica
+	s.Removed = now.Used(s.Node) && !voted && !s.ReadReplica
 }
 
 // memberScan reconstructs a group's membership changes from its log. The log records votes, and only rarely states

@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -52,6 +53,8 @@ type Cluster interface {
 	// Contact passes a peer's address to the transport. If trial is set, the group is only testing the address.
 	Contact(id wire.NodeID, addr string, trial bool)
 
+	// Level returns the cluster's level. It is called in every iteration.
+	Level() int
 	// CheckChange returns an error if a leader must not begin the membership change.
 	CheckChange(ch paxos.Change) error
 	// MembersChanged is called after new members have been published. was is nil on the first call.
@@ -63,6 +66,10 @@ type Cluster interface {
 	Recovering(bool)
 	// AnyRecovering reports whether any group of this node is recovering lost votes. An unfinished write does not count.
 	AnyRecovering() bool
+	// EntryLevel returns the level of the entries that the log may hold. Without a handshake, it may lag behind Level.
+	EntryLevel() int
+	// MayRollBack returns the argument for paxos.Replica.SetMayRollBack.
+	MayRollBack() bool
 	// NextUUID returns the cluster UUID entry that a leader should propose now. The number is 0 if there is none.
 	NextUUID() (number uint64, step wire.FoundingStep)
 }
@@ -95,7 +102,8 @@ type Config struct {
 	PeerItems, PeerBytes, BusyGroups     int
 	SyncBacklog, ApplyBacklog, TailBytes int64
 
-	Load      *Load // shared by all groups of the node
+	Budget    budget.Budget // shared by all groups of the node
+	Load      *Load         // shared by all groups of the node
 	Requests  *request.Tracker
 	Applier   *apply.Applier
 	Snapshots *snapshotter.Keeper
@@ -117,6 +125,8 @@ type Counters struct {
 	Elections, Losses, Engaged                     aligned.Uint64
 	Prepared, Reproposed, Holes, FillNanos         aligned.Uint64
 	RecoveriesStarted, RecoveriesDone              aligned.Uint64
+	Batches, FullBatches, BusyNanos                aligned.Uint64
+	Waits                                          Waits
 }
 
 // SnapshotRetryTicks is how often a group checks for an overdue snapshot when no slots are being applied. A snapshot

@@ -29,6 +29,9 @@ func (l *Loop) dispatch(out *paxos.Output) {
 	for _, m := range out.Moved {
 		l.moved(m)
 	}
+	if len(l.replay.withheld) > 0 && !l.core.Replaying() {
+		l.releaseWithheld()
+	}
 	l.dispatchChosen(out.Chosen)
 	for _, r := range out.Reads {
 		l.readReady(r)
@@ -71,7 +74,7 @@ func (l *Loop) dispatchRecords(out *paxos.Output) {
 		w.Bytes += int64(m.Frame.Len()) // messages count toward the backlog too, because a promise can be large
 	}
 	if w != nil {
-		l.shared.syncBacklog.Add(w.Bytes)
+		l.memory.sync.Add(w.Bytes)
 		l.out.submit(w)
 	}
 }
@@ -80,7 +83,7 @@ func (l *Loop) dispatchRecords(out *paxos.Output) {
 type owner struct{ l *Loop }
 
 func (o owner) LossReports() uint64 { return o.l.shared.lossReports.Load() }
-func (o owner) Done(bytes int64)    { o.l.shared.syncBacklog.Sub(bytes) }
+func (o owner) Done(bytes int64)    { o.l.memory.sync.Release(bytes) }
 
 func (o owner) Durable(upTo wire.LSN, nanos int64) {
 	o.l.c.Stages.WAL.Record(nanos)
@@ -157,7 +160,7 @@ func (l *Loop) dispatchChosen(chosen []paxos.Chosen) {
 			l.awaitClients(f)
 			own = f
 		}
-		l.applier.Chosen(c, own)
+		l.apply(c, own)
 	}
 }
 
@@ -262,7 +265,7 @@ func (l *Loop) recoveryEvent(e *paxos.Event) {
 	case paxos.EventTornTail:
 		l.Count.RecoveriesStarted.Inc()
 		l.log.Log(context.Background(), l.c.Routine, "recovering after an unfinished write or on a copy: this node votes "+
-			"again once it has recovered from a majority of the cluster, not counting itself, or has heard from all members",
+			"again once it has asked the other members for their votes",
 			"reason", e.Reason)
 	case paxos.EventDispute:
 		l.log.Warn("log divergence: another node has different chosen values; "+
@@ -274,12 +277,15 @@ func (l *Loop) recoveryEvent(e *paxos.Event) {
 		remedy := "bring the other nodes back; if that is impossible and the logs were torn by a power loss, not damaged, " +
 			"start the affected nodes once with AcceptTornTail (serve --accept-torn-tail), and without Rejoin; " +
 			"data that was only in damaged or lost logs is lost"
-		if l.core.Changed() {
+		if l.core.Changed() && l.cluster.Level() < paxos.RecoveryLevel {
 			remedy = l.core.Afresh()
 		}
 		l.log.Error("this node cannot recover its vote: "+remedy, "reason", e.Reason)
 	case paxos.EventHealed:
 		l.Count.RecoveriesDone.Inc()
+		if l.lossReports != l.lossReportsAtStart && l.core.Status().Suspect != "" {
+			break // this iteration has already begun the next recovery
+		}
 		l.cluster.Recovering(false)
 		l.log.Info("recovery complete, the node is healed: it votes again", "ballot", e.Ballot.String())
 		w := l.newWork()

@@ -27,11 +27,13 @@ const (
 	eventTransfer                      // a leadership transfer to the peer is requested
 	eventVotesLost                     // the replica may have lost votes; why holds the reason
 	eventDismissed                     // a member has reported in the handshake that this node was removed
+	eventIntroduce                     // a joining node has found the members
 	eventUUIDProposed                  // the proposal of the cluster UUID has completed
 	eventSaving                        // a snapshot of slot is being written
 	eventTrim                          // a snapshot is durable, so the log can be trimmed up to slot
 	eventCovered                       // the log could be trimmed up to slot, but a peer needs it
 	eventRead                          // the syncer has read slots back from disk that were evicted from memory
+	eventReplay                        // the syncer has read slots that were chosen before the start
 )
 
 // event is one entry of a loop's mailbox.
@@ -44,10 +46,12 @@ type event struct {
 	feed       *request.Feed
 	read       *commit.Read
 	change     *changeRequest
-	onTransfer func(error) // called once with the outcome of eventTransfer
+	members    *[]wire.Member // a pointer keeps the event small
+	onTransfer func(error)    // called once with the outcome of eventTransfer
 	peer       wire.NodeID
 	slot       wire.Slot
 	at         int64 // arrival time, in nanotime
+	cost       int64 // what a peer's frame is charged; see chargeInbox
 	why        string
 	until      int64 // the block's deadline in nanotime, or 0 for none
 }
@@ -134,13 +138,26 @@ func (l *Loop) Waiting() int {
 // is full.
 func (l *Loop) Receive(kind wire.Kind, f *wire.Buffer) {
 	last := lastVote(kind, f)
-	if !l.mailbox.Put(event{kind: eventFrame, frame: f}, f.Cap()) {
+	if !l.putFrame(kind, f) {
 		l.Count.PeerDropped.Inc()
 		f.Release()
 	} else if last != 0 && last <= l.shared.spareVotes.Load() {
 		return // the slots are already chosen, as they usually are when the slower followers vote
 	}
 	l.wake()
+}
+
+// putFrame queues a peer's frame, and reports whether the node had room for it.
+func (l *Loop) putFrame(kind wire.Kind, f *wire.Buffer) bool {
+	cost, ok := l.chargeInbox(kind, f)
+	if !ok {
+		return false
+	}
+	if !l.mailbox.Put(event{kind: eventFrame, frame: f, cost: cost}, f.Cap()) {
+		l.memory.inbox.Release(cost)
+		return false
+	}
+	return true
 }
 
 // Propose queues blk, which points into frame. If it returns StatusOK, it takes over the reference to frame, and done
@@ -160,9 +177,9 @@ func (l *Loop) Propose(frame *wire.Buffer, blk wire.Block, timeout uint64, done 
 	return wire.StatusOK
 }
 
-// ProposeOwn is like Propose, for a block that this node has encoded itself. It copies the block.
-func (l *Loop) ProposeOwn(block []byte, timeout uint64, done api.Completion) wire.Status {
-	frame := wire.GetCopy(block)
+// ProposeDirective is like Propose, for a directive of the engine.
+func (l *Loop) ProposeDirective(d wire.Directive, timeout uint64, done api.Completion) wire.Status {
+	frame := wire.GetCopy(d.Append(nil, l.cluster.EntryLevel()))
 	blk, _, err := wire.ParseBlock(frame.Bytes())
 	if err != nil {
 		panic("BUG: engine: " + err.Error())
@@ -234,8 +251,16 @@ func (l *Loop) VotesLost(why string) {
 	l.put(event{kind: eventVotesLost, why: why})
 }
 
+// LossesHandled returns how many calls to VotesLost the core has been told of. Only the loop may call it.
+func (l *Loop) LossesHandled() uint64 { return l.lossReports }
+
 // Dismiss reports that a member has said in the handshake that this node was removed.
 func (l *Loop) Dismiss() { l.put(event{kind: eventDismissed}) }
+
+// Introduce tells a joining replica who the members are; see paxos.Replica.Introduce.
+func (l *Loop) Introduce(members []wire.Member) {
+	l.put(event{kind: eventIntroduce, members: &members})
+}
 
 // Saving reports that a snapshot or a checkpoint of slot s is being written.
 func (l *Loop) Saving(s wire.Slot) { l.put(event{kind: eventSaving, slot: s}) }

@@ -15,7 +15,9 @@ func (l *Loop) FlushDue() bool { return len(l.out.frames)+len(l.out.work) > 0 }
 
 // Overlooked reports whether the loop has missed a wakeup, which is a bug. In that state, commands are ready to be
 // proposed, but nothing will run the loop before the next tick.
-func (l *Loop) Overlooked() bool { return l.waits() && l.held == nil && !l.overloaded() && !l.Due() }
+func (l *Loop) Overlooked() bool {
+	return l.waits() && l.held == nil && !l.overloaded() && !l.starved && !l.Due()
+}
 
 // Usage holds the sizes of a loop's bounded queues.
 type Usage struct {

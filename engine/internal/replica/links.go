@@ -7,14 +7,13 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// noteLinks tells the core the state of the links, and whether this node could take more data.
+// noteLinks tells the core the state of the links.
 func (l *Loop) noteLinks() {
 	l.core.Links(func(peer wire.NodeID) paxos.Link {
 		s := l.host.Link(peer, l.now)
 		return paxos.Link{Window: s.Window, Backlog: s.Backlog, Bandwidth: s.Bandwidth, Busy: s.Busy,
 			RoundTrip: int(s.RoundTrip / l.c.Tick), Held: l.ticksUp(s.Held), PeerHeld: l.ticksUp(s.PeerHeld)}
 	})
-	l.core.Crowded(l.SyncBacklog() > l.c.SyncBacklog/2 || l.applier.Backlog() > l.c.ApplyBacklog/2)
 }
 
 // ticksUp converts d to ticks, rounding up.

@@ -47,10 +47,12 @@ type Loop struct {
 	gatherer request.Gatherer
 	shared   shared
 	lease    Lease
+	memory   memory
 
 	core       *paxos.Replica
 	batcher    *batching.Batcher[api.Completion]
 	linger     linger.Tracker
+	waiting    waiting
 	blocked    []wire.SessionID // clients that have a block in the batcher, and send nothing until it is answered
 	autoWindow batching.Window  // limit on slots in flight, adapted to network and disk latency
 	events     []event
@@ -62,6 +64,7 @@ type Loop struct {
 	// known to be chosen.
 	inflights inflightQueue
 	leading   bool // this node accepts proposals
+	starved   bool // the node had no memory for proposals in the last iteration
 	busy      bool // this group is counted in Load.groups
 	mayPace   bool // at the last tick, all peers tolerated rare heartbeats
 
@@ -96,6 +99,7 @@ type Loop struct {
 	roster      roster
 	publishedAt int64 // when the status of the quiescent group was last published
 	reloads     reloads
+	replay      replayer
 	watch       applierWatch
 
 	diverged      bool // the core has found a divergence, so none of its later output may be used
@@ -105,6 +109,8 @@ type Loop struct {
 	changing  *changeRequest      // the membership change in progress, or nil
 	gathering bool                // Group.Go commands may be waiting in l.gatherer or l.gathered
 	gathered  []*request.Gathered // blocks of Group.Go commands that have not yet been given to the batcher
+
+	gatheredCost int64 // what the request.Tracker still charges for gathered
 
 	full      string // why clients are rejected with ErrLogFull, or empty
 	fullSince uint64 // tick at which the log became full, or 0 if it is not full
@@ -141,6 +147,7 @@ func New(c Config, h Host, cluster Cluster, m Monitor) *Loop {
 		inflights: newInflightQueue(c.Window), reads: make(map[uint64]*request.ReadBatch),
 		voted: make([]voteTime, 2*c.Window), token: c.FirstToken,
 	}
+	l.memory.open(&c.Budget)
 	l.mailbox.Notify(func() {}) // see Loop.wake
 	l.late = func(c api.Completion) {
 		l.requests.Count.Expired.Inc()
@@ -194,6 +201,8 @@ func (l *Loop) Iterate(tick bool) {
 	if l.applier.UUIDConfirmed() { // do this in every iteration, not on ticks, because an idle follower gets no ticks
 		l.core.Compare()
 	}
+	l.core.SetLevel(l.cluster.Level())
+	l.core.SetMayRollBack(l.cluster.MayRollBack())
 	ticks := l.clock.ticks
 	if tick = tick && !l.quiescent; l.quiescent {
 		l.reportSkippedTicks()
@@ -201,6 +210,8 @@ func (l *Loop) Iterate(tick bool) {
 		l.makeUpTicks(tick)
 	}
 	l.noteLinks()
+	l.core.ExtendLog(l.snapshots.ExtraLog())
+	l.limitCore()
 	for l.handled = 0; l.handled < len(l.events); {
 		l.handled++
 		l.handle(&l.events[l.handled-1])
@@ -210,6 +221,7 @@ func (l *Loop) Iterate(tick bool) {
 		l.tick(1)
 	}
 	l.pump()
+	l.noteWaits()
 	l.askReads()
 	l.countRequests()
 	out := l.core.Output()
@@ -218,23 +230,28 @@ func (l *Loop) Iterate(tick bool) {
 	l.publishLease()
 	l.noteMembers()
 	l.dispatch(out)
+	l.memory.taken = 0
 	if freed && l.waits() && !plant.Is(plant.RoomUnnoticed) {
 		// Some in-flight slots have finished, so more batches may be proposed. Schedule another iteration for that
 		// instead of proposing now. The clients that are being answered will soon send more commands, which makes the
 		// next batch larger (see awaitBurst).
 		l.Nudge()
 	}
+	l.replayMore()
 	l.feedAll()
 	l.evict()
 	ticked := l.clock.ticks != ticks
 	if ticked {
 		l.afterTicks(ticks)
 	}
+	l.chargeMemory()
 	l.updateLoad()
 	l.awaitDurable()
 	l.updateQuiescence(ticked, voted)
+	l.awaitApplied()
 	l.planTick()
 	l.postponeEvents()
+	l.Count.BusyNanos.Add(uint64(l.host.Now() - l.now))
 }
 
 func (l *Loop) handle(e *event) {
@@ -242,6 +259,7 @@ func (l *Loop) handle(e *event) {
 	case eventNudge:
 		l.shared.nudged.Store(false) // clear the flag before l.notices runs, so that any later change wakes the loop again
 	case eventFrame:
+		l.memory.inbox.Release(e.cost)
 		l.step(e.frame)
 	case eventPropose:
 		l.requests.Release(request.FrameCost(e.frame))
@@ -259,6 +277,7 @@ func (l *Loop) handle(e *event) {
 		if !plant.Is(plant.ReadJoinsEarlier) {
 			e.query.Seal()
 		}
+		e.query.Since = l.now
 		l.asked = append(l.asked, e.query)
 		l.arrived += max(e.query.Count, 1)
 	case eventGathered:
@@ -278,6 +297,8 @@ func (l *Loop) handle(e *event) {
 		l.core.Doubt(e.why)
 	case eventDismissed:
 		l.core.Dismiss()
+	case eventIntroduce:
+		l.core.Introduce(*e.members)
 	case eventUUIDProposed:
 		l.proposingUUID = false
 	case eventSaving:
@@ -289,6 +310,8 @@ func (l *Loop) handle(e *event) {
 		l.trim(e.slot)
 	case eventRead:
 		l.reloaded(e.read)
+	case eventReplay:
+		l.replayed(e.read)
 	default:
 		panic(fmt.Sprintf("BUG: engine: event of kind %d", e.kind))
 	}
@@ -301,7 +324,7 @@ func (l *Loop) step(f *wire.Buffer) {
 		l.Count.PeerInvalid.Inc()
 		return
 	}
-	if l.addsBacklog() && l.overloaded() && !l.next() {
+	if l.addsBacklog() && l.overloaded() && !l.usesReserve() {
 		l.Count.PeerDropped.Inc()
 		l.miss()
 		return
@@ -317,13 +340,17 @@ func (l *Loop) step(f *wire.Buffer) {
 		return
 	}
 	l.Count.PeerFrames.Inc()
+	before := l.core.LogBytes()
 	l.core.Step(&l.msg)
+	l.memory.taken += max(l.core.LogBytes()-before, 0)
+	if l.msg.Kind == wire.KindLearn && l.c.Mode == paxos.ModeMulti {
+		l.noteLearned(f.Len())
+	}
 	l.msg = wire.Message{}
 }
 
 // addsBacklog reports whether l.msg would add work for the disk or the state machine. An overloaded group drops such
-// messages. It makes an exception for the value of the first slot that is not yet chosen (see Loop.next), because no
-// later slot can be applied without that value.
+// messages, unless they may use the reserve (see Loop.usesReserve).
 func (l *Loop) addsBacklog() bool {
 	switch l.msg.Kind {
 	case wire.KindAccept, wire.KindLearn, wire.KindPrepare, wire.KindHealRequest:
@@ -343,11 +370,6 @@ func (l *Loop) miss() {
 		l.missedSlot = max(l.missedSlot, m.Slot)
 	}
 	l.missed = true
-}
-
-// next reports whether l.msg carries the value of the first slot after the chosen prefix.
-func (l *Loop) next() bool {
-	return (l.msg.Kind == wire.KindAccept || l.msg.Kind == wire.KindLearn) && l.msg.Slot == l.core.Status().Chosen+1
 }
 
 // notices tells the Paxos core which records the syncer has made durable and which slots the applier has applied.
@@ -426,7 +448,7 @@ func (l *Loop) Shutdown() {
 			e.onTransfer(api.ErrClosed)
 		case eventChange:
 			e.change.done(api.ErrClosed)
-		case eventRead:
+		case eventRead, eventReplay:
 			e.read.Release()
 		}
 	}
@@ -467,6 +489,7 @@ func (l *Loop) Shutdown() {
 	l.publish(l.core.Status())
 	l.core.Close()
 	l.applier.Close()
+	l.releaseWithheld() // the closed applier drops them
 }
 
 // Discard releases the buffers of a core output that will not be dispatched.

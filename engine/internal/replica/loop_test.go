@@ -44,6 +44,7 @@ func (stub) Refusal() wire.Status                        { return wire.StatusOK 
 func (stub) Fail(err error)                              { panic(err) }
 func (stub) Addr(wire.NodeID) string                     { return "" }
 func (stub) Contact(wire.NodeID, string, bool)           {}
+func (stub) Level() int                                  { return 0 }
 func (stub) AnyRecovering() bool                         { return false }
 func (stub) CheckChange(paxos.Change) error              { return nil }
 func (stub) MembersChanged(_, _ *Members)                {}
@@ -51,6 +52,8 @@ func (stub) Wake()                                       {}
 func (stub) Run()                                        {}
 func (stub) Voted()                                      {}
 func (stub) Recovering(bool)                             {}
+func (stub) MayRollBack() bool                           { return false }
+func (stub) EntryLevel() int                             { return 0 }
 func (stub) NextUUID() (uint64, wire.FoundingStep)       { return 0, 0 }
 func (stub) Record(int64)                                {}
 func (s stub) LeaseTime() int64                          { return s.f.LeaseTime() }
@@ -107,7 +110,7 @@ func newFixture(t *testing.T, lease time.Duration) *fixture {
 	f.disk = f.syncer.Steps()
 	s, log := stub{f}, slog.New(slog.DiscardHandler)
 	pc := paxos.Config{Cluster: 1, Group: 1, Self: 1, Nodes: []wire.NodeID{1}, Lease: int64(lease), Fresh: true}.WithDefaults()
-	requests := request.NewTracker(s, 1<<20)
+	requests := request.NewTracker(s, 1<<20, nil)
 	snapshots := snapshotter.New(snapshotter.Config{First: 1 << 30, Every: 1 << 30, EveryMax: 1 << 30, Log: log}, keeperHost{})
 	f.applier = apply.New(apply.Config{Members: pc.Founding(), Alpha: pc.Alpha, Requests: requests, Snapshots: snapshots,
 		Log: log, Latency: s, LevelsAbove: func(level.Levels) level.Levels { return level.Levels{} }},

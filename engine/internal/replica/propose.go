@@ -47,6 +47,7 @@ func (l *Loop) pump() {
 	if l.core.Yielding() {
 		return // a leadership transfer is in progress
 	}
+	l.starved = l.room() <= 0
 	if l.overloaded() {
 		l.applier.ReportProgress() // ask the applier to wake the loop when it advances; see also awaitDurable
 		return
@@ -66,19 +67,25 @@ func (l *Loop) pump() {
 		var oldest int64
 		stamp := make([]byte, 0, 2*wire.BlockHeaderSize)
 		if l.c.WallTime != nil {
-			stamp, f.Waiters = wire.AppendTime(stamp, l.c.WallTime()), append(f.Waiters, noWaiter)
+			stamp = wire.Directive{Kind: wire.DirectiveTime, Value: uint64(l.c.WallTime())}.Append(stamp, l.cluster.EntryLevel())
+			f.Waiters = append(f.Waiters, noWaiter)
 		}
 		if m := l.applier.MissingLevels(); m.Level != 0 {
-			stamp, f.Waiters = wire.AppendLevels(stamp, uint8(m.Level), m.Version), append(f.Waiters, noWaiter)
+			stamp = wire.Directive{Kind: wire.DirectiveLevels, Value: uint64(m.Version), Arg: uint8(m.Level)}.Append(stamp, m.Level)
+			f.Waiters = append(f.Waiters, noWaiter)
 		}
 		accept, f.Waiters, oldest = l.batcher.TakeAfter(stamp, f.Waiters)
 		f.Arrived, f.Proposed = l.batcher.MeanArrival(), l.host.Now()
 		blocks, _ := l.batcher.Len()
 		if f.Full = blocks > 0; !f.Full {
 			f.Blocked = append(f.Blocked, l.blocked...)
+		} else {
+			l.Count.FullBatches.Inc()
 		}
+		l.Count.Batches.Inc()
 		l.blocked = l.blocked[:0]
 		l.linger.Sent(start)
+		l.shared.proposedAt.Store(start)
 		l.c.Stages.Queue.Record(start - oldest)
 		l.c.Stages.Batch.Record(f.Proposed - start)
 		if !l.propose(accept, f) {
@@ -208,8 +215,9 @@ func (l *Loop) add(e *event) {
 			l.late(e.done)
 			e.done, e.until = api.CompletionFunc(func(*api.Result) {}), 0
 		}
-		if l.batcher.Add(e.at, batching.Item[api.Completion]{Frame: e.frame, Block: e.block, Waiter: e.done,
-			Expires: e.until}) {
+		l.chargeBatches()
+		item := batching.Item[api.Completion]{Frame: e.frame, Block: e.block, Waiter: e.done, Expires: e.until}
+		if !l.memory.batches.Full() && l.batcher.Add(e.at, item) {
 			l.noteArrival(e.block, e.at)
 			return
 		}
@@ -225,9 +233,7 @@ func (l *Loop) add(e *event) {
 func (l *Loop) gather(n int) {
 	if len(l.gathered) == 0 {
 		l.gathering = false // clear the flag before draining, so that a command added afterwards sets it again
-		var cost int64
-		l.gathered, cost = l.gatherer.Drain(l.gathered)
-		l.requests.Release(cost)
+		l.gathered, l.gatheredCost = l.gatherer.Drain(l.gathered)
 	}
 	i := 0
 	for ; i < len(l.gathered) && n > 0; i++ {
@@ -245,5 +251,8 @@ func (l *Loop) gather(n int) {
 		l.add(&event{frame: b.Frame, block: b.Seal(), done: b, at: l.now})
 	}
 	l.gathered = slices.Delete(l.gathered, 0, i)
+	if len(l.gathered) == 0 {
+		l.requests.Release(l.gatheredCost)
+	}
 	l.gathering = l.gathering || len(l.gathered) > 0
 }

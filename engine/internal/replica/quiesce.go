@@ -38,7 +38,7 @@ func (l *Loop) reportSkippedTicks() {
 // idle reports whether the group can quiesce: it has no pending work, and its heartbeats are not needed.
 func (l *Loop) idle() bool {
 	if l.held != nil || l.gathering || l.missed || l.proposingUUID || l.reloadsTick() || l.waits() ||
-		l.watchesApplier() {
+		l.watchesApplier() || l.core.Replaying() {
 		return false
 	}
 	if l.core.Choked() || l.shared.logFull.Load() { // stay active, because shared.logFull is updated only on ticks

@@ -55,6 +55,10 @@ func (l *Loop) readReady(r paxos.ReadReady) {
 		return
 	}
 	b.Slot, b.Epoch = r.Slot, cmp.Or(r.Ballot, b.Epoch)
+	for _, q := range b.Queries {
+		q.Confirming = l.now - q.Since
+		q.Since = l.now
+	}
 	l.applier.Reads(b)
 }
 

@@ -58,13 +58,20 @@ const (
 // evict drops all but the tail of the log from the core's memory. All records must already have been given to the
 // syncer, so that a later read finds them.
 func (l *Loop) evict() {
-	switch r := &l.reloads; {
-	case r.reading:
-		l.core.EvictBut(readerTails*l.c.TailBytes, parkedNeedsMax)
-	case r.keep == 0:
-		l.core.Evict(l.c.TailBytes)
-	default:
-		l.core.EvictBut(readerTails*l.c.TailBytes, readerTails*l.c.TailBytes)
+	r := &l.reloads
+	allowed := l.memory.cache.Allowance()
+	tail := l.c.Budget.Tail(l.c.TailBytes)
+	var needed, reloaded int64
+	if r.reading || r.keep > 0 {
+		tail = readerTails * l.c.TailBytes
+		reloaded = min(tail, allowed/2)
+	}
+	if len(r.parked) > 0 {
+		needed = parkedNeedsMax
+	}
+	l.core.EvictBut(min(tail, allowed/3), max(reloaded, needed))
+	if _, applied := l.core.Memory(); applied > allowed { // the tail ends with a large slot
+		l.core.EvictBut(0, max(reloaded, needed))
 	}
 }
 
@@ -72,7 +79,7 @@ func (l *Loop) evict() {
 // peer already has a request of the same kind waiting, the new one replaces it, so that the large response is sent only
 // once.
 func (l *Loop) park(f *wire.Buffer, s wire.Slot) {
-	l.reload(s)
+	l.reload(s, l.msg.Kind == wire.KindPrepare)
 	r, m, bytes := &l.reloads, &l.msg, 0
 	first := m.Kind == wire.KindFetch && m.Slot == m.Chosen+1
 	r.parked = slices.DeleteFunc(r.parked, func(p parked) bool {
@@ -91,14 +98,31 @@ func (l *Loop) park(f *wire.Buffer, s wire.Slot) {
 }
 
 // reload asks the syncer to read the evicted slot s and some of the following slots. Only one read runs at a time.
-func (l *Loop) reload(s wire.Slot) {
+// An urgent read does not wait for memory.
+func (l *Loop) reload(s wire.Slot, urgent bool) {
 	if r := &l.reloads; r.reading || r.pause > 0 && s <= r.failed {
 		return
 	}
+	// A reply that needs several reads goes on even in a full pool, or it might never have all its values at once.
+	if m := &l.memory.reload; m.Used() == 0 && m.Full() && !urgent {
+		l.reloads.pause = max(l.reloads.pause, 1) // keeps the ticks coming, so that a subscriber tries again
+		return
+	}
+	size := max(min(l.memory.reload.Allowance(), l.memory.cache.Allowance()/2), l.memory.reload.Pool.Limit()/16)
+	last := l.core.EvictedRun(s)
+	for last > s && l.core.ChosenBytes(s, last) > size {
+		last--
+	}
+	l.memory.reload.Set(l.core.ChosenBytes(s, last))
 	l.reloads.reading = true
+	l.readLog(s, last, eventRead)
+}
+
+// readLog asks the syncer for the records of a range of slots. They arrive in an event of the given kind.
+func (l *Loop) readLog(first, last wire.Slot, kind eventKind) {
 	w := l.newWork()
-	w.Read = &commit.Read{First: s, Last: l.core.EvictedRun(s), Done: func(read *commit.Read) {
-		if !l.put(event{kind: eventRead, read: read}) {
+	w.Read = &commit.Read{First: first, Last: last, Done: func(read *commit.Read) {
+		if !l.put(event{kind: kind, read: read}) {
 			read.Release()
 		}
 	}}
@@ -121,6 +145,9 @@ func (l *Loop) reloaded(read *commit.Read) {
 	for _, p := range waited {
 		l.step(p.frame)
 	}
+	if !r.reading {
+		l.memory.reload.Set(0)
+	}
 }
 
 // unreadable handles a slot that was evicted from memory and could not be read back from disk. No data is lost, because
@@ -133,7 +160,7 @@ func (l *Loop) unreadable(s wire.Slot, err error) {
 	}
 	r := &l.reloads
 	r.failed, r.pause = s, reloadPauseTicks
-	if transient.Of(err) != transient.None {
+	if transient.Of(err) != transient.None || s > l.applied { // the replay deals with a slot that is not applied yet
 		return
 	}
 	if l.now >= r.warnAfter {

@@ -3,6 +3,7 @@ package replica
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"go.uber.org/atomic"
 
@@ -16,6 +17,7 @@ import (
 type shared struct {
 	leader          atomic.Uint32
 	epoch           aligned.Uint64
+	proposedAt      aligned.Int64 // when the last batch left the batcher
 	logBytes        aligned.Int64
 	windowNow       aligned.Int64
 	alone           atomic.Bool
@@ -26,7 +28,6 @@ type shared struct {
 	leadership      notice.Value[Leadership]
 
 	durable     aligned.Uint64 // sequence number of the last log record synced to disk; written by the syncer
-	syncBacklog aligned.Int64  // increased by the loop, and decreased by the syncer
 	window      aligned.Int64  // written by SetWindow
 	lossReports aligned.Uint64 // number of calls to VotesLost
 	nudged      atomic.Bool    // an eventNudge is already in the mailbox; set by Nudge
@@ -55,6 +56,19 @@ type Members struct {
 
 // Newest returns the latest configuration, which may not be in effect yet.
 func (m *Members) Newest() *wire.Membership { return &m.Configs[len(m.Configs)-1] }
+
+// Hears reports whether the group accepts messages from the given node.
+func (m *Members) Hears(id wire.NodeID) bool { return slices.Contains(m.Senders, id) }
+
+// Replicas returns the voters and the read replicas. A node appears once for each configuration that has it.
+func (m *Members) Replicas() (ids []wire.NodeID) {
+	for _, c := range m.Configs {
+		for _, member := range c.All() {
+			ids = append(ids, member.Node)
+		}
+	}
+	return ids
+}
 
 // Members returns the group's configurations. It returns nil before Start.
 func (l *Loop) Members() *Members { return l.shared.members.Load() }
@@ -90,8 +104,14 @@ func (l *Loop) LogFull() bool { return l.shared.logFull.Load() }
 // LogBytes returns the size of the untrimmed log.
 func (l *Loop) LogBytes() int64 { return l.shared.logBytes.Load() }
 
+// RoomSoon reports whether a new block would be refused for lack of memory now, although the queue has moved within the
+// given time.
+func (l *Loop) RoomSoon(within time.Duration) bool {
+	return l.requests.Bytes() >= l.memory.batches.Room() && l.host.Now()-l.shared.proposedAt.Load() < int64(within)
+}
+
 // SyncBacklog returns the size of the records and messages that are waiting for the disk.
-func (l *Loop) SyncBacklog() int64 { return l.shared.syncBacklog.Load() }
+func (l *Loop) SyncBacklog() int64 { return l.memory.sync.Used() }
 
 // AwaitsPreferred reports whether this idle leader plans to transfer leadership to the preferred node.
 func (l *Loop) AwaitsPreferred() bool { return l.shared.awaitsPreferred.Load() }
@@ -132,12 +152,6 @@ func (l *Loop) Progress() (goal wire.Slot, hung bool) {
 	// Update the goal here too, because the loop does not do so while the group is quiescent.
 	s.catchUp.update(&s.status, l.c.Mode, l.host.Now())
 	return s.catchUp.goal, s.status.Hung
-}
-
-// overloaded reports whether the disk or the state machine is too far behind. An overloaded group drops peer frames and
-// proposes nothing.
-func (l *Loop) overloaded() bool {
-	return l.SyncBacklog() > l.c.SyncBacklog || l.applier.Backlog() > l.c.ApplyBacklog
 }
 
 // publish makes a copy of the core's status available to other goroutines. Only the loop calls it.

@@ -29,7 +29,7 @@ func (l *Loop) feedAll() {
 			return f.Abandoned()
 		}
 		if f.Next > l.installed && f.Next <= last && l.core.Evicted(f.Next, f.Next) != 0 {
-			l.reload(f.Next)
+			l.reload(f.Next, false)
 			return f.Abandoned()
 		}
 		if !f.Claim() {

@@ -16,5 +16,6 @@ func (l *Loop) proposeUUID() {
 		return
 	}
 	done := api.CompletionFunc(func(*api.Result) { l.put(event{kind: eventUUIDProposed}) })
-	l.proposingUUID = l.ProposeOwn(wire.AppendFounding(nil, number, step), 0, done) == wire.StatusOK
+	d := wire.Directive{Kind: wire.DirectiveUUID, Value: number, Arg: uint8(step)}
+	l.proposingUUID = l.ProposeDirective(d, 0, done) == wire.StatusOK
 }

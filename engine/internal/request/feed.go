@@ -4,8 +4,8 @@ import (
 	"go.uber.org/atomic"
 
 	"github.com/paxbench/paxbench/engine/api"
-	"github.com/paxbench/paxbench/engine/internal/hidden"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 

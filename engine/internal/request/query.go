@@ -18,6 +18,9 @@ type Query struct {
 	Until   int64       // deadline in nanotime, or 0 for none
 	many    *queryBlock // the enclosing block of GoQuery calls, or nil
 
+	Since      int64 // nanotime at which the query began to wait for a quorum, or then for the applier
+	Confirming int64 // how long it waited for the quorum
+
 	// Anywhere lets a node that does not lead answer a linearizable query, after asking the leader for a read index.
 	Anywhere bool
 
@@ -127,8 +130,8 @@ func (b *ReadBatch) Fail(t *Tracker, s wire.Status) {
 
 // Ask queues a query, or fails it with StatusBusy if too much client data is already queued.
 func (t *Tracker) Ask(q *Query, mode wire.QueryMode) {
-	if t.bytes.Add(q.cost()) > t.limit { // Fail releases the cost again
-		t.Count.Busy.Inc()
+	if !t.Admit(q.cost()) {
+		t.bytes.Add(q.cost()) // Fail releases it
 		q.Fail(t, wire.StatusBusy)
 		return
 	}

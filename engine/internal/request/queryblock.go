@@ -148,10 +148,35 @@ func (q *queryBlock) resume(a *wire.Answer) {
 	}
 	q.Req, q.dones = slices.Delete(q.Req, 0, end), slices.Delete(q.dones, 0, q.Covered)
 	q.Count, q.Covered = len(q.dones), 0
-	q.t.bytes.Add(q.bytes) // Finish has released them
 	b := GetReadBatch()
 	b.Queries, b.Slot, b.Epoch = append(b.Queries, &q.Query), a.Slot, a.Epoch
 	q.t.host.Resume(b)
+}
+
+// DetachFirst returns the first query of a block of local calls as a block of its own, and queues the others again, so that
+// they need not wait for it. a has the slot and the epoch of a state that may answer them. DetachFirst returns q itself if q is
+// not such a block, or if there is no memory for another.
+func (q *Query) DetachFirst(a *wire.Answer) *Query {
+	rest := q.many
+	if rest == nil || q.Count == 1 {
+		return q
+	}
+	reqs := wire.Questions(q.Req, q.Count)
+	req, _ := reqs.Next()
+	cost := int64(max(len(req), ItemBytes))
+	if !rest.t.take(cost) {
+		return q
+	}
+	first := queryBlockPool.Get().(*queryBlock)
+	first.Query = Query{Req: wire.AppendCommand(first.Req, req), Count: 1, To: first, Callers: first, many: first,
+		Until: q.Until, Since: q.Since, Confirming: q.Confirming}
+	first.t = rest.t
+	first.queryBatcher = rest.queryBatcher
+	first.bytes = cost
+	first.dones = append(first.dones, rest.dones[0])
+	rest.Covered = 1
+	rest.resume(a)
+	return &first.Query
 }
 
 // Gone implements Callers.
@@ -168,6 +193,7 @@ func (q *queryBlock) Answered(a *wire.Answer, addr string) {
 			done.CommandDone(&q.result)
 		}
 	} else if q.deliver(a, addr); a.Status == wire.StatusOK && q.Covered < q.Count {
+		q.t.bytes.Add(q.bytes) // Finish has released them
 		q.resume(a)
 		return
 	}

@@ -7,6 +7,7 @@ package request
 import (
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/aligned"
+	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -36,7 +37,7 @@ const (
 type Tracker struct {
 	host  Host
 	limit int64
-	bytes aligned.Int64 // total charge of the pending requests
+	bytes budget.Account // total charge of the pending requests
 
 	// Count holds the numbers of rejected requests.
 	Count struct{ Busy, Expired aligned.Uint64 }
@@ -46,24 +47,27 @@ type Tracker struct {
 	reads, readBarriers queryBatcher // their queries have Anywhere set
 }
 
-// NewTracker returns a Tracker that admits up to limit bytes.
-func NewTracker(h Host, limit int64) *Tracker { return &Tracker{host: h, limit: limit} }
+// NewTracker returns a Tracker that admits up to limit bytes, as far as the node's pool has room.
+func NewTracker(h Host, limit int64, pool *budget.Pool) *Tracker {
+	return &Tracker{host: h, limit: limit, bytes: budget.Account{Pool: pool}}
+}
 
 // Admit charges cost bytes. If that would exceed the limit, it charges nothing, counts a busy request and returns false.
 func (t *Tracker) Admit(cost int64) bool {
-	if t.bytes.Add(cost) > t.limit {
-		t.bytes.Sub(cost)
+	if !t.take(cost) {
 		t.Count.Busy.Inc()
 		return false
 	}
 	return true
 }
 
+func (t *Tracker) take(cost int64) bool { return t.Bytes()+cost <= t.limit && t.bytes.Take(cost) }
+
 // Release undoes Admit.
-func (t *Tracker) Release(cost int64) { t.bytes.Sub(cost) }
+func (t *Tracker) Release(cost int64) { t.bytes.Release(cost) }
 
 // Bytes returns the total charge of the pending requests.
-func (t *Tracker) Bytes() int64 { return t.bytes.Load() }
+func (t *Tracker) Bytes() int64 { return t.bytes.Used() }
 
 // FailInflight completes every block of an in-flight batch with status s.
 func (t *Tracker) FailInflight(f *Inflight, s wire.Status) {

@@ -26,7 +26,7 @@ func (l *errorList) CommandDone(r *api.CommandResult) { *l = append(*l, r.Err) }
 // would make the query stale. It also checks the limit, and that failed queries give their charge back.
 func TestQueriesShareABlockUntilSealed(t *testing.T) {
 	h := &testHost{}
-	tracker := NewTracker(h, 2*ItemBytes)
+	tracker := NewTracker(h, 2*ItemBytes, nil)
 	var outcomes errorList
 	ask := func() error { return tracker.GoQuery([]byte("k"), wire.QueryLinearizable, &outcomes) }
 	if err := errors.Join(ask(), ask()); err != nil || len(h.routed) != 1 {

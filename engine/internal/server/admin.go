@@ -55,7 +55,7 @@ func (p *Port) control(g Group, group wire.GroupID, f *wire.Buffer) {
 				p.s.c.Node, p.s.c.Groups)})
 		return
 	}
-	if need := roleFor(string(m.Text)); p.conn.Role() < need {
+	if need := roleFor(string(m.Text)); p.conn.Role() < need && !p.addsItself(string(m.Text)) {
 		answer(wire.KindAdminReply, wire.StatusForbidden,
 			map[string]string{"error": fmt.Sprintf("%.40q needs a client certificate with role %v, this one has %v",
 				m.Text, need, p.conn.Role())})

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -76,13 +77,13 @@ func (b *backupRead) close() {
 
 // next returns the next chunk, which is empty at the end of the file. The lock serializes the reads of a client that
 // pipelines its requests.
-func (b *backupRead) next() ([]byte, error) {
+func (b *backupRead) next(size int) ([]byte, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.s == nil {
 		return nil, errors.New("no backup has been started on this connection")
 	}
-	buf := make([]byte, min(b.s.Total(), wire.ControlBytesMax))
+	buf := make([]byte, min(b.s.Total(), uint64(size)))
 	_, n, err := b.s.Next(buf)
 	return buf[:n], err
 }
@@ -105,7 +106,9 @@ func (p *Port) backup(g Group, op string, digest bool, reply func(wire.Status, a
 		var data []byte
 		var b any
 		if op == "next" {
-			data, err = p.copies.next()
+			size := cmp.Or(p.s.c.BackupChunkBytes, wire.ControlBytesMax)
+			p.awaitReplyRoom(size)
+			data, err = p.copies.next(size)
 		} else if digest {
 			b, err = g.Digest(wire.Slot(at), p.pause)
 		} else {

@@ -2,6 +2,7 @@ package server
 
 import (
 	"sync"
+	"time"
 
 	"go.uber.org/atomic"
 
@@ -14,12 +15,13 @@ import (
 // Conn is the part of transport.ClientConn that a Port uses.
 type Conn interface {
 	Send(f *wire.Buffer) bool
+	HasRoom(size int) bool
 	Role() certs.Role
 	Close() error
 }
 
 // Port serves one client connection, as a transport.ClientHandler. Frame runs on the connection's reader goroutine. The
-// goroutine that completes a request sends the reply, and replies completed together are written together. Nothing here
+// goroutine that completes a request sends the reply, and replies completed together are written together. Sending never
 // blocks, because the transport disconnects a client that does not read its replies.
 type Port struct {
 	OwnReader bool // Frame is called by a goroutine that does nothing but read this connection
@@ -42,6 +44,9 @@ func (p *Port) Frame(f *wire.Buffer) {
 		panic("BUG: engine: the transport passed on a bad frame: " + err.Error())
 	}
 	g := p.s.host.Group(h.Group)
+	if p.OwnReader && g != nil && h.Kind == wire.KindPropose && f.Len() > largeBlockBytes {
+		awaitRoom(g)
+	}
 	if p.OwnReader && g != nil && g.Claim(h.Kind) {
 		defer g.RunClaimed()
 	}
@@ -56,6 +61,25 @@ func (p *Port) Frame(f *wire.Buffer) {
 		p.control(g, h.Group, f)
 	default: // the client sent a response, although nodes never send requests to clients
 		p.cut(f)
+	}
+}
+
+const (
+	largeBlockBytes = 16 << 10
+	roomWait        = 250 * time.Millisecond
+)
+
+// awaitRoom holds up a large block, and with it the connection, while the group's queue is full but moving. After a
+// "busy" the client would send the block again and again, which costs more than executing it.
+func awaitRoom(g Group) {
+	for waited := time.Duration(0); waited < roomWait && g.RoomSoon(roomWait); waited += time.Millisecond {
+		time.Sleep(time.Millisecond)
+	}
+}
+
+// awaitReplyRoom waits until the node has memory for the next part of a stream, whose client would give up on "busy".
+func (p *Port) awaitReplyRoom(size int) {
+	for !p.conn.HasRoom(size) && p.pause() {
 	}
 }
 
@@ -115,7 +139,7 @@ func (p *Port) propose(g Group, group wire.GroupID, f *wire.Buffer) {
 	status := wire.StatusInvalid
 	if p.conn.Role() < certs.Write {
 		status = wire.StatusForbidden
-	} else if number, _ := blk.Founding(); g != nil && number == 0 && blk.Level() == 0 { // only a leader proposes these
+	} else if g != nil && blk.Directive().Kind == 0 { // only a leader proposes directives
 		if p.forwarded[group] {
 			status = g.Forward(f, blk, timeout, c)
 		} else {
@@ -143,6 +167,10 @@ var clientQueryPool = sync.Pool{New: func() any { return new(clientQuery) }}
 
 // Answered implements request.Answerer.
 func (q *clientQuery) Answered(a *wire.Answer, _ string) {
+	if !q.port.conn.HasRoom(len(a.Body)) { // a query has no effect, so the client can ask again
+		q.port.s.Busy.Inc()
+		*a = wire.Answer{Status: wire.StatusBusy}
+	}
 	a.Request = q.id
 	c := &q.port.s.c
 	f := wire.Get(wire.AnswersSize + len(a.Body))

@@ -20,6 +20,7 @@ type testNode struct {
 	proposed int
 }
 
+func (n *testNode) HasRoom(int) bool { return true }
 func (n *testNode) Role() certs.Role { return n.role }
 func (n *testNode) Close() error     { n.closed = true; return nil }
 

@@ -51,6 +51,8 @@ type Group interface {
 	// Claim and RunClaimed let the caller run the group's loop for the request that it submits; see replica.Loop.Claim.
 	Claim(wire.Kind) bool
 	RunClaimed()
+	// RoomSoon is documented at replica.Loop.
+	RoomSoon(within time.Duration) bool
 	// Read runs a linearizable query at this node.
 	Read(ctx context.Context, req []byte) ([]byte, error)
 	// Feed submits a subscriber's request. It returns false if the group has stopped.
@@ -81,10 +83,13 @@ type Config struct {
 	Node      wire.NodeID
 	Groups    int
 	Auxiliary bool // the node has no state machine
+
+	BackupChunkBytes int // the default is the most that a reply can carry
 }
 
 // Server holds the state that a node's client connections share.
 type Server struct {
+	Busy    aligned.Uint64 // answers that were replaced by "busy" for lack of memory
 	Invalid aligned.Uint64 // number of malformed frames from clients
 
 	c             Config

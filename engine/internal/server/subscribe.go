@@ -39,7 +39,14 @@ func (p *Port) deliver(g Group, args string, answer func(wire.Status, any)) {
 	f := &request.Feed{Next: max(from, 1)}
 	f.Then = func() { // the event loop calls this, so shutdown cannot yet have made Host.Go fail
 		p.feed.CompareAndSwap(f, nil)
-		p.s.host.Go(func() { answerFeed(f, after, answer) })
+		p.s.host.Go(func() {
+			size := 0
+			for _, c := range f.Held {
+				size += c.Value.RawLen()
+			}
+			p.awaitReplyRoom(size)
+			answerFeed(f, after, answer)
+		})
 	}
 	if !p.feed.CompareAndSwap(nil, f) {
 		answer(wire.StatusBusy, api.NotHeld{Error: "this connection already has a pending deliver request"})

@@ -105,12 +105,13 @@ func TestStartKeepsTheOnlyValidSnapshot(t *testing.T) {
 // TestWhoLeavesSpaceFree checks that a snapshot is refused only beside a store, and only if the disk is known to be short
 // of space. Any other node needs the snapshot to trim its log.
 func TestWhoLeavesSpaceFree(t *testing.T) {
-	little, unknown := func() int64 { return 1 }, func() int64 { return 0 }
+	little, unknown := func() int64 { return 1 }, func() int64 { return UnknownSpace }
 	for name, c := range map[string]struct {
 		free           func() int64
 		store, refused bool
 	}{
 		"short of space": {little, true, true},
+		"full":           {func() int64 { return 0 }, true, true},
 		"no store":       {little, false, false},
 		"space unknown":  {unknown, true, false},
 		"not measured":   {nil, true, false},

@@ -2,6 +2,7 @@ package snapshotter
 
 import (
 	"cmp"
+	"math"
 
 	"github.com/paxbench/paxbench/wire"
 )
@@ -13,7 +14,8 @@ const growth = 4
 // Applied accounts for an applied slot of the given size and reports whether a snapshot is due. The applier calls it
 // after each slot. After a failed snapshot it returns false until Due is called.
 func (k *Keeper) Applied(s wire.Slot, size int64) (due bool) {
-	k.marks.add(s, size)
+	k.marks.add(s, max(size, k.c.SlotBytesMin))
+	k.stretchAfter(s)
 	return k.store == nil && !k.failed.Load() && k.due(s)
 }
 
@@ -50,13 +52,15 @@ func (k *Keeper) interval() int64 {
 	if size == 0 {
 		return cmp.Or(k.c.First, k.c.Every)
 	}
-	return min(max(k.c.Every, growth*size), k.c.EveryMax)
+	return max(min(max(k.c.Every, growth*size), k.c.EveryMax), k.stretched(k.stretch.now.Load()))
 }
 
 // retained returns the amount of log, in bytes, to keep before the next snapshot. It grows with the interval so that
 // the log reaches back to the previous snapshot, which the node starts from if the newest is damaged.
 func (k *Keeper) retained(interval int64) int64 {
-	return k.c.Retain * ((interval-1)/k.c.Every + 1)
+	n := (interval-1)/k.c.Every + 1
+	// Beyond EveryMax, a large Retain grows no further than the interval, which is what the log's limit allows for.
+	return max(k.c.Retain*min(n, k.c.EveryMax/k.c.Every), min(k.c.Retain, k.c.Every)*n)
 }
 
 // replaceable reports whether a snapshot taken now would replace a damaged one. The new snapshot must be at the damaged
@@ -86,10 +90,13 @@ func (k *Keeper) Size() int64 {
 	return k.size.Load()
 }
 
-// Restored records that the state has been replaced by the snapshot at slot s. Only the applier may call it.
-func (k *Keeper) Restored(s wire.Slot, size int64) {
+// Restored records that the state has been replaced by the snapshot at slot s. size is the size of its file, and raw
+// of its uncompressed body. Only the applier may call it.
+func (k *Keeper) Restored(s wire.Slot, size, raw int64) {
 	k.marks.restart(s)
 	k.size.Store(size)
+	k.stretch.state.Store(raw)
+	k.stretch.updated = mark{slot: s}
 	if k.store != nil {
 		k.store.trimmed.Store(uint64(s))
 	}
@@ -102,7 +109,7 @@ func (k *Keeper) Replayed(s wire.Slot, size int64) {
 		if m.replayed == 0 {
 			m.list = m.list[:0]
 		}
-		m.add(s, size)
+		m.add(s, max(size, k.c.SlotBytesMin))
 		m.replayed, m.since, m.before = s, m.bytes, m.bytes
 	}
 }
@@ -113,7 +120,8 @@ func (k *Keeper) Started(trimmed wire.Slot) {
 	if k.store != nil {
 		k.store.trimmed.Store(uint64(trimmed))
 	}
-	if trim := k.marks.taken(k.retained(k.c.EveryMax)); trim > trimmed {
+	k.restretch(k.stretch.updated.slot, math.MaxInt64)
+	if trim := k.marks.taken(k.retained(k.everyMax())); trim > trimmed {
 		k.host.Trim(trim)
 	}
 }

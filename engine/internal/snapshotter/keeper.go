@@ -16,6 +16,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/flow"
 	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -24,7 +25,11 @@ import (
 // damaged, and are kept only while the log reaches back to them.
 const Kept = 3
 
-// Config configures the Keeper of one group. All fields except FS, Free, First, LogOnDisk and Sending are required.
+// UnknownSpace stands for free space that cannot be measured. A full disk has 0 free bytes.
+const UnknownSpace = -1
+
+// Config configures the Keeper of one group. All fields except FS, Free, First, LogOnDisk, Sending and those
+// for a large state are required.
 type Config struct {
 	FS      snapshot.FS // nil selects the OS file system
 	Dir     string
@@ -32,7 +37,7 @@ type Config struct {
 	Group   wire.GroupID
 	SizeMax uint64 // size of the largest snapshot accepted from a peer
 
-	Free func() int64 // returns the free bytes on the disk of Dir, or 0 if they are unknown
+	Free func() int64 // returns the free bytes on the disk of Dir, or UnknownSpace
 
 	First    int64 // bytes of log before the first snapshot; 0 means Every
 	Every    int64 // bytes of log between snapshots; grows with the snapshot size
@@ -42,13 +47,26 @@ type Config struct {
 
 	// LogOnDisk is set if the log that is kept for peers takes no memory. It may then grow with the snapshot's size.
 	LogOnDisk bool
+
+	// These fields let the log of a large state grow further, if LogOnDisk is set (stretch.go).
+	LogFree func() int64 // is like Free, for the fuller of the disks of the log and the snapshots
+	Groups  int          // the number of groups that share those disks
+	Stretch bool         // the interval may exceed EveryMax
+
 	// Sending counts the transfers of all groups of the node, which share one limit for unacknowledged chunks.
 	Sending *atomic.Int32
 
+	// StateBytes returns the size of a store's state. It may be nil.
+	StateBytes func() int64
+
+	// SlotBytesMin is the least that a slot counts toward these sizes, which bounds the number of slots in the log.
+	SlotBytesMin int64
+
 	// ChunkItems and ChunkBytes bound the received chunks waiting to be written. Excess chunks are dropped and
 	// retransmitted.
-	ChunkItems int
-	ChunkBytes int
+	ChunkItems  int
+	ChunkBytes  int
+	ChunkMemory *budget.Pool // bounds them for all groups together
 
 	Log *slog.Logger
 }
@@ -84,14 +102,15 @@ type Keeper struct {
 	// Incoming holds the bytes received and the size of the snapshot that is arriving. Both are 0 if there is none.
 	Incoming struct{ Have, Total atomic.Uint64 }
 
-	c     Config
-	host  Host
-	marks marks  // owned by the applier
-	all   bool   // the next snapshot replaces the entire log (see Vacate); owned by the applier
-	steps *Steps // set only in a simulation
-	sends sends
-	needs needs
-	store *store // nil unless the state machine stores its own state
+	c       Config
+	host    Host
+	marks   marks  // owned by the applier
+	all     bool   // the next snapshot replaces the entire log (see Vacate); owned by the applier
+	steps   *Steps // set only in a simulation
+	sends   sends
+	needs   needs
+	stretch stretch
+	store   *store // nil unless the state machine stores its own state
 
 	busy       chan struct{} // holds a token while a snapshot is being written or restored
 	newest     atomic.Uint64 // slot of the newest snapshot on the disk

@@ -260,7 +260,7 @@ func TestLargeSnapshotsAreRare(t *testing.T) {
 	k, _, _ := newKeeper(t)
 	k.c.First = 300
 	for size, want := range map[int64]int64{0: 300, 1: 1000, 250: 1000, 500: 2000, 1 << 50: 4000} {
-		k.Restored(1, size)
+		k.Restored(1, size, size)
 		if k.Applied(2, want-1) || !k.Applied(3, 1) {
 			t.Errorf("with a state of %d bytes a snapshot is not due after %d", size, want)
 		}

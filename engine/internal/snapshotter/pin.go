@@ -59,10 +59,13 @@ func (k *Keeper) Unreadable(s wire.Slot) { k.unreadable.Store(max(k.unreadable.L
 // peer receives it, and shrinks from then on. The log is trimmed anyway once it is well beyond that, or the disk is
 // nearly full.
 func (k *Keeper) pin(trim wire.Slot) wire.Slot {
-	pinned, logBytes, bound := trim, k.host.LogBytes(), k.c.PinMax+k.interval()-k.c.Every
+	pinned, logBytes, bound := trim, k.host.LogBytes(), k.c.PinMax+k.interval()+k.Stretch()-k.c.Every
+	fits := func(snapshot int64) bool {
+		return logBytes <= bound || k.c.LogOnDisk && logBytes <= bound+2*max(snapshot, k.nextSize()) && k.spacious()
+	}
 	k.sends.mu.Lock()
 	for _, x := range k.sends.byPeer {
-		if !x.over && x.slot == 0 && logBytes <= bound { // it has not picked its snapshot yet
+		if !x.over && x.slot == 0 && fits(0) { // it has not picked its snapshot yet
 			pinned = 0
 		}
 	}
@@ -73,7 +76,7 @@ func (k *Keeper) pin(trim wire.Slot) wire.Slot {
 		case now-n.at > int64(grace):
 			delete(k.needs.byPeer, peer)
 		case now-n.moved > int64(stuckAfter):
-		case logBytes <= bound, k.c.LogOnDisk && logBytes <= bound+2*max(n.snapshot, k.size.Load()) && k.spacious():
+		case fits(n.snapshot):
 			pinned = min(pinned, n.slot)
 		}
 	}
@@ -87,13 +90,21 @@ func (k *Keeper) pin(trim wire.Slot) wire.Slot {
 // spacious reports whether the disk has space for the log to grow until it is next trimmed, and for the next snapshot.
 func (k *Keeper) spacious() bool {
 	free := k.free()
-	return free == 0 || free > 2*k.c.EveryMax+k.size.Load()
+	return free == UnknownSpace || free > 2*k.everyMax()+k.nextSize()
 }
 
-// free returns the free bytes on the disk, or 0 if they are unknown.
+// nextSize estimates the size of the next snapshot. A store may never have written one.
+func (k *Keeper) nextSize() int64 {
+	if k.store != nil && k.c.StateBytes != nil {
+		return k.c.StateBytes()
+	}
+	return k.size.Load()
+}
+
+// free returns the free bytes on the disk, or UnknownSpace.
 func (k *Keeper) free() int64 {
 	if k.c.Free == nil {
-		return 0
+		return UnknownSpace
 	}
 	return k.c.Free()
 }

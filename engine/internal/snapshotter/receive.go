@@ -7,6 +7,7 @@ import (
 	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -20,10 +21,11 @@ import (
 //  3. The core is notified (Installed) and advances its chosen prefix. It never lowers its promise or its prefix.
 //  4. The log is trimmed up to the snapshot, and older snapshots are removed.
 type Receiver struct {
-	k     *Keeper
-	box   *batching.Mailbox[*wire.Buffer]
-	parts *snapshot.Receiver
-	done  chan struct{}
+	k      *Keeper
+	box    *batching.Mailbox[*wire.Buffer]
+	memory budget.Account // the chunks that are not written yet
+	parts  *snapshot.Receiver
+	done   chan struct{}
 
 	frames  []*wire.Buffer
 	stopped bool
@@ -66,6 +68,7 @@ func (k *Keeper) Receiver(schedule func()) *Receiver {
 			FS: c.FS, Dir: c.Dir, Cluster: c.Cluster, Group: c.Group, Have: k.Newest(), TotalMax: c.SizeMax,
 		}),
 	}
+	r.memory.Pool = c.ChunkMemory
 	r.box.Notify(schedule)
 	if k.steps != nil {
 		k.steps.r = r
@@ -75,10 +78,18 @@ func (k *Keeper) Receiver(schedule func()) *Receiver {
 
 // Put queues a SnapChunk frame and takes over the reference to it.
 func (r *Receiver) Put(f *wire.Buffer) {
-	if !r.box.Put(f, f.Cap()) {
+	full := r.memory.Full()
+	r.memory.Add(int64(f.Len()))
+	if full || !r.box.Put(f, f.Cap()) {
 		r.k.Count.Dropped.Add(1)
-		f.Release()
+		r.release(f)
 	}
+}
+
+// release releases a frame that was passed to Put.
+func (r *Receiver) release(f *wire.Buffer) {
+	r.memory.Release(int64(f.Len()))
+	f.Release()
 }
 
 // Step handles the queued chunks. Calls must not overlap.
@@ -91,7 +102,7 @@ func (r *Receiver) Step() {
 		if !r.k.stopping() { // shutdown may have timed out and released the directory
 			r.chunk(f)
 		}
-		f.Release()
+		r.release(f)
 	}
 	if r.stopped = r.box.Closed(); !r.stopped {
 		return
@@ -111,7 +122,7 @@ func (r *Receiver) Close() {
 // drop closes the mailbox and releases the frames in it.
 func (r *Receiver) drop() {
 	for _, f := range r.box.Close() {
-		f.Release()
+		r.release(f)
 	}
 }
 

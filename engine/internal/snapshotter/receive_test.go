@@ -40,7 +40,7 @@ func TestBackoffEndsWithSpace(t *testing.T) {
 		{"still full", syscall.ENOSPC, 30, 30, true},
 		{"too little freed", syscall.ENOSPC, 30, 99, true},
 		{"enough freed", syscall.ENOSPC, 30, 100, false},
-		{"free space unknown", syscall.ENOSPC, 0, 0, true},
+		{"free space unknown", syscall.ENOSPC, UnknownSpace, UnknownSpace, true},
 		{"quota on a large disk", syscall.EDQUOT, 1000, 1000, true},
 		{"files removed under the quota", syscall.EDQUOT, 1000, 1070, false},
 		{"no file descriptor", syscall.EMFILE, 0, 0, false},

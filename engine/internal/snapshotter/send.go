@@ -187,7 +187,9 @@ func (k *Keeper) open(x *send) error {
 // and the log cannot starve the transfer.
 func (k *Keeper) push(x *send) error {
 	s, link := x.file, k.host.Link(x.peer)
-	x.window = min(x.window, max(firstWindow, flow.WindowMax/uint64(k.c.Sending.Load()))) // bounds the peer's memory
+	// The peer drops what it has no memory for. It probably has as much as this node.
+	all := uint64(min(k.c.ChunkMemory.Limit()*3/4, flow.WindowMax))
+	x.window = min(x.window, max(firstWindow, all/uint64(k.c.Sending.Load())))
 	for {
 		unacked := max(x.sent, s.Acked()) - s.Acked()
 		if unacked >= x.window || link.Window == 0 && unacked >= firstWindow ||

@@ -32,7 +32,7 @@ func (p *Steps) Receive() {
 		if !p.k.stopping() && !p.k.Busy() {
 			p.r.chunk(f)
 		}
-		f.Release()
+		p.r.release(f)
 	}
 }
 

@@ -249,10 +249,10 @@ const (
 
 // checkSpace returns an error if a snapshot that has written the given number of bytes must not grow further.
 func (k *Keeper) checkSpace(written int64) error {
-	if k.store == nil || k.c.Free == nil {
+	if k.store == nil {
 		return nil
 	}
-	if free := k.c.Free(); free > 0 && free < min(written, spareBytes) {
+	if free := k.free(); free != UnknownSpace && free < min(written, spareBytes) {
 		return fmt.Errorf("the disk needs space for a copy of the state: %w", syscall.ENOSPC)
 	}
 	return nil

@@ -42,7 +42,9 @@ func (k *Keeper) Begin() *Job {
 	if k.store != nil {
 		return &Job{k: k, began: k.host.Now()}
 	}
-	j := &Job{k: k, damaged: k.damaged.Swap(0), trim: k.marks.taken(k.retained(k.interval())), all: k.all}
+	// The log must reach back to the previous snapshot even if the interval has just shrunk.
+	interval := max(k.interval(), min(k.marks.behind(), k.stretched(k.stretch.peak.Load())))
+	j := &Job{k: k, damaged: k.damaged.Swap(0), trim: k.marks.taken(k.retained(interval)), all: k.all}
 	k.all = false
 	if plant.Is(plant.TrimBeforeSnapshot) && j.trim > 0 {
 		k.host.Trim(j.trim)
@@ -133,8 +135,10 @@ func (j *Job) Write(p Position, body Body) {
 // run writes the snapshot, and then lets the log be trimmed.
 func (j *Job) run() {
 	k, c := j.k, &j.k.c
+	body := &writer{k: k}
 	_, size, err := snapshot.Write(c.FS, c.Dir, j.meta, func(w io.Writer) error {
-		return j.body.Encode(&writer{Writer: w, k: k})
+		body.Writer = w
+		return j.body.Encode(body)
 	})
 	j.body.Release()
 	defer func() { <-k.busy }()
@@ -155,6 +159,7 @@ func (j *Job) run() {
 	log.Info("snapshot written", "bytes", size, "trim", uint64(j.trim))
 	k.newest.Store(uint64(j.meta.Slot))
 	k.size.Store(size)
+	k.stretch.state.Store(body.written)
 	trim, oldest := k.pin(j.trim), j.meta.Slot // a store needs no fallback
 	if k.store == nil {
 		oldest = trim

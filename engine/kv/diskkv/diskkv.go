@@ -1,5 +1,6 @@
 // Package diskkv provides the key-value store of package kv for a state that is larger than the memory. It keeps the
-// state in a Pebble database. It is a separate package so that programs that don't use it don't link Pebble.
+// state in a Pebble database, and large values in files beside it. It is a separate package so that programs that
+// don't use it don't link Pebble.
 package diskkv
 
 import (
@@ -14,7 +15,9 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 
+	"github.com/cockroachdb/pebble"
 	"github.com/cockroachdb/pebble/vfs"
 
 	"github.com/paxbench/paxbench/engine"
@@ -26,7 +29,8 @@ import (
 )
 
 // New returns a store for engine.Config.NewStateMachine. It accepts the same commands and queries as kv.KV, and gives
-// the same results, state hashes and snapshots. All stores of a process share one cache and one budget for writes.
+// the same results, state hashes and snapshots. The stores of a node share a part of its memory budget.
+// With cgo and glibc, set MALLOC_ARENA_MAX=1 in the environment, or their cache can take three times its share.
 func New() engine.DiskStateMachine { return kv.OnDisk(&database{fs: osFS{vfs.Default}}) }
 
 // NewReadOnly returns a store for examining the directory of a stopped node, which it leaves unchanged. Only its methods
@@ -41,12 +45,13 @@ type database struct {
 	fs       vfs.FS
 	readOnly bool
 	dir      string
+	memory   *memory
 	lock     vfs.File // the directory; nil while the database is closed
 
 	*instance      // nil if there is none
 	migrating bool // kv.db is still a store of format 1
 
-	mu    sync.Mutex // guards label and its file
+	mu    sync.Mutex // guards label and its file, and keeps value files from being retired
 	label label
 }
 
@@ -70,13 +75,16 @@ func failed(err error) error {
 
 func (d *database) ReadOnly() bool { return d.readOnly }
 
-func (d *database) Open(dir string) (old *tables.Old, err error) {
+func (d *database) Buffers() *tables.Buffers { return &d.memory.buffers }
+
+func (d *database) Open(dir string, budget *upkeep.StoreMemory) (old *tables.Old, err error) {
 	lock, err := d.fs.OpenDir(dir)
 	if err != nil {
 		return nil, failed(err)
 	}
 	d.caller, d.dir, d.lock, d.label = newCaller(), dir, lock, label{}
 	openfiles.AddStores(1)
+	d.call(func() { d.memory = acquireMemory(budget) })
 	if err = d.do(func() error { old, err = d.open(); return err }); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
@@ -97,7 +105,7 @@ func (d *database) open() (old *tables.Old, err error) {
 		old, err = openFormat1(d.fs, filepath.Join(d.dir, fileName))
 	case err == nil:
 		// Look first, because opening for writing removes the tables that a damaged manifest has lost.
-		if d.instance, err = openInstance(d.fs, d.dir, d.label, true); err == nil {
+		if d.instance, err = d.memory.openInstance(d.fs, d.dir, d.label, true); err == nil {
 			d.label.commits = d.commits
 		} else if d.label.commits == 0 && errors.Is(err, errDamaged) { // its creation was interrupted
 			err = nil
@@ -111,12 +119,12 @@ func (d *database) open() (old *tables.Old, err error) {
 	switch {
 	case d.readOnly:
 		d.label = label{}
-		d.instance, err = openInstance(vfs.NewMem(), "", label{dir: "empty"}, false)
+		d.instance, err = d.memory.openInstance(vfs.NewMem(), "", label{dir: "empty"}, false)
 	case d.label.commits == 0:
 		err = d.create()
 	default:
 		if err = d.removeOthers(); err == nil {
-			d.instance, err = openInstance(d.fs, d.dir, d.label, false)
+			d.instance, err = d.memory.openInstance(d.fs, d.dir, d.label, false)
 		}
 	}
 	return old, err
@@ -145,7 +153,7 @@ func (d *database) create() (err error) {
 	if err := cmp.Or(d.removeOthers(), d.fs.MkdirAll(filepath.Join(d.dir, d.label.dir), 0), syncDir(d.fs, d.dir)); err != nil {
 		return err
 	}
-	d.instance, err = openInstance(d.fs, d.dir, d.label, false)
+	d.instance, err = d.memory.openInstance(d.fs, d.dir, d.label, false)
 	return err
 }
 
@@ -186,6 +194,7 @@ func (d *database) Close() error {
 		return d.removeOthers() // give the space back
 	})
 	_ = d.flock(syscall.LOCK_UN) // a forked child may hold a copy of the descriptor
+	d.call(d.memory.release)
 	d.caller.close()
 	openfiles.AddStores(-1)
 	err, d.lock = errors.Join(err, d.lock.Close()), nil
@@ -194,19 +203,48 @@ func (d *database) Close() error {
 
 func (d *database) Write(puts iter.Seq2[[]byte, []byte], size int, commit bool) error {
 	return d.do(func() error {
-		err := d.write(puts, size, commit)
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		if err == nil && commit {
-			d.label.commits = d.commits
-			err = d.label.write(d.fs, d.dir)
-			d.migrating = d.migrating && err != nil
-		}
-		if err = d.files.report(err); err != nil && d.deleted(err) {
-			return fmt.Errorf("%w: %w", upkeep.ErrStoreDeleted, err)
-		}
-		return err
+		u := d.usage.Swap(nil)
+		d.writing.Lock()
+		defer d.writing.Unlock()
+		defer func() { d.busyAt.Store(new(time.Now())) }()
+		defer d.progress.set(0)
+		d.raiseFormat()
+		b := d.db.NewBatchWithSize(size + 64)
+		return d.finish(b, d.fill(b, puts, u), commit)
 	})
+}
+
+func (d *database) Progress() float64 { return d.progress.get() }
+
+func (d *database) AllowLarge() { d.allowLarge.Store(true) }
+
+// raiseFormat changes the label before the first write that older builds would misread.
+func (d *database) raiseFormat() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.allowLarge.Load() && !d.label.large && d.files.report(nil) == nil {
+		d.label.large = true
+		_ = d.files.report(d.label.write(d.fs, d.dir))
+	}
+}
+
+// finish writes a batch, after which the given value files are empty.
+func (d *database) finish(b *pebble.Batch, empty []*valueFile, commit bool) error {
+	err := d.write(b, empty, commit)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if err == nil && commit {
+		d.label.commits = d.commits
+		err = d.label.write(d.fs, d.dir)
+		d.migrating = d.migrating && err != nil
+	}
+	err = d.files.report(err)
+	if err == nil {
+		d.values.retire(empty)
+	} else if d.deleted(err) {
+		return fmt.Errorf("%w: %w", upkeep.ErrStoreDeleted, err)
+	}
+	return err
 }
 
 // deleted reports whether files are missing after a write has failed with err, while the state is still readable.
@@ -217,12 +255,24 @@ func (d *database) deleted(err error) bool {
 	return d.files.reportRead(nil) == nil && (errors.Is(err, fs.ErrNotExist) || d.checkNames(slices.Concat(levels...)) != nil)
 }
 
-func (d *database) Reclaim(liveBytes uint64) { d.call(func() { d.reclaim(liveBytes) }) }
+func (d *database) Reclaim(u tables.Usage) {
+	d.call(func() {
+		d.memory.measureCache()
+		d.reclaim(u.TableBytes)
+		d.values.releaseRetired()
+		d.usage.Store(&u)
+		d.collectWhileIdle()
+	})
+}
 
 func (d *database) Get(dst, key []byte) ([]byte, error) { return d.reader(d.db).Get(dst, key) }
 
 func (d *database) Range(from, to []byte, fn func(key, value []byte) bool) error {
 	return d.reader(d.db).Range(from, to, fn)
+}
+
+func (d *database) ReadBody(body []byte, l tables.Large, ahead *tables.ReadAhead) error {
+	return d.reader(d.db).ReadBody(body, l, ahead)
 }
 
 func (d *database) View(brief bool) (v tables.View) {
@@ -231,7 +281,9 @@ func (d *database) View(brief bool) (v tables.View) {
 		if !brief {
 			d.longViews.Add(1)
 		}
-		v = reader{d.db.NewSnapshot(), d.caller, d.instance, !brief}
+		r := reader{caller: d.caller, of: d.instance, long: !brief}
+		r.pinned = d.values.pin(func() { r.Reader = d.db.NewSnapshot() })
+		v = r
 	})
 	return v
 }

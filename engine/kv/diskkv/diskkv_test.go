@@ -27,6 +27,12 @@ func apply(m engine.StateMachine, s wire.Slot, cmds ...[]byte) []byte {
 	return results
 }
 
+// toLevel returns a command that makes feed mark its batch with a level, if it comes first.
+func toLevel(level byte) []byte { return append([]byte("level "), level) }
+
+// upgrade brings a store to the level that has value files.
+var upgrade = toLevel(3)
+
 // feed is apply for a store that may fail.
 func feed(m engine.StateMachine, s wire.Slot, cmds ...[]byte) *engine.Replies {
 	var body []byte
@@ -34,6 +40,9 @@ func feed(m engine.StateMachine, s wire.Slot, cmds ...[]byte) *engine.Replies {
 		body = wire.AppendCommand(body, c)
 	}
 	b := wire.Run(append(wire.AppendBlockHeader(nil, 1, 1, 0, len(cmds), len(body)), body...), 1, len(cmds))
+	if level, ok := bytes.CutPrefix(cmds[0], []byte("level ")); ok {
+		b = b.WithLevel(level[0])
+	}
 	var out engine.Replies
 	out.Reset(b)
 	m.Apply(s, b, &out)
@@ -48,10 +57,13 @@ func snapshot(m engine.StateMachine) []byte {
 	return b.Bytes()
 }
 
+// digest hashes a snapshot. From level 1 on, the two stores write their rows in different orders.
+func digest(m engine.StateMachine) []byte { return must(kv.New().Digest(bytes.NewReader(snapshot(m)))) }
+
 func randomKey(r *rand.Rand) []byte { return fmt.Append(nil, r.IntN(900))[r.IntN(2):] } // sometimes empty
 
 func randomCommand(r *rand.Rand, kinds int) []byte {
-	key, value := randomKey(r), func() []byte { return bytes.Repeat([]byte("v"), 4*r.IntN(3)) }
+	key, value := randomKey(r), func() []byte { return bytes.Repeat([]byte("v"), []int{0, 4, 8, 511, 512}[r.IntN(5)]) }
 	switch r.IntN(kinds) {
 	case 0:
 		return kv.AppendGet(nil, key)
@@ -80,6 +92,9 @@ func TestEqualsMemoryStore(t *testing.T) {
 	defer func() { disk.Close() }()
 	for s := wire.Slot(1); s <= 200; s++ {
 		var cmds [][]byte
+		if s == 101 {
+			cmds = append(cmds, upgrade)
+		}
 		for range 20 {
 			cmds = append(cmds, randomCommand(r, 7))
 		}
@@ -94,7 +109,7 @@ func TestEqualsMemoryStore(t *testing.T) {
 			if durable := must(disk.Commit(mark)); durable != mark {
 				t.Fatalf("mark %q is durable, want %q", durable, mark)
 			}
-			if !bytes.Equal(snapshot(disk), snapshot(memory)) {
+			if !bytes.Equal(digest(disk), digest(memory)) || s <= 100 && !bytes.Equal(snapshot(disk), snapshot(memory)) {
 				t.Fatalf("slot %d: the snapshots differ", s)
 			}
 			apply(disk, s+1, kv.AppendPut(nil, []byte("uncommitted"), nil))

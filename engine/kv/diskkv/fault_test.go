@@ -28,7 +28,14 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-func storeOn(fsys vfs.FS) engine.DiskStateMachine { return kv.OnDisk(&database{fs: fsys}) }
+func storeOn(fsys vfs.FS) engine.DiskStateMachine { return oneOfMany(&database{fs: fsys}) }
+
+// oneOfMany returns a store of a node with many groups, which collects garbage early and in small steps.
+func oneOfMany(db *database) engine.DiskStateMachine {
+	disk := kv.OnDisk(db)
+	disk.(upkeep.Budgeted).UseMemory(&upkeep.StoreMemory{Limit: 1 << 30, Stores: 128})
+	return disk
+}
 
 // A tree holds the files below a directory, by their relative names.
 type tree map[string][]byte
@@ -148,9 +155,25 @@ func commit(disk engine.DiskStateMachine, s wire.Slot) error {
 	return err
 }
 
-// commands returns the commands of slot s. Most slots write the same keys with values of the same length, so that a block
-// of one table fits into another.
+// commands returns the commands of slot s. From slot 2 on there are value files. Each keeps a few live values, which a
+// collection must move.
 func commands(s wire.Slot) (cmds [][]byte) {
+	if s >= 2 {
+		cmds = append(cmds, upgrade)
+	}
+	values, repeats := 12, 600
+	if s == 2 { // so little that the next commit continues the file
+		values, repeats = 2, 100
+	}
+	for i := range values {
+		key := fmt.Append(nil, "key", 400+(2*int(s)+i)%18)
+		cmds = append(cmds, kv.AppendPut(nil, key, bytes.Repeat(fmt.Appendf(nil, "%4d%4d", s, i), repeats)))
+	}
+	return append(cmds, smallCommands(s)...)
+}
+
+// smallCommands mostly writes the same keys with values of the same length, so that a block of one table fits into another.
+func smallCommands(s wire.Slot) (cmds [][]byte) {
 	for i := range 400 {
 		key := fmt.Append(nil, "key", i)
 		if s%4 != 3 {
@@ -245,7 +268,8 @@ func isClear(err error, dir string) bool {
 }
 
 // A store that loses power or runs out of space at any point of its life must come back with a commit that is at least as
-// new as the last that it confirmed. Its life here is a migration, commits, compactions, a restart and a restore.
+// new as the last that it confirmed. Its life here is a migration, commits, compactions, garbage collections, a
+// restart and a restore.
 func TestInterruptions(t *testing.T) {
 	t.Parallel()
 	t.Run("few", func(t *testing.T) { interrupt(t, 47) })
@@ -253,7 +277,7 @@ func TestInterruptions(t *testing.T) {
 }
 
 func interrupt(t *testing.T, stride int64) {
-	const restored, last = 8, 10
+	const restored, last = 10, 11
 	states := map[string]*kv.KV{"": kv.New(), "1": treeState()}
 	for s := wire.Slot(2); s <= last; s++ {
 		m := kv.New()
@@ -296,7 +320,7 @@ func interrupt(t *testing.T, stride int64) {
 					mem.SetIgnoreSyncs(true)
 				case fault == "kill":
 					return io.ErrClosedPipe
-				case op == errorfs.OpFileWrite || op == errorfs.OpCreate:
+				case op == errorfs.OpFileWrite || op == errorfs.OpFileWriteAt || op == errorfs.OpCreate:
 					return syscall.ENOSPC
 				}
 				return nil
@@ -389,14 +413,14 @@ func deleteAt(t *testing.T, stride int64) {
 		})
 		left.Store(at)
 		memory := kv.New()
-		for s := wire.Slot(1); s <= 6; s++ {
+		for s := wire.Slot(1); s <= 8; s++ {
 			apply(memory, s, commands(s)...)
 			apply(disk, s, commands(s)...)
 			if err := commit(disk, s); err != nil && !errors.Is(err, upkeep.ErrStoreDeleted) {
 				t.Fatalf("at write %d: %v", at, err)
 			}
 		}
-		if err := compare(disk, memory); err != nil || !bytes.Equal(snapshot(disk), snapshot(memory)) {
+		if err := compare(disk, memory); err != nil || !bytes.Equal(digest(disk), digest(memory)) {
 			t.Fatalf("at write %d: the snapshots differ, or: %v", at, err)
 		}
 		must(0, disk.Close())
@@ -410,12 +434,10 @@ func deleteAt(t *testing.T, stride int64) {
 func TestOlderFiles(t *testing.T) {
 	t.Parallel()
 	disk, db := openInMemory(t, nil)
-	memory := kv.New()
 	var before tree
 	for _, s := range []wire.Slot{1, 2, 4} { // too few for a compaction
 		before = readTree(db.fs, "store")
-		apply(memory, s, commands(s)...)
-		apply(disk, s, commands(s)...)
+		apply(disk, s, smallCommands(s)...)
 		must(0, commit(disk, s))
 	}
 	manifest := must(filepath.Rel("store", db.files.manifest.name))

@@ -20,6 +20,7 @@ import (
 	"github.com/cockroachdb/pebble/vfs"
 
 	"github.com/paxbench/paxbench/engine/internal/transient"
+	"github.com/paxbench/paxbench/engine/internal/unlink"
 	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/owner"
 	"github.com/paxbench/paxbench/wire"
@@ -40,6 +41,25 @@ func (o osFS) Create(name string) (vfs.File, error) {
 	return o.OpenReadWrite(name)
 }
 
+// Remove frees a value file in steps, because it can be much larger than a table.
+func (o osFS) Remove(name string) error {
+	if isValueFile(name) {
+		return unlink.InSteps(name)
+	}
+	return o.FS.Remove(name)
+}
+
+// RemoveAll frees the files of an instance in steps.
+func (o osFS) RemoveAll(dir string) error {
+	if info, err := os.Lstat(dir); err == nil && info.IsDir() {
+		names, _ := o.List(dir)
+		for _, name := range names {
+			_ = unlink.InSteps(filepath.Join(dir, name)) // what remains is tried again below
+		}
+	}
+	return o.FS.RemoveAll(dir)
+}
+
 // patiently opens a file. It waits out a lack of descriptors rather than stop the node.
 func patiently(open func() (vfs.File, error)) (vfs.File, error) {
 	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
@@ -54,8 +74,9 @@ func patiently(open func() (vfs.File, error)) (vfs.File, error) {
 // Reading continues until a read fails, so that the node can save the state of a deleted store.
 type files struct {
 	vfs.FS
-	id   string // see pageSum
-	held heldTables
+	id     string // see pageSum
+	held   heldTables
+	memory *memory
 
 	ingesting []byte // the table that Ingest is adding; only its goroutine uses it
 
@@ -159,7 +180,9 @@ func (f *files) create(name string) (vfs.File, error) {
 	}
 	create := f.FS.Create
 	if isTable(name) {
-		create = func(name string) (vfs.File, error) { return f.held.create(f.FS, name) }
+		create = func(name string) (vfs.File, error) {
+			return f.memory.newWriter(func() (vfs.File, error) { return f.held.create(f.FS, name) })
+		}
 	}
 	file, err := patiently(func() (vfs.File, error) { return create(name) })
 	switch {

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/vfs"
 
@@ -64,13 +65,35 @@ func TestFormatSample(t *testing.T) {
 	}
 }
 
+// format3State gives m the state of testdata/format3, which has a long value in each form.
+func format3State(m engine.StateMachine) {
+	long := bytes.Repeat([]byte("long"), 150)
+	apply(m, 1, kv.AppendPut(nil, []byte("key1"), long))
+	apply(m, 2, upgrade, kv.AppendPut(nil, []byte("key2"), long), kv.AppendPut(nil, []byte("key3"), []byte("short")),
+		kv.AppendPutIf(nil, []byte("key4"), long[1:], kv.PutOptions{TTL: time.Hour}))
+}
+
+// Every later build must read the sample with a value file too. It must never be regenerated.
+func TestFormat3Sample(t *testing.T) {
+	t.Parallel()
+	dir, memory := t.TempDir(), kv.New()
+	format3State(memory)
+	readTree(vfs.Default, "testdata/format3").write(vfs.Default, dir)
+	for _, disk := range []engine.DiskStateMachine{NewReadOnly(), New()} {
+		if must(disk.Open(dir)) != "2" || !bytes.Equal(digest(disk), digest(memory)) {
+			t.Error("the sample has another state")
+		}
+		must(0, errors.Join(scrub(disk), disk.Close()))
+	}
+}
+
 // A store of a later format must be refused with both versions, and left as it is (docs/reference/faults.md F31).
 func TestLaterFormat(t *testing.T) {
 	t.Parallel()
-	dir, later := t.TempDir(), tree{"kv.db": withSum([]byte("PAXKVD03 and other fields"))}
+	dir, later := t.TempDir(), tree{"kv.db": withSum([]byte("PAXKVD04 and other fields"))}
 	later.write(vfs.Default, dir)
 	_, err := New().Open(dir)
-	if !errors.Is(err, snapfile.ErrVersion) || !strings.Contains(err.Error(), `"PAXKVD03", this build reads "PAXKVD02"`) {
+	if !errors.Is(err, snapfile.ErrVersion) || !strings.Contains(err.Error(), `"PAXKVD04", this build reads "PAXKVD03"`) {
 		t.Error(err)
 	}
 	if !later.equal(readTree(vfs.Default, dir)) {

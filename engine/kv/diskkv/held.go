@@ -14,7 +14,7 @@ import (
 
 // heldTables keeps an instance's tables open from their creation on. Pebble opens a table only when it reads it, which
 // is too late if the files have been deleted, and the node must save the state from them. A table that exceeds the
-// budget of descriptors is open only while it is written, and during each read.
+// budget of descriptors is open only while it is written, and during each read. Value files count as tables.
 type heldTables struct{ byName sync.Map }
 
 var (
@@ -39,24 +39,32 @@ func (h *heldTables) create(fsys vfs.FS, name string) (vfs.File, error) {
 	file, err := fsys.Create(name)
 	if err != nil || h.hold(name, file) {
 		<-writers
-		return newTable{borrowed{file}, fsys, name, func() {}}, err
+		return newTable{borrowed{file}, fsys, name}, err
 	}
-	return newTable{file, fsys, name, func() { <-writers }}, nil
+	return newTable{releasing{file, sync.OnceFunc(func() { <-writers })}, fsys, name}, nil
+}
+
+// openUnheld opens a file for writing, within the budget for tables that are not held.
+func openUnheld(open func(name string) (vfs.File, error), name string) (vfs.File, error) {
+	writers <- struct{}{}
+	file, err := patiently(func() (vfs.File, error) { return open(name) })
+	if err != nil {
+		<-writers
+		return nil, err
+	}
+	return releasing{file, func() { <-writers }}, nil
 }
 
 // newTable is a table that is being written. Its sync also makes its name durable.
 type newTable struct {
 	vfs.File
-	fs     vfs.FS
-	name   string
-	closed func()
+	fs   vfs.FS
+	name string
 }
 
 func (t newTable) SyncData() error {
 	return cmp.Or(t.File.SyncData(), syncDir(t.fs, filepath.Dir(t.name)))
 }
-
-func (t newTable) Close() error { defer t.closed(); return t.File.Close() }
 
 // open returns a table for reading, and holds it if it can. The result needs no descriptor of its own.
 func (h *heldTables) open(fsys vfs.FS, name string) (vfs.File, error) {

@@ -2,6 +2,7 @@ package diskkv
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"iter"
 
@@ -15,15 +16,20 @@ const ingestName = "ingest"
 // given a file to link instead, because the checksums of a table include the name that Pebble has yet to choose.
 func (d *database) Ingest(puts iter.Seq2[[]byte, []byte], size int) error {
 	return d.do(func() error {
+		d.writing.Lock()
+		defer d.writing.Unlock()
 		table := tableBuffer{bytes.NewBuffer(make([]byte, 0, size+size/16))}
 		o := options(d.files, false).EnsureDefaults()
 		w := sstable.NewWriter(table, o.MakeWriterOptions(len(o.Levels)-1, sstable.TableFormatPebblev2))
 		for key, value := range puts {
+			if isLarge(key, value) {
+				value = d.appender.add(value)
+			}
 			if w.Set(key, value) != nil { // Close returns the error
 				break
 			}
 		}
-		err := w.Close()
+		err := cmp.Or(d.appender.sync(), w.Close())
 		if err == nil {
 			d.files.ingesting = table.Bytes()
 			err = d.db.Ingest([]string{ingestName})

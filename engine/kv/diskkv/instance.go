@@ -18,40 +18,8 @@ import (
 	"github.com/cockroachdb/pebble/vfs"
 
 	"github.com/paxbench/paxbench/engine/internal/transient"
+	"github.com/paxbench/paxbench/engine/kv/internal/tables"
 )
-
-// These limits hold for all stores of a process together.
-const (
-	cacheBytes   = 128 << 20
-	cachedTables = 1000
-)
-
-// shared holds the caches while any instance is open.
-var shared struct {
-	sync.Mutex
-	users  int
-	blocks *pebble.Cache
-	tables *pebble.TableCache
-}
-
-func acquireCaches() (*pebble.Cache, *pebble.TableCache) {
-	shared.Lock()
-	defer shared.Unlock()
-	if shared.users++; shared.users == 1 {
-		shared.blocks = pebble.NewCache(cacheBytes)
-		shared.tables = pebble.NewTableCache(shared.blocks, 1, cachedTables)
-	}
-	return shared.blocks, shared.tables
-}
-
-func releaseCaches() {
-	shared.Lock()
-	defer shared.Unlock()
-	if shared.users--; shared.users == 0 {
-		_ = shared.tables.Unref() // it closes only files that were read
-		shared.blocks.Unref()
-	}
-}
 
 func options(f *files, readOnly bool) *pebble.Options {
 	o := &pebble.Options{
@@ -59,7 +27,7 @@ func options(f *files, readOnly bool) *pebble.Options {
 		FormatMajorVersion: pebble.FormatVirtualSSTables, ReadOnly: readOnly, MaxManifestFileSize: 1 << 20,
 		DisableWAL: true, // the engine's log has the commands
 		// Every batch is flushed at once, and a large one needs no memtable. An idle group then costs little memory.
-		MemTableSize: 32 << 10,
+		MemTableSize: 8 << 10,
 		// Pebble's write stall cannot be interrupted, so write has one of its own.
 		MemTableStopWritesThreshold: 1 << 20, L0StopWritesThreshold: math.MaxInt32,
 		// Every flush spans all keys, so compacting it rewrites the whole next level, which must therefore be small.
@@ -69,7 +37,7 @@ func options(f *files, readOnly bool) *pebble.Options {
 	for i := range o.Levels {
 		// The low threshold gives a large value a block of its own, so that reading its neighbor stays cheap.
 		o.Levels[i] = pebble.LevelOptions{Compression: pebble.NoCompression, BlockSizeThreshold: 1,
-			TargetFileSize: 8 << 20 << min(i, 2)}
+			TargetFileSize: min(8<<20<<i, f.memory.tableBytes)}
 		if i < 6 { // Pebble does not read the filters of the last level
 			o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 		}
@@ -85,11 +53,24 @@ func options(f *files, readOnly bool) *pebble.Options {
 
 // instance is an open Pebble database.
 type instance struct {
-	db      *pebble.DB
-	files   *files
-	path    string
-	commits uint64    // the value of commitsKey
-	wroteAt time.Time // when the last write ended; zero if there was none
+	db     *pebble.DB
+	files  *files
+	path   string
+	values values
+
+	writing    sync.Mutex // is held for each write, and guards the fields of this paragraph
+	appender   appender
+	collection *collection // nil unless one is in progress
+	futileAt   time.Time   // when a collection last found no file to empty
+	commits    uint64      // the value of commitsKey
+	wroteAt    time.Time   // when the last write ended; zero if there was none
+
+	progress   fraction // see tables.DB.Progress
+	allowLarge atomic.Bool
+	usage      atomic.Pointer[tables.Usage] // nil if a Write has begun since the last Reclaim
+	busyAt     atomic.Pointer[time.Time]    // when the last Write ended; nil if there was none
+	collector  sync.WaitGroup               // the goroutine of collectWhileIdle
+	collecting atomic.Bool
 
 	users      sync.WaitGroup // the goroutine of compact
 	views      atomic.Int32
@@ -98,16 +79,26 @@ type instance struct {
 	unflushed  bool // a flush has failed, and the goroutine of compact may wait for it forever
 }
 
+// fraction is an atomic number from 0 to 1.
+type fraction struct{ bits atomic.Uint64 }
+
+func (f *fraction) set(x float64) { f.bits.Store(math.Float64bits(x)) }
+func (f *fraction) get() float64  { return math.Float64frombits(f.bits.Load()) }
+
 var commitsKey = []byte{0}
 
 var errDamaged = errors.New("is damaged or incomplete")
 
 // openInstance opens the instance that l names. It creates one only if l has no commits.
-func openInstance(fsys vfs.FS, dir string, l label, readOnly bool) (_ *instance, err error) {
-	in := &instance{files: &files{FS: fsys, id: l.dir, failed: make(chan struct{})}, path: filepath.Join(dir, l.dir)}
+func (m *memory) openInstance(fsys vfs.FS, dir string, l label, readOnly bool) (_ *instance, err error) {
+	in := &instance{files: &files{FS: fsys, id: l.dir, memory: m, failed: make(chan struct{})}}
+	in.path = filepath.Join(dir, l.dir)
+	in.values = values{files: in.files, dir: in.path, readable: map[uint64]*valueFile{}}
+	in.appender.values = &in.values
 	o := options(in.files, readOnly)
 	o.ErrorIfNotExists = l.commits > 0
-	o.Cache, o.TableCache = acquireCaches()
+	o.Cache = m.blocks
+	o.TableCache = m.tables
 	defer func() {
 		if p := recover(); p != nil { // for example, two manifests have been mixed
 			err = fmt.Errorf("%v", p)
@@ -134,8 +125,17 @@ func openInstance(fsys vfs.FS, dir string, l label, readOnly bool) (_ *instance,
 	if err == nil && in.commits < l.commits {
 		err = fmt.Errorf("it holds %d of %d commits", in.commits, l.commits)
 	}
+	if err == nil {
+		err = in.values.open(reader{of: in, Reader: in.db})
+	}
+	if err == nil && !readOnly {
+		err = in.values.removeUnlisted()
+	}
 	if err != nil {
 		return nil, err
+	}
+	if n := len(in.values.listed); n > 0 {
+		in.appender.last = in.values.listed[n-1].number
 	}
 	return in, nil
 }
@@ -145,7 +145,10 @@ func (in *instance) close() {
 	for in.views.Load() > 0 {
 		time.Sleep(time.Millisecond)
 	}
+	in.usage.Store(nil)
+	in.collector.Wait()
 	_ = in.files.report(errClosed)
+	in.values.removals.Wait()
 	if !in.unflushed {
 		in.users.Wait()
 	}
@@ -153,7 +156,6 @@ func (in *instance) close() {
 		_ = in.db.Close()
 	}
 	in.files.held.dropAll()
-	releaseCaches()
 }
 
 // A read may have to search every sublevel of level 0. For each one beyond sublevelsMax, a write waits up to sublevelWait
@@ -171,7 +173,48 @@ const (
 	backlogShare = 8 // the store is at most this many times the backlog, which bounds the cost for each byte written
 )
 
-func (in *instance) write(puts iter.Seq2[[]byte, []byte], size int, commit bool) error {
+func isLarge(key, value []byte) bool { return key[0] == tables.LargeTable && tables.IsLarge(value) }
+
+// fill adds a step of garbage collection to b, unless u is nil, and then puts. It returns the result of collect.
+func (in *instance) fill(b *pebble.Batch, puts iter.Seq2[[]byte, []byte], u *tables.Usage) (empty []*valueFile) {
+	type put struct{ key, value []byte }
+	var large []put
+	written := 0
+	for key, value := range puts {
+		if isLarge(key, value) {
+			large = append(large, put{key, value})
+			written += len(value)
+		}
+	}
+	if u != nil {
+		empty = in.collect(b, u, written)
+	}
+	slices.SortFunc(large, func(a, b put) int { return bytes.Compare(a.key, b.key) }) // so that scans read forwards
+	collected := in.progress.get()
+	for i, p := range large {
+		in.progress.set(collected + (1-collected)*float64(i)/float64(len(large)))
+		_ = b.Set(p.key, in.appender.add(p.value), nil) // a batch without an index returns no errors
+	}
+	in.progress.set(1)
+	for key, value := range puts {
+		if len(value) == 0 {
+			_ = b.Delete(key, nil)
+		} else if !isLarge(key, value) {
+			_ = b.Set(key, value, nil)
+		}
+	}
+	return empty
+}
+
+// write makes b and its bodies durable, and takes the empty value files off the database's list.
+func (in *instance) write(b *pebble.Batch, empty []*valueFile, commit bool) error {
+	if err := in.appender.sync(); err != nil {
+		return err
+	}
+	in.appender.listChanges(b)
+	for _, f := range empty {
+		_ = b.Delete(listKey(f.number), nil)
+	}
 	paused := !in.wroteAt.IsZero() && time.Since(in.wroteAt) >= pauseMin
 	for start := time.Now(); in.files.report(nil) == nil; time.Sleep(5 * time.Millisecond) {
 		if time.Since(start) >= time.Duration(in.db.Metrics().Levels[0].Sublevels-sublevelsMax)*sublevelWait {
@@ -180,14 +223,6 @@ func (in *instance) write(puts iter.Seq2[[]byte, []byte], size int, commit bool)
 	}
 	if err := in.files.report(nil); err != nil {
 		return err
-	}
-	b := in.db.NewBatchWithSize(size + 64)
-	for key, value := range puts { // a batch without an index returns no errors
-		if len(value) == 0 {
-			_ = b.Delete(key, nil)
-		} else {
-			_ = b.Set(key, value, nil)
-		}
 	}
 	if commit {
 		in.commits++
@@ -264,89 +299,4 @@ func (in *instance) compact(bounds ...[]byte) {
 			from = to
 		}
 	})
-}
-
-// reader implements tables.View.
-type reader struct {
-	pebble.Reader
-	caller
-	of   *instance
-	long bool // it counts in longViews
-}
-
-func (d *database) reader(r pebble.Reader) reader { return reader{r, d.caller, d.instance, false} }
-
-func (r reader) Close() {
-	r.call(func() {
-		_ = r.Reader.Close() // closing a snapshot cannot fail
-		if r.long {
-			r.of.longViews.Add(-1)
-		}
-		r.of.views.Add(-1)
-	})
-}
-
-func (r reader) get(dst, key []byte) ([]byte, error) {
-	value, closer, err := r.Reader.Get(key)
-	if err == nil {
-		dst, err = append(dst, value...), closer.Close()
-	} else if err == pebble.ErrNotFound {
-		err = nil
-	}
-	return dst, r.of.files.reportRead(err)
-}
-
-func (r reader) Get(dst, key []byte) ([]byte, error) {
-	if r.inBubble {
-		return r.getOutside(dst, key)
-	}
-	dst, err := r.get(dst, key)
-	return dst, failed(err)
-}
-
-// getOutside is apart from Get because it allocates.
-func (r reader) getOutside(dst, key []byte) (_ []byte, err error) {
-	r.call(func() { dst, err = r.get(dst, key) })
-	return dst, failed(err)
-}
-
-const (
-	pinBytes   = 16 << 20 // how much Range reads with one iterator, which keeps all tables from being removed
-	skippedMax = 4 << 10  // a Range that had to skip more deleted keys has them removed
-)
-
-func (r reader) Range(from, to []byte, fn func(key, value []byte) bool) error {
-	if bytes.Compare(from, to) >= 0 {
-		return nil
-	}
-	var it *pebble.Iterator
-	var valid bool
-	var keys, read int
-	closeIterator := func() {
-		if it.Stats().InternalStats.PointCount > uint64(skippedMax+sublevelsMax*keys) {
-			end := to
-			if valid {
-				end = it.Key()
-			}
-			r.of.compact(bytes.Clone(from), bytes.Clone(end))
-		}
-		_ = r.of.files.reportRead(it.Close())
-	}
-	step := func() {
-		if it != nil {
-			if valid = it.Next(); !valid || read < pinBytes {
-				return
-			}
-			next := bytes.Clone(it.Key())
-			closeIterator()
-			from, keys, read = next, 0, 0
-		}
-		it, _ = r.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to}) // its error is always nil
-		valid = it.First()
-	}
-	for r.call(step); valid && r.of.files.reportRead(nil) == nil && fn(it.Key(), it.Value()); r.call(step) {
-		keys, read = keys+1, read+len(it.Key())+len(it.Value())
-	}
-	r.call(closeIterator)
-	return failed(r.of.files.reportRead(nil))
 }

@@ -16,17 +16,19 @@ import (
 
 // A label is the content of the file kv.db, which is one line:
 //
-//	PAXKVD02 directory commits CRC32C
+//	PAXKVD03 directory commits CRC32C
 //
 // In format 1 that file was the whole store. So one rename completes a migration, and older builds refuse the result.
 type label struct {
 	dir     string // Pebble's directory, whose name is random and serves as the store's ID
 	commits uint64 // the database holds at least this many; Pebble takes a damaged manifest for an interrupted write
+	large   bool   // the store may have value files; until then it has format 2, so that the node can roll back
 }
 
 const (
 	fileName  = "kv.db"
-	magic     = "PAXKVD02"
+	magic     = "PAXKVD03"
+	magic2    = "PAXKVD02"
 	dirPrefix = "pebble-"
 )
 
@@ -34,7 +36,13 @@ func withSum(text []byte) []byte {
 	return fmt.Appendf(text, " %08x\n", crc32.Checksum(text, wire.Castagnoli))
 }
 
-func (l label) encode() []byte { return withSum(fmt.Appendf(nil, "%s %s %d", magic, l.dir, l.commits)) }
+func (l label) encode() []byte {
+	format := magic2
+	if l.large {
+		format = magic
+	}
+	return withSum(fmt.Appendf(nil, "%s %s %d", format, l.dir, l.commits))
+}
 
 var errNoLabel = errors.New("is damaged")
 
@@ -47,7 +55,9 @@ func readLabel(fsys vfs.FS, dir string) (l label, err error) {
 		return l, err
 	case len(p) < 20 || !bytes.Equal(p, withSum(bytes.Clone(p[:len(p)-10]))):
 		return l, fmt.Errorf("%s %w", name, errNoLabel)
-	case !bytes.HasPrefix(p, []byte(magic)):
+	case bytes.HasPrefix(p, []byte(magic)):
+		l.large = true
+	case !bytes.HasPrefix(p, []byte(magic2)):
 		return l, fmt.Errorf("%s: %w %.8q, this build reads %q: run the build that wrote it", name, snapfile.ErrVersion, p,
 			magic)
 	}

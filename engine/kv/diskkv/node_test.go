@@ -243,6 +243,10 @@ type failing struct {
 
 var errInjected = errors.New("injected")
 
+// StateSize keeps the leader from estimating the state by its files. It would then keep so much log for a node that was
+// catching up a moment ago that the node would need no Restore.
+func (f failing) StateSize() engine.StateSize { return f.DiskStateMachine.(engine.Sizer).StateSize() }
+
 func (f failing) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
 	if f.DiskStateMachine.Apply(s, b, out); f.fault.CompareAndSwap("Apply", "") {
 		out.Fail(errInjected)
@@ -313,10 +317,10 @@ func TestDamageStopsNode(t *testing.T) {
 			must(c.client.Do(t.Context(), kv.AppendPut(nil, []byte("v"), bytes.Repeat([]byte("precious"), 1200))))
 			c.write(1)
 			c.Stop(1)
-			for _, file := range must(filepath.Glob(c.path(1, "state/1/*/*.sst"))) {
+			for _, file := range must(filepath.Glob(c.path(1, "state/1/*/*.val"))) {
 				p := must(os.ReadFile(file))
 				if i := bytes.Index(p, []byte("precious")); i >= 0 {
-					p[i+4*pageBytes] ^= 1 // a page that holds nothing else
+					p[i] ^= 1
 					must(0, os.WriteFile(file, p, 0o600))
 				}
 			}

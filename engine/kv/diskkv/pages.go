@@ -108,10 +108,14 @@ func (f *pagedFile) SyncData() error {
 	if len(f.pending)%pageBytes != 0 {
 		f.endPage()
 	}
-	if err := f.flush(); err != nil {
-		return err
+	err := f.flush()
+	if err == nil {
+		err = f.report(f.File.SyncData())
 	}
-	return f.report(f.File.SyncData())
+	if err != nil {
+		_ = f.Close() // Pebble does not close a file whose last sync fails, and other writers wait for its place
+	}
+	return err
 }
 
 func (f *pagedFile) Sync() error { return f.SyncData() }

@@ -32,7 +32,7 @@ func openInMemory(t *testing.T, inject func(errorfs.Op, string) error) (engine.D
 	if must(0, db.fs.MkdirAll("store", 0)); inject != nil {
 		db.fs = errorfs.Wrap(db.fs, errorfs.InjectorFunc(inject))
 	}
-	disk := kv.OnDisk(db)
+	disk := oneOfMany(db)
 	must(disk.Open("store"))
 	t.Cleanup(func() { disk.Close() })
 	return disk, db
@@ -163,14 +163,14 @@ func TestLackOfDescriptors(t *testing.T) {
 	t.Parallel()
 	var opens atomic.Int32
 	disk, _ := openInMemory(t, func(op errorfs.Op, name string) error {
-		if (op == errorfs.OpCreate || op == errorfs.OpOpen) && isTable(name) && opens.Add(1)%2 == 1 {
+		if (op == errorfs.OpCreate || op == errorfs.OpOpen) && (isTable(name) || isValueFile(name)) && opens.Add(1)%2 == 1 {
 			return syscall.EMFILE
 		}
 		return nil
 	})
 	memory := kv.New()
-	apply(memory, 1, commands(1)...)
-	apply(disk, 1, commands(1)...)
+	apply(memory, 1, commands(2)...)
+	apply(disk, 1, commands(2)...)
 	must(0, errors.Join(commit(disk, 1), scrub(disk), compare(disk, memory)))
 }
 

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/cockroachdb/pebble/vfs"
+
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/wire"
@@ -15,13 +17,13 @@ import (
 // committed before and while it is read. Commits are rare enough for the write buffer to hold more keys than a page.
 func TestPagesInTheBackground(t *testing.T) {
 	t.Parallel()
-	disk := New()
+	disk := storeOn(vfs.Default)
 	must(disk.Open(t.TempDir()))
 	defer disk.Close()
 	for name, m := range map[string]engine.StateMachine{"memory": kv.New().Concurrent(), "disk": disk} {
 		r, c, s := rand.New(rand.NewPCG(1, 2)), m.(engine.ConcurrentQuerier), wire.Slot(0)
 		write := func() {
-			var cmds [][]byte
+			cmds := [][]byte{upgrade}
 			for range 150 {
 				cmds = append(cmds, randomCommand(r, 3), kv.AppendPut(nil, randomKey(r), fmt.Append(nil, r.IntN(99))))
 			}

@@ -269,12 +269,35 @@ func (l *Lock) Context() context.Context { return l.ctx }
 
 // Unlock releases the lock. It returns ErrLockLost if the lock was lost before. After any other error, the lock is free
 // at the latest when its time to live has passed.
+//
+// ctx limits only the wait, and the release continues after it. If ctx has already ended, or is the lock's own, Unlock
+// waits for up to 3 seconds.
 func (l *Lock) Unlock(ctx context.Context) error {
 	l.end(nil)
 	<-l.renewed
-	_, err := l.ifHeld(ctx, OpDelete(l.name))
+	if ctx.Err() != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(context.Background(), withdrawTime)
+		defer cancel()
+	}
+	released := make(chan error, 1)
+	go func() { released <- l.release() }()
+	var err error
+	select {
+	case err = <-released:
+	case <-ctx.Done():
+		err = fmt.Errorf("%w: %w", engine.ErrUnknown, ctx.Err())
+	}
 	if cause := context.Cause(l.ctx); errors.Is(cause, ErrLockLost) {
 		return cause
 	}
+	return err
+}
+
+// release deletes the lock's key if the lock is still ours.
+func (l *Lock) release() error {
+	ctx, cancel := context.WithTimeout(context.Background(), max(l.ttl, giveUpTime))
+	defer cancel()
+	_, err := l.ifHeld(ctx, OpDelete(l.name))
 	return err
 }

@@ -173,3 +173,26 @@ func TestLockGivenUp(t *testing.T) {
 		}
 	})
 }
+
+// A deferred Unlock often has a context that has ended, or ends meanwhile. The lock must not stay taken for that.
+func TestUnlockWithEndedContext(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, cluster *testcluster.Cluster[*engine.Node]) {
+		c := withHook(Local(cluster.Nodes[1]), func(ctx context.Context, g group, cmd []byte) ([]byte, error) {
+			time.Sleep(100 * time.Millisecond)
+			return g.do(ctx, cmd)
+		})
+		for _, limit := range []time.Duration{0, time.Millisecond} {
+			l := must(c.TryLock(t.Context(), "l", time.Hour))
+			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			if err := l.Unlock(ctx); (err == nil) != (limit == 0) {
+				t.Errorf("with %v left: %v", limit, err)
+			}
+			cancel()
+			time.Sleep(time.Second)
+		}
+		l := must(c.TryLock(t.Context(), "l", time.Hour))
+		if err := l.Unlock(l.Context()); err != nil {
+			t.Errorf("with the lock's own context: %v", err)
+		}
+	})
+}

@@ -73,6 +73,7 @@ func (p *Plan) Run(ctx context.Context, l *experiment.Lab) (experiment.Record, e
 	} else {
 		plan.Slices = 0
 	}
+	plan.Extend = func(shortfall float64) bool { return p.extend(shortfall, plan.Live != nil) }
 	l.Log("this takes up to about %s", p.estimate(plan.Live != nil))
 	r, err := compare.Run(ctx, plan)
 	if err != nil {
@@ -80,6 +81,29 @@ func (p *Plan) Run(ctx context.Context, l *experiment.Lab) (experiment.Record, e
 	}
 	r.Notes = append(r.Notes, notes...)
 	return r, nil
+}
+
+// extend implements compare.Config.Extend. All slices of a side together may last as long as one extended run.
+func (p *Plan) extend(shortfall float64, sliced bool) (longer bool) {
+	if sliced {
+		n := time.Duration(p.Slices)
+		before := p.Slice
+		p.Slice = result.Extend(n*before, shortfall) / n
+		for i := range p.Sides {
+			p.Sides[i].Sliced = append(p.Sides[i].Sliced, "--duration="+p.Slice.String())
+		}
+		return p.Slice > before
+	}
+	for i := range p.Sides {
+		s := &p.Sides[i]
+		l := &s.Settings.Load
+		if d := result.Extend(l.Duration, shortfall); d > l.Duration && l.Ops == 0 {
+			l.Duration = d
+			s.Args = append(s.Args, "--duration="+d.String())
+			longer = true
+		}
+	}
+	return longer
 }
 
 // matchStores handles the case that only one side's build supports --fill. Unless the user set --fill, it makes both

@@ -115,7 +115,11 @@ func (r *Record) ValueWords(l Load) string {
 	if l.Variant != Large {
 		return r.Config.ValueSize + " B"
 	}
-	return strings.NewReplacer(".00 ", " ", ".0 ", " ").Replace(result.Bytes(float64(r.Plan.LargeValues)))
+	return sizeWords(r.Plan.LargeValues)
+}
+
+func sizeWords(bytes int) string {
+	return strings.NewReplacer(".00 ", " ", ".0 ", " ").Replace(result.Bytes(float64(bytes)))
 }
 
 // Link returns the busiest link in the median round of a system's load, or nil unless the network was shaped.
@@ -204,6 +208,15 @@ func verdicts(trials []Trial) string {
 	return strings.Join(parts, ", ")
 }
 
+// warmupWords returns the length of the warm-up, and the JVM's if that is longer.
+func (r *Record) warmupWords() string {
+	p := &r.Plan
+	if p.compares(jvm) && p.warmup(jvm) > p.Warmup {
+		return fmt.Sprintf("%s (%s for the JVM)", p.Warmup, p.JVMWarmup)
+	}
+	return p.Warmup.String()
+}
+
 // Method describes how the figures were measured.
 func (r *Record) Method() []table.Line {
 	p, run := &r.Plan, &result.Result{Config: r.Config, Env: r.Env, Store: &result.Store{Full: true}}
@@ -211,10 +224,7 @@ func (r *Record) Method() []table.Line {
 	say := func(name, format string, args ...any) {
 		lines = append(lines, table.Line{Name: name, Text: fmt.Sprintf(format, args...)})
 	}
-	warmup := p.Warmup.String()
-	if p.compares(jvm) && p.warmup(jvm) > p.Warmup {
-		warmup += fmt.Sprintf(" (%s for the JVM)", p.JVMWarmup)
-	}
+	warmup := r.warmupWords()
 	if clients := "its own client and connection"; len(p.Outstanding) > 0 || p.Long > 0 {
 		if !p.OwnClients {
 			clients = "one client that all share"
@@ -227,6 +237,9 @@ func (r *Record) Method() []table.Line {
 			text += fmt.Sprintf("; values of %s come last, after another %s of warm-up", r.ValueWords(Load{Variant: Large}), p.Warmup)
 		}
 		say("latency", "%s", text)
+	}
+	if p.Overwrites > 0 {
+		lines = append(lines, r.FilledMethod()...)
 	}
 	if len(p.AllFaults()) > 0 {
 		together := "one cluster at a time"
@@ -266,7 +279,7 @@ func (r *Record) Method() []table.Line {
 		if slices.Contains(p.Faults, powerLoss) {
 			facts[1][1] += fmt.Sprintf("; a power loss uses at least %s keys and an empty store", result.Count(powerLossKeys))
 		}
-		if p.has(Reads) || p.LargeValues > 0 {
+		if p.has(Reads) || p.LargeValues > 0 || p.Overwrites > 0 {
 			facts[1][1] = "unless stated, " + facts[1][1]
 		}
 		if slices.Contains(p.Systems, Own) {
@@ -297,6 +310,7 @@ func (r *Record) Confidence() float64 {
 			rate, _, _ := r.Latency(system, l)
 			add(rate)
 		}
+		add(r.filledCell(system, filledMedian))
 		for _, fault := range r.Plan.AllFaults() {
 			add(r.Outage(system, fault))
 		}
@@ -331,6 +345,9 @@ func (r *Record) Page() *table.Page {
 		long.Add(cells...)
 	}
 	p.Add("LONG RUN", fmt.Sprintf("%d callers for %s, once", Callers, r.Plan.Long), long)
+	if len(r.Filled) > 0 {
+		p.Add("FILLED STORE", r.FilledWords(), r.FilledTable(r.Plan.Systems))
+	}
 	p.Add("OUTAGES", "", r.outageTable())
 	for _, name := range r.Plan.Systems {
 		if s := r.Systems[name]; s != nil {
@@ -361,6 +378,14 @@ func (r *Record) say(p *table.Page) {
 	}
 	for _, l := range r.LongRuns {
 		problems(&l.Trial, "long run")
+	}
+	for _, f := range r.Filled {
+		problems(&f.Trial, "filled store")
+	}
+	for _, system := range r.Plan.Systems {
+		if why := r.NotFilled[system]; why != "" {
+			p.Say("NOTE", "%s was not run with the filled store: %s", system, why)
+		}
 	}
 	var acked uint64
 	all, ok, undecided := r.trials(), 0, 0

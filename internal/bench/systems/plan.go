@@ -80,6 +80,13 @@ type Plan struct {
 
 	Long time.Duration `json:"long_ns,omitempty"` // the length of each system's long run; 0 skips that part
 
+	// Overwrites is how many times the measured writes of the part filled amount to the whole store; 0 skips that part.
+	Overwrites int `json:"overwrites,omitempty"`
+	// Apart lists the systems that have the machine to themselves in the part filled, after the others.
+	Apart []string `json:"apart,omitempty"`
+	// PinMapped applies to the part filled; see bench.Testbed.PinMapped.
+	PinMapped bool `json:"pin_mapped,omitempty"`
+
 	// These fields describe the outage part, which is skipped if Faults is empty.
 	Faults   []string      `json:"faults"`
 	Rate     float64       `json:"rate"`
@@ -223,6 +230,9 @@ func (p *Plan) configs(base bench.Config, system string) (all []bench.Config, er
 	if p.Long > 0 {
 		all = append(all, p.longConfig(base, system))
 	}
+	if p.Overwrites > 0 && p.tooLarge(system, &base.Load) == "" {
+		all = append(all, p.filledConfig(base, system))
+	}
 	for _, fault := range p.AllFaults() {
 		if !applies(system, fault) {
 			continue
@@ -238,6 +248,11 @@ func (p *Plan) configs(base bench.Config, system string) (all []bench.Config, er
 
 // First implements experiment.Plan. It validates the settings of every run.
 func (p *Plan) First(base bench.Config) (first bench.Config, err error) {
+	if p.Overwrites > 0 {
+		if err := p.checkFilled(base); err != nil {
+			return first, err
+		}
+	}
 	if !slices.ContainsFunc(p.Systems, func(s string) bool { all, err := p.configs(base, s); return all != nil || err != nil }) {
 		return first, errors.New("there is nothing to measure; check --systems and --parts")
 	}
@@ -286,11 +301,12 @@ func (p *Plan) Run(ctx context.Context, l *experiment.Lab) (experiment.Record, e
 	}
 	m := &measurement{Plan: p, lab: l, stopping: stopping, record: &Record{
 		Head: experiment.Head{SchemaVersion: schemaVersion, Kind: Kind}, Plan: *p, Started: time.Now().UTC(),
-		Seed: l.Config.Load.Seed, Systems: map[string]*result.System{},
+		Seed: l.Config.Load.Seed, Systems: map[string]*result.System{}, NotFilled: map[string]string{},
 	}}
 	m.record.Plan.Options = withoutSecrets(p.Options)
 	m.latencies(ctx)
 	m.longRuns(ctx)
+	m.filledStores()
 	m.outages(ctx)
 	r := m.record
 	if r.Partial = stopping.Err() != nil; ctx.Err() != nil || len(r.trials()) == 0 {

@@ -37,6 +37,9 @@ type Record struct {
 	Curves   []Curve   `json:"curves"`
 	Outages  []Outage  `json:"outages"`
 	LongRuns []LongRun `json:"long_runs,omitempty"`
+
+	Filled    []Filled          `json:"filled,omitempty"`
+	NotFilled map[string]string `json:"not_filled,omitempty"` // why a system cannot hold the filled store
 }
 
 // Trial holds what is recorded about every cluster.
@@ -199,6 +202,9 @@ func (r *Record) trials() (all []Trial) {
 	for _, l := range r.LongRuns {
 		all = append(all, l.Trial)
 	}
+	for _, f := range r.Filled {
+		all = append(all, f.Trial)
+	}
 	return all
 }
 
@@ -236,6 +242,14 @@ func (r *Record) flaws() (all []flaw) {
 	}
 	for _, l := range r.LongRuns {
 		add(l.System, "long run", l.Point)
+	}
+	for _, f := range r.Filled {
+		for _, w := range f.Writes {
+			add(f.System, "writes to the filled store", w.Point)
+		}
+		for _, p := range f.Reads {
+			add(f.System, "reads of the filled store", p)
+		}
 	}
 	for _, o := range r.Outages {
 		why := gravest(&result.Validity{Reasons: o.Invalid, Codes: o.Codes})

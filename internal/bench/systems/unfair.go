@@ -18,6 +18,7 @@ func (r *Record) Unfair() []table.Part {
 		{Name: "NOT MEASURED"}}
 	const ours, theirs, missing = 0, 1, 2
 	shared, outages := r.Config.Extra["hosts"] == "", len(p.AllFaults()) > 0
+	reads := p.has(Reads) || p.Overwrites > 0
 	weakReads := slices.ContainsFunc(p.Systems, func(s string) bool { return r.Systems[s] != nil && !r.Systems[s].Linearizable })
 	for _, item := range []struct {
 		part  int
@@ -31,11 +32,11 @@ func (r *Record) Unfair() []table.Part {
 		{ours, r.skipsSyncs(), "It does not sync every write, whereas the others do unless their settings say otherwise."},
 		{ours, p.Store == "disk", "Its store commits as rarely as every 10 s and relies on the log in between, while " +
 			"etcd's commits every 100 ms. A short sample may contain no commit, and with few keys a commit writes little."},
-		{ours, p.has(Reads) && (has("nats") || has(jvm)), "NATS and ZooKeeper use their strongest reads, which are slower " +
+		{ours, reads && (has("nats") || has(jvm)), "NATS and ZooKeeper use their strongest reads, which are slower " +
 			"than their defaults."},
 		{ours, !p.OwnClients, "Its client packs concurrent calls into one request and talks to the leader. The other " +
 			"clients send a request for each call, possibly through a follower."},
-		{ours, p.OwnClients && p.has(Packed), "When callers share one client, its client packs their calls into one " +
+		{ours, p.OwnClients && (p.has(Packed) || p.Overwrites > 0), "When callers share one client, its client packs their calls into one " +
 			"request, and the others send a request for each."},
 		{ours, true, "The load generator spends more on each call to another system: a goroutine switch, a timer and a " +
 			"history entry. Every system's writes are read back, but only the others' reads are checked for linearizability."},
@@ -52,13 +53,14 @@ func (r *Record) Unfair() []table.Part {
 		{theirs, p.OwnClients, "The adapters shorten the clients' reconnect pauses and, unless the routing setting " +
 			"says otherwise, send calls to the leader, as paxbench's client does. An application has to do that itself. " +
 			"Spreading the calls over all nodes may give more throughput."},
-		{theirs, p.has(Reads) && weakReads, "paxbench's reads are linearizable, which not every system promises."},
+		{theirs, reads && weakReads, "paxbench's reads are linearizable, which not every system promises."},
 		{theirs, shared, "The nodes share a disk, which may narrow the differences."},
 		{theirs, outages && p.Parallel > 1, "Outages that are measured in parallel compete for the cores, which " +
 			"distorts the shortest ones most."},
 
-		{missing, true, "Data that outgrows the memory, large snapshots, and long logs to replay."},
-		{missing, p.Long == 0, "Snapshots and compactions, because all runs are short."},
+		{missing, p.Overwrites > 0, "Data that outgrows the memory, and a store that has been overwritten for hours."},
+		{missing, p.Overwrites == 0, "Data that outgrows the memory, large snapshots, and long logs to replay."},
+		{missing, p.Long == 0 && p.Overwrites == 0, "Snapshots and compactions, because all runs are short."},
 	} {
 		if item.holds {
 			parts[item.part].Text = append(parts[item.part].Text, item.text)

@@ -42,7 +42,7 @@ const (
 type System struct{}
 
 func (System) Info() system.Info {
-	return system.Info{Name: "etcd", Ports: 2, Advertises: true, Options: append([]system.Option{
+	return system.Info{Name: "etcd", Ports: 2, Advertises: true, Scans: true, Options: append([]system.Option{
 		{Name: "fsync", Default: "always", Server: true, Check: system.OneOf("always", "never"),
 			Help: "always, or never for --unsafe-no-fsync"},
 		{Name: "election-timeout", Default: "1s", Server: true, Check: system.CheckDuration,
@@ -79,11 +79,15 @@ func (System) Command(c system.Cluster, n system.Node) (system.Command, error) {
 		fmt.Sprint("--election-timeout=", election), fmt.Sprint("--heartbeat-interval=", election/10),
 		fmt.Sprint("--unsafe-no-fsync=", c.Options["fsync"] == "never"),
 		// Without compaction, a long run would fill the quota with old revisions.
-		"--quota-backend-bytes=8589934592", "--auto-compaction-retention=1m",
+		fmt.Sprint("--quota-backend-bytes=", quotaGiB(c)<<30), "--auto-compaction-retention=1m",
 		// A saturated node would otherwise log every request as slow.
 		"--log-level=error",
 	}}, nil
 }
+
+// quotaGiB returns the quota of a new cluster: 8 GiB for the old revisions between two compactions, and room for a large
+// store in pages that are half full. It is limited, because etcd maps as much address space.
+func quotaGiB(c system.Cluster) int64 { return min(8+(2*c.Bytes)>>30, 100) }
 
 func connect(ctx context.Context, c system.Cluster, addrs ...string) (*clientv3.Client, error) {
 	secure, err := login.Config(c)
@@ -171,7 +175,7 @@ func (e System) Prepare(ctx context.Context, c system.Cluster) (system.Descripti
 		}
 		election := c.Duration("election-timeout")
 		d.Settings = []string{sync, fmt.Sprintf("election timeout: %s, heartbeat %s", election, election/10),
-			"storage: quota 8 GiB, compaction every minute"}
+			fmt.Sprintf("storage: quota %d GiB, compaction every minute", quotaGiB(c))}
 	}
 	reads := "reads: linearizable"
 	if c.StaleReads {
@@ -272,18 +276,33 @@ func (c *client) put(ctx context.Context, key string, value []byte) error {
 	return err
 }
 
-func (c *client) Get(ctx context.Context, key string, stale bool) ([]byte, error) {
-	var options []clientv3.OpOption
+func (c *client) read(ctx context.Context, key string, stale bool, options ...clientv3.OpOption) (*clientv3.GetResponse, error) {
 	if stale {
 		options = append(options, clientv3.WithSerializable())
 	} else {
 		ctx = clientv3.WithRequireLeader(ctx)
 	}
-	r, err := c.conn().Get(ctx, c.prefix+key, options...)
+	return c.conn().Get(ctx, c.prefix+key, options...)
+}
+
+func (c *client) Get(ctx context.Context, key string, stale bool) ([]byte, error) {
+	r, err := c.read(ctx, key, stale)
 	if err != nil || len(r.Kvs) == 0 {
 		return nil, err
 	}
 	return r.Kvs[0].Value, nil
+}
+
+func (c *client) Scan(ctx context.Context, from string, limit int, stale bool, each func(key, value []byte)) error {
+	r, err := c.read(ctx, from, stale, clientv3.WithRange(clientv3.GetPrefixRangeEnd(c.prefix)),
+		clientv3.WithLimit(int64(limit)))
+	if err != nil {
+		return err
+	}
+	for _, kv := range r.Kvs {
+		each(kv.Key[len(c.prefix):], kv.Value)
+	}
+	return nil
 }
 
 func (c *client) Close() error {

@@ -54,6 +54,8 @@ func (*System) Info() system.Info {
 		{Name: "election-timeout", Default: electionDefault.String(), Server: true, Check: system.CheckDuration,
 			Help: "how long a node waits for a silent peer; tickTime is a fifth of it"},
 		{Name: "tick-time", Server: true, Check: system.CheckDuration, Help: "tickTime, in place of election-timeout"},
+		{Name: "heap", Default: "1GiB", Server: true, Check: login.CheckSize,
+			Help: "each server's Java heap, which holds all keys and values"},
 		system.Routing,
 	}, login.Options(login.Prefix, system.Option{Name: "data-limit", Default: "64MiB", Running: true,
 		Check: login.CheckSize, Help: "how much of the servers' heap the load's znodes may take"})...)}
@@ -61,6 +63,11 @@ func (*System) Info() system.Info {
 
 func tickTime(c system.Cluster) time.Duration {
 	return cmp.Or(c.Duration("tick-time"), c.Duration("election-timeout")/syncLimit).Truncate(time.Millisecond)
+}
+
+func heapMiB(c system.Cluster) int64 {
+	heap, _ := units.ParseBytes(c.Options["heap"]) // the option's Check has accepted it
+	return heap >> 20
 }
 
 // debianJars are the jars that Debian's server needs. Copying them leaves only Java to be installed on other hosts.
@@ -112,7 +119,8 @@ func (*System) Command(c system.Cluster, n system.Node) (system.Command, error) 
 	file := path.Join(n.ConfigDir, "zoo.cfg")
 	return system.Command{
 		CleanEnv: true,
-		Args: []string{"java", "-Xmx1g", "-XX:-UsePerfData", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
+		Args: []string{"java", fmt.Sprintf("-Xmx%dm", heapMiB(c)), "-XX:-UsePerfData",
+			"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
 			"-cp", strings.Join(n.Files, ":"), "org.apache.zookeeper.server.quorum.QuorumPeerMain", file},
 		// Every start writes myid, because nothing syncs it and a power loss may take it.
 		Write: map[string]string{file: config, path.Join(n.DataDir, "myid"): fmt.Sprintln(n.Index + 1)},
@@ -239,7 +247,7 @@ func (s *System) Prepare(ctx context.Context, c system.Cluster) (system.Descript
 		}
 		tick := tickTime(c)
 		d.Settings = []string{sync, fmt.Sprintf("election timeout: %s (tickTime %s, syncLimit %d), or a closed connection",
-			syncLimit*tick, tick, syncLimit), "Java heap: 1 GiB"}
+			syncLimit*tick, tick, syncLimit), fmt.Sprintf("Java heap: %.3g GiB", float64(heapMiB(c))/1024)}
 	}
 	reads := "reads: sync, then getData"
 	if c.StaleReads {

@@ -21,7 +21,7 @@ const Connection = "Connection"
 // ClusterSettings returns the settings that identify a running cluster.
 func ClusterSettings(targets *[]string, id *uint64, tls *string) setting.Table {
 	return setting.In(Connection, setting.Table{
-		{Name: "targets", Value: setting.Parsed(targets, parseTargets), Kind: "addresses",
+		{Name: "targets", Value: setting.Parsed(targets, ParseTargets), Kind: "addresses",
 			List:  true,
 			Usage: "nodes to contact: host:port,host:port,...; one reachable node is enough"},
 		{Name: "cluster-id", Value: setting.Parsed(id, ParseClusterID), Kind: "id", Usage: "ID of the cluster"},
@@ -83,7 +83,8 @@ func ParseClusterID(text string) (uint64, error) {
 // errLoginInAddress must not be printed with the flag's value.
 var errLoginInAddress = errors.New(setting.LoginInAddress)
 
-func parseTargets(text string) ([]string, error) {
+// ParseTargets parses a list of addresses.
+func ParseTargets(text string) ([]string, error) {
 	if setting.HoldsLogin(text) {
 		return nil, errLoginInAddress
 	}

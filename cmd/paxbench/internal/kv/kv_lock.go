@@ -61,7 +61,7 @@ func (c *kvCommand) lock(ctx context.Context) error {
 			signal.Notify(signals, s)
 		}
 	}
-	ran := lockrun.Run(l.Context(), cmd, lockrun.HasTerminal(), signals, kvclient.LockGrace(c.options.TTL)/2)
+	ran := lockrun.Run(l.Context(), cmd, lockrun.HasTerminal(), signals, kvclient.LockGrace(c.options.TTL)/2, c.Warnf)
 
 	ctx, cancel := context.WithTimeout(context.Background(), min(c.timeout, c.options.TTL))
 	defer cancel()

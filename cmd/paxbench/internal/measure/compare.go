@@ -14,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/compare"
+	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/bench/sides"
@@ -76,9 +77,10 @@ the Wilcoxon signed-rank test. Given enough pairs, the intervals of all gates ho
 regression only if its whole interval lies beyond --threshold. The 'detects' column is the minimum detectable effect.
 With fewer than 6 usable runs per side, the result is inconclusive.
 
-A run that the machine disturbed is left out, and its pair is repeated. But it is a regression if B fails the load
-where A does not, has more failed or unknown operations, crashes or does not start. More than half of B's usable runs
-must meet each --slo.
+A pair that the machine disturbed is kept, and widens the intervals. The line UNDECIDED names each gate whose interval
+leaves room for a regression. Runs and slices with too few samples are repeated for longer. It is a regression if B
+fails the load where A does not, has more failed or unknown operations, crashes or does not start. More than half of B's
+usable runs must meet each --slo.
 
 Recorded sets are not paired, so they use the interval of the Mann-Whitney test. They may come from several hosts or
 containers of one type: the same system, CPU, number of cores, memory and kind of disk.
@@ -308,7 +310,7 @@ func (a *app) chooseSlices(c *compareConfig, both [2]side) {
 // lockstepOverrides lists the flags that a lockstep run does not take from the user. On a shaped network, its
 // operations would take minutes.
 var lockstepOverrides = []string{"clients", "inflight", "rate", "arrival", "duration", "warmup", "ops", "fault", "slo",
-	"seed", "profile", "generators", "conflict", "link-bandwidth", "link-rtt"}
+	"seed", "profile", "generators", "conflict", "link-bandwidth", "link-rtt", "regions", "clients-at", "sync-time"}
 
 // side builds the arguments for side i. It parses them as the run command would, so that mistakes are reported before
 // anything starts. It only accepts flags that this binary knows, even if the side uses another binary.
@@ -358,8 +360,12 @@ func (c *compareConfig) side(i int) (side, error) {
 		"slo": len(settings.SLOs) > 0, "generators": settings.Generators > 1,
 		"system": isForeign(settings.System), "load-hosts": len(settings.LoadHosts) > 0,
 		// A slice would end before a slow or long link is full.
-		"link-bandwidth": settings.Network.Bandwidth > 0, "link-rtt": settings.Network.RTT > 0}
-	for _, flag := range []string{"fault", "ops", "slo", "generators", "system", "load-hosts", "link-bandwidth", "link-rtt"} {
+		"link-bandwidth": settings.Network.Bandwidth > 0, "link-rtt": settings.Network.RTT > 0,
+		"regions": settings.Network.Regions != "",
+		// Every slice would insert the same keys.
+		"workload": (&load.Config{YCSB: settings.Workload}).Inserts()}
+	for _, flag := range []string{"fault", "ops", "slo", "generators", "system", "load-hosts", "link-bandwidth", "link-rtt",
+		"regions", "workload"} {
 		if needs[flag] {
 			s.fullRun = append(s.fullRun, flag)
 		}

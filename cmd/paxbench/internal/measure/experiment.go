@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"os"
+	"runtime/debug"
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/machine"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -88,6 +90,13 @@ func (a *app) runPlan(c *experimentConfig, plan experiment.Plan) error {
 func (a *app) supervise(c *runConfig, planned *bench.Config, many bool,
 	run func(context.Context, *progress) error) (stopped bool, err error) {
 	a.Begin()
+	processes := 1
+	if planned.Cluster != bench.Remote && planned.Cluster != bench.InProc && len(planned.Hosts) == 0 {
+		processes += planned.Nodes
+	}
+	if share, ok := machine.MemoryShare(processes); ok {
+		debug.SetMemoryLimit(share)
+	}
 	if c.Cluster != bench.Remote {
 		a.leftovers(c.DataDir)
 	} else {

@@ -89,7 +89,7 @@ var otherValues = map[string]string{
 	"rate": "123", "from": "123", "to": "12345", "peak": "123", "overload": "3", "lease": "300ms",
 	"failover fault": "pause:leader", "scenario mode": "basic", "store": "disk", "system": "etcd",
 	"system-option": "a=b", "hosts": "a,b,c", "load-hosts": "d", "systems": "etcd", "parts": "outage",
-	"link-bandwidth":   "10Mbit",
+	"link-bandwidth": "10Mbit", "workload": "ycsb-a", "regions": "1-2=1ms/1-3=2ms/2-3=3ms", "clients-at": "2", "leader": "2",
 	"systems inflight": "2", "faults": "kill", "variants": "reads", "systems store": "memory",
 }
 

@@ -18,9 +18,10 @@ func FaultHelp() *cobra.Command {
 The fault is injected at time 'at', counted from the end of the warm-up, and is repaired after 'duration'. A target such
 as 'leader' is resolved at the moment of injection, and --seed determines any random choice.
 
-For both the injection and the repair, the report shows how long no write was acknowledged and when throughput was back
-at 95%. It also shows how many operations failed or have an unknown outcome, and the total extra latency that the fault
-caused. At the end, all replicas are checked for lost writes.
+For both the injection and the repair, the report shows how long no write was acknowledged, or no read, in the group
+that fared worst, and when throughput was back at 95%. It shows the rate and the percentiles before, during and after
+each fault, and how many operations failed or have an unknown outcome. At the end, all replicas are checked for lost
+writes.
 
 `)
 	_ = cluster.WriteFaultHelp(&b) // writing to a strings.Builder cannot fail

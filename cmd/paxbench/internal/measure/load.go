@@ -52,6 +52,7 @@ tls-key, tls-server-name, user and password-file.`,
 		"only paxbench's own engine has one")
 	a.ConfigFlags(cmd, func() error {
 		deriveSettings(fs, &c.Config)
+		extendDuration(fs, &c.Load, c.SLOs)
 		if c.Nodes = len(c.Targets); c.Nodes == 0 {
 			return cli.Usagef("load needs --targets: nodes of the cluster, host:port,host:port,...")
 		}

@@ -41,7 +41,7 @@ The exit codes are the same as for run.`,
 	fs := cmd.Flags()
 	cli.Add(fs, setting.Table{{Name: "print-command", Value: &printOnly, Section: "Replay",
 		Usage: "print the equivalent run command, and exit"}},
-		runTable(&c.Config).Only("system hosts load-hosts ssh host-dir data-dir keep-data allow-tmpfs no-probe"),
+		runTable(&c.Config).Only("workload system hosts load-hosts ssh host-dir data-dir keep-data allow-tmpfs no-probe"),
 		historyTable(&c.Config), disturbedTable(&c.output),
 		outputTable(&c.output, "the full record of the new run", formats))
 	for name := range strings.FieldsSeq("output format data-dir keep-data allow-tmpfs no-probe history " +

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/paxbench/paxbench/bench"
@@ -13,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -86,6 +88,7 @@ killed, the next run reports the data that it left in --data-dir and offers to r
 		outputTable(&c.output, "the full record", runFormats))
 	a.ConfigFlags(cmd, func() error {
 		deriveSettings(fs, &c.Config)
+		extendDuration(fs, &c.Load, c.SLOs)
 		if repeat.Rounds > 1 {
 			return a.runPlan(&experimentConfig{runConfig: *c, fs: fs, many: true}, repeat)
 		}
@@ -99,18 +102,37 @@ func deriveSettings(fs *pflag.FlagSet, c *bench.Config) {
 	if c.NodeBinary != "" && !fs.Changed("sm") {
 		c.Engine.StateMachine = "null"
 	}
+	ycsb := slices.Contains(load.YCSBNames, c.Workload)
+	if ycsb {
+		setDefaults(fs, map[string]string{"value-size": "1000"}) // ten fields of 100 bytes
+	}
 	if len(c.Hosts) > 0 {
 		setDefaults(fs, map[string]string{"nodes": strconv.Itoa(len(c.Hosts))})
+	}
+	if c.Network.Regions != "" && len(c.Load.Places) == 0 {
+		for node := range min(c.Nodes, wire.NodesMax) {
+			c.Load.Places = append(c.Load.Places, node+1)
+		}
+	}
+	if n := len(c.Load.Places); n > 0 { // so that all places send the same share
+		setDefaults(fs, map[string]string{"clients": strconv.Itoa((c.Load.Clients + n - 1) / n * n)})
 	}
 	if n := c.LinkInflight(); n > 0 && c.Name == "run" { // the other commands choose their own loads
 		setDefaults(fs, map[string]string{"inflight": strconv.Itoa(n)})
 	}
-	if isForeign(c.System) {
+	if isForeign(c.System) || ycsb {
 		setDefaults(fs, commonLoad(c))
 	}
 	c.Load.SM, _ = load.ParseSM(c.Engine.StateMachine) // cannot fail: --sm only accepts what ParseSM accepts
 	if c.Load.Ops > 0 && !fs.Changed("duration") {
 		c.Load.Duration = 0 // the default duration must not end the run before --ops is reached
+	}
+}
+
+// extendDuration lengthens the default duration of a slow open loop, so that the run gets enough samples.
+func extendDuration(fs *pflag.FlagSet, l *load.Config, slos []result.SLO) {
+	if due := l.Rate * l.Duration.Seconds(); due > 0 && !fs.Changed("duration") {
+		l.Duration = result.Extend(l.Duration, result.SamplesFor(slos, l.Reads)/due)
 	}
 }
 

@@ -1,9 +1,12 @@
 package measure
 
 import (
+	"slices"
 	"time"
 
+	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
@@ -22,15 +25,19 @@ func newSearch(a *app) *cobra.Command {
 		Short: "Find the highest rate that meets a latency or other objective",
 		Long: `search runs open loops. It doubles the rate until an objective is missed, and then bisects between the
 highest rate that met the objectives and the lowest that did not. Each rate is decided by the majority of --rounds
-runs, and an invalid run counts as a miss. If operations were sent late but served in time, search reports that the
-load generator is the bottleneck.
+runs. A run with too few samples is repeated for longer, up to two minutes. If operations were sent late but served in
+time, search reports that the load generator is the bottleneck.
 
-A run that was disturbed by other work on the machine is repeated. After three such runs in a row, search stops and
-reports what it has found. The rates that it tried form a curve of latency against throughput.
+A run that meets the objectives counts even if other work on the machine disturbed it. A disturbed run that misses them
+is repeated twice. If such runs decide the result, search says that it is a lower bound. The rates that it tried form a
+curve of latency against throughput.
+
+With --targets, search measures a running cluster as 'paxbench load' does, and overloads it in the end. --to limits that.
 
 Exit codes: 0 found, 3 no rate meets the objectives, 5 safety violated, 6 the generator is the bottleneck or the
 machine was busy.`,
 		Example: `  paxbench search --slo 'p99<5ms'
+  paxbench search --slo 'p99<20ms' --targets 127.0.0.1:7001 --cluster-id 7
   paxbench search --nodes 5 --slo 'p99<10ms' --slo 'p999<50ms' --from 10000 --precision 2%
   paxbench search --slo 'p99<5ms' --value-size 1KiB --format json -o curve.json`,
 	}
@@ -49,14 +56,26 @@ machine was busy.`,
 			Range: setting.Between(1, 1<<10, "give the number of runs for each point"),
 			Usage: "runs per rate (an odd number); the majority decides"},
 	}))
+	connection := cli.ClusterSettings(&c.Targets, &c.ClusterID, &c.TLS)
+	connection[0].Usage = "measure this running cluster instead of starting one: host:port,host:port,..."
+	connection[0].FlagOnly = true // an operator's PAXBENCH_TARGETS must not turn a search against that cluster
+	for i := range connection[1:] {
+		connection[i+1].Ignored = setting.If("targets", "", "it applies to a running cluster; give --targets")
+	}
+	cli.Add(fs, connection)
 	a.experiment(cmd, c, "the search", func() (experiment.Plan, error) {
 		if fs.Changed("rate") {
 			return nil, cli.Usagef("search: --rate cannot be set, because search finds the rate itself; use --from " +
 				"and --to as bounds")
 		}
+		if err := a.useTargets(c); err != nil {
+			return nil, err
+		}
+		c.Load.Rate = p.From
+		if isForeign(c.System) || slices.Contains(load.YCSBNames, c.Workload) {
+			setDefaults(fs, commonLoad(&c.Config)) // again, now that the loop is open
+		}
 		if isForeign(c.System) {
-			c.Load.Rate = p.From // commonLoad must know that the loop is open
-			setDefaults(fs, commonLoad(&c.Config))
 			setDefaults(fs, map[string]string{"warmup": foreignWarmup.String()})
 		}
 		c.seed()
@@ -66,4 +85,29 @@ machine was busy.`,
 	cli.Lookup(fs, "slo").Section = "Search"
 	cli.Lookup(fs, "arrival").Ignored = nil // the loop is always open
 	return cmd
+}
+
+// useTargets makes the search measure a running cluster, if --targets names one. It warns of the flags that load lacks.
+func (a *app) useTargets(c *experimentConfig) error {
+	if len(c.Targets) == 0 {
+		c.TLS = ""
+		return nil
+	}
+	c.Name = "load"
+	c.Cluster = bench.Remote
+	c.Nodes = len(c.Targets)
+	if c.fs.Changed("groups") {
+		c.Load.Groups = c.Engine.Groups
+	}
+	if c.NodeBinary != "" {
+		return cli.Usagef("--node-binary starts nodes; with --targets, give the program as --workload")
+	}
+	c.ServeBinary = ""
+	applies := newLoad(a).Flags()
+	for _, s := range runTable(&bench.Config{}) {
+		if c.fs.Changed(s.Name) && applies.Lookup(s.Name) == nil {
+			a.Ignore(s.Name, "the cluster at --targets is already running")
+		}
+	}
+	return nil
 }

@@ -6,17 +6,20 @@ import (
 	"math"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/proxy"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/nodeconfig"
 	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/paxbench/paxbench/internal/units"
+	"github.com/paxbench/paxbench/wire"
 )
 
 // runTable returns the settings of a run. All commands that start runs share them.
@@ -39,19 +42,26 @@ func runTable(c *bench.Config) setting.Table {
 		{Name: "inflight", Value: &c.Load.Inflight, Record: "inflight",
 			Range: setting.Between(1, 1<<22, "give the number of operations in flight per client"),
 			Usage: "operations in flight per client; exact in a closed loop, and a maximum in an open loop"},
+		{Name: "workload", Value: setting.Parsed(&c.Workload, cli.ExpandHome), Kind: "name", Suggest: load.YCSBNames,
+			Record: "extra.workload", UserOnly: true,
+			Usage: "the operations to send: ycsb-a to ycsb-f, or the path of your own program (see package bench/custom). " +
+				"With YCSB, the default load is 64 single calls in flight on 1,000 values of 1,000 bytes"},
 		{Name: "value-size", Value: setting.Parsed(&c.Load.Values.Sizes, load.ParseSizes), Kind: "sizes",
-			Record: "value_size", Usage: "bytes per value: 16, uniform:1..1024 or list:16,64,1KiB"},
-		{Name: "reads", Value: &c.Load.Reads, Kind: setting.Percent, Record: "reads",
+			Record: "value_size", Ignored: ownOperations,
+			Usage: "bytes per value: 16, uniform:1..1024 or list:16,64,1KiB"},
+		{Name: "reads", Value: &c.Load.Reads, Kind: setting.Percent, Record: "reads", Ignored: ownMix,
 			Usage: "share of operations that are reads, as in 0.95 or 95%; needs --sm kv"},
 		{Name: "keys", Value: &c.Load.Keys, Record: "keys",
 			Range:   setting.Between(1, load.KeysMax, "tracking acknowledged writes takes memory for each key"),
 			Ignored: noKeys, Usage: "number of distinct keys; only used with --sm kv"},
 		{Name: "dist", Value: setting.Parsed(&c.Load.Dist, load.ParseDist), Kind: "dist",
-			Suggest: []string{"uniform", "zipf", "hotspot"}, Record: "dist", Ignored: noKeys,
+			Suggest: []string{"uniform", "zipf", "hotspot"}, Record: "dist", Ignored: slices.Concat(noKeys, ownMix),
 			Usage: "key distribution: uniform, zipf:0.99 or hotspot:0.2:0.8"},
 		{Name: "read-mode", Value: setting.Parsed(&c.Load.ReadMode, load.ParseReadMode), Kind: "mode",
 			Suggest: enum(load.ParseReadMode), Record: "read_mode",
-			Ignored: setting.If("reads", "0", "the load has no reads; give --reads"),
+			Ignored: setting.When(func(f setting.Flags) bool {
+				return f.Text("reads") == "0" && f.Text("workload")+f.Text("node-binary") == ""
+			}, "the load has no reads; give --reads"),
 			Usage: "how reads are served; quorum is linearizable and has a majority confirm the leader, log goes " +
 				"through the log, lease is linearizable and relies on the leader's lease, and stale reads the state " +
 				"of one replica"},
@@ -103,6 +113,20 @@ func runTable(c *bench.Config) setting.Table {
 		{Name: "link-rtt", Value: &c.Network.RTT, Record: "extra.link_rtt", Ignored: noLinks,
 			Range: setting.Between(0, 10*time.Second, "50ms is typical between regions"),
 			Usage: "round-trip time between two nodes, as in 50ms; the clients' connections are not delayed"},
+		{Name: "regions", Value: setting.Parsed(&c.Network.Regions, proxy.ParseRegions), Kind: "pairs",
+			Record: "extra.regions",
+			Usage: "round-trip time for each pair of nodes, as in 1-2=20ms/1-3=80ms/2-3=60ms; other pairs get --link-rtt. " +
+				"Clients are then placed beside all nodes"},
+		{Name: "clients-at", Value: setting.Parsed(&c.Load.Places, parsePlaces), Kind: "nodes", Record: "extra.clients_at",
+			Usage: "nodes beside which the clients are placed in turn, as in 1/3; they reach the others over that node's " +
+				"links, and the report gives the latency at each place"},
+		{Name: "leader", Value: &c.Leader, Record: "extra.leader",
+			Range:   setting.Between(0, wire.NodesMax, "give a node's number"),
+			Ignored: setting.Unless("mode", "multi", "only mode multi has a leader to choose"),
+			Usage:   "node that leads all groups; 0 leaves it to the election"},
+		{Name: "sync-time", Value: &c.SyncTime, Record: "extra.sync_time",
+			Range: setting.Between(0, 10*time.Second, "1ms to 5ms is typical of a cloud disk"),
+			Usage: "least time that each sync of the log takes, as on a slower disk; 0s for this disk's own"},
 	}), engine, setting.In(setting.Cluster, setting.Table{
 		{Name: "node-binary", Value: &c.NodeBinary, Kind: setting.File, UserOnly: true,
 			Usage: "run the nodes with this program, which has its own state machine (see package bench/custom); " +
@@ -170,9 +194,12 @@ func runTable(c *bench.Config) setting.Table {
 
 // These are conditions under which several settings of a run have no effect.
 var (
-	closedLoop = setting.If("rate", "0", "a closed loop has no schedule; give --rate")
-	noKeys     = append(setting.If("sm", "null", "--sm null has no keys"),
-		setting.Unless("node-binary", "", "the program of --node-binary chooses its own keys")...)
+	closedLoop    = setting.If("rate", "0", "a closed loop has no schedule; give --rate")
+	noKeys        = append(setting.If("sm", "null", "--sm null has no keys"), ownOperations...)
+	ownMix        = setting.When(func(f setting.Flags) bool { return f.Text("workload") != "" }, "the --workload decides that")
+	ownOperations = setting.When(func(f setting.Flags) bool {
+		return f.Text("node-binary") != "" || strings.Contains(f.Text("workload"), "/")
+	}, "the program of --workload or --node-binary chooses its own keys and values")
 	noLinks = setting.If("nodes", "1", "a single node has no links")
 	noHosts = setting.When(func(f setting.Flags) bool { return f.Text("hosts")+f.Text("load-hosts") == "" },
 		"everything runs on this machine; give --hosts or --load-hosts")
@@ -239,6 +266,18 @@ func enum[T interface {
 		names = append(names, v.String())
 	}
 	return names
+}
+
+// parsePlaces parses a list of nodes, separated by slashes or commas.
+func parsePlaces(text string) (places []int, err error) {
+	for word := range strings.FieldsFuncSeq(text, func(c rune) bool { return c == '/' || c == ',' }) {
+		node, err := strconv.Atoi(word)
+		if err != nil || node < 1 {
+			return nil, errors.New("give the numbers of nodes, as in 1/3")
+		}
+		places = append(places, node)
+	}
+	return places, nil
 }
 
 func parseCluster(text string) (string, error) {

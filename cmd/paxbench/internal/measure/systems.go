@@ -20,7 +20,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-var systemsParts = []string{"latency", "long", "outage", "timeout"}
+var systemsParts = []string{"latency", "long", "outage", "timeout", "filled"}
 
 // systemsShared lists the flags of run that systems accepts too. It chooses the rest of the load itself.
 const systemsShared = "nodes link-bandwidth link-rtt hosts load-hosts ssh host-dir keys value-size seed fsync " +
@@ -42,6 +42,8 @@ It first checks that every system is installed, and that it has the privileges f
   outage   the longest time without an acknowledged write, and the share of failed writes, when the leader is killed,
            paused or partitioned, its disk stalls, or all nodes lose power
   timeout  the same for a paused leader, with equal election timeouts in the systems that allow it
+  filled   writes, random reads, memory, disk space and the time to restart, with a large store of --keys values of
+           --value-size; it runs only if --parts names it
 
 Every run ends with an audit of its writes. The report gives medians with intervals, each system's settings, and every
 run that failed, is invalid or violated safety. Ctrl-C reports what has been measured.
@@ -52,6 +54,7 @@ compete for the machine.
 Exit codes: 0 ok, 1 a run failed, 5 safety violated, 6 a run is invalid for another reason than a busy machine.`,
 		Example: `  paxbench systems -o systems.json --plots plots
   paxbench systems --systems paxbench,etcd --parts latency --inflight 1,64
+  paxbench systems --parts filled --keys 250000 --value-size 8KiB
   paxbench systems --hosts a,b,c --faults kill,partition --rounds 6
   paxbench systems --faults power-loss --parts outage --fsync never`,
 	}
@@ -75,7 +78,7 @@ Exit codes: 0 ok, 1 a run failed, 5 safety violated, 6 a run is invalid for anot
 		{Name: "system-option", Value: systemOptions(&c.SystemOptions), Kind: "name=value",
 			Usage: "setting of one system, as SYSTEM:name=value (repeatable)"},
 		{Name: "parts", Value: setting.Parsed(&parts, cli.ListOf(systems.ListMax, cli.OneOf(systemsParts...))),
-			Default: strings.Join(systemsParts, ","), Kind: "names", List: true, Suggest: systemsParts,
+			Default: "latency,long,outage,timeout", Kind: "names", List: true, Suggest: systemsParts,
 			Usage: "what to measure"},
 		{Name: "rounds", Value: &p.Rounds, Default: 5,
 			Range: setting.Between(1, 1<<16, "a comparison needs 6 for a verdict"),
@@ -100,17 +103,25 @@ Exit codes: 0 ok, 1 a run failed, 5 safety violated, 6 a run is invalid for anot
 			Range: setting.Between(0, 512<<10, "16KiB is typical; for more, use --value-size"),
 			Usage: "measure each number of callers again with values of this size, on the same clusters"},
 		{Name: "slice", Value: &p.Slice, Default: 5 * time.Second,
-			Range: setting.Between(1, time.Hour, "5s is typical"), Ignored: lacks("latency"),
+			Range: setting.Between(1, time.Hour, "5s is typical"), Ignored: lacks("latency", "filled"),
 			Usage: "how long to measure each load"},
 		{Name: "warmup", Value: &p.Warmup, Default: 2 * time.Second,
-			Range: setting.Between(0, time.Hour, "a few seconds is typical"), Ignored: lacks("latency", "long"),
+			Range: setting.Between(0, time.Hour, "a few seconds is typical"), Ignored: lacks("latency", "long", "filled"),
 			Usage: "how long to load each cluster before measuring it"},
 		{Name: "jvm-warmup", Value: &p.JVMWarmup, Default: 15 * time.Second,
-			Range: setting.Between(0, time.Hour, "15s is typical"), Ignored: lacks("latency", "long"),
+			Range: setting.Between(0, time.Hour, "15s is typical"), Ignored: lacks("latency", "long", "filled"),
 			Usage: "the warm-up of ZooKeeper, if it is longer than --warmup"},
 		{Name: "long", Value: &p.Long, Default: 3 * time.Minute,
 			Range: setting.Between(time.Second, 24*time.Hour, "a few minutes is typical"), Ignored: lacks("long"),
 			Usage: "length of each system's long run"},
+		{Name: "overwrites", Value: &p.Overwrites, Default: 1,
+			Range: setting.Between(1, 1000, "1 to 3 is typical"), Ignored: lacks("filled"),
+			Usage: "measured writes in the part filled, over all rounds, as a multiple of --keys"},
+		{Name: "apart", Kind: "names", List: true, Ignored: lacks("filled"),
+			Value: setting.Parsed(&p.Apart, cli.ListOf(systems.ListMax, func(name string) (string, error) { return name, nil })),
+			Usage: "systems that do not fit into memory beside the others; the part filled measures each alone, afterwards"},
+		{Name: "pin-mapped", Value: &p.PinMapped, Ignored: lacks("filled"),
+			Usage: "keep the files that nodes map, such as etcd's database, in memory during the part filled; needs root"},
 	}), setting.In("Outages", setting.Table{
 		{Name: "faults", Value: setting.Parsed(&p.Faults, cli.ListOf(systems.ListMax, cli.OneOf(systems.Faults...))),
 			Default: strings.Join(systems.Faults, ","), Kind: "names", List: true, Suggest: systems.Faults,
@@ -145,6 +156,9 @@ Exit codes: 0 ok, 1 a run failed, 5 safety violated, 6 a run is invalid for anot
 		}
 		if !slices.Contains(parts, "long") {
 			p.Long = 0
+		}
+		if !slices.Contains(parts, "filled") {
+			p.Overwrites = 0
 		}
 		if !slices.Contains(parts, "timeout") {
 			p.ElectionTimeout = 0

@@ -41,7 +41,7 @@ node while the cluster is running. A change is done once it is in effect and a q
 everything that was chosen before it.
 
   add      First start the new node with 'paxbench serve --join --start auto', an empty data directory, and an ID
-           higher than any used before. Then add it with the address at which members and clients reach it. It copies
+           that was never used before. Then add it with the address at which members and clients reach it. It copies
            the log from the others and votes once it has caught up. It is refused if its settings, such as --groups,
            differ from the cluster's. With --replica it becomes a read replica, which follows the log and serves reads
            from its own state, but never votes or leads. Losing a read replica does not affect the others.

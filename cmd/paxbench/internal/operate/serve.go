@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"maps"
 	"os"
 	"os/signal"
 	"runtime"
@@ -24,6 +23,7 @@ import (
 	"github.com/paxbench/paxbench/internal/nodehttp"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )
 
@@ -68,7 +68,7 @@ command again.
 
 UNDER A SUPERVISOR. --start auto lets you use the same command for every start. A node that has data continues with
 it. A node with an empty directory bootstraps if all members are new, so start them together; otherwise it recovers as
-with --rejoin. A node that was added with --join must be replaced instead. A single-node cluster has no peers to ask,
+with --rejoin. So does a node with a corrupt log, if the others have a leader. A single-node cluster has no peers to ask,
 so it uses --start alone, which always bootstraps an empty directory. Once that cluster has other nodes, use --start
 auto instead. --rejoin and --accept-torn-tail work with --start auto. Remove them once the node has started.
 
@@ -86,9 +86,9 @@ requirements. Recover one node at a time.
 DAMAGED STORE. If the store of --store disk is damaged or missing, start the node once with --rebuild-store. It fetches
 the state from another node, and keeps its log, its votes and its ID.
 
-ADDING A NODE. A new node runs with --join on every start, and with --start auto or, the first time, --bootstrap. Its
-ID must be higher than any used before, and its --peers must list itself and at least one member. 'paxbench members
-add' then makes it a member.
+ADDING A NODE. Give a new node an ID that the cluster has never used, its own address in --listen, and any member's
+address in --join-via. It asks to be added, and votes once it has caught up. A restart does not need --join-via. With
+--join --start auto instead, the node waits for 'paxbench members add'.
 
 MOVING A NODE. If a node comes back at a new address, update its own entry in --peers, and inform the others with
 'paxbench members move'.`,
@@ -96,19 +96,19 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
     --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003
   paxbench serve --node 1 --cluster-id 7 --data-dir /var/lib/paxbench --start auto \
     --peers 1=10.0.0.1:7001,2=10.0.0.2:7001,3=10.0.0.3:7001
-  paxbench serve --node 4 --cluster-id 7 --data-dir data/4 --join --start auto \
-    --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,4=127.0.0.1:7004`,
+  paxbench serve --node 4 --cluster-id 7 --data-dir data/4 --listen 127.0.0.1:7004 \
+    --join-via 127.0.0.1:7001`,
 		Args: cli.NoArgs,
 	}
-	cli.Common(cmd, "node cluster-id peers data-dir start bootstrap join listen tls http config")
+	cli.Common(cmd, "node cluster-id peers data-dir start bootstrap join-via listen tls http config")
 	fs := cmd.Flags()
 	cli.Add(fs, setting.In("Node", setting.Table{
 		{Name: "node", Value: (*uint32)(&c.Node), Usage: "ID of this node, starting at 1"},
 		{Name: "cluster-id", Value: setting.Parsed((*uint64)(&c.Cluster), cli.ParseClusterID), Kind: "id",
 			Usage: "ID of the cluster, the same on all nodes"},
 		{Name: "peers", Value: setting.Parsed(&c.Peers, admin.ParsePeers), Kind: "peers", List: true,
-			Usage: "initial members: 1=host:port,2=host:port,...; includes this node. With --join, list this node " +
-				"and at least one member"},
+			Usage: "initial members: 1=host:port,2=host:port,...; includes this node. A joining node needs only its " +
+				"own entry, which defaults to --listen"},
 		{Name: "data-dir", Value: &c.Dir, Kind: setting.Dir,
 			Usage: "directory for this node's log, snapshots and identity"},
 		{Name: "listen", Value: &c.Listen,
@@ -130,8 +130,13 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
 				"members are new, and alone is for a single-node cluster"},
 		{Name: "bootstrap", Value: &c.Bootstrap, Usage: "initialize an empty data directory (first start only)"},
 		{Name: "join", Value: &c.Join,
-			Usage: "join an existing cluster; required on every start. 'paxbench members add' makes the node a " +
-				"member or a read replica"},
+			Usage: "wait until 'paxbench members add' makes this node a member or a read replica; required on every " +
+				"start if --peers lists other nodes"},
+		{Name: "join-via", Value: setting.Parsed(&c.JoinVia, cli.ParseTargets), Kind: "addresses", List: true,
+			Usage: "ask the cluster at these addresses to add this node; one member is enough. Implies --join and " +
+				"--start auto"},
+		{Name: "join-as-replica", Value: &c.JoinAsReplica,
+			Usage: "with --join-via, become a read replica instead of a voter"},
 		{Name: "rejoin", Value: &c.Rejoin,
 			Usage: "recover from a lost, corrupt or outdated log; the node does not vote until it has recovered from " +
 				remedy.RecoveryQuorum},
@@ -150,9 +155,10 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
 				"directory ('paxbench cert' creates them). Only the cluster's own certificates are accepted"},
 		{Name: "plain-too", Value: &c.PlainToo,
 			Usage: "with --tls, also accept unencrypted connections; for migrating a running cluster to TLS"},
-		{Name: "max-clients", Value: &c.ClientsMax, Default: 1 << 16,
-			Range: setting.Between(1, 1<<24, "65536 is the default"),
-			Usage: "maximum number of client connections; the limit of open files (ulimit -n) also applies"},
+		{Name: "max-clients", Value: &c.ClientsMax,
+			Range: setting.Between(0, 1<<24, "0 is the default"),
+			Usage: "maximum number of client connections; 0 means 65536, or fewer if --memory-budget is below 1GiB. " +
+				"The limit of open files (ulimit -n) also applies"},
 		{Name: "max-clients-per-addr", Value: &c.ClientsPerAddrMax,
 			Range: setting.Between(0, 1<<24, "0 sets no separate limit"),
 			Usage: "maximum number of client connections from one IP address; 0 for no separate limit, which suits " +
@@ -180,16 +186,26 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
 			Usage: "read disk fault commands from standard input, and reply on standard output"},
 	})
 	cli.HideFlags(fs, "with-parent", "with-disk-control")
-	a.ConfigFlags(cmd, func() error { return serve(a, c) })
+	a.ConfigFlags(cmd, func() error {
+		c.SnapshotBytesGiven = fs.Changed("snapshot-bytes")
+		return serve(a, c)
+	})
 	return cmd
 }
 
 func (c *serveConfig) check() error {
+	c.completeJoin()
 	switch {
 	case c.Node == 0:
 		return cli.Usagef("serve needs --node: this node's ID, starting at 1")
 	case c.Cluster == 0:
 		return cli.Usagef("serve needs --cluster-id: a number that all nodes of the cluster share")
+	case len(c.Peers) == 0 && c.Join:
+		return cli.Usagef("a joining node needs --listen: the address at which the members reach it")
+	case c.JoinAsReplica && len(c.JoinVia) == 0 && !engine.HasJoined(c.Dir):
+		return cli.Usagef("--join-as-replica needs --join-via: the address of any member")
+	case c.start == startAlone && c.Join:
+		return cli.Usagef("--start alone is for a single-node cluster, but this node joins one: use --start auto")
 	case len(c.Peers) == 0:
 		return cli.Usagef("serve needs --peers: all nodes as 1=host:port,2=host:port,...")
 	case c.Peers[c.Node] == "":
@@ -199,12 +215,11 @@ func (c *serveConfig) check() error {
 			"asserts that no vote was lost: give only one, and remove any that is left from an earlier start")
 	case c.start != "" && c.Bootstrap && !c.Join: // for a joining node, both mean the same on an empty directory
 		return cli.Usagef("--start %s detects a first start automatically: leave out --bootstrap", c.start)
-	case c.start == startAlone && (len(c.Peers) > 1 || c.Join):
+	case c.start == startAlone && len(c.Peers) > 1:
 		return cli.Usagef("--start alone is for a single-node cluster, but --peers lists %d nodes: use --start auto, "+
 			"which asks the other nodes", len(c.Peers))
-	case c.Rejoin && len(c.Peers) < 3:
-		return cli.Usagef("--rejoin needs at least three initial members, because the node recovers from %s. "+
-			"If the cluster has since grown to three or more, %s", remedy.RecoveryQuorum, remedy.Replace(c.Node))
+	case c.Rejoin && len(c.Peers) == 1 && !c.Join:
+		return cli.Usagef("--rejoin needs other members to recover from. If the cluster has grown, %s", remedy.JoinAgain)
 	case c.Join:
 		if err := c.checkJoin(); err != nil {
 			return err
@@ -227,6 +242,9 @@ func (c *serveConfig) check() error {
 	if err := c.Settings.CheckStore(); err != nil {
 		return cli.Usagef("%v", err)
 	}
+	if err := c.Settings.CheckMemory(); err != nil {
+		return cli.Usagef("%v", err)
+	}
 	if err := admin.AddDomain(c.Peers, c.peerDomain); err != nil {
 		return cli.Usagef("--peer-domain: %v", err)
 	}
@@ -243,24 +261,25 @@ func (c *serveConfig) check() error {
 	return nil
 }
 
+// completeJoin sets the flags that a joining node may leave out, so that the checks and the remedies see them.
+func (c *serveConfig) completeJoin() {
+	c.Join = c.Join || len(c.JoinVia) > 0 || len(c.Peers) <= 1 && !c.Bootstrap && engine.HasJoined(c.Dir)
+	if len(c.JoinVia) > 0 && c.start == "" && !c.Bootstrap {
+		c.start = startAuto
+	}
+	if c.Join && len(c.Peers) == 0 && c.Listen != "" {
+		c.Peers = map[wire.NodeID]string{c.Node: c.Listen}
+	}
+}
+
 // checkJoin rejects settings that are incompatible with --join.
 func (c *serveConfig) checkJoin() error {
-	last := slices.Max(slices.Collect(maps.Keys(c.Peers)))
 	switch {
-	case c.Rejoin:
-		return cli.Usagef("--rejoin only recovers initial members; a node with --join must be replaced: %s",
-			remedy.Replace(c.Node))
 	case c.Settings.Mode != "multi" || c.Settings.Learn != "one":
 		return cli.Usagef("--join: in mode %s with --learn %s the members are fixed; the cluster has to run with "+
 			"--mode multi --learn one", c.Settings.Mode, c.Settings.Learn)
-	case len(c.Peers) < 2:
-		return cli.Usagef("--join needs at least one existing member in --peers besides this node: "+
-			"1=host:port,%d=host:port", c.Node)
 	case len(c.Settings.AuxiliaryNodes()) > 0:
 		return cli.Usagef("--join: in a cluster with --auxiliary nodes the members are fixed")
-	case (c.Bootstrap || c.start != "") && c.Node != last:
-		return cli.Usagef("--join: node %d is not above node %d of --peers; IDs are never reused, so a new node "+
-			"needs an ID higher than any used before", c.Node, last)
 	}
 	return nil
 }
@@ -279,10 +298,12 @@ func serve(a *app, c *serveConfig) error {
 	signal.Notify(hangups, syscall.SIGHUP)
 	defer close(hangups)
 	defer signal.Stop(hangups)
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // the log's reader may exit, which must not end the node
 	a.Begin()
 	if c.procs > 0 {
 		runtime.GOMAXPROCS(c.procs)
 	}
+	c.Settings.FitMemory(logger.With("node", c.Node))
 	c.Bootstrap, c.Unattended = c.Bootstrap && c.start == "" || c.start == startAlone, c.start != ""
 	if c.withDisk {
 		c.Disk = faultdisk.New()

@@ -10,14 +10,16 @@ import (
 	"github.com/paxbench/paxbench/internal/diagnose"
 	"github.com/paxbench/paxbench/internal/plaintext"
 	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )
 
 // statusConfig holds the flags of the status command.
 type statusConfig struct {
 	cli.Target
-	watch  time.Duration
-	format string
+	watch   time.Duration
+	format  string
+	mayStop uint32
 
 	nodes admin.Nodes
 }
@@ -41,6 +43,9 @@ connected in both directions, their state hashes are equal, and the quorums leav
 or two members can never spare one; status says so, and exits with 0 if all else is well. It also says what it could not
 check, for example on nodes that run an older build.
 
+With --may-stop, the problems of that node do not count, so exit code 0 means that this one node may be stopped. Give
+--targets the addresses of several nodes, because that node may be down.
+
 LAG is the number of chosen slots that a node has not applied. From one second on, it also shows how long ago the
 oldest of them was chosen. SNAPSHOT is the slot and size of the newest snapshot, and LOG is the size of the log files.
 With several groups, LAG is the maximum over all groups, LEADS is the number of
@@ -58,12 +63,16 @@ groups accept no writes, 1 no node answers, 2 usage error, 130 interrupted.`,
 	cli.Add(fs, c.Settings(), setting.Table{
 		{Name: "watch", Value: &c.watch,
 			Usage: "refresh at this interval until interrupted; --watch alone means 2s, and 0s means once"},
+		{Name: "may-stop", Value: &c.mayStop, Usage: "exit with 0 if the node with this ID may be stopped, even if it is broken"},
 		cli.Format(&c.format, "; with --watch, json prints one object per refresh"),
 	})
 	fs.Lookup("watch").NoOptDefVal = "2s"
 	a.ConfigFlags(cmd, func() (err error) {
 		if c.watch < 0 {
 			return cli.Usagef("--watch %s: it must be above 0s", c.watch)
+		}
+		if c.watch != 0 && c.mayStop != 0 {
+			return cli.Usagef("--may-stop answers with the exit code, so leave out --watch")
 		}
 		if c.nodes, err = c.Nodes("status"); err != nil {
 			return err
@@ -87,6 +96,12 @@ func (a *app) status(c *statusConfig) error {
 		}
 		if err := c.show(a.Out, answer, err); err != nil {
 			return err
+		}
+		if c.mayStop != 0 {
+			if err := answer.CheckStop(wire.NodeID(c.mayStop)); err != nil {
+				return cli.Exit(max(stateCodes[answer.State], cli.ExitAttention), err)
+			}
+			return nil
 		}
 		if c.watch == 0 {
 			if code := stateCodes[answer.State]; code != cli.ExitOK {

@@ -1,0 +1,29 @@
+package load
+
+import "time"
+
+// Stalling returns targets for c in virtual time. They answer after 2 ms, except that the writes of the last group hang
+// from one time to the other. With places, they hang only beside node 3.
+func Stalling(c *Config, from, to time.Duration) (all []Target) {
+	c.timers = true
+	healthy, hung := newFakeCluster(c.SM, 2*time.Millisecond), newFakeCluster(c.SM, 2*time.Millisecond)
+	hung.stalled = [][2]time.Duration{{from, to}}
+	for i := range c.Own() {
+		if place := c.Place(c.Part.First + i); place != 0 && place != 3 {
+			all = append(all, healthy.targets(c.Groups)...)
+			continue
+		}
+		all = append(all, healthy.targets(c.Groups-1)...)
+		all = append(all, readsElsewhere{hung.targets(1)[0], healthy.targets(1)[0]})
+	}
+	return all
+}
+
+type readsElsewhere struct {
+	Target
+	reads Target
+}
+
+func (t readsElsewhere) Query(req []byte, mode ReadMode, done Completion) error {
+	return t.reads.Query(req, mode, done)
+}

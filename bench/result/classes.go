@@ -1,0 +1,50 @@
+package result
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/table"
+)
+
+// Workload describes a user's workload.
+type Workload struct {
+	Name    string `json:"name"`    // of the program
+	Version int    `json:"version"` // of the state machine, when the load began
+}
+
+// Class holds the response times of the operations with one name, from the clients at one place. See load.Class.
+type Class struct {
+	Name     string  `json:"name"`
+	Place    int     `json:"place,omitempty"`
+	Response Latency `json:"response_ns"`
+}
+
+// Label names the class in a report.
+func (c *Class) Label() string {
+	if c.Place == 0 {
+		return c.Name
+	}
+	return fmt.Sprintf("%s at node %d", c.Name, c.Place)
+}
+
+func classesOf(l *load.Result) (all []Class) {
+	for c, h := range l.Classes {
+		all = append(all, Class{c.Name, c.Place, FromHistogram(h)})
+	}
+	slices.SortFunc(all, func(a, b Class) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Place, b.Place)) })
+	return all
+}
+
+func (r *Result) classes(p *table.Page) {
+	name, t := "BY OPERATION", table.Table{Head: latencyHead}
+	for _, c := range r.Classes {
+		t.Add(latencyRow(c.Label(), c.Response)...)
+		if c.Place != 0 {
+			name = "BY PLACE"
+		}
+	}
+	p.Add(name, "response times", t)
+}

@@ -1,0 +1,98 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/custom"
+	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/engine/workload"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// serveWorkload makes the test binary the program of a workload, if the environment names one.
+func serveWorkload() {
+	name := os.Getenv("TEST_WORKLOAD")
+	if name == "" {
+		return
+	}
+	fmt.Print("a program may print something first")
+	if name == "store" {
+		custom.Serve(workload.Workload{Next: func(_ *workload.Client, op *workload.Op) {
+			op.Request = kv.AppendIncr(op.Request, []byte("n"), 1)
+		}})
+	}
+	fmt.Println()
+	// Every result is "open" once a command of version 1 has opened the group.
+	custom.Serve(workload.Workload{
+		Configure: func(c *engine.Config) {
+			c.Groups = 2
+			if name == "versioned" {
+				c.StateMachineVersion = 1
+			}
+			c.NewStateMachine = func(wire.GroupID) engine.StateMachine {
+				var state []byte
+				return engine.Simple{
+					DoVersioned: func(version int, cmd []byte) []byte {
+						if version == 1 && string(cmd) == "open" {
+							state = []byte("open")
+						}
+						return state
+					},
+					Read: func([]byte) ([]byte, error) { return state, nil },
+					Save: func(w io.Writer) error { _, err := w.Write(state); return err },
+					Load: func(r io.Reader) (err error) { state, err = io.ReadAll(r); return err },
+				}
+			}
+		},
+		SetUp: func(ctx context.Context, groups []workload.Group) error {
+			for _, g := range groups {
+				if _, err := g.Do(ctx, []byte("open")); err != nil {
+					return err
+				}
+			}
+			return nil
+		},
+		Next: func(c *workload.Client, op *workload.Op) {
+			op.Name = "visit"
+			op.Read = c.Rand.IntN(2) == 0
+		},
+		Check: func(_ *workload.Op, result []byte) error {
+			if string(result) != "open" {
+				return fmt.Errorf("got %q", result)
+			}
+			return nil
+		},
+	})
+}
+
+// TestWorkload checks that a user's version, groups, set-up, reads and checks all take effect, and that the verdict claims
+// only what the audit could check.
+func TestWorkload(t *testing.T) {
+	for name, verdict := range map[string]string{"versioned": result.OK, "unversioned": result.Violated,
+		"store": result.Unchecked} {
+		t.Setenv("TEST_WORKLOAD", name)
+		c := quick(t)
+		c.Workload, c.Nodes = cluster.SelfBinary, 1
+		c.Load.Warmup, c.Load.Duration, c.Load.Ops = 0, 0, 200
+		r, err := Run(t.Context(), c)
+		if err != nil {
+			t.Fatal(err)
+		}
+		words := r.SafetyWords()
+		if r.Safety.Verdict != verdict || strings.Contains(words, "not checked: lost") != (name == "store") ||
+			strings.Contains(words, "rejected 200 results") != (name == "unversioned") {
+			t.Errorf("%s: %s: %s", name, r.Safety.Verdict, words)
+		}
+		if name == "versioned" && (r.Workload.Version != 1 || len(r.Streams) != 4 || r.Classes[0].Response.Count != 200) {
+			t.Errorf("%+v, %+v, %+v", r.Workload, r.Streams, r.Classes)
+		}
+	}
+}

@@ -1,0 +1,95 @@
+package main
+
+import (
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/paxbench/paxbench/internal/testcluster"
+	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/testrelease"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// startWithoutPeers starts a node with only its own address, and waits until the voters are ids.
+func (c *memberCluster) startWithoutPeers(ids string, id wire.NodeID, more ...string) {
+	c.t.Helper()
+	c.servers[id] = startServer(c.t, append([]string{"serve", "--node", fmt.Sprint(id), "--cluster-id", "7", "--data-dir",
+		c.dirs[id], "--listen", c.addrs[id], "--segment-bytes", "1MiB", "--ready", "json"}, more...)...)
+	c.until(func(_ int, m *membersAnswer, _ string) bool {
+		return memberIDs(*m) == ids && len(m.Configurations) == 1
+	})
+}
+
+// TestJoinVia grows a cluster with --join-via and IDs in no order. The commands that read its members, from a node or
+// from disk, must cope with the list of unused IDs.
+func TestJoinVia(t *testing.T) {
+	t.Parallel()
+	c := founders(t, 5, 0)
+	c.peers[3] = c.format(3)
+	c.start(3, "--bootstrap")
+	c.startWithoutPeers("[3 5]", 5, "--join-via", c.addrs[3])
+	c.startWithoutPeers("[1 3 5]", 1, "--join-via", c.addrs[5])
+	l := c.load()
+	c.audit(l, 1, 3, 5)
+	c.kill(5)
+	c.startWithoutPeers("[1 3 5]", 5)
+	c.change("[3 5]", "remove", "1")
+	for id, want := range map[string]int{"1": exitOK, "4": exitRuntime} { // node 4 has never been a member
+		if code, _, errs := c.members("remove", id, "--ensure"); code != want {
+			t.Errorf("remove %s --ensure: exit %d\n%s", id, code, errs)
+		}
+	}
+	run := func(args ...string) {
+		t.Helper()
+		if code, out, errs := spawn(t, args...); code != exitOK {
+			t.Fatalf("%v: exit %d\n%s%s", args, code, out, errs)
+		}
+	}
+	tmp := t.TempDir()
+	run("backup", "--targets", c.addrs[5], "--cluster-id", "7", "-o", tmp+"/backup")
+	run("restore", tmp+"/backup", "--to", tmp+"/restored")
+	for id := range c.servers {
+		c.kill(id)
+	}
+	run("refound", "--copy", "--yes", "--from", c.dirs[5], "--from", c.dirs[3], "--to", tmp+"/new")
+	c.dirs[5], c.peers[5] = tmp+"/new", c.format(5)
+	c.start(5)
+	c.startWithoutPeers("[2 5]", 2, "--join-via", c.addrs[5])
+	c.audit(l, 2, 5)
+}
+
+// TestUpgradeWithJoinVia checks that a node joins a released cluster by address, and that the members stay readable for
+// that release until the level is 3. Afterwards, its commands must still work as clients.
+func TestUpgradeWithJoinVia(t *testing.T) {
+	testlong.Only(t)
+	t.Parallel()
+	c := &upgradeCluster{memberCluster: founders(t, 10, 3), old: testrelease.Build(t, withLevel2)}
+	l := c.bootstrapOld()
+	c.startWithoutPeers("[1 2 3 4]", 4, "--join-via", c.addrs[1])
+	testcluster.Eventually(t, "node 4 leads", func() bool {
+		code, _, _ := c.admin("transfer", "--to", "4")
+		return code == exitOK
+	})
+	c.startWithoutPeers("[1 2 3 4 6]", 6, "--join-via", c.addrs[1])
+	for id := range wire.NodeID(3) {
+		c.swap(program, id+1)
+		l.goesOn(t)
+	}
+	for id := range c.servers {
+		testcluster.Eventually(t, "the level is 3", func() bool { return c.hasLevel(id, 3) })
+	}
+	c.startWithoutPeers("[1 2 3 4 6 10]", 10, "--join-via", c.addrs[1])
+	c.startWithoutPeers("[1 2 3 4 6 10]", 8, "--join", "--start", "auto")
+	c.audit(l, 1, 4, 10)
+	backup := filepath.Join(t.TempDir(), "backup")
+	for _, command := range []string{"members add 8=" + c.addrs[8], "members", "kv put a b", "backup -o " + backup, "status"} {
+		args := append(strings.Fields(command), "--targets", c.addrs[1], "--cluster-id", "7")
+		if out, err := exec.Command(c.old, args...).CombinedOutput(); err != nil {
+			t.Errorf("the old build with %v: %v\n%s", args, err, out)
+		}
+	}
+	c.oldRefuses("its layout is 6", "restore", backup, "--to", filepath.Join(t.TempDir(), "data"))
+}

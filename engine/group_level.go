@@ -1,0 +1,42 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// StateMachineVersion returns the version of the state machine that is in force on this replica; see
+// [Config.StateMachineVersion]. A command that is sent afterwards, through any node, is executed with at least that
+// version. The replica may lag: just after Open, even in a new cluster, it can return an earlier version or 0.
+func (g *Group) StateMachineVersion() int { return g.applier.Version() }
+
+// ResetResultHash makes all replicas forget that their results have differed. Call it only if you know that their states
+// are equal, as after an upgrade that has reworded a result. It must be called on the leader, and returns ErrNotUpgraded or
+// the errors of [Group.Propose].
+func (g *Group) ResetResultHash(ctx context.Context) error {
+	return g.proposeAtLevel(ctx, 2, wire.Directive{Kind: wire.DirectiveResultsReset, Arg: 2})
+}
+
+// proposeAtLevel proposes a directive that needs the given level, and waits until it is executed.
+func (g *Group) proposeAtLevel(ctx context.Context, level int, d wire.Directive) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if g.node.admission.LevelsAbove(identity.Levels{}).Level < level {
+		return ErrNotUpgraded
+	}
+	done := make(chan error, 1)
+	if s := g.loop.ProposeDirective(d, 0, CompletionFunc(func(r *Result) { done <- r.Err() })); s != wire.StatusOK {
+		return request.StatusError(s, 0, "")
+	}
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())
+	}
+}

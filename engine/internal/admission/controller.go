@@ -1,0 +1,172 @@
+// Package admission decides whether a node may vote, and which peers it listens to. A node has one Controller, which owns
+// all the state behind those decisions:
+//
+//	votes.go       for each group, whether the node may have lost votes
+//	handshake.go   the identity handshake, and the cluster UUID
+//	members.go     what the handshake knows about the members, and the checks before they change
+//	invitation.go  the invitations that let joining nodes take part
+//	levels.go      the cluster's level and state machine version
+//	fence.go       stopping a node that has started a second cluster
+//	hashes.go      the comparison of the replicas' hashes
+//	frames.go      the messages that all of this sends and receives
+//	step.go        the periodic work
+//
+// Package identity makes and stores the decisions of a handshake. The Controller supplies its inputs and carries out its
+// actions. Step starts no goroutine and uses its Host's clock, so the simulator runs the same code as a real node.
+package admission
+
+import (
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/engine/internal/replica"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/health"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Host is what a Controller needs from its node. Only Ready may call back into the Controller.
+type Host interface {
+	// Now returns the monotonic time in nanoseconds.
+	Now() int64
+	// Ready returns nil if the node has caught up, and so knows all the members.
+	Ready() error
+	// Send sends a message to a peer.
+	Send(to wire.NodeID, m *wire.Message)
+	// Discard drops the frames that wait for a connection.
+	Discard()
+	// Disconnect closes the connections with a peer, which forces a new handshake.
+	Disconnect(peer wire.NodeID)
+	// ServesFollowers reports whether a peer's build confirms reads for followers, and whether that is known.
+	ServesFollowers(peer wire.NodeID) (ok, known bool)
+	// Fence stops the node as a second cluster, and keeps it from starting on this directory again.
+	Fence(why string)
+}
+
+// Group is what a Controller needs from one of the node's groups. No method blocks.
+type Group interface {
+	Members() *replica.Members
+	Leader() wire.NodeID
+	Removed() bool // the replica knows that this node has been removed
+	Applied() wire.Slot
+	Version() int // the state machine version that is in force
+
+	// VotesLost puts the replica into recovery before it handles another frame.
+	VotesLost(why string)
+	// Dismiss tells the replica that this node has been removed.
+	Dismiss()
+	// Propose proposes a directive, and ignores the outcome.
+	Propose(d wire.Directive)
+	// Barrier calls fn once a quorum has confirmed that this node leads, and never if that fails.
+	Barrier(fn func())
+	// ReadBarrier is like Barrier, but a follower asks its leader.
+	ReadBarrier(fn func())
+
+	// Hasher reports whether the state machine has a hash of its own, which may be costly.
+	Hasher() bool
+	// Sample calls fn with the replica's recent hashes, unless the state machine hangs.
+	Sample(fn func([]health.Sample))
+}
+
+// Config holds a node's settings, after its log has been opened. Package engine documents most of them.
+type Config struct {
+	Node                        wire.NodeID
+	Nodes                       []wire.NodeID // the configured members
+	Join, Bootstrap, Unattended bool
+	AcceptTornTail              bool // see engine.Config
+	StartsAlone                 bool // the node bootstraps a single-node cluster whenever its directory is empty
+	Auxiliary                   bool
+	Simulated                   bool
+	HashInterval                time.Duration // the default is 5 s
+
+	Quorums        paxos.Quorums
+	SpelledQuorums paxos.Quorums // explicit sizes that equal a majority, which older builds keep fixed
+	RecoveryQuorum int           // see identity.Config
+
+	RunID      uint64 // identifies this run of the process; it is 0 if the transport has no handshake
+	Descriptor *identity.Agreement
+	FS         vfs.FS
+	Dir        string
+	Home       string        // see identity.Config
+	Random     func() uint64 // see identity.Config
+	Log        *slog.Logger
+}
+
+// Controller decides whether a node takes part in its cluster. After Started, it is safe for concurrent use, but only one
+// goroutine may call Step.
+type Controller struct {
+	c      Config
+	host   Host
+	opened int64
+	groups []*group // indexed by group ID - 1
+
+	// Exactly one of these is set, depending on whether the transport has a handshake.
+	registry *identity.Registry
+	exchange *identity.Exchange
+
+	exchangeLevel atomic.Int32 // the level that all members had stored at the last exchange of descriptors
+	votes         votes
+	schedule      schedule
+	warnedGrown   atomic.Bool
+}
+
+// group is a Controller's state for one group.
+type group struct {
+	Group
+	id     wire.GroupID
+	state  State // guarded by votes.mu
+	hashes hashes
+}
+
+// Open loads or creates the node's identity. The caller then adds the groups, loads their data and calls Started.
+func Open(c Config, host Host) (*Controller, error) {
+	a := &Controller{c: c, host: host, opened: host.Now()}
+	a.schedule.start(a.opened)
+	if c.RunID == 0 {
+		a.exchange = identity.NewExchange(c.Node, c.FS, c.Descriptor)
+		return a, nil
+	}
+	if err := c.FS.MkdirAll(c.Dir); err != nil {
+		return nil, fmt.Errorf("engine: make directory: %w", err)
+	}
+	ic := identity.Config{
+		Node: c.Node, Joining: c.Join, RecoveryQuorum: c.RecoveryQuorum, Descriptor: c.Descriptor, Loading: true,
+		FS: c.FS, File: filepath.Join(c.Dir, recovery.IdentityFile), Home: c.Home, Random: c.Random, Vouched: c.AcceptTornTail,
+		Member: a.isMember, ReadReplicas: a.hasReadReplicas, StartRecovery: a.StartRecovery, Cluster: a,
+	}
+	if c.Join { // A joining node always has a peer, even if its settings list none.
+		ic.RecoveryQuorum = max(ic.RecoveryQuorum, 1)
+	} else if c.Unattended {
+		ic.InitialMembers = c.Nodes
+	}
+	var err error
+	if a.registry, err = identity.Open(ic, c.RunID, c.Bootstrap); err != nil {
+		return nil, err
+	}
+	return a, nil
+}
+
+// AddGroup adds the group with the next ID.
+func (a *Controller) AddGroup(g Group) {
+	a.groups = append(a.groups, &group{Group: g, id: wire.GroupID(len(a.groups) + 1)})
+	a.votes.count[Intact]++
+}
+
+// Started is called when the node has loaded its data.
+func (a *Controller) Started() { a.registry.Started() }
+
+// Close prevents further writes to the node's identity. It does nothing if a is nil.
+func (a *Controller) Close() {
+	if a != nil {
+		a.registry.Close()
+	}
+}
+
+// Registry returns the node's identity, for tests and the simulator. It is nil if the transport has no handshake.
+func (a *Controller) Registry() *identity.Registry { return a.registry }

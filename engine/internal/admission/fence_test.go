@@ -1,0 +1,71 @@
+package admission
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// TestWhichClusterStops checks when a member of another cluster stops this node. A second cluster that goes on accepts
+// writes that the real one never sees, but a mistyped address must not stop a healthy cluster.
+func TestWhichClusterStops(t *testing.T) {
+	for name, c := range map[string]struct {
+		size                                             int
+		bootstrap, join, unattended, old, serving, stops bool
+	}{
+		"alone":                       {size: 1, serving: true, stops: true},
+		"alone, no leader there":      {size: 1, bootstrap: true},
+		"restarted, no leader there":  {size: 1, unattended: true},
+		"new":                         {size: 3, bootstrap: true, serving: true, stops: true},
+		"unattended, no leader there": {size: 3, bootstrap: true, unattended: true, stops: true},
+		"joined":                      {size: 3, bootstrap: true, join: true, serving: true},
+		"old":                         {size: 3, bootstrap: true, old: true, serving: true},
+		"restarted":                   {size: 3, serving: true},
+	} {
+		f := newFixture(t, c.size, Config{Bootstrap: c.bootstrap, Join: c.join, Unattended: c.unattended})
+		if c.old {
+			f.now += int64(newFor)
+		}
+		f.ForeignPeer(9, c.serving)
+		if f.fenced != c.stops {
+			t.Errorf("%s: stops: %v", name, f.fenced)
+		}
+	}
+}
+
+// TestWhoListensFirst checks which nodes give the real cluster time to stop them before they serve a client.
+func TestWhoListensFirst(t *testing.T) {
+	for _, c := range []struct {
+		size int
+		Config
+		listens bool
+	}{
+		{1, Config{RunID: 1, Bootstrap: true, Unattended: true}, true},
+		{1, Config{Bootstrap: true, Unattended: true}, false},
+		{1, Config{RunID: 1, Bootstrap: true}, false},
+		{1, Config{RunID: 1, Unattended: true}, false},
+		{2, Config{RunID: 1, Bootstrap: true, Unattended: true}, false},
+	} {
+		if newFixture(t, c.size, c.Config).ListensFirst() != c.listens {
+			t.Errorf("%+v: listens first: %v", c, !c.listens)
+		}
+	}
+	if !onCopy(t, 1).ListensFirst() {
+		t.Error("a sole voter on a copy serves at once")
+	}
+}
+
+// TestWarningWhenGrown checks that a node that would bootstrap a second cluster says so, once, when it gets a peer.
+func TestWarningWhenGrown(t *testing.T) {
+	for startsAlone, warnings := range map[bool][]int{true: {0, 1, 1}, false: {0, 0, 0}} {
+		f := newFixture(t, 1, Config{StartsAlone: startsAlone})
+		for replicas, want := range warnings {
+			f.g.members.Newest().ReadReplicas = make([]wire.Member, replicas)
+			f.MembersChanged(nil, &f.g.members)
+			if got := strings.Count(f.log.String(), "--start auto"); got != want {
+				t.Errorf("starts alone: %v: %d warnings with %d peers", startsAlone, got, replicas)
+			}
+		}
+	}
+}

@@ -1,0 +1,59 @@
+package admission
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+func (f *fixture) expectKinds(want ...wire.Kind) {
+	f.t.Helper()
+	if !slices.EqualFunc(f.sent, want, func(m wire.Message, k wire.Kind) bool { return m.Kind == k }) {
+		f.t.Errorf("level %d: sent %+v, want %v", f.EntryLevel(), f.sent, want)
+	}
+}
+
+// TestKindsFollowTheLevel checks that a node sends only what every build at its level can read, and that a difference of
+// the hashes is found in either encoding.
+func TestKindsFollowTheLevel(t *testing.T) {
+	for level, want := range map[int][]wire.Kind{
+		1: {wire.KindSeen}, 2: {wire.KindSeen, wire.KindSnapChunk}, 3: {wire.KindInvite, wire.KindHashes},
+	} {
+		f := newFixture(t, 2, Config{RunID: 1, Descriptor: atLevel(level)})
+		f.g.leader = 1
+		f.g.applied = 5
+		f.g.members.Senders = []wire.NodeID{1, 2, 4}
+		f.Invite(4, 7)
+		f.run(time.Second)
+		f.expectKinds(want...)
+
+		peer := newFixture(t, 2, Config{Node: 2, RunID: 2, Descriptor: atLevel(level)})
+		peer.g.applied = 5
+		peer.g.hash = 1
+		peer.run(time.Minute) // group 2 has no data, and sends nothing even in its idle round
+		f.deliver(peer)
+		if rounds := len(want) - 1; peer.Divergent() != rounds || len(peer.sent) != 2*rounds {
+			t.Errorf("level %d: %d divergent replicas, and %d messages", level, peer.Divergent(), len(peer.sent))
+		}
+	}
+}
+
+// TestDescriptorKindFollowsThePeer checks that a node without a handshake uses the newer kind only for a peer that has
+// shown its level. An older build would never learn the node's settings.
+func TestDescriptorKindFollowsThePeer(t *testing.T) {
+	for level, want := range map[int]wire.Kind{2: wire.KindSnapChunk, 3: wire.KindDescriptor} {
+		f := newFixture(t, 2, Config{Descriptor: atLevel(3)})
+		peer := newFixture(t, 2, Config{Node: 2, Descriptor: atLevel(level)})
+		peer.run(1)
+		peer.expectKinds(wire.KindSnapChunk)
+		peer.deliver(f)
+		f.expectKinds(want)
+		f.deliver(peer)
+		f.run(1)
+		if ok, _ := peer.ServesChanges(1); !ok || f.EntryLevel() != level {
+			t.Errorf("peer at level %d: answered: %v, entries of level %d", level, ok, f.EntryLevel())
+		}
+	}
+}

@@ -1,0 +1,124 @@
+package admission
+
+import (
+	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Levels returns the levels that this node has stored.
+func (a *Controller) Levels() identity.Levels { return a.c.Descriptor.Levels() }
+
+// EntryLevel returns the level of the entries that the log may hold. It is cheap, but may lag behind LevelsAbove.
+func (a *Controller) EntryLevel() int {
+	if a.exchange != nil {
+		return int(a.exchangeLevel.Load())
+	}
+	return a.Levels().Level
+}
+
+// MayRollBack reports whether a member could still take part with a build below this node's level. A handshake would refuse
+// that build.
+func (a *Controller) MayRollBack() bool { return a.exchange != nil && !a.exchange.Settled() }
+
+// levelWith returns the level of the messages that a peer can read. A handshake refuses peers below this node's level.
+func (a *Controller) levelWith(peer wire.NodeID) int {
+	if a.exchange != nil {
+		return a.exchange.Levels([]wire.NodeID{peer}).Level
+	}
+	return a.Levels().Level
+}
+
+// LevelsAbove returns the highest levels of the entries that the log may hold, or zero if low covers them.
+func (a *Controller) LevelsAbove(low identity.Levels) identity.Levels {
+	l := a.Levels()
+	if !low.Covers(l) && a.exchange != nil {
+		l = a.exchange.Levels(a.replicas())
+	}
+	if low.Covers(l) {
+		return identity.Levels{}
+	}
+	return l
+}
+
+// Native reports whether the cluster has never run a build without descriptors, and whether that is certain yet.
+func (a *Controller) Native() (native, certain bool) {
+	if a.registry == nil {
+		return false, true
+	}
+	return a.registry.Native(len(a.c.Nodes) / 2)
+}
+
+// ServesChanges reports whether a peer's build accepts forwarded membership changes, and whether that is known. Without a
+// handshake, an older build looks like a descriptor that is late.
+func (a *Controller) ServesChanges(peer wire.NodeID) (ok, known bool) {
+	if a.exchange == nil {
+		return a.Levels().Level >= 1, true
+	}
+	ok = a.exchange.Answered(peer)
+	return ok, ok
+}
+
+// raiseLevels completes a rolling upgrade as far as the members' builds allow, and reports whether nothing is left to do.
+// It waits for this node to be ready, because until then the node may not know all the members.
+func (a *Controller) raiseLevels() (done bool) {
+	if a.registry == nil {
+		a.exchangeDescriptors() // never done, because members may be added
+	} else {
+		done = a.registry.AllDescribed(a.replicas()) && a.host.Ready() == nil && a.registry.RequireDescriptor() == nil &&
+			a.registry.RaiseLevel(a.replicas())
+	}
+	lacks := a.proposeVersion()
+	return done && !lacks
+}
+
+// exchangeDescriptors takes the place of the handshake, for a transport that has none.
+func (a *Controller) exchangeDescriptors() {
+	unfinished := a.Levels() != a.c.Descriptor.Supported() || !a.exchange.Settled()
+	ready := unfinished && a.host.Ready() == nil
+	members := a.replicas()
+	a.exchange.RaiseLevel(members, ready)
+	a.exchangeLevel.Store(int32(a.exchange.Levels(members).Level))
+	for _, id := range members {
+		if id != a.c.Node {
+			a.sendDescriptor(id, a.exchange.Ask(id))
+		}
+	}
+}
+
+// sendDescriptor sends text, unless it is empty.
+func (a *Controller) sendDescriptor(to wire.NodeID, text transport.Details) {
+	if text != "" {
+		a.send(to, wire.Message{Kind: wire.KindDescriptor, Group: 1, Data: []byte(text)})
+	}
+}
+
+func (a *Controller) receiveDescriptor(from wire.NodeID, text transport.Details) {
+	if a.exchange == nil {
+		return
+	}
+	reply, differs := a.exchange.Receive(from, text)
+	a.sendDescriptor(from, reply)
+	if differs != nil {
+		a.c.Log.Error("refusing a peer: "+differs.Difference()+": "+differs.Remedy(), "reason", "wrong_settings")
+	}
+}
+
+// proposeVersion proposes the cluster's state machine version in each group that lacks it and that this node leads. Every
+// batch would carry it too, but the group may be idle. proposeVersion reports whether any group lacks the version.
+func (a *Controller) proposeVersion() (lacks bool) {
+	if a.Levels().Version == 0 || a.c.Auxiliary {
+		return false
+	}
+	for _, g := range a.groups {
+		l := a.LevelsAbove(identity.Levels{Level: identity.Level, Version: g.Version()})
+		if l.Level == 0 {
+			continue
+		}
+		lacks = true
+		if a.leads(g) {
+			g.Propose(wire.Directive{Kind: wire.DirectiveLevels, Value: uint64(l.Version), Arg: uint8(l.Level)})
+		}
+	}
+	return lacks
+}

@@ -1,0 +1,155 @@
+package admission
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/engine/internal/replica"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// View implements identity.Cluster. Like the rest of this file, it reads only what the loops have published.
+func (a *Controller) View() identity.View {
+	g := a.groups[0]
+	v := identity.View{Members: *g.Members().Newest(), Leader: g.Leader(), Witnesses: 1}
+	if others := len(v.Members.Members); others > 0 {
+		if v.Members.Has(a.c.Node) {
+			others--
+		}
+		q := a.c.Quorums.Of(others + 1)
+		v.Witnesses = max(min(others+2-min(q.Prepare, q.Accept), others), min(others, 1))
+	}
+	v.Unchanged = len(v.Members.Members) >= recovery.RejoinMinMembers &&
+		!slices.ContainsFunc(a.groups, func(g *group) bool { return g.Members().Changed })
+	return v
+}
+
+// Knows implements identity.Cluster.
+func (a *Controller) Knows(id wire.NodeID) bool {
+	return slices.ContainsFunc(a.groups, func(g *group) bool { return g.Members().Hears(id) })
+}
+
+// Removed implements identity.Cluster.
+func (a *Controller) Removed(id wire.NodeID) bool {
+	return !slices.ContainsFunc(a.groups, func(g *group) bool {
+		m := &g.Members().Configs[0]
+		return m.Slot == 0 || !m.Removes(id)
+	})
+}
+
+// Dismiss implements identity.Cluster.
+func (a *Controller) Dismiss() {
+	for _, g := range a.groups {
+		g.Dismiss()
+	}
+}
+
+// isMember reports whether a node is known to be a voter in any group. It returns false for a read replica, which has
+// no votes to lose and so may restart on an empty directory.
+func (a *Controller) isMember(id wire.NodeID) bool {
+	return a.anyMembership(func(c *wire.Membership) bool { return c.Has(id) })
+}
+
+// hasReadReplicas reports whether any group is known to have read replicas.
+func (a *Controller) hasReadReplicas() bool {
+	return a.anyMembership(func(c *wire.Membership) bool { return len(c.ReadReplicas) > 0 })
+}
+
+func (a *Controller) anyMembership(is func(*wire.Membership) bool) bool {
+	for _, g := range a.groups {
+		configs := g.Members().Configs
+		for i := range configs {
+			if is(&configs[i]) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// voters returns the group's voters, once for each configuration that has them.
+func (g *group) voters() (ids []wire.NodeID) {
+	for _, c := range g.Members().Configs {
+		for _, m := range c.Members {
+			ids = append(ids, m.Node)
+		}
+	}
+	return ids
+}
+
+// replicas returns the members and read replicas of group 1. That covers the whole cluster, because a node is added to
+// group 1 first and removed from it last.
+func (a *Controller) replicas() []wire.NodeID { return a.groups[0].Members().Replicas() }
+
+func (a *Controller) leads(g *group) bool { return g.Leader() == a.c.Node }
+
+// InitialMembers returns the IDs of the cluster's initial members. It returns nil if this node joined later and has not
+// learned them yet.
+func (a *Controller) InitialMembers() []wire.NodeID {
+	switch {
+	case !a.c.Join:
+		return slices.Clone(a.c.Nodes)
+	case a.registry == nil:
+		return nil
+	}
+	ids, _ := paxos.ParseAuxiliary(a.registry.InitialMembers())
+	return ids
+}
+
+// MembersChanged schedules a new check of the identity of each peer that has become a member or a voter. was is nil when
+// a group starts.
+func (a *Controller) MembersChanged(was, now *replica.Members) {
+	a.warnIfGrown(now.Newest())
+	if was == nil || a.registry == nil {
+		return
+	}
+	for _, id := range now.Senders {
+		if !was.Hears(id) || slices.Contains(now.Voters, id) && !slices.Contains(was.Voters, id) {
+			a.registry.JudgeAgain(id)
+			a.schedule.notify()
+		}
+	}
+}
+
+// CheckNew returns the reason why a node that presents identity s cannot become a member, or nil if there is none.
+func (a *Controller) CheckNew(id wire.NodeID, s transport.Standing) error {
+	return a.registry.CheckNew(id, s)
+}
+
+// CheckGrowth returns an error if adding a voter to a group would be unsafe while older builds may be running. This build
+// grows explicit quorum sizes that equal a majority, but older builds keep them fixed. With one more voter, their quorums
+// might no longer intersect.
+func (a *Controller) CheckGrowth(id wire.GroupID) error {
+	if a.registry == nil || a.registry.RefusesOlderBuilds() {
+		return nil
+	}
+	if a.c.SpelledQuorums == (paxos.Quorums{}) {
+		return nil
+	}
+	if err := a.c.SpelledQuorums.Check(len(a.groups[id-1].Members().Newest().Members) + 1); err != nil {
+		return fmt.Errorf("%w; upgrade every member first", err)
+	}
+	return nil
+}
+
+// CheckReadReplicas returns an error if a voter of the group may not support read replicas.
+func (a *Controller) CheckReadReplicas(id wire.GroupID) error {
+	if old := a.WithoutReadReplicas(a.groups[id-1].voters()); old != 0 {
+		return fmt.Errorf("node %d does not answer, or runs a build that does not support read replicas: "+
+			"start it with a newer build", old)
+	}
+	return nil
+}
+
+// WithoutReadReplicas returns the first of peers whose handshake has not shown support for read replicas. It returns 0 if
+// there is none, or if the transport has no handshake.
+func (a *Controller) WithoutReadReplicas(peers []wire.NodeID) wire.NodeID {
+	if a.registry == nil {
+		return 0
+	}
+	return a.registry.WithoutReadReplicas(peers)
+}

@@ -1,0 +1,114 @@
+package admission
+
+import (
+	"testing"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/internal/replica"
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// TestViewOfTwo checks that one of two members is not told that the other can help it to recover.
+func TestViewOfTwo(t *testing.T) {
+	if newFixture(t, 2, Config{}).View().Unchanged {
+		t.Error("the recovery would never finish")
+	}
+}
+
+// TestNewMembersAreJudgedAgain checks that a peer is checked again when its messages or its votes begin to count. It was
+// admitted with weaker checks, and may have lost its data.
+func TestNewMembersAreJudgedAgain(t *testing.T) {
+	peer := []wire.NodeID{2}
+	ranks := []replica.Members{{}, {Senders: peer}, {Senders: peer, Voters: peer}}
+	for i, was := range ranks {
+		for j, now := range ranks {
+			f := newFixture(t, 2, Config{RunID: 1})
+			_ = f.Check(2, transport.Standing{Life: 2})
+			f.LearnedUUID(wire.FoundingMin, true)
+			f.run(11 * time.Second) // so that the polls slow down
+			now.Configs = make([]wire.Membership, 1)
+			f.MembersChanged(&was, &now)
+			f.run(1)
+			if (len(f.disconnected) > 0) != (j > i) {
+				t.Errorf("from %+v to %+v: judged again: %v", was, now, j <= i)
+			}
+		}
+	}
+}
+
+// TestOnlyAnInvitationAdmits checks that no other frame lets a joining node take part. It may be a voter that has lost
+// its data.
+func TestOnlyAnInvitationAdmits(t *testing.T) {
+	for _, c := range []struct {
+		kind               wire.Kind
+		malformed, invited bool
+	}{
+		{wire.KindReadIndex, false, false},
+		{wire.KindSeen, true, false},
+		{wire.KindSeen, false, true},
+		{wire.KindInvite, true, false},
+		{wire.KindInvite, false, true},
+	} {
+		f := newFixture(t, 3, Config{Node: 4, RunID: 1, Bootstrap: true, Join: true})
+		peer := newFixture(t, 3, Config{Node: 2, RunID: 2, Bootstrap: true})
+		_ = f.Check(2, peer.IdentityFor(4, transport.Standing{})) // shows that the peer's build invites
+		f.passes(wire.Message{Kind: c.kind, From: 2, Round: f.registry.Own().Directory}, c.malformed)
+		if f.passes(wire.Message{Kind: wire.KindBack, From: 2}, false) != c.invited {
+			t.Errorf("%+v: invited: %v", c, !c.invited)
+		}
+	}
+}
+
+// TestInvitationNeedsEveryOwnGroup checks that no peer is invited if a group that this node leads or votes in cannot
+// confirm its members. That group may have made the peer a voter. The node must not wait for a leader that can never
+// confirm them.
+func TestInvitationNeedsEveryOwnGroup(t *testing.T) {
+	for _, c := range []struct {
+		leader, member              wire.NodeID
+		oldLeader, removed, invites bool
+	}{
+		{leader: 9, member: 9, invites: true},
+		{leader: 1, member: 9},
+		{leader: 9, member: 1},
+		{leader: 0, member: 1},
+		{leader: 9, member: 1, oldLeader: true, invites: true},
+		{leader: 9, member: 1, removed: true, invites: true},
+	} {
+		f := newFixture(t, 1, Config{RunID: 1})
+		f.oldPeers = c.oldLeader
+		f.g.leader = 1
+		f.g.members.Senders = []wire.NodeID{1, 4}
+		*f.h = fakeGroup{cutOff: true, leader: c.leader, removed: c.removed, members: membersOf(c.member)}
+		f.Invite(4, 7)
+		if (len(f.sent) > 0) != c.invites {
+			t.Errorf("%+v: sent %v", c, f.sent)
+		}
+	}
+}
+
+// TestFramesOfNonMembers checks which frames of a non-member reach a group. Its snapshot could replace the state, and a
+// node of another cluster could report members that this one never had.
+func TestFramesOfNonMembers(t *testing.T) {
+	for _, c := range []struct {
+		kind              wire.Kind
+		from              wire.NodeID
+		runID             uint64
+		confirmed, passes bool
+	}{
+		{wire.KindSnapChunk, 2, 0, false, true},
+		{wire.KindSnapChunk, 4, 0, false, false},
+		{wire.KindMembers, 4, 0, false, true},
+		{wire.KindMembers, 4, 1, false, true},
+		{wire.KindMembers, 4, 1, true, false},
+		{wire.KindMembers, 2, 1, true, true},
+		{wire.KindHeld, 4, 1, true, true}, // the core decides
+	} {
+		f := newFixture(t, 3, Config{RunID: c.runID})
+		f.LearnedUUID(wire.FoundingMin, c.confirmed)
+		m := wire.Message{Kind: c.kind, From: c.from, Slot: 1, Members: wire.AppendMembership(nil, f.g.members.Newest())}
+		if f.passes(m, false) != c.passes {
+			t.Errorf("%+v: passes: %v", c, !c.passes)
+		}
+	}
+}

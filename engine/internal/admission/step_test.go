@@ -1,0 +1,132 @@
+package admission
+
+import (
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// TestWhenAnUpgradeIsComplete checks when a node starts to refuse older builds, and when it stops trying. Too early
+// would lock out a member, and giving up would leave the cluster open to those builds.
+func TestWhenAnUpgradeIsComplete(t *testing.T) {
+	for name, x := range map[string]struct {
+		size                                       int
+		unready, unwritable, empty, required, ends bool
+	}{
+		"complete":      {size: 1, required: true, ends: true},
+		"peers not met": {size: 3},
+		"not ready":     {size: 1, unready: true},
+		"cannot save":   {size: 1, unwritable: true},
+		"has not voted": {size: 1, empty: true, required: true},
+	} {
+		f := newFixture(t, x.size, Config{RunID: 1, Descriptor: atLevel(identity.Level)})
+		if !x.empty {
+			f.Voted()
+		}
+		if x.unready {
+			f.unready = io.EOF
+		}
+		if x.unwritable {
+			f.Close()
+		}
+		if ends := f.raiseLevels(); ends != x.ends || f.c.Descriptor.Stored.Required != x.required {
+			t.Errorf("%s: ends: %v, stored: %+v", name, ends, f.c.Descriptor.Stored)
+		}
+	}
+}
+
+// TestExchangeNeedsEvidence checks that a node that is not ready keeps its level, because it may not know of a member with
+// an older build, and that the log gets no newer entries until every member has stored the level.
+func TestExchangeNeedsEvidence(t *testing.T) {
+	f, peer := newFixture(t, 2, Config{}), newFixture(t, 2, Config{Node: 2})
+	round := func(stored, allowed int) {
+		t.Helper()
+		f.run(levelInterval)
+		f.deliver(peer)
+		peer.deliver(f)
+		if got := f.LevelsAbove(identity.Levels{}).Level; f.Levels().Level != stored || got != allowed {
+			t.Errorf("level %d is stored and %d allowed, want %d and %d", f.Levels().Level, got, stored, allowed)
+		}
+	}
+	f.unready = io.EOF
+	round(0, 0)
+	round(0, 0)
+	f.unready = nil
+	round(identity.Level, 0)
+	peer.run(levelInterval)
+	round(identity.Level, identity.Level)
+}
+
+// TestMalformedDescriptor checks that a frame that does not decode is not taken for a peer's answer.
+func TestMalformedDescriptor(t *testing.T) {
+	f := newFixture(t, 2, Config{})
+	for _, malformed := range []bool{true, false} {
+		f.passes(wire.Message{Kind: wire.KindSnapChunk, From: 2, Total: 1, Data: []byte("x")}, malformed)
+		if ok, _ := f.ServesChanges(2); ok == malformed {
+			t.Errorf("malformed: %v, taken: %v", malformed, ok)
+		}
+	}
+}
+
+// TestStepSlowsDown checks that Step keeps proposing a version until every group has it, and only then lets an idle node
+// sleep. An idle group would otherwise never get the version.
+func TestStepSlowsDown(t *testing.T) {
+	f := newFixture(t, 1, Config{RunID: 1, Descriptor: &identity.Agreement{Version: 2}})
+	f.Voted()
+	f.LearnedUUID(wire.FoundingMin, true)
+	f.g.leader = 1
+	f.run(5 * time.Second)
+	if f.g.proposed != 25 || f.h.proposed != 0 {
+		t.Errorf("%d proposals as the leader, and %d as a follower", f.g.proposed, f.h.proposed)
+	}
+	f.g.version = 2
+	f.h.version = 2
+	if steps := f.run(time.Minute); steps > 45 || f.g.proposed != 25 {
+		t.Errorf("%d steps in an idle minute, and %d proposals in all", steps, f.g.proposed)
+	}
+}
+
+// TestWaitIsExplainedOnce checks that a node that is kept out of its cluster says why in its own log, once, and that a
+// normal start logs nothing.
+func TestWaitIsExplainedOnce(t *testing.T) {
+	for want, c := range map[string]Config{
+		"waiting to be added":     {RunID: 1, Bootstrap: true, Join: true},
+		"waiting for nodes [2 3]": {RunID: 1, Bootstrap: true, Unattended: true},
+		"":                        {RunID: 1},
+	} {
+		f := newFixture(t, 3, c)
+		f.run(time.Second)
+		if f.log.Len() > 0 {
+			t.Errorf("after a second: %s", &f.log)
+		}
+		f.run(5 * time.Minute)
+		if got := f.log.String(); strings.Count(got, "\n") != min(len(want), 1) || !strings.Contains(got, want) {
+			t.Errorf("want %q once, got:\n%s", want, got)
+		}
+	}
+}
+
+// TestForeignNodeHoldsNoUpgrade lets a node of another cluster claim the ID of a member that stays connected. If that erased
+// the member's support, the level would not rise before the member's next handshake.
+func TestForeignNodeHoldsNoUpgrade(t *testing.T) {
+	f, peer := newFixture(t, 2, Config{RunID: 1}), newFixture(t, 2, Config{Node: 2, RunID: 2})
+	for _, node := range []*fixture{f, peer} {
+		node.Voted()
+		node.LearnedUUID(wire.FoundingMin, true)
+	}
+	s := peer.IdentityFor(1, f.IdentityFor(2, transport.Standing{}))
+	f.must(f.Check(2, s))
+	s.Founding++
+	if f.Check(2, s) == nil {
+		t.Fatal("the foreign node is admitted")
+	}
+	f.run(time.Second)
+	if f.Levels().Level != identity.Level {
+		t.Errorf("the cluster stays at %+v", f.Levels())
+	}
+}

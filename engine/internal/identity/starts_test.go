@@ -1,0 +1,40 @@
+package identity
+
+import (
+	"syscall"
+	"testing"
+
+	"github.com/paxbench/paxbench/engine/wal/vfs"
+)
+
+// TestStartCountJumpsAfterFullDisk recovers a node whose identity could not record the start of that recovery. Its start
+// count must jump once anyway, or a peer that was down would send it into recovery again.
+func TestStartCountJumpsAfterFullDisk(t *testing.T) {
+	for _, c := range []struct{ fullAtEnd, vouched bool }{{}, {fullAtEnd: true}, {vouched: true}} {
+		p := newTestNet(t).start("a", 1, nil, func(config *Config) { config.Vouched = c.vouched })
+		full := true
+		p.disk.(*vfs.Mem).SetHook(func(vfs.Op) error {
+			if full {
+				return syscall.ENOSPC
+			}
+			return nil
+		})
+		if p.Doubt("a group has lost votes") == nil || p.SetRecovering(true) != nil {
+			t.Fatal("the recovery is saved on a full disk, or does not start")
+		}
+		full = c.fullAtEnd
+		if err := p.SetRecovering(false); (err != nil) != full {
+			t.Fatal(err)
+		}
+		full = false
+		p.Review(nil, nil)
+		p.Review(nil, nil)
+		want := uint64(1 + startsSkipped)
+		if c.vouched {
+			want = 1
+		}
+		if got, err := read(p.disk, p.c.File); err != nil || got.starts != want || got.recoveryReason != "" {
+			t.Errorf("%+v: stored %+v, %v", c, got, err)
+		}
+	}
+}

@@ -1,0 +1,47 @@
+package identity
+
+import (
+	"fmt"
+	"strconv"
+
+	"github.com/paxbench/paxbench/engine/internal/level"
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// A voter on an empty directory or an old copy waits for the members that it knows, which may all have been removed. So the
+// current members tell it in the handshake that it is a voter, and one such handshake starts its recovery. That member's
+// cluster must be running, or a leftover node could keep a new cluster from bootstrapping.
+
+// voterInKey holds the slot of the sender's newest configuration, if the receiver is a voter.
+const voterInKey = "voter_in"
+
+// namesVoter reports whether this node tells v.peer that it is a voter. A cluster of two has no leader without the peer.
+func (st *state) namesVoter(v view) bool {
+	running := v.Leader != 0 && v.Leader != v.peer || len(v.Members.Members) == 2
+	return running && v.member && v.Members.Slot != 0 && v.stored.Level >= level.Recovery && !st.recovering
+}
+
+// checkNamedVoter starts the recovery of a waiting node that a peer names as a voter, and gives it the cluster's UUID.
+func (d *decision) checkNamedVoter(peer wire.NodeID, s transport.Standing) error {
+	slot, err := strconv.ParseUint(s.Details.Get(voterInKey), 10, 64)
+	if err != nil {
+		return nil
+	}
+	serving := s.Flags&flagServing != 0
+	switch {
+	case d.recovering:
+	case d.v.Alone(d.node): // it may have chosen values on its own, so checkClaim stops it
+		return nil
+	case (d.unverified() || d.uninvited()) && (serving || d.v.knows):
+		err = d.startRecovery(fmt.Sprintf("its data directory is empty, and node %d knows it as a voting member", peer))
+	case d.copied && serving && s.Founding == d.own.uuid && wire.Slot(slot) > d.v.Members.Slot:
+		err = d.startRecovery("its data directory is a copy from before a membership change")
+	default:
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return d.join(s)
+}

@@ -1,0 +1,153 @@
+package join
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/reconfig"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// helloTimeout limits each step of connecting to a node.
+const helloTimeout = 2 * time.Second
+
+// finder finds the groups' leaders. It is safe for concurrent use.
+type finder struct {
+	c Config
+
+	mu    sync.Mutex
+	addrs []string // Config.Via and every voter's address so far; one that fails moves to the end
+	conns map[string]*conn
+}
+
+// conn is a connection to the node with the given ID.
+type conn struct {
+	*client.Node
+	id wire.NodeID
+}
+
+func newFinder(c Config) *finder {
+	return &finder{c: c, addrs: slices.Clone(c.Via), conns: map[string]*conn{}}
+}
+
+// find implements reconfig.Find for group g.
+func (f *finder) find(ctx context.Context, g wire.GroupID) (*reconfig.Listing, error) {
+	var found *reconfig.Listing
+	var errs []error
+	asked := map[string]bool{}
+	for addr := f.next(asked, nil); addr != "" && ctx.Err() == nil; addr = f.next(asked, found) {
+		asked[addr] = true
+		switch l, err := f.list(ctx, g, addr); {
+		case err != nil:
+			errs = append(errs, err)
+		case len(l.Newest().Members) == 0:
+			errs = append(errs, fmt.Errorf("node %d at %s is not a member either", l.Node, addr))
+		case l.Leader == l.Node:
+			return l, nil
+		case found == nil || l.Newest().Slot >= found.Newest().Slot:
+			found = l
+		}
+	}
+	if found == nil {
+		return nil, fmt.Errorf("no member answers; check JoinVia (--join-via): %w", cmp.Or(ctx.Err(), errors.Join(errs...)))
+	}
+	return found, nil
+}
+
+// next returns an address that has not been asked, or "" if there is none. It prefers the leader that l names.
+func (f *finder) next(asked map[string]bool, l *reconfig.Listing) string {
+	if l != nil {
+		if addr := cmp.Or(f.c.PeerAddrs[l.Leader], l.Newest().Members[l.Leader]); addr != "" && !asked[addr] {
+			return addr
+		}
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, addr := range f.addrs {
+		if !asked[addr] {
+			return addr
+		}
+	}
+	return ""
+}
+
+// list asks the node at addr for its listing of group g, and learns from the outcome.
+func (f *finder) list(ctx context.Context, g wire.GroupID, addr string) (l *reconfig.Listing, err error) {
+	c, err := f.connect(ctx, addr)
+	if err == nil {
+		l, err = reconfig.List(ctx, c.id, func(ctx context.Context, op string) ([]byte, error) {
+			reply, err := c.AdminOf(ctx, g, op)
+			if errors.Is(err, client.ErrForbidden) {
+				return nil, fmt.Errorf("%w: node %d runs a build that lets no node add itself under TLS: run 'paxbench "+
+					"members add'", client.ErrInvalid, c.id)
+			}
+			return reply, err
+		})
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err == nil {
+		for _, m := range votersOf(l.Newest()) {
+			if at := cmp.Or(f.c.PeerAddrs[m.Node], m.Addr); at != "" && !slices.Contains(f.addrs, at) {
+				f.addrs = append(f.addrs, at)
+			}
+		}
+	} else if ctx.Err() == nil {
+		f.addrs = append(slices.DeleteFunc(f.addrs, func(a string) bool { return a == addr }), addr)
+		if c != nil && f.conns[addr] == c {
+			delete(f.conns, addr)
+			c.Close()
+		}
+	}
+	return l, err
+}
+
+// connect returns the connection to addr, which all groups share.
+func (f *finder) connect(ctx context.Context, addr string) (*conn, error) {
+	f.mu.Lock()
+	c := f.conns[addr]
+	f.mu.Unlock()
+	if c != nil {
+		return c, nil
+	}
+	ctx, cancel := await.WithIdleTimeout(ctx, helloTimeout)
+	defer cancel()
+	node, err := client.NodeConfig{Addr: addr, Cluster: f.c.Cluster, TLS: f.c.TLS, AsNode: true}.Dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	welcome, err := node.Welcome(ctx)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err != nil || f.conns[addr] != nil {
+		node.Close()
+	} else {
+		f.conns[addr] = &conn{node, welcome.Node}
+	}
+	return f.conns[addr], err
+}
+
+// disconnect closes all connections. A later search opens new ones.
+func (f *finder) disconnect() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, c := range f.conns {
+		c.Close()
+	}
+	clear(f.conns)
+}
+
+func votersOf(c reconfig.Configuration) (voters []wire.Member) {
+	for _, id := range slices.Sorted(maps.Keys(c.Members)) {
+		voters = append(voters, wire.Member{Node: id, Addr: c.Members[id]})
+	}
+	return voters
+}

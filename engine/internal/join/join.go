@@ -1,0 +1,124 @@
+// Package join adds a new node to a running cluster, given the address of any member. It makes the same requests as
+// 'paxbench members add', so the leader decides, and may run an older release.
+package join
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/api"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/reconfig"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Config describes the new node and its cluster.
+type Config struct {
+	Cluster     wire.ClusterID
+	Groups      int
+	Self        wire.Member
+	ReadReplica bool
+	Via         []string               // addresses of members
+	PeerAddrs   map[wire.NodeID]string // overrides the addresses that the members report
+	TLS         *tls.Config            // has the node's certificate; it is nil without TLS
+}
+
+// Host is the joining node.
+type Host interface {
+	// Pending reports whether the node has yet to learn that the group has added or removed it.
+	Pending(wire.GroupID) bool
+	// Introduce tells the node who the group's voters are. Only they can tell it that it was a member before.
+	Introduce(wire.GroupID, []wire.Member)
+	// Failed reports why an attempt has failed.
+	Failed(error)
+}
+
+const (
+	groupsAtOnce = 16
+
+	// The pause between attempts doubles from pauseMin to pauseMax. After a refusal it grows further, because an attempt
+	// to add an unreachable node blocks all other changes for seconds.
+	pauseMin        = 50 * time.Millisecond
+	pauseMax        = 2 * time.Second
+	pauseRefusedMax = time.Minute
+)
+
+type joiner struct {
+	Config
+	host   Host
+	finder *finder
+}
+
+// Run returns when no group is pending, or when ctx ends.
+func Run(ctx context.Context, c Config, host Host) {
+	j := &joiner{c, host, newFinder(c)}
+	for pause := pauseMin; len(j.pending()) > 0; pause *= 2 {
+		err := j.attempt(ctx)
+		if err != nil && ctx.Err() == nil {
+			host.Failed(err)
+		}
+		if errors.Is(err, api.ErrMembers) {
+			pause = min(max(pause, pauseMax), pauseRefusedMax)
+		} else {
+			pause = min(pause, pauseMax)
+		}
+		if await.Sleep(ctx, pause) != nil {
+			return
+		}
+	}
+}
+
+func (j *joiner) pending() (groups []wire.GroupID) {
+	for g := range wire.GroupID(j.Groups) {
+		if j.host.Pending(g + 1) {
+			groups = append(groups, g+1)
+		}
+	}
+	return groups
+}
+
+// attempt joins group 1 first, because nodes use its members to decide who belongs to the cluster. It asks group 1
+// even if that is not pending, so that a node that was removed halfway does not go on to join the other groups.
+func (j *joiner) attempt(ctx context.Context) error {
+	defer j.finder.disconnect()
+	if err := j.joinGroup(ctx, 1); err != nil {
+		return err
+	}
+	for groups := range slices.Chunk(j.pending(), groupsAtOnce) {
+		errs := await.Each(groups, func(_ int, g wire.GroupID) error { return j.joinGroup(ctx, g) })
+		if err := cmp.Or(errs...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (j *joiner) joinGroup(ctx context.Context, g wire.GroupID) error {
+	l, err := j.finder.find(ctx, g)
+	if err != nil {
+		return err
+	}
+	now := l.Newest()
+	switch addr := cmp.Or(now.Members[j.Self.Node], now.ReadReplicas[j.Self.Node]); {
+	case addr == j.Self.Addr && now.Slot == 0: // no log entry could tell a joining node the members
+		return fmt.Errorf("node %d is an initial member: start it on an empty directory with the cluster's --peers and "+
+			"--start auto (Members and Unattended) instead", j.Self.Node)
+	case addr == j.Self.Addr: // the node is still catching up, or has lost its data
+		j.host.Introduce(g, votersOf(now))
+		return nil
+	case addr != "": // it must not contact the voters, which would take it for that member without its data
+		return fmt.Errorf("node %d is a member already, at %s: give this node an unused ID and an empty directory, or "+
+			"run 'paxbench members move' if it is that member", j.Self.Node, addr)
+	case l.Leader != l.Node:
+		return errors.New("the cluster has no leader that this node can reach")
+	}
+	j.host.Introduce(g, votersOf(now))
+	_, err = reconfig.Ensure(ctx, reconfig.Change{Add: j.Self, ReadReplica: j.ReadReplica},
+		func(ctx context.Context) (*reconfig.Listing, error) { return j.finder.find(ctx, g) })
+	return err
+}

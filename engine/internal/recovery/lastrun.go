@@ -1,0 +1,71 @@
+package recovery
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// A log looks the same whether or not it holds everything that its node has acknowledged. lastRunFile tells the two apart:
+//
+//	stopped LSN      the node has stopped cleanly, so a copy of the directory is complete
+//	unsynced BOOT    the node runs with relaxed fsync in this boot of the machine, so a reboot loses votes
+//	empty            the same in an unknown boot, because the disk was full
+//	no file          the node syncs every vote, and is running or has crashed
+const lastRunFile = "last-run"
+
+const unsyncedPrefix = "unsynced "
+
+func stoppedText(lsn wire.LSN) string { return fmt.Sprintf("stopped %d\n", lsn) }
+
+// unsyncedText names the machine's current boot. On a system without boot IDs, every crash counts as a reboot.
+func unsyncedText() (text string, known bool) {
+	id, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	return unsyncedPrefix + string(id), err == nil
+}
+
+// NoteCleanStop records that the node has lost no vote since its last clean stop or recovery, and has closed its log at lsn.
+// It ignores errors, which only make the next start more careful.
+func (c *Settings) NoteCleanStop(lsn wire.LSN) {
+	if c.FS == nil {
+		_ = vfs.ReplaceSmall(vfs.OS(), filepath.Join(c.Dir, lastRunFile), []byte(stoppedText(lsn)))
+	}
+}
+
+// checkLastRun finds out how the last run has ended, and records this one. The log must have been replayed.
+func (l *Loader) checkLastRun() error {
+	if l.FS != nil {
+		return nil
+	}
+	path := filepath.Join(l.Dir, lastRunFile)
+	data, err := vfs.ReadSmall(vfs.OS(), path, 4096)
+	last := string(data)
+	now, known := unsyncedText()
+	l.Moved = l.Copied && last == stoppedText(l.log.Durable())
+	unsynced := strings.HasPrefix(last, unsyncedPrefix) || err == nil && last == ""
+	asks := !l.Bootstrap && !l.AcceptTornTail && l.Descriptor.Stored.Level >= 2 // older peers might never answer
+	l.Rebooted = asks && unsynced && (last != now || !known)
+	if l.Rebooted { // the file stays until a clean stop, so that a crash cannot cut the recovery short
+		return nil
+	}
+	relaxed := l.Tuning.Policy.Mode != wal.Always
+	if !relaxed || !unsynced {
+		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	if relaxed && last != now {
+		if err := l.WriteMarker(lastRunFile, now); err != nil {
+			return fmt.Errorf("engine: with relaxed fsync, a node needs this file to notice a reboot: %w: free some space, "+
+				"or sync every write (--fsync always)", err)
+		}
+	}
+	return nil
+}

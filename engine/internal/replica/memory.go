@@ -1,0 +1,110 @@
+package replica
+
+import (
+	"github.com/paxbench/paxbench/internal/budget"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// memory holds a loop's accounts in the node's budget. budget.Budget describes the pools of the same names.
+//
+// Nothing wakes a loop when another group frees memory. A loop that waits for memory does not quiesce, and looks again
+// at its next tick.
+type memory struct {
+	inbox, batches, votes, sync, reload, cache budget.Account
+
+	replay   budget.Account // what the replay is reading, or has passed to the applier
+	withheld budget.Account // see replayer.withheld
+
+	taken int64 // values from peers that the core has stored in this iteration, and that no account has yet
+}
+
+func (m *memory) open(b *budget.Budget) {
+	m.inbox.Pool = b.Inbox
+	m.batches.Pool = b.Batches
+	m.votes.Pool = b.Votes
+	m.sync.Pool = b.Sync
+	m.reload.Pool = b.Reload
+	m.replay.Pool = b.Reload
+	m.withheld.Pool = b.Apply
+	m.cache.Pool = b.Cache
+}
+
+// chargeInbox charges a peer's frame for its time in the mailbox. ok is false if the frame must be dropped.
+func (l *Loop) chargeInbox(kind wire.Kind, f *wire.Buffer) (cost int64, ok bool) {
+	if kind != wire.KindAccept && kind != wire.KindLearn { // small, or a reply that this node has asked for
+		return 0, true
+	}
+	inbox := &l.memory.inbox
+	cost = int64(f.Len())
+	if kind == wire.KindLearn && inbox.Pool.Overdraft() > 0 { // new values must not keep the node from catching up
+		inbox.Add(cost)
+		return cost, true
+	}
+	return cost, inbox.Take(cost)
+}
+
+// applyRoom returns how many more bytes may wait for the state machine.
+func (l *Loop) applyRoom() int64 {
+	if l.core.Replaying() && l.c.Budget.Apply.Exhausted() { // a replay may take long, so it must not overdraw
+		return 0
+	}
+	return min(l.applier.Room(), l.memory.withheld.Room())
+}
+
+// room returns how many more bytes the disk and the state machine can queue for this group.
+func (l *Loop) room() int64 { return min(l.memory.sync.Room(), l.applyRoom()) - l.memory.taken }
+
+// overloaded reports whether the disk or the state machine is too far behind. An overloaded group drops peer frames and
+// proposes nothing.
+func (l *Loop) overloaded() bool {
+	return l.room() <= 0 || l.SyncBacklog() > l.c.SyncBacklog || l.ApplyBacklog() > l.c.ApplyBacklog
+}
+
+// usesReserve reports whether an overloaded group takes l.msg anyway, from the disk's reserve. It does so for an election
+// or a recovery, and for the first slot after the chosen prefix, which values for later slots could keep out forever.
+func (l *Loop) usesReserve() bool {
+	disk := &l.memory.sync
+	if max(disk.Room(), disk.Pool.Limit()-disk.Pool.Used()) <= l.memory.taken {
+		return false
+	}
+	if l.msg.Kind == wire.KindPrepare || l.msg.Kind == wire.KindHealRequest {
+		return l.SyncBacklog() <= l.c.SyncBacklog
+	}
+	return l.msg.Slot == l.core.Status().Chosen+1 && l.applyRoom() > l.memory.taken && !l.core.Replaying()
+}
+
+// limitCore tells the core how much more data this node could take.
+func (l *Loop) limitCore() {
+	l.core.Crowded(l.SyncBacklog() > l.c.SyncBacklog/2 || l.ApplyBacklog() > l.c.ApplyBacklog/2)
+	ahead := min(l.memory.votes.Allowance(), 2*max(l.applyRoom(), 0)) // once chosen, a value cannot be refused
+	fetch := min(l.room(), l.memory.inbox.Pool.Limit(), l.memory.votes.Pool.Overdraft())
+	l.core.LimitMemory(ahead, max(fetch, 0))
+}
+
+// chargeMemory brings the accounts of the core and the batcher up to date.
+func (l *Loop) chargeMemory() {
+	ahead, applied := l.core.Memory()
+	l.memory.votes.Set(ahead)
+	l.memory.cache.Set(applied)
+	l.chargeBatches()
+}
+
+// awaitApplied makes sure that a quiescent group runs once more when its slots are applied, if it must then evict them.
+func (l *Loop) awaitApplied() {
+	if !l.quiescent || l.chosen <= l.applied || l.core.ChosenBytes(l.applied+1, l.chosen) <= l.c.Budget.Tail(l.c.TailBytes) {
+		return
+	}
+	l.applier.ReportProgress()
+	if l.applier.Applied() > l.applied {
+		l.Nudge()
+	}
+}
+
+// chargeBatches charges the commands that the loop has taken from its mailbox and has not proposed.
+func (l *Loop) chargeBatches() {
+	bytes := l.batcher.Held()
+	if l.held != nil {
+		bytes += l.held.Len()
+	}
+	l.memory.batches.Set(int64(bytes))
+}

@@ -1,0 +1,56 @@
+package replica
+
+import "github.com/paxbench/paxbench/engine/internal/aligned"
+
+// Waits sums, by reason, the nanoseconds that blocks waited to be proposed. engine.BatchWaits explains the reasons.
+type Waits struct {
+	Window, Pipeline, Link, Delay, Clients, Disk, Applier, Memory, LogFull, Protocol aligned.Uint64
+}
+
+// waiting describes the blocks that the previous iteration could not propose.
+type waiting struct {
+	blocks int
+	since  int64
+	reason *aligned.Uint64 // a field of Counters.Waits
+}
+
+// noteWaits charges the time since the previous iteration to its reason, and finds the reason why pump has now stopped.
+func (l *Loop) noteWaits() {
+	w := &l.waiting
+	if w.blocks > 0 {
+		w.reason.Add(uint64(w.blocks) * uint64(l.now-w.since))
+	}
+	w.blocks, _ = l.batcher.Len()
+	if l.held != nil || l.gathering {
+		w.blocks++
+	}
+	if w.blocks > 0 {
+		w.since = l.now
+		w.reason = l.waitReason()
+	}
+}
+
+func (l *Loop) waitReason() *aligned.Uint64 {
+	switch w, slots := &l.Count.Waits, l.inflights.len(); {
+	case l.ApplyBacklog() > l.c.ApplyBacklog:
+		return &w.Applier
+	case l.SyncBacklog() > l.c.SyncBacklog:
+		return &w.Disk
+	case l.starved:
+		return &w.Memory
+	case l.fullSince != 0:
+		return &w.LogFull
+	case l.held != nil || l.core.Yielding():
+		return &w.Protocol
+	case slots >= l.c.Window:
+		return &w.Window
+	case slots >= l.slotWindow():
+		return &w.Pipeline
+	case slots >= l.window():
+		return &w.Link
+	case !l.batcher.Ready(l.now, slots, l.c.Window):
+		return &w.Delay
+	default:
+		return &w.Clients
+	}
+}

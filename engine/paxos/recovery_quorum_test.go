@@ -1,0 +1,70 @@
+package paxos
+
+import (
+	"math"
+	"testing"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// A candidate that skipped a configuration could count a promise that its node has forgotten (rule 4).
+func TestCandidateGivesUpAfterChange(t *testing.T) {
+	c := played(t, "cluster nodes=4 window=2 alpha=2; level to=3; elect node=1; run ticks=10; isolate node=3; "+
+		"change node=1 remove=4; run ticks=10; heal").c
+	r := c.node(3).r
+	r.begin()
+	r.proposer.startPreVote()
+	r.proposer.startPrepare()
+	r.learner.ask(1, c.node(1).r.learner.chosen)
+	c.collect(c.node(3))
+	if r.election.role != Preparing {
+		t.Fatalf("node 3 is %v", r.election.role)
+	}
+	for len(c.net) > 0 {
+		c.deliver(0)
+	}
+	if r.members.current().Slot == 0 || r.election.role != Follower {
+		t.Errorf("node 3 is %v with the members %v", r.election.role, r.Memberships())
+	}
+}
+
+// Restores raise a cluster's ballots without bound. A new or wiped node must follow them, but no node may follow an absurd one.
+func TestNewNodeFollowsHighBallots(t *testing.T) {
+	for _, counter := range []uint32{100 * wire.BallotJumpMax, math.MaxUint32} {
+		c := played(t, "cluster nodes=3; join; crash node=3; rot node=3; restart node=3").c
+		for id, isNew := range map[wire.NodeID]bool{2: false, 3: true, 4: true} {
+			m := wire.Message{Kind: wire.KindHeartbeat, From: 1, Ballot: wire.NewBallot(counter, 1)}
+			if got := c.node(id).r.validate(&m); got != (isNew && counter != math.MaxUint32) {
+				t.Errorf("node %d accepts the counter %d: %v", id, counter, got)
+			}
+		}
+	}
+}
+
+// Requests that wait for a hung disk must not be repeated, or they would fill the node's memory.
+func TestRequestsDoNotPileUp(t *testing.T) {
+	c := played(t, "cluster nodes=3; crash node=1; torn node=1; restart node=1; tick node=1 count=500").c
+	if n := len(c.node(1).waiting); n != 2 {
+		t.Errorf("%d messages wait for the disk, want one for each peer", n)
+	}
+}
+
+// A joining node holds its messages until its first sync. They must not pile up if that hangs.
+func TestJoinerBehindHungDisk(t *testing.T) {
+	const script = "cluster nodes=3; elect node=1; join; change node=1 add=4; wait ticks=60"
+	before := len(played(t, script).c.node(4).waiting)
+	if after := len(played(t, script+"; wait ticks=60").c.node(4).waiting); before == 0 || after > before {
+		t.Errorf("%d messages waited for the disk, and later %d", before, after)
+	}
+}
+
+// A read replica that starts over on an empty directory looks new. It must still wait out a lease that it may have granted.
+func TestJoinerWaitsOutItsGrant(t *testing.T) {
+	g := newGrantor(&Config{Lease: 10, Fresh: true, Join: true})
+	for _, now := range []int64{100, 109, 111} {
+		g.setClock(now)
+		if g.blocks(2) != (now < 110) {
+			t.Errorf("at %d, promises are blocked: %v", now, g.blocks(2))
+		}
+	}
+}

@@ -1,0 +1,6 @@
+package snapshot
+
+import "golang.org/x/sys/unix"
+
+// uncache drops the synced pages from the given offset on from the page cache. It is only advice.
+func (f osFile) uncache(from int64) { _ = unix.Fadvise(int(f.Fd()), from, 0, unix.FADV_DONTNEED) }

@@ -1,0 +1,72 @@
+package machine
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// A cgroup is the directory of a control group.
+type cgroup struct {
+	dir string
+	v2  bool
+}
+
+// cgroups returns this process's cgroups that may have the controller, each followed by its visible ancestors. It
+// resolves all paths under root.
+func cgroups(root, controller string) (all []cgroup) {
+	mounts, err := os.ReadFile(filepath.Join(root, "proc/self/mountinfo"))
+	if err != nil {
+		return nil
+	}
+	groups, err := os.ReadFile(filepath.Join(root, "proc/self/cgroup"))
+	if err != nil {
+		return nil
+	}
+	for line := range strings.Lines(string(groups)) { // id:controllers:path; controllers is empty in v2
+		f := strings.SplitN(strings.TrimSpace(line), ":", 3)
+		if len(f) != 3 || f[1] != "" && !slices.Contains(strings.Split(f[1], ","), controller) {
+			continue
+		}
+		for mount := range strings.Lines(string(mounts)) {
+			m, ok := parseMount(mount)
+			v2 := f[1] == "" && m.Type == "cgroup2"
+			v1 := f[1] != "" && m.Type == "cgroup" && slices.Contains(m.options, controller)
+			if !ok || !v1 && !v2 {
+				continue
+			}
+			// In a container, the root of the mount may be the container's own cgroup, while /proc/self/cgroup still
+			// shows the full path on the host.
+			below, err := filepath.Rel(m.root, f[2])
+			if err != nil || strings.HasPrefix(below, "..") {
+				below = "."
+			}
+			for ; below != "."; below = filepath.Dir(below) {
+				all = append(all, cgroup{filepath.Join(root, m.Mount, below), v2})
+			}
+			all = append(all, cgroup{filepath.Join(root, m.Mount), v2})
+			break
+		}
+	}
+	return all
+}
+
+// line returns the first line of one of the cgroup's files, or "" if it cannot be read.
+func (g cgroup) line(file string) string { return ReadLine(filepath.Join(g.dir, file)) }
+
+// stat returns a value from a file that has a name and a number on each line.
+func (g cgroup) stat(file, name string) (value int64, ok bool) {
+	text, err := os.ReadFile(filepath.Join(g.dir, file))
+	if err != nil {
+		return 0, false
+	}
+	for line := range strings.Lines(string(text)) {
+		if number, found := strings.CutPrefix(line, name+" "); found {
+			value, err = strconv.ParseInt(strings.TrimSpace(number), 10, 64)
+			return value, err == nil
+		}
+	}
+	return 0, false
+}

@@ -1,0 +1,132 @@
+package wire
+
+import "fmt"
+
+// A Directive is an instruction from the engine to its replicas. It travels through the log as a block without commands.
+type Directive struct {
+	Kind  DirectiveKind
+	Value uint64
+	Arg   uint8
+}
+
+// DirectiveKind is the type of a Directive. It is 0 for a client's block.
+type DirectiveKind uint8
+
+const (
+	// DirectiveUUID announces the cluster UUID, which is Value. Arg is a FoundingStep.
+	DirectiveUUID DirectiveKind = 1 + iota
+	// DirectiveLevels tells the state machines, for the rest of the slot, that every member supports level Arg, which is
+	// not 0. It also puts version Value of the state machine in force, unless a higher one is.
+	DirectiveLevels
+	// DirectiveResultsReset is like DirectiveLevels, and also restarts the replicas' running hash of the results.
+	DirectiveResultsReset
+	// DirectiveTime gives its batch a time, which is Value in nanoseconds since the Unix epoch.
+	DirectiveTime
+	// DirectiveTimeReset is like DirectiveTime, but the time may also be earlier than in the previous batches.
+	DirectiveTimeReset
+	// DirectiveSaltedOpen opens a session, and mixes Value into its ID.
+	DirectiveSaltedOpen
+)
+
+// FoundingStep is the stage of cluster bootstrap ("founding") that a block announces.
+type FoundingStep uint8
+
+const (
+	FoundingOpen   FoundingStep = 1 + iota // the cluster UUID is chosen, but some members may not know it yet
+	FoundingClosed                         // every member knows the cluster UUID
+	FoundingAnew                           // the log continues as a new cluster with this UUID
+	foundingEnd
+)
+
+// FoundingMin is the lowest valid cluster UUID.
+const FoundingMin = 1 << 63
+
+// VersionMax is the highest version of a state machine.
+const VersionMax = 1<<31 - 1
+
+// blockKindAt is the offset of the DirectiveKind in a block's header.
+const blockKindAt = 27
+
+func (d Directive) valid() bool {
+	switch d.Kind {
+	case DirectiveUUID:
+		return d.Value >= FoundingMin && d.Arg != 0 && FoundingStep(d.Arg) < foundingEnd
+	case DirectiveLevels, DirectiveResultsReset:
+		return d.Value <= VersionMax && d.Arg != 0
+	case DirectiveTime, DirectiveTimeReset, DirectiveSaltedOpen:
+		return d.Arg == 0
+	}
+	return false
+}
+
+// Append appends the directive's block, in the encoding that a cluster at the given level reads. It panics if d is invalid.
+func (d Directive) Append(dst []byte, level int) []byte {
+	if !d.valid() {
+		panic(fmt.Sprintf("BUG: wire: directive of kind %d with value %d and argument %d", d.Kind, d.Value, d.Arg))
+	}
+	if level < ownKindsLevel {
+		return d.appendLegacy(dst)
+	}
+	start := len(dst)
+	dst = AppendBlockHeader(dst, 0, Seq(d.Value), Seq(d.Arg), 0, 0)
+	dst[start+blockKindAt] = byte(d.Kind)
+	return dst
+}
+
+// parseDirective is ParseBlock for a header whose kind is not 0.
+func parseDirective(p []byte) (Block, int, error) {
+	b := Block{p[:BlockHeaderSize:BlockHeaderSize]}
+	if b.Session() != 0 || b.Acked() > 0xff || le.Uint32(p[28:]) != 0 || !b.Directive().valid() {
+		return Block{}, 0, fmt.Errorf("%w: block of kind %d is not a valid directive", ErrFormat, p[blockKindAt])
+	}
+	return b, BlockHeaderSize, nil
+}
+
+// Directive returns the directive that the block holds in either encoding, or the zero value for a client's block.
+func (b Block) Directive() Directive {
+	switch kind := DirectiveKind(b.b[blockKindAt]); {
+	case b.Count() != 0:
+		return Directive{}
+	case kind != 0:
+		return Directive{kind, uint64(b.First()), uint8(b.Acked())}
+	}
+	return b.legacyDirective()
+}
+
+// Founding returns the cluster UUID and the bootstrap stage in a DirectiveUUID. number is 0 for any other block.
+func (b Block) Founding() (number uint64, step FoundingStep) {
+	if d := b.Directive(); d.Kind == DirectiveUUID {
+		return d.Value, FoundingStep(d.Arg)
+	}
+	return 0, 0
+}
+
+// Level returns the level in a DirectiveLevels or a DirectiveResultsReset, and 0 for any other block.
+func (b Block) Level() uint8 {
+	if d := b.Directive(); d.Kind == DirectiveLevels || d.Kind == DirectiveResultsReset {
+		return d.Arg
+	}
+	return 0
+}
+
+// Version returns the state machine version in a block that has a Level, and 0 for any other block.
+func (b Block) Version() int {
+	if b.Level() == 0 {
+		return 0
+	}
+	return int(b.Directive().Value)
+}
+
+// ResetsResults reports whether the block is a DirectiveResultsReset.
+func (b Block) ResetsResults() bool { return b.Directive().Kind == DirectiveResultsReset }
+
+// Time returns the time in a DirectiveTime or a DirectiveTimeReset. ok is false for any other block.
+func (b Block) Time() (unixNano int64, ok bool) {
+	if d := b.Directive(); d.Kind == DirectiveTime || d.Kind == DirectiveTimeReset {
+		return int64(d.Value), true
+	}
+	return 0, false
+}
+
+// ResetsTime reports whether the block is a DirectiveTimeReset.
+func (b Block) ResetsTime() bool { return b.Directive().Kind == DirectiveTimeReset }
