@@ -34,6 +34,7 @@ type proposer struct {
 	leading *leader     // nil unless the role is Leader
 	led     wire.Ballot // the last ballot at which we led; set only with Config.Spread (see repeatResignTick)
 
+	preVoters nodeSet // the quorum that granted the last successful pre-vote
 	undecided undecided
 }
 
@@ -168,6 +169,7 @@ func (p *proposer) startPrepare() {
 	}
 	p.members.dropProposed() // phase 1 finds out which changes are still undecided
 	p.election.role, p.election.fruitless = Preparing, true
+	p.preVoters = p.grants.nodes
 	p.ballots.use(p.election.ballot)
 	p.prepLSN = p.acceptor.promise(p.election.ballot)
 	p.promises.restart()
@@ -247,9 +249,13 @@ func (p *proposer) onPromise(m *wire.Message, from int) {
 		return
 	}
 	if m.Trimmed >= answer.need && !p.aux.nodes.has(from) {
-		// The peer has trimmed slots that we need. For an auxiliary, checkHeld handles this case.
-		p.stepDown("it lacks slots that a peer has only in a snapshot")
-		p.learner.catchUpWith(m)
+		// The peer has trimmed slots that we need, so its promise does not count. For an auxiliary, checkHeld handles this
+		// case. If the pre-vote had a quorum without the peer, the election goes on: a peer whose store hangs never sends
+		// its snapshot.
+		if p.preVoters.has(from) {
+			p.stepDown("it lacks slots that a peer has only in a snapshot")
+			p.learner.catchUpWith(m)
+		}
 		return
 	}
 	if !answer.add(m) {
