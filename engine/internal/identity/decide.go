@@ -129,7 +129,7 @@ func (d *decision) checkPeer(peer wire.NodeID, s transport.Standing) error {
 		if err := d.checkEmpty(s.Founding); err != nil {
 			return err
 		}
-		if !d.own.cleared && d.mayBeLate(s) {
+		if !d.own.cleared && (d.mayBeLate(s) || !d.mayBootstrap()) {
 			return ErrWait
 		}
 	}

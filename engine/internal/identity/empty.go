@@ -57,6 +57,18 @@ func (st *state) mayBeLate(s transport.Standing) bool {
 	return hasData(s) || st.knowsOfData(st.initialMembers != nil)
 }
 
+// mayBootstrap reports whether this node and its empty peers are enough to bootstrap a cluster. Until then they must not
+// connect: one of them may have been wiped, and another may go on to join the nodes with data, and count its promise.
+func (st *state) mayBootstrap() bool {
+	empty := 1
+	for _, s := range st.heard {
+		if !hasData(s) && s.Flags&transport.Joining == 0 && !st.foreign(s) {
+			empty++
+		}
+	}
+	return empty >= st.recoveryQuorum
+}
+
 // knowsOfData reports whether any peer has data, or is empty but has heard of data. If the argument is false, it
 // ignores peers with data that remember this node on a different directory.
 func (st *state) knowsOfData(remembered bool) bool {

@@ -228,11 +228,8 @@ func (b *Registry) Doubt(why string) error {
 	return b.apply(view{}, func(d *decision) { d.verdict = d.startRecovery(why) }).verdict
 }
 
-// SetRecovering records whether this node is recovering. When recovery completes, it clears the stored recovery reason
-// and raises the start count.
-func (b *Registry) SetRecovering(on bool) error { return b.UpdateRecovering(func() bool { return on }) }
-
-// UpdateRecovering is like SetRecovering, but reads the value with the Registry locked. A value that was read earlier could
+// UpdateRecovering records whether this node is recovering. When recovery completes, it clears the stored recovery reason
+// and raises the start count. It reads the value with the Registry locked, because a value that was read earlier could
 // clear the reason for a recovery that a handshake has started since.
 func (b *Registry) UpdateRecovering(recovering func() bool) error {
 	b.mu.Lock()
@@ -300,6 +297,9 @@ func (b *Registry) Waits() string {
 			"before it votes; if that cluster was restored without this node, start a "+
 			"node with --join on an empty directory and add it; if a majority has lost its data, use "+
 			"'paxbench refound'", b.c.RecoveryQuorum)
+	case b.unverified() && len(b.heard) > 0 && !b.heardAny(hasData) && !b.mayBootstrap():
+		return fmt.Sprintf("this node's data directory is empty, and it takes %d nodes to bootstrap the cluster: start the "+
+			"other members", b.c.RecoveryQuorum)
 	}
 	return ""
 }

@@ -435,3 +435,24 @@ func TestWipedNodeAndNodeThatNeverVoted(t *testing.T) {
 		w.together(a, c, false)
 	}
 }
+
+// A wiped node of five meets only a node that has missed the bootstrap. If they connected, the late node could go on to
+// meet the others, and be elected with the promise of a node that has lost its votes.
+func TestWipedNodeAndNodeThatHeardOfNoData(t *testing.T) {
+	w := newTestNet(t)
+	ofFive := func(c *Config) {
+		c.RecoveryQuorum = 3
+		c.Member = func(id wire.NodeID) bool { return id <= 5 }
+	}
+	wiped := w.start("wiped", 1, nil, ofFive)
+	late := w.start("late", 2, nil, ofFive)
+	w.meet(wiped, late)
+	w.together(wiped, late, false)
+
+	// A majority of empty nodes is how every cluster begins.
+	w.meet(wiped, late, w.start("third", 3, nil, ofFive))
+	w.together(wiped, late, true)
+}
+
+// SetRecovering is UpdateRecovering for a value that is known in advance.
+func (b *Registry) SetRecovering(on bool) error { return b.UpdateRecovering(func() bool { return on }) }
