@@ -10,6 +10,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/testlong"
@@ -137,5 +138,25 @@ func TestRefoundingOfExplicitMajority(t *testing.T) {
 	c.Close()
 	if got := planOf(c.dirOf(3)); !strings.Contains(got, "3 members and a quorum of 2") {
 		t.Errorf("the plan says that this is missing: %q", got)
+	}
+}
+
+// A node starts beside a damaged snapshot if its log has every slot. Its directory may be the last copy of the data, so a
+// recovery must accept it too.
+func TestRefoundingPassesOverDamagedSnapshot(t *testing.T) {
+	c := newCluster(t, 1, false, nil)
+	c.propose("precious")
+	c.Close()
+	withDamaged := func(s wire.Slot) string {
+		dir := copyDir(t, c.dirOf(1))
+		c.must(os.MkdirAll(filepath.Join(dir, "snap"), 0o700))
+		c.must(os.WriteFile(filepath.Join(dir, "snap", snapshot.Name(1, s)), []byte("damaged"), 0o600))
+		return dir
+	}
+	if got := planOf(withDamaged(1)); got != "" {
+		t.Error(got)
+	}
+	if got := planOf(withDamaged(1000)); !strings.Contains(got, "log ends before") {
+		t.Errorf("with a snapshot beyond the log: %q", got)
 	}
 }

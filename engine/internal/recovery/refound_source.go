@@ -14,6 +14,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
@@ -39,12 +40,15 @@ type source struct {
 
 	trimmed map[wire.GroupID]wire.Slot // each group's log begins after this slot
 	damaged map[wire.GroupID]error     // why a group's store cannot be used
+
+	// unproven holds the slot of each unusable snapshot, until the log has shown that it reaches that far.
+	unproven map[wire.GroupID]wire.Slot
 }
 
 func newSource(dir string) *source {
 	return &source{dir: dir, states: map[wire.GroupID]*paxos.State{}, snaps: map[wire.GroupID]*snapshot.File{},
 		stores: map[*snapshot.File]api.DiskStateMachine{}, trimmed: map[wire.GroupID]wire.Slot{},
-		damaged: map[wire.GroupID]error{}}
+		damaged: map[wire.GroupID]error{}, unproven: map[wire.GroupID]wire.Slot{}}
 }
 
 func (s *source) close() error {
@@ -151,6 +155,9 @@ func (s *source) load(c *Settings) error {
 		case r.Kind == wire.KindRecPromise:
 		case r.Kind != wire.KindRecTrim, auxiliary:
 			s.voted = true
+			if r.Slot >= s.unproven[r.Group] {
+				delete(s.unproven, r.Group)
+			}
 		case s.damaged[r.Group] != nil: // see checkDamaged
 		case r.Slot > 0 && f == nil:
 			return &api.MissingError{Group: r.Group, Trimmed: r.Slot}
@@ -160,6 +167,9 @@ func (s *source) load(c *Settings) error {
 		}
 		return st.Load(r)
 	})
+	if len(s.unproven) > 0 {
+		s.doubt = "it has a snapshot that cannot be used, and its log ends before that snapshot"
+	}
 	return err
 }
 
@@ -172,13 +182,21 @@ func (s *source) state(c *Settings, g wire.GroupID) (*paxos.State, error) {
 		s.states[g] = paxos.NewAuxiliaryState()
 		return s.states[g], nil
 	}
-	switch f, err := s.newest(c, g); {
+	f, err := s.newest(c, g)
+	if versionErr := otherVersion(f, err); versionErr != nil {
+		return nil, versionErr
+	}
+	switch {
 	case s.damaged[g] != nil && (err != nil || f.Meta.Slot < s.trimmed[g]):
 		s.states[g] = paxos.NewState(s.trimmed[g]) // the votes still count
 	case err == nil:
 		s.snaps[g], s.states[g] = f, paxos.NewState(f.Meta.Slot)
 	case errors.Is(err, snapshot.ErrNone), errors.Is(err, fs.ErrNotExist):
 		s.states[g] = paxos.NewState(0)
+	case errors.As(err, new(*snapshot.AllRefusedError)) && s.trimmed[g] == 0: // the log may have every slot
+		s.states[g] = paxos.NewState(0)
+		s.unproven[g], err = snapshotter.NewestName(c.SnapshotFS, c.SnapDir(), g)
+		return s.states[g], err
 	default:
 		return nil, err
 	}
