@@ -408,12 +408,8 @@ func (n *Node) supervise() {
 	if err := n.wal.Close(); err != nil && n.Err() == nil {
 		errs = append(errs, err)
 	}
-	state := n.admission.State()
-	complete := state == admission.Intact || n.moved && state == admission.TornTail
-	if errors.Join(errs...) == nil && n.Err() == nil && complete {
-		n.c.settings().NoteCleanStop(n.wal.Durable())
-	}
 	n.closeErr = errors.Join(errs...)
+	n.noteStop(n.closeErr)
 	close(n.stopped)
 }
 

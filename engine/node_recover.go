@@ -104,6 +104,15 @@ func (n *Node) load() ([]*paxos.State, error) {
 	return states, nil
 }
 
+// noteStop records a clean stop, unless the closed log may lack votes. closeErr is the result of closing the node.
+func (n *Node) noteStop(closeErr error) {
+	state := n.admission.State()
+	complete := state == admission.Intact || n.moved && state == admission.TornTail
+	if closeErr == nil && n.Err() == nil && complete {
+		n.c.settings().NoteCleanStop(n.wal.Durable())
+	}
+}
+
 // noteLogLength lets the next start notice a log that is older than the snapshots and the stores.
 func (n *Node) noteLogLength() { n.c.settings().NoteLogLength(n.wal.Durable()) }
 

@@ -59,7 +59,7 @@ type GroupDriver struct {
 	woken     bool // the loop has asked its scheduler for an iteration
 	contacts  int  // value of paxos.Replica.Contacts when the limits in d.usage were last computed
 
-	promisesPeak, logPeak int64 // the most bytes that the core has held of each
+	promisesPeak, logPeak int64 // the most bytes that the core has held of each since the budget was last kept
 }
 
 // DriverConfig supplies a simulated node's clocks, randomness and hooks. The fields up to Chosen are required.
@@ -397,7 +397,9 @@ func (d *Driver) Close() error {
 	d.disk.Close()
 	errs = append(errs, n.closeStores(n.Err() == nil), n.net.Close(), n.wal.Close())
 	n.links.Close()
-	return errors.Join(errs...)
+	err := errors.Join(errs...)
+	n.noteStop(err)
+	return err
 }
 
 func (d *GroupDriver) close() error {

@@ -130,9 +130,15 @@ func (d *Driver) Usage() []Usage {
 		votes = groups * d.groups[0].g.loop.Core().Config().LogBytesBound(frame)
 	}
 	// Promises and recovery replies are outside the budget. They may carry chosen slots, of which an auxiliary holds many.
+	// The allowance for them ends once they have passed through the queues.
 	replies := int64(0)
+	drained := b.Votes.Used() <= b.Votes.Limit() && b.Sync.Used() <= b.Sync.Limit() && b.Apply.Used() <= b.Apply.Limit()
 	for _, g := range d.groups {
 		core := g.g.loop.Core()
+		if drained {
+			g.promisesPeak = core.Held().PromiseBytes
+			g.logPeak = 0
+		}
 		votes += 2 * g.promisesPeak
 		g.logPeak = max(g.logPeak, core.Held().LogBytes)
 		replies += min(paxos.PromiseBurst*int64(core.Config().PromiseBytes), 2*g.logPeak)

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"maps"
+	"slices"
 	"time"
 )
 
@@ -50,4 +51,24 @@ func (n *nemesis) restoreCopy(p *proc) {
 		w.injected("directories replaced by a copy")
 		p.restartWithin(100 * time.Millisecond)
 	})
+}
+
+// moveDirs stops one node or all of them cleanly, and restarts them on copies, as after a move to larger disks. Nothing is
+// lost, so no operator helps.
+func (n *nemesis) moveDirs(p *proc) {
+	w := n.w
+	if w.upgrading() || w.awaitsBootstrap() || slices.ContainsFunc(w.procs, (*proc).hasDamage) {
+		return
+	}
+	all := w.chance(2)
+	for _, q := range w.procs {
+		if q != p && !all || q.d == nil || q.lossState.recovering != 0 || q.disk.filesFor > 0 {
+			continue
+		}
+		q.restartCleanly()
+		if q.d == nil {
+			q.disk.isCopy = true
+			w.counts["directories moved"]++
+		}
+	}
 }

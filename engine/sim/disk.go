@@ -42,6 +42,7 @@ type disk struct {
 
 	copied bool // the disk is a copy of another node's disk (see startDuplicate)
 	isCopy bool // the file system shows that the directory was copied (see restoreCopy)
+	boots  int  // how often the machine has lost power
 }
 
 type snapshotID struct {
@@ -179,6 +180,9 @@ type diskFS struct {
 	dead bool // the process has exited, so all further operations fail
 	calm bool // disables injected EMFILE errors, for when the simulator itself reads the disk
 }
+
+// BootID implements recovery.Machine.
+func (f *diskFS) BootID() string { return fmt.Sprint(f.d.boots) }
 
 func (f *diskFS) check() error {
 	if f.dead {

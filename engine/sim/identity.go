@@ -38,8 +38,6 @@ func (n *network) connected(from, to *proc) bool {
 		return true
 	case from.d == nil || to.d == nil, from.duplicate && !from.foreign && !plant.Is(plant.TwinCounts):
 		return false
-	case from.foreign && to.trustsAddresses(), to.foreign && from.trustsAddresses():
-		return false // the node has started after the check in startForeignNode
 	}
 	m := &n.handshakes[from.id-1][to.id-1]
 	if from.duplicate || to.duplicate {
@@ -63,9 +61,11 @@ func (n *network) connected(from, to *proc) bool {
 	return m.ok
 }
 
-// trustsAddresses reports whether p would join whichever cluster answers at the members' addresses.
-func (p *proc) trustsAddresses() bool {
-	return p.w.k.AnyOrder && !p.oldBuild && p.d.Tell(p.id, transport.Standing{}).Founding == 0
+// joinedForeignCluster reports whether p, as an empty joining node, has believed another cluster's node that answered at a
+// member's address. The members refuse it, and tell the operator to start it on an empty directory.
+func (p *proc) joinedForeignCluster() bool {
+	return p.w.k.AnyOrder && !p.oldBuild && len(p.w.foreignUUIDs) > 0 && !p.mayVote() &&
+		slices.Contains(p.w.foreignUUIDs, p.d.Tell(p.id, transport.Standing{}).Founding)
 }
 
 // identityFor returns the identity that p sends to a peer in a handshake. If p is replying, asker is the identity that
@@ -122,6 +122,11 @@ func (p *proc) pollPeers() {
 		p.restartWithin(2 * time.Millisecond)
 		return
 	}
+	if p.joinedForeignCluster() && !p.lost {
+		p.w.counts["joining nodes misled by another cluster"]++
+		p.startAsNew()
+		return
+	}
 	p.after(10*time.Millisecond, p.pollPeers)
 	if p.oldBuild {
 		return
@@ -155,6 +160,7 @@ var operatorFaults = []fault{
 	{"another cluster's node at the address", 2, (*nemesis).startForeignNode},
 	{"founded again by mistake", 2, (*nemesis).bootstrapAgain},
 	{"directory copied for a restore", 3, (*nemesis).restoreCopy},
+	{"directories moved", 1, (*nemesis).moveDirs},
 }
 
 // startCopy starts a second process on a copy of a node's directory. The copy dials the other members and also receives
@@ -191,8 +197,10 @@ func (n *nemesis) startDuplicate(p *proc, foreign bool) {
 	q.disk.mem, q.disk.copied = p.disk.mem.Clone(), true
 	q.disk.mem.Reboot()
 	if foreign {
+		uuid := w.rng.Uint64()
+		w.foreignUUIDs = append(w.foreignUUIDs, uuid)
 		s := fmt.Sprintf("paxbench-standing 1\nfounding %016x closed\ndirectory %016x\nstarts 3\ncleared\n",
-			w.rng.Uint64(), w.rng.Uint64())
+			uuid, w.rng.Uint64())
 		s += fmt.Sprintf("crc32c %08x\n", crc32.Checksum([]byte(s), wire.Castagnoli))
 		must(vfs.ReplaceSmall(q.disk.mem, filepath.Join(q.disk.root, "standing"), []byte(s)))
 	}

@@ -375,7 +375,7 @@ var Vital = append(faultNames(),
 	"blocks served through a follower", "calls served through a follower", "calls refused", "calls with an unknown end",
 	"recoveries after a membership change", "keys purged", "keys expired",
 	"levels raised", "versions raised", "hashes sent", "copies detected", "salted sessions", "inline iterations",
-	"queries in the background",
+	"queries in the background", "directories moved", "reboots with relaxed fsync",
 	"links filled", "pieces of frames", "frames refused by a full link",
 	"leader jobs", "clusters refounded", "clusters restored", "snapshots installed from before a recovery",
 )

@@ -197,7 +197,7 @@ func (w *world) checkProgress(property string, timeouts int) {
 	for {
 		var applied []wire.Slot
 		for _, o := range w.oracles {
-			applied = append(applied, o.appliedSum())
+			applied = append(applied, o.appliedSum(o.workingVoter))
 		}
 		if w.runUntil(w.now+int64(limit), func() bool { return !slices.ContainsFunc(w.oracles, stuck) }) {
 			return
@@ -206,7 +206,7 @@ func (w *world) checkProgress(property string, timeouts int) {
 			// The quorum may need a node that replays its log, with a read of the disk for each slot.
 			// It may also need a snapshot, whose sender retries far more slowly than elections take.
 			sending := o.sendsSnapshot() && w.now-begun < int64(10*engine.TransferRetry)
-			if stuck(o) && o.appliedSum() <= applied[i] && !sending {
+			if stuck(o) && o.appliedSum(o.workingVoter) <= applied[i] && !sending {
 				w.fail(property, 0, o.prefix, "group %d: nothing was chosen for %v after the faults had stopped: %s", o.g,
 					time.Duration(w.now-begun), w.roles())
 			}
@@ -214,14 +214,22 @@ func (w *world) checkProgress(property string, timeouts int) {
 	}
 }
 
+// sendsSnapshot reports whether a working node sends a snapshot while a working voter lags.
 func (o *oracle) sendsSnapshot() bool {
-	return slices.ContainsFunc(o.w.procs, func(p *proc) bool { return p.d != nil && p.reps[o.g-1].d.Transfers() > 0 })
+	sends := func(p *proc) bool { return o.w.working(p) && p.reps[o.g-1].d.Transfers() > 0 }
+	lags := func(p *proc) bool { return o.workingVoter(p) && p.reps[o.g-1].applied < o.prefix }
+	return slices.ContainsFunc(o.w.procs, sends) && slices.ContainsFunc(o.w.procs, lags)
 }
 
-// appliedSum returns the number of slots that the group's running replicas have applied.
-func (o *oracle) appliedSum() (sum wire.Slot) {
+// workingVoter reports whether p works, and the group may need its vote.
+func (o *oracle) workingVoter(p *proc) bool {
+	return o.w.working(p) && slices.ContainsFunc(o.needed(), func(m wire.Membership) bool { return m.Has(p.id) })
+}
+
+// appliedSum returns the number of slots that the selected nodes have applied. They must be running.
+func (o *oracle) appliedSum(selected func(*proc) bool) (sum wire.Slot) {
 	for _, p := range o.w.procs {
-		if p.d != nil {
+		if selected(p) {
 			sum += p.reps[o.g-1].applied
 		}
 	}
@@ -345,12 +353,15 @@ func (w *world) checkCaughtUp() {
 	}
 }
 
-// runWhileApplying waits a minute for done, and up to three if slots are still being applied. The smallest queues and the
-// duels of mode basic work off a backlog that slowly.
+// runWhileApplying waits a minute for done. The smallest queues and the duels of mode basic work off a backlog more
+// slowly, so they get up to three minutes while slots are still being applied.
 func (w *world) runWhileApplying(done func() bool) bool {
+	if l := &w.k.Limits; w.k.Mode != paxos.ModeBasic && min(l.SyncBacklog, l.ApplyBacklog, int64(l.PeerBytes)) > 4<<10 {
+		return w.runUntil(w.now+int64(time.Minute), done)
+	}
 	applied := func() (sum wire.Slot) {
 		for _, o := range w.oracles {
-			sum += o.appliedSum()
+			sum += o.appliedSum(w.working)
 		}
 		return sum
 	}

@@ -575,10 +575,13 @@ func (p *proc) crash(power bool) {
 }
 
 // powerLoss simulates a power loss, in which a random part of the unsynced data survives. With the fsync policies
-// "interval" and "never" it keeps all data, because they promise nothing after a power loss.
+// "interval" and "never" it keeps all data, because they promise nothing after a power loss. The node cannot know that,
+// and must recover without an operator.
 func (p *proc) powerLoss() {
 	p.disk.armed = 0
+	p.disk.boots++
 	if p.w.relaxed() {
+		p.w.counts["reboots with relaxed fsync"]++
 		p.disk.mem.Reboot()
 		return
 	}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
@@ -17,7 +18,7 @@ import (
 //
 //	stopped LSN      the node has stopped cleanly, so a copy of the directory is complete
 //	unsynced BOOT    the node runs with relaxed fsync in this boot of the machine, so a reboot loses votes
-//	empty            the same in an unknown boot, because the disk was full
+//	empty            the same in an unknown boot, because the disk was full; an unreadable file counts too
 //	no file          the node syncs every vote, and is running or has crashed
 const lastRunFile = "last-run"
 
@@ -25,8 +26,20 @@ const unsyncedPrefix = "unsynced "
 
 func stoppedText(lsn wire.LSN) string { return fmt.Sprintf("stopped %d\n", lsn) }
 
+// A Machine is a simulated Settings.FS that names its current boot. Other custom file systems get no lastRunFile, because
+// nothing says when they lose unsynced data.
+type Machine interface{ BootID() string }
+
+func (c *Settings) recordsRuns() bool {
+	_, simulated := c.FS.(Machine)
+	return c.FS == nil || simulated
+}
+
 // unsyncedText names the machine's current boot. On a system without boot IDs, every crash counts as a reboot.
-func unsyncedText() (text string, known bool) {
+func (c *Settings) unsyncedText() (text string, known bool) {
+	if m, ok := c.FS.(Machine); ok {
+		return unsyncedPrefix + m.BootID(), true
+	}
 	id, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	return unsyncedPrefix + string(id), err == nil
 }
@@ -34,30 +47,34 @@ func unsyncedText() (text string, known bool) {
 // NoteCleanStop records that the node has lost no vote since its last clean stop or recovery, and has closed its log at lsn.
 // It ignores errors, which only make the next start more careful.
 func (c *Settings) NoteCleanStop(lsn wire.LSN) {
-	if c.FS == nil {
-		_ = vfs.ReplaceSmall(vfs.OS(), filepath.Join(c.Dir, lastRunFile), []byte(stoppedText(lsn)))
+	if c.recordsRuns() {
+		_ = vfs.ReplaceSmall(c.DirFS(), filepath.Join(c.Dir, lastRunFile), []byte(stoppedText(lsn)))
 	}
 }
 
 // checkLastRun finds out how the last run has ended, and records this one. The log must have been replayed.
 func (l *Loader) checkLastRun() error {
-	if l.FS != nil {
+	if !l.recordsRuns() {
 		return nil
 	}
 	path := filepath.Join(l.Dir, lastRunFile)
-	data, err := vfs.ReadSmall(vfs.OS(), path, 4096)
+	data, err := vfs.ReadSmall(l.DirFS(), path, 4096)
+	if transient.Of(err) != transient.None { // the file may say that votes are lost
+		return err
+	}
+	missing := errors.Is(err, fs.ErrNotExist)
 	last := string(data)
-	now, known := unsyncedText()
+	now, known := l.unsyncedText()
 	l.Moved = l.Copied && last == stoppedText(l.log.Durable())
-	unsynced := strings.HasPrefix(last, unsyncedPrefix) || err == nil && last == ""
+	unsynced := strings.HasPrefix(last, unsyncedPrefix) || !missing && last == ""
 	asks := !l.Bootstrap && !l.AcceptTornTail && l.Descriptor.Stored.Level >= 2 // older peers might never answer
 	l.Rebooted = asks && unsynced && (last != now || !known)
 	if l.Rebooted { // the file stays until a clean stop, so that a crash cannot cut the recovery short
 		return nil
 	}
 	relaxed := l.Tuning.Policy.Mode != wal.Always
-	if !relaxed || !unsynced {
-		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if !missing && (!relaxed || !unsynced) {
+		if err := l.DirFS().Remove(path); err != nil {
 			return err
 		}
 	}
