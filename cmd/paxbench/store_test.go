@@ -9,9 +9,12 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
 	"github.com/paxbench/paxbench/engine/snapshot"
@@ -28,9 +31,11 @@ type storeCluster struct {
 	flags   []string
 	servers []*server
 	values  map[string][]byte
+	random  *rand.ChaCha8
+	writes  int
 }
 
-// startStores starts three nodes with the given flags, and writes enough for them to trim their logs.
+// startStores starts three nodes with the given flags, and writes enough for several snapshots or commits.
 func startStores(t *testing.T, flags ...string) *storeCluster {
 	t.Parallel()
 	c := &storeCluster{t: t, addrs: freeAddrs(t, 4), servers: make([]*server, 3), values: map[string][]byte{},
@@ -39,17 +44,52 @@ func startStores(t *testing.T, flags ...string) *storeCluster {
 		c.dirs = append(c.dirs, filepath.Join(t.TempDir(), "data"))
 		c.start(i)
 	}
-	keys, random := c.dial(c.addrs[0]), rand.NewChaCha8([32]byte{})
-	for i := range 60 {
-		key, value := fmt.Sprint("k", i), make([]byte, 30_000)
-		random.Read(value)
-		if _, err := keys.Put(t.Context(), key, value); err != nil {
-			t.Fatal(err)
-		}
-		c.values[key] = value
+	c.random = rand.NewChaCha8([32]byte{})
+	keys := c.dial(c.addrs[0])
+	for range storeKeys {
+		c.putNext(keys)
 	}
 	statusUntil(t, c.addrs[0], exitOK)
 	return c
+}
+
+const storeKeys = 60
+
+// putNext gives the next key a new value. It starts over after the last key.
+func (c *storeCluster) putNext(keys *kvclient.Client) {
+	key, value := fmt.Sprint("k", c.writes%storeKeys), make([]byte, 30_000)
+	c.random.Read(value)
+	if _, err := keys.Put(c.t.Context(), key, value); err != nil {
+		c.t.Fatal(err)
+	}
+	c.values[key] = value
+	c.writes++
+}
+
+// trimLogs writes until no node could rebuild a store from its log. That usually takes no write. But if a peer has just
+// fetched the first slots from a node, that node keeps them until its log is over twice as large as its state.
+func (c *storeCluster) trimLogs(groups int) {
+	c.t.Helper()
+	keys := c.dial(c.addrs[0])
+	nodes := cluster.Nodes{Cluster: 7, Addrs: c.addrs[:3], Groups: groups}
+	testcluster.Eventually(c.t, "all logs are trimmed", func() bool {
+		all, _ := nodes.GroupStatuses(c.t.Context(), nodes.AllGroups()) // a node that does not answer has a zero status
+		if !slices.ContainsFunc(slices.Concat(all...), func(s engine.Status) bool { return s.Trimmed == 0 }) {
+			return true
+		}
+		c.putNext(keys)
+		return false
+	})
+}
+
+// removeSnapshots removes the snapshots that a stopped node has sent or received, because they would replace its store.
+func (c *storeCluster) removeSnapshots(i int) {
+	files, _ := filepath.Glob(filepath.Join(c.dirs[i], "snap", "snap-*"))
+	for _, file := range files {
+		if err := os.Remove(file); err != nil {
+			c.t.Fatal(err)
+		}
+	}
 }
 
 func (c *storeCluster) args(i int, more ...string) []string {
@@ -125,6 +165,7 @@ func (c *storeCluster) damageStore(i int) {
 func TestRebuildStore(t *testing.T) {
 	testlong.Only(t)
 	c := startStores(t, "--store", "disk", "--groups", "2")
+	c.trimLogs(2)
 	startServer(t, serveArgs(4, t.TempDir(), fmt.Sprintf("1=%s,4=%s", c.addrs[0], c.addrs[3]),
 		append(c.flags, "--join")...)...)
 	c.expect(exitOK, c.online("members", "add", "4="+c.addrs[3]))
@@ -140,6 +181,7 @@ func TestRebuildStore(t *testing.T) {
 		}
 		c.expect(exitRuntime, verify, filepath.Join(c.dirs[2], "state", "1"), "--rebuild-store")
 		if round == 0 { // the scrub must stop the node, and the next start must refuse the store
+			c.removeSnapshots(2)
 			c.expect(exitRuntime, c.args(2))
 			c.expect(exitRuntime, c.args(2), "--rebuild-store")
 		}
@@ -157,6 +199,7 @@ func TestRebuildStore(t *testing.T) {
 func TestDamagedStoreIsNeverKept(t *testing.T) {
 	testlong.Only(t)
 	c := startStores(t, "--store", "disk")
+	c.trimLogs(1)
 	c.servers[2].end(t)
 	c.damageStore(2)
 	c.start(2, "--rejoin")
@@ -167,10 +210,7 @@ func TestDamagedStoreIsNeverKept(t *testing.T) {
 	c.expect(exitOK, []string{"wal", "verify", c.dirs[2]})
 
 	c.damageStore(1)
-	sent, _ := filepath.Glob(filepath.Join(c.dirs[1], "snap", "snap-*")) // it would replace the store
-	for _, file := range sent {
-		os.Remove(file)
-	}
+	c.removeSnapshots(1)
 	dir := filepath.Join(t.TempDir(), "new")
 	refound := []string{"refound", "--copy", "--yes", "--to", dir, "--from", c.dirs[1]}
 	c.expect(exitRuntime, refound, c.dirs[1], "no other directory has slots")
