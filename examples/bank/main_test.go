@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/workload"
 	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -22,13 +23,25 @@ func TestMain(m *testing.M) {
 	case "correct":
 		main()
 	case "forgetful":
-		custom.Main(func(g wire.GroupID) engine.StateMachine {
-			bank := newBank(g).(engine.Simple)
-			bank.Load = func(io.Reader) error { return nil }
-			return bank
-		}, transfer)
+		custom.Serve(workload.Workload{
+			Configure: forgetful,
+			Next:      func(c *workload.Client, op *workload.Op) { op.Request = transfer(op.Request, c.Rand) },
+		})
 	}
 	os.Exit(m.Run())
+}
+
+// forgetful configures a bank that ignores its snapshots. Node 3 takes none, and so stays correct. One large batch could
+// otherwise make all nodes take theirs at the same slots, and replicas that forget the same commands still agree.
+func forgetful(c *engine.Config) {
+	c.NewStateMachine = func(g wire.GroupID) engine.StateMachine {
+		bank := newBank(g).(engine.Simple)
+		bank.Load = func(io.Reader) error { return nil }
+		return bank
+	}
+	if c.Node == 3 {
+		c.SnapshotBytes = 64 << 20
+	}
 }
 
 // The audit must pass the bank while its leader is killed under load, and must fail a bank that ignores its snapshots.
