@@ -173,7 +173,8 @@ func (d *driver) pairs(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if d.extended(pair) {
+		// No longer pair can follow the last try, so the report must account for that one.
+		if t.Round+1 < d.triesMax() && d.extended(pair) {
 			return nil
 		}
 		d.attempts = attempts{append(d.attempts[0], pair[0]), append(d.attempts[1], pair[1])}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"math/rand/v2"
+	"strings"
 	"testing"
 
 	"github.com/paxbench/paxbench/bench/reason"
@@ -62,6 +63,21 @@ func TestDisturbedPairsAreEvidence(t *testing.T) {
 	}
 	if alarms > 2 {
 		t.Errorf("%d false alarms in 200 comparisons of equal sides", alarms)
+	}
+}
+
+// If even the longest runs have too few samples, the report must say why it has no pairs.
+func TestTooShortToTheEnd(t *testing.T) {
+	c := Config{Options: DefaultOptions(), Rounds: 1, Extend: func(float64) bool { return true }}
+	c.Run = func(context.Context, <-chan struct{}, Order) (*result.Result, error) {
+		r := &result.Result{}
+		r.Latency.Response.Count = 10
+		r.Validity.Add(reason.TooFewSamples.New("too few samples"))
+		return r, nil
+	}
+	r, err := Run(t.Context(), c)
+	if err != nil || r.Verdict != Inconclusive || !strings.Contains(strings.Join(r.Notes, "; "), "too few samples") {
+		t.Errorf("%+v, %v", r, err)
 	}
 }
 
