@@ -13,8 +13,8 @@ import (
 	"github.com/paxbench/paxbench/internal/testlong"
 )
 
-// runCompareProcess runs "paxbench compare" on one-node clusters and waits for it to exit. It calls at for each
-// progress line that begins with mark.
+// runCompareProcess runs "paxbench compare" on one-node clusters and waits for it to exit. It calls at for the
+// first progress line that begins with mark.
 func runCompareProcess(t *testing.T, program, mark string, at func(*os.Process), more ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	cmd := exec.Command(program, append([]string{
@@ -32,9 +32,11 @@ func runCompareProcess(t *testing.T, program, mark string, at func(*os.Process),
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { cmd.Process.Kill() })
+	seen := false
 	for lines := bufio.NewScanner(progress); lines.Scan(); {
 		errs.WriteString(lines.Text() + "\n")
-		if strings.HasPrefix(lines.Text(), mark) {
+		if !seen && strings.HasPrefix(lines.Text(), mark) {
+			seen = true
 			at(cmd.Process)
 		}
 	}
@@ -71,7 +73,8 @@ func TestCompareRebuilt(t *testing.T) {
 // 1000 pairs ran.
 func TestCompareInterrupted(t *testing.T) {
 	t.Parallel()
-	code, out, errs := runCompareProcess(t, program, "pair 1:", func(p *os.Process) { p.Signal(os.Interrupt) },
+	// A pair that is left out is logged too. Only the next number shows that there is a result.
+	code, out, errs := runCompareProcess(t, program, "pair 2:", func(p *os.Process) { p.Signal(os.Interrupt) },
 		"--lockstep", "0", "--rounds", "1000")
 	if code != exitInterrupted || !strings.Contains(out, `"partial": true`) || strings.Contains(out, `"runs_a": 0`) {
 		t.Errorf("exit %d\n%s%s", code, errs, out)

@@ -60,6 +60,7 @@ func TestAdviceUnderSupervisor(t *testing.T) {
 		if err := os.Remove(filepath.Join(c.dirs[4], "wal", "identity")); err != nil {
 			t.Fatal(err)
 		}
+		c.waitLeader() // without one, the node refuses to give up its log
 		c.start(4, joined...)
 		c.waitRecovered(4)
 	})

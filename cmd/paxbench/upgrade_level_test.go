@@ -114,6 +114,10 @@ func TestUpgradeToValueFiles(t *testing.T) {
 	l := c.bootstrapOld()
 	raw := dialRaw(t, c.addrs[1], c.addrs[2], c.addrs[3])
 	value := func(key, round int) []byte { return fmt.Appendf(nil, "%4000d %d", key, round) }
+	countFiles := func() int {
+		names, _ := filepath.Glob(filepath.Join(c.dirs[1], "state/1/*/*.val"))
+		return len(names)
+	}
 	round := 0
 	// replace swaps all nodes, and then replaces each value if it is the expected one. A replica that reads another value
 	// gets another hash, which the audit finds.
@@ -133,16 +137,14 @@ func TestUpgradeToValueFiles(t *testing.T) {
 			}
 		}
 		round++
-		names, _ := filepath.Glob(filepath.Join(c.dirs[1], "state/1/*/*.val"))
-		return len(names)
+		return countFiles()
 	}
 	if n := replace(program, 2, "--hold-upgrade") + replace(c.old, 2); n > 0 {
 		t.Errorf("%d value files below level 3", n)
 	}
 	replace(program, 3)
-	if replace(program, 3) == 0 {
-		t.Error("no value files at level 3")
-	}
+	replace(program, 3)
+	testcluster.Eventually(t, "node 1, which may lag, has value files", func() bool { return countFiles() > 0 })
 	c.audit(l, 1, 2, 3)
 	c.kill(3)
 	c.oldRefuses("run the build that wrote it", append(c.args(3), c.flags...)...)
