@@ -168,13 +168,17 @@ func (c *cluster) boot(s testcluster.NodeConfig) (*Node, error) {
 	return Open(cfg)
 }
 
-// trimmed waits until every running node has trimmed its log past the given slot. A peer that needs that slot can then
+// trimmed writes until every running node has trimmed its log past the given slot. A peer that needs that slot can then
 // catch up only from a snapshot.
+//
+// Waiting is not enough: a node keeps its log for a peer that has fetched from it recently, and does not try to trim it
+// again before its next snapshot or commit.
 func (c *cluster) trimmed(at wire.Slot) {
 	c.T.Helper()
 	eventually(c.T, "the logs are trimmed", func() bool {
 		for _, n := range c.Nodes {
 			if n.Group(1).Status().Trimmed <= at {
+				c.propose(strings.Repeat("t", 1<<10))
 				return false
 			}
 		}
