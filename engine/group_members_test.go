@@ -56,10 +56,8 @@ func (c *cluster) change(ch paxos.Change) (err error) {
 	c.T.Helper()
 	maybe := false
 	eventually(c.T, fmt.Sprintf("change %+v", ch), func() bool {
-		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-		defer cancel()
 		leader := c.leader()
-		err = leader.Group(1).ChangeMembers(ctx, ch)
+		err = changeOnce(leader.Group(1), ch)
 		switch {
 		case errors.Is(err, ErrUnknown):
 			maybe = true
@@ -77,6 +75,21 @@ func (c *cluster) change(ch paxos.Change) (err error) {
 		return !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrBusy)
 	})
 	return err
+}
+
+// changeOnce is like Group.ChangeMembers, but the error also matches ErrNotLeader if the leader stepped down before it
+// proposed the change. ChangeMembers reports that like a rejection.
+func changeOnce(g *Group, ch paxos.Change) error {
+	done := make(chan error, 1)
+	if err := g.changeMembers(ch, func(err error) { done <- err }); err != nil {
+		return err
+	}
+	select {
+	case err := <-done:
+		return err
+	case <-time.After(20 * time.Second):
+		return ErrUnknown
+	}
 }
 
 // memberIDs returns the member IDs in the newest configuration known to n.
