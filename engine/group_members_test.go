@@ -171,12 +171,12 @@ func TestEveryNodeReplaced(t *testing.T) {
 	}
 	end()
 	c.propose("the last")
+	st := c.equal(1)
 	for id := range wire.NodeID(3) {
 		if got := fmt.Sprint(memberIDs(c.Nodes[4+id])); got != "[4 5 6]" {
 			t.Errorf("node %d knows the members %s", 4+id, got)
 		}
 	}
-	st := c.equal(1)
 	if int(st.Commands) < done {
 		t.Errorf("%d commands executed, %d were acknowledged", st.Commands, done)
 	}
@@ -220,12 +220,12 @@ func testMembersRecovered(t *testing.T, store func(*Config)) {
 		if fill {
 			c.trimmed(30)
 		}
+		c.equal(1)
 		for id := range wire.NodeID(4) {
 			if got := fmt.Sprint(memberIDs(c.Nodes[1+id])); got != "[1 2 3 4]" {
 				t.Errorf("node %d knows the members %s", 1+id, got)
 			}
 		}
-		c.equal(1)
 	}
 	// Three of four are a quorum, two are not.
 	c.Stop(1)

@@ -92,10 +92,10 @@ func TestReplayMeetsReadErrors(t *testing.T) {
 			c.disk.spoil.Store(&spoil)
 			close(c.release)
 			time.Sleep(time.Second)
-			c.disk.spoil.Store(nil)
 			if !errors.Is(n.Err(), want) || n.Ready() == nil {
 				t.Errorf("fault %v: the node's error is %v, and its readiness %v", fault, n.Err(), n.Ready())
 			}
+			c.disk.spoil.Store(nil)
 			if want != nil {
 				n.Close()
 				delete(c.Nodes, 1)

@@ -216,6 +216,7 @@ func TestVersionIsKept(t *testing.T) {
 		}
 		b.mu.Unlock()
 		saved := c.backUp("b")
+		c.equal(1) // a follower that has applied nothing would write no snapshot
 		for _, n := range c.Nodes {
 			_, err := n.Group(1).Snapshot(t.Context())
 			c.must(err)
