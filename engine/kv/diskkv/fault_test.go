@@ -231,6 +231,7 @@ func tryDamage(t *testing.T, fsys vfs.FS, dir string, trials int) {
 		return errors.Join(compare(disk, wantLater), scrub(disk))
 	}
 	intact, r, counts := readTree(fsys, dir), rand.New(rand.NewPCG(5, 6)), map[string]int{}
+	fsys = unsyncedFS{fsys} // no trial loses power
 	for range trials {
 		files := maps.Clone(intact)
 		what := files.damage(r, past)
@@ -263,6 +264,29 @@ func tryDamage(t *testing.T, fsys vfs.FS, dir string, trials int) {
 		counts["wrong"])
 }
 
+// unsyncedFS is a file system whose syncs do nothing.
+type unsyncedFS struct{ vfs.FS }
+
+func (u unsyncedFS) Create(name string) (vfs.File, error)  { return withoutSyncs(u.FS.Create(name)) }
+func (u unsyncedFS) OpenDir(name string) (vfs.File, error) { return withoutSyncs(u.FS.OpenDir(name)) }
+
+func (u unsyncedFS) OpenReadWrite(name string, opts ...vfs.OpenOption) (vfs.File, error) {
+	return withoutSyncs(u.FS.OpenReadWrite(name, opts...))
+}
+
+func withoutSyncs(f vfs.File, err error) (vfs.File, error) {
+	if err != nil {
+		return nil, err
+	}
+	return unsyncedFile{f}, nil
+}
+
+type unsyncedFile struct{ vfs.File }
+
+func (unsyncedFile) Sync() error                { return nil }
+func (unsyncedFile) SyncData() error            { return nil }
+func (unsyncedFile) SyncTo(int64) (bool, error) { return false, nil }
+
 func isClear(err error, dir string) bool {
 	return errors.Is(err, engine.ErrStoreFailed) && strings.Contains(err.Error(), dir)
 }
@@ -279,12 +303,15 @@ func TestInterruptions(t *testing.T) {
 func interrupt(t *testing.T, stride int64) {
 	const restored, last = 10, 11
 	states := map[string]*kv.KV{"": kv.New(), "1": treeState()}
+	var cmds [last + 1][][]byte
 	for s := wire.Slot(2); s <= last; s++ {
 		m := kv.New()
 		must(0, m.Restore(bytes.NewReader(snapshot(states[fmt.Sprint(s-1)]))))
-		apply(m, s, commands(s)...)
+		cmds[s] = commands(s)
+		apply(m, s, cmds[s]...)
 		states[fmt.Sprint(s)] = m
 	}
+	saved := snapshot(states[fmt.Sprint(restored)])
 	live := func(disk engine.DiskStateMachine, reached func(s wire.Slot, confirmed bool)) (err error) {
 		defer disk.Close()
 		for s := wire.Slot(2); s <= last && err == nil; s++ {
@@ -295,9 +322,9 @@ func interrupt(t *testing.T, stride int64) {
 				}
 			}
 			if reached(s, false); s == restored {
-				err = disk.Restore(bytes.NewReader(snapshot(states[fmt.Sprint(s)])))
+				err = disk.Restore(bytes.NewReader(saved))
 			} else {
-				feed(disk, s, commands(s)...)
+				feed(disk, s, cmds[s]...)
 			}
 			if err = errors.Join(err, commit(disk, s)); err == nil {
 				reached(s, true)
@@ -305,7 +332,7 @@ func interrupt(t *testing.T, stride int64) {
 		}
 		return err
 	}
-	old := sample("format1-tree.db.gz")
+	old := treeSample()
 	for at, struck := int64(1), true; struck; at += stride {
 		for _, fault := range []string{"power loss", "kill", "full disk"} {
 			mem := vfs.NewStrictMem()

@@ -27,6 +27,12 @@ func sample(name string) []byte {
 	return must(io.ReadAll(must(gzip.NewReader(bytes.NewReader(must(os.ReadFile("testdata/" + name)))))))
 }
 
+// treeSample returns format1-tree.db.gz without the 16 MiB of unused pages at its end.
+func treeSample() []byte {
+	p := sample("format1-tree.db.gz")
+	return p[:(len(bytes.TrimRight(p, "\x00"))+4095)&^4095]
+}
+
 // treeState returns the state of format1-tree.db.gz, which has branch, overflow and inline pages. Its mark is "1".
 func treeState() *kv.KV {
 	var cmds [][]byte
@@ -109,8 +115,7 @@ func TestDamagedFormat1(t *testing.T) {
 }
 
 func damageFormat1(t *testing.T, trials int) {
-	intact, want, r, refused := sample("format1-tree.db.gz"), treeState(), rand.New(rand.NewPCG(3, 4)), 0
-	intact = intact[:(len(bytes.TrimRight(intact, "\x00"))+4095)&^4095]
+	intact, want, r, refused := treeSample(), treeState(), rand.New(rand.NewPCG(3, 4)), 0
 	for i := range trials {
 		files, fsys, what := tree{"kv.db": intact}, vfs.NewMem(), "none"
 		if i > 0 {
