@@ -3,6 +3,8 @@ package report
 import (
 	"bytes"
 	"errors"
+	"regexp"
+	"strconv"
 	"testing"
 
 	"github.com/paxbench/paxbench/bench/experiment"
@@ -26,5 +28,14 @@ func TestGoldenExperiments(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	golden(t, "experiments.txt", b.Bytes())
+	golden(t, "experiments.txt", roundFloats(b.Bytes()))
+}
+
+// roundFloats rounds the long numbers in text to 12 digits. Their last bits depend on the architecture, because arm64
+// fuses a multiplication with an addition.
+func roundFloats(text []byte) []byte {
+	return regexp.MustCompile(`\d+\.\d{10,}`).ReplaceAllFunc(text, func(number []byte) []byte {
+		v, _ := strconv.ParseFloat(string(number), 64)
+		return strconv.AppendFloat(nil, v, 'g', 12, 64)
+	})
 }
