@@ -1,3 +1,5 @@
+//go:build !portable
+
 package engine
 
 import "golang.org/x/sys/unix"

@@ -11,7 +11,6 @@ import (
 	"strconv"
 
 	"github.com/paxbench/paxbench/internal/machine"
-	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -74,7 +73,7 @@ func Collect(dataDir string) Info {
 		Go:       runtime.Version(),
 		Governor: machine.ReadLine("/sys/devices/system/cpu/cpu0/cpufreq/scaling_governor"), CPUQuota: ReadQuota().Cores,
 	}
-	if proc, err := procfs.NewDefaultFS(); err == nil {
+	if proc, err := openProc(); err == nil {
 		i.CPU = cpuModel(proc)
 		if memory, err := proc.Meminfo(); err == nil && memory.MemTotalBytes != nil {
 			i.MemoryBytes = int64(*memory.MemTotalBytes)

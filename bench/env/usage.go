@@ -1,9 +1,11 @@
 package env
 
 import (
+	"errors"
 	"os"
 	"time"
 
+	"github.com/paxbench/paxbench/internal/machine"
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
@@ -39,10 +41,17 @@ type Span struct {
 	Throttled time.Duration // how long a CPU quota throttled this process and its children
 }
 
+func openProc() (procfs.FS, error) {
+	if !machine.Linux {
+		return procfs.FS{}, errors.New("env: measuring another process needs Linux")
+	}
+	return procfs.NewDefaultFS()
+}
+
 // ReadUsage takes a snapshot. It reads one small file for every process on the machine.
 func ReadUsage() Usage {
 	u := Usage{at: time.Now(), throttled: ReadQuota().Throttled}
-	if proc, err := procfs.NewDefaultFS(); err == nil {
+	if proc, err := openProc(); err == nil {
 		if stat, err := proc.Stat(); err == nil {
 			u.addCores(stat.CPU, usable())
 		}
@@ -122,7 +131,7 @@ func (u *Usage) addProcesses(proc procfs.FS, root int) {
 
 // Steal returns the CPU time stolen by the hypervisor since boot, summed over all cores, or 0 if it is unknown.
 func Steal() time.Duration {
-	proc, err := procfs.NewDefaultFS()
+	proc, err := openProc()
 	if err != nil {
 		return 0
 	}
@@ -147,7 +156,11 @@ type Process struct {
 
 // ReadProcess returns the resource usage of the process with the given ID.
 func ReadProcess(pid int) (Process, error) {
-	p, err := procfs.NewProc(pid)
+	proc, err := openProc()
+	if err != nil {
+		return Process{}, err
+	}
+	p, err := proc.Proc(pid)
 	if err != nil {
 		return Process{}, err
 	}

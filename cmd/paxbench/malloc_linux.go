@@ -1,3 +1,5 @@
+//go:build !portable
+
 package main
 
 // With cgo, Pebble allocates its block cache with malloc. glibc gives each thread an arena, which does not reuse the free

@@ -1,3 +1,5 @@
+//go:build !portable
+
 package snapshot
 
 import "golang.org/x/sys/unix"

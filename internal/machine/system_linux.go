@@ -1,3 +1,5 @@
+//go:build !portable
+
 package machine
 
 import (
@@ -5,6 +7,9 @@ import (
 
 	"golang.org/x/sys/unix"
 )
+
+// Linux reports whether this build uses the features of Linux. The build tag "portable" turns them off.
+const Linux = true
 
 func datasync(f *os.File) error { return unix.Fdatasync(int(f.Fd())) }
 

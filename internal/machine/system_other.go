@@ -1,4 +1,4 @@
-//go:build !linux
+//go:build !linux || portable
 
 package machine
 
@@ -7,6 +7,9 @@ import (
 
 	"golang.org/x/sys/unix"
 )
+
+// Linux reports whether this build uses the features of Linux. The build tag "portable" turns them off.
+const Linux = false
 
 func datasync(f *os.File) error { return f.Sync() }
 

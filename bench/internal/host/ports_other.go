@@ -1,23 +1,56 @@
-//go:build !linux
+//go:build !linux || portable
 
 package host
 
 import (
 	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
 	"net/netip"
+	"sync"
+	"syscall"
 )
 
-// Port reserves a port for a node that is down. It is not implemented here, because only Linux lets a process hold a
-// port while refusing connections to it.
-type Port struct{ Addr string }
+// Port reserves a TCP port for one node until the cluster is closed.
+//
+// Only Linux lets a process hold a port while refusing connections to it. Here the port lies below the default ephemeral
+// range instead, so the kernel does not hand it out. Another program can still bind it while the node is down.
+type Port struct {
+	Addr string // host:port
+}
 
-// ErrNeedsLinux is returned by attempts to start a cluster on other systems.
-var ErrNeedsLinux = errors.New("cluster: only on Linux can paxbench start a cluster and inject faults; elsewhere start nodes with `paxbench serve` and measure them with `paxbench load`")
+// The ephemeral ports start at 49152 on macOS, and at 32768 on Linux.
+const (
+	portFirst = 20000
+	portCount = 32768 - portFirst
+)
 
-// ReservePort returns ErrNeedsLinux.
-func ReservePort() (*Port, error) { return nil, ErrNeedsLinux }
+// reservedPorts maps each address that this process has reserved to its *Port.
+var reservedPorts sync.Map
 
-func reservePort(netip.Addr) (*Port, error) { return ReservePort() }
+// ReservePort reserves an unused port on the loopback interface.
+func ReservePort() (*Port, error) { return reservePort(loopback) }
 
-// Release does nothing.
-func (*Port) Release() {}
+func reservePort(ip netip.Addr) (*Port, error) {
+	start := rand.IntN(portCount) // keeps concurrent runs apart
+	for i := range portCount {
+		r := &Port{Addr: netip.AddrPortFrom(ip, uint16(portFirst+(start+i)%portCount)).String()}
+		if _, taken := reservedPorts.LoadOrStore(r.Addr, r); taken {
+			continue
+		}
+		l, err := net.Listen("tcp", r.Addr)
+		if err == nil {
+			l.Close()
+			return r, nil
+		}
+		r.Release()
+		if !errors.Is(err, syscall.EADDRINUSE) {
+			return nil, fmt.Errorf("cluster: reserve a port on %s: %w", ip, err)
+		}
+	}
+	return nil, fmt.Errorf("cluster: ports %d to %d on %s are all in use", portFirst, portFirst+portCount-1, ip)
+}
+
+// Release releases the port. It is safe to call more than once.
+func (r *Port) Release() { reservedPorts.CompareAndDelete(r.Addr, r) }

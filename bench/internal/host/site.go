@@ -15,6 +15,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 // Plan describes the hosts that a run needs.
@@ -97,6 +98,10 @@ func Open(ctx context.Context, p Plan) (*Site, error) {
 // NeedsAgents reports whether the plan needs more than this machine's own files and network.
 func (p Plan) NeedsAgents() bool { return len(p.Hosts)+len(p.LoadHosts) > 0 || p.Filter || p.Volumes }
 
+// ErrNeedsLinux is returned on other systems for a plan that needs namespaces, volumes or a copy of this program.
+var ErrNeedsLinux = errors.New("cluster: power-loss, stall-disk, partitions with nftables, and runs over ssh need Linux; " +
+	"use a Linux container or virtual machine")
+
 func (p Plan) check() error {
 	switch {
 	case p.Nodes == 0 && (len(p.Hosts) > 0 || p.Filter || p.Volumes):
@@ -105,6 +110,8 @@ func (p Plan) check() error {
 		return errors.New("load hosts cannot reach nodes on this machine's loopback interface; add --hosts")
 	case len(p.Hosts) > p.Nodes:
 		return fmt.Errorf("%d hosts are listed for %d nodes; list fewer hosts, or start more nodes", len(p.Hosts), p.Nodes)
+	case !machine.Linux && (len(p.Hosts)+len(p.LoadHosts) == 0 || p.Binary == SelfBinary):
+		return ErrNeedsLinux
 	case p.Volumes && len(p.Hosts) == 0 && os.Geteuid() != 0:
 		return errors.New("disk faults mount a file system for each node, which needs root; run with sudo")
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 // This file assesses whether the machine disturbed the measurement.
@@ -62,6 +63,14 @@ func (r *Session) assessCPU(out *result.Result) {
 	if quota := r.env.CPUQuota; quota > 0 && quota < float64(s.Cores) {
 		Note(out, "a CPU quota allows the benchmark %.3g of %d cores; it throttled processes for %s, summed over the cores",
 			quota, s.Cores, s.Throttled.Round(time.Millisecond))
+	}
+}
+
+// noteUnmeasured says what a run cannot know about a machine without Linux.
+func noteUnmeasured(out *result.Result) {
+	if !machine.Linux {
+		Note(out, "not measured without Linux: this machine's CPU model, memory and file system, and the CPU time of "+
+			"other processes; a busy machine may have disturbed the run unnoticed")
 	}
 }
 

@@ -35,6 +35,7 @@ func (r *Session) result() *result.Result {
 	r.subject.Report(out)
 	r.addChecks(&out.Safety)
 	r.assessDisk(out)
+	noteUnmeasured(out)
 	if r.unfinished != "" {
 		if out.Partial = true; out.Safety.Verdict == result.OK {
 			out.Safety.Verdict = result.Unchecked

@@ -1,3 +1,5 @@
+//go:build !portable
+
 package identity
 
 import "golang.org/x/sys/unix"

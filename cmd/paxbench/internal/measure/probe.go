@@ -98,8 +98,12 @@ func (p *probeResult) write(w io.Writer, format string) error {
 func (p *probeResult) page() *table.Page {
 	l, e, page := &p.Limits, &p.Env, &table.Page{Name: "paxbench probe"}
 	row := page.Say
-	row("machine", "%s, %d cores, %s, Linux %s, %s", e.CPU, e.Cores, result.Bytes(float64(e.MemoryBytes)),
-		e.Kernel, e.Go)
+	if e.OS == "darwin" { // the CPU model and the memory are unknown
+		row("machine", "%d cores, Darwin %s, %s", e.Cores, e.Kernel, e.Go)
+	} else {
+		row("machine", "%s, %d cores, %s, Linux %s, %s", e.CPU, e.Cores, result.Bytes(float64(e.MemoryBytes)),
+			e.Kernel, e.Go)
+	}
 	if share := p.span.Share(p.span.Others); share > busyThreshold {
 		row("", "the machine was busy: other processes used %.0f%% of the CPU time, so these figures are too low",
 			100*share)
