@@ -42,10 +42,23 @@ RATES       := rate:16:300,rate:16:1000,rate:16:3000,rate:16:10000,rate:16:30000
 # The packages with goroutines or shared buffers; the race detector costs them the most and finds the most there.
 CORE := ./wire/... ./batching/... ./engine/...
 
-.PHONY: help build cross test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim search monkey mutants clauses survivors planted upgrade-test compose-test explore model bench run check results results-own results-systems results-conditions results-filled report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test tags clean
+.PHONY: help build cross portable arm64 newcomer test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim search monkey mutants clauses survivors planted upgrade-test compose-test explore model bench run check results results-own results-systems results-conditions results-filled report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test tags clean
+
+# Each group of 'make help' has a title and a pattern for its targets. A target belongs to the first group that matches.
+HELP := Everyday=help|build|run|quick|test|lint|check|clean
+HELP += ;More tests=long|race|invariants|stress|pages|compat|actionlint|.*-test|.*-vet
+HELP += ;Other machines=cross|portable|arm64|newcomer
+HELP += ;Search for bugs=sim|search|explore|model|fuzz|monkey
+HELP += ;Test the tests=planted|mutants|clauses|survivors
+HELP += ;Measure=bench|compare.*|systems|groups|curve|peers.*
+HELP += ;Publish=results.*|report|tags
+HELP += ;Other=.*
 
 help: ## this list
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-12s %s\n", $$1, $$2}'
+	@awk -F ':.*## ' -v help='$(HELP)' 'BEGIN { n = split(help, word, / ;|=/) } \
+	  /^[a-z0-9-]+:.*## / { i = 2; while ($$1 !~ "^(" word[i] ")$$") i += 2; \
+	    text[i] = text[i] sprintf("  %-18s %s\n", $$1, $$2) } \
+	  END { for (i = 2; i <= n; i += 2) if (text[i]) print word[i-1] ":\n" text[i] }' $(MAKEFILE_LIST)
 
 build: ## compile everything; the command becomes ./paxbench
 	$(GO) build ./...
@@ -57,12 +70,21 @@ cross: ## compile library and command for Linux on arm, arm64 and 386, and for m
 	  echo "== $$target"; GOOS=$${target%/*} GOARCH=$${target#*/} CGO_ENABLED=0 $(GO) build -gcflags='all=-N -l -dwarf=false' ./... || exit 1; \
 	done
 
+portable: ## the code for macOS, on Linux: vet, the tests of its packages, and runs with faults
+	@.ci/platform portable
+
+arm64: ## make quick for arm64, emulated; needs qemu-user-static and Linux 6.7
+	@.ci/platform arm64
+
+newcomer: ## the README's two commands as the user nobody, from an archive of HEAD in an odd path; needs root
+	@.ci/platform newcomer
+
 # gotest runs go test with the arguments $(1), and prints progress and failures (internal/testlog, with the flags $(2)).
 # It appends the results to the file $TEST_LEDGER, if that is set, for .ci/audit. The command is linked once for all
 # packages. Most tests wait more than they compute, so more of them run at a time than there are cores. 'make lint'
 # vets. The compiler is faster if it collects garbage only when it nears the memory limit.
 define gotest
-@export GOGC=off GOMEMLIMIT=768MiB TEST_BINARY=$(CURDIR)/.test/paxbench; \
+@export GOGC=off GOMEMLIMIT=768MiB TEST_BINARY="$$PWD/.test/paxbench"; \
 echo 'compiling (about two minutes the first time)'; \
 $(GO) build -p 4 -ldflags=-w -o .test/ ./cmd/paxbench ./internal/testlog; \
 $(GO) test -C $(MODULE) -json -count 1 -vet=off -exec 'env -u GOGC -u GOMEMLIMIT' -timeout 20m $(1) $(filter-out -v,$(TESTFLAGS)) 2>&1 | \
@@ -308,15 +330,15 @@ $(WORK)/peers.json: PEERS = run --length 500ms --fill 1500ms
 $(WORK)/peers-failover.json: PEERS = failover
 $(WORK)/curve-open.json: PEERS = curve --cells $(RATES) --length 400ms --sessions 2
 $(WORK)/peers.json $(WORK)/peers-failover.json $(WORK)/curve-open.json:
-	cd bench/peers && $(GO) run -buildvcs=true . $(PEERS) --output $(abspath $@).new $(PEERFLAGS)
+	cd bench/peers && $(GO) run -buildvcs=true . $(PEERS) --output "$(abspath $@).new" $(PEERFLAGS)
 	@mv $@.new $@
 
 peers-scale: ## many groups against dragonboat, and many connections against a bare TCP echo, about 8 minutes (PEERFLAGS=more flags)
 	cd bench/peers && $(GO) run -buildvcs=true . run --cells scale --fill 500ms --warmup 500ms --length 2s \
-		--output $(abspath $(WORK))/peers-scale.json $(PEERFLAGS)
+		--output "$(abspath $(WORK))/peers-scale.json" $(PEERFLAGS)
 
 peers-quick:
-	cd bench/peers && $(GO) run -buildvcs=true . run --quick --output $(abspath $(WORK))/peers-quick.json $(PEERFLAGS)
+	cd bench/peers && $(GO) run -buildvcs=true . run --quick --output "$(abspath $(WORK))/peers-quick.json" $(PEERFLAGS)
 
 tags: ## create the tag of each release in docs/reference/formats.md, and push none; needs the repository's history
 	@releases=$$(sed -nE 's/^\| (v[0-9.]+) \| ([0-9a-f]+) \|$$/\1 \2/p' docs/reference/formats.md); \

@@ -11,7 +11,7 @@ permissions:
 
 jobs:
   check:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 40
     steps:
       - uses: actions/checkout@v6
@@ -21,14 +21,15 @@ jobs:
         with:
           go-version: 1.26.x # go-version-file would select 1.26.0
           check-latest: true
-      - run: sudo -E env "PATH=$PATH" .ci/run # the tests of hosts and power loss need root
+      # The tests of hosts and power loss need root. The variables are named, because sudo-rs ignores -E.
+      - run: sudo env "CI=$CI" "HOME=$HOME" "PATH=$PATH" GOTOOLCHAIN=local "CHROMIUM=$CHROMIUM" .ci/run
         env:
           CHROMIUM: google-chrome # for make pages; the runner image includes it
 
   nightly:
     if: github.event_name == 'schedule'
-    runs-on: ubuntu-latest
-    timeout-minutes: 300
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
     steps:
       - uses: actions/checkout@v6
         with:
@@ -37,4 +38,4 @@ jobs:
         with:
           go-version: 1.26.x # go-version-file would select 1.26.0
           check-latest: true
-      - run: sudo -E env "PATH=$PATH" .ci/nightly
+      - run: sudo env "CI=$CI" "HOME=$HOME" "PATH=$PATH" GOTOOLCHAIN=local .ci/nightly
