@@ -43,6 +43,8 @@ func Find(ctx context.Context, matches func(Job) bool) (found Job) {
 // innermost returns the innermost job whose end cancels ctx, or nil. context.WithoutCancel keeps the values, so it looks
 // for an ancestor below the job that can never be cancelled. Package context does not expose a parent, but its types that
 // pass on a cancellation all embed it as their first field. If a context hides its parent, the job counts, which is safe.
+//
+// The public API is not enough: until the job ends, it cannot tell WithCancel(ctx) from WithCancel(WithoutCancel(ctx)).
 func innermost(ctx context.Context) *binding {
 	b, _ := ctx.Value(key{}).(*binding)
 	for b != nil && ctx != nil && ctx.Value(key{}) == b {
