@@ -156,7 +156,7 @@ var layers = map[string]layer{
 	"bench/internal/host":  {imports: []string{"bench", "internal/machine", "internal/child"}},
 	"bench/internal/fault": {imports: []string{"bench", "bench/internal/host", "internal/units", "wire"}},
 	"bench/internal/runner": {imports: []string{"bench", "bench/internal/host", "bench/internal/fault",
-		"internal/rounds", "wire"}},
+		"internal/machine", "internal/rounds", "wire"}},
 
 	"internal/bench/points":  {imports: []string{"bench", "internal/setting"}, closed: true},
 	"internal/bench/publish": {imports: []string{"bench", "internal/bench/points", "internal/bounded"}, closed: true},

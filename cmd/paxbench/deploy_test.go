@@ -178,7 +178,7 @@ func TestDeployedUnit(t *testing.T) {
 	}
 	verify := func(text string) string {
 		file := filepath.Join(t.TempDir(), "paxbench.service")
-		if err := os.WriteFile(file, []byte(strings.ReplaceAll(text, "/usr/local/bin/paxbench", program)),
+		if err := os.WriteFile(file, []byte(strings.ReplaceAll(text, "/usr/local/bin/paxbench", `"`+program+`"`)),
 			0o644); err != nil {
 			t.Fatal(err)
 		}
