@@ -27,6 +27,9 @@ const (
 // stepMax returns how many milliseconds the next tick may move the clock.
 func (h *head) stepMax() uint64 { return tickMax + h.slack }
 
+// deadlineIn returns the deadline for a time to live in milliseconds.
+func (h *head) deadlineIn(ttl uint64) uint64 { return h.now + h.stepMax() + ttl }
+
 func appendTick(dst []byte, from, step uint64) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(appendKey(dst, opTick, nil), from), step)
 }
@@ -40,11 +43,20 @@ func (x *executor) tick(dst []byte, c *Command) []byte {
 	if c.number > 0 {
 		x.now, x.slack = x.now+c.number, c.slack
 	}
-	_, next := x.step(x.store.expiring(), x.expired, func(key []byte) { x.peekCurrent(key) })
+	_, next := x.step(x.store.expiring(), x.expired, x.expire)
 	if dst = appendStep(dst, x.now, next != nil); x.level >= 2 {
 		dst = binary.AppendUvarint(dst, x.stepMax())
 	}
 	return dst
+}
+
+// expire deletes a key whose deadline has passed.
+func (x *executor) expire(key []byte) {
+	if lock, id, ok := parseQueueKey(key); ok && x.level >= lockLevel {
+		x.queueOf(lock).remove(id)
+	} else {
+		x.peekCurrent(key)
+	}
 }
 
 // Upkeep is plumbing for package engine, which runs the store's clock with it.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/kv/internal/locks"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -13,6 +14,9 @@ var le = binary.LittleEndian
 
 // KeyBytesMax is the maximum length of a key. Values are limited only by the maximum size of a command.
 const KeyBytesMax = 4096
+
+// reserved starts the keys that hold receipts and the queues of locks.
+const reserved = "\xff\xff"
 
 // Op identifies the operation of a command.
 type Op uint8
@@ -33,7 +37,7 @@ const (
 	OpOnce
 	OpCompact
 	OpQuota
-	opTick
+	opTick // the operations of package locks follow
 )
 
 // operations says what each operation needs, and what it may be part of. The entry of an unknown one is zero.
@@ -41,7 +45,7 @@ var operations = [256]struct {
 	level     uint8 // the lowest level at which the store executes it
 	inMulti   bool  // it may be in the lists of a multi
 	inOnce    bool  // it may have an idempotency key
-	writesKey bool  // it may change Command.Key, and no other key
+	writesKey bool  // it may change Command.Key, and no other key that is not reserved
 }{
 	OpGet:          {inMulti: true},
 	OpPut:          {inMulti: true, inOnce: true, writesKey: true},
@@ -56,6 +60,10 @@ var operations = [256]struct {
 	OpCompact:      {level: 1},
 	OpQuota:        {level: 1},
 	opTick:         {level: 1},
+
+	locks.OpAcquire:  {level: lockLevel, writesKey: true},
+	locks.OpRelease:  {level: lockLevel, writesKey: true},
+	locks.OpWithdraw: {level: lockLevel, writesKey: true},
 }
 
 // Status is the outcome of a KV command. It is the first byte of the result.
@@ -241,6 +249,10 @@ func (c *Command) decodeUpgraded(args []byte) bool {
 		c.Old, c.Value = args[:resultAt], args[resultAt:]
 		var inner Command
 		return operations[c.Value[0]].inOnce && inner.decode(c.Value)
+	case locks.OpAcquire, locks.OpRelease, locks.OpWithdraw:
+		c.Value = args
+		_, ok := locks.Decode(c.Key, args)
+		return ok && string(c.Key) < reserved
 	case OpCompact:
 	case OpQuota:
 		c.number = d.Uvarint()

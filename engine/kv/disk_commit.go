@@ -40,6 +40,7 @@ func (d *disk) Open(dir string) (mark string, err error) {
 
 func (d *disk) reset() {
 	d.feeds.reset()
+	d.lockWaits.reset()
 	d.usage = tables.Usage{}
 	d.head, d.totals, d.old, d.mark, d.durable = head{}, totals{}, nil, "", ""
 	d.dirty, d.flushing, d.fronts = buffer{}, buffer{}, [tableCount][]byte{}

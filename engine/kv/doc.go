@@ -62,6 +62,9 @@
 // Level 2 adds the parts of a tick in brackets. A multi is then executed only if the values that it gets fit in the reply,
 // or if it has the reply to itself.
 //
+// Level 3 adds the commands with which package kvclient acquires and releases locks. Their queues are records under keys
+// that start with "\xff\xff", so snapshots hold them like any other key.
+//
 // # Versions
 //
 // A result contains the key's version after the command. A deleted key keeps its record and its version until a

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/kv/internal/locks"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -15,7 +16,9 @@ type executor struct {
 	inMemory *memory // the store, or nil if it is on disk
 	err      error   // the store's first error, after which the state is unusable
 
-	feeds feeds
+	feeds     feeds
+	lockWaits lockWaits
+	lockQueue lockQueue
 
 	left   int    // bytes still available for the current block's results
 	work   int    // units still available for the steps of the current batch; see workMax
@@ -103,6 +106,8 @@ func (x *executor) run(dst []byte, c *Command) []byte {
 		return x.compact(dst)
 	case opTick:
 		return x.tick(dst, c)
+	case locks.OpAcquire, locks.OpRelease, locks.OpWithdraw:
+		return x.lock(dst, c)
 	case OpQuota:
 		x.quota = c.number
 		return appendResult(dst, StatusOK, 0)
@@ -125,7 +130,7 @@ func (x *executor) run(dst []byte, c *Command) []byte {
 	case deletes:
 		return appendResult(dst, StatusOK, x.change(r, c.Key, nil, false, 0))
 	case c.number != 0:
-		return x.put(dst, r, c.Key, c.Value, x.now+x.stepMax()+c.number)
+		return x.put(dst, r, c.Key, c.Value, x.deadlineIn(c.number))
 	case c.Op == OpCAS && (now.present != c.Expect || !bytes.Equal(now.value, c.Old)):
 		return x.returning(dst, StatusMismatch, &now)
 	case c.Op != OpIncr:
@@ -204,6 +209,9 @@ func (x *executor) change(old record, key, value []byte, present bool, deadline 
 		x.bytes += uint64(len(value) - old.valueLen())
 		old.overwrite(version, x.slot, value)
 		return version
+	}
+	if !present && len(x.lockWaits) > 0 {
+		x.lockWaits.freed(key)
 	}
 	it := &x.next
 	it.key, it.value, it.present, it.deadline, it.slot, it.version = key, value, present, deadline, x.slot, version

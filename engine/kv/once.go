@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/kv/internal/receipts"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -18,16 +19,14 @@ import (
 // The receipt of a multi has the length of the result's value in place of the version. That value follows in as many
 // more receipts as it needs, where it takes every field but the time.
 const (
-	receiptBytes = 49
+	receiptBytes = receipts.Bytes
 	requestAt    = 16 // offsets in a receipt
-	timeAt       = 24
+	timeAt       = receipts.TimeAt
 	resultAt     = 32
 
-	receiptsMax   = 64
-	receiptMinAge = 10 * 60 // a full list drops a receipt only at this age, in seconds
+	skewLevel = 3 // from this level on, a receipt from the future does not block its list
 
-	receiptListBytesMax = 2 * receiptsMax * receiptBytes // a list exceeds receiptsMax only by the receipts of one multi
-	receiptValuesMax    = 256                            // the longest result of a multi that is kept with all values
+	receiptValuesMax = 256 // the longest result of a multi that is kept with all values
 )
 
 func holdsReceipts(key []byte) bool { return len(key) == 4 && key[0] == 0xff && key[1] == 0xff }
@@ -35,6 +34,7 @@ func holdsReceipts(key []byte) bool { return len(key) == 4 && key[0] == 0xff && 
 // AppendOnce appends a command that executes the write cmd, unless the store remembers the idempotency key id. If it
 // does, the result is the first one again, or StatusReused if cmd differs. The store remembers an id for at least 10
 // minutes, measured between the times now of the callers. If that leaves no space for id, the result is StatusBusy.
+// From level 3 on, a time that is far ahead does not keep its id for longer than the ids that follow it.
 //
 // A repeated result leaves out the value that a cas found. If the result of a multi exceeds 256 bytes, the repetition
 // has StatusTooLarge in place of each value that is longer than 8 bytes.
@@ -59,10 +59,14 @@ func (x *executor) once(dst []byte, c *Command) []byte {
 			return x.repeat(dst, &inner, p)
 		}
 	}
-	for ; len(list) >= receiptsMax*receiptBytes; list = list[receiptBytes:] {
-		if int64(le.Uint64(request[timeAt:])-le.Uint64(list[timeAt:])) <= receiptMinAge {
-			return appendResult(dst, StatusBusy, 0)
+	now := int64(le.Uint64(request[timeAt:]))
+	list, ok := receipts.Trim(list, now, x.level < skewLevel)
+	if !ok {
+		if x.level >= skewLevel && receipts.NeedsMarker(list, now) {
+			x.list = receipts.AppendMarker(append(x.list[:0], list...), now)
+			x.change(x.peekCurrent(c.Key), c.Key, x.list, true, 0)
 		}
+		return appendResult(dst, StatusBusy, 0)
 	}
 	x.list = append(append(x.list[:0], list...), request...)
 	start := len(dst)

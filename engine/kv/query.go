@@ -10,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/fields"
 	"github.com/paxbench/paxbench/engine/kv/internal/changes"
+	"github.com/paxbench/paxbench/engine/kv/internal/locks"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -217,6 +218,10 @@ func (x *executor) Query(dst, req []byte) (_ []byte, err error) {
 		dst = x.appendPage(dst, keys)
 	case req[0] == changes.QueryAwait || req[0] == changes.QueryNext:
 		dst, err = x.queryChanges(dst, req)
+	case req[0] == locks.QueryAwait:
+		err = x.awaitLock(req[1:])
+	case req[0] == locks.QueryState:
+		dst, err = x.queryLock(dst, req[1:])
 	case req[0] == changes.QueryTime && len(req) == 1:
 		dst = binary.AppendVarint(dst, time.Now().Unix())
 	case req[0] == queryDigest && len(req) == 1:

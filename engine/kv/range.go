@@ -86,7 +86,7 @@ func parseRange(req []byte) (q keyRange, ok bool) {
 }
 
 // long reports whether req asks for a large page of a scan. The first page under a prefix does not count. Most prefixes
-// have few keys, such as a lock's queue, and in the background each query of a batch would cost a round trip.
+// have few keys, and in the background each query of a batch would cost a round trip.
 func long(req []byte) bool {
 	q, ok := parseRange(req)
 	return ok && q.limit > 128 && (len(q.prefix) == 0 || !bytes.Equal(q.from, q.prefix))

@@ -215,6 +215,7 @@ func (m *KV) Restore(src io.Reader) error {
 	next.sort(false, int(h.rows-h.unsorted))
 	m.head, m.memory = h, *next
 	m.feeds.reset()
+	m.lockWaits.reset()
 	return nil
 }
 

@@ -80,7 +80,7 @@ func (x *executor) deletePrefix(dst, prefix, from []byte) []byte {
 	}
 	deleted, next := uint64(0), append([]byte{}, from...)
 	if x.unsorted == 0 {
-		within := func(r record) bool { return bytes.HasPrefix(r.key(), prefix) && string(r.key()) < "\xff\xff" }
+		within := func(r record) bool { return bytes.HasPrefix(r.key(), prefix) && string(r.key()) < reserved }
 		_, next = x.step(x.store.keys(from, false), within, func(key []byte) {
 			if r := x.peekCurrent(key); r != nil && r.present() {
 				x.change(r, key, nil, false, 0)
@@ -96,11 +96,16 @@ func (x *executor) compact(dst []byte) []byte {
 	n, next := x.step(x.store.deleted(), func(record) bool { return true }, func(key []byte) {
 		if r := x.store.lookup(key); r != nil {
 			x.floor, x.floorSlot = max(x.floor, r.version()), max(x.floorSlot, uint64(r.slot()))
-			x.add(key, 0, 0, subtract)
-			x.rows--
-			x.unsorted = min(x.unsorted, x.rows)
-			x.store.purge(r)
+			x.purgeRecord(r)
 		}
 	})
 	return appendStep(dst, n, next != nil)
+}
+
+// purgeRecord forgets a deleted key, whose record the store has just returned.
+func (x *executor) purgeRecord(r record) {
+	x.add(r.key(), 0, 0, subtract)
+	x.rows--
+	x.unsorted = min(x.unsorted, x.rows)
+	x.store.purge(r)
 }

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"math"
 
+	"github.com/paxbench/paxbench/engine/kv/internal/receipts"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -128,7 +129,7 @@ func (c *counts) add(key []byte, valueLen int, flags byte, n uint64) {
 // weight returns the bytes that a record counts towards the quota. Receipts have their own bound and cannot be
 // deleted, so they don't count.
 func weight(key []byte, valueLen int) uint64 {
-	if holdsReceipts(key) && valueLen <= receiptListBytesMax {
+	if holdsReceipts(key) && valueLen <= receipts.ListBytesMax {
 		return 0
 	}
 	return uint64(recordHeadBytes + len(key) + valueLen)

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/kv/internal/locks"
+	"github.com/paxbench/paxbench/engine/kv/internal/receipts"
 	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -179,7 +181,7 @@ func TestReceiptsAreBounded(t *testing.T) {
 		cmd[4], cmd[5] = 0, 0 // the same list for all
 		return run(t, m, cmd)
 	}
-	for id := range receiptsMax {
+	for id := range receipts.Max {
 		once(id, 0)
 	}
 	expect(t, once(100, 10*time.Minute), StatusBusy, 0, "")
@@ -188,7 +190,7 @@ func TestReceiptsAreBounded(t *testing.T) {
 	expect(t, once(100, 11*time.Minute), StatusOK, 65, le64(65))
 	expect(t, once(1, 11*time.Minute), StatusOK, 2, le64(2))
 	want := engine.StateSize{Bytes: 32 + 1 + 8, Keys: 1}
-	if list := lookup(t, m, []byte("\xff\xff\x00\x00")); len(list.Value) != receiptsMax*receiptBytes || m.StateSize() != want {
+	if list := lookup(t, m, []byte("\xff\xff\x00\x00")); len(list.Value) != receipts.Max*receiptBytes || m.StateSize() != want {
 		t.Errorf("the list has %d bytes, and the store %+v", len(list.Value), m.StateSize())
 	}
 }
@@ -305,5 +307,28 @@ func TestSampleOfLevel2(t *testing.T) {
 	}
 	if !bytes.Equal(freeze(t, m), want) || restored.head != m.head || restored.lookup([]byte("k")).deadline() != 2100 {
 		t.Errorf("snapshot\n%q, want\n%q", freeze(t, m), want)
+	}
+}
+
+// Below level 3, a member may run v0.5.0, so a store must refuse the commands of locks, and trust every receipt's time.
+func TestLevel2IsUnchanged(t *testing.T) {
+	m, start := New(), time.Unix(1e9, 0)
+	apply(t, m, 1, batch(t, block(1, 1, putOf(key(0)))).WithLevel(2))
+	for _, op := range []byte{locks.OpAcquire, locks.OpRelease, locks.OpWithdraw} {
+		expect(t, run(t, m, locks.Request{Name: key(1), Owner: key(2)}.Encode(op)), StatusMalformed, 0, "")
+	}
+	once := func(id int, at time.Time) Result {
+		cmd := AppendOnce(nil, fmt.Sprint(id), at, putOf(key(0)))
+		cmd[4], cmd[5] = 0, 0 // the same list for all
+		return run(t, m, cmd)
+	}
+	once(0, start.AddDate(1, 0, 0))
+	for id := range receipts.Max - 1 {
+		once(1+id, start)
+	}
+	expect(t, once(100, start.Add(time.Hour)), StatusBusy, 0, "")
+	expect(t, once(100, start.Add(-time.Hour)), StatusBusy, 0, "")
+	if list := lookup(t, m, []byte("\xff\xff\x00\x00")); list.Version != receipts.Max {
+		t.Errorf("the list was written %d times", list.Version)
 	}
 }

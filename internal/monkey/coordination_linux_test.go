@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -65,14 +63,21 @@ func TestCoordination(t *testing.T) {
 	watching, endWatches := context.WithCancel(t.Context())
 	working, endWork := context.WithCancel(watching)
 	defer func() { endWatches(); workers.Wait(); watchers.Wait() }()
-	const hold = `echo +$LOCK_TOKEN >>resource; sleep 0.01; echo -$LOCK_TOKEN >>resource`
-	for range 8 {
+	for i := range 8 {
+		flags := []string{"--ttl", "3s"}
+		switch i {
+		case 0:
+			flags = append(flags, "--wait", "80ms") // it often withdraws during a hand-over
+		case 1:
+			flags = []string{"--ttl", "11s"} // it must renew the lock after a hand-over
+		}
 		workers.Go(func() {
 			for working.Err() == nil {
-				s.quietly(patient, append(s.at(s.nodes, "kv", "lock", "l", "--ttl", "3s"), "--", "sh", "-c", hold)...)
+				s.quietly(patient, s.lockArgs(flags...)...)
 			}
 		})
 	}
+	s.awaitStoreLevel(3)
 	keys, begin := keyPair(s.groups), time.Now()
 	var mu sync.Mutex
 	var history []porcupine.Operation
@@ -137,17 +142,7 @@ func TestCoordination(t *testing.T) {
 	endWork()
 	workers.Wait()
 
-	resource, err := os.ReadFile(s.path("resource"))
-	s.must(err)
-	holder := 0
-	for line := range strings.Lines(string(resource)) {
-		var token int
-		fmt.Sscan(line, &token)
-		if token <= holder && token != -holder {
-			t.Errorf("the resource got %+d from a holder after token %d", token, holder)
-		}
-		holder = max(holder, token)
-	}
+	acquisitions := s.checkHolders()
 	if result := porcupine.CheckOperationsTimeout(pairModel.ToModel(), history, time.Minute); result != porcupine.Ok {
 		t.Errorf("the history of %d operations is %s", len(history), result)
 	}
@@ -183,7 +178,7 @@ func TestCoordination(t *testing.T) {
 		expiries += e.Version
 	}
 	t.Logf("%d faults, %d acquisitions, %d operations, %d writes, %d expiries", *faultCount,
-		strings.Count(string(resource), "+"), len(history), writes, expiries-writes)
+		acquisitions, len(history), writes, expiries-writes)
 }
 
 // keyPair returns two keys of one group.

@@ -19,6 +19,8 @@ import (
 // ErrLockLost means that a lock has expired or is about to, or that its key was changed.
 var ErrLockLost = errors.New("kv: the lock is lost")
 
+var errKeyChanged = fmt.Errorf("%w: its key has expired or was changed", ErrLockLost)
+
 // ErrLocked is returned by TryLock if another caller holds the lock or waits for it.
 var ErrLocked = errors.New("kv: the lock is taken")
 
@@ -40,14 +42,19 @@ type Lock struct {
 	owner []byte
 	ttl   time.Duration
 
+	request lockRequest
+
 	ctx     context.Context
 	end     context.CancelCauseFunc
 	renewed chan struct{} // closed when renewing has ended
 }
 
-// Lock waits until it holds the lock with the given name, or ctx ends. Callers are served in the order of their
-// arrival. If the holder fails, the lock is free again after ttl. Lock waits through elections and the failure of
-// nodes, but returns the error of a cluster that stays unavailable.
+// Lock waits until it holds the lock with the given name, or ctx ends. If the holder fails, the lock is free again
+// after ttl. Lock waits through elections and the failure of nodes, but returns the error of a cluster that stays
+// unavailable.
+//
+// Once every member is upgraded, callers are served in the order of their arrival. The exception is overload: after
+// three callers in a row have given up just as their turn came, the latest one is served.
 //
 // Before Lock returns an error, it withdraws its request, which takes up to 3 seconds after ctx has ended. If the
 // cluster does not confirm that in time and may have granted the lock, the error matches engine.ErrUnknown. The client
@@ -66,13 +73,25 @@ const (
 	withdrawTime = 3 * time.Second
 )
 
-// A lockRequest is the state of a call that does not hold its lock yet.
-type lockRequest struct {
-	*Lock
-	waiter waiter
-	wait   bool
-	free   []kv.Guard // the conditions of the last write that may have taken the lock, or nil
+// A lockRequest is the state of one call of Lock.
+type lockRequest interface {
+	// step tries to take the lock, and may wait for a reason to try again.
+	step(context.Context) (grant, error)
+	// mayHold reports whether the store may have granted the lock, or may still do so.
+	mayHold() bool
+	// withdraw undoes what the steps may have done. It can be repeated.
+	withdraw(context.Context) error
+	// release releases the lock if it is still ours.
+	release(context.Context) error
 }
+
+// A grant is the outcome of a step.
+type grant struct {
+	token uint64 // 0 if the step has not obtained the lock
+	sent  int64  // the value of clock.Lease from which the time to live counts
+}
+
+func (g grant) age() time.Duration { return time.Duration(clock.Lease() - g.sent) }
 
 func (c *Client) lock(ctx context.Context, name string, ttl time.Duration, wait bool) (*Lock, error) {
 	if ttl < LockTTLMin {
@@ -89,21 +108,28 @@ func (c *Client) lock(ctx context.Context, name string, ttl time.Duration, wait 
 	plain := *c
 	plain.id = nil
 	l := &Lock{c: &plain, group: g, name: name, ttl: ttl, owner: fmt.Appendf(nil, "%s/%d/%s", host, os.Getpid(), rand.Text())}
-	r := lockRequest{Lock: l, wait: wait, waiter: waiter{group: g, prefix: queuePrefix(name), ttl: min(ttl, entryTTLMax)}}
+	l.request = &queuedRequest{Lock: l, wait: wait}
 	waiting, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	defer context.AfterFunc(c.open, func() { stop(engine.ErrClosed) })()
-	for failures := 0; failures < lockAttempts && waiting.Err() == nil && !errors.Is(err, ErrLocked); failures++ {
-		var sent int64
-		for err = nil; l.Token == 0 && err == nil; {
-			if sent, err = r.step(waiting); err == nil && r.free == nil {
-				failures = 0
-			}
-		}
-		if err == nil && waiting.Err() == nil {
+	for failures := 0; failures < lockAttempts && waiting.Err() == nil && !errors.Is(err, ErrLocked); {
+		var got grant
+		got, err = l.request.step(waiting)
+		switch {
+		case errors.Is(err, errNoQueues):
+			l.request = &plainRequest{Lock: l, wait: wait}
+		case err != nil:
+			failures++
+		case got.token == 0:
+			failures = 0
+		case got.age() >= ttl/2:
+			err = fmt.Errorf("kv: a write takes %v, which is too long for a lock with a time to live of %v", got.age(), ttl)
+			failures++
+		case waiting.Err() == nil:
+			l.Token = got.token
 			l.ctx, l.end = context.WithCancelCause(context.WithoutCancel(ctx))
 			l.renewed = make(chan struct{})
-			go l.keep(sent)
+			go l.keep(got.sent)
 			return l, nil
 		}
 	}
@@ -115,97 +141,30 @@ func (c *Client) lock(ctx context.Context, name string, ttl time.Duration, wait 
 		err = fmt.Errorf("kv: the lock was not obtained: %v", err)
 	}
 	stop(nil)
-	withdrawn := make(chan bool, 1)
-	go func() { withdrawn <- r.withdraw() }()
-	done := false
-	select {
-	case done = <-withdrawn:
-	case <-time.After(withdrawTime):
-	}
-	if !done && r.free != nil {
+	if l.request.mayHold() && !l.giveUp() {
 		return nil, fmt.Errorf("%w: the lock may stay taken for %v: %w", engine.ErrUnknown, ttl, err)
 	}
 	return nil, err
 }
 
-// step waits for the waiter ahead, joins the queue or tries to take the lock. If it gets the lock, it sets Token and
-// returns the time from which the time to live counts.
-func (r *lockRequest) step(ctx context.Context) (sent int64, err error) {
-	w, key := &r.waiter, []byte(r.name)
-	ahead, used, err := w.read(ctx)
-	var now kv.GetAnswer
-	if err == nil && (!ahead.Present || r.free != nil) {
-		now, err = get(ctx, r.group, key)
-	}
-	if err != nil {
-		return 0, err
-	}
-	taken := now.Status == kv.StatusOK
-	if taken && bytes.Equal(now.Value, r.owner) { // the answer to the last attempt was lost or late
-		sent = clock.Lease()
-		version, err := r.renew(ctx)
-		if took := time.Duration(clock.Lease() - sent); err == nil && took >= r.ttl/2 {
-			err = fmt.Errorf("kv: a write takes %v, which is too long for a lock with a time to live of %v", took, r.ttl)
-		} else if err == nil {
-			r.Token = version
+// giveUp withdraws the request, and reports whether that has succeeded within withdrawTime. It keeps trying afterwards.
+func (l *Lock) giveUp() bool {
+	withdrawn := make(chan bool, 1)
+	go func() {
+		ctx, cancel := context.WithTimeout(l.c.open, max(l.ttl, giveUpTime))
+		defer cancel()
+		err := l.request.withdraw(ctx)
+		for err != nil && await.Sleep(ctx, 4*retryPause) == nil {
+			err = l.request.withdraw(ctx)
 		}
-		return sent, err
+		withdrawn <- err == nil
+	}()
+	select {
+	case ok := <-withdrawn:
+		return ok
+	case <-time.After(withdrawTime):
+		return false
 	}
-	if r.free != nil && now.Version != r.free[1].Version {
-		r.free = nil
-	}
-	if ahead.Present || taken {
-		switch {
-		case !r.wait:
-			return 0, ErrLocked
-		case w.queued == nil || w.queued.Err() != nil || !used[string(w.key)]:
-			return 0, w.join(ctx, r.owner, ahead, used)
-		case ahead.Present:
-			_, err = r.awaitChange(w.queued, ahead.Key, ahead.Value)
-		default:
-			now, err = r.awaitChange(w.queued, key, now.Value)
-		}
-		if w.queued.Err() != nil {
-			return 0, ctx.Err()
-		} else if err != nil || ahead.Present || now.Status == kv.StatusOK {
-			return 0, err
-		}
-	}
-	// The condition on the version lets withdraw void this write while it is in flight.
-	free := []kv.Guard{{Kind: kv.GuardAbsent, Key: key}, {Kind: kv.GuardVersion, Key: key, Version: now.Version}}
-	guards, cmds := free, [][]byte{appendPut(r.name, r.owner, PutOptions{TTL: r.ttl})}
-	if w.key != nil {
-		guards, cmds = append(free, w.guard()), append(cmds, kv.AppendDelete(nil, w.key))
-	}
-	sent = clock.Lease()
-	ok, err := doIf(ctx, r.group, guards, cmds...)
-	if err == nil && !ok && r.wait { // another caller was faster, or the entry has expired
-		return 0, w.join(ctx, r.owner, ahead, used)
-	}
-	if ok || engine.MayBeDone(err) {
-		r.free = free
-	}
-	if ok && time.Duration(clock.Lease()-sent) <= r.ttl/4 {
-		r.Token = now.Version + 1
-	}
-	return sent, err
-}
-
-// withdraw undoes what the request may have written, and reports whether it has succeeded.
-func (r *lockRequest) withdraw() bool {
-	ctx, cancel := context.WithTimeout(r.c.open, max(r.ttl, giveUpTime))
-	defer cancel()
-	must := func(guards []kv.Guard, cmds ...[]byte) bool {
-		for {
-			if _, err := doIf(ctx, r.group, guards, cmds...); err == nil || await.Sleep(ctx, 4*retryPause) != nil {
-				return err == nil
-			}
-		}
-	}
-	key := []byte(r.name) // writing and deleting the free key raises its version, which voids a write in flight
-	return (r.free == nil || must(r.free, kv.AppendPut(nil, key, r.owner), kv.AppendDelete(nil, key)) &&
-		must([]kv.Guard{r.Guard()}, kv.AppendDelete(nil, key))) &&
-		(r.waiter.key == nil || must([]kv.Guard{r.waiter.guard()}, kv.AppendDelete(nil, r.waiter.key)))
 }
 
 // Guard returns a condition for Txn.If that holds for as long as this holder has the lock, and never again. Its Value is
@@ -220,7 +179,7 @@ func (l *Lock) ifHeld(ctx context.Context, op Op) (uint64, error) {
 	if err != nil {
 		return 0, err
 	} else if !r.Succeeded {
-		return 0, fmt.Errorf("%w: its key has expired or was changed", ErrLockLost)
+		return 0, errKeyChanged
 	}
 	return r.Results[0].Version, nil
 }
@@ -294,10 +253,9 @@ func (l *Lock) Unlock(ctx context.Context) error {
 	return err
 }
 
-// release deletes the lock's key if the lock is still ours.
+// release releases the lock, however soon the caller of Unlock stops waiting.
 func (l *Lock) release() error {
 	ctx, cancel := context.WithTimeout(context.Background(), max(l.ttl, giveUpTime))
 	defer cancel()
-	_, err := l.ifHeld(ctx, OpDelete(l.name))
-	return err
+	return l.request.release(ctx)
 }

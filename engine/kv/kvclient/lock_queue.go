@@ -1,151 +1,163 @@
 package kvclient
 
 import (
-	"bytes"
 	"context"
-	"crypto/sha256"
 	"encoding/binary"
-	"math/rand/v2"
+	"errors"
 	"time"
 
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/clock"
+	"github.com/paxbench/paxbench/engine/internal/notice"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/engine/kv/internal/changes"
+	"github.com/paxbench/paxbench/engine/kv/internal/locks"
 	"github.com/paxbench/paxbench/internal/await"
 )
 
-// A lock's waiters take tickets, as in Lamport's bakery algorithm. Each keeps an entry under a reserved prefix in the
-// lock's group, whose value is its ticket followed by its owner. A waiter watches the entry with the next lower value,
-// and the first one watches the lock's key. The queue only decides whose turn it is. The lock's key alone excludes
-// other holders, including those that know nothing of the queue.
-//
-// Entries reuse a few numbered keys. A new key for each would leave a deleted record and a watch's feed behind.
+const (
+	// entryTTLMax limits how long a waiter that has failed holds up the others. A hand-over grants the lock for no
+	// longer, so a waiter that needs more time renews the lock before it uses it.
+	entryTTLMax = 10 * time.Second
 
-// entryTTLMax limits how long a waiter that has failed holds up the others.
-const entryTTLMax = 10 * time.Second
+	// barTime is how long the store refuses a request that was withdrawn while a command of it may have been in flight.
+	barTime = time.Minute
+)
 
-// A waiter is one caller's place in a lock's queue.
-type waiter struct {
-	group  group
-	prefix []byte
-	ttl    time.Duration
-	value  []byte // nil until the waiter has a ticket, which it keeps if its entry expires
-	key    []byte // the entry that it has last tried to write, or nil
+var errNoQueues = errors.New("kv: the store is below level 3")
 
-	queued context.Context // ends when the entry may be gone; nil until there is one
-	stop   context.CancelFunc
+// A queuedRequest is a lockRequest that waits in the store's queue.
+type queuedRequest struct {
+	*Lock
+	wait bool
+
+	ticket   uint64
+	accepted bool      // the store has queued the request, or granted it
+	unknown  bool      // the outcome of a command is unknown
+	yielded  bool      // the request has once let the clients without a queue go first
+	turns    chan turn // receives the result of awaitTurn; it is nil unless that is running
 }
 
-func queuePrefix(name string) []byte {
-	sum := sha256.Sum256([]byte(name))
-	return append([]byte(reserved+"lock"), sum[:16]...)
+// A turn is the answer to locks.QueryState.
+type turn struct {
+	state   locks.State
+	version uint64
 }
 
-// read returns the entry just ahead of the waiter, if any, and the keys of all entries.
-func (w *waiter) read(ctx context.Context) (ahead kv.Row, used map[string]bool, err error) {
-	used = map[string]bool{}
-	for page := (kv.RangePage{More: true}); page.More; {
-		p, err := w.group.read(ctx, kv.AppendQueryLive(nil, w.prefix, page.Next, 4096, scanPageBytes))
-		if err == nil {
-			page, err = kv.DecodeRangePage(p)
-		}
-		if err != nil {
-			return ahead, nil, err
-		}
-		for _, r := range page.Rows {
-			used[string(r.Key)] = true
-			if len(r.Value) > 8 && bytes.Compare(r.Value, ahead.Value) > 0 &&
-				(w.value == nil || bytes.Compare(r.Value, w.value) < 0) {
-				ahead = r
-			}
-		}
-	}
-	return ahead, used, nil
+// identity returns the fields that all commands and queries have.
+func (r *queuedRequest) identity() locks.Request {
+	return locks.Request{Name: []byte(r.name), Owner: r.owner}
 }
 
-// join writes the waiter's entry, and renews it until ctx ends. ahead and used are the results of read.
-func (w *waiter) join(ctx context.Context, owner []byte, ahead kv.Row, used map[string]bool) error {
-	if w.value == nil {
-		ticket := uint64(0)
-		if ahead.Present {
-			ticket = binary.BigEndian.Uint64(ahead.Value) + 1
-		}
-		w.value = append(binary.BigEndian.AppendUint64(nil, ticket), owner...)
+// step sends one command, and then waits until its turn comes or its entry must be renewed.
+func (r *queuedRequest) step(ctx context.Context) (grant, error) {
+	entryTTL := min(r.ttl, entryTTLMax)
+	got := grant{sent: clock.Lease()}
+	result, err := r.acquire(ctx, entryTTL)
+	if err != nil {
+		return got, err
+	} else if result.Status == kv.StatusOK {
+		got.token = result.Version
+		return got, nil
 	}
-	// The last entry may still exist, if only the answer to a write was lost.
-	for keys := 2*len(used) + 4; ; keys = min(4*keys, 1<<20) {
-		if w.key != nil {
-			put := kv.AppendPutIf(nil, w.key, w.value, PutOptions{TTL: w.ttl})
-			guard := kv.Guard{Kind: kv.GuardAbsent, Key: w.key}
-			if used[string(w.key)] {
-				guard = w.guard()
-			}
-			if ok, err := doIf(ctx, w.group, []kv.Guard{guard}, put); err != nil {
-				return err
-			} else if ok {
-				if w.stop != nil {
-					w.stop()
-				}
-				queued, lost := context.WithCancel(ctx)
-				go func(g kv.Guard) {
-					defer lost()
-					for ok && await.Sleep(queued, w.ttl/3) == nil {
-						ok, _ = doIf(queued, w.group, []kv.Guard{g}, put) // after an error, the waiter joins again
-					}
-				}(w.guard())
-				w.queued, w.stop = queued, lost
-				return nil
-			}
-		}
-		for w.key = nil; w.key == nil || used[string(w.key)]; {
-			w.key = binary.BigEndian.AppendUint32(bytes.Clone(w.prefix), uint32(rand.N(keys)))
-		}
+	latency := got.age()
+	if r.turns == nil {
+		turns := make(chan turn, 1)
+		r.turns = turns
+		go func() { turns <- r.awaitTurn(ctx) }()
 	}
+	select {
+	case t := <-r.turns:
+		r.turns = nil
+		// A grant from before this step's command has expired since, or the command would have found it.
+		if t.state == locks.Granted && t.version > result.Version && r.ttl == entryTTL && got.age() < r.ttl/2 {
+			got.token = t.version
+		} else if t.state == locks.Yielding && !r.yielded {
+			r.yielded = true
+			err = await.Sleep(ctx, min(2*latency, entryTTL/6))
+		}
+	case <-time.After(entryTTL/3 - latency):
+	case <-ctx.Done():
+	}
+	return got, err
 }
 
-func (w *waiter) guard() kv.Guard { return kv.Guard{Kind: kv.GuardEquals, Key: w.key, Value: w.value} }
-
-// doIf executes the commands if the guards hold. Unlike Txn, it accepts reserved keys.
-func doIf(ctx context.Context, g group, guards []kv.Guard, cmds ...[]byte) (held bool, err error) {
-	r, err := doWrite(ctx, g, nil, kv.AppendMulti(nil, guards, cmds, nil))
-	if err == nil && r.Status != kv.StatusGuard {
-		err = statusError(r.Status)
+// acquire sends locks.OpAcquire. Unless it fails, the request holds the lock or is queued.
+func (r *queuedRequest) acquire(ctx context.Context, entryTTL time.Duration) (kv.Result, error) {
+	req := r.identity()
+	req.TTL = locks.Millis(r.ttl)
+	req.Ticket = r.ticket
+	if r.wait {
+		req.EntryTTL = locks.Millis(entryTTL)
 	}
-	return err == nil && r.Status == kv.StatusOK, err
+	result, err := do(ctx, r.group, req.Encode(locks.OpAcquire))
+	switch {
+	case err != nil:
+		r.unknown = r.unknown || engine.MayBeDone(err)
+		return result, err
+	case result.Status == kv.StatusMalformed:
+		return result, errNoQueues
+	case result.Status == kv.StatusMismatch && !r.wait:
+		return result, ErrLocked
+	case result.Status == kv.StatusMismatch:
+		r.ticket, _ = binary.Uvarint(result.Value)
+	case result.Status != kv.StatusOK:
+		return result, statusError(result.Status)
+	}
+	r.accepted = true
+	return result, nil
 }
 
-// awaitChange waits until key, in the lock's group, no longer has the given value. It returns the key's new state.
-//
-// A feed has all keys that start with key. To read little of them, awaitChange has a small budget and never lists
-// them. It polls if the feed is busy with other keys, or if no node serves it.
-func (l *Lock) awaitChange(ctx context.Context, key, value []byte) (kv.GetAnswer, error) {
-	f := follower{nodes: l.c.nodes, group: kv.GroupOf([]byte(l.name), len(l.c.groups))}
-	f.Prefix, f.Slot, f.Budget = key, changes.Nowhere, uint64(len(key)+1024)
-	for {
-		a, _, err := f.ask(ctx)
-		f.Position, f.drained = a.Position, true
-		if err == nil && a.Status == changes.Current {
-			feed, err := decodeChanges(a.Changes)
-			others := err != nil
-			for _, r := range feed.Rows {
-				if !bytes.Equal(r.Key, key) {
-					others = true
-				} else if !r.Present {
-					return kv.GetAnswer{Status: kv.StatusNotFound, Version: r.Version}, nil
-				} else if !bytes.Equal(r.Value, value) {
-					return kv.GetAnswer{Version: r.Version, Value: r.Value}, nil
-				}
-			}
-			if !others {
-				continue
-			}
+// awaitTurn returns when the request is no longer waiting, or ctx ends. It polls while no node lets it wait. The
+// renewals of the entry report a cluster that is unavailable.
+func (r *queuedRequest) awaitTurn(ctx context.Context) turn {
+	query := r.identity().Encode(locks.QueryState)
+	for ctx.Err() == nil {
+		p, err := r.askNode(ctx, query)
+		if err != nil && await.Sleep(ctx, retryPause) == nil {
+			p, err = r.group.read(ctx, query)
 		}
-		now, getErr := get(ctx, l.group, key)
-		if getErr != nil || now.Status != kv.StatusOK || !bytes.Equal(now.Value, value) {
-			return now, getErr
-		}
-		if err != nil || a.Status != changes.Lost {
-			f.Position, f.drained = changes.Position{Slot: changes.Nowhere}, false
-			_ = await.Sleep(ctx, retryPause) // the next get reports the end of ctx
+		if err == nil && len(p) > 0 && locks.State(p[0]) != locks.Waiting {
+			version, _ := binary.Uvarint(p[1:])
+			return turn{locks.State(p[0]), version}
 		}
 	}
+	return turn{}
+}
+
+// askNode waits a while for news at a node, and then sends it the query.
+func (r *queuedRequest) askNode(parent context.Context, query []byte) (answer []byte, err error) {
+	ctx, cancel := await.WithIdleTimeout(parent, attemptTime)
+	defer cancel()
+	n, err := r.c.nodes.pick(ctx)
+	if err != nil {
+		return nil, err
+	}
+	g := kv.GroupOf([]byte(r.name), len(r.c.groups))
+	err = n.await(ctx, g, r.identity().EncodeAwait())
+	if err == nil {
+		answer, _, err = n.query(ctx, g, query)
+	}
+	if err != nil && parent.Err() == nil && !errors.Is(err, notice.ErrFull) { // the client's watches use n too
+		r.c.nodes.failed(n)
+	}
+	return answer, err
+}
+
+func (r *queuedRequest) mayHold() bool { return r.accepted || r.unknown }
+
+func (r *queuedRequest) withdraw(ctx context.Context) error {
+	req := r.identity()
+	if r.unknown {
+		req.EntryTTL = locks.Millis(barTime)
+	}
+	_, err := do(ctx, r.group, req.Encode(locks.OpWithdraw)) // a store that refuses this has refused OpAcquire too
+	return err
+}
+
+func (r *queuedRequest) release(ctx context.Context) error {
+	_, err := execute(ctx, r.group, r.identity().Encode(locks.OpRelease))
+	if errors.Is(err, ErrMismatch) {
+		return errKeyChanged
+	}
+	return err
 }

@@ -13,6 +13,8 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/engine/kv/internal/locks"
+	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/testcluster"
 )
 
@@ -149,7 +151,7 @@ func TestLockQueue(t *testing.T) {
 // Lock returns or afterwards.
 func TestLockGivenUp(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, cluster *testcluster.Cluster[*engine.Node]) {
-		for _, late := range []bool{false, true} {
+		for i, late := range []bool{false, true, false, true} {
 			ctx, cancel := context.WithCancel(t.Context())
 			var deliver func()
 			c := withHook(Local(cluster.Nodes[1]), func(ctx context.Context, g group, cmd []byte) ([]byte, error) {
@@ -162,6 +164,9 @@ func TestLockGivenUp(t *testing.T) {
 				cancel()
 				return nil, fmt.Errorf("%w: %w", engine.ErrUnknown, ctx.Err())
 			})
+			if i >= 2 {
+				c = withoutQueues(c)
+			}
 			if _, err := c.Lock(ctx, "l", time.Hour); !errors.Is(err, context.Canceled) || engine.MayBeDone(err) {
 				t.Errorf("late %v: %v", late, err)
 			}
@@ -194,5 +199,151 @@ func TestUnlockWithEndedContext(t *testing.T) {
 		if err := l.Unlock(l.Context()); err != nil {
 			t.Errorf("with the lock's own context: %v", err)
 		}
+	})
+}
+
+// withoutQueues makes the store refuse the commands of locks, as it does below level 3.
+func withoutQueues(c *Client) *Client {
+	return withHook(c, func(ctx context.Context, g group, cmd []byte) ([]byte, error) {
+		if cmd[0] >= locks.OpAcquire {
+			return []byte{byte(kv.StatusMalformed), 0}, nil
+		}
+		return g.do(ctx, cmd)
+	})
+}
+
+// roundTrip is the distance between the nodes after a call of distant.
+const roundTrip = 50 * time.Millisecond
+
+// distant moves the nodes apart, and returns the leader of the lock "l".
+func distant(t *testing.T, cluster *testcluster.Cluster[*engine.Node]) *engine.Node {
+	cluster.Net.SetFault(transport.Fault{DelayMin: roundTrip / 2, DelayMax: roundTrip / 2})
+	time.Sleep(5 * time.Second)
+	leader := cluster.Nodes[cluster.Nodes[1].Group(kv.GroupOf([]byte("l"), 2)).Status().Leader]
+	must(Local(leader).PutWith(t.Context(), "l", nil, PutOptions{TTL: 1})) // opens the node's session
+	time.Sleep(time.Second)
+	return leader
+}
+
+// A free lock and a hand-over must each take one command, and no read that waits for the other nodes.
+func TestLockCost(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, cluster *testcluster.Cluster[*engine.Node]) {
+		const waiters = 20
+		var commands atomic.Int64
+		c := withHook(Local(distant(t, cluster)), func(ctx context.Context, g group, cmd []byte) ([]byte, error) {
+			commands.Add(1)
+			return g.do(ctx, cmd)
+		})
+		ctx, began := t.Context(), time.Now()
+		first := must(c.Lock(ctx, "l", entryTTLMax))
+		if took := time.Since(began); commands.Load() != 1 || took >= 2*roundTrip {
+			t.Errorf("a free lock takes %d commands and %v", commands.Load(), took)
+		}
+		var all sync.WaitGroup
+		for range waiters {
+			all.Go(func() { must(0, must(c.Lock(ctx, "l", entryTTLMax)).Unlock(ctx)) })
+		}
+		time.Sleep(10 * roundTrip)
+		commands.Store(0)
+		began = time.Now()
+		must(0, first.Unlock(ctx))
+		all.Wait()
+		if took := time.Since(began); commands.Load() != 1+waiters || took >= 2*waiters*roundTrip {
+			t.Errorf("%d releases take %d commands and %v", 1+waiters, commands.Load(), took)
+		}
+	})
+}
+
+// Under overload, the first waiter is always about to give up, which it need not announce with a deadline. The lock must
+// keep serving callers.
+func TestLockUnderOverload(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, cluster *testcluster.Cluster[*engine.Node]) {
+		c := Local(distant(t, cluster))
+		for _, ttl := range []time.Duration{entryTTLMax, time.Hour} {
+			var all sync.WaitGroup
+			var served atomic.Int64
+			for i := range 300 {
+				ctx, cancel := context.WithCancel(t.Context())
+				time.AfterFunc(time.Second, cancel)
+				all.Go(func() {
+					if l, err := c.Lock(ctx, "l", ttl); err == nil {
+						must(0, l.Unlock(t.Context()))
+						if i >= 100 && i < 250 {
+							served.Add(1)
+						}
+					}
+				})
+				time.Sleep(25 * time.Millisecond)
+			}
+			all.Wait()
+			if served.Load() < 3 {
+				t.Errorf("with a time to live of %v, %d of 150 callers got the lock", ttl, served.Load())
+			}
+		}
+	})
+}
+
+// Waiters that fail must hold up the queue only briefly, whatever their number and their time to live. The waiter behind
+// them must get its whole time to live.
+func TestLockPassesFailedWaiters(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, cluster *testcluster.Cluster[*engine.Node]) {
+		ctx, c, doomed := t.Context(), Local(cluster.Nodes[1]), Local(cluster.Nodes[2])
+		first := must(c.Lock(ctx, "l", time.Hour))
+		var all sync.WaitGroup
+		for range 5 {
+			all.Go(func() { _, _ = doomed.Lock(ctx, "l", time.Hour) })
+		}
+		time.Sleep(time.Second)
+		doomed.Close()
+		all.Wait()
+		began := time.Now()
+		must(0, first.Unlock(ctx))
+		second := must(c.Lock(ctx, "l", time.Hour))
+		if took := time.Since(began); took > entryTTLMax+time.Second {
+			t.Errorf("the next waiter got the lock after %v", took)
+		}
+		all.Go(func() {
+			time.Sleep(time.Second)
+			must(0, second.Unlock(ctx))
+		})
+		third := must(c.Lock(ctx, "l", time.Hour))
+		time.Sleep(entryTTLMax + time.Second)
+		if err := third.Unlock(ctx); err != nil {
+			t.Error(err)
+		}
+		all.Wait()
+	})
+}
+
+// A client that does not use the queue must get the lock although the queue is never empty, and exclude its waiters.
+func TestLockAdmitsClientsWithoutQueue(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, cluster *testcluster.Cluster[*engine.Node]) {
+		node := distant(t, cluster)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		var holder atomic.Pointer[Lock]
+		hold := func(c *Client) error {
+			l, err := c.Lock(ctx, "l", entryTTLMax)
+			if err != nil {
+				return err
+			}
+			if last := holder.Swap(l); last != nil && (last.Token >= l.Token || last.Context().Err() == nil) {
+				t.Errorf("token %d follows %d, whose holder has seen %v", l.Token, last.Token, last.Context().Err())
+			}
+			time.Sleep(10 * time.Millisecond)
+			return l.Unlock(t.Context())
+		}
+		var all sync.WaitGroup
+		for range 5 {
+			all.Go(func() {
+				for c := Local(node); hold(c) == nil; {
+				}
+			})
+		}
+		time.Sleep(time.Second)
+		if err := hold(withoutQueues(Local(node))); err != nil {
+			t.Error(err)
+		}
+		cancel()
+		all.Wait()
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/clock"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/internal/changes"
+	"github.com/paxbench/paxbench/engine/kv/internal/receipts"
 )
 
 // Errors of writes that have an idempotency key. The write was not executed.
@@ -61,7 +62,7 @@ func writeOnce(ctx context.Context, g group, id string, cmd []byte) (kv.Result, 
 type clockReading struct{ leader, at int64 }
 
 // clusterTime returns the time by a node's clock. A receipt with the time of a client's wrong clock would evict other
-// callers' receipts early, or block its list for long.
+// callers' receipts early.
 func clusterTime(ctx context.Context, g group) (time.Time, error) {
 	r, ok := g.(*remote)
 	if !ok {
@@ -84,10 +85,6 @@ func clusterTime(ctx context.Context, g group) (time.Time, error) {
 
 // The rest of this file serves clusters and watches that are not upgraded. It maintains the lists of receipts that
 // package kv describes, as v0.3.0 does.
-const (
-	receiptsMax   = 64
-	receiptMinAge = 10 * time.Minute // a full list drops its oldest receipt only at this age
-)
 
 // onceAttempts bounds how often a write starts again because another write intervened.
 const onceAttempts, localOnceAttempts = 200, 8
@@ -115,33 +112,39 @@ func emulateOnce(ctx context.Context, g group, id string, cmd []byte, attempts i
 	idSum, cmdSum := sha256.Sum256([]byte(id)), sha256.Sum256(cmd)
 	listKey := append([]byte(reserved), idSum[16:18]...)
 	for range attempts {
-		r := receipt{ID: [16]byte(idSum[:]), Command: [8]byte(cmdSum[:]), Time: time.Now().Unix()}
+		at, err := clusterTime(ctx, g)
+		if err != nil {
+			return kv.Result{}, err
+		}
+		r := receipt{ID: [16]byte(idSum[:]), Command: [8]byte(cmdSum[:]), Time: at.Unix()}
 		list, err := get(ctx, g, listKey)
 		if err != nil {
 			return kv.Result{}, err
 		}
-		receipts := make([]receipt, len(list.Value)/binary.Size(r))
-		if _, err := binary.Decode(list.Value, binary.LittleEndian, receipts); err != nil {
+		all := make([]receipt, len(list.Value)/receipts.Bytes)
+		size, err := binary.Decode(list.Value, binary.LittleEndian, all)
+		if err != nil {
 			return kv.Result{}, err
 		}
-		if i := slices.IndexFunc(receipts, func(old receipt) bool { return old.ID == r.ID }); i >= 0 {
-			if receipts[i].Command != r.Command {
+		if i := slices.IndexFunc(all, func(old receipt) bool { return old.ID == r.ID }); i >= 0 {
+			if all[i].Command != r.Command {
 				return kv.Result{}, ErrReused
 			}
-			return receipts[i].result(), nil
+			return all[i].result(), nil
 		}
-		if len(receipts) >= receiptsMax {
-			if time.Since(time.Unix(receipts[0].Time, 0)) < receiptMinAge {
-				return kv.Result{}, ErrOnceBusy
+		kept, ok := receipts.Trim(list.Value[:size], r.Time, false)
+		if !ok {
+			if receipts.NeedsMarker(kept, r.Time) { // if this fails, the next write that is refused adds the marker
+				_, _ = do(ctx, g, kv.AppendCAS(nil, listKey, list.Value, receipts.AppendMarker(slices.Clip(kept), r.Time)))
 			}
-			receipts = receipts[1:]
+			return kv.Result{}, ErrOnceBusy
 		}
 		now, err := get(ctx, g, c.Key)
 		if err != nil {
 			return kv.Result{}, err
 		}
 		r.predict(&c, &now)
-		value, err := binary.Append(nil, binary.LittleEndian, append(receipts, r))
+		value, err := binary.Append(slices.Clip(kept), binary.LittleEndian, r)
 		if err != nil {
 			return kv.Result{}, err
 		}

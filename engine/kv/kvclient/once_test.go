@@ -1,17 +1,20 @@
 package kvclient
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/internal/changes"
+	"github.com/paxbench/paxbench/engine/kv/internal/receipts"
 	"github.com/paxbench/paxbench/internal/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -38,7 +41,7 @@ func TestOnceIgnoresClientClock(t *testing.T) {
 	for _, c := range []struct {
 		skew, age time.Duration // of the node's clock, and of the receipts by that clock
 		want      error
-	}{{-24 * time.Hour, 0, ErrOnceBusy}, {24 * time.Hour, 2 * receiptMinAge, nil}} {
+	}{{-24 * time.Hour, 0, ErrOnceBusy}, {24 * time.Hour, 2 * receipts.MinAge * time.Second, nil}} {
 		ctx, log := t.Context(), testcluster.Logger(t)
 		cluster := testcluster.New(t, 1, true, func(n testcluster.NodeConfig) (*engine.Node, error) {
 			return engine.Open(engine.Config{Node: n.Node, Cluster: 7, Members: n.Members, Dir: n.Dir, Bootstrap: n.Bootstrap,
@@ -48,7 +51,7 @@ func TestOnceIgnoresClientClock(t *testing.T) {
 		wrong := must(Dial(ctx, client.Config{Cluster: 7, Addrs: []string{cluster.Members[1]}}))
 		defer wrong.Close()
 		sum, other := sha256.Sum256([]byte("id")), receipt{Time: time.Now().Add(c.skew - c.age).Unix()}
-		full := must(binary.Append(nil, binary.LittleEndian, slices.Repeat([]receipt{other}, receiptsMax)))
+		full := must(binary.Append(nil, binary.LittleEndian, slices.Repeat([]receipt{other}, receipts.Max)))
 		must(do(ctx, wrong.groups[0], kv.AppendPut(nil, append([]byte(reserved), sum[16:18]...), full)))
 		testcluster.Eventually(t, "the cluster is upgraded", func() bool {
 			_, err := wrong.PutWith(ctx, "k", nil, PutOptions{TTL: time.Hour})
@@ -56,6 +59,61 @@ func TestOnceIgnoresClientClock(t *testing.T) {
 		})
 		if _, err := wrong.Once("id").Put(ctx, "k", nil); !errors.Is(err, c.want) {
 			t.Errorf("the node's clock differs by %v: got %v, want %v", c.skew, err, c.want)
+		}
+	}
+}
+
+// direct is a store in this process, which executes each command at once.
+type direct struct {
+	local
+	store *kv.KV
+}
+
+func (d direct) read(_ context.Context, req []byte) ([]byte, error) { return d.store.Query(nil, req) }
+
+func (d direct) do(_ context.Context, cmd []byte) ([]byte, error) {
+	body := wire.AppendCommand(nil, cmd)
+	b := wire.Run(append(wire.AppendBlockHeader(nil, 1, 1, 0, 1, len(body)), body...), 1, 1).WithLevel(3)
+	var out engine.Replies
+	out.Reset(b)
+	d.store.Apply(1, b, &out)
+	p, _ := out.Block(0)
+	_, n := binary.Uvarint(p)
+	return p[n:], nil
+}
+
+// Receipts from the future must block their list for 10 minutes at most, however many there are. A writer whose clock
+// is behind must not shorten the life of any receipt. Both hold in the store and in the emulation.
+func TestOnceSurvivesWrongClocks(t *testing.T) {
+	sum, put := sha256.Sum256([]byte("id")), kv.AppendPut(nil, []byte("k"), nil)
+	for _, emulated := range []bool{false, true} {
+		for _, future := range []int{0, 1, receipts.Max - 1, receipts.Max} {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, g := t.Context(), direct{store: kv.New()}
+				busy := func() bool {
+					if !emulated {
+						return must(writeOnce(ctx, g, "id", put)).Status == kv.StatusBusy
+					}
+					_, err := emulateOnce(ctx, g, "id", put, 1)
+					return err != nil
+				}
+				list := slices.Repeat([]receipt{{Time: time.Now().Unix()}}, receipts.Max)
+				for i := range future {
+					list[i].Time = time.Now().AddDate(1, 0, 0).Unix()
+				}
+				full := must(binary.Append(nil, binary.LittleEndian, list))
+				must(do(ctx, g, kv.AppendPut(nil, append([]byte(reserved), sum[16:18]...), full)))
+				for _, pause := range []time.Duration{10 * time.Minute, time.Second} {
+					if !busy() {
+						t.Errorf("emulated %v, %d from the future: a young receipt was dropped", emulated, future)
+					}
+					must(do(ctx, g, kv.AppendOnce(nil, "id", time.Now().AddDate(-1, 0, 0), put)))
+					time.Sleep(pause)
+				}
+				if busy() {
+					t.Errorf("emulated %v, %d from the future: the list stays full", emulated, future)
+				}
+			})
 		}
 	}
 }

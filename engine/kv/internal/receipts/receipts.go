@@ -1,0 +1,61 @@
+// Package receipts decides when the receipt of an idempotency key may be dropped. The store and package kvclient both
+// maintain the lists of receipts, whose layout package kv describes.
+//
+// A receipt has the time of its writer's clock, which may be far ahead. A list is in the order of execution, so such a
+// receipt is at least as old as the next one with a plausible time. No time is ever corrected, because the clock that
+// is wrong may be the reader's.
+package receipts
+
+import "encoding/binary"
+
+// The layout and the limits of a list.
+const (
+	Bytes  = 49 // of one receipt
+	TimeAt = 24 // the offset of its time
+
+	Max          = 64
+	ListBytesMax = 2 * Max * Bytes // a list exceeds Max only by the receipts of one multi, and by markers
+	MinAge       = 10 * 60         // a full list drops a receipt only beyond this age, in seconds
+
+	skewMax = 60 // a time that is more seconds ahead is not plausible
+)
+
+func age(receipt []byte, now int64) int64 {
+	return now - int64(binary.LittleEndian.Uint64(receipt[TimeAt:]))
+}
+
+// plausible returns list from its first receipt with a plausible time on.
+func plausible(list []byte, now int64) []byte {
+	for len(list) > 0 && age(list, now) < -skewMax {
+		list = list[Bytes:]
+	}
+	return list
+}
+
+// Trim drops old receipts until list has space for another, and reports whether it has succeeded. If trustClocks is
+// set, it takes every time as correct, as a store below level 3 must.
+func Trim(list []byte, now int64, trustClocks bool) (rest []byte, ok bool) {
+	for ; len(list) >= Max*Bytes; list = list[Bytes:] {
+		dated := list
+		if !trustClocks {
+			dated = plausible(list, now)
+		}
+		if len(dated) == 0 || age(dated, now) <= MinAge {
+			return list, false
+		}
+	}
+	return list, true
+}
+
+// NeedsMarker reports whether a list for which Trim has failed has no plausible time. Without a marker, it would stay
+// full until the wrong times have passed.
+func NeedsMarker(list []byte, now int64) bool {
+	return len(list) < ListBytesMax && len(plausible(list, now)) == 0
+}
+
+// AppendMarker appends a receipt that has only a time.
+func AppendMarker(list []byte, now int64) []byte {
+	var marker [Bytes]byte
+	binary.LittleEndian.PutUint64(marker[TimeAt:], uint64(now))
+	return append(list, marker[:]...)
+}

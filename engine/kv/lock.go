@@ -1,0 +1,127 @@
+package kv
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"github.com/paxbench/paxbench/engine/kv/internal/locks"
+)
+
+// A lock is an ordinary key with a deadline, whose value is its owner. That key alone excludes other holders, including
+// clients that take it with a conditional put. The queue only decides whose turn it is. Package locks describes the
+// commands.
+//
+// A release writes the next waiter's owner to the key. The key gets the deadline of that waiter's entry, so any number
+// of waiters that fail together hold up the queue only for the time to live of one entry. If the key becomes free in
+// any other way, the first waiter is woken, and acquires it.
+const (
+	lockLevel = 3
+
+	// After handOversMax hand-overs in a row, a release leaves the key free. Clients that don't use the queue would
+	// otherwise starve.
+	handOversMax = 63
+
+	// After unusedMax waiters in a row have given up while the lock was passed to them, the last waiter gets it. Under
+	// overload, the first one is always about to give up, and strict order would serve no caller.
+	unusedMax = 3
+)
+
+// lock executes the commands of package locks.
+func (x *executor) lock(dst []byte, c *Command) []byte {
+	r, _ := locks.Decode(c.Key, c.Value)
+	q := x.queueOf(locks.IDOf(r.Name))
+	key := x.visible(x.current(r.Name))
+	holds := key.present && bytes.Equal(key.value, r.Owner)
+	switch {
+	case c.Op == locks.OpAcquire && holds:
+		return x.putLock(dst, &r)
+	case c.Op == locks.OpAcquire:
+		return x.acquire(dst, q, &r, key.present, key.version)
+	case c.Op == locks.OpRelease && !holds:
+		return appendResult(dst, StatusMismatch, key.version)
+	case c.Op == locks.OpRelease:
+		return appendResult(dst, StatusOK, x.handOver(q, r.Name, true))
+	}
+	id := locks.IDOf(r.Owner)
+	hasTurn := holds || !key.present && q.first() == id
+	q.remove(id)
+	if r.EntryTTL != 0 && x.rows < rowsMax {
+		q.bar(id, x.deadlineIn(r.EntryTTL))
+	}
+	if hasTurn {
+		key.version = x.handOver(q, r.Name, false)
+	}
+	return appendResult(dst, StatusOK, key.version)
+}
+
+func (x *executor) putLock(dst []byte, r *locks.Request) []byte {
+	return x.put(dst, x.store.peek(r.Name), r.Name, r.Owner, x.deadlineIn(r.TTL))
+}
+
+// acquire serves an owner that does not hold the lock. taken and version describe the lock's key.
+func (x *executor) acquire(dst []byte, q *lockQueue, r *locks.Request, taken bool, version uint64) []byte {
+	id, first := locks.IDOf(r.Owner), q.first()
+	switch {
+	case q.barred(id):
+		return appendResult(dst, StatusMismatch, version)
+	case !taken && first == id:
+		root, _ := q.load(rootID)
+		root.handOvers = 0
+		q.save(rootID, root)
+		return appendResult(dst, StatusOK, x.grant(q, r.Name, id, r.Owner, x.deadlineIn(r.TTL)))
+	case !taken && first == rootID:
+		return x.putLock(dst, r)
+	case r.EntryTTL == 0:
+		return appendResult(dst, StatusMismatch, version)
+	}
+	e, queued := q.load(id)
+	e.deadline = x.deadlineIn(r.EntryTTL)
+	switch {
+	case queued:
+		q.save(id, e)
+	case x.rows+2 > rowsMax:
+		return appendResult(dst, StatusTooLarge, 0)
+	case x.quota != 0 && x.exceeds(queueWeight(r.Owner)+queueWeight(r.Name)*uint64(btoi(first == rootID))):
+		return appendResult(dst, StatusQuota, version)
+	default:
+		if first == rootID {
+			q.save(rootID, queueEntry{text: r.Name})
+		}
+		e.ticket = q.insert(id, queueEntry{ticket: r.Ticket, text: r.Owner, deadline: e.deadline})
+	}
+	return binary.AppendUvarint(appendResult(dst, StatusMismatch, version), e.ticket)
+}
+
+// handOver ends a caller's turn, and returns the key's version. used is false if the caller gave up before it learned
+// that it had the lock.
+func (x *executor) handOver(q *lockQueue, name []byte, used bool) uint64 {
+	if root, ok := q.load(rootID); ok {
+		next := root.next
+		if used {
+			root.handOvers = min(root.handOvers, handOversMax) + 1
+			root.unused = 0
+		} else {
+			root.handOvers %= handOversMax + 1 // stops yielding
+			root.unused = min(root.unused+1, unusedMax)
+		}
+		if root.unused == unusedMax {
+			next = root.prev
+		}
+		q.save(rootID, root)
+		if e, ok := q.load(next); ok && e.deadline > x.now && !root.yielding() {
+			return x.grant(q, name, next, e.text, e.deadline)
+		}
+	}
+	r := x.store.peek(name)
+	if key := x.visible(r); !key.present {
+		return key.version
+	}
+	return x.change(r, name, nil, false, 0)
+}
+
+// grant makes a waiter the holder, and returns the key's version. That frees space, so the quota does not apply.
+func (x *executor) grant(q *lockQueue, name []byte, id locks.ID, owner []byte, deadline uint64) uint64 {
+	version := x.change(x.store.peek(name), name, owner, true, deadline)
+	q.remove(id)
+	return version
+}

@@ -1,0 +1,113 @@
+package kv
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"github.com/paxbench/paxbench/engine/internal/notice"
+	"github.com/paxbench/paxbench/engine/kv/internal/locks"
+)
+
+// lockWaits holds the waiters that this replica must wake, by the lock's name. It is no part of the replicated state.
+// Each has an entry in a queue, which bounds their number.
+type lockWaits map[string]*lockWait
+
+type lockWait struct {
+	first locks.ID // of the queue; that waiter may be using another replica
+	news  map[locks.ID]chan struct{}
+}
+
+func (ws lockWaits) wake(name []byte, id locks.ID) {
+	if w := ws[string(name)]; w != nil && w.news[id] != nil {
+		close(w.news[id])
+		delete(w.news, id)
+		if len(w.news) == 0 {
+			delete(ws, string(name))
+		}
+	}
+}
+
+// freed wakes the first waiter for a key that has no value.
+func (ws lockWaits) freed(key []byte) {
+	if w := ws[string(key)]; w != nil {
+		ws.wake(key, w.first)
+	}
+}
+
+// reset wakes all waiters, because the state was replaced.
+func (ws lockWaits) reset() {
+	for _, w := range ws {
+		for _, news := range w.news {
+			close(news)
+		}
+	}
+	clear(ws)
+}
+
+// changed wakes the waiters whose state may have changed, after id has joined or left the queue.
+func (q *lockQueue) changed(id locks.ID) {
+	root, _ := q.load(rootID)
+	waits := q.x.lockWaits
+	if w := waits[string(root.text)]; w != nil {
+		w.first = root.next
+		waits.wake(root.text, id)
+		if !q.taken(root.text) {
+			waits.freed(root.text)
+		}
+	}
+}
+
+func (q *lockQueue) taken(name []byte) bool { return q.x.visible(q.x.store.peek(name)).present }
+
+// state returns the state of an owner that does not hold the lock, and the queue's root.
+func (q *lockQueue) state(id locks.ID) (locks.State, queueEntry) {
+	_, queued := q.load(id)
+	root, _ := q.load(rootID)
+	switch {
+	case !queued || id == rootID:
+		return locks.Retry, root
+	case root.next != id || q.taken(root.text):
+		return locks.Waiting, root
+	case root.yielding():
+		return locks.Yielding, root
+	}
+	return locks.Retry, root
+}
+
+// awaitLock answers locks.QueryAwait.
+func (x *executor) awaitLock(ids []byte) error {
+	if len(ids) != 2*idBytes {
+		return ErrQuery
+	}
+	id := locks.ID(ids[idBytes:])
+	state, root := x.queueOf(locks.ID(ids)).state(id)
+	if state != locks.Waiting {
+		return nil
+	}
+	if x.lockWaits == nil {
+		x.lockWaits = lockWaits{}
+	}
+	w := x.lockWaits[string(root.text)]
+	if w == nil {
+		w = &lockWait{first: root.next, news: map[locks.ID]chan struct{}{}}
+		x.lockWaits[string(root.text)] = w
+	}
+	if w.news[id] == nil {
+		w.news[id] = make(chan struct{})
+	}
+	return notice.Pending(w.news[id])
+}
+
+// queryLock answers locks.QueryState.
+func (x *executor) queryLock(dst, req []byte) ([]byte, error) {
+	name, args, _ := cutBytes(req)
+	r, ok := locks.Decode(name, args)
+	if !ok {
+		return dst, ErrQuery
+	}
+	key, state := x.visible(x.store.lookup(name)), locks.Granted
+	if !bytes.Equal(key.value, r.Owner) {
+		state, _ = x.queueOf(locks.IDOf(name)).state(locks.IDOf(r.Owner))
+	}
+	return binary.AppendUvarint(append(dst, byte(state)), key.version), nil
+}
