@@ -3,6 +3,7 @@ package kv
 import (
 	"bytes"
 	"encoding/binary"
+	"math/bits"
 
 	"github.com/paxbench/paxbench/engine/kv/internal/locks"
 )
@@ -17,9 +18,9 @@ import (
 const (
 	lockLevel = 3
 
-	// After handOversMax hand-overs in a row, a release leaves the key free. Clients that don't use the queue would
-	// otherwise starve.
-	handOversMax = 63
+	// Some releases leave the key free, or clients that don't use the queue would starve. These are the 1st, 2nd, 4th
+	// and so on since such a client may have held the lock, and otherwise one in yieldInterval.
+	yieldInterval = 64
 
 	// After unusedMax waiters in a row have given up while the lock was passed to them, the last waiter gets it. Under
 	// overload, the first one is always about to give up, and strict order would serve no caller.
@@ -40,7 +41,7 @@ func (x *executor) lock(dst []byte, c *Command) []byte {
 	case c.Op == locks.OpRelease && !holds:
 		return appendResult(dst, StatusMismatch, key.version)
 	case c.Op == locks.OpRelease:
-		return appendResult(dst, StatusOK, x.handOver(q, r.Name, true))
+		return appendResult(dst, StatusOK, x.handOver(q, r.Name, key.version, true))
 	}
 	id := locks.IDOf(r.Owner)
 	hasTurn := holds || !key.present && q.first() == id
@@ -49,7 +50,7 @@ func (x *executor) lock(dst []byte, c *Command) []byte {
 		q.bar(id, x.deadlineIn(r.EntryTTL))
 	}
 	if hasTurn {
-		key.version = x.handOver(q, r.Name, false)
+		key.version = x.handOver(q, r.Name, key.version, false)
 	}
 	return appendResult(dst, StatusOK, key.version)
 }
@@ -65,9 +66,10 @@ func (x *executor) acquire(dst []byte, q *lockQueue, r *locks.Request, taken boo
 	case q.barred(id):
 		return appendResult(dst, StatusMismatch, version)
 	case !taken && first == id:
-		root, _ := q.load(rootID)
-		root.handOvers = 0
-		q.save(rootID, root)
+		if root, _ := q.load(rootID); root.yieldedAt != version { // the last holder did not use the queue, or failed
+			root.releases = 0
+			q.save(rootID, root)
+		}
 		return appendResult(dst, StatusOK, x.grant(q, r.Name, id, r.Owner, x.deadlineIn(r.TTL)))
 	case !taken && first == rootID:
 		return x.putLock(dst, r)
@@ -85,38 +87,43 @@ func (x *executor) acquire(dst []byte, q *lockQueue, r *locks.Request, taken boo
 		return appendResult(dst, StatusQuota, version)
 	default:
 		if first == rootID {
-			q.save(rootID, queueEntry{text: r.Name})
+			q.save(rootID, queueEntry{text: r.Name, releases: yieldInterval})
 		}
 		e.ticket = q.insert(id, queueEntry{ticket: r.Ticket, text: r.Owner, deadline: e.deadline})
 	}
 	return binary.AppendUvarint(appendResult(dst, StatusMismatch, version), e.ticket)
 }
 
-// handOver ends a caller's turn, and returns the key's version. used is false if the caller gave up before it learned
-// that it had the lock.
-func (x *executor) handOver(q *lockQueue, name []byte, used bool) uint64 {
+// handOver ends a caller's turn, and returns the key's new version. used is false if the caller gave up before it
+// learned that it had the lock.
+func (x *executor) handOver(q *lockQueue, name []byte, version uint64, used bool) uint64 {
 	if root, ok := q.load(rootID); ok {
 		next := root.next
 		if used {
-			root.handOvers = min(root.handOvers, handOversMax) + 1
+			root.releases++
+			if root.releases == 2*yieldInterval {
+				root.releases = yieldInterval
+			}
 			root.unused = 0
 		} else {
-			root.handOvers %= handOversMax + 1 // stops yielding
 			root.unused = min(root.unused+1, unusedMax)
 		}
 		if root.unused == unusedMax {
 			next = root.prev
 		}
+		yields := used && bits.OnesCount8(root.releases) == 1
+		if yields {
+			root.yieldedAt = version + 1
+		}
 		q.save(rootID, root)
-		if e, ok := q.load(next); ok && e.deadline > x.now && !root.yielding() {
+		if e, ok := q.load(next); ok && e.deadline > x.now && !yields {
 			return x.grant(q, name, next, e.text, e.deadline)
 		}
 	}
-	r := x.store.peek(name)
-	if key := x.visible(r); !key.present {
-		return key.version
+	if r := x.store.peek(name); x.visible(r).present {
+		return x.change(r, name, nil, false, 0)
 	}
-	return x.change(r, name, nil, false, 0)
+	return version
 }
 
 // grant makes a waiter the holder, and returns the key's version. That frees space, so the quota does not apply.

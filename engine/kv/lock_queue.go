@@ -10,7 +10,7 @@ import (
 // It has an entry for each waiter, and a root that exists while there are any:
 //
 //	key    "\xff\xffqueue" | ID of the lock | ID of the owner, or zeros for the root
-//	value  previous ID | next ID | ticket u64 | hand-overs u8 | unused u8 | the owner, or for the root the lock's name
+//	value  previous ID | next ID | ticket u64 | yielded at u64 | releases u8 | unused u8 | text
 //
 // An empty value bars an owner that has withdrawn. A raw command can overwrite these records. That may cost waiters
 // their places, but every loop here still ends.
@@ -18,21 +18,21 @@ const (
 	queuePrefix    = reserved + "queue"
 	idBytes        = len(locks.ID{})
 	queueKeyBytes  = len(queuePrefix) + 2*idBytes
-	queueHeadBytes = 2*idBytes + 10
+	queueHeadBytes = 2*idBytes + 18
 )
 
 var rootID locks.ID
 
 type queueEntry struct {
 	prev, next locks.ID
-	text       []byte // the owner or the name
+	text       []byte // the owner, or for the root the lock's name
 
-	ticket, deadline  uint64 // only for a waiter
-	handOvers, unused uint8  // only for the root; see handOversMax and unusedMax
+	ticket, deadline uint64 // only for a waiter
+
+	// Only for the root:
+	yieldedAt        uint64 // the version at which a release last left the lock's key free on purpose
+	releases, unused uint8  // see yieldInterval and unusedMax
 }
-
-// yielding reports whether the last release has left the key free on purpose. e must be a root.
-func (e *queueEntry) yielding() bool { return e.handOvers > handOversMax }
 
 // queueWeight returns the weight of an entry with the given text.
 func queueWeight(text []byte) uint64 { return weight(nil, queueKeyBytes+queueHeadBytes+len(text)) }
@@ -75,13 +75,13 @@ func (q *lockQueue) load(id locks.ID) (e queueEntry, ok bool) {
 	p := r.value()
 	d := decode(p[2*idBytes:])
 	q.text = append(q.text[:0], p[queueHeadBytes:]...)
-	return queueEntry{prev: locks.ID(p), next: locks.ID(p[idBytes:]), ticket: d.Uint64(), handOvers: d.Byte(),
-		unused: d.Byte(), text: q.text, deadline: r.deadline()}, true
+	return queueEntry{prev: locks.ID(p), next: locks.ID(p[idBytes:]), ticket: d.Uint64(), yieldedAt: d.Uint64(),
+		releases: d.Byte(), unused: d.Byte(), text: q.text, deadline: r.deadline()}, true
 }
 
 func (q *lockQueue) save(id locks.ID, e queueEntry) {
 	q.value = append(append(q.value[:0], e.prev[:]...), e.next[:]...)
-	q.value = append(le.AppendUint64(q.value, e.ticket), e.handOvers, e.unused)
+	q.value = append(le.AppendUint64(le.AppendUint64(q.value, e.ticket), e.yieldedAt), e.releases, e.unused)
 	q.value = append(q.value, e.text...)
 	old := q.find(id)
 	q.x.change(old, q.key, q.value, true, e.deadline)

@@ -73,12 +73,15 @@ type lockModel struct {
 	queue     []string
 	deadlines map[string]uint64
 	unused    int
+	releases  int
+	yielded   bool
 }
 
 func (m *lockModel) leave(owner string) {
 	m.queue = slices.DeleteFunc(m.queue, func(o string) bool { return o == owner })
 	if len(m.queue) == 0 {
 		m.unused = 0
+		m.releases = 64
 	}
 }
 
@@ -90,6 +93,13 @@ func (m *lockModel) handOver(unused int) {
 	m.holder = ""
 	if len(m.queue) > 0 {
 		m.unused = unused
+		if unused == 0 {
+			m.releases++
+			if m.releases%64 == 0 || 64%m.releases == 0 {
+				m.yielded = true
+				return
+			}
+		}
 		m.holder = m.queue[0]
 		if unused >= 3 {
 			m.holder = m.queue[len(m.queue)-1]
@@ -101,7 +111,7 @@ func (m *lockModel) handOver(unused int) {
 // A queue could lose a waiter, wake the wrong one or leave records behind. Both stores must agree with a model through
 // expiry, deletions, compactions and snapshots.
 func TestLocksAgreeWithModel(t *testing.T) {
-	s, m, rng := newLockStores(t), lockModel{deadlines: map[string]uint64{}}, rand.New(rand.NewPCG(1, 1))
+	s, m, rng := newLockStores(t), lockModel{releases: 64, deadlines: map[string]uint64{}}, rand.New(rand.NewPCG(1, 1))
 	type waiter struct {
 		sm    engine.StateMachine
 		owner string
@@ -122,6 +132,9 @@ func TestLocksAgreeWithModel(t *testing.T) {
 			}
 			m.deadlines[owner] = s.now + kv.TickMax + r.TTL
 			if hasTurn {
+				if m.holder == "" && !m.yielded {
+					m.releases = 0
+				}
 				m.holder = owner
 				m.leave(owner)
 			} else if !slices.Contains(m.queue, owner) {
@@ -154,6 +167,7 @@ func TestLocksAgreeWithModel(t *testing.T) {
 			s.do(kv.AppendCompact(nil))
 			m.holder = ""
 		}
+		m.yielded = m.yielded && m.holder == ""
 		if got := s.holder(); got != m.holder {
 			t.Fatalf("step %d: %q holds the lock, want %+v", i, got, m)
 		}

@@ -68,7 +68,7 @@ func (q *lockQueue) state(id locks.ID) (locks.State, queueEntry) {
 		return locks.Retry, root
 	case root.next != id || q.taken(root.text):
 		return locks.Waiting, root
-	case root.yielding():
+	case root.yieldedAt == q.x.visible(q.x.store.peek(root.text)).version:
 		return locks.Yielding, root
 	}
 	return locks.Retry, root

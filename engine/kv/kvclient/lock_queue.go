@@ -33,7 +33,6 @@ type queuedRequest struct {
 	ticket   uint64
 	accepted bool      // the store has queued the request, or granted it
 	unknown  bool      // the outcome of a command is unknown
-	yielded  bool      // the request has once let the clients without a queue go first
 	turns    chan turn // receives the result of awaitTurn; it is nil unless that is running
 }
 
@@ -71,8 +70,7 @@ func (r *queuedRequest) step(ctx context.Context) (grant, error) {
 		// A grant from before this step's command has expired since, or the command would have found it.
 		if t.state == locks.Granted && t.version > result.Version && r.ttl == entryTTL && got.age() < r.ttl/2 {
 			got.token = t.version
-		} else if t.state == locks.Yielding && !r.yielded {
-			r.yielded = true
+		} else if t.state == locks.Yielding {
 			err = await.Sleep(ctx, min(2*latency, entryTTL/6))
 		}
 	case <-time.After(entryTTL/3 - latency):
