@@ -90,6 +90,9 @@ func (fs *feeds) open(prefix []byte, now wire.Slot) *feed {
 
 // add passes a change to the feeds of its key.
 func (fs *feeds) add(it *item) {
+	if _, _, ok := parseQueueKey(it.key); ok {
+		return
+	}
 	if !fs.linked {
 		for i, f := range fs.all {
 			f.parent = fs.longest(f.prefix, i)

@@ -38,10 +38,6 @@ func (x *executor) lock(dst []byte, c *Command) []byte {
 		return x.putLock(dst, &r)
 	case c.Op == locks.OpAcquire:
 		return x.acquire(dst, q, &r, key.present, key.version)
-	case c.Op == locks.OpRelease && !holds:
-		return appendResult(dst, StatusMismatch, key.version)
-	case c.Op == locks.OpRelease:
-		return appendResult(dst, StatusOK, x.handOver(q, r.Name, key.version, true))
 	}
 	id := locks.IDOf(r.Owner)
 	hasTurn := holds || !key.present && q.first() == id
@@ -50,7 +46,10 @@ func (x *executor) lock(dst []byte, c *Command) []byte {
 		q.bar(id, x.deadlineIn(r.EntryTTL))
 	}
 	if hasTurn {
-		key.version = x.handOver(q, r.Name, key.version, false)
+		key.version = x.handOver(q, r.Name, key.version, holds && c.Op == locks.OpRelease)
+	}
+	if c.Op == locks.OpRelease && !holds {
+		return appendResult(dst, StatusMismatch, key.version)
 	}
 	return appendResult(dst, StatusOK, key.version)
 }
@@ -106,10 +105,11 @@ func (x *executor) handOver(q *lockQueue, name []byte, version uint64, used bool
 			}
 			root.unused = 0
 		} else {
-			root.unused = min(root.unused+1, unusedMax)
+			root.unused++
 		}
 		if root.unused == unusedMax {
 			next = root.prev
+			root.unused = 0 // or impatient newcomers could starve the first waiter
 		}
 		yields := used && bits.OnesCount8(root.releases) == 1
 		if yields {

@@ -135,7 +135,9 @@ func (q *lockQueue) first() locks.ID {
 func (q *lockQueue) insert(id locks.ID, e queueEntry) uint64 {
 	root, _ := q.load(rootID)
 	e.prev = root.prev
-	for at := root.next; e.ticket != 0 && at != rootID && q.x.work > 0; q.x.work-- {
+	last, _ := q.load(root.prev)
+	overtakes := e.ticket != 0 && e.ticket < last.ticket
+	for at := root.next; overtakes && at != rootID && q.x.work > 0; q.x.work-- {
 		other, _ := q.load(at)
 		if other.ticket > e.ticket {
 			e.prev, e.next = other.prev, at

@@ -141,16 +141,20 @@ func TestLocksAgreeWithModel(t *testing.T) {
 				m.queue = append(m.queue, owner)
 			}
 		case n < 12:
+			r.EntryTTL = 0
 			s.do(r.Encode(locks.OpRelease))
+			m.leave(owner)
 			if m.holder == owner {
 				m.handOver(0)
+			} else if hasTurn {
+				m.handOver(m.unused%3 + 1)
 			}
 		case n < 16:
 			r.EntryTTL = 0
 			s.do(r.Encode(locks.OpWithdraw))
 			m.leave(owner)
 			if hasTurn {
-				m.handOver(m.unused + 1)
+				m.handOver(m.unused%3 + 1)
 			}
 		case n < 19:
 			s.tick()
@@ -225,6 +229,10 @@ func TestLockKeepsOrder(t *testing.T) {
 		if r := s.do(requestOf(owner).Encode(locks.OpRelease)); r.Status != kv.StatusOK || r.Version != uint64(i+2) {
 			t.Errorf("%s releases: %+v", owner, r)
 		}
+	}
+	s.swap()
+	if r := s.do(requestOf("a").Encode(locks.OpAcquire)); r.Status != kv.StatusMismatch {
+		t.Errorf("a command that arrives after its owner's release: %v", r.Status)
 	}
 }
 

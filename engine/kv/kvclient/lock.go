@@ -101,7 +101,7 @@ func (c *Client) lock(ctx context.Context, name string, ttl time.Duration, wait 
 	if err != nil {
 		return nil, err
 	}
-	if s, ok := g.(stale); ok { // a waiter must see its own entry
+	if s, ok := g.(stale); ok { // a waiter must see its own writes
 		g = s.local
 	}
 	host, _ := os.Hostname() // it only tells operators who the holder is

@@ -19,7 +19,7 @@ const (
 	// longer, so a waiter that needs more time renews the lock before it uses it.
 	entryTTLMax = 10 * time.Second
 
-	// barTime is how long the store refuses a request that was withdrawn while a command of it may have been in flight.
+	// barTime is how long the store refuses a request that has ended while a command of it may have been in flight.
 	barTime = time.Minute
 )
 
@@ -67,7 +67,8 @@ func (r *queuedRequest) step(ctx context.Context) (grant, error) {
 	select {
 	case t := <-r.turns:
 		r.turns = nil
-		// A grant from before this step's command has expired since, or the command would have found it.
+		// A grant lasts as long as the entry that this step's command has renewed, which may be too short. A grant from
+		// before that command has expired, or the command would have found it.
 		if t.state == locks.Granted && t.version > result.Version && r.ttl == entryTTL && got.age() < r.ttl/2 {
 			got.token = t.version
 		} else if t.state == locks.Yielding {
@@ -143,17 +144,22 @@ func (r *queuedRequest) askNode(parent context.Context, query []byte) (answer []
 
 func (r *queuedRequest) mayHold() bool { return r.accepted || r.unknown }
 
-func (r *queuedRequest) withdraw(ctx context.Context) error {
+// lastCommand encodes a command that ends the request. It also voids a command that may still be in flight.
+func (r *queuedRequest) lastCommand(op byte) []byte {
 	req := r.identity()
 	if r.unknown {
 		req.EntryTTL = locks.Millis(barTime)
 	}
-	_, err := do(ctx, r.group, req.Encode(locks.OpWithdraw)) // a store that refuses this has refused OpAcquire too
+	return req.Encode(op)
+}
+
+func (r *queuedRequest) withdraw(ctx context.Context) error {
+	_, err := do(ctx, r.group, r.lastCommand(locks.OpWithdraw)) // a store that refuses this has refused OpAcquire too
 	return err
 }
 
 func (r *queuedRequest) release(ctx context.Context) error {
-	_, err := execute(ctx, r.group, r.identity().Encode(locks.OpRelease))
+	_, err := execute(ctx, r.group, r.lastCommand(locks.OpRelease))
 	if errors.Is(err, ErrMismatch) {
 		return errKeyChanged
 	}

@@ -276,7 +276,7 @@ func TestLockUnderOverload(t *testing.T) {
 				time.Sleep(25 * time.Millisecond)
 			}
 			all.Wait()
-			if served.Load() < 3 {
+			if served.Load() < 8 {
 				t.Errorf("with a time to live of %v, %d of 150 callers got the lock", ttl, served.Load())
 			}
 		}

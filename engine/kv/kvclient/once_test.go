@@ -82,7 +82,7 @@ func (d direct) do(_ context.Context, cmd []byte) ([]byte, error) {
 	return p[n:], nil
 }
 
-// Receipts from the future must block their list for 10 minutes at most, however many there are. A writer whose clock
+// Receipts from next year must block their list for 10 minutes at most, however many there are. One writer whose clock
 // is behind must not shorten the life of any receipt. Both hold in the store and in the emulation.
 func TestOnceSurvivesWrongClocks(t *testing.T) {
 	sum, put := sha256.Sum256([]byte("id")), kv.AppendPut(nil, []byte("k"), nil)

@@ -17,7 +17,8 @@ const (
 	// OpAcquire takes or renews the lock. If it cannot, it adds the owner to the queue or renews its entry there, and
 	// the result's value is the entry's ticket, as a uvarint.
 	OpAcquire = 14 + iota
-	// OpRelease passes the lock to the next waiter or frees it, if the owner holds it.
+	// OpRelease passes the lock to the next waiter or frees it, if the owner holds it. Otherwise it fails, and has the
+	// effect of OpWithdraw.
 	OpRelease
 	// OpWithdraw undoes OpAcquire for a caller that has given up. It always succeeds.
 	OpWithdraw
@@ -51,8 +52,8 @@ type Request struct {
 	Owner []byte // unique to one call of Lock
 
 	TTL uint64 // of the lock, in milliseconds
-	// EntryTTL is the time to live of the entry in the queue, or 0 for a caller that does not wait. For OpWithdraw, it
-	// says how long the store refuses an OpAcquire that may still be in flight.
+	// EntryTTL is the time to live of the entry in the queue, or 0 for a caller that does not wait. For the other
+	// commands, it says how long the store refuses an OpAcquire that may still be in flight.
 	EntryTTL uint64
 	Ticket   uint64 // of the owner's earlier entry, whose place it gets back; tickets start at 1
 }
