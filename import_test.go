@@ -52,6 +52,8 @@ var layers = map[string]layer{
 	"engine/internal/upkeep":  {closed: true},
 	"engine/internal/linger":  {closed: true},
 	"engine/internal/level":   {closed: true},
+	"engine/internal/codec":   {imports: []string{"engine/internal/fields"}, closed: true},
+	"engine/typed":            {imports: []string{"engine", "engine/internal/codec", "engine/internal/fields", "wire"}, closed: true},
 	"engine/workload":         {imports: []string{"engine", "wire"}, closed: true},
 	"engine/enginetest": {imports: []string{"engine/workload", "engine/internal/upkeep",
 		"engine", "engine/paxos", "engine/internal/clock", "engine/transport",
@@ -195,7 +197,7 @@ var layers = map[string]layer{
 	"examples/adapter": {imports: []string{"bench", "bench/cluster", "bench/system", "engine", "engine/client",
 		"engine/history", "engine/kv/kvclient", "internal/testbin"}, closed: true},
 	"examples/bank":     {imports: []string{"bench", "bench/cluster", "engine", "engine/workload", "wire"}, closed: true},
-	"examples/counters": {imports: []string{"bench", "engine", "engine/enginetest", "wire"}, closed: true},
+	"examples/counters": {imports: []string{"bench", "engine", "engine/enginetest", "engine/typed", "wire"}, closed: true},
 }
 
 var operatorImports = []string{

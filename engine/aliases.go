@@ -19,6 +19,7 @@ type (
 	Hasher   = api.Hasher
 	Clocked  = api.Clocked
 	Foreseer = api.Foreseer
+	Migrator = api.Migrator
 
 	ConcurrentQuerier = api.ConcurrentQuerier
 

@@ -134,13 +134,19 @@ type Config struct {
 	StateMachineName string
 
 	// StateMachineVersion is the highest version of the state machine that this build supports. The build must also
-	// execute commands as every lower version does, down to 0, the default. Raise it when you add a command or change what
-	// one does (docs/embed/change-commands.md).
+	// execute commands as every lower version does, down to StateMachineVersionMin. The default is 0. Raise it when you add
+	// a command or change what one does (docs/embed/change-commands.md).
 	//
 	// The version in force rises to the highest that all members and read replicas support, and never falls. It changes
 	// at one position in each group's log. Apply gets it from [wire.Batch.Version], and a caller from
-	// [Group.StateMachineVersion]. From then on, Open and the peers refuse a build that supports less.
+	// [Group.StateMachineVersion]. From then on, Open and the peers refuse a build that supports less. At that
+	// position, a [Migrator] converts its state, and every replica then saves the state in a snapshot or a commit.
 	StateMachineVersion int
+
+	// StateMachineVersionMin is the lowest version that this build supports. Raise it when you delete the code of older
+	// versions. Open then returns ErrVersionRetired for an older log, snapshot or store, and a node that gets one from a peer
+	// stops with that error. Neither executes any of it. A new cluster's commands wait until this version is in force.
+	StateMachineVersionMin int
 
 	// HoldUpgrade keeps the cluster from raising the state machine's version and the engine's level, so that it can still
 	// be rolled back after every node has been upgraded. One node that sets it holds back the whole cluster. It undoes no
@@ -333,6 +339,8 @@ func (c *Config) validate() error {
 		"StateMachineName %.70q: need at most 64 printable ASCII characters, without spaces", c.StateMachineName)
 	fault(c.StateMachineVersion < 0 || c.StateMachineVersion > wire.VersionMax, "StateMachineVersion %d: need 0 to %d",
 		c.StateMachineVersion, wire.VersionMax)
+	fault(c.StateMachineVersionMin < 0 || c.StateMachineVersionMin > max(c.StateMachineVersion, 0),
+		"StateMachineVersionMin %d: need 0 to StateMachineVersion, which is %d", c.StateMachineVersionMin, c.StateMachineVersion)
 	fault(c.Groups < 1 || c.Groups > GroupsMax, "%d groups: need 1 to %d", c.Groups, GroupsMax)
 	fault(c.Rejoin && c.Bootstrap,
 		"Rejoin and Bootstrap are both set: use Bootstrap for a node's first start, Rejoin after data loss")
@@ -389,7 +397,7 @@ func (c *Config) settings() *recovery.Settings {
 		Dir: c.Dir, FS: c.FS, SnapshotFS: c.SnapshotFS, Node: c.Node, Cluster: c.Cluster, Members: c.Members, Join: c.Join,
 		Mode: c.Mode, Quorums: c.Quorums, Learn: c.Learn, Auxiliary: c.Auxiliary, Groups: c.Groups,
 		GroupsFixed: c.GroupsFixed, Lease: c.Lease, StateMachineName: c.StateMachineName,
-		StateMachineVersion: c.StateMachineVersion, HoldUpgrade: c.HoldUpgrade,
+		StateMachineVersion: c.StateMachineVersion, StateMachineVersionMin: c.StateMachineVersionMin, HoldUpgrade: c.HoldUpgrade,
 	}
 }
 

@@ -6,8 +6,9 @@
 //
 // # Getting started
 //
-// Implement [StateMachine], or fill in a [Simple] with plain functions. To keep the state in your own database,
-// implement [DiskStateMachine]. Then call [Open] on every node:
+// Package engine/typed makes a state machine from functions on your own types. To work with bytes, fill in a [Simple] or
+// implement [StateMachine]. To keep the state in your own database, implement [DiskStateMachine].
+// Then call [Open] on every node:
 //
 //	node, err := engine.Open(engine.Config{
 //		Node:       1,

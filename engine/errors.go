@@ -32,6 +32,9 @@ var (
 // it returns false, it is safe to send the command again.
 func MayBeDone(err error) bool { return api.MayBeDone(err) }
 
+// ErrVersionRetired says that data is older than Config.StateMachineVersionMin; see [api.ErrVersionRetired].
+var ErrVersionRetired = api.ErrVersionRetired
+
 // ErrStoreFailed lets a DiskStateMachine stop its node; see [api.ErrStoreFailed].
 var ErrStoreFailed = api.ErrStoreFailed
 

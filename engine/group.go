@@ -56,13 +56,13 @@ func newGroup(n *Node, pc *paxos.Config, sm StateMachine) *Group {
 		Members: pc.Founding(), Alpha: pc.Alpha, Sessions: session.Limits{Sessions: l.Sessions},
 		Requests: g.requests, Snapshots: g.snapshots, Snapshotting: &n.snapshotting, Log: g.log, Latency: g.stages.apply,
 		Version: c.StateMachineVersion, LevelsAbove: n.admission.LevelsAbove, SetUpkeep: g.upkeep.set, Go: g.spawnQuery,
-		Backlog: b.Apply, Cache: b.Cache,
+		Backlog: b.Apply, Cache: b.Cache, VersionMin: c.StateMachineVersionMin,
 	}, host, sm)
 	rc := replica.Config{
 		Group: id, Node: c.Node, Join: c.Join, Mode: c.Mode, Tick: c.Tick, Lease: c.Lease, Window: c.Window,
 		Batching: c.batching(), PeerItems: l.PeerItems, PeerBytes: l.PeerBytes, SyncBacklog: l.SyncBacklog,
 		ApplyBacklog: l.ApplyBacklog, TailBytes: l.TailBytes, FirstToken: n.randomID(),
-		BusyGroups: l.BusyGroups, Load: &n.busy, ClusterID: c.Cluster, Budget: *b,
+		BusyGroups: l.BusyGroups, Load: &n.busy, ClusterID: c.Cluster, Budget: *b, Auxiliary: c.Auxiliary,
 		Requests: g.requests, Applier: g.applier, Snapshots: g.snapshots, Log: g.log, Routine: n.routine,
 		Stages: replica.Stages{Queue: g.stages.queue, Batch: g.stages.batch, WAL: g.stages.wal, Quorum: g.stages.quorum,
 			Learn: g.stages.learn},

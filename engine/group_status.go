@@ -97,6 +97,8 @@ type Status struct {
 
 	// StateMachineVersion is the version that is in force on this replica; see Config.StateMachineVersion.
 	StateMachineVersion int `json:"state_machine_version,omitempty"`
+	// VersionUnsaved reports that a restart would still execute an earlier version, because the snapshot is not yet written.
+	VersionUnsaved bool `json:"version_unsaved,omitempty"`
 
 	NodeStatus
 }
@@ -135,7 +137,7 @@ func (g *Group) statusNow(a *apply.State, busy string) Status {
 		Auxiliary: c.Auxiliary, Engaged: c.Engaged, Waiting: g.node.waiting.String(), Removed: c.Removed,
 		ReadReplica: c.Replica,
 		Suspect:     c.Suspect, Healing: c.Healing, HealQuorum: c.HealQuorum, Incarnation: uint32(c.Incarnation >> 32),
-		TornTail: c.TornTail, StateMachineVersion: g.StateMachineVersion(),
+		TornTail: c.TornTail, StateMachineVersion: g.StateMachineVersion(), VersionUnsaved: g.snapshots.VersionUnsaved(),
 		Commands: g.applier.Commands(), Sessions: g.applier.Sessions(), Busy: busy,
 		SnapshotError: g.snapshots.Fault(), LogFull: g.loop.LogFull(), SnapshotProgress: g.snapshots.Progress.Load(),
 		SnapshotReceived: g.snapshots.Incoming.Have.Load(), SnapshotExpected: g.snapshots.Incoming.Total.Load(),

@@ -53,6 +53,7 @@ func (n *Node) monitorTick() {
 	w.ticks++
 	if w.ticks%vacateTicks == 0 {
 		n.vacate()
+		n.saveVersions()
 	}
 	if w.ticks%replica.RoundTripTicks == 0 {
 		n.measureRoundTrip()
@@ -137,6 +138,21 @@ func (n *Node) vacate() {
 			if asked++; asked == vacateMax {
 				return
 			}
+		}
+	}
+}
+
+// saveVersions asks for the snapshots that follow a rise of the state machine's version. All groups rise together but only a
+// few may write at once, so the usual retries would take minutes.
+func (n *Node) saveVersions() {
+	if n.c.StateMachineVersion == 0 {
+		return
+	}
+	asked := 0
+	for _, g := range n.groups {
+		if asked < vacateMax && g.snapshots.VersionUnsaved() && g.snapshots.Fault() == "" {
+			g.applier.RetrySnapshot(g.loop.LogBytes(), g.applier.Applied())
+			asked++
 		}
 	}
 }

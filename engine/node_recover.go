@@ -127,10 +127,8 @@ func (h loaderHost) RecoveryReason() string { return h.n.admission.RecoveryReaso
 
 func (h loaderHost) NewGroup(pc *paxos.Config) (recovery.Snapshots, recovery.Applier, error) {
 	sm := h.n.newStateMachine(pc.Group)
-	if simple, ok := sm.(interface{ check() error }); ok {
-		if err := simple.check(); err != nil {
-			return nil, nil, err
-		}
+	if err := checkMachine(sm); err != nil {
+		return nil, nil, err
 	}
 	if pc.Group == 1 || reflect.TypeOf(sm) != reflect.TypeOf(h.n.groups[0].applier.Machine()) {
 		warnOfNearMisses(sm, h.n.log)

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -35,6 +36,24 @@ func PlanRestore(c RefoundConfig, backups []Backup, files []string) (*Refounding
 	return recovery.OS.PlanRestore(c, backups, files)
 }
 
+// Verify is a value for RefoundConfig.Verify that accepts only a backup which a node with this Config can open:
+//
+//	engine.Restore(engine.RefoundConfig{Dir: config.Dir, Verify: config.Verify}, backup)
+//
+// The backup must match the state machine's name and versions, the mode and the groups, and a state machine from
+// NewStateMachine must restore it. Pass the result on as it is, because a wrapper would hide the settings.
+func (c Config) Verify(b Backup, _ int64) StateMachine {
+	c.Groups = cmp.Or(c.Groups, 1)
+	build := recovery.Build{Settings: c.settings()}
+	if c.NewStateMachine == nil {
+		build.Err = errors.New("no state machine: set Config.NewStateMachine")
+	} else if int(b.Group) <= c.Groups {
+		build.StateMachine = c.NewStateMachine(b.Group)
+		build.Err = checkMachine(build.StateMachine)
+	}
+	return build
+}
+
 // Restored describes the data directory that Restore has created.
 type Restored struct {
 	Groups []Backup  // what the backup holds of each group, and the old cluster's settings
@@ -49,7 +68,7 @@ type Restored struct {
 
 // Restore creates the data directory c.Dir of a new cluster's node, from a backup that [Node.Backup] or 'paxbench
 // backup' has written. It works for any state machine, in memory or on disk: Open passes the state to its Restore
-// method. Set c.Verify to try that at once. c.From and c.NewStore are ignored.
+// method. Set c.Verify to [Config.Verify] to accept only what Open will. c.From and c.NewStore are ignored.
 //
 // Without c.Members, the new cluster has one node, whose Config.Members must list only itself. With c.Members, restore
 // the same backup with the same c.EpochMargin on every member. In both cases, open the node without Config.Bootstrap.

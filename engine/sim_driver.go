@@ -466,5 +466,8 @@ func (d *Driver) Levels() (level, version int) {
 	return l.Level, l.Version
 }
 
+// VersionUnsaved returns Status.VersionUnsaved.
+func (d *GroupDriver) VersionUnsaved() bool { return d.Group().snapshots.VersionUnsaved() }
+
 // Divergent returns the number of replicas on other nodes whose hashes differ from this node's.
 func (d *Driver) Divergent() int { return d.n.admission.Divergent() }

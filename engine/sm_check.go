@@ -5,6 +5,14 @@ import (
 	"reflect"
 )
 
+// checkMachine returns an error if sm is, or embeds, a Simple that a node cannot run.
+func checkMachine(sm StateMachine) error {
+	if simple, ok := sm.(interface{ check() error }); ok {
+		return simple.check()
+	}
+	return nil
+}
+
 // warnOfNearMisses logs each optional interface that sm seems meant to implement, but does not. The compiler accepts a
 // method with the wrong signature or receiver, and the engine would silently never call it. That is no error, because a
 // state machine may have an unrelated method of the same name.
@@ -28,6 +36,7 @@ func warnOfNearMisses(sm StateMachine, log *slog.Logger) {
 			"DiskStateMachine", reflect.TypeFor[DiskStateMachine](), "treats it as a state in memory, and never opens, " +
 				"commits or closes it"},
 		{has(all.MethodByName("SetTime")), "Clocked", reflect.TypeFor[Clocked](), "never sets its time"},
+		{has(all.MethodByName("MigrateVersion")), "Migrator", reflect.TypeFor[Migrator](), "never migrates it"},
 		{has(all.MethodByName("StateHash")), "Hasher", reflect.TypeFor[Hasher](), "cannot compare the replicas"},
 	} {
 		if x.meant && !t.Implements(x.needs) {

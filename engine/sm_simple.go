@@ -5,11 +5,14 @@ import (
 	"errors"
 	"io"
 
+	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // Simple builds a StateMachine from plain functions. Only Do or DoVersioned is required. The engine calls one function at a time, so
 // they need no locks. The rules of StateMachine apply; in particular, Do must be deterministic.
+//
+// Package engine/typed builds on it, and adds the encoding of commands, results, errors and the state.
 //
 // Simple blocks commands while it saves a snapshot. For a large state, implement StateMachine directly.
 type Simple struct {
@@ -20,6 +23,9 @@ type Simple struct {
 	// DoVersioned replaces Do in a state machine that has versions. It also receives the version that is in force; see
 	// Config.StateMachineVersion.
 	DoVersioned func(version int, cmd []byte) (result []byte)
+
+	// Migrate converts the state when its version rises; see [api.Migrator]. It may be nil.
+	Migrate func(from, to int) error
 
 	// Read answers a query and must not modify the state. If Read is nil, every query fails with ErrNoRead.
 	Read func(req []byte) (answer []byte, err error)
@@ -38,10 +44,7 @@ var _ StateMachine = Simple{}
 // ErrNoRead is returned for a query to a Simple whose Read function is nil.
 var ErrNoRead = errors.New("engine: this state machine answers no queries: Simple.Read is not set")
 
-var (
-	errNoSave = errors.New("engine: Simple.Save is not set")
-	errNoLoad = errors.New("engine: Simple.Load is not set")
-)
+var errNoLoad = errors.New("engine: Simple.Load is not set")
 
 // check is called by Open, also for types that embed a Simple.
 func (m Simple) check() error {
@@ -66,6 +69,14 @@ func (m Simple) Apply(_ wire.Slot, b wire.Batch, out *Replies) {
 	}
 }
 
+// MigrateVersion implements Migrator.
+func (m Simple) MigrateVersion(from, to int) error {
+	if m.Migrate == nil {
+		return nil
+	}
+	return m.Migrate(from, to)
+}
+
 // Query implements StateMachine.
 func (m Simple) Query(dst, req []byte) ([]byte, error) {
 	if m.Read == nil {
@@ -79,7 +90,7 @@ func (m Simple) Query(dst, req []byte) ([]byte, error) {
 // in place.
 func (m Simple) Snapshot() (Snapshot, error) {
 	if m.Save == nil {
-		return nil, errNoSave
+		return nil, snapshotter.ErrNoSave
 	}
 	var saved savedState
 	if err := m.Save(&saved.Buffer); err != nil {

@@ -82,6 +82,10 @@ func MayBeDone(err error) bool { return err == nil || errors.Is(err, ErrUnknown)
 // *MembersError, which gives the reason.
 var ErrMembers = errors.New("engine: membership not changed")
 
+// ErrVersionRetired is returned for a log, a snapshot, a store or a backup of a state machine version below
+// Config.StateMachineVersionMin. None of it was executed, and an earlier build can still use it.
+var ErrVersionRetired = errors.New("the data is too old for this build")
+
 // ErrNotUpgraded is returned for a request that an older build would execute differently, as long as a member may run one.
 // The request was not executed.
 var ErrNotUpgraded = errors.New("every member must run the current build for this: finish the upgrade first")

@@ -142,6 +142,9 @@ type RefoundConfig struct {
 	// DiskStateMachine gets a temporary directory, which that of package diskkv rarely needs. stateBytes is the size of
 	// the state, so that a large one can be tried on disk. If Verify or its result is nil, only the checksums and the
 	// engine's part of the snapshot are checked.
+	//
+	// Set it to the method Verify of the node's engine.Config. Only that knows the versions and the settings for which Open
+	// would refuse the backup.
 	Verify func(b Backup, stateBytes int64) StateMachine
 }
 

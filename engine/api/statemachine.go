@@ -152,6 +152,18 @@ type Clocked interface {
 	SetTime(now time.Time)
 }
 
+// Migrator is an optional interface for a StateMachine that changes its state when its version rises; see
+// Config.StateMachineVersion.
+type Migrator interface {
+	// MigrateVersion converts the state of version from to version to, which may be several versions later. It is like a
+	// command: every replica calls it at the same position of the log, it takes effect exactly once, and it must be
+	// deterministic. SetTime precedes it. A DiskStateMachine writes to its open transaction. An error stops the node.
+	//
+	// An empty state has version 0, so a new group migrates from 0, whatever Config.StateMachineVersionMin says. Every later
+	// build must get the same state from that call.
+	MigrateVersion(from, to int) error
+}
+
 // ConcurrentQuerier is an optional interface for a StateMachine whose slow queries should not hold up commands and other
 // queries. The engine calls these two methods one at a time like all others, so both should return quickly. Such a query
 // has the same guarantees as any other, and a panic in any part of it fails only that query.

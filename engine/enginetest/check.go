@@ -68,7 +68,7 @@ func (c *Cluster) compare() {
 		testcluster.Eventually(c.t, fmt.Sprintf("node %d applies slot %d", r.node, slot), func() bool {
 			return c.Node(r.node).Group(r.group).Status().Applied >= slot
 		})
-		m.probe(slot)
+		m.probe(c.Node(r.node).Group(r.group), slot)
 	}
 }
 
@@ -103,15 +103,13 @@ func (c *Cluster) replay(dir string) {
 				continue
 			}
 			seen[reflect.TypeOf(m.sm)] = true
-			r := replay{steps: log.steps, queries: log.queries.all(), root: dir}
+			r, err := c.newReplay(replica{id, g}, c.builds[id], log.steps, dir)
+			if err != nil {
+				c.t.Logf("enginetest: group %d: snapshots and commits were not checked: %v", g, err)
+				continue
+			}
 			replays++
 			r.skipsClock = replays > clockChecksMax
-			r.create = func(dir string) engine.StateMachine {
-				config := c.configs[id]
-				config.Dir = dir
-				c.builds[id](&config)
-				return config.NewStateMachine(g)
-			}
 			if mistake, skipped := r.check(); mistake != nil {
 				c.t.Errorf("enginetest: group %d: %v", g, mistake)
 				return
@@ -120,6 +118,37 @@ func (c *Cluster) replay(dir string) {
 			}
 		}
 	}
+}
+
+// newReplay returns a replay of the steps on a build. If the build has retired the first steps, an earlier build executes
+// those, and the replay starts from its snapshot.
+func (c *Cluster) newReplay(at replica, b build, steps []step, root string) (*replay, error) {
+	first := b.firstStep(steps)
+	r := &replay{steps: steps[first:], queries: c.logs[at.group].queries.all(), root: root}
+	r.create = func(dir string) engine.StateMachine {
+		config := c.configs[at.node]
+		config.Dir = dir
+		b.configure(&config)
+		return config.NewStateMachine(at.group)
+	}
+	if first == 0 {
+		return r, nil
+	}
+	i := slices.IndexFunc(c.started, func(b build) bool { return b.highest >= steps[first-1].version && b.firstStep(steps) < first })
+	if i < 0 {
+		return nil, errors.New("no build supports the first commands")
+	}
+	earlier, err := c.newReplay(at, c.started[i], steps[:first], root)
+	if err != nil {
+		return nil, err
+	}
+	earlier.want = map[replayCall]string{}
+	return r, earlier.run(func() {
+		earlier.play(len(earlier.steps))
+		earlier.commit()
+		r.base, err = write(earlier.snapshot())
+		earlier.failed("Snapshot.WriteTo", err)
+	})
 }
 
 // watch returns a state machine that reports everything that sm does to the group's record.

@@ -48,10 +48,11 @@ const timeout = 30 * time.Second
 // goroutine; they fail the test on an error. The nodes and groups that it returns are safe for concurrent use.
 type Cluster struct {
 	t         testing.TB
-	configure func(*engine.Config)                 // the latest build, which new nodes run
-	builds    map[wire.NodeID]func(*engine.Config) // the configure function of each node
-	upgraded  bool                                 // Upgrade has restarted a node
-	configs   map[wire.NodeID]engine.Config        // what configure received at each node's latest start
+	configure func(*engine.Config)          // the latest build, which new nodes run
+	builds    map[wire.NodeID]build         // the build of each node
+	started   []build                       // the build of every start so far
+	upgraded  bool                          // Upgrade has restarted a node
+	configs   map[wire.NodeID]engine.Config // what configure received at each node's latest start
 	nodes     *testcluster.Cluster[*engine.Node]
 	cutOff    []wire.NodeID              // the nodes that Partition has separated from the others
 	logs      map[wire.GroupID]*observed // what the replicas of each group have done
@@ -75,7 +76,7 @@ func New(t testing.TB, n int, configure func(*engine.Config)) *Cluster {
 	t.Helper()
 	c := &Cluster{t: t, configure: configure, configs: map[wire.NodeID]engine.Config{},
 		logs: map[wire.GroupID]*observed{}, machines: map[replica]*machine{},
-		builds: map[wire.NodeID]func(*engine.Config){}}
+		builds: map[wire.NodeID]build{}}
 	dir := t.TempDir()
 	t.Cleanup(func() { c.replay(dir) })
 	c.nodes = testcluster.New(t, n, false, func(s testcluster.NodeConfig) (*engine.Node, error) {
@@ -84,10 +85,14 @@ func New(t testing.TB, n int, configure func(*engine.Config)) *Cluster {
 		config := engine.Config{Node: s.Node, Cluster: 1, Members: members, Dir: s.Dir, Bootstrap: s.Bootstrap,
 			Join: int(s.Node) > n, Transport: s.Transport, Logger: slog.New(slog.DiscardHandler)}
 		c.configs[s.Node] = config
-		if c.builds[s.Node] == nil {
-			c.builds[s.Node] = c.configure
+		b, ok := c.builds[s.Node]
+		if !ok {
+			b.configure = c.configure
 		}
-		c.builds[s.Node](&config)
+		b.configure(&config)
+		b.lowest, b.highest = config.StateMachineVersionMin, config.StateMachineVersion
+		c.builds[s.Node] = b
+		c.started = append(c.started, b)
 		if create := config.NewStateMachine; create != nil {
 			config.NewStateMachine = func(g wire.GroupID) engine.StateMachine {
 				return c.watch(replica{s.Node, g}, create(g))
@@ -122,6 +127,12 @@ func (c *Cluster) Node(id wire.NodeID) *engine.Node {
 func (c *Cluster) Leader() wire.NodeID {
 	c.t.Helper()
 	return c.leader(1)
+}
+
+// Group waits until a quorum confirms a leader of group g, and returns the leader's replica.
+func (c *Cluster) Group(g wire.GroupID) *engine.Group {
+	c.t.Helper()
+	return c.Node(c.leader(g)).Group(g)
 }
 
 // ping is a query that does not reach the state machine. A barrier would commit a store, and leave a crash nothing to
@@ -169,7 +180,7 @@ func (c *Cluster) call(g wire.GroupID, what string, method func(*engine.Group, c
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	result, err := method(c.Node(c.leader(g)).Group(g), ctx, arg)
+	result, err := method(c.Group(g), ctx, arg)
 	if err != nil {
 		c.t.Fatalf("enginetest: %s %.60q: %v", what, arg, err)
 	}

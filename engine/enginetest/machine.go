@@ -25,6 +25,7 @@ type machine struct {
 	sm       engine.StateMachine
 	at       position // zero until the first command after a start or a restore
 	restored bool
+	version  int       // of the last migration
 	now      time.Time // of the last SetTime
 	dir      string    // the store's directory, if sm is an engine.DiskStateMachine
 	replies  engine.Replies
@@ -50,7 +51,7 @@ func (m *machine) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
 		m.at = position{slot: s}
 	}
 	st := step{slot: s, now: m.now, payload: bytes.Clone(b.Payload()), blocks: b.BlockCount(), commands: b.Commands(),
-		level: b.Level(), version: b.Version()}
+		level: b.Level(), from: b.Version(), version: b.Version()}
 	lent := bytes.Clone(st.payload)
 	m.lent = append(m.lent, lentBuffer{weak.Make(&lent[0]), len(lent)})
 	m.log.addStep(m.at, st)
@@ -58,14 +59,25 @@ func (m *machine) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
 		out.Append(result)
 		m.at.commands++
 		m.log.commands.add(cmd)
-		m.record(m.at, "command", string(cmd), string(result))
+		m.record(input{m.at, st.version, "command", string(cmd)}, string(result))
 	}); err != nil {
 		out.Fail(err)
 	}
 }
 
-// step is one call of Apply.
+func (m *machine) MigrateVersion(from, to int) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.version = to
+	st := step{migrates: true, from: from, version: to, now: m.now}
+	m.log.addMigration(st)
+	return st.migrate(m.sm)
+}
+
+// step is one call of Apply or MigrateVersion.
 type step struct {
+	migrates         bool
+	from             int // the version before the step
 	slot             wire.Slot
 	now              time.Time
 	payload          []byte
@@ -73,6 +85,13 @@ type step struct {
 	level            uint8
 	version          int
 	queries          []string // the queries that were asked before the next step
+}
+
+func (s step) migrate(sm engine.StateMachine) error {
+	if m, ok := sm.(engine.Migrator); ok {
+		return m.MigrateVersion(s.from, s.version)
+	}
+	return nil
 }
 
 // apply passes lent, a copy of the payload, to sm. It calls each for every command, unless sm fails.
@@ -96,8 +115,8 @@ func (s step) apply(sm engine.StateMachine, lent []byte, replies *engine.Replies
 	return nil
 }
 
-func (m *machine) record(at position, what, arg, result string) {
-	m.log.record(input{at, what, arg}, output{result, m.node, m.restored})
+func (m *machine) record(in input, result string) {
+	m.log.record(in, output{result, m.node, m.restored})
 }
 
 func (m *machine) Query(dst, req []byte) ([]byte, error) {
@@ -159,7 +178,7 @@ func (m *machine) StateHash() uint64 {
 }
 
 // probe records the hash and the answers to the latest queries. The replica must have applied the given slot.
-func (m *machine) probe(applied wire.Slot) {
+func (m *machine) probe(g *engine.Group, applied wire.Slot) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	at := m.at
@@ -168,7 +187,8 @@ func (m *machine) probe(applied wire.Slot) {
 			return // commands are still arriving, so the position of this state is unknown
 		}
 	}
-	inspect(m.sm, m.log.queries.all(), func(what, arg, output string) { m.record(at, what, arg, output) })
+	version := max(m.version, g.StateMachineVersion()) // the group reports a migration only after it has returned
+	inspect(m.sm, m.log.queries.all(), func(what, arg, output string) { m.record(input{at, version, what, arg}, output) })
 }
 
 // inspect reports the answers of sm to the queries, and its hash. As in the engine, a panic fails only that call.

@@ -18,7 +18,7 @@ type observed struct {
 	mu      sync.Mutex
 	outputs map[input]output
 	last    position // the highest position in outputs
-	steps   []step   // every call of Apply, once and in order
+	steps   []step   // every call of Apply and MigrateVersion, once and in order
 	stepped position // where the last step begins
 	failed  bool
 }
@@ -36,6 +36,7 @@ func (p position) after(q position) bool {
 // input is a call to a state machine.
 type input struct {
 	position
+	version   int // a migration changes the state without a command
 	what, arg string
 }
 
@@ -81,6 +82,15 @@ func (o *observed) addStep(at position, s step) {
 	defer o.mu.Unlock()
 	if at.after(o.stepped) {
 		o.steps, o.stepped = append(o.steps, s), at
+	}
+}
+
+// addMigration is like addStep for a migration.
+func (o *observed) addMigration(s step) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if len(o.steps) == 0 || o.steps[len(o.steps)-1].version < s.version {
+		o.steps = append(o.steps, s)
 	}
 }
 

@@ -22,6 +22,7 @@ import (
 // As in a node, only one state machine exists at a time.
 type replay struct {
 	steps   []step
+	base    []byte   // the snapshot of point 0, or nil if that is the empty state
 	queries []string // asked after each restore or restart
 	create  func(dir string) engine.StateMachine
 	root    string // holds the directory of the current run
@@ -90,7 +91,7 @@ func (r *replay) tryPoints() (mistake, skipped error) {
 		commands += s.commands
 	}
 	points := []int{0}
-	for i, count := 1, min(n, max(pointsMin, min(pointsMax, pointsMax*1000/commands))); i <= count; i++ {
+	for i, count := 1, min(n, max(pointsMin, min(pointsMax, pointsMax*1000/max(commands, 1)))); i <= count; i++ {
 		points = append(points, i*n/count)
 	}
 	r.want, r.early, r.late = map[replayCall]string{}, map[int][]byte{}, map[int][]byte{}
@@ -157,6 +158,9 @@ func (r *replay) run(fn func()) error {
 	r.at, r.mark = 0, ""
 	if r.dir, r.err = os.MkdirTemp(r.root, ""); r.err == nil {
 		r.reopen()
+	}
+	if r.base != nil {
+		r.restore(0, map[int][]byte{0: r.base})
 	}
 	fn()
 	r.close()
@@ -249,6 +253,11 @@ func (r *replay) play(p int) {
 		if c, ok := r.sm.(engine.Clocked); ok && !s.now.IsZero() {
 			c.SetTime(s.now)
 		}
+		if s.migrates {
+			r.failed("MigrateVersion", s.migrate(r.sm))
+			r.ask(s.queries)
+			continue
+		}
 		r.failed("Apply", s.apply(r.sm, bytes.Clone(s.payload), &r.replies, func(cmd, result []byte) {
 			index++
 			r.expect(index, "command", string(cmd), string(result))
@@ -274,7 +283,7 @@ func (r *replay) verify() {
 }
 
 func (r *replay) commit() {
-	if r.err != nil || r.disk == nil || r.at == 0 {
+	if r.err != nil || r.disk == nil || r.at == 0 && r.base == nil {
 		return
 	}
 	r.marks++

@@ -8,6 +8,23 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
+// build is a configure function, with the state machine versions that it sets.
+type build struct {
+	configure       func(*engine.Config)
+	lowest, highest int
+}
+
+// firstStep returns the number of steps at the start of a history that the build has retired.
+func (b build) firstStep(steps []step) (first int) {
+	if steps[0].version >= b.lowest { // every build can migrate the empty state
+		return 0
+	}
+	for first < len(steps) && steps[first].from < b.lowest {
+		first++
+	}
+	return first
+}
+
 // Upgrade restarts the given nodes, or all nodes if none is given, one at a time with another build. For those nodes and
 // for nodes that are added later, configure replaces the function given to [New]. To roll a node back, pass the earlier
 // function again; the test fails if it is too late for that.
@@ -15,8 +32,8 @@ import (
 // The first node that a cluster upgrades replays its log, so the test fails if the new build executes an old command
 // differently. Every later node first takes a snapshot if it is running, which the other build must restore.
 //
-// Upgrade returns once the highest [engine.Config.StateMachineVersion] that all nodes support is in force. It does not
-// wait for that during a partition, while a node is down, or if a node sets HoldUpgrade.
+// Upgrade returns once the highest [engine.Config.StateMachineVersion] that all nodes support is in force and saved. It
+// does not wait for that during a partition, while a node is down, or if a node sets HoldUpgrade.
 func (c *Cluster) Upgrade(configure func(*engine.Config), ids ...wire.NodeID) {
 	c.t.Helper()
 	if c.configure = configure; len(ids) == 0 {
@@ -29,7 +46,8 @@ func (c *Cluster) Upgrade(configure func(*engine.Config), ids ...wire.NodeID) {
 		if c.upgraded && c.nodes.Nodes[id] != nil {
 			c.snapshot(id)
 		}
-		c.builds[id], c.upgraded = configure, true
+		c.builds[id] = build{configure: configure}
+		c.upgraded = true
 		c.Restart(id)
 	}
 	if c.awaitVersion(); c.connected() {
@@ -55,7 +73,7 @@ func (c *Cluster) awaitVersion() {
 	for r := range c.machines {
 		testcluster.Eventually(c.t, fmt.Sprintf("node %d has state machine version %d", r.node, want), func() bool {
 			s := c.Node(r.node).Group(r.group).Status()
-			return s.StateMachineVersion >= want || s.Auxiliary || s.Removed
+			return s.StateMachineVersion >= want && !s.VersionUnsaved || s.Auxiliary || s.Removed
 		})
 	}
 }

@@ -131,12 +131,14 @@ func (w *world) checkUpgradeEnds() {
 		}
 		level, _ := p.d.Levels()
 		return level < identity.Level || !p.auxiliary() &&
-			slices.ContainsFunc(p.reps, func(r *replica) bool { return r.d.Group().StateMachineVersion() < version })
+			slices.ContainsFunc(p.reps, func(r *replica) bool {
+				return r.d.Group().StateMachineVersion() < version || r.d.VersionUnsaved()
+			})
 	}
 	if !w.runUntil(w.now+int64(time.Minute), func() bool { return !slices.ContainsFunc(w.procs, lags) }) {
 		p := w.procs[slices.IndexFunc(w.procs, lags)]
 		level, stored := p.d.Levels()
-		w.fail("version", p.id, 0, "has not reached the highest level and version %d, and has stored %d and %d: %s",
+		w.fail("version", p.id, 0, "has not reached the highest level and saved version %d, and has stored %d and %d: %s",
 			version, level, stored, w.roles())
 	}
 }

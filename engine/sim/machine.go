@@ -2,6 +2,8 @@ package sim
 
 import (
 	"bytes"
+	"encoding/binary"
+	"fmt"
 	"io"
 
 	"github.com/paxbench/paxbench/engine"
@@ -14,13 +16,56 @@ type observed struct {
 	*kv.KV
 	r       *replica
 	queries int // the background queries that have begun but not finished
+
+	// With Knobs.Versions, the version is part of the state, so a migration that is lost or repeated shows in the next call.
+	versioned bool
+	version   int
 }
 
 func (m *observed) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
 	if !m.r.p.duplicate {
 		m.r.o.checkVersion(m.r.p, s, b.Version())
 	}
+	m.expectVersion(b.Version())
 	m.KV.Apply(s, b, out)
+}
+
+func (m *observed) MigrateVersion(from, to int) error {
+	m.expectVersion(from)
+	if to <= from {
+		m.failLater("version", fmt.Sprintf("migrates from version %d to %d", from, to))
+	}
+	m.version = to
+	m.r.p.w.counts["states migrated"]++
+	return nil
+}
+
+func (m *observed) expectVersion(version int) {
+	if version != m.version {
+		m.failLater("version", fmt.Sprintf("has version %d in force, but its state was migrated to %d", version, m.version))
+	}
+}
+
+func (m *observed) Snapshot() (engine.Snapshot, error) {
+	view, err := m.KV.Snapshot()
+	if m.versioned {
+		view = versionedView{view, m.version}
+	}
+	return view, err
+}
+
+// versionedView writes the version before the keys.
+type versionedView struct {
+	engine.Snapshot
+	version int
+}
+
+func (v versionedView) WriteTo(w io.Writer) (int64, error) {
+	if err := binary.Write(w, binary.LittleEndian, int32(v.version)); err != nil {
+		return 0, err
+	}
+	n, err := v.Snapshot.WriteTo(w)
+	return n + 4, err
 }
 
 // QueryConcurrency sends the queries with an even last byte to the background, so that a block mixes both kinds.
@@ -53,6 +98,13 @@ func (m *observed) BeginQuery(req []byte) func([]byte) ([]byte, error) {
 func (m *observed) Restore(src io.Reader) error {
 	if m.queries > 0 {
 		m.failLater("S14", "restores a snapshot under a background query")
+	}
+	if m.versioned {
+		var version int32
+		if err := binary.Read(src, binary.LittleEndian, &version); err != nil {
+			return err
+		}
+		m.version = int(version)
 	}
 	return m.KV.Restore(src)
 }

@@ -130,7 +130,7 @@ func (p *proc) config(bootstrap bool) engine.Config {
 func (p *proc) newMachine(g wire.GroupID) engine.StateMachine {
 	r := p.reps[g-1]
 	r.state = kv.New()
-	base := &observed{KV: r.state, r: r}
+	base := &observed{KV: r.state, r: r, versioned: p.w.k.Versions}
 	var sm machine = base
 	if p.w.usesTime() {
 		sm = &clocked{observed: base}

@@ -128,7 +128,7 @@ func (w *world) planRecovery(d *disk, survivors []*proc, backup bool, members ma
 			c.From = append(c.From, p.disk.root)
 		}
 		c.NewStore = func(g wire.GroupID) engine.DiskStateMachine {
-			return oldStore{&store{machine: &observed{KV: kv.New()}, g: g}, files}
+			return oldStore{&store{machine: &observed{KV: kv.New(), versioned: w.k.Versions}, g: g}, files}
 		}
 		return sys.PlanRefounding(c)
 	}

@@ -22,6 +22,7 @@ type machine interface {
 	engine.StateMachine
 	engine.Hasher
 	engine.Foreseer
+	engine.Migrator
 	engine.ConcurrentQuerier
 	upkeep.Machine
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"strconv"
 	"testing"
 
 	"github.com/paxbench/paxbench/engine"
@@ -16,21 +15,22 @@ var visits = workload.Workload{
 	Configure: func(c *engine.Config) { c.NewStateMachine = config.NewStateMachine },
 	SetUp: func(ctx context.Context, groups []workload.Group) (err error) {
 		for i := 0; i < 100 && err == nil; i++ {
-			_, err = groups[0].Do(ctx, fmt.Appendf(nil, "add 24h page%d", i))
+			_, err = add.Do(ctx, groups[0], increment{fmt.Sprint("page", i), "24h"})
 		}
 		return err
 	},
 	Next: func(c *workload.Client, op *workload.Op) {
 		op.Group = 1
 		op.Read = c.Rand.IntN(2) == 0
-		if !op.Read {
-			op.Request = append(op.Request, "add 24h "...)
+		if page := fmt.Sprint("page", c.Rand.IntN(100)); op.Read {
+			op.Request, _ = count.Append(op.Request, page)
+		} else {
+			op.Request, _ = add.Append(op.Request, increment{page, "24h"})
 		}
-		op.Request = fmt.Appendf(op.Request, "page%d", c.Rand.IntN(100))
 	},
 	Check: func(_ *workload.Op, result []byte) error {
-		if n, _ := strconv.Atoi(string(result)); n < 1 {
-			return fmt.Errorf("the count is %q", result)
+		if n, err := count.Decode(result); n < 1 {
+			return fmt.Errorf("the count is %d: %v", n, err)
 		}
 		return nil
 	},

@@ -1,4 +1,4 @@
-// Command counters is a replicated service of expiring counters on bbolt. Every process serves reads and writes:
+// Command counters is a replicated service of expiring counters. Every process serves reads and writes:
 //
 //	for id in 1 2 3; do go run ./examples/counters -id $id & done
 //	curl -X POST 'localhost:8001/tea?ttl=1m'
@@ -21,8 +21,8 @@ import (
 )
 
 var config = engine.Config{
-	Cluster: 2026, Unattended: true, Members: map[wire.NodeID]string{},
-	NewStateMachine: func(wire.GroupID) engine.StateMachine { return &store{} },
+	Cluster: 2026, Unattended: true, Members: map[wire.NodeID]string{}, NewStateMachine: app.NewStateMachine,
+	StateMachineVersion: 1, StateMachineVersionMin: 1, // refuses the data of version 0, which had other commands
 }
 
 func main() {
@@ -37,9 +37,12 @@ func main() {
 		log.Fatal(err)
 	}
 	g := node.Group(1)
-	http.HandleFunc("GET /{key}", func(w http.ResponseWriter, r *http.Request) { respond(w, r, g.Read, r.PathValue("key")) })
+	http.HandleFunc("GET /{key}", func(w http.ResponseWriter, r *http.Request) {
+		respond(w, r, func(ctx context.Context) (int64, error) { return count.Read(ctx, g, r.PathValue("key")) })
+	})
 	http.HandleFunc("POST /{key}", func(w http.ResponseWriter, r *http.Request) {
-		respond(w, r, g.Do, "add "+r.FormValue("ttl")+" "+r.PathValue("key"))
+		inc := increment{r.PathValue("key"), r.FormValue("ttl")}
+		respond(w, r, func(ctx context.Context) (int64, error) { return add.Do(ctx, g, inc) })
 	})
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
@@ -52,7 +55,7 @@ func main() {
 	_ = g.WhileLeading(ctx, func(ctx context.Context, epoch wire.Ballot) error { // until a signal, or the node fails
 		log.Print("expiring counters in epoch ", epoch)
 		for tick := time.Tick(time.Second); ctx.Err() == nil; <-tick {
-			_, _ = g.Do(ctx, []byte("expire")) // the next tick makes up for a failure
+			_, _ = expire.Do(ctx, g, struct{}{}) // the next tick makes up for a failure
 		}
 		return nil
 	})
@@ -64,17 +67,17 @@ func main() {
 	}
 }
 
-func respond(w http.ResponseWriter, r *http.Request, call func(context.Context, []byte) ([]byte, error), req string) {
+func respond(w http.ResponseWriter, r *http.Request, call func(context.Context) (int64, error)) {
 	ctx, cancel := context.WithTimeout(r.Context(), 5*time.Second)
 	defer cancel()
-	switch result, err := call(ctx, []byte(req)); {
+	switch result, err := call(ctx); {
 	case errors.Is(err, engine.ErrUnknown):
 		http.Error(w, "the counter may have been incremented", http.StatusGatewayTimeout)
+	case errors.Is(err, errInvalid):
+		http.Error(w, err.Error(), http.StatusBadRequest)
 	case err != nil:
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
-	case len(result) == 0:
-		http.Error(w, "need a key of up to 1000 bytes, and a ttl such as 1m", http.StatusBadRequest)
 	default:
-		fmt.Fprintf(w, "%s\n", result)
+		fmt.Fprintln(w, result)
 	}
 }

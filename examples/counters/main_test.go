@@ -31,7 +31,7 @@ const asService = "COUNTERS_SERVICE"
 func TestMain(m *testing.M) {
 	custom.Serve(visits)
 	if os.Getenv(asService) != "" {
-		config.SnapshotBytes, config.RetainBytes = 4<<10, 4<<10 // commit often, and make peers need snapshots
+		config.SnapshotBytes, config.RetainBytes = 4<<10, 4<<10 // take snapshots often, and make peers need snapshots
 		main()
 		return
 	}
@@ -112,7 +112,7 @@ func (c *cluster) read(id int, key string) (count int) {
 	return count
 }
 
-// After a crash, a store on disk could execute a command twice, lose one, or answer a resent one with a wrong result.
+// After a crash, a node could execute a command twice, lose one, or answer a resent one with a wrong result.
 // Each writer increments a counter at one node, and expects exactly 1, 2, 3 and so on. After an unknown outcome it moves
 // to a new counter. Meanwhile the test kills processes. In the end, it reads every counter from every replica.
 func TestKillsUnderLoad(t *testing.T) {

@@ -1,13 +1,12 @@
 package main
 
 import (
-	"strings"
+	"errors"
 	"testing"
 	"testing/synctest"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/enginetest"
-	"github.com/paxbench/paxbench/wire"
 )
 
 // The store must count correctly across a crash. enginetest also checks that it is deterministic, and that its snapshots
@@ -15,25 +14,17 @@ import (
 func TestStore(t *testing.T) { synctest.Test(t, testStore) }
 
 func testStore(t *testing.T) {
-	c := enginetest.New(t, 3, func(c *engine.Config) {
-		c.NewStateMachine = func(wire.GroupID) engine.StateMachine { return &store{} }
-	})
-	c.Do([]byte("add 1h tea"))
-	c.Crash(c.Leader())
-	c.Do([]byte("add 1h tea"))
-	if count := c.Read([]byte("tea")); string(count) != "2" {
-		t.Errorf("the count is %s", count)
+	c := enginetest.New(t, 3, func(c *engine.Config) { c.NewStateMachine = app.NewStateMachine })
+	for want := int64(1); want <= 2; want++ {
+		if got, err := add.Do(t.Context(), c.Group(1), increment{"tea", "1h"}); got != want {
+			t.Errorf("the count is %d, want %d: %v", got, want, err)
+		}
+		c.Restart(c.Leader())
 	}
-}
-
-// The node closes the store after a failed Restore, which must not panic.
-func TestCloseAfterFailedRestore(t *testing.T) {
-	s := &store{}
-	if _, err := s.Open(t.TempDir()); err != nil {
-		t.Fatal(err)
+	if _, err := add.Do(t.Context(), c.Group(1), increment{"tea", "soon"}); !errors.Is(err, errInvalid) {
+		t.Errorf("an invalid ttl: %v", err)
 	}
-	if s.Restore(strings.NewReader("not a database")) == nil {
-		t.Error("no error")
+	if got, err := count.Read(t.Context(), c.Group(1), "tea"); got != 2 {
+		t.Errorf("the count is %d: %v", got, err)
 	}
-	_ = s.Close()
 }

@@ -101,7 +101,8 @@ type Config struct {
 
 	Go func(fn func()) bool // runs fn in the background, unless the node is stopping; only for an api.ConcurrentQuerier
 
-	Version int // the highest version of the state machine that this build supports
+	Version    int // the highest version of the state machine that this build supports
+	VersionMin int // the lowest one
 	// LevelsAbove returns the levels that the log may hold, or zero if the argument covers them.
 	LevelsAbove func(level.Levels) level.Levels
 	SetUpkeep   func(upkeep.Job) // is called when an upkeep.Machine starts or ceases to have a job
@@ -534,6 +535,8 @@ func (a *Applier) block(i int, blk wire.Block, at int) {
 	id := blk.Session()
 	if blk.Count() == 0 {
 		a.flush()
+	} else if a.Version() < a.c.VersionMin && !a.dead {
+		a.stopOn(fmt.Errorf("engine: slot %d: %w", a.run.slot, CheckRetired(a.Version(), uint64(blk.Count()), a.c.VersionMin)))
 	}
 	switch {
 	case a.dead:
@@ -621,9 +624,7 @@ func (a *Applier) flush() {
 	b := wire.Run(r.payload[r.start:r.end:r.end], len(r.blocks), r.commands).WithLevel(r.level).WithVersion(a.Version())
 	a.replies.Reset(b)
 	a.enter(callApply)
-	if a.clocked != nil && a.sessions.Time != 0 {
-		a.clocked.SetTime(time.Unix(0, a.sessions.Time).UTC())
-	} else if a.clocked != nil && !a.untimed {
+	if !a.setTime() && a.clocked != nil && !a.untimed {
 		a.untimed = true
 		a.log.Warn("the state machine has a method SetTime, but earlier commands ran without it; the engine will " +
 			"call it before new commands (see engine.Clocked), so rename it if it has another purpose")

@@ -2,6 +2,7 @@ package apply
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/level"
@@ -27,6 +28,12 @@ func (a *Applier) MissingLevels() level.Levels {
 	return a.c.LevelsAbove(have)
 }
 
+// AwaitsVersion reports whether a batch with the given MissingLevels could have a version that this build has retired. The
+// leader of a new cluster must not propose it, because no node could ever execute it.
+func (a *Applier) AwaitsVersion(missing level.Levels) bool {
+	return a.Version() < a.c.VersionMin && (missing.Level == 0 || missing.Version < a.c.VersionMin)
+}
+
 // applyLevels executes a wire.DirectiveLevels or a wire.DirectiveResultsReset.
 func (a *Applier) applyLevels(blk wire.Block) {
 	if a.run.level = blk.Level(); a.run.level >= 2 && a.sessions.Results == 0 || blk.ResetsResults() {
@@ -37,14 +44,62 @@ func (a *Applier) applyLevels(blk wire.Block) {
 	}
 }
 
-// reach puts the version of l in force, or returns an error if this build does not support l. The handshake usually keeps
-// such a build away, but a transport may have none.
+// reach migrates the state to the version of l, or returns an error if this build does not support l. The handshake usually
+// keeps too old a build away, but a transport may have none.
 func (a *Applier) reach(l level.Levels) error {
-	err := level.Levels{Level: level.Highest, Version: a.c.Version}.Check(l)
-	if err == nil && l.Version > a.Version() {
-		a.shared.version.Store(int32(l.Version))
+	from := a.Version()
+	if err := CheckSupported(l, a.c.Version); err != nil || l.Version <= from {
+		return err
 	}
-	return err
+	if err := CheckRetired(l.Version, a.sessions.Commands, a.c.VersionMin); err != nil {
+		return err
+	}
+	if m, ok := a.sm.(api.Migrator); ok {
+		a.enter(callMigrate)
+		a.setTime()
+		err := m.MigrateVersion(from, l.Version)
+		a.enter(callNone)
+		if err != nil {
+			return fmt.Errorf("the state machine failed to migrate from version %d to %d: %w", from, l.Version, err)
+		}
+	}
+	if a.store != nil {
+		a.store.migrated = true
+		a.snapshots.Uncommitted()
+	}
+	if !initial(from, a.sessions.Commands) {
+		a.snapshots.VersionRose(a.run.slot)
+	}
+	a.shared.version.Store(int32(l.Version))
+	return nil
+}
+
+// setTime passes the replicated time to a Clocked state machine, and reports whether it did.
+func (a *Applier) setTime() bool {
+	if a.clocked == nil || a.sessions.Time == 0 {
+		return false
+	}
+	a.clocked.SetTime(time.Unix(0, a.sessions.Time).UTC())
+	return true
+}
+
+// initial reports whether a state is the one that every group begins with.
+func initial(version int, commands uint64) bool { return version == 0 && commands == 0 }
+
+// CheckSupported returns an error if l is too new for a build with the given highest version.
+func CheckSupported(l level.Levels, highest int) error {
+	return level.Levels{Level: level.Highest, Version: highest}.Check(l)
+}
+
+// CheckRetired returns an error if a state of the given version, after so many commands, is too old for a build with the
+// given lowest version.
+func CheckRetired(version int, commands uint64, lowest int) error {
+	if version >= lowest || initial(version, commands) {
+		return nil
+	}
+	return fmt.Errorf("%w: it has state machine version %d, and Config.StateMachineVersionMin is %d. Nothing is wrong with "+
+		"the data: first run a build that supports both versions, until version %[3]d is in force and the node has saved "+
+		"it in a snapshot", api.ErrVersionRetired, version, lowest)
 }
 
 // hashResults adds the results of the last call of Apply to the running hash, if that has started. The hash stays odd.

@@ -170,12 +170,16 @@ func (a *Applier) decode(f *snapshot.File, state func(io.Reader) error) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", f.Path, err)
 	}
-	if err := a.reach(level.Levels{Version: version}); err != nil {
+	if err := CheckSupported(level.Levels{Version: version}, a.c.Version); err != nil {
 		return fmt.Errorf("%s: %w: %w", f.Path, ErrSnapshotVersion, err)
 	}
 	sessions, err := session.Decode(src, a.c.Sessions)
 	if err != nil {
 		return fmt.Errorf("%s: %w", f.Path, err)
+	}
+	if err := CheckRetired(version, sessions.Commands, a.c.VersionMin); err != nil {
+		sessions.Release()
+		return fmt.Errorf("engine: %s: %w", f.Path, err)
 	}
 	if plant.Is(plant.SessionsNotInSnapshot) {
 		sessions.Release()
@@ -191,6 +195,10 @@ func (a *Applier) decode(f *snapshot.File, state func(io.Reader) error) error {
 	if _, err := io.Copy(io.Discard, src); err != nil {
 		return err
 	}
+	if version > 0 {
+		a.snapshots.VersionFrom(f.Meta.Slot) // the file does not say when the version rose
+	}
+	a.shared.version.Store(int32(version))
 	a.Skips.load(f.Meta)
 	members = a.host.OwnMembers(members)
 	a.applied, a.ballot, a.checksum, a.members = f.Meta.Slot, f.Meta.Ballot, f.Meta.Checksum, members

@@ -100,10 +100,12 @@ const (
 	callRestore
 	callCommit
 	callCheck
+	callMigrate
 )
 
 var callNames = [...]string{"a callback of a command, block or query", "StateMachine.Apply", "StateMachine.Query",
-	"Hasher.StateHash", "StateMachine.Snapshot", "StateMachine.Restore", "DiskStateMachine.Commit", "Checker.Check"}
+	"Hasher.StateHash", "StateMachine.Snapshot", "StateMachine.Restore", "DiskStateMachine.Commit", "Checker.Check",
+	"Migrator.MigrateVersion"}
 
 // BusyWith returns the name of the application call that the applier is running.
 func (a *Applier) BusyWith() string { return callNames[a.calling.Load()] }

@@ -22,6 +22,7 @@ type store struct {
 	finished       bool   // last is durable
 	commands       uint64 // commands executed up to last.slot
 	rawBytes       int64  // uncompressed size of the slots after last.slot
+	migrated       bool   // the version has risen after last.slot
 
 	deleted bool   // a commit has returned upkeep.ErrStoreDeleted, so none is attempted any more
 	paused  bool   // the applier is dead only because a deleted store can hold no more; it still saves the state
@@ -95,6 +96,7 @@ func (a *Applier) commit(wait bool) error {
 		}
 		st.previous, st.last, st.commands = st.last, commit{a.applied, mark.String()}, a.sessions.Commands
 		st.rawBytes = 0
+		st.migrated = false
 		if err := a.callCommit(); err != nil {
 			return err
 		}
@@ -114,7 +116,7 @@ func (a *Applier) commit(wait bool) error {
 func (a *Applier) commitUpTo(s wire.Slot) bool {
 	st := a.store
 	durable := func() bool {
-		return a.snapshots.CommittedSlot() >= s || st.finished && st.commands == a.sessions.Commands
+		return a.snapshots.CommittedSlot() >= s || st.finished && st.commands == a.sessions.Commands && !st.migrated
 	}
 	if !a.dead && !durable() && !a.snapshots.CheckpointFailed() {
 		a.stopOn(a.commit(true))
@@ -147,6 +149,9 @@ func (a *Applier) callCommit() error {
 
 // commitIfDue commits if enough has been applied since the last commit. retry permits repeating a failed checkpoint.
 func (a *Applier) commitIfDue(retry bool) {
+	if !a.dead && a.store.migrated && (retry || !a.snapshots.CheckpointFailed()) {
+		a.stopOn(a.commit(true))
+	}
 	if !a.dead && a.snapshots.CommitDue(a.sessions.Commands-a.store.commands, a.store.rawBytes, retry) {
 		// A deleted store keeps its writes in memory. If that ran out, the last copy of the state could be lost.
 		a.dead, a.store.paused = a.store.deleted, a.store.deleted

@@ -27,7 +27,7 @@ type Times struct{ Apply, Query, Commit, Snapshot, Other uint64 }
 // Times returns the time spent so far, without the call that is running.
 func (a *Applier) Times() Times {
 	of := func(c userCall) uint64 { return a.watch.nanos[c].Load() }
-	return Times{of(callApply), of(callQuery), of(callCommit), of(callSnapshot) + of(callRestore),
+	return Times{of(callApply) + of(callMigrate), of(callQuery), of(callCommit), of(callSnapshot) + of(callRestore),
 		of(callNone) + of(callHash) + of(callCheck)}
 }
 

@@ -917,6 +917,7 @@ func (h *snapshotHost) Load(*snapshot.File) (paxos.Memberships, error) {
 	return h.s.Paxos(1).Founding(), nil
 }
 
+func (h *snapshotHost) Version() int { return 0 }
 func (h *snapshotHost) LoadCheckpoint(*snapshot.File, string) (paxos.Memberships, error) {
 	return h.s.Paxos(1).Founding(), nil
 }

@@ -28,6 +28,9 @@ func (l *Loader) compareDescriptor() (*identity.Agreement, error) {
 	if err := a.Supported().Check(identity.Levels{Version: stored.Version}); err != nil {
 		return nil, fmt.Errorf("engine: %s: %w", c.Dir, err)
 	}
+	if err := c.checkStoreVersions(); err != nil {
+		return nil, err
+	}
 	was := stored.Descriptor
 	// These may change; checkGroups enforces Config.GroupsFixed.
 	was[identity.Lease], was[identity.Learn], was[identity.Groups] = "", "", ""

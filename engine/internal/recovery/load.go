@@ -39,6 +39,7 @@ type Snapshots interface {
 type Applier interface {
 	Load(f *snapshot.File) (paxos.Memberships, error)
 	Machine() api.StateMachine
+	Version() int
 	UseStore(node wire.NodeID, syncDir func() error) error
 	LoadCheckpoint(f *snapshot.File, mark string) (paxos.Memberships, error)
 }
@@ -87,6 +88,7 @@ type loadedGroup struct {
 	state      *paxos.State
 	snapshots  Snapshots
 	members    memberScan
+	versions   versionScan
 	configs    paxos.Memberships // as of slot
 	distrusted bool              // the store has a state that a snapshot must overwrite
 	onDisk     bool              // the state machine stores its own state
@@ -122,6 +124,9 @@ func (l *Loader) load() error {
 		if r := &l.groups[i]; r.trimmed > r.slot && !l.IsAuxiliary() { // auxiliary nodes trim without snapshots
 			return l.missing(wire.GroupID(i+1), r)
 		}
+	}
+	if err := l.checkLogVersions(); err != nil {
+		return err
 	}
 	if l.log.Lost() && !l.IsAuxiliary() {
 		if err := relyOnSnapshots(l.log, l.groups); err != nil {
@@ -205,6 +210,9 @@ func (l *Loader) loadGroup(id wire.GroupID) error {
 	}
 	r.state.Stream(l.TailBytes)
 	r.members.begin(r.configs, r.slot)
+	if l.StateMachineVersionMin > 0 && applier.Version() == 0 {
+		r.versions = versionScan{next: r.slot + 1, first: map[wire.Slot]int{}}
+	}
 	l.groups = append(l.groups, r)
 	return nil
 }
@@ -363,6 +371,10 @@ func (l *Loader) replay() error {
 		if r.trimmed > r.slot && !l.IsAuxiliary() {
 			return nil // the start will be refused, and the values after the gap could not be evicted
 		}
-		return r.state.Load(rec)
+		if err := r.state.Load(rec); err != nil {
+			return err
+		}
+		r.versions.load(rec, r.state.Chosen())
+		return nil
 	})
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 
 	"github.com/paxbench/paxbench/engine/api"
@@ -35,14 +34,8 @@ func (sys *System) PlanRestore(c api.RefoundConfig, backups []api.Backup, files 
 		return nil, err
 	}
 	for _, b := range backups {
-		if f := s.snaps[b.Group]; f != nil {
-			var sm api.StateMachine
-			if c.Verify != nil {
-				sm = c.Verify(b, f.Raw)
-			}
-			if err := tryRestore(f, sm, filepath.Dir(f.Path)); err != nil {
-				return nil, fmt.Errorf("engine: the snapshot of group %d, from node %d: %w", b.Group, b.Node, err)
-			}
+		if err := verifyGroup(b, s.snaps[b.Group], c.Verify); err != nil {
+			return nil, fmt.Errorf("engine: the snapshot of group %d, from node %d: %w", b.Group, b.Node, err)
 		}
 	}
 	if _, ok := c.Members[c.Node]; !ok && len(c.Members) > 0 {

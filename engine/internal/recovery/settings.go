@@ -52,8 +52,9 @@ type Settings struct {
 	Lease            time.Duration
 	StateMachineName string
 
-	StateMachineVersion int
-	HoldUpgrade         bool
+	StateMachineVersion    int
+	StateMachineVersionMin int
+	HoldUpgrade            bool
 
 	loggedQuorums *paxos.Quorums // Quorums exactly as an existing log records them; nil if there is no log
 	// loggedNodes holds the IDs that Members listed at a joined node's first start. The log's identity keeps them, although

@@ -6,12 +6,62 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/session"
 	"github.com/paxbench/paxbench/engine/snapshot"
 )
+
+// Build is the result of engine.Config.Verify: a state machine, and the settings of the node that will run it.
+type Build struct {
+	api.StateMachine
+	Settings *Settings
+	Err      error // why Open refuses the state machine
+}
+
+// accepts returns an error if the node would refuse a directory with the settings of b.
+func (build Build) accepts(b api.Backup) error {
+	c := build.Settings
+	switch {
+	case b.StateMachine != "" && c.StateMachineName != "" && b.StateMachine != c.StateMachineName:
+		return fmt.Errorf("it belongs to state machine %q, but Config.StateMachineName is %q", b.StateMachine, c.StateMachineName)
+	case b.Mode != c.Mode.String():
+		return fmt.Errorf("it has mode %s, but Config.Mode is %v", b.Mode, c.Mode)
+	case b.Groups > c.Groups, b.Groups < c.Groups && c.GroupsFixed:
+		return fmt.Errorf("the backup's number of groups is %d, but Config.Groups is %d", b.Groups, c.Groups)
+	case b.Groups > 1 && b.GroupsFixed != c.GroupsFixed:
+		return fmt.Errorf("the backup needs Config.GroupsFixed to be %v", b.GroupsFixed)
+	}
+	return build.Err
+}
+
+// verifyGroup checks one group of a backup; see api.RefoundConfig.Verify. f is nil if the group is empty.
+func verifyGroup(b api.Backup, f *snapshot.File, verify func(api.Backup, int64) api.StateMachine) error {
+	var size int64
+	if f != nil {
+		size = f.Raw
+	}
+	var sm api.StateMachine
+	if verify != nil {
+		sm = verify(b, size)
+	}
+	if build, ok := sm.(Build); ok {
+		err := build.accepts(b)
+		if err == nil && f != nil {
+			err = build.Settings.checkVersion(f)
+		}
+		if err != nil {
+			return err
+		}
+		sm = build.StateMachine
+	}
+	if f == nil {
+		return nil
+	}
+	return tryRestore(f, sm, filepath.Dir(f.Path))
+}
 
 // A streamVerifier is a store that can usually judge a snapshot by reading it once. It need not be open.
 type streamVerifier interface {
@@ -28,15 +78,8 @@ func tryRestore(f *snapshot.File, sm api.StateMachine, dir string) (err error) {
 	}
 	defer file.Close()
 	body := bufio.NewReaderSize(file, 1<<16)
-	if _, _, _, err := apply.ReadMembers(body); err != nil {
+	if _, _, err := readHead(body); err != nil || sm == nil {
 		return err
-	}
-	sessions, err := session.Decode(body, session.Limits{})
-	if err != nil {
-		return err
-	}
-	if sessions.Release(); sm == nil {
-		return nil
 	}
 	if v, ok := sm.(streamVerifier); ok {
 		sure, err := v.VerifySnapshot(body)
@@ -77,4 +120,17 @@ func tryRestore(f *snapshot.File, sm api.StateMachine, dir string) (err error) {
 		return fmt.Errorf("the state machine cannot read what it has restored: %w", err)
 	}
 	return nil
+}
+
+// readHead reads the engine's part of a snapshot, and returns the state's version and its number of commands.
+func readHead(body io.Reader) (version int, commands uint64, err error) {
+	if _, _, version, err = apply.ReadMembers(body); err != nil {
+		return 0, 0, err
+	}
+	sessions, err := session.Decode(body, session.Limits{})
+	if err != nil {
+		return 0, 0, err
+	}
+	defer sessions.Release()
+	return version, sessions.Commands, nil
 }

@@ -86,6 +86,8 @@ type Monitor interface {
 
 // Config holds the settings and the collaborators of a Loop. Package engine documents the settings.
 type Config struct {
+	Auxiliary []wire.NodeID // the nodes that keep no state
+
 	ClusterID wire.ClusterID
 	Group     wire.GroupID
 	Node      wire.NodeID

@@ -174,7 +174,7 @@ func (l *Loop) BatchDeadline() (nanos int64, ok bool) {
 		return l.linger.Deadline(), queued+l.linger.Awaited(l.now) > 1
 	}
 	if l.c.Batching.Delay == 0 || !l.leading || l.held != nil || l.inflights.len() >= l.window() || l.core.Yielding() ||
-		l.overloaded() {
+		l.overloaded() || l.applier.AwaitsVersion(l.applier.MissingLevels()) {
 		return 0, false
 	}
 	return l.batcher.Deadline()
@@ -334,6 +334,9 @@ func (l *Loop) step(f *wire.Buffer) {
 	}
 	if m := &l.msg; m.Kind == wire.KindFetch && slices.Contains(l.Members().Senders, m.From) {
 		l.snapshots.Fetching(m.From, m.Chosen)
+		if m.Slot == 1 && !slices.Contains(l.c.Auxiliary, m.From) && l.snapshots.ServeEmpty(m.From) {
+			return
+		}
 	}
 	if s := l.core.Lacks(&l.msg); s != 0 {
 		l.park(f, s)

@@ -61,6 +61,10 @@ func (l *Loop) pump() {
 		l.gatherSlot()
 	}
 	for ; l.ready(); l.gatherSlot() {
+		m := l.applier.MissingLevels()
+		if l.applier.AwaitsVersion(m) {
+			return
+		}
 		start := l.host.Now()
 		f := request.GetInflight()
 		var accept *wire.Buffer
@@ -70,7 +74,7 @@ func (l *Loop) pump() {
 			stamp = wire.Directive{Kind: wire.DirectiveTime, Value: uint64(l.c.WallTime())}.Append(stamp, l.cluster.EntryLevel())
 			f.Waiters = append(f.Waiters, noWaiter)
 		}
-		if m := l.applier.MissingLevels(); m.Level != 0 {
+		if m.Level != 0 {
 			stamp = wire.Directive{Kind: wire.DirectiveLevels, Value: uint64(m.Version), Arg: uint8(m.Level)}.Append(stamp, m.Level)
 			f.Waiters = append(f.Waiters, noWaiter)
 		}

@@ -29,7 +29,7 @@ func (k *Keeper) Due(applied wire.Slot) bool {
 }
 
 func (k *Keeper) due(applied wire.Slot) bool {
-	return k.marks.behind() >= k.interval() || k.replaceable(applied)
+	return k.marks.behind() >= k.interval() || k.replaceable(applied) || k.VersionUnsaved()
 }
 
 // Overdue reports whether the applier should call Due even though no slots are being applied. logBytes is the size of
@@ -38,7 +38,7 @@ func (k *Keeper) Overdue(logBytes int64, applied wire.Slot) bool {
 	if k.store != nil {
 		return k.failed.Load() || k.Wanted() || k.unused() || k.CommitOverdue()
 	}
-	return logBytes > k.c.Every || k.failed.Load() || k.replaceable(applied)
+	return logBytes > k.c.Every || k.failed.Load() || k.replaceable(applied) || k.VersionUnsaved()
 }
 
 // interval returns the amount of log, in bytes, after which a snapshot is due. It grows with the size of the last

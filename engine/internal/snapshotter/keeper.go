@@ -118,6 +118,9 @@ type Keeper struct {
 	damaged    atomic.Uint64 // slot of the newest damaged snapshot that is not yet being replaced, or 0
 	unreadable atomic.Uint64 // the highest slot that could not be read from the log, or 0
 
+	versionRose atomic.Uint64 // see VersionRose; 0 if it has not risen in this run
+	versionFrom atomic.Uint64 // see VersionFrom; 0 if the whole log has one version
+
 	failed atomic.Bool            // the last snapshot failed and has not been retried
 	fault  atomic.Pointer[string] // error text of the last snapshot, or nil if it succeeded
 }

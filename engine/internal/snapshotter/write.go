@@ -19,6 +19,7 @@ type Job struct {
 	trim    wire.Slot // trim point for the log once the snapshot is durable, or 0
 	damaged uint64    // slot of the damaged snapshot that this one replaces, or 0
 	all     bool      // trim the log all the way to the snapshot's slot
+	extra   bool      // the snapshot only saves a new version
 	began   int64     // a Host.Now time; set only for a store
 }
 
@@ -41,6 +42,10 @@ func (k *Keeper) Begin() *Job {
 	}
 	if k.store != nil {
 		return &Job{k: k, began: k.host.Now()}
+	}
+	if k.VersionUnsaved() && !k.all && k.damaged.Load() == 0 && k.marks.behind() < k.interval() {
+		// Leave the schedule as it is, or all members would take every later snapshot at the same time too.
+		return &Job{k: k, extra: true}
 	}
 	// The log must reach back to the previous snapshot even if the interval has just shrunk.
 	interval := max(k.interval(), min(k.marks.behind(), k.stretched(k.stretch.peak.Load())))
@@ -97,7 +102,11 @@ func (k *Keeper) Read(take func() (api.Snapshot, error), hash func(io.Reader) ([
 // Failed ends the job because the state at slot s could not be captured.
 func (j *Job) Failed(s wire.Slot, err error) {
 	j.meta.Slot = s
-	j.fail(err)
+	if j.extra && errors.Is(err, ErrNoSave) {
+		j.k.VersionRose(0)
+	} else {
+		j.fail(err)
+	}
 	<-j.k.busy
 }
 
@@ -158,8 +167,10 @@ func (j *Job) run() {
 	k.used()
 	log.Info("snapshot written", "bytes", size, "trim", uint64(j.trim))
 	k.newest.Store(uint64(j.meta.Slot))
-	k.size.Store(size)
-	k.stretch.state.Store(body.written)
+	if !j.extra {
+		k.size.Store(size)
+		k.stretch.state.Store(body.written)
+	}
 	trim, oldest := k.pin(j.trim), j.meta.Slot // a store needs no fallback
 	if k.store == nil {
 		oldest = trim

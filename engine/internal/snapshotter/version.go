@@ -1,0 +1,46 @@
+package snapshotter
+
+import (
+	"errors"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// A later build may be unable to execute the log from before the state machine's version rose. So the state is saved then, and
+// an empty peer gets a snapshot instead of that log. The log is not trimmed, because subscribers and lagging peers use it.
+
+// ErrNoSave is the error of a state machine that takes no snapshots by design.
+var ErrNoSave = errors.New("engine: Simple.Save is not set")
+
+// VersionRose notes that the version rose in slot s, so that a snapshot is due. Only the applier may call it.
+func (k *Keeper) VersionRose(s wire.Slot) {
+	k.versionRose.Store(uint64(s))
+	k.VersionFrom(s)
+}
+
+// VersionFrom notes that the slots up to s may belong to an earlier version. Only the applier may call it.
+func (k *Keeper) VersionFrom(s wire.Slot) { k.versionFrom.Store(uint64(s)) }
+
+// VersionUnsaved reports whether a restart would execute slots of an earlier version.
+func (k *Keeper) VersionUnsaved() bool { return k.versionRose.Load() > uint64(k.Durable()) }
+
+// ServeEmpty handles a peer's request for the first slot. It returns false if the peer should get the log, which is also
+// the only way to catch up while snapshots fail.
+func (k *Keeper) ServeEmpty(peer wire.NodeID) bool {
+	from := wire.Slot(k.versionFrom.Load())
+	if from == 0 || k.Fault() != "" || k.foundNoSnapshot(peer) {
+		return false
+	}
+	if !k.VersionUnsaved() { // otherwise the peer asks again
+		k.Send(peer, from)
+	}
+	return true
+}
+
+// foundNoSnapshot reports whether a transfer to the peer has just failed because no snapshot could be opened.
+func (k *Keeper) foundNoSnapshot(peer wire.NodeID) bool {
+	k.sends.mu.Lock()
+	defer k.sends.mu.Unlock()
+	x := k.sends.byPeer[peer]
+	return x != nil && x.over && x.slot == 0 && k.host.Now()-x.ended < int64(grace)
+}
