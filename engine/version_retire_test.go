@@ -66,9 +66,9 @@ func (c *cluster) expectOnce(g wire.GroupID, names ...string) {
 
 // After a rise, a build without the old version must run on every node, in idle groups too, and after a recovery.
 func TestRetireVersion(t *testing.T) {
-	withBothStores(t, func(t *testing.T, store func(*Config)) {
+	forBothStores(t, func(t *testing.T, store func(*Config)) {
 		const groups = 6 // more than may write snapshots at once
-		r := newRetiring(t, 3, false, 1, 1, func(c *Config) { store(c); c.Groups = groups })
+		r := newRetiring(t, 3, true, 1, 1, func(c *Config) { store(c); c.Groups = groups })
 		r.awaitVersion(1)
 		r.commit("a")
 		r.restart(1, 3)
@@ -103,7 +103,7 @@ func TestRetiredVersionAndEmptyNodes(t *testing.T) {
 					r.Members[4] = "node-4"
 					_, err := r.Open(4, true, nil)
 					r.must(err)
-					_, err = r.Nodes[1].Group(1).AddVoter(t.Context(), 4, "node-4")
+					_, err = r.leader().Group(1).AddVoter(t.Context(), 4, "node-4")
 					r.must(err)
 				}
 				r.expectOnce(1, "a", "0 to 1")
@@ -216,6 +216,7 @@ func TestMigrateSimple(t *testing.T) {
 		if err := r.Start(1).Wait(); !errors.Is(err, failure) {
 			t.Fatal(err)
 		}
+		r.Close()
 		failure = nil
 		r.restart(0, 1)
 		if why := r.Nodes[1].Group(1).Status().SnapshotError; why != "" {

@@ -334,9 +334,9 @@ func (l *Loop) step(f *wire.Buffer) {
 	}
 	if m := &l.msg; m.Kind == wire.KindFetch && slices.Contains(l.Members().Senders, m.From) {
 		l.snapshots.Fetching(m.From, m.Chosen)
-		if m.Slot == 1 && !slices.Contains(l.c.Auxiliary, m.From) && l.snapshots.ServeEmpty(m.From) {
-			return
-		}
+	}
+	if l.asksForWholeLog(&l.msg) && l.snapshots.ServeEmpty(l.msg.From) {
+		return
 	}
 	if s := l.core.Lacks(&l.msg); s != 0 {
 		l.park(f, s)
@@ -350,6 +350,12 @@ func (l *Loop) step(f *wire.Buffer) {
 		l.noteLearned(f.Len())
 	}
 	l.msg = wire.Message{}
+}
+
+// asksForWholeLog reports whether m is from an empty peer that would execute the log from its first slot.
+func (l *Loop) asksForWholeLog(m *wire.Message) bool {
+	return (m.Kind == wire.KindFetch || m.Kind == wire.KindHealRequest) && m.Slot == 1 && m.Chosen == 0 &&
+		slices.Contains(l.Members().Senders, m.From) && !slices.Contains(l.c.Auxiliary, m.From)
 }
 
 // addsBacklog reports whether l.msg would add work for the disk or the state machine. An overloaded group drops such
