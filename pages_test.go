@@ -51,6 +51,8 @@ func leftOut(path string) bool {
 	})
 }
 
+var goBlock = regexp.MustCompile("(?s)```go\n(.*?)\n```")
+
 // detailPages are generated only for the records of earlier releases.
 var detailPages = []string{"runs.md", "peers.md", "window.md"}
 
@@ -65,6 +67,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 		}
 	}
 	for path, text := range pages {
+		text = goBlock.ReplaceAllString(text, "") // a call of a generic function looks like a link
 		for _, link := range regexp.MustCompile(`\]\(([^)\s]+)\)`).FindAllStringSubmatch(text, -1) {
 			if strings.Contains(link[1], "://") {
 				continue
@@ -125,10 +128,9 @@ func TestPagesShowCompiledCode(t *testing.T) {
 			sources = append(sources, lines(text))
 		}
 	}
-	block := regexp.MustCompile("(?s)```go\n(.*?)\n```")
 	found := 0
 	for path, text := range files(t, ".md") {
-		for _, code := range block.FindAllStringSubmatch(text, -1) {
+		for _, code := range goBlock.FindAllStringSubmatch(text, -1) {
 			found++
 			compiled := false
 			for _, source := range sources {

@@ -97,7 +97,7 @@ type Status struct {
 
 	// StateMachineVersion is the version that is in force on this replica; see Config.StateMachineVersion.
 	StateMachineVersion int `json:"state_machine_version,omitempty"`
-	// VersionUnsaved reports that a restart would still execute an earlier version, because the snapshot is not yet written.
+	// VersionUnsaved reports that the snapshot after a rise of that version is still due. A Simple without Save takes none.
 	VersionUnsaved bool `json:"version_unsaved,omitempty"`
 
 	NodeStatus

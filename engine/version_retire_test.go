@@ -125,6 +125,7 @@ func TestRetiredDataIsRefused(t *testing.T) {
 						c.NewStateMachine = func(wire.GroupID) StateMachine { return Simple{} }
 					}
 				})
+				r.awaitVersion(r.highest)
 				r.propose("a")
 				if form == "snapshot" {
 					_, err := r.Nodes[1].Group(1).Snapshot(t.Context())
@@ -148,6 +149,7 @@ func TestRetiredVersionFromPeer(t *testing.T) {
 	for _, version := range []int{0, 1} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRetiring(t, 1, false, 0, version, func(*Config) {})
+			r.awaitVersion(r.highest)
 			r.propose("a")
 			r.lowest, r.highest = 2, 2
 			r.Members[2] = "node-2"
@@ -175,6 +177,9 @@ func TestNewClusterWithRetiredVersions(t *testing.T) {
 			done <- err
 		}()
 		time.Sleep(time.Second) // virtual
+		if g.StateMachineVersion() != 0 || len(done) > 0 {
+			t.Error("the command does not wait for the version")
+		}
 		r.Start(3)
 		r.must(<-done)
 		r.restart(2, 2)
@@ -210,6 +215,7 @@ func TestMigrateSimple(t *testing.T) {
 				return Simple{Do: bytes.Clone, Migrate: func(int, int) error { return failure }}
 			}
 		})
+		r.awaitVersion(r.highest)
 		r.propose("a")
 		r.stopAll()
 		r.highest = 1
@@ -241,6 +247,7 @@ func TestVerifyAgreesWithOpen(t *testing.T) {
 			change(c)
 			config = *c
 		})
+		r.awaitVersion(r.highest)
 		r.propose("a")
 		var backup bytes.Buffer
 		_, err := r.Nodes[1].Backup(t.Context(), &backup)

@@ -73,7 +73,7 @@ func (c *Cluster) awaitVersion() {
 	for r := range c.machines {
 		testcluster.Eventually(c.t, fmt.Sprintf("node %d has state machine version %d", r.node, want), func() bool {
 			s := c.Node(r.node).Group(r.group).Status()
-			return s.StateMachineVersion >= want && !s.VersionUnsaved || s.Auxiliary || s.Removed
+			return s.StateMachineVersion >= want && (!s.VersionUnsaved || s.SnapshotError != "") || s.Auxiliary || s.Removed
 		})
 	}
 }

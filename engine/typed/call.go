@@ -6,6 +6,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/codec"
+	"github.com/paxbench/paxbench/wire"
 )
 
 // A request is the function's name after its length, and then the argument. A reply starts with one of these bytes. Replicas
@@ -28,7 +29,7 @@ type Func[A, R any] struct {
 // A Command is a Func that may change the state.
 type Command[A, R any] struct {
 	Func[A, R]
-	setSince func(int)
+	versions func() *versions
 }
 
 // A Query is a Func that only reads the state.
@@ -48,9 +49,9 @@ type Reader interface {
 func NewCommand[S, A, R any](app *App[S], name string, fn func(state *S, env Env, arg A) (R, error)) *Command[A, R] {
 	// An old build skips an argument's new field, as the new build must until its version is in force.
 	f := newFunc(app, app.commands, name, fn, codec.SkipUnknown)
-	return &Command[A, R]{f, func(version int) {
+	return &Command[A, R]{f, func() *versions {
 		app.declare("the version of "+name, false)
-		app.commands[name].since = version
+		return &app.commands[name].versions
 	}}
 }
 
@@ -64,7 +65,7 @@ func newFunc[S, A, R any](app *App[S], table map[string]*handler[S], name string
 	app.declare(name, table[name] != nil)
 	f := Func[A, R]{name: name, sentinels: app.sentinels,
 		arg: codecFor[A]("the argument of "+name, codec.Message), result: codecFor[R]("the result of "+name, codec.Message)}
-	table[name] = &handler[S]{bind: func(state *S, env *Env) runner {
+	table[name] = &handler[S]{versions: versions{last: wire.VersionMax}, bind: func(state *S, env *Env) runner {
 		var arg A // reflection would move a local variable to the heap in every call
 		var result R
 		return func(dst, encoded []byte) []byte {
@@ -90,7 +91,14 @@ func newFunc[S, A, R any](app *App[S], table map[string]*handler[S], name string
 // Since declares the version that has added the command, and returns c. Until that is in force, the command fails with
 // ErrUndefined, as it does in the builds that lack it.
 func (c *Command[A, R]) Since(version int) *Command[A, R] {
-	c.setSince(version)
+	c.versions().first = version
+	return c
+}
+
+// Until declares the version that has removed the command, and returns c. From that version on, the command fails with
+// ErrUndefined, so a build that has retired all earlier versions can delete it.
+func (c *Command[A, R]) Until(version int) *Command[A, R] {
+	c.versions().last = version - 1
 	return c
 }
 

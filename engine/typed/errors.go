@@ -12,7 +12,7 @@ import (
 
 // After these errors, the function has not run.
 var (
-	ErrUndefined = errors.New("the state machine has no such command or query, or its version is not in force yet")
+	ErrUndefined = errors.New("the state machine has no such command or query in the version that is in force")
 	ErrArgument  = errors.New("the argument does not fit the type that the state machine declares")
 )
 

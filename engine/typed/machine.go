@@ -19,10 +19,13 @@ import (
 // A runner decodes an argument, calls a function on one group's state, and appends the reply to dst.
 type runner func(dst, arg []byte) []byte
 
+// versions is the range of versions that have a function.
+type versions struct{ first, last int }
+
 // handler is a declared function.
 type handler[S any] struct {
-	since int
-	bind  func(*S, *Env) runner
+	versions
+	bind func(*S, *Env) runner
 }
 
 // machine is the state machine of one group.
@@ -62,7 +65,7 @@ func (m *machine[S]) read(req []byte) ([]byte, error) { return m.run(m.app.queri
 func (m *machine[S]) run(table map[string]*handler[S], req []byte) []byte {
 	d := fields.Decoder{Rest: req}
 	h := table[string(d.Bytes())]
-	if h == nil || m.env.Version < h.since {
+	if h == nil || m.env.Version < h.first || m.env.Version > h.last {
 		return append(m.reply[:0], replyUndefined)
 	}
 	run := m.runners[h]
@@ -130,7 +133,7 @@ func (m *machine[S]) load(r io.Reader) error {
 	}
 	valueOf(&m.state).SetZero()
 	if err := m.app.state.Decode(d.Rest, valueOf(&m.state), codec.RefuseUnknown); err != nil {
-		return fmt.Errorf("typed: %w: keep a field's name and type until a migration has cleared it", err)
+		return fmt.Errorf("typed: %w: keep a field's name and type until a migration has set it to zero", err)
 	}
 	return nil
 }

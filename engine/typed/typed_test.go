@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -134,6 +135,25 @@ func TestFormat(t *testing.T) {
 	}
 }
 
+// Outside its versions, a command must get the same reply as in a build without it.
+func TestSinceAndUntil(t *testing.T) {
+	app := New[int]()
+	cmd, _ := NewCommand(app, "a", func(*int, Env, int) (int, error) { return 0, nil }).Since(1).Until(3).Append(nil, 0)
+	with, _ := start(app)
+	without, _ := start(New[int]())
+	for version, defined := range []bool{false, true, true, false} {
+		if reply := with.do(version, cmd); bytes.Equal(reply, without.do(version, cmd)) == defined {
+			t.Errorf("version %d: %q", version, reply)
+		}
+	}
+}
+
+func cpuNanos() int64 {
+	var u syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u)
+	return u.Utime.Nano() + u.Stime.Nano()
+}
+
 // The layer itself must not allocate on a replica.
 func TestAllocations(t *testing.T) {
 	type pair struct{ A, B int }
@@ -171,9 +191,11 @@ func BenchmarkCost(b *testing.B) {
 	run := func(name string, fn func()) {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()
+			before := cpuNanos()
 			for b.Loop() {
 				fn()
 			}
+			b.ReportMetric(float64(cpuNanos()-before)/float64(b.N), "cpu-ns/op")
 		})
 	}
 	ctx := b.Context()

@@ -63,12 +63,8 @@ type marshaler interface {
 	encoding.BinaryUnmarshaler
 }
 
-// instant stands for a time.Time, whose own UnmarshalBinary depends on the machine's time zone.
-type instant struct {
-	Unix, Nanos int64
-	Zone        string
-	Offset      int
-}
+// instant stands for a time.Time, without its zone, which may be the machine's. It is decoded in UTC.
+type instant struct{ Unix, Nanos int64 }
 
 // For returns the Codec of t, or an error that names the part of t which would not be saved completely.
 func For(t reflect.Type, use Use) (*Codec, error) { return compile(t, use, t.String(), nil) }
@@ -151,7 +147,7 @@ func marshalsItself(t reflect.Type) bool {
 
 // Maps returns v if it is a map, or else the maps among its fields, also in nested structs.
 func (c *Codec) Maps(v reflect.Value) (maps []reflect.Value) {
-	if c.tag == tagMap {
+	if v.Kind() == reflect.Map {
 		return []reflect.Value{v}
 	}
 	for _, f := range c.fields {

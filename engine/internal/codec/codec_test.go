@@ -39,7 +39,7 @@ func sample() everything {
 	return everything{true, math.MinInt64, math.MaxUint64, []float64{0, minus, math.NaN(), math.Inf(-1), 0.1},
 		[1]struct{ F float32 }{{float32(minus)}}, "\xff\x00", [][]byte{nil, {}, {0}}, [][]int{nil, {}, {0}},
 		[]map[string]int{nil, {}, {"": 0, "\xfe": 1, "\xff": 2, "a": 3}}, map[struct{ A, B int8 }]struct{}{{}: {}, {1, 0}: {}, {0, 1}: {}},
-		[]time.Time{{}, time.Unix(0, 0).UTC(), time.Unix(0, 0).In(time.FixedZone("", 0)), time.Unix(1<<40, 5).In(time.FixedZone("X", 61))},
+		[]time.Time{{}, time.Unix(0, 0).UTC(), time.Unix(1<<40, 5).UTC()},
 		struct{ S stamped }{stamped{time.Unix(7, 0).UTC(), "note"}}, map[netip.Addr]bool{netip.IPv6Loopback(): true}}
 }
 
@@ -76,6 +76,9 @@ func TestRoundTrip(t *testing.T) {
 	clear(p)
 	if err != nil || fmt.Sprintf("%#v", got) != fmt.Sprintf("%#v", sample()) || got.Stamped != sample().Stamped {
 		t.Errorf("got %#v, %v", got, err)
+	}
+	if at := time.Unix(7, 0); !bytes.Equal(encode(t, at), encode(t, at.In(time.FixedZone("X", 61)))) {
+		t.Error("the encoding of a time depends on its zone")
 	}
 	pointers := []*int{nil, new(0), new(1)}
 	if got, err := decode[[]*int](encode(t, pointers), RefuseUnknown); !reflect.DeepEqual(got, pointers) {

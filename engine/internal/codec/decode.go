@@ -159,11 +159,7 @@ func (d *decoder) fields(c *Codec, v reflect.Value) {
 func (d *decoder) time(c *Codec) time.Time {
 	var x instant
 	d.fields(c.elem, reflect.ValueOf(&x).Elem())
-	t := time.Unix(x.Unix, x.Nanos).UTC()
-	if x.Zone == "UTC" && x.Offset == 0 {
-		return t
-	}
-	return t.In(time.FixedZone(x.Zone, x.Offset))
+	return time.Unix(x.Unix, x.Nanos).UTC()
 }
 
 func (d *decoder) skip(depth int) {

@@ -17,7 +17,6 @@ func (c *Codec) Append(dst []byte, v reflect.Value) ([]byte, error) {
 	if c.isTime {
 		t := v.Addr().Interface().(*time.Time)
 		x := instant{Unix: t.Unix(), Nanos: int64(t.Nanosecond())}
-		x.Zone, x.Offset = t.Zone()
 		return c.elem.appendFields(append(dst, tagStruct), reflect.ValueOf(&x).Elem())
 	}
 	dst = append(dst, c.tag)
@@ -61,6 +60,8 @@ func (c *Codec) isZero(v reflect.Value) bool {
 	switch {
 	case c.tag == tagFloat:
 		return math.Float64bits(v.Float()) == 0
+	case c.isTime:
+		return v.Addr().Interface().(*time.Time).IsZero()
 	case c.fields != nil:
 		return !slices.ContainsFunc(c.fields, func(f field) bool { return !f.codec.isZero(v.Field(f.index)) })
 	case c.tag == tagList && v.Kind() == reflect.Array:
