@@ -174,7 +174,7 @@ func (l *Loop) BatchDeadline() (nanos int64, ok bool) {
 		return l.linger.Deadline(), queued+l.linger.Awaited(l.now) > 1
 	}
 	if l.c.Batching.Delay == 0 || !l.leading || l.held != nil || l.inflights.len() >= l.window() || l.core.Yielding() ||
-		l.overloaded() {
+		l.overloaded() || l.applier.AwaitsVersion(l.applier.MissingLevels()) {
 		return 0, false
 	}
 	return l.batcher.Deadline()
@@ -335,6 +335,9 @@ func (l *Loop) step(f *wire.Buffer) {
 	if m := &l.msg; m.Kind == wire.KindFetch && slices.Contains(l.Members().Senders, m.From) {
 		l.snapshots.Fetching(m.From, m.Chosen)
 	}
+	if l.asksForWholeLog(&l.msg) && l.snapshots.ServeEmpty(l.msg.From) {
+		return
+	}
 	if s := l.core.Lacks(&l.msg); s != 0 {
 		l.park(f, s)
 		return
@@ -347,6 +350,12 @@ func (l *Loop) step(f *wire.Buffer) {
 		l.noteLearned(f.Len())
 	}
 	l.msg = wire.Message{}
+}
+
+// asksForWholeLog reports whether m is from an empty peer that would execute the log from its first slot.
+func (l *Loop) asksForWholeLog(m *wire.Message) bool {
+	return (m.Kind == wire.KindFetch || m.Kind == wire.KindHealRequest) && m.Slot == 1 && m.Chosen == 0 &&
+		slices.Contains(l.Members().Senders, m.From) && !slices.Contains(l.c.Auxiliary, m.From)
 }
 
 // addsBacklog reports whether l.msg would add work for the disk or the state machine. An overloaded group drops such
