@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/paxbench/paxbench/engine/internal/forward"
+	"github.com/paxbench/paxbench/engine/internal/level"
 	"github.com/paxbench/paxbench/engine/internal/server"
 	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/wire"
@@ -16,8 +17,8 @@ import (
 // Do executes a command exactly once and returns the state machine's result. It works on any node: a node that does not
 // lead forwards the command to the leader. Do waits through elections, lost messages and a busy leader until ctx ends.
 // Concurrent calls share their round trips, and are executed in any order. Once Do has returned, even with
-// ErrUnknown, its command is never executed after a later command on this Group. To keep that order, later calls
-// wait for the commands in flight when a caller gives up.
+// ErrUnknown, its command is never executed after a later command on this Group. A caller that gives up does not
+// delay the others, except below level 3, where later calls wait until its command is no longer in flight.
 //
 // On a node that does not lead, the local state machine may not have applied the command yet when Do returns. Use Read
 // or ReadBarrier to read it back.
@@ -189,6 +190,7 @@ type sessionHost struct {
 
 func (h sessionHost) Reachable() error    { return h.g.reachable() }
 func (h sessionHost) Leader() wire.NodeID { return h.g.loop.Leader() }
+func (h sessionHost) Fences() bool        { return h.n.admission.EntryLevel() >= level.Fences }
 func (h sessionHost) SyncNanos() int64    { return h.n.syncNanos.Load() }
 
 func (h sessionHost) Propose(block *wire.Buffer, done Completion) (_ wire.Status, repeats bool) {

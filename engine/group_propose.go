@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -40,6 +41,9 @@ func (g *Group) ProposeBlockWithin(block *wire.Buffer, timeout time.Duration, do
 	blk, n, err := wire.ParseBlock(block.Bytes())
 	if err == nil && n != block.Len() {
 		err = fmt.Errorf("%d bytes after the block", block.Len()-n)
+	}
+	if err == nil && blk.Fence() != 0 {
+		err = errors.New("only the engine may propose a block with a fence")
 	}
 	if err != nil {
 		block.Release()

@@ -47,10 +47,16 @@ func ParseBlock(p []byte) (Block, int, error) {
 	if len(p) < BlockHeaderSize {
 		return Block{}, 0, fmt.Errorf("%w: block header cut short", ErrFormat)
 	}
-	if p[blockKindAt] != 0 {
+	switch p[blockKindAt] {
+	case 0:
+	case fenceKind:
+		if !(Block{p}).validFence() {
+			return Block{}, 0, fmt.Errorf("%w: block with an invalid fence", ErrFormat)
+		}
+	default:
 		return parseDirective(p)
 	}
-	count, length := le.Uint32(p[24:]), le.Uint32(p[28:])
+	count, length := uint32(Block{p}.Count()), le.Uint32(p[28:])
 	if count > BlockCommandsMax || length > BlockBytesMax {
 		return Block{}, 0, fmt.Errorf("%w: block of %d commands, %d bytes exceeds the limits %d, %d", ErrFormat, count,
 			length, BlockCommandsMax, BlockBytesMax)
@@ -77,7 +83,12 @@ func (b Block) Session() SessionID { return SessionID(le.Uint64(b.b)) }
 func (b Block) First() Seq { return Seq(le.Uint64(b.b[8:])) }
 
 // Acked returns the sequence number below which the client has received every reply.
-func (b Block) Acked() Seq { return Seq(le.Uint64(b.b[16:])) }
+func (b Block) Acked() Seq {
+	if b.b[blockKindAt] == fenceKind {
+		return b.First() - Seq(le.Uint32(b.b[16:]))
+	}
+	return Seq(le.Uint64(b.b[16:]))
+}
 
 // Count returns the number of commands.
 func (b Block) Count() int { return int(le.Uint32(b.b[24:]) & 0xffffff) }

@@ -125,9 +125,11 @@
 //	first    u64  Seq of the first command; a nonce if the block opens a session
 //	acked    u64  Seq below which the client has every reply
 //	count    u24  commands
-//	k        u8   0, or a DirectiveKind
+//	k        u8   0, a DirectiveKind, or 128 if the block has a fence
 //	length   u32  bytes of the commands
 //	command       uvarint length | that many bytes
+//
+// With a fence, two u32 take the place of acked: first - acked, and first - fence.
 //
 // In a Directive, first holds the value and acked the argument. Its session, count and length are 0. Below level 3, k is
 // always 0, and directives are encoded as the table in legacy.go shows.

@@ -229,6 +229,9 @@ func FuzzParseBlock(f *testing.F) {
 				t.Fatalf("block of %d commands, %d bytes of %d", b.Count(), n, len(p))
 			}
 			again := AppendBlockHeader(nil, b.Session(), b.First(), b.Acked(), b.Count(), n-BlockHeaderSize)
+			if b.Fence() != 0 {
+				PutBlockFence(again, b.Fence())
+			}
 			if again = append(again, b.Bytes()[BlockHeaderSize:]...); !bytes.Equal(again, p[:n]) {
 				t.Fatalf("block\n%s encodes to\n%s", hexLines(p[:n]), hexLines(again))
 			}

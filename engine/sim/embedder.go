@@ -24,6 +24,17 @@ type call struct {
 	slot    wire.Slot   // slot in which the reference model executed the command, or 0
 	result  []byte
 	refused error // an error from Do that says that the command was not executed
+
+	order  *callOrder // nil for a job's call
+	number int
+	later  int // the number of the first call that began after this one returned, or 0 if it has not returned
+}
+
+// callOrder numbers the calls of Do on one Group, from 1.
+type callOrder struct {
+	group    *engine.Group
+	begun    int
+	executed int // the highest number of a call that was executed
 }
 
 // callAnywhere runs periodically. It calls Do on a random node, and sometimes gives up waiting.
@@ -50,7 +61,17 @@ func (r *replica) do(ctx context.Context, epoch wire.Ballot) {
 	w.note(p.id, o.g, "do", uint64(epoch), 0, 0)
 	c, cmd := &call{o: o, epoch: epoch}, kv.AppendIncr(nil, []byte("calls"), int64(w.events))
 	o.model.calls[string(cmd)] = c
+	if r.order == nil || r.order.group != r.d.Group() {
+		r.order = &callOrder{group: r.d.Group()}
+	}
+	order := r.order
+	order.begun++
+	c.number = order.begun
+	if epoch == 0 {
+		c.order = order
+	}
 	result, err := r.d.Group().Do(ctx, cmd)
+	c.later = order.begun + 1
 	switch {
 	case errors.Is(err, engine.ErrUnknown):
 		w.counts["calls with an unknown end"]++
@@ -77,6 +98,12 @@ func (c *call) executed(w *world, s wire.Slot, blk wire.Block, result []byte) {
 		w.fail("S9", 0, s, "a command of Do is executed again, after slot %d", c.slot)
 	case c.refused != nil:
 		w.fail("S9", 0, s, "a command is executed after Do has returned %q", c.refused)
+	}
+	if c.order != nil {
+		if c.later != 0 && c.order.executed >= c.later {
+			w.fail("S9", 0, s, "a command is executed after one that began when its call of Do had returned")
+		}
+		c.order.executed = max(c.order.executed, c.number)
 	}
 	if c.slot, c.result = s, result; blk.First() != blk.Acked() {
 		w.counts["calls sent while others were in flight"]++

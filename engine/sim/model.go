@@ -39,6 +39,7 @@ type modelSession struct {
 	used  uint64    // value of model.blocks when the session was last used
 	gone  wire.Slot // slot at which the session was evicted, or 0 if it is live
 	acked wire.Seq
+	fence wire.Seq
 	done  map[wire.Seq]modelResult
 }
 
@@ -137,8 +138,13 @@ func (m *model) block(w *world, s wire.Slot, i int, blk wire.Block) uint64 {
 	if blk.First() < c.acked {
 		return 0
 	}
+	c.fence = max(c.fence, blk.Fence())
 	if _, ok := c.done[blk.First()]; ok {
 		w.counts["repeats answered from a session"]++
+		return 0
+	}
+	if blk.First() < c.fence {
+		w.counts["blocks stopped by a fence"]++
 		return 0
 	}
 	m.checkNotRefused(w, s, blk)

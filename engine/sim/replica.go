@@ -35,8 +35,9 @@ type replica struct {
 	inTurn bool
 
 	calls   map[context.Context]context.CancelFunc // the calls of Group.Do that have not returned
-	epoch   wire.Ballot                            // epoch of the last job
-	working bool                                   // that job is still running
+	order   *callOrder
+	epoch   wire.Ballot // epoch of the last job
+	working bool        // that job is still running
 }
 
 func (p *proc) newReplicas() (reps []*replica) {

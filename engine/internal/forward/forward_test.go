@@ -28,6 +28,7 @@ type node struct {
 	attempts [][]byte
 	sessions wire.SessionID
 	repeats  bool
+	fences   bool
 	latency  time.Duration
 }
 
@@ -36,6 +37,7 @@ type group struct{ *node }
 
 func (g group) Reachable() error    { return nil }
 func (g group) Leader() wire.NodeID { return g.node.Leader(1) }
+func (g group) Fences() bool        { return g.fences }
 func (g group) SyncNanos() int64    { return int64(time.Millisecond) }
 
 // hangs is a script entry for an attempt that is never completed. Another node takes over a second later.
@@ -70,6 +72,9 @@ func (n group) Propose(block *wire.Buffer, done api.Completion) (wire.Status, bo
 		r.Session = n.sessions
 	} else if n.attempts = append(n.attempts, bytes.Clone(block.Bytes())); len(n.script) > 0 {
 		r.Status, n.script = n.script[0], n.script[1:]
+	}
+	if r.Status == wire.StatusExpired {
+		r.Slot = 1
 	}
 	if r.Status == hangs {
 		time.AfterFunc(time.Second, func() { n.leader.Add(1) })
@@ -250,6 +255,38 @@ func TestAbandonedCommandKeepsItsPlace(t *testing.T) {
 		patient.Wait()
 		if len(n.attempts) != 3 || !bytes.Contains(n.attempts[1], []byte("older")) {
 			t.Errorf("the blocks were sent in this order: %q", n.attempts)
+		}
+	})
+}
+
+// With fences, the later command must not wait for the abandoned one. If it overtakes their block, the caller that still
+// waits must get its command executed in another, without the abandoned one.
+func TestAbandonedCommandIsFenced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &node{stopping: make(chan struct{}), script: []wire.Status{hangs, wire.StatusOK, wire.StatusExpired},
+			latency: time.Millisecond, fences: true}
+		s := NewSession(group{n}, 1<<20, nil, new(aligned.Uint64))
+		patient := make(chan error, 1)
+		go func() {
+			_, err := s.Do(t.Context(), []byte("patient"))
+			patient <- err
+		}()
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		if _, err := s.Do(ctx, []byte("older")); !errors.Is(err, api.ErrUnknown) {
+			t.Fatal(err)
+		}
+		began := time.Now()
+		if _, err := s.Do(t.Context(), []byte("newer")); err != nil || time.Since(began) != n.latency {
+			t.Errorf("after %v: %v", time.Since(began), err)
+		}
+		if err := <-patient; err != nil || len(n.attempts) != 4 {
+			t.Fatalf("%v, after the blocks %q", err, n.attempts)
+		}
+		newer, _, _ := wire.ParseBlock(n.attempts[1])
+		again := wire.AppendCommand(wire.AppendBlockHeader(nil, 1, 4, 4, 1, 8), []byte("patient"))
+		if newer.Acked() != 1 || newer.Fence() != 2 || !bytes.Equal(n.attempts[3], again) {
+			t.Errorf("the blocks were %q", n.attempts)
 		}
 	})
 }

@@ -31,6 +31,8 @@ type Group interface {
 	Reachable() error
 	// Leader returns the leader, or 0.
 	Leader() wire.NodeID
+	// Fences reports whether every member supports blocks with a fence.
+	Fences() bool
 	// SyncNanos returns how long this node's last write and sync took.
 	SyncNanos() int64
 	// Propose passes an encoded block to the leader. The caller keeps its reference, and must not change the block. If
@@ -70,12 +72,12 @@ type Session struct {
 	queued  int   // bytes of the commands in queue
 	charged int64 // cost of all calls in progress
 	running bool  // the goroutine that runs run is active
-	// draining is set when a caller gives up on a command in flight. No new block is made until the others have ended,
-	// or that command could be executed after the caller's next one.
-	draining bool
-	cause    error          // why the commands are waiting, or nil
-	linger   linger.Tracker // all callers count as one client
-	portion  batching.Portion
+	// fence is above the first sequence number of every block with a command whose caller has got ErrUnknown. New blocks
+	// carry it, or that command could be executed after the caller's next one.
+	fence   wire.Seq
+	cause   error          // why the commands are waiting, or nil
+	linger  linger.Tracker // all callers count as one client
+	portion batching.Portion
 
 	// The remaining fields belong to that goroutine. Times are in nanoseconds.
 	id   wire.SessionID // 0 if no session is open
@@ -108,7 +110,8 @@ type block struct {
 // call is a command whose caller is waiting. Its fields are guarded by Session.mu until done is closed.
 type call struct {
 	cmd       []byte
-	abandoned bool // the caller has returned, so cmd must not be read
+	block     wire.Seq // the first sequence number of its block, once it has left the queue
+	abandoned bool     // the caller has returned, so cmd must not be read
 	done      chan struct{}
 	result    []byte
 	err       error
@@ -200,7 +203,7 @@ func (s *Session) abandon(c *call, err error) ([]byte, error) {
 		s.queue, s.queued = slices.Delete(s.queue, i, i+1), s.queued-len(c.cmd)
 		return nil, err
 	}
-	s.draining = true
+	s.fence = max(s.fence, c.block+1)
 	return nil, fmt.Errorf("%w: %w", api.ErrUnknown, err)
 }
 
@@ -244,6 +247,8 @@ func (s *Session) settle(b *block, err error) {
 	switch {
 	case err == nil || errors.Is(err, api.ErrResultLost):
 		s.deliver(b, a)
+	case errors.Is(err, api.ErrExpired) && a.result.Slot != 0: // a fence has reached the log before any copy of b
+		s.requeue(b)
 	case errors.Is(err, api.ErrSessionGone) && !b.maybe:
 		s.id = 0
 		s.requeue(b)
@@ -326,8 +331,8 @@ func (s *Session) holdBack(now int64) int64 {
 	crowded := len(s.blocks) == wire.SessionBlocksMax || commands > 4*s.portion.Commands() ||
 		!s.learned && commands > s.portion.Commands() ||
 		s.portion.Expect(commands) > wire.SessionReplyBytesMax*3/4
-	switch s.draining = s.draining && len(s.blocks) > 0; {
-	case len(s.queue) == 0, len(s.blocks) > 0 && (crowded || s.id == 0 || s.draining):
+	switch {
+	case len(s.queue) == 0, len(s.blocks) > 0 && (crowded || s.id == 0 || s.cannotFence()):
 		return int64(checkInterval)
 	case s.full():
 		return 0
@@ -342,15 +347,23 @@ func (s *Session) holdBack(now int64) int64 {
 	return min(s.lastBlock+gap-now, int64(checkInterval))
 }
 
+// needsFence reports whether a new block needs s.fence. It does not if it acknowledges all that is below. mu must be held.
+func (s *Session) needsFence() bool { return len(s.blocks) > 0 && s.blocks[0].first < s.fence }
+
+// cannotFence reports whether new blocks must wait until they need no fence, because a member may run an older build. mu
+// must be held.
+func (s *Session) cannotFence() bool { return s.needsFence() && !s.group.Fences() }
+
 // take adds a block to s.blocks. It has commands from the queue or, if there is no session, opens one. If the reply to
 // that is lost, the session stays unused until the group evicts it.
 func (s *Session) take(now int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.queue) == 0 || s.draining {
+	if len(s.queue) == 0 || s.cannotFence() {
 		return // callers have just given up
 	}
 	if s.id == 0 {
+		s.fence = 0 // the new session numbers its commands from 1
 		s.blocks = append(s.blocks, &block{frame: wire.GetCopy(wire.AppendBlockHeader(nil, 0, 0, 0, 0, 0))})
 		return
 	}
@@ -366,9 +379,14 @@ func (s *Session) take(now int64) {
 	s.blocks, s.queue = append(s.blocks, b), slices.Delete(s.queue, 0, n)
 	p := b.frame.Extend(wire.BlockHeaderSize)
 	for _, c := range b.calls {
-		p, s.queued = wire.AppendCommand(p, c.cmd), s.queued-len(c.cmd)
+		p = wire.AppendCommand(p, c.cmd)
+		s.queued -= len(c.cmd)
+		c.block = b.first
 	}
 	wire.PutBlockHeader(p, s.id, b.first, s.blocks[0].first, n, len(p)-wire.BlockHeaderSize)
+	if s.needsFence() {
+		wire.PutBlockFence(p, s.fence)
+	}
 	b.frame.SetBytes(p)
 	s.memory.Add(b.cost())
 	s.next, s.commands, s.lastBlock, s.cause = s.next+wire.Seq(n), s.commands+n, now, nil
@@ -451,11 +469,12 @@ func (s *Session) finish(c *call, err error) {
 // fail ends a block that has no results.
 func (s *Session) fail(b *block, err error) {
 	s.end(b)
-	if b.maybe {
-		err = fmt.Errorf("%w: %v", api.ErrUnknown, err)
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if b.maybe {
+		err = fmt.Errorf("%w: %v", api.ErrUnknown, err)
+		s.fence = max(s.fence, b.first+1)
+	}
 	for _, c := range b.calls {
 		s.finish(c, err)
 	}

@@ -11,6 +11,9 @@ const Highest = 3
 // Recovery is paxos.RecoveryLevel, for the packages that cannot import the core.
 const Recovery = 3
 
+// Fences is the level from which a block may have a fence; see wire.Block.Fence.
+const Fences = 3
+
 // Levels holds a level of the engine and a version of the state machine. They rise independently.
 type Levels struct{ Level, Version int }
 

@@ -28,6 +28,7 @@ type Port struct {
 
 	s    *Server
 	conn Conn
+	peer bool                         // the client is another node
 	feed atomic.Pointer[request.Feed] // the pending subscription request, if any; see deliver
 
 	closed    atomic.Bool
@@ -127,6 +128,12 @@ func (c *call) Complete(r *api.Result) {
 	callPool.Put(c)
 }
 
+// mayPropose reports whether the client may send blk. Only a leader proposes directives, and only a node knows whether
+// every member can read a fence.
+func (p *Port) mayPropose(blk wire.Block) bool {
+	return blk.Directive().Kind == 0 && (p.peer || blk.Fence() == 0)
+}
+
 // propose handles a Propose frame and takes over the reference to f. g is nil if the group does not exist.
 func (p *Port) propose(g Group, group wire.GroupID, f *wire.Buffer) {
 	id, timeout, blk, err := wire.DecodePropose(f.Bytes())
@@ -139,7 +146,7 @@ func (p *Port) propose(g Group, group wire.GroupID, f *wire.Buffer) {
 	status := wire.StatusInvalid
 	if p.conn.Role() < certs.Write {
 		status = wire.StatusForbidden
-	} else if g != nil && blk.Directive().Kind == 0 { // only a leader proposes directives
+	} else if g != nil && p.mayPropose(blk) {
 		if p.forwarded[group] {
 			status = g.Forward(f, blk, timeout, c)
 		} else {

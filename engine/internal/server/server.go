@@ -115,6 +115,7 @@ func (s *Server) ServePeer(peer wire.NodeID, f *wire.Buffer, open func() Conn) {
 	p := s.peers[peer]
 	if p == nil {
 		p = s.Open(open())
+		p.peer = true
 		s.peers[peer] = p
 	}
 	s.peersMu.Unlock()

@@ -14,20 +14,21 @@ import (
 // The session table has the following little-endian layout in a snapshot. Sessions are stored least recently used
 // first, because that order determines eviction.
 //
-//	version u32 | sessions u32 | commands u64 | time i64 (from version 3 on) | results u64 (version 4)
-//	session:  id u64 | acked u64 | blocks u32
+//	version u32 | sessions u32 | commands u64 | time i64 (from version 3 on) | results u64 (from version 4 on)
+//	session:  id u64 | acked u64 | blocks u32 | fence u64 (version 5)
 //	  block:  first u64 | slot u64 | index u32 | count u32 | state u32 | length u32 | results
 //
-// Version 3 is written only for a table that has a time, and version 4 for one that has a hash of the results,
-// so that older builds can read all others.
+// Version 3 is written only for a table that has a time, version 4 for one that has a hash of the results, and version 5
+// for one that has a fence, so that older builds can read all others.
 const (
-	version     = 2
-	versionTime = 3
-	versionHash = 4
-	headSize    = 16
-	entrySize   = 20
-	blockSize   = 32
-	bufferSize  = 64 << 10
+	version      = 2
+	versionTime  = 3
+	versionHash  = 4
+	versionFence = 5
+	headSize     = 16
+	entrySize    = 20
+	blockSize    = 32
+	bufferSize   = 64 << 10
 )
 
 // ErrMalformed is returned by Decode for an invalid or truncated session table.
@@ -39,6 +40,7 @@ type View struct {
 	commands uint64
 	time     int64
 	results  uint64
+	fenced   bool // a session has a fence
 	entries  []entryView
 	blocks   []Block
 }
@@ -46,6 +48,7 @@ type View struct {
 type entryView struct {
 	id     wire.SessionID
 	acked  wire.Seq
+	fence  wire.Seq
 	blocks int
 }
 
@@ -58,7 +61,8 @@ func (t *Table) View() *View {
 	}
 	v.blocks = make([]Block, 0, n)
 	for e := range t.all {
-		v.entries = append(v.entries, entryView{e.id, e.acked, e.count})
+		v.entries = append(v.entries, entryView{e.id, e.acked, e.fence, e.count})
+		v.fenced = v.fenced || e.fence != 0
 		for i := range e.count {
 			b := e.at(i)
 			if b.state == pending {
@@ -81,6 +85,19 @@ func (v *View) Release() {
 	v.blocks = nil
 }
 
+// version returns the lowest version that can hold the view.
+func (v *View) version() uint32 {
+	switch {
+	case v.fenced:
+		return versionFence
+	case v.results != 0:
+		return versionHash
+	case v.time != 0:
+		return versionTime
+	}
+	return version
+}
+
 // Encode writes the view to dst.
 func (v *View) Encode(dst io.Writer) error {
 	// Size the buffer to the table. Long replies bypass the buffer.
@@ -88,16 +105,15 @@ func (v *View) Encode(dst io.Writer) error {
 	w := bufio.NewWriterSize(dst, min(size, bufferSize))
 	var h [blockSize]byte
 	le := binary.LittleEndian
-	le.PutUint32(h[0:], version)
+	le.PutUint32(h[0:], v.version())
 	le.PutUint32(h[4:], uint32(len(v.entries)))
 	le.PutUint64(h[8:], v.commands)
 	head := h[:headSize]
-	if v.results != 0 {
-		le.PutUint32(h[0:], versionHash)
-		head = le.AppendUint64(le.AppendUint64(head, uint64(v.time)), v.results)
-	} else if v.time != 0 {
-		le.PutUint32(h[0:], versionTime)
+	if v.version() >= versionTime {
 		head = le.AppendUint64(head, uint64(v.time))
+	}
+	if v.version() >= versionHash {
+		head = le.AppendUint64(head, v.results)
 	}
 	w.Write(head) // bufio keeps the first error for Flush
 	blocks := v.blocks
@@ -106,6 +122,9 @@ func (v *View) Encode(dst io.Writer) error {
 		le.PutUint64(h[8:], uint64(e.acked))
 		le.PutUint32(h[16:], uint32(e.blocks))
 		w.Write(h[:entrySize])
+		if v.fenced {
+			w.Write(le.AppendUint64(h[:0], uint64(e.fence)))
+		}
 		for _, b := range blocks[:e.blocks] {
 			var results []byte
 			if b.results != nil {
@@ -143,18 +162,20 @@ func (t *Table) decode(src io.Reader) error {
 	if _, err := io.ReadFull(src, h[:headSize]); err != nil {
 		return fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
-	switch v := le.Uint32(h[0:]); v {
+	v := le.Uint32(h[0:])
+	switch v {
 	case version:
 	case versionTime:
 		if err := binary.Read(src, le, &t.Time); err != nil || t.Time <= 0 {
 			return fmt.Errorf("%w: its time is missing", ErrMalformed)
 		}
-	case versionHash:
-		if errors.Join(binary.Read(src, le, &t.Time), binary.Read(src, le, &t.Results)) != nil || t.Time < 0 || t.Results == 0 {
+	case versionHash, versionFence:
+		if errors.Join(binary.Read(src, le, &t.Time), binary.Read(src, le, &t.Results)) != nil || t.Time < 0 ||
+			t.Results == 0 && v == versionHash {
 			return fmt.Errorf("%w: its time or its hash of the results is missing", ErrMalformed)
 		}
 	default:
-		return fmt.Errorf("%w: version %d, this build reads %d to %d", ErrMalformed, v, version, versionHash)
+		return fmt.Errorf("%w: version %d, this build reads %d to %d", ErrMalformed, v, version, versionFence)
 	}
 	n := le.Uint32(h[4:])
 	if uint64(n) > uint64(t.limits.Sessions) {
@@ -172,6 +193,11 @@ func (t *Table) decode(src io.Reader) error {
 		t.Open(id)
 		e := t.byID[id]
 		e.acked = wire.Seq(le.Uint64(h[8:]))
+		if v == versionFence {
+			if err := binary.Read(src, le, &e.fence); err != nil || e.fence != 0 && e.fence <= e.acked {
+				return fmt.Errorf("%w: the fence of session %d", ErrMalformed, id)
+			}
+		}
 		for range blocks {
 			if err := t.decodeBlock(src, e, h[:]); err != nil {
 				return err
@@ -216,6 +242,9 @@ func (t *Table) Digest() uint64 {
 	for e := range t.all {
 		add(uint64(e.id))
 		add(uint64(e.acked))
+		if e.fence != 0 { // so that the digest is otherwise that of older builds
+			add(uint64(e.fence))
+		}
 		for i := range e.count {
 			b := e.at(i)
 			add(uint64(b.first))

@@ -56,6 +56,7 @@ func (l Limits) withDefaults() Limits {
 type entry struct {
 	id         wire.SessionID
 	acked      wire.Seq // the client has received the replies for all lower sequence numbers
+	fence      wire.Seq // no new block may start below it. Invariant: it is 0, or above acked
 	replyBytes int64
 	smallBytes int64
 	place      *list.Element // in Table.lru
@@ -171,6 +172,9 @@ func (t *Table) Admit(b wire.Block, slot wire.Slot, index int) (v Verdict, repea
 	if first < e.acked {
 		return Refused, nil, wire.StatusInvalid // a late duplicate whose reply the client has acknowledged
 	}
+	if fence := b.Fence(); fence > e.acked {
+		e.fence = max(e.fence, fence)
+	}
 	if plant.Is(plant.RepeatExecuted) {
 		for e.count > 0 {
 			t.dropFirst(e)
@@ -193,6 +197,9 @@ func (t *Table) Admit(b wire.Block, slot wire.Slot, index int) (v Verdict, repea
 	}
 	if i > 0 && e.at(i-1).end() > first {
 		return Refused, nil, wire.StatusInvalid // overlaps the previous block
+	}
+	if first < e.fence {
+		return Refused, nil, wire.StatusExpired // no copy of the block was executed, and none will be
 	}
 	if e.count >= t.limits.Blocks {
 		return Refused, nil, wire.StatusInvalid // the session has too many unacknowledged blocks
@@ -291,6 +298,9 @@ func (t *Table) acknowledge(e *entry, acked wire.Seq) {
 		return
 	}
 	e.acked = acked
+	if e.fence <= acked {
+		e.fence = 0
+	}
 	for e.count > 0 && e.at(0).end() <= acked {
 		t.dropFirst(e)
 	}
