@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -149,6 +150,80 @@ func TestQueriesOfOneBlockOverlap(t *testing.T) {
 		synctest.Wait()
 		if answers.Load() != 5 || g.requests.Bytes() != 0 {
 			t.Errorf("%d answers, and %d bytes still charged", answers.Load(), g.requests.Bytes())
+		}
+	})
+}
+
+// The same must hold for a remote client's list, and for more single calls than its pipeline holds.
+func TestQueriesOfRemoteClientOverlap(t *testing.T) {
+	c, machine := viewerCluster(t, 1, true)
+	c.propose("a")
+	n := c.leader()
+	m := machine(n)
+	release := sync.OnceFunc(func() { close(m.gate) })
+	defer release()
+	remote, err := client.Dial(t.Context(), client.Config{Cluster: 77, Addrs: []string{c.Members[1]}, Timeout: time.Minute})
+	c.must(err)
+	defer remote.Close()
+
+	const calls = 40
+	answers := make(chan string, calls+1)
+	list := remote.NewQueries(wire.QueryLinearizable)
+	for _, req := range []string{"slow a", "b", "slow b", "a"} {
+		list.Add([]byte(req))
+	}
+	c.must(remote.Ask(list, client.QueriesDoneFunc(func(r *client.QueriesResult) {
+		all := ""
+		for one, ok := r.Next(); ok; one, ok = r.Next() {
+			all += string(one.Reply)
+		}
+		answers <- all
+	})))
+	eventually(t, "both slow queries of the list run", func() bool { return m.begun.Load() == 2 })
+	for range calls {
+		c.must(remote.GoQuery([]byte("slow a"), wire.QueryLinearizable,
+			client.DoneFunc(func(r *client.Result) { answers <- string(r.Reply) })))
+	}
+	for range 2 { // the first shares a block with slow queries, and the second follows them
+		if p, err := remote.Query(t.Context(), []byte("a"), wire.QueryLinearizable); string(p) != "1" {
+			t.Fatalf("a quick query: %q, %v", p, err)
+		}
+	}
+	release()
+	got := map[string]int{}
+	for range calls + 1 {
+		got[<-answers]++
+	}
+	if got["1001"] != 1 || got["1"] != calls {
+		t.Errorf("answers: %v", got)
+	}
+}
+
+// A node that serves a client in the leader's place must skip slow queries too.
+func TestFollowerSkipsSlowQueries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := viewerCluster(t, 3, false)
+		c.propose("a")
+		c.equal(1)
+		n, replies := c.followers(c.leader())[0], make(chan []byte, 1)
+		port := n.server.Open(trustedConn(func(f *wire.Buffer) bool {
+			defer f.Release()
+			replies <- slices.Clone(f.Bytes())
+			return true
+		}))
+		hello, queries := wire.Get(256), wire.Get(256)
+		wire.AppendControl(hello, 77, 1, 0, &wire.Control{Kind: wire.KindHello, Text: []byte(wire.HelloForward)})
+		wire.AppendQueries(queries, 77, 1, &wire.Queries{Count: 2, Body: []byte("\x06slow a\x01a"), SkipSlow: true})
+		port.Frame(hello)
+		if welcome := string(<-replies); !strings.Contains(welcome, `"slow_queries":true`) {
+			t.Errorf("welcome: %q", welcome)
+		}
+		port.Frame(queries)
+		var a wire.Answers
+		c.must(wire.DecodeAnswers(<-replies, &a))
+		want := wire.AppendAnswered(wire.AppendAnswered(nil, wire.StatusBusy, nil), wire.StatusOK, []byte("1"))
+		if !slices.Equal(a.Body, want) {
+			t.Errorf("answers: %+v", a)
 		}
 	})
 }

@@ -37,6 +37,9 @@ type Welcome struct {
 	// Queries reports whether the node accepts Queries frames.
 	Queries bool `json:"queries,omitempty"`
 
+	// SlowQueries reports whether the group may run queries in the background, and accepts wire.Queries.SkipSlow.
+	SlowQueries bool `json:"slow_queries,omitempty"`
+
 	// Forwards reports whether this node does not lead, but can serve a client that cannot reach the leader. See
 	// wire.HelloForward.
 	Forwards bool `json:"forwards,omitempty"`
@@ -80,6 +83,7 @@ func (h serverHost) Welcome(id wire.GroupID) []byte {
 	w := Welcome{Node: n.c.Node, Cluster: n.c.Cluster, Members: n.c.Members, Groups: n.c.Groups, Queries: true}
 	if g := n.Group(id); g != nil {
 		w.Members = g.addresses()
+		w.SlowQueries = g.applier.HasSlowQueries()
 		if !g.loop.Alone() {
 			w.Leader = g.loop.Leader()
 		}
@@ -91,7 +95,7 @@ func (h serverHost) Welcome(id wire.GroupID) []byte {
 	w.Founding, w.Short = n.ClusterUUID(), n.waiting.short()
 	cached := &n.welcomes[w.Leader%wire.NodeID(len(n.welcomes))]
 	if c := cached.Load(); c != nil && c.Leader == w.Leader && c.Short == w.Short && c.Founding == w.Founding &&
-		c.Forwards == w.Forwards && maps.Equal(c.Members, w.Members) {
+		c.Forwards == w.Forwards && c.SlowQueries == w.SlowQueries && maps.Equal(c.Members, w.Members) {
 		return c.text
 	}
 	text, err := json.Marshal(w)

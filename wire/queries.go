@@ -13,7 +13,14 @@ type Queries struct {
 	Patience uint64 // timeout in nanoseconds from arrival, or 0 for no limit
 	Count    int
 	Body     []byte // the queries, encoded with AppendCommand; points into the frame
+
+	// SkipSlow makes the node answer StatusBusy to each query that must run in the background, so that the others need
+	// not wait for it. Set it only for a node that announces slow queries in its Welcome frame.
+	SkipSlow bool
 }
+
+// skipSlowBit encodes Queries.SkipSlow in the mode's word.
+const skipSlowBit = 1 << 8
 
 // Questions returns an iterator over count queries that were encoded with AppendCommand. It yields nil for a malformed
 // query.
@@ -25,7 +32,11 @@ func AppendQueries(f *Buffer, c ClusterID, g GroupID, q *Queries) {
 	p := f.Extend(HeaderSize + queriesSize + len(q.Body))
 	putHeader(p, KindQueries, c, g, 0)
 	le.PutUint64(p[HeaderSize:], q.Request)
-	le.PutUint64(p[HeaderSize+8:], uint64(q.Mode))
+	mode := uint64(q.Mode)
+	if q.SkipSlow {
+		mode |= skipSlowBit
+	}
+	le.PutUint64(p[HeaderSize+8:], mode)
 	le.PutUint64(p[HeaderSize+16:], q.Patience)
 	le.PutUint64(p[HeaderSize+24:], uint64(q.Count))
 	copy(p[HeaderSize+queriesSize:], q.Body)
@@ -39,13 +50,15 @@ func DecodeQueries(frame []byte, q *Queries) error {
 		return err
 	}
 	mode, timeout, count := le.Uint64(body[8:]), le.Uint64(body[16:]), le.Uint64(body[24:])
+	skipSlow := mode&skipSlowBit != 0
+	mode &^= skipSlowBit
 	if mode >= uint64(queryModeEnd) || timeout > PatienceMax || count == 0 ||
 		count > min(BlockCommandsMax, uint64(len(body)-queriesSize)) {
 		return fmt.Errorf("%w: %d Queries of mode %d in %d bytes, timeout %d ns", ErrFormat, count, mode,
 			len(body)-queriesSize, timeout)
 	}
 	*q = Queries{Request: le.Uint64(body), Mode: QueryMode(mode), Patience: timeout, Count: int(count),
-		Body: body[queriesSize:]}
+		Body: body[queriesSize:], SkipSlow: skipSlow}
 	return nil
 }
 

@@ -66,8 +66,8 @@ type Client struct {
 	lingering   bool          // linger holds a token, or the manager is in endLinger
 	linger      chan struct{} // capacity 1
 
-	// queries holds the unfinished query blocks by request ID. Each block is either waiting to be sent (c.asks) or
-	// waiting for its answer (counted by c.asked).
+	// queries holds the unfinished query blocks by request ID. Each block is either waiting to be sent (c.asks,
+	// c.slow.asks) or waiting for its answer (counted by c.asked).
 	queries     map[uint64]*query
 	asks        []*query  // query blocks waiting to be sent, in order
 	openQueries [3]*query // for each query mode, the unsent block that GoQuery appends to, or nil
@@ -76,6 +76,7 @@ type Client struct {
 	answerTook  int64 // how long the latest large answer took; decays with each small one
 	queried     int   // pending GoQuery and Ask calls; at most Config.QueriesMax
 	multiQuery  bool  // the most recent leader accepts several queries in one frame
+	slow        slowQueries
 	freeQuery   []*query
 	nextQuery   uint64
 

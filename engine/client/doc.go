@@ -42,6 +42,9 @@
 // the same state, unless their answers are so large that they arrive in several parts. A node that runs an older build
 // receives the queries one at a time.
 //
+// A query that the state machine runs in the background (engine.ConcurrentQuerier) leaves its block and is sent again on
+// its own, so that the others do not wait for it. It may read a later state.
+//
 // # Overload
 //
 // Each request carries the time for which the leader may queue it, which is three quarters of its remaining timeout.

@@ -33,6 +33,9 @@ type Welcome struct {
 	// Queries reports whether the node accepts several queries in one frame. Older builds don't.
 	Queries bool `json:"queries,omitempty"`
 
+	// SlowQueries reports whether the group may run queries in the background, and accepts wire.Queries.SkipSlow.
+	SlowQueries bool `json:"slow_queries,omitempty"`
+
 	// Forwards reports whether the node does not lead, but can serve a client that cannot reach the leader.
 	Forwards bool `json:"forwards,omitempty"`
 }
@@ -100,6 +103,7 @@ type link struct {
 	attemptTimeout int64         // how long the node may stay silent while requests are in flight
 	node           wire.NodeID
 	multiQuery     bool // the node accepts several queries in one frame
+	slowQueries    bool // see Welcome.SlowQueries
 }
 
 // heard records that a reply has arrived, and resets the link's attempt timeout. mu must be held.

@@ -280,6 +280,7 @@ func (c *Client) welcomed(l *link, w *Welcome, took time.Duration, asking bool) 
 	}
 	defer c.mu.Unlock()
 	l.node, l.multiQuery = w.Node, w.Queries
+	l.slowQueries = w.SlowQueries
 	if took > 0 && (l.roundTrip == 0 || took < l.roundTrip) {
 		l.roundTrip = took
 	}

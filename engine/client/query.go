@@ -125,8 +125,8 @@ type QueriesResult struct {
 }
 
 // Next returns the outcome of the next query in the list. The result is valid until the next call. ok is false at the
-// end of the list, or if Err is set. All results have the same Slot, unless the answers were too large for one frame or
-// the node runs an older build.
+// end of the list, or if Err is set. All results have the same Slot, unless the answers were too large for one frame, a
+// query ran in the background, or the node runs an older build.
 func (r *QueriesResult) Next() (one *Result, ok bool) {
 	if len(r.had) > 0 {
 		r.one, r.had = r.had[0], r.had[1:]
@@ -195,7 +195,10 @@ type query struct {
 	dones   []Done      // one callback per query, for GoQuery and Query
 	doneAll QueriesDone // one callback for the entire list, for Ask
 	had     []Result    // copies of the answers received so far; used only with doneAll
-	piece   bool        // this query was split off a list, to be sent on its own
+	piece   bool        // the callbacks collect the results of a list; see scattered
+
+	slow     bool // this is a single query that a node has skipped
+	skipSlow bool // the latest attempt had wire.Queries.SkipSlow
 
 	deadline int64
 	sent     int64 // time of the first send
@@ -255,16 +258,21 @@ func (c *Client) assignID(q *query) {
 
 // ask sends as many queued query blocks as the limits allow. mu must be held.
 func (c *Client) ask() {
-	if c.link == nil || len(c.asks) == 0 {
+	if c.link == nil {
 		return
 	}
-	most := c.askLimit
-	if !c.link.multiQuery {
-		most = c.c.QueriesMax
+	c.askFrom(&c.slow.asks)
+	c.askFrom(&c.asks)
+}
+
+// askFrom implements ask for one queue.
+func (c *Client) askFrom(queue *[]*query) {
+	if len(*queue) == 0 {
+		return
 	}
 	now, n := Now(), 0
-	for ; n < len(c.asks) && !c.paused && c.asked < most; n++ {
-		q := c.asks[n]
+	for ; n < len(*queue) && !c.paused && c.mayAsk((*queue)[n]); n++ {
+		q := (*queue)[n]
 		if c.dispatching > 0 && c.openQueries[q.mode] == q {
 			break // running callbacks may still add to this block
 		}
@@ -276,7 +284,42 @@ func (c *Client) ask() {
 			break
 		}
 	}
-	c.asks = slices.Delete(c.asks, 0, n)
+	*queue = slices.Delete(*queue, 0, n)
+}
+
+// mayAsk reports whether the limits on the blocks in flight leave space for q. mu must be held.
+func (c *Client) mayAsk(q *query) bool {
+	switch {
+	case !c.link.multiQuery:
+		return c.asked < c.c.QueriesMax
+	case q.slow:
+		return c.slow.possible < c.askLimit
+	}
+	return c.asked-c.slow.known < c.askLimit
+}
+
+// setAwaited records whether q is in flight, which must be a change. mu must be held.
+func (c *Client) setAwaited(q *query, awaited bool) {
+	q.awaited = awaited
+	n := -1
+	if awaited {
+		n = 1
+	}
+	c.asked += n
+	if q.slow {
+		c.slow.known += n
+	}
+	if !q.skipSlow {
+		c.slow.possible += n
+	}
+}
+
+// queueOf returns the queue in which q waits to be sent. mu must be held.
+func (c *Client) queueOf(q *query) *[]*query {
+	if q.slow {
+		return &c.slow.asks
+	}
+	return &c.asks
 }
 
 // sendQuery sends a query block over the current connection. mu must be held.
@@ -289,9 +332,10 @@ func (c *Client) sendQuery(q *query, now int64) (ok bool) {
 	}
 	left := uint64(maxWait(q.deadline - now))
 	f := wire.Get(wire.AnswersSize + len(q.body))
-	if q.count > 1 {
+	q.skipSlow = c.skipsSlow(q)
+	if q.count > 1 || q.skipSlow {
 		wire.AppendQueries(f, c.c.Cluster, c.c.Group,
-			&wire.Queries{Request: q.id, Mode: q.mode, Patience: left, Count: q.count, Body: q.body})
+			&wire.Queries{Request: q.id, Mode: q.mode, Patience: left, Count: q.count, Body: q.body, SkipSlow: q.skipSlow})
 	} else {
 		it := wire.Questions(q.body, 1)
 		req, _ := it.Next()
@@ -304,10 +348,7 @@ func (c *Client) sendQuery(q *query, now int64) (ok bool) {
 	if q.sent == 0 {
 		q.sent = now
 	}
-	if !q.awaited {
-		q.awaited = true
-		c.asked++
-	}
+	c.setAwaited(q, true)
 	q.on, q.lastSent, q.ahead = c.link, now, c.asked
 	c.arm(now + c.link.attemptTimeout)
 	return true
@@ -323,9 +364,9 @@ func (c *Client) closeQuery(q *query) {
 // askAgain requeues q if it is awaiting an answer. mu must be held.
 func (c *Client) askAgain(q *query) {
 	if q.awaited {
-		q.awaited = false
-		c.asked--
-		c.asks = append(c.asks, q)
+		c.setAwaited(q, false)
+		queue := c.queueOf(q)
+		*queue = append(*queue, q)
 	}
 }
 
@@ -358,11 +399,11 @@ func (c *Client) unlist(q *query) {
 	delete(c.queries, q.id)
 	c.closeQuery(q)
 	if q.awaited {
-		q.awaited = false
-		c.asked--
+		c.setAwaited(q, false)
 		return
 	}
-	c.asks = slices.DeleteFunc(c.asks, func(other *query) bool { return other == q })
+	queue := c.queueOf(q)
+	*queue = slices.DeleteFunc(*queue, func(other *query) bool { return other == q })
 }
 
 // callers returns how much q counts toward Config.QueriesMax.
@@ -445,7 +486,9 @@ func (c *Client) answered(l *link, a *wire.Answers) {
 			l.violation(fmt.Errorf("client: %d answers to %d queries", a.Count, q.count))
 			return
 		}
-		c.observeAnswer(l, q, len(a.Body), now-q.lastSent)
+		if !l.slowQueries || c.requeueSkipped(q, a) < a.Count { // a skipped query's answer may yet be large
+			c.observeAnswer(l, q, len(a.Body), now-q.lastSent)
+		}
 	case wire.StatusInvalid, wire.StatusTooLarge, wire.StatusSessionGone, wire.StatusForbidden:
 		err = answerError(a.Status, a.Body)
 	case wire.StatusExpired:
@@ -517,6 +560,7 @@ func (c *Client) partialAnswer(q *query, a *wire.Answers) *query {
 		done = nil
 	} else {
 		done = c.getQuery(q.mode)
+		done.piece = q.piece
 		done.dones = append(done.dones, q.dones[:a.Count]...)
 		q.dones = slices.Delete(q.dones, 0, a.Count)
 	}

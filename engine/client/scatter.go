@@ -7,7 +7,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// scattered tracks a list of queries that are sent one at a time, because the node does not support Queries frames.
+// scattered tracks a list of queries that are answered separately, because some are slow or the node does not support
+// Queries frames.
 type scattered struct {
 	c      *Client
 	q      query // a copy of the original list
@@ -15,7 +16,7 @@ type scattered struct {
 	left   atomic.Int64 // number of unfinished queries
 }
 
-// piece holds the result of one query from a list that is sent one query at a time (see scattered).
+// piece holds the result of one query of a scattered list.
 type piece struct {
 	of     *scattered
 	result Result
@@ -25,29 +26,43 @@ type piece struct {
 func (c *Client) scatter(q *query) {
 	c.closeQuery(q)
 	delete(c.queries, q.id)
-	var s *scattered
-	if q.doneAll != nil {
-		s = &scattered{c: c, q: *q, pieces: make([]piece, q.count)}
-		s.left.Store(int64(q.count))
-		if s.q.sent == 0 {
-			s.q.sent = Now()
-		}
-	}
+	c.separateCallbacks(q)
 	all := wire.Questions(q.body, q.count)
 	for i := range q.count {
 		req, _ := all.Next()
-		one := c.getQuery(q.mode)
-		one.body, one.count, one.deadline = wire.AppendCommand(one.body, req), 1, q.deadline
-		if s != nil {
-			s.pieces[i].of = s
-			one.dones, one.piece = append(one.dones, &s.pieces[i]), true
-		} else {
-			one.dones = append(one.dones, q.dones[i])
-		}
-		c.assignID(one)
-		c.asks = append(c.asks, one)
+		c.asks = append(c.asks, c.singleQuery(q, i, req))
 	}
 	c.putQuery(q)
+}
+
+// separateCallbacks gives each query of q a callback of its own, if q is a list from Ask. mu must be held.
+func (c *Client) separateCallbacks(q *query) {
+	if q.doneAll == nil {
+		return
+	}
+	s := &scattered{c: c, q: *q, pieces: make([]piece, q.count)}
+	s.left.Store(int64(q.count))
+	if s.q.sent == 0 {
+		s.q.sent = Now()
+	}
+	for i := range s.pieces {
+		s.pieces[i].of = s
+		q.dones = append(q.dones, &s.pieces[i])
+	}
+	q.doneAll = nil
+	q.had = nil
+	q.piece = true
+}
+
+// singleQuery registers and returns a new block for req, which is query i of q. mu must be held.
+func (c *Client) singleQuery(q *query, i int, req []byte) *query {
+	one := c.getQuery(q.mode)
+	one.add(&c.c, req)
+	one.dones = append(one.dones, q.dones[i])
+	one.deadline = q.deadline
+	one.piece = q.piece
+	c.assignID(one)
+	return one
 }
 
 // Done records the result of one query. When the last query of the list finishes, Done calls the list's callback.

@@ -30,6 +30,9 @@ type backgroundQuery struct {
 	err  error
 }
 
+// HasSlowQueries reports whether the state machine may run queries in the background.
+func (a *Applier) HasSlowQueries() bool { return a.concurrent != nil }
+
 // slow reports whether req must run in the background, and notes that in a.concurrency.
 func (a *Applier) slow(req []byte) bool {
 	if a.concurrent != nil {

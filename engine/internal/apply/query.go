@@ -122,9 +122,11 @@ const (
 
 // readAll answers a block of queries, all from the same state. If that takes too long or the answers grow too large, it
 // answers only a prefix of the block (at least one query), and the client resends the rest. It also stops before a query
-// that must run in the background, even the first.
+// that must run in the background, even the first, unless the block skips those.
 func (a *Applier) readAll(q *request.Query) {
-	a.answers, q.Covered = a.answers[:0], 0
+	a.answers = a.answers[:0]
+	q.Covered = 0
+	q.Skipped = 0
 	q.ResetCauses()
 	reqs, begun := wire.Questions(q.Req, q.Count), int64(0)
 	for q.Covered < q.Count && len(a.answers) < wire.AnswersBytes && a.concurrency <= 0 {
@@ -180,7 +182,13 @@ func (a *Applier) readSome(q *request.Query, reqs [][]byte, foreseer api.Foresee
 			a.answers = wire.AppendAnswered(a.answers, wire.StatusExpired, nil)
 			q.Covered++
 		case a.slow(req):
-			return
+			if !q.SkipSlow {
+				return
+			}
+			a.concurrency = 0
+			a.answers = wire.AppendAnswered(a.answers, wire.StatusBusy, nil)
+			q.Covered++
+			q.Skipped++
 		default:
 			body, err := a.sm.Query(a.answer[:0], req)
 			if err == nil && len(body) <= wire.QueryBytesMax { // appendAnswer, inlined for the common case
@@ -292,6 +300,6 @@ func (a *Applier) byLease(q *request.Query) {
 		a.host.Confirm(q)
 		return
 	}
-	a.Count.LeaseReads.Add(uint64(max(q.Covered, 1)))
+	a.Count.LeaseReads.Add(q.Served())
 	a.finish(q, q.Ballot)
 }

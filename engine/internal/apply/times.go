@@ -33,7 +33,7 @@ func (a *Applier) Times() Times {
 
 // countAnswered counts the queries that q has just had answered, and their time in each stage.
 func (a *Applier) countAnswered(q *request.Query) {
-	n := uint64(max(q.Covered, 1))
+	n := q.Served()
 	a.Count.Queries.Add(n)
 	a.Count.ConfirmNanos.Add(n * uint64(q.Confirming))
 	a.Count.AnswerNanos.Add(n * uint64(max(a.watch.last-q.Since, 0)))

@@ -24,6 +24,9 @@ type Query struct {
 	// Anywhere lets a node that does not lead answer a linearizable query, after asking the leader for a read index.
 	Anywhere bool
 
+	SkipSlow bool // see wire.Queries
+	Skipped  int  // number of covered queries that were not run because of SkipSlow
+
 	// These fields are set for a lease read: the lease's ballot, and the slot that must be applied before the read. See
 	// replica.Lease.
 	Ballot wire.Ballot
@@ -63,6 +66,9 @@ func (q *Query) Answers(a *wire.Answer) wire.Answers {
 	}
 	return all
 }
+
+// Served returns the number of queries that have been answered, once the state machine has been read.
+func (q *Query) Served() uint64 { return uint64(max(q.Covered, 1) - q.Skipped) }
 
 // Expired reports whether the query's deadline has passed.
 func (q *Query) Expired(now int64) bool { return q.Until != 0 && now >= q.Until }

@@ -215,8 +215,8 @@ func (p *Port) queries(g Group, group wire.GroupID, f *wire.Buffer) {
 		p.cut(f)
 		return
 	}
-	p.ask(g, group, m.Request, m.Mode,
-		request.Query{Frame: f, Req: m.Body, Count: m.Count, Until: request.Deadline(p.s.host.Now(), m.Patience)})
+	p.ask(g, group, m.Request, m.Mode, request.Query{Frame: f, Req: m.Body, Count: m.Count, SkipSlow: m.SkipSlow,
+		Until: request.Deadline(p.s.host.Now(), m.Patience)})
 }
 
 // ask submits a client's query to g, which is nil if the group does not exist.
