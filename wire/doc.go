@@ -163,6 +163,7 @@
 //	41 Answers      as Answer up to the epoch | count u64 | answers: count x (uvarint length | status u8 | bytes)
 //
 // Clients send Queries frames only to nodes whose Welcome contains "queries": true. Older builds do not support them.
+// If it also contains "slow_queries": true, they may set bit 8 of the mode, which is Queries.SkipSlow.
 //
 // The empty flag means that all results are empty and are omitted. The timeout (the Patience field) is in nanoseconds
 // from the frame's arrival, up to PatienceMax; 0 means no limit. In a Reply with status unknown, the bytes 80 00 stand

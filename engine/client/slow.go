@@ -16,7 +16,10 @@ type slowQueries struct {
 // skipsSlow reports whether the node should skip the slow queries of q. While half of the pipeline is free, a single query
 // delays no other, and is spared the second round trip. mu must be held.
 func (c *Client) skipsSlow(q *query) bool {
-	return c.link.slowQueries && !q.slow && (q.count > 1 || c.asked >= c.askLimit/2)
+	if !c.link.slowQueries || q.slow || len(q.body) > wire.BlockBytesMax { // only a Query frame holds more
+		return false
+	}
+	return q.count > 1 || c.asked >= c.askLimit/2
 }
 
 // requeueSkipped moves the callbacks of the queries that the answers skip to new blocks, and returns their number. mu

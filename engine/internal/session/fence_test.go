@@ -29,7 +29,7 @@ func TestFence(t *testing.T) {
 		}
 		return out.Bytes()
 	}
-	sample, err := os.ReadFile("testdata/v5.bin")
+	sample, err := os.ReadFile("testdata/sessions-5")
 	if err != nil || !bytes.Equal(encode(before), sample) {
 		t.Fatalf("encoded as %x: %v", encode(before), err)
 	}
