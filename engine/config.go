@@ -45,7 +45,8 @@ type Config struct {
 
 	// PeerAddrs overrides the addresses at which this node dials its peers, for example to replicate over a separate
 	// network. It takes precedence over both Members and the addresses recorded in the log. It may also name members
-	// that were added later, which lets you restart a cluster whose nodes have all moved. The default is Members.
+	// that were added later, which lets you restart a cluster whose nodes have all moved. An ID that is not
+	// a member yet is not dialed. The default is Members.
 	PeerAddrs map[wire.NodeID]string
 
 	// Dir is the node's data directory. The log is stored in Dir/wal and snapshots in Dir/snap. The directory is the

@@ -186,6 +186,7 @@ func (n *Node) listen() error {
 	c := n.c.tcp()
 	*hidden.In(&c) = *n.budget()
 	c.PeerGone = n.peerGone
+	c.Wanted = n.wantsPeer
 	// n.admission is not set yet, but will be before the first handshake.
 	c.Standing = func(peer wire.NodeID, asker transport.Standing) transport.Standing {
 		return n.admission.IdentityFor(peer, asker)

@@ -109,6 +109,41 @@ func (n *Node) contact(g wire.GroupID, id wire.NodeID, addr string, trial bool) 
 	}
 }
 
+// wantsPeer implements transport.Config.Wanted. The transport also has addresses of nodes that are not members: removed
+// ones, and spare IDs in Config.PeerAddrs.
+func (n *Node) wantsPeer(id wire.NodeID) (dial, expected bool) {
+	if n.expectsPeer(id) {
+		return true, true
+	}
+	return n.groups[0].loop.Members().Newest().Removes(id) && n.removedMayBootstrap(), false
+}
+
+// expectsPeer reports whether a node belongs to any group, or is being added to one, as far as this node knows.
+func (n *Node) expectsPeer(id wire.NodeID) bool {
+	_, listed := n.c.Members[id]
+	return slices.ContainsFunc(n.groups, func(g *Group) bool {
+		m := g.loop.Members()
+		return m.Hears(id) || listed && !m.Newest().Removes(id)
+	})
+}
+
+// removedMayBootstrap reports whether the removed nodes could run a second cluster after losing their data. Only a member
+// that dials them would stop it (see package admission). They cannot while most initial members remain. A node that has
+// joined does not know those, and judges by the members that it was given.
+func (n *Node) removedMayBootstrap() bool {
+	remaining, removed := 0, 0
+	for id := range n.c.Members {
+		switch {
+		case n.c.Join && id == n.c.Node:
+		case n.expectsPeer(id):
+			remaining++
+		default:
+			removed++
+		}
+	}
+	return removed >= remaining
+}
+
 // places returns the addresses at which to dial a node: first the addresses recorded in the groups' logs, then the one
 // in Config.Members. The logs can disagree, because a node is moved one group at a time. The caller must hold
 // n.addrs.mu.

@@ -8,6 +8,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -274,4 +275,27 @@ func TestTooManyHaveMoved(t *testing.T) {
 	c.again(1, nil)
 	c.propose("c")
 	c.equal(1)
+}
+
+// A node must not dial spare or removed IDs, and warn that they are unreachable. The exception is removed nodes that could
+// bootstrap a second cluster, which it must find.
+func TestOnlyMembersAreExpected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, false, nil)
+		c.propose("a")
+		n := c.leader()
+		wants := func(id wire.NodeID, dial, expected bool) {
+			t.Helper()
+			eventually(t, fmt.Sprintf("node %d is dialed: %v, expected: %v", id, dial, expected), func() bool {
+				d, e := n.wantsPeer(id)
+				return d == dial && e == expected
+			})
+		}
+		for i, f := range c.followers(n) {
+			wants(f.c.Node, true, true)
+			c.must(c.change(paxos.Change{Remove: f.c.Node}))
+			wants(f.c.Node, i == 1, false)
+			wants(4, false, false)
+		}
+	})
 }

@@ -28,6 +28,10 @@ type Config struct {
 	// members while this node was down. Their frames are delivered, and Connect turns them into peers. At most
 	// wire.NodesMax nodes can be connected in total.
 	Strangers bool
+	// Wanted, if set, is called before each attempt to connect to a peer. If dial is false, the peer is dialed only while
+	// it has a connection to this node. If expected is false, a failed attempt is neither logged nor counted. It must
+	// not block.
+	Wanted func(peer wire.NodeID) (dial, expected bool)
 	// PeerGone, if set, is called when a peer's process appears to have exited, meaning that its connection broke and
 	// its port refuses a new one. It may be called late, twice, or after the peer has already restarted. It must not
 	// block.

@@ -55,6 +55,28 @@ func TestPeerMoves(t *testing.T) {
 	}
 }
 
+// TestUnwantedPeer checks that such a peer is not dialed until it connects or is wanted.
+func TestUnwantedPeer(t *testing.T) {
+	lns, addrs := bind(t, 3)
+	var asked, wanted atomic.Uint32
+	a := open(t, Config{Self: 1, Listener: lns[0], Peers: addrs, Wanted: func(id wire.NodeID) (dial, expected bool) {
+		if id == 3 {
+			asked.Add(1)
+		}
+		return uint32(id) == wanted.Load(), false
+	}})
+	dials := fakePeer(t, lns[2], func(c net.Conn) { c.Close() })
+	serve(t, a)
+	eventually(t, "several attempts were due", func() bool { return asked.Load() > 2 })
+	if dials.Load() > 0 {
+		t.Error("node 3 was dialed")
+	}
+	serve(t, open(t, Config{Self: 2, Listener: lns[1], Peers: map[wire.NodeID]string{1: addrs[1]}}))
+	eventually(t, "node 2 is dialed back", func() bool { return a.PeerAddr(2) != "" })
+	wanted.Store(3)
+	eventually(t, "node 3 is dialed", func() bool { return dials.Load() > 0 })
+}
+
 // TestPeerAtOneOfSeveral checks that a peer is found at its third address when the first is dead and the second belongs
 // to another node.
 func TestPeerAtOneOfSeveral(t *testing.T) {

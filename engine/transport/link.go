@@ -188,6 +188,12 @@ func (l *link) connect() *peerOut {
 			l.backoff()
 		}
 		l.pause = min(max(2*l.pause, l.t.c.RetryMin), l.t.c.RetryMax)
+		dial, expected := l.wanted()
+		if !dial && l.ctx.Err() == nil {
+			l.since = 0
+			l.failing = 0
+			continue
+		}
 		c, err := l.dialOnce(r)
 		if err == nil && l.up(c) {
 			return c
@@ -206,6 +212,10 @@ func (l *link) connect() *peerOut {
 		}
 		l.since = 0
 		l.lastErr.Store(&err)
+		if !expected {
+			l.failing = 0
+			continue
+		}
 		l.t.count.dialErrors.Add(1)
 		refusal, byPeer := errors.AsType[*DeniedError](err)
 		refused, bySelf := errors.AsType[*rejection](err)
@@ -225,6 +235,15 @@ func (l *link) connect() *peerOut {
 				l.to, "addr", r.String(), "reason", refused.reason.String(), "err", refused.err)
 		}
 	}
+}
+
+// wanted applies Config.Wanted. A peer that has connected needs answers: it may be joining, or may have yet to learn of its
+// removal.
+func (l *link) wanted() (dial, expected bool) {
+	if l.t.c.Wanted == nil || l.t.inbound(l.to) != nil {
+		return true, true
+	}
+	return l.t.c.Wanted(l.to)
 }
 
 // backoff sleeps for a random time between l.pause/2 and l.pause, so that peers do not retry in lockstep. A call to
