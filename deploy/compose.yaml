@@ -29,6 +29,8 @@ x-environment: &environment
   PAXBENCH_KV_AUTO_COMPACT: "true" # not a flag, so that an older image still starts
   PAXBENCH_KV_HTTP: 0.0.0.0:8001
   PAXBENCH_STORE: ${NODE_STORE:-memory}
+  PAXBENCH_TLS: ${NODE_TLS:-}
+  PAXBENCH_PLAIN_TOO: ${NODE_PLAIN_TOO:-false}
   GOMEMLIMIT: ${NODE_GOMEMLIMIT:-}
 
 services:
@@ -41,20 +43,21 @@ services:
       <<: *environment
       PAXBENCH_NODE: "1"
     ports: ["127.0.0.1:7001:7001", "127.0.0.1:7101:7002", "127.0.0.1:8001:8001"]
-    volumes: ["n1:/data"]
+    volumes: ["n1:/data", "${NODE_CERTS_1:-no-certs}:/certs:ro"]
   n2:
     <<: *node
     environment:
       <<: *environment
       PAXBENCH_NODE: "2"
     ports: ["127.0.0.1:7002:7001", "127.0.0.1:7102:7002", "127.0.0.1:8002:8001"]
-    volumes: ["n2:/data"]
+    volumes: ["n2:/data", "${NODE_CERTS_2:-no-certs}:/certs:ro"]
   n3:
     <<: *node
     environment:
       <<: *environment
       PAXBENCH_NODE: "3"
     ports: ["127.0.0.1:7003:7001", "127.0.0.1:7103:7002", "127.0.0.1:8003:8001"]
-    volumes: ["n3:/data"]
+    volumes: ["n3:/data", "${NODE_CERTS_3:-no-certs}:/certs:ro"]
 
-volumes: {n1: {}, n2: {}, n3: {}}
+# Without TLS, the empty volume no-certs takes the place of each node's certificate.
+volumes: {n1: {}, n2: {}, n3: {}, no-certs: {}}

@@ -4,12 +4,14 @@ package deploy_test
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -17,12 +19,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/internal/testrelease"
 )
 
-// prelude precedes every script. It gives 'docker build' the local base images and no network, and falls back to
-// Compose 1 where Docker has no plugin.
+// prelude precedes every script. It restores what a recipe has exported, gives 'docker build' the local base images and no
+// network, and falls back to Compose 1 where Docker has no plugin.
 const prelude = `set -e
+[ ! -e exported ] || . ./exported
 docker() {
   case $1 in
   build) command docker build -q --network none --build-arg BUILD_IMAGE=$NAME:go --build-arg BASE_IMAGE=$NAME:base "${@:2}" ;;
@@ -39,6 +43,9 @@ type operator struct {
 	dir        string
 	name, host string
 	env        []string
+
+	scheme    string // of the HTTP API
+	transport *http.Transport
 }
 
 // local adapts the manual's names and addresses.
@@ -63,17 +70,10 @@ func (o *operator) run(script string) string {
 	return string(out)
 }
 
-// block returns the first code block in the given language that follows a heading in a page of docs/operate.
+// block is codeBlock with the operator's names and addresses.
 func (o *operator) block(page, heading, language string) string {
 	o.t.Helper()
-	text, err := os.ReadFile(filepath.Join("../docs/operate", page))
-	_, rest, _ := strings.Cut(string(text), heading)
-	_, rest, _ = strings.Cut(rest, "```"+language+"\n")
-	code, _, found := strings.Cut(rest, "```")
-	if !found {
-		o.t.Fatalf("%s has no %s after %q: %v", page, language, heading, err)
-	}
-	return o.local(code)
+	return o.local(codeBlock(o.t, page, heading, language))
 }
 
 // follow runs a recipe of deploy.md twice, because an operator who is interrupted runs it again.
@@ -121,17 +121,42 @@ func (o *operator) expect(old int) {
 	if strings.Count(out, ":old ") != old || strings.Count(out, " running 0 false 1000000000 1073741824\n") != 3 {
 		o.t.Fatalf("want three nodes within their limits, %d of them old", old)
 	}
+	limited := 0
 	for n := 1; n <= 3; n++ {
-		if metrics, _ := o.request("GET", 7100+n, "/metrics"); !strings.Contains(metrics, "go_gc_gomemlimit_bytes 8.388608e+08") {
-			o.t.Fatalf("the node on port %d does not know its memory limit", 7100+n)
+		metrics, _ := o.request("GET", fmt.Sprintf("http://%s:%d/metrics", o.host, 7100+n))
+		if belowOneGB.MatchString(metrics) {
+			limited++
 		}
+	}
+	if limited < 3-old { // v0.5.0 does not look for the limit
+		o.t.Fatalf("only %d nodes know their memory limit", limited)
 	}
 }
 
-var client = &http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{}}
+var belowOneGB = regexp.MustCompile(`go_gc_gomemlimit_bytes [\d.]+e\+08`)
 
-func (o *operator) request(method string, port int, path string) (body string, ok bool) {
-	r, _ := http.NewRequest(method, fmt.Sprintf("http://%s:%d%s", o.host, port, path), nil)
+// turnOnTLS follows the recipe, and gives later commands and requests the certificate that it exports.
+func (o *operator) turnOnTLS() {
+	o.t.Helper()
+	o.run("umask 077\n" + o.block("deploy.md", "### Turn on TLS", "sh") + "declare -p PAXBENCH_TLS >exported")
+	files := certs.Beside(filepath.Join(o.dir, "certs/client-write"))
+	config, err := files.Load()
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	o.transport.TLSClientConfig = &tls.Config{Certificates: config.Certificates, RootCAs: config.RootCAs}
+	o.scheme = "https"
+}
+
+// expectTLS checks that a command without a certificate is refused.
+func (o *operator) expectTLS() {
+	o.t.Helper()
+	o.run(o.local(`unset PAXBENCH_TLS; ! paxbench members --cluster-id 7 --targets 127.0.0.1:7001`))
+}
+
+func (o *operator) request(method, url string) (body string, ok bool) {
+	r, _ := http.NewRequest(method, url, nil)
+	client := http.Client{Timeout: 15 * time.Second, Transport: o.transport}
 	response, err := client.Do(r)
 	if err != nil {
 		return "", false
@@ -150,7 +175,7 @@ func (o *operator) write() (acknowledged func() []string) {
 	go func() {
 		for i := 0; o.t.Context().Err() == nil; i++ {
 			key := fmt.Sprintf("steady-%07d", i)
-			if _, ok := o.request("PUT", 8001+i%3, "/v1/kv/"+key); ok {
+			if _, ok := o.request("PUT", fmt.Sprintf("%s://%s:%d/v1/kv/%s", o.scheme, o.host, 8001+i%3, key)); ok {
 				mu.Lock()
 				keys = append(keys, key)
 				mu.Unlock()
@@ -209,9 +234,6 @@ func TestCompose(t *testing.T) {
 	o.env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "NAME="+o.name, "COMPOSE="+compose, "ROOT="+root,
 		"TMPDIR="+t.TempDir(), "OLD="+testrelease.Build(t, testrelease.Commits[len(testrelease.Commits)-1]))
 	t.Cleanup(func() {
-		if t.Failed() {
-			o.run(`docker compose -f deploy/compose.yaml logs --tail 3 || true`)
-		}
 		o.run(`docker ps -a --format '{{.Names}}' | grep "^$NAME[-_]" | xargs -r docker rm -f
 docker volume ls -q | grep "^$NAME[-_]" | xargs -r docker volume rm
 docker network ls --format '{{.Name}}' | grep "^$NAME[-_]" | xargs -r docker network rm
@@ -222,14 +244,59 @@ docker images "$NAME" --format "$NAME:{{.Tag}}" | xargs -r docker rmi >/dev/null
 	o.configure("")
 	o.run(`git add -A; git -c user.name=test -c user.email=test@example.com commit -qm test
 bash deploy/testdata/images.sh $NAME "$OLD"
-paxbench cert --dir certs >/dev/null; paxbench cert --dir deploy/certs >/dev/null; rm deploy/certs/*.crt
-printf '%s\n' COMPOSE_PROJECT_NAME=$NAME NODE_IMAGE=$NAME:old NODE_FILES=4096 >deploy/.env`)
+paxbench cert --dir certs >/dev/null; paxbench cert --dir deploy/certs >/dev/null; rm deploy/certs/*.crt`)
 
+	t.Run("TLS and disk", func(t *testing.T) {
+		o := o.project(t, "disk")
+		o.turnOnTLS()
+		o.followManual()
+		o.expectTLS()
+		o.run(`docker cp $(docker compose -f deploy/compose.yaml ps -q n1):/data/state - | tar -t | grep kv.db`)
+	})
+	t.Run("plain and memory", func(t *testing.T) {
+		o := o.project(t, "memory")
+		saved := o.followManual()
+
+		o.run(o.block("deploy.md", "### Turn on TLS", "sh") + "echo NODE_PLAIN_TOO=true >>deploy/.env")
+		o.follow("### Restart the nodes", "")
+		o.run(`echo 'export PAXBENCH_TLS=certs/client-admin' >exported; sed -i /NODE_PLAIN_TOO/d deploy/.env`)
+		o.follow("### Restart the nodes", "")
+		o.expect(0)
+		o.expectTLS()
+		o.audit(saved)
+	})
+}
+
+// project returns the operator of a new cluster with the old image and the given store, which lasts until t ends.
+func (o operator) project(t *testing.T, store string) *operator {
+	o.t = t
+	o.scheme = "http"
+	o.transport = &http.Transport{}
+	o.configure("")
+	o.run("store=" + store + `; rm -f exported *.backup
+printf '%s\n' COMPOSE_PROJECT_NAME=$NAME-$store NODE_STORE=$store NODE_IMAGE=$NAME:old NODE_FILES=4096 >deploy/.env`)
+	t.Cleanup(func() {
+		if t.Failed() {
+			o.run(`docker compose -f deploy/compose.yaml logs --tail 3 || true`)
+		}
+		o.run(`docker compose -f deploy/compose.yaml down --remove-orphans`)
+	})
+	return &o
+}
+
+// followManual takes a cluster from its start to a restore, and returns the keys that it must then have.
+func (o *operator) followManual() (saved []string) {
 	o.run(o.block("deploy.md", "### Limit CPU and memory", "sh"))
 	o.follow("### Start", "")
 	o.expect(3)
 	acknowledged := o.write()
 	acknowledged()
+
+	o.run(`echo NODE_IMAGE=$NAME:broken >>deploy/.env`)
+	o.follow("### Restart the nodes", "only=n2\n")
+	o.run(o.local(`sed -i /:broken/d deploy/.env; ! paxbench status --may-stop 1 --cluster-id 7 --targets 127.0.0.1:7001`))
+	o.follow("### Restart the nodes", "")
+	o.expect(3)
 
 	o.follow("### Upgrade", "")
 	o.run(`docker build --target build -f deploy/Dockerfile -t $NAME:build .
@@ -252,17 +319,21 @@ docker run --rm --network none $NAME:$(git rev-parse --short HEAD) version | gre
 	o.expect(0)
 
 	o.configure(o.block("deploy.md", "### Replace a node", "diff"))
+	if o.scheme == "https" {
+		o.follow("### Turn on TLS", "")
+	}
 	o.follow("### Replace a node", "")
 	o.expect(0)
 	if out := o.run(o.local(`paxbench members --cluster-id 7 --targets 127.0.0.1:7001`)); !strings.Contains(out, "node 4 ") ||
 		strings.Contains(out, "node 2 ") {
-		t.Fatal("node 4 has not replaced node 2")
+		o.t.Fatal("node 4 has not replaced node 2")
 	}
-	saved := acknowledged()
+	saved = acknowledged()
 	o.audit(saved)
 
 	o.follow("### Back up and restore", "")
 	o.run(o.local(`paxbench kv put colour red --cluster-id 7 --targets 127.0.0.1:7001`))
+	o.run(`docker compose -f deploy/compose.yaml logs >logs.txt; ! grep -E 'unreachable.*n[56]:7001' logs.txt`)
 	o.configure("") // the recipe asks for the original IDs
 	for range 2 {
 		o.run(o.block("backup.md", "### With Compose", "sh"))
@@ -271,4 +342,5 @@ docker run --rm --network none $NAME:$(git rev-parse --short HEAD) version | gre
 	acknowledged()
 	o.audit(saved)
 	o.run(o.local(`paxbench kv get colour --cluster-id 7 --targets 127.0.0.1:7001 | grep green`))
+	return saved
 }

@@ -69,3 +69,53 @@ func TestSettingsThatNoRunCovers(t *testing.T) {
 		}
 	}
 }
+
+// kubectl stands in for a cluster in which node 4 has replaced node 2. The pod $broken is unhealthy until it is deleted,
+// and a deleted pod until the next sleep. With $old, the image lacks --may-stop.
+const kubectl = `
+sleep() { starting=; [ $((sleeps += 1)) -lt 9 ]; }
+node() { echo ${1#paxbench-} | tr 2 4; }
+kubectl() {
+  case "$*" in
+  "get pod $broken "*) echo "$state" ;;
+  "get pod "*) echo Running true ;;
+  "get configmap "*) echo "node: $(node ${5//[^0-9]})" ;;
+  "exec $broken "*) false ;;
+  exec*--may-stop*) [ -z "$old" ] && [[ -z $broken$starting || $(node $broken$starting) == "${!#}" ]] ;;
+  exec*) [ -z "$broken$starting" ] ;;
+  "delete pod "*) [[ -z $starting && ${broken:-$3} == "$3" ]] || exit; printf %s ${3#paxbench-}; broken= starting=$3 ;;
+  *) exit 64 ;;
+  esac
+}
+`
+
+// TestKubernetesRestartLoop runs the manual's loop. It must restart a broken pod first, instead of waiting for it, and
+// must never stop a node while another is down.
+func TestKubernetesRestartLoop(t *testing.T) {
+	loop := codeBlock(t, "deploy.md", "**Updates.**", "sh")
+	for cluster, order := range map[string]string{
+		"":                                       "132",
+		"old=1":                                  "132",
+		"broken=paxbench-2 state='Running true'": "213",
+		"broken=paxbench-2 state='Running false' old=1": "213",
+		"broken=paxbench-3 state=Pending old=1":         "321",
+	} {
+		out, err := exec.Command("bash", "-c", cluster+kubectl+loop).CombinedOutput()
+		if err != nil || string(out) != order {
+			t.Errorf("%s: deleted %s, want %s: %v", cluster, out, order, err)
+		}
+	}
+}
+
+// codeBlock returns the first code block in the given language that follows a heading in a page of docs/operate.
+func codeBlock(t *testing.T, page, heading, language string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("../docs/operate", page))
+	_, rest, _ := strings.Cut(string(text), heading)
+	_, rest, _ = strings.Cut(rest, "```"+language+"\n")
+	code, _, found := strings.Cut(rest, "```")
+	if !found {
+		t.Fatalf("%s has no %s after %q: %v", page, language, heading, err)
+	}
+	return code
+}

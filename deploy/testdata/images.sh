@@ -1,8 +1,9 @@
-# images.sh NAME OLD builds three images from this machine's files, so that TestCompose needs no registry. It runs in the
+# images.sh NAME OLD builds four images from this machine's files, so that TestCompose needs no registry. It runs in the
 # root of the repository, and keeps its files in $TMPDIR.
 #   NAME:go    stands in for golang, and has the modules that the command needs
 #   NAME:base  stands in for distroless/static: a user without privileges, and no shell
 #   NAME:old   has the program OLD, laid out as in the Dockerfile
+#   NAME:broken  is the same, but exits at once
 set -euo pipefail
 name=$1 old=$2 go=$TMPDIR/go base=$TMPDIR/base
 
@@ -30,3 +31,4 @@ cp "$old" "$TMPDIR/old/usr/local/bin/paxbench"
 libraries "$TMPDIR/old" "$old"
 tar -c --owner 65532 --group 65532 -C "$TMPDIR/old" . -C "$base" etc tmp |
 	docker import -c 'USER 65532' -c 'ENTRYPOINT ["/usr/local/bin/paxbench"]' - "$name:old"
+printf '%s\n' "FROM $name:old" 'ENV PAXBENCH_FSYNC=broken' | docker build -q -t "$name:broken" -
