@@ -25,6 +25,7 @@ type Group struct {
 	log  *slog.Logger
 
 	requests  *request.Tracker
+	calls     request.Calls
 	loop      *replica.Loop
 	applier   *apply.Applier
 	snapshots *snapshotter.Keeper

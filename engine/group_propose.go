@@ -81,12 +81,13 @@ func (g *Group) proposeIn(ctx context.Context, cmd []byte, epoch wire.Ballot) ([
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	c := request.NewCall()
+	c := g.calls.New()
 	if err := g.loop.Go(cmd, epoch, c); err != nil {
 		return nil, err
 	}
-	if g.node.wait(0, c.Done, ctx.Done(), g.node.stopped); c.Abandon() { // shutdown completes c unless Apply hangs
+	result, done, err := g.awaitCall(ctx, c)
+	if !done {
 		return nil, fmt.Errorf("%w: %w", ErrUnknown, cmp.Or(ctx.Err(), ErrClosed))
 	}
-	return c.Result, c.Err
+	return result, err
 }

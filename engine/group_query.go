@@ -99,12 +99,18 @@ func (g *Group) await(ctx context.Context, start func(CommandDone) error) ([]byt
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	c := request.NewCall()
+	c := g.calls.New()
 	if err := start(c); err != nil {
 		return nil, err
 	}
-	if g.node.wait(0, c.Done, ctx.Done(), g.node.stopped); c.Abandon() {
+	result, done, err := g.awaitCall(ctx, c)
+	if !done {
 		return nil, cmp.Or(ctx.Err(), ErrClosed)
 	}
-	return c.Result, c.Err
+	return result, err
+}
+
+// awaitCall waits for the outcome of c. done is false if ctx ends or the node stops first.
+func (g *Group) awaitCall(ctx context.Context, c *request.Call) (result []byte, done bool, err error) {
+	return g.calls.Await(c, func(wake <-chan struct{}) bool { return g.node.wait(0, wake, ctx.Done(), nil) == wake })
 }

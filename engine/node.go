@@ -415,6 +415,9 @@ func (n *Node) supervise() {
 		n.c.settings().NoteCleanStop(n.wal.Durable())
 	}
 	n.closeErr = errors.Join(errs...)
+	for _, g := range n.groups {
+		g.calls.Close()
+	}
 	close(n.stopped)
 }
 

@@ -206,7 +206,7 @@ func TestQuiescentFollowerAsksMajorityAboutChecksums(t *testing.T) {
 func TestQuiescentReplicaReportsFullLog(t *testing.T) {
 	const room = 4 << 10
 	c := newQuiescentCluster(t, room)
-	if err := c.replica(2).Group().Go(make([]byte, 2*room), request.NewCall()); err != nil {
+	if err := c.replica(2).Group().Go(make([]byte, 2*room), new(request.Calls).New()); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []int{1, 0} {

@@ -429,7 +429,7 @@ func testCloseAnswersAllRequests(t *testing.T) {
 			CompletionFunc(func(*Result) { answers[i].Add(1) })); err != nil {
 			t.Fatal(err)
 		}
-		if err := g.GoQuery([]byte("x"), wire.QueryLinearizable, request.NewCall()); err != nil {
+		if err := g.GoQuery([]byte("x"), wire.QueryLinearizable, new(request.Calls).New()); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -182,7 +182,7 @@ func (q *Query) DetachFirst(a *wire.Answer) *Query {
 // Gone implements Callers.
 func (q *queryBlock) Gone(i int) bool {
 	c, ok := q.dones[i].(*Call)
-	return ok && c.gone.Load()
+	return ok && c.state.Load() == callAbandoned
 }
 
 // Answered implements Answerer.
