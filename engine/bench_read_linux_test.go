@@ -25,7 +25,7 @@ func BenchmarkRead(b *testing.B) {
 	for _, callers := range []int{1, 16, 256} {
 		b.Run(fmt.Sprint("callers=", callers), func(b *testing.B) {
 			b.ReportAllocs()
-			before := cpuNanos()
+			before, frames := cpuNanos(), g.node.net.Stats().FramesSent
 			inParallel(callers, func(caller int) {
 				ctx, cancel := context.WithTimeout(b.Context(), time.Hour)
 				defer cancel()
@@ -37,6 +37,7 @@ func BenchmarkRead(b *testing.B) {
 				}
 			})
 			b.ReportMetric(float64(cpuNanos()-before)/float64(b.N), "cpu-ns/op")
+			b.ReportMetric(float64(b.N)/float64(g.node.net.Stats().FramesSent-frames), "reads/frame")
 		})
 	}
 }

@@ -128,10 +128,10 @@ func (l *Loop) Nudge() {
 // Due reports whether the loop has been woken since its last iteration began.
 func (l *Loop) Due() bool { return l.shared.woken.Load() }
 
-// Waiting returns the number of queued events and single commands.
+// Waiting returns the number of queued events, single commands and local reads.
 func (l *Loop) Waiting() int {
 	items, _ := l.mailbox.Len()
-	return items + l.gatherer.Len()
+	return items + l.gatherer.Len() + l.requests.Unsealed()
 }
 
 // Receive queues a peer's frame of the given kind and takes over the reference to it. It drops the frame if the mailbox

@@ -71,6 +71,18 @@ func (t *Tracker) GoReadBarrier(done api.CommandDone) error {
 	return t.join(&t.readBarriers, nil, wire.QueryLinearizable, done)
 }
 
+// Unsealed returns the number of linearizable queries and barriers in the blocks that are still being filled.
+func (t *Tracker) Unsealed() (n int) {
+	for _, a := range [...]*queryBatcher{&t.queryBatchers[wire.QueryLinearizable], &t.barriers, &t.reads, &t.readBarriers} {
+		a.mu.Lock()
+		if a.open != nil {
+			n += a.open.Count
+		}
+		a.mu.Unlock()
+	}
+	return n
+}
+
 // Growing reports whether q is a block of GoQuery calls, which may gain queries until it is sealed.
 func (q *Query) Growing() bool { return q.many != nil }
 

@@ -142,7 +142,7 @@ func (w *worker) round() {
 
 // awaitBurst lets a burst of proposals finish arriving before a leader cuts a batch, by yielding as long as the queues
 // keep growing. Otherwise the first commands of a burst would get a slot to themselves, which costs far more than the
-// wait.
+// wait. A burst of reads shares one quorum round in the same way.
 func (w *worker) awaitBurst() {
 	i := slices.IndexFunc(w.woken, func(i int) bool { return w.loops[i].ExpectsBursts() })
 	if i < 0 {
