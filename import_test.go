@@ -89,7 +89,7 @@ var layers = map[string]layer{
 	"engine/internal/admission": {imports: []string{"engine/internal", "engine/internal/recovery",
 		"engine/internal/replica", "engine/paxos", "engine/transport", "engine/wal", "internal/health", "wire"}, closed: true},
 	"engine": {imports: []string{"engine/internal", "engine/internal/commit", "engine/internal/aligned",
-		"engine/internal/flow", "engine/internal/admission",
+		"engine/internal/flow", "engine/internal/admission", "engine/internal/level",
 		"engine/internal/sched", "engine/internal/liveness", "engine/internal/request", "engine/internal/apply",
 		"engine/internal/replica", "engine/internal/server", "engine/internal/recovery", "internal/backupfile",
 		"engine/api", "engine/internal/job", "engine/internal/upkeep", "engine/internal/forward", "engine/internal/clock",

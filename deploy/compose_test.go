@@ -5,6 +5,7 @@ package deploy_test
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"io"
 	"net/http"
@@ -19,7 +20,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/internal/testrelease"
 )
 
@@ -139,12 +139,14 @@ var belowOneGB = regexp.MustCompile(`go_gc_gomemlimit_bytes [\d.]+e\+08`)
 func (o *operator) turnOnTLS() {
 	o.t.Helper()
 	o.run("umask 077\n" + o.block("deploy.md", "### Turn on TLS", "sh") + "declare -p PAXBENCH_TLS >exported")
-	files := certs.Beside(filepath.Join(o.dir, "certs/client-write"))
-	config, err := files.Load()
+	dir := filepath.Join(o.dir, "certs")
+	pair, err := tls.LoadX509KeyPair(dir+"/client-write.crt", dir+"/client-write.key")
 	if err != nil {
 		o.t.Fatal(err)
 	}
-	o.transport.TLSClientConfig = &tls.Config{Certificates: config.Certificates, RootCAs: config.RootCAs}
+	authority := x509.NewCertPool()
+	authority.AppendCertsFromPEM([]byte(o.run("cat certs/ca.crt")))
+	o.transport.TLSClientConfig = &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: authority}
 	o.scheme = "https"
 }
 

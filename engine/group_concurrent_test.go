@@ -184,7 +184,7 @@ func TestQueriesOfRemoteClientOverlap(t *testing.T) {
 		c.must(remote.GoQuery([]byte("slow a"), wire.QueryLinearizable,
 			client.DoneFunc(func(r *client.Result) { answers <- string(r.Reply) })))
 	}
-	for range 2 { // the first shares a block with slow queries, and the second follows them
+	for range 2 { // the first may share a block with slow queries, and the second follows them
 		if p, err := remote.Query(t.Context(), []byte("a"), wire.QueryLinearizable); string(p) != "1" {
 			t.Fatalf("a quick query: %q, %v", p, err)
 		}

@@ -37,7 +37,7 @@ type Metrics struct {
 	Blocks        uint64 `json:"blocks"`             // blocks in applied slots, including duplicates
 	Commands      uint64 `json:"commands"`           // commands executed
 	Repeats       uint64 `json:"repeats"`            // duplicate blocks answered from the session table
-	Refused       uint64 `json:"refused"`            // chosen blocks rejected: session gone, or invalid
+	Refused       uint64 `json:"refused"`            // chosen blocks rejected: session gone, fenced, or invalid
 	Malformed     uint64 `json:"malformed"`          // slots whose value could not be decoded
 	Queries       uint64 `json:"queries"`            // queries answered
 	LeaseReads    uint64 `json:"lease_reads"`        // queries answered under the leader's lease

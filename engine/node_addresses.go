@@ -129,19 +129,15 @@ func (n *Node) expectsPeer(id wire.NodeID) bool {
 
 // removedMayBootstrap reports whether the removed nodes could run a second cluster after losing their data. Only a member
 // that dials them would stop it (see package admission). They cannot while most initial members remain. A node that has
-// joined does not know those, and judges by the members that it was given.
+// joined does not know which those are.
 func (n *Node) removedMayBootstrap() bool {
-	remaining, removed := 0, 0
+	remaining := 0
 	for id := range n.c.Members {
-		switch {
-		case n.c.Join && id == n.c.Node:
-		case n.expectsPeer(id):
+		if n.expectsPeer(id) {
 			remaining++
-		default:
-			removed++
 		}
 	}
-	return removed >= remaining
+	return n.c.Join || 2*remaining <= len(n.c.Members)
 }
 
 // places returns the addresses at which to dial a node: first the addresses recorded in the groups' logs, then the one

@@ -185,7 +185,7 @@ func (n *Node) measureGroups(m *measurements) {
 	m.counter("commands_total", sum.Commands, "Commands executed since the start.")
 	m.counter("repeats_total", sum.Repeats, "Duplicate blocks of commands answered from the session table.")
 	m.counter("refused_total", sum.Refused,
-		"Blocks that were chosen and not executed: their session is gone, or they are invalid.")
+		"Blocks that were chosen and not executed: their session is gone, or they are fenced or invalid.")
 	m.counter("queries_total", sum.Queries, "Reads answered.")
 	m.counter("lease_reads_total", sum.LeaseReads, "Reads answered by the leader's lease.")
 	m.counter("busy_total", sum.Busy+n.server.Busy.Load(), "Commands and reads rejected because a queue was full.")

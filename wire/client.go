@@ -27,7 +27,7 @@ const (
 	StatusTooLarge           // the request or its answer exceeds a limit of this package
 	StatusUnknown            // possibly executed: leadership was lost or the disk failed meanwhile
 	StatusDiskFull           // out of disk space or files (see Reply.Index); retry later or at a new leader
-	StatusExpired            // the deadline passed before the block was proposed or the query was run
+	StatusExpired            // the deadline passed before the block was proposed or the query was run; with a Slot, see Block.Fence
 	StatusForbidden          // the client's certificate does not permit the request
 	statusEnd
 )

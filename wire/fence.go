@@ -10,6 +10,8 @@ const fenceKind = 0x80
 
 // Fence returns the block's fence, or 0 if it has none. Once the log has this block, the session executes no block that
 // starts below the fence. Unlike Acked, a fence keeps the replies of the blocks that were executed in time.
+//
+// A block that it stops gets StatusExpired with a Slot, which proves that no copy of that block is ever executed.
 func (b Block) Fence() Seq {
 	if b.b[blockKindAt] != fenceKind {
 		return 0

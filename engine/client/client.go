@@ -72,7 +72,7 @@ type Client struct {
 	asks        []*query  // query blocks waiting to be sent, in order
 	openQueries [3]*query // for each query mode, the unsent block that GoQuery appends to, or nil
 	asked       int
-	askLimit    int   // limits asked; below queryPipeline at first, and while large answers fill the link
+	askLimit    int   // see mayAsk; below queryPipeline at first, and while large answers fill the link
 	answerTook  int64 // how long the latest large answer took; decays with each small one
 	queried     int   // pending GoQuery and Ask calls; at most Config.QueriesMax
 	multiQuery  bool  // the most recent leader accepts several queries in one frame

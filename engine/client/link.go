@@ -279,6 +279,8 @@ func (c *Client) attach(l *link, now int64) {
 	c.sendAgain(now)
 	c.askAllAgain(nil)
 	c.multiQuery = l.multiQuery
-	slices.SortFunc(c.asks, func(a, b *query) int { return cmp.Compare(a.id, b.id) })
+	byID := func(a, b *query) int { return cmp.Compare(a.id, b.id) }
+	slices.SortFunc(c.asks, byID)
+	slices.SortFunc(c.slow.asks, byID)
 	c.flush()
 }

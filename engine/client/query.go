@@ -294,6 +294,8 @@ func (c *Client) mayAsk(q *query) bool {
 		return c.asked < c.c.QueriesMax
 	case q.slow:
 		return c.slow.possible < c.askLimit
+	case c.asked == c.slow.possible && c.skipsSlow(q): // all blocks in flight may be slow, and the limit may have fallen
+		return true
 	}
 	return c.asked-c.slow.known < c.askLimit
 }
@@ -382,12 +384,17 @@ func (c *Client) askAllAgain(l *link) {
 // expireQueries adds the query blocks whose deadline has passed to the given list of failures, with the error err. mu
 // must be held.
 func (c *Client) expireQueries(now int64, lost *failures, err error) {
+	expired := func(q *query) bool { return q.deadline <= now }
+	c.asks = slices.DeleteFunc(c.asks, expired)
+	c.slow.asks = slices.DeleteFunc(c.slow.asks, expired)
 	for _, q := range c.queries {
-		if q.deadline <= now {
+		if expired(q) {
 			if q.awaited {
 				c.withdraw(q.on, q, -1)
+				c.setAwaited(q, false)
 			}
-			c.unlist(q)
+			delete(c.queries, q.id)
+			c.closeQuery(q)
 			c.queried -= q.callers()
 			lost.addQuery(q, err)
 		}
@@ -486,7 +493,11 @@ func (c *Client) answered(l *link, a *wire.Answers) {
 			l.violation(fmt.Errorf("client: %d answers to %d queries", a.Count, q.count))
 			return
 		}
-		if !l.slowQueries || c.requeueSkipped(q, a) < a.Count { // a skipped query's answer may yet be large
+		skipped := 0
+		if l.slowQueries {
+			skipped = c.requeueSkipped(q, a)
+		}
+		if skipped < a.Count { // a skipped query's answer may yet be large
 			c.observeAnswer(l, q, len(a.Body), now-q.lastSent)
 		}
 	case wire.StatusInvalid, wire.StatusTooLarge, wire.StatusSessionGone, wire.StatusForbidden:

@@ -189,7 +189,10 @@ func (l *link) connect() *peerOut {
 		}
 		l.pause = min(max(2*l.pause, l.t.c.RetryMin), l.t.c.RetryMax)
 		dial, expected := l.wanted()
-		if !dial && l.ctx.Err() == nil {
+		if l.ctx.Err() != nil {
+			return nil
+		}
+		if !dial {
 			l.since = 0
 			l.failing = 0
 			continue
