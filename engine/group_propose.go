@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -41,6 +42,9 @@ func (g *Group) ProposeBlockWithin(block *wire.Buffer, timeout time.Duration, do
 	if err == nil && n != block.Len() {
 		err = fmt.Errorf("%d bytes after the block", block.Len()-n)
 	}
+	if err == nil && blk.Fence() != 0 {
+		err = errors.New("only the engine may propose a block with a fence")
+	}
 	if err != nil {
 		block.Release()
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
@@ -77,12 +81,13 @@ func (g *Group) proposeIn(ctx context.Context, cmd []byte, epoch wire.Ballot) ([
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	c := request.NewCall()
+	c := g.calls.New()
 	if err := g.loop.Go(cmd, epoch, c); err != nil {
 		return nil, err
 	}
-	if g.node.wait(0, c.Done, ctx.Done(), g.node.stopped); c.Abandon() { // shutdown completes c unless Apply hangs
+	result, done, err := g.awaitCall(ctx, c)
+	if !done {
 		return nil, fmt.Errorf("%w: %w", ErrUnknown, cmp.Or(ctx.Err(), ErrClosed))
 	}
-	return c.Result, c.Err
+	return result, err
 }

@@ -125,9 +125,11 @@
 //	first    u64  Seq of the first command; a nonce if the block opens a session
 //	acked    u64  Seq below which the client has every reply
 //	count    u24  commands
-//	k        u8   0, or a DirectiveKind
+//	k        u8   0, a DirectiveKind, or 128 if the block has a fence
 //	length   u32  bytes of the commands
 //	command       uvarint length | that many bytes
+//
+// With a fence, two u32 take the place of acked: first - acked, and first - fence.
 //
 // In a Directive, first holds the value and acked the argument. Its session, count and length are 0. Below level 3, k is
 // always 0, and directives are encoded as the table in legacy.go shows.
@@ -161,6 +163,7 @@
 //	41 Answers      as Answer up to the epoch | count u64 | answers: count x (uvarint length | status u8 | bytes)
 //
 // Clients send Queries frames only to nodes whose Welcome contains "queries": true. Older builds do not support them.
+// If it also contains "slow_queries": true, they may set bit 8 of the mode, which is Queries.SkipSlow.
 //
 // The empty flag means that all results are empty and are omitted. The timeout (the Patience field) is in nanoseconds
 // from the frame's arrival, up to PatienceMax; 0 means no limit. In a Reply with status unknown, the bytes 80 00 stand
