@@ -1,6 +1,7 @@
 package monkey
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -31,8 +32,34 @@ func TestMain(m *testing.M) {
 	testbin.Main(m, &program)
 }
 
-// fixedSeeds are the sequences that 'make check' runs.
-var fixedSeeds = []uint64{1, 2, 3, 4, 9, 2014}
+// fixedSequences are what 'make check' runs. They are not seeds, because a new kind of step changes what a seed generates.
+var fixedSequences = []string{
+	"five:89,stop:499,stop:969,stop:882,wipe:790,restore:841,stop:966,rot:187,stop:370",
+	"alone:844,wipe:781,add:756,outage:754,refound:941,clean:33,start:478,outage:794,outage:566",
+	"three:907,refound:959,refound:788,old:111,wipe:888,rot:998,old:552,rot:863,wipe:477",
+	"three:979,stop:877,move:264,rot:222,outage:229,refound:810,swap:881,stop:829,move:486",
+	"three:594,wipe:383,bootstrap:436,wipe:487,wipe:398,bootstrap:628,rot:781,wipe:317,bootstrap:393",
+	"three:274,swap:182,add:520,add:19,outage:181,start:130,start:64,add:24,start:549,lose:888",
+}
+
+// chosenSequences returns the sequences that the flags ask for. They are named by the numbers from first on.
+func chosenSequences(t *testing.T) (all []sequence, first uint64) {
+	if *count > 0 {
+		first = cmp.Or(*firstSeed, rand.Uint64N(1e9))
+		for i := range uint64(*count) {
+			all = append(all, generate(first+i))
+		}
+		return all, first
+	}
+	for _, text := range fixedSequences {
+		q, err := parseSequence(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, q)
+	}
+	return all, 1
+}
 
 // TestMonkey runs sequences of operator actions and mistakes. The package comment lists what it checks.
 func TestMonkey(t *testing.T) {
@@ -55,23 +82,14 @@ func TestMonkey(t *testing.T) {
 		}
 		return
 	}
-	seeds := fixedSeeds
-	if *count > 0 {
-		if *firstSeed == 0 {
-			*firstSeed = rand.Uint64N(1e9)
-		}
-		seeds = nil
-		for i := range uint64(*count) {
-			seeds = append(seeds, *firstSeed+i)
-		}
-	}
+	sequences, first := chosenSequences(t)
 	var mu sync.Mutex
 	played := map[string]int{}
-	t.Cleanup(func() { t.Logf("%d sequences from seed %d; steps played: %v", len(seeds), seeds[0], played) })
-	for _, seed := range seeds {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+	t.Cleanup(func() { t.Logf("%d sequences from %d on; steps played: %v", len(sequences), first, played) })
+	for i, steps := range sequences {
+		t.Run(fmt.Sprint(first+uint64(i)), func(t *testing.T) {
 			t.Parallel()
-			o := play(t, b, generate(seed))
+			o := play(t, b, steps)
 			if o.failure != nil {
 				t.Error(shorten(o, *shortenIn, func(q sequence) outcome { return play(t, b, q) }))
 			}
