@@ -392,8 +392,8 @@ func (r *basic) giveUp(u *run, b wire.Ballot) {
 		return
 	}
 	doublings := min(u.lost, backoffDoublings)
-	if r.c.Backoff == BackoffDistinguished && r.election.role == Proposer {
-		doublings = min(u.lost, backoffDoublings/2) // every later slot waits for this node, so the others give way
+	if r.distinguished() {
+		doublings = min(u.lost, distinguishedDoublings)
 	}
 	u.at = r.now + 1 + r.rng.below(max(r.pace, 1)<<doublings)
 }
@@ -407,6 +407,13 @@ func (r *basic) roundTicks(u *run) uint64 {
 // wins only if all others stay quiet for a full round, so the back-off must be able to grow to several rounds per
 // proposer. With a lower limit, five competing proposers get nothing chosen.
 const backoffDoublings = 6
+
+// distinguishedDoublings is the limit for the distinguished proposer. Every later slot waits for it, so the others give way.
+const distinguishedDoublings = backoffDoublings / 2
+
+func (r *basic) distinguished() bool {
+	return r.c.Backoff == BackoffDistinguished && r.election.role == Proposer
+}
 
 // skipTo stops our Paxos instances for the slots up to s, because a snapshot is replacing those slots. We cannot tell
 // whether the values that we proposed in them were chosen, so their outcome is reported as unknown.

@@ -17,6 +17,8 @@ func (r *basic) tick() {
 			r.startRound(u)
 		case u.phase == waiting && r.now-u.start >= uint64(r.c.RetransmitTicks) && r.onlyProposer():
 			r.startRound(u) // end the back-off early, because no other node can finish the slot
+		case u.phase == waiting && r.distinguished(): // the back-off may date from before this node had that role
+			u.at = min(u.at, r.now+max(r.pace, 1)<<distinguishedDoublings)
 		case u.phase == preparing && r.disk.durable < u.lsn:
 			u.at = r.now // the first Prepare is still waiting for the disk, so do not repeat it yet
 		case u.phase == preparing && r.expired(u.at, uint64(r.c.RetransmitTicks)):
