@@ -2,7 +2,6 @@ package sim
 
 import (
 	"maps"
-	"slices"
 	"time"
 )
 
@@ -57,7 +56,7 @@ func (n *nemesis) restoreCopy(p *proc) {
 // lost, so no operator helps.
 func (n *nemesis) moveDirs(p *proc) {
 	w := n.w
-	if w.upgrading() || w.awaitsBootstrap() || slices.ContainsFunc(w.procs, (*proc).hasDamage) {
+	if w.upgrading() || w.awaitsBootstrap() || w.needsAllLinks() { // a copy may need an answer from every peer
 		return
 	}
 	all := w.chance(2)

@@ -37,6 +37,7 @@ func (w *world) awaitsBootstrap() bool {
 // must now recover those records from its peers rather than ignore the damaged end of its log.
 func (p *proc) markDataLoss() {
 	p.lossState.lostData, p.lossState.newLoss = true, true
+	p.lossState.recovered = 0
 	p.acceptTorn = false
 }
 

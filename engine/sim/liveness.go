@@ -106,7 +106,9 @@ func (w *world) endFaults() {
 // needsAllLinks reports whether a node is down for good or has lost data. A node that has lost data must reach a
 // majority of the voters to recover, even if it is only a read replica.
 func (w *world) needsAllLinks() bool {
-	return slices.ContainsFunc(w.procs, func(p *proc) bool { return p.lost || p.hasDamage() || p.lossState.olderCopy })
+	return slices.ContainsFunc(w.procs, func(p *proc) bool {
+		return p.lost || p.hasDamage() || p.lossState.olderCopy || p.disk.isCopy
+	})
 }
 
 // allUp reports whether every node is running, except those that are permanently down. A node can still crash shortly

@@ -220,7 +220,7 @@ func (w *world) tolerates(p *proc) bool {
 func (o *oracle) tolerates(p *proc, q *request) bool {
 	failed := func(id wire.NodeID) (n int) {
 		x := o.w.proc(id)
-		if x.lost || x.hasDamage() {
+		if x.lost || x.hasDamage() || x.disk.isCopy {
 			n++
 		}
 		if x == p {

@@ -30,6 +30,8 @@ type lossState struct {
 	// neverVoted has a bit set for each group in which the node had never been a voter at the time its directory was
 	// wiped. It is valid only while the field unaware is true.
 	neverVoted uint64
+	// recovered has a bit set for each group that has recovered since the loss. After a reboot, an unaware node does so too.
+	recovered uint64
 	// the node gave up its damaged log and must recover from its peers, so AcceptTornTail is not allowed
 	logSetAside bool
 	// doomed means that the node has lost data after a membership change, or during one. It must be replaced unless
@@ -43,7 +45,9 @@ type lossState struct {
 
 // unawareIn reports whether the node has lost votes in group g without knowing it. A wiped node has lost none in a
 // group in which it had never been a voter, so that group may still add or promote it.
-func (s *lossState) unawareIn(g wire.GroupID) bool { return s.unaware && s.neverVoted>>g&1 == 0 }
+func (s *lossState) unawareIn(g wire.GroupID) bool {
+	return s.unaware && (s.neverVoted|s.recovered)>>g&1 == 0
+}
 
 // damageLogTail damages the last record of a node's log, whether or not the record was acknowledged. It does nothing if
 // one more damaged node would be more than the cluster can recover from.
@@ -112,6 +116,9 @@ func (p *proc) onRecoveryEvent(g wire.GroupID, e *paxos.Event) {
 		c["suspects that cannot heal"]++
 	case paxos.EventHealed:
 		p.lossState.recovering &^= bit
+		p.lossState.recovered |= bit
+		p.lossState.unaware = p.lossState.unaware && p.lossState.recovering != 0
+		p.lossState.rolledBack = p.lossState.rolledBack && p.lossState.unaware
 		p.lossState.logSetAside = p.lossState.logSetAside && p.lossState.recovering != 0
 		p.lossState.olderCopy = p.lossState.olderCopy && p.lossState.recovering != 0
 		p.lossState.doomed = p.lossState.doomed && (p.lossState.recovering != 0 || p.lossState.tornTail)
@@ -168,6 +175,9 @@ func (p *proc) acceptTornTail() {
 // a node in a group from which it has been removed.
 func (w *world) awaitRecovery() {
 	recovers := func(r *replica) bool {
+		if r.p.lossState.tornTail && !r.member() && !r.o.hasVoter(r.p.id) {
+			return false // after a move or a reboot, a joining node waits for a leader that adds it
+		}
 		return r.p.lossState.recovering>>r.o.g&1 != 0 && (r.member() || !r.d.Status().Removed)
 	}
 	recoveringNode := func() *proc {
