@@ -70,7 +70,8 @@ func TestRetireVersion(t *testing.T) {
 		const groups = 6 // more than may write snapshots at once
 		r := newRetiring(t, 3, true, 1, 1, func(c *Config) { store(c); c.Groups = groups })
 		r.awaitVersion(1)
-		r.commit("a")
+		_, err := r.Nodes[1].Group(1).Do(t.Context(), []byte("a")) // exactly once, even during an election
+		r.must(err)
 		r.restart(1, 3)
 		r.restart(3, 3)
 		for g := range wire.GroupID(groups) {
@@ -190,6 +191,7 @@ func TestNewClusterWithRetiredVersions(t *testing.T) {
 // A state that has never executed a command suits every build, also in a backup.
 func TestEmptyBackupIsNotRetired(t *testing.T) {
 	r := newRetiring(t, 3, true, 0, 0, func(*Config) {})
+	r.awaitUUID() // before the first slot is applied, the backup would have no snapshot
 	var backup bytes.Buffer
 	_, err := r.leader().Backup(t.Context(), &backup)
 	r.must(err)
