@@ -39,8 +39,8 @@ type Config struct {
 	// Cluster is the cluster's ID, a nonzero number that is the same on every node and client.
 	Cluster wire.ClusterID
 
-	// Members maps the ID of every node in the cluster, including this one, to the address at which peers and clients
-	// reach it. It must be the same on every node.
+	// Members maps the ID of each initial member, including this node, to the address at which peers and clients reach
+	// it. All initial members must list the same IDs, even after the membership has changed. For a later node, see Join.
 	Members map[wire.NodeID]string
 
 	// PeerAddrs overrides the addresses at which this node dials its peers, for example to replicate over a separate
