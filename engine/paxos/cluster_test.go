@@ -213,6 +213,8 @@ func (c *simCluster) start(nd *testNode) {
 		st.TornTail(nd.recoveryReason)
 	} else if nd.recoveryReason == copiedLog {
 		st.Copied(nd.recoveryReason)
+	} else if nd.recoveryReason == unsyncedLog {
+		st.Rebooted(nd.recoveryReason)
 	} else if nd.recoveryReason != "" {
 		st.Suspect(nd.recoveryReason)
 	}
@@ -270,6 +272,9 @@ const unfinishedWrite = "its last write is unfinished"
 
 // copiedLog is the recoveryReason of a node that starts on a copy of its log.
 const copiedLog = "its log is a copy"
+
+// unsyncedLog is the recoveryReason of a node that was rebooted under relaxed fsync.
+const unsyncedLog = "its log was not synced"
 
 // rot removes the last n records, synced or not, from a stopped node's disk. The node will start in recovery.
 func (c *simCluster) rot(nd *testNode, n int) {

@@ -28,6 +28,7 @@ type State struct {
 	tornTail       bool
 	copied         bool
 	needsAll       bool
+	rebooted       bool
 	vouched        bool
 	incarnations   map[wire.NodeID]uint64
 	memberships    Memberships
@@ -52,6 +53,13 @@ func (s *State) Moved(why string) {
 func (s *State) Copied(why string) {
 	s.Moved(why)
 	s.needsAll = true
+}
+
+// Rebooted is like Moved, for a log that was not synced when its machine restarted. A joining replica then waits only a
+// bounded time for a leader, because the election may need its vote.
+func (s *State) Rebooted(why string) {
+	s.Moved(why)
+	s.rebooted = true
 }
 
 // Vouch records an operator's assertion that the disk has lost nothing. It overrides Suspect.

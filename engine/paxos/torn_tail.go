@@ -37,7 +37,8 @@ func bestEffortStamp(of wire.NodeID, attempt uint64) []byte {
 
 // startAfterTornTail starts the recovery from an unfinished write.
 func (rc *recovery) startAfterTornTail(st *State) {
-	rc.state = recoveryState{on: true, why: st.recoveryReason, tornTail: true, copied: st.copied, needsAll: st.needsAll}
+	rc.state = recoveryState{on: true, why: st.recoveryReason, tornTail: true, copied: st.copied, needsAll: st.needsAll,
+		rebooted: st.rebooted}
 	rc.event(Event{Kind: EventTornTail, Reason: st.recoveryReason})
 }
 
@@ -85,15 +86,24 @@ func (rc *recovery) waitedEnough() bool {
 	// Only a leader knows a joining node, because it is adding the node or has added it. In the second case
 	// its reply reveals new voters, and the recovery starts again.
 	i := rc.index(rc.election.leader)
-	return i >= 0 && rc.promises.parts[i].complete
+	if i >= 0 && rc.promises.parts[i].complete {
+		return true
+	}
+	noLeader := i < 0 || rc.timedOut(rc.peers[i].heard)
+	return rc.state.rebooted && noLeader && rc.timedOut(rc.state.lastReply)
 }
 
 // pastDeadline reports whether the replica gives up on the voters that have not replied. A quorum must have stored its new
 // incarnation all the same, so that a later recovery picks a higher one.
 func (rc *recovery) pastDeadline() bool {
-	if rc.state.needsAll || rc.now-rc.state.lastReply < tornTailWait*rc.election.ticks() {
+	if rc.state.needsAll || !rc.timedOut(rc.state.lastReply) {
 		return false
 	}
 	c, informed := rc.members.current(), rc.replied().with(rc.self)
 	return c.prepared(informed) || c.chooses(informed)
+}
+
+// timedOut reports whether tornTailWait has passed since the given tick.
+func (rc *recovery) timedOut(since uint64) bool {
+	return rc.now-since >= tornTailWait*rc.election.ticks()
 }

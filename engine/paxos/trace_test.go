@@ -63,6 +63,7 @@ import (
 //	restart node=I [asks]            start node I; it runs the startup check only with asks
 //	rot node=I [lose=K]              remove the last K records of a stopped node, which notices the damage
 //	torn node=I [lose=K] [copy]      like rot, but the log looks as after an unfinished write, or is a copy
+//	torn node=I reboot               like torn, as after a reboot under relaxed fsync
 //	rollback node=I lose=K           like rot, but the node does not notice
 //	vouch node=I                     assert, as an operator, that node I has lost nothing
 //	snap node=I                      take a snapshot and trim the log
@@ -294,6 +295,8 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		tr.c.rot(nd, arg("lose", 0))
 		if nd.recoveryReason = unfinishedWrite; d.HasArg("copy") {
 			nd.recoveryReason = copiedLog
+		} else if d.HasArg("reboot") {
+			nd.recoveryReason = unsyncedLog
 		}
 	case "vouch":
 		nd.recoveryReason, nd.vouched = "", true

@@ -118,6 +118,7 @@ type recoveryState struct {
 	tornTail   bool     // all that is missing looks like an unfinished write; see torn_tail.go
 	copied     bool     // with tornTail: the log is a copy, which may lack more than its last write
 	needsAll   bool     // with copied: the log may have been in use when it was copied
+	rebooted   bool     // with copied: see State.Rebooted
 	bestEffort nodeSet  // peers whose reply does not count toward a recovery quorum
 }
 

@@ -175,14 +175,15 @@ func (p *proc) acceptTornTail() {
 // a node in a group from which it has been removed.
 func (w *world) awaitRecovery() {
 	recovers := func(r *replica) bool {
-		if r.p.lossState.tornTail && !r.member() && !r.o.hasVoter(r.p.id) {
-			return false // after a move or a reboot, a joining node waits for a leader that adds it
+		if r.p.disk.isCopy && r.p.lossState.tornTail && !r.member() && !r.o.hasVoter(r.p.id) {
+			return false // after a move, a joining node waits for a leader that adds it
 		}
 		return r.p.lossState.recovering>>r.o.g&1 != 0 && (r.member() || !r.d.Status().Removed)
 	}
 	recoveringNode := func() *proc {
 		for _, p := range w.procs {
-			if w.working(p) && slices.ContainsFunc(p.reps, recovers) && !(p.auxiliary() && w.mainLost()) {
+			lacksPeers := p.auxiliary() && w.mainLost() && (!p.lossState.tornTail || p.disk.isCopy)
+			if w.working(p) && slices.ContainsFunc(p.reps, recovers) && !lacksPeers {
 				return p
 			}
 		}

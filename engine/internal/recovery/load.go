@@ -262,7 +262,7 @@ func (l *Loader) applyRecoveryMark() error {
 			if l.StrictTornTail {
 				g.state.Copied(why)
 			} else {
-				g.state.Moved(why)
+				g.state.Rebooted(why)
 			}
 		}
 		return nil
