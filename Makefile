@@ -79,14 +79,14 @@ arm64: ## make quick for arm64, emulated; needs qemu-user-static and Linux 6.7
 newcomer: ## the README's two commands as the user nobody, from an archive of HEAD in an odd path; needs root
 	@.ci/platform newcomer
 
-# gotest runs go test with the arguments $(1), and prints progress and failures (internal/testlog, with the flags $(2)).
+# gotest runs go test with the arguments $(1), and prints progress and failures (internal/test/testlog, with the flags $(2)).
 # It appends the results to the file $TEST_LEDGER, if that is set, for .ci/audit. The command is linked once for all
 # packages. Most tests wait more than they compute, so more of them run at a time than there are cores. 'make lint'
 # vets. The compiler is faster if it collects garbage only when it nears the memory limit.
 define gotest
 @export GOGC=off GOMEMLIMIT=768MiB TEST_BINARY="$$PWD/.test/paxbench"; \
 echo 'compiling (about two minutes the first time)'; \
-$(GO) build -p 4 -ldflags=-w -o .test/ ./cmd/paxbench ./internal/testlog; \
+$(GO) build -p 4 -ldflags=-w -o .test/ ./cmd/paxbench ./internal/test/testlog; \
 $(GO) test -C $(MODULE) -json -count 1 -vet=off -exec 'env -u GOGC -u GOMEMLIMIT' -timeout 20m $(1) $(filter-out -v,$(TESTFLAGS)) 2>&1 | \
   (trap '' INT; tee -a "$${TEST_LEDGER:-/dev/null}") | .test/testlog $(2) $(filter -v,$(TESTFLAGS))
 endef
@@ -101,7 +101,7 @@ test: ## all tests but the long ones (TESTFLAGS=-v names each)
 quick: ## what to run while working, under a minute: skips the slow tests and most that start processes
 	$(call gotest,-p 5 -short $(SLOWEST) ./...)
 
-# The tests that use internal/testlong, and their packages.
+# The tests that use internal/test/testlong, and their packages.
 LONG_FILES = $(shell grep -rlE --include='*_test.go' 'testlong\.(Only|Enabled)' .)
 LONG_TESTS = $(shell awk -F '[ ()]' '/^func /{name=$$2} /testlong\.(Only|Enabled)/{print name}' $(LONG_FILES) | paste -sd '|' -)
 
@@ -120,7 +120,7 @@ pages: ## render every kind of page and every published plot in Chromium, and fa
 	$(call gotest,-tags pages -run '^TestLayout' ./bench/report)
 
 compat: ## compare the API, commands, flags, JSON fields and metrics with the releases; needs the repository's history
-	$(call gotest,-trimpath -tags compat ./internal/compat,-logs)
+	$(call gotest,-trimpath -tags compat ./internal/test/compat,-logs)
 
 check: ## everything that a change must pass; .ci/run has the list
 	@.ci/run
@@ -135,7 +135,7 @@ lint: ## gofmt, go vet, staticcheck (pinned; fetched on first use)
 	@files=$$(gofmt -l .); if [ -n "$$files" ]; then echo "not gofmt'ed:"; echo "$$files"; exit 1; fi
 	$(GO) vet ./...
 	$(GO) vet -tags invariants $(CORE)
-	$(GO) vet -tags compat ./internal/compat
+	$(GO) vet -tags compat ./internal/test/compat
 	$(GO) vet -tags pages ./bench/report
 	$(GO) vet -tags compose ./deploy
 	$(STATICCHECK) ./...
@@ -189,8 +189,8 @@ fuzz: ## every fuzz target for FUZZTIME=30s each
 sim: ## simulated clusters with faults: SEEDS=10000 new schedules, or those from SEED=n on, or SEED=n REPLAY=1 one again with its trace; SIMFLAGS=--beyond for losses beyond survival
 	$(GO) run ./cmd/paxbench sim $(if $(REPLAY),--trace --seed $(or $(SEED),1),--seeds $(SEEDS) $(if $(SEED),--seed $(SEED),--fresh)) $(SIMFLAGS)
 
-monkey: ## an operator's commands and mistakes against real processes: SEQUENCES=50 new ones, or those from SEED=n on; see internal/monkey
-	TEST_LONG=1 $(GO) test -count 1 -timeout 0 -parallel 6 -v -run '^TestMonkey$$' ./internal/monkey \
+monkey: ## an operator's commands and mistakes against real processes: SEQUENCES=50 new ones, or those from SEED=n on; see internal/test/monkey
+	TEST_LONG=1 $(GO) test -count 1 -timeout 0 -parallel 6 -v -run '^TestMonkey$$' ./internal/test/monkey \
 	  -args -monkey.sequences=$(SEQUENCES) -monkey.seed=$(or $(SEED),0) $(MONKEYFLAGS) | grep --line-buffered -v '^=== '
 
 PLANTED = $(sort $(dir $(shell grep -rl --include='*_test.go' '^//go:build planted' .)))
@@ -209,16 +209,16 @@ search: ## random inputs to the core alone, in all modes, with new seeds for FOR
 	$(GO) test -count 1 -timeout 0 -run '^TestRandomSchedules$$' -v ./engine/paxos -args -paxos.for=$(FOR)
 
 mutants: ## 100 random one-line mistakes, and the test that notices each; an hour or two (SEED=n, ONLY=regexp of file:line)
-	ulimit -d 6000000 || true; $(GO) test -count 1 -timeout 0 -v ./internal/mutate -args -seed $(or $(SEED),1) -only '$(ONLY)' \
+	ulimit -d 6000000 || true; $(GO) test -count 1 -timeout 0 -v ./internal/test/mutate -args -seed $(or $(SEED),1) -only '$(ONLY)' \
 	  -draw engine/paxos=40,engine/internal/replica=20,engine/internal/apply=20,engine/internal/commit=10,engine/internal/forward=10 \
 	  -then 'engine/sim engine/sim/explore engine engine/enginetest engine/kv/... engine/client'
 
 clauses: ## each clause of each && and || dropped in turn (PACKAGES='engine/paxos engine/wal', THEN=more packages to test, ONLY=regexp of file:line, BUDGET=2s of tests for each)
-	ulimit -d 6000000 || true; $(GO) test -count 1 -timeout 0 -v ./internal/mutate -args -only '$(ONLY)' \
+	ulimit -d 6000000 || true; $(GO) test -count 1 -timeout 0 -v ./internal/test/mutate -args -only '$(ONLY)' \
 	  -clauses '$(or $(PACKAGES),engine/internal/identity)' -then '$(THEN)' -budget $(or $(BUDGET),2s)
 
 survivors: ## like clauses, and then each survivor runs in the simulator (PACKAGES='engine/paxos engine/wal', SCHEDULES=500, SEED=n, ONLY, BUDGET, LIMIT=10m for a random sample)
-	ulimit -d 6000000 || true; $(GO) test -count 1 -timeout 0 -v ./internal/mutate -args -only '$(ONLY)' \
+	ulimit -d 6000000 || true; $(GO) test -count 1 -timeout 0 -v ./internal/test/mutate -args -only '$(ONLY)' \
 	  -clauses '$(or $(PACKAGES),engine/paxos engine/wal)' -budget $(or $(BUDGET),5s) \
 	  -schedules $(or $(SCHEDULES),500) -seed $(or $(SEED),1) -limit $(or $(LIMIT),0)
 

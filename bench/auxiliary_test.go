@@ -8,7 +8,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // auxiliaryRun runs three processes with node 3 as an auxiliary node. It returns the result and node 3's entry in it.

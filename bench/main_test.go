@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/load"
-	"github.com/paxbench/paxbench/internal/testbin"
+	"github.com/paxbench/paxbench/internal/test/testbin"
 )
 
 // program is the binary that runs the nodes in these tests. It is built without the race detector.

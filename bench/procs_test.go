@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/bench/cluster"
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // TestRunProcs checks that the nodes run with the GOMAXPROCS that the result records. Otherwise results with different

@@ -17,10 +17,10 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/foreign"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/buildinfo"
-	"github.com/paxbench/paxbench/internal/nodeconfig"
-	"github.com/paxbench/paxbench/internal/setting"
-	"github.com/paxbench/paxbench/internal/units"
+	"github.com/paxbench/paxbench/internal/base/buildinfo"
+	"github.com/paxbench/paxbench/internal/base/setting"
+	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 )
 
 // Recorded returns the configuration in the form that results store.

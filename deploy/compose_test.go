@@ -20,7 +20,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/testrelease"
+	"github.com/paxbench/paxbench/internal/test/testrelease"
 )
 
 // prelude precedes every script. It restores what a recipe has exported, gives 'docker build' the local base images and no

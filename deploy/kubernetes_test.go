@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // TestKubernetes decodes the manifests strictly into the Kubernetes API types. Otherwise an unknown field would go

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/snapshot"
-	"github.com/paxbench/paxbench/internal/health"
+	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )

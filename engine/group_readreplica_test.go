@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // TestReadReplica checks that a read replica catches up and answers stale reads, but never leads or counts toward a

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"math"
 
-	"github.com/paxbench/paxbench/internal/budget"
+	"github.com/paxbench/paxbench/internal/base/budget"
 	"github.com/paxbench/paxbench/wire"
 )
 

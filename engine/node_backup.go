@@ -7,7 +7,7 @@ import (
 	"io"
 
 	"github.com/paxbench/paxbench/engine/snapshot"
-	"github.com/paxbench/paxbench/internal/backupfile"
+	"github.com/paxbench/paxbench/internal/adminapi/backupfile"
 )
 
 // Backup writes a backup of all groups to w, for [Restore] or 'paxbench restore', and returns each group's

@@ -8,7 +8,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/transient"
-	"github.com/paxbench/paxbench/internal/health"
+	"github.com/paxbench/paxbench/internal/adminapi/health"
 )
 
 // In each interval, the node scrubs a part of the stores of at most scrubGroups groups.

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // lockedBuffer is a bytes.Buffer for log output that is safe for concurrent use.

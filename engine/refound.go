@@ -10,8 +10,8 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/backupfile"
-	"github.com/paxbench/paxbench/internal/newdir"
+	"github.com/paxbench/paxbench/internal/adminapi/backupfile"
+	"github.com/paxbench/paxbench/internal/adminapi/newdir"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/paxbench/paxbench/internal/huge"
+	"github.com/paxbench/paxbench/internal/base/huge"
 )
 
 // Buffer is a pooled, reference-counted byte buffer. Get returns it with one reference. Code that keeps a buffer beyond

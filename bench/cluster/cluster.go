@@ -14,7 +14,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/bench/internal/launch"
-	"github.com/paxbench/paxbench/internal/child"
+	"github.com/paxbench/paxbench/internal/base/child"
 )
 
 type (

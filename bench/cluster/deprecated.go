@@ -13,7 +13,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/bench/internal/launch"
-	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/base/await"
 )
 
 // Procs is a value of GOMAXPROCS and its source.

@@ -15,9 +15,9 @@ import (
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/await"
-	"github.com/paxbench/paxbench/internal/child"
-	"github.com/paxbench/paxbench/internal/rounds"
+	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/base/child"
+	"github.com/paxbench/paxbench/internal/bench/rounds"
 )
 
 // Answer is one line of output from `paxbench slices`: either a slice or the final verdict.

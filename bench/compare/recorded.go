@@ -11,7 +11,7 @@ import (
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/input"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/bounded"
+	"github.com/paxbench/paxbench/internal/base/bounded"
 )
 
 // HostError reports that the recorded sets come from different kinds of machines, or differently shaped networks.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/rounds"
+	"github.com/paxbench/paxbench/internal/bench/rounds"
 )
 
 // Order describes one run for a Runner to perform.

@@ -25,7 +25,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/own"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/workload"
-	"github.com/paxbench/paxbench/internal/nodeconfig"
+	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"github.com/paxbench/paxbench/wire"
 )
 

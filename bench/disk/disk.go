@@ -2,7 +2,7 @@
 // released names of code that lives in an internal package.
 package disk
 
-import "github.com/paxbench/paxbench/internal/faultdisk"
+import "github.com/paxbench/paxbench/internal/ops/faultdisk"
 
 type (
 	// Disk holds the current conditions of a node's file systems. It is safe for concurrent use.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/prometheus/procfs"
 )
 

@@ -7,7 +7,7 @@ import (
 	"os"
 	"sync"
 
-	"github.com/paxbench/paxbench/internal/buildinfo"
+	"github.com/paxbench/paxbench/internal/base/buildinfo"
 )
 
 // Version returns the source version recorded in this binary. It does not consult the working directory, which may be a

@@ -13,7 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
-	"github.com/paxbench/paxbench/internal/rounds"
+	"github.com/paxbench/paxbench/internal/bench/rounds"
 )
 
 // runAt returns a valid run with the given throughput.

@@ -16,8 +16,8 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/engine/client"
-	"github.com/paxbench/paxbench/internal/rounds"
-	"github.com/paxbench/paxbench/internal/units"
+	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/internal/bench/rounds"
 )
 
 // Names of the scenarios.

@@ -14,7 +14,7 @@ import (
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
-	"github.com/paxbench/paxbench/internal/rounds"
+	"github.com/paxbench/paxbench/internal/bench/rounds"
 )
 
 // Search finds the highest open-loop rate at which a cluster meets its objectives.

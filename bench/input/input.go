@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/paxbench/paxbench/internal/bounded"
-	"github.com/paxbench/paxbench/internal/plaintext"
+	"github.com/paxbench/paxbench/internal/base/bounded"
+	"github.com/paxbench/paxbench/internal/base/plaintext"
 )
 
 // ReadFile reads a text file of at most 64 MiB and converts it as Text does. Errors name the file.

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // counted is a target that records the time and size of each submitted block.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // TestSwapLosesNothing swaps out the interval statistics while a worker is recording. If the handoff lost a count, the

@@ -3,7 +3,7 @@ package load
 import (
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // TestStretches adds many intervals and checks that the resulting Stretch values leave no gaps in time and keep every

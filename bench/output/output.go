@@ -7,7 +7,7 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/paxbench/paxbench/internal/outfile"
+	"github.com/paxbench/paxbench/internal/base/outfile"
 )
 
 // Write writes data to path.

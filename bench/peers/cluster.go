@@ -18,7 +18,7 @@ import (
 	"github.com/paxbench/paxbench/bench/peers/node"
 	"github.com/paxbench/paxbench/bench/peers/peer"
 	"github.com/paxbench/paxbench/bench/proxy"
-	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/base/await"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/peers/paxos"
 	"github.com/paxbench/paxbench/bench/peerstable"
-	"github.com/paxbench/paxbench/internal/rounds"
+	"github.com/paxbench/paxbench/internal/bench/rounds"
 )
 
 // curveRecord is a curve record that is being filled in.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/bench/peers/peer"
-	"github.com/paxbench/paxbench/internal/rounds"
+	"github.com/paxbench/paxbench/internal/bench/rounds"
 )
 
 // loadOf returns the load that a cell describes.

@@ -16,7 +16,7 @@ import (
 	"github.com/paxbench/paxbench/bench/output"
 	"github.com/paxbench/paxbench/bench/peers/peer"
 	"github.com/paxbench/paxbench/bench/peerstable"
-	"github.com/paxbench/paxbench/internal/bounded"
+	"github.com/paxbench/paxbench/internal/base/bounded"
 )
 
 // The record types are defined in the main module, which also renders them as tables.

@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/stats"
 	"github.com/paxbench/paxbench/bench/table"
-	"github.com/paxbench/paxbench/internal/rounds"
+	"github.com/paxbench/paxbench/internal/bench/rounds"
 )
 
 // KindCurve is the value of Head.Kind in a Curve.

@@ -15,7 +15,7 @@ import (
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/input"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/bounded"
+	"github.com/paxbench/paxbench/internal/base/bounded"
 )
 
 // SchemaVersion is the schema version of all records in this package.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/internal/alarm"
-	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/base/await"
 )
 
 // chunk is the data from one read, together with its earliest delivery time. It is empty at the end of a stream.

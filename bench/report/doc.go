@@ -12,7 +12,7 @@ import (
 	"io"
 
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/plaintext"
+	"github.com/paxbench/paxbench/internal/base/plaintext"
 )
 
 // Run is a result together with the name that identifies it in a report, usually its file name.

@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/paxbench/paxbench/internal/plaintext"
+	"github.com/paxbench/paxbench/internal/base/plaintext"
 )
 
 // Markdown writes the runs as a CI step summary. If there are several, it writes a summary table followed by a

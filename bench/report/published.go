@@ -17,8 +17,8 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/base/bounded"
 	"github.com/paxbench/paxbench/internal/bench/systems"
-	"github.com/paxbench/paxbench/internal/bounded"
 )
 
 // These are the names of the files of a published set, relative to its directory.

@@ -14,9 +14,9 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/stats"
 	"github.com/paxbench/paxbench/bench/table"
-	"github.com/paxbench/paxbench/internal/plaintext"
-	"github.com/paxbench/paxbench/internal/rounds"
-	"github.com/paxbench/paxbench/internal/units"
+	"github.com/paxbench/paxbench/internal/base/plaintext"
+	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/internal/bench/rounds"
 )
 
 // PlotsDir is the subdirectory of the records' directory that holds the plots for BENCHMARKS.md.

@@ -15,9 +15,9 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/base/plaintext"
+	"github.com/paxbench/paxbench/internal/base/units"
 	"github.com/paxbench/paxbench/internal/bench/systems"
-	"github.com/paxbench/paxbench/internal/plaintext"
-	"github.com/paxbench/paxbench/internal/units"
 )
 
 // publishedSystems is a published comparison of systems under one condition.

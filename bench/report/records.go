@@ -13,7 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/peerstable"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/bounded"
+	"github.com/paxbench/paxbench/internal/base/bounded"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/plaintext"
+	"github.com/paxbench/paxbench/internal/base/plaintext"
 )
 
 // row is one row of a rows chart. It is drawn as a bar up to value.

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/paxbench/paxbench/internal/plaintext"
+	"github.com/paxbench/paxbench/internal/base/plaintext"
 )
 
 // colors is the number of distinct line colors. Further lines reuse them.

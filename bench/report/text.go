@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/paxbench/paxbench/internal/plaintext"
+	"github.com/paxbench/paxbench/internal/base/plaintext"
 )
 
 // Charts are laid out with these sizes, in viewBox units. The font is large so that it stays readable when a chart is

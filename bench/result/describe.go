@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/bench/env"
-	"github.com/paxbench/paxbench/internal/units"
+	"github.com/paxbench/paxbench/internal/base/units"
 )
 
 // This file builds the sentences and table rows of a run's report.

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/paxbench/paxbench/internal/plaintext"
+	"github.com/paxbench/paxbench/internal/base/plaintext"
 )
 
 // GoBench writes the run in the Go benchmark format (golang.org/design/14313-benchmark-format), which benchstat reads.

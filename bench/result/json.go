@@ -10,7 +10,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/input"
 	"github.com/paxbench/paxbench/bench/table"
-	"github.com/paxbench/paxbench/internal/bounded"
+	"github.com/paxbench/paxbench/internal/base/bounded"
 )
 
 // MarshalJSON implements json.Marshaler. If the run violated safety, it writes zeros for the performance numbers and

@@ -12,7 +12,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/reason"
-	"github.com/paxbench/paxbench/internal/units"
+	"github.com/paxbench/paxbench/internal/base/units"
 )
 
 // SLO is a service-level objective. Result.Check fills in the measured value and whether the objective was met.

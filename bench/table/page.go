@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/paxbench/paxbench/internal/plaintext"
+	"github.com/paxbench/paxbench/internal/base/plaintext"
 )
 
 // Page is a report that consists of a description of the setup, tables and verdicts. The text format puts the verdicts

@@ -4,8 +4,8 @@ package table
 import (
 	"io"
 
-	"github.com/paxbench/paxbench/internal/plaintext"
-	"github.com/paxbench/paxbench/internal/tabular"
+	"github.com/paxbench/paxbench/internal/base/plaintext"
+	"github.com/paxbench/paxbench/internal/base/tabular"
 )
 
 // Table holds rows of plain-text cells.

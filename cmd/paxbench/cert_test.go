@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport/certs"
-	"github.com/paxbench/paxbench/internal/testcluster"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
 )
 
 // TestCertSaysWhatItDoes checks that the cert command tells the user when it creates a certificate authority or

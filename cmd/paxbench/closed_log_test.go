@@ -5,7 +5,7 @@ import (
 	"os/exec"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/testcluster"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
 )
 
 // A node whose log has no reader any more must keep serving, and must still stop cleanly.

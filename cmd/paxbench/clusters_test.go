@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // TestCommandsAgreeOnCluster covers a member that has lost its data and bootstrapped on its own, so that it leads at the

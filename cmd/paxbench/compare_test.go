@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // runCompareProcess runs "paxbench compare" on one-node clusters and waits for it to exit. It calls at for the

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/bounded"
+	"github.com/paxbench/paxbench/internal/base/bounded"
 )
 
 // TestRunConfigInOtherCommands checks that a setting of run that does not suit another command is refused clearly,

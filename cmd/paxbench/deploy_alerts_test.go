@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // TestDeployedAlertsSeeMissingPods checks that an alert fires when pods disappear, even though Prometheus then stops

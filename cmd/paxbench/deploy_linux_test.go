@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // network simulates several machines as network namespaces on one bridge. They resolve names through a shared hosts

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // TestScenarioUsage checks that the experiment commands reject invalid arguments before they start, because an

@@ -7,7 +7,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // TestGroupsAreMeasured runs the groups command with real processes. It checks that every column of the result is

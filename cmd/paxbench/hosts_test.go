@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // inLab runs a shell script beside the hosts of bench/lab.sh, and checks that its output matches every pattern. In the

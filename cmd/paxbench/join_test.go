@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/testcluster"
-	"github.com/paxbench/paxbench/internal/testlong"
-	"github.com/paxbench/paxbench/internal/testrelease"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
+	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testrelease"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
-	"github.com/paxbench/paxbench/internal/testcluster"
-	"github.com/paxbench/paxbench/internal/testlong"
-	"github.com/paxbench/paxbench/internal/testrelease"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
+	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testrelease"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/testcluster"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
 )
 
 // TestKVCommands runs each subcommand against a node with the store on disk. It then checks that the keys survive a

@@ -12,10 +12,10 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
-	"github.com/paxbench/paxbench/internal/child"
-	"github.com/paxbench/paxbench/internal/diagnose"
-	"github.com/paxbench/paxbench/internal/members"
-	"github.com/paxbench/paxbench/internal/testbin"
+	"github.com/paxbench/paxbench/internal/base/child"
+	"github.com/paxbench/paxbench/internal/ops/diagnose"
+	"github.com/paxbench/paxbench/internal/ops/members"
+	"github.com/paxbench/paxbench/internal/test/testbin"
 )
 
 // program is the path of the paxbench binary that these tests start. It is built without the race detector.

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // plantedProgram builds this command with a bug in its engine.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/testcluster"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
 )
 
 // TestMetricsReference checks that the reference page lists exactly the metrics of a running node, with their types and

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/newdir"
+	"github.com/paxbench/paxbench/internal/adminapi/newdir"
 )
 
 // TestRestoreKilled kills the restore command while it is restoring a backup onto a new volume. The serve command must

@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
-	"github.com/paxbench/paxbench/internal/backupfile"
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/adminapi/backupfile"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/spf13/pflag"
 )
 

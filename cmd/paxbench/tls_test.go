@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/cluster"
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/cluster"
-	"github.com/paxbench/paxbench/internal/testcluster"
-	"github.com/paxbench/paxbench/internal/testlong"
-	"github.com/paxbench/paxbench/internal/testrelease"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
+	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testrelease"
 	"github.com/paxbench/paxbench/wire"
 )
 

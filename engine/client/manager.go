@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/base/await"
 )
 
 // manager is the client's background goroutine. It enforces timeouts, and connects the search to the clock, the network

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/census"
+	"github.com/paxbench/paxbench/internal/adminapi/census"
 )
 
 // This file decides which node to believe when nodes report different cluster UUIDs. Package census has the rule.

@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/internal/testalloc"
+	"github.com/paxbench/paxbench/internal/test/testalloc"
 	"github.com/paxbench/paxbench/wire"
 )
 

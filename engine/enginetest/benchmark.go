@@ -13,8 +13,8 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/workload"
-	disk "github.com/paxbench/paxbench/internal/machine"
-	"github.com/paxbench/paxbench/internal/testcluster"
+	disk "github.com/paxbench/paxbench/internal/base/machine"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
 

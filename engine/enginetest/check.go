@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/internal/testcluster"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
 

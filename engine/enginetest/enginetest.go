@@ -37,7 +37,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/clock"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/testcluster"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/internal/testcluster"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/notice"
-	"github.com/paxbench/paxbench/internal/budget"
+	"github.com/paxbench/paxbench/internal/base/budget"
 	"github.com/paxbench/paxbench/wire"
 )
 

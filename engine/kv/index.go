@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"hash/maphash"
 
-	"github.com/paxbench/paxbench/internal/huge"
+	"github.com/paxbench/paxbench/internal/base/huge"
 )
 
 // index is a hash table from keys to records. It does not store the keys, so a lookup causes two cache misses, one for

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // TestIndexAgainstMap compares the index with a map while the index grows. It covers the empty key, keys that are

@@ -3,7 +3,7 @@ package kv
 import (
 	"sync/atomic"
 
-	"github.com/paxbench/paxbench/internal/huge"
+	"github.com/paxbench/paxbench/internal/base/huge"
 )
 
 // records stores records by position, and supports cheap read-only views for snapshots. One goroutine owns it. Other

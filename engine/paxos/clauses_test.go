@@ -7,7 +7,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// The tests in this file each fail if one clause of a safety condition is dropped; see internal/mutate.
+// The tests in this file each fail if one clause of a safety condition is dropped; see internal/test/mutate.
 
 // TestAckRunJoinsOnlyItsOwnVotes checks that one acknowledgment never claims a vote that differs from the one cast.
 func TestAckRunJoinsOnlyItsOwnVotes(t *testing.T) {

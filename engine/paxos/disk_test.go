@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // slowDisks runs a cluster in which each write of node i takes ticks[i] ticks, with a client that proposes one value at a

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // TestContendedProposers checks that competing proposers in basic mode do not livelock when a Paxos round lasts many

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // TestFences has so many callers of Do that later blocks overtake abandoned ones, which a fence must then stop.

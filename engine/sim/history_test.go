@@ -5,7 +5,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/history"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // TestHistoryIsJudged checks that the clients' histories really reach the linearizability checker. It falsifies one

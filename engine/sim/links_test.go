@@ -3,7 +3,7 @@ package sim
 import (
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // TestFullLinks fills links of every bandwidth and length with values of every size. A cluster that resends what is

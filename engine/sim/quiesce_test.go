@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // TestQuiescentGroupsWake checks that idle groups quiesce and still make progress. It catches a quiescent group that

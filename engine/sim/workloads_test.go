@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // TestWorkloads forces what only some default schedules have: forwarded writes, leader jobs, frames that are held back,

@@ -6,7 +6,7 @@ import (
 	"os"
 
 	"github.com/paxbench/paxbench/engine/internal/unlink"
-	"github.com/paxbench/paxbench/internal/owner"
+	"github.com/paxbench/paxbench/internal/base/owner"
 )
 
 // FS is the file system interface that this package uses. Wherever an FS is accepted, nil means the operating system's

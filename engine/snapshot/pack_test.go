@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // rows returns n bytes that compression shrinks by about a third.

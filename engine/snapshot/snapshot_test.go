@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/base/await"
 )
 
 // route is the list of addresses at which a link dials its peer. To change the list, the link replaces the route and

@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/openfiles"
+	"github.com/paxbench/paxbench/internal/base/openfiles"
 )
 
 // This file keeps clients from using up the file descriptors that the node needs for its log, its snapshots, its

@@ -13,9 +13,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/budget"
-	"github.com/paxbench/paxbench/internal/hidden"
-	"github.com/paxbench/paxbench/internal/openfiles"
+	"github.com/paxbench/paxbench/internal/base/budget"
+	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/base/openfiles"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 var scriptsFlag = flag.Int("wal.scripts", 1,

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // smallScript produces a log that is small enough for a test to flip each of its bits. The log ends up with two

@@ -19,8 +19,8 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/system"
 	"github.com/paxbench/paxbench/engine/history"
-	"github.com/paxbench/paxbench/internal/testbin"
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testbin"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // These tests run the example, and with it the benchmark's side of every adapter, with real processes. The test binary

@@ -22,7 +22,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/custom"
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 var kills = flag.Int("kills", 3, "number of processes to kill")

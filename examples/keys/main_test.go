@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // asService is the environment variable that makes the test binary run as the service.

@@ -11,7 +11,7 @@ import (
 	"github.com/paxbench/paxbench/bench/disk"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/proxy"
-	"github.com/paxbench/paxbench/internal/units"
+	"github.com/paxbench/paxbench/internal/base/units"
 )
 
 // Params are a fault's parameters. Each kind accepts a subset of them. A zero field means that the parameter was not

@@ -13,8 +13,8 @@ import (
 	"sync"
 
 	"github.com/paxbench/paxbench/bench/env"
-	"github.com/paxbench/paxbench/internal/await"
-	"github.com/paxbench/paxbench/internal/child"
+	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/base/child"
 )
 
 // Local is this machine, used without an agent. Its ports are on the loopback interface.

@@ -4,7 +4,7 @@ import (
 	"io"
 	"os/exec"
 
-	"github.com/paxbench/paxbench/internal/child"
+	"github.com/paxbench/paxbench/internal/base/child"
 )
 
 // This file offers package child in the form that package cluster has released.

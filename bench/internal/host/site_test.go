@@ -19,8 +19,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/child"
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/base/child"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // TestOpenRefuses checks that a plan that cannot work is refused with its cause before ssh runs, and leaves nothing.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 var labHosts = []string{"h1", "h2", "h3"}

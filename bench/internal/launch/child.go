@@ -10,10 +10,10 @@ import (
 
 	"github.com/paxbench/paxbench/bench/disk"
 	"github.com/paxbench/paxbench/bench/internal/host"
-	"github.com/paxbench/paxbench/internal/await"
-	"github.com/paxbench/paxbench/internal/child"
-	"github.com/paxbench/paxbench/internal/machine"
-	"github.com/paxbench/paxbench/internal/nodeconfig"
+	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/base/child"
+	"github.com/paxbench/paxbench/internal/base/machine"
+	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 )
 
 // ProgramCommand is the first argument of a program that uses package custom.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/disk"
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/internal/nodeconfig"
+	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"golang.org/x/sys/unix"
 )
 

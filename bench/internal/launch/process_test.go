@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/disk"
-	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/ops/admin"
 	"golang.org/x/sys/unix"
 )
 

@@ -6,8 +6,8 @@ import (
 	"iter"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/admin"
-	"github.com/paxbench/paxbench/internal/members"
+	"github.com/paxbench/paxbench/internal/ops/admin"
+	"github.com/paxbench/paxbench/internal/ops/members"
 	"github.com/paxbench/paxbench/wire"
 )
 

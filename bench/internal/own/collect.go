@@ -10,8 +10,8 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/internal/admin"
-	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/ops/admin"
 )
 
 // sampleEvery is how often the nodes' counters are read. If a node is killed, the totals miss only the work that it did

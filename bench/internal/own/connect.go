@@ -15,7 +15,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/engine/transport/certs"
-	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/ops/admin"
 )
 
 // GenerateCommand is the subcommand that runs Generate.

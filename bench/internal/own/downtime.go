@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/admin"
+	"github.com/paxbench/paxbench/internal/ops/admin"
 )
 
 // The values of Config.Fill, and the size limit for FillAuto. Package bench describes them.

@@ -6,7 +6,7 @@ import (
 	"hash/maphash"
 
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/nodeconfig"
+	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 )
 
 // quick returns the settings for a small run of three nodes in this process: about a thousand writes. It skips the test

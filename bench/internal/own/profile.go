@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/output"
-	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -15,8 +15,8 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/internal/admin"
-	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
 )
 

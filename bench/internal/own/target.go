@@ -11,8 +11,8 @@ import (
 
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/engine/client"
-	"github.com/paxbench/paxbench/internal/admin"
-	"github.com/paxbench/paxbench/internal/openfiles"
+	"github.com/paxbench/paxbench/internal/base/openfiles"
+	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
 )
 

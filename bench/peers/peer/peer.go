@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/peerstable"
-	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/base/await"
 )
 
 // Config describes the replica to open.

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"sync"
 
-	"github.com/paxbench/paxbench/internal/health"
+	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 	"io"
 
 	"github.com/paxbench/paxbench/engine/api"
-	"github.com/paxbench/paxbench/internal/health"
+	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/wire"
 )
 

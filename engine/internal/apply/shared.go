@@ -4,7 +4,7 @@ import (
 	"go.uber.org/atomic"
 
 	"github.com/paxbench/paxbench/engine/internal/aligned"
-	"github.com/paxbench/paxbench/internal/budget"
+	"github.com/paxbench/paxbench/internal/base/budget"
 	"github.com/paxbench/paxbench/wire"
 )
 

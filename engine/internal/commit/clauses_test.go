@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/internal/testcluster"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
 )
 
 // impatientHost gives up at once when the disk is full.

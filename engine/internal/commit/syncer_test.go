@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/internal/testcluster"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -16,8 +16,8 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/engine/internal/linger"
 	"github.com/paxbench/paxbench/engine/internal/request"
-	"github.com/paxbench/paxbench/internal/await"
-	"github.com/paxbench/paxbench/internal/budget"
+	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/base/budget"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )

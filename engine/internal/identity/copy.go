@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/owner"
+	"github.com/paxbench/paxbench/internal/base/owner"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/client"
-	"github.com/paxbench/paxbench/internal/await"
-	"github.com/paxbench/paxbench/internal/reconfig"
+	"github.com/paxbench/paxbench/internal/adminapi/reconfig"
+	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/internal/newdir"
+	"github.com/paxbench/paxbench/internal/adminapi/newdir"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/engine/api"
-	"github.com/paxbench/paxbench/internal/reconfig"
+	"github.com/paxbench/paxbench/internal/adminapi/reconfig"
 	"github.com/paxbench/paxbench/wire"
 )
 

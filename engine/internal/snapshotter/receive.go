@@ -7,7 +7,7 @@ import (
 	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/snapshot"
-	"github.com/paxbench/paxbench/internal/budget"
+	"github.com/paxbench/paxbench/internal/base/budget"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -25,7 +25,7 @@ import (
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/internal/tables"
 	snapfile "github.com/paxbench/paxbench/engine/snapshot"
-	"github.com/paxbench/paxbench/internal/openfiles"
+	"github.com/paxbench/paxbench/internal/base/openfiles"
 )
 
 // New returns a store for engine.Config.NewStateMachine. It accepts the same commands and queries as kv.KV, and gives

@@ -21,8 +21,8 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/internal/unlink"
-	"github.com/paxbench/paxbench/internal/await"
-	"github.com/paxbench/paxbench/internal/owner"
+	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/base/owner"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -19,7 +19,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/kv"
 	snapfile "github.com/paxbench/paxbench/engine/snapshot"
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // sample returns a kv.db that f9f75f0a wrote.

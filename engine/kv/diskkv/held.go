@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/vfs"
 
-	"github.com/paxbench/paxbench/internal/openfiles"
+	"github.com/paxbench/paxbench/internal/base/openfiles"
 )
 
 // heldTables keeps an instance's tables open from their creation on. Pebble opens a table only when it reads it, which

@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/vfs"
 
 	"github.com/paxbench/paxbench/engine/kv/internal/tables"
-	"github.com/paxbench/paxbench/internal/openfiles"
+	"github.com/paxbench/paxbench/internal/base/openfiles"
 )
 
 // appender writes bodies to the newest value file. It reports errors to the instance, and then does nothing more. It never

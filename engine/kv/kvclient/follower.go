@@ -13,7 +13,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/notice"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/internal/changes"
-	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/wire"
 )
 

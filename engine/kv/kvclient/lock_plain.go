@@ -8,7 +8,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/clock"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/internal/changes"
-	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/base/await"
 )
 
 // A plainRequest is the lockRequest for a cluster below level 3, whose store has no queues. All waiters watch the

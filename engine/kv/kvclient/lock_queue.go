@@ -11,7 +11,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/notice"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/internal/locks"
-	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/base/await"
 )
 
 const (

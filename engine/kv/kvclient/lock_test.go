@@ -15,7 +15,7 @@ import (
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/internal/locks"
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/testcluster"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
 )
 
 // A lock must stay with its holder for many times its time to live. A holder that is cut off must be told before the next

@@ -6,7 +6,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/paxos/conform"
 	"github.com/paxbench/paxbench/engine/paxos/conform/toy"
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // TestCorrectToyPasses checks that no case demands more than Paxos guarantees.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/base/await"
 )
 
 // Options configures an exploration.

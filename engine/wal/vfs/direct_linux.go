@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/paxbench/paxbench/internal/huge"
+	"github.com/paxbench/paxbench/internal/base/huge"
 )
 
 // directFile writes to a file with direct I/O (O_DIRECT), using a separate file descriptor. The zero value means that

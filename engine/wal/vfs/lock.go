@@ -9,7 +9,7 @@ import (
 	"os"
 	"strconv"
 
-	"github.com/paxbench/paxbench/internal/owner"
+	"github.com/paxbench/paxbench/internal/base/owner"
 	"golang.org/x/sys/unix"
 )
 

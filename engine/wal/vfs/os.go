@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/paxbench/paxbench/engine/internal/unlink"
-	"github.com/paxbench/paxbench/internal/owner"
+	"github.com/paxbench/paxbench/internal/base/owner"
 )
 
 // OS returns the operating system's file system.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/output"
 	"github.com/paxbench/paxbench/bench/report"
-	"github.com/paxbench/paxbench/internal/bounded"
+	"github.com/paxbench/paxbench/internal/base/bounded"
 )
 
 // Write generates the document file, its detail pages and its plots from the records in dir, and updates the generated

@@ -21,7 +21,7 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/child"
+	"github.com/paxbench/paxbench/internal/base/child"
 )
 
 // A Side describes how to run side A or side B.

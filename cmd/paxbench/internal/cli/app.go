@@ -10,9 +10,9 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/paxbench/paxbench/internal/buildinfo"
-	"github.com/paxbench/paxbench/internal/plaintext"
-	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/internal/base/buildinfo"
+	"github.com/paxbench/paxbench/internal/base/plaintext"
+	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )

@@ -1,7 +1,7 @@
 package cli
 
 import (
-	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/spf13/cobra"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
-	"github.com/paxbench/paxbench/internal/plaintext"
+	"github.com/paxbench/paxbench/internal/base/plaintext"
 )
 
 // These limits for a configuration file are checked before it is parsed, because the YAML parser needs quadratic time

@@ -5,7 +5,7 @@ import (
 	"io"
 	"os"
 
-	"github.com/paxbench/paxbench/internal/plaintext"
+	"github.com/paxbench/paxbench/internal/base/plaintext"
 	"golang.org/x/sys/unix"
 )
 

@@ -6,7 +6,7 @@ import (
 	"runtime"
 	"strings"
 
-	"github.com/paxbench/paxbench/internal/buildinfo"
+	"github.com/paxbench/paxbench/internal/base/buildinfo"
 	"github.com/paxbench/paxbench/wire/plant"
 	"github.com/spf13/cobra"
 )

@@ -20,8 +20,8 @@ import (
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
-	"github.com/paxbench/paxbench/internal/kvhttp"
-	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/internal/base/setting"
+	"github.com/paxbench/paxbench/internal/ops/kvhttp"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
-	"github.com/paxbench/paxbench/internal/lockrun"
+	"github.com/paxbench/paxbench/internal/ops/lockrun"
 )
 
 const lockHelp = `lock waits for the lock NAME, runs COMMAND, and releases the lock. It exits with the command's exit code.

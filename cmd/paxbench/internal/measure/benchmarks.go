@@ -8,9 +8,9 @@ import (
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/report"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/bench/points"
 	"github.com/paxbench/paxbench/internal/bench/publish"
-	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 )
 

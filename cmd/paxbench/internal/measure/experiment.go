@@ -10,8 +10,8 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
-	"github.com/paxbench/paxbench/internal/await"
-	"github.com/paxbench/paxbench/internal/machine"
+	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/base/machine"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )

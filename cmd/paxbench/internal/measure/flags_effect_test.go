@@ -16,7 +16,7 @@ import (
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/bench/sides"
 	"github.com/paxbench/paxbench/internal/bench/systems"
-	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/spf13/pflag"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
-	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"

@@ -7,7 +7,7 @@ import (
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
-	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/spf13/cobra"
 )
 

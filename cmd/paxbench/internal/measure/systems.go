@@ -14,9 +14,9 @@ import (
 	"github.com/paxbench/paxbench/bench/output"
 	"github.com/paxbench/paxbench/bench/report"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/bench/systems"
-	"github.com/paxbench/paxbench/internal/nodeconfig"
-	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"github.com/spf13/cobra"
 )
 

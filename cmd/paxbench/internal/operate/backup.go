@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
-	"github.com/paxbench/paxbench/internal/admin"
-	"github.com/paxbench/paxbench/internal/backup"
-	"github.com/paxbench/paxbench/internal/outfile"
-	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/internal/base/outfile"
+	"github.com/paxbench/paxbench/internal/base/setting"
+	"github.com/paxbench/paxbench/internal/ops/admin"
+	"github.com/paxbench/paxbench/internal/ops/backup"
 	"github.com/spf13/cobra"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/paxbench/paxbench/internal/nodehttp"
-	"github.com/paxbench/paxbench/internal/remedy"
+	"github.com/paxbench/paxbench/internal/ops/nodehttp"
+	"github.com/paxbench/paxbench/internal/ops/remedy"
 )
 
 // This file diagnoses problems with a node's listen address. Without --listen, a node listens on its own address from

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/machine"
-	"github.com/paxbench/paxbench/internal/nodeconfig"
+	"github.com/paxbench/paxbench/internal/base/machine"
+	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 )
 
 // TestServeWarnsAboutTmpfs checks that a node warns at startup if its data directory is in memory. Otherwise the

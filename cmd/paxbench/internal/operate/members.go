@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
-	"github.com/paxbench/paxbench/internal/admin"
-	"github.com/paxbench/paxbench/internal/members"
-	"github.com/paxbench/paxbench/internal/setting"
-	"github.com/paxbench/paxbench/internal/tabular"
+	"github.com/paxbench/paxbench/internal/base/setting"
+	"github.com/paxbench/paxbench/internal/base/tabular"
+	"github.com/paxbench/paxbench/internal/ops/admin"
+	"github.com/paxbench/paxbench/internal/ops/members"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )

@@ -6,8 +6,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/nodeconfig"
-	"github.com/paxbench/paxbench/internal/nodehttp"
+	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
+	"github.com/paxbench/paxbench/internal/ops/nodehttp"
 )
 
 // TestPortTaken checks that the error for a port in use distinguishes a listener from an outgoing connection that

@@ -5,11 +5,11 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
-	"github.com/paxbench/paxbench/internal/admin"
-	"github.com/paxbench/paxbench/internal/await"
-	"github.com/paxbench/paxbench/internal/diagnose"
-	"github.com/paxbench/paxbench/internal/plaintext"
-	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/base/plaintext"
+	"github.com/paxbench/paxbench/internal/base/setting"
+	"github.com/paxbench/paxbench/internal/ops/admin"
+	"github.com/paxbench/paxbench/internal/ops/diagnose"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
-	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )

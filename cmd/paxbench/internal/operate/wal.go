@@ -5,9 +5,9 @@ import (
 	"os"
 
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
-	"github.com/paxbench/paxbench/internal/datadir"
-	"github.com/paxbench/paxbench/internal/remedy"
-	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/internal/base/setting"
+	"github.com/paxbench/paxbench/internal/ops/datadir"
+	"github.com/paxbench/paxbench/internal/ops/remedy"
 	"github.com/spf13/cobra"
 )
 

@@ -1,0 +1,233 @@
+package diagnose
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// A Finding is a problem that needs the operator's attention, together with its remedy.
+type Finding struct {
+	Node wire.NodeID `json:"node,omitempty"` // 0 if the problem concerns the whole cluster
+	What string      `json:"what"`
+	Do   string      `json:"do"`
+}
+
+const (
+	lagThreshold = 128                    // in slots; followers of a busy leader are briefly several windows behind
+	lagSeconds   = 4                      // a node that lags for this long is not ready either
+	writeSlow    = 500 * time.Millisecond // a log write that takes this long is reported
+	writeHung    = 2 * time.Second        // a log write that takes this long is considered hung
+	diskReserve  = 256 << 20              // free bytes required on top of the space for a new log and a new snapshot
+)
+
+// busyRemedy is the advice for a node whose state machine hangs.
+const busyRemedy = "if the call does not return, restart the node. To find out first where it is stuck, use the " +
+	"profiles at the address of serve --pprof"
+
+const slowDiskRemedy = "look for other users of the disk, and for an IOPS limit or used-up burst credit"
+
+// slowestWrite returns the duration of a node's current or last log write, whichever is longer.
+func slowestWrite(st *engine.Status) time.Duration {
+	return time.Duration(max(st.WriteNanos, st.LastWriteNanos))
+}
+
+// findings returns the problems that need attention, first for the whole cluster and then for each member.
+func (s *Status) findings(leaderAnswers bool) (all []Finding) {
+	if s.Leader == 0 {
+		all = append(all, s.leaderless())
+	} else if !leaderAnswers {
+		all = append(all, Finding{s.Leader, fmt.Sprintf("node %d is the leader according to the others, but does not answer this machine", s.Leader),
+			"check the network path from this machine to the node; clients on this machine need it too"})
+	}
+	transient := func(more []Finding) {
+		all, s.unsettled = append(all, more...), s.unsettled || len(more) > 0
+	}
+	all = slices.Concat(all, s.identityFindings(), s.divergenceFindings(), s.groupFindings(), s.quotaFindings())
+	transient(s.linkFindings())
+	for i, m := range s.all() {
+		if m.Answers && !m.foreign {
+			all = append(all, s.memberFindings(&m)...)
+		} else if !m.Answers && m.Node != s.Leader {
+			do := "start it again"
+			if m.refuses {
+				do = "the node is running but refuses this connection"
+			} else if i >= len(s.Members) {
+				do += ". If this read replica has lost its data, start it like a new one, with --join --start auto"
+			} else if s.Leader != 0 { // replacing a member requires a leader
+				do += ". " + s.lostMemberRemedy(m.Node)
+			}
+			all = append(all, Finding{m.Node, fmt.Sprintf("node %d does not answer: %s", m.Node, m.Error), do})
+		}
+	}
+	transient(s.quorumFindings())
+	transient(s.readinessFindings(all))
+	transient(s.uncomparedFindings(all))
+	return all
+}
+
+// all returns the members followed by the read replicas.
+func (s *Status) all() []Member { return slices.Concat(s.Members, s.ReadReplicas) }
+
+// leaderless returns a finding that explains why the cluster has no leader.
+func (s *Status) leaderless() Finding {
+	voters, needed := 0, s.needed()
+	for _, m := range s.Members {
+		if m.Answers && !m.foreign && m.Status.Suspect == "" && m.Status.Waiting == "" && !m.waits() {
+			voters++
+		}
+	}
+	if voters < needed {
+		return Finding{What: fmt.Sprintf("no leader, and no writes: %d of %d members can vote, and %d are needed", voters, len(s.Members), needed),
+			Do: "fix the problems listed below. If a majority is permanently lost: paxbench refound --from DIR, with " +
+				"the directory of every survivor"}
+	}
+	if slices.ContainsFunc(s.Members, func(m Member) bool { return m.Answers && slowestWrite(m.Status) > writeSlow }) {
+		return Finding{What: "no leader, and no writes: an election is waiting for slow disks", Do: slowDiskRemedy}
+	}
+	return Finding{What: "no leader, and no writes: an election is in progress", Do: "check again in a second. If there is still no leader, check the connections between the members: " +
+		"their logs name the peers that they cannot reach"}
+}
+
+// lostMemberRemedy returns advice for the case that member id is permanently lost.
+func (s *Status) lostMemberRemedy(id wire.NodeID) string {
+	if !s.changeable() {
+		return "If its directory is lost, start it with --start auto, or once with --rejoin, while the others are " +
+			"running"
+	}
+	return "If it is permanently lost: " + s.replacement(id)
+}
+
+// replacement returns the commands that replace member id with a new node.
+func (s *Status) replacement(id wire.NodeID) string {
+	next, others := id+1, wire.NodeID(0)
+	for _, m := range s.all() {
+		next = max(next, m.Node+1)
+		if m.Answers {
+			next = max(next, m.Status.LastID+1) // the IDs of removed nodes are never reused
+		} else if m.Node < id {
+			others++ // leave an ID for the replacement of each unreachable node listed earlier
+		}
+	}
+	next += others
+	return fmt.Sprintf("start a new node with 'paxbench serve --join --start auto', "+
+		"then\npaxbench members add %d=HOST:PORT %s\npaxbench members remove %d %s",
+		next, s.targetFlags(), id, s.targetFlags())
+}
+
+// changeable reports whether the cluster supports membership changes, according to the members that answered.
+func (s *Status) changeable() bool {
+	return !slices.ContainsFunc(s.Members, func(m Member) bool {
+		// older builds do not report FixedMembers
+		return m.Answers && (m.Status.FixedMembers || m.Status.Mode != "multi" || m.Status.AuxiliaryNodes != "")
+	})
+}
+
+// targetFlags returns the flags with which a suggested command reaches this cluster.
+func (s *Status) targetFlags() string {
+	var addrs []string
+	for _, m := range s.Members {
+		if m.Answers {
+			addrs = append(addrs, m.Addr)
+		}
+	}
+	targetFlags := fmt.Sprintf("--targets %s --cluster-id %d", strings.Join(addrs, ","), s.Cluster)
+	if s.tls != "" {
+		targetFlags += " --tls " + s.tls
+	}
+	return targetFlags
+}
+
+// memberFindings returns the problems of a reachable member.
+func (s *Status) memberFindings(m *Member) (all []Finding) {
+	st := m.Status
+	add := func(bad bool, do, what string, args ...any) {
+		if bad {
+			all = append(all, Finding{m.Node, fmt.Sprintf("node %d ", m.Node) + fmt.Sprintf(what, args...), do})
+		}
+	}
+	add(st.Waiting != "", "free space on the disk of its --data-dir, or fix the reported error; the node resumes "+
+		"automatically", "does not vote: %s", st.Waiting)
+	add(st.Waiting == "" && st.WriteNanos > int64(writeHung), "check its disk and the kernel log, and "+slowDiskRemedy,
+		"does not vote: its disk has not finished a write for %s", units.Duration(st.WriteNanos))
+	add(st.TimeAheadNanos > 0, "correct the clock that is wrong; if it was a leader's, then call Group.ResetTime",
+		"has a clock that is %s behind the replicated time", units.Duration(st.TimeAheadNanos))
+	recovery := "leave it running, and start the members that do not answer: it needs them to recover"
+	if st.TornTail || st.Suspect == "" && m.groups != nil && m.groups.TornTail > 0 {
+		recovery += "; upgrade members of an older release; if a member is gone for good, and this node's directory is " +
+			"an up-to-date copy, remove the file home from it"
+	} else if !s.canRecover() {
+		recovery = "if this does not end within a minute, the node cannot recover in this cluster: " +
+			s.discardRemedy(m.Node)
+	}
+	add(st.Suspect != "", recovery,
+		"does not vote until it has recovered: %s; %d of %d required nodes have responded", st.Suspect, st.Healing, st.HealQuorum)
+	add(st.LogFull, "fix the snapshot errors listed below; the cluster resumes automatically", "accepts no commands: the log has reached its size limit and is waiting for a snapshot")
+	add(st.SnapshotError != "", "free space on the disk of its --data-dir, or fix the reported error; the node "+
+		"retries automatically", "cannot write a snapshot: %s", st.SnapshotError)
+	add(st.Busy != "", busyRemedy, "has not returned from %s for a second or more", st.Busy)
+	all = append(all, s.certificateFindings(m)...)
+	add(st.Removed, "stop its process", "is no longer a member")
+	follows := st.Leader == s.Leader || s.Leader == 0 || st.Suspect != ""
+	add(!follows && st.Mode != "basic", "check the connections between it and the leader: its log names the peers that it cannot reach", "does not follow the leader")
+	add(follows && (m.Lag > max(lagThreshold, 4*wire.Slot(st.Window)) || m.LagSeconds >= lagSeconds),
+		"check again: the lag should shrink. If it grows, the node's disk or network is too slow",
+		"lags by %s slots%s", units.Count(float64(m.Lag)), m.lagTime())
+	if g := m.groups; g != nil {
+		some := fmt.Sprintf("of %d groups", len(g.Leaders))
+		add(st.Suspect == "" && g.Suspect > 0, recovery, "does not vote in %d %s, because it may have lost votes", g.Suspect, some)
+		add(!st.LogFull && g.LogFull > 0, "fix the snapshot errors listed below; the cluster resumes automatically", "accepts no commands in %d %s: their logs have reached the size limit", g.LogFull, some)
+		add(st.SnapshotError == "" && g.SnapshotFailing > 0, "free space on the disk of its --data-dir, or see its log; the node retries automatically", "cannot write the snapshots of %d %s", g.SnapshotFailing, some)
+	}
+	// A node should have space for as much log again, for another snapshot, and a reserve.
+	snapshot := max(st.SnapshotBytes, int64(m.Store.SnapshotRoom))
+	needed := st.LogDiskBytes + snapshot + diskReserve
+	add(st.DiskSize > 0 && st.DiskFree < needed, "free space on the disk of its --data-dir, or enlarge the disk",
+		"has %s left on its disk, and should have %s; the snapshot for a backup or a peer needs %s",
+		units.Bytes(float64(st.DiskFree)), units.Bytes(float64(needed)), units.Bytes(float64(snapshot)))
+	return all
+}
+
+// refuses reports whether the leader rejects commands because its log is full.
+func (s *Status) refuses() bool {
+	return slices.ContainsFunc(s.Members, func(m Member) bool { return m.Node == s.Leader && m.Answers && m.Status.LogFull })
+}
+
+// slowDisks returns a note for each slow disk. It is not a finding, because the cluster works, and a script that waits for
+// a healthy cluster would wait for ever.
+func (s *Status) slowDisks() (notes []string) {
+	for _, m := range s.all() {
+		if m.Answers && slowestWrite(m.Status) > writeSlow {
+			notes = append(notes, fmt.Sprintf("node %d has a slow disk: a write takes %s; %s", m.Node,
+				units.Duration(int64(slowestWrite(m.Status))), slowDiskRemedy))
+		}
+	}
+	return notes
+}
+
+// builds returns a note if the members run different builds. It is not a finding, because this is normal during an
+// upgrade.
+func (s *Status) builds() []string {
+	by := map[string][]string{}
+	for _, m := range s.all() {
+		if m.Answers {
+			v := cmp.Or(m.Status.Version, "an unnamed build")
+			by[v] = append(by[v], fmt.Sprint(m.Node))
+		}
+	}
+	if len(by) < 2 {
+		return nil
+	}
+	var parts []string
+	for v, nodes := range by {
+		parts = append(parts, fmt.Sprintf("%s on %s", v, strings.Join(nodes, ", ")))
+	}
+	slices.Sort(parts)
+	return []string{"the members run different builds, as during an upgrade: " + strings.Join(parts, "; ")}
+}

@@ -1,0 +1,133 @@
+package diagnose
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/ops/admin"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// This file collects the nodes' health reports. cluster.go, links.go and states.go judge them.
+
+// An inspection holds the health reports of the targets, and of the members and read replicas that answer.
+type inspection struct {
+	uuid   string
+	nodes  map[string]*inspected // by address
+	states []health.Comparison   // by group, starting with group 1
+}
+
+// inspected is the latest answer from one address.
+type inspected struct {
+	*admin.Conn
+	report  *health.Report    // nil if err is set, or if the node's build has no health report
+	samples [][]health.Sample // the node's state hashes, by group
+	err     error
+}
+
+const (
+	// settleTime is how long the status command keeps polling while a problem may be transient. A node may still be
+	// connecting or applying its log, or the replicas may not have hashed their states at a common slot yet.
+	settleTime  = 2 * time.Second
+	settlePause = 50 * time.Millisecond // doubles after each round
+
+	reportTimeout = 3 * time.Second // a node waits up to a second for its peers and its state machines
+)
+
+// inspect asks the nodes for their health reports and returns the diagnosis.
+func inspect(ctx context.Context, survey *admin.Survey, id wire.ClusterID, tls string) *Status {
+	in := &inspection{uuid: survey.UUID, nodes: map[string]*inspected{}, states: make([]health.Comparison, survey.Groups)}
+	for _, c := range survey.Conns {
+		if c.Target {
+			in.nodes[c.Addr] = &inspected{Conn: c, err: c.Err}
+		}
+	}
+	for _, m := range survey.All() {
+		delete(in.nodes, m.Addr) // findings reports a member that does not answer
+	}
+	for _, m := range survey.All() {
+		if m.Err == nil || m.Err == admin.ErrForeign {
+			in.nodes[m.Addr] = &inspected{Conn: survey.Conns.At(m.Addr)}
+		}
+	}
+	deadline := time.Now().Add(settleTime)
+	for pause := settlePause; ; pause *= 2 {
+		in.round(ctx, &survey.Found)
+		s := diagnose(&survey.Found, in, id, tls)
+		if !s.unsettled || s.State == StateNoWrites || pause > settlePause && time.Now().Add(pause).After(deadline) {
+			return s
+		}
+		if await.Sleep(ctx, pause) != nil {
+			return s
+		}
+	}
+}
+
+// round requests a health report from every node that is connected.
+func (in *inspection) round(ctx context.Context, found *admin.Found) {
+	var wait sync.WaitGroup
+	for _, n := range in.nodes {
+		if n.Err == nil {
+			wait.Go(func() { n.ask(ctx) })
+		}
+	}
+	wait.Wait()
+	for _, m := range found.All() {
+		if m.Err != nil || m.Auxiliary {
+			continue
+		}
+		for g, some := range in.nodes[m.Addr].samples {
+			if g < len(in.states) {
+				in.states[g].Add(m.Node, some)
+			}
+		}
+	}
+}
+
+// ask replaces the node's report and samples.
+func (n *inspected) ask(ctx context.Context) {
+	ctx, cancel := await.WithIdleTimeout(ctx, reportTimeout)
+	defer cancel()
+	var r health.Report
+	n.report, n.samples = nil, nil
+	switch n.err = n.Ask(ctx, 1, health.Op, &r); {
+	case errors.Is(n.err, client.ErrInvalid):
+		n.samples, n.err = currentSamples(ctx, n.Conn), nil
+	case n.err == nil:
+		n.report = &r
+		for _, g := range r.Groups {
+			n.samples = append(n.samples, g.Samples)
+		}
+	}
+}
+
+// currentSamples returns each group's current state hash, for a node whose build is too old to send a health report. If
+// ctx ends, it returns the groups that it has read so far.
+func currentSamples(ctx context.Context, conn *admin.Conn) (samples [][]health.Sample) {
+	for g := range wire.GroupID(conn.Groups) {
+		var s engine.Status
+		if conn.Ask(ctx, g+1, "status", &s) != nil {
+			break
+		}
+		samples = append(samples, nil)
+		if hash, err := strconv.ParseUint(s.StateHash, 16, 64); err == nil {
+			samples[g] = []health.Sample{{Slot: s.Applied, Hash: hash}}
+		}
+	}
+	return samples
+}
+
+// inspectedNodes returns the members and read replicas that have answered and belong to this cluster.
+func (s *Status) inspectedNodes() []Member {
+	return slices.DeleteFunc(s.all(), func(m Member) bool {
+		return s.seen == nil || !m.Answers || m.reportErr != nil || m.foreign
+	})
+}

@@ -1,0 +1,108 @@
+package diagnose
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/internal/ops/admin"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// divergenceFindings reports replicas whose state hashes differ at the same slot. If the same nodes disagree in several
+// groups, one finding covers all of those groups.
+func (s *Status) divergenceFindings() (all []Finding) {
+	if s.seen == nil {
+		return nil
+	}
+	type conflict struct {
+		groups []wire.GroupID
+		slot   wire.Slot // the slot at which the hashes differ in groups[0]
+		sides  [][]wire.NodeID
+	}
+	conflicts := map[string]*conflict{}
+	for i := range s.seen.states {
+		slot, sides := s.seen.states[i].Conflict()
+		if sides == nil {
+			continue
+		}
+		key := fmt.Sprint(sides)
+		if conflicts[key] == nil {
+			conflicts[key] = &conflict{slot: slot, sides: sides}
+		}
+		conflicts[key].groups = append(conflicts[key].groups, wire.GroupID(i+1))
+	}
+	for _, key := range slices.Sorted(maps.Keys(conflicts)) {
+		c := conflicts[key]
+
+		f := Finding{What: fmt.Sprintf("%s inconsistent: the states have diverged. At slot %d, the state of %s",
+			admin.GroupList(c.groups), c.slot, units.List(c.sides, " differs from the state of ", admin.NodeList)),
+			Do: "all nodes must run the same deterministic state machine: fix that first. If only the wording of a " +
+				"result has differed, call Group.ResetResultHash instead of discarding a state. "}
+		voters := slices.DeleteFunc(slices.Clone(c.sides[0]), s.isReadReplica)
+		if odd := slices.Concat(c.sides[1:]...); 2*len(voters) > s.stateHolders() {
+			f.Node = odd[0]
+			f.Do += fmt.Sprintf("If the majority's state is the right one, discard the state of node %d: %s", odd[0],
+				s.discardRemedy(odd[0]))
+		} else {
+			f.Do += "No majority agrees, so decide which node's state is right. Then stop all nodes, and create a " +
+				"new cluster from that node's directory: paxbench refound --from DIR"
+			s.unsettled = true // another node may still report its hash for this slot, and create a majority
+		}
+		all = append(all, f)
+	}
+	return all
+}
+
+// stateHolders returns the number of members that run the state machine.
+func (s *Status) stateHolders() (n int) {
+	for _, m := range s.Members {
+		if !m.auxiliary {
+			n++
+		}
+	}
+	return n
+}
+
+// uncomparedFindings returns a finding for each node whose state could not be compared with any other node's, unless
+// one of the known findings already explains why. An older build or a state machine without a hash is not a problem, so
+// those causes go to s.Unchecked instead.
+func (s *Status) uncomparedFindings(known []Finding) (all []Finding) {
+	nodes := slices.DeleteFunc(s.inspectedNodes(), func(m Member) bool { return m.auxiliary })
+	if len(nodes) < 2 || s.Leader == 0 { // without a leader, no node can catch up
+		return nil
+	}
+	groups := map[wire.NodeID][]wire.GroupID{}
+	for i := range s.seen.states {
+		for _, id := range s.seen.states[i].Uncompared() {
+			groups[id] = append(groups[id], wire.GroupID(i+1))
+		}
+	}
+	older := slices.ContainsFunc(nodes, func(m Member) bool { return m.report == nil })
+	var noHash, noSlot []wire.NodeID
+	for _, m := range nodes {
+		switch {
+		case concerns(known, m.Node):
+		case slices.ContainsFunc(s.seen.states, func(c health.Comparison) bool { return !c.Has(m.Node) }):
+			noHash = append(noHash, m.Node)
+		case groups[m.Node] == nil:
+		case older:
+			noSlot, s.unsettled = append(noSlot, m.Node), true
+		default:
+			all = append(all, Finding{m.Node, fmt.Sprintf("node %d has not reached the same slot as the others, so %s "+
+				"not checked for divergence", m.Node, admin.GroupList(groups[m.Node])),
+				"check again when it has caught up. If it does not, its disk, network or state machine is too slow"})
+		}
+	}
+	if noHash != nil {
+		s.Unchecked = append(s.Unchecked, "the state of "+admin.NodeList(noHash)+", because it reports no hash in some group: "+
+			"without an engine.Hasher, the hash starts with the first command at level 2")
+	}
+	if noSlot != nil {
+		s.Unchecked = append(s.Unchecked, "the state of "+admin.NodeList(noSlot)+", because an older build can be compared "+
+			"only while the cluster is idle")
+	}
+	return all
+}

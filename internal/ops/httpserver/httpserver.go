@@ -1,0 +1,143 @@
+// Package httpserver runs the HTTP servers of a node. It keeps their connections from taking the file descriptors that
+// the log and the stores need, and stops them without breaking a request.
+//
+// Both work the same way. The server stops accepting, marks each response as the last of its connection, and closes the
+// connections that have been idle for a while. Closing one that was used a moment ago would probably cross the client's
+// next request, and the client could not tell whether that was executed.
+package httpserver
+
+import (
+	"crypto/tls"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/paxbench/paxbench/internal/base/openfiles"
+)
+
+// How long a connection must have been idle before the server closes it.
+const (
+	idleWhenCrowded  = time.Second
+	idleWhenStopping = 200 * time.Millisecond
+)
+
+const (
+	pollInterval = 5 * time.Millisecond
+	connsLeast   = 4 // connections that a server may have, whatever else uses the files
+)
+
+// Limits says when a server has too many connections. Further clients then wait in the kernel's queue.
+type Limits struct {
+	Conns int     // open connections
+	Files float64 // the share of openfiles.Available that is in use
+
+	Logger *slog.Logger // gets a warning every minute while clients wait; may be nil
+}
+
+// Server is a running server.
+type Server struct {
+	http     *http.Server
+	listener listener
+	limits   Limits
+	crowded  atomic.Bool
+	stopping atomic.Bool
+	warned   time.Time // owned by Accept
+
+	mu        sync.Mutex
+	idleSince map[net.Conn]time.Time // has all connections; the time is zero during a request
+}
+
+// Start runs h on l, with TLS if h has a TLSConfig. It sets h.ConnState and wraps h.Handler.
+func Start(l net.Listener, h *http.Server, limits Limits) *Server {
+	s := &Server{http: h, limits: limits, idleSince: map[net.Conn]time.Time{}}
+	s.listener = listener{l, s}
+	handler := h.Handler
+	h.ConnState, h.Handler = s.track, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if s.crowded.Load() || s.stopping.Load() {
+			w.Header().Set("Connection", "close")
+		}
+		handler.ServeHTTP(w, r)
+	})
+	if l = s.listener; h.TLSConfig != nil {
+		l = tls.NewListener(l, h.TLSConfig)
+	}
+	go h.Serve(l)
+	return s
+}
+
+// Stop lets the requests in progress finish for at most grace, and then closes every connection.
+func (s *Server) Stop(grace time.Duration) {
+	s.stopping.Store(true)
+	_ = s.listener.Close() // Serve reports nothing but this
+	for end := time.Now().Add(grace); s.closeIdle(idleWhenStopping) > 0 && time.Now().Before(end); {
+		time.Sleep(pollInterval)
+	}
+	_ = s.http.Close() // it can only fail to close the listener again
+}
+
+// Conns returns the number of open connections.
+func (s *Server) Conns() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.idleSince)
+}
+
+func (s *Server) track(c net.Conn, state http.ConnState) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch state {
+	case http.StateNew, http.StateIdle:
+		s.idleSince[c] = time.Now()
+	case http.StateActive:
+		s.idleSince[c] = time.Time{}
+	default:
+		delete(s.idleSince, c)
+	}
+}
+
+// closeIdle closes the connections that have been idle for longer than d. It returns how many were open before.
+func (s *Server) closeIdle(d time.Duration) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	before := time.Now().Add(-d)
+	for c, since := range s.idleSince {
+		if !since.IsZero() && since.Before(before) {
+			if t, ok := c.(*tls.Conn); ok {
+				c = t.NetConn() // an orderly close would wait for the client
+			}
+			_ = c.Close() // the server notices, and reports StateClosed
+		}
+	}
+	return len(s.idleSince)
+}
+
+// listener accepts a connection only when its server has room for one.
+type listener struct {
+	net.Listener
+	s *Server
+}
+
+func (l listener) Accept() (net.Conn, error) {
+	s := l.s
+	for !s.stopping.Load() && s.full() {
+		if s.crowded.Store(true); s.limits.Logger != nil && time.Since(s.warned) > time.Minute {
+			s.warned = time.Now()
+			s.limits.Logger.Warn("HTTP clients must wait for a connection: use fewer, or raise the limit of open files",
+				"addr", l.Addr(), "connections", s.Conns(), "connections_max", s.limits.Conns,
+				"open_files_max", openfiles.Limit())
+		}
+		s.closeIdle(idleWhenCrowded)
+		time.Sleep(pollInterval)
+	}
+	s.crowded.Store(false)
+	return l.Listener.Accept()
+}
+
+func (s *Server) full() bool {
+	n := s.Conns()
+	return n >= s.limits.Conns ||
+		n >= connsLeast && float64(openfiles.Next()) >= s.limits.Files*float64(openfiles.Available())
+}

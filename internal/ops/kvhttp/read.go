@@ -1,0 +1,95 @@
+package kvhttp
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/engine/kv/kvclient"
+	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// The size of an answer is known only when it has been read. A request that reserved the largest answer for a whole round
+// trip would leave no memory for others to share that round trip. So the large reservation is held only while this node's
+// own replica is read.
+
+// catchUpGroups is the number of groups that one scan waits for at a time.
+const catchUpGroups = 64
+
+// read executes a get or a scan, and returns the encoded answer. The read is linearizable, because the replica has first
+// caught up with every write that was acknowledged before the request.
+func (h *Handler) read(ctx context.Context, r *request) ([]byte, error) {
+	if err := h.checkRead(ctx, r); err != nil {
+		return nil, err
+	}
+	if err := h.catchUp(ctx, r); err != nil {
+		return nil, err
+	}
+	for need := r.op.bytes; ; {
+		if err := r.answer.take(ctx, need); err != nil {
+			return nil, err
+		}
+		answer, err := r.op.run(h, ctx, r)
+		if err != nil {
+			return nil, err
+		}
+		p := encode(answer) // JSON needs six bytes for a control character
+		if need = int64(len(p)); r.answer.tryGrow(need - r.answer.bytes) {
+			return p, nil
+		}
+	}
+}
+
+// checkRead refuses a malformed read, which must not have to wait for a quorum. With a context that has ended, the
+// operation checks its arguments and reads nothing.
+func (h *Handler) checkRead(ctx context.Context, r *request) error {
+	ctx, cancel := context.WithCancel(ctx)
+	cancel()
+	if _, err := r.op.run(h, ctx, r); !errors.Is(err, context.Canceled) {
+		return err
+	}
+	return nil
+}
+
+// catchUp waits until the groups that r reads are current. It uses a query with a small answer, because ReadBarrier would
+// make a store on disk commit.
+func (h *Handler) catchUp(ctx context.Context, r *request) error {
+	wait := func(group int) error {
+		_, err := h.node.Group(wire.GroupID(group)).Read(ctx, kv.AppendQueryStats(nil))
+		return err
+	}
+	if r.key != "" || h.groups == 1 {
+		return wait(int(kv.GroupOf([]byte(r.key), h.groups)))
+	}
+	lanes := min(h.groups, catchUpGroups)
+	if err := r.answer.take(ctx, int64(lanes)*goroutineBytes); err != nil {
+		return err
+	}
+	return cmp.Or(await.Each(make([]struct{}, lanes), func(lane int, _ struct{}) (err error) {
+		for group := 1 + lane; group <= h.groups && err == nil; group += lanes {
+			err = wait(group)
+		}
+		return err
+	})...)
+}
+
+// reserveValues reserves memory for the values that a transaction gets, at the sizes that they have in the replica now.
+func (h *Handler) reserveValues(ctx context.Context, r *request, keys []string) error {
+	if h.overdrawn.Load() > 0 {
+		return errOverloaded
+	}
+	if err := r.answer.take(ctx, wire.CommandBytesMax); err != nil {
+		return err
+	}
+	values, size := 0, 0
+	for i := 0; i < len(keys) && values < wire.SessionReplyBytesMax; i++ {
+		e, err := h.replica.Get(ctx, keys[i])
+		if err != nil && !errors.Is(err, kvclient.ErrNotFound) { // an auxiliary node has no replica
+			values, size = values+wire.CommandBytesMax, size+wire.CommandBytesMax
+		}
+		values, size = values+len(e.Value), size+len(encode(EntryOf(e)))
+	}
+	return r.answer.take(ctx, int64(size))
+}

@@ -1,0 +1,62 @@
+package nodeconfig
+
+import (
+	"fmt"
+	"log/slog"
+	"math"
+	"os"
+	"runtime/debug"
+
+	"github.com/paxbench/paxbench/internal/base/budget"
+	"github.com/paxbench/paxbench/internal/base/machine"
+)
+
+// CheckMemory refuses a memory budget that is too small for the other settings.
+func (s *Settings) CheckMemory() error {
+	if needed := budget.Needed(s.Groups, s.BatchBytes); s.MemoryBudget != 0 && s.MemoryBudget < needed {
+		return fmt.Errorf("--memory-budget is too small: with these --groups and --batch-bytes, give at least %dMiB",
+			mebibytes(needed))
+	}
+	return nil
+}
+
+func mebibytes(n int64) int64 { return (n + 1<<20 - 1) >> 20 }
+
+// FitMemory adapts a process that runs one node to the memory limit of its cgroup. It sets MemoryBudget and Go's memory
+// limit, unless the operator has.
+func (s *Settings) FitMemory(log *slog.Logger) {
+	limit, limited := machine.MemoryLimit()
+	if !limited {
+		limit = math.MaxInt64
+	}
+	s.MemoryBudget = s.budgetWithin(min(limit, debug.SetMemoryLimit(-1)))
+	if !limited {
+		return
+	}
+	if os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(s.heapWithin(limit))
+	}
+	if s.MemoryBudget > limit/2 {
+		log.Warn("the memory budget is more than half of the memory limit, so the node may be killed under load: "+
+			"raise the limit, or lower --memory-budget", "budget_mib", mebibytes(s.MemoryBudget), "limit_mib", mebibytes(limit))
+	}
+}
+
+// budgetWithin returns the budget of a process that may use limit bytes. The other half is for the state, the
+// connections and the garbage collector.
+func (s *Settings) budgetWithin(limit int64) int64 {
+	if s.MemoryBudget != 0 {
+		return s.MemoryBudget
+	}
+	return max(min(limit/2, budget.Default), budget.Needed(s.Groups, s.BatchBytes))
+}
+
+// heapWithin returns Go's memory limit in a cgroup of limit bytes. Without one, garbage would double the heap. The cgroup
+// also counts the program's code, the kernel's buffers, and the half of the stores' memory that is outside Go's heap.
+func (s *Settings) heapWithin(limit int64) int64 {
+	outside := 48<<20 + limit/16
+	if s.Store != "" {
+		outside += budget.New(s.MemoryBudget, 1).Stores.Limit() / 2
+	}
+	return max(limit-outside, limit/2)
+}

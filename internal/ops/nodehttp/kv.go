@@ -1,0 +1,39 @@
+package nodehttp
+
+import (
+	"crypto/tls"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/base/budget"
+	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/ops/httpserver"
+	"github.com/paxbench/paxbench/internal/ops/kvhttp"
+)
+
+// ServeKV serves the key-value store's HTTP API on addr. own is nil without TLS, and m is nil without a monitor. stop
+// lets the requests in progress finish, so it must be called before the node is closed.
+func ServeKV(addr string, node *engine.Node, own *tls.Config, m *Monitor, logger *slog.Logger) (stop func(), at string,
+	err error) {
+	api := kvhttp.New(node)
+	server := &http.Server{Handler: api, ReadHeaderTimeout: monitorTimeout, IdleTimeout: time.Minute,
+		MaxHeaderBytes: 64 << 10, ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelDebug)}
+	if own != nil {
+		server.TLSConfig = kvhttp.TLS(own)
+	}
+	l, err := listenHTTP("--kv-http", addr)
+	if err != nil {
+		return nil, "", err
+	}
+	conns := budget.Scale(10_000, hidden.In(node).Total)
+	running := httpserver.Start(l, server, httpserver.Limits{Conns: conns, Files: 0.75, Logger: logger})
+	if m != nil {
+		api.Register(m.labelled, running.Conns)
+	}
+	return func() {
+		api.EndWatches()
+		running.Stop(kvhttp.RequestTimeout)
+	}, l.Addr().String(), nil
+}

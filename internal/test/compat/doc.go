@@ -1,0 +1,15 @@
+// Package compat checks that the working tree keeps the names of every release in testrelease.Commits. It contains only
+// tests, which need the repository's history and download apidiff on first use:
+//
+//	go test -count=1 -trimpath -tags compat ./internal/test/compat
+//
+// The tests compare:
+//   - the exported API of every non-internal package, with apidiff;
+//   - the fields and methods of each type that has become an alias, which is otherwise no difference;
+//   - subcommands and flags, including hidden ones, with their aliases, shorthands and types;
+//   - the exit code constants and the HTTP routes of the command;
+//   - the names and JSON types of the fields of every struct that has json tags;
+//   - the names, types and labels of the metrics that a running node serves.
+//
+// Additions always pass. Any other difference fails unless accepted.txt lists it exactly, with a reason.
+package compat
