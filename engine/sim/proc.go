@@ -122,7 +122,7 @@ func (p *proc) config(bootstrap bool) engine.Config {
 		BatchDelay: k.BatchDelay, Compress: k.Compress, QueueBytes: k.QueueBytes,
 		SnapshotBytes: k.SnapshotBytes, RetainBytes: k.RetainBytes, AcceptTornTail: p.acceptTorn && !p.rejoin,
 		Rejoin: p.rejoin, StretchLog: p.w.o.Seed%3 == 0,
-		StateMachineVersion: p.build, HoldUpgrade: p.holdsUpgrade(),
+		StateMachineVersion: p.build, HoldUpgrade: p.holdsUpgrade(), Logger: p.logger(),
 	}
 }
 

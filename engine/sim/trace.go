@@ -1,7 +1,9 @@
 package sim
 
 import (
+	"bytes"
 	"fmt"
+	"log/slog"
 	"strings"
 
 	"github.com/paxbench/paxbench/engine/kv"
@@ -45,6 +47,42 @@ func (w *world) add(e entry) {
 	w.hash = h
 	if w.o.Trace != nil {
 		w.o.Trace(last.String())
+	}
+}
+
+// logger returns a logger that adds the node's log to the trace, or nil if there is no trace. Its lines are not events,
+// so a trace does not change the schedule.
+func (p *proc) logger() *slog.Logger {
+	if p.w.o.Trace == nil {
+		return nil
+	}
+	withoutTime := func(_ []string, a slog.Attr) slog.Attr {
+		if a.Key == slog.TimeKey {
+			return slog.Attr{}
+		}
+		return a
+	}
+	return slog.New(slog.NewTextHandler(traceWriter(p.w.o.Trace), &slog.HandlerOptions{ReplaceAttr: withoutTime}))
+}
+
+// traceWriter passes each line of a log to Options.Trace.
+type traceWriter func(string)
+
+func (trace traceWriter) Write(line []byte) (int, error) {
+	trace(fmt.Sprintf("%19s %s", "log:", bytes.TrimSpace(line)))
+	return len(line), nil
+}
+
+// traceReplicas ends the trace of a violation with each replica's state. Events alone rarely show why a cluster hangs.
+func (w *world) traceReplicas() {
+	for _, p := range w.procs {
+		if p.d == nil {
+			w.o.Trace(fmt.Sprintf("node %d is down", p.id))
+			continue
+		}
+		for _, r := range p.reps {
+			w.o.Trace(fmt.Sprintf("node %d/%d has the status %+v, and uses %v", p.id, r.o.g, r.d.Status(), r.d.Usage()))
+		}
 	}
 }
 

@@ -143,6 +143,8 @@ func (w *world) violation(x any) *Violation {
 	v, ok := x.(*Violation)
 	if !ok {
 		v = &Violation{Property: "BUG", Detail: fmt.Sprintf("panic: %v\n%s", x, debug.Stack())}
+	} else if w.o.Trace != nil {
+		w.traceReplicas()
 	}
 	v.Seed, v.Event, v.At = w.o.Seed, w.events, time.Duration(w.now)
 	for i := max(0, w.events-len(w.ring)+1); i <= w.events; i++ {
