@@ -106,7 +106,8 @@ func (l *Loop) afterTicks(before uint64) {
 			l.core.RoundTrip(int(d / l.c.Tick))
 		}
 	}
-	if before/SnapshotRetryTicks != l.clock.ticks/SnapshotRetryTicks {
+	mustCommit := l.shared.logFull.Load() && l.snapshots.LogFull()
+	if mustCommit || before/SnapshotRetryTicks != l.clock.ticks/SnapshotRetryTicks {
 		l.applier.RetrySnapshot(st.LogBytes, st.Applied)
 	}
 }

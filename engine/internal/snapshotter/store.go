@@ -67,6 +67,16 @@ func (k *Keeper) CommitOverdue() bool {
 	return at != 0 && k.host.Now() >= at
 }
 
+// LogFull makes a store's uncommitted slots overdue, and reports whether that is news. A full log takes no further slot,
+// so nothing else would finish a commit that runs in the background, and let the log be trimmed.
+func (k *Keeper) LogFull() bool {
+	if k.store == nil {
+		return false
+	}
+	at, now := k.store.dueAt.Load(), k.host.Now()
+	return at > now && k.store.dueAt.CompareAndSwap(at, max(now, 1))
+}
+
 // Closing permits one more checkpoint after the node has stopped, and reports whether there is anything to commit.
 func (k *Keeper) Closing() bool {
 	k.store.closing = true
