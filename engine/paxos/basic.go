@@ -391,16 +391,23 @@ func (r *basic) giveUp(u *run, b wire.Ballot) {
 		r.startRound(u)
 		return
 	}
-	doublings := min(u.lost, backoffDoublings)
+	u.at = r.now + 1 + r.rng.below(r.backoffMax(u))
+}
+
+// backoffMax returns the longest back-off of u, in ticks.
+func (r *basic) backoffMax(u *run) uint64 {
+	doublings := backoffDoublings
 	if r.distinguished() {
-		doublings = min(u.lost, distinguishedDoublings)
+		doublings = distinguishedDoublings
 	}
-	u.at = r.now + 1 + r.rng.below(max(r.pace, 1)<<doublings)
+	return max(r.pace, 1) << min(u.lost, doublings)
 }
 
 // roundTicks returns how many ticks u's round has taken, capped so that retransmissions do not inflate it.
-func (r *basic) roundTicks(u *run) uint64 {
-	return min(r.now-u.start, 2*(uint64(r.c.RetransmitTicks)+r.farthest(r.members.voters))+r.slowTicks())
+func (r *basic) roundTicks(u *run) uint64 { return min(r.now-u.start, r.roundTicksMax()) }
+
+func (r *basic) roundTicksMax() uint64 {
+	return 2*(uint64(r.c.RetransmitTicks)+r.farthest(r.members.voters)) + r.slowTicks()
 }
 
 // backoffDoublings is how many times the back-off may double, starting from the duration of one Paxos round. A proposer

@@ -10,6 +10,7 @@ import "github.com/paxbench/paxbench/wire"
 // other nodes left undecided, and periodically broadcasts this node's progress.
 func (r *basic) tick() {
 	r.qualify()
+	r.pace = min(r.pace, r.roundTicksMax()) // a disk that was slow may have recovered, or may no longer be needed
 	for i := 0; i < len(r.runs); i++ {
 		u := r.runs[i]
 		switch {
@@ -17,8 +18,8 @@ func (r *basic) tick() {
 			r.startRound(u)
 		case u.phase == waiting && r.now-u.start >= uint64(r.c.RetransmitTicks) && r.onlyProposer():
 			r.startRound(u) // end the back-off early, because no other node can finish the slot
-		case u.phase == waiting && r.distinguished(): // the back-off may date from before this node had that role
-			u.at = min(u.at, r.now+max(r.pace, 1)<<distinguishedDoublings)
+		case u.phase == waiting: // the limit may have fallen since the back-off was drawn
+			u.at = min(u.at, r.now+r.backoffMax(u))
 		case u.phase == preparing && r.disk.durable < u.lsn:
 			u.at = r.now // the first Prepare is still waiting for the disk, so do not repeat it yet
 		case u.phase == preparing && r.expired(u.at, uint64(r.c.RetransmitTicks)):

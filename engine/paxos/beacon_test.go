@@ -19,7 +19,8 @@ func TestOnlyProposerEndsBackoff(t *testing.T) {
 	}
 	r := nd.r.mode.(*basic)
 	u, _ := r.find(s)
-	u.phase, u.at = waiting, 1<<40 // simulate the long back-off that follows many lost rounds
+	r.pace, u.lost = r.roundTicksMax(), backoffDoublings // simulate the long back-off that follows many lost rounds
+	u.phase, u.at = waiting, r.now+r.backoffMax(u)
 	for range 3 * r.c.RetransmitTicks {
 		r.peers[1].eligible, r.peers[1].heard, r.peers[2].heard = true, r.now, r.now
 		if c.tick(nd); u.phase != waiting {
@@ -47,5 +48,19 @@ func TestDistinguishedProposerRetriesSoon(t *testing.T) {
 		if r.giveUp(u, u.ballot); u.at-r.now > 8*max(r.pace, 1) {
 			t.Fatalf("after %d lost rounds of %d ticks, it waits for %d ticks", u.lost, r.pace, u.at-r.now)
 		}
+	}
+}
+
+// TestBackoffShrinksWithItsLimit gives a proposer the back-off that it drew while a disk was slow. Once the disks are fast
+// again, the slot must not stay open for the rest of that time.
+func TestBackoffShrinksWithItsLimit(t *testing.T) {
+	c := played(t, "cluster nodes=3 mode=basic backoff=random; run ticks=10; propose node=1 values=(a)").c
+	r := c.node(1).r.mode.(*basic)
+	u := r.runs[0]
+	r.pace = 1 << 20
+	u.phase, u.lost, u.at = waiting, 1, r.now+2*r.pace
+	c.tick(c.node(1))
+	if limit := 2 * r.roundTicksMax(); u.at > r.now+limit {
+		t.Errorf("it waits for %d more ticks, want at most %d", u.at-r.now, limit)
 	}
 }
