@@ -91,10 +91,11 @@
 //	48 Invite        directory ID     -; ballot and slot 0
 //	49 Descriptor    0                lines of "key value"; ballot, slot and chosen 0
 //	50 Hashes        0                1 to 64 x (slot u64 | hash u64 | of results u8); ballot, slot and chosen 0
+//	51 Present       round            -; slot 0
 //
 // Kinds 27 to 31 are sent only to a peer that has announced them in the handshake. Older builds do not support them.
-// Over a transport without a handshake, a SnapAck of slot 0 announces kinds 30 and 31. Kinds 48 to 50 are sent from
-// level 3 on. The table in legacy.go shows what takes their place below that.
+// Over a transport without a handshake, a SnapAck of slot 0 announces kinds 30 and 31. Kinds 48 to 51 are sent from
+// level 3 on. The table in legacy.go shows what takes the place of kinds 48 to 50 below that.
 //
 // Votes are concatenated in strictly ascending slot order, and lie between the part's first and last slot:
 //

@@ -72,7 +72,8 @@ func FuzzDecodeMessage(f *testing.F) {
 		KindFetch, KindLearn, KindProbe, KindProbeAck, KindSnapChunk, KindSnapAck, KindHealRequest, KindHealReply,
 		KindMembers,
 		KindAny, KindFastAccepted, KindFastChosen, KindResign, KindLease, KindBack, KindSeen, KindHeld, KindSum,
-		KindReadIndex, KindReadIndexAck, KindForward, KindPiece, KindReceipt, KindInvite, KindDescriptor, KindHashes)
+		KindReadIndex, KindReadIndexAck, KindForward, KindPiece, KindReceipt, KindInvite, KindDescriptor, KindHashes,
+		KindPresent)
 }
 
 func FuzzDecodeRecord(f *testing.F) {

@@ -146,6 +146,8 @@ func peerVectors(t testing.TB) []vector {
 		m.From = testNode
 		vs = append(vs, frameVector(strings.ToLower(m.Kind.String()), m.Kind.String()+", from level 3 on", m.Encode(testCluster)))
 	}
+	present := Message{Kind: KindPresent, Group: testGroup, From: testNode, Ballot: b, Round: 9}
+	vs = append(vs, frameVector("present", "Present in round 9, from level 3 on", present.Encode(testCluster)))
 	directives := Message{Kind: KindLearn, Group: testGroup, From: testNode, Ballot: b, Slot: 1001,
 		Value: mustBatch(t, directivesBatch())}
 	vs = append(vs, frameVector("learn-directives", "Learn of each kind of directive, from level 3 on", directives.Encode(testCluster)))

@@ -64,6 +64,7 @@ const (
 	KindInvite Kind = 48 + iota
 	KindDescriptor
 	KindHashes
+	KindPresent
 )
 
 // descriptorMax limits the text of a Descriptor message, in bytes.
@@ -125,6 +126,7 @@ var kinds = [kindRecEnd]kindInfo{
 	KindInvite:       {"Invite", MessageSize, MessageSize, false},
 	KindDescriptor:   {"Descriptor", MessageSize + 1, MessageSize + descriptorMax, false},
 	KindHashes:       {"Hashes", MessageSize + hashSize, MessageSize + hashesMax*hashSize, false},
+	KindPresent:      {"Present", MessageSize, MessageSize, false},
 
 	KindHello:      {"Hello", controlSize, controlSize + HelloBytesMax, false},
 	KindWelcome:    {"Welcome", controlSize, controlSize + ControlBytesMax, false},

@@ -60,6 +60,8 @@ const pieceTail = 16
 //   - Invite lets a joining node take part on the data directory whose ID is Round. Chosen is the sender's applied slot.
 //   - Descriptor carries, in Data, the sender's settings and levels as text, over a transport without a handshake.
 //   - Hashes carries, in Data, recent hashes of the sender's replica; see AppendHashes.
+//   - Present answers the Heartbeat of Ballot and Round from a replica that may not vote. It only shows that the
+//     Heartbeat has arrived.
 //   - Lease uses Step, Ballot, Life, Owner, Span and Promised. Slot identifies the leased resource. See
 //     engine/paxos/lease.
 //
@@ -78,7 +80,7 @@ type Message struct {
 	Promised Ballot // Reject
 	Count    uint32 // Accepted, Chosen, FastAccepted, FastChosen
 	Tag      uint64 // FastAccepted, FastChosen: Batch.Tag of the first slot; each later slot adds 1
-	Round    uint64 // Heartbeat, HeartbeatAck, Back, Seen, ReadIndex, ReadIndexAck, Receipt, Invite
+	Round    uint64 // Heartbeat, HeartbeatAck, Back, Seen, ReadIndex, ReadIndexAck, Receipt, Invite, Present
 	Stamp    uint64 // Heartbeat, HeartbeatAck: timestamp in nanoseconds, with an arbitrary origin
 	Span     uint64 // Heartbeat, HeartbeatAck, Lease: lease duration in nanoseconds, or 0 for no lease; also Piece
 	Chain    uint32 // Heartbeat, HeartbeatAck
@@ -156,7 +158,7 @@ func (m *Message) decodeWord(word uint64) error {
 		m.Count = uint32(min(word, 1<<32-1)) // a clamped count is still far above the limit, so check rejects it
 		return nil
 	case KindHeartbeat, KindHeartbeatAck, KindBack, KindSeen, KindSum, KindReadIndex, KindReadIndexAck, KindReceipt,
-		KindInvite:
+		KindInvite, KindPresent:
 		m.Round = word
 		return nil
 	case KindFetch:
@@ -270,6 +272,8 @@ func (m *Message) check() error {
 			(h.Kind == KindPropose || h.Kind == KindReply || h.Kind == KindAdmin || h.Kind == KindAdminReply)
 	case KindBack, KindReadIndex, KindInvite:
 		ok = m.Ballot == 0 && m.Slot == 0
+	case KindPresent:
+		ok = m.Ballot != 0 && m.Slot == 0
 	case KindHeld:
 		ok = m.Ballot == 0 && m.Slot != 0
 	case KindSum:
@@ -313,7 +317,7 @@ func (m *Message) word() uint64 {
 	case KindAccepted, KindChosen, KindFastAccepted, KindFastChosen:
 		return uint64(m.Count)
 	case KindHeartbeat, KindHeartbeatAck, KindBack, KindSeen, KindSum, KindReadIndex, KindReadIndexAck, KindReceipt,
-		KindInvite:
+		KindInvite, KindPresent:
 		return m.Round
 	case KindFetch:
 		return uint64(m.Until)

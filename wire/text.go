@@ -53,6 +53,8 @@ func (m *Message) text(value func(Batch) string) string {
 			s += fmt.Sprintf(", slot %d", m.Slot)
 		}
 		return s + m.spanText("grants")
+	case KindPresent:
+		return fmt.Sprintf("Present %v round %d", m.Ballot, m.Round)
 	case KindLease:
 		return fmt.Sprintf("Lease %v %v, owner %d", m.Step, m.Ballot, m.Owner)
 	case KindSeen:

@@ -61,6 +61,7 @@ type changing struct {
 	move       int       // index of the node whose address changes, or -1
 	back       address   // the moved node's previous address
 	asked      uint64    // heartbeat round that the moved node must answer from its new address
+	present    bool      // the moved node has answered that round, but may not vote
 	slot       wire.Slot // slot in which the change was proposed, or 0 before that
 	since      uint64    // tick at which the change began
 	progressed uint64    // tick at which the change last made progress
@@ -324,7 +325,18 @@ func (l *leader) driveChange() {
 // reached reports whether the joining or moved node has responded at its address.
 func (l *leader) reached() bool {
 	g := &l.change
-	return (g.join < 0 || l.followers[g.join].seen > g.since) && (g.move < 0 || l.peers[g.move].round >= g.asked)
+	if g.move >= 0 {
+		return g.present || l.peers[g.move].round >= g.asked
+	}
+	return g.join < 0 || l.followers[g.join].seen > g.since
+}
+
+// onPresent handles the reply to a heartbeat from a node that may not vote. Such a node must be able to move, because it
+// cannot recover until its peers know its address.
+func (l *leader) onPresent(m *wire.Message, from int) {
+	if g := &l.change; g.on && from == g.move && m.Ballot == l.election.ballot && m.Round >= g.asked {
+		g.present = true
+	}
 }
 
 // stallReason describes the node that prevents the members of next from deciding slots.

@@ -17,6 +17,10 @@ func (r *Replica) leadershipStep(m *wire.Message, from int) {
 		} else if r.proposer.awaits(m, from) {
 			r.election.restart() // see onPrepare
 		}
+	case wire.KindPresent:
+		if r.proposer.leading != nil {
+			r.proposer.leading.onPresent(m, from)
+		}
 	case wire.KindProbe:
 		r.onPreVote(m)
 	case wire.KindProbeAck:

@@ -455,8 +455,18 @@ func (ms *membership) wasRemoved(n wire.NodeID) bool {
 }
 
 // tell sends a node the newest configuration, from which the node learns who its peers are or that it has been removed.
+//
+// A node whose removal is not in effect yet gets the configuration that still has it. The quorum may need its vote, and it
+// would not accept the newer one from a sender that it does not know (see needsIntroduction).
 func (ms *membership) tell(to wire.NodeID) {
 	c := ms.newest()
+	if !c.Has(to) && ms.current().Has(to) {
+		c = ms.current()
+	}
+	ms.sendConfiguration(to, c)
+}
+
+func (ms *membership) sendConfiguration(to wire.NodeID, c *configuration) {
 	ms.send(to, &wire.Message{Kind: wire.KindMembers, Slot: c.Slot,
 		Members: wire.AppendMembership(nil, &c.Membership)}, 0)
 }

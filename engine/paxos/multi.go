@@ -194,6 +194,10 @@ func (r multi) listen(m *wire.Message) {
 	if m.Kind == wire.KindAccept || m.Kind == wire.KindHeartbeat {
 		r.hearLeader(m)
 	}
+	// A HeartbeatAck would confirm reads and grant a lease. This reply only shows that the leader has the right address.
+	if m.Kind == wire.KindHeartbeat && r.level >= RecoveryLevel && !r.members.fixed {
+		r.send(m.From, &wire.Message{Kind: wire.KindPresent, Ballot: m.Ballot, Round: m.Round}, 0)
+	}
 }
 
 func (r multi) rejoin(promised wire.Ballot) wire.Ballot { return promised }

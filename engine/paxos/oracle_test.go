@@ -289,7 +289,7 @@ func (c *simCluster) claims(nd *testNode, ch *Chosen) {
 func (c *simCluster) checkMessage(nd *testNode, m *wire.Message) {
 	switch m.Kind {
 	case wire.KindLearn, wire.KindFetch, wire.KindHealRequest, wire.KindSeen, wire.KindHeld, wire.KindChosen,
-		wire.KindFastChosen, wire.KindBack, wire.KindMembers:
+		wire.KindFastChosen, wire.KindBack, wire.KindMembers, wire.KindPresent:
 	default:
 		if nd.recoveryReason != "" && nd.r.recovery.state.on && !isBestEffort(m) {
 			c.t.Fatalf("AMNESIA: node %d sends %v while it is recovering", nd.id, m.Kind)

@@ -88,6 +88,28 @@ func (rc *recovery) coversChanges(found []foundVote) bool {
 	return true
 }
 
+// sendInitialMembers tells recovering node i the initial configuration, if that is still in effect and i is joining. No slot
+// holds that configuration, so the node could not learn whose replies it needs.
+func (rc *recovery) sendInitialMembers(i int) {
+	if c := rc.members.current(); c.Slot == 0 && c.nodes != 0 && !c.nodes.has(i) && rc.level >= RecoveryLevel {
+		rc.members.sendConfiguration(rc.nodes[i], c)
+	}
+}
+
+// adoptInitialMembers takes the initial configuration from a member's message, as from a snapshot, if this replica is
+// recovering and does not know the configuration in effect.
+func (rc *recovery) adoptInitialMembers(m *wire.Message) {
+	ms := rc.members
+	if !rc.state.on || rc.level < RecoveryLevel || ms.current().nodes != 0 {
+		return
+	}
+	c, _, err := wire.ParseMembership(m.Members)
+	if err == nil && c.Slot == 0 && len(c.All()) <= MembersMax {
+		ms.configs[0] = ms.configure(c)
+		ms.updateNodeSets()
+	}
+}
+
 // checkStuck emits EventCannotHeal once if too few peers are able to reply.
 func (rc *recovery) checkStuck() {
 	if !rc.lostVotes() || rc.state.stuck {

@@ -26,6 +26,7 @@ func (r *Replica) Step(m *wire.Message) {
 
 // onMembers handles the configuration that a member has sent.
 func (r *Replica) onMembers(m *wire.Message) {
+	r.recovery.adoptInitialMembers(m)
 	if removed := r.members.onMembers(m); removed {
 		r.proposer.stepDown("it is no longer a member")
 	}

@@ -345,6 +345,7 @@ func (rc *recovery) onHealRequest(m *wire.Message, from int) {
 		return
 	}
 	rc.election.notePassive(m.From)
+	rc.sendInitialMembers(from)
 	rc.reply(m, from, rc.mayAnswer())
 }
 

@@ -68,8 +68,9 @@
 // sector holds garbage, or another node is gone for good. Some damage is applied to a copy of the disk, on which the node must either refuse to start or work without the
 // damaged data.
 //
-// Once the voters have changed, a node that has lost data cannot recover. The operator then removes it or leaves it
-// down, and requests only changes that leave every configuration with enough intact nodes.
+// Below the highest level, a node that has lost data cannot recover once the voters have changed (proc.mayRecover). The
+// operator then removes it or leaves it down, and requests only changes that leave every configuration with enough intact
+// nodes.
 //
 // The fault phase lasts 0.5 to 3 seconds of virtual time. Short phases are more common, because many short schedules
 // find more bugs per hour than a few long ones. Afterwards no new faults are injected, but a minority of nodes may stay
