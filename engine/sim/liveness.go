@@ -79,8 +79,8 @@ func (w *world) endFaults() {
 		(w.chance(3) || w.features&recoveringNode != 0) && w.net.partial()
 	w.linksGone = partial
 	// Keep the clients busy in only half of the schedules. Recovery must be tested under load, but load makes the
-	// simulation much slower. A node can only catch up if its link carries more than the clients write.
-	w.clientsActive = w.chance(2) && (w.k.Bandwidth == 0 || w.k.Bandwidth > 1e6)
+	// simulation much slower.
+	w.clientsActive = w.chance(2) && w.linksOutrunClients()
 	// Messages that are still in flight count as part of the fault phase.
 	w.runUntil(max(w.net.last, w.now+int64(100*time.Millisecond)), nil)
 	w.runUntil(w.now+int64(time.Second), w.allUp)
@@ -102,6 +102,9 @@ func (w *world) endFaults() {
 	w.checkCatchUpEnds()
 	w.checkCaughtUp() // a node restarts if the version has risen beyond its build meanwhile
 }
+
+// linksOutrunClients reports whether a link carries more than the clients write. Only then can a node catch up under load.
+func (w *world) linksOutrunClients() bool { return w.k.Bandwidth == 0 || w.k.Bandwidth > 1e6 }
 
 // needsAllLinks reports whether a node is down for good or has lost data. A node that has lost data must reach a
 // majority of the voters to recover, even if it is only a read replica.

@@ -275,7 +275,7 @@ func (w *world) checkChangeSucceeds() {
 		return
 	}
 	// Usually run without load, because simulating load until a change times out is slow.
-	w.clientsActive = w.chance(4)
+	w.clientsActive = w.chance(4) && w.linksOutrunClients()
 	defer func() { w.clientsActive = true }()
 	made := w.counts["changes of members"]
 	o, asked := pick(w.rng, w.oracles...), int64(0)
