@@ -131,10 +131,6 @@ func (p *refounding) config() (c paxos.Config) {
 
 // plan works out what is kept of each group, and what may be missing.
 func (p *refounding) plan() error {
-	// Every margin uses up a part of the ballot counter for good.
-	if m, most := p.c.EpochMargin, wire.BallotJumpMax/4/p.countersPerElection(); m < 0 || m > most {
-		return fmt.Errorf("engine: EpochMargin (--epoch-margin) is %d: need 0 to %d elections", m, most)
-	}
 	c := p.config()
 	p.Mode = c.Mode.String()
 	groups := map[wire.GroupID]bool{}
@@ -152,6 +148,9 @@ func (p *refounding) plan() error {
 			return fmt.Errorf("engine: the directories have no data for group %d", g)
 		}
 		delete(groups, g)
+		if err := p.checkMargin(g); err != nil {
+			return err
+		}
 		if err := p.planGroup(c, g); err != nil {
 			return err
 		}

@@ -191,25 +191,6 @@ func copySessions(w io.Writer, r io.Reader, keep bool) error {
 	return view.Encode(w)
 }
 
-// firstPromise returns a ballot above all ballots of the old cluster, so that epochs keep rising.
-func (p *refounding) firstPromise(g wire.GroupID) wire.Ballot {
-	var counter uint32
-	for _, st := range p.states(g) {
-		counter = max(counter, st.Promised().Counter())
-	}
-	if f := p.snapshot(g); f != nil {
-		counter = max(counter, f.Meta.Ballot.Counter())
-	}
-	return wire.NewBallot(counter+uint32(1+p.countersPerElection()*p.c.EpochMargin), p.Node)
-}
-
-func (p *refounding) countersPerElection() int {
-	if p.config().Mode == paxos.ModeFast {
-		return 2 * wire.NodesMax
-	}
-	return 1
-}
-
 // refoundBytes is the amount of log written between syncs.
 const refoundBytes = 4 << 20
 
