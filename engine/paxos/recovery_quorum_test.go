@@ -1,6 +1,7 @@
 package paxos
 
 import (
+	"fmt"
 	"math"
 	"testing"
 
@@ -65,6 +66,51 @@ func TestJoinerWaitsOutItsGrant(t *testing.T) {
 		g.setClock(now)
 		if g.blocks(2) != (now < 110) {
 			t.Errorf("at %d, promises are blocked: %v", now, g.blocks(2))
+		}
+	}
+}
+
+// Any two recovery quorums must share a node, or a node could recover twice with the same number. Only in a cluster of two is
+// that so without a majority.
+func TestRecoveryQuorumSizes(t *testing.T) {
+	for nodes, want := range map[int]int{2: 1, 3: 2, 4: 3, 5: 3, 6: 4} {
+		c := played(t, fmt.Sprintf("cluster nodes=%d; level to=3", nodes)).c
+		if got := c.node(1).r.recovery.quorum(); got != want {
+			t.Errorf("%d nodes: %d replies are enough, want %d", nodes, got, want)
+		}
+	}
+}
+
+// A joining node on a copy may be a voter without knowing it. Unlike one that was only rebooted, it must not give up
+// waiting for a leader.
+func TestJoiningCopyWaitsForLeader(t *testing.T) {
+	for damage, waits := range map[string]bool{"copy": true, "reboot": false} {
+		c := played(t, "cluster nodes=3; join; isolate node=4; crash node=4; torn node=4 "+damage+
+			"; restart node=4; run ticks=500").c
+		if got := c.node(4).r.recovery.state.on; got != waits {
+			t.Errorf("%s: still recovering: %v", damage, got)
+		}
+	}
+}
+
+// Only the reply from the new address to a heartbeat of this change may prove that a recovering node has moved.
+func TestPresentMustAnswerTheMove(t *testing.T) {
+	for name, c := range map[string]struct {
+		from   wire.NodeID
+		change func(*wire.Message)
+		proves bool
+	}{
+		"the reply":        {3, func(*wire.Message) {}, true},
+		"another node":     {2, func(*wire.Message) {}, false},
+		"an earlier round": {3, func(m *wire.Message) { m.Round-- }, false},
+		"another ballot":   {3, func(m *wire.Message) { m.Ballot = wire.NewBallot(1, 2) }, false},
+	} {
+		r := played(t, "cluster nodes=3; level to=3; elect node=1; run ticks=5; change node=1 move=3 addr=b").c.node(1).r
+		l := r.proposer.leading
+		m := wire.Message{Kind: wire.KindPresent, Ballot: l.election.ballot, Round: l.round}
+		c.change(&m)
+		if l.onPresent(&m, r.index(c.from)); l.reached() != c.proves {
+			t.Errorf("%s: reached: %v", name, l.reached())
 		}
 	}
 }

@@ -69,3 +69,15 @@ func TestWarningWhenGrown(t *testing.T) {
 		}
 	}
 }
+
+// TestOnlySoleVoterIsOutgrown checks that an unknown voter stops only a node that believes that it decides alone. Any other
+// leader may simply have missed a change.
+func TestOnlySoleVoterIsOutgrown(t *testing.T) {
+	for size, stops := range map[int]bool{1: true, 3: false} {
+		f := newFixture(t, size, Config{})
+		f.g.leader = 1
+		if f.Outgrown(9); f.fenced != stops {
+			t.Errorf("%d voters: stops: %v", size, f.fenced)
+		}
+	}
+}

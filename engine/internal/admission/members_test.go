@@ -112,3 +112,19 @@ func TestFramesOfNonMembers(t *testing.T) {
 		}
 	}
 }
+
+// TestOnlyTheAddingLeaderInvites checks that a peer is not invited by a follower, or by a leader that is not adding it.
+func TestOnlyTheAddingLeaderInvites(t *testing.T) {
+	for _, c := range []struct {
+		leader, hears wire.NodeID
+		invites       bool
+	}{{1, 4, true}, {9, 4, false}, {1, 5, false}} {
+		f := newFixture(t, 1, Config{RunID: 1})
+		f.g.leader = c.leader
+		f.g.members.Senders = []wire.NodeID{1, c.hears}
+		f.h.leader = c.leader
+		if f.Invite(4, 7); (len(f.sent) > 0) != c.invites {
+			t.Errorf("%+v: sent %v", c, f.sent)
+		}
+	}
+}
