@@ -129,7 +129,8 @@ func (p *proc) onRecoveryEvent(g wire.GroupID, e *paxos.Event) {
 			maps.DeleteFunc(p.w.oracles[g-1].owners, func(o owned, _ int) bool {
 				return o.ballot.Node() == p.id && o.ballot > e.Ballot
 			})
-			p.lossState.lostData = p.lossState.recovering != 0
+			// A sector that has decayed since the start is still damaged.
+			p.lossState.lostData = p.lossState.recovering != 0 || p.lossState.newLoss
 			if p.joined() || p.w.votersChanged {
 				c["recoveries after a membership change"]++
 			}
