@@ -121,8 +121,7 @@ func (l *leader) hasSuccessor() bool {
 // machine is behind do not count.
 func (r *Replica) anyProposer(current bool) bool {
 	for i := range r.peers {
-		if p := &r.peers[i]; i != r.self && p.eligible && r.now-p.heard < uint64(r.c.ElectionTicks) &&
-			!(current && p.behind) {
+		if i != r.self && r.peerEligible(i) && !(current && r.peers[i].behind) {
 			return true
 		}
 	}

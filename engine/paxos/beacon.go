@@ -69,9 +69,10 @@ func (r *basic) onlyProposer() bool {
 	return r.election.role == Proposer
 }
 
-// peerEligible reports whether peer i has recently announced that it hears from a quorum.
-func (r *basic) peerEligible(i int) bool {
-	return r.peers[i].eligible && !r.silent(i, r.peers[i].heard, uint64(r.c.ElectionTicks))
+// peerEligible reports whether peer i has recently announced that it hears from a quorum. Other messages do not renew
+// that, because a node that may not vote still fetches slots, but sends no beacon.
+func (r *Replica) peerEligible(i int) bool {
+	return r.peers[i].eligible && !r.silent(i, r.peers[i].beaconAt, uint64(r.c.ElectionTicks))
 }
 
 // qualify updates whether this replica accepts proposals. It accepts them only while it hears from a quorum. With
@@ -137,6 +138,7 @@ func (r *basic) sendBeacon() {
 func (r *basic) onBeacon(m *wire.Message, from int) {
 	p := &r.peers[from]
 	p.eligible, p.behind, p.writeTicks = m.Ballot.Counter() > 0, m.Stamp&behindBit != 0, m.Stamp>>writeShift
+	p.beaconAt = r.now
 	r.audit.compareChecksum(m)
 	if m.Slot <= r.learner.chosen+wire.SlotsAheadMax {
 		r.markUsed(m.Slot)

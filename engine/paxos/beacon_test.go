@@ -22,7 +22,8 @@ func TestOnlyProposerEndsBackoff(t *testing.T) {
 	r.pace, u.lost = r.roundTicksMax(), backoffDoublings // simulate the long back-off that follows many lost rounds
 	u.phase, u.at = waiting, r.now+r.backoffMax(u)
 	for range 3 * r.c.RetransmitTicks {
-		r.peers[1].eligible, r.peers[1].heard, r.peers[2].heard = true, r.now, r.now
+		r.peers[1].eligible, r.peers[1].beaconAt = true, r.now
+		r.peers[1].heard, r.peers[2].heard = r.now, r.now
 		if c.tick(nd); u.phase != waiting {
 			t.Fatal("the back-off ended while node 2 could propose")
 		}

@@ -47,6 +47,7 @@ type peer struct {
 	round    uint64    // number of the latest read confirmation request that the peer has answered
 	upTo     wire.Slot // ModeBasic and ModeFast: highest voted slot in the peer's latest read confirmation
 	eligible bool      // ModeBasic: the peer reports that it hears from a quorum
+	beaconAt uint64    // ModeBasic: the tick of that report
 	behind   bool      // the peer reports that its state machine is behind (applying.go)
 
 	writeTicks uint64 // how long the peer's disk takes for a write, or 0 if it is not slow (disk.go)
