@@ -312,7 +312,7 @@ func TestEnsureMembersOverTCP(t *testing.T) {
 }
 
 // TestNoVoteWhileAnotherGroupRecovers promotes a read replica that has recovered in this group, but not in another. A
-// restart would put this group into recovery again, which a voter cannot finish after a membership change.
+// restart would put this group into recovery again, which below level 3 a voter cannot finish after a membership change.
 func TestNoVoteWhileAnotherGroupRecovers(t *testing.T) {
 	synctest.Test(t, testNoVoteWhileAnotherGroupRecovers) // a real pause could depose the leader, which aborts a change
 }

@@ -3,6 +3,7 @@ package engine
 import (
 	"bytes"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -86,6 +88,32 @@ func TestRecoveryAfterMembershipChanges(t *testing.T) {
 		c.awaitRecovered(c.resume(cfg))
 		c.expectKept("a")
 	})
+}
+
+// A node that gets a new disk and a new address at once cannot recover until its peers know that address. The move must
+// therefore not wait for the recovery.
+func TestRecoveringNodeMoves(t *testing.T) {
+	testlong.Slow(t)
+	for name, lose := range map[string]func(*cluster, wire.NodeID) Config{
+		"emptied":   (*cluster).emptied,
+		"corrupted": (*cluster).corrupted,
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, 3, true, nil)
+			c.awaitUUID()
+			c.propose("a")
+			c.equal(1)
+			cfg, ln := lose(c, 3), testcluster.Listen(t)
+			cfg.Listener, cfg.Transport, cfg.Listen = ln, nil, ln.Addr().String()
+			cfg.Members = maps.Clone(cfg.Members)
+			cfg.Members[3] = cfg.Listen
+			c.moved = 3
+			n := c.resume(cfg)
+			c.must(c.change(paxos.Change{Move: wire.Member{Node: 3, Addr: cfg.Listen}}))
+			c.awaitRecovered(n)
+			c.expectKept("a")
+		})
+	}
 }
 
 // If the cluster has no leader, other logs may be damaged too. The node must then leave its log in place for 'wal repair'.

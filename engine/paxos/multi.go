@@ -195,7 +195,7 @@ func (r multi) listen(m *wire.Message) {
 		r.hearLeader(m)
 	}
 	// A HeartbeatAck would confirm reads and grant a lease. This reply only shows that the leader has the right address.
-	if m.Kind == wire.KindHeartbeat && r.level >= RecoveryLevel && !r.members.fixed {
+	if m.Kind == wire.KindHeartbeat && r.level >= RecoveryLevel && !r.mayRollBack && !r.members.fixed {
 		r.send(m.From, &wire.Message{Kind: wire.KindPresent, Ballot: m.Ballot, Round: m.Round}, 0)
 	}
 }

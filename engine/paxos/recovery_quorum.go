@@ -96,17 +96,17 @@ func (rc *recovery) sendInitialMembers(i int) {
 	}
 }
 
-// adoptInitialMembers takes the initial configuration from a member's message, as from a snapshot, if this replica is
-// recovering and does not know the configuration in effect.
+// lacksInitialMembers reports whether this replica is recovering and does not know the configuration in effect.
+func (rc *recovery) lacksInitialMembers() bool {
+	return rc.state.on && rc.level >= RecoveryLevel && rc.members.current().nodes == 0
+}
+
+// adoptInitialMembers takes the initial configuration from a member's message, as it would from a snapshot.
 func (rc *recovery) adoptInitialMembers(m *wire.Message) {
-	ms := rc.members
-	if !rc.state.on || rc.level < RecoveryLevel || ms.current().nodes != 0 {
-		return
-	}
 	c, _, err := wire.ParseMembership(m.Members)
-	if err == nil && c.Slot == 0 && len(c.All()) <= MembersMax {
-		ms.configs[0] = ms.configure(c)
-		ms.updateNodeSets()
+	if err == nil && c.Slot == 0 && len(c.All()) <= MembersMax && rc.lacksInitialMembers() {
+		rc.members.configs[0] = rc.members.configure(c)
+		rc.members.updateNodeSets()
 	}
 }
 

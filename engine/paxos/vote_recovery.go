@@ -297,10 +297,11 @@ func (rc *recovery) askAll() {
 }
 
 // ask asks peer i for its promise and for its votes in the slots that its reply does not cover yet. It skips slots that
-// we have learned in the meantime. A peer whose complete reply was best-effort is asked for an ordinary one.
+// we have learned in the meantime. A peer whose complete reply was best-effort is asked for an ordinary one. Every
+// peer is asked again while the initial members are missing, because their message may have been lost.
 func (rc *recovery) ask(i int) {
 	p := &rc.promises.parts[i]
-	if i == rc.self || p.complete && !rc.state.bestEffort.has(i) {
+	if i == rc.self || p.complete && !rc.state.bestEffort.has(i) && !rc.lacksInitialMembers() {
 		return
 	}
 	if !p.complete && p.need <= rc.learner.chosen {

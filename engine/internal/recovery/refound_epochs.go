@@ -10,7 +10,7 @@ import (
 // This file picks the ballots at which a refounded or restored cluster begins.
 
 // marginCounterMax is the highest ballot counter that a margin may lead to. Every margin uses up a part of the counter for
-// good, and an empty node accepts only counters up to twice this one. The rest is left for elections.
+// good, and an empty node accepts only counters up to math.MaxInt32. The rest is left for elections.
 const marginCounterMax = 1 << 30
 
 // checkMargin returns an error if the epoch margin is too large for group g.

@@ -106,7 +106,7 @@ func (l *Loop) afterTicks(before uint64) {
 			l.core.RoundTrip(int(d / l.c.Tick))
 		}
 	}
-	mustCommit := l.shared.logFull.Load() && l.snapshots.LogFull()
+	mustCommit := l.shared.logFull.Load() && l.snapshots.ExpediteCommit()
 	if mustCommit || before/SnapshotRetryTicks != l.clock.ticks/SnapshotRetryTicks {
 		l.applier.RetrySnapshot(st.LogBytes, st.Applied)
 	}

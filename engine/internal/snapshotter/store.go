@@ -61,15 +61,15 @@ func (k *Keeper) Uncommitted() {
 	}
 }
 
-// CommitOverdue reports whether the store has had uncommitted slots for commitAge.
+// CommitOverdue reports whether the store has had uncommitted slots for commitAge, or since ExpediteCommit.
 func (k *Keeper) CommitOverdue() bool {
 	at := k.store.dueAt.Load()
 	return at != 0 && k.host.Now() >= at
 }
 
-// LogFull makes a store's uncommitted slots overdue, and reports whether that is news. A full log takes no further slot,
-// so nothing else would finish a commit that runs in the background, and let the log be trimmed.
-func (k *Keeper) LogFull() bool {
+// ExpediteCommit makes a store's uncommitted slots overdue, and reports whether they were not before. It is for a full log,
+// which cannot be trimmed without a commit, and takes no further slot that could trigger one.
+func (k *Keeper) ExpediteCommit() bool {
 	if k.store == nil {
 		return false
 	}

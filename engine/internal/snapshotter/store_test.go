@@ -102,24 +102,24 @@ func TestStoreLimits(t *testing.T) {
 // A full log takes no slot that could trigger a commit, so the group would stand still until commitAge has passed.
 func TestFullLogMakesCommitOverdue(t *testing.T) {
 	k, h, _ := newKeeper(t)
-	if k.LogFull() {
+	if k.ExpediteCommit() {
 		t.Error("a commit is due without a store")
 	}
 	if err := k.UseStore(1); err != nil {
 		t.Fatal(err)
 	}
 	h.now = 100
-	if k.LogFull() || k.CommitOverdue() {
+	if k.ExpediteCommit() || k.CommitOverdue() {
 		t.Error("a commit is due although nothing is uncommitted")
 	}
 	k.Uncommitted()
 	if k.CommitOverdue() {
 		t.Fatal("the commit is overdue at once")
 	}
-	if !k.LogFull() || !k.CommitOverdue() {
+	if !k.ExpediteCommit() || !k.CommitOverdue() {
 		t.Error("the commit still waits although the log is full")
 	}
-	if k.LogFull() {
+	if k.ExpediteCommit() {
 		t.Error("the same commit is news twice")
 	}
 }
