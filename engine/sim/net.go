@@ -280,6 +280,9 @@ func (t *port) Send(to wire.NodeID, f *wire.Buffer) bool {
 		f.Release()
 		return true
 	}
+	if m.Kind == wire.KindHealReply && peer != nil {
+		peer.largestReply = max(peer.largestReply, int64(len(m.Votes)))
+	}
 	if m.Kind == wire.KindLearn && t.p.w.working(peer) {
 		t.p.w.learnFrames++
 	}
