@@ -33,7 +33,7 @@ var Scenarios = []string{SplitBrain, Holes, Duel}
 // ScenarioWords describes what each scenario demonstrates.
 var ScenarioWords = map[string]string{
 	SplitBrain: "the leader is partitioned into a minority while clients reach both sides: only the majority makes progress, and all nodes agree after the repair",
-	Holes:      "proposers crash with slots still open, and some of their messages are lost: the other nodes finish those slots with an accepted value or a no-op",
+	Holes:      "a proposer crashes and leaves a slot without a value below a slot that has one: the other nodes fill that hole with a no-op, and propose accepted values again",
 	Duel:       "several nodes propose at once: without back-off they preempt each other, random back-off helps, and a distinguished proposer ends the duel; in Multi-Paxos only candidates can duel",
 }
 
@@ -92,11 +92,14 @@ type variant struct {
 
 // variants lists the runs of all scenarios.
 //
-// Holes has two runs in mode multi. In "under load", the followers hold votes for the slots in flight. In "after
-// losses", they never receive some slots, because the network briefly drops the leader's messages and then delivers
-// later ones before the leader dies. That run needs an open loop, since a closed loop would stall after the drop, and
-// single commands, which spread over many slots. In mode basic only one node proposes, since a surviving proposer would
-// finish the slot, and it dies before any promise reaches it.
+// Holes has two runs in mode multi. In "under load", the followers hold votes for the slots in flight, so the new leader
+// proposes their values again. In "after losses", the network drops the leader's messages for some slots and delivers
+// those for later slots, and the leader dies before it resends. That run has no fsync, because a leader that waits for
+// its disk keeps as few as one slot in flight, and would propose nothing after the lost one.
+//
+// In mode basic, the proposer loses the promises for its last slots and dies, so those slots have no value. The next
+// proposer uses later slots. Only one node proposes at a time, because another might put its own values in those slots.
+// Both runs that lose messages need an open loop, since a closed loop would stall.
 //
 // The Duel runs in mode basic are ordered worst first. Two nodes propose one command at a time, because with more and
 // no back-off nothing would be chosen. In mode multi only candidates can duel, so the leader is killed repeatedly.
@@ -106,16 +109,27 @@ var variants = []variant{
 	{Holes, "multi", "", ", under load", "kill:leader@50ms+600ms", func(c *bench.Config) {
 		c.Engine.BatchBytes, c.Load.Inflight = 4<<10, 256
 	}},
-	{Holes, "multi", "", ", after losses", "asym:leader:how=swallow,dir=out@0s+2ms kill:leader@50ms+600ms", func(c *bench.Config) {
-		c.Engine.Window, c.Load.Clients, c.Load.Inflight, c.Load.Rate, c.Load.API = 256, 8, 256, 8000, load.APICall
-	}},
-	{Holes, "basic", "", "", "asym:leader:how=hold,dir=in@0s+50ms kill:leader@50ms+600ms", func(c *bench.Config) {
-		c.Load.Inflight, c.Load.OneNode = 64, true
+	{Holes, "multi", "", ", after losses", "asym:leader:how=swallow,dir=out@0s+20ms kill:leader@100ms+600ms",
+		func(c *bench.Config) {
+			openLoop(c)
+			c.Engine.Fsync = "never"
+			c.Engine.Window = 256
+		}},
+	{Holes, "basic", "", "", "asym:leader:how=swallow,dir=in@0s+50ms kill:leader@50ms+600ms", func(c *bench.Config) {
+		openLoop(c)
+		c.Engine.Backoff = "distinguished"
 	}},
 	{Duel, "multi", "", "", "kill:leader@0s+600ms", func(c *bench.Config) { c.Load.Inflight = 16 }},
 	{Duel, "basic", "none", ", none", "", duel},
 	{Duel, "basic", "random", ", random", "", duel},
 	{Duel, "basic", "distinguished", ", distinguished", "", duel},
+}
+
+// openLoop sends single commands at a low rate, so that each gets a slot of its own.
+func openLoop(c *bench.Config) {
+	c.Load.Rate = 500
+	c.Load.Inflight = 256
+	c.Load.API = load.APICall
 }
 
 func duel(c *bench.Config) { c.Load.Clients, c.Load.Inflight, c.Load.Duration = 2, 1, 4*time.Second }
@@ -231,8 +245,10 @@ type ScenarioRow struct {
 	Leaders        uint64  `json:"leaders"`   // elections won
 	Refused        uint64  `json:"refused"`   // messages refused because of a higher promise
 
-	Reproposed uint64 `json:"reproposed"` // open slots finished with a previously accepted value
-	// Holes counts the abandoned slots that another node finished (basic), or the slots filled with no-ops (multi).
+	// Reproposed counts the open slots that were finished with a previously accepted value. Mode basic does not count them.
+	Reproposed uint64 `json:"reproposed"`
+	// Holes counts the slots that had no value, lay below a slot that had one, and were filled with a no-op. In mode basic
+	// they are counted in the logs after the run, so those that no log holds any more are missing.
 	Holes uint64 `json:"holes"`
 	// Fill is the mean time to fill holes. In mode basic it runs from a slot's last activity. In mode multi it runs
 	// from winning an election until all open slots are finished.
@@ -276,7 +292,11 @@ func scenarioRow(label, mode, backoff string, r *result.Result) ScenarioRow {
 		w.Backoff = backoff
 	}
 	if i := r.Instances; i != nil {
-		w.Ballots, w.Duels, w.Displaced, w.Holes = i.Ballots, i.Duels, i.Displaced, i.Holes
+		w.Ballots, w.Duels, w.Displaced = i.Ballots, i.Duels, i.Displaced
+		// i.Holes is no evidence of a hole, because it also counts the slots that were finished with their accepted value.
+		if holes := r.Figures["log_holes"]; len(holes) > 0 {
+			w.Holes = uint64(holes[0])
+		}
 		w.Fill = int64(i.HoleNanos / max(i.Holes, 1))
 	}
 	if t := r.Takeovers; t != nil {
@@ -349,7 +369,7 @@ func (r *ScenarioRecord) conclude() {
 	}
 	missing(!r.Partial && len(r.Rows) > 0, "it was interrupted")
 	rows := map[string]*ScenarioRow{}
-	open := map[string]uint64{}
+	holes := map[string]uint64{}
 	for i := range r.Rows {
 		w := &r.Rows[i]
 		rows[w.Backoff] = w
@@ -360,15 +380,15 @@ func (r *ScenarioRecord) conclude() {
 			missing(w.MinoritySlots == 0, "%s: the side without a majority applied %d slots while it was cut off", w.Label, w.MinoritySlots)
 			missing(w.MajoritySlots > 0, "%s: the majority got nothing chosen while the network was cut", w.Label)
 		case Holes:
-			open[w.Mode] += w.Open()
+			holes[w.Mode] += w.Holes
 		case Duel:
 			if w.Mode == "multi" {
 				missing(w.Leaders > 0 && w.Ballots >= w.Leaders, "%s: no leader was lost", w.Label)
 			}
 		}
 	}
-	for _, mode := range slices.Sorted(maps.Keys(open)) {
-		missing(open[mode] > 0, "%s: no slot was left open", mode)
+	for _, mode := range slices.Sorted(maps.Keys(holes)) {
+		missing(holes[mode] > 0, "%s: no hole was filled with a no-op; more --rounds make one more likely", mode)
 	}
 	if none, random, one := rows["none"], rows["random"], rows["distinguished"]; r.Scenario == Duel && none != nil && random != nil && one != nil {
 		missing(none.BallotsPerSlot > random.BallotsPerSlot && none.Duels > 0 || none.Endless != "", "a slot takes %.2f ballots without back-off and %.2f with random back-off", none.BallotsPerSlot, random.BallotsPerSlot)
@@ -400,7 +420,11 @@ func (r *ScenarioRecord) Page() *table.Page {
 			cells = append(cells, fmt.Sprint(w.MinoritySlots), fmt.Sprint(w.MajoritySlots), fmt.Sprint(w.TwoLeaders), number(w.Refused), units.List(w.Unavailable, ", ", result.Duration))
 		case Holes:
 			t.Head = []string{"", "ops/s", "p50", "p99", "slots", "ballots", "per slot", "re-proposed", "holes", "time to fill", "unavailable"}
-			cells = append(cells, number(w.Reproposed), number(w.Holes), result.Duration(w.Fill), units.List(w.Unavailable, ", ", result.Duration))
+			reproposed := number(w.Reproposed)
+			if w.Mode == "basic" {
+				reproposed = "-"
+			}
+			cells = append(cells, reproposed, number(w.Holes), result.Duration(w.Fill), units.List(w.Unavailable, ", ", result.Duration))
 		case Duel:
 			t.Head = []string{"", "ops/s", "p50", "p99", "slots", "ballots", "per slot", "duels", "displaced", "leaders"}
 			cells = append(cells, number(w.Duels), number(w.Displaced), number(w.Leaders))
@@ -419,6 +443,9 @@ func (r *ScenarioRecord) Page() *table.Page {
 		}
 		if w.Run == nil {
 			continue
+		}
+		if w.Run.Config.Fsync == "never" {
+			p.Say("NOTE", "%s: this run had no fsync, so its latencies are not those of durable writes", w.Label)
 		}
 		for _, reason := range w.Run.Validity.Reasons {
 			p.Say("NOTE", "%s: the measurement is invalid: %s", w.Label, reason)

@@ -25,6 +25,7 @@ func ran(c *bench.Config) *result.Result {
 	if c.Engine.Mode == "basic" {
 		r.Instances = &result.Instances{Ballots: map[string]uint64{"none": 500, "random": 150,
 			"distinguished": 100}[c.Engine.Backoff], Won: slots, Holes: 2, HoleNanos: 4e8}
+		r.Figures = map[string][]float64{"log_holes": {2}}
 		if c.Engine.Backoff != "distinguished" {
 			r.Instances.Duels = 50
 		}
@@ -72,6 +73,13 @@ func TestScenarios(t *testing.T) {
 				r.Takeovers.Holes, r.Takeovers.Reproposed = 0, 0
 			}
 		}},
+		{"a new leader only proposes values again", Holes, NotShown, func(_ *bench.Config, r *result.Result) {
+			if r.Takeovers != nil {
+				r.Takeovers.Holes = 0
+			}
+		}},
+		{"every abandoned instance has a value", Holes, NotShown,
+			func(_ *bench.Config, r *result.Result) { r.Figures = nil }},
 		{"no duel", Duel, NotShown, func(_ *bench.Config, r *result.Result) {
 			if r.Instances != nil {
 				r.Instances.Ballots, r.Instances.Duels = 100, 0

@@ -81,9 +81,11 @@ func Run(ctx context.Context, run Runner, c bench.Config, p Plan, given func(fla
 	plan.Chosen = func(to *bench.Config) {
 		for flag, keep := range map[string]func(){
 			"api":         func() { to.Load.API = c.Load.API },
+			"backoff":     func() { to.Engine.Backoff = c.Engine.Backoff },
 			"batch-bytes": func() { to.Engine.BatchBytes = c.Engine.BatchBytes },
 			"clients":     func() { to.Load.Clients = c.Load.Clients },
 			"duration":    func() { to.Load.Duration = c.Load.Duration },
+			"fsync":       func() { to.Engine.Fsync = c.Engine.Fsync },
 			"inflight":    func() { to.Load.Inflight = c.Load.Inflight },
 			"keys":        func() { to.Load.Keys = c.Load.Keys },
 			"one-node":    func() { to.Load.OneNode = c.Load.OneNode },

@@ -86,3 +86,15 @@ func TestProtocolCommands(t *testing.T) {
 		})
 	}
 }
+
+// TestScenarioHoles runs the scenario on real processes. Its faults depend on how the engine pipelines and resends, so a
+// change there could leave it without a hole to show.
+func TestScenarioHoles(t *testing.T) {
+	testlong.Only(t)
+	cmd := exec.CommandContext(t.Context(), program, "scenario", "holes", "-q", "--allow-tmpfs", "--data-dir", t.TempDir())
+	cmd.Dir = t.TempDir()
+	cmd.Env = append(plainEnv(os.Environ()), "NO_COLOR=1")
+	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "VERDICT   shown") {
+		t.Errorf("%v\n%s", err, out)
+	}
+}

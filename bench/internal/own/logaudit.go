@@ -1,6 +1,7 @@
 package own
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"hash/maphash"
@@ -16,6 +17,7 @@ type logAudit struct {
 	Blocks   int // acknowledged submissions found at their position with the right contents
 	Trimmed  int // acknowledged submissions trimmed from every log; only the state audit covers them
 	Lost     int // acknowledged submissions missing from their position
+	Noops    int // no-ops below a slot that has another value, among the slots that are still in a log
 	Findings []string
 }
 
@@ -31,6 +33,7 @@ const logFindingsMax = 20
 type vote struct {
 	ballot wire.Ballot
 	value  uint64 // hash of the value
+	noop   bool
 	wrong  string // describes an acknowledged submission that the value lacks, if any
 }
 
@@ -71,6 +74,7 @@ func auditLogs(dirs []string, applied []wire.Slot, p *acknowledged) (logAudit, e
 		votes = append(votes, l.votes)
 	}
 	audit := compareVotes(votes, len(applied))
+	audit.Noops = countNoops(votes)
 	p.audit(&audit, logs)
 	return audit, nil
 }
@@ -104,9 +108,32 @@ func compareVotes(votes []map[logPlace]vote, groups int) (audit logAudit) {
 	return audit
 }
 
+// countNoops counts the slots that hold a no-op although a later slot of their group holds another value.
+func countNoops(votes []map[logPlace]vote) int {
+	noops := map[logPlace]bool{}
+	lastValue := map[wire.GroupID]wire.Slot{}
+	for _, log := range votes {
+		for at, v := range log {
+			if v.noop {
+				noops[at] = true
+			} else {
+				lastValue[at.group] = max(lastValue[at.group], at.slot)
+			}
+		}
+	}
+	n := 0
+	for at := range noops {
+		if at.slot < lastValue[at.group] {
+			n++
+		}
+	}
+	return n
+}
+
 // readVotes reads the highest-ballot vote for each applied slot from the log in dir.
 func readVotes(dir string, applied []wire.Slot, seed maphash.Seed, p *acknowledged) (l logRead, err error) {
 	l.votes, l.trimmed = map[logPlace]vote{}, map[wire.GroupID]wire.Slot{}
+	noop := wire.AppendNoop(nil)
 	_, err = wal.Inspect(dir, func(e *wal.Entry) error {
 		r := &e.Record
 		switch r.Kind {
@@ -123,7 +150,8 @@ func readVotes(dir string, applied []wire.Slot, seed maphash.Seed, p *acknowledg
 			return nil
 		}
 		value := r.Frame.Bytes()[wire.AcceptHeadroom:]
-		l.votes[at] = vote{r.Ballot, maphash.Bytes(seed, value), p.missing(at, value)}
+		l.votes[at] = vote{ballot: r.Ballot, value: maphash.Bytes(seed, value), noop: bytes.Equal(value, noop),
+			wrong: p.missing(at, value)}
 		return nil
 	})
 	return l, err

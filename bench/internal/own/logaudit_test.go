@@ -33,6 +33,20 @@ func TestCompareVotes(t *testing.T) {
 	}
 }
 
+// TestCountNoops checks that a no-op is counted once however many logs hold it, and only if a value follows it in its
+// own group. Otherwise 'scenario holes' could claim a hole that blocked nothing.
+func TestCountNoops(t *testing.T) {
+	noop, value := vote{noop: true}, vote{}
+	logs := []map[logPlace]vote{
+		{{1, 1}: noop, {1, 2}: value, {1, 3}: noop},
+		{{1, 3}: noop, {1, 4}: value, {1, 5}: noop, {1, 6}: noop},
+		{{2, 1}: noop},
+	}
+	if got := countNoops(logs); got != 2 {
+		t.Errorf("counted %d no-ops, want those in slots 1 and 3 of group 1", got)
+	}
+}
+
 // TestDiverged checks that diverged replicas are detected by state hash, and by command count for state machines
 // without a hash.
 func TestDiverged(t *testing.T) {
@@ -61,7 +75,7 @@ func TestAuditLogsReadsEveryByte(t *testing.T) {
 		t.Fatalf("logs %v, %v", logs, err)
 	}
 	audit, err := auditLogs(logs, []wire.Slot{1 << 40}, nil)
-	if err != nil || audit.Slots < 10 || len(audit.Findings) != 0 {
+	if err != nil || audit.Slots < 10 || audit.Noops == 0 || len(audit.Findings) != 0 { // a leader starts with a no-op
 		t.Fatalf("%+v, %v", audit, err)
 	}
 	var record wal.Entry

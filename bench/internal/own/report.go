@@ -177,6 +177,10 @@ func (r *Subject) assess(out *result.Result) {
 			runner.Figure(out, "log_slots", r.verdict.log.Slots), runner.Figure(out, "log_submissions", r.verdict.log.Blocks),
 			runner.Figure(out, "log_trimmed", r.verdict.log.Trimmed))
 	}
+	// Only in basic mode is every no-op a hole. In the other modes, each new leader also proposes one.
+	if n := r.verdict.log.Noops; n > 0 && r.config.Engine.Mode == paxos.ModeBasic.String() {
+		note("the logs hold %d holes that were filled with no-ops", runner.Figure(out, "log_holes", n))
+	}
 	if r.cluster != nil {
 		if share, ok := launch.MemoryShare(r.cluster); ok && share < ampleMemory {
 			note("the run shares a cgroup's memory limit, so each node had a GOMEMLIMIT of %s", result.Bytes(float64(share)))
