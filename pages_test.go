@@ -157,3 +157,21 @@ func TestEngineHasNoInternalAliases(t *testing.T) {
 		}
 	}
 }
+
+// go doc shows no methods for an alias, so the comments of the interfaces that every user implements repeat them. This
+// test fails if such a comment lacks a method or has an outdated signature.
+func TestAliasesListTheirMethods(t *testing.T) {
+	sources := files(t, ".go")
+	method := regexp.MustCompile(`(?m)^\t[A-Z]\w*\(.*$`)
+	for _, name := range []string{"StateMachine", "DiskStateMachine", "Snapshot"} {
+		_, body, _ := strings.Cut(sources["engine/api/statemachine.go"], "\ntype "+name+" interface {")
+		body, _, _ = strings.Cut(body, "\n}")
+		want := method.FindAllString(body, -1)
+
+		comment := regexp.MustCompile(`(//.*\n)+type ` + name + ` =`).FindString(sources["engine/aliases.go"])
+		got := method.FindAllString(strings.ReplaceAll(comment, "\n//", "\n"), -1)
+		if len(want) == 0 || !slices.Equal(got, want) {
+			t.Errorf("the comment of engine.%s lists %q, want %q", name, got, want)
+		}
+	}
+}

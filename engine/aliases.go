@@ -2,20 +2,60 @@ package engine
 
 import "github.com/paxbench/paxbench/engine/api"
 
-// StateMachine is the application state that a group replicates. [api.StateMachine] has its methods and rules. For an
-// easier start, see [Simple].
+// StateMachine is the application state that a group replicates. It is an interface with these methods:
+//
+//	// Apply executes the commands of b in order, and appends exactly one result per command to out.
+//	Apply(s wire.Slot, b wire.Batch, out *Replies)
+//
+//	// Query answers a read-only request. It appends the answer to dst and returns the extended slice.
+//	Query(dst, req []byte) ([]byte, error)
+//
+//	// Snapshot returns a point-in-time view of the state, which is written out while Apply continues.
+//	Snapshot() (Snapshot, error)
+//
+//	// Restore replaces the entire state with the data written by Snapshot.WriteTo.
+//	Restore(src io.Reader) error
+//
+// The engine calls one method at a time, and Apply must be deterministic. [api.StateMachine] has all the rules:
+//
+//	go doc github.com/paxbench/paxbench/engine/api StateMachine
+//
+// For an easier start, [Simple] builds a StateMachine from plain functions.
 type StateMachine = api.StateMachine
 
-// DiskStateMachine is a StateMachine that keeps its state in your own database. See [api.DiskStateMachine].
+// DiskStateMachine is a [StateMachine] that keeps its state in your own database. It adds these methods:
+//
+//	// Open opens or creates the store in dir, and returns the mark of the last durable commit.
+//	Open(dir string) (mark string, err error)
+//
+//	// Commit stores mark and everything applied so far, atomically and durably.
+//	Commit(mark string) (durable string, err error)
+//
+//	// Close closes the store and discards the uncommitted writes.
+//	Close() error
+//
+// The writes of Apply must not become durable until Commit. [api.DiskStateMachine] has all the rules:
+//
+//	go doc github.com/paxbench/paxbench/engine/api DiskStateMachine
 type DiskStateMachine = api.DiskStateMachine
 
 // ResultsBytesMax limits the total size of a slot's results. See [api.ResultsBytesMax].
 const ResultsBytesMax = api.ResultsBytesMax
 
-// Package [api] documents these types, with their fields and methods.
+// Snapshot is a point-in-time view of a [StateMachine]. It is an interface with these methods:
+//
+//	// WriteTo writes the state. It runs concurrently with Apply.
+//	WriteTo(w io.Writer) (int64, error)
+//
+//	// Release is called exactly once when the view is no longer needed, even if WriteTo failed.
+//	Release()
+type Snapshot = api.Snapshot
+
+// Package [api] documents these types, with their fields and methods. For example:
+//
+//	go doc github.com/paxbench/paxbench/engine/api Replies
 type (
 	Replies  = api.Replies
-	Snapshot = api.Snapshot
 	Hasher   = api.Hasher
 	Clocked  = api.Clocked
 	Foreseer = api.Foreseer
