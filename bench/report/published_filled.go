@@ -44,19 +44,21 @@ func (p *Published) writeFilled(b *strings.Builder, where string) {
 			row[0] = capitalized(row[0])
 		}
 	}
-	fmt.Fprintf(b, "## How do they compare with a filled store?\n\nThe load has %s. %s", table.Escape(r.FilledWords()),
+	fmt.Fprintf(b, "## How do they compare with a filled store?\n\nThe load has %s.\n\n%s", table.Escape(r.FilledWords()),
 		p.recordedBy("make results-filled", where, filledFile, r.Env))
 	if level := r.Confidence(); level > 0 {
 		fmt.Fprintf(b, " The intervals have %s confidence, but the rounds of one cluster are not independent.",
 			experiment.FormatConfidence(level))
 	}
 	fmt.Fprintf(b, "\n\n%s\n", t.Markdown())
+	var lines []table.Line
 	for _, l := range slices.Concat(r.FilledMethod(), p.filledSettings(), r.Page().Lines) {
 		if !strings.HasPrefix(l.Text, systems.DisturbedNote) { // the figures are marked
-			fmt.Fprintf(b, "- %s: %s.\n", capitalized(strings.ToLower(l.Name)), table.Escape(withoutPaths(l.Text)))
+			lines = append(lines, table.Line{Name: strings.ToLower(l.Name), Text: l.Text})
 		}
 	}
-	b.WriteString("- Unfair: " + packsCalls + " A suspended cluster keeps its memory, which leaves the others " +
+	writeLines(b, lines)
+	b.WriteString("**Unfair:**\n\n- " + packsCalls + "\n- A suspended cluster keeps its memory, which leaves the others " +
 		"less page cache.\n\n")
 }
 

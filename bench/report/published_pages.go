@@ -122,14 +122,16 @@ func (p *Published) method(tables []publishedTable) string {
 		level = min(level, cmp.Or(r.Confidence(), 1))
 	}
 	text := fmt.Sprintf("- A figure is the median of short, interleaved rounds, with its interval at %s confidence or "+
-		"more: for five rounds, the lowest to the highest. `*` marks a disturbed or invalid round.\n"+
+		"more: for five rounds, the lowest to the highest.\n"+
+		"- `*` marks a disturbed or invalid round.\n"+
 		"- A ratio compares runs of the same round. The rounds' ratios are combined by the Hodges-Lehmann estimator, or "+
-		"for libraries by their median. \"Within noise\" means that its interval includes 1.\n"+
+		"for libraries by their median.\n"+
+		"- \"Within noise\" means that a ratio's interval includes 1.\n"+
 		"- All nodes and the load shared one machine: %s. "+
 		"[More cores may help](docs/benchmark/bottlenecks.md#what-bounds-the-figures).",
 		experiment.FormatConfidence(level), p.machine())
 	if safe {
-		text += fmt.Sprintf(" This engine's own experiments audited %s acknowledged writes, and none was lost or "+
+		text += fmt.Sprintf("\n- This engine's own experiments audited %s acknowledged writes, and none was lost or "+
 			"duplicated.", result.Count(float64(acked)))
 	}
 	return text + "\n\n"
@@ -324,6 +326,13 @@ func (r PeersRun) speedup(at int) (f experiment.Figure, peer string, ok bool) {
 	return experiment.NewFigure(ratios), peer, true
 }
 
+const peersCaveats = `[bench/peers](bench/peers/README.md) says where the method favors either side. In short:
+
+- The state machine does almost nothing.
+- We wrote the transport for etcd's raft.
+- Only paxbench packs single commands into one log entry.
+- Each engine has its own ` + "`GOMAXPROCS`.\n\n"
+
 func (p *Published) writePeers(b *strings.Builder, where string) {
 	if len(p.peers.Runs) == 0 {
 		return
@@ -339,15 +348,13 @@ func (p *Published) writePeers(b *strings.Builder, where string) {
 		}
 	}
 	engines := units.List(r.Engines, ", ", func(e peerstable.Engine) string { return table.Escape(e.Name) })
-	fmt.Fprintf(b, "## How does it compare with other engines?\n\nThe libraries %s ran the load in the leader's "+
-		"process, with the same fsync policy, in %d rounds (%s confidence). A sample lasts %s. The baseline is the best "+
-		"other engine. If its reads are weaker, a second row has the next best. `Do` and `Read` are blocking calls, and "+
-		"`Read` is a checked query. The state machine does almost nothing, we wrote the transport for etcd's raft, and "+
-		"only paxbench packs single commands into one log entry. Each engine has its own `GOMAXPROCS`. Disturbed rounds "+
-		"are not marked. [bench/peers](bench/peers/README.md) says where the method favors either side. %s\n\n%s\n",
-		engines, r.Config.Rounds, experiment.FormatConfidence(pairsConfidence(r.Config.Rounds)),
-		r.Config.Length, p.recordedBy("make peers", where, r.File, r.Env), t.Markdown())
-	b.WriteString(r.ReadsNote())
+	fmt.Fprintf(b, "## How does it compare with other engines?\n\nThe libraries %s ran each row's load in the leader's "+
+		"process, with the same fsync policy. `Do` and `Read` are blocking calls, and `Read` is a checked query.\n\n"+
+		"The baseline is the best other engine. If its reads are weaker, a second row has the next best.\n\n", engines)
+	fmt.Fprintf(b, "%s There were %d rounds (%s confidence), and a sample lasts %s. Disturbed rounds are not marked.\n\n%s\n",
+		p.recordedBy("make peers", where, r.File, r.Env), r.Config.Rounds,
+		experiment.FormatConfidence(pairsConfidence(r.Config.Rounds)), r.Config.Length, t.Markdown())
+	b.WriteString(r.ReadsNote() + peersCaveats)
 	if f := p.peers.Failover; f != nil {
 		fmt.Fprintf(b, "The next table gives the time until the first write after the leader's process is killed, as a "+
 			"multiple of this engine's time in the same round. There were %d rounds (%s confidence). %s\n\n%s\n",

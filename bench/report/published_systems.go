@@ -216,7 +216,7 @@ func (r publishedSystems) measuredLinks() string {
 		}
 		return fmt.Sprintf("%s %s to %s", table.Escape(name), result.Duration(least), result.Duration(most))
 	})
-	return fmt.Sprintf(" Measured round trips: %s. Links were up to %s full.", trips, result.Percent(fullest))
+	return fmt.Sprintf("  - Measured round trips: %s.\n  - Links were up to %s full.\n", trips, result.Percent(fullest))
 }
 
 // emulatedLinks explains the conditions with shaped links.
@@ -235,44 +235,75 @@ func (p *Published) writeSystems(b *strings.Builder, where string, plots map[str
 	if c := systemsHeadlines(first.Record); c != nil && first.condition == thisMachine {
 		plots[systemsHeadlinePlot] = c.file()
 	}
+	method := p.systemsMethod()
+	b.WriteString("All systems get the same load. [Compare systems](docs/benchmark/comparing-systems.md) describes the " +
+		"method.\n\n")
+	writeLines(b, slices.DeleteFunc(slices.Clone(method), func(l table.Line) bool { return !describesLoad(l) }))
 	if t, _ := p.systemsTable(true, func(w systemsRow) bool { return w.common }); t.Rows != nil {
 		b.WriteString(t.Markdown() + "\n")
 	}
 	caveat := ""
 	for _, r := range p.systems {
-		fmt.Fprintf(b, "- %s: %s%s.", r.condition, plaintext.Link(r.file, where+"/"+r.file), p.setting(r.Env))
+		fmt.Fprintf(b, "- %s: %s%s.\n", r.condition, plaintext.Link(r.file, where+"/"+r.file), p.setting(r.Env))
 		if r.Config.Network() != "" {
 			b.WriteString(r.measuredLinks())
 			caveat = emulatedLinks
 		}
-		b.WriteString("\n")
 	}
 	b.WriteString(caveat + "\n")
 	if t, notes := p.systemsTable(false, func(w systemsRow) bool { return !w.common }); t.Rows != nil {
-		fmt.Fprintf(b, "%s, continued%s:\n\n%s\n%s", first.condition, p.setting(first.Env), t.Markdown(), notes)
+		fmt.Fprintf(b, "### More figures\n\nCondition: %s%s. The load and the data are as above, unless a row says otherwise.",
+			strings.ToLower(first.condition), p.setting(first.Env))
+		if len(first.Plan.AllFaults()) > 0 {
+			fmt.Fprintf(b, " The rows with a fault have a load of %s writes/s.", result.Count(first.Plan.Rate))
+		}
+		fmt.Fprintf(b, "\n\n%s\n", t.Markdown())
+		if notes != "" {
+			b.WriteString(notes + "\n")
+		}
 	}
-	p.writeMethod(b)
+	b.WriteString("### Method and safety\n\n")
+	writeLines(b, slices.DeleteFunc(method, describesLoad))
 	b.WriteString("### Settings, and what is unfair in either direction\n\n")
 	first.writeSettings(b)
 	for _, part := range first.Unfair() {
 		heading := strings.TrimSpace(capitalized(strings.ToLower(part.Name)) + " " + part.Words)
-		if len(part.Text) < 5 {
-			fmt.Fprintf(b, "\n**%s.** %s\n", heading, strings.Join(part.Text, " "))
-		} else {
-			fmt.Fprintf(b, "\n**%s:**\n\n- %s\n", heading, strings.Join(part.Text, "\n- "))
-		}
+		fmt.Fprintf(b, "\n**%s:**\n\n- %s\n", heading, strings.Join(part.Text, "\n- "))
 	}
 	b.WriteString("\n")
 }
 
-// writeMethod writes the method of all conditions, and their verdicts. It leaves out what the page or the manual says
-// elsewhere.
-func (p *Published) writeMethod(b *strings.Builder) {
-	b.WriteString("- Method: [Compare systems](docs/benchmark/comparing-systems.md).\n")
-	var said []table.Line
-	say := func(name, text string) {
-		fmt.Fprintf(b, "- %s: %s.\n", capitalized(name), table.Escape(withoutPaths(text)))
+// describesLoad reports whether a line of the method says what the load is, which a reader needs before the tables.
+func describesLoad(l table.Line) bool { return l.Name == "load" || l.Name == "data" }
+
+// writeLines writes the lines of a report as a list. A line of three or more clauses becomes a nested list.
+func writeLines(b *strings.Builder, lines []table.Line) {
+	for _, l := range lines {
+		text := withoutPaths(l.Text)
+		if clauses := strings.Split(text, "; "); len(clauses) >= 3 {
+			writeNested(b, capitalized(l.Name), clauses)
+		} else {
+			fmt.Fprintf(b, "- **%s**: %s.\n", table.Escape(capitalized(l.Name)), table.Escape(text))
+		}
 	}
+	if len(lines) > 0 {
+		b.WriteString("\n")
+	}
+}
+
+// writeNested writes one entry of a list, with its items in a list below it.
+func writeNested(b *strings.Builder, name string, items []string) {
+	fmt.Fprintf(b, "- **%s**:\n", table.Escape(name))
+	for _, item := range items {
+		fmt.Fprintf(b, "  - %s\n", table.Escape(item))
+	}
+}
+
+// systemsMethod returns the method of all conditions, and their verdicts. It leaves out what the page or the manual says
+// elsewhere.
+func (p *Published) systemsMethod() (lines []table.Line) {
+	var said []table.Line
+	say := func(name, text string) { lines = append(lines, table.Line{Name: name, Text: text}) }
 	all := *p.systems[0].Record // collects the runs of all conditions
 	for i, r := range p.systems {
 		suffix := ""
@@ -301,10 +332,10 @@ func (p *Published) writeMethod(b *strings.Builder) {
 			say(strings.ToLower(l.Name), l.Text)
 		}
 	}
-	b.WriteString("\n")
+	return lines
 }
 
-// writeSettings writes each setting once: a line for each system's own, and one for those that systems share.
+// writeSettings writes each setting once: under its system, or under all the systems that share it.
 func (r publishedSystems) writeSettings(b *strings.Builder) {
 	settings := func(name string) []string {
 		if r.Systems[name] == nil {
@@ -324,16 +355,13 @@ func (r publishedSystems) writeSettings(b *strings.Builder) {
 			}
 		}
 	}
-	clause := func(words, group string) string {
-		return fmt.Sprintf("**%s**: %s.", table.Escape(words), table.Escape(strings.Join(groups[group], "; ")))
-	}
 	for _, name := range r.Plan.Systems {
 		if groups[name] != nil {
-			fmt.Fprintf(b, "- %s\n", clause(r.Systems[name].Part().Words, name)) // with its version
+			writeNested(b, r.Systems[name].Part().Words, groups[name]) // with its version
 			delete(groups, name)
 		}
 	}
-	if shared := slices.Sorted(maps.Keys(groups)); shared != nil {
-		fmt.Fprintf(b, "- %s\n", units.List(shared, " ", func(group string) string { return clause(group, group) }))
+	for _, shared := range slices.Sorted(maps.Keys(groups)) {
+		writeNested(b, shared, groups[shared])
 	}
 }

@@ -39,21 +39,27 @@ var (
 	faultColumns = []column{unavailableColumn, {experiment.FigureRecovered, "95% of throughput after"}, gapColumn}
 )
 
+// These sentences state the default load of the run command, on which the experiments build.
+const (
+	storeWords    = "Three nodes store 100,000 keys with 16-byte values. "
+	fullLoadWords = "Full load is 4 clients with 1,024 writes in flight each, sent in blocks. "
+)
+
 // mainTables are the tables of BENCHMARKS.md.
 var mainTables = []publishedTable{
 	{name: "store", title: "How many writes per second can it handle?", first: "Load",
-		text: "Three nodes store 100,000 keys with 16-byte values. Full load is 4 clients " +
-			"with 1,024 writes in flight each, sent in blocks. The state is in memory unless a row says otherwise.",
+		text:    storeWords + fullLoadWords + "The state is in memory unless a row says otherwise.",
 		columns: loadColumns, ratio: opsColumn},
 	{name: "rates", title: "How long does a write take?", first: "Rate",
-		text: "The same store is written at a fixed rate. Latency counts from when a write was due. " +
-			"At full load, the clients wait for replies instead, which limits the queue.",
+		text: storeWords + "Four clients write at the row's total rate, and latency counts from when a write was due.\n\n" +
+			fullLoadWords + "Those clients wait for replies instead, which limits the queue.",
 		columns: []column{p50Column, p99Column}, ratio: p50Column, plotBaseline: true, plot: ratesPlot},
 	{name: "reads", title: "How fast are reads?", first: "Reads",
-		text:    "The same store is under full load. All read modes except `stale` are linearizable.",
+		text:    storeWords + fullLoadWords + "All read modes except `stale` are linearizable.",
 		columns: append(slices.Clone(loadColumns), column{experiment.FigureHitRate, "hit rate"}), ratio: opsColumn},
 	{name: "nodes", title: "What does a larger cluster cost?", first: "Cluster",
-		text:    "The load is full, and the state machine only counts the writes. Each node adds load to the machine.",
+		text: "Four clients keep 1,024 writes of 16-byte values in flight each, sent in blocks. The state machine only " +
+			"counts the writes. Each node adds load to the machine.",
 		columns: loadColumns, ratio: opsColumn,
 		plot: barPlot("Throughput by cluster size", "writes per second", opsColumn.key, perSecond)},
 	{name: "settings", title: "Which settings matter?", first: "Change",
@@ -66,15 +72,16 @@ var mainTables = []publishedTable{
 		columns: killColumns, ratio: unavailableColumn,
 		plot: barPlot("First new write after the leader is killed", "time", unavailableColumn.key, nanos)},
 	{name: "faults", title: "What happens when something else breaks?", first: "Fault",
-		text:    "Three nodes are under the same load. Each fault is compared with a killed leader.",
+		text:    "Three nodes are under a load of 1,000 writes/s. Each fault is compared with a killed leader.",
 		columns: faultColumns, ratio: gapColumn},
 }
 
 // modeTables are the tables of BENCHMARKS.md that compare the modes of Paxos.
 var modeTables = []publishedTable{
 	{name: "modes", title: "One command at a time", first: "Mode",
-		text: "Three nodes run the null state machine. Commands collide if two nodes propose them for " +
-			"the same slot. Counts are per command, summed over the nodes, and messages include the reply.",
+		text: "Three nodes run the null state machine. The load is one write of a 16-byte value at a time.\n\n" +
+			"Commands collide if two nodes propose them for the same slot. " +
+			"Counts are per command, summed over the nodes, and messages include the reply.",
 		columns: []column{messagesColumn, {experiment.FigureFsyncs, "fsyncs"}, {experiment.FigureCollisions, "collisions"},
 			p50Column}, ratio: p50Column},
 	{name: "mode-load", title: "Under load", first: "Mode",
@@ -119,7 +126,7 @@ func (t *publishedTable) write(b *strings.Builder, p *Published, where string, p
 		return
 	}
 	baseline := &e.Record.Summaries[0]
-	fmt.Fprintf(b, "%s Record: %s, %d rounds%s.\n\n", t.text, plaintext.Link(e.Name, where+"/"+e.File()), baseline.Rounds,
+	fmt.Fprintf(b, "%s\n\nRecord: %s, %d rounds%s.\n\n", t.text, plaintext.Link(e.Name, where+"/"+e.File()), baseline.Rounds,
 		p.setting(e.Record.Env))
 	if t.first == "Cluster" { // sort by cluster size; the record starts with the baseline instead
 		slices.SortStableFunc(rows, func(a, b experiment.Summary) int { return leadingNumber(&a) - leadingNumber(&b) })

@@ -133,10 +133,11 @@ func TestSystemsArePublished(t *testing.T) {
 	r := sampleSystems()
 	p := publishSystems(t, map[string]*systems.Record{"systems.json": r, "systems-10ms.json": r, "systems-1ms.json": r})
 	made := p.Pages("results")
-	wantInOrder(t, made.Document, "64 callers sharing one client", "1 ms apart", "10 ms apart", "| no failover within 15 s |",
+	wantInOrder(t, made.Document, "its state in memory", "64 callers sharing one client", "1 ms apart", "10 ms apart",
+		"The rows with a fault have a load of", "| no failover within 15 s |",
 		"nats had no failover within 15 s in 1 of 3 rounds", "4 clusters at a time", "ignored silences",
-		"its state in memory", "election timeout: 1s", "a map in memory", "packs concurrent calls")
-	for _, once := range []string{"Leader killed", "election timeout: 1s", "of warm-up; 4 clusters"} {
+		"election timeout: 1s", "a map in memory", "packs concurrent calls")
+	for _, once := range []string{"Leader killed", "election timeout: 1s", "4 clusters at a time"} {
 		if n := strings.Count(made.Document, once); n != 1 {
 			t.Errorf("the page has %q %d times", once, n)
 		}
