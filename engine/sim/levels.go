@@ -94,14 +94,15 @@ func (p *proc) inquire(ask func(wire.NodeID) (transport.Standing, error)) {
 	}
 }
 
-// raise puts a version of the state machine in force. Every member must have run a build that supports it.
+// raise puts a version of the state machine in force. Every member must have run a build that supports it, unless
+// it was added after the version had risen.
 func (m *model) raise(w *world, s wire.Slot, version int) {
 	if version <= m.version {
 		return
 	}
 	m.version = version
 	for _, p := range w.procs {
-		if p.newestBuild < version && belongs(w.oracles[0].newest(), p.id) {
+		if max(p.newestBuild, p.reachedWhenAdded) < version && belongs(w.oracles[0].newest(), p.id) {
 			w.fail("version", p.id, s, "version %d is chosen, but this member has never run a build with it", version)
 		}
 	}

@@ -159,6 +159,11 @@ func (o *oracle) changeChosen(s wire.Slot) {
 		o.w.fail("S13", 0, s, "configuration %v cannot safely follow %v", next, last)
 	}
 	o.promoted = o.promoted || slices.ContainsFunc(last.ReadReplicas, func(x wire.Member) bool { return next.Has(x.Node) })
+	for _, p := range o.w.procs {
+		if o.g == 1 && belongs(next, p.id) && !belongs(last, p.id) {
+			p.reachedWhenAdded = o.w.reached
+		}
+	}
 	o.configs = append(o.configs, *next)
 	o.w.note(0, o.g, "members chosen", uint64(s), uint64(next.From), uint64(len(next.Members)))
 	o.w.counts["members chosen"]++

@@ -43,24 +43,25 @@ type proc struct {
 	tasks   []*task
 	running *task // the task that was last continued
 
-	pausedUntil     int64
-	stalledUntil    int64 // the disk completes no operation before this time
-	hungUntil       int64 // calls to the state machines hang until this time
-	clientsCutUntil int64 // clients cannot reach the node before this time
-	slow            time.Duration
-	awaitsPeers     bool // the node started empty and is waiting for peers to confirm that it has never voted
-	lost            bool // the node stays down, or its disk stays stalled, until the schedule ends
-	acceptTorn      bool // whether the next start sets Config.AcceptTornTail
-	rejoin          bool // whether the next start sets Config.Rejoin, because the log is lost or corrupt
-	bootstraps      bool // whether the next start sets Config.Bootstrap, because the directory was wiped
-	staysDown       bool // the node refused to start, and the operator will not make it rejoin
-	lossState       lossState
-	build           int   // see levels.go
-	newestBuild     int   // the newest build that the node has ever run
-	oldBuild        bool  // the node runs an old build, which has no identity handshake
-	duplicate       bool  // the process runs on a copy of the node's directory, at another address
-	foreign         bool  // the process has this node's ID but belongs to another cluster
-	copy            *proc // a second process that runs on a copy of this node's directory, or nil
+	pausedUntil      int64
+	stalledUntil     int64 // the disk completes no operation before this time
+	hungUntil        int64 // calls to the state machines hang until this time
+	clientsCutUntil  int64 // clients cannot reach the node before this time
+	slow             time.Duration
+	awaitsPeers      bool // the node started empty and is waiting for peers to confirm that it has never voted
+	lost             bool // the node stays down, or its disk stays stalled, until the schedule ends
+	acceptTorn       bool // whether the next start sets Config.AcceptTornTail
+	rejoin           bool // whether the next start sets Config.Rejoin, because the log is lost or corrupt
+	bootstraps       bool // whether the next start sets Config.Bootstrap, because the directory was wiped
+	staysDown        bool // the node refused to start, and the operator will not make it rejoin
+	lossState        lossState
+	build            int   // see levels.go
+	newestBuild      int   // the newest build that the node has ever run
+	reachedWhenAdded int   // world.reached when the node's addition to group 1 was chosen
+	oldBuild         bool  // the node runs an old build, which has no identity handshake
+	duplicate        bool  // the process runs on a copy of the node's directory, at another address
+	foreign          bool  // the process has this node's ID but belongs to another cluster
+	copy             *proc // a second process that runs on a copy of this node's directory, or nil
 }
 
 // recheck is how often postponed work polls for the end of a process pause or disk stall. Polling is needed because
