@@ -409,6 +409,11 @@ func (rc *recovery) onHealReply(m *wire.Message, from int) {
 		p.asked = rc.now
 		return
 	}
+	if len(p.frames) == 0 && m.First < p.need && p.need <= m.Last {
+		// This answers an earlier request, and also covers slots that we have learned since. Under load on a long link, every
+		// reply does, because ask repeats the request before it arrives.
+		p.need = m.First
+	}
 	if !p.add(m) {
 		return
 	}
