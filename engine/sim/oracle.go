@@ -187,7 +187,6 @@ func (o *oracle) vote(by wire.NodeID, s wire.Slot, b wire.Ballot, hash uint64) {
 func (o *oracle) durable(d *disk, r *witnessed) {
 	k := o.known(d)
 	if r.any {
-		o.tag(d.id, r.slot, r.tag, r.hash)
 		for _, v := range k.votes[r.slot] {
 			if v.ballot == r.ballot && !v.learned && v.hash != r.hash {
 				o.w.fail("S2", d.id, r.slot, "a second vote at fast ballot %v, for value %s: %s", r.ballot,
@@ -239,6 +238,9 @@ func (o *oracle) tag(by wire.NodeID, s wire.Slot, tag, hash uint64) {
 // remember adds a record to the known durable state of disk d.
 func (o *oracle) remember(d *disk, r *witnessed) {
 	k := o.known(d)
+	if r.any {
+		o.tag(d.id, r.slot, r.tag, r.hash)
+	}
 	if r.change != nil {
 		o.changes[r.hash] = r.change
 		o.w.noteProposed(membershipIn(r.change))
