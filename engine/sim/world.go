@@ -188,6 +188,9 @@ func newWorld(o Options) *world {
 		w.k.pickMemory(o.Seed)
 		w.k.pickOrder(o.Seed)
 		w.k.pickAdmission(o.Seed)
+		if w.k.Callers > 0 { // the nodes could otherwise evict each other's sessions in turn, forever
+			w.k.Limits.Sessions = max(w.k.Limits.Sessions, w.k.Most)
+		}
 	}
 	if o.Beyond {
 		w.k.Fsync, w.k.Quorums, w.k.Changes = always, paxos.Quorums{}, false
