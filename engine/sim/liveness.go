@@ -204,8 +204,12 @@ func (w *world) checkProgress(property string, timeouts int) {
 		for _, o := range w.oracles {
 			applied = append(applied, o.appliedSum(o.workingVoter))
 		}
+		tornTails := w.counts["unfinished writes discarded"]
 		if w.runUntil(w.now+int64(limit), func() bool { return !slices.ContainsFunc(w.oracles, stuck) }) {
 			return
+		}
+		if w.counts["unfinished writes discarded"] > tornTails {
+			continue // a fault that was armed earlier has restarted a node, which waits for absent members again
 		}
 		for i, o := range w.oracles {
 			// The quorum may need a node that replays its log, with a read of the disk for each slot.
