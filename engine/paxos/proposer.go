@@ -251,11 +251,11 @@ func (p *proposer) onPromise(m *wire.Message, from int) {
 	if m.Trimmed >= answer.need && !p.aux.nodes.has(from) {
 		// The peer has trimmed slots that we need, so its promise does not count. For an auxiliary, checkHeld handles this
 		// case. If the pre-vote had a quorum without the peer, the election goes on: a peer whose store hangs never sends
-		// its snapshot.
+		// its snapshot. We ask for it all the same, because the disk of a node in that quorum may hang too.
 		if p.preVoters.has(from) {
 			p.stepDown("it lacks slots that a peer has only in a snapshot")
-			p.learner.catchUpWith(m)
 		}
+		p.learner.catchUpWith(m)
 		return
 	}
 	if !answer.add(m) {
