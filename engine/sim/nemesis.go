@@ -449,6 +449,7 @@ func (n *nemesis) tryDamagedLog(p *proc) {
 			case errors.As(err, new(*wal.CorruptError)):
 				n.w.counts["damaged logs refused"]++
 			case errors.Is(err, syscall.EIO) && image.Bad(): // the start has come to an unreadable sector first
+			case errors.As(err, new(*snapshot.Error)) && p.lossState.newLoss: // or to a decayed checkpoint
 			case err == nil && n.w.relaxed() && d.Verdict().Torn:
 				// If the log is not synced on every write, damage in the middle can look like an interrupted final
 				// write (a torn tail). The node may report it as such.

@@ -522,6 +522,9 @@ func (p *proc) failed(err error) {
 		p.w.counts["logs decayed during their replay"]++
 	} else if p.leftBehind() && strings.Contains(err.Error(), "this build supports") {
 		p.w.counts["former members stopped by a version"]++
+	} else if p.build < p.newestBuild && strings.Contains(err.Error(), "this build supports") {
+		// It was rolled back just after it had shown its support, and finds the entry before a peer refuses it.
+		p.w.counts["rolled-back builds stopped by a version"]++
 	} else if !p.disk.injected {
 		p.w.fail("BUG", p.id, 0, "the node failed without a fault: %v", err)
 	}
