@@ -50,10 +50,9 @@ func (w *world) add(e entry) {
 	}
 }
 
-// logger returns a logger that adds the node's log to the trace, or nil if there is no trace. Its lines are not events,
-// so a trace does not change the schedule.
+// logger returns a logger that writes to Options.Log, or nil. Its lines are not events, so it does not change the schedule.
 func (p *proc) logger() *slog.Logger {
-	if p.w.o.Trace == nil {
+	if p.w.o.Log == nil {
 		return nil
 	}
 	withoutTime := func(_ []string, a slog.Attr) slog.Attr {
@@ -62,26 +61,26 @@ func (p *proc) logger() *slog.Logger {
 		}
 		return a
 	}
-	return slog.New(slog.NewTextHandler(traceWriter(p.w.o.Trace), &slog.HandlerOptions{ReplaceAttr: withoutTime}))
+	return slog.New(slog.NewTextHandler(logWriter(p.w.o.Log), &slog.HandlerOptions{ReplaceAttr: withoutTime}))
 }
 
-// traceWriter passes each line of a log to Options.Trace.
-type traceWriter func(string)
+// logWriter passes each line of a log to Options.Log.
+type logWriter func(string)
 
-func (trace traceWriter) Write(line []byte) (int, error) {
-	trace(fmt.Sprintf("%19s %s", "log:", bytes.TrimSpace(line)))
+func (log logWriter) Write(line []byte) (int, error) {
+	log(fmt.Sprintf("%19s %s", "log:", bytes.TrimSpace(line)))
 	return len(line), nil
 }
 
-// traceReplicas ends the trace of a violation with each replica's state. Events alone rarely show why a cluster hangs.
-func (w *world) traceReplicas() {
+// logReplicas reports each replica's state. Events alone rarely show why a cluster hangs.
+func (w *world) logReplicas() {
 	for _, p := range w.procs {
 		if p.d == nil {
-			w.o.Trace(fmt.Sprintf("node %d is down", p.id))
+			w.o.Log(fmt.Sprintf("node %d is down", p.id))
 			continue
 		}
 		for _, r := range p.reps {
-			w.o.Trace(fmt.Sprintf("node %d/%d has the status %+v, and uses %v", p.id, r.o.g, r.d.Status(), r.d.Usage()))
+			w.o.Log(fmt.Sprintf("node %d/%d has the status %+v, and uses %v", p.id, r.o.g, r.d.Status(), r.d.Usage()))
 		}
 	}
 }

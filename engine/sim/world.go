@@ -22,6 +22,9 @@ type Options struct {
 	// Beyond ends the schedule with more data loss than the protocol promises to survive (see beyond.go). It requires
 	// at least three nodes and forces the fsync policy "always".
 	Beyond bool
+
+	// Log, if not nil, is called for each line of the nodes' logs, and after a violation for each replica's status.
+	Log func(line string)
 }
 
 // Result is the outcome of one schedule.
@@ -143,8 +146,8 @@ func (w *world) violation(x any) *Violation {
 	v, ok := x.(*Violation)
 	if !ok {
 		v = &Violation{Property: "BUG", Detail: fmt.Sprintf("panic: %v\n%s", x, debug.Stack())}
-	} else if w.o.Trace != nil {
-		w.traceReplicas()
+	} else if w.o.Log != nil {
+		w.logReplicas()
 	}
 	v.Seed, v.Event, v.At = w.o.Seed, w.events, time.Duration(w.now)
 	for i := max(0, w.events-len(w.ring)+1); i <= w.events; i++ {

@@ -145,6 +145,7 @@ func (a *app) simOne(c *simConfig) error {
 	o := sim.Options{Seed: c.seed, Nodes: c.nodes, Beyond: c.beyond}
 	if c.trace {
 		o.Trace = func(line string) { fmt.Fprintln(a.Stdout(), line) }
+		o.Log = o.Trace
 	}
 	r := sim.Run(o)
 	fmt.Fprintf(a.Stdout(), "seed %d: %v\n%d events, %v simulated, trace %016x\n%v\n", r.Seed, r.Knobs, r.Events,
