@@ -292,7 +292,9 @@ func scenarioRow(label, mode, backoff string, r *result.Result) ScenarioRow {
 		w.Backoff = backoff
 	}
 	if i := r.Instances; i != nil {
-		w.Ballots, w.Duels, w.Displaced = i.Ballots, i.Duels, i.Displaced
+		w.Ballots = i.Ballots
+		w.Duels = i.Duels
+		w.Displaced = i.Displaced
 		// i.Holes is no evidence of a hole, because it also counts the slots that were finished with their accepted value.
 		if holes := r.Figures["log_holes"]; len(holes) > 0 {
 			w.Holes = uint64(holes[0])
@@ -445,7 +447,7 @@ func (r *ScenarioRecord) Page() *table.Page {
 			continue
 		}
 		if w.Run.Config.Fsync == "never" {
-			p.Say("NOTE", "%s: this run had no fsync, so its latencies are not those of durable writes", w.Label)
+			p.Say("NOTE", "%s: this run had no fsync, so durable writes would take longer", w.Label)
 		}
 		for _, reason := range w.Run.Validity.Reasons {
 			p.Say("NOTE", "%s: the measurement is invalid: %s", w.Label, reason)

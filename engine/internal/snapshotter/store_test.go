@@ -99,7 +99,7 @@ func TestStoreLimits(t *testing.T) {
 	}
 }
 
-// A full log takes no slot that could trigger a commit, so the group would stand still until commitAge has passed.
+// A full log takes no slot that could trigger a commit, so the group would hang until commitAge has passed.
 func TestFullLogMakesCommitOverdue(t *testing.T) {
 	k, h, _ := newKeeper(t)
 	if k.ExpediteCommit() {
