@@ -119,8 +119,10 @@ func (a admissionGroup) Hasher() bool          { return a.g.applier.Hasher() }
 func (a admissionGroup) Barrier(fn func())     { _ = a.g.GoBarrier(onSuccess(fn)) }
 func (a admissionGroup) ReadBarrier(fn func()) { _ = a.g.requests.GoReadBarrier(onSuccess(fn)) }
 
-func (a admissionGroup) Propose(d wire.Directive) {
-	a.ProposeDirective(d, 0, CompletionFunc(func(*Result) {}))
+func (a admissionGroup) Propose(d wire.Directive, done func()) {
+	if a.ProposeDirective(d, 0, CompletionFunc(func(*Result) { done() })) != wire.StatusOK {
+		done()
+	}
 }
 
 func (a admissionGroup) Sample(fn func([]health.Sample)) { a.g.applier.ReadSamples(fn) }

@@ -61,8 +61,8 @@ type Group interface {
 	VotesLost(why string)
 	// Dismiss tells the replica that this node has been removed.
 	Dismiss()
-	// Propose proposes a directive, and ignores the outcome.
-	Propose(d wire.Directive)
+	// Propose proposes a directive, and calls done once it has succeeded or failed.
+	Propose(d wire.Directive, done func())
 	// Barrier calls fn once a quorum has confirmed that this node leads, and never if that fails.
 	Barrier(fn func())
 	// ReadBarrier is like Barrier, but a follower asks its leader.
@@ -122,6 +122,8 @@ type group struct {
 	id     wire.GroupID
 	state  State // guarded by votes.mu
 	hashes hashes
+
+	proposing atomic.Bool // a proposal of the version is in flight
 }
 
 // Open loads or creates the node's identity. The caller then adds the groups, loads their data and calls Started.

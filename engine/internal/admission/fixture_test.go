@@ -48,6 +48,7 @@ func (f *fixture) ServesFollowers(id wire.NodeID) (ok, known bool) {
 func (f *fixture) Fence(string) { f.fenced = true }
 
 type fakeGroup struct {
+	endProposal     func()
 	members         replica.Members
 	leader          wire.NodeID
 	removed, cutOff bool // if cutOff is set, every barrier fails
@@ -64,9 +65,14 @@ func (g *fakeGroup) Applied() wire.Slot        { return g.applied }
 func (g *fakeGroup) Version() int              { return g.version }
 func (g *fakeGroup) VotesLost(string)          { g.losses++ }
 func (g *fakeGroup) Dismiss()                  { g.removed = true }
-func (g *fakeGroup) Propose(wire.Directive)    { g.proposed++ }
 func (g *fakeGroup) ReadBarrier(fn func())     { g.Barrier(fn) }
 func (g *fakeGroup) Hasher() bool              { return false }
+
+func (g *fakeGroup) Propose(_ wire.Directive, done func()) {
+	g.proposed++
+	g.endProposal = done
+}
+
 func (g *fakeGroup) Sample(fn func([]health.Sample)) {
 	fn([]health.Sample{{Slot: g.applied, Hash: g.hash}})
 }

@@ -116,8 +116,10 @@ func (a *Controller) proposeVersion() (lacks bool) {
 			continue
 		}
 		lacks = true
-		if a.leads(g) {
-			g.Propose(wire.Directive{Kind: wire.DirectiveLevels, Value: uint64(l.Version), Arg: uint8(l.Level)})
+		// In a slow group, repeated proposals would pile up ahead of the clients' commands.
+		if a.leads(g) && !g.proposing.Swap(true) {
+			d := wire.Directive{Kind: wire.DirectiveLevels, Value: uint64(l.Version), Arg: uint8(l.Level)}
+			g.Propose(d, func() { g.proposing.Store(false) })
 		}
 	}
 	return lacks

@@ -74,19 +74,22 @@ func TestMalformedDescriptor(t *testing.T) {
 }
 
 // TestStepSlowsDown checks that Step keeps proposing a version until every group has it, and only then lets an idle node
-// sleep. An idle group would otherwise never get the version.
+// sleep. An idle group would otherwise never get the version. A slow group gets one proposal at a time.
 func TestStepSlowsDown(t *testing.T) {
 	f := newFixture(t, 1, Config{RunID: 1, Descriptor: &identity.Agreement{Version: 2}})
 	f.Voted()
 	f.LearnedUUID(wire.FoundingMin, true)
 	f.g.leader = 1
 	f.run(5 * time.Second)
-	if f.g.proposed != 25 || f.h.proposed != 0 {
+	f.g.endProposal()
+	f.run(5 * time.Second)
+	f.g.endProposal()
+	if f.g.proposed != 2 || f.h.proposed != 0 {
 		t.Errorf("%d proposals as the leader, and %d as a follower", f.g.proposed, f.h.proposed)
 	}
 	f.g.version = 2
 	f.h.version = 2
-	if steps := f.run(time.Minute); steps > 45 || f.g.proposed != 25 {
+	if steps := f.run(time.Minute); steps > 45 || f.g.proposed != 2 {
 		t.Errorf("%d steps in an idle minute, and %d proposals in all", steps, f.g.proposed)
 	}
 }
