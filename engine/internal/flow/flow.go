@@ -156,7 +156,7 @@ func (ls *Links) Receive(from wire.NodeID, f *wire.Buffer) (*wire.Buffer, error)
 		l.onReceipt(&m, now)
 		return nil, nil
 	}
-	if len(m.Data) > 0 {
+	if len(m.Data) > 0 || m.Span > 0 {
 		l.moved.Store(now)
 		l.pieceAt.Store(now)
 	}
@@ -200,7 +200,7 @@ type State struct {
 	Bandwidth int           // bytes per second that the link is known to carry
 	RoundTrip time.Duration // on an idle link
 	Held      time.Duration // age of the oldest frame in Backlog
-	PeerHeld  time.Duration // age of the frame that is arriving in pieces, or 0
+	PeerHeld  time.Duration // age of the oldest frame that the peer is still sending, or 0
 
 	// Busy means that bulk data is moving on the link, in either direction. The peer is up, but its frames may be late.
 	Busy bool

@@ -249,3 +249,36 @@ func TestBusyBetweenWindows(t *testing.T) {
 		t.Errorf("three round trips after a piece: %+v", s)
 	}
 }
+
+// TestMarksReportASlowQueue sends frames in one piece over a long link. The peer must learn that frames are waiting, or a
+// coordinator would fill their slots, and they would be offered again forever. It must not wait for a queue that hangs.
+func TestMarksReportASlowQueue(t *testing.T) {
+	p := newPair(t, always)
+	var receipts []*wire.Buffer
+	p.send = func(to wire.NodeID, f *wire.Buffer) bool {
+		if kindOf(f) == wire.KindReceipt {
+			receipts = append(receipts, f)
+			return true
+		}
+		return p.deliver(to, f)
+	}
+	for range 2000 {
+		p.nodes[0].Send(2, bulk(500))
+	}
+	p.beat(100 * time.Millisecond)
+	arrived := receipts
+	receipts = nil
+	for _, f := range arrived {
+		p.deliver(1, f)
+	}
+	if s := p.nodes[1].State(1, p.now); !s.Busy || s.PeerHeld < 100*time.Millisecond {
+		t.Errorf("while the queue moves: %+v", s)
+	}
+	p.beat(time.Second)
+	if s := p.nodes[1].State(1, p.now); s.Busy || s.PeerHeld != 0 {
+		t.Errorf("while the sender gets no receipts: %+v", s)
+	}
+	for _, f := range receipts {
+		f.Release()
+	}
+}

@@ -13,7 +13,7 @@ import (
 // learns of that from the next receipt.
 type receiver struct {
 	receiptAt aligned.Int64  // when the last receipt was sent
-	pieceAt   aligned.Int64  // when the last piece with data arrived, or 0
+	pieceAt   aligned.Int64  // when the last piece with data or with an age arrived, or 0
 	queuedAt  aligned.Int64  // about when the peer queued its frame
 	broken    aligned.Uint64 // number of frames that have lost a piece
 	prompt    atomic.Bool    // a control frame or a mark has arrived since the last call to Arriving
@@ -30,13 +30,16 @@ const partialStep = 2 << 20
 // join adds a piece, and returns the frame that it completes, or nil.
 func (r *receiver) join(m *wire.Message, cluster wire.ClusterID, now int64) (*wire.Buffer, error) {
 	if len(m.Data) == 0 {
+		if m.Span > 0 {
+			r.noteAge(m, now)
+		}
 		return nil, nil
 	}
 	r.joining.Lock()
 	defer r.joining.Unlock()
 	if m.Chosen != r.number {
 		r.breakFrame()
-		r.queuedAt.Store(now - int64(m.Span+m.Span/8)) // the peer's clock may be slower, and a low age ends waits early
+		r.noteAge(m, now)
 		r.number, r.partial = m.Chosen, wire.Get(int(min(m.Total, partialStep)))
 	}
 	f := r.partial
@@ -65,6 +68,12 @@ func (r *receiver) join(m *wire.Message, cluster wire.ClusterID, now int64) (*wi
 		return nil, err
 	}
 	return f, nil
+}
+
+// noteAge notes the age of the frame that the peer is sending. It adds an eighth, because the peer's clock may be slower,
+// and a low age ends waits early.
+func (r *receiver) noteAge(m *wire.Message, now int64) {
+	r.queuedAt.Store(now - int64(m.Span+m.Span/8))
 }
 
 // breakFrame gives up the incomplete frame, if there is one.

@@ -34,6 +34,7 @@ type sender struct {
 	head     int
 	waiting  budget.Account // bytes in queue that have not been sent
 	offset   int            // bytes of the first frame that have been sent, in pieces
+	poppedAt int64          // when the transport last took the end of a frame
 	discards uint64         // calls to discard
 
 	// These count the bytes of bulk frames. Invariant: acked <= marked <= sent.
@@ -199,6 +200,7 @@ func (s *sender) sendNext(now int64) bool {
 	s.waiting.Release(int64(size))
 	if s.offset == s.queue[s.head].frame.Len() {
 		s.pop()
+		s.poppedAt = now
 	}
 	if s.sent-s.marked >= int64(w.bytes/4) {
 		s.sendMark(now)
@@ -233,8 +235,17 @@ func (s *sender) newMark(now int64, size int) wire.Slot {
 }
 
 // sendMark sends a mark without data, and reports whether the transport took it.
+//
+// If the queue moves slowly, the mark carries the age of its first frame, as a piece does. Otherwise the peer would not
+// wait for frames that are sent in one piece. A queue that does not move is not reported, or the peer would wait forever.
 func (s *sender) sendMark(now int64) bool {
-	return s.unlockedSend(s.encode(&wire.Message{Kind: wire.KindPiece, Slot: s.newMark(now, 0)}))
+	m := wire.Message{Kind: wire.KindPiece, Slot: s.newMark(now, 0)}
+	if s.head < len(s.queue) && !elapsed(now, s.poppedAt, busyFor) {
+		if age := now - s.queue[s.head].at; age >= int64(markEvery) {
+			m.Span = uint64(age)
+		}
+	}
+	return s.unlockedSend(s.encode(&m))
 }
 
 // unlockedSend passes f to the transport. The caller holds mu, which is released meanwhile.
