@@ -199,6 +199,7 @@ func (w *world) checkProgress(property string, timeouts int) {
 	if w.k.Mode == paxos.ModeFast { // allow for filling holes one at a time
 		limit += time.Duration(8*(w.k.HoleTicks+w.k.RetransmitTicks)) * w.k.Tick
 	}
+	restarts := 0 // limited, so that a crash loop fails the check
 	for {
 		var applied []wire.Slot
 		for _, o := range w.oracles {
@@ -208,7 +209,8 @@ func (w *world) checkProgress(property string, timeouts int) {
 		if w.runUntil(w.now+int64(limit), func() bool { return !slices.ContainsFunc(w.oracles, stuck) }) {
 			return
 		}
-		if w.counts["unfinished writes discarded"] > tornTails {
+		if w.counts["unfinished writes discarded"] > tornTails && restarts < len(w.procs) {
+			restarts++
 			continue // a fault that was armed earlier has restarted a node, which waits for absent members again
 		}
 		for i, o := range w.oracles {
