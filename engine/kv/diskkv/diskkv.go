@@ -150,7 +150,8 @@ func (d *database) create() (err error) {
 			return err
 		}
 	}
-	if err := cmp.Or(d.removeOthers(), d.fs.MkdirAll(filepath.Join(d.dir, d.label.dir), 0), syncDir(d.fs, d.dir)); err != nil {
+	err = cmp.Or(d.removeOthers(), d.fs.MkdirAll(filepath.Join(d.dir, d.label.dir), 0o700), syncDir(d.fs, d.dir))
+	if err != nil {
 		return err
 	}
 	d.instance, err = d.memory.openInstance(d.fs, d.dir, d.label, false)
