@@ -55,7 +55,8 @@ func innermost(ctx context.Context) *binding {
 		for v.Kind() == reflect.Struct && v.NumField() > 0 {
 			v = v.Field(0)
 		}
-		if ctx = nil; v.Kind() == reflect.Interface && v.CanInterface() {
+		ctx = nil
+		if v.Kind() == reflect.Interface && v.CanInterface() {
 			ctx, _ = v.Interface().(context.Context)
 		}
 	}
