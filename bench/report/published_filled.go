@@ -99,14 +99,14 @@ func (p *Published) addFilledRow(t *table.Table) (note string) {
 	own := slices.DeleteFunc(strings.Split(machineOf(r.Env), ", "), func(fact string) bool {
 		return slices.Contains(common, fact)
 	})
-	note = " The [filled store](BENCHMARKS.md#how-do-they-compare-with-a-filled-store) is a separate comparison"
+	note = "\n- The [filled store](BENCHMARKS.md#how-do-they-compare-with-a-filled-store) is a separate comparison"
 	if len(own) > 0 {
 		note += ", on " + strings.Join(own, ", ")
 	}
 	note += ", and its rate covers all rounds. There, " + packsCalls
 	for _, name := range r.Plan.Systems {
 		if why, _, _ := strings.Cut(r.NotFilled[name], ";"); why != "" {
-			note += " " + table.Escape(fmt.Sprintf("%s was not run: %s.", name, why))
+			note += "\n- " + table.Escape(fmt.Sprintf("%s was not run with the filled store: %s.", name, why))
 		}
 	}
 	return note

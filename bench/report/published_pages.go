@@ -201,12 +201,12 @@ func (p *Published) headline() string {
 	}
 	text := intervalText.ReplaceAllString(t.Markdown(), "")
 	if strings.Contains(text, "one run") {
-		note += " The long run was not repeated."
+		note += "\n- The long run is a single run."
 	}
 	if strings.Contains(text, "*") {
-		note += " `*` marks a figure with a disturbed or invalid round."
+		note += "\n- `*` marks a figure with a disturbed or invalid round."
 	}
-	return fmt.Sprintf("\n%s%s\nThese are medians of several rounds, measured on %s.%s\n\n", picture, text,
+	return fmt.Sprintf("\n%s%s\n- These are medians of several rounds, measured on %s.%s\n\n", picture, text,
 		anyOf(machines), note+filled)
 }
 

@@ -189,7 +189,7 @@ func (p *Published) systemsBrief() (t table.Table, note string) {
 	for _, w := range p.systemsRows() {
 		if lead := w.lead(p.systems[0].Plan.Systems); lead < least {
 			worst, least = w, lead
-			note = fmt.Sprintf(" In the full comparison, paxbench's weakest row is \"%s\" (%s).",
+			note = fmt.Sprintf("\n- In the full comparison, paxbench's weakest row is \"%s\" (%s).",
 				table.Escape(w.label), strings.ToLower(w.of.condition))
 		}
 	}
