@@ -71,8 +71,12 @@ func TestLateChildEnds(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
+	// The first search removes this directory. The guard outlives the test, so it must not create anything in dir.
+	if err := os.Mkdir(dir+"/grep.first", 0o755); err != nil {
+		t.Fatal(err)
+	}
 	blind := `#!/bin/sh
-[ "$1" != -lsF ] || ! mkdir "$0.ran" 2>/dev/null || exit 1
+[ "$1" != -lsF ] || ! rmdir "$0.first" 2>/dev/null || exit 1
 exec ` + grep + ` "$@"`
 	if err := os.WriteFile(dir+"/grep", []byte(blind), 0o755); err != nil {
 		t.Fatal(err)
@@ -98,8 +102,8 @@ exec ` + grep + ` "$@"`
 	if _, err := io.ReadAll(r); err != nil {
 		t.Errorf("a child still runs: %v", err)
 	}
-	if _, err := os.Stat(dir + "/grep.ran"); err != nil {
-		t.Errorf("no search was made to miss the child: %v", err)
+	if _, err := os.Stat(dir + "/grep.first"); err == nil {
+		t.Error("no search was made to miss the child")
 	}
 }
 
