@@ -279,8 +279,9 @@ func (w *world) checkChangeSucceeds() {
 	if !w.k.Changes {
 		return
 	}
-	// Usually run without load, because simulating load until a change times out is slow.
-	w.clientsActive = w.chance(4) && w.linksOutrunClients()
+	// Usually run without load, because simulating load until a change times out is slow. With the smallest backlog, a
+	// joining node logs only a few values in each sync, and the engine rightly asks for less load.
+	w.clientsActive = w.chance(4) && w.linksOutrunClients() && w.k.Limits.SyncBacklog > 1<<10
 	defer func() { w.clientsActive = true }()
 	made := w.counts["changes of members"]
 	o, asked := pick(w.rng, w.oracles...), int64(0)
