@@ -149,3 +149,27 @@ func TestUpgradeToValueFiles(t *testing.T) {
 	c.kill(3)
 	c.oldRefuses("run the build that wrote it", append(c.args(3), c.flags...)...)
 }
+
+// TestUpgradeRefusesFirstReleases starts the releases that know no levels on a directory whose level has risen. They must
+// ask for a newer build. If they called its log corrupt, an operator would follow their advice and discard it.
+func TestUpgradeRefusesFirstReleases(t *testing.T) {
+	testlong.Only(t)
+	t.Parallel()
+	for _, commit := range testrelease.Commits[:2] {
+		t.Run(commit, func(t *testing.T) {
+			c := &upgradeCluster{memberCluster: founders(t, 3, 3), old: testrelease.Build(t, commit)}
+			l := c.bootstrapOld()
+			for id := range wire.NodeID(3) {
+				c.swap(program, id+1)
+				l.goesOn(t)
+			}
+			testcluster.Eventually(t, "the level is 3", func() bool { return c.hasLevel(3, 3) })
+			l.goesOn(t)
+			c.kill(3)
+			c.oldRefuses("needs a newer build", c.args(3)...)
+			c.start(3)
+			l.goesOn(t)
+			c.audit(l, 1, 2, 3)
+		})
+	}
+}

@@ -270,7 +270,7 @@ func TestUpgradeReadReplica(t *testing.T) {
 	c.kill(3)
 	l.goesOn(t)
 	out, err := exec.Command(old, c.args(3)...).CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "run the build that") {
+	if err == nil || !strings.Contains(string(out), "needs a newer build") {
 		t.Errorf("the older build on the log with a read replica: %v\n%s", err, out)
 	}
 	c.start(3)

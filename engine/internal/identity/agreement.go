@@ -33,9 +33,8 @@ type Agreement struct {
 	Log     *slog.Logger // may be nil
 	// Reconnect repeats the handshakes with all members, and with the given peers. It may be nil.
 	Reconnect func(peers []wire.NodeID)
-	// MarkLog durably records in the log whether the cluster is native, meaning that it has never run a build without
-	// descriptors. It may be nil.
-	MarkLog func(native bool) error
+	// MarkLog durably adds or removes the mark that makes builds without descriptors refuse the log. It may be nil.
+	MarkLog func(refuse bool) error
 
 	peers      map[wire.NodeID]bool   // for each admitted peer, whether it has a descriptor
 	offers     map[wire.NodeID]Levels // for each admitted peer, the result of offeredIn
@@ -211,11 +210,21 @@ func (b *Registry) agreeWith(s transport.Standing) error {
 		err = b.put(func(r *record) { r.native = native })
 		stale = stale || err == nil
 	}
-	if err == nil && a.MarkLog != nil && !b.closed {
-		err = a.MarkLog(b.own.native)
+	if err == nil {
+		err = b.markLog(stored)
 	}
 	b.publishDescriptor(stale)
 	return err
+}
+
+// markLog keeps builds without descriptors from opening the log, if the cluster is native or has a level. They do not read
+// the level, so they would misread the log's entries, or call them corrupt and advise a repair.
+func (b *Registry) markLog(s Stored) error {
+	a := b.c.Descriptor
+	if a.MarkLog == nil || b.closed {
+		return nil
+	}
+	return a.MarkLog(b.own.native || s.Level > 0)
 }
 
 func (b *Registry) store(s Stored) error {

@@ -153,7 +153,8 @@ func (b *Registry) RaiseLevel(members []wire.NodeID) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	a := b.c.Descriptor
-	if s := a.Stored.withLevels(a.Stored.levels().Max(a.offered(b.c.Node, members))); s != a.Stored && b.store(s) == nil {
+	s := a.Stored.withLevels(a.Stored.levels().Max(a.offered(b.c.Node, members)))
+	if s != a.Stored && b.markLog(s) == nil && b.store(s) == nil {
 		b.publishDescriptor(true)
 	}
 	return a.Levels() == a.Supported() && !b.empty

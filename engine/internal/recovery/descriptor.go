@@ -168,17 +168,18 @@ func (c *Settings) writeOrigin(origin uint64, stateMachine string) error {
 }
 
 // logMarker returns a function that adds or removes the mark that makes older builds refuse this node's log. The mark
-// must be in place before the log holds a session salt, which those builds would ignore. The function writes to disk
-// only if the mark changes. logMarker returns nil if the node never uses salts.
-func (l *Loader) logMarker() func(salted bool) error {
+// must be in place before the log holds a session salt, which those builds would ignore, or an entry of a higher level.
+// The function writes to disk only if the mark changes. logMarker returns nil if the node never uses salts.
+func (l *Loader) logMarker() func(refuse bool) error {
 	if !l.Handshake || l.Simulated {
 		return nil
 	}
 	var known, marked bool
-	return func(salted bool) (err error) {
-		if !known || marked != salted {
-			err = wal.RefuseOlderBuilds(l.DirFS(), l.WALDir(), salted)
-			known, marked = err == nil, salted
+	return func(refuse bool) (err error) {
+		if !known || marked != refuse {
+			err = wal.RefuseOlderBuilds(l.DirFS(), l.WALDir(), refuse)
+			known = err == nil
+			marked = refuse
 		}
 		return err
 	}
