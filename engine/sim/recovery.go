@@ -139,10 +139,10 @@ func (p *proc) onRecoveryEvent(g wire.GroupID, e *paxos.Event) {
 }
 
 // checkTail checks how a starting node has judged the end of its log. Unless the disk was damaged, a crash must leave no
-// torn tail, and a power loss only an unfinished write.
+// torn tail, and a power loss only an unfinished write. That write is ambiguous if all that it lacks is a single bit.
 func (p *proc) checkTail(v wal.Verdict) {
 	s := &p.lossState
-	if v.Torn && !(v.Unfinished && s.lostPower) && !s.garbled && !s.lostData && !s.olderCopy && !s.unaware {
+	if v.Torn && !((v.Unfinished || v.Ambiguous) && s.lostPower) && !s.garbled && !s.lostData && !s.olderCopy && !s.unaware {
 		p.w.fail("S15", p.id, 0, "finds a torn tail on an intact disk (power loss: %v): %v", s.lostPower, v)
 	}
 }

@@ -149,8 +149,9 @@
 // suspect if so configured, zeroes what was written from P on, and continues writing at P.
 //
 // A torn tail is unfinished (Verdict.Unfinished) if a sector of the last write holds what it did before: the previous
-// end marker, zeros, or data that matches the sector table. A single flipped bit never counts. Wider damage does
-// count if the same record holds such a sector as part of its value.
+// end marker, zeros, or data that matches the sector table. A single flipped bit never counts, even if a power
+// loss explains it too (Verdict.Ambiguous). Wider damage does count if the same record holds such a sector as part of its
+// value.
 //
 // Replay also refuses the log in these cases:
 //

@@ -20,6 +20,9 @@ type Verdict struct {
 	Torn bool
 	// Unfinished is true if the torn tail looks as a power loss leaves it: whole sectors have their earlier contents.
 	Unfinished bool
+	// Ambiguous is true if the tail looks unfinished, but differs from a complete write in only one bit. That counts as
+	// damage, because the write may have been acknowledged, so Unfinished is false.
+	Ambiguous bool
 
 	File   string   // the newest segment
 	Offset int64    // the byte offset at which the log now ends
@@ -36,6 +39,9 @@ func (v Verdict) String() string {
 	reason := v.Reason
 	if v.Unfinished {
 		reason += ", as after a write that a power loss left unfinished"
+	}
+	if v.Ambiguous {
+		reason += ", either by a flipped bit or by a power loss during the write"
 	}
 	return fmt.Sprintf("torn tail truncated in %s at offset %d: %d bytes, including %d intact commit groups, "+
 		"starting at LSN %d; none of it is known to have been acknowledged (%s)",
@@ -281,7 +287,10 @@ func classifyEnd(dir string, w *walker, end ending) (Verdict, error) {
 	if end.reason == "" && len(later) == 0 {
 		return v, nil
 	}
-	v.Torn, v.Unfinished, v.LSN, v.Reason = true, w.unfinished(later), w.next, reason
+	v.Torn = true
+	v.LSN = w.next
+	v.Reason = reason
+	v.Unfinished, v.Ambiguous = w.unfinished(later)
 	v.Bytes = min(v.Bytes, w.header.Size-w.off)
 	return v, nil
 }

@@ -44,18 +44,19 @@ func (w *walker) untouched(off int64) bool {
 }
 
 // unfinished reports whether the torn tail at w.off looks like an unfinished write. later holds the headers that follow.
-func (w *walker) unfinished(later []laterHeader) bool {
+// If a flipped bit explains the tail as well, it reports that instead.
+func (w *walker) unfinished(later []laterHeader) (unfinished, oneBit bool) {
 	var h groupHeader
 	switch {
 	case !h.decode(w.at(w.off), w.header.ID, w.seed):
 		// Only the previous write can have left this out, as its end marker. A later header proves that it was complete.
-		return w.untouched(w.off) && len(later) == 0
+		return w.untouched(w.off) && len(later) == 0, false
 	case h.Flags&flagEnd != 0: // the write's first sector is missing
-		return h == w.mark || h == w.writingMark()
+		return h == w.mark || h == w.writingMark(), false
 	}
 	from, end := w.off+groupHeaderSize, w.off+groupHeaderSize+int64(h.Length)
 	if w.untouched(alignUp(end, sectorSize)) { // the end marker is missing
-		return true
+		return true, false
 	}
 	// A value may itself hold what its sector did, above all zeros. So only the first bad record counts.
 	for from < end {
@@ -72,10 +73,11 @@ func (w *walker) unfinished(later []laterHeader) bool {
 	}
 	for off := from &^ (sectorSize - 1); off < end; off += sectorSize {
 		if w.untouched(off) {
-			return !w.oneBitFlipped(&h)
+			oneBit = w.oneBitFlipped(&h)
+			return !oneBit, oneBit
 		}
 	}
-	return false
+	return false, false
 }
 
 // oneBitFlipped reports whether flipping one bit repairs the records of the commit group at w.off, whose header is h.

@@ -142,15 +142,21 @@ func TestDamageIsNotUnfinished(t *testing.T) {
 			if releaseAll(recs); err != nil || l.Close() != nil || allZero(earlier[end-sectorSize:end]) == reused {
 				t.Fatalf("reused %v: the write is not in such a file: %v", reused, err)
 			}
+			ambiguous := false
 			check := func(what string, at int64, want bool, damage func(p []byte)) {
 				image := m.Clone()
 				image.Corrupt(name, func(p []byte) []byte { damage(p[at:]); return p })
-				if rep, err := InspectFS(image, c.Dir, nil); err != nil || !rep.Verdict.Torn || rep.Verdict.Unfinished != want {
+				rep, err := InspectFS(image, c.Dir, nil)
+				if err != nil || !rep.Verdict.Torn || rep.Verdict.Unfinished != want {
 					t.Fatalf("reused %v, zeros %v, %s at %d: %v, %v", reused, zeros, what, at, rep.Verdict, err)
 				}
+				ambiguous = ambiguous || rep.Verdict.Ambiguous
 			}
 			for at := start; at < end; at += 7 {
 				check("a flipped bit", at, false, func(p []byte) { p[0] ^= 1 << (at % 8) })
+			}
+			if ambiguous != zeros { // only a sector of zeros looks as if the write had not reached it
+				t.Errorf("reused %v, zeros %v: a flipped bit was ambiguous: %v", reused, zeros, ambiguous)
 			}
 			now, _ := vfs.ReadFile(m, name)
 			for at := start; at < end+sectorSize; at += sectorSize {
