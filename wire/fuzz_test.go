@@ -220,6 +220,7 @@ func FuzzParseBlock(f *testing.F) {
 	for _, v := range valueVectors() {
 		f.Add(v.bytes)
 	}
+	f.Add(Directive{Kind: DirectiveTime, Value: 1}.Append(nil, ownKindsLevel))
 	f.Fuzz(func(t *testing.T, p []byte) {
 		bounded(t, 2*len(p), func() {
 			b, n, err := ParseBlock(p)
@@ -232,6 +233,8 @@ func FuzzParseBlock(f *testing.F) {
 			again := AppendBlockHeader(nil, b.Session(), b.First(), b.Acked(), b.Count(), n-BlockHeaderSize)
 			if b.Fence() != 0 {
 				PutBlockFence(again, b.Fence())
+			} else if p[blockKindAt] != 0 {
+				again = b.Directive().Append(nil, ownKindsLevel)
 			}
 			if again = append(again, b.Bytes()[BlockHeaderSize:]...); !bytes.Equal(again, p[:n]) {
 				t.Fatalf("block\n%s encodes to\n%s", hexLines(p[:n]), hexLines(again))
