@@ -251,7 +251,7 @@ func TestUpgradeReadReplica(t *testing.T) {
 	c := &upgradeCluster{memberCluster: founders(t, 4, 3), old: old}
 	l := c.bootstrapOld()
 	for _, id := range []wire.NodeID{1, 2} {
-		c.swap(program, id)
+		c.swap(program, id, "--hold-upgrade") // at a higher level, the older build would not get as far as the records
 		l.goesOn(t)
 	}
 	c.peers[4] = c.format(1, 4)
@@ -270,7 +270,7 @@ func TestUpgradeReadReplica(t *testing.T) {
 	c.kill(3)
 	l.goesOn(t)
 	out, err := exec.Command(old, c.args(3)...).CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "needs a newer build") {
+	if err == nil || !strings.Contains(string(out), "run the build that") {
 		t.Errorf("the older build on the log with a read replica: %v\n%s", err, out)
 	}
 	c.start(3)

@@ -197,8 +197,8 @@ func TestFormats(t *testing.T) {
 }
 
 // TestLogIsMarked checks that a node marks its log as unreadable by older builds, but only in a cluster that has never
-// run one. In such a cluster, they would misread an unmarked log. In any other cluster, the mark would prevent the
-// downgrade of a node that joined during a rolling upgrade.
+// run one, or whose level has risen. There they would misread an unmarked log. In any other cluster, the mark would
+// prevent the downgrade of a node that joined during a rolling upgrade.
 func TestLogIsMarked(t *testing.T) {
 	w, marked := newTestNet(t), false
 	a := w.start("a", 1, nil, func(c *Config) {
@@ -210,6 +210,10 @@ func TestLogIsMarked(t *testing.T) {
 	}
 	if w.meet(a, w.start("old", 3, nil, nil)); marked {
 		t.Error("the log is still marked in a cluster with an older build")
+	}
+	a.Voted()
+	if !a.RaiseLevel([]wire.NodeID{1}) || !marked { // a single node has no handshake after the rise
+		t.Errorf("at level %d, the log is marked: %v", a.c.Descriptor.Levels().Level, marked)
 	}
 }
 
