@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -212,6 +213,9 @@ func (b *Registry) agreeWith(s transport.Standing) error {
 	}
 	if err == nil {
 		err = b.markLog(stored)
+		if vfs.IsFull(err) && !b.own.native { // an earlier build stored the level, and the next handshake tries again
+			err = nil
+		}
 	}
 	b.publishDescriptor(stale)
 	return err
@@ -227,6 +231,7 @@ func (b *Registry) markLog(s Stored) error {
 	return a.MarkLog(b.own.native || s.Level > 0)
 }
 
+// store saves s. If the level rises, it marks the log first.
 func (b *Registry) store(s Stored) error {
 	a := b.c.Descriptor
 	if s == a.Stored {
@@ -234,6 +239,11 @@ func (b *Registry) store(s Stored) error {
 	}
 	if b.closed {
 		return errors.New("engine: the node is closed")
+	}
+	if s.Level > a.Stored.Level {
+		if err := b.markLog(s); err != nil {
+			return err
+		}
 	}
 	err := s.Write(b.c.FS, a.Dir)
 	if err == nil {

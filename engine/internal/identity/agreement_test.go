@@ -5,6 +5,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/transport"
@@ -214,6 +215,37 @@ func TestLogIsMarked(t *testing.T) {
 	a.Voted()
 	if !a.RaiseLevel([]wire.NodeID{1}) || !marked { // a single node has no handshake after the rise
 		t.Errorf("at level %d, the log is marked: %v", a.c.Descriptor.Levels().Level, marked)
+	}
+}
+
+// TestLogIsMarkedOnFullDisk checks that a node does not take on a level before it has marked its log. A node that reached
+// its level under a build that set no mark still admits its peers.
+func TestLogIsMarkedOnFullDisk(t *testing.T) {
+	w := newTestNet(t)
+	var full error
+	a := w.start("a", 1, nil, func(c *Config) {
+		from(NoOrigin)(c)
+		c.Descriptor.MarkLog = func(bool) error { return full }
+	})
+	b, old := w.start("b", 2, nil, from(NoOrigin)), w.start("old", 3, nil, nil)
+	for _, n := range []*testNode{a, b} {
+		w.meet(n, old)
+		n.Voted()
+	}
+	b.RaiseLevel([]wire.NodeID{2})
+	admit := func() error { return a.Check(2, b.IdentityFor(1, a.Own())) }
+
+	full = syscall.ENOSPC
+	if err := admit(); err == nil || a.c.Descriptor.Level() != 0 {
+		t.Errorf("without the mark, the node is at level %d: %v", a.c.Descriptor.Level(), err)
+	}
+	full = nil
+	if err := admit(); err != nil || a.c.Descriptor.Level() != Level {
+		t.Fatalf("with the mark, the node is at level %d: %v", a.c.Descriptor.Level(), err)
+	}
+	full = syscall.ENOSPC
+	if err := admit(); err != nil {
+		t.Errorf("the node refuses a peer of its own level: %v", err)
 	}
 }
 

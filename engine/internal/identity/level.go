@@ -154,7 +154,7 @@ func (b *Registry) RaiseLevel(members []wire.NodeID) bool {
 	defer b.mu.Unlock()
 	a := b.c.Descriptor
 	s := a.Stored.withLevels(a.Stored.levels().Max(a.offered(b.c.Node, members)))
-	if s != a.Stored && b.markLog(s) == nil && b.store(s) == nil {
+	if s != a.Stored && b.store(s) == nil {
 		b.publishDescriptor(true)
 	}
 	return a.Levels() == a.Supported() && !b.empty

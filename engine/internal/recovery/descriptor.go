@@ -169,7 +169,8 @@ func (c *Settings) writeOrigin(origin uint64, stateMachine string) error {
 
 // logMarker returns a function that adds or removes the mark that makes older builds refuse this node's log. The mark
 // must be in place before the log holds a session salt, which those builds would ignore, or an entry of a higher level.
-// The function writes to disk only if the mark changes. logMarker returns nil if the node never uses salts.
+// The function writes to disk only if the mark changes. logMarker returns nil without a handshake, because nothing would
+// then remove the mark of a new node in an older cluster.
 func (l *Loader) logMarker() func(refuse bool) error {
 	if !l.Handshake || l.Simulated {
 		return nil
