@@ -152,6 +152,36 @@ func testCopyRecovers(t *testing.T, store func(*Config)) {
 	c.awaitRecovered(n)
 }
 
+// TestCopyThatCannotRecover starts a copy in a cluster with a quorum of one, where no recovery can finish. The node must
+// not vote until an operator has vouched for it, and must not ask again when its peers answer only afterwards.
+func TestCopyThatCannotRecover(t *testing.T) {
+	c := newCluster(t, 3, true, func(cfg *Config) { cfg.Quorums = paxos.Quorums{Prepare: 3, Accept: 1} })
+	c.awaitUUID()
+	cfg := c.copied(c.halt(2))
+	if home, _ := os.ReadFile(filepath.Join(cfg.Dir, homeFile)); len(home) == 0 {
+		t.Skip("the file system does not record when a file was created")
+	}
+	n := c.resume(cfg)
+	eventually(t, "both peers have answered in vain", func() bool {
+		s := n.Group(1).Status()
+		return s.Healing == 2 && s.HealQuorum == 3
+	})
+	c.halt(2)
+
+	first, third := c.halt(1), c.halt(3)
+	cfg.AcceptTornTail = true
+	n = c.resume(cfg)
+	eventually(t, "it waits only for its peers", func() bool {
+		return n.Group(1).Status().Suspect == "" && strings.Contains(n.admission.Waits(), "and 0 have")
+	})
+	c.resume(first)
+	c.resume(third)
+	eventually(t, "the peers have confirmed the copy", func() bool { return n.admission.Waits() == "" })
+	if state := n.admission.State(); state != admission.Intact {
+		t.Fatalf("the node recovers again: its state is %v", state)
+	}
+}
+
 // TestCopyAdoptsVotes starts two members on copies of running nodes, which rules out an ordinary recovery. A copy
 // may lack votes that only the member that is down has, so the node must not vote without it, even after a restart.
 func TestCopyAdoptsVotes(t *testing.T) {

@@ -53,7 +53,7 @@ func (n *nemesis) restoreCopy(p *proc) {
 }
 
 // moveDirs stops one node or all of them cleanly, and restarts them on copies, as after a move to larger disks. Nothing is
-// lost, so no operator helps.
+// lost, so no operator helps, unless a single node is a quorum.
 func (n *nemesis) moveDirs(p *proc) {
 	w := n.w
 	if w.upgrading() || w.awaitsBootstrap() || w.needsAllLinks() { // a copy may need an answer from every peer

@@ -22,6 +22,9 @@ import (
 // the node was running. The node therefore recovers its votes anyway, if all of those voters can help it to. Otherwise
 // it adopts the votes of the other voters, as after an unfinished write (paxos.State.TornTail). Config.Home stays as it
 // is until then, so that a restart does not skip this.
+//
+// If a single node is a quorum, that recovery cannot finish, because the node may have been alone with its votes. An
+// operator must then vouch for the copy (Config.TrustsCopy).
 
 // CopyDetector tells whether Config.Home was copied. A simulated Config.FS implements it, because it has no creation times.
 type CopyDetector interface {
@@ -125,7 +128,7 @@ func (d *decision) confirmCopy() {
 			return
 		}
 		ids = slices.DeleteFunc(ids, func(id wire.NodeID) bool { return d.heard[id].Flags&flagIntact == 0 })
-		if v.Unchanged && len(ids) >= d.recoveryQuorum &&
+		if v.Unchanged && !d.trustsCopy && len(ids) >= d.recoveryQuorum &&
 			d.startRecovery("its data directory is a copy, and may be an older copy") != nil {
 			return
 		}

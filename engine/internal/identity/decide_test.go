@@ -151,6 +151,7 @@ func TestCopyClauses(t *testing.T) {
 	vary(t, "copy recovers", recovers, copied, nil, changes{
 		"members changed":    func(x *situation) { x.v.Unchanged = false },
 		"peer cannot help":   peerIsNot(flagIntact),
+		"trusted":            func(x *situation) { x.trustsCopy = true },
 		"already recovering": isRecovering,
 	})
 }

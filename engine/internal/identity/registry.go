@@ -35,6 +35,9 @@ type Config struct {
 	// hide an outdated copy.
 	Vouched bool
 
+	// TrustsCopy keeps a copy from recovering as a precaution. Its peers must still confirm it (copy.go).
+	TrustsCopy bool
+
 	// Descriptor holds the settings that peers must share. If it is nil, they are not compared.
 	Descriptor *Agreement
 
@@ -79,7 +82,7 @@ func Open(c Config, runID uint64, fresh bool) (*Registry, error) {
 		c.Random = rand.Uint64
 	}
 	b := &Registry{
-		c: c, state: state{node: c.Node, joining: c.Joining, recoveryQuorum: c.RecoveryQuorum,
+		c: c, state: state{node: c.Node, joining: c.Joining, trustsCopy: c.TrustsCopy, recoveryQuorum: c.RecoveryQuorum,
 			initialMembers: c.InitialMembers, runID: runID, empty: true, heard: map[wire.NodeID]transport.Standing{}},
 		refused: map[wire.NodeID]bool{}, again: map[wire.NodeID]bool{}, changing: map[wire.NodeID]bool{},
 	}

@@ -12,8 +12,9 @@ import (
 // state is what a node knows about itself and its peers. It is a plain value: its maps are replaced and never modified,
 // so a copy is independent of the original.
 type state struct {
-	node           wire.NodeID // this and the next three fields are as in Config
+	node           wire.NodeID // this and the next four fields are as in Config
 	joining        bool
+	trustsCopy     bool
 	recoveryQuorum int
 	initialMembers []wire.NodeID
 
