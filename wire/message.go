@@ -55,7 +55,7 @@ const pieceTail = 16
 //   - Forward carries, in Data, a Propose frame to the leader or a Reply frame back.
 //   - Piece carries Data at Offset of a frame of Total bytes, whose number is in Chosen. Slot is the number of a mark,
 //     which the receiver echoes. Span is how long the frame has waited at the sender. A Piece without Data is only a mark,
-//     and its Span is 0 unless frames wait in a queue that moves slowly.
+//     and its Span is 0 unless frames have waited long in a queue that still moves.
 //   - Receipt echoes the mark in Slot, or has 0 there if it only reports that data is arriving. Round counts the frames
 //     that have lost a piece.
 //   - Invite lets a joining node take part on the data directory whose ID is Round. Chosen is the sender's applied slot.

@@ -17,7 +17,7 @@ type Link struct {
 	Bandwidth int  // bytes that the link carries in a second
 	RoundTrip int  // in ticks
 	Held      int  // age in ticks of the oldest value in Backlog, rounded up
-	PeerHeld  int  // the same for the value that is arriving from the peer
+	PeerHeld  int  // the same for the values that the peer is sending to us
 	Busy      bool // large frames are moving slowly, so the peer is up but its messages may be late
 }
 

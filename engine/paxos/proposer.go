@@ -252,11 +252,9 @@ func (p *proposer) onPromise(m *wire.Message, from int) {
 		// The peer has trimmed slots that we need, so its promise does not count. For an auxiliary, checkHeld handles this
 		// case. If the pre-vote had a quorum without the peer, the election goes on: a peer whose store hangs never sends
 		// its snapshot. We ask for it all the same, because the disk of a node in that quorum may hang too.
-		switch {
-		case p.preVoters.has(from):
-			p.stepDown("it lacks slots that a peer has only in a snapshot")
-		case m.Trimmed <= p.learner.chosen: // no snapshot will come, and the next Prepare begins after those slots
-			p.stepDown("it has prepared slots that a peer has trimmed")
+		// If we have learned those slots meanwhile, no snapshot will come, and the next Prepare begins after them.
+		if p.preVoters.has(from) || m.Trimmed <= p.learner.chosen {
+			p.stepDown("it has prepared slots that a peer has only in a snapshot")
 		}
 		p.learner.catchUpWith(m)
 		return

@@ -236,8 +236,9 @@ func (s *sender) newMark(now int64, size int) wire.Slot {
 
 // sendMark sends a mark without data, and reports whether the transport took it.
 //
-// If the queue moves slowly, the mark carries the age of its first frame, as a piece does. Otherwise the peer would not
-// wait for frames that are sent in one piece. A queue that does not move is not reported, or the peer would wait forever.
+// If the queue's first frame has waited for markEvery, the mark carries its age, as a piece does. Otherwise the peer would
+// not wait for frames that are sent in one piece. A queue that no frame has left for busyFor is not reported, or the peer
+// would wait forever.
 func (s *sender) sendMark(now int64) bool {
 	m := wire.Message{Kind: wire.KindPiece, Slot: s.newMark(now, 0)}
 	if s.head < len(s.queue) && !elapsed(now, s.poppedAt, busyFor) {
