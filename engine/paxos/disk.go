@@ -21,6 +21,8 @@ type disk struct {
 	moved   uint64 // tick of the last completed write, or of the first write issued after an idle period
 	took    uint64 // duration of the last completed write, in ticks
 	stalled bool   // durable has not advanced for StallTicks and slowTicks
+
+	probe wire.LSN // LSN of the last record that was written only to measure the disk
 }
 
 // busy reports whether a record is waiting to become durable.
@@ -108,5 +110,13 @@ func (r *Replica) checkDisk() {
 	r.event(Event{Kind: EventDiskStall, Ballot: r.election.ballot})
 	if r.election.role != Follower && r.election.role != Proposer {
 		r.proposer.stepDown("its disk stalls")
+	}
+}
+
+// measureDisk follows a slow write with one more, if no other write does. The slow one may have been a single stall, and
+// the timeouts that follow it would stay long until the next write, which may itself wait for one of them.
+func (r *Replica) measureDisk() {
+	if d := &r.disk; !d.busy() && r.slowWrite(d.took) != 0 && d.durable != d.probe {
+		d.probe = r.acceptor.renew()
 	}
 }

@@ -135,6 +135,7 @@ func (r *Replica) Tick() {
 	r.ballots.tick()
 	r.acceptor.reportsTick()
 	r.checkDisk()
+	r.measureDisk()
 	r.checkApply()
 	if r.proposer.leading == nil {
 		r.learner.fetchTick()
