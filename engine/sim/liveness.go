@@ -85,7 +85,7 @@ func (w *world) endFaults() {
 	w.runUntil(max(w.net.last, w.now+int64(100*time.Millisecond)), nil)
 	// One of them may be a forgotten recovery request, which starts another recovery (paxos.recovery.onOwnIncarnation).
 	for _, p := range w.procs {
-		if p.d != nil && p.lossState.cannotHeal {
+		if w.working(p) && p.lossState.outdated {
 			p.acceptTornTail()
 		}
 	}

@@ -157,7 +157,8 @@ func (p *proc) start(bootstrap bool) {
 	bootstrap = bootstrap || p.bootstraps
 	p.runID++
 	p.due = [stages]bool{}
-	p.lossState.recovering, p.lossState.cannotHeal = 0, false
+	p.lossState.recovering = 0
+	p.lossState.outdated = false
 	p.resume()
 	p.pickBuild()
 	p.reps = p.newReplicas()
