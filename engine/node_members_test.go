@@ -153,7 +153,8 @@ func testCopyRecovers(t *testing.T, store func(*Config)) {
 }
 
 // TestCopyThatCannotRecover starts a copy in a cluster with a quorum of one, where no recovery can finish. The node must
-// not vote until an operator has vouched for it, and must not ask again when its peers answer only afterwards.
+// not vote until an operator has vouched for it, and must not ask again when its peers answer only afterwards. A program
+// that sets AcceptTornTail at every start has not vouched at the first one.
 func TestCopyThatCannotRecover(t *testing.T) {
 	c := newCluster(t, 3, true, func(cfg *Config) { cfg.Quorums = paxos.Quorums{Prepare: 3, Accept: 1} })
 	c.awaitUUID()
@@ -161,6 +162,7 @@ func TestCopyThatCannotRecover(t *testing.T) {
 	if home, _ := os.ReadFile(filepath.Join(cfg.Dir, homeFile)); len(home) == 0 {
 		t.Skip("the file system does not record when a file was created")
 	}
+	cfg.AcceptTornTail = true
 	n := c.resume(cfg)
 	eventually(t, "both peers have answered in vain", func() bool {
 		s := n.Group(1).Status()
@@ -169,7 +171,6 @@ func TestCopyThatCannotRecover(t *testing.T) {
 	c.halt(2)
 
 	first, third := c.halt(1), c.halt(3)
-	cfg.AcceptTornTail = true
 	n = c.resume(cfg)
 	eventually(t, "it waits only for its peers", func() bool {
 		return n.Group(1).Status().Suspect == "" && strings.Contains(n.admission.Waits(), "and 0 have")

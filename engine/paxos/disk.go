@@ -113,8 +113,8 @@ func (r *Replica) checkDisk() {
 	}
 }
 
-// measureDisk follows a slow write with one more, if no other write does. The slow one may have been a single stall, and
-// the timeouts that follow it would stay long until the next write, which may itself wait for one of them.
+// measureDisk writes one more record if the disk is idle after a slow write. That write may have been a single stall.
+// Timeouts are derived from the last write, so they would stay long until the next, which may itself wait for one of them.
 func (r *Replica) measureDisk() {
 	if d := &r.disk; !d.busy() && r.slowWrite(d.took) != 0 && d.durable != d.probe {
 		d.probe = r.acceptor.renew()

@@ -88,7 +88,7 @@ type Config struct {
 	Quorums        paxos.Quorums
 	SpelledQuorums paxos.Quorums // explicit sizes that equal a majority, which older builds keep fixed
 	RecoveryQuorum int           // see identity.Config
-	CannotRecover  bool          // the quorums are so small that a recovery needs more peers than there are
+	CannotRecover  bool          // see identity.Config
 
 	RunID      uint64 // identifies this run of the process; it is 0 if the transport has no handshake
 	Descriptor *identity.Agreement
@@ -142,7 +142,7 @@ func Open(c Config, host Host) (*Controller, error) {
 		Node: c.Node, Joining: c.Join, RecoveryQuorum: c.RecoveryQuorum, Descriptor: c.Descriptor, Loading: true,
 		FS: c.FS, File: filepath.Join(c.Dir, recovery.IdentityFile), Home: c.Home, Random: c.Random, Vouched: c.AcceptTornTail,
 		Member: a.isMember, ReadReplicas: a.hasReadReplicas, StartRecovery: a.StartRecovery, Cluster: a,
-		TrustsCopy: c.AcceptTornTail && c.CannotRecover,
+		CannotRecover: c.CannotRecover,
 	}
 	if c.Join { // A joining node always has a peer, even if its settings list none.
 		ic.RecoveryQuorum = max(ic.RecoveryQuorum, 1)

@@ -23,8 +23,8 @@ import (
 // it adopts the votes of the other voters, as after an unfinished write (paxos.State.TornTail). Config.Home stays as it
 // is until then, so that a restart does not skip this.
 //
-// If a single node is a quorum, that recovery cannot finish, because the node may have been alone with its votes. An
-// operator must then vouch for the copy (Config.TrustsCopy).
+// With very small quorums, such as one node, that recovery cannot finish (Config.CannotRecover). An operator must then
+// vouch for the copy. Its peers still check its start count.
 
 // CopyDetector tells whether Config.Home was copied. A simulated Config.FS implements it, because it has no creation times.
 type CopyDetector interface {

@@ -35,8 +35,8 @@ type Config struct {
 	// hide an outdated copy.
 	Vouched bool
 
-	// TrustsCopy keeps a copy from recovering as a precaution. Its peers must still confirm it (copy.go).
-	TrustsCopy bool
+	// CannotRecover means that the quorums are so small that a recovery needs more peers than there are.
+	CannotRecover bool
 
 	// Descriptor holds the settings that peers must share. If it is nil, they are not compared.
 	Descriptor *Agreement
@@ -82,7 +82,7 @@ func Open(c Config, runID uint64, fresh bool) (*Registry, error) {
 		c.Random = rand.Uint64
 	}
 	b := &Registry{
-		c: c, state: state{node: c.Node, joining: c.Joining, trustsCopy: c.TrustsCopy, recoveryQuorum: c.RecoveryQuorum,
+		c: c, state: state{node: c.Node, joining: c.Joining, recoveryQuorum: c.RecoveryQuorum,
 			initialMembers: c.InitialMembers, runID: runID, empty: true, heard: map[wire.NodeID]transport.Standing{}},
 		refused: map[wire.NodeID]bool{}, again: map[wire.NodeID]bool{}, changing: map[wire.NodeID]bool{},
 	}
@@ -97,6 +97,8 @@ func Open(c Config, runID uint64, fresh bool) (*Registry, error) {
 	b.openHome()
 	b.describe(fresh)
 	b.recovering = b.own.recoveryReason != ""
+	// Some programs vouch at every start, so that counts only as the answer to a recovery that has already begun.
+	b.trustsCopy = c.Vouched && c.CannotRecover && b.recovering
 	if c.Loading && b.own.starts > 1 {
 		b.postponeCount()
 	}

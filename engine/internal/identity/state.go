@@ -12,9 +12,8 @@ import (
 // state is what a node knows about itself and its peers. It is a plain value: its maps are replaced and never modified,
 // so a copy is independent of the original.
 type state struct {
-	node           wire.NodeID // this and the next four fields are as in Config
+	node           wire.NodeID // this and the next three fields are as in Config
 	joining        bool
-	trustsCopy     bool
 	recoveryQuorum int
 	initialMembers []wire.NodeID
 
@@ -25,6 +24,7 @@ type state struct {
 	older      bool              // the directory was created by a build without identity files
 	recovering bool
 	copied     bool                               // the directory is a copy, and the peers have not confirmed it yet
+	trustsCopy bool                               // an operator has ended the copy's recovery, so it must not begin again
 	behind     bool                               // the directory is a copy, and the node has yet to adopt its peers' votes
 	uncounted  bool                               // the start count does not include this start yet (see postponeCount)
 	unjudged   bool                               // no peer has judged this start, so it is not counted yet (see Started)
