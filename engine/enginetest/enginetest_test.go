@@ -170,6 +170,9 @@ type ignored struct{}
 
 func (ignored) CommandDone(*engine.CommandResult) {}
 
+// These tests expect every check to run, however slow the machine is.
+func init() { replayTimeMax = time.Hour }
+
 // recorder is a test whose errors are expected.
 type recorder struct {
 	testing.TB

@@ -53,10 +53,13 @@ type replayCall struct {
 }
 
 const (
-	replayTimeMax = 10 * time.Second // no further point is tried after this much real time
-	pointsMin     = 4
-	pointsMax     = 32
+	blockedAfter = 10 * time.Second // how long a state machine may make no progress
+	pointsMin    = 4
+	pointsMax    = 32
 )
+
+// replayTimeMax is the real time after which no further point is tried. This package's tests raise it.
+var replayTimeMax = 10 * time.Second
 
 // check returns the first mistake that it finds. If it could not try every point, skipped says why.
 func (r *replay) check() (mistake, skipped error) {
@@ -72,7 +75,7 @@ func (r *replay) check() (mistake, skipped error) {
 		select {
 		case errs := <-done:
 			return errs[0], errs[1]
-		case <-time.After(replayTimeMax):
+		case <-time.After(blockedAfter):
 		}
 	}
 	return nil, errors.New("the state machine blocks, perhaps because it reports each command to the test")
