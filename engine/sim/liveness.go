@@ -83,12 +83,6 @@ func (w *world) endFaults() {
 	w.clientsActive = w.chance(2) && w.linksOutrunClients()
 	// Messages that are still in flight count as part of the fault phase.
 	w.runUntil(max(w.net.last, w.now+int64(100*time.Millisecond)), nil)
-	// One of them may be a forgotten recovery request, which starts another recovery (paxos.recovery.onOwnIncarnation).
-	for _, p := range w.procs {
-		if w.working(p) && p.lossState.outdated {
-			p.acceptTornTail()
-		}
-	}
 	w.runUntil(w.now+int64(time.Second), w.allUp)
 	w.awaitRecovery()
 	w.faultsOver, w.clientsActive = true, true

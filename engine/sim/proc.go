@@ -158,7 +158,6 @@ func (p *proc) start(bootstrap bool) {
 	p.runID++
 	p.due = [stages]bool{}
 	p.lossState.recovering = 0
-	p.lossState.outdated = false
 	p.resume()
 	p.pickBuild()
 	p.reps = p.newReplicas()

@@ -39,7 +39,6 @@ type lossState struct {
 	doomed bool
 
 	tornTail bool // the node is recovering only from an unfinished write
-	outdated bool // the running process has begun to recover because a peer knew a later incarnation of it
 	// Since the node last started, it has lost power, and that may have left garbage in a sector, which counts as damage.
 	lostPower, garbled bool
 }
@@ -107,7 +106,6 @@ func (p *proc) onRecoveryEvent(g wire.GroupID, e *paxos.Event) {
 		c["nodes told that they were removed"]++
 	case paxos.EventSuspect:
 		c["suspects"]++
-		p.lossState.outdated = p.lossState.outdated || strings.Contains(e.Reason, "knows a later incarnation")
 		p.lossState.unaware, p.lossState.rolledBack, p.lossState.tornTail = false, false, false
 		p.lossState.recovering |= bit
 	case paxos.EventTornTail:
@@ -119,7 +117,6 @@ func (p *proc) onRecoveryEvent(g wire.GroupID, e *paxos.Event) {
 	case paxos.EventHealed:
 		p.lossState.recovering &^= bit
 		p.lossState.recovered |= bit
-		p.lossState.outdated = p.lossState.outdated && p.lossState.recovering != 0
 		p.lossState.unaware = p.lossState.unaware && p.lossState.recovering != 0
 		p.lossState.rolledBack = p.lossState.rolledBack && p.lossState.unaware
 		p.lossState.logSetAside = p.lossState.logSetAside && p.lossState.recovering != 0
