@@ -86,7 +86,7 @@ type Config struct {
 	// Any other bad last write is damage, and the node must recover as with Rejoin. If that is impossible, Open returns a
 	// *wal.TornError.
 	//
-	// It also ends a recovery that cannot finish, such as that of a copied directory with very small quorums.
+	// It also ends a recovery that cannot finish. With very small quorums, a copied directory needs this.
 	//
 	// With an fsync policy other than always, a torn tail is truncated regardless of this field.
 	AcceptTornTail bool

@@ -213,7 +213,8 @@ func (b *Registry) agreeWith(s transport.Standing) error {
 	}
 	if err == nil {
 		err = b.markLog(stored)
-		if vfs.IsFull(err) && !b.own.native && stored.Level > 0 { // an earlier build stored the level, and the next handshake tries again
+		// An earlier build has stored the level without the mark. On a full disk, the next handshake tries again.
+		if vfs.IsFull(err) && !b.own.native && stored.Level > 0 {
 			err = nil
 		}
 	}
