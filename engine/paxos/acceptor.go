@@ -60,11 +60,7 @@ func (a *acceptor) promise(b wire.Ballot) wire.LSN {
 	if plant.Is(plant.PromiseNotRecorded) || plant.Is(plant.BallotNotRecorded) && b.Node() == a.c.Self {
 		return a.disk.lsn
 	}
-	stamp := a.incarnations.stamp
-	if a.incarnations.requested > a.incarnations.own() {
-		stamp = a.incarnations.encode(nil, a.incarnations.requested)
-	}
-	return a.record(wire.PromiseRecord(a.c.Cluster, a.c.Group, a.c.Self, b, a.recorded, stamp))
+	return a.record(wire.PromiseRecord(a.c.Cluster, a.c.Group, a.c.Self, b, a.recorded, a.incarnations.forRecord()))
 }
 
 // renew writes another record of the current promise. Its purpose is to persist the chosen prefix and the incarnation

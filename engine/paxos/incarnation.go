@@ -2,6 +2,7 @@ package paxos
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/paxbench/paxbench/wire"
@@ -18,8 +19,13 @@ type incarnations struct {
 	stamp      []byte                 // wire encoding of the numbers field; empty if all numbers are 0
 	recorded   bool                   // whether the current incarnation numbers have been written in a promise record
 	requested  uint64                 // our latest attempt to recover from an unfinished write, which promise records list as our number
+	retried    uint64                 // our latest attempt with a raised counter, which promise records list under noNode
 	order      []int                  // scratch space for the ascending method
 }
+
+// noNode is the node of an entry that is no incarnation. An older build ignores the entry, because it knows no such node.
+// A cluster that does have a node with this ID does without such entries.
+const noNode wire.NodeID = math.MaxUint32
 
 // recall sets node i's incarnation to the one loaded from disk. i may be a new index.
 func (ins *incarnations) recall(i int) {
@@ -35,6 +41,20 @@ func (ins *incarnations) recall(i int) {
 // start encodes the initial incarnation numbers. It must be called after env.nodes is filled in.
 func (ins *incarnations) start() {
 	ins.stamp, ins.recorded = ins.encode(nil, ins.own()), true
+	ins.retried = ins.remembered[noNode]
+}
+
+// forRecord returns the incarnations that a promise record lists. They include the recovery requests that a later run
+// must not forget; see recovery.beginAttempt.
+func (ins *incarnations) forRecord() []byte {
+	own := max(ins.own(), ins.requested)
+	switch {
+	case ins.retried > own && ins.index(noNode) < 0:
+		return wire.AppendIncarnation(ins.encode(nil, own), wire.Incarnation{Node: noNode, Number: ins.retried})
+	case own != ins.own():
+		return ins.encode(nil, own)
+	}
+	return ins.stamp
 }
 
 // own returns this replica's incarnation.

@@ -83,3 +83,23 @@ func TestReplyToAnEarlierRecovery(t *testing.T) {
 		t.Error("the node has recovered from replies that are older than its vote")
 	}
 }
+
+// TestRetryIsNotRecordedAsOwnIncarnation checks that a later run knows of a repeated recovery request, but keeps its
+// incarnation. It could otherwise not tell that a peer knows a later one, which may be the only evidence of a rollback.
+func TestRetryIsNotRecordedAsOwnIncarnation(t *testing.T) {
+	const retried = 3<<32 | 7
+	for peer, want := range map[wire.NodeID]uint64{2: retried, noNode: 0} {
+		ins := incarnations{env: &env{nodes: []wire.NodeID{1, peer}}, numbers: []uint64{1 << 32, 0}}
+		ins.start()
+		ins.retried = retried
+		var st State
+		st.loadIncarnations(ins.forRecord())
+		later := incarnations{env: ins.env, remembered: st.incarnations}
+		later.recall(0)
+		later.recall(1)
+		later.start()
+		if later.retried != want || !slices.Equal(later.numbers, ins.numbers) {
+			t.Errorf("beside node %d, a later run has the request %#x and the incarnations %#x", peer, later.retried, later.numbers)
+		}
+	}
+}

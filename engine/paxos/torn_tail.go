@@ -1,10 +1,6 @@
 package paxos
 
-import (
-	"math"
-
-	"github.com/paxbench/paxbench/wire"
-)
+import "github.com/paxbench/paxbench/wire"
 
 // This file ends the recovery of a replica whose log has lost only what looks like an unfinished write. A replica on a
 // copy of its last run's log is treated alike, because the copy may lack the end of that log.
@@ -23,8 +19,8 @@ import (
 // from the startup check (startup.go), which therefore comes first: a peer forgets its evidence at our request.
 
 // bestEffortEntry ends the incarnations of a request that accepts a best-effort reply, and of such a reply. No recovery picks its
-// number, and an older build ignores its node as unknown.
-var bestEffortEntry = wire.Incarnation{Node: math.MaxUint32, Number: 1}
+// number.
+var bestEffortEntry = wire.Incarnation{Node: noNode, Number: 1}
 
 func isBestEffort(m *wire.Message) bool {
 	return incarnationOf(m, bestEffortEntry.Node) == bestEffortEntry.Number

@@ -271,16 +271,25 @@ func (rc *recovery) askAgain() {
 
 // beginAttempt sends a recovery request to all peers, with a counter that exceeds all of our own that we remember, and
 // is at least the given one.
+//
+// A request may arrive after a crash has made us forget it. If a later run has meanwhile recovered with a lower counter,
+// its directory looks like an older copy. So a request waits for a record of it, unless it has the counter that a later
+// run would pick anyway (see adoptIncarnation).
 func (rc *recovery) beginAttempt(counter uint64) {
-	counter = max(counter, max(rc.state.attempt, rc.incarnations.own(), rc.incarnations.requested)>>32+1)
+	ins := rc.incarnations
+	counter = max(counter, max(rc.state.attempt, ins.own(), ins.requested, ins.retried)>>32+1)
 	rc.state.attempt = counter<<32 | rc.unique(math.MaxUint32)
 	rc.state.lsn = 0
 	rc.state.bestEffort = 0
 	rc.state.configs = rc.members.slots()
 	rc.state.lastReply = rc.now
-	if rc.state.tornTail {
-		// A forgotten request could later make the directory look like an older copy, from which not every node can recover.
-		rc.incarnations.requested = rc.state.attempt
+	switch {
+	case rc.state.tornTail: // a later run may end this recovery without any request
+		ins.requested = rc.state.attempt
+		rc.state.gate = rc.acceptor.renew()
+	case counter > ins.own()>>32+1:
+		// Recorded as our own number, the attempt would hide from a later run that peers know of a later incarnation.
+		ins.retried = rc.state.attempt
 		rc.state.gate = rc.acceptor.renew()
 	}
 	rc.promises.restart()

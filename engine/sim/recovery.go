@@ -2,6 +2,7 @@ package sim
 
 import (
 	"maps"
+	"math"
 	"math/bits"
 	"path/filepath"
 	"slices"
@@ -222,7 +223,7 @@ func (l incarnationMap) of(n wire.NodeID) uint64 {
 func (l incarnationMap) with(incarnations []byte) incarnationMap {
 	next := l
 	for in := range wire.IterIncarnations(incarnations).All() {
-		if next.of(in.Node) < in.Number {
+		if next.of(in.Node) < in.Number && in.Node != math.MaxUint32 { // that entry is a request, not an incarnation
 			grown := make(incarnationMap, max(len(next), int(in.Node)+1))
 			copy(grown, next)
 			grown[in.Node] = in.Number
