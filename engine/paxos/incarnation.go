@@ -23,8 +23,8 @@ type incarnations struct {
 	order      []int                  // scratch space for the ascending method
 }
 
-// noNode is the node of an entry that is no incarnation. An older build ignores the entry, because it knows no such node.
-// A cluster that does have a node with this ID does without such entries.
+// noNode marks an entry that is not a node's incarnation: a retry in a promise record, or bestEffortEntry in a message. An
+// older build ignores the entry, because it knows no such node.
 const noNode wire.NodeID = math.MaxUint32
 
 // recall sets node i's incarnation to the one loaded from disk. i may be a new index.
@@ -45,11 +45,12 @@ func (ins *incarnations) start() {
 }
 
 // forRecord returns the incarnations that a promise record lists. They include the recovery requests that a later run
-// must not forget; see recovery.beginAttempt.
+// must not forget; see recovery.beginAttempt. A retry is left out if a node has the ID noNode or the list may be full,
+// which at worst costs a second recovery.
 func (ins *incarnations) forRecord() []byte {
 	own := max(ins.own(), ins.requested)
 	switch {
-	case ins.retried > own && ins.index(noNode) < 0:
+	case ins.retried > own && ins.index(noNode) < 0 && len(ins.nodes) < wire.NodesMax:
 		return wire.AppendIncarnation(ins.encode(nil, own), wire.Incarnation{Node: noNode, Number: ins.retried})
 	case own != ins.own():
 		return ins.encode(nil, own)

@@ -103,3 +103,14 @@ func TestRetryIsNotRecordedAsOwnIncarnation(t *testing.T) {
 		}
 	}
 }
+
+func TestRetryIsLeftOutOfFullRecord(t *testing.T) {
+	ins := incarnations{env: &env{}, retried: 3 << 32}
+	for n := range wire.NodeID(wire.NodesMax) {
+		ins.nodes, ins.numbers = append(ins.nodes, n+1), append(ins.numbers, 1<<32)
+	}
+	ins.set(0, 1<<32)
+	if got := len(slices.Collect(wire.IterIncarnations(ins.forRecord()).All())); got != wire.NodesMax {
+		t.Errorf("the record lists %d incarnations, and the limit is %d", got, wire.NodesMax)
+	}
+}

@@ -23,7 +23,7 @@ import "github.com/paxbench/paxbench/wire"
 var bestEffortEntry = wire.Incarnation{Node: noNode, Number: 1}
 
 func isBestEffort(m *wire.Message) bool {
-	return incarnationOf(m, bestEffortEntry.Node) == bestEffortEntry.Number
+	return incarnationOf(m, noNode) == bestEffortEntry.Number
 }
 
 // bestEffortStamp returns the incarnations of a message about the given recovery attempt of a node.

@@ -127,7 +127,7 @@ func (rc *recovery) start(st *State) {
 	switch {
 	case st.vouched:
 		rc.vouched()
-	case st.tornTail && rc.c.Self != bestEffortEntry.Node:
+	case st.tornTail && rc.c.Self != noNode:
 		rc.startAfterTornTail(st)
 	case st.recoveryReason != "" && !plant.Is(plant.SuspectVotes):
 		rc.startRecovering(st.recoveryReason)
@@ -145,7 +145,7 @@ const vouchJump = 1 << 16 << 32
 // A new incarnation is needed because the replica may have sent recovery requests that it no longer remembers. Peers
 // that received one know a higher incarnation and would ignore messages from the current one.
 func (rc *recovery) vouched() {
-	rc.incarnations.set(rc.self, rc.incarnations.own()+vouchJump)
+	rc.incarnations.set(rc.self, max(rc.incarnations.own(), rc.incarnations.retried)+vouchJump)
 	rc.state = recoveryState{on: true,
 		why: "an operator has vouched for this node's disk, and the record of that is not durable yet",
 		lsn: rc.acceptor.renew()}
@@ -273,8 +273,8 @@ func (rc *recovery) askAgain() {
 // is at least the given one.
 //
 // A request may arrive after a crash has made us forget it. If a later run has meanwhile recovered with a lower counter,
-// its directory looks like an older copy. So a request waits for a record of it, unless it has the counter that a later
-// run would pick anyway (see adoptIncarnation).
+// its directory looks like an older copy. The request therefore waits until it is recorded. An ordinary first request need
+// not, because no later run picks a lower counter.
 func (rc *recovery) beginAttempt(counter uint64) {
 	ins := rc.incarnations
 	counter = max(counter, max(rc.state.attempt, ins.own(), ins.requested, ins.retried)>>32+1)
@@ -284,11 +284,12 @@ func (rc *recovery) beginAttempt(counter uint64) {
 	rc.state.configs = rc.members.slots()
 	rc.state.lastReply = rc.now
 	switch {
-	case rc.state.tornTail: // a later run may end this recovery without any request
+	case rc.state.tornTail:
+		// Recorded as our own number, because a later run may end this recovery without a request (needsNoReply).
 		ins.requested = rc.state.attempt
 		rc.state.gate = rc.acceptor.renew()
 	case counter > ins.own()>>32+1:
-		// Recorded as our own number, the attempt would hide from a later run that peers know of a later incarnation.
+		// Not recorded as our own number: a later run must still notice that peers know a higher one.
 		ins.retried = rc.state.attempt
 		rc.state.gate = rc.acceptor.renew()
 	}
@@ -366,7 +367,7 @@ func (rc *recovery) reply(m *wire.Message, from int, intact bool) {
 		return
 	}
 	if !intact || !near {
-		if !isBestEffort(m) || rc.incarnations.numbers[from] == 0 || m.From == bestEffortEntry.Node {
+		if !isBestEffort(m) || rc.incarnations.numbers[from] == 0 || m.From == noNode {
 			return
 		}
 		stamp = bestEffortStamp(m.From, rc.incarnations.numbers[from])

@@ -223,7 +223,7 @@ func (l incarnationMap) of(n wire.NodeID) uint64 {
 func (l incarnationMap) with(incarnations []byte) incarnationMap {
 	next := l
 	for in := range wire.IterIncarnations(incarnations).All() {
-		if next.of(in.Node) < in.Number && in.Node != math.MaxUint32 { // that entry is a request, not an incarnation
+		if next.of(in.Node) < in.Number && in.Node != math.MaxUint32 { // see paxos.noNode
 			grown := make(incarnationMap, max(len(next), int(in.Node)+1))
 			copy(grown, next)
 			grown[in.Node] = in.Number
