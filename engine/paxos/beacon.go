@@ -36,8 +36,8 @@ func (r *basic) tick() {
 			// u.tight means that the peers probably refused the value because their logs were full. That limit does not
 			// apply to the first undecided slot, so resend as soon as u.slot is that slot. If we waited, the peers
 			// would fill the slot with a no-op, and the value could lose every later slot in the same way.
-			u.at, u.tight = r.now, u.tight && u.slot > r.learner.chosen+1
-			r.resendFrame(e, e.frame, to)
+			sent := r.resendFrame(e, e.frame, to)
+			u.at, u.tight = r.now, u.tight && (u.slot > r.learner.chosen+1 || !sent)
 		}
 	}
 	r.finishHoles()

@@ -278,8 +278,8 @@ func (r *fast) resendOffers() {
 		// o.tight means that the peers probably refused the value because their logs were full. That limit does not
 		// apply to the first undecided slot, so resend as soon as o.slot is that slot. If we waited, the coordinator
 		// would decide the slot without the value, and the value could lose every later slot in the same way.
-		o.at, o.tight = r.now, o.tight && o.slot > r.learner.chosen+1
-		r.resendFrame(e, o.frame, to)
+		sent := r.resendFrame(e, o.frame, to)
+		o.at, o.tight = r.now, o.tight && (o.slot > r.learner.chosen+1 || !sent)
 	}
 	if len(r.reads.queue) > 0 && r.now-r.asked >= uint64(r.c.HeartbeatTicks) {
 		r.askVoted()

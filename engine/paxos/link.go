@@ -170,8 +170,9 @@ func (x *env) resendDue(e *entry, sent uint64, to nodeSet) bool {
 	return true
 }
 
-// resendFrame sends f, the Accept for e's slot, again to the peers in the set whose links no longer hold it.
-func (x *env) resendFrame(e *entry, f *wire.Buffer, to nodeSet) {
+// resendFrame sends f, the Accept for e's slot, again to the peers in the set whose links no longer hold it. It
+// reports whether any of those is answering.
+func (x *env) resendFrame(e *entry, f *wire.Buffer, to nodeSet) bool {
 	for i := range x.peers {
 		if i == x.self || x.onItsWay(e, i) {
 			to = to.without(i)
@@ -181,4 +182,5 @@ func (x *env) resendFrame(e *entry, f *wire.Buffer, to nodeSet) {
 		x.sendFrameTo(f, 0, to)
 		x.noteSent(e, to)
 	}
+	return to&x.answering() != 0
 }
