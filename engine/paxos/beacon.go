@@ -30,14 +30,15 @@ func (r *basic) tick() {
 			if e.votes.ballot <= e.ballot { // voters at a higher ballot must get the Accept, so that they reject it
 				to &^= e.votes.nodes
 			}
-			if next := u.tight && u.slot == r.learner.chosen+1; !next && !r.resendDue(e, u.at, to) {
+			early := u.tight && u.slot == r.learner.chosen+1 && !r.onItsWayToAll(e, to)
+			if !early && !r.resendDue(e, u.at, to) {
 				continue
 			}
 			// u.tight means that the peers probably refused the value because their logs were full. That limit does not
 			// apply to the first undecided slot, so resend as soon as u.slot is that slot. If we waited, the peers
 			// would fill the slot with a no-op, and the value could lose every later slot in the same way.
-			sent := r.resendFrame(e, e.frame, to)
-			u.at, u.tight = r.now, u.tight && (u.slot > r.learner.chosen+1 || !sent)
+			u.at, u.tight = r.now, u.tight && u.slot > r.learner.chosen+1
+			r.resendFrame(e, e.frame, to)
 		}
 	}
 	r.finishHoles()

@@ -272,14 +272,15 @@ func (r *fast) resendOffers() {
 		o := &r.offers[i]
 		e := r.log.get(o.slot)
 		to := r.members.configOf(o.slot).nodes &^ e.votersAt(o.ballot)
-		if next := o.tight && o.slot == r.learner.chosen+1; e.ballot > o.ballot || !next && !r.resendDue(e, o.at, to) {
+		early := o.tight && o.slot == r.learner.chosen+1 && !r.onItsWayToAll(e, to)
+		if e.ballot > o.ballot || !early && !r.resendDue(e, o.at, to) {
 			continue
 		}
 		// o.tight means that the peers probably refused the value because their logs were full. That limit does not
 		// apply to the first undecided slot, so resend as soon as o.slot is that slot. If we waited, the coordinator
 		// would decide the slot without the value, and the value could lose every later slot in the same way.
-		sent := r.resendFrame(e, o.frame, to)
-		o.at, o.tight = r.now, o.tight && (o.slot > r.learner.chosen+1 || !sent)
+		o.at, o.tight = r.now, o.tight && o.slot > r.learner.chosen+1
+		r.resendFrame(e, o.frame, to)
 	}
 	if len(r.reads.queue) > 0 && r.now-r.asked >= uint64(r.c.HeartbeatTicks) {
 		r.askVoted()

@@ -148,6 +148,17 @@ func (x *env) onItsWay(e *entry, i int) bool {
 	return e.sentTo.has(i) && k.holds(&k.arrived, e.sentAt)
 }
 
+// onItsWayToAll reports whether the set has answering peers, and the link to each of them may still hold e's value.
+func (x *env) onItsWayToAll(e *entry, to nodeSet) bool {
+	to = to.without(x.self) & x.answering()
+	for i := range x.peers {
+		if to.has(i) && !x.onItsWay(e, i) {
+			return false
+		}
+	}
+	return to != 0
+}
+
 // resendsDoubled is how often the timeout for resending a slot doubles.
 const resendsDoubled = 2
 
@@ -170,9 +181,8 @@ func (x *env) resendDue(e *entry, sent uint64, to nodeSet) bool {
 	return true
 }
 
-// resendFrame sends f, the Accept for e's slot, again to the peers in the set whose links no longer hold it. It
-// reports whether any of those is answering.
-func (x *env) resendFrame(e *entry, f *wire.Buffer, to nodeSet) bool {
+// resendFrame sends f, the Accept for e's slot, again to the peers in the set whose links no longer hold it.
+func (x *env) resendFrame(e *entry, f *wire.Buffer, to nodeSet) {
 	for i := range x.peers {
 		if i == x.self || x.onItsWay(e, i) {
 			to = to.without(i)
@@ -182,5 +192,4 @@ func (x *env) resendFrame(e *entry, f *wire.Buffer, to nodeSet) bool {
 		x.sendFrameTo(f, 0, to)
 		x.noteSent(e, to)
 	}
-	return to&x.answering() != 0
 }

@@ -273,8 +273,8 @@ func (rc *recovery) askAgain() {
 // is at least the given one.
 //
 // A request may arrive after a crash has made us forget it. If a later run has meanwhile recovered with a lower counter,
-// its directory looks like an older copy. The request therefore waits until it is recorded. An ordinary first request need
-// not, because no later run picks a lower counter.
+// its directory looks like an older copy. The request therefore waits until it is recorded. An ordinary request with the
+// next counter does not wait, because no later run picks a lower one.
 func (rc *recovery) beginAttempt(counter uint64) {
 	ins := rc.incarnations
 	counter = max(counter, max(rc.state.attempt, ins.own(), ins.requested, ins.retried)>>32+1)
