@@ -110,21 +110,8 @@ func (w *world) linksOutrunClients() bool { return w.k.Bandwidth == 0 || w.k.Ban
 // majority of the voters to recover, even if it is only a read replica.
 func (w *world) needsAllLinks() bool {
 	return slices.ContainsFunc(w.procs, func(p *proc) bool {
-		return p.lost || p.hasDamage() || p.lossState.olderCopy || p.disk.isCopy || p.lostIncarnation()
+		return p.lost || p.hasDamage() || p.lossState.olderCopy || p.disk.isCopy
 	})
-}
-
-// lostIncarnation reports whether a joined node's disk lacks an incarnation of that node which another disk has. That
-// happens when a read replica is wiped. It counts as no damage, but may have to recover (paxos.recovery.onOwnIncarnation).
-func (p *proc) lostIncarnation() bool {
-	for _, q := range p.w.procs {
-		for g := range q.disk.known {
-			if p.joined() && q.disk.known[g].incarnationMap.of(p.id) > p.disk.known[g].incarnationMap.of(p.id) {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // allUp reports whether every node is running, except those that are permanently down. A node can still crash shortly
