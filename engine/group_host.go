@@ -122,6 +122,7 @@ func (h groupHost) MembersChanged(was, now *replica.Members) {
 // The node's identity.
 
 func (h groupHost) EntryLevel() int     { return h.g.node.admission.EntryLevel() }
+func (h groupHost) NewlyInvited() bool  { return h.g.node.admission.NewlyInvited() }
 func (h groupHost) MayRollBack() bool   { return h.g.node.admission.MayRollBack() }
 func (h groupHost) Voted()              { h.g.node.admission.Voted() }
 func (h groupHost) AnyRecovering() bool { return h.g.node.admission.State() == admission.VotesLost }

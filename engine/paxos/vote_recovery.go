@@ -93,6 +93,7 @@ type recovery struct {
 
 	state   recoveryState
 	startup startupCheck
+	invited bool // see Replica.SetInvited
 }
 
 // recoveryHost forwards the effects of recovery to the proposer and the mode.
@@ -176,10 +177,11 @@ func (rc *recovery) onOwnIncarnation(number uint64, m *wire.Message) {
 	switch {
 	case own != 0 && counter == own>>32 && (!rc.state.on || rc.state.lsn != 0):
 		rc.adoptIncarnation(number)
-	case rc.c.Join && !rc.state.on && !rc.members.voters.has(rc.self) && (rc.c.Fresh || rc.level < RecoveryLevel):
+	case rc.c.Join && !rc.state.on && !rc.members.voters.has(rc.self) && (rc.c.Fresh || rc.invited || rc.level < RecoveryLevel):
 		// A read replica that has started over on an empty directory simply adopts its earlier incarnation number,
-		// because it has no votes to lose. On any other directory, it could be a voter that was rolled back to before its
-		// promotion. Below RecoveryLevel, the identity handshake detects that by its start count.
+		// because it has no votes to lose. Unless this run has created the directory or was invited, it could be a voter
+		// that was rolled back to before its promotion. Below RecoveryLevel, the identity handshake detects that by its
+		// start count.
 		rc.adoptIncarnation(number)
 	case rc.state.on && number != rc.state.attempt && counter >= rc.state.attempt>>32 &&
 		(m.Kind == wire.KindHealReply || number >= vouchJump): // case 4 does not cover the number of a vouch
@@ -218,6 +220,10 @@ func (rc *recovery) checkVote(m *wire.Message) {
 		rc.startRecovering(fmt.Sprintf("node %d received a vote for slot %d from this node, but this node's log ends at slot %d", m.From, m.Slot, last))
 	}
 }
+
+// SetInvited says whether a leader has confirmed, since this replica started, that it is no voter. A read replica that
+// has started over then needs no recovery, even if it has restarted since.
+func (r *Replica) SetInvited(invited bool) { r.recovery.invited = invited }
 
 // Doubt tells the replica that it may have lost votes even though its own disk shows no damage. The replica starts
 // recovery.

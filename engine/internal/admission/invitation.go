@@ -50,6 +50,9 @@ func (a *Controller) ledByOldBuild(g *group) bool {
 	return known && !ok
 }
 
+// NewlyInvited reports whether a leader has invited this node since it started.
+func (a *Controller) NewlyInvited() bool { return a.registry != nil && a.registry.NewlyInvited() }
+
 // invited reports whether this node needs no invitation, or has one now that the frame f has arrived.
 func (a *Controller) invited(h wire.Header, f *wire.Buffer) bool {
 	if !a.registry.Uninvited() {

@@ -82,8 +82,18 @@ func (b *Registry) Invited(peer wire.NodeID, number uint64, slot wire.Slot) bool
 		b.c.Descriptor != nil && b.agreeWith(s) != nil {
 		return false
 	}
-	return b.put(func(r *record) { r.cleared, r.starts = true, r.starts+uint64(slot)*startsPerSlot }) == nil
+	if b.put(func(r *record) { r.cleared, r.starts = true, r.starts+uint64(slot)*startsPerSlot }) != nil {
+		return false
+	}
+	if invites {
+		b.newlyInvited.Store(true)
+	}
+	return true
 }
+
+// NewlyInvited reports whether a leader has invited this node since it started. The node was no voter then, so it has
+// lost no votes. A stored invitation does not prove that, because the directory may be a copy from before a promotion.
+func (b *Registry) NewlyInvited() bool { return b.newlyInvited.Load() }
 
 // joinsNative reports whether a member has said that its cluster has never run an older build. Such a cluster always
 // sends invitations.

@@ -60,8 +60,11 @@ func TestInvitation(t *testing.T) {
 	e := w.start("e", 5, nil, joins)
 	e.sees(1, 2, 3)
 	w.together(e, lagging, true)
-	if !e.Invited(3, e.own.directory, 5) || w.start("e", 5, e.disk, joins).Uninvited() {
-		t.Error("the invitation is refused, or is forgotten in a restart")
+	if e.NewlyInvited() || !e.Invited(3, e.own.directory, 5) || !e.NewlyInvited() {
+		t.Error("the invitation is refused, or is not what makes the node newly invited")
+	}
+	if e = w.start("e", 5, e.disk, joins); e.Uninvited() || e.NewlyInvited() {
+		t.Error("after a restart, the invitation is forgotten or still counts as new")
 	}
 }
 

@@ -64,10 +64,11 @@ type Registry struct {
 	mu     sync.Mutex
 	closed bool
 	state
-	refused  map[wire.NodeID]bool // whether each peer's last handshake was rejected
-	again    map[wire.NodeID]bool // the peers whose identity Review must check again
-	changing map[wire.NodeID]bool // whether each peer's last accepted identity is expected to change
-	invited  atomic.Bool          // caches that this node needs no invitation to join, or already has one
+	refused      map[wire.NodeID]bool // whether each peer's last handshake was rejected
+	again        map[wire.NodeID]bool // the peers whose identity Review must check again
+	changing     map[wire.NodeID]bool // whether each peer's last accepted identity is expected to change
+	invited      atomic.Bool          // caches that this node needs no invitation to join, or already has one
+	newlyInvited atomic.Bool          // see NewlyInvited
 
 	learned  record // the UUID and its confirmation as read from the log, until they are saved
 	proposal uint64 // the cluster UUID that this node proposes if it is the leader

@@ -52,6 +52,7 @@ func (stub) Wake()                                       {}
 func (stub) Run()                                        {}
 func (stub) Voted()                                      {}
 func (stub) Recovering(bool)                             {}
+func (stub) NewlyInvited() bool                          { return false }
 func (stub) MayRollBack() bool                           { return false }
 func (stub) EntryLevel() int                             { return 0 }
 func (stub) NextUUID() (uint64, wire.FoundingStep)       { return 0, 0 }
