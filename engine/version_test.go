@@ -150,7 +150,7 @@ func (c *cluster) staysAt(want int) {
 	for _, n := range c.Nodes {
 		if reg := n.admission.Registry(); reg != nil {
 			eventually(c.T, "all peers are admitted", func() bool { return reg.AllDescribed(n.Group(1).loop.Members().Replicas()) })
-			reg.RaiseLevel(n.Group(1).loop.Members().Replicas())
+			reg.RaiseLevel(n.Group(1).loop.Members().Replicas(), identity.Levels{Level: identity.Level, Version: want + 1})
 		} else {
 			time.Sleep(time.Second) // virtual
 		}

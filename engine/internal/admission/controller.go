@@ -111,7 +111,8 @@ type Controller struct {
 	registry *identity.Registry
 	exchange *identity.Exchange
 
-	exchangeLevel atomic.Int32 // the level that all members had stored at the last exchange of descriptors
+	exchangeLevel atomic.Int32                    // the level that all members had stored at the last exchange of descriptors
+	confirmed     atomic.Pointer[identity.Levels] // the offer whose read barrier has passed; see confirm
 	votes         votes
 	schedule      schedule
 	warnedGrown   atomic.Bool

@@ -62,22 +62,40 @@ func (a *Controller) ServesChanges(peer wire.NodeID) (ok, known bool) {
 // raiseLevels completes a rolling upgrade as far as the members' builds allow, and reports whether nothing is left to do.
 // It waits for this node to be ready, because until then the node may not know all the members.
 func (a *Controller) raiseLevels() (done bool) {
+	var limit identity.Levels
+	if l := a.confirmed.Swap(nil); l != nil {
+		limit = *l
+	}
+	members := a.replicas() // read after the limit, so that they are as recent as its barrier
 	if a.registry == nil {
-		a.exchangeDescriptors() // never done, because members may be added
-	} else {
-		done = a.registry.AllDescribed(a.replicas()) && a.host.Ready() == nil && a.registry.RequireDescriptor() == nil &&
-			a.registry.RaiseLevel(a.replicas())
+		a.exchangeDescriptors(members, limit) // never done, because members may be added
+	} else if a.registry.AllDescribed(members) && a.host.Ready() == nil && a.registry.RequireDescriptor() == nil {
+		done = a.registry.RaiseLevel(members, limit)
+		a.confirm(a.registry.Offered(members))
 	}
 	lacks := a.proposeVersion()
 	return done && !lacks
 }
 
+// confirm starts a read barrier if the offered levels are a rise. Once it has passed, the next raiseLevels may raise them.
+//
+// A node can be ready without knowing the newest member, for example while its leader has failed unnoticed. After the
+// barrier, it knows every member whose addition had completed before the offer, so the rise cannot lock that member out.
+func (a *Controller) confirm(offered identity.Levels) {
+	if !a.Levels().Covers(offered) {
+		a.groups[0].ReadBarrier(func() { a.confirmed.Store(&offered) })
+	}
+}
+
 // exchangeDescriptors takes the place of the handshake, for a transport that has none.
-func (a *Controller) exchangeDescriptors() {
+func (a *Controller) exchangeDescriptors(members []wire.NodeID, limit identity.Levels) {
 	unfinished := a.Levels() != a.c.Descriptor.Supported() || !a.exchange.Settled()
 	ready := unfinished && a.host.Ready() == nil
-	members := a.replicas()
-	a.exchange.RaiseLevel(members, ready)
+	offered := a.exchange.Offered(members)
+	a.exchange.RaiseLevel(members, ready, limit)
+	if ready {
+		a.confirm(offered)
+	}
 	a.exchangeLevel.Store(int32(a.exchange.Levels(members).Level))
 	for _, id := range members {
 		if id != a.c.Node {

@@ -57,9 +57,33 @@ func TestExchangeNeedsEvidence(t *testing.T) {
 	round(0, 0)
 	round(0, 0)
 	f.unready = nil
+	round(0, 0) // the read barrier
 	round(identity.Level, 0)
 	peer.run(levelInterval)
 	round(identity.Level, identity.Level)
+}
+
+// TestRiseWaitsForTheMembers lets a ready node miss the addition of a member. If the node raised the level on what it
+// knows, it would lock that member out.
+func TestRiseWaitsForTheMembers(t *testing.T) {
+	for _, runID := range []uint64{0, 1} {
+		f := newFixture(t, 1, Config{RunID: runID})
+		f.Voted()
+		check := func(when string, want int) {
+			t.Helper()
+			if f.run(time.Second); f.Levels().Level != want {
+				t.Errorf("run ID %d: level %d %s", runID, f.Levels().Level, when)
+			}
+		}
+		f.g.cutOff = true
+		check("without a barrier", 0)
+		f.g.cutOff = false
+		f.raiseLevels()
+		f.g.members = membersOf(1, 2)
+		check("after the barrier has brought a member", 0)
+		f.g.members = membersOf(1)
+		check("after that member's removal", identity.Level)
+	}
 }
 
 // TestMalformedDescriptor checks that a frame that does not decode is not taken for a peer's answer.

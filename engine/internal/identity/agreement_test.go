@@ -2,6 +2,7 @@ package identity
 
 import (
 	"log/slog"
+	"math"
 	"os"
 	"slices"
 	"strings"
@@ -14,6 +15,8 @@ import (
 )
 
 var usual = Descriptor{"1,2,3", "multi", Majority, "none", "1", "0s", "kv", NoOrigin}
+
+var noLimit = Levels{Level: math.MaxInt, Version: math.MaxInt}
 
 // from returns a configuration with the usual settings and the given origin.
 func from(origin string) func(*Config) {
@@ -92,10 +95,10 @@ func TestLevel(t *testing.T) {
 		s.Details = usual.details()
 		return p.Check(3, s)
 	}
-	if err := older(a); err != nil || a.RaiseLevel(members) {
+	if err := older(a); err != nil || a.RaiseLevel(members, noLimit) {
 		t.Fatalf("node 1 does not wait for the older build: %v", err)
 	}
-	if w.together(a, c, true); !a.RaiseLevel(members) {
+	if w.together(a, c, true); !a.RaiseLevel(members, noLimit) {
 		t.Fatal("every member supports the level, but node 1 does not raise it")
 	}
 	w.together(a, b, true)
@@ -125,7 +128,7 @@ func TestLevelBetween(t *testing.T) {
 		s.Details = usual.details().With(supportsKey, number(supports))
 		return a.Check(p.id, s)
 	}
-	if present(b, Level-1) != nil || present(c, 0) != nil || a.RaiseLevel(members) || a.c.Descriptor.Level() != Level-1 {
+	if present(b, Level-1) != nil || present(c, 0) != nil || a.RaiseLevel(members, noLimit) || a.c.Descriptor.Level() != Level-1 {
 		t.Fatalf("the level is %d", a.c.Descriptor.Level())
 	}
 	if !slices.Contains(parted, 3) || present(c, 0) == nil || present(b, Level-1) != nil {
@@ -142,14 +145,14 @@ func TestHold(t *testing.T) {
 	a, b := w.start("a", 1, nil, build(false)), w.start("b", 2, nil, build(true))
 	w.meet(a, b)
 	for _, n := range []*testNode{a, b} {
-		if n.Voted(); n.RaiseLevel(members) || n.c.Descriptor.Levels() != (Levels{}) {
+		if n.Voted(); n.RaiseLevel(members, noLimit) || n.c.Descriptor.Levels() != (Levels{}) {
 			t.Errorf("node %d has %+v", n.id, n.c.Descriptor.Levels())
 		}
 	}
 	var log strings.Builder
 	b.c.Descriptor.Log = slog.New(slog.NewTextHandler(&log, nil))
 	w.together(a, b, true)
-	a.RaiseLevel(members[:1])
+	a.RaiseLevel(members[:1], noLimit)
 	if w.together(a, b, true); b.c.Descriptor.Levels() != (Levels{Level: Level, Version: 3}) {
 		t.Errorf("after a rise that it has missed, node 2 has %+v", b.c.Descriptor.Levels())
 	}
@@ -213,7 +216,7 @@ func TestLogIsMarked(t *testing.T) {
 		t.Error("the log is still marked in a cluster with an older build")
 	}
 	a.Voted()
-	if !a.RaiseLevel([]wire.NodeID{1}) || !marked { // a single node has no handshake after the rise
+	if !a.RaiseLevel([]wire.NodeID{1}, noLimit) || !marked { // a single node has no handshake after the rise
 		t.Errorf("at level %d, the log is marked: %v", a.c.Descriptor.Levels().Level, marked)
 	}
 }
@@ -232,7 +235,7 @@ func TestLogIsMarkedOnFullDisk(t *testing.T) {
 		w.meet(n, old)
 		n.Voted()
 	}
-	b.RaiseLevel([]wire.NodeID{2})
+	b.RaiseLevel([]wire.NodeID{2}, noLimit)
 	admit := func() error { return a.Check(2, b.IdentityFor(1, a.Own())) }
 
 	full = syscall.ENOSPC

@@ -189,17 +189,17 @@ func TestAgreementClauses(t *testing.T) {
 		changes{"voted": hasVoted, "admitted a peer": admitted,
 			"not native": func(x *situation) { x.own.native = false }})
 	supported := agreement(func(a *Agreement) { a.offers[2] = a.Supported() })
-	vary(t, "level raised", on(func(b *Registry) bool { return b.RaiseLevel(members) }), supported, nil, changes{
+	vary(t, "level raised", on(func(b *Registry) bool { return b.RaiseLevel(members, noLimit) }), supported, nil, changes{
 		"empty": isEmpty, "non-member": edit(func(b *Registry) { b.c.Node = 3; b.c.Descriptor.offers[1] = Levels{Level: Level} })})
 	vary(t, "raises once", on(func(b *Registry) bool {
 		n := 0
 		b.c.Descriptor.Reconnect = func([]wire.NodeID) { n++ }
-		b.RaiseLevel(members)
-		return b.RaiseLevel(members) && n == 1
+		b.RaiseLevel(members, noLimit)
+		return b.RaiseLevel(members, noLimit) && n == 1
 	}), all(supported, admitted), nil, nil)
 	vary(t, "reconnects for a rise", on(func(b *Registry) (seen bool) {
 		b.c.Descriptor.Reconnect = func([]wire.NodeID) { seen = true }
-		b.RaiseLevel(members)
+		b.RaiseLevel(members, noLimit)
 		return seen
 	}), all(supported, admitted), nil, changes{"descriptor fails": edit(func(b *Registry) { failWrites(b, "descriptor") })})
 
@@ -290,7 +290,7 @@ func TestOpenClauses(t *testing.T) {
 func TestExchangeClauses(t *testing.T) {
 	x := NewExchange(1, vfs.OS(), &Agreement{Dir: t.TempDir(), Own: Descriptor{Origin: NoOrigin}})
 	x.Receive(2, NewExchange(2, vfs.OS(), &Agreement{Own: Descriptor{Origin: "a"}}).Ask(1))
-	if x.RaiseLevel(members, false); x.Refuses(2) || x.a.Level() != 0 {
+	if x.RaiseLevel(members, false, noLimit); x.Refuses(2) || x.a.Level() != 0 {
 		t.Errorf("a node without an origin that is not ready: refuses: %v, level %d", x.Refuses(2), x.a.Level())
 	}
 	if d := (Descriptor{Quorums: "p1=1,p2=1"}); d.Normal() != d {

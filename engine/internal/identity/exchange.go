@@ -83,15 +83,22 @@ func (x *Exchange) Receive(peer wire.NodeID, text transport.Details) (reply tran
 	return reply, m
 }
 
-// RaiseLevel takes on the levels of the peers. If ready is set, it also raises them to the highest for which all
-// members have shown their support since the last call. Earlier answers don't count, because nothing tells this node when
-// a peer is rolled back. Only one goroutine may call RaiseLevel.
-func (x *Exchange) RaiseLevel(members []wire.NodeID, ready bool) {
+// Offered returns the highest levels for which all members have shown their support since the last call of RaiseLevel.
+// Earlier answers don't count, because nothing tells this node when a peer is rolled back.
+func (x *Exchange) Offered(members []wire.NodeID) Levels {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.a.offered(x.node, members)
+}
+
+// RaiseLevel takes on the levels of the peers. If ready is set, it also raises them to those that are Offered, but not
+// beyond limit. Only one goroutine may call RaiseLevel.
+func (x *Exchange) RaiseLevel(members []wire.NodeID, ready bool, limit Levels) {
 	x.mu.Lock()
 	was := x.a.Stored
 	levels := was.levels().Max(x.heard)
 	if ready {
-		levels = levels.Max(x.a.offered(x.node, members))
+		levels = levels.Max(x.a.offered(x.node, members).Min(limit))
 	}
 	s := was.withLevels(levels)
 	storedByAll := ready && lowest(x.node, levels, members, x.stored).Level >= level.Recovery

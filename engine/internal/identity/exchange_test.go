@@ -19,12 +19,12 @@ func TestExchangeWithRollback(t *testing.T) {
 		for _, id := range upgraded {
 			if ask := x.Ask(id); ask != "" {
 				nodes[id].Receive(1, ask)
-				nodes[id].RaiseLevel(members, false)
+				nodes[id].RaiseLevel(members, false, noLimit)
 				reply, _ := nodes[id].Receive(1, ask)
 				x.Receive(id, reply)
 			}
 		}
-		x.RaiseLevel(members, true)
+		x.RaiseLevel(members, true, noLimit)
 	}
 	round(2)
 	if round(3); x.a.Level() != 0 {
@@ -48,7 +48,7 @@ func TestExchangeWithRollback(t *testing.T) {
 	wiped := NewExchange(2, vfs.OS(), &Agreement{Dir: t.TempDir()})
 	reply, _ := x.Receive(2, wiped.Ask(1))
 	wiped.Receive(1, reply)
-	wiped.RaiseLevel(members, false)
+	wiped.RaiseLevel(members, false, noLimit)
 	if !wiped.Settled() {
 		t.Error("a wiped node has not learned that the level is settled")
 	}

@@ -148,12 +148,20 @@ func (st *state) levelsWith(own Stored, s transport.Standing, supported Levels) 
 	return l
 }
 
-// RaiseLevel raises the levels to the highest that all members offer. It reports whether those are this build's highest.
-func (b *Registry) RaiseLevel(members []wire.NodeID) bool {
+// Offered returns the highest levels to which all members let the cluster rise.
+func (b *Registry) Offered(members []wire.NodeID) Levels {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.c.Descriptor.offered(b.c.Node, members)
+}
+
+// RaiseLevel raises the levels to the highest that all members offer, but not beyond limit. It reports whether the levels
+// are this build's highest.
+func (b *Registry) RaiseLevel(members []wire.NodeID, limit Levels) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	a := b.c.Descriptor
-	s := a.Stored.withLevels(a.Stored.levels().Max(a.offered(b.c.Node, members)))
+	s := a.Stored.withLevels(a.Stored.levels().Max(a.offered(b.c.Node, members).Min(limit)))
 	if s != a.Stored && b.store(s) == nil {
 		b.publishDescriptor(true)
 	}
