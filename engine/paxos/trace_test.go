@@ -186,7 +186,7 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 			}
 		}
 	case "invite":
-		nd.r.SetInvited(true)
+		nd.r.SetNewlyInvited(true)
 	case "trip":
 		for _, nd := range tr.c.nodes {
 			nd.r.RoundTrip(arg("ticks", 0))

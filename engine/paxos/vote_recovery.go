@@ -91,9 +91,9 @@ type recovery struct {
 	mode         interface{ rejoin(wire.Ballot) wire.Ballot }
 	host         recoveryHost
 
-	state   recoveryState
-	startup startupCheck
-	invited bool // see Replica.SetInvited
+	state        recoveryState
+	startup      startupCheck
+	newlyInvited bool // see Replica.SetNewlyInvited
 }
 
 // recoveryHost forwards the effects of recovery to the proposer and the mode.
@@ -177,11 +177,12 @@ func (rc *recovery) onOwnIncarnation(number uint64, m *wire.Message) {
 	switch {
 	case own != 0 && counter == own>>32 && (!rc.state.on || rc.state.lsn != 0):
 		rc.adoptIncarnation(number)
-	case rc.c.Join && !rc.state.on && !rc.members.voters.has(rc.self) && (rc.c.Fresh || rc.invited || rc.level < RecoveryLevel):
+	case rc.c.Join && !rc.state.on && !rc.members.voters.has(rc.self) &&
+		(rc.c.Fresh || rc.newlyInvited || rc.level < RecoveryLevel):
 		// A read replica that has started over on an empty directory simply adopts its earlier incarnation number,
-		// because it has no votes to lose. Unless this run has created the directory or was invited, it could be a voter
-		// that was rolled back to before its promotion. Below RecoveryLevel, the identity handshake detects that by its
-		// start count.
+		// because it has no votes to lose. It knows that only if it has created the directory or was invited since it
+		// started. Otherwise it could be a voter that was rolled back to before its promotion. Below RecoveryLevel, the
+		// identity handshake detects that by its start count.
 		rc.adoptIncarnation(number)
 	case rc.state.on && number != rc.state.attempt && counter >= rc.state.attempt>>32 &&
 		(m.Kind == wire.KindHealReply || number >= vouchJump): // case 4 does not cover the number of a vouch
@@ -221,9 +222,9 @@ func (rc *recovery) checkVote(m *wire.Message) {
 	}
 }
 
-// SetInvited says whether a leader has confirmed, since this replica started, that it is no voter. A read replica that
-// has started over then needs no recovery, even if it has restarted since.
-func (r *Replica) SetInvited(invited bool) { r.recovery.invited = invited }
+// SetNewlyInvited says whether this replica has received, since it started, a leader's confirmation that it is no voter.
+// A read replica that has started over then needs no recovery, even if an earlier run created its directory.
+func (r *Replica) SetNewlyInvited(invited bool) { r.recovery.newlyInvited = invited }
 
 // Doubt tells the replica that it may have lost votes even though its own disk shows no damage. The replica starts
 // recovery.

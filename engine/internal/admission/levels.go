@@ -60,13 +60,13 @@ func (a *Controller) ServesChanges(peer wire.NodeID) (ok, known bool) {
 }
 
 // raiseLevels completes a rolling upgrade as far as the members' builds allow, and reports whether nothing is left to do.
-// It waits for this node to be ready, because until then the node may not know all the members.
+// It needs to know all the members, so it waits until this node is ready and has confirmed them.
 func (a *Controller) raiseLevels() (done bool) {
 	var limit identity.Levels
 	if l := a.confirmed.Swap(nil); l != nil {
 		limit = *l
 	}
-	members := a.replicas() // read after the limit, so that they are as recent as its barrier
+	members := a.replicas() // read after confirmed, so they include every member that the barrier has revealed
 	if a.registry == nil {
 		a.exchangeDescriptors(members, limit) // never done, because members may be added
 	} else if a.registry.AllDescribed(members) && a.host.Ready() == nil && a.registry.RequireDescriptor() == nil {
@@ -77,7 +77,8 @@ func (a *Controller) raiseLevels() (done bool) {
 	return done && !lacks
 }
 
-// confirm starts a read barrier if the offered levels are a rise. Once it has passed, the next raiseLevels may raise them.
+// confirm starts a read barrier if offered exceeds the stored levels. Once it has passed, the next raiseLevels may go up to
+// offered.
 //
 // A node can be ready without knowing the newest member, for example while its leader has failed unnoticed. After the
 // barrier, it knows every member whose addition had completed before the offer, so the rise cannot lock that member out.

@@ -70,7 +70,7 @@ type Cluster interface {
 	EntryLevel() int
 	// MayRollBack returns the argument for paxos.Replica.SetMayRollBack.
 	MayRollBack() bool
-	// NewlyInvited returns the argument for paxos.Replica.SetInvited.
+	// NewlyInvited returns the argument for paxos.Replica.SetNewlyInvited.
 	NewlyInvited() bool
 	// NextUUID returns the cluster UUID entry that a leader should propose now. The number is 0 if there is none.
 	NextUUID() (number uint64, step wire.FoundingStep)

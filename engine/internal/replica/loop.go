@@ -203,7 +203,7 @@ func (l *Loop) Iterate(tick bool) {
 	}
 	l.core.SetLevel(l.cluster.Level())
 	l.core.SetMayRollBack(l.cluster.MayRollBack())
-	l.core.SetInvited(l.cluster.NewlyInvited())
+	l.core.SetNewlyInvited(l.cluster.NewlyInvited())
 	ticks := l.clock.ticks
 	if tick = tick && !l.quiescent; l.quiescent {
 		l.reportSkippedTicks()
