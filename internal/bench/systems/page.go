@@ -364,23 +364,24 @@ func (r *Record) Page() *table.Page {
 func (r *Record) say(p *table.Page) {
 	problems := func(t *Trial, where string) {
 		if t.Safety == result.Violated {
-			p.Say("SAFETY", "VIOLATED: %s, %s, round %d: %s", t.System, where, t.Round, t.Violation)
+			p.Say("SAFETY", "VIOLATED: %s, %s: %s", t.System, where, t.Violation)
 		}
 		if t.Error != "" {
-			p.Say("FAILED", "%s, %s, round %d: %s", t.System, where, t.Round, t.Error)
+			p.Say("FAILED", "%s, %s: %s", t.System, where, t.Error)
 		}
 	}
+	inRound := func(t *Trial, part string) { problems(t, fmt.Sprintf("%s, round %d", part, t.Round)) }
 	for _, c := range r.Curves {
-		problems(&c.Trial, "latency")
+		inRound(&c.Trial, "latency")
 	}
 	for _, o := range r.Outages {
-		problems(&o.Trial, o.Fault)
+		inRound(&o.Trial, o.Fault)
 	}
 	for _, l := range r.LongRuns {
-		problems(&l.Trial, "long run")
+		inRound(&l.Trial, "long run")
 	}
 	for _, f := range r.Filled {
-		problems(&f.Trial, "filled store")
+		problems(&f.Trial, "filled store") // one cluster serves all rounds
 	}
 	for _, system := range r.Plan.Systems {
 		if why := r.NotFilled[system]; why != "" {
