@@ -255,14 +255,17 @@ results-own: $(WORK)/paxbench $(WORK)/example.json ## record results/experiments
 	$(WORK)/paxbench benchmarks $(RESULTS) --record $(WORK) --only '$(ONLY)' --rounds $(ROUNDS) --flags '$(RESULTFLAGS)'
 
 results-systems: $(WORK)/systems.json ## record the comparison with etcd, NATS and ZooKeeper on this machine, about 32 minutes; needs root and 'make systems' (ROUNDS=5, SYSTEMFLAGS=more flags)
-	$(call publish,systems.json)
+	$(call publish,systems.json,$(WITHOUT_LOGS))
 
 results-conditions: $(CONDITIONS:%=$(WORK)/%) ## record that comparison in one region and across regions, about 19 minutes; needs 'make systems' (ROUNDS=5, SYSTEMFLAGS=more flags)
-	$(call publish,systems-one-region.json)
-	$(call publish,systems-across-regions.json)
+	$(call publish,systems-one-region.json,$(WITHOUT_LOGS))
+	$(call publish,systems-across-regions.json,$(WITHOUT_LOGS))
 
 results-filled: $(WORK)/systems-filled.json ## record that comparison with 2 GB in the store, about 17 minutes; needs root, 'make systems', 22 GB of memory and 50 GB of disk (ROUNDS=5, SYSTEMFLAGS=more flags)
-	$(call publish,systems-filled.json)
+	$(call publish,systems-filled.json,$(WITHOUT_LOGS))
+
+# The error of a failed run ends with a node's log and its path on the recording machine, which this script drops.
+WITHOUT_LOGS := s/; the end of its log ([^"\\]|\\.)*//g
 
 # Exit codes 1 and 6 with a record mean that some runs failed or are invalid, which the published page shows.
 SHOWN = case $$? in 1|6) [ -f $@.new ];; *) rm -f $@.new; false;; esac

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -241,6 +242,25 @@ func TestPublishFailures(t *testing.T) {
 	} {
 		if !strings.Contains(c[0], c[1]) {
 			t.Errorf("%q is missing in\n%s", c[1], c[0])
+		}
+	}
+}
+
+// TestPublishedErrorsHaveNoPaths checks that the comparisons of systems name no directory of the recording machine.
+func TestPublishedErrorsHaveNoPaths(t *testing.T) {
+	files, err := filepath.Glob(filepath.Join(resultsDir, "systems*.json"))
+	if err != nil || len(files) == 0 {
+		t.Fatalf("no records: %v", err)
+	}
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, failure := range regexp.MustCompile(`"error":"([^"\\]|\\.)*`).FindAll(text, -1) {
+			if absolutePath.Match(failure) {
+				t.Errorf("%s has a path in %s", file, failure)
+			}
 		}
 	}
 }
