@@ -26,7 +26,7 @@ import (
 //	wait ticks=K                     like run, but no disk completes a write
 //	level to=N                       tell all nodes the cluster's level, which is 0 at first
 //	may-roll-back is=0|1             tell the running nodes whether a member could return to a lower level
-//	invite node=I                    tell node I that a leader has confirmed that it is no voter
+//	invite node=I                    tell node I that a leader has confirmed that it is not a voter
 //	trip ticks=K                     tell all nodes the round-trip time
 //	link node=I peer=J [backlog=B] [trip=K] [busy]
 //	                                 give I's link to J flow control, with a window of 1,000 bytes and 10,000 bytes a

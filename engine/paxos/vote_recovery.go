@@ -222,8 +222,9 @@ func (rc *recovery) checkVote(m *wire.Message) {
 	}
 }
 
-// SetNewlyInvited says whether this replica has received, since it started, a leader's confirmation that it is no voter.
-// A read replica that has started over then needs no recovery, even if an earlier run created its directory.
+// SetNewlyInvited records whether a leader's invitation, which confirms that this replica is not a voter, has arrived
+// since the replica started. A read replica that has started over then needs no recovery, even if an earlier run created
+// its directory.
 func (r *Replica) SetNewlyInvited(invited bool) { r.recovery.newlyInvited = invited }
 
 // Doubt tells the replica that it may have lost votes even though its own disk shows no damage. The replica starts

@@ -68,7 +68,7 @@ func (a *Controller) raiseLevels() (done bool) {
 	}
 	members := a.replicas() // read after confirmed, so they include every member that the barrier has revealed
 	if a.registry == nil {
-		a.exchangeDescriptors(members, limit) // never done, because members may be added
+		a.exchangeDescriptors(limit) // never done, because members may be added
 	} else if a.registry.AllDescribed(members) && a.host.Ready() == nil && a.registry.RequireDescriptor() == nil {
 		done = a.registry.RaiseLevel(members, limit)
 		a.confirm(a.registry.Offered(members))
@@ -89,9 +89,10 @@ func (a *Controller) confirm(offered identity.Levels) {
 }
 
 // exchangeDescriptors takes the place of the handshake, for a transport that has none.
-func (a *Controller) exchangeDescriptors(members []wire.NodeID, limit identity.Levels) {
+func (a *Controller) exchangeDescriptors(limit identity.Levels) {
 	unfinished := a.Levels() != a.c.Descriptor.Supported() || !a.exchange.Settled()
 	ready := unfinished && a.host.Ready() == nil
+	members := a.replicas() // read after Ready, because the node may have caught up just now
 	offered := a.exchange.Offered(members)
 	a.exchange.RaiseLevel(members, ready, limit)
 	if ready {

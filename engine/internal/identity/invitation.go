@@ -91,7 +91,7 @@ func (b *Registry) Invited(peer wire.NodeID, number uint64, slot wire.Slot) bool
 	return true
 }
 
-// NewlyInvited reports whether a leader has invited this node since it started. The node was no voter then, so it has
+// NewlyInvited reports whether a leader has invited this node since it started. The node was not a voter then, so it has
 // lost no votes. A stored invitation does not prove that, because the directory may be a copy from before a promotion.
 // Like Invited, it assumes that no invitation stays in flight while the node is promoted and then rolled back.
 func (b *Registry) NewlyInvited() bool { return b.newlyInvited.Load() }
