@@ -82,15 +82,17 @@ newcomer: ## the README's two commands as the user nobody, from an archive of HE
 # gotest runs go test with the arguments $(1), and prints progress and failures (internal/test/testlog, with the flags $(2)).
 # It appends the results to the file $TEST_LEDGER, if that is set, for .ci/audit. The command is linked once for all
 # packages. Most tests wait more than they compute, so more of them run at a time than there are cores. 'make lint'
-# vets. The compiler is faster if it collects garbage only when it nears the memory limit.
+# vets. The compiler is faster if it collects garbage only when it nears the memory limit. Two runs at the same time need
+# different values of TEST_BIN, or one could replace the programs that the other is using.
 define gotest
-@export GOGC=off GOMEMLIMIT=768MiB TEST_BINARY="$$PWD/.test/paxbench"; \
+@export GOGC=off GOMEMLIMIT=768MiB TEST_BINARY="$$PWD/$(TEST_BIN)/paxbench"; \
 echo 'compiling (about two minutes the first time)'; \
-$(GO) build -p 4 -ldflags=-w -o .test/ ./cmd/paxbench ./internal/test/testlog; \
+$(GO) build -p 4 -ldflags=-w -o $(TEST_BIN)/ ./cmd/paxbench ./internal/test/testlog; \
 $(GO) test -C $(MODULE) -json -count 1 -vet=off -exec 'env -u GOGC -u GOMEMLIMIT' -timeout 20m $(1) $(filter-out -v,$(TESTFLAGS)) 2>&1 | \
-  (trap '' INT; tee -a "$${TEST_LEDGER:-/dev/null}") | .test/testlog $(2) $(filter -v,$(TESTFLAGS))
+  (trap '' INT; tee -a "$${TEST_LEDGER:-/dev/null}") | $(TEST_BIN)/testlog $(2) $(filter -v,$(TESTFLAGS))
 endef
 MODULE := .
+TEST_BIN := .test
 
 # These packages take the longest, so they start first.
 SLOWEST := ./engine ./cmd/paxbench ./engine/client
@@ -101,13 +103,15 @@ test: ## all tests but the long ones (TESTFLAGS=-v names each)
 quick: ## what to run while working, under a minute: skips the slow tests and most that start processes
 	$(call gotest,-p 5 -short $(SLOWEST) ./...)
 
-# The tests that use internal/test/testlong, and their packages.
+# The tests that use internal/test/testlong, and their packages. The slowest package is named first, so it starts first.
 LONG_FILES = $(shell grep -rlE --include='*_test.go' 'testlong\.(Only|Enabled)' .)
 LONG_TESTS = $(shell awk -F '[ ()]' '/^func /{name=$$2} /testlong\.(Only|Enabled)/{print name}' $(LONG_FILES) | paste -sd '|' -)
+LONG_PACKAGES = $(filter $(shell $(GO) list $(or $(PACKAGES),./...)),$(shell $(GO) list ./cmd/paxbench $(dir $(LONG_FILES))))
 
 long: export TEST_LONG := 1
-long: ## the long tests: exhaustive searches, long fault scenarios, and upgrades from the releases; needs the repository's history
-	$(call gotest,-p 2 -parallel 3 -run '^($(LONG_TESTS))$$' $(sort $(dir $(LONG_FILES))))
+long: ## the long tests: exhaustive searches, long fault scenarios, and upgrades from the releases; needs the repository's history (PACKAGES=./engine for some)
+	$(call gotest,-p 2 -parallel 3 -run '^($(LONG_TESTS))$$' \
+	  $(or $(LONG_PACKAGES),$(error no long test is in $(PACKAGES); run 'make test' for the others)))
 
 # The tests of these packages run in one goroutine and without a clock, so repeating them shows nothing new.
 SEQUENTIAL := /engine/(paxos|sim)(/|$$)
