@@ -106,7 +106,7 @@ quick: ## what to run while working, under a minute: skips the slow tests and mo
 # The tests that use internal/test/testlong, and their packages. The slowest package is named first, so it starts first.
 LONG_FILES = $(shell grep -rlE --include='*_test.go' 'testlong\.(Only|Enabled)' .)
 LONG_TESTS = $(shell awk -F '[ ()]' '/^func /{name=$$2} /testlong\.(Only|Enabled)/{print name}' $(LONG_FILES) | paste -sd '|' -)
-LONG_PACKAGES = $(filter $(shell $(GO) list $(or $(PACKAGES),./...)),$(shell $(GO) list ./cmd/paxbench $(dir $(LONG_FILES))))
+LONG_PACKAGES = $(filter $(shell $(GO) list $(or $(PACKAGES),./...)),$(shell $(GO) list ./cmd/paxbench $(sort $(dir $(LONG_FILES)))))
 
 long: export TEST_LONG := 1
 long: ## the long tests: exhaustive searches, long fault scenarios, and upgrades from the releases; needs the repository's history (PACKAGES=./engine for some)
