@@ -30,6 +30,7 @@ type fixture struct {
 
 	now          int64
 	unready      error
+	beforeReady  func() // if set, Ready calls it first
 	oldPeers     bool
 	sent         []wire.Message
 	discards     int
@@ -38,7 +39,6 @@ type fixture struct {
 }
 
 func (f *fixture) Now() int64                          { return f.now }
-func (f *fixture) Ready() error                        { return f.unready }
 func (f *fixture) Send(_ wire.NodeID, m *wire.Message) { f.sent = append(f.sent, *m) }
 func (f *fixture) Discard()                            { f.discards++ }
 func (f *fixture) Disconnect(id wire.NodeID)           { f.disconnected = append(f.disconnected, id) }
@@ -46,6 +46,13 @@ func (f *fixture) ServesFollowers(id wire.NodeID) (ok, known bool) {
 	return id != 0 && !f.oldPeers, id != 0
 }
 func (f *fixture) Fence(string) { f.fenced = true }
+
+func (f *fixture) Ready() error {
+	if f.beforeReady != nil {
+		f.beforeReady()
+	}
+	return f.unready
+}
 
 type fakeGroup struct {
 	endProposal     func()

@@ -86,6 +86,21 @@ func TestRiseWaitsForTheMembers(t *testing.T) {
 	}
 }
 
+// TestCatchUpDuringAnExchange lets a node learn of a member just as it becomes ready. If the node left that member out,
+// it would record for good that no member can be rolled back.
+func TestCatchUpDuringAnExchange(t *testing.T) {
+	f := newFixture(t, 1, Config{Descriptor: atLevel(identity.Level)})
+	f.beforeReady = func() { f.g.members = membersOf(1, 2) }
+	if f.raiseLevels(); !f.MayRollBack() {
+		t.Error("node 2 has not answered, but is taken to have stored the level")
+	}
+	f.beforeReady = nil
+	f.g.members = membersOf(1)
+	if f.raiseLevels(); f.MayRollBack() {
+		t.Error("a rollback is still expected after the removal of node 2")
+	}
+}
+
 // TestMalformedDescriptor checks that a frame that does not decode is not taken for a peer's answer.
 func TestMalformedDescriptor(t *testing.T) {
 	f := newFixture(t, 2, Config{})
