@@ -6,14 +6,19 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/paxbench/paxbench/internal/base/machine"
 )
 
 // TestCollect checks that the fingerprint is filled in. With empty fields, results from different machines would look
 // alike.
 func TestCollect(t *testing.T) {
 	i := Collect(".")
-	if i.Kernel == "" || i.CPU == "" || i.Cores < 1 || i.MemoryBytes < 1<<20 || i.Go == "" || i.GOMAXPROCS < 1 {
+	if i.Kernel == "" || i.Cores < 1 || i.Go == "" || i.GOMAXPROCS < 1 {
 		t.Errorf("incomplete: %+v", i)
+	}
+	if (i.CPU != "") != machine.Linux || (i.MemoryBytes >= 1<<20) != machine.Linux {
+		t.Errorf("the CPU model and the memory must be known on Linux, and only there: %+v", i)
 	}
 	if i.Disk.Type == "" || i.Disk.Mount == "" || i.Disk.Free <= 0 {
 		t.Errorf("incomplete disk: %+v", i.Disk)
