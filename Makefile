@@ -103,7 +103,7 @@ test: ## all tests but the long ones (TESTFLAGS=-v names each)
 quick: ## what to run while working, under a minute: skips the slow tests and most that start processes
 	$(call gotest,-p 5 -short $(SLOWEST) ./...)
 
-# The tests that use internal/test/testlong, and their packages. The slowest package is named first, so it starts first.
+# The tests that use internal/test/testlong, and their packages. cmd/paxbench takes the longest, so it starts first.
 LONG_FILES = $(shell grep -rlE --include='*_test.go' 'testlong\.(Only|Enabled)' .)
 LONG_TESTS = $(shell awk -F '[ ()]' '/^func /{name=$$2} /testlong\.(Only|Enabled)/{print name}' $(LONG_FILES) | paste -sd '|' -)
 LONG_PACKAGES = $(filter $(shell $(GO) list $(or $(PACKAGES),./...)),$(shell $(GO) list ./cmd/paxbench $(sort $(dir $(LONG_FILES)))))
@@ -111,7 +111,7 @@ LONG_PACKAGES = $(filter $(shell $(GO) list $(or $(PACKAGES),./...)),$(shell $(G
 long: export TEST_LONG := 1
 long: ## the long tests: exhaustive searches, long fault scenarios, and upgrades from the releases; needs the repository's history (PACKAGES=./engine for some)
 	$(call gotest,-p 2 -parallel 3 -run '^($(LONG_TESTS))$$' \
-	  $(or $(LONG_PACKAGES),$(error no long test is in $(PACKAGES); run 'make test' for the others)))
+	  $(or $(LONG_PACKAGES),$(error found no long test in '$(PACKAGES)'; name packages like ./engine)))
 
 # The tests of these packages run in one goroutine and without a clock, so repeating them shows nothing new.
 SEQUENTIAL := /engine/(paxos|sim)(/|$$)

@@ -91,12 +91,14 @@ func TestRiseWaitsForTheMembers(t *testing.T) {
 func TestCatchUpDuringAnExchange(t *testing.T) {
 	f := newFixture(t, 1, Config{Descriptor: atLevel(identity.Level)})
 	f.beforeReady = func() { f.g.members = membersOf(1, 2) }
-	if f.raiseLevels(); !f.MayRollBack() {
+	f.raiseLevels()
+	if !f.MayRollBack() {
 		t.Error("node 2 has not answered, but is taken to have stored the level")
 	}
 	f.beforeReady = nil
 	f.g.members = membersOf(1)
-	if f.raiseLevels(); f.MayRollBack() {
+	f.raiseLevels()
+	if f.MayRollBack() {
 		t.Error("a rollback is still expected after the removal of node 2")
 	}
 }
