@@ -136,11 +136,22 @@ func (r *Result) fewerBytes(otherwise string) string {
 	return otherwise
 }
 
+// cpuInUse returns the share of this machine's CPU time that the run and everything else used. The processes' times leave
+// out some of the kernel's work, which only the idle time shows. An idle time of zero may be unmeasured.
+func (r *Result) cpuInUse() float64 {
+	cores := r.cores(r.Env.OthersNanos) + r.Cost.CPU*r.Throughput.OpsPerSec/1e9 + r.GeneratorCores
+	share := min(cores/float64(max(r.Env.Cores, 1)), 1)
+	if idle := r.Figures["idle_share"]; len(idle) > 0 && idle[0] > 0 {
+		return max(share, 1-idle[0])
+	}
+	return share
+}
+
 // lateness returns the likely cause of a late generator, and the remedy.
 func (r *Result) lateness() (cause, advice string) {
 	cores := float64(max(r.Env.Cores, 1))
 	stolen, own := r.cores(r.Env.StealNanos)/cores, r.GeneratorCores
-	busy := (r.cores(r.Env.OthersNanos) + r.Cost.CPU*r.Throughput.OpsPerSec/1e9 + own) / cores
+	busy := r.cpuInUse()
 	switch {
 	case own >= saturated*float64(max(r.Config.Generators, 1)):
 		return fmt.Sprintf("it used %.2f cores", own), "lower --rate"
@@ -149,7 +160,7 @@ func (r *Result) lateness() (cause, advice string) {
 	case stolen >= stolenDelays:
 		return "the hypervisor took " + wholePercent(stolen) + " of the CPU time", "use a machine with dedicated cores"
 	case busy >= saturated:
-		return "it had to wait for a core, because " + wholePercent(min(busy, 1)) + " of the CPU time was in use",
+		return "it had to wait for a core, because " + wholePercent(busy) + " of the CPU time was in use",
 			"stop other programs, or " + r.Config.ownMachine()
 	}
 	return "cores were free, so its timers fired late, as is common on virtual machines",

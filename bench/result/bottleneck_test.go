@@ -76,6 +76,9 @@ func TestOldRecordIsMarked(t *testing.T) {
 func TestBottleneck(t *testing.T) {
 	type activity = engine.Activity
 	slowApply := func(_ *Result, a *activity) { a.Applier.Apply = 95e7 }
+	idleShare := func(share float64) func(*Result, *activity) {
+		return func(r *Result, _ *activity) { r.Figures = map[string][]float64{"idle_share": {share}} }
+	}
 	for _, c := range []struct {
 		stage                string
 		change               func(*Result, *activity)
@@ -129,6 +132,11 @@ func TestBottleneck(t *testing.T) {
 		{"unexplained", func(r *Result, a *activity) { r.Env.Cores, a.Loop = 64, 9e8 }, LimitNodeCPU, "groups", "event loop"},
 		{"unexplained", func(r *Result, _ *activity) { r.Env.Cores, r.Nodes[1].CPU = 64, 2e9 }, LimitInflight, "inflight", "free"},
 		{"unexplained", func(r *Result, _ *activity) { r.Config.Rate = 100 }, LimitRate, "rate", "free"},
+		{"unexplained", idleShare(0.25), LimitInflight, "inflight", "free"},
+		{"unexplained", idleShare(0.15), LimitNodeCPU, "hosts", "85% of the machine's"},
+		{"unexplained", idleShare(0), LimitInflight, "inflight", "free"}, // a kernel that counts no CPU time
+		{"unexplained", func(r *Result, _ *activity) { r.Env.OthersNanos, r.Cost.Messages = 26e8, 2 },
+			LimitNodeCPU, "inflight", "85% of the machine's"},
 		{"unexplained", func(r *Result, _ *activity) { r.Nodes[1].CPU, r.Config.Procs = 95e7, 1 }, LimitNodeCPU, "procs", "node 2"},
 		{"unexplained", func(r *Result, _ *activity) { r.GeneratorCores = 3 }, LimitGenerator, "hosts", "generator"},
 		{"client", func(r *Result, _ *activity) { r.Config.Rate = 1e5 }, LimitInflight, "inflight", "limit of 8"},

@@ -335,6 +335,14 @@ func (d *diagnosis) apply() Bottleneck {
 	return limit(LimitStateMachine, advice, "%s", measured)
 }
 
+// batchMore advises more operations in flight if that would save CPU time, and returns "" if not.
+func (d *diagnosis) batchMore() string {
+	if d.c.Rate == 0 && d.r.Cost.Messages >= 1 {
+		return "raise --inflight so that more operations share each message"
+	}
+	return ""
+}
+
 // cores checks whether the run used up the machine's cores, or a node its share.
 func (d *diagnosis) cores() Bottleneck {
 	r, c, nodes, machine := d.r, d.c, 0.0, float64(d.r.Env.Cores)
@@ -344,10 +352,7 @@ func (d *diagnosis) cores() Bottleneck {
 	if !c.elsewhere() && c.Cluster != "remote" {
 		nodes = r.Cost.CPU * r.Throughput.OpsPerSec / 1e9
 	}
-	batchMore := ""
-	if c.Rate == 0 && r.Cost.Messages >= 1 {
-		batchMore = "raise --inflight so that more operations share each message"
-	}
+	batchMore := d.batchMore()
 	switch {
 	case machine == 0 || nodes+r.GeneratorCores < saturated*machine:
 	case r.GeneratorCores > nodes:
@@ -375,6 +380,7 @@ func (d *diagnosis) cores() Bottleneck {
 // scheduling explains time in which an operation waited for a goroutine to run.
 func (d *diagnosis) scheduling() Bottleneck {
 	_, applier := longestCall(d.at.Applier)
+	remote := d.c.elsewhere() || d.c.Cluster == "remote"
 	switch cores := d.cores(); {
 	case d.usedUp(d.at.Loop):
 		return limit(LimitNodeCPU, "spread the work over more --groups", "node %d's event loop was busy %s of the time",
@@ -386,9 +392,12 @@ func (d *diagnosis) scheduling() Bottleneck {
 			d.r.cores(d.r.Env.OthersNanos+d.r.Env.StealNanos), d.r.Env.Cores)
 	case slices.Contains(d.r.Validity.Codes, reason.GeneratorCPU):
 		return d.generator()
+	case !remote && d.r.cpuInUse() >= saturated:
+		return limit(LimitNodeCPU, cmp.Or(d.batchMore(), "stop other programs, or "+d.c.ownMachine()),
+			"%s of the machine's CPU time was in use", wholePercent(d.r.cpuInUse()))
 	}
 	free := "cores were free"
-	if d.c.elsewhere() || d.c.Cluster == "remote" {
+	if remote {
 		free = "no node used all its cores (other use of their hosts is not measured)"
 	}
 	idle := fmt.Sprintf("%s, with node %d's event loop busy %s of the time and its state machine %s", free, d.node,
