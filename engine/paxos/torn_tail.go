@@ -41,6 +41,15 @@ func (rc *recovery) startAfterTornTail(st *State) {
 // lostVotes reports whether this replica is recovering from more than an unfinished write.
 func (rc *recovery) lostVotes() bool { return rc.state.on && !rc.state.tornTail }
 
+// neverRequested reports whether an incarnation of this replica must come from another log. A replica with a torn tail
+// records each request before it sends it, so an unfinished write cannot have made it forget one.
+func (rc *recovery) neverRequested(number uint64) bool {
+	if rc.state.attempt == 0 {
+		return number>>32 > rc.incarnations.own()>>32
+	}
+	return number != rc.state.attempt && number>>32 >= rc.state.attempt>>32
+}
+
 // learnWithoutLeader fetches the chosen slots that peers have. Those may remove a voter that will never reply.
 func (rc *recovery) learnWithoutLeader() {
 	for i := range rc.peers {

@@ -184,15 +184,15 @@ func (rc *recovery) onOwnIncarnation(number uint64, m *wire.Message) {
 		// started. Otherwise it could be a voter that was rolled back to before its promotion. Below RecoveryLevel, the
 		// identity handshake detects that by its start count.
 		rc.adoptIncarnation(number)
-	case rc.state.on && number != rc.state.attempt && counter >= rc.state.attempt>>32 &&
+	case !rc.state.on, rc.state.tornTail && rc.neverRequested(number):
+		rc.startRecovering(fmt.Sprintf("node %d knows a later incarnation of this node, so this data directory is an older copy", m.From))
+	case number != rc.state.attempt && counter >= rc.state.attempt>>32 &&
 		(m.Kind == wire.KindHealReply || number >= vouchJump): // case 4 does not cover the number of a vouch
 		rc.beginAttempt(counter + 1)
-	case rc.state.on && counter > rc.state.attempt>>32:
+	case counter > rc.state.attempt>>32:
 		// The sender may not have recorded this number yet, so ask with the same counter. If both nodes crashed, a request
 		// with a higher counter could arrive after a recovery with this one, and would start another recovery.
 		rc.beginAttempt(counter)
-	case !rc.state.on:
-		rc.startRecovering(fmt.Sprintf("node %d knows a later incarnation of this node, so this data directory is an older copy", m.From))
 	}
 }
 
