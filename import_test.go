@@ -77,7 +77,8 @@ var bans = []struct {
 // pure lists all that the core and the sessions may import. With a clock, a goroutine, a lock, I/O or randomness, they
 // would no longer be functions of their inputs, and a simulator run could not be replayed. Tests are exempt.
 var pure = map[string][]string{
-	"engine/paxos":            pureImports,
+	"engine/paxos":            slices.Concat(pureImports, []string{"internal/base/doubt"}),
+	"internal/base/doubt":     pureImports,
 	"engine/internal/session": slices.Concat(pureImports, []string{"bufio", "container/list", "io", "engine/internal/results"}),
 }
 

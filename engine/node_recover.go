@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/base/doubt"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -95,12 +96,8 @@ func (n *Node) load() ([]*paxos.State, error) {
 	if err != nil {
 		return states, err
 	}
-	n.moved = l.Moved
-	if n.wal.Unfinished() && !c.AcceptTornTail || (l.Copied || l.Rebooted) && n.wal.Suspect() == "" {
-		n.admission.Loaded(admission.TornTail)
-	} else if n.wal.Suspect() != "" {
-		n.admission.Loaded(admission.VotesLost)
-	}
+	n.moved = l.Evidence.Has(doubt.SawMove)
+	n.admission.Loaded(admission.StateOf(l.Evidence.Verdict()))
 	return states, nil
 }
 

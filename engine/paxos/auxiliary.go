@@ -244,7 +244,7 @@ func (r *Replica) onHeld(m *wire.Message) {
 		if r.learner.forgetTo(m.Slot) {
 			r.recovery.askAll()
 		}
-	case !r.recovery.state.on:
+	case !r.recovery.state.on():
 		r.recovery.heldHere(m.Slot, m.From)
 	}
 }

@@ -310,8 +310,8 @@ func TestLaterIncarnationMeansLostVotes(t *testing.T) {
 		r.incarnations.numbers[r.self] = c.own
 		c.alter(r)
 		r.recovery.onOwnIncarnation(c.heard, &wire.Message{Kind: wire.KindHealReply, From: 2})
-		if adopts := r.incarnations.own() == c.heard; adopts != c.adopts || r.recovery.state.on == adopts {
-			t.Errorf("%s: adopts: %v, recovers: %v", name, adopts, r.recovery.state.on)
+		if adopts := r.incarnations.own() == c.heard; adopts != c.adopts || r.recovery.state.on() == adopts {
+			t.Errorf("%s: adopts: %v, recovers: %v", name, adopts, r.recovery.state.on())
 		}
 	}
 }
@@ -340,7 +340,7 @@ func TestRecoveryCountsOnlySoundReplies(t *testing.T) {
 		r.promises.parts[1].complete = true
 		r.promises.parts[2].complete = true
 		rc.tryFinish()
-		if rc.checkDurable(); !rc.state.on {
+		if rc.checkDurable(); !rc.state.on() {
 			t.Error("the node votes before its adopted votes are durable")
 		}
 	}
@@ -600,7 +600,7 @@ func TestTornTailWithAuxiliaries(t *testing.T) {
 		tr.then(t, command+" node=1;"+command+" node=2;"+command+" node=3")
 	}
 	for _, nd := range tr.then(t, "run ticks=100").c.nodes {
-		if nd.r.recovery.state.on {
+		if nd.r.recovery.state.on() {
 			t.Errorf("node %d is still recovering", nd.id)
 		}
 	}
@@ -667,7 +667,7 @@ func TestNewNodeTakesNoMembersIndex(t *testing.T) {
 func TestCandidateNeedsWhatAuxiliariesForgot(t *testing.T) {
 	r := played(t, "cluster nodes=3 aux=(3)").c.node(1).r
 	r.log.ensure(1)
-	if r.recovery.heldHere(1, 3); !r.recovery.state.on || r.log.get(1).chosen {
+	if r.recovery.heldHere(1, 3); !r.recovery.state.on() || r.log.get(1).chosen {
 		t.Error("a slot without a value passes as held")
 	}
 }
@@ -675,7 +675,9 @@ func TestCandidateNeedsWhatAuxiliariesForgot(t *testing.T) {
 // withTornTail returns a node that is collecting replies after an unfinished write.
 func withTornTail(t *testing.T, options string, id wire.NodeID) *Replica {
 	r := played(t, "cluster "+options).c.node(id).r
-	r.recovery.startAfterTornTail(&State{recoveryReason: "test"})
+	var st State
+	st.TornTail("test")
+	r.recovery.start(&st)
 	r.recovery.beginAttempt(0)
 	return r
 }

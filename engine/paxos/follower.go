@@ -83,7 +83,7 @@ func (r *Replica) onHeartbeat(m *wire.Message, from int) {
 	if !r.acceptor.admits(m, m.Ballot) {
 		return
 	}
-	if r.recovery.checkVote(m); r.recovery.state.on {
+	if r.recovery.checkVote(m); r.recovery.state.on() {
 		r.mode.listen(m)
 		return
 	}

@@ -291,7 +291,7 @@ func (c *simCluster) checkMessage(nd *testNode, m *wire.Message) {
 	case wire.KindLearn, wire.KindFetch, wire.KindHealRequest, wire.KindSeen, wire.KindHeld, wire.KindChosen,
 		wire.KindFastChosen, wire.KindBack, wire.KindMembers, wire.KindPresent:
 	default:
-		if nd.recoveryReason != "" && nd.r.recovery.state.on && !isBestEffort(m) {
+		if nd.recoveryReason != "" && nd.r.recovery.state.on() && !isBestEffort(m) {
 			c.t.Fatalf("AMNESIA: node %d sends %v while it is recovering", nd.id, m.Kind)
 		}
 	}

@@ -98,7 +98,7 @@ func (rc *recovery) sendInitialMembers(i int) {
 
 // lacksInitialMembers reports whether this replica is recovering and does not know the configuration in effect.
 func (rc *recovery) lacksInitialMembers() bool {
-	return rc.state.on && rc.level >= RecoveryLevel && rc.members.current().nodes == 0
+	return rc.state.on() && rc.level >= RecoveryLevel && rc.members.current().nodes == 0
 }
 
 // adoptInitialMembers takes the initial configuration from a member's message, as it would from a snapshot.

@@ -87,7 +87,7 @@ func TestJoiningCopyWaitsForLeader(t *testing.T) {
 	for damage, waits := range map[string]bool{"copy": true, "reboot": false} {
 		c := played(t, "cluster nodes=3; join; isolate node=4; crash node=4; torn node=4 "+damage+
 			"; restart node=4; run ticks=500").c
-		if got := c.node(4).r.recovery.state.on; got != waits {
+		if got := c.node(4).r.recovery.state.on(); got != waits {
 			t.Errorf("%s: still recovering: %v", damage, got)
 		}
 	}

@@ -144,7 +144,7 @@ func (r *Replica) Tick() {
 		r.members.checkRemoved(&r.members.newest().Membership)
 	}
 	switch {
-	case r.recovery.state.on && !r.recovery.startup.waiting():
+	case r.recovery.state.on() && !r.recovery.startup.waiting():
 		r.recovery.tick()
 	case r.audit.divergence.on:
 		r.audit.tick()
@@ -304,7 +304,7 @@ func (r *Replica) Status() Status {
 		Leased: r.count.leased, ElectionTicks: int(r.election.ticks()),
 	}
 	r.recovery.status(&st)
-	if !r.recovery.state.on {
+	if !r.recovery.state.on() {
 		r.audit.status(&st)
 	}
 	st.Members, st.Removed, st.Replica = r.members.newest().Slot, r.members.removed, r.members.onlyReads(r.self)

@@ -107,7 +107,7 @@ func (r *rounds) aside(fn func()) {
 // terms runs one election. A node runs phase 1 with a random set of peers, and then phase 2 with a subset of them.
 func (r *rounds) terms() {
 	nd, others := r.one(), []wire.NodeID(nil)
-	if nd.r.recovery.state.on {
+	if nd.r.recovery.state.on() {
 		return
 	}
 	others = r.some(nd)
@@ -164,7 +164,7 @@ func (r *rounds) recoversNode() {
 // saw the Prepare, while its Promise stays on the network.
 func (r *rounds) forgets() {
 	nd := r.one()
-	if nd.r.recovery.state.on || r.recoveringNodes() > 0 {
+	if nd.r.recovery.state.on() || r.recoveringNodes() > 0 {
 		return
 	}
 	r.aside(func() {

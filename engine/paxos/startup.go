@@ -100,11 +100,11 @@ func (rc *recovery) onSeen(m *wire.Message, from int) {
 		return
 	}
 	if m.Ballot > rc.acceptor.promised {
-		rc.startRecovering(fmt.Sprintf("node %d received a promise of ballot %v from this node, but this node's log only has %v",
+		rc.lacksRecords(fmt.Sprintf("node %d received a promise of ballot %v from this node, but this node's log only has %v",
 			m.From, m.Ballot, rc.acceptor.promised))
-		return
 	}
-	if rc.checkVote(m); rc.lostVotes() {
+	rc.checkVote(m)
+	if rc.lostVotes() {
 		return
 	}
 	rc.peers[from].answered = true

@@ -3,6 +3,7 @@ package paxos
 import (
 	"fmt"
 
+	"github.com/paxbench/paxbench/internal/base/doubt"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -24,46 +25,35 @@ type State struct {
 	reloads  bool      // the values in older are evicted
 	stream   streaming
 
-	recoveryReason string
-	tornTail       bool
-	copied         bool
-	needsAll       bool
-	rebooted       bool
-	vouched        bool
-	incarnations   map[wire.NodeID]uint64
-	memberships    Memberships
+	doubts       doubts
+	incarnations map[wire.NodeID]uint64
+	memberships  Memberships
 }
 
 // Suspect marks the state as possibly missing durable records, for the given reason. The replica then does not vote
-// until it has recovered its promises and votes from its peers.
-func (s *State) Suspect(why string) { s.recoveryReason = why }
+// until it has recovered its promises and votes from its peers. If the state gets several marks, the gravest one counts.
+func (s *State) Suspect(why string) { s.doubts.add(doubt.SawDamage.If(why != ""), why) }
 
 // TornTail is like Suspect, for a log that has lost only what looks like an unfinished write. The replica can then also
 // recover without a recovery quorum, once every member has replied or a few election timeouts have passed.
-func (s *State) TornTail(why string) { s.recoveryReason, s.tornTail = why, true }
+func (s *State) TornTail(why string) { s.doubts.add(doubt.SawUnfinished, why) }
 
 // Moved is like TornTail, for a copy of a stopped replica's log. The caller must check that the replica has not run since.
-func (s *State) Moved(why string) {
-	s.TornTail(why)
-	s.copied = true
-}
+func (s *State) Moved(why string) { s.doubts.add(doubt.SawMove, why) }
 
 // Copied is like Moved, for a copy that may lack everything that the replica has written since. Without a recovery quorum,
 // the replica waits for every member, however long that takes.
-func (s *State) Copied(why string) {
-	s.Moved(why)
-	s.needsAll = true
-}
+func (s *State) Copied(why string) { s.doubts.add(doubt.SawCopy, why) }
 
 // Rebooted is like Moved, for a log that was not synced when its machine restarted. A joining replica then waits only a
 // bounded time for a leader, because the election may need its vote.
-func (s *State) Rebooted(why string) {
-	s.Moved(why)
-	s.rebooted = true
-}
+func (s *State) Rebooted(why string) { s.doubts.add(doubt.SawReboot, why) }
 
 // Vouch records an operator's assertion that the disk has lost nothing. It overrides Suspect.
-func (s *State) Vouch() { s.vouched = true }
+func (s *State) Vouch() {
+	s.doubts.add(doubt.SawDamage|doubt.VouchLog|doubt.VouchCopy,
+		"an operator has vouched for this node's disk, and the record of that is not durable yet")
+}
 
 // NewState returns a State that is ready for Load. snapshot is the slot of the newest valid snapshot, or 0. The state
 // machine already includes every slot up to it, so the values of those slots are not loaded.

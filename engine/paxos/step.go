@@ -54,7 +54,7 @@ func (r *Replica) deliver(m *wire.Message, from int) {
 
 // route passes a message to the role that handles it.
 func (r *Replica) route(m *wire.Message, from int) {
-	distrusted := r.recovery.state.on || r.audit.divergence.on
+	distrusted := r.recovery.state.on() || r.audit.divergence.on
 	switch m.Kind {
 	case wire.KindFetch:
 		if sent, ok := r.learner.onFetch(m, from); ok && r.proposer.leading != nil {
@@ -73,7 +73,7 @@ func (r *Replica) route(m *wire.Message, from int) {
 		r.proposer.noteSeeksLeader(from)
 		r.recovery.onBack(m, from)
 	case wire.KindSeen:
-		if !distrusted || r.recovery.state.tornTail {
+		if !distrusted || r.recovery.state.tornTail() {
 			r.recovery.onSeen(m, from)
 		}
 	case wire.KindHealRequest:
@@ -103,7 +103,7 @@ func (r *Replica) route(m *wire.Message, from int) {
 // passive reports whether this replica only learns and serves chosen values. A passive replica does not promise, vote,
 // reject, grant or lead.
 func (r *Replica) passive() bool {
-	return r.recovery.state.on || r.audit.divergence.on || r.recovery.startup.waiting()
+	return r.recovery.state.on() || r.audit.divergence.on || r.recovery.startup.waiting()
 }
 
 // validate reports whether m is valid. It rejects ballots that the sender cannot own or that would exhaust the counter,

@@ -1,6 +1,9 @@
 package paxos
 
-import "github.com/paxbench/paxbench/wire"
+import (
+	"github.com/paxbench/paxbench/internal/base/doubt"
+	"github.com/paxbench/paxbench/wire"
+)
 
 // This file ends the recovery of a replica whose log has lost only what looks like an unfinished write. A replica on a
 // copy of its last run's log is treated alike, because the copy may lack the end of that log.
@@ -31,20 +34,13 @@ func bestEffortStamp(of wire.NodeID, attempt uint64) []byte {
 	return wire.AppendIncarnation(wire.AppendIncarnation(nil, wire.Incarnation{Node: of, Number: attempt}), bestEffortEntry)
 }
 
-// startAfterTornTail starts the recovery from an unfinished write.
-func (rc *recovery) startAfterTornTail(st *State) {
-	rc.state = recoveryState{on: true, why: st.recoveryReason, tornTail: true, copied: st.copied, needsAll: st.needsAll,
-		rebooted: st.rebooted}
-	rc.event(Event{Kind: EventTornTail, Reason: st.recoveryReason})
-}
-
-// lostVotes reports whether this replica is recovering from more than an unfinished write.
-func (rc *recovery) lostVotes() bool { return rc.state.on && !rc.state.tornTail }
-
-// neverRequested reports whether an incarnation of this replica must come from another log. A replica with a torn tail
-// records each request before it sends it, so an unfinished write cannot have made it forget one.
+// neverRequested reports whether an incarnation of this recovering replica must come from another log. A replica with a
+// torn tail records each request before it sends it, so only damage or an unsynced log can have made it forget one.
 func (rc *recovery) neverRequested(number uint64) bool {
-	if rc.state.attempt == 0 {
+	switch {
+	case !rc.state.tornTail() || rc.state.evidence.Has(doubt.SawReboot):
+		return false
+	case rc.state.attempt == 0:
 		return number>>32 > rc.incarnations.own()>>32
 	}
 	return number != rc.state.attempt && number>>32 >= rc.state.attempt>>32
@@ -72,7 +68,7 @@ func (rc *recovery) awaited() nodeSet { return rc.members.voters.without(rc.self
 // needsNoReply reports whether a replica with a torn tail has no votes to lose. One that runs on a copy may have become a
 // voter since the copy was made. Once peers know of an attempt, it must end with that attempt's number.
 func (rc *recovery) needsNoReply() bool {
-	return rc.state.tornTail && rc.state.attempt == 0 && !rc.members.voters.has(rc.self) && !rc.state.copied
+	return rc.state.verdict == doubt.Unfinished && rc.state.attempt == 0 && !rc.members.voters.has(rc.self)
 }
 
 // tornTailWait is how long a replica with a torn tail waits for further replies, in election timeouts.
@@ -81,9 +77,9 @@ const tornTailWait = 10
 // waitedEnough reports whether a replica with a torn tail may vote without a recovery quorum.
 func (rc *recovery) waitedEnough() bool {
 	switch ms := rc.members; {
-	case !rc.state.tornTail:
+	case !rc.state.tornTail():
 		return false
-	case !ms.voters.has(rc.self) && (!rc.state.copied || ms.removed):
+	case !ms.voters.has(rc.self) && (rc.state.verdict == doubt.Unfinished || ms.removed):
 		return true
 	case (ms.voters | ms.replicas).has(rc.self):
 		return rc.awaited() == 0 || rc.pastDeadline()
@@ -95,13 +91,13 @@ func (rc *recovery) waitedEnough() bool {
 		return true
 	}
 	noLeader := i < 0 || rc.timedOut(rc.peers[i].heard)
-	return rc.state.rebooted && noLeader && rc.timedOut(rc.state.lastReply)
+	return rc.state.verdict == doubt.Rebooted && noLeader && rc.timedOut(rc.state.lastReply)
 }
 
 // pastDeadline reports whether the replica gives up on the voters that have not replied. A quorum must have stored its new
 // incarnation all the same, so that a later recovery picks a higher one.
 func (rc *recovery) pastDeadline() bool {
-	if rc.state.needsAll || !rc.timedOut(rc.state.lastReply) {
+	if rc.state.verdict == doubt.Copied || !rc.timedOut(rc.state.lastReply) {
 		return false
 	}
 	c, informed := rc.members.current(), rc.replied().with(rc.self)

@@ -104,8 +104,7 @@ type recoveryHost interface {
 
 // recoveryState holds the reason why a replica is recovering and the progress of its recovery.
 type recoveryState struct {
-	on      bool
-	why     string
+	doubts
 	attempt uint64   // the incarnation that we are requesting, or 0 before the first request
 	others  nodeSet  // peers known to be recovering too
 	stuck   bool     // EventCannotHeal has been emitted
@@ -116,23 +115,7 @@ type recoveryState struct {
 	lastReply uint64      // tick at which the attempt began or a reply last made progress
 
 	gate       wire.LSN // LSN of the record that the requests wait for, or 0
-	tornTail   bool     // all that is missing looks like an unfinished write; see torn_tail.go
-	copied     bool     // with tornTail: the log is a copy, which may lack more than its last write
-	needsAll   bool     // with copied: the log may have been in use when it was copied
-	rebooted   bool     // with copied: see State.Rebooted
 	bestEffort nodeSet  // peers whose reply does not count toward a recovery quorum
-}
-
-// start decides whether the state loaded from disk can be trusted, and starts recovery if it cannot.
-func (rc *recovery) start(st *State) {
-	switch {
-	case st.vouched:
-		rc.vouched()
-	case st.tornTail && rc.c.Self != noNode:
-		rc.startAfterTornTail(st)
-	case st.recoveryReason != "" && !plant.Is(plant.SuspectVotes):
-		rc.startRecovering(st.recoveryReason)
-	}
 }
 
 // vouchJump is added to the incarnation number when an operator asserts that the disk has lost nothing. The result must
@@ -147,9 +130,7 @@ const vouchJump = 1 << 16 << 32
 // that received one know a higher incarnation and would ignore messages from the current one.
 func (rc *recovery) vouched() {
 	rc.incarnations.set(rc.self, max(rc.incarnations.own(), rc.incarnations.retried)+vouchJump)
-	rc.state = recoveryState{on: true,
-		why: "an operator has vouched for this node's disk, and the record of that is not durable yet",
-		lsn: rc.acceptor.renew()}
+	rc.state.lsn = rc.acceptor.renew()
 }
 
 // noteIncarnations processes the incarnations listed in m. If a peer has a higher incarnation than we knew, its
@@ -175,16 +156,16 @@ func (rc *recovery) noteIncarnations(m *wire.Message) {
 func (rc *recovery) onOwnIncarnation(number uint64, m *wire.Message) {
 	own, counter := rc.incarnations.own(), number>>32
 	switch {
-	case own != 0 && counter == own>>32 && (!rc.state.on || rc.state.lsn != 0):
+	case own != 0 && counter == own>>32 && (!rc.state.on() || rc.state.lsn != 0):
 		rc.adoptIncarnation(number)
-	case rc.c.Join && !rc.state.on && !rc.members.voters.has(rc.self) &&
+	case rc.c.Join && !rc.state.on() && !rc.members.voters.has(rc.self) &&
 		(rc.c.Fresh || rc.newlyInvited || rc.level < RecoveryLevel):
 		// A read replica that has started over on an empty directory simply adopts its earlier incarnation number,
 		// because it has no votes to lose. It knows that only if it has created the directory or was invited since it
 		// started. Otherwise it could be a voter that was rolled back to before its promotion. Below RecoveryLevel, the
 		// identity handshake detects that by its start count.
 		rc.adoptIncarnation(number)
-	case !rc.state.on, rc.state.tornTail && rc.neverRequested(number):
+	case !rc.state.on(), rc.neverRequested(number):
 		rc.startRecovering(fmt.Sprintf("node %d knows a later incarnation of this node, so this data directory is an older copy", m.From))
 	case number != rc.state.attempt && counter >= rc.state.attempt>>32 &&
 		(m.Kind == wire.KindHealReply || number >= vouchJump): // case 4 does not cover the number of a vouch
@@ -207,7 +188,7 @@ func (rc *recovery) onOwnIncarnation(number uint64, m *wire.Message) {
 func (rc *recovery) adoptIncarnation(number uint64) {
 	rc.incarnations.set(rc.self, number)
 	lsn := rc.acceptor.renew()
-	if rc.state.on {
+	if rc.state.on() {
 		rc.state.lsn = lsn
 	}
 }
@@ -218,7 +199,7 @@ func (rc *recovery) adoptIncarnation(number uint64) {
 func (rc *recovery) checkVote(m *wire.Message) {
 	if last := max(rc.log.last(), rc.learner.chosen); m.Slot > last &&
 		incarnationOf(m, rc.c.Self) >= rc.incarnations.own() {
-		rc.startRecovering(fmt.Sprintf("node %d received a vote for slot %d from this node, but this node's log ends at slot %d", m.From, m.Slot, last))
+		rc.lacksRecords(fmt.Sprintf("node %d received a vote for slot %d from this node, but this node's log ends at slot %d", m.From, m.Slot, last))
 	}
 }
 
@@ -227,25 +208,9 @@ func (rc *recovery) checkVote(m *wire.Message) {
 // its directory.
 func (r *Replica) SetNewlyInvited(invited bool) { r.recovery.newlyInvited = invited }
 
-// Doubt tells the replica that it may have lost votes even though its own disk shows no damage. The replica starts
-// recovery.
-func (r *Replica) Doubt(why string) {
-	r.begin()
-	if !r.recovery.lostVotes() {
-		r.recovery.startRecovering(why)
-	}
-}
-
-// startRecovering stops this replica from promising and voting until it has recovered.
-func (rc *recovery) startRecovering(why string) {
-	rc.host.becomePassive("it may have lost votes")
-	rc.state, rc.startup = recoveryState{on: true, why: why}, startupCheck{}
-	rc.event(Event{Kind: EventSuspect, Reason: why})
-}
-
 // tick starts the first recovery attempt, or resends requests that have had no reply.
 func (rc *recovery) tick() {
-	if (rc.state.tornTail || rc.level >= RecoveryLevel) && rc.now%uint64(rc.c.HeartbeatTicks) == 0 {
+	if (rc.state.tornTail() || rc.level >= RecoveryLevel) && rc.now%uint64(rc.c.HeartbeatTicks) == 0 {
 		rc.learnWithoutLeader()
 	}
 	switch {
@@ -292,7 +257,7 @@ func (rc *recovery) beginAttempt(counter uint64) {
 	rc.state.configs = rc.members.slots()
 	rc.state.lastReply = rc.now
 	switch {
-	case rc.state.tornTail:
+	case rc.state.tornTail():
 		// Recorded as our own number, because a later run may end this recovery without a request (needsNoReply).
 		ins.requested = rc.state.attempt
 		rc.state.gate = rc.acceptor.renew()
@@ -307,7 +272,7 @@ func (rc *recovery) beginAttempt(counter uint64) {
 
 // askAll immediately sends the recovery request to every peer, if this replica is collecting replies.
 func (rc *recovery) askAll() {
-	if rc.state.on && rc.state.attempt != 0 && rc.state.lsn == 0 {
+	if rc.state.on() && rc.state.attempt != 0 && rc.state.lsn == 0 {
 		for i := range rc.peers {
 			rc.ask(i)
 		}
@@ -329,7 +294,7 @@ func (rc *recovery) ask(i int) {
 	m := wire.Message{Kind: wire.KindHealRequest, Slot: p.need, Incarnations: rc.incarnations.encode(nil, rc.state.attempt)}
 	if p.complete {
 		m.Slot = rc.learner.chosen + 1
-	} else if rc.state.tornTail {
+	} else if rc.state.tornTail() {
 		m.Incarnations = bestEffortStamp(rc.c.Self, rc.state.attempt)
 	}
 	rc.send(rc.nodes[i], &m, rc.state.gate)
@@ -403,8 +368,8 @@ func (rc *recovery) onRequestWhileRecovering(m *wire.Message, from int) {
 // replica adopts the reported promises and votes.
 func (rc *recovery) onHealReply(m *wire.Message, from int) {
 	p, bestEffort := &rc.promises.parts[from], isBestEffort(m)
-	if !rc.state.on || rc.state.lsn != 0 || incarnationOf(m, rc.c.Self) != rc.state.attempt ||
-		bestEffort && !rc.state.tornTail || !bestEffort && !rc.incarnations.isCurrent(m, from) {
+	if !rc.state.on() || rc.state.lsn != 0 || incarnationOf(m, rc.c.Self) != rc.state.attempt ||
+		bestEffort && !rc.state.tornTail() || !bestEffort && !rc.incarnations.isCurrent(m, from) {
 		return
 	}
 	if !bestEffort && p.complete && rc.state.bestEffort.has(from) {
@@ -525,7 +490,7 @@ func (rc *recovery) adoptVotes(found []foundVote) {
 
 // checkDurable completes recovery once all adopted promises and votes are durable.
 func (rc *recovery) checkDurable() {
-	if rc.state.on && rc.state.lsn != 0 && rc.disk.durable >= rc.state.lsn {
+	if rc.state.on() && rc.state.lsn != 0 && rc.disk.durable >= rc.state.lsn {
 		rc.state = recoveryState{}
 		rc.election.restart()
 		rc.event(Event{Kind: EventHealed, Ballot: rc.acceptor.promised})
@@ -534,14 +499,14 @@ func (rc *recovery) checkDurable() {
 
 func (rc *recovery) status(st *Status) {
 	st.Incarnation = rc.incarnations.own()
-	if rc.state.on {
+	if rc.state.on() {
 		st.Suspect, st.HealQuorum = rc.state.why, rc.quorum()
 		st.Healing = rc.answered()
 		if rc.state.future != 0 && rc.state.lsn == 0 { // see coversChanges
 			st.HealQuorum = max(st.HealQuorum, st.Healing+1)
 		}
 	}
-	if rc.state.tornTail {
+	if rc.state.tornTail() {
 		st.TornTail, st.HealQuorum = true, rc.members.voters.without(rc.self).size()
 		st.Healing = st.HealQuorum - rc.awaited().size()
 	}

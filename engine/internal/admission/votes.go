@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/paxbench/paxbench/internal/base/doubt"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -19,6 +20,17 @@ const (
 	// VotesLost means that the node may have lost any of its votes, and tells its peers.
 	VotesLost
 )
+
+// StateOf returns the state of a node that starts with verdict v.
+func StateOf(v doubt.Verdict) State {
+	switch {
+	case v == doubt.Intact:
+		return Intact
+	case v.BestEffort():
+		return TornTail
+	}
+	return VotesLost
+}
 
 // votes counts the groups in each state. The registry calls in with its own lock held, so no other lock may be taken
 // under mu.

@@ -11,6 +11,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/base/doubt"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -65,12 +66,13 @@ func (l *Loader) checkLastRun() error {
 	missing := errors.Is(err, fs.ErrNotExist)
 	last := string(data)
 	now, known := l.unsyncedText()
-	l.Moved = l.Copied && last == stoppedText(l.log.Durable())
+	l.Evidence |= doubt.SawMove.If(l.Copied && last == stoppedText(l.log.Durable()))
 	unsynced := strings.HasPrefix(last, unsyncedPrefix) || !missing && last == ""
 	asks := !l.Bootstrap && !l.AcceptTornTail && l.Descriptor.Stored.Level >= 2 // older peers might never answer
-	l.Rebooted = asks && unsynced && (last != now || !known)
-	if l.Rebooted { // the file stays until a clean stop, so that a crash cannot cut the recovery short
-		return nil
+	rebooted := last != now || !known
+	if asks && unsynced && rebooted {
+		l.Evidence |= doubt.SawReboot
+		return nil // the file stays until a clean stop, so that a crash cannot cut the recovery short
 	}
 	relaxed := l.Tuning.Policy.Mode != wal.Always
 	if !missing && (!relaxed || !unsynced) {

@@ -13,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/base/doubt"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -74,10 +75,8 @@ type Loader struct {
 	// Load sets Refounded to the UUID of the last recovery as a new cluster, if group 1 has yet to apply one.
 	Refounded uint64
 
-	// Load sets Rebooted if the machine may have lost votes that the node had not synced.
-	Rebooted bool
-	// Load sets Moved if the directory is a copy of a node that had stopped cleanly.
-	Moved bool
+	// Load sets Evidence to all that the directory shows about lost votes.
+	Evidence doubt.Evidence
 
 	log    *wal.Log
 	groups []loadedGroup
@@ -166,7 +165,7 @@ func (l *Loader) load() error {
 	if err := l.checkAge(); err != nil {
 		return err
 	}
-	return l.applyRecoveryMark()
+	return l.applyVerdict()
 }
 
 // loadGroup creates a group and loads its state from its store or its newest valid snapshot, if there is one.
@@ -237,49 +236,6 @@ func (r *loadedGroup) loadSnapshot(snapshots Snapshots, applier Applier) error {
 	}
 	if r.distrusted { // the snapshot was intact a moment ago
 		return err
-	}
-	return nil
-}
-
-// applyRecoveryMark puts every group into recovery if the log is marked as possibly having lost records
-// (docs/internals/node-identity.md).
-func (l *Loader) applyRecoveryMark() error {
-	why := l.log.Suspect()
-	switch {
-	case l.Copied && (why == "" || l.log.Unfinished() && !l.AcceptTornTail):
-		for _, g := range l.groups {
-			if l.Moved && !l.StrictTornTail {
-				g.state.Moved("its data directory is a copy")
-			} else {
-				g.state.Copied("its data directory is a copy, which may lack its last votes")
-			}
-		}
-		return nil
-	case why == "" && l.Rebooted:
-		// Unlike an unfinished write, the lost records may include the node's own promotion, so it starts as on a copy.
-		const why = "its machine has restarted before it had synced its log"
-		for _, g := range l.groups {
-			if l.StrictTornTail {
-				g.state.Copied(why)
-			} else {
-				g.state.Rebooted(why)
-			}
-		}
-		return nil
-	case why == "":
-		return nil
-	case l.log.Lost() && l.AcceptTornTail:
-		return errLostAccepted(why)
-	}
-	for _, g := range l.groups {
-		switch {
-		case l.AcceptTornTail:
-			g.state.Vouch()
-		case l.log.Unfinished():
-			g.state.TornTail(why)
-		default:
-			g.state.Suspect(why)
-		}
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/base/doubt"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -38,7 +39,7 @@ func start(s Settings, l Loader) (recovering bool, err error) {
 	for _, st := range states {
 		st.Close()
 	}
-	return log.Suspect() != "" || l.Rebooted, errors.Join(err, log.Close())
+	return l.Evidence.Verdict() != doubt.Intact, errors.Join(err, log.Close())
 }
 
 // TestKindsOfStart takes one directory through a series of starts. A node must never vote from an empty directory

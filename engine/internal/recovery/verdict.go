@@ -1,0 +1,45 @@
+package recovery
+
+import "github.com/paxbench/paxbench/internal/base/doubt"
+
+// applyVerdict completes the evidence, and puts every group into the recovery that it calls for
+// (docs/internals/node-identity.md).
+func (l *Loader) applyVerdict() error {
+	why := l.log.Suspect()
+	l.Evidence |= doubt.SawUnfinished.If(l.log.Unfinished())
+	l.Evidence |= doubt.SawDamage.If(why != "" && !l.log.Unfinished())
+	l.Evidence |= doubt.SawLoss.If(l.log.Lost())
+	l.Evidence |= doubt.SawCopy.If(l.Copied && !l.Evidence.Has(doubt.SawMove))
+	l.Evidence |= doubt.Strict.If(l.StrictTornTail)
+	l.Evidence |= doubt.VouchLog.If(l.AcceptTornTail)
+	// Some programs vouch at every start, so that covers a copy only as the answer to a recovery that has already begun.
+	l.Evidence |= doubt.VouchCopy.If(l.AcceptTornTail && l.Host.RecoveryReason() != "")
+
+	verdict := l.Evidence.Verdict()
+	if verdict == doubt.Lost && l.AcceptTornTail {
+		return errLostAccepted(why)
+	}
+	const rebooted = "its machine has restarted before it had synced its log"
+	for _, g := range l.groups {
+		switch verdict {
+		case doubt.Vouched:
+			g.state.Vouch()
+		case doubt.Unfinished:
+			g.state.TornTail(why)
+		case doubt.Rebooted:
+			g.state.Rebooted(rebooted)
+		case doubt.Moved:
+			g.state.Moved("its data directory is a copy")
+		case doubt.Copied:
+			if l.Copied {
+				g.state.Copied("its data directory is a copy, which may lack its last votes")
+			} else {
+				g.state.Rebooted(rebooted)
+				g.state.Copied(rebooted)
+			}
+		case doubt.Damaged, doubt.Lost:
+			g.state.Suspect(why)
+		}
+	}
+	return nil
+}

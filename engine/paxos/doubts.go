@@ -1,0 +1,79 @@
+package paxos
+
+import (
+	"github.com/paxbench/paxbench/internal/base/doubt"
+	"github.com/paxbench/paxbench/wire/plant"
+)
+
+// This file collects the evidence that a replica has lost votes, and starts the recovery that the verdict calls for.
+
+// doubts holds the evidence against a replica's log. Only a completed recovery removes any.
+type doubts struct {
+	evidence doubt.Evidence
+	verdict  doubt.Verdict // always evidence.Verdict(), which is too slow to call for each message
+	why      string        // describes the evidence that has led to the verdict
+}
+
+// add notes further evidence, and reports whether it has changed the verdict.
+func (d *doubts) add(e doubt.Evidence, why string) (changed bool) {
+	d.evidence |= e
+	if d.evidence.Verdict() == d.verdict {
+		return false
+	}
+	d.verdict = d.evidence.Verdict()
+	d.why = why
+	return true
+}
+
+// on reports whether the replica is recovering.
+func (d *doubts) on() bool { return d.verdict != doubt.Intact }
+
+// tornTail reports whether the rules of torn_tail.go may end the recovery.
+func (d *doubts) tornTail() bool { return d.verdict.BestEffort() }
+
+// lostVotes reports whether this replica is recovering from more than an unfinished write.
+func (rc *recovery) lostVotes() bool { return rc.state.on() && !rc.state.tornTail() }
+
+// start begins the recovery that the state loaded from disk needs, if any.
+func (rc *recovery) start(st *State) {
+	switch d := st.doubts; {
+	case d.verdict == doubt.Vouched:
+		rc.state.doubts = d
+		rc.vouched()
+	case d.tornTail() && rc.c.Self != noNode:
+		rc.state.doubts = d
+		rc.event(Event{Kind: EventTornTail, Reason: d.why})
+	case d.on() && !plant.Is(plant.SuspectVotes):
+		rc.startRecovering(d.why)
+	}
+}
+
+// Doubt tells the replica that it may have lost votes even though its own disk shows no damage. The replica starts
+// recovery.
+func (r *Replica) Doubt(why string) {
+	r.begin()
+	r.recovery.startRecovering(why)
+}
+
+// startRecovering stops this replica from promising and voting until a recovery quorum has replied. It discards the
+// progress of any lesser recovery.
+func (rc *recovery) startRecovering(why string) {
+	d := rc.state.doubts
+	if !d.add(doubt.SawReport, why) {
+		return
+	}
+	rc.host.becomePassive("it may have lost votes")
+	rc.state = recoveryState{doubts: d}
+	rc.startup = startupCheck{}
+	rc.event(Event{Kind: EventSuspect, Reason: why})
+}
+
+// lacksRecords is called when a peer has received a promise or a vote that this replica's log lacks. That is to be expected
+// of a log that was not synced, and may happen to a majority at once. Such a replica waits for all voters.
+func (rc *recovery) lacksRecords(why string) {
+	if rc.state.evidence.Has(doubt.SawReboot) {
+		rc.state.add(doubt.SawCopy, why)
+	} else {
+		rc.startRecovering(why)
+	}
+}
