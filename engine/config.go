@@ -354,7 +354,7 @@ func (c *Config) validate() error {
 			"AcceptTornTail if it has not")
 	fault(c.Unattended && c.Bootstrap &&
 		len(c.Members) > 1, "Unattended with Bootstrap is only for a single-node cluster: remove Bootstrap in a cluster of %d", len(c.Members))
-	fault(c.Unattended && c.Transport != nil, "Unattended needs the TCP transport: remove Transport")
+	fault(c.Unattended && c.Transport != nil && c.greeter() == nil, "Unattended needs the TCP transport: remove Transport")
 	fault(c.RebuildStore && c.Transport != nil, "RebuildStore needs the TCP transport: remove Transport")
 	fault(c.Tick < time.Millisecond || c.Tick > time.Minute, "tick of %v: need 1ms to 1m", c.Tick)
 	beat := time.Duration(c.HeartbeatTicks) * c.Tick

@@ -155,10 +155,7 @@ func Open(c Config) (*Node, error) {
 		listener.keep = rejoin
 		n.abandon()
 		if rejoin {
-			n.log.Warn("this node's data is unusable, and its cluster runs without it: it rejoins", "err", err)
-			given.Rejoin = true
-			given.Bootstrap = false
-			return Open(given)
+			return Open(n.rejoinConfig(given, err))
 		}
 		if cause := transient.Of(err); cause != transient.None {
 			err = fmt.Errorf("%w: %s", err, cause.Remedy())

@@ -13,8 +13,22 @@ func (n *Node) rejoinsAfter(err error) bool {
 	if !c.Unattended || c.Rejoin || c.AcceptTornTail || !recovery.IsLoss(err) && !errors.Is(err, ErrDiverged) {
 		return false
 	}
-	l := recovery.Loader{Settings: *c.settings(), PeerAddrs: c.PeerAddrs, TLS: c.TLS}
+	l := recovery.Loader{Settings: *c.settings(), PeerAddrs: c.PeerAddrs, TLS: c.TLS, Greeter: c.greeter()}
 	return l.MayRejoinUnattended(c.JoinVia)
+}
+
+// greeter returns the transport if it is a simulator's, which can ask the peers without TCP. Otherwise it returns nil.
+func (c *Config) greeter() recovery.Greeter {
+	g, _ := c.Transport.(recovery.Greeter)
+	return g
+}
+
+// rejoinConfig returns the configuration for the second attempt, once rejoinsAfter has allowed it.
+func (n *Node) rejoinConfig(given Config, err error) Config {
+	n.log.Warn("this node's data is unusable, and its cluster runs without it: it rejoins", "err", err)
+	given.Rejoin = true
+	given.Bootstrap = false
+	return given
 }
 
 // keptListener lets Config.Listener outlive a first attempt to open the node, which has accepted no connection.

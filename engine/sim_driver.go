@@ -97,6 +97,7 @@ func NewDriver(c Config, dc DriverConfig) (*Driver, error) {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
+	given := c
 	c = c.withDefaults()
 	d := &Driver{c: dc}
 	d.n = &Node{
@@ -120,7 +121,11 @@ func NewDriver(c Config, dc DriverConfig) (*Driver, error) {
 	}
 	cores, err := n.recover()
 	if err != nil {
+		rejoin := n.rejoinsAfter(err)
 		n.abandon()
+		if rejoin {
+			return NewDriver(n.rejoinConfig(given, err), dc)
+		}
 		return nil, err
 	}
 	n.syncer = commit.New(committer{n}, n.wal)

@@ -90,14 +90,11 @@ func (d *donors) connect() error {
 	if d.conn != nil {
 		return nil
 	}
-	own, err := identity.ReadSaved(d.DirFS(), filepath.Join(d.Dir, IdentityFile))
-	if err != nil {
-		return err
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), donorHello)
 	defer cancel()
 	config := transport.ClientConfig{Cluster: d.Cluster, TLS: d.TLS, AsNode: true}
 	d.replies = make(replies, 64)
+	var err error
 	if d.conn, err = transport.DialClient(ctx, d.addrs[0], config,
 		func(*transport.ClientConn) transport.ClientHandler { return d.replies }); err != nil {
 		return err
@@ -106,12 +103,20 @@ func (d *donors) connect() error {
 	if err != nil {
 		return err
 	}
-	welcome := &d.welcome
-	*welcome = peerWelcome{}
-	if err := json.Unmarshal(text, welcome); err != nil || welcome.Founding != fmt.Sprintf("%016x", own.UUID) {
-		return fmt.Errorf("its cluster UUID is %q, and this node's is %016x", welcome.Founding, own.UUID)
+	d.welcome, err = d.parseWelcome(text)
+	return err
+}
+
+// parseWelcome decodes a peer's answer to Hello. It returns an error unless the peer has this node's cluster UUID.
+func (l *Loader) parseWelcome(text []byte) (w peerWelcome, err error) {
+	own, err := identity.ReadSaved(l.DirFS(), filepath.Join(l.Dir, IdentityFile))
+	if err != nil {
+		return w, err
 	}
-	return nil
+	if err := json.Unmarshal(text, &w); err != nil || w.Founding != fmt.Sprintf("%016x", own.UUID) {
+		return w, fmt.Errorf("its cluster UUID is %q, and this node's is %016x", w.Founding, own.UUID)
+	}
+	return w, nil
 }
 
 // ask sends a request, and waits for the answer until the peer's snapshot has made no progress for limit.

@@ -62,6 +62,7 @@ type Loader struct {
 	TailBytes int64      // how much of each group's chosen log is loaded into memory; the group's loop reads the rest
 	Handshake bool       // the transport performs the identity handshake
 	Simulated bool       // the node has no real clock and never meets older builds
+	Greeter   Greeter    // nil unless the peers are simulated
 	Host      Host
 	Log       *slog.Logger
 

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/api"
@@ -41,22 +42,55 @@ func (l *Loader) MayRejoinUnattended(seeds []string) bool {
 	if !dir.situation(l.Settings).CanRejoin() {
 		return false
 	}
-	addrs := append(l.peerAddrs(dir), seeds...)
-	for end := time.Now().Add(leaderWait); len(addrs) > 0 && time.Now().Before(end); time.Sleep(leaderPoll) {
+	return l.awaitWelcomes(append(l.peerAddrs(dir), seeds...), l.othersHaveLeader)
+}
+
+// othersHaveLeader reports whether one of the peers names a leader other than this node.
+func (l *Loader) othersHaveLeader(peers []peerWelcome) bool {
+	return slices.ContainsFunc(peers, func(w peerWelcome) bool { return w.Leader != 0 && w.Leader != l.Node })
+}
+
+// A Greeter is a simulated transport that stands in for client connections to the peers.
+type Greeter interface {
+	// Hello returns the engine.Welcome, in JSON, with which the node at addr answers a client of group 1.
+	Hello(addr string) ([]byte, error)
+}
+
+// awaitWelcomes polls the peers at addrs until the answers of one round are enough, and reports whether they were. Two
+// addresses may lead to the same peer. A simulation gets one round, because no time passes while its node starts.
+func (l *Loader) awaitWelcomes(addrs []string, enough func([]peerWelcome) bool) bool {
+	for end := time.Now().Add(leaderWait); ; time.Sleep(leaderPoll) {
 		var answering []string
+		var answers []peerWelcome
 		for _, addr := range addrs {
-			peer := donors{Loader: l, addrs: []string{addr}}
-			err := peer.connect()
-			peer.close()
+			w, err := l.welcomeOf(addr)
 			if err != nil {
 				continue
 			}
-			if leader := peer.welcome.Leader; leader != 0 && leader != l.Node {
+			answering = append(answering, addr)
+			answers = append(answers, w)
+			if enough(answers) {
 				return true
 			}
-			answering = append(answering, addr)
 		}
 		addrs = answering
+		if l.Greeter != nil || len(addrs) == 0 || time.Now().After(end) {
+			return false
+		}
 	}
-	return false
+}
+
+// welcomeOf returns the answer of the node at addr, if that node has this node's cluster UUID.
+func (l *Loader) welcomeOf(addr string) (peerWelcome, error) {
+	if l.Greeter == nil {
+		peer := donors{Loader: l, addrs: []string{addr}}
+		defer peer.close()
+		err := peer.connect()
+		return peer.welcome, err
+	}
+	text, err := l.Greeter.Hello(addr)
+	if err != nil {
+		return peerWelcome{}, err
+	}
+	return l.parseWelcome(text)
 }
