@@ -83,6 +83,7 @@ var pure = map[string][]string{
 }
 
 var pureImports = []string{
+	"internal/base/feature",
 	"bytes", "cmp", "encoding/binary", "errors", "fmt", "hash/crc32", "iter", "maps", "math", "math/bits", "slices", "sort",
 	"strconv", "strings", "unicode", "unicode/utf8", "wire", "wire/plant",
 }

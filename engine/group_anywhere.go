@@ -7,9 +7,9 @@ import (
 	"math/rand/v2"
 
 	"github.com/paxbench/paxbench/engine/internal/forward"
-	"github.com/paxbench/paxbench/engine/internal/level"
 	"github.com/paxbench/paxbench/engine/internal/server"
 	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -190,7 +190,7 @@ type sessionHost struct {
 
 func (h sessionHost) Reachable() error    { return h.g.reachable() }
 func (h sessionHost) Leader() wire.NodeID { return h.g.loop.Leader() }
-func (h sessionHost) Fences() bool        { return h.n.admission.EntryLevel() >= level.Fences }
+func (h sessionHost) Fences() bool        { return h.n.admission.EntryLevel() >= feature.Fences }
 func (h sessionHost) SyncNanos() int64    { return h.n.syncNanos.Load() }
 
 func (h sessionHost) Propose(block *wire.Buffer, done Completion) (_ wire.Status, repeats bool) {

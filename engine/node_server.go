@@ -14,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/internal/adminapi/reconfig"
 	"github.com/paxbench/paxbench/internal/base/budget"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -143,7 +144,7 @@ func (s servedGroup) Members(history bool) any {
 	if history {
 		newest := s.g.loop.Members().Newest()
 		m["initial"], m["highest"] = s.g.node.admission.InitialMembers(), newest.Last
-		if unused := newest.UnusedAfter(0); len(unused) > 0 || s.g.node.admission.Levels().Level >= 3 {
+		if unused := newest.UnusedAfter(0); len(unused) > 0 || s.g.node.admission.Levels().Level >= feature.UnusedIDs {
 			m["unused"] = append([]wire.IDRange{}, unused...)
 		}
 		m["changing"] = changing

@@ -1,6 +1,10 @@
 package wire
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/paxbench/paxbench/internal/base/feature"
+)
 
 // A Directive is an instruction from the engine to its replicas. It travels through the log as a block without commands.
 type Directive struct {
@@ -64,7 +68,7 @@ func (d Directive) Append(dst []byte, level int) []byte {
 	if !d.valid() {
 		panic(fmt.Sprintf("BUG: wire: directive of kind %d with value %d and argument %d", d.Kind, d.Value, d.Arg))
 	}
-	if level < ownKindsLevel {
+	if level < feature.OwnKinds {
 		return d.appendLegacy(dst)
 	}
 	start := len(dst)

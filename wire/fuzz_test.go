@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"runtime/metrics"
 	"testing"
+
+	"github.com/paxbench/paxbench/internal/base/feature"
 )
 
 // The fuzz targets check that untrusted bytes cannot make a decoder panic, read out of bounds, trust a false count or
@@ -220,7 +222,7 @@ func FuzzParseBlock(f *testing.F) {
 	for _, v := range valueVectors() {
 		f.Add(v.bytes)
 	}
-	f.Add(Directive{Kind: DirectiveTime, Value: 1}.Append(nil, ownKindsLevel))
+	f.Add(Directive{Kind: DirectiveTime, Value: 1}.Append(nil, feature.OwnKinds))
 	f.Fuzz(func(t *testing.T, p []byte) {
 		bounded(t, 2*len(p), func() {
 			b, n, err := ParseBlock(p)
@@ -234,7 +236,7 @@ func FuzzParseBlock(f *testing.F) {
 			if b.Fence() != 0 {
 				PutBlockFence(again, b.Fence())
 			} else if p[blockKindAt] != 0 {
-				again = b.Directive().Append(nil, ownKindsLevel)
+				again = b.Directive().Append(nil, feature.OwnKinds)
 			}
 			if again = append(again, b.Bytes()[BlockHeaderSize:]...); !bytes.Equal(again, p[:n]) {
 				t.Fatalf("block\n%s encodes to\n%s", hexLines(p[:n]), hexLines(again))

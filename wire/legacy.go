@@ -3,6 +3,8 @@ package wire
 import (
 	"bytes"
 	"encoding/json"
+
+	"github.com/paxbench/paxbench/internal/base/feature"
 )
 
 // From level 3 on, every message and every directive has a kind of its own. Older builds reject those kinds, so below that
@@ -26,8 +28,6 @@ import (
 // Closing a session that was never opened has no effect, and a client that really closes one sets first to 0. Levels looks
 // like a UUID so that builds up to f9f75f0a, too, refuse it from clients.
 
-const ownKindsLevel = 3
-
 const (
 	hashesPrefix = "hashes "
 	flowHello    = 0x666c6f77
@@ -43,7 +43,7 @@ const (
 
 // ForLevel changes m to the encoding that a peer at the given level reads.
 func (m *Message) ForLevel(level int) {
-	if level >= ownKindsLevel {
+	if level >= feature.OwnKinds {
 		return
 	}
 	switch m.Kind {

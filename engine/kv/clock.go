@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/internal/base/feature"
 )
 
 // Keys expire by the store's own clock, head.now. A wall clock could jump ahead, or differ on the next leader. This one
@@ -44,7 +45,7 @@ func (x *executor) tick(dst []byte, c *Command) []byte {
 		x.now, x.slack = x.now+c.number, c.slack
 	}
 	_, next := x.step(x.store.expiring(), x.expired, x.expire)
-	if dst = appendStep(dst, x.now, next != nil); x.level >= 2 {
+	if dst = appendStep(dst, x.now, next != nil); x.level >= feature.ClockSlack {
 		dst = binary.AppendUvarint(dst, x.stepMax())
 	}
 	return dst
@@ -52,7 +53,7 @@ func (x *executor) tick(dst []byte, c *Command) []byte {
 
 // expire deletes a key whose deadline has passed.
 func (x *executor) expire(key []byte) {
-	if lock, id, ok := parseQueueKey(key); ok && x.level >= lockLevel {
+	if lock, id, ok := parseQueueKey(key); ok && x.level >= feature.LockQueues {
 		x.queueOf(lock).remove(id)
 	} else {
 		x.peekCurrent(key)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/kv/internal/locks"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -53,17 +54,17 @@ var operations = [256]struct {
 	OpCAS:          {inMulti: true, inOnce: true, writesKey: true},
 	OpIncr:         {inMulti: true, inOnce: true, writesKey: true},
 	OpMulti:        {inOnce: true},
-	OpPutIf:        {level: 1, inMulti: true, inOnce: true, writesKey: true},
-	OpDeleteIf:     {level: 1, inMulti: true, inOnce: true, writesKey: true},
-	OpDeletePrefix: {level: 1, inOnce: true},
-	OpOnce:         {level: 1},
-	OpCompact:      {level: 1},
-	OpQuota:        {level: 1},
-	opTick:         {level: 1},
+	OpPutIf:        {level: feature.Coordination, inMulti: true, inOnce: true, writesKey: true},
+	OpDeleteIf:     {level: feature.Coordination, inMulti: true, inOnce: true, writesKey: true},
+	OpDeletePrefix: {level: feature.Coordination, inOnce: true},
+	OpOnce:         {level: feature.Coordination},
+	OpCompact:      {level: feature.Coordination},
+	OpQuota:        {level: feature.Coordination},
+	opTick:         {level: feature.Coordination},
 
-	locks.OpAcquire:  {level: lockLevel, writesKey: true},
-	locks.OpRelease:  {level: lockLevel, writesKey: true},
-	locks.OpWithdraw: {level: lockLevel, writesKey: true},
+	locks.OpAcquire:  {level: feature.LockQueues, writesKey: true},
+	locks.OpRelease:  {level: feature.LockQueues, writesKey: true},
+	locks.OpWithdraw: {level: feature.LockQueues, writesKey: true},
 }
 
 // Status is the outcome of a KV command. It is the first byte of the result.
@@ -260,7 +261,7 @@ func (c *Command) decodeUpgraded(args []byte) bool {
 		if c.version, c.number = d.Uvarint(), d.Uvarint(); len(d.Rest) > 0 {
 			c.level, c.slack = 2, d.Uvarint()
 		}
-		if c.slack > slackMax || c.level < 2 && c.number > tickMax {
+		if c.slack > slackMax || c.level < feature.ClockSlack && c.number > tickMax {
 			return false
 		}
 	default:

@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv/internal/tables"
+	"github.com/paxbench/paxbench/internal/base/feature"
 )
 
 // Open implements engine.DiskStateMachine.
@@ -138,7 +139,7 @@ func (d *disk) flush(mark *string) {
 		}
 		d.put(tableHead, nil, append(p, d.mark...))
 	}
-	if d.level >= largeLevel {
+	if d.level >= feature.ValueFiles {
 		d.db.AllowLarge()
 	}
 	d.noteUsage()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv/internal/tables"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -23,10 +24,6 @@ const (
 	tableCount
 )
 
-// From largeLevel on, a record with a long value is written as a tables.Large, whose body is the value. Records that were
-// written before keep their form.
-const largeLevel = 3
-
 var _ = [1]int{}[tableLive-tables.LargeTable] // they must be equal
 
 func tableOf(present bool) byte {
@@ -38,8 +35,10 @@ func tableOf(present bool) byte {
 
 func (r record) row() uint64 { return r.epoch() }
 
+// appendStored appends a record. From feature.ValueFiles on, one with a long value is written as a tables.Large, whose body
+// is the value. Records that were written before keep their form.
 func appendStored(dst []byte, row uint64, it *item, level uint64) []byte {
-	if level < largeLevel || len(it.value) < tables.BodyBytesMin {
+	if level < feature.ValueFiles || len(it.value) < tables.BodyBytesMin {
 		return append(appendFields(dst, row, it), it.value...)
 	}
 	var fields [1 + 4*binary.MaxVarintLen64]byte
@@ -114,7 +113,7 @@ type totals struct {
 
 // fields returns the sums that a store of the given level keeps in tableHead, where each is a u64.
 func (t *totals) fields(level uint64) []*uint64 {
-	if level < largeLevel {
+	if level < feature.ValueFiles {
 		return []*uint64{&t.hashes, &t.size}
 	}
 	return []*uint64{&t.hashes, &t.size, &t.bodies}

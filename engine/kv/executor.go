@@ -5,6 +5,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv/internal/locks"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -65,7 +66,7 @@ func (x *executor) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
 
 // applyBatch is Apply, with a function that executes the commands of one block.
 func (x *executor) applyBatch(s wire.Slot, b wire.Batch, out *engine.Replies, block func(wire.Block, *engine.Replies)) {
-	x.slot, x.work, x.level = s, workMax, max(x.level, uint64(min(b.Level(), levelMax)))
+	x.slot, x.work, x.level = s, workMax, max(x.level, uint64(min(b.Level(), feature.Highest)))
 	runLeft := runResultsMax
 	for blk := range b.Blocks().All() {
 		x.left = min(blockResultsMax, runLeft)

@@ -16,8 +16,6 @@ import (
 // of waiters that fail together hold up the queue only for the time to live of one entry. If the key becomes free in
 // any other way, the first waiter is woken, and acquires it.
 const (
-	lockLevel = 3
-
 	// Some releases leave the key free, or clients that don't use the queue would starve. These are the 1st, 2nd, 4th
 	// and so on since such a client may have held the lock, and otherwise one in yieldInterval.
 	yieldInterval = 64

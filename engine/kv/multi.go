@@ -7,6 +7,7 @@ import (
 	"iter"
 	"math"
 
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -200,7 +201,7 @@ func (x *executor) multi(dst, p []byte) []byte {
 func (x *executor) replyOf(list multiList) int {
 	n := list.n * multiResultMax
 	for cmd := range list.all {
-		if op := Op(cmd[0]); x.level < 2 || op != OpGet && op != OpCAS {
+		if op := Op(cmd[0]); x.level < feature.TxnValues || op != OpGet && op != OpCAS {
 			continue
 		}
 		size := len(x.visible(x.peekCurrent(keyOf(cmd))).value)

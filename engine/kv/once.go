@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/kv/internal/receipts"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -23,8 +24,6 @@ const (
 	requestAt    = 16 // offsets in a receipt
 	timeAt       = receipts.TimeAt
 	resultAt     = 32
-
-	skewLevel = 3 // from this level on, a receipt from the future does not block its list
 
 	receiptValuesMax = 256 // the longest result of a multi that is kept with all values
 )
@@ -60,9 +59,9 @@ func (x *executor) once(dst []byte, c *Command) []byte {
 		}
 	}
 	now := int64(le.Uint64(request[timeAt:]))
-	list, ok := receipts.Trim(list, now, x.level < skewLevel)
+	list, ok := receipts.Trim(list, now, x.level < feature.ReceiptSkew)
 	if !ok {
-		if x.level >= skewLevel && receipts.NeedsMarker(list, now) {
+		if x.level >= feature.ReceiptSkew && receipts.NeedsMarker(list, now) {
 			x.list = receipts.AppendMarker(append(x.list[:0], list...), now)
 			x.change(x.peekCurrent(c.Key), c.Key, x.list, true, 0)
 		}

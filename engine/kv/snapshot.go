@@ -16,6 +16,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -236,7 +237,7 @@ func readSnapshot(src io.Reader, add func(*item) error) (h head, err error) {
 	in := bufio.NewReaderSize(src, flushBytes)
 	if p, _ := in.Peek(headSize + 8); bytes.HasPrefix(p, []byte(kvMagic2)) {
 		var rest []byte
-		if rest, err = h.unmarshal(p); err == nil && (h.level == 0 || h.level > levelMax || h.unsorted > h.rows) {
+		if rest, err = h.unmarshal(p); err == nil && (h.level == 0 || h.level > feature.Highest || h.unsorted > h.rows) {
 			err = fmt.Errorf("%w: snapshot's head, of level %d", ErrMalformed, h.level)
 		}
 		_, _ = in.Discard(len(p) - len(rest)) // these bytes are buffered

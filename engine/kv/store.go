@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/paxbench/paxbench/engine/kv/internal/receipts"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -63,9 +64,6 @@ func (h *head) fields() []*uint64 {
 		&h.floorSlot, &h.now, &h.quota, &h.unsorted, &h.live, &h.dead, &h.timed, &h.bytes}
 }
 
-// levelMax is the highest level that this build executes.
-const levelMax = 3
-
 // headSize is the size of the head at level 1. From level 2 on, slack follows.
 const headSize = 8 + 15*8
 
@@ -75,7 +73,7 @@ func (h *head) marshal(dst []byte) []byte {
 	for _, f := range h.fields() {
 		dst = le.AppendUint64(dst, *f)
 	}
-	if h.level >= 2 {
+	if h.level >= feature.ClockSlack {
 		dst = le.AppendUint64(dst, h.slack)
 	}
 	return dst
@@ -90,7 +88,7 @@ func (h *head) unmarshal(p []byte) (rest []byte, err error) {
 		*f = le.Uint64(p[8+8*i:])
 	}
 	switch p = p[headSize:]; {
-	case h.level < 2:
+	case h.level < feature.ClockSlack:
 		return p, nil
 	case len(p) < 8 || le.Uint64(p) > slackMax:
 		return nil, fmt.Errorf("%w: head of level %d", ErrMalformed, h.level)

@@ -1,7 +1,9 @@
 package paxos
 
+import "github.com/paxbench/paxbench/internal/base/feature"
+
 // RecoveryLevel is the level from which a replica recovers lost votes after any membership history, and in a cluster of two.
-const RecoveryLevel = 3
+const RecoveryLevel = feature.Recovery
 
 // SetLevel tells the replica the cluster's level, which says what the builds of all members support. It is 0 until the
 // first call. A program whose members all run this build may pass 3.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/kv"
+	levelOf "github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -127,7 +128,7 @@ func (m *modelKeys) step(w *world, s wire.Slot, cmd []byte, c kv.Command) []byte
 	if c.Op == kv.OpCompact {
 		m.floors = append(m.floors, floor)
 	} else if c.Op > kv.OpQuota {
-		if n = m.now; m.level >= 2 {
+		if n = m.now; m.level >= levelOf.ClockSlack {
 			tail = binary.AppendUvarint(tail, m.stepMax())
 		}
 	}

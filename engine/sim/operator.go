@@ -10,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
+	levelOf "github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -161,7 +162,7 @@ func (w *world) newcomer(m *wire.Membership) wire.Member {
 // request asks node p for a membership change.
 func (w *world) request(p *proc, o *oracle, ch paxos.Change) {
 	w.note(p.id, o.g, "change", uint64(ch.Add.Node+ch.Promote), uint64(ch.Remove), uint64(ch.Move.Node))
-	o.skipsIDs = o.skipsIDs || p.presentedLevel() < 3
+	o.skipsIDs = o.skipsIDs || p.presentedLevel() < levelOf.UnusedIDs
 	q := &request{Change: ch}
 	w.nemesis.soon(4)
 	o.requests = append(o.requests, q)

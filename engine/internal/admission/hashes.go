@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -26,7 +27,7 @@ type hashes struct {
 
 // exchangeHashes sends the samples of each group that is due in this round to its other replicas.
 func (a *Controller) exchangeHashes(round int) {
-	if a.c.Auxiliary || a.EntryLevel() < 2 { // older builds would misread the frames
+	if a.c.Auxiliary || a.EntryLevel() < feature.HashExchange { // older builds would misread the frames
 		return
 	}
 	for i, g := range a.groups {

@@ -3,6 +3,7 @@ package admission
 import (
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -53,7 +54,7 @@ func (a *Controller) Native() (native, certain bool) {
 // handshake, an older build looks like a descriptor that is late.
 func (a *Controller) ServesChanges(peer wire.NodeID) (ok, known bool) {
 	if a.exchange == nil {
-		return a.Levels().Level >= 1, true
+		return a.Levels().Level >= feature.ForwardedChanges, true
 	}
 	ok = a.exchange.Answered(peer)
 	return ok, ok

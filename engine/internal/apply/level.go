@@ -6,6 +6,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/level"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -15,14 +16,14 @@ func (a *Applier) Version() int { return int(a.shared.version.Load()) }
 // MissingLevels returns the levels that the leader must put in the next batch. They are zero if the state machine needs
 // none.
 func (a *Applier) MissingLevels() level.Levels {
-	have := level.Levels{Level: level.Highest, Version: a.Version()}
+	have := level.Levels{Level: feature.Highest, Version: a.Version()}
 	if a.kept != nil {
 		have.Level = int(a.shared.level.Load())
 	}
-	if !a.shared.hashing.Load() { // a block of level 2 starts the hash of the results
-		have.Level = min(have.Level, 1)
+	if !a.shared.hashing.Load() { // a block of that level starts the hash of the results
+		have.Level = min(have.Level, feature.ResultHash-1)
 	}
-	if have == (level.Levels{Level: level.Highest, Version: a.c.Version}) {
+	if have == (level.Levels{Level: feature.Highest, Version: a.c.Version}) {
 		return level.Levels{}
 	}
 	return a.c.LevelsAbove(have)
@@ -36,7 +37,7 @@ func (a *Applier) AwaitsVersion(missing level.Levels) bool {
 
 // applyLevels executes a wire.DirectiveLevels or a wire.DirectiveResultsReset.
 func (a *Applier) applyLevels(blk wire.Block) {
-	if a.run.level = blk.Level(); a.run.level >= 2 && a.sessions.Results == 0 || blk.ResetsResults() {
+	if a.run.level = blk.Level(); a.run.level >= feature.ResultHash && a.sessions.Results == 0 || blk.ResetsResults() {
 		a.sessions.Results = 1 // all replicas start here, because older builds' snapshots lack the hash
 	}
 	if err := a.reach(level.Levels{Level: int(blk.Level()), Version: blk.Version()}); err != nil {
@@ -88,7 +89,7 @@ func initial(version int, commands uint64) bool { return version == 0 && command
 
 // CheckSupported returns an error if l is too new for a build with the given highest version.
 func CheckSupported(l level.Levels, highest int) error {
-	return level.Levels{Level: level.Highest, Version: highest}.Check(l)
+	return level.Levels{Level: feature.Highest, Version: highest}.Check(l)
 }
 
 // CheckRetired returns an error if a state of the given version, after so many commands, is too old for a build with the

@@ -119,7 +119,7 @@ type Stored struct {
 	Required bool // every member has presented a descriptor, so builds without one are refused
 	Level    int  // see level.go
 	Version  int  // of the state machine; see level.go
-	Settled  bool // every member has stored level.Recovery; it is set only without a handshake
+	Settled  bool // every member has stored feature.Recovery; it is set only without a handshake
 }
 
 const (

@@ -6,9 +6,9 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/paxbench/paxbench/engine/internal/level"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -101,7 +101,7 @@ func (x *Exchange) RaiseLevel(members []wire.NodeID, ready bool, limit Levels) {
 		levels = levels.Max(x.a.offered(x.node, members).Min(limit))
 	}
 	s := was.withLevels(levels)
-	storedByAll := ready && lowest(x.node, levels, members, x.stored).Level >= level.Recovery
+	storedByAll := ready && lowest(x.node, levels, members, x.stored).Level >= feature.Recovery
 	s.Settled = s.Settled || x.heardSettled || storedByAll
 	clear(x.a.offers)
 	x.mu.Unlock() // a slow disk must not hold up the frames that wait for Receive
@@ -114,7 +114,7 @@ func (x *Exchange) RaiseLevel(members []wire.NodeID, ready bool, limit Levels) {
 	}
 }
 
-// Settled reports whether every member has stored level.Recovery, so that none can be rolled back to a build that lacks
+// Settled reports whether every member has stored feature.Recovery, so that none can be rolled back to a build that lacks
 // its rules. Unlike Levels, it needs no answer from the peers after a restart.
 func (x *Exchange) Settled() bool { return x.settled.Load() }
 

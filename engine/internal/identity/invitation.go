@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -20,7 +21,7 @@ import (
 // The invited node takes its UUID from the last handshake under the sender's ID. It cannot verify that ID while it lacks
 // the sender's address, so the handshake may have been with a node of another cluster. The number then does not match.
 func invitation(directory, uuid uint64, other transport.Standing) uint64 {
-	if supportedIn(other.Details).Level < 3 {
+	if supportedIn(other.Details).Level < feature.InvitationUUID {
 		return directory
 	}
 	return directory ^ uuid

@@ -6,6 +6,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/level"
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -23,7 +24,7 @@ import (
 // The version of the user's state machine is a second level, and follows the same rules.
 
 // Level is the highest level that this build supports.
-const Level = level.Highest
+const Level = feature.Highest
 
 // Levels is a level with a version of the state machine.
 type Levels = level.Levels
@@ -71,7 +72,7 @@ func (s Stored) levels() Levels { return Levels{Level: s.Level, Version: s.Versi
 func (s Stored) withLevels(l Levels) Stored {
 	s.Level = l.Level
 	s.Version = l.Version
-	s.Settled = s.Settled && l.Level >= level.Recovery // older builds cannot read it
+	s.Settled = s.Settled && l.Level >= feature.Recovery // older builds cannot read it
 	return s
 }
 

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/paxbench/paxbench/engine/internal/level"
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -19,7 +19,7 @@ const voterInKey = "voter_in"
 // namesVoter reports whether this node tells v.peer that it is a voter. A cluster of two has no leader without the peer.
 func (st *state) namesVoter(v view) bool {
 	running := v.Leader != 0 && v.Leader != v.peer || len(v.Members.Members) == 2
-	return running && v.member && v.Members.Slot != 0 && v.stored.Level >= level.Recovery && !st.recovering
+	return running && v.member && v.Members.Slot != 0 && v.stored.Level >= feature.Recovery && !st.recovering
 }
 
 // checkNamedVoter starts the recovery of a waiting node that a peer names as a voter, and gives it the cluster's UUID.

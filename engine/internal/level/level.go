@@ -4,16 +4,6 @@ package level
 
 import "fmt"
 
-// Highest is the highest level that this build supports. Builds up to f9f75f0a support level 0, 89d753ca level 1, and
-// 67339fb4 level 2.
-const Highest = 3
-
-// Recovery is paxos.RecoveryLevel, for the packages that cannot import the core.
-const Recovery = 3
-
-// Fences is the level from which a block may have a fence; see wire.Block.Fence.
-const Fences = 3
-
 // Levels holds a level of the engine and a version of the state machine. They rise independently.
 type Levels struct{ Level, Version int }
 

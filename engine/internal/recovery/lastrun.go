@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/base/doubt"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -68,7 +69,7 @@ func (l *Loader) checkLastRun() error {
 	now, known := l.unsyncedText()
 	l.Evidence |= doubt.SawMove.If(l.Copied && last == stoppedText(l.log.Durable()))
 	unsynced := strings.HasPrefix(last, unsyncedPrefix) || !missing && last == ""
-	asks := !l.Bootstrap && !l.AcceptTornTail && l.Descriptor.Stored.Level >= 2 // older peers might never answer
+	asks := !l.Bootstrap && !l.AcceptTornTail && l.Descriptor.Stored.Level >= feature.VoteRequests // older peers might never answer
 	rebooted := last != now || !known
 	if asks && unsynced && rebooted {
 		l.Evidence |= doubt.SawReboot

@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/internal/base/units"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
@@ -23,9 +24,6 @@ const (
 	comparePause    = 50 * time.Millisecond // the time over which it measures how fast the log grows
 	compareGrace    = time.Second           // how long it waits at least for the other replicas once a majority agrees
 )
-
-// A build that supports this level puts the hash of the results in its digest, if the state machine has no hash.
-const resultDigestLevel = 3
 
 // errDiverged means that the replicas differ, and no majority shows which are right.
 var errDiverged = errors.New("the replicas differ, and no majority of the members agrees")
@@ -127,7 +125,7 @@ func (t *groupTransfer) compare(ctx context.Context, at wire.Slot, statuses map[
 			// An older build has only its current running hash.
 			x := answer{health.Digest{Slot: status.Applied, Hash: status.StateHash}, s.Node, true}
 			content := status.StateHash != "" || status.Busy != ""
-			if content || byResults && status.LevelSupported >= resultDigestLevel {
+			if content || byResults && status.LevelSupported >= feature.ResultDigest {
 				var d health.Digest
 				err := t.await(ctx, s, fmt.Sprint(health.DigestOp, at), status.SnapshotProgress, &d)
 				x.final = d.Content != "" || !content && d.Slot == at || errors.Is(err, client.ErrInvalid)

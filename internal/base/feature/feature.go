@@ -1,0 +1,35 @@
+// Package feature is the table of the cluster levels from which features are in force. Code compares a level with the
+// feature that it depends on, never with a number. A released row never changes.
+package feature
+
+// Highest is the highest level that this build supports. Builds up to v0.3.0 support level 0.
+const Highest = 3
+
+// Level 1, released in v0.4.0.
+const (
+	ForwardedChanges = 1 // a leader accepts membership changes that a follower forwards
+	Coordination     = 1 // kv: versions as conditions, expiry, prefix deletion, receipts, compaction and the quota
+)
+
+// Level 2, released in v0.5.0.
+const (
+	ResultHash   = 2 // replicas keep a hash of their results
+	HashExchange = 2 // replicas send each other their state hashes
+	VoteRequests = 2 // every member answers a node that asks for votes after a power loss
+	ClockSlack   = 2 // kv: a tick may take a longer step after a slow commit
+	TxnValues    = 2 // kv: a transaction reserves space in the reply for the values that it gets
+)
+
+// Level 3, released in v0.6.0.
+const (
+	Recovery       = 3 // a node recovers lost votes after any membership history, and in a cluster of two
+	Fences         = 3 // a block may have a fence; see wire.Block.Fence
+	OwnKinds       = 3 // every message and every directive has a kind of its own
+	UnusedIDs      = 3 // a new node may take any ID that was never used
+	InvitationUUID = 3 // an invitation is bound to the cluster UUID
+	LongLog        = 3 // the log may grow beyond what fits in memory
+	ResultDigest   = 3 // a backup's digest has the hash of the results, if the state machine has no hash
+	LockQueues     = 3 // kv: waiters for a lock form a queue
+	ReceiptSkew    = 3 // kv: a receipt from the future does not block its list
+	ValueFiles     = 3 // kv: a store on disk keeps long values in files of their own
+)
