@@ -36,6 +36,7 @@ var floors = []floor{
 	{"components", slices.Concat(
 		in("engine", "api", "paxos", "wal", "snapshot", "transport"),
 		in("engine/internal", "clock", "job", "pipe", "results", "transient", "unlink"))},
+	{"remedy", []string{"internal/remedy"}},
 	{"wire", []string{"wire", "batching"}},
 	{"base", []string{"internal/base"}},
 }
@@ -77,13 +78,13 @@ var bans = []struct {
 // pure lists all that the core and the sessions may import. With a clock, a goroutine, a lock, I/O or randomness, they
 // would no longer be functions of their inputs, and a simulator run could not be replayed. Tests are exempt.
 var pure = map[string][]string{
-	"engine/paxos":            slices.Concat(pureImports, []string{"internal/base/doubt"}),
+	"engine/paxos":            slices.Concat(pureImports, []string{"internal/base/doubt", "internal/base/feature", "internal/remedy"}),
+	"internal/remedy":         slices.Concat(pureImports, []string{"internal/base/doubt", "internal/base/feature"}),
 	"internal/base/doubt":     pureImports,
 	"engine/internal/session": slices.Concat(pureImports, []string{"bufio", "container/list", "io", "engine/internal/results"}),
 }
 
 var pureImports = []string{
-	"internal/base/feature",
 	"bytes", "cmp", "encoding/binary", "errors", "fmt", "hash/crc32", "iter", "maps", "math", "math/bits", "slices", "sort",
 	"strconv", "strings", "unicode", "unicode/utf8", "wire", "wire/plant",
 }

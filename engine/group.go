@@ -62,7 +62,7 @@ func newGroup(n *Node, pc *paxos.Config, sm StateMachine) *Group {
 	rc := replica.Config{
 		Group: id, Node: c.Node, Join: c.Join, Mode: c.Mode, Tick: c.Tick, Lease: c.Lease, Window: c.Window,
 		Batching: c.batching(), PeerItems: l.PeerItems, PeerBytes: l.PeerBytes, SyncBacklog: l.SyncBacklog,
-		ApplyBacklog: l.ApplyBacklog, TailBytes: l.TailBytes, FirstToken: n.randomID(),
+		ApplyBacklog: l.ApplyBacklog, TailBytes: l.TailBytes, FirstToken: n.randomID(), Quorums: c.Quorums,
 		BusyGroups: l.BusyGroups, Load: &n.busy, ClusterID: c.Cluster, Budget: *b, Auxiliary: c.Auxiliary,
 		Requests: g.requests, Applier: g.applier, Snapshots: g.snapshots, Log: g.log, Routine: n.routine,
 		Stages: replica.Stages{Queue: g.stages.queue, Batch: g.stages.batch, WAL: g.stages.wal, Quorum: g.stages.quorum,

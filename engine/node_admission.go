@@ -10,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -43,7 +44,7 @@ func (n *Node) openAdmission(descriptor *identity.Agreement, startsAlone bool) (
 		AcceptTornTail: c.AcceptTornTail, StartsAlone: startsAlone, Auxiliary: c.auxiliary(), Simulated: n.driver != nil,
 		Quorums: c.Quorums, SpelledQuorums: c.spelledQuorums, RecoveryQuorum: min(pc.HealQuorum(), len(pc.Nodes)-1),
 		RunID: n.runID(), Descriptor: descriptor, FS: c.dirFS(), Dir: c.Dir, Log: n.log,
-		CannotRecover: !c.Join && pc.HealQuorum() >= len(pc.Nodes),
+		CannotRecover: !c.Join && remedy.NeedsAll(len(pc.Nodes), pc.HealQuorum()),
 	}
 	if _, ok := c.FS.(identity.CopyDetector); ok || c.FS == nil {
 		ac.Home = filepath.Join(c.Dir, homeFile)

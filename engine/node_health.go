@@ -39,6 +39,8 @@ func (n *Node) health() *health.Report {
 		of.Members, of.Changing = p.Newest().Slot, len(p.Configs) > 1 || g.loop.Changing() != nil
 		// Only voters count, because a read replica always reports that the membership has changed.
 		r.Changed = r.Changed || p.Changed && p.Newest().Has(n.c.Node)
+		r.NeedsAll = r.NeedsAll || g.loop.Situation().NeedsAll
+		r.LogLost = r.LogLost || g.loop.LogLost()
 		if g.store != nil { // so that the report does not call a node ready whose files were just deleted
 			g.applier.Scrub(g.store.Missing, false)
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/remedy"
 )
 
 // ErrStandingDamaged is returned when the node's identity file, named "standing" in the data directory, is corrupt.
@@ -33,9 +34,8 @@ func (n *Node) ClusterUUID() string {
 var ErrSecondCluster = errors.New("this node runs a second cluster under the same cluster id")
 
 func (n *Node) secondClusterError(why string) error {
-	return fmt.Errorf("engine: %w: %s. The other cluster lacks the writes that this node has acknowledged on its own. "+
-		"If this node's original directory exists, start it on that one. Otherwise leave it stopped, remove it from "+
-		"the other cluster ('paxbench members remove %d') and add a new node; if that cluster has no majority left, "+
-		"use 'paxbench refound'. To keep this cluster instead, stop the other one's nodes and remove %s",
-		ErrSecondCluster, why, n.c.Node, filepath.Join(n.c.Dir, recovery.FenceFile))
+	c := remedy.Case{Cause: remedy.SecondCluster, Path: filepath.Join(n.c.Dir, recovery.FenceFile)}
+	c.Node = n.c.Node
+	return remedy.For(c).Wrap(fmt.Errorf("engine: %w: %s. The other cluster lacks the writes that this node has "+
+		"acknowledged on its own", ErrSecondCluster, why))
 }

@@ -96,6 +96,9 @@ func (n *Node) load() ([]*paxos.State, error) {
 	if err != nil {
 		return states, err
 	}
+	for _, g := range n.groups {
+		g.loop.SetLogLost(l.Evidence.Verdict() == doubt.Lost)
+	}
 	n.moved = l.Evidence.Has(doubt.SawMove)
 	n.admission.Loaded(admission.StateOf(l.Evidence.Verdict()))
 	return states, nil

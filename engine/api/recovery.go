@@ -2,10 +2,10 @@ package api
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -74,25 +74,15 @@ type Situation struct {
 }
 
 // Alone reports whether the node is certainly the only member, so that it has no peer to recover from.
-func (s Situation) Alone() bool {
-	return s.Whole && len(s.Members) == 1 && s.Members[0] == s.Node
-}
+func (s Situation) Alone() bool { return remedy.Situation(s).Alone() }
 
 // CanRejoin reports whether the node can recover its vote from its peers (see Config.Rejoin), assuming that a majority
 // of the cluster is intact.
-func (s Situation) CanRejoin() bool {
-	if s.Level < paxos.RecoveryLevel {
-		return !s.Changed && !s.NeedsAll && len(s.Members) >= 3
-	}
-	return !s.Removed && !s.NeedsAll && !slices.Equal(s.Members, []wire.NodeID{s.Node})
-}
+func (s Situation) CanRejoin() bool { return remedy.Situation(s).CanRecover() }
 
 // CanBeReplaced reports whether the other members form a quorum without this node, so that they can replace it using
 // Group.ChangeMembers. It returns true if the members are unknown.
-func (s Situation) CanBeReplaced() bool {
-	return len(s.Members) == 0 || len(s.Members) >= 3 && (s.Changed || !s.NeedsAll) ||
-		!slices.Contains(s.Members, s.Node)
-}
+func (s Situation) CanBeReplaced() bool { return remedy.Situation(s).CanBeReplaced() }
 
 // Backup is the JSON response to the "backup SLOT" admin operation. Founders lists the cluster's initial members.
 type Backup struct {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -288,10 +289,10 @@ func (c Config) Founded(m *wire.Membership) bool {
 func (r *Replica) Afresh() string { return r.members.remedy() }
 
 func (ms *membership) remedy() string {
-	if ms.changeForbidsRecovery() {
-		return "while a majority of the members is up, remove this node and add a new one (Group.ChangeMembers, 'paxbench members')"
-	}
-	return "move its data directory away and start it once with Rejoin (serve --rejoin)"
+	m := &ms.newest().Membership
+	n := len(m.Members)
+	s := remedy.Running(ms.c.Self, m, ms.changed(), ms.level, meetsAll(n, ms.quorumsOf(n)))
+	return remedy.For(remedy.Case{Cause: remedy.Diverged, Situation: s}).First()
 }
 
 // Changed reports whether the members differ, or may differ, from the initial members.

@@ -1,12 +1,17 @@
 package paxos
 
-import "github.com/paxbench/paxbench/wire"
+import (
+	"github.com/paxbench/paxbench/internal/remedy"
+	"github.com/paxbench/paxbench/wire"
+)
 
 // Below RecoveryLevel, a member may not follow the rules of recovery_quorum.go. A node then recovers only while the voters
 // are the initial ones.
 
 // changeForbidsRecovery reports whether a membership change has made recovery impossible.
-func (ms *membership) changeForbidsRecovery() bool { return ms.level < RecoveryLevel && ms.changed() }
+func (ms *membership) changeForbidsRecovery() bool {
+	return remedy.Situation{Level: ms.level, Changed: ms.changed()}.ChangeForbidsRecovery()
+}
 
 // mayAnswer reports whether this replica may reply to a recovery request. Below RecoveryLevel, it must know of no change,
 // and must know the configuration of every slot that it has voted in.

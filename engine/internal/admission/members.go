@@ -5,10 +5,10 @@ import (
 	"slices"
 
 	"github.com/paxbench/paxbench/engine/internal/identity"
-	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -23,7 +23,7 @@ func (a *Controller) View() identity.View {
 		q := a.c.Quorums.Of(others + 1)
 		v.Witnesses = max(min(others+2-min(q.Prepare, q.Accept), others), min(others, 1))
 	}
-	v.Unchanged = len(v.Members.Members) >= recovery.RejoinMinMembers &&
+	v.Unchanged = len(v.Members.Members) >= remedy.MinMembers &&
 		!slices.ContainsFunc(a.groups, func(g *group) bool { return g.Members().Changed })
 	return v
 }

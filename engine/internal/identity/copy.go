@@ -135,11 +135,3 @@ func (d *decision) confirmCopy() {
 	}
 	d.countStart()
 }
-
-func (b *Registry) copyWaits() string {
-	v := b.c.Cluster.View()
-	ids, _ := b.witnesses(&v)
-	return fmt.Sprintf("this node's data directory is a copy, which may lack votes: %d other members must confirm it, "+
-		"and %d have; start the other members, or, if you are sure that the copy is up to date, stop this node and "+
-		"remove %s", v.Witnesses, len(ids), b.c.Home)
-}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -85,7 +86,7 @@ func (r *record) encode() []byte {
 // Errors for an identity file that cannot be used.
 var (
 	ErrVersion = errors.New("the file is of another version")
-	ErrDamaged = errors.New("the file is damaged")
+	ErrDamaged = remedy.NewSentinel(remedy.StandingBad, "the file is damaged")
 )
 
 // Check verifies an identity file. It returns nil if the file is valid or does not exist.

@@ -283,33 +283,6 @@ func (b *Registry) Admit(peer wire.NodeID, s transport.Standing) error {
 	}
 }
 
-// Waits returns the reason why this node does not take part in its cluster yet, or "" if its directory is accepted.
-func (b *Registry) Waits() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	switch missing := b.missing(); {
-	case b.copied:
-		return b.copyWaits()
-	case b.uncounted:
-		return "the disk is full, so this node cannot record its start: free space on the disk that holds its data"
-	case b.uninvited():
-		return "this node's data directory is empty: it is waiting to be added ('paxbench members add'); if it was a " +
-			"voting member before, start the other members"
-	case len(missing) > 0:
-		return fmt.Sprintf("this node's data directory is empty: it is waiting for nodes %v to report whether they "+
-			"have data; if the members have changed since bootstrap, start the current ones", missing)
-	case b.unverified() && b.knowsOfData(b.c.InitialMembers != nil):
-		return fmt.Sprintf("this node's data directory is empty, but the cluster has data: %d other nodes must respond "+
-			"before it votes; if that cluster was restored without this node, start a "+
-			"node with --join on an empty directory and add it; if a majority has lost its data, use "+
-			"'paxbench refound'", b.c.RecoveryQuorum)
-	case b.unverified() && len(b.heard) > 0 && !b.heardAny(hasData) && !b.mayBootstrap():
-		return fmt.Sprintf("this node's data directory is empty, and it takes %d nodes to bootstrap the cluster: start the "+
-			"other members", b.c.RecoveryQuorum)
-	}
-	return ""
-}
-
 // Check decides whether this node may exchange frames with a peer that presented identity s. It returns nil if so, and
 // otherwise the reason.
 func (b *Registry) Check(peer wire.NodeID, s transport.Standing) error {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -63,13 +64,9 @@ func (l *Loader) checkAge() error {
 	if (l.log.Suspect() == "" || l.log.Unfinished()) && !l.Bootstrap && !(l.AcceptTornTail && l.log.Verdict().Torn) {
 		why := fmt.Sprintf("the log is an older copy than the rest of the directory: it ends at record %d, but had "+
 			"reached record %d", l.log.Durable(), noted)
-		// AcceptTornTail would end the recovery. It is no remedy, because some programs set it at every start.
-		if can := l.situation().CanRejoin(); !can || l.AcceptTornTail {
-			remedy := "replace the node, or give up the writes that the log lacks by deleting " + path
-			if can {
-				remedy = "start without AcceptTornTail (--accept-torn-tail), so that the node recovers from its peers"
-			}
-			return &wal.IdentityError{Dir: l.Dir, Reason: why + ": put the right wal directory back. If it is gone, " + remedy}
+		if s := l.situation(); !s.CanRejoin() || l.AcceptTornTail { // AcceptTornTail would end the recovery
+			c := remedy.Case{Cause: remedy.OlderLog, Situation: remedy.Situation(s), Path: path}
+			return remedy.For(c).Wrap(&wal.IdentityError{Dir: l.Dir, Reason: why})
 		}
 		if err := l.log.MarkSuspect(why); err != nil {
 			return err

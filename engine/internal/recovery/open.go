@@ -6,6 +6,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/remedy"
 )
 
 // With Config.Unattended, the contents of the data directory decide how the node starts, instead of Bootstrap and
@@ -17,7 +18,8 @@ import (
 
 // ErrAlone is returned by Open when a single-node cluster is started with Config.Unattended on an empty data directory.
 // No peer exists that could tell a new node from one that has lost its data.
-var ErrAlone = errors.New("the data directory is empty, and a single node cannot tell whether it is new or has lost its data")
+var ErrAlone = remedy.NewSentinel(remedy.EmptyAlone,
+	"the data directory is empty, and a single node cannot tell whether it is new or has lost its data")
 
 // OpenLog opens or creates the log, and checks and stores the descriptor. The caller must close the log.
 func (l *Loader) OpenLog() (*wal.Log, error) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -85,7 +86,7 @@ func (l *Loader) rebuildStores() error {
 }
 
 // ErrNoDonor is returned by Open when Config.RebuildStore is set, and no peer supplies the state.
-var ErrNoDonor = errors.New("no peer has supplied the state")
+var ErrNoDonor = remedy.NewSentinel(remedy.NoDonor, "no peer has supplied the state")
 
 // hasSnapshot reports whether group g has a valid snapshot of slot s or later.
 func (c *Settings) hasSnapshot(g wire.GroupID, s wire.Slot) bool {

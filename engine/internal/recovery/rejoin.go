@@ -9,18 +9,16 @@ import (
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/identity"
-	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // rejoinWhy is the recovery reason used when Rejoin is set although the log is intact. The operator may know that the
 // directory is an outdated copy, which the node cannot detect locally.
 const rejoinWhy = "it was told to rejoin"
-
-// RejoinMinMembers is the size of the smallest cluster in which a node can recover at any level.
-const RejoinMinMembers = 3
 
 // rejoin prepares the data directory for Config.Rejoin. If the log is incomplete or corrupt, it moves the log aside.
 func (l *Loader) rejoin() error {
@@ -61,22 +59,21 @@ func (l *Loader) rejoin() error {
 
 // checkRejoin returns an error if a node in situation s could never finish its recovery.
 func checkRejoin(s api.Situation) error {
-	const refound = "restore a copy of the directory, or create a new cluster ('paxbench refound')"
+	c := remedy.Case{Cause: remedy.CannotRejoin, Situation: remedy.Situation(s)}
+	var why error
 	switch {
-	case s.CanRejoin():
+	case c.CanRecover():
 		return nil
 	case s.Removed:
-		return fmt.Errorf("engine: Rejoin (--rejoin): %w, and node %d was removed", ErrMembersChanged, s.Node)
-	case s.Changed && s.Level < paxos.RecoveryLevel:
-		return fmt.Errorf("engine: Rejoin (--rejoin): %w, and the cluster is below level %d: replace node %d with a new "+
-			"node whose id is higher than any used before (Group.ChangeMembers, 'paxbench members')",
-			ErrMembersChanged, paxos.RecoveryLevel, s.Node)
+		why = fmt.Errorf("engine: Rejoin (--rejoin): %w, and node %d was removed", ErrMembersChanged, s.Node)
+	case c.ChangeForbidsRecovery():
+		why = fmt.Errorf("engine: Rejoin (--rejoin): %w, and the cluster is below level %d", ErrMembersChanged, feature.Recovery)
 	case s.NeedsAll:
-		return errors.New("engine: Rejoin (--rejoin) cannot finish with these quorums, because this node alone may have " +
-			"formed one: " + refound)
+		why = errors.New("engine: Rejoin (--rejoin) cannot finish with these quorums, because this node alone may have formed one")
+	default:
+		why = fmt.Errorf("engine: Rejoin in a cluster of %d: too few nodes remain to recover from", len(s.Members))
 	}
-	return fmt.Errorf("engine: Rejoin in a cluster of %d: too few nodes remain to recover from. If the cluster has grown, "+
-		"move the directory away and start the node with Join (--join). Otherwise %s", len(s.Members), refound)
+	return remedy.For(c).Wrap(why)
 }
 
 // unusableLog returns the reason why the node cannot start from its log, or "" if it can. It returns an error for
@@ -121,6 +118,5 @@ var ErrMembersChanged = errors.New("the membership has changed since bootstrap")
 var ErrLogLost = errors.New("AcceptTornTail (--accept-torn-tail) cannot be used on a log that is known to have lost data")
 
 func errLostAccepted(why string) error {
-	return fmt.Errorf("engine: %w (%s): start the node without it, so that it recovers from the other nodes",
-		ErrLogLost, why)
+	return remedy.For(remedy.Case{Cause: remedy.LostAccepted}).Wrap(fmt.Errorf("engine: %w (%s)", ErrLogLost, why))
 }

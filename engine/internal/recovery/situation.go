@@ -13,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -120,7 +121,7 @@ func addGroup(s *api.Situation, g *memberScan, c paxos.Config) {
 			}
 		}
 	}
-	s.NeedsAll = !c.Join && len(c.Nodes) >= RejoinMinMembers && c.HealQuorum() >= len(c.Nodes)
+	s.NeedsAll = !c.Join && len(c.Nodes) >= remedy.MinMembers && remedy.NeedsAll(len(c.Nodes), c.HealQuorum())
 	now := known[len(known)-1]
 	if n := len(now.Members); n == 2 || n > 2 && s.Changed {
 		q := c.Quorums.Of(n)

@@ -17,6 +17,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -55,7 +56,7 @@ func (c *Settings) unusableStore(g wire.GroupID, why error) error {
 
 // ErrOutdatedLog means that a store is newer than the rest of its directory. It is then the only evidence that the node
 // has lost votes, so it must not simply be rebuilt.
-var ErrOutdatedLog = errors.New("may be an outdated copy")
+var ErrOutdatedLog = remedy.NewSentinel(remedy.UnusableLog, "may be an outdated copy")
 
 func isDamage(err error) bool { return errors.As(err, new(*api.MissingError)) }
 
@@ -139,7 +140,8 @@ func (l *Loader) missing(g wire.GroupID, r *loadedGroup) error {
 }
 
 // errOnDisk says that a directory's state is in a store, which the configured state machine cannot read.
-var errOnDisk = errors.New("the state machine is not a DiskStateMachine: use the one that wrote it (--store disk)")
+var errOnDisk = remedy.NewSentinel(remedy.StateOnDisk,
+	"the state machine is not a DiskStateMachine: use the one that wrote it (--store disk)")
 
 // openStore opens group g's store outside a running node, and reads all of it. f is the checkpoint of its last commit, or
 // nil if there is no usable one. Unless f is nil, the caller must close the store.

@@ -95,6 +95,7 @@ type Config struct {
 	Node      wire.NodeID
 	Join      bool
 	Mode      paxos.Mode
+	Quorums   paxos.Quorums
 	Tick      time.Duration
 	Lease     time.Duration
 	Window    int

@@ -6,6 +6,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/commit"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -274,15 +275,10 @@ func (l *Loop) recoveryEvent(e *paxos.Event) {
 		l.log.Error("log divergence: a node's chosen values differ from the majority's, so it stops: "+l.core.Afresh(),
 			"peer", uint32(e.Peer), "slot", uint64(e.Slot))
 	case paxos.EventCannotHeal:
-		remedy := "bring the other nodes back; if that is impossible and the logs were torn by a power loss, not damaged, " +
-			"start the affected nodes once with AcceptTornTail (serve --accept-torn-tail), and without Rejoin; " +
-			"data that was only in damaged or lost logs is lost"
-		if l.core.Changed() && l.cluster.Level() < paxos.RecoveryLevel {
-			remedy = l.core.Afresh()
-		}
-		l.log.Error("this node cannot recover its vote: "+remedy, "reason", e.Reason)
+		l.log.Error("this node cannot recover its vote: "+l.remedy(remedy.Stuck).String(), "reason", e.Reason)
 	case paxos.EventHealed:
 		l.Count.RecoveriesDone.Inc()
+		l.shared.logLost.Store(false)
 		if l.lossReports != l.lossReportsAtStart && l.core.Status().Suspect != "" {
 			break // this iteration has already begun the next recovery
 		}

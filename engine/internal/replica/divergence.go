@@ -1,17 +1,17 @@
 package replica
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/remedy"
 )
 
 // ErrDiverged stops a node that disagrees with other members about a chosen value. The usual cause is a fault that the
 // engine cannot tolerate, such as a member that voted from an outdated copy of its data directory (see
 // docs/reference/faults.md).
-var ErrDiverged = errors.New("the members' logs have diverged")
+var ErrDiverged = remedy.NewSentinel(remedy.Diverged, "the members' logs have diverged")
 
 // Step runs one iteration, with a tick if timer is set and a tick is due. If the core finds that the logs have diverged,
 // Step fails the node and returns false. The output of that iteration is not dispatched, and the loop must shut down.
@@ -26,14 +26,13 @@ func (l *Loop) Step(timer bool) (ok bool) {
 			panic(x)
 		}
 		if diverged {
-			remedy := ""
-			if afresh := l.core.Afresh(); !strings.HasSuffix(d.Reason, afresh) {
-				remedy = "; if a majority of the members keeps running, " + afresh +
-					"; otherwise recover as a new cluster from the directory that has the right data ('paxbench refound')"
+			advice := ""
+			if !strings.HasSuffix(d.Reason, l.core.Afresh()) {
+				advice = "; " + l.remedy(remedy.Diverged).String()
 			}
 			l.diverged = true
 			Discard(l.core.Output())
-			l.host.Fail(fmt.Errorf("engine: group %d: %w: %s%s", l.c.Group, ErrDiverged, d.Reason, remedy))
+			l.host.Fail(fmt.Errorf("engine: group %d: %w: %s%s", l.c.Group, ErrDiverged, d.Reason, advice))
 		}
 	}()
 	l.Iterate(timer && l.TickDue())

@@ -16,9 +16,11 @@ type Report struct {
 	Links  []Link  `json:"links"`  // one for each other member and read replica
 	Groups []Group `json:"groups"` // starting with group 1
 
-	// Changed reports whether the membership has changed since bootstrap. A member that loses its votes must then be
-	// replaced.
-	Changed bool `json:"changed,omitempty"`
+	// Changed and NeedsAll decide whether a member can recover lost votes; see engine.Situation.
+	Changed  bool `json:"changed,omitempty"`
+	NeedsAll bool `json:"needs_all,omitempty"`
+	// LogLost reports that the node recovers after it has set its log aside, so no operator can vouch for it.
+	LogLost bool `json:"log_lost,omitempty"`
 
 	Store  Store  `json:"store,omitzero"`
 	Memory Memory `json:"memory,omitzero"`

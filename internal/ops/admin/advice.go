@@ -12,10 +12,6 @@ import (
 
 // This file holds what several commands tell the operator about a cluster.
 
-// RebuildRemedy is the advice for a node whose state is unusable.
-const RebuildRemedy = "start it once with --rebuild-store while another node is running: it fetches the state from " +
-	"there, and keeps its log and its ID"
-
 // NodeList returns text such as "node 2" or "nodes 1, 3".
 func NodeList(ids []wire.NodeID) string {
 	text := strings.ReplaceAll(strings.Trim(fmt.Sprint(ids), "[]"), " ", ", ")

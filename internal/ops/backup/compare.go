@@ -16,6 +16,7 @@ import (
 	"github.com/paxbench/paxbench/internal/base/units"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -65,7 +66,7 @@ func (t *groupTransfer) soundSources(ctx context.Context, p readPoint) (admin.Co
 	if best.Odd != nil {
 		t.warnf("group %d: the state of %s differs from the majority's, and is not copied: stop such a node, move the "+
 			"directory 'state' and the files snap/snap-* out of its --data-dir, and %s", t.group, admin.NodeList(best.Odd),
-			admin.RebuildRemedy)
+			remedy.Case{}.Text(remedy.RebuildStore))
 	}
 	return slices.DeleteFunc(slices.Clone(t.sources), func(s *admin.Conn) bool {
 		return !slices.Contains(best.Sound, s.Node)

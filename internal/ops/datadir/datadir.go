@@ -19,7 +19,7 @@ import (
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/base/units"
-	"github.com/paxbench/paxbench/internal/ops/remedy"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -74,44 +74,6 @@ func (t Tool) Inspect(dir string, records bool) error {
 	return err
 }
 
-// printRecovery explains, for a log that may have lost votes, how the node will behave and what the operator can do.
-func (t Tool) printRecovery(dir string, report wal.Report) {
-	if report.Suspect == "" && !report.Verdict.Torn {
-		return
-	}
-	s := situationIn(dir)
-	switch {
-	case onlyUnfinished(report):
-		fmt.Fprintln(t.Out, remedy.Unfinished)
-		return
-	case report.Suspect != "":
-		fmt.Fprintf(t.Out, "suspect: %s\n", report.Suspect)
-	case !s.CanRejoin():
-		fmt.Fprintln(t.Out, "with --fsync always the node will not start: "+remedy.TornTail(s, dir))
-		return
-	default:
-		fmt.Fprintln(t.Out, "suspect: the torn write may have been acknowledged (only --fsync always treats this "+
-			"as a lost vote)")
-	}
-	if s.CanRejoin() {
-		fmt.Fprintln(t.Out, "the node will serve chosen values, but will not vote until it has recovered from "+
-			remedy.RecoveryQuorum)
-	} else {
-		fmt.Fprintln(t.Out, "the node will serve chosen values, but will not vote, because it cannot recover "+
-			"from the other nodes: "+remedy.LostData(s))
-	}
-}
-
-// onlyUnfinished reports whether all that a log may have lost, now or at an earlier start, looks like an unfinished write.
-func onlyUnfinished(r wal.Report) bool {
-	return r.Verdict.Torn == r.Verdict.Unfinished && (r.Suspect == "" || r.Unfinished)
-}
-
-// situationIn returns the engine.Situation of the node whose data directory or log directory is dir.
-func situationIn(dir string) engine.Situation {
-	return engine.Examine(engine.Config{Dir: dataDir(dir)})
-}
-
 // dataDir returns the node's data directory, given either that directory or the log directory inside it.
 func dataDir(dir string) string {
 	if logDir(dir) == dir && filepath.Base(filepath.Clean(dir)) == "wal" {
@@ -163,7 +125,7 @@ func (t Tool) Verify(dir string) error {
 		t.printRecovery(dir, report)
 	}
 	if errors.As(err, new(*wal.CorruptError)) {
-		err = fmt.Errorf("%w\n  %s", err, remedy.CorruptLog(situationIn(dir), dir))
+		err = explainDamage(err, dir)
 	}
 	return errors.Join(err, engine.CheckStanding(dataDir(dir)), checkSnapshots(dataDir(dir), func(f *snapshot.File) {
 		fmt.Fprintf(t.Out, "%s: intact, group %d, slots up to %d\n", f.Path, f.Meta.Group, f.Meta.Slot)
@@ -176,8 +138,7 @@ func (t Tool) verifyStores(dir string) error {
 	if files, _ := filepath.Glob(filepath.Join(dir, "state", "*", "*")); len(commits)+len(files) == 0 {
 		return nil
 	}
-	s := situationIn(dir)
-	if s.StateMachineName != "kv" {
+	if situationIn(dir).StateMachineName != "kv" {
 		t.Warnf("the store in %s is not checked, because it belongs to another program (see engine.CheckStores)", dir)
 		return nil
 	}
@@ -186,16 +147,11 @@ func (t Tool) verifyStores(dir string) error {
 	for _, store := range intact {
 		fmt.Fprintf(t.Out, "%s: intact\n", store)
 	}
-	switch {
-	case errors.Is(err, wal.ErrInUse):
+	if errors.Is(err, wal.ErrInUse) {
 		t.Warnf("the store in %s is not checked, because its node is running; the node scrubs it", dir)
 		return nil
-	case errors.Is(err, engine.ErrOutdatedLog):
-		return fmt.Errorf("%w\n  %s", err, remedy.LostData(s))
-	case errors.As(err, new(*engine.MissingError)):
-		return fmt.Errorf("%w\n  %s", err, remedy.Store(s))
 	}
-	return err
+	return explainDamage(err, dir)
 }
 
 // checkSnapshots verifies every snapshot in a node's data directory, and calls fn for each intact one.
@@ -252,16 +208,16 @@ func (t Tool) Repair(dir string, from []string, dryRun bool) error {
 		fmt.Fprintf(t.Out, "%s: offset %d, %d bytes: %s\n", p.File, p.Offset, p.Bytes, what)
 	}
 	if errors.As(err, new(*wal.UnrepairableError)) {
-		return fmt.Errorf("%w\n  %s", err, remedy.LostData(situationIn(dir)))
+		return explainDamage(err, dir)
 	}
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(t.Out, "%s: log of node %d, ends: %s\n", report.Dir, report.Identity.Node, report.Verdict)
 	if report.Verdict.Unfinished {
-		fmt.Fprintln(t.Out, remedy.Unfinished)
+		t.advise(looksUnfinished, remedy.Case{Cause: remedy.Unfinished})
 	} else if report.Verdict.Torn {
-		fmt.Fprintln(t.Out, "none of the given logs can restore the torn tail: "+remedy.UnrepairedTail(situationIn(dir)))
+		t.advise("none of the given logs can restore the torn tail", caseIn(dir, remedy.UnrepairedTail))
 	}
 	switch {
 	case len(report.Places) == 0 && len(report.Files) == 0:

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/internal/ops/admin"
@@ -154,7 +153,7 @@ func (s *Status) readinessFindings(known []Finding) (all []Finding) {
 			add("check again. If it still fails, see the node's log", "could not be checked: %s", admin.Why(m.reportErr))
 		case m.waits() && !m.foreign:
 			do := "start the members that do not answer, and fix the problems listed above. If it still waits, "
-			if s.canRecover() || s.Leader == 0 {
+			if s.situation(m.Node).CanRecover() || s.Leader == 0 {
 				do += "do as its message says"
 			} else {
 				do += s.discardRemedy(m.Node)
@@ -184,30 +183,6 @@ func busyGroup(m *Member) string {
 // concerns reports whether any of the findings is about the given node.
 func concerns(findings []Finding, id wire.NodeID) bool {
 	return slices.ContainsFunc(findings, func(f Finding) bool { return f.Node == id })
-}
-
-// canRecover reports whether a member that has lost its votes can recover them from the others.
-func (s *Status) canRecover() bool {
-	return len(s.Members) > 1 && !slices.ContainsFunc(s.inspectedNodes(), func(m Member) bool {
-		if m.Status.Level >= engine.RecoveryLevel {
-			return m.Status.HealQuorum == len(s.Members)
-		}
-		return len(s.Members) <= smallCluster || m.report != nil && m.report.Changed || m.Status.HealQuorum >= len(s.Members)
-	})
-}
-
-// discardRemedy returns advice for a running node whose data is unusable.
-func (s *Status) discardRemedy(id wire.NodeID) string {
-	const empty = "stop it, move its data directory aside, and start it "
-	switch {
-	case s.isReadReplica(id):
-		return empty + "like a new read replica, with --join --start auto"
-	case s.canRecover():
-		return empty + "with --start auto while the others are running"
-	case len(s.Members) <= smallCluster:
-		return "stop all nodes, and create a new cluster from the other member's directory: paxbench refound --from DIR"
-	}
-	return "replace it: " + s.replacement(id)
 }
 
 func (s *Status) isReadReplica(id wire.NodeID) bool {

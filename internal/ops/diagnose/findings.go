@@ -51,19 +51,11 @@ func (s *Status) findings(leaderAnswers bool) (all []Finding) {
 	}
 	all = slices.Concat(all, s.identityFindings(), s.divergenceFindings(), s.groupFindings(), s.quotaFindings())
 	transient(s.linkFindings())
-	for i, m := range s.all() {
+	for _, m := range s.all() {
 		if m.Answers && !m.foreign {
 			all = append(all, s.memberFindings(&m)...)
 		} else if !m.Answers && m.Node != s.Leader {
-			do := "start it again"
-			if m.refuses {
-				do = "the node is running but refuses this connection"
-			} else if i >= len(s.Members) {
-				do += ". If this read replica has lost its data, start it like a new one, with --join --start auto"
-			} else if s.Leader != 0 { // replacing a member requires a leader
-				do += ". " + s.lostMemberRemedy(m.Node)
-			}
-			all = append(all, Finding{m.Node, fmt.Sprintf("node %d does not answer: %s", m.Node, m.Error), do})
+			all = append(all, Finding{m.Node, fmt.Sprintf("node %d does not answer: %s", m.Node, m.Error), s.downRemedy(&m)})
 		}
 	}
 	transient(s.quorumFindings())
@@ -93,15 +85,6 @@ func (s *Status) leaderless() Finding {
 	}
 	return Finding{What: "no leader, and no writes: an election is in progress", Do: "check again in a second. If there is still no leader, check the connections between the members: " +
 		"their logs name the peers that they cannot reach"}
-}
-
-// lostMemberRemedy returns advice for the case that member id is permanently lost.
-func (s *Status) lostMemberRemedy(id wire.NodeID) string {
-	if !s.changeable() {
-		return "If its directory is lost, start it with --start auto, or once with --rejoin, while the others are " +
-			"running"
-	}
-	return "If it is permanently lost: " + s.replacement(id)
 }
 
 // replacement returns the commands that replace member id with a new node.
@@ -158,14 +141,7 @@ func (s *Status) memberFindings(m *Member) (all []Finding) {
 		"does not vote: its disk has not finished a write for %s", units.Duration(st.WriteNanos))
 	add(st.TimeAheadNanos > 0, "correct the clock that is wrong; if it was a leader's, then call Group.ResetTime",
 		"has a clock that is %s behind the replicated time", units.Duration(st.TimeAheadNanos))
-	recovery := "leave it running, and start the members that do not answer: it needs them to recover"
-	if st.TornTail || st.Suspect == "" && m.groups != nil && m.groups.TornTail > 0 {
-		recovery += "; upgrade members of an older release; if a member is gone for good, and this node's directory is " +
-			"an up-to-date copy, remove the file home from it"
-	} else if !s.canRecover() {
-		recovery = "if this does not end within a minute, the node cannot recover in this cluster: " +
-			s.discardRemedy(m.Node)
-	}
+	recovery := s.recoveryRemedy(m)
 	add(st.Suspect != "", recovery,
 		"does not vote until it has recovered: %s; %d of %d required nodes have responded", st.Suspect, st.Healing, st.HealQuorum)
 	add(st.LogFull, "fix the snapshot errors listed below; the cluster resumes automatically", "accepts no commands: the log has reached its size limit and is waiting for a snapshot")

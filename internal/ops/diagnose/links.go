@@ -81,7 +81,7 @@ func (s *Status) linkRemedy(from, to *Member, l health.Link) (wire.NodeID, strin
 		behind = to
 	}
 	switch {
-	case is(transport.RejectForgotten) && s.canRecover():
+	case is(transport.RejectForgotten) && s.situation(behind.Node).CanRecover():
 		return behind.Node, "start all members and leave them running: a node that has lost its data recovers from the others"
 	case is(transport.RejectForgotten):
 		return behind.Node, fmt.Sprintf("start node %d on its latest data directory. If that is lost, %s", behind.Node,

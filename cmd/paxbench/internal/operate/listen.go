@@ -9,8 +9,8 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"github.com/paxbench/paxbench/internal/ops/nodehttp"
-	"github.com/paxbench/paxbench/internal/ops/remedy"
 )
 
 // This file diagnoses problems with a node's listen address. Without --listen, a node listens on its own address from
@@ -72,5 +72,5 @@ func (c *serveConfig) explainOpen(err error) error {
 		return fmt.Errorf("%w\n  %s; or give this node another address in --peers on every node", err,
 			nodehttp.PortTaken(c.Listen))
 	}
-	return remedy.ForOpen(err, c.NodeConfig)
+	return nodeconfig.Explain(err, c.NodeConfig)
 }

@@ -9,16 +9,17 @@ import (
 	"os"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv/diskkv"
 	"github.com/paxbench/paxbench/internal/adminapi/newdir"
 	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/ops/admin"
+	"github.com/paxbench/paxbench/internal/ops/datadir"
 	"github.com/paxbench/paxbench/internal/ops/members"
-	"github.com/paxbench/paxbench/internal/ops/remedy"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/spf13/cobra"
 )
 
 // refoundConfig holds the flags of the refound command.
@@ -91,7 +92,7 @@ func (a *app) refound(ctx context.Context, c *refoundConfig) error {
 	c.NewStore = func(wire.GroupID) engine.DiskStateMachine { return diskkv.NewReadOnly() }
 	p, err := engine.PlanRefounding(c.RefoundConfig)
 	if err != nil {
-		return remedy.ForDir(err)
+		return datadir.Explain(err)
 	}
 	defer p.Close()
 	if !c.copied {

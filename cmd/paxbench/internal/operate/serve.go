@@ -13,18 +13,20 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/spf13/cobra"
+
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
+	"github.com/paxbench/paxbench/internal/adminapi/triage"
 	"github.com/paxbench/paxbench/internal/base/machine"
 	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/ops/faultdisk"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"github.com/paxbench/paxbench/internal/ops/nodehttp"
-	"github.com/paxbench/paxbench/internal/ops/remedy"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/spf13/cobra"
 )
 
 // serveConfig holds the flags of the serve command.
@@ -219,7 +221,8 @@ func (c *serveConfig) check() error {
 		return cli.Usagef("--start alone is for a single-node cluster, but --peers lists %d nodes: use --start auto, "+
 			"which asks the other nodes", len(c.Peers))
 	case c.Rejoin && len(c.Peers) == 1 && !c.Join:
-		return cli.Usagef("--rejoin needs other members to recover from. If the cluster has grown, %s", remedy.JoinAgain)
+		return cli.Usagef("--rejoin needs other members to recover from. If the cluster has grown, %s",
+			remedy.Case{}.Text(remedy.JoinAgain))
 	case c.Join:
 		if err := c.checkJoin(); err != nil {
 			return err
@@ -375,11 +378,11 @@ func serve(a *app, c *serveConfig) error {
 	case <-orphaned:
 		logger.Info("stopping: the parent is gone", "node", c.Node)
 	case err := <-failed:
-		advice := ""
-		if remedy.IsStoreDamage(err) {
-			advice = "\n  start the node again: it checks its store, and rebuilds it or prints the remedy"
+		closed := fmt.Errorf("node %d failed: %w", c.Node, node.Close()) // Close returns err too
+		if triage.Cause(err) == remedy.StoreDamaged {
+			return remedy.For(remedy.Case{Cause: remedy.StoreFailed}).Wrap(closed)
 		}
-		return fmt.Errorf("node %d failed: %w%s", c.Node, node.Close(), advice) // Close returns err too
+		return closed
 	}
 	stopKV()
 	return node.Close()

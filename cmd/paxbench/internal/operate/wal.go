@@ -4,11 +4,11 @@ import (
 	"errors"
 	"os"
 
+	"github.com/spf13/cobra"
+
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/ops/datadir"
-	"github.com/paxbench/paxbench/internal/ops/remedy"
-	"github.com/spf13/cobra"
 )
 
 func newWAL(a *app) *cobra.Command {
@@ -38,7 +38,7 @@ func newWALInspect(a *app) *cobra.Command {
 			}
 			for _, dir := range dirs {
 				if err := tool.Inspect(dir, records); err != nil {
-					return remedy.ForDir(err)
+					return datadir.Explain(err)
 				}
 			}
 			return nil
@@ -65,7 +65,7 @@ never acknowledged, unless the last write was complete and was damaged later.`,
 			a.Begin()
 			var errs []error
 			for _, dir := range dirs {
-				errs = append(errs, remedy.ForDir(a.dirTool().Verify(dir)))
+				errs = append(errs, datadir.Explain(a.dirTool().Verify(dir)))
 			}
 			return errors.Join(errs...)
 		},
@@ -112,7 +112,7 @@ to the owner of the log's directory, so the node can still read them.`,
 			if err := needDirs(cmd, append(dirs, from...)); err != nil {
 				return err
 			}
-			return remedy.ForDir(a.dirTool().Repair(dirs[0], from, dryRun))
+			return datadir.Explain(a.dirTool().Repair(dirs[0], from, dryRun))
 		},
 	}
 	cli.Add(cmd.Flags(), setting.Table{

@@ -1,0 +1,81 @@
+package diagnose
+
+import (
+	"strings"
+
+	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/internal/remedy"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// This file turns what the nodes report into the cases of package remedy.
+
+// situation returns the role of node id, according to the nodes that answer.
+func (s *Status) situation(id wire.NodeID) remedy.Situation {
+	at := remedy.Situation{Node: id, Whole: true, ReadReplica: s.isReadReplica(id), Level: feature.Highest}
+	for _, m := range s.Members {
+		at.Members = append(at.Members, m.Node)
+		if !m.Answers || m.foreign {
+			continue
+		}
+		at.Level = min(at.Level, m.Status.Level)
+		// Older builds show small quorums only while they recover. A higher number is from an earlier configuration.
+		at.NeedsAll = at.NeedsAll || m.Status.HealQuorum == len(s.Members)
+		if m.report != nil {
+			at.Changed = at.Changed || m.report.Changed
+			at.NeedsAll = at.NeedsAll || m.report.NeedsAll && m.Status.Suspect == "" && !m.waits()
+		}
+	}
+	return at
+}
+
+// remedy completes case c with what the cluster allows, and returns its remedy.
+func (s *Status) remedy(c remedy.Case) remedy.Remedy {
+	c.FixedMembers = !s.changeable()
+	c.Replacement = s.replacement(c.Node)
+	return remedy.For(c)
+}
+
+func advice(r remedy.Remedy) string { return strings.Join(r.Brief(), "\n") }
+
+// discardRemedy returns advice for a running node whose data is unusable.
+func (s *Status) discardRemedy(id wire.NodeID) string {
+	return advice(s.remedy(remedy.Case{Cause: remedy.WrongData, Situation: s.situation(id)}))
+}
+
+// downRemedy returns advice for a node that does not answer.
+func (s *Status) downRemedy(m *Member) string {
+	if m.refuses {
+		return "the node is running but refuses this connection"
+	}
+	r := s.remedy(remedy.Case{Cause: remedy.Down, Situation: s.situation(m.Node)})
+	if s.Leader == 0 { // the other steps need a working cluster
+		return r.First()
+	}
+	return advice(r)
+}
+
+// recoveryRemedy returns advice for a node that recovers in any group, or "" if it does not.
+func (s *Status) recoveryRemedy(m *Member) string {
+	st := m.recovery()
+	for _, peer := range s.Members {
+		if p := peer.recovery(); peer.Node != m.Node && p.Suspect && !p.TornTail {
+			st.DamagedPeers++
+		}
+	}
+	return advice(s.remedy(st.Case(s.situation(m.Node))))
+}
+
+// recovery returns what a node reports about its recovery.
+func (m *Member) recovery() remedy.Status {
+	if !m.Answers || m.foreign {
+		return remedy.Status{}
+	}
+	st := remedy.Status{Suspect: m.Status.Suspect != "", TornTail: m.Status.TornTail, HealQuorum: m.Status.HealQuorum}
+	st.LogLost = m.report != nil && m.report.LogLost
+	if !st.Suspect && m.groups != nil {
+		st.Suspect = m.groups.Suspect > 0
+		st.TornTail = m.groups.TornTail > 0
+	}
+	return st
+}
