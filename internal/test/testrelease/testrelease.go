@@ -18,6 +18,7 @@ var Commits = []string{
 	"f9f75f0a",
 	"89d753ca",
 	"67339fb4",
+	"801ef620",
 }
 
 // checkout returns the root of the repository.
