@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/paxbench/paxbench/wire"
@@ -70,4 +71,27 @@ func TestBadDetails(t *testing.T) {
 			t.Errorf("accepted %.40q", d)
 		}
 	}
+}
+
+// A peer that refuses this node's build after the handshake is not a build without one. If the dialer tried the older
+// introduction, its engine would take the peer for the outdated one.
+func TestRefusedVersionIsNoOlderPeer(t *testing.T) {
+	var refusals atomic.Int64
+	listeners, peers := bind(t, 2)
+	for i, listener := range listeners {
+		c := Config{Self: wire.NodeID(i + 1), Listener: listener, Peers: peers}
+		c.Standing = func(wire.NodeID, Standing) Standing { return Standing{} }
+		c.Admit = func(peer wire.NodeID, s Standing) error {
+			if !s.Tells() {
+				t.Errorf("node %d is taken for a build without the handshake", peer)
+			}
+			if peer == 2 {
+				return nil
+			}
+			refusals.Add(1)
+			return Refuse(RejectVersion, "too old")
+		}
+		serve(t, open(t, c))
+	}
+	eventually(t, "node 1 has been refused several times", func() bool { return refusals.Load() >= 6 })
 }

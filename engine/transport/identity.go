@@ -152,10 +152,15 @@ func (t *TCP) AskAt(ctx context.Context, id wire.NodeID, addr string) (Standing,
 	return t.askEach(ctx, id, ends)
 }
 
-// legacy reports whether an error from Ask means that the peer's build has no identity handshake.
+// verdictError is a refusal at the end of a handshake, so the peer has understood the introduction.
+type verdictError struct{ error }
+
+func (e verdictError) Unwrap() error { return e.error }
+
+// legacy reports whether an error from Ask or from dialing means that the peer's build has no identity handshake.
 func legacy(err error) bool {
 	var refusal *DeniedError
-	return errors.As(err, &refusal) && refusal.Reason == RejectVersion
+	return errors.As(err, &refusal) && refusal.Reason == RejectVersion && !errors.As(err, new(verdictError))
 }
 
 // askEach tries the resolved addresses in order, and returns the identity from the first one at which the given peer

@@ -347,7 +347,7 @@ func (c *peerOut) handshake(legacy bool) error {
 	}
 	copy(c.answer[:], answer[:])
 	if err := denied(c.answer[:]); err != nil {
-		return err
+		return verdictError{err}
 	}
 	if want := handshakeBytes(); c.answer != want {
 		return fmt.Errorf("transport: handshake: peer answers %q, want %q", c.answer[:], want[:])

@@ -12,6 +12,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -40,6 +41,7 @@ type Agreement struct {
 	peers      map[wire.NodeID]bool   // for each admitted peer, whether it has a descriptor
 	offers     map[wire.NodeID]Levels // for each admitted peer, the result of offeredIn
 	mismatches map[wire.NodeID]seenMismatch
+	tooOld     string                 // why this build is too old for its cluster, or ""
 	levels     atomic.Pointer[Levels] // the stored levels, once no connection is left from lower ones
 }
 
@@ -116,6 +118,7 @@ func (b *Registry) admitSettings(d *decision, s transport.Standing) error {
 		return d.verdict
 	}
 	a.noteMismatch(peer, d.mismatch)
+	b.noteTooOld(d, s)
 	if !described(s) || d.differs {
 		delete(a.peers, peer)
 	} else if d.foreign(s) { // the member may still be connected, so its offer stays
@@ -155,6 +158,9 @@ func (st *state) compare(v view, s transport.Standing) (*Mismatch, error) {
 	}
 	if err := checkSupport(v.peer, s.Details, v.stored); err != nil && (!st.empty || v.stored.Restored) {
 		return nil, err
+	}
+	if why := tooOldFor(v.peer, s, v.version); why != "" { // the peer refuses this node too, but cannot tell it why
+		return nil, transport.Refuse(transport.RejectVersion, "%s; %s", why, remedy.For(remedy.Case{Cause: remedy.OldBuild}))
 	}
 	own, theirs := v.settings, descriptorOf(s.Details)
 	if s.Founding != 0 && s.Founding == st.own.uuid || st.takesOrigin(v.stored, s) ||

@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 
@@ -135,6 +136,32 @@ func checkSupport(peer wire.NodeID, text transport.Details, stored Stored) error
 		return transport.Refuse(transport.RejectVersion, format, peer, "state machine version", stored.Version)
 	}
 	return nil
+}
+
+// tooOldFor returns why a build with the given highest state machine version cannot follow a peer's log, or "" if it can. The
+// levels of a peer without data do not count, because it only assumes them.
+func tooOldFor(peer wire.NodeID, s transport.Standing, version int) string {
+	const format = "this node's build supports only %s %d, but node %d has reached %[1]s %[4]d"
+	switch theirs := reachedIn(s.Details); {
+	case !hasData(s) && s.Details.Get(restoredKey) == "":
+	case theirs.Level > Level:
+		return fmt.Sprintf(format, "level", Level, peer, theirs.Level)
+	case theirs.Version > version:
+		return fmt.Sprintf(format, "state machine version", version, peer, theirs.Version) + " (Config.StateMachineVersion)"
+	}
+	return ""
+}
+
+// noteTooOld updates Agreement.tooOld after decision d. A node with data believes only a peer with its own cluster UUID.
+func (b *Registry) noteTooOld(d *decision, s transport.Standing) {
+	a := b.c.Descriptor
+	switch why := tooOldFor(d.v.peer, s, a.Version); {
+	case !d.differs && !d.foreign(s) && hasData(s):
+		a.tooOld = ""
+	case why == "" || a.tooOld != "":
+	case b.empty || s.Founding == b.own.uuid:
+		a.tooOld = why
+	}
 }
 
 // levelsWith returns this node's levels after it has admitted a peer.

@@ -181,6 +181,7 @@ func (b *Registry) view(peer wire.NodeID) view {
 	}
 	if a := b.c.Descriptor; a != nil {
 		v.described, v.settings, v.stored = true, a.Own, a.Stored
+		v.version = a.Version
 	}
 	return v
 }

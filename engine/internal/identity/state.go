@@ -42,6 +42,7 @@ type view struct {
 	member, removed, readReplicas bool       // the results of Config.Member, Cluster.Removed and Config.ReadReplicas
 	running, described            bool       // whether Config.Cluster and Config.Descriptor are set
 	settings                      Descriptor // Agreement.Own
+	version                       int        // Agreement.Version
 	stored                        Stored     // Agreement.Stored
 	saveErr                       error      // why the record cannot be saved; it is nil until a save has failed
 }

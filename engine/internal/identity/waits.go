@@ -19,6 +19,8 @@ func (b *Registry) Waits() string {
 
 func (b *Registry) waits() (string, remedy.Cause) {
 	switch {
+	case b.c.Descriptor != nil && b.c.Descriptor.tooOld != "":
+		return b.c.Descriptor.tooOld, remedy.OldBuild
 	case b.copied:
 		v := b.c.Cluster.View()
 		ids, _ := b.witnesses(&v)

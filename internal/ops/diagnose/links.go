@@ -89,6 +89,10 @@ func (s *Status) linkRemedy(from, to *Member, l health.Link) (wire.NodeID, strin
 	case is(transport.RejectPlain, transport.RejectNoCert, transport.RejectExpired, transport.RejectAuthority,
 		transport.RejectIdentity):
 		return from.Node, "give each of the two nodes its own valid certificate from the cluster's authority (--tls)"
+	case is(transport.RejectVersion) && supportsLess(from, to):
+		return from.Node, upgradeRemedy(from.Node)
+	case is(transport.RejectVersion) && supportsLess(to, from):
+		return to.Node, upgradeRemedy(to.Node)
 	case is(transport.RejectSettings):
 		return s.settingsRemedy(from, to)
 	case is(transport.RejectTwin, transport.RejectUnconfirmed):

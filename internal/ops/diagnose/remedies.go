@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/paxbench/paxbench/internal/base/feature"
@@ -41,6 +42,16 @@ func advice(r remedy.Remedy) string { return strings.Join(r.Brief(), "\n") }
 // discardRemedy returns advice for a running node whose data is unusable.
 func (s *Status) discardRemedy(id wire.NodeID) string {
 	return advice(s.remedy(remedy.Case{Cause: remedy.WrongData, Situation: s.situation(id)}))
+}
+
+// supportsLess reports whether the build of node a supports a lower level or state machine version than that of node b.
+func supportsLess(a, b *Member) bool {
+	return a.Status.LevelSupported < b.Status.LevelSupported ||
+		a.Status.StateMachineVersionSupported < b.Status.StateMachineVersionSupported
+}
+
+func upgradeRemedy(id wire.NodeID) string {
+	return fmt.Sprintf("node %d runs the older build: %s", id, remedy.For(remedy.Case{Cause: remedy.OldBuild}))
 }
 
 // downRemedy returns advice for a node that does not answer.
