@@ -13,7 +13,7 @@ const (
 	Always          Condition = iota
 	NeverRan                  // the node has never run
 	RanBefore                 // the node has run, so its data is gone
-	PowerLoss                 // a power loss has torn the last write
+	PowerLoss                 // the only damage is a last write that a power loss has torn
 	NoPowerLoss               // something else has damaged the last write
 	Grown                     // the cluster has grown since bootstrap
 	MembersChanged            // members were added or removed since bootstrap
@@ -22,7 +22,7 @@ const (
 	OnlyStore                 // only the store is damaged
 	MajorityRuns              // a majority of the members keeps running
 	MajorityLost              // a majority of the members has lost its data for good
-	CopyCurrent               // a member is gone for good, and the directory is an up-to-date copy
+	CopyCurrent               // the directory is an up-to-date copy
 	OlderMembers              // members run an older release
 	NodeLost                  // the node's machine is permanently lost
 	DirectoryLost             // only the node's directory is lost

@@ -50,7 +50,7 @@ func (r Remedy) Brief() (lines []string) {
 var conditionTexts = [conditions]string{
 	NeverRan:        "if this node has never run, ",
 	RanBefore:       "if it has, its data is gone, and it must not start as a new node: ",
-	PowerLoss:       "if a power loss has torn the last write, it was never acknowledged: ",
+	PowerLoss:       "if the only damage is a last write that a power loss has torn, that write was never acknowledged: ",
 	NoPowerLoss:     "after any other cause, it may have been acknowledged: ",
 	Grown:           "if the cluster has grown since bootstrap, ",
 	MembersChanged:  "if members were added or removed since bootstrap ('paxbench members list'), ",
@@ -59,7 +59,7 @@ var conditionTexts = [conditions]string{
 	OnlyStore:       "if only the store is damaged, ",
 	MajorityRuns:    "if a majority of the members keeps running, ",
 	MajorityLost:    "if a majority is permanently lost, ",
-	CopyCurrent:     "if a member is gone for good, and you are sure that this node's directory is an up-to-date copy, ",
+	CopyCurrent:     "if you are sure that this node's directory is an up-to-date copy, ",
 	OlderMembers:    "if members run an older release, ",
 	NodeLost:        "if it is permanently lost, ",
 	DirectoryLost:   "if only its directory is lost, ",

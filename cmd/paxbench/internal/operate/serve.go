@@ -70,24 +70,20 @@ command again.
 
 UNDER A SUPERVISOR. --start auto lets you use the same command for every start. A node that has data continues with
 it. A node with an empty directory bootstraps if all members are new, so start them together; otherwise it recovers as
-with --rejoin. So does a node with a corrupt log, if the others have a leader. A single-node cluster has no peers to ask,
+with --rejoin. So does a node with a corrupt log, if enough intact peers answer. A single-node cluster has no peers to ask,
 so it uses --start alone, which always bootstraps an empty directory. Once that cluster has other nodes, use --start
 auto instead. --rejoin and --accept-torn-tail work with --start auto. Remove them once the node has started.
 
 TORN LOG. If the last write in the log is incomplete, the node may have lost a vote, so it starts in recovery (status
 shows it as "suspect"). It serves chosen values, but only votes again once it has heard from a majority of the cluster,
 not counting itself: 2 other nodes in a cluster of 3, and 3 in a cluster of 4 or 5. A --quorum below a majority raises
-that number. That requires at least three initial members and a membership that has never changed. After a power loss
-it is also enough to hear from all members, so no flag is needed. If the write is damaged instead, and the node cannot
-recover, it refuses to start and explains what to do.
+that number. In a cluster of 2, the other node is enough. After a power loss it is also enough to hear from all
+members, so no flag is needed.
 
-LOST LOG. If the log is lost, is rejected as corrupt, or was restored from an older copy, start the node once with
---rejoin. If it cannot use the old log, it keeps it as *.lost. It then recovers as after a torn log, with the same
-requirements. Recover one node at a time.
-
-DAMAGED STORE. If the store of --store disk is damaged or missing, start the node once with --rebuild-store. It fetches
-the state from another node, and keeps its log, its votes and its ID.
-
+LOST DATA. A node that cannot use its data refuses to start, and prints its remedy. With --rejoin, it keeps an unusable
+log as *.lost, and recovers as after a torn log. Use that flag too if you know that the directory is an older copy.
+Recover one node at a time. These are the common remedies:
+` + remedy.Help() + `
 ADDING A NODE. Give a new node an ID that the cluster has never used, its own address in --listen, and any member's
 address in --join-via. It asks to be added, and votes once it has caught up. A restart does not need --join-via. With
 --join --start auto instead, the node waits for 'paxbench members add'.
