@@ -45,7 +45,8 @@ const pieceTail = 16
 //   - FastAccepted is Accepted for a fast ballot. The vote in Slot+i is for the batch with tag Tag+i.
 //   - FastChosen is Chosen for a fast ballot. The batch with tag Tag+i was chosen in Slot+i.
 //   - Resign announces that the sender no longer leads at Ballot.
-//   - Back announces that the sender has restarted. Round identifies this start.
+//   - Back announces that the sender has restarted. Round identifies this start. Its bit 63 says that the sender is
+//     recovering. Bit 62 of the answer then says that the answering node does not count toward a recovery quorum.
 //   - Seen answers Back and echoes Round. Ballot and Slot are the highest promise and the highest voted slot that the
 //     sender has seen from the restarted node, or 0 if there is none.
 //   - Held announces that every node that keeps state has durably stored the chosen values up to Slot.

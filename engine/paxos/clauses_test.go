@@ -326,7 +326,7 @@ func TestRecoveryCountsOnlySoundReplies(t *testing.T) {
 		},
 		"the peer has since lost votes": func(m *wire.Message, r *Replica) { r.incarnations.numbers[1] = 1 << 32 },
 	} {
-		r := played(t, "cluster nodes=3; crash node=1; rot node=1; restart node=1; tick node=1").c.node(1).r
+		r := played(t, "cluster nodes=3; crash node=1; rot node=1; restart node=1; poll node=1").c.node(1).r
 		rc := &r.recovery
 		m := wire.Message{Kind: wire.KindHealReply, Group: 1, From: 2, Slot: 1, Parts: 1, First: 1, Last: ^wire.Slot(0),
 			Incarnations: r.incarnations.encode(nil, rc.state.attempt)}
@@ -548,7 +548,7 @@ func TestChosenValueDeposesLeader(t *testing.T) {
 
 // TestOnlyMembersMakeARecoveryQuorum checks that a non-member's reply is not counted.
 func TestOnlyMembersMakeARecoveryQuorum(t *testing.T) {
-	r := played(t, "cluster nodes=3; crash node=1; rot node=1; restart node=1; tick node=1").c.node(1).r
+	r := played(t, "cluster nodes=3; crash node=1; rot node=1; restart node=1; poll node=1").c.node(1).r
 	r.promises.parts[r.members.contact(wire.Member{Node: 4}, false)].complete = true
 	if n := r.recovery.answered(); n != 0 {
 		t.Errorf("%d replies count", n)
@@ -1058,7 +1058,7 @@ func TestCounterOfNextAttempt(t *testing.T) {
 		{wire.KindHeartbeat, 5 << 32, 5},
 		{wire.KindHeartbeat, vouchJump, vouchJump>>32 + 1},
 	} {
-		rc := &played(t, "cluster nodes=3; crash node=1; rot node=1; restart node=1; tick node=1").c.node(1).r.recovery
+		rc := &played(t, "cluster nodes=3; crash node=1; rot node=1; restart node=1; poll node=1").c.node(1).r.recovery
 		if rc.onOwnIncarnation(c.heard, &wire.Message{Kind: c.kind, From: 2}); rc.state.attempt>>32 != c.want {
 			t.Errorf("after counter %d in a %v: counter %d, want %d", c.heard>>32, c.kind, rc.state.attempt>>32, c.want)
 		}

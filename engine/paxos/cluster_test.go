@@ -70,6 +70,8 @@ type testNode struct {
 	clock          int64                // the node's clock reading at simulated time 0
 	rate           float64              // how far the node's clock advances per unit of simulated time
 	proposed       map[wire.Slot]string // payloads accepted by Propose, keyed by their current slot
+
+	mount func() // puts back the log that a trace has unmounted
 }
 
 type simCluster struct {
@@ -744,3 +746,13 @@ func (c *simCluster) close() {
 		}
 	}
 }
+
+// poll ticks a recovering node, and delivers its poll and the answers.
+func (c *simCluster) poll(nd *testNode) {
+	c.tick(nd)
+	for slices.ContainsFunc(c.net, packet.isPoll) {
+		c.deliver(slices.IndexFunc(c.net, packet.isPoll))
+	}
+}
+
+func (p packet) isPoll() bool { return p.kind() == wire.KindBack || p.kind() == wire.KindSeen }

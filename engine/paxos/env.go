@@ -52,6 +52,7 @@ type peer struct {
 
 	writeTicks uint64 // how long the peer's disk takes for a write, or 0 if it is not slow (disk.go)
 
+	polled pollAnswer
 	link   link
 	report report // our last promise or recovery reply to the peer
 

@@ -56,7 +56,7 @@ func TestReplyToAnEarlierRecovery(t *testing.T) {
 		c.crash(nd, 0)
 		c.rot(nd, 1)
 		c.start(nd)
-		c.tick(nd)
+		c.poll(nd)
 	}
 	vote := func() { // in a slot that stays open, so that both recoveries ask for the same slots
 		c.propose(c.node(1), fmt.Sprint(len(nd.disk)))

@@ -92,7 +92,7 @@ func TestGrantIsNoLongerThanConfigured(t *testing.T) {
 func TestGrantBinds(t *testing.T) {
 	rival := wire.NewBallot(7, 4)
 	recovers := func(c *simCluster, nd *testNode) {
-		c.tick(nd)
+		c.poll(nd)
 		for _, n := range []wire.NodeID{3, 4, 5} {
 			c.to(wire.KindHealRequest, nd.id, n)
 			c.to(wire.KindHealReply, n, nd.id)

@@ -110,6 +110,20 @@ func (rc *recovery) adoptInitialMembers(m *wire.Message) {
 	}
 }
 
+// noteRecovering notes that peer i cannot help, because it is recovering too.
+func (rc *recovery) noteRecovering(i int) {
+	rc.state.others = rc.state.others.with(i)
+	rc.checkStuck()
+}
+
+// noteIntact undoes noteRecovering.
+func (rc *recovery) noteIntact(i int) {
+	if rc.state.others.has(i) {
+		rc.state.others = rc.state.others.without(i)
+		rc.state.stuck = false
+	}
+}
+
 // checkStuck emits EventCannotHeal once if too few peers are able to reply.
 func (rc *recovery) checkStuck() {
 	if !rc.lostVotes() || rc.state.stuck {

@@ -44,7 +44,7 @@ func TestNewNodeFollowsHighBallots(t *testing.T) {
 
 // Requests that wait for a hung disk must not be repeated, or they would fill the node's memory.
 func TestRequestsDoNotPileUp(t *testing.T) {
-	c := played(t, "cluster nodes=3; crash node=1; torn node=1; restart node=1; tick node=1 count=500").c
+	c := played(t, "cluster nodes=3; crash node=1; torn node=1; restart node=1; poll node=1; tick node=1 count=500").c
 	if n := len(c.node(1).waiting); n != 2 {
 		t.Errorf("%d messages wait for the disk, want one for each peer", n)
 	}

@@ -140,7 +140,8 @@ func (r *Replica) Tick() {
 	if r.proposer.leading == nil {
 		r.learner.fetchTick()
 	}
-	if r.passive() && r.election.due() { // other replicas make this check when they start a pre-vote
+	if r.passive() && r.election.due() { // other replicas do this when they start a pre-vote
+		r.election.giveUpLeader()
 		r.members.checkRemoved(&r.members.newest().Membership)
 	}
 	switch {

@@ -285,7 +285,7 @@ func (c *simCluster) loseAndRecover(n wire.NodeID, by ...wire.NodeID) {
 	c.crash(c.node(n), 0)
 	c.rot(c.node(n), 1)
 	c.start(c.node(n))
-	c.tick(c.node(n))
+	c.poll(c.node(n))
 	for _, other := range by {
 		c.to(wire.KindHealRequest, n, other)
 		c.to(wire.KindHealReply, other, n)

@@ -2,7 +2,6 @@ package paxos
 
 import (
 	"fmt"
-	"math"
 
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
@@ -57,7 +56,7 @@ func (rc *recovery) beginStartupCheck() {
 	if rc.c.Fresh || rc.lostVotes() || rc.members.voters.without(rc.self) == 0 || plant.Is(plant.BackAtOnce) {
 		return
 	}
-	rc.startup = startupCheck{until: rc.now + uint64(rc.c.ElectionTicks+1)/2, number: 1 + rc.unique(math.MaxInt64)}
+	rc.startup = startupCheck{until: rc.now + uint64(rc.c.ElectionTicks+1)/2, number: 1 + rc.unique(roundPoll-1)}
 	rc.askSeen()
 }
 
@@ -82,29 +81,33 @@ func (rc *recovery) startupTick() {
 	}
 }
 
-// onBack answers a restarted peer that is checking whether its data was rolled back. The reply holds the highest
+// sendSeen answers a restarted peer that is checking whether its data was rolled back. The reply holds the highest
 // promised ballot and voted slot that we have received from the peer. We reply even while recovering, because this
 // information is kept in memory and does not come from our disk.
-func (rc *recovery) onBack(m *wire.Message, from int) {
-	p := &rc.peers[from]
-	rc.send(m.From, &wire.Message{
-		Kind: wire.KindSeen, Ballot: p.promised, Slot: p.voted, Round: m.Round, Incarnations: rc.incarnations.stamp,
+func (rc *recovery) sendSeen(to int, round uint64) {
+	p := &rc.peers[to]
+	rc.send(rc.nodes[to], &wire.Message{
+		Kind: wire.KindSeen, Ballot: p.promised, Slot: p.voted, Round: round, Incarnations: rc.incarnations.stamp,
 	}, 0)
 }
 
-// onSeen handles a peer's report of the highest promise and vote that it received from this replica. If our log lacks
-// either, our data was rolled back and recovery starts. A report from a peer that is unaware of our latest recovery is
-// ignored, because promises and votes from before a recovery no longer count.
-func (rc *recovery) onSeen(m *wire.Message, from int) {
-	if !rc.startup.waiting() || m.Round != rc.startup.number || incarnationOf(m, rc.c.Self) < rc.incarnations.own() {
-		return
+// checkSeen compares our log with the highest promise and vote that a peer has received from this replica. It returns
+// false if the peer is unaware of our latest recovery, because promises and votes from before a recovery no longer count.
+func (rc *recovery) checkSeen(m *wire.Message) (current bool) {
+	if incarnationOf(m, rc.c.Self) < rc.incarnations.own() {
+		return false
 	}
 	if m.Ballot > rc.acceptor.promised {
 		rc.lacksRecords(fmt.Sprintf("node %d received a promise of ballot %v from this node, but this node's log only has %v",
 			m.From, m.Ballot, rc.acceptor.promised))
 	}
 	rc.checkVote(m)
-	if rc.lostVotes() {
+	return true
+}
+
+// onSeen handles a peer's answer to the startup check, which ends once all voters have answered.
+func (rc *recovery) onSeen(m *wire.Message, from int) {
+	if !rc.startup.waiting() || m.Round != rc.startup.number || !rc.checkSeen(m) {
 		return
 	}
 	rc.peers[from].answered = true

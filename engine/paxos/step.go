@@ -71,9 +71,15 @@ func (r *Replica) route(m *wire.Message, from int) {
 		r.audit.onSum(m, from)
 	case wire.KindBack:
 		r.proposer.noteSeeksLeader(from)
-		r.recovery.onBack(m, from)
+		if m.Round&roundPoll != 0 {
+			r.recovery.onPoll(m, from, r.passive())
+		} else {
+			r.recovery.sendSeen(from, m.Round)
+		}
 	case wire.KindSeen:
-		if !distrusted || r.recovery.state.tornTail() {
+		if m.Round&roundPoll != 0 {
+			r.recovery.onPollAnswer(m, from)
+		} else if !distrusted || r.recovery.state.tornTail() {
 			r.recovery.onSeen(m, from)
 		}
 	case wire.KindHealRequest:

@@ -19,7 +19,7 @@ import (
 // write instead, the replica gets the vote back from any voter that has it and replies in time.
 //
 // Evidence that acknowledged records are lost makes it an ordinary recovery. That evidence can come from Replica.Doubt, or
-// from the startup check (startup.go), which therefore comes first: a peer forgets its evidence at our request.
+// from the startup check and the poll, which therefore come first: a peer forgets its evidence at our request.
 
 // bestEffortEntry ends the incarnations of a request that accepts a best-effort reply, and of such a reply. No recovery picks its
 // number.
@@ -38,7 +38,7 @@ func bestEffortStamp(of wire.NodeID, attempt uint64) []byte {
 // torn tail records each request before it sends it, so only damage or an unsynced log can have made it forget one.
 func (rc *recovery) neverRequested(number uint64) bool {
 	switch {
-	case !rc.state.tornTail() || rc.state.evidence.Has(doubt.SawReboot):
+	case rc.state.verdict >= doubt.Damaged || rc.state.evidence.Has(doubt.SawReboot):
 		return false
 	case rc.state.attempt == 0:
 		return number>>32 > rc.incarnations.own()>>32
@@ -97,10 +97,13 @@ func (rc *recovery) waitedEnough() bool {
 // pastDeadline reports whether the replica gives up on the voters that have not replied. A quorum must have stored its new
 // incarnation all the same, so that a later recovery picks a higher one.
 func (rc *recovery) pastDeadline() bool {
-	if rc.state.verdict == doubt.Copied || !rc.timedOut(rc.state.lastReply) {
-		return false
-	}
-	c, informed := rc.members.current(), rc.replied().with(rc.self)
+	return rc.state.verdict != doubt.Copied && rc.timedOut(rc.state.lastReply) && rc.formsQuorumWith(rc.replied())
+}
+
+// formsQuorumWith reports whether this replica and the given peers form a quorum of either phase.
+func (rc *recovery) formsQuorumWith(peers nodeSet) bool {
+	c := rc.members.current()
+	informed := peers.with(rc.self)
 	return c.prepared(informed) || c.chooses(informed)
 }
 

@@ -22,6 +22,7 @@ import (
 //	                                 suspect=TICKS, lease=UNITS, drift=UNITS, promise-bytes=B, promise-total=B,
 //	                                 log-bytes=B, ahead-bytes=B, spread and compares
 //	tick node=I [count=K]            tick node I K times
+//	poll node=I                      tick recovering node I, and deliver its poll and the answers without printing them
 //	run ticks=K                      tick every node and then settle, K times
 //	wait ticks=K                     like run, but no disk completes a write
 //	level to=N                       tell all nodes the cluster's level, which is 0 at first
@@ -66,6 +67,8 @@ import (
 //	torn node=I [lose=K] [copy]      like rot, but the log looks as after an unfinished write, or is a copy
 //	torn node=I reboot               like torn, as after a reboot under relaxed fsync
 //	rollback node=I lose=K           like rot, but the node does not notice
+//	unmount node=I                   give a stopped node an empty log, on which it knows that it has lost votes
+//	mount node=I                     undo unmount
 //	vouch node=I                     assert, as an operator, that node I has lost nothing
 //	snap node=I                      take a snapshot and trim the log
 //	install from=I to=J              copy I's snapshot to J
@@ -133,9 +136,10 @@ func squeeze(s string) string {
 }
 
 type trace struct {
-	c     *simCluster
-	out   strings.Builder
-	quiet bool
+	hidesPoll bool
+	c         *simCluster
+	out       strings.Builder
+	quiet     bool
 
 	delayed []packet
 }
@@ -241,6 +245,10 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		tr.c.sync(nd, arg("records", 1<<30))
 	case "deliver", "drop", "repeat", "delay":
 		tr.pick(t, d, arg)
+	case "poll":
+		tr.hidesPoll = true
+		tr.c.poll(nd)
+		tr.hidesPoll = false
 	case "arrive":
 		kind := values(d, "kind")
 		tr.delayed = slices.DeleteFunc(tr.delayed, func(p packet) bool {
@@ -301,6 +309,17 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		} else if d.HasArg("reboot") {
 			nd.recoveryReason = unsyncedLog
 		}
+	case "unmount":
+		disk, said := slices.Clone(nd.disk), slices.Clone(nd.said)
+		nd.mount = func() {
+			nd.disk, nd.said = disk, said
+			nd.synced = len(disk)
+			nd.recoveryReason = ""
+		}
+		tr.c.rot(nd, len(disk))
+		nd.recoveryReason = "its log is empty"
+	case "mount":
+		nd.mount()
 	case "vouch":
 		nd.recoveryReason, nd.vouched = "", true
 	case "spoil":
@@ -602,6 +621,9 @@ func (tr *trace) record(nd *testNode, rec *wire.Record) {
 }
 
 func (tr *trace) message(nd *testNode, to wire.NodeID, frame []byte, gated bool) {
+	if tr.hidesPoll && (packet{frame: frame}).isPoll() {
+		return
+	}
 	if tr.quiet {
 		return
 	}

@@ -20,6 +20,8 @@ import (
 //	                                     and replies once that record is durable
 //	collects the parts from each Y   <-  HealReply(number, highest promise, all votes from the first slot on)
 //
+// X sends that request only once a poll has shown that enough peers can reply (recovery_poll.go).
+//
 // Once X has complete replies from a majority of the cluster, not counting itself, it adopts the highest promise and
 // the highest vote in each slot. It records them with its new incarnation number, and votes again when those records
 // are durable.
@@ -105,12 +107,13 @@ type recoveryHost interface {
 // recoveryState holds the reason why a replica is recovering and the progress of its recovery.
 type recoveryState struct {
 	doubts
+	poll    poll
 	attempt uint64   // the incarnation that we are requesting, or 0 before the first request
 	others  nodeSet  // peers known to be recovering too
 	stuck   bool     // EventCannotHeal has been emitted
 	lsn     wire.LSN // LSN of the record that completes recovery, or 0 while collecting replies
 
-	configs   configSlots // the configurations when the attempt began
+	configs   configSlots // the configurations when the attempt began, or the poll was sent
 	future    nodeSet     // voters of an undecided change, if their replies are needed
 	lastReply uint64      // tick at which the attempt began or a reply last made progress
 
@@ -169,10 +172,19 @@ func (rc *recovery) onOwnIncarnation(number uint64, m *wire.Message) {
 		rc.startRecovering(fmt.Sprintf("node %d knows a later incarnation of this node, so this data directory is an older copy", m.From))
 	case number != rc.state.attempt && counter >= rc.state.attempt>>32 &&
 		(m.Kind == wire.KindHealReply || number >= vouchJump): // case 4 does not cover the number of a vouch
-		rc.beginAttempt(counter + 1)
+		rc.raiseCounter(counter + 1)
 	case counter > rc.state.attempt>>32:
 		// The sender may not have recorded this number yet, so ask with the same counter. If both nodes crashed, a request
 		// with a higher counter could arrive after a recovery with this one, and would start another recovery.
+		rc.raiseCounter(counter)
+	}
+}
+
+// raiseCounter makes the recovery use at least the given counter.
+func (rc *recovery) raiseCounter(counter uint64) {
+	if rc.polling() {
+		rc.state.poll.counter = max(rc.state.poll.counter, counter)
+	} else {
 		rc.beginAttempt(counter)
 	}
 }
@@ -208,7 +220,7 @@ func (rc *recovery) checkVote(m *wire.Message) {
 // its directory.
 func (r *Replica) SetNewlyInvited(invited bool) { r.recovery.newlyInvited = invited }
 
-// tick starts the first recovery attempt, or resends requests that have had no reply.
+// tick polls the peers, or resends requests that have had no reply.
 func (rc *recovery) tick() {
 	if (rc.state.tornTail() || rc.level >= RecoveryLevel) && rc.now%uint64(rc.c.HeartbeatTicks) == 0 {
 		rc.learnWithoutLeader()
@@ -217,7 +229,9 @@ func (rc *recovery) tick() {
 	case rc.state.lsn != 0: // all replies are in, and we are waiting for the disk
 	case rc.needsNoReply():
 		rc.state.lsn = rc.acceptor.renew()
-	case rc.state.attempt == 0 || rc.outdated():
+	case rc.polling():
+		rc.pollTick()
+	case rc.outdated():
 		rc.beginAttempt(0)
 	default:
 		rc.tryFinish()
@@ -359,16 +373,15 @@ func (rc *recovery) reply(m *wire.Message, from int, intact bool) {
 // onRequestWhileRecovering handles a recovery request while this replica's own state cannot be trusted either. At
 // best, the sender gets a best-effort reply.
 func (rc *recovery) onRequestWhileRecovering(m *wire.Message, from int) {
-	rc.state.others = rc.state.others.with(from)
 	rc.reply(m, from, false)
-	rc.checkStuck()
+	rc.noteRecovering(from)
 }
 
 // onHealReply handles one message of a peer's reply to our recovery request. Once a quorum has replied in full, this
 // replica adopts the reported promises and votes.
 func (rc *recovery) onHealReply(m *wire.Message, from int) {
 	p, bestEffort := &rc.promises.parts[from], isBestEffort(m)
-	if !rc.state.on() || rc.state.lsn != 0 || incarnationOf(m, rc.c.Self) != rc.state.attempt ||
+	if rc.state.attempt == 0 || rc.state.lsn != 0 || incarnationOf(m, rc.c.Self) != rc.state.attempt ||
 		bestEffort && !rc.state.tornTail() || !bestEffort && !rc.incarnations.isCurrent(m, from) {
 		return
 	}
@@ -382,7 +395,7 @@ func (rc *recovery) onHealReply(m *wire.Message, from int) {
 	case bestEffort:
 		rc.state.bestEffort = rc.state.bestEffort.with(from)
 	default:
-		rc.state.others, rc.state.stuck = rc.state.others.without(from), false
+		rc.noteIntact(from)
 	}
 	if m.Trimmed >= p.need && !(bestEffort && (rc.aux.self || rc.aux.nodes.has(from))) {
 		if m.Trimmed > rc.learner.chosen {
@@ -424,8 +437,11 @@ func (rc *recovery) replied() (set nodeSet) {
 
 // answered returns the number of members whose reply is complete, and not best-effort. It is 0 on a joining node that does
 // not know the members yet.
-func (rc *recovery) answered() int {
-	n := (rc.members.current().nodes & rc.replied() &^ rc.state.bestEffort).size()
+func (rc *recovery) answered() int { return rc.countMembers(rc.replied() &^ rc.state.bestEffort) }
+
+// countMembers returns how many of the given peers count toward a recovery quorum.
+func (rc *recovery) countMembers(peers nodeSet) int {
+	n := (rc.members.current().nodes & peers).size()
 	if plant.Is(plant.HealCountsSelf) {
 		n++
 	}
@@ -499,15 +515,22 @@ func (rc *recovery) checkDurable() {
 
 func (rc *recovery) status(st *Status) {
 	st.Incarnation = rc.incarnations.own()
-	if rc.state.on() {
-		st.Suspect, st.HealQuorum = rc.state.why, rc.quorum()
-		st.Healing = rc.answered()
-		if rc.state.future != 0 && rc.state.lsn == 0 { // see coversChanges
-			st.HealQuorum = max(st.HealQuorum, st.Healing+1)
-		}
+	if !rc.state.on() {
+		return
+	}
+	answering := rc.replied()
+	intact := answering &^ rc.state.bestEffort
+	if rc.polling() {
+		answering, intact = rc.polled()
+	}
+	st.Suspect = rc.state.why
+	st.HealQuorum = rc.quorum()
+	st.Healing = rc.countMembers(intact)
+	if rc.state.future != 0 && rc.state.lsn == 0 { // see coversChanges
+		st.HealQuorum = max(st.HealQuorum, st.Healing+1)
 	}
 	if rc.state.tornTail() {
 		st.TornTail, st.HealQuorum = true, rc.members.voters.without(rc.self).size()
-		st.Healing = st.HealQuorum - rc.awaited().size()
+		st.Healing = (rc.members.voters.without(rc.self) & answering).size()
 	}
 }
