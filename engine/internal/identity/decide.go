@@ -136,6 +136,12 @@ func (d *decision) checkPeer(peer wire.NodeID, s transport.Standing) error {
 	if err := d.checkUUID(peer, s); err != nil {
 		return err
 	}
+	if err := d.continueCount(); err != nil {
+		return err
+	}
+	if d.awaitsRecovery(s) {
+		return nil
+	}
 	if s.Flags&flagUncounted != 0 || !d.v.knows && !d.joining {
 		return nil // too early to record the peer; Review does so once it is a member and has saved its start count
 	}

@@ -211,12 +211,18 @@ func TestHistoryClauses(t *testing.T) {
 		"no identity file": func(x *situation) { x.older = true },
 	})
 	vary(t, "abandoned directory", is(transport.Older),
-		all(moved, peerIs(transport.Joining), func(x *situation) { x.own.meet(2, meeting{2, startsPerSlot, 2}) }), nil,
+		all(moved, peerIs(transport.Joining), func(x *situation) {
+			x.own.meet(2, meeting{2, startsPerSlot + 1, 2})
+			x.s.Starts = startsPerSlot
+		}), nil,
 		changes{
 			"initial member": peerIsNot(transport.Joining),
 			"read replica":   func(x *situation) { x.v.member = false },
-			"later one":      func(x *situation) { x.s.Starts = 2 * startsPerSlot },
-			"never invited":  func(x *situation) { x.own.meet(2, meeting{2, 3, 2}) },
+			"later one":      func(x *situation) { x.s.Starts += 2 },
+			"never invited": func(x *situation) {
+				x.own.meet(2, meeting{2, 3, 2})
+				x.s.Starts = 2
+			},
 		})
 	vary(t, "keeps a verdict", func(x *situation) bool { return x.decide().heard[2].Flags&forgotten != 0 },
 		all(peerIsNot(judges), func(x *situation) { x.heard[2] = answerOf(2, forgotten) }), nil,

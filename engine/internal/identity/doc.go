@@ -16,7 +16,7 @@
 //   - The directory ID is a random number picked when the data directory is created. A copy of the directory has the
 //     same ID.
 //   - The start count is the number of times that a node has been started on the directory. A start that no peer
-//     has judged does not count. The count jumps ahead when the node completes recovery.
+//     has judged does not count. The count jumps ahead when the node completes recovery (succession.go).
 //   - The run ID is a random number that identifies the process. The transport owns it, and verifies it by dialing the
 //     peer's known address.
 //

@@ -23,6 +23,8 @@ const (
 	flagServing // the sender's cluster has a leader other than the receiver
 	// the answering node knows that the connecting node has been removed
 	flagRemoved
+	// the build continues from the start count that its peers have on record (succession.go)
+	flagContinuesCount
 )
 
 // verdicts are the flags with which an answering node reports what it has concluded about the node that dialed it.

@@ -296,7 +296,7 @@ func (b *Registry) Check(peer wire.NodeID, s transport.Standing) error {
 	}
 	b.refused[peer] = err != nil && err != ErrWait
 	if !b.refused[peer] { // a refused process may be another one with the same ID, while the member stays connected
-		b.changing[peer] = s.Flags&(flagUninvited|flagUncounted) != 0
+		b.changing[peer] = s.Flags&(flagUninvited|flagUncounted|transport.Suspect) != 0
 	}
 	return err
 }

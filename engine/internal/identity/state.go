@@ -66,7 +66,7 @@ func (st *state) identity(v view, asker transport.Standing) transport.Standing {
 	set(st.empty && st.witness(), transport.Witness)
 	if v.running {
 		votes := v.Members.Has(st.node)
-		s.Flags |= flagInvites
+		s.Flags |= flagInvites | flagContinuesCount
 		set(st.uninvited(), flagUninvited)
 		set(st.uncounted || st.unjudged, flagUncounted)
 		set(v.Unchanged && !st.empty && !st.recovering && !st.uncounted && !st.behind, flagIntact)
@@ -75,6 +75,9 @@ func (st *state) identity(v view, asker transport.Standing) transport.Standing {
 		set(votes, flagVotes)
 		if st.namesVoter(v) {
 			s.Details = s.Details.With(voterInKey, strconv.FormatUint(uint64(v.Members.Slot), 10))
+		}
+		if m, met := st.own.met[v.peer]; met && st.own.confirmed {
+			s.Details = s.Details.With(metStartsKey, strconv.FormatUint(m.starts, 10))
 		}
 		set(v.Leader != 0 && v.Leader != v.peer, flagServing)
 	}
@@ -94,6 +97,8 @@ func (st *state) foreign(s transport.Standing) bool {
 // Forgotten for a replaced directory, Older for an outdated copy, and 0 otherwise.
 func (st *state) checkHistory(v view, s transport.Standing) transport.Flags {
 	m, met := st.own.met[v.peer]
+	ours := s.Founding != 0 && s.Founding == st.own.uuid
+	recoveries := compareRecoveries(s.Starts, m.starts)
 	switch joins := s.Flags&transport.Joining != 0; {
 	case s.Flags&transport.Suspect != 0 || st.empty:
 		return 0
@@ -102,6 +107,8 @@ func (st *state) checkHistory(v view, s transport.Standing) transport.Flags {
 			return transport.Forgotten
 		}
 		return 0
+	case ours && recoveries > 0:
+		return 0 // the peer has completed a recovery since, which leaves an idle auxiliary node empty
 	case !met && !hasData(s) && (st.own.confirmed || st.older):
 		// Treat an unknown peer with an empty directory as having lost votes. A confirmed UUID proves that every member
 		// once had data. A directory that predates identity files has no record of whom it met.
@@ -112,10 +119,12 @@ func (st *state) checkHistory(v view, s transport.Standing) transport.Flags {
 		if joins && s.Starts < m.starts && m.starts >= startsPerSlot && v.member {
 			return transport.Older // the peer abandoned this directory while it was a read replica (see Invited)
 		}
-		if s.Founding != 0 && s.Founding == st.own.uuid && s.Flags&transport.Empty == 0 {
-			return 0 // the peer has completed recovery on the new directory
+		if !ours || !hasData(s) {
+			return transport.Forgotten
 		}
-		return transport.Forgotten
+		if recoveries < 0 && v.member {
+			return transport.Older // the peer has since recovered on the directory on record
+		}
 	case s.Starts < m.starts || s.Starts == m.starts && s.Life != m.runID:
 		return transport.Older
 	}

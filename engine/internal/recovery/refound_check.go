@@ -97,6 +97,7 @@ func (p *refounding) doubtAbout(s *source) string {
 	for _, o := range p.dirs {
 		switch {
 		case o == s:
+		case o.metElsewhere(s) && s.sharesUUID(o) && s.stored.Succeeds(o.stored.Met[s.id.Node]):
 		case o.metElsewhere(s):
 			return fmt.Sprintf("node %d remembers it on a different data directory", o.id.Node)
 		case o.met(s) && o.stored.Met[s.id.Node].Count > s.stored.Count:

@@ -1,0 +1,76 @@
+package identity
+
+import (
+	"testing"
+
+	"github.com/paxbench/paxbench/engine/transport"
+)
+
+// TestRecordOutlastsUnfinishedRecovery checks when a peer's new directory replaces the one on record. If a start without
+// the volume did that, an older copy of the volume would pass afterwards.
+func TestRecordOutlastsUnfinishedRecovery(t *testing.T) {
+	keeps := func(x *situation) bool { return admits(x) && x.decide().own.met[2] == x.own.met[2] }
+	vary(t, "record kept", keeps, func(x *situation) {
+		x.own.confirmed = true
+		x.s.Directory = 9
+		x.s.Flags |= suspect | flagContinuesCount
+	}, nil, changes{
+		"recovered":   peerIsNot(suspect),
+		"older build": peerIsNot(flagContinuesCount),
+		"bootstrap":   func(x *situation) { x.own.confirmed = false },
+	})
+}
+
+// TestDirectoriesHaveAnOrder checks the verdict on a peer that presents another directory than the one on record.
+func TestDirectoriesHaveAnOrder(t *testing.T) {
+	for name, c := range map[string]struct {
+		recorded, presented uint64
+		change              func(*situation)
+		want                transport.Flags
+	}{
+		"from before a recovery":    {startsSkipped + 2, 900, asIs, transport.Older},
+		"of a read replica":         {startsSkipped + 2, 900, func(x *situation) { x.v.member = false }, 0},
+		"after a crash loop":        {900, 3, asIs, 0},
+		"recovered":                 {900, startsSkipped, asIs, 0},
+		"recovered and still empty": {900, startsSkipped, peerIs(empty), 0},
+		"empty":                     {2, 900, peerIs(empty), forgotten},
+		"recovered without a UUID":  {2, startsSkipped, all(peerHas(0), func(x *situation) { x.own.uuid = 0 }), forgotten},
+		"recovered elsewhere":       {2, startsSkipped, peerHas(otherUUID), forgotten},
+	} {
+		x := settled()
+		x.v.member = true
+		x.own.meet(2, meeting{directory: 9, starts: c.recorded})
+		x.s.Starts = c.presented
+		c.change(x)
+		if got := x.checkHistory(x.v, x.s); got != c.want {
+			t.Errorf("%s: got %b, want %b", name, got, c.want)
+		}
+	}
+}
+
+// TestRecoveryContinuesTheCount checks that only a node that durably recovers takes over its peer's count. Any other node
+// would hide its own rollback with it.
+func TestRecoveryContinuesTheCount(t *testing.T) {
+	told := func(count uint64) func(*situation) {
+		return func(x *situation) {
+			peer := settled()
+			peer.own.confirmed = true
+			peer.own.meet(2, meeting{starts: count})
+			x.s.Details = peer.identity(peer.v, transport.Standing{}).Details
+		}
+	}
+	saved := func(x *situation) { x.own.recoveryReason = "damage" }
+	vary(t, "count continued", func(x *situation) bool { return x.decide().own.starts == 50 }, all(told(50), isRecovering), changes{
+		"reason saved": saved,
+		"a foreign node knows more": func(x *situation) {
+			x.heard[3] = transport.Standing{Founding: otherUUID, Details: transport.Details("").With(metStartsKey, "70")}
+		},
+	}, changes{
+		"not recovering": func(x *situation) { x.recovering = false },
+		"cannot save":    cannotSave,
+	})
+	vary(t, "rollback behind damage", recovers, all(told(3), isRecovering), nil, changes{
+		"reason saved": saved,
+		"same count":   told(2),
+	})
+}
