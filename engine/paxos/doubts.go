@@ -31,6 +31,9 @@ func (d *doubts) on() bool { return d.verdict != doubt.Intact }
 // tornTail reports whether the rules of torn_tail.go may end the recovery.
 func (d *doubts) tornTail() bool { return d.verdict.BestEffort() }
 
+// unsynced reports whether a reboot under relaxed fsync explains why the log lacks records.
+func (d *doubts) unsynced() bool { return d.tornTail() && d.evidence.Has(doubt.SawReboot) }
+
 // lostVotes reports whether this replica is recovering from more than an unfinished write.
 func (rc *recovery) lostVotes() bool { return rc.state.on() && !rc.state.tornTail() }
 
@@ -71,7 +74,7 @@ func (rc *recovery) startRecovering(why string) {
 // lacksRecords is called when a peer has received a promise or a vote that this replica's log lacks. That is to be expected
 // of a log that was not synced, and may happen to a majority at once. Such a replica waits for all voters.
 func (rc *recovery) lacksRecords(why string) {
-	if rc.state.evidence.Has(doubt.SawReboot) {
+	if rc.state.unsynced() {
 		rc.state.add(doubt.SawCopy, why)
 	} else {
 		rc.startRecovering(why)

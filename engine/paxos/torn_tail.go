@@ -38,7 +38,7 @@ func bestEffortStamp(of wire.NodeID, attempt uint64) []byte {
 // torn tail records each request before it sends it, so only damage or an unsynced log can have made it forget one.
 func (rc *recovery) neverRequested(number uint64) bool {
 	switch {
-	case rc.state.verdict >= doubt.Damaged || rc.state.evidence.Has(doubt.SawReboot):
+	case rc.state.verdict >= doubt.Damaged || rc.state.unsynced():
 		return false
 	case rc.state.attempt == 0:
 		return number>>32 > rc.incarnations.own()>>32

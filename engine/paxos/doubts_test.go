@@ -1,0 +1,84 @@
+package paxos
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/paxbench/paxbench/internal/base/doubt"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// mark is a method of State, with the verdict that it causes alone.
+type mark struct {
+	set     func(*State, string)
+	verdict doubt.Verdict
+}
+
+// inEveryOrder calls fn with each ordering of each subset of rest, appended to chosen.
+func inEveryOrder(chosen, rest []mark, fn func([]mark)) {
+	fn(chosen)
+	for i, m := range rest {
+		inEveryOrder(append(slices.Clip(chosen), m), slices.Concat(rest[:i], rest[i+1:]), fn)
+	}
+}
+
+// TestNoDoubtHidesAnother starts a replica with every combination of marks in every order, and then gives it each kind of
+// evidence from a peer. A mark that hid a graver one, or the peer's evidence, would let it vote too early.
+func TestNoDoubtHidesAnother(t *testing.T) {
+	marks := []mark{
+		{func(s *State, _ string) { s.Vouch() }, doubt.Vouched},
+		{(*State).TornTail, doubt.Unfinished},
+		{(*State).Rebooted, doubt.Rebooted},
+		{(*State).Moved, doubt.Moved},
+		{(*State).Copied, doubt.Copied},
+		{(*State).Suspect, doubt.Damaged},
+	}
+	later := wire.AppendIncarnation(nil, wire.Incarnation{Node: 1, Number: 2 * vouchJump})
+	reports := []struct {
+		name           string
+		give           func(*Replica)
+		want, unsynced doubt.Verdict // an unsynced log is expected to lack its last records
+	}{
+		{"nothing", func(*Replica) {}, doubt.Intact, doubt.Intact},
+		{"the handshake", func(r *Replica) { r.Doubt("test") }, doubt.Damaged, doubt.Damaged},
+		{"a lost vote", func(r *Replica) {
+			r.recovery.checkSeen(&wire.Message{Slot: 5, Incarnations: r.incarnations.stamp})
+		}, doubt.Damaged, doubt.Copied},
+		{"a later incarnation", func(r *Replica) {
+			r.recovery.noteIncarnations(&wire.Message{Incarnations: later})
+		}, doubt.Damaged, doubt.Intact},
+	}
+	config := played(t, "cluster nodes=3").c.node(1).r.Config()
+	inEveryOrder(nil, marks, func(order []mark) {
+		for _, report := range reports {
+			st := NewState(0)
+			verdicts := []doubt.Verdict{doubt.Intact}
+			for _, m := range order {
+				m.set(st, "test")
+				verdicts = append(verdicts, m.verdict)
+			}
+			want := max(slices.Max(verdicts), report.want)
+			if slices.Contains(verdicts, doubt.Vouched) {
+				want = max(doubt.Vouched, report.want)
+			} else if slices.Contains(verdicts, doubt.Rebooted) {
+				want = max(slices.Max(verdicts), report.unsynced)
+			}
+			r := New(config, st)
+			report.give(r)
+			if got := r.recovery.state.verdict; got != want {
+				t.Fatalf("%v, then %s: got %v, want %v", verdicts, report.name, got, want)
+			}
+			r.Close()
+		}
+	})
+}
+
+// TestRecoveringNodeForgetsLeader checks that a replica that does not vote stops naming a leader that is gone. Clients and
+// damaged peers act on that name.
+func TestRecoveringNodeForgetsLeader(t *testing.T) {
+	tr := played(t, "cluster nodes=3; elect node=1; crash node=2; crash node=3; rot node=3; restart node=3; run ticks=5")
+	before := tr.c.node(3).r.Status().Leader
+	if after := tr.then(t, "crash node=1; run ticks=100").c.node(3).r.Status().Leader; before != 1 || after != 0 {
+		t.Errorf("it names leader %d, and then %d", before, after)
+	}
+}
