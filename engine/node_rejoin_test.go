@@ -4,9 +4,11 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"testing/synctest"
 
+	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -51,5 +53,49 @@ func testLostLogReliesOnSnapshot(t *testing.T) {
 	var missing *MissingError
 	if _, err := c.Open(id, false, nil); !errors.As(err, &missing) || missing.Trimmed == 0 {
 		t.Errorf("started without the slots of its snapshots: %v", err)
+	}
+}
+
+// TestUnopenableFilesAreNotLost hides each kind of file behind a loop of symbolic links, which stops root too. The node must
+// name that error and keep its log, even with Rejoin.
+func TestUnopenableFilesAreNotLost(t *testing.T) { synctest.Test(t, testUnopenableFilesAreNotLost) }
+
+func testUnopenableFilesAreNotLost(t *testing.T) {
+	rejoin := false
+	c := newCluster(t, 3, false, func(c *Config) {
+		smallSnapshots(c)
+		c.Rejoin = rejoin
+	})
+	c.fill(c.leader(), 4)
+	c.trimmed(1)
+	c.Stop(2)
+	glob := func(pattern string) []string {
+		names, _ := filepath.Glob(filepath.Join(c.Dir, "2", pattern))
+		return names
+	}
+	segments := glob("wal/seg-*")
+	hidden := t.TempDir()
+	for _, names := range [][]string{glob("snap/snap-*"), glob("wal/identity"), segments[:1], segments[len(segments)-1:]} {
+		for _, name := range names {
+			if err := errors.Join(os.Rename(name, filepath.Join(hidden, filepath.Base(name))), os.Symlink(name, name)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, rejoin = range []bool{false, true} {
+			_, err := c.Open(2, false, nil)
+			isLoss := errors.As(err, new(*MissingError)) || errors.As(err, new(*wal.CorruptError))
+			if aside := glob("*/*.lost"); !errors.Is(err, syscall.ELOOP) || isLoss || aside != nil {
+				t.Fatalf("%v with Rejoin %v: set aside %v; error: %v", names, rejoin, aside, err)
+			}
+		}
+		for _, name := range names {
+			if err := os.Rename(filepath.Join(hidden, filepath.Base(name)), name); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	rejoin = false
+	if why := c.Start(2).Group(1).Status().Suspect; why != "" {
+		t.Errorf("with its files back, the node recovers: %s", why)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/server"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -81,7 +82,10 @@ func (h serverHost) Group(id wire.GroupID) server.Group {
 
 func (h serverHost) Welcome(id wire.GroupID) []byte {
 	n := h.n
-	w := Welcome{Node: n.c.Node, Cluster: n.c.Cluster, Members: n.c.Members, Groups: n.c.Groups, Queries: true}
+	w := encodedWelcome{
+		Welcome:    Welcome{Node: n.c.Node, Cluster: n.c.Cluster, Members: n.c.Members, Groups: n.c.Groups, Queries: true},
+		Recovering: n.admission.State() != admission.Intact,
+	}
 	if g := n.Group(id); g != nil {
 		w.Members = g.addresses()
 		w.SlowQueries = g.applier.HasSlowQueries()
@@ -96,21 +100,23 @@ func (h serverHost) Welcome(id wire.GroupID) []byte {
 	w.Founding, w.Short = n.ClusterUUID(), n.waiting.short()
 	cached := &n.welcomes[w.Leader%wire.NodeID(len(n.welcomes))]
 	if c := cached.Load(); c != nil && c.Leader == w.Leader && c.Short == w.Short && c.Founding == w.Founding &&
-		c.Forwards == w.Forwards && c.SlowQueries == w.SlowQueries && maps.Equal(c.Members, w.Members) {
+		c.Forwards == w.Forwards && c.SlowQueries == w.SlowQueries && c.Recovering == w.Recovering &&
+		maps.Equal(c.Members, w.Members) {
 		return c.text
 	}
 	text, err := json.Marshal(w)
 	if err != nil {
 		panic("BUG: engine: " + err.Error())
 	}
-	cached.Store(&encodedWelcome{w, text})
+	cached.Store(&encodedWelcome{w.Welcome, w.Recovering, text})
 	return text
 }
 
 // encodedWelcome is a cached answer. During an election, every client of every group asks for one of the same few.
 type encodedWelcome struct {
 	Welcome
-	text []byte
+	Recovering bool `json:"recovering,omitempty"` // in any group; a damaged peer then keeps its log
+	text       []byte
 }
 
 // servedGroup implements server.Group.

@@ -222,7 +222,7 @@ func (h *history) link(fsys FS, dir string, w *walker, end ending) error {
 	name := filepath.Join(dir, segmentName(w.header.ID+1))
 	p, err := vfs.ReadStart(fsys, name, segmentHeaderSize)
 	if err != nil {
-		return &CorruptError{File: name, Reason: fmt.Sprintf("cannot be read: %v", err), Err: err}
+		return readError(name, 0, err)
 	}
 	next, err := decodeSegmentHeader(name, p)
 	if err != nil {

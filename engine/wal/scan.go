@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"io"
 
+	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -100,8 +101,15 @@ func readAt(f vfs.File, name string, p []byte, off int64) error {
 	if err == io.EOF {
 		err = io.ErrUnexpectedEOF
 	}
-	return &CorruptError{File: name, Offset: off + int64(got), Reason: fmt.Sprintf("cannot be read: %v", err),
-		Err: err}
+	return readError(name, off+int64(got), err)
+}
+
+// readError returns the error for a failed read at the given offset. It is a *CorruptError only if the file is at fault.
+func readError(name string, off int64, err error) error {
+	if transient.Inaccessible(err) {
+		return fmt.Errorf("wal: read %s: %w", name, err)
+	}
+	return &CorruptError{File: name, Offset: off, Reason: fmt.Sprintf("cannot be read: %v", err), Err: err}
 }
 
 // checkSegmentHeader returns a *CorruptError if h does not match the expected segment ID, node identity and file size.

@@ -32,8 +32,13 @@ type donors struct {
 
 // peerWelcome is a part of engine.Welcome.
 type peerWelcome struct {
-	Founding string
-	Leader   wire.NodeID
+	Founding   string
+	Node       wire.NodeID
+	Leader     wire.NodeID
+	Members    map[wire.NodeID]string
+	Short      string
+	Forwards   bool
+	Recovering bool
 }
 
 const (

@@ -10,6 +10,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
@@ -295,11 +296,24 @@ func (l *Loader) checkFresh() error {
 // otherVersion returns an error if snapshot.Latest, whose results are f and err, skipped a snapshot because of its
 // format version. That snapshot is not damaged, so starting without it would lose data needlessly.
 func otherVersion(f *snapshot.File, err error) error {
-	if f != nil {
-		err = errors.Join(f.Refused...)
-	}
-	if errors.Is(err, snapshot.ErrVersion) {
+	if err := skipped(f, err); errors.Is(err, snapshot.ErrVersion) {
 		return err
+	}
+	return nil
+}
+
+// skipped returns why snapshot.Latest, whose results are f and err, has not returned the newest file.
+func skipped(f *snapshot.File, err error) error {
+	if f != nil {
+		return errors.Join(f.Refused...)
+	}
+	return err
+}
+
+// inaccessible returns an error if a snapshot of group g was skipped for a reason that does not show it to be lost.
+func inaccessible(g wire.GroupID, why error) error {
+	if transient.Inaccessible(why) {
+		return fmt.Errorf("engine: group %d: cannot read a snapshot, which may be intact: %w", g, why)
 	}
 	return nil
 }

@@ -103,7 +103,7 @@ func (l *Loader) unusableLog(wc *wal.Config, stored map[wire.GroupID]wire.Slot) 
 			missing.Err = err
 		}
 		if missing.Trimmed > missing.Snapshot {
-			return missing.Error(), nil
+			return missing.Error(), inaccessible(g, skipped(f, err))
 		}
 	}
 	return "", nil

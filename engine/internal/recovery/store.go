@@ -71,7 +71,7 @@ func (c *Settings) checkpointOf(g wire.GroupID, mark string) (*snapshot.File, er
 	switch last := c.lastCommit(g); {
 	case why == nil && own == m:
 		return f, nil
-	case transient.Of(why) != transient.None, errors.Is(why, snapshot.ErrVersion):
+	case transient.Inaccessible(why), errors.Is(why, snapshot.ErrVersion):
 		return nil, why
 	case m.Cluster != c.Cluster || m.Node != c.Node || m.Group != g:
 		why = fmt.Errorf("it belongs to another node: its mark is %q", mark)
@@ -88,7 +88,7 @@ func (c *Settings) checkpointOf(g wire.GroupID, mark string) (*snapshot.File, er
 	if err == nil && snap.Meta.Slot >= m.Slot {
 		return nil, nil
 	}
-	if transient.Of(err) != transient.None {
+	if err := inaccessible(g, skipped(snap, err)); err != nil {
 		return nil, err
 	}
 	return nil, c.unusableStore(g, why)
@@ -128,6 +128,9 @@ func (l *Loader) loadStore(g wire.GroupID, sm api.DiskStateMachine, applier Appl
 
 // missing returns the error for group g, whose log begins after the state that was loaded.
 func (l *Loader) missing(g wire.GroupID, r *loadedGroup) error {
+	if err := inaccessible(g, r.refused); err != nil {
+		return err
+	}
 	e := &api.MissingError{Group: g, Trimmed: r.trimmed, Snapshot: r.slot, Err: r.refused}
 	switch {
 	case r.onDisk && r.refused == nil:

@@ -1,7 +1,9 @@
 package recovery
 
 import (
+	"cmp"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -9,10 +11,11 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/wire"
 )
 
-// An unattended node gives up a damaged log by itself, but only while its cluster has a leader without it. Otherwise
-// several logs may be damaged, and an operator needs each in its place to repair the others (F24).
+// An unattended node gives up a damaged log by itself, but only once a recovery quorum of intact members has answered.
+// Otherwise several logs may be damaged, and an operator needs each in its place to repair the others (F24).
 
 const (
 	leaderWait = 3 * time.Second // the damaged node may have been the leader a moment ago
@@ -42,12 +45,36 @@ func (l *Loader) MayRejoinUnattended(seeds []string) bool {
 	if !dir.situation(l.Settings).CanRejoin() {
 		return false
 	}
-	return l.awaitWelcomes(append(l.peerAddrs(dir), seeds...), l.othersHaveLeader)
+	return l.awaitWelcomes(append(l.peerAddrs(dir), seeds...), l.haveRecoveryQuorum)
 }
 
-// othersHaveLeader reports whether one of the peers names a leader other than this node.
-func (l *Loader) othersHaveLeader(peers []peerWelcome) bool {
-	return slices.ContainsFunc(peers, func(w peerWelcome) bool { return w.Leader != 0 && w.Leader != l.Node })
+// haveRecoveryQuorum reports whether the intact peers form a recovery quorum of the members that each of them names.
+func (l *Loader) haveRecoveryQuorum(peers []peerWelcome) bool {
+	intact := map[wire.NodeID]peerWelcome{}
+	for _, w := range peers {
+		if w.intact() && w.Leader != l.Node && w.Node != l.Node {
+			intact[w.Node] = w
+		}
+	}
+	for _, w := range intact {
+		missing := paxos.Config{Nodes: slices.Collect(maps.Keys(w.Members)), Quorums: l.Quorums}.HealQuorum()
+		for id := range w.Members {
+			if _, ok := intact[id]; ok {
+				missing--
+			}
+		}
+		if missing > 0 {
+			return false
+		}
+	}
+	return len(intact) > 0
+}
+
+// intact reports whether the peer leads or follows a leader, and could answer a recovery request. Builds up to 801ef620 do
+// not set Recovering, but they neither lead nor forward while group 1 recovers.
+func (w peerWelcome) intact() bool {
+	active := w.Leader == w.Node || w.Forwards
+	return active && !w.Recovering && w.Short == ""
 }
 
 // A Greeter is a simulated transport that stands in for client connections to the peers.
@@ -62,13 +89,15 @@ func (l *Loader) awaitWelcomes(addrs []string, enough func([]peerWelcome) bool) 
 	for end := time.Now().Add(leaderWait); ; time.Sleep(leaderPoll) {
 		var answering []string
 		var answers []peerWelcome
-		for _, addr := range addrs {
+		for i := 0; i < len(addrs); i++ {
+			addr := addrs[i]
 			w, err := l.welcomeOf(addr)
 			if err != nil {
 				continue
 			}
 			answering = append(answering, addr)
 			answers = append(answers, w)
+			addrs = l.withMembers(addrs, w)
 			if enough(answers) {
 				return true
 			}
@@ -78,6 +107,16 @@ func (l *Loader) awaitWelcomes(addrs []string, enough func([]peerWelcome) bool) 
 			return false
 		}
 	}
+}
+
+// withMembers adds the addresses of the members that w names, because a damaged log may not know them all.
+func (l *Loader) withMembers(addrs []string, w peerWelcome) []string {
+	for _, id := range slices.Sorted(maps.Keys(w.Members)) {
+		if addr := cmp.Or(l.PeerAddrs[id], w.Members[id]); id != l.Node && !slices.Contains(addrs, addr) {
+			addrs = append(addrs, addr)
+		}
+	}
+	return addrs
 }
 
 // welcomeOf returns the answer of the node at addr, if that node has this node's cluster UUID.
