@@ -41,6 +41,7 @@ func (n *Node) health() *health.Report {
 		r.Changed = r.Changed || p.Changed && p.Newest().Has(n.c.Node)
 		r.NeedsAll = r.NeedsAll || g.loop.Situation().NeedsAll
 		r.LogLost = r.LogLost || g.loop.LogLost()
+		g.addQuorums(&r.Quorums)
 		if g.store != nil { // so that the report does not call a node ready whose files were just deleted
 			g.applier.Scrub(g.store.Missing, false)
 		}
@@ -53,6 +54,7 @@ func (n *Node) health() *health.Report {
 		})
 	}
 	wait.Wait()
+	r.Unsaved = slices.ContainsFunc(n.groups, func(g *Group) bool { return g.applier.StoreLost() != nil })
 	lags := n.lags()
 	for i, id := range peers {
 		r.Links[i].Lag = lags[id]
@@ -66,6 +68,28 @@ func (n *Node) health() *health.Report {
 		r.NotReady = err.Error()
 	}
 	return r
+}
+
+// addQuorums adds the group's configurations, and the result of a removal that is not chosen yet. An addition that is not
+// chosen yet needs no entry: it waits for its node, which then supplies the one more vote that a quorum may need.
+func (g *Group) addQuorums(all *health.Quorums) {
+	add := func(m *wire.Membership, without wire.NodeID) {
+		var voters []wire.NodeID
+		for _, member := range m.Members {
+			if member.Node != without {
+				voters = append(voters, member.Node)
+			}
+		}
+		q := g.node.c.Quorums.Of(len(voters))
+		all.Add(health.Quorum{Voters: voters, Needed: max(q.Prepare, q.Accept)})
+	}
+	members := g.loop.Members()
+	for i := range members.Configs {
+		add(&members.Configs[i], 0)
+	}
+	if change := g.loop.Changing(); change != nil {
+		add(members.Newest(), change.Remove)
+	}
 }
 
 // peers returns the other members and read replicas of all groups, in ascending order.

@@ -22,6 +22,11 @@ type Report struct {
 	// LogLost reports that the node recovers after it has set its log aside, so no operator can vouch for it.
 	LogLost bool `json:"log_lost,omitempty"`
 
+	// Quorums lists the configurations that the groups have or are changing to. Builds up to v0.6.0 omit it.
+	Quorums Quorums `json:"quorums,omitempty"`
+	// Unsaved reports that files of a store are gone, so that the state may exist only in the running process.
+	Unsaved bool `json:"unsaved,omitempty"`
+
 	Store  Store  `json:"store,omitzero"`
 	Memory Memory `json:"memory,omitzero"`
 }

@@ -47,8 +47,7 @@ type Status struct {
 
 	tls       string // the --tls value to use in suggested commands
 	seen      *inspection
-	linkEnds  map[Finding][]wire.NodeID // the two nodes of each finding about a link
-	unsettled bool                      // a problem may be transient, so it is worth asking the nodes again
+	unsettled bool // a problem may be transient, so it is worth asking the nodes again
 }
 
 // Member is the observed state of one member.
@@ -69,6 +68,7 @@ type Member struct {
 	Store      health.Store   `json:"store,omitzero"`   // the size of the node's state; older builds omit it
 
 	refuses   bool // the node is running but rejected our connection
+	absent    bool // no process listens at its address
 	foreign   bool // the node's cluster UUID is not the cluster's
 	auxiliary bool
 	groups    *engine.GroupsStatus
@@ -171,6 +171,7 @@ func diagnose(found *admin.Found, seen *inspection, id wire.ClusterID, tls strin
 			}
 		}
 		if m.Err != nil {
+			member.absent = isAbsent(m.Err)
 			member.Error, member.refuses = m.Why(), errors.As(m.Err, new(*transport.DeniedError)) || errors.Is(m.Err, transport.ErrNoTLS)
 		} else {
 			member.Status, member.Lag = &m.Status, lag(&m.Status, leader, chosen)

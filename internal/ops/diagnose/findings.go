@@ -152,7 +152,7 @@ func (s *Status) memberFindings(m *Member) (all []Finding) {
 	add(st.Removed, "stop its process", "is no longer a member")
 	follows := st.Leader == s.Leader || s.Leader == 0 || st.Suspect != ""
 	add(!follows && st.Mode != "basic", "check the connections between it and the leader: its log names the peers that it cannot reach", "does not follow the leader")
-	add(follows && (m.Lag > max(lagThreshold, 4*wire.Slot(st.Window)) || m.LagSeconds >= lagSeconds),
+	add(follows && m.lags(),
 		"check again: the lag should shrink. If it grows, the node's disk or network is too slow",
 		"lags by %s slots%s", units.Count(float64(m.Lag)), m.lagTime())
 	if g := m.groups; g != nil {
@@ -168,6 +168,11 @@ func (s *Status) memberFindings(m *Member) (all []Finding) {
 		"has %s left on its disk, and should have %s; the snapshot for a backup or a peer needs %s",
 		units.Bytes(float64(st.DiskFree)), units.Bytes(float64(needed)), units.Bytes(float64(snapshot)))
 	return all
+}
+
+// lags reports whether a node that answers is further behind than a busy leader's followers usually are.
+func (m *Member) lags() bool {
+	return m.Lag > max(lagThreshold, 4*wire.Slot(m.Status.Window)) || m.LagSeconds >= lagSeconds
 }
 
 // refuses reports whether the leader rejects commands because its log is full.

@@ -14,7 +14,6 @@ import (
 // linkFindings returns one finding for each pair of nodes that is not connected in both directions. Two followers
 // exchange almost nothing, but they need their link as soon as the leader stops.
 func (s *Status) linkFindings() (all []Finding) {
-	s.linkEnds = map[Finding][]wire.NodeID{}
 	nodes := s.inspectedNodes()
 	for i := range nodes {
 		for j := range i {
@@ -40,7 +39,6 @@ func (s *Status) linkFindings() (all []Finding) {
 				}
 			}
 			if f.What = strings.Join(problems, "\n"); f.What != "" {
-				s.linkEnds[f] = []wire.NodeID{a.Node, b.Node}
 				all = append(all, f)
 			}
 		}

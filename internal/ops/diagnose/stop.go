@@ -1,25 +1,205 @@
 package diagnose
 
 import (
+	"errors"
 	"fmt"
+	"net"
 	"slices"
+	"strings"
+	"syscall"
 
+	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/base/plaintext"
+	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// CheckStop returns the reason why node id must not be stopped now, or nil if it may be. The node's own problems don't
-// count, so that a broken node can be restarted. A healthy cluster that can never spare a node is no reason to wait.
+// CheckStop returns the reason why node id must not be stopped now, or nil if it may be. It asks only whether the node
+// would start again, and whether a quorum remains. Other findings don't count, because their remedy may be a restart.
 func (s *Status) CheckStop(id wire.NodeID) error {
-	if !slices.ContainsFunc(s.all(), func(m Member) bool { return m.Node == id }) {
+	m := s.member(id)
+	if m == nil {
 		return fmt.Errorf("the cluster has no node %d", id)
 	}
-	for _, f := range s.Attention {
-		if f.Node != id && !slices.Contains(s.linkEnds[f], id) {
-			return fmt.Errorf("do not stop node %d yet: %s", id, f.What)
-		}
+	why := s.whyNoRestart(m)
+	if why == "" && s.mayBeVoting(m) {
+		why = s.whyNoQuorum(m)
 	}
-	if s.State != StateOK && !s.isReadReplica(id) && len(s.Members) <= s.needed() {
-		return fmt.Errorf("do not stop node %d yet: the other members do not form a quorum", id)
+	if why != "" {
+		return fmt.Errorf("do not stop node %d yet: %s", id, plaintext.WithoutPackages(why))
 	}
 	return nil
+}
+
+// member returns the member or read replica with the given ID, or nil.
+func (s *Status) member(id wire.NodeID) *Member {
+	all := s.all()
+	if i := slices.IndexFunc(all, func(m Member) bool { return m.Node == id }); i >= 0 {
+		return &all[i]
+	}
+	return nil
+}
+
+// whyNoRestart returns why a node would not come back after a stop, or "" if no reason is known.
+func (s *Status) whyNoRestart(m *Member) string {
+	if !m.Answers {
+		return ""
+	}
+	switch c := m.Status.Certificate; {
+	case m.report != nil && m.report.Unsaved:
+		return "files of its store are gone, and it has yet to save its state"
+	case c == nil:
+	case c.Refused != "":
+		return "it would not start with its renewed certificate: " + c.Refused
+	case c.Problem != "":
+		return "it would not start with its certificate: " + c.Problem
+	case len(s.distrusting(c.Chain)) > 0:
+		return "it could not connect again: its certificate is not trusted by " + strings.Join(s.distrusting(c.Chain), ", ")
+	}
+	return ""
+}
+
+// mayBeVoting reports whether any quorum may depend on a node now. If none does, stopping the node takes nothing away.
+func (s *Status) mayBeVoting(m *Member) bool {
+	switch {
+	case !m.Answers:
+		return !s.isDown(m)
+	case m.foreign, m.waits(), m.Status.Waiting != "":
+		return false
+	case m.groups != nil:
+		return m.groups.Suspect < len(m.groups.Leaders)
+	}
+	return m.Status.Suspect == ""
+}
+
+// isDown reports whether a node that does not answer is known to take no part. It may only be cut off from this machine.
+func (s *Status) isDown(m *Member) bool {
+	missed := false
+	for _, peer := range s.inspectedNodes() {
+		l, known := peer.link(m.Node)
+		if known && l.Error == "" {
+			return false
+		}
+		missed = missed || known
+	}
+	silent := 0 // these members may form a quorum on the other side of a partition
+	for _, peer := range s.Members {
+		if !peer.Answers && !peer.absent {
+			silent++
+		}
+	}
+	return missed && !m.refuses && (m.absent || silent < s.needed())
+}
+
+// isAbsent reports whether an error from dialing says that no process listens at the address.
+func isAbsent(err error) bool {
+	lookup, ok := errors.AsType[*net.DNSError](err)
+	return ok && lookup.IsNotFound || errors.Is(err, syscall.ECONNREFUSED)
+}
+
+// whyNoQuorum returns why some group would lack a quorum without node m, or "" if every group keeps one.
+func (s *Status) whyNoQuorum(m *Member) string {
+	quorums, complete := s.quorums()
+	if !complete {
+		return "a membership change is in progress, and older builds do not report its quorums"
+	}
+	for _, q := range quorums {
+		if !slices.Contains(q.Voters, m.Node) {
+			continue
+		}
+		needed := q.Needed
+		if len(quorums) == 1 && len(q.Voters) <= smallCluster && m.Answers {
+			needed = len(q.Voters) - 1 // such a cluster can never spare a member, so waiting would not help
+		}
+		able, problems := s.ableVoters(q.Voters, m.Node)
+		if len(able) >= needed {
+			if needed == 0 || canElect(able, needed) {
+				continue
+			}
+			problems = append(problems, "no remaining node that can lead is connected with enough others")
+		}
+		what := fmt.Sprintf("the other members do not form a quorum, which takes %d of %s", q.Needed, admin.NodeList(q.Voters))
+		return strings.Join(append([]string{what}, problems...), "; ")
+	}
+	return ""
+}
+
+// quorums returns every configuration that a group has or is changing to, and whether the nodes have reported all of them.
+func (s *Status) quorums() (all health.Quorums, complete bool) {
+	surveyed := health.Quorum{Needed: s.needed()}
+	for _, m := range s.Members {
+		surveyed.Voters = append(surveyed.Voters, m.Node)
+	}
+	all.Add(surveyed)
+	unfinished := s.Groups != nil && len(s.Groups.Unfinished) > 0
+	complete = true
+	for _, m := range s.inspectedNodes() {
+		leads := m.Node == s.Leader || m.Leads > 0
+		switch {
+		case !leads && s.whyUnable(&m) != "": // its configurations may be long outdated
+		case m.report == nil:
+			complete = complete && !unfinished
+		case m.report.Quorums == nil:
+			changing := slices.ContainsFunc(m.report.Groups, func(g health.Group) bool { return g.Changing })
+			complete = complete && !unfinished && !changing
+		default:
+			for _, q := range m.report.Quorums {
+				all.Add(q)
+			}
+		}
+	}
+	return all, complete
+}
+
+// ableVoters returns the voters, other than the one to be stopped, that a quorum can rely on. It says why it omits the rest.
+func (s *Status) ableVoters(voters []wire.NodeID, stopped wire.NodeID) (able []*Member, problems []string) {
+	for _, id := range voters {
+		m := s.member(id)
+		switch why := s.whyUnable(m); {
+		case id == stopped:
+		case why == "":
+			able = append(able, m)
+		default:
+			problems = append(problems, fmt.Sprintf("node %d %s", id, why))
+		}
+	}
+	return able, problems
+}
+
+// whyUnable returns why a quorum cannot rely on a node in every group, or "" if it can. m is nil for an unknown node.
+func (s *Status) whyUnable(m *Member) string {
+	switch {
+	case m == nil, m.reportErr != nil:
+		return "could not be checked"
+	case !m.Answers:
+		return "does not answer"
+	case m.foreign:
+		return "belongs to another cluster"
+	case m.recovery().Suspect, m.waits(), m.Status.Waiting != "", m.Status.WriteNanos > int64(writeHung):
+		return "does not vote"
+	case s.Groups != nil && slices.Contains(s.Groups.Fewer, m.Node):
+		return "lacks some groups"
+	case m.Status.LogFull, m.groups != nil && m.groups.LogFull > 0:
+		return "has a full log"
+	case m.Status.Busy != "", m.report != nil && busyGroup(m) != "":
+		return "has a state machine that hangs"
+	case m.report != nil && m.report.NotReady != "":
+		return "is not ready: " + m.report.NotReady
+	case m.lags(), m.report == nil && m.Status.Leader == 0:
+		return "has not caught up"
+	}
+	return ""
+}
+
+// canElect reports whether one of the nodes can lead, and is connected in both directions with a quorum of them.
+func canElect(nodes []*Member, needed int) bool {
+	return slices.ContainsFunc(nodes, func(leader *Member) bool {
+		votes := 0
+		for _, m := range nodes {
+			if m == leader || linkBetween(leader, m).Error == "" && linkBetween(m, leader).Error == "" {
+				votes++
+			}
+		}
+		return votes >= needed && !leader.auxiliary
+	})
 }

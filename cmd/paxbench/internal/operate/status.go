@@ -43,8 +43,9 @@ connected in both directions, their state hashes are equal, and the quorums leav
 or two members can never spare one; status says so, and exits with 0 if all else is well. It also says what it could not
 check, for example on nodes that run an older build.
 
-With --may-stop, the problems of that node do not count, so exit code 0 means that this one node may be stopped. Give
---targets the addresses of several nodes, because that node may be down.
+With --may-stop, exit code 0 means that this one node may be stopped: it reports nothing that would keep it from starting
+again, and every group keeps a quorum of ready, connected nodes. A node that is down or does not vote takes nothing
+from a quorum. Other problems do not count. Give --targets the addresses of several nodes, because that node may be down.
 
 LAG is the number of chosen slots that a node has not applied. From one second on, it also shows how long ago the
 oldest of them was chosen. SNAPSHOT is the slot and size of the newest snapshot, and LOG is the size of the log files.
