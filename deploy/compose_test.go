@@ -128,7 +128,7 @@ func (o *operator) expect(old int) {
 			limited++
 		}
 	}
-	if limited < 3-old { // v0.5.0 does not look for the limit
+	if limited < 3 {
 		o.t.Fatalf("only %d nodes know their memory limit", limited)
 	}
 }
