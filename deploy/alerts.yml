@@ -126,6 +126,12 @@ groups:
         annotations:
           summary: Node {{ $labels.node }} of cluster {{ $labels.cluster }} cannot write snapshots
           description: The node's log output gives the reason. Without snapshots the write-ahead log keeps growing, and commands are rejected once it reaches its limit.
+      - alert: PaxbenchNodeRepaired
+        expr: paxbench_repairs_unreviewed > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.node }} of cluster {{ $labels.cluster }} has set damaged data aside, or recovered lost data
+          description: "Run 'paxbench status' to see what happened, and check the node's disk. The alert ends when you delete the files that status names."
       - alert: PaxbenchManyElections
         expr: sum by (cluster) (increase(paxbench_elections_won_total[10m])) > 3 * max by (cluster) (paxbench_groups)
         labels: {severity: warning}

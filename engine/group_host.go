@@ -133,6 +133,9 @@ func (h groupHost) Recovering(on bool) {
 	} else {
 		h.g.node.admission.Recovered(h.g.id, h.g.loop.LossesHandled())
 	}
+	if on || !h.AnyRecovering() {
+		h.g.node.repairs.Recovering(on)
+	}
 }
 
 func (h groupHost) NextUUID() (uint64, wire.FoundingStep) { return h.g.node.admission.NextUUID(h.g.id) }

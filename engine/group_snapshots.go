@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/paxbench/paxbench/engine/internal/flow"
+	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
@@ -46,6 +47,7 @@ func (g *Group) newSnapshots() *snapshotter.Keeper {
 	return snapshotter.New(snapshotter.Config{
 		FS: c.SnapshotFS, Dir: c.snapDir(), Cluster: c.Cluster, Group: g.id, SizeMax: c.SnapshotMaxSize,
 		First: c.firstSnapshotBytes(), Every: c.SnapshotBytes, EveryMax: c.snapshotBytesMax(), Retain: c.RetainBytes,
+		Replaced:     func() { g.node.repairs.Note(recovery.RepairedSnapshot) },
 		PinMax:       pinFactor * c.RetainBytes,
 		SlotBytesMin: c.slotBytesMin(), StateBytes: g.stateBytes,
 		ChunkItems: l.ReceiverItems, ChunkBytes: l.ReceiverBytes, ChunkMemory: g.node.budget().Chunks, Log: g.log,

@@ -68,6 +68,7 @@ type Node struct {
 
 	waiting       waiting
 	fileFacts     fileFacts
+	repairs       *recovery.Repairs
 	joining       atomic.Error // why Config.JoinVia has not made the node a member yet, or nil
 	certificate   certificateWatch
 	writing       aligned.Int64 // nanotime at which the current log write began, or 0

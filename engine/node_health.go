@@ -54,6 +54,7 @@ func (n *Node) health() *health.Report {
 		})
 	}
 	wait.Wait()
+	r.Repairs = n.repairs.Found()
 	r.Unsaved = slices.ContainsFunc(n.groups, func(g *Group) bool { return g.applier.StoreLost() != nil })
 	lags := n.lags()
 	for i, id := range peers {

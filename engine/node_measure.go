@@ -99,6 +99,8 @@ func (n *Node) Measurements() []Measurement {
 	m := measurements{}
 	n.measureGroups(&m)
 	n.measureNode(&m)
+	m.gauge("repairs_unreviewed", float64(len(n.repairs.Found())),
+		"Repairs of this node's data, such as a log set aside, whose files the operator has yet to delete.")
 	n.measureStores(&m)
 	n.measureMemory(&m)
 	n.measureMismatches(&m)

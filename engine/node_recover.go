@@ -63,6 +63,7 @@ func (n *Node) load() ([]*paxos.State, error) {
 	}
 	c := &n.c
 	startsAlone := c.Unattended && c.Bootstrap && !c.Join
+	toldToRejoin := c.Rejoin
 	l := &recovery.Loader{
 		Settings: *c.settings(), Bootstrap: c.Bootstrap, Rejoin: c.Rejoin, Unattended: c.Unattended,
 		AcceptTornTail: c.AcceptTornTail, StrictTornTail: c.StrictTornTail, Tuning: n.walConfig(),
@@ -99,6 +100,7 @@ func (n *Node) load() ([]*paxos.State, error) {
 	for _, g := range n.groups {
 		g.loop.SetLogLost(l.Evidence.Verdict() == doubt.Lost)
 	}
+	n.repairs = l.OpenRepairs(toldToRejoin)
 	n.moved = l.Evidence.Has(doubt.SawMove)
 	n.admission.Loaded(admission.StateOf(l.Evidence.Verdict()))
 	return states, nil

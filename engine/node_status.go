@@ -53,7 +53,7 @@ type NodeStatus struct {
 }
 
 // fileFacts caches the disk space for status requests. Because a file system may hang, a separate goroutine refreshes
-// the cache. That goroutine also rechecks the node's certificate.
+// the cache. That goroutine also rechecks the node's certificate, and the files that repairs have left.
 type fileFacts struct {
 	asking     atomic.Bool
 	free, size aligned.Int64
@@ -84,6 +84,7 @@ func (f *fileFacts) ask(n *Node) {
 		f.free.Store(free)
 		f.size.Store(size)
 	}
+	n.repairs.Refresh()
 	n.refreshCertificate()
 }
 

@@ -130,6 +130,7 @@ func TestStoresDeletedWhileRunning(t *testing.T) {
 			if fmt.Sscan(c.count(), &after); after != before+1 {
 				t.Errorf("command %d followed command %d", after, before)
 			}
+			c.reviewRepair(c.Nodes[1], "repaired-store")
 		}))
 	}
 }
@@ -170,6 +171,9 @@ func TestScrubAndRebuild(t *testing.T) {
 	for range 2 {
 		if why := c.Start(2).Group(1).Status().Suspect; why != "" {
 			t.Fatalf("the node does not vote: %s", why)
+		}
+		if found := c.Nodes[2].repairs.Found(); len(found) != 1 || found[0].Files != c.storeFile(2, "*.lost") {
+			t.Errorf("the node reports the repairs %v", found)
 		}
 		want := c.count() // a cluster of two needs the node's vote
 		if err := c.Nodes[2].Group(1).ReadBarrier(t.Context()); err != nil {

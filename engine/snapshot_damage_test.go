@@ -94,4 +94,5 @@ func testDamagedSnapshotIsReplacedAfterStart(t *testing.T) {
 		f, err := snapshot.Latest(nil, dir, 77, 1)
 		return err == nil && f.Meta.Slot >= damagedSlot && len(f.Refused) == 0
 	})
+	c.reviewRepair(c.Nodes[1], "repaired-snapshot")
 }

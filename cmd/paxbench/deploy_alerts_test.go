@@ -36,6 +36,7 @@ func TestDeployedAlertsSeeMissingPods(t *testing.T) {
 		{"all is well", 3, 2, false, ""},
 		{"a member was removed", 2, 1, false, ""},
 		{"replicas diverge", 3, 2, false, "PaxbenchReplicasDiverged"},
+		{"a node has set its log aside", 3, 2, false, "PaxbenchNodeRepaired"},
 		{"one pod is gone", 2, 2, false, "PaxbenchNodesMissing"},
 		{"one pod of an older build is gone", 2, 0, false, "PaxbenchNodesMissing"},
 		{"all pods are gone", 0, 2, false, "PaxbenchAllDown"},
@@ -57,6 +58,9 @@ func TestDeployedAlertsSeeMissingPods(t *testing.T) {
 		}
 		if x.alert == "PaxbenchReplicasDiverged" {
 			series("divergent_replicas", 7, 1, 0, 1)
+		}
+		if x.alert == "PaxbenchNodeRepaired" {
+			series("repairs_unreviewed", 7, 1, 0, 1)
 		}
 		if x.neighbour {
 			series("ready", 8, 1, 1, 1)

@@ -51,6 +51,7 @@ const (
 	AwaitsMembers    // it is empty, and initial members have yet to say whether they have data
 	AwaitsQuorum     // it is empty, its cluster has data, and too few peers have answered
 	AwaitsRestored   // it was restored from a backup, and other initial members have yet to answer
+	Repaired         // it has repaired its data, and left the files Case.Path
 
 	// The node does not run.
 	Down        // it does not answer, for an unknown reason

@@ -90,6 +90,8 @@ func (c Case) steps() []Step {
 		return []Step{{Always, Wait}, {RestoredWithout, JoinAsNew}, {MajorityLost, Refound}}
 	case AwaitsRestored:
 		return either(RestoreOthers)
+	case Repaired:
+		return either(Review)
 
 	case Down:
 		return c.down()

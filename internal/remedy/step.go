@@ -66,6 +66,7 @@ const (
 	Replace          // remove the node, and add one with a new ID
 	RemoveStanding   // remove the file "standing"
 	RestoreOthers    // restore the same backup on the other initial members, and start them
+	Review           // find the cause of a repair, and delete the files that it has left
 
 	// These actions may lose acknowledged writes, unless the step's condition rules that out.
 	Bootstrap      // start as a new node

@@ -105,6 +105,8 @@ var actionTexts = [actions]string{
 		"with an empty directory and an ID that was never used",
 	RemoveStanding: "remove the file: the node is the only member of its cluster",
 	RestoreOthers:  "leave it running, and start the other initial members, after restoring the same backup on those that lack it",
+	Review: "find the cause in its output, and check its disk. Once status exits with 0, delete {path} on that node. After a " +
+		"divergence, keep a copy, because the files may hold writes that the others lack",
 
 	Bootstrap:      "start it with --start auto each time, or once with --bootstrap",
 	AcceptTornTail: "start once with --accept-torn-tail",

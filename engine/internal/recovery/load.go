@@ -82,6 +82,8 @@ type Loader struct {
 
 	log    *wal.Log
 	groups []loadedGroup
+
+	storeRepaired bool // a store had failed or was deleted, and no files were set aside
 }
 
 // loadedGroup holds the state read from disk for one group, from which its core is built.

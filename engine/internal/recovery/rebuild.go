@@ -49,6 +49,7 @@ func (l *Loader) rebuildStores() error {
 	}
 	peers := &donors{Loader: l, addrs: append(l.peerAddrs(dir), l.JoinVia...)}
 	defer peers.close()
+	l.storeRepaired = failed
 	for g := wire.GroupID(1); int(g) <= l.Groups; g++ {
 		var have, need wire.Slot
 		var damage error
@@ -74,6 +75,7 @@ func (l *Loader) rebuildStores() error {
 		if damage != nil {
 			l.Log.Warn("moving the damaged store aside; delete its *"+asideSuffix+" files once the node is ready",
 				"reason", damage)
+			l.storeRepaired = false
 			if err := l.moveAside(g); err != nil {
 				return err
 			}

@@ -101,6 +101,7 @@ func (l *Loader) loadStore(g wire.GroupID, sm api.DiskStateMachine, applier Appl
 	if err := l.DirFS().MkdirAll(dir); err != nil {
 		return false, fmt.Errorf("engine: make directory: %w", err)
 	}
+	l.storeRepaired = l.storeRepaired || l.storeDeleted(g)
 	mark, err := sm.Open(dir)
 	if err != nil {
 		return false, l.unusableStore(g, err)

@@ -59,6 +59,9 @@ type Config struct {
 	// StateBytes returns the size of a store's state. It may be nil.
 	StateBytes func() int64
 
+	// Replaced is called when a snapshot has been written in place of a damaged one. It may be nil.
+	Replaced func()
+
 	// SlotBytesMin is the least that a slot counts toward these sizes, which bounds the number of slots in the log.
 	SlotBytesMin int64
 

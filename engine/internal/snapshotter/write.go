@@ -162,6 +162,9 @@ func (j *Job) run() {
 		return // the file is complete, but another process may own the directory by now
 	}
 	log := c.Log.With("slot", uint64(j.meta.Slot))
+	if j.damaged > 0 && c.Replaced != nil {
+		c.Replaced()
+	}
 	k.Count.Written.Add(1)
 	k.clearFault("slot", uint64(j.meta.Slot))
 	k.used()

@@ -26,9 +26,17 @@ type Report struct {
 	Quorums Quorums `json:"quorums,omitempty"`
 	// Unsaved reports that files of a store are gone, so that the state may exist only in the running process.
 	Unsaved bool `json:"unsaved,omitempty"`
+	// Repairs lists the repairs whose files existed at the last status request.
+	Repairs []Repair `json:"repairs,omitempty"`
 
 	Store  Store  `json:"store,omitzero"`
 	Memory Memory `json:"memory,omitzero"`
+}
+
+// Repair is something that a node has done to its data. It is reported until the operator deletes its files.
+type Repair struct {
+	What  string `json:"what"`  // completes a sentence that begins with the node
+	Files string `json:"files"` // a pattern for the shell
 }
 
 // Memory is the use of a node's memory budget.

@@ -37,6 +37,8 @@ type Status struct {
 	ReadReplicas []Member    `json:"read_replicas,omitempty"` // nodes that do not vote
 	Attention    []Finding   `json:"attention,omitempty"`     // most severe first
 	Notes        []string    `json:"notes,omitempty"`         // information that requires no action
+	// Repairs lists what nodes have done to their data, until the operator has dealt with it. It does not affect State.
+	Repairs []Finding `json:"repairs,omitempty"`
 	// Groups is nil if the cluster has a single group. Otherwise Leader and Epoch describe group 1.
 	Groups *Groups `json:"groups,omitempty"`
 
@@ -192,6 +194,7 @@ func diagnose(found *admin.Found, seen *inspection, id wire.ClusterID, tls strin
 	s.Unchecked = s.uncheckedNodes()
 	s.Attention = s.findings(reached)
 	s.Notes = slices.Concat(s.Notes, s.slowDisks(), s.compactionNotes(), s.builds(), admin.AloneWarnings(all))
+	s.Repairs = s.repairs()
 	s.State = StateOK
 	switch {
 	case leader == 0 || s.refuses() || s.Groups != nil && len(s.Groups.Leaderless) > 0:

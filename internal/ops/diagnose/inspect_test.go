@@ -108,6 +108,11 @@ func TestStatusBlamesOddNode(t *testing.T) {
 			n[0].report.Links[1] = health.Link{Peer: 3, Error: "no", Addr: "wrong:1"} // so node 1 cannot recover
 			n[2].report.Links[0] = health.Link{Peer: 1, Error: "no", Reason: "forgotten_votes"}
 		}},
+		{"node 2 runs the older build: upgrade", []wire.NodeID{2}, func(m members, n nodes) {
+			m[0].Status.StateMachineVersionSupported = 1
+			n[0].report.Links[0] = health.Link{Peer: 2, Error: "no", Reason: "wrong_version"}
+			n[1].report.Links[0] = health.Link{Peer: 1, Error: "no", Reason: "wrong_version"}
+		}},
 		{"members remove 3", []wire.NodeID{3}, func(_ members, n nodes) {
 			n[0].report.Changed, n[2].report.Waits = true, "why"
 			n[0].report.Links[1] = health.Link{Peer: 3, Error: "no", Reason: "forgotten_votes"}
@@ -185,6 +190,9 @@ func TestStatusMayStopOne(t *testing.T) {
 		}},
 		{2, StateAttention, "No majority agrees", func(_ members, n nodes, _ *inspection) { sample(n[1]).Hash = 2 }},
 		{3, StateAttention, "node 2 has not reached the same slot", func(_ members, n nodes, _ *inspection) { sample(n[1]).Slot = 8 }},
+		{3, StateOK, "delete state/1/*.lost state/2/*.lost", func(_ members, n nodes, _ *inspection) {
+			n[1].report.Repairs = []health.Repair{{What: "x", Files: "state/1/*.lost"}, {What: "x", Files: "state/2/*.lost"}}
+		}},
 		{3, StateOK, "reports no hash", func(_ members, n nodes, _ *inspection) { n[1].report.Groups[0].Samples = nil }},
 		{3, StateAttention, "its cluster UUID is bb, not aa", func(_ members, n nodes, _ *inspection) { n[2].Founding = "bb" }},
 		{3, StateAttention, "x:1 belongs to another cluster", func(_ members, _ nodes, in *inspection) {

@@ -48,6 +48,9 @@ func (s *Status) Text() string {
 	default:
 		state += ", and any one node may be stopped"
 	}
+	if len(s.Repairs) > 0 {
+		state += "; review the REPAIRS below"
+	}
 	fmt.Fprintf(&b, "cluster %d: %s; %d of %d members answer; %s\n\n", s.Cluster, leads, answer, len(s.Members), state)
 	t := tabular.Table{
 		Head: []string{"NODE", "ADDRESS", "ROLE", "BUILD", "UP", "APPLIED", "LAG", "SNAPSHOT", "LOG", "DISK FREE"},
@@ -64,13 +67,8 @@ func (s *Status) Text() string {
 		t.Add(cells...)
 	}
 	b.WriteString(t.Text() + s.storeTable() + s.memoryText() + s.levelsText())
-	if len(s.Attention) > 0 {
-		b.WriteString("\nATTENTION\n")
-	}
-	for _, r := range s.Attention {
-		fmt.Fprintf(&b, "  %s\n    %s\n", strings.ReplaceAll(r.What, "\n", "\n  "),
-			strings.ReplaceAll(r.Do, "\n", "\n      "))
-	}
+	writeFindings(&b, "ATTENTION", s.Attention)
+	writeFindings(&b, "REPAIRS", s.Repairs)
 	if len(s.Unchecked) > 0 {
 		b.WriteString("\nNOT CHECKED\n  " + strings.Join(s.Unchecked, "\n  ") + "\n")
 	}
@@ -78,6 +76,15 @@ func (s *Status) Text() string {
 		fmt.Fprintf(&b, "\nnote: %s\n", n)
 	}
 	return b.String()
+}
+
+func writeFindings(b *strings.Builder, title string, findings []Finding) {
+	if len(findings) > 0 {
+		fmt.Fprintf(b, "\n%s\n", title)
+	}
+	for _, f := range findings {
+		fmt.Fprintf(b, "  %s\n    %s\n", strings.ReplaceAll(f.What, "\n", "\n  "), strings.ReplaceAll(f.Do, "\n", "\n      "))
+	}
 }
 
 // levelsText describes the levels and state machine versions, with one line for the nodes that have the same.
