@@ -82,3 +82,13 @@ func TestRecoveringNodeForgetsLeader(t *testing.T) {
 		t.Errorf("it names leader %d, and then %d", before, after)
 	}
 }
+
+// TestDeadlineIsNotPutOff lets two of three nodes return from a power loss, of which one reaches its deadline first. Its
+// second reply must not make the other one wait another ten election timeouts (docs/reference/faults.md F12).
+func TestDeadlineIsNotPutOff(t *testing.T) {
+	c := played(t, "cluster nodes=3; crash node=1; crash node=2; crash node=3; torn node=1; torn node=2; "+
+		"restart node=1; restart node=2; run ticks=2; tick node=1 count=100; run ticks=305").c
+	if why := c.node(2).r.Status().Suspect; why != "" {
+		t.Errorf("node 2 still recovers: %s", why)
+	}
+}

@@ -385,7 +385,8 @@ func (rc *recovery) onHealReply(m *wire.Message, from int) {
 		bestEffort && !rc.state.tornTail() || !bestEffort && !rc.incarnations.isCurrent(m, from) {
 		return
 	}
-	if !bestEffort && p.complete && rc.state.bestEffort.has(from) {
+	replaces := !bestEffort && p.complete && rc.state.bestEffort.has(from)
+	if replaces {
 		rc.state.bestEffort = rc.state.bestEffort.without(from)
 		p.restart(rc.learner.chosen + 1)
 	}
@@ -413,7 +414,9 @@ func (rc *recovery) onHealReply(m *wire.Message, from int) {
 	if !p.add(m) {
 		return
 	}
-	rc.state.lastReply = rc.now
+	if !replaces || !p.complete { // a peer that has meanwhile recovered must not put off our deadline
+		rc.state.lastReply = rc.now
+	}
 	switch {
 	case rc.promises.bytes() > rc.c.PromiseTotalMax: // catch up first, which makes the replies smaller
 		rc.promises.drop()
