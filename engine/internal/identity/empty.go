@@ -21,8 +21,19 @@ func (st *state) unverified() bool {
 	return st.empty && !st.recovering && !st.own.cleared && !st.joining
 }
 
-// missing returns the initial members that an unverified node is still waiting for.
+// missing returns the initial members that an unverified node is still waiting for. It waits for none once a recovery
+// quorum has shown a confirmed UUID, because it then has certainly lost its data.
 func (st *state) missing() (ids []wire.NodeID) {
+	const confirms = transport.Judges | transport.Closed
+	confirming := map[uint64]int{}
+	for _, s := range st.heard {
+		if hasData(s) && s.Flags&confirms == confirms {
+			confirming[s.Founding]++
+			if confirming[s.Founding] >= st.recoveryQuorum {
+				return nil
+			}
+		}
+	}
 	for _, id := range st.initialMembers {
 		if _, ok := st.heard[id]; !ok && id != st.node && st.unverified() {
 			ids = append(ids, id)

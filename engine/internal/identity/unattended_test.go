@@ -55,3 +55,18 @@ func TestUnattendedAfterLoss(t *testing.T) {
 		t.Errorf("with a peer on an older build: %v, recoveries %q", err, c.recoveries)
 	}
 }
+
+// TestEmptyNodeRecoversBesideDeadMember checks that an unattended node of five recovers from three peers. Only a node that
+// might bootstrap the cluster has to hear from all.
+func TestEmptyNodeRecoversBesideDeadMember(t *testing.T) {
+	vary(t, "waits for no one", func(x *situation) bool { return x.missing() == nil && recovers(x) }, func(x *situation) {
+		x.wipe()
+		x.initialMembers = []wire.NodeID{1, 2, 3, 4, 5}
+		x.recoveryQuorum = 3
+		x.s = answerOf(2, closed)
+		x.heard = map[wire.NodeID]transport.Standing{2: x.s, 3: answerOf(3, closed), 4: answerOf(4, closed)}
+	}, nil, changes{
+		"two answers": func(x *situation) { delete(x.heard, 4) },
+		"unconfirmed": func(x *situation) { x.heard[4] = answerOf(4, 0) },
+	})
+}
