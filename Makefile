@@ -42,14 +42,14 @@ RATES       := rate:16:300,rate:16:1000,rate:16:3000,rate:16:10000,rate:16:30000
 # The packages with goroutines or shared buffers; the race detector costs them the most and finds the most there.
 CORE := ./wire/... ./batching/... ./engine/...
 
-.PHONY: help build cross portable arm64 newcomer test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim search monkey mutants clauses survivors planted upgrade-test compose-test explore model bench run check results results-own results-systems results-conditions results-filled report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test tags clean
+.PHONY: help build cross portable arm64 newcomer test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim search monkey mutants clauses survivors recovery-mutants planted upgrade-test compose-test explore model bench run check results results-own results-systems results-conditions results-filled report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test tags clean
 
 # Each group of 'make help' has a title and a pattern for its targets. A target belongs to the first group that matches.
 HELP := Everyday=help|build|run|quick|test|lint|check|clean
 HELP += ;More tests=long|race|invariants|stress|pages|compat|actionlint|.*-test|.*-vet
 HELP += ;Other machines=cross|portable|arm64|newcomer
 HELP += ;Search for bugs=sim|search|explore|model|fuzz|monkey
-HELP += ;Test the tests=planted|mutants|clauses|survivors
+HELP += ;Test the tests=planted|.*mutants|clauses|survivors
 HELP += ;Measure=bench|compare.*|systems|groups|curve|peers.*
 HELP += ;Publish=results.*|report|tags
 HELP += ;Other=.*
@@ -225,6 +225,17 @@ survivors: ## like clauses, and then each survivor runs in the simulator (PACKAG
 	ulimit -d 6000000 || true; $(GO) test -count 1 -timeout 0 -v ./internal/test/mutate -args -only '$(ONLY)' \
 	  -clauses '$(or $(PACKAGES),engine/paxos engine/wal)' -budget $(or $(BUDGET),5s) \
 	  -schedules $(or $(SCHEDULES),500) -seed $(or $(SEED),1) -limit $(or $(LIMIT),0)
+
+# The files that decide who may vote and what is discarded.
+RECOVERY := paxos/(doubts|incarnation|recovery_.*|startup|torn_tail|vote_recovery)|doubt/doubt|admission/votes
+RECOVERY := $(RECOVERY)|identity/(copy|decide|empty|invitation|registry|starts|state|succession|voter)
+RECOVERY := $(RECOVERY)|recovery/(age|diverged|lastrun|load|open|rebuild|rejoin|store|unattended|verdict)
+RECOVERY := $(RECOVERY)|wal/(rejoin|suspect|unfinished)|transient/access
+RECOVERY_PACKAGES := engine/paxos engine/wal internal/base/doubt $(addprefix engine/internal/,admission identity recovery transient)
+
+recovery-mutants: ## like clauses, for each condition, bound and loop of recovery (PACKAGES=engine/paxos for one, THEN, ONLY, BUDGET)
+	ulimit -d 6000000 || true; $(GO) test -count 1 -timeout 0 -v ./internal/test/mutate -args -only '$(ONLY)' \
+	  -clauses '$(or $(PACKAGES),$(RECOVERY_PACKAGES))' -conditions '/($(RECOVERY))\.go$$' -then '$(THEN)' -budget $(or $(BUDGET),2s)
 
 # These scopes do not fit in memory.
 BOUNDED := contest rival

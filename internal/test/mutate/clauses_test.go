@@ -7,7 +7,6 @@ import (
 	"flag"
 	"fmt"
 	"go/build"
-	"go/token"
 	"log"
 	"maps"
 	"math/rand/v2"
@@ -54,9 +53,11 @@ func clauseDropped(n int) bool {
 func withSwitches(src string, clauses []mutant, first int) string {
 	before, after := map[int]string{}, map[int]string{}
 	for i, m := range clauses { // an outer clause comes before the clauses in it
-		form := map[token.Token]string{token.LAND: ") || clauseDropped(%d))", token.LOR: ") && !clauseDropped(%d))"}[m.op]
-		before[m.from] += "(("
-		after[m.to] = fmt.Sprintf(form, first+i) + after[m.to]
+		for _, w := range m.switches() {
+			number := strings.NewReplacer("#N", strconv.Itoa(first+i))
+			before[w.from] += number.Replace(w.before)
+			after[w.to] = number.Replace(w.after) + after[w.to]
+		}
 	}
 	var out strings.Builder
 	for i := range len(src) + 1 {
@@ -83,6 +84,12 @@ func instrument(tmp string) (all []mutant) {
 			file := filepath.Join(dir, name)
 			src := string(must(os.ReadFile(file)))
 			found := clausesOf(file, src)
+			if *conditions != "" {
+				if !must(regexp.MatchString(*conditions, file)) {
+					continue
+				}
+				found = conditionsOf(file, src)
+			}
 			write(file, withSwitches(src, found, len(all)+1))
 			all = append(all, found...)
 		}
@@ -176,7 +183,7 @@ func (m mutant) function() string { return functionName.ReplaceAllString(m.src[:
 
 // key returns the first three fields of the clause's line in survivors.txt.
 func (m mutant) key() [3]string {
-	return [3]string{m.file, m.function(), strings.Join(strings.Fields(m.src[m.from:m.to]), " ")}
+	return [3]string{m.file, m.function(), strings.Join(strings.Fields(m.src[m.from:m.to]+m.label()), " ")}
 }
 
 // proofs returns the entries of survivors.txt by mutant.key.
@@ -282,7 +289,7 @@ func TestSwitches(t *testing.T) {
 // TestSurvivorsExist checks that each proof is about exactly one clause, so that it excuses no other.
 func TestSurvivorsExist(t *testing.T) {
 	for key := range proofs("testdata/survivors.txt") {
-		all := clausesOf(key[0], string(must(os.ReadFile(filepath.Join("../../..", key[0])))))
+		all := conditionsOf(key[0], string(must(os.ReadFile(filepath.Join("../../..", key[0])))))
 		if n := len(slices.DeleteFunc(all, func(m mutant) bool { return m.key() != key })); n != 1 {
 			t.Errorf("survivors.txt: %d clauses match %q", n, key)
 		}

@@ -37,6 +37,7 @@ type mutant struct {
 	from, to  int
 	text      string
 	op        token.Token // the operator, && or ||, if the mutant drops one of its operands
+	wraps     []wrap      // the switch for a mutant of conditions_test.go, whose text only describes it
 }
 
 func (m mutant) String() string {
@@ -63,7 +64,7 @@ func mutants(file, src string) (all []mutant) {
 	add := func(at token.Pos, old, format string) {
 		if !strings.Contains(old, "plant.") {
 			from := int(at - 1)
-			all = append(all, mutant{file, src, from, from + len(old), strings.Replace(format, "%s", old, 1), 0})
+			all = append(all, mutant{file, src, from, from + len(old), strings.Replace(format, "%s", old, 1), 0, nil})
 		}
 	}
 	// drop makes an operand of op neutral, and keeps its variables in use. An operand that has the same operator is no
