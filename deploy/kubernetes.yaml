@@ -40,6 +40,18 @@ spec:
     - {name: http, port: 7002}
     - {name: kv-http, port: 8001}
 ---
+# Clients connect here. Unlike the service above, it leads only to pods that are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: paxbench-client
+  labels: {app: paxbench}
+spec:
+  selector: {app: paxbench}
+  ports:
+    - {name: paxbench, port: 7001}
+    - {name: kv-http, port: 8001}
+---
 # Evict only one node at a time. The next eviction waits until the previous node is voting again (/readyz).
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -1,10 +1,12 @@
 package engine
 
 import (
+	"context"
 	"errors"
 	"net"
 
 	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/internal/base/dns"
 )
 
 // rejoinsAfter reports whether a node that has failed to open with err tries again, as with Config.Rejoin.
@@ -14,7 +16,7 @@ func (n *Node) rejoinsAfter(err error) bool {
 		return false
 	}
 	l := recovery.Loader{Settings: *c.settings(), PeerAddrs: c.PeerAddrs, TLS: c.TLS, Greeter: c.greeter()}
-	return l.MayRejoinUnattended(c.JoinVia)
+	return l.MayRejoinUnattended(dns.Expand(context.Background(), c.JoinVia))
 }
 
 // greeter returns the transport if it is a simulator's, which can ask the peers without TCP. Otherwise it returns nil.

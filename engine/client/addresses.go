@@ -27,6 +27,7 @@ type entry struct {
 	direct     bool        // the cluster advertises this address for exactly one node, so it is not a load balancer's
 	balanced   bool        // different nodes have answered, as they do behind a load balancer
 	foreign    bool        // node belongs to another cluster, so this is not the address of the member with its ID
+	dials      uint        // selects which of a name's addresses the next dial tries first
 	repeats    int         // consecutive redials that reached the same node
 }
 
@@ -78,6 +79,16 @@ func (b *addressBook) adopt(members map[wire.NodeID]string) {
 func (b *addressBook) mayBalance(addr string) bool {
 	e := b.entries[addr]
 	return e != nil && !e.direct
+}
+
+// nextTurn counts a dial of addr, and returns the argument for dns.WithTurn.
+func (b *addressBook) nextTurn(addr string) uint {
+	if !b.mayBalance(addr) {
+		return 0
+	}
+	e := b.entries[addr]
+	e.dials++
+	return e.dials - 1
 }
 
 // prefer returns the address to dial for node id. An address in Config.Addrs wins if it is known to reach that node,

@@ -48,7 +48,7 @@ func (s *search) dial(addr string) {
 	if s.now < s.failures[addr].until {
 		return
 	}
-	p := &contact{addr: addr, dialing: true, since: s.now}
+	p := &contact{addr: addr, turn: s.book.nextTurn(addr), dialing: true, since: s.now}
 	s.contacts = append(s.contacts, p)
 	a := effect{kind: effectDial, contact: p, connect: s.c.DialTimeout, handshake: s.c.DialTimeout}
 	if s.c.adaptiveDial {

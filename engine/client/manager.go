@@ -7,6 +7,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/base/dns"
 )
 
 // manager is the client's background goroutine. It enforces timeouts, and connects the search to the clock, the network
@@ -237,7 +238,8 @@ func (m *manager) releaseTurn() {
 func (l *link) dial(connect, handshake time.Duration) {
 	c := l.c
 	defer c.running.Done()
-	conn, err := c.c.dial(c.ctx, l.addr, connect, handshake, func(conn connection) transport.SlowFrameHandler {
+	ctx := dns.WithTurn(c.ctx, l.contact.turn)
+	conn, err := c.c.dial(ctx, l.addr, connect, handshake, func(conn connection) transport.SlowFrameHandler {
 		l.conn = conn
 		c.mu.Lock()
 		c.links[l] = struct{}{}

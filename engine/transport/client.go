@@ -16,6 +16,7 @@ import (
 	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/internal/base/budget"
+	"github.com/paxbench/paxbench/internal/base/dns"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -406,7 +407,7 @@ func dialClient(ctx context.Context, addr string, c *Config, own Dialer) (raw ne
 	}
 	dialer := net.Dialer{Timeout: c.DialTimeout, Control: controlSocket(clientUserTimeout(c.WriteTimeout)),
 		KeepAliveConfig: keepAlive}
-	ends, err := resolve(ctx, c.lookup, addr)
+	ends, err := dns.Resolve(ctx, c.lookup, addr)
 	for _, end := range ends {
 		if raw, err = connect(ctx, &dialer, end); err == nil {
 			break
@@ -419,10 +420,10 @@ func dialClient(ctx context.Context, addr string, c *Config, own Dialer) (raw ne
 // the serve callback to get the handler for incoming frames. If the node rejects the connection, the handler's Closed
 // method receives a *DeniedError.
 func DialClient(ctx context.Context, addr string, cfg ClientConfig, serve func(*ClientConn) ClientHandler) (*ClientConn, error) {
-	return cfg.dial(ctx, addr, systemLookup, serve)
+	return cfg.dial(ctx, addr, dns.System, serve)
 }
 
-func (cfg ClientConfig) dial(ctx context.Context, addr string, names lookup,
+func (cfg ClientConfig) dial(ctx context.Context, addr string, names dns.Lookup,
 	serve func(*ClientConn) ClientHandler) (*ClientConn, error) {
 	d := Config{QueueItemsMax: cfg.QueueItemsMax, QueueBytesMax: cmp.Or(cfg.QueueBytesMax, 64<<20), DialTimeout: cfg.DialTimeout,
 		FrameTimeout: cfg.FrameTimeout, WriteTimeout: cfg.WriteTimeout, lookup: names}

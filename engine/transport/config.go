@@ -9,6 +9,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/paxbench/paxbench/internal/base/dns"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -104,7 +105,7 @@ type Config struct {
 	WriteTimeout time.Duration
 
 	nodeBudget
-	lookup     lookup        // resolves host names; the default is the system resolver
+	lookup     dns.Lookup    // resolves host names; the default is the system resolver
 	checkEvery time.Duration // interval of the liveness check; set only by tests
 }
 
@@ -167,7 +168,7 @@ func (c Config) withDefaults() Config {
 	c.RetryMax = max(c.RetryMax, c.RetryMin)
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	if c.lookup == nil {
-		c.lookup = systemLookup
+		c.lookup = dns.System
 	}
 	return c
 }

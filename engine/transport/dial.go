@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/base/dns"
 )
 
 // route is the list of addresses at which a link dials its peer. To change the list, the link replaces the route and
@@ -73,10 +73,6 @@ func (l *link) reroute(addrs []string) {
 	}
 }
 
-// lookupMax is the timeout for resolving a host name. It is long because the resolver waits 5 s by default for each
-// unresponsive name server, and may try several search domains.
-const lookupMax = 30 * time.Second
-
 // dialOnce connects to the route's current address and runs the handshake. It tries each IP address of the host. If all
 // fail, it advances the route to its next address.
 func (l *link) dialOnce(r *route) (*peerOut, error) {
@@ -117,7 +113,7 @@ func (l *link) resolve(r *route, addr string) (ends []string, err error) {
 // resolve resolves one of the route's addresses, using a cache. A result stays valid for the same duration as its
 // lookup took. Fast lookups are thus repeated for each connection, while a slow one does not delay every attempt. If
 // the last argument is true, an expired result is acceptable.
-func (r *route) resolve(ctx context.Context, lookup lookup, addr string, old bool) ([]string, error) {
+func (r *route) resolve(ctx context.Context, lookup dns.Lookup, addr string, old bool) ([]string, error) {
 	begin := monotonic()
 	r.mu.Lock()
 	n := r.names[addr]
@@ -125,7 +121,7 @@ func (r *route) resolve(ctx context.Context, lookup lookup, addr string, old boo
 	if n.ends != nil && (old || begin < n.until) {
 		return n.ends, nil
 	}
-	ends, err := resolve(ctx, lookup, addr)
+	ends, err := dns.Resolve(ctx, lookup, addr)
 	if err == nil {
 		now := monotonic()
 		r.mu.Lock()
@@ -133,39 +129,6 @@ func (r *route) resolve(ctx context.Context, lookup lookup, addr string, old boo
 		r.mu.Unlock()
 	}
 	return ends, err
-}
-
-// resolve returns the ip:port addresses for addr, which is a host:port. Its timeout is lookupMax. The dial timeout
-// would be too short for the resolver to give up on one name server and try the next.
-func resolve(ctx context.Context, lookup lookup, addr string) ([]string, error) {
-	host, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := netip.ParseAddr(host); err == nil || host == "" {
-		return []string{addr}, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, lookupMax)
-	defer cancel()
-	ips, err := lookup(ctx, host)
-	if err != nil {
-		return nil, err
-	}
-	ends := make([]string, len(ips))
-	for i, ip := range ips {
-		ends[i] = net.JoinHostPort(ip.Unmap().String(), port)
-	}
-	if len(ends) == 0 {
-		return nil, fmt.Errorf("transport: the name %q has no address", host)
-	}
-	return ends, nil
-}
-
-// lookup returns the IP addresses of a host.
-type lookup func(ctx context.Context, host string) ([]netip.Addr, error)
-
-func systemLookup(ctx context.Context, host string) ([]netip.Addr, error) {
-	return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 }
 
 // dialEnd connects to one resolved ip:port of addr and runs the handshake. If the peer rejects the handshake's version,

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/base/dns"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -145,7 +146,7 @@ func (t *TCP) AskAt(ctx context.Context, id wire.NodeID, addr string) (Standing,
 	if t.c.Standing == nil {
 		return Standing{}, errors.New("transport: the identity handshake is disabled")
 	}
-	ends, err := resolve(ctx, t.c.lookup, addr)
+	ends, err := dns.Resolve(ctx, t.c.lookup, addr)
 	if err != nil {
 		return Standing{}, err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/internal/adminapi/reconfig"
 	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/base/dns"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -24,7 +25,8 @@ type finder struct {
 	c Config
 
 	mu    sync.Mutex
-	addrs []string // Config.Via and every voter's address so far; one that fails moves to the end
+	via   []string // the addresses of Config.Via at the last lookup
+	addrs []string // via and every voter's address so far; one that fails moves to the end
 	conns map[string]*conn
 }
 
@@ -35,7 +37,21 @@ type conn struct {
 }
 
 func newFinder(c Config) *finder {
-	return &finder{c: c, addrs: slices.Clone(c.Via), conns: map[string]*conn{}}
+	return &finder{c: c, conns: map[string]*conn{}}
+}
+
+// resolve adds the addresses that Config.Via stands for now.
+func (f *finder) resolve(ctx context.Context) {
+	via := dns.Expand(ctx, f.c.Via)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.addrs = slices.DeleteFunc(f.addrs, func(a string) bool { return slices.Contains(f.via, a) && !slices.Contains(via, a) })
+	f.via = via
+	for _, addr := range via {
+		if !slices.Contains(f.addrs, addr) {
+			f.addrs = append(f.addrs, addr)
+		}
+	}
 }
 
 // find implements reconfig.Find for group g.

@@ -86,6 +86,7 @@ func (j *joiner) pending() (groups []wire.GroupID) {
 // even if that is not pending, so that a node that was removed halfway does not go on to join the other groups.
 func (j *joiner) attempt(ctx context.Context) error {
 	defer j.finder.disconnect()
+	j.finder.resolve(ctx)
 	if err := j.joinGroup(ctx, 1); err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/internal/base/dns"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -47,7 +49,7 @@ func (l *Loader) rebuildStores() error {
 	if dir.err != nil {
 		return dir.err
 	}
-	peers := &donors{Loader: l, addrs: append(l.peerAddrs(dir), l.JoinVia...)}
+	peers := &donors{Loader: l, addrs: append(l.peerAddrs(dir), dns.Expand(context.Background(), l.JoinVia)...)}
 	defer peers.close()
 	l.storeRepaired = failed
 	for g := wire.GroupID(1); int(g) <= l.Groups; g++ {

@@ -13,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/internal/notice"
+	"github.com/paxbench/paxbench/internal/base/dns"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -51,7 +52,8 @@ func (l localNode) query(ctx context.Context, g wire.GroupID, req []byte) ([]byt
 type remoteNodes struct {
 	config     client.Config
 	discovered func() []string
-	dialing    chan struct{} // holds a token while pick runs, and guards next
+	dialing    chan struct{}   // holds a token while pick runs, and guards next
+	dials      map[string]uint // by address; guarded by dialing
 	next       int
 
 	mu      sync.Mutex
@@ -62,7 +64,7 @@ type remoteNodes struct {
 func newRemoteNodes(c client.Config, discovered func() []string) *remoteNodes {
 	c.Addrs = slices.Clone(c.Addrs)
 	rand.Shuffle(len(c.Addrs), reflect.Swapper(c.Addrs))
-	return &remoteNodes{config: c, discovered: discovered, dialing: make(chan struct{}, 1)}
+	return &remoteNodes{config: c, discovered: discovered, dialing: make(chan struct{}, 1), dials: map[string]uint{}}
 }
 
 // addrs returns the addresses to try. Configured ones alternate with discovered ones, because a client behind a load
@@ -93,7 +95,10 @@ func (r *remoteNodes) pick(ctx context.Context) (node, error) {
 		return current, nil
 	}
 	addrs := r.addrs()
-	conn, err := client.NodeConfig{Addr: addrs[r.next%len(addrs)], Cluster: r.config.Cluster, TLS: r.config.TLS}.Dial(ctx)
+	addr := addrs[r.next%len(addrs)]
+	ctx = dns.WithTurn(ctx, r.dials[addr])
+	r.dials[addr]++
+	conn, err := client.NodeConfig{Addr: addr, Cluster: r.config.Cluster, TLS: r.config.TLS}.Dial(ctx)
 	if r.next++; err != nil {
 		return nil, err
 	}

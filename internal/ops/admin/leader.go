@@ -188,6 +188,7 @@ func (f *Found) answers(id wire.NodeID) bool {
 // too, because they may show that the leader is in another cluster. Later calls return as soon as the leader answers, so
 // that a hung member does not delay them.
 func (v *Surveyor) FindLeader(ctx context.Context, g wire.GroupID) (found *Conn, err error) {
+	v.expandTargets(ctx)
 	wait := askLimit
 	if deadline, ok := ctx.Deadline(); ok {
 		wait = min(wait, time.Until(deadline)/4)

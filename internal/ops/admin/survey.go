@@ -11,6 +11,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/base/dns"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -31,6 +32,14 @@ func (v *Surveyor) Bind(conns Conns) error {
 	return nil
 }
 
+// expandTargets makes every node behind a name a target. A bound surveyor keeps its targets, because it may be in
+// concurrent use.
+func (v *Surveyor) expandTargets(ctx context.Context) {
+	if !v.bound {
+		v.Addrs = dns.Expand(ctx, v.Addrs)
+	}
+}
+
 // clusterOf returns the UUID of the cluster that v is bound to, or else the largest cluster's.
 func (v *Surveyor) clusterOf(conns Conns) string { return cmp.Or(v.uuid, conns.Census().Largest()) }
 
@@ -47,6 +56,7 @@ var ErrForeign = errors.New("it belongs to another cluster with the same ID")
 // Survey asks the targets for their status and their members, and then the members that have not answered, at every
 // address reported for them.
 func (v *Surveyor) Survey(ctx context.Context) (*Survey, error) {
+	v.expandTargets(ctx)
 	var conns Conns
 	for next := v.Addrs; len(next) > 0; next = conns.pendingAddrs(v.clusterOf(conns)) {
 		conns = append(conns, v.connectAll(ctx, distinct(next), (*Conn).describe)...)

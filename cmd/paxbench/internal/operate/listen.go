@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"net/netip"
 	"strings"
 	"syscall"
 
+	"github.com/paxbench/paxbench/internal/base/dns"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"github.com/paxbench/paxbench/internal/ops/nodehttp"
 )
@@ -28,13 +28,13 @@ func (c *serveConfig) wildcardListenFlag() string {
 func (c *serveConfig) warnOfLoopback(at net.Addr, logger *slog.Logger) {
 	own := hostOf(c.Peers[c.Node])
 	tcp, ok := at.(*net.TCPAddr)
-	if !ok || !tcp.IP.IsLoopback() || !c.listenByPeers || isLoopback(own) {
+	if !ok || !tcp.IP.IsLoopback() || !c.listenByPeers || dns.IsLoopback(c.Peers[c.Node]) {
 		return
 	}
 	elsewhere := len(c.Peers) == 1
 	for _, addr := range c.Peers {
 		host := hostOf(addr)
-		elsewhere = elsewhere || host != own && !isLoopback(host)
+		elsewhere = elsewhere || host != own && !dns.IsLoopback(addr)
 	}
 	if elsewhere {
 		logger.Warn(fmt.Sprintf("other machines cannot reach this node: %q resolves to %v here; start it with %s, or "+
@@ -46,12 +46,6 @@ func (c *serveConfig) warnOfLoopback(at net.Addr, logger *slog.Logger) {
 func hostOf(addr string) string {
 	host, _, _ := net.SplitHostPort(addr)
 	return strings.ToLower(strings.TrimSuffix(host, "."))
-}
-
-// isLoopback reports whether host is a loopback address or a localhost name, without resolving it.
-func isLoopback(host string) bool {
-	ip, err := netip.ParseAddr(host)
-	return err == nil && ip.IsLoopback() || host == "localhost" || strings.HasSuffix(host, ".localhost")
 }
 
 // explainOpen adds a remedy to an error from opening the node's listen address or data directory.
