@@ -70,6 +70,7 @@ type Node struct {
 	fileFacts     fileFacts
 	repairs       *recovery.Repairs
 	joining       atomic.Error // why Config.JoinVia has not made the node a member yet, or nil
+	joiners       joiners
 	certificate   certificateWatch
 	writing       aligned.Int64 // nanotime at which the current log write began, or 0
 	syncedAt      aligned.Int64 // nanotime at which the last write and sync ended

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -218,11 +217,7 @@ func (n *Node) checkNewAddr(m wire.Member) error {
 	ask := func(do func(context.Context) (transport.Standing, error)) error {
 		ctx, cancel := n.within(addrCheckTimeout)
 		defer cancel()
-		_, err := do(ctx)
-		if no := (*transport.DeniedError)(nil); errors.As(err, &no) && no.Reason == transport.RejectVersion {
-			return nil // an older build answered, so the address is reachable
-		}
-		return err
+		return answered(do(ctx))
 	}
 	err := ask(func(ctx context.Context) (transport.Standing, error) { return n.tcp.AskAt(ctx, m.Node, m.Addr) })
 	if err == nil || ask(func(ctx context.Context) (transport.Standing, error) { return n.tcp.Ask(ctx, m.Node) }) != nil {

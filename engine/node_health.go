@@ -65,6 +65,7 @@ func (n *Node) health() *health.Report {
 			r.Links[i].Origin = m.Own
 		}
 	}
+	r.Joining = n.listJoiners()
 	if err := n.Ready(); err != nil {
 		r.NotReady = err.Error()
 	}

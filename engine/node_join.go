@@ -71,6 +71,7 @@ func (n *Node) startJoining() {
 	n.background.Go(func() {
 		join.Run(ctx, join.Config{
 			Cluster: c.Cluster, Groups: c.Groups, Self: wire.Member{Node: c.Node, Addr: c.Members[c.Node]},
+			Listen:      n.Addr().String(),
 			ReadReplica: c.JoinAsReplica, Via: c.JoinVia, PeerAddrs: c.PeerAddrs, TLS: c.TLS,
 		}, joinHost{n})
 		n.joining.Store(nil)
@@ -97,6 +98,8 @@ func (h joinHost) Pending(g wire.GroupID) bool {
 func (h joinHost) Introduce(g wire.GroupID, members []wire.Member) {
 	h.n.Group(g).loop.Introduce(members)
 }
+
+func (h joinHost) Obstacle() error { return h.n.joining.Load() }
 
 func (h joinHost) Failed(err error) {
 	if was := h.n.joining.Swap(err); was.Error() != err.Error() {

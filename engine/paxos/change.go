@@ -16,6 +16,7 @@ import (
 //	             vote, and the current members continue without it. When a node is removed, the members that are
 //	             needed for the new quorum catch up in this step too (catchup.go).
 //	covering     Nodes of the new configuration promise the leader's ballot until they form a phase 1 quorum in it.
+//	held         The caller may check that the other voters reach a new voter (change_joiner.go).
 //	proposing    The leader proposes the change as the value of a slot, which the current members decide.
 //	waiting      No-ops fill the slots up to the first slot that the new members decide.
 //	inheriting   A quorum of the new members durably learns all earlier slots.
@@ -70,6 +71,7 @@ type changing struct {
 	mark       wire.LSN  // LSN of the leader's latest record when the change began
 	waits      bool      // the change is waiting for space in the window; other proposals are blocked meanwhile
 	stored     nodeSet   // see storedIncarnations
+	approval   approval
 	round      catchUp
 	lag        lagSample
 }
@@ -123,23 +125,38 @@ func (c Config) Fixed() string {
 
 // beginChange begins a membership change.
 func (l *leader) beginChange(ch Change) (Outcome, error) {
-	if l.change.on || !l.members.stable() || l.learner.chosen < l.barrier || !l.inherited {
+	if l.change.on || !l.mayChange() {
 		return Busy, nil
 	}
 	next, err := l.plan(ch)
 	if err != nil {
 		return Busy, err
 	}
+	return l.startChange(ch, next), nil
+}
+
+// mayChange reports whether all changes that were proposed so far are complete.
+func (l *leader) mayChange() bool {
+	return l.members.stable() && l.learner.chosen >= l.barrier && l.inherited
+}
+
+// listsUnused reports whether the next configuration may list unused IDs.
+func (l *leader) listsUnused() bool {
+	return l.level >= levelUnusedIDs || len(l.members.current().Unused) > 0
+}
+
+// startChange begins the valid change ch, which leads to the configuration next.
+func (l *leader) startChange(ch Change, next wire.Membership) Outcome {
 	now := l.members.current()
 	if ch.Move.Node != 0 && now.Slot != 0 && slices.Equal(next.All(), now.All()) {
 		// A chosen configuration already has this address, so there is nothing to change. The initial configuration
 		// (now.Slot == 0) does not count, because its addresses come from each node's own settings.
 		l.event(Event{Kind: EventChanged, Slot: now.Slot, To: now.From})
-		return Taken, nil
+		return Taken
 	}
 	if ch.Move.Node == l.c.Self && len(now.Members) > 1 {
 		l.yieldLeadership("its address is changing, and another leader must verify the new one")
-		return NotLeader, nil
+		return NotLeader
 	}
 	g := changing{
 		on: true, next: next, join: -1, move: -1, since: l.now, progressed: l.now, ready: l.now, mark: l.disk.lsn,
@@ -167,7 +184,7 @@ func (l *leader) beginChange(ch Change) (Outcome, error) {
 	}
 	l.change = g
 	l.driveChange()
-	return Taken, nil
+	return Taken
 }
 
 // plan validates ch and returns the configuration that it leads to.
@@ -179,7 +196,7 @@ func (l *leader) plan(ch Change) (next wire.Membership, err error) {
 	next = wire.Membership{Base: now.Slot, Last: now.Last}
 	n, all := len(now.Members), now.All()
 	known := func(n wire.NodeID) bool { return now.Has(n) || now.HasReadReplica(n) }
-	listsUnused := l.level >= levelUnusedIDs || len(now.Unused) > 0
+	listsUnused := l.listsUnused()
 	asked := 0
 	for _, n := range [...]wire.NodeID{ch.Add.Node, ch.Remove, ch.Promote, ch.Move.Node} {
 		if n != 0 {
@@ -305,6 +322,9 @@ func (l *leader) driveChange() {
 		} else if l.changeStalled() {
 			l.abortChange("too few members of the new configuration have promised and caught up")
 		}
+		return
+	}
+	if l.changeHeld() {
 		return
 	}
 	if g.waits = !l.canPropose(l.c.Window); g.waits {

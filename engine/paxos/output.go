@@ -91,6 +91,7 @@ const (
 	EventDispute                       // a peer's log checksum differs at Slot; we stop voting until a majority decides
 	EventAstray                        // Peer's log up to Slot diverges from a majority that includes us
 	EventTornTail                      // we discarded an unfinished write (see Reason), and do not vote until EventHealed
+	EventChangeHeld                    // leader: Peer, at Addr, has caught up, and gets its vote after ReleaseChange
 )
 
 var eventNames = [...]string{
@@ -99,7 +100,7 @@ var eventNames = [...]string{
 	"proposing", "not proposing", "duel", "displaced", "finishing", "collision",
 	"contact", "changing members", "members chosen", "members in force", "members changed", "members not changed",
 	"auxiliaries engaged", "auxiliaries released", "votes forgotten", "removed", "dispute", "astray",
-	"torn tail",
+	"torn tail", "change held",
 }
 
 func (k EventKind) String() string { return eventNames[k] }

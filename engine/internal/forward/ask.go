@@ -40,6 +40,13 @@ func (r *Relay) Ask(ctx context.Context, g wire.GroupID, op string, send func(*w
 	}
 }
 
+// Tell sends an admin operation to a peer, and ignores the reply.
+func (r *Relay) Tell(to wire.NodeID, op string) {
+	f := wire.Get(256)
+	wire.AppendControl(f, r.cluster, 1, 0, &wire.Control{Kind: wire.KindAdmin, Text: []byte(op)})
+	r.Send(to, f)
+}
+
 // Answer passes an AdminReply frame to the call of Ask that waits for it, if there is one.
 func (r *Relay) Answer(frame []byte) error {
 	var m wire.Control

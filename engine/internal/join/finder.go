@@ -78,6 +78,24 @@ func (f *finder) find(ctx context.Context, g wire.GroupID) (*reconfig.Listing, e
 	return found, nil
 }
 
+// tell runs op on the first member that accepts it.
+func (f *finder) tell(ctx context.Context, op string) {
+	asked := map[string]bool{}
+	for addr := f.next(asked, nil); addr != "" && ctx.Err() == nil; addr = f.next(asked, nil) {
+		asked[addr] = true
+		l, err := f.list(ctx, 1, addr)
+		if err != nil || l.Newest().Members[l.Node] == "" {
+			continue
+		}
+		ctx, cancel := await.WithIdleTimeout(ctx, helloTimeout)
+		_, err = l.Ask(ctx, op)
+		cancel()
+		if err == nil && l.Leader != 0 {
+			return
+		}
+	}
+}
+
 // next returns an address that has not been asked, or "" if there is none. It prefers the leader that l names.
 func (f *finder) next(asked map[string]bool, l *reconfig.Listing) string {
 	if l != nil {

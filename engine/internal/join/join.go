@@ -9,9 +9,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/api"
+	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/internal/adminapi/reconfig"
 	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/wire"
@@ -22,6 +24,7 @@ type Config struct {
 	Cluster     wire.ClusterID
 	Groups      int
 	Self        wire.Member
+	Listen      string // where this node reaches itself
 	ReadReplica bool
 	Via         []string               // addresses of members
 	PeerAddrs   map[wire.NodeID]string // overrides the addresses that the members report
@@ -36,6 +39,8 @@ type Host interface {
 	Introduce(wire.GroupID, []wire.Member)
 	// Failed reports why an attempt has failed.
 	Failed(error)
+	// Obstacle returns why the node has not joined yet.
+	Obstacle() error
 }
 
 const (
@@ -57,6 +62,11 @@ type joiner struct {
 // Run returns when no group is pending, or when ctx ends.
 func Run(ctx context.Context, c Config, host Host) {
 	j := &joiner{c, host, newFinder(c)}
+	var announcer sync.WaitGroup
+	defer announcer.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	announcer.Go(func() { j.announce(ctx) })
 	for pause := pauseMin; len(j.pending()) > 0; pause *= 2 {
 		err := j.attempt(ctx)
 		if err != nil && ctx.Err() == nil {
@@ -71,6 +81,36 @@ func Run(ctx context.Context, c Config, host Host) {
 			return
 		}
 	}
+}
+
+// announce keeps telling the cluster why this node has not joined, so that an operator can see it and cancel it. It has its
+// own connections, because an attempt may take an hour.
+func (j *joiner) announce(ctx context.Context) {
+	f := newFinder(j.Config)
+	defer f.disconnect()
+	for await.Sleep(ctx, announceEvery) == nil {
+		self := health.Joiner{Node: j.Self.Node, Addr: j.Self.Addr, Reason: j.host.Obstacle().Error()}
+		f.resolve(ctx)
+		f.tell(ctx, self.Op(health.JoiningOp))
+	}
+}
+
+// checkLinks makes the leader's check in advance. That spares the cluster a change that is bound to fail, and a leader up
+// to v0.6.0 makes no check.
+func (j *joiner) checkLinks(ctx context.Context, leader *reconfig.Listing) error {
+	links := reportedLinks(ctx, leader.Ask)
+	checker := Checker{
+		Cluster: j.Cluster, TLS: j.TLS,
+		Running: func(id wire.NodeID) bool { return links[id].Error == "" },
+		Addr: func(m wire.Member) string {
+			if m == j.Self {
+				return j.Listen
+			}
+			return cmp.Or(j.PeerAddrs[m.Node], m.Addr)
+		},
+	}
+	others := slices.DeleteFunc(votersOf(leader.Newest()), func(m wire.Member) bool { return m.Node == leader.Node })
+	return checker.Check(ctx, j.Self, others)
 }
 
 func (j *joiner) pending() (groups []wire.GroupID) {
@@ -119,6 +159,15 @@ func (j *joiner) joinGroup(ctx context.Context, g wire.GroupID) error {
 		return errors.New("the cluster has no leader that this node can reach")
 	}
 	j.host.Introduce(g, votersOf(now))
+	if used := (wire.Membership{Last: l.Highest, Unused: l.Unused}); l.Unused != nil && used.Used(j.Self.Node) {
+		return &api.MembersError{Reason: fmt.Sprintf("node %d was removed, or its id may have been used before, and ids are "+
+			"never used again; the next free id is %d", j.Self.Node, l.Highest+1)}
+	}
+	if g == 1 && !j.ReadReplica {
+		if err := j.checkLinks(ctx, l); err != nil {
+			return err
+		}
+	}
 	_, err = reconfig.Ensure(ctx, reconfig.Change{Add: j.Self, ReadReplica: j.ReadReplica},
 		func(ctx context.Context) (*reconfig.Listing, error) { return j.finder.find(ctx, g) })
 	return err

@@ -57,6 +57,12 @@ type Cluster interface {
 	Level() int
 	// CheckChange returns an error if a leader must not begin the membership change.
 	CheckChange(ch paxos.Change) error
+	// ChecksReach reports whether the transport supports CheckReach.
+	ChecksReach() bool
+	// CheckReach checks in the background that m and every running voter reach each other. The refusal is "" if they do.
+	CheckReach(m wire.Member, done func(refusal string))
+	// Joining reports whether the node has recently said that it is waiting to be added.
+	Joining(id wire.NodeID) bool
 	// MembersChanged is called after new members have been published. was is nil on the first call.
 	MembersChanged(was, now *Members)
 

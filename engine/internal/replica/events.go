@@ -24,6 +24,7 @@ const (
 	eventGone                          // the peer's process may have exited
 	eventBack                          // the peer is reachable again
 	eventChange                        // a membership change is requested
+	eventReached                       // the links of a new voter have been checked; why holds the refusal, if any
 	eventTransfer                      // a leadership transfer to the peer is requested
 	eventVotesLost                     // the replica may have lost votes; why holds the reason
 	eventDismissed                     // a member has reported in the handshake that this node was removed

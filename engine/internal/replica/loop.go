@@ -291,6 +291,8 @@ func (l *Loop) handle(e *event) {
 		l.core.PeerBack(e.peer)
 	case eventChange:
 		l.change(e.change)
+	case eventReached:
+		l.reached(e.change, e.why)
 	case eventTransfer:
 		l.transfer(e.peer, e.onTransfer)
 	case eventVotesLost:

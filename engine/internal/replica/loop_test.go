@@ -46,6 +46,9 @@ func (stub) Addr(wire.NodeID) string                     { return "" }
 func (stub) Contact(wire.NodeID, string, bool)           {}
 func (stub) Level() int                                  { return 0 }
 func (stub) AnyRecovering() bool                         { return false }
+func (stub) ChecksReach() bool                           { return false }
+func (stub) CheckReach(wire.Member, func(string))        {}
+func (stub) Joining(wire.NodeID) bool                    { return false }
 func (stub) CheckChange(paxos.Change) error              { return nil }
 func (stub) MembersChanged(_, _ *Members)                {}
 func (stub) Wake()                                       {}

@@ -24,7 +24,7 @@ func (l *Loop) change(q *changeRequest) {
 			return
 		}
 	}
-	outcome, err := l.core.ChangeMembers(q.change)
+	outcome, err := l.beginChange(q.change)
 	switch {
 	case err != nil:
 		var no *paxos.ChangeError
@@ -38,6 +38,46 @@ func (l *Loop) change(q *changeRequest) {
 		q.done(&api.NotLeaderError{Leader: id, Addr: l.cluster.Addr(id)})
 	default:
 		q.done(api.ErrBusy)
+	}
+}
+
+// beginChange passes ch to the core.
+func (l *Loop) beginChange(ch paxos.Change) (paxos.Outcome, error) {
+	if l.cancelsJoin(ch) {
+		outcome, err := l.core.CancelJoin(ch.Remove)
+		if outcome == paxos.Taken {
+			l.changed(&api.MembersError{Reason: fmt.Sprintf("cancelled by the removal of node %d", ch.Remove)})
+		}
+		return outcome, err
+	}
+	outcome, err := l.core.ChangeMembers(ch)
+	if outcome == paxos.Taken && l.cluster.ChecksReach() {
+		l.core.HoldChange()
+	}
+	return outcome, err
+}
+
+// cancelsJoin reports whether ch removes a node that is waiting to be added or promoted.
+func (l *Loop) cancelsJoin(ch paxos.Change) bool {
+	if ch.Remove == 0 || ch != (paxos.Change{Remove: ch.Remove}) {
+		return false
+	}
+	if q := l.changing; q != nil {
+		return max(q.change.Add.Node, q.change.Promote) == ch.Remove
+	}
+	return l.cluster.Joining(ch.Remove)
+}
+
+// checkReach starts the check for which the core holds the change in progress.
+func (l *Loop) checkReach(m wire.Member) {
+	q := l.changing
+	l.cluster.CheckReach(m, func(refusal string) { l.put(event{kind: eventReached, change: q, why: refusal}) })
+}
+
+// reached passes the result of checkReach to the core, unless request q has ended meanwhile.
+func (l *Loop) reached(q *changeRequest, refusal string) {
+	if l.changing == q {
+		l.core.ReleaseChange(refusal)
 	}
 }
 
@@ -67,6 +107,8 @@ func (l *Loop) changed(err error) {
 func (l *Loop) membersEvent(e *paxos.Event) bool {
 	switch e.Kind {
 	case paxos.EventContact: // Loop.contacts has already handled this event
+	case paxos.EventChangeHeld:
+		l.checkReach(wire.Member{Node: e.Peer, Addr: e.Addr})
 	case paxos.EventChanging:
 		l.log.Info("changing members", "slot", uint64(e.Slot))
 	case paxos.EventMembers:

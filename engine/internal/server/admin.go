@@ -55,7 +55,7 @@ func (p *Port) control(g Group, group wire.GroupID, f *wire.Buffer) {
 				p.s.c.Node, p.s.c.Groups)})
 		return
 	}
-	if need := roleFor(string(m.Text)); p.conn.Role() < need && !p.addsItself(string(m.Text)) {
+	if need := roleFor(string(m.Text)); p.conn.Role() < need && !p.allowedToNode(string(m.Text)) {
 		answer(wire.KindAdminReply, wire.StatusForbidden,
 			map[string]string{"error": fmt.Sprintf("%.40q needs a client certificate with role %v, this one has %v",
 				m.Text, need, p.conn.Role())})
@@ -90,6 +90,11 @@ func (p *Port) admin(g Group, op string, answer func(wire.Status, any), raw func
 			p.backup(g, arg, false, answer, raw)
 		} else if arg, ok := strings.CutPrefix(op, health.DigestOp); ok {
 			p.backup(g, arg, true, answer, raw)
+		} else if name, j := health.ParseJoiner(op); name == health.ReachOp {
+			p.s.reach(wire.Member{Node: j.Node, Addr: j.Addr}, answer)
+		} else if name == health.JoiningOp {
+			p.s.host.NoteJoiner(j, !p.peer)
+			answer(wire.StatusOK, struct{}{})
 		} else if f := strings.Fields(op); len(f) > 0 && f[0] == "members" {
 			p.members(g, f[1:], answer)
 		} else {
@@ -100,6 +105,9 @@ func (p *Port) admin(g Group, op string, answer func(wire.Status, any), raw func
 
 // roleFor returns the role that a client's certificate needs for an administrative operation.
 func roleFor(op string) certs.Role {
+	if name, _ := health.ParseJoiner(op); name != "" {
+		return certs.Admin
+	}
 	switch f := strings.Fields(op); {
 	case len(f) > 1 && (f[0] == "members" || f[0] == "transfer"):
 		return certs.Admin

@@ -33,16 +33,6 @@ func (p *Port) members(g Group, args []string, answer func(wire.Status, any)) {
 	}
 }
 
-// addsItself reports whether op only adds the node whose certificate the client has presented.
-func (p *Port) addsItself(op string) bool {
-	conn, ok := p.conn.(interface{ Node() wire.NodeID })
-	if !ok || conn.Node() == 0 {
-		return false
-	}
-	ch, err := reconfig.Parse(strings.TrimPrefix(op, "members "))
-	return err == nil && ch.Add.Node == conn.Node()
-}
-
 // changeStatus converts the error from a membership change to a wire status.
 func changeStatus(err error) wire.Status {
 	switch {

@@ -36,6 +36,10 @@ type Host interface {
 	GroupsStatus() any
 	// Health returns the node's health report. It may block.
 	Health() *health.Report
+	// Reach dials m. It may block.
+	Reach(m wire.Member) health.Link
+	// NoteJoiner records a node that is waiting to be added. If share is set, it tells the peers too.
+	NoteJoiner(j health.Joiner, share bool)
 }
 
 // Group is the interface that a Server needs from one of the node's groups. Only Read, Transfer and Backup may block.
@@ -97,6 +101,7 @@ type Server struct {
 	backupOpens   requestCount // backup requests that are waiting for a slot or a snapshot
 	awaits        requestCount
 	healthReports requestCount // health reports in progress
+	probes        requestCount
 
 	peersMu sync.Mutex
 	peers   map[wire.NodeID]*Port // see ServePeer

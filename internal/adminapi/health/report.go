@@ -29,6 +29,8 @@ type Report struct {
 	// Repairs lists the repairs whose files existed at the last status request.
 	Repairs []Repair `json:"repairs,omitempty"`
 
+	Joining []Joiner `json:"joining,omitempty"` // may include the reporting node
+
 	Store  Store  `json:"store,omitzero"`
 	Memory Memory `json:"memory,omitzero"`
 }

@@ -73,6 +73,18 @@ func (l *Listing) Newest() Configuration { return l.Configurations[len(l.Configu
 
 func (l *Listing) makes(ch Change) bool { return l.Changing != nil && *l.Changing == Format(ch) }
 
+// blocks reports whether ch must wait for another change. A removal cancels the node's addition or promotion instead.
+func (l *Listing) blocks(ch Change) bool {
+	if l.Changing == nil || *l.Changing == "" || l.makes(ch) {
+		return false
+	}
+	other, _ := Parse(*l.Changing)
+	return ch.Remove == 0 || ch.Remove != max(other.Add.Node, other.Promote)
+}
+
+// Ask runs another admin operation on the node that answered.
+func (l *Listing) Ask(ctx context.Context, op string) ([]byte, error) { return l.ask(ctx, op) }
+
 // List asks a node for its listing.
 func List(ctx context.Context, node wire.NodeID, ask Ask) (*Listing, error) {
 	ctx, cancel := await.WithIdleTimeout(ctx, listTimeout)
@@ -150,7 +162,7 @@ func Ensure(ctx context.Context, ch Change, find Find) (r Result, err error) {
 			}
 			r.Unchanged = first.Configurations[0].has(ch) && !first.makes(ch)
 			return r, nil
-		case l.Changing != nil && *l.Changing != "" && !l.makes(ch):
+		case l.blocks(ch):
 			open, err = l.Newest().has(ch), fmt.Errorf("another change is in progress: %s", *l.Changing)
 		default:
 			first = cmp.Or(first, l)

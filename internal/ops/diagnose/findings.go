@@ -58,6 +58,7 @@ func (s *Status) findings(leaderAnswers bool) (all []Finding) {
 			all = append(all, Finding{m.Node, fmt.Sprintf("node %d does not answer: %s", m.Node, m.Error), s.downRemedy(&m)})
 		}
 	}
+	transient(s.joinerFindings())
 	transient(s.quorumFindings())
 	transient(s.readinessFindings(all))
 	transient(s.uncomparedFindings(all))

@@ -1,0 +1,42 @@
+package server
+
+import (
+	"strings"
+
+	"github.com/paxbench/paxbench/engine/api"
+	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/adminapi/reconfig"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// probesMax limits the "reach" operations in progress, because each one opens a connection.
+const probesMax = 2 * wire.NodesMax
+
+// reach handles health.ReachOp. It calls answer exactly once.
+func (s *Server) reach(m wire.Member, answer func(wire.Status, any)) {
+	if !s.probes.enter(probesMax) {
+		answer(wire.StatusBusy, map[string]string{"error": "too many links are being checked"})
+		return
+	}
+	started := s.host.Go(func() {
+		link := s.host.Reach(m)
+		s.probes.leave()
+		answer(wire.StatusOK, link)
+	})
+	if !started {
+		answer(wire.StatusClosed, map[string]string{"error": api.ErrClosed.Error()})
+	}
+}
+
+// allowedToNode reports whether the client has presented a node's certificate, and op only checks a link or adds that node.
+func (p *Port) allowedToNode(op string) bool {
+	conn, ok := p.conn.(interface{ Node() wire.NodeID })
+	if !ok || conn.Node() == 0 {
+		return false
+	}
+	if name, j := health.ParseJoiner(op); name != "" {
+		return name == health.ReachOp || j.Node == conn.Node()
+	}
+	ch, err := reconfig.Parse(strings.TrimPrefix(op, "members "))
+	return err == nil && ch.Add.Node == conn.Node()
+}
