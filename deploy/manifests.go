@@ -33,13 +33,20 @@ func main() {
 		"apps/v1 StatefulSet": &apps.StatefulSet{}, "v1 Pod": &core.Pod{},
 		"v1 PersistentVolumeClaim": &core.PersistentVolumeClaim{}, "v1 ConfigMap": &core.ConfigMap{},
 	}
+	clients := &core.Service{}
 	for _, document := range documents {
-		var head struct{ APIVersion, Kind string }
+		var head struct {
+			APIVersion, Kind string
+			Metadata         struct{ Name string }
+		}
 		if err := yaml.Unmarshal(document, &head); err != nil {
 			fail(err)
 		}
 		kind := head.APIVersion + " " + head.Kind
 		object := kinds[kind]
+		if head.Metadata.Name == "paxbench-client" {
+			object = clients
+		}
 		if object == nil {
 			fail(fmt.Errorf("unknown kind %q", kind))
 		}
@@ -53,7 +60,7 @@ func main() {
 		kinds["policy/v1 PodDisruptionBudget"].(*policy.PodDisruptionBudget)
 	labels := set.Spec.Template.Labels
 	for _, selector := range []map[string]string{service.Spec.Selector, set.Spec.Selector.MatchLabels,
-		budget.Spec.Selector.MatchLabels} {
+		budget.Spec.Selector.MatchLabels, clients.Spec.Selector} {
 		if len(selector) == 0 {
 			fail(fmt.Errorf("a selector is empty"))
 		}
@@ -66,6 +73,9 @@ func main() {
 	if set.Spec.ServiceName != service.Name || service.Spec.ClusterIP != core.ClusterIPNone ||
 		!service.Spec.PublishNotReadyAddresses {
 		fail(fmt.Errorf("the StatefulSet needs a headless service that publishes the addresses of pods that are not ready"))
+	}
+	if clients.Spec.PublishNotReadyAddresses {
+		fail(fmt.Errorf("the service for clients must lead only to ready pods"))
 	}
 	if set.Spec.PodManagementPolicy == apps.ParallelPodManagement &&
 		set.Spec.UpdateStrategy.Type != apps.OnDeleteStatefulSetStrategyType {

@@ -22,7 +22,9 @@ import (
 	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/internal/base/budget"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -66,6 +68,9 @@ type Config struct {
 	//
 	// A node that is a member, or has been removed, ignores JoinVia. A restart therefore does not need it, but a node
 	// that has lost its data does.
+	//
+	// An initial member may set JoinVia too, and leave out the other Members, once its directory has been bootstrapped or
+	// restored. On an empty directory, Open spends up to six seconds on asking the cluster whether the node is one.
 	JoinVia []string
 
 	// JoinAsReplica makes JoinVia add the node as a read replica instead of a voter.
@@ -290,12 +295,17 @@ type Config struct {
 	// lines are queued, and dropped and counted if the queue fills up.
 	Logger *slog.Logger
 
+	command
+
 	minElectionTicks int    // lower bound of the adaptive election timeout; 0 disables adaptation
 	stallTicks       int    // set only by tests
 	limits           Limits // set only by tests
 
 	spelledQuorums paxos.Quorums // explicit sizes that Open replaced by the default because they equal a majority
 }
+
+// command holds what only "paxbench serve" sets.
+type command = hidden.Field[health.Command]
 
 // withDefaults returns c with every zero field set to its default. It shares no map or slice with the caller.
 func (c Config) withDefaults() Config {
@@ -381,7 +391,8 @@ func (c *Config) validate() error {
 	if c.Transport == nil {
 		for id, addr := range c.Members {
 			_, _, err := net.SplitHostPort(addr)
-			fault(err != nil, "address %q of node %d: %v", addr, id, err)
+			removed := addr == "" && len(c.JoinVia) > 0 && !c.Join // see detectInitialMember
+			fault(err != nil && !removed, "address %q of node %d: %v", addr, id, err)
 		}
 		for id, addr := range c.PeerAddrs {
 			_, _, err := net.SplitHostPort(addr)
@@ -447,6 +458,7 @@ func (c *Config) auxiliary() bool { return slices.Contains(c.Auxiliary, c.Node) 
 func (c *Config) tcp() transport.Config {
 	peers := maps.Clone(c.Members)
 	maps.Copy(peers, c.PeerAddrs)
+	maps.DeleteFunc(peers, func(_ wire.NodeID, addr string) bool { return addr == "" }) // removed initial members
 	return transport.Config{
 		Self: c.Node, Cluster: c.Cluster, Addr: c.Listen, Listener: c.Listener, Peers: peers,
 		Strangers: c.Mode == paxos.ModeMulti && c.Learn == paxos.LearnOne, Logger: c.Logger,

@@ -115,6 +115,7 @@ type Node struct {
 func Open(c Config) (*Node, error) {
 	given, listener := c, &keptListener{Listener: c.Listener}
 	c = c.withDefaults()
+	err := c.detectInitialMember()
 	if c.Unattended && c.Listener != nil {
 		c.Listener = listener
 	}
@@ -129,7 +130,7 @@ func Open(c Config) (*Node, error) {
 	if c.Groups > groupsLogged {
 		n.routine = slog.LevelDebug
 	}
-	err := errors.Join(c.validate(), recovery.CheckFinished(c.Dir))
+	err = errors.Join(err, c.validate(), recovery.CheckFinished(c.Dir))
 	if err == nil {
 		err = n.checkFirstCertificate()
 	}
@@ -164,6 +165,7 @@ func Open(c Config) (*Node, error) {
 		}
 		return nil, err
 	}
+	n.savePeers()
 	n.start(cores)
 	if errors.Is(n.Err(), ErrSecondCluster) {
 		return nil, n.Close()

@@ -10,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -64,6 +65,9 @@ func (n *Node) health() *health.Report {
 		if i := slices.Index(peers, m.Peer); i >= 0 && m.Setting == identity.Origin {
 			r.Links[i].Origin = m.Own
 		}
+	}
+	if settings := hidden.In(&n.c).Settings; settings != nil {
+		r.Settings = settings()
 	}
 	r.Joining = n.listJoiners()
 	if err := n.Ready(); err != nil {

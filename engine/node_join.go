@@ -9,6 +9,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/join"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -56,10 +57,17 @@ func (c *Config) validateJoin() error {
 	return nil
 }
 
+func (c *Config) joinConfig() join.Config {
+	return join.Config{
+		Cluster: c.Cluster, Groups: c.Groups, Self: wire.Member{Node: c.Node, Addr: c.Members[c.Node]},
+		ReadReplica: c.JoinAsReplica, Via: c.JoinVia, PeerAddrs: c.PeerAddrs, TLS: c.TLS,
+	}
+}
+
 // startJoining asks the cluster at Config.JoinVia to add this node, in the background.
 func (n *Node) startJoining() {
 	c := &n.c
-	if len(c.JoinVia) == 0 {
+	if len(c.JoinVia) == 0 || !c.Join {
 		return
 	}
 	n.joining.Store(errors.New("it has asked to be added, and must catch up first"))
@@ -69,11 +77,9 @@ func (n *Node) startJoining() {
 		cancel()
 	})
 	n.background.Go(func() {
-		join.Run(ctx, join.Config{
-			Cluster: c.Cluster, Groups: c.Groups, Self: wire.Member{Node: c.Node, Addr: c.Members[c.Node]},
-			Listen:      n.Addr().String(),
-			ReadReplica: c.JoinAsReplica, Via: c.JoinVia, PeerAddrs: c.PeerAddrs, TLS: c.TLS,
-		}, joinHost{n})
+		jc := c.joinConfig()
+		jc.Listen = n.Addr().String()
+		join.Run(ctx, jc, joinHost{n})
 		n.joining.Store(nil)
 	})
 }
@@ -81,6 +87,9 @@ func (n *Node) startJoining() {
 // joinError returns why Config.JoinVia has not made the node a member of every group yet, or nil.
 func (n *Node) joinError() error {
 	err := n.joining.Load()
+	if waiting := hidden.In(&n.c).Waiting; waiting != nil {
+		err = waiting()
+	}
 	if err == nil || !slices.ContainsFunc(n.groups, func(g *Group) bool { return joinHost{n}.Pending(g.id) }) {
 		return nil
 	}

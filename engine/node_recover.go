@@ -45,6 +45,9 @@ func (n *Node) recover() ([]*paxos.Replica, error) {
 		}
 	}
 	if err == nil {
+		err = n.checkOwnCluster(cores[0].Memberships())
+	}
+	if err == nil {
 		n.admission.Started()
 		return cores, nil
 	}

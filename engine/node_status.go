@@ -8,6 +8,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -101,6 +102,7 @@ func (n *Node) about(g *Group) NodeStatus {
 		Level: n.admission.Levels().Level, LevelSupported: identity.Level,
 		StateMachineVersionSupported: n.c.StateMachineVersion, HoldUpgrade: n.c.HoldUpgrade,
 	}
+	s.StartsAlone = s.StartsAlone || hidden.In(&n.c).StartsAlone
 	if g != nil {
 		s.SnapshotBytes = g.snapshots.Size()
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -92,4 +93,84 @@ func TestUpgradeWithJoinVia(t *testing.T) {
 		}
 	}
 	c.oldRefuses("its layout is 6", "restore", backup, "--to", filepath.Join(t.TempDir(), "data"))
+}
+
+// TestOneCommandLine gives each node one command line, and only the first node the settings. The lines must bootstrap one
+// cluster, and never a second, and the settings must survive an outage, a lost disk and a restore.
+func TestOneCommandLine(t *testing.T) {
+	t.Parallel()
+	c := founders(t, 3, 0)
+	start := func(id wire.NodeID, more ...string) {
+		if id == 1 {
+			more = strings.Fields("--start alone --groups 2 --lease 100ms --store disk --kv-quota 1MiB --segment-bytes 1MiB")
+		}
+		c.servers[id] = startServer(t, append([]string{"serve", "--node", fmt.Sprint(id), "--cluster-id", "7", "--data-dir",
+			c.dirs[id], "--listen", c.addrs[id], "--join-via", c.addrs[1] + "," + c.addrs[2] + "," + c.addrs[3],
+			"--ready", "json", "--http", "127.0.0.1:0"}, more...)...)
+	}
+	healthy := func(difference string) {
+		t.Helper()
+		testcluster.Eventually(t, "three healthy voters", func() bool {
+			code, out, _ := c.admin("status")
+			differs := strings.Contains(out, "differ in "+difference)
+			return code == exitOK && strings.Contains(out, "3 of 3") && differs == (difference != "")
+		})
+	}
+	run := func(command string, args ...string) {
+		t.Helper()
+		if code, out, errs := c.admin(command, args...); code != exitOK {
+			t.Fatalf("%s: exit %d\n%s%s", command, code, out, errs)
+		}
+	}
+	waitsFor := func(id wire.NodeID) {
+		t.Helper()
+		testcluster.Eventually(t, "node 1 waits", func() bool {
+			_, body := get(t, c.servers[1].ready.HTTP, "/readyz")
+			return strings.Contains(body, c.addrs[id]+" does not answer")
+		})
+	}
+	outage := func() {
+		for id := range c.servers {
+			c.kill(id)
+		}
+	}
+	start(2)
+	start(1)
+	waitsFor(3)
+	start(3)
+	healthy("")
+	run("kv", "put", "k", "v")
+
+	outage()
+	c.dirs[1] = t.TempDir()
+	start(1)
+	waitsFor(2)
+	start(2)
+	start(3, "--fsync", "interval=10ms")
+	healthy("--fsync")
+	if _, metrics := get(t, c.servers[2].ready.HTTP, "/metrics"); !regexp.MustCompile(`store_quota_bytes.* 1.048576e`).
+		MatchString(metrics) {
+		t.Error("the quota is gone")
+	}
+
+	backup := filepath.Join(t.TempDir(), "backup")
+	run("backup", "-o", backup)
+	outage()
+	for _, id := range []wire.NodeID{3, 2, 1} {
+		c.dirs[id] = filepath.Join(t.TempDir(), "data")
+		code, _, errs := spawn(t, "restore", backup, "--to", c.dirs[id], "--node", fmt.Sprint(id), "--peers", c.format(1, 2, 3))
+		if code != exitOK {
+			t.Fatal(errs)
+		}
+		start(id)
+	}
+	healthy("")
+
+	outage()
+	c.dirs[2] = t.TempDir()
+	for _, id := range []wire.NodeID{2, 3, 1} {
+		start(id)
+	}
+	healthy("")
+	run("kv", "get", "k")
 }

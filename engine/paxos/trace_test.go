@@ -80,6 +80,9 @@ import (
 //	introduce node=I peer=J          tell joining node I that J is a member, and print whom I hears
 //	change node=I add=J [replica]|promote=J|remove=J|move=J [addr=A]
 //	                                 ask node I to change the membership
+//	hold node=I                      make that change wait for release
+//	release node=I [refusal=WORD]    let it go on, or refuse it
+//	cancel node=I peer=J             remove node J, which may still be joining
 //	move node=I addr=A               move node I to another address
 //	members                          print each replica's configurations
 //	spoil node=I slot=S              corrupt the value of slot S in node I's memory
@@ -364,6 +367,17 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		fmt.Fprintf(&tr.out, "hears %v\n", nd.r.Senders(nil))
 	case "move":
 		d.ScanArgs(t, "addr", &nd.addr)
+	case "hold":
+		nd.r.HoldChange()
+	case "release":
+		refusal := ""
+		d.MaybeScanArgs(t, "refusal", &refusal)
+		nd.r.ReleaseChange(refusal)
+		tr.c.collect(nd)
+	case "cancel":
+		o, err := nd.r.CancelJoin(wire.NodeID(arg("peer", 0)))
+		tr.c.collect(nd)
+		fmt.Fprintln(&tr.out, o, err)
 	case "change":
 		addr := ""
 		d.MaybeScanArgs(t, "addr", &addr)

@@ -22,7 +22,8 @@ const helloTimeout = 2 * time.Second
 
 // finder finds the groups' leaders. It is safe for concurrent use.
 type finder struct {
-	c Config
+	c    Config
+	skip string // an address that find leaves out
 
 	mu    sync.Mutex
 	via   []string // the addresses of Config.Via at the last lookup
@@ -33,7 +34,8 @@ type finder struct {
 // conn is a connection to the node with the given ID.
 type conn struct {
 	*client.Node
-	id wire.NodeID
+	id   wire.NodeID
+	uuid string
 }
 
 func newFinder(c Config) *finder {
@@ -58,7 +60,7 @@ func (f *finder) resolve(ctx context.Context) {
 func (f *finder) find(ctx context.Context, g wire.GroupID) (*reconfig.Listing, error) {
 	var found *reconfig.Listing
 	var errs []error
-	asked := map[string]bool{}
+	asked := map[string]bool{f.skip: true}
 	for addr := f.next(asked, nil); addr != "" && ctx.Err() == nil; addr = f.next(asked, found) {
 		asked[addr] = true
 		switch l, err := f.list(ctx, g, addr); {
@@ -164,7 +166,7 @@ func (f *finder) connect(ctx context.Context, addr string) (*conn, error) {
 	if err != nil || f.conns[addr] != nil {
 		node.Close()
 	} else {
-		f.conns[addr] = &conn{node, welcome.Node}
+		f.conns[addr] = &conn{node, welcome.Node, welcome.Founding}
 	}
 	return f.conns[addr], err
 }

@@ -147,8 +147,8 @@ func (j *joiner) joinGroup(ctx context.Context, g wire.GroupID) error {
 	now := l.Newest()
 	switch addr := cmp.Or(now.Members[j.Self.Node], now.ReadReplicas[j.Self.Node]); {
 	case addr == j.Self.Addr && now.Slot == 0: // no log entry could tell a joining node the members
-		return fmt.Errorf("node %d is an initial member: start it on an empty directory with the cluster's --peers and "+
-			"--start auto (Members and Unattended) instead", j.Self.Node)
+		return fmt.Errorf("node %d is an initial member, but no member answered when it started: start it again, on an "+
+			"empty directory", j.Self.Node)
 	case addr == j.Self.Addr: // the node is still catching up, or has lost its data
 		j.host.Introduce(g, votersOf(now))
 		return nil

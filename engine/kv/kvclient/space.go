@@ -53,6 +53,8 @@ func execute(ctx context.Context, g group, cmd []byte) (kv.Result, error) {
 type Policy struct {
 	// Quota limits the sum of kv.Stats.Bytes, unless it is 0. Each group gets an equal share.
 	Quota uint64
+	// KeepQuota ignores Quota, and leaves in force the quota that an earlier leader has set.
+	KeepQuota bool
 	// Compact compacts a group whenever its deleted keys outnumber a quarter of the live ones and 1,000, or when it has
 	// any and has used nine tenths of its quota.
 	Compact bool
@@ -63,11 +65,11 @@ type Policy struct {
 // It waits until every member runs a current build.
 func Maintain(ctx context.Context, node *engine.Node, p Policy) {
 	groups := Local(node).groups
-	share := (p.Quota + uint64(len(groups)) - 1) / uint64(len(groups))
+	p.Quota = (p.Quota + uint64(len(groups)) - 1) / uint64(len(groups))
 	for {
 		pause := 100 * time.Millisecond
 		for _, g := range groups {
-			if err := maintain(ctx, leading{g.(local)}, share, p.Compact); errors.Is(err, engine.ErrNotUpgraded) {
+			if err := maintain(ctx, leading{g.(local)}, p); errors.Is(err, engine.ErrNotUpgraded) {
 				pause = 5 * time.Second // each attempt takes a slot
 				break
 			}
@@ -83,13 +85,18 @@ type leading struct{ local }
 
 func (l leading) do(ctx context.Context, cmd []byte) ([]byte, error) { return l.g.Propose(ctx, cmd) }
 
-func maintain(ctx context.Context, g leading, quota uint64, compacts bool) (err error) {
+// maintain applies p, which has the group's share of the quota.
+func maintain(ctx context.Context, g leading, p Policy) (err error) {
 	s := g.g.StateSize()
+	quota := p.Quota
+	if p.KeepQuota {
+		quota = s.Quota
+	}
 	if s.Quota != quota {
 		_, err = execute(ctx, g, kv.AppendQuota(nil, quota))
 	}
 	due := s.DeletedKeys > max(s.Keys/4, 1000) || s.DeletedKeys > 0 && quota > 0 && s.Bytes > quota/10*9
-	if err == nil && compacts && due {
+	if err == nil && p.Compact && due {
 		_, err = compact(ctx, g, s.DeletedKeys)
 	}
 	return err

@@ -29,6 +29,10 @@ type Report struct {
 	// Repairs lists the repairs whose files existed at the last status request.
 	Repairs []Repair `json:"repairs,omitempty"`
 
+	// Settings holds the flags of "paxbench serve" that a cluster's nodes usually share, by name. It leaves out those that
+	// the node has yet to take from the cluster.
+	Settings map[string]string `json:"settings,omitempty"`
+
 	Joining []Joiner `json:"joining,omitempty"` // may include the reporting node
 
 	Store  Store  `json:"store,omitzero"`
@@ -39,6 +43,13 @@ type Report struct {
 type Repair struct {
 	What  string `json:"what"`  // completes a sentence that begins with the node
 	Files string `json:"files"` // a pattern for the shell
+}
+
+// Command is what "paxbench serve" adds to its node's reports. Both functions may be nil.
+type Command struct {
+	Settings    func() map[string]string
+	Waiting     func() error // why the node has not asked to be added yet
+	StartsAlone bool         // the node will bootstrap a cluster if it finds none
 }
 
 // Memory is the use of a node's memory budget.

@@ -241,3 +241,6 @@ func (s *Survey) note(c *Conn) string {
 	}
 	return fmt.Sprintf("%s is node %d, the same node as %s; it is counted once", c.Addr, c.Node, all[i].Addr)
 }
+
+// KnowsMembers reports whether the node has listed its members in a survey. A node that has yet to join cannot.
+func (c *Conn) KnowsMembers() bool { return newer(c.configs, nil) }

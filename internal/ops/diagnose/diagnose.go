@@ -193,7 +193,8 @@ func diagnose(found *admin.Found, seen *inspection, id wire.ClusterID, tls strin
 	s.Groups = summarizeGroups(found.Members)
 	s.Unchecked = s.uncheckedNodes()
 	s.Attention = s.findings(reached)
-	s.Notes = slices.Concat(s.Notes, s.slowDisks(), s.compactionNotes(), s.builds(), admin.AloneWarnings(all))
+	s.Notes = slices.Concat(s.Notes, s.slowDisks(), s.compactionNotes(), s.builds(), s.settingNotes(),
+		admin.AloneWarnings(all))
 	s.Repairs = s.repairs()
 	s.State = StateOK
 	switch {

@@ -18,6 +18,8 @@ import (
 	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/ops/faultdisk"
 	"github.com/paxbench/paxbench/wire"
@@ -192,11 +194,19 @@ func (c NodeConfig) stretchLog() bool {
 
 // Open starts the replica in this process.
 func (c NodeConfig) Open(logger *slog.Logger) (*engine.Node, error) {
+	return Serve(c, health.Command{}, logger)
+}
+
+// Serve is like NodeConfig.Open, for a node whose reports include those of the serve command.
+func Serve(c NodeConfig, command health.Command, logger *slog.Logger) (*engine.Node, error) {
 	machine, err := c.Settings.stateMachine()
 	if err != nil {
 		return nil, err
 	}
-	return c.OpenWith(machine, logger)
+	return Open(c, logger, func(config *engine.Config) {
+		config.NewStateMachine = machine
+		*hidden.In(config) = command
+	})
 }
 
 // OpenWith is like Open, but runs the given state machine.

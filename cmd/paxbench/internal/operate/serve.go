@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -23,6 +24,7 @@ import (
 	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/ops/faultdisk"
+	"github.com/paxbench/paxbench/internal/ops/inherit"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"github.com/paxbench/paxbench/internal/ops/nodehttp"
 	"github.com/paxbench/paxbench/internal/remedy"
@@ -45,6 +47,7 @@ type serveConfig struct {
 	withParent bool
 	withDisk   bool
 
+	flags         serveFlags
 	listenByPeers bool // --listen was not given, so listen was taken from --peers
 }
 
@@ -85,8 +88,10 @@ log as *.lost, and recovers as after a torn log. Use that flag too if you know t
 Recover one node at a time. These are the common remedies:
 ` + remedy.Help() + `
 ADDING A NODE. Give a new node an ID that the cluster has never used, its own address in --listen, and any member's
-address in --join-via. It asks to be added, and votes once it has caught up. A restart does not need --join-via. With
---join --start auto instead, the node waits for 'paxbench members add'.
+address in --join-via. It takes the settings that it was not given from the cluster, and asks to be added. It votes once
+it has caught up and every running voter reaches it. With --join --start auto instead, the node waits for 'paxbench
+members add'. Any member can keep --join-via for all starts, also after a lost disk or a restore. List all nodes there,
+and give the first one --start alone too: it then bootstraps only if all the others answer that they are empty.
 
 MOVING A NODE. If a node comes back at a new address, update its own entry in --peers, and inform the others with
 'paxbench members move'.`,
@@ -131,8 +136,8 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
 			Usage: "wait until 'paxbench members add' makes this node a member or a read replica; required on every " +
 				"start if --peers lists other nodes"},
 		{Name: "join-via", Value: setting.Parsed(&c.JoinVia, cli.ParseTargets), Kind: "addresses", List: true,
-			Usage: "ask the cluster at these addresses to add this node; one member is enough. Implies --join and " +
-				"--start auto"},
+			Usage: "ask the cluster at these addresses to add this node; one member is enough. Implies --start auto, " +
+				"and takes settings that are not given from the cluster"},
 		{Name: "join-as-replica", Value: &c.JoinAsReplica,
 			Usage: "with --join-via, become a read replica instead of a voter"},
 		{Name: "rejoin", Value: &c.Rejoin,
@@ -173,7 +178,7 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
 	}), setting.In("Key-value store", setting.Table{
 		{Name: "kv-quota", Value: &c.kvQuota, Kind: setting.Size,
 			Usage: "refuse writes that would take the key-value store beyond this size; 0 for no limit. The leader's " +
-				"setting applies"},
+				"setting applies, but a node that joins without this flag keeps the cluster's quota"},
 		{Name: "kv-auto-compact", Value: &c.kvCompact,
 			Usage: "purge deleted keys from the key-value store, as 'kv compact' does. The leader's setting applies"},
 	}), nodeconfig.Table(&c.Settings), setting.Table{
@@ -186,6 +191,7 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
 	cli.HideFlags(fs, "with-parent", "with-disk-control")
 	a.ConfigFlags(cmd, func() error {
 		c.SnapshotBytesGiven = fs.Changed("snapshot-bytes")
+		c.flags = serveFlags{fs}
 		return serve(a, c)
 	})
 	return cmd
@@ -202,7 +208,7 @@ func (c *serveConfig) check() error {
 		return cli.Usagef("a joining node needs --listen: the address at which the members reach it")
 	case c.JoinAsReplica && len(c.JoinVia) == 0 && !engine.HasJoined(c.Dir):
 		return cli.Usagef("--join-as-replica needs --join-via: the address of any member")
-	case c.start == startAlone && c.Join:
+	case c.start == startAlone && c.Join && (len(c.JoinVia) == 0 || c.JoinAsReplica):
 		return cli.Usagef("--start alone is for a single-node cluster, but this node joins one: use --start auto")
 	case len(c.Peers) == 0:
 		return cli.Usagef("serve needs --peers: all nodes as 1=host:port,2=host:port,...")
@@ -227,22 +233,13 @@ func (c *serveConfig) check() error {
 	switch {
 	case c.PlainToo && c.TLS == "":
 		return cli.Usagef("--plain-too requires --tls: without it, all connections are unencrypted")
-	case c.kvHTTP != "" && c.Settings.StateMachine != "kv":
-		return cli.Usagef("--kv-http needs --sm kv")
-	case c.kvHTTP != "" && slices.Contains(c.Settings.AuxiliaryNodes(), c.Node):
-		return cli.Usagef("--kv-http: node %d is auxiliary and stores no keys; use the flag on the other nodes", c.Node)
-	case c.kvQuota != 0 && c.Settings.StateMachine != "kv":
-		return cli.Usagef("--kv-quota needs --sm kv")
 	case c.withDisk && !c.withParent:
 		return cli.Usagef("--with-disk-control requires --with-parent")
 	case c.Dir == "":
 		return cli.Usagef("serve needs --data-dir: a directory that only this node uses")
 	}
-	if err := c.Settings.CheckStore(); err != nil {
-		return cli.Usagef("%v", err)
-	}
-	if err := c.Settings.CheckMemory(); err != nil {
-		return cli.Usagef("%v", err)
+	if err := c.checkSettings(); err != nil {
+		return err
 	}
 	if err := admin.AddDomain(c.Peers, c.peerDomain); err != nil {
 		return cli.Usagef("--peer-domain: %v", err)
@@ -256,6 +253,25 @@ func (c *serveConfig) check() error {
 		if err := admin.CheckAddr(f.addr); f.addr != "" && err != nil {
 			return cli.Usagef("%s: %v", f.flag, err)
 		}
+	}
+	return nil
+}
+
+// checkSettings checks the flags that depend on the engine's settings.
+func (c *serveConfig) checkSettings() error {
+	switch {
+	case c.kvHTTP != "" && c.Settings.StateMachine != "kv":
+		return cli.Usagef("--kv-http needs --sm kv")
+	case c.kvHTTP != "" && slices.Contains(c.Settings.AuxiliaryNodes(), c.Node):
+		return cli.Usagef("--kv-http: node %d is auxiliary and stores no keys; use the flag on the other nodes", c.Node)
+	case c.kvQuota != 0 && c.Settings.StateMachine != "kv":
+		return cli.Usagef("--kv-quota needs --sm kv")
+	}
+	if err := c.Settings.CheckStore(); err != nil {
+		return cli.Usagef("%v", err)
+	}
+	if err := c.Settings.CheckMemory(); err != nil {
+		return cli.Usagef("%v", err)
 	}
 	return nil
 }
@@ -295,19 +311,53 @@ func serve(a *app, c *serveConfig) error {
 	defer signal.Stop(signals)
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
-	defer close(hangups)
 	defer signal.Stop(hangups)
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // the log's reader may exit, which must not end the node
 	a.Begin()
 	if c.procs > 0 {
 		runtime.GOMAXPROCS(c.procs)
 	}
-	c.Settings.FitMemory(logger.With("node", c.Node))
 	c.Bootstrap, c.Unattended = c.Bootstrap && c.start == "" || c.start == startAlone, c.start != ""
 	if c.withDisk {
 		c.Disk = faultdisk.New()
 	}
 	orphaned := c.watchParent(a, logger)
+	start, err := inherit.Begin(c.NodeConfig, c.start == startAlone, c.flags, logger.With("node", c.Node))
+	if err != nil {
+		return c.explainOpen(err)
+	}
+	p := &serveProcess{out: a.Out, logger: logger, start: start, signals: signals, hangups: hangups, orphaned: orphaned}
+	if err := p.run(c); err != errReopen {
+		return err
+	}
+	p.out = io.Discard // the addresses stay the same
+	return p.run(c)
+}
+
+// serveProcess is the part of the serve command that outlives an open node.
+type serveProcess struct {
+	out      io.Writer
+	logger   *slog.Logger
+	start    *inherit.Start
+	signals  chan os.Signal
+	hangups  chan os.Signal
+	orphaned <-chan struct{}
+}
+
+// errReopen means that the node was closed because it has learned the cluster's settings.
+var errReopen = errors.New("the node must be opened again")
+
+// run opens the node and its HTTP servers, and returns when they have stopped.
+func (p *serveProcess) run(c *serveConfig) error {
+	logger := p.logger
+	signals := p.signals
+	if err := c.checkSettings(); err != nil { // some may be inherited
+		return err
+	}
+	config := c.NodeConfig
+	config.Settings.FitMemory(logger.With("node", c.Node))
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
 	var m *nodehttp.Monitor
 	if c.http != "" {
 		var err error
@@ -319,7 +369,7 @@ func serve(a *app, c *serveConfig) error {
 	if c.RebuildStore { // a rebuild may take long, and is safe to interrupt
 		signal.Stop(signals)
 	}
-	node, err := c.Open(logger)
+	node, err := p.start.Open(config, logger)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
 	if err != nil {
 		return c.explainOpen(err)
@@ -350,9 +400,8 @@ func serve(a *app, c *serveConfig) error {
 		defer stopKV()
 	}
 	if c.Settings.StateMachine == "kv" {
-		ctx, stop := context.WithCancel(context.Background())
-		defer stop()
-		go kvclient.Maintain(ctx, node, kvclient.Policy{Quota: uint64(c.kvQuota), Compact: c.kvCompact})
+		go kvclient.Maintain(ctx, node, kvclient.Policy{Quota: uint64(c.kvQuota), Compact: c.kvCompact,
+			KeepQuota: p.start.KeepsQuota()})
 	}
 	if c.pprof != "" {
 		stop, addr, err := nodehttp.ServePprof(c.pprof)
@@ -362,16 +411,28 @@ func serve(a *app, c *serveConfig) error {
 		defer stop()
 		ready.Pprof = addr
 	}
-	if err := printReady(a.Out, c.ready, ready); err != nil {
+	if err := printReady(p.out, c.ready, ready); err != nil {
 		return errors.Join(err, node.Close())
 	}
-	go reloadOn(hangups, node, c.TLS, logger.With("node", c.Node))
+	go reloadOn(ctx, p.hangups, node, c.TLS, logger.With("node", c.Node))
+	answered := make(chan error, 1)
+	go func() {
+		if reopen, err := p.start.Await(ctx, ready.Addr); reopen || err != nil {
+			answered <- err
+		}
+	}()
 	failed := make(chan error, 1)
 	go func() { failed <- node.Wait() }()
 	select {
 	case sig := <-signals:
 		logger.Info("stopping", "node", c.Node, "signal", sig.String())
-	case <-orphaned:
+	case err := <-answered:
+		c.http = ready.HTTP // keep the ports that the system has chosen
+		c.kvHTTP = ready.KVHTTP
+		c.pprof = ready.Pprof
+		stopKV()
+		return cmp.Or(err, node.Close(), errReopen)
+	case <-p.orphaned:
 		logger.Info("stopping: the parent is gone", "node", c.Node)
 	case err := <-failed:
 		closed := fmt.Errorf("node %d failed: %w", c.Node, node.Close()) // Close returns err too

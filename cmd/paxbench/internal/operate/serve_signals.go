@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"context"
 	"log/slog"
 	"os"
 
@@ -8,8 +9,13 @@ import (
 )
 
 // reloadOn reloads the node's certificate on every signal, and logs the result. tls is the value of --tls.
-func reloadOn(signals <-chan os.Signal, node *engine.Node, tls string, logger *slog.Logger) {
-	for range signals {
+func reloadOn(ctx context.Context, signals <-chan os.Signal, node *engine.Node, tls string, logger *slog.Logger) {
+	for {
+		select {
+		case <-signals:
+		case <-ctx.Done():
+			return
+		}
 		if tls == "" {
 			logger.Info("SIGHUP: there is nothing to reload without --tls")
 		} else if err := node.ReloadCertificate(); err != nil {

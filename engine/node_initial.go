@@ -1,0 +1,99 @@
+package engine
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/paxbench/paxbench/engine/internal/join"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// This file lets an initial member use Config.JoinVia too. Its directory, or else the cluster, supplies Config.Members.
+
+// Recorded returns c with the Groups, Quorums, Lease and StateMachineName that its data directory records. Groups is
+// recorded only with GroupsFixed. If the directory has never belonged to a running cluster, Recorded returns c and false.
+func (c Config) Recorded() (_ Config, used bool) {
+	if !c.settings().Used() {
+		return c, false
+	}
+	s, _ := c.settings().Recorded()
+	c.Groups = s.Groups
+	c.Quorums = s.Quorums
+	c.Lease = s.Lease
+	c.StateMachineName = s.StateMachineName
+	return c, true
+}
+
+// detectInitialMember clears Join and sets Members if a node with JoinVia is an initial member. It never makes the node
+// bootstrap by itself: an empty one waits for all other initial members, as Unattended demands.
+func (c *Config) detectInitialMember() error {
+	if len(c.JoinVia) == 0 || c.validateJoin() != nil {
+		return nil
+	}
+	recorded, hasLog := c.settings().Recorded()
+	if !hasLog || !c.settings().Used() {
+		// After a membership change, the log tells the node who the members are, so it can come back as a joining node.
+		v := join.Look(c.joinConfig())
+		if v.Slot == 0 && len(v.Members) > 1 && sameAddr(v.Members[c.Node], c.Members[c.Node]) {
+			c.Bootstrap = false
+			c.Unattended = !c.Rejoin
+			c.becomeInitial(v.Members)
+			return nil
+		}
+		if !hasLog || v.Members != nil {
+			return nil
+		}
+	}
+	if recorded.Join {
+		return nil
+	}
+	c.becomeInitial(recorded.Members)
+	if c.settings().FillAddrs() {
+		return nil
+	}
+	v := join.Look(c.joinConfig())
+	if v.Members == nil {
+		return fmt.Errorf("engine: %s does not record the addresses of the initial members %v, and no member answers at "+
+			"JoinVia (--join-via): list them in Members (--peers) for one start", c.Dir, c.nodes())
+	}
+	for id, addr := range c.Members {
+		c.Members[id] = cmp.Or(addr, v.Members[id])
+	}
+	return nil
+}
+
+// becomeInitial replaces Members, but keeps the addresses that were given.
+func (c *Config) becomeInitial(members map[wire.NodeID]string) {
+	for id, addr := range members {
+		members[id] = cmp.Or(c.Members[id], addr)
+	}
+	c.Members = members
+	c.Join = false
+}
+
+// savePeers lets an initial member start with JoinVia instead of Members later, even while its cluster is down.
+func (n *Node) savePeers() {
+	c := &n.c
+	custom := len(c.JoinVia) == 0 && (c.Transport != nil || c.FS != nil)
+	if c.Join || len(c.Members) == 1 || custom {
+		return
+	}
+	if err := c.settings().SavePeers(); err != nil && len(c.JoinVia) > 0 {
+		n.log.Warn("cannot save the members' addresses; the next start may need Members (--peers)", "err", err)
+	}
+}
+
+// checkOwnCluster refuses the directory of a single-node cluster if JoinVia leads to another cluster. The node would seem
+// to have joined, but serve its own data.
+func (n *Node) checkOwnCluster(members paxos.Memberships) error {
+	c := &n.c
+	if len(c.JoinVia) == 0 || c.Join || len(members[len(members)-1].Members) > 1 {
+		return nil
+	}
+	if uuid := join.Look(c.joinConfig()).UUID; uuid != "" && uuid != n.ClusterUUID() {
+		return fmt.Errorf("engine: %s holds a single-node cluster, but JoinVia (--join-via) leads to another cluster, with "+
+			"UUID %s: to join that one, start on an empty directory; to keep this one, stop the other's nodes", c.Dir, uuid)
+	}
+	return nil
+}

@@ -1,0 +1,138 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// misdialing returns a cluster that node 1 leads, and in which node 3 dials node 4 at a wrong address.
+func misdialing(t *testing.T) *cluster {
+	c := newCluster(t, 3, true, func(c *Config) {
+		c.Prefer = 1
+		if c.Node == 3 {
+			c.PeerAddrs = map[wire.NodeID]string{4: c.Members[2]}
+		}
+	})
+	eventually(t, "node 1 leads", func() bool { return c.leader() == c.Nodes[1] })
+	c.propose("before")
+	return c
+}
+
+// TestNewVoterMustBeReached checks that neither an addition nor a promotion gives a vote to a node whose link with a
+// follower is broken in one direction, unless that follower is down.
+func TestNewVoterMustBeReached(t *testing.T) {
+	c := misdialing(t)
+	start := func(id wire.NodeID, addrs map[wire.NodeID]string) wire.Member {
+		cfg := newcomer(t, id)
+		cfg.Join = true
+		cfg.Unattended = true
+		cfg.PeerAddrs = addrs
+		return wire.Member{Node: id, Addr: openForTest(t, cfg).Addr().String()}
+	}
+	change := func(ch paxos.Change, want string) {
+		t.Helper()
+		_, err := c.Nodes[2].Group(1).EnsureMembers(t.Context(), ch)
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Fatalf("%+v: %v, want %s", ch, err, want)
+		}
+	}
+	change(paxos.Change{Add: start(5, map[wire.NodeID]string{2: c.Members[3]})}, "node 5 cannot reach node 2")
+	four := start(4, nil)
+	change(paxos.Change{Add: four}, "node 3 cannot reach node 4")
+	change(paxos.Change{Add: four, ReadReplica: true}, "<nil>")
+	change(paxos.Change{Promote: 4}, "node 3 cannot reach node 4")
+	c.Nodes[3].Close()
+	change(paxos.Change{Promote: 4}, "<nil>")
+}
+
+// TestCancelJoin checks that every member reports a node that cannot join, and that its removal keeps it out even after the
+// obstacle has gone. A removal must also end an addition that is in progress.
+func TestCancelJoin(t *testing.T) {
+	c := misdialing(t)
+	cfg := newcomer(t, 4, c.Members[2])
+	n := openForTest(t, cfg)
+	for _, member := range c.Nodes {
+		eventually(t, "a member names node 4", func() bool {
+			return strings.Contains(fmt.Sprint(member.listJoiners()), "node 3 cannot reach node 4")
+		})
+	}
+	g := c.Nodes[1].Group(1)
+	remove := func(id wire.NodeID) {
+		t.Helper()
+		if _, err := g.EnsureMembers(t.Context(), paxos.Change{Remove: id}); err != nil {
+			t.Fatal(err)
+		}
+		if left := c.Nodes[1].listJoiners(); left != nil {
+			t.Errorf("still joining: %v", left)
+		}
+	}
+	remove(4)
+	c.Nodes[3].Close()
+	cfg = closeForRestart(t, n, cfg)
+	cfg.Dir = t.TempDir()
+	awaitReady(t, openForTest(t, cfg), "removed")
+
+	added := make(chan error)
+	silent := testcluster.Listen(t).Addr().String()
+	go func() {
+		_, err := g.AddVoter(t.Context(), 5, silent)
+		added <- err
+	}()
+	eventually(t, "the leader adds node 5", func() bool { return c.Nodes[1].listJoiners() != nil })
+	remove(5)
+	if err := <-added; !errors.Is(err, ErrMembers) || !strings.Contains(err.Error(), "cancelled") {
+		t.Errorf("the addition returns %v", err)
+	}
+}
+
+// TestInitialMembersTakeJoinVia restarts a whole cluster with JoinVia instead of Members, so that no node can ask another
+// for the addresses. One node then loses its directory, although no log entry lists the members.
+func TestInitialMembersTakeJoinVia(t *testing.T) {
+	c := newCluster(t, 3, true, nil)
+	c.propose("before")
+	configs := map[wire.NodeID]Config{}
+	for _, n := range c.Nodes {
+		eventually(t, "the UUID is confirmed", func() bool {
+			_, confirmed := n.admission.UUID()
+			return confirmed
+		})
+	}
+	for id, n := range c.Nodes {
+		cfg := newcomer(t, id, c.Members[1], c.Members[2])
+		cfg.Dir = n.c.Dir
+		configs[id] = closeForRestart(t, n, cfg)
+	}
+	nodes := map[wire.NodeID]*Node{}
+	for id, cfg := range configs {
+		nodes[id] = openForTest(t, cfg)
+	}
+	for _, n := range nodes {
+		awaitReady(t, n, "<nil>")
+	}
+	if err := errors.Join(nodes[1].Close(), os.RemoveAll(configs[1].Dir)); err != nil {
+		t.Fatal(err)
+	}
+	n := openForTest(t, configs[1])
+	awaitReady(t, n, "<nil>")
+	if n.Group(1).Status().Incarnation == 0 {
+		t.Error("node 1 votes again without a recovery")
+	}
+}
+
+// TestJoinViaWithAnotherClustersData checks that a node that was bootstrapped alone by mistake does not seem to have joined.
+func TestJoinViaWithAnotherClustersData(t *testing.T) {
+	own, other := newCluster(t, 1, true, nil), newCluster(t, 1, true, nil)
+	eventually(t, "both have UUIDs", func() bool { return own.leader().ClusterUUID() != "" && other.leader().ClusterUUID() != "" })
+	cfg := closeForRestart(t, own.Nodes[1], newcomer(t, 1, other.Members[1]))
+	cfg.Dir = own.Nodes[1].c.Dir
+	if _, err := Open(cfg); !strings.Contains(fmt.Sprint(err), "leads to another cluster") {
+		t.Fatal(err)
+	}
+}

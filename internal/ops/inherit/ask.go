@@ -1,0 +1,156 @@
+package inherit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/internal/ops/admin"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// reportTimeout limits the wait for a health report. A node waits up to a second for its peers.
+const reportTimeout = 3 * time.Second
+
+// answer is the result of asking the cluster.
+type answer struct {
+	values    values
+	bootstrap bool // there is no cluster yet, and this node is to start it
+}
+
+// ask returns the cluster's settings. It also asks at the addresses in more.
+func (s *Start) ask(ctx context.Context, more ...string) (answer, error) {
+	c := &s.given
+	nodes := admin.Nodes{Cluster: c.Cluster, Addrs: slices.Concat(c.JoinVia, more), AsNode: true}
+	for _, id := range slices.Sorted(maps.Keys(c.Peers)) {
+		if id != c.Node {
+			nodes.Addrs = append(nodes.Addrs, cmp.Or(c.PeerAddrs[id], c.Peers[id]))
+		}
+	}
+	if c.TLS != "" {
+		var err error
+		if nodes.TLS, err = certs.Beside(c.TLS).Load(); err != nil {
+			return answer{}, err
+		}
+	}
+	survey, err := (&admin.Surveyor{Nodes: nodes}).Survey(ctx)
+	if err != nil {
+		if errors.As(err, new(*admin.UnreachableError)) { // whose advice is about --targets
+			err = errNoMember
+		}
+		return answer{}, err
+	}
+	defer survey.Conns.Close()
+	if survey.Conns.First((*admin.Conn).KnowsMembers) != nil {
+		v, err := s.settingsOf(ctx, survey)
+		return answer{values: v}, err
+	}
+	err = allEmpty(survey.Conns, c.Node, c.JoinVia)
+	switch {
+	case !s.first || s.recorded != nil:
+		return answer{}, noMember(survey.Conns)
+	case err != nil:
+		return answer{}, fmt.Errorf("it bootstraps a cluster only once every node at --join-via has answered that it is "+
+			"empty, but %w; if there is no cluster yet, you can also start it once without --join-via", err)
+	}
+	return answer{values: values{}, bootstrap: true}, nil
+}
+
+var (
+	errNoMember  = errors.New("no member answers; check --join-via")
+	errNotListed = errors.New("--join-via does not list two or more nodes, each by an address of its own")
+)
+
+// noMember says what was found at each address.
+func noMember(conns admin.Conns) error {
+	return fmt.Errorf("%w: %s", errNoMember, units.List(conns, "; ", func(c *admin.Conn) string {
+		if c.Err != nil {
+			return c.Addr + ": " + admin.Why(c.Err)
+		}
+		return fmt.Sprintf("%v is not a member either", c)
+	}))
+}
+
+// allEmpty returns nil if every address has answered, and none belongs to a cluster. Each address in via must stand for one
+// node, because a name for several may list only those that are up.
+func allEmpty(conns admin.Conns, self wire.NodeID, via []string) error {
+	listed := map[wire.NodeID]bool{}
+	for _, c := range conns {
+		switch {
+		case c.Err != nil:
+			return fmt.Errorf("%s does not answer: %s", c.Addr, admin.Why(c.Err))
+		case c.Founding != "" || c.Status.Suspect != "":
+			return fmt.Errorf("%v has been part of a cluster", c)
+		case c.Status.StartsAlone && c.Node < self:
+			return fmt.Errorf("%v has --start alone too, and goes first", c)
+		case slices.Contains(via, c.Addr):
+			listed[c.Node] = true
+		}
+	}
+	if len(listed) < max(len(via), 2) {
+		return errNotListed
+	}
+	return nil
+}
+
+// settingsOf merges the other nodes' settings. The leader's take precedence, and then the other voters'.
+func (s *Start) settingsOf(ctx context.Context, survey *admin.Survey) (values, error) {
+	nodes := survey.All()
+	leader, _ := survey.Leader()
+	if i := slices.IndexFunc(nodes, func(m admin.Replica) bool { return m.Node == leader }); i > 0 {
+		nodes[0], nodes[i] = nodes[i], nodes[0]
+	}
+	merged := values{}
+	var missing error
+	for _, m := range nodes {
+		if m.Addr == s.given.Peers[s.given.Node] || m.Node == s.given.Node && len(nodes) > 1 {
+			continue
+		}
+		var v values
+		err := m.Err
+		if err == nil {
+			v, err = reported(ctx, survey.Conns.At(m.Addr))
+		}
+		if err != nil {
+			missing = fmt.Errorf("%s does not tell its settings: %s", m.Name(), admin.Why(err))
+		}
+		merged.fill(v)
+		if len(merged) == len(names) {
+			return merged, nil
+		}
+	}
+	// After a restore, only one node may have been given the settings. A node with data can wait for it, because it runs.
+	if len(merged) == 0 || s.recorded != nil {
+		return merged, missing
+	}
+	return merged, nil
+}
+
+// reported returns a node's settings. A build up to v0.6.0 reveals only two.
+func reported(ctx context.Context, c *admin.Conn) (values, error) {
+	if !c.KnowsMembers() {
+		return nil, errors.New("it has no data")
+	}
+	ctx, cancel := await.WithIdleTimeout(ctx, reportTimeout)
+	defer cancel()
+	var r health.Report
+	if err := c.Ask(ctx, 1, health.Op, &r); err != nil && !errors.Is(err, client.ErrInvalid) {
+		return nil, err
+	}
+	v := values{"groups": strconv.Itoa(max(c.Groups, 1))}
+	if r.Store.DiskBytes > 0 {
+		v["store"] = "disk"
+	}
+	v.fill(r.Settings)
+	return v, nil
+}
