@@ -52,7 +52,8 @@ func (g *Group) Members() (list []Membership) {
 // To add a node, give it an empty data directory and an ID that no node has had before, and start it with Config.Join.
 // Then call ChangeMembers with the address at which the other members can reach it. The leader sends it the log and
 // makes it a voter once it has caught up. A node whose settings differ from the cluster's is refused. With
-// Config.JoinVia, the node requests its addition by itself.
+// Config.JoinVia, the node requests its addition by itself. Over TCP, a vote is refused unless the node and every running
+// voter reach each other. Removing a node that is still joining cancels it, and uses up its ID.
 //
 // Set Change.ReadReplica to add the node as a non-voting read replica. A read replica replicates the log and answers
 // queries from its own state. It never leads, and its failure does not affect the other nodes. If it loses its data,

@@ -236,7 +236,8 @@ func (c *simCluster) changeChosen(s wire.Slot, next wire.Membership) {
 		}
 		changes++
 	}
-	if changes != 1 {
+	cancelsJoin := changes == 0 && next.Last > last.Last
+	if changes != 1 && !cancelsJoin {
 		c.t.Fatalf("ADJACENT: configuration %v follows %v", next, last)
 	}
 	c.configs = append(c.configs, next)

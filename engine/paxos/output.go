@@ -106,7 +106,7 @@ var eventNames = [...]string{
 func (k EventKind) String() string { return eventNames[k] }
 
 // Event notifies the caller of something that happened in the replica. The replica's own state never depends on how
-// events are handled.
+// events are handled, except that EventChangeHeld needs an answer.
 type Event struct {
 	Kind       EventKind
 	Ballot     wire.Ballot

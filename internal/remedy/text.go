@@ -98,9 +98,9 @@ var actionTexts = [actions]string{
 	DiscardAndRejoin: "move its data directory away and start it once with Rejoin (serve --rejoin)",
 	ResetAndRejoin:   "remove the file, and " + rejoinText,
 	StartEmpty:       "stop it, move its data directory aside, and start it with --start auto while the others are running",
-	JoinAgain:        "move the directory away, add the members to --peers, and from now on start it with --join --start auto",
-	JoinAsNew: "move the directory away and start the node like a new one, with --join --start auto: a read replica has " +
-		"no votes to lose",
+	JoinAgain:        "move the directory away, and from now on start it with --join-via and the members' addresses",
+	JoinAsNew: "move the directory away and start the node like a new one, with --join-via and --join-as-replica, or " +
+		"with --join --start auto: a read replica has no votes to lose",
 	Replace: "while a majority of all nodes is running, remove it ('paxbench members remove {node}') and add a new node " +
 		"with an empty directory and an ID that was never used",
 	RemoveStanding: "remove the file: the node is the only member of its cluster",
@@ -157,10 +157,11 @@ var specificTexts = map[Cause]map[Action]string{
 	Stuck:         recoveringTexts,
 	OldBuild:      {Upgrade: "upgrade this node; nothing is wrong with the others"},
 	AwaitsMembers: {Wait: actionTexts[Wait] + "; if the members have changed since bootstrap, start the current ones"},
-	AwaitsQuorum:  {JoinAsNew: "start a node with --join on an empty directory and add it"},
+	AwaitsQuorum:  {JoinAsNew: "start a node with --join-via on an empty directory"},
 	Down: {
-		Rejoin:    "start it with --start auto, or once with --rejoin, while the others are running",
-		JoinAsNew: "start this read replica like a new one, with --join --start auto",
+		Rejoin: "start it with --start auto, or once with --rejoin, while the others are running",
+		JoinAsNew: "start this read replica like a new one, with --join-via and --join-as-replica, or " +
+			"with --join --start auto",
 	},
 	StoreFailed: {Start: "start the node again: it checks its store, and rebuilds it or prints the remedy"},
 	Unfinished: {Start: "start the node as it is. Unless it had stopped cleanly or runs with --strict-torn-tail, it " +

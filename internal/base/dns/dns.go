@@ -17,8 +17,8 @@ import (
 // Lookup returns the IP addresses of a host.
 type Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
 
-// System is the Lookup of the operating system.
-func System(ctx context.Context, host string) ([]netip.Addr, error) {
+// System is the Lookup of the operating system. Only tests replace it.
+var System Lookup = func(ctx context.Context, host string) ([]netip.Addr, error) {
 	return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 }
 

@@ -100,7 +100,8 @@ func (s *Status) replacement(id wire.NodeID) string {
 		}
 	}
 	next += others
-	return fmt.Sprintf("start a new node with 'paxbench serve --join --start auto', "+
+	return fmt.Sprintf("start a new node with --join-via, which does the first command, or with "+
+		"'paxbench serve --join --start auto', "+
 		"then\npaxbench members add %d=HOST:PORT %s\npaxbench members remove %d %s",
 		next, s.targetFlags(), id, s.targetFlags())
 }

@@ -107,6 +107,9 @@ func allEmpty(conns admin.Conns, self wire.NodeID, via []string) error {
 func (s *Start) settingsOf(ctx context.Context, survey *admin.Survey) (values, error) {
 	nodes := survey.All()
 	leader, _ := survey.Leader()
+	if leader == 0 && len(s.given.JoinVia) == 0 { // the only node that answers may be one that the others refuse
+		return nil, errors.New("the cluster has no leader")
+	}
 	if i := slices.IndexFunc(nodes, func(m admin.Replica) bool { return m.Node == leader }); i > 0 {
 		nodes[0], nodes[i] = nodes[i], nodes[0]
 	}

@@ -89,8 +89,13 @@ func recorded(c nodeconfig.NodeConfig) values {
 	if r.Lease > 0 {
 		v["lease"] = r.Lease.String()
 	}
-	if files, _ := os.ReadDir(filepath.Join(c.Dir, "state", "1")); len(files) > 0 {
+	if hasStore(c.Dir) {
 		v["store"] = "disk"
 	}
 	return v
+}
+
+func hasStore(dir string) bool {
+	files, _ := os.ReadDir(filepath.Join(dir, "state", "1"))
+	return len(files) > 0
 }

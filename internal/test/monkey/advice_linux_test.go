@@ -97,10 +97,9 @@ func (s *site) followFor(n *node, advice string, st status) bool {
 		s.start(n, "--rebuild-store")
 	case strings.Contains(advice, "start the node again"):
 		s.start(n)
-	case strings.Contains(advice, "from now on start it with --join"):
+	case strings.Contains(advice, "from now on start it with --join-via"):
 		s.shell("rm -rf %s", n.dir)
-		n.peers = s.those(isMember)
-		n.usual = []string{"--join", "--start", "auto"}
+		n.usual = s.joinVia()
 		s.start(n)
 	case rejoin >= 0 && (replace < 0 || rejoin < replace) && !slices.Contains(n.cmd.Args, "--rejoin"):
 		s.stop(syscall.SIGTERM, n)

@@ -35,6 +35,7 @@ var actions = []kind{
 	{"heal", 2, func(s *site) bool { s.heal(); return true }},
 	{"transfer", 1, (*site).transfer},
 	{"add", 3, (*site).add},
+	{"join", 3, (*site).joinBehindFirewall},
 	{"promote", 1, (*site).promote},
 	{"remove", 2, (*site).remove},
 	{"move", 2, (*site).move},

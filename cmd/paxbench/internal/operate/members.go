@@ -40,13 +40,15 @@ func newMembers(a *app) *cobra.Command {
 node while the cluster is running. A change is done once it is in effect and a quorum of the new members has
 everything that was chosen before it.
 
-  add      First start the new node with 'paxbench serve --join --start auto', an empty data directory, and an ID
-           that was never used before. Then add it with the address at which members and clients reach it. It copies
-           the log from the others and votes once it has caught up. It is refused if its settings, such as --groups,
-           differ from the cluster's. With --replica it becomes a read replica, which follows the log and serves reads
-           from its own state, but never votes or leads. Losing a read replica does not affect the others.
+  add      A node that is started with 'paxbench serve --join-via' adds itself, and does not need this command.
+           Otherwise start it with 'paxbench serve --join --start auto', an empty data directory, and an ID that was
+           never used before. Then add it with the address at which members and clients reach it. It copies the log,
+           and votes once it has caught up and every running voter reaches it. It is refused if its settings, such as
+           --groups, differ from the cluster's. With --replica it becomes a read replica, which follows the log and
+           serves reads from its own state, but never votes or leads. Losing a read replica does not affect the others.
   promote  Turn a read replica into a voting member.
   remove   Remove a node, even the leader, and then stop its process. To replace a dead node, add the new one first.
+           Removing a node that is still joining cancels it, and uses up its ID.
   move     First start the node at its new address, with its own entry in --peers updated. The leader contacts it
            there, and changes nothing if it does not answer. Afterwards all members use the new address, regardless of
            their --peers.
