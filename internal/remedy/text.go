@@ -98,7 +98,8 @@ var actionTexts = [actions]string{
 	DiscardAndRejoin: "move its data directory away and start it once with Rejoin (serve --rejoin)",
 	ResetAndRejoin:   "remove the file, and " + rejoinText,
 	StartEmpty:       "stop it, move its data directory aside, and start it with --start auto while the others are running",
-	JoinAgain:        "move the directory away, and from now on start it with --join-via and the members' addresses",
+	JoinAgain: "move the directory away, and from now on start it with --join-via and the members' addresses, " +
+		"or add them to --peers and use --join --start auto",
 	JoinAsNew: "move the directory away and start the node like a new one, with --join-via and --join-as-replica, or " +
 		"with --join --start auto: a read replica has no votes to lose",
 	Replace: "while a majority of all nodes is running, remove it ('paxbench members remove {node}') and add a new node " +
