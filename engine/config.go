@@ -118,7 +118,7 @@ type Config struct {
 	//
 	// A node that has data restarts normally. If the directories of all members are empty, the cluster is bootstrapped,
 	// which requires all members to be up. If only this node's directory is empty, the node recovers as with Rejoin. So
-	// does a node with a damaged or diverged log, if the others have a leader. A single-node cluster has no peer to ask, so
+	// does a node with a damaged or diverged log, if enough intact peers answer. A single-node cluster has no peer to ask, so
 	// it needs Bootstrap as well, on every start.
 	Unattended bool
 

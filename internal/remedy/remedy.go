@@ -137,11 +137,15 @@ func (c Case) unseenChanges() []Step {
 // unusable returns the steps for a node that refuses its log or its snapshots. fixes are the actions that keep its votes.
 func (c Case) unusable(fixes ...Action) []Step {
 	steps := append(either(fixes...), c.lostVotes(Rejoin)...)
-	if c.RecoversUnattended() {
+	if c.awaitsPeers() {
 		return append(either(StartAfterPeers), when(Otherwise, steps)...)
 	}
 	return steps
 }
+
+// awaitsPeers reports whether starting the other members lets the node recover by itself. In a cluster of two it does not,
+// because the other member cannot lead alone.
+func (c Case) awaitsPeers() bool { return c.RecoversUnattended() && len(c.Members) != MinMembers-1 }
 
 func (c Case) otherNode() []Step {
 	if c.Peers > 1 {
@@ -205,7 +209,7 @@ func (c Case) diverged() []Step {
 	if steps[0].Do == Refound {
 		return steps
 	}
-	if c.RecoversUnattended() {
+	if c.awaitsPeers() {
 		steps = append(either(StartAfterPeers), steps...)
 	}
 	return append(when(MajorityRuns, steps), Step{Otherwise, Refound})

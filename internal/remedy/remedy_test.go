@@ -79,6 +79,7 @@ func TestEveryCase(t *testing.T) {
 			forbid(r.Has(Replace) && c.FixedMembers && cause != SecondCluster, "cannot change its members")
 			forbid(r.Has(AcceptTornTail) && runs && c.Verdict != doubt.Damaged, "cannot be vouched for")
 			forbid(r.Has(AcceptTornTail) && c.CanRecover() && cause != Stuck, "needs no vouching")
+			forbid(r.Has(StartAfterPeers) && len(c.Members) == 2 && cause != NoDonor, "would wait for ever")
 			forbid(cause == NoAccess && !slices.Equal(r.Steps, either(FixAccess)), "has lost nothing")
 			for _, s := range r.Steps {
 				forbid(s.Do == AcceptTornTail && s.If != PowerLoss && s.If != CopyCurrent, "may lose an acknowledged write")

@@ -133,8 +133,10 @@ var specificTexts = map[Cause]map[Action]string{
 		RebuildStore:  "to move this node's state into memory, " + actionTexts[RebuildStore],
 		RestoreBackup: "to move the state into memory, restore a backup into a new directory",
 	},
-	NoDonor:        {StartAfterPeers: "start a node that has an intact store, and then this one again"},
-	CannotRejoin:   {RebuildStore: "use --rebuild-store"},
+	NoDonor:      {StartAfterPeers: "start a node that has an intact store, and then this one again"},
+	CannotRejoin: {RebuildStore: "use --rebuild-store"},
+	CorruptLog: {Repair: "repair the damage that 'paxbench wal verify {dir}' shows, from the other nodes' logs or from a " +
+		"copy ('paxbench wal repair {dir} --from DIR --from DIR')"},
 	IdentityGone:   {PutBack: "restore the file 'identity' in {path}"},
 	SnapshotGone:   {PutBack: "restore the snapshot"},
 	StoreDamaged:   {PutBack: "put back the store that belongs to this directory"},

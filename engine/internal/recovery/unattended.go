@@ -2,15 +2,14 @@ package recovery
 
 import (
 	"cmp"
-	"errors"
 	"maps"
 	"slices"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/adminapi/triage"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -25,24 +24,25 @@ const (
 // IsLoss reports whether err says that a node's log or snapshots are damaged or outdated. A damaged store does not count,
 // because RebuildStore replaces it and keeps the votes.
 func IsLoss(err error) bool {
-	if e, ok := errors.AsType[*wal.IdentityError](err); ok {
-		return e.Lost()
+	switch triage.Cause(err) {
+	case remedy.IdentityGone, remedy.CorruptLog, remedy.UnusableLog, remedy.SnapshotGone:
+		return true
 	}
-	if e, ok := errors.AsType[*api.MissingError](err); ok {
-		return e.Store == "" || errors.Is(err, ErrOutdatedLog)
-	}
-	return errors.As(err, new(*wal.CorruptError))
+	return false
 }
 
 // MayRejoinUnattended reports whether the node may start as with Rejoin, although no operator has asked for that. It
 // asks the peers that the directory and the settings name, and those at the addresses in seeds.
 func (l *Loader) MayRejoinUnattended(seeds []string) bool {
 	stored, err := identity.ReadDescriptor(l.DirFS(), l.Dir)
-	if err != nil || stored.Level < paxos.RecoveryLevel || !l.Changeable() {
+	if err != nil {
 		return false
 	}
 	dir := scanDir(l.Settings)
-	if !dir.situation(l.Settings).CanRejoin() {
+	c := remedy.Case{Situation: remedy.Situation(dir.situation(l.Settings)),
+		Flags: remedy.Flags{Unattended: true, FixedMembers: !l.Changeable()}}
+	c.Level = stored.Level // the situation only assumes a level if no record is readable
+	if !c.RecoversUnattended() {
 		return false
 	}
 	return l.awaitWelcomes(append(l.peerAddrs(dir), seeds...), l.haveRecoveryQuorum)
