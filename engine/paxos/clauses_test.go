@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/paxbench/paxbench/internal/base/doubt"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -674,11 +675,7 @@ func TestCandidateNeedsWhatAuxiliariesForgot(t *testing.T) {
 
 // withTornTail returns a node that is collecting replies after an unfinished write.
 func withTornTail(t *testing.T, options string, id wire.NodeID) *Replica {
-	r := played(t, "cluster "+options).c.node(id).r
-	var st State
-	st.TornTail("test")
-	r.recovery.start(&st)
-	r.recovery.beginAttempt(0)
+	r, _ := requesting(t, options, id, doubt.SawUnfinished)
 	return r
 }
 

@@ -286,7 +286,7 @@ func (rc *recovery) beginAttempt(counter uint64) {
 
 // askAll immediately sends the recovery request to every peer, if this replica is collecting replies.
 func (rc *recovery) askAll() {
-	if rc.state.on() && rc.state.attempt != 0 && rc.state.lsn == 0 {
+	if rc.state.attempt != 0 && rc.state.lsn == 0 {
 		for i := range rc.peers {
 			rc.ask(i)
 		}
@@ -509,7 +509,7 @@ func (rc *recovery) adoptVotes(found []foundVote) {
 
 // checkDurable completes recovery once all adopted promises and votes are durable.
 func (rc *recovery) checkDurable() {
-	if rc.state.on() && rc.state.lsn != 0 && rc.disk.durable >= rc.state.lsn {
+	if rc.state.lsn != 0 && rc.disk.durable >= rc.state.lsn {
 		rc.state = recoveryState{}
 		rc.election.restart()
 		rc.event(Event{Kind: EventHealed, Ballot: rc.acceptor.promised})
