@@ -227,6 +227,7 @@ func TestEveryIncarnationIsStored(t *testing.T) {
 	expect(t, "the second entry", r.incarnations.numbers[2], counterUnit)
 	knowsThird := &wire.Message{Incarnations: stampOf(counterUnit, 3)}
 	expect(t, "known without node 1", r.incarnations.knownTo(knowsThird, 0b111), false)
+	expect(t, "known without node 3", r.incarnations.knownTo(&wire.Message{Incarnations: stampOf(counterUnit, 1)}, 0b111), false)
 	expect(t, "known once node 1 is removed", r.incarnations.knownTo(knowsThird, 0b110), true)
 	expect(t, "nodes that have stored them", r.proposer.leading.storedIncarnations(), 0b010)
 	r.level--

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/base/doubt"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -39,7 +40,7 @@ func TestLossSpreadsToAllGroups(t *testing.T) {
 			f.Recovering(2)
 			f.Recovered(2, 1)
 			expect(Intact)
-			if f.h.losses != 1 || f.discards != 1 {
+			if f.g.losses != 1 || f.h.losses != 1 || f.discards != 1 {
 				t.Errorf("%s: group 2 was told %d times, and the frames were dropped %d times", how, f.h.losses, f.discards)
 			}
 		}
@@ -83,6 +84,20 @@ func TestStaleRecoveryKeepsLoss(t *testing.T) {
 		f.Recovered(2, uint64(handled))
 		if f.State() != want {
 			t.Errorf("state %v after %d handled losses, want %v", f.State(), handled, want)
+		}
+	}
+}
+
+// TestWhatPeersSeeOfAVerdict checks that a node tells its peers only of the doubts that make it wait for a recovery quorum
+// or an operator. They do not check such a node for a rollback.
+func TestWhatPeersSeeOfAVerdict(t *testing.T) {
+	for verdict, want := range map[doubt.Verdict]State{
+		doubt.Intact: Intact, doubt.Vouched: VotesLost, doubt.Unfinished: TornTail, doubt.Copied: TornTail, doubt.Lost: VotesLost,
+	} {
+		f := newFixture(t, 3, Config{RunID: 1})
+		f.Loaded(StateOf(verdict))
+		if suspect := f.registry.Own().Flags&transport.Suspect != 0; f.State() != want || suspect != (want == VotesLost) {
+			t.Errorf("%v: state %v, suspect: %v", verdict, f.State(), suspect)
 		}
 	}
 }

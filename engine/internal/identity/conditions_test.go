@@ -1,0 +1,152 @@
+package identity
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// These tests are like those in decide_test.go, for the mutants of 'make recovery-mutants'.
+
+func heardThird(uuid uint64, f transport.Flags) func(*situation) {
+	return func(x *situation) { x.heard[3] = transport.Standing{Founding: uuid, Directory: 3, Life: 3, Flags: f} }
+}
+
+// TestWhoCountsForAnEmptyNode checks whose answers let an empty node vote. A wrong one lets it vote without its lost votes.
+func TestWhoCountsForAnEmptyNode(t *testing.T) {
+	wiped := (*situation).wipe
+	vary(t, "may bootstrap", (*situation).mayBootstrap, heardThird(0, empty), nil, changes{
+		"has data": heardThird(0, 0),
+		"joining":  heardThird(0, empty|transport.Joining),
+		"foreign":  heardThird(otherUUID, empty),
+	})
+	vary(t, "an empty peer has heard of data", func(x *situation) bool { return x.knowsOfData(true) },
+		all(noUUID, heardThird(ownUUID, empty)), nil, changes{"so has this node": func(x *situation) { x.own.uuid = ownUUID }})
+	vary(t, "waits for the first member", func(x *situation) bool { return slices.Contains(x.missing(), 4) },
+		all(wiped, heardThird(ownUUID, judges|closed|empty), func(x *situation) {
+			x.initialMembers = []wire.NodeID{4, 1, 2, 3}
+			x.heard[2] = answerOf(2, closed)
+		}), nil, changes{"a quorum has data": heardThird(ownUUID, judges|closed)})
+	vary(t, "cleared", func(x *situation) bool { return x.decide().own.cleared }, all(wiped, heardThird(0, judges)), changes{
+		"an empty node shows a confirmed UUID": func(x *situation) { x.heard[4] = answerOf(4, closed|empty) },
+	}, changes{
+		"no verdict":           heardThird(0, 0),
+		"another cluster":      heardThird(otherUUID, judges|transport.Witness),
+		"met, but still empty": all(heardThird(0, judges|empty), func(x *situation) { x.own.meet(3, meeting{directory: 3}) }),
+	})
+	vary(t, "admits once cleared", admits, all(wiped, heardThird(0, judges)), nil, nil)
+}
+
+// TestWhatANodePresents checks the claims on which peers base their own recovery.
+func TestWhatANodePresents(t *testing.T) {
+	shows := func(f transport.Flags) func(*situation) bool {
+		return func(x *situation) bool { return x.identity(x.v, x.s).Flags&f != 0 }
+	}
+	vary(t, "witness", shows(transport.Witness), all(isEmpty, heardThird(0, judges)), nil, changes{"has voted": hasVoted})
+	vary(t, "intact", shows(flagIntact), asIs, nil, changes{"a copy": func(x *situation) { x.behind = true }})
+	vary(t, "count on record", func(x *situation) bool { return x.identity(x.v, x.s).Details.Get(metStartsKey) != "" },
+		confirmed, nil, changes{"never met": neverMet, "bootstrap": func(x *situation) { x.own.confirmed = false }})
+	vary(t, "older", shows(transport.Older), func(x *situation) { x.s.Starts-- }, nil, changes{"this node is empty": isEmpty})
+	vary(t, "forgotten", shows(forgotten), all(confirmed, neverMet, peerIs(empty)), nil,
+		changes{"met on that directory": func(x *situation) { x.own.meet(2, meeting{2, 2, 2}) }})
+	vary(t, "abandoned", shows(transport.Older), all(peerIs(transport.Joining), func(x *situation) {
+		x.own.meet(2, meeting{9, startsPerSlot + 1, 2})
+		x.s.Starts = startsPerSlot
+	}), nil, changes{"the same count": func(x *situation) { x.s.Starts++ }})
+	vary(t, "invites", does(actInvite), peerIs(flagUninvited), nil, changes{"invited": peerIsNot(flagUninvited)})
+}
+
+// TestWhenAStartCounts checks that no start raises the count of a copy that its peers have yet to judge.
+func TestWhenAStartCounts(t *testing.T) {
+	counts := func(x *situation) bool { return x.decide().own.starts > x.own.starts }
+	unjudged := func(x *situation) { x.unjudged = true }
+	vary(t, "judged", counts, unjudged, nil, changes{"no verdict": peerIsNot(judges)})
+	vary(t, "marks its home", does(actMarkHome), unjudged, nil, changes{"a copy": func(x *situation) { x.behind = true }})
+	vary(t, "retried", func(x *situation) bool {
+		d := decision{state: x.state, v: x.v}
+		d.postponeCount()
+		d.postponeCount()
+		d.retryStart()
+		return d.own.starts == x.own.starts
+	}, asIs, nil, changes{"a copy": func(x *situation) { x.copied = true }})
+}
+
+// TestEndOfRecovery checks what the end of a recovery saves. Too low a count makes the new directory look outdated.
+func TestEndOfRecovery(t *testing.T) {
+	const slot = 3
+	for name, c := range map[string]struct {
+		change func(*situation)
+		want   uint64
+	}{
+		"an initial member": {asIs, 2 + startsSkipped},
+		"a joined member":   {isJoining, slot*startsPerSlot + startsSkipped},
+		"vouched for":       {edit(func(b *Registry) { b.c.Vouched = true }), 2 + startsSkipped},
+	} {
+		x := settled()
+		x.v.Members.Slot = slot
+		c.change(x)
+		b := x.registry()
+		for _, why := range []string{"first", "second"} {
+			if err := b.Doubt(why); err != nil || b.RecoveryReason() != "first" {
+				t.Errorf("%s: the reason is %q: %v", name, b.RecoveryReason(), err)
+			}
+		}
+		if err := b.UpdateRecovering(func() bool { return false }); err != nil || b.own.starts != c.want {
+			t.Errorf("%s: count %d, want %d: %v", name, b.own.starts, c.want, err)
+		}
+	}
+}
+
+// copiedDisk is a file system on which every directory is a copy.
+type copiedDisk struct{ *vfs.Mem }
+
+func (copiedDisk) IsCopy(string) bool { return true }
+func (copiedDisk) MarkHome(string)    {}
+
+// TestWhenACopyIsTrusted checks that an operator's word spares a copy its recovery only if that has begun and cannot end.
+func TestWhenACopyIsTrusted(t *testing.T) {
+	for facts := range 8 {
+		c := settled().registry().c
+		c.FS = copiedDisk{c.FS.(*vfs.Mem)}
+		b, err := Open(c, 1, true)
+		if err == nil && facts&1 != 0 {
+			err = b.Doubt("test")
+		}
+		if err != nil || b.Copied() {
+			t.Fatalf("a new directory counts as a copy, or: %v", err)
+		}
+		c.Vouched = facts&2 != 0
+		c.CannotRecover = facts&4 != 0
+		if b, err = Open(c, 2, false); err != nil {
+			t.Fatal(err)
+		}
+		if !b.Copied() || b.trustsCopy != (facts == 7) {
+			t.Errorf("facts %03b: copied: %v, trusted: %v", facts, b.Copied(), b.trustsCopy)
+		}
+	}
+}
+
+// TestOnlyASavedInvitationCounts checks that a node neither votes on an invitation that a crash would undo, nor takes the
+// frame of an older build for proof that it is no voter.
+func TestOnlyASavedInvitationCounts(t *testing.T) {
+	vary(t, "newly invited", on(func(b *Registry) bool {
+		return b.Invited(2, invitation(1, ownUUID, b.heard[2]), 1) && b.NewlyInvited()
+	}), peerIs(flagInvites), nil, changes{
+		"older build": peerIsNot(flagInvites),
+		"cannot save": edit(func(b *Registry) { failWrites(b, "standing") }),
+	})
+}
+
+// TestEveryActionIsPerformed checks that the start of a recovery is not lost behind another action of the same decision.
+func TestEveryActionIsPerformed(t *testing.T) {
+	b := settled().registry()
+	started := false
+	b.c.StartRecovery = func(string) { started = true }
+	b.apply(view{}, func(d *decision) { d.actions = []action{actMarkHome, actRecover} })
+	if !started {
+		t.Error("the recovery has not started")
+	}
+}
