@@ -87,7 +87,7 @@ func (c Case) steps() []Step {
 	case AwaitsMembers:
 		return either(Wait)
 	case AwaitsQuorum:
-		return []Step{{Always, Wait}, {RestoredWithout, JoinAsNew}, {MajorityLost, Refound}}
+		return []Step{{Always, Wait}, {WrongDirectory, UseOriginal}, {RestoredWithout, JoinAsNew}, {MajorityLost, Refound}}
 	case AwaitsRestored:
 		return either(RestoreOthers)
 	case Repaired:
@@ -217,6 +217,9 @@ func (c Case) diverged() []Step {
 
 func (c Case) recovering() []Step {
 	wait := either(Wait)
+	if c.Verdict >= doubt.Damaged {
+		wait = append(wait, Step{WrongDirectory, UseOriginal})
+	}
 	switch {
 	case c.Verdict == doubt.Intact:
 		return nil

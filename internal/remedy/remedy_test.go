@@ -111,10 +111,10 @@ func TestRunningNode(t *testing.T) {
 		want    []Action
 	}{
 		{3, Status{}, nil},
-		{2, Status{Suspect: true, HealQuorum: 1}, []Action{Wait}},
-		{5, Status{Suspect: true, HealQuorum: 3, DamagedPeers: 1}, []Action{Wait}},
-		{5, Status{Suspect: true, HealQuorum: 3, DamagedPeers: 2}, []Action{Wait, AcceptTornTail, Refound}},
-		{5, Status{Suspect: true, HealQuorum: 3, DamagedPeers: 2, LogLost: true}, []Action{Wait, Refound}},
+		{2, Status{Suspect: true, HealQuorum: 1}, []Action{Wait, UseOriginal}},
+		{5, Status{Suspect: true, HealQuorum: 3, DamagedPeers: 1}, []Action{Wait, UseOriginal}},
+		{5, Status{Suspect: true, HealQuorum: 3, DamagedPeers: 2}, []Action{Wait, UseOriginal, AcceptTornTail, Refound}},
+		{5, Status{Suspect: true, HealQuorum: 3, DamagedPeers: 2, LogLost: true}, []Action{Wait, UseOriginal, Refound}},
 		{3, Status{Suspect: true, TornTail: true, HealQuorum: 2}, []Action{Wait, Upgrade, RemoveMarker}},
 	} {
 		r := For(x.status.Case(example(Recovering, x.members).Situation))

@@ -28,6 +28,7 @@ const (
 	DirectoryLost             // only the node's directory is lost
 	RestoredWithout           // the cluster was restored without this node
 	KeepThisCluster           // the operator prefers this node's cluster to the other one
+	WrongDirectory            // the node runs without its volume, and the directory of its last votes still exists
 	StillWaits                // the node still does not vote after a minute
 	Otherwise                 // the earlier steps are impossible, or have not helped
 
@@ -55,6 +56,7 @@ const (
 	// These actions lose no acknowledged write, as long as a quorum of the other nodes is intact.
 	Add              // add the node to the cluster
 	PutBack          // put the missing or damaged file back
+	UseOriginal      // restart the node on the directory of its last votes
 	Repair           // repair the log from other logs
 	RebuildStore     // start once with RebuildStore
 	Rejoin           // start once with Rejoin

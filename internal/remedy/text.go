@@ -65,6 +65,7 @@ var conditionTexts = [conditions]string{
 	DirectoryLost:   "if only its directory is lost, ",
 	RestoredWithout: "if the cluster was restored without this node, ",
 	KeepThisCluster: "to keep this cluster instead, ",
+	WrongDirectory:  "if it was started without its volume or on the wrong directory, ",
 	StillWaits:      "if this does not end within a minute, the node cannot recover in this cluster: ",
 	Otherwise:       "otherwise ",
 }
@@ -89,9 +90,10 @@ var actionTexts = [actions]string{
 	Leave: "leave it as it is: it is no longer a member, and the cluster does not need its data. A new node needs an " +
 		"empty directory and an ID that was never used",
 
-	Add:     "add it ('paxbench members add')",
-	PutBack: "restore the file from a copy",
-	Repair:  "repair the log from the other nodes' logs or from a copy ('paxbench wal repair {dir} --from DIR --from DIR')",
+	Add:         "add it ('paxbench members add')",
+	PutBack:     "restore the file from a copy",
+	UseOriginal: "stop it and start it on the right one",
+	Repair:      "repair the log from the other nodes' logs or from a copy ('paxbench wal repair {dir} --from DIR --from DIR')",
 	RebuildStore: "start it once with --rebuild-store while another node is running: it fetches the state from there, " +
 		"and keeps its log and its ID",
 	Rejoin:           rejoinText,
