@@ -275,16 +275,20 @@ func (l *Loader) situation() api.Situation {
 	return s
 }
 
-// checkFresh refuses to bootstrap a directory that still has snapshots, even if its log is gone.
+// checkFresh refuses to bootstrap a directory that still has snapshots or stores, even if its log is gone.
 func (l *Loader) checkFresh() error {
 	if !l.Bootstrap {
 		return nil
 	}
-	if names, _ := l.storeFiles(1); len(names) > 0 || l.lastCommit(1) > 0 {
-		return fmt.Errorf("engine: %s has held a state machine's store: %w", l.Dir, wal.ErrHistory)
-	}
-	for id := range l.Groups {
-		_, err := snapshot.Latest(l.SnapshotFS, l.SnapDir(), l.Cluster, wire.GroupID(id+1))
+	for g := wire.GroupID(1); int(g) <= l.Groups; g++ {
+		names, err := l.storeFiles(g)
+		if len(names) > 0 || l.lastCommit(g) > 0 {
+			return fmt.Errorf("engine: %s has held a state machine's store: %w", l.Dir, wal.ErrHistory)
+		}
+		if err != nil {
+			return err
+		}
+		_, err = snapshot.Latest(l.SnapshotFS, l.SnapDir(), l.Cluster, g)
 		switch {
 		case err == nil, errors.As(err, new(*snapshot.AllRefusedError)):
 			return fmt.Errorf("engine: there are snapshots in %s: %w", l.SnapDir(), wal.ErrHistory)
