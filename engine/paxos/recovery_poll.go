@@ -3,6 +3,7 @@ package paxos
 import (
 	"github.com/paxbench/paxbench/internal/base/doubt"
 	"github.com/paxbench/paxbench/wire"
+	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // A recovery request cannot be taken back. A peer that stores its incarnation forgets which votes it has seen from this
@@ -40,7 +41,7 @@ func (rc *recovery) polling() bool {
 func (rc *recovery) pollTick() {
 	p := &rc.state.poll
 	switch {
-	case rc.couldFinish():
+	case rc.couldFinish(), plant.Is(plant.RecoveryWithoutPoll):
 		rc.beginAttempt(p.counter)
 	case p.round == 0:
 		p.round = roundPoll | rc.unique(roundDoubted)

@@ -3,6 +3,7 @@ package paxos
 import (
 	"github.com/paxbench/paxbench/internal/base/doubt"
 	"github.com/paxbench/paxbench/wire"
+	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // This file ends the recovery of a replica whose log has lost only what looks like an unfinished write. A replica on a
@@ -38,7 +39,7 @@ func bestEffortStamp(of wire.NodeID, attempt uint64) []byte {
 // torn tail records each request before it sends it, so only damage or an unsynced log can have made it forget one.
 func (rc *recovery) neverRequested(number uint64) bool {
 	switch {
-	case rc.state.verdict >= doubt.Damaged || rc.state.unsynced():
+	case rc.state.verdict >= doubt.Damaged || rc.state.unsynced(), plant.Is(plant.TornTailHidesRollback):
 		return false
 	case rc.state.attempt == 0:
 		return number>>32 > rc.incarnations.own()>>32

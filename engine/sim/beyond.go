@@ -206,9 +206,6 @@ func (w *world) stabilize() {
 	for _, p := range w.procs {
 		p.clearFaults()
 		p.resume()
-		if p.lossState.recovering != 0 {
-			p.acceptTornTail()
-		}
 		if p.lossState.lostData && p.lossState.recovering == 0 && p.d != nil {
 			p.crash(false) // restart the node so that it detects its damaged sector
 			p.restartLater()

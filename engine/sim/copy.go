@@ -67,6 +67,7 @@ func (n *nemesis) moveDirs(p *proc) {
 		q.restartCleanly()
 		if q.d == nil {
 			q.disk.isCopy = true
+			q.disk.moved = true
 			w.counts["directories moved"]++
 		}
 	}

@@ -11,9 +11,8 @@ import (
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 )
 
-// This file injects data loss: sectors that go bad under a running node, and directories that are wiped. It also
-// simulates the operator who makes such a node rejoin. The number of damaged nodes is limited, so that the intact nodes
-// can always restore the lost data (see tolerates).
+// This file injects data loss: sectors that go bad under a running node, and directories that are wiped. The number
+// of damaged nodes is limited, so that the intact nodes can always restore the lost data (see tolerates).
 
 // cannotLoseData reports whether a data-loss fault must skip p, because p has already lost data or the cluster could
 // not survive another loss.
@@ -28,9 +27,20 @@ func (w *world) survivesLossOf(p *proc) bool {
 	return w.tolerates(p) && !(w.k.Changes && w.awaitsBootstrap())
 }
 
+// survivesAnotherLossOf is like survivesLossOf, but p may have lost data already.
+func (w *world) survivesAnotherLossOf(p *proc) bool {
+	if p.needsPeers() {
+		return !p.staysDown && w.survivesLossOf(nil)
+	}
+	return w.survivesLossOf(p)
+}
+
 // awaitsBootstrap reports whether an initial member still needs its peers to confirm that it has never voted.
 func (w *world) awaitsBootstrap() bool {
-	return slices.ContainsFunc(w.procs, func(p *proc) bool { return p.awaitsPeers && !p.joined() && !p.lost })
+	return slices.ContainsFunc(w.procs, func(p *proc) bool {
+		startsOver := p.lossState.outdated && p.savedIdentity().UUID == 0 // see looksForeign
+		return (p.awaitsPeers || startsOver) && !p.joined() && !p.lost
+	})
 }
 
 // markDataLoss records that p's disk may have lost acknowledged records. It also clears acceptTorn, because the node
@@ -38,13 +48,16 @@ func (w *world) awaitsBootstrap() bool {
 func (p *proc) markDataLoss() {
 	p.lossState.lostData, p.lossState.newLoss = true, true
 	p.lossState.recovered = 0
+	p.lossState.onlyUnsynced = false
+	p.history.losses++
+	clear(p.disk.seen)
 	p.acceptTorn = false
 }
 
 // wipeDir deletes a node's log, and sometimes its snapshots too, or only its stores (docs/reference/faults.md F20,
-// F32). The node then refuses to start, and the operator makes it rejoin.
+// F32). Unless it is unattended, the node then refuses to start.
 func (n *nemesis) wipeDir(p *proc) {
-	if n.cannotLoseData(p) {
+	if n.cannotLoseData(p) || n.w.k.unattended && !p.isRemembered() {
 		return
 	}
 	p.crash(n.w.chance(2))
@@ -54,6 +67,9 @@ func (n *nemesis) wipeDir(p *proc) {
 		n.w.counts["stores wiped"]++
 	} else {
 		p.empty(n.w.chance(2))
+		if n.w.k.unattended {
+			p.markEmpty()
+		}
 	}
 	p.markDataLoss()
 	n.w.injected("directories emptied for good")
@@ -156,35 +172,6 @@ func allZero(p []byte) bool {
 	return !slices.ContainsFunc(p, func(b byte) bool { return b != 0 })
 }
 
-// tryRejoin handles the startup error err as an operator would. If the node refused to start because it lost data,
-// tryRejoin arranges for it to restart with the Rejoin option, and checks that its directory allows that. It returns
-// false if err has another cause.
-func (p *proc) tryRejoin(err error) bool {
-	torn := errors.As(err, new(*wal.TornError)) || errors.Is(err, engine.ErrMembersChanged)
-	if !p.hasDamage() || !isRefusal(err) && !(torn && !p.mayRecover()) {
-		return false
-	}
-	p.markDataLoss()
-	if p.w.unsurvivable {
-		p.refusedBeyond(err)
-		return true
-	}
-	p.disk.mem.Reboot()
-	p.fs = &diskFS{Mem: p.disk.mem, d: p.disk}
-	p.rejoin = true
-	switch s := engine.Examine(p.config(false)); {
-	case s.CanRejoin() && !torn:
-		p.w.counts["refused logs told to rejoin"]++
-	case !p.mayVote():
-		p.startAsNew()
-	case !p.mayRecover():
-		p.rejoin, p.staysDown, p.lossState.doomed = false, true, true
-	default:
-		p.w.fail("S15", p.id, 0, "refused to start, and its directory does not allow a rejoin: %+v: %v", s, err)
-	}
-	return true
-}
-
 // bootstrapSoon schedules a start of the stopped node with Config.Bootstrap set, as on its first start.
 func (p *proc) bootstrapSoon() {
 	p.runID++ // cancel any pending restart
@@ -201,5 +188,5 @@ func (p *proc) bootstrapSoon() {
 // belongs to another node.
 func isRefusal(err error) bool {
 	return errors.As(err, new(*wal.CorruptError)) || errors.As(err, new(*wal.IdentityError)) || errors.As(err, new(*engine.MissingError)) ||
-		errors.Is(err, wal.ErrNotBootstrapped) || errors.Is(err, wal.ErrHistory)
+		errors.Is(err, wal.ErrNotBootstrapped) || errors.Is(err, wal.ErrHistory) || errors.Is(err, engine.ErrAlone)
 }

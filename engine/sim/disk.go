@@ -27,21 +27,27 @@ type disk struct {
 
 	root, wal, snap string // directory paths
 
-	armed      int  // the process crashes at its nth file operation, or never if this is 0
-	failSyncs  int  // number of upcoming log syncs that fail
-	fullFor    int  // number of upcoming log writes and preallocations that fail with ENOSPC or EDQUOT
-	filesFor   int  // number of upcoming opens, of log or snapshot files, that fail with EMFILE
-	interrupts int  // number of upcoming preallocations that fail with EINTR
-	failSnaps  int  // number of upcoming snapshot writes and syncs that fail; the node survives these
-	injected   bool // a fatal error was injected into the current process
-	held       bool // a transient error was injected; it may make startup fail, but a running node must survive it
+	armed      int    // the process crashes at its nth file operation, or never if this is 0
+	failSyncs  int    // number of upcoming log syncs that fail
+	fullFor    int    // number of upcoming log writes and preallocations that fail with ENOSPC or EDQUOT
+	filesFor   int    // number of upcoming opens, of log or snapshot files, that fail with EMFILE
+	interrupts int    // number of upcoming preallocations that fail with EINTR
+	failSnaps  int    // number of upcoming snapshot writes and syncs that fail; the node survives these
+	denied     string // opening a file with this prefix fails with EACCES, unless it is empty
+	injected   bool   // a fatal error was injected into the current process
+	held       bool   // a transient error was injected; it may make startup fail, but a running node must survive it
 
 	dirty map[string]bool       // files with unsynced content
 	named map[string]snapshotID // snapshots whose rename to the final name is not synced yet
 	known []durable             // indexed by group ID - 1
 
+	seen      []sighting // indexed by node ID
+	unsynced  bool       // the node may have acted on log records that are not synced
+	lastWrite int        // bytes of log records in the last write that had any
+
 	copied bool // the disk is a copy of another node's disk (see startDuplicate)
 	isCopy bool // the file system shows that the directory was copied (see restoreCopy)
+	moved  bool // the operator has made it as a copy of the stopped node's directory
 	boots  int  // how often the machine has lost power
 }
 
@@ -79,6 +85,15 @@ func (d *durable) highest() wire.Ballot {
 	return b
 }
 
+// last returns the highest slot that the disk holds anything of.
+func (d *durable) last() wire.Slot {
+	last := max(d.snap, d.trim)
+	for s := range d.votes {
+		last = max(last, s)
+	}
+	return last
+}
+
 func (d *durable) has(s wire.Slot, b wire.Ballot) bool {
 	return slices.ContainsFunc(d.votes[s], func(v durableVote) bool { return v.ballot == b })
 }
@@ -93,6 +108,7 @@ func newDisk(w *world, id wire.NodeID) *disk {
 	return &disk{
 		w: w, id: id, mem: vfs.NewMem(), root: root, wal: root + "/wal", snap: root + "/snap",
 		dirty: map[string]bool{}, named: map[string]snapshotID{}, known: w.newDurable(),
+		seen: make([]sighting, wire.NodesMax),
 	}
 }
 
@@ -101,6 +117,14 @@ func (w *world) newDurable() (known []durable) {
 		known = append(known, durable{votes: map[wire.Slot][]durableVote{}, single: map[wire.Slot]wire.Ballot{}})
 	}
 	return known
+}
+
+// forgetLog drops what is known of the log, so that the next start may find any part of it missing.
+func (d *disk) forgetLog() {
+	d.known = d.w.newDurable()
+	for i, o := range d.w.oracles {
+		d.known[i].snap = max(o.snapshotIn(d.mem, d), d.storeIn(d.mem, o.g))
+	}
 }
 
 // in reports whether a file lies under directory dir. The file's path must be clean (see filepath.Clean).
@@ -197,6 +221,9 @@ func (f *diskFS) descriptor(op, name string) error {
 	if err := f.check(); err != nil {
 		return err
 	}
+	if f.d.denied != "" && !f.calm && strings.HasPrefix(name, f.d.denied) {
+		return &iofs.PathError{Op: op, Path: name, Err: syscall.EACCES}
+	}
 	if d := f.d; d.filesFor > 0 && !f.calm {
 		d.filesFor--
 		d.w.injected("missing file descriptors")
@@ -252,6 +279,9 @@ func (f *diskFS) Rename(from, to string) error {
 	}
 	if err := f.Mem.Rename(from, to); err != nil {
 		return err
+	}
+	if to == f.d.wal+"/identity.lost" && !f.d.copied {
+		f.d.w.proc(f.d.id).noteLogSetAside()
 	}
 	if strings.HasPrefix(filepath.Base(to), "seg-") {
 		f.d.w.counts["segments rotated"]++
@@ -318,14 +348,18 @@ func (f *diskFile) Writev(bufs [][]byte, off int64) error {
 		return err
 	}
 	f.fs.d.dirty[f.name] = true
+	size := 0
 	for _, p := range bufs {
 		if r, ok := witness(p); ok {
+			size += len(p)
+			f.fs.d.lastWrite = size
 			f.pending = append(f.pending, r)
 		}
 	}
 	if f.fs.d.w.relaxed() && !headerFollows(bufs) {
-		// With the fsync policies "interval" and "never", the simulator injects no power loss, so a record counts as
-		// durable as soon as it is written.
+		// With the fsync policies "interval" and "never", a record counts as durable as soon as it is written. A reboot
+		// that drops it counts as a loss of data.
+		f.fs.d.unsynced = f.fs.d.unsynced || len(f.pending) > 0 && !f.fs.d.copied
 		f.fs.d.durable(f.pending)
 		f.pending = f.pending[:0]
 	}
@@ -379,6 +413,9 @@ func (f *diskFile) synced(sync func() error) error {
 		return err
 	}
 	delete(f.fs.d.dirty, f.name)
+	if filepath.Ext(f.name) == ".wal" {
+		f.fs.d.unsynced = false
+	}
 	f.fs.d.durable(pending)
 	return nil
 }

@@ -31,7 +31,11 @@
 //	nemesis.go    faults
 //	recovery.go   nodes that lose votes, and what "chosen" means then
 //	dataloss.go   bad sectors and wiped directories
-//	rollback.go   directories restored from older copies
+//	power.go      power losses
+//	rollback.go   earlier directories that return, and starts without the volume
+//	witness.go    who has seen what, and so which losses must be survived
+//	unattended.go nodes with Config.Unattended, and the logs that they set aside
+//	remedy.go     the operator of a node that does not start or vote
 //	copy.go       copies that the file system reveals
 //	levels.go     rolling upgrades of the level and the state machine version
 //	machine.go    the state machine, and its queries in the background
@@ -63,10 +67,18 @@
 //
 // By default, every fault is one that the protocol promises to survive. Disks may lose synced data (a damaged log tail,
 // a bad sector in a log or snapshot, a wiped directory), but never on more nodes at a time than the others can recover.
-// A node that has lost data never votes. It either recovers or refuses to start, in which case the simulated operator
-// follows the error message (serve --rejoin). After a crash or a power loss, the operator accepts a torn tail only if a
-// sector holds garbage, or another node is gone for good. Some damage is applied to a copy of the disk, on which the node must either refuse to start or work without the
-// damaged data.
+// A node that has lost data never votes. It either recovers or refuses to start. Some damage is applied to a copy of the
+// disk, on which the node must either refuse to start or work without the damaged data.
+//
+// Three in ten schedules set Config.Unattended. There, any number of nodes may start without their volumes or on a
+// repairable log, because nothing is lost unless a node does something irreversible too early.
+//
+// Any earlier directory of a node may return. The simulator's own record of who has seen what then decides whether the
+// node must notice. If the faults combine into one that is not survived, the schedule ends there without a violation, and
+// a counter names the reason (world.leavePromises).
+//
+// The operator sees a node's error or status, and takes the first possible step that package remedy advises. If that is
+// to wait or to start again, the cluster must come back by itself.
 //
 // Below the highest level, a node that has lost data cannot recover once the voters have changed (proc.mayRecover). The
 // operator then removes it or leaves it down, and requests only changes that leave every configuration with enough intact
@@ -108,14 +120,14 @@
 //   - F16-F19 (unreadable, flipped, zeroed, stale or misdirected data): wal and snapshot, at each bit and sector; sim
 //     (decayed sector, damaged log).
 //   - F20, F32 (a lost file, a lost directory, another node's directory): wal, for each file; sim (directory gone,
-//     emptied directory); processes (ServeRejoin).
+//     emptied directory, start without volumes, restart without access); processes (ServeRejoin).
 //   - F21 (a directory rolled back): engine/paxos (the traces rollback_detected_by_heartbeat and startup_check*, and
 //     planted bugs); sim (directory copied for a rollback, directory copied for a restore).
 //   - F22 (a disk or a state machine hangs): sim (disk stall, and a permanent stall for L4); engine
 //     (HungLeaderStepsDown); processes (stall-fsync).
 //   - F23 (power loss on all nodes): sim.
-//   - F24 (different damage on every node): sim --beyond checks the refusal; wal (Repair) and processes (ServeRepair)
-//     check the repair.
+//   - F24 (different damage on every node): sim (restart on a flipped bit) and sim --beyond check the refusal; wal
+//     (Repair) and processes (ServeRepair) check the repair.
 //   - F25 (the same slot damaged on every node): sim --beyond checks that nodes refuse to start or stay in recovery,
 //     and that nothing is chosen.
 //   - F26 (two processes on one directory): wal (InUse); diskkv (DirectoryInUse); processes (ServeRejoin).
@@ -162,7 +174,9 @@
 //     configurations intersect, and a change that is reported as done is in force (vote, decides, changeChosen). A leader has
 //     the promises of a quorum (checkElected). A node's votes and promises do not count in a group in which it has
 //     lost votes without knowing it.
-//   - S15: a restarted node has all of its durable data, or reports the loss (checkRestart, notStarted).
+//   - S15: a restarted node has all of its durable data, or reports the loss (checkRestart, checkRefusal). It does
+//     not vote on an earlier directory once a peer that knows better has answered (judgeRollback), and sets its log aside
+//     only beside a recovery quorum (noteLogSetAside).
 //   - S16: a seed always produces the same trace (Batch).
 //   - S17: every queue, buffer and table in GroupDriver.Usage stays within its limit, and no files leak (checkBounds,
 //     checkFiles).
@@ -185,8 +199,8 @@
 //   - L11, L12: full links carry writes without an election, and each byte about once (fill).
 //   - BUG: an internal invariant failed, or a node failed although no fault was injected.
 //
-// Under the fsync policies "interval" and "never", written records count as durable and machines never lose power. A
-// process crash must still lose nothing.
+// Under the fsync policies "interval" and "never", written records count as durable. A process crash must lose nothing.
+// A reboot drops unsynced records, which the node must recover from its peers without an operator.
 //
 // After each restart, the simulator reads the synced part of the disk and compares it with the records that diskFS
 // observed. This also verifies diskFS itself. To add a property, call world.fail at the earliest point where a
@@ -226,18 +240,19 @@
 //
 //   - Auxiliary nodes appear in a quarter of the Multi-Paxos schedules, and never with Beyond. For them, S11 checks
 //     that they have no state, and S6 checks that they discard only votes that every main node holds.
-//   - Beyond is not combined with membership changes.
+//   - Beyond is not combined with membership changes or with Config.Unattended.
 //   - A wiped initial member is bootstrapped again only if at least two other initial members remember it. Otherwise it
 //     would start a second cluster, which the tests of package engine cover.
-//   - Clocks never drift more than leases allow for (F8), and machines never lose power under the fsync policies
-//     "interval" and "never". The protocol makes no promise in those cases.
+//   - Clocks never drift more than leases allow for (F8). Under relaxed fsync, reboots drop records on no more nodes at a
+//     time than the others can recover. The protocol makes no promise beyond that.
 //   - Clients are a model. Package client is not used, because it starts goroutines.
 //   - The old cluster's nodes do not run after a disaster, and the recovery itself is not interrupted.
 //   - Every node runs this build's code, so a cluster is at level 0 or at the highest. "make upgrade-test" has the others.
 //   - A request for a peer's identity takes no time.
-//   - Directories are rolled back without a trace only if every voter has seen a later start of the node.
-//     Whether the engine detects other rollbacks depends on what each peer has been told (engine/paxos/startup.go),
-//     which the oracle does not track. Starting nodes do wait for their peers' answers.
+//   - A vote that a peer has seen obliges a node to notice its rollback only in Multi-Paxos with fixed members, and before
+//     its first recovery. A later start or incarnation counts in every mode.
+//   - The operator has no backups, and uses Rejoin in place of RebuildStore. When the faults end, the simulator itself
+//     stops or empties the nodes to which the manual promises no recovery (retireUnrecoverable).
 //   - When every node has damage in a different place (F24), the simulator only checks the refusal to start. The tests
 //     of engine/wal cover the repair, short writes, and crashes at every single file operation.
 //   - Each step (Turn, Apply, Job and so on) is atomic, except that a crash can interrupt it at a file operation.

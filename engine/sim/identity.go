@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
@@ -47,6 +48,8 @@ func (n *network) connected(from, to *proc) bool {
 		return m.ok
 	}
 	*m = handshake{from: from.runID, to: to.runID, at: n.w.now}
+	from.noteHandshake(to, true)
+	to.noteHandshake(from, false)
 	hello := from.identityFor(to, transport.Standing{})
 	m.ok = from.admits(to, to.identityFor(from, hello)) && to.admits(from, hello)
 	if !m.ok {
@@ -84,7 +87,22 @@ func (p *proc) identityFor(to *proc, asker transport.Standing) transport.Standin
 // admits reports whether p accepts peer q after receiving q's identity s. A node that simulates a version without the
 // handshake accepts every peer.
 func (p *proc) admits(q *proc, s transport.Standing) bool {
-	return p.oldBuild || p.d.Judge(q.id, s) == nil
+	if p.oldBuild {
+		return true
+	}
+	err := p.d.Judge(q.id, s)
+	if err != nil && !q.duplicate {
+		p.refusal = err
+		knowsMore := s.Flags&(transport.Forgotten|transport.Closed) != 0
+		p.disowned = p.disowned || knowsMore && !errors.Is(err, identity.ErrWait)
+	}
+	return err == nil
+}
+
+// savedIdentity returns the identity in the node's directory, or the zero value if there is none.
+func (p *proc) savedIdentity() identity.Saved {
+	saved, _ := identity.ReadSaved(p.disk.mem, filepath.Join(p.disk.root, "standing")) // the start reports an error
+	return saved
 }
 
 // disconnect forces two processes to repeat their handshake.
@@ -134,16 +152,15 @@ func (p *proc) pollPeers() {
 	p.awaitsPeers = p.d.Asks()
 	ask := func(id wire.NodeID) (transport.Standing, error) {
 		q := p.w.proc(id)
-		if q == nil || q.d == nil || p.w.net.cut[p.id-1][id-1] ||
-			p.w.net.cut[id-1][p.id-1] {
+		if q == nil || !p.reachesBothWays(q) {
 			return transport.Standing{}, errors.New("no answer")
 		}
 		return q.identityFor(p, p.identityFor(q, transport.Standing{})), nil
 	}
 	if p.pausedUntil <= p.w.now {
 		for _, q := range p.w.procs { // a node connects to every peer when it starts
-			if q != p && !p.w.net.cut[p.id-1][q.id-1] && !p.w.net.cut[q.id-1][p.id-1] {
-				p.w.net.connected(p, q)
+			if q != p && p.reachesBothWays(q) && p.w.net.connected(p, q) && p.w.k.Standing {
+				p.watch(q)
 			}
 		}
 		if p.d.InquireDue() {
@@ -263,22 +280,13 @@ func (n *nemesis) startDuplicate(p *proc, foreign bool) {
 
 // bootstrapAgain empties a node's directory and bootstraps the node again, as a supervisor that always passes
 // --bootstrap would. The peers remember the node's previous directory, so the node must recover before it votes.
-//
-// It wipes an initial member only if the other initial members remember it. Otherwise the node would legitimately start
-// a new cluster. A node that joined later needs no such condition, because such a node must recover first, whatever
-// its peers know.
 func (n *nemesis) bootstrapAgain(p *proc) {
 	w := n.w
 	if w.k.Changes && w.chance(2) {
 		p = w.procs[len(w.procs)-1-w.rng.IntN(min(2, len(w.procs)))] // prefer the nodes that joined last
 	}
-	if p.d == nil || n.cannotLoseData(p) || w.upgrading() || !p.joined() && w.k.Nodes < 3 {
+	if p.d == nil || n.cannotLoseData(p) || w.upgrading() || !p.isRemembered() {
 		return
-	}
-	for _, q := range w.procs[:w.k.Nodes] {
-		if !p.joined() && q != p && (q.d == nil || q.hasDamage() || !q.remembers(p)) {
-			return
-		}
 	}
 	p.wipeAndBootstrap()
 }
@@ -291,27 +299,37 @@ func (p *proc) wipeAndBootstrap() {
 		return
 	}
 	p.crash(false)
+	p.startEmpty()
+}
+
+// startEmpty restarts a stopped node that may have voted on an empty directory.
+func (p *proc) startEmpty() {
+	boots := p.disk.boots
 	p.disk = newDisk(p.w, p.id)
+	p.disk.boots = boots
+	p.lossState = lossState{}
+	p.rejoin = false
 	p.markDataLoss()
+	p.markEmpty()
+	p.bootstrapSoon()
+}
+
+// markEmpty records that the node may take its directory for a new one.
+func (p *proc) markEmpty() {
+	p.disk.forgetLog()
+	unconfirmed := func(q *proc) bool { return q != p && !q.savedIdentity().Confirmed }
+	if p.w.k.unattended && slices.ContainsFunc(p.w.procs, unconfirmed) {
+		p.awaitsPeers = true // without a confirmed UUID, it waits for every initial member
+	}
+	p.lossState.neverVoted = 0
 	// A node that joined later counts as damaged. That holds even if its addition is still pending and it has cast no
 	// vote, because the members may reject it once the addition is chosen.
-	p.lossState.unaware, p.lossState.doomed = p.hasVoted(), p.joined()
-	p.lossState.neverVoted = 0
+	p.lossState.unaware, p.lossState.doomed = p.hasVoted(), p.joined() && p.mayVote()
 	for _, o := range p.w.oracles {
 		if !o.hasVoter(p.id) {
 			p.lossState.neverVoted |= 1 << o.g
 		}
 	}
-	p.bootstrapSoon()
-}
-
-// remembers reports whether p would notice that the other node's directory was replaced by an empty one.
-func (p *proc) remembers(other *proc) bool {
-	if p.oldBuild {
-		return false
-	}
-	s := transport.Standing{Directory: 1, Starts: 1, Life: 1, Flags: transport.Empty}
-	return p.d.Tell(other.id, s).Flags&transport.Forgotten != 0
 }
 
 // upgradeStream selects the random stream that pickUpgrade uses.

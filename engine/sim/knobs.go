@@ -40,6 +40,9 @@ type Knobs struct {
 	Rollbacks bool // whether directories are rolled back to older copies
 	Most      int  // maximum number of nodes, including those that join later
 
+	unattended bool // whether the nodes run with Config.Unattended
+	grows      bool // whether two voters are added before the fault phase, and the members stay the same during it
+
 	IDs          []wire.NodeID // the IDs of those nodes as they join, the initial ones ascending; the default is 1 to Most
 	AnyOrder     bool          // the IDs of joining nodes do not ascend, and those nodes are configured with no member
 	ReplicaFirst bool          // whether a read replica is added before the faults begin
@@ -375,6 +378,8 @@ var Vital = append(faultNames(),
 	"blocks served through a follower", "calls served through a follower", "calls refused", "calls with an unknown end",
 	"recoveries after a membership change", "keys purged", "keys expired",
 	"queries in the background", "directories moved", "reboots with relaxed fsync",
+	"reboots that lost acknowledged records", "starts without the volume", "intact volumes returned",
+	"logs set aside unattended", "logs kept for a repair", "starts without access refused",
 	"levels raised", "versions raised", "states migrated",
 	"hashes sent", "copies detected", "salted sessions", "inline iterations",
 	"links filled", "pieces of frames", "frames refused by a full link",

@@ -65,9 +65,6 @@ func (w *world) endFaults() {
 			}
 			w.injected("nodes lost for ever")
 		default:
-			if p.lossState.recovering != 0 {
-				p.acceptTornTail()
-			}
 			if p.d == nil {
 				p.start(false)
 			}
@@ -83,7 +80,6 @@ func (w *world) endFaults() {
 	w.clientsActive = w.chance(2) && w.linksOutrunClients()
 	// Messages that are still in flight count as part of the fault phase.
 	w.runUntil(max(w.net.last, w.now+int64(100*time.Millisecond)), nil)
-	w.runUntil(w.now+int64(time.Second), w.allUp)
 	w.awaitRecovery()
 	w.faultsOver, w.clientsActive = true, true
 	w.checkHungLeader()
@@ -110,7 +106,7 @@ func (w *world) linksOutrunClients() bool { return w.k.Bandwidth == 0 || w.k.Ban
 // majority of the voters to recover, even if it is only a read replica.
 func (w *world) needsAllLinks() bool {
 	return slices.ContainsFunc(w.procs, func(p *proc) bool {
-		return p.lost || p.hasDamage() || p.lossState.olderCopy || p.disk.isCopy
+		return p.lost || p.needsPeers() || p.lossState.olderCopy
 	})
 }
 

@@ -18,11 +18,13 @@ import (
 // nemesis injects faults at random times. It only injects faults that the protocol promises to survive. In particular,
 // it never lets more disks lose synced data than the remaining nodes can recover.
 type nemesis struct {
-	w      *world
-	faults []fault
-	total  int
-	extra  int // number of extra faults that nemesis.soon has injected
-	over   bool
+	w          *world
+	faults     []fault
+	total      int
+	extra      int // number of extra faults that nemesis.soon has injected
+	over       bool
+	plannedEnd int64 // when the periodic faults end, or 0 if that is not decided
+	end        int64 // when the fault phase ends
 }
 
 // fault is a kind of fault. Its weight sets how often it is injected, relative to the other kinds.
@@ -85,6 +87,11 @@ func (n *nemesis) init(w *world) {
 	}
 	if w.k.Rollbacks {
 		n.add(fault{"directory copied for a rollback", pick(w.rng, 4, 16), (*nemesis).rollBack})
+	}
+	if w.k.unattended {
+		n.add(fault{"start without volumes", pick(w.rng, 0, 16, 64), (*nemesis).startWithoutVolumes})
+		n.add(fault{"restart without access", pick(w.rng, 0, 2), (*nemesis).restartWithoutAccess})
+		n.add(fault{"restart on a flipped bit", pick(w.rng, 0, 4, 16), (*nemesis).restartOnFlippedBit})
 	}
 	if w.k.Changes {
 		n.add(fault{"move", 4, (*nemesis).moves})
@@ -173,12 +180,18 @@ func (n *nemesis) soon(odds int) {
 	}
 }
 
+// prolong lets the fault phase last for at least d more, so that a fault of several steps can finish.
+func (n *nemesis) prolong(d time.Duration) { n.end = max(n.end, n.w.now+int64(d)) }
+
 // extraFaultsMax limits the faults that nemesis.soon adds to a schedule. Without a limit, each extra fault could
 // trigger another.
 const extraFaultsMax = 8
 
 func (n *nemesis) act() {
-	if n.inject(); !n.over {
+	if n.w.now <= n.plannedEnd || n.plannedEnd == 0 {
+		n.inject()
+	}
+	if !n.over {
 		n.later()
 	}
 }
@@ -424,20 +437,7 @@ func (n *nemesis) tryEmptyDir(p *proc) {
 func (n *nemesis) tryDamagedLog(p *proc) {
 	p.crash(false)
 	image := p.disk.mem.Clone()
-	type place struct {
-		file     string
-		from, to int64
-	}
-	var places []place // records that are followed by another write group in the same file
-	var last place
-	_, err := wal.InspectFS(image, p.disk.wal, func(e *wal.Entry) error {
-		if last.file == e.File && e.Offset > last.to {
-			places = append(places, last)
-		}
-		last = place{e.File, e.Offset, e.Offset + int64(e.Record.Frame.Len())}
-		return nil
-	})
-	if err == nil && len(places) > 0 {
+	if places := p.provenRecords(); len(places) > 0 {
 		n.w.injected("starts on a damaged log")
 		at := places[n.w.rng.IntN(len(places))]
 		image.Corrupt(filepath.Join(p.disk.wal, filepath.Base(at.file)), func(b []byte) []byte {

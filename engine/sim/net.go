@@ -181,6 +181,9 @@ func (n *network) arrive(at *packet) {
 	if c := to.copy; c != nil && c.d.Err() == nil && (!c.foreign || n.connected(n.w.proc(p.from), c)) {
 		c.handler(p.from, p.frame.Retain())
 	}
+	if h.Group != 0 {
+		to.reps[h.Group-1].noteArrival(n.w.proc(p.from), h.Kind, p.frame)
+	}
 	to.noteLeaseRequest(h.Kind, p.frame)
 	to.handler(p.from, p.frame)
 	to.pokeGroup(h.Group)
@@ -274,6 +277,7 @@ func (t *port) Send(to wire.NodeID, f *wire.Buffer) bool {
 		from = t.p.w.proc(t.p.id)
 	}
 	if m.Kind != wire.KindPiece && m.Kind != wire.KindReceipt {
+		from.reps[m.Group-1].noteSent(&m)
 		t.p.w.oracles[m.Group-1].sent(from, to, &m)
 	}
 	if rejected {

@@ -42,7 +42,7 @@ func (o *oracle) changing() bool {
 func (w *world) operate() {
 	if w.nemesis.over {
 		w.retireUnrecoverable()
-	} else if o := pick(w.rng, w.oracles...); !o.changing() || w.chance(10) {
+	} else if o := pick(w.rng, w.oracles...); !w.k.grows && (!o.changing() || w.chance(10)) {
 		w.change(o)
 	}
 	w.after(w.between(0, 100*time.Millisecond), w.operate)
@@ -66,12 +66,13 @@ func (w *world) missJoin() {
 func (w *world) addCalmly(readReplica bool) *proc {
 	w.net.calm = true
 	defer func() { w.net.calm = false }()
+	configs := len(w.oracles[0].configs)
 	for end := w.now + int64(5*time.Second); w.now < end; w.runUntil(w.now+int64(2*w.k.Tick), nil) {
-		i := slices.IndexFunc(w.oracles, func(o *oracle) bool { return len(o.configs) == 1 })
+		i := slices.IndexFunc(w.oracles, func(o *oracle) bool { return len(o.configs) == configs })
 		switch {
 		case w.changing():
 		case i < 0:
-			return w.procs[w.k.Nodes]
+			return w.procs[w.k.Nodes+configs-1]
 		case w.leaderOf(w.oracles[i]) != nil:
 			o := w.oracles[i]
 			w.request(w.leaderOf(o), o, paxos.Change{Add: w.newcomer(o.newest()), ReadReplica: readReplica})
@@ -221,7 +222,7 @@ func (w *world) tolerates(p *proc) bool {
 func (o *oracle) tolerates(p *proc, q *request) bool {
 	failed := func(id wire.NodeID) (n int) {
 		x := o.w.proc(id)
-		if x.lost || x.hasDamage() || x.disk.isCopy {
+		if x.lost || x.needsPeers() {
 			n++
 		}
 		if x == p {
@@ -305,12 +306,15 @@ func (p *proc) joined() bool { return !slices.Contains(p.w.k.IDs[:p.w.k.Nodes], 
 // to be replaced.
 func (p *proc) mayRecover() bool {
 	w := p.w
+	if p.staysDown {
+		return false
+	}
 	if !p.joined() && !w.votersChanged {
 		return true
 	}
 	highestLevel := w.k.Standing && !w.k.Upgrade
 	knowsPeers := p.joined() || w.k.Nodes > 1
-	return highestLevel && knowsPeers && !p.staysDown && !slices.ContainsFunc(w.oracles, func(o *oracle) bool {
+	return highestLevel && knowsPeers && !slices.ContainsFunc(w.oracles, func(o *oracle) bool {
 		prepare, accept := o.sizes(o.newest())
 		return !o.newest().Has(p.id) || min(prepare, accept) == 1
 	})
@@ -332,11 +336,11 @@ func (w *world) retireUnrecoverable() {
 	for _, p := range w.procs {
 		s := &p.lossState
 		// The voters answer only members, so a node whose addition failed cannot recover from an older copy.
-		outsider := !p.hasVoted() && !slices.ContainsFunc(w.oracles, func(o *oracle) bool {
-			return o.newest().HasReadReplica(p.id)
+		outsider := !p.hasVoted() && slices.ContainsFunc(w.oracles, func(o *oracle) bool {
+			return !o.newest().HasReadReplica(p.id)
 		})
 		stuck := s.doomed || s.unaware || s.olderCopy && outsider ||
-			s.recovering != 0 && (s.lostData || s.logSetAside || s.olderCopy && w.votersChanged)
+			s.recovering != 0 && (s.lostData || p.hasLostMarker() || s.olderCopy && w.votersChanged)
 		switch {
 		case p.lost || !stuck || p.mayRecover():
 		case !p.mayVote():

@@ -186,6 +186,9 @@ func (o *oracle) vote(by wire.NodeID, s wire.Slot, b wire.Ballot, hash uint64) {
 // state.
 func (o *oracle) durable(d *disk, r *witnessed) {
 	k := o.known(d)
+	if r.kind == wire.KindAccept {
+		o.w.proc(d.id).reps[o.g-1].noteVote()
+	}
 	if r.any {
 		for _, v := range k.votes[r.slot] {
 			if v.ballot == r.ballot && !v.learned && v.hash != r.hash {
@@ -359,7 +362,7 @@ func (o *oracle) held(s wire.Slot, m *wire.Membership) bool {
 	without := 0
 	for _, n := range m.Members {
 		p := o.w.proc(n.Node)
-		if k := o.known(p.disk); !p.lossState.lostData && !p.lossState.doomed && k.snap < s && !k.holds(s, o.slots[s].hash) {
+		if k := o.known(p.disk); !p.lossState.mayLackData() && k.snap < s && !k.holds(s, o.slots[s].hash) {
 			without++
 		}
 	}

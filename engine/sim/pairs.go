@@ -110,7 +110,7 @@ var faultRows = []faultRow{
 	{name: "long absences"},
 	{name: "restarts of all followers"},
 	{name: "nodes lost for ever"},
-	{name: "power losses", unsurvived: relaxedFsync},
+	{name: "power losses"},
 	{name: "power losses of all", unsurvived: relaxedFsync},
 	{name: "failed syncs"},
 	{name: "full disks"},

@@ -2,8 +2,6 @@ package sim
 
 import (
 	"errors"
-	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -42,6 +40,16 @@ type proc struct {
 	due     [stages]bool // for each node-wide stage, whether its next step is already scheduled
 	tasks   []*task
 	running *task // the task that was last continued
+
+	history    nodeHistory
+	earlier    []earlierDir // snapshots of the volume that have yet to return
+	volume     *earlierDir  // the node's volume while it runs without it, or nil
+	restarts   int          // see retryUnattended
+	refusal    error        // why the process has last refused a peer, or nil
+	disowned   bool         // the process has refused a peer that knows another directory of the node, or a confirmed UUID
+	rollback   rollback
+	startedAt  int64  // by wallClock
+	afterWrite func() // a fault that waits for the process's next write to its log, or nil
 
 	pausedUntil      int64
 	stalledUntil     int64 // the disk completes no operation before this time
@@ -109,9 +117,19 @@ func drift(span time.Duration) time.Duration {
 // clock returns the node's monotonic time.
 func (p *proc) clock() int64 { return p.origin + int64(float64(p.w.now)*p.rate) }
 
+// wallClock returns the node's time of day, which may jump.
+func (p *proc) wallClock() int64 { return p.skew + int64(float64(p.w.now)*p.rate) }
+
+// uptime returns how long the process believes that it has run.
+func (p *proc) uptime() time.Duration { return time.Duration(p.wallClock() - p.startedAt) }
+
 func (p *proc) config(bootstrap bool) engine.Config {
 	k := &p.w.k
 	members, join := p.peers()
+	unattended := k.unattended && !p.disk.copied
+	if unattended && (join || len(members) > 1) {
+		bootstrap = false
+	}
 	return engine.Config{
 		Node: p.id, Cluster: clusterID, Members: members, Join: join, Dir: p.disk.root, Bootstrap: bootstrap,
 		NewStateMachine: func(g wire.GroupID) engine.StateMachine {
@@ -124,7 +142,7 @@ func (p *proc) config(bootstrap bool) engine.Config {
 		LeaseDrift: drift(k.Lease), Groups: k.Groups, Fsync: k.Fsync, Window: k.Window, BatchBytes: k.BatchBytes,
 		BatchDelay: k.BatchDelay, Compress: k.Compress, QueueBytes: k.QueueBytes,
 		SnapshotBytes: k.SnapshotBytes, RetainBytes: k.RetainBytes, AcceptTornTail: p.acceptTorn && !p.rejoin,
-		Rejoin: p.rejoin, StretchLog: p.w.o.Seed%3 == 0,
+		Rejoin: p.rejoin, Unattended: unattended, StretchLog: p.w.o.Seed%3 == 0,
 		StateMachineVersion: p.build, HoldUpgrade: p.holdsUpgrade(), Logger: p.logger(),
 	}
 }
@@ -156,6 +174,11 @@ func (p *proc) start(bootstrap bool) {
 	w := p.w
 	bootstrap = bootstrap || p.bootstraps
 	p.runID++
+	p.history.starts++
+	p.startedAt = p.wallClock()
+	p.afterWrite = nil
+	p.refusal = nil
+	p.disowned = false
 	p.due = [stages]bool{}
 	p.lossState.recovering = 0
 	p.resume()
@@ -185,9 +208,8 @@ func (p *proc) start(bootstrap bool) {
 	p.checkTail(d.Verdict())
 	p.rejoin, p.bootstraps, p.acceptTorn, p.lossState.lostPower, p.lossState.garbled = false, false, false, false, false
 	p.checkRecovered()
-	if p.lossState.recovering != 0 {
-		p.acceptTornLater()
-	}
+	p.findWitnesses()
+	p.watchStatus()
 	for _, r := range p.reps {
 		r.checkApplied()
 		if w.k.Jobs && !p.oldBuild {
@@ -212,7 +234,7 @@ func (p *proc) driverConfig() engine.DriverConfig {
 		inline = p.runInline
 	}
 	return engine.DriverConfig{
-		Now:   func() int64 { return p.skew + int64(float64(w.now)*p.rate) },
+		Now:   p.wallClock,
 		Clock: p.clock,
 		Salt:  w.rng.Uint64,
 		Go:    p.spawn, Wait: p.wait,
@@ -261,35 +283,17 @@ func (p *proc) resume() { p.pausedUntil, p.stalledUntil, p.hungUntil, p.slow = 0
 // otherwise schedules a restart.
 func (p *proc) notStarted(err error) {
 	p.fs.dead, p.port.dead = true, true
-	var torn *wal.TornError
 	switch {
-	case errors.As(err, &torn) && (p.w.k.needsAll() || !p.mayRecover()) && !p.lossState.lostData:
-		// The last write to the log is damaged, and the node cannot recover it from its peers. Act as the operator and
-		// confirm that the write was never acknowledged.
-		torn.Verdict.Unfinished = false
-		p.checkTail(torn.Verdict)
-		p.w.counts["torn tails accepted by an operator"]++
-		p.acceptTorn = true
-		p.disk.mem.Reboot()
-		p.restartWithin(50 * time.Millisecond)
-		return
 	case errors.Is(err, vfs.ErrCrashed):
 		p.w.counts["crashes while starting"]++
 		p.powerLoss()
 	case p.disk.injected || p.disk.held:
 		p.disk.mem.Reboot()
-	case p.bootstraps && errors.Is(err, wal.ErrHistory): // an interrupted start has already created the log
+	case p.bootstraps && !p.w.k.unattended && errors.Is(err, wal.ErrHistory): // an interrupted start has already created the log
 		p.bootstraps = false
 		p.disk.mem.Reboot()
-	case p.tryRejoin(err):
-	case p.acceptTorn && errors.Is(err, engine.ErrLogLost):
-		// The node refused AcceptTornTail, because an earlier recovery left a marker file that says its log was lost
-		// (see hasLostMarker). Restart without that option, so that the node recovers from its peers.
-		p.w.counts["operator's word for a lost log refused"]++
-		p.acceptTorn, p.lossState.logSetAside = false, true
-		p.disk.mem.Reboot()
 	default:
-		p.w.fail("S15", p.id, 0, "does not start: %v", err)
+		p.refused(err)
 	}
 	p.restartLater()
 }
@@ -447,6 +451,9 @@ func (p *proc) step(a action) {
 	switch s {
 	case stageWrite:
 		p.d.Write()
+		if fault := p.afterWrite; fault != nil && p.disk.lastWrite > vfs.SectorSize/4 && p.d.Err() == nil {
+			fault()
+		}
 	case stageSync:
 		p.d.Sync()
 	default:
@@ -580,38 +587,12 @@ func (p *proc) crash(power bool) {
 	}
 }
 
-// powerLoss simulates a power loss, in which a random part of the unsynced data survives. With the fsync policies
-// "interval" and "never" it keeps all data, because they promise nothing after a power loss. The node cannot know that,
-// and must recover without an operator.
-func (p *proc) powerLoss() {
-	p.disk.armed = 0
-	p.disk.boots++
-	if p.w.relaxed() {
-		p.w.counts["reboots with relaxed fsync"]++
-		p.disk.mem.Reboot()
-		return
-	}
-	losses := vfs.Losses()
-	loss := losses[p.w.rng.IntN(len(losses))]
-	p.w.injected("power losses")
-	p.w.note(p.id, 0, "power loss", uint64(loss), 0, 0)
-	p.lossState.lostPower, p.lossState.garbled = true, p.lossState.garbled || loss == vfs.KeepGarbage
-	p.disk.mem.PowerLoss(loss, p.w.rng.Uint64())
-	clear(p.disk.dirty)
-	if len(p.disk.named) > 0 { // a name that has survived counts once the next start has synced it
-		left, _ := p.disk.mem.Clone().List(p.disk.snap) // the clone has no faults
-		maps.DeleteFunc(p.disk.named, func(name string, _ snapshotID) bool { return !slices.Contains(left, filepath.Base(name)) })
-	}
-}
-
-// relaxed reports whether the fsync policy lets nodes act on records before they are synced.
-func (w *world) relaxed() bool { return w.k.Fsync.Mode != wal.Always }
-
 // stop shuts the process down cleanly. Pending replies are still delivered.
 func (p *proc) stop() {
 	p.w.note(p.id, 0, "stop", 0, 0, 0)
 	p.w.injected("orderly stops")
 	err := p.close(p.d)
+	p.disk.unsynced = false
 	p.fs.dead, p.port.dead = true, true
 	p.runID++
 	p.d, p.handler = nil, nil
@@ -661,6 +642,7 @@ func (p *proc) checkRecovered() {
 		o.checkRestart(p, &was[i])
 	}
 	p.lossState.newLoss = false
+	d.unsynced = false
 	if p.lossState.recovering == 0 && !p.lossState.unaware {
 		p.lossState.lostData = false // The damaged data was not needed or has been rewritten, so nothing is missing.
 	}

@@ -33,13 +33,18 @@ type lossState struct {
 	neverVoted uint64
 	// recovered has a bit set for each group that has recovered since the loss. After a reboot, an unaware node does so too.
 	recovered uint64
-	// the node gave up its damaged log and must recover from its peers, so AcceptTornTail is not allowed
-	logSetAside bool
 	// doomed means that the node has lost data after a membership change, or during one. It must be replaced unless
 	// mayRecover holds.
 	doomed bool
 
-	tornTail bool // the node is recovering only from an unfinished write
+	// outdated means that the node has run on a later directory. Its peers may demand a recovery, even if it has lost no vote.
+	outdated     bool
+	repairable   bool // the node is starting on a damaged log of which the operator has a copy
+	lostUnsynced bool // a reboot under relaxed fsync is among the causes of lostData
+	onlyUnsynced bool // it is the only cause
+
+	tornByPower bool // a power loss has left the last write looking damaged, and the node has not recovered since
+	tornTail    bool // the node is recovering only from an unfinished write
 	// Since the node last started, it has lost power, and that may have left garbage in a sector, which counts as damage.
 	lostPower, garbled bool
 }
@@ -49,6 +54,9 @@ type lossState struct {
 func (s *lossState) unawareIn(g wire.GroupID) bool {
 	return s.unaware && (s.neverVoted|s.recovered)>>g&1 == 0
 }
+
+// mayLackData reports whether the node's disk may lack something that it once held.
+func (s *lossState) mayLackData() bool { return s.lostData || s.doomed || s.outdated }
 
 // damageLogTail damages the last record of a node's log, whether or not the record was acknowledged. It does nothing if
 // one more damaged node would be more than the cluster can recover from.
@@ -88,7 +96,25 @@ func (n *nemesis) damageLogTail(p *proc) {
 // hasDamage reports whether the node has lost acknowledged records, or would refuse to start or need recovery if it
 // restarted now. An unreadable sector counts even if the log has not reached it yet.
 func (p *proc) hasDamage() bool {
-	return p.lossState.lostData || p.lossState.doomed || p.hasLostMarker() || p.disk.mem.Bad()
+	return p.lossState.mayLackData() || p.hasLostMarker() || p.disk.mem.Bad()
+}
+
+// needsPeers reports whether the node may have to recover from a quorum of intact nodes before it votes again.
+func (p *proc) needsPeers() bool {
+	s := &p.lossState
+	if p.hasDamage() || p.disk.isCopy || s.garbled || s.tornByPower {
+		return true
+	}
+	if s.tornTail {
+		return false
+	}
+	return s.recovering != 0 || s.recovered != 0 && p.hasRecoveryMarker()
+}
+
+// hasRecoveryMarker reports whether a restart would begin a recovery. The markers outlast a recovery by a moment.
+func (p *proc) hasRecoveryMarker() bool {
+	_, err := vfs.ReadFile(p.disk.mem, filepath.Join(p.disk.wal, "suspect"))
+	return err == nil || p.savedIdentity().RecoveryReason != ""
 }
 
 // hasLostMarker reports whether the log directory contains the marker file that a node writes when it gives up a
@@ -102,6 +128,9 @@ func (p *proc) hasLostMarker() bool {
 // onRecoveryEvent counts a replica's recovery and removal events, and updates the node's lossState.
 func (p *proc) onRecoveryEvent(g wire.GroupID, e *paxos.Event) {
 	c, bit := p.w.counts, uint64(1)<<g
+	if p.disk.copied { // see startOnImage
+		return
+	}
 	switch e.Kind {
 	case paxos.EventRemoved:
 		c["nodes told that they were removed"]++
@@ -116,11 +145,16 @@ func (p *proc) onRecoveryEvent(g wire.GroupID, e *paxos.Event) {
 	case paxos.EventCannotHeal:
 		c["suspects that cannot heal"]++
 	case paxos.EventHealed:
+		p.reps[g-1].judgeRecovery()
 		p.lossState.recovering &^= bit
+		if p.lossState.recovering == 0 {
+			p.lossState.lostUnsynced = false
+			p.lossState.tornByPower = false
+			p.lossState.outdated = p.lossState.outdated && p.lossState.tornTail
+		}
 		p.lossState.recovered |= bit
 		p.lossState.unaware = p.lossState.unaware && p.lossState.recovering != 0
 		p.lossState.rolledBack = p.lossState.rolledBack && p.lossState.unaware
-		p.lossState.logSetAside = p.lossState.logSetAside && p.lossState.recovering != 0
 		p.lossState.olderCopy = p.lossState.olderCopy && p.lossState.recovering != 0
 		p.lossState.doomed = p.lossState.doomed && (p.lossState.recovering != 0 || p.lossState.tornTail)
 		c["suspects healed"]++
@@ -143,34 +177,10 @@ func (p *proc) onRecoveryEvent(g wire.GroupID, e *paxos.Event) {
 // torn tail, and a power loss only an unfinished write. That write is ambiguous if all that it lacks is a single bit.
 func (p *proc) checkTail(v wal.Verdict) {
 	s := &p.lossState
+	s.tornByPower = s.tornByPower || v.Torn && !v.Unfinished && s.lostPower
 	if v.Torn && !((v.Unfinished || v.Ambiguous) && s.lostPower) && !s.garbled && !s.lostData && !s.olderCopy && !s.unaware {
 		p.w.fail("S15", p.id, 0, "finds a torn tail on an intact disk (power loss: %v): %v", s.lostPower, v)
 	}
-}
-
-// acceptTornLater is called after a process starts. While the node is waiting to recover from its peers, a simulated
-// operator looks at it from time to time.
-func (p *proc) acceptTornLater() {
-	p.after(p.w.between(100*time.Millisecond, time.Second), func() {
-		if p.d != nil && p.lossState.recovering != 0 {
-			p.acceptTornLater()
-			p.acceptTornTail()
-		}
-	})
-}
-
-// acceptTornTail restarts a recovering node with AcceptTornTail, as an operator would. It does nothing if the node has
-// really lost data. After an unfinished write, the node must manage alone unless it cannot reach a quorum.
-func (p *proc) acceptTornTail() {
-	if s := &p.lossState; s.lostData || s.logSetAside || p.lost || s.tornTail && !p.w.linksGone {
-		return
-	}
-	p.w.counts["torn tails accepted by an operator"]++
-	p.acceptTorn = true
-	if p.d != nil {
-		p.crash(false)
-	}
-	p.restartLater()
 }
 
 // awaitRecovery checks that nodes with damaged logs finish recovery once enough peers are up. The members do not answer
@@ -185,6 +195,9 @@ func (w *world) awaitRecovery() {
 	recoveringNode := func() *proc {
 		for _, p := range w.procs {
 			lacksPeers := p.auxiliary() && w.mainLost() && (!p.lossState.tornTail || p.disk.isCopy)
+			if !p.lost && (p.d == nil || p.looksForeign()) {
+				return p
+			}
 			if w.working(p) && slices.ContainsFunc(p.reps, recovers) && !lacksPeers {
 				return p
 			}
@@ -193,7 +206,11 @@ func (w *world) awaitRecovery() {
 	}
 	if !w.runUntil(w.now+int64(time.Minute), func() bool { return recoveringNode() == nil }) {
 		p := recoveringNode()
-		w.fail("L5", p.id, 0, "is still recovering: %s %+v", w.roles(), p.reps[0].d.Status())
+		if p.d == nil {
+			w.fail("L5", p.id, 0, "did not restart: %s", w.roles())
+		}
+		st := p.reps[0].d.Status()
+		w.fail("L5", p.id, 0, "is still recovering (%s): %s %+v", st.Suspect, w.roles(), st)
 	}
 }
 

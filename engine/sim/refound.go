@@ -41,6 +41,7 @@ func (w *world) disaster() {
 	for id := range wire.NodeID(k.Most) {
 		k.IDs = append(k.IDs, id+1)
 	}
+	k.grows = k.grows && !k.ReplicaFirst
 	k.pickOrder(w.o.Seed)
 
 	var disks []*disk

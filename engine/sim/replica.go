@@ -24,6 +24,9 @@ type replica struct {
 	candidacy  wire.Ballot // the ballot that was in phase 1 after the last loop iteration, or 0
 	leaseReads uint64      // value of d.LeaseReads when it was last read
 
+	answers   answers
+	votesSeen map[wire.NodeID]wire.Slot // the highest slot in which each peer has sent it a vote
+
 	slowUnderLease int // the last event in which the applier met a slow query while the lease held
 
 	leaseRequests []leaseRequest         // lease requests that arrived since the last loop iteration
@@ -42,7 +45,8 @@ type replica struct {
 
 func (p *proc) newReplicas() (reps []*replica) {
 	for _, o := range p.w.oracles {
-		reps = append(reps, &replica{p: p, o: o, calls: map[context.Context]context.CancelFunc{}})
+		reps = append(reps, &replica{p: p, o: o, calls: map[context.Context]context.CancelFunc{},
+			votesSeen: map[wire.NodeID]wire.Slot{}})
 	}
 	return reps
 }

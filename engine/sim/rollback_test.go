@@ -41,8 +41,10 @@ func TestRolledBackReadReplica(t *testing.T) {
 	for _, c := range []struct{ added, changed, asNew bool }{{true, false, false}, {true, true, true}, {false, false, true}} {
 		w := leaseWorld(t)
 		p := w.proc(4)
-		if c.added {
-			w.oracles[0].newest().ReadReplicas = []wire.Member{{Node: 4}}
+		for _, o := range w.oracles {
+			if c.added {
+				o.newest().ReadReplicas = []wire.Member{{Node: 4}}
+			}
 		}
 		p.lossState, w.votersChanged = lossState{olderCopy: true, recovering: 1 << 1}, c.changed
 		if w.retireUnrecoverable(); p.bootstraps != c.asNew {

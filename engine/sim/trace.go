@@ -8,6 +8,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -75,6 +76,9 @@ func (log logWriter) Write(line []byte) (int, error) {
 // logReplicas reports each replica's state. Events alone rarely show why a cluster hangs.
 func (w *world) logReplicas() {
 	for _, p := range w.procs {
+		w.o.Log(fmt.Sprintf("node %d has the losses %+v; its last refused handshake: %v", p.id, p.lossState, p.refusal))
+	}
+	for _, p := range w.procs {
 		if p.d == nil {
 			w.o.Log(fmt.Sprintf("node %d is down", p.id))
 			continue
@@ -121,6 +125,10 @@ func (e *entry) detail() string {
 		return fmt.Sprintf("client %d, %v, slot %d: %v", e.a, wire.Status(e.c>>56), e.c&wire.SlotMax, e.op)
 	case "start":
 		return fmt.Sprintf("run %d", e.a) + unless(e.b, ", crashes in file operation %v", e.b)
+	case "remedy":
+		return remedy.Case{}.Text(remedy.Action(e.a))
+	case "earlier directory returns":
+		return fmt.Sprintf("from after start %d", e.a)
 	case "damaged frame":
 		return fmt.Sprintf("from node %d, %d bytes", e.a, e.b)
 	case "power loss":

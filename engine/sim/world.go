@@ -100,6 +100,7 @@ type world struct {
 	linksGone     bool // some links stay down after the fault phase
 	faultsOver    bool // the fault phase has ended and its in-flight frames have arrived
 	unsurvivable  bool // more data has been destroyed than the cluster can recover (see beyond.go)
+	unpromised    bool // see leavePromises
 	learnFrames   int  // number of Learn frames sent to nodes with a working disk
 }
 
@@ -110,9 +111,11 @@ func Run(o Options) (r *Result) {
 	defer func() {
 		r = w.result()
 		r.Knobs = k // a disaster changes some
-		if x := recover(); x != nil {
-			r.Violation = w.violation(x) // skip w.close, because the panic may have left w inconsistent
-			return
+		if x := recover(); x != nil && x != (endOfPromises{}) {
+			if !w.unpromised {
+				r.Violation = w.violation(x)
+			}
+			return // skip w.close, because the panic may have left w inconsistent
 		}
 		w.close()
 	}()
@@ -189,6 +192,7 @@ func newWorld(o Options) *world {
 		}
 		w.k.pickWorkloads(o.Seed)
 		w.k.pickMemory(o.Seed)
+		w.k.pickUnattended(o.Seed)
 		w.k.pickOrder(o.Seed)
 		w.k.pickAdmission(o.Seed)
 		if w.k.Callers > 0 { // the nodes could otherwise evict each other's sessions in turn, forever
@@ -263,6 +267,9 @@ func (w *world) start() {
 	if w.k.ReplicaFirst {
 		w.addCalmly(true) // a read replica, before the faults begin
 	}
+	if w.k.grows && w.addCalmly(false) != nil {
+		w.addCalmly(false)
+	}
 	if w.k.MissedJoin {
 		w.missJoin()
 	}
@@ -281,8 +288,16 @@ func (w *world) start() {
 
 // chaos runs the fault phase.
 func (w *world) chaos() {
-	w.runUntil(w.now+int64(w.k.Chaos), nil)
+	n := &w.nemesis
+	n.prolong(w.k.Chaos)
+	n.plannedEnd = n.end
+	for w.now < n.end {
+		w.runUntil(n.end, nil)
+	}
 }
+
+// endOfPromises is the panic that ends a schedule after leavePromises.
+type endOfPromises struct{}
 
 // runUntil runs events until the given virtual time, or until done() returns true. It reports whether done() returned
 // true. The function may be nil.
@@ -305,6 +320,9 @@ func (w *world) runUntil(end int64, done func() bool) bool {
 			w.net.arrive(ev.packet)
 		default:
 			ev.action.p.step(ev.action)
+		}
+		if w.unpromised {
+			panic(endOfPromises{})
 		}
 		w.checkLeases()
 	}

@@ -82,6 +82,9 @@
 //
 //	node of another cluster or UUID counted      StrangersCount                             sim
 //	a copy of a node counted in its place        TwinCounts                                 sim
+//	old disk with a torn write votes             TornTailHidesRollback                      sim
+//	a start without the volume outdates it       RecoveryWithoutPoll                        sim
+//	repairable log given up without a quorum     LogSetAsideEarly                           sim
 //	advice based on the initial members          FoundersAdvised                            engine
 //	log records with the network's version       RecordsOfWireVersion                       engine
 //	log fails when file descriptors run out      DescriptorsEndLog                          sim, wal
@@ -302,6 +305,9 @@ const (
 	JobCommandResent
 	JobCommandPipelined
 	HeaderWrittenFirst
+	TornTailHidesRollback
+	RecoveryWithoutPoll
+	LogSetAsideEarly
 )
 
 // newer describes the bugs after SlowApply, in order.
@@ -334,6 +340,9 @@ var newer = []struct {
 	{"a leader job's command is sent to the next leader", true},
 	{"a leader job's command is proposed behind open slots", true},
 	{"a commit group's header is written first", false},
+	{"unfinished write hides a rollback", true},
+	{"recovery request sent without a poll", true},
+	{"log set aside on one peer's word", true},
 }
 
 func (b Bug) String() string {

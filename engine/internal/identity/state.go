@@ -7,6 +7,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/wire"
+	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // state is what a node knows about itself and its peers. It is a plain value: its maps are replaced and never modified,
@@ -122,7 +123,7 @@ func (st *state) checkHistory(v view, s transport.Standing) transport.Flags {
 		if !ours || !hasData(s) {
 			return transport.Forgotten
 		}
-		if recoveries < 0 && v.member {
+		if recoveries < 0 && v.member && !plant.Is(plant.TornTailHidesRollback) {
 			return transport.Older // the peer has since recovered on the directory on record
 		}
 	case s.Starts < m.starts || s.Starts == m.starts && s.Life != m.runID:

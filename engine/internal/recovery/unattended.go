@@ -11,6 +11,7 @@ import (
 	"github.com/paxbench/paxbench/internal/adminapi/triage"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
+	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // An unattended node gives up a damaged log by itself, but only once a recovery quorum of intact members has answered.
@@ -52,6 +53,9 @@ func (l *Loader) MayRejoinUnattended(seeds []string) bool {
 func (l *Loader) haveRecoveryQuorum(peers []peerWelcome) bool {
 	intact := map[wire.NodeID]peerWelcome{}
 	for _, w := range peers {
+		if plant.Is(plant.LogSetAsideEarly) && w.Leader != 0 && w.Leader != l.Node {
+			return true
+		}
 		if w.intact() && w.Leader != l.Node && w.Node != l.Node {
 			intact[w.Node] = w
 		}

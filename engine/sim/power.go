@@ -1,0 +1,75 @@
+package sim
+
+import (
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/engine/wal/vfs"
+)
+
+// This file simulates power losses.
+
+// relaxed reports whether the fsync policy lets nodes act on records before they are synced.
+func (w *world) relaxed() bool { return w.k.Fsync.Mode != wal.Always }
+
+// powerLoss reboots the machine of a stopped node. A random part of the unsynced data survives.
+func (p *proc) powerLoss() { p.loseUnsynced(pick(p.w.rng, vfs.Losses()...), p.w.rng.Uint64()) }
+
+// tearWrite cuts the power of a running node so that only a part of its last write survives. The node restarts later.
+func (p *proc) tearWrite() {
+	p.kill()
+	var seed uint64
+	for range 4 { // most choices of sectors keep all of a short write, or nothing of it
+		seed = p.w.rng.Uint64()
+		image := p.disk.mem.Clone()
+		image.PowerLoss(vfs.KeepSectors, seed)
+		if report, _ := wal.InspectFS(image, p.disk.wal, nil); report.Verdict.Torn {
+			break
+		}
+	}
+	p.loseUnsynced(vfs.KeepSectors, seed)
+	p.restartLater()
+}
+
+// loseUnsynced reboots the machine of a stopped node. With relaxed fsync, that loses acknowledged records. If the other
+// nodes could not restore them, nothing would be left to check, so the kernel has then written them all in time. The node
+// cannot know that, and must come back without an operator in both cases.
+func (p *proc) loseUnsynced(loss vfs.Loss, seed uint64) {
+	w, s := p.w, &p.lossState
+	p.disk.armed = 0
+	p.disk.boots++
+	if w.relaxed() {
+		w.counts["reboots with relaxed fsync"]++
+		if !p.disk.unsynced || !p.noticesReboots() || w.nemesis.over || !w.survivesAnotherLossOf(p) {
+			p.disk.mem.Reboot()
+			return
+		}
+		w.counts["reboots that lost acknowledged records"]++
+		onlyUnsynced := !p.hasDamage()
+		p.markDataLoss()
+		s.lostUnsynced = true
+		s.onlyUnsynced = onlyUnsynced
+	}
+	w.injected("power losses")
+	w.note(p.id, 0, "power loss", uint64(loss), 0, 0)
+	s.lostPower = true
+	s.garbled = s.garbled || loss == vfs.KeepGarbage
+	p.disk.mem.PowerLoss(loss, seed)
+	p.disk.unsynced = false
+	clear(p.disk.dirty)
+	if len(p.disk.named) > 0 { // a name that has survived counts once the next start has synced it
+		left, _ := p.disk.mem.Clone().List(p.disk.snap) // the clone has no faults
+		maps.DeleteFunc(p.disk.named, func(name string, _ snapshotID) bool { return !slices.Contains(left, filepath.Base(name)) })
+	}
+}
+
+// noticesReboots reports whether the cluster's upgrade has come far enough for p to recover after a reboot.
+func (p *proc) noticesReboots() bool {
+	image := p.disk.mem.Clone()
+	image.PowerLoss(vfs.LoseAll, 0)
+	stored, err := identity.ReadDescriptor(image, p.disk.root)
+	return err == nil && stored.Level == identity.Level
+}

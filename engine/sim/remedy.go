@@ -1,0 +1,254 @@
+package sim
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/adminapi/triage"
+	"github.com/paxbench/paxbench/internal/remedy"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// This file simulates the operator of a node that does not start or does not vote. The operator sees the node's error or
+// the cluster's status, and does only what package remedy advises. A node that the advice leaves stuck is a violation.
+
+// restartsMax is how often the operator restarts a node that should recover by itself, once the faults have ended.
+const restartsMax = 8
+
+// refused handles a node that refuses its directory. It reports a violation if no fault explains that.
+func (p *proc) refused(err error) {
+	p.checkRefusal(err)
+	if p.w.unsurvivable {
+		p.refusedBeyond(err)
+		return
+	}
+	p.disk.mem.Reboot()
+	p.fs = &diskFS{Mem: p.disk.mem, d: p.disk, calm: true}
+	c := p.config(false)
+	flags := remedy.Flags{Peers: len(c.Members), Unattended: c.Unattended && !c.Rejoin, Join: c.Join,
+		AcceptTornTail: c.AcceptTornTail, FixedMembers: p.w.k.fixesMembers()}
+	r := triage.Remedy(err, flags, func() engine.Situation { return engine.Examine(c) })
+	if len(r.Steps) == 0 {
+		p.w.fail("S15", p.id, 0, "refuses to start, and has no remedy: %v", err)
+	}
+	if !p.follow(r) {
+		p.giveUp(r)
+	}
+}
+
+// checkRefusal checks that the node has a reason not to start. After a crash or an ordinary power loss it has none.
+func (p *proc) checkRefusal(err error) {
+	s := &p.lossState
+	torn, isTorn := errors.AsType[*wal.TornError](err)
+	damaged := p.hasDamage() && (!s.lostData || !s.onlyUnsynced || s.garbled)
+	switch {
+	case isTorn:
+		torn.Verdict.Unfinished = false
+		p.checkTail(torn.Verdict)
+	case p.disk.denied != "":
+	case s.repairable && errors.As(err, new(*wal.CorruptError)):
+	case p.acceptTorn && errors.Is(err, engine.ErrLogLost):
+	case damaged && (isRefusal(err) || p.rejoin && triage.Cause(err) == remedy.CannotRejoin):
+		p.markDataLoss()
+	default:
+		p.w.fail("S15", p.id, 0, "does not start: %v", err)
+	}
+}
+
+// fixesMembers reports whether the settings rule out membership changes.
+func (k *Knobs) fixesMembers() bool {
+	return k.Mode != paxos.ModeMulti || k.Learn != paxos.LearnOne || len(k.Auxiliary) > 0
+}
+
+// watchStatus makes the operator look at the process from time to time, for as long as it runs.
+func (p *proc) watchStatus() {
+	p.after(p.w.between(100*time.Millisecond, time.Second), func() {
+		p.watchStatus()
+		if !p.lost && p.looksForeign() && p.follow(p.reps[0].remedyFor(remedy.WrongData)) {
+			return
+		}
+		for _, r := range p.reps {
+			if !p.lost && r.d.Status().Suspect != "" && p.follow(r.remedy()) {
+				return
+			}
+		}
+		p.excuseHalt()
+	})
+}
+
+// remedy returns what the status command advises for a recovering replica.
+func (r *replica) remedy() remedy.Remedy {
+	p, own, members := r.p, r.d.Status(), r.o.newest()
+	st := remedy.Status{Suspect: true, TornTail: own.TornTail, HealQuorum: own.HealQuorum, LogLost: p.hasLostMarker()}
+	for _, q := range p.w.procs {
+		if q == p || q.d == nil || !members.Has(q.id) {
+			continue
+		}
+		if peer := q.reps[r.o.g-1].d.Status(); peer.Suspect != "" && !peer.TornTail {
+			st.DamagedPeers++
+		}
+	}
+	c := st.Case(r.situation(own.HealQuorum))
+	c.FixedMembers = p.w.k.fixesMembers()
+	return remedy.For(c)
+}
+
+// remedyFor returns what the status command advises for a replica that is not recovering.
+func (r *replica) remedyFor(cause remedy.Cause) remedy.Remedy {
+	flags := remedy.Flags{FixedMembers: r.p.w.k.fixesMembers()}
+	return remedy.For(remedy.Case{Cause: cause, Situation: r.situation(0), Flags: flags})
+}
+
+func (r *replica) situation(recoveryQuorum int) remedy.Situation {
+	level, _ := r.p.d.Levels()
+	return remedy.Running(r.p.id, r.o.newest(), r.p.w.votersChanged, level, recoveryQuorum)
+}
+
+// looksForeign reports whether the node says that its directory may be from an earlier bootstrap. That is right only for
+// a directory that returns from before the cluster had its UUID, so no other node gets help.
+func (p *proc) looksForeign() bool {
+	if !p.disowned || !p.lossState.outdated {
+		return false
+	}
+	own := p.d.Tell(p.id, transport.Standing{})
+	return own.Founding == 0 && own.Flags&transport.Suspect == 0
+}
+
+// follow takes the first step of r whose condition holds and that is possible. It reports whether there was one.
+func (p *proc) follow(r remedy.Remedy) bool {
+	return slices.ContainsFunc(r.Steps, func(s remedy.Step) bool { return p.holds(s.If) && p.take(s.Do, r) })
+}
+
+// holds answers the question that a step asks of the operator.
+func (p *proc) holds(c remedy.Condition) bool {
+	tornByPower := p.lossState.tornByPower && !p.lossState.lostData
+	switch c {
+	case remedy.Always, remedy.Otherwise, remedy.RanBefore:
+		return true
+	case remedy.PowerLoss:
+		return tornByPower
+	case remedy.NoPowerLoss:
+		return !tornByPower
+	case remedy.CopyCurrent:
+		return p.disk.moved && !p.lossState.lostData
+	case remedy.MembersChanged:
+		return p.w.votersChanged
+	case remedy.StillWaits:
+		return p.w.nemesis.over && !p.mayRecover() // which saves simulating the minute
+	}
+	return false
+}
+
+// take performs an action of r, and reports whether that was possible. The operator has no backups.
+func (p *proc) take(a remedy.Action, r remedy.Remedy) bool {
+	w := p.w
+	switch a {
+	case remedy.Wait:
+		p.connectMembers()
+		return false
+	case remedy.Start, remedy.StartAfterPeers:
+		return p.retryUnattended()
+	case remedy.FixAccess:
+		w.counts["starts without access refused"]++ // restartWithoutAccess corrects it
+	case remedy.Repair:
+		return p.lossState.repairable // restartOnFlippedBit does it
+	case remedy.Rejoin, remedy.RebuildStore: // the latter needs TCP, and Rejoin replaces a store too
+		w.counts["refused logs told to rejoin"]++
+		p.rejoin = true
+	case remedy.DropAcceptTornTail:
+		p.acceptTorn = false
+	case remedy.AcceptTornTail:
+		w.counts["torn tails accepted by an operator"]++
+		p.acceptTorn = true
+		if p.d != nil {
+			p.crash(false)
+			p.restartWithin(50 * time.Millisecond)
+		}
+	case remedy.JoinAsNew, remedy.StartEmpty:
+		p.wipeAndBootstrap()
+	case remedy.Replace, remedy.Leave:
+		p.giveUp(r)
+	default:
+		return false
+	}
+	w.note(p.id, 0, "remedy", uint64(a), 0, 0)
+	return true
+}
+
+// connectMembers repairs the links that are still down after the fault phase, if the recovering node needs them. After an
+// unfinished write, it needs only a quorum.
+func (p *proc) connectMembers() {
+	w := p.w
+	if !w.linksGone {
+		return
+	}
+	reached := nodeSet(0).with(p.id)
+	for _, q := range w.procs {
+		if p.reachesBothWays(q) {
+			reached = reached.with(q.id)
+		}
+	}
+	lacksQuorum := slices.ContainsFunc(w.oracles, func(o *oracle) bool {
+		return slices.ContainsFunc(o.needed(), func(m wire.Membership) bool {
+			prepare, accept := o.sizes(&m)
+			return reached.voters(&m) < min(prepare, accept) || !m.Has(p.id)
+		})
+	})
+	if lacksQuorum || !p.lossState.tornTail {
+		w.net.heal()
+	}
+}
+
+// retryUnattended reports whether the operator still leaves the node to its supervisor. After membership changes, its
+// damaged directory may no longer name enough peers. Without the cluster UUID, it cannot tell who its peers are.
+func (p *proc) retryUnattended() bool {
+	w := p.w
+	if w.nemesis.over {
+		p.restarts++
+	}
+	if p.restarts <= restartsMax {
+		return true
+	}
+	if p.savedIdentity().UUID != 0 && !w.k.Changes && p.reachesIntactQuorum() {
+		w.fail("L5", p.id, 0, "does not recover by itself, although a quorum of intact nodes runs: %s", w.roles())
+	}
+	return false
+}
+
+// giveUp leaves the node stopped, so that it can be replaced. That is a violation if the manual promises its recovery.
+func (p *proc) giveUp(r remedy.Remedy) {
+	w := p.w
+	if p.mayRecover() && !w.k.Changes && !w.k.needsAll() {
+		w.fail("S15", p.id, 0, "could recover, but its remedy is: %v", r)
+	}
+	if p.d != nil {
+		p.crash(false)
+	}
+	p.rejoin = false
+	p.staysDown = true
+	p.lossState.doomed = true
+	w.counts["nodes given up"]++
+	if !w.tolerates(nil) {
+		w.leavePromises(tooMuchDamage)
+	}
+	if w.nemesis.over {
+		w.retireUnrecoverable()
+	}
+}
+
+const tooMuchDamage = "power losses that damaged too many logs"
+
+// excuseHalt ends the schedule if a power loss has damaged p's log while other nodes are gone for good. Unlike other
+// damage, that is injected whether or not the cluster can survive it.
+func (p *proc) excuseHalt() {
+	w := p.w
+	gone := slices.ContainsFunc(w.procs, func(q *proc) bool { return q.lost })
+	if gone && !p.lost && p.lossState.tornByPower && !w.tolerates(nil) {
+		w.leavePromises(tooMuchDamage)
+	}
+}

@@ -1,0 +1,231 @@
+package sim
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// This file records who has seen what of each node, and from that decides whether docs/reference/faults.md promises to
+// survive a loss that the node cannot see on its own disk. It never asks the engine for its opinion.
+//
+// A witness is a peer that has seen a later state of a rolled-back node: a later start, incarnation or vote. If one
+// answers in time, the node must recover before it votes. If the node votes although none has, the schedule has left
+// what is promised, and ends there.
+
+// sighting is what a node has seen of a peer since it last lost data.
+type sighting struct {
+	history nodeHistory // of the peer, in the last run that the two have shared for sightingPolls
+	runs    [2]int      // the two processes that polls counts for
+	polls   int
+	met     bool // the two have been connected while both had data
+}
+
+// sightingPolls is how many calls of pollPeers it takes to see a run. Peers may miss one below about 100 ms.
+const sightingPolls = 13
+
+// rollback describes the last return of an earlier directory.
+type rollback struct {
+	to nodeHistory
+	// sameLine means that the starts since then have counted on from this directory's start count.
+	sameLine      bool
+	firstAnswered int // the runID of the first process on the directory that a peer has answered, or 0
+}
+
+// answers is what the peers have told a replica since its process started.
+type answers struct {
+	request   uint64 // the number of its startup check
+	witnesses map[wire.NodeID]witnessRun
+	warnedBy  wire.NodeID // a witness that has answered in time, or 0
+	learned   bool        // values have arrived, which may extend the log beyond a witness's vote
+	recovery  nodeSet     // the nodes with all their data that have answered its recovery
+}
+
+// witnessRun is a process that has seen a later incarnation or vote of a replica.
+type witnessRun struct {
+	runID    int
+	onlyVote bool
+}
+
+// watch is called at each of p's polls in which it is connected to q.
+func (p *proc) watch(q *proc) {
+	s := &p.disk.seen[q.id]
+	runs := [2]int{p.runID, q.runID}
+	records := p.savesAtOnce() && q.savesAtOnce() && p.knowsVoter(q)
+	if s.runs != runs || !records || q.lossState.recovering != 0 {
+		s.runs = runs
+		s.polls = 0
+	}
+	s.polls++
+	s.met = s.met || s.polls > 1
+	if s.polls >= sightingPolls {
+		s.history = q.history
+	}
+}
+
+// savesAtOnce reports whether nothing keeps the process from recording what a handshake shows.
+func (p *proc) savesAtOnce() bool {
+	hasData := p.reps[0].applied > 0 || len(p.disk.known[0].votes) > 0
+	return !p.oldBuild && p.pausedUntil <= p.w.now && p.disk.filesFor == 0 && hasData
+}
+
+// knowsVoter reports whether both nodes have applied a configuration in which they vote, and still do.
+func (p *proc) knowsVoter(q *proc) bool {
+	o := p.w.oracles[0]
+	both := func(m wire.Membership) bool { return m.Has(p.id) && m.Has(q.id) }
+	return both(*o.newest()) && o.configs[slices.IndexFunc(o.configs, both)].Slot <= min(p.reps[0].applied, q.reps[0].applied)
+}
+
+// sawStartAfter reports whether p has seen q in a later run than the given one.
+func (p *proc) sawStartAfter(q *proc, h nodeHistory) bool {
+	return p.disk.seen[q.id].history.starts > h.starts
+}
+
+// isRemembered reports whether the peers can tell that p is not new if it starts on an empty directory. An initial
+// member might otherwise take part in a bootstrap. A node that joined later must recover whatever its peers know.
+func (p *proc) isRemembered() bool {
+	w := p.w
+	return p.joined() || w.k.Nodes >= 3 && !slices.ContainsFunc(w.procs[:w.k.Nodes], func(q *proc) bool {
+		return q != p && (q.hasDamage() || !q.disk.seen[p.id].met)
+	})
+}
+
+// findWitnesses notes which peers know more of the node's replicas than the directory that it has just started on.
+func (p *proc) findWitnesses() {
+	if !p.lossState.rolledBack {
+		return
+	}
+	for i, r := range p.reps {
+		r.answers.witnesses = map[wire.NodeID]witnessRun{}
+		own := &p.disk.known[i]
+		for _, q := range p.w.procs {
+			if q == p || q.d == nil {
+				continue
+			}
+			incarnation := q.disk.known[i].incarnationMap.of(p.id)
+			if incarnation>>32 > own.incarnationMap.of(p.id)>>32 {
+				r.answers.witnesses[q.id] = witnessRun{runID: q.runID}
+			} else if incarnation == 0 && q.reps[i].votesSeen[p.id] > own.last() {
+				r.answers.witnesses[q.id] = witnessRun{runID: q.runID, onlyVote: true}
+			}
+		}
+	}
+}
+
+// noteHandshake is called when p exchanges identities with q. Only if p has dialed does q say what it remembers.
+func (p *proc) noteHandshake(q *proc, dialed bool) {
+	if !p.lossState.rolledBack || q.duplicate {
+		return
+	}
+	// Further starts may raise the start count beyond the one that a witness has seen.
+	p.rollback.firstAnswered = cmp.Or(p.rollback.firstAnswered, p.runID)
+	counts := dialed && p.rollback.sameLine && p.rollback.firstAnswered == p.runID
+	if counts && q.sawStartAfter(p, p.rollback.to) && p.knowsVoter(q) {
+		for _, r := range p.reps {
+			r.answers.warnedBy = q.id
+		}
+	}
+}
+
+// noteArrival records what a frame from q shows to the replica.
+func (r *replica) noteArrival(q *proc, kind wire.Kind, f *wire.Buffer) {
+	p, a := r.p, &r.answers
+	decode := func() (m wire.Message) {
+		must(wire.DecodeMessage(f, &m))
+		return m
+	}
+	switch kind {
+	case wire.KindAccept, wire.KindLearn, wire.KindSnapChunk, wire.KindPiece, wire.KindHeld:
+		a.learned = true
+	case wire.KindAccepted:
+		if len(q.earlier) > 0 && p.w.k.Mode == paxos.ModeMulti && !p.w.k.Changes {
+			r.votesSeen[q.id] = max(r.votesSeen[q.id], decode().Slot)
+		}
+	case wire.KindHealReply:
+		if !q.lossState.lostData && decode().Last == ^wire.Slot(0) {
+			a.recovery = a.recovery.with(q.id)
+		}
+	case wire.KindSeen:
+		witness, ok := a.witnesses[q.id]
+		if !ok || witness.runID != q.runID || witness.onlyVote && a.learned {
+			return
+		}
+		inTime := p.uptime() < time.Duration(p.w.k.ElectionTicks/2-1)*p.w.k.Tick && p.pausedUntil <= p.w.now
+		if inTime && decode().Round == a.request {
+			a.warnedBy = q.id
+		}
+	}
+}
+
+// noteSent is called for each message that the replica sends to a peer that admits it.
+func (r *replica) noteSent(m *wire.Message) {
+	switch m.Kind {
+	case wire.KindBack:
+		r.answers.request = cmp.Or(r.answers.request, m.Round)
+	case wire.KindPrepare, wire.KindPromise, wire.KindAccepted, wire.KindFastAccepted, wire.KindHeartbeatAck,
+		wire.KindHealReply:
+		if r.p.lossState.recovering>>r.o.g&1 == 0 {
+			r.p.history.votes++
+			r.judgeRollback("sends " + m.Kind.String())
+		}
+	}
+}
+
+// noteVote is called when a vote of the replica reaches its disk.
+func (r *replica) noteVote() {
+	r.p.history.votes++
+	if r.answers.warnedBy == 0 { // otherwise it is enough that no peer hears of the vote
+		r.judgeRollback("votes")
+	}
+}
+
+// judgeRollback is called when the replica acts as if it had all its votes.
+func (r *replica) judgeRollback(act string) {
+	p := r.p
+	if !p.lossState.rolledBack || !p.lossState.unawareIn(r.o.g) || !r.o.hasVoter(p.id) {
+		return
+	}
+	if by := r.answers.warnedBy; by != 0 {
+		p.w.fail("S15", p.id, 0, "%s on an earlier directory, although node %d has seen its later state and has answered",
+			act, by)
+	}
+	p.w.leavePromises("rollbacks that no witness answered")
+}
+
+// judgeRecovery is called when the replica ends a recovery. If that was only from an unfinished write or a reboot, the
+// replica may have given up on absent members, and so on the votes that it has really lost.
+func (r *replica) judgeRecovery() {
+	p, s := r.p, &r.p.lossState
+	p.history.votes++
+	if !s.tornTail || !s.lostData || r.o.isRecoveryQuorum(r.answers.recovery, r.o.newest()) {
+		return
+	}
+	if p.uptime() < p.w.tornTailWait() && !p.w.k.Changes {
+		return
+	}
+	r.judgeRollback("votes again without a recovery quorum")
+	if s.lostUnsynced && r.o.hasVoter(p.id) {
+		p.w.leavePromises("unsynced votes lost beside absent members")
+	}
+}
+
+// isRecoveryQuorum reports whether the peers of a node include a member of every quorum of m.
+func (o *oracle) isRecoveryQuorum(peers nodeSet, m *wire.Membership) bool {
+	prepare, accept := o.sizes(m)
+	return peers.voters(m) > len(m.Members)-min(prepare, accept)
+}
+
+// tornTailWait returns how long a node waits for absent members after an unfinished write.
+func (w *world) tornTailWait() time.Duration { return time.Duration(10*w.k.ElectionTicks) * w.k.Tick }
+
+// leavePromises ends the schedule after this event, because its faults have combined into one that is not survived.
+func (w *world) leavePromises(counter string) {
+	if !w.unpromised {
+		w.note(0, 0, "not survived: "+counter, 0, 0, 0)
+		w.counts[counter]++
+		w.unpromised = true
+	}
+}

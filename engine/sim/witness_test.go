@@ -1,0 +1,67 @@
+package sim
+
+import (
+	"testing"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/paxos"
+)
+
+// calmWorld runs three unattended nodes for a second without faults.
+func calmWorld(t *testing.T) *world {
+	w := newWorld(Options{Seed: 1, Nodes: 3, Knobs: func(k *Knobs) {
+		k.Mode, k.Learn, k.Quorums = paxos.ModeMulti, paxos.LearnOne, paxos.Quorums{}
+		k.Standing, k.unattended = true, true
+		k.Changes = false
+		k.Fsync = always
+	}})
+	t.Cleanup(w.close)
+	w.net.calm = true
+	w.start()
+	w.nemesis.over = true
+	w.runUntil(w.now+int64(time.Second), nil)
+	return w
+}
+
+// TestOnlyUnseenRollbackIsExcused checks the simulator's record of who has seen what. If it found no witnesses, every
+// missed rollback would pass as a fault that is not survived.
+func TestOnlyUnseenRollbackIsExcused(t *testing.T) {
+	for _, seen := range []bool{true, false} {
+		w := calmWorld(t)
+		p := w.procs[0]
+		dir := p.snapshotVolume()
+		if seen {
+			p.crash(false)
+			p.start(false)
+		}
+		w.runUntil(w.now+int64(time.Second), nil)
+		p.crash(false)
+		p.returnTo(dir)
+		p.start(false)
+		violation := w.violated(func() { p.reps[0].judgeRollback("votes") })
+		if (violation == "S15") != seen || w.unpromised == seen {
+			t.Errorf("peers have seen a later start: %v; violation: %v; excused: %v", seen, violation, w.unpromised)
+		}
+	}
+}
+
+// TestUnattendedNodeAsksSimulatedPeers checks that the engine's rule for a damaged log gets the peers' answers. Without
+// them, no simulated node would ever set its log aside.
+func TestUnattendedNodeAsksSimulatedPeers(t *testing.T) {
+	for peersDown, want := range []string{"logs set aside unattended", "logs kept for a repair"} {
+		w := calmWorld(t)
+		var followers []*proc
+		for _, p := range w.procs {
+			if !p.leads() {
+				followers = append(followers, p)
+			}
+		}
+		for _, q := range followers[1:][:peersDown] {
+			q.crash(false)
+		}
+		(&nemesis{w: w}).restartOnFlippedBit(followers[0])
+		if !w.runUntil(w.now+int64(time.Second), func() bool { return w.counts[want] == 1 }) {
+			t.Errorf("with %d peers down, this did not occur: %s", peersDown, want)
+		}
+	}
+}
