@@ -71,12 +71,12 @@ func (rc *recovery) startRecovering(why string) {
 	rc.event(Event{Kind: EventSuspect, Reason: why})
 }
 
-// lacksRecords is called when a peer has received a promise or a vote that this replica's log lacks. That is to be expected
-// of a log that was not synced, and may happen to a majority at once. Such a replica waits for all voters.
+// lacksRecords is called when a peer has received a promise, a vote or a request that this replica's log lacks. An unsynced
+// log can lose those without any damage, and on a majority at once. It is then no better than a copy of a running node's.
 func (rc *recovery) lacksRecords(why string) {
-	if rc.state.unsynced() {
-		rc.state.add(doubt.SawCopy, why)
-	} else {
+	if !rc.state.unsynced() {
 		rc.startRecovering(why)
+	} else if rc.state.add(doubt.SawCopy, why) {
+		rc.event(Event{Kind: EventTornTail, Reason: why})
 	}
 }

@@ -46,7 +46,7 @@ func TestNoDoubtHidesAnother(t *testing.T) {
 		}, doubt.Damaged, doubt.Copied},
 		{"a later incarnation", func(r *Replica) {
 			r.recovery.noteIncarnations(&wire.Message{Incarnations: later})
-		}, doubt.Damaged, doubt.Intact},
+		}, doubt.Damaged, doubt.Copied},
 	}
 	config := played(t, "cluster nodes=3").c.node(1).r.Config()
 	inEveryOrder(nil, marks, func(order []mark) {

@@ -128,6 +128,20 @@ func TestWhoPolls(t *testing.T) {
 	expect(t, "a rebooted non-voter needs no answer", rc.couldFinish(), true)
 }
 
+// TestCopyOfANonVoterPolls checks that a copy sends no request before it has learned whether it was promoted. It would
+// outdate the voter's real log.
+func TestCopyOfANonVoterPolls(t *testing.T) {
+	r, rc := doubting(t, "nodes=3; join", 4, doubt.SawMove)
+	r.members.voters = 0b111
+	r.peers[0].prefix = 1
+	r.peers[1].prefix = 1
+	expect(t, "peers that are ahead", rc.enoughAtBestEffort(0b011, 0), false)
+	expect(t, "one of them counts", rc.enoughAtBestEffort(0b011, 0b001), true)
+	expect(t, "a peer that is not ahead", rc.enoughAtBestEffort(0b100, 0), true)
+	r.members.removed = true
+	expect(t, "removed", rc.enoughAtBestEffort(0, 0), true)
+}
+
 // TestLargerRecoveryQuorums checks the sizes that differ from a majority. A smaller one could miss a lost vote.
 func TestLargerRecoveryQuorums(t *testing.T) {
 	q := Quorums{Prepare: 5, Accept: 3, Fast: 3}
@@ -258,6 +272,10 @@ func TestOwnIncarnationDuringRecovery(t *testing.T) {
 	r.incarnations.set(r.self, counterUnit)
 	rc.onOwnIncarnation(counterUnit+1, &wire.Message{})
 	expect(t, "an abandoned request with our counter", rc.state.verdict, doubt.Unfinished)
+
+	_, rc = requesting(t, "nodes=3", 1, doubt.SawReboot)
+	rc.onOwnIncarnation(5*counterUnit, &wire.Message{})
+	expect(t, "the counter after an unsynced request was forgotten", rc.state.attempt/counterUnit, 6)
 
 	r, rc = doubting(t, "nodes=3", 1, doubt.SawDamage|doubt.VouchLog)
 	rc.onOwnIncarnation(vouchJump+1, &wire.Message{})

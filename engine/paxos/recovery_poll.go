@@ -66,7 +66,7 @@ func (rc *recovery) onPoll(m *wire.Message, from int, passive bool) {
 	if rc.state.on() {
 		rc.noteRecovering(from)
 	}
-	// A peer that has yet to learn the members could count a quorum of the smaller cluster that there once was.
+	// A peer that has yet to learn the members could count a quorum of an earlier, smaller configuration.
 	missedChange := m.Chosen+1 < rc.members.current().From
 	round := m.Round
 	if passive || missedChange || !rc.mayAnswer() {
@@ -118,7 +118,7 @@ func (rc *recovery) polled() (answering, intact nodeSet) {
 // couldFinish reports whether replies from the peers that answer the poll would complete the recovery.
 func (rc *recovery) couldFinish() bool {
 	answering, intact := rc.polled()
-	if rc.state.tornTail() && rc.enoughAtBestEffort(answering) {
+	if rc.state.tornTail() && rc.enoughAtBestEffort(answering, intact) {
 		return true
 	}
 	if rc.members.current().nodes == 0 { // an older build names the initial members only in reply to a request
@@ -128,10 +128,23 @@ func (rc *recovery) couldFinish() bool {
 }
 
 // enoughAtBestEffort reports whether waitedEnough would accept the replies of the given peers, now or after its deadline.
-func (rc *recovery) enoughAtBestEffort(peers nodeSet) bool {
-	voters := rc.members.voters
-	if !voters.has(rc.self) || voters.without(rc.self)&^peers == 0 {
+func (rc *recovery) enoughAtBestEffort(answering, intact nodeSet) bool {
+	switch voters := rc.members.voters; {
+	case !voters.has(rc.self):
+		isCopy := rc.state.verdict >= doubt.Moved // it may date from before a promotion
+		return !isCopy || rc.members.removed || intact|rc.notAhead(answering) != 0
+	case voters.without(rc.self)&^answering == 0:
 		return true
 	}
-	return rc.state.verdict != doubt.Copied && rc.formsQuorumWith(peers)
+	return rc.state.verdict != doubt.Copied && rc.formsQuorumWith(answering)
+}
+
+// notAhead returns those of the given peers that know no more chosen slots than this replica.
+func (rc *recovery) notAhead(peers nodeSet) nodeSet {
+	for i := range rc.peers {
+		if rc.peers[i].prefix > rc.learner.chosen {
+			peers = peers.without(i)
+		}
+	}
+	return peers
 }

@@ -35,11 +35,11 @@ func bestEffortStamp(of wire.NodeID, attempt uint64) []byte {
 	return wire.AppendIncarnation(wire.AppendIncarnation(nil, wire.Incarnation{Node: of, Number: attempt}), bestEffortEntry)
 }
 
-// neverRequested reports whether an incarnation of this recovering replica must come from another log. A replica with a
-// torn tail records each request before it sends it, so only damage or an unsynced log can have made it forget one.
+// neverRequested reports whether an incarnation of this recovering replica is missing from its log. A replica with a
+// torn tail records each request before it sends it, so an unfinished write cannot have made it forget one.
 func (rc *recovery) neverRequested(number uint64) bool {
 	switch {
-	case rc.state.verdict >= doubt.Damaged || rc.state.unsynced(), plant.Is(plant.TornTailHidesRollback):
+	case rc.state.verdict >= doubt.Damaged, plant.Is(plant.TornTailHidesRollback):
 		return false
 	case rc.state.attempt == 0:
 		return number>>32 > rc.incarnations.own()>>32

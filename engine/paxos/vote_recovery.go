@@ -169,7 +169,10 @@ func (rc *recovery) onOwnIncarnation(number uint64, m *wire.Message) {
 		// identity handshake detects that by its start count.
 		rc.adoptIncarnation(number)
 	case !rc.state.on(), rc.neverRequested(number):
-		rc.startRecovering(fmt.Sprintf("node %d knows a later incarnation of this node, so this data directory is an older copy", m.From))
+		rc.lacksRecords(fmt.Sprintf("node %d knows a later incarnation of this node, so this data directory is an older copy", m.From))
+		if rc.state.tornTail() { // the same recovery goes on
+			rc.raiseCounter(counter + 1)
+		}
 	case number != rc.state.attempt && counter >= rc.state.attempt>>32 &&
 		(m.Kind == wire.KindHealReply || number >= vouchJump): // case 4 does not cover the number of a vouch
 		rc.raiseCounter(counter + 1)

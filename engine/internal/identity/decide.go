@@ -172,7 +172,7 @@ func (d *decision) recordPeer(peer wire.NodeID, s transport.Standing) transport.
 }
 
 // startRecovery puts this node into recovery. It saves the reason before any peer can see that the node is recovering.
-// Peers that see this record the node's new directory and never report the loss again, so after a crash only the saved
+// Peers that see this may record the node's new directory and never report the loss again, so after a crash only the saved
 // reason would keep the node from voting.
 func (d *decision) startRecovery(why string) error {
 	if err := d.put(func(r *record) { r.recoveryReason = why }); err != nil {

@@ -1,6 +1,10 @@
 package recovery
 
-import "github.com/paxbench/paxbench/internal/base/doubt"
+import (
+	"slices"
+
+	"github.com/paxbench/paxbench/internal/base/doubt"
+)
 
 // applyVerdict completes the evidence, and puts every group into the recovery that it calls for
 // (docs/internals/node-identity.md).
@@ -8,7 +12,7 @@ func (l *Loader) applyVerdict() error {
 	why := l.log.Suspect()
 	l.Evidence |= doubt.SawUnfinished.If(l.log.Unfinished())
 	l.Evidence |= doubt.SawDamage.If(why != "" && !l.log.Unfinished())
-	l.Evidence |= doubt.SawLoss.If(l.log.Lost())
+	l.Evidence |= doubt.SawLoss.If(l.log.Lost() || l.startedEmpty())
 	l.Evidence |= doubt.SawCopy.If(l.Copied && !l.Evidence.Has(doubt.SawMove))
 	l.Evidence |= doubt.Strict.If(l.StrictTornTail)
 	l.Evidence |= doubt.VouchLog.If(l.AcceptTornTail)
@@ -42,4 +46,11 @@ func (l *Loader) applyVerdict() error {
 		}
 	}
 	return nil
+}
+
+// startedEmpty reports whether peers have shown that the node has lost votes, and its directory has never held a promise.
+// Such a directory has nothing that an operator could vouch for.
+func (l *Loader) startedEmpty() bool {
+	promised := slices.ContainsFunc(l.groups, func(g loadedGroup) bool { return g.state.Promised() != 0 })
+	return l.Host.RecoveryReason() != "" && !promised && !l.Copied
 }

@@ -15,7 +15,7 @@ const (
 	SawCopy                            // the directory is a copy that may lack any number of its last votes
 	SawDamage                          // the directory shows that it may have lost acknowledged records
 	SawReport                          // since the node has started, a peer has shown that it has lost votes
-	SawLoss                            // the log was set aside
+	SawLoss                            // the log was set aside, or the directory was empty
 
 	// The operator's settings.
 
@@ -35,8 +35,8 @@ const (
 	Rebooted                  // the same, but the node may also have forgotten that it is a voter
 	Moved                     // the same, but a joining node waits for a leader without a deadline
 	Copied                    // the votes of all voters, without a deadline
-	Damaged                   // nothing, unless an operator vouches for the disk
-	Lost                      // nothing
+	Damaged                   // only that quorum, unless an operator vouches for the disk
+	Lost                      // only that quorum
 )
 
 // rules lists, for each finding, its verdict without and with Strict, and the setting that overrules it.
