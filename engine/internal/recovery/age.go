@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
+	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/remedy"
@@ -35,24 +36,32 @@ func (c *Settings) NoteLogLength(lsn wire.LSN) {
 	}
 }
 
-// notedLogLength returns the last value given to NoteLogLength, or 0.
-func (c *Settings) notedLogLength() (lsn wire.LSN) {
+// readLogLength returns the last value given to NoteLogLength, or 0 if the file is damaged.
+func (c *Settings) readLogLength() (lsn wire.LSN, err error) {
 	f, err := c.snapFS().Open(filepath.Join(c.SnapDir(), logLengthFile))
 	if err != nil {
-		return 0
+		return 0, err
 	}
 	defer f.Close()
 	text := make([]byte, len(logLengthText(0)))
-	_, _ = f.ReadAt(text, 0)
+	_, err = f.ReadAt(text, 0)
 	if _, _ = fmt.Sscanf(string(text), "%d", &lsn); string(text) != logLengthText(lsn) {
-		return 0
+		return 0, err
 	}
-	return lsn
+	return lsn, nil
+}
+
+// loadLogLength sets notedLength. A file that is only inaccessible stops the start, because it may show that votes are lost.
+func (l *Loader) loadLogLength() (err error) {
+	if l.notedLength, err = l.readLogLength(); transient.Inaccessible(err) {
+		return fmt.Errorf("engine: cannot check that the log is complete: %w", err)
+	}
+	return nil
 }
 
 // checkAge handles a log that is shorter than it has been, like one with a torn tail. The log must have been replayed.
 func (l *Loader) checkAge() error {
-	noted, path := l.notedLogLength(), filepath.Join(l.SnapDir(), logLengthFile)
+	noted, path := l.notedLength, filepath.Join(l.SnapDir(), logLengthFile)
 	if noted != l.log.Durable() && l.Descriptor.Stored.Level == 0 { // older builds note nothing, and refuse a higher level
 		for _, g := range l.groups {
 			g.state.OlderBuild()

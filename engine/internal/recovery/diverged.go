@@ -17,9 +17,6 @@ func (l *Loader) discardDiverged() error {
 	if diverged, err := l.HasMarker(DivergedFile); !diverged {
 		return err
 	}
-	if id, ok := wal.Whose(l.FS, l.WALDir()); ok && (id.Cluster != l.Cluster || id.Node != l.Node) {
-		return nil // opening the log reports that it is another node's
-	}
 	l.Log.Warn("rejoin: moving the diverged data aside; the *" + asideSuffix + " files may hold writes that the other " +
 		"nodes lack, so move them elsewhere before the next rejoin replaces them")
 	if err := l.moveStateAside(); err != nil {

@@ -20,13 +20,16 @@ import (
 //
 //	stopped LSN      the node has stopped cleanly, so a copy of the directory is complete
 //	unsynced BOOT    the node runs with relaxed fsync in this boot of the machine, so a reboot loses votes
-//	empty            the same in an unknown boot, because the disk was full; an unreadable file counts too
+//	empty            the same in an unknown boot, because the disk was full; a damaged file counts too
 //	no file          the node syncs every vote, and is running or has crashed
 const lastRunFile = "last-run"
 
-const unsyncedPrefix = "unsynced "
+const (
+	stoppedPrefix  = "stopped "
+	unsyncedPrefix = "unsynced "
+)
 
-func stoppedText(lsn wire.LSN) string { return fmt.Sprintf("stopped %d\n", lsn) }
+func stoppedText(lsn wire.LSN) string { return fmt.Sprintf("%s%d\n", stoppedPrefix, lsn) }
 
 // A Machine is a simulated Settings.FS that names its current boot. Other custom file systems get no lastRunFile, because
 // nothing says when they lose unsynced data.
@@ -61,14 +64,14 @@ func (l *Loader) checkLastRun() error {
 	}
 	path := filepath.Join(l.Dir, lastRunFile)
 	data, err := vfs.ReadSmall(l.DirFS(), path, 4096)
-	if transient.Of(err) != transient.None { // the file may say that votes are lost
+	if transient.Inaccessible(err) { // the file may say that votes are lost
 		return err
 	}
 	missing := errors.Is(err, fs.ErrNotExist)
 	last := string(data)
 	now, known := l.unsyncedText()
 	l.Evidence |= doubt.SawMove.If(l.Copied && last == stoppedText(l.log.Durable()))
-	unsynced := strings.HasPrefix(last, unsyncedPrefix) || !missing && last == ""
+	unsynced := !missing && !strings.HasPrefix(last, stoppedPrefix)
 	asks := !l.Bootstrap && !l.AcceptTornTail && l.Descriptor.Stored.Level >= feature.VoteRequests // older peers might never answer
 	rebooted := last != now || !known
 	if asks && unsynced && rebooted {

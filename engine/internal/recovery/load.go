@@ -80,8 +80,9 @@ type Loader struct {
 	// Load sets Evidence to all that the directory shows about lost votes.
 	Evidence doubt.Evidence
 
-	log    *wal.Log
-	groups []loadedGroup
+	log         *wal.Log
+	groups      []loadedGroup
+	notedLength wire.LSN // how long the log has been at least; set before the replay
 
 	storeRepaired bool // a store had failed or was deleted, and no files were set aside
 }
@@ -119,6 +120,9 @@ func (l *Loader) load() error {
 		if err := l.loadGroup(wire.GroupID(i + 1)); err != nil {
 			return err
 		}
+	}
+	if err := l.loadLogLength(); err != nil {
+		return err
 	}
 	if err := l.replay(); err != nil {
 		return err
@@ -280,15 +284,13 @@ func (l *Loader) checkFresh() error {
 	if !l.Bootstrap {
 		return nil
 	}
-	for g := wire.GroupID(1); int(g) <= l.Groups; g++ {
-		names, err := l.storeFiles(g)
-		if len(names) > 0 || l.lastCommit(g) > 0 {
-			return fmt.Errorf("engine: %s has held a state machine's store: %w", l.Dir, wal.ErrHistory)
-		}
-		if err != nil {
-			return err
-		}
-		_, err = snapshot.Latest(l.SnapshotFS, l.SnapDir(), l.Cluster, g)
+	if held, err := l.hasHeldStore(); err != nil {
+		return err
+	} else if held {
+		return fmt.Errorf("engine: %s has held a state machine's store: %w", l.Dir, wal.ErrHistory)
+	}
+	for id := range l.Groups {
+		_, err := snapshot.Latest(l.SnapshotFS, l.SnapDir(), l.Cluster, wire.GroupID(id+1))
 		switch {
 		case err == nil, errors.As(err, new(*snapshot.AllRefusedError)):
 			return fmt.Errorf("engine: there are snapshots in %s: %w", l.SnapDir(), wal.ErrHistory)

@@ -75,7 +75,7 @@ func (l *Loader) openAs(bootstrap, rejoin bool) (*wal.Log, error) {
 	wc := l.walConfig()
 	wc.Heals = func() bool { return l.situation().CanRejoin() }
 	// A clean stop or a snapshot may prove that the write was complete.
-	wc.Discards = func(v wal.Verdict) bool { return !l.StrictTornTail && l.notedLogLength() < v.LSN }
+	wc.Discards = func(v wal.Verdict) bool { return !l.StrictTornTail && l.notedLength < v.LSN }
 	log, err := wal.Open(wc)
 	if err == nil {
 		l.Bootstrap = log.Made() // Made is false if an interrupted bootstrap had already created the log

@@ -9,6 +9,7 @@ import (
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/base/feature"
@@ -39,13 +40,14 @@ func (l *Loader) rejoin() error {
 			return err
 		}
 	}
-	if err := checkRejoin(Examine(l.Settings)); err != nil {
+	dir := scanDir(l.Settings)
+	if transient.Inaccessible(dir.err) {
+		return dir.err
+	}
+	if err := checkRejoin(dir.situation(l.Settings)); err != nil {
 		return err
 	}
-	if err := l.discardDiverged(); err != nil {
-		return err
-	}
-	stored, err := l.rejoinStores()
+	stored, err := l.rejoinState(dir)
 	if err != nil {
 		return err
 	}
@@ -55,6 +57,17 @@ func (l *Loader) rejoin() error {
 	}
 	l.Log.Warn("rejoin: moving the log aside", "reason", why)
 	return wal.Rejoin(wc, "its log was put aside: "+why)
+}
+
+// rejoinState moves diverged data and unusable stores aside, and returns the slots of the usable stores.
+func (l *Loader) rejoinState(dir dirScan) (map[wire.GroupID]wire.Slot, error) {
+	if dir.paxos.Cluster != l.Cluster || dir.paxos.Self != l.Node {
+		return nil, nil // package wal refuses to open or replace another node's log, and says why
+	}
+	if err := l.discardDiverged(); err != nil {
+		return nil, err
+	}
+	return l.rejoinStores()
 }
 
 // checkRejoin returns an error if a node in situation s could never finish its recovery.

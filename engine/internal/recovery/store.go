@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
@@ -41,15 +40,28 @@ func (c *Settings) lastCommit(g wire.GroupID) wire.Slot {
 	return s
 }
 
+// hasHeldStore reports whether any group has the files of a store, or a checkpoint.
+func (c *Settings) hasHeldStore() (bool, error) {
+	for g := wire.GroupID(1); int(g) <= c.Groups; g++ {
+		names, err := c.storeFiles(g)
+		if len(names) > 0 || c.lastCommit(g) > 0 {
+			return true, nil
+		}
+		if err != nil {
+			return false, err
+		}
+	}
+	return false, nil
+}
+
 // unusableStore returns the error for a store that cannot be used. It is a *MissingError only if the store is at fault.
 func (c *Settings) unusableStore(g wire.GroupID, why error) error {
 	if transient.Of(why) != transient.None {
 		return why
 	}
-	for _, harmless := range []error{api.ErrStoreLocked, snapshot.ErrVersion, fs.ErrPermission, syscall.EROFS} {
-		if errors.Is(why, harmless) {
-			return fmt.Errorf("engine: group %d: cannot open the store in %s: %w", g, c.StoreDir(g), why)
-		}
+	harmless := []error{api.ErrStoreLocked, snapshot.ErrVersion, fs.ErrPermission}
+	if transient.Inaccessible(why) || slices.ContainsFunc(harmless, func(e error) bool { return errors.Is(why, e) }) {
+		return fmt.Errorf("engine: group %d: cannot open the store in %s: %w", g, c.StoreDir(g), why)
 	}
 	return &api.MissingError{Group: g, Store: c.StoreDir(g), Err: why}
 }
@@ -227,8 +239,11 @@ func CheckStores(c Settings, newStateMachine func(wire.GroupID) api.StateMachine
 // rejoinStores moves the files of unusable stores aside, and returns the slots of the usable ones.
 func (l *Loader) rejoinStores() (map[wire.GroupID]wire.Slot, error) {
 	slots := map[wire.GroupID]wire.Slot{}
-	if _, err := l.DirFS().List(l.StoreDir(1)); l.IsAuxiliary() || errors.Is(err, fs.ErrNotExist) && l.lastCommit(1) == 0 {
+	if l.IsAuxiliary() {
 		return slots, nil
+	}
+	if held, err := l.hasHeldStore(); !held {
+		return slots, err
 	}
 	if lock, err := wal.Hold(l.DirFS(), l.WALDir()); err == nil {
 		defer lock.Close()
