@@ -229,7 +229,7 @@ survivors: ## like clauses, and then each survivor runs in the simulator (PACKAG
 # The files that decide who may vote and what is discarded.
 RECOVERY := paxos/(doubts|incarnation|recovery_.*|startup|torn_tail|vote_recovery)|doubt/doubt|admission/votes
 RECOVERY := $(RECOVERY)|identity/(copy|decide|empty|invitation|registry|starts|state|succession|voter)
-RECOVERY := $(RECOVERY)|recovery/(age|diverged|lastrun|load|open|rebuild|rejoin|store|unattended|verdict)
+RECOVERY := $(RECOVERY)|recovery/(age|diverged|lastrun|load|open|peers|rebuild|rejoin|store|unattended|verdict)
 RECOVERY := $(RECOVERY)|wal/(rejoin|suspect|unfinished)|transient/access
 RECOVERY_PACKAGES := engine/paxos engine/wal internal/base/doubt $(addprefix engine/internal/,admission identity recovery transient)
 

@@ -33,11 +33,14 @@ type testDir struct {
 	Settings
 	t   *testing.T
 	mem *vfs.Mem
+
+	stores map[wire.GroupID]api.StateMachine // the other groups keep their state in memory
+	reason string                            // the result of Host.RecoveryReason
 }
 
 // newTestDir returns an empty directory for a cluster of the given size.
 func newTestDir(t *testing.T, size wire.NodeID) *testDir {
-	d := &testDir{t: t, mem: vfs.NewMem()}
+	d := &testDir{t: t, mem: vfs.NewMem(), stores: map[wire.GroupID]api.StateMachine{}}
 	d.Settings = Settings{Dir: t.TempDir(), FS: d.mem, Node: 1, Cluster: 7, Groups: 1, Members: map[wire.NodeID]string{}}
 	for id := range size {
 		d.Members[id+1] = ""
@@ -63,7 +66,7 @@ func (d *testDir) bootstrap() *testDir {
 // withLog opens the log for fn.
 func (d *testDir) withLog(fn func(*wal.Log) error) {
 	d.t.Helper()
-	log, err := wal.Open(d.WAL(wal.Config{SegmentBytes: 1 << 20}))
+	log, err := wal.Open(d.WAL(wal.Config{SegmentBytes: testSegmentBytes}))
 	d.must(err)
 	d.must(log.Replay(func(*wire.Record) error { return nil }))
 	d.must(errors.Join(fn(log), log.Close()))
@@ -166,7 +169,7 @@ func TestDamageIsNotExcused(t *testing.T) {
 	d := newTestDir(t, 3).bootstrap()
 	d.withLog(func(log *wal.Log) error { return log.MarkSuspect("a sector is gone") })
 	l := Loader{Settings: d.Settings, Copied: true, Host: testHost{s: &d.Settings}, Log: slog.New(slog.DiscardHandler),
-		Tuning: wal.Config{SegmentBytes: 1 << 20}}
+		Tuning: wal.Config{SegmentBytes: testSegmentBytes}}
 	log, err := l.OpenLog()
 	d.must(err)
 	states, err := l.Load()
@@ -391,16 +394,6 @@ func (emptyView) Release()                         {}
 
 var errCorrupt = errors.New("corrupt")
 
-// store creates a store that has committed slot 5, and that fails to open with err unless that is nil.
-func (d *testDir) store(err error) fakeStore {
-	d.must(d.mem.MkdirAll(d.StoreDir(1)))
-	d.mem.WriteFile(filepath.Join(d.StoreDir(1), "db"), []byte("state"))
-	d.snapshot(snapshotter.Checkpoints(nil), 1, 5, 0)
-	_, mark, readErr := snapshotter.ReadCheckpoint(nil, d.SnapDir(), 1, 1, 5)
-	d.must(readErr)
-	return fakeStore{mark: mark.String(), err: err}
-}
-
 // TestWhichStoreIsRebuilt checks that a store is moved aside only if it is damaged and a snapshot replaces it. A locked
 // store is intact, and one that is newer than the log is the only sign that the node has lost votes.
 func TestWhichStoreIsRebuilt(t *testing.T) {
@@ -420,7 +413,7 @@ func TestWhichStoreIsRebuilt(t *testing.T) {
 	} {
 		d := newTestDir(t, 3).bootstrap()
 		d.append(wire.TrimRecord(7, 1, 1, 5))
-		sm := d.store(c.open)
+		sm := d.addStore(1, c.open)
 		if c.newer {
 			sm.mark = snapshotter.Mark{Cluster: 7, Node: 1, Group: 1, Slot: 9}.String()
 		}
@@ -454,7 +447,7 @@ func TestRecoveryTakesTheNewestState(t *testing.T) {
 		"locked, but replaced": {open: api.ErrStoreLocked, snapshot: 7, want: 7},
 	} {
 		d, s := newTestDir(t, 3), newSource("dir")
-		sm := d.store(c.open)
+		sm := d.addStore(1, c.open)
 		s.id, s.newStore = wal.Identity{Cluster: 7, Node: 1}, func(wire.GroupID) api.DiskStateMachine { return sm }
 		if c.snapshot > 0 {
 			d.snapshot(nil, 1, c.snapshot, 0)
@@ -589,6 +582,7 @@ func bNoVotes(_, b *source)    { b.voted = false }
 func bOtherUUID(_, b *source)  { b.stored.UUID = 6 }
 func bNoUUID(_, b *source)     { b.stored.UUID, b.stored.Confirmed = 0, false }
 func bMoved(_, b *source)      { b.stored.Directory = 9 }
+func bRecovered(_, b *source)  { b.stored.Count += 1 << 20 }
 func bNoIdentity(_, b *source) { b.stored = identity.Saved{} }
 func noUUIDs(a, b *source)     { bNoUUID(a, b); bNoUUID(b, a) }
 
@@ -639,12 +633,16 @@ func TestDirectoryThatMayLackVotes(t *testing.T) {
 			"the other has no votes": {noUUIDs, aNeverMet, bNeverMet, aNoVotes},
 			"no identity file":       {bNoIdentity},
 			"no votes, but is known": {bNoVotes},
+			"moved and recovered":    {bMoved, bRecovered},
 		},
 		false: {
-			"moved":             {bMoved},
-			"older copy":        {func(_, b *source) { b.stored.Count = 1 }},
-			"nothing in common": {noUUIDs, aNeverMet, bNeverMet},
-			"emptied":           {aNeverMet, bNoVotes},
+			"moved":                        {bMoved},
+			"moved and restarted":          {bMoved, func(_, b *source) { b.stored.Count++ }},
+			"recovered in another cluster": {bMoved, bRecovered, bOtherUUID},
+			"replaced by a recovery":       {func(a, _ *source) { a.stored.Met[2] = identity.Start{Directory: 9, Count: 1 << 20} }},
+			"older copy":                   {func(_, b *source) { b.stored.Count = 1 }},
+			"nothing in common":            {noUUIDs, aNeverMet, bNeverMet},
+			"emptied":                      {aNeverMet, bNoVotes},
 		},
 	} {
 		for name, changes := range cases {
@@ -688,7 +686,7 @@ func TestStateOfOtherDirectories(t *testing.T) {
 // loader completes l for the directory.
 func (d *testDir) loader(l Loader) *Loader {
 	l.Settings, l.Host, l.Log = d.Settings, testHost{s: &d.Settings}, slog.New(slog.DiscardHandler)
-	l.Tuning.SegmentBytes = 1 << 20
+	l.Tuning.SegmentBytes = testSegmentBytes
 	return &l
 }
 
@@ -984,7 +982,7 @@ func TestWhenASnapshotOverwritesAStore(t *testing.T) {
 	for slot, want := range map[wire.Slot]int{3: 0, 7: 1} {
 		d := newTestDir(t, 3)
 		d.snapshot(nil, 1, slot, 0)
-		l, h := d.withSnapshotHost(d.store(nil), slot)
+		l, h := d.withSnapshotHost(d.addStore(1, nil), slot)
 		if err := l.loadGroup(1); err != nil || h.restored != want {
 			t.Errorf("the snapshot of slot %d was restored %d times: %v", slot, h.restored, err)
 		}
@@ -1168,7 +1166,7 @@ func TestWhereTheVotesBegin(t *testing.T) {
 		d, s := newTestDir(t, 3), newSource("dir")
 		s.id, s.trimmed[1] = wal.Identity{Cluster: 7, Node: 1}, c.trimmed
 		if c.damaged {
-			sm := d.store(errCorrupt)
+			sm := d.addStore(1, errCorrupt)
 			s.newStore = func(wire.GroupID) api.DiskStateMachine { return sm }
 		}
 		if c.snapshot > 0 {
@@ -1186,7 +1184,7 @@ func TestNewAuxiliaryGetsNoData(t *testing.T) {
 	d, p := newTestDir(t, 3), &refounding{dirs: []*source{sourceWith(t, emptyBatch())}}
 	d.Auxiliary = []wire.NodeID{1}
 	p.Cluster, p.Node, p.c.Members, p.Groups = 7, 1, d.Members, []api.RefoundedGroup{{Group: 1, Last: 1}}
-	log, err := wal.Open(d.WAL(wal.Config{SegmentBytes: 1 << 20, Bootstrap: true}))
+	log, err := wal.Open(d.WAL(wal.Config{SegmentBytes: testSegmentBytes, Bootstrap: true}))
 	d.must(err)
 	d.must(errors.Join(p.writeGroups(&d.Settings, log, wire.FoundingMin), log.Close()))
 	if dir := scanDir(d.Settings); len(dir.groups) > 0 || dir.err != nil {

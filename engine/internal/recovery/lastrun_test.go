@@ -1,11 +1,17 @@
 package recovery
 
 import (
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/base/doubt"
+	"github.com/paxbench/paxbench/internal/base/feature"
 )
 
 // A node that has rebooted with an unsynced log must ask its peers, even if it crashes before it has heard from them.
@@ -27,5 +33,92 @@ func TestRebootOutlivesCrash(t *testing.T) {
 		if recovering, err := start(d.Settings, Loader{}); !recovering || err != nil {
 			t.Fatalf("recovering: %v, error: %v", recovering, err)
 		}
+	}
+}
+
+// TestLastRun checks what a start in the boot "now" concludes from the file last-run, and what it leaves there. A missed
+// reboot loses votes, and so does a clean stop that stays on record while the node runs.
+func TestLastRun(t *testing.T) {
+	const none, stopped, now, earlier = "no file", "stopped 1\n", "unsynced now\n", "unsynced earlier\n"
+	for name, c := range map[string]struct {
+		before     string
+		l          Loader
+		olderPeers bool
+		want       doubt.Verdict
+		after      string
+	}{
+		"crash":                 {before: none, after: none},
+		"clean stop":            {before: stopped, after: none},
+		"crash, now relaxed":    {before: none, l: relaxedFsync, after: now},
+		"clean stop, relaxed":   {before: stopped, l: relaxedFsync, after: now},
+		"same boot, relaxed":    {before: now, l: relaxedFsync, after: now},
+		"same boot, now synced": {before: now, after: none},
+		"reboot, relaxed":       {before: earlier, l: relaxedFsync, want: doubt.Rebooted, after: earlier},
+		"reboot, now synced":    {before: earlier, want: doubt.Rebooted, after: earlier},
+		"unknown boot":          {before: "", want: doubt.Rebooted, after: ""},
+		"damaged file":          {before: "unsynce$ earlier\n", want: doubt.Rebooted, after: "unsynce$ earlier\n"},
+		"reboot, vouched":       {before: earlier, l: Loader{AcceptTornTail: true}, after: none},
+		"reboot, new log":       {before: earlier, l: Loader{Bootstrap: true}, after: none},
+		"reboot, older peers":   {before: earlier, l: relaxedFsync, olderPeers: true, after: now},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := newTestDir(t, 3)
+			if c.olderPeers {
+				d.bootstrap().setLevel(feature.VoteRequests - 1)
+			} else if !c.l.Bootstrap {
+				d.bootstrap().setLevel(feature.VoteRequests)
+			}
+			if c.before != none {
+				d.mem.WriteFile(d.lastRunPath(), []byte(c.before))
+			}
+			d.boot("now")
+			d.expect(c.l, c.want)
+			after, err := vfs.ReadSmall(d.mem, d.lastRunPath(), 4096)
+			if errors.Is(err, fs.ErrNotExist) {
+				after = []byte(none)
+			}
+			if string(after) != c.after {
+				t.Errorf("the file holds %q, want %q", after, c.after)
+			}
+		})
+	}
+}
+
+func (d *testDir) lastRunPath() string { return filepath.Join(d.Dir, lastRunFile) }
+
+// TestUnreadableLastRun checks that only damage to the file counts as a reboot. A reboot excuses missing votes, so a node
+// must not assume one because it cannot open the file.
+func TestUnreadableLastRun(t *testing.T) {
+	d := newTestDir(t, 3).bootstrap()
+	d.boot("now")
+	d.NoteCleanStop(1)
+	for _, errno := range []error{syscall.EMFILE, syscall.EACCES, syscall.ESTALE} {
+		d.fail("openread", d.lastRunPath(), errno)
+		if err := d.start(Loader{}).err; !errors.Is(err, errno) {
+			t.Errorf("%v: the start returns %v", errno, err)
+		}
+	}
+	d.fail("openread", d.lastRunPath(), syscall.EIO)
+	d.expect(Loader{}, doubt.Rebooted)
+}
+
+// TestLastRunOnAFullDisk checks that a clean stop does not stay on record if there is no room for the boot ID. The next
+// reboot would go unnoticed.
+func TestLastRunOnAFullDisk(t *testing.T) {
+	d := newTestDir(t, 3).bootstrap()
+	d.boot("first")
+	d.mem.WriteFile(d.lastRunPath(), []byte(stoppedText(1)))
+	d.fail("create", d.lastRunPath()+".tmp", syscall.ENOSPC)
+	d.expect(relaxedFsync, doubt.Intact)
+	d.boot("second")
+	d.expect(relaxedFsync, doubt.Rebooted)
+}
+
+// TestCustomFSRecordsNoRuns checks that the machine's boot ID is not applied to a file system that does not depend on it.
+func TestCustomFSRecordsNoRuns(t *testing.T) {
+	d := newTestDir(t, 3).bootstrap()
+	d.NoteCleanStop(d.expect(relaxedFsync, doubt.Intact).length)
+	if has, err := d.HasMarker(lastRunFile); has || err != nil {
+		t.Errorf("the file exists: %v, %v", has, err)
 	}
 }

@@ -4,10 +4,17 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"path/filepath"
+	"slices"
+	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -49,5 +56,67 @@ func TestLogIsKeptWithoutIntactQuorum(t *testing.T) {
 		if got := l.awaitWelcomes([]string{"2"}, l.haveRecoveryQuorum); got != (name == "") {
 			t.Errorf("%q: gives up its log: %v", name, got)
 		}
+	}
+}
+
+// TestWhoMayRejoinUnattended checks that intact peers are not enough for a node to give up its log. It must also be able to
+// recover from them.
+func TestWhoMayRejoinUnattended(t *testing.T) {
+	for name, edit := range map[string]func(*testDir){
+		"":                  func(*testDir) {},
+		"older peers":       func(d *testDir) { d.setLevel(feature.Recovery - 1) },
+		"no level":          func(d *testDir) { d.setLevel(0) },
+		"fixed members":     func(d *testDir) { d.Mode = paxos.ModeBasic },
+		"denied descriptor": func(d *testDir) { d.fail("openread", filepath.Join(d.Dir, "descriptor"), syscall.EACCES) },
+	} {
+		d := twoGroups(t)
+		edit(d)
+		peers := greeters{}
+		for id := wire.NodeID(2); id <= 3; id++ {
+			peers[fmt.Sprint(id)] = &peerWelcome{Founding: fmt.Sprintf("%016x", 0), Node: id, Leader: 2, Forwards: id != 2,
+				Members: map[wire.NodeID]string{1: "1", 2: "2", 3: "3"}}
+		}
+		if got := d.loader(Loader{Greeter: peers}).MayRejoinUnattended([]string{"3"}); got != (name == "") {
+			t.Errorf("%q: gives up its log: %v", name, got)
+		}
+	}
+}
+
+// TestEveryOtherMemberIsAsked checks that a node asks each member once. It does not serve yet, so it would wait for itself.
+func TestEveryOtherMemberIsAsked(t *testing.T) {
+	l := Loader{Settings: Settings{Node: 2}}
+	got := l.withMembers([]string{"c"}, peerWelcome{Members: map[wire.NodeID]string{1: "a", 2: "b", 3: "c", 4: "d"}})
+	if !slices.Equal(got, []string{"c", "a", "d"}) {
+		t.Errorf("got %q", got)
+	}
+}
+
+// TestNoWaitWithoutPeers checks that a node reports its damage at once if it can dial no peer.
+func TestNoWaitWithoutPeers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := Loader{}
+		began := time.Now()
+		if l.awaitWelcomes(nil, l.haveRecoveryQuorum) || time.Since(began) > 0 {
+			t.Errorf("has given up its log, or waited for %v", time.Since(began))
+		}
+	})
+}
+
+// TestPeersAreAskedAgain checks over TCP that a node waits for its peers to elect a leader.
+func TestPeersAreAskedAgain(t *testing.T) {
+	peer, err := transport.Listen(transport.Config{Self: 2, Cluster: 7, Addr: "127.0.0.1:0"})
+	d := newTestDir(t, 2)
+	d.must(err)
+	defer peer.Close()
+	leaders := make(chan wire.NodeID, 2)
+	leaders <- 0
+	leaders <- 2
+	close(leaders)
+	peer.ServeClients(func(conn *transport.ClientConn) transport.ClientHandler {
+		return &fakeDonor{conn, []string{fmt.Sprintf(`{"founding":"%016x","node":2,"leader":%d}`, 0, <-leaders)}}
+	})
+	d.must(peer.Serve(func(wire.NodeID, *wire.Buffer) {}))
+	if !d.loader(Loader{}).awaitWelcomes([]string{peer.Addr().String()}, func(w []peerWelcome) bool { return w[0].intact() }) {
+		t.Error("has not waited for the leader")
 	}
 }

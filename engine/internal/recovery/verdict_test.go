@@ -1,0 +1,73 @@
+package recovery
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/paxbench/paxbench/internal/base/doubt"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// TestVerdictOfAStart checks the table of verdicts in node-identity.md on real directories. A group that got a lower
+// verdict, or none, would vote without the votes that it has lost.
+func TestVerdictOfAStart(t *testing.T) {
+	type history []func(*testDir)
+	var (
+		unfinished = func(d *testDir) { d.mark("unfinished write: torn") }
+		damaged    = func(d *testDir) { d.mark("a sector is gone") }
+		reported   = func(d *testDir) { d.reason = "a peer knows a later start" }
+		stopped    = func(d *testDir) { d.NoteCleanStop(d.start(Loader{}).length) }
+		voted      = func(d *testDir) { d.append(recordOf(wire.KindAccept, 1, 1, 1, 0, emptyBatch())) }
+		lost       = (*testDir).loseLog
+		rebooted   = func(d *testDir) {
+			d.expect(relaxedFsync, doubt.Intact)
+			d.boot("second")
+		}
+		copied      = Loader{Copied: true}
+		vouched     = Loader{AcceptTornTail: true}
+		vouchedCopy = Loader{Copied: true, AcceptTornTail: true}
+	)
+	for name, c := range map[string]struct {
+		history history
+		l       Loader
+		want    doubt.Verdict
+		reason  string // a part of what each group reports
+	}{
+		"crash":                      {nil, Loader{}, doubt.Intact, ""},
+		"clean stop":                 {history{stopped}, Loader{}, doubt.Intact, ""},
+		"vouched without need":       {nil, vouched, doubt.Intact, ""},
+		"vouched damage":             {history{damaged}, vouched, doubt.Vouched, "vouched"},
+		"vouched copy in recovery":   {history{reported}, vouchedCopy, doubt.Vouched, "vouched"},
+		"unfinished write":           {history{unfinished}, Loader{}, doubt.Unfinished, "torn"},
+		"reboot":                     {history{rebooted}, Loader{}, doubt.Rebooted, "restarted"},
+		"reboot, unfinished write":   {history{rebooted, unfinished}, Loader{}, doubt.Rebooted, "restarted"},
+		"copy of a stopped node":     {history{stopped}, copied, doubt.Moved, "copy"},
+		"copy of a running node":     {nil, copied, doubt.Copied, "copy"},
+		"copy with an earlier stop":  {history{stopped, voted}, copied, doubt.Copied, "copy"},
+		"copy, unfinished write":     {history{unfinished}, copied, doubt.Copied, "copy"},
+		"vouched new copy":           {nil, vouchedCopy, doubt.Copied, "copy"},
+		"strict reboot":              {history{rebooted}, Loader{StrictTornTail: true}, doubt.Copied, "restarted"},
+		"damage":                     {history{damaged}, Loader{}, doubt.Damaged, "sector"},
+		"damage, reboot":             {history{rebooted, damaged}, Loader{}, doubt.Damaged, "sector"},
+		"rollback, unfinished write": {history{unfinished, reported}, Loader{}, doubt.Damaged, "later start"},
+		"lost log":                   {history{lost}, Loader{}, doubt.Lost, "aside"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := twoGroups(t)
+			d.boot("first")
+			for _, event := range c.history {
+				event(d)
+			}
+			s := d.expect(c.l, c.want)
+			for i, r := range s.replicas {
+				votes := r.Suspect == ""
+				if votes != (c.want == doubt.Intact) || r.TornTail != c.want.BestEffort() || !strings.Contains(r.Suspect, c.reason) {
+					t.Errorf("group %d recovers because of %q, as after a torn tail: %v", i+1, r.Suspect, r.TornTail)
+				}
+			}
+			if got := s.Evidence.Has(doubt.VouchLog | doubt.VouchCopy); got != c.l.AcceptTornTail {
+				t.Errorf("an operator has vouched: %v", got)
+			}
+		})
+	}
+}
