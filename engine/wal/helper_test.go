@@ -186,3 +186,13 @@ func fixGroup(p []byte, seed uint32) {
 	le.PutUint64(p[8:], 1)
 	le.PutUint32(p[60:], crc32.Update(seed, wire.Castagnoli, p[:groupHeaderSize-4]))
 }
+
+// failOp makes one kind of operation on a file return err.
+func failOp(m *vfs.Mem, kind, name string, err error) {
+	m.SetHook(func(op vfs.Op) error {
+		if op.Kind == kind && op.Name == name {
+			return err
+		}
+		return nil
+	})
+}

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
@@ -200,5 +202,75 @@ func TestRejoinKeepsOneLogAside(t *testing.T) {
 			// The second Rejoin moves only two files aside: the identity and one segment.
 			t.Errorf("rejoined %d times, put aside: %q", i+1, names)
 		}
+	}
+}
+
+// TestWhatRejoinKeeps checks that Rejoin keeps all files of the old log, even those that an interrupted call has moved. They
+// may hold the last copy of a write. Only temporary files and those of an earlier, complete Rejoin go.
+func TestWhatRejoinKeeps(t *testing.T) {
+	spare := sparePrefix + strings.TrimPrefix(segmentName(9), segmentPrefix)
+	for _, c := range []struct {
+		file, becomes string // becomes is "" if the file is removed
+		interrupted   bool
+	}{
+		{file: identityName, becomes: identityName + lostSuffix},
+		{file: spare, becomes: spare + lostSuffix},
+		{file: "a" + lostSuffix},
+		{file: "a" + lostSuffix, becomes: "a" + lostSuffix, interrupted: true},
+		{file: "a" + tmpSuffix},
+		{file: "z" + tmpSuffix},
+	} {
+		m, config := tornLog(t)
+		m.WriteFile(filepath.Join(testDir, c.file), []byte("old"))
+		if c.interrupted {
+			_ = m.Remove(filepath.Join(testDir, identityName))
+		}
+		if err := Rejoin(config, "told to"); err != nil {
+			t.Fatal(err)
+		}
+		names, _ := m.List(testDir)
+		names = slices.DeleteFunc(names, func(name string) bool {
+			p, _ := vfs.ReadFile(m, filepath.Join(testDir, name))
+			return string(p) != "old"
+		})
+		if strings.Join(names, " ") != c.becomes {
+			t.Errorf("%+v: it is now %v", c, names)
+		}
+	}
+}
+
+// TestRejoinIgnoresWhatItDoesNotNeed checks that a file that is no part of the log cannot keep a node from rejoining.
+func TestRejoinIgnoresWhatItDoesNotNeed(t *testing.T) {
+	for name, edit := range map[string]func(*vfs.Mem){
+		"a newer segment that was set aside": func(m *vfs.Mem) {
+			p, _ := vfs.ReadFile(m, segmentFile(1))
+			le.PutUint32(p[8:], Version+1)
+			m.WriteFile(segmentFile(1)+lostSuffix, reseal(p))
+		},
+		"a bad sector in the old mark": func(m *vfs.Mem) {
+			failOp(m, "openread", filepath.Join(testDir, suspectName), syscall.EIO)
+		},
+		"a temporary file that has vanished": func(m *vfs.Mem) {
+			m.WriteFile(filepath.Join(testDir, "a"+tmpSuffix), nil)
+			failOp(m, "remove", filepath.Join(testDir, "a"+tmpSuffix), syscall.ENOENT)
+		},
+	} {
+		m, c := tornLog(t)
+		edit(m)
+		if err := Rejoin(c, "told to"); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// TestVersionOfALoneSegment checks that a newer segment is noticed even if it is all that is left of a log.
+func TestVersionOfALoneSegment(t *testing.T) {
+	m, _ := tornLog(t)
+	p, _ := vfs.ReadFile(m, segmentFile(1))
+	le.PutUint32(p[8:], Version+1)
+	m = vfs.NewMem()
+	m.WriteFile(segmentFile(1), reseal(p))
+	if err := checkVersions(m, testDir); !isVersion(err) {
+		t.Error(err)
 	}
 }

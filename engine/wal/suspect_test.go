@@ -4,6 +4,7 @@ import (
 	"errors"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
@@ -125,5 +126,34 @@ func TestSuspectMarkIsHistory(t *testing.T) {
 	m.WriteFile(filepath.Join(testDir, suspectName), suspectMark{why: "why"}.encode())
 	if _, err := Open(c); !errors.Is(err, ErrHistory) {
 		t.Errorf("bootstrapped over it: %v", err)
+	}
+}
+
+// TestMarkIsDurableOrFails checks that a mark survives a power loss with its reason, and that a failed write neither passes
+// for a success nor damages the earlier mark.
+func TestMarkIsDurableOrFails(t *testing.T) {
+	for _, want := range []suspectMark{{"torn", false}, {"replaced", true}} {
+		m, _ := tornLog(t)
+		if err := writeSuspect(m, testDir, want); err != nil {
+			t.Fatal(err)
+		}
+		m.PowerLoss(vfs.LoseAll, 0)
+		failOp(m, "writev", filepath.Join(testDir, suspectName+tmpSuffix), syscall.EIO)
+		if err := writeSuspect(m, testDir, suspectMark{why: "later"}); !errors.Is(err, syscall.EIO) {
+			t.Errorf("a failed write returns %v", err)
+		}
+		if got, err := readSuspect(m, testDir); got != want || err != nil {
+			t.Errorf("got %+v, want %+v: %v", got, want, err)
+		}
+	}
+}
+
+// TestClearingNoMarkNeedsNoDisk checks that a full disk does not delay the end of a recovery that has left no mark.
+func TestClearingNoMarkNeedsNoDisk(t *testing.T) {
+	m := vfs.NewMem()
+	l := bootstrapped(t, memConfig(m))
+	m.SetHook(func(vfs.Op) error { return syscall.ENOSPC })
+	if err := l.ClearSuspect(); err != nil {
+		t.Error(err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"archive/zip"
 	"bytes"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"math/rand/v2"
 	"path/filepath"
@@ -66,19 +67,30 @@ func enumerateKills(t testing.TB, all *tally) {
 // TestLostHeaderIsRestored lets the disk lose the header of an acknowledged write, which was written last. The marker in its
 // place must not make the log look as if it ended there.
 func TestLostHeaderIsRestored(t *testing.T) {
+	t.Run("small", func(t *testing.T) { testLostHeader(t, 2000, Policy{}) })
+	t.Run("larger than a read", func(t *testing.T) { testLostHeader(t, 20_000, Policy{}) })
+	t.Run("relaxed fsync", func(t *testing.T) { testLostHeader(t, 2000, Policy{Mode: Never}) })
+}
+
+func testLostHeader(t *testing.T, size int, policy Policy) {
 	m := vfs.NewMem()
-	l := bootstrapped(t, memConfig(m))
+	c := memConfig(m)
+	c.SegmentBytes, c.FirstBytes = 64<<10, 64<<10
+	c.Policy = policy
+	l := bootstrapped(t, c)
 	m.SetHook(func(op vfs.Op) error {
 		if op.Kind == "writev" && op.Len == sectorSize {
 			return vfs.ErrLie
 		}
 		return nil
 	})
-	appendVotes(t, l, 2000, 1, 2)
-	mustSync(t, l)
+	appendVotes(t, l, size, 1, 2)
+	if err := l.Close(); err != nil { // syncs under any policy
+		t.Fatal(err)
+	}
 	for range 2 {
 		m.PowerLoss(vfs.LoseAll, 0)
-		if _, slots := reopenClean(t, memConfig(m)); len(slots) != 2 {
+		if _, slots := reopenClean(t, c); len(slots) != 2 {
 			t.Errorf("replayed slots %v", slots)
 		}
 	}
@@ -197,5 +209,115 @@ func TestSampleWithSectorTable(t *testing.T) {
 	}
 	if v := l.Verdict(); !v.Unfinished {
 		t.Errorf("%+v", v)
+	}
+}
+
+// TestSectorTableOfAnySplit checks that the table does not depend on how a write is split into buffers. With a wrong entry,
+// an unfinished write in a reused file would count as damage.
+func TestSectorTableOfAnySplit(t *testing.T) {
+	p := make([]byte, 3*sectorSize)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(p)
+	var want []byte
+	for sector := range slices.Chunk(p, sectorSize) {
+		want = le.AppendUint32(want, crc32.Checksum(sector, wire.Castagnoli))
+	}
+	for _, at := range []int{0, 1, sectorSize, sectorSize + 1, len(p)} {
+		if got := sectorTable(nil).add(p[:at], p[at:]); !bytes.Equal(got, want) {
+			t.Errorf("split at %d: got %x, want %x", at, got, want)
+		}
+	}
+}
+
+// TestWhichSpareHasATable checks that a spare is reused as it is only if its earlier contents can be recognized later.
+func TestWhichSpareHasATable(t *testing.T) {
+	const size = segmentBytesMin
+	for name, c := range map[string]struct {
+		used, table bool
+		bad         []int64 // offsets that cannot be read
+		want        bool
+	}{
+		"new":                    {want: true},
+		"used":                   {used: true, table: true, want: true},
+		"used by an older build": {used: true},
+		"unreadable start":       {bad: []int64{0}},
+		"unreadable table":       {bad: []int64{tableStart(size)}},
+	} {
+		m, p := vfs.NewMem(), make([]byte, size)
+		if c.used {
+			p[0] = 1
+		}
+		if c.table {
+			copy(p[tableStart(size):], sectorTable(nil).add(p[:sectorSize]))
+		}
+		m.WriteFile("/spare", p)
+		for _, off := range c.bad {
+			m.Unreadable("/spare", off/sectorSize)
+		}
+		if f, err := m.OpenRead("/spare"); err != nil || hasTable(f, size) != c.want {
+			t.Errorf("%s: want %v: %v", name, c.want, err)
+		}
+	}
+}
+
+// TestOnlyTheFirstBadRecordCounts damages a write of four records, each of which ends at a sector boundary. The second one
+// holds zeros, which look as if the write had not reached them. They must not excuse damage to another record.
+func TestOnlyTheFirstBadRecordCounts(t *testing.T) {
+	const size = 3 * sectorSize // of a record; the first one shares it with the header of the write
+	m := vfs.NewMem()
+	l := bootstrapped(t, memConfig(m))
+	start := l.active.pos
+	sample := acceptRecord(1, 1, 1, size)
+	defer sample.Frame.Release()
+	value := 2*size - sample.Frame.Len()
+	b := wire.NewBallot(1, 2)
+	recs := []wire.Record{acceptRecord(1, 1, b, value-groupHeaderSize), acceptOf(1, 2, b, make([]byte, value)),
+		acceptRecord(1, 3, b, value), acceptRecord(1, 4, b, value)}
+	defer releaseAll(recs)
+	if _, err := l.Append(recs); err != nil || l.Close() != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct {
+		garbled, missing int64 // offsets in the write, or 0
+		unfinished       bool
+	}{
+		"the end marker is missing":      {garbled: 2*size + 200, missing: 4 * size, unfinished: true},
+		"a record's start is missing":    {missing: 2 * size, unfinished: true},
+		"a record's end is missing":      {missing: 3*size - sectorSize, unfinished: true},
+		"damage before zeros":            {garbled: 200},
+		"damage after zeros":             {garbled: 2*size + 200},
+		"damaged header of zeros":        {garbled: size},
+		"damage before a missing sector": {garbled: 2*size + 200, missing: 3 * size},
+	} {
+		image := m.Clone()
+		image.Corrupt(segmentFile(1), func(p []byte) []byte {
+			if c.garbled > 0 {
+				copy(p[start+c.garbled:], "junk")
+			}
+			if c.missing > 0 {
+				clear(p[start+c.missing:][:sectorSize])
+			}
+			return p
+		})
+		if rep, err := InspectFS(image, testDir, nil); err != nil || !rep.Verdict.Torn || rep.Verdict.Unfinished != c.unfinished {
+			t.Errorf("%s: %v, %v", name, rep.Verdict, err)
+		}
+	}
+}
+
+// TestOneBitMustRepairEveryRecord checks that a flipped bit is found at either end of a write, and that a bit that fits the
+// write's CRC only by chance does not turn an unfinished write into damage.
+func TestOneBitMustRepairEveryRecord(t *testing.T) {
+	rec := acceptRecord(1, 1, wire.NewBallot(1, 2), 10)
+	defer rec.Frame.Release()
+	good := rec.Frame.Bytes()
+	for want, body := range map[bool][]byte{true: slices.Concat(good, good), false: slices.Concat(good, make([]byte, 100))} {
+		h := groupHeader{Length: uint32(len(body)), Body: crc32.Checksum(body, wire.Castagnoli)}
+		for _, bit := range []int{0, 8*len(body) - 1} {
+			w := walker{window: window{p: append(make([]byte, groupHeaderSize), body...)}}
+			w.p[groupHeaderSize+bit/8] ^= 1 << (bit % 8)
+			if got := w.oneBitFlipped(&h); got != want {
+				t.Errorf("bit %d: got %v, want %v", bit, got, want)
+			}
+		}
 	}
 }
