@@ -6,8 +6,10 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal"
@@ -169,4 +171,41 @@ func TestRebootWithRelaxedFsync(t *testing.T) {
 		c.awaitRecovered(n)
 	}
 	c.expectKept("a")
+}
+
+// closedNode returns a node with two groups whose loops no longer change its state.
+func closedNode(t *testing.T) *Node {
+	c := newCluster(t, 1, false, func(c *Config) { c.Groups = 2 })
+	n := c.Nodes[1]
+	c.Stop(1)
+	return n
+}
+
+// TestWhichStopIsClean checks that a stop is recorded as clean only if the log has all votes. A copy of the directory would
+// otherwise stop waiting for the voters that have the rest.
+func TestWhichStopIsClean(t *testing.T) {
+	n := closedNode(t)
+	for name, c := range map[string]struct {
+		state             admission.State
+		moved             bool
+		failure, closeErr error
+		clean             bool
+	}{
+		"intact":               {clean: true},
+		"still being moved":    {state: admission.TornTail, moved: true, clean: true},
+		"unfinished write":     {state: admission.TornTail},
+		"lost votes":           {state: admission.VotesLost},
+		"moved, but outdated":  {state: admission.VotesLost, moved: true},
+		"has failed":           {failure: syscall.EIO},
+		"cannot close its log": {closeErr: syscall.EIO},
+	} {
+		n.c.Dir = t.TempDir()
+		n.admission.Loaded(c.state)
+		n.moved = c.moved
+		n.err.Store(c.failure)
+		n.noteStop(c.closeErr)
+		if clean, err := n.c.settings().HasMarker("last-run"); clean != c.clean || err != nil {
+			t.Errorf("%s: clean: %v, %v", name, clean, err)
+		}
+	}
 }

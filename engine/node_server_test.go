@@ -4,9 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -271,4 +273,19 @@ func TestSenselessClient(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	c.propose("still here")
+}
+
+// TestWelcomeShowsAnyRecovery checks that group 1's Welcome says "recovering" until group 2 has recovered too. A damaged peer
+// asks only group 1 before it gives up its log.
+func TestWelcomeShowsAnyRecovery(t *testing.T) {
+	n := closedNode(t)
+	for _, state := range []admission.State{admission.TornTail, admission.VotesLost} {
+		n.admission.Loaded(state)
+		for g := wire.GroupID(1); g <= 2; g++ {
+			n.admission.Recovered(g, 0)
+			if text := string(serverHost{n}.Welcome(1)); strings.Contains(text, `"recovering":true`) != (g == 1) {
+				t.Errorf("state %d, %d groups have recovered: %s", state, g, text)
+			}
+		}
+	}
 }
