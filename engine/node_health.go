@@ -10,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/base/doubt"
 	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -29,19 +30,20 @@ func (n *Node) health() *health.Report {
 	for i, id := range peers {
 		wait.Go(func() {
 			s := n.tcp.CheckLink(ctx, id)
-			r.Links[i] = health.Link{Peer: id, Addr: s.Addr, Reason: s.Reason, Inbound: s.Inbound}
+			r.Links[i] = health.Link{Peer: id, Addr: s.Addr, Reason: s.Reason, Inbound: s.Inbound, Absent: health.IsAbsent(s.Err)}
 			if s.Err != nil {
 				r.Links[i].Error = strings.ReplaceAll(s.Err.Error(), "transport: ", "")
 			}
 		})
 	}
+	verdict := doubt.Intact
 	for i, g := range n.groups {
 		of, p := &r.Groups[i], g.loop.Members()
 		of.Members, of.Changing = p.Newest().Slot, len(p.Configs) > 1 || g.loop.Changing() != nil
 		// Only voters count, because a read replica always reports that the membership has changed.
 		r.Changed = r.Changed || p.Changed && p.Newest().Has(n.c.Node)
 		r.NeedsAll = r.NeedsAll || g.loop.Situation().NeedsAll
-		r.LogLost = r.LogLost || g.loop.LogLost()
+		verdict = max(verdict, g.loop.Verdict())
 		g.addQuorums(&r.Quorums)
 		if g.store != nil { // so that the report does not call a node ready whose files were just deleted
 			g.applier.Scrub(g.store.Missing, false)
@@ -55,6 +57,7 @@ func (n *Node) health() *health.Report {
 		})
 	}
 	wait.Wait()
+	r.Verdict = verdict.String()
 	r.Repairs = n.repairs.Found()
 	r.Unsaved = slices.ContainsFunc(n.groups, func(g *Group) bool { return g.applier.StoreLost() != nil })
 	lags := n.lags()

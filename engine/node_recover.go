@@ -101,7 +101,7 @@ func (n *Node) load() ([]*paxos.State, error) {
 		return states, err
 	}
 	for _, g := range n.groups {
-		g.loop.SetLogLost(l.Evidence.Verdict() == doubt.Lost)
+		g.loop.SetVerdict(l.Evidence.Verdict())
 	}
 	n.repairs = l.OpenRepairs(toldToRejoin)
 	n.moved = l.Evidence.Has(doubt.SawMove)

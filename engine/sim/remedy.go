@@ -10,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/adminapi/triage"
+	"github.com/paxbench/paxbench/internal/base/doubt"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -84,7 +85,10 @@ func (p *proc) watchStatus() {
 // remedy returns what the status command advises for a recovering replica.
 func (r *replica) remedy() remedy.Remedy {
 	p, own, members := r.p, r.d.Status(), r.o.newest()
-	st := remedy.Status{Suspect: true, TornTail: own.TornTail, HealQuorum: own.HealQuorum, LogLost: p.hasLostMarker()}
+	st := remedy.Status{Suspect: true, TornTail: own.TornTail, HealQuorum: own.HealQuorum}
+	if p.hasLostMarker() {
+		st.Verdict = doubt.Lost.String()
+	}
 	for _, q := range p.w.procs {
 		if q == p || q.d == nil || !members.Has(q.id) {
 			continue

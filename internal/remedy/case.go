@@ -98,20 +98,22 @@ type Status struct {
 	TornTail   bool
 	HealQuorum int
 
-	LogLost      bool // the node has set its log aside
-	DamagedPeers int  // other voters that report Suspect without TornTail
+	Verdict      string // the name of its doubt.Verdict; builds up to v0.6.0 report none
+	DamagedPeers int    // other voters that report Suspect without TornTail
 }
 
-// Case returns the case of a running node. Its verdict is the worst that the status allows.
+// Case returns the case of a running node. A verdict that is missing, or contradicts the other fields because it was
+// read at another moment, is derived from them.
 func (st Status) Case(s Situation) Case {
 	c := Case{Cause: Recovering, Situation: s}
+	reported := doubt.Parse(st.Verdict)
 	switch {
 	case !st.Suspect:
 		c.Verdict = doubt.Intact
+	case reported != doubt.Intact && reported.BestEffort() == st.TornTail:
+		c.Verdict = reported
 	case st.TornTail:
 		c.Verdict = doubt.Copied
-	case st.LogLost:
-		c.Verdict = doubt.Lost
 	default:
 		c.Verdict = doubt.Damaged
 	}

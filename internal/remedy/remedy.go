@@ -145,7 +145,7 @@ func (c Case) unusable(fixes ...Action) []Step {
 
 // awaitsPeers reports whether starting the other members lets the node recover by itself. In a cluster of two it does not,
 // because the other member cannot lead alone.
-func (c Case) awaitsPeers() bool { return c.RecoversUnattended() && len(c.Members) != MinMembers-1 }
+func (c Case) awaitsPeers() bool { return c.RecoversUnattended() && len(c.Members) != 2 }
 
 func (c Case) otherNode() []Step {
 	if c.Peers > 1 {

@@ -114,7 +114,9 @@ func TestRunningNode(t *testing.T) {
 		{2, Status{Suspect: true, HealQuorum: 1}, []Action{Wait, UseOriginal}},
 		{5, Status{Suspect: true, HealQuorum: 3, DamagedPeers: 1}, []Action{Wait, UseOriginal}},
 		{5, Status{Suspect: true, HealQuorum: 3, DamagedPeers: 2}, []Action{Wait, UseOriginal, AcceptTornTail, Refound}},
-		{5, Status{Suspect: true, HealQuorum: 3, DamagedPeers: 2, LogLost: true}, []Action{Wait, UseOriginal, Refound}},
+		{5, Status{Suspect: true, HealQuorum: 3, DamagedPeers: 2, Verdict: "lost"}, []Action{Wait, UseOriginal, Refound}},
+		{3, Status{Suspect: true, TornTail: true, Verdict: "unfinished"}, []Action{Wait, Upgrade}},
+		{3, Status{Suspect: true, Verdict: "unfinished"}, []Action{Wait, UseOriginal}},
 		{3, Status{Suspect: true, TornTail: true, HealQuorum: 2}, []Action{Wait, Upgrade, RemoveMarker}},
 	} {
 		r := For(x.status.Case(example(Recovering, x.members).Situation))

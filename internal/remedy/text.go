@@ -76,8 +76,8 @@ const rejoinText = "start it once with --rejoin, while " + RecoveryQuorum + ", i
 var actionTexts = [actions]string{
 	Wait:  "leave it running, and start the other members",
 	Start: "start it again",
-	StartAfterPeers: "start the other members, and restart this node: it recovers by itself once " + RecoveryQuorum +
-		", is intact and answers",
+	StartAfterPeers: "start the other members, and then this node: it recovers by itself if " + RecoveryQuorum +
+		", is intact and has a leader",
 	StopOther: "stop the other process, or check --node and --data-dir",
 	FixAccess: "correct the owner or the mode of that file, so that the node's user can read and write everything in " +
 		"{dir}, and check that the volume is not read-only. This error is no sign of lost data",

@@ -6,6 +6,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/commit"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/base/doubt"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
@@ -255,6 +256,7 @@ func (l *Loop) event(e *paxos.Event) {
 func (l *Loop) recoveryEvent(e *paxos.Event) {
 	switch e.Kind {
 	case paxos.EventSuspect:
+		l.raiseVerdict()
 		l.Count.RecoveriesStarted.Inc()
 		l.cluster.Recovering(true)
 		l.log.Warn("recovering (role suspect): this node may have lost votes; "+
@@ -278,7 +280,7 @@ func (l *Loop) recoveryEvent(e *paxos.Event) {
 		l.log.Error("this node cannot recover its vote: "+l.remedy(remedy.Stuck).String(), "reason", e.Reason)
 	case paxos.EventHealed:
 		l.Count.RecoveriesDone.Inc()
-		l.shared.logLost.Store(false)
+		l.SetVerdict(doubt.Intact)
 		if l.lossReports != l.lossReportsAtStart && l.core.Status().Suspect != "" {
 			break // this iteration has already begun the next recovery
 		}

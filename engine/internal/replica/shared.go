@@ -25,7 +25,7 @@ type shared struct {
 	logFull         atomic.Bool
 	awaitsPreferred atomic.Bool
 	members         atomic.Pointer[Members]
-	logLost         atomic.Bool
+	verdict         atomic.Uint32 // a doubt.Verdict
 	leadership      notice.Value[Leadership]
 
 	durable     aligned.Uint64 // sequence number of the last log record synced to disk; written by the syncer

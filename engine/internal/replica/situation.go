@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"github.com/paxbench/paxbench/internal/base/doubt"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -21,13 +22,19 @@ func (l *Loop) situation(m *wire.Membership, changed bool) remedy.Situation {
 func (l *Loop) remedy(cause remedy.Cause) remedy.Remedy {
 	configs := l.core.Memberships()
 	s := l.situation(&configs[len(configs)-1], l.core.Changed())
-	c := remedy.Status{Suspect: true, LogLost: l.LogLost()}.Case(s)
-	c.Cause = cause
-	return remedy.For(c)
+	return remedy.For(remedy.Case{Cause: cause, Verdict: l.Verdict(), Situation: s})
 }
 
-// SetLogLost records before Start whether the node has set its log aside.
-func (l *Loop) SetLogLost(lost bool) { l.shared.logLost.Store(lost) }
+// SetVerdict publishes the verdict on the replica's votes. After Start, only the loop may call it.
+func (l *Loop) SetVerdict(v doubt.Verdict) { l.shared.verdict.Store(uint32(v)) }
 
-// LogLost reports whether the replica has yet to recover from the loss of its whole log. It is safe for concurrent use.
-func (l *Loop) LogLost() bool { return l.shared.logLost.Load() }
+// Verdict returns the verdict on the replica's votes. It is safe for concurrent use.
+func (l *Loop) Verdict() doubt.Verdict { return doubt.Verdict(l.shared.verdict.Load()) }
+
+// raiseVerdict is called when the core has begun to recover lost votes. A directory that had looked intact without a single
+// promise was empty. Group 1 shows that, because it has had to choose the cluster UUID.
+func (l *Loop) raiseVerdict() {
+	wasEmpty := l.Verdict() == doubt.Intact && l.core.Config().Group == 1 && l.core.Status().Promised == 0
+	evidence := doubt.SawReport | doubt.SawLoss.If(wasEmpty)
+	l.SetVerdict(max(l.Verdict(), evidence.Verdict()))
+}

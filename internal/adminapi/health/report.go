@@ -19,8 +19,8 @@ type Report struct {
 	// Changed and NeedsAll decide whether a member can recover lost votes; see engine.Situation.
 	Changed  bool `json:"changed,omitempty"`
 	NeedsAll bool `json:"needs_all,omitempty"`
-	// LogLost reports that the node recovers after it has set its log aside, so no operator can vouch for it.
-	LogLost bool `json:"log_lost,omitempty"`
+	// Verdict names the highest doubt.Verdict of any group. Builds up to v0.6.0 omit it.
+	Verdict string `json:"verdict,omitempty"`
 
 	// Quorums lists the configurations that the groups have or are changing to. Builds up to v0.6.0 omit it.
 	Quorums Quorums `json:"quorums,omitempty"`
@@ -83,6 +83,7 @@ type Link struct {
 	Addr    string      `json:"addr"`             // where the node dials the peer
 	Error   string      `json:"error,omitempty"`  // why the node cannot send to the peer
 	Reason  string      `json:"reason,omitempty"` // if one side rejects the other, the reason= value from its log
+	Absent  bool        `json:"absent,omitempty"` // the error satisfies IsAbsent
 	Inbound bool        `json:"inbound"`          // the peer has a connection to the node
 
 	Lag Lag `json:"lag,omitzero"` // of the peer, in the groups that the node leads

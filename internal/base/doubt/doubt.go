@@ -4,6 +4,8 @@
 // never lowers one. Only an operator can do that, by vouching for the disk.
 package doubt
 
+import "slices"
+
 // Evidence is a set of findings about a node's data directory, together with the operator's settings.
 type Evidence uint16
 
@@ -85,6 +87,9 @@ func (e Evidence) If(found bool) Evidence {
 // BestEffort reports whether the node asks its peers for their votes, but can do without a recovery quorum.
 func (v Verdict) BestEffort() bool { return Unfinished <= v && v <= Copied }
 
-func (v Verdict) String() string {
-	return [...]string{"intact", "vouched", "unfinished", "rebooted", "moved", "copied", "damaged", "lost"}[v]
-}
+var names = []string{"intact", "vouched", "unfinished", "rebooted", "moved", "copied", "damaged", "lost"}
+
+func (v Verdict) String() string { return names[v] }
+
+// Parse is the inverse of Verdict.String. It returns Intact for any other text.
+func Parse(name string) Verdict { return Verdict(max(slices.Index(names, name), 0)) }

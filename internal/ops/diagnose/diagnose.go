@@ -70,7 +70,6 @@ type Member struct {
 	Store      health.Store   `json:"store,omitzero"`   // the size of the node's state; older builds omit it
 
 	refuses   bool // the node is running but rejected our connection
-	absent    bool // no process listens at its address
 	foreign   bool // the node's cluster UUID is not the cluster's
 	auxiliary bool
 	groups    *engine.GroupsStatus
@@ -173,7 +172,6 @@ func diagnose(found *admin.Found, seen *inspection, id wire.ClusterID, tls strin
 			}
 		}
 		if m.Err != nil {
-			member.absent = isAbsent(m.Err)
 			member.Error, member.refuses = m.Why(), errors.As(m.Err, new(*transport.DeniedError)) || errors.Is(m.Err, transport.ErrNoTLS)
 		} else {
 			member.Status, member.Lag = &m.Status, lag(&m.Status, leader, chosen)

@@ -83,7 +83,9 @@ func (m *Member) recovery() remedy.Status {
 		return remedy.Status{}
 	}
 	st := remedy.Status{Suspect: m.Status.Suspect != "", TornTail: m.Status.TornTail, HealQuorum: m.Status.HealQuorum}
-	st.LogLost = m.report != nil && m.report.LogLost
+	if m.report != nil {
+		st.Verdict = m.report.Verdict
+	}
 	if !st.Suspect && m.groups != nil {
 		st.Suspect = m.groups.Suspect > 0
 		st.TornTail = m.groups.TornTail > 0

@@ -1,12 +1,9 @@
 package diagnose
 
 import (
-	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/internal/base/plaintext"
@@ -84,17 +81,20 @@ func (s *Status) isDown(m *Member) bool {
 	}
 	silent := 0 // these members may form a quorum on the other side of a partition
 	for _, peer := range s.Members {
-		if !peer.Answers && !peer.absent {
+		if !peer.Answers && !s.isAbsent(peer.Node) {
 			silent++
 		}
 	}
-	return missed && !m.refuses && (m.absent || silent < s.needed())
+	return missed && !m.refuses && (s.isAbsent(m.Node) || silent < s.needed())
 }
 
-// isAbsent reports whether an error from dialing says that no process listens at the address.
-func isAbsent(err error) bool {
-	lookup, ok := errors.AsType[*net.DNSError](err)
-	return ok && lookup.IsNotFound || errors.Is(err, syscall.ECONNREFUSED)
+// isAbsent reports whether a peer has found that no process listens at a node's address. This machine's own attempt does
+// not count, because the cluster's names and addresses may mean nothing here.
+func (s *Status) isAbsent(id wire.NodeID) bool {
+	return slices.ContainsFunc(s.inspectedNodes(), func(peer Member) bool {
+		l, _ := peer.link(id)
+		return l.Absent
+	})
 }
 
 // whyNoQuorum returns why some group would lack a quorum without node m, or "" if every group keeps one.

@@ -51,9 +51,11 @@ type stopAnswers struct {
 	n []*inspected
 }
 
-func (a stopAnswers) cut(from, to wire.NodeID) {
+func (a stopAnswers) cut(from, to wire.NodeID) *health.Link {
 	links := a.n[from-1].report.Links
-	links[slices.IndexFunc(links, func(l health.Link) bool { return l.Peer == to })].Error = "no"
+	l := &links[slices.IndexFunc(links, func(l health.Link) bool { return l.Peer == to })]
+	l.Error = "no"
+	return l
 }
 
 func (a stopAnswers) lose(err error, ids ...wire.NodeID) {
@@ -61,7 +63,7 @@ func (a stopAnswers) lose(err error, ids ...wire.NodeID) {
 		a.m[id-1].Err = err
 		for _, peer := range a.m {
 			if peer.Node != id {
-				a.cut(peer.Node, id)
+				a.cut(peer.Node, id).Absent = health.IsAbsent(err)
 			}
 		}
 	}
@@ -83,6 +85,11 @@ func TestCheckStopAsksOnlyItsQuestion(t *testing.T) {
 		"partition":              {3, "", func(a stopAnswers) { a.lose(os.ErrDeadlineExceeded, 2, 3) }},
 		"only a peer reaches it": {2, "", func(a stopAnswers) { a.m[1].Err = syscall.ECONNREFUSED }},
 		"one of five down":       {5, "12345", func(a stopAnswers) { a.lose(syscall.ECONNREFUSED, 5) }},
+		"partition, seen through a port forward": {3, "", func(a stopAnswers) {
+			a.lose(os.ErrDeadlineExceeded, 2, 3)
+			a.m[1].Err = syscall.ECONNREFUSED
+			a.m[2].Err = syscall.ECONNREFUSED
+		}},
 		"large quorum": {5, "5", func(a stopAnswers) {
 			a.lose(syscall.ECONNREFUSED, 5)
 			a.m[0].Status.Needed = 4
