@@ -157,3 +157,20 @@ func TestClearingNoMarkNeedsNoDisk(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestMarkOnlyRises checks that damage replaces the mark of an unfinished write, and never the other way round.
+func TestMarkOnlyRises(t *testing.T) {
+	const unfinished, damaged = unfinishedLabel + "torn", "rolled back"
+	for _, reasons := range [][]string{{damaged}, {unfinished, damaged}, {damaged, unfinished}} {
+		m := vfs.NewMem()
+		l := bootstrapped(t, memConfig(m))
+		for _, why := range reasons {
+			if err := l.MarkSuspect(why); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if stored, err := readSuspect(m, testDir); stored.why != damaged || l.Suspect() != damaged {
+			t.Errorf("%q: the reason is %q, and on disk %q: %v", reasons, l.Suspect(), stored.why, err)
+		}
+	}
+}

@@ -1046,6 +1046,7 @@ func TestWhichStoreIsReported(t *testing.T) {
 		"files are gone":        {sm: empty, checkpoint: 5, noFiles: true, damaged: true},
 		"damaged, no commit":    {sm: corrupt, damaged: true},
 		"damaged, but replaced": {sm: corrupt, checkpoint: 5, snapshot: 6},
+		"new, trimmed log":      {sm: empty, trimmed: 3},
 		"empty, complete log":   {sm: empty, checkpoint: 5},
 		"empty, trimmed log":    {sm: empty, checkpoint: 5, trimmed: 3, damaged: true},
 		"empty, with snapshot":  {sm: empty, checkpoint: 5, trimmed: 3, snapshot: 3},

@@ -22,7 +22,8 @@ func divergedDir(t *testing.T) *testDir {
 // TestDivergedDataIsSetAside checks that a rejoin keeps no part of a diverged state in use, and deletes none.
 func TestDivergedDataIsSetAside(t *testing.T) {
 	d := divergedDir(t)
-	d.Groups = 3 // the third has no store
+	d.Groups = 4 // the third has no store
+	d.addStore(4, nil)
 	d.snapshot(nil, 3, 5, 0)
 	want, err := d.snapFS().List(d.SnapDir())
 	d.must(err)
@@ -67,6 +68,9 @@ func TestWhenDivergedDataStays(t *testing.T) {
 			t.Errorf("%s: the marker exists: %v: %v", name, marked, err)
 		}
 		for g := range d.stores {
+			if slot := d.lastCommit(g); (slot > 0) != c.stays {
+				t.Errorf("%s: group %d has the checkpoint of slot %d", name, g, slot)
+			}
 			if files, _ := d.storeFiles(g); (len(files) > 0) != c.stays {
 				t.Errorf("%s: the store of group %d has the files %v", name, g, files)
 			}

@@ -174,3 +174,12 @@ func TestChangeInAnyGroupCounts(t *testing.T) {
 		}
 	})
 }
+
+// TestRecordWithoutGroupIsRefused checks that a record that no node writes is an error, and not a panic.
+func TestRecordWithoutGroupIsRefused(t *testing.T) {
+	d := twoGroups(t)
+	d.trim(0, 5)
+	if d.start(Loader{}).err == nil {
+		t.Error("the node has started")
+	}
+}

@@ -105,3 +105,12 @@ func TestFillAddrs(t *testing.T) {
 		}
 	}
 }
+
+// TestDamagedPeersAreIgnored checks that a damaged address does not pass for that of a removed node, which is empty.
+func TestDamagedPeersAreIgnored(t *testing.T) {
+	d := twoGroups(t)
+	d.mem.WriteFile(filepath.Join(d.Dir, peersFile), []byte(`{"1":"a","2":"b","3":5}`))
+	if d.FillAddrs() {
+		t.Errorf("the addresses are complete: %v", d.Members)
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/api"
+	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/base/doubt"
@@ -80,6 +81,10 @@ func TestRejoinReplacesAnUnusableLog(t *testing.T) {
 		"corrupt":      (*testDir).corruptLog,
 		"no identity":  func(d *testDir) { d.must(d.mem.Remove(filepath.Join(d.WALDir(), "identity"))) },
 		"no directory": func(d *testDir) { d.FS = vfs.NewMem() },
+		"only a checkpoint": func(d *testDir) {
+			d.FS = nil
+			d.snapshot(snapshotter.Checkpoints(nil), 1, 5, 0)
+		},
 		"empty directory": func(d *testDir) {
 			d.FS = vfs.NewMem()
 			d.must(d.FS.MkdirAll(d.WALDir()))
@@ -100,7 +105,7 @@ func TestRefusedRejoinMovesNothing(t *testing.T) {
 		"the node runs":   (*testDir).holdLog,
 		"another node":    func(d *testDir) { d.Node = 2 },
 		"another cluster": func(d *testDir) { d.Cluster = 8 },
-		"denied log": func(d *testDir) { d.fail("list", d.WALDir(), syscall.EACCES) },
+		"denied log":      func(d *testDir) { d.fail("list", d.WALDir(), syscall.EACCES) },
 		"identity of a later build": func(d *testDir) {
 			d.mem.WriteFile(filepath.Join(d.Dir, IdentityFile), []byte("paxbench-standing 99\n"))
 		},
@@ -134,5 +139,16 @@ func TestWhoCannotRejoin(t *testing.T) {
 		if err := checkRejoin(s); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
+	}
+}
+
+// TestRejoinInMemoryKeepsTheStore checks that a store is not moved aside because the state machine cannot read it.
+func TestRejoinInMemoryKeepsTheStore(t *testing.T) {
+	d := twoGroups(t)
+	d.addStore(1, nil)
+	clear(d.stores)
+	d.expect(Loader{Rejoin: true}, doubt.Damaged)
+	if d.hasAside(d.StoreDir(1)) {
+		t.Error("the store was set aside")
 	}
 }

@@ -179,6 +179,7 @@ func TestCheckStoresReadsEverything(t *testing.T) {
 		if !errors.Is(err, errCorrupt) || !slices.Equal(intact, []string{d.StoreDir(3 - g)}) {
 			t.Errorf("intact: %v: %v", intact, err)
 		}
+		d.holdLog() // the check must have released it
 	})
 	for name, obstacle := range map[string]func(*testDir){
 		"the node runs": (*testDir).holdLog,
