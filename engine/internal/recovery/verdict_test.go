@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -49,7 +50,7 @@ func TestVerdictOfAStart(t *testing.T) {
 		"strict reboot":              {history{rebooted}, Loader{StrictTornTail: true}, doubt.Copied, "restarted"},
 		"damage":                     {history{damaged}, Loader{}, doubt.Damaged, "sector"},
 		"damage, reboot":             {history{rebooted, damaged}, Loader{}, doubt.Damaged, "sector"},
-		"rollback, unfinished write": {history{unfinished, reported}, Loader{}, doubt.Damaged, "later start"},
+		"rollback, unfinished write": {history{voted, unfinished, reported}, Loader{}, doubt.Damaged, "later start"},
 		"lost log":                   {history{lost}, Loader{}, doubt.Lost, "aside"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -70,4 +71,18 @@ func TestVerdictOfAStart(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestNoVouchingForAnEmptyDirectory checks that an operator can overrule the peers only if some group has held a promise. A
+// directory that started empty has certainly lost the votes that they know of.
+func TestNoVouchingForAnEmptyDirectory(t *testing.T) {
+	inEachGroup(t, "promise", func(t *testing.T, d *testDir, g wire.GroupID) {
+		d.reason = "a peer knows another directory"
+		d.expect(Loader{}, doubt.Lost)
+		if err := d.start(Loader{AcceptTornTail: true}).err; !errors.Is(err, ErrLogLost) {
+			t.Errorf("vouching returns %v", err)
+		}
+		d.append(wire.PromiseRecord(7, g, 1, wire.NewBallot(1, 1), 0, nil))
+		d.expect(Loader{AcceptTornTail: true}, doubt.Vouched)
+	})
 }
