@@ -76,6 +76,10 @@ func (r *Replica) stepOutsider(m *wire.Message, from int) {
 		r.deliver(m, from)
 	case removed && seeksCluster(m.Kind):
 		r.members.tell(m.From)
+	case !removed && m.Kind == wire.KindMembers && m.Slot > r.members.newest().Slot:
+		// The sender may have succeeded our leader. A quiescent replica gets no ticks, and would never miss that leader.
+		r.election.leaderUncertain = true
+		r.count.ignored++
 	default:
 		r.count.ignored++
 	}

@@ -23,7 +23,7 @@ import (
 //	                                 log-bytes=B, ahead-bytes=B, spread and compares
 //	tick node=I [count=K]            tick node I K times
 //	poll node=I                      tick recovering node I, and deliver its poll and the answers without printing them
-//	run ticks=K                      tick every node and then settle, K times
+//	run ticks=K [quiescent=N]        tick every node but N and then settle, K times
 //	wait ticks=K                     like run, but no disk completes a write
 //	level to=N                       tell all nodes the cluster's level, which is 0 at first
 //	may-roll-back is=0|1             tell the running nodes whether a member could return to a lower level
@@ -399,7 +399,7 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		tr.quiet = true
 		for range arg("ticks", 1) {
 			for _, nd := range tr.c.nodes {
-				if nd.r != nil {
+				if nd.r != nil && int(nd.id) != arg("quiescent", 0) {
 					tr.c.tick(nd)
 				}
 			}
