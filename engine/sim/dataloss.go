@@ -38,7 +38,7 @@ func (w *world) survivesAnotherLossOf(p *proc) bool {
 // awaitsBootstrap reports whether an initial member still needs its peers to confirm that it has never voted.
 func (w *world) awaitsBootstrap() bool {
 	return slices.ContainsFunc(w.procs, func(p *proc) bool {
-		startsOver := p.lossState.outdated && p.savedIdentity().UUID == 0 // see looksForeign
+		startsOver := p.lossState.outdated && !p.savedIdentity().Confirmed // see looksForeign
 		return (p.awaitsPeers || startsOver) && !p.joined() && !p.lost
 	})
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -91,10 +92,13 @@ func (p *proc) admits(q *proc, s transport.Standing) bool {
 		return true
 	}
 	err := p.d.Judge(q.id, s)
-	if err != nil && !q.duplicate {
-		p.refusal = err
-		knowsMore := s.Flags&(transport.Forgotten|transport.Closed) != 0
-		p.disowned = p.disowned || knowsMore && !errors.Is(err, identity.ErrWait)
+	if q.duplicate || errors.Is(err, identity.ErrWait) {
+		return err == nil
+	}
+	p.refusal = cmp.Or(err, p.refusal)
+	otherUUID := err != nil && s.Founding != 0 && s.Founding != p.savedIdentity().UUID
+	if s.Flags&transport.Forgotten != 0 || otherUUID {
+		p.disowned = true
 	}
 	return err == nil
 }

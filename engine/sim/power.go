@@ -60,6 +60,10 @@ func (p *proc) loseUnsynced(loss vfs.Loss, seed uint64) {
 	p.disk.mem.PowerLoss(loss, seed)
 	p.disk.unsynced = false
 	clear(p.disk.dirty)
+	for _, o := range w.oracles { // an interrupted commit of a store may have survived
+		k := o.known(p.disk)
+		k.snap = max(k.snap, p.disk.storeIn(p.disk.mem, o.g))
+	}
 	if len(p.disk.named) > 0 { // a name that has survived counts once the next start has synced it
 		left, _ := p.disk.mem.Clone().List(p.disk.snap) // the clone has no faults
 		maps.DeleteFunc(p.disk.named, func(name string, _ snapshotID) bool { return !slices.Contains(left, filepath.Base(name)) })

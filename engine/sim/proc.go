@@ -46,7 +46,7 @@ type proc struct {
 	volume     *earlierDir  // the node's volume while it runs without it, or nil
 	restarts   int          // see retryUnattended
 	refusal    error        // why the process has last refused a peer, or nil
-	disowned   bool         // the process has refused a peer that knows another directory of the node, or a confirmed UUID
+	disowned   bool         // a peer knows another directory of the node, or has another UUID and was refused
 	rollback   rollback
 	startedAt  int64  // by wallClock
 	afterWrite func() // a fault that waits for the process's next write to its log, or nil

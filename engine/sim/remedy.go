@@ -113,14 +113,14 @@ func (r *replica) situation(recoveryQuorum int) remedy.Situation {
 	return remedy.Running(r.p.id, r.o.newest(), r.p.w.votersChanged, level, recoveryQuorum)
 }
 
-// looksForeign reports whether the node says that its directory may be from an earlier bootstrap. That is right only for
-// a directory that returns from before the cluster had its UUID, so no other node gets help.
+// looksForeign reports whether the handshake takes the node's directory for one of an earlier bootstrap. That is right only
+// for a directory that returns from before the cluster's UUID was confirmed, so no other node gets help.
 func (p *proc) looksForeign() bool {
 	if !p.disowned || !p.lossState.outdated {
 		return false
 	}
 	own := p.d.Tell(p.id, transport.Standing{})
-	return own.Founding == 0 && own.Flags&transport.Suspect == 0
+	return own.Flags&(transport.Closed|transport.Suspect) == 0
 }
 
 // follow takes the first step of r whose condition holds and that is possible. It reports whether there was one.
@@ -174,6 +174,9 @@ func (p *proc) take(a remedy.Action, r remedy.Remedy) bool {
 			p.restartWithin(50 * time.Millisecond)
 		}
 	case remedy.JoinAsNew, remedy.StartEmpty:
+		if p.mayVote() && (!w.k.Standing || w.upgrading()) {
+			return false // its damaged log has forgotten a promotion, and without the handshake it would vote as a new node
+		}
 		p.wipeAndBootstrap()
 	case remedy.Replace, remedy.Leave:
 		p.giveUp(r)
