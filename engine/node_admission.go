@@ -10,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -45,6 +46,7 @@ func (n *Node) openAdmission(descriptor *identity.Agreement, startsAlone bool) (
 		Quorums: c.Quorums, SpelledQuorums: c.spelledQuorums, RecoveryQuorum: min(pc.HealQuorum(), len(pc.Nodes)-1),
 		RunID: n.runID(), Descriptor: descriptor, FS: c.dirFS(), Dir: c.Dir, Log: n.log,
 		CannotRecover: !c.Join && remedy.NeedsAll(len(pc.Nodes), pc.HealQuorum()),
+		AutoBootstrap: hidden.In(c).AutoBootstrap,
 	}
 	if _, ok := c.FS.(identity.CopyDetector); ok || c.FS == nil {
 		ac.Home = filepath.Join(c.Dir, homeFile)

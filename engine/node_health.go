@@ -72,6 +72,8 @@ func (n *Node) health() *health.Report {
 	if settings := hidden.In(&n.c).Settings; settings != nil {
 		r.Settings = settings()
 	}
+	r.Start = hidden.In(&n.c).Start
+	r.Dialer = n.admission.Dialer()
 	r.Joining = n.listJoiners()
 	if err := n.Ready(); err != nil {
 		r.NotReady = err.Error()

@@ -81,6 +81,7 @@ type Config struct {
 	Join, Bootstrap, Unattended bool
 	AcceptTornTail              bool // see engine.Config
 	StartsAlone                 bool // the node bootstraps a single-node cluster whenever its directory is empty
+	AutoBootstrap               bool // the serve command has decided on this bootstrap, which then counts as unattended
 	Auxiliary                   bool
 	Simulated                   bool
 	HashInterval                time.Duration // the default is 5 s
@@ -115,6 +116,7 @@ type Controller struct {
 	confirmed     atomic.Pointer[identity.Levels] // the offer whose read barrier has passed; see confirm
 	votes         votes
 	schedule      schedule
+	lastDial      atomic.Pointer[dial]
 	warnedGrown   atomic.Bool
 }
 

@@ -26,9 +26,10 @@ const newFor = time.Minute
 
 // ForeignPeer implements identity.Cluster.
 func (a *Controller) ForeignPeer(peer wire.NodeID, serving bool) {
-	isNew := a.c.Bootstrap && !a.c.Join && !a.c.Simulated // a simulated cluster never gets older than newFor
+	bootstrapped := a.c.AutoBootstrap || a.c.Bootstrap && !a.c.Join
+	isNew := bootstrapped && !a.c.Simulated // a simulated cluster never gets older than newFor
 	age := time.Duration(a.host.Now() - a.opened)
-	if (a.alone() || isNew && age < newFor) && (serving || isNew && a.c.Unattended) {
+	if (a.alone() || isNew && age < newFor) && (serving || isNew && a.automatic()) {
 		a.host.Fence(fmt.Sprintf("node %d belongs to a cluster with another UUID in which node %d at this address is "+
 			"or was a member, but this data directory is not that member's", peer, a.c.Node))
 	}
@@ -50,6 +51,9 @@ func (a *Controller) Outgrown(peer wire.NodeID) {
 	})
 }
 
+// automatic reports whether this run has bootstrapped its directory without an operator's decision.
+func (a *Controller) automatic() bool { return a.c.AutoBootstrap || a.c.Unattended && a.c.Bootstrap }
+
 // alone reports whether this node believes that it is the only voter.
 func (a *Controller) alone() bool {
 	v := a.View()
@@ -59,7 +63,7 @@ func (a *Controller) alone() bool {
 // ListensFirst reports whether the node should delay serving, because its belief that it is the only voter may be
 // wrong. That is the case if it bootstrapped automatically on an empty directory, or if its directory is a copy.
 func (a *Controller) ListensFirst() bool {
-	return a.registry != nil && a.alone() && (a.c.Unattended && a.c.Bootstrap || a.Copied())
+	return a.registry != nil && a.alone() && (a.automatic() || a.Copied())
 }
 
 // StartsAlone returns Config.StartsAlone.

@@ -11,19 +11,20 @@ import (
 // writes that the real one never sees, but a mistyped address must not stop a healthy cluster.
 func TestWhichClusterStops(t *testing.T) {
 	for name, c := range map[string]struct {
-		size                                             int
-		bootstrap, join, unattended, old, serving, stops bool
+		size                                                   int
+		bootstrap, join, unattended, auto, old, serving, stops bool
 	}{
 		"alone":                       {size: 1, serving: true, stops: true},
 		"alone, no leader there":      {size: 1, bootstrap: true},
 		"restarted, no leader there":  {size: 1, unattended: true},
 		"new":                         {size: 3, bootstrap: true, serving: true, stops: true},
 		"unattended, no leader there": {size: 3, bootstrap: true, unattended: true, stops: true},
+		"automatic, no leader there":  {size: 2, auto: true, stops: true},
 		"joined":                      {size: 3, bootstrap: true, join: true, serving: true},
 		"old":                         {size: 3, bootstrap: true, old: true, serving: true},
 		"restarted":                   {size: 3, serving: true},
 	} {
-		f := newFixture(t, c.size, Config{Bootstrap: c.bootstrap, Join: c.join, Unattended: c.unattended})
+		f := newFixture(t, c.size, Config{Bootstrap: c.bootstrap, Join: c.join, Unattended: c.unattended, AutoBootstrap: c.auto})
 		if c.old {
 			f.now += int64(newFor)
 		}
@@ -42,6 +43,7 @@ func TestWhoListensFirst(t *testing.T) {
 		listens bool
 	}{
 		{1, Config{RunID: 1, Bootstrap: true, Unattended: true}, true},
+		{1, Config{RunID: 1, AutoBootstrap: true}, true},
 		{1, Config{Bootstrap: true, Unattended: true}, false},
 		{1, Config{RunID: 1, Bootstrap: true}, false},
 		{1, Config{RunID: 1, Unattended: true}, false},

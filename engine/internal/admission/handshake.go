@@ -16,7 +16,9 @@ func (a *Controller) HasHandshake() bool { return a.registry != nil }
 
 // IdentityFor returns the identity that this node presents to a peer in the handshake.
 func (a *Controller) IdentityFor(peer wire.NodeID, asker transport.Standing) transport.Standing {
-	return a.registry.IdentityFor(peer, asker)
+	own := a.registry.IdentityFor(peer, asker)
+	a.noteDial(peer, asker, own)
+	return own
 }
 
 // Admit returns an error if this node must not exchange frames with the peer. It may wait briefly for other handshakes.

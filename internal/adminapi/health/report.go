@@ -35,8 +35,24 @@ type Report struct {
 
 	Joining []Joiner `json:"joining,omitempty"` // may include the reporting node
 
+	// Dialer is set if a member of a cluster whose UUID this node does not have has dialed it.
+	Dialer *Dialer `json:"dialer,omitempty"`
+	Start  Start   `json:"start,omitzero"`
+
 	Store  Store  `json:"store,omitzero"`
 	Memory Memory `json:"memory,omitzero"`
+}
+
+// Dialer is a node with a confirmed cluster UUID that expects one of its peers at the reporting node's address.
+type Dialer struct {
+	Node wire.NodeID `json:"node"`
+	UUID string      `json:"uuid"`
+}
+
+// Start holds the flags of "paxbench serve" that decide whether nodes with --join-via bootstrap a cluster.
+type Start struct {
+	AloneVia []string `json:"alone_via,omitempty"` // --join-via, if the node also has --start alone
+	Rejoin   bool     `json:"rejoin,omitempty"`
 }
 
 // Repair is something that a node has done to its data. It is reported until the operator deletes its files.
@@ -47,9 +63,11 @@ type Repair struct {
 
 // Command is what "paxbench serve" adds to its node's reports. Both functions may be nil.
 type Command struct {
-	Settings    func() map[string]string
-	Waiting     func() error // why the node has not asked to be added yet
-	StartsAlone bool         // the node will bootstrap a cluster if it finds none
+	Settings      func() map[string]string
+	Waiting       func() error // why the node has not asked to be added yet
+	StartsAlone   bool         // the node will bootstrap a cluster if it finds none
+	AutoBootstrap bool         // it has found none, and this start bootstraps one
+	Start         Start
 }
 
 // Memory is the use of a node's memory budget.

@@ -192,7 +192,7 @@ func diagnose(found *admin.Found, seen *inspection, id wire.ClusterID, tls strin
 	s.Unchecked = s.uncheckedNodes()
 	s.Attention = s.findings(reached)
 	s.Notes = slices.Concat(s.Notes, s.slowDisks(), s.compactionNotes(), s.builds(), s.settingNotes(),
-		admin.AloneWarnings(all))
+		admin.AloneWarnings(all), s.unlistedVoterNotes())
 	s.Repairs = s.repairs()
 	s.State = StateOK
 	switch {

@@ -50,6 +50,7 @@ func (s *Status) findings(leaderAnswers bool) (all []Finding) {
 		all, s.unsettled = append(all, more...), s.unsettled || len(more) > 0
 	}
 	all = slices.Concat(all, s.identityFindings(), s.divergenceFindings(), s.groupFindings(), s.quotaFindings())
+	all = append(all, s.dialerFindings()...)
 	transient(s.linkFindings())
 	for _, m := range s.all() {
 		if m.Answers && !m.foreign {

@@ -198,6 +198,12 @@ func TestStatusMayStopOne(t *testing.T) {
 		{3, StateAttention, "x:1 belongs to another cluster", func(_ members, _ nodes, in *inspection) {
 			in.nodes["x:1"] = &inspected{Conn: &admin.Conn{}, err: &transport.DeniedError{Reason: transport.RejectCluster}}
 		}},
+		{3, StateAttention, "its node 4 has dialed", func(_ members, n nodes, _ *inspection) {
+			n[1].report.Dialer = &health.Dialer{Node: 4, UUID: "bb"}
+		}},
+		{3, StateOK, "lacks the address of node 3.", func(_ members, n nodes, _ *inspection) {
+			n[0].report.Start.AloneVia = []string{"n1:7001", "n2:7001"}
+		}},
 		{3, StateAttention, "two processes run as node 2", func(_ members, n nodes, in *inspection) {
 			in.nodes["x:1"] = &inspected{Conn: n[1].Conn, report: &health.Report{Run: 99}}
 		}},

@@ -16,7 +16,6 @@ import (
 	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/internal/base/units"
 	"github.com/paxbench/paxbench/internal/ops/admin"
-	"github.com/paxbench/paxbench/wire"
 )
 
 // reportTimeout limits the wait for a health report. A node waits up to a second for its peers.
@@ -55,21 +54,17 @@ func (s *Start) ask(ctx context.Context, more ...string) (answer, error) {
 		v, err := s.settingsOf(ctx, survey)
 		return answer{values: v}, err
 	}
-	err = allEmpty(survey.Conns, c.Node, c.JoinVia)
-	switch {
-	case !s.first || s.recorded != nil:
+	if !s.first || s.recorded != nil || c.Rejoin {
 		return answer{}, noMember(survey.Conns)
-	case err != nil:
+	}
+	if err := allEmpty(ctx, survey.Conns, c.Node, c.JoinVia); err != nil {
 		return answer{}, fmt.Errorf("it bootstraps a cluster only once every node at --join-via has answered that it is "+
 			"empty, but %w; if there is no cluster yet, you can also start it once without --join-via", err)
 	}
 	return answer{values: values{}, bootstrap: true}, nil
 }
 
-var (
-	errNoMember  = errors.New("no member answers; check --join-via")
-	errNotListed = errors.New("--join-via does not list two or more nodes, each by an address of its own")
-)
+var errNoMember = errors.New("no member answers; check --join-via")
 
 // noMember says what was found at each address.
 func noMember(conns admin.Conns) error {
@@ -79,28 +74,6 @@ func noMember(conns admin.Conns) error {
 		}
 		return fmt.Sprintf("%v is not a member either", c)
 	}))
-}
-
-// allEmpty returns nil if every address has answered, and none belongs to a cluster. Each address in via must stand for one
-// node, because a name for several may list only those that are up.
-func allEmpty(conns admin.Conns, self wire.NodeID, via []string) error {
-	listed := map[wire.NodeID]bool{}
-	for _, c := range conns {
-		switch {
-		case c.Err != nil:
-			return fmt.Errorf("%s does not answer: %s", c.Addr, admin.Why(c.Err))
-		case c.Founding != "" || c.Status.Suspect != "":
-			return fmt.Errorf("%v has been part of a cluster", c)
-		case c.Status.StartsAlone && c.Node < self:
-			return fmt.Errorf("%v has --start alone too, and goes first", c)
-		case slices.Contains(via, c.Addr):
-			listed[c.Node] = true
-		}
-	}
-	if len(listed) < max(len(via), 2) {
-		return errNotListed
-	}
-	return nil
 }
 
 // settingsOf merges the other nodes' settings. The leader's take precedence, and then the other voters'.
@@ -144,10 +117,8 @@ func reported(ctx context.Context, c *admin.Conn) (values, error) {
 	if !c.KnowsMembers() {
 		return nil, errors.New("it has no data")
 	}
-	ctx, cancel := await.WithIdleTimeout(ctx, reportTimeout)
-	defer cancel()
-	var r health.Report
-	if err := c.Ask(ctx, 1, health.Op, &r); err != nil && !errors.Is(err, client.ErrInvalid) {
+	r, err := healthOf(ctx, c)
+	if err != nil {
 		return nil, err
 	}
 	v := values{"groups": strconv.Itoa(max(c.Groups, 1))}
@@ -156,4 +127,15 @@ func reported(ctx context.Context, c *admin.Conn) (values, error) {
 	}
 	v.fill(r.Settings)
 	return v, nil
+}
+
+// healthOf returns a node's health report, which is zero if its build has none.
+func healthOf(ctx context.Context, c *admin.Conn) (r health.Report, err error) {
+	ctx, cancel := await.WithIdleTimeout(ctx, reportTimeout)
+	defer cancel()
+	err = c.Ask(ctx, 1, health.Op, &r)
+	if errors.Is(err, client.ErrInvalid) {
+		return r, nil
+	}
+	return r, err
 }

@@ -74,6 +74,8 @@ func Begin(c nodeconfig.NodeConfig, alone bool, flags Flags, log *slog.Logger) (
 	}
 	a, err := s.ask(context.Background())
 	switch {
+	case a.bootstrap:
+		return s, s.adopt(saved, errListening)
 	case err == nil:
 		return s, s.accept(a)
 	case !via:
@@ -145,7 +147,10 @@ func (s *Start) settings() map[string]string {
 
 // Open opens the node. c must have the present values of the flags.
 func (s *Start) Open(c nodeconfig.NodeConfig, log *slog.Logger) (*engine.Node, error) {
-	command := health.Command{Settings: s.settings}
+	command := health.Command{Settings: s.settings, AutoBootstrap: s.bootstrap, Start: health.Start{Rejoin: c.Rejoin}}
+	if s.first {
+		command.Start.AloneVia = c.JoinVia
+	}
 	empty := c.Join && s.recorded == nil
 	provisional := empty && s.obstacle() != nil
 	if s.first || s.waited || provisional {
@@ -201,7 +206,7 @@ func (s *Start) saveOrWarn() {
 func (s *Start) Await(ctx context.Context, addr string) (reopen bool, err error) {
 	logged := ""
 	for pause := pauseMin; s.obstacle() != nil && await.Sleep(ctx, pause) == nil; pause = min(2*pause, pauseMax) {
-		a, err := s.ask(ctx, addr) // the members may find the node, even if it does not find them
+		a, err := s.askAndListen(ctx, addr)
 		if err == nil {
 			before := s.inherited
 			s.waited = true
