@@ -5,25 +5,15 @@ import (
 	"fmt"
 
 	"github.com/paxbench/paxbench/engine/internal/join"
+	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/adminapi/recorded"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // This file lets an initial member use Config.JoinVia too. Its directory, or else the cluster, supplies Config.Members.
 
-// Recorded returns c with the Groups, Quorums, Lease and StateMachineName that its data directory records. Groups is
-// recorded only with GroupsFixed. If the directory has never belonged to a running cluster, Recorded returns c and false.
-func (c Config) Recorded() (_ Config, used bool) {
-	if !c.settings().Used() {
-		return c, false
-	}
-	s, _ := c.settings().Recorded()
-	c.Groups = s.Groups
-	c.Quorums = s.Quorums
-	c.Lease = s.Lease
-	c.StateMachineName = s.StateMachineName
-	return c, true
-}
+func init() { recorded.Read = recovery.ReadRecorded }
 
 // detectInitialMember clears Join and sets Members if a node with JoinVia is an initial member. It never makes the node
 // bootstrap by itself: an empty one waits for all other initial members, as Unattended demands.
@@ -31,7 +21,7 @@ func (c *Config) detectInitialMember() error {
 	if len(c.JoinVia) == 0 || c.validateJoin() != nil {
 		return nil
 	}
-	recorded, hasLog := c.settings().Recorded()
+	logged, hasLog := c.settings().Logged()
 	if !hasLog || !c.settings().Used() {
 		// After a membership change, the log tells the node who the members are, so it can come back as a joining node.
 		v := join.Look(c.joinConfig())
@@ -45,10 +35,10 @@ func (c *Config) detectInitialMember() error {
 			return nil
 		}
 	}
-	if recorded.Join {
+	if logged.Join {
 		return nil
 	}
-	c.becomeInitial(recorded.Members)
+	c.becomeInitial(logged.Members)
 	if c.settings().FillAddrs() {
 		return nil
 	}

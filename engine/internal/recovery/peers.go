@@ -5,11 +5,13 @@ import (
 	"encoding/json"
 	"maps"
 	"path/filepath"
+	"strconv"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/adminapi/recorded"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -19,19 +21,36 @@ import (
 // membership change. They are only a hint, because the handshake verifies which node answers there.
 const peersFile = "peers"
 
-// Recorded returns c with the settings that the directory records. The members have no addresses. ok is false if the
-// directory has no log of this node.
-func (c Settings) Recorded() (_ Settings, ok bool) {
+// Logged returns c with the settings that the log records. The members have no addresses. ok is false if the directory has
+// no log of this node.
+func (c Settings) Logged() (_ Settings, ok bool) {
 	id, ok := wal.Whose(c.FS, c.WALDir())
 	if !ok || id.Cluster != c.Cluster || id.Node != c.Node {
 		return c, false
 	}
 	c = c.asLogged(id)
 	c.Groups = groupsOf(id.Protocol)
-	stored, _ := identity.ReadDescriptor(c.DirFS(), c.Dir) // opening the log reports the error
-	c.StateMachineName = stored.Descriptor[identity.StateMachine]
-	c.Lease, _ = time.ParseDuration(stored.Descriptor[identity.Lease])
 	return c, true
+}
+
+// ReadRecorded implements recorded.Read. It leaves errors for the start of the node to report.
+func ReadRecorded(dir string, cluster wire.ClusterID, node wire.NodeID) (r recorded.Settings, used bool) {
+	c := Settings{Dir: dir, Cluster: cluster, Node: node}
+	if !c.Used() {
+		return r, false
+	}
+	stored, _ := identity.ReadDescriptor(c.DirFS(), dir)
+	r.Groups, _ = strconv.Atoi(stored.Descriptor[identity.Groups])
+	r.Quorums = stored.Descriptor[identity.Quorums]
+	r.StateMachine = stored.Descriptor[identity.StateMachine]
+	r.Lease, _ = time.ParseDuration(stored.Descriptor[identity.Lease])
+	if logged, ok := c.Logged(); ok {
+		r.Groups = logged.Groups
+		r.Quorums = logged.Quorums.String()
+	}
+	saved, _ := identity.ReadSaved(c.DirFS(), filepath.Join(dir, IdentityFile))
+	r.JustRestored = stored.Restored && (!saved.Confirmed || saved.Count == 0)
+	return r, true
 }
 
 // Used reports whether the directory may have belonged to a running cluster, or was restored from one.

@@ -9,6 +9,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 )
 
 // Compact purges the deleted keys and frees their space. It works in short steps, and returns the number of keys that
@@ -53,12 +54,15 @@ func execute(ctx context.Context, g group, cmd []byte) (kv.Result, error) {
 type Policy struct {
 	// Quota limits the sum of kv.Stats.Bytes, unless it is 0. Each group gets an equal share.
 	Quota uint64
-	// KeepQuota ignores Quota, and leaves in force the quota that an earlier leader has set.
-	KeepQuota bool
 	// Compact compacts a group whenever its deleted keys outnumber a quarter of the live ones and 1,000, or when it has
 	// any and has used nine tenths of its quota.
 	Compact bool
+
+	keepQuota
 }
+
+// keepQuota lets "paxbench serve" ignore Quota, and leave in force the quota that an earlier leader has set.
+type keepQuota = hidden.Field[bool]
 
 // Maintain applies p to the groups that node leads, until ctx ends. Run it on every node, with the same policy.
 // Everything that it does goes through the log, so replicas agree even if their policies differ: the leader's applies.
@@ -89,7 +93,7 @@ func (l leading) do(ctx context.Context, cmd []byte) ([]byte, error) { return l.
 func maintain(ctx context.Context, g leading, p Policy) (err error) {
 	s := g.g.StateSize()
 	quota := p.Quota
-	if p.KeepQuota {
+	if *hidden.Get(&p.keepQuota) {
 		quota = s.Quota
 	}
 	if s.Quota != quota {

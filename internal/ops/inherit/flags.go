@@ -10,15 +10,15 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
+	"github.com/paxbench/paxbench/internal/adminapi/recorded"
 )
 
 // names lists the flags that a node inherits. The others describe its machine, or have only one value in a cluster that
 // nodes can join. The quota is part of the replicated state, so a node needs no copy that could become outdated.
+// --fsync is left out, because a command line without it promises full durability.
 var names = []string{
-	"groups", "sm", "quorum", "lease", "store", "fsync", "kv-auto-compact", "prefer", "election-timeout", "window",
+	"groups", "sm", "quorum", "lease", "store", "kv-auto-compact", "prefer", "election-timeout", "window",
 	"batch-bytes", "batch-delay", "compress", "snapshot-bytes", "retain-bytes", "segment-bytes",
 }
 
@@ -76,20 +76,40 @@ func (v values) save(dir string) error {
 	return nil
 }
 
-// recorded returns the values that the node's data dictates, or nil if it has no data.
-func recorded(c nodeconfig.NodeConfig) values {
-	r, used := engine.Config{Node: c.Node, Cluster: c.Cluster, Dir: c.Dir}.Recorded()
-	if !used {
+// Carry passes the inherited settings of old directories on to dir, which was recovered from them as a new cluster. Its node
+// would have no member to inherit them from.
+func Carry(from []string, dir string) error {
+	carried := values{}
+	for _, old := range from {
+		v, err := load(old)
+		if err != nil {
+			return err
+		}
+		if v != nil && hasStore(old) {
+			v["store"] = "disk"
+		}
+		carried.fill(v)
+	}
+	// These two depend on the old members.
+	delete(carried, "quorum")
+	delete(carried, "prefer")
+	if len(carried) == 0 {
 		return nil
 	}
+	return carried.save(dir)
+}
+
+// dictated returns the values that the data in dir dictates.
+func dictated(r recorded.Settings, dir string) values {
 	v := values{}
-	if r.Groups > 0 { // the directory has a log
-		v.fill(values{"groups": strconv.Itoa(r.Groups), "quorum": r.Quorums.String(), "sm": r.StateMachineName})
+	v.fill(values{"quorum": r.Quorums, "sm": r.StateMachine})
+	if r.Groups > 0 {
+		v["groups"] = strconv.Itoa(r.Groups)
 	}
 	if r.Lease > 0 {
 		v["lease"] = r.Lease.String()
 	}
-	if hasStore(c.Dir) {
+	if hasStore(dir) {
 		v["store"] = "disk"
 	}
 	return v

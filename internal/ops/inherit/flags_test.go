@@ -3,9 +3,15 @@ package inherit
 import (
 	"log/slog"
 	"maps"
+	"os"
+	"path/filepath"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
+	"github.com/paxbench/paxbench/wire"
 )
 
 // storeGiven is a command line that has only --store.
@@ -19,7 +25,7 @@ func (f storeGiven) Set(name, value string) error {
 	return nil
 }
 
-// TestSavedSettings checks that the sample file stays readable, and that a flag replaces an inherited value for good.
+// TestSavedSettings checks that the sample file stays readable, and that a flag replaces an inherited value.
 func TestSavedSettings(t *testing.T) {
 	flags := storeGiven{"store": "memory"}
 	s, err := Begin(nodeconfig.NodeConfig{Dir: "testdata"}, false, flags, slog.New(slog.DiscardHandler))
@@ -31,5 +37,52 @@ func TestSavedSettings(t *testing.T) {
 	}
 	if s.inherited["store"] != "" || !s.KeepsQuota() {
 		t.Errorf("inherits %v, keeps the quota: %v", s.inherited, s.KeepsQuota())
+	}
+}
+
+// TestOwnDataDecides starts a member with --join-via. It must not wait for the cluster's settings, must take what its
+// directory records whatever the file says, and must never take --fsync.
+func TestOwnDataDecides(t *testing.T) {
+	log := slog.New(slog.DiscardHandler)
+	dir := t.TempDir()
+	l := testcluster.Listen(t)
+	n, err := engine.Open(engine.Config{Node: 1, Cluster: 7, Dir: dir, Bootstrap: true, Groups: 2, GroupsFixed: true,
+		Listener: l, Members: map[wire.NodeID]string{1: l.Addr().String()}, Logger: log, SegmentBytes: 1 << 20,
+		NewStateMachine: func(wire.GroupID) engine.StateMachine { return kv.New() }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	testcluster.Eventually(t, "it has a UUID", func() bool { return n.ClusterUUID() != "" })
+	for _, change := range []func() error{
+		n.Close,
+		func() error { return values{"fsync": "never"}.save(dir) },
+		func() error { return os.RemoveAll(filepath.Join(dir, "wal")) },
+	} {
+		if err := change(); err != nil {
+			t.Fatal(err)
+		}
+		flags := storeGiven{"fsync": "always"}
+		c := nodeconfig.NodeConfig{Node: 1, Cluster: 7, Dir: dir, Join: true, JoinVia: []string{l.Addr().String()}}
+		s, err := Begin(c, false, flags, log)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if s.obstacle() != nil || flags["groups"] != "2" || s.settings()["fsync"] != "always" {
+			t.Errorf("reports %v, waits: %v", s.settings(), s.obstacle())
+		}
+	}
+}
+
+// TestCarry checks that a new cluster keeps the inherited settings, except for those that refer to the old members.
+func TestCarry(t *testing.T) {
+	old, dir := t.TempDir(), t.TempDir()
+	if err := (values{"store": "disk", "prefer": "1", "quorum": "p1=3,p2=2"}).save(old); err != nil {
+		t.Fatal(err)
+	}
+	if err := Carry([]string{t.TempDir(), old}, dir); err != nil {
+		t.Fatal(err)
+	}
+	if v, err := load(dir); !maps.Equal(v, values{"store": "disk"}) {
+		t.Errorf("%v, %v", v, err)
 	}
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/adminapi/recorded"
 	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"github.com/paxbench/paxbench/wire"
@@ -36,7 +37,7 @@ type Start struct {
 	flags    Flags
 	log      *slog.Logger
 	defaults values // of the flags that were not given
-	recorded values // see recorded
+	recorded values // see dictated; nil if the node has no data
 
 	inherited values // differ from the defaults; nil if the node inherits nothing
 	bootstrap bool
@@ -47,7 +48,7 @@ type Start struct {
 	reported values
 }
 
-// Begin sets the flags that were not given. It asks the cluster only if the data directory does not have them. alone says
+// Begin sets the flags that were not given. It asks the cluster only for an empty or restored directory. alone says
 // that the node has --start alone.
 func Begin(c nodeconfig.NodeConfig, alone bool, flags Flags, log *slog.Logger) (*Start, error) {
 	via := len(c.JoinVia) > 0
@@ -64,13 +65,17 @@ func Begin(c nodeconfig.NodeConfig, alone bool, flags Flags, log *slog.Logger) (
 	if err != nil {
 		return nil, err
 	}
-	if !c.Join {
-		return s, s.adopt(saved, nil)
+	if !c.Join && saved == nil {
+		return s, s.adopt(nil, nil)
 	}
-	s.recorded = recorded(c)
-	// A node that has joined without inheriting anything runs as its flags say.
-	if s.recorded != nil && (saved != nil || !via || engine.HasJoined(c.Dir)) {
-		return s, s.adopt(saved, nil)
+	r, used := recorded.Read(c.Dir, c.Cluster, c.Node)
+	if used {
+		s.recorded = dictated(r, c.Dir)
+	}
+	empty := c.Join && !used
+	restored := via && r.JustRestored && saved == nil
+	if !empty && !restored {
+		return s, s.resume(saved)
 	}
 	a, err := s.ask(context.Background())
 	switch {
@@ -86,6 +91,21 @@ func Begin(c nodeconfig.NodeConfig, alone bool, flags Flags, log *slog.Logger) (
 	return s, s.adopt(saved, err)
 }
 
+// resume adopts what the directory records, and otherwise the values that the node has inherited earlier.
+func (s *Start) resume(saved values) error {
+	v := values{}
+	v.fill(s.recorded)
+	v.fill(saved)
+	if saved == nil && engine.HasJoined(s.given.Dir) {
+		delete(v, "lease") // a node that has joined under v0.6.0 turns leases off by dropping the flag
+	}
+	err := s.adopt(v, nil)
+	if saved == nil && len(s.inherited) == 0 {
+		s.inherited = nil
+	}
+	return err
+}
+
 // accept adopts the cluster's answer, as far as the node's data allows.
 func (s *Start) accept(a answer) error {
 	maps.Copy(a.values, s.recorded)
@@ -99,7 +119,7 @@ func (s *Start) adopt(v values, waiting error) error {
 	if v != nil {
 		s.inherited = values{}
 	}
-	reported := values{}
+	reported := values{"fsync": s.flags.Get("fsync")}
 	for _, name := range names {
 		standard, open := s.defaults[name]
 		value := cmp.Or(v[name], standard)

@@ -20,6 +20,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
 	"github.com/paxbench/paxbench/internal/adminapi/triage"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/internal/base/machine"
 	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/ops/admin"
@@ -400,8 +401,9 @@ func (p *serveProcess) run(c *serveConfig) error {
 		defer stopKV()
 	}
 	if c.Settings.StateMachine == "kv" {
-		go kvclient.Maintain(ctx, node, kvclient.Policy{Quota: uint64(c.kvQuota), Compact: c.kvCompact,
-			KeepQuota: p.start.KeepsQuota()})
+		policy := kvclient.Policy{Quota: uint64(c.kvQuota), Compact: c.kvCompact}
+		*hidden.In(&policy) = p.start.KeepsQuota()
+		go kvclient.Maintain(ctx, node, policy)
 	}
 	if c.pprof != "" {
 		stop, addr, err := nodehttp.ServePprof(c.pprof)

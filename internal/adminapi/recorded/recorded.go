@@ -1,0 +1,22 @@
+// Package recorded lets the serve command read the settings in a data directory, without adding to the engine's API.
+package recorded
+
+import (
+	"time"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Settings is what a data directory records. The fields are zero if it does not record them.
+type Settings struct {
+	Groups       int
+	Quorums      string
+	StateMachine string
+	Lease        time.Duration
+
+	JustRestored bool // the directory was restored, and its cluster has yet to run with all members
+}
+
+// Read returns the settings of a node's directory. used is false if it has never belonged to a running cluster. Package
+// engine sets Read, because only that package may import the code that reads a directory.
+var Read func(dir string, cluster wire.ClusterID, node wire.NodeID) (_ Settings, used bool)
