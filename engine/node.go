@@ -115,6 +115,7 @@ type Node struct {
 func Open(c Config) (*Node, error) {
 	given, listener := c, &keptListener{Listener: c.Listener}
 	c = c.withDefaults()
+	c.detectJoinedLog()
 	err := c.detectInitialMember()
 	if c.Unattended && c.Listener != nil {
 		c.Listener = listener

@@ -3,11 +3,13 @@ package engine
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/paxbench/paxbench/engine/internal/join"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/internal/adminapi/recorded"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -26,19 +28,56 @@ func (c *Config) detectInitialMember() error {
 		// After a membership change, the log tells the node who the members are, so it can come back as a joining node.
 		v := join.Look(c.joinConfig())
 		if v.Slot == 0 && len(v.Members) > 1 && sameAddr(v.Members[c.Node], c.Members[c.Node]) {
-			c.Bootstrap = false
-			c.Unattended = !c.Rejoin
+			c.forbidBootstrap()
 			c.becomeInitial(v.Members)
 			return nil
 		}
-		if !hasLog || v.Members != nil {
+		if v.Members != nil {
 			return nil
 		}
+	}
+	if !hasLog {
+		return c.detectWithoutLog()
 	}
 	if logged.Join {
 		return nil
 	}
 	c.becomeInitial(logged.Members)
+	return c.findAddrs()
+}
+
+// detectWithoutLog is detectInitialMember for a node that has no log, and that no member answers. An initial member must not
+// create a joining node's log, because there may be no membership change from which it could learn the members.
+func (c *Config) detectWithoutLog() error {
+	ids := c.settings().InitialMembers()
+	if len(ids) < 2 || !slices.Contains(ids, c.Node) {
+		return nil
+	}
+	members := map[wire.NodeID]string{}
+	for _, id := range ids {
+		members[id] = ""
+	}
+	c.forbidBootstrap()
+	c.becomeInitial(members)
+	return c.findAddrs()
+}
+
+// detectJoinedLog lets an initial member that has recovered through JoinVia start with its original Config again.
+func (c *Config) detectJoinedLog() {
+	if !c.Join && c.settings().RecoveredAsJoiner() {
+		c.Join = true
+		hidden.In(c).StartsAlone = c.Unattended && c.Bootstrap
+	}
+}
+
+// forbidBootstrap keeps the node from bootstrapping without the other initial members.
+func (c *Config) forbidBootstrap() {
+	c.Bootstrap = false
+	c.Unattended = !c.Rejoin
+}
+
+// findAddrs completes Members from the directory, or else from the cluster.
+func (c *Config) findAddrs() error {
 	if c.settings().FillAddrs() {
 		return nil
 	}

@@ -124,6 +124,24 @@ func TestInitialMembersTakeJoinVia(t *testing.T) {
 	if n.Group(1).Status().Incarnation == 0 {
 		t.Error("node 1 votes again without a recovery")
 	}
+
+	// Node 3 loses only its log, and starts before its peers.
+	c.must(errors.Join(n.Close(), nodes[2].Close(), nodes[3].Close(), os.RemoveAll(configs[3].Dir+"/wal")))
+	for _, id := range []wire.NodeID{3, 2, 1} {
+		nodes[id] = openForTest(t, configs[id])
+	}
+	awaitReady(t, nodes[3], "<nil>")
+
+	// After a membership change, it recovers as a joining node. Its original Config must still work.
+	awaitReady(t, openForTest(t, newcomer(t, 4, c.Members[1])), "<nil>")
+	cfg := configs[3]
+	c.must(errors.Join(nodes[3].Close(), os.RemoveAll(cfg.Dir)))
+	n = openForTest(t, cfg)
+	awaitReady(t, n, "<nil>")
+	c.must(n.Close())
+	cfg.JoinVia = nil
+	cfg.Members = c.Members
+	awaitReady(t, openForTest(t, cfg), "<nil>")
 }
 
 // TestJoinViaWithAnotherClustersData checks that a node that was bootstrapped alone by mistake does not seem to have joined.

@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"maps"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/adminapi/recorded"
@@ -61,12 +63,29 @@ func (c *Settings) Used() bool {
 	if stored, err := identity.ReadDescriptor(c.DirFS(), c.Dir); err != nil || stored.Restored {
 		return true
 	}
+	return c.hasChosen()
+}
+
+// hasChosen reports whether the directory has a snapshot or a chosen slot.
+func (c *Settings) hasChosen() bool {
 	for _, g := range scanDir(*c).groups {
 		if max(g.slot, g.chosen) > 0 {
 			return true
 		}
 	}
 	return false
+}
+
+// InitialMembers returns the cluster's initial members according to the descriptor, which outlives a lost log.
+func (c *Settings) InitialMembers() []wire.NodeID {
+	stored, _ := identity.ReadDescriptor(c.DirFS(), c.Dir) // opening the log reports the error
+	ids, _ := paxos.ParseAuxiliary(stored.Descriptor[identity.Members])
+	return ids
+}
+
+// RecoveredAsJoiner reports whether c lists the initial members, while the node has got its data back as a joining node.
+func (c *Settings) RecoveredAsJoiner() bool {
+	return c.Joined() && slices.Equal(c.InitialMembers(), c.Nodes()) && c.hasChosen()
 }
 
 // FillAddrs sets the empty addresses in c.Members from the directory. It returns false if a node that may still be a
