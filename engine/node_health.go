@@ -72,6 +72,7 @@ func (n *Node) health() *health.Report {
 	if settings := hidden.In(&n.c).Settings; settings != nil {
 		r.Settings = settings()
 	}
+	r.NoMembers = len(n.groups[0].loop.Members().Newest().Members) == 0
 	r.Start = hidden.In(&n.c).Start
 	r.Dialer = n.admission.Dialer()
 	r.Joining = n.listJoiners()

@@ -35,6 +35,8 @@ type Report struct {
 
 	Joining []Joiner `json:"joining,omitempty"` // may include the reporting node
 
+	// NoMembers reports that the node is joining, and has not learned who the members are.
+	NoMembers bool `json:"no_members,omitempty"`
 	// Dialer is set if a member of a cluster whose UUID this node does not have has dialed it.
 	Dialer *Dialer `json:"dialer,omitempty"`
 	Start  Start   `json:"start,omitzero"`

@@ -82,7 +82,7 @@ const smallCluster = 2
 func (s *Status) quorumFindings() (all []Finding) {
 	var changing []wire.GroupID
 	newest := map[int]wire.Slot{}
-	nodes := slices.DeleteFunc(s.inspectedNodes(), func(m Member) bool { return m.report == nil })
+	nodes := slices.DeleteFunc(s.inspectedNodes(), func(m Member) bool { return m.report == nil || m.mayLackMembers() })
 	for _, m := range nodes {
 		for i, g := range m.report.Groups {
 			newest[i] = max(newest[i], g.Members)
@@ -122,6 +122,7 @@ func (s *Status) quorumSizeFindings() []Finding {
 		case m.mismatches() > 0:
 			return nil // linkFindings names the setting that differs
 		case !m.Answers || m.foreign || m.Status.Needed == 0:
+		case m.Status.Needed != needed && m.mayLackMembers():
 		case m.Status.Needed == needed:
 			strictest = append(strictest, m.Node)
 		default:

@@ -40,6 +40,9 @@ func slowestWrite(st *engine.Status) time.Duration {
 
 // findings returns the problems that need attention, first for the whole cluster and then for each member.
 func (s *Status) findings(leaderAnswers bool) (all []Finding) {
+	if s.onlyJoiners() {
+		return slices.Concat([]Finding{s.onlyJoinersFinding()}, s.identityFindings(), s.dialerFindings())
+	}
 	if s.Leader == 0 {
 		all = append(all, s.leaderless())
 	} else if !leaderAnswers {
@@ -101,8 +104,7 @@ func (s *Status) replacement(id wire.NodeID) string {
 		}
 	}
 	next += others
-	return fmt.Sprintf("start a new node with --join-via, which does the first command, or with "+
-		"'paxbench serve --join --start auto', "+
+	return fmt.Sprintf("start a new node with 'paxbench serve --join --start auto', "+
 		"then\npaxbench members add %d=HOST:PORT %s\npaxbench members remove %d %s",
 		next, s.targetFlags(), id, s.targetFlags())
 }
@@ -145,8 +147,7 @@ func (s *Status) memberFindings(m *Member) (all []Finding) {
 	add(st.TimeAheadNanos > 0, "correct the clock that is wrong; if it was a leader's, then call Group.ResetTime",
 		"has a clock that is %s behind the replicated time", units.Duration(st.TimeAheadNanos))
 	recovery := s.recoveryRemedy(m)
-	add(st.Suspect != "", recovery,
-		"does not vote until it has recovered: %s; %d of %d required nodes have responded", st.Suspect, st.Healing, st.HealQuorum)
+	add(st.Suspect != "", recovery, "does not vote until it has recovered: %s; %s", st.Suspect, s.recoveryProgress(m))
 	add(st.LogFull, "fix the snapshot errors listed below; the cluster resumes automatically", "accepts no commands: the log has reached its size limit and is waiting for a snapshot")
 	add(st.SnapshotError != "", "free space on the disk of its --data-dir, or fix the reported error; the node "+
 		"retries automatically", "cannot write a snapshot: %s", st.SnapshotError)

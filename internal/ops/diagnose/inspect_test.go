@@ -204,6 +204,21 @@ func TestStatusMayStopOne(t *testing.T) {
 		{3, StateOK, "lacks the address of node 3.", func(_ members, n nodes, _ *inspection) {
 			n[0].report.Start.AloneVia = []string{"n1:7001", "n2:7001"}
 		}},
+		{3, StateAttention, "empty; it has yet to learn the present members", func(m members, n nodes, _ *inspection) {
+			n[0].report.Groups[0].Members, n[1].report.Groups[0].Members = 5, 5
+			m[0].Status.Needed = 2
+			m[2].Status.Needed = 1
+			m[2].Status.Suspect = "empty"
+			n[2].report.Links = nil
+			n[2].report.Groups[0].Changing = true
+		}},
+		{2, StateNoWrites, "no leader; no member answers;", func(m members, n nodes, _ *inspection) {
+			for i := range m {
+				m[i].Status = engine.Status{Role: "follower"}
+				n[i].report.NoMembers = true
+				n[i].report.Links = nil
+			}
+		}},
 		{3, StateAttention, "two processes run as node 2", func(_ members, n nodes, in *inspection) {
 			in.nodes["x:1"] = &inspected{Conn: n[1].Conn, report: &health.Report{Run: 99}}
 		}},

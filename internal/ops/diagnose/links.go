@@ -25,6 +25,9 @@ func (s *Status) linkFindings() (all []Finding) {
 			var problems []string
 			for _, pair := range [][2]*Member{{a, b}, {b, a}} {
 				from, to := pair[0], pair[1]
+				if _, known := from.link(to.Node); !known && from.report != nil && from.mayLackMembers() {
+					continue
+				}
 				l := linkBetween(from, to)
 				if l.Error == "" || refusedFor(l, transport.RejectForgotten) && (a.waits() || b.waits()) {
 					continue // readinessFindings says what a waiting node needs

@@ -51,7 +51,11 @@ func (s *Status) Text() string {
 	if len(s.Repairs) > 0 {
 		state += "; review the REPAIRS below"
 	}
-	fmt.Fprintf(&b, "cluster %d: %s; %d of %d members answer; %s\n\n", s.Cluster, leads, answer, len(s.Members), state)
+	answers := fmt.Sprintf("%d of %d members answer", answer, len(s.Members))
+	if s.onlyJoiners() {
+		answers = "no member answers"
+	}
+	fmt.Fprintf(&b, "cluster %d: %s; %s; %s\n\n", s.Cluster, leads, answers, state)
 	t := tabular.Table{
 		Head: []string{"NODE", "ADDRESS", "ROLE", "BUILD", "UP", "APPLIED", "LAG", "SNAPSHOT", "LOG", "DISK FREE"},
 		Left: map[int]bool{1: true, 2: true, 3: true},
