@@ -18,6 +18,7 @@ import (
 	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/ops/datadir"
+	"github.com/paxbench/paxbench/internal/ops/inherit"
 	"github.com/paxbench/paxbench/internal/ops/members"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -110,6 +111,9 @@ func (a *app) refound(ctx context.Context, c *refoundConfig) error {
 	}
 	if err := p.Write(); err != nil {
 		return err
+	}
+	if err := inherit.Carry(c.From, c.Dir); err != nil { // the new directory is complete without them
+		fmt.Fprintf(a.Err, "warning: the new node needs all its settings as flags: %v\n", err)
 	}
 	a.printNextSteps(p, c.Dir)
 	return nil
