@@ -67,8 +67,8 @@ type Repair struct {
 type Command struct {
 	Settings      func() map[string]string
 	Waiting       func() error // why the node has not asked to be added yet
-	StartsAlone   bool         // the node will bootstrap a cluster if it finds none
-	AutoBootstrap bool         // it has found none, and this start bootstraps one
+	StartsAlone   bool         // the node has joined, but would bootstrap a cluster on an empty directory
+	AutoBootstrap bool         // the node has found no cluster at --join-via, and this start bootstraps one
 	Start         Start
 }
 

@@ -59,7 +59,7 @@ func (s *Start) ask(ctx context.Context, more ...string) (answer, error) {
 	}
 	if err := allEmpty(ctx, survey.Conns, c.Node, c.JoinVia); err != nil {
 		return answer{}, fmt.Errorf("it bootstraps a cluster only once every node at --join-via has answered that it is "+
-			"empty, but %w; if there is no cluster yet, you can also start it once without --join-via", err)
+			"empty, but %w", err)
 	}
 	return answer{values: values{}, bootstrap: true}, nil
 }

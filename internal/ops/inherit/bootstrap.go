@@ -17,9 +17,12 @@ import (
 // listenFor is how long members that are not listed get to dial the empty nodes, which they try several times a second.
 const listenFor = time.Second
 
+// bootstrapByHand is advice only where evidence is missing, and not where a node knows of a cluster.
+const bootstrapByHand = "if there is no cluster yet, you can also start it once without --join-via"
+
 var (
 	errListening = errors.New("it listens for members of an existing cluster before it bootstraps one")
-	errNotListed = errors.New("--join-via does not list two or more nodes, each by an address of its own")
+	errNotListed = errors.New("--join-via does not list two or more nodes, each by an address of its own; " + bootstrapByHand)
 )
 
 // askAndListen is like ask, but allows a bootstrap only if the answer is the same after listenFor. addr is where the open
@@ -39,7 +42,7 @@ func (s *Start) askAndListen(ctx context.Context, addr string) (answer, error) {
 func allEmpty(ctx context.Context, conns admin.Conns, self wire.NodeID, via []string) error {
 	for _, c := range conns {
 		if c.Err != nil {
-			return fmt.Errorf("%s does not answer: %s", c.Addr, admin.Why(c.Err))
+			return fmt.Errorf("%s does not answer: %s; %s", c.Addr, admin.Why(c.Err), bootstrapByHand)
 		}
 		r, err := healthOf(ctx, c)
 		switch {
@@ -52,7 +55,7 @@ func allEmpty(ctx context.Context, conns admin.Conns, self wire.NodeID, via []st
 		case r.Dialer != nil:
 			return fmt.Errorf("a member of the cluster with UUID %s has dialed %v: check that the data directories are "+
 				"in place, and list all members in --join-via", r.Dialer.UUID, c)
-		case c.Status.StartsAlone && c.Node < self:
+		case r.Start.AloneVia != nil && c.Node < self:
 			return fmt.Errorf("%v has --start alone too, and goes first", c)
 		}
 	}

@@ -34,7 +34,7 @@ func TestBootstrapNeedsEvidence(t *testing.T) {
 		"one has lost votes":        {listed, func(c *admin.Conn) { c.Status.Suspect = "wiped" }},
 		"one was dialed":            {listed, func(c *admin.Conn) { c.Session = reporting{report: `{"dialer":{"node":4}}`} }},
 		"one rejoins":               {listed, func(c *admin.Conn) { c.Session = reporting{report: `{"start":{"rejoin":true}}`} }},
-		"one goes first":            {listed, func(c *admin.Conn) { c.Status.StartsAlone = true }},
+		"one goes first":            {listed, func(c *admin.Conn) { c.Session = reporting{report: `{"start":{"alone_via":["a"]}}`} }},
 		"one answers twice":         {listed, func(c *admin.Conn) { c.Node = 3 }},
 		"a name stands for several": {[]string{"a", "b", "all"}, nil},
 		"there is only one address": {[]string{"a"}, nil},

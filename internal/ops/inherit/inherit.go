@@ -185,7 +185,6 @@ func (s *Start) Open(c nodeconfig.NodeConfig, log *slog.Logger) (*engine.Node, e
 	}
 	if provisional {
 		command.Waiting = s.obstacle
-		command.StartsAlone = s.first
 		if !hasStore(c.Dir) { // a store on disk would make the directory look used
 			c.Settings.Store = ""
 		}
