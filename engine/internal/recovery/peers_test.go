@@ -60,7 +60,7 @@ func TestOnlyItsOwnLogIsRecorded(t *testing.T) {
 		"no log":          {FS: vfs.NewMem()},
 	} {
 		c.Dir = d.Dir
-		if got, ok := c.Recorded(); ok != (name == "") || ok != (len(got.Members) == 3) {
+		if got, ok := c.Logged(); ok != (name == "") || ok != (len(got.Members) == 3) {
 			t.Errorf("%q: members %v, %v", name, got.Members, ok)
 		}
 		c.Groups = 3
