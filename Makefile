@@ -235,7 +235,7 @@ RECOVERY_PACKAGES := engine/paxos engine/wal internal/base/doubt $(addprefix eng
 
 recovery-mutants: ## like clauses, for each condition, bound and loop of recovery (PACKAGES=engine/paxos for one, THEN, ONLY, BUDGET)
 	ulimit -d 6000000 || true; $(GO) test -count 1 -timeout 0 -v ./internal/test/mutate -args -only '$(ONLY)' \
-	  -clauses '$(or $(PACKAGES),$(RECOVERY_PACKAGES))' -conditions '/($(RECOVERY))\.go$$' -then '$(THEN)' -budget $(or $(BUDGET),5s)
+	  -clauses '$(or $(PACKAGES),$(RECOVERY_PACKAGES))' -conditions '/($(RECOVERY))\.go$$' -then '$(THEN)' -budget $(or $(BUDGET),15s)
 
 # These scopes do not fit in memory.
 BOUNDED := contest rival

@@ -85,6 +85,7 @@ func testEmptiedJoinedNode(t *testing.T, store func(*Config)) {
 	if s := n.Group(1).Status(); s.Promised != 0 {
 		t.Errorf("it has promised %v", s.Promised)
 	}
+	eventually(t, "its verdict rules out vouching", func() bool { return n.health().Verdict == "lost" })
 }
 
 // TestSecondClusterStops grows a cluster from a single node. It then restarts that node on an empty directory, and on a

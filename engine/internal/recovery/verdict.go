@@ -52,5 +52,5 @@ func (l *Loader) applyVerdict() error {
 // Such a directory has nothing that an operator could vouch for.
 func (l *Loader) startedEmpty() bool {
 	promised := slices.ContainsFunc(l.groups, func(g loadedGroup) bool { return g.state.Promised() != 0 })
-	return l.Host.RecoveryReason() != "" && !promised && !l.Copied
+	return l.Host.RecoveryReason() != "" && !promised
 }

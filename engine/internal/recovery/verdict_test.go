@@ -38,7 +38,7 @@ func TestVerdictOfAStart(t *testing.T) {
 		"clean stop":                 {history{stopped}, Loader{}, doubt.Intact, ""},
 		"vouched without need":       {nil, vouched, doubt.Intact, ""},
 		"vouched damage":             {history{damaged}, vouched, doubt.Vouched, "vouched"},
-		"vouched copy in recovery":   {history{reported}, vouchedCopy, doubt.Vouched, "vouched"},
+		"vouched copy in recovery":   {history{voted, reported}, vouchedCopy, doubt.Vouched, "vouched"},
 		"unfinished write":           {history{unfinished}, Loader{}, doubt.Unfinished, "torn"},
 		"reboot":                     {history{rebooted}, Loader{}, doubt.Rebooted, "restarted"},
 		"reboot, unfinished write":   {history{rebooted, unfinished}, Loader{}, doubt.Rebooted, "restarted"},
