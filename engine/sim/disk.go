@@ -41,9 +41,9 @@ type disk struct {
 	named map[string]snapshotID // snapshots whose rename to the final name is not synced yet
 	known []durable             // indexed by group ID - 1
 
-	seen      []sighting // indexed by node ID
-	unsynced  bool       // the node may have acted on log records that are not synced
-	lastWrite int        // bytes of log records in the last write that had any
+	seen         []sighting // indexed by node ID
+	unsynced     bool       // the node may have acted on log records that are not synced
+	spansSectors bool       // the last write of log records has reached into a second sector
 
 	copied bool // the disk is a copy of another node's disk (see startDuplicate)
 	isCopy bool // the file system shows that the directory was copied (see restoreCopy)
@@ -348,11 +348,11 @@ func (f *diskFile) Writev(bufs [][]byte, off int64) error {
 		return err
 	}
 	f.fs.d.dirty[f.name] = true
-	size := 0
+	end := off
 	for _, p := range bufs {
+		end += int64(len(p))
 		if r, ok := witness(p); ok {
-			size += len(p)
-			f.fs.d.lastWrite = size
+			f.fs.d.spansSectors = (end-1)/vfs.SectorSize > off/vfs.SectorSize
 			f.pending = append(f.pending, r)
 		}
 	}

@@ -89,7 +89,11 @@ func (n *nemesis) init(w *world) {
 		n.add(fault{"directory copied for a rollback", pick(w.rng, 4, 16), (*nemesis).rollBack})
 	}
 	if w.k.unattended {
-		n.add(fault{"start without volumes", pick(w.rng, 0, 16, 64), (*nemesis).startWithoutVolumes})
+		weight := pick(w.rng, 0, 16, 64)
+		if w.k.tearsWrites() { // the fault then waits for a write, and other faults often come first
+			weight = pick(w.rng, 16, 128, 128)
+		}
+		n.add(fault{"start without volumes", weight, (*nemesis).startWithoutVolumes})
 		n.add(fault{"restart without access", pick(w.rng, 0, 2), (*nemesis).restartWithoutAccess})
 		n.add(fault{"restart on a flipped bit", pick(w.rng, 0, 4, 16), (*nemesis).restartOnFlippedBit})
 	}

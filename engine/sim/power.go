@@ -22,16 +22,22 @@ func (p *proc) powerLoss() { p.loseUnsynced(pick(p.w.rng, vfs.Losses()...), p.w.
 func (p *proc) tearWrite() {
 	p.kill()
 	var seed uint64
-	for range 4 { // most choices of sectors keep all of a short write, or nothing of it
+	for range 8 { // most choices of sectors keep all of a short write, or nothing of it
 		seed = p.w.rng.Uint64()
 		image := p.disk.mem.Clone()
 		image.PowerLoss(vfs.KeepSectors, seed)
-		if report, _ := wal.InspectFS(image, p.disk.wal, nil); report.Verdict.Torn {
+		if p.hasUnfinishedWrite(image) {
 			break
 		}
 	}
 	p.loseUnsynced(vfs.KeepSectors, seed)
 	p.restartLater()
+}
+
+// hasUnfinishedWrite reports whether the log in an image of p's disk ends in a partial write.
+func (p *proc) hasUnfinishedWrite(image *vfs.Mem) bool {
+	report, err := wal.InspectFS(image, p.disk.wal, nil)
+	return err == nil && report.Verdict.Unfinished
 }
 
 // loseUnsynced reboots the machine of a stopped node. With relaxed fsync, that loses acknowledged records. If the other

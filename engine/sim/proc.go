@@ -451,7 +451,7 @@ func (p *proc) step(a action) {
 	switch s {
 	case stageWrite:
 		p.d.Write()
-		if fault := p.afterWrite; fault != nil && p.disk.lastWrite > vfs.SectorSize/4 && p.d.Err() == nil {
+		if fault := p.afterWrite; fault != nil && p.disk.spansSectors && p.d.Err() == nil {
 			fault()
 		}
 	case stageSync:

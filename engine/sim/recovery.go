@@ -149,7 +149,6 @@ func (p *proc) onRecoveryEvent(g wire.GroupID, e *paxos.Event) {
 		p.lossState.recovering &^= bit
 		if p.lossState.recovering == 0 {
 			p.lossState.lostUnsynced = false
-			p.lossState.tornByPower = false
 			p.lossState.outdated = p.lossState.outdated && p.lossState.tornTail
 		}
 		p.lossState.recovered |= bit

@@ -70,6 +70,9 @@ func (k *Knobs) fixesMembers() bool {
 func (p *proc) watchStatus() {
 	p.after(p.w.between(100*time.Millisecond, time.Second), func() {
 		p.watchStatus()
+		if s := &p.lossState; s.tornByPower && s.recovering == 0 {
+			s.tornByPower = p.hasRecoveryMarker()
+		}
 		if !p.lost && p.looksForeign() && p.follow(p.reps[0].remedyFor(remedy.WrongData)) {
 			return
 		}

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/paxbench/paxbench/engine/wal/vfs"
 )
 
 // This file lets earlier directories of a node return (docs/reference/faults.md F21): a snapshot of its volume, or the
@@ -37,7 +39,7 @@ func (p *proc) snapshotVolume() earlierDir {
 
 // interrupt ends p's process in a random way, and then calls stopped. It does neither if another fault comes first.
 func (n *nemesis) interrupt(p *proc, stopped func()) {
-	if !n.w.chance(2) {
+	if !n.w.k.tearsWrites() || n.w.chance(8) {
 		p.stopAnyhow()
 		stopped()
 		return
@@ -50,6 +52,9 @@ func (n *nemesis) interrupt(p *proc, stopped func()) {
 		}
 	}
 }
+
+// tearsWrites reports whether the schedule's log writes often span sectors, so that a fault can wait for one to tear.
+func (k *Knobs) tearsWrites() bool { return k.Value >= vfs.SectorSize/2 && k.Fsync == always }
 
 // stopAnyhow ends the process by a clean stop, a crash or a power loss. The node restarts later.
 func (p *proc) stopAnyhow() {
@@ -139,19 +144,32 @@ func (p *proc) returnTo(dir earlierDir) {
 	w.injected("directories rolled back")
 }
 
-// accompany adds another fault to the return of p's directory. Random faults would rarely outlast the deadline after
-// which a node stops waiting for absent members.
+// accompany adds other faults to the return of p's directory. After an unfinished write, it leaves p a bare majority,
+// because random faults would rarely outlast the deadline after which p stops waiting for absent members.
 func (n *nemesis) accompany(p *proc) {
 	w := n.w
 	n.soon(2)
-	q := w.anyProc()
-	if n.over || q == p || q.d == nil || !p.lossState.lostPower {
+	if !p.hasUnfinishedWrite(p.disk.mem) && !w.chance(16) {
 		return
 	}
 	absence := w.tornTailWait()*3/2 + 100*time.Millisecond
-	w.injected("long absences")
-	q.crash(false)
-	q.after(absence, q.restartLater)
+	members := w.oracles[0].newest().Members
+	spare := (len(members) - 1) / 2
+	for _, i := range w.rng.Perm(len(members)) {
+		switch q := w.proc(members[i].Node); {
+		case q == p, q.staysDown:
+		case spare > 0:
+			spare--
+			w.injected("long absences")
+			q.crash(false)
+			q.runID++ // cancel any pending restart
+			q.after(absence, q.restartLater)
+		case !w.chance(4): // it forgets the votes that it has seen
+			q.crash(false)
+			q.restartWithin(0)
+		}
+	}
+	w.net.heal()
 	n.prolong(absence)
 }
 
@@ -167,7 +185,9 @@ func (n *nemesis) startWithoutVolumes(p *proc) {
 			return
 		}
 		hit := []*proc{p}
-		if w.chance(2) && w.allIntact() {
+		// An unfinished write matters most if the node recovers without its volume, which takes intact peers and time.
+		torn := p.hasUnfinishedWrite(p.disk.mem) && !w.chance(8)
+		if !torn && !w.chance(3) && w.allIntact() {
 			for _, q := range w.procs {
 				if q != p && !w.chance(3) && q.mayStartEmpty() && w.keepsInitialMember(append(hit, q)) {
 					hit = append(hit, q)
@@ -175,6 +195,9 @@ func (n *nemesis) startWithoutVolumes(p *proc) {
 			}
 		}
 		absence := w.between(50*time.Millisecond, 1500*time.Millisecond)
+		if torn {
+			absence += time.Second
+		}
 		for _, q := range hit {
 			q.stopAnyhow()
 			q.unmount()
