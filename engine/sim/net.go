@@ -259,6 +259,7 @@ func (t *port) Send(to wire.NodeID, f *wire.Buffer) bool {
 		t.p.w.fail("S18", t.p.id, 0, "sends a malformed frame: %v", err)
 	}
 	discards := t.discards
+	inPieces := m.Kind == wire.KindPiece
 	if m.Kind == wire.KindPiece || m.Kind == wire.KindReceipt {
 		defer t.join(to, &m).Release()
 	}
@@ -286,6 +287,9 @@ func (t *port) Send(to wire.NodeID, f *wire.Buffer) bool {
 	}
 	if m.Kind == wire.KindHealReply && peer != nil {
 		peer.largestReply = max(peer.largestReply, int64(len(m.Votes)))
+		if inPieces && from.reachesBothWays(peer) { // the simulator joins pieces only where they are sent
+			peer.reps[m.Group-1].noteRecoveryReply(from, &m)
+		}
 	}
 	if m.Kind == wire.KindLearn && t.p.w.working(peer) {
 		t.p.w.learnFrames++

@@ -255,6 +255,7 @@ type cast struct {
 	// the voter's incarnation number (see incarnationMap) when it last held this vote
 	incarnation uint64
 	knows       incarnationMap // each node's incarnation number, as known to the voter when it voted
+	forgotten   bool           // a later incarnation has lacked the vote, and may have promised without reporting it
 }
 
 // cast adds a node's vote to the round. A repeated vote changes nothing, unless the node has since lost the first one.
@@ -262,12 +263,12 @@ func (r *round) cast(by wire.NodeID, knows incarnationMap) {
 	for i := range r.casts {
 		if c := &r.casts[i]; c.by == by {
 			if knows.of(by) > c.incarnation {
-				*c = cast{by, knows.of(by), knows}
+				*c = cast{by: by, incarnation: knows.of(by), knows: knows}
 			}
 			return
 		}
 	}
-	r.casts = append(r.casts, cast{by, knows.of(by), knows})
+	r.casts = append(r.casts, cast{by: by, incarnation: knows.of(by), knows: knows})
 }
 
 // complete reports whether the round has a quorum of votes. A vote that its node has since lost does not count together
@@ -294,15 +295,20 @@ func (r *round) together(set uint) bool {
 }
 
 // newIncarnation is called when a node's incarnation number rises, which happens when it recovers from losing votes.
-// Each of its earlier votes that is on its disk now is counted again under the new number.
+// Each of its earlier votes that is on its disk now is counted again under the new number, unless it has only come back
+// with an earlier directory.
 func (o *oracle) newIncarnation(by wire.NodeID, k *durable) {
 	for s := range o.slots {
 		for i := range o.slots[s].rounds {
 			r := &o.slots[s].rounds[i]
 			for j := range r.casts {
-				if c := &r.casts[j]; c.by == by && k.voted(wire.Slot(s), r.ballot, r.hash) {
+				switch c := &r.casts[j]; {
+				case c.by != by, c.forgotten:
+				case k.voted(wire.Slot(s), r.ballot, r.hash):
 					c.incarnation = k.incarnationMap.of(by)
 					o.vote(by, wire.Slot(s), r.ballot, r.hash)
+				case k.incarnationMap.of(by) > c.incarnation:
+					c.forgotten = true
 				}
 			}
 		}

@@ -145,9 +145,8 @@ func (r *replica) noteArrival(q *proc, kind wire.Kind, f *wire.Buffer) {
 			r.votesSeen[q.id] = max(r.votesSeen[q.id], decode().Slot)
 		}
 	case wire.KindHealReply:
-		if !q.lossState.lostData && decode().Last == ^wire.Slot(0) {
-			a.recovery = a.recovery.with(q.id)
-		}
+		m := decode()
+		r.noteRecoveryReply(q, &m)
 	case wire.KindSeen:
 		witness, ok := a.witnesses[q.id]
 		if !ok || witness.runID != q.runID || witness.onlyVote && a.learned {
@@ -157,6 +156,13 @@ func (r *replica) noteArrival(q *proc, kind wire.Kind, f *wire.Buffer) {
 		if inTime && decode().Round == a.request {
 			a.warnedBy = q.id
 		}
+	}
+}
+
+// noteRecoveryReply records a part of q's reply to the replica's recovery request.
+func (r *replica) noteRecoveryReply(q *proc, m *wire.Message) {
+	if !q.lossState.lostData && m.Last == ^wire.Slot(0) {
+		r.answers.recovery = r.answers.recovery.with(q.id)
 	}
 }
 
