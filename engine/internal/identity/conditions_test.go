@@ -1,7 +1,11 @@
 package identity
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
 	"slices"
+	"syscall"
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/transport"
@@ -148,5 +152,17 @@ func TestEveryActionIsPerformed(t *testing.T) {
 	b.apply(view{}, func(d *decision) { d.actions = []action{actMarkHome, actRecover} })
 	if !started {
 		t.Error("the recovery has not started")
+	}
+}
+
+// TestUnopenableHomeStopsTheStart checks that a node does not replace the only sign of a copy because it cannot read it.
+func TestUnopenableHomeStopsTheStart(t *testing.T) {
+	c := settled().registry().c
+	c.Home = filepath.Join(t.TempDir(), "home")
+	if err := os.Symlink(c.Home, c.Home); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Open(c, 2, false); !errors.Is(err, syscall.ELOOP) {
+		t.Errorf("error: %v", err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/base/owner"
 	"github.com/paxbench/paxbench/wire"
@@ -53,6 +54,17 @@ func isCopy(file string) bool {
 	was, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
 	now, ok := created(file)
 	return err == nil && ok && was != now
+}
+
+// checkHome returns an error if Config.Home cannot be opened. That is likely in a copy that another user has made.
+func (b *Registry) checkHome() error {
+	if _, real := b.copies().(creationTimes); !real {
+		return nil
+	}
+	if _, err := os.ReadFile(b.c.Home); transient.Inaccessible(err) {
+		return fmt.Errorf("engine: check whether the data directory is a copy: %w", err)
+	}
+	return nil
 }
 
 // markHome replaces the file with a new one that holds its own creation time. It ignores errors, because a node must be

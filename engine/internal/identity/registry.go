@@ -94,6 +94,9 @@ func Open(c Config, runID uint64, fresh bool) (*Registry, error) {
 	if fresh || b.own.directory == 0 {
 		b.own, b.older = record{directory: b.randomID(), cleared: c.RecoveryQuorum == 0}, !fresh
 	}
+	if err := b.checkHome(); err != nil {
+		return nil, err
+	}
 	b.own.starts++
 	b.openHome()
 	b.describe(fresh)
