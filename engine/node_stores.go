@@ -84,7 +84,7 @@ func (n *Node) sleep(d time.Duration) bool {
 
 // noteStoreFailure makes the next start check the stores, if err says that one is damaged and the directory is this node's.
 func (n *Node) noteStoreFailure(err error) error {
-	if n.wal == nil || !errors.Is(err, ErrStoreFailed) || transient.Of(err) != transient.None {
+	if n.wal == nil || !errors.Is(err, ErrStoreFailed) || transient.Inaccessible(err) {
 		return nil
 	}
 	return n.c.settings().NoteStoreFailed()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"path/filepath"
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/identity"
@@ -279,10 +280,19 @@ func (l *Loader) situation() api.Situation {
 	return s
 }
 
-// checkFresh refuses to bootstrap a directory that still has snapshots or stores, even if its log is gone.
+// checkFresh refuses to bootstrap a directory that shows an earlier run, even if its log is gone.
 func (l *Loader) checkFresh() error {
 	if !l.Bootstrap {
 		return nil
+	}
+	if l.Unattended { // a bootstrap would overwrite the identity, although the log may only be unmounted
+		saved, err := identity.ReadSaved(l.DirFS(), filepath.Join(l.Dir, IdentityFile))
+		if err != nil {
+			return err
+		}
+		if saved.Confirmed {
+			return fmt.Errorf("engine: %s has belonged to the cluster with UUID %016x: %w", l.Dir, saved.UUID, wal.ErrHistory)
+		}
 	}
 	if held, err := l.hasHeldStore(); err != nil {
 		return err

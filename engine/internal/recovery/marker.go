@@ -14,7 +14,7 @@ import (
 // WriteMarker durably writes a file in the data directory that must exist even if its text cannot be stored.
 func (c *Settings) WriteMarker(name, text string) error {
 	fsys, path := c.DirFS(), filepath.Join(c.Dir, name)
-	if vfs.ReplaceSmall(fsys, path, []byte(text)) == nil {
+	if text != "" && vfs.ReplaceSmall(fsys, path, []byte(text)) == nil {
 		return nil
 	}
 	f, err := fsys.Create(path) // a full disk may still have space for an empty file

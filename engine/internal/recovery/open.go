@@ -14,7 +14,7 @@ import (
 //
 //	a log                        normal restart, with the usual checks
 //	nothing                      new or wiped; package identity finds out which before any frame is accepted
-//	snapshots or a partial log   the log was lost, so start as with Rejoin
+//	other data, but no log       the log was lost, so start as with Rejoin
 
 // ErrAlone is returned by Open when a single-node cluster is started with Config.Unattended on an empty data directory.
 // No peer exists that could tell a new node from one that has lost its data.

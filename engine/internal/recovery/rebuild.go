@@ -27,15 +27,7 @@ import (
 const storeFailedFile = "store-failed"
 
 // NoteStoreFailed makes the next start check the stores completely.
-func (c *Settings) NoteStoreFailed() error {
-	f, err := c.DirFS().Create(filepath.Join(c.Dir, storeFailedFile))
-	if errors.Is(err, fs.ErrExist) {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	return errors.Join(f.Close(), c.DirFS().SyncDir(c.Dir))
-}
+func (c *Settings) NoteStoreFailed() error { return c.WriteMarker(storeFailedFile, "") }
 
 // rebuildStores checks the stores if RebuildStore is set or one has failed. It moves a damaged store aside once the
 // directory has a snapshot to replace it.

@@ -2,9 +2,11 @@ package recovery
 
 import (
 	"errors"
+	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/internal/base/doubt"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -85,4 +87,13 @@ func TestNoVouchingForAnEmptyDirectory(t *testing.T) {
 		d.append(wire.PromiseRecord(7, g, 1, wire.NewBallot(1, 1), 0, nil))
 		d.expect(Loader{AcceptTornTail: true}, doubt.Vouched)
 	})
+}
+
+// TestMissingLogIsNoNewNode checks that an unattended node whose log is unmounted before its first snapshot keeps its
+// identity. If all nodes did otherwise, they would bootstrap an empty cluster, and later take their logs for diverged ones.
+func TestMissingLogIsNoNewNode(t *testing.T) {
+	d := twoGroups(t)
+	d.must(identity.Create(d.DirFS(), filepath.Join(d.Dir, IdentityFile), 5, 1))
+	d.loseLog()
+	d.expect(Loader{Unattended: true}, doubt.Lost)
 }
