@@ -16,10 +16,11 @@ import (
 
 // names lists the flags that a node inherits. The others describe its machine, or have only one value in a cluster that
 // nodes can join. The quota is part of the replicated state, so a node needs no copy that could become outdated.
-// --fsync is left out, because a command line without it promises full durability.
+// --fsync is left out, because a command line without it promises full durability. So is --batch-bytes, which must fit
+// the node's own memory.
 var names = []string{
 	"groups", "sm", "quorum", "lease", "store", "kv-auto-compact", "prefer", "election-timeout", "window",
-	"batch-bytes", "batch-delay", "compress", "snapshot-bytes", "retain-bytes", "segment-bytes",
+	"batch-delay", "compress", "snapshot-bytes", "retain-bytes", "segment-bytes",
 }
 
 // Flags gives access to the flags of the serve command.

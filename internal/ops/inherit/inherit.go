@@ -119,7 +119,7 @@ func (s *Start) adopt(v values, waiting error) error {
 	if v != nil {
 		s.inherited = values{}
 	}
-	reported := values{"fsync": s.flags.Get("fsync")}
+	reported := values{"fsync": s.flags.Get("fsync"), "batch-bytes": s.flags.Get("batch-bytes")}
 	for _, name := range names {
 		standard, open := s.defaults[name]
 		value := cmp.Or(v[name], standard)

@@ -91,8 +91,9 @@ Recover one node at a time. These are the common remedies:
 ADDING A NODE. Give a new node an ID that the cluster has never used, its own address in --listen, and any member's
 address in --join-via. It takes the settings that it was not given from the cluster, and asks to be added. It votes once
 it has caught up and every running voter reaches it. With --join --start auto instead, the node waits for 'paxbench
-members add'. Any member can keep --join-via for all starts, also after a lost disk or a restore. List all nodes there,
-and give the first one --start alone too: it then bootstraps only if all the others answer that they are empty.
+members add'. Where nodes can join, any member can keep --join-via for all starts, also after a lost disk or a restore.
+List all nodes there, and give the first one --start alone too: it then bootstraps only if all the others answer that
+they are empty.
 
 MOVING A NODE. If a node comes back at a new address, update its own entry in --peers, and inform the others with
 'paxbench members move'.`,
