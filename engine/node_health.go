@@ -69,7 +69,7 @@ func (n *Node) health() *health.Report {
 			r.Links[i].Origin = m.Own
 		}
 	}
-	if settings := hidden.In(&n.c).Settings; settings != nil {
+	if settings := hidden.Get(&n.c.command).Settings; settings != nil {
 		r.Settings = settings()
 	}
 	r.NoMembers = len(n.groups[0].loop.Members().Newest().Members) == 0
