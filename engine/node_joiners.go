@@ -32,8 +32,14 @@ type joiners struct {
 // probeTimeout limits each step of dialing a node to see whether it answers. It allows for one lost packet.
 const probeTimeout = 2 * time.Second
 
+// simulatedLinks is a simulator's transport, which checks a new voter's links without TCP.
+type simulatedLinks interface {
+	CheckReach(g wire.GroupID, candidate wire.NodeID, voters []wire.Member, done func(refusal string))
+}
+
 func (h groupHost) ChecksReach() bool {
-	return h.g.node.tcp != nil && h.g.node.admission.HasHandshake()
+	_, simulated := h.g.node.net.(simulatedLinks)
+	return (h.g.node.tcp != nil || simulated) && h.g.node.admission.HasHandshake()
 }
 
 func (h groupHost) CheckReach(m wire.Member, done func(refusal string)) {
@@ -43,6 +49,10 @@ func (h groupHost) CheckReach(m wire.Member, done func(refusal string)) {
 		if v.Node != n.c.Node {
 			voters = append(voters, wire.Member{Node: v.Node, Addr: h.g.addr(v.Node)})
 		}
+	}
+	if links, ok := n.net.(simulatedLinks); ok {
+		links.CheckReach(h.g.id, m.Node, voters, done)
+		return
 	}
 	h.g.spawn(func() { done(n.checkReach(m, voters)) }) // if that fails, the loop is stopping
 }

@@ -179,8 +179,12 @@ func (o *oracle) hasHad(id wire.NodeID) bool {
 func (o *oracle) checkUsedIDs(last, next *wire.Membership) {
 	for _, id := range o.w.k.IDs {
 		switch had := o.hasHad(id); {
-		case had && !next.Used(id):
+		case (had || last.Removes(id) && slices.Contains(o.cancelled, id)) && !next.Used(id):
 			o.w.fail("S13", 0, next.Slot, "node %d could become a member again: %v follows %v", id, next, last)
+		case !had && next.Removes(id) && slices.Contains(o.cancelled, id):
+			if !last.Used(id) {
+				o.w.counts["joiners cancelled"]++
+			}
 		case !had && next.Removes(id) && !o.skipsIDs:
 			o.w.fail("L8", 0, next.Slot, "node %d can never join: %v follows %v", id, next, last)
 		case !had && belongs(next, id) && id < last.Last:

@@ -53,10 +53,11 @@ type oracle struct {
 
 	inherited wire.Slot // the last slot that a recovery as a new cluster has written
 
-	requests  []*request // see openRequests
-	completed int        // index of the newest configuration whose change was reported as done
-	promoted  bool       // a read replica has become a voter
-	skipsIDs  bool       // a change was requested below level 3, so it may have used up the lower IDs
+	requests  []*request    // see openRequests
+	completed int           // index of the newest configuration whose change was reported as done
+	promoted  bool          // a read replica has become a voter
+	skipsIDs  bool          // a change was requested below level 3, so it may have used up the lower IDs
+	cancelled []wire.NodeID // the joiners that the operator has tried to remove
 }
 
 // owned identifies a ballot for which a node sent Prepare. slot is 0 if the Prepare covered all slots.

@@ -222,7 +222,7 @@ func TestChanges(t *testing.T) {
 	t.Log(total)
 	for _, name := range []string{"changes of members", "changes refused or given up",
 		"leaders that removed themselves", "nodes told that they were removed", "members that moved",
-		"read replicas added", "read replicas promoted"} {
+		"read replicas added", "read replicas promoted", "joiners cancelled"} {
 		if total[name] == 0 && seeds >= 40 {
 			t.Errorf("in %d schedules these events never occurred: %q", seeds, name)
 		}
