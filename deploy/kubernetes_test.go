@@ -27,7 +27,7 @@ func TestKubernetes(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	if out, err := exec.Command(program, "kubernetes.yaml", "kubernetes-restore.yaml").CombinedOutput(); err != nil ||
-		strings.Count(string(out), "ok: ") != 6 {
+		strings.Count(string(out), "ok: ") != 7 {
 		t.Errorf("%v\n%s", err, out)
 	}
 	text, err := os.ReadFile("kubernetes.yaml")
