@@ -63,6 +63,10 @@ func (o *oracle) checkElected(p *proc, b wire.Ballot, barrier wire.Slot) {
 	if o.w.k.Mode != paxos.ModeMulti || r.d == nil {
 		return
 	}
+	if h := r.d.Memberships(); p.lossState.rolledBack && p.lossState.unawareIn(o.g) && len(h[len(h)-1].Members) == 1 {
+		o.w.leavePromises("rollbacks to when the node was alone")
+		return
+	}
 	o.barriers[b] = barrier
 	promised := o.promisers[b]
 	if !p.lossState.unawareIn(o.g) {

@@ -401,6 +401,9 @@ func (n *nemesis) sendBogusFrame(p *proc) {
 	r.d.Turn(false)
 	r.endTurn()
 	after := r.d.Status()
+	if after.Ignored > before.Ignored { // the frame was dropped, but any turn may send a resend that was due
+		before.Resent = after.Resent
+	}
 	before.Basic, after.Basic = paxos.BasicStats{}, paxos.BasicStats{}
 	before.Fast, after.Fast = paxos.FastStats{}, paxos.FastStats{}
 	before.Ignored, after.Ignored, before.Stale, after.Stale = 0, 0, 0, 0
