@@ -176,6 +176,10 @@ func (p *proc) take(a remedy.Action, r remedy.Remedy) bool {
 			p.crash(false)
 			p.restartWithin(50 * time.Millisecond)
 		}
+	case remedy.RemoveMarker:
+		if !p.removeHome() {
+			return false
+		}
 	case remedy.JoinAsNew, remedy.StartEmpty:
 		if p.mayVote() && (!w.k.Standing || w.upgrading()) {
 			return false // its damaged log has forgotten a promotion, and without the handshake it would vote as a new node
@@ -187,6 +191,26 @@ func (p *proc) take(a remedy.Action, r remedy.Remedy) bool {
 		return false
 	}
 	w.note(p.id, 0, "remedy", uint64(a), 0, 0)
+	return true
+}
+
+// removeHome restarts a waiting node without the sign of a copy, and reports whether it has. It does so only beside a
+// damaged node, which cannot confirm the copy. Any other move must end without an operator.
+func (p *proc) removeHome() bool {
+	damaged := func(q *proc) bool {
+		if q.d == nil {
+			return false
+		}
+		st := q.reps[0].d.Status()
+		return st.Suspect != "" && !st.TornTail
+	}
+	waits := p.d != nil && p.disk.isCopy && p.uptime() > p.w.tornTailWait()
+	if !waits || !p.w.nemesis.over || !slices.ContainsFunc(p.w.procs, damaged) {
+		return false
+	}
+	p.crash(false)
+	p.disk.isCopy = false
+	p.restartWithin(50 * time.Millisecond)
 	return true
 }
 
