@@ -86,3 +86,25 @@ func TestCarry(t *testing.T) {
 		t.Errorf("%v, %v", v, err)
 	}
 }
+
+// TestDroppedLeaseStaysOff checks that a joined node keeps only a lease that it has inherited. If it kept one that it was
+// given, its peers would refuse it once the flag is dropped everywhere.
+func TestDroppedLeaseStaysOff(t *testing.T) {
+	log := slog.New(slog.DiscardHandler)
+	dir := t.TempDir()
+	n, err := engine.Open(engine.Config{Node: 2, Cluster: 7, Dir: dir, Join: true, Bootstrap: true,
+		Listener: testcluster.Listen(t), Logger: log, SegmentBytes: 1 << 20,
+		NewStateMachine: func(wire.GroupID) engine.StateMachine { return kv.New() }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+	for want, saved := range map[string]values{"0s": {}, "2s": {"lease": "2s"}} {
+		flags := storeGiven{}
+		s := &Start{given: nodeconfig.NodeConfig{Dir: dir}, flags: flags, log: log,
+			defaults: values{"lease": "0s"}, recorded: values{"lease": "2s"}}
+		if err := s.resume(saved); err != nil || flags["lease"] != want {
+			t.Errorf("with %v inherited, the lease is %q: %v", saved, flags["lease"], err)
+		}
+	}
+}

@@ -96,8 +96,8 @@ func (s *Start) resume(saved values) error {
 	v := values{}
 	v.fill(s.recorded)
 	v.fill(saved)
-	if saved == nil && engine.HasJoined(s.given.Dir) {
-		delete(v, "lease") // a node that has joined under v0.6.0 turns leases off by dropping the flag
+	if saved["lease"] == "" && engine.HasJoined(s.given.Dir) {
+		delete(v, "lease") // a node that has joined with the flag turns leases off by dropping it
 	}
 	err := s.adopt(v, nil)
 	if saved == nil && len(s.inherited) == 0 {
