@@ -469,3 +469,19 @@ func TestAuxiliaryAnswersBelowTheLevel(t *testing.T) {
 	request := wire.Message{From: 1, Slot: 1, Incarnations: bestEffortStamp(1, counterUnit)}
 	expect(t, "skips trimmed slots for an auxiliary that is the first node", r.recovery.skipsTrimmed(&request), true)
 }
+
+// TestConditionsAfterTheRequest checks what raises, restarts or prolongs a recovery whose request has been sent.
+func TestConditionsAfterTheRequest(t *testing.T) {
+	_, rc := requesting(t, "nodes=3", 1, doubt.SawUnfinished)
+	rc.onOwnIncarnation(rc.state.attempt^1, &wire.Message{Kind: wire.KindHealReply})
+	expect(t, "another log has used our counter", rc.state.verdict, doubt.Damaged)
+	expect(t, "the counter of the new poll", rc.state.poll.counter, 0)
+
+	r, rc := requesting(t, "nodes=3; join", 4, doubt.SawMove)
+	r.now += tornTailWait * r.election.ticks()
+	expect(t, "a moved joiner goes on without a leader", rc.waitedEnough(), false)
+	r.members.voters = 0
+	r.election.leader = 1
+	rc.askAgain()
+	expect(t, "requests to the leader alone", sent(r, wire.KindHealRequest), 1)
+}

@@ -74,3 +74,12 @@ func TestRecoveryContinuesTheCount(t *testing.T) {
 		"same count":   told(2),
 	})
 }
+
+// TestOnlyARecoverySucceeds checks that restarts alone do not put a directory ahead of another.
+func TestOnlyARecoverySucceeds(t *testing.T) {
+	for count, want := range map[uint64]bool{900: false, startsSkipped: true} {
+		if got := (Start{Count: count}).Succeeds(Start{Count: 2}); got != want {
+			t.Errorf("count %d: got %v", count, got)
+		}
+	}
+}

@@ -51,3 +51,10 @@ func TestBestEffort(t *testing.T) {
 		}
 	}
 }
+
+// TestIf checks that a finding counts only if it was made.
+func TestIf(t *testing.T) {
+	if got := SawCopy.If(true) | SawLoss.If(false); got != SawCopy {
+		t.Errorf("got %010b", got)
+	}
+}
