@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/internal/fault"
 	"github.com/paxbench/paxbench/bench/internal/own"
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
@@ -64,7 +65,8 @@ type Config struct {
 	Network proxy.Network
 	// Leader, if set, is the node that leads all groups. It applies only to mode multi.
 	Leader int
-	// SyncTime, if set, is the least time that a sync of a node's log or snapshot takes, as on a slower disk.
+	// SyncTime, if set, is added to each sync of a node, as on a slower disk. That needs seccomp. Without it, only this
+	// engine can be measured, and SyncTime is the least time that a sync of its log or snapshot takes.
 	SyncTime time.Duration
 
 	// System is the system under test: "" or Own for this engine, and otherwise the name of another system or the path
@@ -79,7 +81,7 @@ type Config struct {
 	SSH              []string
 	HostDir          string
 	// Isolate injects network faults with network namespaces and packet filters instead of proxies. Runs of other
-	// systems and on other hosts always do, unless Network is set.
+	// systems and on other hosts do by default, unless Network is set or a fault on this machine needs proxies.
 	Isolate bool
 
 	// Targets and ClusterID identify the remote cluster.
@@ -164,7 +166,13 @@ func (c *Config) leader() int {
 
 // filters reports whether network faults are injected with packet filters.
 func (c *Config) filters() bool {
-	return cluster.NeedNetwork(c.Faults) && !c.Network.Shaped() && (c.Isolate || c.foreign() || len(c.Hosts) > 0)
+	if !cluster.NeedNetwork(c.Faults) || c.Network.Shaped() {
+		return false
+	}
+	if c.Isolate || len(c.Hosts) > 0 {
+		return true
+	}
+	return c.foreign() && !fault.NeedProxies(c.Faults)
 }
 
 // fillDefaults fills in unset fields of a validated Config. Both Run and OpenTestbed use it.

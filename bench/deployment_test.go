@@ -58,7 +58,7 @@ func TestDeploymentRefused(t *testing.T) {
 		"as in 1-2=20ms":    func(c *Config) { c.Network.Regions = "1-2=20" },
 		"--leader 4":        func(c *Config) { c.Leader = 4 },
 		"equally close":     func(c *Config) { c.Load.Places = []int{1} },
-		"--sync-time":       func(c *Config) { c.SyncTime, c.System = time.Millisecond, "etcd" },
+		"--sync-time":       func(c *Config) { c.SyncTime, c.Cluster = time.Millisecond, Remote },
 		"replaces one node": func(c *Config) { c.Faults = []cluster.Fault{{Kind: "replace", Target: "all"}} },
 		"cannot change": func(c *Config) {
 			c.Faults, c.Engine.Mode = []cluster.Fault{{Kind: "replace", Target: "leader"}}, "fast"

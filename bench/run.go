@@ -50,14 +50,14 @@ func (c Config) subject() (*runner.Config, runner.Subject) {
 		Generators: c.Generators, Faults: c.Faults, Hosts: c.Hosts, LoadHosts: c.LoadHosts, SSH: c.SSH,
 		HostDir: c.HostDir, Filter: c.filters(), Binary: c.Binary, DataDir: c.DataDir, KeepData: c.KeepData,
 		Syncs: c.foreign() || c.Engine.Fsync != "never", AllowMemory: c.AllowMemory, NoProbe: c.NoProbe,
-		QuietHosts: c.QuietHosts, Network: c.Network,
+		QuietHosts: c.QuietHosts, Network: c.Network, SyncTime: c.SyncTime,
 		Stop: c.Stop, Enough: c.Enough, Log: c.log, Debug: c.debug, Progress: c.Progress, Probe: c.probe,
 	}
 	oc := &own.Config{
 		Config: rc, Engine: c.Engine, Procs: c.Procs, Fill: c.Fill, Targets: c.Targets, ClusterID: c.ClusterID,
 		TLS: c.TLS, Encrypt: c.Encrypt, History: c.History, NodeBinary: c.NodeBinary, ProfileDir: c.ProfileDir,
 		Unwritten: c.unwritten, Hooks: c.hooks, ServeBinary: c.ServeBinary, FillBytes: c.fillBytesMax(),
-		Workload: c.workloadProgram(), SyncTime: c.SyncTime, Leader: c.leader(),
+		Workload: c.workloadProgram(), Leader: c.leader(),
 	}
 	rc.Record = func(r *result.Config) {
 		c.Nodes, c.Load, c.Engine = rc.Nodes, rc.Load, oc.Engine // a running cluster reveals these

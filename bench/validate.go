@@ -98,7 +98,7 @@ func (c *Config) validateSite(bad func(wrong bool, format string, args ...any)) 
 	bad(c.ProfileDir != "" && (elsewhere || c.filters() || c.foreign()),
 		"--profile works only for this engine on this machine, without --isolate")
 	bad(c.filters() && fault.NeedProxies(c.Faults),
-		"--fault: with --system, --hosts or --isolate, a packet filter cuts links in both directions; "+
+		"--fault: with --hosts or --isolate, a packet filter cuts links in both directions; "+
 			"use partition or clients, without how= or dir=")
 	bad(!c.foreign() && len(c.SystemOptions) > 0,
 		"--system-option is for other systems; set this engine's options with their own flags, such as --fsync")
@@ -120,9 +120,10 @@ func (c *Config) validateSite(bad func(wrong bool, format string, args ...any)) 
 func (c *Config) validateDeployment(bad func(wrong bool, format string, args ...any)) {
 	places, replaces := c.Load.Places, fault.Replacements(c.Faults) > 0
 	bad((c.foreign() || c.Cluster == Remote) &&
-		(c.SyncTime != 0 || c.Leader != 0 || c.Network.Regions != "" || len(places) > 0 || replaces),
-		"--sync-time, --regions, --clients-at, --leader and --fault replace need a cluster of paxbench's own engine that the "+
+		(c.Leader != 0 || c.Network.Regions != "" || len(places) > 0 || replaces),
+		"--regions, --clients-at, --leader and --fault replace need a cluster of paxbench's own engine that the "+
 			"run starts")
+	bad(c.SyncTime != 0 && c.Cluster == Remote, "--sync-time needs a cluster that the run starts; use paxbench run")
 	bad(c.SyncTime < 0, "--sync-time cannot be negative")
 	err := c.Network.CheckRegions(c.Nodes)
 	bad(err != nil, "--regions: %v", err)

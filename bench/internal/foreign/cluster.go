@@ -37,7 +37,7 @@ type cluster struct {
 	local, remote *controller // on this machine, and where the nodes can be reached
 	question      Question
 	nodes         []*node
-	mesh          *proxy.Mesh // nil unless the network is shaped
+	mesh          *proxy.Mesh // nil unless the network is shaped, or a fault needs proxies
 
 	failed chan error // has room for one error
 	// faulted is set by the first fault on a process. From then on, a node that exits is a finding of the run, such as
@@ -75,7 +75,7 @@ func (c *cluster) start(ctx context.Context, run *runner.Config, places []host.P
 		c.question.Cluster.Nodes = append(c.question.Cluster.Nodes, addrs)
 		c.nodes = append(c.nodes, &node{cluster: c, index: i, place: place})
 	}
-	if run.Network.Shaped() {
+	if run.Network.Shaped() || run.ProxyFaults() {
 		if err := c.shape(run.Network, run.Load.Seed); err != nil {
 			return err
 		}
@@ -225,7 +225,7 @@ func (n *node) Start(ctx context.Context) error {
 	run := n.starts + 1
 	d, err := host.StartDaemon(ctx, h, fmt.Sprintf("%s node %d", q.System, n.index+1), host.Command{
 		Path: command.Args[0], Args: command.Args, Env: command.Env, CleanEnv: command.CleanEnv,
-		Log: n.place.Log, LogOutput: true,
+		Log: n.place.Log, LogOutput: true, Node: true,
 	}, func(err error) { n.exited(run, err) })
 	if err != nil {
 		if program := command.Args[0]; !strings.Contains(program, "/") {

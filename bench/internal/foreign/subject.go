@@ -85,6 +85,10 @@ func (s *subject) Check(ctx context.Context, site *host.Site) (err error) {
 	if err := checkLoad(&s.run.Load); err != nil {
 		return err
 	}
+	if err := s.run.NoSeccomp; err != nil {
+		return fmt.Errorf("--sync-time: %w; use Linux 5.19 or later, outside any sandbox that intercepts system calls, "+
+			"or leave out --sync-time and put --data-dir on a slower disk", err)
+	}
 	c, q := &s.cluster, &s.cluster.question
 	if s.adapter, q.System, err = findAdapter(s.config.System); err != nil {
 		return err
@@ -101,9 +105,10 @@ func (s *subject) Check(ctx context.Context, site *host.Site) (err error) {
 	if s.setup, err = ask[Setup](ctx, c.local, "Setup", *q, reachLimit); err != nil {
 		return err
 	}
-	if s.run.Network.Shaped() && (!s.setup.Advertises || runtime.GOOS != "linux") {
-		return errors.New("--link-bandwidth and --link-rtt need Linux, and an adapter that sets Info.Advertises; " +
-			"rebuild the adapter, or see docs/benchmark/adapters.md")
+	proxied := s.run.Network.Shaped() || s.run.ProxyFaults()
+	if proxied && (!s.setup.Advertises || runtime.GOOS != "linux") {
+		return errors.New("--link-bandwidth, --link-rtt and faults such as slow-link need Linux, and an adapter that " +
+			"sets Info.Advertises; rebuild the adapter, or see docs/benchmark/adapters.md")
 	}
 	if l := &s.run.Load; l.YCSB != "" && !s.setup.YCSB {
 		return errors.New("the adapter's build does not know --workload; rebuild it")
@@ -209,6 +214,7 @@ func (s *subject) converge(ctx context.Context) error {
 
 func (s *subject) Failed() <-chan error { return s.cluster.failed }
 func (s *subject) Nodes() fault.Cluster { return &s.cluster }
+func (s *subject) Durable() bool        { return s.description.Durable }
 
 func (s *subject) Connect(ctx context.Context) (_ runner.Clients, err error) {
 	q := &s.cluster.question

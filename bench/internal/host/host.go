@@ -52,6 +52,8 @@ type Command struct {
 	Log string
 	// LogOutput appends standard output to Log too. Process.Out must not be used then.
 	LogOutput bool
+	// Node marks a node of the system under test, to which Site.DelaySyncs applies.
+	Node bool
 
 	Scope  child.Scope // the default includes the process's own children
 	Spaces spaces      // the new namespaces of an agent

@@ -11,8 +11,10 @@ import (
 	"os/exec"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/paxbench/paxbench/bench/env"
+	"github.com/paxbench/paxbench/bench/internal/slowsync"
 	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/internal/base/child"
 )
@@ -24,6 +26,8 @@ type Local struct {
 	mu    sync.Mutex
 	ports []*Port
 	nodes []Process // the processes that have a log, including some that have exited
+
+	disk atomic.Pointer[slowsync.Disk] // nil unless the nodes' syncs are intercepted
 }
 
 // NewLocal returns this machine as a host whose files go to dir. Close releases its ports.
@@ -69,8 +73,9 @@ func (l *Local) ReservePort(context.Context) (string, error) {
 	return port.Addr, nil
 }
 
-// Close releases the reserved ports. It is safe to call more than once.
+// Close releases the reserved ports, and stops intercepting syncs. It is safe to call more than once.
 func (l *Local) Close() {
+	l.closeDisk()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, port := range l.ports {
@@ -79,7 +84,11 @@ func (l *Local) Close() {
 }
 
 func (l *Local) Start(_ context.Context, c Command) (Process, error) {
-	p, err := startLocal(c)
+	var prepare func() error
+	if disk := l.disk.Load(); disk != nil && c.Node {
+		prepare = disk.Attach
+	}
+	p, err := startLocal(c, prepare)
 	if err == nil && c.Log != "" {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -96,7 +105,7 @@ func (l *Local) Nodes() []Process {
 	return slices.Clone(l.nodes)
 }
 
-func startLocal(c Command) (Process, error) {
+func startLocal(c Command, prepare func() error) (Process, error) {
 	cmd, environ := exec.Command(cmp.Or(c.Path, SelfBinary)), child.Env
 	if err := c.Spaces.apply(cmd); err != nil {
 		return nil, err
@@ -116,7 +125,7 @@ func startLocal(c Command) (Process, error) {
 	if c.LogOutput {
 		cmd.Stdout = cmd.Stderr
 	}
-	p, err := child.StartPiped(cmd, c.Scope)
+	p, err := child.StartPrepared(cmd, c.Scope, prepare)
 	if err != nil {
 		return nil, err
 	}

@@ -27,7 +27,7 @@ var opStart = define("start", func(a *agent, q Command, s *stream) (started, err
 	if a.finished {
 		return started{}, errFinished
 	}
-	p, err := startLocal(q)
+	p, err := a.local.Start(context.Background(), q)
 	if errors.Is(err, exec.ErrNotFound) {
 		return started{}, fmt.Errorf("%s is not in PATH (%s); install it on this host", q.Path, os.Getenv("PATH"))
 	} else if err != nil {

@@ -32,7 +32,6 @@ type Config struct {
 	*runner.Config
 	Engine      nodeconfig.Settings
 	Procs       int
-	SyncTime    time.Duration
 	Leader      int
 	Fill        string
 	FillBytes   float64 // the largest store that FillAuto fills
@@ -126,8 +125,8 @@ func (r *Subject) Start(ctx context.Context, site *host.Site) (err error) {
 		Nodes: c.Nodes, Dir: filepath.Join(c.Dir, runner.ClusterDir), InProcess: c.InProcess,
 		Binary: cmp.Or(c.ServeBinary, c.Binary), Links: c.Network, NullLoad: r.program == nil,
 		NodeBinary: c.NodeBinary, Settings: c.Engine, Procs: c.Procs, Pprof: c.ProfileDir != "", Encrypt: c.Encrypt,
-		Network: c.proxied(), Disks: fault.NeedDisk(c.Faults) || tears || c.SyncTime > 0, Tears: tears,
-		SyncTime: c.SyncTime, Prefer: wire.NodeID(c.Leader), Placed: len(c.Load.Places) > 0,
+		Network: c.ProxyFaults(), Disks: fault.NeedDisk(c.Faults) || tears || c.engineSyncTime() > 0, Tears: tears,
+		SyncTime: c.engineSyncTime(), Prefer: wire.NodeID(c.Leader), Placed: len(c.Load.Places) > 0,
 		Replacements: fault.Replacements(c.Faults),
 	}, site)
 	if err != nil {
@@ -154,8 +153,16 @@ func (r *Subject) Start(ctx context.Context, site *host.Site) (err error) {
 	return nil
 }
 
-// proxied reports whether network faults are injected by proxies.
-func (c *Config) proxied() bool { return fault.NeedNetwork(c.Faults) && !c.Filter }
+// engineSyncTime returns SyncTime if the nodes must apply it themselves, and otherwise 0.
+func (c *Config) engineSyncTime() time.Duration {
+	if c.NoSeccomp == nil {
+		return 0
+	}
+	return c.SyncTime
+}
+
+// Durable implements runner.Subject.
+func (r *Subject) Durable() bool { return r.describe().Durable }
 
 // Failed implements runner.Subject.
 func (r *Subject) Failed() <-chan error {

@@ -32,10 +32,10 @@ func (r *Subject) Report(out *result.Result) {
 		}
 	}
 	out.ClientRoundTrip = r.clientTrip(out)
-	if c.SyncTime > 0 && (c.Engine.Store != "" || c.NodeBinary != "") {
+	if c.engineSyncTime() > 0 && (c.Engine.Store != "" || c.NodeBinary != "") {
 		runner.Note(out, "--sync-time slowed the log and the snapshots, but not the files of the state machine")
 	}
-	if p50 := out.Limits.FsyncP50; c.SyncTime > 0 && p50 > int64(c.SyncTime) {
+	if p50 := out.Limits.FsyncP50; c.engineSyncTime() > 0 && p50 > int64(c.SyncTime) {
 		runner.Note(out, "this disk's own syncs take %s, which is more than --sync-time", result.Duration(p50))
 	}
 	if s := &r.spent; s.answerNanos > 0 {
@@ -186,7 +186,7 @@ func (r *Subject) assess(out *result.Result) {
 			note("the run shares a cgroup's memory limit, so each node had a GOMEMLIMIT of %s", result.Bytes(float64(share)))
 		}
 	}
-	if r.config.proxied() {
+	if r.config.ProxyFaults() {
 		note("all links went through proxies in the generator's process to inject network faults, which adds latency")
 	}
 }

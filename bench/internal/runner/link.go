@@ -13,8 +13,8 @@ import (
 	"github.com/paxbench/paxbench/internal/base/await"
 )
 
-// runLoad runs one load. On a shaped network, it also measures the busiest link and the round trip.
-func (r *Session) runLoad(ctx context.Context, l load.Config) (*load.Result, error) {
+// runOverLinks runs one load. On a shaped network, it also measures the busiest link and the round trip.
+func (r *Session) runOverLinks(ctx context.Context, l load.Config) (*load.Result, error) {
 	if !r.config.Network.Shaped() || r.config.Nodes == 1 {
 		return r.clients.Run(ctx, l)
 	}

@@ -33,6 +33,7 @@ func (r *Session) result() *result.Result {
 	}
 	r.assessCPU(out)
 	r.subject.Report(out)
+	r.reportDelay(out)
 	r.addChecks(&out.Safety)
 	r.assessDisk(out)
 	noteUnmeasured(out)

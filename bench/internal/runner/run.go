@@ -15,6 +15,7 @@ import (
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/internal/fault"
 	"github.com/paxbench/paxbench/bench/internal/host"
+	"github.com/paxbench/paxbench/bench/internal/slowsync"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 )
@@ -37,11 +38,12 @@ type Session struct {
 
 	loaded     *load.Result
 	window     window
-	system     *result.System // set by Audit
-	slices     int            // number of slices run so far
-	paused     atomic.Bool    // see Pause
-	refused    bool           // Checker.Check failed, so there is nothing to keep
-	unfinished string         // why the audit was cut short, if it was
+	delayed    slowsync.Counts // up to the end of the latest load
+	system     *result.System  // set by Audit
+	slices     int             // number of slices run so far
+	paused     atomic.Bool     // see Pause
+	refused    bool            // Checker.Check failed, so there is nothing to keep
+	unfinished string          // why the audit was cut short, if it was
 }
 
 // Run performs one benchmark run. It returns an error if there is no result; a safety violation is reported in the
@@ -92,6 +94,7 @@ func (r *Session) all(user context.Context) (*result.Result, error) {
 	defer release()
 	err := r.drive(ctx)
 	if err == nil {
+		r.endDelay(ctx)
 		err = r.subject.Audit(ctx, r.loaded)
 	}
 	if err != nil {
@@ -184,6 +187,7 @@ func (r *Session) prepare(ctx context.Context) (err error) {
 	if err := r.openSite(ctx); err != nil {
 		return err
 	}
+	r.interceptSyncs(ctx)
 	if checker, ok := r.subject.(Checker); ok {
 		if err := checker.Check(ctx, r.site); err != nil {
 			r.refused = true

@@ -84,11 +84,13 @@ func (r *Session) Audit(ctx context.Context) (*result.Safety, error) {
 		return &out.Safety, nil
 	}
 	r.clients = nil
+	r.endDelay(ctx)
 	if err := r.subject.Audit(ctx, r.loaded); err != nil {
 		return nil, err
 	}
 	r.config.Record(&out.Config)
 	r.subject.Report(out)
+	r.reportDelay(out)
 	r.addChecks(&out.Safety)
 	if r.system = out.System; out.Safety.Apart != "" && out.Safety.Verdict != result.Violated {
 		return nil, errors.New("bench: " + out.Safety.Apart)

@@ -23,6 +23,8 @@ type Subject interface {
 	Failed() <-chan error
 	// Nodes returns the handle through which faults are injected. It is called only for a cluster that Start started.
 	Nodes() fault.Cluster
+	// Durable reports whether that cluster promises to sync each write before it acknowledges it.
+	Durable() bool
 
 	// Connect prepares the store and opens the load's clients, usually with StartGenerators. The runner never closes
 	// them: Audit and Close do.
@@ -58,6 +60,7 @@ type Config struct {
 	Generators int
 	Faults     []fault.Fault
 	Network    proxy.Network // if it is shaped, Subject.Nodes must be a fault.Proxied with a mesh
+	SyncTime   time.Duration
 
 	Hosts, LoadHosts, SSH []string
 	HostDir               string
@@ -83,6 +86,8 @@ type Config struct {
 	// The runner sets these before Subject.Start.
 	Dir    string // the run's own directory on this machine
 	Sliced bool   // the cluster is measured in several loads
+	// NoSeccomp is why the runner cannot apply SyncTime, or nil. The subject must then apply it, or fail its Check.
+	NoSeccomp error
 
 	// KeepDir keeps Dir, but not the nodes' data in it. Subject.Close sets it if Dir holds a file that the user needs.
 	KeepDir bool
@@ -94,6 +99,9 @@ type Config struct {
 func (c *Config) ManyClocks() bool {
 	return len(c.LoadHosts) > 0 && max(c.Generators, len(c.LoadHosts)) > 1
 }
+
+// ProxyFaults reports whether the run has network faults that proxies inject.
+func (c *Config) ProxyFaults() bool { return fault.NeedNetwork(c.Faults) && !c.Filter }
 
 // Checker is a Subject that needs programs which may be missing.
 type Checker interface {

@@ -67,20 +67,26 @@ func Tie(cmd *exec.Cmd, scope Scope) {
 }
 
 // Start starts cmd.
-func Start(cmd *exec.Cmd, scope Scope) (*Process, error) {
+func Start(cmd *exec.Cmd, scope Scope) (*Process, error) { return start(cmd, scope, nil) }
+
+func start(cmd *exec.Cmd, scope Scope, prepare func() error) (*Process, error) {
 	Tie(cmd, scope)
 	p := &Process{cmd: cmd, scope: scope, exited: make(chan struct{}), detached: map[int]*os.Process{}}
 	started := make(chan error)
-	go p.supervise(started)
+	go p.supervise(prepare, started)
 	if err := <-started; err != nil {
 		return nil, fmt.Errorf("start %s: %w", cmd.Path, err)
 	}
 	return p, nil
 }
 
-func (p *Process) supervise(started chan<- error) {
+func (p *Process) supervise(prepare func() error, started chan<- error) {
 	runtime.LockOSThread() // the child dies with this thread
-	defer runtime.UnlockOSThread()
+	if prepare == nil {
+		defer runtime.UnlockOSThread()
+	} else if err := prepare(); err != nil {
+		p.cmd.Err = err // Start returns it, and closes the pipes
+	}
 	if p.scope == Tree {
 		// If this process is killed, the kernel kills only the child. A guard therefore leads the child's process group,
 		// except on a system without a shell.
@@ -104,7 +110,11 @@ func (p *Process) supervise(started chan<- error) {
 
 // StartPiped is like Start, but connects In to the child's standard input, and Out to its standard output. Out is empty
 // if cmd.Stdout is already set.
-func StartPiped(cmd *exec.Cmd, scope Scope) (*Process, error) {
+func StartPiped(cmd *exec.Cmd, scope Scope) (*Process, error) { return StartPrepared(cmd, scope, nil) }
+
+// StartPrepared is like StartPiped. Unless prepare is nil, it first calls it on the thread that starts the child, which
+// inherits that thread's state. No other goroutine runs on the thread afterwards.
+func StartPrepared(cmd *exec.Cmd, scope Scope, prepare func() error) (*Process, error) {
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err
@@ -117,7 +127,7 @@ func StartPiped(cmd *exec.Cmd, scope Scope) (*Process, error) {
 	if cmd.Stdout == nil {
 		cmd.Stdout = theirs
 	}
-	p, err := Start(cmd, scope)
+	p, err := start(cmd, scope, prepare)
 	if err != nil {
 		return nil, errors.Join(err, out.Close())
 	}
@@ -207,11 +217,22 @@ func (p *Process) findDetached(pid int) {
 func (p *Process) Unreachable() (ids []int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for queue := []int{p.PID()}; len(queue) > 0 && !p.reaped; queue = queue[1:] {
-		if IsUnreachable(queue[0]) {
-			ids = append(ids, queue[0])
+	if p.reaped {
+		return nil
+	}
+	for _, id := range Family(p.PID()) {
+		if IsUnreachable(id) {
+			ids = append(ids, id)
 		}
-		queue = append(queue, childrenOf(queue[0])...)
+	}
+	return ids
+}
+
+// Family returns pid and, on Linux, its descendants.
+func Family(pid int) []int {
+	ids := []int{pid}
+	for i := 0; i < len(ids); i++ {
+		ids = append(ids, childrenOf(ids[i])...)
 	}
 	return ids
 }

@@ -126,7 +126,7 @@ func runTable(c *bench.Config) setting.Table {
 			Usage:   "node that leads all groups; 0 leaves it to the election"},
 		{Name: "sync-time", Value: &c.SyncTime, Record: "extra.sync_time",
 			Range: setting.Between(0, 10*time.Second, "1ms to 5ms is typical of a cloud disk"),
-			Usage: "least time that each sync of the log takes, as on a slower disk; 0s for this disk's own"},
+			Usage: "time added to each sync of a node, as on a slower disk; 0s for this disk's own"},
 	}), engine, setting.In(setting.Cluster, setting.Table{
 		{Name: "node-binary", Value: &c.NodeBinary, Kind: setting.File, UserOnly: true,
 			Usage: "run the nodes with this program, which has its own state machine (see package bench/custom); " +
