@@ -21,7 +21,7 @@ ONLY        ?= .
 ROUNDS      ?= 5
 RESULTFLAGS ?=
 SYSTEMFLAGS ?=
-CONDITIONS  := systems-one-region.json systems-across-regions.json
+CONDITIONS  := systems-one-region.json systems-cloud.json systems-across-regions.json
 WORK        := .results/$(shell git rev-parse --short HEAD 2>/dev/null || echo tree)
 SIMFLAGS    ?=
 SEEDS       ?= 10000
@@ -261,7 +261,7 @@ PUBLISHED_PEERS := --cells do:16:1,do:16:256,block:16:16384,read:16:1,read:16:25
   --engines paxbench,etcd-raft,etcd-raft-3.7,hashicorp-raft,dragonboat,dragonboat-pebble
 
 # -j1 keeps the measurements from disturbing each other.
-results: ## record everything that is published, about 85 minutes; needs root and 'make systems'; see results/README.md
+results: ## record everything that is published, about 95 minutes; needs root and 'make systems'; see results/README.md
 	$(MAKE) -j1 $(WORK)/paxbench $(WORK)/peers.json $(WORK)/systems.json $(CONDITIONS:%=$(WORK)/%) $(WORK)/systems-filled.json \
 	  peers results-systems results-conditions results-filled results-own PEERFLAGS='$(PUBLISHED_PEERS) $(PEERFLAGS)'
 
@@ -272,8 +272,9 @@ results-own: $(WORK)/paxbench $(WORK)/example.json ## record results/experiments
 results-systems: $(WORK)/systems.json ## record the comparison with etcd, NATS and ZooKeeper on this machine, about 32 minutes; needs root and 'make systems' (ROUNDS=5, SYSTEMFLAGS=more flags)
 	$(call publish,systems.json,$(WITHOUT_LOGS))
 
-results-conditions: $(CONDITIONS:%=$(WORK)/%) ## record that comparison in one region and across regions, about 19 minutes; needs 'make systems' (ROUNDS=5, SYSTEMFLAGS=more flags)
+results-conditions: $(CONDITIONS:%=$(WORK)/%) ## record that comparison in one region, in a cloud and across regions, about 29 minutes; needs 'make systems' (ROUNDS=5, SYSTEMFLAGS=more flags)
 	$(call publish,systems-one-region.json,$(WITHOUT_LOGS))
+	$(call publish,systems-cloud.json,$(WITHOUT_LOGS))
 	$(call publish,systems-across-regions.json,$(WITHOUT_LOGS))
 
 results-filled: $(WORK)/systems-filled.json ## record that comparison with 2 GB in the store, about 17 minutes; needs root, 'make systems', 22 GB of memory and 50 GB of disk (ROUNDS=5, SYSTEMFLAGS=more flags)
@@ -287,6 +288,7 @@ SHOWN = case $$? in 1|6) [ -f $@.new ];; *) rm -f $@.new; false;; esac
 
 $(WORK)/systems.json: CONDITION = --variants reads,packed --long 2m --faults kill,stall-disk --down 15s
 $(WORK)/systems-one-region.json: CONDITION = --parts latency --variants none --link-rtt 1ms --link-bandwidth 1Gbit
+$(WORK)/systems-cloud.json: CONDITION = --parts latency --variants none --link-rtt 2ms --sync-time 1ms --open-rate 500
 $(WORK)/systems-across-regions.json: CONDITION = --parts latency --variants none --link-rtt 50ms --link-bandwidth 100Mbit
 $(WORK)/systems.json $(CONDITIONS:%=$(WORK)/%): | $(WORK)/paxbench
 	$(WORK)/paxbench systems --rounds $(ROUNDS) --inflight 1,64 --large-values 16KiB --slice 3s $(CONDITION) \

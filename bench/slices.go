@@ -121,11 +121,27 @@ func (b *Testbed) SliceOf(ctx context.Context, inflight int, length time.Duratio
 func (b *Testbed) Measure(ctx context.Context, clients, inflight int, reads float64,
 	length time.Duration) (*result.Result, error) {
 	l := b.config.Load
+	l.Reads = reads
+	return b.measure(ctx, l, clients, inflight, length)
+}
+
+// MeasureRate is like Measure for an open loop, in which rate writes per second arrive at random. inflight is a limit.
+func (b *Testbed) MeasureRate(ctx context.Context, clients, inflight int, rate float64,
+	length time.Duration) (*result.Result, error) {
+	l := b.config.Load
+	l.Reads = 0
+	l.Rate = rate
+	l.Arrival = load.Poisson
+	return b.measure(ctx, l, clients, inflight, length)
+}
+
+func (b *Testbed) measure(ctx context.Context, l load.Config, clients, inflight int,
+	length time.Duration) (*result.Result, error) {
 	if clients < max(b.config.Generators, len(b.config.LoadHosts), 1) || clients > l.Clients {
 		return nil, fmt.Errorf("bench: a slice needs one client for each generator, and at most %d; got %d", l.Clients,
 			clients)
 	}
-	l.Clients, l.Inflight, l.Reads, l.Duration, l.Values.Sizes = clients, inflight, reads, length, *b.sizes
+	l.Clients, l.Inflight, l.Duration, l.Values.Sizes = clients, inflight, length, *b.sizes
 	return b.session.AssessedSlice(ctx, l, load.Limits{Samples: SliceSamplesMin})
 }
 

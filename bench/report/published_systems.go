@@ -31,7 +31,7 @@ const thisMachine = "This machine"
 
 // systemsFile matches the names of the published comparisons. A name gives the condition. A file such as
 // systems-10ms.json was measured on the hosts of bench/lab.sh, with that delay between them.
-var systemsFile = regexp.MustCompile(`^systems(?:-(one-region|across-regions|\d+ms))?\.json$`)
+var systemsFile = regexp.MustCompile(`^systems(?:-(one-region|cloud|across-regions|\d+ms))?\.json$`)
 
 // readSystems returns the published comparisons, ordered by their delay.
 func readSystems(dir fs.FS) (all []publishedSystems, err error) {
@@ -98,6 +98,9 @@ func (r publishedSystems) rows(first bool) (all []systemsRow) {
 		switch common := plain || l.Variant == systems.Large; {
 		case l.Outstanding == 1: // its throughput would be the same figure again
 			figure("median latency", p50, common, plain && first)
+		case l.Variant == systems.Open: // its throughput is given
+			figure("median latency", p50, true, true)
+			figure("p99", p99, true, false)
 		case l.Variant == systems.Reads:
 			figure("operations/s", ops, false, false)
 		default:
@@ -144,6 +147,9 @@ func (p *Published) systemsTable(named bool, keep func(systemsRow) bool) (t tabl
 		cells := []string{"", w.label}
 		if links, _, _ := strings.Cut(w.of.Config.Network(), ";"); w.of.file != last {
 			cells[0], last = w.of.condition+strings.TrimPrefix(links, "links between nodes"), w.of.file
+			if delay := w.of.Config.Extra["sync_time"]; delay != "" {
+				cells[0] += ", " + delay + " added to each sync"
+			}
 		}
 		for _, name := range names {
 			text := w.cell(name).Format(w.key)
@@ -216,13 +222,17 @@ func (r publishedSystems) measuredLinks() string {
 		}
 		return fmt.Sprintf("%s %s to %s", table.Escape(name), result.Duration(least), result.Duration(most))
 	})
-	return fmt.Sprintf("  - Measured round trips: %s.\n  - Links were up to %s full.\n", trips, result.Percent(fullest))
+	text := fmt.Sprintf("  - Measured round trips: %s.\n", trips)
+	if fullest > 0 { // a link without a bandwidth limit is never full
+		text += fmt.Sprintf("  - Links were up to %s full.\n", result.Percent(fullest))
+	}
+	return text
 }
 
 // emulatedLinks explains the conditions with shaped links.
 const emulatedLinks = "- The links are [proxies](docs/benchmark/comparing-systems.md#conditions) that share the cores, " +
 	"which hurts a system that sends more messages. The clients' connections are not shaped. Syncs are " +
-	"not slowed, because paxbench cannot do that for all systems alike.\n"
+	"slowed only where the condition says so.\n"
 
 // writeSystems writes the section that compares whole systems. It adds the picture of the headline figures to plots,
 // for the README.

@@ -149,6 +149,21 @@ func TestSystemsArePublished(t *testing.T) {
 	wantInOrder(t, p.headline(), systemsHeadlinePlot, "zookeeper")
 }
 
+// TestCloudIsPublished checks that the page names the slower disk, and compares the open loop by its latency.
+func TestCloudIsPublished(t *testing.T) {
+	cloud := sampleCondition(2 * time.Millisecond)
+	cloud.Plan.OpenRate = 500
+	cloud.Config.Extra["sync_time"] = "1ms"
+	for i := range cloud.Curves {
+		cloud.Curves[i].Variants = []systems.Point{
+			{Load: systems.Load{Outstanding: systems.Callers, Variant: systems.Open}, OpsPerSec: 500, P50: 6e6, P99: 9e6},
+		}
+	}
+	p := publishSystems(t, map[string]*systems.Record{"systems.json": sampleCondition(0), "systems-cloud.json": cloud})
+	wantInOrder(t, p.Pages("results").Document, "| Cloud: ", "2ms round trip, 1ms added to each sync |",
+		"open loop at 500/s: median latency | 6.00 ms", "open loop at 500/s: p99 | 9.00 ms")
+}
+
 // TestConditionsArePublished checks that the page states what each condition measured and what it leaves unshaped, and
 // that the README hides neither a condition, nor this engine's worst row, nor a violation.
 func TestConditionsArePublished(t *testing.T) {

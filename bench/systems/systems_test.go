@@ -104,6 +104,30 @@ func TestShapedNetwork(t *testing.T) {
 	})
 }
 
+// TestSyncTime checks that each system's writes wait for a delayed sync. The run itself fails if any escape.
+func TestSyncTime(t *testing.T) {
+	each(t, func(t *testing.T, _ system.System, c bench.Config) {
+		c.SyncTime = 20 * time.Millisecond
+		c.Load.Rate = 20
+		r := run(t, c, "kill:follower@1s+500ms")
+		wantSafe(t, r)
+		if r.Latency.Writes.P50 < int64(c.SyncTime) || r.Faults[0].CaughtUp <= 0 {
+			t.Errorf("writes %+v, faults %+v", r.Latency.Writes, r.Faults)
+		}
+	})
+}
+
+// TestSlowLink checks that the fault reaches each system's links on a network that is not shaped.
+func TestSlowLink(t *testing.T) {
+	each(t, func(t *testing.T, _ system.System, c bench.Config) {
+		r := run(t, c, "slow-link:all:latency=20ms@1s+2s")
+		wantSafe(t, r)
+		if during := r.Faults[0].Writes.During.Response; during.P50 < int64(40*time.Millisecond) {
+			t.Errorf("writes during the fault: %+v", during)
+		}
+	})
+}
+
 // TestUserEnvironment checks that the variables of a user's own servers do not reach the nodes. Each of these would
 // keep a node from starting.
 func TestUserEnvironment(t *testing.T) {

@@ -136,6 +136,8 @@ func (r *Session) reportDelay(out *result.Result) {
 	} else if d := r.delayed; d.Calls > 0 {
 		Note(out, "--sync-time delayed %s syncs by %s on average", result.Count(float64(d.Calls)),
 			result.Duration(int64(d.Held)/d.Calls))
+	} else {
+		Note(out, "--sync-time had no effect, because it found no sync to delay")
 	}
 	out.System.Settings = append(out.System.Settings, setting)
 }

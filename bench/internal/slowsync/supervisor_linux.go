@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strconv"
 	"time"
 	"unsafe"
 
@@ -26,6 +27,7 @@ func init() {
 		return
 	}
 	signal.Ignore(unix.SIGINT, unix.SIGTERM, unix.SIGHUP) // the nodes still sync while a whole cgroup is being stopped
+	shortenSlices()
 	ended := make(chan error)
 	go func() { ended <- supervise() }() // init is locked to its thread, which makes each preemption slow
 	if err := <-ended; !errors.Is(err, io.EOF) {
@@ -33,6 +35,19 @@ func init() {
 		os.Exit(1)
 	}
 	os.Exit(0)
+}
+
+// shortenSlices asks for the shortest time slice for all threads. Since Linux 6.12, they then preempt a busy node when
+// they wake, instead of waiting for the end of its slice. Older kernels ignore the request.
+func shortenSlices() {
+	threads, _ := os.ReadDir("/proc/self/task")
+	for _, t := range threads {
+		id, _ := strconv.Atoi(t.Name())
+		if attr, err := unix.SchedGetAttr(id, 0); err == nil {
+			attr.Runtime = uint64(100 * time.Microsecond)
+			_ = unix.SchedSetAttr(id, attr, 0)
+		}
+	}
 }
 
 // notification is struct seccomp_notif.

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -31,6 +32,11 @@ func TestMain(m *testing.M) {
 	case len(os.Args) == 3 && os.Args[1] == "paxbench-adapter":
 		bench.ServeSystems(known{})
 	case len(os.Args) == 3 && os.Args[1] == "known-node":
+		if log := os.Getenv("SYNC_LOG"); log != "" {
+			if _, err := syscall.Open(log, os.O_CREATE|os.O_WRONLY|os.O_SYNC, 0o600); err != nil {
+				panic(err)
+			}
+		}
 		l, err := net.Listen("tcp", os.Args[2])
 		for err == nil {
 			var c net.Conn
@@ -51,7 +57,8 @@ const (
 
 // known is a system whose first node always leads. A write takes knownLatency. When the leader dies, writes wait for
 // knownOutage, and then every third one fails until the leader is back. With the option exclusive, a client refuses
-// concurrent writes.
+// concurrent writes. With the option durable, it promises durability but never syncs. The option sync-log names a file
+// that the nodes keep open with O_SYNC.
 type known struct{}
 
 // state is the store and what the generator process knows about the leader.
@@ -63,7 +70,8 @@ var state struct {
 }
 
 func (known) Info() system.Info {
-	return system.Info{Name: "known", Ports: 1, Advertises: true, Options: []system.Option{{Name: "exclusive"}}}
+	return system.Info{Name: "known", Ports: 1, Advertises: true,
+		Options: []system.Option{{Name: "exclusive"}, {Name: "durable"}, {Name: "sync-log"}}}
 }
 
 func (known) Find() ([]string, error) {
@@ -72,11 +80,12 @@ func (known) Find() ([]string, error) {
 }
 
 func (known) Command(c system.Cluster, n system.Node) (system.Command, error) {
-	return system.Command{Args: []string{n.Files[0], "known-node", c.Nodes[n.Index][0]}}, nil
+	return system.Command{Args: []string{n.Files[0], "known-node", c.Nodes[n.Index][0]},
+		Env: []string{"SYNC_LOG=" + c.Options["sync-log"]}}, nil
 }
 
-func (known) Prepare(context.Context, system.Cluster) (system.Description, error) {
-	return system.Description{Linearizable: true}, nil
+func (known) Prepare(_ context.Context, c system.Cluster) (system.Description, error) {
+	return system.Description{Linearizable: true, Durable: c.Options["durable"] != ""}, nil
 }
 
 func (known) Status(_ context.Context, c system.Cluster, index int) (system.Status, error) {
@@ -194,6 +203,14 @@ func TestKnownLoads(t *testing.T) {
 	}
 	if long.OpsPerSec != run.Throughput.OpsPerSec || long.WorstSecond > long.OpsPerSec {
 		t.Errorf("%+v, %+v", long, run.Throughput)
+	}
+}
+
+// TestKnownOpenLoop checks that the open loop is paced by its rate. As a closed loop it would be many times faster.
+func TestKnownOpenLoop(t *testing.T) {
+	r, _ := measureKnown(t, &Plan{Outstanding: []int{8}, OpenRate: 300, Slice: 500 * time.Millisecond}, nil, proxy.Network{})
+	if p := r.Curves[0].at(Load{Callers, Open}); p.P50 < int64(knownLatency) || p.OpsPerSec > 450 {
+		t.Errorf("%+v", p)
 	}
 }
 

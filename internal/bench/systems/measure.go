@@ -165,9 +165,15 @@ func (m *measurement) point(ctx context.Context, testbed *bench.Testbed, l Load)
 	}
 	rtt := m.lab.Config.Network.RTT
 	length := max(m.Slice, min(120*rtt/time.Duration(l.Outstanding), 10*m.Slice)) // usually saves the second attempt
-	run, err := testbed.Measure(ctx, clients, l.Outstanding/clients, reads, length)
+	measure := func(length time.Duration) (*result.Result, error) {
+		if l.Variant == Open {
+			return testbed.MeasureRate(ctx, clients, inflightOpen/clients, m.OpenRate, length)
+		}
+		return testbed.Measure(ctx, clients, l.Outstanding/clients, reads, length)
+	}
+	run, err := measure(length)
 	if err == nil && lengthNeeded(run) > length {
-		run, err = testbed.Measure(ctx, clients, l.Outstanding/clients, reads, min(lengthNeeded(run)*3/2, 10*m.Slice))
+		run, err = measure(min(lengthNeeded(run)*3/2, 10*m.Slice))
 	}
 	if err != nil {
 		return Point{}, err
@@ -179,7 +185,7 @@ func (m *measurement) point(ctx context.Context, testbed *bench.Testbed, l Load)
 	return pointOf(l, run), nil
 }
 
-// pointOf summarizes a closed loop without faults.
+// pointOf summarizes a load without faults.
 func pointOf(l Load, run *result.Result) Point {
 	t := &run.Throughput
 	if n := t.Failed + t.Unknown; n > 0 {

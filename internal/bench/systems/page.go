@@ -96,6 +96,8 @@ func (r *Record) LoadWords(l Load) string {
 	switch {
 	case l.Variant == Large:
 		return r.LoadWords(Load{Outstanding: l.Outstanding}) + ", " + r.ValueWords(l)
+	case l.Variant == Open:
+		return "open loop at " + result.Count(r.Plan.OpenRate) + "/s"
 	case l.Outstanding == 1:
 		return "1 caller"
 	case l.Variant == Packed || !r.Plan.OwnClients:
@@ -217,6 +219,18 @@ func (r *Record) warmupWords() string {
 	return p.Warmup.String()
 }
 
+// diskWords describes the time of a sync. It returns "" if nothing is known about it.
+func (r *Record) diskWords() string {
+	var facts []string
+	if r.Env.SyncNanos > 0 {
+		facts = append(facts, "a sync took "+result.Duration(r.Env.SyncNanos))
+	}
+	if delay := r.Config.Extra["sync_time"]; delay != "" {
+		facts = append(facts, "the nodes' syncs were slowed with --sync-time "+delay)
+	}
+	return strings.Join(facts, "; ")
+}
+
 // Method describes how the figures were measured.
 func (r *Record) Method() []table.Line {
 	p, run := &r.Plan, &result.Result{Config: r.Config, Env: r.Env, Store: &result.Store{Full: true}}
@@ -237,6 +251,9 @@ func (r *Record) Method() []table.Line {
 			text += fmt.Sprintf("; values of %s come last, after another %s of warm-up", r.ValueWords(Load{Variant: Large}), p.Warmup)
 		}
 		say("latency", "%s", text)
+		if p.OpenRate > 0 {
+			say("open loop", "writes arrive at random (Poisson) through %d clients, and are timed from when they were due", Callers)
+		}
 	}
 	if p.Overwrites > 0 {
 		lines = append(lines, r.FilledMethod()...)
@@ -289,8 +306,8 @@ func (r *Record) Method() []table.Line {
 		if network := r.Config.Network(); network != "" {
 			say("network", "%s", network)
 		}
-		if r.Env.SyncNanos > 0 {
-			say("disk", "a sync took %s", result.Duration(r.Env.SyncNanos))
+		if disk := r.diskWords(); disk != "" {
+			say("disk", "%s", disk)
 		}
 		say("machine", "%s", facts[len(facts)-1][1])
 	}

@@ -45,6 +45,10 @@ const (
 // Large marks a load with values of Plan.LargeValues bytes. Unlike a variant, it exists for every number of callers.
 const Large = "large"
 
+// Open marks the open loop, in which Plan.OpenRate writes per second arrive at random through Callers clients. Callers
+// that wait for their replies fall into step with a system's batches, which hides how long a write waits for a batch.
+const Open = "open"
+
 // Variants lists the variants.
 var Variants = []string{Reads, Packed, Memory}
 
@@ -77,6 +81,8 @@ type Plan struct {
 	Variants    []string      `json:"variants,omitempty"` // measured only if Outstanding has Callers
 	// LargeValues, if set, repeats each of Outstanding with values of this many bytes.
 	LargeValues int `json:"large_value_bytes,omitempty"`
+	// OpenRate, if set, adds the load Open.
+	OpenRate float64 `json:"open_rate,omitempty"`
 
 	Long time.Duration `json:"long_ns,omitempty"` // the length of each system's long run; 0 skips that part
 
@@ -119,7 +125,7 @@ const (
 // powerLossKeys is the number of keys in a run with a power loss. With few keys, later writes would hide the lost ones.
 const powerLossKeys = 100_000
 
-// inflightOpen is the most operations in flight in an outage run.
+// inflightOpen is the most operations in flight in an open loop.
 const inflightOpen = 1024
 
 // config returns the settings that all runs of a system in one round share.
@@ -186,6 +192,9 @@ func clientsOf(callers int) int {
 func (p *Plan) latencyConfig(c bench.Config, system string, round int) bench.Config {
 	c = p.config(c, system, round)
 	c.Load.Clients, c.Load.Inflight, c.Load.Duration = min(slices.Max(p.Outstanding), clientsMax), Callers, p.Slice
+	if p.OpenRate > 0 {
+		c.Load.Clients = max(c.Load.Clients, Callers)
+	}
 	return c
 }
 

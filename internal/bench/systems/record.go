@@ -63,7 +63,7 @@ type Curve struct {
 
 func (c *Curve) points() []Point { return slices.Concat(c.Points, c.Variants) }
 
-// Load is a closed loop with a number of callers, which each make one call at a time.
+// Load is a closed loop with a number of callers, which each make one call at a time, or else the variant Open.
 type Load struct {
 	Outstanding int    `json:"outstanding"`
 	Variant     string `json:"variant,omitempty"`
@@ -79,6 +79,9 @@ func (p *Plan) Loads() (all []Load) {
 			all = append(all, Load{Callers, v})
 		}
 	}
+	if p.OpenRate > 0 && len(p.Outstanding) > 0 {
+		all = append(all, Load{Callers, Open})
+	}
 	for i := 0; i < len(p.Outstanding) && p.LargeValues > 0; i++ {
 		all = append(all, Load{p.Outstanding[i], Large})
 	}
@@ -93,7 +96,7 @@ type LongRun struct {
 	LongestGap  int64   `json:"longest_gap_ns"`
 }
 
-// Point is one slice of a closed loop.
+// Point is one slice of a load.
 type Point struct {
 	Load
 	OpsPerSec float64      `json:"ops_per_s"`

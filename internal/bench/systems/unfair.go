@@ -26,6 +26,8 @@ func (r *Record) Unfair() []table.Part {
 		text  string
 	}{
 		{ours, shared, "The nodes share their cores with the load, which hurts the systems that need more CPU time."},
+		{ours, r.Config.Extra["sync_time"] != "", "A delayed sync ends late when the cores are busy, which hurts the " +
+			"systems that need more CPU time."},
 		{ours, true, "paxbench's authors chose the load and tuned paxbench for it; the others run with the settings shown. " +
 			"It also does less: etcd keeps a multi-version B+tree, NATS a stream, and ZooKeeper a tree with sessions and ACLs."},
 		{ours, p.Store != "disk", "Its store is a map in memory, while etcd's and NATS's are on disk."},

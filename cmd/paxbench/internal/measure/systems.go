@@ -23,7 +23,7 @@ import (
 var systemsParts = []string{"latency", "long", "outage", "timeout", "filled"}
 
 // systemsShared lists the flags of run that systems accepts too. It chooses the rest of the load itself.
-const systemsShared = "nodes link-bandwidth link-rtt hosts load-hosts ssh host-dir keys value-size seed fsync " +
+const systemsShared = "nodes link-bandwidth link-rtt sync-time hosts load-hosts ssh host-dir keys value-size seed fsync " +
 	"data-dir keep-data allow-tmpfs"
 
 // localFlags lists the flags that a record of systems leaves out, because they only matter on the user's machine.
@@ -37,7 +37,7 @@ func newSystems(a *app) *cobra.Command {
 		Long: `systems measures several consensus systems under the same load and the same faults, in interleaved rounds.
 It first checks that every system is installed, and that it has the privileges for the faults.
 
-  latency  throughput, p50 and p99 at each number of callers, which each have their own client
+  latency  throughput, p50 and p99 at each number of callers, which each have their own client, and at --open-rate
   long     one run of several minutes, which includes the system's snapshots and compactions
   outage   the longest time without an acknowledged write, and the share of failed writes, when the leader is killed,
            paused or partitioned, its disk stalls, or all nodes lose power
@@ -54,6 +54,7 @@ compete for the machine.
 Exit codes: 0 ok, 1 a run failed, 5 safety violated, 6 a run is invalid for another reason than a busy machine.`,
 		Example: `  paxbench systems -o systems.json --plots plots
   paxbench systems --systems paxbench,etcd --parts latency --inflight 1,64
+  paxbench systems --parts latency --link-rtt 2ms --sync-time 1ms --open-rate 500  # the condition "cloud"
   paxbench systems --parts filled --keys 250000 --value-size 8KiB
   paxbench systems --hosts a,b,c --faults kill,partition --rounds 6
   paxbench systems --faults power-loss --parts outage --fsync never`,
@@ -102,6 +103,9 @@ Exit codes: 0 ok, 1 a run failed, 5 safety violated, 6 a run is invalid for anot
 		{Name: "large-values", Value: &p.LargeValues, Kind: setting.Size, Ignored: lacks("latency"),
 			Range: setting.Between(0, 512<<10, "16KiB is typical; for more, use --value-size"),
 			Usage: "measure each number of callers again with values of this size, on the same clusters"},
+		{Name: "open-rate", Value: &p.OpenRate, Ignored: lacks("latency"),
+			Range: setting.Between(0, 1e9, "writes per second, or 0 for no open loop"),
+			Usage: "also measure an open loop, in which this many writes per second arrive at random"},
 		{Name: "slice", Value: &p.Slice, Default: 5 * time.Second,
 			Range: setting.Between(1, time.Hour, "5s is typical"), Ignored: lacks("latency", "filled"),
 			Usage: "how long to measure each load"},
