@@ -29,6 +29,9 @@ type Slice struct {
 
 	// Breakdown counts the time in the client library and on the network as unexplained.
 	Breakdown result.Breakdown `json:"write_latency_ns,omitzero"`
+
+	// Run is the record that the other fields summarize. Its writes are not audited yet. Releases up to v0.6.0 send none.
+	Run *result.Result `json:"run,omitempty"`
 }
 
 // SliceSamplesMin is the number of operations that a valid slice needs.
@@ -101,10 +104,14 @@ func (b *Testbed) SliceOf(ctx context.Context, inflight int, length time.Duratio
 		P99: loaded.Response.ValueAtQuantile(99), Cost: cost, Failed: loaded.Failed + loaded.Unknown,
 	}
 	// A failure of the system comes first, so that it is reported even if the machine also disturbed the measurement.
-	timed := result.New(loaded, load.Limits{})
+	timed := result.New(loaded, load.Limits{Samples: SliceSamplesMin})
+	b.config.Record(&timed.Config)
+	timed.Env = b.Describe().Env
+	timed.Cost = cost
+	s.Run = timed
 	b.session.SetBreakdown(timed)
 	s.Breakdown = timed.Breakdown
-	reasons, _ := loaded.Assess(load.Limits{Samples: SliceSamplesMin})
+	reasons := timed.Validity.All()
 	if s.Failed > 0 { // an old release's compare reads the number from this text
 		reasons = []reason.Reason{reason.OperationsFailed.New("%d operations failed or have an unknown outcome", s.Failed)}
 	}

@@ -25,7 +25,7 @@ const (
 type Options struct {
 	// Threshold is the smallest relative change that counts as a difference. For example, 0.03 is 3%.
 	Threshold float64
-	// Gates names the timing metrics that can fail a comparison. If it is nil, DefaultGates is used.
+	// Gates names the metrics that can fail a comparison; see result.ParseMetric. If it is nil, DefaultGates is used.
 	Gates []string
 	// SLOs are the objectives that side B must meet. Run and Recorded check them. They need full runs, not slices.
 	SLOs []result.SLO
@@ -33,10 +33,14 @@ type Options struct {
 
 // gates returns the names of the timing metrics that can fail a comparison with these runs of side A.
 func (o *Options) gates(a []*result.Result) []string {
-	if o.Gates != nil {
-		return o.Gates
+	if o.Gates == nil {
+		return DefaultGates(len(a) > 0 && a[0].Config.Rate > 0)
 	}
-	return DefaultGates(len(a) > 0 && a[0].Config.Rate > 0)
+	var names []string
+	for _, name := range o.Gates {
+		names = append(names, metricNamed(name).Name)
+	}
+	return names
 }
 
 // DefaultOptions returns options with a threshold of 3%.
@@ -104,12 +108,20 @@ func Evaluate(s Sets, o Options) *Report {
 	}
 	gates := o.gates(s.A)
 	level := s.level(len(gates))
-	for i := range timings {
-		if m, ok := s.timed(&timings[i], level, o.Threshold); ok {
-			m.Gate = slices.Contains(gates, m.Name)
-			r.Metrics = append(r.Metrics, m)
+	for _, figure := range figures(gates...) {
+		a, b := measured(figure, s.A), measured(figure, s.B)
+		m, ok := s.timed(figure, a, b, level, o.Threshold)
+		if !ok {
+			continue
+		}
+		m.Gate = slices.Contains(gates, m.Name)
+		r.Metrics = append(r.Metrics, m)
+		if both := slices.Concat(a, b); slices.Min(both) <= 0 && slices.Max(both) > 0 {
+			r.Notes = append(r.Notes, fmt.Sprintf("%s was 0 in some runs, which its ratio counts as %.3g", m.Name,
+				zeroAs(both)))
 		}
 	}
+	r.RecordsA, r.RecordsB = s.A, s.B
 	r.Stages = s.stages(o.Threshold)
 	r.noteUnchecked(s)
 	if s.mixesPrograms() {
@@ -175,16 +187,13 @@ func exact(c *count, stage string, a, b []*result.Result) (Metric, bool) {
 
 // timed compares a timing metric. Ratios are B/A, per pair if the runs are paired. Intervals are computed on a log
 // scale.
-func (s *Sets) timed(t *timing, level, threshold float64) (Metric, bool) {
-	va, vb := values(s.A, t.value), values(s.B, t.value)
+func (s *Sets) timed(t result.Metric, va, vb []float64, level, threshold float64) (Metric, bool) {
 	if len(va) == 0 || len(vb) == 0 || len(va) < len(s.A) || len(vb) < len(s.B) {
 		return Metric{}, false // skip the metric unless every run has it
 	}
-	m := Metric{Name: t.name, Stage: Load, Better: lower}
-	if t.higher {
-		m.Better = higher
-	}
-	la, lb := logs(va), logs(vb)
+	m := Metric{Name: t.Name, Stage: Load, Better: direction(t)}
+	zero := zeroAs(slices.Concat(va, vb))
+	la, lb := logs(va, zero), logs(vb, zero)
 	var e stats.Estimate
 	if s.Paired {
 		for i := range lb {
@@ -202,8 +211,8 @@ func (s *Sets) timed(t *timing, level, threshold float64) (Metric, bool) {
 	}
 	m.Lo, m.Hi, m.Confidence = number(math.Exp(e.Lo)), number(math.Exp(e.Hi)), e.Confidence
 	up, down := math.Log1p(threshold), math.Log1p(-threshold)
-	m.Verdict = verdictOf(e.Lo > up, e.Hi < down, e.Lo >= down && e.Hi <= up, t.higher)
-	if t.higher { // a decrease is a regression
+	m.Verdict = verdictOf(e.Lo > up, e.Hi < down, e.Lo >= down && e.Hi <= up, t.Higher)
+	if t.Higher { // a decrease is a regression
 		m.Detectable = number(1 - math.Exp(-e.Detectable(-down)))
 	} else {
 		m.Detectable = number(math.Exp(e.Detectable(up)) - 1)
@@ -234,14 +243,6 @@ func values[R any](runs []R, of func(R) float64) []float64 {
 	return out
 }
 
-func logs(v []float64) []float64 {
-	out := make([]float64, len(v))
-	for i, x := range v {
-		out[i] = math.Log(x)
-	}
-	return out
-}
-
 // spread returns the range of the values relative to the smallest.
 func spread(v []float64) float64 { return slices.Max(v)/slices.Min(v) - 1 }
 
@@ -261,33 +262,6 @@ func number(v float64) *float64 {
 		return nil
 	}
 	return &v
-}
-
-// throughput names the only timing metric that is a rate. The others are durations.
-const throughput = "throughput"
-
-// timing is a metric that varies from run to run.
-type timing struct {
-	name   string // used in records and by --gate
-	label  string // used in replay reports
-	higher bool
-	value  func(*result.Result) float64
-}
-
-var timings = []timing{
-	{throughput, "operations/s", true, func(r *result.Result) float64 { return r.Throughput.OpsPerSec }},
-	{"p50", "response p50", false, func(r *result.Result) float64 { return float64(r.Latency.Response.P50) }},
-	{"p99", "response p99", false, func(r *result.Result) float64 { return float64(r.Latency.Response.P99) }},
-	{"cpu", "CPU per operation", false, func(r *result.Result) float64 { return r.Cost.CPU }},
-}
-
-// TimeNames returns the names that are valid in Options.Gates.
-func TimeNames() []string {
-	names := make([]string, len(timings))
-	for i := range timings {
-		names[i] = timings[i].name
-	}
-	return names
 }
 
 // count is a per-command cost that does not depend on the machine's speed. Its tolerance covers the variation observed

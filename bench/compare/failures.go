@@ -48,7 +48,7 @@ func significant(a, b tally) bool {
 // were paired, because only then did the other side face the same conditions.
 func (all attempts) failedLoad(paired bool, gates []string) (t [2]tally) {
 	for side, runs := range all {
-		other := median(values(all[1-side], timings[0].value))
+		other := median(measured(metricNamed(throughput), all[1-side]))
 		for _, r := range runs {
 			why := r.Validity.Reason(result.BySystem)
 			if why == "" && starved(r.Validity.First(result.BySetup).Code, r.Throughput.OpsPerSec, other, gates) {
@@ -122,9 +122,14 @@ func (r *Report) conclude(s Sets, all attempts, o Options, sliced bool) {
 	}
 	r.checkObjectives(s, o.SLOs)
 	for _, gate := range gates {
-		measured := slices.ContainsFunc(r.Metrics, func(m Metric) bool { return m.Name == gate })
-		if !measured && r.Verdict == OK {
+		compared := slices.ContainsFunc(r.Metrics, func(m Metric) bool { return m.Name == gate && m.Tolerance == 0 })
+		switch {
+		case compared || r.Verdict != OK:
+		case slices.Contains(TimeNames(), gate): // another system may report no CPU time
 			r.Notes = append(r.Notes, fmt.Sprintf("%s is not compared, because some runs did not measure it", gate))
+		default:
+			r.Verdict, r.Cause = Inconclusive, result.BySetup
+			r.reason("some runs did not measure the gate %s, or had too few operations for it", gate)
 		}
 	}
 	if r.Verdict == OK && !slices.ContainsFunc(r.Metrics, func(m Metric) bool { return m.Gate && m.Tolerance == 0 }) &&

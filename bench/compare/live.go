@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"strings"
 	"time"
 
@@ -37,8 +36,8 @@ type Session interface {
 type Opener func(ctx context.Context, side int, seed uint64) (Session, error)
 
 // live runs one round. Both clusters are up at the same time, and the load alternates between them one slice at a time:
-// A B, B A, and so on. The first pair of slices is a warm-up and is discarded. The ratio between the two returned
-// results is the median ratio of adjacent slices. A round counts as a single observation, because all its slices share
+// A B, B A, and so on. The first pair of slices is a warm-up and is discarded. Each of the two returned
+// results pools the slices of its side. A round counts as a single observation, because all its slices share
 // the same memory layout and leader.
 //
 // If d.Stop is closed, live finishes the current pair of slices and uses the slices measured so far.
@@ -84,7 +83,9 @@ func (d *driver) live(ctx context.Context, name string, round int, seed uint64) 
 	if err != nil {
 		return pair, err
 	}
-	pair = d.center(all)
+	if pair, err = d.combine(all); err != nil {
+		return pair, err
+	}
 	d.shortfall = max(shortfall(all[0]), shortfall(all[1]))
 	for side, r := range pair {
 		r.Safety, r.Seed = *safety[side], seed
@@ -96,10 +97,7 @@ func (d *driver) live(ctx context.Context, name string, round int, seed uint64) 
 		d.log("%s: the slices have no figures to compare", name)
 		return pair, nil
 	}
-	d.log("%s: A %s ops/s, cpu %s; B %s ops/s, cpu %s; B/A %.3f and %.3f", name,
-		result.Count(pair[0].Throughput.OpsPerSec), result.Duration(int64(pair[0].Cost.CPU)),
-		result.Count(pair[1].Throughput.OpsPerSec), result.Duration(int64(pair[1].Cost.CPU)),
-		pair[1].Throughput.OpsPerSec/pair[0].Throughput.OpsPerSec, pair[1].Cost.CPU/pair[0].Cost.CPU)
+	d.logPair(name, pair)
 	return pair, nil
 }
 
@@ -164,9 +162,9 @@ func shortfall(all []bench.Slice) float64 {
 	return median(short)
 }
 
-// unusable returns the reason why a slice has no timings to compare, if there is one.
+// unusable returns the reason why the setup kept a slice from measuring, if there is one.
 func unusable(s bench.Slice) reason.Reason {
-	if s.Code.ByMachine() {
+	if s.Code.ByMachine() || s.Code.BySystem() {
 		return reason.Reason{}
 	}
 	return reasonOf(s)
@@ -180,7 +178,13 @@ func (d *driver) assess(own, other []bench.Slice) *result.Result {
 	r := &result.Result{SchemaVersion: result.SchemaVersion, Validity: result.Validity{Verdict: result.Valid}}
 	failed, why := 0, reason.Reason{}
 	for i, s := range own {
-		r.Throughput.Ops, r.Throughput.Failed = r.Throughput.Ops+s.Ops, r.Throughput.Failed+s.Failed
+		var unknown uint64
+		if s.Run != nil {
+			unknown = s.Run.Throughput.Unknown
+		}
+		r.Throughput.Ops += uint64(ackedIn(s))
+		r.Throughput.Failed += s.Failed - unknown
+		r.Throughput.Unknown += unknown
 		if s.Code.BySystem() {
 			failed, why = failed+1, reasonOf(s)
 		} else if starved(s.Code, s.OpsPerSec, other[i].OpsPerSec, d.gates(nil)) {
@@ -208,21 +212,25 @@ func (d *driver) behind(all [2][]bench.Slice, side int) (n int) {
 	return n
 }
 
-// center reduces the slices to one result per side. It drops every pair that contains an unusable slice. If more than a
-// third of the pairs are dropped, the round is invalid: for the side that failed the load, or else for both.
-func (d *driver) center(all [2][]bench.Slice) (pair [2]*result.Result) {
-	why, usable := reason.Reason{}, [2][]bench.Slice{}
-	var disturbed []reason.Reason
-	for i := range all[0] {
-		if bad := cmp.Or(unusable(all[0][i]), unusable(all[1][i])); bad.Code != "" {
-			if why.Code == "" || !bad.Code.BySystem() { // assess counts the failures
-				why = bad
-			}
-			continue
+// combine turns the slices into one result per side. A slice that fell behind or completed few operations counts like
+// any other, because that is what a stall looks like. The round is invalid for a side that failed the load, or else for
+// both if more than a third of the pairs of slices are unusable.
+func (d *driver) combine(all [2][]bench.Slice) (pair [2]*result.Result, err error) {
+	var kept [2][]bench.Slice
+	var invalid, disturbed []reason.Reason
+	for i, a := range all[0] {
+		b := all[1][i]
+		bad := cmp.Or(unusable(a), unusable(b))
+		switch {
+		case bad.Code != "":
+			invalid = append(invalid, bad)
+		case a.Code.ByMachine():
+			disturbed = append(disturbed, reasonOf(a))
+		case b.Code.ByMachine():
+			disturbed = append(disturbed, reasonOf(b))
 		}
-		usable[0], usable[1] = append(usable[0], all[0][i]), append(usable[1], all[1][i])
-		if noise := cmp.Or(reasonOf(all[0][i]), reasonOf(all[1][i])); noise.Code != "" {
-			disturbed = append(disturbed, noise)
+		if bad.Code == "" || bad.Code == reason.TooFewSamples {
+			kept[0], kept[1] = append(kept[0], a), append(kept[1], b)
 		}
 	}
 	pair = [2]*result.Result{d.assess(all[0], all[1]), d.assess(all[1], all[0])}
@@ -233,10 +241,10 @@ func (d *driver) center(all [2][]bench.Slice) (pair [2]*result.Result) {
 		}
 	}
 	blamed := pair[0].Validity.Verdict == result.Invalid || pair[1].Validity.Verdict == result.Invalid
-	if !blamed && 3*len(usable[0]) < 2*len(all[0]) {
+	if !blamed && 3*len(invalid) > len(all[0]) {
 		for _, r := range pair {
-			r.Validity.Add(why.Code.New("%d of %d slices are invalid: %s", len(all[0])-len(usable[0]),
-				len(all[0]), why.Text))
+			r.Validity.Add(invalid[0].Code.New("%d of %d slices are invalid: %s", len(invalid), len(all[0]),
+				invalid[0].Text))
 		}
 	} else if !blamed && 3*len(disturbed) > len(all[0]) {
 		for _, r := range pair {
@@ -244,53 +252,7 @@ func (d *driver) center(all [2][]bench.Slice) (pair [2]*result.Result) {
 				disturbed[0].Text))
 		}
 	}
-	if len(usable[0]) == 0 {
-		return pair
-	}
-	set := func(of func(*bench.Slice) float64, to func(r *result.Result, v float64)) {
-		a, ratio := centers(usable, of)
-		to(pair[0], a)
-		to(pair[1], a*ratio)
-	}
-	set(func(s *bench.Slice) float64 { return s.OpsPerSec },
-		func(r *result.Result, v float64) { r.Throughput.OpsPerSec = v })
-	set(func(s *bench.Slice) float64 { return float64(s.P50) },
-		func(r *result.Result, v float64) { r.Latency.Response.P50 = int64(v) })
-	set(func(s *bench.Slice) float64 { return float64(s.P99) },
-		func(r *result.Result, v float64) { r.Latency.Response.P99 = int64(v) })
-	set(func(s *bench.Slice) float64 { return s.Cost.CPU }, func(r *result.Result, v float64) { r.Cost.CPU = v })
-	for _, cost := range []func(*result.Cost) *float64{
-		func(c *result.Cost) *float64 { return &c.Fsyncs }, func(c *result.Cost) *float64 { return &c.Messages },
-		func(c *result.Cost) *float64 { return &c.WALBytes }, func(c *result.Cost) *float64 { return &c.NetBytes },
-		func(c *result.Cost) *float64 { return &c.Allocs },
-	} {
-		set(func(s *bench.Slice) float64 { return *cost(&s.Cost) },
-			func(r *result.Result, v float64) { *cost(&r.Cost) = v })
-	}
-	for i := range pair[0].Breakdown.Each() {
-		for side, r := range pair {
-			nanos := values(usable[side], func(s bench.Slice) float64 { return float64(*s.Breakdown.Each()[i].Nanos + 1) })
-			*r.Breakdown.Each()[i].Nanos = int64(median(nanos)) - 1
-			r.Breakdown.Mean += *r.Breakdown.Each()[i].Nanos
-		}
-	}
-	return pair
-}
-
-// centers returns the median of A's slices and the median B/A ratio of adjacent slices.
-func centers(pairs [2][]bench.Slice, of func(*bench.Slice) float64) (a, ratio float64) {
-	var va, logs []float64
-	for i := range pairs[0] {
-		x, y := of(&pairs[0][i]), of(&pairs[1][i])
-		va = append(va, x)
-		if x > 0 && y > 0 {
-			logs = append(logs, math.Log(y/x))
-		}
-	}
-	if len(logs) == 0 {
-		return 0, 1
-	}
-	return median(va), math.Exp(median(logs))
+	return pair, errors.Join(pool(pair[0], kept[0]), pool(pair[1], kept[1]))
 }
 
 // Open starts `binary slices args...` as the cluster of a side.

@@ -58,12 +58,16 @@ func outcomes(was, again *result.Result) table.Table {
 	measured := func(v func(*result.Result) float64) bool {
 		return was.Config.System == "" || v(was) > 0 && v(again) > 0
 	}
-	for _, m := range timings {
-		if m.name == throughput || measured(m.value) {
-			row(m.label, m.value, func(v float64) string { return show(m.name, v) })
+	for _, m := range figures() {
+		value := func(r *result.Result) float64 {
+			v, _ := m.Of(r)
+			return v
+		}
+		if !m.NeedsFault && (m.Name == throughput || measured(value)) { // each fault has its own rows
+			row(m.Label, value, m.Unit.Format)
 		}
 	}
-	row("response max", func(r *result.Result) float64 { return float64(r.Latency.Response.Max) }, nanos)
+	row("max", func(r *result.Result) float64 { return float64(r.Latency.Response.Max) }, nanos)
 	for _, m := range counts {
 		if measured(m.value) {
 			row(m.name, m.value, func(v float64) string { return fmt.Sprintf("%.4g", v) })

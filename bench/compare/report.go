@@ -74,6 +74,10 @@ type Report struct {
 
 	// Systems describes the systems of A and B. It is nil if both are this project's engine.
 	Systems []result.System `json:"systems,omitempty"`
+
+	// RecordsA and RecordsB are the usable runs. The slices of one cluster are pooled into one run. Old records have none.
+	RecordsA []*result.Result `json:"records_a,omitempty"`
+	RecordsB []*result.Result `json:"records_b,omitempty"`
 }
 
 // Metric compares one measurement between the sides. Ratios are B/A, and durations are in nanoseconds.
@@ -257,14 +261,6 @@ func decimals(v *float64, digits int) string {
 		return "-"
 	}
 	return fmt.Sprintf("%.*f", digits, *v)
-}
-
-// show formats a value of the timing with that name.
-func show(name string, v float64) string {
-	if name != throughput {
-		return result.Duration(int64(v + 0.5))
-	}
-	return result.Count(v)
 }
 
 // sentence describes how much worse or better the metric is.

@@ -1,6 +1,7 @@
 package compare
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,8 +30,8 @@ type Config struct {
 	Options
 	Rounds int // minimum number of pairs
 	// RoundsMax is the maximum number of pairs. After Rounds, pairs are added until some gated timing metric can detect
-	// a change of size Detect. If RoundsMax is not above Rounds, none are added. The decision to stop depends only on
-	// the width of an interval, not on its position.
+	// a change of size Detect. If RoundsMax is not above Rounds, none are added. Pairs are also added while
+	// a gate looks far worse, but its interval does not show that yet.
 	RoundsMax int
 	// Limit bounds the time for adding pairs beyond Rounds; 0 means no limit. On a machine too noisy to reach Detect,
 	// more pairs take minutes and add little. The report states the sensitivity that was reached.
@@ -195,9 +196,23 @@ func (d *driver) enough() bool {
 	if n < d.Rounds || n >= d.roundsMax() {
 		return n >= d.Rounds
 	}
-	return slices.ContainsFunc(Evaluate(d.sets, d.Options).Metrics, func(m Metric) bool {
+	metrics := Evaluate(d.sets, d.Options).Metrics
+	sensitive := slices.ContainsFunc(metrics, func(m Metric) bool {
 		return m.Gate && m.Detectable != nil && *m.Detectable <= d.Detect
 	})
+	return sensitive && !slices.ContainsFunc(metrics, suspicious)
+}
+
+// suspicious reports whether a gate is undecided although its estimate is at least twice as bad. With few pairs, one
+// pause of the machine during A's load is enough to hide any regression of a percentile.
+func suspicious(m Metric) bool {
+	if !m.isTimedGate() || m.Verdict != Unclear {
+		return false
+	}
+	if m.Better == higher {
+		return *m.Ratio <= 0.5
+	}
+	return *m.Ratio >= 2
 }
 
 // violated returns errViolated if either run of the pair violated safety. It adds that run to the sets so that Evaluate
@@ -223,6 +238,10 @@ func (d *driver) violated(name string, pair [2]*result.Result) error {
 func (d *driver) extended(pair [2]*result.Result) bool {
 	failed := attempts{pair[:1], pair[1:]}.failedLoad(true, d.gates(pair[:1]))
 	shortfall := max(d.shortfall, pair[0].Shortfall(d.SLOs), pair[1].Shortfall(d.SLOs))
+	for _, name := range d.Gates {
+		gate := metricNamed(name)
+		shortfall = max(shortfall, gate.Shortfall(pair[0]), gate.Shortfall(pair[1]))
+	}
 	if shortfall <= 1 || failed[1].bad > 0 || d.Extend == nil || !d.Extend(shortfall) {
 		return false
 	}
@@ -270,11 +289,20 @@ func (d *driver) pair(ctx context.Context, name string, round int, lockstep bool
 		d.log("%s: A %.3g fsyncs and %.4g log bytes per command, B %.3g and %.4g", name, a.Cost.Fsyncs, a.Cost.WALBytes,
 			b.Cost.Fsyncs, b.Cost.WALBytes)
 	} else {
-		d.log("%s: A %s ops/s, p99 %s; B %s ops/s, p99 %s", name, result.Count(a.Throughput.OpsPerSec),
-			result.Duration(a.Latency.Response.P99),
-			result.Count(b.Throughput.OpsPerSec), result.Duration(b.Latency.Response.P99))
+		d.logPair(name, pair)
 	}
 	return pair, nil
+}
+
+// logPair shows the gated figures of both sides.
+func (d *driver) logPair(name string, pair [2]*result.Result) {
+	var parts []string
+	for _, gate := range d.gates(pair[:1]) {
+		if v := measured(metricNamed(gate), pair[:]); len(v) == 2 {
+			parts = append(parts, fmt.Sprintf("%s A %s, B %s", gate, show(gate, v[0]), show(gate, v[1])))
+		}
+	}
+	d.log("%s: %s", name, cmp.Or(strings.Join(parts, "; "), "no gate was measured"))
 }
 
 func (d *driver) log(format string, args ...any) {

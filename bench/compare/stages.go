@@ -27,7 +27,8 @@ func (s *Sets) stages(threshold float64) (all []Metric) {
 	stages := runs[0].Breakdown.Each()
 	for i, stage := range stages {
 		nanos := func(r *result.Result) float64 { return float64(max(*r.Breakdown.Each()[i].Nanos, 1)) }
-		m, _ := s.timed(&timing{name: stage.Name, value: nanos}, s.level(len(stages)), threshold)
+		m, _ := s.timed(result.Metric{Name: stage.Name}, values(s.A, nanos), values(s.B, nanos),
+			s.level(len(stages)), threshold)
 		if m.Verdict != Few && math.Abs(m.change()) < threshold*median(means[:len(s.A)]) {
 			m.Verdict = Same
 		}

@@ -84,6 +84,11 @@ func (r TrendRun) commit() string {
 // both the noise and threshold. Runs with different settings form separate series. So do runs on different kinds of
 // machine, unless force is true.
 func TrendOf(runs []TrendRun, threshold float64, force bool) *Trend {
+	return TrendWith(nil, runs, threshold, force)
+}
+
+// TrendWith is like TrendOf, and also follows the named metrics. See result.ParseMetric.
+func TrendWith(metrics []string, runs []TrendRun, threshold float64, force bool) *Trend {
 	t := &Trend{SchemaVersion: SchemaVersion, Kind: "trend", Threshold: threshold, Commits: []string{},
 		Series: []Series{}}
 	var firsts []*result.Result           // the first run of each series
@@ -102,7 +107,7 @@ func TrendOf(runs []TrendRun, threshold float64, force bool) *Trend {
 			t.Failures = append(t.Failures, fmt.Sprintf("%s failed the load in %s: %s", r.commit(), r.Name, why))
 			continue
 		case !r.Partial && r.Validity.Disturbed():
-			left, r.Result = append(left, r.Name), undisturbed(r.Result)
+			left = append(left, r.Name)
 		case r.Partial || r.Validity.Verdict == result.Invalid:
 			left = append(left, r.Name)
 			continue
@@ -117,8 +122,8 @@ func TrendOf(runs []TrendRun, threshold float64, force bool) *Trend {
 	}
 	for i, first := range firsts {
 		s := Series{Name: seriesName(first, force)}
-		for k := range timings {
-			if track := t.track(&timings[k], usable[i]); track.Points != nil {
+		for _, m := range figures(metrics...) {
+			if track := t.track(m, usable[i]); track.Points != nil {
 				s.Tracks = append(s.Tracks, track)
 			}
 		}
@@ -134,22 +139,6 @@ func TrendOf(runs []TrendRun, threshold float64, force bool) *Trend {
 		t.Notes = append(t.Notes, "different kinds of machine have separate series; --force joins them")
 	}
 	return t
-}
-
-// undisturbed returns a copy of r without the timings that a disturbance affected.
-func undisturbed(r *result.Result) *result.Result {
-	kept := *r
-	latencies, rate, cpu := r.Validity.Affects()
-	if latencies {
-		kept.Latency = result.Latencies{}
-	}
-	if rate {
-		kept.Throughput.OpsPerSec = 0
-	}
-	if cpu {
-		kept.Cost.CPU = 0
-	}
-	return &kept
 }
 
 // seriesName names the series of r by everything that separates series: the cluster and load, the other settings that
@@ -179,21 +168,20 @@ func seriesName(r *result.Result, force bool) string {
 var describedSettings = []string{"cluster", "system", "nodes", "mode", "fsync", "sm", "clients", "inflight", "api",
 	"generators", "arrival"}
 
-func (t *Trend) track(of *timing, runs map[int][]*result.Result) Track {
-	track := Track{Name: of.name, Better: lower}
-	if of.higher {
-		track.Better = higher
-	}
+func (t *Trend) track(of result.Metric, runs map[int][]*result.Result) Track {
+	track := Track{Name: of.Name, Better: direction(of)}
+	disturbed := func(r *result.Result) bool { return of.Disturbed(&r.Validity) }
 	var centers []float64
 	for commit := range t.Commits {
-		if v := values(runs[commit], of.value); v != nil {
+		if v := measured(of, slices.DeleteFunc(slices.Clone(runs[commit]), disturbed)); v != nil {
 			p := TrendPoint{commit, summary(v)}
-			track.Points, centers = append(track.Points, p), append(centers, math.Log(p.Center))
+			track.Points, centers = append(track.Points, p), append(centers, p.Center)
 		}
 	}
 	if len(centers) < RunsMin {
 		return track
 	}
+	centers = logs(centers, zeroAs(centers))
 	noise := noiseOf(centers)
 	track.Noise = math.Expm1(2 * noise)
 	for i, s := range stretches(centers, noise, t.Threshold) {
@@ -201,7 +189,7 @@ func (t *Trend) track(of *timing, runs map[int][]*result.Result) Track {
 			Lo: math.Exp(s.level - 2*noise), Hi: math.Exp(s.level + 2*noise)}
 		if i > 0 {
 			l.Change = l.Value/track.Levels[i-1].Value - 1
-			l.Verdict = verdictOf(l.Change > 0, l.Change < 0, false, of.higher)
+			l.Verdict = verdictOf(l.Change > 0, l.Change < 0, false, of.Higher)
 		}
 		track.Levels = append(track.Levels, l)
 	}

@@ -1,11 +1,13 @@
 package compare
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
 	"strings"
 
+	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
 )
 
@@ -88,7 +90,7 @@ func sparkline(points []TrendPoint) string {
 	for _, p := range points {
 		low, high = min(low, p.Center), max(high, p.Center)
 	}
-	span := max(high-low, 0.1*low) // a nearly constant timing must not look restless
+	span := cmp.Or(max(high-low, 0.1*low), 1) // a nearly constant timing must not look restless
 	var b strings.Builder
 	for _, p := range points {
 		b.WriteRune(heights[int(math.Round((p.Center-low)/span*float64(len(heights)-1)))])
@@ -106,6 +108,9 @@ type ActionEntry struct {
 	Extra string  `json:"extra"`
 }
 
+var actionUnits = map[result.Unit]string{result.Number: "count", result.Nanoseconds: "ns", result.Size: "bytes",
+	result.Share: "share", result.PerSecond: "ops/s"}
+
 // ActionEntries returns the last commit's throughput if bigger is true, and its other timings otherwise. The action
 // keeps the history itself. It is an error if that commit has no usable run, because the action would attribute an
 // older commit's figures to it.
@@ -116,11 +121,9 @@ func (t *Trend) ActionEntries(bigger bool) (all []ActionEntry, err error) {
 			if last.Commit != len(t.Commits)-1 || (track.Better == higher) != bigger {
 				continue
 			}
-			e := ActionEntry{Name: track.Name + ": " + s.Name, Unit: "ns", Value: last.Center,
+			e := ActionEntry{Name: track.Name + ": " + s.Name, Unit: actionUnits[metricNamed(track.Name).Unit],
+				Value: last.Center,
 				Extra: fmt.Sprintf("commit %s, runs: %d", t.Commits[last.Commit], last.N)}
-			if bigger {
-				e.Unit = "ops/s"
-			}
 			if spread := max(last.Hi-last.Center, last.Center-last.Lo); spread > 0 {
 				e.Range = fmt.Sprintf("± %.0f", spread)
 			}

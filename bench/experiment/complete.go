@@ -32,10 +32,25 @@ func checkComplete(r Record) error {
 			}
 		}
 	case *SweepRecord:
+		for i, row := range r.Rows {
+			if row.Run == nil {
+				continue
+			}
+			if err := row.Run.Validate(); err != nil {
+				return fmt.Errorf("rows[%d]: %w", i, err)
+			}
+		}
 		if r.Summaries != nil && len(r.Summaries) == 0 {
 			return errors.New("the list of summaries is empty")
 		}
+	case *GroupsRecord:
+		if slices.Contains(r.Runs, nil) {
+			return errors.New("one of the runs is null")
+		}
 	case *compare.Report:
+		if slices.Contains(slices.Concat(r.RecordsA, r.RecordsB), nil) {
+			return errors.New("one of the runs is null")
+		}
 		for i, m := range r.Metrics {
 			hasInterval := m.Lo != nil && m.Hi != nil
 			if m.Lo != nil && !hasInterval || !m.Exact && m.Verdict == compare.Better &&

@@ -3,7 +3,6 @@ package experiment
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -16,7 +15,6 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/stats"
 	"github.com/paxbench/paxbench/bench/table"
-	"github.com/paxbench/paxbench/internal/bench/rounds"
 )
 
 // LossesMin is the minimum number of node losses for a meaningful distribution.
@@ -77,23 +75,11 @@ func (p *Failover) Run(ctx context.Context, l *Lab) (Record, error) {
 		return nil, err
 	}
 	l.Log("%d losses in %s, seed %d", p.Kills, c.Load.Duration, c.Load.Seed)
-	var last *result.Result
-	err = rounds.Plan[bench.Config]{Cases: []bench.Config{c}, Rounds: 1, Stop: c.Stop, RetryFor: p.RetryFor,
-		Measure: func(t rounds.Turn[bench.Config]) error {
-			if t.Retry {
-				l.Log("measuring again, because the machine disturbed that run")
-			}
-			r, err := l.measure(ctx, t.Case, t.Retry)
-			if err != nil {
-				return err
-			}
-			last = r
-			return afterRun(r)
-		}}.Run(ctx)
-	if last == nil || err != nil && !errors.Is(err, bench.ErrInterrupted) {
+	runs, err := runsIn(repeated(c, 1, p.RetryFor).run(ctx, l))
+	if err != nil {
 		return nil, err
 	}
-	return p.record(last), nil
+	return p.record(runs[0]), nil
 }
 
 // KindFailover is the kind of a FailoverRecord.

@@ -55,7 +55,8 @@ func (p *Groups) Run(ctx context.Context, l *Lab) (Record, error) {
 	}
 	usage := env.ReadUsage()
 	for _, n := range p.Counts {
-		row, err := p.measure(ctx, l, n)
+		row := &GroupsRow{Groups: n}
+		runs, err := p.measure(ctx, l, row)
 		if errors.Is(err, bench.ErrInterrupted) {
 			if len(r.Rows) == 0 {
 				return nil, err
@@ -67,6 +68,7 @@ func (p *Groups) Run(ctx context.Context, l *Lab) (Record, error) {
 			row = &GroupsRow{Groups: n, Error: err.Error()}
 		}
 		r.Rows = append(r.Rows, *row)
+		r.Runs = append(r.Runs, runs...)
 		l.Log("groups: %s", strings.Join(row.Cells(), ", "))
 	}
 	span := env.ReadUsage().Since(usage)
@@ -74,10 +76,9 @@ func (p *Groups) Run(ctx context.Context, l *Lab) (Record, error) {
 	return r, nil
 }
 
-// measure measures a cluster with n groups and returns its row.
-func (p *Groups) measure(ctx context.Context, l *Lab, n int) (row *GroupsRow, err error) {
-	row = &GroupsRow{Groups: n}
-	testbed, err := p.open(ctx, l, n)
+// measure fills in the row of a cluster, and returns the records of its slices.
+func (p *Groups) measure(ctx context.Context, l *Lab, row *GroupsRow) (runs []*result.Result, err error) {
+	testbed, err := p.open(ctx, l, row.Groups)
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +91,7 @@ func (p *Groups) measure(ctx context.Context, l *Lab, n int) (row *GroupsRow, er
 	if row.Rest, err = testbed.Rest(ctx, p.Rest); err != nil {
 		return nil, err
 	}
-	if err := p.load(ctx, l, testbed, row); err != nil {
+	if runs, err = p.load(ctx, l, testbed, row); err != nil {
 		return nil, err
 	}
 	if row.Killed, err = testbed.Lose(ctx, false); err != nil {
@@ -106,7 +107,10 @@ func (p *Groups) measure(ctx context.Context, l *Lab, n int) (row *GroupsRow, er
 		return nil, err
 	}
 	row.Safety = safety.Verdict
-	return row, nil
+	for _, run := range runs {
+		run.Safety = *safety
+	}
+	return runs, nil
 }
 
 func (p *Groups) open(ctx context.Context, l *Lab, groups int) (*bench.Testbed, error) {
@@ -116,10 +120,11 @@ func (p *Groups) open(ctx context.Context, l *Lab, groups int) (*bench.Testbed, 
 }
 
 // load alternates slices of load between testbed and a 1-group cluster. The first pair is a warm-up.
-func (p *Groups) load(ctx context.Context, l *Lab, testbed *bench.Testbed, row *GroupsRow) (err error) {
+func (p *Groups) load(ctx context.Context, l *Lab, testbed *bench.Testbed,
+	row *GroupsRow) (runs []*result.Result, err error) {
 	single, err := p.open(ctx, l, 1)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var safety *result.Safety
 	defer func() { err = single.Close(safety, err) }()
@@ -133,6 +138,7 @@ func (p *Groups) load(ctx context.Context, l *Lab, testbed *bench.Testbed, row *
 		}
 		// On a busy machine a short slice may complete nothing.
 		if a, b := pair[0], pair[1]; min(a.OpsPerSec, b.OpsPerSec, a.Cost.CPU, b.Cost.CPU) > 0 {
+			runs = append(runs, b.Run)
 			rates[0], rates[1] = append(rates[0], a.OpsPerSec), append(rates[1], b.OpsPerSec)
 			ratios, cpu = append(ratios, b.OpsPerSec/a.OpsPerSec), append(cpu, b.Cost.CPU/a.Cost.CPU)
 		}
@@ -141,16 +147,16 @@ func (p *Groups) load(ctx context.Context, l *Lab, testbed *bench.Testbed, row *
 	err = rounds.Plan[int]{Cases: []int{0, 1}, Rounds: 1 + maxTriesPerPair*p.Slices, Measure: measure,
 		Enough: func() bool { return len(ratios) >= p.Slices }}.Run(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if row.Pairs = len(ratios); row.Pairs == 0 {
-		return fmt.Errorf("nothing was acknowledged within --duration %s", l.Config.Load.Duration)
+		return nil, fmt.Errorf("nothing was acknowledged within --duration %s", l.Config.Load.Duration)
 	}
 	row.Ops, row.OpsOfOne = NewFigure(rates[1]).Median, NewFigure(rates[0]).Median
 	row.Ratio = estimate(ratios)
 	row.CPURatio = estimate(cpu)
 	safety, err = single.Audit(ctx)
-	return err
+	return runs, err
 }
 
 // maxTriesPerPair bounds the number of attempts per usable pair of slices.
@@ -176,6 +182,8 @@ type GroupsRecord struct {
 	Env     env.Info      `json:"env"`
 	Others  float64       `json:"others"` // fraction of the CPU time that other processes used
 	Rows    []GroupsRow   `json:"rows"`
+	// Runs holds the slices of load behind the rows, each with the audit of its whole cluster. Old records have none.
+	Runs []*result.Result `json:"runs,omitempty"`
 }
 
 // Ratio is an estimated ratio with its 95% confidence interval.

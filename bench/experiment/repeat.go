@@ -1,6 +1,7 @@
 package experiment
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,7 +14,6 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/internal/base/plaintext"
-	"github.com/paxbench/paxbench/internal/bench/rounds"
 )
 
 // Repeat measures one configuration several times, each time on a new cluster and with the next seed.
@@ -33,46 +33,12 @@ func (p *Repeat) First(c bench.Config) (bench.Config, error) {
 
 // Run implements Plan. If a round fails, Run records the error and continues.
 func (p *Repeat) Run(ctx context.Context, l *Lab) (Record, error) {
-	rows, runs := make([]SweepRow, p.Rounds), make([]*result.Result, p.Rounds)
-	var failure error
-	measure := func(t rounds.Turn[bench.Config]) error {
-		i, c := t.Round, t.Case
-		name := fmt.Sprintf("round %d/%d", i+1, p.Rounds)
-		if t.Retry {
-			l.Log("%s: measuring again, because the machine disturbed that run", name)
-		}
-		if c.Load.Seed != 0 {
-			c.Load.Seed += uint64(i)
-		}
-		r, err := l.measure(ctx, c, t.Retry)
-		if errors.Is(err, bench.ErrInterrupted) {
-			return err
-		}
-		if err != nil {
-			l.Log("%s: %v", name, err)
-			rows[i], runs[i], failure = SweepRow{Repeat: i + 1, Error: err.Error()}, nil, err
-			if l.runs == 1 {
-				return err // the other rounds would fail in the same way
-			}
-			return nil
-		}
-		rows[i], runs[i] = SweepRow{Repeat: i + 1}, r
-		rows[i].set(r)
-		l.Log("%s: %s", name, rows[i].summary())
-		return afterRun(r)
+	rows, ended := repeated(l.Config, p.Rounds, p.RetryFor).run(ctx, l)
+	runs, err := runsIn(rows, ended)
+	if err != nil {
+		return nil, err
 	}
-	err := rounds.Plan[bench.Config]{Cases: []bench.Config{l.Config}, Rounds: p.Rounds, Measure: measure,
-		Stop: l.Config.Stop, RetryFor: p.RetryFor}.Run(ctx)
-	r := &RepeatRecord{Head: Head{schemaVersion, KindRepeat}, Partial: err != nil}
-	r.Runs = slices.DeleteFunc(runs, func(r *result.Result) bool { return r == nil })
-	switch {
-	case len(r.Runs) == 0 && failure != nil:
-		return nil, failure
-	case len(r.Runs) == 0:
-		return nil, bench.ErrInterrupted
-	}
-	r.Summary = summaryOf(slices.DeleteFunc(rows, func(row SweepRow) bool { return row.Repeat == 0 }))
-	return r, nil
+	return &RepeatRecord{Head{schemaVersion, KindRepeat}, ended != nil, summaryOf(rows), runs}, nil
 }
 
 // KindRepeat is the kind of a RepeatRecord.
@@ -100,6 +66,7 @@ func (r *RepeatRecord) Page() *table.Page {
 		Left: map[int]bool{6: true, 7: true}}
 	for i, run := range r.Runs {
 		if run = run.Shown(); i == 0 {
+			p.Name = "paxbench " + cmp.Or(run.Name, "run")
 			p.Title += "; " + run.Title()
 			for _, f := range run.Facts() {
 				p.Setup = append(p.Setup, table.Line{Name: f[0], Text: f[1]})
@@ -141,9 +108,9 @@ func (r *RepeatRecord) Page() *table.Page {
 
 func (r *RepeatRecord) medians() table.Table {
 	t := table.Table{Head: []string{"", "median (interval)"}, Left: map[int]bool{1: true}}
-	for _, name := range figureNames {
-		if f, ok := r.Summary.Figures[name.key]; ok {
-			t.Add(name.label, f.Format(name.key))
+	for _, m := range result.Metrics() {
+		if f, ok := r.Summary.Figures[m.Key]; ok && m.Table != "" {
+			t.Add(m.Label, f.Format(m.Key))
 		}
 	}
 	return t

@@ -182,14 +182,15 @@ func TestUnfinishedTime(t *testing.T) {
 
 // TestLinkFigures checks that a sweep shows the busiest link, and invents no figure that a run did not measure.
 func TestLinkFigures(t *testing.T) {
-	run := &result.Result{Link: &result.Link{Utilization: 0.875, Amplification: 1.02},
+	run := &result.Result{Validity: valid().Validity, Link: &result.Link{Utilization: 0.875, Amplification: 1.02},
 		Nodes: []result.Node{{Elections: 1}, {Elections: 2}}}
-	r := &SweepRecord{Rows: make([]SweepRow, 2)}
+	r := &SweepRecord{Rows: []SweepRow{{Settings: []Setting{{"system", "paxbench"}}},
+		{Settings: []Setting{{"system", "etcd"}}}}}
 	r.Rows[0].set(run)
 	run.Config.System, run.Link.Utilization = "etcd", 0
 	r.Rows[1].set(run)
 	for i, want := range []string{"87.5% 1.02 3", "- 1.02 -"} {
-		if row := r.table().Rows[i]; strings.Join(row[7:len(row)-1], " ") != want {
+		if row := r.Page().Parts[1].Table.Rows[i]; strings.Join(row[1:], " ") != want {
 			t.Errorf("row %d is %q, want the figures %s", i, row, want)
 		}
 	}

@@ -2,17 +2,15 @@ package experiment
 
 import (
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strings"
 
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/stats"
-	"github.com/paxbench/paxbench/bench/table"
 )
 
-// These are the keys of Summary.Figures. Times are in nanoseconds.
+// These are some keys of Summary.Figures, which has the Key of each of result.Metrics. Times are in nanoseconds.
 const (
 	FigureOps  = "ops_per_s"
 	FigureP50  = "p50_ns"
@@ -31,8 +29,9 @@ const (
 	// Only runs on a shaped network have these figures. See result.Link.
 	FigureLinkUtilization   = "link_utilization"
 	FigureLinkAmplification = "link_bytes_per_written_byte"
-	FigureElections         = "elections" // won during the load; only this engine counts them
-	FigureReadP50           = "read_p50_ns"
+
+	FigureElections = "elections" // won during the load; only this engine counts them
+	FigureReadP50   = "read_p50_ns"
 
 	// These figures are the worst among a run's faults. See result.Fault.
 	FigureOutage      = "outage_ns"
@@ -89,24 +88,12 @@ func (f Figure) estimate() stats.Estimate {
 // Format returns the median and its interval, in the unit of the figure with the given key. An asterisk marks a figure
 // that a disturbance affected.
 func (f Figure) Format(key string) string {
+	metric := metricOf(key)
 	show := func(v float64) string {
-		switch {
-		case Unfinished(v):
+		if Unfinished(v) {
 			return "not within the run"
-		case strings.HasSuffix(key, "_ns"):
-			return result.Duration(int64(v + 0.5))
-		case key == FigureOps:
-			return result.Count(v)
-		case key == FigureLogBytes:
-			return result.Bytes(v)
-		case key == FigureLinkUtilization:
-			return fmt.Sprintf("%.3g%%", 100*v)
-		case key == FigureHitRate && v < 1:
-			return fmt.Sprintf("%.3g%%", 100*min(v, 0.999))
-		case key == FigureHitRate:
-			return "100%"
 		}
-		return fmt.Sprintf("%.3g", v)
+		return metric.Unit.Format(v)
 	}
 	text, lo, hi := show(f.Median), show(f.Lo), show(f.Hi)
 	if lo != hi {
@@ -183,70 +170,14 @@ func (s *Summary) RatioCell(key string) string {
 	return "-"
 }
 
-// moreFigures returns the figures of a run that have no field in SweepRow.
-func moreFigures(r *result.Result) map[string]float64 {
-	all := map[string]float64{}
-	if rate, ok := r.Store.HitRate(); ok {
-		all[FigureHitRate] = rate
+// metricOf returns the metric for a key of Summary.Figures. A class's median, or a figure of a later release, has only
+// a unit.
+func metricOf(key string) result.Metric {
+	m, err := result.ParseMetric(key)
+	if err != nil && strings.HasSuffix(key, "_ns") {
+		m.Unit = result.Nanoseconds
 	}
-	for _, c := range r.Classes {
-		all[c.Label()+classSuffix] = float64(c.Response.P50)
-	}
-	if i := r.Instances; i != nil && r.Throughput.Ops > 0 {
-		all[FigureCollisions] = float64(i.Collisions+i.Duels) / float64(r.Throughput.Ops)
-	}
-	if l := r.Link; l != nil {
-		all[FigureLinkUtilization], all[FigureLinkAmplification] = l.Utilization, l.Amplification
-		all[FigureReadP50] = float64(r.LatencyOf("reads").P50)
-		maps.DeleteFunc(all, func(key string, v float64) bool { return v == 0 && slices.Contains(linkFigures, key) })
-		for _, n := range r.Nodes {
-			if r.Config.System == "" {
-				all[FigureElections] += float64(n.Elections)
-			}
-		}
-	}
-	for _, f := range r.Faults {
-		for key, t := range map[string]int64{FigureUnavailable: f.Unavailable, FigureRecovered: f.Recovered,
-			FigureGap: f.LongestGap, FigureOutage: r.OutageLength(&f)} {
-			if all[key] = max(all[key], float64(t)); t == result.Never {
-				all[key] = never
-			}
-		}
-	}
-	return all
-}
-
-// figures returns the row's figures by key. It is empty if the row has no measurement.
-func (r *SweepRow) figures() map[string]float64 {
-	if r.Validity == "" || r.Safety == result.Violated || r.Partial {
-		return nil
-	}
-	all := map[string]float64{FigureOps: r.Ops}
-	maps.Copy(all, r.More)
-	l, c := &r.Response, &r.Cost
-	if l.Count == 0 {
-		return all
-	}
-	all[FigureP50], all[FigureP99], all[FigureP999] = float64(l.P50), float64(l.P99), float64(l.P999)
-	if c.CPU > 0 {
-		all[FigureCPU] = c.CPU
-	}
-	if c.HasCounts() {
-		all[FigureFsyncs], all[FigureLogBytes], all[FigureMessages] = c.Fsyncs, c.WALBytes, c.Messages
-	}
-	return all
-}
-
-// affects reports whether a disturbance affected the row's figure with the given key.
-func (r *SweepRow) affects(key string) bool {
-	latencies, throughput, cpu := r.Why().Affects()
-	switch key {
-	case FigureOps, FigureLinkUtilization:
-		return throughput
-	case FigureCPU:
-		return cpu
-	}
-	return latencies && strings.HasSuffix(key, "_ns")
+	return m
 }
 
 // summarize returns one Summary for each configuration in rows. The first configuration is the baseline.
@@ -287,7 +218,7 @@ func summaryOf(rounds []SweepRow) Summary {
 			s.Reasons = append(s.Reasons, fmt.Sprintf("round %d is invalid: %s", row.Repeat,
 				strings.Join(row.Reasons, "; ")))
 		}
-		figures := row.figures()
+		figures := row.Figures()
 		if figures != nil {
 			s.Rounds++
 		}
@@ -322,11 +253,15 @@ func ratios(rounds, baseline []SweepRow) map[string]Figure {
 		if other == nil {
 			continue
 		}
-		own, others := row.figures(), other.figures()
+		own, others := row.Figures(), other.Figures()
 		if own == nil || others == nil {
 			continue // a run failed or was interrupted, which the outcome reports
 		}
-		for _, key := range []string{FigureOps, FigureP50, FigureP99, FigureCPU, FigureOutage, FigureUnavailable, FigureGap} {
+		for _, m := range result.Metrics() {
+			if m.Unit != result.Nanoseconds && m.Unit != result.PerSecond {
+				continue
+			}
+			key := m.Key
 			if a, b := own[key], others[key]; min(a, b) <= 0 || Unfinished(max(a, b)) {
 				unusable[key] = true
 			} else if values[key] = append(values[key], a/b); row.affects(key) || other.affects(key) {
@@ -360,68 +295,5 @@ func (s *Summary) verdict() string {
 	return sweepWords[s.Outcome]
 }
 
-// explain adds the lines that explain the summaries' intervals, marks and verdicts to p.
-func explain(p *table.Page, all []Summary) {
-	level := 1.0
-	for i := range all {
-		s, name := &all[i], ""
-		if len(s.Settings) > 0 {
-			name = s.Name() + ": "
-		}
-		for _, f := range s.Figures {
-			level = min(level, f.Confidence)
-		}
-		if s.Disturbed > 0 {
-			p.Say("NOTE", "%sthe machine disturbed %d of %d rounds, which marks figures with *; %s", name, s.Disturbed,
-				s.Rounds, s.Affected)
-		}
-		for _, reason := range s.Reasons {
-			p.Say("NOTE", "%s%s", name, reason)
-		}
-	}
-	if level == 1 {
-		return
-	}
-	text := "medians over the rounds, with their intervals at " + FormatConfidence(level) + " confidence"
-	if level < confidence {
-		text += "; 95% takes 6 rounds"
-	}
-	p.Setup = append(p.Setup, table.Line{Name: "figures", Text: text})
-}
-
-var linkFigures = []string{FigureLinkUtilization, FigureLinkAmplification, FigureElections, FigureReadP50}
-
-// figureNames lists the figures in the order of a report, with their labels.
-var figureNames = []struct{ key, label string }{
-	{FigureOps, "ops/s"}, {FigureP50, "p50"}, {FigureP99, "p99"}, {FigureP999, "p99.9"}, {FigureCPU, "CPU/op"},
-	{FigureFsyncs, "fsyncs/op"}, {FigureLogBytes, "log/op"}, {FigureMessages, "messages/op"},
-	{FigureCollisions, "collisions/op"}, {FigureHitRate, "hit rate"},
-	{FigureLinkUtilization, "busiest link"}, {FigureLinkAmplification, "sent/written"}, {FigureElections, "elections"},
-	{FigureReadP50, "read p50"},
-	{FigureOutage, "outage"},
-	{FigureUnavailable, "unavailable"}, {FigureRecovered, "95% of rate"}, {FigureGap, "longest gap"},
-}
-
 // classSuffix follows the label of a result.Class in the key of its median response time.
 const classSuffix = " " + FigureP50
-
-// addClasses adds a table of the median response time for each named operation and each place.
-func addClasses(p *table.Page, all []Summary) {
-	labels := map[string]bool{}
-	for _, s := range all {
-		for key := range s.Figures {
-			if label, ok := strings.CutSuffix(key, classSuffix); ok {
-				labels[label] = true
-			}
-		}
-	}
-	t := table.Table{Head: append([]string{""}, slices.Sorted(maps.Keys(labels))...)}
-	for i := 0; i < len(all) && len(labels) > 0; i++ {
-		row := []string{all[i].Name()}
-		for _, label := range t.Head[1:] {
-			row = append(row, all[i].Cell(label+classSuffix))
-		}
-		t.Add(row...)
-	}
-	p.Add("P50", "by operation and place", t)
-}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -18,10 +17,7 @@ import (
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/output"
-	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/bench/table"
-	"github.com/paxbench/paxbench/internal/bench/rounds"
 )
 
 // Sweep measures every combination of some settings, in interleaved rounds. The first combination is the baseline. Each
@@ -167,34 +163,8 @@ func (s *Sweep) Run(ctx context.Context, l *Lab) (Record, error) {
 			return nil, fmt.Errorf("sweep: %w", err)
 		}
 	}
-	// A case is a position among the points of a round. A program may give the rounds different numbers of points.
-	byRound, positions := map[int][]int{}, []int{}
-	for i, p := range s.Points {
-		if byRound[p.Repeat] = append(byRound[p.Repeat], i); len(byRound[p.Repeat]) > len(positions) {
-			positions = append(positions, len(positions))
-		}
-	}
-	numbers, rows, done := slices.Sorted(maps.Keys(byRound)), make([]SweepRow, len(s.Points)), 0
-	measure := func(t rounds.Turn[int]) error {
-		points := byRound[numbers[t.Round]]
-		if t.Case >= len(points) {
-			return nil
-		}
-		p, row := &s.Points[points[t.Case]], &rows[points[t.Case]]
-		name := fmt.Sprintf("%s: measuring again, because the machine disturbed that run", p)
-		if !t.Retry {
-			done++
-			if name = fmt.Sprintf("%d/%d %s", done, len(s.Points), p); s.reuse(ctx, l, p, name, row) {
-				return nil
-			}
-		}
-		l.Log("%s", name)
-		return s.measure(ctx, l, p, t.Retry, row)
-	}
-	err := rounds.Plan[int]{Cases: positions, Rounds: len(numbers), Measure: measure, Stop: l.Config.Stop,
-		RetryFor: s.RetryFor}.Run(ctx)
-	r := &SweepRecord{Head: Head{schemaVersion, KindSweep}, Dir: s.Dir, Partial: err != nil}
-	r.Rows = slices.DeleteFunc(rows, func(row SweepRow) bool { return row.File == "" })
+	rows, err := series{points: s.Points, retryFor: s.RetryFor, store: s}.run(ctx, l)
+	r := &SweepRecord{Head: Head{schemaVersion, KindSweep}, Dir: s.Dir, Partial: err != nil, Rows: rows}
 	if r.Partial && len(r.Rows) == 0 {
 		return nil, bench.ErrInterrupted
 	}
@@ -244,43 +214,33 @@ func (s *Sweep) reuse(ctx context.Context, l *Lab, p *Point, name string, row *S
 	return true
 }
 
-// measure runs a point, saves its record and fills in row. If a retry is interrupted, the earlier result stays.
-func (s *Sweep) measure(ctx context.Context, l *Lab, p *Point, retry bool, row *SweepRow) error {
+// configOf returns the settings with which a point runs.
+func (s *Sweep) configOf(p *Point, l *Lab) bench.Config {
 	c := p.Config
 	c.Stop, c.Log, c.Debug, c.Progress, c.Unwritten = l.Config.Stop, l.Config.Log, l.Config.Debug, l.Config.Progress,
 		l.Config.Unwritten
 	if c.ProfileDir != "" { // give each point its own directory, so that profiles are not overwritten
 		c.ProfileDir = filepath.Join(c.ProfileDir, strings.TrimSuffix(p.File(), ".json"))
 	}
-	programs := c.Programs(ctx) // read first, because a rebuild may replace a file during the run
-	r, err := l.measure(ctx, c, retry)
-	if errors.Is(err, bench.ErrInterrupted) {
+	return c
+}
+
+// save writes the run of a row to its file. A retry replaces the disturbed run; any other earlier record is kept.
+func (s *Sweep) save(l *Lab, row *SweepRow, programs []string, retry bool) error {
+	r := row.Run
+	r.Env.Build = cmp.Or(r.Env.Build, customBuild())
+	r.Programs = programs
+	var b bytes.Buffer
+	if err := r.Encode(&b); err != nil {
 		return err
 	}
-	*row = SweepRow{Settings: p.Settings, Repeat: p.Repeat, File: p.File()}
-	if err != nil {
-		l.Log("%s: %v", p, err)
-		row.Error = err.Error()
-		return nil
-	}
-	r.Env.Build, r.Programs = cmp.Or(r.Env.Build, customBuild()), programs
-	row.set(r)
 	file := filepath.Join(s.Dir, row.File)
-	var b bytes.Buffer
-	if err = r.Encode(&b); err == nil && !retry {
-		err = keepOld(file, l.Log)
+	if !retry {
+		if err := keepOld(file, l.Log); err != nil {
+			return err
+		}
 	}
-	if err == nil {
-		err = output.Write(file, b.Bytes())
-	}
-	if err != nil {
-		row.Error = err.Error()
-	}
-	l.Log("%s: %s", p, row.summary())
-	if err != nil && !r.Partial {
-		return nil // a repetition could not be saved either
-	}
-	return afterRun(r)
+	return output.Write(file, b.Bytes())
 }
 
 // keepOld renames an existing record to the first free name of FILE.old1, FILE.old2 and so on. Reports read only
@@ -353,7 +313,7 @@ func stored(file string) *result.Result {
 // KindSweep is the kind of a SweepRecord.
 const KindSweep = "sweep"
 
-// SweepRecord is the summary table of a sweep. The full results are in the per-point files.
+// SweepRecord lists the runs of a sweep. Each also has its own file in Dir.
 type SweepRecord struct {
 	Head
 	Partial bool       `json:"partial"`
@@ -363,93 +323,12 @@ type SweepRecord struct {
 	Summaries []Summary `json:"summaries,omitempty"`
 }
 
-// SweepRow summarizes one point. The measurements are zero if the run violated safety or failed. A failure also sets
-// Error.
-type SweepRow struct {
-	Settings []Setting      `json:"settings"`
-	Repeat   int            `json:"repeat"`
-	File     string         `json:"file"`
-	Recorded bool           `json:"recorded"` // the result was loaded from an existing file
-	Error    string         `json:"error,omitempty"`
-	Validity string         `json:"validity,omitempty"`
-	Reasons  []string       `json:"reasons,omitempty"`
-	Codes    []reason.Code  `json:"codes,omitempty"` // see result.Validity
-	Safety   string         `json:"safety,omitempty"`
-	SLOsMet  *bool          `json:"slos_met,omitempty"`
-	Ops      float64        `json:"ops_per_s"`
-	Response result.Latency `json:"response_ns"`
-	Cost     result.Cost    `json:"cost_per_op"`
-	System   *result.System `json:"system,omitempty"`
-	Partial  bool           `json:"partial,omitempty"` // the run was interrupted, so the summaries leave it out
-	// More holds the figures that only some runs have, under the keys of Summary.Figures.
-	More map[string]float64 `json:"more,omitempty"`
-}
-
 // Summarize returns one Summary for each combination, in order. The first is the baseline.
 func (r *SweepRecord) Summarize() []Summary {
 	if r.Summaries != nil {
 		return r.Summaries
 	}
 	return summarize(r.Rows)
-}
-
-// Why returns the validity of the row's run, with the reasons why it is invalid.
-func (r *SweepRow) Why() *result.Validity {
-	return &result.Validity{Verdict: r.Validity, Reasons: r.Reasons, Codes: r.Codes}
-}
-
-func (r *SweepRow) set(run *result.Result) {
-	r.Validity, r.Reasons, r.Safety = run.Validity.Verdict, run.Validity.Reasons, run.Safety.Verdict
-	r.Codes, r.System = run.Validity.Codes, run.System
-	if run.Violates() {
-		r.Safety = result.Violated
-		return
-	}
-	r.Ops, r.Response, r.Cost = run.Throughput.OpsPerSec, run.Latency.Response, run.Cost
-	r.Partial, r.More = run.Partial, moreFigures(run)
-	if len(run.SLOs) > 0 {
-		met := run.Met()
-		r.SLOsMet = &met
-	}
-}
-
-func (r *SweepRow) summary() string {
-	if r.outcome() == result.Violated {
-		return "SAFETY VIOLATED"
-	}
-	return fmt.Sprintf("%s ops/s, p99 %s, %s", result.Count(r.Ops), result.Duration(r.Response.P99), r.words())
-}
-
-// words returns the row's outcome as a report shows it.
-func (r *SweepRow) words() string {
-	if r.outcome() == result.Invalid && r.Why().Disturbed() {
-		return "disturbed"
-	}
-	return sweepWords[r.outcome()]
-}
-
-// Failed is the outcome of a point without a measurement.
-const Failed = "failed"
-
-// outcome returns the most severe verdict that applies to the row.
-func (r *SweepRow) outcome() string {
-	switch {
-	case r.Safety == result.Violated:
-		return result.Violated
-	case r.Error != "":
-		return Failed
-	case r.Validity == result.Invalid:
-		return result.Invalid
-	case r.SLOsMet != nil && !*r.SLOsMet:
-		return result.Missed
-	}
-	return result.OK
-}
-
-// sweepWords maps each outcome to its label in the table.
-var sweepWords = map[string]string{
-	Failed: "FAILED", result.Violated: "SAFETY VIOLATED", result.Invalid: "invalid", result.Missed: "SLO missed",
-	result.OK: "ok",
 }
 
 // Outcome implements Record. It returns the most severe verdict of any row.
@@ -462,149 +341,4 @@ func (r *SweepRecord) Outcome() (verdict string, partial bool) {
 		verdict = worse(verdict, r.Summaries[i].Outcome)
 	}
 	return verdict, r.Partial
-}
-
-// Page implements Record.
-func (r *SweepRecord) Page() *table.Page {
-	p := &table.Page{Name: "paxbench sweep", Title: fmt.Sprintf("%d runs, recorded in %s", len(r.Rows), r.Dir)}
-	summariesOnly := len(r.Rows) == 0 && len(r.Summaries) > 0
-	if summariesOnly {
-		p.Title = fmt.Sprintf("%d combinations", len(r.Summaries))
-	}
-	if r.Partial {
-		p.Title += ", interrupted"
-	}
-	if summariesOnly || slices.ContainsFunc(r.Rows, func(row SweepRow) bool { return row.Repeat > 1 }) {
-		addSummaries(p, r.Summarize())
-		r.addSystems(p)
-		return p
-	}
-	p.Add("", "", r.table())
-	addClasses(p, r.Summarize())
-	r.addSystems(p)
-	for i := range r.Rows {
-		row := &r.Rows[i]
-		point := Point{Settings: row.Settings, Repeat: row.Repeat}
-		if row.Error != "" {
-			p.Say("NOTE", "%s: failed: %s", point.String(), row.Error)
-		}
-		if row.Validity == result.Invalid {
-			p.Say("NOTE", "%s: invalid: %s", point.String(), strings.Join(row.Reasons, "; "))
-			if v := row.Why(); v.Disturbed() {
-				p.Say("", "%s; the same command repeats this run", v.Affected())
-			}
-		}
-	}
-	if len(r.Rows) > 1 {
-		p.Say("NOTE", "each combination ran once, so a difference may be noise; --rounds 6 gives 95%% intervals")
-	}
-	return p
-}
-
-// addSummaries adds the tables of a sweep that has several rounds to p.
-func addSummaries(p *table.Page, all []Summary) {
-	p.Setup = append(p.Setup, table.Line{Name: "baseline", Text: all[0].Name()})
-	add := func(name, words string, of []Summary, cell func(*Summary, string) string, keys ...string) {
-		t := table.Table{Head: []string{"settings"}, Left: map[int]bool{}}
-		for i := range of {
-			t.Add(of[i].Name())
-		}
-		for _, f := range figureNames {
-			measured := slices.ContainsFunc(of, func(s Summary) bool { return cell(&s, f.key) != "-" })
-			if !measured || !slices.Contains(keys, f.key) {
-				continue
-			}
-			t.Left[len(t.Head)], t.Head = true, append(t.Head, f.label)
-			for i := range of {
-				t.Rows[i] = append(t.Rows[i], cell(&of[i], f.key))
-			}
-		}
-		if len(p.Parts) == 0 {
-			t.Left[len(t.Head)], t.Head = true, append(t.Head, "")
-			for i := range of {
-				t.Rows[i] = append(t.Rows[i], of[i].verdict())
-			}
-		}
-		if len(t.Head) > 1 {
-			p.Add(name, words, t)
-		}
-	}
-	add("MEDIANS", "", all, (*Summary).Cell, FigureOps, FigureP50, FigureP99, FigureP999)
-	add("RATIOS", "to "+all[0].Name()+" in the same round; a difference is within noise if its interval includes 1",
-		all[1:], (*Summary).RatioCell, FigureOps, FigureP50, FigureP99, FigureOutage, FigureUnavailable)
-	addClasses(p, all)
-	add("NETWORK", "", all, (*Summary).Cell, linkFigures...)
-	add("FAULTS", "", all, (*Summary).Cell, FigureOutage, FigureUnavailable, FigureRecovered, FigureGap)
-	add("PER OPERATION", "", all, (*Summary).Cell, FigureCPU, FigureFsyncs, FigureLogBytes, FigureHitRate)
-	explain(p, all)
-}
-
-// addSystems adds each distinct description of a system, unless the sweep measured only our engine.
-func (r *SweepRecord) addSystems(p *table.Page) {
-	if !slices.ContainsFunc(r.Rows, func(row SweepRow) bool { return isForeign(row.System) }) {
-		return
-	}
-	seen := map[string]bool{}
-	for _, row := range r.Rows {
-		if row.System == nil || seen[fmt.Sprint(*row.System)] {
-			continue
-		}
-		seen[fmt.Sprint(*row.System)] = true
-		part := row.System.Part()
-		part.Words += ", as in " + (&Point{Settings: row.Settings}).String()
-		p.Parts = append(p.Parts, part)
-	}
-}
-
-// isForeign reports whether s describes a system other than our engine. s may be nil.
-func isForeign(s *result.System) bool { return s != nil && s.Name != bench.Own }
-
-func (r *SweepRecord) table() table.Table {
-	var t table.Table
-	if len(r.Rows) == 0 {
-		return t
-	}
-	for _, s := range r.Rows[0].Settings {
-		t.Head = append(t.Head, s.Name)
-	}
-	t.Head = append(t.Head, "ops/s", "p50", "p99", "p99.9", "CPU/op", "fsyncs/op", "log/op")
-	var more []string
-	for _, f := range figureNames {
-		measured := slices.ContainsFunc(r.Rows, func(row SweepRow) bool { _, ok := row.More[f.key]; return ok })
-		if measured && slices.Contains(linkFigures, f.key) {
-			more, t.Head = append(more, f.key), append(t.Head, f.label)
-		}
-	}
-	t.Head = append(t.Head, "")
-	t.Left = map[int]bool{len(t.Head) - 1: true}
-	for i := range r.Rows {
-		row := &r.Rows[i]
-		var cells []string
-		for _, s := range row.Settings {
-			cells = append(cells, s.Value)
-		}
-		if l, c := &row.Response, &row.Cost; l.Count == 0 {
-			cells = append(cells, slices.Repeat([]string{"-"}, 7)...)
-		} else {
-			cells = append(cells, result.Count(row.Ops), result.Duration(l.P50), result.Duration(l.P99),
-				result.Duration(l.P999),
-				result.Duration(int64(c.CPU+0.5)), fmt.Sprintf("%.3g", c.Fsyncs), result.Bytes(c.WALBytes))
-			costs := cells[len(cells)-3:]
-			if !c.HasCounts() {
-				costs[1], costs[2] = "-", "-"
-			}
-			if c.CPU == 0 {
-				costs[0] = "-"
-			}
-		}
-		for _, key := range more {
-			if v, ok := row.More[key]; ok {
-				cells = append(cells, NewFigure([]float64{v}).Format(key))
-			} else {
-				cells = append(cells, "-")
-			}
-		}
-		t.Add(append(cells, sweepWords[row.outcome()])...)
-	}
-	return t
 }

@@ -22,6 +22,10 @@ const (
 	change     unit = "+%" // a relative change, shown as a percentage with a sign
 )
 
+// axisUnits maps the unit of a metric to the unit of its axis.
+var axisUnits = map[result.Unit]unit{result.Number: count, result.Nanoseconds: nanos, result.Size: byteSize,
+	result.Share: fraction, result.PerSecond: perSecond}
+
 // axis maps values to the range 0 to 1. Invariant: min < max, and min > 0 if log is set.
 type axis struct {
 	unit     unit

@@ -30,13 +30,15 @@ func ExperimentsHTML(w io.Writer, all []Experiment) error {
 		own := e.Record.Page()
 		verdicts, rest := divide(own)
 		drawn := experimentPlots(e.Record)
+		var cells *grid
 		switch r := e.Record.(type) {
 		case *comparison.Report:
 			verdicts.Setup, rest.Setup = rest.Setup, nil // the plots mean nothing without knowing the sides
 			rest.Parts = slices.DeleteFunc(rest.Parts,
 				func(p table.Part) bool { return p.Name == comparison.DifferencesPart })
 		case *experiment.SweepRecord:
-			sayOutcomes(verdicts, r.Summarize())
+			leadWithResults(r, verdicts, rest)
+			cells = gridOf(r)
 		case *experiment.FailoverRecord:
 			if len(all) == 1 {
 				p.Figures = outageFigures(r)
@@ -52,6 +54,9 @@ func ExperimentsHTML(w io.Writer, all []Experiment) error {
 		}
 		if err := p.addReport(verdicts, drawn, rest); err != nil {
 			return err
+		}
+		if cells != nil {
+			p.Sections = append(p.Sections, cells.html())
 		}
 		if _, r := curveAndRun(e.Record); r != nil {
 			runs = append(runs, Run{e.Name, r})

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
 )
@@ -52,6 +53,8 @@ type plot struct {
 	Wide        bool // the plot takes up a full row
 	SVG         template.HTML
 	Legend      []legendEntry
+
+	file func() string // returns the plot as a standalone SVG file
 }
 
 type legendEntry struct {
@@ -175,7 +178,7 @@ func (p *page) write(w io.Writer) error {
 func styles() string {
 	return palette(":root", false) + "@media screen and (prefers-color-scheme:dark){" + palette(":root", true) + "}\n" +
 		`@media screen{` + palette(`:root[data-theme="dark"]`, true) + palette(`:root[data-theme="light"]`,
-		false) + "}\n" + chartStyle() + narrowStyle("@container") + pageStyle
+		false) + "}\n" + chartStyle() + narrowStyle("@container") + cellStyle + pageStyle
 }
 
 // keyFigures returns the headline numbers of a run, or nil if the run violated safety.
@@ -207,7 +210,7 @@ func duration(name string, d int64) figure {
 
 // plot returns the chart with its legend, for use in the template.
 func (c *chart) plot(note string) plot {
-	p := plot{Title: c.title, Note: note, SVG: template.HTML(c.svg())} //nolint:gosec // escaped by svg
+	p := plot{Title: c.title, Note: note, SVG: template.HTML(c.svg()), file: c.file} //nolint:gosec // escaped by svg
 	for i, l := range c.lines {
 		p.Legend = append(p.Legend, legendEntry{l.name, i, l.color % colors, l.dash})
 	}
@@ -216,7 +219,7 @@ func (c *chart) plot(note string) plot {
 
 // plot returns the chart for use in the template.
 func (r *rows) plot(note string) plot {
-	return plot{Title: r.title, Note: note, SVG: template.HTML(r.svg())} //nolint:gosec // escaped by svg
+	return plot{Title: r.title, Note: note, SVG: template.HTML(r.svg()), file: r.file} //nolint:gosec // escaped by svg
 }
 
 // plots returns every chart for which the runs have data.
@@ -248,8 +251,17 @@ func plots(runs []Run) (all []plot) {
 
 // compare returns a summary table with one row per run.
 func compare(runs []Run) table.Table {
-	t := table.Table{Head: slices.Concat([]string{"run"}, figureColumns, []string{"safety", "measurement", "objectives"}),
-		Left: map[int]bool{10: true, 11: true, 12: true}}
+	columns := slices.DeleteFunc(result.Metrics(), func(m result.Metric) bool {
+		return !slices.ContainsFunc(runs, func(run Run) bool { return isOverview(m, run.Result) })
+	})
+	t := table.Table{Head: []string{"run"}, Left: map[int]bool{}}
+	for _, m := range columns {
+		t.Head = append(t.Head, m.Label)
+	}
+	for _, verdict := range verdictColumns {
+		t.Left[len(t.Head)] = true
+		t.Head = append(t.Head, verdict)
+	}
 	for _, run := range runs {
 		r, met, objectives := run.Result.Shown(), 0, "-"
 		for _, o := range r.SLOs {
@@ -258,27 +270,28 @@ func compare(runs []Run) table.Table {
 			}
 			objectives = fmt.Sprintf("%d of %d met", met, len(r.SLOs))
 		}
-		t.Add(slices.Concat([]string{run.Name}, columnsOf(r),
+		t.Add(slices.Concat([]string{run.Name}, cellsOf(r, columns),
 			[]string{r.Safety.Short(), r.Validity.Verdict, objectives})...)
 	}
 	return t
 }
 
-var figureColumns = []string{"ops/s", "p50", "p90", "p99", "p99.9", "max", "cpu/op", "fsyncs/op", "messages/op"}
+var verdictColumns = []string{"safety", "measurement", "objectives"}
 
-// columnsOf returns a run's cells for figureColumns. If the run violated safety, every cell is "-".
-func columnsOf(r *result.Result) []string {
-	l, c := &r.Latency.Response, &r.Cost
-	if r.Voided {
-		return slices.Repeat([]string{"-"}, len(figureColumns))
+// isOverview reports whether the run r needs a column for m in the table that compares runs.
+func isOverview(m result.Metric, r *result.Result) bool {
+	always := []string{"throughput", "p50", "p90", "p99", "p99.9", "max", "cpu", "fsyncs", "messages"}
+	v, _ := m.Of(r)
+	return slices.Contains(always, m.Name) || v > 0 && m.Table == result.Metrics()[0].Table
+}
+
+func cellsOf(r *result.Result, columns []result.Metric) (cells []string) {
+	for _, m := range columns {
+		if v, ok := m.Of(r); ok {
+			cells = append(cells, experiment.NewFigure([]float64{v}).Format(m.Key))
+		} else {
+			cells = append(cells, "-")
+		}
 	}
-	cpu, fsyncs, messages := "-", "-", "-"
-	if c.CPU != 0 {
-		cpu = result.Duration(int64(c.CPU + 0.5))
-	}
-	if c.HasCounts() {
-		fsyncs, messages = threeDigits(c.Fsyncs), threeDigits(c.Messages)
-	}
-	return []string{result.Count(r.Throughput.OpsPerSec), result.Duration(l.P50), result.Duration(l.P90),
-		result.Duration(l.P99), result.Duration(l.P999), result.Duration(l.Max), cpu, fsyncs, messages}
+	return cells
 }

@@ -55,7 +55,7 @@ func runsTable(runs []Run) string {
 		r := run.Result.Shown()
 		note := func(text string) { notes += "- " + table.Escape(run.Name+": "+withoutPaths(text)) + ".\n" }
 		if machines = append(machines, machineOf(r.Env)); readsNothing(r) {
-			copy(t.Rows[i][1:], slices.Repeat([]string{"-"}, len(figureColumns)))
+			copy(t.Rows[i][1:], slices.Repeat([]string{"-"}, len(t.Head)-1-len(verdictColumns)))
 			note("the store was empty, so every read missed")
 		} else if r.StartedEmpty() {
 			note("the store was empty at the start")

@@ -115,15 +115,22 @@ func svgFile(title string, height float64, body string) string {
 	lines := wrap(title, (chartWidth-2*margin)/bold)
 	head := lineHeight*float64(len(lines)) + 10
 	var b strings.Builder
-	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %g %s" width="%g" height="%s" role="img" aria-label="%s">`,
-		chartWidth, num(height+head), chartWidth, num(height+head), plaintext.HTML(title))
-	b.WriteString("\n<style>\n" + palette(":root", false) + "@media (prefers-color-scheme:dark){" + palette(":root",
-		true) + "}\n" + chartStyle() + narrowStyle("@media") + "</style>\n")
-	fmt.Fprintf(&b, `<rect width="%g" height="%s" rx="6" style="fill:var(--paper)"/>`, chartWidth, num(height+head))
+	b.WriteString(svgStart(title, chartWidth, height+head))
 	for i, l := range lines {
 		drawText(&b, "title", "start", margin, lineHeight*float64(i+1)+2, l)
 	}
 	fmt.Fprintf(&b, `<g transform="translate(0 %g)">%s</g></svg>`, head, strings.ReplaceAll(body, "/><", "/>\n<"))
 	b.WriteByte('\n')
+	return b.String()
+}
+
+// svgStart returns the start of a standalone SVG file, with its styles and background.
+func svgStart(label string, width, height float64) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %g %s" width="%g" height="%s" role="img" aria-label="%s">`,
+		width, num(height), width, num(height), plaintext.HTML(label))
+	b.WriteString("\n<style>\n" + palette(":root", false) + "@media (prefers-color-scheme:dark){" + palette(":root",
+		true) + "}\n" + chartStyle() + narrowStyle("@media") + "</style>\n")
+	fmt.Fprintf(&b, `<rect width="%g" height="%s" rx="6" style="fill:var(--paper)"/>`, width, num(height))
 	return b.String()
 }

@@ -1,10 +1,12 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 
 	comparison "github.com/paxbench/paxbench/bench/compare"
+	"github.com/paxbench/paxbench/bench/result"
 )
 
 // TrendHTML is like HTML, but for a trend. It plots each timing over the commits, with its noise band and its moves.
@@ -32,7 +34,7 @@ func trackChart(commits []string, track *comparison.Track) *chart {
 	for _, p := range track.Points {
 		l.points, l.errors = append(l.points, point{float64(p.Commit), p.Center}), append(l.errors, interval{p.Lo, p.Hi})
 	}
-	_, low, high := extent([]line{l}, true)
+	_, low, high := extent([]line{l}, false)
 	for i, v := range track.Levels {
 		from := float64(v.First) - 0.5
 		l.levels = append(l.levels, level{from, float64(v.Last) + 0.5, v.Value, interval{v.Lo, v.Hi}})
@@ -44,10 +46,10 @@ func trackChart(commits []string, track *comparison.Track) *chart {
 	}
 	c.addLine(l)
 	// The axis does not start at 0, because moves of a few percent would be invisible.
-	room := max(high-low, 0.1*high)
+	room := cmp.Or(max(high-low, 0.1*high), 1)
 	c.y = axis{unit: nanos, min: max(low-room/8, 0), max: high + room/8}
-	if track.Better == "higher" {
-		c.y.unit = perSecond
+	if m, err := result.ParseMetric(track.Name); err == nil {
+		c.y.unit = axisUnits[m.Unit]
 	}
 	return c
 }

@@ -44,6 +44,9 @@ var notFigures = []string{"schema_version", "config", "seed", "latency_ns", "slo
 // fromNodes matches the paths of the figures that come from the nodes' counters.
 var fromNodes = regexp.MustCompile(`^(nodes|stale|takeovers|instances|figures\.(lease|takeover|hole|ballots|auxiliary))`)
 
+// moreIsBetter matches the paths of the figures that count useful work. All others are times, costs or failures.
+var moreIsBetter = regexp.MustCompile(`(ops_per_s|ops|_ns\.count|hits|acked|commands|lease_reads|idle_share)$`)
+
 // numbersOf returns a function that reads the numbers at a dotted path in the JSON record, or nil if there are none.
 func numbersOf(path string) func(*Result) []float64 {
 	if name, ok := strings.CutPrefix(path, "figures."); ok && slices.Contains(noteFigures, name) {
@@ -82,20 +85,25 @@ func numbersOf(path string) func(*Result) []float64 {
 
 // figure returns the metric for the number at a dotted path in the JSON record, or nil if there is no such figure. In a
 // list, such as the nodes, it takes the highest value if upper is true, and otherwise the lowest.
-func figure(path string, upper bool) *metric {
+func figure(path string, upper bool) *Metric {
 	if path == "nodes.cores" {
-		return figure("nodes.cpu_ns", upper).per(inNumbers, (*Result).nodeSpan)
+		return figure("nodes.cpu_ns", upper).per(Number, (*Result).nodeSpan)
 	}
-	numbers, m := numbersOf(path), &metric{name: path}
+	numbers, m := numbersOf(path), &Metric{Name: path}
 	switch {
 	case numbers == nil:
 		return nil
 	case strings.Contains(path, "_ns") && !strings.HasSuffix(path, ".count"):
-		m.unit = inNanos
+		m.Unit = Nanoseconds
 	case strings.Contains(path, "bytes") && path != "busiest_link.bytes_per_written_byte":
-		m.unit = inBytes
+		m.Unit = Size
 	case path == "busiest_link.utilization" || strings.HasSuffix(path, "_share"):
-		m.unit = inShare
+		m.Unit = Share
+	}
+	m.Higher = moreIsBetter.MatchString(path)
+	m.NeedsFault = path == "figures.catch_up_ns" || strings.HasPrefix(path, "faults.")
+	if strings.HasPrefix(path, "write_latency_ns.") {
+		m.whole = func(r *Result) int64 { return r.Breakdown.Mean }
 	}
 	m.value = func(r *Result) (float64, string) {
 		values := numbers(r)
@@ -113,8 +121,8 @@ func figure(path string, upper bool) *metric {
 }
 
 // per returns the metric m divided by a duration of the run.
-func (m *metric) per(u unit, whole func(*Result) int64) *metric {
-	return &metric{name: m.name, unit: u, value: func(r *Result) (float64, string) {
+func (m *Metric) per(u Unit, whole func(*Result) int64) *Metric {
+	return &Metric{Name: m.Name, Unit: u, value: func(r *Result) (float64, string) {
 		v, unmeasured := m.value(r)
 		return v / float64(max(whole(r), 1)), unmeasured
 	}}

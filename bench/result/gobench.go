@@ -48,8 +48,10 @@ func (r *Result) GoBench(w io.Writer) error {
 			fmt.Fprintf(&b, "# invalid: %s\n", oneLine(reason))
 		}
 		b.WriteString("Unit ops/s better=higher\n")
-		if _, ok := r.Store.HitRate(); ok {
-			b.WriteString("Unit hits/read better=higher\n")
+		for _, m := range metrics {
+			if _, ok := m.Of(r); ok && m.Higher && m.goUnit != "" {
+				b.WriteString("Unit " + m.goUnit + " better=higher\n")
+			}
 		}
 		fmt.Fprintf(&b, "Benchmark%s %d", r.benchName(), max(r.Throughput.Ops, 1))
 		for _, m := range r.benchValues() {
@@ -149,18 +151,10 @@ func (r *Result) benchValues() []benchValue {
 			add(float64(q.v), name+"-"+q.name+"-ns")
 		}
 	}
-	if rate, ok := r.Store.HitRate(); ok {
-		add(rate, "hits/read")
-	}
-	if r.Cost != (Cost{}) {
-		add(r.Cost.CPU, "cpu-ns/op")
-	}
-	if c := &r.Cost; c.HasCounts() {
-		add(c.WALBytes, "wal-B/op")
-		add(c.NetBytes, "net-B/op")
-		add(c.Fsyncs, "fsyncs/op")
-		add(c.Messages, "messages/op")
-		add(c.Allocs, "allocs/op")
+	for _, m := range metrics {
+		if v, ok := m.Of(r); ok && m.goUnit != "" {
+			add(v, m.goUnit)
+		}
 	}
 	for i := range r.Faults {
 		f := &r.Faults[i]

@@ -139,6 +139,13 @@ func (r *Result) checkHistograms(bad func(format string, args ...any)) {
 			bad("histograms.%s does not match its summary latency_ns.%s", name, name)
 		}
 	}
+	for i := range r.Faults {
+		r.Faults[i].EachPhase(func(name string, p *Phase) {
+			if _, err := p.Histogram.Decode(); err != nil {
+				bad("faults[%d], %s: %v", i, name, err)
+			}
+		})
+	}
 	if n := len(r.Histograms.Stretches); n > stretchesMax {
 		bad("histograms.stretches has %d entries, and the limit is %d", n, stretchesMax)
 		return

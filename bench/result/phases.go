@@ -20,6 +20,8 @@ type Phase struct {
 	OpsPerSec float64 `json:"ops_per_s"` // acknowledged within the period
 	Failed    uint64  `json:"failed"`    // including those with an unknown outcome
 	Response  Latency `json:"response_ns"`
+	// Histogram is the distribution that Response summarizes. It is empty in old records.
+	Histogram Histogram `json:"histogram,omitempty"`
 }
 
 // EachPhase calls fn for each phase of the writes, and then of the reads, if the record has them.
@@ -43,7 +45,8 @@ func (f *Fault) setPhases(l *load.Result, since, repaired, until int64) {
 	var writes, reads Phases
 	measure := func(from, to int64, selected func(due, done int64) bool) (Phase, Phase) {
 		convert := func(p load.Phase) Phase {
-			return Phase{float64(p.Acked) / float64(max(to-from, 1)) * 1e9, p.Failed, FromHistogram(p.Response)}
+			return Phase{float64(p.Acked) / float64(max(to-from, 1)) * 1e9, p.Failed, FromHistogram(p.Response),
+				NewHistogram(p.Response)}
 		}
 		w, r := l.Heatmap.Phase(from, to, selected)
 		return convert(w), convert(r)

@@ -16,9 +16,7 @@ func (r *Result) Shortfall(slos []SLO) (factor float64) {
 		factor = load.SamplesMin / float64(n)
 	}
 	for _, s := range slos {
-		if n := r.latencyFor(s).Count; n > 0 {
-			factor = max(factor, s.metric.samples/float64(n))
-		}
+		factor = max(factor, s.metric.Shortfall(r))
 	}
 	return factor
 }

@@ -86,7 +86,7 @@ func TestHelpIsTrue(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, file := range []string{"paxbench", "paxbench.base"} {
+	for _, file := range []string{"paxbench", "paxbench.base", "old.yaml", "new.yaml"} {
 		if err := os.WriteFile(filepath.Join(dir, file), nil, 0o755); err != nil {
 			t.Fatal(err)
 		}

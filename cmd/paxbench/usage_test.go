@@ -122,7 +122,7 @@ func TestUsageErrors(t *testing.T) {
 		{"help rum", `unknown command "rum"; did you mean "run"?`},
 		{"wal verfy", "See 'paxbench wal --help' for usage."},
 		{"run --slo p101<5ms", "there is no metric"},
-		{"run --fault kill:leader", "paxbench: run: --fault kill:leader: no '@' and time"},
+		{"run --fault kill:leader@5s", "paxbench: run: --fault kill:leader@5s: no '+duration'"},
 		{"run --fault explode:leader@1s+1s", "there are kill, power, power-loss, pause"},
 		{"run --fault partition:leader:how=maybe@1s+1s", "there are hold, swallow, refuse"},
 		{"run --fault partition:leader@1s+1s --nodes 1", "leaves no node on the other side"},
@@ -426,7 +426,7 @@ var reviewed = map[string]string{
 		print-command system hosts load-hosts ssh host-dir`,
 	"probe":  "data-dir quick format quiet",
 	"report": "format output series no-color",
-	"trend":  "format output order threshold force no-color",
+	"trend":  "format output order threshold figures force no-color",
 	"verify": "timeout format",
 	"serve": `node cluster-id listen peers peer-addrs data-dir accept-torn-tail rejoin rebuild-store bootstrap start join prefer tls
 		max-clients max-clients-per-addr strict-torn-tail peer-domain hold-upgrade

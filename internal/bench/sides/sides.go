@@ -66,7 +66,7 @@ func (p *Plan) Run(ctx context.Context, l *experiment.Lab) (experiment.Record, e
 		plan.Rates = [2]float64{a.Settings.Load.Rate, b.Settings.Load.Rate}
 		plan.Live = func(_ context.Context, i int, seed uint64) (compare.Session, error) {
 			s := &p.Sides[i]
-			args := append(slices.Clone(s.Sliced), "--seed="+strconv.FormatUint(seed, 10))
+			args := append(slices.Clone(s.Sliced), "--records", "--seed="+strconv.FormatUint(seed, 10))
 			l.Config.Debug("%s slices %s", s.Program, strings.Join(args, " "))
 			return compare.Open(s.Binary, args, p.Env)
 		}
@@ -191,13 +191,13 @@ func (p *Plan) estimate(sliced bool) time.Duration {
 	return all.Round(10 * time.Second)
 }
 
-// sliceable reports whether the side can run in slices. Older binaries lack the slices command.
+// sliceable reports whether the side can run in slices. Older binaries lack the slices command, or send no histograms.
 func (s *Side) sliceable(env []string, log func(string, ...any)) bool {
 	if s.Sliced == nil {
 		return false
 	}
-	if !s.accepts(env, "slices") {
-		log("%s does not support slices, so each pair is two full runs", s.Program)
+	if !s.accepts(env, "slices", "--records") {
+		log("%s does not support slices with histograms, so each pair is two full runs", s.Program)
 		return false
 	}
 	return true

@@ -37,3 +37,6 @@ func (a *App) ConfigFlags(cmd *cobra.Command, run func() error) {
 		return run()
 	}
 }
+
+// ApplyFile sets the flags of cmd from a configuration file.
+func ApplyFile(cmd *cobra.Command, path string) error { return fromFile(cmd, path, sources{}) }

@@ -27,7 +27,8 @@ import (
 // compareConfig holds the flags of the compare command.
 type compareConfig struct {
 	*experimentConfig
-	flags    [2]string // the values of --a and --b
+	flags    [2]string   // the values of --a and --b
+	given    [2][]string // the same as arguments, with the settings of their configuration files
 	binaries [2]string
 	names    [2]string // labels for the report; an empty one is derived from the side's binary and flags
 	plan     sides.Plan
@@ -53,15 +54,17 @@ func newCompare(a *app) *cobra.Command {
 		Use:   "compare [flags] [FILE_A FILE_B]",
 		Short: "Compare two settings, builds or sets of records, and detect regressions",
 		Long: `compare measures two sides, A and B, alternately on one machine, which takes about two minutes.
+A side is a build, flags of run, or a configuration file: give two *.yaml files, or --config in --a and --b.
 Alternatively it compares two record files, or two directories of them (all *.json files, which must share one
 configuration). A file may hold several records.
 
 Measurements come in pairs. For each pair, both clusters run at the same time, and the load alternates between them in
 the order A B, B A, A B, and so on. Each side gets --slices slices of length --slice, so background noise affects both
-sides equally. The pair's result is the median ratio of adjacent slices. With --slices 0, a pair is two
+sides equally. The histograms and counts of a side's slices are pooled. With --slices 0, a pair is two
 full runs, one after the other, and the first pair is discarded as a warm-up. Flags that only a full run can follow
 have the same effect: --fault, --ops, --slo, --generators, --duration, --warmup, --settle, --history-keys and --profile.
-So do --load-hosts and --system. If either side is another system, both get the default load for other systems.
+So do --load-hosts, --system, and a --gate other than throughput, cpu or a percentile.
+If either side is another system, both get the default load for other systems.
 
 After --rounds pairs, compare adds pairs until it could detect a change of --detect, or until it reaches --rounds-max
 or --limit. Ctrl-C stops it after the current slices and reports what was measured.
@@ -91,6 +94,7 @@ Exit codes: 0 no regression detected, 1 side A crashed or did not start, 3 objec
 violated, 6 inconclusive, 130 interrupted.`,
 		Example: `  paxbench compare --a '--window 8' --b '--window 32' --rounds 10
   paxbench compare --binary-a ./paxbench.base --binary-b ./paxbench --threshold 5% --format markdown
+  paxbench compare old.yaml new.yaml --rate 2000 --fault kill:leader --gate outage,p99.9
   paxbench compare --rate 2000 --gate p50,p99 --a '--fsync always' --b '--fsync interval=10ms'
   paxbench compare --a '--system etcd' --b '--system nats'
   paxbench compare results/base results/head --format html > compare.html`,
@@ -117,15 +121,15 @@ violated, 6 inconclusive, 130 interrupted.`,
 	}), setting.In("Verdict", setting.Table{
 		{Name: "threshold", Value: setting.Parsed(&c.plan.Options.Threshold, parseShare), Default: "3%", Kind: "share",
 			Usage: "smallest change that counts as a regression"},
-		{Name: "gate", Value: setting.Parsed(&c.plan.Options.Gates, parseGates), Kind: "names", List: true,
-			Suggest: compare.TimeNames(),
-			Usage: "timings that can fail the comparison; any of " + strings.Join(compare.TimeNames(), ",") +
+		{Name: "gate", Value: setting.Parsed(&c.plan.Options.Gates, parseMetrics), Kind: "names", List: true,
+			Suggest: metricNames(),
+			Usage: "figures that can fail the comparison; any metric of --slo, such as p99.9, outage or failed" +
 				" (default: throughput,p99,cpu, or p50,p99,cpu with --rate)"},
 		{Name: "detect", Value: setting.Parsed(&c.plan.Detect, parseShare), Default: "7%", Kind: "share",
 			Ignored: exact,
 			Usage:   "smallest regression to detect, with 80% power"},
 		{Name: "force", Value: &c.force,
-			Ignored: setting.When(func(f setting.Flags) bool { return f.Arg(0) == "" },
+			Ignored: setting.When(func(f setting.Flags) bool { return f.Arg(0) == "" || isConfigFile(f.Arg(0)) },
 				"it applies to recorded files"),
 			Usage: "compare records even if they come from different types of machine"},
 	}), setting.In("Measurement", setting.Table{
@@ -153,7 +157,11 @@ violated, 6 inconclusive, 130 interrupted.`,
 	cli.Add(fs, runTable(&c.Config), outputTable(&c.output, "the comparison", formats))
 	a.ConfigFlags(cmd, func() error {
 		deriveSettings(fs, &c.Config)
-		if fs.NArg() > 0 {
+		if slices.ContainsFunc(fs.Args(), isConfigFile) {
+			if err := c.useConfigFiles(fs.Args()); err != nil {
+				return err
+			}
+		} else if fs.NArg() > 0 {
 			return a.compareRecorded(c, fs.Args())
 		}
 		return a.compareRuns(c)
@@ -170,17 +178,24 @@ func parseShare(text string) (float64, error) {
 	return v, nil
 }
 
-func parseGates(text string) ([]string, error) {
-	gates := strings.Split(text, ",")
-	for i := range gates {
-		g := strings.TrimSpace(gates[i])
-		gates[i] = g
-		if !slices.Contains(compare.TimeNames(), g) {
-			return nil, fmt.Errorf("unknown timing %q; choose from %s%s", g, strings.Join(compare.TimeNames(), ", "),
-				cli.DidYouMean(g, compare.TimeNames()))
+// parseMetrics parses a list of metrics, and returns their names.
+func parseMetrics(text string) (names []string, err error) {
+	for word := range strings.SplitSeq(text, ",") {
+		word = strings.TrimSpace(word)
+		m, err := result.ParseMetric(word)
+		if err != nil {
+			return nil, fmt.Errorf("%w%s", err, cli.DidYouMean(word, metricNames()))
 		}
+		names = append(names, m.Name)
 	}
-	return gates, nil
+	return names, nil
+}
+
+func metricNames() (names []string) {
+	for _, m := range result.Metrics() {
+		names = append(names, m.Name)
+	}
+	return names
 }
 
 func (a *app) compareRecorded(c *compareConfig, paths []string) error {
@@ -236,15 +251,22 @@ type side struct {
 }
 
 func (a *app) compareRuns(c *compareConfig) error {
-	if c.flags[0] == c.flags[1] && c.binaries[0] == c.binaries[1] && !(c.fs.Changed("a") && c.fs.Changed("b")) {
+	bothNamed := c.fs.NArg() > 0 || c.fs.Changed("a") && c.fs.Changed("b")
+	if c.flags[0] == c.flags[1] && c.binaries[0] == c.binaries[1] && !bothNamed {
 		return cli.Usagef("compare needs two sides: --a 'FLAGS' --b 'FLAGS', --binary-a F --binary-b F, or two " +
-			"recorded files or folders")
+			"configuration files, recorded files or folders")
 	}
 	if c.fs.Changed("rounds") && !c.fs.Changed("rounds-max") {
 		c.plan.RoundsMax = c.plan.Rounds // --rounds alone asks for exactly that many pairs
 	}
 	if err := checkSlices(c.plan.Slices, c.plan.Slice); err != nil {
 		return cli.Usagef("%v", err)
+	}
+	for i := range c.given {
+		var err error
+		if c.given[i], err = a.sideArgs(c, i); err != nil {
+			return cli.Usagef("--%c '%s': %v", 'a'+i, setting.HideSecret(c.flags[i]), err)
+		}
 	}
 	if c.foreign = c.namesForeign(); c.foreign {
 		setDefaults(c.fs, map[string]string{"warmup": foreignWarmup.String()})
@@ -280,8 +302,7 @@ func (a *app) compareRuns(c *compareConfig) error {
 // namesForeign reports whether either side measures a system other than our engine. It ignores mistakes in the flags,
 // which side reports.
 func (c *compareConfig) namesForeign() bool {
-	return slices.ContainsFunc(c.flags[:], func(flags string) bool {
-		given, _ := cli.Words(flags)
+	return slices.ContainsFunc(c.given[:], func(given []string) bool {
 		_, settings, _ := parseSettings(settingArgs(c.fs), false, given...)
 		return settings != nil && isForeign(settings.System)
 	})
@@ -335,10 +356,7 @@ func (c *compareConfig) side(i int) (side, error) {
 	} else if s.Label == "" {
 		s.Label = "defaults"
 	}
-	given, err := cli.Words(c.flags[i])
-	if err != nil {
-		return s, cli.Usagef("--%s '%s': %v", name, shown, err)
-	}
+	given := c.given[i]
 	base := []string{"--warmup=" + c.Load.Warmup.String()}
 	if c.Load.Duration > 0 {
 		base = append(base, "--duration="+c.Load.Duration.String())
@@ -348,10 +366,13 @@ func (c *compareConfig) side(i int) (side, error) {
 	if err != nil {
 		return s, cli.Usagef("--%s '%s': %v; 'paxbench run --help' lists the flags", name, shown, err)
 	}
-	s.Args, s.Settings = settingArgs(fs, "seed", "profile"), *settings
+	s.Args, s.Settings = settingArgs(fs, "seed", "profile", "fault"), *settings
 	if i == 0 {
 		// Do not pass --slo to the baseline, whose build may be too old to know the metric.
-		s.Args = settingArgs(fs, "seed", "profile", "slo")
+		s.Args = settingArgs(fs, "seed", "profile", "fault", "slo")
+	}
+	for _, f := range settings.Faults { // with their times, which an older build needs
+		s.Args = append(s.Args, "--fault="+f.String())
 	}
 	own := runSettings()
 	_ = own.Parse(given) // cannot fail: parseSettings has accepted these arguments
@@ -368,6 +389,16 @@ func (c *compareConfig) side(i int) (side, error) {
 		"regions", "workload"} {
 		if needs[flag] {
 			s.fullRun = append(s.fullRun, flag)
+		}
+	}
+	for _, gate := range c.plan.Gates {
+		m, _ := result.ParseMetric(gate) // cannot fail: the flag has accepted it
+		if m.NeedsFault && len(settings.Faults) == 0 {
+			return s, cli.Usagef("--gate %s: this figure describes an injected fault, and side %c has none; give "+
+				"--fault, or gate on 'unavailable' for any outage", gate, 'A'+i)
+		}
+		if !m.IsPercentile() && !slices.Contains(compare.TimeNames(), gate) {
+			s.fullRun = append(s.fullRun, "gate")
 		}
 	}
 	canSlice := len(s.fullRun) == 0

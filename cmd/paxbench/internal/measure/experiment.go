@@ -4,14 +4,17 @@ import (
 	"cmp"
 	"context"
 	"os"
+	"path/filepath"
 	"runtime/debug"
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/report"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/internal/base/machine"
+	"github.com/paxbench/paxbench/internal/bench/sweepdir"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -78,8 +81,15 @@ func (a *app) runPlan(c *experimentConfig, plan experiment.Plan) error {
 		return err
 	}
 	if c.output.plots != "" {
-		if err := writePlots(c.output.plots, r); err != nil {
+		if err := writePlots(c.output.plots, report.SystemsPlots(r)); err != nil {
 			a.outputFailed(err)
+		}
+	}
+	if sweep, ok := r.(*experiment.SweepRecord); ok {
+		if err := sweepdir.Write(sweep); err != nil {
+			a.outputFailed(err)
+		} else if !c.output.quiet {
+			a.Warnf("the page with the histograms is %s", filepath.Join(sweep.Dir, sweepdir.Page))
 		}
 	}
 	return a.finish(r, &c.output, stopped && !c.many)

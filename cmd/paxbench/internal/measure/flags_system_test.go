@@ -14,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/bench/sides"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
 
@@ -140,8 +141,13 @@ func TestSecrets(t *testing.T) {
 		}
 	}
 	_, err = optionsBySystem(map[string]string{"typo:password": secret}, []string{"etcd"})
-	side, _ := (&compareConfig{flags: [2]string{"--system-option token=" + secret + " '"}}).side(0)
-	if shown += fmt.Sprint(err, side.Label); strings.Contains(shown, secret) {
+	_, refusal := intent("compare", "--a=--system-option token="+secret+" '", "--b=")
+	if !strings.Contains(refusal, "token=") {
+		t.Errorf("compare refused with %q", refusal)
+	}
+	both := &compareConfig{experimentConfig: newExperiment(&cobra.Command{}, ""), flags: [2]string{"--system-option token=" + secret}}
+	side, _ := both.side(0)
+	if shown += fmt.Sprint(err, refusal, side.Label); strings.Contains(shown, secret) {
 		t.Error(shown)
 	}
 }

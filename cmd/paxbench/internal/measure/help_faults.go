@@ -16,7 +16,8 @@ func FaultHelp() *cobra.Command {
   --fault kill:leader@5s+3s --fault slow-link:all:latency=5ms,jitter=2ms@12s+5s --fault disk-full:node2@20s+3s
 
 The fault is injected at time 'at', counted from the end of the warm-up, and is repaired after 'duration'. A target such
-as 'leader' is resolved at the moment of injection, and --seed determines any random choice.
+as 'leader' is resolved at the moment of injection, and --seed determines any random choice. A fault without a
+time takes the middle third of --duration, and several are spread evenly. 'none' stands for no fault, as in a sweep.
 
 For both the injection and the repair, the report shows how long no write was acknowledged, or no read, in the group
 that fared worst, and when throughput was back at 95%. It shows the rate and the percentiles before, during and after

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/spf13/cobra"
@@ -37,15 +38,9 @@ tls-key, tls-server-name, user and password-file.`,
   paxbench load --system etcd --targets 127.0.0.1:2379`,
 		Args: cli.NoArgs,
 	}
-	cli.Common(cmd, "targets cluster-id tls rate duration clients value-size reads slo output format")
-	fs, run := cmd.Flags(), runTable(&c.Config)
-	cli.Add(fs, cli.ClusterSettings(&c.Targets, &c.ClusterID, &c.TLS), setting.In(cli.Connection, setting.Table{
-		{Name: "sm", Value: &c.Engine.StateMachine, Choices: []string{"kv", "null"},
-			Usage: "state machine that the nodes were started with"},
-		{Name: "groups", Value: &c.Load.Groups, Range: run.Only("groups")[0].Range,
-			Usage: "fail unless the cluster has this many groups; by default the load uses all groups that it finds"},
-	}), slices.DeleteFunc(slices.Clone(run), func(s setting.Setting) bool { return s.Section != setting.Load }),
-		run.Only("system system-option load-hosts ssh host-dir slo history-keys profile"), historyTable(&c.Config),
+	cli.Common(cmd, "targets cluster-id tls rate duration clients value-size reads slo rounds output format")
+	fs, repeat := cmd.Flags(), &experiment.Repeat{Rounds: 1}
+	cli.Add(fs, loadTable(&c.Config), roundsTable(repeat), historyTable(&c.Config),
 		disturbedTable(&c.output), outputTable(&c.output, "the full record", runFormats))
 	fs.Lookup("profile").Usage = "write a CPU profile of the load generator to this directory"
 	cli.Lookup(fs, "cluster-id").Ignored = setting.When(func(setting.Flags) bool { return isForeign(c.System) },
@@ -53,14 +48,26 @@ tls-key, tls-server-name, user and password-file.`,
 	a.ConfigFlags(cmd, func() error {
 		deriveSettings(fs, &c.Config)
 		extendDuration(fs, &c.Load, c.SLOs)
-		if c.Nodes = len(c.Targets); c.Nodes == 0 {
+		if len(c.Targets) == 0 {
 			return cli.Usagef("load needs --targets: nodes of the cluster, host:port,host:port,...")
 		}
 		if isForeign(c.System) && c.TLS != "" {
 			return cli.Usagef("--tls cannot be used with --system %s: the certificate is for paxbench's own engine; "+
 				"give --system-option tls-ca=FILE, tls-cert=FILE and tls-key=FILE", c.System)
 		}
-		return a.measure(c)
+		return a.measureRounds(c, fs, repeat)
 	})
 	return cmd
+}
+
+// loadTable returns the settings of a load on a running cluster. A sweep with --targets has them too.
+func loadTable(c *bench.Config) setting.Table {
+	run := runTable(c)
+	return slices.Concat(cli.ClusterSettings(&c.Targets, &c.ClusterID, &c.TLS), setting.In(cli.Connection, setting.Table{
+		{Name: "sm", Value: &c.Engine.StateMachine, Choices: []string{"kv", "null"},
+			Usage: "state machine that the nodes were started with"},
+		{Name: "groups", Value: &c.Load.Groups, Range: run.Only("groups")[0].Range,
+			Usage: "fail unless the cluster has this many groups; by default the load uses all groups that it finds"},
+	}), slices.DeleteFunc(slices.Clone(run), func(s setting.Setting) bool { return s.Section != setting.Load }),
+		run.Only("system system-option load-hosts ssh host-dir slo history-keys profile"))
 }

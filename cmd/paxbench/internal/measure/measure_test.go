@@ -77,6 +77,7 @@ func TestSides(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.flags[1], c.names[1] = "--window 8 --clients 2 --nodes 3", "head"
+	c.given[1] = strings.Fields(c.flags[1])
 	s, err := c.side(1)
 	if err != nil || s.Label != "head --window 8 --clients 2 --nodes 3" {
 		t.Fatalf("%q, %v", s.Label, err)

@@ -2,6 +2,7 @@ package measure
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"io"
 	"io/fs"
@@ -137,4 +138,13 @@ func (a *app) writeTo(file string, encode func(io.Writer) error) error {
 		return err
 	}
 	return output.Write(file, b.Bytes())
+}
+
+// writePlots writes SVG files, given by name, into dir.
+func writePlots(dir string, files map[string]string) error {
+	err := os.MkdirAll(dir, 0o755)
+	for name, svg := range files {
+		err = cmp.Or(err, output.Write(filepath.Join(dir, name), []byte(svg)))
+	}
+	return err
 }

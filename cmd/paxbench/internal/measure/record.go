@@ -13,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/base/setting"
+	"github.com/paxbench/paxbench/internal/bench/sweepdir"
 )
 
 // A record is the content of a result file: either a single run or an experiment. For an experiment that consists of
@@ -83,6 +84,9 @@ func writePage(w io.Writer, r reportable, format string, noColor bool) error {
 	case format == "go":
 		return r.(interface{ GoBench(io.Writer) error }).GoBench(w)
 	case format == "json":
+		if sweep, ok := r.(*experiment.SweepRecord); ok {
+			return sweepdir.Encode(w, sweep)
+		}
 		return table.JSON(w, r)
 	case format == "markdown":
 		return r.Page().Markdown(w)

@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/paxbench/paxbench/bench/compare"
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/input"
 	"github.com/paxbench/paxbench/bench/report"
@@ -17,6 +19,7 @@ import (
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/base/bounded"
 	"github.com/paxbench/paxbench/internal/base/setting"
+	"github.com/paxbench/paxbench/internal/bench/sweepdir"
 	"github.com/paxbench/paxbench/internal/bench/systems"
 	"github.com/spf13/cobra"
 )
@@ -32,17 +35,21 @@ type reportConfig struct {
 func newReport(a *app) *cobra.Command {
 	c := &reportConfig{format: "text", series: result.Series[0]}
 	cmd := &cobra.Command{
-		Use: "report FILE...",
-		Short: "Turn records into text, JSON, Markdown, Go benchmark lines, HTML with plots, HdrHistogram files or " +
+		Use: "report FILE|DIR...",
+		Short: "Turn records into text, JSON, Markdown, CSV, Go benchmark lines, HTML with plots, HdrHistogram files or " +
 			"JUnit",
 		Long: `report renders the records that 'paxbench run --output FILE' writes. It also renders the records of compare, failover,
-groups, metastability, scenario, search, sweep and systems as text, JSON, Markdown, HTML or JUnit. The other formats need
+groups, metastability, scenario, search, sweep and systems as text, JSON, Markdown, HTML or JUnit. hgrm and hlog need
 a single run, so among those commands they work only for failover and metastability.
+
+A directory stands for the latest sweep in it, or else for its runs, arranged by the settings in which they differ.
+With --output, the Markdown of a sweep has plots, which go into the directory NAME-plots beside that file.
 
   text, markdown, go   for a terminal, for a CI step summary, for benchstat
   json                 the records themselves, one after the other; report and compare can read the result
   html                 one offline page with latency curves, throughput and latency over time with the faults marked,
                        stages, costs and settings; several results are overlaid
+  csv                  a line for each run, with its varied settings and every named figure
   hgrm                 the percentiles of one result in milliseconds, for the HdrHistogram plotter
   hlog                 the histograms of one result, for HdrHistogram's log tools
   junit                the safety, validity and objectives of each result as test cases
@@ -50,6 +57,7 @@ a single run, so among those commands they work only for failover and metastabil
 A file may hold several records. It must be uncompressed and no larger than 64 MiB. To read a larger file,
 set PAXBENCH_MAX_INPUT_MIB to a higher limit.`,
 		Example: `  paxbench report run.json
+  paxbench report --format csv -o runs.csv results
   paxbench report --format go w8-*.json > w8.txt && benchstat -col window w8.txt w32.txt
   paxbench report --format html -o report.html before.json after.json
   paxbench report --format hgrm --series service -o run.hgrm run.json`,
@@ -59,7 +67,7 @@ set PAXBENCH_MAX_INPUT_MIB to a higher limit.`,
 	}
 	fs := cmd.Flags()
 	cli.Add(fs, setting.Table{
-		{Name: "format", Value: &c.format, Choices: append(slices.Clone(runFormats), "hgrm", "hlog"),
+		{Name: "format", Value: &c.format, Choices: append(slices.Clone(runFormats), "csv", "hgrm", "hlog"),
 			Usage: "output format"},
 		{Name: "output", Short: "o", Value: &c.file, Kind: setting.File,
 			Usage: "write to this file instead of standard output"},
@@ -131,7 +139,7 @@ func (a *app) runReport(c *reportConfig, files []string) error {
 	a.Begin()
 	var records []*record
 	for i, file := range files {
-		some, err := readRecords(file, recordName(files, i))
+		some, err := a.readReported(file, recordName(files, i))
 		if err != nil {
 			return err
 		}
@@ -140,23 +148,89 @@ func (a *app) runReport(c *reportConfig, files []string) error {
 	if err := c.checkCount(len(records)); err != nil {
 		return err
 	}
+	if sweep, ok := records[0].experiment.(*experiment.SweepRecord); ok && c.format == "markdown" {
+		if len(records) == 1 && c.file != "" && !strings.HasPrefix(c.file, "/dev/") {
+			return a.writeTo(c.file, func(w io.Writer) error { return writeWithPlots(w, sweep, c.file) })
+		}
+		if slices.ContainsFunc(sweep.Rows, func(row experiment.SweepRow) bool { return row.Run != nil }) {
+			a.Warnf("for the plots as SVG files, report one sweep with --output FILE")
+		}
+	}
 	return a.writeTo(c.file, func(w io.Writer) error { return c.write(w, records) })
+}
+
+// readReported is like readRecords, but also accepts a directory, and finds the runs of a sweep.
+func (a *app) readReported(path, name string) ([]*record, error) {
+	if info, err := os.Stat(path); err == nil && info.IsDir() {
+		sweep, err := sweepdir.Read(path, a.Warnf)
+		if err != nil {
+			return nil, cli.Usagef("%v", err)
+		}
+		return []*record{{name: name, experiment: sweep}}, nil
+	}
+	records, err := readRecords(path, name)
+	for _, r := range records {
+		if sweep, ok := r.experiment.(*experiment.SweepRecord); ok {
+			sweep.ReadRuns(sweep.Dir)
+			sweep.ReadRuns(filepath.Join(filepath.Dir(path), sweep.Dir)) // both may have been moved together
+			sweep.ReadRuns(filepath.Dir(path))
+		}
+	}
+	return records, err
+}
+
+// writeWithPlots writes a sweep as the Markdown for file, and its plots into a directory beside that.
+func writeWithPlots(w io.Writer, sweep *experiment.SweepRecord, file string) error {
+	dir := strings.TrimSuffix(file, filepath.Ext(file)) + "-plots"
+	plots, err := report.SweepMarkdown(w, sweep, filepath.Base(dir))
+	if err != nil {
+		return err
+	}
+	return writePlots(dir, plots)
+}
+
+// writeCSV writes the runs of all records as one table.
+func writeCSV(w io.Writer, records []*record) error {
+	var all []experiment.SweepRow
+	for _, r := range records {
+		rows := experiment.RowsOf(r.experiment)
+		if r.experiment == nil {
+			rows = experiment.SweepOf([]*result.Result{r.run}).Rows
+		}
+		if len(rows) == 0 {
+			return cli.Usagef("%s: the record holds no runs, so --format csv does not apply; use %s", r.name,
+				strings.Join(formats, ", "))
+		}
+		for _, row := range rows {
+			if len(records) > 1 {
+				row.Settings = append([]experiment.Setting{{Name: "record", Value: r.name}}, row.Settings...)
+			}
+			all = append(all, row)
+		}
+	}
+	return report.CSV(w, all)
 }
 
 // write writes either runs or experiments. The formats for benchstat and HdrHistogram can describe only runs,
 // so they use the run embedded in an experiment's record.
 func (c *reportConfig) write(w io.Writer, records []*record) error {
+	if c.format == "csv" {
+		return writeCSV(w, records)
+	}
 	var runs []report.Run
 	var experiments []report.Experiment
 	for _, r := range records {
+		rows := slices.DeleteFunc(slices.Clone(experiment.RowsOf(r.experiment)),
+			func(row experiment.SweepRow) bool { return row.Run == nil })
+		_, sides := r.experiment.(*compare.Report) // benchstat could not tell two builds apart
 		switch repeat, _ := r.experiment.(*experiment.RepeatRecord); {
 		case r.experiment != nil && slices.Contains(formats, c.format):
 			experiments = append(experiments, report.Experiment{Name: r.name, Record: r.experiment})
 		case repeat != nil && c.format == "go" && len(records) == 1:
 			return repeat.GoBench(w)
-		case repeat != nil && c.format == "go":
-			for i, run := range repeat.Runs {
-				runs = append(runs, report.Run{Name: fmt.Sprintf("%s (round %d)", r.name, i+1), Result: run})
+		case len(rows) > 0 && !sides && c.format == "go":
+			for _, row := range rows {
+				runs = append(runs, report.Run{Name: r.name, Result: row.Run})
 			}
 		case r.run == nil:
 			return cli.Usagef("%s: the record holds no single run, so --format %s does not apply; use %s", r.name,

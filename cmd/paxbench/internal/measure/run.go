@@ -77,24 +77,33 @@ killed, the next run reports the data that it left in --data-dir and offers to r
 	}
 	cli.Common(cmd, "system hosts nodes rate duration clients reads fsync fault slo rounds output format config")
 	fs, repeat := cmd.Flags(), &experiment.Repeat{Rounds: 1}
-	retry := retrySetting(&repeat.RetryFor)
-	retry.Ignored = setting.If("rounds", "1", "a single run is never repeated; give --rounds")
-	cli.Add(fs, setting.In("Rounds", setting.Table{
-		{Name: "rounds", Alias: "repeat", Value: &repeat.Rounds, Range: setting.Between(1, 1<<10,
-			"6 rounds give 95% intervals"),
-			Usage: "number of rounds; with more than one, the report gives medians with intervals"},
-		retry,
-	}), runTable(&c.Config), historyTable(&c.Config), disturbedTable(&c.output),
+	cli.Add(fs, roundsTable(repeat), runTable(&c.Config), historyTable(&c.Config), disturbedTable(&c.output),
 		outputTable(&c.output, "the full record", runFormats))
 	a.ConfigFlags(cmd, func() error {
 		deriveSettings(fs, &c.Config)
 		extendDuration(fs, &c.Load, c.SLOs)
-		if repeat.Rounds > 1 {
-			return a.runPlan(&experimentConfig{runConfig: *c, fs: fs, many: true}, repeat)
-		}
-		return a.measure(c)
+		return a.measureRounds(c, fs, repeat)
 	})
 	return cmd
+}
+
+// roundsTable returns the settings that repeat a run or a load.
+func roundsTable(repeat *experiment.Repeat) setting.Table {
+	retry := retrySetting(&repeat.RetryFor)
+	retry.Ignored = setting.If("rounds", "1", "a single run is never repeated; give --rounds")
+	return setting.In("Rounds", setting.Table{
+		{Name: "rounds", Alias: "repeat", Value: &repeat.Rounds, Range: setting.Between(1, 1<<10,
+			"6 rounds give 95% intervals"),
+			Usage: "number of rounds; with more than one, the report gives medians with intervals"},
+		retry,
+	})
+}
+
+func (a *app) measureRounds(c *runConfig, fs *pflag.FlagSet, repeat *experiment.Repeat) error {
+	if repeat.Rounds > 1 {
+		return a.runPlan(&experimentConfig{runConfig: *c, fs: fs, many: true}, repeat)
+	}
+	return a.measure(c)
 }
 
 // deriveSettings updates the settings that depend on other settings.
@@ -127,6 +136,10 @@ func deriveSettings(fs *pflag.FlagSet, c *bench.Config) {
 	if c.Load.Ops > 0 && !fs.Changed("duration") {
 		c.Load.Duration = 0 // the default duration must not end the run before --ops is reached
 	}
+	if c.Cluster == bench.Remote {
+		c.Nodes = len(c.Targets)
+	}
+	scheduleFaults(c.Faults, c.Load.Duration)
 }
 
 // extendDuration lengthens the default duration of a slow open loop, so that the run gets enough samples.

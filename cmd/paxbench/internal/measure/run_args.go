@@ -6,6 +6,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/spf13/pflag"
 )
 
@@ -55,9 +56,22 @@ func copySettings(fs *pflag.FlagSet, to *bench.Config) {
 func parseSettings(args []string, common bool, overrides ...string) (*pflag.FlagSet, *bench.Config, error) {
 	c := bench.DefaultConfig()
 	c.Name = "run"
+	return parseInto(&c, runTable(&c), args, common, overrides)
+}
+
+// parseLoadSettings is like parseSettings for the load command.
+func parseLoadSettings(args []string, common bool, overrides ...string) (*pflag.FlagSet, *bench.Config, error) {
+	c := bench.DefaultConfig()
+	c.Name = "load"
+	c.Cluster = bench.Remote
+	return parseInto(&c, loadTable(&c), args, common, overrides)
+}
+
+func parseInto(c *bench.Config, settings setting.Table, args []string, common bool,
+	overrides []string) (*pflag.FlagSet, *bench.Config, error) {
 	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
 	fs.Usage = func() {}
-	cli.Add(fs, runTable(&c))
+	cli.Add(fs, settings)
 	for _, args := range [][]string{args, overrides} {
 		cli.Override(fs)
 		if err := fs.Parse(args); err != nil {
@@ -69,8 +83,8 @@ func parseSettings(args []string, common bool, overrides ...string) (*pflag.Flag
 		}
 	}
 	if common {
-		useCommonLoad(fs, &c)
+		useCommonLoad(fs, c)
 	}
-	deriveSettings(fs, &c)
-	return fs, &c, c.Validate()
+	deriveSettings(fs, c)
+	return fs, c, c.Validate()
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
@@ -56,13 +55,7 @@ machine was busy.`,
 			Range: setting.Between(1, 1<<10, "give the number of runs for each point"),
 			Usage: "runs per rate (an odd number); the majority decides"},
 	}))
-	connection := cli.ClusterSettings(&c.Targets, &c.ClusterID, &c.TLS)
-	connection[0].Usage = "measure this running cluster instead of starting one: host:port,host:port,..."
-	connection[0].FlagOnly = true // an operator's PAXBENCH_TARGETS must not turn a search against that cluster
-	for i := range connection[1:] {
-		connection[i+1].Ignored = setting.If("targets", "", "it applies to a running cluster; give --targets")
-	}
-	cli.Add(fs, connection)
+	cli.Add(fs, targetsTable(&c.Config))
 	a.experiment(cmd, c, "the search", func() (experiment.Plan, error) {
 		if fs.Changed("rate") {
 			return nil, cli.Usagef("search: --rate cannot be set, because search finds the rate itself; use --from " +
@@ -85,29 +78,4 @@ machine was busy.`,
 	cli.Lookup(fs, "slo").Section = "Search"
 	cli.Lookup(fs, "arrival").Ignored = nil // the loop is always open
 	return cmd
-}
-
-// useTargets makes the search measure a running cluster, if --targets names one. It warns of the flags that load lacks.
-func (a *app) useTargets(c *experimentConfig) error {
-	if len(c.Targets) == 0 {
-		c.TLS = ""
-		return nil
-	}
-	c.Name = "load"
-	c.Cluster = bench.Remote
-	c.Nodes = len(c.Targets)
-	if c.fs.Changed("groups") {
-		c.Load.Groups = c.Engine.Groups
-	}
-	if c.NodeBinary != "" {
-		return cli.Usagef("--node-binary starts nodes; with --targets, give the program as --workload")
-	}
-	c.ServeBinary = ""
-	applies := newLoad(a).Flags()
-	for _, s := range runTable(&bench.Config{}) {
-		if c.fs.Changed(s.Name) && applies.Lookup(s.Name) == nil {
-			a.Ignore(s.Name, "the cluster at --targets is already running")
-		}
-	}
-	return nil
 }

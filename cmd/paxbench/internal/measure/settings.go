@@ -164,10 +164,11 @@ func runTable(c *bench.Config) setting.Table {
 			Usage: "directory on each host in which a run creates its own subdirectory; it should be on the disk to " +
 				"measure"},
 	}), setting.In(setting.Checks, setting.Table{
-		{Name: "fault", Value: setting.Repeated(&c.Faults, cluster.ParseFault, faultContinues), Kind: "fault",
+		{Name: "fault", Value: faultParser(&c.Faults), Kind: "fault",
 			Complete: completeFault, Record: "faults",
 			Usage: "fault to inject, as in kill:leader@10s+5s (repeatable); the form is " +
-				"kind[:target][:name=value,...]@at+duration (see 'paxbench help faults')"},
+				"kind[:target][:name=value,...]@at+duration (see 'paxbench help faults'), or none. Without a time, " +
+				"a fault takes the middle third of --duration"},
 		{Name: "isolate", Value: &c.Isolate, Record: "extra.isolate", Ignored: noProxies,
 			Usage: "inject network faults with namespaces and firewall rules instead of proxies, as runs with " +
 				"--system or --hosts do; not with --link-bandwidth or --link-rtt"},
@@ -286,7 +287,3 @@ func parseCluster(text string) (string, error) {
 	}
 	return cli.OneOf(bench.Process, bench.InProc)(text)
 }
-
-// faultContinues implements setting.Parser.Continues for --fault. A fault ends with its time, so a comma before the "@"
-// separates parameters.
-func faultContinues(before, _ string) bool { return !strings.Contains(before, "@") }

@@ -11,6 +11,7 @@ import (
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/compare"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/spf13/cobra"
 )
 
@@ -22,7 +23,9 @@ func newSlices(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "slices", Short: "One side of compare", Hidden: true, Args: cli.NoArgs}
 	fs := cmd.Flags()
 	cli.Common(cmd, "duration")
-	cli.Add(fs, runTable(&c.Config))
+	records := false // compare recognizes an older build by the lack of this flag
+	cli.Add(fs, runTable(&c.Config), setting.Table{{Name: "records", Value: &records, FlagOnly: true,
+		Section: setting.Output, Usage: "send the full record of each slice"}})
 	a.ConfigFlags(cmd, func() error {
 		deriveSettings(fs, &c.Config)
 		a.Begin()
@@ -31,7 +34,12 @@ func newSlices(a *app) *cobra.Command {
 		ctx, cancel := bench.UntilStopped(ctx, stop)
 		defer cancel()
 		answers := json.NewEncoder(a.Out)
-		send := func(s bench.Slice) error { return answers.Encode(compare.Answer{Slice: &s}) }
+		send := func(s bench.Slice) error {
+			if !records {
+				s.Run = nil
+			}
+			return answers.Encode(compare.Answer{Slice: &s})
+		}
 		safety, err := bench.Slices(ctx, c.Config, sliceRequests(ctx, a.In), send)
 		if err != nil {
 			return runError(err)

@@ -1,13 +1,13 @@
 package measure
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/output"
+	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/bench/points"
@@ -31,7 +31,11 @@ func newSweep(a *app) *cobra.Command {
 		Short: "Run every combination of several settings, and print a table",
 		Long: `sweep runs every combination of the settings given with --vary, and saves each run as a JSON record.
 --vary accepts any setting of run. If the values contain commas, separate them with semicolons, as in
-'value-size=16;list:16,64'.
+'value-size=16;list:16,64'. The fault 'none' is a run without one. With --targets, sweep measures a running cluster
+as 'paxbench load' does, and varies the settings of the load.
+
+The directory also gets the page sweep.html, with the latency histograms and the rate over time of each combination.
+'paxbench report DIR' makes it again, also as Markdown or CSV.
 
 With --rounds, each round runs every combination once. The report gives medians with intervals, and ratios to the
 first combination, which is the baseline. Six rounds give 95% intervals. A run that the machine disturbed is repeated
@@ -41,7 +45,8 @@ An interrupted sweep resumes where it stopped: it skips the combinations that th
 the same settings, unless you give --again. It repeats a run if paxbench, the node program, the adapter or the
 server has changed, or if the machine disturbed it. The previous record is kept as FILE.old1, FILE.old2 and
 so on. If one combination fails, the others still run.`,
-		Example: `  paxbench sweep --vary nodes=1,3,5 --vary batch-bytes=64KiB,1MiB
+		Example: `  paxbench sweep --vary nodes=3,5,7 --vary fault=none,kill:leader,partition:leader --rate 2000
+  paxbench sweep --vary nodes=1,3,5 --vary batch-bytes=64KiB,1MiB
   paxbench sweep --vary fsync=always,never --rounds 6 --duration 5s -o results/fsync
   paxbench sweep --vary system=paxbench,etcd,nats --vary inflight=1,16 --duration 5s
   paxbench sweep --rate 1000 --vary value-size=16,1KiB,16KiB --format markdown`,
@@ -60,7 +65,11 @@ so on. If one combination fails, the others still run.`,
 		{Name: "again", Value: &p.Again, Usage: "also rerun the combinations that already have a record"},
 	}), disturbedTable(&c.output), setting.Table{{Name: "output", Short: "o", Value: &p.Dir, Kind: setting.Dir,
 		Section: setting.Output, Usage: "directory for the records"}})
+	cli.Add(fs, targetsTable(&c.Config))
 	return a.experiment(cmd, c.experimentConfig, "", func() (_ experiment.Plan, err error) {
+		if err := a.useTargets(c.experimentConfig); err != nil {
+			return nil, err
+		}
 		p.SameSeed = c.Load.Seed != 0
 		if p.Points, err = c.points(); err != nil {
 			return nil, err
@@ -102,10 +111,14 @@ func (c *sweepConfig) points() ([]experiment.Point, error) {
 	if len(c.axes) == 0 {
 		return nil, cli.Usagef("sweep needs --vary SETTING=V1,V2,..., as in --vary nodes=1,3,5")
 	}
-	known, _, _ := parseSettings(nil, false)
+	settings, parseFlags, kind := runTable, parseSettings, "a run"
+	if len(c.Targets) > 0 {
+		settings, parseFlags, kind = loadTable, parseLoadSettings, "a load on --targets"
+	}
+	known, _, _ := parseFlags(nil, false)
 	for i, axis := range c.axes {
 		if v := cli.Lookup(known, axis.Name); v == nil || !canVary(v.Setting) {
-			return nil, cli.Usagef("--vary %s: not a setting of a run%s", axis.Name,
+			return nil, cli.Usagef("--vary %s: not a setting of %s%s", axis.Name, kind,
 				cli.DidYouMean(axis.Name, cli.SettingNames(known)))
 		}
 		if err := normalizeAxis(known, &c.axes[i]); err != nil {
@@ -115,18 +128,33 @@ func (c *sweepConfig) points() ([]experiment.Point, error) {
 	foreign := slices.ContainsFunc(c.axes, func(a experiment.Axis) bool {
 		return a.Name == "system" && slices.ContainsFunc(a.Values, isForeign)
 	})
-	seed, shared := c.seed(), settingArgs(c.fs, "seed")
+	shared := changedArgs(c.fs, func(name string) bool { return name != "seed" && known.Lookup(name) != nil })
 	parse := func(flags []string) (*bench.Config, setting.Flags, error) {
-		fs, config, err := parseSettings(shared, foreign, flags...)
+		fs, config, err := parseFlags(shared, foreign, flags...)
 		if err != nil {
 			return nil, nil, err
 		}
 		c.runFlags = append(c.runFlags, fs)
-		return config, cli.Flags{FlagSet: fs}, cmp.Or(cli.CheckRanges(fs), checkObjectives(config))
+		return config, cli.Flags{FlagSet: fs}, cli.CheckRanges(fs)
 	}
-	all, err := points.Builder{Table: runTable(&bench.Config{}), Parse: parse}.Combine(c.axes, c.repeats, seed)
+	all, err := points.Builder{Table: settings(&bench.Config{}), Parse: parse}.Combine(c.axes, c.repeats, c.seed())
 	if err != nil {
 		return nil, cli.Usagef("%v", err)
 	}
-	return all, nil
+	return all, fitObjectives(all)
+}
+
+// fitObjectives applies the objectives for a fault only to the points that have one. It refuses them if none has.
+func fitObjectives(all []experiment.Point) error {
+	anyFault := slices.ContainsFunc(all, func(p experiment.Point) bool { return len(p.Config.Faults) > 0 })
+	for i := range all {
+		c := &all[i].Config
+		if anyFault && len(c.Faults) == 0 {
+			c.SLOs = slices.DeleteFunc(c.SLOs, result.SLO.NeedsFault)
+		}
+		if err := checkObjectives(c); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -2,17 +2,12 @@ package measure
 
 import (
 	"cmp"
-	"errors"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/paxbench/paxbench/bench"
-	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/output"
-	"github.com/paxbench/paxbench/bench/report"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/bench/systems"
@@ -54,7 +49,7 @@ compete for the machine.
 Exit codes: 0 ok, 1 a run failed, 5 safety violated, 6 a run is invalid for another reason than a busy machine.`,
 		Example: `  paxbench systems -o systems.json --plots plots
   paxbench systems --systems paxbench,etcd --parts latency --inflight 1,64
-  paxbench systems --parts latency --link-rtt 2ms --sync-time 1ms --open-rate 500  # the condition "cloud"
+  paxbench systems --parts latency --link-rtt 2ms --sync-time 1ms --open-rate 500
   paxbench systems --parts filled --keys 250000 --value-size 8KiB
   paxbench systems --hosts a,b,c --faults kill,partition --rounds 6
   paxbench systems --faults power-loss --parts outage --fsync never`,
@@ -213,12 +208,4 @@ func optionsBySystem(options map[string]string, chosen []string) (map[string]map
 		all[system][option] = value
 	}
 	return all, nil
-}
-
-func writePlots(dir string, r experiment.Record) error {
-	err := os.MkdirAll(dir, 0o755)
-	for name, svg := range report.SystemsPlots(r) {
-		err = errors.Join(err, output.Write(filepath.Join(dir, name), []byte(svg)))
-	}
-	return err
 }

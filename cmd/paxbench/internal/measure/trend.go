@@ -27,6 +27,7 @@ const (
 type trendConfig struct {
 	format, file, order string
 	threshold           float64
+	figures             []string
 	force, noColor      bool
 }
 
@@ -35,7 +36,7 @@ func newTrend(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "trend FILE|DIR...",
 		Short: "Follow the timings over the records of many commits, and find where they moved",
-		Long: `trend reads the records of runs, and shows throughput, p50, p99 and CPU time per operation for each commit. A
+		Long: `trend reads the records of runs, and shows throughput, p50, p99, CPU time and any outage for each commit. A
 directory stands for the *.json files directly inside it. A record names the commit of your own --node-binary or
 adapter, or else paxbench's commit; if it names none, its file name is used. Runs with different settings form separate
 series.
@@ -66,6 +67,8 @@ A move changes neither the exit code nor the result in JUnit.`,
 		{Name: "threshold", Value: setting.Parsed(&c.threshold, parseShare), Default: "3%", Kind: "share",
 			Ignored: setting.When(func(setting.Flags) bool { return strings.HasSuffix(c.format, "-is-better") },
 				"github-action-benchmark applies its own threshold"), Usage: "smallest change that counts as a move"},
+		{Name: "figures", Value: setting.Parsed(&c.figures, parseMetrics), Kind: "names", List: true,
+			Suggest: metricNames(), Usage: "further figures to follow, as in p99.9,failed; any metric of --slo"},
 		{Name: "force", Value: &c.force, Usage: "put runs from different types of machine into one series"},
 		{Name: "no-color", Value: &c.noColor, Usage: "disable colored output"},
 	})
@@ -97,7 +100,10 @@ func (a *app) runTrend(c *trendConfig, paths []string) error {
 				continue
 			}
 			for _, run := range some {
-				run.Intervals, run.Histograms, run.Nodes = nil, nil, nil // thousands of records must fit in memory
+				run.Intervals = nil // thousands of records must fit in memory
+				if c.figures == nil {
+					run.Histograms, run.Nodes = nil, nil
+				}
 				runs = append(runs, compare.TrendRun{Name: name, Result: run})
 			}
 		}
@@ -108,7 +114,7 @@ func (a *app) runTrend(c *trendConfig, paths []string) error {
 	if c.order == "time" {
 		slices.SortStableFunc(runs, func(a, b compare.TrendRun) int { return a.Started.Compare(b.Started) })
 	}
-	t := compare.TrendOf(runs, c.threshold, c.force)
+	t := compare.TrendWith(c.figures, runs, c.threshold, c.force)
 	return a.writeTo(c.file, func(w io.Writer) error { return c.write(w, t) })
 }
 

@@ -1,0 +1,128 @@
+package experiment
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/bench/rounds"
+)
+
+// A series measures points in interleaved rounds. It is the loop of Sweep, Repeat and Failover.
+type series struct {
+	points   []Point
+	retryFor time.Duration
+	store    *Sweep // keeps the runs in files; it is nil if all points are rounds of one configuration
+}
+
+// repeated returns the series that measures c several times, each time with the next seed.
+func repeated(c bench.Config, times int, retryFor time.Duration) series {
+	s := series{retryFor: retryFor}
+	for round := range times {
+		s.points = append(s.points, Point{Repeat: round + 1, Config: c})
+		if c.Load.Seed != 0 {
+			c.Load.Seed++
+		}
+	}
+	return s
+}
+
+// run returns a row for each point that it reached, in the order of the points. It also returns an error if it ended
+// early.
+func (s series) run(ctx context.Context, l *Lab) ([]SweepRow, error) {
+	// A case is a position among the points of a round. A program may give the rounds different numbers of points.
+	var positions []int
+	byRound := map[int][]int{}
+	for i, p := range s.points {
+		byRound[p.Repeat] = append(byRound[p.Repeat], i)
+		if len(byRound[p.Repeat]) > len(positions) {
+			positions = append(positions, len(positions))
+		}
+	}
+	numbers := slices.Sorted(maps.Keys(byRound))
+	rows := make([]SweepRow, len(s.points))
+	begun := 0
+	measure := func(t rounds.Turn[int]) error {
+		points := byRound[numbers[t.Round]]
+		if t.Case >= len(points) {
+			return nil
+		}
+		p, row := &s.points[points[t.Case]], &rows[points[t.Case]]
+		if t.Retry {
+			l.Log("%s: measuring again, because the machine disturbed that run", s.name(p))
+		} else if s.store != nil {
+			begun++
+			name := fmt.Sprintf("%d/%d %s", begun, len(s.points), p)
+			if s.store.reuse(ctx, l, p, name, row) {
+				return nil
+			}
+			l.Log("%s", name)
+		}
+		return s.measure(ctx, l, p, t.Retry, row)
+	}
+	err := rounds.Plan[int]{Cases: positions, Rounds: len(numbers), Measure: measure, Stop: l.Config.Stop,
+		RetryFor: s.retryFor}.Run(ctx)
+	return slices.DeleteFunc(rows, func(row SweepRow) bool { return row.File == "" }), err
+}
+
+func (s series) name(p *Point) string {
+	if s.store == nil {
+		return fmt.Sprintf("round %d/%d", p.Repeat, len(s.points))
+	}
+	return p.String()
+}
+
+// measure runs a point and fills in its row. If a retry is interrupted, the earlier result stays.
+func (s series) measure(ctx context.Context, l *Lab, p *Point, retry bool, row *SweepRow) error {
+	c := p.Config
+	var programs []string
+	if s.store != nil {
+		c = s.store.configOf(p, l)
+		programs = c.Programs(ctx) // read first, because a rebuild may replace a file during the run
+	}
+	r, err := l.measure(ctx, c, retry)
+	if errors.Is(err, bench.ErrInterrupted) {
+		return err
+	}
+	*row = SweepRow{Settings: p.Settings, Repeat: p.Repeat, File: p.File()}
+	if err != nil {
+		row.Error = err.Error()
+		if s.store == nil && l.runs == 1 {
+			return err // the other rounds would fail in the same way
+		}
+		l.Log("%s: %v", s.name(p), err)
+		return nil
+	}
+	row.set(r)
+	if s.store != nil {
+		if err := s.store.save(l, row, programs, retry); err != nil {
+			row.Error = err.Error()
+		}
+	}
+	l.Log("%s: %s", s.name(p), row.summary())
+	if row.Error != "" && !r.Partial {
+		return nil // a repetition could not be saved either
+	}
+	return afterRun(r)
+}
+
+// runsIn returns the runs among the results of series.run, or else the reason why there are none.
+func runsIn(rows []SweepRow, ended error) (runs []*result.Result, err error) {
+	for _, row := range rows {
+		if row.Run != nil {
+			runs = append(runs, row.Run)
+		} else if ended == nil {
+			ended = errors.New(row.Error)
+		}
+	}
+	if runs == nil {
+		return nil, cmp.Or(ended, bench.ErrInterrupted)
+	}
+	return runs, nil
+}

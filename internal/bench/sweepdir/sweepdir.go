@@ -1,0 +1,133 @@
+// Package sweepdir writes the index and the page into the directory of a sweep, and reads such a directory.
+package sweepdir
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/input"
+	"github.com/paxbench/paxbench/bench/output"
+	"github.com/paxbench/paxbench/bench/report"
+	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/base/bounded"
+)
+
+const (
+	// Page is the file name of the HTML page.
+	Page = "sweep.html"
+	// index holds the record of the latest sweep: the order of its points, and those that failed. Its name does not end
+	// in .json, because scripts and other commands take each such file for a run.
+	index = "sweep.index"
+)
+
+// Write writes the index and the page of a sweep.
+func Write(r *experiment.SweepRecord) error {
+	var record, page bytes.Buffer
+	err := errors.Join(table.JSON(&record, withoutRuns(r)), report.ExperimentsHTML(&page, []report.Experiment{{Record: r}}))
+	if err != nil {
+		return err
+	}
+	return errors.Join(output.Write(filepath.Join(r.Dir, index), record.Bytes()),
+		output.Write(filepath.Join(r.Dir, Page), page.Bytes()))
+}
+
+// Encode writes a sweep as JSON. If the record would be too large to be read again, it only names the files of its runs.
+func Encode(w io.Writer, r *experiment.SweepRecord) error {
+	var b bytes.Buffer
+	if err := table.JSON(&b, r); err != nil {
+		return err
+	}
+	if b.Len() > bounded.MaxBytes || bounded.CheckJSON(b.Bytes()) != nil {
+		return table.JSON(w, withoutRuns(r))
+	}
+	_, err := b.WriteTo(w)
+	return err
+}
+
+func withoutRuns(r *experiment.SweepRecord) *experiment.SweepRecord {
+	short := *r
+	short.Rows = slices.Clone(r.Rows)
+	for i := range short.Rows {
+		short.Rows[i].Run = nil
+	}
+	return &short
+}
+
+// Read returns the latest sweep in dir with its runs. If there is no index, or the runs have changed since, it arranges
+// all runs in dir by their settings. It calls warn for what it leaves out.
+func Read(dir string, warn func(format string, args ...any)) (*experiment.SweepRecord, error) {
+	files, err := bounded.Files(dir, ".json")
+	if err != nil {
+		return nil, err
+	}
+	r, err := readIndex(dir)
+	if err == nil {
+		listed := func(file string) bool {
+			return slices.ContainsFunc(r.Rows, func(row experiment.SweepRow) bool { return row.File == filepath.Base(file) })
+		}
+		if others := slices.DeleteFunc(files, listed); len(others) > 0 {
+			warn("%d records in %s are not part of its latest complete sweep; to include them, remove %s", len(others), dir, index)
+		}
+		return r, nil
+	}
+	if !errors.Is(err, os.ErrNotExist) {
+		warn("%s is ignored: %v", filepath.Join(dir, index), err)
+	}
+	var runs []*result.Result
+	for _, file := range files {
+		some, err := readRuns(file)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", file, err)
+		}
+		if some == nil {
+			warn("%s is ignored, because it is not the record of a run", file)
+		}
+		runs = append(runs, some...)
+	}
+	if runs == nil {
+		return nil, fmt.Errorf("%s is a directory without the record of a run; 'paxbench sweep --output DIR' fills one", dir)
+	}
+	slices.SortStableFunc(runs, func(a, b *result.Result) int { return a.Started.Compare(b.Started) })
+	r = experiment.SweepOf(runs)
+	r.Dir = dir
+	return r, nil
+}
+
+func readIndex(dir string) (*experiment.SweepRecord, error) {
+	text, err := input.ReadFile(filepath.Join(dir, index))
+	if err != nil {
+		return nil, err
+	}
+	record, err := experiment.Decode(text)
+	r, ok := record.(*experiment.SweepRecord)
+	if !ok {
+		return nil, cmp.Or(err, errors.New("it is not the record of a sweep"))
+	}
+	if n := r.ReadRuns(dir); n > 0 {
+		return nil, fmt.Errorf("%d of its runs were removed or replaced", n)
+	}
+	r.Dir = dir
+	return r, nil
+}
+
+// readRuns returns the runs in a file, or nil if it holds an experiment with several configurations.
+func readRuns(file string) ([]*result.Result, error) {
+	text, err := input.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	var head experiment.Head
+	if json.Unmarshal(text, &head) == nil && head.Kind != "" && head.Kind != experiment.KindRepeat {
+		return nil, nil
+	}
+	return result.DecodeAll(bytes.NewReader(text))
+}
