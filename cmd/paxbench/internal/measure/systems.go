@@ -43,6 +43,8 @@ It first checks that every system is installed, and that it has the privileges f
 Every run ends with an audit of its writes. The report gives medians with intervals, each system's settings, and every
 run that failed, is invalid or violated safety. Ctrl-C reports what has been measured.
 
+The condition "cloud", three zones with block storage, is --link-rtt 2ms --sync-time 1ms --open-rate 500.
+
 The defaults take about an hour, half of it waiting for outages. --parallel shortens that, but the clusters then
 compete for the machine.
 
