@@ -481,13 +481,34 @@ func (l *leader) onLatePromise(m *wire.Message, from int) {
 }
 
 // fill proposes no-ops up to the first slot of the next configuration, so that the configuration takes effect even
-// without client traffic. It leaves half of the window free for clients.
+// without client traffic. No-ops are tiny, so the window does not apply to them. They leave half of the Alpha slots that
+// may be open to the clients.
 func (l *leader) fill() {
-	for l.members.upcoming() && l.next < l.members.newest().From && l.canPropose((l.c.Window+1)/2) &&
-		!l.learner.applyLags() {
+	most := max(l.c.Alpha, l.c.Window+1) / 2
+	for l.members.upcoming() && l.next < l.members.newest().From {
+		if !l.canPropose(most) || l.learner.applyLags() {
+			return
+		}
 		l.proposeNext(wire.NewNoopAccept())
 	}
 }
+
+// batchWindow returns the number of slots in flight at which a batch must wait. The no-ops of fill do not count.
+func (l *leader) batchWindow() int {
+	window := l.c.Window
+	if !l.members.upcoming() {
+		return window
+	}
+	for s := l.learner.chosen + 1; s < l.next; s++ {
+		if l.log.get(s).size == noopFrameSize {
+			window++
+		}
+	}
+	return min(window, l.c.Alpha)
+}
+
+// noopFrameSize is the size of an Accept frame with a no-op. Every other value is larger.
+const noopFrameSize = wire.AcceptHeadroom + wire.BatchHeaderSize
 
 // proposeDeferred proposes the values that were waiting for the chosen prefix to grow.
 func (l *leader) proposeDeferred() {

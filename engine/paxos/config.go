@@ -183,7 +183,8 @@ type Config struct {
 	Learn   Learn   // must be the same on all nodes
 	Quorums Quorums // must be the same on all nodes and never change
 
-	// Window is the maximum number of slots in flight. The default is 32 and the limit is wire.WindowMax.
+	// Window is the maximum number of slots in flight, not counting the no-ops of a membership change. The default is 32
+	// and the limit is wire.WindowMax.
 	Window int
 	// Alpha is the delay of a membership change, in slots: if a change is chosen in slot s, the new members decide the
 	// slots from s+Alpha on. It must be at least Window, must be the same on all nodes, and must never change. The

@@ -126,7 +126,7 @@ func (l *leader) proposePending() {
 
 // propose puts a batch into the next slot.
 func (l *leader) propose(accept *wire.Buffer) (wire.Slot, Outcome) {
-	if !l.canPropose(l.c.Window) || l.change.waits || l.change.round.throttles(l.now) || l.learner.applyLags() {
+	if !l.canPropose(l.batchWindow()) || l.change.waits || l.change.round.throttles(l.now) || l.learner.applyLags() {
 		return 0, Busy
 	}
 	l.change.round.batches++
