@@ -27,6 +27,8 @@ import "fmt"
 // so averages would drive the window to its maximum on a busy machine. If there is no sync to wait for, or no sample
 // yet, the window stays at its maximum.
 //
+// The engine does not use Window, because it leaves one slot in flight once a sync takes a third of a round trip.
+//
 // A Window is not safe for concurrent use.
 type Window struct {
 	limit     int

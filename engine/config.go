@@ -248,8 +248,8 @@ type Config struct {
 	// Window is the maximum number of slots in flight. The default is 32.
 	Window int
 
-	// FixedWindow always allows Window slots in flight. By default the window adapts to the network and disk latency
-	// (see batching.Window).
+	// FixedWindow always allows Window slots in flight. By default the window adapts to the latency, the disk
+	// and the free CPU time.
 	FixedWindow bool
 
 	// BatchBytes is the size at which a batch is full. The default is 1 MiB.

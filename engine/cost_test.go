@@ -76,23 +76,40 @@ func TestIdleWakeups(t *testing.T) {
 	}
 }
 
-// TestBusyGroupsKeepOneSlotInFlight checks that small batches wait for their group's previous slot if many groups are
-// busy, unless the network is slow.
+// TestBusyGroupsKeepOneSlotInFlight checks that small batches wait for their group's previous slot while the groups wait
+// for the CPU, unless a slot takes much longer than that.
 func TestBusyGroupsKeepOneSlotInFlight(t *testing.T) {
-	const groups = 16
+	const groups, cpuWait = 16, 50 * time.Microsecond
 	c := newSteppedCluster(t, 1, groups, 0)
 	d := c.nodes[0]
-	for roundTrip, want := range map[time.Duration]int{100 * time.Microsecond: 1, 5 * time.Millisecond: 3} {
-		d.n.busy.SetRoundTrip(roundTrip)
+	turns := func() {
+		c.now += int64(cpuWait)
+		for _, g := range d.Groups() {
+			g.Turn(false)
+			g.applyAll()
+		}
+	}
+	writes := func() {
+		for _, g := range d.Groups() {
+			c.write(g.Group().ID())
+		}
+		turns()
+	}
+	for latency, want := range map[time.Duration]int{100 * time.Microsecond: 1, 5 * time.Millisecond: 3} {
+		for range 100 {
+			writes()
+			c.now += int64(latency)
+			d.Write()
+			d.Sync()
+			turns()
+		}
 		for range 5 { // the disk does not run, so no slot is chosen
-			for _, g := range d.Groups() {
-				c.write(g.Group().ID())
-				g.Turn(false)
-			}
+			writes()
+			c.now += int64(latency)
 		}
 		for _, g := range d.Groups() {
 			if n := g.Status().InFlight; n != want {
-				t.Fatalf("round trip %v: group %d has %d slots in flight, want %d", roundTrip, g.Group().ID(), n, want)
+				t.Fatalf("latency %v: group %d has %d slots in flight, want %d", latency, g.Group().ID(), n, want)
 			}
 		}
 		c.run(2)

@@ -127,5 +127,6 @@ func (g *Group) pause(ctx context.Context) error {
 func (g *Group) ID() wire.GroupID { return g.id }
 
 // SetWindow limits the number of slots in flight to n, capped at Config.Window, starting with the next batch. If n is
-// 0, the window adapts to the network and disk latency. That is the initial setting unless Config.FixedWindow is set.
+// 0, the window adapts to the latency, the disk and the free CPU time. That is the initial setting unless
+// Config.FixedWindow is set.
 func (g *Group) SetWindow(n int) { g.loop.SetWindow(n) }

@@ -94,8 +94,8 @@ func testWindowFollowsTheDisk(t *testing.T) {
 	eventually(t, "the window is the bound", func() bool { drive(never); return window(never) == 32 })
 }
 
-// TestWindowOverANetwork checks the limit on slots in flight (the window) on a slow network. The limit must grow when
-// batches are full, and stay moderate when they are small.
+// TestWindowOverANetwork checks the limit on slots in flight (the window) on a slow network. With free CPUs, it must
+// be what the network holds, for full batches and for small ones.
 func TestWindowOverANetwork(t *testing.T) {
 	testlong.Slow(t)
 	synctest.Test(t, testWindowOverANetwork)
@@ -128,5 +128,5 @@ func testWindowOverANetwork(t *testing.T) {
 		return g.Status().Window
 	}
 	eventually(t, "the window is what the network holds", func() bool { return drive(400, 500) > 20 })
-	eventually(t, "it is enough for small batches", func() bool { n := drive(1, 10); return n > 2 && n <= 12 })
+	eventually(t, "it is enough for small batches", func() bool { return drive(1, 10) == 32 })
 }

@@ -33,6 +33,7 @@ type admission struct {
 	limit     float64 // blocks allowed in flight; 1 <= limit <= max
 	bytes     int     // a block is sent while fewer bytes are in flight; at least windowBytesMin
 	reply     int64   // smoothed reply latency in nanoseconds; 0 until the first reply
+	floor     int64   // about the lowest recent latency, which leaves out the time in queues
 	deviation int64   // moving average of how far a latency exceeds the smoothed one
 	cutAt     int64   // when limit was last lowered
 }
@@ -75,7 +76,9 @@ func (a *admission) replied(sent, now int64, outstanding int) {
 	took := now - sent
 	if a.reply == 0 {
 		a.reply = took
+		a.floor = took
 	}
+	a.floor = min(took, a.floor+a.floor/64+1)
 	// Smooth as in RFC 6298, but decrease faster, so that the estimate drops as soon as the backlog has cleared.
 	a.deviation += (max(took-a.reply, 0) - a.deviation) / 4
 	if took < a.reply {

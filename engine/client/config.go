@@ -29,7 +29,7 @@ type Config struct {
 	BlockCommands int
 	// Pipeline controls batching in Client.Go and Client.Do. While fewer than Pipeline blocks are in flight, a command
 	// is sent at once, together with those that other callers are submitting at that moment. Otherwise it is collected
-	// in the next block. The default is 4.
+	// in the next block. The default is 4, and rises to 32 with the latency, by one block for each millisecond.
 	Pipeline int
 	// Window is the maximum number of blocks in flight, including blocks from Submit. An answered block still counts
 	// until all earlier blocks have been answered. The default and maximum is 128, which is half the number of replies
@@ -68,9 +68,10 @@ type Config struct {
 	// differ only in Group. If Connections is nil, the client has its own connections.
 	Connections *Connections
 
-	adaptiveTimeout bool             // AttemptTimeout adapts to the reply latency
-	adaptiveDial    bool             // DialTimeout was not set
-	dialer          transport.Dialer // replaces sockets in tests that run in virtual time
+	adaptiveTimeout  bool             // AttemptTimeout adapts to the reply latency
+	adaptivePipeline bool             // Pipeline was not set
+	adaptiveDial     bool             // DialTimeout was not set
+	dialer           transport.Dialer // replaces sockets in tests that run in virtual time
 }
 
 // windowMax is the largest Config.Window. The session's reply cache must cover the blocks in flight, and also the
@@ -113,6 +114,7 @@ func (c Config) withDefaults() Config {
 	c.Group = cmp.Or(c.Group, 1)
 	c.BlockBytes = cmp.Or(c.BlockBytes, 64<<10)
 	c.BlockCommands = cmp.Or(c.BlockCommands, 4096)
+	c.adaptivePipeline = c.adaptivePipeline || c.Pipeline == 0
 	c.Pipeline = cmp.Or(c.Pipeline, 4)
 	c.Window = cmp.Or(c.Window, windowMax)
 	c.QueueBlocks = cmp.Or(c.QueueBlocks, 64)

@@ -5,11 +5,12 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/pacing"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // flush sends pending queries, and as many queued blocks as the in-flight limits allow. It also sends the partly filled
-// block c.open, if fewer than Config.Pipeline blocks are in flight and no callback is running. mu must be held.
+// block c.open, if the pipeline has room and no callback is running. mu must be held.
 func (c *Client) flush() {
 	c.ask()
 	if c.link == nil || c.session == 0 || c.paused || c.closedErr() != nil {
@@ -39,7 +40,7 @@ func (c *Client) flush() {
 	if c.queue.count < had {
 		c.signalSpace()
 	}
-	for c.open != nil && c.queue.count == 0 && !c.paused && c.dispatching == 0 && c.inFlight < c.c.Pipeline &&
+	for c.open != nil && c.queue.count == 0 && !c.paused && c.dispatching == 0 && c.pipelineOpen() &&
 		c.window.count < c.c.Window &&
 		c.admission.admits(c.outstanding(), c.bytes) && c.resultsFit(c.open) && !c.lingers() {
 		b := c.splitOff(c.open)
@@ -48,6 +49,19 @@ func (c *Client) flush() {
 		}
 		c.sendNew(b)
 	}
+}
+
+// pipelineOpen reports whether a partial block may be sent now. If not, the next command or reply asks again. mu must be
+// held.
+func (c *Client) pipelineOpen() bool {
+	if c.inFlight < c.c.Pipeline {
+		return true
+	}
+	if !c.c.adaptivePipeline {
+		return false
+	}
+	pace := pacing.For(max(c.admission.floor, 1), pacing.SafeInterval, pacing.BlocksMax)
+	return c.inFlight < pace.Slots && Now()-c.lastBlock >= pace.Gap(c.inFlight)
 }
 
 // sendNew sends a block for the first time. mu must be held.
@@ -72,6 +86,7 @@ func (c *Client) sendNew(b *block) {
 	c.returning, c.peak = max(c.returning-b.count, 0), max(c.peak-1, c.commands)
 	now := Now()
 	b.sent = now
+	c.lastBlock = now
 	c.stats.Blocks++
 	c.stats.Commands += uint64(b.count)
 	c.stats.WaitNanos += uint64(b.count) * uint64(max(now-b.deadline+int64(c.c.Timeout), 0))

@@ -15,6 +15,7 @@ import (
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/engine/internal/linger"
+	"github.com/paxbench/paxbench/engine/internal/pacing"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/internal/base/budget"
@@ -35,6 +36,8 @@ type Group interface {
 	Fences() bool
 	// SyncNanos returns how long this node's last write and sync took.
 	SyncNanos() int64
+	// BatchInterval returns the shortest time between two batches on this node, in nanoseconds.
+	BatchInterval() int64
 	// Propose passes an encoded block to the leader. The caller keeps its reference, and must not change the block. If
 	// Propose returns StatusOK, it completes done later, unless the local state machine hangs. repeats means that the
 	// network may deliver the block twice. A refusal then proves nothing, because the other copy may be executed.
@@ -74,10 +77,11 @@ type Session struct {
 	running bool  // the goroutine that runs run is active
 	// fence is above the first sequence number of every block with a command whose caller has got ErrUnknown. New blocks
 	// carry it, or that command could be executed after the caller's next one.
-	fence   wire.Seq
-	cause   error          // why the commands are waiting, or nil
-	linger  linger.Tracker // all callers count as one client
-	portion batching.Portion
+	fence    wire.Seq
+	cause    error          // why the commands are waiting, or nil
+	linger   linger.Tracker // all callers count as one client
+	lockstep linger.Lockstep
+	portion  batching.Portion
 
 	// The remaining fields belong to that goroutine. Times are in nanoseconds.
 	id   wire.SessionID // 0 if no session is open
@@ -172,6 +176,7 @@ func (s *Session) Do(ctx context.Context, cmd []byte) ([]byte, error) {
 	wasFull, last := s.full(), s.linger.Awaited(now) == 1
 	s.running, s.queue, s.queued, s.charged = true, append(s.queue, c), s.queued+len(cmd), s.charged+c.cost()
 	s.linger.Arrived(0, now)
+	last = s.lockstep.Arrived(1, now) || last
 	wake := last || len(s.queue) == 1 || s.full() != wasFull
 	s.mu.Unlock()
 	if wake {
@@ -338,12 +343,12 @@ func (s *Session) holdBack(now int64) int64 {
 		return 0
 	case s.linger.Awaited(now) > 0: // let the callers of the last block join the next one
 		return s.linger.Deadline() - now
+	case s.lockstep.Wait(now, s.attempts) > 0:
+		return min(s.lockstep.Wait(now, s.attempts), int64(checkInterval))
 	case len(s.blocks) == 0:
 		return 0
 	}
-	// Partial blocks overlap only if the network takes longer than the disks. Otherwise they would wait for each other's
-	// commits instead of sharing one.
-	gap := max(s.latency/32, 2*s.group.SyncNanos(), int64(time.Millisecond))
+	gap := pacing.For(s.latency, s.group.BatchInterval(), pacing.BlocksMax).Gap(s.attempts)
 	return min(s.lastBlock+gap-now, int64(checkInterval))
 }
 
@@ -430,6 +435,7 @@ func (s *Session) deliver(b *block, a *attempt) {
 	defer s.mu.Unlock()
 	if len(b.calls) > 0 {
 		s.linger.Replied(0, len(b.calls), now, s.latency)
+		s.lockstep.Replied(len(b.calls), now, s.latency, s.group.SyncNanos())
 		// A single small block says little about the results of all that are in flight.
 		if 2*s.sampled >= s.commands || s.sampledBytes >= wire.SessionReplyBytesMax/4 {
 			s.portion.Learn(s.sampled, s.sampledBytes)

@@ -158,8 +158,7 @@ func (l *Loop) dispatchChosen(chosen []paxos.Chosen) {
 			}
 			f.Learned = now
 			l.c.Stages.Quorum.Record(now - f.Proposed)
-			l.autoWindow.Chosen(now-f.Proposed, l.host.SyncNanos(), f.Full)
-			l.awaitClients(f)
+			l.noteChosen(f)
 			own = f
 		}
 		l.apply(c, own)

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"fmt"
-	"math"
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/commit"
@@ -77,6 +76,7 @@ func (l *Loop) putCommands(e event) bool {
 // wake makes sure that an iteration begins after this call.
 func (l *Loop) wake() {
 	if !l.shared.woken.Load() && !l.shared.woken.Swap(true) && !l.shared.claim.CompareAndSwap(claimed, claimedDue) {
+		l.shared.wokenAt.Store(l.host.Now())
 		l.host.Wake()
 	}
 }
@@ -102,10 +102,8 @@ func (l *Loop) postponeEvents() {
 		return
 	}
 	l.shared.spareVotes.Store(uint64(l.chosen))
-	if l.inflights.len() >= l.window() {
-		l.shared.spareBlocks.Store(math.MaxInt32)
-	} else if n := l.linger.Awaited(l.now); n > 1 {
-		l.shared.spareBlocks.Store(int32(n - 1))
+	if n := l.spareBlocks(); n > 0 {
+		l.shared.spareBlocks.Store(n)
 	}
 }
 

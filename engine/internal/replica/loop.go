@@ -16,7 +16,6 @@ import (
 	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/apply"
-	"github.com/paxbench/paxbench/engine/internal/linger"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -49,16 +48,14 @@ type Loop struct {
 	lease    Lease
 	memory   memory
 
-	core       *paxos.Replica
-	batcher    *batching.Batcher[api.Completion]
-	linger     linger.Tracker
-	waiting    waiting
-	blocked    []wire.SessionID // clients that have a block in the batcher, and send nothing until it is answered
-	autoWindow batching.Window  // limit on slots in flight, adapted to network and disk latency
-	events     []event
-	handled    int // number of events started so far; an iteration stops short of len(events) only on ErrDiverged
-	msg        wire.Message
-	now        int64 // nanotime at the start of the current iteration
+	core    *paxos.Replica
+	batcher *batching.Batcher[api.Completion]
+	pacer   pacer
+	waiting waiting
+	events  []event
+	handled int // number of events started so far; an iteration stops short of len(events) only on ErrDiverged
+	msg     wire.Message
+	now     int64 // nanotime at the start of the current iteration
 
 	// Invariant: inflights holds, in slot order, the batches proposed during the current leadership that are not yet
 	// known to be chosen.
@@ -110,6 +107,7 @@ type Loop struct {
 	gathering bool                // Group.Go commands may be waiting in l.gatherer or l.gathered
 	gathered  []*request.Gathered // blocks of Group.Go commands that have not yet been given to the batcher
 
+	ungathered   int   // size of the Group.Go commands that were waiting at the last call of gatherSlot
 	gatheredCost int64 // what the request.Tracker still charges for gathered
 
 	full      string // why clients are rejected with ErrLogFull, or empty
@@ -143,7 +141,7 @@ func New(c Config, h Host, cluster Cluster, m Monitor) *Loop {
 		c: c, host: h, cluster: cluster, monitor: m, log: c.Log,
 		requests: c.Requests, applier: c.Applier, snapshots: c.Snapshots,
 		mailbox: batching.NewMailbox[event](c.PeerItems, c.PeerBytes), lease: Lease{clock: h},
-		batcher: batching.New[api.Completion](c.Batching), autoWindow: batching.NewWindow(c.Window),
+		batcher:   batching.New[api.Completion](c.Batching),
 		inflights: newInflightQueue(c.Window), reads: make(map[uint64]*request.ReadBatch),
 		voted: make([]voteTime, 2*c.Window), token: c.FirstToken,
 	}
@@ -167,19 +165,6 @@ func (l *Loop) Start(core *paxos.Replica, backupSlot wire.Slot) {
 	l.publishMembers(core.Memberships())
 }
 
-// BatchDeadline returns the time at which the next batch stops waiting for returning clients or for the batch delay.
-func (l *Loop) BatchDeadline() (nanos int64, ok bool) {
-	// The last awaited block wakes the loop, so a single client needs no timer.
-	if queued, _ := l.batcher.Len(); l.leading && l.linger.Awaited(l.now) > 0 {
-		return l.linger.Deadline(), queued+l.linger.Awaited(l.now) > 1
-	}
-	if l.c.Batching.Delay == 0 || !l.leading || l.held != nil || l.inflights.len() >= l.window() || l.core.Yielding() ||
-		l.overloaded() || l.applier.AwaitsVersion(l.applier.MissingLevels()) {
-		return 0, false
-	}
-	return l.batcher.Deadline()
-}
-
 // Deadline returns the time at which the loop must run even if no event arrives, or math.MaxInt64 if there is none.
 func (l *Loop) Deadline() int64 {
 	if at, ok := l.BatchDeadline(); ok {
@@ -192,8 +177,10 @@ func (l *Loop) Deadline() int64 {
 // call Flush. If tick is set, the iteration includes a tick, unless the group is quiescent.
 func (l *Loop) Iterate(tick bool) {
 	l.out.begin(l.shared.lossReports.Load())
+	wokenAt := l.shared.wokenAt.Swap(0)
 	l.takeEvents()
 	l.now, l.lossReportsAtStart = l.host.Now(), l.lossReports
+	l.noteWakeup(wokenAt)
 	if l.c.Lease > 0 {
 		// read the clock after taking the events, so the time is later than their arrival
 		l.core.Clock(l.host.LeaseTime())

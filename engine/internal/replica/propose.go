@@ -6,27 +6,18 @@ import (
 
 	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/engine/api"
-	"github.com/paxbench/paxbench/engine/internal/linger"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// slotWindow returns how many slots may be in flight if the links have room.
-func (l *Loop) slotWindow() int {
-	if n := int(l.shared.window.Load()); n > 0 {
-		return n
-	}
-	return l.autoWindow.Shared(int(l.c.Load.groups.Load()), l.c.Load.roundTrip.Load())
-}
-
-// waits reports whether commands are ready to be proposed and the window has space for them.
+// waits reports whether commands are ready to be proposed.
 func (l *Loop) waits() bool {
-	if !l.leading || l.inflights.len() >= l.window() || l.core.Yielding() {
+	if !l.leading || l.core.Yielding() {
 		return false
 	}
-	return l.gathering || l.held != nil || l.ready()
+	return l.held != nil || l.gathering && l.slotDue() || l.ready()
 }
 
 // pump builds batches from the queued commands and proposes them, until no commands are ready or the limit on slots in
@@ -81,14 +72,12 @@ func (l *Loop) pump() {
 		accept, f.Waiters, oldest = l.batcher.TakeAfter(stamp, f.Waiters)
 		f.Arrived, f.Proposed = l.batcher.MeanArrival(), l.host.Now()
 		blocks, _ := l.batcher.Len()
-		if f.Full = blocks > 0; !f.Full {
-			f.Blocked = append(f.Blocked, l.blocked...)
-		} else {
+		f.Full = blocks > 0
+		if f.Full {
 			l.Count.FullBatches.Inc()
 		}
 		l.Count.Batches.Inc()
-		l.blocked = l.blocked[:0]
-		l.linger.Sent(start)
+		l.noteSent(f, accept.Len())
 		l.shared.proposedAt.Store(start)
 		l.c.Stages.Queue.Record(start - oldest)
 		l.c.Stages.Batch.Record(f.Proposed - start)
@@ -101,11 +90,24 @@ func (l *Loop) pump() {
 // noWaiter discards the outcome of a block that the loop has added itself.
 var noWaiter api.Completion = api.CompletionFunc(func(*api.Result) {})
 
-// gatherSlot moves as many Group.Go commands to the batcher as belong in one slot. It does nothing if the limit on
-// slots in flight is reached.
+// gatherSlot moves as many Group.Go commands to the batcher as belong in one slot. It does nothing before that slot is
+// due.
 func (l *Loop) gatherSlot() {
-	if l.gathering && l.inflights.len() < l.window() {
+	l.countUngathered()
+	if l.gathering && l.slotDue() {
 		l.gather(l.applier.Portion())
+		l.countUngathered()
+	}
+}
+
+func (l *Loop) countUngathered() {
+	l.ungathered = 0
+	if !l.gathering {
+		return
+	}
+	l.ungathered = l.gatherer.Bytes()
+	for _, b := range l.gathered {
+		l.ungathered += b.Frame.Len()
 	}
 }
 
@@ -152,7 +154,8 @@ func (l *Loop) propose(accept *wire.Buffer, f *request.Inflight) bool {
 // and get the status in the argument proposed. Blocks that are still queued will never be executed, and get the status
 // in the argument waiting.
 func (l *Loop) lost(proposed, waiting wire.Status) {
-	l.leading, l.linger, l.blocked = false, linger.Tracker{}, nil
+	l.leading = false
+	l.pacer = pacer{}
 	for l.inflights.len() > 0 {
 		l.requests.FailInflight(l.inflights.pop(), proposed)
 	}

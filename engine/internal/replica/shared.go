@@ -20,6 +20,7 @@ type shared struct {
 	proposedAt      aligned.Int64 // when the last batch left the batcher
 	logBytes        aligned.Int64
 	windowNow       aligned.Int64
+	interval        aligned.Int64
 	alone           atomic.Bool
 	changing        atomic.Pointer[paxos.Change]
 	logFull         atomic.Bool
@@ -31,6 +32,7 @@ type shared struct {
 	durable     aligned.Uint64 // sequence number of the last log record synced to disk; written by the syncer
 	window      aligned.Int64  // written by SetWindow
 	lossReports aligned.Uint64 // number of calls to VotesLost
+	wokenAt     aligned.Int64  // when wake asked for the next iteration, or 0
 	nudged      atomic.Bool    // an eventNudge is already in the mailbox; set by Nudge
 	woken       atomic.Bool    // an iteration has been requested since the last one began
 	lone        atomic.Bool    // requests come one at a time; see inline.go
@@ -119,6 +121,9 @@ func (l *Loop) AwaitsPreferred() bool { return l.shared.awaitsPreferred.Load() }
 
 // Window returns the limit on slots in flight at the last tick.
 func (l *Loop) Window() int { return int(l.shared.windowNow.Load()) }
+
+// BatchInterval returns the shortest time between two batches, in nanoseconds; see package pacing.
+func (l *Loop) BatchInterval() int64 { return l.shared.interval.Load() }
 
 // SetWindow limits the number of slots in flight to n, capped at Config.Window. If n is 0, the limit adapts.
 func (l *Loop) SetWindow(n int) { l.shared.window.Store(int64(max(0, min(n, l.c.Window)))) }

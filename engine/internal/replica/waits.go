@@ -44,7 +44,7 @@ func (l *Loop) waitReason() *aligned.Uint64 {
 		return &w.Protocol
 	case slots >= l.c.Window:
 		return &w.Window
-	case slots >= l.slotWindow():
+	case slots >= l.slotWindow() || l.now < l.slotTime():
 		return &w.Pipeline
 	case slots >= l.window():
 		return &w.Link

@@ -132,6 +132,13 @@ func (b *Gathered) recycle() {
 	gatheredPool.Put(b)
 }
 
+// Bytes returns the size of the waiting commands.
+func (q *Gatherer) Bytes() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return int(q.cost) - q.count*CommandCost
+}
+
 // Len returns the number of waiting commands.
 func (q *Gatherer) Len() int {
 	q.mu.Lock()
