@@ -38,10 +38,8 @@ func (c Checker) Check(ctx context.Context, candidate wire.Member, voters []wire
 		if !c.Running(voter.Node) {
 			return nil
 		}
-		err := c.link(ctx, candidate, voter)
-		if err == nil {
-			err = c.link(ctx, voter, candidate)
-		}
+		directions := [][2]wire.Member{{candidate, voter}, {voter, candidate}}
+		err := cmp.Or(await.Each(directions, func(_ int, d [2]wire.Member) error { return c.link(ctx, d[0], d[1]) })...)
 		if err != nil && c.Running(voter.Node) { // it may have stopped during the check
 			return err
 		}

@@ -42,6 +42,11 @@ func (s *Start) ask(ctx context.Context, more ...string) (answer, error) {
 			return answer{}, err
 		}
 	}
+	if !s.first && s.recorded == nil {
+		if v := s.settingsOfLeader(ctx, nodes); len(v) == len(names) {
+			return answer{values: v}, nil
+		}
+	}
 	survey, err := (&admin.Surveyor{Nodes: nodes}).Survey(ctx)
 	if err != nil {
 		if errors.As(err, new(*admin.UnreachableError)) { // whose advice is about --targets
@@ -74,6 +79,31 @@ func noMember(conns admin.Conns) error {
 		}
 		return fmt.Sprintf("%v is not a member either", c)
 	}))
+}
+
+// leaderTimeout limits the search of settingsOfLeader, so that silent addresses do not cost their timeout twice.
+const leaderTimeout = time.Second
+
+// settingsOfLeader returns the leader's settings, or nil. That takes half the round trips of a survey, which matters
+// across regions. The survey that follows a failure reports its cause.
+func (s *Start) settingsOfLeader(ctx context.Context, nodes admin.Nodes) values {
+	search, cancel := context.WithTimeout(ctx, leaderTimeout)
+	defer cancel()
+	c, err := (&admin.Surveyor{Nodes: nodes}).FindLeader(search, 1)
+	if err != nil {
+		return nil
+	}
+	defer c.Close()
+	if c.Leader != c.Node || c.Node == s.given.Node {
+		return nil
+	}
+	r, err := healthOf(ctx, c)
+	if err != nil {
+		return nil
+	}
+	v := values{}
+	v.fill(r.Settings)
+	return v
 }
 
 // settingsOf merges the other nodes' settings. The leader's take precedence, and then the other voters'.
