@@ -131,6 +131,15 @@ func TrendWith(metrics []string, runs []TrendRun, threshold float64, force bool)
 			t.Series = append(t.Series, s)
 		}
 	}
+	for _, name := range metrics {
+		name = metricNamed(name).Name
+		tracked := func(s Series) bool {
+			return slices.ContainsFunc(s.Tracks, func(track Track) bool { return track.Name == name })
+		}
+		if !slices.ContainsFunc(t.Series, tracked) {
+			t.Notes = append(t.Notes, "no usable run measured "+name)
+		}
+	}
 	if left != nil {
 		t.Notes = append(t.Notes, fmt.Sprintf("invalid or interrupted runs left out: %d; the last is %s. "+
 			"Figures that a disturbance does not affect are kept", len(left), left[len(left)-1]))

@@ -17,8 +17,8 @@ type remark struct {
 	varies    bool     // others have the text with different numbers
 }
 
-// quantity matches a number with its unit of time or size.
-var quantity = regexp.MustCompile(`\b[0-9][0-9.,]*( ?([nµm]?s|[KMG]?i?B)\b)?`)
+// quantity matches a number with its unit of time or size, or the numbers of a list of nodes.
+var quantity = regexp.MustCompile(`\b[0-9]+(([.,]|, node )[0-9]+)*( ?([nµm]?s|[KMG]?i?B)\b)?`)
 
 func (all *remarks) add(name, text string) { all.addUnder(text, name, text) }
 

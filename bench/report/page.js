@@ -9,11 +9,19 @@
   addEventListener("beforeprint", function () {
     document.querySelectorAll("details").forEach(function (d) { d.open = true; });
   });
-  // A table that is too wide becomes a list in which each cell carries its column's name, so no column is out of sight.
+  function tooWide(e) { return e.scrollWidth > e.clientWidth; }
+  // A table that is too wide first puts each interval below its figure. If that is not enough, it becomes a list in
+  // which each cell carries its column's name, so no column is out of sight.
   function fitTables() {
     var all = Array.from(document.querySelectorAll(".scroll"));
-    all.forEach(function (e) { e.classList.remove("stacked"); });
-    all.filter(function (e) { return e.scrollWidth > e.clientWidth; }).forEach(function (e) {
+    all.forEach(function (e) { e.classList.remove("folded", "stacked"); });
+    all.filter(tooWide).forEach(function (e) {
+      e.querySelectorAll("td").forEach(function (cell) {
+        cell.textContent = cell.textContent.replace(/ (\([^()]+ to )/, "\n$1");
+      });
+      e.classList.add("folded");
+    });
+    all.filter(tooWide).forEach(function (e) {
       var head = e.querySelectorAll("thead th");
       e.querySelectorAll("tbody tr>*").forEach(function (cell) {
         if (head[cell.cellIndex]) { cell.dataset.name = head[cell.cellIndex].textContent; }
