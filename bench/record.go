@@ -4,11 +4,8 @@ import (
 	"cmp"
 	"context"
 	gobuildinfo "debug/buildinfo"
-	"fmt"
-	"maps"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -18,9 +15,6 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/base/buildinfo"
-	"github.com/paxbench/paxbench/internal/base/setting"
-	"github.com/paxbench/paxbench/internal/base/units"
-	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 )
 
 // Recorded returns the configuration in the form that results store.
@@ -47,54 +41,15 @@ func (c *Config) recorded(r *result.Config) {
 		r.SLOs = append(r.SLOs, s.Text)
 	}
 	c.forgetIneffective(r)
-	r.Extra = map[string]string{}
+	r.Extra = c.extra()
 	if c.Load.YCSB != "" {
 		r.Extra["workload"] = c.Load.YCSB
 	}
 	if path := c.workloadProgram(); path != "" {
 		r.Extra["workload"] = filepath.Base(path)
 	}
-	if c.Load.Conflict.On {
-		r.Extra["conflict"] = c.Load.Conflict.String()
-	}
-	if c.Load.OneNode {
-		r.Extra["one_node"] = "true"
-	}
-	if c.Load.SM == load.KV && cmp.Or(c.Fill, FillAuto) != FillAuto {
-		r.Extra["fill"] = c.Fill
-	}
-	for name, hosts := range map[string][]string{"hosts": c.Hosts, "load_hosts": c.LoadHosts} {
-		if len(hosts) > 0 {
-			r.Extra[name] = strings.Join(hosts, ",")
-		}
-	}
-	if b := c.Network.Bandwidth; b > 0 {
-		r.Extra["link_bandwidth"] = units.ExactBandwidth(b)
-	}
-	if c.Network.RTT > 0 {
-		r.Extra["link_rtt"] = c.Network.RTT.String()
-	}
-	if c.Network.Regions != "" {
-		r.Extra["regions"] = string(c.Network.Regions)
-	}
-	if len(c.Load.Places) > 0 {
-		r.Extra["clients_at"] = units.List(c.Load.Places, "/", strconv.Itoa)
-	}
-	if c.leader() != 0 {
-		r.Extra["leader"] = strconv.Itoa(c.Leader)
-	}
-	if c.SyncTime > 0 {
-		r.Extra["sync_time"] = c.SyncTime.String()
-	}
-	if c.Isolate {
-		r.Extra["isolate"] = "true"
-	}
 	if c.foreign() {
 		r.System, r.Mode, r.Procs, r.API = filepath.Base(c.System), "", 0, load.APICall.String()
-		if len(c.SystemOptions) > 0 {
-			option := func(name string) string { return setting.HideSecret(name + "=" + c.SystemOptions[name]) }
-			r.Extra["system_option"] = units.List(slices.Sorted(maps.Keys(c.SystemOptions)), ",", option)
-		}
 	}
 	if c.Cluster == Remote {
 		r.Extra["targets"] = strings.Join(c.Targets, ",")
@@ -111,30 +66,38 @@ func (c *Config) recorded(r *result.Config) {
 		e.Compress
 	r.SnapshotBytes, r.RetainBytes = e.SnapshotBytes, e.RetainBytes
 	r.Extra["segment_bytes"] = strconv.FormatInt(e.SegmentBytes, 10)
-	if c.Encrypt {
-		r.Extra["encrypt"] = "true"
-	}
 	// Not under the flag's name, because a replay must not run a program that a record names.
 	if path := cmp.Or(c.NodeBinary, c.ServeBinary); path != "" {
 		r.Extra["program"] = filepath.Base(path)
-	}
-	// The other settings are recorded only if they differ from the default, so a new one leaves old records comparable.
-	defaults := cluster.DefaultSettings()
-	usual := nodeconfig.Table(&defaults)
-	for i, s := range nodeconfig.Table(e) {
-		key, extra := strings.CutPrefix(s.Record, "extra.")
-		if v := s.Variable(); extra && !v.IsZero() && !v.Equal(usual[i].Variable()) {
-			r.Extra[key] = fmt.Sprint(v)
-		}
 	}
 	delete(r.Extra, "backoff") // it has an effect only in the cases below
 	if r.Mode != "multi" || e.Learn != "one" {
 		r.Extra["backoff"], r.Extra["learn"], r.Extra["one_node"] = e.Backoff, e.Learn,
 			strconv.FormatBool(c.Load.OneNode)
 		if r.Mode == "multi" { // in mode multi only the leader proposes, so --backoff has no effect
-			r.Extra["backoff"] = defaults.Backoff
+			r.Extra["backoff"] = cluster.DefaultSettings().Backoff
 		}
 	}
+}
+
+// extra returns the settings that have no field in a record. It has only those that differ from their defaults, so a new
+// setting leaves old records comparable. It leaves out those that have no effect on this run.
+func (c Config) extra() map[string]string {
+	c.Leader = c.leader()
+	if c.Load.SM != load.KV {
+		c.Fill = FillAuto
+	}
+	if c.Cluster == Remote || c.foreign() {
+		c.Engine = cluster.DefaultSettings()
+		c.Encrypt = false
+	}
+	all := map[string]string{}
+	for _, s := range c.chosen() {
+		if key, ok := strings.CutPrefix(s.Record, "extra."); ok {
+			all[key] = s.Text()
+		}
+	}
+	return all
 }
 
 // program returns the source of the user's own node program or adapter, or nil if the run uses neither.

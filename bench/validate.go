@@ -67,10 +67,10 @@ func (c *Config) Validate() error {
 			"--serve-binary cannot be used with --cluster inproc, --node-binary or --system")
 		bad((c.Engine.StateMachine == "null") != (c.Load.SM == load.Null), "--sm: the load and the nodes disagree")
 	}
-	bad(c.Network.Bandwidth < 0 || c.Network.RTT < 0, "--link-bandwidth and --link-rtt cannot be negative")
 	bad(c.Network.Shaped() && (c.Cluster == Remote || len(c.Hosts) > 0 || c.Isolate),
 		"--regions, --link-bandwidth and --link-rtt cannot be used with --targets, --hosts or --isolate, because they need "+
 			"proxies between nodes on this machine's loopback interface; shape a real network with tc")
+	c.validateDeclared(bad)
 	c.validateSite(bad)
 	c.validateWorkload(bad)
 	c.validateDeployment(bad)
@@ -79,6 +79,23 @@ func (c *Config) Validate() error {
 	run.Load.Groups = c.groups()
 	errs = append(errs, run.Load.Validate())
 	return errors.Join(errs...)
+}
+
+const needsEngine = "--%s needs a cluster of paxbench's own engine that the run starts"
+
+// validateDeclared checks what the table of settings declares. The load and the engine check their own numbers.
+func (c *Config) validateDeclared(bad func(wrong bool, format string, args ...any)) {
+	for _, s := range c.chosen() {
+		switch s.Needs {
+		case setting.StartedCluster:
+			bad(c.Cluster == Remote, "--%s needs a cluster that the run starts; use paxbench run", s.Name)
+		case setting.StartedEngine:
+			bad(c.Cluster == Remote || c.foreign(), needsEngine, s.Name)
+		}
+		if v := s.Variable(); v.CanInt() && strings.HasPrefix(s.Record, "extra.") && !s.OwnOnly {
+			bad(v.Int() < 0, "--%s cannot be negative", s.Name)
+		}
+	}
 }
 
 // validateSite checks the settings that other hosts and other systems restrict.
@@ -116,18 +133,13 @@ func (c *Config) validateSite(bad func(wrong bool, format string, args ...any)) 
 		"--conflict or --sm null", c.System)
 }
 
-// validateDeployment checks the settings that emulate regions, a slower disk, and the replacement of a node.
+// validateDeployment checks the settings that emulate regions and the replacement of a node.
 func (c *Config) validateDeployment(bad func(wrong bool, format string, args ...any)) {
 	places, replaces := c.Load.Places, fault.Replacements(c.Faults) > 0
-	bad((c.foreign() || c.Cluster == Remote) &&
-		(c.Leader != 0 || c.Network.Regions != "" || len(places) > 0 || replaces),
-		"--regions, --clients-at, --leader and --fault replace need a cluster of paxbench's own engine that the "+
-			"run starts")
-	bad(c.SyncTime != 0 && c.Cluster == Remote, "--sync-time needs a cluster that the run starts; use paxbench run")
-	bad(c.SyncTime < 0, "--sync-time cannot be negative")
+	bad(replaces && (c.foreign() || c.Cluster == Remote), needsEngine, "fault replace")
 	err := c.Network.CheckRegions(c.Nodes)
 	bad(err != nil, "--regions: %v", err)
-	bad(c.Leader < 0 || c.Leader > c.Nodes || slices.Contains(c.Engine.AuxiliaryNodes(), wire.NodeID(c.Leader)),
+	bad(c.Leader > c.Nodes || slices.Contains(c.Engine.AuxiliaryNodes(), wire.NodeID(c.Leader)),
 		"--leader %d: give one of the nodes 1 to %d that is not auxiliary", c.Leader, c.Nodes)
 	e := &c.Engine
 	bad(replaces && (cmp.Or(e.Mode, "multi") != "multi" || cmp.Or(e.Learn, "one") != "one" || len(e.AuxiliaryNodes()) > 0),

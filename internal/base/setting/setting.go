@@ -3,6 +3,7 @@
 package setting
 
 import (
+	"fmt"
 	"reflect"
 	"slices"
 	"strings"
@@ -41,6 +42,29 @@ type Setting struct {
 	OwnOnly  bool // it tunes our engine, so it has no effect on another system
 	Local    bool // it only matters on the user's machine, so runs that differ in it count as the same
 	UserOnly bool // it names a program or host, so it is never taken from a record, which may come from anyone
+
+	Format func() string // the value under an "extra." key, if fmt would not print it as the flag takes it
+	Needs  Need          // what a run must have if this setting is chosen
+
+	NoSlices   bool // if it is chosen, compare needs full runs; for example, a slice ends before a slow link is full
+	NoLockstep bool // compare's lockstep runs leave it out, because they have their own load, or would take minutes
+}
+
+// A Need is the kind of cluster to which a setting of a run applies. The zero value is any cluster.
+type Need int
+
+// These are the kinds of cluster that a setting can need.
+const (
+	StartedCluster Need = iota + 1 // the run starts it
+	StartedEngine                  // the run starts it, and it runs our engine
+)
+
+// Text returns the value as a record holds it.
+func (s *Setting) Text() string {
+	if s.Format != nil {
+		return s.Format()
+	}
+	return fmt.Sprint(s.Variable())
 }
 
 // These kinds change how a number or string is parsed.
@@ -164,4 +188,20 @@ func (t Table) Only(names string) Table {
 	return slices.DeleteFunc(slices.Clone(t), func(s Setting) bool {
 		return !slices.Contains(strings.Fields(names), s.Name)
 	})
+}
+
+// Chosen returns the rows whose values are neither empty nor the default. defaults is the same table for other variables.
+func (t Table) Chosen(defaults Table) (chosen Table) {
+	for i, s := range t {
+		v := s.Variable()
+		empty := v.IsZero()
+		if v.Kind() == reflect.Slice || v.Kind() == reflect.Map {
+			empty = v.Len() == 0
+		}
+		usual := s.Text() == defaults[i].Text() || s.Default != nil && s.Text() == fmt.Sprint(s.Default)
+		if !empty && !usual {
+			chosen = append(chosen, s)
+		}
+	}
+	return chosen
 }

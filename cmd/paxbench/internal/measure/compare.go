@@ -63,7 +63,8 @@ the order A B, B A, A B, and so on. Each side gets --slices slices of length --s
 sides equally. The histograms and counts of a side's slices are pooled. With --slices 0, a pair is two
 full runs, one after the other, and the first pair is discarded as a warm-up. Flags that only a full run can follow
 have the same effect: --fault, --ops, --slo, --generators, --duration, --warmup, --settle, --history-keys and --profile.
-So do --load-hosts, --system, and a --gate other than throughput, cpu or a percentile.
+So do --load-hosts, --system, and a --gate other than throughput, cpu or a percentile. An open loop (--rate) gets
+full runs too, unless you give --slices or --slice, because no operation falls due between slices.
 If either side is another system, both get the default load for other systems.
 
 After --rounds pairs, compare adds pairs until it could detect a change of --detect, or until it reaches --rounds-max
@@ -311,11 +312,15 @@ func (c *compareConfig) namesForeign() bool {
 // chooseSlices decides between short time slices and full runs. It sets --slices to 0 if the flags require full runs.
 // If the flags ask for both, it warns about the ones that it ignores.
 func (a *app) chooseSlices(c *compareConfig, both [2]side) {
+	asked := slices.DeleteFunc([]string{"slices", "slice"}, func(name string) bool { return !c.fs.Changed(name) })
+	open := both[0].Settings.Load.Rate > 0 || both[1].Settings.Load.Rate > 0
+	if open && len(asked) == 0 {
+		c.plan.Slices = 0 // no operation falls due between slices, so a stall at the end of one would delay almost none
+	}
 	full := slices.Concat(both[0].fullRun, both[1].fullRun)
 	if c.plan.Slices == 0 || len(full) == 0 {
 		return
 	}
-	asked := slices.DeleteFunc([]string{"slices", "slice"}, func(name string) bool { return !c.fs.Changed(name) })
 	if len(asked) > 0 && both[0].Sliced != nil && both[1].Sliced != nil {
 		for _, name := range full {
 			a.Ignore(name, "it applies to full runs, and --"+asked[0]+" asks for slices; use --slices 0")
@@ -327,11 +332,6 @@ func (a *app) chooseSlices(c *compareConfig, both [2]side) {
 	}
 	c.plan.Slices = 0
 }
-
-// lockstepOverrides lists the flags that a lockstep run does not take from the user. On a shaped network, its
-// operations would take minutes.
-var lockstepOverrides = []string{"clients", "inflight", "rate", "arrival", "duration", "warmup", "ops", "fault", "slo",
-	"seed", "profile", "generators", "conflict", "link-bandwidth", "link-rtt", "regions", "clients-at", "sync-time"}
 
 // side builds the arguments for side i. It parses them as the run command would, so that mistakes are reported before
 // anything starts. It only accepts flags that this binary knows, even if the side uses another binary.
@@ -377,19 +377,14 @@ func (c *compareConfig) side(i int) (side, error) {
 	own := runSettings()
 	_ = own.Parse(given) // cannot fail: parseSettings has accepted these arguments
 	s.flags, s.ownSeed = fs, own.Changed("seed")
-	needs := map[string]bool{"fault": len(settings.Faults) > 0, "ops": settings.Load.Ops > 0,
-		"slo": len(settings.SLOs) > 0, "generators": settings.Generators > 1,
-		"system": isForeign(settings.System), "load-hosts": len(settings.LoadHosts) > 0,
-		// A slice would end before a slow or long link is full.
-		"link-bandwidth": settings.Network.Bandwidth > 0, "link-rtt": settings.Network.RTT > 0,
-		"regions": settings.Network.Regions != "",
-		// Every slice would insert the same keys.
-		"workload": (&load.Config{YCSB: settings.Workload}).Inserts()}
-	for _, flag := range []string{"fault", "ops", "slo", "generators", "system", "load-hosts", "link-bandwidth", "link-rtt",
-		"regions", "workload"} {
-		if needs[flag] {
-			s.fullRun = append(s.fullRun, flag)
+	defaults := bench.DefaultConfig()
+	for _, chosen := range runTable(settings).Chosen(runTable(&defaults)) {
+		if chosen.NoSlices {
+			s.fullRun = append(s.fullRun, chosen.Name)
 		}
+	}
+	if (&load.Config{YCSB: settings.Workload}).Inserts() { // every slice would insert the same keys
+		s.fullRun = append(s.fullRun, "workload")
 	}
 	for _, gate := range c.plan.Gates {
 		m, _ := result.ParseMetric(gate) // cannot fail: the flag has accepted it
@@ -411,7 +406,8 @@ func (c *compareConfig) side(i int) (side, error) {
 		s.Sliced = append(settingArgs(fs, "seed", "duration", "warmup", "slo", "profile"),
 			"--duration="+c.plan.Slice.String())
 	}
-	s.Lockstep = append(settingArgs(fs, lockstepOverrides...), "--clients=1", "--inflight=1", "--warmup=300ms",
+	inLockstep := func(name string) bool { return !cli.Lookup(fs, name).NoLockstep }
+	s.Lockstep = append(changedArgs(fs, inLockstep), "--clients=1", "--inflight=1", "--warmup=300ms",
 		"--ops="+strconv.Itoa(lockstepOps))
 	return s, nil
 }

@@ -14,13 +14,13 @@ import (
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/base/setting"
+	"github.com/paxbench/paxbench/internal/bench/runsettings"
 	"github.com/spf13/pflag"
 )
 
 // This file parses and applies the settings that choose the system under test and the hosts that it runs on.
 
-// knownSystems lists the values of --system that need no adapter program from the user.
-var knownSystems = []string{bench.Own, "etcd", "nats", "zookeeper"}
+var knownSystems = runsettings.KnownSystems
 
 // isForeign reports whether a value of --system names a system other than our engine.
 func isForeign(system string) bool { return system != "" && system != bench.Own }

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/base/units"
 )
 
@@ -54,6 +56,41 @@ func TestPlannedRuns(t *testing.T) {
 	} {
 		if work, got := intent(strings.Fields(line)...); work != "" || !strings.Contains(got, want) {
 			t.Errorf("%s: got %q, want a refusal with %q", line, got, want)
+		}
+	}
+}
+
+// TestDeclaredSettingsAreReplayed sets each setting that has no field in a record. Its row alone must bring it into the
+// record, in a form from which replay restores the same value.
+func TestDeclaredSettingsAreReplayed(t *testing.T) {
+	for _, s := range runTable(&bench.Config{}) {
+		if !strings.HasPrefix(s.Record, "extra.") || s.UserOnly || s.Name == "backoff" { // which needs another mode
+			continue
+		}
+		arg := "--" + s.Name + "=" + otherValue("run", runSettings().Lookup(s.Name))
+		given, c, err := parseSettings([]string{arg}, false) // it may be invalid on its own
+		if c == nil {
+			t.Fatal(err)
+		}
+		args, left, err := replayArgs(&result.Result{Config: c.Recorded()}, runSettings())
+		if err != nil || left != nil {
+			t.Fatalf("%s: %v, left %q", arg, err, left)
+		}
+		again, _, _ := parseSettings(args, false)
+		if got, want := cli.Lookup(again, s.Name).Text(), cli.Lookup(given, s.Name).Text(); got != want {
+			t.Errorf("%s: replayed as %q, want %q", arg, got, want)
+		}
+	}
+}
+
+// TestOpenLoopGetsFullRuns checks when compare uses slices. In an open loop, they would miss a stall at a slice's end.
+func TestOpenLoopGetsFullRuns(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for flags, sliced := range map[string]bool{"": true, "--gate p99.9": true, "--rate 100 --slices 4": true,
+		"--rate 100": false, "--gate elections": false, "--link-rtt 1ms": false, "--generators 1": true} {
+		work, messages := intent(strings.Fields("compare --a= --b= " + flags)...)
+		if work == "" || strings.Contains(work, "--duration="+compareSlice.String()) != sliced {
+			t.Errorf("%q: want slices: %t; got %s %s", flags, sliced, work, messages)
 		}
 	}
 }

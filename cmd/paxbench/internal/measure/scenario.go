@@ -66,7 +66,7 @@ of Multi-Paxos: independent instances (--mode basic), and a leader that prepares
 	cli.Lookup(fs, "isolate").Ignored = nil
 	cli.Lookup(fs, "arrival").Ignored = setting.When(func(f setting.Flags) bool {
 		return f.Arg(0) != "holes" && c.Load.Rate == 0
-	}, closedLoop[0].Why)
+	}, cli.Lookup(fs, "arrival").Ignored[0].Why)
 	cli.Lookup(fs, "backoff").Ignored = append(
 		setting.When(func(f setting.Flags) bool { return f.Arg(0) == "duel" }, "duel tries every kind of backoff"),
 		setting.When(func(f setting.Flags) bool { return f.Changed("mode") && c.Engine.Mode == "multi" },
