@@ -1,6 +1,7 @@
 package compare
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -45,6 +46,10 @@ func (r *Replay) Page() *table.Page {
 	return p
 }
 
+// replayLabels spells out the labels that are too short for a row among the counts.
+var replayLabels = map[string]string{throughput: "operations/s", "p50": "response p50", "p99": "response p99",
+	"cpu": "CPU per operation"}
+
 // outcomes returns a table with the two runs side by side. It omits the measurements if either run violated safety.
 func outcomes(was, again *result.Result) table.Table {
 	t := table.Table{Head: []string{"", "recorded", "again", "ratio"}}
@@ -64,10 +69,10 @@ func outcomes(was, again *result.Result) table.Table {
 			return v
 		}
 		if !m.NeedsFault && (m.Name == throughput || measured(value)) { // each fault has its own rows
-			row(m.Label, value, m.Unit.Format)
+			row(cmp.Or(replayLabels[m.Name], m.Label), value, m.Unit.Format)
 		}
 	}
-	row("max", func(r *result.Result) float64 { return float64(r.Latency.Response.Max) }, nanos)
+	row("response max", func(r *result.Result) float64 { return float64(r.Latency.Response.Max) }, nanos)
 	for _, m := range counts {
 		if measured(m.value) {
 			row(m.name, m.value, func(v float64) string { return fmt.Sprintf("%.4g", v) })
