@@ -233,6 +233,12 @@ type Config struct {
 	// must be the same on every node.
 	Prefer wire.NodeID
 
+	// KeepSlowLeader turns off the comparison of the nodes' speeds. By default, a leader in paxos.ModeMulti transfers its
+	// leadership within a few seconds if its links, disk or CPU have made it much slower than a peer would be, and a
+	// preferred leader gets it back only once it is healthy. Set the field on every node. A leader whose disk or state
+	// machine hangs is replaced regardless.
+	KeepSlowLeader bool
+
 	// Lease is the duration of the leader lease. For this long after a majority has heard from the leader, the leader
 	// may answer [Group.QueryLease] and wire.QueryLease reads without contacting other nodes. In exchange, followers
 	// elect no other leader during the lease, even if the leader has crashed, and a restarted node does not take part

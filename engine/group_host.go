@@ -89,6 +89,9 @@ func (h groupHost) ServesFollowers(peer wire.NodeID) bool {
 func (h groupHost) Link(to wire.NodeID, now int64) flow.State      { return h.g.node.links.State(to, now) }
 func (h groupHost) RoundTrip(to wire.NodeID) (time.Duration, bool) { return h.g.node.roundTrip(to) }
 
+func (h groupHost) Degraded(peer wire.NodeID) bool           { return h.g.node.speed.isDegraded(peer) }
+func (h groupHost) HandedOver(to wire.NodeID, reason string) { h.g.node.speed.handedOver(to, reason) }
+
 // The members.
 
 func (h groupHost) Level() int { return h.g.node.admission.Levels().Level }

@@ -50,6 +50,7 @@ type Metrics struct {
 	ClientInvalid uint64 `json:"client_invalid"`     // client connections closed after a malformed frame
 	Elections     uint64 `json:"elections"`          // elections won by this node
 	LossesOfLead  uint64 `json:"losses"`             // times this node lost leadership
+	Handovers     uint64 `json:"handovers"`          // times it gave up leadership because it was degraded
 	Engaged       uint64 `json:"engaged"`            // times this leader asked the auxiliary nodes to vote
 	Suspicions    uint64 `json:"suspicions"`         // recoveries started because votes may have been lost
 	Heals         uint64 `json:"heals"`              // recoveries completed
@@ -244,10 +245,16 @@ func (m *Metrics) readProcess() {
 	metrics.Read(samples)
 	m.HeapBytes, m.GCCount = samples[0].Value.Uint64(), samples[1].Value.Uint64()
 	m.Mallocs = samples[2].Value.Uint64() + samples[3].Value.Uint64()
-	var u unix.Rusage
-	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err == nil {
-		m.CPUNanos = uint64(u.Utime.Nano() + u.Stime.Nano())
-	}
+	m.CPUNanos = cpuNanos()
 	m.Goroutines, m.Procs = runtime.NumGoroutine(), runtime.GOMAXPROCS(0)
 	m.BuffersHeld = wire.Outstanding()
+}
+
+// cpuNanos returns the CPU time that the process has used, or 0 if that is unknown.
+func cpuNanos() uint64 {
+	var u unix.Rusage
+	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {
+		return 0
+	}
+	return uint64(u.Utime.Nano() + u.Stime.Nano())
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/commit"
 	"github.com/paxbench/paxbench/engine/internal/flow"
 	"github.com/paxbench/paxbench/engine/internal/forward"
+	"github.com/paxbench/paxbench/engine/internal/handover"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/internal/sched"
@@ -64,6 +65,7 @@ type Node struct {
 	admission *admission.Controller // decides whether the node votes, and which peers it listens to
 
 	monitor monitor
+	speed   speedWatch
 	routine slog.Level // log level for leader changes
 
 	waiting       waiting
@@ -127,6 +129,7 @@ func Open(c Config) (*Node, error) {
 	}
 	n.divideMemory(c.limits)
 	n.monitor.start(&c)
+	n.speed.start(n, handover.Interval)
 	n.server, n.relay = n.newServer(), n.newRelay()
 	if c.Groups > groupsLogged {
 		n.routine = slog.LevelDebug
@@ -252,6 +255,7 @@ func (n *Node) start(cores []*paxos.Replica) {
 		n.fail(fmt.Errorf("engine: serve: %w", err))
 	}
 	n.background.Go(n.runAdmission)
+	n.background.Go(n.speed.run)
 	if slices.ContainsFunc(n.groups, func(g *Group) bool { return g.applier.Clocked() }) {
 		n.background.Go(n.watchTime)
 	}
@@ -272,7 +276,9 @@ func (n *Node) start(cores []*paxos.Replica) {
 // receive routes a peer's frame to its group and takes over the reference to f. It runs on the connection's goroutine
 // and never blocks.
 func (n *Node) receive(from wire.NodeID, f *wire.Buffer) {
-	n.heard(from)
+	if !isSpeed(f) { // quiescent followers wait for signs of their leader's loops, and no loop sends these frames
+		n.heard(from)
+	}
 	f, err := n.links.Receive(from, f)
 	if f == nil {
 		if err != nil {
@@ -306,6 +312,11 @@ func (n *Node) receive(from wire.NodeID, f *wire.Buffer) {
 		g.receiver.Put(f)
 	case wire.KindForward:
 		n.receiveForward(g, from, f)
+	case wire.KindSpeed:
+		if n.speed.receive(f) != nil {
+			n.invalid.Inc()
+		}
+		f.Release()
 	case wire.KindSnapAck:
 		var m wire.Message
 		if err := wire.DecodeMessage(f, &m); err != nil {

@@ -193,6 +193,8 @@ func (n *Node) measureGroups(m *measurements) {
 	m.counter("busy_total", sum.Busy+n.server.Busy.Load(), "Commands and reads rejected because a queue was full.")
 	m.counter("expired_total", sum.Expired, "Commands and reads rejected because their deadline had passed.")
 	m.counter("elections_won_total", sum.Elections, "Elections that this node has won.")
+	m.counter("handovers_total", sum.Handovers,
+		"Times that this node gave up a group's leadership because its links, disk or CPU were slow.")
 	m.counter("leads_lost_total", sum.LossesOfLead, "Times that this node has lost leadership.")
 	m.counter("suspicions_total", sum.Suspicions, "Recoveries started because this node may have lost votes.")
 	m.counter("heals_total", sum.Heals, "Recoveries completed, after which this node votes again.")

@@ -30,6 +30,11 @@ type NodeStatus struct {
 	// not wait for the disk.
 	LastWriteNanos int64 `json:"last_write_ns,omitempty"`
 
+	// HandoverReason says why the node last gave up leadership because it was degraded, and HandoverAgeNanos how long ago
+	// that was. The reason is empty if it has not done so since it started. See Config.KeepSlowLeader.
+	HandoverReason   string `json:"handover_reason,omitempty"`
+	HandoverAgeNanos int64  `json:"handover_age_ns,omitempty"`
+
 	// TimeAheadNanos is how far the replicated time is ahead of the node's clock, if that is a minute or more. See
 	// Group.ResetTime.
 	TimeAheadNanos int64 `json:"time_ahead_ns,omitempty"`
@@ -107,6 +112,7 @@ func (n *Node) about(g *Group) NodeStatus {
 		s.SnapshotBytes = g.snapshots.Size()
 	}
 	n.fileFacts.read(n, &s)
+	n.speed.describe(&s)
 	if began := n.writing.Load(); began != 0 {
 		s.WriteNanos = max(nanotime()-began, 1)
 	}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -10,6 +11,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/commit"
+	"github.com/paxbench/paxbench/engine/internal/handover"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -74,8 +76,9 @@ type DriverConfig struct {
 	Chosen func(g wire.GroupID, s wire.Slot, b wire.Ballot, v wire.Batch) // called for each slot before it is applied
 	Limits Limits
 
-	FirstSegment int64         // size of the log's first segment in bytes, or 0 for the default
-	HashInterval time.Duration // how often the replicas compare their hashes, or 0 for the default
+	FirstSegment  int64         // size of the log's first segment in bytes, or 0 for the default
+	HashInterval  time.Duration // how often the replicas compare their hashes, or 0 for the default
+	SpeedInterval time.Duration // how often the voters compare their speeds, or 0 for the default
 
 	// If Inline is set, connections may run a group's loop themselves, as they do over TCP. Inline is then called while a
 	// frame is being delivered. It may call GroupDriver.Turn, or leave the loop due.
@@ -106,6 +109,7 @@ func NewDriver(c Config, dc DriverConfig) (*Driver, error) {
 	}
 	d.n.divideMemory(dc.Limits)
 	d.n.monitor.start(&c)
+	d.n.speed.start(d.n, cmp.Or(dc.SpeedInterval, handover.Interval))
 	d.n.server, d.n.relay = d.n.newServer(), d.n.newRelay()
 	if err := c.validate(); err != nil {
 		return nil, err
@@ -207,10 +211,12 @@ func (d *Driver) runsInline() bool { return d != nil && d.c.Inline != nil }
 // Group returns the underlying group. Call its blocking methods only from a coroutine (see DriverConfig.Go).
 func (d *GroupDriver) Group() *Group { return d.g }
 
-// Watch runs one tick of the node's monitor, which detects failed peers on behalf of idle groups.
+// Watch runs one tick of the node's monitor, which detects failed peers on behalf of idle groups. It also compares
+// the node's speed with its peers' when that is due.
 func (d *Driver) Watch() {
 	if d.Err() == nil {
 		d.n.monitorTick()
+		d.n.speed.stepIfDue()
 	}
 }
 
@@ -258,6 +264,9 @@ func (d *GroupDriver) Rests() bool { return d.g.loop.Quiescent() }
 func (d *GroupDriver) HandOver(to wire.NodeID) {
 	d.g.loop.Transfer(to, func(error) {})
 }
+
+// Degrade is like HandOver, but the leader acts as a slow one does, and leaves proposals open rather than stay.
+func (d *GroupDriver) Degrade(to wire.NodeID) { d.g.loop.HandOver(to, "it is told that it is slow") }
 
 // Gone reports to the node that a peer's process has exited, as a transport would. The report may be false.
 func (d *Driver) Gone(id wire.NodeID) { d.n.peerGone(id) }

@@ -75,7 +75,7 @@
 //	18 Any           0                -
 //	19 FastAccepted  count of slots   tag u64, of the first slot's batch
 //	20 FastChosen    count of slots   tag u64, of the first slot's batch
-//	21 Resign        0                -
+//	21 Resign        0                -; slot = the successor's ID, or 0
 //	22 Lease         promised ballot  step u32 | owner u32 | life u64 | span u64; chosen 0
 //	23 Back          start number     -; ballot and slot 0
 //	24 Seen          as in Back       -; ballot 0 if none was seen
@@ -92,6 +92,7 @@
 //	49 Descriptor    0                lines of "key value"; ballot, slot and chosen 0
 //	50 Hashes        0                1 to 64 x (slot u64 | hash u64 | of results u8); ballot, slot and chosen 0
 //	51 Present       round            -; slot 0
+//	52 Speed         0                a report and its padding; ballot, slot and chosen 0
 //
 // Kinds 27 to 31 are sent only to a peer that has announced them in the handshake. Older builds do not support them.
 // Over a transport without a handshake, a SnapAck of slot 0 announces kinds 30 and 31. Kinds 48 to 51 are sent from

@@ -148,6 +148,8 @@ func peerVectors(t testing.TB) []vector {
 	}
 	present := Message{Kind: KindPresent, Group: testGroup, From: testNode, Ballot: b, Round: 9}
 	vs = append(vs, frameVector("present", "Present in round 9, from level 3 on", present.Encode(testCluster)))
+	speed := Message{Kind: KindSpeed, Group: 1, From: testNode, Data: []byte("report")}
+	vs = append(vs, frameVector("speed", "Speed, whose report is opaque here", speed.Encode(testCluster)))
 	directives := Message{Kind: KindLearn, Group: testGroup, From: testNode, Ballot: b, Slot: 1001,
 		Value: mustBatch(t, directivesBatch())}
 	vs = append(vs, frameVector("learn-directives", "Learn of each kind of directive, from level 3 on", directives.Encode(testCluster)))

@@ -67,6 +67,9 @@ const (
 	KindPresent
 )
 
+// KindSpeed is a frame between nodes. At any level, it is sent only to a peer that has announced its support.
+const KindSpeed Kind = 52
+
 // descriptorMax limits the text of a Descriptor message, in bytes.
 const descriptorMax = 8 << 10
 
@@ -127,6 +130,7 @@ var kinds = [kindRecEnd]kindInfo{
 	KindDescriptor:   {"Descriptor", MessageSize + 1, MessageSize + descriptorMax, false},
 	KindHashes:       {"Hashes", MessageSize + hashSize, MessageSize + hashesMax*hashSize, false},
 	KindPresent:      {"Present", MessageSize, MessageSize, false},
+	KindSpeed:        {"Speed", MessageSize + 1, MessageSize + SnapChunkBytes, false},
 
 	KindHello:      {"Hello", controlSize, controlSize + HelloBytesMax, false},
 	KindWelcome:    {"Welcome", controlSize, controlSize + ControlBytesMax, false},

@@ -44,7 +44,8 @@ const pieceTail = 16
 //   - Any opens the slots from Slot on to any node's values, at the fast ballot Ballot.
 //   - FastAccepted is Accepted for a fast ballot. The vote in Slot+i is for the batch with tag Tag+i.
 //   - FastChosen is Chosen for a fast ballot. The batch with tag Tag+i was chosen in Slot+i.
-//   - Resign announces that the sender no longer leads at Ballot.
+//   - Resign announces that the sender no longer leads at Ballot. Slot is the ID of its successor, or 0. Builds up to
+//     v0.6.0 ignore Slot.
 //   - Back announces that the sender has restarted. Round identifies this start. Its bit 63 says that the sender is
 //     recovering. Bit 62 of the answer then says that the answering node does not count toward a recovery quorum.
 //   - Seen answers Back and echoes Round. Ballot and Slot are the highest promise and the highest voted slot that the
@@ -64,6 +65,7 @@ const pieceTail = 16
 //   - Hashes carries, in Data, recent hashes of the sender's replica; see AppendHashes.
 //   - Present answers the Heartbeat of Ballot and Round from a replica that may not vote. It only shows that the
 //     Heartbeat has arrived.
+//   - Speed carries, in Data, how fast the sender would be as the leader; see engine/internal/handover.
 //   - Lease uses Step, Ballot, Life, Owner, Span and Promised. Slot identifies the leased resource. See
 //     engine/paxos/lease.
 //
@@ -101,7 +103,7 @@ type Message struct {
 
 	Value   Batch  // Accept, Learn
 	Votes   []byte // Promise, HealReply: see VoteIter
-	Data    []byte // SnapChunk, Forward, Piece, Descriptor, Hashes
+	Data    []byte // SnapChunk, Forward, Piece, Descriptor, Hashes, Speed
 	Members []byte // Members: see ParseMembership
 
 	Incarnations []byte // see IterIncarnations
@@ -198,7 +200,7 @@ func (m *Message) decodeTail(tail []byte) (err error) {
 		m.Total, m.Span, m.Data = le.Uint64(tail), le.Uint64(tail[8:]), tail[pieceTail:]
 	case KindSnapAck:
 		m.Total = le.Uint64(tail)
-	case KindForward, KindDescriptor, KindHashes:
+	case KindForward, KindDescriptor, KindHashes, KindSpeed:
 		m.Data = tail
 	case KindMembers:
 		var n int
@@ -267,6 +269,8 @@ func (m *Message) check() error {
 		ok = m.Ballot != 0 && m.Slot != 0
 	case KindDescriptor, KindHashes:
 		ok = m.Ballot == 0 && m.Slot == 0 && m.Chosen == 0 && (m.Kind == KindDescriptor || validHashes(m.Data))
+	case KindSpeed:
+		ok = m.Ballot == 0 && m.Slot == 0 && m.Chosen == 0
 	case KindForward:
 		h, err := ParseHeader(m.Data)
 		ok = m.Ballot == 0 && m.Slot == 0 && m.Chosen == 0 && err == nil && h.Size() == len(m.Data) &&
@@ -363,7 +367,7 @@ func (m *Message) Encode(c ClusterID) *Buffer {
 		tail = pieceTail + len(m.Data)
 	case KindSnapAck:
 		tail = snapTail
-	case KindForward, KindDescriptor, KindHashes:
+	case KindForward, KindDescriptor, KindHashes, KindSpeed:
 		tail = len(m.Data)
 	case KindMembers:
 		tail = len(m.Members)
@@ -400,7 +404,7 @@ func (m *Message) Encode(c ClusterID) *Buffer {
 		le.PutUint64(rest, m.Total)
 	case KindMembers:
 		copy(rest, m.Members)
-	case KindForward, KindDescriptor, KindHashes:
+	case KindForward, KindDescriptor, KindHashes, KindSpeed:
 		copy(rest, m.Data)
 	case KindFastAccepted, KindFastChosen:
 		le.PutUint64(rest, m.Tag)

@@ -71,6 +71,9 @@ func (m *Message) text(value func(Batch) string) string {
 	case KindReadIndexAck:
 		return fmt.Sprintf("ReadIndexAck %d at %v: slot %d, chosen %d", m.Round, m.Ballot, m.Slot, m.Chosen)
 	case KindResign:
+		if m.Slot != 0 {
+			return fmt.Sprintf("Resign %v, successor %d", m.Ballot, m.Slot)
+		}
 		return fmt.Sprintf("Resign %v", m.Ballot)
 	case KindFetch:
 		return fmt.Sprintf("Fetch slots %d..%d", m.Slot, m.Until)

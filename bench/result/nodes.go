@@ -14,6 +14,8 @@ type Node struct {
 	Fsyncs    uint64 `json:"fsyncs"`
 	WALBytes  uint64 `json:"wal_bytes"`
 	Elections uint64 `json:"elections"` // elections won
+	// Handovers counts the times that the node gave up a group's leadership because it was degraded.
+	Handovers uint64 `json:"handovers,omitempty"`
 	Snapshots uint64 `json:"snapshots"` // snapshots written
 	// SnapInstalls counts the snapshots that the node received because it was too far behind to catch up from the log.
 	SnapInstalls uint64 `json:"snap_installs"`

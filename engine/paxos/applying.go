@@ -107,14 +107,21 @@ func (r *Replica) replaceable() bool {
 
 // hasSuccessor reports whether the other nodes could elect a leader whose state machine is not behind.
 func (l *leader) hasSuccessor() bool {
-	alive := l.alive()
-	for i, n := range l.nodes {
-		if p := &l.peers[i]; i != l.self && alive.has(i) && l.members.newest().nodes.has(i) && !l.c.isAuxiliary(n) &&
-			!p.behind && !l.followers[i].logFull && p.prefix+wire.WindowMax >= l.learner.chosen {
-			return l.members.canPromise(alive)
+	for i := range l.nodes {
+		if l.electable(i) {
+			return true
 		}
 	}
 	return false
+}
+
+// electable reports whether peer i could win an election and then serve clients.
+func (l *leader) electable(i int) bool {
+	p := &l.peers[i]
+	alive := l.alive()
+	mayLead := i != l.self && l.members.newest().nodes.has(i) && !l.c.isAuxiliary(l.nodes[i])
+	current := !p.behind && !l.followers[i].logFull && p.prefix+wire.WindowMax >= l.learner.chosen
+	return mayLead && current && alive.has(i) && l.members.canPromise(alive)
 }
 
 // anyProposer reports whether some peer is able to take proposals in ModeBasic. If current is set, peers whose state

@@ -15,6 +15,7 @@ type election struct {
 	role            Role
 	leader          wire.NodeID // the current leader, or 0 if unknown
 	ballot          wire.Ballot // our own ballot in a pre-vote, in phase 1 or as leader; otherwise the leader's
+	resigned        wire.Ballot // the last ballot whose leader has named a successor
 	heard           uint64      // tick of the last message from the leader
 	deadline        uint64      // tick at which the election timeout expires
 	beat            uint64      // tick at which we last sent a heartbeat or a pre-vote request
@@ -125,16 +126,31 @@ func (e *election) leaderGone(n wire.NodeID) {
 	e.deadline = min(e.deadline, soon)
 }
 
-// onResign handles a leader's announcement that it no longer leads at m.Ballot.
-func (e *election) onResign(m *wire.Message) {
+// onResign handles a leader's announcement that it no longer leads at m.Ballot. It reports whether this replica is the
+// successor, and so should start its election at once.
+func (e *election) onResign(m *wire.Message) (succeeds bool) {
 	e.lease.release(m.From, m.Ballot)
-	if m.Ballot == e.ballot && e.leader == m.From {
-		// A Resign that arrives well after the leader's last message means that leadership is being transferred to
-		// another node, which was notified first.
-		late := e.now-e.heard >= resignDelayTicks
-		e.leaderGone(m.From)
-		if f := e.members.preferredLeader(); late || f != 0 && f != m.From && f != e.c.Self {
-			e.deadline += 4 * uint64(e.c.HeartbeatTicks) // give the successor a head start
-		}
+	if m.Ballot != e.ballot || e.leader != m.From {
+		return false
 	}
+	// A Resign that arrives well after the leader's last message means that leadership is being transferred to
+	// another node, which was notified first.
+	late := e.now-e.heard >= resignDelayTicks
+	e.leaderGone(m.From)
+	named := m.Slot != 0
+	if named {
+		e.resigned = m.Ballot
+	}
+	if m.Slot == wire.Slot(e.c.Self) {
+		return true
+	}
+	f := e.members.preferredLeader()
+	otherPreferred := f != 0 && f != m.From && f != e.c.Self
+	if named || late || otherPreferred {
+		e.deadline += 4 * uint64(e.c.HeartbeatTicks) // give the successor a head start
+	}
+	if named {
+		e.deadline += 2 * e.farthest(e.members.voters.without(e.index(m.From)))
+	}
+	return false
 }

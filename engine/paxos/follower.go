@@ -26,7 +26,9 @@ func (r *Replica) leadershipStep(m *wire.Message, from int) {
 	case wire.KindProbeAck:
 		r.proposer.onPreVoteAck(m, from)
 	case wire.KindResign:
-		r.election.onResign(m)
+		if r.election.onResign(m) {
+			r.proposer.startPreVote()
+		}
 	default:
 		r.count.ignored++
 	}
@@ -135,6 +137,9 @@ func (r *Replica) promiseAndFollow(leader wire.NodeID, b wire.Ballot) {
 
 // follow notes a message from the leader of ballot b and ends any election or leadership of ours.
 func (r *Replica) follow(leader wire.NodeID, b wire.Ballot) {
+	if b == r.election.resigned {
+		return // the Resign has overtaken this message, which must not end the successor's election
+	}
 	r.proposer.stepDown("another node leads")
 	r.proposer.undecided.changes = nil
 	if r.election.follow(leader, b) {

@@ -110,6 +110,9 @@ func (r multi) onAccepted(m *wire.Message, from int) {
 	if r.proposer.leading != nil {
 		r.proposer.leading.proposeDeferred()
 	}
+	if r.proposer.leading != nil {
+		r.proposer.leading.advanceHandover()
+	}
 }
 
 func (r multi) recorded(o ownRecord) {

@@ -92,6 +92,7 @@ const (
 	EventAstray                        // Peer's log up to Slot diverges from a majority that includes us
 	EventTornTail                      // we discarded an unfinished write (see Reason), and do not vote until EventHealed
 	EventChangeHeld                    // leader: Peer, at Addr, has caught up, and gets its vote after ReleaseChange
+	EventHandedOver                    // follows EventLost if we are degraded because of Reason, and have asked Peer to lead
 )
 
 var eventNames = [...]string{
@@ -100,7 +101,7 @@ var eventNames = [...]string{
 	"proposing", "not proposing", "duel", "displaced", "finishing", "collision",
 	"contact", "changing members", "members chosen", "members in force", "members changed", "members not changed",
 	"auxiliaries engaged", "auxiliaries released", "votes forgotten", "removed", "dispute", "astray",
-	"torn tail", "change held",
+	"torn tail", "change held", "handed over",
 }
 
 func (k EventKind) String() string { return eventNames[k] }

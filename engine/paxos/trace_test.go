@@ -29,7 +29,7 @@ import (
 //	may-roll-back is=0|1             tell the running nodes whether a member could return to a lower level
 //	invite node=I                    tell node I that a leader has confirmed that it is not a voter
 //	trip ticks=K                     tell all nodes the round-trip time
-//	link node=I peer=J [backlog=B] [trip=K] [busy]
+//	link node=I peer=J [backlog=B] [trip=K] [busy] [degraded]
 //	                                 give I's link to J flow control, with a window of 1,000 bytes and 10,000 bytes a
 //	                                 second; a backlog stays from now until the next such command
 //	lags node=I                      print the lags that leader I measures, and whether its links are congested
@@ -46,6 +46,7 @@ import (
 //	elect node=I [verbose]           let the other nodes almost time out, tick I until its pre-vote, and settle
 //	resign node=I                    make node I give up leadership
 //	transfer node=I to=J             transfer leadership from I to J
+//	hand-over node=I to=J            the same, as a degraded leader
 //	propose node=I values=(a,b,...)  propose each value in its own slot
 //	read node=I                      start a linearizable read
 //	read-index node=I                start a linearizable read on a follower
@@ -203,7 +204,7 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 			nd.links = map[wire.NodeID]testLink{}
 		}
 		nd.links[wire.NodeID(arg("peer", 0))] = testLink{Link{Window: 1000, Backlog: arg("backlog", 0), Bandwidth: 10_000,
-			RoundTrip: arg("trip", 0), Busy: d.HasArg("busy")}, nd.r.now}
+			RoundTrip: arg("trip", 0), Busy: d.HasArg("busy"), Degraded: d.HasArg("degraded")}, nd.r.now}
 		nd.noteLinks()
 	case "lags":
 		for _, l := range nd.r.AppendLags(nil) {
@@ -285,6 +286,9 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		nd.clock += int64(arg("by", 1))
 	case "resign":
 		nd.r.Resign("it is told to")
+		tr.c.collect(nd)
+	case "hand-over":
+		nd.r.HandOver(wire.NodeID(arg("to", 0)), "it is slow")
 		tr.c.collect(nd)
 	case "transfer":
 		if o, err := nd.r.Transfer(wire.NodeID(arg("to", 0))); o != Taken {
@@ -662,6 +666,8 @@ func (tr *trace) event(nd *testNode, e *Event) {
 		fmt.Fprintf(&tr.out, ", barrier slot %d, %d reproposed, %d holes", e.Slot, e.Reproposed, e.Holes)
 	case EventLost, EventResting:
 		fmt.Fprintf(&tr.out, ": %s", e.Reason)
+	case EventHandedOver:
+		fmt.Fprintf(&tr.out, " to node %d", e.Peer)
 	case EventFollowing:
 		fmt.Fprintf(&tr.out, ", leader %d", e.Peer)
 	case EventSuspect, EventCannotHeal:

@@ -36,9 +36,9 @@ type delayedResign struct {
 	to     nodeSet
 }
 
-// resignDelayTicks is the successor's head start, besides the two round trips of its election. The successor begins its
-// election within 2 * HeartbeatTicks. The other nodes infer from the delay that there is a successor, and wait a little
-// longer before starting their own elections.
+// resignDelayTicks is the successor's head start, besides the two round trips of its election. One with an older build
+// begins its election within 2 * HeartbeatTicks. The other nodes infer from the delay that there is a successor, and wait
+// a little longer before starting their own elections.
 const resignDelayTicks = 6
 
 // balanceRepeatMax limits how many times the wait between leadership transfers doubles. The longest wait is about ten
@@ -47,10 +47,12 @@ const balanceRepeatMax = 6
 
 // leaderTransfer tracks a leadership transfer, either to the preferred leader or to a node passed to Transfer.
 type leaderTransfer struct {
-	target     wire.NodeID // the node passed to Transfer, or 0
+	target     wire.NodeID // the node passed to Transfer or HandOver, or 0
 	readySince uint64      // tick since which the preferred leader has been able to lead, or 0 if it is not
 	due        uint64      // tick at which to transfer to the preferred leader
 	drainSince uint64      // tick at which we stopped taking proposals, or 0 if we still take them
+	degraded   bool        // the transfer is a handover
+	reason     string      // why this replica is degraded
 }
 
 // preferredLeader returns the node that should lead this group, or 0 if there is no preference.
@@ -128,21 +130,73 @@ func (r multi) transfer(to wire.NodeID) (Outcome, error) {
 	case !l.couldLead(r.index(to)):
 		return Busy, &TransferError{fmt.Sprintf("node %d does not answer or is lagging, or a membership change is in progress", to)}
 	}
-	l.leaderTransfer = leaderTransfer{target: to, drainSince: r.now}
+	l.leaderTransfer.target = to
+	if !l.leaderTransfer.degraded { // a handover must still end in time
+		l.leaderTransfer = leaderTransfer{target: to, drainSince: r.now}
+	}
 	return Taken, nil
 }
 
-// transferTick advances a transfer that was requested with Transfer.
+// HandOver is Transfer for a leader that is degraded for the given reason. It is never called off: if the proposals are not
+// chosen within an election timeout, their outcome stays unknown. HandOver does nothing if this replica does not lead, a
+// transfer is in progress, or the node could not take over.
+func (r *Replica) HandOver(to wire.NodeID, reason string) {
+	r.begin()
+	if l := r.proposer.leading; l != nil && l.leaderTransfer.target == 0 && l.mayHandOver(r.index(to)) {
+		l.handOver(to, reason)
+	}
+}
+
+// mayHandOver reports whether peer i could take over from a degraded leader. Unlike couldLead, it accepts late replies,
+// which are probably this node's fault.
+func (l *leader) mayHandOver(i int) bool {
+	if i < 0 || l.c.Mode != ModeMulti || l.inTransition() {
+		return false
+	}
+	return l.electable(i) && !l.peers[i].link.Degraded
+}
+
+func (l *leader) handOver(to wire.NodeID, reason string) {
+	l.leaderTransfer = leaderTransfer{target: to, drainSince: l.now, degraded: true, reason: reason}
+	l.advanceHandover()
+}
+
+// advanceHandover resigns if a handover is in progress and has nothing more to wait for. Clients are waiting, so votes call
+// it as well as ticks.
+func (l *leader) advanceHandover() {
+	t := &l.leaderTransfer
+	if !t.degraded || l.inFlight() > 0 && l.now-t.drainSince < uint64(l.c.ElectionTicks) {
+		return
+	}
+	// The successor cannot count on our pre-vote or promise, so the other nodes must know before it asks for theirs.
+	l.resignTo(t.target, t.reason, l.members.voters)
+	l.event(Event{Kind: EventHandedOver, Ballot: l.election.ballot, Peer: t.target, Reason: t.reason})
+}
+
+// resignTo steps down, and names the successor to the given nodes and then to the successor itself.
+func (l *leader) resignTo(successor wire.NodeID, why string, others nodeSet) {
+	m := wire.Message{Kind: wire.KindResign, Ballot: l.election.ballot, Slot: wire.Slot(successor)}
+	l.announceResign = false // a Resign without a successor would start competing elections
+	l.stepDown(why)
+	for i, n := range l.nodes {
+		if others.has(i) && i != l.self && n != successor {
+			l.send(n, &m, 0)
+		}
+	}
+	l.send(successor, &m, 0)
+	l.election.letOthersLead()
+}
+
+// transferTick advances a transfer that was requested with Transfer or HandOver.
 func (l *leader) transferTick() {
 	to, b := l.leaderTransfer.target, l.election.ballot
 	switch {
+	case l.leaderTransfer.degraded:
+		l.advanceHandover()
 	case l.couldLead(l.index(to)) && l.drained(l.index(to)):
-		// Suppress the Resign that stepDown would broadcast, which would start competing elections. The other nodes get
-		// a delayed Resign instead, which also releases their lease grants.
-		l.announceResign = false
-		l.stepDown(fmt.Sprintf("it is transferring leadership to node %d", to))
-		l.send(to, &wire.Message{Kind: wire.KindResign, Ballot: b}, 0)
-		l.election.letOthersLead()
+		// Older builds would compete with the successor, so the other nodes get a delayed Resign, which also releases
+		// their lease grants.
+		l.resignTo(to, fmt.Sprintf("it is transferring leadership to node %d", to), 0)
 		l.election.balancing.delayedResign = delayedResign{l.now + resignDelayTicks + 2*l.farthest(l.members.voters), b,
 			l.members.voters.without(l.self).without(l.index(to))}
 	case l.expired(l.leaderTransfer.drainSince, uint64(l.c.ElectionTicks)/2):
@@ -165,16 +219,20 @@ func (l *leader) balanceTick() {
 		return
 	}
 	h, s, f := &l.leaderTransfer, &l.election.balancing, l.members.preferredLeader()
-	if f == 0 || f == l.c.Self || !l.couldLead(l.index(f)) {
+	i := l.index(f)
+	degraded := i >= 0 && l.peers[i].link.Degraded
+	if f == l.c.Self || !degraded && !l.couldLead(i) {
 		*h = leaderTransfer{}
 		return
 	}
 	now, long := l.now+s.quiescedTicks, uint64(30*l.c.ElectionTicks)<<s.repeat
 	switch {
-	case h.readySince == 0: // randomize the wait so that groups do not all transfer at once
-		h.readySince, h.due = l.now, now+long+l.rng.below(long)
+	case h.readySince == 0 || degraded:
+		// The wait is random so that groups do not all transfer at once. It keeps starting over for a degraded node,
+		// because a group without a wait would not quiesce.
+		*h = leaderTransfer{readySince: l.now, due: now + long + l.rng.below(long)}
 	case now < h.due:
-	case l.drained(l.index(f)):
+	case l.drained(i):
 		if s.repeat = min(s.repeat+1, balanceRepeatMax); s.last == 0 || now-s.last > 4*long {
 			s.repeat = 0
 		}
@@ -196,9 +254,14 @@ func (l *leader) drained(i int) bool {
 	return l.inFlight() == 0 && (l.peers[i].link.Window == 0 || l.peers[i].prefix == l.learner.chosen)
 }
 
+// inTransition reports whether the leader is in the middle of work that a transfer must not interrupt.
+func (l *leader) inTransition() bool {
+	return l.change.on || l.members.upcoming() || l.learner.chosen < l.barrier || l.standby.engaged
+}
+
 // couldLead reports whether peer i is ready to take over: it responds, has log space and is caught up.
 func (l *leader) couldLead(i int) bool {
-	if i < 0 || l.change.on || l.members.upcoming() || l.learner.chosen < l.barrier || l.standby.engaged {
+	if i < 0 || l.inTransition() {
 		return false
 	}
 	f := &l.followers[i]

@@ -105,6 +105,9 @@ func (n *nemesis) init(w *world) {
 	if w.k.Changes && w.k.Standing {
 		n.add(fault{"founded again by mistake", pick(w.rng, 0, 8, 24), (*nemesis).bootstrapAgain})
 	}
+	if w.comparesSpeeds() {
+		n.add(fault{"degraded leader", pick(w.rng, 8, 32), (*nemesis).degradeLeader})
+	}
 	if w.k.Lease > 0 {
 		n.add(fault{"forgetful followers", pick(w.rng, 0, 2, 6), (*nemesis).restartFollowers})
 	}
@@ -341,6 +344,23 @@ func (n *nemesis) transferLeadership(*proc) {
 			to := n.w.anyProc().id
 			for _, r := range p.reps {
 				r.d.HandOver(to)
+			}
+			p.poke()
+		}
+	}
+}
+
+// degradeLeader clogs the leaders' links, or makes them hand over at once. Few schedules stay calm for long enough that a
+// leader reaches that verdict by itself.
+func (n *nemesis) degradeLeader(successor *proc) {
+	for _, p := range n.w.procs {
+		switch {
+		case !p.leads():
+		case n.w.chance(4):
+			n.clog(p)
+		default:
+			for _, r := range p.reps {
+				r.d.Degrade(successor.id)
 			}
 			p.poke()
 		}

@@ -144,6 +144,7 @@ func (p *proc) config(bootstrap bool) engine.Config {
 		SnapshotBytes: k.SnapshotBytes, RetainBytes: k.RetainBytes, AcceptTornTail: p.acceptTorn && !p.rejoin,
 		Rejoin: p.rejoin, Unattended: unattended, StretchLog: p.w.o.Seed%3 == 0,
 		StateMachineVersion: p.build, HoldUpgrade: p.holdsUpgrade(), Logger: p.logger(),
+		KeepSlowLeader: !p.w.comparesSpeeds() || p.oldBuild,
 	}
 }
 
@@ -253,8 +254,9 @@ func (p *proc) driverConfig() engine.DriverConfig {
 			c.AheadBytesMax, c.PromiseTotalMax = w.k.AheadBytes, w.k.PromiseTotal
 		},
 		Limits: w.k.Limits, FirstSegment: w.k.FirstSegment, HashInterval: hashInterval, Inline: inline,
-		Event:  p.event,
-		Chosen: func(g wire.GroupID, s wire.Slot, b wire.Ballot, v wire.Batch) { w.oracles[g-1].delivered(p, s, b, v) },
+		SpeedInterval: 2 * w.k.Tick, // faults last too briefly for the default
+		Event:         p.event,
+		Chosen:        func(g wire.GroupID, s wire.Slot, b wire.Ballot, v wire.Batch) { w.oracles[g-1].delivered(p, s, b, v) },
 	}
 }
 
@@ -267,6 +269,9 @@ func (p *proc) runInline(g wire.GroupID) {
 		r.d.Flush()
 	}
 }
+
+// comparesSpeeds reports whether slow leaders hand over in this schedule. The reports make a schedule much longer.
+func (w *world) comparesSpeeds() bool { return w.k.Mode == paxos.ModeMulti && w.o.Seed%5 == 3 }
 
 // preferred returns the preferred leader of all groups, or 0 if there is none.
 func (w *world) preferred() wire.NodeID {
@@ -502,6 +507,9 @@ func (p *proc) event(g wire.GroupID, e paxos.Event) {
 		c["auxiliaries released"]++
 	case paxos.EventForgot:
 		c["votes forgotten by auxiliaries"]++
+	case paxos.EventHandedOver:
+		cause, _, _ := strings.Cut(e.Reason, ":")
+		c["handovers because "+cause]++
 	case paxos.EventDiskStall:
 		c["disk stalls noticed"]++
 	case paxos.EventDuel:

@@ -70,6 +70,7 @@ type counts struct {
 	stale     uint64
 	slots     uint64 // number of slots applied
 	engaged   uint64 // number of times that a leader engaged auxiliary nodes
+	handovers uint64 // number of times that a degraded leader handed over
 
 	timed, batchNanos, quorumNanos, applyNanos uint64 // see engine.Metrics.Timed
 	queries, confirmNanos, answerNanos         uint64
@@ -79,7 +80,7 @@ func countsOf(m *engine.Metrics) counts {
 	c := counts{
 		cpu: m.CPUNanos, walBytes: m.WALBytes, netBytes: m.NetBytesSent, fsyncs: m.Fsyncs, messages: m.MessagesSent,
 		allocs: m.Mallocs, gc: m.GCCount, commands: m.Commands, elections: m.Elections, snapshots: m.Snapshots,
-		installs:   m.SnapInstalls,
+		installs: m.SnapInstalls, handovers: m.Handovers,
 		leaseReads: m.LeaseReads, leaseLapses: m.LeaseLapses,
 		queries: m.Queries, confirmNanos: m.ConfirmNanos, answerNanos: m.AnswerNanos,
 	}
@@ -101,6 +102,7 @@ func (c counts) plus(o counts) counts {
 		c.installs + o.installs,
 		c.leaseReads + o.leaseReads, c.leaseLapses + o.leaseLapses, c.instances.Plus(o.instances),
 		c.takeovers.Plus(o.takeovers), c.stale + o.stale, c.slots + o.slots, c.engaged + o.engaged,
+		c.handovers + o.handovers,
 		c.timed + o.timed, c.batchNanos + o.batchNanos, c.quorumNanos + o.quorumNanos, c.applyNanos + o.applyNanos,
 		c.queries + o.queries, c.confirmNanos + o.confirmNanos, c.answerNanos + o.answerNanos,
 	}
@@ -113,6 +115,7 @@ func (c counts) minus(o counts) counts {
 		c.installs - o.installs,
 		c.leaseReads - o.leaseReads, c.leaseLapses - o.leaseLapses, c.instances.Minus(o.instances),
 		c.takeovers.Minus(o.takeovers), c.stale - o.stale, c.slots - o.slots, c.engaged - o.engaged,
+		c.handovers - o.handovers,
 		c.timed - o.timed, c.batchNanos - o.batchNanos, c.quorumNanos - o.quorumNanos, c.applyNanos - o.applyNanos,
 		c.queries - o.queries, c.confirmNanos - o.confirmNanos, c.answerNanos - o.answerNanos,
 	}
@@ -312,7 +315,7 @@ func (t *track) node(id int, n counts) result.Node {
 	}
 	return result.Node{
 		Node: id, CPU: int64(n.cpu), Restarts: t.restarts, Commands: n.commands, Slots: n.slots, Fsyncs: n.fsyncs,
-		WALBytes: n.walBytes, Elections: n.elections,
+		WALBytes: n.walBytes, Elections: n.elections, Handovers: n.handovers,
 		Learn: result.Latency(t.last.Learn), Snapshots: n.snapshots, SnapInstalls: n.installs, GCCount: n.gc,
 		HeapBytesMax: t.heapMax, DiskBytesMax: t.diskMax, Samples: thin, Activity: t.activity(),
 	}

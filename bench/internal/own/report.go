@@ -137,6 +137,9 @@ func (r *Subject) assess(out *result.Result) {
 			i.Ballots, i.Won, runner.Figure(out, "ballots_per_batch", float64(i.Ballots)/float64(i.Won)), i.Duels, i.Displaced,
 			i.Holes, runner.Figure(out, "hole_ns", time.Duration(i.HoleNanos/max(i.Holes, 1))).Round(time.Millisecond))
 	}
+	if n := r.spent.handovers; n > 0 {
+		note("handovers by a leader whose links, disk or CPU were slow: %d", n)
+	}
 	if t := r.spent.takeovers; t.Won > 0 {
 		note("leaders: %d elections won in %d ballots; new leaders re-proposed %d slots and filled %d holes with no-ops, in %s per takeover",
 			t.Won, t.Prepared, t.Reproposed, t.Holes,

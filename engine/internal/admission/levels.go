@@ -60,6 +60,11 @@ func (a *Controller) ServesChanges(peer wire.NodeID) (ok, known bool) {
 	return ok, ok
 }
 
+// ReadsSpeed reports whether a peer's build reads Speed frames.
+func (a *Controller) ReadsSpeed(peer wire.NodeID) bool {
+	return a.c.Descriptor != nil && a.c.Descriptor.ReadsSpeed(peer)
+}
+
 // raiseLevels completes a rolling upgrade as far as the members' builds allow, and reports whether nothing is left to do.
 // It needs to know all the members, so it waits until this node is ready and has confirmed them.
 func (a *Controller) raiseLevels() (done bool) {

@@ -83,8 +83,8 @@ func (ls *Links) link(peer wire.NodeID) *link {
 	return all[peer]
 }
 
-// kindOf returns the kind of a frame.
-func kindOf(f *wire.Buffer) wire.Kind { return wire.Kind(f.Bytes()[5]) }
+// KindOf returns the kind of a frame.
+func KindOf(f *wire.Buffer) wire.Kind { return wire.Kind(f.Bytes()[5]) }
 
 // isBulk reports whether frames of kind k may carry values.
 func isBulk(k wire.Kind) bool {
@@ -101,7 +101,7 @@ const emptyPromiseBytes = 160
 // overtakes reports whether f passes the queue. An empty promise does, or an election would wait for the values of all
 // other groups.
 func overtakes(f *wire.Buffer) bool {
-	k := kindOf(f)
+	k := KindOf(f)
 	return !isBulk(k) || (k == wire.KindPromise || k == wire.KindHealReply) && f.Len() <= emptyPromiseBytes
 }
 
@@ -116,7 +116,7 @@ func (ls *Links) Send(to wire.NodeID, f *wire.Buffer) bool {
 
 func isHello(f *wire.Buffer) bool {
 	var m wire.Message
-	return kindOf(f) == wire.KindSnapAck && wire.DecodeMessage(f, &m) == nil && m.IsFlowHello()
+	return KindOf(f) == wire.KindSnapAck && wire.DecodeMessage(f, &m) == nil && m.IsFlowHello()
 }
 
 // Receive takes a frame from the transport, and the reference to it. It returns the frame that the node must handle, or
@@ -125,7 +125,7 @@ func (ls *Links) Receive(from wire.NodeID, f *wire.Buffer) (*wire.Buffer, error)
 	if f.Len() < wire.HeaderSize {
 		return f, nil
 	}
-	kind := kindOf(f)
+	kind := KindOf(f)
 	if isHello(f) {
 		if l := ls.link(from); l != nil {
 			set(&l.understands)
@@ -223,6 +223,27 @@ func (ls *Links) State(peer wire.NodeID, now int64) State {
 		s.PeerHeld = time.Duration(max(now-l.queuedAt.Load(), 0))
 	}
 	return s
+}
+
+// Delivered returns the total bytes of the bulk frames that have left the link to a peer.
+func (ls *Links) Delivered(peer wire.NodeID) int64 {
+	l := (*ls.all.Load())[peer]
+	if l == nil {
+		return 0
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.acked
+}
+
+// Restart gives the link to a peer its first window again. The caller drops the connection, with all that it holds.
+func (ls *Links) Restart(peer wire.NodeID) {
+	if l := (*ls.all.Load())[peer]; l != nil {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.window.shrink(firstPieces * ls.c.PieceBytes)
+		l.forget()
+	}
 }
 
 // Discard drops all queued frames.

@@ -41,14 +41,14 @@ func always(wire.NodeID) bool { return true }
 func (p *pair) Send(to wire.NodeID, f *wire.Buffer) bool { return p.send(to, f) }
 
 func (p *pair) deliver(to wire.NodeID, f *wire.Buffer) bool {
-	if kindOf(f) == wire.KindPiece && f.Len() > 100 {
+	if KindOf(f) == wire.KindPiece && f.Len() > 100 {
 		p.pieces++
 	}
 	whole, err := p.nodes[to-1].Receive(3-to, f)
 	if err != nil {
 		p.t.Error(err)
 	}
-	if whole != nil && isBulk(kindOf(whole)) {
+	if whole != nil && isBulk(KindOf(whole)) {
 		p.received = append(p.received, bytes.Clone(whole.Bytes()))
 	}
 	whole.Release()
@@ -112,7 +112,7 @@ func TestLostReceipts(t *testing.T) {
 func TestOneLateReceiptIsNoRoundTrip(t *testing.T) {
 	p := newPair(t, always)
 	p.send = func(to wire.NodeID, f *wire.Buffer) bool {
-		if kindOf(f) == wire.KindReceipt {
+		if KindOf(f) == wire.KindReceipt {
 			p.now, p.send = p.now+int64(3*time.Second), lose
 		}
 		return p.deliver(to, f)
@@ -156,7 +156,7 @@ func TestDiscard(t *testing.T) {
 func TestOlderBuild(t *testing.T) {
 	p, marks := newPair(t, nil), 0
 	older := func(to wire.NodeID, f *wire.Buffer) bool {
-		if k := kindOf(f); k == wire.KindPiece || k == wire.KindReceipt {
+		if k := KindOf(f); k == wire.KindPiece || k == wire.KindReceipt {
 			marks += int(to - 1)
 			return lose(to, f)
 		}
@@ -232,7 +232,7 @@ func TestBusyBetweenWindows(t *testing.T) {
 	const roundTrip, queued = 300 * time.Millisecond, 20 * time.Second
 	p := newPair(t, always)
 	p.send = func(to wire.NodeID, f *wire.Buffer) bool {
-		if kindOf(f) == wire.KindReceipt {
+		if KindOf(f) == wire.KindReceipt {
 			p.now += int64(roundTrip)
 		}
 		return p.deliver(to, f)
@@ -256,7 +256,7 @@ func TestMarksReportASlowQueue(t *testing.T) {
 	p := newPair(t, always)
 	var receipts []*wire.Buffer
 	p.send = func(to wire.NodeID, f *wire.Buffer) bool {
-		if kindOf(f) == wire.KindReceipt {
+		if KindOf(f) == wire.KindReceipt {
 			receipts = append(receipts, f)
 			return true
 		}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -43,9 +44,19 @@ type Agreement struct {
 	mismatches map[wire.NodeID]seenMismatch
 	tooOld     string                 // why this build is too old for its cluster, or ""
 	levels     atomic.Pointer[Levels] // the stored levels, once no connection is left from lower ones
+	readsSpeed sync.Map               // for each peer, whether it last presented speedKey
 }
 
 const nativeKey = "native"
+
+// speedKey announces that a build reads Speed frames. They leave no trace on disk, so they need no level.
+const speedKey = "speed"
+
+// ReadsSpeed reports whether a peer's build reads Speed frames. It is safe for concurrent use.
+func (a *Agreement) ReadsSpeed(peer wire.NodeID) bool {
+	reads, _ := a.readsSpeed.Load(peer)
+	return reads == true
+}
 
 // Mismatch is a setting in which a peer differs from a node.
 type Mismatch struct {
@@ -134,6 +145,7 @@ func (b *Registry) admitSettings(d *decision, s transport.Standing) error {
 		}
 	}
 	a.peers[peer], a.offers[peer] = described(s), offeredIn(s.Details)
+	a.readsSpeed.Store(peer, s.Details.Get(speedKey) != "")
 	return nil
 }
 

@@ -69,6 +69,7 @@ func (x *Exchange) Receive(peer wire.NodeID, text transport.Details) (reply tran
 	if s, differs := own.Differs(theirs); !differs {
 		delete(refused, peer)
 		x.a.offers[peer], x.stored[peer] = offeredIn(text), reachedIn(text)
+		x.a.readsSpeed.Store(peer, text.Get(speedKey) != "")
 		x.heard = x.heard.Max(reachedIn(text).Min(x.a.Supported()))
 		x.heardSettled = x.heardSettled || text.Get(settledKey) != ""
 	} else if now := (Mismatch{x.node, peer, s, own[s], theirs[s]}); refused[peer] != now {

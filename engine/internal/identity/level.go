@@ -104,7 +104,7 @@ func (a *Agreement) publishLevels() {
 func (a *Agreement) present() transport.Details {
 	return a.Own.details().With(levelKey, number(a.Stored.Level)).With(supportsKey, number(Level)).
 		With(versionKey, number(a.Stored.Version)).With(supportsVersionKey, number(a.Version)).With(holdsKey, yes(a.Hold)).
-		With(settledKey, yes(a.Stored.Settled))
+		With(settledKey, yes(a.Stored.Settled)).With(speedKey, yes(true))
 }
 
 // lowest returns the lowest levels of the members. Node self has the levels own, and a member that is missing from peers

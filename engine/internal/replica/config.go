@@ -66,6 +66,11 @@ type Cluster interface {
 	// MembersChanged is called after new members have been published. was is nil on the first call.
 	MembersChanged(was, now *Members)
 
+	// Degraded reports whether a peer would be a slow leader. It is called in every iteration.
+	Degraded(peer wire.NodeID) bool
+	// HandedOver is called when the group has given up leadership because this node is degraded.
+	HandedOver(to wire.NodeID, reason string)
+
 	// Voted is called once, when the replica is first seen to have voted.
 	Voted()
 	// Recovering is called when the replica starts or finishes recovering its votes.
@@ -133,7 +138,7 @@ type Stages struct {
 // Counters holds a loop's event counts.
 type Counters struct {
 	PeerFrames, PeerInvalid, PeerDropped, Reloaded aligned.Uint64
-	Elections, Losses, Engaged                     aligned.Uint64
+	Elections, Losses, Engaged, Handovers          aligned.Uint64
 	Prepared, Reproposed, Holes, FillNanos         aligned.Uint64
 	RecoveriesStarted, RecoveriesDone              aligned.Uint64
 	Batches, FullBatches, BusyNanos                aligned.Uint64

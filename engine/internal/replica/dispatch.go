@@ -220,6 +220,9 @@ func (l *Loop) event(e *paxos.Event) {
 		l.Count.Losses.Inc()
 		log.Log(context.Background(), l.c.Routine, "lost leadership", "reason", e.Reason)
 		l.lost(wire.StatusUnknown, wire.StatusNotLeader)
+	case paxos.EventHandedOver:
+		l.Count.Handovers.Inc()
+		l.cluster.HandedOver(e.Peer, e.Reason)
 	case paxos.EventProposing:
 		l.leading = true
 		log.Info("proposing")

@@ -25,6 +25,7 @@ const (
 	eventChange                        // a membership change is requested
 	eventReached                       // the links of a new voter have been checked; why holds the refusal, if any
 	eventTransfer                      // a leadership transfer to the peer is requested
+	eventHandOver                      // the node is degraded and the peer should lead; why holds the reason
 	eventVotesLost                     // the replica may have lost votes; why holds the reason
 	eventDismissed                     // a member has reported in the handshake that this node was removed
 	eventIntroduce                     // a joining node has found the members
@@ -232,6 +233,12 @@ func (l *Loop) ChangeMembers(ch paxos.Change, done func(error)) bool {
 // Transfer queues a leadership transfer. It returns false if the loop has stopped, and otherwise calls started once.
 func (l *Loop) Transfer(to wire.NodeID, started func(error)) bool {
 	return l.put(event{kind: eventTransfer, peer: to, onTransfer: started})
+}
+
+// HandOver asks a degraded leader to hand over to a peer. The request is dropped if the mailbox is full.
+func (l *Loop) HandOver(to wire.NodeID, reason string) {
+	l.mailbox.Put(event{kind: eventHandOver, peer: to, why: reason}, 1)
+	l.wake()
 }
 
 // PeerGone reports that a peer's process may have exited. This is only a hint, and is dropped if the mailbox is full.

@@ -12,7 +12,8 @@ func (l *Loop) noteLinks() {
 	l.core.Links(func(peer wire.NodeID) paxos.Link {
 		s := l.host.Link(peer, l.now)
 		return paxos.Link{Window: s.Window, Backlog: s.Backlog, Bandwidth: s.Bandwidth, Busy: s.Busy,
-			RoundTrip: int(s.RoundTrip / l.c.Tick), Held: l.ticksUp(s.Held), PeerHeld: l.ticksUp(s.PeerHeld)}
+			RoundTrip: int(s.RoundTrip / l.c.Tick), Held: l.ticksUp(s.Held), PeerHeld: l.ticksUp(s.PeerHeld),
+			Degraded: l.cluster.Degraded(peer)}
 	})
 }
 

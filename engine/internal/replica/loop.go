@@ -282,6 +282,8 @@ func (l *Loop) handle(e *event) {
 		l.reached(e.change, e.why)
 	case eventTransfer:
 		l.transfer(e.peer, e.onTransfer)
+	case eventHandOver:
+		l.core.HandOver(e.peer, e.why)
 	case eventVotesLost:
 		l.lossReports++
 		l.core.Doubt(e.why)

@@ -53,6 +53,8 @@ func (stub) CheckChange(paxos.Change) error              { return nil }
 func (stub) MembersChanged(_, _ *Members)                {}
 func (stub) Wake()                                       {}
 func (stub) Run()                                        {}
+func (stub) Degraded(wire.NodeID) bool                   { return false }
+func (stub) HandedOver(wire.NodeID, string)              {}
 func (stub) Voted()                                      {}
 func (stub) Recovering(bool)                             {}
 func (stub) NewlyInvited() bool                          { return false }

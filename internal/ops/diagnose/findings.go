@@ -196,6 +196,20 @@ func (s *Status) slowDisks() (notes []string) {
 	return notes
 }
 
+// handoverShown is how long a handover is noted.
+const handoverShown = 24 * time.Hour
+
+// handovers says why leaders have moved. These are not findings, because the cluster has already acted.
+func (s *Status) handovers() (notes []string) {
+	for _, m := range s.all() {
+		if m.Answers && m.Status.HandoverReason != "" && m.Status.HandoverAgeNanos < int64(handoverShown) {
+			notes = append(notes, fmt.Sprintf("node %d handed over its leadership %s ago, because %s", m.Node,
+				time.Duration(m.Status.HandoverAgeNanos).Round(time.Second), m.Status.HandoverReason))
+		}
+	}
+	return notes
+}
+
 // builds returns a note if the members run different builds. It is not a finding, because this is normal during an
 // upgrade.
 func (s *Status) builds() []string {

@@ -20,7 +20,7 @@ import (
 // the node's own memory.
 var names = []string{
 	"groups", "sm", "quorum", "lease", "store", "kv-auto-compact", "prefer", "election-timeout", "window",
-	"batch-delay", "compress", "snapshot-bytes", "retain-bytes", "segment-bytes",
+	"batch-delay", "compress", "snapshot-bytes", "retain-bytes", "segment-bytes", "keep-slow-leader",
 }
 
 // Flags gives access to the flags of the serve command.

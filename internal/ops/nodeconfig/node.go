@@ -234,6 +234,7 @@ func Open(c NodeConfig, logger *slog.Logger, configure func(*engine.Config)) (*e
 		Groups:        c.Settings.Groups, GroupsFixed: true,
 		SegmentBytes: c.Settings.SegmentBytes, Lease: c.Settings.Lease, Logger: logger, Version: version(),
 		ElectionTicks: int(c.Settings.ElectionTimeout / tick), MemoryBudget: c.Settings.MemoryBudget,
+		KeepSlowLeader: c.Settings.KeepSlowLeader,
 	}
 	if err := c.Settings.protocol(&config); err != nil {
 		return nil, err

@@ -37,6 +37,8 @@ type Settings struct {
 	Store string `json:"store,omitempty"`
 	// ElectionTimeout sets a fixed election timeout. If it is 0, the timeout adapts to the network.
 	ElectionTimeout time.Duration `json:"election_timeout_ns,omitempty"`
+	// KeepSlowLeader keeps a degraded leader from handing over.
+	KeepSlowLeader bool `json:"keep_slow_leader,omitempty"`
 	// MemoryBudget is the memory that a node may use beside its state. If it is 0, serve derives it from its limit.
 	MemoryBudget int64 `json:"memory_budget,omitempty"`
 }
@@ -93,6 +95,9 @@ func Table(s *Settings) setting.Table {
 			Record: "extra.election_timeout",
 			Usage: "how long a follower waits for a silent leader, plus up to as much again at random; 0s adapts it to " +
 				"the network, between 100ms and 600ms"},
+		{Name: "keep-slow-leader", Value: &s.KeepSlowLeader, Record: "extra.keep_slow_leader",
+			Usage: "let a leader stay even if its links, disk or CPU have made it much slower than a peer would be; by " +
+				"default it transfers its leadership within seconds (multi mode only)"},
 		{Name: "auxiliary", Value: setting.Parsed(&s.Auxiliary, ParseAuxiliary), Kind: "ids", List: true,
 			Suggest: []string{"none"}, Record: "extra.auxiliary",
 			Usage: "IDs of auxiliary nodes, which keep no state machine and vote only while another node is down; " +

@@ -1,0 +1,65 @@
+package handover
+
+// The back-offs, in steps.
+const (
+	holdSteps       = 5 * window // 15 s
+	holdDoublings   = 6          // up to 16 minutes
+	helpedSteps     = window + few
+	avoidSteps      = window // 3 s
+	avoidDoublings  = 8      // up to 13 minutes
+	avoidForgetting = 200 * window
+)
+
+// hold keeps a slowness that follows the leadership from driving it around the cluster. Every node starts a hold when
+// any node hands over, and ends it early once the move has helped.
+type hold struct {
+	left  int // steps for which this node must not hand over
+	moves int // moves since the last one that helped
+	calm  int // steps in a row in which no leader was slow
+}
+
+func (h *hold) start() {
+	h.left = holdSteps << min(h.moves, holdDoublings)
+	h.moves++
+	h.calm = 0
+}
+
+func (h *hold) step(leaderSlow bool) {
+	h.left = max(h.left-1, 0)
+	h.calm++
+	if leaderSlow {
+		h.calm = 0
+	}
+	if h.calm >= helpedSteps {
+		*h = hold{}
+	}
+}
+
+// quarantine keeps leadership away from a node that has handed over, until it has been healthy for a while. That time
+// doubles with each relapse, because some faults show only while the node leads.
+type quarantine struct {
+	on      bool
+	moves   int // recent moves away from this node
+	healthy int // steps since the last move, or since the node was last unhealthy in quarantine
+}
+
+func (q *quarantine) start() {
+	q.on = true
+	q.moves++
+	q.healthy = 0
+}
+
+func (q *quarantine) step(healthy bool) {
+	if q.moves == 0 {
+		return
+	}
+	q.healthy++
+	if q.on && !healthy {
+		q.healthy = 0
+	}
+	needed := avoidSteps << min(q.moves-1, avoidDoublings)
+	q.on = q.healthy < needed
+	if q.healthy >= needed+avoidForgetting {
+		*q = quarantine{}
+	}
+}

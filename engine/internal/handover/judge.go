@@ -1,0 +1,290 @@
+// Package handover decides when a degraded leader transfers its leadership. It has no clock, goroutine, lock or I/O, and
+// safety does not depend on it. docs/internals/handover.md explains the design.
+//
+// In each step, every voter estimates how long a commit would take if it led, and reports that to the others. A leader
+// hands over once its estimates are much slower than they have been, and also much slower than a peer's.
+package handover
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Interval is the usual mean time between two steps.
+const Interval = 200 * time.Millisecond
+
+// Numbers of samples. Noise that hits all nodes alike hardly ever spoils most of one node's samples and spares another's.
+const (
+	window = 15 // are kept
+	most   = 12 // must be slow for a move
+	few    = 3  // make a median, or a suspicion
+)
+
+// muchSlower returns the time beyond which a node is much slower than d. A smaller gain is not worth a transfer.
+func muchSlower(d time.Duration) time.Duration { return 2*d + 5*time.Millisecond }
+
+// Sample is what a node has measured since its previous step.
+type Sample struct {
+	Now    int64         // monotonic nanoseconds
+	Peers  []wire.NodeID // the other voters that can lead
+	Quorum int           // votes that choose a value
+	Leads  bool          // the node leads a group
+	Moved  bool          // it has handed over a group
+
+	Wrote bool
+	Write time.Duration // the mean time of a write of the log, if Wrote is set
+	Late  time.Duration // how long this step has waited for a CPU
+	CPU   time.Duration // CPU time that the process has used, per second
+	Rate  float64       // bytes per second that its busiest link has delivered
+}
+
+// Verdict tells a node to hand over the groups that it leads.
+type Verdict struct {
+	Successors []wire.NodeID // fastest first; empty if the node keeps its groups
+	Reason     string
+}
+
+// Judge holds one node's view of the voters' speeds.
+type Judge struct {
+	interval time.Duration
+	since    int64 // when the Judge was created
+	now      int64 // when the latest step began
+	peers    []peer
+
+	machine machine
+	commits history
+	own     Report // the fields that are the same for all peers
+	led     int    // steps in a row in which this node has led
+	padded  int    // steps in a row in which it has padded its reports
+
+	trial      trial
+	hold       hold
+	quarantine quarantine
+
+	verdict Verdict
+	moving  int // steps for which further transfers still belong to the last move
+}
+
+// New returns the Judge of a node that calls Step about once in each interval.
+func New(now int64, interval time.Duration) *Judge { return &Judge{interval: interval, since: now} }
+
+// Receive takes a report that has arrived at time now. It ignores a node that is not in Sample.Peers.
+func (j *Judge) Receive(from wire.NodeID, r Report, now int64) {
+	p := j.peer(from)
+	if p == nil {
+		return
+	}
+	if r.Moved && !p.last.Moved {
+		j.hold.start()
+	}
+	p.receive(r, now, j.since)
+}
+
+func (j *Judge) peer(id wire.NodeID) *peer {
+	if i := slices.IndexFunc(j.peers, func(p peer) bool { return p.id == id }); i >= 0 {
+		return &j.peers[i]
+	}
+	return nil
+}
+
+// Report returns the report to send to one of Sample.Peers after a step.
+func (j *Judge) Report(to wire.NodeID, now int64) Report {
+	p := j.peer(to)
+	r := j.own
+	r.Stamp = now
+	r.Echoes = p.heard
+	r.Echo = p.last.Stamp
+	r.Held = time.Duration(now - p.heardAt)
+	if p.last.Request != 0 { // that link is full already
+		r.Padding = 0
+	}
+	return r
+}
+
+// Degraded returns the peers that must not be given leadership.
+func (j *Judge) Degraded() (ids []wire.NodeID) {
+	for i := range j.peers {
+		if p := &j.peers[i]; p.last.Degraded {
+			ids = append(ids, p.id)
+		}
+	}
+	return ids
+}
+
+// cloggedSteps is the delay of its reports from which a leader could not complete a trial and a transfer in time.
+const cloggedSteps = 7
+
+// Clogged returns the peers whose connections must be replaced, each only once. If a link suddenly becomes slow, its
+// connection may hold many seconds of data, which neither the request for a trial nor a Resign can overtake.
+func (j *Judge) Clogged() (ids []wire.NodeID) {
+	for i := range j.peers {
+		p := &j.peers[i]
+		stuck := p.measured && max(p.last.Held, p.roundTrip-p.trips.best) > cloggedSteps*j.interval
+		if stuck && j.trial.padding != 0 && !p.reconnected {
+			p.reconnected = true
+			ids = append(ids, p.id)
+		}
+	}
+	return ids
+}
+
+// Step takes a sample, and decides whether this node hands over. It repeats a verdict while groups are left to move.
+func (j *Judge) Step(s Sample) Verdict {
+	j.now = s.Now
+	j.setPeers(s.Peers)
+	j.machine.add(&s)
+	j.estimate(&s)
+	j.noteLeadership(&s)
+	j.backOff()
+
+	fast := j.commits.slowSamples() < few
+	if fast {
+		j.machine.usualCPU = j.machine.cpu.median()
+		for i := range j.peers {
+			j.peers[i].reconnected = false
+		}
+	}
+	if fast || !s.Leads || j.hold.left > 0 {
+		j.trial = trial{}
+	} else {
+		j.trial.step(len(j.faster(few)) > 0, s.Rate)
+	}
+	j.pad()
+	if j.moving == 0 || !s.Leads {
+		j.verdict = j.decide()
+	}
+	return j.verdict
+}
+
+// setPeers starts over if the voters have changed, because the distance to a quorum changes with them.
+func (j *Judge) setPeers(ids []wire.NodeID) {
+	if slices.EqualFunc(j.peers, ids, func(p peer, id wire.NodeID) bool { return p.id == id }) {
+		return
+	}
+	j.commits = history{}
+	j.peers = make([]peer, len(ids))
+	for i, id := range ids {
+		j.peers[i].id = id
+	}
+}
+
+// estimate records how long a commit would take if this node led. Its own disk always counts: the followers can commit
+// without it, but only while none of them is slow, and until its backlog fills the memory.
+func (j *Judge) estimate(s *Sample) {
+	type vote struct{ took, queue time.Duration }
+	votes := append(make([]vote, 0, wire.NodesMax), vote{})
+	for i := range j.peers {
+		p := &j.peers[i]
+		if trip, ok := p.sample(s.Now, j.interval); ok {
+			votes = append(votes, vote{trip + p.last.Disk, max(trip-p.trips.best, 0)})
+		}
+	}
+	j.own.Disk = j.machine.disk
+	j.own.HasCommit = len(votes) >= s.Quorum && j.machine.writes.n > 0
+	if !j.own.HasCommit {
+		j.commits.series = series{}
+		return
+	}
+	slices.SortFunc(votes, func(a, b vote) int { return cmp.Compare(a.took, b.took) })
+	last := votes[s.Quorum-1]
+	j.own.Commit = max(last.took, j.machine.disk, s.Late)
+	j.own.Queue = last.queue
+	j.commits.add(j.own.Commit)
+}
+
+func (j *Judge) noteLeadership(s *Sample) {
+	j.led++
+	if !s.Leads {
+		j.led = 0
+	}
+	j.moving = max(j.moving-1, 0)
+	if s.Moved && j.moving == 0 {
+		j.moving = window
+		j.hold.start()
+		j.quarantine.start()
+	}
+	j.own.Leads = s.Leads
+	j.own.Moved = j.moving > 0
+}
+
+// backOff advances the hold and the quarantine.
+func (j *Judge) backOff() {
+	j.own.Slow = j.commits.slow()
+	leaderSlow := j.own.Leads && j.own.Slow
+	linkSlow := false // a throttled follower's other links are idle, and look fast
+	for i := range j.peers {
+		if p := &j.peers[i]; p.last.Leads {
+			leaderSlow = leaderSlow || p.last.Slow
+			linkSlow = linkSlow || p.trips.slow() && !p.last.Slow
+		}
+	}
+	outdone := len(j.faster(most)) > 0
+	j.hold.step(leaderSlow)
+	j.quarantine.step(!outdone && !linkSlow)
+	j.own.Degraded = outdone || j.quarantine.on
+}
+
+// pad sets the fields of the report that belong to this node's trial, and to those of its peers.
+func (j *Judge) pad() {
+	j.own.Request = j.trial.padding
+	j.own.Padding = 0
+	for i := range j.peers {
+		j.own.Padding = max(j.own.Padding, j.peers[i].last.Request)
+	}
+	j.padded++
+	if j.own.Padding == 0 {
+		j.padded = 0
+	}
+	j.own.Padded = j.padded >= paddingSteps
+}
+
+// faster returns the healthy peers that outdo this node in at least the given number of its samples. A sample counts only if
+// it is also much slower than this node's best period, so a steady distance never does.
+func (j *Judge) faster(samples int) (peers []*peer) {
+	if j.commits.slowSamples() < samples {
+		return nil
+	}
+	for i := range j.peers {
+		p := &j.peers[i]
+		current := p.commits.n >= samples && time.Duration(j.now-p.heardAt) < few*j.interval
+		limit := muchSlower(max(j.commits.best, p.commits.high())) + j.machine.loadDelay()
+		if current && !p.last.Degraded && j.commits.above(limit) >= samples {
+			peers = append(peers, p)
+		}
+	}
+	return peers
+}
+
+func (j *Judge) decide() (v Verdict) {
+	peers := slices.DeleteFunc(j.faster(most), func(p *peer) bool { return !j.trial.passed(p) })
+	recovered := j.own.Commit <= muchSlower(j.commits.best)
+	if len(peers) == 0 || j.led < most || recovered {
+		return v
+	}
+	slices.SortStableFunc(peers, func(a, b *peer) int { return cmp.Compare(a.commits.median(), b.commits.median()) })
+	best := peers[0].commits.median()
+	for _, p := range peers {
+		if p.commits.median() <= muchSlower(best) {
+			v.Successors = append(v.Successors, p.id)
+		}
+	}
+	v.Reason = fmt.Sprintf("%s: it needs %s for a commit, and node %d needs %s", j.cause(),
+		units.Duration(int64(j.commits.median())), peers[0].id, units.Duration(int64(best)))
+	return v
+}
+
+// cause names the largest part of this node's estimates. A wait for the CPU comes first, since it lengthens the others.
+func (j *Judge) cause() string {
+	switch commit := j.commits.median(); {
+	case j.machine.late.median() > commit/3:
+		return "it is short of CPU time"
+	case j.machine.writes.median() > commit/2:
+		return "its disk is slow"
+	}
+	return "its links to a quorum are slow"
+}

@@ -1,0 +1,309 @@
+package handover
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+const ms = time.Millisecond
+
+// node is a voter in a model of a cluster, with its current conditions.
+type node struct {
+	id    wire.NodeID
+	judge *Judge
+	moved bool
+
+	place     time.Duration // on a line; the round trip between two nodes is their distance
+	delay     time.Duration // added to each direction of its links
+	bandwidth float64       // of each of its links, in bytes per second
+	disk      time.Duration
+	late      time.Duration
+	cpu       time.Duration
+	down      bool
+}
+
+type delivery struct {
+	at       time.Duration
+	from, to *node
+	report   Report
+}
+
+// model runs judges in virtual time. Node 1 leads at first.
+type model struct {
+	*testing.T
+	nodes   []*node
+	quorum  int
+	leader  *node
+	load    float64       // bytes per second that the leader wants to send to each peer
+	queue   time.Duration // on a link that cannot carry the load
+	each    func(*node)   // may change a node's conditions before each step
+	now     time.Duration
+	sent    []delivery
+	padding int
+	moves   []Verdict
+}
+
+// newModel returns a cluster that has been healthy for a while, with a node at each place.
+func newModel(t *testing.T, places ...time.Duration) *model {
+	m := &model{T: t, quorum: len(places)/2 + 1, load: 1e5, queue: 500 * ms, each: func(*node) {}}
+	for i, place := range places {
+		m.nodes = append(m.nodes,
+			&node{id: wire.NodeID(i + 1), judge: New(0, Interval), place: place, bandwidth: 1e9, disk: ms, cpu: 200 * ms})
+	}
+	m.leader = m.nodes[0]
+	m.expect(0, 5*time.Second)
+	return m
+}
+
+func (m *model) send(from, to *node) {
+	r := from.judge.Report(to.id, int64(m.now))
+	bandwidth := min(from.bandwidth, to.bandwidth)
+	took := (from.place-to.place).Abs()/2 + from.delay + to.delay + to.late
+	took += time.Duration(float64(r.Padding) / bandwidth * 1e9)
+	if from == m.leader && m.load > bandwidth {
+		took += m.queue
+	}
+	m.padding += int(r.Padding)
+	m.sent = append(m.sent, delivery{m.now + took, from, to, r})
+}
+
+func (m *model) step(n *node) {
+	s := Sample{Now: int64(m.now), Quorum: m.quorum, Leads: n == m.leader, Moved: n.moved,
+		Wrote: m.load > 0, Write: n.disk, Late: n.late, CPU: n.cpu, Rate: min(m.load, n.bandwidth)}
+	for _, p := range m.nodes {
+		if p != n {
+			s.Peers = append(s.Peers, p.id)
+		}
+	}
+	v := n.judge.Step(s)
+	if len(n.judge.Clogged()) > 0 { // new connections start with a small window
+		m.queue = 100 * ms
+		m.sent = slices.DeleteFunc(m.sent, func(d delivery) bool { return d.from == n })
+	}
+	for _, id := range s.Peers {
+		m.send(n, m.nodes[id-1])
+	}
+	n.moved = len(v.Successors) > 0
+	if n.moved {
+		m.leader = m.nodes[v.Successors[0]-1]
+		m.moves = append(m.moves, v)
+	}
+}
+
+// run returns the number of moves during the next d.
+func (m *model) run(d time.Duration) int {
+	before := len(m.moves)
+	for end := m.now + d; m.now < end; m.now += Interval {
+		m.sent = slices.DeleteFunc(m.sent, func(d delivery) bool {
+			if d.at <= m.now {
+				d.to.judge.Receive(d.from.id, d.report, int64(d.at))
+			}
+			return d.at <= m.now
+		})
+		for _, n := range m.nodes {
+			m.each(n)
+			if !n.down {
+				m.step(n)
+			}
+		}
+	}
+	return len(m.moves) - before
+}
+
+func (m *model) expect(moves int, d time.Duration) {
+	m.Helper()
+	if got := m.run(d); got != moves {
+		m.Fatalf("%d moves in the %v before %v, want %d: %v", got, d, m.now, moves, m.moves)
+	}
+}
+
+// avoided reports whether the leader would withhold leadership from node 1 if that were the preferred one.
+func (m *model) avoided() bool { return slices.Contains(m.leader.judge.Degraded(), 1) }
+
+// pick returns one value for the leader, and another for the followers.
+func (m *model) pick(n *node, leader, follower time.Duration) time.Duration {
+	if n == m.leader {
+		return leader
+	}
+	return follower
+}
+
+// TestDegradedLeaderMovesOnce checks that each fault moves the leader in time and is named, and that the node is avoided
+// for exactly as long as the fault lasts.
+func TestDegradedLeaderMovesOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		cause  string
+		inject func(*model, *node)
+	}{
+		"delay":     {"links", func(_ *model, n *node) { n.delay = 40 * ms }},
+		"bandwidth": {"links", func(_ *model, n *node) { n.bandwidth = 25e3 }},
+		"backlog":   {"links", func(m *model, n *node) { n.bandwidth, m.queue = 25e3, time.Minute }},
+		"disk":      {"disk", func(_ *model, n *node) { n.disk = 20 * ms }},
+		"cpu":       {"CPU", func(_ *model, n *node) { n.late, n.cpu = 30*ms, 100*ms }},
+	} {
+		for size := 3; size <= 7; size++ {
+			t.Run(name, func(t *testing.T) {
+				m := newModel(t, make([]time.Duration, size)...)
+				n := m.leader
+				healthy := *n
+				c.inject(m, n)
+				m.expect(1, 3600*ms)
+				if !strings.Contains(m.moves[0].Reason, c.cause) {
+					t.Errorf("reason: %s", m.moves[0].Reason)
+				}
+				for range 10 {
+					m.expect(0, 3*time.Second)
+					if !m.avoided() {
+						t.Fatalf("the node counts as healthy at %v", m.now)
+					}
+				}
+				*n = healthy
+				m.expect(0, 8*time.Second)
+				if m.avoided() {
+					t.Error("the healthy node is still avoided")
+				}
+			})
+		}
+	}
+}
+
+// TestNoReasonToMove runs ten minutes of each condition in which another leader would do no better.
+func TestNoReasonToMove(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	noise := func() time.Duration { return time.Duration(random.IntN(2)) * time.Duration(50+random.IntN(50)) * ms }
+	for name, each := range map[string]func(*model, *node){
+		"overloaded slow links": func(_ *model, n *node) { n.bandwidth = 25e3 },
+		"overloaded links":      func(m *model, n *node) { n.bandwidth, m.load = 1e7, 1e10 },
+		"overloaded fast links": func(m *model, _ *node) { m.load = 1e10 },
+		"overloaded CPU": func(m *model, n *node) {
+			n.late = m.pick(n, 50*ms, 0)
+			n.cpu = m.pick(n, 2*time.Second, 500*ms)
+		},
+		"overloaded CPU limit": func(m *model, n *node) {
+			n.late = m.pick(n, 50*ms, 0)
+			n.cpu = m.pick(n, 400*ms, 200*ms)
+		},
+		"follower with a slow link": func(m *model, _ *node) { m.nodes[1].delay = 100 * ms },
+		"follower with a slow disk": func(m *model, _ *node) { m.nodes[1].disk = 100 * ms },
+		"all followers slow":        func(m *model, n *node) { n.disk = m.pick(n, ms, 50*ms) },
+		"equally slow disks":        func(_ *model, n *node) { n.disk = 50 * ms },
+		"equally slow links":        func(_ *model, n *node) { n.delay = 50 * ms },
+		"noisy disks":               func(_ *model, n *node) { n.disk = ms + noise() },
+		"noisy CPUs":                func(_ *model, n *node) { n.late = noise() },
+		"small loss":                func(m *model, _ *node) { m.leader.disk = 5 * ms },
+		"every quorum has the leader": func(m *model, _ *node) {
+			m.quorum = 3
+			m.leader.delay = 40 * ms
+		},
+		"a follower is down": func(m *model, _ *node) {
+			m.nodes[2].down = true
+			m.leader.delay = 40 * ms
+		},
+		"short faults": func(m *model, _ *node) {
+			m.leader.delay = 0
+			if m.now%(5*time.Second) < 2*time.Second {
+				m.leader.delay = 40 * ms
+			}
+		},
+		"idle after a slow write": func(m *model, _ *node) {
+			m.leader.disk = 100 * ms
+			if m.now > 5*time.Second {
+				m.load = 0
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newModel(t, 0, 0, 0)
+			m.each = func(n *node) { each(m, n) }
+			m.expect(0, 10*time.Minute)
+			if share := float64(m.padding) / 2 / 600 / m.leader.bandwidth; share > 0.05 {
+				t.Errorf("padding takes %.0f%% of a link", 100*share)
+			}
+		})
+	}
+}
+
+// TestSteadyDistance checks that a leader far from two close nodes stays, until it becomes slower than it was.
+func TestSteadyDistance(t *testing.T) {
+	m := newModel(t, 0, 80*ms, 82*ms)
+	m.expect(0, 10*time.Minute)
+	m.leader.delay = 100 * ms
+	m.expect(1, 4*time.Second)
+}
+
+// TestGradualDecline checks that a judge does not get used to a disk that gets a little slower each second.
+func TestGradualDecline(t *testing.T) {
+	m := newModel(t, 0, 0, 0)
+	m.each = func(*node) { m.nodes[0].disk = ms + m.now/10_000 }
+	m.expect(1, 3*time.Minute)
+}
+
+// TestSuccessorIsFast checks that groups do not go to a node that is merely less slow.
+func TestSuccessorIsFast(t *testing.T) {
+	m := newModel(t, 0, 30*ms, 0, 0, 0)
+	m.leader.delay = 100 * ms
+	m.expect(1, 4*time.Second)
+	if got := m.moves[0].Successors; !slices.Equal(got, []wire.NodeID{3, 4, 5}) {
+		t.Errorf("successors: %v", got)
+	}
+}
+
+// TestUselessMovesBackOff makes whichever node leads slow. The pauses must double from 15 s on.
+func TestUselessMovesBackOff(t *testing.T) {
+	m := newModel(t, 0, 0, 0, 0, 0)
+	m.each = func(n *node) { n.disk = m.pick(n, 50*ms, ms) }
+	m.expect(1, 15*time.Second)
+	m.expect(5, 10*time.Minute)
+	m.expect(1, 10*time.Minute)
+}
+
+// TestUsefulMoveDoesNotBackOff degrades the next leader soon after a move that has helped.
+func TestUsefulMoveDoesNotBackOff(t *testing.T) {
+	m := newModel(t, 0, 0, 0, 0, 0)
+	for range 2 {
+		m.leader.delay = 40 * ms
+		m.expect(1, 4*time.Second)
+		m.expect(0, 4*time.Second)
+	}
+}
+
+// TestRelapsesBackOff returns leadership as early as possible to a preferred node that is slow only while it leads.
+func TestRelapsesBackOff(t *testing.T) {
+	m := newModel(t, 0, 0, 0)
+	preferred := m.leader
+	m.each = func(*node) { preferred.disk = m.pick(preferred, 50*ms, ms) }
+	for m.now < 20*time.Minute {
+		m.run(9 * time.Second)
+		if !m.avoided() {
+			m.leader = preferred
+		}
+	}
+	if len(m.moves) != 9 { // 3 s, doubled eight times, add up to more than the run
+		t.Errorf("%d moves", len(m.moves))
+	}
+}
+
+// TestReportEncoding pins the layout, which other builds read, and checks that a bad report does no harm.
+func TestReportEncoding(t *testing.T) {
+	r := Report{Stamp: 1, Echo: 2, Held: 3, Commit: 4, Disk: 5, Queue: 6, Padding: 2, Request: 7, Echoes: true, Slow: true}
+	var want []byte
+	for i := range byte(6) {
+		want = append(want, i+1, 0, 0, 0, 0, 0, 0, 0)
+	}
+	want = append(want, 2, 0, 0, 0, 7, 0, 0, 0, 1, 0, 0, 0, 1, 0, 0, 0, 0)
+	if got, err := Decode(want); got != r || err != nil || !slices.Equal(r.Encode(), want) {
+		t.Errorf("decoded %+v, %v; encoded %v", got, err, r.Encode())
+	}
+	if _, err := Decode(want[:20]); err == nil {
+		t.Error("a short report is accepted")
+	}
+	r = Report{Held: -1, Commit: 1 << 62, Request: 1 << 31}
+	if got, _ := Decode(r.Encode()); got != (Report{Commit: durationMax, Request: paddingMax}) {
+		t.Errorf("decoded %+v", got)
+	}
+}

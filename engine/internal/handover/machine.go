@@ -1,0 +1,39 @@
+package handover
+
+import "time"
+
+// machine tracks a node's own disk and CPU.
+type machine struct {
+	disk     time.Duration // the current time of a write
+	writes   series        // from the steps that had writes
+	late     series        // Sample.Late
+	cpu      series        // Sample.CPU
+	usualCPU time.Duration // the median of cpu when the node was last fast
+}
+
+func (m *machine) add(s *Sample) {
+	m.late.add(s.Late)
+	m.cpu.add(s.CPU)
+	if s.Wrote {
+		m.writes.add(s.Write)
+		m.disk = s.Write
+	} else { // one slow write before an idle period must not count again in every step
+		m.disk = m.writes.rank(0)
+	}
+}
+
+// timeSlices is how long the Go runtime may leave a frame unread while all CPUs run goroutines.
+const timeSlices = 20 * time.Millisecond
+
+// loadDelay returns the delay that the node's own load may explain, which would follow it to the next leader. An
+// overloaded process and a starved one both wait for the CPU, but the starved one gets no more CPU time than before.
+func (m *machine) loadDelay() time.Duration {
+	used := m.cpu.median()
+	switch {
+	case used > time.Second/2 && used > m.usualCPU*9/10:
+		return 4*m.late.high() + timeSlices
+	case used > m.usualCPU*5/4: // the process may have a small CPU limit
+		return 4 * m.late.high()
+	}
+	return 0
+}

@@ -1,0 +1,67 @@
+package handover
+
+import (
+	"time"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// peer is what a Judge knows about another voter.
+type peer struct {
+	id      wire.NodeID
+	heard   bool
+	heardAt int64  // when last arrived
+	last    Report // only its Stamp remains once the peer has been silent for a window
+
+	measured  bool          // roundTrip is valid
+	roundTrip time.Duration // according to last
+	trips     history       // a sample of the round trip for each step
+	commits   series        // Report.Commit
+	queues    series        // Report.Queue, since the peer began to pad
+
+	reconnected bool // Judge.Clogged has named the peer since this node was last fast
+}
+
+// receive takes a report that arrived at time now. since is when this node sent its first one.
+func (p *peer) receive(r Report, now, since int64) {
+	p.heard = true
+	p.heardAt = now
+	p.last = r
+	p.measured = r.Echoes && r.Echo >= since && r.Echo <= now // the echo may be from before a restart
+	p.roundTrip = max(time.Duration(now-r.Echo)-r.Held, 0)
+	if r.HasCommit {
+		p.commits.add(r.Commit)
+	} else {
+		p.commits = series{}
+	}
+	if r.Padded {
+		p.queues.add(r.Queue)
+	} else {
+		p.queues = series{}
+	}
+}
+
+// forget drops what a silent peer has said. It still gets an echo, from which it can tell that its reports are stuck.
+func (p *peer) forget() {
+	p.last = Report{Stamp: p.last.Stamp}
+	p.measured = false
+	p.commits = series{}
+	p.queues = series{}
+}
+
+// sample records and returns the current round trip. ok is false if the peer seems to be down.
+//
+// The time by which a report is overdue counts, in either direction. Otherwise a link with seconds of backlog would keep
+// its last good value.
+func (p *peer) sample(now int64, interval time.Duration) (trip time.Duration, ok bool) {
+	silence := time.Duration(now - p.heardAt)
+	if silence > window*interval {
+		p.forget()
+	}
+	if !p.measured {
+		return 0, false
+	}
+	trip = p.roundTrip + max(p.last.Held-2*interval, 0) + max(silence-2*interval, 0)
+	p.trips.add(trip)
+	return trip, true
+}

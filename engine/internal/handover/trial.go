@@ -1,0 +1,47 @@
+package handover
+
+import "time"
+
+// trial tells a bad link from a full one. An overloaded leader's links have queues, while those between its followers are
+// idle and look fast, however little they could carry. So before it hands over, a leader asks the other nodes to pad
+// their reports to each other with the bytes that its own link carries in paddingTime. A link that is no better takes
+// that long for them in each direction.
+type trial struct {
+	padding uint32        // bytes that are requested, or 0 if no trial is running
+	limit   time.Duration // the most that the padding may add to a successor's round trip
+	left    int           // steps until the trial ends, or else until the next may begin
+	failed  int           // trials that have ended without a move since this node was last fast
+}
+
+const (
+	paddingTime = 20 * time.Millisecond
+	paddingMin  = 1 << 10
+	paddingMax  = 128 << 10
+
+	// paddingSteps is how long a node must have padded before its round trips are sure to include the padding.
+	paddingSteps = 3
+	// trialPauseDoublings limits the pause between trials to about 20 s.
+	trialPauseDoublings = 5
+)
+
+// step advances the trial, or begins one if it is wanted. rate is the bytes per second on this node's busiest link.
+func (t *trial) step(wanted bool, rate float64) {
+	switch {
+	case t.left > 0:
+		t.left--
+	case t.padding != 0:
+		t.padding = 0
+		t.left = few << min(t.failed, trialPauseDoublings)
+		t.failed++
+	case wanted:
+		bytes := rate * paddingTime.Seconds()
+		t.padding = uint32(min(max(bytes, paddingMin), paddingMax))
+		t.limit = time.Duration(float64(paddingTime/2) * paddingMax / max(bytes, paddingMax))
+		t.left = window
+	}
+}
+
+// passed reports whether the peer's links have carried the padding much faster than this node's would.
+func (t *trial) passed(p *peer) bool {
+	return t.padding != 0 && p.queues.n >= few && p.queues.median() < t.limit
+}

@@ -1,0 +1,178 @@
+package engine
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/wire"
+)
+
+var nearby = shaped(1000*mbit, time.Millisecond)
+
+// handoverCluster starts nodes with the default timeouts, and returns the leader of the first group too.
+func handoverCluster(t *testing.T, size int, config func(*Config)) (*cluster, *Node) {
+	c := newCluster(t, size, false, func(c *Config) {
+		c.Tick = 0
+		c.ElectionTicks = 0
+		c.Fsync = wal.Policy{Mode: wal.Never}
+		c.NewStateMachine = func(wire.GroupID) StateMachine { return &null{} }
+		if config != nil {
+			config(c)
+		}
+	})
+	c.Net.SetFault(nearby)
+	time.Sleep(3 * time.Second)
+	return c, c.leader()
+}
+
+// degrade sets the fault of all links of a node.
+func (c *cluster) degrade(n *Node, f transport.Fault) {
+	for _, p := range c.followers(n) {
+		c.Net.SetLink(n.c.Node, p.c.Node, f)
+		c.Net.SetLink(p.c.Node, n.c.Node, f)
+	}
+}
+
+func (c *cluster) handovers() (sum uint64) {
+	for _, n := range c.Nodes {
+		for _, g := range n.groups {
+			sum += g.loop.Count.Handovers.Load()
+		}
+	}
+	return sum
+}
+
+// writeAtLeader writes a value in each period at whichever node leads, without waiting, until stop is called.
+func (c *cluster) writeAtLeader(size int, period time.Duration) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() {
+		for value := make([]byte, size); ctx.Err() == nil; time.Sleep(period) {
+			for _, n := range c.Nodes {
+				if g := n.Group(1); g.ledHere() {
+					running.Go(func() { _, _ = g.Propose(ctx, value) })
+				}
+			}
+		}
+	})
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+// TestLeaderWithBadLinksHandsOver checks that writes are fast again within 5 s, and that leadership then stays put.
+func TestLeaderWithBadLinksHandsOver(t *testing.T) {
+	delayed, throttled := shaped(0, 80*time.Millisecond), shaped(mbit/5, 0)
+	for name, test := range map[string]struct {
+		nodes  int
+		fault  transport.Fault
+		config func(*Config)
+	}{
+		"delay":     {3, delayed, nil},
+		"bandwidth": {3, throttled, nil},
+		"seven":     {7, throttled, nil},
+		"lease":     {5, delayed, func(c *Config) { c.Lease = 2 * time.Second }},
+		"quorums":   {5, delayed, func(c *Config) { c.Quorums = paxos.Quorums{Prepare: 4, Accept: 2} }},
+		"groups":    {3, delayed, func(c *Config) { c.Groups = 12 }},
+	} {
+		t.Run(name, virtual(func(t *testing.T) {
+			c, old := handoverCluster(t, test.nodes, test.config)
+			defer c.writeAtLeader(2000, 50*time.Millisecond)()
+			c.degrade(old, test.fault)
+			time.Sleep(5 * time.Second)
+			began := time.Now()
+			c.propose("x")
+			if took := time.Since(began); took > 5*time.Millisecond {
+				t.Errorf("a write takes %v", took)
+			}
+			if s := old.Group(1).Status(); !strings.Contains(s.HandoverReason, "links") {
+				t.Errorf("reason: %q", s.HandoverReason)
+			}
+			time.Sleep(20 * time.Second) // leader balancing would be due
+			if got, want := c.handovers(), max(len(old.groups)/test.nodes, 1); got != uint64(want) {
+				t.Errorf("%d handovers, want %d", got, want)
+			}
+			for _, g := range old.groups {
+				if g.ledHere() {
+					t.Errorf("the degraded node leads group %d", g.id)
+				}
+			}
+		}))
+	}
+}
+
+// TestPreferredLeaderReturnsWhenHealthy also checks that an operator may choose the degraded node, if only for a while.
+func TestPreferredLeaderReturnsWhenHealthy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, preferred := handoverCluster(t, 3, func(c *Config) { c.Prefer = 2 })
+		expect := func(after time.Duration, leads bool, handovers uint64) {
+			t.Helper()
+			time.Sleep(after)
+			if now := c.leader(); (now == preferred) != leads || c.handovers() != handovers {
+				t.Fatalf("node %d leads after %d handovers", now.c.Node, c.handovers())
+			}
+		}
+		c.degrade(preferred, shaped(0, 30*time.Millisecond))
+		expect(time.Minute, false, 1)
+		c.must(c.leader().Group(1).Transfer(t.Context(), 2))
+		expect(time.Second, true, 1)
+		expect(4*time.Second, false, 2)
+		c.degrade(preferred, nearby)
+		expect(30*time.Second, true, 2)
+	})
+}
+
+// TestSlowLeaderStays covers the setting, and the clusters in which a move would not help.
+func TestSlowLeaderStays(t *testing.T) {
+	throttled := shaped(mbit/5, 0)
+	for name, config := range map[string]func(*Config){
+		"setting":   func(c *Config) { c.KeepSlowLeader = true },
+		"auxiliary": func(c *Config) { c.Auxiliary = []wire.NodeID{3} },
+		"all links": nil,
+	} {
+		t.Run(name, virtual(func(t *testing.T) {
+			c, leader := handoverCluster(t, 3, config)
+			defer c.writeAtLeader(2000, 50*time.Millisecond)()
+			c.degrade(leader, throttled)
+			if config == nil {
+				c.Net.SetFault(throttled)
+			}
+			time.Sleep(30 * time.Second)
+			if n := c.handovers(); n != 0 {
+				t.Errorf("%d handovers", n)
+			}
+		}))
+	}
+}
+
+// TestStalledLeaderHandsOverWithoutPause checks that writes wait only for an election's round trips, and for no timeout.
+func TestStalledLeaderHandsOverWithoutPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, old := handoverCluster(t, 5, func(c *Config) {
+			c.Fsync = wal.Policy{}
+			c.FS = newSlowDisk()
+		})
+		delay := old.c.FS.(slowDisk).extra
+		delay.Store(int64(2 * time.Second))
+		defer delay.Store(0)
+		g := c.followers(old)[0].Group(1)
+		for end := time.Now().Add(time.Second); time.Now().Before(end); {
+			began := time.Now()
+			_, err := g.Do(t.Context(), []byte("x"))
+			if took := time.Since(began); err != nil || took > 20*time.Millisecond {
+				t.Fatalf("a write took %v: %v", took, err)
+			}
+		}
+		if c.leader() == old || c.handovers() != 1 {
+			t.Errorf("node %d leads after %d handovers", c.leader().c.Node, c.handovers())
+		}
+	})
+}
