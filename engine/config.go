@@ -251,7 +251,7 @@ type Config struct {
 	// first waits until the old lease has expired.
 	Lease, LeaseDrift time.Duration
 
-	// Window is the maximum number of slots in flight. The default is 32.
+	// Window is the maximum number of slots in flight, apart from the no-ops of a membership change. The default is 32.
 	Window int
 
 	// FixedWindow always allows Window slots in flight. By default the window adapts to the latency, the disk

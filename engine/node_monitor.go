@@ -102,15 +102,17 @@ func (n *Node) monitorTick() {
 	}
 }
 
-// measureRoundTrip records the longest round-trip time to a voter, from which the groups derive their windows.
+// measureRoundTrip records the round-trip time to the nearest majority, from which the groups derive their windows.
 func (n *Node) measureRoundTrip() {
-	var longest time.Duration
-	for _, id := range n.groups[0].loop.Members().Voters {
-		if d, ok := n.roundTrip(id); ok {
-			longest = max(longest, d)
+	voters := n.groups[0].loop.Members().Voters
+	trips := append(make([]time.Duration, 0, 16), 0) // starts with this node's own vote
+	for _, id := range voters {
+		if d, ok := n.roundTrip(id); ok && id != n.c.Node {
+			trips = append(trips, d)
 		}
 	}
-	n.busy.SetRoundTrip(longest)
+	slices.Sort(trips)
+	n.busy.SetRoundTrip(trips[min(len(voters)/2, len(trips)-1)])
 }
 
 // Once every vacateTicks ticks, the monitor asks up to vacateMax groups to take a snapshot, so that the oldest log

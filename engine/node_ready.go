@@ -19,6 +19,16 @@ func (s *Status) lag() wire.Slot {
 // readyWindows is the largest lag of a ready node, in multiples of Config.Window.
 const readyWindows = 4
 
+// readyLag returns the largest lag of a ready replica. The no-ops of a membership change are chosen in bursts that
+// exceed the window, and do not count.
+func (g *Group) readyLag(applied wire.Slot) wire.Slot {
+	lag := readyWindows * wire.Slot(g.node.c.Window)
+	if m := g.loop.Members().Newest(); m.Slot <= applied && applied < m.From {
+		lag += m.From - 1 - applied
+	}
+	return lag
+}
+
 // Ready returns nil if the node is ready, and otherwise an error that says why not. A node is ready if, in every group,
 // it votes (unless it is a read replica), knows the leader and has caught up. To be caught up, it must have applied
 // every slot that was chosen when it found the leader, and every slot that it has known to be chosen for more than a
@@ -59,7 +69,7 @@ func (n *Node) Ready() error {
 			return fmt.Errorf("group %d: this node does not vote: %s", g.id, s.Suspect)
 		case s.Leader == 0:
 			return fmt.Errorf("group %d: no leader is known", g.id)
-		case s.lag() > readyWindows*wire.Slot(n.c.Window):
+		case s.lag() > g.readyLag(s.Applied):
 			return fmt.Errorf("group %d: this node lags by %d slots", g.id, s.lag())
 		case s.Applied < goal && !s.Auxiliary:
 			return fmt.Errorf("group %d: this node has applied its log up to slot %d of %d", g.id, s.Applied, goal)

@@ -481,8 +481,8 @@ func (l *leader) onLatePromise(m *wire.Message, from int) {
 }
 
 // fill proposes no-ops up to the first slot of the next configuration, so that the configuration takes effect even
-// without client traffic. No-ops are tiny, so the window does not apply to them. They leave half of the Alpha slots that
-// may be open to the clients.
+// without client traffic. No-ops are tiny, so the window does not apply to them. At most Alpha slots may be in
+// flight, and the no-ops take half of them.
 func (l *leader) fill() {
 	most := max(l.c.Alpha, l.c.Window+1) / 2
 	for l.members.upcoming() && l.next < l.members.newest().From {

@@ -336,6 +336,7 @@ func (s *Session) holdBack(now int64) int64 {
 	crowded := len(s.blocks) == wire.SessionBlocksMax || commands > 4*s.portion.Commands() ||
 		!s.learned && commands > s.portion.Commands() ||
 		s.portion.Expect(commands) > wire.SessionReplyBytesMax*3/4
+	lockstep := s.lockstep.Wait(now, s.attempts)
 	switch {
 	case len(s.queue) == 0, len(s.blocks) > 0 && (crowded || s.id == 0 || s.cannotFence()):
 		return int64(checkInterval)
@@ -343,8 +344,8 @@ func (s *Session) holdBack(now int64) int64 {
 		return 0
 	case s.linger.Awaited(now) > 0: // let the callers of the last block join the next one
 		return s.linger.Deadline() - now
-	case s.lockstep.Wait(now, s.attempts) > 0:
-		return min(s.lockstep.Wait(now, s.attempts), int64(checkInterval))
+	case lockstep > 0:
+		return min(lockstep, int64(checkInterval))
 	case len(s.blocks) == 0:
 		return 0
 	}

@@ -33,11 +33,26 @@ func TestLockstepEndsWithoutTheCaller(t *testing.T) {
 		s.Replied(2, 0, sync, sync)
 		s.Arrived(2, 0)
 	}
-	s.Replied(2, 0, sync, sync)
+	s.Replied(2, 0, sync, 500*sync) // the quorum has not waited for this disk
 	s.Arrived(1, 0)
-	for inFlight, want := range []int64{sync, lateAfter * sync} {
+	for inFlight, want := range []int64{sync / 2, lateAfter * sync} {
 		if got := s.Wait(0, inFlight); got != want {
 			t.Errorf("with %d in flight, the batch waits for %d, want %d", inFlight, got, want)
 		}
+	}
+}
+
+// TestSlowCallerHoldsNoOther has one caller that returns almost a sync after the others, who must not wait for it.
+func TestSlowCallerHoldsNoOther(t *testing.T) {
+	const sync = 1000
+	var s Lockstep
+	for i := range int64(100) {
+		now := 2 * i * sync
+		s.Replied(8, now, sync, sync)
+		s.Arrived(7, now)
+		if s.Wait(now, 0) > 0 {
+			t.Fatalf("round %d waits", i)
+		}
+		s.Arrived(1, now+sync*9/10)
 	}
 }

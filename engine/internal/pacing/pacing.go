@@ -8,7 +8,7 @@
 //   - A small part of a sync. A disk does one sync at a time, so batches that are closer would mostly share one anyway.
 //
 // By Little's law, up to latency/interval batches are then in flight. That is one on a busy machine with a fast network,
-// and many between zones or regions. A large batch never waits, because its bytes cost more than its slot.
+// and many between zones or regions. A large batch needs no interval, because its bytes cost more than its slot.
 //
 // Package linger adds the one case in which a wait gets commands chosen sooner: clients that are about to return.
 //
@@ -18,13 +18,13 @@ package pacing
 const (
 	// wakeups is about how often a goroutine is woken for one batch, on all nodes and clients together.
 	wakeups = 32
-	// batchesPerSync limits the average wait for the interval to about a sixteenth of a sync.
+	// batchesPerSync keeps the wait for the interval far below the wait for the disk.
 	batchesPerSync = 12
 	// LargeBytes is the size from which a batch does not wait.
 	LargeBytes = 256 << 10
 	// SafeInterval is an interval that even a busy node can afford. It stands in where the cost cannot be measured.
 	SafeInterval = 1e6
-	// BlocksMax is the most partial blocks that a client sends in the time of one reply.
+	// BlocksMax is the limit of a client's Pace.
 	BlocksMax = 32
 )
 
@@ -89,7 +89,7 @@ func (m *Meter) Pace(limit int, roundTrip int64) Pace {
 func (m *Meter) Times() (latency, sync int64) { return int64(m.latency), int64(m.sync) }
 
 // average is a moving average of about the last 16 samples. A sample counts as at most four times the average, so that
-// one pause of the process or the disk does not slow down the batches after it.
+// one late wakeup does not slow down the batches after it.
 type average int64
 
 func (a *average) add(sample int64) {

@@ -107,7 +107,6 @@ type Loop struct {
 	gathering bool                // Group.Go commands may be waiting in l.gatherer or l.gathered
 	gathered  []*request.Gathered // blocks of Group.Go commands that have not yet been given to the batcher
 
-	ungathered   int   // size of the Group.Go commands that were waiting at the last call of gatherSlot
 	gatheredCost int64 // what the request.Tracker still charges for gathered
 
 	full      string // why clients are rejected with ErrLogFull, or empty

@@ -14,14 +14,15 @@ import (
 
 // pacer holds what that decision needs to know of earlier batches.
 type pacer struct {
-	meter    pacing.Meter
-	linger   linger.Tracker
-	lockstep linger.Lockstep
-	commands int              // that have arrived since the last batch
-	blocked  []wire.SessionID // clients that have a block in the batcher, and send nothing until it is answered
-	sentAt   int64            // when the last batch left
-	crowded  bool             // the results of more commands might not fit into the slot; see gatherSlot
-	wasLarge bool             // the last batch did not have to wait, because of its size
+	meter      pacing.Meter
+	linger     linger.Tracker
+	lockstep   linger.Lockstep
+	commands   int              // number of commands that have arrived since the last batch
+	blocked    []wire.SessionID // clients that have a block in the batcher, and send nothing until it is answered
+	sentAt     int64            // when the last batch left
+	ungathered int              // size of the Group.Go commands that were waiting at the last call of gatherSlot
+	crowded    bool             // the results of more commands might not fit into the slot; see gatherSlot
+	wasLarge   bool             // the last batch did not have to wait, because of its size
 }
 
 // ready reports whether a batch should be proposed now.
@@ -74,7 +75,7 @@ func (l *Loop) batchPace() pacing.Pace {
 // large reports whether the waiting commands make a large or a full batch.
 func (l *Loop) large() bool {
 	_, bytes := l.batcher.Len()
-	return bytes+l.ungathered >= min(cmp.Or(l.c.Batching.BytesMax, pacing.LargeBytes), pacing.LargeBytes)
+	return bytes+l.pacer.ungathered >= min(cmp.Or(l.c.Batching.BytesMax, pacing.LargeBytes), pacing.LargeBytes)
 }
 
 // BatchDeadline returns the time at which the next batch stops waiting for returning clients, for its slot or for the

@@ -101,13 +101,13 @@ func (l *Loop) gatherSlot() {
 }
 
 func (l *Loop) countUngathered() {
-	l.ungathered = 0
+	l.pacer.ungathered = 0
 	if !l.gathering {
 		return
 	}
-	l.ungathered = l.gatherer.Bytes()
+	l.pacer.ungathered = l.gatherer.Bytes()
 	for _, b := range l.gathered {
-		l.ungathered += b.Frame.Len()
+		l.pacer.ungathered += b.Frame.Len()
 	}
 }
 

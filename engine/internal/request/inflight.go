@@ -14,7 +14,7 @@ type Inflight struct {
 	Ballot   wire.Ballot
 	Waiters  []api.Completion // one per block, in block order
 	Blocked  []wire.SessionID // the clients that send nothing until they are answered
-	Commands int              // that have arrived since the batch before
+	Commands int              // number of commands that have arrived since the batch before
 	Arrived  int64            // mean arrival time of the commands
 	Proposed int64            // in nanotime
 	Learned  int64
