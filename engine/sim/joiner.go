@@ -12,8 +12,8 @@ import (
 func (t *port) CheckReach(g wire.GroupID, candidate wire.NodeID, voters []wire.Member, done func(refusal string)) {
 	p, w := t.p, t.p.w
 	took := w.between(0, 3*w.k.Tick)
-	if !w.net.calm && w.chance(8) {
-		p.after(w.between(0, 2*took), func() { p.cancelJoin(w.oracles[g-1], candidate) })
+	if !w.net.calm && w.chance(3) {
+		p.after(w.between(0, took*5/4), func() { p.cancelJoin(w.oracles[g-1], candidate) })
 	}
 	p.after(took, func() {
 		refusal := ""
