@@ -78,6 +78,7 @@ func TestStalledDiskStaysWithinBudget(t *testing.T) {
 		k.Groups, k.Clients, k.Value, k.BatchBytes, k.Compress = 3, 3, 1000, 1, false
 		k.Drop, k.Corrupt, k.Late, k.Think = 0, 0, 0, time.Millisecond
 		k.SnapshotBytes, k.RetainBytes = 8<<20, 8<<20
+		k.Window = 1 // so that the number of slots to catch up does not depend on the pacing
 		k.Limits = engine.Limits{Memory: memory, Sessions: 1 << 14}
 	}})
 	defer w.close()
