@@ -2,9 +2,11 @@ package admission
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -54,6 +56,23 @@ func TestDescriptorKindFollowsThePeer(t *testing.T) {
 		f.run(1)
 		if ok, _ := peer.ServesChanges(1); !ok || f.EntryLevel() != level {
 			t.Errorf("peer at level %d: answered: %v, entries of level %d", level, ok, f.EntryLevel())
+		}
+	}
+}
+
+// TestSpeedFollowsThePeersBuild rolls a peer back to a build that would reject Speed frames.
+func TestSpeedFollowsThePeersBuild(t *testing.T) {
+	f := newFixture(t, 2, Config{Descriptor: atLevel(3)})
+	peer := newFixture(t, 2, Config{Node: 2, Descriptor: atLevel(3)})
+	current := peer.exchange.Ask(1)
+	older := transport.Details(strings.Replace(string(current), "speed yes\n", "", 1))
+	if f.ReadsSpeed(2) {
+		t.Error("an unknown build counts as reading Speed frames")
+	}
+	for i, text := range []transport.Details{current, older} {
+		f.receiveDescriptor(2, text)
+		if got := f.ReadsSpeed(2); got != (i == 0) {
+			t.Errorf("ReadsSpeed is %v after %q", got, text)
 		}
 	}
 }

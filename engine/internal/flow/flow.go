@@ -236,9 +236,10 @@ func (ls *Links) Delivered(peer wire.NodeID) int64 {
 	return l.acked
 }
 
-// Restart gives the link to a peer its first window again. The caller drops the connection, with all that it holds.
+// Restart empties the link to a peer, and gives it its first window again. The caller drops the connection.
 func (ls *Links) Restart(peer wire.NodeID) {
 	if l := (*ls.all.Load())[peer]; l != nil {
+		l.discard(false) // or later slots would cross the link before the lost ones
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.window.shrink(firstPieces * ls.c.PieceBytes)

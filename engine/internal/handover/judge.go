@@ -63,6 +63,7 @@ type Judge struct {
 	padded  int    // steps in a row in which it has padded its reports
 
 	trial      trial
+	selfTest   selfTest
 	hold       hold
 	quarantine quarantine
 
@@ -100,7 +101,7 @@ func (j *Judge) Report(to wire.NodeID, now int64) Report {
 	r.Echoes = p.heard
 	r.Echo = p.last.Stamp
 	r.Held = time.Duration(now - p.heardAt)
-	if p.last.Request != 0 { // that link is full already
+	if p.last.Request != 0 || p.stuck { // that link is full already
 		r.Padding = 0
 	}
 	return r
@@ -122,10 +123,13 @@ const cloggedSteps = 7
 // Clogged returns the peers whose connections must be replaced, each only once. If a link suddenly becomes slow, its
 // connection may hold many seconds of data, which neither the request for a trial nor a Resign can overtake.
 func (j *Judge) Clogged() (ids []wire.NodeID) {
+	if j.trial.padding == 0 || !slices.ContainsFunc(j.faster(few), func(p *peer) bool { return p.last.FastLinks }) {
+		return nil
+	}
 	for i := range j.peers {
 		p := &j.peers[i]
 		stuck := p.measured && max(p.last.Held, p.roundTrip-p.trips.best) > cloggedSteps*j.interval
-		if stuck && j.trial.padding != 0 && !p.reconnected {
+		if stuck && !p.reconnected {
 			p.reconnected = true
 			ids = append(ids, p.id)
 		}
@@ -241,6 +245,10 @@ func (j *Judge) pad() {
 		j.padded = 0
 	}
 	j.own.Padded = j.padded >= paddingSteps
+
+	stuck := slices.ContainsFunc(j.peers, func(p peer) bool { return p.stuck })
+	j.own.Padding = max(j.own.Padding, j.selfTest.step(stuck, j.own.Queue))
+	j.own.FastLinks = j.selfTest.passed
 }
 
 // faster returns the healthy peers that outdo this node in at least the given number of its samples. A sample counts only if
@@ -281,7 +289,7 @@ func (j *Judge) decide() (v Verdict) {
 // cause names the largest part of this node's estimates. A wait for the CPU comes first, since it lengthens the others.
 func (j *Judge) cause() string {
 	switch commit := j.commits.median(); {
-	case j.machine.late.median() > commit/3:
+	case j.machine.late.above(commit/3) >= window/3:
 		return "it is short of CPU time"
 	case j.machine.writes.median() > commit/2:
 		return "its disk is slow"

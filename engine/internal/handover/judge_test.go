@@ -236,6 +236,20 @@ func TestSteadyDistance(t *testing.T) {
 	m.expect(1, 4*time.Second)
 }
 
+// TestBacklogStaysIfAllLinksAreSlow checks that a leader drops no data that it would have to send again itself.
+func TestBacklogStaysIfAllLinksAreSlow(t *testing.T) {
+	for _, bandwidth := range []float64{25e3, 1e6} {
+		m := newModel(t, 0, 0, 0)
+		m.load = 1e8
+		m.queue = 5 * time.Second
+		m.each = func(n *node) { n.bandwidth = bandwidth }
+		m.expect(0, time.Minute)
+		if m.queue != 5*time.Second {
+			t.Errorf("the leader has reconnected at %v bytes/s", bandwidth)
+		}
+	}
+}
+
 // TestGradualDecline checks that a judge does not get used to a disk that gets a little slower each second.
 func TestGradualDecline(t *testing.T) {
 	m := newModel(t, 0, 0, 0)
@@ -295,7 +309,7 @@ func TestReportEncoding(t *testing.T) {
 	for i := range byte(6) {
 		want = append(want, i+1, 0, 0, 0, 0, 0, 0, 0)
 	}
-	want = append(want, 2, 0, 0, 0, 7, 0, 0, 0, 1, 0, 0, 0, 1, 0, 0, 0, 0)
+	want = append(want, 2, 0, 0, 0, 7, 0, 0, 0, 1, 0, 0, 0, 1, 0, 0, 0, 0, 0)
 	if got, err := Decode(want); got != r || err != nil || !slices.Equal(r.Encode(), want) {
 		t.Errorf("decoded %+v, %v; encoded %v", got, err, r.Encode())
 	}

@@ -19,6 +19,7 @@ type peer struct {
 	commits   series        // Report.Commit
 	queues    series        // Report.Queue, since the peer began to pad
 
+	stuck       bool // the peer leads, and its reports are late by more than a step
 	reconnected bool // Judge.Clogged has named the peer since this node was last fast
 }
 
@@ -45,6 +46,7 @@ func (p *peer) receive(r Report, now, since int64) {
 func (p *peer) forget() {
 	p.last = Report{Stamp: p.last.Stamp}
 	p.measured = false
+	p.stuck = false
 	p.commits = series{}
 	p.queues = series{}
 }
@@ -63,5 +65,6 @@ func (p *peer) sample(now int64, interval time.Duration) (trip time.Duration, ok
 	}
 	trip = p.roundTrip + max(p.last.Held-2*interval, 0) + max(silence-2*interval, 0)
 	p.trips.add(trip)
+	p.stuck = p.last.Leads && trip-p.trips.best > interval
 	return trip, true
 }

@@ -30,6 +30,7 @@ type Report struct {
 	Slow      bool // it is much slower than it has been
 	Degraded  bool // it must not be given leadership
 	Moved     bool // it has just handed over
+	FastLinks bool // it has passed a selfTest
 }
 
 // Encode returns the Data of a Speed message.

@@ -45,3 +45,32 @@ func (t *trial) step(wanted bool, rate float64) {
 func (t *trial) passed(p *peer) bool {
 	return t.padding != 0 && p.queues.n >= few && p.queues.median() < t.limit
 }
+
+// selfTest is a short trial that followers begin by themselves when a leader's reports are stuck, because its request would
+// be stuck too. The result tells that leader whether to drop its backlog, which only does harm if all links are slow.
+type selfTest struct {
+	steps  int // for which a leader's reports have been stuck
+	passed bool
+}
+
+const (
+	selfTestPadding = 8 << 10
+	selfTestLimit   = 5 * time.Millisecond // for both directions, which takes about 25 Mbit/s
+	selfTestWait    = paddingSteps + 1     // the followers may begin a step apart
+)
+
+// step returns the padding to send. queue is Report.Queue.
+func (t *selfTest) step(stuck bool, queue time.Duration) (padding uint32) {
+	if !stuck {
+		*t = selfTest{}
+		return 0
+	}
+	t.steps++
+	if t.steps > selfTestWait+few {
+		return 0
+	}
+	if t.steps > selfTestWait && queue < selfTestLimit {
+		t.passed = true
+	}
+	return selfTestPadding
+}

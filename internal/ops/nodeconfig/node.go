@@ -180,6 +180,10 @@ func (c NodeConfig) Args() []string {
 	add("max-clients", strconv.Itoa(c.ClientsMax), c.ClientsMax == 0)
 	add("max-clients-per-addr", strconv.Itoa(c.ClientsPerAddrMax), c.ClientsPerAddrMax == 0)
 	for _, s := range Table(&c.Settings) {
+		if on, ok := s.Value.(*bool); ok && *on { // such a flag takes no separate value
+			args = append(args, "--"+s.Name)
+			continue
+		}
 		value := fmt.Sprint(s.Variable())
 		add(s.Name, value, s.Variable().IsZero() || value == fmt.Sprint(s.Default) ||
 			s.Name == "snapshot-bytes" && c.stretchLog())

@@ -20,3 +20,11 @@ func TestOnlyTheDefaultStretchesTheLog(t *testing.T) {
 		}
 	}
 }
+
+// TestSwitchHasNoValue checks that serve gets no "true" after a switch, which it would refuse as an argument.
+func TestSwitchHasNoValue(t *testing.T) {
+	args := NodeConfig{Settings: Settings{KeepSlowLeader: true}}.Args()
+	if !slices.Contains(args, "--keep-slow-leader") || slices.Contains(args, "true") {
+		t.Errorf("arguments %v", args)
+	}
+}
