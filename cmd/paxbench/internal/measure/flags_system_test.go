@@ -198,7 +198,7 @@ func TestEverySettingIsReplayed(t *testing.T) {
 // TestEverySettingReachesTheNodes checks that the arguments with which a run starts its nodes have each engine setting.
 func TestEverySettingReachesTheNodes(t *testing.T) {
 	for _, s := range nodeconfig.Table(new(nodeconfig.Settings)) {
-		_, c, _ := parseSettings([]string{"--" + s.Name, otherValue("run", runSettings().Lookup(s.Name))}, false)
+		_, c, _ := parseSettings([]string{"--" + s.Name + "=" + otherValue("run", runSettings().Lookup(s.Name))}, false)
 		got, serve := nodeconfig.DefaultSettings(), pflag.NewFlagSet("serve", pflag.ContinueOnError)
 		serve.ParseErrorsAllowlist.UnknownFlags = true
 		cli.Add(serve, nodeconfig.Table(&got))
