@@ -41,6 +41,13 @@ var YCSBNames = []string{"ycsb-a", "ycsb-b", "ycsb-c", "ycsb-d", "ycsb-e", "ycsb
 // ycsbScanMax is the most records that a scan reads.
 const ycsbScanMax = 100
 
+// ycsbRanks is the number of ranks that YCSB's scrambled Zipfian distribution hashes onto the keys, however few those
+// are. The first rank gets 3.8% of the operations.
+const ycsbRanks = 10_000_000_000
+
+// readsLatest reports whether the newest keys are the most popular.
+func (m ycsbMix) readsLatest() bool { return m.read == ycsbRead && m.write == ycsbInsert }
+
 // UseYCSB sets c.YCSB, and the fields that follow from it.
 func (c *Config) UseYCSB(name string) {
 	c.YCSB = name
@@ -89,8 +96,11 @@ type ycsb struct {
 }
 
 func newYCSB(c *Config) *workload.Workload {
-	y := &ycsb{ycsbMix: ycsbMixes[c.YCSB], config: c, ranks: newZipf(uint64(c.Keys), thetaDefault),
+	y := &ycsb{ycsbMix: ycsbMixes[c.YCSB], config: c, ranks: newZipf(ycsbRanks, thetaDefault),
 		inserts: make([]uint64, c.Clients), rngs: make([]*rand.PCG, c.Clients)}
+	if y.readsLatest() {
+		y.ranks = newZipf(uint64(c.Keys), thetaDefault)
+	}
 	return &workload.Workload{Next: y.next, Check: y.check}
 }
 
@@ -125,7 +135,7 @@ func (y *ycsb) pick(c *workload.Client, name string) uint32 {
 		y.rngs[c.Number] = rand.NewPCG(c.Rand.Uint64(), 0)
 	}
 	rank := y.ranks.next(y.rngs[c.Number])
-	if name == ycsbRead && y.write == ycsbInsert { // the newest keys are the most popular
+	if y.readsLatest() {
 		y.mu.Lock()
 		defer y.mu.Unlock()
 		inserted := uint64(len(y.latest))
@@ -134,8 +144,7 @@ func (y *ycsb) pick(c *workload.Client, name string) uint32 {
 		}
 		return uint32(keys - 1 - (rank - inserted))
 	}
-	const prime = 2654435761 // above KeysMax, so it permutes the keys, which scatters the popular ones
-	return y.config.Part.ownKey(uint32(rank*prime%keys), uint32(keys))
+	return y.config.Part.ownKey(uint32(mix(rank+1)%keys), uint32(keys))
 }
 
 func setPut(op *workload.Op) {
@@ -160,7 +169,7 @@ func (y *ycsb) check(op *workload.Op, result []byte) error {
 	case op.Name == ycsbModify && op.Read:
 		setPut(op)
 		op.Again = true
-	case op.Name == ycsbInsert && y.read == ycsbRead:
+	case op.Name == ycsbInsert && y.readsLatest():
 		y.mu.Lock()
 		defer y.mu.Unlock()
 		y.latest = append(y.latest, uint32(op.Tag))

@@ -80,6 +80,12 @@ type Scanner interface {
 	Scan(ctx context.Context, from string, limit int, stale bool, each func(key, value []byte)) error
 }
 
+// RangeScanner is a Scanner for a system in which a scan without an end costs more, as when it counts all later keys.
+type RangeScanner interface {
+	// ScanRange is like Scan, but may leave out the keys from end on. The load calls it in place of Scan.
+	ScanRange(ctx context.Context, from, end string, limit int, stale bool, each func(key, value []byte)) error
+}
+
 // ErrNotExecuted marks the error of a write that has not taken effect and never will. A timeout is never such an error.
 // The audit reports a violation if it reads the value of such a write.
 var ErrNotExecuted = errors.New("not executed")

@@ -27,7 +27,8 @@ func parseQuery(req []byte) (key uint32, records int, ok bool) {
 func (t *target) scan(ctx context.Context, c call) load.Reply {
 	const presentWithValue = 3
 	page := make([]byte, 4, c.scan*(t.g.first.Values.Sizes.Max()+32))
-	err := scan(ctx, t.client, keyName(c.key), c.scan, c.stale, func(key, value []byte) {
+	end := keyName(c.key + uint32(c.scan)) // the load numbers its keys consecutively
+	err := scan(ctx, t.client, keyName(c.key), end, c.scan, c.stale, func(key, value []byte) {
 		page = append(wire.AppendCommand(page, key), presentWithValue, 0, 0)
 		page = wire.AppendCommand(page, value)
 	})
@@ -38,15 +39,18 @@ func (t *target) scan(ctx context.Context, c call) load.Reply {
 	return load.Reply{Result: append(page, 0)}
 }
 
-func scan(ctx context.Context, c system.Client, from string, limit int, stale bool, each func(key, value []byte)) error {
+func scan(ctx context.Context, c system.Client, from, end string, limit int, stale bool, each func(key, value []byte)) error {
+	if s, ok := c.(system.RangeScanner); ok {
+		return s.ScanRange(ctx, from, end, limit, stale, each)
+	}
 	if s, ok := c.(system.Scanner); ok {
 		return s.Scan(ctx, from, limit, stale, each)
 	}
 	return system.NotExecuted(errors.New("the adapter sets Info.Scans, but its client is not a system.Scanner"))
 }
 
-// Scan implements system.Scanner.
-func (c *routed) Scan(ctx context.Context, from string, limit int, stale bool, each func(key, value []byte)) error {
+// ScanRange implements system.RangeScanner.
+func (c *routed) ScanRange(ctx context.Context, from, end string, limit int, stale bool, each func(key, value []byte)) error {
 	conn := c.begin()
-	return c.end(conn, scan(ctx, conn.Client, from, limit, stale, each))
+	return c.end(conn, scan(ctx, conn.Client, from, end, limit, stale, each))
 }

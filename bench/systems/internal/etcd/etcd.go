@@ -294,8 +294,12 @@ func (c *client) Get(ctx context.Context, key string, stale bool) ([]byte, error
 }
 
 func (c *client) Scan(ctx context.Context, from string, limit int, stale bool, each func(key, value []byte)) error {
-	r, err := c.read(ctx, from, stale, clientv3.WithRange(clientv3.GetPrefixRangeEnd(c.prefix)),
-		clientv3.WithLimit(int64(limit)))
+	return c.ScanRange(ctx, from, "\xff", limit, stale, each)
+}
+
+// ScanRange spares etcd from counting all later keys, which it does whatever the limit.
+func (c *client) ScanRange(ctx context.Context, from, end string, limit int, stale bool, each func(key, value []byte)) error {
+	r, err := c.read(ctx, from, stale, clientv3.WithRange(c.prefix+end), clientv3.WithLimit(int64(limit)))
 	if err != nil {
 		return err
 	}
