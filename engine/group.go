@@ -15,6 +15,8 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/session"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -53,11 +55,15 @@ func newGroup(n *Node, pc *paxos.Config, sm StateMachine) *Group {
 	g.requests = request.NewTracker(host, l.ClientBytes, b.Requests)
 	g.session = forward.NewSession(sessionHost{runner{n}, g}, 2*l.ClientBytes, b.Calls, &g.requests.Count.Busy)
 	g.snapshots = g.newSnapshots()
+	var observer health.Observer
+	if create := hidden.In(c).NewObserver; create != nil {
+		observer = create()
+	}
 	g.applier = apply.New(apply.Config{
 		Members: pc.Founding(), Alpha: pc.Alpha, Sessions: session.Limits{Sessions: l.Sessions},
 		Requests: g.requests, Snapshots: g.snapshots, Snapshotting: &n.snapshotting, Log: g.log, Latency: g.stages.apply,
 		Version: c.StateMachineVersion, LevelsAbove: n.admission.LevelsAbove, SetUpkeep: g.upkeep.set, Go: g.spawnQuery,
-		Backlog: b.Apply, Cache: b.Cache, VersionMin: c.StateMachineVersionMin,
+		Backlog: b.Apply, Cache: b.Cache, VersionMin: c.StateMachineVersionMin, Timed: n.timeCommands, Observer: observer,
 	}, host, sm)
 	rc := replica.Config{
 		Group: id, Node: c.Node, Join: c.Join, Mode: c.Mode, Tick: c.Tick, Lease: c.Lease, Window: c.Window,

@@ -42,6 +42,7 @@ func (g *Group) metrics(all, reset bool) Metrics {
 	m.Queue, m.Batch, m.WAL = g.stages.queue.read(reset), g.stages.batch.read(reset), g.stages.wal.read(reset)
 	m.Quorum, m.Apply, m.Learn = g.stages.quorum.read(reset), g.stages.apply.read(reset), g.stages.learn.read(reset)
 	m.Activity = g.node.busiest(groups, reset)
+	m.PerCommand = g.node.perCommand.read(reset)
 	m.Tuning = g.tuning()
 	g.node.readMetrics(&m, reset)
 	m.readProcess()

@@ -74,6 +74,8 @@ type Metrics struct {
 	Activity Activity `json:"activity"`
 	Tuning   Tuning   `json:"tuning"`
 
+	PerCommand CommandStages `json:"per_command"`
+
 	Instances *Instances `json:"instances,omitempty"` // nil in multi mode
 	Takeovers *Takeovers `json:"takeovers,omitempty"` // nil in basic mode, which has no leader
 	Leads     bool       `json:"leads,omitempty"`     // this replica believes that it is the leader
@@ -182,7 +184,7 @@ type histogram struct {
 	mu    sync.Mutex
 	h     *hdrhistogram.Histogram // allocated on first use, because it takes 100 KB
 	total totals
-	sum   int64 // of the values in h
+	sum   float64 // of the values in h; an int64 would overflow within weeks
 }
 
 // histogramMax is the largest value recorded, in nanoseconds. Larger values are clamped to it.
@@ -193,8 +195,11 @@ func newHistogram() *histogram {
 }
 
 // Record adds one duration in nanoseconds.
-func (h *histogram) Record(nanos int64) {
-	if h == nil {
+func (h *histogram) Record(nanos int64) { h.recordMany(nanos, 1) }
+
+// recordMany adds a duration n times. The totals count it once.
+func (h *histogram) recordMany(nanos, n int64) {
+	if h == nil || n == 0 {
 		return
 	}
 	nanos = min(max(nanos, 0), histogramMax)
@@ -202,9 +207,9 @@ func (h *histogram) Record(nanos int64) {
 	if h.h == nil {
 		h.h = hdrhistogram.New(1, histogramMax, 3)
 	}
-	err := h.h.RecordValue(nanos)
+	err := h.h.RecordValues(nanos, n)
 	h.total.add(nanos)
-	h.sum += nanos
+	h.sum += float64(nanos) * float64(n)
 	h.mu.Unlock()
 	if err != nil {
 		panic("BUG: engine: histogram: " + err.Error())
@@ -224,7 +229,7 @@ func (h *histogram) read(reset bool) Latency {
 	// The library's Max and Mean each take forty times as long as a quantile, and the writer would wait for them.
 	l := Latency{
 		P50: h.h.ValueAtQuantile(50), P90: h.h.ValueAtQuantile(90), P99: h.h.ValueAtQuantile(99),
-		P999: h.h.ValueAtQuantile(99.9), Max: h.h.ValueAtQuantile(100), Mean: h.sum / h.h.TotalCount(),
+		P999: h.h.ValueAtQuantile(99.9), Max: h.h.ValueAtQuantile(100), Mean: int64(h.sum / float64(h.h.TotalCount())),
 		Count: h.h.TotalCount(),
 	}
 	if reset {

@@ -77,6 +77,7 @@ type Node struct {
 	writing       aligned.Int64 // nanotime at which the current log write began, or 0
 	syncedAt      aligned.Int64 // nanotime at which the last write and sync ended
 	logTimes      logTimes
+	perCommand    commandStages
 	syncNanos     aligned.Int64   // duration of the last write and sync; 0 if the fsync policy doesn't wait for syncs
 	snapshotting  atomic.Int32    // snapshots being written
 	snapshotsSent stdatomic.Int32 // snapshots being sent

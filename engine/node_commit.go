@@ -26,6 +26,19 @@ func (c committer) Synced(nanos int64) {
 	}
 }
 
+func (c committer) Written(records []wire.Record, nanos int64) {
+	if c.n.driver != nil {
+		return
+	}
+	commands := 0
+	for i := range records {
+		if r := &records[i]; r.Kind == wire.KindAccept {
+			commands += wire.TrustedValue(r.Frame).Commands()
+		}
+	}
+	c.n.perCommand.disk.recordMany(nanos, int64(commands))
+}
+
 // waitPause is the delay before a log write is retried after a transient error.
 const waitPause = 20 * time.Millisecond
 

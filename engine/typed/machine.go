@@ -55,6 +55,9 @@ func (a *App[S]) NewStateMachine(wire.GroupID) engine.StateMachine {
 // SetTime implements engine.Clocked.
 func (m *machine[S]) SetTime(now time.Time) { m.now = now }
 
+// CanonicalSnapshots tells the benchmark's audit that it may compare states by their snapshots: the codec sorts maps.
+func (*machine[S]) CanonicalSnapshots() {}
+
 func (m *machine[S]) do(version int, cmd []byte) []byte {
 	m.env = Env{Now: m.now, Version: version}
 	return m.run(m.app.commands, cmd)

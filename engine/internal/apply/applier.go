@@ -22,6 +22,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/internal/base/budget"
 	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
@@ -86,7 +87,7 @@ type Host interface {
 	LearnedUUID(u UUID)
 }
 
-// Config holds the settings and the collaborators of an Applier. All fields are required.
+// Config holds the settings and the collaborators of an Applier. Only Timed and Observer may be nil.
 type Config struct {
 	Members  paxos.Memberships // the initial configuration
 	Alpha    int               // see paxos.Config.Alpha
@@ -109,6 +110,10 @@ type Config struct {
 
 	Log     *slog.Logger
 	Latency interface{ Record(nanos int64) } // time from choosing a slot until its clients are answered
+
+	// Timed gets the time that a batch's commands spent in each stage, if this replica proposed it.
+	Timed    func(commands, batch, quorum, apply int64)
+	Observer health.Observer
 }
 
 // Counters holds an applier's event counts.
@@ -457,6 +462,9 @@ func (a *Applier) slot(it *item) {
 		a.Count.BatchNanos.Add(uint64(commands * (f.Proposed - f.Arrived)))
 		a.Count.QuorumNanos.Add(uint64(commands * (f.Learned - f.Proposed)))
 		a.Count.ApplyNanos.Add(uint64(commands * took))
+		if a.c.Timed != nil {
+			a.c.Timed(commands, f.Proposed-f.Arrived, f.Learned-f.Proposed, took)
+		}
 		request.PutInflight(it.inflight)
 	}
 	if len(a.waiting) > 0 {
@@ -647,6 +655,9 @@ func (a *Applier) flush() {
 	}
 	a.replies.Finish(r.slot)
 	a.hashResults()
+	if o := a.c.Observer; o != nil {
+		o.Applied(r.slot, b, a.replies.Checksum())
+	}
 	if uint32(r.level) > a.shared.level.Load() {
 		a.shared.level.Store(uint32(r.level))
 	}

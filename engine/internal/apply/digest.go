@@ -61,7 +61,10 @@ func (a *Applier) digest(done chan<- health.Digest) {
 		d.Results = fmt.Sprintf("%016x", x.Hash)
 	}
 	digester, exact := a.sm.(api.Digester)
-	if !exact && !a.Hasher() { // nothing suggests that equal states have equal snapshots
+	if o := a.c.Observer; o != nil {
+		d.Results = fmt.Sprintf("%016x", o.Results())
+		_, d.Exact = a.sm.(canonical) // a benchmark's nodes all run one build
+	} else if !exact && !a.Hasher() { // nothing suggests that equal states have equal snapshots
 		done <- d
 		return
 	}
@@ -82,7 +85,8 @@ func (a *Applier) digest(done chan<- health.Digest) {
 		_, err = io.Copy(h, r)
 		return h.Sum(nil), err
 	}, func(sum []byte) {
-		d.Content, d.Exact = fmt.Sprintf("%x", sum), exact
+		d.Content = fmt.Sprintf("%x", sum)
+		d.Exact = d.Exact || exact
 		done <- d
 	})
 }

@@ -231,6 +231,9 @@ const panicLogPause = int64(time.Second)
 // query calls the state machine's Query method. A panic fails only this query, because queries don't modify the state
 // and so cannot corrupt it. If the node crashed instead, the client's retries would take down every node in turn.
 func (a *Applier) query(req []byte) (body []byte, err error) {
+	if req, ok := a.forObserver(req); ok {
+		return a.c.Observer.Query(a.answer[:0], req)
+	}
 	a.enter(callQuery)
 	a.protect(&err, func() {
 		if !a.slow(req) {

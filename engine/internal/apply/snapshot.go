@@ -81,7 +81,8 @@ func (a *Applier) snapshot() {
 		j.Failed(a.applied, fmt.Errorf("StateMachine.Snapshot: %w", err))
 		return
 	}
-	j.Write(a.position(), &frozen{AppendMembers(nil, a.members, a.uuid, a.Version()), a.sessions.View(), view, a.c.Snapshotting})
+	j.Write(a.position(), &frozen{AppendMembers(nil, a.members, a.uuid, a.Version()), a.sessions.View(), a.observed(),
+		view, a.c.Snapshotting})
 }
 
 func (a *Applier) position() snapshotter.Position {
@@ -96,6 +97,7 @@ const SnapshotsAtOnce = 4
 type frozen struct {
 	members  []byte
 	sessions *session.View
+	observed []byte
 	state    api.Snapshot
 	writing  *atomic.Int32 // see Config.Snapshotting
 }
@@ -105,7 +107,11 @@ func (f *frozen) encodeHead(w io.Writer) error {
 	if _, err := w.Write(f.members); err != nil {
 		return err
 	}
-	return f.sessions.Encode(w)
+	if err := f.sessions.Encode(w); err != nil || f.observed == nil {
+		return err
+	}
+	_, err := w.Write(f.observed)
+	return err
 }
 
 func (f *frozen) Encode(w io.Writer) error {
@@ -187,6 +193,11 @@ func (a *Applier) decode(f *snapshot.File, state func(io.Reader) error) error {
 	}
 	a.sessions.Release()
 	a.sessions = sessions
+	if o := a.c.Observer; o != nil {
+		if err := o.Load(src); err != nil {
+			return fmt.Errorf("%s: %w", f.Path, err)
+		}
+	}
 	if err := state(src); err != nil {
 		return fmt.Errorf("engine: the state machine failed to restore %s: %w", f.Path, err)
 	}

@@ -89,7 +89,8 @@ func (a *Applier) LoadCheckpoint(f *snapshot.File, mark string) (paxos.Membershi
 func (a *Applier) commit(wait bool) error {
 	st := a.store
 	if a.applied > st.last.slot && !st.deleted {
-		head := frozen{members: AppendMembers(nil, a.members, a.uuid, a.Version()), sessions: a.sessions.View()}
+		head := frozen{members: AppendMembers(nil, a.members, a.uuid, a.Version()), sessions: a.sessions.View(),
+			observed: a.observed()}
 		mark, ok := a.snapshots.Checkpoint(a.position(), head.encodeHead)
 		if head.sessions.Release(); !ok {
 			return nil

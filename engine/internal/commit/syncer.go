@@ -84,6 +84,8 @@ type Host interface {
 
 	// Synced is called with the duration of each round's write and sync.
 	Synced(nanos int64)
+	// Written is called with the records of each Work, and the time from its submission until they were durable.
+	Written(records []wire.Record, nanos int64)
 	// Recovering reports whether any group of the node is recovering.
 	Recovering() bool
 
@@ -293,6 +295,7 @@ func (s *Syncer) finish() error {
 		if w.Last > 0 {
 			// A group's work is processed in order, so the reported number only increases.
 			w.owner.Durable(w.Last, now-w.Submitted)
+			s.host.Written(w.Records, now-w.Submitted)
 			w.Last = 0
 		}
 		if err := s.mark(w); err != nil {

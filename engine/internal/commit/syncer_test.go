@@ -83,12 +83,13 @@ func (j *journal) Send(to wire.NodeID, f *wire.Buffer) bool {
 	return true
 }
 
-func (j *journal) Now() int64          { return 0 }
-func (j *journal) Synced(int64)        {}
-func (j *journal) Recovering() bool    { return j.recovering }
-func (j *journal) Wait(err error) bool { j.note("wait: %v", err); return true }
-func (j *journal) Resumed()            {}
-func (j *journal) Fail(err error)      { j.failed <- err }
+func (j *journal) Now() int64                 { return 0 }
+func (*journal) Written([]wire.Record, int64) {}
+func (j *journal) Synced(int64)               {}
+func (j *journal) Recovering() bool           { return j.recovering }
+func (j *journal) Wait(err error) bool        { j.note("wait: %v", err); return true }
+func (j *journal) Resumed()                   {}
+func (j *journal) Fail(err error)             { j.failed <- err }
 
 // group is a fake Owner.
 type group struct {

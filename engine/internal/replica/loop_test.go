@@ -106,6 +106,7 @@ type disk struct {
 func (disk) Append([]wire.Record) (wire.LSN, error)  { return 0, nil }
 func (disk) Sync() (wire.LSN, error)                 { return 0, nil }
 func (disk) Now() int64                              { return 1 }
+func (disk) Written([]wire.Record, int64)            {}
 func (disk) Synced(int64)                            {}
 func (disk) Send(_ wire.NodeID, f *wire.Buffer) bool { f.Release(); return true }
 func (disk) Resumed()                                {}

@@ -13,7 +13,7 @@ const DigestOp = "digest "
 type Digest struct {
 	Slot    wire.Slot `json:"slot"`
 	Hash    string    `json:"hash,omitempty"`    // the running hash; see engine.Hasher
-	Results string    `json:"results,omitempty"` // the hash of the results, if the state machine is no Hasher
+	Results string    `json:"results,omitempty"` // the hash of the results, if the state machine is no Hasher or has an Observer
 	Content string    `json:"content,omitempty"` // a hash of everything that a snapshot would hold
 	Exact   bool      `json:"exact,omitempty"`   // equal states always have equal Content; see engine.Digester
 }

@@ -63,13 +63,15 @@ type Repair struct {
 	Files string `json:"files"` // a pattern for the shell
 }
 
-// Command is what "paxbench serve" adds to its node's reports. Both functions may be nil.
+// Command is what "paxbench serve" adds to its node's reports. The functions may be nil.
 type Command struct {
 	Settings      func() map[string]string
 	Waiting       func() error // why the node has not asked to be added yet
 	StartsAlone   bool         // the node has joined, but would bootstrap a cluster on an empty directory
 	AutoBootstrap bool         // the node has found no cluster at --join-via, and this start bootstraps one
 	Start         Start
+
+	NewObserver func() Observer // set only in a benchmark's node, which does not run serve
 }
 
 // Memory is the use of a node's memory budget.

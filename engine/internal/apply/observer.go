@@ -1,0 +1,26 @@
+package apply
+
+import (
+	"bytes"
+
+	"github.com/paxbench/paxbench/internal/adminapi/health"
+)
+
+// canonical is a state machine whose snapshots of equal states have equal bytes, if one build wrote them.
+type canonical interface{ CanonicalSnapshots() }
+
+// observed returns the observer's section of a snapshot, which is empty without an observer.
+func (a *Applier) observed() []byte {
+	if a.c.Observer == nil {
+		return nil
+	}
+	return a.c.Observer.Save()
+}
+
+// forObserver returns req without its prefix, if it is a query for the observer.
+func (a *Applier) forObserver(req []byte) ([]byte, bool) {
+	if a.c.Observer == nil {
+		return nil, false
+	}
+	return bytes.CutPrefix(req, []byte(health.ObserverPrefix))
+}
