@@ -18,15 +18,16 @@ const kernelThread = 0x200000
 
 // Usage is a snapshot of CPU usage since boot, on the cores that this process may run on.
 type Usage struct {
-	at        time.Time
-	cores     int
-	busy      time.Duration // CPU time of all processes
-	idle      time.Duration
-	stolen    time.Duration
-	own       time.Duration // CPU time of this process and its descendants, including exited ones
-	found     bool          // whether this process appears in /proc, which may belong to another PID namespace
-	kernel    time.Duration // CPU time of kernel threads, mostly disk I/O on behalf of processes
-	throttled time.Duration
+	at         time.Time
+	cores      int
+	busy       time.Duration // CPU time of all processes
+	soft, hard time.Duration // CPU time of interrupts
+	idle       time.Duration
+	stolen     time.Duration
+	own        time.Duration // CPU time of this process and its descendants, including exited ones
+	found      bool          // whether this process appears in /proc, which may belong to another PID namespace
+	kernel     time.Duration // CPU time of kernel threads, mostly disk I/O on behalf of processes
+	throttled  time.Duration
 }
 
 // Span breaks down the CPU time between two Usage snapshots. Times are summed over the cores.
@@ -66,6 +67,11 @@ func (u Usage) Since(from Usage) Span {
 		Length: u.at.Sub(from.at), Cores: u.cores, Idle: u.idle - from.idle, Stolen: u.stolen - from.stolen,
 		Throttled: u.throttled - from.throttled, Busy: u.busy - from.busy,
 	}
+	// A kernel that does not time hard interrupts charges soft ones, such as those of loopback traffic, to the running
+	// process. They must then count as busy time too, or subtracting the run's own time would hide as much of the others'.
+	if u.hard == from.hard {
+		s.Busy += u.soft - from.soft
+	}
 	if u.found && from.found {
 		s.Own = u.own - from.own
 		s.Others = max(s.Busy-s.Own-(u.kernel-from.kernel), 0)
@@ -88,6 +94,8 @@ func (u *Usage) addCores(cores map[int64]procfs.CPUStat, usable func(core int) b
 		if usable == nil || usable(int(core)) {
 			u.cores++
 			u.busy += seconds(c.User + c.Nice + c.System)
+			u.soft += seconds(c.SoftIRQ)
+			u.hard += seconds(c.IRQ)
 			u.idle += seconds(c.Idle + c.Iowait)
 			u.stolen += seconds(c.Steal)
 		}

@@ -54,3 +54,15 @@ func TestOwnProcesses(t *testing.T) {
 		t.Errorf("own CPU time grew by %s, but a child used %s", own, used)
 	}
 }
+
+// TestSoftInterrupts checks that the run's own traffic neither hides other programs nor counts as one.
+func TestSoftInterrupts(t *testing.T) {
+	for name, u := range map[string]Usage{
+		"charged to the processes": {busy: 10, soft: 2, own: 9, found: true},
+		"timed apart":              {busy: 10, soft: 2, hard: 1, own: 7, found: true},
+	} {
+		if got := u.Since(Usage{found: true}).Others; got != 3 {
+			t.Errorf("%s: got %d, want 3", name, got)
+		}
+	}
+}
