@@ -187,12 +187,12 @@ func (l *Ledger) auditKeys(groups int, rows iter.Seq2[wire.GroupID, kv.Row]) *Fi
 	f := l.findings()
 	seen := make([]bool, len(l.keys))
 	for group, row := range rows {
-		key, ok := ParseKey(row.Key)
+		key, ok := l.keyspace.parse(row.Key)
 		if !ok || uint64(key) >= uint64(len(l.keys)) {
 			f.Foreign++
 			continue
 		}
-		if want := groupOf(key, groups); group != want {
+		if want := l.keyspace.groupOf(key, groups); group != want {
 			f.Wrong++
 			f.note("key %d is in group %d but belongs to group %d", key, group, want)
 			continue
@@ -217,15 +217,24 @@ func (l *Ledger) auditKeys(groups int, rows iter.Seq2[wire.GroupID, kv.Row]) *Fi
 func (l *Ledger) auditKey(f *Findings, groups int, key uint32, row *kv.Row) {
 	e, open, base := &l.keys[key], l.open[key], l.base[key]
 	acked, slot := uint64(e.acked), e.place>>16
+	var slack uint64 // how far a compaction during the run may have raised base
+	if base == 0 && l.absent != nil {
+		if !row.Present && acked == 0 {
+			return
+		}
+		lowest, highest := l.absent(key)
+		base = lowest
+		slack = highest - lowest
+	}
 	if row.Version < base+acked {
-		f.Lost += base + acked - row.Version
+		f.Lost += min(base+acked-row.Version, l.base[key]+acked) // a new key had no earlier writes to lose
 		f.note("key %d: %d writes were acknowledged, but only %d were executed", key, acked,
 			max(row.Version, base)-base)
 		return
 	}
 	extra := row.Version - base - acked
-	if extra > uint64(len(open)) && l.overflow == 0 {
-		f.Duplicated += extra - uint64(len(open))
+	if extra > uint64(len(open))+slack && l.overflow == 0 {
+		f.Duplicated += extra - uint64(len(open)) - slack
 		f.note("key %d: %d writes were acknowledged and %d have an unknown outcome, but %d were executed", key, acked,
 			len(open), row.Version-base)
 		return

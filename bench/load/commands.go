@@ -13,6 +13,7 @@ type commands struct {
 	reads  float64
 	rng    *rand.PCG
 	keys   sampler
+	names  keyspace
 	// The client uses only its share of the keys 0 to keyCount-1. See Part.
 	part     Part
 	keyCount uint32
@@ -44,7 +45,7 @@ func newCommands(c *Config, client int) commands {
 	return commands{
 		client: client, numbers: numbers, sm: c.SM, values: &c.Values, reads: c.Reads, rng: rng,
 		keys: newSampler(c.Dist, c.Keys, rng), readsInLog: c.ReadMode == ReadLog,
-		part: c.Part, keyCount: uint32(c.Keys),
+		names: c.keyspace(), part: c.Part, keyCount: uint32(c.Keys),
 	}
 }
 
@@ -66,17 +67,17 @@ func (g *commands) next() bool {
 	}
 	g.key = g.part.ownKey(g.keys.next(), g.keyCount)
 	if len(g.numbers) > 1 {
-		g.group = int(groupOf(g.key, len(g.numbers))) - 1
+		g.group = int(g.names.groupOf(g.key, len(g.numbers))) - 1
 	}
 	g.read = g.reads > 0 && float(g.rng.Uint64()) < g.reads
 	if g.read {
 		g.inLog = g.readsInLog
-		g.bytes = appendRead(g.bytes[:0], g.key, g.inLog)
+		g.bytes = g.names.appendRead(g.bytes[:0], g.key, g.inLog)
 		return true
 	}
 	g.inLog = true
 	g.number()
-	g.bytes = appendWrite(g.bytes[:0], g.key, g.values, g.stamp)
+	g.bytes = g.names.appendWrite(g.bytes[:0], g.key, g.values, g.stamp)
 	return true
 }
 

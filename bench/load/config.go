@@ -64,6 +64,9 @@ type Config struct {
 	SM       SM
 	API      API
 
+	// KeyPrefix precedes the name of each key; KV only.
+	KeyPrefix string `json:",omitempty"`
+
 	// Workload, if set, supplies the operations instead of Values, Keys, Dist and Reads. SM must be Null, because the
 	// ledger can only count its commands. Run calls only its Next and Check.
 	Workload *workload.Workload `json:"-"`
@@ -224,6 +227,7 @@ func (c Config) Validate() error {
 	check(c.Duration >= 0, "duration", c.Duration, "want a duration such as 10s")
 	check(c.Keys >= 1 && c.Keys <= KeysMax, "keys", c.Keys,
 		"want 1 to %d: the record of acknowledged writes takes memory per key", KeysMax)
+	check(len(c.KeyPrefix)+KeySize <= keyBytesMax, "", c.KeyPrefix, "KeyPrefix has at most %d bytes", keyBytesMax-KeySize)
 	check(c.Reads >= 0 && c.Reads <= 1, "reads", c.Reads, "want a share from 0 (writes only) to 1 (reads only)")
 	check(c.Reads == 0 || c.SM == KV, "reads", c.Reads,
 		"the null state machine has nothing to read: add --sm kv or leave out --reads")

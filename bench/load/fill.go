@@ -27,15 +27,15 @@ func Fill(ctx context.Context, c Config, targets []Target, exists func(key uint3
 	if c.SM != KV || len(targets) != max(c.Groups, 1) {
 		return nil, errors.New("load: Fill needs a KV load and one target per group")
 	}
-	f := filler{ledger: NewLedger(KV, c.Values, c.Keys), completed: make(chan *fillBlock, fillBlocks)}
+	f := filler{ledger: c.newLedger(), completed: make(chan *fillBlock, fillBlocks)}
 	open := make([]*fillBlock, len(targets))
 	var cmd []byte
 	for key := range uint32(c.Keys) {
 		if exists != nil && exists(key) {
 			continue
 		}
-		group := groupOf(key, len(targets)) - 1
-		cmd = appendWrite(cmd[:0], key, &c.Values, fillStamp(key))
+		group := c.keyspace().groupOf(key, len(targets)) - 1
+		cmd = c.keyspace().appendWrite(cmd[:0], key, &c.Values, fillStamp(key))
 		if b := open[group]; b != nil {
 			if b.add(key, cmd) {
 				continue
@@ -129,6 +129,12 @@ func (b *fillBlock) Complete(r *Reply) {
 	b.place = uint64(r.Slot)<<16 | uint64(r.Index)&0xffff
 	if r.Outcome != Done {
 		b.err = fmt.Errorf("load: %d writes were not acknowledged: %w", len(b.keys), r.Err)
+	}
+	for result, ok := r.Results.Next(); ok; result, ok = r.Results.Next() {
+		if overQuota(result) {
+			b.err = errors.New("load: the store has reached its quota; use fewer --keys or a smaller --value-size")
+			break
+		}
 	}
 	b.completed <- b
 }

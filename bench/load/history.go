@@ -1,6 +1,8 @@
 package load
 
 import (
+	"slices"
+
 	"github.com/paxbench/paxbench/engine/history"
 	"github.com/paxbench/paxbench/engine/kv"
 )
@@ -91,6 +93,9 @@ func (g *commands) op(at int) history.Op {
 func (s *historyRecorder) record(f *submission) {
 	if s == nil || f.outcome == Failed || f.query && (f.outcome != Done || !f.hasResults) {
 		return
+	}
+	if f.refused > 0 {
+		f.ops = slices.DeleteFunc(f.ops, func(o history.Op) bool { return o.Status == kv.StatusQuota })
 	}
 	c := &s.call
 	s.begin(f)

@@ -77,7 +77,8 @@ func (r *Result) Assess(l Limits) (reasons []reason.Reason, notes []string) {
 	}
 	if r.Refused > 0 {
 		reasons = append(reasons, reason.NotExecuted.New(
-			"the state machine did not execute %d acknowledged commands: the load does not match --sm", r.Refused))
+			"the state machine did not execute %d acknowledged commands: the store is at its quota, or the load "+
+				"does not match --sm", r.Refused))
 	}
 	if len(r.Ledger.faults) > 0 {
 		reasons = append(reasons, reason.ClientContract.New("the client library violated its contract: %s",

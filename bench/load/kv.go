@@ -1,37 +1,62 @@
 package load
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"iter"
+	"slices"
 
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/wire"
 )
 
+// keyspace names the keys of a load. Its value is Config.KeyPrefix.
+type keyspace string
+
+// keyBytesMax bounds a key with its prefix, so that it fits a buffer on the stack and its length takes one byte.
+const keyBytesMax = 48
+
+func (c *Config) keyspace() keyspace { return keyspace(c.KeyPrefix) }
+
+func (k keyspace) name(buffer *[keyBytesMax]byte, key uint32) []byte {
+	if k == "" {
+		return AppendKey(buffer[:0], key)
+	}
+	return AppendKey(append(buffer[:0], k...), key)
+}
+
+// parse is the inverse of name.
+func (k keyspace) parse(name []byte) (key uint32, ok bool) {
+	if rest, ok := bytes.CutPrefix(name, []byte(k)); ok {
+		return ParseKey(rest)
+	}
+	return 0, false
+}
+
 // groupOf returns the group that a key belongs to.
-func groupOf(key uint32, groups int) wire.GroupID {
-	var name [KeySize]byte
-	return kv.GroupOf(AppendKey(name[:0], key), groups)
+func (k keyspace) groupOf(key uint32, groups int) wire.GroupID {
+	var buffer [keyBytesMax]byte
+	return kv.GroupOf(k.name(&buffer, key), groups)
 }
 
 // appendWrite appends a put command that writes the value for stamp s to key.
-func appendWrite(dst []byte, key uint32, v *Values, s Stamp) []byte {
-	var name [KeySize]byte
-	dst = kv.AppendPut(dst, AppendKey(name[:0], key), nil)
+func (k keyspace) appendWrite(dst []byte, key uint32, v *Values, s Stamp) []byte {
+	var buffer [keyBytesMax]byte
+	dst = kv.AppendPut(dst, k.name(&buffer, key), nil)
 	return v.Append(dst, s) // a put's value is the rest of the command
 }
 
 // writtenValue returns the value in a command built by appendWrite.
-func writtenValue(cmd []byte) []byte { return cmd[2+KeySize:] }
+func writtenValue(cmd []byte) []byte { return cmd[2+int(cmd[1]):] }
 
 // appendRead appends a read of key: a log command if inLog is true, and a query otherwise.
-func appendRead(dst []byte, key uint32, inLog bool) []byte {
-	var name [KeySize]byte
+func (k keyspace) appendRead(dst []byte, key uint32, inLog bool) []byte {
+	var buffer [keyBytesMax]byte
 	if inLog {
-		return kv.AppendGet(dst, AppendKey(name[:0], key))
+		return kv.AppendGet(dst, k.name(&buffer, key))
 	}
-	return kv.AppendQueryGet(dst, AppendKey(name[:0], key))
+	return kv.AppendQueryGet(dst, k.name(&buffer, key))
 }
 
 // results inspects the results in reply r, and stores those for the history's sampled keys in f.ops. It also counts the
@@ -57,6 +82,7 @@ func (f *submission) results(r *Reply, measured uint32) (refused int, hasResults
 		}
 		if !expected(result) {
 			refused++
+			f.noteOverQuota(at, result)
 		}
 		if len(ops) > 0 && ops[0].At == at && ops[0].Take(result) {
 			ops = ops[1:]
@@ -71,6 +97,15 @@ func (f *submission) results(r *Reply, measured uint32) (refused int, hasResults
 			return refused, len(ops) == 0
 		}
 		one(at, result)
+	}
+}
+
+func overQuota(result []byte) bool { return len(result) > 0 && kv.Status(result[0]) == kv.StatusQuota }
+
+// noteOverQuota keeps the write at position at out of the ledger, if the store's quota refused it.
+func (f *submission) noteOverQuota(at uint32, result []byte) {
+	if reads, isRead := slices.BinarySearch(f.readAt, at); overQuota(result) && !isRead {
+		f.keys[int(at)-reads] = noKey
 	}
 }
 

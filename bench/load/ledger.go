@@ -38,6 +38,8 @@ type Ledger struct {
 	Rejections []string
 
 	keyCount int // the length of keys before any insert
+	keyspace keyspace
+	absent   func(key uint32) (lowest, highest uint64) // see BaselineAbsent; may be nil
 
 	sessions map[sessionID]*sessionAccount // used only for Null
 	keys     []keyAccount                  // used only for KV
@@ -107,6 +109,12 @@ func NewLedger(sm SM, values Values, keys int) *Ledger {
 	return l
 }
 
+func (c *Config) newLedger() *Ledger {
+	l := NewLedger(c.SM, c.Values, c.Keys)
+	l.keyspace = c.keyspace()
+	return l
+}
+
 // grow makes space for n keys.
 func (l *Ledger) grow(n int) {
 	for len(l.keys) < n {
@@ -127,6 +135,12 @@ func (l *Ledger) Baseline(key uint32, version uint64) {
 		l.base = make(map[uint32]uint64)
 	}
 	l.base[key] = version
+}
+
+// BaselineAbsent gives the range of versions from which a key without a Baseline may have started. Use it if the store
+// has deleted keys, or was ever compacted: a new key then starts above the highest purged version.
+func (l *Ledger) BaselineAbsent(versions func(key uint32) (lowest, highest uint64)) {
+	l.absent = versions
 }
 
 // record adds the outcome of a submission of log commands.
@@ -219,6 +233,11 @@ func (l *Ledger) openSession(id sessionID, r seqRange) {
 
 func (l *Ledger) ackKeys(place uint64, stamp Stamp, keys []uint32) {
 	for i, k := range keys {
+		if k == noKey { // see noteOverQuota
+			l.Acked--
+			l.Failed++
+			continue
+		}
 		l.grow(int(k) + 1)
 		e := &l.keys[k]
 		e.acked++

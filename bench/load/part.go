@@ -368,7 +368,7 @@ func unpackLedger(text []byte, c *Config) (*Ledger, error) {
 	if err := gob.NewDecoder(bytes.NewReader(text)).Decode(&p); err != nil {
 		return nil, fmt.Errorf("load: ledger of a generator: %w", err)
 	}
-	l := NewLedger(c.SM, c.Values, c.Keys)
+	l := c.newLedger()
 	l.Written = p.Written
 	l.reject(p.Rejected, p.Rejections...)
 	l.Acked, l.Failed, l.Unknown, l.Untold, l.overflow, l.openSum, l.faults = p.Acked, p.Failed, p.Unknown, p.Untold,

@@ -120,7 +120,7 @@ func newRun(c *Config, targets []Target) *run {
 		blockSize: c.blockSize(), blockLimit: c.blockLimit(), minRefill: c.minRefill(),
 		answersFit: max(wire.AnswersBytes/(c.Values.Sizes.Max()+32), 1),
 		readsFit:   max(wire.BlockBytesMax/(c.Values.Sizes.Max()+32), 1),
-		timeline:   newTimeline(c.Warmup + c.Settle + length + c.Drain), ledger: NewLedger(c.SM, c.Values, c.Keys),
+		timeline:   newTimeline(c.Warmup + c.Settle + length + c.Drain), ledger: c.newLedger(),
 		aborted: make(chan struct{}), over: make(chan struct{}), sum: newPhaseStats(),
 		streams: newStreams(c), heatmap: newHeatmap(c), classes: Classes{}, workload: c.newWorkload(),
 	}

@@ -110,16 +110,16 @@ func (y *ycsb) next(c *workload.Client, op *workload.Op) {
 		op.Name = y.read
 	}
 	key := y.pick(c, op.Name)
-	op.Group = groupOf(key, c.Groups)
+	op.Group = y.config.keyspace().groupOf(key, c.Groups)
 	op.Tag = uint64(key)
 	switch op.Name {
 	case ycsbScan:
-		setScan(op, key, 1+c.Rand.IntN(ycsbScanMax))
+		y.setScan(op, key, 1+c.Rand.IntN(ycsbScanMax))
 	case ycsbRead, ycsbModify:
 		op.Read = true
-		op.Request = appendRead(op.Request, key, false)
+		op.Request = y.config.keyspace().appendRead(op.Request, key, false)
 	default:
-		setPut(op)
+		y.setPut(op)
 	}
 }
 
@@ -147,18 +147,18 @@ func (y *ycsb) pick(c *workload.Client, name string) uint32 {
 	return y.config.Part.ownKey(uint32(mix(rank+1)%keys), uint32(keys))
 }
 
-func setPut(op *workload.Op) {
-	var name [KeySize]byte
+func (y *ycsb) setPut(op *workload.Op) {
+	var buffer [keyBytesMax]byte
 	op.Read = false
-	op.Request = kv.AppendPut(op.Request[:0], AppendKey(name[:0], uint32(op.Tag)), nil)
+	op.Request = kv.AppendPut(op.Request[:0], y.config.keyspace().name(&buffer, uint32(op.Tag)), nil)
 }
 
-func setScan(op *workload.Op, from uint32, records int) {
-	var buffer [KeySize]byte
-	name := AppendKey(buffer[:0], from)
+func (y *ycsb) setScan(op *workload.Op, from uint32, records int) {
+	var buffer [keyBytesMax]byte
+	name := y.config.keyspace().name(&buffer, from)
 	op.Read = true
 	op.Tag = uint64(records)<<32 | uint64(from)
-	op.Request = kv.AppendQueryLive(op.Request[:0], name[:1], name, records, 0)
+	op.Request = kv.AppendQueryLive(op.Request[:0], name[:len(y.config.KeyPrefix)+1], name, records, 0)
 }
 
 // check continues the operations that have several steps. The audit and the history check the gets and the puts.
@@ -167,7 +167,7 @@ func (y *ycsb) check(op *workload.Op, result []byte) error {
 	case op.Name == ycsbScan:
 		return y.checkScan(op, result)
 	case op.Name == ycsbModify && op.Read:
-		setPut(op)
+		y.setPut(op)
 		op.Again = true
 	case op.Name == ycsbInsert && y.readsLatest():
 		y.mu.Lock()
@@ -189,7 +189,7 @@ func (y *ycsb) checkScan(op *workload.Op, result []byte) error {
 	next, left := uint32(op.Tag), int(op.Tag>>32)-len(page.Rows)
 	required := func() bool { return next < uint32(y.config.Keys) && y.config.ReadMode != ReadStale }
 	for _, row := range page.Rows {
-		key, ours := ParseKey(row.Key)
+		key, ours := y.config.keyspace().parse(row.Key)
 		if !ours { // a running cluster may hold other keys
 			continue
 		}
@@ -202,7 +202,7 @@ func (y *ycsb) checkScan(op *workload.Op, result []byte) error {
 	case left < 0:
 		return fmt.Errorf("the scan returned %d records too many", -left)
 	case left > 0 && page.More:
-		setScan(op, next, left)
+		y.setScan(op, next, left)
 		op.Again = true
 	case left > 0 && required():
 		return fmt.Errorf("the scan ended before key %d", next)

@@ -113,7 +113,7 @@ func TestWorkloadContinues(t *testing.T) {
 // TestWorkloadMistake checks that a mistake in Check is an error, and not a safety violation of the cluster.
 func TestWorkloadMistake(t *testing.T) {
 	c := Config{SM: Null, Clients: 1, Inflight: 1, Ops: 10, Workload: &workload.Workload{
-		Next:  func(_ *workload.Client, op *workload.Op) { setPut(op) },
+		Next:  func(_ *workload.Client, op *workload.Op) { op.Request = kv.AppendPut(op.Request, []byte("k"), nil) },
 		Check: func(op *workload.Op, _ []byte) error { op.Again = true; return nil },
 	}}
 	if _, err := Run(t.Context(), c, []Target{&storeTarget{store: kv.New()}}); !errors.Is(err, workload.ErrInvalidOp) {
