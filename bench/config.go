@@ -89,6 +89,10 @@ type Config struct {
 	ClusterID uint64
 	// If Load.Groups is not 0, the remote cluster must have exactly that many groups.
 
+	// CleanUp puts the load's keys in a remote cluster under a new prefix, and removes them afterwards. Other systems
+	// always get that.
+	CleanUp bool
+
 	// TLS names the client certificate for the remote cluster, in the form that certs.Beside takes. If it is empty,
 	// connections are not encrypted.
 	TLS string
@@ -155,6 +159,9 @@ func DefaultConfig() Config {
 
 // foreign reports whether the system under test is not this engine.
 func (c *Config) foreign() bool { return c.System != "" && c.System != Own }
+
+// cleansUp reports whether CleanUp applies.
+func (c *Config) cleansUp() bool { return c.CleanUp && c.Cluster == Remote && !c.foreign() }
 
 // leader returns the node that is to lead, or 0.
 func (c *Config) leader() int {

@@ -75,6 +75,8 @@ func TestSettingsAreNamed(t *testing.T) {
 			case field.Name == "StateMachine":
 				v.SetString("null")
 				c.Load.SM = load.Null
+			case v.Kind() == reflect.Bool:
+				v.SetBool(true)
 			case v.CanInt():
 				v.SetInt(2*v.Int() + 2)
 				c.Load.Groups = c.Engine.Groups

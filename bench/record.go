@@ -53,6 +53,9 @@ func (c *Config) recorded(r *result.Config) {
 	}
 	if c.Cluster == Remote {
 		r.Extra["targets"] = strings.Join(c.Targets, ",")
+		if c.cleansUp() {
+			r.Extra["clean_up"] = "true"
+		}
 		if c.TLS != "" {
 			r.Extra["encrypt"] = "true"
 		}

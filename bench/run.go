@@ -57,7 +57,7 @@ func (c Config) subject() (*runner.Config, runner.Subject) {
 		Config: rc, Engine: c.Engine, Procs: c.Procs, Fill: c.Fill, Targets: c.Targets, ClusterID: c.ClusterID,
 		TLS: c.TLS, Encrypt: c.Encrypt, History: c.History, NodeBinary: c.NodeBinary, ProfileDir: c.ProfileDir,
 		Unwritten: c.unwritten, Hooks: c.hooks, ServeBinary: c.ServeBinary, FillBytes: c.fillBytesMax(),
-		Workload: c.workloadProgram(), Leader: c.leader(),
+		Workload: c.workloadProgram(), Leader: c.leader(), CleanUp: c.cleansUp(),
 	}
 	rc.Record = func(r *result.Config) {
 		c.Nodes, c.Load, c.Engine = rc.Nodes, rc.Load, oc.Engine // a running cluster reveals these

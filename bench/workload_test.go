@@ -13,6 +13,8 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/engine/typed"
+	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/workload"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -30,6 +32,9 @@ func serveWorkload() {
 		}})
 	}
 	fmt.Println()
+	if strings.HasPrefix(name, "typed") {
+		custom.Serve(typedWorkload(name == "typed, diverging"))
+	}
 	// Every result is "open" once a command of version 1 has opened the group.
 	custom.Serve(workload.Workload{
 		Configure: func(c *engine.Config) {
@@ -93,6 +98,58 @@ func TestWorkload(t *testing.T) {
 		}
 		if name == "versioned" && (r.Workload.Version != 1 || len(r.Streams) != 4 || r.Classes[0].Response.Count != 200) {
 			t.Errorf("%+v, %+v, %+v", r.Workload, r.Streams, r.Classes)
+		}
+	}
+}
+
+// typedWorkload needs its migration, and overrides flags. If it diverges, its results still agree.
+func typedWorkload(diverges bool) workload.Workload {
+	type state struct{ Stock, Process int }
+	app := typed.New[state]().Migrate(1, func(s *state, _ typed.Env) { s.Stock = 7 })
+	look := typed.NewCommand(app, "look", func(s *state, _ typed.Env, _ int) (int, error) {
+		if diverges {
+			s.Process = os.Getpid()
+		}
+		return s.Stock, nil
+	})
+	return workload.Workload{
+		Configure: func(c *engine.Config) {
+			c.NewStateMachine = app.NewStateMachine
+			c.StateMachineVersion = 1
+			c.ElectionTicks = 50
+			c.SnapshotBytes = 1 << 10 // so that the audit's counts must survive a snapshot
+			if c.Node == 2 {
+				c.Fsync, _ = wal.ParsePolicy("never")
+			}
+		},
+		Next: func(_ *workload.Client, op *workload.Op) { op.Request, _ = look.Append(op.Request, 0) },
+		Check: func(_ *workload.Op, result []byte) error {
+			if n, err := look.Decode(result); n != 7 {
+				return fmt.Errorf("got %d, %v", n, err)
+			}
+			return nil
+		},
+	}
+}
+
+// TestTypedWorkload checks that the audit leaves a state machine its optional methods and compares its states, and that
+// the record has the nodes' settings.
+func TestTypedWorkload(t *testing.T) {
+	for name, verdict := range map[string]string{"typed": result.OK, "typed, diverging": result.Violated} {
+		t.Setenv("TEST_WORKLOAD", name)
+		c := quick(t)
+		c.Workload, c.Nodes = cluster.SelfBinary, 2
+		c.Engine.Fsync = "always"
+		c.Load.Warmup, c.Load.Duration, c.Load.Ops = 0, 0, 1000
+		r, err := Run(t.Context(), c)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if s := r.Safety; s.Verdict != verdict || s.Rejected+s.Lost > 0 || len(s.NotChecked) != 1 {
+			t.Errorf("%s: %+v", name, s)
+		}
+		if r.System.Durable || r.Config.Fsync != "never" || r.Config.Extra["election_timeout"] != "500ms" {
+			t.Errorf("%s: %+v, %+v", name, r.System, r.Config)
 		}
 	}
 }

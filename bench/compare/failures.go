@@ -90,7 +90,7 @@ func (all attempts) failedOps(threshold float64, sliced bool) string {
 			t[side].runs++
 			if n > 0 {
 				t[side].bad++
-				if !r.Validity.Busy && len(r.Faults) == 0 {
+				if !r.Validity.Busy && !r.Injected() {
 					t[side].certain++
 				}
 			}

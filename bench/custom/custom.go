@@ -2,8 +2,8 @@
 // program that calls Serve, and pass it to paxbench as --workload. Build both from the same version of this module.
 //
 // If the benchmark starts the nodes with your state machine, the audit checks that every acknowledged command reached it
-// exactly once on every replica, and that all replicas returned the same results, also after restarts and snapshots. If
-// the state machine implements engine.Hasher, the audit compares that hash too. The report says what was not checked.
+// exactly once on every replica, and that all replicas returned the same results, also after restarts and snapshots. It
+// also compares their states, by their snapshots and by engine.Hasher. The report says what was not checked.
 package custom
 
 import (
@@ -24,7 +24,10 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/launch"
 	"github.com/paxbench/paxbench/bench/internal/own"
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/workload"
+	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -89,10 +92,10 @@ func serve(c launch.ProgramNode, configure func(*engine.Config)) error {
 		stop <- nil
 	}()
 	node, err := nodeconfig.Open(c.NodeConfig, slog.Default(), func(config *engine.Config) {
+		given := *config
 		configure(config)
-		if create := config.NewStateMachine; create != nil {
-			config.NewStateMachine = func(g wire.GroupID) engine.StateMachine { return audit(create(g)) }
-		}
+		settings := nodeconfig.Effective(c.Settings, &given, config)
+		hidden.In(config).NewObserver = func() health.Observer { return &observer{settings: &settings, counts: kv.NewNull()} }
 	})
 	if err != nil {
 		return err

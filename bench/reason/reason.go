@@ -50,6 +50,7 @@ const (
 	AuditIncomplete    Code = "audit_incomplete"
 	StalledBeforeFault Code = "stalled_before_fault"
 	Inconsistent       Code = "inconsistent"
+	NearQuota          Code = "near_quota"
 	Other              Code = "other"
 )
 

@@ -34,7 +34,8 @@ const (
 	LimitFault         = "fault"
 	LimitMemory        = "memory"
 	LimitSnapshot      = "snapshot"
-	LimitRate          = "rate" // an open loop that keeps nothing busy
+	LimitFollower      = "follower" // a node fell ever further behind
+	LimitRate          = "rate"     // an open loop that keeps nothing busy
 	LimitUnclear       = "unclear"
 )
 
@@ -43,10 +44,11 @@ const (
 	stolenDelays = 0.02 // share of stolen CPU time that explains a late generator
 )
 
-// Explain sets r.Bottleneck from the figures in r, and adds the likely cause to the reason for a late generator. Call
+// Explain sets r.Bottleneck and r.Tail from the figures in r, and adds the likely cause to the reason for a late generator. Call
 // it once, when the rest of r is complete.
 func (r *Result) Explain() {
 	r.addReadSteps()
+	r.Tail = r.diagnosis().tail()
 	r.Bottleneck = r.bottleneck()
 	if i := slices.Index(r.Validity.Codes, reason.GeneratorLate); i >= 0 {
 		if slices.ContainsFunc(r.Validity.Codes, func(c reason.Code) bool { return c != reason.GeneratorLate && c.ByMachine() }) {
@@ -69,7 +71,7 @@ func (r *Result) bottleneck() Bottleneck {
 			unclear("no link or CPU was saturated, and the stages of an operation were not measured"))
 	}
 	stage := d.largest(func(string) bool { return true })
-	b := cmp.Or(d.fault(), d.alsoBatch(stage.Name, d.cause(stage.Name)))
+	b := cmp.Or(d.fault(), d.withFollower(d.withTail(d.alsoBatch(stage.Name, d.cause(stage.Name)))))
 	b.Kind = d.kind
 	b.Stage = stage.Name
 	b.Group = int(d.at.Group)
@@ -101,9 +103,9 @@ func shareOf[T int64 | uint64 | float64](part, whole T) string {
 	return wholePercent(min(float64(part)/float64(max(whole, 1)), 1))
 }
 
-// cores converts CPU time during the measurement to a number of cores.
+// cores converts CPU time during the measurement and the drain to a number of cores.
 func (r *Result) cores(nanos int64) float64 {
-	return float64(nanos) / float64(max(r.Throughput.Window, 1))
+	return float64(nanos) / float64(max(r.nodeSpan(), 1))
 }
 
 // ownMachine advises how to give the load generator a machine of its own. Other hosts cannot reach nodes that the run

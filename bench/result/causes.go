@@ -18,8 +18,9 @@ type diagnosis struct {
 	c      *Config
 	kind   string // "write" or "read"
 	stages Breakdown
-	node   int             // the node at which requests spent the most time
-	at     engine.Activity // that node's
+	node   int                  // the node at which requests spent the most time
+	at     engine.Activity      // that node's
+	times  engine.CommandStages // that node's
 }
 
 func (r *Result) diagnosis() *diagnosis {
@@ -30,6 +31,7 @@ func (r *Result) diagnosis() *diagnosis {
 	for _, n := range r.Nodes {
 		if n.Activity.Requests > d.at.Requests {
 			d.node, d.at = n.Node, n.Activity
+			d.times = n.PerCommand
 		}
 	}
 	return d
@@ -105,8 +107,12 @@ func (d *diagnosis) fault() Bottleneck {
 	if len(d.r.Faults) > 1 {
 		subject = "the faults, above all " + name + ","
 	}
-	return limit(LimitFault, "leave out --fault to find the limit of a healthy cluster", "%s caused %s of all waiting",
-		subject, shareOf(added, all))
+	advice := "leave out --fault to find the limit of a healthy cluster"
+	if !d.r.Injected() {
+		subject = strings.Replace(subject, "the fault ", "the ", 1)
+		advice = "the load did not inject that fault, so see the nodes' logs unless you did"
+	}
+	return limit(LimitFault, advice, "%s caused %s of all waiting", subject, shareOf(added, all))
 }
 
 func (d *diagnosis) client() Bottleneck {
@@ -230,16 +236,21 @@ func (d *diagnosis) alsoBatch(stage string, b Bottleneck) Bottleneck {
 // largeWrite is the size from which the time for a write to the log can depend on its bytes.
 const largeWrite = 256 << 10
 
+// quorumNode returns the slowest node of the fastest quorum. It sorts nodes, which must not be empty.
+func (d *diagnosis) quorumNode(nodes []Node, took func(Node) uint64) Node {
+	slices.SortFunc(nodes, func(a, b Node) int { return cmp.Compare(took(a), took(b)) })
+	quorum := len(nodes)/2 + 1
+	_, _ = fmt.Sscanf(d.c.Extra["quorum"], "p1=%d,p2=%d", new(int), &quorum) // any other text means a majority
+	return nodes[min(max(quorum, 1), len(nodes))-1]
+}
+
 func (d *diagnosis) disk() Bottleneck {
 	each := func(n Node) uint64 { return n.Activity.Log / n.Activity.LogWrites }
 	nodes := slices.DeleteFunc(slices.Clone(d.r.Nodes), func(n Node) bool { return n.Activity.LogWrites == 0 })
 	if len(nodes) == 0 {
 		return d.scheduling()
 	}
-	slices.SortFunc(nodes, func(a, b Node) int { return cmp.Compare(each(a), each(b)) })
-	quorum := len(nodes)/2 + 1
-	_, _ = fmt.Sscanf(d.c.Extra["quorum"], "p1=%d,p2=%d", new(int), &quorum) // any other text means a majority
-	n := nodes[min(max(quorum, 1), len(nodes))-1]                            // the slowest disk of the fastest quorum
+	n := d.quorumNode(nodes, each)
 	a := n.Activity
 	measured := fmt.Sprintf("node %d's log was busy %s of the time, taking %s for each write of %s", n.Node,
 		shareOf(a.Log, a.Elapsed), Duration(int64(each(n))), Bytes(float64(a.LogBytes/a.LogWrites)))
@@ -389,7 +400,7 @@ func (d *diagnosis) scheduling() Bottleneck {
 		return cores
 	case d.r.Validity.Busy:
 		return limit(LimitNodeCPU, "stop them, or use a quieter machine", "other programs took %.2f of %d cores",
-			d.r.cores(d.r.Env.OthersNanos+d.r.Env.StealNanos), d.r.Env.Cores)
+			min(d.r.cores(d.r.Env.OthersNanos+d.r.Env.StealNanos), float64(d.r.Env.Cores)), d.r.Env.Cores)
 	case slices.Contains(d.r.Validity.Codes, reason.GeneratorCPU):
 		return d.generator()
 	case !remote && d.r.cpuInUse() >= saturated:

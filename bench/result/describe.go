@@ -86,6 +86,12 @@ func (r *Result) data() string {
 	if c.ValueRatio > 0 && c.ValueRatio < 1 {
 		parts[0] += fmt.Sprintf(", compressible to %g", c.ValueRatio)
 	}
+	if s := r.Store; s != nil && s.FoundValueBytes > 0 && strconv.Itoa(s.FoundValueBytes) != c.ValueSize {
+		if c.Reads == 1 && s.Filled == 0 {
+			parts = nil // the load wrote no value
+		}
+		parts = append(parts, fmt.Sprintf("stored values of about %s bytes", Count(float64(s.FoundValueBytes))))
+	}
 	if name := c.Extra["workload"]; name != "" {
 		parts = slices.Insert(parts, 0, name)
 	}
@@ -408,6 +414,16 @@ func (f *Fault) recovery(nanos int64) string {
 
 var faultHead = []string{"injected at", "repaired at", "outage", "unavailable", "longest gap", "95% of rate after",
 	"unavailable after repair"}
+
+// faultColumns returns the head of the table of faults.
+func (r *Result) faultColumns() []string {
+	head := append([]string{""}, faultHead...)
+	if !r.Injected() {
+		head[1] = "began at"
+		head[2] = "ended at"
+	}
+	return head
+}
 
 // faultNotes returns one line for each fault that has notes or a known leader before and after.
 func (r *Result) faultNotes() (lines []string) {

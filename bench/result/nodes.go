@@ -30,6 +30,8 @@ type Node struct {
 	// Activity describes the node's group in which requests spent the most time. After a restart, it covers one of the
 	// node's processes. It is zero for other systems, older builds and old records.
 	Activity engine.Activity `json:"activity,omitzero"`
+	// PerCommand covers the time since the node's last restart. It is zero for other systems, older builds and old records.
+	PerCommand engine.CommandStages `json:"per_command_ns,omitzero"`
 	// Samples holds periodic readings, which show whether memory and disk use stay bounded.
 	Samples []NodeSample `json:"samples,omitempty"`
 }

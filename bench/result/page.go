@@ -46,6 +46,9 @@ func (r *Result) Page() *table.Page {
 	r.Say(p)
 	if i := slices.IndexFunc(p.Lines, func(l table.Line) bool { return l.Name == "VALIDITY" }); r.Bottleneck.Text != "" {
 		p.Lines = slices.Insert(p.Lines, i, table.Line{Name: "LIMIT", Text: r.Bottleneck.Text})
+		if r.Tail.Text != "" {
+			p.Lines = slices.Insert(p.Lines, i+1, table.Line{Name: "TAIL", Text: r.Tail.Text})
+		}
 	}
 	for _, n := range r.Validity.Notes {
 		if !r.Voided {
@@ -115,11 +118,15 @@ func (r *Result) Say(to any) {
 func (r *Result) Parts() []table.Part {
 	var p table.Page
 	if r = r.Shown(); r.Voided {
-		faults := table.Table{Head: append([]string{""}, faultHead[:2]...)}
+		faults := table.Table{Head: r.faultColumns()[:3]}
 		for i := range r.Faults {
 			faults.Add(r.faultRow(&r.Faults[i])[:3]...)
 		}
-		p.Add("FAULTS", "injected during the run", faults)
+		how := "injected"
+		if !r.Injected() {
+			how = Observed
+		}
+		p.Add("FAULTS", how+" during the run", faults)
 		return p.Parts
 	}
 	p.Parts = append(p.Parts, table.Part{Name: "THROUGHPUT", Text: r.throughput()})
@@ -192,7 +199,7 @@ func (r *Result) latencies(p *table.Page) {
 // faults adds the tables that show the effects of each fault. Lost writes cannot be attributed to one fault, because
 // the audit runs only at the end. The "lost" column is therefore 0 if the audit passed and "-" otherwise.
 func (r *Result) faults(p *table.Page) {
-	did := table.Table{Head: append([]string{""}, faultHead...)}
+	did := table.Table{Head: r.faultColumns()}
 	cost := table.Table{Head: []string{"", "95% of rate after repair", "failed", "unknown", "lost", "extra latency",
 		"failed during it"}}
 	lost := map[bool]string{true: "0", false: "-"}[r.Safety.Verdict == OK]

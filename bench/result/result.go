@@ -62,6 +62,8 @@ type Result struct {
 	// ReadBreakdown has no batch and no disk, unless the reads went through the log.
 	ReadBreakdown Breakdown  `json:"read_latency_ns,omitzero"`
 	Bottleneck    Bottleneck `json:"bottleneck,omitzero"`
+	// Tail names what the slowest operations waited for. It is zero unless p99 is at least ten times p50.
+	Tail Bottleneck `json:"tail,omitzero"`
 	// ClientRoundTrip is the mean round trip that the network added between placed clients and the nodes that served them.
 	ClientRoundTrip int64 `json:"client_round_trip_ns,omitempty"`
 	// GeneratorCores is the load generator's CPU time in cores. It is 0 if the generator ran on other hosts or in the
@@ -306,7 +308,16 @@ type (
 // Never is the value of a time in a Fault if the event did not happen during the run.
 const Never = -1
 
-// Fault describes an injected fault and its effects. Durations are in nanoseconds. Everything that happens until the
+// Observed is the Kind of a fault that a running cluster suffered. Its Target is "downtime" if its Nodes did not answer,
+// and "stall" if only the acknowledgements ceased.
+const Observed = "observed"
+
+// Injected reports whether the run injected a fault.
+func (r *Result) Injected() bool {
+	return slices.ContainsFunc(r.Faults, func(f Fault) bool { return f.Kind != Observed })
+}
+
+// Fault describes a fault and its effects. Durations are in nanoseconds. Everything that happens until the
 // next fault, or until the end of the measurement, is attributed to this fault.
 type Fault struct {
 	Kind   string `json:"kind"`
@@ -429,6 +440,7 @@ func (r *Result) Shown() *Result {
 	v.Throughput, v.Latency, v.Stages, v.Cost = Throughput{Window: r.Throughput.Window}, Latencies{}, Stages{}, Cost{}
 	v.Intervals, v.SLOs, v.Nodes, v.Histograms, v.Figures = []Interval{}, nil, nil, nil, nil
 	v.Store, v.Link, v.Breakdown, v.Bottleneck = nil, nil, Breakdown{}, Bottleneck{}
+	v.Tail = Bottleneck{}
 	v.Streams = nil
 	v.Classes = nil
 	v.ReadBreakdown = Breakdown{}

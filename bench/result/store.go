@@ -8,6 +8,9 @@ type Store struct {
 	// achieve that. Safety.Acked includes those writes, and no other figure does.
 	Full   bool   `json:"full"`
 	Filled uint64 `json:"filled"`
+	// FoundValueBytes is the mean size of some values that a running cluster already had under the keys of a load that
+	// reads. It is 0 if there were none.
+	FoundValueBytes int `json:"found_value_bytes,omitempty"`
 
 	// These fields count the operations of Latencies.Response by whether their key existed.
 	Hits    uint64 `json:"hits"`    // reads that found a value

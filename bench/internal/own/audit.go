@@ -15,6 +15,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
@@ -27,6 +28,9 @@ type verdict struct {
 	log      logAudit         // result of comparing the logs on disk
 	unread   []result.Unread  // members of a remote cluster that could not be read back
 
+	states     [][]replicaState // of a workload, by group, before the restart
+	uncompared string           // which comparison of a workload's states could not be made, and why
+
 	read     bool // every replica was read back
 	complete bool // the nodes were restarted from disk and read back again
 	// apart is the reason why a local cluster could not be read back in full, in which case its logs were not compared.
@@ -37,7 +41,7 @@ type verdict struct {
 // Audit verifies the history and reads back the acknowledged writes.
 func (r *Subject) Audit(ctx context.Context, loaded *load.Result) error {
 	r.loaded = loaded
-	for key, version := range r.base {
+	for key, version := range r.base.live {
 		loaded.Ledger.Baseline(key, version)
 	}
 	if len(r.config.Faults) > 0 && r.collector != nil {
@@ -87,6 +91,7 @@ func (r *Subject) checkOwn(ctx context.Context) error {
 		return err
 	}
 	r.verdict.diverged, r.verdict.read = divergedGroups(r.final), true
+	r.compareStates(ctx)
 	if err := r.stopNodes(); err != nil {
 		return err
 	}
@@ -166,6 +171,7 @@ func (r *Subject) auditDisks(ctx context.Context) error {
 			r.verdict.diverged = append(r.verdict.diverged, inGroup(g, len(all), why))
 		}
 	}
+	r.compareStates(ctx)
 	return r.stopNodes()
 }
 
@@ -258,7 +264,7 @@ func (r *Subject) auditState(ctx context.Context, i int, tally *runner.Tally) (f
 	err = r.scan(ctx, r.nodes.Addrs[i], func(query func(wire.GroupID, []byte) ([]byte, error)) (err error) {
 		f, err = r.loaded.Ledger.AuditGroups(max(r.nodes.Groups, 1), func(g wire.GroupID, req []byte) ([]byte, error) {
 			if r.program != nil {
-				req = append([]byte(AuditPrefix), req...)
+				req = append([]byte(health.ObserverPrefix), req...)
 			}
 			answer, err := query(g, req)
 			if hook := r.config.Hooks.Query; hook != nil {

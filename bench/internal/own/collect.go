@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/internal/host"
+	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/internal/base/await"
@@ -132,6 +133,7 @@ func (c *collector) begin(ctx context.Context) {
 	}
 	c.each(ctx, lastLimit, true, func(t *track, m *engine.Metrics) {
 		m.Activity = engine.Activity{} // it covers the time before the window
+		m.PerCommand = engine.CommandStages{}
 		t.base = *m
 		t.last = *m
 		t.seen = true
@@ -217,6 +219,7 @@ func (t *track) add(m *engine.Metrics, since time.Duration) {
 		t.earlier = t.activity()
 		if t.seen {
 			t.restarts++
+			t.downtime.restarted = true
 		}
 		t.base, t.seen = engine.Metrics{}, true
 	}
@@ -244,10 +247,12 @@ type spent struct {
 	counts           // summed over all nodes
 	ops       uint64 // operations acknowledged meanwhile
 	stages    result.Stages
-	served    []uint64      // each node's number of commands proposed and queries answered
-	tuning    engine.Tuning // of the node that led the longest
-	procs     int           // that node's GOMAXPROCS
-	logTimes  []int64       // each node's mean time to write and sync its log
+	served    []uint64        // each node's number of commands proposed and queries answered
+	tuning    engine.Tuning   // of the node that led the longest
+	procs     int             // that node's GOMAXPROCS
+	tunings   []engine.Tuning // of each of nodes
+	periods   []runner.Downtime
+	logTimes  []int64 // the mean time that a command waited for each node's log
 	nodes     []result.Node
 	downtimes []string // which nodes were unresponsive, and when
 }
@@ -262,12 +267,14 @@ func (c *collector) end(ctx context.Context) spent {
 		if words := t.downtime.words(); words != "" {
 			s.downtimes = append(s.downtimes, c.name(i)+" did not answer "+words)
 		}
+		s.periods = append(s.periods, t.downtime.periods(int(c.id(i)))...)
 		if !t.seen {
 			continue // the node never answered; zeros would wrongly suggest that it was idle
 		}
 		if t.last.WAL.Count > 0 {
-			s.logTimes = append(s.logTimes, t.last.WAL.Mean)
+			s.logTimes = append(s.logTimes, cmp.Or(t.last.PerCommand.Disk.Mean, t.last.WAL.Mean)) // older builds have only WAL
 		}
+		s.tunings = append(s.tunings, t.last.Tuning)
 		n := t.total()
 		s.served[i] = n.timed + n.queries
 		s.nodes = append(s.nodes, t.node(int(c.id(i)), n))
@@ -318,6 +325,7 @@ func (t *track) node(id int, n counts) result.Node {
 		WALBytes: n.walBytes, Elections: n.elections, Handovers: n.handovers,
 		Learn: result.Latency(t.last.Learn), Snapshots: n.snapshots, SnapInstalls: n.installs, GCCount: n.gc,
 		HeapBytesMax: t.heapMax, DiskBytesMax: t.diskMax, Samples: thin, Activity: t.activity(),
+		PerCommand: t.last.PerCommand,
 	}
 }
 

@@ -24,7 +24,7 @@ const GenerateCommand = "generate"
 // Connect reads the keys' initial versions, fills the store and opens the load's sessions.
 func (r *Subject) Connect(ctx context.Context) (_ runner.Clients, err error) {
 	c := r.config
-	if r.base, err = r.baseline(ctx); err != nil {
+	if err = r.prepareStore(ctx); err != nil {
 		return nil, err
 	}
 	if c.Generators > 1 || r.program != nil || !r.site.Load[0].Direct() {
@@ -130,7 +130,13 @@ func (r *Subject) Run(ctx context.Context, l load.Config) (*load.Result, error) 
 	if r.generators != nil {
 		driver = r.generators
 	}
+	l.KeyPrefix = r.config.Load.KeyPrefix
+	ctx, release := r.guarded(ctx)
 	loaded, err := driver.Run(ctx, l)
+	release()
+	if r.config.Sliced { // a slice has no place for the reason, and no further one may follow
+		err = cmp.Or(r.guard.tripped, err)
+	}
 	if r.ran = err == nil; r.ran {
 		err = r.filled.addTo(loaded.Ledger)
 	}

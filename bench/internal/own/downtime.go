@@ -3,10 +3,13 @@ package own
 import (
 	"errors"
 	"fmt"
+	"math"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
 
+	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -18,7 +21,9 @@ type downtime struct {
 	missed int   // number of consecutive failed readings
 	since  time.Duration
 	silent bool
-	past   []string // descriptions of the periods that have ended
+	past   []runner.Downtime // the periods that have ended
+
+	restarted bool // the most recent reading came from a new process
 }
 
 // silentAfter is the number of consecutive failed readings after which a node counts as unresponsive. A busy node may
@@ -30,12 +35,15 @@ func (s *downtime) begin(at time.Duration) { s.silent, s.since = true, at }
 // record processes a reading and reports whether the node became unresponsive or started answering again.
 func (s *downtime) record(at time.Duration) (changed bool) {
 	if s.err == nil {
-		if s.missed = 0; s.silent {
-			s.silent = false
-			s.past = append(s.past, fmt.Sprintf("from %s to %s", tenths(s.since), tenths(at)))
-			return true
+		if s.restarted && !s.silent && s.missed == 0 { // between two readings
+			s.since = at
 		}
-		return false
+		if s.silent || s.restarted {
+			s.past = append(s.past, runner.Downtime{From: s.since, To: at})
+		}
+		changed = s.silent
+		*s = downtime{past: s.past}
+		return changed
 	}
 	if s.missed++; s.missed == 1 && !s.silent {
 		s.since = at
@@ -49,7 +57,14 @@ func (s *downtime) record(at time.Duration) (changed bool) {
 
 // words describes when the node was unresponsive. It returns "" if the node always answered.
 func (s *downtime) words() string {
-	all := s.past
+	var all []string
+	for _, p := range s.past {
+		if p.From == p.To {
+			all = append(all, fmt.Sprintf("during a restart before %s", tenths(p.To)))
+		} else {
+			all = append(all, fmt.Sprintf("from %s to %s", tenths(p.From), tenths(p.To)))
+		}
+	}
 	switch {
 	case s.silent && s.since == 0:
 		return "while it was measured"
@@ -57,6 +72,19 @@ func (s *downtime) words() string {
 		all = append(all, fmt.Sprintf("from %s on", tenths(s.since)))
 	}
 	return strings.Join(all, ", ")
+}
+
+// periods returns the node's downtimes that began during the measurement.
+func (s *downtime) periods(node int) []runner.Downtime {
+	all := slices.Clone(s.past)
+	if s.silent {
+		all = append(all, runner.Downtime{From: s.since, To: math.MaxInt64})
+	}
+	for i := range all {
+		all[i].Node = node
+		all[i].Slack = sampleEvery
+	}
+	return slices.DeleteFunc(all, func(p runner.Downtime) bool { return p.From == 0 })
 }
 
 func tenths(d time.Duration) time.Duration { return d.Round(100 * time.Millisecond) }

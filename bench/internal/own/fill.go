@@ -47,7 +47,7 @@ func (c *Config) storeBytes() float64 {
 // wantsFill reports whether the settings ask for the store to be filled. The caller must still check the size limit.
 func (c *Config) wantsFill() bool {
 	return c.Load.SM == load.KV && c.Fill != FillNever &&
-		(c.Fill == FillAlways || !c.Running || c.Load.Reads > 0 && c.Load.Reads < 1)
+		(c.Fill == FillAlways || !c.Running || c.Load.Reads > 0 && (c.Load.Reads < 1 || c.CleanUp))
 }
 
 func (c *Config) tooLargeToFill() bool { return c.Fill != FillAlways && c.storeBytes() > c.FillBytes }
@@ -56,7 +56,7 @@ func (c *Config) tooLargeToFill() bool { return c.Fill != FillAlways && c.storeB
 // queues the write, which is a few blocks ahead of the acknowledgements.
 func fill(ctx context.Context, nodes admin.Nodes, of *load.Config, existing map[uint32]uint64,
 	tally *runner.Tally) (filled, error) {
-	l := load.Config{Clients: 1, Groups: of.Groups, Keys: of.Keys, Values: of.Values, Seed: of.Seed}
+	l := load.Config{Clients: 1, Groups: of.Groups, Keys: of.Keys, Values: of.Values, Seed: of.Seed, KeyPrefix: of.KeyPrefix}
 	targets, err := dial(ctx, nodes, nil, l)
 	if err != nil {
 		return filled{}, err
@@ -79,7 +79,7 @@ func (r *Subject) fill(ctx context.Context) (err error) {
 	if !c.wantsFill() || c.tooLargeToFill() {
 		return nil
 	}
-	if c.Running {
+	if c.Running && !c.CleanUp {
 		c.Log("filling the store: writing any of the load's %s keys that are missing; they stay in the cluster "+
 			"(--fill never skips this)", result.Count(float64(c.Load.Keys)))
 	}
@@ -87,7 +87,7 @@ func (r *Subject) fill(ctx context.Context) (err error) {
 	defer over()
 	begun := time.Now()
 	if r.cluster == nil || r.site.Load[0].Direct() {
-		r.filled, err = fill(ctx, r.nodes, &c.Load, r.base, tally)
+		r.filled, err = fill(ctx, r.nodes, &c.Load, r.base.live, tally)
 	} else {
 		var keys []uint64
 		if keys, err = ask[uint64](ctx, r.generators, request{Fill: true}, tally); err == nil {
@@ -122,6 +122,7 @@ func (r *Subject) describeStore(out *result.Result) {
 		out.Store = &result.Store{}
 	}
 	out.Store.Full, out.Store.Filled = r.filled.full, r.filled.keys
+	out.Store.FoundValueBytes = r.base.valueBytes
 	if c.Fill != FillNever && !c.wantsFill() && out.Store.Misses > 0 {
 		out.Validity.Notes = append(out.Validity.Notes, fmt.Sprintf(
 			"%s of %s reads found no value, because a read-only load does not fill a running cluster; "+

@@ -35,6 +35,7 @@ type Config struct {
 	Leader      int
 	Fill        string
 	FillBytes   float64 // the largest store that FillAuto fills
+	CleanUp     bool
 	Targets     []string
 	ClusterID   uint64
 	TLS         string
@@ -83,7 +84,9 @@ type Subject struct {
 	credentials string          // client certificate for the generators; see Config.TLS
 	members     []admin.Replica // members of a running cluster, in the order of nodes.Addrs
 
-	base       map[uint32]uint64 // the keys' versions before the load
+	machine    machine // what a running cluster runs
+	base       baseline
+	guard      guard
 	filled     filled
 	program    *program           // nil unless a user's program supplies the workload
 	clients    *clients           // nil if generator processes drive the load
@@ -150,7 +153,7 @@ func (r *Subject) Start(ctx context.Context, site *host.Site) (err error) {
 		return err
 	}
 	c.Log("nodes up: %d; %s", len(r.nodes.Addrs), leadWords(leaders))
-	return nil
+	return r.adoptSettings(waiting)
 }
 
 // engineSyncTime returns SyncTime if the nodes must apply it themselves, and otherwise 0.
@@ -208,6 +211,7 @@ func (r *Subject) Close(good bool) error {
 		}
 	}
 	err := r.disconnect()
+	r.cleanUp()
 	for _, rec := range r.recordings {
 		rec.deliver(r.config)
 		err = errors.Join(err, rec.clean(good))

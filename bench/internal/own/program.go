@@ -32,8 +32,8 @@ import (
 const (
 	ProgramClient = "client"
 	greeting      = "paxbench workload 1: "
-	// AuditPrefix marks the queries that are for the audit, and not for the user's state machine.
-	AuditPrefix = "\x00paxbench audit\x00"
+	// SettingsQuery asks a node's health.Observer for the nodeconfig.Settings that it runs with.
+	SettingsQuery = "settings"
 )
 
 var programArgs = []string{launch.ProgramCommand, ProgramClient}
@@ -44,8 +44,9 @@ type program struct {
 	Checks          bool
 	Groups, Version int // see engine.Config
 
-	path    string
-	inForce int // the lowest version of any group when the load began
+	path      string
+	overrides []string // the settings that Configure changed, as flags
+	inForce   int      // the lowest version of any group when the load began
 }
 
 // ServeWorkload is the main function of a generator process for w.
@@ -224,6 +225,9 @@ func (r *Subject) describeProgram(out *result.Result) {
 	out.Workload = &result.Workload{Name: filepath.Base(p.path), Version: p.inForce}
 	if r.unaudited() {
 		s.NotChecked = append(s.NotChecked, "lost and duplicated writes, because these nodes keep no record of them for the audit")
+	}
+	if why := r.verdict.uncompared; why != "" {
+		s.NotChecked = append(s.NotChecked, why)
 	}
 	if !p.Checks {
 		s.NotChecked = append(s.NotChecked, "whether the results were right, because the workload has no Check")

@@ -57,7 +57,9 @@ func (r *Subject) readBack(ctx context.Context) error {
 	}
 	wait.Wait()
 	over()
-	v.diverged = append(v.diverged, divergedGroups(r.settledStatuses(ctx, why))...)
+	statuses := r.settledStatuses(ctx, why)
+	v.diverged = append(v.diverged, divergedGroups(statuses)...)
+	v.uncompared = uncomparedHashes(statuses)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -80,7 +82,7 @@ func (r *Subject) last(ctx context.Context) ([]wire.Slot, error) {
 	defer r.config.Waiting(func() string { return "the nodes to report their last applied slot" })()
 	for begun := time.Now(); ; {
 		r.refreshMembers(ctx)
-		if points, err := r.readPoints(ctx); err == nil {
+		if points, err := r.readPoints(ctx); err == nil && r.allowForCompaction(ctx, points) == nil {
 			last := make([]wire.Slot, len(points))
 			for g, p := range points {
 				last[g] = p.Slot

@@ -204,22 +204,61 @@ func (r *Subject) checkCompatible(ctx context.Context, leader string) error {
 	defer n.Close()
 	ctx, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
-	if r.program != nil && l.ReadMode == load.ReadLease {
-		return r.checkLease(ctx, n)
-	} else if r.program != nil {
-		return nil
-	}
-	_, _, err = n.Query(ctx, kv.AppendQueryGet(nil, nil), wire.QueryStale)
-	switch machine := map[bool]load.SM{true: load.KV, false: load.Null}[err == nil]; {
-	case err != nil && !errors.Is(err, client.ErrInvalid):
+	if r.machine, err = identify(ctx, n); err != nil {
 		return fmt.Errorf("bench: %w", err)
-	case machine != l.SM:
-		return fmt.Errorf("bench: --sm %s: the nodes of this cluster run the %s state machine; use --sm %s, "+
-			"or --workload for one of your own", l.SM, machine, machine)
-	case ByLease(&r.config.Load):
+	}
+	switch {
+	case r.program != nil && l.ReadMode == load.ReadLease:
+		return r.checkLease(ctx, n)
+	case r.program != nil:
+	case r.machine == usersMachine:
+		return errors.New("bench: the nodes of this cluster run a state machine of your own, and no command was sent to " +
+			"it; give --workload with a program that makes its commands (see docs/benchmark/workloads.md)")
+	case string(r.machine) != l.SM.String():
+		return fmt.Errorf("bench: --sm %s: the nodes of this cluster run the %s state machine; use --sm %[2]s", l.SM, r.machine)
+	case ByLease(l):
 		return r.checkLease(ctx, n)
 	}
 	return nil
+}
+
+// machine is a kind of state machine. The built-in ones have the names of --sm.
+type machine string
+
+const (
+	kvMachine    machine = "kv"
+	nullMachine  machine = "null"
+	usersMachine machine = "other"
+)
+
+// identify finds out by queries which state machine a node runs. A user's may answer or reject any query, so only
+// well-formed answers, together with the rejection of a malformed query, show a built-in one.
+func identify(ctx context.Context, n *client.Node) (_ machine, failed error) {
+	ask := func(req []byte) (answer []byte, rejected bool) {
+		answer, _, err := n.Query(ctx, req, wire.QueryStale)
+		if err == nil {
+			return answer, false
+		}
+		if !errors.Is(err, client.ErrInvalid) {
+			failed = err
+		}
+		return nil, true
+	}
+	answer, _ := ask(kv.AppendQueryDigest(nil))
+	if _, err := kv.DecodeDigest(answer); err != nil {
+		return usersMachine, failed
+	}
+	if _, rejected := ask(append(kv.AppendQueryDigest(nil), 0)); !rejected {
+		return usersMachine, failed
+	}
+	answer, _ = ask(kv.AppendQueryScan(nil, 0, 1, false))
+	if _, err := kv.DecodeScanPage(answer); err != nil {
+		return usersMachine, failed
+	}
+	if _, rejected := ask(kv.AppendQueryGet(nil, nil)); rejected {
+		return nullMachine, failed
+	}
+	return kvMachine, failed
 }
 
 // checkLease returns an error unless the leader holds a lease. Without one, every lease read would fall back to a
@@ -245,78 +284,6 @@ func (r *Subject) checkLease(ctx context.Context, n *client.Node) error {
 		}
 	}
 	return errors.New("bench: --read-mode lease: the leader holds no lease; start the nodes with --lease, or use quorum, log or stale")
-}
-
-// baseline returns the versions that the load's keys have before the load starts. It reads them from a node that has
-// every acknowledged write.
-func (r *Subject) baseline(ctx context.Context) (base map[uint32]uint64, err error) {
-	if r.cluster != nil || r.config.Load.SM != load.KV {
-		return nil, nil
-	}
-	over := r.config.Waiting(func() string { return "the current versions of the load's keys" })
-	defer over()
-	for begun := time.Now(); ; {
-		points, err := r.readPoints(ctx)
-		if err == nil {
-			if base, err = r.versions(ctx, points); err == nil {
-				return base, nil
-			}
-		}
-		if time.Since(begun) > electLimit {
-			return nil, fmt.Errorf("bench: before the load: %w", err)
-		}
-		if err := await.Sleep(ctx, remotePause); err != nil {
-			return nil, err
-		}
-	}
-}
-
-// versions reads the versions of the load's keys. It reads group g from the member in from[g].
-func (r *Subject) versions(ctx context.Context, from []admin.ReadPoint) (map[uint32]uint64, error) {
-	base := map[uint32]uint64{}
-	for _, m := range r.members {
-		if m.Err != nil || !slices.ContainsFunc(from, func(p admin.ReadPoint) bool { return p.By.Addr == m.Addr }) {
-			continue
-		}
-		err := r.scan(ctx, m.Addr, func(query func(wire.GroupID, []byte) ([]byte, error)) error {
-			for g, p := range from {
-				if p.By.Addr != m.Addr {
-					continue
-				}
-				if err := addVersions(base, func(req []byte) ([]byte, error) { return query(wire.GroupID(g+1), req) }); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-		if err != nil {
-			return nil, err
-		}
-	}
-	return base, nil
-}
-
-// addVersions adds the key versions of one group to base.
-func addVersions(base map[uint32]uint64, query func([]byte) ([]byte, error)) error {
-	for from := uint64(0); ; {
-		answer, err := query(kv.AppendQueryScan(nil, from, kv.ScanRowsMax, false))
-		if err != nil {
-			return err
-		}
-		page, err := kv.DecodeScanPage(answer)
-		if err != nil {
-			return err
-		}
-		for row, ok := page.Next(); ok; row, ok = page.Next() {
-			if key, ours := load.ParseKey(row.Key); ours {
-				base[key] = row.Version
-			}
-		}
-		if page.Err() != nil || page.NextRow == 0 {
-			return page.Err()
-		}
-		from = page.NextRow
-	}
 }
 
 // answering returns the addresses of the members that answered.

@@ -11,9 +11,9 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -24,12 +24,8 @@ func (r *Subject) Report(out *result.Result) {
 	out.System, out.Stages = r.describe(), r.spent.stages
 	out.Throughput.Resent, out.Throughput.Busy = r.traffic.Resent, r.traffic.Busy
 	out.Nodes = r.spent.nodes
-	for _, id := range c.Engine.AuxiliaryNodes() {
-		for i := range out.Nodes {
-			if n := &out.Nodes[i]; n.Node == int(id) && r.cluster != nil {
-				n.Auxiliary = true
-			}
-		}
+	for i := range out.Nodes {
+		out.Nodes[i].Auxiliary = r.isAuxiliary(wire.NodeID(out.Nodes[i].Node))
 	}
 	out.ClientRoundTrip = r.clientTrip(out)
 	if c.engineSyncTime() > 0 && (c.Engine.Store != "" || c.NodeBinary != "") {
@@ -41,9 +37,8 @@ func (r *Subject) Report(out *result.Result) {
 	if s := &r.spent; s.answerNanos > 0 {
 		out.SetReadBreakdown(int64(s.confirmNanos/max(s.queries, 1)), int64(s.answerNanos/max(s.queries, 1)))
 	}
-	if c.Running {
-		r.recordTuning(&out.Config)
-	}
+	r.recordSettings(out)
+	r.addShapedTrips(out.Nodes)
 	out.Stale = r.spent.stale
 	if i := r.spent.instances; i != (result.Instances{}) {
 		out.Instances = &i
@@ -56,23 +51,31 @@ func (r *Subject) Report(out *result.Result) {
 	r.assess(out)
 }
 
-// recordTuning records the settings that a running cluster's leader reports. Older builds report none.
-func (r *Subject) recordTuning(c *result.Config) {
-	t := r.spent.tuning
-	if t == (engine.Tuning{}) {
-		return
+func (r *Subject) isAuxiliary(id wire.NodeID) bool {
+	if r.cluster != nil {
+		return slices.Contains(r.config.Engine.AuxiliaryNodes(), id)
 	}
-	c.Window = t.Window
-	c.BatchBytes = t.BatchBytes
-	c.BatchDelay = int64(t.BatchDelay)
-	c.Fsync = t.Fsync
-	c.Procs = r.spent.procs
-	c.Compress = "none"
-	if t.Compress {
-		c.Compress = "s2"
-	}
-	if t.OnDisk {
-		c.Extra["store"] = "disk"
+	return slices.ContainsFunc(r.members, func(m admin.Replica) bool { return m.Node == id && m.Auxiliary })
+}
+
+// addShapedTrips raises each node's round trip to a quorum to the time that the proxies add. A node measures short round
+// trips only as far as its proxy.
+func (r *Subject) addShapedTrips(nodes []result.Node) {
+	c := r.config
+	quorums, _ := paxos.ParseQuorums(c.Engine.Quorums) // "" gives the zero value, a majority
+	for i := range nodes {
+		n := &nodes[i]
+		if !c.Network.Shaped() || n.Activity.Elapsed == 0 {
+			continue
+		}
+		trips := []time.Duration{0}
+		for peer := 1; peer <= c.Nodes; peer++ {
+			if peer != n.Node {
+				trips = append(trips, c.Network.Between(n.Node, peer))
+			}
+		}
+		slices.Sort(trips)
+		n.Activity.RoundTrip = max(n.Activity.RoundTrip, uint64(trips[quorums.Of(c.Nodes).Accept-1]))
 	}
 }
 
@@ -87,11 +90,17 @@ func (r *Subject) describe() *result.System {
 	if t := c.Engine.ElectionTimeout; t > 0 {
 		election = t.String()
 	}
+	state := cmp.Or(c.Engine.Store, "memory")
+	if r.spent.tuning.OnDisk {
+		state = "disk"
+	} else if c.NodeBinary != "" {
+		state = "memory"
+	}
 	s := &result.System{
 		Name: "paxbench", Durable: policy.Mode == wal.Always, Linearizable: c.Load.ReadMode != load.ReadStale,
 		Settings: []string{
 			"fsync: " + cmp.Or(c.Engine.Fsync, "always"),
-			"state: " + cmp.Or(c.Engine.Store, "memory"),
+			"state: " + state,
 			"election timeout: " + election + "; none if the leader's connections close",
 			"client reconnect pause: 2 to 100 ms; a silent node is left after 250 ms",
 		},
@@ -104,6 +113,9 @@ func (r *Subject) describe() *result.System {
 
 // Degraded implements runner.Degraded.
 func (r *Subject) Degraded() bool { return r.cluster == nil && len(r.spent.downtimes) > 0 }
+
+// Downtimes implements runner.Degraded.
+func (r *Subject) Downtimes() []runner.Downtime { return r.spent.periods }
 
 func (r *Subject) safety(out *result.Result) {
 	v := &r.verdict
@@ -144,6 +156,9 @@ func (r *Subject) assess(out *result.Result) {
 		note("leaders: %d elections won in %d ballots; new leaders re-proposed %d slots and filled %d holes with no-ops, in %s per takeover",
 			t.Won, t.Prepared, t.Reproposed, t.Holes,
 			runner.Figure(out, "takeover_ns", time.Duration(t.FillNanos/t.Won)).Round(10*time.Microsecond))
+	}
+	if r.guard.tripped != nil {
+		out.Validity.Add(reason.NearQuota.New("%v", r.guard.tripped))
 	}
 	if r.cluster == nil {
 		for _, s := range r.spent.downtimes {

@@ -56,7 +56,7 @@ func (r *Session) drive(ctx context.Context) (err error) {
 	}
 	l := c.Load
 	l.Abort, l.Progress = draining.Done(), c.Progress
-	l.Heatmap = injector != nil
+	l.Heatmap = injector != nil || c.Running
 	l.Started = func(measuring time.Time) {
 		w.start = measuring
 		wait.Go(func() {

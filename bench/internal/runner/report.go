@@ -16,7 +16,9 @@ import (
 func (r *Session) result() *result.Result {
 	c, w := r.config, &r.window
 	degraded, ok := r.subject.(Degraded)
-	out := result.New(r.loaded, load.Limits{Faults: len(c.Faults) > 0 || ok && degraded.Degraded()})
+	observed := r.observedFaults(r.loaded)
+	out := result.New(r.loaded, load.Limits{Faults: len(c.Faults)+len(observed) > 0 || ok && degraded.Degraded()})
+	out.Faults = observed
 	out.Name, out.Env, out.Limits, out.Cost, out.Hosts = c.Name, r.env, r.limits, w.cost, r.site.Report()
 	out.Link = w.link
 	out.Cost.CPU = math.Round(out.Cost.CPU) // the record format requires whole nanoseconds
@@ -164,7 +166,7 @@ func (r *Session) noteGenerators(out *result.Result) {
 		for _, g := range all {
 			used += g.CPU
 		}
-		out.GeneratorCores = used.Seconds() / seconds
+		out.GeneratorCores = used.Seconds() / max(seconds, (r.window.span.Length-usageAhead).Seconds()) // with the drain
 		Note(out, "generator's CPU time: %.2f cores of %d", out.GeneratorCores, r.env.Cores)
 	}
 	for i, g := range all {

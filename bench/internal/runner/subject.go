@@ -113,6 +113,8 @@ type Checker interface {
 type Degraded interface {
 	// Degraded reports whether a node was unresponsive during the measurement.
 	Degraded() bool
+	// Downtimes returns the periods of that kind which began during the measurement.
+	Downtimes() []Downtime
 }
 
 // CatchUp is a Subject that knows how its nodes caught up after a fault.

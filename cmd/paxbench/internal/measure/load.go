@@ -22,13 +22,14 @@ machine cannot reach those addresses, add ones that it can reach to --targets.
 
 Nodes may be down, hang, crash or come back during the load. load reports the nodes that do not answer, keeps
 measuring as long as there is a leader, and reads back from the replicas that it can reach. The report lists the
-replicas that it could not check.
+replicas that it could not check, and describes each outage as run describes an injected fault.
 
 A load that both reads and writes first fills the store: it writes each of its --keys that is missing, and these keys
 stay in the cluster. --fill never skips this. With --reads 1, load writes nothing unless you give --fill always.
 
 No other client should write the load's keys (k00000000, k00000001, ...) during the run, because the audit would count
-those writes as duplicates.
+those writes as duplicates. On a cluster that holds an application's data, give --clean-up: the load then uses new keys,
+and removes them. It refuses to start, or stops, rather than take the store beyond 70% of its --kv-quota.
 
 With --system, --targets lists the client addresses of that system's nodes, and --cluster-id is not needed. The load
 then uses keys of its own, and removes them afterwards. --system-option sets up TLS and a login: tls-ca, tls-cert,
@@ -38,7 +39,7 @@ tls-key, tls-server-name, user and password-file.`,
   paxbench load --system etcd --targets 127.0.0.1:2379`,
 		Args: cli.NoArgs,
 	}
-	cli.Common(cmd, "targets cluster-id tls rate duration clients value-size reads slo rounds output format")
+	cli.Common(cmd, "targets cluster-id tls clean-up rate duration clients value-size reads slo rounds output format")
 	fs, repeat := cmd.Flags(), &experiment.Repeat{Rounds: 1}
 	cli.Add(fs, loadTable(&c.Config), roundsTable(repeat), historyTable(&c.Config),
 		disturbedTable(&c.output), outputTable(&c.output, "the full record", runFormats))
@@ -68,6 +69,8 @@ func loadTable(c *bench.Config) setting.Table {
 			Usage: "state machine that the nodes were started with"},
 		{Name: "groups", Value: &c.Load.Groups, Range: run.Only("groups")[0].Range,
 			Usage: "fail unless the cluster has this many groups; by default the load uses all groups that it finds"},
+		{Name: "clean-up", Value: &c.CleanUp,
+			Usage: "put the load's keys under a new prefix, and remove them afterwards, as is always done with --system"},
 	}), slices.DeleteFunc(slices.Clone(run), func(s setting.Setting) bool { return s.Section != setting.Load }),
 		run.Only("system system-option load-hosts ssh host-dir slo history-keys profile"))
 }

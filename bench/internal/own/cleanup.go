@@ -1,0 +1,61 @@
+package own
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/paxbench/paxbench/bench/internal/runner"
+	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/engine/kv/kvclient"
+)
+
+// stoppedCleanUp is how long the removal of the keys may take once the user has stopped the run.
+const stoppedCleanUp = 5 * time.Second
+
+// choosePrefix gives the load keys of its own, if they are to be removed afterwards.
+func (r *Subject) choosePrefix(ctx context.Context) error {
+	c := r.config
+	if !c.CleanUp {
+		if c.Load.SM == load.KV && c.writesMax() > 0 {
+			c.Log("the load overwrites the keys from %s up, and leaves them; --clean-up uses new keys, and removes them", c.keyName(0))
+		}
+		return nil
+	}
+	prefix := "paxbench-" + strings.ToLower(rand.Text()[:12]) + "/"
+	if _, err := r.deleteKeys(ctx, prefix); err != nil { // an older cluster cannot
+		return fmt.Errorf("bench: --clean-up: the load could not remove its keys, so it wrote none: %w", err)
+	}
+	c.Load.KeyPrefix = prefix
+	c.Log("the load's keys go under %s, and are removed afterwards", prefix)
+	return nil
+}
+
+// cleanUp removes the keys of choosePrefix. It does not compact the store, because that changes the versions that the
+// application's missing keys have.
+func (r *Subject) cleanUp() {
+	c := r.config
+	if !c.CleanUp || c.Load.KeyPrefix == "" {
+		return
+	}
+	defer c.Waiting(func() string { return "the removal of the load's keys" })()
+	ctx, cancel := runner.AfterStop(context.Background(), c.Stop, stoppedCleanUp)
+	defer cancel()
+	if n, err := r.deleteKeys(ctx, c.Load.KeyPrefix); err != nil {
+		c.Unwritten(fmt.Errorf("the load's keys may remain; remove them with 'paxbench kv delete --prefix %s': %w", c.Load.KeyPrefix, err))
+	} else if n > 0 {
+		c.Log("removed the load's %d keys; their names take space until 'paxbench kv compact'", n)
+	}
+}
+
+func (r *Subject) deleteKeys(ctx context.Context, prefix string) (uint64, error) {
+	store, err := kvclient.Dial(ctx, client.Config{Cluster: r.nodes.Cluster, Addrs: r.clientView().Addrs, TLS: r.nodes.TLS})
+	if err != nil {
+		return 0, err
+	}
+	defer store.Close()
+	return store.DeletePrefix(ctx, prefix)
+}
