@@ -236,7 +236,7 @@ type Config struct {
 	// KeepSlowLeader turns off the comparison of the nodes' speeds. By default, a leader in paxos.ModeMulti transfers its
 	// leadership within a few seconds if its links, disk or CPU have made it much slower than a peer would be, and a
 	// preferred leader gets it back only once it is healthy. Set the field on every node. A leader whose disk or state
-	// machine hangs is replaced regardless.
+	// machine hangs is replaced regardless. Proposals that a slow leader cannot finish in time fail with ErrUnknown.
 	KeepSlowLeader bool
 
 	// Lease is the duration of the leader lease. For this long after a majority has heard from the leader, the leader

@@ -100,7 +100,9 @@ func (r *Replica) onHeartbeat(m *wire.Message, from int) {
 	if !r.learner.hasSpace() {
 		ack.Slot = r.learner.chosen + 1
 	}
-	r.lease.give(m, &ack)
+	if m.Ballot != r.election.resigned { // a new grant would keep the successor waiting
+		r.lease.give(m, &ack)
+	}
 	r.send(m.From, &ack, 0)
 }
 

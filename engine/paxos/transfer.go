@@ -36,7 +36,7 @@ type delayedResign struct {
 	to     nodeSet
 }
 
-// resignDelayTicks is the successor's head start, besides the two round trips of its election. One with an older build
+// resignDelayTicks is the successor's head start, besides the two round trips of its election. An older build
 // begins its election within 2 * HeartbeatTicks. The other nodes infer from the delay that there is a successor, and wait
 // a little longer before starting their own elections.
 const resignDelayTicks = 6
@@ -166,6 +166,10 @@ func (l *leader) handOver(to wire.NodeID, reason string) {
 func (l *leader) advanceHandover() {
 	t := &l.leaderTransfer
 	if !t.degraded || l.inFlight() > 0 && l.now-t.drainSince < uint64(l.c.ElectionTicks) {
+		return
+	}
+	if i := l.index(t.target); i < 0 || !l.alive().has(i) { // the successor has failed meanwhile
+		l.yieldLeadership(t.reason)
 		return
 	}
 	// The successor cannot count on our pre-vote or promise, so the other nodes must know before it asks for theirs.

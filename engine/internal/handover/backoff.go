@@ -16,21 +16,24 @@ type hold struct {
 	left  int // steps for which this node must not hand over
 	moves int // moves since the last one that helped
 	calm  int // steps in a row in which no leader was slow
+	age   int // steps since the last move
 }
 
 func (h *hold) start() {
 	h.left = holdSteps << min(h.moves, holdDoublings)
 	h.moves++
 	h.calm = 0
+	h.age = 0
 }
 
 func (h *hold) step(leaderSlow bool) {
 	h.left = max(h.left-1, 0)
 	h.calm++
+	h.age++
 	if leaderSlow {
 		h.calm = 0
 	}
-	if h.calm >= helpedSteps {
+	if h.calm >= helpedSteps || h.age > 2*holdSteps<<holdDoublings {
 		*h = hold{}
 	}
 }

@@ -20,9 +20,9 @@ const Interval = 200 * time.Millisecond
 
 // Numbers of samples. Noise that hits all nodes alike hardly ever spoils most of one node's samples and spares another's.
 const (
-	window = 15 // are kept
-	most   = 12 // must be slow for a move
-	few    = 3  // make a median, or a suspicion
+	window = 15 // samples that a series keeps
+	most   = 12 // slow samples that cause a move
+	few    = 3  // slow samples that start a trial, and the fewest from which a median is taken
 )
 
 // muchSlower returns the time beyond which a node is much slower than d. A smaller gain is not worth a transfer.
@@ -56,11 +56,12 @@ type Judge struct {
 	now      int64 // when the latest step began
 	peers    []peer
 
-	machine machine
-	commits history
-	own     Report // the fields that are the same for all peers
-	led     int    // steps in a row in which this node has led
-	padded  int    // steps in a row in which it has padded its reports
+	machine  machine
+	commits  history
+	own      Report // the fields that are the same for all peers
+	led      int    // steps in a row in which this node has led
+	padded   int    // steps in a row in which it has padded its reports
+	unpadded int    // steps in a row in which it has not
 
 	trial      trial
 	selfTest   selfTest
@@ -159,7 +160,9 @@ func (j *Judge) Step(s Sample) Verdict {
 		j.trial.step(len(j.faster(few)) > 0, s.Rate)
 	}
 	j.pad()
-	if j.moving == 0 || !s.Leads {
+	groupsLeft := j.quarantine.on && j.own.Slow && len(j.verdict.Successors) > 0
+	repeats := s.Leads && (j.moving > 0 || groupsLeft)
+	if !repeats {
 		j.verdict = j.decide()
 	}
 	return j.verdict
@@ -185,7 +188,10 @@ func (j *Judge) estimate(s *Sample) {
 	for i := range j.peers {
 		p := &j.peers[i]
 		if trip, ok := p.sample(s.Now, j.interval); ok {
-			votes = append(votes, vote{trip + p.last.Disk, max(trip-p.trips.best, 0)})
+			if j.unpadded > window {
+				p.floor = p.trips.rank(0)
+			}
+			votes = append(votes, vote{trip + p.last.Disk, max(trip-max(p.trips.best, p.floor), 0)})
 		}
 	}
 	j.own.Disk = j.machine.disk
@@ -249,6 +255,10 @@ func (j *Judge) pad() {
 	stuck := slices.ContainsFunc(j.peers, func(p peer) bool { return p.stuck })
 	j.own.Padding = max(j.own.Padding, j.selfTest.step(stuck, j.own.Queue))
 	j.own.FastLinks = j.selfTest.passed
+	j.unpadded++
+	if j.own.Padding != 0 {
+		j.unpadded = 0
+	}
 }
 
 // faster returns the healthy peers that outdo this node in at least the given number of its samples. A sample counts only if
@@ -269,7 +279,13 @@ func (j *Judge) faster(samples int) (peers []*peer) {
 }
 
 func (j *Judge) decide() (v Verdict) {
-	peers := slices.DeleteFunc(j.faster(most), func(p *peer) bool { return !j.trial.passed(p) })
+	if j.hold.left > 0 {
+		return v
+	}
+	peers := j.faster(most)
+	if !j.diskBound() { // the peers' disks carry the same load, so they need no trial
+		peers = slices.DeleteFunc(peers, func(p *peer) bool { return !j.trial.passed(p) })
+	}
 	recovered := j.own.Commit <= muchSlower(j.commits.best)
 	if len(peers) == 0 || j.led < most || recovered {
 		return v
@@ -286,12 +302,15 @@ func (j *Judge) decide() (v Verdict) {
 	return v
 }
 
+// diskBound reports whether this node's own disk explains most of its estimates.
+func (j *Judge) diskBound() bool { return j.machine.writes.median() > j.commits.median()/2 }
+
 // cause names the largest part of this node's estimates. A wait for the CPU comes first, since it lengthens the others.
 func (j *Judge) cause() string {
 	switch commit := j.commits.median(); {
 	case j.machine.late.above(commit/3) >= window/3:
 		return "it is short of CPU time"
-	case j.machine.writes.median() > commit/2:
+	case j.diskBound():
 		return "its disk is slow"
 	}
 	return "its links to a quorum are slow"

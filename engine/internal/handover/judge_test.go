@@ -250,6 +250,20 @@ func TestBacklogStaysIfAllLinksAreSlow(t *testing.T) {
 	}
 }
 
+// TestTrialAllowsUsefulMoves covers links that have become longer for good, and a slow disk beside links that are half full.
+func TestTrialAllowsUsefulMoves(t *testing.T) {
+	m := newModel(t, 0, 0, 0)
+	m.nodes[2].place = 20 * ms
+	m.expect(0, time.Minute)
+	m.leader.delay = 100 * ms
+	m.expect(1, 4*time.Second)
+
+	m = newModel(t, 0, 0, 0)
+	m.each = func(n *node) { n.bandwidth = 2 * m.load }
+	m.leader.disk = 100 * ms
+	m.expect(1, 4*time.Second)
+}
+
 // TestGradualDecline checks that a judge does not get used to a disk that gets a little slower each second.
 func TestGradualDecline(t *testing.T) {
 	m := newModel(t, 0, 0, 0)

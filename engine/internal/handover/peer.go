@@ -10,12 +10,13 @@ import (
 type peer struct {
 	id      wire.NodeID
 	heard   bool
-	heardAt int64  // when last arrived
+	heardAt int64  // when the latest report arrived
 	last    Report // only its Stamp remains once the peer has been silent for a window
 
 	measured  bool          // roundTrip is valid
 	roundTrip time.Duration // according to last
 	trips     history       // a sample of the round trip for each step
+	floor     time.Duration // the shortest round trip in the latest window without padding
 	commits   series        // Report.Commit
 	queues    series        // Report.Queue, since the peer began to pad
 
@@ -23,7 +24,7 @@ type peer struct {
 	reconnected bool // Judge.Clogged has named the peer since this node was last fast
 }
 
-// receive takes a report that arrived at time now. since is when this node sent its first one.
+// receive takes a report that arrived at time now. since is when this node started.
 func (p *peer) receive(r Report, now, since int64) {
 	p.heard = true
 	p.heardAt = now
