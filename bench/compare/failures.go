@@ -123,8 +123,14 @@ func (r *Report) conclude(s Sets, all attempts, o Options, sliced bool) {
 	r.checkObjectives(s, o.SLOs)
 	for _, gate := range gates {
 		compared := slices.ContainsFunc(r.Metrics, func(m Metric) bool { return m.Name == gate && m.Tolerance == 0 })
+		short := cutShort(metricNamed(gate), s.B)
 		switch {
-		case compared || r.Verdict != OK:
+		case r.Verdict != OK:
+		case 2*short > len(s.B): // a lower bound can prove a regression, but cannot rule one out
+			r.Verdict, r.Cause = Inconclusive, result.BySetup
+			r.reason("%s is only a lower bound in %d of B's %d runs, because the fault or the run ended first; use a "+
+				"longer --fault and --duration", gate, short, len(s.B))
+		case compared:
 		case slices.Contains(TimeNames(), gate): // another system may report no CPU time
 			r.Notes = append(r.Notes, fmt.Sprintf("%s is not compared, because some runs did not measure it", gate))
 		default:

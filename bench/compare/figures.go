@@ -46,15 +46,18 @@ func direction(m result.Metric) string {
 // measured returns the figure of each run that has it. A time that did not end counts as the length of its run, because
 // leaving it out would pass the worst outages.
 func measured(m result.Metric, runs []*result.Result) (all []float64) {
-	usual := slices.Contains(TimeNames(), m.Name) // the validity of a run covers their samples, and they are never 0
+	usual := slices.Contains(TimeNames(), m.Name) // these are never 0, and a valid run has enough samples for them
 	for _, r := range runs {
-		switch v, ok := m.Of(r); {
-		case !ok, usual && v <= 0, !usual && m.Shortfall(r) > 1:
-		case v >= math.MaxInt64:
-			all = append(all, float64(r.Throughput.Window))
-		default:
-			all = append(all, v)
+		v, ok := m.Of(r)
+		missing := !ok || usual && v <= 0
+		tooFewSamples := !usual && m.Shortfall(r) > 1
+		if missing || tooFewSamples {
+			continue
 		}
+		if v >= math.MaxInt64 {
+			v = float64(r.Throughput.Window)
+		}
+		all = append(all, v)
 	}
 	return all
 }
@@ -76,4 +79,29 @@ func logs(values []float64, zero float64) []float64 {
 		out[i] = math.Log(max(v, zero))
 	}
 	return out
+}
+
+// failoverTimes names the figures that a fault's repair ends, unless the cluster has failed over by then.
+var failoverTimes = []string{"outage", "unavailable", "first_ack", "longest_gap", "recovered", "faults.outage_ns",
+	"faults.unavailable_ns", "faults.longest_gap_ns", "faults.recovered_95pct_ns", "throughput.longest_gap_ns"}
+
+// cutShort returns the number of runs in which a time is only a lower bound, because the run or the fault ended first.
+func cutShort(m result.Metric, runs []*result.Result) (n int) {
+	for _, r := range runs {
+		v, _ := m.Of(r)
+		endedByRepair := slices.Contains(failoverTimes, m.Name) && missedFailover(r)
+		if v >= math.MaxInt64 || endedByRepair {
+			n++
+		}
+	}
+	return n
+}
+
+// missedFailover reports whether an outage lasted until the repair, although a longer fault could have shown a failover.
+// A cluster that lost its majority always waits for the repair, so its outage is complete.
+func missedFailover(r *result.Result) bool {
+	return slices.ContainsFunc(r.Faults, func(f result.Fault) bool {
+		minority := len(f.Nodes) > 0 && 2*len(f.Nodes) < r.Config.Nodes
+		return minority && r.NoFailover(&f)
+	})
 }

@@ -96,12 +96,14 @@ func TestAnyGate(t *testing.T) {
 		{"elections", OK, func(*result.Result) {}},
 		{"elections", Regression, func(r *result.Result) { r.Nodes[0].Elections = 1 }},
 		{"throughput.ops", Regression, func(r *result.Result) { r.Throughput.Ops /= 2 }},
+		{"store.updates", Regression, func(r *result.Result) { r.Store.Updates /= 2 }},
 		{"throughput.ops", OK, func(r *result.Result) { r.Throughput.Ops *= 2 }},
 	} {
 		s := drifting(1, 8, 0)
 		for _, r := range slices.Concat(s.A, s.B) {
 			r.Throughput.Window = 4e9
 			r.Faults = []result.Fault{{Outage: 50e6}}
+			r.Store = &result.Store{Updates: 1000}
 		}
 		for _, r := range s.B {
 			c.changeB(r)
@@ -109,6 +111,37 @@ func TestAnyGate(t *testing.T) {
 		r, err := Recorded(s.A, s.B, false, Options{Threshold: 0.03, Gates: []string{"cpu", c.gate}})
 		if err != nil || r.Verdict != c.want {
 			t.Errorf("%s: got %s %q, %v; want %s", c.gate, r.Verdict, r.Reasons, err, c.want)
+		}
+	}
+}
+
+// TestGateOnOutageCutShort checks that two outages do not pass as equal merely because the same repair ended both.
+func TestGateOnOutageCutShort(t *testing.T) {
+	const failedOver, untilRepair = 300e6, 1050e6
+	for _, c := range []struct {
+		a, b  int64
+		nodes []int
+		want  string
+	}{
+		{untilRepair, untilRepair, []int{1}, Inconclusive},
+		{result.Never, result.Never, []int{1, 2, 3}, Inconclusive},
+		{failedOver, untilRepair, []int{1}, Regression},
+		{untilRepair, failedOver, []int{1}, OK},
+		{untilRepair, untilRepair, []int{1, 2, 3}, OK},
+	} {
+		s := drifting(1, 8, 0)
+		inject := func(runs []*result.Result, outage int64) {
+			for _, r := range runs {
+				r.Config.Nodes = 3
+				r.Throughput.Window = 4e9
+				r.Faults = []result.Fault{{Nodes: c.nodes, At: 1e9, Healed: 2e9, OutageAt: 1e9, Outage: outage}}
+			}
+		}
+		inject(s.A, c.a)
+		inject(s.B, c.b)
+		r, err := Recorded(s.A, s.B, false, Options{Threshold: 0.03, Gates: []string{"outage"}})
+		if err != nil || r.Verdict != c.want {
+			t.Errorf("%+v: got %s %q, %v", c, r.Verdict, r.Reasons, err)
 		}
 	}
 }

@@ -45,7 +45,8 @@ var notFigures = []string{"schema_version", "config", "seed", "latency_ns", "slo
 var fromNodes = regexp.MustCompile(`^(nodes|stale|takeovers|instances|figures\.(lease|takeover|hole|ballots|auxiliary))`)
 
 // moreIsBetter matches the paths of the figures that count useful work. All others are times, costs or failures.
-var moreIsBetter = regexp.MustCompile(`(ops_per_s|ops|_ns\.count|hits|acked|commands|lease_reads|idle_share)$`)
+var moreIsBetter = regexp.MustCompile(
+	`(ops_per_s|ops|_ns\.count|hits|updates|inserts|ended_during|acked|commands|lease_reads|idle_share)$`)
 
 // numbersOf returns a function that reads the numbers at a dotted path in the JSON record, or nil if there are none.
 func numbersOf(path string) func(*Result) []float64 {

@@ -58,7 +58,7 @@ func (u Unit) Format(v float64) string {
 	case u == Size:
 		return Bytes(v)
 	case u == Share && v < 1:
-		return fmt.Sprintf("%.3g%%", 100*min(v, 0.999)) // only 1 is shown as 100%
+		return percent(v)
 	case u == Share:
 		return fmt.Sprintf("%.0f%%", 100*v)
 	case u == PerSecond || v >= 100:
