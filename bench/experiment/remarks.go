@@ -48,9 +48,11 @@ func (all remarks) say(p *table.Page, label string, combinations []Summary) {
 		case !r.varies:
 			p.Say(label, "%s: %s", who, r.text)
 		case len(names) == 1:
-			p.Say(label, "%s, in one round: %s", who, r.text)
+			p.Say(label, "%s: %s (and %d more like it)", who, r.text, len(r.about)-1)
+		case len(r.about) > len(names):
+			p.Say(label, "%s: %s (numbers from %s, and %d more like it)", who, r.text, names[0], len(r.about)-1)
 		default:
-			p.Say(label, "%s: %s (similar for %s)", names[0], r.text, who)
+			p.Say(label, "%s: %s (numbers from %s)", who, r.text, names[0])
 		}
 	}
 }

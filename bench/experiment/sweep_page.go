@@ -64,8 +64,8 @@ func addTables(p *table.Page, all []Summary, withRatios bool) {
 		main.Rows[i] = append(main.Rows[i], all[i].verdict())
 	}
 	legend := ""
-	if slices.ContainsFunc(all, func(s Summary) bool { return s.Disturbed > 0 }) {
-		legend = "the machine disturbed the figures with *"
+	if slices.ContainsFunc(all, hasDisturbedFigure) {
+		legend = "* marks a figure that the machine disturbed"
 	}
 	add(names[0], legend, main)
 	if withRatios && len(all) > 1 {
@@ -79,6 +79,15 @@ func addTables(p *table.Page, all []Summary, withRatios bool) {
 			add(name, "", figureTable(all, columns[name], (*Summary).Cell))
 		}
 	}
+}
+
+func hasDisturbedFigure(s Summary) bool {
+	for _, f := range s.Figures {
+		if f.Disturbed > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 func anyPositive(all []Summary, metrics []result.Metric) bool {
@@ -122,7 +131,7 @@ func (r *SweepRecord) addSetup(p *table.Page) {
 		if row.Run == nil {
 			continue
 		}
-		facts := row.Run.Facts()
+		facts := asPlanned(row.Run).Facts()
 		last := len(facts) - 1
 		machines = append(machines, facts[last][1])
 		faults = append(faults, row.Run.Config.Faults...)
@@ -147,6 +156,16 @@ func (r *SweepRecord) addSetup(p *table.Page) {
 	for _, machine := range distinct(machines) {
 		p.Setup = append(p.Setup, table.Line{Name: "machine", Text: machine})
 	}
+}
+
+// asPlanned returns a copy of a run with the duration that its settings ask for. The measured durations of equal settings
+// differ by a few milliseconds.
+func asPlanned(run *result.Result) *result.Result {
+	planned := *run
+	if d := run.Config.Duration; run.Throughput.Window >= d-d/50 && run.Throughput.Window <= d+d/50 {
+		planned.Throughput.Window = d
+	}
+	return &planned
 }
 
 // saySafety adds the verdict of all audits. It is ok only if every run passed one.
@@ -192,7 +211,7 @@ func (r *SweepRecord) saySafety(p *table.Page, combinations []Summary) {
 		p.Say("SAFETY", "ok: %s", words)
 	default:
 		if linearizable > 0 {
-			words += fmt.Sprintf(", and %d the check of linearizability", linearizable)
+			words += fmt.Sprintf(", and %d passed the linearizability check", linearizable)
 		}
 		p.Say("SAFETY", "ok: %s; %s writes were acknowledged", words, result.Count(float64(acked)))
 	}
@@ -227,7 +246,7 @@ func (r *SweepRecord) sayNotes(p *table.Page, combinations []Summary, explained 
 		}
 		for _, o := range run.SLOs {
 			if !o.Met {
-				missed.add(name, "missed "+o.Text)
+				missed.addUnder(o.Text, name, "missed "+o.Text+", measured "+o.Shown())
 			}
 		}
 		if slices.ContainsFunc(run.Faults, func(f result.Fault) bool { return run.NoFailover(&f) }) {
@@ -259,7 +278,11 @@ func explain(p *table.Page, all []Summary) {
 				s.Disturbed, s.Rounds, s.Affected))
 		}
 		for _, reason := range s.Reasons {
-			notes.add(s.Name(), reason)
+			if len(all) == 1 {
+				notes.add(s.Name(), reason)
+			} else {
+				notes.addSimilar(s.Name(), reason)
+			}
 		}
 	}
 	notes.say(p, "NOTE", all)

@@ -11,6 +11,7 @@ import (
 	comparison "github.com/paxbench/paxbench/bench/compare"
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 )
 
@@ -128,6 +129,27 @@ func TestEveryMetricReachesEveryReader(t *testing.T) {
 		tracks := comparison.TrendWith([]string{m.Name}, []comparison.TrendRun{{Result: run}}, 0, false).Series[0].Tracks
 		if !slices.ContainsFunc(tracks, func(k comparison.Track) bool { return k.Name == m.Name }) {
 			t.Errorf("%s has no trend", m.Name)
+		}
+	}
+}
+
+// TestSweepNotesOverRounds checks a page whose runs differ only by noise. It must keep their duration, explain its
+// asterisks, say by how much an objective was missed, and give a shared reason once.
+func TestSweepNotesOverRounds(t *testing.T) {
+	var runs []*result.Result
+	for i, row := range sampleGrid([]int{3, 5, 3, 5}, "kill").Rows {
+		r := row.Run
+		r.Config.Duration = 4e9
+		r.Throughput.Window = 4e9 + int64(i)*1e7
+		r.Validity.Add(reason.TooFewSamples.New("only %d samples", 900+i), reason.GeneratorLate.New("late"))
+		r.Check(objectivesOf("outage<100ms"))
+		runs = append(runs, r)
+	}
+	page := experimentPage(t, experiment.SweepOf(runs))
+	for _, want := range []string{"<b>measured</b>: 4.00 s", "* marks a figure", " samples; late",
+		"measured 150 ms (numbers from nodes=3, and 3 more like it)"} {
+		if n := strings.Count(page, want); n != 1 {
+			t.Errorf("%q appears %d times", want, n)
 		}
 	}
 }
