@@ -75,7 +75,8 @@ type Report struct {
 	// Systems describes the systems of A and B. It is nil if both are this project's engine.
 	Systems []result.System `json:"systems,omitempty"`
 
-	// RecordsA and RecordsB are the usable runs. The slices of one cluster are pooled into one run. Old records have none.
+	// RecordsA and RecordsB are the usable runs. The slices of one cluster are pooled into one run. Old and very large
+	// records have none.
 	RecordsA []*result.Result `json:"records_a,omitempty"`
 	RecordsB []*result.Result `json:"records_b,omitempty"`
 }

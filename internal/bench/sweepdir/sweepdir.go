@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -32,7 +31,7 @@ const (
 // Write writes the index and the page of a sweep.
 func Write(r *experiment.SweepRecord) error {
 	var record, page bytes.Buffer
-	err := errors.Join(table.JSON(&record, withoutRuns(r)), report.ExperimentsHTML(&page, []report.Experiment{{Record: r}}))
+	err := errors.Join(table.JSON(&record, WithoutRuns(r)), report.ExperimentsHTML(&page, []report.Experiment{{Record: r}}))
 	if err != nil {
 		return err
 	}
@@ -40,20 +39,21 @@ func Write(r *experiment.SweepRecord) error {
 		output.Write(filepath.Join(r.Dir, Page), page.Bytes()))
 }
 
-// Encode writes a sweep as JSON. If the record would be too large to be read again, it only names the files of its runs.
-func Encode(w io.Writer, r *experiment.SweepRecord) error {
-	var b bytes.Buffer
-	if err := table.JSON(&b, r); err != nil {
-		return err
+// Records returns paths without the index and the page of a sweep, which a pattern such as results/* also matches. If
+// there is nothing else, it returns all paths.
+func Records(paths []string) []string {
+	records := slices.DeleteFunc(slices.Clone(paths), func(path string) bool {
+		name := filepath.Base(path)
+		return name == index || name == Page
+	})
+	if len(records) == 0 {
+		return paths
 	}
-	if b.Len() > bounded.MaxBytes || bounded.CheckJSON(b.Bytes()) != nil {
-		return table.JSON(w, withoutRuns(r))
-	}
-	_, err := b.WriteTo(w)
-	return err
+	return records
 }
 
-func withoutRuns(r *experiment.SweepRecord) *experiment.SweepRecord {
+// WithoutRuns returns a copy of r that only names the files of its runs.
+func WithoutRuns(r *experiment.SweepRecord) *experiment.SweepRecord {
 	short := *r
 	short.Rows = slices.Clone(r.Rows)
 	for i := range short.Rows {

@@ -20,6 +20,7 @@ import (
 	"github.com/paxbench/paxbench/internal/base/child"
 	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/bench/sides"
+	"github.com/paxbench/paxbench/internal/bench/sweepdir"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -163,7 +164,7 @@ violated, 6 inconclusive, 130 interrupted.`,
 				return err
 			}
 		} else if fs.NArg() > 0 {
-			return a.compareRecorded(c, fs.Args())
+			return a.compareRecorded(c, sweepdir.Records(fs.Args()))
 		}
 		return a.compareRuns(c)
 	})

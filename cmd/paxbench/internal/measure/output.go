@@ -11,7 +11,6 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/output"
-	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 )
 
@@ -123,7 +122,7 @@ func (a *app) saveRecord(record any, o *outputConfig) {
 	if o.file == "" {
 		return
 	}
-	if err := a.writeTo(o.file, func(w io.Writer) error { return table.JSON(w, record) }); err != nil {
+	if err := a.writeTo(o.file, func(w io.Writer) error { return writeRecord(w, record) }); err != nil {
 		a.outputFailed(err)
 	}
 }

@@ -94,3 +94,16 @@ func TestOpenLoopGetsFullRuns(t *testing.T) {
 		}
 	}
 }
+
+// TestSweepOfTargetsMeasuresAgain checks that yesterday's records cannot vouch for a running cluster.
+func TestSweepOfTargetsMeasuresAgain(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for flags, same := range map[string]bool{"": false, "--targets 127.0.0.1:1 --cluster-id 7": true} {
+		line := "sweep --seed 1 --vary rate=1,2 " + flags
+		plain, messages := intent(strings.Fields(line)...)
+		again, _ := intent(strings.Fields(line + " --again")...)
+		if plain == "" || (plain == again) != same {
+			t.Errorf("%s: want the plan of --again: %t; got %s %s", line, same, plain, messages)
+		}
+	}
+}

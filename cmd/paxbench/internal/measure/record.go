@@ -1,6 +1,7 @@
 package measure
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/base/bounded"
 	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/bench/sweepdir"
 )
@@ -84,12 +86,39 @@ func writePage(w io.Writer, r reportable, format string, noColor bool) error {
 	case format == "go":
 		return r.(interface{ GoBench(io.Writer) error }).GoBench(w)
 	case format == "json":
-		if sweep, ok := r.(*experiment.SweepRecord); ok {
-			return sweepdir.Encode(w, sweep)
-		}
-		return table.JSON(w, r)
+		return writeRecord(w, r)
 	case format == "markdown":
 		return r.Page().Markdown(w)
 	}
 	return r.Page().Text(w, !noColor && cli.UseColor(w))
+}
+
+// writeRecord writes a record as JSON. If it would be too large to read again, it leaves out the runs that its report
+// does not need.
+func writeRecord(w io.Writer, record any) error {
+	var b bytes.Buffer
+	if err := table.JSON(&b, record); err != nil {
+		return err
+	}
+	if b.Len() > bounded.MaxBytes || bounded.CheckJSON(b.Bytes()) != nil {
+		return table.JSON(w, withoutRuns(record))
+	}
+	_, err := b.WriteTo(w)
+	return err
+}
+
+func withoutRuns(record any) any {
+	switch r := record.(type) {
+	case *experiment.SweepRecord:
+		return sweepdir.WithoutRuns(r)
+	case *experiment.GroupsRecord:
+		short := *r
+		short.Runs = nil
+		return &short
+	case *compare.Report:
+		short := *r
+		short.RecordsA, short.RecordsB = nil, nil
+		return &short
+	}
+	return record
 }

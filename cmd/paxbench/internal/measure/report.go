@@ -62,8 +62,8 @@ set PAXBENCH_MAX_INPUT_MIB to a higher limit.`,
   paxbench report --format html -o report.html before.json after.json
   paxbench report --format hgrm --series service -o run.hgrm run.json`,
 		Args: cobra.MatchAll(cli.SomeArgs("a file that 'paxbench run --output FILE' has written"),
-			func(_ *cobra.Command, args []string) error { return c.checkCount(len(args)) }),
-		RunE: func(_ *cobra.Command, files []string) error { return a.runReport(c, files) },
+			func(_ *cobra.Command, args []string) error { return c.checkCount(len(sweepdir.Records(args))) }),
+		RunE: func(_ *cobra.Command, files []string) error { return a.runReport(c, sweepdir.Records(files)) },
 	}
 	fs := cmd.Flags()
 	cli.Add(fs, setting.Table{

@@ -32,7 +32,7 @@ func newSweep(a *app) *cobra.Command {
 		Long: `sweep runs every combination of the settings given with --vary, and saves each run as a JSON record.
 --vary accepts any setting of run. If the values contain commas, separate them with semicolons, as in
 'value-size=16;list:16,64'. The fault 'none' is a run without one. With --targets, sweep measures a running cluster
-as 'paxbench load' does, and varies the settings of the load.
+as 'paxbench load' does, and varies the settings of the load. It then never reuses a record.
 
 The directory also gets the page sweep.html, with the latency histograms and the rate over time of each combination.
 'paxbench report DIR' makes it again, also as Markdown or CSV.
@@ -69,6 +69,9 @@ so on. If one combination fails, the others still run.`,
 	return a.experiment(cmd, c.experimentConfig, "", func() (_ experiment.Plan, err error) {
 		if err := a.useTargets(c.experimentConfig); err != nil {
 			return nil, err
+		}
+		if len(c.Targets) > 0 {
+			p.Again = true // an earlier record says nothing about the cluster as it is now
 		}
 		p.SameSeed = c.Load.Seed != 0
 		if p.Points, err = c.points(); err != nil {

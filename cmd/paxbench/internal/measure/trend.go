@@ -14,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/base/bounded"
 	"github.com/paxbench/paxbench/internal/base/setting"
+	"github.com/paxbench/paxbench/internal/bench/sweepdir"
 	"github.com/spf13/cobra"
 )
 
@@ -76,7 +77,7 @@ A move changes neither the exit code nor the result in JUnit.`,
 }
 
 func (a *app) runTrend(c *trendConfig, paths []string) error {
-	files, err := recordFiles(paths)
+	files, err := recordFiles(sweepdir.Records(paths))
 	if err != nil {
 		return err
 	}
