@@ -67,7 +67,7 @@ func (r *Result) bottleneck() Bottleneck {
 	}
 	d := r.diagnosis()
 	if d.stages.Mean == 0 {
-		return cmp.Or(d.fault(), d.generator(), d.link(), d.cores(), d.distance(),
+		return cmp.Or(d.fault(), d.generator(), d.link(), d.cores(), d.distance(), d.others(),
 			unclear("no link or CPU was saturated, and the stages of an operation were not measured"))
 	}
 	stage := d.largest(func(string) bool { return true })
@@ -154,9 +154,10 @@ func (r *Result) lateness() (cause, advice string) {
 	cores := float64(max(r.Env.Cores, 1))
 	stolen, own := r.cores(r.Env.StealNanos)/cores, r.GeneratorCores
 	busy := r.cpuInUse()
+	needed := own * float64(r.nodeSpan()) / float64(max(r.Throughput.Window, 1)) // to do the drain's work in time too
 	switch {
-	case own >= saturated*float64(max(r.Config.Generators, 1)):
-		return fmt.Sprintf("it used %.2f cores", own), "lower --rate"
+	case needed >= saturated*float64(max(r.Config.Generators, 1)):
+		return fmt.Sprintf("it needed %.2f cores", needed), "lower --rate"
 	case own == 0 && r.Config.Cluster != "inproc": // it ran on other hosts, so this machine's figures say nothing
 		return "the cause is unclear", "see the load hosts' CPU time"
 	case stolen >= stolenDelays:

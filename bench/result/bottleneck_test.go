@@ -145,6 +145,7 @@ func TestBottleneck(t *testing.T) {
 		{"client", func(r *Result, _ *activity) { r.Validity.Add(reason.GeneratorCPU.New("x")) }, LimitGenerator, "generators", "cores"},
 		{"", func(r *Result, _ *activity) { r.Link = &Link{RoundTrip: 9 * ms} }, LimitRoundTrip, "inflight", "9.00 ms"},
 		{"", func(r *Result, _ *activity) { r.Link = &Link{RoundTrip: 50 * ms} }, LimitUnclear, "", "not measured"},
+		{"", func(r *Result, _ *activity) { r.Validity.Busy = true }, LimitNodeCPU, "", "other programs"},
 		{"", func(r *Result, _ *activity) { r.Throughput.Ops = 0 }, LimitUnclear, "", "nothing"},
 	} {
 		r := idle(10 * ms)
@@ -177,7 +178,7 @@ func TestLateGeneratorAdvice(t *testing.T) {
 		"other machines with --hosts":            func(r *Result) { r.Env.OthersNanos = 3e9 },
 		"--cluster process and --hosts":          func(r *Result) { r.Env.OthersNanos, r.Config.Cluster = 3e9, "inproc" },
 		"with --load-hosts":                      func(r *Result) { r.Env.OthersNanos, r.Config.Extra["hosts"] = 3e9, "a" },
-		"it used 0.95 cores; lower --rate":       func(r *Result) { r.GeneratorCores = 0.95 },
+		"it needed 0.95 cores; lower --rate":     func(r *Result) { r.GeneratorCores = 0.95 },
 		"the cause is unclear":                   func(r *Result) { r.GeneratorCores = 0 },
 	} {
 		r := idle(ms)

@@ -388,6 +388,16 @@ func (d *diagnosis) cores() Bottleneck {
 	return Bottleneck{}
 }
 
+// others checks whether other programs kept the machine busy.
+func (d *diagnosis) others() Bottleneck {
+	if !d.r.Validity.Busy {
+		return Bottleneck{}
+	}
+	e := &d.r.Env
+	took := min(d.r.cores(e.OthersNanos+e.StealNanos), float64(e.Cores)) // the first reading comes a little early
+	return limit(LimitNodeCPU, "stop them, or use a quieter machine", "other programs took %.2f of %d cores", took, e.Cores)
+}
+
 // scheduling explains time in which an operation waited for a goroutine to run.
 func (d *diagnosis) scheduling() Bottleneck {
 	_, applier := longestCall(d.at.Applier)
@@ -399,8 +409,7 @@ func (d *diagnosis) scheduling() Bottleneck {
 	case cores.Limit != "":
 		return cores
 	case d.r.Validity.Busy:
-		return limit(LimitNodeCPU, "stop them, or use a quieter machine", "other programs took %.2f of %d cores",
-			min(d.r.cores(d.r.Env.OthersNanos+d.r.Env.StealNanos), float64(d.r.Env.Cores)), d.r.Env.Cores)
+		return d.others()
 	case slices.Contains(d.r.Validity.Codes, reason.GeneratorCPU):
 		return d.generator()
 	case !remote && d.r.cpuInUse() >= saturated:
