@@ -144,7 +144,6 @@ func (w *speedWatch) reconnect(peer wire.NodeID) {
 	if n := w.n; n.tcp != nil {
 		n.log.Warn("the link to a peer has become too slow for the data that it holds: connecting again", "peer", uint32(peer))
 		n.links.Restart(peer)
-		n.tcp.Discard()
 		n.tcp.Part(peer)
 	}
 }

@@ -109,6 +109,31 @@ func TestLeaderWithBadLinksHandsOver(t *testing.T) {
 	}
 }
 
+// TestOneWayFaultHandsOver degrades only the frames that leave the leader, or only those that reach it.
+func TestOneWayFaultHandsOver(t *testing.T) {
+	for name, test := range map[string]struct{ out, in transport.Fault }{
+		"delay out":      {shaped(0, 80*time.Millisecond), nearby},
+		"delay in":       {nearby, shaped(0, 80*time.Millisecond)},
+		"long delay out": {shaped(0, 900*time.Millisecond), nearby},
+		"bandwidth out":  {shaped(mbit/5, 0), nearby},
+	} {
+		t.Run(name, virtual(func(t *testing.T) {
+			c, old := handoverCluster(t, 3, nil)
+			defer c.writeAtLeader(2000, 50*time.Millisecond)()
+			for _, p := range c.followers(old) {
+				c.Net.SetLink(old.c.Node, p.c.Node, test.out)
+				c.Net.SetLink(p.c.Node, old.c.Node, test.in)
+			}
+			time.Sleep(5 * time.Second)
+			began := time.Now()
+			c.propose("x")
+			if took := time.Since(began); took > 5*time.Millisecond {
+				t.Errorf("a write takes %v", took)
+			}
+		}))
+	}
+}
+
 // TestPreferredLeaderReturnsWhenHealthy also checks that an operator may choose the degraded node, if only for a while.
 func TestPreferredLeaderReturnsWhenHealthy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

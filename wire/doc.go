@@ -96,7 +96,8 @@
 //
 // Kinds 27 to 31 are sent only to a peer that has announced them in the handshake. Older builds do not support them.
 // Over a transport without a handshake, a SnapAck of slot 0 announces kinds 30 and 31. Kinds 48 to 51 are sent from
-// level 3 on. The table in legacy.go shows what takes the place of kinds 48 to 50 below that.
+// level 3 on. The table in legacy.go shows what takes the place of kinds 48 to 50 below that. Kind 52 is sent only to
+// a peer whose descriptor has the key "speed".
 //
 // Votes are concatenated in strictly ascending slot order, and lie between the part's first and last slot:
 //

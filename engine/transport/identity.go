@@ -195,9 +195,11 @@ func (t *TCP) askAt(ctx context.Context, id wire.NodeID, end string) (Standing, 
 	return o.identity, err
 }
 
-// Part closes both connections with a peer. They are then reestablished, with a new handshake.
+// Part closes both connections with a peer. They are then reestablished, with a new handshake. Frames that the old
+// connection has not delivered are lost.
 func (t *TCP) Part(id wire.NodeID) {
 	if c := t.link(id).current(); c != nil {
+		c.link.dropQueued(c.link.queue.Swap(nil), DropDisconnected)
 		c.Close()
 	}
 	if in := t.inbound(id); in != nil {

@@ -315,3 +315,18 @@ func TestListenErrors(t *testing.T) {
 		t.Errorf("second Serve: %v", err)
 	}
 }
+
+// TestPartDropsTheBacklog checks that frames which wait for a slow connection do not fill the next one.
+func TestPartDropsTheBacklog(t *testing.T) {
+	a, _, _, _ := pair(t, func(*Config) {})
+	l := a.link(2)
+	eventually(t, "the peer is connected", func() bool { return l.current() != nil })
+	l.writing.Lock()
+	defer l.writing.Unlock()
+	f := newFrame(1, 200, 1)
+	l.queue.Put(f, f.Len())
+	a.Part(2)
+	if left := l.queue.Swap(nil); len(left) != 0 {
+		t.Errorf("%d frames are still queued", len(left))
+	}
+}

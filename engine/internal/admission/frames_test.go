@@ -76,3 +76,13 @@ func TestSpeedFollowsThePeersBuild(t *testing.T) {
 		}
 	}
 }
+
+// TestNoSpeedWhileRollbackIsSilent checks that no Speed frame goes to a peer that may return with a build without descriptors.
+func TestNoSpeedWhileRollbackIsSilent(t *testing.T) {
+	f := newFixture(t, 2, Config{Descriptor: atLevel(1)})
+	peer := newFixture(t, 2, Config{Node: 2, Descriptor: atLevel(1)})
+	f.receiveDescriptor(2, peer.exchange.Ask(1))
+	if !f.exchange.Answered(2) || f.ReadsSpeed(2) {
+		t.Errorf("answered: %v, reads Speed frames: %v", f.exchange.Answered(2), f.ReadsSpeed(2))
+	}
+}

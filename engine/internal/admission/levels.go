@@ -60,8 +60,12 @@ func (a *Controller) ServesChanges(peer wire.NodeID) (ok, known bool) {
 	return ok, ok
 }
 
-// ReadsSpeed reports whether a peer's build reads Speed frames.
+// ReadsSpeed reports whether a peer's build reads Speed frames. Without a handshake, a rollback to a build that sends no
+// descriptors would go unnoticed, so the peer must have stored a level that keeps such builds out.
 func (a *Controller) ReadsSpeed(peer wire.NodeID) bool {
+	if a.exchange != nil && a.levelWith(peer) < feature.Recovery {
+		return false
+	}
 	return a.c.Descriptor != nil && a.c.Descriptor.ReadsSpeed(peer)
 }
 

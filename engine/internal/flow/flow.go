@@ -225,7 +225,7 @@ func (ls *Links) State(peer wire.NodeID, now int64) State {
 	return s
 }
 
-// Delivered returns the total bytes of the bulk frames that have left the link to a peer.
+// Delivered returns the total bytes of the bulk frames that a peer has acknowledged, or that were given up as lost.
 func (ls *Links) Delivered(peer wire.NodeID) int64 {
 	l := (*ls.all.Load())[peer]
 	if l == nil {

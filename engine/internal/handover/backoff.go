@@ -1,5 +1,7 @@
 package handover
 
+import "time"
+
 // The back-offs, in steps.
 const (
 	holdSteps       = 5 * window // 15 s
@@ -10,16 +12,23 @@ const (
 	avoidForgetting = 200 * window
 )
 
-// hold keeps a slowness that follows the leadership from driving it around the cluster. Every node starts a hold when
+// hold limits the moves in a cluster where any node becomes slow as soon as it leads. Every node starts a hold when
 // any node hands over, and ends it early once the move has helped.
 type hold struct {
 	left  int // steps for which this node must not hand over
 	moves int // moves since the last one that helped
 	calm  int // steps in a row in which no leader was slow
 	age   int // steps since the last move
+
+	before time.Duration // what a commit took at the node that last handed over
 }
 
-func (h *hold) start() {
+// improved reports whether a leader's commit time is much better than before the last move. The move has then helped,
+// even if that leader has been faster itself, for example while it was idle.
+func (h *hold) improved(commit time.Duration) bool { return muchSlower(commit) < h.before }
+
+func (h *hold) start(commit time.Duration) {
+	h.before = commit
 	h.left = holdSteps << min(h.moves, holdDoublings)
 	h.moves++
 	h.calm = 0

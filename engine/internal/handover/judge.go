@@ -78,11 +78,11 @@ func New(now int64, interval time.Duration) *Judge { return &Judge{interval: int
 // Receive takes a report that has arrived at time now. It ignores a node that is not in Sample.Peers.
 func (j *Judge) Receive(from wire.NodeID, r Report, now int64) {
 	p := j.peer(from)
-	if p == nil {
+	if p == nil || p.stale(r, now, j.interval) {
 		return
 	}
 	if r.Moved && !p.last.Moved {
-		j.hold.start()
+		j.hold.start(p.commits.median())
 	}
 	p.receive(r, now, j.since)
 }
@@ -118,19 +118,25 @@ func (j *Judge) Degraded() (ids []wire.NodeID) {
 	return ids
 }
 
-// cloggedSteps is the delay of its reports from which a leader could not complete a trial and a transfer in time.
+// cloggedSteps is the longest delay of a leader's reports that leaves enough time for a trial and a transfer.
 const cloggedSteps = 7
 
 // Clogged returns the peers whose connections must be replaced, each only once. If a link suddenly becomes slow, its
 // connection may hold many seconds of data, which neither the request for a trial nor a Resign can overtake.
 func (j *Judge) Clogged() (ids []wire.NodeID) {
-	if j.trial.padding == 0 || !slices.ContainsFunc(j.faster(few), func(p *peer) bool { return p.last.FastLinks }) {
+	limit := cloggedSteps * j.interval
+	switch {
+	case j.trial.padding == 0:
+		return nil
+	case len(j.verdict.Successors) > 0: // no node leads while the Resign waits
+		limit = few * j.interval
+	case !slices.ContainsFunc(j.faster(few), func(p *peer) bool { return p.last.FastLinks }):
 		return nil
 	}
 	for i := range j.peers {
 		p := &j.peers[i]
-		stuck := p.measured && max(p.last.Held, p.roundTrip-p.trips.best) > cloggedSteps*j.interval
-		if stuck && !p.reconnected {
+		clogged := p.measured && max(p.last.Held, p.roundTrip-p.trips.best) > limit
+		if clogged && !p.reconnected {
 			p.reconnected = true
 			ids = append(ids, p.id)
 		}
@@ -168,16 +174,20 @@ func (j *Judge) Step(s Sample) Verdict {
 	return j.verdict
 }
 
-// setPeers starts over if the voters have changed, because the distance to a quorum changes with them.
+// setPeers drops this node's estimates if the voters have changed, because the distance to a quorum changes with them.
 func (j *Judge) setPeers(ids []wire.NodeID) {
 	if slices.EqualFunc(j.peers, ids, func(p peer, id wire.NodeID) bool { return p.id == id }) {
 		return
 	}
 	j.commits = history{}
-	j.peers = make([]peer, len(ids))
+	peers := make([]peer, len(ids))
 	for i, id := range ids {
-		j.peers[i].id = id
+		peers[i].id = id
+		if p := j.peer(id); p != nil {
+			peers[i] = *p
+		}
 	}
+	j.peers = peers
 }
 
 // estimate records how long a commit would take if this node led. Its own disk always counts: the followers can commit
@@ -215,7 +225,7 @@ func (j *Judge) noteLeadership(s *Sample) {
 	j.moving = max(j.moving-1, 0)
 	if s.Moved && j.moving == 0 {
 		j.moving = window
-		j.hold.start()
+		j.hold.start(j.commits.median())
 		j.quarantine.start()
 	}
 	j.own.Leads = s.Leads
@@ -225,11 +235,12 @@ func (j *Judge) noteLeadership(s *Sample) {
 // backOff advances the hold and the quarantine.
 func (j *Judge) backOff() {
 	j.own.Slow = j.commits.slow()
-	leaderSlow := j.own.Leads && j.own.Slow
+	leaderSlow := j.own.Leads && j.own.Slow && !j.hold.improved(j.commits.median())
 	linkSlow := false // a throttled follower's other links are idle, and look fast
 	for i := range j.peers {
 		if p := &j.peers[i]; p.last.Leads {
-			leaderSlow = leaderSlow || p.last.Slow
+			stillSlow := p.last.Slow && !j.hold.improved(p.commits.median())
+			leaderSlow = leaderSlow || stillSlow
 			linkSlow = linkSlow || p.trips.slow() && !p.last.Slow
 		}
 	}

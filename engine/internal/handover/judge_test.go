@@ -250,6 +250,17 @@ func TestBacklogStaysIfAllLinksAreSlow(t *testing.T) {
 	}
 }
 
+// TestResignDoesNotWaitForBacklog has a backlog that lets the trial through, but would leave the cluster without a leader.
+func TestResignDoesNotWaitForBacklog(t *testing.T) {
+	m := newModel(t, 0, 0, 0)
+	m.leader.bandwidth = 25e3
+	m.queue = time.Second
+	m.expect(1, 4*time.Second)
+	if m.queue == time.Second {
+		t.Error("the leader has kept its backlog")
+	}
+}
+
 // TestTrialAllowsUsefulMoves covers links that have become longer for good, and a slow disk beside links that are half full.
 func TestTrialAllowsUsefulMoves(t *testing.T) {
 	m := newModel(t, 0, 0, 0)
@@ -297,6 +308,35 @@ func TestUsefulMoveDoesNotBackOff(t *testing.T) {
 		m.leader.delay = 40 * ms
 		m.expect(1, 4*time.Second)
 		m.expect(0, 4*time.Second)
+	}
+}
+
+// TestPartialGainDoesNotBackOff moves to a node that is slower than it has been, but far faster than the old leader.
+func TestPartialGainDoesNotBackOff(t *testing.T) {
+	m := newModel(t, 0, 0, 0, 0, 0)
+	m.each = func(n *node) { n.disk = 10 * ms }
+	for range 2 {
+		m.leader.delay = 80 * ms
+		m.expect(1, 4*time.Second)
+		m.expect(0, 4*time.Second)
+	}
+}
+
+// TestMoveCountsOnce checks that neither a late report nor a new voter doubles the hold, and that a rebooted peer is heard.
+func TestMoveCountsOnce(t *testing.T) {
+	j := New(0, Interval)
+	j.setPeers([]wire.NodeID{2, 3})
+	j.Receive(2, Report{Stamp: 20, Moved: true}, 1)
+	j.Receive(2, Report{Stamp: 10}, 2)
+	j.Receive(2, Report{Stamp: 30, Moved: true}, 3)
+	j.setPeers([]wire.NodeID{2, 3, 4})
+	j.Receive(2, Report{Stamp: 40, Moved: true}, 4)
+	if j.hold.moves != 1 {
+		t.Errorf("one move counts as %d", j.hold.moves)
+	}
+	j.Receive(2, Report{Stamp: 1, Degraded: true}, int64(time.Minute))
+	if len(j.Degraded()) != 1 {
+		t.Error("the report of a rebooted peer is ignored")
 	}
 }
 

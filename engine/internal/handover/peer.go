@@ -24,6 +24,12 @@ type peer struct {
 	reconnected bool // Judge.Clogged has named the peer since this node was last fast
 }
 
+// stale reports whether r is a duplicate, or has been overtaken. After a silence any report counts, because a reboot
+// resets the peer's clock.
+func (p *peer) stale(r Report, now int64, interval time.Duration) bool {
+	return p.heard && r.Stamp <= p.last.Stamp && time.Duration(now-p.heardAt) <= window*interval
+}
+
 // receive takes a report that arrived at time now. since is when this node started.
 func (p *peer) receive(r Report, now, since int64) {
 	p.heard = true
