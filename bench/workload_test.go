@@ -32,6 +32,9 @@ func serveWorkload() {
 		}})
 	}
 	fmt.Println()
+	if name == "marshaler" {
+		custom.Serve(marshalingWorkload())
+	}
 	if strings.HasPrefix(name, "typed") {
 		custom.Serve(typedWorkload(name == "typed, diverging"))
 	}
@@ -151,5 +154,39 @@ func TestTypedWorkload(t *testing.T) {
 		if r.System.Durable || r.Config.Fsync != "never" || r.Config.Extra["election_timeout"] != "500ms" {
 			t.Errorf("%s: %+v, %+v", name, r.System, r.Config)
 		}
+	}
+}
+
+// counter has an encoding that depends on the process, as gob's does.
+type counter int
+
+func (c counter) MarshalBinary() ([]byte, error) { return fmt.Append(nil, c, os.Getpid()), nil }
+
+func (c *counter) UnmarshalBinary(p []byte) error {
+	_, err := fmt.Sscan(string(p), c)
+	return err
+}
+
+func marshalingWorkload() workload.Workload {
+	type state struct{ Counts map[int]counter }
+	app := typed.New[state]()
+	add := typed.NewCommand(app, "add", func(s *state, _ typed.Env, key int) (int, error) {
+		s.Counts[key]++
+		return int(s.Counts[key]), nil
+	})
+	return workload.Workload{
+		Configure: func(c *engine.Config) { c.NewStateMachine = app.NewStateMachine },
+		Next:      func(_ *workload.Client, op *workload.Op) { op.Request, _ = add.Append(op.Request, 0) },
+	}
+}
+
+// TestEqualStatesInDifferentBytes checks that a user's encoding leaves the states uncompared, and is no violation.
+func TestEqualStatesInDifferentBytes(t *testing.T) {
+	t.Setenv("TEST_WORKLOAD", "marshaler")
+	c := quick(t)
+	c.Workload, c.Nodes = cluster.SelfBinary, 1
+	c.Load.Warmup, c.Load.Duration, c.Load.Ops = 0, 0, 100
+	if s := runSafely(t, c).Safety; !strings.Contains(fmt.Sprint(s.NotChecked), "differ in their bytes") {
+		t.Errorf("%+v", s)
 	}
 }

@@ -55,8 +55,8 @@ func (a *App[S]) NewStateMachine(wire.GroupID) engine.StateMachine {
 // SetTime implements engine.Clocked.
 func (m *machine[S]) SetTime(now time.Time) { m.now = now }
 
-// CanonicalSnapshots tells the benchmark's audit that it may compare states by their snapshots: the codec sorts maps.
-func (*machine[S]) CanonicalSnapshots() {}
+// CanonicalSnapshots tells the benchmark's audit whether different snapshots prove that the states differ.
+func (m *machine[S]) CanonicalSnapshots() bool { return m.app.state.Canonical() }
 
 func (m *machine[S]) do(version int, cmd []byte) []byte {
 	m.env = Env{Now: m.now, Version: version}

@@ -124,12 +124,7 @@ func (r *Subject) readStates(ctx context.Context, previous [][]replicaState) [][
 	for g, all := range groups {
 		states[g] = make([]replicaState, len(all))
 		await.Each(all, func(i int, s engine.Status) error {
-			now := replicaState{r.digest(ctx, &s), s.Node, s.Commands}
-			if previous != nil && previous[g][i].commands == now.commands && previous[g][i].Content != "" {
-				// A MarshalBinary of the user's may encode one state in several ways.
-				now.Exact = previous[g][i].Exact && previous[g][i].Content == now.Content
-			}
-			states[g][i] = now
+			states[g][i] = replicaState{r.digest(ctx, &s), s.Node, s.Commands}
 			return nil
 		})
 	}

@@ -63,7 +63,8 @@ func (a *Applier) digest(done chan<- health.Digest) {
 	digester, exact := a.sm.(api.Digester)
 	if o := a.c.Observer; o != nil {
 		d.Results = fmt.Sprintf("%016x", o.Results())
-		_, d.Exact = a.sm.(canonical) // a benchmark's nodes all run one build
+		sm, ok := a.sm.(canonical)
+		d.Exact = ok && sm.CanonicalSnapshots() // a benchmark's nodes all run one build
 	} else if !exact && !a.Hasher() { // nothing suggests that equal states have equal snapshots
 		done <- d
 		return

@@ -6,8 +6,8 @@ import (
 	"github.com/paxbench/paxbench/internal/adminapi/health"
 )
 
-// canonical is a state machine whose snapshots of equal states have equal bytes, if one build wrote them.
-type canonical interface{ CanonicalSnapshots() }
+// canonical is a state machine that knows whether its snapshots of equal states have equal bytes, if one build wrote them.
+type canonical interface{ CanonicalSnapshots() bool }
 
 // observed returns the observer's section of a snapshot, which is empty without an observer.
 func (a *Applier) observed() []byte {

@@ -155,3 +155,16 @@ func (c *Codec) Maps(v reflect.Value) (maps []reflect.Value) {
 	}
 	return maps
 }
+
+// Canonical reports whether equal values are certain to have equal encodings. A MarshalBinary method does not promise that.
+func (c *Codec) Canonical() bool {
+	if c == nil {
+		return true
+	}
+	for _, f := range c.fields {
+		if !f.codec.Canonical() {
+			return false
+		}
+	}
+	return !c.marshals && c.key.Canonical() && c.elem.Canonical()
+}
