@@ -118,3 +118,35 @@ func TestQuota(t *testing.T) {
 		t.Errorf("refused writes: %+v, %+v", r.Validity, r.Store)
 	}
 }
+
+// TestInsertsInFlightLeaveSpace has more inserts in flight than the quota holds, so that no reading can come in time.
+func TestInsertsInFlightLeaveSpace(t *testing.T) {
+	t.Parallel()
+	g, c := service(t, kv.New())
+	execute(t, g, kv.AppendQuota(nil, 1000))
+	c.Workload = "ycsb-d"
+	c.Load = load.Config{Clients: 4, Inflight: 1024, Keys: 5, Ops: 4000}
+	if r := runSafely(t, c); !slices.Contains(r.Validity.Codes, reason.NearQuota) {
+		t.Errorf("%+v", r.Validity)
+	}
+	execute(t, g, kv.AppendPut(nil, []byte("order"), make([]byte, 150)))
+	if _, err := Run(t.Context(), c); err == nil || !strings.Contains(err.Error(), "nothing was written") {
+		t.Errorf("on a nearly full store: %v", err)
+	}
+}
+
+// TestCreatedKeysAfterDeletions checks the count of created keys on a store with live, deleted and purged ones.
+func TestCreatedKeysAfterDeletions(t *testing.T) {
+	t.Parallel()
+	g, c := service(t, kv.New())
+	for _, key := range []uint32{0, 0, 1, 2} {
+		execute(t, g, kv.AppendPut(nil, load.AppendKey(nil, key), []byte("old")))
+	}
+	execute(t, g, kv.AppendDelete(nil, load.AppendKey(nil, 0)))
+	execute(t, g, kv.AppendCompact(nil))
+	execute(t, g, kv.AppendDelete(nil, load.AppendKey(nil, 1)))
+	c.Load.Keys, c.Load.HistoryKeys = 5, 5
+	if s := runSafely(t, c).Store; s.Inserts != 4 {
+		t.Errorf("%+v", s)
+	}
+}

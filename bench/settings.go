@@ -86,7 +86,7 @@ func (c *Config) settings() setting.Table {
 			Usage: "whether to write the missing keys before the warm-up; auto does so if all keys and values take " +
 				"at most " +
 				load.FormatBytes(FillBytesMax) + " and cross --link-bandwidth in 10s, but on a running cluster " +
-				"only if the load both reads and writes"},
+				"only if the load both reads and writes, or reads with --clean-up"},
 		{Name: "arrival", Value: setting.Parsed(&c.Load.Arrival, load.ParseArrival), Kind: "uniform|poisson",
 			Suggest: enum(load.ParseArrival), Record: "arrival", Ignored: closedLoop,
 			NoLockstep: true,

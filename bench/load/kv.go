@@ -3,6 +3,7 @@ package load
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"fmt"
 	"iter"
 	"slices"
@@ -71,14 +72,14 @@ func (f *submission) results(r *Reply, measured uint32) (refused int, hasResults
 		return f.answers(r.Answers, measured)
 	case f.query:
 		if measured == 0 {
-			f.lookups.count(r.Result, true)
+			f.countLookup(r.Result, 0, true)
 		}
 		return 0, len(ops) == 1 && ops[0].TakeAnswer(r.Result)
 	}
 	kinds := f.readCursor()
 	one := func(at uint32, result []byte) {
 		if read := kinds.isRead(at); at >= measured {
-			f.lookups.count(result, read)
+			f.countLookup(result, at, read)
 		}
 		if !expected(result) {
 			refused++
@@ -119,7 +120,7 @@ func (f *submission) answers(from Answers, measured uint32) (refused int, hasRes
 			return refused, hasResults && len(ops) == 0 && len(f.ops) > 0
 		}
 		if at >= measured {
-			f.lookups.count(answer, true)
+			f.countLookup(answer, at, true)
 		}
 		if !expected(answer) {
 			refused++
@@ -140,9 +141,9 @@ type Lookups struct {
 	Updates, Inserts uint64 // writes to an existing key, and writes that created the key
 }
 
-// count classifies one operation by its result. A result starts with a status byte, followed by the key's version.
-// Version 1 means that the write created the key.
-func (l *Lookups) count(result []byte, read bool) {
+// countLookup classifies the operation at position at. Its result starts with a status byte, followed by the key's version.
+func (f *submission) countLookup(result []byte, at uint32, read bool) {
+	l := &f.lookups
 	if len(result) < 2 {
 		return
 	}
@@ -152,11 +153,26 @@ func (l *Lookups) count(result []byte, read bool) {
 	case status != kv.StatusOK:
 	case read:
 		l.Hits++
-	case result[1] == 1:
+	case f.created(at, result[1:]):
 		l.Inserts++
 	default:
 		l.Updates++
 	}
+}
+
+// created reports whether the write at position at, which got the encoded version, created its key.
+func (f *submission) created(at uint32, encoded []byte) bool {
+	c := f.driver.worker.run.config
+	if c.PurgedVersions == nil {
+		return encoded[0] == 1
+	}
+	reads, _ := slices.BinarySearch(f.readAt, at)
+	first, ok := c.FirstVersions[f.keys[int(at)-reads]]
+	if !ok {
+		first = c.PurgedVersions[f.group-1] + 1
+	}
+	version, _ := binary.Uvarint(encoded)
+	return version == first
 }
 
 func (l *Lookups) add(o Lookups) {

@@ -129,6 +129,9 @@ func (y *ycsb) pick(c *workload.Client, name string) uint32 {
 	if name == ycsbInsert {
 		n := (y.config.From.Inserts+y.inserts[c.Number])*uint64(y.config.Clients) + uint64(c.Number)
 		y.inserts[c.Number]++
+		if limit := y.config.InsertsMax; limit > 0 {
+			n %= limit
+		}
 		return uint32(keys + n%(KeysMax-keys))
 	}
 	if y.rngs[c.Number] == nil {

@@ -144,6 +144,9 @@ func (r *Result) cpuInUse() float64 {
 	cores := r.cores(r.Env.OthersNanos) + r.Cost.CPU*r.Throughput.OpsPerSec/1e9 + r.GeneratorCores
 	share := min(cores/float64(max(r.Env.Cores, 1)), 1)
 	if idle := r.Figures["idle_share"]; len(idle) > 0 && idle[0] > 0 {
+		if r.Config.Cluster == "remote" { // share includes the nodes, which may be on other machines
+			return 1 - idle[0]
+		}
 		return max(share, 1-idle[0])
 	}
 	return share

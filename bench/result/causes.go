@@ -110,7 +110,7 @@ func (d *diagnosis) fault() Bottleneck {
 	advice := "leave out --fault to find the limit of a healthy cluster"
 	if !d.r.Injected() {
 		subject = strings.Replace(subject, "the fault ", "the ", 1)
-		advice = "the load did not inject that fault, so see the nodes' logs unless you did"
+		advice = "if you did not cause this fault, see the nodes' logs"
 	}
 	return limit(LimitFault, advice, "%s caused %s of all waiting", subject, shareOf(added, all))
 }

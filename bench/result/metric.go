@@ -26,7 +26,7 @@ type Metric struct {
 
 	Unit       Unit
 	Higher     bool // a higher value is better
-	NeedsFault bool // only a run with an injected fault measures it
+	NeedsFault bool // only a run with an injected or observed fault measures it
 
 	value   source
 	whole   func(*Result) int64 // what a bound in percent is a share of; nil if there is no such bound

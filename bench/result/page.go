@@ -239,8 +239,12 @@ func (r *Result) nodes(p *table.Page) {
 		if n.Auxiliary {
 			name += " (auxiliary)"
 		}
+		disk := "-" // a running cluster's directories are not measured
+		if r.Config.Cluster != "remote" {
+			disk = Bytes(float64(n.DiskBytesMax))
+		}
 		t.Add(name, cores, Count(float64(n.Commands)), Count(float64(n.Fsyncs)), Bytes(float64(n.WALBytes)),
-			Bytes(float64(n.HeapBytesMax)), Count(float64(n.GCCount)), Bytes(float64(n.DiskBytesMax)),
+			Bytes(float64(n.HeapBytesMax)), Count(float64(n.GCCount)), disk,
 			Count(float64(n.Elections)))
 	}
 	if r.Config.foreign() {

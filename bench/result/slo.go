@@ -26,7 +26,7 @@ type SLO struct {
 	bound  float64
 }
 
-// NeedsFault reports whether only a run with an injected fault can measure the objective.
+// NeedsFault reports whether only a run with an injected or observed fault can measure the objective.
 func (s SLO) NeedsFault() bool { return s.metric != nil && s.metric.NeedsFault }
 
 // ParseSLO parses the value of --slo: a metric, one of < <= > >=, and a bound, as in p99<5ms. Latency metrics refer to
@@ -102,6 +102,9 @@ func (r *Result) Check(slos []SLO) (met bool) {
 			s.Unmeasured = "no operation was acknowledged"
 		} else if s.NeedsFault() && len(r.Faults) == 0 {
 			s.Unmeasured = "no fault was injected"
+			if r.Config.Cluster == "remote" {
+				s.Unmeasured = "no fault was observed; 'unavailable' needs none"
+			}
 		}
 		s.Met = s.Met && s.Unmeasured == ""
 		met = met && s.Met

@@ -79,7 +79,7 @@ func (d *diagnosis) tailCause(kind string, p99 int64) Bottleneck {
 	}
 	of, waited := func(l Latency) int64 { return l.P99 }, "they waited "
 	if !explains(max(t.Quorum.P99, t.Apply.P99)) {
-		of, waited = func(l Latency) int64 { return l.Max }, "they queued behind writes that waited up to "
+		of, waited = func(l Latency) int64 { return l.Max }, "they probably queued behind writes that waited up to "
 	}
 	quorum, apply := of(Latency(t.Quorum)), of(Latency(t.Apply))
 	voters := slices.DeleteFunc(slices.Clone(d.r.Nodes), func(n Node) bool { return n.PerCommand.Disk.Count == 0 })
@@ -98,7 +98,7 @@ func (d *diagnosis) tailCause(kind string, p99 int64) Bottleneck {
 	case apply > quorum:
 		return because(waited+Duration(apply)+" for the state machine", d.apply())
 	case 2*disk >= quorum:
-		return limit(LimitDiskSync, "stop other work on that disk, or put --data-dir on a steadier one",
+		return limit(LimitDiskSync, "stop other work on that disk, or put the nodes' --data-dir on a steadier one",
 			"%s%s for the disk of node %d, whose median is %s", waited, Duration(disk), n.Node, Duration(n.PerCommand.Disk.P50))
 	default:
 		return because(fmt.Sprintf("%s%s for a quorum, of which its disks explain %s", waited, Duration(quorum), Duration(disk)),
@@ -126,7 +126,7 @@ func (d *diagnosis) withTail(b Bottleneck) Bottleneck {
 	switch {
 	case tail.Limit == "" || tail.Limit == LimitFault || b.Limit == LimitDiskBandwidth:
 	case tail.Limit == LimitDiskSync && d.kind == "write" && l.Mean > 2*l.P50:
-		return limit(LimitDiskSync, "put --data-dir on a steadier disk", "most of the waiting was due to pauses of the disk")
+		return limit(LimitDiskSync, "put the nodes' --data-dir on a steadier disk", "most of the waiting was due to pauses of the disk")
 	case b.Limit == LimitRate:
 		b.Text = withoutRoom(b).Text + "; see TAIL before you raise --rate"
 	}

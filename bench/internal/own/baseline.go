@@ -122,6 +122,23 @@ func (b *baseline) addVersions(query querier, c *Config) error {
 	}
 }
 
+// setFirstVersions tells l which versions its keys get when they are created, unless that is always 1.
+func (b *baseline) setFirstVersions(l *load.Config, c *Config) {
+	if b.purged == nil || slices.Max(b.purged) == 0 && len(b.deleted) == 0 {
+		return
+	}
+	l.PurgedVersions = b.purged
+	l.FirstVersions = map[uint32]uint64{}
+	for key, version := range b.deleted {
+		l.FirstVersions[key] = version + 1
+	}
+	for key, version := range b.live {
+		if version <= b.purged[c.groupOf(key)] { // an update could reach the version of a new key
+			l.FirstVersions[key] = 0
+		}
+	}
+}
+
 // sampleValues finds the size of the values that the load will read, which an earlier load has chosen.
 func (r *Subject) sampleValues(ctx context.Context, from []admin.ReadPoint) error {
 	const sampleKeys = 32
@@ -188,7 +205,8 @@ func (r *Subject) allowForCompaction(ctx context.Context, from []admin.ReadPoint
 	}
 	for _, rec := range r.recordings {
 		if rec.read != nil && rec.read.Verdict() == result.Violated {
-			rec.err = errors.New("a compaction changed the versions of the missing keys during the load; use --fill always")
+			rec.err = errors.New("it shows a violation, which a compaction during the load may explain, because that " +
+				"changes the versions of missing keys; repeat the load with --fill always")
 		}
 	}
 	return nil

@@ -26,7 +26,7 @@ func (r *Subject) choosePrefix(ctx context.Context) error {
 		return nil
 	}
 	prefix := "paxbench-" + strings.ToLower(rand.Text()[:12]) + "/"
-	if _, err := r.deleteKeys(ctx, prefix); err != nil { // an older cluster cannot
+	if _, err := r.deleteKeys(ctx, prefix); err != nil { // check first: older clusters cannot delete a prefix
 		return fmt.Errorf("bench: --clean-up: the load could not remove its keys, so it wrote none: %w", err)
 	}
 	c.Load.KeyPrefix = prefix

@@ -131,10 +131,15 @@ func (r *Subject) Run(ctx context.Context, l load.Config) (*load.Result, error) 
 		driver = r.generators
 	}
 	l.KeyPrefix = r.config.Load.KeyPrefix
+	l.InsertsMax = r.guard.insertsMax
+	r.base.setFirstVersions(&l, r.config)
 	ctx, release := r.guarded(ctx)
 	loaded, err := driver.Run(ctx, l)
 	release()
-	if r.config.Sliced { // a slice has no place for the reason, and no further one may follow
+	if err == nil {
+		r.guard.checkInserts(loaded)
+	}
+	if r.config.Sliced { // a slice cannot record the reason, so fail the run
 		err = cmp.Or(r.guard.tripped, err)
 	}
 	if r.ran = err == nil; r.ran {

@@ -83,6 +83,7 @@ type Subject struct {
 	surveyor    admin.Surveyor  // remembers which cluster the run has found
 	credentials string          // client certificate for the generators; see Config.TLS
 	members     []admin.Replica // members of a running cluster, in the order of nodes.Addrs
+	elsewhere   map[int]bool    // by ID, whether a member runs on another machine
 
 	machine    machine // what a running cluster runs
 	base       baseline

@@ -82,7 +82,13 @@ func (r *Subject) last(ctx context.Context) ([]wire.Slot, error) {
 	defer r.config.Waiting(func() string { return "the nodes to report their last applied slot" })()
 	for begun := time.Now(); ; {
 		r.refreshMembers(ctx)
-		if points, err := r.readPoints(ctx); err == nil && r.allowForCompaction(ctx, points) == nil {
+		points, err := r.readPoints(ctx)
+		if err == nil {
+			err = r.allowForCompaction(ctx, points)
+		} else {
+			err = errors.New(r.leaderless())
+		}
+		if err == nil {
 			last := make([]wire.Slot, len(points))
 			for g, p := range points {
 				last[g] = p.Slot
@@ -90,7 +96,7 @@ func (r *Subject) last(ctx context.Context) ([]wire.Slot, error) {
 			return last, nil
 		}
 		if time.Since(begun) > r.leaderTimeout() || await.Sleep(ctx, remotePause) != nil {
-			return nil, errors.New(r.leaderless())
+			return nil, err
 		}
 	}
 }

@@ -62,6 +62,7 @@ func (r *Subject) reach(ctx context.Context) error {
 				leaders[g] = r.leads(p.By.Addr)
 			}
 			r.config.Log("nodes up: %s; %s", r.upWords(), leadWords(leaders))
+			r.locate(ctx)
 			return r.checkCompatible(ctx, points[0].By.Addr)
 		}
 		if time.Since(begun) > r.leaderTimeout() {

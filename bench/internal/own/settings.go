@@ -17,21 +17,26 @@ import (
 
 // This file takes a record's settings from the nodes, which need not run with the flags.
 
-// adoptSettings replaces the settings with those that a user's program gave its nodes. If these differ, a node that does
-// not sync stands for all, so that the report promises no more than the cluster does.
+// adoptSettings replaces the settings with those that a user's program gave its nodes. If the nodes differ, it takes one
+// that does not sync, so that the report promises no more than the cluster does.
 func (r *Subject) adoptSettings(ctx context.Context) error {
 	c := r.config
 	if r.program == nil || c.NodeBinary == "" {
 		return nil
 	}
 	flags := c.Engine
+	adopted := false
 	for i := range r.nodes.Addrs {
 		s, err := r.settingsOf(ctx, i, flags)
 		if err != nil {
 			return fmt.Errorf("bench: the settings of node %d: %w", i+1, err)
 		}
-		if i == 0 || s.Fsync != "always" && c.Engine.Fsync == "always" {
+		if slices.Contains(flags.AuxiliaryNodes(), wire.NodeID(i+1)) && s.Fsync == "always" {
+			continue // it reports only some settings
+		}
+		if !adopted || s.Fsync != "always" && c.Engine.Fsync == "always" {
 			c.Engine = s
+			adopted = true
 		}
 	}
 	given := nodeconfig.Table(&flags)

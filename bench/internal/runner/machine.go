@@ -26,12 +26,16 @@ const (
 )
 
 // others returns the CPU time of processes that are not part of the benchmark. It subtracts the time of nodes that the
-// run did not start here, because they may be running on this machine all the same.
+// run did not start here, unless they are known to run on other machines.
 func (r *Session) others() time.Duration {
 	w := &r.window
 	others := w.span.Others
 	if !r.config.nodesHere() {
-		others -= time.Duration(w.cost.CPU * float64(counted(r.loaded)))
+		nodes := time.Duration(w.cost.CPU * float64(counted(r.loaded)))
+		if s, ok := r.subject.(Located); ok {
+			nodes -= s.RemoteCPU()
+		}
+		others -= max(nodes, 0)
 	}
 	return max(others, 0)
 }

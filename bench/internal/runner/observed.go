@@ -44,7 +44,20 @@ func (r *Session) observedFaults(l *load.Result) []result.Fault {
 	return faultsIn(l, down)
 }
 
-// faultsIn returns the argument for result.MeasureFaults.
+// explainBacklog reports whether the longest fault accounts for the load's final backlog. An overloaded cluster stalls too,
+// and that must not excuse a rate that it does not sustain.
+func explainBacklog(faults []result.Fault, l *load.Result) bool {
+	return slices.ContainsFunc(faults, func(f result.Fault) bool {
+		end := f.Healed
+		if end == result.Never {
+			end = int64(l.Window)
+		}
+		length := time.Duration(end-f.At) + outageMin // some operations were in flight when it began
+		return l.Config.Rate == 0 || float64(l.BacklogEnd) <= l.Config.Rate*length.Seconds()
+	})
+}
+
+// faultsIn returns the times and nodes of the load's faults, in order. result.MeasureFaults adds their effects.
 func faultsIn(l *load.Result, down []Downtime) (faults []result.Fault) {
 	silent := outages(l)
 	all := slices.Clone(silent)

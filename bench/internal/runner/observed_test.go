@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/result"
 )
 
 // TestObservedFaults checks that an outage and the downtimes around it become one fault, and that a low rate or a paused
@@ -40,6 +41,16 @@ func TestObservedFaults(t *testing.T) {
 		}
 		if got != c.want {
 			t.Errorf("got %q, want %q", got, c.want)
+		}
+	}
+}
+
+// TestStallDoesNotExcuseOverload checks that a stall excuses only the backlog that can have built up during it.
+func TestStallDoesNotExcuseOverload(t *testing.T) {
+	l := &load.Result{Config: load.Config{Rate: 1000}, Window: 10 * time.Second, BacklogEnd: 3010}
+	for healed, want := range map[int64]bool{7.3e9: false, result.Never: true} {
+		if got := explainBacklog([]result.Fault{{At: 7e9, Healed: healed}}, l); got != want {
+			t.Errorf("a stall from 7 s to %d: got %v", healed, got)
 		}
 	}
 }

@@ -17,7 +17,8 @@ func (r *Session) result() *result.Result {
 	c, w := r.config, &r.window
 	degraded, ok := r.subject.(Degraded)
 	observed := r.observedFaults(r.loaded)
-	out := result.New(r.loaded, load.Limits{Faults: len(c.Faults)+len(observed) > 0 || ok && degraded.Degraded()})
+	nodesDown := ok && degraded.Degraded()
+	out := result.New(r.loaded, load.Limits{Faults: len(c.Faults) > 0 || nodesDown || explainBacklog(observed, r.loaded)})
 	out.Faults = observed
 	out.Name, out.Env, out.Limits, out.Cost, out.Hosts = c.Name, r.env, r.limits, w.cost, r.site.Report()
 	out.Link = w.link

@@ -117,6 +117,12 @@ type Degraded interface {
 	Downtimes() []Downtime
 }
 
+// Located is a Subject that knows which nodes of a running cluster are on other machines.
+type Located interface {
+	// RemoteCPU returns their CPU time during the latest Watch.
+	RemoteCPU() time.Duration
+}
+
 // CatchUp is a Subject that knows how its nodes caught up after a fault.
 type CatchUp interface {
 	CaughtUpFrom(*fault.Injected) string

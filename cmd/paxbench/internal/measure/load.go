@@ -25,11 +25,13 @@ measuring as long as there is a leader, and reads back from the replicas that it
 replicas that it could not check, and describes each outage as run describes an injected fault.
 
 A load that both reads and writes first fills the store: it writes each of its --keys that is missing, and these keys
-stay in the cluster. --fill never skips this. With --reads 1, load writes nothing unless you give --fill always.
+stay in the cluster. --fill never skips this. With --reads 1, load writes nothing unless you give --fill always or
+--clean-up.
 
 No other client should write the load's keys (k00000000, k00000001, ...) during the run, because the audit would count
 those writes as duplicates. On a cluster that holds an application's data, give --clean-up: the load then uses new keys,
-and removes them. It refuses to start, or stops, rather than take the store beyond 70% of its --kv-quota.
+and removes them. Their names take space until 'paxbench kv compact', and each round adds its own. load refuses to start
+if its keys do not fit into 70% of the store's --kv-quota, and stops once it has taken the store beyond that.
 
 With --system, --targets lists the client addresses of that system's nodes, and --cluster-id is not needed. The load
 then uses keys of its own, and removes them afterwards. --system-option sets up TLS and a login: tls-ca, tls-cert,

@@ -29,6 +29,7 @@ func TestPlannedRuns(t *testing.T) {
 		show func(bench.Config) string
 		want string
 	}{
+		{"sweep --targets 127.0.0.1:1 --cluster-id 7 --vary rate=1,2 --slo outage<1s", faults, "[] 1; [] 1"},
 		{"sweep --vary fault=none,kill --slo outage<1s", faults, "[] 0; [kill:leader@5s+5s] 1"},
 		{"sweep --vary duration=3s,6s --fault power", faults, "[power@1s+1s] 0; [power@2s+2s] 0"},
 		{"run --fault power --fault power@1s+4s --fault power", faults, "[power@7s+2s power@1s+4s power@11s+2s] 0"},

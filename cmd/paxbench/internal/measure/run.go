@@ -152,7 +152,7 @@ func extendDuration(fs *pflag.FlagSet, l *load.Config, slos []result.SLO) {
 // checkObjectives refuses an objective that a run with these settings cannot measure.
 func checkObjectives(c *bench.Config) error {
 	for _, s := range c.SLOs {
-		if s.NeedsFault() && len(c.Faults) == 0 {
+		if s.NeedsFault() && len(c.Faults) == 0 && c.Cluster != bench.Remote {
 			return cli.Usagef("--slo %s: this figure describes an injected fault, and this run has none; "+
 				"'unavailable' limits any outage", s.Text)
 		}
