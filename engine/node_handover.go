@@ -31,6 +31,8 @@ type speedWatch struct {
 	totals    speedTotals
 	delivered map[wire.NodeID]int64 // flow.Links.Delivered at the last step
 	rate      float64               // moving average of handover.Sample.Rate, because receipts come in bursts
+	peers     []wire.NodeID         // reused by voters
+	data      []byte                // reused by report
 	attempts  int                   // steps in a row with a verdict
 }
 
@@ -59,10 +61,15 @@ func (w *speedWatch) start(n *Node, interval time.Duration) {
 // run calls step until the node stops. The pauses vary, or the samples could keep missing a periodic CPU limit.
 func (w *speedWatch) run() {
 	random := rand.New(rand.NewPCG(w.n.c.Seed, uint64(w.n.c.Node)))
+	timer := time.NewTimer(w.interval)
+	defer timer.Stop()
 	for w.judge != nil {
 		pause := w.interval*3/4 + time.Duration(random.Int64N(int64(w.interval/2)))
 		due := time.Now().Add(pause)
-		if !w.n.sleep(pause) {
+		timer.Reset(pause)
+		select {
+		case <-timer.C:
+		case <-w.n.stopping:
 			return
 		}
 		runtime.Gosched() // a timer's goroutine skips the queue in which the others wait
@@ -84,7 +91,10 @@ func (w *speedWatch) step(late time.Duration) {
 	degraded := w.judge.Degraded()
 	clogged := w.judge.Clogged()
 	w.mu.Unlock()
-	w.degraded.Store(&degraded)
+	if was := w.degraded.Load(); was == nil || !slices.Equal(*was, degraded) {
+		changed := degraded // a copy, so that only a change allocates
+		w.degraded.Store(&changed)
+	}
 	for _, id := range clogged {
 		w.reconnect(id)
 	}
@@ -131,12 +141,13 @@ func (w *speedWatch) voters() (peers []wire.NodeID, quorum int) {
 	if !members.Has(c.Node) {
 		return nil, 1
 	}
+	w.peers = w.peers[:0]
 	for _, m := range members.Members {
 		if m.Node != c.Node && !slices.Contains(c.Auxiliary, m.Node) {
-			peers = append(peers, m.Node)
+			w.peers = append(w.peers, m.Node)
 		}
 	}
-	return peers, c.Quorums.Of(len(members.Members)).Accept
+	return w.peers, c.Quorums.Of(len(members.Members)).Accept
 }
 
 // reconnect drops the data that is on its way to a peer. The protocol sends again what it still needs.
@@ -157,7 +168,8 @@ func (w *speedWatch) report(to wire.NodeID) {
 	w.mu.Lock()
 	r := w.judge.Report(to, n.leaseTime())
 	w.mu.Unlock()
-	m := wire.Message{Kind: wire.KindSpeed, Group: 1, From: n.c.Node, Data: r.Encode()}
+	w.data = r.Append(w.data[:0])
+	m := wire.Message{Kind: wire.KindSpeed, Group: 1, From: n.c.Node, Data: w.data}
 	n.net.Send(to, m.Encode(n.c.Cluster))
 }
 

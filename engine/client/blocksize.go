@@ -78,6 +78,7 @@ func (c *Client) splitOff(b *block) *block {
 func (c *Client) removeFromWindow(b *block) {
 	c.window.remove(b.id)
 	c.inFlight--
+	c.streaming = c.inFlight > 0
 	c.commands -= b.count
 	c.bytes -= b.frame.Len()
 	b.awaited = false

@@ -60,6 +60,7 @@ type Client struct {
 	// dispatching is the number of goroutines that are running callbacks. While it is nonzero, the client holds back
 	// new commands, so that all commands proposed by the callbacks share one block.
 	dispatching int
+	streaming   bool          // a block has ended since the pipeline was last empty
 	lastBlock   int64         // when the last new block was sent
 	returning   int           // commands that have completed and that no new command has replaced; see linger.go
 	completedAt int64         // when the last block completed

@@ -57,7 +57,7 @@ func (c *Client) pipelineOpen() bool {
 	if c.inFlight < c.c.Pipeline {
 		return true
 	}
-	if !c.c.adaptivePipeline {
+	if !c.c.adaptivePipeline || !c.streaming { // a burst must wait for its first reply, which tells the size of its results
 		return false
 	}
 	pace := pacing.For(max(c.admission.floor, 1), pacing.SafeInterval, pacing.BlocksMax)

@@ -171,7 +171,7 @@ func TestNodeWaitsForSlowAnswer(t *testing.T) {
 // TestDistantCommandsDoNotWait sends commands one by one to a distant leader. With a pipeline of four blocks, most of
 // them would wait for another's reply. A pipeline that the user has set must stay as it is.
 func TestDistantCommandsDoNotWait(t *testing.T) {
-	const roundTrip, commands = 100 * time.Millisecond, 19
+	const roundTrip, commands = 100 * time.Millisecond, 16
 	for pipeline, want := range map[int]uint64{0: commands, 4: 4} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeCluster(t, 1)
@@ -182,12 +182,13 @@ func TestDistantCommandsDoNotWait(t *testing.T) {
 			cfg.dialer = &slowLink{Dialer: cfg.dialer, bitsPerSecond: 1e9, roundTrip: roundTrip}
 			c := dial(t, cfg)
 			x := newCollector()
-			x.propose(t, c, name(0))
-			time.Sleep(2 * roundTrip)
-			before := c.Stats().Blocks
-			for i := range commands {
-				x.propose(t, c, name(i+1))
-				time.Sleep(roundTrip / (commands + 1))
+			var before uint64
+			for round := range 4 { // the first rounds fill the pipeline
+				before = c.Stats().Blocks
+				for i := range commands {
+					x.propose(t, c, name(round*commands+i))
+					time.Sleep(roundTrip / commands)
+				}
 			}
 			if got := c.Stats().Blocks - before; got != want {
 				t.Errorf("Pipeline %d: %d blocks within a round trip, want %d", pipeline, got, want)

@@ -364,14 +364,14 @@ func TestReportEncoding(t *testing.T) {
 		want = append(want, i+1, 0, 0, 0, 0, 0, 0, 0)
 	}
 	want = append(want, 2, 0, 0, 0, 7, 0, 0, 0, 1, 0, 0, 0, 1, 0, 0, 0, 0, 0)
-	if got, err := Decode(want); got != r || err != nil || !slices.Equal(r.Encode(), want) {
-		t.Errorf("decoded %+v, %v; encoded %v", got, err, r.Encode())
+	if got, err := Decode(want); got != r || err != nil || !slices.Equal(r.Append(nil), want) {
+		t.Errorf("decoded %+v, %v; encoded %v", got, err, r.Append(nil))
 	}
 	if _, err := Decode(want[:20]); err == nil {
 		t.Error("a short report is accepted")
 	}
 	r = Report{Held: -1, Commit: 1 << 62, Request: 1 << 31}
-	if got, _ := Decode(r.Encode()); got != (Report{Commit: durationMax, Request: paddingMax}) {
+	if got, _ := Decode(r.Append(nil)); got != (Report{Commit: durationMax, Request: paddingMax}) {
 		t.Errorf("decoded %+v", got)
 	}
 }

@@ -33,20 +33,50 @@ type Report struct {
 	FastLinks bool // it has passed a selfTest
 }
 
-// Encode returns the Data of a Speed message.
-func (r *Report) Encode() []byte {
-	data := make([]byte, binary.Size(r)+int(r.Padding))
-	_, _ = binary.Encode(data, binary.LittleEndian, r) // the size is right
-	return data
+// reportSize is the size of an encoded report without its padding.
+const reportSize = 6*8 + 2*4 + 8
+
+func (r *Report) times() [6]*int64 {
+	return [...]*int64{&r.Stamp, &r.Echo, (*int64)(&r.Held), (*int64)(&r.Commit), (*int64)(&r.Disk), (*int64)(&r.Queue)}
+}
+
+func (r *Report) flags() [8]*bool {
+	return [...]*bool{&r.Echoes, &r.HasCommit, &r.Padded, &r.Leads, &r.Slow, &r.Degraded, &r.Moved, &r.FastLinks}
+}
+
+// Append appends the Data of a Speed message.
+func (r *Report) Append(data []byte) []byte {
+	for _, t := range r.times() {
+		data = binary.LittleEndian.AppendUint64(data, uint64(*t))
+	}
+	data = binary.LittleEndian.AppendUint32(data, r.Padding)
+	data = binary.LittleEndian.AppendUint32(data, r.Request)
+	for _, set := range r.flags() {
+		var b byte
+		if *set {
+			b = 1
+		}
+		data = append(data, b)
+	}
+	return append(data, make([]byte, r.Padding)...)
 }
 
 // durationMax limits the durations in a report, so that their sums cannot overflow.
 const durationMax = time.Hour
 
-// Decode is the inverse of Report.Encode.
+// Decode is the inverse of Report.Append.
 func Decode(data []byte) (r Report, err error) {
-	if _, err := binary.Decode(data, binary.LittleEndian, &r); err != nil {
+	if len(data) < reportSize {
 		return r, fmt.Errorf("%w: speed report of %d bytes", wire.ErrFormat, len(data))
+	}
+	for _, t := range r.times() {
+		*t = int64(binary.LittleEndian.Uint64(data))
+		data = data[8:]
+	}
+	r.Padding = binary.LittleEndian.Uint32(data)
+	r.Request = binary.LittleEndian.Uint32(data[4:])
+	for i, set := range r.flags() {
+		*set = data[8+i] != 0
 	}
 	for _, d := range []*time.Duration{&r.Held, &r.Commit, &r.Disk, &r.Queue} {
 		*d = min(max(*d, 0), durationMax)
