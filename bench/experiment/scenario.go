@@ -94,8 +94,8 @@ type variant struct {
 //
 // Holes has two runs in mode multi. In "under load", the followers hold votes for the slots in flight, so the new leader
 // proposes their values again. In "after losses", the network drops the leader's messages for some slots and delivers
-// those for later slots, and the leader dies before it resends. That run has no fsync, because a leader that waits for
-// its disk keeps as few as one slot in flight, and would propose nothing after the lost one.
+// those for later slots, and the leader dies before it resends. In that run each command fills a batch. A leader may
+// keep only one partial batch in flight, and would propose nothing after the lost one. No vote waits for an fsync.
 //
 // In mode basic, the proposer loses the promises for its last slots and dies, so those slots have no value. The next
 // proposer uses later slots. Only one node proposes at a time, because another might put its own values in those slots.
@@ -114,6 +114,7 @@ var variants = []variant{
 			openLoop(c)
 			c.Engine.Fsync = "never"
 			c.Engine.Window = 256
+			c.Engine.BatchBytes = 1
 		}},
 	{Holes, "basic", "", "", "asym:leader:how=swallow,dir=in@0s+50ms kill:leader@50ms+600ms", func(c *bench.Config) {
 		openLoop(c)

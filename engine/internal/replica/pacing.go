@@ -75,7 +75,11 @@ func (l *Loop) batchPace() pacing.Pace {
 // large reports whether the waiting commands make a large or a full batch.
 func (l *Loop) large() bool {
 	_, bytes := l.batcher.Len()
-	return bytes+l.pacer.ungathered >= min(cmp.Or(l.c.Batching.BytesMax, pacing.LargeBytes), pacing.LargeBytes)
+	return bytes+l.pacer.ungathered >= l.largeBytes()
+}
+
+func (l *Loop) largeBytes() int {
+	return min(cmp.Or(l.c.Batching.BytesMax, pacing.LargeBytes), pacing.LargeBytes)
 }
 
 // BatchDeadline returns the time at which the next batch stops waiting for returning clients, for its slot or for the
@@ -149,7 +153,7 @@ func (l *Loop) noteSent(f *request.Inflight, bytes int) {
 	p.crowded = false
 	p.linger.Sent(l.now)
 	p.sentAt = l.now
-	p.wasLarge = f.Full || bytes >= pacing.LargeBytes
+	p.wasLarge = f.Full || bytes >= l.largeBytes()
 }
 
 // noteChosen measures a batch that has been chosen, and starts the wait for its clients.

@@ -96,6 +96,7 @@ func Table(s *Settings) setting.Table {
 			Usage: "how long a follower waits for a silent leader, plus up to as much again at random; 0s adapts it to " +
 				"the network, between 100ms and 600ms"},
 		{Name: "keep-slow-leader", Value: &s.KeepSlowLeader, Record: "extra.keep_slow_leader",
+			Ignored: setting.Unless("mode", "multi", "it applies to --mode multi"),
 			Usage: "let a leader stay even if its links, disk or CPU have made it much slower than a peer would be; by " +
 				"default it transfers its leadership within seconds (multi mode only)"},
 		{Name: "auxiliary", Value: setting.Parsed(&s.Auxiliary, ParseAuxiliary), Kind: "ids", List: true,
