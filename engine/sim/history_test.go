@@ -13,7 +13,7 @@ import (
 func TestHistoryIsJudged(t *testing.T) {
 	testlong.Slow(t)
 	found, judged := 0, 0
-	for seed := uint64(1); seed <= 8; seed++ {
+	for seed := uint64(1); seed <= 10; seed++ {
 		w := newWorld(Options{Seed: seed, Nodes: 3})
 		done := false
 		w.oracles[0].recorder.tamper = func(c *history.Call) {
@@ -26,7 +26,9 @@ func TestHistoryIsJudged(t *testing.T) {
 		}
 		v := func() (v *Violation) {
 			defer func() {
-				if x := recover(); x != nil {
+				if x := recover(); x == (endOfPromises{}) {
+					done = false // as in Run, a fault that is not survived ends the schedule before its history is checked
+				} else if x != nil {
 					v = w.violation(x)
 				}
 			}()
@@ -49,7 +51,7 @@ func TestHistoryIsJudged(t *testing.T) {
 		w.close()
 	}
 	t.Logf("%d of %d found", found, judged)
-	if judged < 3 {
+	if judged < 4 {
 		t.Errorf("only %d schedules had a result to falsify", judged)
 	}
 }
