@@ -3,7 +3,7 @@
 package feature
 
 // Highest is the highest level that this build supports. Builds up to v0.3.0 support level 0.
-const Highest = 3
+const Highest = 4
 
 // Level 1, released in v0.4.0.
 const (
@@ -32,4 +32,9 @@ const (
 	LockQueues     = 3 // kv: waiters for a lock form a queue
 	ReceiptSkew    = 3 // kv: a receipt from the future does not block its list
 	ValueFiles     = 3 // kv: a store on disk keeps long values in files of their own
+)
+
+// Level 4, unreleased.
+const (
+	Shortage = 4 // kv: the store refuses to grow while a quorum is short of memory or disk space
 )
