@@ -68,7 +68,7 @@ type batchRun struct {
 	span    Counts // counts since the last multiple of VitalSpan schedules
 	next    uint64
 	playing map[uint64]time.Time // start time of each running schedule, by seed
-	// seeds of the schedules in which a process running on a copied node directory panicked
+	// seeds of the schedules in which a process on a copied directory panicked, or any did after leavePromises
 	panicked []uint64
 }
 
@@ -103,19 +103,35 @@ func (b Batch) Run() *Summary {
 	for _, seed := range r.panicked {
 		// A simulated process that panics leaks its buffers, which is not a bug. Rerun the schedule to count those
 		// buffers, and subtract them from the total.
-		was := wire.Outstanding()
-		b.play(seed)
-		left -= wire.Outstanding() - was
+		left -= b.leaked(seed)
 	}
 	if left != 0 && s.Violation == nil {
-		s.Violation = &Violation{Property: "S17", Detail: fmt.Sprintf("%d buffers were never released", left),
-			Seed: b.First}
+		s.Violation = r.findLeak(left)
 		s.Found = append(s.Found, s.Violation)
 	}
 	if s.Schedules < VitalSpan {
 		s.Missing = b.missing(s.Counts)
 	}
 	return s
+}
+
+// leaked runs a schedule, and returns the number of buffers that it did not release. No other may run meanwhile, because
+// the count belongs to the process.
+func (b *Batch) leaked(seed uint64) int64 {
+	was := wire.Outstanding()
+	b.play(seed)
+	return wire.Outstanding() - was
+}
+
+// findLeak runs the schedules again, one at a time, to name the first that leaks.
+func (r *batchRun) findLeak(total int64) *Violation {
+	for seed := r.b.First; seed != r.next && !await.Closed(r.b.Stop); seed++ {
+		if n := r.b.leaked(seed); n != 0 && !slices.Contains(r.panicked, seed) {
+			return &Violation{Property: "S17", Seed: seed, Detail: fmt.Sprintf("%d buffers were never released", n)}
+		}
+	}
+	return &Violation{Property: "S17", Seed: r.b.First,
+		Detail: fmt.Sprintf("%d buffers were never released, by this schedule or a later one", total)}
 }
 
 // nextSeed returns the next seed to run. It returns false if the batch should stop.
@@ -149,7 +165,7 @@ func (r *batchRun) add(of *Result) {
 	s.Counts.Add(of.Counts)
 	s.Pairs.Add(of.Pairs)
 	r.span.Add(of.Counts)
-	if of.Counts[copyStopped] > 0 {
+	if of.Counts[copyStopped] > 0 || of.unclosed && of.Violation == nil {
 		r.panicked = append(r.panicked, of.Seed)
 	}
 	if s.Schedules%VitalSpan == 0 {

@@ -37,6 +37,8 @@ type Result struct {
 	Counts    Counts
 	Pairs     Pairs
 	Violation *Violation // nil if every property held
+
+	unclosed bool // a panic has ended the schedule, so its nodes still hold their buffers
 }
 
 // Violation describes a property that did not hold.
@@ -115,6 +117,7 @@ func Run(o Options) (r *Result) {
 			if !w.unpromised {
 				r.Violation = w.violation(x)
 			}
+			r.unclosed = true
 			return // skip w.close, because the panic may have left w inconsistent
 		}
 		w.close()
