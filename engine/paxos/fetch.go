@@ -137,10 +137,18 @@ func (l *learner) ask(n wire.NodeID, until wire.Slot) {
 	l.send(n, &wire.Message{Kind: wire.KindFetch, Slot: l.chosen + 1, Until: until}, 0)
 }
 
+// fetchesFromOther reports whether a leader other than node n supplies the slots that we lack. Asking n as well could make
+// both send a snapshot.
+func (l *learner) fetchesFromOther(n wire.NodeID) bool {
+	leader, upTo := l.fromLeader()
+	fetching := l.c.Mode == ModeMulti && leader != 0 && upTo > l.chosen
+	return fetching && leader != n
+}
+
 // catchUpWith asks the sender of m for the chosen slots that we lack, as log entries or as a snapshot. Catching up
 // makes the sender's next promise smaller.
 func (l *learner) catchUpWith(m *wire.Message) {
-	if until := max(m.Trimmed, min(m.Chosen, l.chosen+fetchSlots)); until > l.chosen {
+	if until := max(m.Trimmed, min(m.Chosen, l.chosen+fetchSlots)); until > l.chosen && !l.fetchesFromOther(m.From) {
 		l.ask(m.From, until)
 	}
 }

@@ -323,9 +323,22 @@ func (rc *recovery) serve(m *wire.Message) (near bool) {
 	if rc.near(m) {
 		return true
 	}
+	if m.Slot <= rc.learner.trimmed && rc.leaderServes(m.From) {
+		return false
+	}
 	rc.learner.onFetch(&wire.Message{Kind: wire.KindFetch, From: m.From, Slot: m.Slot, Chosen: m.Chosen,
 		Until: rc.learner.chosen}, rc.index(m.From))
 	return false
+}
+
+// leaderServes reports whether a snapshot for the recovering node n can be left to the leader. Its request goes to all
+// peers, which would each send one. If n does not hear that leader, it sends a Fetch (learnWithoutLeader).
+func (rc *recovery) leaderServes(n wire.NodeID) bool {
+	leader, _ := rc.learner.fromLeader()
+	if leader == 0 || leader == n || rc.aux.nodes != 0 {
+		return false
+	}
+	return rc.c.Mode == ModeMulti && rc.level >= RecoveryLevel
 }
 
 // near reports whether the recovering sender of m is nearly caught up, so that the slots it lacks fit into a recovery
@@ -402,7 +415,7 @@ func (rc *recovery) onHealReply(m *wire.Message, from int) {
 		rc.noteIntact(from)
 	}
 	if m.Trimmed >= p.need && !(bestEffort && (rc.aux.self || rc.aux.nodes.has(from))) {
-		if m.Trimmed > rc.learner.chosen {
+		if m.Trimmed > rc.learner.chosen && !rc.learner.fetchesFromOther(m.From) {
 			rc.learner.ask(m.From, m.Trimmed)
 		}
 		p.restart(rc.learner.chosen + 1)
