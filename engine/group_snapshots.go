@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
+	"slices"
 
 	"github.com/paxbench/paxbench/engine/internal/flow"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
@@ -53,7 +55,35 @@ func (g *Group) newSnapshots() *snapshotter.Keeper {
 		ChunkItems: l.ReceiverItems, ChunkBytes: l.ReceiverBytes, ChunkMemory: g.node.budget().Chunks, Log: g.log,
 		Free: c.snapshotSpace, LogOnDisk: c.Mode == paxos.ModeMulti, Sending: &g.node.snapshotsSent,
 		LogFree: g.node.logSpace, Groups: c.Groups, Stretch: c.StretchLog,
+		Slowest: g.slowestMember, Follows: g.follows,
 	}, snapshotHost{g})
+}
+
+// follows reports whether another node leads, from which lagging peers fetch the log.
+func (g *Group) follows() bool {
+	return g.node.c.Mode == paxos.ModeMulti && g.loop.Leader() != 0 && !g.ledHere()
+}
+
+// slowestMember implements snapshotter.Config.Slowest. Only the leader knows how far the members are. A follower may lead by
+// the time that an absent voter returns, so it assumes that such a voter needs everything.
+func (g *Group) slowestMember() wire.Slot {
+	n := g.node
+	if g.loop.Leader() == 0 {
+		return 0
+	}
+	if g.ledHere() {
+		chosen := g.loop.Status().Chosen
+		var lag wire.Slot
+		for _, l := range g.loop.Lags() {
+			lag = max(lag, l.Slots)
+		}
+		return chosen - min(lag, chosen)
+	}
+	absent := func(id wire.NodeID) bool { return id != n.c.Node && n.tcp != nil && n.tcp.PeerAddr(id) == "" }
+	if slices.ContainsFunc(g.loop.Members().Voters, absent) {
+		return 0
+	}
+	return math.MaxUint64
 }
 
 // stateBytes returns the size of the state, or else of its store's files. It is 0 if both are unknown.

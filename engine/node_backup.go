@@ -35,7 +35,7 @@ func (g *Group) backUp(ctx context.Context, archive *backupfile.Writer) (Backup,
 	if err := g.ReadBarrier(ctx); err != nil {
 		return Backup{}, err
 	}
-	s, err := g.copyOf(0, func() bool { return g.pause(ctx) == nil })
+	s, err := g.backupOf(0, func() bool { return g.pause(ctx) == nil })
 	if err != nil {
 		return Backup{}, cmp.Or(ctx.Err(), err)
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/server"
+	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/internal/adminapi/reconfig"
@@ -165,8 +165,8 @@ func (s servedGroup) Transfer(ctx context.Context, to wire.NodeID) error {
 	return s.g.Transfer(ctx, to)
 }
 
-func (s servedGroup) Backup(at wire.Slot, wait func() bool) (any, *snapshot.Sender, error) {
-	sender, err := s.g.copyOf(at, wait)
+func (s servedGroup) Backup(at wire.Slot, wait func() bool) (any, snapshotter.Source, error) {
+	sender, err := s.g.backupOf(at, wait)
 	return s.g.describeBackup(sender), sender, err
 }
 

@@ -182,6 +182,15 @@ func (d *disk) Check(from []byte) (next []byte, err error) {
 	return next, nil
 }
 
+// SaveScrub implements upkeep.Scrubbed.
+func (d *disk) SaveScrub(position []byte) { d.db.SaveScrub(position) }
+
+// SavedScrub implements upkeep.Scrubbed.
+func (d *disk) SavedScrub() []byte { return d.db.SavedScrub() }
+
+// RepeatableSnapshots implements upkeep.Repeatable.
+func (*disk) RepeatableSnapshots() {}
+
 // Snapshot implements engine.StateMachine.
 func (d *disk) Snapshot() (engine.Snapshot, error) {
 	var unwritten buffer
@@ -204,7 +213,7 @@ func (d *disk) Snapshot() (engine.Snapshot, error) {
 		var state executor // holds the first error
 		var got totals
 		in := diskReader{from: view, buffers: []*buffer{&unwritten}, failed: state.fail}
-		records := in.byKey(nil, true)
+		records := in.byPlace(view)
 		if h.level == 0 {
 			records = in.byRow(0)
 		}
@@ -219,7 +228,7 @@ func (d *disk) Snapshot() (engine.Snapshot, error) {
 }
 
 // Restore implements engine.StateMachine. It ingests the live records for as long as their keys ascend, which they do
-// throughout in a snapshot of a store on disk from level 1 on.
+// in a snapshot of a store on disk from level 1 on, up to its large values.
 func (d *disk) Restore(src io.Reader) error {
 	if d.fail(d.settle()) || d.fail(d.db.Clear()) {
 		return d.err

@@ -89,12 +89,33 @@ func merge(first, second iter.Seq2[[]byte, []byte]) iter.Seq2[[]byte, []byte] {
 	}
 }
 
-// byKey yields the records from the given key on.
-func (d *diskReader) byKey(from []byte, deleted bool) iter.Seq[record] {
+// storedFrom yields the keys and the stored forms of the records from the given key on.
+func (d *diskReader) storedFrom(from []byte, deleted bool) iter.Seq2[[]byte, []byte] {
 	all := d.entries(append([]byte{tableLive}, from...))
 	if deleted {
 		all = merge(d.entries(append([]byte{tableDead}, from...)), all)
 	}
+	return all
+}
+
+// byPlace yields all records, in the order that is cheapest to read. d must read from view.
+func (d *diskReader) byPlace(view tables.View) iter.Seq[record] {
+	return func(yield func(record) bool) {
+		d.failed(view.WithBodies(d.storedFrom(nil, true), func(key, stored, body []byte) bool {
+			r := d.decode(key, stored)
+			if r != nil && body != nil {
+				copy(r.value(), body)
+			} else {
+				r = d.withValue(r)
+			}
+			return r != nil && yield(r)
+		}))
+	}
+}
+
+// byKey yields the records from the given key on.
+func (d *diskReader) byKey(from []byte, deleted bool) iter.Seq[record] {
+	all := d.storedFrom(from, deleted)
 	return func(yield func(record) bool) {
 		ahead := tables.NewReadAhead()
 		defer ahead.Release()

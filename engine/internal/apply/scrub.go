@@ -6,6 +6,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/transient"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 )
 
 // Scrub asks the applier to check that the store's files exist, and if verify is set, the next part of the store.
@@ -71,6 +72,9 @@ func (a *Applier) Scrubbing() bool { return a.shared.scrubAsked.Load() }
 func (a *Applier) scrubPart() {
 	if next, err := a.check(a.store.scrubAt); err == nil {
 		a.store.scrubAt = next
+		if s, ok := a.sm.(upkeep.Scrubbed); ok {
+			s.SaveScrub(next)
+		}
 	} else if _, gone := a.check(nil); gone == nil && transient.Of(err) == transient.None { // else the next call rescues
 		if !errors.Is(err, api.ErrStoreFailed) {
 			err = fmt.Errorf("%w: %w", api.ErrStoreFailed, err)

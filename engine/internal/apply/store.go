@@ -44,6 +44,9 @@ func (a *Applier) UseStore(node wire.NodeID, syncDir func() error) error {
 	if err := syncDir(); err != nil {
 		return err
 	}
+	if s, ok := a.sm.(upkeep.Scrubbed); ok {
+		a.store.scrubAt = s.SavedScrub()
+	}
 	err := a.snapshots.UseStore(node)
 	if b, ok := a.sm.(snapshotter.WriteBuffer); ok {
 		a.snapshots.UseWriteBuffer(b)

@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/atomic"
 
-	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -53,11 +53,11 @@ type backupRead struct {
 	closed        atomic.Bool // the client's connection has ended
 
 	mu sync.Mutex
-	s  *snapshot.Sender
+	s  snapshotter.Source
 }
 
 // open makes s the snapshot being downloaded and closes the previous one.
-func (b *backupRead) open(s *snapshot.Sender) {
+func (b *backupRead) open(s snapshotter.Source) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.s != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -74,9 +74,9 @@ type Group interface {
 	ChangeMembers(ch paxos.Change, done func(error)) error
 	// Transfer transfers leadership and waits for the result.
 	Transfer(ctx context.Context, to wire.NodeID) error
-	// Backup opens a snapshot that covers at least the given slot. The sender is nil if nothing has been applied.
+	// Backup opens a snapshot that covers at least the given slot. The source is nil if nothing has been applied.
 	// Backup sleeps by calling wait, and gives up if wait returns false.
-	Backup(at wire.Slot, wait func() bool) (description any, s *snapshot.Sender, err error)
+	Backup(at wire.Slot, wait func() bool) (description any, s snapshotter.Source, err error)
 	// Digest hashes the state at the given slot. It sleeps as Backup does.
 	Digest(at wire.Slot, wait func() bool) (health.Digest, error)
 }

@@ -3,6 +3,7 @@ package snapshotter
 import (
 	"cmp"
 	"math"
+	"slices"
 
 	"github.com/paxbench/paxbench/wire"
 )
@@ -119,6 +120,7 @@ func (k *Keeper) Replayed(s wire.Slot, size int64) {
 func (k *Keeper) Started(trimmed wire.Slot) {
 	if k.store != nil {
 		k.store.trimmed.Store(uint64(trimmed))
+		k.retainedByStore(math.MaxUint64)
 	}
 	k.restretch(k.stretch.updated.slot, math.MaxInt64)
 	if trim := k.marks.taken(k.retained(k.everyMax())); trim > trimmed {
@@ -155,9 +157,22 @@ func (m *marks) restart(s wire.Slot) {
 // add accounts for slot s, which has the given size.
 func (m *marks) add(s wire.Slot, size int64) {
 	m.bytes += size
-	if n := len(m.list); n == 0 || m.bytes-m.list[n-1].bytes >= m.step {
+	if n := len(m.list); n == 0 || m.bytes-m.list[n-1].bytes >= max(m.step, (m.bytes-m.list[0].bytes)/marksPerLog) {
 		m.list = append(m.list, mark{s, m.bytes})
 	}
+}
+
+// marksPerLog keeps the marks of a long log apart, so that their number hardly grows with it.
+const marksPerLog = 1024
+
+// above returns an upper bound on the bytes of log after slot s.
+func (m *marks) above(s wire.Slot) int64 {
+	for _, k := range slices.Backward(m.list) {
+		if k.slot <= s {
+			return m.bytes - k.bytes
+		}
+	}
+	return math.MaxInt64
 }
 
 // behind returns the number of bytes applied since the last snapshot.

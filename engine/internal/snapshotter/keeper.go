@@ -59,6 +59,12 @@ type Config struct {
 	// StateBytes returns the size of a store's state. It may be nil.
 	StateBytes func() int64
 
+	// Slowest returns a slot that every member is thought to have, even one that is down. It may be nil.
+	Slowest func() wire.Slot
+
+	// Follows reports whether another node leads, and so will serve the peers that lag. It may be nil.
+	Follows func() bool
+
 	// Replaced is called when a snapshot has been written in place of a damaged one. It may be nil.
 	Replaced func()
 
@@ -132,7 +138,8 @@ type Keeper struct {
 func New(c Config, h Host) *Keeper {
 	c.Sending = cmp.Or(c.Sending, new(atomic.Int32))
 	return &Keeper{
-		c: c, host: h, marks: newMarks(c.Retain), sends: sends{byPeer: make(map[wire.NodeID]*send)},
+		c: c, host: h, marks: newMarks(c.Retain),
+		sends: sends{byPeer: make(map[wire.NodeID]*send), asked: make(map[wire.NodeID]requests)},
 		needs: needs{byPeer: make(map[wire.NodeID]need)},
 		busy:  make(chan struct{}, 1),
 	}

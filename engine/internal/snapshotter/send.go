@@ -39,7 +39,8 @@ const (
 type sends struct {
 	mu     sync.Mutex
 	byPeer map[wire.NodeID]*send
-	short  transient.Cause // the transient error that was last logged, if any
+	asked  map[wire.NodeID]requests // see leavesToLeader
+	short  transient.Cause          // the transient error that was last logged, if any
 }
 
 // send is a snapshot transfer to one peer, either in progress or its last one.
@@ -90,6 +91,9 @@ func (k *Keeper) Send(peer wire.NodeID, asked wire.Slot) {
 			return
 		}
 	}
+	if k.leavesToLeader(peer) {
+		return
+	}
 	x := &send{peer: peer, acks: make(chan Ack, acksMax)}
 	if k.store != nil {
 		x.need = max(min(asked, k.host.Applied()), wire.Slot(k.store.trimmed.Load()))
@@ -100,6 +104,28 @@ func (k *Keeper) Send(peer wire.NodeID, asked wire.Slot) {
 		return
 	}
 	k.host.Go(func() { k.finish(x, k.run(x)) })
+}
+
+// leaderFirst is how long a peer gets to find the leader, before a follower writes a snapshot for it.
+const leaderFirst = 4 * Retry
+
+// requests holds the times of the first and the latest in a series of requests.
+type requests struct{ first, last int64 }
+
+// leavesToLeader reports whether to ignore a peer's request for now. A node that has just started asks every peer until it
+// hears from the leader, and each store would write a copy of its state. The caller must hold sends.mu.
+func (k *Keeper) leavesToLeader(peer wire.NodeID) bool {
+	if k.store == nil || k.c.Follows == nil || !k.c.Follows() {
+		return false
+	}
+	now := k.host.Now()
+	r, ok := k.sends.asked[peer]
+	if !ok || now-r.last > int64(grace) {
+		r.first = now
+	}
+	r.last = now
+	k.sends.asked[peer] = r
+	return now-r.first < int64(leaderFirst)
 }
 
 // Acked passes a peer's acknowledgement to the transfer for that peer. It never blocks.

@@ -32,6 +32,8 @@ type store struct {
 	readers atomic.Int32 // calls to Latest in progress
 	usedAt  atomic.Int64 // when a snapshot file was last written, opened or sent
 	retryAt atomic.Int64 // no snapshot is written for a peer before this time
+
+	stream atomic.Pointer[Stream] // see Offer
 }
 
 // trimPoint says how far the log may be trimmed once the commit of a slot is durable.

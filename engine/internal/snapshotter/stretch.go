@@ -19,7 +19,7 @@ const (
 	stretchSlots = 64 << 10
 )
 
-// stretch tracks how much longer than Config.EveryMax an interval could be.
+// stretch tracks how much longer than Config.EveryMax an interval could be, or how much more log a store retains.
 type stretch struct {
 	state   atomic.Int64 // uncompressed size of the last snapshot, which its cost follows
 	now     atomic.Int64
@@ -40,15 +40,38 @@ func (k *Keeper) restretch(s wire.Slot, limit int64) {
 	st := &k.stretch
 	st.updated = mark{s, k.marks.bytes}
 	interval := stretchGrowth * st.state.Load()
-	if !k.c.LogOnDisk || k.c.LogFree == nil || k.store != nil || interval <= k.c.EveryMax {
+	if k.store != nil {
+		return
+	}
+	if !k.c.LogOnDisk || k.c.LogFree == nil || interval <= k.c.EveryMax {
 		st.now.Store(0)
 		return
 	}
 	groups := int64(max(k.c.Groups, 1))
 	space := max(k.c.LogFree(), 0)/groups + k.host.LogBytes() - Kept*k.size.Load() // the next snapshots come first
 	interval = min(interval, limit/groups, space/stretchShare)
-	st.now.Store(max(interval-k.c.EveryMax, 0))
-	st.peak.Store(max(st.peak.Load(), st.now.Load()))
+	st.set(max(interval-k.c.EveryMax, 0))
+}
+
+func (st *stretch) set(by int64) {
+	st.now.Store(by)
+	st.peak.Store(max(st.peak.Load(), by))
+}
+
+// retainedByStore returns the amount of log to keep behind a store's commit of slot s. While a member lags, that grows up
+// to the size of the state, beyond which a snapshot is cheaper. At other times a long log would only slow down restarts.
+func (k *Keeper) retainedByStore(s wire.Slot) int64 {
+	c := &k.c
+	var extra int64
+	if c.Stretch && c.LogOnDisk && c.Slowest != nil {
+		if slowest := c.Slowest(); slowest < s {
+			space := max(c.LogFree(), 0)/int64(max(c.Groups, 1)) + k.host.LogBytes()
+			wanted := min(k.marks.above(slowest), k.nextSize()-c.Every)
+			extra = max(min(wanted, space/stretchShare), 0)
+		}
+	}
+	k.stretch.set(extra)
+	return c.Retain + extra
 }
 
 // stretched returns the interval for the given stretch, or 0 if the usual one applies.

@@ -21,6 +21,7 @@ type Job struct {
 	all     bool      // trim the log all the way to the snapshot's slot
 	extra   bool      // the snapshot only saves a new version
 	began   int64     // a Host.Now time; set only for a store
+	stream  *Stream   // takes the snapshot in place of a file, if it is set
 }
 
 // Body is a point-in-time view of the state. Release is called exactly once, even after an error.
@@ -41,7 +42,7 @@ func (k *Keeper) Begin() *Job {
 		return nil // retried after the next slot
 	}
 	if k.store != nil {
-		return &Job{k: k, began: k.host.Now()}
+		return &Job{k: k, began: k.host.Now(), stream: k.store.stream.Swap(nil)}
 	}
 	if k.VersionUnsaved() && !k.all && k.damaged.Load() == 0 && k.marks.behind() < k.interval() {
 		// Leave the schedule as it is, or all members would take every later snapshot at the same time too.
@@ -102,6 +103,10 @@ func (k *Keeper) Read(take func() (api.Snapshot, error), hash func(io.Reader) ([
 // Failed ends the job because the state at slot s could not be captured.
 func (j *Job) Failed(s wire.Slot, err error) {
 	j.meta.Slot = s
+	if j.stream != nil {
+		j.stream.err = err
+		close(j.stream.ready)
+	}
 	if j.extra && errors.Is(err, ErrNoSave) {
 		j.k.VersionRose(0)
 	} else {
@@ -135,7 +140,11 @@ func (j *Job) Write(p Position, body Body) {
 	if j.all {
 		j.trim = p.Slot
 	}
-	if !k.host.Go(j.run) {
+	run := j.run
+	if j.stream != nil {
+		run = j.runStream
+	}
+	if !k.host.Go(run) {
 		body.Release()
 		<-k.busy
 	}

@@ -11,3 +11,6 @@ type OnceWriter interface {
 	// WriteOnce is like WriteTo, but only Release may follow it. Calls for the same state machine must not overlap.
 	WriteOnce(w io.Writer) (int64, error)
 }
+
+// Repeatable is a store whose snapshots may be written several times, and give the same bytes each time.
+type Repeatable interface{ RepeatableSnapshots() }

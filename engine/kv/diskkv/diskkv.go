@@ -279,10 +279,12 @@ func (d *database) ReadBody(body []byte, l tables.Large, ahead *tables.ReadAhead
 func (d *database) View(brief bool) (v tables.View) {
 	d.call(func() {
 		d.views.Add(1)
+		r := reader{caller: d.caller, of: d.instance, long: !brief}
 		if !brief {
 			d.longViews.Add(1)
+			disk, _ := d.files.GetDiskUsage(d.path) // unknown space counts as none
+			r.spillMax = int64(disk.AvailBytes / 4)
 		}
-		r := reader{caller: d.caller, of: d.instance, long: !brief}
 		r.pinned = d.values.pin(func() { r.Reader = d.db.NewSnapshot() })
 		v = r
 	})

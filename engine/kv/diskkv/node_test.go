@@ -35,15 +35,19 @@ type cluster struct {
 func onDisk() engine.StateMachine   { return New() }
 func inMemory() engine.StateMachine { return kv.New() }
 
-func newCluster(t *testing.T, size int, machine func() engine.StateMachine) *cluster {
+func newCluster(t *testing.T, size int, machine func() engine.StateMachine, changes ...func(*engine.Config)) *cluster {
 	t.Parallel()
 	c, log := &cluster{machine: machine}, testcluster.Logger(t)
 	c.Cluster = testcluster.New(t, size, true, func(n testcluster.NodeConfig) (*engine.Node, error) {
-		return engine.Open(engine.Config{
+		config := engine.Config{
 			Node: n.Node, Cluster: 7, Members: n.Members, Dir: n.Dir, Bootstrap: n.Bootstrap, Listener: n.Listener,
 			Rejoin: c.rejoin, Logger: log, SnapshotBytes: 1 << 10, RetainBytes: 1 << 10, SegmentBytes: 1 << 20,
 			NewStateMachine: func(wire.GroupID) engine.StateMachine { return c.machine() }, RebuildStore: c.rebuild,
-		})
+		}
+		for _, change := range changes {
+			change(&config)
+		}
+		return engine.Open(config)
 	})
 	c.dial()
 	return c

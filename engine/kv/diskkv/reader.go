@@ -15,6 +15,9 @@ type reader struct {
 	of     *instance
 	long   bool // it counts in longViews
 	pinned []*valueFile
+
+	// spillMax is the disk space that WithBodies may take. It is fixed, so that each call yields the same order.
+	spillMax int64
 }
 
 func (d *database) reader(r pebble.Reader) reader {

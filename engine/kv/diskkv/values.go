@@ -173,10 +173,18 @@ func (v *values) read(body []byte, l tables.Large, ahead *tables.ReadAhead) erro
 		return err
 	}
 	err = ahead.Read(body, f.number, offset, f.readAt)
-	if err == nil && crc32.Checksum(body, wire.Castagnoli) != l.BodySum() {
-		err = f.damagedAt(offset)
+	if err == nil {
+		err = f.verify(body, l, offset)
 	}
 	return v.files.reportRead(err)
+}
+
+// verify checks the body of l, which was read from the given offset.
+func (f *valueFile) verify(body []byte, l tables.Large, offset int64) error {
+	if crc32.Checksum(body, wire.Castagnoli) != l.BodySum() {
+		return f.damagedAt(offset)
+	}
+	return nil
 }
 
 func (f *valueFile) readAt(p []byte, offset int64) error {

@@ -51,3 +51,8 @@ func (l Large) BodyLen() int    { return int(le.Uint32(l[5:])) }
 
 // HasBody reports whether the tail is the body.
 func (l Large) HasBody() bool { return len(l.Tail()) == l.BodyLen() }
+
+// IsLocation reports whether a value of LargeTable is a valid Large whose tail is a location.
+func IsLocation(value []byte) bool {
+	return IsLarge(value) && Large(value).Valid() && !Large(value).HasBody()
+}

@@ -13,6 +13,7 @@ import (
 // concurrently with the other methods, except Clear and Close.
 type DB interface {
 	Reader
+	upkeep.Scrubbed
 
 	// Open opens or creates the database in dir. If dir holds a store of format 1, Open returns that, and the database is
 	// empty. The first commit then replaces the old store.
@@ -70,6 +71,11 @@ type Reader interface {
 // View is a point-in-time view of a DB.
 type View interface {
 	Reader
+
+	// WithBodies calls fn for each of the entries, until it returns false. A value that has a location comes with its body,
+	// and is put off so that the bodies are read sequentially. The slices are valid only during the call.
+	WithBodies(entries iter.Seq2[[]byte, []byte], fn func(key, value, body []byte) bool) error
+
 	Close()
 }
 
