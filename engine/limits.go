@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 
+	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/internal/base/budget"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -88,11 +89,11 @@ func (c *Config) queueBytes() int {
 	return int(min(max(c.MemoryBudget, budget.Min)/16, math.MaxInt/2, 1<<40))
 }
 
-// slotBytesMin returns the least that a slot counts toward SnapshotBytes and RetainBytes. Each slot of the log has an
-// entry in memory, and a small budget cannot afford the half million that the defaults allow.
+// slotBytesMin returns the least that a slot counts toward SnapshotBytes and RetainBytes. In the modes basic and fast,
+// each slot of the log stays in memory, and a small budget cannot afford the half million that the defaults allow.
 func (c *Config) slotBytesMin() int64 {
 	const smallSlot = 128
-	if c.MemoryBudget >= budget.Default {
+	if c.Mode == paxos.ModeMulti || c.MemoryBudget >= budget.Default {
 		return 0
 	}
 	return smallSlot * budget.Default / c.MemoryBudget

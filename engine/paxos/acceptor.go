@@ -150,9 +150,9 @@ const PromiseBurst = 4
 // cutPromise encodes the votes in the given slots into at most PromiseBurst parts of about Config.PromiseBytes each.
 func (a *acceptor) cutPromise(from, until wire.Slot) []promisePart {
 	parts := []promisePart{{first: from, last: ^wire.Slot(0)}}
-	for s := max(from, a.log.base); s <= until; s++ {
+	for s := max(from, a.log.first()); s <= until; s++ {
 		e := a.log.get(s)
-		if e.frame == nil || e.frame == evicted && plant.Is(plant.EvictedIsNoVote) {
+		if plant.Is(plant.EvictedIsNoVote) && a.log.isEvicted(s) || e.frame == nil {
 			continue
 		}
 		v := e.vote(s)

@@ -194,6 +194,9 @@ func (l *leader) engage() {
 func (l *leader) holds(i int) wire.Slot {
 	f := &l.followers[i]
 	for {
+		if f.learned+1 < l.log.base { // learner.uncount does not reach the tallies of indexed slots
+			return f.learned
+		}
 		e := l.log.get(f.learned + 1)
 		if e == nil || !e.prefix || e.votes.ballot != l.election.ballot || !e.votes.nodes.has(i) {
 			return f.learned

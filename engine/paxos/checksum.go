@@ -45,21 +45,24 @@ type boundary struct {
 
 // extendChecksum adds slot s, the next slot of the chosen prefix, to the checksum.
 func (a *audit) extendChecksum(s wire.Slot, e *entry) {
-	if e.frame != evicted { // otherwise State.Load has computed it
-		e.checksum = nextChecksum(a.checksums.last, s, e)
-	}
-	a.checksums.last = e.checksum
-	if e.checksum != 0 && s%wire.ChainLength == 0 {
+	e.checksum = nextChecksum(a.checksums.last, s, e.frame)
+	a.advance(s, e.checksum)
+}
+
+// advance notes the checksum up to slot s, the new end of the chosen prefix.
+func (a *audit) advance(s wire.Slot, checksum uint32) {
+	a.checksums.last = checksum
+	if checksum != 0 && s%wire.ChainLength == 0 {
 		a.sendBoundary(s)
 	}
 }
 
 // nextChecksum returns the checksum up to slot s, given the one up to the slot before. Either is 0 if it is unknown.
-func nextChecksum(last uint32, s wire.Slot, e *entry) uint32 {
+func nextChecksum(last uint32, s wire.Slot, f *wire.Buffer) uint32 {
 	if last == 0 && s%wire.ChainLength != 1 {
 		return 0 // the checksum restarts every ChainLength slots; wait for the next restart
 	}
-	return wire.ChainCRC(last, s, e.frame)
+	return wire.ChainCRC(last, s, f)
 }
 
 // resume continues from a snapshot of slot s. checksum is the one stored in the snapshot, or 0.
@@ -94,10 +97,8 @@ func (a *audit) checksumAt(s wire.Slot) uint32 {
 	if b := a.checksums.base; b.slot == s {
 		return b.checksum
 	}
-	if e := a.log.get(s); e != nil && e.prefix {
-		return e.checksum
-	}
-	return 0
+	checksum, _ := a.log.checksumAt(s)
+	return checksum
 }
 
 // compareChecksum compares the checksum in a peer's message with our own. It does nothing if this replica has not

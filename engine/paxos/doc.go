@@ -75,7 +75,8 @@
 //	audit        checksum.go: log checksums; divergence.go: resolving a mismatch
 //	reads        read.go: linearizable reads; read_index.go: reads on followers
 //	flow         link.go: resending and timeouts on slow or long links; lag.go: followers that lag
-//	eviction     evict.go: keeping older values only on disk; replay.go: starting without them
+//	eviction     evict.go: keeping older values only on disk; index.go, log_indexed.go: what remains of them in memory;
+//	             replay.go: starting without them
 //	grantor      lease.go: both sides of the leader's lease
 //	auxiliaries  auxiliary.go: acceptors without a state machine
 //

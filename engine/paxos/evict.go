@@ -25,7 +25,23 @@ type eviction struct {
 	bytes int64
 
 	reloaded      []reloaded // evicted slots that are in memory again, oldest first
-	reloadedBytes int64
+	reloadedBytes int64      // with slotOverhead for each
+
+	index   sparseIndex          // the untrimmed slots below the ring
+	entries map[wire.Slot]*entry // the indexed slots that are in reloaded or in sent
+	sent    []wire.Slot          // indexed slots that are evicted again, but may be on their way to a peer; oldest first
+}
+
+// slotOverhead is about what a slot in memory takes beyond the bytes of its frame: its entry, and the rest of its buffer.
+const slotOverhead = 256
+
+// evictedKept is how many evicted slots stay in the ring, which has space for them anyway.
+const evictedKept = ringMin / 4
+
+// noteReloaded queues slot s, whose entry is e, to be evicted again.
+func (ev *eviction) noteReloaded(s wire.Slot, e *entry) {
+	ev.reloaded = append(ev.reloaded, reloaded{s, e.size})
+	ev.reloadedBytes += int64(e.size) + slotOverhead
 }
 
 type reloaded struct {
@@ -33,33 +49,47 @@ type reloaded struct {
 	size int32
 }
 
-// Evict releases the values of applied slots from memory. keep is the number of bytes of the most recent values to
-// retain. The caller must be able to read back the records that it received from Output (see Lacks). Only ModeMulti
+// Evict releases the values of applied slots from memory. keep is the number of bytes that the most recent values may
+// take. The caller must be able to read back the records that it received from Output (see Lacks). Only ModeMulti
 // evicts.
 func (r *Replica) Evict(keep int64) { r.EvictBut(keep, 0) }
 
 // EvictBut is like Evict, but also retains keepReloaded bytes of the values that were reloaded last.
 func (r *Replica) EvictBut(keep, keepReloaded int64) {
-	l, ev := &r.log, &r.log.eviction
-	if l.bytes-ev.bytes < keep && ev.reloadedBytes <= keepReloaded {
-		return
-	}
-	end := l.get(r.learner.applied) // nil if no applied slot is left, in which case the last loop does nothing
 	// A candidate must not evict. Phase 1 needs the values of our own votes to compare them with the peers' votes, even
 	// in slots that have been chosen since phase 1 began.
 	if r.c.Mode != ModeMulti || r.onlyVotes() ||
 		r.election.role == Preparing && !plant.Is(plant.CandidateEvicts) {
 		return
 	}
-	for ; ev.reloadedBytes > keepReloaded; ev.reloaded = ev.reloaded[1:] {
-		ev.reloadedBytes -= int64(ev.reloaded[0].size)
-		if e := l.get(ev.reloaded[0].slot); e != nil && e.frame != evicted {
+	r.evictReloaded(keepReloaded)
+	r.evictApplied(keep)
+	r.dropEvictedEntries()
+}
+
+// evictReloaded evicts the oldest reloaded values, until the others take at most keep bytes.
+func (r *Replica) evictReloaded(keep int64) {
+	l := &r.log
+	for ev := &l.eviction; ev.reloadedBytes > keep; ev.reloaded = ev.reloaded[1:] {
+		s := ev.reloaded[0].slot
+		ev.reloadedBytes -= int64(ev.reloaded[0].size) + slotOverhead
+		if e := l.get(s); e != nil && e.frame != evicted {
 			l.evict(e)
 		}
+		if ev.entries[s] != nil {
+			ev.sent = append(ev.sent, s)
+		}
 	}
-	for ev.next = max(ev.next, ev.first, l.base); ev.next <= r.learner.applied; ev.next++ {
+}
+
+// evictApplied evicts each value that is followed by at least keep bytes of applied ones.
+func (r *Replica) evictApplied(keep int64) {
+	l := &r.log
+	ev := &l.eviction
+	applied := r.learner.applied
+	for ev.next = max(ev.next, ev.first, l.base); ev.next <= applied; ev.next++ {
 		e := l.get(ev.next)
-		if end.delivered-e.delivered < keep {
+		if l.get(applied).delivered-e.delivered+int64(applied-ev.next)*slotOverhead < keep {
 			return
 		}
 		if e.frame != evicted {
@@ -67,6 +97,41 @@ func (r *Replica) EvictBut(keep, keepReloaded int64) {
 			ev.last = max(ev.last, ev.next)
 		}
 	}
+}
+
+// dropEvictedEntries leaves evicted slots to the index. A slot keeps its entry while it is on its way to a peer, because
+// each Fetch would otherwise have it read and sent again. A Fetch asks for at most fetchAheadSlots.
+func (r *Replica) dropEvictedEntries() {
+	l := &r.log
+	ev := &l.eviction
+	for l.base >= ev.first && l.base+evictedKept < ev.next {
+		if ev.next-l.base <= fetchAheadSlots && r.inTransit(l.base) {
+			break
+		}
+		l.indexBase()
+		l.shrink()
+	}
+	for ; len(ev.sent) > 0; ev.sent = ev.sent[1:] {
+		s := ev.sent[0]
+		e := ev.entries[s]
+		if e == nil || e.frame != evicted {
+			continue
+		}
+		if len(ev.sent) <= fetchAheadSlots*len(r.peers) && r.inTransit(s) {
+			break
+		}
+		l.dropEntry(s, e)
+	}
+}
+
+// inTransit reports whether slot s, which must have an entry, may be on its way to a peer that has not learned it.
+func (r *Replica) inTransit(s wire.Slot) bool {
+	for i := range r.peers {
+		if r.peers[i].prefix < s && r.onItsWay(r.log.get(s), i) {
+			return true
+		}
+	}
+	return false
 }
 
 // evict replaces e's frame with the placeholder.
@@ -96,6 +161,9 @@ func (r *Replica) Lacks(m *wire.Message) wire.Slot {
 		return 0
 	case m.Kind == wire.KindAccept:
 		return r.Evicted(m.Slot, m.Slot)
+	case m.Kind == wire.KindSum && m.Round&replyRequested != 0:
+		_, lacks := r.log.checksumAt(m.Slot)
+		return lacks
 	case m.Kind == wire.KindFetch:
 		return r.lacksForFetch(m, m.Until)
 	case m.Kind == wire.KindHealRequest && !r.recovery.near(m) && !r.recovery.skipsTrimmed(m):
@@ -108,8 +176,8 @@ func (r *Replica) Lacks(m *wire.Message) wire.Slot {
 
 func (r *Replica) lacksForFetch(m *wire.Message, until wire.Slot) (lacks wire.Slot) {
 	if from := r.index(m.From); from >= 0 && m.Slot > r.learner.trimmed { // otherwise the reply will be a snapshot
-		r.learner.eachInReply(m, until, from, func(s wire.Slot, e *entry) bool {
-			if e.frame == evicted {
+		r.learner.eachInReply(m, until, from, func(s wire.Slot, _ *entry) bool {
+			if r.log.isEvicted(s) {
 				lacks = s
 			}
 			return lacks == 0
@@ -124,20 +192,19 @@ func (r *Replica) lacksForFetch(m *wire.Message, until wire.Slot) (lacks wire.Sl
 // message holds up to PromiseBytes of votes, or a single vote if that vote is larger.
 func (r *Replica) lacksToReport(first wire.Slot) wire.Slot {
 	budget := PromiseBurst * r.c.PromiseBytes
-	for s := max(first, r.log.base); s <= r.log.eviction.last && budget >= 0; s++ {
-		e := r.log.get(s)
-		if e.frame == evicted {
+	for s := max(first, r.log.first()); s <= r.log.eviction.last && budget >= 0; s++ {
+		if r.log.isEvicted(s) {
 			return s
 		}
-		budget -= min(len(e.value().Bytes()), r.c.PromiseBytes)
+		budget -= min(len(r.log.get(s).value().Bytes()), r.c.PromiseBytes)
 	}
 	return 0
 }
 
 // Evicted returns the first evicted slot in the range first through last, or 0 if there is none.
 func (r *Replica) Evicted(first, last wire.Slot) wire.Slot {
-	for s := max(first, r.log.base); s <= min(last, r.log.eviction.last); s++ {
-		if r.log.get(s).frame == evicted {
+	for s := max(first, r.log.first()); s <= min(last, r.log.eviction.last); s++ {
+		if r.log.isEvicted(s) {
 			return s
 		}
 	}
@@ -151,28 +218,37 @@ const reloadSlots = 1024
 // EvictedRun returns the end of a run of consecutive evicted slots that is worth reloading in one read. first is the
 // evicted slot at which the run starts.
 func (r *Replica) EvictedRun(first wire.Slot) (last wire.Slot) {
-	bytes := 0
-	for last = first; ; last++ {
-		bytes += int(r.log.get(last).size)
-		if e := r.log.get(last + 1); e == nil || e.frame != evicted || bytes >= fetchBytes ||
-			last+1-first >= reloadSlots {
-			return last
-		}
+	last = first
+	for last+1-first < reloadSlots && r.log.isEvicted(last+1) && r.ChosenBytes(first, last) < fetchBytes {
+		last++
 	}
+	return last
 }
 
 // Reload restores the value of an evicted slot from rec. It ignores a record that does not match the evicted frame. The
 // caller must have checked the frame's CRC, and keeps its own reference to the frame.
 func (r *Replica) Reload(rec *wire.Record) {
-	e, ev := r.log.get(rec.Slot), &r.log.eviction
-	if e == nil || e.frame != evicted || !r.isRecordOf(e, rec) {
+	l := &r.log
+	if !l.isEvicted(rec.Slot) || !r.wasEvicted(rec) {
 		return
 	}
-	r.log.put(e, rec.Frame.Retain(), e.ballot)
-	ev.reloaded, ev.reloadedBytes = append(ev.reloaded, reloaded{rec.Slot, e.size}), ev.reloadedBytes+int64(e.size)
+	e := l.get(rec.Slot)
+	if e == nil {
+		e = l.keepEntry(rec.Slot, entry{frame: evicted, size: int32(rec.Frame.Len()), chosen: true, prefix: true})
+	}
+	l.put(e, rec.Frame.Retain(), rec.Ballot)
+	l.eviction.noteReloaded(rec.Slot, e)
 }
 
-// isRecordOf reports whether rec holds the frame that was evicted from e.
-func (r *Replica) isRecordOf(e *entry, rec *wire.Record) bool {
-	return rec.Group == r.c.Group && rec.Ballot == e.ballot && crcOf(rec.Frame) == e.crc
+// wasEvicted reports whether rec holds the vote that was evicted from its slot.
+func (r *Replica) wasEvicted(rec *wire.Record) bool {
+	isVote := rec.Kind == wire.KindAccept || rec.Kind == wire.KindLearn || rec.Kind == wire.KindRecVote
+	if !isVote || rec.Group != r.c.Group {
+		return false
+	}
+	e := r.log.get(rec.Slot)
+	if e == nil {
+		return rec.Ballot == r.log.eviction.index.ballot(rec.Slot)
+	}
+	return rec.Ballot == e.ballot && (rec.Slot < r.log.base || crcOf(rec.Frame) == e.crc)
 }

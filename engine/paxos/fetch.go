@@ -178,7 +178,7 @@ func (l *learner) onFetch(m *wire.Message, from int) (sent int, ok bool) {
 }
 
 // eachInReply calls fn, until it returns false, for the slots from m.Slot to until that the reply to m includes. m.Slot
-// must not be trimmed.
+// must not be trimmed. It ends with the first slot that has no entry, which Replica.Lacks then reports.
 //
 // A link that new slots keep full must not starve the old ones, nor idle between two large ones. So the sender may always
 // have its next two slots on their way, and one window of slots unless the link is overfull.
@@ -190,6 +190,10 @@ func (l *learner) eachInReply(m *wire.Message, until wire.Slot, from int, fn fun
 	for s := m.Slot; s <= min(until, l.chosen, m.Slot+fetchAheadSlots) && slots <= fetchSlots &&
 		(room > 0 || share > 0 || s <= m.Chosen+2); s++ {
 		e := l.log.get(s)
+		if e == nil {
+			fn(s, nil)
+			return
+		}
 		if share -= int(e.size); l.onItsWay(e, from) {
 			continue
 		}

@@ -24,10 +24,10 @@ func (r *Replica) AppendLags(lags []Lag) []Lag {
 			continue
 		}
 		f, prefix := &l.followers[i], min(r.peers[i].prefix, r.learner.chosen)
-		if e := r.log.get(max(prefix+1, r.log.base)); prefix == r.learner.chosen {
+		if at, ok := r.log.chosenAt(max(prefix+1, r.log.first())); prefix == r.learner.chosen {
 			f.lacksSince = r.now
-		} else if e != nil && e.prefix && (prefix >= r.learner.trimmed || e.chosenAt < f.lacksSince) {
-			f.lacksSince = e.chosenAt
+		} else if ok && (prefix >= r.learner.trimmed || at < f.lacksSince) {
+			f.lacksSince = at
 		}
 		lags = append(lags, Lag{n, r.learner.chosen - prefix, r.now - f.lacksSince})
 	}

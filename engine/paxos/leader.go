@@ -115,7 +115,7 @@ func (l *leader) proposePending() {
 	for len(l.pending) > 0 && l.next <= l.learner.chosen+wire.Slot(l.c.Alpha) {
 		f := l.pending[0]
 		l.pending = l.pending[1:]
-		if e := l.log.get(l.next); f == nil || e != nil && e.chosen {
+		if f == nil || l.learner.knows(l.next) {
 			f.Release()
 			l.next++
 		} else {

@@ -21,7 +21,7 @@ import (
 //     one. A leader steps down before it learns anything else.
 //   - I2: A chosen entry keeps a ballot that no proposal of another value exceeds, so it is safe to report as a vote.
 //
-// Invariant: trimmed <= applied <= chosen; log.base == trimmed+1.
+// Invariant: trimmed <= applied <= chosen; log.first() == trimmed+1.
 type learner struct {
 	*env
 	log      *slotLog
@@ -61,7 +61,7 @@ type learnerMode interface {
 func (l *learner) countVote(s wire.Slot, b wire.Ballot, i int) {
 	e := l.log.get(s)
 	if e == nil {
-		if s <= l.trimmed {
+		if s <= l.chosen {
 			return
 		}
 		e = l.log.ensure(s) // the Accept for this slot was delayed or lost on its way to us
@@ -95,6 +95,12 @@ func (l *learner) checkQuorum(s wire.Slot, e *entry, votes int) {
 func (l *learner) markChosen(s wire.Slot, e *entry, by wire.Ballot) {
 	e.chosen = true
 	l.mode.learned(s, e, by)
+}
+
+// knows reports whether slot s is known to be chosen.
+func (l *learner) knows(s wire.Slot) bool {
+	e := l.log.get(s)
+	return s <= l.chosen || e != nil && e.chosen
 }
 
 // uncount removes node i's votes from the tallies that still matter.
@@ -223,10 +229,17 @@ func extendPrefix(l *slotLog, prefix wire.Slot, a announcement) wire.Slot {
 
 // deliver adds slot s, the next one, to the chosen prefix and to the output.
 func (l *learner) deliver(s wire.Slot) {
-	e := l.log.get(s)
-	l.log.deliver(e)
-	l.chosen, e.chosenAt, l.advancedAt = s, l.now, l.now
-	l.audit.extendChecksum(s, e)
+	l.chosen = s
+	l.advancedAt = l.now
+	if s >= l.log.base {
+		e := l.log.get(s)
+		l.log.deliver(e)
+		e.chosenAt = l.now
+		l.audit.extendChecksum(s, e)
+	} else if s%wire.ChainLength == 0 || s+1 == l.log.base { // State.Load has indexed the slot, and left a mark here
+		checksum, _ := l.log.checksumAt(s)
+		l.audit.advance(s, checksum)
+	}
 	if l.onlyVotes() { // an auxiliary has no state machine
 		l.applied = s
 		return
@@ -256,7 +269,7 @@ func (l *learner) markApplied(s wire.Slot) {
 		panic(fmt.Sprintf("BUG: paxos: slot %d applied, chosen prefix is %d", s, l.chosen))
 	}
 	l.applied = max(l.applied, s)
-	l.replay.skipTo(s) // a snapshot may overtake the replay
+	l.replay.skipTo(s, 0) // a snapshot may overtake the replay
 }
 
 // applyLags reports whether the state machine is too far behind for more proposals.
@@ -278,7 +291,7 @@ func (l *learner) trim(s wire.Slot) {
 // s, or 0 if it is unknown.
 func (l *learner) skipTo(s wire.Slot, checksum uint32) {
 	l.chosen, l.applied = s, s
-	l.replay.skipTo(s)
+	l.replay.skipTo(s, checksum)
 	l.audit.resume(s, checksum)
 	l.fetch.reset()
 }

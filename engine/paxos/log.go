@@ -45,12 +45,12 @@ func (e *entry) asChosen(s wire.Slot, f *wire.Buffer) Chosen {
 }
 
 // slotLog holds the entries for the slots above the snapshot. It is a ring indexed by slot, so lookups need no search
-// and trimming moves no entries.
+// and trimming moves no entries. Slots that were evicted leave the ring, and are then below its base (log_indexed.go).
 //
 // Invariant: base >= 1; slots base..base+count-1 are present (possibly without a vote); len(ring) is a power of two.
 type slotLog struct {
 	ring  []entry
-	base  wire.Slot // first slot held
+	base  wire.Slot // first slot in the ring
 	count int
 	bytes int64 // total size of all frames, including evicted ones
 
@@ -68,8 +68,12 @@ type slotLog struct {
 // ahead returns the total size of the frames above the chosen prefix.
 func (l *slotLog) ahead() int64 { return l.bytes - l.prefixBytes }
 
-// bytesAbove returns the size of the untrimmed chosen slots above s, which must not be above the chosen prefix.
+// bytesAbove returns the size of the untrimmed chosen slots above s, which must not be above the chosen prefix. It is
+// an estimate if s is indexed.
 func (l *slotLog) bytesAbove(s wire.Slot) int64 {
+	if x := &l.eviction.index; x.has(s) {
+		return l.delivered - x.delivered(s)
+	}
 	if e := l.get(s); e != nil {
 		return l.delivered - e.delivered
 	}
@@ -84,31 +88,40 @@ func (l *slotLog) deliver(e *entry) {
 	e.delivered = l.delivered
 }
 
-func newSlotLog(base wire.Slot) slotLog { return slotLog{ring: make([]entry, 64), base: base} }
+// ringMin is the smallest size of the ring.
+const ringMin = 64
+
+func newSlotLog(base wire.Slot) slotLog { return slotLog{ring: make([]entry, ringMin), base: base} }
 
 // last returns the highest slot held, or base-1 if the log is empty.
 func (l *slotLog) last() wire.Slot { return l.base + wire.Slot(l.count) - 1 }
 
-// get returns the entry of slot s, or nil if s is not held. The pointer is valid until the next ensure.
+// get returns the entry of slot s, or nil if it has none. The pointer is valid until the next ensure.
 func (l *slotLog) get(s wire.Slot) *entry {
-	if s < l.base || s-l.base >= wire.Slot(l.count) {
+	if s < l.base {
+		return l.eviction.entries[s]
+	}
+	if s-l.base >= wire.Slot(l.count) {
 		return nil
 	}
 	return &l.ring[int(s)&(len(l.ring)-1)]
 }
 
-// ensure returns the entry for slot s, adding empty entries up to it if necessary. s must be at least l.base, except in
-// an auxiliary's log (l.floats), which can also grow downward.
+// ensure returns the entry for slot s, adding empty entries up to it if necessary. s must have an entry or be at least
+// l.base, except in an auxiliary's log (l.floats), which can also grow downward.
 func (l *slotLog) ensure(s wire.Slot) *entry {
 	if l.floats {
 		l.float(s)
 	}
 	if s < l.base {
+		if e := l.get(s); e != nil {
+			return e
+		}
 		panic(fmt.Sprintf("BUG: paxos: slot %d is below the log's base %d", s, l.base))
 	}
 	if need := int(s-l.base) + 1; need > l.count {
 		if need > len(l.ring) {
-			l.grow(need)
+			l.resize(need)
 		}
 		l.count = need
 	}
@@ -124,15 +137,22 @@ func (l *slotLog) float(s wire.Slot) {
 	case s < l.base:
 		below := int(l.base - s)
 		if need := below + l.count; need > len(l.ring) {
-			l.grow(need)
+			l.resize(need)
 		}
-		// The new entries are already zero, because dropTo and grow leave no stale ones.
+		// The new entries are already zero, because dropTo and resize leave no stale ones.
 		l.base, l.count = s, below+l.count
 	}
 }
 
-func (l *slotLog) grow(need int) {
-	size := len(l.ring)
+// shrink gives back the memory of a ring that a burst has made far too large.
+func (l *slotLog) shrink() {
+	if len(l.ring) > 16*max(l.count, ringMin) {
+		l.resize(2 * l.count)
+	}
+}
+
+func (l *slotLog) resize(need int) {
+	size := ringMin
 	for size < need {
 		size *= 2
 	}
@@ -187,6 +207,7 @@ func (l *slotLog) complete(s wire.Slot) bool {
 
 // dropTo forgets the slots up to and including s.
 func (l *slotLog) dropTo(s wire.Slot) {
+	l.dropIndexed(s)
 	for l.count > 0 && l.base <= s {
 		e := &l.ring[int(l.base)&(len(l.ring)-1)]
 		l.release(e)

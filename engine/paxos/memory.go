@@ -21,10 +21,14 @@ func (r *Replica) Memory() (ahead, applied int64) {
 	if r.c.Mode != ModeMulti || r.onlyVotes() {
 		return 0, 0
 	}
-	return r.log.ahead(), max(r.log.prefixBytes-r.log.bytesAbove(r.learner.applied)-r.log.eviction.bytes, 0)
+	l := &r.log
+	last := max(r.learner.applied, l.base-1)
+	slots := max(int64(last+1)-int64(max(l.eviction.next, l.base)), 0) + int64(len(l.eviction.reloaded))
+	return l.ahead(), max(l.prefixBytes-l.bytesAbove(last)-l.eviction.bytes, 0) + slots*slotOverhead
 }
 
-// ChosenBytes returns the size of the slots first through last, which must be in the chosen prefix.
+// ChosenBytes returns the size of the slots first through last, which must be in the chosen prefix. For slots that are
+// only on disk, it is an estimate.
 func (r *Replica) ChosenBytes(first, last wire.Slot) int64 {
 	return max(r.log.bytesAbove(first-1)-r.log.bytesAbove(last), 0)
 }

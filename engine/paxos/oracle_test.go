@@ -180,11 +180,14 @@ func (c *simCluster) checkDelivered(nd *testNode, ch *Chosen) {
 func (c *simCluster) checkRetained(nd *testNode) {
 	c.stats["retained logs"]++
 	for s := nd.r.learner.trimmed + 1; s <= nd.snapshot.slot; s++ {
-		e := nd.r.log.get(s)
+		ballot := nd.r.log.eviction.index.ballot(s)
+		if e := nd.r.log.get(s); e != nil {
+			ballot = e.ballot
+		}
 		for i, said := range slices.Backward(nd.said) {
 			if said.Slot == s && said.Kind != wire.KindRecPromise && said.Kind != wire.KindRecTrim {
 				f := wire.GetCopy(nd.disk[i])
-				c.checkLearned(nd, s, e.ballot, wire.TrustedValue(f))
+				c.checkLearned(nd, s, ballot, wire.TrustedValue(f))
 				f.Release()
 				break
 			}

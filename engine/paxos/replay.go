@@ -7,13 +7,20 @@ import "github.com/paxbench/paxbench/wire"
 // as its state machine applies them, and passes them to Replay. Until then, it must hold back the later slots.
 
 // replay is the range of loaded slots that are chosen, but that the caller lacks. It is zero if there are none.
-type replay struct{ next, last wire.Slot }
+type replay struct {
+	next, last wire.Slot
+	checksum   uint32 // the log checksum up to the slot before next, or 0 if it is unknown
+}
 
 func (r *replay) has(s wire.Slot) bool { return r.next <= s && s <= r.last }
 
-// skipTo removes the slots up to s.
-func (r *replay) skipTo(s wire.Slot) {
-	r.next = max(r.next, s+1)
+// skipTo removes the slots up to s. checksum is the log checksum up to s, or 0.
+func (r *replay) skipTo(s wire.Slot, checksum uint32) {
+	if s < r.next {
+		return
+	}
+	r.next = s + 1
+	r.checksum = checksum
 	if r.next > r.last {
 		*r = replay{}
 	}
@@ -39,42 +46,45 @@ func (s *State) extendPrefix() {
 	s.chosen = extendPrefix(&s.log, from, s.told)
 	for slot := from + 1; st.on && slot <= s.chosen; slot++ {
 		e := s.log.get(slot)
-		st.checksum = nextChecksum(st.checksum, slot, e)
+		st.keep -= int64(e.size) + slotOverhead
+		if st.keep < 0 && st.replay.next == 0 {
+			st.replay = replay{next: slot, checksum: st.checksum}
+		}
+		st.checksum = nextChecksum(st.checksum, slot, e.frame)
 		e.checksum = st.checksum
-		st.keep -= int64(e.size)
-		if st.keep >= 0 {
-			continue
+		if st.keep < 0 {
+			st.replay.last = slot
+			s.indexTo(slot)
 		}
-		if st.replay.next == 0 {
-			st.replay.next = slot
-		}
-		st.replay.last = slot
-		s.evict(slot, e)
 	}
 }
 
-// evict evicts the value of a slot that will be replayed. A membership change stays, because New needs it.
-func (s *State) evict(slot wire.Slot, e *entry) {
-	if s.stream.replay.has(slot) && !e.value().IsMembers() {
-		s.log.evict(e)
-		s.log.eviction.last = max(s.log.eviction.last, slot)
+// indexTo moves the slots up to last to the index. The values that New needs stay in memory until the first Evict: the
+// ones before the replay, and membership changes.
+func (s *State) indexTo(last wire.Slot) {
+	for l := &s.log; l.base <= last; l.indexBase() {
+		e := l.get(l.base)
+		l.deliver(e)
+		if s.stream.replay.has(l.base) && !e.value().IsMembers() {
+			l.evict(e)
+		} else {
+			l.eviction.noteReloaded(l.base, e)
+		}
 	}
 }
 
 // Replaying reports whether the caller must pass more records to Replay.
 func (r *Replica) Replaying() bool { return r.learner.replay.next != 0 }
 
-// NextReplay returns the slots whose records Replay needs next. They take at most the given bytes, unless there is only
+// NextReplay returns the slots whose records Replay needs next. They take about the given bytes, unless there is only
 // one. Both results are 0 if the replica is not Replaying.
 func (r *Replica) NextReplay(bytes int64) (first, last wire.Slot) {
 	if !r.Replaying() {
 		return 0, 0
 	}
 	first = r.learner.replay.next
-	bytes -= int64(r.log.get(first).size)
 	for last = first; last < min(r.learner.replay.last, first+reloadSlots-1); last++ {
-		bytes -= int64(r.log.get(last + 1).size)
-		if bytes < 0 {
+		if r.ChosenBytes(first, last+1) > bytes {
 			break
 		}
 	}
@@ -88,13 +98,14 @@ func (r *Replica) Replay(rec *wire.Record) (c Chosen, ok bool) {
 		return c, false
 	}
 	e := r.log.get(rec.Slot)
-	frame := e.frame
-	if frame == evicted {
-		if !r.isRecordOf(e, rec) {
+	if r.log.isEvicted(rec.Slot) {
+		if !r.wasEvicted(rec) {
 			return c, false
 		}
-		frame = rec.Frame
+		e = &entry{ballot: rec.Ballot, frame: rec.Frame}
 	}
-	r.learner.replay.skipTo(rec.Slot)
-	return e.asChosen(rec.Slot, frame.Retain()), true
+	c = e.asChosen(rec.Slot, e.frame.Retain())
+	c.Checksum = nextChecksum(r.learner.replay.checksum, rec.Slot, c.Frame)
+	r.learner.replay.skipTo(rec.Slot, c.Checksum)
+	return c, true
 }

@@ -224,6 +224,7 @@ func (r *Replica) Install(s wire.Slot, h Memberships, checksum uint32) {
 		r.acceptor.promised = 0
 	}
 	if s <= r.learner.chosen {
+		r.learner.replay.skipTo(s, checksum)
 		r.learner.markApplied(s)
 		return
 	}
@@ -311,7 +312,7 @@ func (r *Replica) Status() Status {
 	st.Members, st.Removed, st.Replica = r.members.newest().Slot, r.members.removed, r.members.onlyReads(r.self)
 	st.Behind, st.Hung = r.learner.behind(), r.apply.hung
 	st.Voted = r.acceptor.lastVoted() > 0
-	st.Auxiliary, st.EvictedBytes = r.onlyVotes(), r.log.eviction.bytes
+	st.Auxiliary, st.EvictedBytes = r.onlyVotes(), max(r.log.eviction.bytes, 0)
 	return r.mode.status(st)
 }
 

@@ -11,7 +11,7 @@ import "github.com/paxbench/paxbench/wire"
 // Retain makes Load keep the untrimmed slots before the snapshot. Call it before Load. In ModeMulti they count as
 // evicted, so the caller must be able to read back the loaded records (see Replica.Lacks).
 func (s *State) Retain(m Mode) {
-	s.older, s.reloads = &slotLog{ring: make([]entry, 64), floats: true}, m == ModeMulti
+	s.older, s.reloads = &slotLog{ring: make([]entry, ringMin), floats: true}, m == ModeMulti
 }
 
 // OlderBuild notes that a build up to f9f75f0a may have written the last records. The slots before the snapshot are then
@@ -21,16 +21,20 @@ func (s *State) OlderBuild() { s.doubtful = true }
 // loadOlder keeps the value of a slot that the snapshot covers.
 func (s *State) loadOlder(r *wire.Record) {
 	l := s.older
-	if l == nil || r.Slot <= s.trimmed || l.count > 0 && r.Slot+2*wire.SlotsAheadMax < l.base {
+	if l == nil || r.Slot <= s.trimmed {
+		return
+	}
+	if s.reloads {
+		l.eviction.index.add(r.Slot, &entry{ballot: r.Ballot, size: int32(r.Frame.Len())})
+		return
+	}
+	if l.count > 0 && r.Slot+2*wire.SlotsAheadMax < l.base {
 		return
 	}
 	if r.Slot > l.last()+2*wire.SlotsAheadMax { // a snapshot has skipped the slots between
 		l.dropTo(l.last())
 	}
-	e := l.ensure(r.Slot)
-	if l.put(e, r.Frame.Retain(), r.Ballot); s.reloads {
-		l.evict(e)
-	}
+	l.put(l.ensure(r.Slot), r.Frame.Retain(), r.Ballot)
 }
 
 // proven reports whether the records show that each untrimmed slot up to the snapshot holds its chosen value. Builds up
@@ -46,6 +50,9 @@ func (s *State) retain() (trimmed wire.Slot) {
 	if l.eviction.first = l.last() + 1; older == nil {
 		return s.snapshot
 	}
+	if s.reloads {
+		return s.retainIndexed()
+	}
 	defer older.dropTo(older.last())
 	for trimmed = s.snapshot; s.proven() && older.get(trimmed) != nil && older.get(trimmed).frame != nil; {
 		trimmed--
@@ -54,14 +61,26 @@ func (s *State) retain() (trimmed wire.Slot) {
 	for slot := trimmed + 1; slot <= s.snapshot; slot++ {
 		e, from := l.ensure(slot), older.get(slot)
 		*e, *from = *from, entry{}
-		if e.chosen, l.bytes = true, l.bytes+int64(e.size); e.frame == evicted {
-			l.eviction.last = max(l.eviction.last, slot)
-			l.eviction.bytes += int64(e.size)
-		}
+		e.chosen = true
+		l.bytes += int64(e.size)
 		l.deliver(e)
 	}
-	if s.reloads {
-		l.eviction.first = 0
+	return trimmed
+}
+
+// retainIndexed is retain for slots that are only on disk.
+func (s *State) retainIndexed() (trimmed wire.Slot) {
+	ev := &s.log.eviction
+	older := s.older.eviction.index
+	s.older = nil
+	ev.first = 0
+	trimmed = older.gapBefore(s.snapshot)
+	if !s.proven() || trimmed == s.snapshot {
+		return s.snapshot
 	}
+	older.dropTo(trimmed)
+	s.log.countIndexed(older.bytes())
+	ev.index.prepend(older)
+	ev.last = max(ev.last, s.snapshot)
 	return trimmed
 }

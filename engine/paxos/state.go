@@ -22,7 +22,7 @@ type State struct {
 	trimmed  wire.Slot // the highest slot in a trim record
 	recorded wire.Slot // the highest chosen prefix in a promise record
 	older    *slotLog  // the slots up to snapshot, or nil if they are not kept (retain.go)
-	reloads  bool      // the values in older are evicted
+	reloads  bool      // older has only an index
 	stream   streaming
 
 	doubts       doubts
@@ -125,13 +125,15 @@ func (s *State) Load(r *wire.Record) error {
 	case wire.KindAccept:
 		s.promise(r)
 	}
-	if r.Slot > s.snapshot {
+	switch {
+	case r.Slot <= s.snapshot:
+		s.loadOlder(r)
+	case s.log.isEvicted(r.Slot): // the slot is chosen, so this is another vote for the same value
+		s.log.eviction.index.setBallot(r.Slot, r.Ballot)
+	default:
 		e := s.log.ensure(r.Slot)
 		s.log.put(e, r.Frame.Retain(), r.Ballot)
 		e.chosen = e.chosen || r.Kind == wire.KindLearn
-		s.evict(r.Slot, e)
-	} else {
-		s.loadOlder(r)
 	}
 	if r.Kind == wire.KindAccept && r.Scope == wire.ScopeRange {
 		s.told.note(r.Ballot, r.Chosen)
@@ -147,7 +149,7 @@ func (s *State) promise(r *wire.Record) {
 		s.promised = max(s.promised, r.Ballot)
 	default:
 		s.highest = max(s.highest, r.Ballot)
-		if r.Slot > s.snapshot {
+		if r.Slot > s.snapshot && !s.log.isEvicted(r.Slot) {
 			e := s.log.ensure(r.Slot)
 			e.promised = max(e.promised, r.Ballot)
 		}

@@ -113,7 +113,7 @@ func (l *Log) write(recs []wire.Record, bytes int) error {
 		// write.
 		return l.failWrite(fmt.Errorf("wal: append to segment %d: %w", a.id, err))
 	}
-	l.notePlaces(recs, a.pos+groupHeaderSize)
+	l.groups.indexAll(recs, location{a.id, a.pos + groupHeaderSize})
 	l.noteTrims(recs, obsolete)
 	l.stats.groups.Add(1)
 	l.stats.records.Add(uint64(len(recs)))

@@ -20,7 +20,7 @@ type groupState struct {
 
 	incarnations []byte // the latest non-empty Incarnations field of a promise record
 
-	places places // locations of the votes appended since Replay
+	spans []span // where the untrimmed votes are, oldest first
 }
 
 // groupSet holds the state of every Paxos group in the log. It supports lookup by ID and iteration in ID order.
@@ -28,6 +28,8 @@ type groupSet struct {
 	byID   map[wire.GroupID]*groupState
 	sorted []*groupState
 	last   *groupState // caches the last lookup, since consecutive records usually share a group
+
+	gapsBytes int // the capacity of span.gaps in all groups
 }
 
 func (s *groupSet) init() { s.byID = map[wire.GroupID]*groupState{} }
@@ -40,7 +42,7 @@ func (s *groupSet) get(id wire.GroupID) *groupState {
 	}
 	g := s.byID[id]
 	if g == nil {
-		g = &groupState{id: id, places: places{}}
+		g = &groupState{id: id}
 		s.byID[id] = g
 		i, _ := slices.BinarySearchFunc(s.sorted, id, func(g *groupState, id wire.GroupID) int {
 			return cmp.Compare(g.id, id)

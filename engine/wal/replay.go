@@ -62,7 +62,7 @@ func (l *Log) replay(w *walker, off int64, frame []byte, fn func(*wire.Record) e
 		l.noteMembers(frame)
 	} else {
 		l.groups.note(&r)
-		l.notePlace(&r, w.header.ID, off)
+		l.groups.index(&r, location{w.header.ID, off})
 	}
 	if fn == nil {
 		return nil

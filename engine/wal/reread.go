@@ -1,74 +1,14 @@
 package wal
 
 import (
+	"bytes"
 	"fmt"
+	"math"
 	"path/filepath"
-	"sync"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 )
-
-// places maps a Paxos group's slots to the location of their latest vote in the log. It stores the locations in pages,
-// and the map key is the slot divided by placesPerPage.
-type places map[wire.Slot]*placePage
-
-type placePage [placesPerPage]location
-
-const placesPerPage = 64
-
-var placePages = sync.Pool{New: func() any { return new(placePage) }}
-
-// location is the position of a record in the log.
-type location struct {
-	segment uint64 // 0 if there is no record
-	offset  int64
-	size    int
-}
-
-func (ps places) set(s wire.Slot, at location) {
-	page := ps[s/placesPerPage]
-	if page == nil {
-		page = placePages.Get().(*placePage)
-		ps[s/placesPerPage] = page
-	}
-	page[s%placesPerPage] = at
-}
-
-func (ps places) get(s wire.Slot) location {
-	if page := ps[s/placesPerPage]; page != nil {
-		return page[s%placesPerPage]
-	}
-	return location{}
-}
-
-// trim drops the pages that hold only slots below the given one.
-func (ps places) trim(below wire.Slot) {
-	for key, page := range ps {
-		if key < below/placesPerPage {
-			delete(ps, key)
-			*page = placePage{}
-			placePages.Put(page)
-		}
-	}
-}
-
-// notePlaces records the locations of the votes in recs, which were written to the active segment starting at offset.
-func (l *Log) notePlaces(recs []wire.Record, offset int64) {
-	for i := range recs {
-		l.notePlace(&recs[i], l.active.id, offset)
-		offset += int64(recs[i].Frame.Len())
-	}
-}
-
-func (l *Log) notePlace(r *wire.Record, segment uint64, offset int64) {
-	switch r.Kind {
-	case wire.KindAccept, wire.KindLearn, wire.KindRecVote:
-		l.groups.get(r.Group).places.set(r.Slot, location{segment, offset, r.Frame.Len()})
-	case wire.KindRecTrim:
-		l.groups.get(r.Group).places.trim(r.Slot + 1)
-	}
-}
 
 // Reread returns Paxos group g's latest vote for each slot in the range [first, last]. It omits slots that are trimmed
 // or have no vote. The caller must release the returned frames, even after an error. The
@@ -77,44 +17,129 @@ func (l *Log) notePlace(r *wire.Record, segment uint64, offset int64) {
 // Reread must be called on the same goroutine as Append, because a read that runs concurrently with a direct I/O write
 // could leave a stale page in the page cache.
 func (l *Log) Reread(g wire.GroupID, first, last wire.Slot) (recs []wire.Record, err error) {
-	if err := l.ready(); err != nil {
-		return nil, err
-	}
-	group, files := l.groups.get(g), map[uint64]vfs.File{l.active.id: l.active.file}
-	for s := max(first, group.asked+1, group.trimmed+1); s <= last; s++ {
-		at := group.places.get(s)
-		if at.segment == 0 {
-			continue
-		}
-		f := files[at.segment]
-		if f == nil {
-			if f, err = l.c.FS.OpenRead(filepath.Join(l.c.Dir, segmentName(at.segment))); err != nil {
-				return recs, fmt.Errorf("wal: read slot %d: %w", s, err)
-			}
-			defer f.Close()
-			files[at.segment] = f
-		}
-		rec, err := at.read(f)
-		if err != nil {
-			return recs, fmt.Errorf("wal: read slot %d in %s at offset %d: %w", s, segmentName(at.segment),
-				at.offset, err)
-		}
-		recs = append(recs, rec)
-	}
-	return recs, nil
+	recs, _, err = l.RereadAtMost(g, first, last, math.MaxInt64)
+	return recs, err
 }
 
-// read reads the record at this location in f and verifies its CRC.
-func (at location) read(f vfs.File) (rec wire.Record, err error) {
-	frame := wire.Get(at.size)
-	if _, err = f.ReadAt(frame.Extend(at.size), at.offset); err == nil {
-		_, err = wire.CheckFrame(frame.Bytes())
+// RereadAtMost is like Reread, but shortens the range until its votes take at most limit bytes, or only one is left. It
+// also returns the last slot of that range.
+func (l *Log) RereadAtMost(g wire.GroupID, first, last wire.Slot, limit int64) ([]wire.Record, wire.Slot, error) {
+	if err := l.ready(); err != nil {
+		return nil, last, err
 	}
-	if err == nil {
-		err = wire.DecodeRecord(frame, &rec)
+	group := l.groups.get(g)
+	found := latestVotes{group: g, first: max(first, group.asked+1, group.trimmed+1), last: last, room: limit}
+	var failure error
+	for i := range group.spans {
+		s := &group.spans[i]
+		if max(s.first, found.first) > min(s.last, found.last) {
+			continue
+		}
+		if err := l.scanSpan(s, &found); err != nil {
+			failure = fmt.Errorf("wal: read slots %d to %d in %s: %w", s.first, s.last, segmentName(s.segment), err)
+			found.endAt(s.first - 1) // the unread part may hold a later vote for any of the span's slots
+			s.close()
+		}
 	}
-	if err != nil {
-		frame.Release()
+	if failure != nil {
+		return found.records(), last, failure
 	}
-	return rec, err
+	return found.records(), found.last, nil
+}
+
+// scanSpan passes the records of s to found.
+func (l *Log) scanSpan(s *span, found *latestVotes) error {
+	r := frameReader{file: l.active.file}
+	if s.segment != l.active.id {
+		f, err := l.c.FS.OpenRead(filepath.Join(l.c.Dir, segmentName(s.segment)))
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		r.file = f
+	}
+	defer func() { r.buf.Release() }()
+	for from, to := range s.parts() {
+		r.seek(from, to)
+		for r.off < to {
+			h, frame, err := r.frame()
+			if err == nil && h.Group == found.group && isVote(h.Kind) {
+				err = found.add(frame, location{s.segment, r.off})
+			}
+			if err != nil {
+				return fmt.Errorf("offset %d: %w", r.off, err)
+			}
+			r.skip(len(frame))
+		}
+	}
+	return nil
+}
+
+// frameReader reads the records in a range of a segment, across commit groups. The range begins and ends with a record.
+type frameReader struct {
+	file     vfs.File
+	off, end int64
+	buf      *wire.Buffer
+	ahead    []byte // the part of buf from off on
+}
+
+func (r *frameReader) seek(from, to int64) {
+	*r = frameReader{file: r.file, buf: r.buf, off: from, end: to}
+}
+
+func (r *frameReader) skip(n int) {
+	r.off += int64(n)
+	r.ahead = r.ahead[n:]
+}
+
+// fill makes r.ahead hold at least n bytes.
+func (r *frameReader) fill(n int) error {
+	if n <= len(r.ahead) {
+		return nil
+	}
+	if int64(n) > r.end-r.off {
+		return wire.ErrShort
+	}
+	n = max(n, int(min(r.end-r.off, spanBytes)))
+	buf := wire.Get(n)
+	p := buf.Extend(n)
+	have := copy(p, r.ahead)
+	r.buf.Release()
+	r.buf = buf
+	r.ahead = p
+	_, err := r.file.ReadAt(p[have:], r.off+int64(have))
+	return err
+}
+
+// frame moves to the next record, and returns it. It verifies every CRC, because damage could otherwise hide a vote.
+func (r *frameReader) frame() (h wire.Header, frame []byte, err error) {
+	if err := r.skipGroupHeader(); err != nil {
+		return h, nil, err
+	}
+	if h, err = wire.ParseHeader(r.ahead); err != nil {
+		return h, nil, err
+	}
+	if err := r.fill(h.Size()); err != nil {
+		return h, nil, err
+	}
+	frame = r.ahead[:h.Size()]
+	_, err = wire.CheckFrame(frame)
+	return h, frame, err
+}
+
+// skipGroupHeader skips the padding and the header between two commit groups, if they come next. It leaves the header of
+// a frame in r.ahead.
+func (r *frameReader) skipGroupHeader() error {
+	if err := r.fill(wire.HeaderSize); err != nil || le.Uint32(r.ahead) == wire.Magic {
+		return err
+	}
+	pad := int(alignUp(r.off, sectorSize) - r.off)
+	if err := r.fill(pad + groupHeaderSize + wire.HeaderSize); err != nil {
+		return err
+	}
+	if !bytes.Equal(r.ahead[:pad], zeros[:pad]) || le.Uint32(r.ahead[pad:]) != groupMagic {
+		return wire.ErrMagic
+	}
+	r.skip(pad + groupHeaderSize)
+	return nil
 }

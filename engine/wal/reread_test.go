@@ -43,7 +43,7 @@ func TestReread(t *testing.T) {
 			t.Errorf("trimmed below %d: %v, %v", below, got, err)
 		}
 	}
-	if pages := len(l.groups.get(1).places); pages > 1 || l.oldest == 1 {
-		t.Errorf("%d pages of places are left; the oldest segment is %d", pages, l.oldest)
+	if spans := len(l.groups.get(1).spans); spans > 0 || l.oldest == 1 {
+		t.Errorf("%d spans are left; the oldest segment is %d", spans, l.oldest)
 	}
 }

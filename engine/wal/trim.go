@@ -24,7 +24,7 @@ func (l *Log) Trim(g wire.GroupID, below wire.Slot) error {
 	}
 	s := l.groups.get(g)
 	s.asked = max(s.asked, below-1)
-	s.places.trim(below)
+	l.groups.trimIndex(s, below-1)
 	if s.asked <= s.trimmed && l.unneeded(nil) == 0 {
 		return nil
 	}

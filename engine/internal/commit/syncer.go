@@ -43,9 +43,10 @@ type Work struct {
 	group wire.GroupID
 }
 
-// Read requests a group's votes for a range of slots; see wal.Log.Reread.
+// Read requests a group's votes for a range of slots; see wal.Log.RereadAtMost.
 type Read struct {
 	First, Last wire.Slot
+	Bytes       int64       // the syncer lowers Last if the votes take more
 	Done        func(*Read) // takes ownership of Records and must not block; not called if the syncer stops first
 
 	Records []wire.Record
@@ -99,11 +100,11 @@ type Host interface {
 }
 
 // Log is the part of wal.Log that a Syncer uses. Every error is fatal, except for *wal.FullError and errors from
-// Reread.
+// RereadAtMost.
 type Log interface {
 	Append(recs []wire.Record) (wire.LSN, error)
 	Sync() (wire.LSN, error)
-	Reread(g wire.GroupID, first, last wire.Slot) ([]wire.Record, error)
+	RereadAtMost(g wire.GroupID, first, last wire.Slot, limit int64) ([]wire.Record, wire.Slot, error)
 	MarkSuspect(why string) error
 	ClearSuspect() error
 }
@@ -205,7 +206,7 @@ func (s *Syncer) wait(err error) bool {
 // reread performs the read of w, and releases w. The read gets the error err unless it has its own.
 func (s *Syncer) reread(w *Work, err error) {
 	r := w.Read
-	r.Records, r.Err = s.log.Reread(w.group, r.First, r.Last)
+	r.Records, r.Last, r.Err = s.log.RereadAtMost(w.group, r.First, r.Last, r.Bytes)
 	r.Err = cmp.Or(r.Err, err)
 	r.Done(r)
 	w.release()

@@ -69,9 +69,9 @@ func (j *journal) Sync() (wire.LSN, error) {
 	return 0, j.failing
 }
 
-func (j *journal) Reread(g wire.GroupID, _, _ wire.Slot) ([]wire.Record, error) {
+func (j *journal) RereadAtMost(g wire.GroupID, _, last wire.Slot, _ int64) ([]wire.Record, wire.Slot, error) {
 	j.note("read of group %d", g)
-	return nil, nil
+	return nil, last, nil
 }
 
 func (j *journal) MarkSuspect(string) error { j.note("mark suspect"); return j.room() }

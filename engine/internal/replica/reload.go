@@ -115,13 +115,14 @@ func (l *Loop) reload(s wire.Slot, urgent bool) {
 	}
 	l.memory.reload.Set(l.core.ChosenBytes(s, last))
 	l.reloads.reading = true
-	l.readLog(s, last, eventRead)
+	l.readLog(s, last, size, eventRead)
 }
 
-// readLog asks the syncer for the records of a range of slots. They arrive in an event of the given kind.
-func (l *Loop) readLog(first, last wire.Slot, kind eventKind) {
+// readLog asks the syncer for the records of a range of slots, as far as they fit into bytes. They arrive in an event of
+// the given kind.
+func (l *Loop) readLog(first, last wire.Slot, bytes int64, kind eventKind) {
 	w := l.newWork()
-	w.Read = &commit.Read{First: first, Last: last, Done: func(read *commit.Read) {
+	w.Read = &commit.Read{First: first, Last: last, Bytes: bytes, Done: func(read *commit.Read) {
 		if !l.put(event{kind: kind, read: read}) {
 			read.Release()
 		}

@@ -72,7 +72,7 @@ func (l *Loop) replayMore() {
 	l.replay.reading = true
 	first, last := l.core.NextReplay(part)
 	memory.Add(l.core.ChosenBytes(first, last))
-	l.readLog(first, last, eventReplay)
+	l.readLog(first, last, part, eventReplay)
 }
 
 // replayed passes the records of a completed read to the applier.

@@ -122,7 +122,7 @@ func (k *Keeper) Started(trimmed wire.Slot) {
 		k.store.trimmed.Store(uint64(trimmed))
 		k.retainedByStore(math.MaxUint64)
 	}
-	k.restretch(k.stretch.updated.slot, math.MaxInt64)
+	k.restretch(k.stretch.updated.slot)
 	if trim := k.marks.taken(k.retained(k.everyMax())); trim > trimmed {
 		k.host.Trim(trim)
 	}

@@ -15,8 +15,6 @@ const (
 	// stretchShare is the disk space that an interval needs, as a multiple of it. The log holds up to three, and a healthy
 	// node has as much again free (see internal/ops/diagnose). The rest is for other users of the disk.
 	stretchShare = 8
-	// stretchSlots limits the slots in the intervals of all groups. A slot takes memory even if its value is on disk.
-	stretchSlots = 64 << 10
 )
 
 // stretch tracks how much longer than Config.EveryMax an interval could be, or how much more log a store retains.
@@ -29,14 +27,13 @@ type stretch struct {
 
 // stretchAfter updates the stretch after the applied slot s, once for every Config.Every bytes of log.
 func (k *Keeper) stretchAfter(s wire.Slot) {
-	last := k.stretch.updated
-	if bytes := k.marks.bytes - last.bytes; bytes >= k.c.Every && s > last.slot {
-		k.restretch(s, bytes/int64(s-last.slot)*stretchSlots)
+	if k.marks.bytes-k.stretch.updated.bytes >= k.c.Every {
+		k.restretch(s)
 	}
 }
 
-// restretch updates the stretch after slot s. limit bounds the intervals of all groups together.
-func (k *Keeper) restretch(s wire.Slot, limit int64) {
+// restretch updates the stretch after slot s.
+func (k *Keeper) restretch(s wire.Slot) {
 	st := &k.stretch
 	st.updated = mark{s, k.marks.bytes}
 	interval := stretchGrowth * st.state.Load()
@@ -49,7 +46,7 @@ func (k *Keeper) restretch(s wire.Slot, limit int64) {
 	}
 	groups := int64(max(k.c.Groups, 1))
 	space := max(k.c.LogFree(), 0)/groups + k.host.LogBytes() - Kept*k.size.Load() // the next snapshots come first
-	interval = min(interval, limit/groups, space/stretchShare)
+	interval = min(interval, space/stretchShare)
 	st.set(max(interval-k.c.EveryMax, 0))
 }
 

@@ -6,7 +6,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Beyond EveryMax, the interval must follow the state's size only as far as the user, the disk and the memory for slots
+// Beyond EveryMax, the interval must follow the state's size only as far as the user and the disk
 // allow. The log must still reach back to the previous snapshot, and fit within its limit.
 func TestIntervalFollowsTheState(t *testing.T) {
 	const size, ample = 100_000, 1 << 40
@@ -20,7 +20,7 @@ func TestIntervalFollowsTheState(t *testing.T) {
 		"a fixed limit": {false, 1, ample, ample, 4000, 5 * size},
 		"less space":    {true, 1, 11 * size, 11 * size, size, 2 * size},
 		"shared space":  {true, 2, 22 * size, 22 * size, size, 2 * size},
-		"shared slots":  {true, stretchSlots / 512, ample, ample, 51_200, size},
+		"many groups":   {true, 128, ample, ample, 2 * size, 5 * size},
 		"unknown space": {true, 1, 0, 0, 4000, 0},
 		"disk fills up": {true, 1, ample, size, size, 5 * size},
 	} {

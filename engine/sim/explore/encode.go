@@ -87,8 +87,9 @@ var leftOut = map[string]string{
 	"slotRecovery.began":  "used only for statistics",
 	"slotRecovery.frames": "backing buffers of slotRecovery.found",
 
-	"slotLog.bytes":  "derived from the stored values",
-	"Output.LastLSN": "for the caller",
+	"slotLog.eviction": "no scope evicts",
+	"slotLog.bytes":    "derived from the stored values",
+	"Output.LastLSN":   "for the caller",
 }
 
 // special holds custom encoders for fields whose memory layout can differ between equivalent states.
