@@ -146,27 +146,28 @@ func (s *groupsChange) countGroups(ctx context.Context, answer *Answer) error {
 
 // changeAll applies the change to every group.
 func (s *groupsChange) changeAll(ctx context.Context) error {
-	order := admin.Nodes{Groups: s.groups}.AllGroups()
-	if s.ch.Remove != 0 { // change group 1 last, because nodes use its members to decide who belongs to the cluster
-		order = append(order[1:], 1)
-	}
+	all := admin.Nodes{Groups: s.groups}.AllGroups()
 	// Change a single group first. If it rejects the change, all the others would too.
-	if _, err := s.change(ctx, order[0]); err != nil {
-		return err
+	stages := [][]wire.GroupID{all[:1], all[1:]}
+	if s.ch.Remove != 0 { // change group 1 last, because nodes use its members to decide who belongs to the cluster
+		stages = [][]wire.GroupID{all[1:2], all[2:], all[:1]}
 	}
-	if middle := order[1 : s.groups-1]; len(middle) > 0 {
-		err := admin.EachOf(ctx, len(middle), groupsChangeWorkers, func(ctx context.Context, at int) error {
-			if _, err := s.change(ctx, middle[at]); err != nil {
-				return fmt.Errorf("group %d: %w", middle[at], err)
-			}
-			return nil
-		})
-		if err != nil {
+	for _, groups := range stages {
+		if err := s.changeTogether(ctx, groups); err != nil {
 			return err
 		}
 	}
-	_, err := s.change(ctx, order[s.groups-1])
-	return err
+	return nil
+}
+
+func (s *groupsChange) changeTogether(ctx context.Context, groups []wire.GroupID) error {
+	return admin.EachOf(ctx, len(groups), groupsChangeWorkers, func(ctx context.Context, at int) error {
+		_, err := s.change(ctx, groups[at])
+		if err != nil && len(groups) > 1 {
+			return fmt.Errorf("group %d: %w", groups[at], err)
+		}
+		return err
+	})
 }
 
 // change applies the change to group g, and returns the last listing that it saw.
