@@ -43,7 +43,13 @@ func (t *trial) step(wanted bool, rate float64) {
 
 // passed reports whether the peer's links have carried the padding much faster than this node's would.
 func (t *trial) passed(p *peer) bool {
-	return t.padding != 0 && p.queues.n >= few && p.queues.median() < t.limit
+	if t.padding == 0 {
+		return false
+	}
+	if p.queues.n < few { // the request may be stuck, and the peer's own test was stricter
+		return p.last.FastLinks && t.padding <= selfTestPadding
+	}
+	return p.queues.median() < t.limit
 }
 
 // selfTest is a short trial that followers begin by themselves when a leader's reports are stuck, because its request would
