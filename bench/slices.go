@@ -148,7 +148,10 @@ func (b *Testbed) measure(ctx context.Context, l load.Config, clients, inflight 
 		return nil, fmt.Errorf("bench: a slice needs one client for each generator, and at most %d; got %d", l.Clients,
 			clients)
 	}
-	l.Clients, l.Inflight, l.Duration, l.Values.Sizes = clients, inflight, length, *b.sizes
+	l.Clients = clients
+	l.Inflight = inflight
+	l.Duration = length
+	l.Values.Sizes = *b.sizes
 	return b.session.AssessedSlice(ctx, l, load.Limits{Samples: SliceSamplesMin})
 }
 

@@ -121,7 +121,8 @@ func Evaluate(s Sets, o Options) *Report {
 				zeroAs(both)))
 		}
 	}
-	r.RecordsA, r.RecordsB = s.A, s.B
+	r.RecordsA = s.A
+	r.RecordsB = s.B
 	r.Stages = s.stages(o.Threshold)
 	r.noteUnchecked(s)
 	if s.mixesPrograms() {

@@ -127,14 +127,16 @@ func (r *Report) conclude(s Sets, all attempts, o Options, sliced bool) {
 		switch {
 		case r.Verdict != OK:
 		case 2*short > len(s.B): // a lower bound can prove a regression, but cannot rule one out
-			r.Verdict, r.Cause = Inconclusive, result.BySetup
+			r.Verdict = Inconclusive
+			r.Cause = result.BySetup
 			r.reason("%s is only a lower bound in %d of B's %d runs, because the fault or the run ended first; use a "+
 				"longer --fault and --duration", gate, short, len(s.B))
 		case compared:
 		case slices.Contains(TimeNames(), gate): // another system may report no CPU time
 			r.Notes = append(r.Notes, fmt.Sprintf("%s is not compared, because some runs did not measure it", gate))
 		default:
-			r.Verdict, r.Cause = Inconclusive, result.BySetup
+			r.Verdict = Inconclusive
+			r.Cause = result.BySetup
 			r.reason("some runs did not measure the gate %s, or had too few operations for it", gate)
 		}
 	}

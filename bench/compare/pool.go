@@ -93,10 +93,12 @@ func poolLatencies(r *result.Result, all []bench.Slice) (err error) {
 	l.Service, h.Service = merge("service")
 	l.Lag, h.Lag = merge("lag")
 	if reads, encoded := merge("reads"); reads.Count > 0 {
-		l.Reads, h.Reads = &reads, encoded
+		l.Reads = &reads
+		h.Reads = encoded
 	}
 	if writes, encoded := merge("writes"); writes.Count > 0 {
-		l.Writes, h.Writes = &writes, encoded
+		l.Writes = &writes
+		h.Writes = encoded
 	}
 	return err
 }

@@ -67,7 +67,7 @@ func (u Usage) Since(from Usage) Span {
 		Length: u.at.Sub(from.at), Cores: u.cores, Idle: u.idle - from.idle, Stolen: u.stolen - from.stolen,
 		Throttled: u.throttled - from.throttled, Busy: u.busy - from.busy,
 	}
-	// A kernel that does not time hard interrupts charges soft ones, such as those of loopback traffic, to the running
+	// A kernel that does not time hard interrupts charges soft ones, which loopback traffic causes, to the running
 	// process. They must then count as busy time too, or subtracting the run's own time would hide as much of the others'.
 	if u.hard == from.hard {
 		s.Busy += u.soft - from.soft

@@ -38,7 +38,7 @@ func (all *remarks) addUnder(key, name, text string) {
 	r.varies = r.varies || text != r.text
 }
 
-// say adds a line with the given label for each remark. combinations are all those of the page.
+// say adds a line with the given label for each remark. combinations lists every combination on the page.
 func (all remarks) say(p *table.Page, label string, combinations []Summary) {
 	for _, r := range all {
 		names := distinct(r.about)

@@ -42,13 +42,18 @@ func (r *SweepRow) Why() *result.Validity {
 
 func (r *SweepRow) set(run *result.Result) {
 	r.Run = run
-	r.Validity, r.Reasons, r.Safety = run.Validity.Verdict, run.Validity.Reasons, run.Safety.Verdict
-	r.Codes, r.System = run.Validity.Codes, run.System
+	r.Validity = run.Validity.Verdict
+	r.Reasons = run.Validity.Reasons
+	r.Safety = run.Safety.Verdict
+	r.Codes = run.Validity.Codes
+	r.System = run.System
 	if run.Violates() {
 		r.Safety = result.Violated
 		return
 	}
-	r.Ops, r.Response, r.Cost = run.Throughput.OpsPerSec, run.Latency.Response, run.Cost
+	r.Ops = run.Throughput.OpsPerSec
+	r.Response = run.Latency.Response
+	r.Cost = run.Cost
 	r.Partial = run.Partial
 	r.More = figuresOf(run)
 	for key := range r.inFields() {

@@ -38,8 +38,10 @@ func problemOf(s *experiment.Summary) string {
 // problem, because a plot does not show that.
 func leadWithResults(r *experiment.SweepRecord, head, rest *table.Page) {
 	n := min(len(rest.Parts), 1)
-	head.Setup, rest.Setup = rest.Setup, nil
-	head.Parts, rest.Parts = rest.Parts[:n], rest.Parts[n:]
+	head.Setup = rest.Setup
+	rest.Setup = nil
+	head.Parts = rest.Parts[:n]
+	rest.Parts = rest.Parts[n:]
 	names := map[string][]string{}
 	for _, s := range r.Summarize() {
 		names[problemOf(&s)] = append(names[problemOf(&s)], s.Name())

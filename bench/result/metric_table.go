@@ -66,7 +66,7 @@ var metrics = []Metric{
 	{Name: "unknown", Key: "unknown", Label: "unknown", Table: mainTable, whole: ended, value: at("throughput.unknown")},
 }
 
-// ofLatency completes the declaration of a metric whose name is that of a latency.
+// ofLatency completes the declaration of a metric that is named after a latency.
 func ofLatency(m Metric) Metric {
 	l := latency(m.Name)
 	m.Unit = l.Unit

@@ -9,7 +9,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// This file finds the faults that a running cluster suffered during a load, such as those of a failover drill.
+// This file finds the faults that a running cluster suffered during a load, for example in a failover drill.
 
 // Downtime is a period in which a node did not answer. Times count from the start of measurement.
 type Downtime struct {

@@ -250,7 +250,7 @@ func (j *Judge) backOff() {
 	j.own.Degraded = outdone || j.quarantine.on
 }
 
-// pad sets the fields of the report that belong to this node's trial, and to those of its peers.
+// pad sets the fields of the report that belong to this node's trial and its peers' trials.
 func (j *Judge) pad() {
 	j.own.Request = j.trial.padding
 	j.own.Padding = 0
