@@ -2,6 +2,7 @@ package batching
 
 import (
 	"cmp"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -203,7 +204,7 @@ func (b *Batcher[W]) TakeAfter(first []byte, waiters []W) (accept *wire.Buffer, 
 	if b.head == len(b.queue) {
 		panic("BUG: batching: Take from an empty queue")
 	}
-	extra := len(first) / wire.BlockHeaderSize
+	extra := countBlocks(first)
 	n, queuedBytes, cmds := b.cut(min(b.c.BlocksMax, wire.BatchBlocksMax-extra),
 		min(b.c.BytesMax, wire.BatchBytesMax-len(first)))
 	raw := len(first) + queuedBytes
@@ -234,6 +235,15 @@ func (b *Batcher[W]) TakeAfter(first []byte, waiters []W) (accept *wire.Buffer, 
 		accept = b.compress(accept, extra+n, cmds, raw)
 	}
 	return accept, waiters, oldest
+}
+
+// countBlocks returns the number of blocks in p.
+func countBlocks(p []byte) (n int) {
+	for ; len(p) > 0; n++ {
+		length := binary.LittleEndian.Uint32(p[wire.BlockHeaderSize-4:]) // the header's last field
+		p = p[wire.BlockHeaderSize+length:]
+	}
+	return n
 }
 
 // cut returns the number of blocks, bytes and commands that go into the next batch.

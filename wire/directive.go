@@ -30,6 +30,9 @@ const (
 	DirectiveTimeReset
 	// DirectiveSaltedOpen opens a session, and mixes Value into its ID.
 	DirectiveSaltedOpen
+	// DirectiveSchema is like DirectiveLevels, and also records the schema of version Value of a typed state machine, unless
+	// that version has one. The schema follows the block's header. It needs level 4.
+	DirectiveSchema
 )
 
 // FoundingStep is the stage of cluster bootstrap ("founding") that a block announces.
@@ -57,6 +60,8 @@ func (d Directive) valid() bool {
 		return d.Value >= FoundingMin && d.Arg != 0 && FoundingStep(d.Arg) < foundingEnd
 	case DirectiveLevels, DirectiveResultsReset:
 		return d.Value <= VersionMax && d.Arg != 0
+	case DirectiveSchema:
+		return d.Value <= VersionMax && d.Arg >= feature.Schemas
 	case DirectiveTime, DirectiveTimeReset, DirectiveSaltedOpen:
 		return d.Arg == 0
 	}
@@ -77,13 +82,27 @@ func (d Directive) Append(dst []byte, level int) []byte {
 	return dst
 }
 
+// AppendSchema appends the block of a DirectiveSchema. The schema must not exceed BlockBytesMax.
+func AppendSchema(dst []byte, level, version int, schema []byte) []byte {
+	dst = Directive{DirectiveSchema, uint64(version), uint8(level)}.Append(dst, level)
+	le.PutUint32(dst[len(dst)-4:], uint32(len(schema)))
+	return append(dst, schema...)
+}
+
 // parseDirective is ParseBlock for a header whose kind is not 0.
 func parseDirective(p []byte) (Block, int, error) {
-	b := Block{p[:BlockHeaderSize:BlockHeaderSize]}
-	if b.Session() != 0 || b.Acked() > 0xff || le.Uint32(p[28:]) != 0 || !b.Directive().valid() {
+	b := Block{p}
+	var lengthMax uint32
+	if DirectiveKind(p[blockKindAt]) == DirectiveSchema {
+		lengthMax = uint32(min(len(p)-BlockHeaderSize, BlockBytesMax))
+	}
+	length := le.Uint32(p[28:])
+	wellFormed := b.Session() == 0 && b.Acked() <= 0xff && length <= lengthMax
+	if !wellFormed || !b.Directive().valid() {
 		return Block{}, 0, fmt.Errorf("%w: block of kind %d is not a valid directive", ErrFormat, p[blockKindAt])
 	}
-	return b, BlockHeaderSize, nil
+	n := BlockHeaderSize + int(length)
+	return Block{p[:n:n]}, n, nil
 }
 
 // Directive returns the directive that the block holds in either encoding, or the zero value for a client's block.
@@ -105,9 +124,9 @@ func (b Block) Founding() (number uint64, step FoundingStep) {
 	return 0, 0
 }
 
-// Level returns the level in a DirectiveLevels or a DirectiveResultsReset, and 0 for any other block.
+// Level returns the level in a DirectiveLevels, a DirectiveResultsReset or a DirectiveSchema, and 0 for any other block.
 func (b Block) Level() uint8 {
-	if d := b.Directive(); d.Kind == DirectiveLevels || d.Kind == DirectiveResultsReset {
+	if d := b.Directive(); d.Kind == DirectiveLevels || d.Kind == DirectiveResultsReset || d.Kind == DirectiveSchema {
 		return d.Arg
 	}
 	return 0

@@ -134,8 +134,8 @@
 //
 // With a fence, two u32 take the place of acked: first - acked, and first - fence.
 //
-// In a Directive, first holds the value and acked the argument. Its session, count and length are 0. Below level 3, k is
-// always 0, and directives are encoded as the table in legacy.go shows.
+// In a Directive, first holds the value and acked the argument. Its session and count are 0, and so is its length unless
+// it holds a schema. Below level 3, k is always 0, and directives are encoded as the table in legacy.go shows.
 //
 // # Log records (kinds 64 to 67; and Accept and Learn, verbatim)
 //

@@ -222,6 +222,7 @@ func FuzzParseBlock(f *testing.F) {
 	for _, v := range valueVectors() {
 		f.Add(v.bytes)
 	}
+	f.Add(AppendSchema(nil, feature.Schemas, 1, []byte("schema")))
 	f.Add(Directive{Kind: DirectiveTime, Value: 1}.Append(nil, feature.OwnKinds))
 	f.Fuzz(func(t *testing.T, p []byte) {
 		bounded(t, 2*len(p), func() {
@@ -237,6 +238,9 @@ func FuzzParseBlock(f *testing.F) {
 				PutBlockFence(again, b.Fence())
 			} else if p[blockKindAt] != 0 {
 				again = b.Directive().Append(nil, feature.OwnKinds)
+				if b.Directive().Kind == DirectiveSchema {
+					again = AppendSchema(nil, int(b.Level()), b.Version(), b.Bytes()[BlockHeaderSize:])[:BlockHeaderSize]
+				}
 			}
 			if again = append(again, b.Bytes()[BlockHeaderSize:]...); !bytes.Equal(again, p[:n]) {
 				t.Fatalf("block\n%s encodes to\n%s", hexLines(p[:n]), hexLines(again))

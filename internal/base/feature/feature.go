@@ -36,5 +36,6 @@ const (
 
 // Level 4, unreleased.
 const (
+	Schemas  = 4 // typed: the log records the schema of each version, and replicas compare their states
 	Shortage = 4 // kv: the store refuses to grow while a quorum is short of memory or disk space
 )
