@@ -28,7 +28,7 @@ func Example_process() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer node.Close()
 	fmt.Println(visit.Do(ctx, node.Group(1), "tea"))  // on any node; executed exactly once
 	fmt.Println(seen.Read(ctx, node.Group(1), "tea")) // on any node; linearizable
+	log.Fatal(node.Wait())                            // keep running, because the others need this node's vote
 }

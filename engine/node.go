@@ -115,6 +115,8 @@ type Node struct {
 //   - a second cluster in the place of an existing cluster's member: ErrSecondCluster
 //   - known to hold other values than the cluster has chosen: ErrDiverged
 //   - left incomplete by an interrupted [Refounding.Write]
+//
+// With a state machine from package typed, Open also executes the log, and fails if the build does not fit the data.
 func Open(c Config) (*Node, error) {
 	given, listener := c, &keptListener{Listener: c.Listener}
 	c = c.withDefaults()
@@ -171,8 +173,9 @@ func Open(c Config) (*Node, error) {
 		return nil, err
 	}
 	n.savePeers()
+	chosen := chosenSlots(cores)
 	n.start(cores)
-	if errors.Is(n.Err(), ErrSecondCluster) {
+	if n.checkLog(chosen) != nil || errors.Is(n.Err(), ErrSecondCluster) {
 		return nil, n.Close()
 	}
 	return n, nil

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/admission"
+	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/replica"
@@ -72,7 +73,7 @@ func (n *Node) runAdmission() {
 type admissionHost struct{ n *Node }
 
 func (h admissionHost) Now() int64   { return h.n.leaseTime() }
-func (h admissionHost) Ready() error { return h.n.Ready() }
+func (h admissionHost) Ready() error { return h.n.caughtUp() }
 func (h admissionHost) Send(to wire.NodeID, m *wire.Message) {
 	h.n.net.Send(to, m.Encode(h.n.c.Cluster))
 }
@@ -122,6 +123,10 @@ func (a admissionGroup) Version() int          { return a.g.applier.Version() }
 func (a admissionGroup) Hasher() bool          { return a.g.applier.Hasher() }
 func (a admissionGroup) Barrier(fn func())     { _ = a.g.GoBarrier(onSuccess(fn)) }
 func (a admissionGroup) ReadBarrier(fn func()) { _ = a.g.requests.GoReadBarrier(onSuccess(fn)) }
+
+func (a admissionGroup) NextStamp() apply.Stamp { return a.g.applier.NextStamp() }
+func (a admissionGroup) LacksSchema() bool      { return a.g.applier.LacksSchema() }
+func (a admissionGroup) BuildChecked() bool     { return a.g.applier.BuildChecked() }
 
 func (a admissionGroup) Propose(d wire.Directive, done func()) {
 	if a.ProposeDirective(d, 0, CompletionFunc(func(*Result) { done() })) != wire.StatusOK {

@@ -39,6 +39,17 @@ func (g *Group) readyLag(applied wire.Slot) wire.Slot {
 // node to become ready before stopping the next. Ready describes only this node; "paxbench status" also checks the
 // links between the others.
 func (n *Node) Ready() error {
+	if err := n.caughtUp(); err != nil {
+		return err
+	}
+	if n.admission.ChecksBuild() {
+		return errors.New("this node is checking its new build against the data")
+	}
+	return nil
+}
+
+// caughtUp is Ready without the check of a new build, which needs the current state.
+func (n *Node) caughtUp() error {
 	switch writing := n.writing.Load(); {
 	case n.Err() != nil:
 		return n.Err()

@@ -8,6 +8,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/replica"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
@@ -48,6 +49,9 @@ func (n *Node) recover() ([]*paxos.Replica, error) {
 		err = n.checkOwnCluster(cores[0].Memberships())
 	}
 	if err == nil {
+		if digest := n.schemaDigest(); digest != "" {
+			n.admission.UseSchema(digest)
+		}
 		n.admission.Started()
 		return cores, nil
 	}
@@ -141,7 +145,8 @@ func (h loaderHost) RecoveryReason() string { return h.n.admission.RecoveryReaso
 
 func (h loaderHost) NewGroup(pc *paxos.Config) (recovery.Snapshots, recovery.Applier, error) {
 	sm := h.n.newStateMachine(pc.Group)
-	if err := checkMachine(sm); err != nil {
+	build := upkeep.Build{Stored: h.n.admission.Levels, Log: h.n.log.With("group", uint32(pc.Group))}
+	if err := errors.Join(checkMachine(sm), h.n.c.useBuild(sm, build)); err != nil {
 		return nil, nil, err
 	}
 	if pc.Group == 1 || reflect.TypeOf(sm) != reflect.TypeOf(h.n.groups[0].applier.Machine()) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/internal/adminapi/backupfile"
 	"github.com/paxbench/paxbench/internal/adminapi/newdir"
@@ -49,7 +50,7 @@ func (c Config) Verify(b Backup, _ int64) StateMachine {
 		build.Err = errors.New("no state machine: set Config.NewStateMachine")
 	} else if int(b.Group) <= c.Groups {
 		build.StateMachine = c.NewStateMachine(b.Group)
-		build.Err = checkMachine(build.StateMachine)
+		build.Err = errors.Join(checkMachine(build.StateMachine), c.useBuild(build.StateMachine, upkeep.Build{}))
 	}
 	return build
 }

@@ -12,7 +12,7 @@ import (
 // Simple builds a StateMachine from plain functions. Only Do or DoVersioned is required. The engine calls one function at a time, so
 // they need no locks. The rules of StateMachine apply; in particular, Do must be deterministic.
 //
-// Package engine/typed builds on it, and adds the encoding of commands, results, errors and the state.
+// Package engine/typed also provides the encoding of commands, results, errors and the state.
 //
 // Simple blocks commands while it saves a snapshot. For a large state, implement StateMachine directly.
 type Simple struct {

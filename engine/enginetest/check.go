@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -66,6 +67,7 @@ func (c *Cluster) compare() {
 		}
 		slot := c.Node(c.leader(r.group)).Group(r.group).Status().Applied
 		testcluster.Eventually(c.t, fmt.Sprintf("node %d applies slot %d", r.node, slot), func() bool {
+			c.checkRunning()
 			return c.Node(r.node).Group(r.group).Status().Applied >= slot
 		})
 		m.probe(c.Node(r.node).Group(r.group), slot)
@@ -104,9 +106,13 @@ func (c *Cluster) replay(dir string) {
 			}
 			seen[reflect.TypeOf(m.sm)] = true
 			r, err := c.newReplay(replica{id, g}, c.builds[id], log.steps, dir)
-			if err != nil {
+			if errors.Is(err, errNoBuild) {
 				c.t.Logf("enginetest: group %d: snapshots and commits were not checked: %v", g, err)
 				continue
+			}
+			if err != nil {
+				c.t.Errorf("enginetest: group %d: the replay of an earlier build fails: %v", g, err)
+				return
 			}
 			replays++
 			r.skipsClock = replays > clockChecksMax
@@ -120,6 +126,8 @@ func (c *Cluster) replay(dir string) {
 	}
 }
 
+var errNoBuild = errors.New("no build supports the first commands")
+
 // newReplay returns a replay of the steps on a build. If the build has retired the first steps, an earlier build executes
 // those, and the replay starts from its snapshot.
 func (c *Cluster) newReplay(at replica, b build, steps []step, root string) (*replay, error) {
@@ -129,14 +137,18 @@ func (c *Cluster) newReplay(at replica, b build, steps []step, root string) (*re
 		config := c.configs[at.node]
 		config.Dir = dir
 		b.configure(&config)
-		return config.NewStateMachine(at.group)
+		sm := config.NewStateMachine(at.group)
+		if t, ok := sm.(upkeep.Typed); ok {
+			_ = t.UseBuild(upkeep.Build{Version: b.highest, VersionMin: b.lowest}) // a node has accepted this build
+		}
+		return sm
 	}
 	if first == 0 {
 		return r, nil
 	}
 	i := slices.IndexFunc(c.started, func(b build) bool { return b.highest >= steps[first-1].version && b.firstStep(steps) < first })
 	if i < 0 {
-		return nil, errors.New("no build supports the first commands")
+		return nil, errNoBuild
 	}
 	earlier, err := c.newReplay(at, c.started[i], steps[:first], root)
 	if err != nil {
@@ -159,6 +171,9 @@ func (c *Cluster) watch(r replica, sm engine.StateMachine) engine.StateMachine {
 	c.machines[r] = &machine{mu: make(mutex, 1), node: r.node, sm: sm, log: c.logs[r.group]}
 	if disk, ok := sm.(engine.DiskStateMachine); ok {
 		return diskMachine{c.machines[r], disk}
+	}
+	if t, ok := c.machines[r].asTyped(); ok {
+		return t
 	}
 	return c.machines[r]
 }

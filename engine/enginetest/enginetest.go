@@ -10,7 +10,7 @@
 // The nodes are real engines with real files, on a network in memory. The test fails if the state machine
 //
 //   - returns different results for a command on two nodes, or when a restarted node replays it;
-//   - answers a query differently, or has a different [engine.Hasher] hash, on two nodes;
+//   - answers a query differently, or has a different [engine.Hasher] hash or typed state, on two nodes;
 //   - keeps the bytes of a command after Apply returns;
 //   - leaves state out of a snapshot, or lets later commands change one;
 //   - keeps a part of its old state in Restore; or

@@ -30,6 +30,7 @@ type machine struct {
 	dir      string    // the store's directory, if sm is an engine.DiskStateMachine
 	replies  engine.Replies
 	lent     []lentBuffer
+	size     int // of a typed state, when it was last compared
 }
 
 // mutex is a channel of capacity 1. Unlike a sync.Mutex, it lets virtual time pass while a goroutine waits for it.
@@ -55,13 +56,25 @@ func (m *machine) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
 	lent := bytes.Clone(st.payload)
 	m.lent = append(m.lent, lentBuffer{weak.Make(&lent[0]), len(lent)})
 	m.log.addStep(m.at, st)
+	var last []byte
 	if err := st.apply(m.sm, lent, &m.replies, func(cmd, result []byte) {
 		out.Append(result)
+		last = cmd
 		m.at.commands++
 		m.log.commands.add(cmd)
 		m.record(input{m.at, st.version, "command", string(cmd)}, string(result))
 	}); err != nil {
 		out.Fail(err)
+	} else if m.size <= smallState {
+		m.recordState(input{m.at, st.version, "the hash of the state after command", string(last)})
+	}
+}
+
+// recordState records the hash of a typed state.
+func (m *machine) recordState(in input) {
+	if hash, size := typedState(m.sm); hash != "" {
+		m.size = size
+		m.record(in, hash)
 	}
 }
 
@@ -74,10 +87,11 @@ func (m *machine) MigrateVersion(from, to int) error {
 	return st.migrate(m.sm)
 }
 
-// step is one call of Apply or MigrateVersion.
+// step is one call of Apply, MigrateVersion or RecordSchema.
 type step struct {
 	migrates         bool
-	from             int // the version before the step
+	schema           []byte // only for RecordSchema
+	from             int    // the version before the step
 	slot             wire.Slot
 	now              time.Time
 	payload          []byte
@@ -88,6 +102,9 @@ type step struct {
 }
 
 func (s step) migrate(sm engine.StateMachine) error {
+	if t, ok := sm.(upkeep.Typed); ok && s.schema != nil {
+		return t.RecordSchema(s.from, s.version, s.schema)
+	}
 	if m, ok := sm.(engine.Migrator); ok {
 		return m.MigrateVersion(s.from, s.version)
 	}
@@ -189,6 +206,7 @@ func (m *machine) probe(g *engine.Group, applied wire.Slot) {
 	}
 	version := max(m.version, g.StateMachineVersion()) // the group reports a migration only after it has returned
 	inspect(m.sm, m.log.queries.all(), func(what, arg, output string) { m.record(input{at, version, what, arg}, output) })
+	m.recordState(input{at, version, "the hash of", "the state"})
 }
 
 // inspect reports the answers of sm to the queries, and its hash. As in the engine, a panic fails only that call.

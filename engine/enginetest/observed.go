@@ -89,7 +89,9 @@ func (o *observed) addStep(at position, s step) {
 func (o *observed) addMigration(s step) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if len(o.steps) == 0 || o.steps[len(o.steps)-1].version < s.version {
+	sameSchema := func(earlier step) bool { return earlier.schema != nil && earlier.version == s.version }
+	newSchema := s.schema != nil && !slices.ContainsFunc(o.steps, sameSchema)
+	if len(o.steps) == 0 || o.steps[len(o.steps)-1].version < s.version || newSchema {
 		o.steps = append(o.steps, s)
 	}
 }

@@ -99,10 +99,11 @@ func (r *replay) tryPoints() (mistake, skipped error) {
 	}
 	r.want, r.early, r.late = map[replayCall]string{}, map[int][]byte{}, map[int][]byte{}
 	if err := r.run(func() { r.takeSnapshots(points) }); err != nil {
-		return nil, err
+		return fmt.Errorf("a replay on a new state machine fails: %w", err), nil
 	}
 	if err := r.run(r.verify); err != nil {
-		return nil, fmt.Errorf("two new state machines differ: %w", err)
+		return fmt.Errorf("the state machine is not deterministic, because two new ones differ: %w: it must not depend on "+
+			"the clock, random numbers, map order or state from outside NewStateMachine", err), nil
 	}
 	_, onDisk := r.sm.(engine.DiskStateMachine)
 	for i, p := range points {
@@ -153,7 +154,7 @@ func (r *replay) tryPoints() (mistake, skipped error) {
 	if r.skipsClock {
 		return nil, nil
 	}
-	return r.checkClock()
+	return r.checkClock(), nil
 }
 
 // run calls fn with a new state machine in a new directory.
@@ -192,7 +193,7 @@ func (r *replay) takeSnapshots(points []int) {
 		}
 		late, lateErr := write(held)
 		<-done
-		r.ask(r.queries)
+		r.examine()
 		early, err := write(r.snapshot())
 		r.late[points[i]], r.early[p] = late, early
 		r.failed("Snapshot.WriteTo", errors.Join(lateErr, err))
@@ -275,14 +276,25 @@ func (r *replay) ask(queries []string) {
 	}
 }
 
+// examine asks the latest queries, and compares a typed state.
+func (r *replay) examine() {
+	r.ask(r.queries)
+	if r.err != nil {
+		return
+	}
+	if hash, _ := typedState(r.sm); hash != "" {
+		r.expect(0, "the hash of", "the state", hash)
+	}
+}
+
 // verify checks the current state, and then all the steps that follow it.
 func (r *replay) verify() {
 	if r.at > 0 {
 		r.ask(r.steps[r.at-1].queries)
 	}
-	r.ask(r.queries)
+	r.examine()
 	r.play(len(r.steps))
-	r.ask(r.queries)
+	r.examine()
 }
 
 func (r *replay) commit() {

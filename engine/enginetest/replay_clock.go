@@ -13,7 +13,7 @@ const clockChecksMax = 4
 
 // checkClock executes the commands before and after the clock has advanced. A query may read the clock, so both runs ask
 // theirs at the later time. This must be the last check, because it discards what the others expect.
-func (r *replay) checkClock() (mistake, skipped error) {
+func (r *replay) checkClock() error {
 	r.steps = slices.Clone(r.steps)
 	for i := range r.steps {
 		r.steps[i].queries = nil
@@ -22,20 +22,20 @@ func (r *replay) checkClock() (mistake, skipped error) {
 	err := r.run(func() {
 		r.play(len(r.steps))
 		r.advanceClock()
-		r.ask(r.queries)
+		r.examine()
 	})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	err = r.run(func() {
 		r.play(len(r.steps))
-		r.ask(r.queries)
+		r.examine()
 	})
 	if err != nil {
 		return fmt.Errorf("the state machine is not deterministic, because a later replay differs: %w: "+
-			"Apply must not call time.Now; implement engine.Clocked, or put the time in the command", err), nil
+			"Apply must not call time.Now; implement engine.Clocked, or put the time in the command", err)
 	}
-	return nil, nil
+	return nil
 }
 
 // advanceClock waits for the next second. In virtual time it waits for over a year, unless the test's tickers make that slow.

@@ -1,6 +1,7 @@
 package enginetest
 
 import (
+	"bytes"
 	"fmt"
 
 	"github.com/paxbench/paxbench/engine"
@@ -33,7 +34,8 @@ func (b build) firstStep(steps []step) (first int) {
 // differently. Every later node first takes a snapshot if it is running, which the other build must restore.
 //
 // Upgrade returns once the highest [engine.Config.StateMachineVersion] that all nodes support is in force and saved. It
-// does not wait for that during a partition, while a node is down, or if a node sets HoldUpgrade.
+// does not wait for that during a partition, while a node is down, if a node sets HoldUpgrade, or while typed
+// state machines have different declarations.
 func (c *Cluster) Upgrade(configure func(*engine.Config), ids ...wire.NodeID) {
 	c.t.Helper()
 	if c.configure = configure; len(ids) == 0 {
@@ -49,10 +51,23 @@ func (c *Cluster) Upgrade(configure func(*engine.Config), ids ...wire.NodeID) {
 		c.builds[id] = build{configure: configure}
 		c.upgraded = true
 		c.Restart(id)
+		c.awaitBuildCheck(id)
 	}
 	if c.awaitVersion(); c.connected() {
 		c.compare()
 	}
+}
+
+// awaitBuildCheck waits until a node with a typed state machine has accepted its build.
+func (c *Cluster) awaitBuildCheck(id wire.NodeID) {
+	c.t.Helper()
+	if _, typed := c.machines[replica{id, 1}].asTyped(); !typed || !c.connected() {
+		return
+	}
+	testcluster.Eventually(c.t, fmt.Sprintf("node %d is ready", id), func() bool {
+		c.checkRunning()
+		return c.Node(id).Ready() == nil || c.Node(id).Group(1).Status().Removed
+	})
 }
 
 // connected reports whether all nodes are running, without a partition.
@@ -66,14 +81,50 @@ func (c *Cluster) awaitVersion() {
 	want := wire.VersionMax
 	for _, n := range c.nodes.Nodes {
 		s := n.Group(1).Status()
-		if want = min(want, s.StateMachineVersionSupported); want == 0 || s.HoldUpgrade || !c.connected() {
+		want = min(want, s.StateMachineVersionSupported)
+		if s.HoldUpgrade || !c.connected() {
 			return
 		}
 	}
-	for r := range c.machines {
+	if c.schemasDiffer() {
+		return
+	}
+	for r, m := range c.machines {
+		t, typed := m.asTyped()
+		if want == 0 && !typed {
+			continue
+		}
 		testcluster.Eventually(c.t, fmt.Sprintf("node %d has state machine version %d", r.node, want), func() bool {
+			c.checkRunning()
+			recorded := !typed || t.HasSchema()
 			s := c.Node(r.node).Group(r.group).Status()
-			return s.StateMachineVersion >= want && (!s.VersionUnsaved || s.SnapshotError != "") || s.Auxiliary || s.Removed
+			saved := !s.VersionUnsaved || s.SnapshotError != ""
+			inForce := s.StateMachineVersion >= want && recorded && saved
+			return inForce || s.Auxiliary || s.Removed
 		})
+	}
+}
+
+// schemasDiffer reports whether two replicas of a typed state machine have different declarations.
+func (c *Cluster) schemasDiffer() bool {
+	schemas := map[wire.GroupID][]byte{}
+	for r, m := range c.machines {
+		if t, ok := m.asTyped(); ok {
+			if other := schemas[r.group]; other != nil && !bytes.Equal(other, t.Schema()) {
+				return true
+			}
+			schemas[r.group] = t.Schema()
+		}
+	}
+	return false
+}
+
+// checkRunning fails the test if a node has stopped by itself, as it does when it refuses its build.
+func (c *Cluster) checkRunning() {
+	c.t.Helper()
+	for id, n := range c.nodes.Nodes {
+		if err := n.Err(); err != nil {
+			c.t.Fatalf("enginetest: node %d has stopped: %v", id, err)
+		}
 	}
 }

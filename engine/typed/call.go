@@ -3,14 +3,14 @@ package typed
 import (
 	"context"
 	"fmt"
+	"reflect"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/codec"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// A request is the function's name after its length, and then the argument. A reply starts with one of these bytes. Replicas
-// compare their replies, so those must not depend on the build.
+// A request is the function's name after its length, and then the argument. A reply starts with one of these bytes.
 const (
 	replyOK        byte = iota // the result follows
 	replyError                 // see sentinels.appendError
@@ -21,9 +21,9 @@ const (
 
 // A Func is a declared command or query with the argument A and the result R. It is safe for concurrent use.
 type Func[A, R any] struct {
-	name        string
-	arg, result *codec.Codec
-	sentinels   sentinels
+	name string
+	codecs
+	sentinels sentinels
 }
 
 // A Command is a Func that may change the state.
@@ -47,8 +47,7 @@ type Reader interface {
 
 // NewCommand declares a command. The log stores its name. An error does not undo what fn has changed, so check first.
 func NewCommand[S, A, R any](app *App[S], name string, fn func(state *S, env Env, arg A) (R, error)) *Command[A, R] {
-	// An old build skips an argument's new field, as the new build must until its version is in force.
-	f := newFunc(app, app.commands, name, fn, codec.SkipUnknown)
+	f := newFunc(app, app.commands, name, fn)
 	return &Command[A, R]{f, func() *versions {
 		app.declare("the version of "+name, false)
 		return &app.commands[name].versions
@@ -57,39 +56,41 @@ func NewCommand[S, A, R any](app *App[S], name string, fn func(state *S, env Env
 
 // NewQuery declares a query. fn must not modify the state. Its result is copied, so it may be a part of the state.
 func NewQuery[S, A, R any](app *App[S], name string, fn func(state *S, env Env, arg A) (R, error)) *Query[A, R] {
-	return &Query[A, R]{newFunc(app, app.queries, name, fn, codec.RefuseUnknown)}
+	return &Query[A, R]{newFunc(app, app.queries, name, fn)}
 }
 
-func newFunc[S, A, R any](app *App[S], table map[string]*handler[S], name string, fn func(*S, Env, A) (R, error),
-	unknown codec.Unknown) Func[A, R] {
+func newFunc[S, A, R any](app *App[S], table map[string]*handler[S], name string, fn func(*S, Env, A) (R, error)) Func[A, R] {
 	app.declare(name, table[name] != nil)
-	f := Func[A, R]{name: name, sentinels: app.sentinels,
-		arg: codecFor[A]("the argument of "+name, codec.Message), result: codecFor[R]("the result of "+name, codec.Message)}
-	table[name] = &handler[S]{versions: versions{last: wire.VersionMax}, bind: func(state *S, env *Env) runner {
+	f := Func[A, R]{name: name, sentinels: app.sentinels}
+	f.arg = codecFor[A]("the argument of "+name, codec.Message)
+	f.result = codecFor[R]("the result of "+name, codec.Message)
+	h := &handler[S]{versions: versions{last: wire.VersionMax}, codecs: f.codecs, argType: reflect.TypeFor[A]()}
+	table[name] = h
+	h.bind = func(state *S, env *Env, inForce codecs) runner {
 		var arg A // reflection would move a local variable to the heap in every call
 		var result R
-		return func(dst, encoded []byte) []byte {
+		return func(dst, encoded []byte, unknown codec.Unknown) []byte {
 			defer valueOf(&arg).SetZero()
 			defer valueOf(&result).SetZero()
-			err := f.arg.Decode(encoded, valueOf(&arg), unknown)
+			err := inForce.arg.Decode(encoded, valueOf(&arg), unknown)
 			if err != nil {
 				return append(dst, replyArgument)
 			}
 			if result, err = fn(state, *env, arg); err != nil {
 				return f.sentinels.appendError(append(dst, replyError), err)
 			}
-			reply, err := f.result.Append(append(dst, replyOK), valueOf(&result))
+			reply, err := inForce.result.Append(append(dst, replyOK), valueOf(&result))
 			if err != nil {
 				return append(dst, replyLost)
 			}
 			return reply
 		}
-	}}
+	}
 	return f
 }
 
 // Since declares the version that has added the command, and returns c. Until that is in force, the command fails with
-// ErrUndefined, as it does in the builds that lack it.
+// ErrUndefined, as it does in the builds that lack it. A cluster that has recorded its schema does that without Since.
 func (c *Command[A, R]) Since(version int) *Command[A, R] {
 	c.versions().first = version
 	return c
@@ -126,13 +127,27 @@ func (f *Func[A, R]) Call(ctx context.Context, send func(context.Context, []byte
 	return f.Decode(reply)
 }
 
-// Append appends the request for arg to dst. It fails only if a MarshalBinary method does.
+// Append appends the request for arg to dst. It fails only if arg contains itself, or a part fails to encode itself.
 func (f *Func[A, R]) Append(dst []byte, arg A) ([]byte, error) {
 	req, err := f.arg.Append(codec.AppendBytes(dst, f.name), valueOf(&arg))
 	if err != nil {
 		return dst, fmt.Errorf("typed: the argument of %s: %w", f.name, err)
 	}
 	return req, nil
+}
+
+// DecodeRequest returns the argument in a request of this function, such as a command from Group.Subscribe or from the
+// message of a panic. It returns ErrUndefined for another function's request, and ErrArgument if the argument does not fit.
+func (f *Func[A, R]) DecodeRequest(req []byte) (A, error) {
+	var none, arg A
+	name, encoded := splitRequest(req)
+	if string(name) != f.name {
+		return none, fmt.Errorf("typed: the request is for %.100q, not for %q: %w", name, f.name, ErrUndefined)
+	}
+	if err := f.arg.Decode(encoded, valueOf(&arg), codec.RefuseUnknown); err != nil {
+		return none, fmt.Errorf("typed: %s: %w: %w", f.name, ErrArgument, err)
+	}
+	return arg, nil
 }
 
 // Decode returns the result in a reply, or else the function's error as an [*Error], ErrUndefined or ErrArgument. If the result

@@ -18,7 +18,7 @@ var (
 
 var (
 	errReply = errors.New("the reply is not from a typed state machine")
-	errLost  = errors.New("its MarshalBinary method has failed")
+	errLost  = errors.New("it contains itself, or a part has failed to encode itself")
 )
 
 // Error is an error that a command's or a query's function has returned. It has the original's text, but not its type.

@@ -36,7 +36,7 @@ func secondBuild(c *engine.Config) {
 	})
 	typed.NewCommand(app, "reserve", func(s *shop, _ typed.Env, item string) (int, error) {
 		return take(s.Stock, item)
-	}).Since(1)
+	})
 	typed.NewCommand(app, "tea", func(s *shop, env typed.Env, n int) (int, error) {
 		if env.Version < 1 {
 			s.Tea += n

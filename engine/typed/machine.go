@@ -1,44 +1,61 @@
 package typed
 
 import (
-	"bytes"
-	"errors"
 	"fmt"
-	"io"
-	"maps"
+	"hash/crc32"
+	"log/slog"
 	"reflect"
-	"slices"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/codec"
 	"github.com/paxbench/paxbench/engine/internal/fields"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // A runner decodes an argument, calls a function on one group's state, and appends the reply to dst.
-type runner func(dst, arg []byte) []byte
+type runner func(dst, arg []byte, unknown codec.Unknown) []byte
 
 // versions is the range of versions that have a function.
 type versions struct{ first, last int }
 
+func (v versions) has(version int) bool { return v.first <= version && version <= v.last }
+
+// codecs encodes a function's argument and result.
+type codecs struct{ arg, result *codec.Codec }
+
 // handler is a declared function.
 type handler[S any] struct {
 	versions
-	bind func(*S, *Env) runner
+	codecs
+	argType reflect.Type
+	bind    func(*S, *Env, codecs) runner
 }
 
 // machine is the state machine of one group.
 type machine[S any] struct {
-	engine.Simple
-	app     *App[S]
-	state   S
-	env     Env
-	now     time.Time       // for the next command or migration
-	maps    []reflect.Value // the maps in state that are never nil
-	runners map[*handler[S]]runner
-	reply   []byte
+	app   *App[S]
+	build upkeep.Build
+
+	state  S
+	value  reflect.Value // of state
+	env    Env
+	record *record // nil until the log has recorded a schema
+	view   view    // of record
+
+	now      time.Time       // for the next command or migration
+	maps     []reflect.Value // the maps in state that are never nil
+	runners  map[*handler[S]]runner
+	reply    []byte
+	checksum uint32 // see ResultChecksum
+	misfits  misfits
+	size     sizeWatch
+
+	savedUsed int // the length of record.Used in the last snapshot
 }
+
+var _ upkeep.Typed = (*machine[int])(nil)
 
 // replyBytesKept bounds the buffer that each group keeps for its replies.
 const replyBytesKept = 4 << 10
@@ -46,53 +63,129 @@ const replyBytesKept = 4 << 10
 // NewStateMachine returns an empty state machine. Use it as engine.Config.NewStateMachine.
 func (a *App[S]) NewStateMachine(wire.GroupID) engine.StateMachine {
 	a.started.Store(true)
-	m := &machine[S]{app: a, runners: map[*handler[S]]runner{}}
-	m.Simple = engine.Simple{DoVersioned: m.do, Read: m.read, Migrate: m.migrate, Save: m.save, Load: m.load}
-	m.maps = a.state.Maps(valueOf(&m.state))
+	// Outside a node the versions are unknown, so assume those with which most schemas fit.
+	m := a.newMachine(wire.VersionMax, wire.VersionMax)
+	m.rebuild()
 	return m
+}
+
+func (a *App[S]) newMachine(version, versionMin int) *machine[S] {
+	m := &machine[S]{app: a, build: upkeep.Build{Version: version, VersionMin: versionMin}}
+	m.value = a.valueOf(&m.state)
+	m.maps = a.state.Maps(m.value)
+	m.use(nil, a.fullView())
+	return m
+}
+
+// use puts a schema in force.
+func (m *machine[S]) use(r *record, v view) {
+	m.record = r
+	m.view = v
+	if r != nil {
+		m.savedUsed = len(r.Used)
+	}
+	m.runners = map[*handler[S]]runner{}
+}
+
+func (m *machine[S]) log() *slog.Logger {
+	if m.build.Log == nil {
+		return slog.New(slog.DiscardHandler)
+	}
+	return m.build.Log
 }
 
 // SetTime implements engine.Clocked.
 func (m *machine[S]) SetTime(now time.Time) { m.now = now }
 
-// CanonicalSnapshots tells the benchmark's audit whether different snapshots prove that the states differ.
-func (m *machine[S]) CanonicalSnapshots() bool { return m.app.state.Canonical() }
-
-func (m *machine[S]) do(version int, cmd []byte) []byte {
-	m.env = Env{Now: m.now, Version: version}
-	return m.run(m.app.commands, cmd)
+// Apply implements engine.StateMachine.
+func (m *machine[S]) Apply(slot wire.Slot, b wire.Batch, out *engine.Replies) {
+	var running []byte
+	defer func() {
+		if running == nil {
+			return
+		}
+		if cause := recover(); cause != nil {
+			panic(explainPanic(slot, running, cause))
+		}
+	}()
+	m.checksum = 0
+	for cmd := range b.All() {
+		running = cmd
+		reply, err := m.do(b.Version(), cmd)
+		running = nil
+		if err != nil {
+			out.Fail(err)
+			return
+		}
+		out.Append(reply)
+		m.addToChecksum(reply)
+	}
 }
 
-func (m *machine[S]) read(req []byte) ([]byte, error) { return m.run(m.app.queries, req), nil }
+func (m *machine[S]) addToChecksum(reply []byte) {
+	if reply[0] == replyError {
+		reply = reply[:1]
+	}
+	m.checksum = crc32.Update(m.checksum, wire.Castagnoli, reply)
+}
 
-func (m *machine[S]) run(table map[string]*handler[S], req []byte) []byte {
+// ResultChecksum implements upkeep.Typed.
+func (m *machine[S]) ResultChecksum() uint32 { return m.checksum }
+
+// do executes a command. It returns an error if this build must not go on.
+func (m *machine[S]) do(version int, cmd []byte) ([]byte, error) {
+	m.env = Env{Now: m.now, Version: version}
+	name, arg := splitRequest(cmd)
+	reply := m.runCommand(name, arg, codec.RefuseUnknown)
+	if m.record != nil {
+		return reply, nil
+	}
+	return m.finishUnrecorded(name, arg, reply)
+}
+
+func splitRequest(req []byte) (name, arg []byte) {
 	d := fields.Decoder{Rest: req}
-	h := table[string(d.Bytes())]
-	if h == nil || m.env.Version < h.first || m.env.Version > h.last {
+	name = d.Bytes()
+	return name, d.Rest
+}
+
+func (m *machine[S]) runCommand(name, arg []byte, unknown codec.Unknown) []byte {
+	h := m.app.commands[string(name)]
+	if h == nil || !h.has(m.env.Version) {
 		return append(m.reply[:0], replyUndefined)
 	}
 	run := m.runners[h]
 	if run == nil {
-		run = h.bind(&m.state, &m.env)
+		inForce, ok := m.view.commands[string(name)]
+		if !ok {
+			return append(m.reply[:0], replyUndefined)
+		}
+		run = h.bind(&m.state, &m.env, inForce)
 		m.runners[h] = run
 	}
+	return m.call(run, arg, unknown)
+}
+
+// Query implements engine.StateMachine.
+func (m *machine[S]) Query(dst, req []byte) ([]byte, error) {
+	name, arg := splitRequest(req)
+	h := m.app.queries[string(name)]
+	if h == nil {
+		return append(dst, replyUndefined), nil
+	}
+	if m.runners[h] == nil {
+		m.runners[h] = h.bind(&m.state, &m.env, h.codecs)
+	}
+	return append(dst, m.call(m.runners[h], arg, codec.RefuseUnknown)...), nil
+}
+
+func (m *machine[S]) call(run runner, arg []byte, unknown codec.Unknown) []byte {
 	m.makeMaps()
-	reply := run(m.reply[:0], d.Rest)
+	reply := run(m.reply[:0], arg, unknown)
 	if cap(reply) <= replyBytesKept {
 		m.reply = reply
 	}
 	return reply
-}
-
-func (m *machine[S]) migrate(from, to int) error {
-	for _, version := range slices.Sorted(maps.Keys(m.app.migrations)) {
-		if from < version && version <= to {
-			m.makeMaps()
-			m.app.migrations[version](&m.state, Env{Now: m.now, Version: version})
-		}
-	}
-	m.env = Env{Now: m.now, Version: to}
-	return nil
 }
 
 // makeMaps precedes every call of the user's functions, so they cannot tell whether an empty map was saved.
@@ -104,39 +197,23 @@ func (m *machine[S]) makeMaps() {
 	}
 }
 
-// A snapshot holds snapshotMagic, the Env after its length, and the state.
-const snapshotMagic = "typed 1\n"
-
-var envCodec = codecFor[Env]("Env", codec.State)
-
-func (m *machine[S]) save(w io.Writer) error {
-	for _, v := range m.maps {
-		if v.Len() == 0 {
-			v.SetZero() // leaves the field out, so that a build without it can restore the snapshot
-		}
+func (m *machine[S]) rebuild() {
+	if m.app.rebuild != nil {
+		m.makeMaps()
+		m.app.rebuild(&m.state)
 	}
-	env, _ := envCodec.Append(nil, valueOf(&m.env)) // it has no MarshalBinary that could fail
-	p, err := m.app.state.Append(codec.AppendBytes([]byte(snapshotMagic), env), valueOf(&m.state))
-	if err == nil {
-		_, err = w.Write(p)
-	}
-	return err
 }
 
-func (m *machine[S]) load(r io.Reader) error {
-	p, err := io.ReadAll(r)
-	if err != nil {
-		return err
+// UseBuild implements upkeep.Typed.
+func (m *machine[S]) UseBuild(b upkeep.Build) error {
+	m.build = b
+	if path := m.view.traits.Derived; path != "" && m.app.rebuild == nil {
+		return fmt.Errorf("typed: %s is derived, so a restart would lose it: declare the function that fills it with "+
+			"App.Rebuild", path)
 	}
-	p, ok := bytes.CutPrefix(p, []byte(snapshotMagic))
-	d := fields.Decoder{Rest: p}
-	m.env = Env{}
-	if !ok || envCodec.Decode(d.Bytes(), valueOf(&m.env), codec.RefuseUnknown) != nil {
-		return errors.New("typed: the snapshot is from another kind of state machine or a later build: run the build that wrote it")
-	}
-	valueOf(&m.state).SetZero()
-	if err := m.app.state.Decode(d.Rest, valueOf(&m.state), codec.RefuseUnknown); err != nil {
-		return fmt.Errorf("typed: %w: keep a field's name and type until a migration has set it to zero", err)
+	if size := len(m.Schema()); size > wire.BlockBytesMax {
+		return fmt.Errorf("typed: the schema takes %d bytes, but a log entry holds %d: declare fewer commands or types", size,
+			wire.BlockBytesMax)
 	}
 	return nil
 }

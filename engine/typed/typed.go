@@ -8,12 +8,15 @@
 //	node, err := engine.Open(engine.Config{NewStateMachine: app.NewStateMachine, ...})
 //	left, err := reserve.Do(ctx, node.Group(1), "tea")
 //
-// It builds on [engine.Simple], whose rules apply: the state is in memory, the functions run one at a time, and commands must be
-// deterministic.
+// The state is in memory, the functions run one at a time, and commands must be deterministic.
 //
-// Types may consist of booleans, integers, floats, strings, time.Time, slices, arrays, maps, structs with exported fields, and
-// types with MarshalBinary and UnmarshalBinary. Arguments and results may also have pointers. A declaration panics for any
-// other type, so the program fails when it starts. docs/embed/typed.md has the details.
+// Types may consist of booleans, integers, floats, strings, time.Time, slices, arrays, maps, pointers, structs with exported
+// fields, and types that encode themselves, such as big.Int. A declaration panics for any other type, so the program fails
+// when it starts.
+//
+// The cluster records the commands and types of each version. To add a command or a field, raise
+// engine.Config.StateMachineVersion. A node refuses a build whose declarations would lose data. docs/embed/typed.md has the
+// details.
 package typed
 
 import (
@@ -36,9 +39,11 @@ type Env struct {
 // it. Declare everything before the first node opens.
 type App[S any] struct {
 	state             *codec.Codec
+	valueOf           func(*S) reflect.Value // tests replace it, to generate types at run time
 	sentinels         sentinels
 	commands, queries map[string]*handler[S]
 	migrations        map[int]func(*S, Env)
+	rebuild           func(*S)
 	started           atomic.Bool
 }
 
@@ -49,19 +54,32 @@ type App[S any] struct {
 // by their text.
 func New[S any](errs ...error) *App[S] {
 	return &App[S]{
-		state: codecFor[S]("the state", codec.State), sentinels: newSentinels(errs),
+		state: codecFor[S]("the state", codec.State), valueOf: valueOf[S], sentinels: newSentinels(errs),
 		commands: map[string]*handler[S]{}, queries: map[string]*handler[S]{}, migrations: map[int]func(*S, Env){},
 	}
 }
 
 // Migrate declares a function that converts the state when the given version comes into force, and returns a. If the version
 // rises by several, their functions run in order. They also run on the empty state of a new group.
+//
+// Nodes first try the function on copies of the state, so it must change nothing else.
 func (a *App[S]) Migrate(version int, migrate func(state *S, env Env)) *App[S] {
 	if version < 1 {
 		panic(fmt.Sprintf("typed: migration to version %d: need at least 1", version))
 	}
 	a.declare(fmt.Sprint("the migration to version ", version), a.migrations[version] != nil)
 	a.migrations[version] = migrate
+	return a
+}
+
+// Rebuild declares the function that fills the derived fields of a state, and returns a. A field with the tag
+// `typed:"derived"`, such as an index, may be unexported and of any type. It is neither saved nor compared.
+//
+// The function runs on the empty state, after a snapshot is loaded, and after a migration. It finds the derived fields
+// empty, and must change nothing else. It also runs on copies of the state, concurrently with commands.
+func (a *App[S]) Rebuild(rebuild func(state *S)) *App[S] {
+	a.declare("Rebuild", a.rebuild != nil)
+	a.rebuild = rebuild
 	return a
 }
 

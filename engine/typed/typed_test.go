@@ -27,7 +27,13 @@ func (d *direct) Read(_ context.Context, req []byte) ([]byte, error) { return d.
 
 func start[S any](app *App[S]) (*machine[S], *direct) {
 	m := app.NewStateMachine(1).(*machine[S])
-	return m, &direct{m.Simple}
+	read := func(req []byte) ([]byte, error) { return m.Query(nil, req) }
+	return m, &direct{engine.Simple{DoVersioned: m.execute, Read: read}}
+}
+
+func (m *machine[S]) execute(version int, cmd []byte) []byte {
+	reply, _ := m.do(version, cmd) // it fails only in a node
+	return reply
 }
 
 type unsendable struct{ N int }
@@ -113,17 +119,17 @@ func TestFormat(t *testing.T) {
 	m, g := start(app)
 	m.SetTime(time.Unix(7, 0).UTC())
 	_ = m.MigrateVersion(1, 3)
-	if reply := m.do(3, []byte("\x04sell\x05\x03tea")); string(reply) != "\x00\x03\x01" {
+	if reply := m.execute(3, []byte("\x04sell\x05\x03tea")); string(reply) != "\x00\x03\x01" {
 		t.Errorf("the reply is %q", reply)
 	}
-	var saved bytes.Buffer
+	saved, saveErr := m.save()
 	want, err := os.ReadFile("testdata/snapshot-1")
-	if err = errors.Join(err, m.save(&saved)); err != nil || !bytes.Equal(saved.Bytes(), want) {
-		t.Fatalf("the snapshot is %q: %v", saved.Bytes(), err)
+	if err = errors.Join(err, saveErr); err != nil || !bytes.Equal(saved, want) {
+		t.Fatalf("the snapshot is %q: %v", saved, err)
 	}
 	m.state.None = map[string]float64{"old": 1}
 	m.env = Env{}
-	if err := m.Restore(&saved); err != nil {
+	if err := m.Restore(bytes.NewReader(saved)); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := show.Read(t.Context(), g, struct{}{}); got != "{[2 3] map[tea:1.5] map[] true 1} false 7 3" {
@@ -142,7 +148,7 @@ func TestSinceAndUntil(t *testing.T) {
 	with, _ := start(app)
 	without, _ := start(New[int]())
 	for version, defined := range []bool{false, true, true, false} {
-		if reply := with.do(version, cmd); bytes.Equal(reply, without.do(version, cmd)) == defined {
+		if reply := with.execute(version, cmd); bytes.Equal(reply, without.execute(version, cmd)) == defined {
 			t.Errorf("version %d: %q", version, reply)
 		}
 	}
@@ -163,7 +169,7 @@ func TestAllocations(t *testing.T) {
 		return p, nil
 	}).Append(nil, pair{1, 2})
 	m, _ := start(app)
-	if n := testing.AllocsPerRun(100, func() { m.do(0, cmd) }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { m.execute(0, cmd) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }
@@ -177,6 +183,12 @@ func BenchmarkCost(b *testing.B) {
 		return s.Seen[page], nil
 	})
 	m, typed := start(app)
+	recordOwn(b, m, 0, 0)
+	typed.sm.DoVersioned = func(version int, cmd []byte) []byte {
+		reply := m.execute(version, cmd)
+		m.addToChecksum(reply) // as Apply does
+		return reply
+	}
 	m.makeMaps()
 	seen := m.state.Seen
 	for i := range 100_000 {
@@ -209,5 +221,28 @@ func BenchmarkCost(b *testing.B) {
 	})
 	run("call/typed", func() { _, _ = visit.Do(ctx, typed, "page7") })
 	run("snapshot/simple", func() { _, _ = simple.sm.Snapshot() })
-	run("snapshot/typed", func() { _, _ = typed.sm.Snapshot() })
+	run("snapshot/typed", func() { _, _ = m.Snapshot() })
+}
+
+// BenchmarkPause measures how long commands wait for the snapshot of a job queue.
+func BenchmarkPause(b *testing.B) {
+	type job struct {
+		Name, Owner string
+		Attempts    int
+		Created     time.Time
+	}
+	type queue struct{ Jobs map[int]*job }
+	for _, count := range []int{10_000, 50_000, 500_000} {
+		b.Run(fmt.Sprint(count), func(b *testing.B) {
+			m, _ := start(New[queue]())
+			m.makeMaps()
+			for i := range count {
+				m.state.Jobs[i] = &job{fmt.Sprint("monthly-report-", i), "accounting", 1, time.Now()}
+			}
+			for b.Loop() {
+				_, _ = m.Snapshot()
+			}
+			b.ReportMetric(float64(m.size.last)/1e6, "MB")
+		})
+	}
 }

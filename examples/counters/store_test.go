@@ -24,6 +24,7 @@ func testStore(t *testing.T) {
 	if _, err := add.Do(t.Context(), c.Group(1), increment{"tea", "soon"}); !errors.Is(err, errInvalid) {
 		t.Errorf("an invalid ttl: %v", err)
 	}
+	c.CheckEmptyArguments()
 	if got, err := count.Read(t.Context(), c.Group(1), "tea"); got != 2 {
 		t.Errorf("the count is %d: %v", got, err)
 	}

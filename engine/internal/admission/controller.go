@@ -22,6 +22,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/replica"
@@ -56,6 +57,11 @@ type Group interface {
 	Removed() bool // the replica knows that this node has been removed
 	Applied() wire.Slot
 	Version() int // the state machine version that is in force
+
+	// These methods are documented at apply.Applier.
+	NextStamp() apply.Stamp
+	LacksSchema() bool
+	BuildChecked() bool
 
 	// VotesLost puts the replica into recovery before it handles another frame.
 	VotesLost(why string)
@@ -118,6 +124,8 @@ type Controller struct {
 	schedule      schedule
 	lastDial      atomic.Pointer[dial]
 	warnedGrown   atomic.Bool
+
+	uncheckedSchema string // the digest from UseSchema, until the build has been checked
 }
 
 // group is a Controller's state for one group.

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/transport"
@@ -55,6 +56,7 @@ func (f *fixture) Ready() error {
 }
 
 type fakeGroup struct {
+	node            *Controller
 	endProposal     func()
 	members         replica.Members
 	leader          wire.NodeID
@@ -74,6 +76,12 @@ func (g *fakeGroup) VotesLost(string)          { g.losses++ }
 func (g *fakeGroup) Dismiss()                  { g.removed = true }
 func (g *fakeGroup) ReadBarrier(fn func())     { g.Barrier(fn) }
 func (g *fakeGroup) Hasher() bool              { return false }
+func (g *fakeGroup) LacksSchema() bool         { return false }
+func (g *fakeGroup) BuildChecked() bool        { return true }
+
+func (g *fakeGroup) NextStamp() apply.Stamp {
+	return apply.Stamp{Levels: g.node.LevelsAbove(identity.Levels{Level: identity.Level, Version: g.version})}
+}
 
 func (g *fakeGroup) Propose(_ wire.Directive, done func()) {
 	g.proposed++
@@ -117,8 +125,8 @@ func newFixture(t *testing.T, size int, c Config) *fixture {
 	var err error
 	f.Controller, err = Open(c, f)
 	f.must(err)
-	f.g = &fakeGroup{members: membersOf(c.Nodes...)}
-	f.h = &fakeGroup{members: membersOf(c.Nodes...)}
+	f.g = &fakeGroup{node: f.Controller, members: membersOf(c.Nodes...)}
+	f.h = &fakeGroup{node: f.Controller, members: membersOf(c.Nodes...)}
 	f.AddGroup(f.g)
 	f.AddGroup(f.h)
 	f.Started()

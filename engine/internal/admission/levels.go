@@ -72,6 +72,7 @@ func (a *Controller) ReadsSpeed(peer wire.NodeID) bool {
 // raiseLevels completes a rolling upgrade as far as the members' builds allow, and reports whether nothing is left to do.
 // It needs to know all the members, so it waits until this node is ready and has confirmed them.
 func (a *Controller) raiseLevels() (done bool) {
+	checked := a.checkBuild()
 	var limit identity.Levels
 	if l := a.confirmed.Swap(nil); l != nil {
 		limit = *l
@@ -84,7 +85,7 @@ func (a *Controller) raiseLevels() (done bool) {
 		a.confirm(a.registry.Offered(members))
 	}
 	lacks := a.proposeVersion()
-	return done && !lacks
+	return done && checked && !lacks
 }
 
 // confirm starts a read barrier if offered exceeds the stored levels. Once it has passed, the next raiseLevels may go up to
@@ -134,22 +135,23 @@ func (a *Controller) receiveDescriptor(from wire.NodeID, text transport.Details)
 	}
 }
 
-// proposeVersion proposes the cluster's state machine version in each group that lacks it and that this node leads. Every
-// batch would carry it too, but the group may be idle. proposeVersion reports whether any group lacks the version.
+// proposeVersion starts a batch in each group that this node leads, and that lacks the cluster's state machine version or
+// its schema. Every batch carries them in its stamp, but the group may be idle. proposeVersion reports whether any group
+// lacks them.
 func (a *Controller) proposeVersion() (lacks bool) {
-	if a.Levels().Version == 0 || a.c.Auxiliary {
+	if a.c.Auxiliary {
 		return false
 	}
 	for _, g := range a.groups {
-		l := a.LevelsAbove(identity.Levels{Level: identity.Level, Version: g.Version()})
-		if l.Level == 0 {
+		if g.Version() >= a.Levels().Version && !g.LacksSchema() {
 			continue
 		}
 		lacks = true
+		s := g.NextStamp()
+		due := s.Version > g.Version() || s.Schema != nil
 		// In a slow group, repeated proposals would pile up ahead of the clients' commands.
-		if a.leads(g) && !g.proposing.Swap(true) {
-			d := wire.Directive{Kind: wire.DirectiveLevels, Value: uint64(l.Version), Arg: uint8(l.Level)}
-			g.Propose(d, func() { g.proposing.Store(false) })
+		if due && a.leads(g) && !g.proposing.Swap(true) {
+			g.Propose(wire.Directive{Kind: wire.DirectiveLevels, Arg: uint8(s.Level)}, func() { g.proposing.Store(false) })
 		}
 	}
 	return lacks

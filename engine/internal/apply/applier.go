@@ -43,6 +43,7 @@ const (
 	itemScrub                    // check the store
 	itemDigest                   // hash the state at a slot
 	itemAnswer                   // deliver the answer of a background query
+	itemCall                     // run a function, unless the applier stops first
 )
 
 // item is one entry of an applier's mailbox.
@@ -61,6 +62,7 @@ type item struct {
 	verify   bool         // see Scrub
 	digest   *digestRequest
 	answer   *backgroundQuery
+	call     func()
 }
 
 // Host is the interface that an Applier needs from its group. Its methods must not block.
@@ -106,7 +108,8 @@ type Config struct {
 	VersionMin int // the lowest one
 	// LevelsAbove returns the levels that the log may hold, or zero if the argument covers them.
 	LevelsAbove func(level.Levels) level.Levels
-	SetUpkeep   func(upkeep.Job) // is called when an upkeep.Machine starts or ceases to have a job
+	Stored      func() level.Levels // the levels below which the node cannot be rolled back
+	SetUpkeep   func(upkeep.Job)    // is called when an upkeep.Machine starts or ceases to have a job
 
 	Log     *slog.Logger
 	Latency interface{ Record(nanos int64) } // time from choosing a slot until its clients are answered
@@ -144,6 +147,7 @@ type Applier struct {
 	untimed  bool           // the node has warned that a command has no time
 	store    *store         // nil unless sm is an open DiskStateMachine
 	kept     upkeep.Machine // sm, or nil if it is not one
+	typed    *typed         // nil unless sm is an upkeep.Typed
 	sessions *session.Table
 	box      *batching.Mailbox[item]
 	items    []item
@@ -218,6 +222,7 @@ func New(c Config, h Host, sm api.StateMachine) *Applier {
 	a.clocked, _ = sm.(api.Clocked)
 	a.sizer, _ = sm.(api.Sizer)
 	a.concurrent, _ = sm.(api.ConcurrentQuerier)
+	a.typed = newTyped(sm)
 	a.kept, _ = sm.(upkeep.Machine)
 	a.shared.backlog.Pool = c.Backlog
 	a.buffers.Pool = c.Cache
@@ -382,6 +387,8 @@ func (a *Applier) handle(it *item) {
 			return
 		}
 		a.byLease(it.query)
+	case itemCall:
+		it.call()
 	case itemAnswer:
 		a.deliver(it.answer)
 	case itemRestore:
@@ -596,7 +603,7 @@ func (a *Applier) openOrClose(i int, blk wire.Block) {
 	case wire.DirectiveUUID:
 		step := wire.FoundingStep(d.Arg)
 		a.applyUUID(UUID{d.Value, step != wire.FoundingOpen}, step == wire.FoundingAnew)
-	case wire.DirectiveLevels, wire.DirectiveResultsReset:
+	case wire.DirectiveLevels, wire.DirectiveResultsReset, wire.DirectiveSchema:
 		a.applyLevels(blk)
 	case wire.DirectiveTime:
 		a.sessions.Time = max(a.sessions.Time, int64(d.Value))

@@ -55,17 +55,19 @@ func (a *Applier) serveDigests() {
 // digest hashes the current state in the background. The result has no content if a snapshot cannot be taken now.
 func (a *Applier) digest(done chan<- health.Digest) {
 	d := health.Digest{Slot: a.applied}
-	if x, ok := a.sample(); ok && a.Hasher() {
+	if a.hasSchema() {
+		a.digestTyped(&d)
+	} else if x, ok := a.sample(); ok && a.Hasher() {
 		d.Hash = fmt.Sprintf("%016x", x.Hash)
 	} else if ok {
 		d.Results = fmt.Sprintf("%016x", x.Hash)
 	}
-	digester, exact := a.sm.(api.Digester)
 	if o := a.c.Observer; o != nil {
 		d.Results = fmt.Sprintf("%016x", o.Results())
-		sm, ok := a.sm.(canonical)
-		d.Exact = ok && sm.CanonicalSnapshots() // a benchmark's nodes all run one build
-	} else if !exact && !a.Hasher() { // nothing suggests that equal states have equal snapshots
+	}
+	digester, exact := a.sm.(api.Digester)
+	mayBeEqual := exact || a.Hasher() || a.c.Observer != nil // the snapshots of equal states
+	if d.Content != "" || !mayBeEqual {
 		done <- d
 		return
 	}
@@ -87,7 +89,22 @@ func (a *Applier) digest(done chan<- health.Digest) {
 		return h.Sum(nil), err
 	}, func(sum []byte) {
 		d.Content = fmt.Sprintf("%x", sum)
-		d.Exact = d.Exact || exact
+		d.Exact = exact
 		done <- d
 	})
+}
+
+// digestTyped fills in the hash of a typed state.
+func (a *Applier) digestTyped(d *health.Digest) {
+	hash, ok := a.hashState(0)
+	if !ok {
+		return
+	}
+	sum := fmt.Sprintf("%016x", hash.Sum)
+	if hash.Partial {
+		d.Results = sum
+		return
+	}
+	d.Content = sum
+	d.Exact = true
 }

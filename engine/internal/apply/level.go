@@ -13,9 +13,39 @@ import (
 // Version returns the state machine version that is in force. It is part of the replicated state, and never falls.
 func (a *Applier) Version() int { return int(a.shared.version.Load()) }
 
-// MissingLevels returns the levels that the leader must put in the next batch. They are zero if the state machine needs
-// none.
-func (a *Applier) MissingLevels() level.Levels {
+// Stamp is what a leader must put in front of its next batch. It is zero if the state machine needs nothing.
+type Stamp struct {
+	level.Levels
+	Schema []byte // the schema of that version, or nil
+}
+
+// Append appends the directive of a stamp that is not zero.
+func (s Stamp) Append(dst []byte) []byte {
+	if s.Schema != nil {
+		return wire.AppendSchema(dst, s.Level, s.Version, s.Schema)
+	}
+	return wire.Directive{Kind: wire.DirectiveLevels, Value: uint64(s.Version), Arg: uint8(s.Level)}.Append(dst, s.Level)
+}
+
+// NextStamp returns the stamp of the next batch.
+func (a *Applier) NextStamp() Stamp {
+	s := Stamp{Levels: a.missingLevels()}
+	if s.Level == 0 || !a.LacksSchema() {
+		return s
+	}
+	switch {
+	case s.Version > a.Version() && a.trialFailed():
+		s.Version = a.Version()
+	case s.Version == a.c.Version && s.Level >= feature.Schemas:
+		s.Schema = a.typed.schema
+	case a.hasSchema(): // this build cannot describe a version below its own
+		s.Version = a.Version()
+	}
+	return s
+}
+
+// missingLevels returns the levels that the log may hold, or zero if the state machine has all that it needs.
+func (a *Applier) missingLevels() level.Levels {
 	have := level.Levels{Level: feature.Highest, Version: a.Version()}
 	if a.kept != nil {
 		have.Level = int(a.shared.level.Load())
@@ -23,46 +53,47 @@ func (a *Applier) MissingLevels() level.Levels {
 	if !a.shared.hashing.Load() { // a block of that level starts the hash of the results
 		have.Level = min(have.Level, feature.ResultHash-1)
 	}
+	if a.typed != nil && !a.hasSchema() {
+		have.Level = min(have.Level, feature.Schemas-1)
+	}
 	if have == (level.Levels{Level: feature.Highest, Version: a.c.Version}) {
 		return level.Levels{}
 	}
 	return a.c.LevelsAbove(have)
 }
 
-// AwaitsVersion reports whether a batch with the given MissingLevels could have a version that this build has retired. The
+// AwaitsVersion reports whether a batch with a stamp of the given levels could have a version that this build has retired. The
 // leader of a new cluster must not propose it, because no node could ever execute it.
 func (a *Applier) AwaitsVersion(missing level.Levels) bool {
 	return a.Version() < a.c.VersionMin && (missing.Level == 0 || missing.Version < a.c.VersionMin)
 }
 
-// applyLevels executes a wire.DirectiveLevels or a wire.DirectiveResultsReset.
+// applyLevels executes a directive that has a level.
 func (a *Applier) applyLevels(blk wire.Block) {
 	if a.run.level = blk.Level(); a.run.level >= feature.ResultHash && a.sessions.Results == 0 || blk.ResetsResults() {
 		a.sessions.Results = 1 // all replicas start here, because older builds' snapshots lack the hash
 	}
-	if err := a.reach(level.Levels{Level: int(blk.Level()), Version: blk.Version()}); err != nil {
+	schema := blk.Bytes()[wire.BlockHeaderSize:]
+	if err := a.reach(level.Levels{Level: int(blk.Level()), Version: blk.Version()}, schema); err != nil {
 		a.stopOn(fmt.Errorf("engine: slot %d: %w", a.run.slot, err))
 	}
 }
 
 // reach migrates the state to the version of l, or returns an error if this build does not support l. The handshake usually
-// keeps too old a build away, but a transport may have none.
-func (a *Applier) reach(l level.Levels) error {
+// keeps too old a build away, but a transport may have none. schema is empty unless the directive has one.
+func (a *Applier) reach(l level.Levels, schema []byte) error {
 	from := a.Version()
-	if err := CheckSupported(l, a.c.Version); err != nil || l.Version <= from {
+	if err := CheckSupported(l, a.c.Version); err != nil {
 		return err
+	}
+	if l.Version <= from {
+		return a.recordSchema(l.Version, schema)
 	}
 	if err := CheckRetired(l.Version, a.sessions.Commands, a.c.VersionMin); err != nil {
 		return err
 	}
-	if m, ok := a.sm.(api.Migrator); ok {
-		a.enter(callMigrate)
-		a.setTime()
-		err := m.MigrateVersion(from, l.Version)
-		a.enter(callNone)
-		if err != nil {
-			return fmt.Errorf("the state machine failed to migrate from version %d to %d: %w", from, l.Version, err)
-		}
+	if err := a.migrate(l.Version, schema); err != nil {
+		return fmt.Errorf("the state machine failed to migrate from version %d to %d: %w", from, l.Version, err)
 	}
 	if a.store != nil {
 		a.store.migrated = true
@@ -73,6 +104,21 @@ func (a *Applier) reach(l level.Levels) error {
 	}
 	a.shared.version.Store(int32(l.Version))
 	return nil
+}
+
+func (a *Applier) migrate(to int, schema []byte) error {
+	if len(schema) > 0 {
+		return a.recordSchema(to, schema)
+	}
+	m, ok := a.sm.(api.Migrator)
+	if !ok {
+		return nil
+	}
+	a.enter(callMigrate)
+	defer a.enter(callNone)
+	defer a.stateReplaced()
+	a.setTime()
+	return m.MigrateVersion(a.Version(), to)
 }
 
 // setTime passes the replicated time to a Clocked state machine, and reports whether it did.
@@ -106,8 +152,15 @@ func CheckRetired(version int, commands uint64, lowest int) error {
 // hashResults adds the results of the last call of Apply to the running hash, if that has started. The hash stays odd.
 func (a *Applier) hashResults() {
 	if h := &a.sessions.Results; *h != 0 {
-		*h = (*h ^ uint64(a.replies.Checksum())<<1) * 0x9E3779B97F4A7C15
+		*h = (*h ^ uint64(a.resultChecksum())<<1) * 0x9E3779B97F4A7C15
 	}
+}
+
+func (a *Applier) resultChecksum() uint32 {
+	if a.hasSchema() {
+		return a.typed.ResultChecksum()
+	}
+	return a.replies.Checksum()
 }
 
 // Hasher reports whether the state machine has its own hash.

@@ -6,9 +6,6 @@ import (
 	"github.com/paxbench/paxbench/internal/adminapi/health"
 )
 
-// canonical is a state machine that knows whether its snapshots of equal states have equal bytes, if one build wrote them.
-type canonical interface{ CanonicalSnapshots() bool }
-
 // observed returns the observer's section of a snapshot, which is empty without an observer.
 func (a *Applier) observed() []byte {
 	if a.c.Observer == nil {

@@ -210,6 +210,7 @@ func (a *Applier) decode(f *snapshot.File, state func(io.Reader) error) error {
 		a.snapshots.VersionFrom(f.Meta.Slot) // the file does not say when the version rose
 	}
 	a.shared.version.Store(int32(version))
+	a.stateReplaced()
 	a.Skips.load(f.Meta)
 	members = a.host.OwnMembers(members)
 	a.applied, a.ballot, a.checksum, a.members = f.Meta.Slot, f.Meta.Ballot, f.Meta.Checksum, members

@@ -80,6 +80,10 @@ func (a *Applier) answerStatus(st *State) {
 
 // sampleHash records the state hash after the slot that was just applied, if the sampler wants it.
 func (a *Applier) sampleHash() {
+	if a.samplesState() {
+		a.sampleStateIfDue()
+		return
+	}
 	if !a.status.hashes.Due(a.applied) {
 		return
 	}
@@ -158,7 +162,12 @@ const statusTimeout = time.Second
 
 // Samples returns the hashes recorded for comparing the replicas, and starts recording later ones. Call it only from a
 // ReadState callback that has received a state.
-func (a *Applier) Samples() []health.Sample {
+func (a *Applier) Samples() []health.Sample { return a.samples(true) }
+
+func (a *Applier) samples(urgent bool) []health.Sample {
+	if a.samplesState() {
+		return a.stateSamples(urgent)
+	}
 	x, ok := a.sample()
 	if !ok {
 		return nil
@@ -177,7 +186,7 @@ func (a *Applier) ReadSamples(fn func([]health.Sample)) {
 	q := &statusRequest{fn: func(st *State) {
 		a.status.sampling.Store(false)
 		if st != nil {
-			fn(a.Samples())
+			fn(a.samples(false))
 		}
 	}}
 	a.status.add(q)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"math"
-	"math/big"
 	"net/netip"
 	"reflect"
 	"strings"
@@ -88,20 +87,14 @@ func TestRoundTrip(t *testing.T) {
 
 // A type that would lose a part of a state must be refused, with the place of the mistake.
 func TestRefusedTypes(t *testing.T) {
-	type tree struct{ Children []tree }
-	type day time.Time
 	for want, v := range map[string]any{
 		"[].hidden is not exported": map[int]struct{ hidden int }{0: {hidden: 1}},
 		"give sync.Mutex":           []sync.Mutex{},
-		"give big.Int":              big.Int{},
-		"give codec.day":            day{},
 		".E (error) cannot":         struct{ E error }{},
 		"(func()) cannot":           []func(){},
 		"(chan int) cannot":         [1]chan int{},
 		"(uintptr) cannot":          uintptr(0),
-		"(*int) is a pointer":       map[string]*int{},
-		"contains itself":           tree{},
-		"[key][] (float64)":         map[[1]float64]int{},
+		"[key] (*int)":              map[*int]int{},
 		"[key] (time.Time)":         map[time.Time]int{},
 	} {
 		if _, err := For(reflect.TypeOf(v), State); err == nil || !strings.Contains(err.Error(), want) {

@@ -20,21 +20,47 @@ const (
 	SkipUnknown   Unknown = true
 )
 
-var errMalformed = errors.New("the encoding is malformed")
+// ErrUnmarshal is wrapped by the error of a type that decodes itself.
+var ErrUnmarshal = errors.New("a value refuses its encoding")
 
-// skipDepthMax bounds the recursion into an unknown field. The types bound all other recursion.
+var (
+	errMalformed = errors.New("the encoding is malformed")
+	errDepth     = fmt.Errorf("it contains itself, or is nested more than %d levels deep", depthMax)
+	errEqualKeys = errors.New("two keys of a map have the same encoding, so an entry would be lost")
+)
+
+// skipDepthMax bounds the recursion into an unknown field.
 const skipDepthMax = 100
 
 type decoder struct {
 	fields.Decoder
 	unknown Unknown
-	err     error // the first failure, unless that was a malformed field
+	err     error  // the first failure, unless that was a malformed field
+	path    string // of the field that is being decoded
+	depth   int
+	values  int // how many more elements the input can hold, which bounds the memory for nested lists
+	targets []target
+	seen    map[*field]bool // if not nil, gets the fields that were decoded
 }
 
 // Decode decodes p into v, which must be addressable and zero. v shares no memory with p.
 func (c *Codec) Decode(p []byte, v reflect.Value, unknown Unknown) error {
-	d := decoder{Decoder: fields.Decoder{Rest: p}, unknown: unknown}
+	d := decoder{unknown: unknown}
+	return d.root(c, p, v)
+}
+
+func (d *decoder) root(c *Codec, p []byte, v reflect.Value) error {
+	d.Rest = p
+	d.values = len(p)
+	if c.use == State {
+		d.targets = []target{{codec: c, value: v}}
+	}
 	d.value(c, v)
+	for i := 1; i < len(d.targets) && !d.Bad; i++ {
+		next := d.targets[i]
+		d.path = next.path
+		d.value(next.codec, next.value)
+	}
 	if d.err == nil && (d.Bad || len(d.Rest) > 0) {
 		return errMalformed
 	}
@@ -42,10 +68,14 @@ func (c *Codec) Decode(p []byte, v reflect.Value, unknown Unknown) error {
 }
 
 func (d *decoder) fail(err error) {
-	if err != nil && !d.Bad {
-		d.err = err
-		d.Fail()
+	if err == nil || d.Bad {
+		return
 	}
+	d.err = err
+	if d.path != "" {
+		d.err = fmt.Errorf("%s: %w", d.path, err)
+	}
+	d.Fail()
 }
 
 // fits fails unless ok is set, and reports whether decoding can continue.
@@ -59,10 +89,11 @@ func (d *decoder) fits(ok bool, v reflect.Value) bool {
 // count decodes a number of values, each of which takes at least a byte.
 func (d *decoder) count() int {
 	n := d.Uvarint()
-	if n > uint64(len(d.Rest)) {
+	if n > uint64(min(len(d.Rest), d.values)) {
 		d.Fail()
 		return 0
 	}
+	d.values -= int(n)
 	return int(n)
 }
 
@@ -71,7 +102,14 @@ func (d *decoder) value(c *Codec, v reflect.Value) {
 	if tag == tagZero || !d.fits(tag == c.tag, v) {
 		return
 	}
+	if d.depth >= depthMax {
+		d.fail(errDepth)
+		return
+	}
+	d.depth++
 	switch tag {
+	case tagPointer:
+		d.pointer(c, v)
 	case tagTrue:
 		v.SetBool(true)
 	case tagInt:
@@ -89,8 +127,10 @@ func (d *decoder) value(c *Codec, v reflect.Value) {
 	case tagBytes:
 		switch p := d.Bytes(); {
 		case d.Bad:
-		case c.marshals:
-			d.fail(v.Addr().Interface().(marshaler).UnmarshalBinary(bytes.Clone(p)))
+		case c.marshaler != nil:
+			if err := c.marshaler.unmarshal(v.Addr().Interface(), bytes.Clone(p)); err != nil {
+				d.fail(fmt.Errorf("%w: %w", ErrUnmarshal, err))
+			}
 		case v.Kind() == reflect.String:
 			v.SetString(string(p))
 		default:
@@ -102,11 +142,12 @@ func (d *decoder) value(c *Codec, v reflect.Value) {
 		d.entries(c, v)
 	case tagStruct:
 		if c.isTime {
-			*v.Addr().Interface().(*time.Time) = d.time(c)
+			*timeIn(v) = d.time()
 		} else {
 			d.fields(c, v)
 		}
 	}
+	d.depth--
 }
 
 func (d *decoder) list(c *Codec, v reflect.Value) {
@@ -146,7 +187,7 @@ func (d *decoder) fields(c *Codec, v reflect.Value) {
 	for name := d.Bytes(); len(name) > 0; name = d.Bytes() {
 		switch i := slices.IndexFunc(rest, func(f field) bool { return f.name == string(name) }); {
 		case i >= 0:
-			d.value(rest[i].codec, v.Field(rest[i].index))
+			d.field(&rest[i], v)
 			rest = rest[i+1:]
 		case d.unknown == SkipUnknown:
 			d.skip(0)
@@ -156,9 +197,22 @@ func (d *decoder) fields(c *Codec, v reflect.Value) {
 	}
 }
 
-func (d *decoder) time(c *Codec) time.Time {
+func (d *decoder) field(f *field, owner reflect.Value) {
+	outer := d.path
+	d.path = f.path
+	d.value(f.codec, f.of(owner))
+	d.path = outer
+	if d.seen != nil && !d.Bad {
+		d.seen[f] = true
+	}
+}
+
+func (d *decoder) time() time.Time {
 	var x instant
-	d.fields(c.elem, reflect.ValueOf(&x).Elem())
+	inner := decoder{Decoder: d.Decoder, unknown: d.unknown, values: d.values} // its fields count for no depth or coverage
+	inner.fields(instantCodec, reflect.ValueOf(&x).Elem())
+	d.fail(inner.err)
+	d.Decoder = inner.Decoder
 	return time.Unix(x.Unix, x.Nanos).UTC()
 }
 

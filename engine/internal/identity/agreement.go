@@ -40,11 +40,15 @@ type Agreement struct {
 	MarkLog func(refuse bool) error
 
 	peers      map[wire.NodeID]bool   // for each admitted peer, whether it has a descriptor
-	offers     map[wire.NodeID]Levels // for each admitted peer, the result of offeredIn
+	offers     map[wire.NodeID]Levels // for each admitted peer, the result of offerOf
 	mismatches map[wire.NodeID]seenMismatch
 	tooOld     string                 // why this build is too old for its cluster, or ""
 	levels     atomic.Pointer[Levels] // the stored levels, once no connection is left from lower ones
 	readsSpeed sync.Map               // for each peer, whether it last presented speedKey
+
+	schema         string      // the digest of the build's schemas, or "" if it has none
+	unchecked      atomic.Bool // the build has schemas, and has yet to be checked against the data
+	warnedOfSchema bool
 }
 
 const nativeKey = "native"
@@ -144,7 +148,8 @@ func (b *Registry) admitSettings(d *decision, s transport.Standing) error {
 			return err
 		}
 	}
-	a.peers[peer], a.offers[peer] = described(s), offeredIn(s.Details)
+	a.peers[peer] = described(s)
+	a.offers[peer] = a.offerOf(peer, s.Details)
 	a.readsSpeed.Store(peer, s.Details.Get(speedKey) != "")
 	return nil
 }

@@ -68,7 +68,8 @@ func (x *Exchange) Receive(peer wire.NodeID, text transport.Details) (reply tran
 	}
 	if s, differs := own.Differs(theirs); !differs {
 		delete(refused, peer)
-		x.a.offers[peer], x.stored[peer] = offeredIn(text), reachedIn(text)
+		x.a.offers[peer] = x.a.offerOf(peer, text)
+		x.stored[peer] = reachedIn(text)
 		x.a.readsSpeed.Store(peer, text.Get(speedKey) != "")
 		x.heard = x.heard.Max(reachedIn(text).Min(x.a.Supported()))
 		x.heardSettled = x.heardSettled || text.Get(settledKey) != ""

@@ -62,8 +62,10 @@ type Loop struct {
 	inflights inflightQueue
 	leading   bool // this node accepts proposals
 	starved   bool // the node had no memory for proposals in the last iteration
-	busy      bool // this group is counted in Load.groups
-	mayPace   bool // at the last tick, all peers tolerated rare heartbeats
+
+	awaitsStamp bool // mayStamp has held a batch back in the last iteration
+	busy        bool // this group is counted in Load.groups
+	mayPace     bool // at the last tick, all peers tolerated rare heartbeats
 
 	arrived int // commands and queries in the current iteration
 	lone    int // requests in a row that had the group to themselves, up to loneStreak
@@ -166,7 +168,7 @@ func (l *Loop) Start(core *paxos.Replica, backupSlot wire.Slot) {
 
 // Deadline returns the time at which the loop must run even if no event arrives, or math.MaxInt64 if there is none.
 func (l *Loop) Deadline() int64 {
-	if at, ok := l.BatchDeadline(); ok {
+	if at, ok := l.BatchDeadline(); ok && !l.awaitsStamp {
 		return min(at, l.NextTick())
 	}
 	return l.NextTick()

@@ -23,6 +23,7 @@ func (l *Loop) waits() bool {
 // pump builds batches from the queued commands and proposes them, until no commands are ready or the limit on slots in
 // flight is reached.
 func (l *Loop) pump() {
+	l.awaitsStamp = false
 	if !l.leading {
 		for l.gathering {
 			l.gather(math.MaxInt)
@@ -52,8 +53,9 @@ func (l *Loop) pump() {
 		l.gatherSlot()
 	}
 	for ; l.ready(); l.gatherSlot() {
-		m := l.applier.MissingLevels()
-		if l.applier.AwaitsVersion(m) {
+		m := l.applier.NextStamp()
+		if !l.mayStamp(m) {
+			l.awaitsStamp = true
 			return
 		}
 		start := l.host.Now()
@@ -66,7 +68,7 @@ func (l *Loop) pump() {
 			f.Waiters = append(f.Waiters, noWaiter)
 		}
 		if m.Level != 0 {
-			stamp = wire.Directive{Kind: wire.DirectiveLevels, Value: uint64(m.Version), Arg: uint8(m.Level)}.Append(stamp, m.Level)
+			stamp = m.Append(stamp)
 			f.Waiters = append(f.Waiters, noWaiter)
 		}
 		accept, f.Waiters, oldest = l.batcher.TakeAfter(stamp, f.Waiters)

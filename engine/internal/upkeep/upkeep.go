@@ -1,4 +1,4 @@
-// Package upkeep defines what the engine does for its own key-value store beyond the public interfaces.
+// Package upkeep defines what the engine does for its key-value store and for package typed, beyond the public interfaces.
 package upkeep
 
 import (

@@ -41,8 +41,11 @@ func (s *Sampler) Add(x Sample) {
 func (s *Sampler) Request(now Sample) []Sample {
 	s.record(now)
 	s.next = now.Slot + 1
-	return slices.Clone(s.samples)
+	return s.Recent()
 }
+
+// Recent returns a copy of the recent samples.
+func (s *Sampler) Recent() []Sample { return slices.Clone(s.samples) }
 
 func (s *Sampler) record(x Sample) {
 	if n := len(s.samples); n > 0 && s.samples[n-1].Slot == x.Slot {

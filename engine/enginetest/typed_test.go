@@ -1,0 +1,51 @@
+package enginetest
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/typed"
+)
+
+// failures is a recorder that ignores skipped checks.
+type failures struct{ recorder }
+
+func (*failures) Logf(string, ...any) {}
+
+// A mistake in a typed command must fail the test even if no result shows it, and even with a single node.
+func TestTypedMistakes(t *testing.T) {
+	var calls atomic.Int64
+	count := func(s *int64, _ map[int]int) { *s = calls.Add(1) }
+	for _, x := range []struct {
+		nodes   int
+		want    string
+		command func(*int64, map[int]int)
+	}{
+		{3, "the hash of the state after command", count},
+		{1, "two new ones differ", count},
+		{1, "must not call time.Now", func(s *int64, _ map[int]int) { *s = time.Now().Unix() / 60 }},
+		{1, `"run" with a zero argument`, func(_ *int64, arg map[int]int) { arg[0]++ }},
+	} {
+		app := typed.New[int64]()
+		run := typed.NewCommand(app, "run", func(s *int64, _ typed.Env, arg map[int]int) (bool, error) {
+			x.command(s, arg)
+			return true, nil
+		})
+		var r failures
+		synctest.Test(t, func(t *testing.T) {
+			r.TB = t
+			c := New(&r, x.nodes, func(c *engine.Config) { c.NewStateMachine = app.NewStateMachine })
+			if _, err := run.Do(t.Context(), c.Group(1), map[int]int{}); err != nil {
+				t.Fatal(err)
+			}
+			c.CheckEmptyArguments()
+		})
+		if !strings.Contains(r.errors, x.want) {
+			t.Errorf("want %q, got %q", x.want, r.errors)
+		}
+	}
+}

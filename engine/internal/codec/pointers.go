@@ -1,0 +1,94 @@
+package codec
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"slices"
+)
+
+// target is a value that a pointer in a state refers to.
+type target struct {
+	codec *Codec
+	value reflect.Value
+	path  string // of the first pointer to it
+}
+
+// address identifies a target. A struct and its first field differ only in their types.
+type address struct {
+	at uintptr
+	t  reflect.Type
+}
+
+// region is the memory of a target, or of a slice's elements.
+type region struct {
+	start, end uintptr
+	path       string
+	pointedTo  bool
+}
+
+// targets numbers the targets of a state while it is encoded.
+type targets struct {
+	list      []target
+	numbers   map[address]int
+	regions   []region
+	unchecked bool // no regions are needed, because the encoding will not be decoded
+}
+
+// number returns the number of x, and adds x to the list if it is new.
+func (t *targets) number(x target) int {
+	at := address{x.value.UnsafeAddr(), x.codec.t}
+	if n, ok := t.numbers[at]; ok {
+		return n
+	}
+	n := len(t.list)
+	t.list = append(t.list, x)
+	if size := at.t.Size(); size > 0 { // values without a size share addresses at the compiler's choice
+		t.numbers[at] = n
+		t.addRegion(region{at.at, at.at + size, x.path, n > 0})
+	}
+	return n
+}
+
+func (t *targets) addSlice(v reflect.Value, path string) {
+	if size := uintptr(v.Len()) * v.Type().Elem().Size(); size > 0 {
+		t.addRegion(region{v.Pointer(), v.Pointer() + size, path, false})
+	}
+}
+
+func (t *targets) addRegion(r region) {
+	if !t.unchecked {
+		t.regions = append(t.regions, r)
+	}
+}
+
+// checkOverlap returns an error if a pointer refers to a part of another value. They would be decoded as two values.
+func (t *targets) checkOverlap() error {
+	slices.SortFunc(t.regions, func(a, b region) int {
+		return cmp.Or(cmp.Compare(a.start, b.start), cmp.Compare(b.end, a.end))
+	})
+	var outer region // the region so far that ends last
+	for _, r := range t.regions {
+		if r.start < outer.end && (r.pointedTo || outer.pointedTo) {
+			return fmt.Errorf("%s and %s share memory through a pointer to a field or an element, and would be restored "+
+				"as separate values: store a pointer in both places, or an index, or point to a copy", r.path, outer.path)
+		}
+		if r.end > outer.end {
+			outer = r
+		}
+	}
+	return nil
+}
+
+// pointer decodes a pointer in a state. Decode fills in a new target later.
+func (d *decoder) pointer(c *Codec, v reflect.Value) {
+	n := d.Uvarint()
+	if n == uint64(len(d.targets)) {
+		d.targets = append(d.targets, target{c.elem, reflect.New(c.elem.t).Elem(), d.path})
+	}
+	if n >= uint64(len(d.targets)) {
+		d.Fail()
+	} else if d.fits(d.targets[n].codec.t == c.elem.t, v) {
+		v.Set(d.targets[n].value.Addr())
+	}
+}

@@ -1,0 +1,53 @@
+package identity
+
+import (
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// A typed state machine adds two conditions for a rise of the levels: every member has checked its build against the
+// data, and all builds have the same schema. Whichever node leads can then record its own.
+
+const schemaKey = "schema"
+
+// Checking reports whether the node holds an upgrade back until it has checked its build. It is safe for concurrent use.
+func (a *Agreement) Checking() bool { return a.unchecked.Load() && !a.Levels().Covers(a.Supported()) }
+
+// holds reports whether the node keeps the cluster's levels from rising.
+func (a *Agreement) holds() bool {
+	return a.Hold || a.unchecked.Load() && !a.Stored.levels().Covers(a.Supported())
+}
+
+// offerOf returns the levels to which a peer lets the cluster rise.
+func (a *Agreement) offerOf(peer wire.NodeID, text transport.Details) Levels {
+	theirs := text.Get(schemaKey)
+	if theirs == "" || a.schema == "" || theirs == a.schema {
+		return offeredIn(text)
+	}
+	blocksRise := supportedIn(text) == a.Supported() && !a.Stored.levels().Covers(a.Supported())
+	if blocksRise && a.Log != nil && !a.warnedOfSchema {
+		a.warnedOfSchema = true
+		a.Log.Warn("a peer's build has the same state machine version but other declarations, so the upgrade waits: "+
+			"run the same build on all nodes", "peer", uint32(peer), versionKey, a.Version)
+	}
+	return Levels{}
+}
+
+// SetSchema sets the digest of this build's schemas, and whether the build has been checked against the data.
+func (b *Registry) SetSchema(digest string, checked bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	a := b.c.Descriptor
+	held := a.holds()
+	a.schema = digest
+	a.unchecked.Store(!checked)
+	b.publishDescriptor(held && !a.holds())
+}
+
+// SetSchema is like Registry.SetSchema.
+func (x *Exchange) SetSchema(digest string, checked bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.a.schema = digest
+	x.a.unchecked.Store(!checked)
+}

@@ -1,0 +1,28 @@
+package replica
+
+import (
+	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/paxos"
+)
+
+// mayStamp reports whether the next batch can be proposed with the stamp s.
+//
+// A migration that fails in the log stops every replica, after the previous build has been locked out. So a typed state
+// machine first tries it on exactly the state that it will meet, and commands wait meanwhile.
+func (l *Loop) mayStamp(s apply.Stamp) bool {
+	if l.applier.AwaitsVersion(s.Levels) {
+		return false
+	}
+	if !l.applier.NeedsTrial(s) {
+		return true
+	}
+	if l.c.Mode != paxos.ModeMulti { // other nodes propose too, so no trial can be exact
+		return l.applier.Tried(s.Version, 0)
+	}
+	status := l.core.Status()
+	if status.InFlight > 0 {
+		return false
+	}
+	l.applier.ReportProgress()
+	return l.applier.Applied() >= status.Chosen && l.applier.Tried(s.Version, status.Chosen)
+}

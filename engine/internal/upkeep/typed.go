@@ -1,0 +1,53 @@
+package upkeep
+
+import (
+	"log/slog"
+
+	"github.com/paxbench/paxbench/engine/internal/level"
+)
+
+// Typed is the state machine of package typed. It can describe its commands and types in a schema, which the leader
+// records in the log for each version. docs/internals/schemas.md explains the design.
+type Typed interface {
+	// UseBuild is called before any other method. It returns an error if the declarations are incomplete.
+	UseBuild(Build) error
+	// Schema returns the schema of the build's highest version.
+	Schema() []byte
+
+	// HasSchema reports whether the state holds the schema of the version in force.
+	HasSchema() bool
+	// RecordSchema puts a schema from the log in force. If its version, to, is above from, it also does the work of
+	// MigrateVersion. It returns an error if this build does not fit the schema.
+	RecordSchema(from, to int, schema []byte) error
+	// CheckLog returns an error if the commands that were executed without a schema seem to be another build's. final says
+	// that the node has caught up.
+	CheckLog(final bool) error
+	// TryMigration migrates a copy of the state.
+	TryMigration(from, to int) error
+
+	// HashState encodes the whole state, so it is costly.
+	HashState() (StateHash, error)
+	// Outgrown reports whether the state was too large for routine calls of HashState when it was last encoded or loaded.
+	Outgrown() bool
+	// ResultChecksum returns a checksum of the last Apply's results, without the texts of errors.
+	ResultChecksum() uint32
+
+	// TryEmptyArguments returns an error if a command panics for a zero or an empty argument, on a copy of the state.
+	TryEmptyArguments() error
+}
+
+// Build is what a Typed needs from the node's configuration.
+type Build struct {
+	Version, VersionMin int
+	// Stored returns the levels below which the node cannot be rolled back. It is nil outside a node, and so is Log.
+	Stored func() level.Levels
+	Log    *slog.Logger
+}
+
+// StateHash describes the state of a Typed.
+type StateHash struct {
+	Sum     uint64
+	Bytes   int  // the size of the encoding
+	Partial bool // Sum leaves out values whose encoding may vary
+	Unsaved bool // a field has begun to hold data, which the next build must find in a snapshot
+}

@@ -1,0 +1,137 @@
+package typed
+
+import (
+	"bytes"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// program is a build of a service.
+type program struct {
+	create       func(wire.GroupID) engine.StateMachine
+	version, min int
+}
+
+// cluster runs three nodes whose builds can be replaced, and may be refused.
+type cluster struct {
+	*testcluster.Cluster[*engine.Node]
+	t    *testing.T
+	next program
+	log  logBuffer
+}
+
+var nodeIDs = []wire.NodeID{1, 2, 3}
+
+type logBuffer struct {
+	mu   sync.Mutex
+	text bytes.Buffer
+}
+
+func (b *logBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.Write(p)
+}
+
+func (b *logBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.String()
+}
+
+func (b *logBuffer) await(t *testing.T, text string) {
+	t.Helper()
+	testcluster.Eventually(t, "the output has "+text, func() bool { return strings.Contains(b.String(), text) })
+}
+
+// newCluster must be called inside synctest.Test, unless tcp is set.
+func newCluster(t *testing.T, tcp bool, p program) *cluster {
+	c := &cluster{t: t, next: p}
+	c.Cluster = testcluster.New(t, 3, tcp, func(s testcluster.NodeConfig) (*engine.Node, error) {
+		return engine.Open(engine.Config{Node: s.Node, Cluster: 1, Members: s.Members, Dir: s.Dir, Bootstrap: s.Bootstrap,
+			Transport: s.Transport, Listener: s.Listener, Logger: slog.New(slog.NewTextHandler(&c.log, nil)),
+			NewStateMachine: c.next.create, StateMachineVersion: c.next.version, StateMachineVersionMin: c.next.min})
+	})
+	if !tcp {
+		c.Net.SetFault(transport.Fault{DelayMin: time.Millisecond, DelayMax: time.Millisecond})
+		time.Sleep(time.Second) // without a handshake, the nodes first exchange their levels
+	}
+	for _, id := range nodeIDs {
+		check(t, c.awaitReady(id))
+	}
+	return c
+}
+
+func (c *cluster) group(id wire.NodeID) *engine.Group { return c.Nodes[id].Group(1) }
+
+func (c *cluster) awaitReady(id wire.NodeID) error {
+	n := c.Nodes[id]
+	testcluster.Eventually(c.t, "the node is ready or has stopped", func() bool { return n.Ready() == nil || n.Err() != nil })
+	if n.Err() == nil {
+		return nil
+	}
+	delete(c.Nodes, id)
+	return n.Close()
+}
+
+// deploy restarts nodes with a build, and returns the first refusal.
+func (c *cluster) deploy(p program, ids ...wire.NodeID) error {
+	c.next = p
+	for _, id := range ids {
+		if c.Nodes[id] != nil {
+			c.Stop(id)
+		}
+		if _, err := c.Open(id, false, nil); err != nil {
+			return err
+		}
+		if err := c.awaitReady(id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *cluster) awaitVersion(version int) {
+	c.t.Helper()
+	for id := range c.Nodes {
+		testcluster.Eventually(c.t, "the version is in force and saved", func() bool {
+			s := c.group(id).Status()
+			return s.StateMachineVersion == version && !s.VersionUnsaved
+		})
+	}
+}
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func errOf[T any](_ T, err error) error { return err }
+
+// expectError fails the test unless err mentions all the texts.
+func expectError(t *testing.T, err error, texts ...string) {
+	t.Helper()
+	for _, text := range texts {
+		if err == nil || !strings.Contains(err.Error(), text) {
+			t.Fatalf("want an error with %q, got %v", text, err)
+		}
+	}
+}
+
+// recordOwn puts the machine's own schema in force, as a leader would.
+func recordOwn[S any](t testing.TB, m *machine[S], from, to int) {
+	t.Helper()
+	check(t, m.UseBuild(upkeep.Build{Version: to}))
+	check(t, m.RecordSchema(from, to, m.Schema()))
+}

@@ -1,0 +1,180 @@
+package typed
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"reflect"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/codec"
+	"github.com/paxbench/paxbench/engine/internal/fields"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// A snapshot holds one of these lines, the Env after its length, in format 2 the record after its length, and the state.
+const (
+	formatPlain    = "typed 1\n"
+	formatRecorded = "typed 2\n"
+)
+
+var envCodec = codecFor[Env]("Env", codec.State)
+
+var errForeignSnapshot = errors.New("typed: the snapshot is from another kind of state machine or a later build: " +
+	"run the build that wrote it")
+
+// Snapshot implements engine.StateMachine.
+func (m *machine[S]) Snapshot() (engine.Snapshot, error) {
+	if err := m.CheckLog(false); err != nil { // the snapshot would make the loss final
+		return nil, err
+	}
+	p, err := m.save()
+	if err != nil {
+		return nil, err
+	}
+	if m.record != nil {
+		m.savedUsed = len(m.record.Used)
+	}
+	s := &snapshot{saved: p}
+	if m.view.traits.Marshals || m.app.rebuild != nil { // only the user's code can refuse what was encoded
+		s.load = m.scratch().load
+	}
+	return s, nil
+}
+
+// snapshot is an encoded state.
+type snapshot struct {
+	saved []byte
+	load  func([]byte) error // if not nil, loads it into a state that is then discarded
+}
+
+// WriteTo runs in the background, so commands don't wait for the trial.
+func (s *snapshot) WriteTo(w io.Writer) (int64, error) {
+	if s.load != nil {
+		if err := s.load(s.saved); err != nil {
+			return 0, fmt.Errorf("the snapshot would not load, so the node keeps its log; correct or delete the value with "+
+				"a command: %w", err)
+		}
+	}
+	n, err := w.Write(s.saved)
+	return int64(n), err
+}
+
+func (s *snapshot) Release() {}
+
+// scratch returns a machine of the same build that belongs to no node.
+func (m *machine[S]) scratch() *machine[S] {
+	return m.app.newMachine(m.build.Version, m.build.VersionMin)
+}
+
+func (m *machine[S]) save() ([]byte, error) {
+	env, _ := envCodec.Append(nil, valueOf(&m.env)) // neither it nor the record has anything that could fail
+	if m.record == nil {
+		return m.appendState(codec.AppendBytes([]byte(formatPlain), env))
+	}
+	record, _ := recordCodec.Append(nil, valueOf(m.record))
+	return m.appendState(codec.AppendBytes(codec.AppendBytes([]byte(formatRecorded), env), record))
+}
+
+func (m *machine[S]) appendState(dst []byte) ([]byte, error) {
+	return m.encode(dst, m.view.state.Append)
+}
+
+// comparable returns bytes that are equal for equal states. If used is not nil, it gets the fields that hold data.
+func (m *machine[S]) comparable(used map[codec.FieldID]bool) ([]byte, error) {
+	return m.encode(nil, func(dst []byte, v reflect.Value) ([]byte, error) {
+		return m.view.state.AppendComparable(dst, v, used)
+	})
+}
+
+// encode calls appendValue for the state. Its empty maps are nil meanwhile, which leaves them out, so that a build
+// without such a field can load the state.
+func (m *machine[S]) encode(dst []byte, appendValue func([]byte, reflect.Value) ([]byte, error)) (_ []byte, err error) {
+	defer catch(&err)
+	for _, v := range m.maps {
+		if v.Len() == 0 {
+			defer v.Set(reflect.ValueOf(v.Interface()))
+			v.SetZero()
+		}
+	}
+	dst, err = appendValue(m.size.grow(dst), m.value)
+	if err != nil {
+		return nil, fmt.Errorf("typed: the state cannot be saved: %w", err)
+	}
+	m.size.note(len(dst), m.log())
+	return dst, nil
+}
+
+// HashState implements upkeep.Typed.
+func (m *machine[S]) HashState() (upkeep.StateHash, error) {
+	var used map[codec.FieldID]bool
+	if m.record != nil && m.record.Schema.permitsDeletions() {
+		used = m.record.Used
+	}
+	p, err := m.comparable(used)
+	sum := sha256.Sum256(p)
+	return upkeep.StateHash{Sum: binary.LittleEndian.Uint64(sum[:]), Bytes: len(p), Partial: m.view.traits.Opaque,
+		Unsaved: len(used) > m.savedUsed}, err
+}
+
+// Restore implements engine.StateMachine.
+func (m *machine[S]) Restore(r io.Reader) error {
+	p, err := io.ReadAll(r)
+	if err != nil {
+		return err
+	}
+	return m.load(p)
+}
+
+func (m *machine[S]) load(p []byte) error {
+	recorded := bytes.HasPrefix(p, []byte(formatRecorded))
+	if !recorded && !bytes.HasPrefix(p, []byte(formatPlain)) {
+		return errForeignSnapshot
+	}
+	d := fields.Decoder{Rest: p[len(formatPlain):]}
+	m.env = Env{}
+	if envCodec.Decode(d.Bytes(), valueOf(&m.env), codec.RefuseUnknown) != nil {
+		return errForeignSnapshot
+	}
+	m.use(nil, m.app.fullView())
+	if recorded {
+		if err := m.loadRecord(d.Bytes()); err != nil {
+			return err
+		}
+	}
+	return m.loadState(d.Rest)
+}
+
+func (m *machine[S]) loadRecord(p []byte) error {
+	r := &record{}
+	if recordCodec.Decode(p, valueOf(r), codec.RefuseUnknown) != nil {
+		return errForeignSnapshot
+	}
+	if r.Schema.Version < m.build.VersionMin && m.build.VersionMin != wire.VersionMax {
+		return nil // the engine passes a retired version only if no command has run
+	}
+	v, err := m.app.fit(m.build, r)
+	if err == nil {
+		m.use(r, v)
+	}
+	return err
+}
+
+func (m *machine[S]) loadState(p []byte) (err error) {
+	defer catch(&err)
+	m.size.note(len(p), m.log())
+	m.value.SetZero()
+	err = m.view.state.Decode(p, m.value, codec.RefuseUnknown)
+	if errors.Is(err, codec.ErrUnmarshal) {
+		return fmt.Errorf("typed: %w", err)
+	}
+	if err != nil {
+		return fmt.Errorf("typed: %w: keep a field's name and type until a migration has set it to zero", err)
+	}
+	m.rebuild()
+	return nil
+}
