@@ -33,6 +33,7 @@ type span struct {
 	from, to    int64 // the start of the first vote, and the end of the last
 	votes       int32
 	cost        int32 // bytes to scan, with gapMin for each gap
+	closed      bool  // a scan has failed, so further votes must not depend on this span
 
 	// gaps lists the long stretches of other records, as pairs of uvarints: bytes to scan, then bytes to skip. Without it,
 	// each of many busy groups would scan the records of all. The pairs end at the offset resume.
@@ -53,7 +54,7 @@ func (a location) before(b location) bool {
 // takes reports whether a vote of the given slot and size may join the span.
 func (s *span) takes(slot wire.Slot, at location, size int) bool {
 	near := slot+spanReach >= s.first && slot <= s.last+spanReach
-	full := s.votes >= spanVotes || int(s.cost)+size > spanBytes
+	full := s.closed || s.votes >= spanVotes || int(s.cost)+size > spanBytes
 	return s.segment == at.segment && near && !full
 }
 
@@ -71,9 +72,6 @@ func (s *span) add(slot wire.Slot, offset int64, size int) {
 	s.votes++
 	s.cost += int32(min(gap, gapMin)) + int32(size)
 }
-
-// close keeps further votes out of the span.
-func (s *span) close() { s.votes = spanVotes }
 
 // parts yields the start and the end of each range of bytes to scan.
 func (s *span) parts() iter.Seq2[int64, int64] {

@@ -58,20 +58,29 @@ func TestIndexIsSparse(t *testing.T) {
 	}
 }
 
-// If damage changes the slot of the latest vote, a scan must not return the vote before it, whose value may have lost.
-func TestDamageDoesNotUncoverAnOlderVote(t *testing.T) {
-	l := bootstrapped(t, memConfig(vfs.NewMem()))
-	defer l.Close()
-	recs := []wire.Record{acceptRecord(1, 1, wire.NewBallot(1, 1), 10), acceptRecord(1, 1, wire.NewBallot(2, 1), 10)}
+// Damage to the latest vote must not uncover the vote before it, whose value may have lost. Damage to the padding, which a
+// start does not notice, must not matter.
+func TestScanOfDamagedSpan(t *testing.T) {
+	recs := []wire.Record{acceptRecord(1, 1, wire.NewBallot(1, 1), 10), acceptRecord(1, 1, wire.NewBallot(2, 1), 10),
+		acceptRecord(1, 2, wire.NewBallot(2, 1), 10)}
 	defer releaseAll(recs)
-	slotField := l.active.pos + groupHeaderSize + int64(recs[0].Frame.Len()) + wire.HeaderSize + 8
-	if _, err := l.Append(recs); err != nil {
-		t.Fatal(err)
-	}
-	if err := l.active.file.Writev([][]byte{{9}}, slotField); err != nil {
-		t.Fatal(err)
-	}
-	if got, err := l.Reread(1, 1, 1); len(got) > 0 || err == nil {
-		t.Errorf("%d votes, error %v", len(got), err)
+	size := int64(recs[0].Frame.Len())
+	for name, offset := range map[string]int64{"magic": size, "slot": size + wire.HeaderSize + 8, "padding": 2 * size} {
+		l := bootstrapped(t, memConfig(vfs.NewMem()))
+		offset += l.active.pos + groupHeaderSize
+		for _, group := range [][]wire.Record{recs[:2], recs[2:]} {
+			if _, err := l.Append(group); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := l.active.file.Writev([][]byte{{9}}, offset); err != nil {
+			t.Fatal(err)
+		}
+		got, err := l.Reread(1, 1, 1)
+		if intact := name == "padding"; (len(got) > 0) != intact || (err == nil) != intact {
+			t.Errorf("%s: %d votes, error %v", name, len(got), err)
+		}
+		releaseAll(got)
+		l.Close()
 	}
 }

@@ -1,7 +1,6 @@
 package wal
 
 import (
-	"bytes"
 	"fmt"
 	"math"
 	"path/filepath"
@@ -38,7 +37,7 @@ func (l *Log) RereadAtMost(g wire.GroupID, first, last wire.Slot, limit int64) (
 		if err := l.scanSpan(s, &found); err != nil {
 			failure = fmt.Errorf("wal: read slots %d to %d in %s: %w", s.first, s.last, segmentName(s.segment), err)
 			found.endAt(s.first - 1) // the unread part may hold a later vote for any of the span's slots
-			s.close()
+			s.closed = true
 		}
 	}
 	if failure != nil {
@@ -59,11 +58,15 @@ func (l *Log) scanSpan(s *span, found *latestVotes) error {
 		r.file = f
 	}
 	defer func() { r.buf.Release() }()
+	missing := s.votes
 	for from, to := range s.parts() {
 		r.seek(from, to)
 		for r.off < to {
 			h, frame, err := r.frame()
 			if err == nil && h.Group == found.group && isVote(h.Kind) {
+				if slot := slotOf(frame); s.first <= slot && slot <= s.last {
+					missing--
+				}
 				err = found.add(frame, location{s.segment, r.off})
 			}
 			if err != nil {
@@ -72,8 +75,14 @@ func (l *Log) scanSpan(s *span, found *latestVotes) error {
 			r.skip(len(frame))
 		}
 	}
+	if missing > 0 { // no CRC covers the padding, so a damaged record can pass for it
+		return fmt.Errorf("%d votes are missing: %w", missing, wire.ErrMagic)
+	}
 	return nil
 }
+
+// slotOf returns the slot in the frame of a vote, where it follows the ballot.
+func slotOf(frame []byte) wire.Slot { return wire.Slot(le.Uint64(frame[wire.HeaderSize+8:])) }
 
 // frameReader reads the records in a range of a segment, across commit groups. The range begins and ends with a record.
 type frameReader struct {
@@ -137,7 +146,7 @@ func (r *frameReader) skipGroupHeader() error {
 	if err := r.fill(pad + groupHeaderSize + wire.HeaderSize); err != nil {
 		return err
 	}
-	if !bytes.Equal(r.ahead[:pad], zeros[:pad]) || le.Uint32(r.ahead[pad:]) != groupMagic {
+	if le.Uint32(r.ahead[pad:]) != groupMagic {
 		return wire.ErrMagic
 	}
 	r.skip(pad + groupHeaderSize)

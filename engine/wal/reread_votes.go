@@ -22,7 +22,7 @@ type locatedVote struct {
 
 // add keeps a copy of frame, a vote of the group with a valid CRC, if it is the latest in a slot of the range.
 func (v *latestVotes) add(frame []byte, at location) error {
-	slot := wire.Slot(le.Uint64(frame[wire.HeaderSize+8:])) // it follows the ballot
+	slot := slotOf(frame)
 	if slot < v.first || slot > v.last {
 		return nil
 	}
