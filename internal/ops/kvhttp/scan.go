@@ -2,6 +2,7 @@ package kvhttp
 
 import (
 	"context"
+	"maps"
 	"strconv"
 )
 
@@ -30,6 +31,7 @@ func (h *Handler) scan(ctx context.Context, r *request) (_ any, err error) {
 			return p, err
 		}
 		if len(p.Entries) == limit || size > scanBytesMax {
+			q = maps.Clone(q) // the request may be run again
 			q.Set("from", e.Key)
 			p.Next = "/v1/scan?" + q.Encode()
 			break
