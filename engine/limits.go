@@ -84,7 +84,7 @@ func (l Limits) withDefaults(c *Config) Limits {
 	return l
 }
 
-// queueBytes returns the size of a typical pool of the memory budget. It is capped so that twice as much fits in an int.
+// queueBytes returns the size of a typical part of the memory budget. It is capped so that twice as much fits in an int.
 func (c *Config) queueBytes() int {
 	return int(min(max(c.MemoryBudget, budget.Min)/16, math.MaxInt/2, 1<<40))
 }

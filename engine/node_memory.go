@@ -17,7 +17,7 @@ func (n *Node) budget() *budget.Budget { return hidden.Get(&n.nodeBudget) }
 func (n *Node) divideMemory(l Limits) {
 	n.limits = l.withDefaults(&n.c)
 	*n.budget() = budget.New(n.limits.Memory, n.c.Groups)
-	n.storeMemory.Limit = n.budget().Stores.Limit()
+	n.storeMemory.Limit = n.budget().Stores.Share()
 	n.storeMemory.Stores = n.c.Groups
 }
 
@@ -37,13 +37,13 @@ func (n *Node) newStateMachine(g wire.GroupID) StateMachine {
 func (n *Node) memoryReport() health.Memory {
 	b := n.budget()
 	m := health.Memory{Budget: b.Total}
-	for _, p := range b.Pools {
+	for _, p := range b.Parts {
 		used := p.Used()
 		if p == b.Stores {
 			used = n.storeMemory.Used.Load()
 		}
 		m.Used += used
-		m.Parts = append(m.Parts, health.MemoryPart{Name: p.Name, Budget: p.Limit(), Used: used})
+		m.Parts = append(m.Parts, health.MemoryPart{Name: p.Name, Budget: p.Assigned(), Used: used})
 	}
 	return m
 }

@@ -108,7 +108,7 @@ func TestIdleGroupsShareTheCache(t *testing.T) {
 		for _, g := range n.groups {
 			inMemory += g.loop.Status().LogBytes - g.loop.Status().EvictedBytes
 		}
-		if inMemory > n.budget().Cache.Limit() {
+		if inMemory > n.budget().Cache.Share() {
 			t.Errorf("the idle groups keep %d bytes of their logs in memory", inMemory)
 		}
 	})

@@ -172,7 +172,7 @@ func (n *Node) walConfig() wal.Config {
 func (n *Node) paxos(g wire.GroupID) paxos.Config {
 	pc := n.c.paxos(g)
 	pc.LogBytesMax, pc.Nonce = n.c.logBytesMax(&n.limits), n.randomID()
-	pc.AheadBytesMax = n.budget().Votes.Limit()
+	pc.AheadBytesMax = n.budget().Votes.Share()
 	if n.driver != nil {
 		n.driver.c.Core(&pc)
 	}

@@ -61,7 +61,6 @@ type GroupDriver struct {
 	woken     bool // the loop has asked its scheduler for an iteration
 	contacts  int  // value of paxos.Replica.Contacts when the limits in d.usage were last computed
 
-	promisesPeak, logPeak int64 // the most bytes that the core has held of each since the budget was last kept
 }
 
 // DriverConfig supplies a simulated node's clocks, randomness and hooks. The fields up to Chosen are required.

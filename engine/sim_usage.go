@@ -55,7 +55,6 @@ func (d *GroupDriver) Usage() []Usage {
 	held := g.loop.Core().Held()
 	u[usedReadsCore].Used = int64(held.Reads)
 	u[usedPromises].Used = held.PromiseBytes
-	d.promisesPeak = max(d.promisesPeak, held.PromiseBytes)
 	u[usedLog].Used = max(held.LogBytes-g.snapshots.ExtraLog(), 0)
 	u[usedClients].Used = g.requests.Bytes()
 	u[usedBatcher].Used = int64(loop.BatcherBytes)
@@ -125,27 +124,13 @@ func (d *Driver) Usage() []Usage {
 	groups := int64(n.c.Groups)
 	peers := int64(d.groups[0].g.loop.Core().Contacts())
 	// A node cannot refuse the votes that it finds in its log or in promises, nor its next slot. Only mode multi refuses any.
-	votes := 2*b.Votes.Limit() + 2*groups*frame
+	votes := 2*b.Votes.Share() + 2*groups*frame
 	if n.c.Mode != paxos.ModeMulti {
 		votes = groups * d.groups[0].g.loop.Core().Config().LogBytesBound(frame)
 	}
-	// Promises and recovery replies are outside the budget. They may carry chosen slots, of which an auxiliary holds many.
-	// The allowance for them ends once they have passed through the queues.
-	replies := int64(0)
-	drained := b.Votes.Used() <= b.Votes.Limit() && b.Sync.Used() <= b.Sync.Limit() && b.Apply.Used() <= b.Apply.Limit()
-	for _, g := range d.groups {
-		core := g.g.loop.Core()
-		if drained {
-			g.promisesPeak = core.Held().PromiseBytes
-			g.logPeak = 0
-		}
-		votes += 2 * g.promisesPeak
-		g.logPeak = max(g.logPeak, core.Held().LogBytes)
-		replies += min(paxos.PromiseBurst*int64(core.Config().PromiseBytes), 2*g.logPeak)
-	}
 	d.usage = d.usage[:0]
-	add := func(p *budget.Pool, over int64) {
-		d.usage = append(d.usage, Usage{Name: p.Name, Used: p.Used(), Max: 2*p.Limit() + over})
+	add := func(p *budget.Part, over int64) {
+		d.usage = append(d.usage, Usage{Name: p.Name, Used: p.Used(), Max: p.Max() + over})
 	}
 	add(b.Calls, frame)
 	add(b.Requests, max(frame, request.ItemBytes))
@@ -153,7 +138,7 @@ func (d *Driver) Usage() []Usage {
 	add(b.Inbox, frame)
 	add(b.Chunks, 2*wire.SnapChunkBytes)
 	add(b.Votes, votes)
-	add(b.Sync, votes+peers*frame+replies)
+	add(b.Sync, votes+peers*frame)
 	add(b.Apply, votes+frame)
 	return d.usage
 }

@@ -35,6 +35,7 @@ type disk struct {
 	budget *upkeep.StoreMemory
 	pool   *tables.Buffers // the write buffers' part of budget
 	used   int64           // what both count for this store's buffers
+	shared tables.Buffer   // what pool knows of dirty
 
 	restoring *sortedRun // takes the live records during Restore; it is nil at other times
 

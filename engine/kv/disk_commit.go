@@ -107,6 +107,7 @@ func (d *disk) Close() error {
 	d.dirty = buffer{}
 	d.flushing = buffer{}
 	d.setUsed(0)
+	d.pool.Resize(&d.shared, 0)
 	return err
 }
 
@@ -147,10 +148,15 @@ func (d *disk) flush(mark *string) {
 	done := make(chan error, 1)
 	d.flushing, d.dirty, d.flushed = d.dirty, buffer{}, done
 	d.pool.Flushes.Add(1)
+	wake := d.shared.Wake
+	mustFree := mark != nil && d.oversized()
 	go func() {
 		err := d.db.Write(b.all, b.data-b.bodies+16*b.count, mark != nil)
 		d.pool.Flushes.Add(-1)
 		done <- err
+		if mustFree && wake != nil {
+			wake()
+		}
 	}()
 }
 
@@ -160,7 +166,9 @@ func (d *disk) Commit(mark string) (durable string, err error) {
 	d.reclaim()
 	if d.err == nil && d.gone == nil && mark != d.mark {
 		d.flush(&mark)
-		d.freeOversized()
+		if d.shared.Wake == nil {
+			d.freeOversized()
+		}
 		d.account(0)
 	}
 	return d.durable, cmp.Or(d.err, d.gone)
@@ -234,11 +242,13 @@ func (d *disk) Restore(src io.Reader) error {
 		return d.err
 	}
 	d.reset()
+	room := d.restoreRoom()
+	d.account(room)
 	run := new(sortedRun)
 	flush := func() error {
 		if !d.fail(d.settle()) {
 			d.flush(nil)
-			d.account(2 * cap(run.data))
+			d.account(max(room, 2*cap(run.data)))
 		}
 		return d.err
 	}
@@ -250,7 +260,7 @@ func (d *disk) Restore(src io.Reader) error {
 	}()
 	ingest := func() error {
 		if len(run.data) > 0 && !d.fail(d.settle()) {
-			d.account(2 * cap(run.data))
+			d.account(max(room, 2*cap(run.data)))
 			d.fail(d.db.Ingest(run.all, len(run.data)-run.bodies))
 			run.bodies = 0
 			run.data = run.data[:0]
@@ -261,9 +271,9 @@ func (d *disk) Restore(src io.Reader) error {
 	d.level = peekLevel(in)
 	h, err := readSnapshot(in, func(it *item) error {
 		switch d.write(nil, it); {
-		case run.ended && len(run.data) > 0, 2*len(run.data) >= d.share()/3:
+		case run.ended && len(run.data) > 0, 2*len(run.data) >= room:
 			return ingest()
-		case d.WriteBufferFull():
+		case d.dirty.memory() >= room:
 			return flush()
 		}
 		return nil

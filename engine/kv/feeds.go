@@ -116,7 +116,7 @@ func (fs *feeds) add(it *item) {
 }
 
 // UseWatchMemory is for the engine, which limits the memory for the changes that watches have yet to read.
-func (x *executor) UseWatchMemory(p *budget.Pool) { x.feeds.bytes.Pool = p }
+func (x *executor) UseWatchMemory(p *budget.Part) { x.feeds.bytes.Part = p }
 
 // limit returns how many bytes of changes the feeds may keep now.
 func (fs *feeds) limit() int64 { return min(fs.bytes.Allowance(), feedBytesMax) }
@@ -180,7 +180,7 @@ func (fs *feeds) reset() {
 		f.wake()
 	}
 	fs.bytes.Set(0)
-	*fs = feeds{bytes: budget.Account{Pool: fs.bytes.Pool}}
+	*fs = feeds{bytes: budget.Account{Part: fs.bytes.Part}}
 }
 
 // after returns the index of the first mark, and the offset of the first row, that follow slot s.

@@ -23,7 +23,8 @@ type acceptor struct {
 	highest  wire.Ballot // the highest per-slot promise
 	own      ownRecords  // our own votes, which are counted once they are durable
 
-	recorded wire.Slot // the chosen prefix in the latest promise record of this run
+	recorded  wire.Slot // the chosen prefix in the latest promise record of this run
+	replyRoom int64     // see Replica.LimitReplies
 
 	// The following fields are reset with each Output.
 	ack      ackRun  // votes that have not been acknowledged yet
@@ -147,16 +148,22 @@ type promisePart struct {
 // PromiseBurst is the maximum number of parts that an acceptor sends in reply to one Prepare.
 const PromiseBurst = 4
 
-// cutPromise encodes the votes in the given slots into at most PromiseBurst parts of about Config.PromiseBytes each.
+// cutPromise encodes the votes in the given slots into at most PromiseBurst parts of about Config.PromiseBytes each. It
+// stops early when replyRoom is used up.
 func (a *acceptor) cutPromise(from, until wire.Slot) []promisePart {
 	parts := []promisePart{{first: from, last: ^wire.Slot(0)}}
 	for s := max(from, a.log.first()); s <= until; s++ {
 		e := a.log.get(s)
-		if plant.Is(plant.EvictedIsNoVote) && a.log.isEvicted(s) || e.frame == nil {
+		noVote := e != nil && e.frame == nil
+		if noVote || plant.Is(plant.EvictedIsNoVote) && a.log.isEvicted(s) {
 			continue
 		}
-		v := e.vote(s)
 		p := &parts[len(parts)-1]
+		if len(p.votes) > 0 && a.replyRoom <= 0 {
+			p.last = s - 1
+			return parts
+		}
+		v := e.vote(s)
 		if len(p.votes) > 0 && len(p.votes)+wire.VoteSize(v) > a.c.PromiseBytes {
 			p.last = s - 1
 			if len(parts) == PromiseBurst {
@@ -166,6 +173,7 @@ func (a *acceptor) cutPromise(from, until wire.Slot) []promisePart {
 			p = &parts[len(parts)-1]
 		}
 		p.votes = wire.AppendVote(p.votes, v)
+		a.replyRoom -= int64(wire.VoteSize(v))
 	}
 	return parts
 }

@@ -192,11 +192,14 @@ func (r *Replica) lacksForFetch(m *wire.Message, until wire.Slot) (lacks wire.Sl
 // message holds up to PromiseBytes of votes, or a single vote if that vote is larger.
 func (r *Replica) lacksToReport(first wire.Slot) wire.Slot {
 	budget := PromiseBurst * r.c.PromiseBytes
-	for s := max(first, r.log.first()); s <= r.log.eviction.last && budget >= 0; s++ {
+	room := max(r.acceptor.replyRoom, 1)
+	for s := max(first, r.log.first()); s <= r.log.eviction.last && budget >= 0 && room > 0; s++ {
 		if r.log.isEvicted(s) {
 			return s
 		}
-		budget -= min(len(r.log.get(s).value().Bytes()), r.c.PromiseBytes)
+		v := r.log.get(s).vote(s)
+		budget -= min(len(v.Value.Bytes()), r.c.PromiseBytes)
+		room -= int64(wire.VoteSize(v))
 	}
 	return 0
 }

@@ -26,8 +26,9 @@ type fetchState struct {
 	stuck wire.Slot // first slot missing from the chosen prefix at the last check
 	since uint64    // tick at which the stuck field last changed
 	until wire.Slot // last slot requested, or 0 if no Fetch is outstanding
+	asked wire.Slot // highest value of until; a Fetch may ask for less than an earlier one that is still being answered
 	sent  uint64    // tick of the last Fetch
-	size  int       // size of the last Learn frame, used to estimate how many slots to fetch next
+	size  int       // size of the largest recent Learn frames, used to estimate how many slots to fetch next
 
 	paced   bool // the last Fetch went to a peer with flow control
 	due     bool // that peer is to be asked again with the next Output
@@ -108,7 +109,9 @@ func (l *learner) sendFetch() {
 	} else if f.size > 0 {
 		n = min(max(bytes/f.size, fetchSlotsMin), n, max(l.fetchLimit/f.size, 1))
 	}
-	if f.until = min(upTo, l.chosen+wire.Slot(n)); !f.paced {
+	f.until = min(upTo, l.chosen+wire.Slot(n))
+	f.asked = max(f.asked, f.until)
+	if !f.paced {
 		l.ask(from, f.until)
 		return
 	}

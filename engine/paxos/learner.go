@@ -41,6 +41,7 @@ type learner struct {
 	replay  replay
 
 	aheadLimit int64 // see Replica.LimitMemory
+	aheadHeld  int64 // the size of the values above the chosen prefix at that call
 	fetchLimit int
 
 	servesUntil uint64 // do not quiesce before this tick: without ticks, a reply would seem to be on its way forever
@@ -149,7 +150,7 @@ func (l *learner) proposedOther(e *entry, f *wire.Buffer) bool {
 
 // onLearn stores a chosen value in the log as if it were a vote, at the ballot that its sender holds it at (I2).
 func (l *learner) onLearn(m *wire.Message) {
-	l.fetch.size = m.Frame.Len()
+	l.fetch.size = max(m.Frame.Len(), l.fetch.size-l.fetch.size/8)
 	if m.Slot <= l.chosen {
 		return
 	}
@@ -319,9 +320,17 @@ func (l *learner) full(s wire.Slot) bool {
 	if l.onlyVotes() { // an auxiliary has a single limit, whether or not its slots are chosen
 		return l.log.bytes > l.c.LogBytesMax
 	}
-	ahead := min(l.c.AheadBytesMax, l.aheadLimit)
-	if s <= min(l.fetch.until, l.chosen+fetchSlots) {
-		ahead += int64(min(2*fetchBytes, l.fetchLimit)) // allow for one reply to our Fetch
+	return !l.hasSpace() || s > l.chosen+1 && l.log.ahead() > l.aheadMax(s)
+}
+
+// aheadMax returns the size of the values above the chosen prefix beyond which a value in slot s is refused.
+func (l *learner) aheadMax(s wire.Slot) int64 {
+	switch {
+	case l.fetch.until == 0:
+	case s <= min(l.fetch.asked, l.chosen+fetchSlots): // allow for one reply to our Fetch
+		return min(l.c.AheadBytesMax, max(l.aheadLimit, l.aheadHeld)) + int64(min(2*fetchBytes, l.fetchLimit))
+	case s > l.fetch.asked: // the value stays until we have caught up, which needs memory too
+		return min(l.c.AheadBytesMax, l.aheadLimit/2)
 	}
-	return !l.hasSpace() || s > l.chosen+1 && l.log.ahead() > ahead
+	return min(l.c.AheadBytesMax, l.aheadLimit)
 }

@@ -11,8 +11,17 @@ import "github.com/paxbench/paxbench/wire"
 func (r *Replica) LimitMemory(ahead, fetch int64) {
 	if r.c.Mode == ModeMulti {
 		r.learner.aheadLimit = ahead
+		r.learner.aheadHeld = r.log.ahead()
 	}
 	r.learner.fetchLimit = int(min(fetch, fetchAheadBytes))
+}
+
+// LimitReplies bounds the memory for promises and recovery replies. Until the next call, the replica sends about send bytes
+// of votes, but at least one vote in each reply. Once it has collected hold bytes, it catches up instead of collecting votes
+// in slots that are already chosen.
+func (r *Replica) LimitReplies(send, hold int64) {
+	r.acceptor.replyRoom = send
+	r.promises.limit = hold
 }
 
 // Memory returns the bytes of the values above the chosen prefix, and of the applied values that Evict could release.

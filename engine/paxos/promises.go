@@ -16,6 +16,7 @@ type promises struct {
 
 	from  wire.Slot      // first slot requested
 	parts []promiseParts // each node's promise, indexed like env.nodes
+	limit int64          // see Replica.LimitReplies
 }
 
 // restart starts a new collection for the slots above the chosen prefix.
@@ -54,6 +55,28 @@ func (ps *promises) bytes() (total int64) {
 		}
 	}
 	return total
+}
+
+// supplier returns a peer to catch up from, if the collected frames exceed their memory, and catching up would shorten the
+// reply of node i. Otherwise it returns -1. The votes in open slots must be held in any case, and their senders' memory
+// bounds them.
+func (ps *promises) supplier(i int) int {
+	first := mustDecode(ps.parts[i].frames[0])
+	if len(first.Votes) == 0 || first.Trimmed > ps.learner.chosen || ps.bytes() <= ps.limit {
+		return -1
+	}
+	for k := range ps.peers {
+		j := (i + k) % len(ps.peers)
+		if p := &ps.peers[j]; p.prefix > first.First && !ps.silent(j, p.heard, uint64(ps.c.ElectionTicks)) {
+			return j
+		}
+	}
+	return -1
+}
+
+// catchUpWith asks node i for the chosen slots that we lack.
+func (ps *promises) catchUpWith(i int) {
+	ps.learner.catchUpWith(&wire.Message{From: ps.nodes[i], Chosen: ps.peers[i].prefix})
 }
 
 // highest returns the highest ballot in any complete promise.

@@ -267,6 +267,11 @@ func (p *proposer) onPromise(m *wire.Message, from int) {
 		p.learner.catchUpWith(m)
 		return
 	}
+	if supplier := p.promises.supplier(from); supplier >= 0 {
+		p.stepDown("it has no memory for the chosen slots in the promises")
+		p.promises.catchUpWith(supplier)
+		return
+	}
 	p.election.restart() // a large promise must not time out while it makes progress
 	switch {
 	case answer.complete:

@@ -88,9 +88,10 @@ func assemble(c Config, st *State) *Replica {
 	}
 	r.acceptor = acceptor{
 		env: &r.env, log: &r.log, members: &r.members, incarnations: &r.incarnations, learner: &r.learner,
-		promised: st.promised, highest: st.highest,
+		promised: st.promised, highest: st.highest, replyRoom: math.MaxInt64,
 	}
-	r.promises = promises{env: &r.env, log: &r.log, ballots: &r.ballots, members: &r.members, learner: &r.learner}
+	r.promises = promises{env: &r.env, log: &r.log, ballots: &r.ballots, members: &r.members, learner: &r.learner,
+		limit: math.MaxInt64}
 	r.reads = reads{env: &r.env, mode: r.mode}
 	r.followerReads = followerReads{env: &r.env}
 	r.proposer = proposer{

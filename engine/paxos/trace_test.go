@@ -38,6 +38,7 @@ import (
 //	patience                         print each node's current election timeout
 //	missed node=I slot=S             tell node I that it has dropped its leader's Accept for slot S
 //	memory node=I ahead=B fetch=B    tell node I how much memory it has for votes and for fetched slots
+//	replies node=I send=B hold=B     the same for the promises and recovery replies that it sends and collects
 //	gone node=I peer=J               tell node I that J's process has exited
 //	hang node=I [query]              make node I's state machine hang, in its next slot or at once in a query
 //	resume node=I                    undo hang
@@ -347,6 +348,8 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		fmt.Fprintf(&tr.out, "%d bytes evicted\n", nd.r.Status().EvictedBytes)
 	case "memory":
 		nd.r.LimitMemory(int64(arg("ahead", 0)), int64(arg("fetch", 0)))
+	case "replies":
+		nd.r.LimitReplies(int64(arg("send", 0)), int64(arg("hold", 0)))
 	case "replay":
 		tr.c.reread(nd, func(rec *wire.Record) {
 			if c, ok := nd.r.Replay(rec); ok {

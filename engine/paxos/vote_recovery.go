@@ -433,10 +433,14 @@ func (rc *recovery) onHealReply(m *wire.Message, from int) {
 	if !replaces || !p.complete { // a peer that has meanwhile recovered must not put off our deadline
 		rc.state.lastReply = rc.now
 	}
-	switch {
+	switch supplier := rc.promises.supplier(from); {
 	case rc.promises.bytes() > rc.c.PromiseTotalMax: // catch up first, which makes the replies smaller
 		rc.promises.drop()
 		rc.learner.catchUpWith(m)
+	case supplier >= 0:
+		p.restart(rc.learner.chosen + 1)
+		p.asked = rc.now
+		rc.promises.catchUpWith(supplier)
 	case p.complete:
 		rc.tryFinish()
 	case p.ended:

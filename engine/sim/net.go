@@ -286,7 +286,6 @@ func (t *port) Send(to wire.NodeID, f *wire.Buffer) bool {
 		return true
 	}
 	if m.Kind == wire.KindHealReply && peer != nil {
-		peer.largestReply = max(peer.largestReply, int64(len(m.Votes)))
 		if inPieces && from.reachesBothWays(peer) { // the simulator joins pieces only where they are sent
 			peer.reps[m.Group-1].noteRecoveryReply(from, &m)
 		}

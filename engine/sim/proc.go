@@ -29,8 +29,6 @@ type proc struct {
 
 	origin int64 // monotonic clock offset in nanoseconds
 
-	largestReply int64 // the most bytes of votes in one reply to the node's current recovery; see checkBudget
-
 	runID   int // incremented when the process starts or exits, to invalidate its scheduled events
 	d       *engine.Driver
 	reps    []*replica // indexed by group ID - 1

@@ -100,21 +100,12 @@ func (r *replica) checkBounds() {
 	}
 }
 
-// checkBudget checks the node's memory budget (S17). The driver allows for the recovery replies that a replica holds. It
-// never sees the last one, whose slots go to the disk and the state machine in the step in which it arrives.
+// checkBudget checks the node's memory budget (S17).
 func (r *replica) checkBudget() {
-	p, within := r.p, true
-	for _, u := range p.d.Usage() {
-		within = within && u.Used <= u.Max
-		if u.Name == "votes" || u.Name == "sync" || u.Name == "apply" {
-			u.Max += 2 * p.largestReply
-		}
+	for _, u := range r.p.d.Usage() {
 		if u.Used > u.Max || u.Used < 0 {
-			p.w.fail("S17", p.id, r.applied, "memory budget: %s: %d, at most %d", u.Name, u.Used, u.Max)
+			r.p.w.fail("S17", r.p.id, r.applied, "memory budget: %s: %d, at most %d", u.Name, u.Used, u.Max)
 		}
-	}
-	if within && p.lossState.recovering == 0 {
-		p.largestReply = 0
 	}
 }
 

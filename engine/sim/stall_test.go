@@ -6,6 +6,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/base/budget"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -70,7 +71,7 @@ func used(t *testing.T, usage []engine.Usage, name string) int64 {
 }
 
 // TestStalledDiskStaysWithinBudget stalls a follower's disk while the others go on. Neither its number of groups nor
-// catching up one slot at a time may let it queue more than its budget, and it must finish once the disk resumes.
+// catching up one slot at a time may let it queue more than its budget, and it must catch up quickly once the disk resumes.
 func TestStalledDiskStaysWithinBudget(t *testing.T) {
 	const memory = 512 << 10
 	w := newWorld(Options{Seed: 1, Nodes: 3, Knobs: func(k *Knobs) {
@@ -78,7 +79,6 @@ func TestStalledDiskStaysWithinBudget(t *testing.T) {
 		k.Groups, k.Clients, k.Value, k.BatchBytes, k.Compress = 3, 3, 1000, 1, false
 		k.Drop, k.Corrupt, k.Late, k.Think = 0, 0, 0, time.Millisecond
 		k.SnapshotBytes, k.RetainBytes = 8<<20, 8<<20
-		k.Window = 1 // so that the number of slots to catch up does not depend on the pacing
 		k.Limits = engine.Limits{Memory: memory, Sessions: 1 << 14}
 	}})
 	defer w.close()
@@ -88,15 +88,41 @@ func TestStalledDiskStaysWithinBudget(t *testing.T) {
 	p := w.procs[2]
 	p.stalledUntil = w.now + int64(6*time.Second)
 	w.runUntil(p.stalledUntil-1, nil)
-	if n := used(t, p.d.Usage(), "sync"); n < memory/32 || n > memory/16+3*w.k.Limits.Frame {
-		t.Errorf("%d bytes wait for the disk, whose part of the budget is %d", n, memory/16)
+	limit := budget.New(memory, w.k.Groups).Sync.Limit()
+	if n := used(t, p.d.Usage(), "sync"); n < memory/32 || n > limit+3*w.k.Limits.Frame {
+		t.Errorf("%d bytes wait for the disk, whose part of the budget is %d", n, limit)
 	}
 	goal := w.procs[0].reps[0].applied
 	if p.reps[0].applied >= goal {
 		t.Fatalf("the stalled node has kept up to slot %d", goal)
 	}
-	w.runUntil(w.now+int64(10*time.Second), func() bool { return p.reps[0].applied >= goal })
+	w.runUntil(w.now+int64(4*time.Second), func() bool { return p.reps[0].applied >= goal })
 	if p.reps[0].applied < goal {
 		t.Errorf("the node has reached slot %d of %d", p.reps[0].applied, goal)
+	}
+}
+
+// The others keep choosing slots while a node's disk is stalled, so each value that arrives is the node's next one. It may
+// take that one beyond the limit of its backlog, but not one after the other (S17).
+func TestNextSlotsDoNotPileUpBehindAStalledDisk(t *testing.T) {
+	const backlog = 16 << 10
+	for _, mode := range []paxos.Mode{paxos.ModeMulti, paxos.ModeFast} {
+		w := newWorld(Options{Seed: 1, Nodes: 5, Knobs: func(k *Knobs) {
+			k.Mode, k.Learn, k.Quorums, k.Fsync = mode, paxos.LearnOne, paxos.Quorums{}, always
+			k.Groups, k.Clients, k.Value, k.BatchBytes, k.Compress = 1, 3, 1000, 1, false
+			k.Drop, k.Corrupt, k.Late, k.Think = 0, 0, 0, time.Millisecond
+			k.SnapshotBytes, k.RetainBytes = 8<<20, 8<<20
+			k.Limits = engine.Limits{SyncBacklog: backlog, Sessions: 1 << 14}
+		}})
+		w.start()
+		w.nemesis.over = true
+		w.runUntil(w.now+int64(time.Second), nil)
+		p := w.procs[2]
+		p.stalledUntil = w.now + int64(3*time.Second)
+		w.runUntil(p.stalledUntil-1, nil)
+		if n := used(t, p.reps[0].d.Usage(), "waiting for the disk, bytes"); n < backlog || n > 2*backlog {
+			t.Errorf("mode %v: %d bytes wait for the disk", mode, n)
+		}
+		w.close()
 	}
 }

@@ -13,8 +13,8 @@ type nodeBudget = hidden.Field[budget.Budget]
 // uploads bounds the memory of the frames that are arriving from clients.
 //
 // A frame is charged as its buffer grows, so a slow client holds little more than it has sent. Frames that are half
-// read could fill the pool and wait for each other. A frame that finds it full therefore waits for its turn to overdraw
-// the pool, and then finishes without another wait.
+// read could fill the part and wait for each other. A frame that finds it full therefore waits for its turn to overdraw
+// the part, and then finishes without another wait.
 type uploads struct {
 	memory    budget.Account
 	overdraft chan struct{} // holds one element for each frame that may overdraw
@@ -45,7 +45,7 @@ func (u *upload) grow(size int) (waited bool) {
 		select {
 		case u.of.overdraft <- struct{}{}:
 			u.overdraws = true
-		case <-time.After(time.Second): // the frames that overdraw may be slow, while the pool has room again
+		case <-time.After(time.Second): // the frames that overdraw may be slow, while the part has room again
 		}
 	}
 	u.of.memory.Add(more)
@@ -67,11 +67,12 @@ func (u *upload) end() {
 // should answer "busy" if it still can. That keeps space for the results of commands, which Send can refuse only by
 // closing the connection.
 func (c *ClientConn) HasRoom(size int) bool {
-	pool := c.total.Pool
-	if size <= firstReadBuffer || pool.Used() < pool.Limit()/2 {
+	part := c.total.Part
+	limit := min(part.Share(), part.Limit()) // ClientConn.totalMax follows the share
+	if size <= firstReadBuffer || part.Used() < limit/2 {
 		return true
 	}
-	return c.unwritten.Load() == 0 && (size <= writeBuffer || !pool.Exhausted())
+	return c.unwritten.Load() == 0 && (size <= writeBuffer || part.Used() < limit)
 }
 
 // charge counts size more bytes as queued, or fewer if size is negative.
@@ -83,5 +84,5 @@ func (c *ClientConn) charge(size int) {
 // fits reports whether size more bytes may be queued. A client that reads its replies always has space for small ones,
 // whatever the others do.
 func (c *ClientConn) fits(size int) bool {
-	return c.total.Used()+int64(size) <= c.totalMax || c.total.Pool != nil && c.unwritten.Load()+int64(size) <= writeBuffer
+	return c.total.Used()+int64(size) <= c.totalMax || c.total.Part != nil && c.unwritten.Load()+int64(size) <= writeBuffer
 }

@@ -88,8 +88,8 @@ func Listen(c Config) (*TCP, error) {
 
 		fileLimit: openfiles.Limit,
 	}
-	t.clientsQueued.Pool = hidden.Get(&c.nodeBudget).Replies
-	t.uploads.memory.Pool = hidden.Get(&c.nodeBudget).Uploads
+	t.clientsQueued.Part = hidden.Get(&c.nodeBudget).Replies
+	t.uploads.memory.Part = hidden.Get(&c.nodeBudget).Uploads
 	t.uploads.overdraft = make(chan struct{}, overdraftsMax)
 	openfiles.RaiseLimit()
 	t.ctx, t.stop = context.WithCancel(context.Background())

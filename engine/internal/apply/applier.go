@@ -99,8 +99,8 @@ type Config struct {
 	Snapshots    *snapshotter.Keeper
 	Snapshotting *atomic.Int32 // number of snapshots being written, shared by all groups of a node
 
-	Backlog *budget.Pool // for the chosen slots that wait
-	Cache   *budget.Pool // for the buffers that are kept for reuse
+	Backlog *budget.Part // for the chosen slots that wait
+	Cache   *budget.Part // for the buffers that are kept for reuse
 
 	Go func(fn func()) bool // runs fn in the background, unless the node is stopping; only for an api.ConcurrentQuerier
 
@@ -224,8 +224,8 @@ func New(c Config, h Host, sm api.StateMachine) *Applier {
 	a.concurrent, _ = sm.(api.ConcurrentQuerier)
 	a.typed = newTyped(sm)
 	a.kept, _ = sm.(upkeep.Machine)
-	a.shared.backlog.Pool = c.Backlog
-	a.buffers.Pool = c.Cache
+	a.shared.backlog.Part = c.Backlog
+	a.buffers.Part = c.Cache
 	a.box.Notify(h.Schedule)
 	a.replies = hidden.In(&a.sink)
 	a.replies.Keeper, a.replies.Max = a, api.ResultsBytesMax

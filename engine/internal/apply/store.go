@@ -51,6 +51,9 @@ func (a *Applier) UseStore(node wire.NodeID, syncDir func() error) error {
 	if b, ok := a.sm.(snapshotter.WriteBuffer); ok {
 		a.snapshots.UseWriteBuffer(b)
 	}
+	if w, ok := a.sm.(upkeep.Wakeable); ok {
+		w.UseWakeup(func() { a.put(item{kind: itemSnapshot}) })
+	}
 	return err
 }
 

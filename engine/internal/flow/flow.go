@@ -37,7 +37,7 @@ type Config struct {
 	// to find out.
 	CarriesPieces func(to wire.NodeID) bool
 
-	Memory *budget.Pool // for the queues; it also limits the windows
+	Memory *budget.Part // for the queues; it also limits the windows
 
 	PieceBytes int    // size of the smallest piece
 	First      uint64 // random start of the numbers of marks and frames, so that a restarted node reuses none
@@ -77,7 +77,7 @@ func (ls *Links) link(peer wire.NodeID) *link {
 	if all[peer] == nil && len(all) < linksMax {
 		first := ls.c.First % (wire.SlotMax / 2)
 		all[peer] = &link{sender: sender{c: &ls.c, to: peer, window: newWindow(&ls.c), lastMark: first,
-			lastFrame: first, markAt: math.MinInt64 / 2, waiting: budget.Account{Pool: ls.c.Memory}}}
+			lastFrame: first, markAt: math.MinInt64 / 2, waiting: budget.Account{Part: ls.c.Memory}}}
 		ls.all.Store(&all)
 	}
 	return all[peer]

@@ -94,10 +94,10 @@ func (s *sender) paced() bool {
 func (s *sender) inFlight() int { return int(s.sent - s.acked) }
 
 // full reports whether the queue takes no more frames. Each of the node's links may always have an equal share of the
-// pool, and two windows. A peer that hangs would otherwise make the others lose frames, although all queues mostly hold
+// memory, and two windows. A peer that hangs would otherwise make the others lose frames, although all queues mostly hold
 // the same ones.
 func (s *sender) full(links int) bool {
-	return s.waiting.Full() && s.waiting.Used() > max(s.c.Memory.Limit()/int64(links), 2*int64(s.window.bytes))
+	return s.waiting.Full() && s.waiting.Used() > max(s.c.Memory.Share()/int64(links), 2*int64(s.window.bytes))
 }
 
 // send implements Links.Send, on one of the given number of links.

@@ -33,7 +33,7 @@ const (
 // newWindow returns the first window of a link. The protocol keeps up to two windows on a link, which must fit in memory.
 func newWindow(c *Config) window {
 	first := firstPieces * c.PieceBytes
-	return window{bytes: first, piece: c.PieceBytes, most: max(int(min(c.Memory.Limit()/2, WindowMax)), first)}
+	return window{bytes: first, piece: c.PieceBytes, most: max(int(min(c.Memory.Share()/2, WindowMax)), first)}
 }
 
 // pieceBytes returns the size of a piece. Several fit into the window, so that receipts keep it moving.

@@ -148,9 +148,9 @@ func (a *attempt) InProcess() {}
 // NewSession returns a Session. It opens a client session when it has its first command. It refuses a call, and counts
 // it in busy, if the commands in progress would exceed limit bytes. They are not charged to the group's request.Tracker,
 // where they could leave no space for their own blocks. Those blocks are copies, and wait for room in pool.
-func NewSession(g Group, limit int64, pool *budget.Pool, busy *aligned.Uint64) *Session {
+func NewSession(g Group, limit int64, part *budget.Part, busy *aligned.Uint64) *Session {
 	return &Session{group: g, limit: limit, busy: busy, wake: make(chan struct{}, 1), window: windowMin,
-		portion: batching.NewPortion(wire.SessionReplyBytesMax / 4), memory: budget.Account{Pool: pool}}
+		portion: batching.NewPortion(wire.SessionReplyBytesMax / 4), memory: budget.Account{Part: part}}
 }
 
 // Do implements engine.Group.Do.

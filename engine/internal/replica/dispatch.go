@@ -60,6 +60,7 @@ func (l *Loop) dispatchRecords(out *paxos.Output) {
 			w.Bytes += int64(r.Frame.Len())
 		}
 		w.Last, w.Submitted = out.LastLSN, l.host.Now()
+		l.recorded = out.LastLSN
 		l.voteRecorded(out.Records, w.Submitted)
 	}
 	for _, m := range out.Messages {

@@ -11,6 +11,7 @@ import (
 // Load measures how busy the groups of one node are together. It is safe for concurrent use.
 type Load struct {
 	groups    atomic.Int32  // number of groups that have batches in flight
+	behind    atomic.Int32  // number of groups that are catching up
 	roundTrip aligned.Int64 // in nanoseconds
 }
 
@@ -29,6 +30,18 @@ func (l *Loop) pace() int {
 		return 1
 	}
 	return factor
+}
+
+// noteBehind records whether this group is catching up.
+func (l *Loop) noteBehind(behind bool) {
+	switch {
+	case behind == l.memory.behind:
+	case behind:
+		l.c.Load.behind.Inc()
+	default:
+		l.c.Load.behind.Dec()
+	}
+	l.memory.behind = behind
 }
 
 // updateLoad records whether this group has batches in flight.

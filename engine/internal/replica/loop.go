@@ -126,6 +126,7 @@ type Loop struct {
 	skippedUntil int64 // while the group is idle: the core knows of the ticks skipped up to this nanotime
 
 	chosen    wire.Slot // last slot given to the applier
+	recorded  wire.LSN  // last record given to the syncer
 	durable   wire.LSN  // last value reported to the core
 	applied   wire.Slot // last value reported to the core
 	installed wire.Slot // last value reported to the core

@@ -5,7 +5,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// memory holds a loop's accounts in the node's budget. budget.Budget describes the pools of the same names.
+// memory holds a loop's accounts in the node's budget. budget.Budget describes the parts of the same names.
 //
 // Nothing wakes a loop when another group frees memory. A loop that waits for memory does not quiesce, and looks again
 // at its next tick.
@@ -16,27 +16,37 @@ type memory struct {
 	withheld budget.Account // see replayer.withheld
 
 	taken int64 // values from peers that the core has stored in this iteration, and that no account has yet
+
+	behind    bool     // this group is counted in Load.behind
+	reserveAt wire.LSN // no further slot is taken beyond Config.SyncBacklog until this record is durable
 }
 
 func (m *memory) open(b *budget.Budget) {
-	m.inbox.Pool = b.Inbox
-	m.batches.Pool = b.Batches
-	m.votes.Pool = b.Votes
-	m.sync.Pool = b.Sync
-	m.reload.Pool = b.Reload
-	m.replay.Pool = b.Reload
-	m.withheld.Pool = b.Apply
-	m.cache.Pool = b.Cache
+	m.inbox.Part = b.Inbox
+	m.batches.Part = b.Batches
+	m.votes.Part = b.Votes
+	m.sync.Part = b.Sync
+	m.reload.Part = b.Reload
+	m.replay.Part = b.Reload
+	m.withheld.Part = b.Apply
+	m.cache.Part = b.Cache
 }
+
+const (
+	smallReply      = 512 // a promise or a recovery reply up to this size is not charged in the mailbox
+	queuedSlotBytes = 512 // what a slot that waits for the state machine takes beside its frame
+)
 
 // chargeInbox charges a peer's frame for its time in the mailbox. ok is false if the frame must be dropped.
 func (l *Loop) chargeInbox(kind wire.Kind, f *wire.Buffer) (cost int64, ok bool) {
-	if kind != wire.KindAccept && kind != wire.KindLearn { // small, or a reply that this node has asked for
+	reply := kind == wire.KindPromise || kind == wire.KindHealReply
+	requested := kind == wire.KindLearn || reply && f.Len() > smallReply
+	if kind != wire.KindAccept && !requested {
 		return 0, true
 	}
 	inbox := &l.memory.inbox
 	cost = int64(f.Len())
-	if kind == wire.KindLearn && inbox.Pool.Overdraft() > 0 { // new values must not keep the node from catching up
+	if requested && inbox.Part.Overdraft() > 0 { // new values must not keep the node from catching up
 		inbox.Add(cost)
 		return cost, true
 	}
@@ -48,7 +58,8 @@ func (l *Loop) applyRoom() int64 {
 	if l.core.Replaying() && l.c.Budget.Apply.Exhausted() { // a replay may take long, so it must not overdraw
 		return 0
 	}
-	return min(l.applier.Room(), l.memory.withheld.Room())
+	slots := int64(len(l.replay.withheld)) + max(int64(l.chosen)-int64(l.applier.Applied()), 0)
+	return min(l.applier.Room(), l.memory.withheld.Room()) - slots*queuedSlotBytes
 }
 
 // room returns how many more bytes the disk and the state machine can queue for this group.
@@ -64,27 +75,43 @@ func (l *Loop) overloaded() bool {
 // or a recovery, and for the first slot after the chosen prefix, which values for later slots could keep out forever.
 func (l *Loop) usesReserve() bool {
 	disk := &l.memory.sync
-	if max(disk.Room(), disk.Pool.Limit()-disk.Pool.Used()) <= l.memory.taken {
+	if max(disk.Room(), disk.Part.Limit()-disk.Part.Used()) <= l.memory.taken {
 		return false
 	}
 	if l.msg.Kind == wire.KindPrepare || l.msg.Kind == wire.KindHealRequest {
 		return l.SyncBacklog() <= l.c.SyncBacklog
 	}
-	return l.msg.Slot == l.core.Status().Chosen+1 && l.applyRoom() > l.memory.taken && !l.core.Replaying()
+	if l.msg.Slot != l.core.Status().Chosen+1 || l.applyRoom() <= l.memory.taken || l.core.Replaying() {
+		return false
+	}
+	if l.SyncBacklog() <= l.c.SyncBacklog {
+		return true
+	}
+	// Peers can choose one slot after the other without this node, so take only one for each write of its disk.
+	if l.durable < l.memory.reserveAt {
+		return false
+	}
+	l.memory.reserveAt = l.recorded + 1
+	return true
 }
 
 // limitCore tells the core how much more data this node could take.
 func (l *Loop) limitCore() {
 	l.core.Crowded(l.SyncBacklog() > l.c.SyncBacklog/2 || l.ApplyBacklog() > l.c.ApplyBacklog/2)
 	ahead := min(l.memory.votes.Allowance(), 2*max(l.applyRoom(), 0)) // once chosen, a value cannot be refused
-	fetch := min(l.room(), l.memory.inbox.Pool.Limit(), l.memory.votes.Pool.Overdraft())
+	// A value that is dropped is sent again only after a timeout. So all groups together ask for no more than will fit
+	// beside the new values that arrive meanwhile.
+	fetch := min(l.room()/2, l.memory.inbox.Part.Share(), l.memory.votes.Part.Overdraft())
+	fetch /= int64(max(l.c.Load.behind.Load(), 1))
 	l.core.LimitMemory(ahead, max(fetch, 0))
+	disk := &l.memory.sync
+	l.core.LimitReplies(max(disk.Room()/2, disk.Part.Share()/16), ahead)
 }
 
 // chargeMemory brings the accounts of the core and the batcher up to date.
 func (l *Loop) chargeMemory() {
 	ahead, applied := l.core.Memory()
-	l.memory.votes.Set(ahead)
+	l.memory.votes.Set(ahead + l.core.Held().PromiseBytes)
 	l.memory.cache.Set(applied)
 	l.chargeBatches()
 }

@@ -103,12 +103,12 @@ func (l *Loop) reload(s wire.Slot, urgent bool) {
 	if r := &l.reloads; r.reading || r.pause > 0 && s <= r.failed {
 		return
 	}
-	// A reply that needs several reads goes on even in a full pool, or it might never have all its values at once.
+	// A reply that needs several reads goes on even in a full part, or it might never have all its values at once.
 	if m := &l.memory.reload; m.Used() == 0 && m.Full() && !urgent {
 		l.reloads.pause = max(l.reloads.pause, 1) // keeps the ticks coming, so that a subscriber tries again
 		return
 	}
-	size := max(min(l.memory.reload.Allowance(), l.memory.cache.Allowance()/2), l.memory.reload.Pool.Limit()/16)
+	size := max(min(l.memory.reload.Allowance(), l.memory.cache.Allowance()/2), l.memory.reload.Part.Share()/16)
 	last := l.core.EvictedRun(s)
 	for last > s && l.core.ChosenBytes(s, last) > size {
 		last--

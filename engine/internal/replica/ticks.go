@@ -101,6 +101,7 @@ func (l *Loop) afterTicks(before uint64) {
 	l.mayPace = l.leading && l.monitor != nil && l.monitor.SupportQuiescence(l.monitor.Up())
 	l.proposeUUID()
 	l.checkLogFull()
+	l.noteBehind(st.Heard > st.Chosen)
 	if before/RoundTripTicks != l.clock.ticks/RoundTripTicks {
 		if d, ok := l.host.RoundTrip(st.Leader); ok { // the election timeout allows for the round trip
 			l.core.RoundTrip(int(d / l.c.Tick))

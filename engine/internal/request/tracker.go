@@ -48,8 +48,8 @@ type Tracker struct {
 }
 
 // NewTracker returns a Tracker that admits up to limit bytes, as far as the node's pool has room.
-func NewTracker(h Host, limit int64, pool *budget.Pool) *Tracker {
-	return &Tracker{host: h, limit: limit, bytes: budget.Account{Pool: pool}}
+func NewTracker(h Host, limit int64, part *budget.Part) *Tracker {
+	return &Tracker{host: h, limit: limit, bytes: budget.Account{Part: part}}
 }
 
 // Admit charges cost bytes. If that would exceed the limit, it charges nothing, counts a busy request and returns false.

@@ -75,7 +75,7 @@ type Config struct {
 	// retransmitted.
 	ChunkItems  int
 	ChunkBytes  int
-	ChunkMemory *budget.Pool // bounds them for all groups together
+	ChunkMemory *budget.Part // bounds them for all groups together
 
 	Log *slog.Logger
 }

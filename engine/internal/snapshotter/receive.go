@@ -68,7 +68,7 @@ func (k *Keeper) Receiver(schedule func()) *Receiver {
 			FS: c.FS, Dir: c.Dir, Cluster: c.Cluster, Group: c.Group, Have: k.Newest(), TotalMax: c.SizeMax,
 		}),
 	}
-	r.memory.Pool = c.ChunkMemory
+	r.memory.Part = c.ChunkMemory
 	r.box.Notify(schedule)
 	if k.steps != nil {
 		k.steps.r = r

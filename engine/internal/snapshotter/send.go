@@ -214,7 +214,7 @@ func (k *Keeper) open(x *send) error {
 func (k *Keeper) push(x *send) error {
 	s, link := x.file, k.host.Link(x.peer)
 	// The peer drops what it has no memory for. It probably has as much as this node.
-	all := uint64(min(k.c.ChunkMemory.Limit()*3/4, flow.WindowMax))
+	all := uint64(min(k.c.ChunkMemory.Share()*3/4, flow.WindowMax))
 	x.window = min(x.window, max(firstWindow, all/uint64(k.c.Sending.Load())))
 	for {
 		unacked := max(x.sent, s.Acked()) - s.Acked()

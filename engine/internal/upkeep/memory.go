@@ -12,6 +12,12 @@ type Budgeted interface {
 	UseMemory(*StoreMemory)
 }
 
+// Wakeable is a store that may have to commit or free memory while it is idle, because other stores need the memory.
+type Wakeable interface {
+	// UseWakeup is called before the first write. wake does not block, and makes the applier call WriteBufferFull soon.
+	UseWakeup(wake func())
+}
+
 // StoreMemory is the part of a node's memory budget that its stores share.
 type StoreMemory struct {
 	Limit  int64 // bytes for all stores together, inside and outside Go's heap
@@ -26,6 +32,6 @@ const StoreBytes = 256 << 10
 
 // Watched is a store that keeps recent changes for its watches.
 type Watched interface {
-	// UseWatchMemory is called before any other method. All stores of a node share the pool.
-	UseWatchMemory(*budget.Pool)
+	// UseWatchMemory is called before any other method. All stores of a node share the part.
+	UseWatchMemory(*budget.Part)
 }

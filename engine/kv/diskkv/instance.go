@@ -27,7 +27,7 @@ func options(f *files, readOnly bool) *pebble.Options {
 		FormatMajorVersion: pebble.FormatVirtualSSTables, ReadOnly: readOnly, MaxManifestFileSize: 1 << 20,
 		DisableWAL: true, // the engine's log has the commands
 		// Every batch is flushed at once, and a large one needs no memtable. An idle group then costs little memory.
-		MemTableSize: 8 << 10,
+		MemTableSize: memTableBytes,
 		// Pebble's write stall cannot be interrupted, so write has one of its own.
 		MemTableStopWritesThreshold: 1 << 20, L0StopWritesThreshold: math.MaxInt32,
 		// Every flush spans all keys, so compacting it rewrites the whole next level, which must therefore be small.

@@ -27,13 +27,19 @@ type memory struct {
 	writers chan struct{} // has an element for each table or value file that is being written
 
 	tableBytes int64        // the size of the largest tables
-	openTables int64        // the size of the table cache
+	openTables int64        // the size of the table cache, without storeOpenTables
 	cached     atomic.Int64 // what budget.Used includes for both caches
 }
 
 const (
 	openTableBytes = 2 << 10 // an entry of the table cache
 	openTablesMax  = 1000
+
+	// upkeep.StoreBytes includes a store's memtables, which Pebble subtracts from the block cache, and some open tables. The
+	// caches are larger by that much, or many idle stores would leave nothing of them.
+	memTableBytes   = 8 << 10
+	storeMemTables  = 2 // one is kept for reuse
+	storeOpenTables = 8
 
 	// A table's writer keeps its filter and its index in memory, which take about this fraction of the table's size.
 	writerFraction = 16
@@ -48,10 +54,11 @@ var memories = struct {
 
 func newMemory(budget *upkeep.StoreMemory) *memory {
 	eighth := max(budget.Limit-int64(budget.Stores)*upkeep.StoreBytes, budget.Limit/4) / 8
-	m := &memory{budget: budget, blocks: pebble.NewCache(3 * eighth), tableBytes: min(max(eighth, 8<<20), 32<<20)}
+	m := &memory{budget: budget, tableBytes: min(max(eighth, 8<<20), 32<<20)}
+	m.blocks = pebble.NewCache(3*eighth + int64(budget.Stores)*storeMemTables*memTableBytes)
 	m.buffers.Limit = 3 * eighth
 	m.openTables = min(max(eighth/4/openTableBytes, 64), openTablesMax)
-	m.tables = pebble.NewTableCache(m.blocks, 1, int(m.openTables))
+	m.tables = pebble.NewTableCache(m.blocks, 1, int(m.openTables)+budget.Stores*storeOpenTables)
 	m.writers = make(chan struct{}, max(eighth/m.writerBytes(), writersMin))
 	return m
 }

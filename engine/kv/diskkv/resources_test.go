@@ -214,8 +214,10 @@ func TestManyStores(t *testing.T) {
 	count := func() (files, goroutines int) { return len(must(os.ReadDir("/dev/fd"))), runtime.NumGoroutine() }
 	filesBefore, goroutinesBefore := count()
 	var disk engine.DiskStateMachine
+	var all []engine.DiskStateMachine
 	for range stores {
 		disk = New()
+		all = append(all, disk)
 		must(disk.Open(t.TempDir()))
 		defer disk.Close()
 		apply(disk, 1, commands(1)...)
@@ -224,7 +226,9 @@ func TestManyStores(t *testing.T) {
 	if files, goroutines := count(); files-filesBefore > 2*stores+openfiles.Tables() || goroutines-goroutinesBefore > 3*stores {
 		t.Errorf("%d files and %d goroutines", files-filesBefore, goroutines-goroutinesBefore)
 	}
-	apply(disk, 2, kv.AppendPut(nil, nil, make([]byte, 200_000)))
+	for _, disk := range all {
+		apply(disk, 2, kv.AppendPut(nil, nil, make([]byte, 200_000)))
+	}
 	if !disk.(snapshotter.WriteBuffer).WriteBufferFull() {
 		t.Error("the buffers could hold more than 50 MB together")
 	}

@@ -64,6 +64,7 @@ var leftOut = map[string]string{
 	"fetchState.since":         "time: the action fetch ticks until the follower asks",
 	"fetchState.stuck":         "time: the slot to which fetchState.since refers",
 	"fetchState.sent":          "time: compared with RetransmitTicks only, which are out of reach",
+	"fetchState.asked":         "matters only for a full log, which no scope has",
 	"fetchState.size":          "bounds a Fetch to four slots or more, which is all a scope has",
 
 	// References between the parts of a replica that isLink cannot recognize by their type.
@@ -87,9 +88,10 @@ var leftOut = map[string]string{
 	"slotRecovery.began":  "used only for statistics",
 	"slotRecovery.frames": "backing buffers of slotRecovery.found",
 
-	"slotLog.eviction": "no scope evicts",
-	"slotLog.bytes":    "derived from the stored values",
-	"Output.LastLSN":   "for the caller",
+	"slotLog.eviction":   "no scope evicts",
+	"acceptor.replyRoom": "no scope limits memory",
+	"slotLog.bytes":      "derived from the stored values",
+	"Output.LastLSN":     "for the caller",
 }
 
 // special holds custom encoders for fields whose memory layout can differ between equivalent states.

@@ -3,16 +3,16 @@ package kvhttp
 import (
 	"context"
 	"fmt"
+	"slices"
+	"sync"
 	"time"
-
-	"golang.org/x/sync/semaphore"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/internal/base/budget"
 )
 
 const (
-	smallBodyMax   = 8 << 10 // about what a connection costs anyway
+	smallBodyMax   = 8 << 10 // about what a connection costs anyway, so such a body or answer is not charged
 	goroutineBytes = 4 << 10
 
 	queueTime = 5 * time.Second // how long a request waits for its share
@@ -20,20 +20,56 @@ const (
 
 var errOverloaded = fmt.Errorf("too many requests are in progress: %w", engine.ErrBusy)
 
-// A quota is a third of the HTTP API's part of the node's memory budget. Uploads, writes and answers each have one, so
-// that clients that upload or download slowly cannot hold up the others.
+// memory is the HTTP API's part of the node's memory budget. Its three quotas share it, and each has a reserve, so that
+// clients that upload or download slowly cannot hold up the other kinds of requests.
+type memory struct {
+	mu sync.Mutex
+
+	uploads quota // for bodies above smallBodyMax, from their first byte on
+	work    quota // for writes from the end of their body to the end of their response, and the goroutines of scans
+	answers quota // for answers above smallBodyMax, until the end of the response
+}
+
+func newMemory(part *budget.Part) *memory {
+	m := new(memory)
+	for _, q := range m.quotas() {
+		q.memory = m
+		q.used.Part = part
+	}
+	return m
+}
+
+func (m *memory) quotas() [3]*quota { return [...]*quota{&m.work, &m.answers, &m.uploads} }
+
+// admit gives waiting requests their shares, as far as there is room. The caller must hold m.mu.
+func (m *memory) admit() {
+	for _, q := range m.quotas() {
+		for ; len(q.waiting) > 0 && q.hasRoom(); q.waiting = q.waiting[1:] {
+			q.used.Add(q.waiting[0].bytes)
+			close(q.waiting[0].admitted)
+		}
+	}
+}
+
+// A quota is the memory for one kind of use. If it has any room, it takes a share of any size, so no request waits behind
+// a larger one.
 type quota struct {
-	*semaphore.Weighted
-	size int64
-	used budget.Account
+	memory  *memory
+	used    budget.Account
+	waiting []waiter // in the order of arrival
 }
 
-func newQuota(pool *budget.Pool) *quota {
-	size := pool.Limit() / 3
-	return &quota{Weighted: semaphore.NewWeighted(size), size: size, used: budget.Account{Pool: pool}}
+type waiter struct {
+	bytes    int64
+	admitted chan struct{}
 }
 
-// A share is a request's part of a quota. A request that needs more than the whole quota takes all of it.
+func (q *quota) hasRoom() bool {
+	reserve := q.used.Part.Share() / 6
+	return q.used.Used() < reserve || q.used.Room() > 2*reserve
+}
+
+// A share is a request's part of a quota.
 type share struct {
 	budget *quota
 	bytes  int64
@@ -42,40 +78,69 @@ type share struct {
 // take waits, in the order of arrival, until the share has that many bytes. The share is empty meanwhile, or all holders
 // could end up waiting for each other.
 func (s *share) take(ctx context.Context, bytes int64) error {
-	bytes = min(bytes, s.budget.size)
 	s.keep(bytes)
 	if s.tryGrow(bytes - s.bytes) {
 		return nil
 	}
 	s.keep(0)
-	ctx, cancel := context.WithTimeout(ctx, queueTime)
-	defer cancel()
-	if s.budget.Acquire(ctx, bytes) != nil {
+	q := s.budget
+	w := waiter{bytes, make(chan struct{})}
+	q.memory.mu.Lock()
+	q.waiting = append(q.waiting, w)
+	q.memory.admit()
+	q.memory.mu.Unlock()
+	select {
+	case <-w.admitted:
+	case <-ctx.Done():
+	case <-time.After(queueTime):
+	}
+	q.memory.mu.Lock()
+	defer q.memory.mu.Unlock()
+	if i := slices.Index(q.waiting, w); i >= 0 {
+		q.waiting = slices.Delete(q.waiting, i, i+1)
 		return errOverloaded
 	}
-	s.set(bytes)
+	s.bytes = bytes
 	return nil
 }
 
 // tryGrow adds bytes to the share, if that needs no wait.
 func (s *share) tryGrow(bytes int64) bool {
-	bytes = min(bytes, s.budget.size-s.bytes)
-	ok := bytes <= 0 || s.budget.TryAcquire(bytes)
-	if ok {
-		s.set(s.bytes + max(bytes, 0))
+	if bytes <= 0 {
+		return true
 	}
-	return ok
+	q := s.budget
+	q.memory.mu.Lock()
+	defer q.memory.mu.Unlock()
+	if len(q.waiting) > 0 || !q.hasRoom() {
+		return false
+	}
+	s.grow(bytes)
+	return true
+}
+
+// grow adds bytes to the share, even if the quota is full.
+func (s *share) grow(bytes int64) {
+	s.budget.used.Add(bytes)
+	s.bytes += bytes
 }
 
 // keep gives back all but the given bytes.
 func (s *share) keep(bytes int64) {
-	if bytes < s.bytes {
-		s.budget.Release(s.bytes - bytes)
-		s.set(bytes)
+	if bytes >= s.bytes {
+		return
 	}
+	m := s.budget.memory
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s.grow(bytes - s.bytes)
+	m.admit()
 }
 
-func (s *share) set(bytes int64) {
-	s.budget.used.Add(bytes - s.bytes)
-	s.bytes = bytes
+// answerCost returns the charge for an answer of the given size.
+func answerCost(size int) int64 {
+	if size <= smallBodyMax {
+		return 0
+	}
+	return int64(size)
 }

@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
 	"github.com/paxbench/paxbench/engine/transport/certs"
@@ -60,7 +62,6 @@ type request struct {
 	body  []byte
 
 	upload, work, answer share
-	overdrawn            bool // the response is larger than the shares
 }
 
 // Handler serves the API. On a TLS connection, it requires a role in the client's certificate, which the server must
@@ -70,12 +71,11 @@ type Handler struct {
 	groups      int
 	kv, replica *kvclient.Client // replica may be stale; see read
 
-	uploads *quota // for bodies above smallBodyMax, from their first byte on
-	work    *quota // for writes from the end of their body to the end of their response
-	answers *quota // for the values that are read, until the end of the response
+	*memory
+	reading    *semaphore.Weighted // see readReplica
+	readingMax int64
 
-	overdrawn atomic.Int32 // responses that are larger than their shares
-	writing   atomic.Int64 // bytes of the writes that wait for the cluster
+	writing atomic.Int64 // bytes of the writes that wait for the cluster
 	metrics
 
 	watches    atomic.Int32
@@ -85,9 +85,10 @@ type Handler struct {
 
 // New returns the API's handler.
 func New(node *engine.Node) *Handler {
-	pool := hidden.In(node).HTTP
+	part := hidden.In(node).HTTP
 	h := &Handler{node: node, kv: kvclient.Local(node), replica: kvclient.LocalStale(node), metrics: newMetrics(),
-		uploads: newQuota(pool), work: newQuota(pool), answers: newQuota(pool)}
+		memory: newMemory(part), readingMax: part.Share() / 3}
+	h.reading = semaphore.NewWeighted(h.readingMax)
 	for node.Group(wire.GroupID(h.groups+1)) != nil {
 		h.groups++
 	}
@@ -194,13 +195,12 @@ func (h *Handler) serve(w http.ResponseWriter, r *request) error {
 	} else if r.op.run == nil {
 		return h.watch(w, r)
 	}
-	r.upload.budget, r.work.budget, r.answer.budget = h.uploads, h.work, h.answers
+	r.upload.budget = &h.uploads
+	r.work.budget = &h.work
+	r.answer.budget = &h.answers
 	defer func() {
 		r.upload.keep(0)
 		r.keep(0)
-		if r.overdrawn {
-			h.overdrawn.Add(-1)
-		}
 	}()
 	if size > smallBodyMax {
 		if err := r.upload.take(r.Context(), size); err != nil {

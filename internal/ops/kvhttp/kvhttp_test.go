@@ -16,12 +16,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/internal/base/budget"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -209,45 +208,56 @@ func TestBudgets(t *testing.T) {
 		}
 		writers.Wait()
 		large := strings.Repeat("x", smallBodyMax+1)
-		uploads := share{budget: a.uploads}
-		uploads.tryGrow(a.uploads.size)
+		uploads := share{budget: &a.uploads}
+		uploads.tryGrow(a.uploads.used.Room())
 		a.expect("PUT /v1/kv/small", "x", "200")
 		if h := a.expect("PUT /v1/kv/large", large, "503 too many requests"); h.Get("Retry-After") == "" {
 			t.Errorf("no Retry-After in %v", h)
 		}
 		time.AfterFunc(queueTime/2, func() { uploads.keep(0) })
 		a.expect("PUT /v1/kv/large", large, `200 {"version":1}`)
-		if synctest.Wait(); !a.work.TryAcquire(a.work.size) || !a.uploads.TryAcquire(a.uploads.size) {
-			t.Error("a request has kept its share")
-		}
+		work := a.fill(&a.work)
 		a.expect("PUT /v1/kv/small", "x", "503 too many requests")
+		a.expect("GET /v1/kv/large", "", "200")
+		work.keep(0)
+		a.fill(&a.answers)
+		a.expect("GET /v1/kv/large", "", "503 too many requests")
 		a.expect("GET /v1/kv/small", "", "200")
-		a.work.Release(a.work.size)
-		if synctest.Wait(); !a.answers.TryAcquire(a.answers.size) {
-			t.Error("a read has kept its share")
-		}
-		a.expect("GET /v1/kv/small", "", "503 too many requests")
+		a.expect("GET /v1/scan?prefix=small", "", "200")
 		a.expect("PUT /v1/kv/small", "x", "200")
 	})
+}
+
+// fill takes all the memory that q can get. No request may hold any.
+func (a *api) fill(q *quota) *share {
+	synctest.Wait()
+	if q.used.Part.Used() != 0 {
+		a.t.Error("a request has kept its share")
+	}
+	s := &share{budget: q}
+	for s.tryGrow(1 << 10) {
+	}
+	return s
 }
 
 // Requests that hold the whole budget, and all need more, must not wait for each other.
 func TestSharesGrow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		budget := &quota{Weighted: semaphore.NewWeighted(4), size: 4}
+		q := &newMemory(budget.New(budget.Min, 1).HTTP).answers
+		half := q.used.Room() / 2
 		var requests sync.WaitGroup
 		for range 2 {
-			s := share{budget: budget}
-			s.tryGrow(2)
+			s := share{budget: q}
+			s.tryGrow(half)
 			requests.Go(func() {
 				time.Sleep(time.Second)
-				if err := s.take(t.Context(), 3); err != nil {
+				if err := s.take(t.Context(), 3*half/2); err != nil {
 					t.Error(err)
 				}
 				s.keep(0)
 			})
 		}
-		if requests.Wait(); !budget.TryAcquire(4) {
+		if requests.Wait(); q.used.Used() != 0 {
 			t.Error("a request has kept its share")
 		}
 	})

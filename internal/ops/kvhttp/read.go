@@ -11,10 +11,6 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// The size of an answer is known only when it has been read. A request that reserved the largest answer for a whole round
-// trip would leave no memory for others to share that round trip. So the large reservation is held only while this node's
-// own replica is read.
-
 // catchUpGroups is the number of groups that one scan waits for at a time.
 const catchUpGroups = 64
 
@@ -27,19 +23,39 @@ func (h *Handler) read(ctx context.Context, r *request) ([]byte, error) {
 	if err := h.catchUp(ctx, r); err != nil {
 		return nil, err
 	}
-	for need := r.op.bytes; ; {
+	for {
+		var p []byte
+		err := h.readReplica(ctx, r.op.bytes, func() error {
+			answer, err := r.op.run(h, ctx, r)
+			if err == nil {
+				p = encode(answer)
+			}
+			return err
+		})
+		need := answerCost(len(p))
+		if err != nil || r.answer.tryGrow(need-r.answer.bytes) {
+			return p, err
+		}
+		p = nil // a waiting request holds no answer, and reads it again
 		if err := r.answer.take(ctx, need); err != nil {
 			return nil, err
 		}
-		answer, err := r.op.run(h, ctx, r)
-		if err != nil {
-			return nil, err
-		}
-		p := encode(answer) // JSON needs six bytes for a control character
-		if need = int64(len(p)); r.answer.tryGrow(need - r.answer.bytes) {
-			return p, nil
+	}
+}
+
+// readReplica calls read, which may need the given bytes to build an answer from this node's replica. An answer can be
+// charged only once its size is known, so only a few are built at a time. read must wait for no client and no peer.
+func (h *Handler) readReplica(ctx context.Context, bytes int64, read func() error) error {
+	bytes = min(bytes, h.readingMax)
+	if !h.reading.TryAcquire(bytes) {
+		ctx, cancel := context.WithTimeout(ctx, queueTime)
+		defer cancel()
+		if h.reading.Acquire(ctx, bytes) != nil {
+			return errOverloaded
 		}
 	}
+	defer h.reading.Release(bytes)
+	return read()
 }
 
 // checkRead refuses a malformed read, which must not have to wait for a quorum. With a context that has ended, the
@@ -64,9 +80,10 @@ func (h *Handler) catchUp(ctx context.Context, r *request) error {
 		return wait(int(kv.GroupOf([]byte(r.key), h.groups)))
 	}
 	lanes := min(h.groups, catchUpGroups)
-	if err := r.answer.take(ctx, int64(lanes)*goroutineBytes); err != nil {
+	if err := r.work.take(ctx, int64(lanes)*goroutineBytes); err != nil {
 		return err
 	}
+	defer r.work.keep(0)
 	return cmp.Or(await.Each(make([]struct{}, lanes), func(lane int, _ struct{}) (err error) {
 		for group := 1 + lane; group <= h.groups && err == nil; group += lanes {
 			err = wait(group)
@@ -77,13 +94,20 @@ func (h *Handler) catchUp(ctx context.Context, r *request) error {
 
 // reserveValues reserves memory for the values that a transaction gets, at the sizes that they have in the replica now.
 func (h *Handler) reserveValues(ctx context.Context, r *request, keys []string) error {
-	if h.overdrawn.Load() > 0 {
-		return errOverloaded
-	}
-	if err := r.answer.take(ctx, wire.CommandBytesMax); err != nil {
+	var size int
+	err := h.readReplica(ctx, wire.CommandBytesMax, func() error {
+		size = h.encodedSize(ctx, keys)
+		return nil
+	})
+	if err != nil {
 		return err
 	}
-	values, size := 0, 0
+	return r.answer.take(ctx, int64(size)) // even if it is small, because the values may grow
+}
+
+// encodedSize returns the size of the keys' entries in an answer.
+func (h *Handler) encodedSize(ctx context.Context, keys []string) (size int) {
+	values := 0
 	for i := 0; i < len(keys) && values < wire.SessionReplyBytesMax; i++ {
 		e, err := h.replica.Get(ctx, keys[i])
 		if err != nil && !errors.Is(err, kvclient.ErrNotFound) { // an auxiliary node has no replica
@@ -91,5 +115,5 @@ func (h *Handler) reserveValues(ctx context.Context, r *request, keys []string) 
 		}
 		values, size = values+len(e.Value), size+len(encode(EntryOf(e)))
 	}
-	return r.answer.take(ctx, int64(size))
+	return size
 }

@@ -86,7 +86,8 @@ func TestLargeAnswersStayWithinTheBudget(t *testing.T) {
 	withAPI(t, func(t *testing.T, a *api) {
 		const size, fit = 200 << 10, 8
 		a.expect("PUT /v1/kv/k", strings.Repeat("\x00", size), "200") // six times as large in JSON
-		a.answers.TryAcquire(a.answers.size - fit*(6*size+100))
+		others := a.fill(&a.answers)
+		others.keep(others.bytes - fit*6*size)
 		for _, x := range [][2]string{{"GET /v1/kv/k"}, {"GET /v1/scan?limit=1"}, {"POST /v1/txn", getTxn}} {
 			var clients sync.WaitGroup
 			answered, read := make(chan bool, 2*fit), make(chan struct{})
@@ -102,7 +103,7 @@ func TestLargeAnswersStayWithinTheBudget(t *testing.T) {
 				})
 			}
 			time.Sleep(time.Second)
-			if len(answered) == 0 || len(answered) > fit {
+			if len(answered) != fit {
 				t.Errorf("%s: %d answers are in memory", x[0], len(answered))
 			}
 			a.expect("PUT /v1/kv/other", "x", "200")
@@ -120,13 +121,13 @@ func TestValueGrowsUnderATransaction(t *testing.T) {
 		if _, err := leader.Put(t.Context(), "k", []byte(strings.Repeat("x", 900<<10))); err != nil {
 			t.Fatal(err)
 		}
+		others := share{budget: &a.answers}
 		time.AfterFunc(time.Millisecond, func() { // while the transaction is in flight
-			for a.answers.TryAcquire(1 << 10) {
-			}
+			others.grow(a.answers.used.Room())
 		})
 		a.expect("POST /v1/txn", getTxn, `200 "value":"xxx`)
-		if synctest.Wait(); a.overdrawn.Load() != 0 {
-			t.Error("later transactions are still refused")
+		if synctest.Wait(); a.answers.used.Used() != others.bytes {
+			t.Error("the transaction has kept its share")
 		}
 	})
 }

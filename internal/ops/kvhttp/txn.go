@@ -172,8 +172,6 @@ func (h *Handler) txn(ctx context.Context, r *request) (any, error) {
 		return nil, err
 	}
 	p := encode(TxnResultOf(result))
-	if r.overdrawn = !r.answer.tryGrow(int64(len(p)) - r.work.bytes - r.answer.bytes); r.overdrawn {
-		h.overdrawn.Add(1) // this transaction has been executed, so refuse later ones instead
-	}
+	r.answer.grow(max(int64(len(p))-r.work.bytes-r.answer.bytes, 0)) // it has been executed, so later ones wait instead
 	return encoded(p), nil
 }

@@ -56,7 +56,7 @@ func (s *Settings) budgetWithin(limit int64) int64 {
 func (s *Settings) heapWithin(limit int64) int64 {
 	outside := 48<<20 + limit/16
 	if s.Store != "" {
-		outside += budget.New(s.MemoryBudget, 1).Stores.Limit() / 2
+		outside += budget.New(s.MemoryBudget, 1).Stores.Share() / 2
 	}
 	return max(limit-outside, limit/2)
 }
