@@ -428,6 +428,7 @@ func (n *nemesis) sendBogusFrame(p *proc) {
 	before.Fast, after.Fast = paxos.FastStats{}, paxos.FastStats{}
 	before.Ignored, after.Ignored, before.Stale, after.Stale = 0, 0, 0, 0
 	before.AheadBytes, after.AheadBytes, before.Reads, after.Reads = 0, 0, 0, 0
+	before.EvictedBytes = after.EvictedBytes // any turn evicts if other stages have borrowed the memory of the cache
 	// Ignore the fields that client requests may have changed in the meantime.
 	before.InFlight, after.InFlight, before.Last, after.Last, before.LogBytes, after.LogBytes = 0, 0, 0, 0, 0, 0
 	before.Chosen, before.Applied, before.Trimmed = after.Chosen, after.Applied, after.Trimmed
