@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/paxbench/paxbench/internal/base/feature"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden vectors instead of comparing with them")
@@ -153,6 +155,10 @@ func peerVectors(t testing.TB) []vector {
 	directives := Message{Kind: KindLearn, Group: testGroup, From: testNode, Ballot: b, Slot: 1001,
 		Value: mustBatch(t, directivesBatch())}
 	vs = append(vs, frameVector("learn-directives", "Learn of each kind of directive, from level 3 on", directives.Encode(testCluster)))
+	schema := AppendSchema(make([]byte, BatchHeaderSize), feature.Schemas, 2, []byte("opaque"))
+	PutBatchHeader(schema, BatchBlocks, CompressNone, 1, 0, len(schema)-BatchHeaderSize, len(schema)-BatchHeaderSize)
+	directives.Value = mustBatch(t, schema)
+	vs = append(vs, frameVector("learn-schema", "Learn of the schema of version 2, from level 4 on", directives.Encode(testCluster)))
 	change := goldenMembership()
 	change.Slot, change.From = 0, 0
 	f := NewMembersAccept(change)

@@ -80,6 +80,24 @@ func TestFieldFilledLater(t *testing.T) {
 	})
 }
 
+// What a canary puts in a new field must reach neither the old build's snapshot nor the new version.
+func TestNewFieldBeforeItsVersion(t *testing.T) {
+	oldApp := New[struct{ Old int }]()
+	old, _ := start(oldApp)
+	m, _ := start(New[struct{ Old, New int }]())
+	check(t, old.UseBuild(upkeep.Build{}))
+	check(t, m.UseBuild(upkeep.Build{Version: 1}))
+	check(t, m.RecordSchema(0, 0, old.Schema()))
+	m.state.Old = 1
+	m.state.New = 2
+	saved, err := m.save()
+	check(t, errors.Join(err, old.load(saved)))
+	recordOwn(t, m, 0, 1)
+	if got := fmt.Sprint(old.state, m.state); got != "{1} {1 0}" {
+		t.Errorf("the states are %s", got)
+	}
+}
+
 // Every later build must read a snapshot with a schema and with pointers.
 func TestFormat2(t *testing.T) {
 	type job struct{ Due time.Time }
