@@ -86,11 +86,26 @@ groups:
         expr: |
           paxbench_disk_free_bytes
           < paxbench_log_disk_bytes + (paxbench_snapshot_room_bytes or paxbench_snapshot_bytes) + 256 * 1024 * 1024
+          or ignoring (resource) paxbench_resource_free_bytes{resource="disk"} < paxbench_resource_warning_bytes
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} has {{ $value | humanize1024 }}B left on its disk"
           description: Free some space or enlarge the disk. Without room for a snapshot, backups and new peers fail. When the disk is full, the node neither votes nor accepts writes.
+      - alert: PaxbenchMemoryNearlyFull
+        expr: paxbench_resource_free_bytes{resource="memory"} < paxbench_resource_warning_bytes
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} has {{ $value | humanize1024 }}B of memory left"
+          description: Raise its memory limit, which needs no restart, or shrink the state. The other nodes hold the same state.
+      - alert: PaxbenchStoreRefusesGrowth
+        expr: max by (cluster) (paxbench_groups_refusing_growth) > 0
+        for: 10s
+        labels: {severity: critical}
+        annotations:
+          summary: The store of cluster {{ $labels.cluster }} refuses to grow, because its nodes are short of memory or disk space
+          description: "Run 'paxbench status' to see which. Add more, or delete keys and run 'paxbench kv compact'. Writes then resume."
       - alert: PaxbenchQuotaNearlyUsed
         expr: max by (cluster) (paxbench_store_quota_used_ratio) >= 0.9
         for: 1m

@@ -64,9 +64,10 @@ type Node struct {
 
 	admission *admission.Controller // decides whether the node votes, and which peers it listens to
 
-	monitor monitor
-	speed   speedWatch
-	routine slog.Level // log level for leader changes
+	monitor  monitor
+	speed    speedWatch
+	headroom headroomWatch
+	routine  slog.Level // log level for leader changes
 
 	waiting       waiting
 	fileFacts     fileFacts
@@ -133,6 +134,7 @@ func Open(c Config) (*Node, error) {
 	n.divideMemory(c.limits)
 	n.monitor.start(&c)
 	n.speed.start(n, handover.Interval)
+	n.headroom.init(n)
 	n.server, n.relay = n.newServer(), n.newRelay()
 	if c.Groups > groupsLogged {
 		n.routine = slog.LevelDebug
@@ -260,6 +262,7 @@ func (n *Node) start(cores []*paxos.Replica) {
 	}
 	n.background.Go(n.runAdmission)
 	n.background.Go(n.speed.run)
+	n.headroom.start()
 	if slices.ContainsFunc(n.groups, func(g *Group) bool { return g.applier.Clocked() }) {
 		n.background.Go(n.watchTime)
 	}
@@ -280,7 +283,7 @@ func (n *Node) start(cores []*paxos.Replica) {
 // receive routes a peer's frame to its group and takes over the reference to f. It runs on the connection's goroutine
 // and never blocks.
 func (n *Node) receive(from wire.NodeID, f *wire.Buffer) {
-	if !isSpeed(f) { // quiescent followers wait for signs of their leader's loops, and no loop sends these frames
+	if !isReport(f) { // quiescent followers wait for signs of their leader's loops, and no loop sends these frames
 		n.heard(from)
 	}
 	f, err := n.links.Receive(from, f)
@@ -318,6 +321,11 @@ func (n *Node) receive(from wire.NodeID, f *wire.Buffer) {
 		n.receiveForward(g, from, f)
 	case wire.KindSpeed:
 		if n.speed.receive(f) != nil {
+			n.invalid.Inc()
+		}
+		f.Release()
+	case wire.KindCapacity:
+		if n.headroom.ceilings.receive(f) != nil {
 			n.invalid.Inc()
 		}
 		f.Release()

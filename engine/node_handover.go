@@ -173,9 +173,9 @@ func (w *speedWatch) report(to wire.NodeID) {
 	n.net.Send(to, m.Encode(n.c.Cluster))
 }
 
-// isSpeed reports whether f is a Speed frame.
-func isSpeed(f *wire.Buffer) bool {
-	return f.Len() >= wire.HeaderSize && flow.KindOf(f) == wire.KindSpeed
+// isReport reports whether f is a Speed or a Capacity frame.
+func isReport(f *wire.Buffer) bool {
+	return f.Len() >= wire.HeaderSize && (flow.KindOf(f) == wire.KindSpeed || flow.KindOf(f) == wire.KindCapacity)
 }
 
 // receive handles a Speed frame. It keeps no reference to f.

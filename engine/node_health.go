@@ -58,6 +58,8 @@ func (n *Node) health() *health.Report {
 	}
 	wait.Wait()
 	r.Verdict = verdict.String()
+	r.Resources = n.headroom.report()
+	r.RefusesGrowth = n.groupsAtCeiling() > 0
 	r.Repairs = n.repairs.Found()
 	r.Unsaved = slices.ContainsFunc(n.groups, func(g *Group) bool { return g.applier.StoreLost() != nil })
 	lags := n.lags()

@@ -103,6 +103,7 @@ func (n *Node) Measurements() []Measurement {
 		"Repairs of this node's data, such as a log set aside, whose files the operator has yet to delete.")
 	n.measureStores(&m)
 	n.measureMemory(&m)
+	n.headroom.measure(&m)
 	n.measureMismatches(&m)
 	m = append(m, Measurement{Name: "divergent_replicas", Kind: Gauge, Value: float64(n.admission.Divergent()),
 		Help: "Replicas on other nodes whose state or results differ from this node's."})

@@ -83,6 +83,9 @@ func (n *Node) load() ([]*paxos.State, error) {
 	if n.wal, err = l.OpenLog(); err != nil {
 		return nil, err
 	}
+	if n.headroom.enabled() {
+		n.headroom.disk.makeRoomToStart(n)
+	}
 	c.Bootstrap, c.Rejoin, c.Quorums, c.spelledQuorums = l.Bootstrap, l.Rejoin, l.Quorums, l.SpelledQuorums
 	if err := n.openAdmission(l.Descriptor, startsAlone); err != nil {
 		return nil, err

@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/commit"
 	"github.com/paxbench/paxbench/engine/internal/handover"
+	"github.com/paxbench/paxbench/engine/internal/headroom"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -109,6 +110,7 @@ func NewDriver(c Config, dc DriverConfig) (*Driver, error) {
 	d.n.divideMemory(dc.Limits)
 	d.n.monitor.start(&c)
 	d.n.speed.start(d.n, cmp.Or(dc.SpeedInterval, handover.Interval))
+	d.n.headroom.init(d.n)
 	d.n.server, d.n.relay = d.n.newServer(), d.n.newRelay()
 	if err := c.validate(); err != nil {
 		return nil, err
@@ -216,6 +218,14 @@ func (d *Driver) Watch() {
 	if d.Err() == nil {
 		d.n.monitorTick()
 		d.n.speed.stepIfDue()
+	}
+}
+
+// ReportCapacity takes the place of measuring the memory and the disk. bytes is the size to which the node's key-value
+// stores may grow, or math.MaxInt64.
+func (d *Driver) ReportCapacity(bytes int64) {
+	if d.Err() == nil {
+		d.n.headroom.ceilings.step(min(bytes, headroom.Unlimited), false)
 	}
 }
 

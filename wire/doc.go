@@ -93,11 +93,12 @@
 //	50 Hashes        0                1 to 64 x (slot u64 | hash u64 | of results u8); ballot, slot and chosen 0
 //	51 Present       round            -; slot 0
 //	52 Speed         0                a report and its padding; ballot, slot and chosen 0
+//	53 Capacity      0                bytes i64 | asks u8 | pauses u8; ballot, slot and chosen 0
 //
 // Kinds 27 to 31 are sent only to a peer that has announced them in the handshake. Older builds do not support them.
 // Over a transport without a handshake, a SnapAck of slot 0 announces kinds 30 and 31. Kinds 48 to 51 are sent from
 // level 3 on. The table in legacy.go shows what takes the place of kinds 48 to 50 below that. Kind 52 is sent only to
-// a peer whose descriptor has the key "speed".
+// a peer whose descriptor has the key "speed", and kind 53 from level 4 on.
 //
 // Votes are concatenated in strictly ascending slot order, and lie between the part's first and last slot:
 //

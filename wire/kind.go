@@ -70,6 +70,9 @@ const (
 // KindSpeed is a frame between nodes. At any level, it is sent only to a peer that has announced its support.
 const KindSpeed Kind = 52
 
+// KindCapacity is a frame between nodes that are short of memory or disk space. It is sent from level 4 on.
+const KindCapacity Kind = 53
+
 // descriptorMax limits the text of a Descriptor message, in bytes.
 const descriptorMax = 8 << 10
 
@@ -131,6 +134,7 @@ var kinds = [kindRecEnd]kindInfo{
 	KindHashes:       {"Hashes", MessageSize + hashSize, MessageSize + hashesMax*hashSize, false},
 	KindPresent:      {"Present", MessageSize, MessageSize, false},
 	KindSpeed:        {"Speed", MessageSize + 1, MessageSize + SnapChunkBytes, false},
+	KindCapacity:     {"Capacity", MessageSize + 1, MessageSize + descriptorMax, false},
 
 	KindHello:      {"Hello", controlSize, controlSize + HelloBytesMax, false},
 	KindWelcome:    {"Welcome", controlSize, controlSize + ControlBytesMax, false},

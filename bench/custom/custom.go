@@ -95,6 +95,7 @@ func serve(c launch.ProgramNode, configure func(*engine.Config)) error {
 		given := *config
 		configure(config)
 		settings := nodeconfig.Effective(c.Settings, &given, config)
+		hidden.In(config).Benchmark = true
 		hidden.In(config).NewObserver = func() health.Observer { return &observer{settings: &settings, counts: kv.NewNull()} }
 	})
 	if err != nil {

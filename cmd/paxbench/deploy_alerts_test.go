@@ -37,6 +37,9 @@ func TestDeployedAlertsSeeMissingPods(t *testing.T) {
 		{"a member was removed", 2, 1, false, ""},
 		{"replicas diverge", 3, 2, false, "PaxbenchReplicasDiverged"},
 		{"a node has set its log aside", 3, 2, false, "PaxbenchNodeRepaired"},
+		{"memory is short", 3, 2, false, "PaxbenchMemoryNearlyFull"},
+		{"disk space is short", 3, 2, false, "PaxbenchDiskNearlyFull"},
+		{"the store is full", 3, 2, false, "PaxbenchStoreRefusesGrowth"},
 		{"one pod is gone", 2, 2, false, "PaxbenchNodesMissing"},
 		{"one pod of an older build is gone", 2, 0, false, "PaxbenchNodesMissing"},
 		{"all pods are gone", 0, 2, false, "PaxbenchAllDown"},
@@ -61,6 +64,17 @@ func TestDeployedAlertsSeeMissingPods(t *testing.T) {
 		}
 		if x.alert == "PaxbenchNodeRepaired" {
 			series("repairs_unreviewed", 7, 1, 0, 1)
+		}
+		if x.alert == "PaxbenchStoreRefusesGrowth" {
+			series("groups_refusing_growth", 7, 1, 0, 1)
+		}
+		for resource, alert := range map[string]string{"memory": "PaxbenchMemoryNearlyFull", "disk": "PaxbenchDiskNearlyFull"} {
+			const line = "  - {series: 'paxbench_resource_%s_bytes{cluster=\"7\",resource=%q}', values: %d+0x15}\n"
+			free := 101
+			if x.alert == alert {
+				free = 99
+			}
+			fmt.Fprintf(&b, line+line, "free", resource, free, "warning", resource, 100)
 		}
 		if x.neighbour {
 			series("ready", 8, 1, 1, 1)

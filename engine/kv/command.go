@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv/internal/locks"
 	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
@@ -38,7 +39,7 @@ const (
 	OpOnce
 	OpCompact
 	OpQuota
-	opTick // the operations of package locks follow
+	opTick // the operations of package locks follow, and then upkeep.OpCeiling
 )
 
 // operations says what each operation needs, and what it may be part of. The entry of an unknown one is zero.
@@ -65,6 +66,8 @@ var operations = [256]struct {
 	locks.OpAcquire:  {level: feature.LockQueues, writesKey: true},
 	locks.OpRelease:  {level: feature.LockQueues, writesKey: true},
 	locks.OpWithdraw: {level: feature.LockQueues, writesKey: true},
+
+	upkeep.OpCeiling: {level: feature.Shortage},
 }
 
 // Status is the outcome of a KV command. It is the first byte of the result.
@@ -78,7 +81,7 @@ const (
 	StatusMalformed        // the command could not be decoded
 	StatusTooLarge         // the block's reply is full: the value is omitted, or the multi is not executed
 	StatusGuard            // a guard of a multi failed, so its second list was executed
-	StatusQuota            // the write or multi was not executed, because the store would exceed its quota
+	StatusQuota            // the write or multi was not executed, because of the quota, or a lack of memory or disk space
 	StatusReused           // the write was not executed, because its idempotency key belongs to another
 	StatusBusy             // the write was not executed, because there is no space for its idempotency key yet
 	statusEnd
@@ -109,7 +112,7 @@ type Command struct {
 
 	conditions byte
 	version    uint64 // the expected version; for a tick, the expected time
-	number     uint64 // the time to live or a tick's step, in milliseconds; or the quota
+	number     uint64 // the time to live or a tick's step, in milliseconds; or the quota or the ceiling
 	slack      uint64 // for a tick; see head.slack
 	level      uint64 // the lowest level at which the store executes the command
 }
@@ -255,7 +258,7 @@ func (c *Command) decodeUpgraded(args []byte) bool {
 		_, ok := locks.Decode(c.Key, args)
 		return ok && string(c.Key) < reserved
 	case OpCompact:
-	case OpQuota:
+	case OpQuota, upkeep.OpCeiling:
 		c.number = d.Uvarint()
 	case opTick:
 		if c.version, c.number = d.Uvarint(), d.Uvarint(); len(d.Rest) > 0 {

@@ -288,7 +288,7 @@ func (d *disk) Restore(src io.Reader) error {
 // peekLevel returns the level of a snapshot, which decides how its records are stored.
 func peekLevel(in *bufio.Reader) uint64 {
 	var h head
-	p, _ := in.Peek(headSize + 8)
+	p, _ := in.Peek(headSizeMax)
 	_, _ = h.unmarshal(p) // it fails at level 0, and readSnapshot reports other errors
 	return h.level
 }

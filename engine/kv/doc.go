@@ -28,9 +28,10 @@
 //	once           the first 32 bytes of a receipt | command       that of the command
 //	compact                                                        more u8
 //	quota          uvarint bytes
+//	ceiling        uvarint bytes
 //	tick           uvarint time, step, [slack]                     more u8 | [uvarint longest next step]
 //
-// The last three have an empty key, and times are in milliseconds. In place of a version, the result of a prefix deletion
+// The last four have an empty key, and times are in milliseconds. In place of a version, the result of a prefix deletion
 // or a compaction has the number of keys, and that of a tick the time.
 //
 // A multi has no key. In its lists and its result, each item is prefixed with its uvarint length:
@@ -64,6 +65,8 @@
 //
 // Level 3 adds the commands with which package kvclient acquires and releases locks. Their queues are records under keys
 // that start with "\xff\xff", so snapshots hold them like any other key.
+//
+// Level 4 adds the ceiling, a second quota that the engine sets while the nodes are short of memory or disk space.
 //
 // # Versions
 //

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv/internal/locks"
 	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
@@ -108,7 +109,10 @@ func (x *executor) run(dst []byte, c *Command) []byte {
 	case opTick:
 		return x.tick(dst, c)
 	case locks.OpAcquire, locks.OpRelease, locks.OpWithdraw:
-		return x.lock(dst, c)
+		return x.lockBeyondCeiling(dst, c)
+	case upkeep.OpCeiling:
+		x.setCeiling(c.number)
+		return appendResult(dst, StatusOK, 0)
 	case OpQuota:
 		x.quota = c.number
 		return appendResult(dst, StatusOK, 0)
@@ -168,24 +172,12 @@ func (x *executor) peekCurrent(key []byte) record {
 	return r
 }
 
-// growth returns how much the store's bytes rise if key, whose record is old, gets a value of the given length.
-func growth(old record, key []byte, valueLen int) uint64 {
-	n := weight(key, valueLen)
-	if old != nil {
-		n -= min(n, weight(key, old.valueLen()))
-	}
-	return n
-}
-
-// exceeds reports whether the quota, which must not be 0, forbids this growth.
-func (x *executor) exceeds(growth uint64) bool { return growth > 0 && x.bytes+growth > x.quota }
-
 // put gives key a value, and appends the result. old is the key's record.
 func (x *executor) put(dst []byte, old record, key, value []byte, deadline uint64) []byte {
 	if old == nil && x.rows >= rowsMax {
 		return appendResult(dst, StatusTooLarge, 0)
 	}
-	if x.quota != 0 && x.exceeds(growth(old, key, len(value))) {
+	if x.limited() && x.exceeds(x.growth(old, key, len(value))) {
 		return appendResult(dst, StatusQuota, x.visible(old).version)
 	}
 	if plant.Is(plant.WriteLost) && old != nil && x.slot%64 == 0 {

@@ -12,7 +12,7 @@ import (
 // doubles the time per command with millions of keys.
 //
 // The index grows one part at a time, using extendible hashing (Fagin et al., 1979). The upper bits of a hash select
-// the part, and the lower bits select the position within the part, with linear probing. Entries are never removed.
+// the part, and the lower bits select the position within the part, with linear probing. Only filter removes entries.
 type index struct {
 	// parts is the directory, indexed by the upper bits of a hash. A part that uses fewer bits than the directory fills
 	// several consecutive elements.
@@ -112,6 +112,38 @@ func (p *part) put(e entry) {
 	}
 	p.entries[at&(len(p.entries)-1)] = e
 	p.space--
+}
+
+// filter removes the entries for which keep returns false. keep may change an entry's record.
+func (x *index) filter(keep func(*entry) bool) {
+	x.grown++
+	for i, ref := range x.parts {
+		if i == 0 || ref.part != x.parts[i-1].part {
+			x.filterPart(ref.part, keep)
+		}
+	}
+}
+
+func (x *index) filterPart(p *part, keep func(*entry) bool) {
+	x.old = x.old[:0]
+	removed := 0
+	for i := range p.entries {
+		switch e := &p.entries[i]; {
+		case e.at == 0:
+		case keep(e):
+			x.old = append(x.old, *e)
+		default:
+			removed++
+		}
+	}
+	if removed == 0 {
+		return
+	}
+	clear(p.entries) // a gap would end the probing for the entries behind it
+	p.space += removed + len(x.old)
+	for _, e := range x.old {
+		p.put(e)
+	}
 }
 
 // grow makes space in p, the part that holds hash. It doubles a small part and splits a large one.

@@ -80,7 +80,7 @@ func (x *executor) acquire(dst []byte, q *lockQueue, r *locks.Request, taken boo
 		q.save(id, e)
 	case x.rows+2 > rowsMax:
 		return appendResult(dst, StatusTooLarge, 0)
-	case x.quota != 0 && x.exceeds(queueWeight(r.Owner)+queueWeight(r.Name)*uint64(btoi(first == rootID))):
+	case x.exceeds(queueWeight(r.Owner) + queueWeight(r.Name)*uint64(btoi(first == rootID))):
 		return appendResult(dst, StatusQuota, version)
 	default:
 		if first == rootID {

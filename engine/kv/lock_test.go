@@ -17,17 +17,18 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// lockStores applies the same commands to both stores, at level 3.
+// lockStores applies the same commands to both stores.
 type lockStores struct {
 	t      *testing.T
 	memory *kv.KV
 	disk   engine.DiskStateMachine
 	slot   wire.Slot
 	now    uint64
+	level  uint8
 }
 
 func newLockStores(t *testing.T) *lockStores {
-	s := &lockStores{t: t, memory: kv.New(), disk: openDisk(t, t.TempDir())}
+	s := &lockStores{t: t, level: 3, memory: kv.New(), disk: openDisk(t, t.TempDir())}
 	t.Cleanup(func() { s.disk.Close() })
 	return s
 }
@@ -35,7 +36,7 @@ func newLockStores(t *testing.T) *lockStores {
 func (s *lockStores) do(cmd []byte) kv.Result {
 	s.t.Helper()
 	s.slot++
-	b := kv.MakeBatch(s.t, kv.MakeBlock(1, 1, cmd)).WithLevel(3)
+	b := kv.MakeBatch(s.t, kv.MakeBlock(1, 1, cmd)).WithLevel(s.level)
 	p, other := kv.ApplyBatch(s.t, s.memory, s.slot, b)[0], kv.ApplyBatch(s.t, s.disk, s.slot, b)[0]
 	r, err := kv.DecodeResult(p)
 	if err != nil || !bytes.Equal(p, other) {

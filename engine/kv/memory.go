@@ -31,6 +31,8 @@ type memory struct {
 	used, garbage int64   // approximate bytes of the records that remain, and of those that were purged
 	successor     *memory // the copy that reclaim is making, or nil
 	copied        int     // the positions below this are in successor
+
+	repacker repacker
 }
 
 func newMemory() *memory { return &memory{index: newIndex(), records: newRecords()} }
@@ -132,7 +134,8 @@ func (m *memory) purge(old record) {
 	if m.forget(old) < m.copied {
 		m.successor.forget(m.successor.lookup(old.key()))
 	}
-	if m.successor == nil && m.garbage > max(m.used/4, garbageMin) {
+	mayCopy := !m.repacker.tight && m.repacker.left == 0
+	if mayCopy && m.successor == nil && m.garbage > max(m.used/4, garbageMin) {
 		m.successor = newMemory()
 		m.successor.index.seed = m.index.seed // the pipeline holds hashes
 	}

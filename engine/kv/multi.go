@@ -182,17 +182,18 @@ func (x *executor) multi(dst, p []byte) []byte {
 	if x.left < x.replyOf(list) {
 		return appendResult(dst, StatusTooLarge, 0)
 	}
-	quota := x.quota
-	if quota != 0 && x.exceeds(x.growthOf(list)) {
+	saved := x.limits
+	if x.limited() && x.exceeds(x.growthOf(list)) {
 		return appendResult(dst, StatusQuota, 0)
 	}
-	x.left, x.quota = x.left-list.n*multiResultMax, 0 // the quota must not refuse a part of the list
+	x.left -= list.n * multiResultMax
+	x.limits = limits{} // they must not refuse a part of the list
 	dst = binary.AppendUvarint(appendResult(dst, status, 0), uint64(list.n))
 	for cmd := range list.all {
 		x.part = x.execute(x.part[:0], cmd)
 		dst = wire.AppendCommand(dst, x.part)
 	}
-	x.quota = quota
+	x.limits = saved
 	return dst
 }
 
@@ -220,9 +221,9 @@ func (x *executor) growthOf(list multiList) (sum uint64) {
 	for cmd := range list.all {
 		switch c, _ := DecodeCommand(cmd); c.Op {
 		case OpPut, OpPutIf, OpCAS:
-			sum += growth(x.peekCurrent(c.Key), c.Key, len(c.Value))
+			sum += x.growth(x.peekCurrent(c.Key), c.Key, len(c.Value))
 		case OpIncr:
-			sum += growth(x.peekCurrent(c.Key), c.Key, 8)
+			sum += x.growth(x.peekCurrent(c.Key), c.Key, 8)
 		}
 	}
 	return sum

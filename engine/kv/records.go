@@ -22,6 +22,8 @@ type records struct {
 	spare  [smallUnits + 1]spares // free lists, indexed by size in units
 	unused []uint32               // free rows of long
 	sweep  sweep
+
+	retired int // the chunks before this one are being emptied, or are nil; see repacker
 }
 
 // ref is the location of a record, or 0 for none. For a small record, the low 6 bits are its size in units, the rest of
@@ -160,6 +162,9 @@ func (m *records) recycle(at ref, r record) {
 	if at.long() {
 		*m.long.edit(at.number()) = nil
 		m.unused = append(m.unused, uint32(at.number()))
+		return
+	}
+	if at.number() < m.retired {
 		return
 	}
 	s := &m.spare[at%unitBytes]

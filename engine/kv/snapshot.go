@@ -235,7 +235,7 @@ func (m *KV) drop() {
 // readSnapshot reads a store's snapshot to its end, and passes each item to add. It does not look for duplicates.
 func readSnapshot(src io.Reader, add func(*item) error) (h head, err error) {
 	in := bufio.NewReaderSize(src, flushBytes)
-	if p, _ := in.Peek(headSize + 8); bytes.HasPrefix(p, []byte(kvMagic2)) {
+	if p, _ := in.Peek(headSizeMax); bytes.HasPrefix(p, []byte(kvMagic2)) {
 		var rest []byte
 		if rest, err = h.unmarshal(p); err == nil && (h.level == 0 || h.level > feature.Highest || h.unsorted > h.rows) {
 			err = fmt.Errorf("%w: snapshot's head, of level %d", ErrMalformed, h.level)

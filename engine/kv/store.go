@@ -47,9 +47,9 @@ type head struct {
 	floorSlot uint64 // the last slot in which a purged key was written
 	now       uint64 // the store's clock, in milliseconds
 	slack     uint64 // milliseconds that the next tick may take beyond tickMax; 0 below level 2
-	quota     uint64 // the limit of bytes, or 0 for none
 	unsorted  uint64 // no replica has more records left to sort; see executor.deletePrefix
 
+	limits
 	counts
 }
 
@@ -64,8 +64,11 @@ func (h *head) fields() []*uint64 {
 		&h.floorSlot, &h.now, &h.quota, &h.unsorted, &h.live, &h.dead, &h.timed, &h.bytes}
 }
 
-// headSize is the size of the head at level 1. From level 2 on, slack follows.
-const headSize = 8 + 15*8
+// headSize is the size of the head at level 1. From level 2 on, slack follows, and from level 4 on the ceiling.
+const (
+	headSize    = 8 + 15*8
+	headSizeMax = headSize + 2*8
+)
 
 // marshal appends the head as it appears in a snapshot of the current format.
 func (h *head) marshal(dst []byte) []byte {
@@ -75,6 +78,9 @@ func (h *head) marshal(dst []byte) []byte {
 	}
 	if h.level >= feature.ClockSlack {
 		dst = le.AppendUint64(dst, h.slack)
+	}
+	if h.level >= feature.Shortage {
+		dst = le.AppendUint64(dst, h.ceiling)
 	}
 	return dst
 }
@@ -94,6 +100,14 @@ func (h *head) unmarshal(p []byte) (rest []byte, err error) {
 		return nil, fmt.Errorf("%w: head of level %d", ErrMalformed, h.level)
 	}
 	h.slack = le.Uint64(p)
+	p = p[8:]
+	switch {
+	case h.level < feature.Shortage:
+		return p, nil
+	case len(p) < 8:
+		return nil, fmt.Errorf("%w: head of level %d", ErrMalformed, h.level)
+	}
+	h.ceiling = le.Uint64(p)
 	return p[8:], nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv"
 	levelOf "github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
@@ -19,6 +20,7 @@ type modelKeys struct {
 	receipts map[string][]byte // the results of commands that have an idempotency key
 	now      uint64            // the store's clock
 	slack    uint64            // what its next step may take beyond modelTTLMargin
+	ceiling  uint64            // the size from which on the store refuses to grow, or 0
 	marked   wire.Slot         // the last slot that has a level
 	mark     uint8             // that level
 	level    uint8             // the level in force
@@ -53,14 +55,23 @@ func (m *modelKeys) command(w *world, s wire.Slot, cmd []byte) []byte {
 	v := m.at(key, s)
 	status, give := kv.StatusOK, ""
 	write := func(value string) {
+		if m.refuses(s, key, value) {
+			w.counts["writes refused at a ceiling"]++
+			status = kv.StatusQuota
+			v.value = ""
+			return
+		}
 		v.present, v.value = true, value
 		v = m.write(key, s, v)
 	}
 	switch {
-	case c.Op > kv.OpMulti && m.level == 0:
+	case c.Op > kv.OpMulti && m.level == 0, c.Op == upkeep.OpCeiling && m.level < levelOf.Shortage:
 		status, v.version = kv.StatusMalformed, 0
+	case c.Op == upkeep.OpCeiling:
+		m.setCeiling(s, cmd)
+		v.version = 0
 	case c.Op == kv.OpOnce:
-		if m.receipts[string(cmd)] == nil {
+		if first := m.receipts[string(cmd)]; first == nil || overQuota(first) {
 			m.receipts[string(cmd)] = m.command(w, s, c.Value)
 		}
 		return m.receipts[string(cmd)]

@@ -327,6 +327,7 @@ func (p *proc) tick(runID int) {
 	}
 	w.note(p.id, 0, "tick", 0, 0, 0)
 	p.d.Watch()
+	p.reportCapacity()
 	for _, r := range p.reps {
 		if r.d.Rests() {
 			w.counts["ticks of resting groups left out"]++

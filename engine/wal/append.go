@@ -125,7 +125,7 @@ func (l *Log) write(recs []wire.Record, bytes int) error {
 	l.appended.Store(uint64(a.next - 1))
 	if !a.ahead && a.pos >= a.size/spareShare {
 		a.ahead = true
-		l.spareManager.ask(l.c.after(a.size))
+		l.spareManager.ask(l.nextSize())
 	}
 	return nil
 }

@@ -37,6 +37,8 @@ type Log struct {
 	sticky  atomic.Pointer[error]
 	members atomic.Pointer[[]wire.NodeID]
 
+	segmentLimit atomic.Int64 // see LimitSegments
+
 	// syncMu is held while the active segment is synced or replaced, so that the background sync of the Interval policy
 	// never uses a closed file.
 	syncMu   sync.Mutex

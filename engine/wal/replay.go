@@ -226,7 +226,7 @@ func (l *Log) cleanUp(h *history) error {
 		}
 		serial, _ := parseName(n, sparePrefix)
 		l.spareManager.serial = max(l.spareManager.serial, serial)
-		if size == l.c.SegmentBytes && len(spares) < l.c.SparesMax {
+		if l.keepsSpare(size, len(spares)) {
 			spares = append(spares, spare{name: n, size: size})
 			continue
 		}

@@ -39,7 +39,7 @@ func (l *Log) rotate(need int) error {
 		Cluster: l.id.Cluster, Node: l.id.Node, Members: l.Members(), ID: old.id + 1, First: old.next,
 		Oldest: l.oldest, Salt: l.c.Salt(), Prev: seal.CRC,
 	}
-	r.img = newImage(h, recs, l.c.after(old.size), need)
+	r.img = newImage(h, recs, l.nextSize(), need)
 	for _, rec := range recs {
 		rec.Frame.Release()
 	}
@@ -135,7 +135,7 @@ func (l *Log) prepareNext(r *rotation) (err error) {
 // openSpare opens the file for the new segment and stores it in r.file. It uses a spare file of the right size if there
 // is one, unless an older build has left it without a sector table. Otherwise it creates a file.
 func (l *Log) openSpare(r *rotation) (err error) {
-	if r.img.header.Size == l.c.after(l.active.size) {
+	if r.img.header.Size == l.nextSize() {
 		if s := l.spareManager.claim(r.img.header.Size); s.name != "" {
 			r.name, r.used = filepath.Join(l.c.Dir, s.name), s.used
 			if r.file, err = l.c.FS.Open(r.name); err != nil {

@@ -22,6 +22,7 @@ type spareManager struct {
 	changed *sync.Cond
 	spares  []spare // spares that are ready for use
 	want    int64   // size of the spare to create next, or 0 if none is wanted
+	asked   int64   // the size that the log has last asked for
 	freed   []segment
 	renamed []spare // obsolete segments that were renamed to spares and await a directory sync
 	serial  uint64  // the number in the newest spare's file name
@@ -120,6 +121,7 @@ func (k *spareManager) ask(size int64) {
 
 // askLocked is like ask, but the caller must hold mu.
 func (k *spareManager) askLocked(size int64) {
+	k.asked = size
 	if k.find(size) < 0 && k.want != size {
 		k.want = size
 		k.changed.Broadcast()
@@ -140,6 +142,7 @@ func (k *spareManager) claim(size int64) spare {
 		k.askLocked(size)
 	}
 	for k.started && k.find(size) < 0 && !k.blocked && !k.paused && !k.closed {
+		k.askLocked(size) // LimitSegments may have removed it
 		k.changed.Wait()
 	}
 	if !k.started && k.hasFreed() {
@@ -217,7 +220,7 @@ func (k *spareManager) retireFreed() error {
 		k.mu.Unlock() // removing a large file can be slow, so do it without the lock
 		from, name := filepath.Join(dir, segmentName(s.id)), ""
 		var err error
-		if kept >= k.l.c.SparesMax || s.size != k.l.c.SegmentBytes {
+		if !k.l.keepsSpare(s.size, kept) {
 			if background && !first {
 				return nil
 			}

@@ -148,6 +148,7 @@ type Applier struct {
 	store    *store         // nil unless sm is an open DiskStateMachine
 	kept     upkeep.Machine // sm, or nil if it is not one
 	typed    *typed         // nil unless sm is an upkeep.Typed
+	bounded  upkeep.Bounded // sm, or nil if it is not one
 	sessions *session.Table
 	box      *batching.Mailbox[item]
 	items    []item
@@ -224,6 +225,7 @@ func New(c Config, h Host, sm api.StateMachine) *Applier {
 	a.concurrent, _ = sm.(api.ConcurrentQuerier)
 	a.typed = newTyped(sm)
 	a.kept, _ = sm.(upkeep.Machine)
+	a.bounded, _ = sm.(upkeep.Bounded)
 	a.shared.backlog.Part = c.Backlog
 	a.buffers.Part = c.Cache
 	a.box.Notify(h.Schedule)

@@ -104,6 +104,9 @@ func (a *Applier) StateSize() api.StateSize {
 }
 
 func (a *Applier) publishSize() {
+	if a.bounded != nil {
+		a.shared.ceiling.Store(a.growth().Ceiling())
+	}
 	if a.sizer != nil {
 		s := a.sizer.StateSize()
 		for i, v := range [...]uint64{s.Bytes, s.Quota, s.Keys, s.DeletedKeys} {

@@ -31,6 +31,8 @@ type shared struct {
 
 	lostAt aligned.Uint64    // the applied slot when storeLost was set
 	size   [4]aligned.Uint64 // see StateSize
+
+	ceiling aligned.Uint64 // see Ceiling
 }
 
 // Applied returns the last applied slot.

@@ -134,7 +134,7 @@ func (k *Keeper) Checkpoint(p Position, encode func(io.Writer) error) (m Mark, o
 		k.Progress.Add(uint64(size))
 	}
 	st.checkpointBytes = size
-	st.trims[0], st.trims[1] = st.trims[1], trimPoint{s, k.marks.taken(k.retainedByStore(s))}
+	st.trims[0], st.trims[1] = st.trims[1], trimPoint{s, k.marks.taken(k.limit.cap(k.retainedByStore(s)))}
 	return m, true
 }
 

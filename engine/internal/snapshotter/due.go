@@ -30,7 +30,7 @@ func (k *Keeper) Due(applied wire.Slot) bool {
 }
 
 func (k *Keeper) due(applied wire.Slot) bool {
-	return k.marks.behind() >= k.interval() || k.replaceable(applied) || k.VersionUnsaved()
+	return k.marks.behind() >= k.limit.cap(k.interval()) || k.replaceable(applied) || k.VersionUnsaved()
 }
 
 // Overdue reports whether the applier should call Due even though no slots are being applied. logBytes is the size of
@@ -96,6 +96,7 @@ func (k *Keeper) Size() int64 {
 func (k *Keeper) Restored(s wire.Slot, size, raw int64) {
 	k.marks.restart(s)
 	k.size.Store(size)
+	k.sizedAt.Store(raw)
 	k.stretch.state.Store(raw)
 	k.stretch.updated = mark{slot: s}
 	if k.store != nil {

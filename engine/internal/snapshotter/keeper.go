@@ -119,11 +119,13 @@ type Keeper struct {
 	sends   sends
 	needs   needs
 	stretch stretch
+	limit   logLimit
 	store   *store // nil unless the state machine stores its own state
 
 	busy       chan struct{} // holds a token while a snapshot is being written or restored
 	newest     atomic.Uint64 // slot of the newest snapshot on the disk
 	size       atomic.Int64  // size of the last snapshot written or restored
+	sizedAt    atomic.Int64  // about the size of the state in that snapshot
 	damaged    atomic.Uint64 // slot of the newest damaged snapshot that is not yet being replaced, or 0
 	unreadable atomic.Uint64 // the highest slot that could not be read from the log, or 0
 

@@ -61,6 +61,9 @@ func (k *Keeper) Unreadable(s wire.Slot) { k.unreadable.Store(max(k.unreadable.L
 func (k *Keeper) pin(trim wire.Slot) wire.Slot {
 	pinned, logBytes, bound := trim, k.host.LogBytes(), k.c.PinMax+k.interval()+k.Stretch()-k.c.Every
 	fits := func(snapshot int64) bool {
+		if !k.affords(logBytes) {
+			return false
+		}
 		return logBytes <= bound || k.c.LogOnDisk && logBytes <= bound+2*max(snapshot, k.nextSize()) && k.spacious()
 	}
 	k.sends.mu.Lock()

@@ -131,7 +131,7 @@ func (k *Keeper) CommitDue(commands uint64, rawBytes int64, retry bool) bool {
 		return false
 	}
 	if buffer != nil {
-		return behind >= min(k.c.Every, bufferedCommitBytes)
+		return behind >= k.limit.cap(min(k.c.Every, bufferedCommitBytes))
 	}
 	return commands >= commitCommands || behind >= min(k.c.Every, commitBytes)
 }

@@ -20,6 +20,7 @@ type Job struct {
 	damaged uint64    // slot of the damaged snapshot that this one replaces, or 0
 	all     bool      // trim the log all the way to the snapshot's slot
 	extra   bool      // the snapshot only saves a new version
+	state   int64     // the size of the state, or 0 if it is unknown
 	began   int64     // a Host.Now time; set only for a store
 	stream  *Stream   // takes the snapshot in place of a file, if it is set
 }
@@ -50,7 +51,8 @@ func (k *Keeper) Begin() *Job {
 	}
 	// The log must reach back to the previous snapshot even if the interval has just shrunk.
 	interval := max(k.interval(), min(k.marks.behind(), k.stretched(k.stretch.peak.Load())))
-	j := &Job{k: k, damaged: k.damaged.Swap(0), trim: k.marks.taken(k.retained(interval)), all: k.all}
+	j := &Job{k: k, damaged: k.damaged.Swap(0), trim: k.marks.taken(k.limit.cap(k.retained(interval))), all: k.all}
+	j.state = k.stateBytes()
 	k.all = false
 	if plant.Is(plant.TrimBeforeSnapshot) && j.trim > 0 {
 		k.host.Trim(j.trim)
@@ -181,6 +183,7 @@ func (j *Job) run() {
 	k.newest.Store(uint64(j.meta.Slot))
 	if !j.extra {
 		k.size.Store(size)
+		k.sizedAt.Store(j.state)
 		k.stretch.state.Store(body.written)
 	}
 	trim, oldest := k.pin(j.trim), j.meta.Slot // a store needs no fallback
@@ -194,7 +197,7 @@ func (j *Job) run() {
 		// The log is still being replayed. The newest snapshots are damaged, so keeping only them would lose this one.
 		k.damaged.Store(j.damaged)
 	} else {
-		err = errors.Join(err, snapshot.KeepNewest(c.FS, c.Dir, c.Group, Kept))
+		err = errors.Join(err, snapshot.KeepNewest(c.FS, c.Dir, c.Group, k.kept()))
 	}
 	if err != nil {
 		log.Error("old snapshots not removed", "err", err)

@@ -33,7 +33,11 @@ func (osFS) MkdirAll(dir string, _ fs.FileMode) error { return owner.MkdirAll(di
 
 func (o osFS) Create(name string) (vfs.File, error) {
 	_ = os.Remove(name) // a copy may share the file through a hard link
-	f, err := owner.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+	var f *os.File
+	err := awaitSpace(func() (err error) {
+		f, err = owner.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}

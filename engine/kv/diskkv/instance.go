@@ -62,6 +62,7 @@ type instance struct {
 	appender   appender
 	collection *collection // nil unless one is in progress
 	futileAt   time.Time   // when a collection last found no file to empty
+	futileWith uint64      // the live bodies at that time
 	commits    uint64      // the value of commitsKey
 	wroteAt    time.Time   // when the last write ended; zero if there was none
 
@@ -76,7 +77,8 @@ type instance struct {
 	views      atomic.Int32
 	longViews  atomic.Int32 // the views that are not brief
 	compacting atomic.Bool
-	unflushed  bool // a flush has failed, and the goroutine of compact may wait for it forever
+	peakBytes  uint64 // the most live bytes in the tables since reclaim last compacted them
+	unflushed  bool   // a flush has failed, and the goroutine of compact may wait for it forever
 }
 
 // fraction is an atomic number from 0 to 1.
@@ -247,8 +249,8 @@ func (in *instance) write(b *pebble.Batch, empty []*valueFile, commit bool) erro
 	return in.files.report(err)
 }
 
-// reclaim compacts everything if most of the files is garbage. Pebble compacts in proportion to what is written, and
-// little is written when large values are deleted.
+// reclaim compacts everything if most of the files is garbage, or more than the disk can afford. Pebble compacts in
+// proportion to what is written, and little is written when large values are deleted.
 func (in *instance) reclaim(liveBytes uint64) {
 	const slackBytes = 4 << 20
 	levels, _ := in.db.SSTables() // it fails only with options
@@ -256,7 +258,12 @@ func (in *instance) reclaim(liveBytes uint64) {
 	for _, t := range slices.Concat(levels...) {
 		size += t.Size
 	}
-	if size > 2*liveBytes+slackBytes {
+	in.peakBytes = max(in.peakBytes, liveBytes)
+	garbage := max(in.peakBytes, size) - liveBytes // liveBytes is too high, so the size alone can hide deletions
+	costly := garbage > max(size/64, uint64(in.values.slack())) && float64(garbage) > in.affordableGarbage()
+	able := !in.compacting.Load() && in.longViews.Load() == 0
+	if able && (costly || size > 2*liveBytes+slackBytes) {
+		in.peakBytes = liveBytes
 		in.compactAll()
 	}
 }

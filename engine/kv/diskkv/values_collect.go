@@ -27,10 +27,11 @@ type collection struct {
 // These are fractions of the live bodies. The files peak at about 1 + garbageMax + countWithin + moveWithin + movedMax
 // times their size.
 const (
-	garbageMax  = 0.75     // a collection starts at this much garbage
-	countWithin = 1.0 / 16 // the first pass ends before this much more is written
-	moveWithin  = 1.0 / 4  // and so does the second
-	movedMax    = 1.0 / 6  // what one collection moves, before it frees anything
+	garbageMax  = 0.75      // a collection starts at this much garbage
+	garbageMin  = 1.0 / 128 // or at this much on a full disk
+	countWithin = 1.0 / 16  // the first pass ends before this much more is written
+	moveWithin  = 1.0 / 4   // and so does the second
+	movedMax    = 1.0 / 6   // what one collection moves, before it frees anything
 )
 
 // After idleAfter without a write, a collection proceeds by itself, as if writes of idleBytes came.
@@ -39,7 +40,8 @@ const (
 	idleBytes = 2 << 20
 )
 
-// futilePause is how long an idle store waits after a collection that had no space to free anything.
+// futilePause is how long an idle store waits after a collection that had no space to free anything, unless values
+// are deleted.
 const futilePause = time.Minute
 
 // slack returns how much garbage is not worth collecting. The stores of a node share 4 MiB of it.
@@ -47,9 +49,12 @@ func (v *values) slack() int64 { return max(4<<20/v.files.memory.buffers.Stores.
 
 // garbageRatio returns the garbage in the value files, less the freed bytes, relative to the amount that starts a
 // collection. That includes a part of the tables' size, or a few large values could have many small ones scanned often.
+// It falls with the free space.
 func (in *instance) garbageRatio(u *tables.Usage, freed int64) float64 {
 	garbage := in.values.listedBytes() - freed - int64(u.BodyBytes)
-	return float64(garbage) / (garbageMax*float64(u.BodyBytes) + float64(u.TableBytes)/4 + float64(in.values.slack()))
+	usual := garbageMax*float64(u.BodyBytes) + float64(u.TableBytes)/4
+	allowed := min(usual, max(in.affordableGarbage(), garbageMin*float64(u.BodyBytes)))
+	return float64(garbage) / (allowed + float64(in.values.slack()))
 }
 
 // collect adds a step of garbage collection to b, if one is due, for a write of the given size. It returns the files that
@@ -142,7 +147,7 @@ func (in *instance) chooseFiles(u *tables.Usage) (empty []*valueFile) {
 			freed += f.size
 			continue
 		}
-		if live[f] > free/2 { // moving it could fill the disk, which stops the node
+		if live[f] > free/4*3 { // moving it could fill the disk, which stops the node
 			continue
 		}
 		moved += live[f]
@@ -154,6 +159,7 @@ func (in *instance) chooseFiles(u *tables.Usage) (empty []*valueFile) {
 	}
 	if freed == 0 {
 		in.futileAt = time.Now()
+		in.futileWith = u.BodyBytes
 	}
 	*in.collection = collection{live: chosen, moving: true, next: []byte{tables.LargeTable}}
 	return empty
@@ -183,7 +189,7 @@ func (d *database) idleStep() bool {
 	if u == nil || d.commits == 0 || d.files.report(nil) != nil || d.collection == nil && d.garbageRatio(u, 0) < 1 {
 		return false
 	}
-	if time.Since(d.futileAt) < futilePause {
+	if time.Since(d.futileAt) < futilePause && u.BodyBytes >= d.futileWith {
 		return false
 	}
 	defer d.progress.set(0)

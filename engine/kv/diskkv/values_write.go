@@ -25,6 +25,7 @@ type appender struct {
 	// These fields are set from the first body of a write until sync.
 	file    vfs.File
 	written extent
+	splitAt int64  // see splitBytes
 	buf     []byte // what follows written
 
 	record []byte // buffer
@@ -67,6 +68,7 @@ func (a *appender) begin() bool {
 		return false
 	}
 	a.file = file
+	a.splitAt = a.splitBytes()
 	a.written = a.active.extent
 	a.buf = appendBuffers.Get().(*[appendBytes]byte)[:0]
 	return true
@@ -109,6 +111,9 @@ func (a *appender) move(l tables.Large, from *valueFile, offset int64) []byte {
 
 // append calls fill for each part of the body.
 func (a *appender) append(l tables.Large, fill func(part []byte)) []byte {
+	if a.file != nil && a.written.size >= a.splitAt && a.sync() == nil {
+		a.active = nil
+	}
 	if !a.begin() {
 		return nil
 	}

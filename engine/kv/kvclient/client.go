@@ -23,9 +23,11 @@ var (
 	ErrKey        = fmt.Errorf(`kv: a key must have at most %d bytes, and must not start with \xff\xff`, kv.KeyBytesMax)
 )
 
-// ErrQuota is returned for a write that would take the store beyond its size quota. The write was not executed.
-var ErrQuota = errors.New("kv: the store has reached its size quota: delete keys and run 'paxbench kv compact', or " +
-	"raise --kv-quota on every node")
+// ErrQuota is returned for a write that would take the store beyond its size quota, or grow it while the nodes are
+// short of memory or disk space. The write was not executed.
+var ErrQuota = errors.New("kv: the store has reached its size quota, or the end of its nodes' memory or disk space " +
+	"('paxbench status' says which): delete keys and run 'paxbench kv compact', or raise --kv-quota or that limit " +
+	"on every node")
 
 // reserved starts the keys that hold the records of idempotency keys and the queues of locks.
 const reserved = "\xff\xff"

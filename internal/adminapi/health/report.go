@@ -43,6 +43,10 @@ type Report struct {
 
 	Store  Store  `json:"store,omitzero"`
 	Memory Memory `json:"memory,omitzero"`
+
+	Resources []Resource `json:"resources,omitempty"`
+	// RefusesGrowth reports that a store refuses to grow, because a quorum is short of a resource.
+	RefusesGrowth bool `json:"refuses_growth,omitempty"`
 }
 
 // Dialer is a node with a confirmed cluster UUID that expects one of its peers at the reporting node's address.
@@ -70,6 +74,10 @@ type Command struct {
 	StartsAlone   bool         // the node has joined, but would bootstrap a cluster on an empty directory
 	AutoBootstrap bool         // the node has found no cluster at --join-via, and this start bootstraps one
 	Start         Start
+
+	// Benchmark turns off the watch over memory and disk space. It would change the settings that the record names, and its
+	// commands would fail the audit.
+	Benchmark bool
 
 	NewObserver func() Observer // set only in a benchmark's node, which does not run serve
 }

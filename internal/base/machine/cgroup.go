@@ -4,7 +4,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -58,15 +57,5 @@ func (g cgroup) line(file string) string { return ReadLine(filepath.Join(g.dir, 
 
 // stat returns a value from a file that has a name and a number on each line.
 func (g cgroup) stat(file, name string) (value int64, ok bool) {
-	text, err := os.ReadFile(filepath.Join(g.dir, file))
-	if err != nil {
-		return 0, false
-	}
-	for line := range strings.Lines(string(text)) {
-		if number, found := strings.CutPrefix(line, name+" "); found {
-			value, err = strconv.ParseInt(strings.TrimSpace(number), 10, 64)
-			return value, err == nil
-		}
-	}
-	return 0, false
+	return readFigures(filepath.Join(g.dir, file)).get(name)
 }

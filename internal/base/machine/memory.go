@@ -15,23 +15,36 @@ func MemoryLimit() (bytes int64, ok bool) { return memoryLimitUnder("/") }
 // memoryLimitUnder is like MemoryLimit but resolves all paths under root.
 func memoryLimitUnder(root string) (bytes int64, ok bool) {
 	bytes = noMemoryLimit
-	for _, g := range cgroups(root, "memory") {
-		file := "memory.max" // holds "max" if there is no limit
-		if !g.v2 {
-			file = "memory.limit_in_bytes"
-		}
-		if limit, err := strconv.ParseInt(g.line(file), 10, 64); err == nil {
-			bytes = min(bytes, limit)
-		}
-		// Only v1 also reveals the limits of the ancestors that a container hides.
-		if limit, ok := g.stat("memory.stat", "hierarchical_memory_limit"); ok {
-			bytes = min(bytes, limit)
-		}
+	for i, g := range cgroups(root, "memory") {
+		bytes = min(bytes, g.memoryLimit(i == 0))
 	}
 	if bytes == noMemoryLimit {
 		return 0, false
 	}
 	return bytes, true
+}
+
+// memoryLimit returns the cgroup's limit, or noMemoryLimit. Above memory.high, the kernel all but stops a process. own
+// says that this is the process's cgroup, and not an ancestor.
+func (g cgroup) memoryLimit(own bool) int64 {
+	read := func(file string) int64 {
+		if limit, err := strconv.ParseInt(g.line(file), 10, 64); err == nil {
+			return min(limit, noMemoryLimit)
+		}
+		return noMemoryLimit // the file holds "max"
+	}
+	if g.v2 {
+		return min(read("memory.max"), read("memory.high"))
+	}
+	limit := read("memory.limit_in_bytes")
+	if !own {
+		return limit
+	}
+	// Only v1 also reveals the limits of the ancestors that a container hides.
+	if inherited, ok := g.stat("memory.stat", "hierarchical_memory_limit"); ok {
+		return min(limit, inherited)
+	}
+	return limit
 }
 
 // MemoryShare returns the GOMEMLIMIT for each of several Go processes that share MemoryLimit. It leaves a fifth for the

@@ -3,6 +3,7 @@
 package machine
 
 import (
+	"errors"
 	"os"
 
 	"golang.org/x/sys/unix"
@@ -14,3 +15,6 @@ const Linux = false
 func datasync(f *os.File) error { return f.Sync() }
 
 func blockBytes(s *unix.Statfs_t) int64 { return int64(s.Bsize) }
+
+// Allocate gives f disk space for size bytes without writing them, or returns errors.ErrUnsupported.
+func Allocate(*os.File, int64) error { return errors.ErrUnsupported }

@@ -67,7 +67,11 @@ type Member struct {
 	Status     *engine.Status `json:"status,omitempty"` // as reported by the node; older builds omit some fields
 	Links      []health.Link  `json:"links,omitempty"`  // the node's connections with its peers; older builds omit them
 	Memory     health.Memory  `json:"memory,omitzero"`  // the use of the memory budget; older builds omit it
-	Store      health.Store   `json:"store,omitzero"`   // the size of the node's state; older builds omit it
+
+	Resources     []health.Resource `json:"resources,omitempty"`      // the memory and the disk space that are left
+	RefusesGrowth bool              `json:"refuses_growth,omitempty"` // see health.Report
+
+	Store health.Store `json:"store,omitzero"` // the size of the node's state; older builds omit it
 
 	refuses   bool // the node is running but rejected our connection
 	foreign   bool // the node's cluster UUID is not the cluster's
@@ -168,6 +172,8 @@ func diagnose(found *admin.Found, seen *inspection, id wire.ClusterID, tls strin
 			n := seen.nodes[m.Addr]
 			if member.report, member.reportErr = n.report, n.err; n.report != nil {
 				member.Memory = n.report.Memory
+				member.Resources = n.report.Resources
+				member.RefusesGrowth = n.report.RefusesGrowth
 				member.Links, member.Store = n.report.Links, n.report.Store
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/internal/base/units"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -53,7 +54,7 @@ func (s *Status) findings(leaderAnswers bool) (all []Finding) {
 		all, s.unsettled = append(all, more...), s.unsettled || len(more) > 0
 	}
 	all = slices.Concat(all, s.identityFindings(), s.divergenceFindings(), s.groupFindings(), s.quotaFindings())
-	all = append(all, s.dialerFindings()...)
+	all = slices.Concat(all, s.growthFindings(), s.dialerFindings())
 	transient(s.linkFindings())
 	for _, m := range s.all() {
 		if m.Answers && !m.foreign {
@@ -168,9 +169,15 @@ func (s *Status) memberFindings(m *Member) (all []Finding) {
 	// A node should have space for as much log again, for another snapshot, and a reserve.
 	snapshot := max(st.SnapshotBytes, int64(m.Store.SnapshotRoom))
 	needed := st.LogDiskBytes + snapshot + diskReserve
-	add(st.DiskSize > 0 && st.DiskFree < needed, "free space on the disk of its --data-dir, or enlarge the disk",
+	diskShort := st.DiskSize > 0 && st.DiskFree < needed
+	add(diskShort, "free space on the disk of its --data-dir, or enlarge the disk",
 		"has %s left on its disk, and should have %s; the snapshot for a backup or a peer needs %s",
 		units.Bytes(float64(st.DiskFree)), units.Bytes(float64(needed)), units.Bytes(float64(snapshot)))
+	for _, r := range m.Resources {
+		reported := diskShort && r.Name == health.ResourceDisk
+		add(r.Scarce && !reported, r.Remedy(), "is short of %s: %s of %s are left, and it needs %s as a reserve", r.Noun(),
+			units.Bytes(float64(r.Free)), units.Bytes(float64(r.Size)), units.Bytes(float64(r.Reserve)))
+	}
 	return all
 }
 

@@ -24,6 +24,11 @@ func (s *Status) memoryText() (text string) {
 		if percent(fullest) >= 50 {
 			text += fmt.Sprintf("; the part %q is %d%% full", fullest.Name, percent(fullest))
 		}
+		for _, r := range m.Resources {
+			if r.Name == health.ResourceMemory {
+				text += fmt.Sprintf("; %s of %s are free", units.Bytes(float64(r.Free)), units.Bytes(float64(r.Size)))
+			}
+		}
 		text += "\n"
 	}
 	if text == "" {

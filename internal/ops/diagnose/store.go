@@ -47,6 +47,17 @@ func (s *Status) quotaFindings() []Finding {
 	return nil
 }
 
+// growthFindings reports a store that refuses to grow. The findings of the members say what they lack.
+func (s *Status) growthFindings() []Finding {
+	for _, m := range s.inspectedNodes() {
+		if m.RefusesGrowth {
+			return []Finding{{What: "the store refuses writes that would grow it, because too many nodes are short of " +
+				"memory or disk space", Do: "give the nodes more, or delete keys and then run\n" + s.compactCommand()}}
+		}
+	}
+	return nil
+}
+
 // compactionNotes advises a compaction if most keys are deleted ones. It is not a finding, because no node is at risk.
 func (s *Status) compactionNotes() []string {
 	for _, m := range s.inspectedNodes() {

@@ -165,9 +165,10 @@ func (s *Start) settings() map[string]string {
 	return s.reported
 }
 
-// Open opens the node. c must have the present values of the flags.
-func (s *Start) Open(c nodeconfig.NodeConfig, log *slog.Logger) (*engine.Node, error) {
+// Open opens the node. c must have the present values of the flags. For benchmark, see health.Command.
+func (s *Start) Open(c nodeconfig.NodeConfig, benchmark bool, log *slog.Logger) (*engine.Node, error) {
 	command := health.Command{Settings: s.settings, AutoBootstrap: s.bootstrap, Start: health.Start{Rejoin: c.Rejoin}}
+	command.Benchmark = benchmark
 	if s.first {
 		command.Start.AloneVia = c.JoinVia
 	}

@@ -1,12 +1,15 @@
 package nodeconfig
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"math"
 	"os"
 	"runtime/debug"
+	"time"
 
+	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/internal/base/budget"
 	"github.com/paxbench/paxbench/internal/base/machine"
 )
@@ -23,23 +26,41 @@ func (s *Settings) CheckMemory() error {
 func mebibytes(n int64) int64 { return (n + 1<<20 - 1) >> 20 }
 
 // FitMemory adapts a process that runs one node to the memory limit of its cgroup. It sets MemoryBudget and Go's memory
-// limit, unless the operator has.
-func (s *Settings) FitMemory(log *slog.Logger) {
+// limit, unless the operator has. Go's limit follows the cgroup's until ctx ends.
+func (s *Settings) FitMemory(ctx context.Context, log *slog.Logger) {
 	limit, limited := machine.MemoryLimit()
 	if !limited {
 		limit = math.MaxInt64
 	}
-	s.MemoryBudget = s.budgetWithin(min(limit, debug.SetMemoryLimit(-1)))
-	if !limited {
-		return
-	}
 	if os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(s.heapWithin(limit))
+		s.MemoryBudget = s.budgetWithin(limit)
+		followMemory(ctx, *s, log)
+	} else {
+		s.MemoryBudget = s.budgetWithin(min(limit, debug.SetMemoryLimit(-1)))
 	}
 	if s.MemoryBudget > limit/2 {
 		log.Warn("the memory budget is more than half of the memory limit, so the node may be killed under load: "+
 			"raise the limit, or lower --memory-budget", "budget_mib", mebibytes(s.MemoryBudget), "limit_mib", mebibytes(limit))
 	}
+}
+
+// followMemory sets Go's memory limit, and keeps it current until ctx ends.
+func followMemory(ctx context.Context, s Settings, log *slog.Logger) {
+	var last int64
+	update := func() {
+		size, ok := machine.MemorySize()
+		if !ok || size == last {
+			return
+		}
+		if last != 0 {
+			log.Info("the memory limit has changed; the memory budget follows at the next start",
+				"limit_mib", mebibytes(size), "previous_mib", mebibytes(last), "budget_mib", mebibytes(s.MemoryBudget))
+		}
+		last = size
+		debug.SetMemoryLimit(s.heapWithin(size))
+	}
+	update()
+	go await.Every(ctx.Done(), time.Second, update)
 }
 
 // budgetWithin returns the budget of a process that may use limit bytes. The other half is for the state, the

@@ -196,9 +196,9 @@ func (c NodeConfig) stretchLog() bool {
 	return !c.SnapshotBytesGiven && c.Settings.SnapshotBytes == DefaultSettings().SnapshotBytes
 }
 
-// Open starts the replica in this process.
+// Open starts a benchmark's replica in this process.
 func (c NodeConfig) Open(logger *slog.Logger) (*engine.Node, error) {
-	return Serve(c, health.Command{}, logger)
+	return Serve(c, health.Command{Benchmark: true}, logger)
 }
 
 // Serve is like NodeConfig.Open, for a node whose reports include those of the serve command.

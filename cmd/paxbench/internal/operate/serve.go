@@ -357,9 +357,9 @@ func (p *serveProcess) run(c *serveConfig) error {
 		return err
 	}
 	config := c.NodeConfig
-	config.Settings.FitMemory(logger.With("node", c.Node))
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
+	config.Settings.FitMemory(ctx, logger.With("node", c.Node))
 	var m *nodehttp.Monitor
 	if c.http != "" {
 		var err error
@@ -371,7 +371,7 @@ func (p *serveProcess) run(c *serveConfig) error {
 	if c.RebuildStore { // a rebuild may take long, and is safe to interrupt
 		signal.Stop(signals)
 	}
-	node, err := p.start.Open(config, logger)
+	node, err := p.start.Open(config, c.withParent, logger)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
 	if err != nil {
 		return c.explainOpen(err)

@@ -1,0 +1,178 @@
+package main
+
+import (
+	"crypto/rand"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
+	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testrelease"
+	"github.com/paxbench/paxbench/wire"
+)
+
+func noError(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// ownMounts moves the calling goroutine and its child processes into a mount namespace.
+func ownMounts(t *testing.T) {
+	runtime.LockOSThread() // never unlocked, so that the thread exits with the test
+	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
+		t.Skipf("SKIPPED: creating mount namespaces requires root: %v", err)
+	}
+	noError(t, unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""))
+}
+
+// fillStore writes keys under the prefixes 0/ and 1/ until the store keeps refusing them, and returns their MiB.
+func fillStore(c *memberCluster, raw rawKV) (mib int) {
+	value := make([]byte, 128<<10)
+	keys := 0
+	for full := false; !full; {
+		rand.Read(value)
+		if raw.status(kv.AppendPut(nil, fmt.Appendf(nil, "%d/%d", keys%2, keys), value)) == kv.StatusOK {
+			keys++
+		} else {
+			_, out, _ := c.admin("status")
+			full = strings.Contains(out, "the store refuses writes")
+		}
+		if keys > 2000 {
+			c.t.Fatal("the store refuses nothing")
+		}
+	}
+	return keys / 8
+}
+
+// awaitGrowth waits until a new key gets the given status.
+func awaitGrowth(raw rawKV, want kv.Status) {
+	raw.t.Helper()
+	testcluster.Eventually(raw.t, fmt.Sprint("a new key is ", want), func() bool {
+		return raw.status(kv.AppendPut(nil, []byte(rand.Text()), nil)) == want
+	})
+}
+
+// A store must stop growing before its disk is full, restart then, and resume after deletions that are spread over all its
+// files. A store on disk must do so even if another program takes the rest of the disk.
+func TestFullDiskIsRescued(t *testing.T) {
+	testlong.Only(t)
+	t.Parallel()
+	for store, fits := range map[string]int{"disk": 70, "memory": 35} {
+		t.Run(store, func(t *testing.T) {
+			t.Parallel()
+			ownMounts(t)
+			c := founders(t, 1, 1)
+			disk := filepath.Dir(c.dirs[1])
+			noError(t, unix.Mount("tmpfs", disk, "tmpfs", 0, "size=128m"))
+			t.Cleanup(func() { noError(t, unix.Unmount(disk, unix.MNT_DETACH)) })
+			args := serveArgs(1, c.dirs[1], c.peers[1], "--store", store)
+			c.servers[1] = startServer(t, append(args, "--bootstrap")...)
+			raw := dialRaw(t, c.addrs[1])
+			if mib := fillStore(c, raw); mib < fits {
+				t.Errorf("only %d MiB fit", mib)
+			}
+			c.servers[1].awaitLog(t, "short of disk space")
+			c.servers[1].end(t)
+			if store == "disk" && os.WriteFile(filepath.Join(disk, "other"), make([]byte, 64<<20), 0o600) == nil {
+				t.Fatal("the disk is not full")
+			}
+			c.servers[1] = startServer(t, args...)
+			kvAt(c, 1, "delete --prefix 0/", exitOK, "")
+			testcluster.Eventually(t, "the space is free", func() bool {
+				var s unix.Statfs_t
+				noError(t, unix.Statfs(disk, &s))
+				return s.Bavail > s.Blocks/5
+			})
+			awaitGrowth(raw, kv.StatusOK)
+			kvAt(c, 1, "get 1/1", exitOK, "")
+		})
+	}
+}
+
+// shownCgroup is a directory that a node takes for its cgroup. It enforces nothing.
+type shownCgroup struct {
+	t   *testing.T
+	dir string
+}
+
+func (g shownCgroup) set(file string, value any) {
+	path := filepath.Join(g.dir, file)
+	noError(g.t, os.WriteFile(path+".new", fmt.Appendln(nil, value), 0o600))
+	noError(g.t, os.Rename(path+".new", path))
+}
+
+// start starts a node in the cgroup. The test must have called ownMounts.
+func (g shownCgroup) start(c *memberCluster, id wire.NodeID, more ...string) {
+	g.set("cgroup", "0::/")
+	g.set("mountinfo", "1 0 0:1 / "+g.dir+" rw - cgroup2 cgroup2 rw")
+	const script = `for f in cgroup mountinfo; do mount --bind $0/$f /proc/$$/$f || exit; done; exec "$@"`
+	args := append([]string{"-c", script, g.dir, program}, serveArgs(int(id), c.dirs[id], c.peers[id], more...)...)
+	c.servers[id] = startBuild(g.t, "sh", nil, args...)
+}
+
+// A store in memory must stop growing below the limit, and resume when data is deleted or the limit rises.
+func TestFullMemoryIsRescued(t *testing.T) {
+	testlong.Only(t)
+	t.Parallel()
+	ownMounts(t)
+	c := founders(t, 1, 1)
+	g := shownCgroup{t, t.TempDir()}
+	g.set("memory.high", 160<<20)
+	g.start(c, 1, "--bootstrap")
+	raw := dialRaw(t, c.addrs[1])
+	if mib := fillStore(c, raw); mib < 50 || mib > 110 {
+		t.Errorf("%d MiB fit", mib)
+	}
+	kvAt(c, 1, "delete --prefix 0/", exitOK, "")
+	c.servers[1].awaitLog(t, "enough memory again")
+	awaitGrowth(raw, kv.StatusOK)
+	g.set("memory.high", 48<<20)
+	awaitGrowth(raw, kv.StatusQuota)
+	g.set("memory.high", "max")
+	awaitGrowth(raw, kv.StatusOK)
+	c.servers[1].awaitLog(t, "the memory limit has changed")
+}
+
+// Short nodes must only warn while a member runs v0.6.0, which would execute the refused writes. Afterwards, the running
+// quorum decides.
+func TestUpgradeToCeilings(t *testing.T) {
+	testlong.Only(t)
+	t.Parallel()
+	old := testrelease.Build(t, "801ef620")
+	ownMounts(t)
+	c := &upgradeCluster{memberCluster: founders(t, 3, 3), old: old}
+	for id := range wire.NodeID(3) {
+		c.run(old, id+1, "--bootstrap")
+	}
+	raw := dialRaw(t, c.addrs[1], c.addrs[2], c.addrs[3])
+	awaitGrowth(raw, kv.StatusOK)
+	var g shownCgroup
+	for id := range wire.NodeID(2) {
+		c.servers[id+1].end(t)
+		g = shownCgroup{t, t.TempDir()}
+		g.set("memory.max", 1<<30)
+		g.set("memory.stat", fmt.Sprint("anon ", 2<<30))
+		g.start(c.memberCluster, id+1)
+	}
+	testcluster.Eventually(t, "status warns", func() bool {
+		_, out, _ := c.admin("status")
+		return strings.Contains(out, "node 2 is short of memory") && strings.Contains(out, "3 of 3 members answer")
+	})
+	kvAt(c.memberCluster, 1, "put k v", exitOK, "")
+	c.swap(program, 3)
+	awaitGrowth(raw, kv.StatusQuota)
+	g.set("memory.stat", "anon 0")
+	awaitGrowth(raw, kv.StatusOK)
+	c.kill(3)
+	awaitGrowth(raw, kv.StatusQuota)
+	c.oldRefuses("the cluster is at level 4", c.args(3)...)
+}

@@ -1,0 +1,43 @@
+package headroom
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+
+	"github.com/paxbench/paxbench/internal/base/machine"
+	"github.com/paxbench/paxbench/internal/base/owner"
+)
+
+// Ballast is a file without content that holds disk space. If another program fills the disk, removing it lets the node
+// start, and execute deletions. The node works without it, so errors are ignored.
+type Ballast struct {
+	path        string
+	unsupported bool // the file system cannot allocate space without writing it
+}
+
+// NewBallast returns the ballast of a data directory.
+func NewBallast(dir string) Ballast { return Ballast{path: filepath.Join(dir, "ballast")} }
+
+// Release removes the file, and reports whether there was one.
+func (b *Ballast) Release() bool { return os.Remove(b.path) == nil }
+
+// Keep enlarges the file to the size for d, if the disk can spare that.
+func (b *Ballast) Keep(d Disk) {
+	size := d.Ballast()
+	if b.unsupported || size == 0 || d.Free < d.Reading().Reserve+2*size {
+		return
+	}
+	if info, err := os.Stat(b.path); err == nil && info.Size() >= size {
+		return
+	}
+	f, err := owner.OpenFile(b.path, os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return
+	}
+	defer f.Close()
+	if err := machine.Allocate(f, size); err != nil {
+		b.unsupported = errors.Is(err, errors.ErrUnsupported)
+		b.Release()
+	}
+}

@@ -1,0 +1,93 @@
+package headroom
+
+import (
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// A resource that hovers at a threshold must not flood the log, or let writes fail and succeed by turns.
+func TestGauge(t *testing.T) {
+	var text strings.Builder
+	var g Gauge
+	for _, x := range []struct {
+		free, room int64
+		lines      int
+	}{{500, 210, 0}, {198, 59, 1}, {202, 61, 1}, {99, 0, 2}, {119, 0, 2}, {120, 20, 3}, {250, 85, 4}} {
+		r := Reading{Size: 1000, Free: x.free, Reserve: 100, Warning: 200, Slack: 20}
+		g.Update(r, slog.New(slog.NewTextHandler(&text, nil)))
+		if g.Room() != x.room || strings.Count(text.String(), "\n") != x.lines {
+			t.Fatalf("%+v: room %d, log:\n%s", x, g.Room(), &text)
+		}
+	}
+}
+
+// A fixed fraction of a large disk or machine would refuse loads that fit.
+func TestLargeMachineMayBeNearlyFull(t *testing.T) {
+	d := Disk{Size: 1 << 40, Free: 10 << 30, Data: 900 << 30}
+	for _, r := range []Reading{d.Reading(), MemoryReading(512<<30, 1<<30, 1<<30, true)} {
+		if r.Free < r.Warning {
+			t.Errorf("%+v", r)
+		}
+	}
+	if limit := d.LogLimit(false); limit != 0 {
+		t.Errorf("the log is limited to %d bytes", limit)
+	}
+}
+
+// One short node must not stop writes unless the cluster depends on it, and a new leader must keep its predecessor's
+// ceiling until it knows better.
+func TestCeilingFollowsQuorum(t *testing.T) {
+	const size = 100
+	for name, x := range map[string]struct {
+		reports       []int64
+		waited        bool
+		ceiling, want int64
+	}{
+		"one is full":           {[]int64{0, Unlimited, Unlimited}, true, size, 0},
+		"two are full":          {[]int64{0, 0, Unlimited}, false, 0, size},
+		"the second decides":    {[]int64{0, 500, 900}, false, 0, 500},
+		"about right":           {[]int64{0, 500, 900}, false, 480, 480},
+		"one has yet to answer": {[]int64{0, Unlimited}, false, 0, 0},
+		"one is down":           {[]int64{0, Unlimited}, true, 0, size},
+		"a new leader":          {[]int64{Unlimited}, false, size | upkeep.Strict, size | upkeep.Strict},
+		"critical":              {[]int64{Critical, Critical, 0}, false, size, size | upkeep.Strict},
+		"no longer critical":    {[]int64{Critical, 0, 0}, false, size | upkeep.Strict, size},
+	} {
+		var v Voters
+		var end int64
+		if x.waited {
+			end = ReportLife
+		}
+		for _, now := range []int64{0, end / 2, end} {
+			for i, capacity := range x.reports {
+				r, _ := Decode(Report{Capacity: capacity, Asks: true}.Append(nil))
+				v.Receive(wire.NodeID(i+1), r, now)
+			}
+		}
+		room := v.Capacity([]wire.NodeID{1, 2, 3}, 2, end).Share(size, 1)
+		if got := NextCeiling(x.ceiling, size, room); got != x.want {
+			t.Errorf("%s: ceiling %d, want %d", name, got, x.want)
+		}
+	}
+}
+
+// A pause that frees nothing must end, or no deletion could be executed.
+func TestPauseEnds(t *testing.T) {
+	var p Pacer
+	now := time.Now()
+	for i, x := range []struct {
+		written        int64
+		saving, paused bool
+	}{{100, false, false}, {2 << 20, false, true}, {2 << 20, true, true}, {2 << 20, false, false}, {2<<20 + 9, false, false}} {
+		now = now.Add(pauseIdle)
+		p.Step(Disk{Size: 1 << 30, Free: 1 << 20}, x.written, x.saving, now)
+		if p.Paused != x.paused {
+			t.Fatalf("step %d: paused is %v", i, p.Paused)
+		}
+	}
+}

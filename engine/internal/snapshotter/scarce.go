@@ -1,0 +1,44 @@
+package snapshotter
+
+import "sync/atomic"
+
+// logLimit caps the log that is retained, and the log between two snapshots or commits. It is 0 while the disk has room.
+type logLimit struct{ atomic.Int64 }
+
+func (l *logLimit) cap(bytes int64) int64 {
+	if limit := l.Load(); limit != 0 {
+		return min(bytes, limit)
+	}
+	return bytes
+}
+
+// LimitLog shortens the log for a disk that is short of space, or ends that if bytes is 0.
+func (k *Keeper) LimitLog(bytes int64) { k.limit.Store(bytes) }
+
+// affords reports whether the log may keep its size for a peer that is catching up.
+func (k *Keeper) affords(logBytes int64) bool { return k.limit.cap(logBytes/5) == logBytes/5 }
+
+// kept returns how many snapshots to keep. The fallbacks must not take the space that the next one needs.
+func (k *Keeper) kept() int {
+	if limit := k.limit.Load(); limit != 0 && limit < k.size.Load() {
+		return 1
+	}
+	return Kept
+}
+
+// Estimate returns the size of a snapshot of a state in memory, whose own size is 0 if it is unknown. It assumes that the
+// data since the last snapshot does not compress.
+func (k *Keeper) Estimate(state int64) int64 {
+	if state == 0 {
+		return k.size.Load()
+	}
+	return min(state, k.size.Load()+max(state-k.sizedAt.Load(), 0))
+}
+
+// stateBytes returns the size of the state, or 0 if it is unknown.
+func (k *Keeper) stateBytes() int64 {
+	if k.c.StateBytes == nil {
+		return 0
+	}
+	return k.c.StateBytes()
+}

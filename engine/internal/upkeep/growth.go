@@ -1,0 +1,29 @@
+package upkeep
+
+import "encoding/binary"
+
+// Bounded is a store that refuses to grow once it has reached its ceiling. The leader sets that while the nodes are short
+// of memory or disk space; see package headroom.
+type Bounded interface{ Growth() Growth }
+
+// Growth is the engine's access to a Bounded store. Only the applier may use it.
+type Growth interface {
+	// Ceiling returns the limit on api.StateSize.Bytes, or 0 if there is none.
+	Ceiling() uint64
+
+	// SaveMemory says whether the process lacks the memory for a copy of the state. If so, the store takes a short step to
+	// free what deletions have left, and reports whether it has. The replicated state does not change.
+	SaveMemory(tight bool) (worked bool)
+}
+
+// Strict is a bit in a ceiling. The store then also refuses to overwrite a long value unless that halves it, because on disk
+// the old value stays until it is collected.
+const Strict = 1 << 62
+
+// OpCeiling is the first byte of the command that sets the ceiling. It needs feature.Shortage.
+const OpCeiling = 17
+
+// AppendCeiling appends that command.
+func AppendCeiling(dst []byte, bytes uint64) []byte {
+	return binary.AppendUvarint(append(dst, OpCeiling, 0), bytes)
+}

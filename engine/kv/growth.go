@@ -1,0 +1,76 @@
+package kv
+
+import (
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Two limits refuse writes that grow the store. The operator sets the quota, which is never exceeded. The engine sets the
+// ceiling, which one write may cross, so that a group with little room still takes a value of any size.
+
+// lockRoom is how far beyond the ceiling locks are still granted, because the job that deletes data may need one.
+const lockRoom = wire.CommandBytesMax + 1<<20
+
+// longValue is the length from which on upkeep.Strict applies.
+const longValue = 512
+
+// limits holds the limits on the store's bytes. Each is 0 if there is none.
+type limits struct {
+	quota   uint64
+	ceiling uint64 // may have the bit upkeep.Strict; 0 below level 4
+}
+
+func (l limits) limited() bool { return l.quota|l.ceiling != 0 }
+
+func (l limits) strict() bool { return l.ceiling&upkeep.Strict != 0 }
+
+// growth returns how much the store's bytes rise if key, whose record is old, gets a value of the given length. Under a
+// strict ceiling, the old value may not be deducted.
+func (l limits) growth(old record, key []byte, valueLen int) uint64 {
+	n := weight(key, valueLen)
+	if old == nil {
+		return n
+	}
+	if l.strict() && valueLen >= longValue && 2*valueLen > old.valueLen() {
+		return n
+	}
+	return n - min(n, weight(key, old.valueLen()))
+}
+
+// exceeds reports whether a limit forbids this growth.
+func (h *head) exceeds(growth uint64) bool {
+	overQuota := h.quota != 0 && h.bytes+growth > h.quota
+	atCeiling := h.strict() || h.ceiling != 0 && h.bytes >= h.ceiling
+	return growth > 0 && (overQuota || atCeiling)
+}
+
+// setCeiling executes upkeep.OpCeiling. The store may have outgrown the new ceiling, which must not use up lockRoom.
+func (h *head) setCeiling(ceiling uint64) {
+	h.ceiling = 0
+	if ceiling != 0 {
+		h.ceiling = max(ceiling%upkeep.Strict, h.bytes, 1) | ceiling&upkeep.Strict
+	}
+}
+
+// lockBeyondCeiling executes a command of package locks with lockRoom.
+func (x *executor) lockBeyondCeiling(dst []byte, c *Command) []byte {
+	ceiling := x.ceiling
+	if ceiling != 0 {
+		x.ceiling = ceiling&^upkeep.Strict + lockRoom
+	}
+	dst = x.lock(dst, c)
+	x.ceiling = ceiling
+	return dst
+}
+
+// Growth is plumbing for package engine, which keeps the store within the nodes' memory and disk space.
+func (x *executor) Growth() upkeep.Growth { return bounded{x} }
+
+// bounded implements upkeep.Growth.
+type bounded struct{ x *executor }
+
+func (b bounded) Ceiling() uint64 { return b.x.ceiling }
+
+func (b bounded) SaveMemory(tight bool) bool {
+	return b.x.inMemory != nil && b.x.inMemory.save(tight, &b.x.head)
+}

@@ -1,0 +1,55 @@
+package kv_test
+
+import (
+	"bytes"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/engine/kv/internal/locks"
+	"github.com/paxbench/paxbench/internal/base/feature"
+)
+
+// At its ceiling, a store must refuse growth and nothing else, also after a restore. Below level 4, a member may run
+// v0.6.0, which does not know the command.
+func TestCeiling(t *testing.T) {
+	s := newLockStores(t)
+	want := func(what string, cmd []byte, status kv.Status) {
+		t.Helper()
+		if got := s.do(cmd).Status; got != status {
+			t.Fatalf("%s: %v, want %v", what, got, status)
+		}
+	}
+	put := func(key string, size int) []byte { return kv.AppendPut(nil, []byte(key), make([]byte, size)) }
+	want("a ceiling at level 3", upkeep.AppendCeiling(nil, 1), kv.StatusMalformed)
+	s.level = feature.Shortage
+	want("a ceiling", upkeep.AppendCeiling(nil, 100), kv.StatusOK)
+	want("a key that expires", kv.AppendPutIf(nil, []byte("t"), nil, kv.PutOptions{TTL: time.Millisecond}), kv.StatusOK)
+	want("the write that crosses it", put("a", 1200), kv.StatusOK)
+	sample, err := os.ReadFile("testdata/level4.snapshot")
+	if err != nil || !bytes.Equal(kv.Freeze(t, s.memory), sample) {
+		t.Fatalf("the snapshot differs from the sample (%v)", err)
+	}
+	s.swap()
+	want("a new key", put("b", 0), kv.StatusQuota)
+	want("a longer value", put("a", 1201), kv.StatusQuota)
+	want("a transaction", kv.AppendMulti(nil, nil, [][]byte{put("b", 0)}, nil), kv.StatusQuota)
+	want("an overwrite", put("a", 1200), kv.StatusOK)
+
+	want("a strict ceiling", upkeep.AppendCeiling(nil, 1|upkeep.Strict), kv.StatusOK)
+	s.swap()
+	want("a long overwrite", put("a", 1200), kv.StatusQuota)
+	want("half the value", put("a", 600), kv.StatusOK)
+	want("a short value", put("a", 500), kv.StatusOK)
+	want("a lock", requestOf("x").Encode(locks.OpAcquire), kv.StatusOK)
+	want("a waiter", requestOf("y").Encode(locks.OpAcquire), kv.StatusMismatch)
+	s.tick()
+	s.tick()
+	want("an expired key", kv.AppendGet(nil, []byte("t")), kv.StatusNotFound)
+	want("a deletion", kv.AppendDelete(nil, []byte("a")), kv.StatusOK)
+	want("a new key", put("b", 0), kv.StatusQuota)
+	want("no ceiling", upkeep.AppendCeiling(nil, 0), kv.StatusOK)
+	want("a new key", put("b", 5000), kv.StatusOK)
+}

@@ -1,0 +1,85 @@
+package kv
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"runtime"
+	"testing"
+
+	"github.com/paxbench/paxbench/internal/base/feature"
+)
+
+// Replicas repack at different times. Whatever happens between two passes, the results and the snapshots must be the same
+// as without repacking.
+func TestRepackChangesNothing(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	packed, plain := New(), New()
+	packed.repacker.tight = true
+	for round := range 20 * repackPasses {
+		cmds := [][]byte{AppendCompact(nil)}
+		for range 40 {
+			k := key(random.IntN(3000))
+			value := bytes.Repeat([]byte{byte(round)}, random.IntN(400))
+			kinds := [][]byte{AppendPut(nil, k, value), AppendDelete(nil, k), AppendGet(nil, k)}
+			cmds = append(cmds, kinds[random.IntN(len(kinds))])
+		}
+		b := batch(t, block(1, 1, cmds...)).WithLevel(feature.Shortage)
+		apply(t, packed, packed.slot+1, b)
+		apply(t, plain, plain.slot+1, b)
+		if round%repackPasses == 0 {
+			packed.records.retireChunks()
+		}
+		packed.repack(round % repackPasses)
+	}
+	if !bytes.Equal(freeze(t, packed), freeze(t, plain)) { // they include the hash of the results
+		t.Error("the stores differ")
+	}
+}
+
+func heapInUse() int64 {
+	var stats runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&stats)
+	return int64(stats.HeapInuse)
+}
+
+// Scattered deletions and shorter values leave every page partly used. The store must free pages without a copy of itself,
+// and leave an open snapshot intact.
+func TestRepackFreesMemory(t *testing.T) {
+	for _, x := range []struct{ size, left int }{{200, 0}, {1000, 0}, {100_000, 30_000}} {
+		empty := heapInUse()
+		m := New()
+		m.level = feature.Shortage
+		keys := 32 << 20 / x.size
+		for i := range keys {
+			m.execute(nil, AppendPut(nil, key(i), make([]byte, x.size)))
+		}
+		m.save(true, &m.head)
+		full := heapInUse() - empty
+		for i := range keys {
+			switch {
+			case x.left > 0:
+				m.execute(nil, AppendPut(nil, key(i), make([]byte, x.left)))
+			case i%3 > 0:
+				m.execute(nil, AppendDelete(nil, key(i)))
+			}
+		}
+		for m.dead > 0 {
+			m.work = workMax
+			m.execute(nil, AppendCompact(nil))
+		}
+		view, _ := m.Snapshot()
+		m.save(true, &m.head)
+		if m.successor != nil || m.repacker.left != repackPasses {
+			t.Fatalf("%+v: the store is being copied, or repacked under a snapshot", x)
+		}
+		view.Release()
+		for m.save(true, &m.head) {
+			runtime.GC()
+		}
+		if left := heapInUse() - empty; left > full*2/3 {
+			t.Errorf("%+v: a third of the data takes %d of %d bytes", x, left, full)
+		}
+		runtime.KeepAlive(m)
+	}
+}

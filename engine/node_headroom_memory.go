@@ -1,0 +1,60 @@
+package engine
+
+import (
+	"sync/atomic"
+
+	"github.com/paxbench/paxbench/engine/internal/headroom"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// memoryWatch measures the process's memory, and makes the stores give it back when it is tight.
+type memoryWatch struct {
+	gauge  headroom.Gauge
+	meter  headroom.MemoryMeter
+	groups []memorySaver
+	saving bool // some store is at work
+}
+
+// memorySaver follows one group's calls of upkeep.Growth.SaveMemory.
+type memorySaver struct {
+	tight   bool      // the argument of the last call
+	applied wire.Slot // the applied slot at that time
+	pending atomic.Bool
+	worked  atomic.Bool
+}
+
+func (w *memoryWatch) measure(n *Node, state int64, holdsState bool) {
+	if r, ok := w.meter.Read(state, holdsState); ok {
+		w.gauge.Update(r, n.log)
+		w.meter.Collect(&w.gauge)
+	}
+}
+
+// save lets each store in memory take a step, if it may have something to free.
+func (w *memoryWatch) save(n *Node) {
+	if w.groups == nil {
+		w.groups = make([]memorySaver, len(n.groups))
+	}
+	tight := w.gauge.Free-w.gauge.Reserve < w.meter.Used
+	wasSaving := w.saving
+	w.saving = false
+	for i, g := range n.groups {
+		s := &w.groups[i]
+		w.saving = w.saving || s.worked.Load()
+		changed := tight != s.tight || tight && s.applied != g.applier.Applied()
+		due := changed || s.worked.Load()
+		able := g.store == nil && g.applier.Bounded()
+		if !due || !able || s.pending.Swap(true) {
+			continue
+		}
+		s.tight = tight
+		s.applied = g.applier.Applied()
+		g.applier.SaveMemory(tight, func(worked bool) {
+			s.worked.Store(worked)
+			s.pending.Store(false)
+		})
+	}
+	if wasSaving && !w.saving {
+		w.meter.Freed()
+	}
+}
