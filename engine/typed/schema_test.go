@@ -212,25 +212,40 @@ func (u *unstable) UnmarshalBinary(p []byte) error {
 	return nil
 }
 
+type unstableID [1]byte
+
+func (u unstableID) MarshalBinary() ([]byte, error) { return unstable{u[0]}.MarshalBinary() }
+
+func (u *unstableID) UnmarshalBinary(p []byte) error {
+	u[0] = p[0]
+	return nil
+}
+
 // Nodes must report different states, and nothing else.
 func TestDivergence(t *testing.T) {
 	type state struct {
 		Plain  int32
 		Opaque unstable
+		ByKey  map[unstable]int
+		ID     unstableID
 	}
 	var calls atomic.Int32
 	app := New[state]()
 	vary := NewCommand(app, "vary", func(s *state, _ Env, what string) (int32, error) {
 		s.Opaque.n++
+		s.ByKey[s.Opaque]++
+		s.ID[0]++
 		switch what {
 		case "state":
 			s.Plain = calls.Add(1)
+		case "ID":
+			s.ID[0] = byte(calls.Add(1))
 		case "result": // the only sign of a difference in Opaque
 			return calls.Add(1), nil
 		}
 		return 0, fmt.Errorf("call %d", calls.Add(1))
 	})
-	for what, want := range map[string]bool{"state": true, "result": true, "error": false} {
+	for what, want := range map[string]bool{"state": true, "ID": true, "result": true, "error": false} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t, false, program{create: app.NewStateMachine})
 			_, _ = vary.Do(t.Context(), c.group(1), what)

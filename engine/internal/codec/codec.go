@@ -115,7 +115,7 @@ func (known compiler) compile(t reflect.Type, use Use, path string) (c *Codec, e
 		c.tag = tagStruct
 	case c.marshaler != nil:
 		c.tag = tagBytes
-		c.opaque = use != mapKey && !marshalsStably(t)
+		c.opaque = !marshalsStably(t) && !isByteArray(t)
 	case kind == reflect.Bool:
 		c.tag = tagTrue
 	case zero.CanInt():

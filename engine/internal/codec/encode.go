@@ -120,6 +120,8 @@ func (e *encoder) isZero(c *Codec, v reflect.Value) bool {
 			return n.Sign() == 0 // a computed zero has a buffer, which a decoded one lacks
 		}
 		return c.opaque && e.skipOpaque || v.IsZero()
+	case c.tag == tagMap && e.skipOpaque:
+		return v.IsNil() || c.key.opaqueKey()
 	case c.tag == tagFloat:
 		return math.Float64bits(v.Float()) == 0
 	case c.isTime:
@@ -143,6 +145,9 @@ func (e *encoder) isZero(c *Codec, v reflect.Value) bool {
 }
 
 func (e *encoder) bytes(dst []byte, c *Codec, v reflect.Value) []byte {
+	if e.skipOpaque && isByteArray(c.t) {
+		return AppendBytes(dst, v.Bytes())
+	}
 	if c.marshaler != nil {
 		p, err := c.marshaler.marshal(v.Addr().Interface())
 		e.fail(err)

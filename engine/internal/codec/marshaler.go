@@ -76,16 +76,25 @@ func (m *marshaler) encodes(t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(m.methods)
 }
 
-// marshalsStably reports whether equal values of t can be expected to encode themselves equally. In general they cannot:
+// marshalsStably reports whether equal values of t are known to encode themselves equally. In general they need not:
 // a method may range over a map, or use gob, whose output depends on what the process has encoded before.
 func marshalsStably(t reflect.Type) bool {
 	switch t.PkgPath() + "." + t.Name() {
 	case "math/big.Int", "net/netip.Addr", "net/netip.AddrPort", "net/netip.Prefix", "net/url.URL":
 		return true
 	}
-	if t.Kind() == reflect.Array { // such as a UUID
-		return t.Elem().Kind() == reflect.Uint8
+	return false
+}
+
+// isByteArray reports whether t is like a UUID, whose bytes can be compared without its methods.
+func isByteArray(t reflect.Type) bool {
+	return t.Kind() == reflect.Array && t.Elem().Kind() == reflect.Uint8
+}
+
+// opaqueKey reports whether the type of a map key has an opaque part. The order of the map's entries may then vary too.
+func (c *Codec) opaqueKey() bool {
+	if c.elem != nil {
+		return c.elem.opaqueKey()
 	}
-	zero := reflect.Zero(t)
-	return zero.CanInt() || zero.CanUint() || t.Kind() == reflect.String
+	return c.opaque || slices.ContainsFunc(c.fields, func(f field) bool { return f.codec.opaqueKey() })
 }
