@@ -109,6 +109,7 @@ func readSegments(fsys FS, dir string, owner Identity, v historyVisitor) (*histo
 		}
 		w.restores = h.restores()
 		w.keepsTable = i >= len(ids)-2
+		w.older = i < len(ids)-1
 		if v.begin != nil {
 			v.begin(w)
 		}

@@ -17,6 +17,8 @@ type window struct {
 	// before it draws a conclusion.
 	err error
 
+	older bool // another segment follows, so Replay rewrites none of this one's commit groups
+
 	// If keepsTable is set, table covers the sectors below base.
 	keepsTable bool
 	table      sectorTable
@@ -25,6 +27,10 @@ type window struct {
 	aheadOff int64
 	oldTable sectorTable // the table at the end of the file, once it has been read
 }
+
+// A window beyond growthMax gets space for the whole segment at once. Growing in steps would leave several times as
+// much garbage.
+const growthMax = 8 << 20
 
 // readBytes returns how much of the segment is read at once.
 func (w *walker) readBytes() int64 { return min(alignUp(w.header.Size/16, pageSize), 1<<20) }
@@ -42,11 +48,14 @@ func (w *walker) read(p []byte, off int64) {
 // load extends the window to the offset end, or to the end of the segment. That invalidates earlier results of at.
 //
 // The commit groups that may not be durable stay in the window. Replay rewrites them, and a second read might no longer
-// find them in the page cache.
+// find them in the page cache. Under a relaxed fsync policy, they can be the whole segment.
 func (w *walker) load(end int64) {
 	loaded := w.base + int64(len(w.p))
 	if w.file == nil || min(end, w.header.Size) <= loaded {
 		return
+	}
+	if w.older {
+		w.unproven = w.unproven[max(len(w.unproven)-1, 0):]
 	}
 	if len(w.unproven) > 0 && w.unproven[0].off > w.base {
 		drop := w.unproven[0].off - w.base
@@ -58,6 +67,9 @@ func (w *walker) load(end int64) {
 	}
 	have := len(w.p)
 	more := int(min(alignUp(end, pageSize)+w.readBytes(), w.header.Size) - loaded)
+	if have > growthMax && have+more > cap(w.p) {
+		w.p = append(make([]byte, 0, w.header.Size), w.p...)
+	}
 	w.p = slices.Grow(w.p, more)[:have+more]
 	w.read(w.p[have:], loaded)
 }
