@@ -90,6 +90,7 @@ func (n *Node) addDiskUse(d *headroom.Disk) {
 	for _, g := range n.groups {
 		if g.store != nil {
 			d.Data += g.store.Bytes.Load()
+			d.Tables += g.store.Tables.Load()
 			continue
 		}
 		size := g.snapshots.Estimate(g.stateBytes())

@@ -7,24 +7,28 @@ type Disk struct {
 	Size, Free int64
 	Log        int64 // the size of the log's files
 	Data       int64 // the size of the stores' files, and of the states that are in memory
+	Tables     int64 // the part of Data that compactions rewrite
 	Snapshot   int64 // what the next snapshots of the states in memory need; the log cannot be trimmed without them
 }
 
 // working returns the space for the log entries of deletions and of refused writes, and for collecting a store's garbage.
 func (d Disk) working() int64 { return min(48<<20, d.Size/6) + min(d.Data/16, 2<<30) }
 
+// rewrite returns the space for the new files that must be complete before old ones can go.
+func (d Disk) rewrite() int64 { return d.Snapshot + min(d.Tables/4, 2<<30) }
+
 // Reading returns the thresholds. They follow the data and not the disk, so a large disk may be nearly full.
 func (d Disk) Reading() Reading {
-	reserve := d.working() + d.Snapshot
+	reserve := d.working() + d.rewrite()
 	return Reading{Size: d.Size, Free: d.Free, Reserve: reserve, Slack: d.working() / 4,
 		Warning: 2*reserve + min(160<<20, d.Size/4)}
 }
 
 // Draining reports whether a quarter of the working space is gone, which growth alone does not bring about.
-func (d Disk) Draining() bool { return d.Free < d.Snapshot+d.working()/4*3 }
+func (d Disk) Draining() bool { return d.Free < d.rewrite()+d.working()/4*3 }
 
 // Critical reports whether half of the working space is gone.
-func (d Disk) Critical() bool { return d.Free < d.Snapshot+d.working()/2 }
+func (d Disk) Critical() bool { return d.Free < d.rewrite()+d.working()/2 }
 
 // Exhausted reports whether the next write may fail, so that the ballast must go.
 func (d Disk) Exhausted() bool { return d.Free < d.working()/8 }

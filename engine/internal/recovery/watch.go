@@ -18,7 +18,8 @@ type StoreWatch struct {
 	Group    wire.GroupID
 	Checked  bool // the store is an api.Checker, and so notices the loss of a single file by itself
 
-	Bytes atomic.Int64 // the result of the last Measure
+	Bytes  atomic.Int64 // the result of the last Measure
+	Tables atomic.Int64 // the part of Bytes that is in the tables of an LSM tree
 
 	names, gone []string // the files at the last call, and those that had disappeared by then
 	goneAt      time.Time
@@ -71,16 +72,20 @@ func stillOpen(dir string, names []string) string {
 
 // Measure sets Bytes to the size of the store's files, including those that were moved aside.
 func (w *StoreWatch) Measure() {
-	var n int64
+	var n, tables int64
 	// The separator makes WalkDir follow a symbolic link. A file may disappear at any time, so errors are ignored.
 	root := w.Settings.StoreDir(w.Group) + string(filepath.Separator)
 	_ = filepath.WalkDir(root, func(_ string, e fs.DirEntry, err error) error {
 		if err == nil && !e.IsDir() {
 			if info, err := e.Info(); err == nil {
 				n += info.Size()
+				if filepath.Ext(e.Name()) == ".sst" {
+					tables += info.Size()
+				}
 			}
 		}
 		return nil
 	})
 	w.Bytes.Store(n)
+	w.Tables.Store(tables)
 }

@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/cockroachdb/pebble"
 	"github.com/cockroachdb/pebble/vfs"
 
 	walfs "github.com/paxbench/paxbench/engine/wal/vfs"
@@ -68,4 +69,15 @@ func (a *appender) splitBytes() int64 {
 		return math.MaxInt64
 	}
 	return max((a.listedBytes()+int64(disk.AvailBytes))/64, a.fileBytes())
+}
+
+// fitCompactions makes the tables smaller on a small disk. A compaction rewrites dozens of them before it frees any.
+func fitCompactions(o *pebble.Options, dir string) {
+	disk, err := o.FS.GetDiskUsage(dir)
+	if err != nil || disk.TotalBytes == 0 {
+		return
+	}
+	for i := range o.Levels {
+		o.Levels[i].TargetFileSize = min(o.Levels[i].TargetFileSize, max(int64(disk.TotalBytes/512), 512<<10))
+	}
 }

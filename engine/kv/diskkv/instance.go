@@ -98,6 +98,7 @@ func (m *memory) openInstance(fsys vfs.FS, dir string, l label, readOnly bool) (
 	in.values = values{files: in.files, dir: in.path, readable: map[uint64]*valueFile{}}
 	in.appender.values = &in.values
 	o := options(in.files, readOnly)
+	fitCompactions(o, dir)
 	o.ErrorIfNotExists = l.commits > 0
 	o.Cache = m.blocks
 	o.TableCache = m.tables
