@@ -31,11 +31,15 @@ type ceilings struct {
 type groupCeiling struct {
 	trend      headroom.Trend
 	proposing  atomic.Bool
+	executed   atomic.Bool // the last command was not turned away
 	proposedAt int64
 	replaced   int64 // the ceiling at that time
 }
 
-func (c *groupCeiling) CommandDone(*CommandResult) { c.proposing.Store(false) }
+func (c *groupCeiling) CommandDone(r *CommandResult) {
+	c.executed.Store(r.Err == nil)
+	c.proposing.Store(false)
+}
 
 // ceilingRetry is the pause after a command that has not changed the ceiling, in nanoseconds.
 const ceilingRetry = int64(250 * time.Millisecond)
@@ -159,7 +163,7 @@ func (c *ceilings) propose(capacity headroom.Range, all bool, now int64) {
 func (c *groupCeiling) propose(g *Group, room headroom.Range, now int64) {
 	ceiling := int64(g.applier.Ceiling())
 	next := headroom.NextCeiling(ceiling, int64(g.applier.StateSize().Bytes), room)
-	waits := ceiling == c.replaced && now-c.proposedAt < ceilingRetry
+	waits := c.executed.Load() && ceiling == c.replaced && now-c.proposedAt < ceilingRetry
 	if next == ceiling || waits || c.proposing.Swap(true) {
 		return
 	}

@@ -33,13 +33,13 @@ func (d Disk) Critical() bool { return d.Free < d.rewrite()+d.working()/2 }
 // Exhausted reports whether the next write may fail, so that the ballast must go.
 func (d Disk) Exhausted() bool { return d.Free < d.working()/8 }
 
-// ampleLog is a LogLimit that would not shorten a log with the default settings.
-const ampleLog = 256 << 20
+// ampleLog is the LogLimit from which on the disk holds any log with the default settings.
+const ampleLog = 128 << 20
 
 // LogLimit returns how much log the node can afford to retain, and to write between two snapshots or commits. It returns
 // 0 if the settings apply.
 func (d Disk) LogLimit(scarce bool) int64 {
-	limit := max((d.Free+d.Log-d.Reading().Reserve)/6, d.working()/8)
+	limit := max((d.Free+d.Log-d.Reading().Reserve)/12, d.working()/8)
 	if limit >= ampleLog && !scarce {
 		return 0
 	}
