@@ -285,7 +285,8 @@ type Config struct {
 	SnapshotBytes int64
 
 	// StretchLog also lets the log grow by twice the size of the state between snapshots, as far as the disk has ample
-	// space. The cost of a write then does not grow with the state. It has an effect only in paxos.ModeMulti.
+	// space. The cost of a write then does not grow with the state. With a DiskStateMachine, the log instead grows up to
+	// the size of the state while a member lags. It has an effect only in paxos.ModeMulti.
 	StretchLog bool
 
 	// RetainBytes is how much of the log is kept even though a snapshot covers it, so that lagging peers can catch up

@@ -79,7 +79,10 @@ func (g *Group) slowestMember() wire.Slot {
 		}
 		return chosen - min(lag, chosen)
 	}
-	absent := func(id wire.NodeID) bool { return id != n.c.Node && n.tcp != nil && n.tcp.PeerAddr(id) == "" }
+	absent := func(id wire.NodeID) bool {
+		needsLog := id != n.c.Node && !slices.Contains(n.c.Auxiliary, id)
+		return needsLog && n.tcp != nil && n.tcp.PeerAddr(id) == ""
+	}
 	if slices.ContainsFunc(g.loop.Members().Voters, absent) {
 		return 0
 	}

@@ -169,7 +169,7 @@ func (x *sparseIndex) gapBefore(s wire.Slot) wire.Slot {
 	return s
 }
 
-// prepend takes over the slots of older. They must end where slotLog.delivered was 0, just before the slots of x.
+// prepend takes over the slots of older. They must end at the snapshot from which the replica started, just before x.
 func (x *sparseIndex) prepend(older sparseIndex) {
 	if older.empty() {
 		return

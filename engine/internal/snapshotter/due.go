@@ -121,7 +121,7 @@ func (k *Keeper) Replayed(s wire.Slot, size int64) {
 func (k *Keeper) Started(trimmed wire.Slot) {
 	if k.store != nil {
 		k.store.trimmed.Store(uint64(trimmed))
-		k.retainedByStore(math.MaxUint64)
+		k.retainedByStore(math.MaxUint64) // sets the stretch, so that the log for an absent member stays
 	}
 	k.restretch(k.stretch.updated.slot)
 	if trim := k.marks.taken(k.retained(k.everyMax())); trim > trimmed {

@@ -33,7 +33,8 @@ type store struct {
 	usedAt  atomic.Int64 // when a snapshot file was last written, opened or sent
 	retryAt atomic.Int64 // no snapshot is written for a peer before this time
 
-	stream atomic.Pointer[Stream] // see Offer
+	stream    atomic.Pointer[Stream] // see Offer
+	streaming atomic.Pointer[Stream] // the Stream that is being written, or nil
 }
 
 // trimPoint says how far the log may be trimmed once the commit of a slot is durable.
@@ -169,7 +170,10 @@ func (k *Keeper) Committed(s wire.Slot, all bool) {
 
 // KeepLog stops trimming the log and removing snapshots, because the store's commits will not survive a restart. Only
 // the applier may call it.
-func (k *Keeper) KeepLog() { k.store.keepLog = true }
+func (k *Keeper) KeepLog() {
+	k.store.keepLog = true
+	k.AbortStream()
+}
 
 // wanted reports whether a transfer is waiting for a snapshot to be written.
 func (k *Keeper) wanted() bool {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/api"
@@ -30,14 +31,14 @@ type Stream struct {
 
 	r      *io.PipeReader
 	w      *io.PipeWriter
-	closed chan struct{}
+	closed atomic.Bool
 	offset uint64
 }
 
-// NewStream returns a Stream to pass to Keeper.Offer. The caller must close it, once.
+// NewStream returns a Stream to pass to Keeper.Offer. The caller must close it.
 func NewStream() *Stream {
 	r, w := io.Pipe()
-	return &Stream{ready: make(chan struct{}), closed: make(chan struct{}), r: r, w: w}
+	return &Stream{ready: make(chan struct{}), r: r, w: w}
 }
 
 // Ready reports whether the methods of Source may be called, or else returns why they never may.
@@ -59,7 +60,7 @@ func (s *Stream) Next(buf []byte) (offset uint64, n int, err error) {
 }
 
 func (s *Stream) Close() error {
-	close(s.closed)
+	s.closed.Store(true)
 	return s.r.Close()
 }
 
@@ -79,7 +80,29 @@ func (k *Keeper) Withdraw(s *Stream) { k.store.stream.CompareAndSwap(s, nil) }
 // Offered reports whether s still waits for a snapshot to begin.
 func (k *Keeper) Offered(s *Stream) bool { return k.store.stream.Load() == s }
 
+// takeStream returns the Stream for the snapshot that begins, or nil. A store that has lost its files needs a real snapshot.
+func (k *Keeper) takeStream() *Stream {
+	if k.store.keepLog {
+		return nil
+	}
+	s := k.store.stream.Swap(nil)
+	k.store.streaming.Store(s)
+	return s
+}
+
+// AbortStream ends the Stream that is being written, if there is one.
+func (k *Keeper) AbortStream() {
+	if k.store == nil {
+		return
+	}
+	if s := k.store.streaming.Swap(nil); s != nil {
+		s.closed.Store(true)
+		s.w.CloseWithError(errStreamAborted)
+	}
+}
+
 var (
+	errStreamAborted = errors.New("engine: the node has ended the backup to free space or to save its state: try again")
 	errStreamIdle    = errors.New("engine: the backup was not read for a minute")
 	errStreamChanged = errors.New("engine: the snapshot's size has changed: try again")
 )
@@ -91,8 +114,8 @@ func (j *Job) runStream() {
 	defer func() { <-k.busy }()
 	defer j.body.Release()
 	size, err := j.encodeTo(func(p []byte) (int, error) {
-		if await.Closed(s.closed) {
-			return 0, io.ErrClosedPipe
+		if s.closed.Load() {
+			return 0, errStreamAborted
 		}
 		return len(p), nil
 	})

@@ -36,10 +36,10 @@ func (k *Keeper) stretchAfter(s wire.Slot) {
 func (k *Keeper) restretch(s wire.Slot) {
 	st := &k.stretch
 	st.updated = mark{s, k.marks.bytes}
-	interval := stretchGrowth * st.state.Load()
-	if k.store != nil {
+	if k.store != nil { // see retainedByStore
 		return
 	}
+	interval := stretchGrowth * st.state.Load()
 	if !k.c.LogOnDisk || k.c.LogFree == nil || interval <= k.c.EveryMax {
 		st.now.Store(0)
 		return

@@ -43,7 +43,7 @@ func (k *Keeper) Begin() *Job {
 		return nil // retried after the next slot
 	}
 	if k.store != nil {
-		return &Job{k: k, began: k.host.Now(), stream: k.store.stream.Swap(nil)}
+		return &Job{k: k, began: k.host.Now(), stream: k.takeStream()}
 	}
 	if k.VersionUnsaved() && !k.all && k.damaged.Load() == 0 && k.marks.behind() < k.interval() {
 		// Leave the schedule as it is, or all members would take every later snapshot at the same time too.

@@ -53,7 +53,7 @@ func TestAgedStoreIsReadSequentially(t *testing.T) {
 	}
 	p.commit(kv.AppendPut(nil, []byte("key2x"), []byte("small")), kv.AppendPut(nil, []byte("gone"), nil),
 		kv.AppendDelete(nil, []byte("gone")), kv.AppendPut(nil, []byte("huge"), make([]byte, spanBytes-100)))
-	most := int32(len(p.db.values.copyListed())) + 1
+	most := int32(len(p.db.values.copyListed())) + 1 + 2000/unsortedEvery
 	reads.Store(0)
 	image := snapshot(p.disk)
 	if n := reads.Load(); n == 0 || n > most {
@@ -84,8 +84,18 @@ func TestAgedStoreIsReadSequentially(t *testing.T) {
 			t.Errorf("with %d bytes for sorting, the records differ", spillMax)
 		}
 		if n := reads.Load(); (n <= most) != (spillMax == math.MaxInt64) {
-			t.Errorf("with %d bytes for sorting, it took %d reads for %d files", spillMax, n, most-1)
+			t.Errorf("with %d bytes for sorting, it took %d reads against %d", spillMax, n, most)
 		}
+	}
+	scanned := 0
+	must(0, view.WithBodies(func(yield func(key, value []byte) bool) {
+		must(0, view.Range([]byte{tables.LargeTable}, []byte{tables.LargeTable + 1}, func(key, value []byte) bool {
+			scanned++
+			return yield(key, value)
+		}))
+	}, func(_, _, body []byte) bool { return body == nil }))
+	if scanned == len(want) {
+		t.Error("the scan shows no progress before its end")
 	}
 	if left := must(filepath.Glob(filepath.Join(p.db.path, "sort-*"))); len(left) > 0 {
 		t.Errorf("temporary files are left: %v", left)

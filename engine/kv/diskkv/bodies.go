@@ -20,6 +20,10 @@ const (
 	// gapBytes is the most garbage that a read includes to reach the next body. A cloud disk transfers about that much in
 	// the time that it allows for one request.
 	gapBytes = 32 << 10
+
+	// One in unsortedEvery bodies is read at once. The scan of a large store would otherwise yield nothing for minutes, so
+	// it would seem to hang, and could not be stopped.
+	unsortedEvery = 1024
 )
 
 // WithBodies implements tables.View.
@@ -71,7 +75,8 @@ type bodyReader struct {
 	reader
 	fn     func(key, value, body []byte) bool
 	sorter sorter
-	done   bool // fn has returned false, or err is set
+	taken  uint64 // calls of take
+	done   bool   // fn has returned false, or err is set
 	err    error
 
 	span    []placed // neighbors whose bodies the next read takes
@@ -89,9 +94,7 @@ func (b *bodyReader) run(entries iter.Seq2[[]byte, []byte]) error {
 			b.fail(err)
 		} else {
 			record = record.set(f.number, offset, key, value)
-			if full := b.sorter.add(record); full {
-				b.makeRoom()
-			}
+			b.take(record)
 		}
 		if b.done {
 			return b.err
@@ -105,6 +108,17 @@ func (b *bodyReader) run(entries iter.Seq2[[]byte, []byte]) error {
 	b.failSorting(b.sorter.merge(b.add))
 	b.readSpan()
 	return b.err
+}
+
+// take handles a record of the scan.
+func (b *bodyReader) take(record placed) {
+	b.taken++
+	if b.taken%unsortedEvery == 0 {
+		b.add(record)
+		b.readSpan()
+	} else if full := b.sorter.add(record); full {
+		b.makeRoom()
+	}
 }
 
 // makeRoom empties the sorter's memory. If it cannot spill, the bodies are read now, which takes more requests.

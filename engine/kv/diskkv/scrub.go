@@ -2,9 +2,11 @@ package diskkv
 
 import (
 	"hash/crc32"
+	"os"
 	"path/filepath"
 	"slices"
 
+	"github.com/paxbench/paxbench/internal/base/owner"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -30,7 +32,8 @@ func (d *database) SaveScrub(position []byte) {
 		p := make([]byte, scrubSumAt)
 		p[0] = scrubVersion
 		p[1] = byte(copy(p[2:], position))
-		if f, err := d.fs.OpenReadWrite(filepath.Join(d.path, scrubName)); err == nil {
+		// A file of d.fs would wait for space on a full disk.
+		if f, err := owner.OpenFile(filepath.Join(d.path, scrubName), os.O_WRONLY|os.O_CREATE, 0o600); err == nil {
 			_, _ = f.WriteAt(le.AppendUint32(p, crc32.Checksum(p, wire.Castagnoli)), 0)
 			_ = f.Close()
 		}

@@ -43,16 +43,15 @@ func (s *sorter) clear() {
 	s.starts = s.starts[:0]
 }
 
-// drain yields the strings in memory in order, and removes them. It reports whether yield has accepted all.
-func (s *sorter) drain(yield func([]byte) bool) bool {
+// drain yields the strings in memory in order, and removes them.
+func (s *sorter) drain(yield func([]byte) bool) {
 	defer s.clear()
 	s.sort()
 	for _, start := range s.starts {
 		if !yield(s.at(start)) {
-			return false
+			return
 		}
 	}
-	return true
 }
 
 // spill moves the strings in memory to a file in dir, which has no name so that a crash frees it. After an error they are
