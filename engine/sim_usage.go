@@ -129,7 +129,10 @@ func (d *Driver) Usage() []Usage {
 		votes = groups * d.groups[0].g.loop.Core().Config().LogBytesBound(frame)
 	}
 	d.usage = d.usage[:0]
+	together := Usage{Name: "these parts together"} // borrowing must not raise their sum
 	add := func(p *budget.Part, over int64) {
+		together.Used += p.Used()
+		together.Max += 2*p.Share() + over
 		d.usage = append(d.usage, Usage{Name: p.Name, Used: p.Used(), Max: p.Max() + over})
 	}
 	add(b.Calls, frame)
@@ -140,5 +143,6 @@ func (d *Driver) Usage() []Usage {
 	add(b.Votes, votes)
 	add(b.Sync, votes+peers*frame)
 	add(b.Apply, votes+frame)
+	d.usage = append(d.usage, together)
 	return d.usage
 }
