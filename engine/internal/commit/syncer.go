@@ -168,7 +168,7 @@ func (s *Syncer) Run() {
 	for range s.box.Wait() {
 		s.begin(s.box.Swap(s.items))
 		if !s.failed {
-			if err := s.round(); err != nil {
+			if err := runRound(s); err != nil {
 				// Never retry: a failed fsync may have dropped its pages even if the next one succeeds.
 				s.failed = true
 				s.host.Fail(err)

@@ -314,3 +314,21 @@ func TestHostLearnsOfRealWritesOnly(t *testing.T) {
 	j.full, mark.RecoveryReason = []error{full}, "a sector is gone"
 	round(mark, "mark suspect", "wait: "+full.Error(), "mark suspect", "resumed")
 }
+
+// TestUngroupedRound checks the build that group commit is measured against. Records must share no sync, and a message
+// must wait for its own records but not for later ones. Otherwise the published gain would be wrong.
+func TestUngroupedRound(t *testing.T) {
+	testcluster.CheckReleased(t)
+	j := newJournal()
+	g := newGroup(1)
+	close(j.hold)
+	two := g.work(1, 2, "a")
+	two.Records = append(two.Records, wire.Record{Group: 1, Slot: 2, Frame: wire.GetCopy([]byte("record"))})
+	s := New(j, j)
+	s.begin([]*Work{two, g.work(0, 0, "b"), g.work(3, 3, "c")})
+	if err := s.ungroupedRound(); err != nil {
+		t.Fatal(err)
+	}
+	s.dropRound()
+	checkLines(t, j, "append 1/1", "sync", "append 1/2", "sync", "send a", "send b", "append 1/3", "sync", "send c")
+}

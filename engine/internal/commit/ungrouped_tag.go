@@ -1,0 +1,5 @@
+//go:build nogroupcommit
+
+package commit
+
+func init() { runRound = (*Syncer).ungroupedRound }
