@@ -42,7 +42,7 @@ RATES       := rate:16:300,rate:16:1000,rate:16:3000,rate:16:10000,rate:16:30000
 # The packages with goroutines or shared buffers; the race detector costs them the most and finds the most there.
 CORE := ./wire/... ./batching/... ./engine/...
 
-.PHONY: help build cross portable arm64 newcomer test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim search monkey mutants clauses survivors recovery-mutants planted upgrade-test compose-test explore model bench run check results results-own results-systems results-conditions results-filled report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test tags clean
+.PHONY: help build cross portable arm64 newcomer test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim search monkey mutants clauses survivors recovery-mutants planted upgrade-test compose-test explore model bench run check results results-own results-grid results-gains results-cloud results-systems results-conditions results-filled report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test tags clean
 
 # Each group of 'make help' has a title and a pattern for its targets. A target belongs to the first group that matches.
 HELP := Everyday=help|build|run|quick|test|lint|check|clean
@@ -140,6 +140,7 @@ lint: ## gofmt, go vet, staticcheck (pinned; fetched on first use)
 	$(GO) vet ./...
 	$(GO) vet -tags invariants $(CORE)
 	$(GO) vet -tags compat ./internal/test/compat
+	$(GO) vet -tags nogroupcommit ./engine/internal/commit
 	$(GO) vet -tags pages ./bench/report
 	$(GO) vet -tags compose ./deploy
 	$(STATICCHECK) ./...
@@ -261,13 +262,22 @@ PUBLISHED_PEERS := --cells do:16:1,do:16:256,block:16:16384,read:16:1,read:16:25
   --engines paxbench,etcd-raft,etcd-raft-3.7,hashicorp-raft,dragonboat,dragonboat-pebble
 
 # -j1 keeps the measurements from disturbing each other.
-results: ## record everything that is published, about 95 minutes; needs root and 'make systems'; see results/README.md
+results: ## record everything that is published, about 110 minutes; needs root and 'make systems'; see results/README.md
 	$(MAKE) -j1 $(WORK)/paxbench $(WORK)/peers.json $(WORK)/systems.json $(CONDITIONS:%=$(WORK)/%) $(WORK)/systems-filled.json \
 	  peers results-systems results-conditions results-filled results-own PEERFLAGS='$(PUBLISHED_PEERS) $(PEERFLAGS)'
 
-results-own: $(WORK)/paxbench $(WORK)/example.json ## record results/experiments.txt, about 14 minutes (ONLY=regexp of names, ROUNDS=5, RESULTFLAGS=more flags)
+# record measures the experiments whose names start with the pattern $(1).
+record = $(WORK)/paxbench benchmarks $(RESULTS) --record $(WORK) --only '$(1)' --rounds $(ROUNDS) --flags '$(RESULTFLAGS)'
+
+results-own: $(WORK)/paxbench .results/nogroupcommit $(WORK)/example.json ## record results/experiments.txt, about 30 minutes (ONLY=regexp of names, ROUNDS=5, RESULTFLAGS=more flags)
 	$(call publish,example.json)
-	$(WORK)/paxbench benchmarks $(RESULTS) --record $(WORK) --only '$(ONLY)' --rounds $(ROUNDS) --flags '$(RESULTFLAGS)'
+	$(call record,$(ONLY))
+
+results-grid: $(WORK)/paxbench ## record only the cluster sizes against the faults, about 12 minutes
+	$(call record,grid)
+
+results-gains: $(WORK)/paxbench .results/nogroupcommit ## record only the gains of batching, pipelining and group commit, about 4 minutes
+	$(call record,gains)
 
 results-systems: $(WORK)/systems.json ## record the comparison with etcd, NATS and ZooKeeper on this machine, about 32 minutes; needs root and 'make systems' (ROUNDS=5, SYSTEMFLAGS=more flags)
 	$(call publish,systems.json,$(WITHOUT_LOGS))
@@ -276,6 +286,9 @@ results-conditions: $(CONDITIONS:%=$(WORK)/%) ## record that comparison in one r
 	$(call publish,systems-one-region.json,$(WITHOUT_LOGS))
 	$(call publish,systems-cloud.json,$(WITHOUT_LOGS))
 	$(call publish,systems-across-regions.json,$(WITHOUT_LOGS))
+
+results-cloud: $(WORK)/systems-cloud.json ## record that comparison only in a cloud, about 10 minutes; needs 'make systems'
+	$(call publish,systems-cloud.json,$(WITHOUT_LOGS))
 
 results-filled: $(WORK)/systems-filled.json ## record that comparison with 2 GB in the store, about 17 minutes; needs root, 'make systems', 22 GB of memory and 50 GB of disk (ROUNDS=5, SYSTEMFLAGS=more flags)
 	$(call publish,systems-filled.json,$(WITHOUT_LOGS))
@@ -308,6 +321,14 @@ $(WORK)/paxbench:
 	@$(GO) version -m $@ | grep vcs.revision >/dev/null || { rm $@; \
 	  echo 'the records would name no commit; record in a clone, not in a linked work tree or an archive' >&2; exit 1; }
 
+$(WORK)/nogroupcommit:
+	$(GO) build -tags nogroupcommit -o $@ ./cmd/paxbench
+
+# experiments.txt needs a path without the commit. The link is always renewed, so it never leads to another commit's build.
+.PHONY: .results/nogroupcommit
+.results/nogroupcommit: $(WORK)/nogroupcommit
+	@ln -sf $(<:.results/%=%) $@
+
 $(WORK)/example.json: | $(WORK)/paxbench
 	$(WORK)/paxbench run --clients 2 --inflight 256 --warmup 1s --duration 3s --seed 1 --allow-disturbed -o $@.new $(RESULTFLAGS) >/dev/null
 	@mv $@.new $@
@@ -316,7 +337,8 @@ $(WORK)/example.json: | $(WORK)/paxbench
 publish = @{ sed -E 's/^ *("[a-z0-9_]*":) /\1/; s/^ *//' $(WORK)/$(1) | tr -d '\n'; echo; } | sed -E '$(2)' >$(RESULTS)/$(1)
 
 report: ## BENCHMARKS.md, its plots, and the figures in README.md and docs/, made of the records in results/
-	$(GO) run ./cmd/paxbench benchmarks $(RESULTS) -o $(BENCHMARKS) --readme README.md --readme docs/benchmark/report.md
+	$(GO) run ./cmd/paxbench benchmarks $(RESULTS) -o $(BENCHMARKS) --readme README.md --readme docs/benchmark/report.md \
+	  --readme docs/benchmark/comparing-systems.md --readme docs/learn/throughput.md
 
 # make exits with 2 for any failed recipe, so the message names the real exit code.
 compare: ## this tree against BASE=revision: exact counts, then times interleaved (COMPAREFLAGS=more flags); bench/compare/revisions.sh BASE does the same and returns the exit code: 4 is a regression

@@ -65,7 +65,7 @@ func gridOf(r *experiment.SweepRecord) *grid {
 				c.runs = append(c.runs, row.Run.Shown())
 			}
 		}
-		c.phases = phasesOf(c.runs)
+		c.phases = newPhases(poolPhases(c.runs))
 		cells = append(cells, c)
 	}
 	if !slices.ContainsFunc(cells, func(c *cell) bool { return c.runs != nil }) {
@@ -130,9 +130,11 @@ func (g *grid) shares(p phase) []float64 {
 	return all
 }
 
-// phasesOf returns the response times before the first fault, during the faults, and after each of them. Runs without a
-// fault have a single phase, and so have old records.
-func phasesOf(runs []*result.Result) []phase {
+var phaseNames = []string{"before", "during", "after"}
+
+// poolPhases returns the response times before the first fault, during the faults, and after each of them. Runs
+// without a fault have a single phase, and so have old records.
+func poolPhases(runs []*result.Result) []result.Histogram {
 	var whole, before, during, after []result.Histogram
 	for _, run := range runs {
 		if run.Histograms != nil {
@@ -152,18 +154,37 @@ func phasesOf(runs []*result.Result) []phase {
 		}
 	}
 	if cmp.Or(slices.Concat(before, during, after)...) == "" {
-		return []phase{newPhase("all", 0, whole)}
+		return []result.Histogram{pool(whole)}
 	}
-	return []phase{newPhase("before", 0, before), newPhase("during", 1, during), newPhase("after", 2, after)}
+	return []result.Histogram{pool(before), pool(during), pool(after)}
 }
 
-func newPhase(name string, color int, parts []result.Histogram) phase {
+// pool returns the sum of the histograms.
+func pool(parts []result.Histogram) result.Histogram { return result.NewHistogram(merged(parts...)) }
+
+func merged(parts ...result.Histogram) *hdrhistogram.Histogram {
 	sum := load.NewHistogram()
 	for _, part := range parts {
 		if h, _ := part.Decode(); h != nil { // decoding the record has checked it
 			sum.Merge(h)
 		}
 	}
+	return sum
+}
+
+// newPhases returns the phases for a result of poolPhases.
+func newPhases(pooled []result.Histogram) (all []phase) {
+	if len(pooled) == 1 {
+		return []phase{newPhase("all", 0, pooled[0])}
+	}
+	for i, h := range pooled {
+		all = append(all, newPhase(phaseNames[i], i, h))
+	}
+	return all
+}
+
+func newPhase(name string, color int, h result.Histogram) phase {
+	sum := merged(h)
 	p := phase{name: name, color: color, latency: result.FromHistogram(sum)}
 	for _, bar := range sum.Distribution() {
 		if bar.Count > 0 {

@@ -28,19 +28,24 @@ func (g *grid) draw(c *cell) (string, float64) {
 		drawText(&b, "small", "start", 4, labelHeight, "no run to show")
 		return b.String(), 2 * labelHeight
 	}
+	y := g.drawHistograms(&b, c) + 2*labelHeight
+	g.drawRate(&b, c.runs, y)
+	return b.String(), y + rateHeight + labelHeight + 4
+}
+
+// drawHistograms draws the phases of a cell above their axis, and returns the y of that axis.
+func (g *grid) drawHistograms(b *strings.Builder, c *cell) float64 {
 	bars := barsHeight
 	if g.strips == 1 {
 		bars *= 2
 	}
 	y := 0.0
 	for _, p := range c.phases {
-		g.drawHistogram(&b, p, y, bars)
+		g.drawHistogram(b, p, y, bars)
 		y += labelHeight + bars
 	}
-	drawCellTicks(&b, g.latency, 4, y)
-	y += 2 * labelHeight
-	g.drawRate(&b, c.runs, y)
-	return b.String(), y + rateHeight + labelHeight + 4
+	drawCellTicks(b, g.latency, 4, y)
+	return y
 }
 
 func (g *grid) drawHistogram(b *strings.Builder, p phase, top, height float64) {

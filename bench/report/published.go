@@ -64,6 +64,8 @@ type PublishedRecord struct {
 	Flags      []string           `json:"flags"`
 	Acked      uint64             `json:"acked"`      // acknowledged writes that the audits checked, in all runs
 	Histograms []result.Histogram `json:"histograms"` // the response times of all rounds together
+	// Phases holds each summary's response times before, during and after its faults. A summary without a fault has none.
+	Phases [][]result.Histogram `json:"phases,omitempty"`
 }
 
 // ReadPublished reads the published set in dir. It returns nil if dir has no experiments.txt.
@@ -149,6 +151,11 @@ func readPublishedRecord(dir fs.FS, file string) (*PublishedRecord, error) {
 			err = fmt.Errorf("summaries[%d] does not name its table and row", i)
 		}
 	}
+	for _, h := range append(slices.Concat(r.Phases...), r.Histograms...) {
+		if err == nil && h != "" {
+			_, err = h.Decode()
+		}
+	}
 	return r, err
 }
 
@@ -161,6 +168,7 @@ func Compact(sweep *experiment.SweepRecord, runs fs.FS, flags []string) (*Publis
 	for i, s := range r.Summaries {
 		r.Summaries[i].Reasons = allWithoutPaths(s.Reasons)
 		all := load.NewHistogram()
+		var shown []*result.Result
 		for _, row := range sweep.Rows {
 			if row.Error != "" || !slices.Equal(row.Settings, s.Settings) {
 				continue
@@ -180,9 +188,14 @@ func Compact(sweep *experiment.SweepRecord, runs fs.FS, flags []string) (*Publis
 			syncs = append(syncs, float64(run.Env.SyncNanos))
 			if h, _ := run.Distribution("response"); h != nil && s.Figures != nil { // Decode has checked the histogram
 				all.Merge(h)
+				shown = append(shown, run)
 			}
 		}
 		r.Histograms = append(r.Histograms, result.NewHistogram(all))
+		r.Phases = append(r.Phases, nil)
+		if phases := poolPhases(shown); len(phases) > 1 {
+			r.Phases[i] = phases
+		}
 	}
 	if syncs != nil {
 		r.Env.SyncNanos = int64(experiment.NewFigure(syncs).Median)

@@ -51,15 +51,8 @@ func (p *Published) writeFilled(b *strings.Builder, where string) {
 			experiment.FormatConfidence(level))
 	}
 	fmt.Fprintf(b, "\n\n%s\n", t.Markdown())
-	var lines []table.Line
-	for _, l := range slices.Concat(r.FilledMethod(), p.filledSettings(), r.Page().Lines) {
-		if !strings.HasPrefix(l.Text, systems.DisturbedNote) { // the figures are marked
-			lines = append(lines, table.Line{Name: strings.ToLower(l.Name), Text: l.Text})
-		}
-	}
-	writeLines(b, lines)
-	b.WriteString("**Unfair:**\n\n- " + packsCalls + "\n- A suspended cluster keeps its memory, which leaves the others " +
-		"less page cache.\n\n")
+	writeLines(b, verdictsOf(r))
+	b.WriteString(seeMethod + "\n\n")
 }
 
 const packsCalls = "paxbench's client packs concurrent calls into one request, and the others send a request for each."
@@ -95,13 +88,9 @@ func (p *Published) addFilledRow(t *table.Table) (note string) {
 	cells[1] = r.FilledWords() + ": writes/s"
 	t.Add(cells[len(cells)-len(t.Head):]...)
 
-	common := strings.Split(machineOf(first.Env), ", ")
-	own := slices.DeleteFunc(strings.Split(machineOf(r.Env), ", "), func(fact string) bool {
-		return slices.Contains(common, fact)
-	})
 	note = "\n- The [filled store](BENCHMARKS.md#how-do-they-compare-with-a-filled-store) is a separate comparison"
-	if len(own) > 0 {
-		note += ", on " + strings.Join(own, ", ")
+	if own := otherFacts(r.Env, machineOf(first.Env)); own != "" {
+		note += ", on " + own
 	}
 	note += ", and its rate covers all rounds. There, " + packsCalls
 	for _, name := range r.Plan.Systems {

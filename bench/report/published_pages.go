@@ -39,26 +39,27 @@ func (p *Published) Pages(where string) Pages {
 	made := Pages{Plots: map[string]string{}}
 	var b strings.Builder
 	b.WriteString("# Benchmarks\n\n")
-	if link := plaintext.Link(where+"/", where+"/README.md"); len(p.Experiments) > 0 {
-		fmt.Fprintf(&b, "`make results` records these figures in %s, and `make report` generates this page.\n\n%s",
-			link, p.method(slices.Concat(mainTables, modeTables)))
-	} else {
-		fmt.Fprintf(&b, "`make report` generates this page from the records in %s.\n\n", link)
+	if p.machine() != "" {
+		b.WriteString("The figures are [medians with their intervals](#how-to-read-the-figures), from one machine.\n\n")
 	}
 	empty := b.Len()
+	p.writeGrid(&b, where, made.Plots)
 	p.writeSystems(&b, where, made.Plots)
 	p.writeFilled(&b, where)
 	p.writePeers(&b, where)
-	p.writeTables(&b, "##", mainTables, where, made.Plots)
+	p.writeTables(&b, where, made.Plots, mainTables...)
 	p.writeRuns(&b, where, made.Plots)
 	p.writeCurve(&b, where, made.Plots)
 	p.writeGroups(&b, where)
-	if len(p.Experiments) > 0 {
-		b.WriteString("## How do the modes of Paxos compare?\n\n")
-		p.writeTables(&b, "###", modeTables, where, made.Plots)
-	}
-	if len(p.Experiments) == 0 && b.Len() == empty {
+	p.writeTables(&b, where, made.Plots, modesTable)
+	if b.Len() == empty {
 		b.WriteString("Nothing is recorded yet. `paxbench run` measures a cluster on your own machine.\n\n")
+	}
+	if link := plaintext.Link(where+"/", where+"/README.md"); len(p.Experiments) > 0 {
+		fmt.Fprintf(&b, "## How to read the figures\n\n%s`make results` records these figures in %s, and `make report` "+
+			"generates this page.", p.method(allTables...), link)
+	} else {
+		fmt.Fprintf(&b, "`make report` generates this page from the records in %s.", link)
 	}
 	made.Document = strings.TrimRight(b.String(), "\n") + "\n"
 	return made
@@ -72,33 +73,41 @@ func (p *Published) Fill(document string) (string, error) {
 			return reportBlock(find(p.runs, exampleRun))
 		case "figures":
 			return p.headline(), nil
+		case "grid":
+			return p.gridBlock(), nil
+		case "gains":
+			return p.gainsBlock(), nil
+		case "method":
+			return p.methodBlock(), nil
 		}
 		var b strings.Builder
-		b.WriteString("\n" + p.method(modeTables))
-		p.writeTables(&b, "###", modeTables, "../../results", nil)
+		b.WriteString("\n" + p.method(modesTable))
+		modesTable.write(&b, p, "../../results", nil)
 		return b.String(), nil
 	})
 }
 
-// writeTables writes each table that the plan has rows for, under a heading that starts with level. The only table of a
-// section needs no subheading.
-func (p *Published) writeTables(b *strings.Builder, level string, tables []publishedTable, where string,
-	plots map[string]string) {
-	tables = slices.DeleteFunc(slices.Clone(tables), func(t publishedTable) bool {
-		return !slices.ContainsFunc(p.Experiments, func(e *PublishedExperiment) bool {
-			return slices.ContainsFunc(e.Rows, func(row experiment.Setting) bool { return row.Name == t.name })
-		})
-	})
+// gainsBlock returns the manual's link to the gains, once they are recorded.
+func (p *Published) gainsBlock() string {
+	if e, _ := p.rowsOf(gainsTable); e == nil {
+		return ""
+	}
+	return "\n[BENCHMARKS.md](../../BENCHMARKS.md#" + anchorOf(gainsTitle) + ") measures the engine with and without " +
+		"each technique.\n\n"
+}
+
+// writeTables writes a section for each of the tables that is recorded.
+func (p *Published) writeTables(b *strings.Builder, where string, plots map[string]string, tables ...publishedTable) {
 	for _, t := range tables {
-		if level == "##" || len(tables) > 1 {
-			fmt.Fprintf(b, "%s %s\n\n", level, t.title)
+		if e, _ := p.rowsOf(t.name); e != nil {
+			b.WriteString("## " + t.title + "\n\n")
+			t.write(b, p, where, plots)
 		}
-		t.write(b, p, where, plots)
 	}
 }
 
 // method explains how to read the tables, and says where they were measured.
-func (p *Published) method(tables []publishedTable) string {
+func (p *Published) method(tables ...publishedTable) string {
 	var seen []*PublishedExperiment
 	var acked uint64
 	level, safe := 1.0, true
@@ -127,7 +136,7 @@ func (p *Published) method(tables []publishedTable) string {
 		"- A ratio compares runs of the same round. The rounds' ratios are combined by the Hodges-Lehmann estimator, or "+
 		"for libraries by their median.\n"+
 		"- \"Within noise\" means that a ratio's interval includes 1.\n"+
-		"- All nodes and the load shared one machine: %s. "+
+		"- All nodes and the load shared one machine: %s. A record that differs says so. "+
 		"[More cores may help](docs/benchmark/bottlenecks.md#what-bounds-the-figures).",
 		experiment.FormatConfidence(level), p.machine())
 	if safe {
@@ -146,7 +155,7 @@ func machineOf(e env.Info) string {
 	return table.Escape(facts[len(facts)-1][1])
 }
 
-// machine describes the machine that the top of the page names. It returns "" if there is none.
+// machine describes the machine that the page names for all records. It returns "" if there is none.
 func (p *Published) machine() string {
 	for _, e := range p.Experiments {
 		if e.Record != nil {
@@ -156,11 +165,18 @@ func (p *Published) machine() string {
 	return ""
 }
 
-// setting returns the clauses that follow a record's name: its machine, unless the top of the page names it, and its
+// otherFacts returns the parts of machineOf(e) that the description known lacks, such as a later commit.
+func otherFacts(e env.Info, known string) string {
+	common := strings.Split(known, ", ")
+	own := slices.DeleteFunc(strings.Split(machineOf(e), ", "), func(fact string) bool { return slices.Contains(common, fact) })
+	return strings.Join(own, ", ")
+}
+
+// setting returns the clauses that follow a record's name: how its machine differs from the page's, and its
 // disk's sync time. If the record lacks that time, the example run supplies it, provided that it is of the same set.
 func (p *Published) setting(e env.Info) (text string) {
-	if machineOf(e) != p.machine() {
-		text = ", on " + machineOf(e)
+	if own := otherFacts(e, p.machine()); own != "" {
+		text = ", on " + own
 	}
 	if e.SyncNanos > 0 {
 		return text + "; a sync took " + result.Duration(e.SyncNanos)
@@ -183,6 +199,11 @@ func (p *Published) headline() string {
 		machines = []string{machineOf(r.Env)}
 		if r.Env.SyncNanos > 0 {
 			note = " A sync took " + result.Duration(r.Env.SyncNanos) + "." + note
+		}
+		for _, other := range p.systems[1:] {
+			if own := otherFacts(other.Env, machineOf(r.Env)); own != "" {
+				note += fmt.Sprintf("\n- The condition %q was measured on %s.", other.condition, own)
+			}
 		}
 		if c := systemsHeadlines(r.Record); c != nil {
 			picture = image(c.title, "results", systemsHeadlinePlot) + "\n"

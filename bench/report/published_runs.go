@@ -114,6 +114,9 @@ func Fill(document string, runs []Run, peers Peers) (string, error) {
 		if name == "run" {
 			return reportBlock(find(runs, DefaultRun))
 		}
+		if name != "figures" && name != "family" {
+			return "", nil // the other blocks need a published set
+		}
 		text := "\n" + runsTable(slices.DeleteFunc(slices.Clone(runs), func(r Run) bool {
 			if name == "family" {
 				return !strings.HasPrefix(r.Name, "family-")

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"math"
 	"regexp"
 	"slices"
@@ -16,7 +15,6 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/internal/base/plaintext"
-	"github.com/paxbench/paxbench/internal/base/units"
 	"github.com/paxbench/paxbench/internal/bench/systems"
 )
 
@@ -205,35 +203,6 @@ func (p *Published) systemsBrief() (t table.Table, note string) {
 	return t, note
 }
 
-// measuredLinks describes what the shaped links did. Each system gets the same settings, but the proxies compete with
-// it for the cores, so the round trip is given for each system.
-func (r publishedSystems) measuredLinks() string {
-	var fullest float64
-	trips := units.List(r.Plan.Systems, ", ", func(name string) string {
-		var least, most int64
-		for _, l := range r.Plan.Loads() {
-			if link := r.Link(name, l); link != nil && link.RoundTrip > 0 {
-				least, most = min(cmp.Or(least, math.MaxInt64), link.RoundTrip), max(most, link.RoundTrip)
-				fullest = max(fullest, link.Utilization)
-			}
-		}
-		if most == 0 {
-			return table.Escape(name) + " unknown"
-		}
-		return fmt.Sprintf("%s %s to %s", table.Escape(name), result.Duration(least), result.Duration(most))
-	})
-	text := fmt.Sprintf("  - Measured round trips: %s.\n", trips)
-	if fullest > 0 { // a link without a bandwidth limit is never full
-		text += fmt.Sprintf("  - Links were up to %s full.\n", result.Percent(fullest))
-	}
-	return text
-}
-
-// emulatedLinks explains the conditions with shaped links.
-const emulatedLinks = "- The links are [proxies](docs/benchmark/comparing-systems.md#conditions) that share the cores, " +
-	"which hurts a system that sends more messages. The clients' connections are not shaped. Syncs are " +
-	"slowed only where the condition says so.\n"
-
 // writeSystems writes the section that compares whole systems. It adds the picture of the headline figures to plots,
 // for the README.
 func (p *Published) writeSystems(b *strings.Builder, where string, plots map[string]string) {
@@ -245,22 +214,17 @@ func (p *Published) writeSystems(b *strings.Builder, where string, plots map[str
 	if c := systemsHeadlines(first.Record); c != nil && first.condition == thisMachine {
 		plots[systemsHeadlinePlot] = c.file()
 	}
-	method := p.systemsMethod()
-	b.WriteString("All systems get the same load. [Compare systems](docs/benchmark/comparing-systems.md) describes the " +
-		"method.\n\n")
-	writeLines(b, slices.DeleteFunc(slices.Clone(method), func(l table.Line) bool { return !describesLoad(l) }))
+	b.WriteString("All systems get the same load, which we chose. " + seeMethod + "\n\n")
 	if t, _ := p.systemsTable(true, func(w systemsRow) bool { return w.common }); t.Rows != nil {
 		b.WriteString(t.Markdown() + "\n")
 	}
-	caveat := ""
+	method, verdicts := p.systemsMethod()
+	writeLines(b, append(slices.DeleteFunc(method, func(l table.Line) bool { return !describesLoad(l) }), verdicts...))
+	b.WriteString("Records:\n\n")
 	for _, r := range p.systems {
 		fmt.Fprintf(b, "- %s: %s%s.\n", r.condition, plaintext.Link(r.file, where+"/"+r.file), p.setting(r.Env))
-		if r.Config.Network() != "" {
-			b.WriteString(r.measuredLinks())
-			caveat = emulatedLinks
-		}
 	}
-	b.WriteString(caveat + "\n")
+	b.WriteString("\n")
 	if t, notes := p.systemsTable(false, func(w systemsRow) bool { return !w.common }); t.Rows != nil {
 		fmt.Fprintf(b, "### More figures\n\nCondition: %s%s. The load and the data are as above, unless a row says otherwise.",
 			strings.ToLower(first.condition), p.setting(first.Env))
@@ -272,18 +236,9 @@ func (p *Published) writeSystems(b *strings.Builder, where string, plots map[str
 			b.WriteString(notes + "\n")
 		}
 	}
-	b.WriteString("### Method and safety\n\n")
-	writeLines(b, slices.DeleteFunc(method, describesLoad))
-	b.WriteString("### Settings, and what is unfair in either direction\n\n")
-	first.writeSettings(b)
-	for _, part := range first.Unfair() {
-		heading := strings.TrimSpace(capitalized(strings.ToLower(part.Name)) + " " + part.Words)
-		fmt.Fprintf(b, "\n**%s:**\n\n- %s\n", heading, strings.Join(part.Text, "\n- "))
-	}
-	b.WriteString("\n")
 }
 
-// describesLoad reports whether a line of the method says what the load is, which a reader needs before the tables.
+// describesLoad reports whether a line of the method says what the load is, which a reader needs beside the tables.
 func describesLoad(l table.Line) bool { return l.Name == "load" || l.Name == "data" }
 
 // writeLines writes the lines of a report as a list. A line of three or more clauses becomes a nested list.
@@ -311,7 +266,7 @@ func writeNested(b *strings.Builder, name string, items []string) {
 
 // systemsMethod returns the method of all conditions, and their verdicts. It leaves out what the page or the manual says
 // elsewhere.
-func (p *Published) systemsMethod() (lines []table.Line) {
+func (p *Published) systemsMethod() (lines, verdicts []table.Line) {
 	var said []table.Line
 	say := func(name, text string) { lines = append(lines, table.Line{Name: name, Text: text}) }
 	all := *p.systems[0].Record // collects the runs of all conditions
@@ -334,44 +289,30 @@ func (p *Published) systemsMethod() (lines []table.Line) {
 			say(l.Name+suffix, l.Text)
 		}
 		if r.Partial {
-			say("note"+suffix, "the comparison was interrupted")
+			verdicts = append(verdicts, table.Line{Name: "note" + suffix, Text: "the comparison was interrupted"})
 		}
 	}
-	for _, l := range all.Page().Lines {
-		if !strings.HasPrefix(l.Text, systems.DisturbedNote) { // the figures are marked
-			say(strings.ToLower(l.Name), l.Text)
-		}
-	}
-	return lines
+	return lines, append(verdicts, verdictsOf(&all)...)
 }
 
-// writeSettings writes each setting once: under its system, or under all the systems that share it.
-func (r publishedSystems) writeSettings(b *strings.Builder) {
-	settings := func(name string) []string {
-		if r.Systems[name] == nil {
-			return nil
+// verdictsOf returns what a comparison says about safety, and about runs that failed or are invalid. Errors and remedies
+// are meant for the person who ran it, so they stay in the record.
+func verdictsOf(r *systems.Record) (lines []table.Line) {
+	for _, l := range r.Page().Lines {
+		if strings.HasPrefix(l.Text, systems.DisturbedNote) { // the figures are marked
+			continue
 		}
-		text := r.Systems[name].Part().Text
-		return append(strings.Split(text[0], "; "), text[1:]...) // the first line has two promises
-	}
-	groups := map[string][]string{} // by the systems that have them
-	for _, name := range r.Plan.Systems {
-		for _, text := range settings(name) {
-			owners := slices.DeleteFunc(slices.Clone(r.Plan.Systems), func(s string) bool {
-				return !slices.Contains(settings(s), text)
-			})
-			if group := strings.Join(owners, ", "); owners[0] == name {
-				groups[group] = append(groups[group], text)
+		switch l.Name {
+		case "FAILED":
+			run, failure, _ := strings.Cut(l.Text, ": ")
+			l.Text = run + ": " + errorInRecord
+			if strings.Contains(failure, "for lack of memory") { // a record has only the error's text
+				l.Text = run + ": the machine ran out of memory"
 			}
+		case "NOTE":
+			l.Text, _, _ = strings.Cut(l.Text, "; ")
 		}
+		lines = append(lines, table.Line{Name: strings.ToLower(l.Name), Text: l.Text})
 	}
-	for _, name := range r.Plan.Systems {
-		if groups[name] != nil {
-			writeNested(b, r.Systems[name].Part().Words, groups[name]) // with its version
-			delete(groups, name)
-		}
-	}
-	for _, shared := range slices.Sorted(maps.Keys(groups)) {
-		writeNested(b, shared, groups[shared])
-	}
+	return lines
 }

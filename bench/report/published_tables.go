@@ -18,7 +18,7 @@ type publishedTable struct {
 	title, text  string
 	first        string // heading of the first column
 	columns      []column
-	ratio        column // the figure that is compared with the baseline
+	ratio        column // the figure that is compared with the baseline, if any
 	plotBaseline bool   // plot gets the baseline, from another table, as its last row
 	plot         func(rows []experiment.Summary) string
 }
@@ -27,16 +27,13 @@ type publishedTable struct {
 type column struct{ key, head string }
 
 var (
-	opsColumn         = column{experiment.FigureOps, "operations/s"}
-	p50Column         = column{experiment.FigureP50, "p50"}
-	p99Column         = column{experiment.FigureP99, "p99"}
-	messagesColumn    = column{experiment.FigureMessages, "messages"}
-	unavailableColumn = column{experiment.FigureUnavailable, "first new write after"}
-	gapColumn         = column{experiment.FigureGap, "longest time without a write"}
+	opsColumn      = column{experiment.FigureOps, "operations/s"}
+	p50Column      = column{experiment.FigureP50, "p50"}
+	p99Column      = column{experiment.FigureP99, "p99"}
+	messagesColumn = column{experiment.FigureMessages, "messages"}
+	fsyncsColumn   = column{experiment.FigureFsyncs, "fsyncs"}
 
-	loadColumns  = []column{opsColumn, p50Column, p99Column}
-	killColumns  = []column{unavailableColumn, gapColumn}
-	faultColumns = []column{unavailableColumn, {experiment.FigureRecovered, "95% of throughput after"}, gapColumn}
+	loadColumns = []column{opsColumn, p50Column, p99Column}
 )
 
 // These sentences state the default load of the run command, on which the experiments build.
@@ -54,50 +51,50 @@ var mainTables = []publishedTable{
 		text: storeWords + "Four clients write at the row's total rate, and latency counts from when a write was due.\n\n" +
 			fullLoadWords + "Those clients wait for replies instead, which limits the queue.",
 		columns: []column{p50Column, p99Column}, ratio: p50Column, plotBaseline: true, plot: ratesPlot},
-	{name: "reads", title: "How fast are reads?", first: "Reads",
-		text:    storeWords + fullLoadWords + "All read modes except `stale` are linearizable.",
-		columns: append(slices.Clone(loadColumns), column{experiment.FigureHitRate, "hit rate"}), ratio: opsColumn},
 	{name: "nodes", title: "What does a larger cluster cost?", first: "Cluster",
 		text: "Four clients keep 1,024 writes of 16-byte values in flight each, sent in blocks. The state machine only " +
 			"counts the writes. Each node adds load to the machine.",
 		columns: loadColumns, ratio: opsColumn,
 		plot: barPlot("Throughput by cluster size", "writes per second", opsColumn.key, perSecond)},
-	{name: "settings", title: "Which settings matter?", first: "Change",
-		text: "Each row changes the baseline, which has fsync before every acknowledgement, 16-byte values, a window of " +
-			"32 slots and batches up to 1 MiB. The other fsync policies can lose acknowledged writes in a power failure.",
-		columns: loadColumns, ratio: opsColumn},
-	{name: "failover", title: "What does a killed leader cost?", first: "Cluster",
-		text: "The leader's process is killed under a load of 1,000 writes/s. The first new write counts from the " +
-			"fault. The longest time without a write counts from the last write before it.",
-		columns: killColumns, ratio: unavailableColumn,
-		plot: barPlot("First new write after the leader is killed", "time", unavailableColumn.key, nanos)},
-	{name: "faults", title: "What happens when something else breaks?", first: "Fault",
-		text:    "Three nodes are under a load of 1,000 writes/s. Each fault is compared with a killed leader.",
-		columns: faultColumns, ratio: gapColumn},
+	{name: gainsTable, title: gainsTitle, first: "Engine",
+		text: "Three nodes run the null state machine in the cloud condition: a round trip of 2 ms, and 1 ms added to " +
+			"each sync. Each of 64 callers has its own client, and makes one write of 16 bytes at a time. Counts are per " +
+			"write, summed over the nodes.\n\n" +
+			"- Without batching, a slot holds one write (`--batch-bytes 1`). At most 32 slots are in flight, as by default.\n" +
+			"- Without pipelining, one slot is in flight (`--window 1`).\n" +
+			"- Without group commit, each log record has its own sync (a build with `-tags nogroupcommit`).\n\n" +
+			"The [techniques](docs/learn/throughput.md) can stand in for each other, so their gains do not multiply. " +
+			"The last three rows remove them one after another.",
+		columns: []column{opsColumn, p50Column, fsyncsColumn}, ratio: opsColumn},
+	{name: "gains-open", title: "What do they gain at a low rate?", first: "Engine",
+		text: "In the cloud condition, 500 writes per second arrive at random through 64 clients. Callers that wait for " +
+			"their replies fall into step with the batches, so only this open loop shows the wait for the previous slot.",
+		columns: []column{p50Column, p99Column, fsyncsColumn}, ratio: p50Column},
 }
 
-// modeTables are the tables of BENCHMARKS.md that compare the modes of Paxos.
-var modeTables = []publishedTable{
-	{name: "modes", title: "One command at a time", first: "Mode",
-		text: "Three nodes run the null state machine. The load is one write of a 16-byte value at a time.\n\n" +
-			"Commands collide if two nodes propose them for the same slot. " +
-			"Counts are per command, summed over the nodes, and messages include the reply.",
-		columns: []column{messagesColumn, {experiment.FigureFsyncs, "fsyncs"}, {experiment.FigureCollisions, "collisions"},
-			p50Column}, ratio: p50Column},
-	{name: "mode-load", title: "Under load", first: "Mode",
-		text: "Eight clients keep 64 commands in flight each.", columns: loadColumns, ratio: opsColumn},
-	{name: "mode-delay", title: "Message delays", first: "Mode",
-		text: "Each link between nodes takes 10 ms, so every 10 ms of latency is one message delay or time spent " +
-			"waiting for a slot. Multi-Paxos clients contact the leader; going through another node adds two delays.",
-		columns: []column{p50Column}, ratio: p50Column},
-	{name: "mode-failover", title: "Losing the leader", first: "Mode",
-		text: "The leader is killed, or in basic Paxos a proposing node. Each mode is compared with " +
-			"the same fault in Multi-Paxos.",
-		columns: killColumns, ratio: gapColumn},
-	{name: "learn", title: "Learning strategies", first: "Votes are sent to",
-		text:    "Five nodes run Multi-Paxos with one command in flight. `--learn` selects who counts the votes.",
-		columns: []column{messagesColumn, p50Column}, ratio: p50Column},
-}
+const (
+	gainsTable = "gains"
+	gainsTitle = "What do batching, pipelining and group commit gain?"
+)
+
+// gridFigures is the table below the grid of histograms.
+var gridFigures = publishedTable{name: gridTable, first: "Cluster and fault",
+	text: "A killed leader closes its connections, so the election starts at once. A partitioned leader does not. A slow " +
+		"leader keeps serving until it [hands over](docs/operate/monitoring.md#slow-leaders). The runs with a network " +
+		"fault send all traffic through proxies, so compare their phases with each other. The table covers whole runs.",
+	columns: []column{p50Column, p99Column, {experiment.FigureOutage, "outage"}, {experiment.FigureElections, "elections"},
+		{"failed", "failed"}, {"unknown", "unknown"}}}
+
+// modesTable compares the modes of Paxos.
+var modesTable = publishedTable{name: "modes", title: "How do the modes of Paxos compare?", first: "Mode",
+	text: "Three nodes run the null state machine. The load is one write of a 16-byte value at a time.\n\n" +
+		"Commands collide if two nodes propose them for the same slot. " +
+		"Counts are per command, summed over the nodes, and messages include the reply.",
+	columns: []column{messagesColumn, fsyncsColumn, {experiment.FigureCollisions, "collisions"},
+		p50Column}, ratio: p50Column}
+
+// allTables lists every table that an experiment can fill.
+var allTables = append([]publishedTable{gridFigures, modesTable}, mainTables...)
 
 // rowsOf returns the experiment that holds a table's rows, and those rows. It returns nil if they are not recorded.
 func (p *Published) rowsOf(name string) (*PublishedExperiment, []experiment.Summary) {
@@ -135,7 +132,9 @@ func (t *publishedTable) write(b *strings.Builder, p *Published, where string, p
 	for _, c := range t.columns {
 		out.Head = append(out.Head, c.head)
 	}
-	out.Head = append(out.Head, t.ratio.head+" vs. "+labelOf(baseline))
+	if t.ratio.key != "" {
+		out.Head = append(out.Head, t.ratio.head+" vs. "+labelOf(baseline))
+	}
 	var notes []string
 	if w := warning(baseline); w != "" && baseline.Settings[0].Name != t.name {
 		notes = append(notes, "The baseline: "+w) // the baseline has no row here, but every ratio depends on it
@@ -150,7 +149,7 @@ func (t *publishedTable) write(b *strings.Builder, p *Published, where string, p
 		if s.Name() == baseline.Name() {
 			ratio = "baseline"
 		}
-		out.Add(append(cells, ratio)...)
+		out.Add(append(cells, ratio)[:len(out.Head)]...)
 		if w := warning(s); w != "" {
 			notes = append(notes, labelOf(s)+": "+w)
 		}
@@ -182,12 +181,14 @@ func warning(s *experiment.Summary) string {
 	return ""
 }
 
-// cause shortens an entry of Summary.Reasons. An error names its cause last, so it is kept whole. The reason for an
+const errorInRecord = "a run ended with an error, which the record has"
+
+// cause shortens an entry of Summary.Reasons. An error is left to the record. The reason for an
 // invalid run names its cause first, so the details and the remedy are cut off.
 func cause(reason string) string {
 	round, reason, _ := strings.Cut(withoutPaths(reason), ": ")
 	if strings.HasSuffix(round, "failed") {
-		return reason
+		return errorInRecord
 	}
 	return reason[:strings.IndexAny(reason+";", ":;")]
 }
@@ -202,10 +203,10 @@ func leadingNumber(s *experiment.Summary) int {
 // plottable reports whether the figure was measured and its interval is finite.
 func plottable(f experiment.Figure) bool { return f.Lo > 0 && !experiment.Unfinished(f.Hi) }
 
-// barPlot returns a function that draws one figure of each row with its interval. Times get a logarithmic axis.
+// barPlot returns a function that draws one figure of each row with its interval.
 func barPlot(title, label, key string, u unit) func([]experiment.Summary) string {
 	return func(all []experiment.Summary) string {
-		c := &rows{title: title, label: label + ": median and interval", unit: u, log: u == nanos}
+		c := &rows{title: title, label: label + ": median and interval", unit: u}
 		for i := range all {
 			if f := all[i].Figures[key]; plottable(f) {
 				c.rows = append(c.rows, row{label: labelOf(&all[i]), value: f.Median, lo: f.Lo, hi: f.Hi})

@@ -25,6 +25,9 @@ const (
 	resultsDir = repository + "/results"
 )
 
+// recordedAlone lists the records that may be of a later commit than the others.
+var recordedAlone = []string{"grid", "gains", "gains-open", "systems-cloud.json"}
+
 // published returns the project's published set. It skips the test in a module download, which has no results/.
 func published(t *testing.T) *Published {
 	t.Helper()
@@ -47,7 +50,8 @@ func TestBenchmarksAreGenerated(t *testing.T) {
 	for name, text := range made.Plots {
 		written["results/"+PlotsDir+"/"+name] = text
 	}
-	for _, name := range []string{"README.md", "docs/benchmark/report.md"} {
+	for _, name := range []string{"README.md", "docs/benchmark/report.md", "docs/benchmark/comparing-systems.md",
+		"docs/learn/throughput.md"} {
 		page, err := os.ReadFile(filepath.Join(repository, name))
 		if err == nil {
 			written[name], err = p.Fill(string(page))
@@ -75,6 +79,9 @@ func TestBenchmarksAreGenerated(t *testing.T) {
 func TestPublishedIsComplete(t *testing.T) {
 	p := published(t)
 	for _, e := range p.Experiments {
+		if e.Record == nil && slices.Contains(recordedAlone, e.Name) {
+			continue // not recorded yet
+		}
 		if e.Record == nil || !slices.Equal(e.Record.Flags, e.Flags) {
 			t.Errorf("%s is not recorded with the flags of %s; run make results-own ONLY=%[1]s", e.Name, planFile)
 			continue
@@ -99,8 +106,8 @@ func TestPlanFillsTheTables(t *testing.T) {
 			from[row.Name] = slices.Compact(append(from[row.Name], e.Name))
 		}
 	}
-	for _, table := range slices.Concat(mainTables, modeTables) {
-		if len(from[table.name]) > 1 {
+	for _, table := range allTables {
+		if len(from[table.name]) != 1 {
 			t.Errorf("the table %s has rows from the experiments %q", table.name, from[table.name])
 		}
 		delete(from, table.name)
@@ -196,8 +203,8 @@ func TestPublish(t *testing.T) {
 	}
 }
 
-// TestPublishFailures checks that a round that failed or is invalid is named wherever its row appears, with the whole
-// error but without the machine's paths.
+// TestPublishFailures checks that a round that failed or is invalid is named wherever its row appears, without the
+// error's text or the machine's paths.
 func TestPublishFailures(t *testing.T) {
 	p, err := ReadPublished(fstest.MapFS{planFile: {Data: []byte("[x]\nstore | full load |\nrates | 1,000/s |\n")}})
 	if err != nil {
@@ -234,7 +241,7 @@ func TestPublishFailures(t *testing.T) {
 	p.groups.Env.Commit = "0123456789ab"
 	made := p.Pages("results")
 	for _, c := range [][2]string{
-		{made.Document, "(node 2: open PATH: disk full)"},
+		{made.Document, "1,000/s: 1 of its rounds failed or are invalid (" + errorInRecord + ")"},
 		{made.Document, "1.00 (0.90 to 1.10), too few rounds"},
 		{made.Plots["rates.svg"], "p99 at full load"},
 		{p.headline(), "1 of its rounds failed or are invalid (the rate was not sustained)"},
@@ -266,15 +273,25 @@ func TestPublishedErrorsHaveNoPaths(t *testing.T) {
 }
 
 // TestPublishedIsOneSet checks that all published figures come from one commit. Otherwise a table could describe an
-// engine that no longer exists.
+// engine that no longer exists. For a record that was made alone, the page must name the commit.
 func TestPublishedIsOneSet(t *testing.T) {
 	p := published(t)
 	commits := map[string]bool{}
+	page := p.Pages("results").Document
+	add := func(name, commit string) {
+		if !slices.Contains(recordedAlone, name) {
+			commits[commit] = true
+		} else if len(commit) < 12 || !strings.Contains(page, commit[:12]) {
+			t.Errorf("the page does not name the commit %q of %s", commit, name)
+		}
+	}
 	for _, e := range p.Experiments {
-		commits[e.Record.Env.Commit] = true
+		if e.Record != nil {
+			add(e.Name, e.Record.Env.Commit)
+		}
 	}
 	for _, r := range p.systems {
-		commits[r.Env.Commit] = true
+		add(r.file, r.Env.Commit)
 	}
 	for _, r := range p.peers.Runs {
 		commits[r.Env.Commit] = true

@@ -133,12 +133,13 @@ func TestSystemsArePublished(t *testing.T) {
 	r := sampleSystems()
 	p := publishSystems(t, map[string]*systems.Record{"systems.json": r, "systems-10ms.json": r, "systems-1ms.json": r})
 	made := p.Pages("results")
-	wantInOrder(t, made.Document, "its state in memory", "64 callers sharing one client", "1 ms apart", "10 ms apart",
+	both := made.Document + p.methodBlock()
+	wantInOrder(t, both, "64 callers sharing one client", "1 ms apart", "10 ms apart", "its state in memory",
 		"The rows with a fault have a load of", "| no failover within 15 s |",
-		"nats had no failover within 15 s in 1 of 3 rounds", "4 clusters at a time", "ignored silences",
-		"election timeout: 1s", "a map in memory", "packs concurrent calls")
+		"nats had no failover within 15 s in 1 of 3 rounds", "### What is unfair", "a map in memory",
+		"packs concurrent calls", "4 clusters at a time", "ignored silences", "election timeout: 1s")
 	for _, once := range []string{"Leader killed", "election timeout: 1s", "4 clusters at a time"} {
-		if n := strings.Count(made.Document, once); n != 1 {
+		if n := strings.Count(both, once); n != 1 {
 			t.Errorf("the page has %q %d times", once, n)
 		}
 	}
@@ -153,6 +154,7 @@ func TestSystemsArePublished(t *testing.T) {
 func TestCloudIsPublished(t *testing.T) {
 	cloud := sampleCondition(2 * time.Millisecond)
 	cloud.Plan.OpenRate = 500
+	cloud.Env.Commit = "feedfacecafe"
 	cloud.Config.Extra["sync_time"] = "1ms"
 	for i := range cloud.Curves {
 		cloud.Curves[i].Variants = []systems.Point{
@@ -161,7 +163,8 @@ func TestCloudIsPublished(t *testing.T) {
 	}
 	p := publishSystems(t, map[string]*systems.Record{"systems.json": sampleCondition(0), "systems-cloud.json": cloud})
 	wantInOrder(t, p.Pages("results").Document, "| Cloud: ", "2ms round trip, 1ms added to each sync |",
-		"open loop at 500/s: median latency | 6.00 ms", "open loop at 500/s: p99 | 9.00 ms")
+		"open loop at 500/s: median latency | 6.00 ms", "open loop at 500/s: p99 | 9.00 ms", "feedfacecafe")
+	wantInOrder(t, p.headline(), "| Cloud: ", "open loop at 500/s: median latency | 6.00 ms", "feedfacecafe")
 }
 
 // TestConditionsArePublished checks that the page states what each condition measured and what it leaves unshaped, and
@@ -172,9 +175,10 @@ func TestConditionsArePublished(t *testing.T) {
 		"systems-one-region.json": sampleCondition(time.Millisecond), "systems-across-regions.json": far}
 	p := publishSystems(t, files)
 	wantInOrder(t, p.Pages("results").Document, "| This machine | 1 caller, 16 B", "64 callers, 16 KiB",
-		"| One region: 1Gbit/s each way, 1ms round trip |", "| Across regions: ", "64 callers, 16 KiB", "a sync took 150 µs", "a sync took 151 µs",
-		"paxbench 1.10 ms to 1.10 ms, etcd 1.20 ms", "80% full", "a sync took 200 µs", "zookeeper 70.0 ms",
-		"clients' connections are not shaped", "in all 36 runs")
+		"| One region: 1Gbit/s each way, 1ms round trip |", "| Across regions: ", "64 callers, 16 KiB", "in all 36 runs",
+		"a sync took 150 µs", "a sync took 151 µs", "a sync took 200 µs")
+	wantInOrder(t, p.methodBlock(), "clients' connections are not shaped", "paxbench 1.10 ms to 1.10 ms, etcd 1.20 ms",
+		"80% full", "zookeeper 70.0 ms")
 	text := p.headline()
 	wantInOrder(t, text, "| This machine |", "| One region: ", "| 64 callers, 16 B", "50ms round trip | 64 callers, 16 B",
 		"A sync took 150 µs")
@@ -216,5 +220,12 @@ func TestFilledIsPublished(t *testing.T) {
 	wantInOrder(t, p.headline(), "250,000 keys of 8 KiB", "| 1,900 | 3,900 | not run | not run |", "feedfacecafe",
 		"its heap is too small")
 	wantInOrder(t, p.Pages("results").Document, "with a filled store?", "feedfacecafe", "| 3,900 | not run | 1,900 |",
-		"anonymous memory", "its heap is too small")
+		"its heap is too small", "#what-is-unfair")
+	wantInOrder(t, p.methodBlock(), packsCalls, "anonymous memory")
+
+	r.Filled[0].Error = "cluster: node 1 exited unexpectedly"
+	page := publishSystems(t, map[string]*systems.Record{filledFile: r}).Pages("results").Document
+	if !strings.Contains(page, errorInRecord) || strings.Contains(page, "exited") {
+		t.Errorf("the page must name the failure without its error:\n%s", page)
+	}
 }

@@ -1,0 +1,136 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/result"
+)
+
+// This file publishes the cluster sizes against the faults, as a grid of histograms.
+
+const (
+	gridTable = "grid" // the labels of its rows have the form "3 nodes, leader killed"
+	gridTitle = "What does a failed leader cost?"
+	gridPlot  = gridTable + ".svg"
+	gridWords = "The histograms show the response times before, during and after the fault, of all rounds together. " +
+		"A bar's height is the square root of its share, so that the tail shows. The outage is the longest time " +
+		"without an acknowledged write, in the median round."
+)
+
+// gridPicture draws the rows of the table gridTable. It returns "" if none has a histogram.
+func gridPicture(r *PublishedRecord) string {
+	var cells []*cell
+	var places []experiment.Summary
+	for i, s := range r.Summaries {
+		if s.Settings[0].Name != gridTable {
+			continue
+		}
+		size, fault, _ := strings.Cut(labelOf(&s), ", ")
+		places = append(places, experiment.Summary{
+			Settings: []experiment.Setting{{Name: "nodes", Value: size}, {Name: "fault", Value: fault}}})
+		cells = append(cells, &cell{summary: s, phases: newPhases(r.histogramsOf(i))})
+	}
+	if !slices.ContainsFunc(cells, func(c *cell) bool { return c.phases[0].bars != nil }) {
+		return ""
+	}
+	g := &grid{}
+	g.arrange(cells, layoutOf(places))
+	g.fitAxes(cells)
+	return g.histogramsFile()
+}
+
+// histogramsOf returns the response times of a summary, in the form of poolPhases.
+func (r *PublishedRecord) histogramsOf(summary int) []result.Histogram {
+	switch {
+	case summary < len(r.Phases) && len(r.Phases[summary]) == len(phaseNames):
+		return r.Phases[summary]
+	case summary < len(r.Histograms):
+		return r.Histograms[summary : summary+1]
+	}
+	return []result.Histogram{""}
+}
+
+// histogramsFile returns the histograms of all cells as one standalone SVG file.
+func (g *grid) histogramsFile() string {
+	const gap, head = 18.0, 2*labelHeight + 2
+	var b strings.Builder
+	top := gap / 2
+	for _, row := range g.rows {
+		height := 0.0
+		for across, c := range row {
+			if c == nil {
+				continue
+			}
+			fmt.Fprintf(&b, "\n"+`<g transform="translate(%g %g)">`, gap/2+float64(across)*(cellWidth+gap), top+head)
+			drawText(&b, "title", "start", 4, labelHeight-head-2, labelOf(&c.summary))
+			drawText(&b, "small", "start", 4, -3, c.caption())
+			height = max(height, g.drawHistograms(&b, c))
+			b.WriteString("</g>")
+		}
+		top += head + height + labelHeight + gap
+	}
+	width := float64(len(g.rows[0])) * (cellWidth + gap)
+	return svgStart("Latency histograms by cluster size and fault", width, top-gap/2) +
+		"<style>" + cellStyle + "</style>" + b.String() + "</svg>\n"
+}
+
+// sweepCommand returns a code block with the sweep that runs one round of the grid. The rows' flags must differ only in
+// --nodes and --fault.
+func sweepCommand(rows []string) string {
+	varied := map[string][]string{}
+	var shared []string
+	for _, row := range rows {
+		shared = strings.Fields(strings.ReplaceAll(row, "`", "")) // a record must not close the code block
+		for _, name := range []string{"--nodes", "--fault"} {
+			i := slices.Index(shared, name)
+			if i < 0 || i+1 == len(shared) {
+				continue
+			}
+			if !slices.Contains(varied[name], shared[i+1]) {
+				varied[name] = append(varied[name], shared[i+1])
+			}
+			shared = slices.Delete(shared, i, i+2)
+		}
+	}
+	return fmt.Sprintf("```sh\npaxbench sweep %s -o grid --vary nodes=%s \\\n  --vary fault=%s\n```\n\n",
+		strings.Join(shared, " "), strings.Join(varied["--nodes"], ","), strings.Join(varied["--fault"], ","))
+}
+
+// writeGrid writes the section with the grid, its command and its table.
+func (p *Published) writeGrid(b *strings.Builder, where string, plots map[string]string) {
+	e, _ := p.rowsOf(gridTable)
+	if e == nil {
+		return
+	}
+	b.WriteString("## " + gridTitle + "\n\n")
+	if svg := gridPicture(e.Record); svg != "" {
+		plots[gridPlot] = svg
+		b.WriteString(image(gridTitle, where, gridPlot) + "\n" + gridWords + "\n\n")
+	}
+	b.WriteString(sweepCommand(e.Record.Flags))
+	gridFigures.write(b, p, where, plots)
+}
+
+// gridBlock returns the README's command for the grid, and the picture once it is recorded.
+func (p *Published) gridBlock() string {
+	i := slices.IndexFunc(p.Experiments, func(e *PublishedExperiment) bool {
+		return len(e.Rows) > 0 && e.Rows[0].Name == gridTable
+	})
+	if i < 0 {
+		return ""
+	}
+	e := p.Experiments[i]
+	if e.Record == nil || gridPicture(e.Record) == "" {
+		return "\n" + sweepCommand(e.Flags)
+	}
+	return fmt.Sprintf("\n%s%s\n%s [BENCHMARKS.md](BENCHMARKS.md#%s) has the intervals, the machine and the commit.\n\n",
+		sweepCommand(e.Record.Flags), image(gridTitle, "results", gridPlot), gridWords, anchorOf(gridTitle))
+}
+
+// anchorOf returns the fragment that links to a Markdown heading.
+func anchorOf(title string) string {
+	return strings.NewReplacer(" ", "-", ",", "", "?", "").Replace(strings.ToLower(title))
+}
