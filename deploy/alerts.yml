@@ -91,7 +91,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} has {{ $value | humanize1024 }}B left on its disk"
-          description: Free some space or enlarge the disk. Without room for a snapshot, backups and new peers fail. When the disk is full, the node neither votes nor accepts writes.
+          description: Free some space or enlarge the disk. Without room for a snapshot, new peers fail. When the disk is full, the node neither votes nor accepts writes.
       - alert: PaxbenchMemoryNearlyFull
         expr: paxbench_resource_free_bytes{resource="memory"} < paxbench_resource_warning_bytes
         for: 1m

@@ -67,10 +67,10 @@ func (h groupHost) Schedule() {
 
 // The log.
 
-func (h groupHost) Submit(w *commit.Work) { h.g.node.syncer.Put(w) }
-func (h groupHost) SyncNanos() int64      { return h.g.node.syncNanos.Load() }
-func (h groupHost) Refusal() wire.Status  { return h.g.node.refusal() }
-func (h groupHost) Missing() uint32       { return h.g.node.waiting.missing() }
+func (h groupHost) Submit(w *commit.Work)        { h.g.node.syncer.Put(w) }
+func (h groupHost) SyncNanos() int64             { return h.g.node.syncNanos.Load() }
+func (h groupHost) Refusal(size int) wire.Status { return h.g.node.refusal(size) }
+func (h groupHost) Missing() uint32              { return h.g.node.waiting.missing() }
 
 // The network.
 

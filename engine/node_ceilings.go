@@ -18,7 +18,7 @@ type ceilings struct {
 	n      *Node
 	voters headroom.Voters
 
-	// busyFrom is the count of the log's bytes from which on the node takes no commands until the next step. It is 0 if
+	// The node answers "busy" until the next step once the log has written busyFrom bytes. It is 0 if
 	// there is no such limit.
 	busyFrom atomic.Uint64
 
@@ -29,7 +29,6 @@ type ceilings struct {
 
 // groupCeiling is the state of one group. It implements CommandDone.
 type groupCeiling struct {
-	trend      headroom.Trend
 	proposing  atomic.Bool
 	executed   atomic.Bool // the last command was not turned away
 	proposedAt int64
@@ -70,12 +69,14 @@ func (c *ceilings) step(capacity int64, pauses bool) {
 			n.net.Send(id, m.Encode(n.c.Cluster))
 		}
 	}
-	agreed := c.voters.Capacity(voters, quorum, now)
-	c.throttle(agreed.High, c.voters.Paused(voters, quorum, now))
-	c.logChange(agreed)
-	// Without a leader, the first running voter proposes.
+	inMemory, onDisk := n.stateSizes()
+	quorum = c.voters.Needed(voters, quorum, inMemory+onDisk, now)
+	room := c.voters.Capacity(voters, quorum, now).Room(inMemory + onDisk)
+	c.throttle(room.High, c.voters.Paused(voters, quorum, now))
+	c.logChange(room)
+	// In the modes that have no leader, the first running voter proposes.
 	first := voters[slices.IndexFunc(voters, func(id wire.NodeID) bool { return c.voters.Running(id, now) })]
-	c.propose(agreed, n.c.Mode != paxos.ModeMulti && first == n.c.Node, now)
+	c.propose(room, n.c.Mode != paxos.ModeMulti && first == n.c.Node, now)
 }
 
 // stepBytesMin is how much the log may take in one step even if the store is full.
@@ -83,23 +84,33 @@ const stepBytesMin = 2 << 20
 
 // throttle makes a fast writer wait for the next measurement. It would otherwise be refused at a ceiling that is about to
 // rise, or fill the disk with the log of its refused writes.
-func (c *ceilings) throttle(capacity int64, paused bool) {
+func (c *ceilings) throttle(room int64, paused bool) {
 	switch {
 	case paused:
-		c.busyFrom.Store(1)
-	case capacity == headroom.Unlimited:
+		c.busyFrom.Store(max(c.n.wal.Stats().Bytes, 1))
+	case room == headroom.Unlimited:
 		c.busyFrom.Store(0)
 	default:
-		inMemory, onDisk := c.n.stateSizes()
-		room := capacity - inMemory - onDisk
 		c.busyFrom.Store(c.n.wal.Stats().Bytes + uint64(max(room/3, stepBytesMin)))
 	}
 }
 
-// busy reports whether new commands must wait.
-func (c *ceilings) busy() bool {
+// Small blocks get some more of the log in each step, so that deletions, locks and ceilings pass the writers that wait.
+const (
+	smallBlock     = 512
+	smallBlockRoom = 32 << 10
+)
+
+// busy reports whether a block of the given size must wait.
+func (c *ceilings) busy(size int) bool {
 	from := c.busyFrom.Load()
-	return from != 0 && c.n.wal.Stats().Bytes >= from
+	if from == 0 {
+		return false
+	}
+	if size < smallBlock {
+		from += smallBlockRoom
+	}
+	return c.n.wal.Stats().Bytes >= from
 }
 
 // bounded reports whether the group's store can have a ceiling. A node without data only assumes its level.
@@ -118,45 +129,31 @@ func (n *Node) votersWithState() (voters []wire.NodeID, quorum int) {
 	return voters, max(q.Prepare, q.Accept)
 }
 
-func (c *ceilings) logChange(agreed headroom.Range) {
+func (c *ceilings) logChange(room headroom.Range) {
 	switch {
-	case !c.refusing && agreed.High <= 0:
+	case !c.refusing && room.High <= 0:
 		c.refusing = true
 		c.n.log.Error("the store refuses writes that would grow it, because too many nodes are short of memory or disk space",
 			"do", "delete keys and run 'paxbench kv compact', or add what 'paxbench status' says is short")
-	case c.refusing && agreed.Low > 0:
+	case c.refusing && room.Low > 0:
 		c.refusing = false
 		c.n.log.Info("the store may grow again")
 	}
 }
 
-// propose corrects the ceilings of the groups that this node leads, or of all groups.
-func (c *ceilings) propose(capacity headroom.Range, all bool, now int64) {
+// propose corrects the ceilings of the groups that this node leads, or of all groups. Each gets the whole room,
+// because throttle bounds what they take together.
+func (c *ceilings) propose(room headroom.Range, all bool, now int64) {
 	n := c.n
 	if c.groups == nil {
 		c.groups = make([]groupCeiling, len(n.groups))
-	}
-	var state int64
-	growing := 0
-	for i, g := range n.groups {
-		size := int64(g.applier.StateSize().Bytes)
-		state += size
-		c.groups[i].trend.Step(size)
-		if c.groups[i].trend.Growing() {
-			growing++
-		}
 	}
 	for i, g := range n.groups {
 		proposes := all || n.c.Mode == paxos.ModeMulti && g.ledHere()
 		if !proposes || !g.applier.Bounded() {
 			continue
 		}
-		of := &c.groups[i]
-		sharers := len(n.groups) // all idle groups may wake up at once
-		if of.trend.Growing() {
-			sharers = growing
-		}
-		of.propose(g, capacity.Share(state, sharers), now)
+		c.groups[i].propose(g, room, now)
 	}
 }
 

@@ -66,7 +66,7 @@ func (w *headroomWatch) step() {
 	}
 	routine := w.steps%idleSteps == 0
 	w.steps++
-	paused := w.disk.pacer.Paused || w.ceilings.busy()
+	paused := w.disk.pacer.Paused || w.ceilings.busy(smallBlock)
 	busy := w.quiet < idleSteps || w.memory.saving || paused
 	if !routine && !busy {
 		return
@@ -148,10 +148,10 @@ func (w *headroomWatch) measure(m *measurements) {
 		"Groups that refuse to grow because a quorum is short of memory or disk space.")
 }
 
-// refusal returns the status with which to reject new commands, or StatusOK.
-func (n *Node) refusal() wire.Status {
+// refusal returns the status with which to reject a block of the given size, or StatusOK.
+func (n *Node) refusal(size int) wire.Status {
 	s := n.waiting.refusal()
-	if s == wire.StatusOK && n.headroom.ceilings.busy() {
+	if s == wire.StatusOK && n.headroom.ceilings.busy(size) {
 		return wire.StatusBusy
 	}
 	return s

@@ -13,34 +13,16 @@ import (
 type diskWatch struct {
 	gauge   headroom.Gauge
 	ballast headroom.Ballast
-	dirs    []string // the directories that may be on different disks
-	peaks   []int64  // each group's largest size since it was last asked to free space
+	peaks   []int64 // each group's largest size since it was last asked to free space
 	freedAt time.Time
 
 	critical bool // see headroom.Disk.Critical
 	pacer    headroom.Pacer
 }
 
-// space returns the size and the free space of the fullest disk. The size is 0 if it is unknown.
-func (w *diskWatch) space(c *Config) (d headroom.Disk) {
-	if c.FS != nil { // the real disks are irrelevant
-		return d
-	}
-	if w.dirs == nil {
-		w.dirs = []string{c.walDir(), c.snapDir(), c.settings().StoreDir(1)}
-	}
-	for _, dir := range w.dirs {
-		free, size, err := diskSpace(dir)
-		if err == nil && (d.Size == 0 || free < d.Free) {
-			d = headroom.Disk{Size: size, Free: free}
-		}
-	}
-	return d
-}
-
 // makeRoomToStart frees what it can on a full disk. The log must be open, but not replayed yet.
 func (w *diskWatch) makeRoomToStart(n *Node) {
-	if d := w.space(&n.c); d.Size != 0 && d.Critical() {
+	if d, ok := n.volumes().Fullest(); ok && d.Critical() {
 		w.releaseBallast(n)
 		n.wal.LimitSegments(headroom.SegmentLimit(d.LogLimit(true)))
 	}
@@ -52,17 +34,20 @@ func (w *diskWatch) releaseBallast(n *Node) {
 	}
 }
 
+// busyGroups is the most groups that share the limit on the log. If more are busy, Node.vacate bounds their total.
+const busyGroups = 8
+
 func (w *diskWatch) step(n *Node) {
-	d := w.space(&n.c)
-	if d.Size == 0 {
+	volumes := n.volumes()
+	d, ok := volumes.Fullest()
+	if !ok {
 		w.pacer = headroom.Pacer{}
 		return
 	}
-	n.addDiskUse(&d)
-	if d.Exhausted() {
+	if home := volumes.Of(n.c.Dir); home.Exhausted() {
 		w.releaseBallast(n)
 	} else {
-		w.ballast.Keep(d)
+		w.ballast.Keep(*home)
 	}
 	if d.Free < d.Reading().Warning {
 		d.Free += min(n.snapshotsInProgress(), d.Snapshot)
@@ -71,12 +56,17 @@ func (w *diskWatch) step(n *Node) {
 	w.gauge.Update(d.Reading(), n.log)
 	limit := d.LogLimit(w.gauge.Scarce)
 	n.wal.LimitSegments(headroom.SegmentLimit(limit))
-	groups := int64(len(n.groups))
+	groups := int64(min(len(n.groups), busyGroups))
 	for _, g := range n.groups {
 		g.snapshots.LimitLog((limit + groups - 1) / groups)
 	}
 	w.critical = d.Critical()
 	pausing := w.pacer.Step(d, int64(n.wal.Stats().Bytes), n.savesState(), time.Now())
+	if pausing && w.critical { // a backup keeps the garbage of the writes since it began
+		for _, g := range n.groups {
+			g.snapshots.AbortStream()
+		}
+	}
 	urgent := pausing || w.gauge.Full && !wasFull
 	if urgent || time.Since(w.freedAt) >= time.Second/2 {
 		w.freedAt = time.Now()
@@ -84,22 +74,29 @@ func (w *diskWatch) step(n *Node) {
 	}
 }
 
-// addDiskUse fills in what the node has on its disk, and what it needs.
-func (n *Node) addDiskUse(d *headroom.Disk) {
+// volumes measures the node's disks, with what it has and needs on each.
+func (n *Node) volumes() *headroom.Volumes {
+	v := &headroom.Volumes{Space: diskSpace}
+	if n.c.FS != nil { // the real disks are irrelevant
+		return v
+	}
+	stores := v.Of(n.c.settings().StoreDir(1))
 	var sum, largest int64
 	for _, g := range n.groups {
 		if g.store != nil {
-			d.Data += g.store.Bytes.Load()
-			d.Tables += g.store.Tables.Load()
+			stores.Data += g.store.Bytes.Load()
+			stores.Tables += g.store.Tables.Load()
 			continue
 		}
 		size := g.snapshots.Estimate(g.stateBytes())
 		sum += size
 		largest = max(largest, size)
 	}
-	d.Data += sum
-	d.Snapshot = min(sum, apply.SnapshotsAtOnce*largest)
-	d.Log = n.wal.Stats().Size
+	snapshots := v.Of(n.c.snapDir())
+	snapshots.Data += sum
+	snapshots.Snapshot = min(sum, apply.SnapshotsAtOnce*largest)
+	v.Of(n.c.walDir()).Log = n.wal.Stats().Size
+	return v
 }
 
 // snapshotsInProgress returns the space that comes back when the snapshots that are being written have replaced the old ones.
@@ -129,7 +126,6 @@ func (w *diskWatch) free(n *Node, d headroom.Disk, logLimit int64, urgent bool) 
 	if w.peaks == nil {
 		w.peaks = make([]int64, len(n.groups))
 	}
-	logHeld := len(n.groups) > 1 && d.Log > 5*logLimit // by groups that are rarely written
 	snapshots := int(n.snapshotting.Load())
 	for i, g := range n.groups {
 		size := g.stateBytes()
@@ -142,8 +138,6 @@ func (w *diskWatch) free(n *Node, d headroom.Disk, logLimit int64, urgent bool) 
 		}
 		shrunk := w.peaks[i]-size > min(size/8, d.Free/8/int64(len(n.groups)))
 		switch {
-		case logHeld && g.loop.LogBytes() > 0:
-			g.applier.Vacate()
 		case !urgent && !shrunk:
 			continue
 		case g.store != nil:

@@ -48,7 +48,7 @@ func (h *head) exceeds(growth uint64) bool {
 func (h *head) setCeiling(ceiling uint64) {
 	h.ceiling = 0
 	if ceiling != 0 {
-		h.ceiling = max(ceiling%upkeep.Strict, h.bytes, 1) | ceiling&upkeep.Strict
+		h.ceiling = max(ceiling&^upkeep.Strict, h.bytes, 1) | ceiling&upkeep.Strict
 	}
 }
 

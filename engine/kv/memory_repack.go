@@ -4,10 +4,11 @@ import "unsafe"
 
 // A deleted or shortened value leaves a gap that only a record of its size can use. memory.reclaim closes the gaps in a
 // copy of the whole store. If there is no memory for that, the store is repacked instead: each pass moves the records
-// out of one part of the memory, which is then free. The index and the tables keep their sizes.
+// out of one part of the memory, which is then free. The index keeps its size.
 const (
 	repackPasses = 32
 	repackBytes  = 4 << 20  // one call of save ends after the pass in which it has read or moved this much
+	holesMin     = 4096     // fewer purged positions are not worth a call of renumber
 	ownPagesFrom = 32 << 10 // Go gives a larger object pages of its own, so its neighbors leave no gaps
 )
 
@@ -29,6 +30,9 @@ func (m *memory) save(tight bool, h *head) (worked bool) {
 			m.reclaim()
 		}
 		return true
+	}
+	if m.records.len() > 2*int(h.rows)+holesMin && !m.records.viewed() {
+		m.renumber()
 	}
 	worthwhile := p.peak / 8
 	if h.ceiling != 0 {
@@ -72,6 +76,53 @@ func (m *memory) repack(pass int) (work int) {
 		m.records.chunks[i] = nil
 	}
 	return work
+}
+
+// renumber gives up the positions of the purged records, which would otherwise grow with every new key. No view may be open.
+func (m *memory) renumber() {
+	old := m.records.rows
+	rows := &table[ref]{epoch: old.epoch}
+	var numbers rowNumbers
+	var graves []uint64
+	moved := make([]uint32, old.rows+1) // the new position for each old one, and for the end
+	for pos, row := range m.numbers.from(0, old.rows) {
+		if !m.records.purged(pos) {
+			next, at := rows.grow()
+			*at = *old.at(pos)
+			numbers.add(next, row)
+			if next%64 == 0 {
+				graves = append(graves, 0)
+			}
+			graves[next/64] |= m.graves[pos/64] >> (pos % 64) & 1 << (next % 64)
+		}
+		moved[pos+1] = uint32(rows.rows)
+	}
+	m.found = nil
+	m.index.filter(func(e *entry) bool {
+		if m.records.purged(int(e.row)) {
+			m.records.recycle(e.at, m.records.record(e.at))
+			return false
+		}
+		e.row = moved[e.row]
+		return true
+	})
+	m.expiry.renumber(moved)
+	for i := range m.sorted {
+		m.sorted[i].renumber(moved)
+		m.sorted[i].end = int(moved[m.sorted[i].end])
+	}
+	m.records.rows = rows
+	m.numbers = numbers
+	m.graves = graves
+}
+
+// renumber replaces each position with its element of moved.
+func (o *order) renumber(moved []uint32) {
+	var next order
+	for pos := range o.positions(func(uint32) bool { return false }) {
+		next.set(int(moved[pos]), true, func(uint32) bool { return true })
+	}
+	*o = next
 }
 
 // retireChunks ends the allocation from the present chunks.

@@ -16,11 +16,13 @@ func TestRepackChangesNothing(t *testing.T) {
 	packed, plain := New(), New()
 	packed.repacker.tight = true
 	for round := range 20 * repackPasses {
-		cmds := [][]byte{AppendCompact(nil)}
+		cmds := [][]byte{AppendCompact(nil), AppendDeletePrefix(nil, key(random.IntN(3000))[:9], nil),
+			appendTick(nil, plain.now, 20)}
 		for range 40 {
 			k := key(random.IntN(3000))
 			value := bytes.Repeat([]byte{byte(round)}, random.IntN(400))
-			kinds := [][]byte{AppendPut(nil, k, value), AppendDelete(nil, k), AppendGet(nil, k)}
+			kinds := [][]byte{AppendPut(nil, k, value), AppendDelete(nil, k), AppendGet(nil, k),
+				AppendPutIf(nil, k, value, PutOptions{TTL: 1})}
 			cmds = append(cmds, kinds[random.IntN(len(kinds))])
 		}
 		b := batch(t, block(1, 1, cmds...)).WithLevel(feature.Shortage)
@@ -30,9 +32,28 @@ func TestRepackChangesNothing(t *testing.T) {
 			packed.records.retireChunks()
 		}
 		packed.repack(round % repackPasses)
+		if round%7 == 0 {
+			packed.renumber()
+		}
 	}
 	if !bytes.Equal(freeze(t, packed), freeze(t, plain)) { // they include the hash of the results
 		t.Error("the stores differ")
+	}
+}
+
+// A store of constant size must not grow with the keys that come and go, even if it has no room for a copy.
+func TestChurnWithoutCopy(t *testing.T) {
+	m := New()
+	m.level = feature.Shortage
+	for i := range 10 * holesMin {
+		m.save(true, &m.head)
+		m.work = workMax
+		m.execute(nil, AppendPut(nil, key(i), nil))
+		m.execute(nil, AppendDelete(nil, key(i-100)))
+		m.execute(nil, AppendCompact(nil))
+	}
+	if n := m.records.len(); n > 2*holesMin {
+		t.Errorf("%d keys take %d positions", m.live, n)
 	}
 }
 

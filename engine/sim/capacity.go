@@ -5,6 +5,8 @@ import (
 	"math"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/headroom"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -21,7 +23,7 @@ func (p *proc) reportCapacity() {
 	if !w.runsShort() {
 		return
 	}
-	capacities := [...]int64{math.MaxInt64, math.MaxInt64, int64(4 * w.k.Value), 0, 0}
+	capacities := [...]int64{math.MaxInt64, math.MaxInt64, int64(4 * w.k.Value), 0, headroom.Critical}
 	phase := 0
 	if w.clientsActive {
 		phase = (int(w.now/int64(150*time.Millisecond)) + int(p.id)%2) % len(capacities)
@@ -32,6 +34,7 @@ func (p *proc) reportCapacity() {
 // setCeiling executes the engine's command.
 func (m *modelKeys) setCeiling(s wire.Slot, cmd []byte) {
 	m.ceiling, _ = binary.Uvarint(cmd[2:])
+	m.strict = m.ceiling&upkeep.Strict != 0
 	if m.ceiling != 0 {
 		m.ceiling = max(m.ceiling, m.bytes(s))
 	}
@@ -41,6 +44,9 @@ func (m *modelKeys) setCeiling(s wire.Slot, cmd []byte) {
 func (m *modelKeys) refuses(s wire.Slot, key, value string) bool {
 	v := latest(m.keys[key], s)
 	grows := v.version == 0 || len(value) > len(v.value)
+	if m.strict {
+		return grows || len(value) >= 512 && 2*len(value) > len(v.value)
+	}
 	return m.ceiling != 0 && grows && m.bytes(s) >= m.ceiling
 }
 

@@ -21,6 +21,7 @@ type modelKeys struct {
 	now      uint64            // the store's clock
 	slack    uint64            // what its next step may take beyond modelTTLMargin
 	ceiling  uint64            // the size from which on the store refuses to grow, or 0
+	strict   bool              // see upkeep.Strict
 	marked   wire.Slot         // the last slot that has a level
 	mark     uint8             // that level
 	level    uint8             // the level in force

@@ -23,6 +23,18 @@ func (l *Log) capped(size int64) int64 {
 	return size
 }
 
+// limitedSegments replaces Config.HoldMax while the segments are limited.
+const limitedSegments = 12
+
+// holdBytes returns the size of the log above which it lists its Holders.
+func (l *Log) holdBytes() int64 {
+	usual := int64(l.c.HoldMax) * l.c.SegmentBytes
+	if limit := l.segmentLimit.Load(); limit != 0 {
+		return min(usual, limitedSegments*limit)
+	}
+	return usual
+}
+
 // nextSize returns the size of the segment that follows the active one.
 func (l *Log) nextSize() int64 { return l.capped(l.c.after(l.active.size)) }
 

@@ -102,7 +102,7 @@ func (l *Log) noteHolders() {
 	for _, s := range l.sealed { // add up the sizes, because a log's first segments are smaller than the later ones
 		held += s.size
 	}
-	if l.c.HoldMax == 0 || held <= int64(l.c.HoldMax)*l.c.SegmentBytes {
+	if l.c.HoldMax == 0 || held <= l.holdBytes() {
 		l.holders.Store(nil)
 		return
 	}

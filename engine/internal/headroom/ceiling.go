@@ -2,16 +2,15 @@ package headroom
 
 import "github.com/paxbench/paxbench/engine/internal/upkeep"
 
-// Share turns a node's capacity into the room of one group, given the size of all groups and how many of them grow.
-func (r Range) Share(state int64, growing int) Range {
-	share := func(capacity int64) int64 {
+// Room turns a capacity into the room that a state of the given size has left.
+func (r Range) Room(state int64) Range {
+	room := func(capacity int64) int64 {
 		if capacity == Unlimited || capacity == Critical {
 			return capacity
 		}
-		groups := int64(max(growing, 1))
-		return (max(capacity-state, 0) + groups - 1) / groups
+		return max(capacity-state, 0)
 	}
-	return Range{share(r.Low), share(r.High)}
+	return Range{room(r.Low), room(r.High)}
 }
 
 // NextCeiling returns the ceiling for a group of the given size and room. A ceiling of 0 means none. Each change takes a
@@ -57,9 +56,6 @@ func (t *Trend) Step(size int64) {
 	t.size = size
 	t.started = true
 }
-
-// Growing reports whether the state has grown lately.
-func (t *Trend) Growing() bool { return t.peak > 0 }
 
 // Nears reports whether the state could use up the room in the few steps that it takes to set a ceiling.
 func (t *Trend) Nears(room int64) bool { return room < 8*t.peak }

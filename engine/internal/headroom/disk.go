@@ -11,6 +11,9 @@ type Disk struct {
 	Snapshot   int64 // what the next snapshots of the states in memory need; the log cannot be trimmed without them
 }
 
+// Margin returns the free space beyond the reserve, which may be negative.
+func (d Disk) Margin() int64 { return d.Free - d.Reading().Reserve }
+
 // working returns the space for the log entries of deletions and of refused writes, and for collecting a store's garbage.
 func (d Disk) working() int64 { return min(48<<20, d.Size/6) + min(d.Data/16, 2<<30) }
 
@@ -24,7 +27,7 @@ func (d Disk) Reading() Reading {
 		Warning: 2*reserve + min(160<<20, d.Size/4)}
 }
 
-// Draining reports whether a quarter of the working space is gone, which growth alone does not bring about.
+// Draining reports whether a quarter of the working space is gone. Only overwrites and refused writes get that far.
 func (d Disk) Draining() bool { return d.Free < d.rewrite()+d.working()/4*3 }
 
 // Critical reports whether half of the working space is gone.

@@ -50,13 +50,14 @@ func TestCeilingFollowsQuorum(t *testing.T) {
 	}{
 		"one is full":           {[]int64{0, Unlimited, Unlimited}, true, size, 0},
 		"two are full":          {[]int64{0, 0, Unlimited}, false, 0, size},
-		"the second decides":    {[]int64{0, 500, 900}, false, 0, 500},
-		"about right":           {[]int64{0, 500, 900}, false, 480, 480},
+		"the second decides":    {[]int64{0, 1 << 30, 2 << 30}, false, 0, 1 << 30},
+		"all are nearly full":   {[]int64{0, 500, 900}, false, 0, size},
+		"about right":           {[]int64{500, 500, 900}, false, 480, 480},
 		"one has yet to answer": {[]int64{0, Unlimited}, false, 0, 0},
 		"one is down":           {[]int64{0, Unlimited}, true, 0, size},
 		"a new leader":          {[]int64{Unlimited}, false, size | upkeep.Strict, size | upkeep.Strict},
 		"critical":              {[]int64{Critical, Critical, 0}, false, size, size | upkeep.Strict},
-		"no longer critical":    {[]int64{Critical, 0, 0}, false, size | upkeep.Strict, size},
+		"no longer critical":    {[]int64{0, 0, 0}, false, size | upkeep.Strict, size},
 	} {
 		var v Voters
 		var end int64
@@ -69,7 +70,8 @@ func TestCeilingFollowsQuorum(t *testing.T) {
 				v.Receive(wire.NodeID(i+1), r, now)
 			}
 		}
-		room := v.Capacity([]wire.NodeID{1, 2, 3}, 2, end).Share(size, 1)
+		voters := []wire.NodeID{1, 2, 3}
+		room := v.Capacity(voters, v.Needed(voters, 2, size, end), end).Room(size)
 		if got := NextCeiling(x.ceiling, size, room); got != x.want {
 			t.Errorf("%s: ceiling %d, want %d", name, got, x.want)
 		}
@@ -89,5 +91,16 @@ func TestPauseEnds(t *testing.T) {
 		if p.Paused != x.paused {
 			t.Fatalf("step %d: paused is %v", i, p.Paused)
 		}
+	}
+}
+
+// A small volume for the log must not be charged with the reserve of a large store on another.
+func TestVolumesAreChargedSeparately(t *testing.T) {
+	free := map[string]int64{"/dev": 1 << 30, ".": 1 << 40}
+	v := Volumes{Space: func(dir string) (int64, int64, error) { return free[dir], 2 * free[dir], nil }}
+	v.Of("/dev").Log = 400 << 20
+	v.Of(".").Data = 100 << 30
+	if d, _ := v.Fullest(); d.Log == 0 || d.Margin() < 0 || v.Of("..").Data == 0 {
+		t.Errorf("%+v", d)
 	}
 }

@@ -15,9 +15,9 @@ import (
 func MemoryReading(size, free, used int64, holdsState bool) Reading {
 	r := Reading{Size: size, Free: free, Reserve: min(48<<20, size/4) + used/8}
 	r.Slack = r.Reserve / 8
-	r.Warning = r.Reserve
-	if holdsState { // otherwise the memory budget bounds what is used
-		r.Warning += used / 4
+	r.Warning = r.Reserve + used/16
+	if holdsState { // otherwise most of what is used is bounded
+		r.Warning = r.Reserve + used/4
 	}
 	return r
 }
@@ -31,7 +31,7 @@ type MemoryMeter struct {
 	garbage int64
 	cycles  int64 // the number of garbage collections at the last Read
 	counted int64 // the size of the state when the last of them ended
-	peak    int64 // the largest size of the state since it last made a collection due
+	peak    int64 // the largest size of the state since the last collection that it forced
 	due     atomic.Bool
 }
 
@@ -81,6 +81,7 @@ func (m *MemoryMeter) Collect(g *Gauge) {
 	switch idle := time.Since(collector.ended); {
 	case urgent, m.due.Load():
 		start = idle > 2*collector.took
+	case m.Used < g.Size/8: // other processes have taken the memory
 	case g.Full:
 		start = idle > max(time.Second, 20*collector.took)
 	case g.Scarce:

@@ -31,8 +31,8 @@ func (p *Pacer) Step(d Disk, written int64, saving bool, now time.Time) (began b
 		p.Paused = false
 		p.resumedWith = written
 	case p.Paused:
-		freeing := now.Sub(p.freedAt) < pauseIdle && now.Sub(p.pausedAt) < pauseMax
-		p.Paused = saving || freeing
+		freeing := saving || now.Sub(p.freedAt) < pauseIdle
+		p.Paused = freeing && now.Sub(p.pausedAt) < pauseMax
 		p.resumedWith = written
 	case written-p.resumedWith >= pauseEvery:
 		p.Paused = true

@@ -97,9 +97,21 @@ func (v *Voters) Running(id wire.NodeID, now int64) bool {
 	return ok && now < r.until
 }
 
-// Paused reports whether no quorum of the running voters can do without one that pauses.
+// Paused reports whether every quorum of the running voters includes one that pauses.
 func (v *Voters) Paused(voters []wire.NodeID, quorum int, now int64) bool {
 	return v.agree(voters, quorum, now, func(r Report) int64 { return -int64(flag(r.Pauses)) }).High < 0
+}
+
+// replicaSpread is how much the rooms of replicas with equal resources may differ, through garbage and old log.
+const replicaSpread = 256 << 20
+
+// Needed returns how many voters must be able to hold the state. That is a quorum, or all of them if the quorum has
+// little room itself. Using up that room would only cost the cluster its fullest replica.
+func (v *Voters) Needed(voters []wire.NodeID, quorum int, state, now int64) int {
+	if v.Capacity(voters, quorum, now).High-state < replicaSpread {
+		return len(voters)
+	}
+	return quorum
 }
 
 // Range bounds a number that depends on reports that may yet arrive.

@@ -39,8 +39,8 @@ type Host interface {
 	Submit(w *commit.Work)
 	// SyncNanos returns the duration of the last write and sync, or 0 if commits don't wait for syncs.
 	SyncNanos() int64
-	// Refusal returns the status with which to reject clients while the log cannot be written, or else StatusOK.
-	Refusal() wire.Status
+	// Refusal returns the status with which to reject a block of this size while the log cannot take it, or else StatusOK.
+	Refusal(size int) wire.Status
 
 	// Fail stops the node.
 	Fail(err error)

@@ -40,7 +40,7 @@ func (stub) Link(wire.NodeID, int64) flow.State          { return flow.State{} }
 func (stub) RoundTrip(wire.NodeID) (time.Duration, bool) { return 0, false }
 func (s stub) Submit(w *commit.Work)                     { s.f.syncer.Put(w) }
 func (stub) SyncNanos() int64                            { return 0 }
-func (stub) Refusal() wire.Status                        { return wire.StatusOK }
+func (stub) Refusal(int) wire.Status                     { return wire.StatusOK }
 func (stub) Fail(err error)                              { panic(err) }
 func (stub) Addr(wire.NodeID) string                     { return "" }
 func (stub) Contact(wire.NodeID, string, bool)           {}

@@ -210,7 +210,7 @@ func (l *Loop) checkLogFull() {
 // add gives a client's block to the batcher, or rejects it.
 func (l *Loop) add(e *event) {
 	status := wire.StatusNotLeader
-	switch refusal := l.host.Refusal(); {
+	switch refusal := l.host.Refusal(e.frame.Len()); {
 	case refusal != wire.StatusOK && (l.leading || l.core.Status().Leader == 0):
 		// The log cannot be written, for example because the disk is full, so reject the new block. A leader keeps the
 		// blocks that it has already queued, and steps down if the problem lasts too long.

@@ -16,14 +16,26 @@ func (l *logLimit) cap(bytes int64) int64 {
 func (k *Keeper) LimitLog(bytes int64) { k.limit.Store(bytes) }
 
 // affords reports whether the log may keep its size for a peer that is catching up.
-func (k *Keeper) affords(logBytes int64) bool { return k.limit.cap(logBytes/5) == logBytes/5 }
+func (k *Keeper) affords(logBytes int64) bool {
+	const pinnedLimits = 8
+	limit := k.limit.Load()
+	return limit == 0 || logBytes <= pinnedLimits*limit
+}
 
 // kept returns how many snapshots to keep. The fallbacks must not take the space that the next one needs.
 func (k *Keeper) kept() int {
-	if limit := k.limit.Load(); limit != 0 && limit < k.size.Load() {
+	if limit := k.limit.Load(); limit != 0 && k.free() < 2*k.size.Load()+4*limit {
 		return 1
 	}
 	return Kept
+}
+
+// affordable shortens the log that a snapshot retains. It still reaches back to the last snapshot, if that is kept.
+func (k *Keeper) affordable(retain int64) int64 {
+	if k.kept() == 1 {
+		return k.limit.cap(retain)
+	}
+	return min(retain, max(k.limit.cap(retain), k.marks.behind()))
 }
 
 // Estimate returns the size of a snapshot of a state in memory, whose own size is 0 if it is unknown. It assumes that the

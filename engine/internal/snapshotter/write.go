@@ -51,7 +51,7 @@ func (k *Keeper) Begin() *Job {
 	}
 	// The log must reach back to the previous snapshot even if the interval has just shrunk.
 	interval := max(k.interval(), min(k.marks.behind(), k.stretched(k.stretch.peak.Load())))
-	j := &Job{k: k, damaged: k.damaged.Swap(0), trim: k.marks.taken(k.limit.cap(k.retained(interval))), all: k.all}
+	j := &Job{k: k, damaged: k.damaged.Swap(0), trim: k.marks.taken(k.affordable(k.retained(interval))), all: k.all}
 	j.state = k.stateBytes()
 	k.all = false
 	if plant.Is(plant.TrimBeforeSnapshot) && j.trim > 0 {

@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble"
 	"github.com/cockroachdb/pebble/vfs"
 
+	"github.com/paxbench/paxbench/engine/kv/internal/tables"
 	walfs "github.com/paxbench/paxbench/engine/wal/vfs"
 )
 
@@ -80,4 +81,10 @@ func fitCompactions(o *pebble.Options, dir string) {
 	for i := range o.Levels {
 		o.Levels[i].TargetFileSize = min(o.Levels[i].TargetFileSize, max(int64(disk.TotalBytes/512), 512<<10))
 	}
+}
+
+// awaitsViews reports whether garbage collection must wait. A long view keeps every value file, so a collection would only
+// add copies, for which the disk has no room.
+func (in *instance) awaitsViews(u *tables.Usage) bool {
+	return in.longViews.Load() > 0 && in.affordableGarbage() < garbageMax*float64(u.BodyBytes)
 }

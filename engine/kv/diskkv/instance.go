@@ -260,7 +260,7 @@ func (in *instance) reclaim(liveBytes uint64) {
 		size += t.Size
 	}
 	in.peakBytes = max(in.peakBytes, liveBytes)
-	garbage := max(in.peakBytes, size) - liveBytes // liveBytes is too high, so the size alone can hide deletions
+	garbage := max(in.peakBytes, size) - liveBytes // liveBytes overestimates the tables, so also use its peak
 	costly := garbage > max(size/64, uint64(in.values.slack())) && float64(garbage) > in.affordableGarbage()
 	able := !in.compacting.Load() && in.longViews.Load() == 0
 	if able && (costly || size > 2*liveBytes+slackBytes) {

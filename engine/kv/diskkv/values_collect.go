@@ -60,6 +60,9 @@ func (in *instance) garbageRatio(u *tables.Usage, freed int64) float64 {
 // collect adds a step of garbage collection to b, if one is due, for a write of the given size. It returns the files that
 // are empty once b is committed. Errors are reported to the instance.
 func (in *instance) collect(b *pebble.Batch, u *tables.Usage, written int) (empty []*valueFile) {
+	if in.awaitsViews(u) {
+		return nil
+	}
 	ratio := in.garbageRatio(u, 0)
 	if in.collection == nil {
 		if ratio < 1 {
@@ -190,6 +193,9 @@ func (d *database) idleStep() bool {
 		return false
 	}
 	if time.Since(d.futileAt) < futilePause && u.BodyBytes >= d.futileWith {
+		return false
+	}
+	if d.awaitsViews(u) {
 		return false
 	}
 	defer d.progress.set(0)

@@ -25,7 +25,7 @@ var (
 
 // ErrQuota is returned for a write that would take the store beyond its size quota, or grow it while the nodes are
 // short of memory or disk space. The write was not executed.
-var ErrQuota = errors.New("kv: the store has reached its size quota, or the end of its nodes' memory or disk space " +
+var ErrQuota = errors.New("kv: the store has reached its size quota, or its nodes are short of memory or disk space " +
 	"('paxbench status' says which): delete keys and run 'paxbench kv compact', or raise --kv-quota or that limit " +
 	"on every node")
 

@@ -171,7 +171,7 @@ func (s *Status) memberFindings(m *Member) (all []Finding) {
 	needed := st.LogDiskBytes + snapshot + diskReserve
 	diskShort := st.DiskSize > 0 && st.DiskFree < needed
 	add(diskShort, "free space on the disk of its --data-dir, or enlarge the disk",
-		"has %s left on its disk, and should have %s; the snapshot for a backup or a peer needs %s",
+		"has %s left on its disk, and should have %s; the snapshot for a peer needs %s",
 		units.Bytes(float64(st.DiskFree)), units.Bytes(float64(needed)), units.Bytes(float64(snapshot)))
 	for _, r := range m.Resources {
 		reported := diskShort && r.Name == health.ResourceDisk

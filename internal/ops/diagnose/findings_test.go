@@ -182,7 +182,7 @@ func TestStatusOfStore(t *testing.T) {
 	}{
 		{health.Store{Keys: 1e6, DeletedKeys: 1e5, QuotaUsed: 0.8, SnapshotRoom: 500 << 20}, "", ""},
 		{health.Store{Keys: 1, DeletedKeys: 5}, "", ""},
-		{health.Store{SnapshotRoom: 900 << 20}, "for a backup or a peer needs 900 MiB", ""},
+		{health.Store{SnapshotRoom: 900 << 20}, "for a peer needs 900 MiB", ""},
 		{health.Store{QuotaUsed: 0.95}, "95% of its quota", ""},
 		{health.Store{Keys: 1e4, DeletedKeys: 1e5}, "", "paxbench kv compact --targets a:1"},
 	} {

@@ -51,7 +51,7 @@ LAG is the number of chosen slots that a node has not applied. From one second o
 oldest of them was chosen. SNAPSHOT is the slot and size of the newest snapshot, and LOG is the size of the log files.
 With several groups, LAG is the maximum over all groups, LEADS is the number of
 groups that the node leads, and the other columns describe group 1. The second table shows each node's state, summed
-over its groups. SNAPSHOT NEEDS is the free disk space that a backup or a lagging peer needs on that node.
+over its groups. SNAPSHOT NEEDS is the free disk space that the snapshot for a lagging peer needs on that node.
 
 Exit codes: 0 nothing needs attention, 7 the cluster works but something needs attention, 8 the cluster or some of its
 groups accept no writes, 1 no node answers, 2 usage error, 130 interrupted.`,
