@@ -47,7 +47,7 @@ func (n *Node) openAdmission(descriptor *identity.Agreement, startsAlone bool) (
 		Quorums: c.Quorums, SpelledQuorums: c.spelledQuorums, RecoveryQuorum: min(pc.HealQuorum(), len(pc.Nodes)-1),
 		RunID: n.runID(), Descriptor: descriptor, FS: c.dirFS(), Dir: c.Dir, Log: n.log,
 		CannotRecover: !c.Join && remedy.NeedsAll(len(pc.Nodes), pc.HealQuorum()),
-		AutoBootstrap: hidden.In(c).AutoBootstrap,
+		AutoBootstrap: hidden.In(c).AutoBootstrap, AuxiliaryNodes: c.Auxiliary,
 	}
 	if _, ok := c.FS.(identity.CopyDetector); ok || c.FS == nil {
 		ac.Home = filepath.Join(c.Dir, homeFile)
@@ -126,7 +126,7 @@ func (a admissionGroup) ReadBarrier(fn func()) { _ = a.g.requests.GoReadBarrier(
 
 func (a admissionGroup) NextStamp() apply.Stamp { return a.g.applier.NextStamp() }
 func (a admissionGroup) LacksSchema() bool      { return a.g.applier.LacksSchema() }
-func (a admissionGroup) BuildChecked() bool     { return a.g.applier.BuildChecked() }
+func (a admissionGroup) Build() admission.Build { return a.g.applier }
 
 func (a admissionGroup) Propose(d wire.Directive, done func()) {
 	if a.ProposeDirective(d, 0, CompletionFunc(func(*Result) { done() })) != wire.StatusOK {
@@ -134,7 +134,9 @@ func (a admissionGroup) Propose(d wire.Directive, done func()) {
 	}
 }
 
-func (a admissionGroup) Sample(fn func([]health.Sample)) { a.g.applier.ReadSamples(fn) }
+func (a admissionGroup) Sample(urgent bool, fn func([]health.Sample)) {
+	a.g.applier.ReadSamples(urgent, fn)
+}
 
 // onSuccess is a CommandDone that ignores failures.
 type onSuccess func()

@@ -57,6 +57,18 @@ func (m typedMachine) HasSchema() bool {
 	return m.Typed.HasSchema()
 }
 
+func (m typedMachine) Edited() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.Typed.Edited()
+}
+
+func (m typedMachine) Objection() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.Typed.Objection()
+}
+
 func (m typedMachine) Outgrown() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -2,10 +2,14 @@ package typed
 
 import (
 	"bytes"
+	"fmt"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
@@ -26,6 +30,7 @@ type cluster struct {
 	*testcluster.Cluster[*engine.Node]
 	t    *testing.T
 	next program
+	runs map[wire.NodeID]program // the build that each node last started with
 	log  logBuffer
 }
 
@@ -55,11 +60,15 @@ func (b *logBuffer) await(t *testing.T, text string) {
 
 // newCluster must be called inside synctest.Test, unless tcp is set.
 func newCluster(t *testing.T, tcp bool, p program) *cluster {
-	c := &cluster{t: t, next: p}
+	c := &cluster{t: t, next: p, runs: map[wire.NodeID]program{}}
 	c.Cluster = testcluster.New(t, 3, tcp, func(s testcluster.NodeConfig) (*engine.Node, error) {
+		c.runs[s.Node] = c.next
+		_, err := os.Stat(s.Dir)
+		wiped := err != nil && !s.Bootstrap
 		return engine.Open(engine.Config{Node: s.Node, Cluster: 1, Members: s.Members, Dir: s.Dir, Bootstrap: s.Bootstrap,
 			Transport: s.Transport, Listener: s.Listener, Logger: slog.New(slog.NewTextHandler(&c.log, nil)),
-			NewStateMachine: c.next.create, StateMachineVersion: c.next.version, StateMachineVersionMin: c.next.min})
+			NewStateMachine: c.next.create, StateMachineVersion: c.next.version, StateMachineVersionMin: c.next.min,
+			Rejoin: wiped})
 	})
 	if !tcp {
 		c.Net.SetFault(transport.Fault{DelayMin: time.Millisecond, DelayMax: time.Millisecond})
@@ -98,6 +107,25 @@ func (c *cluster) deploy(p program, ids ...wire.NodeID) error {
 		}
 	}
 	return nil
+}
+
+func (c *cluster) dirOf(id wire.NodeID) string { return filepath.Join(c.Dir, fmt.Sprint(id)) }
+
+// wipe stops a node and deletes its data.
+func (c *cluster) wipe(id wire.NodeID) {
+	c.Stop(id)
+	check(c.t, os.RemoveAll(c.dirOf(id)))
+}
+
+// crash stops a node, and undoes whatever it writes or sends while it stops.
+func (c *cluster) crash(id wire.NodeID) {
+	c.Net.Isolate(id, true)
+	defer c.Net.Heal()
+	synctest.Wait()
+	image := filepath.Join(c.Dir, "image")
+	check(c.t, os.CopyFS(image, os.DirFS(c.dirOf(id))))
+	c.wipe(id)
+	check(c.t, os.Rename(image, c.dirOf(id)))
 }
 
 func (c *cluster) awaitVersion(version int) {

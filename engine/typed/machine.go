@@ -44,13 +44,16 @@ type machine[S any] struct {
 	record *record // nil until the log has recorded a schema
 	view   view    // of record
 
-	now      time.Time       // for the next command or migration
-	maps     []reflect.Value // the maps in state that are never nil
-	runners  map[*handler[S]]runner
-	reply    []byte
-	checksum uint32 // see ResultChecksum
-	misfits  misfits
-	size     sizeWatch
+	now        time.Time       // for the next command or migration
+	maps       []reflect.Value // the maps in state that are never nil
+	runners    map[*handler[S]]runner
+	reply      []byte
+	checksum   uint32 // see ResultChecksum
+	mismatches mismatches
+	size       sizeWatch
+	fresh      newFields
+
+	objection error // see Objection
 
 	savedUsed int // the length of record.Used in the last snapshot
 }
@@ -63,7 +66,7 @@ const replyBytesKept = 4 << 10
 // NewStateMachine returns an empty state machine. Use it as engine.Config.NewStateMachine.
 func (a *App[S]) NewStateMachine(wire.GroupID) engine.StateMachine {
 	a.started.Store(true)
-	// Outside a node the versions are unknown, so assume those with which most schemas fit.
+	// Outside a node the versions are unknown, so the version checks are off.
 	m := a.newMachine(wire.VersionMax, wire.VersionMax)
 	m.rebuild()
 	return m
@@ -81,6 +84,8 @@ func (a *App[S]) newMachine(version, versionMin int) *machine[S] {
 func (m *machine[S]) use(r *record, v view) {
 	m.record = r
 	m.view = v
+	m.fresh = newFields{outer: v.state.Added(m.value)}
+	m.objection = nil
 	if r != nil {
 		m.savedUsed = len(r.Used)
 	}
@@ -111,12 +116,8 @@ func (m *machine[S]) Apply(slot wire.Slot, b wire.Batch, out *engine.Replies) {
 	m.checksum = 0
 	for cmd := range b.All() {
 		running = cmd
-		reply, err := m.do(b.Version(), cmd)
+		reply := m.do(b.Version(), cmd)
 		running = nil
-		if err != nil {
-			out.Fail(err)
-			return
-		}
 		out.Append(reply)
 		m.addToChecksum(reply)
 	}
@@ -132,13 +133,14 @@ func (m *machine[S]) addToChecksum(reply []byte) {
 // ResultChecksum implements upkeep.Typed.
 func (m *machine[S]) ResultChecksum() uint32 { return m.checksum }
 
-// do executes a command. It returns an error if this build must not go on.
-func (m *machine[S]) do(version int, cmd []byte) ([]byte, error) {
+// do executes a command.
+func (m *machine[S]) do(version int, cmd []byte) []byte {
 	m.env = Env{Now: m.now, Version: version}
 	name, arg := splitRequest(cmd)
 	reply := m.runCommand(name, arg, codec.RefuseUnknown)
 	if m.record != nil {
-		return reply, nil
+		m.clearNewFields()
+		return reply
 	}
 	return m.finishUnrecorded(name, arg, reply)
 }

@@ -1,8 +1,10 @@
 package typed
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/paxbench/paxbench/engine/internal/codec"
 )
@@ -17,6 +19,27 @@ func (m *machine[S]) Schema() []byte {
 // HasSchema implements upkeep.Typed.
 func (m *machine[S]) HasSchema() bool { return m.record != nil }
 
+// Edited implements upkeep.Typed.
+func (m *machine[S]) Edited() bool {
+	if m.record == nil {
+		return len(m.mismatches.arguments) > 0
+	}
+	return m.view.edited
+}
+
+// Objection implements upkeep.Typed.
+func (m *machine[S]) Objection() error { return m.objection }
+
+// CheckLog implements upkeep.Typed.
+func (m *machine[S]) CheckLog(final bool) error {
+	if m.objection == nil {
+		m.objection = m.checkMoves()
+	}
+	err := cmp.Or(m.objection, m.checkMismatches())
+	m.mismatches.checked = m.mismatches.checked || final
+	return err
+}
+
 // RecordSchema implements upkeep.Typed.
 func (m *machine[S]) RecordSchema(from, to int, encoded []byte) error {
 	r := &record{Used: map[codec.FieldID]bool{}}
@@ -28,11 +51,25 @@ func (m *machine[S]) RecordSchema(from, to int, encoded []byte) error {
 		return err
 	}
 	if to > from {
+		if err := m.checkReplayed(from, &r.Schema); err != nil {
+			return err
+		}
 		return m.migrate(from, to, r, v)
 	}
 	m.use(r, v)
 	r.Used = m.usedFields()
 	return nil
+}
+
+// checkReplayed returns an error if the build would replay a rise without one of its migrations. Only the build that
+// retires a version may merge them.
+func (m *machine[S]) checkReplayed(from int, s *schema) error {
+	missing := slices.IndexFunc(s.Migrations, func(v int) bool { return v > from && m.app.migrations[v] == nil })
+	if missing < 0 || m.build.VersionMin != s.VersionMin {
+		return nil
+	}
+	return fmt.Errorf("typed: the migration to version %d is missing, but this node has no snapshot of its result. The "+
+		"data is intact: declare it as before", s.Migrations[missing])
 }
 
 // MigrateVersion implements engine.Migrator. The engine calls it only for a version that comes without a schema.
@@ -42,8 +79,8 @@ func (m *machine[S]) MigrateVersion(from, to int) error {
 
 // migrate puts a version in force. r is nil if it has no schema.
 func (m *machine[S]) migrate(from, to int, r *record, v view) error {
-	// What the functions have put in new fields so far depends on when this replica was upgraded and restarted.
-	if m.record != nil && m.hasNewFields() {
+	// Clear the new fields, because their values differ between replicas.
+	if len(m.view.added) > 0 {
 		if err := m.reload(); err != nil {
 			return err
 		}
@@ -62,11 +99,6 @@ func (m *machine[S]) migrate(from, to int, r *record, v view) error {
 		r.Emptied = before
 	}
 	return nil
-}
-
-func (m *machine[S]) hasNewFields() bool {
-	_, changes := m.app.state.Restrict(m.record.Schema.Types, 0)
-	return len(changes.Added) > 0
 }
 
 func (m *machine[S]) runMigration(version int) (err error) {
@@ -92,23 +124,21 @@ func (m *machine[S]) reload() error {
 func (m *machine[S]) usedFields() map[codec.FieldID]bool {
 	used := map[codec.FieldID]bool{}
 	if m.record != nil && m.record.Schema.permitsDeletions() {
-		_, _ = m.comparable(used) // a state that cannot be encoded fails its next snapshot, which reports it
+		_, _ = m.encodeComparable(used) // a state that cannot be encoded fails its next snapshot, which reports it
 	}
 	return used
 }
 
 // TryMigration implements upkeep.Typed.
 func (m *machine[S]) TryMigration(from, to int) error {
-	saved, err := m.save()
+	if err := m.checkMoves(); err != nil {
+		return err
+	}
+	scratch, err := m.copy()
 	if err != nil {
 		return err
 	}
-	scratch := m.scratch()
-	if err := scratch.load(saved); err != nil {
-		return err
-	}
-	scratch.now = m.now
-	scratch.use(nil, m.app.fullView())
+	scratch.use(nil, m.app.fullView()) // the copy has no data in new fields
 	if err := scratch.MigrateVersion(from, to); err != nil {
 		return err
 	}

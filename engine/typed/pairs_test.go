@@ -269,8 +269,29 @@ type rollout struct {
 	calls  int64
 }
 
-// load sends calls from the clients of a build through random nodes, which take snapshots at random.
+// load sends calls from the clients of a build, at times while a node is cut off, has crashed or has lost its data.
 func (r *rollout) load(client *generated, mayBeRefused bool) {
+	victim := pick(r.design.rand, nodeIDs)
+	others := slices.DeleteFunc(slices.Clone(nodeIDs), func(id wire.NodeID) bool { return id == victim })
+	switch r.design.rand.IntN(15) {
+	case 0:
+		r.Net.Isolate(victim, true)
+	case 1:
+		r.crash(victim)
+	case 2:
+		r.wipe(victim)
+	default:
+		others = nodeIDs
+	}
+	r.call(client, others, mayBeRefused)
+	r.Net.Heal()
+	if r.Nodes[victim] == nil {
+		check(r.t, r.deploy(r.runs[victim], victim))
+	}
+}
+
+// call sends calls through random nodes, which take snapshots at random.
+func (r *rollout) call(client *generated, through []wire.NodeID, mayBeRefused bool) {
 	random := r.design.rand
 	for range 1 + random.IntN(4) {
 		name := pick(random, client.names)
@@ -279,7 +300,7 @@ func (r *rollout) load(client *generated, mayBeRefused bool) {
 		r.design.fill(arg)
 		req, err := h.arg.Append(codec.AppendBytes(nil, name), arg)
 		check(r.t, err)
-		g := r.group(pick(random, nodeIDs))
+		g := r.group(pick(random, through))
 		reply, err := g.Do(r.t.Context(), req)
 		check(r.t, err)
 		if reply[0] == replyOK {
@@ -294,13 +315,14 @@ func (r *rollout) load(client *generated, mayBeRefused bool) {
 	}
 }
 
-// verify checks that all nodes, which run the given build, have exactly what was acknowledged.
+// verify checks that all nodes have exactly what was acknowledged. A counter that a build lacks counts as zero.
 func (r *rollout) verify(b *generated) {
 	slices.Sort(r.leaves)
 	var counters []int64
 	for _, id := range nodeIDs {
 		got, err := b.dump.Read(r.t.Context(), r.group(id), struct{}{})
 		check(r.t, err)
+		got.Counters = slices.DeleteFunc(got.Counters, func(n int64) bool { return n == 0 })
 		if counters == nil {
 			counters = append([]int64{r.calls}, got.Counters[1:]...)
 		}
@@ -333,6 +355,7 @@ func tryPair(t *testing.T, seed int) error {
 		r.load(edited, true)
 		r.load(old, false)
 		time.Sleep(6 * time.Second) // the replicas compare their states
+		r.verify(old)
 	} else if harmless && edited.version == 1 {
 		t.Fatalf("a harmless edit is refused: %v", refusal)
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -66,6 +67,8 @@ type view struct {
 	state    *codec.Codec
 	traits   codec.Traits // of state
 	commands map[string]codecs
+	added    []string // the paths of the state's new fields
+	edited   bool     // the build's own schema is another one
 }
 
 // fullView returns the view of a state that has no schema.
@@ -83,6 +86,9 @@ func (a *App[S]) fit(b upkeep.Build, r *record) (view, error) {
 	state, changes := a.state.Restrict(r.Schema.Types, 0)
 	c.state(changes)
 	v := view{state: state, traits: state.Traits(), commands: map[string]codecs{}}
+	v.traits.Opaque = codec.Opaque(r.Schema.Types, 0)
+	v.added = changes.Added
+	v.edited = !reflect.DeepEqual(a.describe(b), r.Schema)
 	for _, recorded := range r.Schema.Commands {
 		if h := a.commands[recorded.Name]; h != nil && h.has(r.Schema.Version) {
 			v.commands[recorded.Name] = c.command(recorded, h.codecs)
@@ -99,7 +105,7 @@ func (a *App[S]) fit(b upkeep.Build, r *record) (view, error) {
 	c.migrations(a.migrationsBetween(0, r.Schema.Version))
 	if c.faults != nil {
 		return view{}, fmt.Errorf("typed: this build does not fit the cluster's schema of version %d. The data is intact, "+
-			"and the previous build still starts.\n%w", r.Schema.Version, errors.Join(c.faults...))
+			"and the build with that schema still starts.\n%w", r.Schema.Version, errors.Join(c.faults...))
 	}
 	return v, nil
 }
@@ -108,7 +114,8 @@ func (a *App[S]) fit(b upkeep.Build, r *record) (view, error) {
 type comparison struct {
 	build upkeep.Build
 	*record
-	faults []error
+	faults  []error
+	deleted []string // the names of the fields that the state has lost
 }
 
 func (c *comparison) refuse(format string, args ...any) {
@@ -142,6 +149,10 @@ func (c *comparison) changes(changes codec.Changes, owner, remedy string) {
 	for _, x := range changes.Retyped {
 		c.refuse("%s has changed from %v to %v: declare it as before; %s", place(x.Path, owner), x.From, x.To, remedy)
 	}
+	for _, path := range changes.Lost {
+		c.refuse("%s is missing or has another type, within a type that encodes itself: declare it as before, and add a "+
+			"new field", place(path, owner))
+	}
 	for _, path := range changes.Added {
 		c.added(place(path, owner))
 	}
@@ -149,8 +160,9 @@ func (c *comparison) changes(changes codec.Changes, owner, remedy string) {
 
 func (c *comparison) state(changes codec.Changes) {
 	var refused []codec.Removal
+	retired := c.retires() && c.Schema.permitsDeletions()
 	for _, x := range changes.Removed {
-		retired := c.retires() && c.Schema.permitsDeletions()
+		c.deleted = append(c.deleted, x.ID.Name)
 		if !retired || c.Used[x.ID] {
 			refused = append(refused, x)
 		} else if len(changes.Added) > 0 && !c.Emptied[x.ID] { // logged commands may have filled it since
@@ -168,9 +180,9 @@ func (c *comparison) command(recorded signature, declared codecs) codecs {
 	arg, changes := declared.arg.Restrict(c.Schema.Types, recorded.Argument)
 	c.changes(changes, fmt.Sprintf("the argument of %q", recorded.Name), remedy)
 	result, changes := declared.result.Restrict(c.Schema.Types, recorded.Result)
-	if c.retires() { // a result often shares its type with the state
-		changes.Removed = nil
-	}
+	changes.Removed = slices.DeleteFunc(changes.Removed, func(x codec.Removal) bool {
+		return slices.Contains(c.deleted, x.ID.Name) // a result often shares its type with the state
+	})
 	c.changes(changes, fmt.Sprintf("the result of %q", recorded.Name), remedy)
 	return codecs{arg, result}
 }

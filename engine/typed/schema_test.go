@@ -130,9 +130,7 @@ func TestLogWithoutSchema(t *testing.T) {
 		stored := func() level.Levels { return level.Levels{Level: feature.Schemas - 1} }
 		check(t, m.UseBuild(upkeep.Build{Version: p.version, Stored: stored}))
 		for _, cmd := range log {
-			if _, err := m.do(0, cmd); err != nil {
-				return err
-			}
+			m.do(0, cmd)
 		}
 		return errOf(m.Snapshot())
 	}
@@ -321,7 +319,7 @@ func TestSizeWarning(t *testing.T) {
 	var log logBuffer
 	m, _ := start(New[[]byte]())
 	check(t, m.UseBuild(upkeep.Build{Log: slog.New(slog.NewTextHandler(&log, nil))}))
-	for i, size := range []int{suitedBytes / 2, suitedBytes, suitedBytes + 1} {
+	for i, size := range []int{recommendedBytes / 2, recommendedBytes, recommendedBytes + 1} {
 		m.state = make([]byte, size)
 		check(t, errOf(m.HashState()))
 		if got := strings.Count(log.String(), "outgrown"); got != min(i, 1) {

@@ -19,7 +19,7 @@ import (
 // A snapshot holds one of these lines, the Env after its length, in format 2 the record after its length, and the state.
 const (
 	formatPlain    = "typed 1\n"
-	formatRecorded = "typed 2\n"
+	formatRecorded = upkeep.SchemaSnapshot
 )
 
 var envCodec = codecFor[Env]("Env", codec.State)
@@ -68,7 +68,19 @@ func (s *snapshot) Release() {}
 
 // scratch returns a machine of the same build that belongs to no node.
 func (m *machine[S]) scratch() *machine[S] {
-	return m.app.newMachine(m.build.Version, m.build.VersionMin)
+	scratch := m.app.newMachine(m.build.Version, m.build.VersionMin)
+	scratch.now = m.now
+	return scratch
+}
+
+// copy returns a scratch machine with the state that a restart would find.
+func (m *machine[S]) copy() (*machine[S], error) {
+	saved, err := m.save()
+	if err != nil {
+		return nil, err
+	}
+	scratch := m.scratch()
+	return scratch, scratch.load(saved)
 }
 
 func (m *machine[S]) save() ([]byte, error) {
@@ -81,13 +93,22 @@ func (m *machine[S]) save() ([]byte, error) {
 }
 
 func (m *machine[S]) appendState(dst []byte) ([]byte, error) {
-	return m.encode(dst, m.view.state.Append)
+	dst, err := m.encode(dst, m.view.state.Append)
+	if err == nil {
+		m.size.note(len(dst), m.log())
+	}
+	return dst, err
 }
 
-// comparable returns bytes that are equal for equal states. If used is not nil, it gets the fields that hold data.
-func (m *machine[S]) comparable(used map[codec.FieldID]bool) ([]byte, error) {
+// encodeComparable returns bytes that are equal for equal states. If used is not nil, it gets the fields that hold data.
+func (m *machine[S]) encodeComparable(used map[codec.FieldID]bool) ([]byte, error) {
 	return m.encode(nil, func(dst []byte, v reflect.Value) ([]byte, error) {
-		return m.view.state.AppendComparable(dst, v, used)
+		dst, size, err := m.view.state.AppendComparable(dst, v, used)
+		m.size.compared = size
+		if size > m.size.last || !m.view.traits.Opaque { // otherwise size is only a part of the state
+			m.size.note(size, m.log())
+		}
+		return dst, err
 	})
 }
 
@@ -105,7 +126,6 @@ func (m *machine[S]) encode(dst []byte, appendValue func([]byte, reflect.Value) 
 	if err != nil {
 		return nil, fmt.Errorf("typed: the state cannot be saved: %w", err)
 	}
-	m.size.note(len(dst), m.log())
 	return dst, nil
 }
 
@@ -115,9 +135,9 @@ func (m *machine[S]) HashState() (upkeep.StateHash, error) {
 	if m.record != nil && m.record.Schema.permitsDeletions() {
 		used = m.record.Used
 	}
-	p, err := m.comparable(used)
+	p, err := m.encodeComparable(used)
 	sum := sha256.Sum256(p)
-	return upkeep.StateHash{Sum: binary.LittleEndian.Uint64(sum[:]), Bytes: len(p), Partial: m.view.traits.Opaque,
+	return upkeep.StateHash{Sum: binary.LittleEndian.Uint64(sum[:]), Bytes: m.size.compared, Partial: m.view.traits.Opaque,
 		Unsaved: len(used) > m.savedUsed}, err
 }
 

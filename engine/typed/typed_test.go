@@ -28,12 +28,7 @@ func (d *direct) Read(_ context.Context, req []byte) ([]byte, error) { return d.
 func start[S any](app *App[S]) (*machine[S], *direct) {
 	m := app.NewStateMachine(1).(*machine[S])
 	read := func(req []byte) ([]byte, error) { return m.Query(nil, req) }
-	return m, &direct{engine.Simple{DoVersioned: m.execute, Read: read}}
-}
-
-func (m *machine[S]) execute(version int, cmd []byte) []byte {
-	reply, _ := m.do(version, cmd) // it fails only in a node
-	return reply
+	return m, &direct{engine.Simple{DoVersioned: m.do, Read: read}}
 }
 
 type unsendable struct{ N int }
@@ -119,7 +114,7 @@ func TestFormat(t *testing.T) {
 	m, g := start(app)
 	m.SetTime(time.Unix(7, 0).UTC())
 	_ = m.MigrateVersion(1, 3)
-	if reply := m.execute(3, []byte("\x04sell\x05\x03tea")); string(reply) != "\x00\x03\x01" {
+	if reply := m.do(3, []byte("\x04sell\x05\x03tea")); string(reply) != "\x00\x03\x01" {
 		t.Errorf("the reply is %q", reply)
 	}
 	saved, saveErr := m.save()
@@ -148,7 +143,7 @@ func TestSinceAndUntil(t *testing.T) {
 	with, _ := start(app)
 	without, _ := start(New[int]())
 	for version, defined := range []bool{false, true, true, false} {
-		if reply := with.execute(version, cmd); bytes.Equal(reply, without.execute(version, cmd)) == defined {
+		if reply := with.do(version, cmd); bytes.Equal(reply, without.do(version, cmd)) == defined {
 			t.Errorf("version %d: %q", version, reply)
 		}
 	}
@@ -169,7 +164,7 @@ func TestAllocations(t *testing.T) {
 		return p, nil
 	}).Append(nil, pair{1, 2})
 	m, _ := start(app)
-	if n := testing.AllocsPerRun(100, func() { m.execute(0, cmd) }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { m.do(0, cmd) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }
@@ -185,7 +180,7 @@ func BenchmarkCost(b *testing.B) {
 	m, typed := start(app)
 	recordOwn(b, m, 0, 0)
 	typed.sm.DoVersioned = func(version int, cmd []byte) []byte {
-		reply := m.execute(version, cmd)
+		reply := m.do(version, cmd)
 		m.addToChecksum(reply) // as Apply does
 		return reply
 	}

@@ -10,49 +10,50 @@ import (
 	"github.com/paxbench/paxbench/internal/base/feature"
 )
 
-// Below feature.Schemas the log has no schema. A call that does not fit this build's declarations, a misfit, is then either
+// Below feature.Schemas the log has no schema. A call that does not fit this build's declarations, a mismatch, is then either
 // a client's mistake that every build has rejected, or an acknowledged write that an edit would drop. This file tells
 // them apart.
 
-// misfitsMax bounds the names for which a misfit is kept, because clients choose them.
-const misfitsMax = 256
+// mismatchesMax bounds the names for which a mismatch is kept, because clients choose them.
+const mismatchesMax = 256
 
-// misfits holds the evidence from the commands that were executed without a schema.
-type misfits struct {
-	arguments map[string][]byte          // the first misfit of each name
+// mismatches holds the evidence from the commands that were executed without a schema.
+type mismatches struct {
+	arguments map[string][]byte          // the first mismatch of each name
 	coverage  map[string]*codec.Coverage // of each declared command that was called
-	judged    bool                       // the node has caught up, and has found no edit
+	checked   bool                       // the node has caught up, and has found no edit
 }
 
 var errNoCommand = errors.New("it has no such command")
 
 // finishUnrecorded completes a command for which runCommand has returned the given reply, as builds without schemas do.
-func (m *machine[S]) finishUnrecorded(name, arg, reply []byte) ([]byte, error) {
+func (m *machine[S]) finishUnrecorded(name, arg, reply []byte) []byte {
 	h := m.app.commands[string(name)]
 	if h != nil && m.collectsEvidence() {
-		m.misfits.cover(name, h.arg, arg)
+		m.mismatches.cover(name, h.arg, arg)
 	}
 	if h != nil && reply[0] != replyArgument {
-		return reply, nil
+		return reply
 	}
 	if m.build.Stored != nil && codec.WellFormed(arg) {
-		if m.build.Stored().Version < m.build.Version { // the build says that it has been edited
-			return nil, m.refuseMisfit(string(name), arg)
+		raised := m.build.Stored().Version < m.build.Version // the build says that it has been edited
+		if raised && m.objection == nil {
+			m.objection = m.refuseMismatch(string(name), arg)
 		}
-		if m.misfits.add(name, arg) {
+		if m.mismatches.add(name, arg) {
 			m.log().Warn("a call does not fit this build, and is rejected or loses its unknown fields; if you have edited "+
 				"the command, go back to the previous build now", "command", fmt.Sprintf("%.100s", name))
 		}
 	}
-	return m.runCommand(name, arg, codec.SkipUnknown), nil
+	return m.runCommand(name, arg, codec.SkipUnknown)
 }
 
 // collectsEvidence reports whether the node could still go back to the build that wrote its log.
 func (m *machine[S]) collectsEvidence() bool {
-	return !m.misfits.judged && m.build.Stored != nil && m.build.Stored().Level < feature.Schemas
+	return !m.mismatches.checked && m.build.Stored != nil && m.build.Stored().Level < feature.Schemas
 }
 
-func (f *misfits) cover(name []byte, c *codec.Codec, arg []byte) {
+func (f *mismatches) cover(name []byte, c *codec.Codec, arg []byte) {
 	if f.coverage == nil {
 		f.coverage = map[string]*codec.Coverage{}
 	}
@@ -62,49 +63,48 @@ func (f *misfits) cover(name []byte, c *codec.Codec, arg []byte) {
 	f.coverage[string(name)].Add(arg)
 }
 
-// add keeps a misfit, and reports whether it is the first of its name.
-func (f *misfits) add(name, arg []byte) bool {
-	if _, known := f.arguments[string(name)]; known || len(f.arguments) == misfitsMax {
+// add keeps a mismatch, and reports whether it is the first of its name.
+func (f *mismatches) add(name, arg []byte) bool {
+	if _, known := f.arguments[string(name)]; known || len(f.arguments) == mismatchesMax {
 		return false
 	}
 	if f.arguments == nil {
 		f.arguments = map[string][]byte{}
 	}
-	if f.judged {
+	if f.checked {
 		arg = nil
 	}
 	f.arguments[string(name)] = slices.Clone(arg)
 	return true
 }
 
-// CheckLog implements upkeep.Typed.
-func (m *machine[S]) CheckLog(final bool) error {
+// checkMismatches returns an error if the mismatches suggest an edit.
+func (m *machine[S]) checkMismatches() error {
 	if m.collectsEvidence() {
-		for _, name := range slices.Sorted(maps.Keys(m.misfits.arguments)) {
-			if arg := m.misfits.arguments[name]; m.looksEdited(name, arg) {
-				return m.refuseMisfit(name, arg)
+		for _, name := range slices.Sorted(maps.Keys(m.mismatches.arguments)) {
+			if arg := m.mismatches.arguments[name]; m.looksEdited(name, arg) {
+				return m.refuseMismatch(name, arg)
 			}
 		}
 	}
-	m.misfits.judged = m.misfits.judged || final
 	return nil
 }
 
-// looksEdited reports whether the build declares a command or a field that no call has used, and that a misfit could
-// have been meant for. Every rename and every change of type leaves one.
+// looksEdited reports whether the build declares a command or a field that no call has used, and that a mismatch could
+// have been meant for. Other edits show when the node compares its results with a peer's.
 func (m *machine[S]) looksEdited(name string, arg []byte) bool {
-	if coverage := m.misfits.coverage[name]; coverage != nil {
+	if coverage := m.mismatches.coverage[name]; coverage != nil {
 		return !coverage.Complete()
 	}
 	for other, h := range m.app.commands {
-		if m.misfits.coverage[other] == nil && h.arg.Check(arg) == nil {
+		if m.mismatches.coverage[other] == nil && h.arg.Check(arg) == nil {
 			return true
 		}
 	}
 	return false
 }
 
-func (m *machine[S]) refuseMisfit(name string, arg []byte) error {
+func (m *machine[S]) refuseMismatch(name string, arg []byte) error {
 	why := errNoCommand
 	if h := m.app.commands[name]; h != nil {
 		why = h.arg.Check(arg)

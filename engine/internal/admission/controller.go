@@ -6,6 +6,7 @@
 //	members.go     what the handshake knows about the members, and the checks before they change
 //	invitation.go  the invitations that let joining nodes take part
 //	levels.go      the cluster's level and state machine version
+//	schema.go      the check of a typed state machine's build
 //	fence.go       stopping a node that has started a second cluster
 //	hashes.go      the comparison of the replicas' hashes
 //	frames.go      the messages that all of this sends and receives
@@ -61,7 +62,9 @@ type Group interface {
 	// These methods are documented at apply.Applier.
 	NextStamp() apply.Stamp
 	LacksSchema() bool
-	BuildChecked() bool
+
+	// Build is called only after UseSchema.
+	Build() Build
 
 	// VotesLost puts the replica into recovery before it handles another frame.
 	VotesLost(why string)
@@ -76,8 +79,9 @@ type Group interface {
 
 	// Hasher reports whether the state machine has a hash of its own, which may be costly.
 	Hasher() bool
-	// Sample calls fn with the replica's recent hashes, unless the state machine hangs.
-	Sample(fn func([]health.Sample))
+	// Sample calls fn with the replica's recent hashes, unless the state machine hangs. urgent says that a node waits for
+	// the comparison.
+	Sample(urgent bool, fn func([]health.Sample))
 }
 
 // Config holds a node's settings, after its log has been opened. Package engine documents most of them.
@@ -89,6 +93,7 @@ type Config struct {
 	StartsAlone                 bool // the node bootstraps a single-node cluster whenever its directory is empty
 	AutoBootstrap               bool // the serve command has decided on this bootstrap, which then counts as unattended
 	Auxiliary                   bool
+	AuxiliaryNodes              []wire.NodeID
 	Simulated                   bool
 	HashInterval                time.Duration // the default is 5 s
 
@@ -125,7 +130,7 @@ type Controller struct {
 	lastDial      atomic.Pointer[dial]
 	warnedGrown   atomic.Bool
 
-	uncheckedSchema string // the digest from UseSchema, until the build has been checked
+	build buildCheck
 }
 
 // group is a Controller's state for one group.
@@ -134,6 +139,7 @@ type group struct {
 	id     wire.GroupID
 	state  State // guarded by votes.mu
 	hashes hashes
+	canary canary
 
 	proposing atomic.Bool // a proposal of the version is in flight
 }

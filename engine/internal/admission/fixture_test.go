@@ -77,7 +77,7 @@ func (g *fakeGroup) Dismiss()                  { g.removed = true }
 func (g *fakeGroup) ReadBarrier(fn func())     { g.Barrier(fn) }
 func (g *fakeGroup) Hasher() bool              { return false }
 func (g *fakeGroup) LacksSchema() bool         { return false }
-func (g *fakeGroup) BuildChecked() bool        { return true }
+func (g *fakeGroup) Build() Build              { return nil }
 
 func (g *fakeGroup) NextStamp() apply.Stamp {
 	return apply.Stamp{Levels: g.node.LevelsAbove(identity.Levels{Level: identity.Level, Version: g.version})}
@@ -88,7 +88,7 @@ func (g *fakeGroup) Propose(_ wire.Directive, done func()) {
 	g.endProposal = done
 }
 
-func (g *fakeGroup) Sample(fn func([]health.Sample)) {
+func (g *fakeGroup) Sample(_ bool, fn func([]health.Sample)) {
 	fn([]health.Sample{{Slot: g.applied, Hash: g.hash}})
 }
 

@@ -35,7 +35,7 @@ func (a *Controller) handle(g *group, f *wire.Buffer) bool {
 		a.receiveDescriptor(m.From, transport.Details(m.Data))
 	case wire.KindHashes:
 		if g.Members().Hears(m.From) {
-			a.compareHashes(g, m.From, m.Hashes())
+			a.receiveHashes(g, m.From, m.Hashes())
 		}
 	default:
 		return false

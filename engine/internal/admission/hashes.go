@@ -2,6 +2,7 @@ package admission
 
 import (
 	"maps"
+	"slices"
 	"sync"
 
 	"github.com/paxbench/paxbench/internal/adminapi/health"
@@ -37,8 +38,26 @@ func (a *Controller) exchangeHashes(round int) {
 		}
 		if at != g.hashes.sentAt && !g.Hasher() || (round+i)%idleHashEvery == 0 {
 			g.hashes.sentAt = at
-			g.Sample(func(samples []health.Sample) { a.sendHashes(g, samples) })
+			a.sample(g, false)
 		}
+	}
+}
+
+func (a *Controller) sample(g *group, urgent bool) {
+	g.Sample(urgent, func(samples []health.Sample) { a.sendHashes(g, samples) })
+}
+
+// requestHashes makes all replicas send their samples now. The request is a zero sample, which older builds ignore.
+func (a *Controller) requestHashes(g *group) {
+	a.broadcastHashes(g, []health.Sample{{}})
+	a.sample(g, true)
+}
+
+func (a *Controller) receiveHashes(g *group, from wire.NodeID, samples []health.Sample) {
+	if !slices.Equal(samples, []health.Sample{{}}) {
+		a.compareHashes(g, from, samples)
+	} else if !a.c.Auxiliary {
+		a.sample(g, true)
 	}
 }
 
@@ -47,6 +66,10 @@ func (a *Controller) sendHashes(g *group, samples []health.Sample) {
 		return
 	}
 	a.compareHashes(g, a.c.Node, samples)
+	a.broadcastHashes(g, samples)
+}
+
+func (a *Controller) broadcastHashes(g *group, samples []health.Sample) {
 	data := wire.AppendHashes(nil, samples)
 	for _, m := range g.Members().Newest().All() {
 		if m.Node != a.c.Node {
@@ -87,4 +110,27 @@ func (a *Controller) Divergent() (n int) {
 		g.hashes.mu.Unlock()
 	}
 	return n
+}
+
+// diverged reports whether a peer differed from this node when they were last compared.
+func (h *hashes) diverged() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return len(h.differs) > 0
+}
+
+// tally counts the peers that have the same hash as a node, and another one, at the given slot or later.
+func (h *hashes) tally(node wire.NodeID, peers []wire.NodeID, since wire.Slot) (equal, different int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, id := range peers {
+		switch slot, differ := health.Differ(h.samples[node], h.samples[id]); {
+		case slot < since:
+		case differ:
+			different++
+		default:
+			equal++
+		}
+	}
+	return equal, different
 }

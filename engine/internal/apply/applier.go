@@ -111,6 +111,8 @@ type Config struct {
 	Stored      func() level.Levels // the levels below which the node cannot be rolled back
 	SetUpkeep   func(upkeep.Job)    // is called when an upkeep.Machine starts or ceases to have a job
 
+	MayRecordSchema func() bool // whether all members can execute a schema
+
 	Log     *slog.Logger
 	Latency interface{ Record(nanos int64) } // time from choosing a slot until its clients are answered
 
@@ -147,7 +149,7 @@ type Applier struct {
 	untimed  bool           // the node has warned that a command has no time
 	store    *store         // nil unless sm is an open DiskStateMachine
 	kept     upkeep.Machine // sm, or nil if it is not one
-	typed    *typed         // nil unless sm is an upkeep.Typed
+	typed    *typedMachine  // nil unless sm is an upkeep.Typed
 	bounded  upkeep.Bounded // sm, or nil if it is not one
 	sessions *session.Table
 	box      *batching.Mailbox[item]
@@ -493,6 +495,9 @@ func (a *Applier) slot(it *item) {
 // published makes the applied slot and the command and session counts visible to other goroutines.
 func (a *Applier) published() {
 	a.publishSize()
+	if a.typed != nil {
+		a.typed.publish()
+	}
 	a.shared.commands.Store(a.sessions.Commands)
 	a.shared.sessions.Store(int64(a.sessions.Len()))
 	a.shared.time.Store(a.sessions.Time)
@@ -611,6 +616,9 @@ func (a *Applier) openOrClose(i int, blk wire.Block) {
 		a.sessions.Time = max(a.sessions.Time, int64(d.Value))
 	case wire.DirectiveTimeReset:
 		a.sessions.Time = int64(d.Value)
+		if a.typed != nil {
+			a.typed.hashes.next = 0
+		}
 	default: // a client's block, or a DirectiveSaltedOpen, which has no session either
 		if blk.Session() == 0 {
 			a.openSession(r, blk)

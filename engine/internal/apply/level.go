@@ -36,9 +36,10 @@ func (a *Applier) NextStamp() Stamp {
 	switch {
 	case s.Version > a.Version() && a.trialFailed():
 		s.Version = a.Version()
-	case s.Version == a.c.Version && s.Level >= feature.Schemas:
+	case s.Version == a.c.Version && s.Level >= feature.Schemas && a.c.MayRecordSchema():
 		s.Schema = a.typed.schema
-	case a.hasSchema(): // this build cannot describe a version below its own
+	case a.hasSchema(), s.Level >= feature.Schemas && a.Version() >= a.c.VersionMin:
+		// This build cannot describe a version below its own.
 		s.Version = a.Version()
 	}
 	return s

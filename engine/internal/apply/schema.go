@@ -2,34 +2,31 @@ package apply
 
 import (
 	"errors"
-	"fmt"
 	"time"
 
 	"go.uber.org/atomic"
 
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
-	"github.com/paxbench/paxbench/wire"
 )
 
-// typed is an applier's state for an upkeep.Typed. docs/internals/schemas.md explains the design.
-type typed struct {
+// typedMachine is an applier's state for an upkeep.Typed. docs/internals/schemas.md explains the design.
+type typedMachine struct {
 	upkeep.Typed
 	schema []byte // this build's
 	hashes stateHashes
+	build  buildCheck
 
 	recorded atomic.Bool // the last result of HasSchema
-	checking atomic.Bool // BuildChecked has started its check
-	checked  atomic.Bool // it has passed
 	trying   atomic.Bool // a trial is queued or running
 	trial    atomic.Pointer[trial]
 }
 
 // trial is the outcome of a leader's migration of a copy of the state.
 type trial struct {
-	slot    wire.Slot
-	version int
-	failed  bool
-	retryAt int64 // a Host.Now time
+	commands uint64 // identifies the state; a slot would not, because each election adds one
+	version  int
+	failed   bool
+	retryAt  int64 // a Host.Now time
 }
 
 // A failed trial is repeated after trialPause, or after trialPauseFactor times its duration if that is longer.
@@ -38,12 +35,12 @@ const (
 	trialPauseFactor = 100
 )
 
-var errNotTyped = errors.New("the log has the schema of a typed state machine, but this build has another kind: " +
+var errNotTyped = errors.New("the data has the schema of a typed state machine, but this build has another kind: " +
 	"set Config.NewStateMachine to App.NewStateMachine, without a wrapper")
 
-func newTyped(sm any) *typed {
+func newTyped(sm any) *typedMachine {
 	if t, ok := sm.(upkeep.Typed); ok {
-		return &typed{Typed: t, schema: t.Schema()}
+		return &typedMachine{Typed: t, schema: t.Schema()}
 	}
 	return nil
 }
@@ -80,7 +77,8 @@ func (a *Applier) recordSchema(version int, schema []byte) error {
 	err := a.typed.RecordSchema(from, version, schema)
 	a.enter(callNone)
 	a.stateReplaced()
-	if err == nil && a.sessions.Commands > 0 { // no later build should have to judge the commands before the schema
+	// Take a snapshot, so that no later build replays a migration, or commands without a schema.
+	if err == nil && !initial(version, a.sessions.Commands) {
 		a.snapshots.VersionRose(a.run.slot)
 	}
 	return err
@@ -91,50 +89,8 @@ func (a *Applier) stateReplaced() {
 	if t := a.typed; t != nil {
 		t.recorded.Store(t.HasSchema())
 		t.hashes.valid = false
+		t.publish()
 	}
-}
-
-// CheckLog stops the node if this build does not fit the log so far. Otherwise it calls passed. The state machine must
-// have a Schema.
-func (a *Applier) CheckLog(passed func()) {
-	a.put(item{kind: itemCall, call: func() {
-		a.stopOn(a.typed.CheckLog(false))
-		if !a.dead {
-			passed()
-		}
-	}})
-}
-
-// BuildChecked reports whether this build fits the log and can migrate the state. The first call, for which the node must
-// have caught up, starts the check. A failure stops the node.
-func (a *Applier) BuildChecked() bool {
-	t := a.typed
-	if t == nil {
-		return true
-	}
-	if !t.checking.Swap(true) {
-		a.put(item{kind: itemCall, call: func() {
-			a.stopOn(a.checkBuild())
-			t.checked.Store(!a.dead)
-		}})
-	}
-	return t.checked.Load()
-}
-
-func (a *Applier) checkBuild() error {
-	if err := a.typed.CheckLog(true); err != nil {
-		return err
-	}
-	// Once the previous build is locked out, this one must run. The leader's trial then keeps the old version in force.
-	lockedOut := a.c.Stored().Version >= a.c.Version && a.sessions.Commands > 0
-	if a.Version() >= a.c.Version || lockedOut {
-		return nil
-	}
-	if err := a.tryMigration(a.c.Version); err != nil {
-		return fmt.Errorf("engine: this build cannot migrate a copy of the state from version %d to %d. The data is intact: "+
-			"correct the migration, or run the previous build and correct the data: %w", a.Version(), a.c.Version, err)
-	}
-	return nil
 }
 
 func (a *Applier) tryMigration(to int) error {
@@ -147,12 +103,14 @@ func (a *Applier) tryMigration(to int) error {
 // NeedsTrial reports whether a batch with the stamp s must wait for Tried.
 func (a *Applier) NeedsTrial(s Stamp) bool { return a.typed != nil && s.Version > a.Version() }
 
-// Tried reports whether a copy of the state has been migrated to the version, at the given slot or later. If not, it
-// starts a trial, after which the host's Progressed is called. A failed trial makes NextStamp keep the old version.
-func (a *Applier) Tried(version int, slot wire.Slot) bool {
+// Tried reports whether a copy of the state has been migrated to the version. With exact, no command may have run since.
+// If not, it starts a trial, after which the host's Progressed is called. A failed trial makes NextStamp
+// keep the old version.
+func (a *Applier) Tried(version int, exact bool) bool {
 	t := a.typed
 	if last := t.trial.Load(); last != nil && !last.failed {
-		if last.version == version && last.slot >= slot {
+		outdated := exact && last.commands != a.shared.commands.Load()
+		if last.version == version && !outdated {
 			return true
 		}
 	}
@@ -168,8 +126,9 @@ func (a *Applier) runTrial(version int) {
 	if version <= a.Version() || a.trialFailed() {
 		return
 	}
+	a.turn.Store(0) // a slow trial is no reason to step down, because the next leader would have to repeat it
 	began := a.host.Now()
-	result := &trial{slot: a.applied, version: version}
+	result := &trial{commands: a.sessions.Commands, version: version}
 	if err := a.tryMigration(version); err != nil {
 		now := a.host.Now()
 		result.failed = true

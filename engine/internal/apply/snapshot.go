@@ -64,6 +64,9 @@ func (a *Applier) BackupSlot() wire.Slot {
 
 // snapshot captures a point-in-time view of the state and writes it in the background while the applier continues.
 func (a *Applier) snapshot() {
+	if a.defersSnapshot() {
+		return
+	}
 	if a.c.Snapshotting.Inc() > SnapshotsAtOnce {
 		a.c.Snapshotting.Dec()
 		return // the snapshot is attempted again after the next slot, or by RetrySnapshot
@@ -73,9 +76,7 @@ func (a *Applier) snapshot() {
 		a.c.Snapshotting.Dec()
 		return
 	}
-	a.enter(callSnapshot)
-	view, err := a.sm.Snapshot()
-	a.enter(callNone)
+	view, err := a.view()
 	if err != nil {
 		a.c.Snapshotting.Dec()
 		j.Failed(a.applied, fmt.Errorf("StateMachine.Snapshot: %w", err))
@@ -83,6 +84,15 @@ func (a *Applier) snapshot() {
 	}
 	j.Write(a.position(), &frozen{AppendMembers(nil, a.members, a.uuid, a.Version()), a.sessions.View(), a.observed(),
 		view, a.c.Snapshotting})
+}
+
+func (a *Applier) view() (api.Snapshot, error) {
+	if err := a.Objection(); err != nil {
+		return nil, err
+	}
+	a.enter(callSnapshot)
+	defer a.enter(callNone)
+	return a.sm.Snapshot()
 }
 
 func (a *Applier) position() snapshotter.Position {
@@ -197,6 +207,13 @@ func (a *Applier) decode(f *snapshot.File, state func(io.Reader) error) error {
 		if err := o.Load(src); err != nil {
 			return fmt.Errorf("%s: %w", f.Path, err)
 		}
+	}
+	head, err := src.Peek(len(upkeep.SchemaSnapshot))
+	if err != nil && err != io.EOF {
+		return fmt.Errorf("%s: %w", f.Path, err)
+	}
+	if a.typed == nil && string(head) == upkeep.SchemaSnapshot {
+		return fmt.Errorf("engine: %s: %w", f.Path, errNotTyped)
 	}
 	if err := state(src); err != nil {
 		return fmt.Errorf("engine: the state machine failed to restore %s: %w", f.Path, err)

@@ -18,9 +18,9 @@ const (
 	periodGrowthMax    = 256
 
 	// A hash is skipped unless this many times its cost have passed since the last one.
-	replayPause  = 2
-	urgentPause  = 20
-	routinePause = 200
+	replayFactor  = 2
+	urgentFactor  = 20
+	routineFactor = 200
 )
 
 // stateHashes holds the hashes of an upkeep.Typed.
@@ -47,12 +47,12 @@ func (h *stateHashes) schedule(now, period int64) { h.next = now - now%period + 
 // samplesState reports whether the samples are hashes of a typed state.
 func (a *Applier) samplesState() bool { return a.hasSchema() && !a.typed.Outgrown() }
 
-// hashState returns the hash of the typed state. It fails if less than pause times its cost has passed since the last one.
-func (a *Applier) hashState(pause int64) (hash upkeep.StateHash, ok bool) {
+// hashState returns the hash of the typed state. It returns false if the last hash ended less than factor*cost ago.
+func (a *Applier) hashState(factor int64) (hash upkeep.StateHash, ok bool) {
 	h := &a.typed.hashes
 	if !h.valid || h.commands != a.sessions.Commands {
 		began := a.host.Now()
-		if h.cost > 0 && began-h.ended < pause*h.cost {
+		if h.cost > 0 && began-h.ended < factor*h.cost {
 			return hash, false
 		}
 		a.enter(callHash)
@@ -75,8 +75,8 @@ func (a *Applier) hashState(pause int64) (hash upkeep.StateHash, ok bool) {
 	return hash, h.valid
 }
 
-func (a *Applier) sampleState(pause int64) {
-	if hash, ok := a.hashState(pause); ok {
+func (a *Applier) sampleState(factor int64) {
+	if hash, ok := a.hashState(factor); ok {
 		a.typed.hashes.samples.Add(health.Sample{Slot: a.applied, Hash: hash.Sum})
 	}
 }
@@ -87,12 +87,13 @@ func (a *Applier) sampleStateIfDue() {
 	if h.next == 0 || a.sessions.Time < h.next {
 		return
 	}
-	if a.host.Now()-h.sampled >= replayPause*h.cost { // a replica that catches up passes many periods at once
+	if a.host.Now()-h.sampled >= replayFactor*h.cost { // a replica that catches up passes many periods at once
 		a.sampleState(0)
 		h.sampled = a.host.Now()
 	}
 	shortest := h.shortestPeriod()
-	period := min(h.next&-h.next, shortest*periodGrowthMax/periodGrowth) * periodGrowth
+	ended := h.next & -h.next // the longest period that ends at this time
+	period := min(ended, shortest*periodGrowthMax/periodGrowth) * periodGrowth
 	h.schedule(a.sessions.Time, max(period, shortest))
 }
 
@@ -103,9 +104,9 @@ func (a *Applier) stateSamples(urgent bool) []health.Sample {
 	case h.askedAt == a.applied: // the group is idle, so no period will end
 		a.sampleState(0)
 	case urgent:
-		a.sampleState(urgentPause)
+		a.sampleState(urgentFactor)
 	default:
-		a.sampleState(routinePause)
+		a.sampleState(routineFactor)
 	}
 	h.askedAt = a.applied
 	if urgent {

@@ -179,14 +179,14 @@ func (a *Applier) samples(urgent bool) []health.Sample {
 
 // ReadSamples passes the result of Samples to fn, once the applier has worked through its queue. It does nothing while an
 // earlier call is pending, so that requests do not pile up behind a state machine that hangs.
-func (a *Applier) ReadSamples(fn func([]health.Sample)) {
+func (a *Applier) ReadSamples(urgent bool, fn func([]health.Sample)) {
 	if a.status.sampling.Swap(true) {
 		return
 	}
 	q := &statusRequest{fn: func(st *State) {
 		a.status.sampling.Store(false)
 		if st != nil {
-			fn(a.samples(false))
+			fn(a.samples(urgent))
 		}
 	}}
 	a.status.add(q)

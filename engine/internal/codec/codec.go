@@ -57,9 +57,11 @@ type Codec struct {
 	marshaler *marshaler // set if the type encodes itself
 	opaque    bool       // the marshaler may give equal values different encodings
 	isTime    bool
+	acyclic   bool // set by Restrict for a pointer in a State whose target cannot lead back to it
 	key, elem *Codec
 	fields    []field // ordered by name
 	derived   []field // the fields that are not encoded; they have no codec
+	added     []field // the fields that Restrict has left out
 }
 
 // identity is what a Codec is compiled from.
@@ -154,7 +156,7 @@ func (known compiler) compileFields(c *Codec, path string) (err error) {
 	for declared := range c.t.Fields() {
 		f := field{name: declared.Name, path: owner + "." + declared.Name, index: declared.Index[0],
 			unexported: !declared.IsExported()}
-		if declared.Tag.Get("typed") == "derived" {
+		if isDerived(declared) {
 			if c.use == mapKey {
 				return fmt.Errorf("%s.%s is part of a map key, so it cannot be derived", path, f.name)
 			}
@@ -175,8 +177,11 @@ func (known compiler) compileFields(c *Codec, path string) (err error) {
 	return nil
 }
 
-// isPrivate reports whether f is unexported. An embedded field does not count, because its own fields are promoted.
-func isPrivate(f reflect.StructField) bool { return !f.IsExported() && !f.Anonymous }
+func isDerived(f reflect.StructField) bool { return f.Tag.Get("typed") == "derived" }
+
+// isPrivate reports whether f is unexported and not derived. An embedded field does not count, because its own
+// fields are promoted.
+func isPrivate(f reflect.StructField) bool { return !f.IsExported() && !f.Anonymous && !isDerived(f) }
 
 // Maps returns v if it is a map, or else the maps among its fields, also in nested structs.
 func (c *Codec) Maps(v reflect.Value) (maps []reflect.Value) {
@@ -229,26 +234,4 @@ func (c *Codec) Traits() (t Traits) {
 		}
 	}
 	return t
-}
-
-// SetEmpty gives the zero value v empty maps and slices in place of nil ones, and gives its pointers empty targets.
-func (c *Codec) SetEmpty(v reflect.Value) { c.setEmpty(v, nil) }
-
-func (c *Codec) setEmpty(v reflect.Value, outer []*Codec) {
-	if c.marshaler != nil || slices.Contains(outer, c) {
-		return
-	}
-	outer = append(outer, c)
-	switch v.Kind() {
-	case reflect.Map:
-		v.Set(reflect.MakeMap(c.t))
-	case reflect.Slice:
-		v.Set(reflect.MakeSlice(c.t, 0, 0))
-	case reflect.Pointer:
-		v.Set(reflect.New(c.t.Elem()))
-		c.elem.setEmpty(v.Elem(), outer)
-	}
-	for _, f := range c.fields {
-		f.codec.setEmpty(f.of(v), outer)
-	}
 }

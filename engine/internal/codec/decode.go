@@ -26,7 +26,8 @@ var ErrUnmarshal = errors.New("a value refuses its encoding")
 var (
 	errMalformed = errors.New("the encoding is malformed")
 	errDepth     = fmt.Errorf("it contains itself, or is nested more than %d levels deep", depthMax)
-	errEqualKeys = errors.New("two keys of a map have the same encoding, so an entry would be lost")
+	errEqualKeys = errors.New("two keys of a map have the same encoding, so an entry would be lost; " +
+		"if they are NaN, let a command copy the other entries to a new map")
 )
 
 // skipDepthMax bounds the recursion into an unknown field.
@@ -209,7 +210,8 @@ func (d *decoder) field(f *field, owner reflect.Value) {
 
 func (d *decoder) time() time.Time {
 	var x instant
-	inner := decoder{Decoder: d.Decoder, unknown: d.unknown, values: d.values} // its fields count for no depth or coverage
+	// A separate decoder keeps the instant's fields out of depth and seen.
+	inner := decoder{Decoder: d.Decoder, unknown: d.unknown, values: d.values}
 	inner.fields(instantCodec, reflect.ValueOf(&x).Elem())
 	d.fail(inner.err)
 	d.Decoder = inner.Decoder

@@ -17,6 +17,8 @@ type encoder struct {
 	skipOpaque bool
 	used       map[FieldID]bool // if not nil, gets the fields that are not zero
 	targets    *targets         // nil unless the value is a State with pointers
+
+	hashedBytes int // see hashTarget
 }
 
 // Append appends the encoding of v, which must be addressable. It fails if v could not be decoded to what it is.
@@ -29,16 +31,17 @@ func (c *Codec) Append(dst []byte, v reflect.Value) ([]byte, error) {
 	return dst, e.err
 }
 
-// AppendComparable is like Append, but leaves out the values whose encoding may vary; see Traits.Opaque. If used is not
-// nil, it gets the fields that hold data somewhere in v, and c must come from Restrict.
-func (c *Codec) AppendComparable(dst []byte, v reflect.Value, used map[FieldID]bool) ([]byte, error) {
+// AppendComparable is like Append, but leaves out the values whose encoding may vary (see Opaque), and replaces pointers
+// with hashes (see hashTarget). size includes the bytes that were hashed. If used is not nil, it gets the fields that hold
+// data somewhere in v, and c must come from Restrict.
+func (c *Codec) AppendComparable(dst []byte, v reflect.Value, used map[FieldID]bool) (_ []byte, size int, _ error) {
 	e := encoder{skipOpaque: true, used: used}
 	dst = e.root(dst, c, v)
 	if used != nil && c.Traits().Opaque {
 		complete := encoder{used: used}
 		complete.root(nil, c, v)
 	}
-	return dst, e.err
+	return dst, len(dst) + e.hashedBytes, e.err
 }
 
 // AppendBytes appends p after its length.
@@ -52,6 +55,9 @@ func (e *encoder) root(dst []byte, c *Codec, v reflect.Value) []byte {
 		return e.value(dst, c, v)
 	}
 	e.targets = &targets{numbers: map[address]int{}, unchecked: e.skipOpaque}
+	if e.skipOpaque {
+		e.targets.hashes = c.newTargetHashes()
+	}
 	e.targets.number(target{c, v, c.t.String()})
 	for i := 0; i < len(e.targets.list) && e.err == nil; i++ {
 		next := e.targets.list[i]
@@ -106,7 +112,7 @@ func (e *encoder) nonzero(dst []byte, c *Codec, v reflect.Value) []byte {
 	case tagStruct:
 		dst = e.fields(dst, c, v)
 	case tagPointer:
-		dst = binary.AppendUvarint(dst, uint64(e.targets.number(target{c.elem, v.Elem(), e.path})))
+		dst = e.pointer(dst, c, v)
 	}
 	e.depth--
 	return dst
@@ -119,7 +125,8 @@ func (e *encoder) isZero(c *Codec, v reflect.Value) bool {
 		if n, ok := v.Addr().Interface().(*big.Int); ok {
 			return n.Sign() == 0 // a computed zero has a buffer, which a decoded one lacks
 		}
-		return c.opaque && e.skipOpaque || v.IsZero()
+		skipped := c.opaque && e.skipOpaque
+		return skipped || v.IsZero()
 	case c.tag == tagMap && e.skipOpaque:
 		return v.IsNil() || c.key.opaqueKey()
 	case c.tag == tagFloat:

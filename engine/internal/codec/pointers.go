@@ -2,6 +2,8 @@ package codec
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
 	"reflect"
 	"slices"
@@ -32,7 +34,8 @@ type targets struct {
 	list      []target
 	numbers   map[address]int
 	regions   []region
-	unchecked bool // no regions are needed, because the encoding will not be decoded
+	unchecked bool                    // no regions are needed, because the encoding will not be decoded
+	hashes    map[*Codec]targetHashes // for the pointer types that are compared by value
 }
 
 // number returns the number of x, and adds x to the list if it is new.
@@ -78,6 +81,43 @@ func (t *targets) checkOverlap() error {
 		}
 	}
 	return nil
+}
+
+// targetHashes holds the hashes of one type's targets by their address.
+type targetHashes map[uintptr][8]byte
+
+// newTargetHashes has an entry for each pointer type in c that cannot be part of a cycle.
+func (c *Codec) newTargetHashes() map[*Codec]targetHashes {
+	hashes := map[*Codec]targetHashes{}
+	for _, part := range c.parts() {
+		if part.acyclic {
+			hashes[part] = targetHashes{}
+		}
+	}
+	return hashes
+}
+
+func (e *encoder) pointer(dst []byte, c *Codec, v reflect.Value) []byte {
+	if known := e.targets.hashes[c]; known != nil {
+		return e.hashTarget(dst, c, v, known)
+	}
+	return binary.AppendUvarint(dst, uint64(e.targets.number(target{c.elem, v.Elem(), e.path})))
+}
+
+// hashTarget appends the hash of a pointer's target, which does not show whether the pointer is shared. Equal states can
+// differ in that: if commands store a package's default value, a restarted replica has both the default and a loaded copy.
+func (e *encoder) hashTarget(dst []byte, c *Codec, v reflect.Value, known targetHashes) []byte {
+	hash, ok := known[v.Pointer()]
+	if !ok {
+		start := len(dst)
+		dst = e.value(dst, c.elem, v.Elem())
+		sum := sha256.Sum256(dst[start:])
+		copy(hash[:], sum[:])
+		known[v.Pointer()] = hash
+		e.hashedBytes += len(dst) - start - len(hash)
+		dst = dst[:start]
+	}
+	return append(dst, hash[:]...)
 }
 
 // pointer decodes a pointer in a state. Decode fills in a new target later.

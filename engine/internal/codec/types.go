@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 )
 
 // Type describes the encoding of a Go type. It refers to other types by their index in a table. Logs and snapshots hold
@@ -14,7 +15,7 @@ type Type struct {
 	Fields    []Field
 
 	// The format of a type that encodes itself is unknown. It is taken to be the same while the type keeps either its
-	// Name or its Layout.
+	// Name or its Layout, and all exported fields in its Layout, which JSON and gob would drop without an error.
 	Name, Layout string
 	Opaque       bool
 }
@@ -82,7 +83,7 @@ func (c *Codec) describe() Type {
 	}
 }
 
-// layout describes the outermost level of t, without the names of types.
+// layout describes the outermost level of t and all its exported fields, without the names of types.
 func layout(t reflect.Type) string {
 	text := t.Kind().String()
 	switch t.Kind() {
@@ -95,7 +96,72 @@ func layout(t reflect.Type) string {
 	case reflect.Slice, reflect.Map:
 		text += " " + t.Elem().Kind().String()
 	}
+	return text + exportedFields(t, "", map[reflect.Type]bool{})
+}
+
+// exportedFields returns " .Path:kind" for each exported field within t.
+func exportedFields(t reflect.Type, path string, outer map[reflect.Type]bool) (text string) {
+	if outer[t] || marshalsStably(t) {
+		return ""
+	}
+	outer[t] = true
+	defer delete(outer, t)
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+		return exportedFields(t.Elem(), path, outer)
+	case reflect.Struct:
+		for f := range t.Fields() {
+			if !isPrivate(f) && strings.Count(path, ".") < layoutDepthMax {
+				inner := path + "." + f.Name
+				text += fmt.Sprintf(" %s:%v%s", inner, f.Type.Kind(), exportedFields(f.Type, inner, outer))
+			}
+		}
+	}
 	return text
+}
+
+// layoutDepthMax bounds the paths in a layout, whose number explodes if many types refer to each other.
+const layoutDepthMax = 4
+
+// lostFields returns the paths of the exported fields in t's Layout that other lacks, or has with another kind.
+func (t Type) lostFields(other Type) (paths []string) {
+	kept := strings.Fields(other.Layout)
+	for _, f := range strings.Fields(t.Layout) {
+		if f[0] == '.' && !slices.Contains(kept, f) {
+			path, _, _ := strings.Cut(f, ":")
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
+// contained returns index and the indexes of all types that it contains.
+func contained(types []Type, index int) []int {
+	all := []int{index}
+	add := func(part int) {
+		if !slices.Contains(all, part) {
+			all = append(all, part)
+		}
+	}
+	for i := 0; i < len(all); i++ {
+		t := types[all[i]]
+		switch kind, _, _ := strings.Cut(t.Kind, " "); kind {
+		case "map":
+			add(t.Key)
+			add(t.Elem)
+		case "slice", "array", "pointer":
+			add(t.Elem)
+		}
+		for _, f := range t.Fields {
+			add(f.Type)
+		}
+	}
+	return all
+}
+
+// Opaque is Traits.Opaque for a recorded type. All builds agree on it, also one that has deleted the opaque field.
+func Opaque(types []Type, index int) bool {
+	return slices.ContainsFunc(contained(types, index), func(i int) bool { return types[i].Opaque })
 }
 
 func (t Type) String() string {
@@ -114,6 +180,7 @@ type Changes struct {
 	Added   []string
 	Removed []Removal
 	Retyped []Retyping
+	Lost    []string // exported fields that were removed or retyped within a type that encodes itself
 }
 
 // Removal is a field that only the recorded type has.
@@ -159,7 +226,11 @@ func (r *restriction) restrict(c *Codec, index int, path string) *Codec {
 		r.Retyped = append(r.Retyped, Retyping{path, recorded, now})
 		return c
 	}
+	for _, inner := range recorded.lostFields(c.describe()) {
+		r.Lost = append(r.Lost, path+inner)
+	}
 	restricted := new(*c)
+	restricted.acyclic = c.tag == tagPointer && !slices.Contains(contained(r.types, recorded.Elem), index)
 	r.done[pairing{c, index}] = restricted
 	restricted.opaque = recorded.Opaque
 	restricted.fields = nil
@@ -176,6 +247,7 @@ func (r *restriction) restrict(c *Codec, index int, path string) *Codec {
 		i := slices.IndexFunc(recorded.Fields, func(old Field) bool { return old.Name == f.name })
 		if i < 0 {
 			r.Added = append(r.Added, path+"."+f.name)
+			restricted.added = append(restricted.added, f)
 			continue
 		}
 		f.id = FieldID{index, f.name}
@@ -188,4 +260,16 @@ func (r *restriction) restrict(c *Codec, index int, path string) *Codec {
 		}
 	}
 	return restricted
+}
+
+// Added returns the fields of v that Restrict has left out, also in nested structs, but not behind a pointer or in a
+// collection.
+func (c *Codec) Added(v reflect.Value) (added []reflect.Value) {
+	for _, f := range c.added {
+		added = append(added, f.of(v))
+	}
+	for _, f := range c.fields {
+		added = append(added, f.codec.Added(f.of(v))...)
+	}
+	return added
 }

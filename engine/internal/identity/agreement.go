@@ -46,9 +46,10 @@ type Agreement struct {
 	levels     atomic.Pointer[Levels] // the stored levels, once no connection is left from lower ones
 	readsSpeed sync.Map               // for each peer, whether it last presented speedKey
 
-	schema         string      // the digest of the build's schemas, or "" if it has none
-	unchecked      atomic.Bool // the build has schemas, and has yet to be checked against the data
+	schema         string // the digest of the build's schemas, or "" if it has none
+	unchecked      bool   // the build has schemas, and has yet to be checked against the data
 	warnedOfSchema bool
+	schemaless     sync.Map // for each peer, whether it last presented no digest
 }
 
 const nativeKey = "native"

@@ -2,6 +2,7 @@ package identity
 
 import (
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -10,18 +11,20 @@ import (
 
 const schemaKey = "schema"
 
-// Checking reports whether the node holds an upgrade back until it has checked its build. It is safe for concurrent use.
-func (a *Agreement) Checking() bool { return a.unchecked.Load() && !a.Levels().Covers(a.Supported()) }
-
 // holds reports whether the node keeps the cluster's levels from rising.
 func (a *Agreement) holds() bool {
-	return a.Hold || a.unchecked.Load() && !a.Stored.levels().Covers(a.Supported())
+	upgrading := !a.Stored.levels().Covers(a.Supported())
+	return a.Hold || (a.unchecked && upgrading)
 }
 
 // offerOf returns the levels to which a peer lets the cluster rise.
 func (a *Agreement) offerOf(peer wire.NodeID, text transport.Details) Levels {
 	theirs := text.Get(schemaKey)
-	if theirs == "" || a.schema == "" || theirs == a.schema {
+	a.schemaless.Store(peer, theirs == "")
+	// A state machine in a wrapper has no schema, and would stop at the first one in the log.
+	exempt := supportedIn(text).Level < feature.Schemas || a.Own[Auxiliary] != "none"
+	unknown := theirs == "" || a.schema == ""
+	if theirs == a.schema || (unknown && exempt) {
 		return offeredIn(text)
 	}
 	blocksRise := supportedIn(text) == a.Supported() && !a.Stored.levels().Covers(a.Supported())
@@ -33,15 +36,22 @@ func (a *Agreement) offerOf(peer wire.NodeID, text transport.Details) Levels {
 	return Levels{}
 }
 
+// Schemaless reports whether a peer is known to run no typed state machine. It is safe for concurrent use.
+func (a *Agreement) Schemaless(peer wire.NodeID) bool {
+	lacks, _ := a.schemaless.Load(peer)
+	return lacks == true
+}
+
 // SetSchema sets the digest of this build's schemas, and whether the build has been checked against the data.
 func (b *Registry) SetSchema(digest string, checked bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	a := b.c.Descriptor
 	held := a.holds()
+	started := a.schema != ""
 	a.schema = digest
-	a.unchecked.Store(!checked)
-	b.publishDescriptor(held && !a.holds())
+	a.unchecked = !checked
+	b.publishDescriptor(started && held != a.holds())
 }
 
 // SetSchema is like Registry.SetSchema.
@@ -49,5 +59,5 @@ func (x *Exchange) SetSchema(digest string, checked bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.a.schema = digest
-	x.a.unchecked.Store(!checked)
+	x.a.unchecked = !checked
 }

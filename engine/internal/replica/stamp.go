@@ -17,12 +17,12 @@ func (l *Loop) mayStamp(s apply.Stamp) bool {
 		return true
 	}
 	if l.c.Mode != paxos.ModeMulti { // other nodes propose too, so no trial can be exact
-		return l.applier.Tried(s.Version, 0)
+		return l.applier.Tried(s.Version, false)
 	}
 	status := l.core.Status()
 	if status.InFlight > 0 {
 		return false
 	}
 	l.applier.ReportProgress()
-	return l.applier.Applied() >= status.Chosen && l.applier.Tried(s.Version, status.Chosen)
+	return l.applier.Applied() >= status.Chosen && l.applier.Tried(s.Version, true)
 }

@@ -19,8 +19,12 @@ type Typed interface {
 	// RecordSchema puts a schema from the log in force. If its version, to, is above from, it also does the work of
 	// MigrateVersion. It returns an error if this build does not fit the schema.
 	RecordSchema(from, to int, schema []byte) error
-	// CheckLog returns an error if the commands that were executed without a schema seem to be another build's. final says
-	// that the node has caught up.
+	// Edited reports whether this build seems to be another than the one that the log was written for. It is cheap.
+	Edited() bool
+	// Objection returns why the state must be neither saved nor upgraded, if that is known. It is cheap.
+	Objection() error
+	// CheckLog returns an error if this build seems to have dropped the data of a command. final says that the node has
+	// caught up.
 	CheckLog(final bool) error
 	// TryMigration migrates a copy of the state.
 	TryMigration(from, to int) error
@@ -35,6 +39,9 @@ type Typed interface {
 	// TryEmptyArguments returns an error if a command panics for a zero or an empty argument, on a copy of the state.
 	TryEmptyArguments() error
 }
+
+// SchemaSnapshot starts the snapshot of a Typed that has a schema.
+const SchemaSnapshot = "typed 2\n"
 
 // Build is what a Typed needs from the node's configuration.
 type Build struct {
