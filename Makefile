@@ -39,6 +39,9 @@ PEERFLAGS   ?=
 GROUPFLAGS  ?=
 RATES       := rate:16:300,rate:16:1000,rate:16:3000,rate:16:10000,rate:16:30000,rate:16:100000,rate:16:300000,rate:16:1000000
 
+# As in .ci/common, so that CI, every checkout and the releases that some tests build share one build cache.
+export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
+
 # The packages with goroutines or shared buffers; the race detector costs them the most and finds the most there.
 CORE := ./wire/... ./batching/... ./engine/...
 
@@ -84,20 +87,28 @@ newcomer: ## the README's two commands as the user nobody, from an archive of HE
 # packages. Most tests wait more than they compute, so more of them run at a time than there are cores. 'make lint'
 # vets. The compiler is faster if it collects garbage only when it nears the memory limit. Two runs at the same time need
 # different values of TEST_BIN, or one could replace the programs that the other is using.
+#
+# Go's test cache knows a program that a test has started by its size and time, so an unchanged binary stays untouched.
 define gotest
-@export GOGC=off GOMEMLIMIT=768MiB TEST_BINARY="$$PWD/$(TEST_BIN)/paxbench"; \
+@export TEST_BINARY="$$PWD/$(TEST_BIN)/paxbench"; \
 echo 'compiling (about two minutes the first time)'; \
-$(GO) build -p 4 -ldflags=-w -o $(TEST_BIN)/ ./cmd/paxbench ./internal/test/testlog; \
-$(GO) test -C $(MODULE) -json -count 1 -vet=off -exec 'env -u GOGC -u GOMEMLIMIT' -timeout 20m $(1) $(filter-out -v,$(TESTFLAGS)) 2>&1 | \
-  (trap '' INT; tee -a "$${TEST_LEDGER:-/dev/null}") | $(TEST_BIN)/testlog $(2) $(filter -v,$(TESTFLAGS))
+$(GO) build $(TOOLS) -p 4 -buildvcs=false -ldflags=-w -o $(TEST_BIN)/built/ ./cmd/paxbench ./internal/test/testlog; \
+cmp -s $(TEST_BIN)/built/paxbench "$$TEST_BINARY" || install $(TEST_BIN)/built/paxbench "$$TEST_BINARY"; \
+env -u GOGC $(GO) test -C $(MODULE) $(TOOLS) -json $(UNCACHED) -vet=off -timeout 20m $(1) $(filter-out -v,$(TESTFLAGS)) 2>&1 | \
+  (trap '' INT; tee -a "$${TEST_LEDGER:-/dev/null}") | $(TEST_BIN)/built/testlog $(2) $(filter -v,$(TESTFLAGS))
 endef
 MODULE := .
 TEST_BIN := .test
+TOOLS := -toolexec 'env GOGC=off GOMEMLIMIT=768MiB'
+
+# The tests of the other targets build further programs, whose sources the cache does not see.
+UNCACHED := -count 1
+test quick: UNCACHED :=
 
 # These packages take the longest, so they start first.
 SLOWEST := ./engine ./cmd/paxbench ./engine/client
 
-test: ## all tests but the long ones (TESTFLAGS=-v names each)
+test: ## all tests but the long ones, unless their result is cached (TESTFLAGS=-count=1 runs all, -v names each)
 	$(call gotest,-p 4 -parallel 4 $(SLOWEST) ./...)
 
 quick: ## what to run while working, under a minute: skips the slow tests and most that start processes
@@ -124,7 +135,7 @@ pages: ## render every kind of page and every published plot in Chromium, and fa
 	$(call gotest,-tags pages -run '^TestLayout' ./bench/report)
 
 compat: ## compare the API, commands, flags, JSON fields and metrics with the releases; needs the repository's history
-	$(call gotest,-trimpath -tags compat ./internal/test/compat,-logs)
+	$(call gotest,-tags compat ./internal/test/compat,-logs)
 
 check: ## everything that a change must pass; .ci/run has the list
 	@.ci/run

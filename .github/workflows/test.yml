@@ -12,7 +12,7 @@ permissions:
 jobs:
   check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 40
+    timeout-minutes: 60 # about 31 with cold caches
     steps:
       - uses: actions/checkout@v6
         with:

@@ -50,6 +50,9 @@ func TestMakeTags(t *testing.T) {
 		return out
 	}
 	makefile, err := filepath.Abs("../../../Makefile")
+	if err == nil {
+		_, err = os.Stat(makefile) // tells the test cache about the file
+	}
 	page := filepath.Join(dir, "docs/reference/formats.md")
 	if err := errors.Join(err, os.MkdirAll(filepath.Dir(page), 0o700)); err != nil {
 		t.Fatal(err)
