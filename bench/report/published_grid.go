@@ -17,7 +17,7 @@ const (
 	gridPlot  = gridTable + ".svg"
 	gridWords = "The histograms show the response times before, during and after the fault, of all rounds together. " +
 		"A bar's height is the square root of its share, so that the tail shows. The outage is the longest time " +
-		"without an acknowledged write, in the median round."
+		"without an acknowledged write, in the median round. A `*` marks a figure with a disturbed round."
 )
 
 // gridPicture draws the rows of the table gridTable. It returns "" if none has a histogram.
@@ -74,7 +74,7 @@ func (g *grid) histogramsFile() string {
 	}
 	width := float64(len(g.rows[0])) * (cellWidth + gap)
 	return svgStart("Latency histograms by cluster size and fault", width, top-gap/2) +
-		"<style>" + cellStyle + "</style>" + b.String() + "</svg>\n"
+		"<style>" + cellStyle + "svg text.title{font-size:15px}</style>" + b.String() + "</svg>\n"
 }
 
 // sweepCommand returns a code block with the sweep that runs one round of the grid. The rows' flags must differ only in
