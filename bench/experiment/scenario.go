@@ -12,6 +12,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/internal/fault"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
@@ -32,7 +33,7 @@ var Scenarios = []string{SplitBrain, Holes, Duel}
 
 // ScenarioWords describes what each scenario demonstrates.
 var ScenarioWords = map[string]string{
-	SplitBrain: "the leader is partitioned into a minority while clients reach both sides: only the majority makes progress, and all nodes agree after the repair",
+	SplitBrain: "the leader is partitioned into a minority while clients reach both sides: two nodes may believe that they lead, but only the majority makes progress, and all nodes agree after the repair",
 	Holes:      "a proposer crashes and leaves a slot without a value below a slot that has one: the other nodes fill that hole with a no-op, and propose accepted values again",
 	Duel:       "several nodes propose at once: without back-off they preempt each other, random back-off helps, and a distinguished proposer ends the duel; in Multi-Paxos only candidates can duel",
 }
@@ -49,11 +50,12 @@ type Scenario struct {
 
 // The maximum number of rounds, and the timing of each round.
 const (
-	roundsMax = 50
-	lead      = 1500 * time.Millisecond // time before the first round
-	gapTime   = 2500 * time.Millisecond
-	grace     = 700 * time.Millisecond // time after a partition for messages in flight to be counted
-	margin    = 400 * time.Millisecond // time ignored before the repair, because counter readings lag
+	roundsMax  = 50
+	lead       = 1500 * time.Millisecond // time before the first round
+	gapTime    = 2500 * time.Millisecond
+	grace      = 700 * time.Millisecond  // time after a partition for messages in flight to be counted
+	margin     = 400 * time.Millisecond  // time ignored before the repair, because counter readings lag
+	suspension = 2500 * time.Millisecond // of the partitioned leader; an election starts within two timeouts
 )
 
 // DefaultRounds returns the default number of rounds for the named scenario.
@@ -92,6 +94,9 @@ type variant struct {
 
 // variants lists the runs of all scenarios.
 //
+// SplitBrain in mode multi also pauses the leader while the majority elects another. The old one then leads for the rest
+// of its election timeout, which must be longer than the time between two readings of the nodes.
+//
 // Holes has two runs in mode multi. In "under load", the followers hold votes for the slots in flight, so the new leader
 // proposes their values again. In "after losses", the network drops the leader's messages for some slots and delivers
 // those for later slots, and the leader dies before it resends. In that run each command fills a batch. A leader may
@@ -104,7 +109,10 @@ type variant struct {
 // The Duel runs in mode basic are ordered worst first. Two nodes propose one command at a time, because with more and
 // no back-off nothing would be chosen. In mode multi only candidates can duel, so the leader is killed repeatedly.
 var variants = []variant{
-	{SplitBrain, "multi", "", "", "partition:minority@0s+3s", func(c *bench.Config) { c.Load.Inflight = 16 }},
+	{SplitBrain, "multi", "", "", "partition:minority@0s+4500ms", func(c *bench.Config) {
+		c.Load.Inflight = 16
+		c.Engine.ElectionTimeout = time.Second
+	}},
 	{SplitBrain, "basic", "", "", "partition:minority@0s+3s", func(c *bench.Config) { c.Load.Inflight = 16 }},
 	{Holes, "multi", "", ", under load", "kill:leader@50ms+600ms", func(c *bench.Config) {
 		c.Engine.BatchBytes, c.Load.Inflight = 4<<10, 256
@@ -151,6 +159,9 @@ func (p *Scenario) config(c bench.Config, v *variant) bench.Config {
 			f, err := cluster.ParseFault(text)
 			if err != nil {
 				panic("BUG: scenario: " + err.Error())
+			}
+			if v.scenario == SplitBrain && v.mode == "multi" && c.Cluster != bench.InProc {
+				f = fault.SuspendingLeader(f, suspension)
 			}
 			f.At += begin
 			c.Faults, c.Load.Duration = append(c.Faults, f), f.At+f.For+gapTime
@@ -238,7 +249,7 @@ type ScenarioRow struct {
 	Slots   uint64  `json:"slots"` // number of slots chosen
 
 	// Ballots counts the ballots started: at least one per slot in mode basic, and at least one per leader in mode
-	// multi.
+	// multi. In mode basic, it misses the ballots that a killed node started after its last reading.
 	Ballots        uint64  `json:"ballots"`
 	BallotsPerSlot float64 `json:"ballots_per_slot"`
 	Duels          uint64  `json:"duels"`     // ballots preempted by a higher ballot
@@ -279,16 +290,14 @@ func scenarioRow(label, mode, backoff string, r *result.Result) ScenarioRow {
 	if r.Violates() {
 		w.Safety = result.Violated
 	}
-	again := uint64(0)
-	// A node that was down has applied too few slots, and a restarted node has applied some twice. Prefer the highest
-	// count among the nodes that never restarted.
 	for _, n := range r.Nodes {
-		if n.Restarts == 0 {
+		if n.Restarts == 0 { // a restarted node has applied some slots twice
 			w.Slots = max(w.Slots, n.Slots)
 		}
-		again = max(again, n.Slots)
 	}
-	w.Slots = cmp.Or(w.Slots, again)
+	if chosen := r.Figures["chosen_slots"]; len(chosen) > 0 {
+		w.Slots = uint64(chosen[0])
+	}
 	if mode == "basic" {
 		w.Backoff = backoff
 	}
@@ -358,6 +367,20 @@ func (w *ScenarioRow) cut(r *result.Result, f *result.Fault) {
 	}
 }
 
+// missesBallots reports whether a node was killed while it started ballots. In mode multi, a leader starts none.
+func (w *ScenarioRow) missesBallots() bool {
+	killed := func(f result.Fault) bool { return f.Kind == "kill" }
+	return w.Mode == "basic" && w.Run != nil && slices.ContainsFunc(w.Run.Faults, killed)
+}
+
+// inflight returns the most writes that the run's clients had in flight together.
+func (w *ScenarioRow) inflight() string {
+	if w.Run == nil {
+		return "-"
+	}
+	return result.Count(float64(w.Run.Config.Clients) * float64(w.Run.Config.Inflight))
+}
+
 // Open returns the number of slots that were left open and later finished.
 func (w *ScenarioRow) Open() uint64 { return w.Reproposed + w.Holes }
 
@@ -382,6 +405,8 @@ func (r *ScenarioRecord) conclude() {
 		case SplitBrain:
 			missing(w.MinoritySlots == 0, "%s: the side without a majority applied %d slots while it was cut off", w.Label, w.MinoritySlots)
 			missing(w.MajoritySlots > 0, "%s: the majority got nothing chosen while the network was cut", w.Label)
+			missing(w.Mode != "multi" || w.TwoLeaders > 0, "%s: no two nodes were seen to lead at once; that needs "+
+				"--cluster process, and an --election-timeout of about 1s", w.Label)
 		case Holes:
 			holes[w.Mode] += w.Holes
 		case Duel:
@@ -416,11 +441,21 @@ func (r *ScenarioRecord) Page() *table.Page {
 	var t table.Table
 	number := func(v uint64) string { return result.Count(float64(v)) }
 	for _, w := range r.Rows {
-		cells := []string{w.Label, result.Count(w.OpsPerS), result.Duration(w.P50), result.Duration(w.P99), number(w.Slots), number(w.Ballots), fmt.Sprintf("%.4g", w.BallotsPerSlot)}
+		ballots := number(w.Ballots)
+		perSlot := fmt.Sprintf("%.4g", w.BallotsPerSlot)
+		if w.missesBallots() {
+			ballots = "at least " + ballots
+			perSlot = "-"
+		}
+		cells := []string{w.Label, result.Count(w.OpsPerS), result.Duration(w.P50), result.Duration(w.P99), number(w.Slots), ballots, perSlot}
 		switch r.Scenario {
 		case SplitBrain:
 			t.Head = []string{"", "ops/s", "p50", "p99", "slots", "ballots", "per slot", "minority's slots", "majority's slots", "two leaders seen", "refused", "unavailable"}
-			cells = append(cells, fmt.Sprint(w.MinoritySlots), fmt.Sprint(w.MajoritySlots), fmt.Sprint(w.TwoLeaders), number(w.Refused), units.List(w.Unavailable, ", ", result.Duration))
+			twoLeaders := fmt.Sprint(w.TwoLeaders)
+			if w.Mode == "basic" {
+				twoLeaders = "-" // it has no leader
+			}
+			cells = append(cells, fmt.Sprint(w.MinoritySlots), fmt.Sprint(w.MajoritySlots), twoLeaders, number(w.Refused), units.List(w.Unavailable, ", ", result.Duration))
 		case Holes:
 			t.Head = []string{"", "ops/s", "p50", "p99", "slots", "ballots", "per slot", "re-proposed", "holes", "time to fill", "unavailable"}
 			reproposed := number(w.Reproposed)
@@ -429,10 +464,14 @@ func (r *ScenarioRecord) Page() *table.Page {
 			}
 			cells = append(cells, reproposed, number(w.Holes), result.Duration(w.Fill), units.List(w.Unavailable, ", ", result.Duration))
 		case Duel:
-			t.Head = []string{"", "ops/s", "p50", "p99", "slots", "ballots", "per slot", "duels", "displaced", "leaders"}
-			cells = append(cells, number(w.Duels), number(w.Displaced), number(w.Leaders))
+			t.Head = []string{"", "ops/s", "p50", "p99", "slots", "ballots", "per slot", "duels", "displaced", "leaders", "in flight"}
+			cells = append(cells, number(w.Duels), number(w.Displaced), number(w.Leaders), w.inflight())
 		}
-		t.Add(append(cells, fmt.Sprintf("%d acked, %d lost", w.Acked, w.Lost), w.Safety)...)
+		cells = append(cells, fmt.Sprintf("%d acked, %d lost", w.Acked, w.Lost))
+		if w.Endless != "" { // nothing was counted
+			copy(cells[1:], slices.Repeat([]string{"-"}, len(cells)))
+		}
+		t.Add(append(cells, w.Safety)...)
 	}
 	t.Head = append(t.Head, "audit", "safety")
 	p.Add("", "", t)
@@ -446,6 +485,17 @@ func (r *ScenarioRecord) Page() *table.Page {
 		}
 		if w.Run == nil {
 			continue
+		}
+		if r.Scenario == Duel && w.Mode == "multi" && len(r.Rows) > 1 {
+			p.Say("NOTE", "%s: this run has its own load and loses its leader, so compare only the other rows' speeds", w.Label)
+		}
+		if w.missesBallots() {
+			p.Say("NOTE", "%s: a killed node's last ballots are not counted", w.Label)
+		}
+		if r.Scenario == SplitBrain && len(w.Run.Faults) > 0 {
+			for _, note := range w.Run.Faults[0].Notes {
+				p.Say("NOTE", "%s: %s", w.Label, note)
+			}
 		}
 		if w.Run.Config.Fsync == "never" {
 			p.Say("NOTE", "%s: this run had no fsync, so durable writes would take longer", w.Label)

@@ -37,7 +37,7 @@ func ran(c *bench.Config) *result.Result {
 			At: int64(f.At), Healed: int64(f.At + f.For)})
 		for n := range r.Nodes {
 			for at := f.At; f.Kind == "partition" && at < f.At+f.For; at += f.For / 8 {
-				s := result.NodeSample{At: int64(at), HeapBytes: 1, Slots: 7}
+				s := result.NodeSample{At: int64(at), HeapBytes: 1, Slots: 7, Leads: n < 2 && c.Engine.Mode == "multi"}
 				if n > 0 {
 					s.Slots += uint64(at)
 				}
@@ -66,6 +66,11 @@ func TestScenarios(t *testing.T) {
 		{"no side makes progress", SplitBrain, NotShown, func(_ *bench.Config, r *result.Result) {
 			for n := range r.Nodes {
 				r.Nodes[n].Samples = nil
+			}
+		}},
+		{"the old leader steps down first", SplitBrain, NotShown, func(_ *bench.Config, r *result.Result) {
+			for i := range r.Nodes[0].Samples {
+				r.Nodes[0].Samples[i].Leads = false
 			}
 		}},
 		{"no hole", Holes, NotShown, func(_ *bench.Config, r *result.Result) {
@@ -196,4 +201,22 @@ func TestScenarioRefuses(t *testing.T) {
 		!strings.Contains(err.Error(), "--nodes 2") {
 		t.Error(err)
 	}
+}
+
+// TestCountsAfterKills checks that replayed slots do not count twice when every node has restarted, and that the page
+// states the load and does not pass off an incomplete count of ballots as exact.
+func TestCountsAfterKills(t *testing.T) {
+	r := valid()
+	r.Config.Clients = 6
+	r.Config.Inflight = 16
+	r.Nodes = []result.Node{{Node: 1, Slots: 300, Restarts: 1}, {Node: 2, Slots: 250, Restarts: 2}}
+	r.Figures = map[string][]float64{"chosen_slots": {100}}
+	r.Faults = []result.Fault{{Kind: "kill"}}
+	r.Instances = &result.Instances{Ballots: 90}
+	row := scenarioRow("basic", "basic", "random", r)
+	if row.Slots != 100 {
+		t.Errorf("%d slots, want 100", row.Slots)
+	}
+	record := &ScenarioRecord{Head: Head{schemaVersion, KindScenario}, Scenario: Duel, Rows: []ScenarioRow{row}}
+	shows(t, record, "at least 90", "in flight", "96")
 }

@@ -24,6 +24,8 @@ type Fault struct {
 	// For is how long the fault lasts; it is healed at At+For. Zero means that it is healed as soon as it has been
 	// injected.
 	For time.Duration
+
+	suspend time.Duration // see SuspendingLeader
 }
 
 const faultForm = "kind[:target][:name=value,...]@at+duration, as in kill:leader@10s+5s; 'paxbench help faults' lists all"

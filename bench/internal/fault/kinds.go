@@ -93,7 +93,7 @@ func init() {
 				"an empty node at its address. The fault ends when the new node has received the state and votes."},
 		{name: Partition, target: TargetLeader, needsOthers: true, params: []string{"how", "clients"},
 			defaults: Params{How: proxy.Hold}, need: needNetwork,
-			inject: (*activeFault).partition, heal: (*activeFault).healNetwork,
+			inject: (*activeFault).partition, during: (*activeFault).holdPartition, heal: (*activeFault).healNetwork,
 			help: "Cuts all links between the target and the other nodes. Clients can still reach both sides, unless " +
 				"clients=yes also cuts them off from the target."},
 		{name: Asym, target: TargetLeader, needsOthers: true, params: []string{"dir", "how", "clients"},

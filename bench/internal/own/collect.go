@@ -46,16 +46,17 @@ type collector struct {
 
 // track holds one node's counters. A restart resets the counters, so sum accumulates the totals of earlier processes.
 type track struct {
-	base, last engine.Metrics
-	sum        counts
-	restarts   uint64
-	earlier    engine.Activity // of the earlier process in which requests spent the most time
-	seen       bool            // whether base has been set
-	fresh      bool            // whether last was read in the current round
-	downtime   downtime
-	heapMax    uint64
-	diskMax    int64
-	samples    []result.NodeSample
+	base, last  engine.Metrics
+	sum         counts
+	restarts    uint64
+	slotsBefore uint64          // applied at begin
+	earlier     engine.Activity // of the earlier process in which requests spent the most time
+	seen        bool            // whether base has been set
+	fresh       bool            // whether last was read in the current round
+	downtime    downtime
+	heapMax     uint64
+	diskMax     int64
+	samples     []result.NodeSample
 }
 
 // samplesMax is the maximum number of samples per node in a result. Longer runs are downsampled by powers of two.
@@ -135,6 +136,7 @@ func (c *collector) begin(ctx context.Context) {
 		m.Activity = engine.Activity{} // it covers the time before the window
 		m.PerCommand = engine.CommandStages{}
 		t.base = *m
+		t.slotsBefore = m.Slots
 		t.last = *m
 		t.seen = true
 	})
@@ -246,6 +248,7 @@ func (t *track) activity() engine.Activity {
 type spent struct {
 	counts           // summed over all nodes
 	ops       uint64 // operations acknowledged meanwhile
+	chosen    uint64 // see collector.chosenSlots
 	stages    result.Stages
 	served    []uint64        // each node's number of commands proposed and queries answered
 	tuning    engine.Tuning   // of the node that led the longest
@@ -261,6 +264,7 @@ type spent struct {
 func (c *collector) end(ctx context.Context) spent {
 	c.each(ctx, lastLimit, false, func(t *track, m *engine.Metrics) { t.add(m, time.Since(c.begun)) })
 	s := spent{served: make([]uint64, len(c.tracks))}
+	s.chosen = c.chosenSlots(ctx)
 	lead := &track{}
 	for i := range c.tracks {
 		t := &c.tracks[i]
@@ -295,6 +299,34 @@ func (c *collector) end(ctx context.Context) spent {
 		Quorum: result.Latency(m.Quorum), Apply: result.Latency(m.Apply),
 	}
 	return s
+}
+
+// chosenSlots returns the number of slots that were chosen since begin, if no node's counter has it: a node counts slots
+// twice after a restart, and not at all if a snapshot covers them. Otherwise it returns 0, because asking for a status
+// costs the nodes time. It also returns 0 for a remote cluster, whose counters need not start at the first slot.
+func (c *collector) chosenSlots(ctx context.Context) uint64 {
+	var before, after uint64
+	disturbed := false
+	for i := range c.tracks {
+		t := &c.tracks[i]
+		if n := t.total(); t.restarts > 0 || n.installs > 0 {
+			disturbed = true
+		} else if n.slots > 0 {
+			return 0
+		}
+		before = max(before, t.slotsBefore)
+	}
+	if !disturbed || c.members != nil {
+		return 0
+	}
+	ctx, cancel := context.WithTimeout(ctx, lastLimit)
+	defer cancel()
+	groups, _ := c.nodes.GroupStatuses(ctx, c.nodes.AllGroups()) // a node that does not answer has applied 0
+	for _, replicas := range groups {
+		newest := slices.MaxFunc(replicas, func(a, b engine.Status) int { return cmp.Compare(a.Applied, b.Applied) })
+		after += uint64(newest.Applied)
+	}
+	return after - min(before, after)
 }
 
 // installs refreshes each node's count of installed snapshots, because a node that was down may catch up only after the

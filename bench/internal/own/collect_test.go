@@ -102,6 +102,19 @@ func TestCommandsOfAllGroups(t *testing.T) {
 		// Poll until the followers have applied the writes.
 		nodes := counters.end(ctx).nodes
 		if len(nodes) == 3 && !slices.ContainsFunc(nodes, wrong) {
+			// If every node has restarted, the slots come from the statuses instead of the counters.
+			for i := range counters.tracks {
+				counters.tracks[i].restarts = 1
+			}
+			first := &counters.tracks[0]
+			before := max(first.slotsBefore, counters.tracks[1].slotsBefore, counters.tracks[2].slotsBefore)
+			least := first.last.Slots - before
+			chosen := counters.chosenSlots(ctx)
+			counters.end(ctx)
+			most := max(first.last.Slots, counters.tracks[1].last.Slots, counters.tracks[2].last.Slots) - before
+			if chosen < least || chosen > most {
+				t.Errorf("%d slots were chosen, want %d to %d", chosen, least, most)
+			}
 			return
 		}
 		if time.Now().After(deadline) {

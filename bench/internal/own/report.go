@@ -40,6 +40,9 @@ func (r *Subject) Report(out *result.Result) {
 	r.recordSettings(out)
 	r.addShapedTrips(out.Nodes)
 	out.Stale = r.spent.stale
+	if r.spent.chosen > 0 {
+		runner.Figure(out, "chosen_slots", r.spent.chosen)
+	}
 	if i := r.spent.instances; i != (result.Instances{}) {
 		out.Instances = &i
 	}
