@@ -54,6 +54,7 @@ func (c *Config) settings() setting.Table {
 			Usage: "the operations to send: ycsb-a to ycsb-f, or the path of your own program (see package bench/custom). " +
 				"With YCSB, the default load is 64 single calls in flight on 1,000 values of 1,000 bytes"},
 		{Name: "value-size", Value: setting.Parsed(&c.Load.Values.Sizes, load.ParseSizes), Kind: "sizes",
+			Join:   setting.Joined("list:", ","),
 			Record: "value_size", Ignored: ownOperations,
 			Usage: "bytes per value: 16, uniform:1..1024 or list:16,64,1KiB"},
 		{Name: "reads", Value: &c.Load.Reads, Kind: setting.Percent, Record: "reads", Ignored: ownMix,
@@ -130,11 +131,13 @@ func (c *Config) settings() setting.Table {
 			NoLockstep: true, NoSlices: true,
 			Usage: "round-trip time between two nodes, as in 50ms; the clients' connections are not delayed"},
 		{Name: "regions", Value: setting.Parsed(&c.Network.Regions, proxy.ParseRegions), Kind: "pairs",
+			Join:       setting.Joined("", "/"),
 			Record:     "extra.regions",
 			NoLockstep: true, NoSlices: true, Needs: setting.StartedEngine,
 			Usage: "round-trip time for each pair of nodes, as in 1-2=20ms/1-3=80ms/2-3=60ms; other pairs get --link-rtt. " +
 				"Clients are then placed beside all nodes"},
 		{Name: "clients-at", Value: setting.Parsed(&c.Load.Places, parsePlaces), Kind: "nodes", Record: "extra.clients_at",
+			Join:       setting.Joined("", "/"),
 			NoLockstep: true, Needs: setting.StartedEngine,
 			Format: func() string { return units.List(c.Load.Places, "/", strconv.Itoa) },
 			Usage: "nodes beside which the clients are placed in turn, as in 1/3; they reach the others over that node's " +

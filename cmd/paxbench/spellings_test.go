@@ -69,6 +69,11 @@ func TestListSpellings(t *testing.T) {
 		{"sweep", "PAXBENCH_VARY=fsync=never,interval=1ms,nodes=1,3", "",
 			"vary: ['fsync=never,interval=1ms', 'nodes=1,3']"},
 		{"status", "", "targets:\n  - 127.0.0.1:1\n  - 127.0.0.1:2\n", "targets: '127.0.0.1:1,127.0.0.1:2'"},
+		{"run", "", "regions:\n  - 1-2=20ms\n  - 1-3=80ms\n", "regions: '1-2=20ms/1-3=80ms'"},
+		{"run", "", "clients-at: [1, 3]\n", "clients-at: 1/3"},
+		{"run", "", "value-size: [16, 1Ki]\n", "value-size: 'list:16,1Ki'"},
+		{"serve", "", "quorum: [p1=4, p2=2]\n", "quorum: 'p1=4,p2=2'"},
+		{"serve", "", "memory-budget: 512Mi\n", "memory-budget: 512MiB"},
 		{"compare", "", "gate: [p50, p99]\n", "gate: 'p50,p99'"},
 	} {
 		_, out, errs := call([]string{c.env}, c.command, "--print-config", "--config", tempConfig(t, c.file))

@@ -20,8 +20,10 @@ type Setting struct {
 	Value   any
 	Default any // parsed from its text, like a value that the user gave
 
-	Kind    string   // one of the kinds below, or for a Parser the name of the value in the help
-	List    bool     // the value is a comma-separated list, and a repeated flag adds to it
+	Kind string // one of the kinds below, or for a Parser the name of the value in the help
+	List bool   // the value is a comma-separated list, and a repeated flag adds to it
+	// Join turns a YAML list into the value of a setting that has several parts, but that a repeated flag replaces.
+	Join    func(elements []string) string
 	Choices []string // the valid values of a string
 	Range   Range
 
@@ -48,6 +50,11 @@ type Setting struct {
 
 	NoSlices   bool // if it is chosen, compare needs full runs; for example, a slice ends before a slow link is full
 	NoLockstep bool // compare's lockstep runs leave it out, because they have their own load, or would take minutes
+}
+
+// Joined returns a Setting.Join that writes prefix, and then the elements with sep between them.
+func Joined(prefix, sep string) func([]string) string {
+	return func(elements []string) string { return prefix + strings.Join(elements, sep) }
 }
 
 // A Need is the kind of cluster to which a setting of a run applies. The zero value is any cluster.

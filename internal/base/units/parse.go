@@ -14,6 +14,7 @@ var byteUnits = []struct {
 	size float64
 }{
 	{"kib", 1 << 10}, {"mib", 1 << 20}, {"gib", 1 << 30},
+	{"ki", 1 << 10}, {"mi", 1 << 20}, {"gi", 1 << 30}, // as in Kubernetes
 	{"kb", 1e3}, {"mb", 1e6}, {"gb", 1e9},
 	{"k", 1 << 10}, {"m", 1 << 20}, {"g", 1 << 30}, {"b", 1},
 }

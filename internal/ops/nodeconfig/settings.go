@@ -81,6 +81,7 @@ func Table(s *Settings) setting.Table {
 				"restarts quickly"},
 	}), setting.In(setting.Protocol, setting.Table{
 		{Name: "quorum", Value: setting.Parsed(&s.Quorums, ParseQuorums), Kind: "sizes",
+			Join:    setting.Joined("", ","),
 			Suggest: []string{"majority"}, Record: "extra.quorum",
 			Usage: "quorum sizes for promises (p1) and votes (p2); majority, or sizes as in p1=4,p2=2. Every p1 " +
 				"quorum must intersect every p2 quorum. Fast mode adds a third size, as in p1=3,p2=3,fast=4, and any " +

@@ -217,7 +217,15 @@ func fromPair(flags *pflag.FlagSet, pair *ast.MappingValueNode, from sources) er
 	if err != nil {
 		return fmt.Errorf("%s: %v", key, err)
 	}
-	if v := Of(f); !v.Repeated() && len(values) != 1 && !(v.List && len(values) > 1) {
+	v := Of(f)
+	switch {
+	case len(values) > 1 && v.Join != nil:
+		values = []string{v.Join(values)}
+	case len(values) > 1 && v.List:
+		values = []string{strings.Join(values, ",")}
+	case len(values) == 0 && (v.List || v.Join != nil):
+		return fmt.Errorf("%s: the list is empty; add an element, or remove the line", key)
+	case len(values) != 1 && !v.Repeated():
 		return fmt.Errorf("%s: it must be one value", key)
 	}
 	switch from[f.Name] {
@@ -226,9 +234,7 @@ func fromPair(flags *pflag.FlagSet, pair *ast.MappingValueNode, from sources) er
 	case "file":
 		return fmt.Errorf("%s: set twice", key)
 	}
-	if from[f.Name] = "file"; Of(f).List {
-		values = []string{strings.Join(values, ",")}
-	}
+	from[f.Name] = "file"
 	if err := setAll(f, values); err != nil {
 		return fmt.Errorf("%s: %v", key, err)
 	}

@@ -60,6 +60,7 @@ restore verifies the checksums, and loads each snapshot into the state machine, 
 		{Name: "cluster-id", Value: setting.Parsed((*uint64)(&c.Cluster), cli.ParseClusterID), Kind: "id",
 			Usage: "ID of the new cluster (default: the old cluster's ID)"},
 		{Name: "quorum", Value: setting.Parsed(&c.Quorums, nodeconfig.ParseQuorums), Kind: "sizes",
+			Join: setting.Joined("", ","),
 			Usage: "quorum sizes; same format as serve --quorum (default: the sizes in the backup, if the member IDs are " +
 				"the same)"},
 		{Name: "auxiliary", Value: setting.Parsed(&c.Auxiliary, nodeconfig.ParseAuxiliary), Kind: "ids", List: true,
