@@ -91,7 +91,8 @@ type Config struct {
 	// Any other bad last write is damage, and the node must recover as with Rejoin. If that is impossible, Open returns a
 	// *wal.TornError.
 	//
-	// It also ends a recovery that cannot finish. With very small quorums, a copied directory needs this.
+	// It also ends a recovery that cannot finish. With very small quorums, a copied directory needs this. If the
+	// directory was empty, or Rejoin has moved the log aside, Open returns ErrLogLost instead.
 	//
 	// With an fsync policy other than always, a torn tail is truncated regardless of this field.
 	AcceptTornTail bool

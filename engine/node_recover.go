@@ -28,8 +28,8 @@ var ErrAlone = recovery.ErrAlone
 // cluster below level 3. The node cannot recover its vote, and must be replaced.
 var ErrMembersChanged = recovery.ErrMembersChanged
 
-// ErrLogLost is returned by Open when Config.AcceptTornTail is set after Config.Rejoin has moved the log aside. The
-// empty replacement log has certainly lost data, so the node must recover from its peers.
+// ErrLogLost is returned by Open when Config.AcceptTornTail is set after Config.Rejoin has moved the log aside, or on
+// a directory that was empty. Such a log has certainly lost data, so the node must recover from its peers.
 var ErrLogLost = recovery.ErrLogLost
 
 // recover opens the data directory and rebuilds every group. It must complete before any message is sent. It syncs

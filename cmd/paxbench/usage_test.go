@@ -56,7 +56,7 @@ func TestUsageErrors(t *testing.T) {
 		{"run --mode fast --nodes 5 --quorum p1=3,p2=3,fast=3", "3 + 3 + 3 = 9, need more than 2 x 5 = 10"},
 		{"run --nodes 5 --quorum p1=3,p2=3,fast=4", "only mode fast has fast ballots"},
 		{"run --mode mutli", `did you mean "multi"?`},
-		{"run --cluster sim", `"sim" is not in this build; use process`},
+		{"run --cluster sim", "cannot run in the simulator (see 'paxbench sim'); use process"},
 		{"run --fsync sometimes", "want always, never or interval"},
 		{"run --fsync interval=10", "interval"},
 		{"run --compress gzip", "choose from none, s2"},

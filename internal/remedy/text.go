@@ -86,7 +86,7 @@ var actionTexts = [actions]string{
 	Upgrade:            "upgrade them",
 	DropBootstrap:      "leave out --bootstrap: the node has run before",
 	DropRejoin:         "remove the flag instead",
-	DropAcceptTornTail: "start without AcceptTornTail (--accept-torn-tail), so that the node recovers from its peers",
+	DropAcceptTornTail: "start without --accept-torn-tail, so that the node recovers from its peers",
 	Leave: "leave it as it is: it is no longer a member, and the cluster does not need its data. A new node needs an " +
 		"empty directory and an ID that was never used",
 
@@ -97,7 +97,7 @@ var actionTexts = [actions]string{
 	RebuildStore: "start it once with --rebuild-store while another node is running: it fetches the state from there, " +
 		"and keeps its log and its ID",
 	Rejoin:           rejoinText,
-	DiscardAndRejoin: "move its data directory away and start it once with Rejoin (serve --rejoin)",
+	DiscardAndRejoin: "move its data directory away and start it once with --rejoin",
 	ResetAndRejoin:   "remove the file, and " + rejoinText,
 	StartEmpty:       "stop it, move its data directory aside, and start it with --start auto while the others are running",
 	JoinAgain: "move the directory away, and from now on start it with --join-via and the members' addresses, " +
@@ -178,7 +178,7 @@ const startTornText = "start the node as it is: it recovers any lost votes from 
 var recoveringTexts = map[Action]string{
 	Wait:           "leave it running, and start the members that do not answer: it needs them to recover",
 	RemoveMarker:   "stop this node and remove the file home from its directory",
-	AcceptTornTail: "start once with AcceptTornTail (serve --accept-torn-tail), and without Rejoin",
+	AcceptTornTail: "start once with --accept-torn-tail, and without --rejoin",
 }
 
 // Text returns the wording of action a in this case.

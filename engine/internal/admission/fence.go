@@ -73,7 +73,7 @@ func (a *Controller) StartsAlone() bool { return a.c.StartsAlone }
 // losing its data, such a node would bootstrap a second cluster.
 func (a *Controller) warnIfGrown(m *wire.Membership) {
 	if a.c.StartsAlone && len(m.Members)+len(m.ReadReplicas) > 1 && !a.warnedGrown.Swap(true) {
-		a.c.Log.Warn("the cluster has grown: replace --start alone with --start auto in this node's command (remove " +
-			"Config.Bootstrap), or the node will bootstrap a second cluster if it loses its data")
+		a.c.Log.Warn("the cluster has grown: add --join-via with the addresses of all voters to this node's command (in Go, " +
+			"remove Config.Bootstrap), or the node will bootstrap a second cluster if it loses its data")
 	}
 }

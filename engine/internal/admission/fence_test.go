@@ -65,7 +65,7 @@ func TestWarningWhenGrown(t *testing.T) {
 		for replicas, want := range warnings {
 			f.g.members.Newest().ReadReplicas = make([]wire.Member, replicas)
 			f.MembersChanged(nil, &f.g.members)
-			if got := strings.Count(f.log.String(), "--start auto"); got != want {
+			if got := strings.Count(f.log.String(), "--join-via"); got != want {
 				t.Errorf("starts alone: %v: %d warnings with %d peers", startsAlone, got, replicas)
 			}
 		}

@@ -281,7 +281,8 @@ func (b *Registry) store(s Stored) error {
 func (b *Registry) CheckNew(peer wire.NodeID, s transport.Standing) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	const remedy = "start it with --join (Config.Join) on an empty data directory, with only this cluster's nodes in --peers"
+	const remedy = "start it with --join-via or --join (Config.Join) on an empty data directory, and give it only " +
+		"this cluster's addresses"
 	switch {
 	case b.foreign(s):
 		return fmt.Errorf("node %d has cluster UUID %016x, but this cluster has %016x: %s", peer, s.Founding, b.own.uuid,

@@ -126,8 +126,8 @@ func (l *Loader) unusableLog(wc *wal.Config, stored map[wire.GroupID]wire.Slot) 
 // cluster below level 3. The node cannot recover its vote, and must be replaced.
 var ErrMembersChanged = errors.New("the membership has changed since bootstrap")
 
-// ErrLogLost is returned by Open when Config.AcceptTornTail is set after Config.Rejoin has moved the log aside. The
-// empty replacement log has certainly lost data, so the node must recover from its peers.
+// ErrLogLost is returned by Open when Config.AcceptTornTail is set after Config.Rejoin has moved the log aside, or on
+// a directory that was empty. Such a log has certainly lost data, so the node must recover from its peers.
 var ErrLogLost = errors.New("AcceptTornTail (--accept-torn-tail) cannot be used on a log that is known to have lost data")
 
 func errLostAccepted(why string) error {

@@ -50,9 +50,8 @@ func Unfinished(all []engine.GroupsMembers) (groups []wire.GroupID) {
 func AloneWarnings(nodes []Replica) (warnings []string) {
 	for _, n := range nodes {
 		if len(nodes) > 1 && n.Err == nil && n.Status.StartsAlone {
-			warnings = append(warnings, fmt.Sprintf("node %d runs with --start alone. Change that to --start auto, or "+
-				"the node will bootstrap a second cluster if it loses its data. Adding --join-via with the addresses "+
-				"of all nodes prevents that too", n.Node))
+			warnings = append(warnings, fmt.Sprintf("node %d runs with --start alone. Add --join-via with the "+
+				"addresses of all voters, or the node will bootstrap a second cluster if it loses its data", n.Node))
 		}
 	}
 	return warnings

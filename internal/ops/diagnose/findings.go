@@ -105,9 +105,9 @@ func (s *Status) replacement(id wire.NodeID) string {
 		}
 	}
 	next += others
-	return fmt.Sprintf("start a new node with 'paxbench serve --join --start auto', "+
-		"then\npaxbench members add %d=HOST:PORT %s\npaxbench members remove %d %s",
-		next, s.targetFlags(), id, s.targetFlags())
+	return fmt.Sprintf("start a new node, and remove the old one once the new one votes:\n"+
+		"paxbench serve --node %d --data-dir DIR --listen HOST:PORT %s\npaxbench members remove %d %s",
+		next, s.joinFlags(), id, s.targetFlags())
 }
 
 // changeable reports whether the cluster supports membership changes, according to the members that answered.
@@ -118,15 +118,29 @@ func (s *Status) changeable() bool {
 	})
 }
 
-// targetFlags returns the flags with which a suggested command reaches this cluster.
-func (s *Status) targetFlags() string {
+// answering returns the addresses of the members that answered.
+func (s *Status) answering() string {
 	var addrs []string
 	for _, m := range s.Members {
 		if m.Answers {
 			addrs = append(addrs, m.Addr)
 		}
 	}
-	targetFlags := fmt.Sprintf("--targets %s --cluster-id %d", strings.Join(addrs, ","), s.Cluster)
+	return strings.Join(addrs, ",")
+}
+
+// joinFlags returns the flags with which a new node joins this cluster.
+func (s *Status) joinFlags() string {
+	flags := fmt.Sprintf("--join-via %s --cluster-id %d", s.answering(), s.Cluster)
+	if s.tls != "" {
+		flags += " --tls PREFIX" // the node needs its own certificate
+	}
+	return flags
+}
+
+// targetFlags returns the flags with which a suggested command reaches this cluster.
+func (s *Status) targetFlags() string {
+	targetFlags := fmt.Sprintf("--targets %s --cluster-id %d", s.answering(), s.Cluster)
 	if s.tls != "" {
 		targetFlags += " --tls " + s.tls
 	}

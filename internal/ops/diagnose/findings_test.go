@@ -59,7 +59,7 @@ func TestStatusFindings(t *testing.T) {
 		"snapshots":      {StateAttention, "cannot write a snapshot: why", func(m []admin.Replica) { m[1].Status.SnapshotError = "why" }},
 		"log full":       {StateNoWrites, "accepts no command", func(m []admin.Replica) { m[0].Status.LogFull = true }},
 		"state machine":  {StateAttention, "StateMachine.Apply", func(m []admin.Replica) { m[1].Status.Busy = "StateMachine.Apply" }},
-		"two lost nodes": {StateAttention, "members add 7=HOST:PORT --targets n1:7001 --cluster-id 7\n      paxbench members remove 3", func(m []admin.Replica) {
+		"two lost nodes": {StateAttention, "--node 7 --data-dir DIR --listen HOST:PORT --join-via n1:7001 --cluster-id 7\n      paxbench members remove 3", func(m []admin.Replica) {
 			m[0].Status.LastID = 5
 			m[1].Err, m[2].Err = errors.New("no"), errors.New("no")
 		}},
@@ -70,7 +70,7 @@ func TestStatusFindings(t *testing.T) {
 			}
 			m[0].Err = errors.New("no")
 		}},
-		"a removed node": {StateAttention, "members add 6=HOST:PORT", func(m []admin.Replica) { m[0].Status.LastID, m[2].Err = 5, errors.New("no") }},
+		"a removed node": {StateAttention, "serve --node 6 ", func(m []admin.Replica) { m[0].Status.LastID, m[2].Err = 5, errors.New("no") }},
 		"lags":           {StateAttention, "lags by 900 slots", func(m []admin.Replica) { m[1].Status.Applied = 100 }},
 		"cut off from the leader": {StateAttention, "does not follow the leader", func(m []admin.Replica) {
 			m[1].Status.Leader, m[1].Status.Heard, m[1].Status.Applied = 0, 100, 100

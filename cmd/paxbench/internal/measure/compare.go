@@ -66,7 +66,8 @@ full runs, one after the other, and the first pair is discarded as a warm-up. Fl
 have the same effect: --fault, --ops, --slo, --generators, --duration, --warmup, --settle, --history-keys and --profile.
 So do --load-hosts, --system, and a --gate other than throughput, cpu or a percentile. An open loop (--rate) gets
 full runs too, unless you give --slices or --slice, because no operation falls due between slices.
-If either side is another system, both get the default load for other systems.
+A build up to v0.6.0 always gets full runs. If either side is another system, both get the default load for other
+systems.
 
 After --rounds pairs, compare adds pairs until it could detect a change of --detect, or until it reaches --rounds-max
 or --limit. Ctrl-C stops it after the current slices and reports what was measured.

@@ -77,7 +77,7 @@ func retrySetting(limit *time.Duration) setting.Setting {
 
 func parseCluster(text string) (string, error) {
 	if text == "sim" {
-		return "", errors.New(`"sim" is not in this build; use process (real processes) or inproc (all nodes in this process)`)
+		return "", errors.New("a benchmark cannot run in the simulator (see 'paxbench sim'); use process or inproc")
 	}
 	return cli.OneOf(bench.Process, bench.InProc)(text)
 }
