@@ -164,8 +164,9 @@ func TestFailover(t *testing.T) {
 // TestSplitBrainHasTwoLeaders runs the scenario on real processes. A partition alone gives no two leaders, because the
 // old one steps down first.
 func TestSplitBrainHasTwoLeaders(t *testing.T) {
-	testlong.Slow(t)
-	code, out, errs := call(nil, "scenario", "split-brain", "--mode", "multi", "--rate", "200", "--no-probe",
+	testlong.Only(t)
+	t.Parallel()
+	code, out, errs := spawn(t, "scenario", "split-brain", "--mode", "multi", "--rate", "200", "--no-probe",
 		"--allow-tmpfs", "--data-dir", t.TempDir())
 	if code != exitOK || !strings.Contains(out, "was also paused") {
 		t.Errorf("exit %d:\n%s%s", code, out, errs)
