@@ -78,8 +78,9 @@ var bans = []struct {
 // pure lists all that the core and the sessions may import. With a clock, a goroutine, a lock, I/O or randomness, they
 // would no longer be functions of their inputs, and a simulator run could not be replayed. Tests are exempt.
 var pure = map[string][]string{
-	"engine/paxos":            slices.Concat(pureImports, []string{"internal/base/doubt", "internal/base/feature", "internal/remedy"}),
+	"engine/paxos":            slices.Concat(pureImports, in("internal", "base/doubt", "base/feature", "base/hidden", "remedy")),
 	"internal/remedy":         slices.Concat(pureImports, []string{"internal/base/doubt", "internal/base/feature"}),
+	"internal/base/hidden":    pureImports,
 	"internal/base/doubt":     pureImports,
 	"engine/internal/session": slices.Concat(pureImports, []string{"bufio", "container/list", "io", "engine/internal/results"}),
 }

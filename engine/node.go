@@ -240,7 +240,7 @@ const listenFirst = time.Second
 // start starts the node's goroutines. It begins receiving frames only after the groups are running.
 func (n *Node) start(cores []*paxos.Replica) {
 	n.startScrub()
-	n.syncer = commit.New(committer{n}, timedLog{n.wal, &n.writing})
+	n.syncer = commit.New(committer{n}, timedLog{hidden.In(n.wal), &n.writing})
 	go n.syncer.Run()
 	loops := make([]sched.Loop, len(n.groups))
 	for i, g := range n.groups {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/headroom"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 )
 
 // diskWatch measures the node's disk, and makes the log and the snapshots give space back when it is scarce.
@@ -24,7 +25,7 @@ type diskWatch struct {
 func (w *diskWatch) makeRoomToStart(n *Node) {
 	if d, ok := n.volumes().Fullest(); ok && d.Critical() {
 		w.releaseBallast(n)
-		n.wal.LimitSegments(headroom.SegmentLimit(d.LogLimit(true)))
+		hidden.In(n.wal).LimitSegments(headroom.SegmentLimit(d.LogLimit(true)))
 	}
 }
 
@@ -55,7 +56,7 @@ func (w *diskWatch) step(n *Node) {
 	wasFull := w.gauge.Full
 	w.gauge.Update(d.Reading(), n.log)
 	limit := d.LogLimit(w.gauge.Scarce)
-	n.wal.LimitSegments(headroom.SegmentLimit(limit))
+	hidden.In(n.wal).LimitSegments(headroom.SegmentLimit(limit))
 	groups := int64(min(len(n.groups), busyGroups))
 	for _, g := range n.groups {
 		g.snapshots.LimitLog((limit + groups - 1) / groups)

@@ -6,8 +6,8 @@ import (
 	"go.uber.org/atomic"
 
 	"github.com/paxbench/paxbench/engine/internal/aligned"
+	"github.com/paxbench/paxbench/engine/internal/commit"
 	"github.com/paxbench/paxbench/engine/internal/identity"
-	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -124,7 +124,7 @@ func (n *Node) about(g *Group) NodeStatus {
 
 // timedLog wraps the node's log and records when the current write began.
 type timedLog struct {
-	*wal.Log
+	commit.Log
 	since *aligned.Int64 // in nanotime, or 0 if no write is in progress
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -48,7 +49,14 @@ type Driver struct {
 	usage  []Usage
 
 	inquireAt int64 // by DriverConfig.Clock
+
+	hiddenControls
 }
+
+// controls has the methods of a Driver that are only for package sim, which reaches them with hidden.In.
+type controls struct{ *Driver }
+
+type hiddenControls = hidden.Field[controls]
 
 // GroupDriver runs the steps of one group of a Driver. It is for simulators.
 type GroupDriver struct {
@@ -62,7 +70,13 @@ type GroupDriver struct {
 	woken     bool // the loop has asked its scheduler for an iteration
 	contacts  int  // value of paxos.Replica.Contacts when the limits in d.usage were last computed
 
+	hiddenGroupControls
 }
+
+// groupControls is like controls, for a GroupDriver.
+type groupControls struct{ *GroupDriver }
+
+type hiddenGroupControls = hidden.Field[groupControls]
 
 // DriverConfig supplies a simulated node's clocks, randomness and hooks. The fields up to Chosen are required.
 type DriverConfig struct {
@@ -76,9 +90,8 @@ type DriverConfig struct {
 	Chosen func(g wire.GroupID, s wire.Slot, b wire.Ballot, v wire.Batch) // called for each slot before it is applied
 	Limits Limits
 
-	FirstSegment  int64         // size of the log's first segment in bytes, or 0 for the default
-	HashInterval  time.Duration // how often the replicas compare their hashes, or 0 for the default
-	SpeedInterval time.Duration // how often the voters compare their speeds, or 0 for the default
+	FirstSegment int64         // size of the log's first segment in bytes, or 0 for the default
+	HashInterval time.Duration // how often the replicas compare their hashes, or 0 for the default
 
 	// If Inline is set, connections may run a group's loop themselves, as they do over TCP. Inline is then called while a
 	// frame is being delivered. It may call GroupDriver.Turn, or leave the loop due.
@@ -89,7 +102,14 @@ type DriverConfig struct {
 	// returns nil after that long.
 	Go   func(fn func())
 	Wait func(limit time.Duration, channels ...<-chan struct{}) <-chan struct{}
+
+	driverTuning
 }
+
+// driverTuning holds the settings that are only for package sim.
+type driverTuning = hidden.Field[struct {
+	SpeedInterval time.Duration // how often the voters compare their speeds, or 0 for the default
+}]
 
 // TransferRetry is the interval, in nanoseconds, at which to call GroupDriver.Transfer with retry set.
 const TransferRetry = int64(snapshotter.Retry)
@@ -103,13 +123,14 @@ func NewDriver(c Config, dc DriverConfig) (*Driver, error) {
 	given := c
 	c = c.withDefaults()
 	d := &Driver{c: dc}
+	*hidden.In(d) = controls{d}
 	d.n = &Node{
 		c: c, log: c.Logger.With("node", uint32(c.Node)), driver: d,
 		stopping: make(chan struct{}), stopped: make(chan struct{}),
 	}
 	d.n.divideMemory(dc.Limits)
 	d.n.monitor.start(&c)
-	d.n.speed.start(d.n, cmp.Or(dc.SpeedInterval, handover.Interval))
+	d.n.speed.start(d.n, cmp.Or(hidden.In(&dc).SpeedInterval, handover.Interval))
 	d.n.headroom.init(d.n)
 	d.n.server, d.n.relay = d.n.newServer(), d.n.newRelay()
 	if err := c.validate(); err != nil {
@@ -122,7 +143,9 @@ func NewDriver(c Config, dc DriverConfig) (*Driver, error) {
 	n.net = c.Transport
 	n.links = n.newLinks()
 	for range c.Groups {
-		d.groups = append(d.groups, &GroupDriver{d: d})
+		g := &GroupDriver{d: d}
+		*hidden.In(g) = groupControls{g}
+		d.groups = append(d.groups, g)
 	}
 	cores, err := n.recover()
 	if err != nil {
@@ -133,7 +156,7 @@ func NewDriver(c Config, dc DriverConfig) (*Driver, error) {
 		}
 		return nil, err
 	}
-	n.syncer = commit.New(committer{n}, n.wal)
+	n.syncer = commit.New(committer{n}, hidden.In(n.wal))
 	d.disk = n.syncer.Steps()
 	for i, g := range n.groups {
 		g.receiver = g.snapshots.Receiver(func() {})
@@ -223,7 +246,7 @@ func (d *Driver) Watch() {
 
 // ReportCapacity takes the place of measuring the memory and the disk. bytes is the size to which the node's key-value
 // stores may grow, or math.MaxInt64.
-func (d *Driver) ReportCapacity(bytes int64) {
+func (d controls) ReportCapacity(bytes int64) {
 	if d.Err() == nil {
 		d.n.headroom.ceilings.step(min(bytes, headroom.Unlimited), false)
 	}
@@ -275,7 +298,7 @@ func (d *GroupDriver) HandOver(to wire.NodeID) {
 }
 
 // Degrade is like HandOver, but the leader acts as a slow one does, and leaves proposals open rather than stay.
-func (d *GroupDriver) Degrade(to wire.NodeID) { d.g.loop.HandOver(to, "it is told that it is slow") }
+func (d groupControls) Degrade(to wire.NodeID) { d.g.loop.HandOver(to, "it is told that it is slow") }
 
 // Gone reports to the node that a peer's process has exited, as a transport would. The report may be false.
 func (d *Driver) Gone(id wire.NodeID) { d.n.peerGone(id) }

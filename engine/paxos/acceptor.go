@@ -24,7 +24,7 @@ type acceptor struct {
 	own      ownRecords  // our own votes, which are counted once they are durable
 
 	recorded  wire.Slot // the chosen prefix in the latest promise record of this run
-	replyRoom int64     // see Replica.LimitReplies
+	replyRoom int64     // see controls.LimitReplies
 
 	// The following fields are reset with each Output.
 	ack      ackRun  // votes that have not been acknowledged yet

@@ -21,7 +21,7 @@ const (
 
 // HoldChange must directly follow a call of ChangeMembers. If that change gives a node a vote, the leader reports
 // EventChangeHeld once the node has caught up, and proposes nothing until ReleaseChange.
-func (r *Replica) HoldChange() {
+func (r controls) HoldChange() {
 	l := r.proposer.leading
 	if l != nil && l.joiner() != 0 && l.change.next.Has(l.joiner()) {
 		l.change.approval = approvalRequired
@@ -29,7 +29,7 @@ func (r *Replica) HoldChange() {
 }
 
 // ReleaseChange answers EventChangeHeld. The change goes on if refusal is empty, and otherwise fails for that reason.
-func (r *Replica) ReleaseChange(refusal string) {
+func (r controls) ReleaseChange(refusal string) {
 	r.begin()
 	switch l := r.proposer.leading; {
 	case l == nil || l.change.approval != approvalAsked:
@@ -63,7 +63,7 @@ func (l *leader) joiner() wire.NodeID {
 // CancelJoin is like ChangeMembers with Change.Remove, but the node need not be a member yet. Its ID then counts as used,
 // so that no leader adds it later. If the outcome is Taken, the removal replaces a change that was adding or promoting
 // the node, and no event reports the end of that change.
-func (r *Replica) CancelJoin(id wire.NodeID) (Outcome, error) {
+func (r controls) CancelJoin(id wire.NodeID) (Outcome, error) {
 	l := r.proposer.leading
 	if l == nil || id == 0 || r.members.fixed {
 		return r.ChangeMembers(Change{Remove: id})

@@ -19,7 +19,7 @@ func (r *Replica) LimitMemory(ahead, fetch int64) {
 // LimitReplies bounds the memory for promises and recovery replies. Until the next call, the replica sends about send bytes
 // of votes, but at least one vote in each reply. Once it has collected hold bytes, it catches up instead of collecting votes
 // in slots that are already chosen.
-func (r *Replica) LimitReplies(send, hold int64) {
+func (r controls) LimitReplies(send, hold int64) {
 	r.acceptor.replyRoom = send
 	r.promises.limit = hold
 }

@@ -91,7 +91,7 @@ const (
 	EventDispute                       // a peer's log checksum differs at Slot; we stop voting until a majority decides
 	EventAstray                        // Peer's log up to Slot diverges from a majority that includes us
 	EventTornTail                      // we discarded an unfinished write (see Reason), and do not vote until EventHealed
-	EventChangeHeld                    // leader: Peer, at Addr, has caught up, and gets its vote after ReleaseChange
+	EventChangeHeld                    // leader: Peer, at Addr, has caught up, and gets its vote once the engine agrees
 	EventHandedOver                    // follows EventLost if we are degraded because of Reason, and have asked Peer to lead
 )
 

@@ -16,7 +16,7 @@ type promises struct {
 
 	from  wire.Slot      // first slot requested
 	parts []promiseParts // each node's promise, indexed like env.nodes
-	limit int64          // see Replica.LimitReplies
+	limit int64          // see controls.LimitReplies
 }
 
 // restart starts a new collection for the slots above the chosen prefix.

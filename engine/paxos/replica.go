@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -31,7 +32,14 @@ type Replica struct {
 	recovery      recovery
 
 	mode mode
+
+	hiddenControls
 }
+
+// controls has the methods of a Replica that are only for the engine, which reaches them with hidden.In.
+type controls struct{ *Replica }
+
+type hiddenControls = hidden.Field[controls]
 
 // New returns a replica that starts from st, the state loaded from disk, and takes ownership of st. A nil st stands for
 // an empty disk. The first Output delivers the loaded chosen slots above the snapshot (but see State.Stream). New panics
@@ -68,6 +76,7 @@ func New(c Config, st *State) *Replica {
 func assemble(c Config, st *State) *Replica {
 	trimmed := st.retain()
 	r := &Replica{log: st.log, lease: newGrantor(&c)}
+	*hidden.In(r) = controls{r}
 	r.env = env{
 		c: c, rng: rng(c.Seed ^ uint64(c.Self)<<32 ^ uint64(c.Group)), prefix: &r.learner.chosen,
 		self: slices.Index(c.Nodes, c.Self), nodes: slices.Clone(c.Nodes), peers: make([]peer, len(c.Nodes)),

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -289,7 +290,7 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		nd.r.Resign("it is told to")
 		tr.c.collect(nd)
 	case "hand-over":
-		nd.r.HandOver(wire.NodeID(arg("to", 0)), "it is slow")
+		hidden.In(nd.r).HandOver(wire.NodeID(arg("to", 0)), "it is slow")
 		tr.c.collect(nd)
 	case "transfer":
 		if o, err := nd.r.Transfer(wire.NodeID(arg("to", 0))); o != Taken {
@@ -349,7 +350,7 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 	case "memory":
 		nd.r.LimitMemory(int64(arg("ahead", 0)), int64(arg("fetch", 0)))
 	case "replies":
-		nd.r.LimitReplies(int64(arg("send", 0)), int64(arg("hold", 0)))
+		hidden.In(nd.r).LimitReplies(int64(arg("send", 0)), int64(arg("hold", 0)))
 	case "replay":
 		tr.c.reread(nd, func(rec *wire.Record) {
 			if c, ok := nd.r.Replay(rec); ok {
@@ -375,14 +376,14 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 	case "move":
 		d.ScanArgs(t, "addr", &nd.addr)
 	case "hold":
-		nd.r.HoldChange()
+		hidden.In(nd.r).HoldChange()
 	case "release":
 		refusal := ""
 		d.MaybeScanArgs(t, "refusal", &refusal)
-		nd.r.ReleaseChange(refusal)
+		hidden.In(nd.r).ReleaseChange(refusal)
 		tr.c.collect(nd)
 	case "cancel":
-		o, err := nd.r.CancelJoin(wire.NodeID(arg("peer", 0)))
+		o, err := hidden.In(nd.r).CancelJoin(wire.NodeID(arg("peer", 0)))
 		tr.c.collect(nd)
 		fmt.Fprintln(&tr.out, o, err)
 	case "change":

@@ -140,7 +140,7 @@ func (r multi) transfer(to wire.NodeID) (Outcome, error) {
 // HandOver is Transfer for a leader that is degraded for the given reason. It is never called off: if the proposals are not
 // chosen within an election timeout, their outcome stays unknown. HandOver does nothing if this replica does not lead, a
 // transfer is in progress, or the node could not take over.
-func (r *Replica) HandOver(to wire.NodeID, reason string) {
+func (r controls) HandOver(to wire.NodeID, reason string) {
 	r.begin()
 	if l := r.proposer.leading; l != nil && l.leaderTransfer.target == 0 && l.mayHandOver(r.index(to)) {
 		l.handOver(to, reason)

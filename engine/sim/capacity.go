@@ -8,6 +8,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/headroom"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -28,7 +29,7 @@ func (p *proc) reportCapacity() {
 	if w.clientsActive {
 		phase = (int(w.now/int64(150*time.Millisecond)) + int(p.id)%2) % len(capacities)
 	}
-	p.d.ReportCapacity(capacities[phase])
+	hidden.In(p.d).ReportCapacity(capacities[phase])
 }
 
 // setCeiling executes the engine's command.

@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -360,7 +361,7 @@ func (n *nemesis) degradeLeader(successor *proc) {
 			n.clog(p)
 		default:
 			for _, r := range p.reps {
-				r.d.Degrade(successor.id)
+				hidden.In(r.d).Degrade(successor.id)
 			}
 			p.poke()
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos/lease"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -232,7 +233,7 @@ func (p *proc) driverConfig() engine.DriverConfig {
 	if w.k.Inline && !p.duplicate {
 		inline = p.runInline
 	}
-	return engine.DriverConfig{
+	config := engine.DriverConfig{
 		Now:   p.wallClock,
 		Clock: p.clock,
 		Salt:  w.rng.Uint64,
@@ -252,10 +253,11 @@ func (p *proc) driverConfig() engine.DriverConfig {
 			c.AheadBytesMax, c.PromiseTotalMax = w.k.AheadBytes, w.k.PromiseTotal
 		},
 		Limits: w.k.Limits, FirstSegment: w.k.FirstSegment, HashInterval: hashInterval, Inline: inline,
-		SpeedInterval: 2 * w.k.Tick, // faults last too briefly for the default
-		Event:         p.event,
-		Chosen:        func(g wire.GroupID, s wire.Slot, b wire.Ballot, v wire.Batch) { w.oracles[g-1].delivered(p, s, b, v) },
+		Event:  p.event,
+		Chosen: func(g wire.GroupID, s wire.Slot, b wire.Ballot, v wire.Batch) { w.oracles[g-1].delivered(p, s, b, v) },
 	}
+	hidden.In(&config).SpeedInterval = 2 * w.k.Tick // faults last too briefly for the default
+	return config
 }
 
 // runInline runs a group's loop on the goroutine of a connection. A worker that is busy keeps the iteration for itself.

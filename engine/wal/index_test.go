@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -39,7 +40,7 @@ func TestIndexIsSparse(t *testing.T) {
 	for range 2 {
 		for next := wire.Slot(1); next <= 2*half; {
 			limit := rng.IntN(50_000)
-			got, last, err := l.RereadAtMost(1, next, 2*half, int64(limit))
+			got, last, err := hidden.In(l).RereadAtMost(1, next, 2*half, int64(limit))
 			for i := range got {
 				limit -= got[i].Frame.Len()
 				if voteOf(&got[i]) != want[next] || limit < 0 && i > 0 {

@@ -5,7 +5,7 @@ import "path/filepath"
 // LimitSegments makes the log take less of a disk that is nearly full. New segments have at most the given size, and
 // only one spare is kept. A size of 0 ends that. Before Replay, a limit removes the spares at once. Afterwards,
 // LimitSegments is safe to call from any goroutine.
-func (l *Log) LimitSegments(bytes int64) {
+func (l controls) LimitSegments(bytes int64) {
 	if bytes != 0 {
 		bytes = max(bytes&^4095, segmentBytesMin)
 	}

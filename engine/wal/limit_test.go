@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -22,7 +23,7 @@ func TestLimitSegments(t *testing.T) {
 		mustSync(t, l)
 	}
 	for _, limit := range []int64{0, segmentBytesMin} {
-		l.LimitSegments(limit)
+		hidden.In(l).LimitSegments(limit)
 		write()
 		if err := l.Trim(1, last+1); err != nil {
 			t.Fatal(err)
@@ -31,7 +32,7 @@ func TestLimitSegments(t *testing.T) {
 	if s := l.Stats(); s.Size > 2*segmentBytesMin {
 		t.Errorf("%+v", s)
 	}
-	l.LimitSegments(0)
+	hidden.In(l).LimitSegments(0)
 	write()
 	l.Close()
 	l, got, err := openReplay(c)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -69,7 +70,14 @@ type Log struct {
 	stopSync     chan struct{} // closed to stop the background sync of the Interval policy
 	syncDone     chan struct{}
 	stats        stats
+
+	hiddenControls
 }
+
+// controls has the methods of a Log that are only for the engine, which reaches them with hidden.In.
+type controls struct{ *Log }
+
+type hiddenControls = hidden.Field[controls]
 
 type state uint8
 
@@ -136,6 +144,7 @@ func Open(c Config) (*Log, error) {
 		return nil, err
 	}
 	l := &Log{c: c, lock: lock}
+	*hidden.In(l) = controls{l}
 	l.spareManager = newSpareManager(l)
 	if l.id, l.made, err = openIdentity(&c); err != nil {
 		lock.Close()

@@ -16,13 +16,13 @@ import (
 // Reread must be called on the same goroutine as Append, because a read that runs concurrently with a direct I/O write
 // could leave a stale page in the page cache.
 func (l *Log) Reread(g wire.GroupID, first, last wire.Slot) (recs []wire.Record, err error) {
-	recs, _, err = l.RereadAtMost(g, first, last, math.MaxInt64)
+	recs, _, err = controls{l}.RereadAtMost(g, first, last, math.MaxInt64)
 	return recs, err
 }
 
 // RereadAtMost is like Reread, but shortens the range until its votes take at most limit bytes, or only one is left. It
 // also returns the last slot of that range.
-func (l *Log) RereadAtMost(g wire.GroupID, first, last wire.Slot, limit int64) ([]wire.Record, wire.Slot, error) {
+func (l controls) RereadAtMost(g wire.GroupID, first, last wire.Slot, limit int64) ([]wire.Record, wire.Slot, error) {
 	if err := l.ready(); err != nil {
 		return nil, last, err
 	}

@@ -43,7 +43,7 @@ type Work struct {
 	group wire.GroupID
 }
 
-// Read requests a group's votes for a range of slots; see wal.Log.RereadAtMost.
+// Read requests a group's votes for a range of slots; see RereadAtMost in package wal.
 type Read struct {
 	First, Last wire.Slot
 	Bytes       int64       // the syncer lowers Last if the votes take more

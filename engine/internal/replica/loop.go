@@ -19,6 +19,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/internal/base/huge"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
@@ -285,7 +286,7 @@ func (l *Loop) handle(e *event) {
 	case eventTransfer:
 		l.transfer(e.peer, e.onTransfer)
 	case eventHandOver:
-		l.core.HandOver(e.peer, e.why)
+		hidden.In(l.core).HandOver(e.peer, e.why)
 	case eventVotesLost:
 		l.lossReports++
 		l.core.Doubt(e.why)
