@@ -11,6 +11,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 )
 
 // Slice is the result of a short burst of load on a running cluster. The cluster is idle before and after the burst, so
@@ -63,7 +64,14 @@ type Testbed struct {
 	subject runner.Subject
 	session *runner.Session
 	sizes   *load.Sizes // see SetValueSizes; a pointer, so that Testbed stays comparable
+
+	hiddenControls
 }
+
+// controls has the methods of a Testbed that are only for package systems, which reaches them with hidden.In.
+type controls struct{ *Testbed }
+
+type hiddenControls = hidden.Field[controls]
 
 // OpenTestbed starts the cluster that c describes. c must specify a local cluster, a duration and no faults.
 func OpenTestbed(ctx context.Context, c Config) (*Testbed, error) {
@@ -75,6 +83,7 @@ func OpenTestbed(ctx context.Context, c Config) (*Testbed, error) {
 	}
 	c.NoProbe, c.Load.Warmup, c.Load.Settle = true, 0, 0
 	b := &Testbed{sizes: new(c.Load.Values.Sizes)}
+	*hidden.In(b) = controls{b}
 	b.config, b.subject = c.subject()
 	var err error
 	if b.session, b.Founded, err = runner.Open(ctx, b.config, b.subject); err != nil {
@@ -133,7 +142,7 @@ func (b *Testbed) Measure(ctx context.Context, clients, inflight int, reads floa
 }
 
 // MeasureRate is like Measure for an open loop, in which rate writes per second arrive at random. inflight is a limit.
-func (b *Testbed) MeasureRate(ctx context.Context, clients, inflight int, rate float64,
+func (b controls) MeasureRate(ctx context.Context, clients, inflight int, rate float64,
 	length time.Duration) (*result.Result, error) {
 	l := b.config.Load
 	l.Reads = 0

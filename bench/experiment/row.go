@@ -31,7 +31,7 @@ type SweepRow struct {
 	More map[string]float64 `json:"more,omitempty"`
 
 	// Run is the full record, from which the other fields follow. It is nil if the run failed. An old or very large
-	// record only names the file; see SweepRecord.ReadRuns.
+	// record only names the file.
 	Run *result.Result `json:"run,omitempty"`
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -39,7 +40,6 @@ type Ledger struct {
 
 	keyCount int // the length of keys before any insert
 	keyspace keyspace
-	absent   func(key uint32) (lowest, highest uint64) // see BaselineAbsent; may be nil
 
 	sessions map[sessionID]*sessionAccount // used only for Null
 	keys     []keyAccount                  // used only for KV
@@ -49,7 +49,15 @@ type Ledger struct {
 	base     map[uint32]uint64             // for KV, each key's version before the run
 	resized  map[Stamp]*Values             // for merged loads with other value sizes, by stamp>>seriesBits
 	faults   []string                      // errors made by the target, such as acknowledging a command twice
+
+	absentBaseline
 }
+
+type absentBaseline = hidden.Field[struct {
+	// AbsentVersions, if set, gives the range of versions from which a key without a Baseline may have started. If the
+	// store has deleted keys, or was ever compacted, a new key starts above the highest purged version.
+	AbsentVersions func(key uint32) (lowest, highest uint64)
+}]
 
 // sessionID identifies a session. Session numbers are unique only within a group.
 type sessionID struct {
@@ -135,12 +143,6 @@ func (l *Ledger) Baseline(key uint32, version uint64) {
 		l.base = make(map[uint32]uint64)
 	}
 	l.base[key] = version
-}
-
-// BaselineAbsent gives the range of versions from which a key without a Baseline may have started. Use it if the store
-// has deleted keys, or was ever compacted: a new key then starts above the highest purged version.
-func (l *Ledger) BaselineAbsent(versions func(key uint32) (lowest, highest uint64)) {
-	l.absent = versions
 }
 
 // record adds the outcome of a submission of log commands.

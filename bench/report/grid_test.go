@@ -13,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/bench/runcsv"
 )
 
 // sampleGrid returns a sweep of sizes and faults, of which "" is none. An operation takes a millisecond for each node,
@@ -75,7 +76,7 @@ func TestGridWithholdsViolation(t *testing.T) {
 	r := experiment.SweepOf([]*result.Result{rows[0].Run, rows[1].Run})
 	var b strings.Builder
 	files, err := SweepMarkdown(&b, r, "plots")
-	if err := errors.Join(err, CSV(&b, r.Rows)); err != nil {
+	if err := errors.Join(err, runcsv.Write(&b, r.Rows)); err != nil {
 		t.Fatal(err)
 	}
 	all := fmt.Sprint(experimentPage(t, r), &b, files)
@@ -90,7 +91,7 @@ func TestSweepExportsKeepText(t *testing.T) {
 	r := sampleGrid([]int{3}, "=1+1", markupText)
 	var markdown, sheet strings.Builder
 	files, err := SweepMarkdown(&markdown, r, "my (plots)")
-	if err := errors.Join(err, CSV(&sheet, r.Rows)); err != nil {
+	if err := errors.Join(err, runcsv.Write(&sheet, r.Rows)); err != nil {
 		t.Fatal(err)
 	}
 	for format, text := range map[string]string{"html": fmt.Sprint(gridOf(r).html(), files), "markdown": markdown.String(),

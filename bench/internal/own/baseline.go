@@ -13,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -193,13 +194,13 @@ func (r *Subject) allowForCompaction(ctx context.Context, from []admin.ReadPoint
 	if err != nil {
 		return err
 	}
-	r.loaded.Ledger.BaselineAbsent(func(key uint32) (lowest, highest uint64) {
+	hidden.In(r.loaded.Ledger).AbsentVersions = func(key uint32) (lowest, highest uint64) {
 		g := r.config.groupOf(key)
 		if version, ok := b.deleted[key]; ok {
 			return version, max(version, now[g])
 		}
 		return b.purged[g], now[g]
-	})
+	}
 	if slices.Equal(b.purged, now) || r.filled.full || r.config.Load.Reads == 0 {
 		return nil
 	}

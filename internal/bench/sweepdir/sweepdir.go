@@ -112,11 +112,33 @@ func readIndex(dir string) (*experiment.SweepRecord, error) {
 	if !ok {
 		return nil, cmp.Or(err, errors.New("it is not the record of a sweep"))
 	}
-	if n := r.ReadRuns(dir); n > 0 {
+	if n := FillRows(r, dir); n > 0 {
 		return nil, fmt.Errorf("%d of its runs were removed or replaced", n)
 	}
 	r.Dir = dir
 	return r, nil
+}
+
+// FillRows gives each row of a decoded sweep its full record from dir, and returns how many are still missing. It skips
+// a file that a later run has replaced.
+func FillRows(r *experiment.SweepRecord, dir string) (missing int) {
+	for i := range r.Rows {
+		row := &r.Rows[i]
+		if row.Run != nil || row.Error != "" {
+			continue
+		}
+		var runs []*result.Result
+		file := filepath.Join(dir, filepath.Base(row.File))
+		if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() { // opening a pipe would hang
+			runs, _ = readRuns(file) // an unreadable file counts as missing
+		}
+		if len(runs) == 1 && runs[0].Throughput.OpsPerSec == row.Ops && runs[0].Latency.Response == row.Response {
+			row.Run = runs[0]
+		} else {
+			missing++
+		}
+	}
+	return missing
 }
 
 // readRuns returns the runs in a file, or nil if it holds an experiment with several configurations.

@@ -13,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/internal/bench/rounds"
 )
 
@@ -167,7 +168,7 @@ func (m *measurement) point(ctx context.Context, testbed *bench.Testbed, l Load)
 	length := max(m.Slice, min(120*rtt/time.Duration(l.Outstanding), 10*m.Slice)) // usually saves the second attempt
 	measure := func(length time.Duration) (*result.Result, error) {
 		if l.Variant == Open {
-			return testbed.MeasureRate(ctx, clients, inflightOpen/clients, m.OpenRate, length)
+			return hidden.In(testbed).MeasureRate(ctx, clients, inflightOpen/clients, m.OpenRate, length)
 		}
 		return testbed.Measure(ctx, clients, l.Outstanding/clients, reads, length)
 	}

@@ -26,13 +26,20 @@ type Nodes struct {
 	Cluster wire.ClusterID
 	Addrs   []string
 	TLS     *tls.Config // nil for plain connections
-	AsNode  bool        // TLS has a node's certificate
 	Groups  int         // the number of groups in the cluster; 0 means 1
+
+	asNode bool
+}
+
+// AsNode returns n for a caller whose TLS has a node's certificate. It is not a method, because bench/cluster exports Nodes.
+func AsNode(n Nodes) Nodes {
+	n.asNode = true
+	return n
 }
 
 // Dial connects to the node at addr, which need not be in Addrs.
 func (n Nodes) Dial(ctx context.Context, addr string, group wire.GroupID) (*client.Node, error) {
-	return client.NodeConfig{Addr: addr, Cluster: n.Cluster, Group: group, TLS: n.TLS, AsNode: n.AsNode}.Dial(ctx)
+	return client.NodeConfig{Addr: addr, Cluster: n.Cluster, Group: group, TLS: n.TLS, AsNode: n.asNode}.Dial(ctx)
 }
 
 func (n Nodes) ask(ctx context.Context, i int, op string, answer any) error {

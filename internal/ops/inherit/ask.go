@@ -30,7 +30,7 @@ type answer struct {
 // ask returns the cluster's settings. It also asks at the addresses in more.
 func (s *Start) ask(ctx context.Context, more ...string) (answer, error) {
 	c := &s.given
-	nodes := admin.Nodes{Cluster: c.Cluster, Addrs: slices.Concat(c.JoinVia, more), AsNode: true}
+	nodes := admin.AsNode(admin.Nodes{Cluster: c.Cluster, Addrs: slices.Concat(c.JoinVia, more)})
 	for _, id := range slices.Sorted(maps.Keys(c.Peers)) {
 		if id != c.Node {
 			nodes.Addrs = append(nodes.Addrs, cmp.Or(c.PeerAddrs[id], c.Peers[id]))

@@ -19,6 +19,7 @@ import (
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/base/bounded"
 	"github.com/paxbench/paxbench/internal/base/setting"
+	"github.com/paxbench/paxbench/internal/bench/runcsv"
 	"github.com/paxbench/paxbench/internal/bench/sweepdir"
 	"github.com/paxbench/paxbench/internal/bench/systems"
 	"github.com/spf13/cobra"
@@ -171,9 +172,9 @@ func (a *app) readReported(path, name string) ([]*record, error) {
 	records, err := readRecords(path, name)
 	for _, r := range records {
 		if sweep, ok := r.experiment.(*experiment.SweepRecord); ok {
-			sweep.ReadRuns(sweep.Dir)
-			sweep.ReadRuns(filepath.Join(filepath.Dir(path), sweep.Dir)) // both may have been moved together
-			sweep.ReadRuns(filepath.Dir(path))
+			sweepdir.FillRows(sweep, sweep.Dir)
+			sweepdir.FillRows(sweep, filepath.Join(filepath.Dir(path), sweep.Dir)) // both may have been moved together
+			sweepdir.FillRows(sweep, filepath.Dir(path))
 		}
 	}
 	return records, err
@@ -208,7 +209,7 @@ func writeCSV(w io.Writer, records []*record) error {
 			all = append(all, row)
 		}
 	}
-	return report.CSV(w, all)
+	return runcsv.Write(w, all)
 }
 
 // write writes either runs or experiments. The formats for benchstat and HdrHistogram can describe only runs,

@@ -1,4 +1,5 @@
-package report
+// Package runcsv writes the runs of experiments as CSV.
+package runcsv
 
 import (
 	"cmp"
@@ -14,9 +15,9 @@ import (
 	"github.com/paxbench/paxbench/internal/base/plaintext"
 )
 
-// CSV writes a line for each run: its settings, round and verdicts, and every one of result.Metrics under its key. A
+// Write writes a line for each run: its settings, round and verdicts, and every one of result.Metrics under its key. A
 // figure that was not measured is empty, and a time that did not end is "inf".
-func CSV(w io.Writer, rows []experiment.SweepRow) error {
+func Write(w io.Writer, rows []experiment.SweepRow) error {
 	var settings []string
 	for _, row := range rows {
 		for _, s := range row.Settings {

@@ -3,36 +3,12 @@ package experiment
 import (
 	"cmp"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/result"
 )
-
-// ReadRuns gives each row of a decoded sweep its full record from dir, and returns how many are still missing. It skips
-// a file that a later run has replaced.
-func (r *SweepRecord) ReadRuns(dir string) (missing int) {
-	for i := range r.Rows {
-		row := &r.Rows[i]
-		if row.Run != nil || row.Error != "" {
-			continue
-		}
-		var run *result.Result
-		file := filepath.Join(dir, filepath.Base(row.File))
-		if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() { // opening a pipe would hang
-			run = stored(file)
-		}
-		if run != nil && run.Throughput.OpsPerSec == row.Ops && run.Latency.Response == row.Response {
-			row.Run = run
-		} else {
-			missing++
-		}
-	}
-	return missing
-}
 
 // SweepOf arranges runs as a sweep over the settings in which they differ. Runs with the same settings, build and kind of
 // machine are the rounds of one combination.
