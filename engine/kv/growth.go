@@ -64,7 +64,13 @@ func (x *executor) lockBeyondCeiling(dst []byte, c *Command) []byte {
 }
 
 // Growth is plumbing for package engine, which keeps the store within the nodes' memory and disk space.
-func (x *executor) Growth() upkeep.Growth { return bounded{x} }
+func (x *executor) Growth(machine any) upkeep.Growth {
+	switch machine.(type) {
+	case *KV, concurrentKV, *disk:
+		return bounded{x}
+	}
+	return nil
+}
 
 // bounded implements upkeep.Growth.
 type bounded struct{ x *executor }

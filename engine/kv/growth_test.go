@@ -53,3 +53,16 @@ func TestCeiling(t *testing.T) {
 	want("no ceiling", upkeep.AppendCeiling(nil, 0), kv.StatusOK)
 	want("a new key", put("b", 5000), kv.StatusOK)
 }
+
+// A user's state machine that embeds the store may have its own command 17, so the engine must not send it ceilings.
+func TestEmbeddedStoreHasNoCeiling(t *testing.T) {
+	store := kv.New()
+	for _, m := range []any{store, store.Concurrent(), kv.OnDisk(nil)} {
+		if m.(upkeep.Bounded).Growth(m) == nil {
+			t.Errorf("%T has no ceiling", m)
+		}
+	}
+	if own := (struct{ *kv.KV }{store}); own.Growth(own) != nil {
+		t.Error("a type that embeds the store has a ceiling")
+	}
+}

@@ -62,3 +62,6 @@ func (m *modelKeys) bytes(s wire.Slot) (n uint64) {
 }
 
 func overQuota(result []byte) bool { return kv.Status(result[0]) == kv.StatusQuota }
+
+// Growth implements upkeep.Bounded. The machine passes every command to its store.
+func (m *observed) Growth(any) upkeep.Growth { return m.KV.Growth(m.KV) }

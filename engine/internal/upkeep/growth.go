@@ -4,7 +4,11 @@ import "encoding/binary"
 
 // Bounded is a store that refuses to grow once it has reached its ceiling. The leader sets that while the nodes are short
 // of memory or disk space; see package headroom.
-type Bounded interface{ Growth() Growth }
+type Bounded interface {
+	// Growth returns nil unless machine is the store itself. A user's type that embeds the store inherits this method,
+	// but may have another meaning for OpCeiling.
+	Growth(machine any) Growth
+}
 
 // Growth is the engine's access to a Bounded store. Only the applier may use it.
 type Growth interface {
