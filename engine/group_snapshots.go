@@ -67,7 +67,6 @@ func (g *Group) follows() bool {
 // slowestMember implements snapshotter.Config.Slowest. Only the leader knows how far the members are. A follower may lead by
 // the time that an absent voter returns, so it assumes that such a voter needs everything.
 func (g *Group) slowestMember() wire.Slot {
-	n := g.node
 	if g.loop.Leader() == 0 {
 		return 0
 	}
@@ -79,14 +78,20 @@ func (g *Group) slowestMember() wire.Slot {
 		}
 		return chosen - min(lag, chosen)
 	}
+	if g.voterAbsent() {
+		return 0
+	}
+	return math.MaxUint64
+}
+
+// voterAbsent reports whether a voter that needs the log is not connected.
+func (g *Group) voterAbsent() bool {
+	n := g.node
 	absent := func(id wire.NodeID) bool {
 		needsLog := id != n.c.Node && !slices.Contains(n.c.Auxiliary, id)
 		return needsLog && n.tcp != nil && n.tcp.PeerAddr(id) == ""
 	}
-	if slices.ContainsFunc(g.loop.Members().Voters, absent) {
-		return 0
-	}
-	return math.MaxUint64
+	return slices.ContainsFunc(g.loop.Members().Voters, absent)
 }
 
 // stateBytes returns the size of the state, or else of its store's files. It is 0 if both are unknown.

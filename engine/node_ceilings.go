@@ -25,6 +25,7 @@ type ceilings struct {
 	// The caller of step owns these fields.
 	groups   []groupCeiling
 	refusing bool // as last logged
+	absence  headroom.Absence
 }
 
 // groupCeiling is the state of one group. It implements CommandDone.
@@ -90,6 +91,9 @@ func (c *ceilings) throttle(room int64, paused bool) {
 		c.busyFrom.Store(max(c.n.wal.Stats().Bytes, 1))
 	case room == headroom.Unlimited:
 		c.busyFrom.Store(0)
+	case room <= 0 && c.absence.Paces:
+		written := c.n.wal.Stats().Bytes
+		c.busyFrom.Store(min(max(uint64(c.absence.Allowed), written, 1), written+stepBytesMin))
 	default:
 		c.busyFrom.Store(c.n.wal.Stats().Bytes + uint64(max(room/3, stepBytesMin)))
 	}

@@ -90,6 +90,7 @@ func (w *headroomWatch) step() {
 	if w.disk.critical && onDisk > 0 {
 		capacity = headroom.Critical
 	}
+	w.ceilings.absence = w.disk.absence
 	w.ceilings.step(capacity, w.disk.pacer.Paused)
 }
 

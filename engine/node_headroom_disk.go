@@ -19,6 +19,7 @@ type diskWatch struct {
 
 	critical bool // see headroom.Disk.Critical
 	pacer    headroom.Pacer
+	absence  headroom.Absence
 }
 
 // makeRoomToStart frees what it can on a full disk. The log must be open, but not replayed yet.
@@ -43,12 +44,14 @@ func (w *diskWatch) step(n *Node) {
 	d, ok := volumes.Fullest()
 	if !ok {
 		w.pacer = headroom.Pacer{}
+		w.holdLog(n, d, false)
 		return
 	}
-	if home := volumes.Of(n.c.Dir); home.Exhausted() {
-		w.releaseBallast(n)
-	} else {
+	if home := volumes.Of(n.c.Dir); !home.Exhausted() {
 		w.ballast.Keep(*home)
+	} else if w.ballast.Shrink() {
+		n.log.Warn("the disk is full: this node has shortened its file \"ballast\", so that data can still be deleted",
+			"do", "if that is not enough, stop what fills the disk and restart this node, which frees the rest")
 	}
 	if d.Free < d.Reading().Warning {
 		d.Free += min(n.snapshotsInProgress(), d.Snapshot)
@@ -57,10 +60,13 @@ func (w *diskWatch) step(n *Node) {
 	w.gauge.Update(d.Reading(), n.log)
 	limit := d.LogLimit(w.gauge.Scarce)
 	hidden.In(n.wal).LimitSegments(headroom.SegmentLimit(limit))
+	reserve := volumes.Of(n.c.snapDir()).Reading().Reserve
 	groups := int64(min(len(n.groups), busyGroups))
 	for _, g := range n.groups {
 		g.snapshots.LimitLog((limit + groups - 1) / groups)
+		g.snapshots.SetReserve(reserve)
 	}
+	w.holdLog(n, d, limit != 0 && d.Margin() < d.Data)
 	w.critical = d.Critical()
 	pausing := w.pacer.Step(d, int64(n.wal.Stats().Bytes), n.savesState(), time.Now())
 	if pausing && w.critical { // a backup keeps the garbage of the writes since it began
@@ -72,6 +78,16 @@ func (w *diskWatch) step(n *Node) {
 	if urgent || time.Since(w.freedAt) >= time.Second/2 {
 		w.freedAt = time.Now()
 		w.free(n, d, limit, urgent)
+	}
+}
+
+// holdLog makes the stores on disk keep their log for an absent voter, if there is no room for a snapshot.
+func (w *diskWatch) holdLog(n *Node, d headroom.Disk, noRoom bool) {
+	first := n.groups[0]
+	absent := noRoom && first.store != nil && first.voterAbsent()
+	w.absence.Step(d, absent, int64(n.wal.Stats().Bytes), time.Now())
+	for _, g := range n.groups {
+		g.snapshots.HoldLog(w.absence.Holds && g.store != nil)
 	}
 }
 

@@ -31,7 +31,9 @@ func (d Disk) Reading() Reading {
 func (d Disk) Draining() bool { return d.Free < d.rewrite()+d.working()/4*3 }
 
 // Critical reports whether half of the working space is gone.
-func (d Disk) Critical() bool { return d.Free < d.rewrite()+d.working()/2 }
+func (d Disk) Critical() bool { return d.Free < d.critical() }
+
+func (d Disk) critical() int64 { return d.rewrite() + d.working()/2 }
 
 // Exhausted reports whether the next write may fail, so that the ballast must go.
 func (d Disk) Exhausted() bool { return d.Free < d.working()/8 }

@@ -104,3 +104,43 @@ func TestVolumesAreChargedSeparately(t *testing.T) {
 		t.Errorf("%+v", d)
 	}
 }
+
+// On a full disk, the log must last for a restart however fast the clients write. A voter that stays away must neither fill
+// the disk nor slow the others for ever.
+func TestLogLastsForRestart(t *testing.T) {
+	d := Disk{Size: 1 << 30, Data: 900 << 20}
+	d.Free = d.Reading().Reserve
+	var a Absence
+	var written int64
+	start := time.Now()
+	now := start
+	for a.Step(d, true, written, now); a.Holds; a.Step(d, true, written, now) {
+		if !a.Paces || written < a.Allowed {
+			written += 1 << 20
+			d.Free -= 1 << 20
+		}
+		now = now.Add(50 * time.Millisecond)
+	}
+	if lasted := now.Sub(start); lasted < restartTime || lasted > 2*restartTime || d.Critical() {
+		t.Errorf("the log lasted %v, and left %d bytes", lasted, d.Free)
+	}
+	d.Free += written
+	if a.Step(d, true, written, now); a.Holds || a.Paces {
+		t.Error("a log that was trimmed is held again")
+	}
+	if a.Step(d, true, written, now.Add(time.Minute)); !a.Holds {
+		t.Error("the log is not held for the next restart")
+	}
+}
+
+func TestLongSnapshotDoesNotProlongPause(t *testing.T) {
+	var p Pacer
+	d := Disk{Size: 1 << 30}
+	now := time.Now()
+	if !p.Step(d, pauseEvery, true, now) {
+		t.Fatal("no pause begins")
+	}
+	if p.Step(d, pauseEvery, true, now.Add(pauseMax)); p.Paused {
+		t.Error("the pause outlasts its bound")
+	}
+}

@@ -120,7 +120,9 @@ type Keeper struct {
 	needs   needs
 	stretch stretch
 	limit   logLimit
-	store   *store // nil unless the state machine stores its own state
+	held    atomic.Bool  // see HoldLog
+	reserve atomic.Int64 // see SetReserve
+	store   *store       // nil unless the state machine stores its own state
 
 	busy       chan struct{} // holds a token while a snapshot is being written or restored
 	newest     atomic.Uint64 // slot of the newest snapshot on the disk

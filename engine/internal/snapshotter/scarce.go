@@ -1,6 +1,10 @@
 package snapshotter
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/paxbench/paxbench/wire"
+)
 
 // logLimit caps the log that is retained, and the log between two snapshots or commits. It is 0 while the disk has room.
 type logLimit struct{ atomic.Int64 }
@@ -15,11 +19,31 @@ func (l *logLimit) cap(bytes int64) int64 {
 // LimitLog shortens the log for a disk that is short of space, or ends that if bytes is 0.
 func (k *Keeper) LimitLog(bytes int64) { k.limit.Store(bytes) }
 
+// HoldLog says whether to keep the whole log for a voter that is absent; see headroom.Absence.
+func (k *Keeper) HoldLog(on bool) { k.held.Store(on) }
+
+// SetReserve sets the free space that a store's snapshot should leave.
+func (k *Keeper) SetReserve(bytes int64) { k.reserve.Store(bytes) }
+
 // affords reports whether the log may keep its size for a peer that is catching up.
 func (k *Keeper) affords(logBytes int64) bool {
 	const pinnedLimits = 8
 	limit := k.limit.Load()
 	return limit == 0 || logBytes <= pinnedLimits*limit
+}
+
+// forSlowMember lowers a store's trim point for a member that is connected but behind. The shortened log may not cover
+// even a second of writes, and a snapshot may not fit.
+func (k *Keeper) forSlowMember(trim wire.Slot, logBytes int64) wire.Slot {
+	const slowLimits = 5
+	if k.store == nil || k.c.Slowest == nil || logBytes >= slowLimits*k.limit.Load() {
+		return trim
+	}
+	slowest := k.c.Slowest()
+	if uint64(slowest) < k.store.trimmed.Load() { // it needs a snapshot anyway
+		return trim
+	}
+	return min(trim, slowest)
 }
 
 // kept returns how many snapshots to keep. The fallbacks must not take the space that the next one needs.

@@ -257,18 +257,18 @@ func (k *Keeper) used() {
 }
 
 // A store stops its node if the disk is full, so a snapshot leaves as much space free as it has written, up to
-// spareBytes. It checks that after every spareStep bytes.
-const (
-	spareBytes = 1 << 30
-	spareStep  = 8 << 20
-)
+// the reserve. It checks that after every spareStep bytes.
+const spareStep = 8 << 20
+
+// spare returns the space that a snapshot of the given size must leave. The reserve is 0 unless the node measures it.
+func (k *Keeper) spare(size int64) int64 { return min(size, max(k.reserve.Load(), 2*spareStep)) }
 
 // checkSpace returns an error if a snapshot that has written the given number of bytes must not grow further.
 func (k *Keeper) checkSpace(written int64) error {
 	if k.store == nil {
 		return nil
 	}
-	if free := k.free(); free != UnknownSpace && free < min(written, spareBytes) {
+	if free := k.free(); free != UnknownSpace && free < k.spare(written) {
 		return fmt.Errorf("the disk needs space for a copy of the state: %w", syscall.ENOSPC)
 	}
 	return nil
@@ -279,7 +279,7 @@ func (k *Keeper) Room(state uint64) uint64 {
 	if k.store == nil {
 		return uint64(k.size.Load())
 	}
-	return state + min(state, spareBytes)
+	return state + uint64(k.spare(int64(state)))
 }
 
 var errOutdated = errors.New("engine: the newest snapshot is damaged or missing")

@@ -64,10 +64,11 @@ func (s *Stream) Close() error {
 	return s.r.Close()
 }
 
-// LacksRoom reports whether a store's next snapshot might not fit on the disk.
+// LacksRoom reports whether a store's next snapshot might not fit on the disk, or would take some of the reserve.
 func (k *Keeper) LacksRoom() bool {
 	free := k.free()
-	return k.store != nil && free != UnknownSpace && uint64(free) < k.Room(uint64(k.nextSize()))
+	needed := int64(k.Room(uint64(k.nextSize()))) + k.reserve.Load()
+	return k.store != nil && free != UnknownSpace && free < needed
 }
 
 // Offer makes a store's next snapshot go to s instead of a file. It returns false if another Stream is waiting. The

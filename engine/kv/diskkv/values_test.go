@@ -307,3 +307,39 @@ func TestFormatFollowsLevel(t *testing.T) {
 	p.commit(upgrade)
 	check("PAXKVD03", keys)
 }
+
+type smallDisk struct{ vfs.FS }
+
+func (smallDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{AvailBytes: 1 << 20, TotalBytes: 1 << 30}, nil
+}
+
+// A backup keeps every value file, so a collection would only fill the disk with copies.
+func TestNoCollectionDuringBackupOnShortDisk(t *testing.T) {
+	t.Parallel()
+	const keys = 2000
+	p := newPair(t, nil)
+	must(0, p.disk.Close())
+	p.db.fs = smallDisk{p.db.fs}
+	must(p.disk.Open("store"))
+	p.commit(upgrade)
+	p.put(keys, inOrder)
+	view := must(p.disk.Snapshot())
+	before := p.db.values.listedBytes()
+	var deletes [][]byte
+	for i := range keys * 2 / 3 {
+		deletes = append(deletes, kv.AppendDelete(nil, fmt.Append(nil, "key", i*7%keys)))
+	}
+	p.commit(deletes...)
+	for range 10 {
+		p.commit(upgrade)
+	}
+	if now := p.db.values.listedBytes(); now != before {
+		t.Errorf("the value files have changed from %d to %d bytes", before, now)
+	}
+	view.Release()
+	testcluster.Eventually(t, "the garbage is collected after the backup", func() bool {
+		must(0, scrub(p.disk))
+		return p.db.values.listedBytes() < before*2/3
+	})
+}
