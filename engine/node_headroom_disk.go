@@ -138,6 +138,9 @@ func (n *Node) savesState() bool {
 	return slices.ContainsFunc(n.groups, func(g *Group) bool { return g.store == nil && g.snapshots.Busy() })
 }
 
+// deletedKeyBytes is the least that a deleted key adds to the size of a state.
+const deletedKeyBytes = 32
+
 // free asks for the commits and the snapshots after which deleted data and old log can go.
 func (w *diskWatch) free(n *Node, d headroom.Disk, logLimit int64, urgent bool) {
 	if w.peaks == nil {
@@ -146,6 +149,9 @@ func (w *diskWatch) free(n *Node, d headroom.Disk, logLimit int64, urgent bool) 
 	snapshots := int(n.snapshotting.Load())
 	for i, g := range n.groups {
 		size := g.stateBytes()
+		if g.store != nil { // deleted keys must reach the disk in small commits, so that their cost is measured in time
+			size = max(size-deletedKeyBytes*int64(g.applier.StateSize().DeletedKeys), 0)
+		}
 		w.peaks[i] = max(w.peaks[i], size)
 		if logLimit == 0 || n.c.auxiliary() {
 			continue

@@ -66,3 +66,23 @@ func TestEmbeddedStoreHasNoCeiling(t *testing.T) {
 		t.Error("a type that embeds the store has a ceiling")
 	}
 }
+
+// Deleting many short values must not fill the rest of a disk. With more room, the deleted keys stay for the watchers.
+func TestPrefixDeletionPurgesAtStrictCeiling(t *testing.T) {
+	for ceiling, want := range map[uint64]uint64{1: 1, 1 | upkeep.Strict: 0} {
+		s := newLockStores(t)
+		s.level = feature.Shortage
+		put := kv.AppendPut(nil, []byte("a"), nil)
+		s.do(put)
+		s.do(upkeep.AppendCeiling(nil, ceiling))
+		s.do(kv.AppendDeletePrefix(nil, []byte("a"), nil))
+		s.swap()
+		if step, err := kv.DecodeStep(s.do(kv.AppendCompact(nil))); err != nil || step.Keys != want {
+			t.Errorf("ceiling %x: %d deleted keys were left, want %d (%v)", ceiling, step.Keys, want, err)
+		}
+		s.do(upkeep.AppendCeiling(nil, 0))
+		if version := s.do(put).Version; version != 3 {
+			t.Errorf("ceiling %x: the key returns with version %d, want 3", ceiling, version)
+		}
+	}
+}

@@ -85,6 +85,9 @@ func (x *executor) deletePrefix(dst, prefix, from []byte) []byte {
 			if r := x.peekCurrent(key); r != nil && r.present() {
 				x.change(r, key, nil, false, 0)
 				deleted++
+				if x.strict() { // on disk, a deleted key takes more space than a short value
+					x.compactKey(key)
+				}
 			}
 		})
 	}
@@ -93,13 +96,17 @@ func (x *executor) deletePrefix(dst, prefix, from []byte) []byte {
 }
 
 func (x *executor) compact(dst []byte) []byte {
-	n, next := x.step(x.store.deleted(), func(record) bool { return true }, func(key []byte) {
-		if r := x.store.lookup(key); r != nil {
-			x.floor, x.floorSlot = max(x.floor, r.version()), max(x.floorSlot, uint64(r.slot()))
-			x.purgeRecord(r)
-		}
-	})
+	n, next := x.step(x.store.deleted(), func(record) bool { return true }, x.compactKey)
 	return appendStep(dst, n, next != nil)
+}
+
+// compactKey purges a deleted key. The floor keeps its version from being used again.
+func (x *executor) compactKey(key []byte) {
+	if r := x.store.lookup(key); r != nil {
+		x.floor = max(x.floor, r.version())
+		x.floorSlot = max(x.floorSlot, uint64(r.slot()))
+		x.purgeRecord(r)
+	}
 }
 
 // purgeRecord forgets a deleted key, whose record the store has just returned.

@@ -119,15 +119,24 @@ func (m *modelKeys) step(w *world, s wire.Slot, cmd []byte, c kv.Command) []byte
 			m.slack, _ = binary.Uvarint(cmd[2+size+more:])
 		}
 	}
+	purge := func(key string) {
+		v := latest(m.keys[key], s)
+		floor.version = max(floor.version, v.version)
+		floor.slot = max(floor.slot, v.slot)
+		floor.from = s
+		m.keys[key] = append(m.keys[key], version{from: s, purged: true})
+		w.counts["keys purged"]++
+	}
 	for key, history := range m.keys {
 		switch v := latest(history, s); {
 		case c.Op == kv.OpDeletePrefix && v.present && strings.HasPrefix(key, string(c.Key)):
 			m.write(key, s, version{})
+			if m.strict {
+				purge(key)
+			}
 			n++
 		case c.Op == kv.OpCompact && !v.present && !v.purged:
-			floor.version, floor.slot, floor.from = max(floor.version, v.version), max(floor.slot, v.slot), s
-			m.keys[key] = append(history, version{from: s, purged: true})
-			w.counts["keys purged"]++
+			purge(key)
 			n++
 		case v.deadline != 0 && v.deadline <= m.now:
 			if int64(w.now) < v.earliest && w.k.Disasters == 0 { // after a disaster, the model replays the log at once
@@ -137,7 +146,7 @@ func (m *modelKeys) step(w *world, s wire.Slot, cmd []byte, c kv.Command) []byte
 			w.counts["keys expired"]++
 		}
 	}
-	if c.Op == kv.OpCompact {
+	if c.Op == kv.OpCompact || c.Op == kv.OpDeletePrefix {
 		m.floors = append(m.floors, floor)
 	} else if c.Op > kv.OpQuota {
 		if n = m.now; m.level >= levelOf.ClockSlack {

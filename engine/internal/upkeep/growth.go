@@ -21,7 +21,7 @@ type Growth interface {
 }
 
 // Strict is a bit in a ceiling. The store then also refuses to overwrite a long value unless that halves it, because on disk
-// the old value stays until it is collected.
+// the old value stays until it is collected. A prefix deletion also purges its keys.
 const Strict = 1 << 62
 
 // OpCeiling is the first byte of the command that sets the ceiling. It needs feature.Shortage.
