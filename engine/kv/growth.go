@@ -63,17 +63,24 @@ func (x *executor) lockBeyondCeiling(dst []byte, c *Command) []byte {
 	return dst
 }
 
-// Growth is plumbing for package engine, which keeps the store within the nodes' memory and disk space.
-func (x *executor) Growth(machine any) upkeep.Growth {
-	switch machine.(type) {
-	case *KV, concurrentKV, *disk:
-		return bounded{x}
+func init() { upkeep.BoundedStore = boundedStore }
+
+func boundedStore(machine any) upkeep.Bounded {
+	switch m := machine.(type) {
+	case *KV:
+		return bounded{&m.executor}
+	case concurrentKV:
+		return bounded{&m.executor}
+	case *disk:
+		return bounded{&m.executor}
 	}
 	return nil
 }
 
-// bounded implements upkeep.Growth.
+// bounded implements upkeep.Bounded and upkeep.Growth.
 type bounded struct{ x *executor }
+
+func (b bounded) Growth() upkeep.Growth { return b }
 
 func (b bounded) Ceiling() uint64 { return b.x.ceiling }
 

@@ -58,11 +58,11 @@ func TestCeiling(t *testing.T) {
 func TestEmbeddedStoreHasNoCeiling(t *testing.T) {
 	store := kv.New()
 	for _, m := range []any{store, store.Concurrent(), kv.OnDisk(nil)} {
-		if m.(upkeep.Bounded).Growth(m) == nil {
+		if upkeep.BoundedOf(m) == nil {
 			t.Errorf("%T has no ceiling", m)
 		}
 	}
-	if own := (struct{ *kv.KV }{store}); own.Growth(own) != nil {
+	if upkeep.BoundedOf(struct{ *kv.KV }{store}) != nil {
 		t.Error("a type that embeds the store has a ceiling")
 	}
 }

@@ -64,4 +64,4 @@ func (m *modelKeys) bytes(s wire.Slot) (n uint64) {
 func overQuota(result []byte) bool { return kv.Status(result[0]) == kv.StatusQuota }
 
 // Growth implements upkeep.Bounded. The machine passes every command to its store.
-func (m *observed) Growth(any) upkeep.Growth { return m.KV.Growth(m.KV) }
+func (m *observed) Growth() upkeep.Growth { return upkeep.BoundedOf(m.KV).Growth() }

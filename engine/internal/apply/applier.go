@@ -227,9 +227,7 @@ func New(c Config, h Host, sm api.StateMachine) *Applier {
 	a.concurrent, _ = sm.(api.ConcurrentQuerier)
 	a.typed = newTyped(sm)
 	a.kept, _ = sm.(upkeep.Machine)
-	if b, ok := sm.(upkeep.Bounded); ok && b.Growth(sm) != nil {
-		a.bounded = b
-	}
+	a.bounded = upkeep.BoundedOf(sm)
 	a.shared.backlog.Part = c.Backlog
 	a.buffers.Part = c.Cache
 	a.box.Notify(h.Schedule)

@@ -15,4 +15,4 @@ func (a *Applier) SaveMemory(tight bool, done func(worked bool)) {
 	})
 }
 
-func (a *Applier) growth() upkeep.Growth { return a.bounded.Growth(a.bounded) }
+func (a *Applier) growth() upkeep.Growth { return a.bounded.Growth() }

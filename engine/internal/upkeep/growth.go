@@ -4,10 +4,18 @@ import "encoding/binary"
 
 // Bounded is a store that refuses to grow once it has reached its ceiling. The leader sets that while the nodes are short
 // of memory or disk space; see package headroom.
-type Bounded interface {
-	// Growth returns nil unless machine is the store itself. A user's type that embeds the store inherits this method,
-	// but may have another meaning for OpCeiling.
-	Growth(machine any) Growth
+type Bounded interface{ Growth() Growth }
+
+// BoundedStore returns the Bounded for one of the stores of package kv, which sets it, and nil for any other type. It is
+// not a method, because a user's type that embeds a store would inherit that, and may have its own meaning for OpCeiling.
+var BoundedStore = func(machine any) Bounded { return nil }
+
+// BoundedOf returns the Bounded for a state machine, or nil.
+func BoundedOf(machine any) Bounded {
+	if b, ok := machine.(Bounded); ok {
+		return b
+	}
+	return BoundedStore(machine)
 }
 
 // Growth is the engine's access to a Bounded store. Only the applier may use it.
