@@ -26,18 +26,32 @@ func (s *Settings) CheckMemory() error {
 func mebibytes(n int64) int64 { return (n + 1<<20 - 1) >> 20 }
 
 // FitMemory adapts a process that runs one node to the memory limit of its cgroup. It sets MemoryBudget and Go's memory
-// limit, unless the operator has. Go's limit follows the cgroup's until ctx ends.
-func (s *Settings) FitMemory(ctx context.Context, log *slog.Logger) {
+// limit, unless the operator has.
+func (s *Settings) FitMemory(log *slog.Logger) {
+	s.fitBudget(debug.SetMemoryLimit(-1), log)
+	if limit, ok := machine.MemoryLimit(); ok && os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(s.heapWithin(limit))
+	}
+}
+
+// TrackMemory is like FitMemory, but Go's limit follows the available memory until ctx ends. It is not a method, because
+// bench/cluster exports Settings.
+func TrackMemory(ctx context.Context, s *Settings, log *slog.Logger) {
+	if os.Getenv("GOMEMLIMIT") != "" {
+		s.FitMemory(log)
+		return
+	}
+	s.fitBudget(math.MaxInt64, log)
+	followMemory(ctx, *s, log)
+}
+
+// fitBudget fits MemoryBudget within heapLimit and the cgroup's limit, unless the operator has set it.
+func (s *Settings) fitBudget(heapLimit int64, log *slog.Logger) {
 	limit, limited := machine.MemoryLimit()
 	if !limited {
 		limit = math.MaxInt64
 	}
-	if os.Getenv("GOMEMLIMIT") == "" {
-		s.MemoryBudget = s.budgetWithin(limit)
-		followMemory(ctx, *s, log)
-	} else {
-		s.MemoryBudget = s.budgetWithin(min(limit, debug.SetMemoryLimit(-1)))
-	}
+	s.MemoryBudget = s.budgetWithin(min(limit, heapLimit))
 	if s.MemoryBudget > limit/2 {
 		log.Warn("the memory budget is more than half of the memory limit, so the node may be killed under load: "+
 			"raise the limit, or lower --memory-budget", "budget_mib", mebibytes(s.MemoryBudget), "limit_mib", mebibytes(limit))

@@ -360,7 +360,7 @@ func (p *serveProcess) run(c *serveConfig) error {
 	config := c.NodeConfig
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	config.Settings.FitMemory(ctx, logger.With("node", c.Node))
+	nodeconfig.TrackMemory(ctx, &config.Settings, logger.With("node", c.Node))
 	var m *nodehttp.Monitor
 	if c.http != "" {
 		var err error
