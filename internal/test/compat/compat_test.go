@@ -30,7 +30,7 @@ func shareBuildCache(t *testing.T) {
 }
 
 // TestReleases fails if the working tree has removed or changed a released name that accepted.txt does not list, or if
-// accepted.txt lists a difference that no longer exists.
+// accepted.txt lists a difference that no longer exists. It checks the additions likewise.
 func TestReleases(t *testing.T) {
 	shareBuildCache(t)
 	trees := map[string]string{}
@@ -44,8 +44,9 @@ func TestReleases(t *testing.T) {
 
 	now := inspect(t, root, tool)
 	var differences []string
+	var old *surface
 	for _, commit := range testrelease.Commits {
-		old := inspect(t, trees[commit], tool)
+		old = inspect(t, trees[commit], tool)
 		found := slices.Concat(throughAliases(apiChanges(t, tool, old.api, now.api), old, now), removed(old.names, now.names),
 			removedFields(old, now))
 		slices.Sort(found)
@@ -56,7 +57,7 @@ func TestReleases(t *testing.T) {
 		t.Logf("%s: %d differences in the API and in %s", commit, len(found), old.summary())
 	}
 
-	accepted := readAccepted(t)
+	accepted := readList(t, "accepted.txt")
 	for _, d := range differences {
 		if !slices.Contains(accepted, d) {
 			t.Errorf("incompatible change: %s", d)
@@ -70,6 +71,7 @@ func TestReleases(t *testing.T) {
 			t.Errorf("accepted.txt lists a difference that does not exist; remove it: %s", entry)
 		}
 	}
+	checkAdditions(t, old, now)
 }
 
 // TestOldProgram builds a program against the first release, which proves that it uses that release's API. It then
@@ -185,15 +187,15 @@ func removedFields(old, now *surface) (differences []string) {
 	return differences
 }
 
-// readAccepted returns the entries of accepted.txt. Each paragraph must begin with a comment that gives the reason.
-func readAccepted(t *testing.T) (entries []string) {
-	text, err := os.ReadFile("accepted.txt")
+// readList returns the entries of a file. Each paragraph must begin with a comment that gives the reason.
+func readList(t *testing.T, name string) (entries []string) {
+	text, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for paragraph := range strings.SplitSeq(strings.TrimSpace(string(text)), "\n\n") {
 		if !strings.HasPrefix(paragraph, "# ") {
-			t.Errorf("accepted.txt gives no reason for: %s", paragraph)
+			t.Errorf("%s gives no reason for: %s", name, paragraph)
 		}
 		for line := range strings.SplitSeq(paragraph, "\n") {
 			if !strings.HasPrefix(line, "#") {

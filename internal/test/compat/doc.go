@@ -11,5 +11,6 @@
 //   - the names and JSON types of the fields of every struct that has json tags;
 //   - the names, types and labels of the metrics that a running node serves.
 //
-// Additions always pass. Any other difference fails unless accepted.txt lists it exactly, with a reason.
+// A new exported name, command or flag fails unless added.txt lists it, with a reason. Other additions pass. Any other
+// difference fails unless accepted.txt lists it.
 package compat

@@ -32,6 +32,8 @@ type surface struct {
 	names   []string // each begins with its kind, such as "flag" or "metric"
 	structs []jsonStruct
 
+	exported []string // every exported name of the public packages, with the fields and methods
+
 	// These describe the exported types of the public packages, by names such as "engine/kv.KV".
 	aliases map[string]string   // the type that an alias stands for
 	members map[string][]string // each field and method, or the underlying type if it is no struct or interface
@@ -176,6 +178,7 @@ func (s *surface) addSource(t *testing.T, dir string) {
 		}
 		if !strings.Contains(name, "internal/") {
 			s.addTypes(name, checked)
+			s.addExported(name, checked)
 		}
 		for i, f := range files {
 			s.addFile(name, p.GoFiles[i], f, info)
