@@ -18,6 +18,7 @@ import (
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
@@ -77,7 +78,7 @@ func TestCoordination(t *testing.T) {
 			}
 		})
 	}
-	s.awaitStoreLevel(3)
+	s.awaitStoreLevel(feature.Highest)
 	keys, begin := keyPair(s.groups), time.Now()
 	var mu sync.Mutex
 	var history []porcupine.Operation
