@@ -83,7 +83,7 @@ func OpenTestbed(ctx context.Context, c Config) (*Testbed, error) {
 	}
 	c.NoProbe, c.Load.Warmup, c.Load.Settle = true, 0, 0
 	b := &Testbed{sizes: new(c.Load.Values.Sizes)}
-	*hidden.In(b) = controls{b}
+	*hidden.Get(&b.hiddenControls) = controls{b}
 	b.config, b.subject = c.subject()
 	var err error
 	if b.session, b.Founded, err = runner.Open(ctx, b.config, b.subject); err != nil {

@@ -123,14 +123,14 @@ func NewDriver(c Config, dc DriverConfig) (*Driver, error) {
 	given := c
 	c = c.withDefaults()
 	d := &Driver{c: dc}
-	*hidden.In(d) = controls{d}
+	*hidden.Get(&d.hiddenControls) = controls{d}
 	d.n = &Node{
 		c: c, log: c.Logger.With("node", uint32(c.Node)), driver: d,
 		stopping: make(chan struct{}), stopped: make(chan struct{}),
 	}
 	d.n.divideMemory(dc.Limits)
 	d.n.monitor.start(&c)
-	d.n.speed.start(d.n, cmp.Or(hidden.In(&dc).SpeedInterval, handover.Interval))
+	d.n.speed.start(d.n, cmp.Or(hidden.Get(&dc.driverTuning).SpeedInterval, handover.Interval))
 	d.n.headroom.init(d.n)
 	d.n.server, d.n.relay = d.n.newServer(), d.n.newRelay()
 	if err := c.validate(); err != nil {
@@ -144,7 +144,7 @@ func NewDriver(c Config, dc DriverConfig) (*Driver, error) {
 	n.links = n.newLinks()
 	for range c.Groups {
 		g := &GroupDriver{d: d}
-		*hidden.In(g) = groupControls{g}
+		*hidden.Get(&g.hiddenGroupControls) = groupControls{g}
 		d.groups = append(d.groups, g)
 	}
 	cores, err := n.recover()

@@ -219,11 +219,11 @@ func (l *Ledger) auditKey(f *Findings, groups int, key uint32, row *kv.Row) {
 	e, open, base := &l.keys[key], l.open[key], l.base[key]
 	acked, slot := uint64(e.acked), e.place>>16
 	var slack uint64 // how far a compaction during the run may have raised base
-	if base == 0 && hidden.In(l).AbsentVersions != nil {
+	if base == 0 && hidden.Get(&l.absentBaseline).AbsentVersions != nil {
 		if !row.Present && acked == 0 {
 			return
 		}
-		lowest, highest := hidden.In(l).AbsentVersions(key)
+		lowest, highest := hidden.Get(&l.absentBaseline).AbsentVersions(key)
 		base = lowest
 		slack = highest - lowest
 	}

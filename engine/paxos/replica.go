@@ -76,7 +76,7 @@ func New(c Config, st *State) *Replica {
 func assemble(c Config, st *State) *Replica {
 	trimmed := st.retain()
 	r := &Replica{log: st.log, lease: newGrantor(&c)}
-	*hidden.In(r) = controls{r}
+	*hidden.Get(&r.hiddenControls) = controls{r}
 	r.env = env{
 		c: c, rng: rng(c.Seed ^ uint64(c.Self)<<32 ^ uint64(c.Group)), prefix: &r.learner.chosen,
 		self: slices.Index(c.Nodes, c.Self), nodes: slices.Clone(c.Nodes), peers: make([]peer, len(c.Nodes)),

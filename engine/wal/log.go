@@ -144,7 +144,7 @@ func Open(c Config) (*Log, error) {
 		return nil, err
 	}
 	l := &Log{c: c, lock: lock}
-	*hidden.In(l) = controls{l}
+	*hidden.Get(&l.hiddenControls) = controls{l}
 	l.spareManager = newSpareManager(l)
 	if l.id, l.made, err = openIdentity(&c); err != nil {
 		lock.Close()
