@@ -55,7 +55,11 @@ func openOS(name string, flag int) (FileHandle, error) {
 	if err != nil {
 		return nil, err
 	}
-	return osFile{f}, nil
+	var file FileHandle = osFile{f}
+	if f, ok := file.(interface{ readAhead() }); ok {
+		f.readAhead()
+	}
+	return file, nil
 }
 
 func (osFS) Create(name string) (FileHandle, error) {
