@@ -21,7 +21,8 @@ func shown(t *testing.T, file string) (lines []string) {
 		t.Fatal(err)
 	}
 	inside := false
-	for _, line := range strings.Split(string(text), "\n") {
+	joined := strings.ReplaceAll(string(text), "\\\n", "") // as the shell does
+	for _, line := range strings.Split(joined, "\n") {
 		switch {
 		case line == "```sh":
 			inside = true
