@@ -19,7 +19,7 @@ func (l *logLimit) cap(bytes int64) int64 {
 // LimitLog shortens the log for a disk that is short of space, or ends that if bytes is 0.
 func (k *Keeper) LimitLog(bytes int64) { k.limit.Store(bytes) }
 
-// HoldLog says whether to keep the whole log for a voter that is absent; see headroom.Absence.
+// HoldLog sets whether to keep the whole log for a voter that is absent; see headroom.Absence.
 func (k *Keeper) HoldLog(on bool) { k.held.Store(on) }
 
 // SetReserve sets the free space that a store's snapshot should leave.

@@ -23,7 +23,7 @@ type Growth interface {
 	// Ceiling returns the limit on api.StateSize.Bytes, or 0 if there is none.
 	Ceiling() uint64
 
-	// SaveMemory says whether the process lacks the memory for a copy of the state. If so, the store takes a short step to
+	// SaveMemory sets whether the process lacks the memory for a copy of the state. If so, the store takes a short step to
 	// free what deletions have left, and reports whether it has. The replicated state does not change.
 	SaveMemory(tight bool) (worked bool)
 }
