@@ -11,6 +11,13 @@
 //   - the names and JSON types of the fields of every struct that has json tags;
 //   - the names, types and labels of the metrics that a running node serves.
 //
-// A new exported name, command or flag fails unless added.txt lists it, with a reason. Other additions pass. Any other
-// difference fails unless accepted.txt lists it.
+// A new exported name, command, flag or shorthand fails unless added.txt lists it, with a reason. Other additions pass.
+// Any other difference fails unless accepted.txt lists it.
+//
+// The check for additions does not see:
+//   - the members of an internal or unexported type that is reachable only through a field, variable, parameter or
+//     result, including the fields of an embedded internal type whose name is exported;
+//   - the module's root package;
+//   - files that are built only for other systems;
+//   - the repository's other modules.
 package compat
