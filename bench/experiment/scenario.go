@@ -246,10 +246,11 @@ type ScenarioRow struct {
 	OpsPerS float64 `json:"ops_per_s"`
 	P50     int64   `json:"p50_ns"`
 	P99     int64   `json:"p99_ns"`
-	Slots   uint64  `json:"slots"` // number of slots chosen
+	Slots   uint64  `json:"slots"` // number of slots chosen; also 0 if they could not be counted
 
 	// Ballots counts the ballots started: at least one per slot in mode basic, and at least one per leader in mode
-	// multi. In mode basic, it misses the ballots that a killed node started after its last reading.
+	// multi. In mode basic, it misses the ballots that a killed node started after its last reading. BallotsPerSlot is
+	// meaningless if Slots is 0.
 	Ballots        uint64  `json:"ballots"`
 	BallotsPerSlot float64 `json:"ballots_per_slot"`
 	Duels          uint64  `json:"duels"`     // ballots preempted by a higher ballot
@@ -291,7 +292,7 @@ func scenarioRow(label, mode, backoff string, r *result.Result) ScenarioRow {
 		w.Safety = result.Violated
 	}
 	for _, n := range r.Nodes {
-		if n.Restarts == 0 { // a restarted node has applied some slots twice
+		if !miscountsSlots(n) {
 			w.Slots = max(w.Slots, n.Slots)
 		}
 	}
@@ -365,6 +366,17 @@ func (w *ScenarioRow) cut(r *result.Result, f *result.Fault) {
 			w.TwoLeaders++
 		}
 	}
+}
+
+// miscountsSlots reports whether n has applied slots twice after a restart, or skipped slots that a snapshot covered.
+func miscountsSlots(n result.Node) bool { return n.Restarts > 0 || n.SnapInstalls > 0 }
+
+// slots returns the number of slots chosen, or "-" if they could not be counted.
+func (w *ScenarioRow) slots() string {
+	if w.Slots == 0 && w.Run != nil && slices.ContainsFunc(w.Run.Nodes, miscountsSlots) {
+		return "-"
+	}
+	return result.Count(float64(w.Slots))
 }
 
 // missesBallots reports whether a node was killed while it started ballots. In mode multi, a leader starts none.
@@ -445,9 +457,11 @@ func (r *ScenarioRecord) Page() *table.Page {
 		perSlot := fmt.Sprintf("%.4g", w.BallotsPerSlot)
 		if w.missesBallots() {
 			ballots = "at least " + ballots
+		}
+		if w.missesBallots() || w.Slots == 0 {
 			perSlot = "-"
 		}
-		cells := []string{w.Label, result.Count(w.OpsPerS), result.Duration(w.P50), result.Duration(w.P99), number(w.Slots), ballots, perSlot}
+		cells := []string{w.Label, result.Count(w.OpsPerS), result.Duration(w.P50), result.Duration(w.P99), w.slots(), ballots, perSlot}
 		switch r.Scenario {
 		case SplitBrain:
 			t.Head = []string{"", "ops/s", "p50", "p99", "slots", "ballots", "per slot", "minority's slots", "majority's slots", "two leaders seen", "refused", "unavailable"}

@@ -220,3 +220,21 @@ func TestCountsAfterKills(t *testing.T) {
 	record := &ScenarioRecord{Head: Head{schemaVersion, KindScenario}, Scenario: Duel, Rows: []ScenarioRow{row}}
 	shows(t, record, "at least 90", "in flight", "96")
 }
+
+// TestUnknownSlots checks that the page shows neither a count nor a ratio if no node has counted each slot once.
+func TestUnknownSlots(t *testing.T) {
+	for want, nodes := range map[string][]result.Node{
+		" - 77 - ":  {{Slots: 300, Restarts: 1}, {Slots: 20, SnapInstalls: 1}},
+		" 0 77 - ":  {{Slots: 0}},
+		" 11 77 7 ": {{Slots: 300, Restarts: 1}, {Slots: 11}},
+	} {
+		r := valid()
+		r.Nodes = nodes
+		r.Takeovers = &result.Takeovers{Prepared: 77}
+		page := shows(t, &ScenarioRecord{Head: Head{schemaVersion, KindScenario}, Scenario: Duel,
+			Rows: []ScenarioRow{scenarioRow("multi", "multi", "", r)}})
+		if !strings.Contains(strings.Join(strings.Fields(page), " "), want) {
+			t.Errorf("no %q in\n%s", want, page)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package own
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -303,7 +304,8 @@ func (c *collector) end(ctx context.Context) spent {
 
 // chosenSlots returns the number of slots that were chosen since begin, if no node's counter has it: a node counts slots
 // twice after a restart, and not at all if a snapshot covers them. Otherwise it returns 0, because asking for a status
-// costs the nodes time. It also returns 0 for a remote cluster, whose counters need not start at the first slot.
+// costs the nodes time. It also returns 0 for a remote cluster, whose counters need not start at the first slot,
+// and if a node does not answer, because that node may have applied the most.
 func (c *collector) chosenSlots(ctx context.Context) uint64 {
 	var before, after uint64
 	disturbed := false
@@ -321,7 +323,10 @@ func (c *collector) chosenSlots(ctx context.Context) uint64 {
 	}
 	ctx, cancel := context.WithTimeout(ctx, lastLimit)
 	defer cancel()
-	groups, _ := c.nodes.GroupStatuses(ctx, c.nodes.AllGroups()) // a node that does not answer has applied 0
+	groups, errs := c.nodes.GroupStatuses(ctx, c.nodes.AllGroups())
+	if errors.Join(slices.Concat(errs...)...) != nil {
+		return 0
+	}
 	for _, replicas := range groups {
 		newest := slices.MaxFunc(replicas, func(a, b engine.Status) int { return cmp.Compare(a.Applied, b.Applied) })
 		after += uint64(newest.Applied)

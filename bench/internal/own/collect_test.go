@@ -115,6 +115,12 @@ func TestCommandsOfAllGroups(t *testing.T) {
 			if chosen < least || chosen > most {
 				t.Errorf("%d slots were chosen, want %d to %d", chosen, least, most)
 			}
+			if err := c.Member(3).Stop(); err != nil {
+				t.Fatal(err)
+			}
+			if chosen := counters.chosenSlots(ctx); chosen != 0 {
+				t.Errorf("%d slots are reported although a node did not answer", chosen)
+			}
 			return
 		}
 		if time.Now().After(deadline) {
