@@ -50,12 +50,11 @@ type Scenario struct {
 
 // The maximum number of rounds, and the timing of each round.
 const (
-	roundsMax  = 50
-	lead       = 1500 * time.Millisecond // time before the first round
-	gapTime    = 2500 * time.Millisecond
-	grace      = 700 * time.Millisecond  // time after a partition for messages in flight to be counted
-	margin     = 400 * time.Millisecond  // time ignored before the repair, because counter readings lag
-	suspension = 2500 * time.Millisecond // of the partitioned leader; an election starts within two timeouts
+	roundsMax = 50
+	lead      = 1500 * time.Millisecond // time before the first round
+	gapTime   = 2500 * time.Millisecond
+	grace     = 700 * time.Millisecond // time after a partition for messages in flight to be counted
+	margin    = 400 * time.Millisecond // time ignored before the repair, because counter readings lag
 )
 
 // DefaultRounds returns the default number of rounds for the named scenario.
@@ -160,14 +159,23 @@ func (p *Scenario) config(c bench.Config, v *variant) bench.Config {
 			if err != nil {
 				panic("BUG: scenario: " + err.Error())
 			}
-			if v.scenario == SplitBrain && v.mode == "multi" && c.Cluster != bench.InProc {
-				f = fault.SuspendingLeader(f, suspension)
+			if v.scenario == SplitBrain && v.mode == "multi" {
+				f = withPausedLeader(f, c.Engine.ElectionTimeout)
 			}
 			f.At += begin
 			c.Faults, c.Load.Duration = append(c.Faults, f), f.At+f.For+gapTime
 		}
 	}
 	return c
+}
+
+// withPausedLeader returns the partition f, which then also pauses the leader until the majority has elected another.
+// An election starts within two timeouts, and the old leader steps down within one more after it continues.
+func withPausedLeader(f cluster.Fault, electionTimeout time.Duration) cluster.Fault {
+	timeout := max(electionTimeout, time.Second) // 0 selects an adaptive timeout, which is shorter
+	pause := 2*timeout + timeout/2
+	f.For = pause + 2*timeout
+	return fault.SuspendingLeader(f, pause)
 }
 
 // Run implements Plan.
@@ -385,12 +393,20 @@ func (w *ScenarioRow) missesBallots() bool {
 	return w.Mode == "basic" && w.Run != nil && slices.ContainsFunc(w.Run.Faults, killed)
 }
 
-// inflight returns the most writes that the run's clients had in flight together.
+// maxInflight returns the most writes that the run's clients had in flight together, or 0 if there is no run.
+func (w *ScenarioRow) maxInflight() int {
+	if w.Run == nil {
+		return 0
+	}
+	return w.Run.Config.Clients * w.Run.Config.Inflight
+}
+
+// inflight formats maxInflight.
 func (w *ScenarioRow) inflight() string {
 	if w.Run == nil {
 		return "-"
 	}
-	return result.Count(float64(w.Run.Config.Clients) * float64(w.Run.Config.Inflight))
+	return result.Count(float64(w.maxInflight()))
 }
 
 // Open returns the number of slots that were left open and later finished.
@@ -417,8 +433,8 @@ func (r *ScenarioRecord) conclude() {
 		case SplitBrain:
 			missing(w.MinoritySlots == 0, "%s: the side without a majority applied %d slots while it was cut off", w.Label, w.MinoritySlots)
 			missing(w.MajoritySlots > 0, "%s: the majority got nothing chosen while the network was cut", w.Label)
-			missing(w.Mode != "multi" || w.TwoLeaders > 0, "%s: no two nodes were seen to lead at once; that needs "+
-				"--cluster process, and an --election-timeout of about 1s", w.Label)
+			missing(w.Mode != "multi" || w.TwoLeaders > 0, "%s: no two nodes were seen to lead at once; that can fall "+
+				"between two readings, so try more --rounds, and keep --election-timeout at 1s or more", w.Label)
 		case Holes:
 			holes[w.Mode] += w.Holes
 		case Duel:
@@ -501,7 +517,12 @@ func (r *ScenarioRecord) Page() *table.Page {
 			continue
 		}
 		if r.Scenario == Duel && w.Mode == "multi" && len(r.Rows) > 1 {
-			p.Say("NOTE", "%s: this run has its own load and loses its leader, so compare only the other rows' speeds", w.Label)
+			cause := "this run's leader is killed"
+			fewer := func(other ScenarioRow) bool { return other.Run != nil && other.maxInflight() < w.maxInflight() }
+			if slices.ContainsFunc(r.Rows, fewer) {
+				cause = "this run has more writes in flight and its leader is killed"
+			}
+			p.Say("NOTE", "%s: %s, so its speed is not comparable", w.Label, cause)
 		}
 		if w.missesBallots() {
 			p.Say("NOTE", "%s: a killed node's last ballots are not counted", w.Label)

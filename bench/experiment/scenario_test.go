@@ -3,10 +3,13 @@ package experiment
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/internal/fault"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine/client"
 )
@@ -235,6 +238,54 @@ func TestUnknownSlots(t *testing.T) {
 			Rows: []ScenarioRow{scenarioRow("multi", "multi", "", r)}})
 		if !strings.Contains(strings.Join(strings.Fields(page), " "), want) {
 			t.Errorf("no %q in\n%s", want, page)
+		}
+	}
+}
+
+// TestPauseFollowsElectionTimeout checks that a long election timeout does not let the old leader continue, or the
+// partition end, before the majority has elected a leader.
+func TestPauseFollowsElectionTimeout(t *testing.T) {
+	for _, c := range []struct{ timeout, pause, partition time.Duration }{
+		{0, 2500 * time.Millisecond, 4500 * time.Millisecond},
+		{time.Second, 2500 * time.Millisecond, 4500 * time.Millisecond},
+		{4 * time.Second, 10 * time.Second, 18 * time.Second},
+	} {
+		p := &Scenario{Rounds: 1, Chosen: func(to *bench.Config) { to.Engine.ElectionTimeout = c.timeout }}
+		f := p.config(bench.DefaultConfig(), &variants[0]).Faults[0]
+		if f.For != c.partition || !reflect.DeepEqual(f, fault.SuspendingLeader(f, c.pause)) {
+			t.Errorf("timeout %s: %#v, want a pause of %s in a partition of %s", c.timeout, f, c.pause, c.partition)
+		}
+	}
+}
+
+// TestAdviceWithoutTwoLeaders checks that a user who kept the defaults gets a remedy, and that a cluster whose leader
+// cannot be paused is refused before the run.
+func TestAdviceWithoutTwoLeaders(t *testing.T) {
+	record := &ScenarioRecord{Scenario: SplitBrain, Rows: []ScenarioRow{scenarioRow("multi", "multi", "", valid())}}
+	record.conclude()
+	if !strings.Contains(strings.Join(record.Reasons, "\n"), "more --rounds") {
+		t.Errorf("no remedy in %q", record.Reasons)
+	}
+	p := &Scenario{Rounds: 1, Chosen: func(c *bench.Config) { c.Cluster = bench.InProc }}
+	c := p.config(bench.DefaultConfig(), &variants[0])
+	if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "use --cluster process") {
+		t.Errorf("--cluster inproc: %v", err)
+	}
+}
+
+// TestDuelNote checks that the page does not claim a higher load for mode multi if the user gave all runs the same.
+func TestDuelNote(t *testing.T) {
+	row := func(mode string, inflight int) ScenarioRow {
+		r := valid()
+		r.Config.Clients = 2
+		r.Config.Inflight = inflight
+		return scenarioRow(mode, mode, "", r)
+	}
+	for inflight, want := range map[int]bool{1: false, 16: true} {
+		page := shows(t, &ScenarioRecord{Head: Head{schemaVersion, KindScenario}, Scenario: Duel,
+			Rows: []ScenarioRow{row("multi", inflight), row("basic", 1)}}, "leader is killed")
+		if strings.Contains(page, "more writes in flight") != want {
+			t.Errorf("%d in flight for each client:\n%s", inflight, page)
 		}
 	}
 }
