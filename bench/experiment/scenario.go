@@ -48,13 +48,12 @@ type Scenario struct {
 	Chosen func(*bench.Config) // applies the user's explicit settings over the scenario's defaults
 }
 
-// The maximum number of rounds, and the timing of each round.
+// The timing of each round.
 const (
-	roundsMax = 50
-	lead      = 1500 * time.Millisecond // time before the first round
-	gapTime   = 2500 * time.Millisecond
-	grace     = 700 * time.Millisecond // time after a partition for messages in flight to be counted
-	margin    = 400 * time.Millisecond // time ignored before the repair, because counter readings lag
+	lead    = 1500 * time.Millisecond // time before the first round
+	gapTime = 2500 * time.Millisecond
+	grace   = 700 * time.Millisecond // time after a partition for messages in flight to be counted
+	margin  = 400 * time.Millisecond // time ignored before the repair, because counter readings lag
 )
 
 // DefaultRounds returns the default number of rounds for the named scenario.
@@ -70,8 +69,8 @@ func (p *Scenario) First(c bench.Config) (bench.Config, error) {
 	switch {
 	case !slices.Contains(Scenarios, p.Name):
 		return c, fmt.Errorf("there is no scenario %q; there are %s", p.Name, strings.Join(Scenarios, ", "))
-	case p.Rounds < 1 || p.Rounds > roundsMax:
-		return c, fmt.Errorf("--rounds %d: there can be 1 to %d", p.Rounds, roundsMax)
+	case p.Rounds < 1 || p.Rounds > rounds.ScenarioMax:
+		return c, fmt.Errorf("--rounds %d: there can be 1 to %d", p.Rounds, rounds.ScenarioMax)
 	case c.Nodes < 3:
 		return c, fmt.Errorf("--nodes %d: at least 3 are needed, so that a majority remains when one is down", c.Nodes)
 	}

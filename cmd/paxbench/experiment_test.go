@@ -50,6 +50,8 @@ func TestScenarioUsage(t *testing.T) {
 		{[]string{"scenario", "dual"}, `did you mean "duel"`},
 		{[]string{"scenario", "duel", "--nodes", "2"}, "--nodes 2"},
 		{[]string{"scenario", "holes", "--fault", "kill:leader@1s+1s"}, "use --rounds"},
+		{[]string{"scenario", "holes", "--rounds", "-1"}, "it must be 1 to 50"},
+		{[]string{"scenario", "holes", "--rounds", "51"}, "it must be 1 to 50"},
 		{[]string{"sweep"}, "sweep needs --vary"},
 		{[]string{"sweep", "--vary", "nodes"}, "want a setting and its values"},
 		{[]string{"sweep", "--vary", "noeds=1,3"}, `did you mean "nodes"`},

@@ -11,6 +11,9 @@ import (
 	"github.com/paxbench/paxbench/internal/base/await"
 )
 
+// ScenarioMax is the most rounds of faults that a scenario injects.
+const ScenarioMax = 50
+
 // ErrInterrupted reports that the user stopped a measurement.
 var ErrInterrupted = errors.New("bench: interrupted")
 

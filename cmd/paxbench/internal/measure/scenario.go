@@ -8,6 +8,7 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/base/setting"
+	"github.com/paxbench/paxbench/internal/bench/rounds"
 	"github.com/spf13/cobra"
 )
 
@@ -40,7 +41,8 @@ of Multi-Paxos: independent instances (--mode basic), and a leader that prepares
 		{Name: "mode", Value: &c.Engine.Mode, Choices: []string{"multi", "basic"},
 			Usage: "protocol variant (default: run both); multi has a stable leader that prepares once, and basic " +
 				"lets every node propose and runs both phases for every slot"},
-		{Name: "rounds", Value: &p.Rounds, Range: setting.Between(1, 1<<16, "a comparison needs 6 for a verdict"),
+		{Name: "rounds", Value: &p.Rounds,
+			Range: setting.Between(1, rounds.ScenarioMax, "leave it out for the scenario's default"),
 			Usage: "number of faults to inject in a row; 0 for the scenario's default"},
 	}))
 	a.experiment(cmd, c, "the full record", func() (experiment.Plan, error) {
