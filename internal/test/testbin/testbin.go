@@ -12,7 +12,8 @@ import (
 // Main stores the path of the binary in *program, runs the tests and exits. Call it from TestMain.
 //
 // It uses the binary that the environment variable TEST_BINARY names, which lets 'make test' link it once for all
-// packages. Without the variable it builds the binary, never with the race detector.
+// packages. Without the variable it builds the binary, never with the race detector. Run such tests with
+// -count=1: Go's test cache records only the files that are used during m.Run, so it misses the binary's sources.
 func Main(m *testing.M, program *string) {
 	if *program = os.Getenv("TEST_BINARY"); *program != "" {
 		os.Exit(m.Run())
