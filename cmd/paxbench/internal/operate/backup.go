@@ -30,11 +30,13 @@ func newBackup(a *app) *cobra.Command {
 		Long: `backup copies the state of a running cluster to a file or to standard output, without interrupting
 clients. The backup contains every write that was acknowledged before it started. A quorum must be up to confirm that.
 
-The replicas first compare their states, and one that differs from the majority is not copied. backup warns if they
-cannot be compared, as with older builds under load. The state comes from an up-to-date read replica or follower if
-there is one, and its checksums are verified during the transfer. A slow backup prints its progress. If the node
-fails, or makes no progress for 10 seconds, backup continues with another one. An existing file is replaced only when
-the new backup is complete.
+The replicas are compared first: by their states if the state machine is typed, an engine.Hasher (as the key-value
+store is) or an engine.Digester, and otherwise by their results. A replica that differs from the majority is not
+copied. backup warns if they cannot be compared, as with older builds under load.
+
+The state comes from an up-to-date read replica or follower if there is one, and its checksums are verified during
+the transfer. A slow backup prints its progress. If the node fails, or makes no progress for 10 seconds, backup
+continues with another one. An existing file is replaced only when the new backup is complete.
 
 Use 'paxbench restore' to create a new cluster from the backup, or 'paxbench restore --verify' to check it.`,
 		Example: `  paxbench backup --targets 127.0.0.1:7001 --cluster-id 7 -o monday.backup

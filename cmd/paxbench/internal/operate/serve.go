@@ -75,14 +75,15 @@ command again.
 UNDER A SUPERVISOR. --start auto lets you use the same command for every start. A node that has data continues with
 it. A node with an empty directory bootstraps if all members are new, so start them together; otherwise it recovers as
 with --rejoin. So does a node with a corrupt log, if enough intact peers answer. A single-node cluster has no peers to ask,
-so it uses --start alone, which always bootstraps an empty directory. Once that cluster has other nodes, use --start
-auto instead. --rejoin and --accept-torn-tail work with --start auto. Remove them once the node has started.
+so it uses --start alone, which always bootstraps an empty directory. Once that cluster has other nodes, add
+--join-via with the addresses of all voters. --rejoin and --accept-torn-tail work with --start auto. Remove them once
+the node has started.
 
 TORN LOG. If the last write in the log is incomplete, the node may have lost a vote, so it starts in recovery (status
 shows it as "suspect"). It serves chosen values, but only votes again once it has heard from a majority of the cluster,
 not counting itself: 2 other nodes in a cluster of 3, and 3 in a cluster of 4 or 5. A --quorum below a majority raises
 that number. In a cluster of 2, the other node is enough. After a power loss it is also enough to hear from all
-members, so no flag is needed.
+members, so no flag is needed. If some of them stay down, a majority goes on without them after ten election timeouts.
 
 LOST DATA. A node that cannot use its data refuses to start, and prints its remedy. With --rejoin, it keeps an unusable
 log as *.lost, and recovers as after a torn log. Use that flag too if you know that the directory is an older copy.
