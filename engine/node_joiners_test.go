@@ -77,7 +77,11 @@ func TestCancelJoin(t *testing.T) {
 	c.Nodes[3].Close()
 	cfg = closeForRestart(t, n, cfg)
 	cfg.Dir = t.TempDir()
-	awaitReady(t, openForTest(t, cfg), "removed")
+	n = openForTest(t, cfg)
+	eventually(t, "node 4 learns of its removal", func() bool { return n.Group(1).Status().Removed })
+	if err := n.Ready(); !strings.Contains(fmt.Sprint(err), "removed") {
+		t.Errorf("Ready of the removed node returns %v", err)
+	}
 
 	added := make(chan error)
 	silent := testcluster.Listen(t).Addr().String()

@@ -156,9 +156,10 @@ func (a *Controller) RecoveryReason() string {
 // Copied reports whether this node runs on a copy of its directory that is not confirmed yet.
 func (a *Controller) Copied() bool { return a.registry != nil && a.registry.Copied() }
 
-// Waits returns the reason why the node waits for its peers before it takes part, or "" if it does not wait.
+// Waits returns the reason why the node waits for its peers before it takes part, or "" if it does not wait. A removed
+// node waits for nothing, because no peer will ever admit it.
 func (a *Controller) Waits() string {
-	if a.registry == nil {
+	if a.registry == nil || a.groups[0].Removed() {
 		return ""
 	}
 	return a.registry.Waits()
