@@ -16,6 +16,8 @@ type nodeSet uint64
 
 func (s nodeSet) with(id wire.NodeID) nodeSet { return s | 1<<id }
 
+func (s nodeSet) has(id wire.NodeID) bool { return s&(1<<id) != 0 }
+
 // voters returns how many of m's voting members are in the set.
 func (s nodeSet) voters(m *wire.Membership) (n int) {
 	for _, x := range m.Members {

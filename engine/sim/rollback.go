@@ -95,7 +95,7 @@ func (n *nemesis) returnAnyDir(p *proc) {
 	i := w.rng.IntN(len(p.earlier))
 	dir := p.earlier[i]
 	// A rollback that no peer can notice ends the schedule, so the others are preferred.
-	noticeable := slices.ContainsFunc(w.procs, func(q *proc) bool { return q.sawStartAfter(p, dir.history) })
+	noticeable := p.witnessesAfter(dir.history) != 0
 	if !w.survivesAnotherLossOf(p) || !noticeable && !w.chance(16) {
 		w.after(50*time.Millisecond, func() { n.returnAnyDir(p) })
 		return
@@ -115,7 +115,7 @@ func (p *proc) returnTo(dir earlierDir) {
 	dir.disk.boots = p.disk.boots
 	p.disk = dir.disk
 	p.lossState = dir.state
-	p.rollback = rollback{to: dir.history, sameLine: now.losses == dir.history.losses}
+	p.rollback = rollback{to: dir.history, seenBy: p.witnessesAfter(dir.history), sameLine: now.losses == dir.history.losses}
 	p.rejoin = false
 	p.acceptTorn = false
 	p.bootstraps = false

@@ -30,6 +30,8 @@ const sightingPolls = 13
 // rollback describes the last return of an earlier directory.
 type rollback struct {
 	to nodeHistory
+	// seenBy holds the peers that had seen a later start when the directory returned. The runs since then are not lost.
+	seenBy nodeSet
 	// sameLine means that the starts since then have counted on from this directory's start count.
 	sameLine      bool
 	firstAnswered int // the runID of the first process on the directory that a peer has answered, or 0
@@ -84,6 +86,16 @@ func (p *proc) sawStartAfter(q *proc, h nodeHistory) bool {
 	return p.disk.seen[q.id].history.starts > h.starts
 }
 
+// witnessesAfter returns the peers that have seen p in a later run than the given one.
+func (p *proc) witnessesAfter(h nodeHistory) (peers nodeSet) {
+	for _, q := range p.w.procs {
+		if q.sawStartAfter(p, h) {
+			peers = peers.with(q.id)
+		}
+	}
+	return peers
+}
+
 // isRemembered reports whether the peers can tell that p is not new if it starts on an empty directory. An initial
 // member might otherwise take part in a bootstrap. A node that joined later must recover whatever its peers know.
 func (p *proc) isRemembered() bool {
@@ -123,7 +135,8 @@ func (p *proc) noteHandshake(q *proc, dialed bool) {
 	// Further starts may raise the start count beyond the one that a witness has seen.
 	p.rollback.firstAnswered = cmp.Or(p.rollback.firstAnswered, p.runID)
 	counts := dialed && p.rollback.sameLine && p.rollback.firstAnswered == p.runID
-	if counts && q.sawStartAfter(p, p.rollback.to) && p.knowsVoter(q) {
+	remembers := p.rollback.seenBy.has(q.id) && q.sawStartAfter(p, p.rollback.to)
+	if counts && remembers && p.knowsVoter(q) {
 		for _, r := range p.reps {
 			r.answers.warnedBy = q.id
 		}

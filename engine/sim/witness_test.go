@@ -45,6 +45,28 @@ func TestOnlyUnseenRollbackIsExcused(t *testing.T) {
 	}
 }
 
+// TestRunAfterRollbackMakesNoWitness checks that a peer is no witness merely because it has seen the run on the earlier
+// directory. That run's start count is on the directory, so the peer has nothing to report.
+func TestRunAfterRollbackMakesNoWitness(t *testing.T) {
+	w := calmWorld(t)
+	p, q := w.procs[0], w.procs[1]
+	dir := p.snapshotVolume()
+	w.runUntil(w.now+int64(time.Second), nil)
+	p.crash(false)
+	p.returnTo(dir)
+	p.start(false)
+	for range sightingPolls {
+		q.watch(p)
+	}
+	if !p.lossState.rolledBack || !q.sawStartAfter(p, dir.history) {
+		t.Fatal("the peer has not seen a run after a rollback")
+	}
+	p.noteHandshake(q, true)
+	if by := p.reps[0].answers.warnedBy; by != 0 {
+		t.Errorf("node %d counts as a witness", by)
+	}
+}
+
 // TestUnattendedNodeAsksSimulatedPeers checks that the engine's rule for a damaged log gets the peers' answers. Without
 // them, no simulated node would ever set its log aside.
 func TestUnattendedNodeAsksSimulatedPeers(t *testing.T) {
