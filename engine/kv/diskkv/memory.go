@@ -14,7 +14,7 @@ import (
 // memory divides a budget among the stores that share it. Each store costs upkeep.StoreBytes. Of the rest,
 //
 //	3/8 is for the write buffers,
-//	3/8 for Pebble's block cache and memtables, which lie outside Go's heap,
+//	3/8 for Pebble's block cache, which lies outside Go's heap,
 //	1/8 for the files that flushes and compactions are writing, and
 //	1/8 for the open tables, the block cache's own bookkeeping, and the buffers of reads.
 type memory struct {
