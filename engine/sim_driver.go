@@ -300,6 +300,9 @@ func (d *GroupDriver) HandOver(to wire.NodeID) {
 // Degrade is like HandOver, but the leader acts as a slow one does, and leaves proposals open rather than stay.
 func (d groupControls) Degrade(to wire.NodeID) { d.g.loop.HandOver(to, "it is told that it is slow") }
 
+// Verdict returns the name of the verdict on the replica's votes, as the node reports it to the status command.
+func (d groupControls) Verdict() string { return d.g.loop.Verdict().String() }
+
 // Gone reports to the node that a peer's process has exited, as a transport would. The report may be false.
 func (d *Driver) Gone(id wire.NodeID) { d.n.peerGone(id) }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/adminapi/triage"
-	"github.com/paxbench/paxbench/internal/base/doubt"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -89,9 +89,7 @@ func (p *proc) watchStatus() {
 func (r *replica) remedy() remedy.Remedy {
 	p, own, members := r.p, r.d.Status(), r.o.newest()
 	st := remedy.Status{Suspect: true, TornTail: own.TornTail, HealQuorum: own.HealQuorum}
-	if p.hasLostMarker() {
-		st.Verdict = doubt.Lost.String()
-	}
+	st.Verdict = hidden.In(r.d).Verdict()
 	for _, q := range p.w.procs {
 		if q == p || q.d == nil || !members.Has(q.id) {
 			continue
