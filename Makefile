@@ -327,18 +327,17 @@ $(WORK)/systems-filled.json: | $(WORK)/paxbench
 	  -o $@.new $(SYSTEMFLAGS) || $(SHOWN)
 	@mv $@.new $@
 
+# Both binaries are built at once, so that they differ only in the tag.
 $(WORK)/paxbench:
+	$(GO) build -tags nogroupcommit -o $(WORK)/nogroupcommit ./cmd/paxbench
 	$(GO) build -buildvcs=true -o $@ ./cmd/paxbench
 	@$(GO) version -m $@ | grep vcs.revision >/dev/null || { rm $@; \
 	  echo 'the records would name no commit; record in a clone, not in a linked work tree or an archive' >&2; exit 1; }
 
-$(WORK)/nogroupcommit:
-	$(GO) build -tags nogroupcommit -o $@ ./cmd/paxbench
-
 # experiments.txt needs a path without the commit. The link is always renewed, so it never leads to another commit's build.
 .PHONY: .results/nogroupcommit
-.results/nogroupcommit: $(WORK)/nogroupcommit
-	@ln -sf $(<:.results/%=%) $@
+.results/nogroupcommit: $(WORK)/paxbench
+	@ln -sf "$(abspath $(WORK))/nogroupcommit" $@
 
 $(WORK)/example.json: | $(WORK)/paxbench
 	$(WORK)/paxbench run --clients 2 --inflight 256 --warmup 1s --duration 3s --seed 1 --allow-disturbed -o $@.new $(RESULTFLAGS) >/dev/null
@@ -349,7 +348,7 @@ publish = @{ sed -E 's/^ *("[a-z0-9_]*":) /\1/; s/^ *//' $(WORK)/$(1) | tr -d '\
 
 report: ## BENCHMARKS.md, its plots, and the figures in README.md and docs/, made of the records in results/
 	$(GO) run ./cmd/paxbench benchmarks $(RESULTS) -o $(BENCHMARKS) --readme README.md --readme docs/benchmark/report.md \
-	  --readme docs/benchmark/comparing-systems.md --readme docs/learn/throughput.md
+	  --readme docs/benchmark/comparing-systems.md
 
 # make exits with 2 for any failed recipe, so the message names the real exit code.
 compare: ## this tree against BASE=revision: exact counts, then times interleaved (COMPAREFLAGS=more flags); bench/compare/revisions.sh BASE does the same and returns the exit code: 4 is a regression

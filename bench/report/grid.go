@@ -47,8 +47,10 @@ const (
 
 // gridNote explains the cells.
 const gridNote = "Each cell has the histograms of the response times, and below them the acknowledged operations per " +
-	"second with the fault shaded. All cells share their axes. A bar's height is the square root of its share of the " +
-	"operations, so that the tail shows. A histogram pools all rounds, and each round has its own line."
+	"second with the fault shaded. All cells share their axes. " + barsNote +
+	" A histogram pools all rounds, and each round has its own line."
+
+const barsNote = "A bar's height is the square root of its share of the operations, so that the tail shows."
 
 // gridOf returns the grid of a sweep, or nil if the record lacks its runs.
 func gridOf(r *experiment.SweepRecord) *grid {

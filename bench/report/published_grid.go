@@ -14,14 +14,14 @@ import (
 const (
 	gridTable = "grid" // the labels of its rows have the form "3 nodes, leader killed"
 	gridTitle = "What does a failed leader cost?"
-	gridPlot  = gridTable + ".svg"
-	gridWords = "The histograms show the response times before, during and after the fault, of all rounds together. " +
-		"A bar's height is the square root of its share, so that the tail shows. The outage is the longest time " +
+	gridWords = "The load is 500 writes per second. Each fault lasts 6 s, and a slow leader has 20 ms added to its links. " +
+		"The histograms pool the response times of all rounds. " + barsNote + " The outage is the longest time " +
 		"without an acknowledged write, in the median round. A `*` marks a figure with a disturbed round."
 )
 
-// gridPicture draws the rows of the table gridTable. It returns "" if none has a histogram.
-func gridPicture(r *PublishedRecord) string {
+// gridPicture draws the rows of the table gridTable, adds the files to plots, and returns the Markdown that shows them.
+// Each cluster size has its own file, so that the columns wrap on a narrow screen. It returns "" if no row has a histogram.
+func gridPicture(r *PublishedRecord, where string, plots map[string]string) string {
 	var cells []*cell
 	var places []experiment.Summary
 	for i, s := range r.Summaries {
@@ -39,7 +39,14 @@ func gridPicture(r *PublishedRecord) string {
 	g := &grid{}
 	g.arrange(cells, layoutOf(places))
 	g.fitAxes(cells)
-	return g.histogramsFile()
+	var images strings.Builder
+	for column := range g.rows[0] {
+		file := fmt.Sprintf("%s-%d.svg", gridTable, column+1)
+		title := fmt.Sprintf("Latency histograms by cluster size and fault, column %d", column+1)
+		plots[file] = g.histogramsFile(column, title)
+		images.WriteString(strings.TrimSpace(image(title, where, file)))
+	}
+	return images.String() + "\n"
 }
 
 // histogramsOf returns the response times of a summary, in the form of poolPhases.
@@ -53,27 +60,23 @@ func (r *PublishedRecord) histogramsOf(summary int) []result.Histogram {
 	return []result.Histogram{""}
 }
 
-// histogramsFile returns the histograms of all cells as one standalone SVG file.
-func (g *grid) histogramsFile() string {
-	const gap, head = 18.0, 2*labelHeight + 2
+// histogramsFile returns the histograms of one column as a standalone SVG file.
+func (g *grid) histogramsFile(column int, title string) string {
+	const margin, gap, head = 6.0, 18.0, 2*labelHeight + 2
 	var b strings.Builder
 	top := gap / 2
 	for _, row := range g.rows {
-		height := 0.0
-		for across, c := range row {
-			if c == nil {
-				continue
-			}
-			fmt.Fprintf(&b, "\n"+`<g transform="translate(%g %g)">`, gap/2+float64(across)*(cellWidth+gap), top+head)
-			drawText(&b, "title", "start", 4, labelHeight-head-2, labelOf(&c.summary))
-			drawText(&b, "small", "start", 4, -3, c.caption())
-			height = max(height, g.drawHistograms(&b, c))
-			b.WriteString("</g>")
+		c := row[column]
+		if c == nil {
+			continue
 		}
-		top += head + height + labelHeight + gap
+		fmt.Fprintf(&b, "\n"+`<g transform="translate(%g %g)">`, margin, top+head)
+		drawText(&b, "title", "start", 4, labelHeight-head-2, labelOf(&c.summary))
+		drawText(&b, "small", "start", 4, -3, c.caption())
+		top += head + g.drawHistograms(&b, c) + labelHeight + gap
+		b.WriteString("</g>")
 	}
-	width := float64(len(g.rows[0])) * (cellWidth + gap)
-	return svgStart("Latency histograms by cluster size and fault", width, top-gap/2) +
+	return svgStart(title, cellWidth+2*margin, top-gap/2) +
 		"<style>" + cellStyle + "svg text.title{font-size:15px}</style>" + b.String() + "</svg>\n"
 }
 
@@ -106,28 +109,22 @@ func (p *Published) writeGrid(b *strings.Builder, where string, plots map[string
 		return
 	}
 	b.WriteString("## " + gridTitle + "\n\n")
-	if svg := gridPicture(e.Record); svg != "" {
-		plots[gridPlot] = svg
-		b.WriteString(image(gridTitle, where, gridPlot) + "\n" + gridWords + "\n\n")
+	if picture := gridPicture(e.Record, where, plots); picture != "" {
+		b.WriteString(picture + "\n" + gridWords + "\n\n")
 	}
 	b.WriteString(sweepCommand(e.Record.Flags))
 	gridFigures.write(b, p, where, plots)
 }
 
-// gridBlock returns the README's command for the grid, and the picture once it is recorded.
+// gridBlock returns the README's grid with its command.
 func (p *Published) gridBlock() string {
-	i := slices.IndexFunc(p.Experiments, func(e *PublishedExperiment) bool {
-		return len(e.Rows) > 0 && e.Rows[0].Name == gridTable
-	})
-	if i < 0 {
-		return ""
+	e, _ := p.rowsOf(gridTable)
+	if e == nil {
+		return "\n" + notRecorded
 	}
-	e := p.Experiments[i]
-	if e.Record == nil || gridPicture(e.Record) == "" {
-		return "\n" + sweepCommand(e.Flags)
-	}
+	picture := gridPicture(e.Record, "results", map[string]string{})
 	return fmt.Sprintf("\n%s%s\n%s [BENCHMARKS.md](BENCHMARKS.md#%s) has the intervals, the machine and the commit.\n\n",
-		sweepCommand(e.Record.Flags), image(gridTitle, "results", gridPlot), gridWords, anchorOf(gridTitle))
+		sweepCommand(e.Record.Flags), picture, gridWords, anchorOf(gridTitle))
 }
 
 // anchorOf returns the fragment that links to a Markdown heading.

@@ -24,7 +24,7 @@ func TestGridIsPublished(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if text := p.gridBlock() + p.gainsBlock(); strings.Contains(text, "](") {
+	if text := p.gridBlock(); strings.Contains(text, "](") {
 		t.Errorf("there is a link without a record:\n%s", text)
 	}
 
@@ -54,12 +54,13 @@ func TestGridIsPublished(t *testing.T) {
 		t.Fatal(err)
 	}
 	made := p.Pages("results")
-	wantInOrder(t, made.Plots[gridPlot], "3 nodes, no fault", ">all<", "5 nodes, no fault", "3 nodes, leader killed",
-		"outage 150 ms", "p50 3.00 ms", ">during<", "p50 300 ms", "p50 6.00 ms", "5 nodes, leader killed", "p50 500 ms")
-	if err := xml.Unmarshal([]byte(made.Plots[gridPlot]), new(struct{})); err != nil {
+	wantInOrder(t, made.Plots["grid-1.svg"], "3 nodes, no fault", ">all<", "3 nodes, leader killed",
+		"outage 150 ms", "p50 3.00 ms", ">during<", "p50 300 ms", "p50 6.00 ms")
+	wantInOrder(t, made.Plots["grid-2.svg"], "5 nodes, no fault", "5 nodes, leader killed", "p50 500 ms")
+	if err := xml.Unmarshal([]byte(made.Plots["grid-1.svg"]), new(struct{})); err != nil {
 		t.Error(err)
 	}
-	wantInOrder(t, made.Document, "## "+gridTitle, "plots/grid.svg", "| 5 nodes, leader killed |", "| 250 ms")
-	wantInOrder(t, p.gridBlock(), "sweep --rate 500 -o grid --vary nodes=3,5", "--vary fault=none,kill\n", "plots/grid.svg",
-		"#what-does-a-failed-leader-cost)")
+	wantInOrder(t, made.Document, "## "+gridTitle, "plots/grid-1.svg", "| 5 nodes, leader killed |", "| 250 ms")
+	wantInOrder(t, p.gridBlock(), "sweep --rate 500 -o grid --vary nodes=3,5", "--vary fault=none,kill\n", "plots/grid-1.svg",
+		"plots/grid-2.svg", "#what-does-a-failed-leader-cost)")
 }

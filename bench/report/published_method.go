@@ -51,10 +51,8 @@ func (p *Published) writeUnfair(b *strings.Builder) {
 	list := func(heading string, items ...string) {
 		fmt.Fprintf(b, "**%s:**\n\n- %s\n\n", heading, strings.Join(items, "\n- "))
 	}
-	if len(p.systems) > 0 {
-		for _, part := range p.systems[0].Unfair() {
-			list(strings.TrimSpace(capitalized(strings.ToLower(part.Name))+" "+part.Words), part.Text...)
-		}
+	for _, part := range p.unfair() {
+		list(strings.TrimSpace(capitalized(strings.ToLower(part.Name))+" "+part.Words), part.Text...)
 	}
 	if slices.ContainsFunc(p.systems, func(r publishedSystems) bool { return r.Config.Network() != "" }) {
 		list("Unfair with shaped links", "The links are proxies that share the cores, which hurts a system that sends "+
@@ -64,6 +62,40 @@ func (p *Published) writeUnfair(b *strings.Builder) {
 		list("Unfair with the filled store", packsCalls,
 			"A suspended cluster keeps its memory, which leaves the others less page cache.")
 	}
+}
+
+// unfair returns what is unfair in any of the conditions. An item that the first condition lacks names its own.
+func (p *Published) unfair() (all []table.Part) {
+	said := map[string]bool{}
+	for n, r := range p.systems {
+		for i, part := range r.Unfair() {
+			if i == len(all) {
+				all = append(all, table.Part{Name: part.Name, Words: part.Words})
+			}
+			for _, item := range part.Text {
+				if said[item] {
+					continue
+				}
+				said[item] = true
+				if n > 0 {
+					item = p.conditionsWith(item) + ": " + item
+				}
+				all[i].Text = append(all[i].Text, item)
+			}
+		}
+	}
+	return all
+}
+
+// conditionsWith names the conditions that have an item in their list of what is unfair.
+func (p *Published) conditionsWith(item string) string {
+	var names []string
+	for _, r := range p.systems {
+		if slices.ContainsFunc(r.Unfair(), func(part table.Part) bool { return slices.Contains(part.Text, item) }) {
+			names = append(names, strings.ToLower(r.condition))
+		}
+	}
+	return capitalized(strings.Join(names, ", "))
 }
 
 // measuredLinks describes what the shaped links did. Each system gets the same settings, but the proxies compete with

@@ -40,7 +40,7 @@ func (p *Published) Pages(where string) Pages {
 	var b strings.Builder
 	b.WriteString("# Benchmarks\n\n")
 	if p.machine() != "" {
-		b.WriteString("The figures are [medians with their intervals](#how-to-read-the-figures), from one machine.\n\n")
+		b.WriteString("The figures are [medians with their intervals](#how-to-read-the-figures).\n\n")
 	}
 	empty := b.Len()
 	p.writeGrid(&b, where, made.Plots)
@@ -75,8 +75,6 @@ func (p *Published) Fill(document string) (string, error) {
 			return p.headline(), nil
 		case "grid":
 			return p.gridBlock(), nil
-		case "gains":
-			return p.gainsBlock(), nil
 		case "method":
 			return p.methodBlock(), nil
 		}
@@ -85,15 +83,6 @@ func (p *Published) Fill(document string) (string, error) {
 		modesTable.write(&b, p, "../../results", nil)
 		return b.String(), nil
 	})
-}
-
-// gainsBlock returns the manual's link to the gains, once they are recorded.
-func (p *Published) gainsBlock() string {
-	if e, _ := p.rowsOf(gainsTable); e == nil {
-		return ""
-	}
-	return "\n[BENCHMARKS.md](../../BENCHMARKS.md#" + anchorOf(gainsTitle) + ") measures the engine with and without " +
-		"each technique.\n\n"
 }
 
 // writeTables writes a section for each of the tables that is recorded.
@@ -176,13 +165,13 @@ func otherFacts(e env.Info, known string) string {
 // disk's sync time. If the record lacks that time, the example run supplies it, provided that it is of the same set.
 func (p *Published) setting(e env.Info) (text string) {
 	if own := otherFacts(e, p.machine()); own != "" {
-		text = ", on " + own
+		text = ", measured with " + own
 	}
 	if e.SyncNanos > 0 {
-		return text + "; a sync took " + result.Duration(e.SyncNanos)
+		return text + "; the disk's own sync took " + result.Duration(e.SyncNanos)
 	}
 	if r := find(p.runs, exampleRun); r != nil && r.Limits.FsyncP50 > 0 && machineOf(r.Env) == machineOf(e) {
-		return text + "; a sync took " + result.Duration(r.Limits.FsyncP50) + " in a separate run"
+		return text + "; the disk's own sync took " + result.Duration(r.Limits.FsyncP50) + " in a separate run"
 	}
 	return text
 }
@@ -198,11 +187,11 @@ func (p *Published) headline() string {
 		filled = p.addFilledRow(&t)
 		machines = []string{machineOf(r.Env)}
 		if r.Env.SyncNanos > 0 {
-			note = " A sync took " + result.Duration(r.Env.SyncNanos) + "." + note
+			note = " The disk's own sync took " + result.Duration(r.Env.SyncNanos) + "." + note
 		}
 		for _, other := range p.systems[1:] {
 			if own := otherFacts(other.Env, machineOf(r.Env)); own != "" {
-				note += fmt.Sprintf("\n- The condition %q was measured on %s.", other.condition, own)
+				note += fmt.Sprintf("\n- The condition %q was measured with %s.", other.condition, own)
 			}
 		}
 		if c := systemsHeadlines(r.Record); c != nil {

@@ -239,7 +239,10 @@ func (p *Published) writeSystems(b *strings.Builder, where string, plots map[str
 }
 
 // describesLoad reports whether a line of the method says what the load is, which a reader needs beside the tables.
-func describesLoad(l table.Line) bool { return l.Name == "load" || l.Name == "data" }
+func describesLoad(l table.Line) bool {
+	name, _, _ := strings.Cut(l.Name, ", ") // a condition may follow
+	return name == "load" || name == "data" || name == "open loop"
+}
 
 // writeLines writes the lines of a report as a list. A line of three or more clauses becomes a nested list.
 func writeLines(b *strings.Builder, lines []table.Line) {

@@ -56,7 +56,7 @@ var mainTables = []publishedTable{
 			"counts the writes. Each node adds load to the machine.",
 		columns: loadColumns, ratio: opsColumn,
 		plot: barPlot("Throughput by cluster size", "writes per second", opsColumn.key, perSecond)},
-	{name: gainsTable, title: gainsTitle, first: "Engine",
+	{name: "gains", title: "What do batching, pipelining and group commit gain?", first: "Engine",
 		text: "Three nodes run the null state machine in the cloud condition: a round trip of 2 ms, and 1 ms added to " +
 			"each sync. Each of 64 callers has its own client, and makes one write of 16 bytes at a time. Counts are per " +
 			"write, summed over the nodes.\n\n" +
@@ -67,21 +67,19 @@ var mainTables = []publishedTable{
 			"The last three rows remove them one after another.",
 		columns: []column{opsColumn, p50Column, fsyncsColumn}, ratio: opsColumn},
 	{name: "gains-open", title: "What do they gain at a low rate?", first: "Engine",
-		text: "In the cloud condition, 500 writes per second arrive at random through 64 clients. Callers that wait for " +
-			"their replies fall into step with the batches, so only this open loop shows the wait for the previous slot.",
+		text: "In the cloud condition, 500 writes per second arrive at random through 64 clients. Without pipelining, a " +
+			"write that arrives while a slot is in flight must wait for it. The closed loop above hides that wait.",
 		columns: []column{p50Column, p99Column, fsyncsColumn}, ratio: p50Column},
 }
 
-const (
-	gainsTable = "gains"
-	gainsTitle = "What do batching, pipelining and group commit gain?"
-)
-
 // gridFigures is the table below the grid of histograms.
 var gridFigures = publishedTable{name: gridTable, first: "Cluster and fault",
-	text: "A killed leader closes its connections, so the election starts at once. A partitioned leader does not. A slow " +
-		"leader keeps serving until it [hands over](docs/operate/monitoring.md#slow-leaders). The runs with a network " +
-		"fault send all traffic through proxies, so compare their phases with each other. The table covers whole runs.",
+	text: "- A killed leader closes its connections, so the election starts at once.\n" +
+		"- After a partition, the other nodes wait for the election timeout.\n" +
+		"- A slow leader keeps serving until it [transfers its leadership](docs/operate/monitoring.md#slow-leaders).\n" +
+		"- Runs with a network fault use proxies, which add latency. Compare \"during\" with \"before\" there, and not " +
+		"with \"no fault\".\n\n" +
+		"The table covers whole runs. A failed write was certainly not executed, and an unknown one may have been.",
 	columns: []column{p50Column, p99Column, {experiment.FigureOutage, "outage"}, {experiment.FigureElections, "elections"},
 		{"failed", "failed"}, {"unknown", "unknown"}}}
 
@@ -181,7 +179,7 @@ func warning(s *experiment.Summary) string {
 	return ""
 }
 
-const errorInRecord = "a run ended with an error, which the record has"
+const errorInRecord = "a run failed; see the record"
 
 // cause shortens an entry of Summary.Reasons. An error is left to the record. The reason for an
 // invalid run names its cause first, so the details and the remedy are cut off.

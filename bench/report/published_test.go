@@ -50,8 +50,7 @@ func TestBenchmarksAreGenerated(t *testing.T) {
 	for name, text := range made.Plots {
 		written["results/"+PlotsDir+"/"+name] = text
 	}
-	for _, name := range []string{"README.md", "docs/benchmark/report.md", "docs/benchmark/comparing-systems.md",
-		"docs/learn/throughput.md"} {
+	for _, name := range []string{"README.md", "docs/benchmark/report.md", "docs/benchmark/comparing-systems.md"} {
 		page, err := os.ReadFile(filepath.Join(repository, name))
 		if err == nil {
 			written[name], err = p.Fill(string(page))
@@ -190,7 +189,7 @@ func TestPublish(t *testing.T) {
 		t.Fatal(err)
 	}
 	page := p.Pages("results").Document
-	for _, want := range []string{"5 rounds; a sync took 300 µs", "93% confidence", "vs. 3 nodes",
+	for _, want := range []string{"5 rounds; the disk's own sync took 300 µs", "93% confidence", "vs. 3 nodes",
 		"| 3 nodes | 300 (100 to 500) |",
 		`| 1 node | 600 (200 to 1,000)\* |`, `| 2.00 (2.00 to 2.00)\* |`, "| 1.00 (1.00 to 1.00), within noise |",
 		"| 9 nodes | - | - | - | - |", "9 nodes: SAFETY VIOLATED", "plots/nodes.svg"} {

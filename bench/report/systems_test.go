@@ -164,6 +164,7 @@ func TestCloudIsPublished(t *testing.T) {
 	p := publishSystems(t, map[string]*systems.Record{"systems.json": sampleCondition(0), "systems-cloud.json": cloud})
 	wantInOrder(t, p.Pages("results").Document, "| Cloud: ", "2ms round trip, 1ms added to each sync |",
 		"open loop at 500/s: median latency | 6.00 ms", "open loop at 500/s: p99 | 9.00 ms", "feedfacecafe")
+	wantInOrder(t, p.methodBlock(), "in paxbench's favor", "Cloud: A delayed sync ends late", "in the others' favor")
 	wantInOrder(t, p.headline(), "| Cloud: ", "open loop at 500/s: median latency | 6.00 ms", "feedfacecafe")
 }
 
@@ -176,12 +177,12 @@ func TestConditionsArePublished(t *testing.T) {
 	p := publishSystems(t, files)
 	wantInOrder(t, p.Pages("results").Document, "| This machine | 1 caller, 16 B", "64 callers, 16 KiB",
 		"| One region: 1Gbit/s each way, 1ms round trip |", "| Across regions: ", "64 callers, 16 KiB", "in all 36 runs",
-		"a sync took 150 µs", "a sync took 151 µs", "a sync took 200 µs")
+		"own sync took 150 µs", "own sync took 151 µs", "own sync took 200 µs")
 	wantInOrder(t, p.methodBlock(), "clients' connections are not shaped", "paxbench 1.10 ms to 1.10 ms, etcd 1.20 ms",
 		"80% full", "zookeeper 70.0 ms")
 	text := p.headline()
 	wantInOrder(t, text, "| This machine |", "| One region: ", "| 64 callers, 16 B", "50ms round trip | 64 callers, 16 B",
-		"A sync took 150 µs")
+		"The disk's own sync took 150 µs")
 	if strings.Contains(text, "16 KiB") || strings.Contains(text, "weakest row") {
 		t.Errorf("this engine wins every row, but the README has:\n%s", text)
 	}
