@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/internal/test/testrelease"
@@ -63,7 +64,7 @@ func TestJoinVia(t *testing.T) {
 }
 
 // TestUpgradeWithJoinVia checks that a node joins a released cluster by address, and that the members stay readable for
-// that release until the level is 3. Afterwards, its commands must still work as clients.
+// that release until the level rises. Afterwards, its commands must still work as clients.
 func TestUpgradeWithJoinVia(t *testing.T) {
 	testlong.Only(t)
 	t.Parallel()
@@ -80,7 +81,7 @@ func TestUpgradeWithJoinVia(t *testing.T) {
 		l.goesOn(t)
 	}
 	for id := range c.servers {
-		testcluster.Eventually(t, "the level is 3", func() bool { return c.hasLevel(id, 3) })
+		testcluster.Eventually(t, "the level is the highest", func() bool { return c.hasLevel(id, feature.Highest) })
 	}
 	c.startWithoutPeers("[1 2 3 4 6 10]", 10, "--join-via", c.addrs[1])
 	c.startWithoutPeers("[1 2 3 4 6 10]", 8, "--join", "--start", "auto")
