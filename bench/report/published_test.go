@@ -78,9 +78,6 @@ func TestBenchmarksAreGenerated(t *testing.T) {
 func TestPublishedIsComplete(t *testing.T) {
 	p := published(t)
 	for _, e := range p.Experiments {
-		if e.Record == nil && slices.Contains(recordedAlone, e.Name) {
-			continue // not recorded yet
-		}
 		if e.Record == nil || !slices.Equal(e.Record.Flags, e.Flags) {
 			t.Errorf("%s is not recorded with the flags of %s; run make results-own ONLY=%[1]s", e.Name, planFile)
 			continue
@@ -90,6 +87,9 @@ func TestPublishedIsComplete(t *testing.T) {
 				t.Errorf("%s, %s: %s after %d rounds; such a row is not published", e.Name, s.Name(), s.Outcome, s.Rounds)
 			}
 		}
+	}
+	if !slices.ContainsFunc(p.systems, func(r publishedSystems) bool { return r.file == "systems-cloud.json" }) {
+		t.Error("the cloud condition is not recorded; run make results-cloud")
 	}
 	if r := find(p.runs, exampleRun); r == nil || r.Partial || r.Safety.Verdict != result.OK {
 		t.Error("the example run is missing, partial or not safe")
