@@ -64,7 +64,8 @@ var mainTables = []publishedTable{
 			"- Without pipelining, one slot is in flight (`--window 1`).\n" +
 			"- Without group commit, each log record has its own sync (a build with `-tags nogroupcommit`).\n\n" +
 			"The [techniques](docs/learn/throughput.md) can stand in for each other, so their gains do not multiply. " +
-			"The last three rows remove them one after another.",
+			"With batching, these callers' writes all share one slot, which leaves nothing to pipeline or to sync " +
+			"together. The last three rows remove them one after another.",
 		columns: []column{opsColumn, p50Column, fsyncsColumn}, ratio: opsColumn},
 	{name: "gains-open", title: "What do they gain at a low rate?", first: "Engine",
 		text: "In the cloud condition, 500 writes per second arrive at random through 64 clients. Without pipelining, a " +
@@ -75,7 +76,8 @@ var mainTables = []publishedTable{
 // gridFigures is the table below the grid of histograms.
 var gridFigures = publishedTable{name: gridTable, first: "Cluster and fault",
 	text: "- A killed leader closes its connections, so the election starts at once.\n" +
-		"- After a partition, the other nodes wait for the election timeout.\n" +
+		"- After a partition, the other nodes wait for the election timeout, which adapts to the network and is at " +
+		"least 100 ms.\n" +
 		"- A slow leader keeps serving until it [transfers its leadership](docs/operate/monitoring.md#slow-leaders).\n" +
 		"- Runs with a network fault use proxies, which add latency. Compare \"during\" with \"before\" there, and not " +
 		"with \"no fault\".\n\n" +
