@@ -66,6 +66,7 @@ func TestParseSizes(t *testing.T) {
 func TestBytes(t *testing.T) {
 	for text, want := range map[string]int64{
 		"0": 0, "16": 16, "512B": 512, "64KiB": 64 << 10, "64kib": 64 << 10, "64K": 64 << 10, "1.5MiB": 3 << 19,
+		"4.1GB": 4_100_000_000, "1.2Gi": 1_288_490_189,
 		"4 kB": 4000, "1MB": 1e6, "2GiB": 2 << 30,
 	} {
 		n, err := ParseBytes("x", text)

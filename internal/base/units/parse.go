@@ -19,7 +19,7 @@ var byteUnits = []struct {
 	{"k", 1 << 10}, {"m", 1 << 20}, {"g", 1 << 30}, {"b", 1},
 }
 
-// ParseBytes parses a byte count such as 16, 512B, 64KiB or 1.5MiB.
+// ParseBytes parses a byte count such as 16, 512B, 64KiB or 1.5MiB. A fraction of a larger unit is rounded to bytes.
 func ParseBytes(s string) (int64, error) {
 	number, unit := strings.ToLower(strings.TrimSpace(s)), 1.0
 	for _, u := range byteUnits {
@@ -30,6 +30,9 @@ func ParseBytes(s string) (int64, error) {
 	}
 	v, err := strconv.ParseFloat(strings.TrimSpace(number), 64)
 	v *= unit
+	if unit > 1 && v >= 1 {
+		v = math.Round(v)
+	}
 	if err != nil || !(v >= 0) || v > 1<<53 || v != math.Trunc(v) {
 		return 0, errors.New("want a number of bytes such as 16, 512B or 64KiB")
 	}

@@ -21,7 +21,7 @@ All three accept the same values:
   whole numbers  1000, 1_000, 1e6 or 0x10. Leading zeros are ignored, so 010 is ten.
   shares         0.95 or 95%%
   durations      500us, 10ms, 1.5s, 2m, 1h30m or 90d
-  sizes          512, 64KiB, 1MiB or 512Mi (powers of 1024), and 4kB or 1MB (powers of 1000)
+  sizes          512, 64KiB, 1MiB, 512Mi or 512M (powers of 1024), and 4kB or 1MB (powers of 1000)
   paths          A leading ~/ is your home directory. Other paths are relative to the working directory.
   lists          Repeat the flag, use a YAML list, or separate the elements with commas. For --fault, --slo,
                  --vary and --system-option, commas separate elements only in the environment. --regions,
