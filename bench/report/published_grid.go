@@ -16,7 +16,8 @@ const (
 	gridTitle = "What does a failed leader cost?"
 	gridWords = "The load is 500 writes per second. Each fault lasts 6 s, and a slow leader has 20 ms added to its links. " +
 		"The histograms pool the response times of all rounds. " + barsNote + " The outage is the longest time " +
-		"without an acknowledged write, in the median round. A `*` marks a figure with a disturbed round."
+		"without an acknowledged write, or the time until the first new write succeeded if that is longer. It is the " +
+		"median of the rounds. A `*` marks a figure with a disturbed round."
 )
 
 // gridPicture draws the rows of the table gridTable, adds the files to plots, and returns the Markdown that shows them.

@@ -119,7 +119,8 @@ func (r publishedSystems) rows(first bool) (all []systemsRow) {
 			cell:  func(s string) systems.Cell { return r.Outage(s, fault) },
 			text:  func(s string) string { return r.FormatOutage(s, fault) }})
 		if words := fmt.Sprintf(" failed in the first %g s", r.Plan.Window.Seconds()); r.Plan.Window > 0 {
-			add(systemsRow{label: "The same: writes that" + words, cell: func(string) (none systems.Cell) { return none },
+			add(systemsRow{label: "The same: writes that" + words + ", over all rounds",
+				cell: func(string) (none systems.Cell) { return none },
 				text: func(s string) string { return cmp.Or(strings.Replace(r.FormatFailed(s, fault), words, "", 1), "-") }})
 		}
 	}

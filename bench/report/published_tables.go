@@ -153,6 +153,10 @@ func (t *publishedTable) write(b *strings.Builder, p *Published, where string, p
 		if w := warning(s); w != "" {
 			notes = append(notes, labelOf(s)+": "+w)
 		}
+		if 2*s.Disturbed > s.Rounds {
+			notes = append(notes, fmt.Sprintf("%s: %d of its %d rounds were disturbed, so the median is affected too",
+				labelOf(s), s.Disturbed, s.Rounds))
+		}
 	}
 	b.WriteString(out.Markdown() + "\n")
 	for _, note := range notes {
