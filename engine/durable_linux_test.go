@@ -5,6 +5,7 @@ import (
 	"hash/crc32"
 	"io"
 	"io/fs"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -51,15 +53,23 @@ func TestRealFilesAreSynced(t *testing.T) {
 			t.Cleanup(func() { n.Close() })
 			return n
 		}
-		// This node hears no peer, so it writes nothing after Open that could make up for a missing sync.
+		// This node reaches no peer at first, so it writes nothing after Open that could make up for a missing sync. Once
+		// it has a connection, it saves its start count, which must be durable before the peer sees it.
 		t.Run(name+"/start", func(t *testing.T) {
 			root := t.TempDir()
 			dir := filepath.Join(root, "new", "data")
-			members := map[wire.NodeID]string{1: "127.0.0.1:0", 2: testcluster.SilentAddr(t), 3: testcluster.SilentAddr(t)}
+			second := newClosedPort(t)
+			members := map[wire.NodeID]string{1: "127.0.0.1:0", 2: second.addr, 3: newClosedPort(t).addr}
 			for _, bootstrap := range []bool{true, false} {
 				n := open(t, dir, bootstrap, members)
 				if lost := synced.lost(root); lost != nil {
 					t.Errorf("bootstrap %v: a power loss could take %q", bootstrap, lost)
+				}
+				if !bootstrap {
+					second.awaitHandshake(t)
+					if lost := synced.lost(root); lost != nil {
+						t.Errorf("after the handshake, a power loss could take %q", lost)
+					}
 				}
 				n.Close()
 				// The process may as well have been killed between a rename and its sync.
@@ -90,6 +100,52 @@ func TestRealFilesAreSynced(t *testing.T) {
 				n.Close()
 			}
 		})
+	}
+}
+
+// closedPort is a port that refuses connections. Its socket is bound, so no other test can take the port.
+type closedPort struct {
+	socket *os.File
+	addr   string
+}
+
+func newClosedPort(t *testing.T) closedPort {
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	socket := os.NewFile(uintptr(fd), "socket")
+	t.Cleanup(func() { socket.Close() })
+	if err := unix.Bind(fd, &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}); err != nil {
+		t.Fatal(err)
+	}
+	bound, err := unix.Getsockname(fd)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return closedPort{socket, fmt.Sprint("127.0.0.1:", bound.(*unix.SockaddrInet4).Port)}
+}
+
+// awaitHandshake opens the port, and returns once a node has begun to send its identity. It sends no answer.
+func (p closedPort) awaitHandshake(t *testing.T) {
+	if err := unix.Listen(int(p.socket.Fd()), 8); err != nil {
+		t.Fatal(err)
+	}
+	ln, err := net.FileListener(p.socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	deadline := time.Now().Add(time.Minute)
+	ln.(*net.TCPListener).SetDeadline(deadline)
+	conn, err := ln.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	conn.SetDeadline(deadline)
+	if _, err := conn.Read(make([]byte, 1)); err != nil {
+		t.Fatal(err)
 	}
 }
 
