@@ -80,6 +80,10 @@ func TestCleanUp(t *testing.T) {
 	runSafely(t, c)
 	c.hooks.Cluster = func(*launch.Cluster) { execute(t, g, kv.AppendCompact(nil)) }
 	runSafely(t, c)
+	separate := c
+	separate.Generators = 2
+	separate.Load.Clients = 2
+	runSafely(t, separate)
 	c.Workload = "ycsb-e"
 	runSafely(t, c)
 	execute(t, g, kv.AppendCAS(nil, key, []byte("mine"), nil))

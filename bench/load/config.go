@@ -6,11 +6,17 @@ import (
 	"math"
 	"time"
 
+	"github.com/paxbench/paxbench/bench/internal/keyplan"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/history"
 	"github.com/paxbench/paxbench/engine/workload"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
+
+type hiddenPlan = hidden.Field[keyplan.Plan]
+
+func (c *Config) keyPlan() *keyplan.Plan { return hidden.Get(&c.hiddenPlan) }
 
 // Config describes a load. A zero field selects its default.
 type Config struct {
@@ -64,21 +70,13 @@ type Config struct {
 	SM       SM
 	API      API
 
-	// KeyPrefix precedes the name of each key; KV only.
-	KeyPrefix string `json:",omitempty"`
-	// PurgedVersions and FirstVersions let Result.Lookups recognize the write that creates a key in a store with
-	// deletions. Its version is one above its group's entry in PurgedVersions, unless FirstVersions has the key. There, 0
-	// means that the key exists.
-	PurgedVersions []uint64          `json:",omitempty"`
-	FirstVersions  map[uint32]uint64 `json:",omitempty"`
+	hiddenPlan
 
 	// Workload, if set, supplies the operations instead of Values, Keys, Dist and Reads. SM must be Null, because the
 	// ledger can only count its commands. Run calls only its Next and Check.
 	Workload *workload.Workload `json:"-"`
 	// YCSB, if set, is one of YCSBNames. That workload decides Dist and Reads, and needs a store that Fill has filled.
 	YCSB string
-	// InsertsMax, if set, limits the keys that YCSB adds to Keys. Further inserts overwrite the earlier ones.
-	InsertsMax uint64 `json:",omitempty"`
 
 	// Places, if set, lists the nodes beside which the clients are placed, in turn. See Result.Classes.
 	Places []int
@@ -234,8 +232,10 @@ func (c Config) Validate() error {
 	check(c.Duration >= 0, "duration", c.Duration, "want a duration such as 10s")
 	check(c.Keys >= 1 && c.Keys <= KeysMax, "keys", c.Keys,
 		"want 1 to %d: the record of acknowledged writes takes memory per key", KeysMax)
-	check(len(c.KeyPrefix)+KeySize <= keyBytesMax, "", c.KeyPrefix, "KeyPrefix has at most %d bytes", keyBytesMax-KeySize)
-	check(c.PurgedVersions == nil || len(c.PurgedVersions) >= max(c.Groups, 1), "", c.PurgedVersions,
+	plan := c.keyPlan()
+	check(len(plan.KeyPrefix)+KeySize <= keyBytesMax, "", plan.KeyPrefix,
+		"KeyPrefix has at most %d bytes", keyBytesMax-KeySize)
+	check(plan.PurgedVersions == nil || len(plan.PurgedVersions) >= max(c.Groups, 1), "", plan.PurgedVersions,
 		"PurgedVersions needs an entry for each group")
 	check(c.Reads >= 0 && c.Reads <= 1, "reads", c.Reads, "want a share from 0 (writes only) to 1 (reads only)")
 	check(c.Reads == 0 || c.SM == KV, "reads", c.Reads,

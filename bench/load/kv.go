@@ -12,13 +12,13 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// keyspace names the keys of a load. Its value is Config.KeyPrefix.
+// keyspace names the keys of a load. Its value is their prefix.
 type keyspace string
 
 // keyBytesMax bounds a key with its prefix, so that it fits a buffer on the stack and its length takes one byte.
 const keyBytesMax = 48
 
-func (c *Config) keyspace() keyspace { return keyspace(c.KeyPrefix) }
+func (c *Config) keyspace() keyspace { return keyspace(c.keyPlan().KeyPrefix) }
 
 func (k keyspace) name(buffer *[keyBytesMax]byte, key uint32) []byte {
 	if k == "" {
@@ -162,14 +162,14 @@ func (f *submission) countLookup(result []byte, at uint32, read bool) {
 
 // created reports whether the write at position at, which got the encoded version, created its key.
 func (f *submission) created(at uint32, encoded []byte) bool {
-	c := f.driver.worker.run.config
-	if c.PurgedVersions == nil {
+	plan := f.driver.worker.run.config.keyPlan()
+	if plan.PurgedVersions == nil {
 		return encoded[0] == 1
 	}
 	reads, _ := slices.BinarySearch(f.readAt, at)
-	first, ok := c.FirstVersions[f.keys[int(at)-reads]]
+	first, ok := plan.FirstVersions[f.keys[int(at)-reads]]
 	if !ok {
-		first = c.PurgedVersions[f.group-1] + 1
+		first = plan.PurgedVersions[f.group-1] + 1
 	}
 	version, _ := binary.Uvarint(encoded)
 	return version == first

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/paxbench/paxbench/bench/internal/keyplan"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine/kv"
@@ -123,19 +124,19 @@ func (b *baseline) addVersions(query querier, c *Config) error {
 	}
 }
 
-// setFirstVersions tells l which versions its keys get when they are created, unless that is always 1.
-func (b *baseline) setFirstVersions(l *load.Config, c *Config) {
+// setFirstVersions records in plan which versions the keys get when they are created, unless that is always 1.
+func (b *baseline) setFirstVersions(plan *keyplan.Plan, c *Config) {
 	if b.purged == nil || slices.Max(b.purged) == 0 && len(b.deleted) == 0 {
 		return
 	}
-	l.PurgedVersions = b.purged
-	l.FirstVersions = map[uint32]uint64{}
+	plan.PurgedVersions = b.purged
+	plan.FirstVersions = map[uint32]uint64{}
 	for key, version := range b.deleted {
-		l.FirstVersions[key] = version + 1
+		plan.FirstVersions[key] = version + 1
 	}
 	for key, version := range b.live {
 		if version <= b.purged[c.groupOf(key)] { // an update could reach the version of a new key
-			l.FirstVersions[key] = 0
+			plan.FirstVersions[key] = 0
 		}
 	}
 }
@@ -213,7 +214,7 @@ func (r *Subject) allowForCompaction(ctx context.Context, from []admin.ReadPoint
 	return nil
 }
 
-func (c *Config) keyName(key uint32) []byte { return load.AppendKey([]byte(c.Load.KeyPrefix), key) }
+func (c *Config) keyName(key uint32) []byte { return load.AppendKey([]byte(c.keyPrefix()), key) }
 
 // groupOf returns the zero-based group of a key.
 func (c *Config) groupOf(key uint32) int {
@@ -221,7 +222,7 @@ func (c *Config) groupOf(key uint32) int {
 }
 
 func (c *Config) parseKey(name []byte) (key uint32, ours bool) {
-	if rest, ok := bytes.CutPrefix(name, []byte(c.Load.KeyPrefix)); ok {
+	if rest, ok := bytes.CutPrefix(name, []byte(c.keyPrefix())); ok {
 		return load.ParseKey(rest)
 	}
 	return 0, false

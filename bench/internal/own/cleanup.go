@@ -11,6 +11,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 )
 
 // stoppedCleanUp is how long the removal of the keys may take once the user has stopped the run.
@@ -29,23 +30,26 @@ func (r *Subject) choosePrefix(ctx context.Context) error {
 	if _, err := r.deleteKeys(ctx, prefix); err != nil { // check first: older clusters cannot delete a prefix
 		return fmt.Errorf("bench: --clean-up: the load could not remove its keys, so it wrote none: %w", err)
 	}
-	c.Load.KeyPrefix = prefix
+	hidden.In(&c.Load).KeyPrefix = prefix
 	c.Log("the load's keys go under %s, and are removed afterwards", prefix)
 	return nil
 }
+
+// keyPrefix returns the prefix that choosePrefix has chosen, or "".
+func (c *Config) keyPrefix() string { return hidden.In(&c.Load).KeyPrefix }
 
 // cleanUp removes the keys of choosePrefix. It does not compact the store, because that changes the versions that the
 // application's missing keys have.
 func (r *Subject) cleanUp() {
 	c := r.config
-	if !c.CleanUp || c.Load.KeyPrefix == "" {
+	if !c.CleanUp || c.keyPrefix() == "" {
 		return
 	}
 	defer c.Waiting(func() string { return "the removal of the load's keys" })()
 	ctx, cancel := runner.AfterStop(context.Background(), c.Stop, stoppedCleanUp)
 	defer cancel()
-	if n, err := r.deleteKeys(ctx, c.Load.KeyPrefix); err != nil {
-		c.Unwritten(fmt.Errorf("the load's keys may remain; remove them with 'paxbench kv delete --prefix %s': %w", c.Load.KeyPrefix, err))
+	if n, err := r.deleteKeys(ctx, c.keyPrefix()); err != nil {
+		c.Unwritten(fmt.Errorf("the load's keys may remain; remove them with 'paxbench kv delete --prefix %s': %w", c.keyPrefix(), err))
 	} else if n > 0 {
 		c.Log("removed the load's %d keys; their names take space until 'paxbench kv compact'", n)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 )
 
@@ -130,9 +131,10 @@ func (r *Subject) Run(ctx context.Context, l load.Config) (*load.Result, error) 
 	if r.generators != nil {
 		driver = r.generators
 	}
-	l.KeyPrefix = r.config.Load.KeyPrefix
-	l.InsertsMax = r.guard.insertsMax
-	r.base.setFirstVersions(&l, r.config)
+	plan := hidden.In(&l)
+	plan.KeyPrefix = r.config.keyPrefix()
+	plan.InsertsMax = r.guard.insertsMax
+	r.base.setFirstVersions(plan, r.config)
 	ctx, release := r.guarded(ctx)
 	loaded, err := driver.Run(ctx, l)
 	release()

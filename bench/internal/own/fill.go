@@ -9,6 +9,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 )
 
@@ -56,7 +57,8 @@ func (c *Config) tooLargeToFill() bool { return c.Fill != FillAlways && c.storeB
 // queues the write, which is a few blocks ahead of the acknowledgements.
 func fill(ctx context.Context, nodes admin.Nodes, of *load.Config, existing map[uint32]uint64,
 	tally *runner.Tally) (filled, error) {
-	l := load.Config{Clients: 1, Groups: of.Groups, Keys: of.Keys, Values: of.Values, Seed: of.Seed, KeyPrefix: of.KeyPrefix}
+	l := load.Config{Clients: 1, Groups: of.Groups, Keys: of.Keys, Values: of.Values, Seed: of.Seed}
+	hidden.In(&l).KeyPrefix = hidden.In(of).KeyPrefix
 	targets, err := dial(ctx, nodes, nil, l)
 	if err != nil {
 		return filled{}, err

@@ -43,7 +43,7 @@ type guard struct {
 	rooms   []room // by group, before the load; nil if the load needs no guard
 	tripped error  // why it ended the load, or nil
 
-	insertsMax uint64 // see load.Config.InsertsMax
+	insertsMax uint64 // see keyplan.Plan.InsertsMax
 }
 
 // checkInserts trips the guard if a client ran out of new keys, so that its inserts became updates.
@@ -86,7 +86,7 @@ func (query querier) stats() (kv.Stats, error) {
 
 // keyBytes returns the most that one key of the load counts towards the quota.
 func (c *Config) keyBytes() float64 {
-	return float64(len(c.Load.KeyPrefix) + load.KeySize + c.Load.Values.Sizes.Max() + keyOverhead)
+	return float64(len(c.keyPrefix()) + load.KeySize + c.Load.Values.Sizes.Max() + keyOverhead)
 }
 
 // writesMax returns about how many writes the run makes at most, which may be infinitely many.
@@ -132,7 +132,7 @@ func (r *Subject) readRooms(ctx context.Context, from []admin.ReadPoint) ([]room
 
 // reusedBytes returns the space that the load's keys already take in a group, up to keyBytes each.
 func (c *Config) reusedBytes(query querier) (sum float64, err error) {
-	prefix := []byte(c.Load.KeyPrefix + "k0")
+	prefix := []byte(c.keyPrefix() + "k0")
 	for page := (kv.RangePage{More: true}); page.More; {
 		answer, err := query(kv.AppendQueryLive(nil, prefix, page.Next, 0, 0))
 		if err != nil {

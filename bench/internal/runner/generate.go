@@ -13,8 +13,10 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/env"
+	"github.com/paxbench/paxbench/bench/internal/keyplan"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 )
 
 // This file is the generator process's side of the protocol. The parent writes orders as JSON to its standard input,
@@ -25,6 +27,7 @@ type order struct {
 	Do   string
 	Spec json.RawMessage `json:",omitempty"` // for doOpen
 	Load *load.Config    `json:",omitempty"` // for doOpen and doRun
+	Keys keyplan.Plan    `json:",omitzero"`  // the hidden part of Load, which JSON omits
 	// In is the delay until the load starts. It applies if Load.Begin is zero, because the parent has another clock.
 	In      time.Duration `json:",omitempty"`
 	Request []byte        `json:",omitempty"` // for doAsk
@@ -118,6 +121,9 @@ func readOrders(ctx context.Context, in io.Reader, jobs chan<- job) error {
 			return nil
 		} else if err != nil {
 			return fmt.Errorf("bench: generator: settings: %w", err)
+		}
+		if j.Load != nil {
+			*hidden.In(j.Load) = j.Keys
 		}
 		switch j.Do {
 		case doStop:

@@ -17,6 +17,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 )
 
 // Program describes how to start a generator process.
@@ -96,7 +97,7 @@ func (g *generator) open(p Program, l load.Config) error {
 		return err
 	}
 	l.Part = g.part
-	_, err = g.call(order{Do: doOpen, Spec: text, Load: &l}, nil)
+	_, err = g.call(order{Do: doOpen, Spec: text, Load: &l, Keys: *hidden.In(&l)}, nil)
 	if errors.Is(err, errGone) {
 		return fmt.Errorf("it ended before it was ready (%w)", err)
 	}
@@ -259,7 +260,7 @@ func (g *Generators) begin(l load.Config) (time.Time, error) {
 		if l.Part = one.part; !remote {
 			l.Begin = begin
 		}
-		return one.send(order{Do: doRun, Load: &l, In: time.Until(begin) - trips[i]/2})
+		return one.send(order{Do: doRun, Load: &l, Keys: *hidden.In(&l), In: time.Until(begin) - trips[i]/2})
 	})
 }
 
