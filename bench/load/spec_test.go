@@ -67,7 +67,7 @@ func TestBytes(t *testing.T) {
 	for text, want := range map[string]int64{
 		"0": 0, "16": 16, "512B": 512, "64KiB": 64 << 10, "64kib": 64 << 10, "64K": 64 << 10, "1.5MiB": 3 << 19,
 		"4.1GB": 4_100_000_000, "1.2Gi": 1_288_490_189,
-		"4 kB": 4000, "1MB": 1e6, "2GiB": 2 << 30,
+		"4 kB": 4000, "1MB": 1e6, "2GiB": 2 << 30, "1Ti": 1 << 40, "2TiB": 2 << 40, "1T": 1 << 40, "1.5TB": 15e11,
 	} {
 		n, err := ParseBytes("x", text)
 		if err != nil || n != want {
