@@ -83,6 +83,17 @@ func TestListSpellings(t *testing.T) {
 	}
 }
 
+// TestRegionsAsMapping checks that the error shows the right form if regions are written as a YAML mapping.
+func TestRegionsAsMapping(t *testing.T) {
+	t.Parallel()
+	for _, file := range []string{"regions:\n  - 1-2: 10ms\n", "regions:\n  1-2: 10ms\n  1-3: 20ms\n"} {
+		code, _, errs := call(nil, "run", "--print-config", "--config", tempConfig(t, file))
+		if code != cli.ExitUsage || !strings.Contains(errs, "'- 1-2=20ms'") {
+			t.Errorf("%q: exit code %d: %s", file, code, errs)
+		}
+	}
+}
+
 // TestNoRawParserErrors feeds invalid values to every flag of every command, and checks that no error message of Go's
 // own parsers reaches the user. It also fails if a new string flag is not classified as a path or as plain text.
 func TestNoRawParserErrors(t *testing.T) {

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"regexp"
@@ -214,10 +215,13 @@ func fromPair(flags *pflag.FlagSet, pair *ast.MappingValueNode, from sources) er
 		return fmt.Errorf("unknown setting %.80q%s", key, DidYouMean(key, SettingNames(flags)))
 	}
 	values, err := valuesOf(pair.Value)
+	v := Of(f)
+	if errors.Is(err, errMapping) && v.Kind == "pairs" {
+		return fmt.Errorf("%s: %v; write each pair with '=', as in '- 1-2=20ms'", key, err)
+	}
 	if err != nil {
 		return fmt.Errorf("%s: %v", key, err)
 	}
-	v := Of(f)
 	switch {
 	case len(values) > 1 && v.Join != nil:
 		values = []string{v.Join(values)}
@@ -241,6 +245,9 @@ func fromPair(flags *pflag.FlagSet, pair *ast.MappingValueNode, from sources) er
 	return nil
 }
 
+// errMapping reports that the value of a setting contains a YAML mapping.
+var errMapping = errors.New("it must be a value or a list of values")
+
 // valuesOf returns a YAML scalar or list as raw text, so that a flag parses it exactly as it would on the command line.
 func valuesOf(node ast.Node) ([]string, error) {
 	switch n := node.(type) {
@@ -260,7 +267,7 @@ func valuesOf(node ast.Node) ([]string, error) {
 		}
 		return values, nil
 	case *ast.MappingNode, *ast.MappingValueNode:
-		return nil, fmt.Errorf("it must be a value or a list of values")
+		return nil, errMapping
 	case *ast.LiteralNode:
 		return []string{strings.TrimSpace(n.Value.Value)}, nil
 	}
