@@ -434,6 +434,7 @@ const DisturbedNote = "samples that the machine disturbed"
 func (r *Record) sayFlaws(p *table.Page) {
 	var first []flaw
 	count := map[flaw]int{}
+	invalid := map[flaw]int{} // for each figure, including the rounds that were only disturbed
 	key := func(f flaw) flaw {
 		if f.Code.ByMachine() {
 			return flaw{}
@@ -441,7 +442,9 @@ func (r *Record) sayFlaws(p *table.Page) {
 		return flaw{system: f.system, where: f.where}
 	}
 	for _, f := range r.flaws() {
-		if count[key(f)]++; count[key(f)] == 1 {
+		invalid[flaw{system: f.system, where: f.where}]++
+		count[key(f)]++
+		if count[key(f)] == 1 {
 			first = append(first, f)
 		}
 	}
@@ -449,8 +452,12 @@ func (r *Record) sayFlaws(p *table.Page) {
 		if key(f) == (flaw{}) {
 			p.Say("NOTE", DisturbedNote+": %d. They count like the others, and the record says how badly each was "+
 				"disturbed. The first: %s, %s: %s", count[key(f)], f.system, f.where, f.Text)
-		} else {
-			p.Say("NOTE", "%s, %s: invalid in %d of the rounds: %s", f.system, f.where, count[key(f)], f.Text)
+			continue
 		}
+		why := f.Text
+		if disturbed := invalid[key(f)] - count[key(f)]; disturbed > 0 {
+			why = fmt.Sprintf("the machine disturbed %d, and in another, %s", disturbed, why)
+		}
+		p.Say("NOTE", "%s, %s: invalid in %d of the rounds: %s", f.system, f.where, invalid[key(f)], why)
 	}
 }

@@ -13,7 +13,9 @@ import (
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/bench/table"
 )
 
 const ms = int64(time.Millisecond)
@@ -235,5 +237,22 @@ func TestWorstSecond(t *testing.T) {
 	}
 	if got := worstSecond(run); got != 30 {
 		t.Errorf("got %v operations/s, want 30", got)
+	}
+}
+
+// TestInvalidRoundsAreCounted checks that the note on a figure's invalid rounds includes those that were disturbed.
+func TestInvalidRoundsAreCounted(t *testing.T) {
+	busy := Point{Invalid: "busy", Code: reason.MachineBusy}
+	failed := Point{Invalid: "5 operations failed", Code: reason.OperationsFailed}
+	r := &Record{Curves: []Curve{
+		{Trial: Trial{System: "etcd"}, Points: []Point{busy}},
+		{Trial: Trial{System: "nats"}, Points: []Point{busy}},
+		{Trial: Trial{System: "nats"}, Points: []Point{failed}},
+	}}
+	var p table.Page
+	r.sayFlaws(&p)
+	const want = "invalid in 2 of the rounds: the machine disturbed 1, and in another, 5 operations failed"
+	if got := fmt.Sprint(p.Lines); !strings.Contains(got, want) {
+		t.Errorf("want %q in %s", want, got)
 	}
 }
