@@ -74,7 +74,9 @@ func (a *app) runPlan(c *experimentConfig, plan experiment.Plan) error {
 	}
 	var r experiment.Record
 	stopped, err := a.supervise(&c.runConfig, &first, c.many, func(ctx context.Context, p *progress) (err error) {
-		r, err = plan.Run(ctx, experiment.NewLab(c.Config, p.log))
+		lab := experiment.NewLab(c.Config, p.log)
+		p.follow(lab)
+		r, err = plan.Run(ctx, lab)
 		return err
 	})
 	if err != nil {

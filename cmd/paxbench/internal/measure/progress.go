@@ -1,6 +1,7 @@
 package measure
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
@@ -46,6 +48,17 @@ func (a *app) newProgress(o *outputConfig, c *bench.Config) *progress {
 		p.live, p.every = true, liveEvery
 	}
 	return p
+}
+
+// follow makes the status line show the duration of lab's current run, because an experiment's runs can differ.
+func (p *progress) follow(lab *experiment.Lab) {
+	run := lab.Bench
+	lab.Bench = func(ctx context.Context, c bench.Config) (*result.Result, error) {
+		p.mu.Lock()
+		p.total = c.Load.Duration
+		p.mu.Unlock()
+		return run(ctx, c)
+	}
 }
 
 func (p *progress) log(format string, args ...any) {

@@ -1,11 +1,15 @@
 package measure
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/bench/result"
 )
 
 // TestProgressPercentiles checks that a progress line's percentiles cover all operations since the previous line, and
@@ -29,5 +33,25 @@ func TestProgressPercentiles(t *testing.T) {
 	}
 	if got, want := strings.Join(strings.Fields(out.String()), " "), "1.0/1.5s 1,000 ops/s p50 2.00 ms p99 40.0 ms"; got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// TestProgressFollowsRuns checks that a scenario's progress shows each run's duration, and not the default --duration.
+func TestProgressFollowsRuns(t *testing.T) {
+	var out strings.Builder
+	p := &progress{w: &out, total: 15 * time.Second, every: plainEvery, responses: load.NewHistogram()}
+	lab := experiment.NewLab(bench.DefaultConfig(), p.log)
+	lab.Bench = func(context.Context, bench.Config) (*result.Result, error) {
+		p.interval(load.Interval{Length: 1e9})
+		return &result.Result{}, nil
+	}
+	p.follow(lab)
+	plan := experiment.Scenario{Name: experiment.Duel, Modes: []string{"multi", "basic"}, Rounds: 1,
+		Chosen: func(*bench.Config) {}}
+	if _, err := plan.Run(t.Context(), lab); err != nil {
+		t.Fatal(err)
+	}
+	if text := out.String(); !strings.Contains(text, "1.0/4.6s") || strings.Count(text, "1.0/4s") != 3 {
+		t.Errorf("want one run of 4.6s and three of 4s:\n%s", text)
 	}
 }
