@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -192,6 +193,44 @@ func TestLinkFigures(t *testing.T) {
 	for i, want := range []string{"87.5% 1.02 3", "- 1.02 -"} {
 		if row := r.Page().Parts[1].Table.Rows[i]; strings.Join(row[1:], " ") != want {
 			t.Errorf("row %d is %q, want the figures %s", i, row, want)
+		}
+	}
+}
+
+// TestLeastDisturbedStays checks that a sweep reports and saves the least disturbed attempt, whatever its throughput,
+// and that this never hides a failure.
+func TestLeastDisturbedStays(t *testing.T) {
+	attempt := func(ops float64, why reason.Code, others float64) *result.Result {
+		r := runAt(ops)
+		r.Validity.Add(why.New("disturbed"))
+		r.Figures = map[string][]float64{"others_share": {others}}
+		return r
+	}
+	busy := func(ops, others float64) *result.Result { return attempt(ops, reason.MachineBusy, others) }
+	failed := busy(2, 0.9)
+	failed.Throughput.Failed = 1
+	for name, c := range map[string]struct {
+		attempts []*result.Result
+		want     float64
+	}{
+		"first":         {[]*result.Result{busy(1, 0.2), busy(2, 0.6), busy(3, 0.4)}, 1},
+		"second":        {[]*result.Result{busy(1, 0.6), busy(2, 0.2), busy(3, 0.4)}, 2},
+		"undisturbed":   {[]*result.Result{busy(3, 0.2), busy(2, 0.6), runAt(1)}, 1},
+		"fewer figures": {[]*result.Result{attempt(1, reason.GeneratorLate, 0.3), busy(2, 0.2), busy(3, 0.2)}, 1},
+		"failure":       {[]*result.Result{busy(1, 0.2), failed}, 2},
+	} {
+		p := &Sweep{Points: []Point{{Repeat: 1}}, Dir: t.TempDir(), RetryFor: time.Hour}
+		runs := 0
+		r, err := try[*SweepRecord](t, p, bench.Config{}, func(context.Context, bench.Config) (*result.Result, error) {
+			runs++
+			return c.attempts[runs-1], nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		saved := stored(filepath.Join(p.Dir, r.Rows[0].File)).Throughput.OpsPerSec
+		if r.Rows[0].Ops != c.want || saved != c.want {
+			t.Errorf("%s: reported %g ops/s and saved %g, want %g", name, r.Rows[0].Ops, saved, c.want)
 		}
 	}
 }

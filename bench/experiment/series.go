@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/bits"
 	"slices"
 	"time"
 
 	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/bench/rounds"
 )
@@ -78,7 +80,7 @@ func (s series) name(p *Point) string {
 	return p.String()
 }
 
-// measure runs a point and fills in its row. If a retry is interrupted, the earlier result stays.
+// measure runs a point and fills in its row. If a retry is interrupted or more disturbed, the earlier result stays.
 func (s series) measure(ctx context.Context, l *Lab, p *Point, retry bool, row *SweepRow) error {
 	c := p.Config
 	var programs []string
@@ -89,6 +91,10 @@ func (s series) measure(ctx context.Context, l *Lab, p *Point, retry bool, row *
 	r, err := l.measure(ctx, c, retry)
 	if errors.Is(err, bench.ErrInterrupted) {
 		return err
+	}
+	if retry && err == nil && keepsEarlier(&c, row.Run, r) {
+		l.Log("%s: keeping the earlier run, which was less disturbed", s.name(p))
+		return rounds.ErrDisturbed
 	}
 	*row = SweepRow{Settings: p.Settings, Repeat: p.Repeat, File: p.File()}
 	if err != nil {
@@ -110,6 +116,38 @@ func (s series) measure(ctx context.Context, l *Lab, p *Point, retry bool, row *
 		return nil // a repetition could not be saved either
 	}
 	return afterRun(r)
+}
+
+// keepsEarlier reports whether a disturbed run stays in place of its repetition. It compares only the disturbances,
+// because a choice by throughput or latency would flatter the figures.
+func keepsEarlier(c *bench.Config, earlier, repetition *result.Result) bool {
+	if !repeatable(repetition) {
+		return false // it is undisturbed, or has a failure that must not be hidden
+	}
+	if c.ProfileDir != "" || c.History != "" {
+		return false // it may have overwritten the earlier run's files
+	}
+	return cmp.Or(
+		cmp.Compare(disturbedFigures(earlier), disturbedFigures(repetition)),
+		cmp.Compare(lostCPU(earlier), lostCPU(repetition)),
+	) < 0
+}
+
+// disturbedFigures returns how many kinds of figures the machine or the load generator disturbed.
+func disturbedFigures(r *result.Result) int {
+	var all reason.Figures
+	for _, why := range r.Validity.All() {
+		all |= why.Code.Disturbs()
+	}
+	return bits.OnesCount8(uint8(all))
+}
+
+// lostCPU returns the share of the CPU time that went to other processes and other guests.
+func lostCPU(r *result.Result) (share float64) {
+	for _, v := range slices.Concat(r.Figures["others_share"], r.Figures["stolen_share"]) {
+		share += v
+	}
+	return share
 }
 
 // runsIn returns the runs among the results of series.run, or else the reason why there are none.
