@@ -13,10 +13,10 @@ import (
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/internal/fault"
+	"github.com/paxbench/paxbench/bench/internal/own"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
-	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/internal/base/units"
 	"github.com/paxbench/paxbench/internal/bench/rounds"
 )
@@ -207,16 +207,21 @@ func (p *Scenario) Run(ctx context.Context, l *Lab) (Record, error) {
 	return out, nil
 }
 
-// endless describes the symptom of a livelocked duel, or returns "" if there was no livelock. Without back-off, the
-// livelock may begin before or after the sessions are opened.
+// endless returns the evidence that a duel livelocked, or "" if there is none. A timeout alone is no evidence, because
+// a hung node or disk causes one too.
 func (p *Scenario) endless(c *bench.Config, r *result.Result, err error) string {
-	switch {
-	case p.Name != Duel || c.Engine.Backoff != "none":
+	if p.Name != Duel || c.Engine.Backoff != "none" {
 		return ""
-	case errors.Is(err, client.ErrTimeout):
-		return err.Error()
-	case err == nil && !r.Partial && !r.Violates():
-		return r.Safety.Apart
+	}
+	var livelock *own.Livelock
+	if errors.As(err, &livelock) {
+		return "before the load, " + livelock.Evidence()
+	}
+	if err != nil || r.Partial || r.Violates() {
+		return ""
+	}
+	if livelock = own.LivelockOf(r); livelock != nil {
+		return "after the load, " + livelock.Evidence()
 	}
 	return ""
 }
@@ -280,7 +285,7 @@ type ScenarioRow struct {
 	MajoritySlots int64 `json:"majority_slots"`
 	TwoLeaders    int   `json:"two_leaders"` // samples in which two nodes both claimed leadership
 
-	Endless string `json:"endless,omitempty"` // set if the duel livelocked, so that there is no result
+	Endless string `json:"endless,omitempty"` // the evidence if the duel livelocked, so that there is no result
 
 	// Unavailable is the unavailability after each kill or partition. It is result.Never if the outage lasted until the
 	// next fault or the end of the run.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/internal/fault"
+	"github.com/paxbench/paxbench/bench/internal/own"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine/client"
 )
@@ -131,27 +132,42 @@ func TestScenarios(t *testing.T) {
 // a livelock.
 func TestEndlessDuel(t *testing.T) {
 	p := &Scenario{Name: Duel, Modes: []string{"basic"}, Rounds: 1, Chosen: nothing}
-	for _, c := range []struct {
-		err  error
-		fine bool
-	}{{fmt.Errorf("load: %w", client.ErrTimeout), true}, {nil, true}, {fmt.Errorf("no disk"), false}} {
+	counted := map[string][]float64{"livelock_duels": {9000}, "livelock_slots": {2}}
+	for name, c := range map[string]struct {
+		err     error
+		figures map[string][]float64
+		safety  string
+		want    string // "" for an error
+	}{
+		"livelock before the load": {err: fmt.Errorf("run: %w", &own.Livelock{Duels: 9000, Slots: 2}), want: Shown},
+		"livelock after the load":  {figures: counted, safety: result.Unchecked, want: Shown},
+		"livelock and violation":   {figures: counted, safety: result.Violated, want: result.Violated},
+		"only a lagging replica":   {safety: result.Unchecked, want: NotShown},
+		"only a timeout":           {err: fmt.Errorf("load: %w", client.ErrTimeout)},
+		"another error":            {err: fmt.Errorf("no disk")},
+	} {
 		rep, err := try[*ScenarioRecord](t, p, bench.DefaultConfig(),
 			func(_ context.Context, bc bench.Config) (*result.Result, error) {
-				if bc.Engine.Backoff == "none" {
-					if c.err != nil {
-						return nil, c.err
-					}
-					r := ran(&bc)
-					r.Safety.Verdict, r.Safety.Apart = result.Unchecked, "there is no end to it"
+				r := ran(&bc)
+				if bc.Engine.Backoff != "none" {
 					return r, nil
 				}
-				return ran(&bc), nil
+				if c.err != nil {
+					return nil, c.err
+				}
+				r.Figures = c.figures
+				r.Safety.Verdict = c.safety
+				r.Safety.Apart = "node 1 lags"
+				return r, nil
 			})
-		if (err == nil) != c.fine {
-			t.Fatalf("%v: %v", c.err, err)
-		}
-		if c.fine && (rep.Verdict != Shown || rep.Rows[0].Endless == "") {
-			t.Errorf("%s %q", rep.Verdict, rep.Reasons)
+		switch {
+		case (err != nil) != (c.want == ""):
+			t.Errorf("%s: the error is %v", name, err)
+		case err != nil:
+		case rep.Verdict != c.want || (rep.Rows[0].Endless != "") != (c.want == Shown):
+			t.Errorf("%s: %s %q, endless: %q", name, rep.Verdict, rep.Reasons, rep.Rows[0].Endless)
+		case c.want == Shown:
+			shows(t, rep, "the duel did not end", "9,000 ballots were preempted while the log advanced by 2 slots")
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 var noteFigures = []string{"stolen_share", "others_share", "idle_share", "drift_share", "settled_ns", "catch_up_ns",
 	"generator_process_cores", "generator_ops", "generator_lag_p99_ns", "skew_ns", "lease_reads", "lease_lapses",
 	"takeover_ns", "hole_ns", "ballots_per_batch", "auxiliary_engaged", "auxiliary_fsyncs_per_op", "log_slots",
-	"log_submissions", "log_trimmed", "log_holes", "chosen_slots"}
+	"log_submissions", "log_trimmed", "log_holes", "chosen_slots", "livelock_duels", "livelock_slots"}
 
 // measuresZero reports whether a 0 at the given path is a measured value. If not, it stands for a missing figure.
 func (r *Result) measuresZero(path string) bool {

@@ -61,6 +61,7 @@ func (r *Subject) Audit(ctx context.Context, loaded *load.Result) error {
 	}
 	untilLost, release := runner.UntilStopped(ctx, r.site.Lost())
 	defer release()
+	r.duels.before = r.readDuels(untilLost)
 	err := r.checkOwn(untilLost)
 	if lost := r.site.Err(); err != nil && lost != nil && ctx.Err() == nil {
 		if r.verdict.read { // the nodes may be stopped by now, and have nothing new to tell
@@ -70,6 +71,7 @@ func (r *Subject) Audit(ctx context.Context, loaded *load.Result) error {
 		return r.readBackApart(ctx, lost)
 	}
 	if (errors.Is(err, admin.ErrApart) || errors.Is(err, errNotRead)) && ctx.Err() == nil {
+		r.duels.check(r.readDuels(ctx))
 		return r.readBackApart(ctx, err)
 	}
 	return err
@@ -95,6 +97,7 @@ func (r *Subject) checkOwn(ctx context.Context) error {
 	if err := r.stopNodes(); err != nil {
 		return err
 	}
+	r.duels.restart(len(r.nodes.Addrs), uint64(r.final[0][0].Applied))
 	if err := r.auditDisks(ctx); err != nil {
 		return err
 	}

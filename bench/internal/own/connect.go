@@ -14,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/launch"
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/internal/ops/admin"
@@ -25,6 +26,12 @@ const GenerateCommand = "generate"
 // Connect reads the keys' initial versions, fills the store and opens the load's sessions.
 func (r *Subject) Connect(ctx context.Context) (_ runner.Clients, err error) {
 	c := r.config
+	r.duels.before = r.readDuels(ctx)
+	defer func() {
+		if errors.Is(err, client.ErrTimeout) && r.duels.check(r.readDuels(ctx)) {
+			err = r.duels.livelock
+		}
+	}()
 	if err = r.prepareStore(ctx); err != nil {
 		return nil, err
 	}

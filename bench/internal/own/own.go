@@ -96,6 +96,7 @@ type Subject struct {
 	traffic    traffic
 	collector  *collector
 	spent      spent
+	duels      duelWatch
 
 	loaded     *load.Result
 	recordings []*recording      // one for each clock that timed operations

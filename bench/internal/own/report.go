@@ -52,6 +52,9 @@ func (r *Subject) Report(out *result.Result) {
 	r.safety(out)
 	r.describeProgram(out)
 	r.assess(out)
+	if l := r.duels.livelock; l != nil {
+		l.addTo(out)
+	}
 }
 
 func (r *Subject) isAuxiliary(id wire.NodeID) bool {

@@ -57,8 +57,22 @@ func Run(ctx context.Context, c *Config, s Subject) (*result.Result, error) {
 	if lost := r.lost(); lost != nil && err != nil {
 		err = lost
 	}
-	good := err == nil && out.Safety.Verdict != result.Violated && out.Safety.Apart == "" && r.lost() == nil
-	return out, errors.Join(err, r.clean(good || errors.Is(err, ErrInterrupted)))
+	return out, errors.Join(err, r.clean(!r.needsInspection(out, err)))
+}
+
+// needsInspection reports whether a run that ended with out or err must keep its data.
+func (r *Session) needsInspection(out *result.Result, err error) bool {
+	if errors.Is(err, ErrInterrupted) {
+		return false
+	}
+	violated := err == nil && out.Safety.Verdict == result.Violated
+	if violated || r.lost() != nil {
+		return true
+	}
+	if s, ok := r.subject.(Livelocked); ok && s.Livelocked() {
+		return false
+	}
+	return err != nil || out.Safety.Apart != ""
 }
 
 // Check returns an error if the hosts, privileges or programs that a run needs are missing. It starts no node.

@@ -117,6 +117,12 @@ type Degraded interface {
 	Downtimes() []Downtime
 }
 
+// Livelocked is a Subject with settings under which a livelock is expected.
+type Livelocked interface {
+	// Livelocked reports whether the nodes' counters show that such a livelock ended the run or its audit.
+	Livelocked() bool
+}
+
 // Located is a Subject that knows which nodes of a running cluster are on other machines.
 type Located interface {
 	// RemoteCPU returns their CPU time during the latest Watch.
