@@ -52,7 +52,7 @@ func (r *Subject) Connect(ctx context.Context) (_ runner.Clients, err error) {
 func (r *Subject) openClients(ctx context.Context) error {
 	c := r.config
 	over := c.Waiting(func() string { return "the cluster to open the clients' sessions" })
-	targets, err := dial(ctx, r.clientView(), r.routes(), c.Load)
+	targets, err := dial(ctx, r.clientView(), r.routes(), c.Load, c.pinForDuel)
 	if over(); err != nil {
 		return r.refused(ctx, err)
 	}

@@ -3,9 +3,11 @@ package own
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/paxos"
 )
 
@@ -114,3 +116,14 @@ func (w *duelWatch) restart(nodes int, applied uint64) {
 
 // Livelocked implements runner.Livelocked.
 func (r *Subject) Livelocked() bool { return r.duels.livelock != nil }
+
+// pinForDuel keeps a client of the duel scenario at its first node. A client normally leaves a node that is slow to
+// answer, so on a busy machine all of them can end up at one node, which then has no proposer to duel with.
+func (c *Config) pinForDuel(cc *client.Config) {
+	duel := c.Name == "scenario" && len(c.Faults) == 0 // all other runs of scenarios have faults
+	if !duel || c.Engine.Backoff == "distinguished" {
+		return
+	}
+	cc.Addrs = cc.Addrs[:1]
+	cc.AttemptTimeout = 10 * time.Second // a command's default timeout
+}

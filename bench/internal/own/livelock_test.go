@@ -4,7 +4,10 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/paxbench/paxbench/bench/internal/fault"
+	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/engine/client"
 )
 
 // TestLivelockNeedsEvidence checks that a cluster which hangs, is silent or is merely slow does not count as livelocked.
@@ -28,6 +31,29 @@ func TestLivelockNeedsEvidence(t *testing.T) {
 		}
 		if got := LivelockOf(&r); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+// TestPinForDuel checks that the duel's clients stay at their nodes, and that all others can still fail over.
+func TestPinForDuel(t *testing.T) {
+	for _, c := range []struct {
+		name, backoff string
+		faults        int
+		want          bool
+	}{
+		{"scenario", "none", 0, true},
+		{"scenario", "random", 0, true},
+		{"scenario", "distinguished", 0, false},
+		{"scenario", "random", 1, false},
+		{"run", "random", 0, false},
+	} {
+		config := Config{Config: &runner.Config{Name: c.name, Faults: make([]fault.Fault, c.faults)}}
+		config.Engine.Backoff = c.backoff
+		cc := client.Config{Addrs: []string{"a", "b"}}
+		config.pinForDuel(&cc)
+		if (len(cc.Addrs) == 1) != c.want || (cc.AttemptTimeout > 0) != c.want {
+			t.Errorf("%+v: addresses %q, attempt timeout %v", c, cc.Addrs, cc.AttemptTimeout)
 		}
 	}
 }
