@@ -148,3 +148,19 @@ func TestSlowGroupKeepsNodeRecovering(t *testing.T) {
 		t.Errorf("%d groups have begun to recover, and the node does not say that it is recovering", w.counts["suspects"])
 	}
 }
+
+// TestLowLevelExcuseEnds checks that a cluster which an old build has recovered may lose a node only until its level has
+// risen. A lasting excuse would hide recoveries that hang.
+func TestLowLevelExcuseEnds(t *testing.T) {
+	w, p := findLostVotes(1, true)
+	defer w.close()
+	w.votersChanged = true
+	w.lowLevel = true
+	if p.mayRecover() {
+		t.Error("a recovery after a membership change is expected below paxos.RecoveryLevel")
+	}
+	w.procs[1].noteLevels()
+	if !p.mayRecover() {
+		t.Error("no recovery is expected, although a peer has the highest level")
+	}
+}
