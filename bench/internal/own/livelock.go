@@ -29,6 +29,9 @@ func (l *Livelock) Error() string {
 	return "bench: the proposers livelocked before the load: " + l.Evidence() + "; use --backoff random or distinguished"
 }
 
+// Unwrap returns client.ErrTimeout, because the step timed out.
+func (l *Livelock) Unwrap() error { return client.ErrTimeout }
+
 // Evidence describes the counts.
 func (l *Livelock) Evidence() string {
 	return fmt.Sprintf("%s ballots were preempted while the log advanced by %s slots", result.Count(float64(l.Duels)),
