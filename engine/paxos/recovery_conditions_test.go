@@ -338,6 +338,20 @@ func TestWhatANonVoterWaitsFor(t *testing.T) {
 	expect(t, "needs no reply although it has asked", rc.needsNoReply(), false)
 }
 
+// TestRecoveryFetchesOnlyFromMembers checks that a recovering node does not fetch from a removed peer. It ignores that peer's
+// replies, so it would ask for ever.
+func TestRecoveryFetchesOnlyFromMembers(t *testing.T) {
+	r := played(t, "cluster nodes=4 window=2 alpha=2; elect node=1; change node=1 remove=4; run ticks=15;"+
+		"propose node=1 values=(a); settle; crash node=3; torn node=3; restart node=3").c.node(3).r
+	sent(r, 0)
+	r.peers[r.index(4)].prefix = r.learner.chosen + 1
+	r.recovery.learnWithoutLeader()
+	expect(t, "fetches from the removed node", sent(r, wire.KindFetch), 0)
+	r.peers[r.index(2)].prefix = r.learner.chosen + 1
+	r.recovery.learnWithoutLeader()
+	expect(t, "fetches from a member", sent(r, wire.KindFetch), 1)
+}
+
 // TestRecoveryKeepsAsking checks the messages without which a recovery would hang, and that it ends them.
 func TestRecoveryKeepsAsking(t *testing.T) {
 	r, rc := requesting(t, "nodes=3", 3, doubt.SawDamage)

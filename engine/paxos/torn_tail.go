@@ -49,8 +49,12 @@ func (rc *recovery) neverRequested(number uint64) bool {
 
 // learnWithoutLeader fetches the chosen slots that peers have. Those may remove a voter that will never reply.
 func (rc *recovery) learnWithoutLeader() {
+	if rc.election.leader != 0 {
+		return
+	}
 	for i := range rc.peers {
-		if prefix := rc.peers[i].prefix; prefix > rc.learner.chosen && rc.election.leader == 0 {
+		// A removed peer's reply would be ignored, so the request would repeat for ever.
+		if prefix := rc.peers[i].prefix; prefix > rc.learner.chosen && rc.members.hears(i) {
 			rc.learner.ask(rc.nodes[i], min(prefix, rc.learner.chosen+fetchSlots))
 		}
 	}
