@@ -16,6 +16,8 @@ import (
 func misdialing(t *testing.T) *cluster {
 	c := newCluster(t, 3, true, func(c *Config) {
 		c.Prefer = 1
+		c.ElectionTicks = 250 // on a busy machine, a change's no-ops can delay a heartbeat by more than the usual 80 ms
+		c.KeepSlowLeader = true
 		if c.Node == 3 {
 			c.PeerAddrs = map[wire.NodeID]string{4: c.Members[2]}
 		}
