@@ -17,6 +17,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/internal/base/units"
 	"github.com/paxbench/paxbench/internal/bench/rounds"
 )
@@ -147,6 +148,7 @@ func (p *Scenario) config(c bench.Config, v *variant) bench.Config {
 	v.set(&c)
 	p.Chosen(&c)
 	c.Engine.Mode, c.Engine.Backoff = v.mode, cmp.Or(v.backoff, c.Engine.Backoff)
+	hidden.In(&c.Load).Duel = v.backoff == "none" || v.backoff == "random"
 	if v.round == "" {
 		return c
 	}

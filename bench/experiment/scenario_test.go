@@ -13,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/own"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 )
 
 func nothing(*bench.Config) {}
@@ -149,6 +150,9 @@ func TestEndlessDuel(t *testing.T) {
 		rep, err := try[*ScenarioRecord](t, p, bench.DefaultConfig(),
 			func(_ context.Context, bc bench.Config) (*result.Result, error) {
 				r := ran(&bc)
+				if duel := hidden.In(&bc.Load).Duel; duel == (bc.Engine.Backoff == "distinguished") {
+					t.Errorf("back-off %s: the clients stay at their nodes: %v", bc.Engine.Backoff, duel)
+				}
 				if bc.Engine.Backoff != "none" {
 					return r, nil
 				}

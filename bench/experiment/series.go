@@ -127,6 +127,9 @@ func keepsEarlier(c *bench.Config, earlier, repetition *result.Result) bool {
 	if c.ProfileDir != "" || c.History != "" {
 		return false // it may have overwritten the earlier run's files
 	}
+	if len(c.Hosts)+len(c.LoadHosts) > 0 { // lostCPU covers only this machine
+		return disturbedFigures(earlier) < disturbedFigures(repetition)
+	}
 	return cmp.Or(
 		cmp.Compare(disturbedFigures(earlier), disturbedFigures(repetition)),
 		cmp.Compare(lostCPU(earlier), lostCPU(repetition)),

@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/internal/keyplan"
+	"github.com/paxbench/paxbench/bench/internal/loadplan"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/history"
 	"github.com/paxbench/paxbench/engine/workload"
@@ -14,9 +14,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-type hiddenPlan = hidden.Field[keyplan.Plan]
+type hiddenPlan = hidden.Field[loadplan.Plan]
 
-func (c *Config) keyPlan() *keyplan.Plan { return hidden.Get(&c.hiddenPlan) }
+func (c *Config) plan() *loadplan.Plan { return hidden.Get(&c.hiddenPlan) }
 
 // Config describes a load. A zero field selects its default.
 type Config struct {
@@ -232,11 +232,6 @@ func (c Config) Validate() error {
 	check(c.Duration >= 0, "duration", c.Duration, "want a duration such as 10s")
 	check(c.Keys >= 1 && c.Keys <= KeysMax, "keys", c.Keys,
 		"want 1 to %d: the record of acknowledged writes takes memory per key", KeysMax)
-	plan := c.keyPlan()
-	check(len(plan.KeyPrefix)+KeySize <= keyBytesMax, "", plan.KeyPrefix,
-		"KeyPrefix has at most %d bytes", keyBytesMax-KeySize)
-	check(plan.PurgedVersions == nil || len(plan.PurgedVersions) >= max(c.Groups, 1), "", plan.PurgedVersions,
-		"PurgedVersions needs an entry for each group")
 	check(c.Reads >= 0 && c.Reads <= 1, "reads", c.Reads, "want a share from 0 (writes only) to 1 (reads only)")
 	check(c.Reads == 0 || c.SM == KV, "reads", c.Reads,
 		"the null state machine has nothing to read: add --sm kv or leave out --reads")

@@ -18,7 +18,7 @@ type keyspace string
 // keyBytesMax bounds a key with its prefix, so that it fits a buffer on the stack and its length takes one byte.
 const keyBytesMax = 48
 
-func (c *Config) keyspace() keyspace { return keyspace(c.keyPlan().KeyPrefix) }
+func (c *Config) keyspace() keyspace { return keyspace(c.plan().KeyPrefix) }
 
 func (k keyspace) name(buffer *[keyBytesMax]byte, key uint32) []byte {
 	if k == "" {
@@ -162,7 +162,7 @@ func (f *submission) countLookup(result []byte, at uint32, read bool) {
 
 // created reports whether the write at position at, which got the encoded version, created its key.
 func (f *submission) created(at uint32, encoded []byte) bool {
-	plan := f.driver.worker.run.config.keyPlan()
+	plan := f.driver.worker.run.config.plan()
 	if plan.PurgedVersions == nil {
 		return encoded[0] == 1
 	}

@@ -129,7 +129,7 @@ func (y *ycsb) pick(c *workload.Client, name string) uint32 {
 	if name == ycsbInsert {
 		n := (y.config.From.Inserts+y.inserts[c.Number])*uint64(y.config.Clients) + uint64(c.Number)
 		y.inserts[c.Number]++
-		if limit := y.config.keyPlan().InsertsMax; limit > 0 {
+		if limit := y.config.plan().InsertsMax; limit > 0 {
 			n %= limit
 		}
 		return uint32(keys + n%(KeysMax-keys))
@@ -161,7 +161,7 @@ func (y *ycsb) setScan(op *workload.Op, from uint32, records int) {
 	name := y.config.keyspace().name(&buffer, from)
 	op.Read = true
 	op.Tag = uint64(records)<<32 | uint64(from)
-	op.Request = kv.AppendQueryLive(op.Request[:0], name[:len(y.config.keyPlan().KeyPrefix)+1], name, records, 0)
+	op.Request = kv.AppendQueryLive(op.Request[:0], name[:len(y.config.plan().KeyPrefix)+1], name, records, 0)
 }
 
 // check continues the operations that have several steps. The audit and the history check the gets and the puts.

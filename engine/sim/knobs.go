@@ -405,7 +405,7 @@ func (k *Knobs) pickMemory(seed uint64) {
 	r := rand.New(rand.NewPCG(seed, memoryStream))
 	if r.IntN(3) == 0 {
 		k.BatchBytes = min(k.BatchBytes, 4096)
-		// The inbox may be overdrawn by one frame. A part of a promise must fit one, as it does at the real sizes.
+		// The inbox may be overdrawn by one frame. A part of a promise must fit in one frame, as it does at the real sizes.
 		const promiseHeader = 256
 		k.PromiseBytes = min(k.PromiseBytes, int(frameMax(k))-promiseHeader)
 		k.Limits.Memory = pick[int64](r, 32, 64, 256) * max(frameMax(k), 2<<10)

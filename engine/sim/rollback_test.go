@@ -149,9 +149,9 @@ func TestSlowGroupKeepsNodeRecovering(t *testing.T) {
 	}
 }
 
-// TestLowLevelExcuseEnds checks that a cluster which an old build has recovered may lose a node only until its level has
-// risen. A lasting excuse would hide recoveries that hang.
-func TestLowLevelExcuseEnds(t *testing.T) {
+// TestRecoveryExpectedOnceLevelRises checks that the simulator expects recoveries again once the cluster reaches
+// paxos.RecoveryLevel. Otherwise it would miss those that hang.
+func TestRecoveryExpectedOnceLevelRises(t *testing.T) {
 	w, p := findLostVotes(1, true)
 	defer w.close()
 	w.votersChanged = true

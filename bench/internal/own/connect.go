@@ -29,7 +29,7 @@ func (r *Subject) Connect(ctx context.Context) (_ runner.Clients, err error) {
 	r.duels.before = r.readDuels(ctx)
 	defer func() {
 		if errors.Is(err, client.ErrTimeout) && r.duels.check(r.readDuels(ctx)) {
-			err = r.duels.livelock
+			err = fmt.Errorf("%w (%w)", r.duels.livelock, err)
 		}
 	}()
 	if err = r.prepareStore(ctx); err != nil {
@@ -52,7 +52,7 @@ func (r *Subject) Connect(ctx context.Context) (_ runner.Clients, err error) {
 func (r *Subject) openClients(ctx context.Context) error {
 	c := r.config
 	over := c.Waiting(func() string { return "the cluster to open the clients' sessions" })
-	targets, err := dial(ctx, r.clientView(), r.routes(), c.Load, c.pinForDuel)
+	targets, err := dial(ctx, r.clientView(), r.routes(), c.Load)
 	if over(); err != nil {
 		return r.refused(ctx, err)
 	}

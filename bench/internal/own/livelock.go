@@ -6,9 +6,10 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/internal/runner"
+	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine/client"
-	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 )
 
 // A step that timed out counts as livelocked if the nodes had at least this many duels during it. Proposers that make
@@ -26,11 +27,8 @@ type Livelock struct {
 }
 
 func (l *Livelock) Error() string {
-	return "bench: the proposers livelocked before the load: " + l.Evidence() + "; use --backoff random or distinguished"
+	return "bench: the proposers livelocked before the load: " + l.Evidence()
 }
-
-// Unwrap returns client.ErrTimeout, because the step timed out.
-func (l *Livelock) Unwrap() error { return client.ErrTimeout }
 
 // Evidence describes the counts.
 func (l *Livelock) Evidence() string {
@@ -56,7 +54,7 @@ func LivelockOf(r *result.Result) *Livelock {
 
 // duelReading is one reading of the counters that reveal a livelock.
 type duelReading struct {
-	duels   map[int]uint64 // by node index; a node that did not answer is missing
+	duels   map[int]uint64 // by node index
 	applied uint64         // the highest slot that any node has applied
 }
 
@@ -74,12 +72,11 @@ func (d duelReading) livelockSince(before duelReading) *Livelock {
 	return l
 }
 
-// readDuels returns an empty reading unless the run has asked for proposers without back-off. With any other settings
-// a livelock is a bug, and the run must fail and keep its data.
+// readDuels returns an empty reading unless the run is the duel scenario's without back-off, and every node answers. In
+// all other cases a timeout must fail the run and keep its data.
 func (r *Subject) readDuels(ctx context.Context) duelReading {
 	d := duelReading{duels: map[int]uint64{}}
-	e := &r.config.Engine
-	if r.cluster == nil || e.Mode != paxos.ModeBasic.String() || e.Backoff != "none" {
+	if r.cluster == nil || !hidden.In(&r.config.Load).Duel || r.config.Engine.Backoff != "none" {
 		return d
 	}
 	firstGroup := r.nodes // a status covers only that group, so the metrics must too
@@ -87,12 +84,14 @@ func (r *Subject) readDuels(ctx context.Context) duelReading {
 	statuses, errs := firstGroup.Statuses(ctx)
 	for i, s := range statuses {
 		if errs[i] != nil {
-			continue
+			return duelReading{}
+		}
+		m, err := firstGroup.Metrics(ctx, i, false)
+		if err != nil {
+			return duelReading{}
 		}
 		d.applied = max(d.applied, uint64(s.Applied))
-		if m, err := firstGroup.Metrics(ctx, i, false); err == nil {
-			d.duels[i] = countsOf(&m).instances.Duels
-		}
+		d.duels[i] = countsOf(&m).instances.Duels
 	}
 	return d
 }
@@ -109,7 +108,7 @@ func (w *duelWatch) check(now duelReading) bool {
 	return w.livelock != nil
 }
 
-// restart starts a step at which the nodes count from zero again, with their logs at the slot applied.
+// restart resets the baseline, because restarted nodes count duels from zero. applied is their last applied slot.
 func (w *duelWatch) restart(nodes int, applied uint64) {
 	w.before = duelReading{duels: map[int]uint64{}, applied: applied}
 	for i := range nodes {
@@ -120,13 +119,10 @@ func (w *duelWatch) restart(nodes int, applied uint64) {
 // Livelocked implements runner.Livelocked.
 func (r *Subject) Livelocked() bool { return r.duels.livelock != nil }
 
-// pinForDuel keeps a client of the duel scenario at its first node. A client normally leaves a node that is slow to
-// answer, so on a busy machine all of them can end up at one node, which then has no proposer to duel with.
-func (c *Config) pinForDuel(cc *client.Config) {
-	duel := c.Name == "scenario" && len(c.Faults) == 0 // all other runs of scenarios have faults
-	if !duel || c.Engine.Backoff == "distinguished" {
-		return
+// pinForDuel keeps a client at its first node if l is a duel; see loadplan.Plan.Duel.
+func pinForDuel(l *load.Config, c *client.Config) {
+	if hidden.In(l).Duel {
+		c.Addrs = c.Addrs[:1]
+		c.AttemptTimeout = 10 * time.Second // a command's default timeout
 	}
-	cc.Addrs = cc.Addrs[:1]
-	cc.AttemptTimeout = 10 * time.Second // a command's default timeout
 }

@@ -4,10 +4,10 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/paxbench/paxbench/bench/internal/fault"
-	"github.com/paxbench/paxbench/bench/internal/runner"
+	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 )
 
 // TestLivelockNeedsEvidence checks that a cluster which hangs, is silent or is merely slow does not count as livelocked.
@@ -37,23 +37,13 @@ func TestLivelockNeedsEvidence(t *testing.T) {
 
 // TestPinForDuel checks that the duel's clients stay at their nodes, and that all others can still fail over.
 func TestPinForDuel(t *testing.T) {
-	for _, c := range []struct {
-		name, backoff string
-		faults        int
-		want          bool
-	}{
-		{"scenario", "none", 0, true},
-		{"scenario", "random", 0, true},
-		{"scenario", "distinguished", 0, false},
-		{"scenario", "random", 1, false},
-		{"run", "random", 0, false},
-	} {
-		config := Config{Config: &runner.Config{Name: c.name, Faults: make([]fault.Fault, c.faults)}}
-		config.Engine.Backoff = c.backoff
-		cc := client.Config{Addrs: []string{"a", "b"}}
-		config.pinForDuel(&cc)
-		if (len(cc.Addrs) == 1) != c.want || (cc.AttemptTimeout > 0) != c.want {
-			t.Errorf("%+v: addresses %q, attempt timeout %v", c, cc.Addrs, cc.AttemptTimeout)
+	for _, duel := range []bool{false, true} {
+		var l load.Config
+		hidden.In(&l).Duel = duel
+		c := client.Config{Addrs: []string{"a", "b"}}
+		pinForDuel(&l, &c)
+		if (len(c.Addrs) == 1) != duel || (c.AttemptTimeout > 0) != duel {
+			t.Errorf("duel %v: addresses %q, attempt timeout %v", duel, c.Addrs, c.AttemptTimeout)
 		}
 	}
 }

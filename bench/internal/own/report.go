@@ -13,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -102,13 +103,17 @@ func (r *Subject) describe() *result.System {
 	} else if c.NodeBinary != "" {
 		state = "memory"
 	}
+	silentNode := "a silent node is left after 250 ms"
+	if hidden.In(&c.Load).Duel {
+		silentNode = "each client stays at its node"
+	}
 	s := &result.System{
 		Name: "paxbench", Durable: policy.Mode == wal.Always, Linearizable: c.Load.ReadMode != load.ReadStale,
 		Settings: []string{
 			"fsync: " + cmp.Or(c.Engine.Fsync, "always"),
 			"state: " + state,
 			"election timeout: " + election + "; none if the leader's connections close",
-			"client reconnect pause: 2 to 100 ms; a silent node is left after 250 ms",
+			"client reconnect pause: 2 to 100 ms; " + silentNode,
 		},
 	}
 	if c.Load.Patience > 0 {

@@ -28,8 +28,7 @@ const ownFiles = 64
 
 // dial concurrently opens one session for each combination of load client and group. The sessions of one client share
 // their connections. routes holds the addresses for the clients at each of c.Places.
-func dial(ctx context.Context, nodes admin.Nodes, routes map[int][]string, c load.Config,
-	options ...func(*client.Config)) ([]load.Target, error) {
+func dial(ctx context.Context, nodes admin.Nodes, routes map[int][]string, c load.Config) ([]load.Target, error) {
 	config := client.Config{
 		Cluster: nodes.Cluster, Addrs: nodes.Addrs, TLS: nodes.TLS, QueueBlocks: queueBlocks,
 		// The load builds its own blocks, and the library must not split them.
@@ -63,9 +62,7 @@ func dial(ctx context.Context, nodes admin.Nodes, routes map[int][]string, c loa
 				addrs = routes[place]
 			}
 			own.Addrs = slices.Concat(addrs[first:], addrs[:first])
-			for _, option := range options {
-				option(&own)
-			}
+			pinForDuel(&c, &own)
 			if groups > 1 {
 				own.Connections = &client.Connections{}
 			}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/env"
-	"github.com/paxbench/paxbench/bench/internal/keyplan"
+	"github.com/paxbench/paxbench/bench/internal/loadplan"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/internal/base/hidden"
@@ -27,7 +27,7 @@ type order struct {
 	Do   string
 	Spec json.RawMessage `json:",omitempty"` // for doOpen
 	Load *load.Config    `json:",omitempty"` // for doOpen and doRun
-	Keys keyplan.Plan    `json:",omitzero"`  // the hidden part of Load, which JSON omits
+	Plan loadplan.Plan   `json:",omitzero"`  // the hidden part of Load, which JSON omits
 	// In is the delay until the load starts. It applies if Load.Begin is zero, because the parent has another clock.
 	In      time.Duration `json:",omitempty"`
 	Request []byte        `json:",omitempty"` // for doAsk
@@ -123,7 +123,7 @@ func readOrders(ctx context.Context, in io.Reader, jobs chan<- job) error {
 			return fmt.Errorf("bench: generator: settings: %w", err)
 		}
 		if j.Load != nil {
-			*hidden.In(j.Load) = j.Keys
+			*hidden.In(j.Load) = j.Plan
 		}
 		switch j.Do {
 		case doStop:

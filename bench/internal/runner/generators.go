@@ -97,7 +97,7 @@ func (g *generator) open(p Program, l load.Config) error {
 		return err
 	}
 	l.Part = g.part
-	_, err = g.call(order{Do: doOpen, Spec: text, Load: &l, Keys: *hidden.In(&l)}, nil)
+	_, err = g.call(order{Do: doOpen, Spec: text, Load: &l}, nil)
 	if errors.Is(err, errGone) {
 		return fmt.Errorf("it ended before it was ready (%w)", err)
 	}
@@ -105,6 +105,9 @@ func (g *generator) open(p Program, l load.Config) error {
 }
 
 func (g *generator) send(o order) error {
+	if o.Load != nil {
+		o.Plan = *hidden.In(o.Load)
+	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return json.NewEncoder(g.process.In()).Encode(o)
@@ -260,7 +263,7 @@ func (g *Generators) begin(l load.Config) (time.Time, error) {
 		if l.Part = one.part; !remote {
 			l.Begin = begin
 		}
-		return one.send(order{Do: doRun, Load: &l, Keys: *hidden.In(&l), In: time.Until(begin) - trips[i]/2})
+		return one.send(order{Do: doRun, Load: &l, In: time.Until(begin) - trips[i]/2})
 	})
 }
 

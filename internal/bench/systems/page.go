@@ -456,7 +456,8 @@ func (r *Record) sayFlaws(p *table.Page) {
 		}
 		why := f.Text
 		if disturbed := invalid[key(f)] - count[key(f)]; disturbed > 0 {
-			why = fmt.Sprintf("the machine disturbed %d, and in another, %s", disturbed, why)
+			why = fmt.Sprintf("%d disturbed by the machine, %d for another reason (the first: %s)", disturbed,
+				count[key(f)], why)
 		}
 		p.Say("NOTE", "%s, %s: invalid in %d of the rounds: %s", f.system, f.where, invalid[key(f)], why)
 	}

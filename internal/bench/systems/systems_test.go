@@ -251,7 +251,7 @@ func TestInvalidRoundsAreCounted(t *testing.T) {
 	}}
 	var p table.Page
 	r.sayFlaws(&p)
-	const want = "invalid in 2 of the rounds: the machine disturbed 1, and in another, 5 operations failed"
+	const want = "invalid in 2 of the rounds: 1 disturbed by the machine, 1 for another reason (the first: 5 operations failed"
 	if got := fmt.Sprint(p.Lines); !strings.Contains(got, want) {
 		t.Errorf("want %q in %s", want, got)
 	}

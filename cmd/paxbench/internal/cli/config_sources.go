@@ -217,7 +217,7 @@ func fromPair(flags *pflag.FlagSet, pair *ast.MappingValueNode, from sources) er
 	values, err := valuesOf(pair.Value)
 	v := Of(f)
 	if errors.Is(err, errMapping) && v.Kind == "pairs" {
-		return fmt.Errorf("%s: %v; write each pair with '=', as in '- 1-2=20ms'", key, err)
+		return fmt.Errorf("%s: write each pair with '=' instead of ':', as in '- 1-2=20ms'", key)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %v", key, err)

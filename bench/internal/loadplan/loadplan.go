@@ -1,7 +1,7 @@
-// Package keyplan holds the part of a load's configuration that the benchmark derives from a running store.
-package keyplan
+// Package loadplan holds the part of a load's configuration that only the benchmark sets.
+package loadplan
 
-// Plan adapts a load's keys to a store. A load.Config has one, which hidden.In returns. The zero value suits an empty
+// Plan is the hidden part of a load.Config, which hidden.In returns. The zero value suits an ordinary load on an empty
 // store without a quota.
 type Plan struct {
 	// KeyPrefix precedes the name of each key.
@@ -15,4 +15,8 @@ type Plan struct {
 
 	// InsertsMax, if set, limits the keys that YCSB adds. Further inserts overwrite the earlier ones.
 	InsertsMax uint64
+
+	// Duel marks a load that is meant to make proposers duel. Each client then stays at its first node. A client normally
+	// leaves a slow node, so on a busy machine all of them can end up at one node, which has no proposer to duel with.
+	Duel bool
 }
