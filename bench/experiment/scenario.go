@@ -350,29 +350,18 @@ func (w *ScenarioRow) cut(r *result.Result, f *result.Fault) {
 	if f.Healed == result.Never {
 		return
 	}
-	from, to := f.At+int64(grace), f.Healed-int64(margin)
-	leading := map[int64]int{}
+	leading := map[int]int{}
 	for _, n := range r.Nodes {
-		first, last := int64(-1), int64(-1)
 		for k, s := range n.Samples {
-			if s.Leads && s.At >= f.At && s.At < to {
-				leading[int64(k)]++
+			if s.Leads && s.At >= f.At && s.At < f.Healed-int64(margin) {
+				leading[k]++
 			}
-			if s.At < from || s.At >= to || s.HeapBytes == 0 {
-				continue
-			}
-			if first < 0 {
-				first = int64(s.Slots)
-			}
-			last = int64(s.Slots)
 		}
-		if first < 0 {
-			continue
-		}
+		slots, _ := appliedDuring(&n, f)
 		if slices.Contains(f.Nodes, n.Node) {
-			w.MinoritySlots += last - first
+			w.MinoritySlots += slots
 		} else {
-			w.MajoritySlots = max(w.MajoritySlots, last-first)
+			w.MajoritySlots = max(w.MajoritySlots, slots)
 		}
 	}
 	for _, n := range leading {
@@ -380,6 +369,37 @@ func (w *ScenarioRow) cut(r *result.Result, f *result.Fault) {
 			w.TwoLeaders++
 		}
 	}
+}
+
+// appliedDuring returns how many slots n applied during the partition f. known is false without two readings of n.
+func appliedDuring(n *result.Node, f *result.Fault) (slots int64, known bool) {
+	var readings []int64
+	for _, s := range n.Samples {
+		during := s.At >= f.At+int64(grace) && s.At < f.Healed-int64(margin)
+		if during && s.HeapBytes != 0 {
+			readings = append(readings, int64(s.Slots))
+		}
+	}
+	if len(readings) < 2 {
+		return 0, false
+	}
+	return readings[len(readings)-1] - readings[0], true
+}
+
+// sawMinority reports whether a node without a majority was read during a partition. If none was, MinoritySlots is no
+// evidence.
+func (w *ScenarioRow) sawMinority() bool {
+	if w.Run == nil {
+		return false
+	}
+	for _, f := range w.Run.Faults {
+		for _, n := range w.Run.Nodes {
+			if _, known := appliedDuring(&n, &f); known && slices.Contains(f.Nodes, n.Node) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // miscountsSlots reports whether n has applied slots twice after a restart, or skipped slots that a snapshot covered.
@@ -438,6 +458,7 @@ func (r *ScenarioRecord) conclude() {
 		switch r.Scenario {
 		case SplitBrain:
 			missing(w.MinoritySlots == 0, "%s: the side without a majority applied %d slots while it was cut off", w.Label, w.MinoritySlots)
+			missing(w.sawMinority(), "%s: the side without a majority did not answer while it was cut off", w.Label)
 			missing(w.MajoritySlots > 0, "%s: the majority got nothing chosen while the network was cut", w.Label)
 			missing(w.Mode != "multi" || w.TwoLeaders > 0, "%s: no two nodes were seen to lead at once; that can fall "+
 				"between two readings, so try more --rounds, and keep --election-timeout at 1s or more", w.Label)
@@ -446,7 +467,12 @@ func (r *ScenarioRecord) conclude() {
 		case Duel:
 			if w.Mode == "multi" {
 				missing(w.Leaders > 0 && w.Ballots >= w.Leaders, "%s: no leader was lost", w.Label)
+				// Beside mode basic, this run is only a contrast. Alone, it must show the duel itself.
+				missing(len(r.Rows) > 1 || w.Ballots > w.Leaders, "%s: every candidate won at its first ballot, so there "+
+					"was no duel; try more --rounds, or --mode basic", w.Label)
 			}
+			missing(w.Backoff != "random" || w.Duels > 0, "%s: no ballot was preempted; a duel needs clients at two "+
+				"nodes", w.Label)
 		}
 	}
 	for _, mode := range slices.Sorted(maps.Keys(holes)) {
@@ -454,7 +480,9 @@ func (r *ScenarioRecord) conclude() {
 	}
 	if none, random, one := rows["none"], rows["random"], rows["distinguished"]; r.Scenario == Duel && none != nil && random != nil && one != nil {
 		missing(none.BallotsPerSlot > random.BallotsPerSlot && none.Duels > 0 || none.Endless != "", "a slot takes %.2f ballots without back-off and %.2f with random back-off", none.BallotsPerSlot, random.BallotsPerSlot)
-		missing(one.BallotsPerSlot < random.BallotsPerSlot && one.BallotsPerSlot < distinguishedBallots, "a distinguished proposer takes %.2f ballots per slot", one.BallotsPerSlot)
+		missing(one.BallotsPerSlot < random.BallotsPerSlot && one.BallotsPerSlot < distinguishedBallots,
+			"a distinguished proposer takes %.2f ballots per slot, and random back-off %.2f",
+			one.BallotsPerSlot, random.BallotsPerSlot)
 		missing(none.OpsPerS < one.OpsPerS, "without back-off %.0f operations/s, with a distinguished proposer %.0f", none.OpsPerS, one.OpsPerS)
 	}
 	if slices.ContainsFunc(r.Rows, func(w ScenarioRow) bool { return w.Safety == result.Violated }) {
@@ -501,7 +529,11 @@ func (r *ScenarioRecord) Page() *table.Page {
 			cells = append(cells, reproposed, number(w.Holes), result.Duration(w.Fill), units.List(w.Unavailable, ", ", result.Duration))
 		case Duel:
 			t.Head = []string{"", "ops/s", "p50", "p99", "slots", "ballots", "per slot", "duels", "displaced", "leaders", "in flight"}
-			cells = append(cells, number(w.Duels), number(w.Displaced), number(w.Leaders), w.inflight())
+			if w.Mode == "multi" { // it counts neither duels nor displaced batches
+				cells = append(cells, "-", "-", number(w.Leaders), w.inflight())
+			} else {
+				cells = append(cells, number(w.Duels), number(w.Displaced), "-", w.inflight())
+			}
 		}
 		cells = append(cells, fmt.Sprintf("%d acked, %d lost", w.Acked, w.Lost))
 		if w.Endless != "" { // nothing was counted

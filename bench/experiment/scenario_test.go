@@ -68,6 +68,16 @@ func TestScenarios(t *testing.T) {
 				r.Nodes[0].Samples[i].Slots += uint64(i)
 			}
 		}},
+		{"the minority hangs", SplitBrain, NotShown, func(c *bench.Config, r *result.Result) {
+			if c.Engine.Mode == "basic" {
+				r.Nodes[0].Samples = nil
+			}
+		}},
+		{"random back-off has nothing to do", Duel, NotShown, func(c *bench.Config, r *result.Result) {
+			if r.Instances != nil && c.Engine.Backoff == "random" {
+				r.Instances.Duels = 0
+			}
+		}},
 		{"no side makes progress", SplitBrain, NotShown, func(_ *bench.Config, r *result.Result) {
 			for n := range r.Nodes {
 				r.Nodes[n].Samples = nil
@@ -306,6 +316,19 @@ func TestDuelNote(t *testing.T) {
 			Rows: []ScenarioRow{row("multi", inflight), row("basic", 1)}}, "leader is killed")
 		if strings.Contains(page, "more writes in flight") != want {
 			t.Errorf("%d in flight for each client:\n%s", inflight, page)
+		}
+	}
+}
+
+// TestElectionIsNoDuel checks that mode multi alone shows a duel only if a candidate has lost a ballot.
+func TestElectionIsNoDuel(t *testing.T) {
+	for ballots, want := range map[uint64]string{4: NotShown, 5: Shown} {
+		r := valid()
+		r.Takeovers = &result.Takeovers{Prepared: ballots, Won: 4}
+		record := &ScenarioRecord{Scenario: Duel, Rows: []ScenarioRow{scenarioRow("multi", "multi", "", r)}}
+		record.conclude()
+		if record.Verdict != want {
+			t.Errorf("%d ballots for 4 leaders: %s %q", ballots, record.Verdict, record.Reasons)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package own
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -113,6 +114,9 @@ func openGenerator(ctx context.Context, text json.RawMessage, l load.Config) (_ 
 		}
 	}
 	g.targets, err = dial(ctx, g.nodes, s.Routes, l)
+	if errors.Is(err, client.ErrTimeout) {
+		err = runner.Timeout{Err: err}
+	}
 	return g, err
 }
 

@@ -28,7 +28,8 @@ func (r *Subject) Connect(ctx context.Context) (_ runner.Clients, err error) {
 	c := r.config
 	r.duels.before = r.readDuels(ctx)
 	defer func() {
-		if errors.Is(err, client.ErrTimeout) && r.duels.check(r.readDuels(ctx)) {
+		timedOut := errors.Is(err, client.ErrTimeout) || errors.As(err, new(runner.Timeout))
+		if timedOut && r.duels.check(r.readDuels(ctx)) {
 			err = fmt.Errorf("%w (%w)", r.duels.livelock, err)
 		}
 	}()

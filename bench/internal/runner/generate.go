@@ -53,7 +53,14 @@ type message struct {
 	Share  *load.Share
 	Answer []byte
 	Err    string
+
+	TimedOut bool // Err is the text of a Timeout
 }
+
+// Timeout marks an error as a timeout. It is the only type of error that a generator process can pass to its parent.
+type Timeout struct{ Err error }
+
+func (t Timeout) Error() string { return t.Err.Error() }
 
 // count is a reading of a generator's Tally. A generator sends one in each countEvery.
 type count struct{ Done, Total int64 }
@@ -96,6 +103,7 @@ func Generate(ctx context.Context, in io.Reader, out io.Writer,
 		}
 		if err != nil {
 			m.Err = err.Error()
+			m.TimedOut = errors.As(err, new(Timeout))
 		}
 		if err := messages.Encode(&m); err != nil && ctx.Err() == nil {
 			return fmt.Errorf("bench: generator: %w", err)

@@ -130,6 +130,8 @@ func (g *generator) receive(pulse func(*load.Pulse) error) (message, error) {
 		switch err := g.messages.Decode(&m); {
 		case err != nil:
 			return m, fmt.Errorf("%w: %w", errGone, err)
+		case m.TimedOut:
+			return m, Timeout{errors.New(m.Err)}
 		case m.Err != "":
 			return m, errors.New(m.Err)
 		case m.Pulse == nil || pulse == nil:
