@@ -328,7 +328,9 @@ func (l *learner) aheadMax(s wire.Slot) int64 {
 	switch {
 	case l.fetch.until == 0:
 	case s <= min(l.fetch.asked, l.chosen+fetchSlots): // allow for one reply to our Fetch
-		return min(l.c.AheadBytesMax, max(l.aheadLimit, l.aheadHeld)) + int64(min(2*fetchBytes, l.fetchLimit))
+		if l.fetchLimit > 0 { // otherwise each call of LimitMemory would admit one more value
+			return min(l.c.AheadBytesMax, max(l.aheadLimit, l.aheadHeld)) + int64(min(2*fetchBytes, l.fetchLimit))
+		}
 	case s > l.fetch.asked: // the value stays until we have caught up, which needs memory too
 		return min(l.c.AheadBytesMax, l.aheadLimit/2)
 	}
