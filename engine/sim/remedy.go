@@ -143,6 +143,8 @@ func (p *proc) holds(c remedy.Condition) bool {
 		return p.disk.moved && !p.lossState.lostData
 	case remedy.MembersChanged:
 		return p.w.votersChanged
+	case remedy.NeverAdded:
+		return !p.mayVote()
 	case remedy.StillWaits:
 		return p.w.nemesis.over && !p.mayRecover() // which saves simulating the minute
 	}
@@ -178,7 +180,7 @@ func (p *proc) take(a remedy.Action, r remedy.Remedy) bool {
 		if !p.removeHome() {
 			return false
 		}
-	case remedy.JoinAsNew, remedy.StartEmpty:
+	case remedy.JoinAsNew, remedy.JoinAgain, remedy.StartEmpty:
 		if p.mayVote() && (!w.k.Standing || w.upgrading()) {
 			return false // its damaged log has forgotten a promotion, and without the handshake it would vote as a new node
 		}

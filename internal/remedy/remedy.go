@@ -220,6 +220,9 @@ func (c Case) recovering() []Step {
 	if c.Verdict >= doubt.Damaged {
 		wait = append(wait, Step{WrongDirectory, UseOriginal})
 	}
+	if c.Verdict == doubt.Damaged && c.mayBeJoining() {
+		wait = append(wait, Step{NeverAdded, JoinAgain})
+	}
 	switch {
 	case c.Verdict == doubt.Intact:
 		return nil

@@ -125,3 +125,17 @@ func TestRunningNode(t *testing.T) {
 		}
 	}
 }
+
+// TestDamagedJoiner checks that a node whose log is damaged before its addition is not only told to wait. The voters answer
+// only members, so it would wait for ever. A member must never be told to start over.
+func TestDamagedJoiner(t *testing.T) {
+	c := example(Recovering, 3)
+	c.Verdict = doubt.Damaged
+	if r := For(c); r.Has(JoinAgain) {
+		t.Errorf("a member is told: %v", r)
+	}
+	c.Node = 9
+	if r := For(c); !r.Has(JoinAgain) {
+		t.Errorf("a joining node is told: %v", r)
+	}
+}

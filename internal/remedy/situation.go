@@ -46,6 +46,11 @@ func (s Situation) Alone() bool { return s.Whole && s.knowsOnlyItself() }
 
 func (s Situation) knowsOnlyItself() bool { return len(s.Members) == 1 && s.Members[0] == s.Node }
 
+// mayBeJoining reports whether the node knows of no configuration that has added it.
+func (s Situation) mayBeJoining() bool {
+	return !s.Removed && !s.ReadReplica && !slices.Contains(s.Members, s.Node)
+}
+
 // ChangeForbidsRecovery reports whether the cluster's level is too low for a recovery after its membership changes.
 func (s Situation) ChangeForbidsRecovery() bool { return s.Changed && s.Level < feature.Recovery }
 

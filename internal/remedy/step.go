@@ -29,6 +29,7 @@ const (
 	RestoredWithout           // the cluster was restored without this node
 	KeepThisCluster           // the operator prefers this node's cluster to the other one
 	WrongDirectory            // the node runs without its volume, and the directory of its last votes still exists
+	NeverAdded                // the members have not added the node
 	StillWaits                // the node still does not vote after a minute
 	Otherwise                 // the earlier steps are impossible, or have not helped
 

@@ -66,6 +66,7 @@ var conditionTexts = [conditions]string{
 	RestoredWithout: "if the cluster was restored without this node, ",
 	KeepThisCluster: "to keep this cluster instead, ",
 	WrongDirectory:  "if it was started without its volume or on the wrong directory, ",
+	NeverAdded:      "if 'paxbench members list' on the members does not show this node, they will not answer it: ",
 	StillWaits:      "if this does not end within a minute, the node cannot recover in this cluster: ",
 	Otherwise:       "otherwise ",
 }
