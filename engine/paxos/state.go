@@ -82,7 +82,9 @@ func (s *State) forget(slot wire.Slot) {
 		return
 	}
 	s.log.dropTo(slot)
-	s.snapshot, s.chosen = slot, max(s.chosen, slot)
+	s.snapshot = slot
+	s.chosen = max(s.chosen, slot)
+	s.extendPrefix() // the next leader's Accepts would replace what this one has announced
 }
 
 // Members sets the configurations stored in the snapshot. By default the replica uses the initial configuration.
