@@ -269,6 +269,9 @@ func (p *proposer) onPromise(m *wire.Message, from int) {
 	}
 	if supplier := p.promises.supplier(from); supplier >= 0 {
 		p.stepDown("it has no memory for the chosen slots in the promises")
+		if p.peerIsAhead() { // each further Prepare of ours would put off that peer's own election
+			p.election.letOthersLead()
+		}
 		p.promises.catchUpWith(supplier)
 		return
 	}
@@ -279,6 +282,18 @@ func (p *proposer) onPromise(m *wire.Message, from int) {
 	case answer.ended: // the peer's reply has ended, so request the remaining slots
 		p.askPromise(from)
 	}
+}
+
+// peerIsAhead reports whether a responsive main node has learned more slots than this replica.
+func (p *proposer) peerIsAhead() bool {
+	for i := range p.peers {
+		peer := &p.peers[i]
+		ahead := peer.prefix > p.learner.chosen && !p.aux.nodes.has(i)
+		if ahead && !p.silent(i, peer.heard, uint64(p.c.ElectionTicks)) {
+			return true
+		}
+	}
+	return false
 }
 
 // countPromise counts node i's complete promise and makes this replica the leader once a quorum has promised.
