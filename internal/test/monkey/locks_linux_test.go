@@ -11,6 +11,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/internal/test/testrelease"
 	"github.com/paxbench/paxbench/wire"
@@ -60,6 +61,7 @@ func (s *site) awaitStoreLevel(level uint64) {
 func TestMixedLockHoldersAtLength(t *testing.T) {
 	testlong.Only(t)
 	binaries := []string{testrelease.Build(t, "89d753ca"), testrelease.Build(t, "67339fb4"), program}
+	levels := []uint64{1, 2, feature.Highest}
 	s := newSite(t, builds{tested: program})
 	defer func() {
 		if s.close(); s.failure != nil {
@@ -95,7 +97,7 @@ func TestMixedLockHoldersAtLength(t *testing.T) {
 			n.peers = s.nodes
 			s.start(n)
 		}
-		s.awaitStoreLevel(uint64(i + 1))
+		s.awaitStoreLevel(levels[i])
 		for build := range served {
 			served[build].Store(0)
 		}
@@ -105,7 +107,7 @@ func TestMixedLockHoldersAtLength(t *testing.T) {
 				break
 			}
 		}
-		t.Logf("level %d: v0.4.0 held the lock %d times, v0.5.0 %d times, this build %d times", i+1, served[0].Load(),
+		t.Logf("level %d: v0.4.0 held the lock %d times, v0.5.0 %d times, this build %d times", levels[i], served[0].Load(),
 			served[1].Load(), served[2].Load())
 	}
 	stop()
