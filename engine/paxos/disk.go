@@ -149,3 +149,12 @@ func (r *Replica) measureDisk() {
 		d.probe = r.acceptor.renew()
 	}
 }
+
+// ProbeDisk makes an idle leader write a record. The replica sees only writes, so it would not notice that its disk hangs
+// in a read, and the peer that needs the values would wait until a client writes.
+func (r controls) ProbeDisk() {
+	r.begin()
+	if r.proposer.leading != nil && !r.disk.busy() {
+		r.acceptor.renew()
+	}
+}

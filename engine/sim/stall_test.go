@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -124,5 +125,36 @@ func TestNextSlotsDoNotPileUpBehindAStalledDisk(t *testing.T) {
 			t.Errorf("mode %v: %d bytes wait for the disk", mode, n)
 		}
 		w.close()
+	}
+}
+
+// TestIdleLeaderNoticesHungRead hangs the disk of an idle leader just before a peer needs old slots from it. No write
+// reveals the hang, so the leader must find it by itself, or the peer never catches up.
+func TestIdleLeaderNoticesHungRead(t *testing.T) {
+	w := newWorld(Options{Seed: 1, Nodes: 3, Knobs: func(k *Knobs) {
+		k.Mode, k.Learn, k.Quorums, k.Fsync = paxos.ModeMulti, paxos.LearnOne, paxos.Quorums{}, always
+		k.Drop, k.Corrupt, k.Late = 0, 0, 0
+		k.SnapshotBytes, k.RetainBytes = 8<<20, 8<<20
+		k.Groups = 1
+		k.Limits.TailBytes = 1
+	}})
+	defer w.close()
+	w.start()
+	w.nemesis.over = true
+	w.runUntil(w.now+int64(2*time.Second), nil)
+	w.clientsActive = false
+	w.runUntil(w.now+int64(5*time.Second), nil)
+	leader := w.procs[slices.IndexFunc(w.procs, (*proc).leads)]
+	peer := w.procs[slices.IndexFunc(w.procs, func(p *proc) bool { return p != leader })]
+	leader.stalledUntil = 1 << 62
+	replaced := func() bool { return !leader.leads() }
+	if w.runUntil(w.now+int64(5*time.Second), replaced) {
+		t.Fatal("the leader was not idle")
+	}
+	m := wire.Message{Kind: wire.KindFetch, Group: 1, From: peer.id, Slot: 1, Until: 2}
+	leader.handler(peer.id, m.Encode(clusterID))
+	leader.poke()
+	if !w.runUntil(w.now+int64(5*time.Second), replaced) {
+		t.Error("the leader stays, although it cannot read its log")
 	}
 }

@@ -13,6 +13,7 @@ import (
 // subscriber needs values that are no longer in memory, the syncer reads them from the log.
 type reloads struct {
 	reading   bool
+	probeIn   int // ticks until the current read counts as slow
 	parked    []parked
 	keep      int       // ticks left during which more of the log stays in memory
 	failed    wire.Slot // the last slot that could not be read
@@ -28,12 +29,21 @@ type parked struct {
 	frame *wire.Buffer
 }
 
-func (r *reloads) tick() { r.keep, r.pause = max(r.keep-1, 0), max(r.pause-1, 0) }
+// tick runs down the timers, and reports whether the current read has just become slow.
+func (r *reloads) tick() (slow bool) {
+	slow = r.reading && r.probeIn == 1
+	r.probeIn = max(r.probeIn-1, 0)
+	r.keep = max(r.keep-1, 0)
+	r.pause = max(r.pause-1, 0)
+	return slow
+}
 
-// reloadsTick reports whether the group still needs ticks to run down the l.reloads.pause and l.reloads.keep timers.
+// reloadsTick reports whether the group still needs ticks to run down the timers of l.reloads.
 // The keep timer is ignored while subscribers are waiting, because they restart it in every iteration.
 func (l *Loop) reloadsTick() bool {
-	return l.reloads.pause > 0 || l.reloads.keep > 0 && len(l.feeds) == 0
+	r := &l.reloads
+	keeps := r.keep > 0 && len(l.feeds) == 0
+	return r.pause > 0 || r.probeIn > 0 || keeps
 }
 
 const (
@@ -51,6 +61,7 @@ const (
 	// parkedNeedsMax is how much of what was read stays in memory while frames wait for more. It covers the largest reply.
 	parkedNeedsMax = 64 << 20
 
+	slowReadTicks    = 10 // after these, a leader checks that its disk still writes
 	reloadPauseTicks = 10
 	reloadWarnPause  = int64(10 * time.Second)
 )
@@ -115,6 +126,7 @@ func (l *Loop) reload(s wire.Slot, urgent bool) {
 	}
 	l.memory.reload.Set(l.core.ChosenBytes(s, last))
 	l.reloads.reading = true
+	l.reloads.probeIn = slowReadTicks
 	l.readLog(s, last, size, eventRead)
 }
 

@@ -3,6 +3,8 @@ package replica
 import (
 	"math"
 	"time"
+
+	"github.com/paxbench/paxbench/internal/base/hidden"
 )
 
 // The core counts time in ticks, but the loop does not wake up for each one. It sleeps for as many ticks as the core
@@ -71,7 +73,9 @@ func (l *Loop) tick(n int64) {
 	}
 	for range n {
 		l.core.Tick()
-		l.reloads.tick()
+		if l.reloads.tick() {
+			hidden.In(l.core).ProbeDisk()
+		}
 	}
 	t.ticks += uint64(n)
 	t.at = min(t.at+n*int64(l.c.Tick), l.now) // a simulator may tick ahead of the clock
