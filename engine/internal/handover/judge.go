@@ -102,7 +102,7 @@ func (j *Judge) Report(to wire.NodeID, now int64) Report {
 	r.Echoes = p.heard
 	r.Echo = p.last.Stamp
 	r.Held = time.Duration(now - p.heardAt)
-	if p.last.Request != 0 || p.stuck { // that link is full already
+	if p.full() {
 		r.Padding = 0
 	}
 	return r
@@ -193,7 +193,10 @@ func (j *Judge) setPeers(ids []wire.NodeID) {
 // estimate records how long a commit would take if this node led. Its own disk always counts: the followers can commit
 // without it, but only while none of them is slow, and until its backlog fills the memory.
 func (j *Judge) estimate(s *Sample) {
-	type vote struct{ took, queue time.Duration }
+	type vote struct {
+		took, queue time.Duration
+		full        bool
+	}
 	votes := append(make([]vote, 0, wire.NodesMax), vote{})
 	for i := range j.peers {
 		p := &j.peers[i]
@@ -201,7 +204,7 @@ func (j *Judge) estimate(s *Sample) {
 			if j.unpadded > window {
 				p.floor = p.trips.rank(0)
 			}
-			votes = append(votes, vote{trip + p.last.Disk, max(trip-max(p.trips.best, p.floor), 0)})
+			votes = append(votes, vote{trip + p.last.Disk, max(trip-max(p.trips.best, p.floor), 0), p.full()})
 		}
 	}
 	j.own.Disk = j.machine.disk
@@ -215,6 +218,12 @@ func (j *Judge) estimate(s *Sample) {
 	j.own.Commit = max(last.took, j.machine.disk, s.Late)
 	j.own.Queue = last.queue
 	j.commits.add(j.own.Commit)
+
+	// The padding can make the other links slower than the leader's, whose steady queue must not pass the trial for them.
+	padded := slices.DeleteFunc(votes, func(v vote) bool { return v.full })
+	if len(padded) >= s.Quorum {
+		j.own.Queue = max(j.own.Queue, padded[s.Quorum-1].queue)
+	}
 }
 
 func (j *Judge) noteLeadership(s *Sample) {

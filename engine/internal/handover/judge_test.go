@@ -375,3 +375,25 @@ func TestReportEncoding(t *testing.T) {
 		t.Errorf("decoded %+v", got)
 	}
 }
+
+// TestTrialJudgesPaddedLinks lets the padding make the link between the followers slower than the leader's full link. The
+// report must show that delay, or an overloaded leader would hand over to a peer whose links are no better.
+func TestTrialJudgesPaddedLinks(t *testing.T) {
+	j := New(0, Interval)
+	now := int64(time.Second)
+	step := func(request uint32, toFollower time.Duration) {
+		now += int64(Interval)
+		j.Receive(1, Report{Stamp: now, Leads: true, Request: request, Echoes: true, Echo: now - int64(100*time.Millisecond)}, now)
+		j.Receive(2, Report{Stamp: now, Echoes: true, Echo: now - int64(toFollower)}, now)
+		j.Step(Sample{Now: now, Peers: []wire.NodeID{1, 2}, Quorum: 2, Wrote: true, Write: time.Millisecond})
+	}
+	for range 2 * window {
+		step(0, 10*time.Millisecond)
+	}
+	for range paddingSteps {
+		step(paddingMin, 120*time.Millisecond)
+	}
+	if queue := j.Report(1, now).Queue; queue != 110*time.Millisecond {
+		t.Errorf("the padding adds 110 ms, but the report says %v", queue)
+	}
+}

@@ -49,6 +49,9 @@ func (p *peer) receive(r Report, now, since int64) {
 	}
 }
 
+// full reports whether the link to the peer is full already, and so gets no padding.
+func (p *peer) full() bool { return p.last.Request != 0 || p.stuck }
+
 // forget drops what a silent peer has said. It still gets an echo, from which it can tell that its reports are stuck.
 func (p *peer) forget() {
 	p.last = Report{Stamp: p.last.Stamp}
