@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/identity"
-	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -59,9 +58,8 @@ func (p *proc) noteLevels() {
 		stored, _ := identity.ReadDescriptor(p.disk.mem, p.disk.root)
 		w.refusesOldBuilds = stored.Required || level > 0
 	}
-	if w := p.w; p.disk.known[0].highest() != 0 {
-		w.reached = max(w.reached, version)
-		w.lowLevel = w.lowLevel && level < paxos.RecoveryLevel
+	if w := p.w; version > w.reached && p.disk.known[0].highest() != 0 {
+		w.reached = version
 	}
 }
 

@@ -312,9 +312,9 @@ func (p *proc) mayRecover() bool {
 	if !p.joined() && !w.votersChanged {
 		return true
 	}
-	levelAllows := w.k.Standing && !w.k.Upgrade && !w.lowLevel
+	highestLevel := w.k.Standing && !w.k.Upgrade
 	knowsPeers := p.joined() || w.k.Nodes > 1
-	return levelAllows && knowsPeers && !slices.ContainsFunc(w.oracles, func(o *oracle) bool {
+	return highestLevel && knowsPeers && !slices.ContainsFunc(w.oracles, func(o *oracle) bool {
 		prepare, accept := o.sizes(o.newest())
 		return !o.newest().Has(p.id) || min(prepare, accept) == 1
 	})

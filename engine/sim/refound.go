@@ -70,9 +70,7 @@ func (w *world) disaster() {
 		disks = append(disks, d)
 	}
 	w.counts[map[bool]string{false: "clusters refounded", true: "clusters restored"}[backup]]++
-	byOldBuild := k.Nodes == 1 && w.chance(4)
-	if byOldBuild { // ba983e5 wrote neither file, so the cluster starts at level 0
-		d := disks[0]
+	if d := disks[0]; k.Nodes == 1 && w.chance(4) { // ba983e5 wrote neither file
 		must(errors.Join(d.mem.Remove(d.root+"/standing"), d.mem.Remove(d.root+"/descriptor")))
 	}
 
@@ -81,7 +79,7 @@ func (w *world) disaster() {
 	old := w.oracles
 	*w = world{o: w.o, k: k, rng: w.rng, now: w.now, events: w.events, hash: w.hash, counts: w.counts, pairs: w.pairs,
 		oldUUIDs: slices.Concat(w.oldUUIDs, old[0].model.uuids), generation: w.generation + 1,
-		build: w.build, reached: w.build, lowLevel: byOldBuild}
+		build: w.build, reached: w.build}
 	w.populate()
 	for i, p := range w.procs {
 		p.disk, disks[i].copied, p.awaitsPeers = disks[i], false, k.Nodes > 1

@@ -148,19 +148,3 @@ func TestSlowGroupKeepsNodeRecovering(t *testing.T) {
 		t.Errorf("%d groups have begun to recover, and the node does not say that it is recovering", w.counts["suspects"])
 	}
 }
-
-// TestRecoveryExpectedOnceLevelRises checks that the simulator expects recoveries again once the cluster reaches
-// paxos.RecoveryLevel. Otherwise it would miss those that hang.
-func TestRecoveryExpectedOnceLevelRises(t *testing.T) {
-	w, p := findLostVotes(1, true)
-	defer w.close()
-	w.votersChanged = true
-	w.lowLevel = true
-	if p.mayRecover() {
-		t.Error("a recovery after a membership change is expected below paxos.RecoveryLevel")
-	}
-	w.procs[1].noteLevels()
-	if !p.mayRecover() {
-		t.Error("no recovery is expected, although a peer has the highest level")
-	}
-}

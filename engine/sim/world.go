@@ -85,7 +85,6 @@ type world struct {
 
 	build            int  // the newest build (see levels.go)
 	reached          int  // the highest version that a node with data has stored
-	lowLevel         bool // an old build recovered this cluster, and no node with data has reached paxos.RecoveryLevel
 	refusesOldBuilds bool // a node has stored that every member has the handshake
 
 	generation   int      // number of times that the cluster was recovered as a new one (see refound.go)
