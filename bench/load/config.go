@@ -232,6 +232,11 @@ func (c Config) Validate() error {
 	check(c.Duration >= 0, "duration", c.Duration, "want a duration such as 10s")
 	check(c.Keys >= 1 && c.Keys <= KeysMax, "keys", c.Keys,
 		"want 1 to %d: the record of acknowledged writes takes memory per key", KeysMax)
+	plan := c.plan()
+	check(len(plan.KeyPrefix)+KeySize <= keyBytesMax, "", plan.KeyPrefix,
+		"BUG: the keys' prefix has more than %d bytes", keyBytesMax-KeySize)
+	check(plan.PurgedVersions == nil || len(plan.PurgedVersions) >= max(c.Groups, 1), "", plan.PurgedVersions,
+		"BUG: a group has no purged version")
 	check(c.Reads >= 0 && c.Reads <= 1, "reads", c.Reads, "want a share from 0 (writes only) to 1 (reads only)")
 	check(c.Reads == 0 || c.SM == KV, "reads", c.Reads,
 		"the null state machine has nothing to read: add --sm kv or leave out --reads")
