@@ -153,6 +153,27 @@ func testCopyRecovers(t *testing.T, store func(*Config)) {
 	c.awaitRecovered(n)
 }
 
+// TestRollbackPastAllPeers puts back a snapshot of a voter's volume, after every other member that it lists was replaced.
+// The new members refuse the node, and it never dials them. It must recover all the same.
+func TestRollbackPastAllPeers(t *testing.T) {
+	testlong.Slow(t)
+	c := newCluster(t, 3, true, nil)
+	c.awaitUUID()
+	cfg := c.halt(1)
+	older := c.copied(cfg)
+	c.must(os.Remove(filepath.Join(older.Dir, homeFile))) // a volume's snapshot does not look like a copy
+	c.resume(cfg)
+	for id := wire.NodeID(2); id <= 3; id++ {
+		c.must(c.add(id + 2))
+		c.must(c.change(paxos.Change{Remove: id}))
+		c.Stop(id)
+	}
+	c.halt(1)
+	c.propose("a")
+	c.awaitRecovered(c.resume(older))
+	c.equal(1)
+}
+
 // TestCopyThatCannotRecover starts a copy in a cluster with a quorum of one, where no recovery can finish. The node must
 // not vote until an operator has vouched for it, and must not ask again when its peers answer only afterwards. A program
 // that sets AcceptTornTail at every start has not vouched at the first one.

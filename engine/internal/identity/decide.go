@@ -95,7 +95,7 @@ func (d *decision) checkPeer(peer wire.NodeID, s transport.Standing) error {
 		return transport.Refuse(transport.RejectForgotten,
 			"node %d may have lost votes: it was a member before, but its data directory is empty or an older copy", peer)
 	}
-	if s.Flags&transport.Older != 0 && !d.recovering {
+	if !d.recovering && d.reportedOutdated(s) {
 		d.outdatedBy = peer
 	}
 	if by := d.outdatedBy; by != 0 { // after a failed save, a peer that knows of no later start must not be admitted

@@ -38,7 +38,7 @@ type view struct {
 	View
 	peer wire.NodeID
 	// knows is false if the peer is not a member, as far as this node knows. A non-member may connect, but its identity
-	// is not recorded, and its claims about this node are ignored.
+	// is not recorded, and its verdicts are ignored; voter.go and outdated.go have the exceptions.
 	knows                         bool
 	member, removed, readReplicas bool       // the results of Config.Member, Cluster.Removed and Config.ReadReplicas
 	running, described            bool       // whether Config.Cluster and Config.Descriptor are set
@@ -75,10 +75,13 @@ func (st *state) identity(v view, asker transport.Standing) transport.Standing {
 		set(!asker.Tells() && v.Members.Used(v.peer) && (votes || v.Members.HasReadReplica(st.node)), flagClaims)
 		set(votes, flagVotes)
 		if st.namesVoter(v) {
-			s.Details = s.Details.With(voterInKey, strconv.FormatUint(uint64(v.Members.Slot), 10))
+			s.Details = s.Details.With(voterInKey, strconv.FormatUint(uint64(v.voterIn()), 10))
 		}
 		if m, met := st.own.met[v.peer]; met && st.own.confirmed {
 			s.Details = s.Details.With(metStartsKey, strconv.FormatUint(m.starts, 10))
+		}
+		if start := st.outdatedStart(v); start != "" {
+			s.Details = s.Details.With(outdatedKey, start)
 		}
 		set(v.Leader != 0 && v.Leader != v.peer, flagServing)
 	}

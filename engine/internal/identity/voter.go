@@ -16,6 +16,15 @@ import (
 // voterInKey holds the slot of the sender's newest configuration, if the receiver is a voter.
 const voterInKey = "voter_in"
 
+// voterIn returns the value of voterInKey. It is 0 for a node that only other groups have added so far: its directory lacks
+// the configurations of group 1 without being old, and it could never finish a recovery there.
+func (v *view) voterIn() wire.Slot {
+	if !v.Members.Used(v.peer) {
+		return 0
+	}
+	return v.Members.Slot
+}
+
 // namesVoter reports whether this node tells v.peer that it is a voter. A cluster of two has no leader without the peer.
 func (st *state) namesVoter(v view) bool {
 	running := v.Leader != 0 && v.Leader != v.peer || len(v.Members.Members) == 2

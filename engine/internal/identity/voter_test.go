@@ -26,6 +26,7 @@ func TestWhoNamesAVoter(t *testing.T) {
 		"lower level":    func(x *situation) { x.v.stored.Level-- },
 		"recovering":     isRecovering,
 		"not running":    notRunning,
+		"other groups":   func(x *situation) { x.v.peer = 9 },
 	})
 	vary(t, "after a change", func(x *situation) bool { return x.namesVoter(x.v) }, all(changed, ledBy(3)), nil,
 		changes{"initial members": func(x *situation) { x.v.Members.Slot = 0 }})
