@@ -1,6 +1,8 @@
 package paxos
 
 import (
+	"slices"
+
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -55,6 +57,43 @@ func (ps *promises) bytes() (total int64) {
 		}
 	}
 	return total
+}
+
+// collect adds a part of node i's promise to a candidate's collection, and reports whether the promise now covers more slots.
+//
+// After a leader's failure, most peers report the same votes as the candidate's own log, which merge reads too. Such parts are
+// released, or the candidate would hold those votes once for each peer. The first part stays, because supplier reads it.
+func (ps *promises) collect(m *wire.Message, i int) (moved bool) {
+	p := &ps.parts[i]
+	kept := max(len(p.frames), 1)
+	if !p.add(m) {
+		return false
+	}
+	needed := slices.DeleteFunc(p.frames[kept:], func(f *wire.Buffer) bool {
+		repeats := ps.repeatsOwnVotes(mustDecode(f))
+		if repeats {
+			f.Release()
+		}
+		return repeats
+	})
+	p.frames = p.frames[:kept+len(needed)]
+	return true
+}
+
+// repeatsOwnVotes reports whether merge would pick the same values without the part m.
+func (ps *promises) repeatsOwnVotes(m wire.Message) bool {
+	if ps.ballots.pairs { // ModeFast counts the votes for each value
+		return false
+	}
+	for v := range m.IterVotes().All() {
+		if v.Slot <= m.Chosen {
+			return false
+		}
+		if e := ps.log.get(v.Slot); e == nil || e.frame == nil || e.ballot != v.Ballot {
+			return false
+		}
+	}
+	return true
 }
 
 // supplier returns a peer to catch up from, if the collected frames exceed their memory, and catching up would shorten the
@@ -165,9 +204,9 @@ func (ps *promises) mergeWithout(ignored nodeSet, ownDurable bool) (found []foun
 // promiseParts collects one peer's promise at the current ballot. The parts may arrive in any order. The promise counts
 // only when it is complete, meaning that its parts cover the first requested slot and all later ones.
 type promiseParts struct {
-	frames   []*wire.Buffer // parts in slot order, without gaps; one reference each
+	frames   []*wire.Buffer // parts in slot order, except those that collect has released; one reference each
 	early    []*wire.Buffer // parts that arrived out of order; one reference each
-	need     wire.Slot      // first slot not covered by frames
+	need     wire.Slot      // first slot that the parts have not covered
 	asked    uint64         // tick of the last Prepare to this peer
 	complete bool
 	ended    bool // the sender has finished its reply; any remaining slots need a new request

@@ -259,7 +259,7 @@ func (p *proposer) onPromise(m *wire.Message, from int) {
 		p.learner.catchUpWith(m)
 		return
 	}
-	if !answer.add(m) {
+	if !p.promises.collect(m, from) {
 		return
 	}
 	if p.promises.bytes() > p.c.PromiseTotalMax {
