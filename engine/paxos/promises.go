@@ -62,25 +62,26 @@ func (ps *promises) bytes() (total int64) {
 // collect adds a part of node i's promise to a candidate's collection, and reports whether the promise now covers more slots.
 //
 // After a leader's failure, most peers report the same votes as the candidate's own log, which merge reads too. Such parts are
-// released, or the candidate would hold those votes once for each peer. The first part stays, because supplier reads it.
+// released. Otherwise the candidate would hold those votes once for each peer. The first part stays for supplier.
 func (ps *promises) collect(m *wire.Message, i int) (moved bool) {
 	p := &ps.parts[i]
-	kept := max(len(p.frames), 1)
+	firstNew := max(len(p.frames), 1)
 	if !p.add(m) {
 		return false
 	}
-	needed := slices.DeleteFunc(p.frames[kept:], func(f *wire.Buffer) bool {
+	needed := slices.DeleteFunc(p.frames[firstNew:], func(f *wire.Buffer) bool {
 		repeats := ps.repeatsOwnVotes(mustDecode(f))
 		if repeats {
 			f.Release()
 		}
 		return repeats
 	})
-	p.frames = p.frames[:kept+len(needed)]
+	p.frames = p.frames[:firstNew+len(needed)]
 	return true
 }
 
-// repeatsOwnVotes reports whether merge would pick the same values without the part m.
+// repeatsOwnVotes reports whether merge would pick the same values without the part m. Until the merge, our own vote
+// can only be replaced by a higher or a chosen one, or be trimmed once its slot is chosen.
 func (ps *promises) repeatsOwnVotes(m wire.Message) bool {
 	if ps.ballots.pairs { // ModeFast counts the votes for each value
 		return false

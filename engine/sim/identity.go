@@ -103,9 +103,11 @@ func (p *proc) admits(q *proc, s transport.Standing) bool {
 	return err == nil
 }
 
+func (p *proc) identityFile() string { return filepath.Join(p.disk.root, "standing") }
+
 // savedIdentity returns the identity in the node's directory, or the zero value if there is none.
 func (p *proc) savedIdentity() identity.Saved {
-	saved, _ := identity.ReadSaved(p.disk.mem, filepath.Join(p.disk.root, "standing")) // the start reports an error
+	saved, _ := identity.ReadSaved(p.disk.mem, p.identityFile()) // the start reports an error
 	return saved
 }
 
@@ -223,7 +225,7 @@ func (n *nemesis) startDuplicate(p *proc, foreign bool) {
 		s := fmt.Sprintf("paxbench-standing 1\nfounding %016x closed\ndirectory %016x\nstarts 3\ncleared\n",
 			uuid, w.rng.Uint64())
 		s += fmt.Sprintf("crc32c %08x\n", crc32.Checksum([]byte(s), wire.Castagnoli))
-		must(vfs.ReplaceSmall(q.disk.mem, filepath.Join(q.disk.root, "standing"), []byte(s)))
+		must(vfs.ReplaceSmall(q.disk.mem, q.identityFile(), []byte(s)))
 	}
 	q.runID = 1 << 20 // higher than any run ID of p
 	q.fs = &diskFS{Mem: q.disk.mem, d: q.disk}

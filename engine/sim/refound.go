@@ -73,7 +73,7 @@ func (w *world) disaster() {
 	if d := disks[0]; k.Nodes == 1 && w.chance(4) { // ba983e5 wrote neither file
 		must(errors.Join(d.mem.Remove(d.root+"/standing"), d.mem.Remove(d.root+"/descriptor")))
 		if k.Versions && k.Changes {
-			w.build = max(w.build, 1) // build 0 would hold this cluster at a level at which new voters cannot recover
+			w.build = max(w.build, 1) // build 0 holds the upgrade, so new voters could not recover
 		}
 	}
 

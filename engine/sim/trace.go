@@ -3,7 +3,6 @@ package sim
 import (
 	"bytes"
 	"fmt"
-	"path/filepath"
 	"log/slog"
 	"strings"
 
@@ -78,7 +77,7 @@ func (log logWriter) Write(line []byte) (int, error) {
 func (w *world) logReplicas() {
 	for _, p := range w.procs {
 		w.o.Log(fmt.Sprintf("node %d has the losses %+v; its last refused handshake: %v", p.id, p.lossState, p.refusal))
-		saved, _ := vfs.ReadFile(p.disk.mem, filepath.Join(p.disk.root, "standing")) // it may have none
+		saved, _ := vfs.ReadFile(p.disk.mem, p.identityFile()) // it may have none
 		w.o.Log(fmt.Sprintf("node %d has the identity %q", p.id, bytes.TrimSpace(saved)))
 	}
 	for _, p := range w.procs {

@@ -38,7 +38,7 @@
 //     there stops (members.go).
 //
 // The cluster's settings are compared before these checks (agreement.go). A node that is not a member may connect, but
-// its verdicts do not count, and it is judged again if it becomes one.
+// is judged again if it becomes one. Its verdicts count only as voter.go and outdated.go describe.
 //
 // # Bootstrap
 //

@@ -10,7 +10,7 @@ import (
 // that remember its later starts, and they would refuse it for ever. So a member that has refused a node as an older copy
 // says so in its next handshake, whichever side dials.
 
-// outdatedKey names the receiver's start that the sender has refused as an older copy.
+// outdatedKey holds the run ID and the start count with which the sender has refused the receiver.
 const outdatedKey = "outdated"
 
 // startName identifies a start. It changes with a restart and with a recovery, so a report that arrives late has no effect.
@@ -28,12 +28,12 @@ func (st *state) outdatedStart(v view) string {
 // reportedOutdated reports whether the peer with identity s has found that this node runs on an older copy.
 func (d *decision) reportedOutdated(s transport.Standing) bool {
 	switch {
-	case d.v.knows:
-		return s.Flags&transport.Older != 0
-	case d.v.Alone(d.node): // it may have chosen values on its own, so checkClaim stops it
+	case s.Flags&transport.Older != 0:
+		return true
+	case d.v.Alone(d.node): // see checkNamedVoter
 		return false
-	case s.Founding == 0 || s.Founding != d.own.uuid:
+	case d.v.removed, s.Founding == 0, s.Founding != d.own.uuid:
 		return false
 	}
-	return s.Details.Get(outdatedKey) == startName(d.identity(d.v, transport.Standing{}))
+	return s.Details.Get(outdatedKey) == startName(d.identity(view{}, transport.Standing{}))
 }

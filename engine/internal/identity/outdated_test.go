@@ -16,6 +16,7 @@ func TestUnknownMemberReportsRollback(t *testing.T) {
 		"has restarted":  func(x *situation) { x.runID++ },
 		"has recovered":  func(x *situation) { x.own.starts += startsSkipped },
 		"another UUID":   peerHas(otherUUID),
+		"was removed":    func(x *situation) { x.v.removed = true },
 		"has no UUID":    noUUID,
 		"neither has":    all(noUUID, peerHas(0)),
 		"the only voter": voters(1, 1),

@@ -80,9 +80,7 @@ func (st *state) identity(v view, asker transport.Standing) transport.Standing {
 		if m, met := st.own.met[v.peer]; met && st.own.confirmed {
 			s.Details = s.Details.With(metStartsKey, strconv.FormatUint(m.starts, 10))
 		}
-		if start := st.outdatedStart(v); start != "" {
-			s.Details = s.Details.With(outdatedKey, start)
-		}
+		s.Details = s.Details.With(outdatedKey, st.outdatedStart(v))
 		set(v.Leader != 0 && v.Leader != v.peer, flagServing)
 	}
 	if asker.Tells() && !st.foreign(asker) {

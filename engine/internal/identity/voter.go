@@ -16,8 +16,8 @@ import (
 // voterInKey holds the slot of the sender's newest configuration, if the receiver is a voter.
 const voterInKey = "voter_in"
 
-// voterIn returns the value of voterInKey. It is 0 for a node that only other groups have added so far: its directory lacks
-// the configurations of group 1 without being old, and it could never finish a recovery there.
+// voterIn returns the value of voterInKey. It is 0 if group 1 has not added the peer, so that a moved directory is not
+// taken for an old copy.
 func (v *view) voterIn() wire.Slot {
 	if !v.Members.Used(v.peer) {
 		return 0

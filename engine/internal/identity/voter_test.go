@@ -26,8 +26,9 @@ func TestWhoNamesAVoter(t *testing.T) {
 		"lower level":    func(x *situation) { x.v.stored.Level-- },
 		"recovering":     isRecovering,
 		"not running":    notRunning,
-		"other groups":   func(x *situation) { x.v.peer = 9 },
 	})
+	withoutSlot := func(x *situation) bool { return x.identity(x.v, x.s).Details.Get(voterInKey) == "0" }
+	vary(t, "a voter only in other groups", withoutSlot, all(voters(1, 1), changed, ledBy(1)), nil, nil)
 	vary(t, "after a change", func(x *situation) bool { return x.namesVoter(x.v) }, all(changed, ledBy(3)), nil,
 		changes{"initial members": func(x *situation) { x.v.Members.Slot = 0 }})
 }
