@@ -96,11 +96,19 @@ func (r *replica) remedy() remedy.Remedy {
 		}
 		if peer := q.reps[r.o.g-1].d.Status(); peer.Suspect != "" && !peer.TornTail {
 			st.DamagedPeers++
+		} else if r.awaitsVoter(q.id) {
+			st.PendingPeers++
 		}
 	}
 	c := st.Case(r.situation(own.HealQuorum))
 	c.FixedMembers = p.w.k.fixesMembers()
 	return remedy.For(c)
+}
+
+// awaitsVoter reports whether the replica knows of the given voter's addition, and that change is not in force yet.
+func (r *replica) awaitsVoter(id wire.NodeID) bool {
+	h := r.d.Memberships()
+	return len(h[0].Members) > 0 && !h[0].Has(id) && h[len(h)-1].Has(id)
 }
 
 // remedyFor returns what the status command advises for a replica that is not recovering.

@@ -100,6 +100,7 @@ type Status struct {
 
 	Verdict      string // the name of its doubt.Verdict; builds up to v0.6.0 report none
 	DamagedPeers int    // other voters that report Suspect without TornTail
+	PendingPeers int    // intact voters whose addition is not in force yet, so that their answers do not count
 }
 
 // Case returns the case of a running node. A verdict that is missing, or contradicts the other fields because it was
@@ -117,7 +118,7 @@ func (st Status) Case(s Situation) Case {
 	default:
 		c.Verdict = doubt.Damaged
 	}
-	if st.DamagedPeers > 0 && NeedsAll(len(s.Members)-st.DamagedPeers, st.HealQuorum) {
+	if st.DamagedPeers > 0 && NeedsAll(len(s.Members)-st.DamagedPeers-st.PendingPeers, st.HealQuorum) {
 		c.Cause = Stuck
 	}
 	return c

@@ -2,6 +2,7 @@ package diagnose
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/paxbench/paxbench/internal/base/feature"
@@ -70,11 +71,24 @@ func (s *Status) downRemedy(m *Member) string {
 func (s *Status) recoveryRemedy(m *Member) string {
 	st := m.recovery()
 	for _, peer := range s.Members {
-		if p := peer.recovery(); peer.Node != m.Node && p.Suspect && !p.TornTail {
+		switch p := peer.recovery(); {
+		case peer.Node == m.Node:
+		case p.Suspect && !p.TornTail:
 			st.DamagedPeers++
+		case m.awaitsVoter(peer.Node):
+			st.PendingPeers++
 		}
 	}
 	return advice(s.remedy(st.Case(s.situation(m.Node))))
+}
+
+// awaitsVoter reports whether m knows of the addition of the given voter, and that change is not in force in group 1 yet.
+func (m *Member) awaitsVoter(id wire.NodeID) bool {
+	if m.report == nil || len(m.report.Quorums) < 2 {
+		return false
+	}
+	inForce, next := m.report.Quorums[0].Voters, m.report.Quorums[1].Voters
+	return !slices.Contains(inForce, id) && slices.Contains(next, id)
 }
 
 // recovery returns what a node reports about its recovery.
