@@ -30,6 +30,7 @@ type node struct {
 	repeats  bool
 	fences   bool
 	latency  time.Duration
+	drift    time.Duration // added to the latency with each attempt
 }
 
 // group is the node as a Group.
@@ -80,7 +81,7 @@ func (n group) Propose(block *wire.Buffer, done api.Completion) (wire.Status, bo
 	if r.Status == hangs {
 		time.AfterFunc(time.Second, func() { n.leader.Add(1) })
 	} else {
-		time.AfterFunc(n.latency, func() { done.Complete(&r) })
+		time.AfterFunc(n.latency+time.Duration(len(n.attempts))*n.drift, func() { done.Complete(&r) })
 	}
 	return wire.StatusOK, n.repeats
 }
@@ -215,9 +216,16 @@ func TestSessionStaysWithinItsLimits(t *testing.T) {
 // TestReturningCallersShareABlock counts the blocks of callers that call again at once. If a block did not wait for
 // them, they would take turns in two blocks. They stop at different times, which must not hold up the others.
 func TestReturningCallersShareABlock(t *testing.T) {
+	// With a constant latency, the gap between two blocks would end just as a reply arrives, and the scheduler would decide
+	// which comes first.
+	t.Run("reply first", func(t *testing.T) { testReturningCallers(t, -time.Nanosecond) })
+	t.Run("gap first", func(t *testing.T) { testReturningCallers(t, time.Nanosecond) })
+}
+
+func testReturningCallers(t *testing.T, drift time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
 		const callers, calls = 8, 100
-		n := &node{stopping: make(chan struct{}), latency: time.Millisecond}
+		n := &node{stopping: make(chan struct{}), latency: time.Millisecond, drift: drift}
 		s := NewSession(group{n}, 1<<20, nil, nil)
 		var all sync.WaitGroup
 		for i := range callers {
