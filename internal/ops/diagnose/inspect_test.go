@@ -108,6 +108,10 @@ func TestStatusBlamesOddNode(t *testing.T) {
 			n[0].report.Links[1] = health.Link{Peer: 3, Error: "no", Addr: "wrong:1"} // so node 1 cannot recover
 			n[2].report.Links[0] = health.Link{Peer: 1, Error: "no", Reason: "forgotten_votes"}
 		}},
+		{"restart it once with --rejoin", []wire.NodeID{1}, func(_ members, n nodes) {
+			n[0].report.Links = n[0].report.Links[:1] // node 1 is from before the addition of node 3
+			n[2].report.Links[0] = health.Link{Peer: 1, Error: "no", Reason: "forgotten_votes"}
+		}},
 		{"node 2 runs the older build: upgrade", []wire.NodeID{2}, func(m members, n nodes) {
 			m[0].Status.StateMachineVersionSupported = 1
 			n[0].report.Links[0] = health.Link{Peer: 2, Error: "no", Reason: "wrong_version"}

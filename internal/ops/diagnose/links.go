@@ -74,6 +74,13 @@ func refusedFor(l health.Link, reasons ...transport.Reject) bool {
 	return slices.ContainsFunc(reasons, func(r transport.Reject) bool { return r.String() == l.Reason })
 }
 
+// missesRollback reports whether peer refuses m as an older copy, and m does not know that peer. With a build up to v0.6.0
+// on either side, m never learns of the refusal.
+func missesRollback(m, peer *Member) bool {
+	_, known := m.link(peer.Node)
+	return !known && refusedFor(linkBetween(peer, m), transport.RejectForgotten)
+}
+
 // linkRemedy returns the node to repair and the advice, for the broken link l between two nodes.
 func (s *Status) linkRemedy(from, to *Member, l health.Link) (wire.NodeID, string) {
 	is := func(reasons ...transport.Reject) bool { return refusedFor(l, reasons...) }
@@ -82,6 +89,9 @@ func (s *Status) linkRemedy(from, to *Member, l health.Link) (wire.NodeID, strin
 		behind = to
 	}
 	switch {
+	case missesRollback(from, to) && s.situation(from.Node).CanRecover():
+		return from.Node, fmt.Sprintf("start node %d on its latest data directory. If that is lost and the node does not "+
+			"begin to recover within a minute, restart it once with --rejoin", from.Node)
 	case is(transport.RejectForgotten) && s.situation(behind.Node).CanRecover():
 		return behind.Node, "start all members and leave them running: a node that has lost its data recovers from the others"
 	case is(transport.RejectForgotten):
