@@ -1,8 +1,6 @@
 package paxos
 
 import (
-	"slices"
-
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -56,45 +54,7 @@ func (ps *promises) bytes() (total int64) {
 			}
 		}
 	}
-	return total
-}
-
-// collect adds a part of node i's promise to a candidate's collection, and reports whether the promise now covers more slots.
-//
-// After a leader's failure, most peers report the same votes as the candidate's own log, which merge reads too. Such parts are
-// released. Otherwise the candidate would hold those votes once for each peer. The first part stays for supplier.
-func (ps *promises) collect(m *wire.Message, i int) (moved bool) {
-	p := &ps.parts[i]
-	firstNew := max(len(p.frames), 1)
-	if !p.add(m) {
-		return false
-	}
-	needed := slices.DeleteFunc(p.frames[firstNew:], func(f *wire.Buffer) bool {
-		repeats := ps.repeatsOwnVotes(mustDecode(f))
-		if repeats {
-			f.Release()
-		}
-		return repeats
-	})
-	p.frames = p.frames[:firstNew+len(needed)]
-	return true
-}
-
-// repeatsOwnVotes reports whether merge would pick the same values without the part m. Until the merge, our own vote
-// can only be replaced by a higher or a chosen one, or be trimmed once its slot is chosen.
-func (ps *promises) repeatsOwnVotes(m wire.Message) bool {
-	if ps.ballots.pairs { // ModeFast counts the votes for each value
-		return false
-	}
-	for v := range m.IterVotes().All() {
-		if v.Slot <= m.Chosen {
-			return false
-		}
-		if e := ps.log.get(v.Slot); e == nil || e.frame == nil || e.ballot != v.Ballot {
-			return false
-		}
-	}
-	return true
+	return total + ps.sharedBytes()
 }
 
 // supplier returns a peer to catch up from, if the collected frames exceed their memory, and catching up would shorten the
@@ -184,6 +144,14 @@ func (ps *promises) mergeWithout(ignored nodeSet, ownDurable bool) (found []foun
 			continue
 		}
 		reporters = reporters.with(i)
+		for _, run := range ps.parts[i].shared {
+			m := mustDecode(run.frame)
+			for v := range m.IterVotes().All() {
+				if run.first <= v.Slot && v.Slot <= run.last {
+					add(v, false)
+				}
+			}
+		}
 		for _, f := range ps.parts[i].frames {
 			m := mustDecode(f)
 			for v := range m.IterVotes().All() {
@@ -207,6 +175,7 @@ func (ps *promises) mergeWithout(ignored nodeSet, ownDurable bool) (found []foun
 type promiseParts struct {
 	frames   []*wire.Buffer // parts in slot order, except those that collect has released; one reference each
 	early    []*wire.Buffer // parts that arrived out of order; one reference each
+	shared   []sharedRun    // the votes of released parts that our log lacks; one reference each
 	need     wire.Slot      // first slot that the parts have not covered
 	asked    uint64         // tick of the last Prepare to this peer
 	complete bool
@@ -223,6 +192,9 @@ func (p *promiseParts) restart(from wire.Slot) {
 	}
 	for _, f := range p.early {
 		f.Release()
+	}
+	for _, run := range p.shared {
+		run.frame.Release()
 	}
 	*p = promiseParts{frames: p.frames[:0], early: p.early[:0], need: from}
 }

@@ -427,7 +427,7 @@ func (rc *recovery) onHealReply(m *wire.Message, from int) {
 		// reply does, because ask repeats the request before it arrives.
 		p.need = m.First
 	}
-	if !p.add(m) {
+	if !rc.promises.collect(m, from) {
 		return
 	}
 	if !replaces || !p.complete { // a peer that has meanwhile recovered must not put off our deadline

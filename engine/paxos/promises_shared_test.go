@@ -1,0 +1,80 @@
+package paxos
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// TestCandidateHoldsVotesOnce lets a leader fail with many values in flight, for which every follower has voted. A candidate
+// that kept each peer's copy of them would exceed its memory, and no election would end.
+func TestCandidateHoldsVotesOnce(t *testing.T) {
+	const values = 30
+	c := newTestCluster(t, 5, Config{Seed: 1, Window: values + 1, PromiseBytes: 1, PromiseTotalMax: 2000})
+	defer c.close()
+	leads := func() bool { return c.leader() != nil && c.leader().r.Status().InFlight == 0 }
+	if !c.settle(200, leads) {
+		t.Fatal("no first leader")
+	}
+	first := c.leader()
+	var last wire.Slot
+	for i := range values {
+		last, _ = c.propose(first, fmt.Sprint(i))
+	}
+	c.crash(first, 0)
+	if !c.settle(500, leads) {
+		t.Fatal("no second leader")
+	}
+	if got := payload(c.leader().r.log.get(last).value()); got != fmt.Sprint(values-1) {
+		t.Errorf("slot %d holds %q", last, got)
+	}
+}
+
+// TestRepliesShareVotes gives a replica without votes the same recovery reply from two peers. It must hold a repeated value
+// once, and still find that value after the first peer's reply is dropped. It must keep a part with a later promise.
+func TestRepliesShareVotes(t *testing.T) {
+	c := newTestCluster(t, 3, Config{Seed: 1})
+	defer c.close()
+	ps := &c.node(1).r.promises
+	ps.restart()
+	defer ps.drop()
+	text := strings.Repeat("x", 10000)
+	accept := testAccept(text)
+	defer accept.Release()
+	value, err := wire.ParseBatch(accept.Bytes()[wire.AcceptHeadroom:])
+	if err != nil {
+		t.Fatal(err)
+	}
+	low, high := wire.NewBallot(1, 2), wire.NewBallot(2, 3)
+	for peer := 1; peer <= 2; peer++ {
+		for _, part := range []wire.Message{
+			{Ballot: low, First: 1, Last: 1},
+			{Ballot: low, First: 2, Last: 2},
+			{Ballot: high, First: 3, Last: ^wire.Slot(0)},
+		} {
+			part.Kind = wire.KindHealReply
+			part.Group = 1
+			part.From = ps.nodes[peer]
+			part.Slot = part.First
+			part.Parts = 1
+			part.Incarnations = bestEffortStamp(1, 1)
+			part.Votes = wire.AppendVote(nil, wire.Vote{Slot: part.First, Ballot: low, Value: value})
+			m := mustDecode(part.Encode(0))
+			ps.collect(&m, peer)
+			m.Frame.Release()
+		}
+	}
+	copies := func() int { return int(ps.bytes()) / len(text) }
+	if copies() != 5 {
+		t.Errorf("it holds %d values of both peers", copies())
+	}
+	ps.reset(1)
+	if copies() != 3 || ps.highest() != high {
+		t.Errorf("it holds %d values of the second peer, and the highest promise is %v", copies(), ps.highest())
+	}
+	if found, _ := ps.merge(false); len(found) != 3 || found[1].Ballot != low || payload(found[1].Value) != text {
+		t.Error("the shared vote is lost")
+	}
+}
