@@ -51,8 +51,8 @@ func TestRepliesShareVotes(t *testing.T) {
 	for peer := 1; peer <= 2; peer++ {
 		for _, part := range []wire.Message{
 			{Ballot: low, First: 1, Last: 1},
-			{Ballot: low, First: 2, Last: 2},
-			{Ballot: high, First: 3, Last: ^wire.Slot(0)},
+			{Ballot: low, First: 2, Last: 3},
+			{Ballot: high, First: 4, Last: ^wire.Slot(0)},
 		} {
 			part.Kind = wire.KindHealReply
 			part.Group = 1
@@ -60,21 +60,29 @@ func TestRepliesShareVotes(t *testing.T) {
 			part.Slot = part.First
 			part.Parts = 1
 			part.Incarnations = bestEffortStamp(1, 1)
-			part.Votes = wire.AppendVote(nil, wire.Vote{Slot: part.First, Ballot: low, Value: value})
+			for s := part.First; s <= min(part.Last, 4); s++ {
+				part.Votes = wire.AppendVote(part.Votes, wire.Vote{Slot: s, Ballot: low, Value: value})
+			}
 			m := mustDecode(part.Encode(0))
 			ps.collect(&m, peer)
 			m.Frame.Release()
 		}
 	}
 	copies := func() int { return int(ps.bytes()) / len(text) }
-	if copies() != 5 {
+	if copies() != 6 {
 		t.Errorf("it holds %d values of both peers", copies())
 	}
 	ps.reset(1)
-	if copies() != 3 || ps.highest() != high {
+	if copies() != 4 || ps.highest() != high {
 		t.Errorf("it holds %d values of the second peer, and the highest promise is %v", copies(), ps.highest())
 	}
-	if found, _ := ps.merge(false); len(found) != 3 || found[1].Ballot != low || payload(found[1].Value) != text {
-		t.Error("the shared vote is lost")
+	found, _ := ps.merge(false)
+	if len(found) != 4 {
+		t.Fatalf("it finds %d slots", len(found))
+	}
+	for i, v := range found {
+		if v.Ballot != low || payload(v.Value) != text {
+			t.Errorf("the vote in slot %d is lost", i+1)
+		}
 	}
 }
