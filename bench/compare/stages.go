@@ -26,8 +26,7 @@ func (s *Sets) stages(threshold float64) (all []Metric) {
 	}
 	stages := runs[0].Breakdown.Each()
 	for i, stage := range stages {
-		nanos := func(r *result.Result) float64 { return float64(max(*r.Breakdown.Each()[i].Nanos, 1)) }
-		m, _ := s.timed(result.Metric{Name: stage.Name}, values(s.A, nanos), values(s.B, nanos),
+		m, _ := s.timed(result.Metric{Name: stage.Name}, stageTimes(s.A, i), stageTimes(s.B, i),
 			s.level(len(stages)), threshold)
 		if m.Verdict != Few && math.Abs(m.change()) < threshold*median(means[:len(s.A)]) {
 			m.Verdict = Same
@@ -37,12 +36,23 @@ func (s *Sets) stages(threshold float64) (all []Metric) {
 	return all
 }
 
+// stageTimes returns each run's time in a stage, even if it is 0.
+func stageTimes(runs []*result.Result, stage int) (nanos []float64) {
+	for _, r := range runs {
+		nanos = append(nanos, float64(*r.Breakdown.Each()[stage].Nanos))
+	}
+	return nanos
+}
+
 func (m *Metric) change() float64 { return m.B.Center - m.A.Center }
 
 // addStages adds the table of the stages, and says which of them changed, beginning with the largest change.
 func (r *Report) addStages(p *table.Page) {
 	t := table.Table{Head: []string{"", "A", "B", "verdict"}, Left: map[int]bool{3: true}}
 	for _, m := range r.Stages {
+		if m.A.Center == 0 && m.B.Center == 0 { // such as the network without the baselines
+			continue
+		}
 		t.Add(m.Name, show(m.Name, m.A.Center), show(m.Name, m.B.Center), m.Verdict)
 	}
 	p.Add("WHERE A WRITE'S TIME GOES", "the median of the runs' mean times in each stage", t)

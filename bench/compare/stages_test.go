@@ -43,3 +43,25 @@ func TestChangedStage(t *testing.T) {
 		}
 	}
 }
+
+// TestStageWithoutTime checks that a stage that no run measured gets no figure, and that one that appears starts at 0.
+func TestStageWithoutTime(t *testing.T) {
+	s := drifting(1, 10, 0)
+	for i := range s.A {
+		s.A[i].Breakdown = result.Breakdown{Mean: 1e6, Disk: 1e6}
+		s.B[i].Breakdown = result.Breakdown{Mean: 2e6, Disk: 1e6, Quorum: 1e6}
+	}
+	r := Evaluate(s, DefaultOptions())
+	for i, stage := range s.A[0].Breakdown.Each() {
+		if got := r.Stages[i].A.Center; got != float64(*stage.Nanos) {
+			t.Errorf("%s takes %v ns, want %d", stage.Name, got, *stage.Nanos)
+		}
+	}
+	var text strings.Builder
+	if err := r.Page().Text(&text, false); err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(text.String(), "quorum went from 0") || strings.Contains(text.String(), "reply") {
+		t.Errorf("want a quorum stage that starts at 0, and no reply stage:\n%s", &text)
+	}
+}
