@@ -301,7 +301,7 @@ results-conditions: $(CONDITIONS:%=$(WORK)/%) ## record that comparison in one r
 results-cloud: $(WORK)/systems-cloud.json ## record that comparison only in a cloud, about 10 minutes; needs 'make systems'
 	$(call publish,systems-cloud.json,$(WITHOUT_LOGS))
 
-results-filled: $(WORK)/systems-filled.json ## record that comparison with 2 GB in the store, about 17 minutes; needs root, 'make systems', 22 GB of memory and 50 GB of disk (ROUNDS=5, SYSTEMFLAGS=more flags)
+results-filled: $(WORK)/systems-filled.json ## record that comparison with 2 GB in the store, about 14 minutes; needs root, 'make systems', 22 GB of memory and 50 GB of disk (ROUNDS=5, SYSTEMFLAGS=more flags)
 	$(call publish,systems-filled.json,$(WITHOUT_LOGS))
 
 # The error of a failed run ends with a node's log and its path on the recording machine, which this script drops.

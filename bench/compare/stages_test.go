@@ -44,7 +44,7 @@ func TestChangedStage(t *testing.T) {
 	}
 }
 
-// TestStageWithoutTime checks that a stage that no run measured gets no figure, and that one that appears starts at 0.
+// TestStageWithoutTime checks that a stage without time stays 0, and is shown only if the other side has some.
 func TestStageWithoutTime(t *testing.T) {
 	s := drifting(1, 10, 0)
 	for i := range s.A {
