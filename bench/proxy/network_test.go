@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -29,10 +30,16 @@ func TestLongPathFills(t *testing.T) {
 // TestBackPressure checks that a slow link stops its sender early. Megabytes in the proxy or in the kernel would delay
 // every later message by minutes. A slow machine only makes the sender write less.
 func TestBackPressure(t *testing.T) {
+	// Linux remembers the reordering between two addresses, and enlarges later send buffers to match. So the senders use
+	// an address that no heavy load shares. Other systems may have only one loopback address.
+	host := loopback
+	if runtime.GOOS == "linux" {
+		host = "127.0.2.1"
+	}
 	accepted := make(chan *net.TCPConn, 1)
 	release := make(chan struct{})
 	defer close(release)
-	r := newShapedRig(t, Network{Bandwidth: 1000}, func(c *net.TCPConn) {
+	r := newRigAt(t, host, Network{Bandwidth: 1000}, func(c *net.TCPConn) {
 		accepted <- c
 		<-release
 	})

@@ -25,10 +25,17 @@ const (
 	quietPeriod = 100 * time.Millisecond
 )
 
+const loopback = "127.0.0.1"
+
 // listen starts an upstream server that handles each connection with serve, and returns its address.
 func listen(t *testing.T, serve func(*net.TCPConn)) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	return listenAt(t, loopback, serve)
+}
+
+func listenAt(t *testing.T, host string, serve func(*net.TCPConn)) string {
+	t.Helper()
+	l, err := net.Listen("tcp", host+":0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,6 +65,7 @@ func echo(c *net.TCPConn) { io.Copy(c, c) }
 type rig struct {
 	*Proxy
 	forth, back *Path
+	host        string // of the server and the clients
 	t           *testing.T
 }
 
@@ -68,18 +76,24 @@ func newRig(t *testing.T, serve func(*net.TCPConn)) *rig {
 
 func newShapedRig(t *testing.T, n Network, serve func(*net.TCPConn)) *rig {
 	t.Helper()
+	return newRigAt(t, loopback, n, serve)
+}
+
+func newRigAt(t *testing.T, host string, n Network, serve func(*net.TCPConn)) *rig {
+	t.Helper()
 	forth, back := n.newPath(), n.newPath()
-	p, err := Listen(listen(t, serve), forth, back, 1)
+	p, err := Listen(listenAt(t, host, serve), forth, back, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { p.Close() })
-	return &rig{p, forth, back, t}
+	return &rig{p, forth, back, host, t}
 }
 
 func (r *rig) dial() *net.TCPConn {
 	r.t.Helper()
-	c, err := net.Dial("tcp", r.Addr())
+	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(r.host)}}
+	c, err := d.Dial("tcp", r.Addr())
 	if err != nil {
 		r.t.Fatal(err)
 	}
