@@ -30,7 +30,7 @@ func TestLongPathFills(t *testing.T) {
 // TestBackPressure checks that a slow link stops its sender early. Megabytes in the proxy or in the kernel would delay
 // every later message by minutes. A slow machine only makes the sender write less.
 func TestBackPressure(t *testing.T) {
-	// Linux remembers the reordering between two addresses, and enlarges later send buffers to match. So the senders use
+	// Linux remembers packet reordering between two addresses, and enlarges later send buffers. So the senders use
 	// an address that no heavy load shares. Other systems may have only one loopback address.
 	host := loopback
 	if runtime.GOOS == "linux" {

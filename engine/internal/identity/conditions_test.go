@@ -130,6 +130,9 @@ func TestWhenACopyIsTrusted(t *testing.T) {
 		if !b.Copied() || b.trustsCopy != (facts == 7) {
 			t.Errorf("facts %03b: copied: %v, trusted: %v", facts, b.Copied(), b.trustsCopy)
 		}
+		if b.vouched != (facts&3 == 3) {
+			t.Errorf("facts %03b: vouched: %v", facts, b.vouched)
+		}
 	}
 }
 
@@ -164,5 +167,21 @@ func TestUnopenableHomeStopsTheStart(t *testing.T) {
 	}
 	if _, err := Open(c, 2, false); !errors.Is(err, syscall.ELOOP) {
 		t.Errorf("error: %v", err)
+	}
+}
+
+// TestVouchedCopyAwaitsWitnesses covers the moment after a start, before the operator's word has ended the old recovery.
+// Only a new recovery ends the wait without witnesses.
+func TestVouchedCopyAwaitsWitnesses(t *testing.T) {
+	d := decision{state: state{copied: true, uncounted: true, recovering: true, vouched: true}}
+	d.v.Witnesses = 2
+	if d.retryStart(); !d.copied {
+		t.Fatal("the copy is confirmed without a witness")
+	}
+	if err := d.startRecovery("a peer knows of a later start"); err != nil {
+		t.Fatal(err)
+	}
+	if d.retryStart(); d.copied {
+		t.Error("the copy still waits, although it recovers again")
 	}
 }

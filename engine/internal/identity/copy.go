@@ -25,7 +25,7 @@ import (
 // is until then, so that a restart does not skip this.
 //
 // With very small quorums, such as one node, that recovery cannot finish (Config.CannotRecover). An operator must then
-// vouch for the copy. Its peers still check its start count.
+// vouch for the copy. It still waits for its witnesses.
 
 // CopyDetector tells whether Config.Home was copied. A simulated Config.FS implements it, because it has no creation times.
 type CopyDetector interface {
@@ -129,9 +129,12 @@ func (st *state) witnesses(v *View) (ids []wire.NodeID, enough bool) {
 }
 
 // confirmCopy lets a node that runs on a copied directory stop waiting, once enough voters have answered or the node
-// has started recovery.
+// recovers from its peers.
 func (d *decision) confirmCopy() {
 	if !d.copied {
+		return
+	}
+	if d.recovering && d.vouched { // this recovery is about to end without asking any peer
 		return
 	}
 	if v := &d.v.View; !d.recovering && !v.Members.Removes(d.node) {

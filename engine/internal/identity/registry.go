@@ -102,7 +102,8 @@ func Open(c Config, runID uint64, fresh bool) (*Registry, error) {
 	b.describe(fresh)
 	b.recovering = b.own.recoveryReason != ""
 	// Some programs vouch at every start, so that counts only as the answer to a recovery that has already begun.
-	b.trustsCopy = c.Vouched && c.CannotRecover && b.recovering
+	b.vouched = c.Vouched && b.recovering
+	b.trustsCopy = b.vouched && c.CannotRecover
 	if c.Loading && b.own.starts > 1 {
 		b.postponeCount()
 	}
