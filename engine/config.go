@@ -91,8 +91,9 @@ type Config struct {
 	// Any other bad last write is damage, and the node must recover as with Rejoin. If that is impossible, Open returns a
 	// *wal.TornError.
 	//
-	// It also ends a recovery that cannot finish. With very small quorums, a copied directory needs this. If the
-	// directory was empty, or Rejoin has moved the log aside, Open returns ErrLogLost instead.
+	// It also ends a stuck recovery from damage. With very small quorums, a copied directory needs this. A node that a
+	// peer has found outdated keeps recovering, unless fsync is relaxed and its directory is not a copy. If the
+	// directory was empty, or Rejoin has moved the log aside, Open returns ErrLogLost.
 	//
 	// With an fsync policy other than always, a torn tail is truncated regardless of this field.
 	AcceptTornTail bool

@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 
 	"github.com/paxbench/paxbench/engine/internal/admission"
+	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/test/testlong"
@@ -45,6 +47,12 @@ func (c *cluster) resume(cfg Config) *Node {
 	c.must(err)
 	c.Nodes[cfg.Node] = n
 	return n
+}
+
+// savedIdentity reads the identity file in dir. It returns the zero value if that fails.
+func savedIdentity(dir string) identity.Saved {
+	saved, _ := identity.ReadSaved(vfs.OS(), filepath.Join(dir, recovery.IdentityFile))
+	return saved
 }
 
 // awaitUUID waits until every running node knows that the cluster UUID is confirmed.
@@ -202,6 +210,36 @@ func TestCopyThatCannotRecover(t *testing.T) {
 	eventually(t, "the peers have confirmed the copy", func() bool { return n.admission.Waits() == "" })
 	if state := n.admission.State(); state != admission.Intact {
 		t.Fatalf("the node recovers again: its state is %v", state)
+	}
+}
+
+// TestNoVouchingForAnOlderDirectory restarts a rolled-back node with AcceptTornTail left on. If the second start ended the
+// recovery, the node would vote without the writes since the copy.
+func TestNoVouchingForAnOlderDirectory(t *testing.T) {
+	for name, quorums := range map[string]paxos.Quorums{"majority": {}, "quorum of one": {Prepare: 3, Accept: 1}} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, 3, true, func(cfg *Config) { cfg.Quorums = quorums })
+			c.awaitUUID()
+			cfg := c.halt(1)
+			older := c.copied(cfg)
+			older.AcceptTornTail = true
+			c.resume(cfg)
+			eventually(t, "node 3 has met the later start", func() bool {
+				return savedIdentity(c.Nodes[3].c.Dir).Met[1].Count > savedIdentity(older.Dir).Count
+			})
+			c.halt(1)
+			c.halt(2)
+
+			n := c.resume(older)
+			eventually(t, "node 3 reports the rollback", func() bool { return n.admission.RecoveryReason() != "" })
+			if got := c.resume(c.halt(1)).health().Verdict; got != "damaged" {
+				t.Fatalf("the verdict is %q", got)
+			}
+			c.must(os.Remove(filepath.Join(older.Dir, homeFile)))
+			if got := c.resume(c.halt(1)).health().Verdict; got != "damaged" {
+				t.Fatalf("without the sign of a copy, the verdict is %q", got)
+			}
+		})
 	}
 }
 

@@ -100,6 +100,7 @@ func (n *Node) load() ([]*paxos.State, error) {
 		c.SnapshotFS = snapshot.Index(c.SnapshotFS, c.snapDir())
 	}
 	l.Copied = n.admission.Copied()
+	l.TrustsCopy = n.admission.TrustsCopy()
 	states, err := l.Load()
 	if err == nil && l.Refounded != 0 {
 		err = n.admission.Refounded(l.Refounded)

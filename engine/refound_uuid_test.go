@@ -8,10 +8,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
@@ -25,7 +23,7 @@ func refusing(t *testing.T, snapshotBytes int64, old []uint64) func(*Config) {
 		c.NewStateMachine = func(g wire.GroupID) StateMachine {
 			return &tally{counts: map[string]uint64{}, gate: func() {
 				// The node may be replacing the file, so an error is no evidence.
-				s, _ := identity.ReadSaved(vfs.OS(), filepath.Join(c.Dir, recovery.IdentityFile))
+				s := savedIdentity(c.Dir)
 				if i := slices.Index(old, s.UUID); i >= 0 && !t.Failed() {
 					t.Errorf("node %d has the UUID of cluster %d while it applies group %d", c.Node, i+1, g)
 				}

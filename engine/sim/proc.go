@@ -58,6 +58,7 @@ type proc struct {
 	awaitsPeers      bool // the node started empty and is waiting for peers to confirm that it has never voted
 	lost             bool // the node stays down, or its disk stays stalled, until the schedule ends
 	acceptTorn       bool // whether the next start sets Config.AcceptTornTail
+	mistakeAfter     int  // history.losses when vouchByMistake last acted
 	rejoin           bool // whether the next start sets Config.Rejoin, because the log is lost or corrupt
 	bootstraps       bool // whether the next start sets Config.Bootstrap, because the directory was wiped
 	staysDown        bool // the node refused to start, and the operator will not make it rejoin
@@ -183,6 +184,7 @@ func (p *proc) start(bootstrap bool) {
 	p.lossState.recovering = 0
 	p.resume()
 	p.pickBuild()
+	p.vouchByMistake()
 	p.reps = p.newReplicas()
 	p.disk.injected, p.disk.held = false, false
 	p.fs = &diskFS{Mem: p.disk.mem, d: p.disk}

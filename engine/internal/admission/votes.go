@@ -156,6 +156,9 @@ func (a *Controller) RecoveryReason() string {
 // Copied reports whether this node runs on a copy of its directory that is not confirmed yet.
 func (a *Controller) Copied() bool { return a.registry != nil && a.registry.Copied() }
 
+// TrustsCopy reports whether an operator's word ends the recovery of a copied directory.
+func (a *Controller) TrustsCopy() bool { return a.registry != nil && a.registry.TrustsCopy() }
+
 // Waits returns the reason why the node waits for its peers before it takes part, or "" if it does not wait. A removed
 // node waits for nothing, because no peer will ever admit it.
 func (a *Controller) Waits() string {

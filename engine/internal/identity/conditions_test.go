@@ -110,14 +110,15 @@ type copiedDisk struct{ *vfs.Mem }
 func (copiedDisk) IsCopy(string) bool { return true }
 func (copiedDisk) MarkHome(string)    {}
 
-// TestWhenACopyIsTrusted checks that an operator's word spares a copy its recovery only if that has begun and cannot end.
+// TestWhenACopyIsTrusted checks that an operator's word spares a copy its recovery only if that has begun and cannot end,
+// or if the operator has also removed the sign of a copy.
 func TestWhenACopyIsTrusted(t *testing.T) {
 	for facts := range 8 {
 		c := settled().registry().c
 		c.FS = copiedDisk{c.FS.(*vfs.Mem)}
 		b, err := Open(c, 1, true)
 		if err == nil && facts&1 != 0 {
-			err = b.Doubt("test")
+			err = b.Doubt(reasonCopy)
 		}
 		if err != nil || b.Copied() {
 			t.Fatalf("a new directory counts as a copy, or: %v", err)
@@ -130,8 +131,12 @@ func TestWhenACopyIsTrusted(t *testing.T) {
 		if !b.Copied() || b.trustsCopy != (facts == 7) {
 			t.Errorf("facts %03b: copied: %v, trusted: %v", facts, b.Copied(), b.trustsCopy)
 		}
-		if b.vouched != (facts&3 == 3) {
-			t.Errorf("facts %03b: vouched: %v", facts, b.vouched)
+		c.FS = c.FS.(copiedDisk).Mem
+		if b, err = Open(c, 3, false); err != nil {
+			t.Fatal(err)
+		}
+		if b.TrustsCopy() != (facts&3 == 3) {
+			t.Errorf("facts %03b: trusted without the file home: %v", facts, b.TrustsCopy())
 		}
 	}
 }
@@ -173,7 +178,7 @@ func TestUnopenableHomeStopsTheStart(t *testing.T) {
 // TestVouchedCopyAwaitsWitnesses covers the moment after a start, before the operator's word has ended the old recovery.
 // Only a new recovery ends the wait without witnesses.
 func TestVouchedCopyAwaitsWitnesses(t *testing.T) {
-	d := decision{state: state{copied: true, uncounted: true, recovering: true, vouched: true}}
+	d := decision{state: state{copied: true, uncounted: true, recovering: true, trustsCopy: true}}
 	d.v.Witnesses = 2
 	if d.retryStart(); !d.copied {
 		t.Fatal("the copy is confirmed without a witness")

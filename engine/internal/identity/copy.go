@@ -25,7 +25,11 @@ import (
 // is until then, so that a restart does not skip this.
 //
 // With very small quorums, such as one node, that recovery cannot finish (Config.CannotRecover). An operator must then
-// vouch for the copy. It still waits for its witnesses.
+// vouch for the copy.
+
+// reasonCopy is the recovery reason of a copy that no witness has found outdated. Identity files store this text, so it
+// must not change.
+const reasonCopy = "its data directory is a copy, and may be an older copy"
 
 // CopyDetector tells whether Config.Home was copied. A simulated Config.FS implements it, because it has no creation times.
 type CopyDetector interface {
@@ -113,6 +117,20 @@ func (b *Registry) Copied() bool {
 	return b.copied
 }
 
+// acceptsVouch reports whether an operator may declare the copy up to date. Some programs vouch at every start, so the
+// witnesses must have checked the copy in an earlier one. If its peers could complete the recovery, the operator must
+// also have removed Config.Home.
+func (b *Registry) acceptsVouch() bool {
+	return b.own.recoveryReason == reasonCopy && (b.c.CannotRecover || !b.copied)
+}
+
+// TrustsCopy reports whether an operator's word ends the recovery of a copied directory.
+func (b *Registry) TrustsCopy() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.trustsCopy
+}
+
 // witnesses returns the voters that have checked this node's directory against what they remember of it. It also
 // reports whether there are enough of them to confirm a copy.
 func (st *state) witnesses(v *View) (ids []wire.NodeID, enough bool) {
@@ -134,7 +152,7 @@ func (d *decision) confirmCopy() {
 	if !d.copied {
 		return
 	}
-	if d.recovering && d.vouched { // this recovery is about to end without asking any peer
+	if d.recovering && d.trustsCopy { // this recovery is about to end without asking any peer
 		return
 	}
 	if v := &d.v.View; !d.recovering && !v.Members.Removes(d.node) {
@@ -143,8 +161,7 @@ func (d *decision) confirmCopy() {
 			return
 		}
 		ids = slices.DeleteFunc(ids, func(id wire.NodeID) bool { return d.heard[id].Flags&flagIntact == 0 })
-		if v.Unchanged && !d.trustsCopy && len(ids) >= d.recoveryQuorum &&
-			d.startRecovery("its data directory is a copy, and may be an older copy") != nil {
+		if v.Unchanged && !d.trustsCopy && len(ids) >= d.recoveryQuorum && d.startRecovery(reasonCopy) != nil {
 			return
 		}
 	}

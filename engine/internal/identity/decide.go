@@ -179,7 +179,7 @@ func (d *decision) startRecovery(why string) error {
 		return err
 	}
 	d.recovering, d.outdatedBy = true, 0
-	d.vouched = false
+	d.trustsCopy = false
 	d.actions = append(d.actions, actRecover)
 	return nil
 }

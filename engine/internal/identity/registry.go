@@ -31,8 +31,8 @@ type Config struct {
 	// count, and the caller must call Started once the node is up.
 	Loading bool
 
-	// Vouched means that an operator's word may end a recovery. That alone must not raise the start count, which could
-	// hide an outdated copy.
+	// Vouched means that an operator's word may end a recovery. The node then adds startsSkipped only if the identity
+	// file holds a recovery reason. After mere damage, that could hide an outdated copy.
 	Vouched bool
 
 	// CannotRecover means that the quorums are so small that a recovery needs more peers than there are.
@@ -101,9 +101,7 @@ func Open(c Config, runID uint64, fresh bool) (*Registry, error) {
 	b.openHome()
 	b.describe(fresh)
 	b.recovering = b.own.recoveryReason != ""
-	// Some programs vouch at every start, so that counts only as the answer to a recovery that has already begun.
-	b.vouched = c.Vouched && b.recovering
-	b.trustsCopy = b.vouched && c.CannotRecover
+	b.trustsCopy = c.Vouched && b.acceptsVouch()
 	if c.Loading && b.own.starts > 1 {
 		b.postponeCount()
 	}

@@ -25,8 +25,7 @@ type state struct {
 	older      bool              // the directory was created by a build without identity files
 	recovering bool
 	copied     bool                               // the directory is a copy, and the peers have not confirmed it yet
-	vouched    bool                               // an operator's word ends the latest recovery
-	trustsCopy bool                               // an operator has ended the copy's recovery, so it must not begin again
+	trustsCopy bool                               // an operator's word ends the copy's recovery; see acceptsVouch
 	behind     bool                               // the directory is a copy, and the node has yet to adopt its peers' votes
 	uncounted  bool                               // the start count does not include this start yet (see postponeCount)
 	unjudged   bool                               // no peer has judged this start, so it is not counted yet (see Started)

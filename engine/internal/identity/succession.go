@@ -42,7 +42,7 @@ func (d *decision) continueCount() error {
 	if !d.recovering || known <= d.own.starts {
 		return nil
 	}
-	if d.own.recoveryReason == "" {
+	if d.own.recoveryReason == "" || d.own.recoveryReason == reasonCopy { // an operator could overrule both
 		why := fmt.Sprintf("a peer knows of start %d of this node: its data directory is empty or an older copy", known)
 		if err := d.startRecovery(why); err != nil {
 			return err

@@ -69,7 +69,11 @@ func TestRecoveryContinuesTheCount(t *testing.T) {
 		"not recovering": func(x *situation) { x.recovering = false },
 		"cannot save":    cannotSave,
 	})
-	vary(t, "rollback behind damage", recovers, all(told(3), isRecovering), nil, changes{
+	vary(t, "rollback behind damage", recovers, all(told(3), isRecovering), changes{
+		"a copy, as saved by v0.6.0": func(x *situation) {
+			x.own.recoveryReason = "its data directory is a copy, and may be an older copy"
+		},
+	}, changes{
 		"reason saved": saved,
 		"same count":   told(2),
 	})

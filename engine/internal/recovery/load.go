@@ -74,6 +74,8 @@ type Loader struct {
 
 	// Copied is set before Load if the directory is a copy. It may then lack votes, although its log is intact.
 	Copied bool
+	// TrustsCopy is set before Load if the node's identity lets AcceptTornTail end the recovery of a copy.
+	TrustsCopy bool
 
 	// Load sets Refounded to the UUID of the last recovery as a new cluster, if group 1 has yet to apply one.
 	Refounded uint64

@@ -29,6 +29,9 @@ func TestVerdictOfAStart(t *testing.T) {
 		copied      = Loader{Copied: true}
 		vouched     = Loader{AcceptTornTail: true}
 		vouchedCopy = Loader{Copied: true, AcceptTornTail: true}
+		trustedCopy = Loader{Copied: true, AcceptTornTail: true, TrustsCopy: true}
+		relaxed     = Loader{AcceptTornTail: true, Tuning: relaxedFsync.Tuning}
+		relaxedCopy = Loader{Copied: true, AcceptTornTail: true, Tuning: relaxedFsync.Tuning}
 	)
 	for name, c := range map[string]struct {
 		history history
@@ -40,7 +43,8 @@ func TestVerdictOfAStart(t *testing.T) {
 		"clean stop":                 {history{stopped}, Loader{}, doubt.Intact, ""},
 		"vouched without need":       {nil, vouched, doubt.Intact, ""},
 		"vouched damage":             {history{damaged}, vouched, doubt.Vouched, "vouched"},
-		"vouched copy in recovery":   {history{voted, reported}, vouchedCopy, doubt.Vouched, "vouched"},
+		"vouched copy in recovery":   {history{voted, reported}, trustedCopy, doubt.Vouched, "vouched"},
+		"vouched unsynced log":       {history{voted, reported}, relaxed, doubt.Vouched, "vouched"},
 		"unfinished write":           {history{unfinished}, Loader{}, doubt.Unfinished, "torn"},
 		"reboot":                     {history{rebooted}, Loader{}, doubt.Rebooted, "restarted"},
 		"reboot, unfinished write":   {history{rebooted, unfinished}, Loader{}, doubt.Rebooted, "restarted"},
@@ -53,6 +57,9 @@ func TestVerdictOfAStart(t *testing.T) {
 		"damage":                     {history{damaged}, Loader{}, doubt.Damaged, "sector"},
 		"damage, reboot":             {history{rebooted, damaged}, Loader{}, doubt.Damaged, "sector"},
 		"rollback, unfinished write": {history{voted, unfinished, reported}, Loader{}, doubt.Damaged, "later start"},
+		"vouched rollback":           {history{voted, reported}, vouched, doubt.Damaged, "later start"},
+		"vouched older copy":         {history{voted, reported}, vouchedCopy, doubt.Damaged, "later start"},
+		"vouched unsynced copy":      {history{voted, reported}, relaxedCopy, doubt.Damaged, "later start"},
 		"lost log":                   {history{lost}, Loader{}, doubt.Lost, "aside"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -75,7 +82,7 @@ func TestVerdictOfAStart(t *testing.T) {
 	}
 }
 
-// TestNoVouchingForAnEmptyDirectory checks that an operator can overrule the peers only if some group has held a promise. A
+// TestNoVouchingForAnEmptyDirectory checks that AcceptTornTail is refused unless some group has held a promise. A
 // directory that started empty has certainly lost the votes that they know of.
 func TestNoVouchingForAnEmptyDirectory(t *testing.T) {
 	inEachGroup(t, "promise", func(t *testing.T, d *testDir, g wire.GroupID) {
@@ -85,7 +92,8 @@ func TestNoVouchingForAnEmptyDirectory(t *testing.T) {
 			t.Errorf("vouching returns %v", err)
 		}
 		d.append(wire.PromiseRecord(7, g, 1, wire.NewBallot(1, 1), 0, nil))
-		d.expect(Loader{AcceptTornTail: true}, doubt.Vouched)
+		d.expect(Loader{AcceptTornTail: true}, doubt.Damaged)
+		d.expect(Loader{AcceptTornTail: true, TrustsCopy: true}, doubt.Vouched)
 	})
 }
 

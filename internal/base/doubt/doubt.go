@@ -16,7 +16,7 @@ const (
 	SawMove                            // the directory is a copy of a node that had stopped cleanly
 	SawCopy                            // the directory is a copy that may lack any number of its last votes
 	SawDamage                          // the directory shows that it may have lost acknowledged records
-	SawReport                          // since the node has started, a peer has shown that it has lost votes
+	SawReport                          // a peer's answer has sent the node into recovery
 	SawLoss                            // the log was set aside, or the directory was empty
 
 	// The operator's settings.

@@ -149,7 +149,7 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
 		{Name: "rebuild-store", Value: &c.RebuildStore,
 			Usage: "check the whole store, and replace a damaged or missing one with the state of another node"},
 		{Name: "accept-torn-tail", Value: &c.AcceptTornTail,
-			Usage: "discard a damaged last write, or end a recovery that cannot finish; use it for one start, and only " +
+			Usage: "discard a damaged last write, or end a stuck recovery from damage; use it for one start, and only " +
 				"after a power loss, or acknowledged writes may be lost. A copied directory still asks its peers first, " +
 				"and an empty one is refused"},
 		{Name: "strict-torn-tail", Value: &c.StrictTornTail,
