@@ -92,8 +92,8 @@ type Config struct {
 	// *wal.TornError.
 	//
 	// It also ends a stuck recovery from damage. With very small quorums, a copied directory needs this. A node that a
-	// peer has found outdated keeps recovering, unless fsync is relaxed and its directory is not a copy. If the
-	// directory was empty, or Rejoin has moved the log aside, Open returns ErrLogLost.
+	// peer has found outdated keeps recovering. If the directory was empty, or Rejoin has moved the log aside, Open
+	// returns ErrLogLost.
 	//
 	// With an fsync policy other than always, a torn tail is truncated regardless of this field.
 	AcceptTornTail bool

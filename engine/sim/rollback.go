@@ -259,13 +259,13 @@ func (p *proc) remount() {
 }
 
 // vouchByMistake sets AcceptTornTail, once for each loss, on a node that its peers have sent into recovery. The flag must
-// not end that recovery, except with relaxed fsync or very small quorums.
+// not end that recovery, except with very small quorums.
 func (p *proc) vouchByMistake() {
 	w := p.w
 	if w.o.Seed%2 == 0 || p.oldBuild || p.rejoin {
 		return
 	}
-	if w.relaxed() || w.k.needsAll() {
+	if w.k.needsAll() {
 		return
 	}
 	if p.mistakeAfter == p.history.losses || p.savedIdentity().RecoveryReason == "" {

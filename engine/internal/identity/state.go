@@ -79,6 +79,7 @@ func (st *state) identity(v view, asker transport.Standing) transport.Standing {
 		}
 		if m, met := st.own.met[v.peer]; met && st.own.confirmed {
 			s.Details = s.Details.With(metStartsKey, strconv.FormatUint(m.starts, 10))
+			s.Details = s.Details.With(metRunKey, strconv.FormatUint(m.runID, 10))
 		}
 		s.Details = s.Details.With(outdatedKey, st.outdatedStart(v))
 		set(v.Leader != 0 && v.Leader != v.peer, flagServing)

@@ -14,8 +14,11 @@ import (
 //
 // This applies once the cluster UUID is confirmed. Builds up to 801ef620 record a recovering peer at once.
 
-// metStartsKey holds the start count that the sender has on record for the receiver.
-const metStartsKey = "met_starts"
+// These keys hold the start count and the run ID that the sender has on record for the receiver.
+const (
+	metStartsKey = "met_starts"
+	metRunKey    = "met_run"
+)
 
 // compareRecoveries orders two start counts of one node by the recoveries and invitations that they include. The counts of
 // two directories say no more than that, because each counts its own starts.
@@ -30,16 +33,30 @@ func (st *state) awaitsRecovery(s transport.Standing) bool {
 	return st.own.confirmed && s.Flags&flags == flags
 }
 
+// forgottenStart returns the start count that the peer with identity s has on record for this node, and whether the
+// node's directory lacks that start. A directory that is one start behind repeats the count, with another run ID.
+func (st *state) forgottenStart(s transport.Standing) (count uint64, forgotten bool) {
+	count, err := strconv.ParseUint(s.Details.Get(metStartsKey), 10, 64)
+	if err != nil || st.foreign(s) {
+		return 0, false
+	}
+	if count != st.own.starts || st.unjudged { // an unjudged node still has the count of its previous run
+		return count, count > st.own.starts
+	}
+	run, err := strconv.ParseUint(s.Details.Get(metRunKey), 10, 64)
+	return count, err == nil && run != st.runID
+}
+
 // continueCount raises a recovering node's start count to the highest that a peer has on record. That erases the evidence
 // of a rollback, so the same write saves the need to recover, which so far may be only in the log.
 func (d *decision) continueCount() error {
 	var known uint64
 	for _, s := range d.heard {
-		if count, err := strconv.ParseUint(s.Details.Get(metStartsKey), 10, 64); err == nil && !d.foreign(s) {
+		if count, forgotten := d.forgottenStart(s); forgotten {
 			known = max(known, count)
 		}
 	}
-	if !d.recovering || known <= d.own.starts {
+	if !d.recovering || known == 0 {
 		return nil
 	}
 	if d.own.recoveryReason == "" || d.own.recoveryReason == reasonCopy { // an operator could overrule both
@@ -47,6 +64,9 @@ func (d *decision) continueCount() error {
 		if err := d.startRecovery(why); err != nil {
 			return err
 		}
+	}
+	if known == d.own.starts {
+		return nil
 	}
 	return d.put(func(r *record) { r.starts = known })
 }

@@ -55,7 +55,7 @@ func TestRecoveryContinuesTheCount(t *testing.T) {
 		return func(x *situation) {
 			peer := settled()
 			peer.own.confirmed = true
-			peer.own.meet(2, meeting{starts: count})
+			peer.own.meet(2, meeting{starts: count, runID: x.runID})
 			x.s.Details = peer.identity(peer.v, transport.Standing{}).Details
 		}
 	}
@@ -76,6 +76,15 @@ func TestRecoveryContinuesTheCount(t *testing.T) {
 	}, changes{
 		"reason saved": saved,
 		"same count":   told(2),
+	})
+	anotherRun := func(x *situation) { x.runID++ }
+	vary(t, "one start behind", recovers, all(told(2), anotherRun, isRecovering), nil, changes{
+		"the previous start": all(told(1), anotherRun),
+		"no run ID":          func(x *situation) { x.s.Details = transport.Details("").With(metStartsKey, "2") },
+		"this start is not counted yet": all(peerIsNot(judges), func(x *situation) {
+			x.unjudged = true
+			x.v.knows = false
+		}),
 	})
 }
 

@@ -3,7 +3,6 @@ package recovery
 import (
 	"slices"
 
-	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/base/doubt"
 )
 
@@ -13,7 +12,7 @@ func (l *Loader) applyVerdict() error {
 	why := l.log.Suspect()
 	l.Evidence |= doubt.SawUnfinished.If(l.log.Unfinished())
 	l.Evidence |= doubt.SawDamage.If(why != "" && !l.log.Unfinished())
-	l.Evidence |= doubt.SawReport.If(l.doubtedByPeers())
+	l.Evidence |= doubt.SawReport.If(l.Host.RecoveryReason() != "" && !l.TrustsCopy)
 	l.Evidence |= doubt.SawLoss.If(l.log.Lost() || l.startedEmpty())
 	l.Evidence |= doubt.SawCopy.If(l.Copied && !l.Evidence.Has(doubt.SawMove))
 	l.Evidence |= doubt.Strict.If(l.StrictTornTail)
@@ -26,7 +25,7 @@ func (l *Loader) applyVerdict() error {
 	}
 	if verdict == doubt.Damaged && l.AcceptTornTail {
 		l.Log.Warn("AcceptTornTail (--accept-torn-tail) does not end this recovery, because the node may lack more than "+
-			"its last write: remove the flag, and start the other members", "reason", l.Host.RecoveryReason())
+			"its last write: remove the flag", "reason", l.Host.RecoveryReason())
 	}
 	const rebooted = "its machine has restarted before it had synced its log"
 	for _, g := range l.groups {
@@ -51,15 +50,6 @@ func (l *Loader) applyVerdict() error {
 		}
 	}
 	return nil
-}
-
-// doubtedByPeers reports whether peers sent the node into recovery during an earlier start. An operator cannot overrule them,
-// except with relaxed fsync, where a power loss can leave a majority without votes that a peer has seen.
-func (l *Loader) doubtedByPeers() bool {
-	if l.Host.RecoveryReason() == "" || l.TrustsCopy {
-		return false
-	}
-	return l.Copied || l.Tuning.Policy.Mode == wal.Always
 }
 
 // startedEmpty reports whether peers have shown that the node has lost votes, and its directory has never held a promise.

@@ -30,8 +30,6 @@ func TestVerdictOfAStart(t *testing.T) {
 		vouched     = Loader{AcceptTornTail: true}
 		vouchedCopy = Loader{Copied: true, AcceptTornTail: true}
 		trustedCopy = Loader{Copied: true, AcceptTornTail: true, TrustsCopy: true}
-		relaxed     = Loader{AcceptTornTail: true, Tuning: relaxedFsync.Tuning}
-		relaxedCopy = Loader{Copied: true, AcceptTornTail: true, Tuning: relaxedFsync.Tuning}
 	)
 	for name, c := range map[string]struct {
 		history history
@@ -44,7 +42,6 @@ func TestVerdictOfAStart(t *testing.T) {
 		"vouched without need":       {nil, vouched, doubt.Intact, ""},
 		"vouched damage":             {history{damaged}, vouched, doubt.Vouched, "vouched"},
 		"vouched copy in recovery":   {history{voted, reported}, trustedCopy, doubt.Vouched, "vouched"},
-		"vouched unsynced log":       {history{voted, reported}, relaxed, doubt.Vouched, "vouched"},
 		"unfinished write":           {history{unfinished}, Loader{}, doubt.Unfinished, "torn"},
 		"reboot":                     {history{rebooted}, Loader{}, doubt.Rebooted, "restarted"},
 		"reboot, unfinished write":   {history{rebooted, unfinished}, Loader{}, doubt.Rebooted, "restarted"},
@@ -59,7 +56,6 @@ func TestVerdictOfAStart(t *testing.T) {
 		"rollback, unfinished write": {history{voted, unfinished, reported}, Loader{}, doubt.Damaged, "later start"},
 		"vouched rollback":           {history{voted, reported}, vouched, doubt.Damaged, "later start"},
 		"vouched older copy":         {history{voted, reported}, vouchedCopy, doubt.Damaged, "later start"},
-		"vouched unsynced copy":      {history{voted, reported}, relaxedCopy, doubt.Damaged, "later start"},
 		"lost log":                   {history{lost}, Loader{}, doubt.Lost, "aside"},
 	} {
 		t.Run(name, func(t *testing.T) {
