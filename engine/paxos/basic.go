@@ -238,7 +238,7 @@ func (r *basic) startAccept(u *run) {
 	}
 	r.acceptor.cast(e, u.slot, u.ballot, wire.ScopeSlot, r.learner.chosen, f)
 	u.phase, u.at = accepting, r.now
-	u.tight = u.slot > r.learner.chosen+1 && r.log.ahead() > r.c.AheadBytesMax
+	u.tight = r.exceedsAhead(u.slot)
 	e.resends = 0
 	r.sendValue(e, f, r.members.configOf(u.slot).nodes)
 	r.acceptor.acknowledge(r.self, u.ballot, u.slot, 0)

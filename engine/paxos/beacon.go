@@ -24,6 +24,8 @@ func (r *basic) tick() {
 			u.at = r.now // the first Prepare is still waiting for the disk, so do not repeat it yet
 		case u.phase == preparing && r.expired(u.at, uint64(r.c.RetransmitTicks)):
 			r.askSlot(u)
+		case u.phase == accepting && u.tight && r.exceedsAhead(u.slot):
+			// The peers would refuse the value again, and on a slow link it would delay the slot that they wait for.
 		case u.phase == accepting:
 			e := r.log.get(u.slot)
 			to := r.members.configOf(u.slot).nodes

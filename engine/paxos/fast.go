@@ -194,7 +194,7 @@ func (r *fast) offer(s wire.Slot, accept *wire.Buffer) {
 	r.markUsed(s)
 	e := r.log.ensure(s)
 	r.voteFast(e, s, b, accept, r.learner.chosen)
-	r.offers[i].tight = s > r.learner.chosen+1 && r.log.ahead() > r.c.AheadBytesMax
+	r.offers[i].tight = r.exceedsAhead(s)
 	r.sendValue(e, accept, r.members.configOf(s).nodes)
 	r.acceptor.acknowledge(r.self, b, s, e.tag())
 }

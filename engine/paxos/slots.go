@@ -179,3 +179,8 @@ func (r *perSlot) canQuiesce([]wire.NodeID) bool { return false }
 func (r *perSlot) transfer(wire.NodeID) (Outcome, error) {
 	return Busy, &TransferError{fmt.Sprintf("mode %v does not support leadership transfer, because any node may propose", r.c.Mode)}
 }
+
+// exceedsAhead reports whether a peer that holds the same undecided values as this replica would refuse one in slot s.
+func (r *perSlot) exceedsAhead(s wire.Slot) bool {
+	return s > r.learner.chosen+1 && r.log.ahead() > r.c.AheadBytesMax
+}
