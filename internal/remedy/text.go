@@ -180,7 +180,7 @@ var recoveringTexts = map[Action]string{
 	Wait:         "leave it running, and start the members that do not answer: it needs them to recover",
 	RemoveMarker: "stop this node and remove the file home from its directory",
 	AcceptTornTail: "start once with --accept-torn-tail, and without --rejoin (this has no effect if a member has " +
-		"found the directory outdated)",
+		"seen a vote or a start that the directory lacks)",
 }
 
 // Text returns the wording of action a in this case.

@@ -40,7 +40,8 @@ func (st *state) forgottenStart(s transport.Standing) (count uint64, forgotten b
 	if err != nil || st.foreign(s) {
 		return 0, false
 	}
-	if count != st.own.starts || st.unjudged { // an unjudged node still has the count of its previous run
+	// A node that has met only non-members is unjudged, and still has the count of its previous run.
+	if count != st.own.starts || st.unjudged {
 		return count, count > st.own.starts
 	}
 	run, err := strconv.ParseUint(s.Details.Get(metRunKey), 10, 64)

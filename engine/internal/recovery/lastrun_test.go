@@ -57,7 +57,8 @@ func TestLastRun(t *testing.T) {
 		"reboot, now synced":    {before: earlier, want: doubt.Rebooted, after: earlier},
 		"unknown boot":          {before: "", want: doubt.Rebooted, after: ""},
 		"damaged file":          {before: "unsynce$ earlier\n", want: doubt.Rebooted, after: "unsynce$ earlier\n"},
-		"reboot, vouched":       {before: earlier, l: Loader{AcceptTornTail: true}, after: none},
+		"reboot, vouched":       {before: earlier, l: Loader{AcceptTornTail: true}, want: doubt.Rebooted, after: earlier},
+		"strict, vouched":       {before: earlier, l: Loader{AcceptTornTail: true, StrictTornTail: true}, after: none},
 		"reboot, new log":       {before: earlier, l: Loader{Bootstrap: true}, after: none},
 		"reboot, older peers":   {before: earlier, l: relaxedFsync, olderPeers: true, after: now},
 	} {

@@ -23,7 +23,7 @@ const (
 
 	Strict    // an unfinished write is damage, and no wait has a deadline
 	VouchLog  // the log has lost nothing that was acknowledged
-	VouchCopy // the copy is up to date
+	VouchCopy // the whole directory is up to date
 )
 
 // Verdict says what a node must do before it votes. A later verdict asks for more.
@@ -48,7 +48,7 @@ var rules = [...]struct {
 	vouch           Evidence
 }{
 	{SawUnfinished, Unfinished, Damaged, VouchLog},
-	{SawReboot, Rebooted, Copied, VouchLog},
+	{SawReboot, Rebooted, Copied, VouchCopy},
 	{SawMove, Moved, Copied, VouchCopy},
 	{SawCopy, Copied, Copied, VouchCopy},
 	{SawDamage, Damaged, Damaged, VouchLog},

@@ -8,7 +8,7 @@ func TestSingleFindings(t *testing.T) {
 	for finding, want := range map[Evidence][len(settings)]Verdict{
 		0:             {Intact, Intact, Intact, Intact, Intact},
 		SawUnfinished: {Unfinished, Damaged, Vouched, Unfinished, Vouched},
-		SawReboot:     {Rebooted, Copied, Vouched, Rebooted, Vouched},
+		SawReboot:     {Rebooted, Copied, Rebooted, Vouched, Vouched},
 		SawMove:       {Moved, Copied, Moved, Vouched, Vouched},
 		SawCopy:       {Copied, Copied, Copied, Vouched, Vouched},
 		SawDamage:     {Damaged, Damaged, Vouched, Damaged, Vouched},
