@@ -479,6 +479,9 @@ func (d *Driver) Tell(peer wire.NodeID, asker transport.Standing) transport.Stan
 	return d.n.admission.IdentityFor(peer, asker)
 }
 
+// AwaitsWitnesses reports whether the node runs on a copy that its peers have not confirmed yet.
+func (d controls) AwaitsWitnesses() bool { return d.n.admission.Copied() }
+
 // Asks reports whether the node started on an empty directory and is still waiting for enough peers to confirm that it
 // has never voted.
 func (d *Driver) Asks() bool {

@@ -76,6 +76,9 @@ func (p *proc) watchStatus() {
 		if !p.lost && p.looksForeign() && p.follow(p.reps[0].remedyFor(remedy.WrongData)) {
 			return
 		}
+		if !p.lost && hidden.In(p.d).AwaitsWitnesses() && p.follow(p.reps[0].remedyFor(remedy.AwaitsWitnesses)) {
+			return
+		}
 		for _, r := range p.reps {
 			if !p.lost && r.d.Status().Suspect != "" && p.follow(r.remedy()) {
 				return
