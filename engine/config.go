@@ -95,7 +95,8 @@ type Config struct {
 	// peer has found outdated keeps recovering. If the directory was empty, or Rejoin has moved the log aside, Open
 	// returns ErrLogLost.
 	//
-	// With an fsync policy other than always, a torn tail is truncated regardless of this field.
+	// With an fsync policy other than always, a torn tail is truncated regardless of this field, and a node asks its
+	// peers after a reboot.
 	AcceptTornTail bool
 
 	// StrictTornTail treats a last write that looks unfinished as damage. The node then does not discard an

@@ -53,7 +53,7 @@ type run struct {
 	hole   bool         // whether we took over a slot that another node left undecided
 	began  uint64       // if hole is set, tick of the slot's last activity before we took it over
 	lsn    wire.LSN     // LSN of our own promise
-	tight  bool         // peers probably refused the value because their logs were full; resend it early
+	tight  bool         // peers probably refused the value because their logs were full; see tick
 }
 
 type phase uint8

@@ -180,7 +180,7 @@ func (r *perSlot) transfer(wire.NodeID) (Outcome, error) {
 	return Busy, &TransferError{fmt.Sprintf("mode %v does not support leadership transfer, because any node may propose", r.c.Mode)}
 }
 
-// exceedsAhead reports whether a peer that holds the same undecided values as this replica would refuse one in slot s.
+// exceedsAhead reports whether peers probably have no space for a value in slot s, judging by this replica's log.
 func (r *perSlot) exceedsAhead(s wire.Slot) bool {
 	return s > r.learner.chosen+1 && r.log.ahead() > r.c.AheadBytesMax
 }

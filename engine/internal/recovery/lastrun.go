@@ -72,9 +72,9 @@ func (l *Loader) checkLastRun() error {
 	now, known := l.unsyncedText()
 	l.Evidence |= doubt.SawMove.If(l.Copied && last == stoppedText(l.log.Durable()))
 	unsynced := !missing && !strings.HasPrefix(last, stoppedPrefix)
-	// AcceptTornTail waives only a wait without a deadline. A node that ignores a reboot takes its missing votes for a
-	// rollback, from which a majority cannot recover.
-	waived := l.AcceptTornTail && l.StrictTornTail
+	// AcceptTornTail covers a reboot only if it also ends a recovery from damage. A node that ignores a reboot takes its
+	// missing votes for a rollback, from which a majority cannot recover.
+	waived := l.AcceptTornTail && l.damaged()
 	asks := !l.Bootstrap && !waived && l.Descriptor.Stored.Level >= feature.VoteRequests // older peers might never answer
 	rebooted := last != now || !known
 	if asks && unsynced && rebooted {

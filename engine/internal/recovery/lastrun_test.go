@@ -58,7 +58,6 @@ func TestLastRun(t *testing.T) {
 		"unknown boot":          {before: "", want: doubt.Rebooted, after: ""},
 		"damaged file":          {before: "unsynce$ earlier\n", want: doubt.Rebooted, after: "unsynce$ earlier\n"},
 		"reboot, vouched":       {before: earlier, l: Loader{AcceptTornTail: true}, want: doubt.Rebooted, after: earlier},
-		"strict, vouched":       {before: earlier, l: Loader{AcceptTornTail: true, StrictTornTail: true}, after: none},
 		"reboot, new log":       {before: earlier, l: Loader{Bootstrap: true}, after: none},
 		"reboot, older peers":   {before: earlier, l: relaxedFsync, olderPeers: true, after: now},
 	} {

@@ -11,7 +11,7 @@ import (
 func (l *Loader) applyVerdict() error {
 	why := l.log.Suspect()
 	l.Evidence |= doubt.SawUnfinished.If(l.log.Unfinished())
-	l.Evidence |= doubt.SawDamage.If(why != "" && !l.log.Unfinished())
+	l.Evidence |= doubt.SawDamage.If(l.damaged())
 	l.Evidence |= doubt.SawReport.If(l.Host.RecoveryReason() != "" && !l.TrustsCopy)
 	l.Evidence |= doubt.SawLoss.If(l.log.Lost() || l.startedEmpty())
 	l.Evidence |= doubt.SawCopy.If(l.Copied && !l.Evidence.Has(doubt.SawMove))
@@ -51,6 +51,9 @@ func (l *Loader) applyVerdict() error {
 	}
 	return nil
 }
+
+// damaged reports whether the log may have lost more than an unfinished write.
+func (l *Loader) damaged() bool { return l.log.Suspect() != "" && !l.log.Unfinished() }
 
 // startedEmpty reports whether peers have shown that the node has lost votes, and its directory has never held a promise.
 // Such a directory has nothing that an operator could vouch for.

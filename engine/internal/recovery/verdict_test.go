@@ -41,6 +41,7 @@ func TestVerdictOfAStart(t *testing.T) {
 		"clean stop":                 {history{stopped}, Loader{}, doubt.Intact, ""},
 		"vouched without need":       {nil, vouched, doubt.Intact, ""},
 		"vouched damage":             {history{damaged}, vouched, doubt.Vouched, "vouched"},
+		"vouched damage, reboot":     {history{rebooted, damaged}, vouched, doubt.Vouched, "vouched"},
 		"vouched copy in recovery":   {history{voted, reported}, trustedCopy, doubt.Vouched, "vouched"},
 		"unfinished write":           {history{unfinished}, Loader{}, doubt.Unfinished, "torn"},
 		"reboot":                     {history{rebooted}, Loader{}, doubt.Rebooted, "restarted"},

@@ -48,7 +48,7 @@ var rules = [...]struct {
 	vouch           Evidence
 }{
 	{SawUnfinished, Unfinished, Damaged, VouchLog},
-	{SawReboot, Rebooted, Copied, VouchCopy},
+	{SawReboot, Rebooted, Copied, VouchCopy}, // a reboot can lose more than the last write
 	{SawMove, Moved, Copied, VouchCopy},
 	{SawCopy, Copied, Copied, VouchCopy},
 	{SawDamage, Damaged, Damaged, VouchLog},
