@@ -161,8 +161,11 @@ func (d *decision) confirmCopy() {
 			return
 		}
 		ids = slices.DeleteFunc(ids, func(id wire.NodeID) bool { return d.heard[id].Flags&flagIntact == 0 })
-		if v.Unchanged && !d.trustsCopy && len(ids) >= d.recoveryQuorum && d.startRecovery(reasonCopy) != nil {
-			return
+		peersCanHelp := v.Unchanged && len(ids) >= d.recoveryQuorum
+		if peersCanHelp && !d.trustsCopy {
+			if err := d.startRecovery(reasonCopy); err != nil {
+				return
+			}
 		}
 	}
 	d.countStart()
