@@ -34,7 +34,7 @@ const (
 	ValueFiles     = 3 // kv: a store on disk keeps long values in files of their own
 )
 
-// Level 4, unreleased.
+// Level 4, released in v0.7.0.
 const (
 	Schemas  = 4 // typed: the log records the schema of each version, and replicas compare their states
 	Shortage = 4 // kv: the store refuses to grow while a quorum is short of memory or disk space

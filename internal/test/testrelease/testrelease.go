@@ -19,6 +19,7 @@ var Commits = []string{
 	"89d753ca",
 	"67339fb4",
 	"801ef620",
+	"b925f08d",
 }
 
 // checkout returns the root of the repository.
