@@ -174,5 +174,5 @@ func TestUpgradeToCeilings(t *testing.T) {
 	awaitGrowth(raw, kv.StatusOK)
 	c.kill(3)
 	awaitGrowth(raw, kv.StatusQuota)
-	c.oldRefuses("the cluster is at level 4", c.args(3)...)
+	c.oldRefuses("the cluster is at level 5", c.args(3)...)
 }

@@ -3,7 +3,7 @@
 package feature
 
 // Highest is the highest level that this build supports. Builds up to v0.3.0 support level 0.
-const Highest = 4
+const Highest = 5
 
 // Level 1, released in v0.4.0.
 const (
@@ -38,4 +38,9 @@ const (
 const (
 	Schemas  = 4 // typed: the log records the schema of each version, and replicas compare their states
 	Shortage = 4 // kv: the store refuses to grow while a quorum is short of memory or disk space
+)
+
+// Level 5, unreleased.
+const (
+	ReceiptExpiry = 5 // kv: receipts go once they are old, however few there are
 )
