@@ -20,6 +20,7 @@
  *	6       a peer refuses an incarnation that is not new
  *	7       a recovering node does not count itself
  *	8       a recovering node does not reply
+ *	9       the votes of all voters do not replace a recovery quorum, as they do after an unfinished write
  */
 
 #define only(i)        (1 << (i))
@@ -107,6 +108,32 @@ inline replyToRecovery(x, y) {
 	fi
 }
 
+#if WITHOUT == 9
+/* adoptFromAll ends a recovery with what all voters hold at one instant, unless one of them knows of a change. */
+hidden byte peer;
+inline adoptFromAll(x) {
+	for (peer : 0 .. N - 1) {
+		raise(incarnation(x, x), (peer == x -> 0 : incarnation(peer, x) + 1))
+	}
+	for (peer : 0 .. N - 1) {
+		if
+		:: has(members(asked[x]), peer) ->
+			incarnation(peer, x) = incarnation(x, x);
+			raise(known[x], known[peer]);
+			marked = marked | (has(marked, peer) << x);
+			hear(x, peer)
+		:: else
+		fi
+	}
+	tally[x] = 0;
+	recovering = (known[x] == 2 * asked[x] -> recovering & ~only(x) : recovering)
+}
+#endif
+
+/* Rule 9 must fail in the plainest case: disks are lost only after a write is complete, and another disk still has it. */
+#define mayLose     (losses < LOSSES && (WITHOUT != 9 || counted && config == CHANGES && phase == done))
+#define survives    (WITHOUT != 9 || (marked & counted) >> LOSSY)
+
 #define asks(x, y)  (x != y && has(recovering, x) && has(members(asked[x]) | members((known[x] + 1) / 2), y) && !has(tally[x], y))
 #define leaderAsks  (phase == handOn -> chosen + 1 : chosen)
 #define outdated(x) (known[x] / 2 != asked[x] && WITHOUT != 1)
@@ -140,8 +167,8 @@ end:	do
 
 proctype disk(byte x) {
 end:	do
-	:: d_step { losses < LOSSES -> lose(x, 0) }
-	:: d_step { losses < LOSSES -> lose(x, known[x] / 2) } /* a snapshot survives */
+	:: d_step { mayLose -> lose(x, 0) }
+	:: d_step { mayLose -> lose(x, known[x] / 2) } /* a snapshot survives */
 	:: d_step { has(recovering, x) && known[x] < 2 * chosen -> known[x] = 2 * (known[x] / 2 + 1) }
 	:: d_step { has(recovering, x) && outdated(x) -> beginAttempt(x) }
 	:: d_step { has(recovering, x) && !outdated(x) && enough(x) && covered(x) ->
@@ -149,7 +176,10 @@ end:	do
 		tally[x] = 0;
 		asked[x] = 0
 	}
-	:: d_step { forgot(x) -> assert(false) }
+#if WITHOUT == 9
+	:: d_step { has(recovering, x) && known[x] == 2 * asked[x] -> adoptFromAll(x) }
+#endif
+	:: d_step { forgot(x) && survives -> assert(false) }
 	od
 }
 
