@@ -48,8 +48,13 @@ func TestMessagesPerWrite(t *testing.T) {
 	if !c.replica(2).Rests() {
 		g = 5
 	}
+	withOwnVotes := func(accepts, heartbeats int) map[wire.Kind]int { // the leader's latest vote follows each heartbeat
+		want := frames(accepts, heartbeats)
+		want[wire.KindAccepted] += heartbeats
+		return want
+	}
 	// One heartbeat announces that the slot is chosen, and the group quiesces again.
-	if got := c.count(g, func() { c.write(g); c.run(100) }); !maps.Equal(got, frames(2, 2)) {
+	if got := c.count(g, func() { c.write(g); c.run(100) }); !maps.Equal(got, withOwnVotes(2, 2)) {
 		t.Errorf("one write to a quiescent group: %v", got)
 	}
 	// Accepts replace all heartbeats except three per election timeout.
@@ -60,7 +65,7 @@ func TestMessagesPerWrite(t *testing.T) {
 		}
 	}
 	busy()
-	if got := c.count(g, busy); !maps.Equal(got, frames(200, 20)) {
+	if got := c.count(g, busy); !maps.Equal(got, withOwnVotes(200, 20)) {
 		t.Errorf("a write in each of 100 ticks: %v", got)
 	}
 }

@@ -18,6 +18,7 @@ type leader struct {
 	// element is nil if its slot is already chosen.
 	pending      []*wire.Buffer
 	barrier      wire.Slot // slot of the no-op that this leader proposed on election; reads wait until it is chosen
+	voted        wire.Slot // the highest slot in which our vote at this ballot is durable
 	began        uint64    // tick at which this leadership began
 	proposed     uint64    // tick of the last new proposal
 	round        uint64    // current heartbeat round, used to confirm reads; always 0 in ModeFast
@@ -49,6 +50,7 @@ type follower struct {
 	diskHung       bool      // the node reports that its disk has completed no write for a long time
 	leased         int64     // time until which the leader may rely on the node's lease grant
 	learned        wire.Slot // the node's last reported durable chosen prefix; see also leader.holds
+	witnessed      wire.Slot // the last of our votes that the node was told of; see tellOwnVote
 	lacksSince     uint64    // tick at which the first slot that the node lacks was chosen; see AppendLags
 	needsHeartbeat bool      // the node may not know the leader, so it needs a heartbeat
 }
@@ -309,6 +311,7 @@ func (l *leader) heartbeatTo(to nodeSet) {
 			}
 			l.askLease(&m)
 			l.send(n, &m, 0)
+			l.tellOwnVote(i)
 		}
 	}
 }

@@ -116,6 +116,9 @@ func (r multi) onAccepted(m *wire.Message, from int) {
 }
 
 func (r multi) recorded(o ownRecord) {
+	if l := r.proposer.leading; l != nil && o.ballot == r.election.ballot {
+		l.voted = max(l.voted, o.slot)
+	}
 	if r.countsAt(o.ballot) {
 		r.learner.countVote(o.slot, o.ballot, r.self)
 	}

@@ -38,7 +38,8 @@ import (
 //     depending on Config.Learn);
 //   - a promise or vote from X at a ballot above the copy's promise (ModeMulti only).
 //
-// A leader does not send its own votes to any node, so they give no evidence.
+// In ModeMulti, a leader sends its own latest vote with its heartbeats (tellOwnVote). Its Accepts are no evidence,
+// because they do not wait for its disk, so an ordinary crash can lose them too.
 //
 // Y cannot report a message from X that is still in flight when Y replies. That does not happen over connections that
 // close with the process. A leader's later heartbeat can still reveal the rollback (see checkVote), but X may have
@@ -79,6 +80,20 @@ func (rc *recovery) startupTick() {
 	case rc.now-rc.startup.asked >= uint64(rc.c.HeartbeatTicks):
 		rc.askSeen()
 	}
+}
+
+// tellOwnVote acknowledges the leader's latest durable vote to peer i, which can then reveal a rollback of the leader's
+// log. A peer that needs a heartbeat may have restarted, so it is told again.
+func (l *leader) tellOwnVote(i int) {
+	f := &l.followers[i]
+	known := f.witnessed == l.voted && !f.needsHeartbeat
+	if known || l.voted == 0 || !l.asks(i) {
+		return
+	}
+	f.witnessed = l.voted
+	l.send(l.nodes[i], &wire.Message{
+		Kind: wire.KindAccepted, Ballot: l.election.ballot, Slot: l.voted, Count: 1, Incarnations: l.incarnations.stamp,
+	}, 0)
 }
 
 // sendSeen answers a restarted peer that is checking whether its data was rolled back. The reply holds the highest

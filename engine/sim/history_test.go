@@ -19,7 +19,7 @@ func TestHistoryIsJudged(t *testing.T) {
 		w.oracles[0].recorder.tamper = func(c *history.Call) {
 			for i := range c.Ops {
 				if o := &c.Ops[i]; !done && w.events > 1000 && o.Kind == kv.OpPut && o.Version > 2 {
-					o.Version--
+					o.Version += 1 << 20 // a write with an unknown outcome could explain a nearby version
 					done = true
 				}
 			}

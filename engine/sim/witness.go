@@ -154,7 +154,7 @@ func (r *replica) noteArrival(q *proc, kind wire.Kind, f *wire.Buffer) {
 	case wire.KindAccept, wire.KindLearn, wire.KindSnapChunk, wire.KindPiece, wire.KindHeld:
 		a.learned = true
 	case wire.KindAccepted:
-		if len(q.earlier) > 0 && p.w.k.Mode == paxos.ModeMulti && !p.w.k.Changes {
+		if len(q.earlier) > 0 && p.w.k.Mode == paxos.ModeMulti && p.w.keepsMembers() {
 			r.votesSeen[q.id] = max(r.votesSeen[q.id], decode().Slot)
 		}
 	case wire.KindHealReply:
@@ -171,6 +171,9 @@ func (r *replica) noteArrival(q *proc, kind wire.Kind, f *wire.Buffer) {
 		}
 	}
 }
+
+// keepsMembers reports whether the members stay the same during the fault phase.
+func (w *world) keepsMembers() bool { return !w.k.Changes || w.k.grows }
 
 // noteRecoveryReply records a part of q's reply to the replica's recovery request.
 func (r *replica) noteRecoveryReply(q *proc, m *wire.Message) {

@@ -45,6 +45,24 @@ func TestOnlyUnseenRollbackIsExcused(t *testing.T) {
 	}
 }
 
+// TestRevertedLeaderHasWitnesses reverts a leader to a snapshot from the same run, which no start count reveals. If its
+// followers knew nothing of its votes, it would vote without them, and the simulator would excuse that.
+func TestRevertedLeaderHasWitnesses(t *testing.T) {
+	w := calmWorld(t)
+	p := w.leaderOf(w.oracles[0])
+	p.earlier = append(p.earlier, p.snapshotVolume())
+	w.runUntil(w.now+int64(time.Second), nil)
+	p.crash(false)
+	p.returnTo(p.earlier[0])
+	p.start(false)
+	if n := len(p.reps[0].answers.witnesses); n != 2 {
+		t.Fatalf("%d followers have seen a later vote of the leader, want 2", n)
+	}
+	if !w.runUntil(w.now+int64(5*time.Second), func() bool { return w.counts["damaged logs healed"] > 0 }) {
+		t.Error("the leader has not recovered its votes")
+	}
+}
+
 // TestRunAfterRollbackMakesNoWitness checks that a peer is no witness merely because it has seen the run on the earlier
 // directory. That run's start count is on the directory, so the peer has nothing to report.
 func TestRunAfterRollbackMakesNoWitness(t *testing.T) {

@@ -27,6 +27,7 @@ var leftOut = map[string]string{
 	"leader.lateAsked":        "no scope changes the membership",
 	"leader.pending":          "no scope goes beyond the first slots",
 	"acceptor.recorded":       "matters only for snapshots, membership changes and long fast logs: no scope has these",
+	"leader.voted":            "only for peers that witness it; see interner.message",
 	"leader.ends":             "scratch",
 	"leader.followers":        "time, and followers with full logs, leases or auxiliaries: no scope has these",
 	"incarnations.remembered": "concerns peer contacts that no scope has",

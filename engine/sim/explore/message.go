@@ -74,6 +74,9 @@ func (v *interner) message(from, to int, f *wire.Buffer) (id msgID, ok bool) {
 	if err := wire.DecodeMessage(f, &m); err != nil {
 		panic(fmt.Sprintf("BUG: explore: node %d sends a malformed frame: %v", from+1, err))
 	}
+	if !v.scope.Fast && m.Kind == wire.KindAccepted && m.Ballot.Node() == m.From {
+		return 0, false // a leader's own vote only reveals a rollback, which no scope has
+	}
 	if v.blank {
 		if v.scope.Fast {
 			blankFast(&m)
