@@ -104,3 +104,14 @@ func TestRepackFreesMemory(t *testing.T) {
 		runtime.KeepAlive(m)
 	}
 }
+
+// No limit counts what a shortened value leaves unused, so a record must not keep twice its size.
+func TestShorterValueFreesMemory(t *testing.T) {
+	m := New()
+	for size := 100_000; size > 100; size = size * 9 / 10 {
+		m.execute(nil, AppendPut(nil, key(0), make([]byte, size)))
+		if held := cap(m.records.at(0)); held >= 2*int(m.bytes) {
+			t.Fatalf("a value of %d bytes holds %d", size, held)
+		}
+	}
+}

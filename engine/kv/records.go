@@ -86,8 +86,9 @@ func (m *records) shared(r record) bool { return m.viewed() && r.epoch() < m.row
 // fits reports whether r can be overwritten with n bytes: it suits them, and no view may read it.
 func (m *records) fits(r record, n int) bool { return r.suits(n) && !m.shared(r) }
 
-// suits reports whether r is neither too small nor much too large for n bytes.
-func (r record) suits(n int) bool { return len(r) >= n && len(r) <= 4*n }
+// suits reports whether r is neither too small nor much too large for n bytes. The excess counts towards no limit, so it
+// must stay well within the factor of two that the manual allows for a state.
+func (r record) suits(n int) bool { return len(r) >= n && len(r) <= n+n/2+unitBytes }
 
 // edit returns r, the record of e, for writing n bytes. It moves the record unless it fits. Only the key survives a move.
 func (m *records) edit(e *entry, r record, n int) record {
