@@ -39,7 +39,7 @@ const (
 	OpOnce
 	OpCompact
 	OpQuota
-	opTick // the operations of package locks follow, and then upkeep.OpCeiling
+	opTick // the operations of package locks follow, and then those of package upkeep
 )
 
 // operations says what each operation needs, and what it may be part of. The entry of an unknown one is zero.
@@ -67,7 +67,8 @@ var operations = [256]struct {
 	locks.OpRelease:  {level: feature.LockQueues, writesKey: true},
 	locks.OpWithdraw: {level: feature.LockQueues, writesKey: true},
 
-	upkeep.OpCeiling: {level: feature.Shortage},
+	upkeep.OpCeiling:       {level: feature.Shortage},
+	upkeep.OpPurgeReceipts: {level: feature.ReceiptExpiry},
 }
 
 // Status is the outcome of a KV command. It is the first byte of the result.
@@ -260,6 +261,12 @@ func (c *Command) decodeUpgraded(args []byte) bool {
 	case OpCompact:
 	case OpQuota, upkeep.OpCeiling:
 		c.number = d.Uvarint()
+	case upkeep.OpPurgeReceipts:
+		c.number = d.Uvarint()
+		c.version = d.Uvarint()
+		if c.number >= upkeep.ReceiptParts {
+			return false
+		}
 	case opTick:
 		if c.version, c.number = d.Uvarint(), d.Uvarint(); len(d.Rest) > 0 {
 			c.level, c.slack = 2, d.Uvarint()

@@ -29,9 +29,10 @@
 //	compact                                                        more u8
 //	quota          uvarint bytes
 //	ceiling        uvarint bytes
+//	purge receipts uvarint part, seconds since 1970                more u8
 //	tick           uvarint time, step, [slack]                     more u8 | [uvarint longest next step]
 //
-// The last four have an empty key, and times are in milliseconds. In place of a version, the result of a prefix deletion
+// The last five have an empty key, and other times are in milliseconds. In place of a version, the result of a prefix deletion
 // or a compaction has the number of keys, and that of a tick the time.
 //
 // A multi has no key. In its lists and its result, each item is prefixed with its uvarint length:
@@ -67,6 +68,8 @@
 // that start with "\xff\xff", so snapshots hold them like any other key.
 //
 // Level 4 adds the ceiling, a second quota that the engine sets while the nodes are short of memory or disk space.
+//
+// Level 5 drops old receipts of idempotency keys, and lets a lock that is a conditional write exceed the ceiling.
 //
 // # Versions
 //

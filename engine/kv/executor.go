@@ -109,7 +109,9 @@ func (x *executor) run(dst []byte, c *Command) []byte {
 	case opTick:
 		return x.tick(dst, c)
 	case locks.OpAcquire, locks.OpRelease, locks.OpWithdraw:
-		return x.lockBeyondCeiling(dst, c)
+		return x.beyondCeiling(x.queueRoom(), func() []byte { return x.lock(dst, c) })
+	case upkeep.OpPurgeReceipts:
+		return x.purgeReceipts(dst, c.number, int64(c.version))
 	case upkeep.OpCeiling:
 		x.setCeiling(c.number)
 		return appendResult(dst, StatusOK, 0)
@@ -134,6 +136,8 @@ func (x *executor) run(dst []byte, c *Command) []byte {
 		return x.returning(dst, StatusOK, &now)
 	case deletes:
 		return appendResult(dst, StatusOK, x.change(r, c.Key, nil, false, 0))
+	case c.conditions&ifAbsent != 0 && x.mayBeLock(c):
+		return x.beyondCeiling(lockRoom, func() []byte { return x.put(dst, r, c.Key, c.Value, x.deadlineIn(c.number)) })
 	case c.number != 0:
 		return x.put(dst, r, c.Key, c.Value, x.deadlineIn(c.number))
 	case c.Op == OpCAS && (now.present != c.Expect || !bytes.Equal(now.value, c.Old)):

@@ -2,6 +2,7 @@ package kv
 
 import (
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -52,15 +53,35 @@ func (h *head) setCeiling(ceiling uint64) {
 	}
 }
 
-// lockBeyondCeiling executes a command of package locks with lockRoom.
-func (x *executor) lockBeyondCeiling(dst []byte, c *Command) []byte {
-	ceiling := x.ceiling
-	if ceiling != 0 {
-		x.ceiling = ceiling&^upkeep.Strict + lockRoom
+// mayBeLock reports whether c writes a short value with a time to live. On condition that a key is absent, that is how
+// HTTP clients and older clients take a lock.
+func (h *head) mayBeLock(c *Command) bool {
+	return h.level >= feature.PlainLocks && c.number != 0 && len(c.Value) < longValue
+}
+
+// queueRoom is lockRoom for the commands of package locks. Writes that only resemble locks must not use it up.
+func (h *head) queueRoom() uint64 {
+	if h.level < feature.PlainLocks {
+		return lockRoom
 	}
-	dst = x.lock(dst, c)
-	x.ceiling = ceiling
-	return dst
+	return 2 * lockRoom
+}
+
+// raised returns the limits with a ceiling that is higher by room, and not strict.
+func (l limits) raised(room uint64) limits {
+	if l.ceiling != 0 {
+		l.ceiling = l.ceiling&^upkeep.Strict + room
+	}
+	return l
+}
+
+// beyondCeiling calls execute under a ceiling that is higher by room.
+func (h *head) beyondCeiling(room uint64, execute func() []byte) []byte {
+	saved := h.limits
+	h.limits = saved.raised(room)
+	result := execute()
+	h.limits = saved
+	return result
 }
 
 func init() { upkeep.BoundedStore = boundedStore }
@@ -83,6 +104,8 @@ type bounded struct{ x *executor }
 func (b bounded) Growth() upkeep.Growth { return b }
 
 func (b bounded) Ceiling() uint64 { return b.x.ceiling }
+
+func (b bounded) ReceiptLists() uint64 { return b.x.rows - b.x.live - b.x.dead }
 
 func (b bounded) SaveMemory(tight bool) bool {
 	return b.x.inMemory != nil && b.x.inMemory.save(tight, &b.x.head)

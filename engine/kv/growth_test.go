@@ -2,6 +2,7 @@ package kv_test
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"testing"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/internal/locks"
+	"github.com/paxbench/paxbench/engine/kv/internal/receipts"
 	"github.com/paxbench/paxbench/internal/base/feature"
 )
 
@@ -84,5 +86,87 @@ func TestPrefixDeletionPurgesAtStrictCeiling(t *testing.T) {
 		if version := s.do(put).Version; version != 3 {
 			t.Errorf("ceiling %x: the key returns with version %d, want 3", ceiling, version)
 		}
+	}
+}
+
+// Locks over HTTP and of older clients are conditional writes. They must pass a ceiling, but not without bound, nor at the
+// cost of the locks that have a queue. Below level 5, a member may run v0.7.0, which refuses them.
+func TestPlainLocksPassCeiling(t *testing.T) {
+	s := newLockStores(t)
+	s.level = feature.Shortage
+	s.do(upkeep.AppendCeiling(nil, 1|upkeep.Strict))
+	lock := kv.PutOptions{IfAbsent: true, TTL: time.Hour}
+	expiring := kv.AppendPutIf(nil, []byte("b"), nil, kv.PutOptions{TTL: time.Hour})
+	absent := []kv.Guard{{Kind: kv.GuardAbsent, Key: []byte("b")}}
+	want := func(status kv.Status, cmds ...[]byte) {
+		t.Helper()
+		for _, cmd := range cmds {
+			if got := s.do(cmd).Status; got != status {
+				t.Fatalf("level %d, %q: %v, want %v", s.level, cmd, got, status)
+			}
+		}
+	}
+	plainLocks := [][]byte{kv.AppendOnce(nil, "id", time.Now(), kv.AppendPutIf(nil, []byte("a"), nil, lock)),
+		kv.AppendMulti(nil, absent, [][]byte{expiring}, nil)}
+	want(kv.StatusQuota, plainLocks...)
+	s.level = feature.PlainLocks
+	want(kv.StatusQuota, expiring, kv.AppendMulti(nil, nil, [][]byte{expiring}, nil),
+		kv.AppendMulti(nil, absent, [][]byte{expiring, kv.AppendPut(nil, []byte("c"), nil)}, nil),
+		kv.AppendPutIf(nil, []byte("c"), nil, kv.PutOptions{IfAbsent: true}),
+		kv.AppendPutIf(nil, []byte("c"), make([]byte, 512), lock))
+	want(kv.StatusOK, plainLocks...)
+	want(kv.StatusQuota, kv.AppendPut(nil, []byte("c"), nil))
+	for i := 0; s.do(kv.AppendPutIf(nil, fmt.Appendf(nil, "%500d", i), make([]byte, 500), lock)).Status == kv.StatusOK; i++ {
+		if i > 10_000 {
+			t.Fatal("the store grows without bound")
+		}
+	}
+	want(kv.StatusOK, requestOf("x").Encode(locks.OpAcquire))
+}
+
+// Old receipts must go in both stores alike, and only from level 5 on. A young one must survive a purge, and a writer
+// whose clock is ahead.
+func TestOldReceiptsGo(t *testing.T) {
+	s := newLockStores(t)
+	s.level = feature.Shortage
+	const start, part = 1e9, upkeep.ReceiptParts - 1
+	once := func(id int, at int64) uint64 {
+		cmd := kv.AppendOnce(nil, fmt.Sprint(id), time.Unix(at, 0), kv.AppendIncr(nil, []byte("n"), 1))
+		copy(cmd[4:], "\xff\xff") // the last list for all
+		return s.do(cmd).Version
+	}
+	list := func(want int) (version uint64) {
+		t.Helper()
+		s.swap()
+		r := s.do(kv.AppendGet(nil, []byte("\xff\xff\xff\xff")))
+		lists := upkeep.BoundedOf(s.disk).Growth().ReceiptLists()
+		if len(r.Value) != want*receipts.Bytes || lists != uint64(min(want, 1)) {
+			t.Fatalf("%d lists with %d bytes, want %d receipts", lists, len(r.Value), want)
+		}
+		return r.Version
+	}
+	for id := range 20 {
+		once(id, start-3600*int64(20-id))
+	}
+	s.do(upkeep.AppendPurgeReceipts(nil, part, start))
+	list(20)
+	s.level = feature.ReceiptExpiry
+	for id := range 10 {
+		once(20+id, start)
+	}
+	once(30, start+receipts.MinAge)
+	s.do(upkeep.AppendPurgeReceipts(nil, part, start+2*receipts.MinAge))
+	list(11)
+	once(31, start+3600)
+	if version := once(30, start+receipts.MinAge); version != 31 {
+		t.Errorf("a write was repeated: version %d", version)
+	}
+	before := list(receipts.Kept)
+	sample, err := os.ReadFile("testdata/level5.command")
+	if err != nil || !bytes.Equal(sample, upkeep.AppendPurgeReceipts(nil, part, start+7200)) {
+		t.Fatalf("the command differs from the sample (%v)", err)
+	}
+	if !upkeep.PurgedMost(s.do(sample).Value) || list(0) <= before {
+		t.Error("the purge does not go on, or the list's version can repeat")
 	}
 }

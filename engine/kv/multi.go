@@ -168,10 +168,12 @@ const multiResultMax = 32
 func (x *executor) multi(dst, p []byte) []byte {
 	n, p, _ := cutCount(p)
 	held := true
+	needsAbsent := false
 	for range n {
 		var g Guard
 		g, p, _ = cutGuard(p)
 		held = held && g.holds(x.visible(x.current(g.Key)))
+		needsAbsent = needsAbsent || g.Kind == GuardAbsent
 	}
 	list, p, _ := cutList(p)
 	status := StatusOK
@@ -183,7 +185,11 @@ func (x *executor) multi(dst, p []byte) []byte {
 		return appendResult(dst, StatusTooLarge, 0)
 	}
 	saved := x.limits
+	if x.ceiling != 0 && needsAbsent && x.putsOnlyLocks(list) {
+		x.limits = saved.raised(lockRoom)
+	}
 	if x.limited() && x.exceeds(x.growthOf(list)) {
+		x.limits = saved
 		return appendResult(dst, StatusQuota, 0)
 	}
 	x.left -= list.n * multiResultMax
@@ -227,6 +233,19 @@ func (x *executor) growthOf(list multiList) (sum uint64) {
 		}
 	}
 	return sum
+}
+
+// putsOnlyLocks reports whether every value that list writes may be a lock.
+func (x *executor) putsOnlyLocks(list multiList) bool {
+	for cmd := range list.all {
+		switch c, _ := DecodeCommand(cmd); c.Op {
+		case OpPut, OpPutIf, OpCAS, OpIncr:
+			if !x.mayBeLock(&c) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // holds reports whether it, the state of the guard's key, meets the guard.

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv/internal/receipts"
 	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
@@ -59,7 +60,11 @@ func (x *executor) once(dst []byte, c *Command) []byte {
 		}
 	}
 	now := int64(le.Uint64(request[timeAt:]))
-	list, ok := receipts.Trim(list, now, x.level < feature.ReceiptSkew)
+	keep := receipts.Kept
+	if x.level < feature.ReceiptExpiry {
+		keep = receipts.Max
+	}
+	list, ok := receipts.Trim(list, keep, now, x.level < feature.ReceiptSkew)
 	if !ok {
 		if x.level >= feature.ReceiptSkew && receipts.NeedsMarker(list, now) {
 			x.list = receipts.AppendMarker(append(x.list[:0], list...), now)
@@ -93,6 +98,31 @@ func (x *executor) once(dst []byte, c *Command) []byte {
 	}
 	x.change(x.peekCurrent(c.Key), c.Key, x.list, true, 0)
 	return dst
+}
+
+// purgeReceipts executes upkeep.OpPurgeReceipts.
+func (x *executor) purgeReceipts(dst []byte, part uint64, now int64) []byte {
+	const lists = 1 << 16 / upkeep.ReceiptParts
+	var purged, kept uint64
+	key := []byte(reserved + "..")
+	for i := range uint64(lists) {
+		binary.BigEndian.PutUint16(key[len(reserved):], uint16(part*lists+i))
+		r := x.store.lookup(key)
+		if r == nil {
+			continue
+		}
+		if !receipts.Old(r.value(), now) {
+			kept++
+			continue
+		}
+		// Clients that maintain a list rely on its version, so that must not repeat. No watch sees it, so floorSlot stays.
+		x.floor = max(x.floor, x.change(r, key, nil, false, 0))
+		if dead := x.store.lookup(key); dead != nil { // it is nil only if the store has failed
+			x.purgeRecord(dead)
+		}
+		purged++
+	}
+	return appendStep(dst, purged, purged > kept)
 }
 
 // shorten returns the results of a multi's commands as a receipt keeps them.

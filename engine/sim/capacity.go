@@ -8,6 +8,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/headroom"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv"
+	levelOf "github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -49,6 +50,64 @@ func (m *modelKeys) refuses(s wire.Slot, key, value string) bool {
 		return grows || len(value) >= 512 && 2*len(value) > len(v.value)
 	}
 	return m.ceiling != 0 && grows && m.bytes(s) >= m.ceiling
+}
+
+// mayBeLock reports whether c may exceed the ceiling. The clients' few keys never use up the room for that.
+func (m *modelKeys) mayBeLock(c kv.Command) bool {
+	return m.level >= levelOf.PlainLocks && c.Op == kv.OpPutIf && len(c.Value) < 512
+}
+
+// receiptList is the record in which the store keeps the receipts of some commands.
+type receiptList struct {
+	version  uint64
+	commands []string
+}
+
+// listReceipt adds the receipt of cmd to its list, unless cmd was refused.
+func (m *modelKeys) listReceipt(s wire.Slot, key, cmd string) {
+	if overQuota(m.receipts[cmd]) {
+		return
+	}
+	list, ok := m.lists[key]
+	if !ok {
+		list.version = latest(m.floors, s).version
+	}
+	m.lists[key] = receiptList{list.version + 1, append(list.commands, cmd)}
+}
+
+func partOf(listKey string) int { return int(listKey[2]) * upkeep.ReceiptParts / 256 }
+
+// nextPurge returns a command that purges some receipts. The leader's own commands rarely find one among so few.
+func (m *modelKeys) nextPurge() []byte {
+	part := 0
+	for key := range m.lists {
+		part = max(part, partOf(key))
+	}
+	return upkeep.AppendPurgeReceipts(nil, part, 0)
+}
+
+// purgeReceipts executes such a command. The clients date their receipts to the year 1, so all are old.
+func (m *modelKeys) purgeReceipts(w *world, s wire.Slot, cmd []byte) []byte {
+	if m.level < levelOf.ReceiptExpiry {
+		return []byte{byte(kv.StatusMalformed), 0}
+	}
+	floor := latest(m.floors, s)
+	floor.from = s
+	var purged uint64
+	for key, list := range m.lists {
+		if partOf(key) != int(cmd[2]) {
+			continue
+		}
+		for _, once := range list.commands {
+			delete(m.receipts, once)
+			w.counts["receipts purged"]++
+		}
+		delete(m.lists, key)
+		floor.version = max(floor.version, list.version+1)
+		purged++
+	}
+	m.floors = append(m.floors, floor)
+	return append(binary.AppendUvarint([]byte{byte(kv.StatusOK)}, purged), byte(min(purged, 1)))
 }
 
 // bytes returns [kv.Stats.Bytes] after slot s.

@@ -166,6 +166,9 @@ func (c *client) command(seq wire.Seq) []byte {
 	}
 	switch kind {
 	case 10:
+		if c.w.runsShort() && seq%4 == 0 {
+			return c.o.model.nextPurge()
+		}
 		return kv.AppendCompact(nil)
 	case 11:
 		return kv.AppendDeletePrefix(nil, key, nil)

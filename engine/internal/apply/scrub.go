@@ -106,6 +106,7 @@ func (a *Applier) StateSize() api.StateSize {
 func (a *Applier) publishSize() {
 	if a.bounded != nil {
 		a.shared.ceiling.Store(a.growth().Ceiling())
+		a.shared.receiptLists.Store(a.growth().ReceiptLists())
 	}
 	if a.sizer != nil {
 		s := a.sizer.StateSize()

@@ -32,7 +32,8 @@ type shared struct {
 	lostAt aligned.Uint64    // the applied slot when storeLost was set
 	size   [4]aligned.Uint64 // see StateSize
 
-	ceiling aligned.Uint64 // see Ceiling
+	ceiling      aligned.Uint64 // see Ceiling
+	receiptLists aligned.Uint64 // see ReceiptLists
 }
 
 // Applied returns the last applied slot.

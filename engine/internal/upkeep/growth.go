@@ -23,6 +23,9 @@ type Growth interface {
 	// Ceiling returns the limit on api.StateSize.Bytes, or 0 if there is none.
 	Ceiling() uint64
 
+	// ReceiptLists returns the number of records that hold receipts of idempotency keys. api.StateSize leaves them out.
+	ReceiptLists() uint64
+
 	// SaveMemory sets whether the process lacks the memory for a copy of the state. If so, the store takes a short step to
 	// free what deletions have left, and reports whether it has. The replicated state does not change.
 	SaveMemory(tight bool) (worked bool)
@@ -39,3 +42,19 @@ const OpCeiling = 17
 func AppendCeiling(dst []byte, bytes uint64) []byte {
 	return binary.AppendUvarint(append(dst, OpCeiling, 0), bytes)
 }
+
+// OpPurgeReceipts is the first byte of the command that purges the lists whose receipts are all old, in one of
+// ReceiptParts parts of the store. It needs feature.ReceiptExpiry.
+const (
+	OpPurgeReceipts = 18
+	ReceiptParts    = 64
+)
+
+// AppendPurgeReceipts appends that command. now is in seconds since 1970.
+func AppendPurgeReceipts(dst []byte, part int, now int64) []byte {
+	return binary.AppendUvarint(append(dst, OpPurgeReceipts, 0, byte(part)), uint64(now))
+}
+
+// PurgedMost reports whether that command, which had the given result, has purged most lists of its part. A hash assigns
+// the lists, so the other parts are alike.
+func PurgedMost(result []byte) bool { return len(result) > 0 && result[len(result)-1] == 1 }

@@ -28,9 +28,9 @@ var (
 // again, and returns its first result. That makes it safe to retry after an unknown outcome or a crash of the caller.
 // With an empty id, which usually means that a variable is not set, the write fails with engine.ErrInvalid.
 //
-// The store remembers an id for at least 10 minutes, and usually until millions of others have followed it. Such a write
-// costs two more reads with Local, or while a member runs v0.3.0. In the second case, it fails with engine.ErrBusy if
-// other writes to the key keep intervening. The returned client shares c's connections.
+// The store remembers an id for at least 10 minutes. Such a write costs two more reads with Local, or while a member runs
+// v0.3.0. In the second case, it fails with engine.ErrBusy if other writes to the key keep intervening.
+// The returned client shares c's connections.
 func (c *Client) Once(id string) *Client {
 	once := *c
 	once.id = &id
@@ -132,7 +132,7 @@ func emulateOnce(ctx context.Context, g group, id string, cmd []byte, attempts i
 			}
 			return all[i].result(), nil
 		}
-		kept, ok := receipts.Trim(list.Value[:size], r.Time, false)
+		kept, ok := receipts.Trim(list.Value[:size], receipts.Kept, r.Time, false)
 		if !ok {
 			if receipts.NeedsMarker(kept, r.Time) { // if this fails, the next write that is refused adds the marker
 				_, _ = do(ctx, g, kv.AppendCAS(nil, listKey, list.Value, receipts.AppendMarker(slices.Clip(kept), r.Time)))

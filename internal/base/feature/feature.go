@@ -42,5 +42,6 @@ const (
 
 // Level 5, unreleased.
 const (
-	ReceiptExpiry = 5 // kv: receipts go once they are old, however few there are
+	ReceiptExpiry = 5 // kv: receipts go once they are old, without waiting for their list to fill
+	PlainLocks    = 5 // kv: a lock that is taken with a conditional write may exceed the ceiling
 )

@@ -15,7 +15,11 @@ const (
 
 	Max          = 64
 	ListBytesMax = 2 * Max * Bytes // a list exceeds Max only by the receipts of one multi, and by markers
-	MinAge       = 10 * 60         // a full list drops a receipt only beyond this age, in seconds
+	MinAge       = 10 * 60         // a list drops a receipt only beyond this age, in seconds
+
+	// Kept is the length up to which a list keeps even old receipts. A writer whose clock is ahead takes all of them for
+	// old, and must not drop one that is about to be needed.
+	Kept = 4
 
 	skewMax = 60 // a time that is more seconds ahead is not plausible
 )
@@ -32,19 +36,29 @@ func plausible(list []byte, now int64) []byte {
 	return list
 }
 
-// Trim drops old receipts until list has space for another, and reports whether it has succeeded. If trustClocks is
+// Trim drops old receipts until list has fewer than keep, and reports whether it has space for another. If trustClocks is
 // set, it takes every time as correct, as a store below level 3 must.
-func Trim(list []byte, now int64, trustClocks bool) (rest []byte, ok bool) {
-	for ; len(list) >= Max*Bytes; list = list[Bytes:] {
+func Trim(list []byte, keep int, now int64, trustClocks bool) (rest []byte, ok bool) {
+	for ; len(list) >= keep*Bytes; list = list[Bytes:] {
 		dated := list
 		if !trustClocks {
 			dated = plausible(list, now)
 		}
 		if len(dated) == 0 || age(dated, now) <= MinAge {
-			return list, false
+			break
 		}
 	}
-	return list, true
+	return list, len(list) < Max*Bytes
+}
+
+// Old reports whether every receipt of list is beyond MinAge.
+func Old(list []byte, now int64) bool {
+	for ; len(list) >= Bytes; list = list[Bytes:] {
+		if age(list, now) <= MinAge {
+			return false
+		}
+	}
+	return true
 }
 
 // NeedsMarker reports whether a list for which Trim has failed has no plausible time. Without a marker, it would stay
