@@ -279,6 +279,11 @@ type Config struct {
 	// groups or with batches above 2 MiB.
 	MemoryBudget int64
 
+	// ShortageWarnOnly keeps a node that is short of memory or disk space from making the key-value store refuse or slow
+	// writes, and from forcing garbage collections. The node still warns and frees its own data, and may run out. Set it
+	// on each node that has more than the system reports as free, as with ZFS's cache or the blocks reserved for root.
+	ShortageWarnOnly bool
+
 	// QueueBytes limits the total size of a group's blocks that are waiting to be batched. All groups together have a
 	// sixteenth of MemoryBudget for them, which is also the default.
 	QueueBytes int

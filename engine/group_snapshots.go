@@ -55,7 +55,7 @@ func (g *Group) newSnapshots() *snapshotter.Keeper {
 		ChunkItems: l.ReceiverItems, ChunkBytes: l.ReceiverBytes, ChunkMemory: g.node.budget().Chunks, Log: g.log,
 		Free: c.snapshotSpace, LogOnDisk: c.Mode == paxos.ModeMulti, Sending: &g.node.snapshotsSent,
 		LogFree: g.node.logSpace, Groups: c.Groups, Stretch: c.StretchLog,
-		Slowest: g.slowestMember, Follows: g.follows,
+		Slowest: g.slowestMember, Absent: g.voterAbsent, Follows: g.follows,
 	}, snapshotHost{g})
 }
 

@@ -15,17 +15,14 @@ import (
 
 // ceilings exchanges capacities with the other voters, and sets the ceilings of the stores that this node leads.
 type ceilings struct {
-	n      *Node
-	voters headroom.Voters
-
-	// The node answers "busy" until the next step once the log has written busyFrom bytes. It is 0 if
-	// there is no such limit.
-	busyFrom atomic.Uint64
+	n        *Node
+	voters   headroom.Voters
+	throttle headroom.Throttle
 
 	// The caller of step owns these fields.
 	groups   []groupCeiling
+	purgers  []receiptPurger
 	refusing bool // as last logged
-	absence  headroom.Absence
 }
 
 // groupCeiling is the state of one group. It implements CommandDone.
@@ -44,23 +41,23 @@ func (c *groupCeiling) CommandDone(r *CommandResult) {
 // ceilingRetry is the pause after a command that has not changed the ceiling, in nanoseconds.
 const ceilingRetry = int64(250 * time.Millisecond)
 
-// step takes this node's capacity, and whether it pauses.
-func (c *ceilings) step(capacity int64, pauses bool) {
+// step takes this node's report.
+func (c *ceilings) step(own headroom.Report) {
 	n := c.n
 	if n.c.auxiliary() || !slices.ContainsFunc(n.groups, (*Group).bounded) {
 		return
 	}
 	now := n.leaseTime()
 	hasCeiling := slices.ContainsFunc(n.groups, func(g *Group) bool { return g.applier.Ceiling() != 0 })
-	own := headroom.Report{Capacity: capacity, Pauses: pauses, Asks: hasCeiling || capacity != headroom.Unlimited}
+	own.Asks = own.Asks || hasCeiling || own.Capacity != headroom.Unlimited
 	needed := own.Asks || c.voters.Asked(now)
 	if !needed || n.admission.LevelsAbove(identity.Levels{}).Level < feature.Shortage {
-		c.busyFrom.Store(0)
+		c.throttle.Lift()
 		return
 	}
 	voters, quorum := n.votersWithState()
 	if !slices.Contains(voters, n.c.Node) {
-		c.busyFrom.Store(0)
+		c.throttle.Lift()
 		return
 	}
 	c.voters.Receive(n.c.Node, own, now)
@@ -73,48 +70,11 @@ func (c *ceilings) step(capacity int64, pauses bool) {
 	inMemory, onDisk := n.stateSizes()
 	quorum = c.voters.Needed(voters, quorum, inMemory+onDisk, now)
 	room := c.voters.Capacity(voters, quorum, now).Room(inMemory + onDisk)
-	c.throttle(room.High, c.voters.Paused(voters, quorum, now))
+	c.throttle.Step(room.High, c.voters.Draining(voters, quorum, now), int64(n.wal.Stats().Bytes))
 	c.logChange(room)
 	// In the modes that have no leader, the first running voter proposes.
 	first := voters[slices.IndexFunc(voters, func(id wire.NodeID) bool { return c.voters.Running(id, now) })]
 	c.propose(room, n.c.Mode != paxos.ModeMulti && first == n.c.Node, now)
-}
-
-// stepBytesMin is how much the log may take in one step even if the store is full.
-const stepBytesMin = 2 << 20
-
-// throttle makes a fast writer wait for the next measurement. It would otherwise be refused at a ceiling that is about to
-// rise, or fill the disk with the log of its refused writes.
-func (c *ceilings) throttle(room int64, paused bool) {
-	switch {
-	case paused:
-		c.busyFrom.Store(max(c.n.wal.Stats().Bytes, 1))
-	case room == headroom.Unlimited:
-		c.busyFrom.Store(0)
-	case room <= 0 && c.absence.Paces:
-		written := c.n.wal.Stats().Bytes
-		c.busyFrom.Store(min(max(uint64(c.absence.Allowed), written, 1), written+stepBytesMin))
-	default:
-		c.busyFrom.Store(c.n.wal.Stats().Bytes + uint64(max(room/3, stepBytesMin)))
-	}
-}
-
-// Small blocks get some more of the log in each step, so that deletions, locks and ceilings pass the writers that wait.
-const (
-	smallBlock     = 512
-	smallBlockRoom = 32 << 10
-)
-
-// busy reports whether a block of the given size must wait.
-func (c *ceilings) busy(size int) bool {
-	from := c.busyFrom.Load()
-	if from == 0 {
-		return false
-	}
-	if size < smallBlock {
-		from += smallBlockRoom
-	}
-	return c.n.wal.Stats().Bytes >= from
 }
 
 // bounded reports whether the group's store can have a ceiling. A node without data only assumes its level.
@@ -145,19 +105,24 @@ func (c *ceilings) logChange(room headroom.Range) {
 	}
 }
 
-// propose corrects the ceilings of the groups that this node leads, or of all groups. Each gets the whole room,
-// because throttle bounds what they take together.
+// propose corrects the ceilings of the groups that this node leads, or of all groups, and purges their old receipts.
+// Each gets the whole room, because the throttle bounds what they take together.
 func (c *ceilings) propose(room headroom.Range, all bool, now int64) {
 	n := c.n
 	if c.groups == nil {
 		c.groups = make([]groupCeiling, len(n.groups))
+		c.purgers = make([]receiptPurger, len(n.groups))
 	}
+	purges := n.admission.LevelsAbove(identity.Levels{}).Level >= feature.ReceiptExpiry
 	for i, g := range n.groups {
 		proposes := all || n.c.Mode == paxos.ModeMulti && g.ledHere()
 		if !proposes || !g.applier.Bounded() {
 			continue
 		}
 		c.groups[i].propose(g, room, now)
+		if purges {
+			c.purgers[i].step(g, now)
+		}
 	}
 }
 

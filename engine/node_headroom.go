@@ -66,8 +66,7 @@ func (w *headroomWatch) step() {
 	}
 	routine := w.steps%idleSteps == 0
 	w.steps++
-	paused := w.disk.pacer.Paused || w.ceilings.busy(smallBlock)
-	busy := w.quiet < idleSteps || w.memory.saving || paused
+	busy := w.quiet < idleSteps || w.memory.saving || w.ceilings.throttle.Overdrawn()
 	if !routine && !busy {
 		return
 	}
@@ -83,15 +82,17 @@ func (w *headroomWatch) step() {
 		w.disk.step(n)
 		w.publish()
 	}
-	capacity := w.capacity(&w.disk.gauge, inMemory+onDisk)
+	own := headroom.Report{Capacity: w.capacity(&w.disk.gauge, inMemory+onDisk), Draining: w.disk.last.Draining()}
 	if holdsState { // refusing writes saves a store on disk no memory
-		capacity = min(capacity, w.capacity(&w.memory.gauge, inMemory+onDisk))
+		own.Capacity = min(own.Capacity, w.capacity(&w.memory.gauge, inMemory+onDisk))
 	}
-	if w.disk.critical && onDisk > 0 {
-		capacity = headroom.Critical
+	if w.disk.last.Critical() && onDisk > 0 {
+		own.Capacity = headroom.Critical
 	}
-	w.ceilings.absence = w.disk.absence
-	w.ceilings.step(capacity, w.disk.pacer.Paused)
+	if n.c.ShortageWarnOnly { // asking still makes the leader purge old receipts
+		own = headroom.Report{Capacity: headroom.Unlimited, Asks: own.Capacity != headroom.Unlimited}
+	}
+	w.ceilings.step(own)
 }
 
 // capacity returns the headroom.Report.Capacity that one resource allows.
@@ -152,7 +153,8 @@ func (w *headroomWatch) measure(m *measurements) {
 // refusal returns the status with which to reject a block of the given size, or StatusOK.
 func (n *Node) refusal(size int) wire.Status {
 	s := n.waiting.refusal()
-	if s == wire.StatusOK && n.headroom.ceilings.busy(size) {
+	t := &n.headroom.ceilings.throttle
+	if s == wire.StatusOK && t.Limits() && !t.Admit(size, int64(n.wal.Stats().Bytes)) {
 		return wire.StatusBusy
 	}
 	return s

@@ -17,9 +17,8 @@ type diskWatch struct {
 	peaks   []int64 // each group's largest size since it was last asked to free space
 	freedAt time.Time
 
-	critical bool // see headroom.Disk.Critical
-	pacer    headroom.Pacer
-	absence  headroom.Absence
+	last    headroom.Disk // zero if the disk cannot be measured
+	urgedAt uint64        // the bytes that the log had written when freeing was last urgent
 }
 
 // makeRoomToStart frees what it can on a full disk. The log must be open, but not replayed yet.
@@ -39,12 +38,14 @@ func (w *diskWatch) releaseBallast(n *Node) {
 // busyGroups is the most groups that share the limit on the log. If more are busy, Node.vacate bounds their total.
 const busyGroups = 8
 
+// urgeEvery is the amount of log after which a node whose disk drains commits or takes snapshots again.
+const urgeEvery = 1 << 20
+
 func (w *diskWatch) step(n *Node) {
 	volumes := n.volumes()
 	d, ok := volumes.Fullest()
 	if !ok {
-		w.pacer = headroom.Pacer{}
-		w.holdLog(n, d, false)
+		w.last = headroom.Disk{}
 		return
 	}
 	if home := volumes.Of(n.c.Dir); !home.Exhausted() {
@@ -66,28 +67,21 @@ func (w *diskWatch) step(n *Node) {
 		g.snapshots.LimitLog((limit + groups - 1) / groups)
 		g.snapshots.SetReserve(reserve)
 	}
-	w.holdLog(n, d, limit != 0 && d.Margin() < d.Data)
-	w.critical = d.Critical()
-	pausing := w.pacer.Step(d, int64(n.wal.Stats().Bytes), n.savesState(), time.Now())
-	if pausing && w.critical { // a backup keeps the garbage of the writes since it began
+	w.last = d
+	written := n.wal.Stats().Bytes
+	drained := d.Draining() && written-w.urgedAt >= urgeEvery
+	if drained && d.Critical() && !n.c.ShortageWarnOnly { // a backup keeps the garbage of the writes since it began
 		for _, g := range n.groups {
 			g.snapshots.AbortStream()
 		}
 	}
-	urgent := pausing || w.gauge.Full && !wasFull
+	urgent := drained || w.gauge.Full && !wasFull
+	if urgent || !d.Draining() {
+		w.urgedAt = written
+	}
 	if urgent || time.Since(w.freedAt) >= time.Second/2 {
 		w.freedAt = time.Now()
 		w.free(n, d, limit, urgent)
-	}
-}
-
-// holdLog makes the stores on disk keep their log for an absent voter, if there is no room for a snapshot.
-func (w *diskWatch) holdLog(n *Node, d headroom.Disk, noRoom bool) {
-	first := n.groups[0]
-	absent := noRoom && first.store != nil && first.voterAbsent()
-	w.absence.Step(d, absent, int64(n.wal.Stats().Bytes), time.Now())
-	for _, g := range n.groups {
-		g.snapshots.HoldLog(w.absence.Holds && g.store != nil)
 	}
 }
 
@@ -141,7 +135,7 @@ func (n *Node) savesState() bool {
 // deletedKeyBytes is the least that a deleted key adds to the size of a state.
 const deletedKeyBytes = 32
 
-// free asks for the commits and the snapshots after which deleted data and old log can go.
+// free removes spare snapshots, and asks for the commits and the snapshots after which deleted data and old log can go.
 func (w *diskWatch) free(n *Node, d headroom.Disk, logLimit int64, urgent bool) {
 	if w.peaks == nil {
 		w.peaks = make([]int64, len(n.groups))
@@ -156,12 +150,18 @@ func (w *diskWatch) free(n *Node, d headroom.Disk, logLimit int64, urgent bool) 
 		if logLimit == 0 || n.c.auxiliary() {
 			continue
 		}
+		if urgent { // this lasts until the group can act
+			w.peaks[i] = headroom.Unlimited
+		}
+		if snapshots < apply.SnapshotsAtOnce && !g.snapshots.AffordsFallbacks() && g.snapshots.DropFallbacks() {
+			snapshots++
+		}
 		if g.store == nil && (snapshots >= apply.SnapshotsAtOnce || !g.canSnapshot(d.Free)) {
 			continue
 		}
 		shrunk := w.peaks[i]-size > min(size/8, d.Free/8/int64(len(n.groups)))
 		switch {
-		case !urgent && !shrunk:
+		case !shrunk:
 			continue
 		case g.store != nil:
 			g.snapshots.ExpediteCommit()

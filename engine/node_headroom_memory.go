@@ -9,10 +9,11 @@ import (
 
 // memoryWatch measures the process's memory, and makes the stores give it back when it is tight.
 type memoryWatch struct {
-	gauge  headroom.Gauge
-	meter  headroom.MemoryMeter
-	groups []memorySaver
-	saving bool // some store is at work
+	gauge     headroom.Gauge
+	meter     headroom.MemoryMeter
+	collector headroom.Collector
+	groups    []memorySaver
+	saving    bool // some store is at work
 }
 
 // memorySaver follows one group's calls of upkeep.Growth.SaveMemory.
@@ -23,10 +24,22 @@ type memorySaver struct {
 	worked  atomic.Bool
 }
 
+// receiptListBytes is about the least memory that a list of receipts takes.
+const receiptListBytes = 160
+
 func (w *memoryWatch) measure(n *Node, state int64, holdsState bool) {
-	if r, ok := w.meter.Read(state, holdsState); ok {
-		w.gauge.Update(r, n.log)
-		w.meter.Collect(&w.gauge)
+	for _, g := range n.groups {
+		if g.store == nil {
+			state += receiptListBytes * int64(g.applier.ReceiptLists())
+		}
+	}
+	r, ok := w.meter.Read(state, holdsState)
+	if !ok {
+		return
+	}
+	w.gauge.Update(r, n.log)
+	if !n.c.ShortageWarnOnly {
+		w.collector.Step(&w.gauge, &w.meter, headroom.Work{State: state, Written: int64(n.wal.Stats().Bytes), Repacking: w.saving})
 	}
 }
 
@@ -36,7 +49,6 @@ func (w *memoryWatch) save(n *Node) {
 		w.groups = make([]memorySaver, len(n.groups))
 	}
 	tight := w.gauge.Free-w.gauge.Reserve < w.meter.Used
-	wasSaving := w.saving
 	w.saving = false
 	for i, g := range n.groups {
 		s := &w.groups[i]
@@ -53,8 +65,5 @@ func (w *memoryWatch) save(n *Node) {
 			s.worked.Store(worked)
 			s.pending.Store(false)
 		})
-	}
-	if wasSaving && !w.saving {
-		w.meter.Freed()
 	}
 }

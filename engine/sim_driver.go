@@ -247,8 +247,14 @@ func (d *Driver) Watch() {
 // ReportCapacity takes the place of measuring the memory and the disk. bytes is the size to which the node's key-value
 // stores may grow, or math.MaxInt64.
 func (d controls) ReportCapacity(bytes int64) {
-	if d.Err() == nil {
-		d.n.headroom.ceilings.step(min(bytes, headroom.Unlimited), false)
+	if d.Err() != nil {
+		return
+	}
+	d.n.headroom.ceilings.step(headroom.Report{Capacity: min(bytes, headroom.Unlimited)})
+	if bytes == headroom.Critical {
+		for _, g := range d.n.groups {
+			g.snapshots.DropFallbacks()
+		}
 	}
 }
 

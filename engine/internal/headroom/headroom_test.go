@@ -4,7 +4,6 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/wire"
@@ -29,7 +28,7 @@ func TestGauge(t *testing.T) {
 // A fixed fraction of a large disk or machine would refuse loads that fit.
 func TestLargeMachineMayBeNearlyFull(t *testing.T) {
 	d := Disk{Size: 1 << 40, Free: 10 << 30, Data: 900 << 30}
-	for _, r := range []Reading{d.Reading(), MemoryReading(512<<30, 1<<30, 1<<30, true)} {
+	for _, r := range []Reading{d.Reading(), MemoryReading(512<<30, 1<<30, 1<<30, 1<<30, true)} {
 		if r.Free < r.Warning {
 			t.Errorf("%+v", r)
 		}
@@ -78,22 +77,6 @@ func TestCeilingFollowsQuorum(t *testing.T) {
 	}
 }
 
-// A pause that frees nothing must end, or no deletion could be executed.
-func TestPauseEnds(t *testing.T) {
-	var p Pacer
-	now := time.Now()
-	for i, x := range []struct {
-		written        int64
-		saving, paused bool
-	}{{100, false, false}, {2 << 20, false, true}, {2 << 20, true, true}, {2 << 20, false, false}, {2<<20 + 9, false, false}} {
-		now = now.Add(pauseIdle)
-		p.Step(Disk{Size: 1 << 30, Free: 1 << 20}, x.written, x.saving, now)
-		if p.Paused != x.paused {
-			t.Fatalf("step %d: paused is %v", i, p.Paused)
-		}
-	}
-}
-
 // A small volume for the log must not be charged with the reserve of a large store on another.
 func TestVolumesAreChargedSeparately(t *testing.T) {
 	free := map[string]int64{"/dev": 1 << 30, ".": 1 << 40}
@@ -105,42 +88,68 @@ func TestVolumesAreChargedSeparately(t *testing.T) {
 	}
 }
 
-// On a full disk, the log must last for a restart however fast the clients write. A voter that stays away must neither fill
-// the disk nor slow the others for ever.
-func TestLogLastsForRestart(t *testing.T) {
-	d := Disk{Size: 1 << 30, Data: 900 << 20}
-	d.Free = d.Reading().Reserve
-	var a Absence
-	var written int64
-	start := time.Now()
-	now := start
-	for a.Step(d, true, written, now); a.Holds; a.Step(d, true, written, now) {
-		if !a.Paces || written < a.Allowed {
-			written += 1 << 20
-			d.Free -= 1 << 20
+// While the disks drain, blocks of any size must trickle through, however many arrive before the log has written one.
+func TestThrottleTrickles(t *testing.T) {
+	const steps = 1000
+	for _, size := range []int{smallBlock, 200_000, wire.CommandBytesMax} {
+		var throttle Throttle
+		var written int64
+		for range steps {
+			throttle.Step(0, true, written)
+			before := written
+			for range 100 {
+				if throttle.Admit(size, before) {
+					written += int64(size)
+				}
+			}
+			if !throttle.Admit(40, before+trickleBytes) || throttle.Admit(40, before+2*trickleBytes) {
+				t.Fatal("small blocks have no share of their own, or no limit")
+			}
 		}
-		now = now.Add(50 * time.Millisecond)
-	}
-	if lasted := now.Sub(start); lasted < restartTime || lasted > 2*restartTime || d.Critical() {
-		t.Errorf("the log lasted %v, and left %d bytes", lasted, d.Free)
-	}
-	d.Free += written
-	if a.Step(d, true, written, now); a.Holds || a.Paces {
-		t.Error("a log that was trimmed is held again")
-	}
-	if a.Step(d, true, written, now.Add(time.Minute)); !a.Holds {
-		t.Error("the log is not held for the next restart")
+		if excess := written - steps*trickleBytes; excess < 0 || excess > int64(size) {
+			t.Errorf("blocks of %d bytes: %d bytes have passed", size, written)
+		}
+		if throttle.Step(Unlimited, false, written); throttle.Limits() {
+			t.Error("the limit outlasts the shortage")
+		}
 	}
 }
 
-func TestLongSnapshotDoesNotProlongPause(t *testing.T) {
-	var p Pacer
-	d := Disk{Size: 1 << 30}
-	now := time.Now()
-	if !p.Step(d, pauseEvery, true, now) {
-		t.Fatal("no pause begins")
+// A program's own heap may cause a warning, but must not keep a small store from growing.
+func TestReserveFollowsState(t *testing.T) {
+	for state, full := range map[int64]bool{0: false, 20 << 20: false, 800 << 20: true} {
+		r := MemoryReading(1<<30, 124<<20, 900<<20, state, true)
+		if (r.Free < r.Reserve) != full || r.Free > r.Warning {
+			t.Errorf("a state of %d bytes: %+v", state, r)
+		}
 	}
-	if p.Step(d, pauseEvery, true, now.Add(pauseMax)); p.Paused {
-		t.Error("the pause outlasts its bound")
+}
+
+// However short the memory is, a node that does little must leave its host's heap alone.
+func TestOnlyOwnWorkForcesCollections(t *testing.T) {
+	var c Collector
+	var g Gauge
+	m := MemoryMeter{Used: 1000 << 20}
+	w := Work{State: 100 << 20}
+	expect := func(what string, free int64, want int) {
+		t.Helper()
+		g.Update(MemoryReading(1<<30, free, m.Used, w.State, true), slog.New(slog.DiscardHandler))
+		got := 0
+		for range 100 {
+			w.Written += 1000
+			c.step(&g, &m, w, func(bool) bool { got++; return true })
+		}
+		if got != want {
+			t.Errorf("%s: %d collections, want %d", what, got, want)
+		}
 	}
+	expect("a warning", 200<<20, 0)
+	expect("the start", 0, 2)
+	expect("small writes", 0, 0)
+	w.State /= 2
+	expect("a deletion", 0, 2)
+	m.Garbage = 200 << 20
+	expect("the host's garbage", m.Garbage, 0)
+	w.Written += m.Garbage
+	expect("the node's garbage", m.Garbage, 2)
 }

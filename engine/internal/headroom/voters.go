@@ -12,13 +12,13 @@ import (
 
 // Report is the content of a Capacity message. A later build may append fields.
 //
-//	capacity i64 | asks u8 | pauses u8
+//	capacity i64 | asks u8 | draining u8
 type Report struct {
 	// Capacity is the size to which the sender's state may grow, summed over its groups. Unlike the free space, it holds
 	// even if the sender lags. It is Unlimited while that size is far away, and 0 or less if the sender is full.
 	Capacity int64
 	Asks     bool // the sender wants the reports of the other voters
-	Pauses   bool // it must free disk space before its log takes more commands
+	Draining bool // see Disk.Draining
 }
 
 // Critical is the capacity of a node whose store on disk must not produce garbage either; see upkeep.Strict.
@@ -29,7 +29,7 @@ const reportSize = 10
 // Append appends the Data of a Capacity message.
 func (r Report) Append(data []byte) []byte {
 	data = binary.LittleEndian.AppendUint64(data, uint64(r.Capacity))
-	return append(data, flag(r.Asks), flag(r.Pauses))
+	return append(data, flag(r.Asks), flag(r.Draining))
 }
 
 func flag(set bool) byte {
@@ -45,7 +45,7 @@ func Decode(data []byte) (Report, error) {
 		return Report{}, fmt.Errorf("%w: capacity report of %d bytes", wire.ErrFormat, len(data))
 	}
 	capacity := int64(binary.LittleEndian.Uint64(data))
-	return Report{Capacity: min(max(capacity, Critical), Unlimited), Asks: data[8] != 0, Pauses: data[9] != 0}, nil
+	return Report{Capacity: min(max(capacity, Critical), Unlimited), Asks: data[8] != 0, Draining: data[9] != 0}, nil
 }
 
 // ReportLife is how long a report holds. A voter that has been asked for this long without answering counts as down.
@@ -97,9 +97,9 @@ func (v *Voters) Running(id wire.NodeID, now int64) bool {
 	return ok && now < r.until
 }
 
-// Paused reports whether every quorum of the running voters includes one that pauses.
-func (v *Voters) Paused(voters []wire.NodeID, quorum int, now int64) bool {
-	return v.agree(voters, quorum, now, func(r Report) int64 { return -int64(flag(r.Pauses)) }).High < 0
+// Draining reports whether every quorum of the running voters includes one whose disk is draining.
+func (v *Voters) Draining(voters []wire.NodeID, quorum int, now int64) bool {
+	return v.agree(voters, quorum, now, func(r Report) int64 { return -int64(flag(r.Draining)) }).High < 0
 }
 
 // replicaSpread is how much the rooms of replicas with equal resources may differ, through garbage and old log.

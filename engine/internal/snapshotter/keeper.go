@@ -62,6 +62,9 @@ type Config struct {
 	// Slowest returns a slot that every member is thought to have, even one that is down. It may be nil.
 	Slowest func() wire.Slot
 
+	// Absent reports whether a voter is not connected. It may be nil.
+	Absent func() bool
+
 	// Follows reports whether another node leads, and so will serve the peers that lag. It may be nil.
 	Follows func() bool
 
@@ -120,12 +123,12 @@ type Keeper struct {
 	needs   needs
 	stretch stretch
 	limit   logLimit
-	held    atomic.Bool  // see HoldLog
 	reserve atomic.Int64 // see SetReserve
 	store   *store       // nil unless the state machine stores its own state
 
 	busy       chan struct{} // holds a token while a snapshot is being written or restored
 	newest     atomic.Uint64 // slot of the newest snapshot on the disk
+	sole       atomic.Uint64 // slot of the last snapshot whose fallbacks were removed
 	size       atomic.Int64  // size of the last snapshot written or restored
 	sizedAt    atomic.Int64  // about the size of the state in that snapshot
 	damaged    atomic.Uint64 // slot of the newest damaged snapshot that is not yet being replaced, or 0

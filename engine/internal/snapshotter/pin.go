@@ -67,9 +67,6 @@ func (k *Keeper) pin(trim wire.Slot) wire.Slot {
 		return logBytes <= bound || k.c.LogOnDisk && logBytes <= bound+2*max(snapshot, k.nextSize()) && k.spacious()
 	}
 	pinned = k.forSlowMember(pinned, logBytes)
-	if k.held.Load() && logBytes <= bound {
-		pinned = 0
-	}
 	k.sends.mu.Lock()
 	for _, x := range k.sends.byPeer {
 		if !x.over && x.slot == 0 && fits(0) { // it has not picked its snapshot yet

@@ -3,6 +3,8 @@ package snapshotter
 import (
 	"sync/atomic"
 
+	"github.com/paxbench/paxbench/engine/internal/transient"
+	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -19,9 +21,6 @@ func (l *logLimit) cap(bytes int64) int64 {
 // LimitLog shortens the log for a disk that is short of space, or ends that if bytes is 0.
 func (k *Keeper) LimitLog(bytes int64) { k.limit.Store(bytes) }
 
-// HoldLog sets whether to keep the whole log for a voter that is absent; see headroom.Absence.
-func (k *Keeper) HoldLog(on bool) { k.held.Store(on) }
-
 // SetReserve sets the free space that a store's snapshot should leave.
 func (k *Keeper) SetReserve(bytes int64) { k.reserve.Store(bytes) }
 
@@ -32,11 +31,15 @@ func (k *Keeper) affords(logBytes int64) bool {
 	return limit == 0 || logBytes <= pinnedLimits*limit
 }
 
-// forSlowMember lowers a store's trim point for a member that is connected but behind. The shortened log may not cover
-// even a second of writes, and a snapshot may not fit.
+// forSlowMember lowers a store's trim point for a member that is behind. The shortened log may not cover
+// even a second of writes, and a snapshot may not fit. The log for an absent member must not take the reserve, or
+// the running quorum would refuse writes because of it.
 func (k *Keeper) forSlowMember(trim wire.Slot, logBytes int64) wire.Slot {
 	const slowLimits = 5
 	if k.store == nil || k.c.Slowest == nil || logBytes >= slowLimits*k.limit.Load() {
+		return trim
+	}
+	if k.c.Absent != nil && k.c.Absent() && k.free() < k.reserve.Load()+2*k.limit.Load() {
 		return trim
 	}
 	slowest := k.c.Slowest()
@@ -46,17 +49,59 @@ func (k *Keeper) forSlowMember(trim wire.Slot, logBytes int64) wire.Slot {
 	return min(trim, slowest)
 }
 
-// kept returns how many snapshots to keep. The fallbacks must not take the space that the next one needs.
-func (k *Keeper) kept() int {
-	if limit := k.limit.Load(); limit != 0 && k.free() < 2*k.size.Load()+4*limit {
-		return 1
+// AffordsFallbacks reports whether the disk has room for more snapshots than the newest. They must go well before the store
+// refuses to grow.
+func (k *Keeper) AffordsFallbacks() bool {
+	return k.limit.Load() == 0 || k.free() >= 2*k.reserve.Load()
+}
+
+// DropFallbacks removes the snapshots and the log before the newest snapshot, in the background, and reports whether it has
+// begun. It cannot wait for the next snapshot, which may not fit until they are gone.
+func (k *Keeper) DropFallbacks() bool {
+	newest := k.newest.Load()
+	if k.store != nil || k.sole.Load() == newest {
+		return false
 	}
-	return Kept
+	select {
+	case k.busy <- struct{}{}:
+	default:
+		return false
+	}
+	began := k.host.Go(func() {
+		defer func() { <-k.busy }()
+		err := k.dropFallbacks()
+		if transient.Of(err) != transient.None {
+			return
+		}
+		k.sole.Store(newest)
+		if err != nil {
+			k.c.Log.Error("old snapshots not removed", "err", err)
+		}
+	})
+	if !began {
+		<-k.busy
+	}
+	return began
+}
+
+func (k *Keeper) dropFallbacks() error {
+	f, err := k.Latest() // the newest may have been damaged since it was written
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if k.stopping() || f.Meta.Slot > k.Newest() { // a peer's snapshot is about to be installed, which removes them
+		return nil
+	}
+	if trim := k.pin(f.Meta.Slot); trim > 0 {
+		k.host.Trim(trim)
+	}
+	return snapshot.RemoveOlder(k.c.FS, k.c.Dir, k.c.Group, f.Meta.Slot)
 }
 
 // affordable shortens the log that a snapshot retains. It still reaches back to the last snapshot, if that is kept.
 func (k *Keeper) affordable(retain int64) int64 {
-	if k.kept() == 1 {
+	if !k.AffordsFallbacks() {
 		return k.limit.cap(retain)
 	}
 	return min(retain, max(k.limit.cap(retain), k.marks.behind()))

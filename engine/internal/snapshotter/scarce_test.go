@@ -1,18 +1,50 @@
 package snapshotter
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/wire"
 )
 
-func TestHeldLogIsNotTrimmed(t *testing.T) {
+// The log for an absent member must go before it takes the reserve.
+func TestAbsentMemberGetsOnlySpareSpace(t *testing.T) {
 	k, _ := storeKeeper(t, 0)
-	k.LimitLog(1)
-	for _, held := range []bool{true, false} {
-		k.HoldLog(held)
-		if trim := k.pin(10); (trim == 0) != held {
-			t.Errorf("held %v: the log is trimmed to slot %d", held, trim)
+	k.LimitLog(1 << 20)
+	k.SetReserve(48 << 20)
+	k.c.Slowest = func() wire.Slot { return 5 }
+	k.c.Absent = func() bool { return true }
+	for free, want := range map[int64]wire.Slot{60 << 20: 5, 49 << 20: 10} {
+		k.c.Free = func() int64 { return free }
+		if got := k.pin(10); got != want {
+			t.Errorf("with %d bytes free, it trims to %d, want %d", free, got, want)
+		}
+	}
+}
+
+// Spare snapshots and their log must go without a new snapshot, but never the only intact one.
+func TestDropFallbacks(t *testing.T) {
+	for damaged, oldest := range map[bool]wire.Slot{false: 3, true: 2} {
+		k, h, _ := newKeeper(t)
+		path := func(s wire.Slot) string { return filepath.Join(k.c.Dir, snapshot.Name(1, s)) }
+		for s := range wire.Slot(Kept) {
+			h.take(t, k, s+1, "state")
+		}
+		if damaged {
+			if err := os.Truncate(path(3), 20); err != nil {
+				t.Fatal(err)
+			}
+		}
+		k.DropFallbacks()
+		h.work()
+		left, _ := filepath.Glob(filepath.Join(k.c.Dir, "*"))
+		if left[0] != path(oldest) || h.trimmed != oldest {
+			t.Errorf("damaged %v: it keeps %v, and the log after slot %d", damaged, left, h.trimmed)
+		}
+		if k.Busy() || k.DropFallbacks() {
+			t.Error("it reads the same snapshot again")
 		}
 	}
 }
@@ -33,12 +65,16 @@ func TestSnapshotLeavesReserve(t *testing.T) {
 }
 
 func TestFallbackStaysWhileItFits(t *testing.T) {
-	k, _, _ := newKeeper(t)
-	k.size.Store(250 << 20)
+	k, h, _ := newKeeper(t)
+	k.SetReserve(300 << 20)
 	k.LimitLog(80 << 20)
 	for free, want := range map[int64]int{1200 << 20: Kept, 400 << 20: 1} {
 		k.c.Free = func() int64 { return free }
-		if got := k.kept(); got != want {
+		for range Kept {
+			h.take(t, k, k.Newest()+1, "state")
+		}
+		files, _ := os.ReadDir(k.c.Dir)
+		if got := len(files); got != want {
 			t.Errorf("with %d bytes free, it keeps %d snapshots, want %d", free, got, want)
 		}
 	}

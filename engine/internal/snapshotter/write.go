@@ -197,7 +197,12 @@ func (j *Job) run() {
 		// The log is still being replayed. The newest snapshots are damaged, so keeping only them would lose this one.
 		k.damaged.Store(j.damaged)
 	} else {
-		err = errors.Join(err, snapshot.KeepNewest(c.FS, c.Dir, c.Group, k.kept()))
+		kept := Kept
+		if !k.AffordsFallbacks() {
+			kept = 1
+			k.sole.Store(uint64(j.meta.Slot))
+		}
+		err = errors.Join(err, snapshot.KeepNewest(c.FS, c.Dir, c.Group, kept))
 	}
 	if err != nil {
 		log.Error("old snapshots not removed", "err", err)

@@ -52,6 +52,7 @@ type NodeConfig struct {
 	AcceptTornTail bool            // see engine.Config
 	StrictTornTail bool            // see engine.Config
 	HoldUpgrade    bool            // see engine.Config
+	WarnOnly       bool            // see engine.Config.ShortageWarnOnly
 	Rejoin         bool            // see engine.Config
 	RebuildStore   bool            // see engine.Config
 	Join           bool            // see engine.Config
@@ -238,7 +239,7 @@ func Open(c NodeConfig, logger *slog.Logger, configure func(*engine.Config)) (*e
 		Groups:        c.Settings.Groups, GroupsFixed: true,
 		SegmentBytes: c.Settings.SegmentBytes, Lease: c.Settings.Lease, Logger: logger, Version: version(),
 		ElectionTicks: int(c.Settings.ElectionTimeout / tick), MemoryBudget: c.Settings.MemoryBudget,
-		KeepSlowLeader: c.Settings.KeepSlowLeader,
+		KeepSlowLeader: c.Settings.KeepSlowLeader, ShortageWarnOnly: c.WarnOnly,
 	}
 	if err := c.Settings.protocol(&config); err != nil {
 		return nil, err
