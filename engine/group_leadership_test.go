@@ -42,7 +42,9 @@ func TestJobCommandNeverFollowsSuccessor(t *testing.T) {
 			t.Errorf("Do returns %v, and the job's context has %v", err, ctx.Err())
 		}
 		c.propose("successor")
-		c.Stop(c.leader().c.Node)
+		successor := c.leader().c.Node
+		c.Net.Isolate(successor, true) // as in a crash, so that it names no successor of its own
+		c.Stop(successor)
 		c.Net.Isolate(old.c.Node, false)
 		if got := c.propose("filler"); got == "filler:1" {
 			t.Error("no vote of the old leader was found, so the test checked nothing")

@@ -78,7 +78,7 @@ func (r *Replica) checkApply() {
 	if !r.replaceable() {
 		return
 	}
-	now := r.now + r.election.balancing.quiescedTicks
+	now := r.election.elapsed()
 	if now-a.yieldAt > uint64(hangMemory*r.c.HangTicks) {
 		a.repeat = 0
 	}
@@ -87,7 +87,7 @@ func (r *Replica) checkApply() {
 	}
 	a.yielded, a.outdone, a.yieldAt, a.repeat = true, 0, now, min(a.repeat+1, hangRepeatMax)
 	if r.proposer.leading != nil {
-		r.proposer.yieldLeadership(hangReason)
+		r.proposer.leading.resign(resignation{reason: hangReason})
 	}
 }
 
@@ -95,7 +95,7 @@ func (r *Replica) checkApply() {
 func (r *Replica) replaceable() bool {
 	switch l := r.proposer.leading; {
 	case l != nil:
-		return l.hasSuccessor()
+		return l.bestSuccessor() != 0
 	case r.c.Mode == ModeBasic:
 		return r.anyProposer(true)
 	case r.c.Mode == ModeFast:
@@ -103,25 +103,6 @@ func (r *Replica) replaceable() bool {
 		return !r.apply.yielded && i >= 0 && !r.peers[i].behind
 	}
 	return false
-}
-
-// hasSuccessor reports whether the other nodes could elect a leader whose state machine is not behind.
-func (l *leader) hasSuccessor() bool {
-	for i := range l.nodes {
-		if l.electable(i) {
-			return true
-		}
-	}
-	return false
-}
-
-// electable reports whether peer i could win an election and then serve clients.
-func (l *leader) electable(i int) bool {
-	p := &l.peers[i]
-	alive := l.alive()
-	mayLead := i != l.self && l.members.newest().nodes.has(i) && !l.c.isAuxiliary(l.nodes[i])
-	current := !p.behind && !l.followers[i].logFull && p.prefix+wire.WindowMax >= l.learner.chosen
-	return mayLead && current && alive.has(i) && l.members.canPromise(alive)
 }
 
 // anyProposer reports whether some peer is able to take proposals in ModeBasic. If current is set, peers whose state

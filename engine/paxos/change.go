@@ -155,7 +155,7 @@ func (l *leader) startChange(ch Change, next wire.Membership) Outcome {
 		return Taken
 	}
 	if ch.Move.Node == l.c.Self && len(now.Members) > 1 {
-		l.yieldLeadership("its address is changing, and another leader must verify the new one")
+		l.leave(resignation{reason: "its address is changing, and another leader must verify the new one"})
 		return NotLeader
 	}
 	g := changing{

@@ -242,9 +242,9 @@ type Config struct {
 	Compares bool
 
 	// Spread enables leader balancing: when the nodes host many groups, each group prefers a different node as its
-	// leader (transfer.go). It applies only to ModeMulti.
+	// leader (balance.go). It applies only to ModeMulti.
 	Spread bool
-	// Prefer is the node that should lead whenever it can, or 0 for no preference (transfer.go). It overrides Spread
+	// Prefer is the node that should lead whenever it can, or 0 for no preference (balance.go). It overrides Spread
 	// and applies only to ModeMulti.
 	Prefer wire.NodeID
 

@@ -110,36 +110,10 @@ func (r *Replica) checkDisk() {
 	r.event(Event{Kind: EventDiskStall, Ballot: r.election.ballot})
 	const why = "its disk stalls"
 	if l := r.proposer.leading; l != nil {
-		if to := l.successorAfterStall(); to != 0 {
-			l.handOver(to, why)
-			return
-		}
-	}
-	if r.election.role != Follower && r.election.role != Proposer {
+		l.resign(resignation{reason: why, degraded: true})
+	} else if r.election.role != Follower && r.election.role != Proposer {
 		r.proposer.stepDown(why)
 	}
-}
-
-// successorAfterStall returns the preferred leader, or else the peer with the latest vote. It returns 0 if the peers with
-// working disks are no quorum, because the proposals that a handover waits for would then never be chosen.
-func (l *leader) successorAfterStall() wire.NodeID {
-	working := l.alive().without(l.self) &^ l.aux.nodes
-	best := -1
-	for k := range l.peers {
-		i := (k + int(l.c.Group)/len(l.peers)) % len(l.peers) // so that a node's groups break ties differently
-		if l.peers[i].writeTicks >= l.disk.waited(l.now)/2 {
-			working = working.without(i)
-		} else if l.mayHandOver(i) && (best < 0 || l.peers[i].voted > l.peers[best].voted) {
-			best = i
-		}
-	}
-	if best < 0 || !l.members.canChoose(working) {
-		return 0
-	}
-	if i := l.index(l.members.preferredLeader()); l.mayHandOver(i) && working.has(i) {
-		best = i
-	}
-	return l.nodes[best]
 }
 
 // measureDisk writes one more record if the disk is idle after a slow write. That write may have been a single stall.

@@ -67,7 +67,7 @@
 // The remaining parts add what a production system needs beyond the paper.
 //
 //	election     election.go: tracking the leader; timeout.go: adaptive election timeout;
-//	             transfer.go: leadership transfer and balancing; quiesce.go: idle groups;
+//	             resign.go: leadership transfer; balance.go: preferred leaders; quiesce.go: idle groups;
 //	             applying.go: state machines that hang or lag; disk.go: slow or hung disks
 //	membership   members.go: which nodes decide which slot; change.go: the leader's part in a change;
 //	             catchup.go: waiting for the future members

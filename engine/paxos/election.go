@@ -1,6 +1,8 @@
 package paxos
 
 import (
+	"cmp"
+
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -16,6 +18,7 @@ type election struct {
 	leader          wire.NodeID // the current leader, or 0 if unknown
 	ballot          wire.Ballot // our own ballot in a pre-vote, in phase 1 or as leader; otherwise the leader's
 	resigned        wire.Ballot // the last ballot whose leader has named a successor
+	successor       wire.NodeID // that successor, until its election has begun or any node leads; otherwise 0
 	heard           uint64      // tick of the last message from the leader
 	deadline        uint64      // tick at which the election timeout expires
 	beat            uint64      // tick at which we last sent a heartbeat or a pre-vote request
@@ -82,6 +85,7 @@ func (e *election) follow(leader wire.NodeID, b wire.Ballot) (changed bool) {
 	}
 	if changed = e.leader != leader || e.ballot != b; changed {
 		e.leader, e.ballot = leader, b
+		e.noteLeader(leader)
 		e.event(Event{Kind: EventFollowing, Peer: leader, Ballot: b})
 	}
 	e.heard, e.leaderUncertain = e.now, false
@@ -116,9 +120,9 @@ func (e *election) leasedFrom(n wire.NodeID) bool {
 	return e.lease.blocks(n)
 }
 
-// leaderGone schedules an early election if this replica follows node n.
+// leaderGone schedules an early election if this replica follows node n, or waits for it as the successor.
 func (e *election) leaderGone(n wire.NodeID) {
-	if e.role != Follower || n == 0 || e.leader != n {
+	if e.role != Follower || n == 0 || cmp.Or(e.leader, e.successor) != n {
 		return
 	}
 	e.leader = 0
@@ -133,24 +137,33 @@ func (e *election) onResign(m *wire.Message) (succeeds bool) {
 	if m.Ballot != e.ballot || e.leader != m.From {
 		return false
 	}
-	// A Resign that arrives well after the leader's last message means that leadership is being transferred to
-	// another node, which was notified first.
 	late := e.now-e.heard >= resignDelayTicks
 	e.leaderGone(m.From)
-	named := m.Slot != 0
-	if named {
-		e.resigned = m.Ballot
+	if m.Slot == 0 { // builds up to v0.7.0 may have a successor that they do not name
+		f := e.members.preferredLeader()
+		otherPreferred := f != 0 && f != m.From && f != e.c.Self
+		if late || otherPreferred {
+			e.deadline += 4 * uint64(e.c.HeartbeatTicks)
+		}
+		return false
 	}
-	if m.Slot == wire.Slot(e.c.Self) {
+	e.resigned = m.Ballot
+	e.successor = wire.NodeID(m.Slot)
+	e.noteSuccessor(e.successor)
+	if e.successor == e.c.Self {
 		return true
 	}
-	f := e.members.preferredLeader()
-	otherPreferred := f != 0 && f != m.From && f != e.c.Self
-	if named || late || otherPreferred {
-		e.deadline += 4 * uint64(e.c.HeartbeatTicks) // give the successor a head start
-	}
-	if named {
-		e.deadline += 2 * e.farthest(e.members.voters.without(e.index(m.From)))
-	}
+	e.restart() // followers do not measure their distance to each other, so the successor gets a full timeout
 	return false
 }
+
+// notePreVote gives a successor the time for one more round trip. It does so only once, because that node may never win.
+func (e *election) notePreVote(from wire.NodeID) {
+	if from == e.successor {
+		e.successor = 0
+		e.restart()
+	}
+}
+
+// resignDelayTicks is how long after the target of a transfer the builds up to v0.7.0 tell the other nodes.
+const resignDelayTicks = 6

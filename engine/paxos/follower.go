@@ -14,6 +14,7 @@ func (r *Replica) leadershipStep(m *wire.Message, from int) {
 	case wire.KindHeartbeatAck:
 		if r.proposer.leading != nil {
 			r.proposer.leading.onHeartbeatAck(m, from)
+			r.proposer.advanceResignation()
 		} else if r.proposer.awaits(m, from) {
 			r.election.restart() // see onPrepare
 		}
@@ -40,6 +41,7 @@ func (r *Replica) leadershipStep(m *wire.Message, from int) {
 func (r *Replica) onPreVote(m *wire.Message) {
 	from := r.index(m.From)
 	r.proposer.noteSeeksLeader(from)
+	r.election.notePreVote(m.From)
 	if m.Ballot <= r.acceptor.promised {
 		r.acceptor.reject(m, m.Ballot, r.acceptor.promised)
 		return

@@ -75,5 +75,5 @@ func (l *leader) onlyKeepsAlive(ticks int) bool {
 // steady reports whether the leader uses its ticks only for heartbeats and retransmissions.
 func (l *leader) steady() bool {
 	return l.c.Mode == ModeMulti && l.aux.nodes == 0 && len(l.reads.queue) == 0 && l.inherited && !l.change.on &&
-		l.members.joining == 0 && !l.members.removed && l.members.stable() && l.leaderTransfer.drainSince == 0
+		l.members.joining == 0 && !l.members.removed && l.members.stable() && l.resigning == nil
 }

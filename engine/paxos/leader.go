@@ -37,7 +37,8 @@ type leader struct {
 	lateAsked   uint64   // tick of the last Prepare sent since becoming leader
 
 	standby        standby         // decides whether auxiliary nodes are asked to vote
-	leaderTransfer leaderTransfer  // the leadership transfer in progress
+	resigning      *resignation    // nil unless a resignation is in progress
+	balanceDue     uint64          // when to resign in favor of the preferred leader; 0 while that could not lead
 	recoveries     []*slotRecovery // ModeFast: slots for which we are collecting promises
 	ends           []int64         // scratch space for leaseUntil
 	announceResign bool            // broadcast Resign on stepping down, so that followers release their lease grants
@@ -231,8 +232,10 @@ func (l *leader) tick() bool {
 		return false
 	}
 	if l.logFullTooLong() {
-		l.stepDown("its log is full while other nodes have space")
-		l.election.letOthersLead()
+		l.resign(resignation{reason: "its log is full while other nodes have space"})
+	}
+	l.advanceResignation()
+	if l.leading == nil {
 		return false
 	}
 	l.reads.confirm() // after a membership change, the replies that have already arrived may be a quorum

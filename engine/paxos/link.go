@@ -19,7 +19,7 @@ type Link struct {
 	Held      int  // age in ticks of the oldest value in Backlog, rounded up
 	PeerHeld  int  // the same for the values that the peer is sending to us
 	Busy      bool // large frames are moving slowly, so the peer is up but its messages may be late
-	Degraded  bool // the peer would be a slow leader, so only Transfer gives it leadership
+	Degraded  bool // the peer would be a slow leader, so it is the last choice for a successor
 }
 
 // link is a Link, and what follows from its recent states.

@@ -110,9 +110,7 @@ func (r multi) onAccepted(m *wire.Message, from int) {
 	if r.proposer.leading != nil {
 		r.proposer.leading.proposeDeferred()
 	}
-	if r.proposer.leading != nil {
-		r.proposer.leading.advanceHandover()
-	}
+	r.proposer.advanceResignation()
 }
 
 func (r multi) recorded(o ownRecord) {
@@ -131,7 +129,6 @@ func (r multi) countsAt(b wire.Ballot) bool {
 }
 
 func (r multi) tick() {
-	r.election.delayedResignTick()
 	l := r.proposer.leading
 	if l == nil {
 		r.proposer.repeatResignTick()

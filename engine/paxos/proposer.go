@@ -341,6 +341,7 @@ func (p *proposer) knowsChosen(s wire.Slot) int {
 func (p *proposer) newLeader(found int) *leader {
 	l := &leader{proposer: p, began: p.now, next: p.promises.from, inherited: p.members.newest().Slot == 0}
 	p.election.role, p.election.leader, p.leading = Leader, p.c.Self, l
+	p.election.noteLeader(p.c.Self)
 	// Count our own promise, even if the peers' promises completed the quorum before we were told that it is durable.
 	// It must be durable, because the Prepare was sent only after it. A later membership change may need it for its
 	// quorum.
@@ -399,12 +400,4 @@ func (p *proposer) stepDown(why string) {
 	p.grants.reset(0)
 	p.election.role, p.election.leader = Follower, 0
 	p.election.restart()
-}
-
-// yieldLeadership steps down and delays our next election so that another node takes over.
-func (p *proposer) yieldLeadership(why string) {
-	b := p.election.ballot
-	p.stepDown(why)
-	p.members.broadcast(&wire.Message{Kind: wire.KindResign, Ballot: b}, 0)
-	p.election.letOthersLead()
 }

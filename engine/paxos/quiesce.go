@@ -23,8 +23,7 @@ import (
 func (r *Replica) Restful(up []wire.NodeID) bool { return r.mode.canQuiesce(up) }
 
 func (r multi) canQuiesce(up []wire.NodeID) bool {
-	if r.c.Lease != 0 || r.aux.nodes != 0 || r.passive() || r.election.balancing.delayedResign.at != 0 ||
-		!r.members.stable() || r.now < r.learner.servesUntil {
+	if r.c.Lease != 0 || r.aux.nodes != 0 || r.passive() || !r.members.stable() || r.now < r.learner.servesUntil {
 		return false
 	}
 	if r.proposer.leading != nil {
@@ -51,11 +50,10 @@ func (r multi) canQuiesce(up []wire.NodeID) bool {
 func (l *leader) canQuiesce(up []wire.NodeID) bool {
 	if l.inFlight() > 0 || len(l.pending) > 0 || l.learner.chosen < l.barrier || len(l.reads.queue) > 0 ||
 		l.disk.busy() || !l.learner.hasSpace() ||
-		!l.inherited || l.change.on || l.members.joining != 0 || l.members.removed || l.leaderTransfer.drainSince != 0 {
+		!l.inherited || l.change.on || l.members.joining != 0 || l.members.removed || l.resigning != nil {
 		return false
 	}
-	if f := l.members.preferredLeader(); f != l.c.Self && slices.Contains(up, f) &&
-		l.now+l.election.balancing.quiescedTicks >= l.leaderTransfer.due {
+	if f := l.election.balanceTarget(); f != l.c.Self && slices.Contains(up, f) && l.election.elapsed() >= l.balanceDue {
 		return false // stay awake to start or finish the timer for transferring leadership to node f
 	}
 	here := nodeSet(0).with(l.self)
@@ -75,7 +73,7 @@ func (l *leader) canQuiesce(up []wire.NodeID) bool {
 // AwaitsFavourite reports whether this replica leads and is waiting to transfer leadership to the preferred leader. If
 // the replica is quiescent meanwhile, the caller should call Rested periodically.
 func (r *Replica) AwaitsFavourite() bool {
-	return r.proposer.leading != nil && r.proposer.leading.leaderTransfer.readySince != 0
+	return r.proposer.leading != nil && r.proposer.leading.balanceDue != 0
 }
 
 // Rested tells the replica how many ticks it skipped while quiescent. up lists the peers that are known to be up. If it
@@ -89,8 +87,8 @@ func (r *Replica) Rested(ticks uint64, up []wire.NodeID) {
 	if l := r.proposer.leading; l != nil && ticks > 0 {
 		l.readQuorum = 0
 	}
-	if r.AwaitsFavourite() && !slices.Contains(up, r.members.preferredLeader()) {
-		r.proposer.leading.leaderTransfer = leaderTransfer{}
+	if r.AwaitsFavourite() && !slices.Contains(up, r.election.balanceTarget()) {
+		r.proposer.leading.balanceDue = 0
 	}
 }
 

@@ -281,15 +281,6 @@ func (r *Replica) PeerGone(n wire.NodeID) {
 	r.election.leaderGone(n)
 }
 
-// Resign gives up leadership because this replica is about to stop. It releases the lease, so the followers need not
-// wait for the lease to expire.
-func (r *Replica) Resign(why string) {
-	r.begin()
-	if r.proposer.leading != nil {
-		r.proposer.stepDown(why)
-	}
-}
-
 // Close releases every frame that the replica holds. The replica must not be used afterwards.
 func (r *Replica) Close() {
 	r.begin()

@@ -7,7 +7,7 @@ func (r *Replica) Slack() int {
 	switch {
 	case r.Steady():
 		return int(max(r.proposer.leading.nextHeartbeat(), r.now+1) - r.now)
-	case !r.steadyFollower() || r.election.balancing.delayedResign.at != 0 || len(r.followerReads.tokens) > 0:
+	case !r.steadyFollower() || len(r.followerReads.tokens) > 0:
 		return 1
 	}
 	if _, upTo := r.mode.source(); upTo > r.learner.chosen {

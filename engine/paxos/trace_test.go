@@ -46,9 +46,12 @@ import (
 //	rests up=(I,...)                 print which nodes may quiesce while these nodes are up
 //	rested node=I ticks=K up=(J,...) tell node I that it skipped K ticks while these nodes were up
 //	elect node=I [verbose]           let the other nodes almost time out, tick I until its pre-vote, and settle
-//	resign node=I                    make node I give up leadership
+//	resign node=I                    make node I give up leadership at once
+//	retire node=I                    the same, but only when its proposals are chosen
+//	step-down node=I                 make node I lose leadership, without a successor
 //	transfer node=I to=J             transfer leadership from I to J
 //	hand-over node=I to=J            the same, as a degraded leader
+//	displaced node=I peer=J          tell node I that J led until it became slow
 //	propose node=I values=(a,b,...)  propose each value in its own slot
 //	read node=I                      start a linearizable read
 //	read-index node=I                start a linearizable read on a follower
@@ -288,6 +291,17 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		nd.clock += int64(arg("by", 1))
 	case "resign":
 		nd.r.Resign("it is told to")
+		tr.c.collect(nd)
+	case "displaced":
+		hidden.In(nd.r).SetDisplaced(wire.NodeID(arg("peer", 0)))
+	case "retire":
+		if !hidden.In(nd.r).Retire("it stops") {
+			fmt.Fprintln(&tr.out, "no successor")
+		}
+		tr.c.collect(nd)
+	case "step-down":
+		nd.r.begin()
+		nd.r.proposer.stepDown("it is told to")
 		tr.c.collect(nd)
 	case "hand-over":
 		hidden.In(nd.r).HandOver(wire.NodeID(arg("to", 0)), "it is slow")
