@@ -90,6 +90,7 @@ func (h groupHost) Link(to wire.NodeID, now int64) flow.State      { return h.g.
 func (h groupHost) RoundTrip(to wire.NodeID) (time.Duration, bool) { return h.g.node.roundTrip(to) }
 
 func (h groupHost) Degraded(peer wire.NodeID) bool           { return h.g.node.speed.isDegraded(peer) }
+func (h groupHost) Displaced() wire.NodeID                   { return wire.NodeID(h.g.node.speed.displaced.Load()) }
 func (h groupHost) HandedOver(to wire.NodeID, reason string) { h.g.node.speed.handedOver(to, reason) }
 
 // The members.

@@ -9,8 +9,7 @@ import (
 
 // Transfer transfers leadership to another member, for example before maintenance, and returns once that member is the
 // leader. It must be called on the leader. In-flight commands complete normally, and new ones are not accepted for some
-// tens of milliseconds. There is no need to call Transfer before Close, because the other nodes then elect a new leader
-// immediately.
+// tens of milliseconds. There is no need to call Transfer before Close, which transfers leadership by itself.
 //
 // It returns ErrTransfer, ErrClosed, ctx.Err(), or a *NotLeaderError if a different node is now the leader; the call
 // can be repeated there.

@@ -512,10 +512,13 @@ func (n *Node) Wait() error {
 // ErrUnknown. All acknowledged commands are on disk. Close returns the node's earlier fatal error, if any, joined with
 // any error during shutdown. Later calls return the same result.
 //
+// A leader first transfers its leadership, if a peer can take over. That takes a few round trips, and at most a second.
+//
 // Close waits up to 5 seconds for running state machine methods and callbacks. If one of them is still running after
 // that, Close returns ErrAbandoned. It waits without a limit for the disk, which includes the last Commit and the Close
 // of a DiskStateMachine: the directory must stay locked while they write.
 func (n *Node) Close() error {
+	n.retire()
 	n.stop(nil)
 	<-n.stopped
 	return errors.Join(n.Err(), n.closeErr)

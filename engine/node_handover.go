@@ -23,9 +23,10 @@ type speedWatch struct {
 	mu    sync.Mutex      // guards judge; never held during a send, which may deliver a frame at once
 	judge *handover.Judge // nil if the node takes no part
 
-	degraded atomic.Pointer[[]wire.NodeID]
-	moved    atomic.Bool // a group has been handed over since the last step
-	last     atomic.Pointer[lastHandover]
+	degraded  atomic.Pointer[[]wire.NodeID]
+	displaced atomic.Uint32 // handover.Judge.Displaced
+	moved     atomic.Bool   // a group has been handed over since the last step
+	last      atomic.Pointer[lastHandover]
 
 	// The caller of step owns these fields.
 	totals    speedTotals
@@ -40,6 +41,8 @@ type speedWatch struct {
 type speedTotals struct {
 	at                      int64
 	writes, writeNanos, cpu uint64
+	clientBytes             uint64 // sent to clients
+	backlogNanos            uint64 // for which commands have waited for room in the log's queue
 }
 
 // lastHandover describes the latest time that the node gave up leadership because it was degraded.
@@ -89,6 +92,7 @@ func (w *speedWatch) step(late time.Duration) {
 	w.mu.Lock()
 	verdict := w.judge.Step(s)
 	degraded := w.judge.Degraded()
+	w.displaced.Store(uint32(w.judge.Displaced()))
 	clogged := w.judge.Clogged()
 	w.mu.Unlock()
 	if was := w.degraded.Load(); was == nil || !slices.Equal(*was, degraded) {
@@ -111,10 +115,15 @@ func (w *speedWatch) sample(late time.Duration) handover.Sample {
 	if n.driver == nil {
 		now.cpu = cpuNanos()
 	}
+	now.clientBytes = n.net.Stats().ClientBytesSent
+	for _, g := range n.groups {
+		now.backlogNanos += g.loop.Count.Waits.Disk.Load() + g.loop.Count.Waits.Memory.Load()
+	}
 	w.totals = now
 	seconds := max(time.Duration(now.at-was.at), 1).Seconds()
 	s := handover.Sample{Now: now.at, Late: late, CPU: time.Duration(float64(now.cpu-was.cpu) / seconds),
-		Leads: slices.ContainsFunc(n.groups, (*Group).ledHere), Moved: w.moved.Swap(false)}
+		Leads: slices.ContainsFunc(n.groups, (*Group).ledHere), Moved: w.moved.Swap(false),
+		Backlogged: now.backlogNanos > was.backlogNanos}
 	if now.writes > was.writes {
 		s.Wrote = true
 		s.Write = time.Duration((now.writeNanos - was.writeNanos) / (now.writes - was.writes))
@@ -129,6 +138,7 @@ func (w *speedWatch) sample(late time.Duration) handover.Sample {
 		bytes = max(bytes, delivered-w.delivered[id])
 		w.delivered[id] = delivered
 	}
+	bytes += int64(now.clientBytes - was.clientBytes)
 	w.rate = (w.rate + float64(bytes)/seconds) / 2
 	s.Rate = w.rate
 	return s

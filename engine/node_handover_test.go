@@ -201,3 +201,69 @@ func TestStalledLeaderHandsOverWithoutPause(t *testing.T) {
 		}
 	})
 }
+
+// TestSlowDiskMovesLeaderOnlyIfWritesWait slows the leader's disk. The followers commit without it, until its queue is full.
+func TestSlowDiskMovesLeaderOnlyIfWritesWait(t *testing.T) {
+	for size, want := range map[int]uint64{10: 0, 20_000: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			c, leader := handoverCluster(t, 3, func(c *Config) {
+				c.Fsync = wal.Policy{}
+				c.FS = newSlowDisk()
+				c.limits.SyncBacklog = 64 << 10
+			})
+			defer c.writeAtLeader(size, 20*time.Millisecond)()
+			leader.c.FS.(slowDisk).extra.Store(int64(100 * time.Millisecond))
+			time.Sleep(5 * time.Second)
+			if got := c.handovers(); got != want {
+				t.Errorf("%d handovers with values of %d bytes", got, size)
+			}
+		})
+	}
+}
+
+// TestRelapsesBackOff has a preferred leader that is slow only while it leads. Without a back-off, it would hand over
+// about 15 times.
+func TestRelapsesBackOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, preferred := handoverCluster(t, 3, func(c *Config) { c.Prefer = 2 })
+		for range 300 {
+			link := nearby
+			if preferred.Group(1).ledHere() {
+				link = shaped(0, 50*time.Millisecond)
+			}
+			c.degrade(preferred, link)
+			time.Sleep(time.Second)
+		}
+		if n := c.handovers(); n < 3 || n > 6 {
+			t.Errorf("%d handovers in five minutes", n)
+		}
+	})
+}
+
+// busyTransport claims to send 40 Mbit/s to clients.
+type busyTransport struct {
+	transport.Transport
+	since time.Time
+}
+
+func (b busyTransport) Stats() transport.Stats {
+	s := b.Transport.Stats()
+	s.ClientBytesSent = uint64(time.Since(b.since).Seconds() * 40 * mbit)
+	return s
+}
+
+// TestRepliesCountAsLoad delays the frames of a leader that is busy with reads. It must move only if its peers' links could
+// carry the replies.
+func TestRepliesCountAsLoad(t *testing.T) {
+	for bandwidth, want := range map[int64]uint64{40 * mbit: 0, 1000 * mbit: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			c, leader := handoverCluster(t, 3, func(c *Config) { c.Transport = busyTransport{c.Transport, time.Now()} })
+			c.Net.SetFault(shaped(bandwidth, time.Millisecond))
+			c.degrade(leader, shaped(bandwidth, 100*time.Millisecond))
+			time.Sleep(20 * time.Second)
+			if got := c.handovers(); got != want {
+				t.Errorf("%d handovers at %d bytes/s", got, bandwidth)
+			}
+		})
+	}
+}

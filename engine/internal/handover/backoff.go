@@ -2,14 +2,11 @@ package handover
 
 import "time"
 
-// The back-offs, in steps.
+// The back-off, in steps.
 const (
-	holdSteps       = 5 * window // 15 s
-	holdDoublings   = 6          // up to 16 minutes
-	helpedSteps     = window + few
-	avoidSteps      = window // 3 s
-	avoidDoublings  = 8      // up to 13 minutes
-	avoidForgetting = 200 * window
+	holdSteps     = 5 * window // 15 s
+	holdDoublings = 6          // up to 16 minutes
+	helpedSteps   = window + few
 )
 
 // hold limits the moves in a cluster where any node becomes slow as soon as it leads. Every node starts a hold when
@@ -44,34 +41,5 @@ func (h *hold) step(leaderSlow bool) {
 	}
 	if h.calm >= helpedSteps || h.age > 2*holdSteps<<holdDoublings {
 		*h = hold{}
-	}
-}
-
-// quarantine keeps leadership away from a node that has handed over, until it has been healthy for a while. That time
-// doubles with each relapse, because some faults show only while the node leads.
-type quarantine struct {
-	on      bool
-	moves   int // recent moves away from this node
-	healthy int // steps since the last move, or since the node was last unhealthy in quarantine
-}
-
-func (q *quarantine) start() {
-	q.on = true
-	q.moves++
-	q.healthy = 0
-}
-
-func (q *quarantine) step(healthy bool) {
-	if q.moves == 0 {
-		return
-	}
-	q.healthy++
-	if q.on && !healthy {
-		q.healthy = 0
-	}
-	needed := avoidSteps << min(q.moves-1, avoidDoublings)
-	q.on = q.healthy < needed
-	if q.healthy >= needed+avoidForgetting {
-		*q = quarantine{}
 	}
 }

@@ -1,8 +1,8 @@
 // Package handover decides when a degraded leader transfers its leadership. It has no clock, goroutine, lock or I/O, and
 // safety does not depend on it. docs/internals/handover.md explains the design.
 //
-// In each step, every voter estimates how long a commit would take if it led, and reports that to the others. A leader
-// hands over once its estimates are much slower than they have been, and also much slower than a peer's.
+// In each step, every voter measures how long the votes of a quorum take to reach it, and reports that commit time to
+// the others. A leader hands over once its commits are much slower than they have been, and than a peer's would be.
 package handover
 
 import (
@@ -25,8 +25,11 @@ const (
 	few    = 3  // slow samples that start a trial, and the fewest from which a median is taken
 )
 
-// muchSlower returns the time beyond which a node is much slower than d. A smaller gain is not worth a transfer.
-func muchSlower(d time.Duration) time.Duration { return 2*d + 5*time.Millisecond }
+// leastGain is the smallest gain in latency that is worth a transfer.
+const leastGain = 5 * time.Millisecond
+
+// muchSlower returns the time beyond which a node is much slower than d.
+func muchSlower(d time.Duration) time.Duration { return 2*d + leastGain }
 
 // Sample is what a node has measured since its previous step.
 type Sample struct {
@@ -40,12 +43,14 @@ type Sample struct {
 	Write time.Duration // the mean time of a write of the log, if Wrote is set
 	Late  time.Duration // how long this step has waited for a CPU
 	CPU   time.Duration // CPU time that the process has used, per second
-	Rate  float64       // bytes per second that its busiest link has delivered
+	Rate  float64       // bytes per second that it has sent to its clients and over its busiest link
+
+	Backlogged bool // commands have waited because the log's queue was full
 }
 
 // Verdict tells a node to hand over the groups that it leads.
 type Verdict struct {
-	Successors []wire.NodeID // fastest first; empty if the node keeps its groups
+	Successors []wire.NodeID // nearest first; empty if the node keeps its groups
 	Reason     string
 }
 
@@ -66,7 +71,8 @@ type Judge struct {
 	trial      trial
 	selfTest   selfTest
 	hold       hold
-	quarantine quarantine
+	quarantine int // healthy steps that this node needs after a handover, before it may be given leadership
+	origin     origin
 
 	verdict Verdict
 	moving  int // steps for which further transfers still belong to the last move
@@ -83,6 +89,10 @@ func (j *Judge) Receive(from wire.NodeID, r Report, now int64) {
 	}
 	if r.Moved && !p.last.Moved {
 		j.hold.start(p.commits.median())
+		j.origin.handedOver(from)
+	}
+	if r.Leads && !p.last.Leads {
+		j.origin.elected(from)
 	}
 	p.receive(r, now, j.since)
 }
@@ -116,6 +126,16 @@ func (j *Judge) Degraded() (ids []wire.NodeID) {
 		}
 	}
 	return ids
+}
+
+// Displaced returns the peer that led before a handover, or 0 if its clients would gain little from its return. They
+// probably run near that peer, and now pay for the round trip to this node.
+func (j *Judge) Displaced() wire.NodeID {
+	p := j.peer(j.origin.id)
+	if p == nil || p.trips.best+j.commits.best <= p.commits.rank(0)+leastGain {
+		return 0
+	}
+	return p.id
 }
 
 // cloggedSteps is the longest delay of a leader's reports that leaves enough time for a trial and a transfer.
@@ -163,10 +183,10 @@ func (j *Judge) Step(s Sample) Verdict {
 	if fast || !s.Leads || j.hold.left > 0 {
 		j.trial = trial{}
 	} else {
-		j.trial.step(len(j.faster(few)) > 0, s.Rate)
+		j.trial.step(!j.recovered() && len(j.faster(few)) > 0, s.Rate)
 	}
 	j.pad()
-	groupsLeft := j.quarantine.on && j.own.Slow && len(j.verdict.Successors) > 0
+	groupsLeft := j.quarantine > 0 && j.own.Slow && len(j.verdict.Successors) > 0
 	repeats := s.Leads && (j.moving > 0 || groupsLeft)
 	if !repeats {
 		j.verdict = j.decide()
@@ -190,14 +210,13 @@ func (j *Judge) setPeers(ids []wire.NodeID) {
 	j.peers = peers
 }
 
-// estimate records how long a commit would take if this node led. Its own disk always counts: the followers can commit
-// without it, but only while none of them is slow, and until its backlog fills the memory.
+// estimate records how long a commit would take if this node led. Its own disk is one vote among the others.
 func (j *Judge) estimate(s *Sample) {
 	type vote struct {
 		took, queue time.Duration
 		full        bool
 	}
-	votes := append(make([]vote, 0, wire.NodesMax), vote{})
+	votes := append(make([]vote, 0, wire.NodesMax), vote{took: j.machine.disk})
 	for i := range j.peers {
 		p := &j.peers[i]
 		if trip, ok := p.sample(s.Now, j.interval); ok {
@@ -215,7 +234,10 @@ func (j *Judge) estimate(s *Sample) {
 	}
 	slices.SortFunc(votes, func(a, b vote) int { return cmp.Compare(a.took, b.took) })
 	last := votes[s.Quorum-1]
-	j.own.Commit = max(last.took, j.machine.disk, s.Late)
+	j.own.Commit = max(last.took, s.Late)
+	if s.Backlogged || j.quarantine > 0 { // commands wait for the disk after all, or may have done so while this node led
+		j.own.Commit = max(j.own.Commit, j.machine.disk)
+	}
 	j.own.Queue = last.queue
 	j.commits.add(j.own.Commit)
 
@@ -235,8 +257,13 @@ func (j *Judge) noteLeadership(s *Sample) {
 	if s.Moved && j.moving == 0 {
 		j.moving = window
 		j.hold.start(j.commits.median())
-		j.quarantine.start()
+		j.quarantine = window
+		j.origin.handedOver(self)
 	}
+	if j.led == 1 {
+		j.origin.elected(self)
+	}
+	j.origin.step()
 	j.own.Leads = s.Leads
 	j.own.Moved = j.moving > 0
 }
@@ -255,8 +282,13 @@ func (j *Judge) backOff() {
 	}
 	outdone := len(j.faster(most)) > 0
 	j.hold.step(leaderSlow)
-	j.quarantine.step(!outdone && !linkSlow)
-	j.own.Degraded = outdone || j.quarantine.on
+	if j.quarantine > 0 {
+		j.quarantine--
+		if outdone || linkSlow {
+			j.quarantine = window
+		}
+	}
+	j.own.Degraded = outdone || j.quarantine > 0
 }
 
 // pad sets the fields of the report that belong to this node's trial and its peers' trials.
@@ -306,21 +338,24 @@ func (j *Judge) decide() (v Verdict) {
 	if !j.diskBound() { // the peers' disks carry the same load, so they need no trial
 		peers = slices.DeleteFunc(peers, func(p *peer) bool { return !j.trial.passed(p) })
 	}
-	recovered := j.own.Commit <= muchSlower(j.commits.best)
-	if len(peers) == 0 || j.led < most || recovered {
+	if len(peers) == 0 || j.led < most || j.recovered() {
 		return v
 	}
-	slices.SortStableFunc(peers, func(a, b *peer) int { return cmp.Compare(a.commits.median(), b.commits.median()) })
-	best := peers[0].commits.median()
+	// The clients probably run near this node, so a write will cost them the round trip to the successor and its commit.
+	cost := func(p *peer) time.Duration { return p.trips.best + p.commits.median() }
+	slices.SortStableFunc(peers, func(a, b *peer) int { return cmp.Compare(cost(a), cost(b)) })
 	for _, p := range peers {
-		if p.commits.median() <= muchSlower(best) {
+		if cost(p) <= cost(peers[0])+leastGain {
 			v.Successors = append(v.Successors, p.id)
 		}
 	}
 	v.Reason = fmt.Sprintf("%s: it needs %s for a commit, and node %d needs %s", j.cause(),
-		units.Duration(int64(j.commits.median())), peers[0].id, units.Duration(int64(best)))
+		units.Duration(int64(j.commits.median())), peers[0].id, units.Duration(int64(peers[0].commits.median())))
 	return v
 }
+
+// recovered reports whether the latest sample was fast. It then says nothing about the load that the slow ones had.
+func (j *Judge) recovered() bool { return j.own.Commit <= muchSlower(j.commits.best) }
 
 // diskBound reports whether this node's own disk explains most of its estimates.
 func (j *Judge) diskBound() bool { return j.machine.writes.median() > j.commits.median()/2 }

@@ -41,6 +41,7 @@ type model struct {
 	leader  *node
 	load    float64       // bytes per second that the leader wants to send to each peer
 	queue   time.Duration // on a link that cannot carry the load
+	full    bool          // the leader's commands wait for room in its log's queue
 	each    func(*node)   // may change a node's conditions before each step
 	now     time.Duration
 	sent    []delivery
@@ -74,7 +75,8 @@ func (m *model) send(from, to *node) {
 
 func (m *model) step(n *node) {
 	s := Sample{Now: int64(m.now), Quorum: m.quorum, Leads: n == m.leader, Moved: n.moved,
-		Wrote: m.load > 0, Write: n.disk, Late: n.late, CPU: n.cpu, Rate: min(m.load, n.bandwidth)}
+		Wrote: m.load > 0, Write: n.disk, Late: n.late, CPU: n.cpu, Rate: min(m.load, n.bandwidth),
+		Backlogged: m.full && n == m.leader}
 	for _, p := range m.nodes {
 		if p != n {
 			s.Peers = append(s.Peers, p.id)
@@ -143,7 +145,7 @@ func TestDegradedLeaderMovesOnce(t *testing.T) {
 		"delay":     {"links", func(_ *model, n *node) { n.delay = 40 * ms }},
 		"bandwidth": {"links", func(_ *model, n *node) { n.bandwidth = 25e3 }},
 		"backlog":   {"links", func(m *model, n *node) { n.bandwidth, m.queue = 25e3, time.Minute }},
-		"disk":      {"disk", func(_ *model, n *node) { n.disk = 20 * ms }},
+		"disk":      {"disk", func(m *model, n *node) { n.disk, m.full = 20*ms, true }},
 		"cpu":       {"CPU", func(_ *model, n *node) { n.late, n.cpu = 30*ms, 100*ms }},
 	} {
 		for size := 3; size <= 7; size++ {
@@ -204,6 +206,18 @@ func TestNoReasonToMove(t *testing.T) {
 			m.nodes[2].down = true
 			m.leader.delay = 40 * ms
 		},
+		"a slow disk that no write waits for": func(m *model, _ *node) {
+			m.full = false
+			m.leader.disk = 100 * ms
+		},
+		"bursts that fill the links": func(m *model, n *node) {
+			n.bandwidth = 5e6
+			m.queue = 100 * ms
+			m.load = 1e8
+			if m.now%(7*time.Second) < 400*ms {
+				m.load = 1e3
+			}
+		},
 		"short faults": func(m *model, _ *node) {
 			m.leader.delay = 0
 			if m.now%(5*time.Second) < 2*time.Second {
@@ -219,6 +233,7 @@ func TestNoReasonToMove(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newModel(t, 0, 0, 0)
+			m.full = true
 			m.each = func(n *node) { each(m, n) }
 			m.expect(0, 10*time.Minute)
 			if share := float64(m.padding) / 2 / 600 / m.leader.bandwidth; share > 0.05 {
@@ -272,12 +287,14 @@ func TestTrialAllowsUsefulMoves(t *testing.T) {
 	m = newModel(t, 0, 0, 0)
 	m.each = func(n *node) { n.bandwidth = 2 * m.load }
 	m.leader.disk = 100 * ms
+	m.full = true
 	m.expect(1, 4*time.Second)
 }
 
 // TestGradualDecline checks that a judge does not get used to a disk that gets a little slower each second.
 func TestGradualDecline(t *testing.T) {
 	m := newModel(t, 0, 0, 0)
+	m.full = true
 	m.each = func(*node) { m.nodes[0].disk = ms + m.now/10_000 }
 	m.expect(1, 3*time.Minute)
 }
@@ -295,6 +312,7 @@ func TestSuccessorIsFast(t *testing.T) {
 // TestUselessMovesBackOff makes whichever node leads slow. The pauses must double from 15 s on.
 func TestUselessMovesBackOff(t *testing.T) {
 	m := newModel(t, 0, 0, 0, 0, 0)
+	m.full = true
 	m.each = func(n *node) { n.disk = m.pick(n, 50*ms, ms) }
 	m.expect(1, 15*time.Second)
 	m.expect(5, 10*time.Minute)
@@ -340,19 +358,40 @@ func TestMoveCountsOnce(t *testing.T) {
 	}
 }
 
-// TestRelapsesBackOff returns leadership as early as possible to a preferred node that is slow only while it leads.
-func TestRelapsesBackOff(t *testing.T) {
-	m := newModel(t, 0, 0, 0)
-	preferred := m.leader
-	m.each = func(*node) { preferred.disk = m.pick(preferred, 50*ms, ms) }
-	for m.now < 20*time.Minute {
-		m.run(9 * time.Second)
-		if !m.avoided() {
-			m.leader = preferred
-		}
+// TestSuccessorIsNear has two peers whose commits are equally fast, because each needs the other's vote.
+func TestSuccessorIsNear(t *testing.T) {
+	m := newModel(t, 0, 30*ms, ms)
+	m.leader.delay = 100 * ms
+	m.expect(1, 4*time.Second)
+	if got := m.moves[0].Successors; !slices.Equal(got, []wire.NodeID{3}) {
+		t.Errorf("successors: %v", got)
 	}
-	if len(m.moves) != 9 { // 3 s, doubled eight times, add up to more than the run
-		t.Errorf("%d moves", len(m.moves))
+}
+
+// TestDisplacedLeader checks that leadership is owed to the first of two slow leaders, if that is distant, and only until
+// an operator chooses another.
+func TestDisplacedLeader(t *testing.T) {
+	for distance, want := range map[time.Duration]wire.NodeID{ms: 0, 20 * ms: 1} {
+		m := newModel(t, 0, 0, 0, 0, 0)
+		for _, n := range m.nodes {
+			n.judge = New(int64(m.now), Interval)
+			n.delay = distance / 4
+		}
+		for range 2 {
+			m.expect(0, 5*time.Second)
+			m.leader.delay = 100 * ms
+			m.expect(1, 4*time.Second)
+		}
+		m.nodes[0].delay = distance / 4
+		m.expect(0, 10*time.Second)
+		if got := m.leader.judge.Displaced(); got != want {
+			t.Errorf("at %v, node %d is displaced", distance, got)
+		}
+		m.leader = m.nodes[4]
+		m.expect(0, 4*time.Second)
+		if got := m.leader.judge.Displaced(); got != 0 {
+			t.Errorf("after a transfer, node %d is displaced", got)
+		}
 	}
 }
 

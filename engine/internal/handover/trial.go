@@ -7,10 +7,10 @@ import "time"
 // their reports to each other with the bytes that its own link carries in paddingTime. A link that is no better takes
 // that long for them in each direction.
 type trial struct {
-	padding uint32        // bytes that are requested, or 0 if no trial is running
-	limit   time.Duration // the most that the padding may add to a successor's round trip
-	left    int           // steps until the trial ends, or else until the next may begin
-	failed  int           // trials that have ended without a move since this node was last fast
+	padding uint32  // bytes that are requested, or 0 if no trial is running
+	load    float64 // the most bytes that this node has sent in paddingTime, during the trial
+	left    int     // steps until the trial ends, or else until the next may begin
+	failed  int     // trials that have ended without a move since this node was last fast
 }
 
 const (
@@ -24,19 +24,20 @@ const (
 	trialPauseDoublings = 5
 )
 
-// step advances the trial, or begins one if it is wanted. rate is the bytes per second on this node's busiest link.
+// step advances the trial, or begins one if it is wanted. rate is Sample.Rate.
 func (t *trial) step(wanted bool, rate float64) {
+	bytes := max(rate*paddingTime.Seconds(), paddingMin)
 	switch {
 	case t.left > 0:
+		t.load = max(t.load, bytes)
 		t.left--
 	case t.padding != 0:
 		t.padding = 0
 		t.left = few << min(t.failed, trialPauseDoublings)
 		t.failed++
 	case wanted:
-		bytes := rate * paddingTime.Seconds()
-		t.padding = uint32(min(max(bytes, paddingMin), paddingMax))
-		t.limit = time.Duration(float64(paddingTime/2) * paddingMax / max(bytes, paddingMax))
+		t.padding = uint32(min(bytes, paddingMax))
+		t.load = bytes
 		t.left = window
 	}
 }
@@ -47,9 +48,9 @@ func (t *trial) passed(p *peer) bool {
 		return false
 	}
 	if p.queues.n < few { // the request may be stuck, and the peer's own test was stricter
-		return p.last.FastLinks && t.padding <= selfTestPadding
+		return p.last.FastLinks && t.load <= selfTestPadding
 	}
-	return p.queues.median() < t.limit
+	return p.queues.median() < time.Duration(float64(paddingTime/2)*float64(t.padding)/t.load)
 }
 
 // selfTest is a short trial that followers begin by themselves when a leader's reports are stuck, because its request would

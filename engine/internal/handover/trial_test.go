@@ -9,8 +9,8 @@ import (
 // and never against the trial's result.
 func TestSelfTestStandsInForTrial(t *testing.T) {
 	p := &peer{last: Report{FastLinks: true}}
-	small := trial{padding: paddingMin, limit: paddingTime / 2}
-	large := trial{padding: 2 * selfTestPadding, limit: paddingTime / 2}
+	small := trial{padding: paddingMin, load: paddingMin}
+	large := trial{padding: 2 * selfTestPadding, load: 2 * selfTestPadding}
 	if !small.passed(p) || large.passed(p) || small.passed(&peer{}) {
 		t.Error("the wrong peers pass before the trial has a result")
 	}

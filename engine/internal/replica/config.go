@@ -68,6 +68,8 @@ type Cluster interface {
 
 	// Degraded reports whether a peer would be a slow leader. It is called in every iteration.
 	Degraded(peer wire.NodeID) bool
+	// Displaced returns the peer that should get back the leadership that it has handed over, or 0.
+	Displaced() wire.NodeID
 	// HandedOver is called when the group has given up leadership because this node is degraded.
 	HandedOver(to wire.NodeID, reason string)
 

@@ -220,7 +220,7 @@ func (l *Loop) event(e *paxos.Event) {
 	case paxos.EventLost:
 		l.Count.Losses.Inc()
 		log.Log(context.Background(), l.c.Routine, "lost leadership", "reason", e.Reason)
-		l.lost(wire.StatusUnknown, wire.StatusNotLeader)
+		l.lost(wire.StatusUnknown, l.notLeading())
 	case paxos.EventHandedOver:
 		l.Count.Handovers.Inc()
 		l.cluster.HandedOver(e.Peer, e.Reason)
@@ -229,7 +229,7 @@ func (l *Loop) event(e *paxos.Event) {
 		log.Info("proposing")
 	case paxos.EventResting:
 		log.Info("not proposing", "reason", e.Reason)
-		l.lost(wire.StatusUnknown, wire.StatusNotLeader)
+		l.lost(wire.StatusUnknown, l.notLeading())
 	case paxos.EventFinishing:
 		log.Debug("completing a slot that another node left open", "slot", uint64(e.Slot))
 	case paxos.EventFollowing:

@@ -26,6 +26,7 @@ const (
 	eventReached                       // the links of a new voter have been checked; why holds the refusal, if any
 	eventTransfer                      // a leadership transfer to the peer is requested
 	eventHandOver                      // the node is degraded and the peer should lead; why holds the reason
+	eventRetire                        // the node is about to close
 	eventVotesLost                     // the replica may have lost votes; why holds the reason
 	eventDismissed                     // a member has reported in the handshake that this node was removed
 	eventIntroduce                     // a joining node has found the members
@@ -239,6 +240,12 @@ func (l *Loop) Transfer(to wire.NodeID, started func(error)) bool {
 func (l *Loop) HandOver(to wire.NodeID, reason string) {
 	l.mailbox.Put(event{kind: eventHandOver, peer: to, why: reason}, 1)
 	l.wake()
+}
+
+// Retire asks a leader to resign because its node is about to close. Unless it returns false, the loop calls started,
+// with nil if a successor will be named.
+func (l *Loop) Retire(started func(error)) bool {
+	return l.put(event{kind: eventRetire, onTransfer: started})
 }
 
 // PeerGone reports that a peer's process may have exited. This is only a hint, and is dropped if the mailbox is full.

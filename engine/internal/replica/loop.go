@@ -62,6 +62,7 @@ type Loop struct {
 	// known to be chosen.
 	inflights inflightQueue
 	leading   bool // this node accepts proposals
+	retired   bool // it has resigned because it is about to close
 	starved   bool // the node had no memory for proposals in the last iteration
 
 	awaitsStamp bool // mayStamp has held a batch back in the last iteration
@@ -257,7 +258,7 @@ func (l *Loop) handle(e *event) {
 		l.add(e)
 	case eventQuery:
 		if !l.leading && !e.query.Anywhere {
-			e.query.Fail(l.requests, wire.StatusNotLeader)
+			e.query.Fail(l.requests, l.notLeading())
 			return
 		}
 		if e.query.Expired(l.now) {
@@ -287,6 +288,8 @@ func (l *Loop) handle(e *event) {
 		l.transfer(e.peer, e.onTransfer)
 	case eventHandOver:
 		hidden.In(l.core).HandOver(e.peer, e.why)
+	case eventRetire:
+		l.retire(e.onTransfer)
 	case eventVotesLost:
 		l.lossReports++
 		l.core.Doubt(e.why)
@@ -448,7 +451,7 @@ func (l *Loop) Shutdown() {
 			e.query.Fail(l.requests, wire.StatusClosed)
 		case eventFeed:
 			l.feeds = append(l.feeds, e.feed)
-		case eventTransfer:
+		case eventTransfer, eventRetire:
 			e.onTransfer(api.ErrClosed)
 		case eventChange:
 			e.change.done(api.ErrClosed)
@@ -473,7 +476,7 @@ func (l *Loop) Shutdown() {
 		l.reads[token].Fail(l.requests, wire.StatusClosed)
 	}
 	l.lease.publish(paxos.Lease{})
-	l.core.Resign("its node stops")
+	l.core.Resign(stopReason)
 	if saving || l.applier.OnDisk() { // a store commits once more when it is closed
 		l.core.Saving(l.chosen)
 	}

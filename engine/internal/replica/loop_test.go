@@ -53,6 +53,7 @@ func (stub) CheckChange(paxos.Change) error              { return nil }
 func (stub) MembersChanged(_, _ *Members)                {}
 func (stub) Wake()                                       {}
 func (stub) Run()                                        {}
+func (stub) Displaced() wire.NodeID                      { return 0 }
 func (stub) Degraded(wire.NodeID) bool                   { return false }
 func (stub) HandedOver(wire.NodeID, string)              {}
 func (stub) Voted()                                      {}

@@ -146,7 +146,7 @@ func (l *Loop) propose(accept *wire.Buffer, f *request.Inflight) bool {
 		// This node lost leadership during this iteration, and the loop has not yet handled the core's event for that.
 		// The batch was never proposed, so its clients can be told that it was not executed.
 		accept.Release()
-		l.requests.FailInflight(f, wire.StatusNotLeader)
+		l.requests.FailInflight(f, l.notLeading())
 		return false
 	}
 	panic("BUG: engine: outcome of Propose: " + outcome.String())
@@ -209,7 +209,7 @@ func (l *Loop) checkLogFull() {
 
 // add gives a client's block to the batcher, or rejects it.
 func (l *Loop) add(e *event) {
-	status := wire.StatusNotLeader
+	status := l.notLeading()
 	switch refusal := l.host.Refusal(e.frame.Len()); {
 	case refusal != wire.StatusOK && (l.leading || l.core.Status().Leader == 0):
 		// The log cannot be written, for example because the disk is full, so reject the new block. A leader keeps the
@@ -254,7 +254,7 @@ func (l *Loop) gather(n int) {
 		n -= b.Len()
 		if b.Epoch != 0 && b.Epoch != l.ballot {
 			b.Frame.Release()
-			l.requests.Refuse(b, wire.StatusNotLeader)
+			l.requests.Refuse(b, l.notLeading())
 			continue
 		}
 		l.add(&event{frame: b.Frame, block: b.Seal(), done: b, at: l.now})

@@ -31,7 +31,7 @@ func (l *Loop) askReads() {
 		b.Queries, b.Epoch = append(b.Queries, l.asked...), l.ballot
 		l.reads[l.token] = b
 	} else {
-		status := wire.StatusNotLeader
+		status := l.notLeading()
 		if outcome == paxos.Busy {
 			status = wire.StatusBusy
 		}
@@ -51,7 +51,7 @@ func (l *Loop) readReady(r paxos.ReadReady) {
 	}
 	delete(l.reads, r.Token)
 	if !r.OK {
-		b.Fail(l.requests, wire.StatusNotLeader)
+		b.Fail(l.requests, l.notLeading())
 		return
 	}
 	b.Slot, b.Epoch = r.Slot, cmp.Or(r.Ballot, b.Epoch)

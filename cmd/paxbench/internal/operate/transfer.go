@@ -18,7 +18,7 @@ func newTransfer(a *app) *cobra.Command {
 		Short: "Transfer leadership to another node",
 		Long: `transfer asks the leader to transfer leadership to the given node, for example before maintenance on the
 leader's machine. No command is lost, but none is accepted for some tens of milliseconds. You do not need a transfer
-before stopping a node with SIGTERM, because the others then elect a new leader immediately.`,
+before stopping a node with SIGTERM, because it then transfers its leadership by itself.`,
 		Example: `  paxbench transfer --to 2 --targets 127.0.0.1:7001,127.0.0.1:7002 --cluster-id 7`,
 		Args:    cli.NoArgs,
 	}
