@@ -9,7 +9,9 @@ import (
 	"io"
 	"log"
 	"os"
+	"os/signal"
 	"strconv"
+	"syscall"
 	"time"
 
 	bolt "go.etcd.io/bbolt"
@@ -93,10 +95,14 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	for ; node.Err() == nil; time.Sleep(time.Second) {
-		if ticket, err := node.Group(1).Do(context.Background(), []byte("next")); err == nil {
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	defer stop()
+	for ; node.Err() == nil && ctx.Err() == nil; time.Sleep(time.Second) {
+		if ticket, err := node.Group(1).Do(ctx, []byte("next")); err == nil {
 			fmt.Printf("node %d drew ticket %s\n", id, ticket)
 		}
 	}
-	log.Fatal(node.Close())
+	if err := node.Close(); err != nil {
+		log.Fatal(err)
+	}
 }
