@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"os/signal"
+	"syscall"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/typed"
@@ -13,7 +15,9 @@ import (
 // This example shows one process of a three-node cluster. All three run the same program, each with its own ID and
 // directory.
 func Example_process() {
-	ctx, id := context.Background(), wire.NodeID(1)
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	id := wire.NodeID(1)
 	members := map[wire.NodeID]string{1: "10.0.0.1:7001", 2: "10.0.0.2:7001", 3: "10.0.0.3:7001"}
 	type state struct{ Seen map[string]int }
 	app := typed.New[state]()
@@ -30,5 +34,8 @@ func Example_process() {
 	}
 	fmt.Println(visit.Do(ctx, node.Group(1), "tea"))  // on any node; executed exactly once
 	fmt.Println(seen.Read(ctx, node.Group(1), "tea")) // on any node; linearizable
-	log.Fatal(node.Wait())                            // keep running, because the others need this node's vote
+	context.AfterFunc(ctx, func() { node.Close() })   // saves the state, so that your next build replays nothing
+	if err := node.Wait(); err != nil {               // keep running, because the others need this node's vote
+		log.Fatal(err)
+	}
 }

@@ -64,7 +64,7 @@ func newGroup(n *Node, pc *paxos.Config, sm StateMachine) *Group {
 		Requests: g.requests, Snapshots: g.snapshots, Snapshotting: &n.snapshotting, Log: g.log, Latency: g.stages.apply,
 		Version: c.StateMachineVersion, LevelsAbove: n.admission.LevelsAbove, SetUpkeep: g.upkeep.set, Go: g.spawnQuery,
 		Backlog: b.Apply, Cache: b.Cache, VersionMin: c.StateMachineVersionMin, Timed: n.timeCommands, Observer: observer,
-		Stored: n.admission.Levels, MayRecordSchema: n.admission.MayRecordSchema,
+		Stored: n.admission.Levels, Upgrade: n.admission,
 	}, host, sm)
 	rc := replica.Config{
 		Group: id, Node: c.Node, Join: c.Join, Mode: c.Mode, Tick: c.Tick, Lease: c.Lease, Window: c.Window,

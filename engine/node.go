@@ -231,6 +231,7 @@ func (n *Node) abandon() {
 	for _, g := range n.groups {
 		g.applier.Release()
 	}
+	n.closeTyped(false)
 }
 
 // listenFirst is how long a node delays serving if it may have started a second cluster by accident. That gives the real
@@ -416,8 +417,9 @@ const closeTimeout = 5 * time.Second
 func (n *Node) supervise() {
 	<-n.stopping
 	errs := []error{n.noteStoreFailure(n.Err())}
-	if err := n.awaitGoroutines(); err != nil {
-		errs = append(errs, err)
+	abandoned := n.awaitGoroutines()
+	if abandoned != nil {
+		errs = append(errs, abandoned)
 	} else if err := n.closeStores(n.Err() == nil); n.Err() == nil {
 		errs = append(errs, err)
 	}
@@ -430,6 +432,9 @@ func (n *Node) supervise() {
 		errs = append(errs, err)
 	}
 	n.links.Close()
+	if abandoned == nil {
+		n.closeTyped(n.Err() == nil) // only now, because the peers must not wait for this node meanwhile
+	}
 	n.admission.Close()
 	if err := n.wal.Close(); err != nil && n.Err() == nil {
 		errs = append(errs, err)
@@ -514,11 +519,15 @@ func (n *Node) Wait() error {
 //
 // A leader first transfers its leadership, if a peer can take over. That takes a few round trips, and at most a second.
 //
+// Close takes a snapshot of a state machine from package typed, so that the next build need not execute this one's
+// commands. It takes none while the build's version is pending, and only logs a failure.
+//
 // Close waits up to 5 seconds for running state machine methods and callbacks. If one of them is still running after
 // that, Close returns ErrAbandoned. It waits without a limit for the disk, which includes the last Commit and the Close
 // of a DiskStateMachine: the directory must stay locked while they write.
 func (n *Node) Close() error {
 	n.retire()
+	n.drainTyped()
 	n.stop(nil)
 	<-n.stopped
 	return errors.Join(n.Err(), n.closeErr)

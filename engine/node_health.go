@@ -52,7 +52,11 @@ func (n *Node) health() *health.Report {
 		g.applier.ReadState(func(st *apply.State, busy string) {
 			defer wait.Done()
 			if of.Busy = busy; st != nil && !n.c.auxiliary() {
-				of.Samples = g.applier.Samples()
+				wait.Add(1)
+				g.applier.Samples(func(samples []health.Sample) {
+					of.Samples = samples
+					wait.Done()
+				})
 			}
 		})
 	}
@@ -76,6 +80,7 @@ func (n *Node) health() *health.Report {
 	}
 	r.NoMembers = len(n.groups[0].loop.Members().Newest().Members) == 0
 	r.Start = hidden.In(&n.c).Start
+	r.Build = n.admission.BuildReport()
 	r.Dialer = n.admission.Dialer()
 	r.Joining = n.listJoiners()
 	if err := n.Ready(); err != nil {

@@ -31,6 +31,8 @@ type machine struct {
 	replies  engine.Replies
 	lent     []lentBuffer
 	size     int // of a typed state, when it was last compared
+
+	cloneUnchanged func() error // see upkeep.Typed.TryClone
 }
 
 // mutex is a channel of capacity 1. Unlike a sync.Mutex, it lets virtual time pass while a goroutine waits for it.
@@ -75,6 +77,7 @@ func (m *machine) recordState(in input) {
 	if hash, size := typedState(m.sm); hash != "" {
 		m.size = size
 		m.record(in, hash)
+		m.checkClone(in)
 	}
 }
 

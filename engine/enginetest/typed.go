@@ -93,10 +93,45 @@ func (m typedMachine) HashState() (upkeep.StateHash, error) {
 	return m.Typed.HashState()
 }
 
+func (m typedMachine) HashLater() (func() (upkeep.StateHash, error), error) {
+	hash, err := m.HashState() // at once, so that a wrong clone fails the test instead of racing with a command
+	return func() (upkeep.StateHash, error) { return hash, nil }, err
+}
+
+func (m typedMachine) Partial() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.Typed.Partial()
+}
+
+// Dropped reports nothing, because the test compares each replay with the old build's states, even without a peer.
+func (m typedMachine) Dropped(bool) upkeep.Drop { return upkeep.Drop{} }
+
+// Replays implements upkeep.Replaying, because the replay is part of the test.
+func (m typedMachine) Replays() {}
+
 func (m typedMachine) TryEmptyArguments() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.Typed.TryEmptyArguments()
+}
+
+// checkClone fails the test if the last clone of a typed state has changed, or if a new one is wrong.
+func (m *machine) checkClone(after input) {
+	t, ok := m.sm.(upkeep.Typed)
+	if !ok || !t.Clones() {
+		return
+	}
+	var err error
+	if m.cloneUnchanged != nil {
+		err = m.cloneUnchanged()
+	}
+	if err == nil {
+		m.cloneUnchanged, err = t.TryClone()
+	}
+	if err != nil {
+		m.log.fail("node %d, after slot %d: %v", m.node, after.slot, err)
+	}
 }
 
 // smallState is the size up to which a typed state is compared after every batch, which names the command at fault.

@@ -1,6 +1,8 @@
 package enginetest
 
 import (
+	"cmp"
+	"maps"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -46,6 +48,45 @@ func TestTypedMistakes(t *testing.T) {
 		})
 		if !strings.Contains(r.errors, x.want) {
 			t.Errorf("want %q, got %q", x.want, r.errors)
+		}
+	}
+}
+
+// A clone that is incomplete, or shares memory which a command changes, must fail the test.
+func TestClone(t *testing.T) {
+	type state struct {
+		Counts map[int]*int
+		Fixed  []int // is never changed in place, so it may be shared
+	}
+	for want, clone := range map[string]func(*state){
+		"shares memory":          func(s *state) { s.Counts = maps.Clone(s.Counts) },
+		"differs from the state": func(s *state) { s.Counts = nil },
+		"": func(s *state) {
+			s.Counts = maps.Clone(s.Counts)
+			for key, n := range s.Counts {
+				s.Counts[key] = new(*n)
+			}
+		},
+	} {
+		app := typed.New[state]().Clone(clone)
+		count := typed.NewCommand(app, "count", func(s *state, _ typed.Env, key int) (bool, error) {
+			s.Counts[key] = cmp.Or(s.Counts[key], new(0))
+			*s.Counts[key]++
+			s.Fixed = []int{key}
+			return true, nil
+		})
+		var r failures
+		synctest.Test(t, func(t *testing.T) {
+			r.TB = t
+			c := New(&r, 1, func(c *engine.Config) { c.NewStateMachine = app.NewStateMachine })
+			for range 2 {
+				if _, err := count.Do(t.Context(), c.Group(1), 1); err != nil {
+					t.Fatal(err)
+				}
+			}
+		})
+		if !strings.Contains(r.errors, want) || want == "" && r.errors != "" {
+			t.Errorf("want %q, got %q", want, r.errors)
 		}
 	}
 }

@@ -166,9 +166,9 @@ func (f *Func[A, R]) Decode(reply []byte) (R, error) {
 			return none, e
 		}
 	case reply[0] == replyUndefined:
-		return none, fmt.Errorf("typed: %s: %w", f.name, ErrUndefined)
+		return none, fmt.Errorf("typed: %s: %w; if it is new, %s", f.name, ErrUndefined, awaitVersion)
 	case reply[0] == replyArgument:
-		return none, fmt.Errorf("typed: %s: %w", f.name, ErrArgument)
+		return none, fmt.Errorf("typed: %s: %w; to set a new field, %s", f.name, ErrArgument, awaitVersion)
 	case reply[0] == replyLost:
 		err = errLost
 	}

@@ -2,6 +2,8 @@ package typed
 
 import (
 	"bytes"
+	"cmp"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -25,11 +27,12 @@ type program struct {
 	version, min int
 }
 
-// cluster runs three nodes whose builds can be replaced, and may be refused.
+// cluster runs nodes whose builds can be replaced, and may be refused.
 type cluster struct {
 	*testcluster.Cluster[*engine.Node]
 	t    *testing.T
 	next program
+	hold bool                    // Config.HoldUpgrade of the next start
 	runs map[wire.NodeID]program // the build that each node last started with
 	log  logBuffer
 }
@@ -53,28 +56,36 @@ func (b *logBuffer) String() string {
 	return b.text.String()
 }
 
+func (b *logBuffer) reset() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.text.Reset()
+}
+
 func (b *logBuffer) await(t *testing.T, text string) {
 	t.Helper()
 	testcluster.Eventually(t, "the output has "+text, func() bool { return strings.Contains(b.String(), text) })
 }
 
 // newCluster must be called inside synctest.Test, unless tcp is set.
-func newCluster(t *testing.T, tcp bool, p program) *cluster {
+func newCluster(t *testing.T, tcp bool, p program) *cluster { return newClusterOf(t, 3, tcp, p) }
+
+func newClusterOf(t *testing.T, size int, tcp bool, p program) *cluster {
 	c := &cluster{t: t, next: p, runs: map[wire.NodeID]program{}}
-	c.Cluster = testcluster.New(t, 3, tcp, func(s testcluster.NodeConfig) (*engine.Node, error) {
+	c.Cluster = testcluster.New(t, size, tcp, func(s testcluster.NodeConfig) (*engine.Node, error) {
 		c.runs[s.Node] = c.next
 		_, err := os.Stat(s.Dir)
 		wiped := err != nil && !s.Bootstrap
 		return engine.Open(engine.Config{Node: s.Node, Cluster: 1, Members: s.Members, Dir: s.Dir, Bootstrap: s.Bootstrap,
 			Transport: s.Transport, Listener: s.Listener, Logger: slog.New(slog.NewTextHandler(&c.log, nil)),
 			NewStateMachine: c.next.create, StateMachineVersion: c.next.version, StateMachineVersionMin: c.next.min,
-			Rejoin: wiped})
+			Rejoin: wiped, HoldUpgrade: c.hold})
 	})
 	if !tcp {
 		c.Net.SetFault(transport.Fault{DelayMin: time.Millisecond, DelayMax: time.Millisecond})
 		time.Sleep(time.Second) // without a handshake, the nodes first exchange their levels
 	}
-	for _, id := range nodeIDs {
+	for _, id := range nodeIDs[:size] {
 		check(t, c.awaitReady(id))
 	}
 	return c
@@ -107,6 +118,54 @@ func (c *cluster) deploy(p program, ids ...wire.NodeID) error {
 		}
 	}
 	return nil
+}
+
+// openAll starts stopped nodes with a build, and does not wait for them.
+func (c *cluster) openAll(p program, ids ...wire.NodeID) (err error) {
+	c.next = p
+	for _, id := range ids {
+		err = errors.Join(err, errOf(c.Open(id, false, nil)))
+	}
+	return err
+}
+
+// restartAll closes the running nodes, starts all with a build, and returns their refusals.
+func (c *cluster) restartAll(p program) error {
+	c.Close()
+	if err := c.openAll(p, nodeIDs[:len(c.Members)]...); err != nil {
+		return err
+	}
+	return c.awaitAll()
+}
+
+// awaitAll waits until all running nodes are ready, or returns the first refusal.
+func (c *cluster) awaitAll() (err error) {
+	testcluster.Eventually(c.t, "all nodes are ready, or one has stopped", func() bool {
+		ready := true
+		for _, n := range c.Nodes {
+			ready = ready && n.Ready() == nil
+			err = cmp.Or(err, n.Err())
+		}
+		return ready || err != nil
+	})
+	return err
+}
+
+// restore replaces all nodes' data with a backup of it, and leaves them stopped.
+func (c *cluster) restore() {
+	var backup bytes.Buffer
+	check(c.t, errOf(c.Nodes[1].Backup(c.t.Context(), &backup)))
+	for id := range c.Members {
+		c.wipe(id)
+		config := engine.RefoundConfig{Dir: c.dirOf(id), Node: id, Members: c.Members}
+		check(c.t, errOf(engine.Restore(config, bytes.NewReader(backup.Bytes()))))
+	}
+}
+
+func (c *cluster) crashAll() {
+	for id := range c.Members {
+		c.crash(id)
+	}
 }
 
 func (c *cluster) dirOf(id wire.NodeID) string { return filepath.Join(c.Dir, fmt.Sprint(id)) }

@@ -62,33 +62,27 @@ func request(n int) []byte {
 	return req
 }
 
-// A command that uses a migration's target too early would lose all logged data. The node must see that without a peer.
-func TestMoveBeforeItsVersion(t *testing.T) {
-	type state map[int]*widerAccount
-	move := func(s *widerAccount, _ Env) { *s = widerAccount{New: s.Sum} }
-	early := func(s *widerAccount, _ Env, n int) int {
-		s.New += n
-		return s.New
+// A value in a new field must be found wherever it is.
+func TestDropped(t *testing.T) {
+	type item[T any] struct {
+		Next  *item[T]
+		Value T
 	}
-	m, err := bank(1, 0, move, early).under(t, plainBank)
-	check(t, err)
-	m.(*machine[widerAccount]).do(0, request(5))
-	expectError(t, m.Objection(), "empties the field Sum", "(.New)")
-
-	nested := bank(1, 0, func(s *state, env Env) {
-		for _, a := range *s {
-			move(a, env)
-		}
-	}, func(s *state, _ Env, n int) int {
-		(*s)[n] = &widerAccount{New: n}
+	type state map[int][]*item[widerAccount]
+	nested := bank(1, 0, nil, func(s *state, _ Env, n int) int {
+		ring := &item[widerAccount]{}
+		ring.Next = &item[widerAccount]{ring, widerAccount{1, n}}
+		(*s)[n] = append((*s)[n], ring)
 		return 0
 	})
-	m, err = nested.under(t, programOf[map[int]*account, int]("add", 0, 0))
+	m, err := nested.under(t, programOf[map[int][]*item[account], int]("add", 0, 0))
 	check(t, err)
-	check(t, m.CheckLog(false))
-	m.(*machine[state]).do(0, request(5))
-	expectError(t, m.TryMigration(0, 1), "empties the field Sum")
-	expectError(t, errOf(m.(*machine[state]).Snapshot()), "empties the field Sum")
+	for n, want := range []string{"", "typed.widerAccount.New"} {
+		m.(*machine[state]).do(0, request(n))
+		if got := m.Dropped(true).Field; got != want {
+			t.Errorf("after %d, the dropped field is %q", n, got)
+		}
+	}
 }
 
 // A limit that a new field counts must not reject acknowledged commands in the replay.
@@ -118,7 +112,7 @@ func TestChangedCommand(t *testing.T) {
 		c := newCluster(t, false, plainBank)
 		c.add(500, 500)
 		c.next = capped
-		c.Stop(1)
+		c.crash(1)
 		if _, err := c.Start(1).Group(1).Snapshot(t.Context()); err == nil {
 			t.Error("an unchecked build has taken a snapshot")
 		}
@@ -132,6 +126,7 @@ func TestChangedCommand(t *testing.T) {
 		check(t, c.deploy(capped, 1, 2))
 		check(t, errOf(addCall.Do(t.Context(), c.group(3), 499)))
 		c.log.await(t, "holds the upgrade back")
+		c.crash(3)
 		check(t, c.deploy(capped, 3))
 		time.Sleep(10 * time.Second)
 		expectError(t, errOf(c.group(1).Snapshot(t.Context())), "computes another state")
@@ -145,6 +140,7 @@ func TestFieldFilledJustNow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, false, bank(1, 0, func(*account, Env) {}, addToSum))
 		c.add(5, 5)
+		c.crash(1)
 		expectError(t, c.deploy(programOf[struct{}, int]("add", 1, 1), 1), "The data is intact")
 	})
 }
@@ -168,8 +164,8 @@ func TestSlowMigration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, false, plainBank)
 		c.add(1, 1)
-		check(t, c.deploy(bank(1, 0, func(*account, Env) { time.Sleep(14 * time.Second) }, addToSum), nodeIDs...))
-		c.awaitVersion(1) // which allows for one trial and the migration
+		check(t, c.deploy(bank(1, 0, func(*account, Env) { time.Sleep(9 * time.Second) }, addToSum), nodeIDs...))
+		c.awaitVersion(1) // which allows for one trial of two copies, and the migration
 	})
 }
 
@@ -223,6 +219,23 @@ func TestHiddenRenames(t *testing.T) {
 	r := &record{Schema: New[document[[]account]]().describe(upkeep.Build{})}
 	r.Schema.Types[0].Name = edited.describe(upkeep.Build{}).Types[0].Name // as in two builds of one program
 	expectError(t, errOf(edited.fit(upkeep.Build{Version: 1}, r)), "Body.Sum of the state is missing")
+}
+
+// Within a type that encodes itself, a field may be deleted once it is empty and its version is retired.
+func TestSelfEncodedDeletion(t *testing.T) {
+	m, _ := start(New[document[[]*widerAccount]]().Migrate(1, func(*document[[]*widerAccount], Env) {}))
+	m.state.Body = []*widerAccount{{Sum: 5}}
+	recordOwn(t, m, 0, 1)
+	check(t, fitDocument[account](m.record, 1))
+	expectError(t, fitDocument[account](m.record, 0), "Body.New of the state is missing")
+	expectError(t, fitDocument[struct{ New int }](m.record, 1), "Body.Sum of the state is missing")
+	expectError(t, fitDocument[struct{ Sum, Newer int }](m.record, 1), "may be a rename")
+}
+
+func fitDocument[T any](r *record, versionMin int) error {
+	edited := New[document[[]*T]]()
+	r.Schema.Types[0].Name = edited.describe(upkeep.Build{}).Types[0].Name // as in two builds of one program
+	return errOf(edited.fit(upkeep.Build{Version: 1, VersionMin: versionMin}, r))
 }
 
 type user struct {

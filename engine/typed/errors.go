@@ -16,6 +16,10 @@ var (
 	ErrArgument  = errors.New("the argument does not fit the type that the state machine declares")
 )
 
+// awaitVersion is the remedy for a call that is ahead of the cluster.
+const awaitVersion = "wait until Group.StateMachineVersion returns the version that adds it, which needs the new build " +
+	"on every node"
+
 var (
 	errReply = errors.New("the reply is not from a typed state machine")
 	errLost  = errors.New("it contains itself, or a part has failed to encode itself")

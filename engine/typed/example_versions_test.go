@@ -3,6 +3,7 @@ package typed_test
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"testing"
 	"testing/synctest"
 
@@ -52,6 +53,7 @@ func secondBuild(c *engine.Config) {
 func thirdBuild() (func(*engine.Config), *typed.Command[string, int]) {
 	type shop struct{ Stock map[string]int }
 	app := typed.New[shop](errSoldOut)
+	app.Clone(func(s *shop) { s.Stock = maps.Clone(s.Stock) })
 	typed.NewCommand(app, "tea", func(s *shop, _ typed.Env, n int) (int, error) {
 		s.Stock["tea"] += n
 		return s.Stock["tea"], nil

@@ -43,6 +43,7 @@ type machine[S any] struct {
 	env    Env
 	record *record // nil until the log has recorded a schema
 	view   view    // of record
+	usage  *usage  // of record
 
 	now        time.Time       // for the next command or migration
 	maps       []reflect.Value // the maps in state that are never nil
@@ -50,12 +51,10 @@ type machine[S any] struct {
 	reply      []byte
 	checksum   uint32 // see ResultChecksum
 	mismatches mismatches
-	size       sizeWatch
+	size       *sizeWatch
 	fresh      newFields
 
 	objection error // see Objection
-
-	savedUsed int // the length of record.Used in the last snapshot
 }
 
 var _ upkeep.Typed = (*machine[int])(nil)
@@ -74,6 +73,7 @@ func (a *App[S]) NewStateMachine(wire.GroupID) engine.StateMachine {
 
 func (a *App[S]) newMachine(version, versionMin int) *machine[S] {
 	m := &machine[S]{app: a, build: upkeep.Build{Version: version, VersionMin: versionMin}}
+	m.size = newSizeWatch(a.clone != nil)
 	m.value = a.valueOf(&m.state)
 	m.maps = a.state.Maps(m.value)
 	m.use(nil, a.fullView())
@@ -86,8 +86,10 @@ func (m *machine[S]) use(r *record, v view) {
 	m.view = v
 	m.fresh = newFields{outer: v.state.Added(m.value)}
 	m.objection = nil
+	m.usage = &usage{}
 	if r != nil {
-		m.savedUsed = len(r.Used)
+		m.usage.saved = len(r.Used)
+		m.fresh.drop.Migrates = len(m.app.migrationsBetween(r.Schema.Version, m.build.Version)) > 0
 	}
 	m.runners = map[*handler[S]]runner{}
 }

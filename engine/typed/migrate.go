@@ -2,9 +2,11 @@ package typed
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/codec"
 )
@@ -32,9 +34,6 @@ func (m *machine[S]) Objection() error { return m.objection }
 
 // CheckLog implements upkeep.Typed.
 func (m *machine[S]) CheckLog(final bool) error {
-	if m.objection == nil {
-		m.objection = m.checkMoves()
-	}
 	err := cmp.Or(m.objection, m.checkMismatches())
 	m.mismatches.checked = m.mismatches.checked || final
 	return err
@@ -124,23 +123,59 @@ func (m *machine[S]) reload() error {
 func (m *machine[S]) usedFields() map[codec.FieldID]bool {
 	used := map[codec.FieldID]bool{}
 	if m.record != nil && m.record.Schema.permitsDeletions() {
-		_, _ = m.encodeComparable(used) // a state that cannot be encoded fails its next snapshot, which reports it
+		_, _ = m.hash(used) // a state that cannot be encoded fails its next snapshot, which reports it
 	}
 	return used
 }
 
+// A trial migrates at least two copies. Two loops over a small map often have the same order, so a quick trial takes more.
+const (
+	trialCopiesMax = 64
+	quickTrial     = 20 * time.Millisecond
+)
+
+var errMigrationVaries = errors.New("typed: the migration gives different results on two copies of the state, so the " +
+	"replicas would diverge: sort a map's keys if their order matters, take the time from env.Now, and use no random numbers")
+
 // TryMigration implements upkeep.Typed.
 func (m *machine[S]) TryMigration(from, to int) error {
-	if err := m.checkMoves(); err != nil {
-		return err
-	}
-	scratch, err := m.copy()
+	began := time.Now()
+	saved, err := m.save()
 	if err != nil {
 		return err
 	}
-	scratch.use(nil, m.app.fullView()) // the copy has no data in new fields
-	if err := scratch.MigrateVersion(from, to); err != nil {
+	first, want, err := m.migrateCopy(saved, from, to)
+	if err != nil {
 		return err
 	}
-	return scratch.reload()
+	if err := first.reload(); err != nil || len(m.app.migrationsBetween(from, to)) == 0 {
+		return err
+	}
+	for range trialCopiesMax - 1 {
+		_, got, err := m.migrateCopy(saved, from, to)
+		if err != nil {
+			return err
+		}
+		if got != want {
+			return errMigrationVaries
+		}
+		if time.Since(began) > quickTrial {
+			break
+		}
+	}
+	return nil
+}
+
+// migrateCopy migrates a saved state, and returns the result with its hash.
+func (m *machine[S]) migrateCopy(saved []byte, from, to int) (*machine[S], uint64, error) {
+	scratch := m.scratch()
+	if err := scratch.load(saved); err != nil {
+		return nil, 0, err
+	}
+	scratch.use(nil, m.app.fullView()) // the copy has no data in new fields
+	if err := scratch.MigrateVersion(from, to); err != nil {
+		return nil, 0, err
+	}
+	hash, err := scratch.hash(nil)
+	return scratch, hash.Sum, err
 }

@@ -1,6 +1,7 @@
 package typed
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -17,7 +18,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-var pairCount = flag.Int("pairs", 20, "number of generated pairs of schemas")
+var pairCount = flag.Int("pairs", 40, "number of generated pairs of schemas")
 
 // shape is a generated type: a leaf, or a slice, map, pointer or struct of other shapes.
 type shape struct {
@@ -61,6 +62,8 @@ type design struct {
 type commandDesign struct {
 	name, list string
 	arg        *shape
+	picky      bool   // it rejects a third of the arguments
+	movedTo    string // the list that it fills in place of its own, and to which a migration moves that
 }
 
 func pick[T any](r *rand.Rand, from []T) T { return from[r.IntN(len(from))] }
@@ -90,7 +93,7 @@ func (d *design) newStruct(depth int) *shape {
 }
 
 func (d *design) addCommand() {
-	d.commands = append(d.commands, &commandDesign{d.newName(), d.newName(), d.newStruct(3)})
+	d.commands = append(d.commands, &commandDesign{name: d.newName(), list: d.newName(), arg: d.newStruct(3)})
 }
 
 // edit makes a random change, and reports whether a node must accept it if the version is raised.
@@ -125,6 +128,16 @@ func (d *design) edit() (harmless bool) {
 		func() { d.migration = func(*any, Env) { panic("a mistake") } },
 	})()
 	return false
+}
+
+// move makes a command use a new list.
+func (d *design) move(c *commandDesign) {
+	c.movedTo = d.newName()
+	d.migration = func(s *any, _ Env) {
+		state := (*s).(reflect.Value)
+		state.FieldByName(c.movedTo).Set(state.FieldByName(c.list))
+		state.FieldByName(c.list).SetZero()
+	}
 }
 
 // fill gives most parts of v a value.
@@ -206,6 +219,9 @@ func (d *design) build(t *testing.T, version int) *generated {
 	state := &shape{kind: reflect.Struct}
 	for _, c := range d.commands {
 		state.parts = append(state.parts, &shape{name: c.list, kind: reflect.Slice, parts: []*shape{c.arg}})
+		if c.movedTo != "" {
+			state.parts = append(state.parts, &shape{name: c.movedTo, kind: reflect.Slice, parts: []*shape{c.arg}})
+		}
 	}
 	for _, name := range d.counters {
 		state.parts = append(state.parts, &shape{name: name, leaf: reflect.TypeFor[int64]()})
@@ -221,10 +237,10 @@ func (d *design) build(t *testing.T, version int) *generated {
 		app.Migrate(1, d.migration)
 	}
 	g := &generated{program: program{create: app.NewStateMachine, version: version}, app: app}
-	for i, c := range d.commands {
+	for _, c := range d.commands {
 		argType := c.arg.goType()
 		arg := mustCompile(argType, codec.Message)
-		app.commands[c.name] = &handler[any]{versions{last: wire.VersionMax}, codecs{arg, arg}, argType, appendTo(i, argType)}
+		app.commands[c.name] = &handler[any]{versions{last: wire.VersionMax}, codecs{arg, arg}, argType, c.body(argType)}
 		g.names = append(g.names, c.name)
 	}
 	g.dump = NewQuery(app, "dump", func(s *any, _ Env, _ struct{}) (c contents, _ error) {
@@ -241,15 +257,19 @@ func (d *design) build(t *testing.T, version int) *generated {
 	return g
 }
 
-func appendTo(list int, argType reflect.Type) func(*any, *Env, codecs) runner {
+func (c commandDesign) body(argType reflect.Type) func(*any, *Env, codecs) runner {
 	return func(s *any, _ *Env, inForce codecs) runner {
 		return func(dst, encoded []byte, unknown codec.Unknown) []byte {
 			arg := reflect.New(argType).Elem()
 			if inForce.arg.Decode(encoded, arg, unknown) != nil {
 				return append(dst, replyArgument)
 			}
+			if c.picky && len(encoded)%3 == 0 {
+				return append(dst, replyError)
+			}
 			state := (*s).(reflect.Value)
-			state.Field(list).Set(reflect.Append(state.Field(list), arg))
+			list := state.FieldByName(cmp.Or(c.movedTo, c.list))
+			list.Set(reflect.Append(list, arg))
 			for _, field := range state.Fields() {
 				if field.CanInt() {
 					field.SetInt(field.Int() + 1)
@@ -335,12 +355,73 @@ func (r *rollout) verify(b *generated) {
 	}
 }
 
-// tryPair takes a cluster through a canary, a rollback and an upgrade. It returns the canary's refusal.
-func tryPair(t *testing.T, seed int) error {
+func newDesign(seed int) *design {
 	d := &design{rand: rand.New(rand.NewPCG(uint64(seed), 0)), counters: []string{"Calls"}}
 	for range 3 {
 		d.addCommand()
 	}
+	return d
+}
+
+// tryBodies changes what a command does, and deploys that in turn, at once or by a restore. It returns the refusal.
+func tryBodies(t *testing.T, d *design) error {
+	old := d.build(t, 0)
+	r := &rollout{cluster: newCluster(t, false, old.program), design: d}
+	r.load(old, false)
+	r.call(old, nodeIDs, false)
+	r.verify(old)
+	plan := pick(d.rand, []string{"in turn", "at once", "restore"})
+	crashes := plan != "restore" && d.rand.IntN(2) == 0
+	command := pick(d.rand, d.commands)
+	version := 1
+	switch d.rand.IntN(3) {
+	case 0:
+		d.move(command)
+	case 1:
+		d.counters = append(d.counters, d.newName())
+	default:
+		command.picky = true
+		version = d.rand.IntN(2)
+		crashes = crashes && version == 1 && plan == "in turn" // the manual says that nothing else checks a replay
+	}
+	edited := d.build(t, version)
+	if plan == "restore" {
+		r.restore()
+	}
+	var refusal error
+	for _, id := range nodeIDs {
+		if crashes && refusal == nil {
+			r.crash(id)
+		}
+		if plan == "in turn" && refusal == nil {
+			refusal = r.deploy(edited.program, id)
+		}
+	}
+	if plan != "in turn" {
+		r.Close()
+		check(t, r.openAll(edited.program, nodeIDs...))
+		if crashes {
+			refusal = r.awaitAll()
+		}
+	}
+	if refusal != nil {
+		harmless := !command.picky && command.movedTo == ""
+		if harmless || !crashes {
+			t.Fatalf("a deployment (%s) is refused: %v", plan, refusal)
+		}
+		check(t, r.restartAll(old.program))
+		r.log.reset() // the refused build has differed
+		r.verify(old)
+		check(t, r.restartAll(edited.program))
+	}
+	r.call(edited, nodeIDs, command.picky)
+	r.awaitVersion(version)
+	r.verify(edited)
+	return refusal
+}
+
+// tryDeclarations takes a cluster through a canary, a rollback and an upgrade. It returns the canary's refusal.
+func tryDeclarations(t *testing.T, d *design) error {
 	old := d.build(t, 0)
 	harmless := true
 	for range 1 + d.rand.IntN(2) {
@@ -379,14 +460,17 @@ func tryPair(t *testing.T, seed int) error {
 	return nil
 }
 
-// Whatever the edit, either all replicas keep equal and complete data, or the first node refuses the build and the old
-// one still starts.
+// Either all replicas keep equal and complete data, or a node refuses the build and the old one still has the data.
 func TestGeneratedPairs(t *testing.T) {
 	var refusals []error
 	for seed := range *pairCount {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				if err := tryPair(t, seed); err != nil {
+				try := tryDeclarations
+				if seed%2 == 1 {
+					try = tryBodies
+				}
+				if err := try(t, newDesign(seed)); err != nil {
 					refusals = append(refusals, err)
 				}
 			})

@@ -47,7 +47,7 @@ func (p *process) kill() {
 func compile(t *testing.T, dir, source string) string {
 	binary := filepath.Join(t.TempDir(), "main")
 	check(t, os.WriteFile(binary+".go", []byte(source), 0o600))
-	testrelease.Run(t, dir, "go", "build", "-o", binary, binary+".go")
+	testrelease.Run(t, dir, "go", "build", "-trimpath", "-o", binary, binary+".go")
 	return binary
 }
 
@@ -62,10 +62,10 @@ func freeAddrs(t *testing.T) (addrs []string) {
 
 const readmeFrame = `package main
 
-import ("context"; "fmt"; "log"; "os")
+import ("context"; "fmt"; "log"; "os"; "os/signal"; "syscall")
 import ("github.com/paxbench/paxbench/engine"; "github.com/paxbench/paxbench/engine/typed"; "github.com/paxbench/paxbench/wire")
 
-var ctx = context.Background()
+var ctx, _ = signal.NotifyContext(context.Background(), syscall.SIGTERM)
 var id = wire.NodeID(os.Args[1][0] - '0')
 var members = map[wire.NodeID]string{1: os.Args[2], 2: os.Args[3], 3: os.Args[4]}
 
@@ -90,6 +90,9 @@ func TestReadmeProgram(t *testing.T) {
 	late := run("3")
 	awaitAnswers(late)
 	late.out.await(t, "4 <nil>\n")
+	check(t, all[0].cmd.Process.Signal(syscall.SIGTERM))
+	check(t, all[0].cmd.Wait())
+	all[0].out.await(t, "snapshot written")
 }
 
 // ledgerEntries returns the entries that a ledger has printed after the given word.
@@ -102,13 +105,18 @@ func ledgerEntries(p *process, word string) (entries []string) {
 	return entries
 }
 
-// A cluster of the last release without schemas is upgraded under load, with kills, a rollback and wrong builds. It must
+// A cluster of a release, without or with schemas, is upgraded under load, with kills, a rollback and wrong builds. It must
 // keep every acknowledged entry exactly once, and report no divergence.
 func TestUpgradeFromRelease(t *testing.T) {
 	testlong.Only(t)
+	t.Run("v0.6.0", func(t *testing.T) { upgradeFrom(t, "801ef620", "has not recorded its schema") })
+	t.Run("v0.7.0", func(t *testing.T) { upgradeFrom(t, "b925f08d", "does not fit the cluster's schema") })
+}
+
+func upgradeFrom(t *testing.T, commit, refusal string) {
 	source, err := os.ReadFile("testdata/ledger/main.go")
 	check(t, err)
-	released := compile(t, testrelease.Extract(t, "801ef620"), string(source))
+	released := compile(t, testrelease.Extract(t, commit), string(source))
 	current := compile(t, ".", string(source))
 	addrs := freeAddrs(t)
 	root := t.TempDir()
@@ -133,14 +141,16 @@ func TestUpgradeFromRelease(t *testing.T) {
 	}
 	deploy(released, "first", "", "1", "2", "3")
 	awaitAll("ready at")
-	deploy(current, "renamed", "has not recorded its schema", "1")
+	deploy(current, "renamed", refusal, "1")
 	deploy(released, "first", "ready at", "1")
 	deploy(current, "first", "ready at", "1", "2")
 	time.Sleep(11 * time.Second) // the two releases compare their hashes
 	deploy(released, "first", "ready at", "2")
 	deploy(current, "first", "ready at", "2", "3")
 	awaitAll(fmt.Sprint("cluster_level=", feature.Highest))
-	running["1"].out.await(t, "snapshot written") // with the schema
+	if commit == "801ef620" {
+		running["1"].out.await(t, "snapshot written") // with the schema
+	}
 	deploy(current, "renamed", `Key of the argument of "add" is missing`, "1")
 	running["1"].kill()
 	check(t, os.RemoveAll(filepath.Join(root, "1")))

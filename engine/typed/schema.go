@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/paxbench/paxbench/engine/internal/codec"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
@@ -33,6 +34,12 @@ type record struct {
 	Schema  schema
 	Used    map[codec.FieldID]bool // the fields that were seen to hold data in this version
 	Emptied map[codec.FieldID]bool // the fields that held data until this version's migrations
+}
+
+// usage guards a record's Used, because clones of the state are hashed and saved in the background.
+type usage struct {
+	mu    sync.Mutex
+	saved int // the length of Used in the last snapshot
 }
 
 var (
@@ -149,10 +156,6 @@ func (c *comparison) changes(changes codec.Changes, owner, remedy string) {
 	for _, x := range changes.Retyped {
 		c.refuse("%s has changed from %v to %v: declare it as before; %s", place(x.Path, owner), x.From, x.To, remedy)
 	}
-	for _, path := range changes.Lost {
-		c.refuse("%s is missing or has another type, within a type that encodes itself: declare it as before, and add a "+
-			"new field", place(path, owner))
-	}
 	for _, path := range changes.Added {
 		c.added(place(path, owner))
 	}
@@ -160,14 +163,15 @@ func (c *comparison) changes(changes codec.Changes, owner, remedy string) {
 
 func (c *comparison) state(changes codec.Changes) {
 	var refused []codec.Removal
+	added := slices.Concat(changes.Added, changes.Gained)
 	retired := c.retires() && c.Schema.permitsDeletions()
 	for _, x := range changes.Removed {
 		c.deleted = append(c.deleted, x.ID.Name)
 		if !retired || c.Used[x.ID] {
 			refused = append(refused, x)
-		} else if len(changes.Added) > 0 && !c.Emptied[x.ID] { // logged commands may have filled it since
+		} else if len(added) > 0 && !c.Emptied[x.ID] { // logged commands may have filled it since
 			c.refuse("%s is missing and %s is new, which may be a rename: raise the version once for the deletion, and "+
-				"again for the addition", place(x.Path, "the state"), strings.TrimPrefix(changes.Added[0], "."))
+				"again for the addition", place(x.Path, "the state"), strings.TrimPrefix(added[0], "."))
 		}
 	}
 	changes.Removed = refused

@@ -166,7 +166,9 @@ func TestMigrationFailsLate(t *testing.T) {
 		expectError(t, c.deploy(next, 1), "divide by zero", "migration to version 1")
 		check(t, errOf(set.Do(t.Context(), c.group(2), 1)))
 		check(t, c.deploy(next, nodeIDs...)) // although node 1's own log ends with the bad record
+		c.Net.Isolate(3, true)               // commands wait for the rise, but not for ever
 		check(t, errOf(set.Do(t.Context(), c.group(1), 0)))
+		c.Net.Heal()
 		c.log.await(t, "the old version stays in force")
 		check(t, c.deploy(next, nodeIDs...))
 		check(t, errOf(set.Do(t.Context(), c.group(1), 4)))
@@ -187,6 +189,7 @@ func TestTwoBuildsOfOneVersion(t *testing.T) {
 	check(t, c.deploy(first, 1))
 	check(t, c.deploy(second, 2, 3))
 	c.log.await(t, "but other declarations")
+	c.awaitStatus("the upgrade waits: node 1 has the same state machine version as node")
 	time.Sleep(time.Second) // long enough for a rise
 	check(t, c.deploy(first, 2, 3))
 	c.awaitVersion(1)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"reflect"
 
 	"github.com/paxbench/paxbench/engine"
@@ -32,35 +33,41 @@ func (m *machine[S]) Snapshot() (engine.Snapshot, error) {
 	if err := m.CheckLog(false); err != nil { // the snapshot would make the loss final
 		return nil, err
 	}
-	p, err := m.save()
+	save, err := freeze(m, (*machine[S]).save)
 	if err != nil {
 		return nil, err
 	}
 	if m.record != nil {
-		m.savedUsed = len(m.record.Used)
+		m.usage.mu.Lock()
+		m.usage.saved = len(m.record.Used)
+		m.usage.mu.Unlock()
 	}
-	s := &snapshot{saved: p}
+	s := &snapshot{save: save}
 	if m.view.traits.Marshals || m.app.rebuild != nil { // only the user's code can refuse what was encoded
 		s.load = m.scratch().load
 	}
 	return s, nil
 }
 
-// snapshot is an encoded state.
+// snapshot is the state at one slot.
 type snapshot struct {
-	saved []byte
-	load  func([]byte) error // if not nil, loads it into a state that is then discarded
+	save func() ([]byte, error)
+	load func([]byte) error // if not nil, loads it into a state that is then discarded
 }
 
 // WriteTo runs in the background, so commands don't wait for the trial.
 func (s *snapshot) WriteTo(w io.Writer) (int64, error) {
+	saved, err := s.save()
+	if err != nil {
+		return 0, err
+	}
 	if s.load != nil {
-		if err := s.load(s.saved); err != nil {
+		if err := s.load(saved); err != nil {
 			return 0, fmt.Errorf("the snapshot would not load, so the node keeps its log; correct or delete the value with "+
 				"a command: %w", err)
 		}
 	}
-	n, err := w.Write(s.saved)
+	n, err := w.Write(saved)
 	return int64(n), err
 }
 
@@ -73,22 +80,14 @@ func (m *machine[S]) scratch() *machine[S] {
 	return scratch
 }
 
-// copy returns a scratch machine with the state that a restart would find.
-func (m *machine[S]) copy() (*machine[S], error) {
-	saved, err := m.save()
-	if err != nil {
-		return nil, err
-	}
-	scratch := m.scratch()
-	return scratch, scratch.load(saved)
-}
-
 func (m *machine[S]) save() ([]byte, error) {
 	env, _ := envCodec.Append(nil, valueOf(&m.env)) // neither it nor the record has anything that could fail
 	if m.record == nil {
 		return m.appendState(codec.AppendBytes([]byte(formatPlain), env))
 	}
+	m.usage.mu.Lock()
 	record, _ := recordCodec.Append(nil, valueOf(m.record))
+	m.usage.mu.Unlock()
 	return m.appendState(codec.AppendBytes(codec.AppendBytes([]byte(formatRecorded), env), record))
 }
 
@@ -100,16 +99,19 @@ func (m *machine[S]) appendState(dst []byte) ([]byte, error) {
 	return dst, err
 }
 
-// encodeComparable returns bytes that are equal for equal states. If used is not nil, it gets the fields that hold data.
-func (m *machine[S]) encodeComparable(used map[codec.FieldID]bool) ([]byte, error) {
-	return m.encode(nil, func(dst []byte, v reflect.Value) ([]byte, error) {
-		dst, size, err := m.view.state.AppendComparable(dst, v, used)
-		m.size.compared = size
-		if size > m.size.last || !m.view.traits.Opaque { // otherwise size is only a part of the state
-			m.size.note(size, m.log())
-		}
+// hash returns a hash that is equal for equal states. If used is not nil, it gets the fields that hold data.
+func (m *machine[S]) hash(used map[codec.FieldID]bool) (upkeep.StateHash, error) {
+	hash := upkeep.StateHash{Partial: m.Partial()}
+	p, err := m.encode(nil, func(dst []byte, v reflect.Value) (_ []byte, err error) {
+		dst, hash.Bytes, err = m.view.state.AppendComparable(dst, v, used)
 		return dst, err
 	})
+	if int64(hash.Bytes) > m.size.last.Load() || !hash.Partial {
+		m.size.note(hash.Bytes, m.log())
+	}
+	sum := sha256.Sum256(p)
+	hash.Sum = binary.LittleEndian.Uint64(sum[:])
+	return hash, err
 }
 
 // encode calls appendValue for the state. Its empty maps are nil meanwhile, which leaves them out, so that a build
@@ -129,16 +131,21 @@ func (m *machine[S]) encode(dst []byte, appendValue func([]byte, reflect.Value) 
 	return dst, nil
 }
 
+// Partial implements upkeep.Typed.
+func (m *machine[S]) Partial() bool { return m.view.traits.Opaque }
+
 // HashState implements upkeep.Typed.
 func (m *machine[S]) HashState() (upkeep.StateHash, error) {
-	var used map[codec.FieldID]bool
-	if m.record != nil && m.record.Schema.permitsDeletions() {
-		used = m.record.Used
+	if m.record == nil || !m.record.Schema.permitsDeletions() {
+		return m.hash(nil)
 	}
-	p, err := m.encodeComparable(used)
-	sum := sha256.Sum256(p)
-	return upkeep.StateHash{Sum: binary.LittleEndian.Uint64(sum[:]), Bytes: m.size.compared, Partial: m.view.traits.Opaque,
-		Unsaved: len(used) > m.savedUsed}, err
+	used := map[codec.FieldID]bool{}
+	hash, err := m.hash(used)
+	m.usage.mu.Lock()
+	defer m.usage.mu.Unlock()
+	maps.Copy(m.record.Used, used)
+	hash.Unsaved = len(m.record.Used) > m.usage.saved
+	return hash, err
 }
 
 // Restore implements engine.StateMachine.
@@ -193,7 +200,7 @@ func (m *machine[S]) loadState(p []byte) (err error) {
 		return fmt.Errorf("typed: %w", err)
 	}
 	if err != nil {
-		return fmt.Errorf("typed: %w: keep a field's name and type until a migration has set it to zero", err)
+		return fmt.Errorf("typed: %w. The data is intact: keep a field's name and type until a migration has set it to zero", err)
 	}
 	m.rebuild()
 	return nil

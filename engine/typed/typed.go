@@ -43,7 +43,7 @@ type App[S any] struct {
 	sentinels         sentinels
 	commands, queries map[string]*handler[S]
 	migrations        map[int]func(*S, Env)
-	rebuild           func(*S)
+	rebuild, clone    func(*S)
 	started           atomic.Bool
 }
 
@@ -62,7 +62,8 @@ func New[S any](errs ...error) *App[S] {
 // Migrate declares a function that converts the state when the given version comes into force, and returns a. If the version
 // rises by several, their functions run in order. They also run on the empty state of a new group.
 //
-// Nodes first try the function on copies of the state, so it must change nothing else.
+// Nodes first try the function on copies of the state, so it must change nothing else. They refuse it if the copies
+// then differ.
 func (a *App[S]) Migrate(version int, migrate func(state *S, env Env)) *App[S] {
 	if version < 1 {
 		panic(fmt.Sprintf("typed: migration to version %d: need at least 1", version))

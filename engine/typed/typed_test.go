@@ -218,26 +218,3 @@ func BenchmarkCost(b *testing.B) {
 	run("snapshot/simple", func() { _, _ = simple.sm.Snapshot() })
 	run("snapshot/typed", func() { _, _ = m.Snapshot() })
 }
-
-// BenchmarkPause measures how long commands wait for the snapshot of a job queue.
-func BenchmarkPause(b *testing.B) {
-	type job struct {
-		Name, Owner string
-		Attempts    int
-		Created     time.Time
-	}
-	type queue struct{ Jobs map[int]*job }
-	for _, count := range []int{10_000, 50_000, 500_000} {
-		b.Run(fmt.Sprint(count), func(b *testing.B) {
-			m, _ := start(New[queue]())
-			m.makeMaps()
-			for i := range count {
-				m.state.Jobs[i] = &job{fmt.Sprint("monthly-report-", i), "accounting", 1, time.Now()}
-			}
-			for b.Loop() {
-				_, _ = m.Snapshot()
-			}
-			b.ReportMetric(float64(m.size.last)/1e6, "MB")
-		})
-	}
-}

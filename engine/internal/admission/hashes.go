@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/internal/base/feature"
@@ -24,6 +25,7 @@ type hashes struct {
 	mu      sync.Mutex
 	samples map[wire.NodeID][]health.Sample
 	differs map[wire.NodeID]bool // the replicas that differed from this node's when they were last compared
+	matched bool                 // a peer has had the same typed state in this run
 }
 
 // exchangeHashes sends the samples of each group that is due in this round to its other replicas.
@@ -66,7 +68,9 @@ func (a *Controller) sendHashes(g *group, samples []health.Sample) {
 		return
 	}
 	a.compareHashes(g, a.c.Node, samples)
-	a.broadcastHashes(g, samples)
+	if a.build.digest == "" || !g.Build().Unconfirmed() { // two unconfirmed states must not confirm each other
+		a.broadcastHashes(g, samples)
+	}
 }
 
 func (a *Controller) broadcastHashes(g *group, samples []health.Sample) {
@@ -98,6 +102,10 @@ func (a *Controller) compareHashes(g *group, from wire.NodeID, samples []health.
 				"group", uint32(g.id), "peer", uint32(id), "slot", uint64(slot))
 		case !differ && slot != 0:
 			delete(h.differs, id)
+			if a.build.digest != "" && id != a.c.Node {
+				h.matched = true
+				g.Build().Matched(slot)
+			}
 		}
 	}
 }
@@ -110,6 +118,14 @@ func (a *Controller) Divergent() (n int) {
 		g.hashes.mu.Unlock()
 	}
 	return n
+}
+
+// AlwaysDiffered reports whether a group's typed state has differed from a peer's, and has matched none since the node started.
+func (a *Controller) AlwaysDiffered(id wire.GroupID) bool {
+	h := &a.groups[id-1].hashes
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return len(h.differs) > 0 && !h.matched
 }
 
 // diverged reports whether a peer differed from this node when they were last compared.
@@ -133,4 +149,38 @@ func (h *hashes) tally(node wire.NodeID, peers []wire.NodeID, since wire.Slot) (
 		}
 	}
 	return equal, different
+}
+
+// disagree reports whether the first of the peers differs from another, at the given slot or later.
+func (h *hashes) disagree(peers []wire.NodeID, since wire.Slot) bool {
+	if len(peers) == 0 {
+		return false
+	}
+	_, different := h.tally(peers[0], peers, since)
+	return different > 0
+}
+
+// comparison is an attempt to compare a replica's present state with its peers'. The zero value has not begun.
+type comparison struct {
+	since        wire.Slot // the applied slot when it began
+	began, askAt int64     // by Host.Now
+}
+
+// requestPauseMin is the first pause between two requests for hashes. The pauses double.
+const requestPauseMin = 50 * time.Millisecond
+
+// compare takes a step in a comparison, and counts the peers that have the same hash, and another one.
+func (a *Controller) compare(g *group, c *comparison, peers []wire.NodeID) (equal, different int) {
+	now := a.host.Now()
+	if c.since == 0 {
+		*c = comparison{since: max(g.Applied(), 1), began: now, askAt: now}
+		g.hashes.mu.Lock()
+		clear(g.hashes.samples) // they may be from a peer's previous build
+		g.hashes.mu.Unlock()
+	}
+	if now >= c.askAt && len(peers) > 0 && a.EntryLevel() >= feature.HashExchange {
+		c.askAt = now + max(now-c.began, int64(requestPauseMin))
+		a.requestHashes(g)
+	}
+	return g.hashes.tally(a.c.Node, peers, c.since)
 }

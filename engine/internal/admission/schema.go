@@ -2,11 +2,12 @@ package admission
 
 import (
 	"errors"
-	"math/bits"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -22,22 +23,29 @@ type Build interface {
 	AcceptBuild()
 	RefuseBuild(why error)
 	DistrustBuild(why error)
+	Comparable() bool
+	Dropped() string
+	Unconfirmed() bool
+	Matched(wire.Slot)
 }
 
 // buildCheck is the node's state of that check.
 type buildCheck struct {
 	digest  string
 	pending atomic.Bool // a group has yet to accept the build
-	held    bool        // a group has an objection
+	begun   bool        // the node has caught up
+	objects atomic.Bool // a group has an objection
+	rise    rise
 }
 
-// canary is the state of a group's first comparison with its peers.
+// canary is a group's state of that check.
 type canary struct {
-	steps    uint
-	since    wire.Slot // the applied slot in the first step
-	deadline int64     // by Host.Now
-	passed   bool
-	refused  bool
+	first   comparison // before the node is ready
+	passed  bool
+	refused bool
+
+	last  comparison // before the version rises
+	equal bool       // all peers had the same state in it
 }
 
 // compareWait is how long a node waits for the hashes of its peers, which may be down.
@@ -53,14 +61,19 @@ var errBuildDiffers = errors.New("engine: this build computes another state or o
 func (a *Controller) UseSchema(digest string) {
 	a.build.digest = digest
 	a.build.pending.Store(true)
-	a.offerUpgrade(false)
+	a.build.rise.restored = a.c.Descriptor.Stored.Restored
+	a.present(identity.Checking)
 }
 
-func (a *Controller) offerUpgrade(offer bool) {
+func (a *Controller) present(stage identity.Stage) {
+	if a.build.rise.presented == stage {
+		return
+	}
+	a.build.rise.presented = stage
 	if a.registry != nil {
-		a.registry.SetSchema(a.build.digest, offer)
+		a.registry.SetSchema(a.build.digest, stage)
 	} else {
-		a.exchange.SetSchema(a.build.digest, offer)
+		a.exchange.SetSchema(a.build.digest, stage)
 	}
 }
 
@@ -80,68 +93,60 @@ func (a *Controller) checkBuild() (done bool) {
 	if a.build.digest == "" {
 		return true
 	}
-	if !a.build.pending.Load() {
-		a.watchBuild()
-		return true
+	a.build.begun = a.build.begun || a.host.Ready() == nil
+	if a.build.pending.Load() && a.build.begun && a.groupsAccept() {
+		a.build.pending.Store(false)
 	}
-	if a.host.Ready() != nil {
-		return false
-	}
-	done = true
+	a.prepareRise()
+	return !a.build.pending.Load()
+}
+
+// groupsAccept takes a step in each group's check, and reports whether all have passed.
+func (a *Controller) groupsAccept() bool {
+	all := true
 	for _, g := range a.groups {
 		if !g.canary.passed {
 			g.canary.passed = g.Build().CheckBuild() && a.matchesPeers(g)
 		}
-		done = done && g.canary.passed
+		all = all && g.canary.passed
 	}
-	if !done {
-		return false
+	if all {
+		for _, g := range a.groups {
+			g.Build().AcceptBuild()
+		}
 	}
-	for _, g := range a.groups {
-		g.Build().AcceptBuild()
-	}
-	a.watchBuild()
-	a.offerUpgrade(!a.build.held)
-	a.build.pending.Store(false)
-	return true
+	return all
 }
 
 // matchesPeers takes a step in a group's first comparison, and reports whether that has passed.
 func (a *Controller) matchesPeers(g *group) bool {
-	peers := a.peersWithState(g)
-	if !g.Build().Edited() || len(peers) == 0 {
-		return true
-	}
+	b := g.Build()
 	c := &g.canary
-	if c.refused {
-		return false
+	if c.refused || !b.Edited() {
+		return !c.refused
 	}
-	if c.steps == 0 {
-		c.since = max(g.Applied(), 1)
-		c.deadline = a.host.Now() + int64(compareWait)
-		if a.Levels().Level < feature.Schemas { // the peers may ignore requests
-			c.deadline += int64(idleHashEvery * hashInterval)
-		}
+	wait := compareWait
+	if a.Levels().Level < feature.Schemas { // the peers may ignore requests
+		wait += idleHashEvery * hashInterval
 	}
-	c.steps++
-	equal, different := g.hashes.tally(a.c.Node, peers, c.since)
-	_, amongPeers := g.hashes.tally(peers[0], peers, c.since)
+	peers := a.peersWithState(g)
+	equal, different := a.compare(g, &c.first, peers)
 	switch {
-	case equal > 0, amongPeers > 0: // if the peers disagree, the cause need not be this build
+	case equal > 0, g.hashes.disagree(peers, c.first.since): // if the peers disagree, the cause need not be this build
 		return true
-	case different < len(peers) && a.host.Now() < c.deadline:
-		if bits.OnesCount(c.steps) == 1 && a.EntryLevel() >= feature.HashExchange { // the pauses double
-			a.requestHashes(g)
-		}
+	case different < len(peers) && a.host.Now()-c.first.began < int64(wait):
 		return false
 	case different > 0:
 		c.refused = true
-		g.Build().RefuseBuild(errBuildDiffers)
-		return false
+		b.RefuseBuild(errBuildDiffers)
+	case b.Unconfirmed() && a.stage() != identity.OtherVersion:
+		c.refused = true
+		b.RefuseBuild(apply.UnconfirmedError(b.Dropped()))
+	case len(peers) > 0:
+		a.c.Log.Warn("this build's state could not be compared with a peer's: run 'paxbench status' before you upgrade "+
+			"the next node", "group", uint32(g.id))
 	}
-	a.c.Log.Warn("this build's state could not be compared with a peer's: run 'paxbench status' before you upgrade the "+
-		"next node", "group", uint32(g.id))
-	return true
+	return !c.refused
 }
 
 func (a *Controller) peersWithState(g *group) (peers []wire.NodeID) {
@@ -163,9 +168,7 @@ func (a *Controller) watchBuild() {
 		if b.Edited() && g.hashes.diverged() {
 			b.DistrustBuild(errBuildDiffers)
 		}
-		if err := b.Objection(); err != nil && !a.build.held {
-			a.build.held = true
-			a.offerUpgrade(false)
+		if err := b.Objection(); err != nil && !a.build.objects.Swap(true) {
 			a.c.Log.Error("this node holds the upgrade back and takes no snapshots", "group", uint32(g.id), "err", err)
 		}
 	}

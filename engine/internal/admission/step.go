@@ -16,6 +16,7 @@ const (
 	refusedPollEvery = 50 // a rejected peer is polled once in this many rounds
 	quietPolls       = 20 // after this many rounds with nothing to do, only one round runs in this many intervals
 	levelInterval    = 200 * time.Millisecond
+	riseInterval     = 10 * time.Millisecond // replaces levelInterval while commands wait
 	hashInterval     = 5 * time.Second
 	explainAfter     = 3 * time.Second // a shorter wait is part of a normal start
 
@@ -66,10 +67,12 @@ func (a *Controller) Step(peers Peers) time.Duration {
 		}
 		s.quiet = 0
 	}
-	if now >= s.levels {
+	if now >= s.levels || a.hurries() {
 		s.levels = now + int64(levelInterval)
 		if a.raiseLevels() {
 			s.levels = never
+		} else if a.hurries() {
+			s.levels = now + int64(riseInterval)
 		}
 	}
 	if now >= s.hashes {

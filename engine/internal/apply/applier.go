@@ -111,7 +111,7 @@ type Config struct {
 	Stored      func() level.Levels // the levels below which the node cannot be rolled back
 	SetUpkeep   func(upkeep.Job)    // is called when an upkeep.Machine starts or ceases to have a job
 
-	MayRecordSchema func() bool // whether all members can execute a schema
+	Upgrade Upgrade // only for an upkeep.Typed
 
 	Log     *slog.Logger
 	Latency interface{ Record(nanos int64) } // time from choosing a slot until its clients are answered
@@ -318,7 +318,7 @@ func (a *Applier) Release() {
 	for _, b := range a.waiting {
 		b.Fail(a.requests, wire.StatusClosed)
 	}
-	if a.store == nil { // otherwise CloseStore needs the sessions
+	if a.store == nil && a.typed == nil { // otherwise CloseStore or CloseTyped needs the sessions
 		a.sessions.Release()
 	}
 	a.answerStatus(nil)
@@ -497,6 +497,7 @@ func (a *Applier) published() {
 	a.publishSize()
 	if a.typed != nil {
 		a.typed.publish()
+		a.noteDrop(false)
 	}
 	a.shared.commands.Store(a.sessions.Commands)
 	a.shared.sessions.Store(int64(a.sessions.Len()))
@@ -672,6 +673,9 @@ func (a *Applier) flush() {
 	}
 	a.replies.Finish(r.slot)
 	a.hashResults()
+	if t := a.typed; t != nil {
+		t.drops.exempt.Store(t.drops.marked == r.slot)
+	}
 	if o := a.c.Observer; o != nil {
 		o.Applied(r.slot, b, a.replies.Checksum())
 	}

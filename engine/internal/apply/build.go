@@ -18,10 +18,10 @@ type buildCheck struct {
 	objection atomic.Error // the last result of upkeep.Typed.Objection
 	distrust  atomic.Error // see DistrustBuild
 
-	deferredUntil int64 // see defersSnapshot; 0 before the first snapshot
+	deferredUntil int64 // see defersSnapshot; 0 unless a snapshot was deferred
 }
 
-// snapshotDeferralMax bounds the wait for AcceptBuild, because a node may need a snapshot in order to catch up.
+// snapshotDeferralMax bounds the wait for the peers' verdict on a build, because a node may need a snapshot in order to catch up.
 const snapshotDeferralMax = 90 * time.Second
 
 // publish follows each change of the state.
@@ -59,10 +59,15 @@ func (a *Applier) Objection() error {
 
 // defersSnapshot reports whether the node may yet refuse the build that has computed the state.
 func (a *Applier) defersSnapshot() bool {
-	if !a.Edited() || a.typed.build.accepted.Load() {
+	if !a.Edited() {
 		return false
 	}
+	a.noteDrop(true)
 	b := &a.typed.build
+	if b.accepted.Load() && !a.Unconfirmed() {
+		b.deferredUntil = 0
+		return false
+	}
 	b.deferredUntil = cmp.Or(b.deferredUntil, a.host.Now()+int64(snapshotDeferralMax))
 	return a.host.Now() < b.deferredUntil
 }
@@ -98,6 +103,7 @@ func (a *Applier) checkData() error {
 	if err := a.typed.CheckLog(true); err != nil {
 		return err
 	}
+	a.noteDrop(true)
 	// Once the previous build is locked out, this one must run. The leader's trial then keeps the old version in force.
 	lockedOut := a.c.Stored().Version >= a.c.Version && a.sessions.Commands > 0
 	if a.Version() >= a.c.Version || lockedOut {
@@ -109,3 +115,6 @@ func (a *Applier) checkData() error {
 	}
 	return nil
 }
+
+// Comparable reports whether the replica has a hash, which it has from its first batch on.
+func (a *Applier) Comparable() bool { return a.typed != nil && a.shared.hashing.Load() }

@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"github.com/paxbench/paxbench/engine/api"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -55,9 +56,12 @@ func (a *Applier) serveDigests() {
 // digest hashes the current state in the background. The result has no content if a snapshot cannot be taken now.
 func (a *Applier) digest(done chan<- health.Digest) {
 	d := health.Digest{Slot: a.applied}
-	if a.hasSchema() {
-		a.digestTyped(&d)
-	} else if x, ok := a.sample(); ok && a.Hasher() {
+	// A benchmark's audit also compares the snapshots, for the parts that the hash leaves out.
+	if a.hasSchema() && (a.c.Observer == nil || !a.typed.Partial()) {
+		a.digestTyped(done)
+		return
+	}
+	if x, ok := a.sample(); ok && a.Hasher() {
 		d.Hash = fmt.Sprintf("%016x", x.Hash)
 	} else if ok {
 		d.Results = fmt.Sprintf("%016x", x.Hash)
@@ -67,7 +71,7 @@ func (a *Applier) digest(done chan<- health.Digest) {
 	}
 	digester, exact := a.sm.(api.Digester)
 	mayBeEqual := exact || a.Hasher() || a.c.Observer != nil // the snapshots of equal states
-	if d.Content != "" || !mayBeEqual {
+	if !mayBeEqual {
 		done <- d
 		return
 	}
@@ -94,17 +98,21 @@ func (a *Applier) digest(done chan<- health.Digest) {
 	})
 }
 
-// digestTyped fills in the hash of a typed state.
-func (a *Applier) digestTyped(d *health.Digest) {
-	hash, ok := a.hashState(0)
-	if !ok {
-		return
+// digestTyped is digest for a typed state.
+func (a *Applier) digestTyped(done chan<- health.Digest) {
+	d := health.Digest{Slot: a.applied}
+	if o := a.c.Observer; o != nil {
+		d.Results = fmt.Sprintf("%016x", o.Results())
 	}
-	sum := fmt.Sprintf("%016x", hash.Sum)
-	if hash.Partial {
-		d.Results = sum
-		return
-	}
-	d.Content = sum
-	d.Exact = true
+	a.hashState(func(hash upkeep.StateHash, err error) {
+		switch sum := fmt.Sprintf("%016x", hash.Sum); {
+		case err != nil:
+		case hash.Partial:
+			d.Results = sum
+		default:
+			d.Content = sum
+			d.Exact = true
+		}
+		done <- d
+	})
 }

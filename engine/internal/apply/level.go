@@ -17,10 +17,16 @@ func (a *Applier) Version() int { return int(a.shared.version.Load()) }
 type Stamp struct {
 	level.Levels
 	Schema []byte // the schema of that version, or nil
+
+	early  bool // the version is about to rise
+	marked bool // the batch gets the pendingMark
 }
 
 // Append appends the directive of a stamp that is not zero.
 func (s Stamp) Append(dst []byte) []byte {
+	if s.marked {
+		return wire.AppendSchema(dst, s.Level, s.Version, []byte(pendingMark))
+	}
 	if s.Schema != nil {
 		return wire.AppendSchema(dst, s.Level, s.Version, s.Schema)
 	}
@@ -30,13 +36,23 @@ func (s Stamp) Append(dst []byte) []byte {
 // NextStamp returns the stamp of the next batch.
 func (a *Applier) NextStamp() Stamp {
 	s := Stamp{Levels: a.missingLevels()}
-	if s.Level == 0 || !a.LacksSchema() {
+	if !a.LacksSchema() {
+		return s
+	}
+	if version := a.Version(); s.Version <= version && version < a.c.Version {
+		s.early = a.c.Upgrade.HoldsCommands()
+		if a.hasSchema() && a.c.Upgrade.RunsWithoutOldBuild() && !a.Unconfirmed() {
+			s.Levels = level.Levels{Level: feature.Schemas, Version: version}
+			s.marked = true
+		}
+	}
+	if s.Level == 0 {
 		return s
 	}
 	switch {
 	case s.Version > a.Version() && a.trialFailed():
 		s.Version = a.Version()
-	case s.Version == a.c.Version && s.Level >= feature.Schemas && a.c.MayRecordSchema():
+	case s.Version == a.c.Version && s.Level >= feature.Schemas && a.c.Upgrade.MayRecordSchema():
 		s.Schema = a.typed.schema
 	case a.hasSchema(), s.Level >= feature.Schemas && a.Version() >= a.c.VersionMin:
 		// This build cannot describe a version below its own.

@@ -9,14 +9,24 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 )
 
+// Upgrade is what an applier needs to know about the members' builds. The methods are documented at admission.Controller.
+type Upgrade interface {
+	MayRecordSchema() bool
+	HoldsCommands() bool
+	RunsWithoutOldBuild() bool
+	AllUpgraded() bool
+}
+
 // typedMachine is an applier's state for an upkeep.Typed. docs/internals/schemas.md explains the design.
 type typedMachine struct {
 	upkeep.Typed
 	schema []byte // this build's
 	hashes stateHashes
 	build  buildCheck
+	drops  drops
 
 	recorded atomic.Bool // the last result of HasSchema
+	closing  atomic.Bool // see HoldCommands
 	trying   atomic.Bool // a trial is queued or running
 	trial    atomic.Pointer[trial]
 }
@@ -69,6 +79,9 @@ func (a *Applier) recordSchema(version int, schema []byte) error {
 		return nil
 	case a.typed == nil:
 		return errNotTyped
+	case string(schema) == pendingMark:
+		a.typed.drops.marked = a.run.slot
+		return nil
 	case version < max(from, a.c.VersionMin), version == from && a.hasSchema():
 		return nil
 	}
@@ -88,7 +101,7 @@ func (a *Applier) recordSchema(version int, schema []byte) error {
 func (a *Applier) stateReplaced() {
 	if t := a.typed; t != nil {
 		t.recorded.Store(t.HasSchema())
-		t.hashes.valid = false
+		t.hashes.pending = nil
 		t.publish()
 	}
 }
@@ -99,6 +112,10 @@ func (a *Applier) tryMigration(to int) error {
 	a.setTime()
 	return a.typed.TryMigration(a.Version(), to)
 }
+
+// MustWait reports whether a batch with the stamp s must not be proposed yet, because a new build would execute it under
+// the old version. That happens if the version is about to rise, or in a replay after the node has closed.
+func (a *Applier) MustWait(s Stamp) bool { return s.early || a.Closing() }
 
 // NeedsTrial reports whether a batch with the stamp s must wait for Tried.
 func (a *Applier) NeedsTrial(s Stamp) bool { return a.typed != nil && s.Version > a.Version() }

@@ -82,13 +82,20 @@ func (a *Applier) snapshot() {
 		j.Failed(a.applied, fmt.Errorf("StateMachine.Snapshot: %w", err))
 		return
 	}
-	j.Write(a.position(), &frozen{AppendMembers(nil, a.members, a.uuid, a.Version()), a.sessions.View(), a.observed(),
-		view, a.c.Snapshotting})
+	j.Write(a.position(), a.freeze(view))
+}
+
+// freeze completes a view of the state. The caller has counted it in Config.Snapshotting.
+func (a *Applier) freeze(view api.Snapshot) *frozen {
+	return &frozen{AppendMembers(nil, a.members, a.uuid, a.Version()), a.sessions.View(), a.observed(), view, a.c.Snapshotting}
 }
 
 func (a *Applier) view() (api.Snapshot, error) {
 	if err := a.Objection(); err != nil {
 		return nil, err
+	}
+	if a.Unconfirmed() {
+		return nil, UnconfirmedError(a.Dropped())
 	}
 	a.enter(callSnapshot)
 	defer a.enter(callNone)

@@ -2,13 +2,18 @@ package apply
 
 import (
 	"math/bits"
+	"sync"
 
+	"go.uber.org/atomic"
+
+	"github.com/paxbench/paxbench/engine/api"
+	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Commands wait while a typed state is hashed, so its replicas cannot sample it at as many slots as health.Sampler picks.
+// A typed state is costly to hash, so its replicas cannot sample it at as many slots as health.Sampler picks.
 // They pick common slots by the replicated time instead: the first slot of each period. After a request of 'status', the
 // period is a few times the cost of a hash. It then grows with each sample.
 const (
@@ -21,64 +26,135 @@ const (
 	replayFactor  = 2
 	urgentFactor  = 20
 	routineFactor = 200
+
+	clonesMax = 2 // that wait to be hashed: one for a request, and one for the end of its period
 )
 
 // stateHashes holds the hashes of an upkeep.Typed.
 type stateHashes struct {
-	last     upkeep.StateHash
-	valid    bool   // last describes the state after the number of commands below
-	commands uint64 // see session.Table.Commands
-	cost     int64  // of the last hash, in nanoseconds
-	ended    int64  // when it ended, by Host.Now
+	pending  func() (upkeep.StateHash, error) // returns the hash after the number of commands below; it may be nil
+	commands uint64                           // see session.Table.Commands
+	next     int64                            // the replicated time of the next sample; 0 before the first request
+	askedAt  wire.Slot                        // the applied slot at the last request
+	tail     chan struct{}                    // closed when the last function given to inTurn has returned
 
-	next    int64     // the replicated time of the next sample; 0 before the first request
-	sampled int64     // when the last periodic sample ended, by Host.Now
-	askedAt wire.Slot // the applied slot at the last request
+	// The functions given to inTurn write these.
 	samples health.Sampler
+	clones  atomic.Int32  // the states that wait to be hashed
+	bytes   aligned.Int64 // of the last hash
+	cost    aligned.Int64 // of the last hash, in nanoseconds
+	ended   aligned.Int64 // when it ended, by Host.Now
+	sampled aligned.Int64 // when the last periodic sample ended
 }
 
 func (h *stateHashes) shortestPeriod() int64 {
-	return 1 << bits.Len64(max(uint64(h.last.Bytes)*periodNanosPerByte, periodNanosMin))
+	return 1 << bits.Len64(max(uint64(h.bytes.Load())*periodNanosPerByte, periodNanosMin))
 }
 
 // schedule makes the next sample due at the next multiple of period.
 func (h *stateHashes) schedule(now, period int64) { h.next = now - now%period + period }
 
-// samplesState reports whether the samples are hashes of a typed state.
-func (a *Applier) samplesState() bool { return a.hasSchema() && !a.typed.Outgrown() }
-
-// hashState returns the hash of the typed state. It returns false if the last hash ended less than factor*cost ago.
-func (a *Applier) hashState(factor int64) (hash upkeep.StateHash, ok bool) {
-	h := &a.typed.hashes
-	if !h.valid || h.commands != a.sessions.Commands {
-		began := a.host.Now()
-		if h.cost > 0 && began-h.ended < factor*h.cost {
-			return hash, false
-		}
-		a.enter(callHash)
-		last, err := a.typed.HashState() // the next snapshot reports an error
-		a.enter(callNone)
-		h.last = last
-		h.valid = err == nil
-		h.commands = a.sessions.Commands
-		h.ended = a.host.Now()
-		h.cost = h.ended - began
-		if last.Unsaved {
-			a.snapshots.VersionRose(a.applied)
-			a.put(item{kind: itemSnapshot})
-		}
+// samplesState reports whether the samples for the peers are hashes of a typed state. Commands wait for the hash of a large
+// state only before a rise of the version.
+func (a *Applier) samplesState() bool {
+	if !a.hasSchema() {
+		return false
 	}
-	hash = h.last
-	if hash.Partial { // only the results can show a difference in the rest
-		hash.Sum ^= a.sessions.Results
+	if !a.typed.Outgrown() || a.typed.Clones() {
+		return true
 	}
-	return hash, h.valid
+	return a.Version() < a.c.Version && a.c.Upgrade.AllUpgraded()
 }
 
-func (a *Applier) sampleState(factor int64) {
-	if hash, ok := a.hashState(factor); ok {
-		a.typed.hashes.samples.Add(health.Sample{Slot: a.applied, Hash: hash.Sum})
+// inTurn runs fn after the functions of earlier calls. It does so in the background if the state can be cloned.
+func (a *Applier) inTurn(fn func()) {
+	if !a.typed.Clones() {
+		fn()
+		return
 	}
+	h := &a.typed.hashes
+	previous := h.tail
+	done := make(chan struct{})
+	h.tail = done
+	run := func() {
+		defer close(done)
+		if previous != nil {
+			<-previous
+		}
+		fn()
+	}
+	if !a.c.Go(run) {
+		run()
+	}
+}
+
+// hashed reports whether the present state has been hashed, or is being hashed.
+func (a *Applier) hashed() bool {
+	return a.typed.hashes.pending != nil && a.typed.hashes.commands == a.sessions.Commands
+}
+
+// hashState passes the hash of the typed state to fn, in turn. The next snapshot reports an error too.
+func (a *Applier) hashState(fn func(upkeep.StateHash, error)) {
+	h := &a.typed.hashes
+	if !a.hashed() {
+		h.pending = a.startHash()
+		h.commands = a.sessions.Commands
+	}
+	pending := h.pending
+	results := a.sessions.Results
+	a.inTurn(func() {
+		hash, err := pending()
+		if hash.Partial { // only the results can show a difference in the rest
+			hash.Sum ^= results
+		}
+		fn(hash, err)
+	})
+}
+
+// startHash does the part of a hash for which commands must wait, and returns the rest.
+func (a *Applier) startHash() func() (upkeep.StateHash, error) {
+	h := &a.typed.hashes
+	began := a.host.Now()
+	a.enter(callHash)
+	finish, failure := a.typed.HashLater()
+	a.enter(callNone)
+	pause := a.host.Now() - began
+	h.clones.Inc()
+	return sync.OnceValues(func() (hash upkeep.StateHash, err error) {
+		defer h.clones.Dec()
+		resumed := a.host.Now()
+		if a.box.Closed() {
+			return hash, api.ErrClosed
+		}
+		if err = failure; err == nil {
+			hash, err = finish()
+		}
+		h.bytes.Store(int64(hash.Bytes))
+		h.ended.Store(a.host.Now())
+		h.cost.Store(pause + a.host.Now() - resumed)
+		if hash.Unsaved {
+			a.put(item{kind: itemCall, call: func() { a.snapshots.VersionRose(a.applied) }})
+			a.put(item{kind: itemSnapshot})
+		}
+		return hash, err
+	})
+}
+
+// sampleState records the hash of the typed state, unless the last hash ended less than factor*cost ago.
+func (a *Applier) sampleState(factor int64) {
+	h := &a.typed.hashes
+	cost := h.cost.Load()
+	soon := cost > 0 && a.host.Now()-h.ended.Load() < factor*cost
+	busy := h.clones.Load() >= clonesMax
+	if (soon || busy) && !a.hashed() {
+		return
+	}
+	slot := a.applied
+	a.hashState(func(hash upkeep.StateHash, err error) {
+		if err == nil {
+			h.samples.Add(health.Sample{Slot: slot, Hash: hash.Sum})
+		}
+	})
 }
 
 // sampleStateIfDue follows each slot.
@@ -87,9 +163,9 @@ func (a *Applier) sampleStateIfDue() {
 	if h.next == 0 || a.sessions.Time < h.next {
 		return
 	}
-	if a.host.Now()-h.sampled >= replayFactor*h.cost { // a replica that catches up passes many periods at once
+	if a.host.Now()-h.sampled.Load() >= replayFactor*h.cost.Load() { // a replica that catches up passes many periods at once
 		a.sampleState(0)
-		h.sampled = a.host.Now()
+		a.inTurn(func() { h.sampled.Store(a.host.Now()) })
 	}
 	shortest := h.shortestPeriod()
 	ended := h.next & -h.next // the longest period that ends at this time
@@ -98,7 +174,7 @@ func (a *Applier) sampleStateIfDue() {
 }
 
 // stateSamples is Samples for a typed state. urgent says that an operator waits for a comparison.
-func (a *Applier) stateSamples(urgent bool) []health.Sample {
+func (a *Applier) stateSamples(urgent bool, fn func([]health.Sample)) {
 	h := &a.typed.hashes
 	switch {
 	case h.askedAt == a.applied: // the group is idle, so no period will end
@@ -114,5 +190,5 @@ func (a *Applier) stateSamples(urgent bool) []health.Sample {
 	} else if h.next == 0 {
 		h.schedule(a.sessions.Time, h.shortestPeriod()*periodGrowthMax)
 	}
-	return h.samples.Recent()
+	a.inTurn(func() { fn(h.samples.Recent()) })
 }

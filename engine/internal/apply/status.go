@@ -82,7 +82,6 @@ func (a *Applier) answerStatus(st *State) {
 func (a *Applier) sampleHash() {
 	if a.samplesState() {
 		a.sampleStateIfDue()
-		return
 	}
 	if !a.status.hashes.Due(a.applied) {
 		return
@@ -160,14 +159,17 @@ func (a *Applier) ReadState(fn func(st *State, busy string)) {
 // statusTimeout is how long a status request waits for the state machine.
 const statusTimeout = time.Second
 
-// Samples returns the hashes recorded for comparing the replicas, and starts recording later ones. Call it only from a
-// ReadState callback that has received a state.
-func (a *Applier) Samples() []health.Sample { return a.samples(true) }
-
-func (a *Applier) samples(urgent bool) []health.Sample {
-	if a.samplesState() {
-		return a.stateSamples(urgent)
+// Samples passes fn the hashes with which 'status' compares the replicas, and starts recording later ones. Call it only from
+// a ReadState callback that has received a state.
+func (a *Applier) Samples(fn func([]health.Sample)) {
+	if a.hasSchema() && !a.typed.Outgrown() {
+		a.stateSamples(true, fn)
+	} else {
+		fn(a.plainSamples())
 	}
+}
+
+func (a *Applier) plainSamples() []health.Sample {
 	x, ok := a.sample()
 	if !ok {
 		return nil
@@ -177,16 +179,26 @@ func (a *Applier) samples(urgent bool) []health.Sample {
 	return samples
 }
 
-// ReadSamples passes the result of Samples to fn, once the applier has worked through its queue. It does nothing while an
+// ReadSamples is like Samples for the peers, once the applier has worked through its queue. It does nothing while an
 // earlier call is pending, so that requests do not pile up behind a state machine that hangs.
 func (a *Applier) ReadSamples(urgent bool, fn func([]health.Sample)) {
 	if a.status.sampling.Swap(true) {
 		return
 	}
-	q := &statusRequest{fn: func(st *State) {
+	done := func(samples []health.Sample) {
 		a.status.sampling.Store(false)
-		if st != nil {
-			fn(a.samples(urgent))
+		fn(samples)
+	}
+	q := &statusRequest{fn: func(st *State) {
+		if st == nil {
+			a.status.sampling.Store(false)
+			return
+		}
+		a.noteDrop(true)
+		if a.samplesState() {
+			a.stateSamples(urgent, done)
+		} else {
+			done(a.plainSamples())
 		}
 	}}
 	a.status.add(q)

@@ -58,6 +58,7 @@ type Codec struct {
 	opaque    bool       // the marshaler may give equal values different encodings
 	isTime    bool
 	acyclic   bool // set by Restrict for a pointer in a State whose target cannot lead back to it
+	recorded  int  // set by Restrict: the index of the recorded type
 	key, elem *Codec
 	fields    []field // ordered by name
 	derived   []field // the fields that are not encoded; they have no codec
@@ -184,15 +185,22 @@ func isDerived(f reflect.StructField) bool { return f.Tag.Get("typed") == "deriv
 func isPrivate(f reflect.StructField) bool { return !f.IsExported() && !f.Anonymous && !isDerived(f) }
 
 // Maps returns v if it is a map, or else the maps among its fields, also in nested structs.
-func (c *Codec) Maps(v reflect.Value) (maps []reflect.Value) {
+func (c *Codec) Maps(v reflect.Value) []reflect.Value { return c.maps(v, true) }
+
+// SavedMaps is like Maps, without the derived fields.
+func (c *Codec) SavedMaps(v reflect.Value) []reflect.Value { return c.maps(v, false) }
+
+func (c *Codec) maps(v reflect.Value, derived bool) (maps []reflect.Value) {
 	if v.Kind() == reflect.Map {
 		return []reflect.Value{v}
 	}
-	if c == nil {
-		return nil
+	for _, f := range c.fields {
+		maps = append(maps, f.codec.maps(f.of(v), derived)...)
 	}
-	for _, f := range slices.Concat(c.fields, c.derived) {
-		maps = append(maps, f.codec.Maps(f.of(v))...)
+	for _, f := range c.derived {
+		if derived && f.of(v).Kind() == reflect.Map {
+			maps = append(maps, f.of(v))
+		}
 	}
 	return maps
 }

@@ -155,6 +155,9 @@ func (e *encoder) bytes(dst []byte, c *Codec, v reflect.Value) []byte {
 	if e.skipOpaque && isByteArray(c.t) {
 		return AppendBytes(dst, v.Bytes())
 	}
+	if c.opaque && e.used != nil {
+		noteExported(e.used, v, FieldID{Struct: c.recorded}, nil)
+	}
 	if c.marshaler != nil {
 		p, err := c.marshaler.marshal(v.Addr().Interface())
 		e.fail(err)

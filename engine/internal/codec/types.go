@@ -29,7 +29,7 @@ type Field struct {
 // FieldID identifies a field in a table of types.
 type FieldID struct {
 	Struct int
-	Name   string
+	Name   string // a path such as ".Jobs.Rank" if the type encodes itself
 }
 
 // Table collects the descriptions of types. Its zero value is empty.
@@ -120,6 +120,37 @@ func exportedFields(t reflect.Type, path string, outer map[reflect.Type]bool) (t
 	return text
 }
 
+// noteExported adds the paths of exportedFields that hold data in v to used. at identifies v.
+func noteExported(used map[FieldID]bool, v reflect.Value, at FieldID, outer []reflect.Type) {
+	t := v.Type()
+	if v.IsZero() || slices.Contains(outer, t) {
+		return
+	}
+	outer = append(outer, t)
+	switch t.Kind() {
+	case reflect.Pointer:
+		noteExported(used, v.Elem(), at, outer)
+	case reflect.Slice, reflect.Array, reflect.Map:
+		if t.Elem().Kind() == reflect.Uint8 {
+			return
+		}
+		for _, elem := range v.Seq2() {
+			noteExported(used, elem, at, outer)
+		}
+	case reflect.Struct:
+		if strings.Count(at.Name, ".") >= layoutDepthMax {
+			return
+		}
+		for f, value := range v.Fields() {
+			if !isPrivate(f) && !IsEmpty(value) {
+				inner := FieldID{at.Struct, at.Name + "." + f.Name}
+				used[inner] = true
+				noteExported(used, value, inner, outer)
+			}
+		}
+	}
+}
+
 // layoutDepthMax bounds the paths in a layout, whose number explodes if many types refer to each other.
 const layoutDepthMax = 4
 
@@ -180,7 +211,7 @@ type Changes struct {
 	Added   []string
 	Removed []Removal
 	Retyped []Retyping
-	Lost    []string // exported fields that were removed or retyped within a type that encodes itself
+	Gained  []string // new exported fields within a type that encodes itself, which need no new version
 }
 
 // Removal is a field that only the recorded type has.
@@ -227,9 +258,13 @@ func (r *restriction) restrict(c *Codec, index int, path string) *Codec {
 		return c
 	}
 	for _, inner := range recorded.lostFields(c.describe()) {
-		r.Lost = append(r.Lost, path+inner)
+		r.Removed = append(r.Removed, Removal{path + inner, FieldID{index, inner}})
+	}
+	for _, inner := range c.describe().lostFields(recorded) {
+		r.Gained = append(r.Gained, path+inner)
 	}
 	restricted := new(*c)
+	restricted.recorded = index
 	restricted.acyclic = c.tag == tagPointer && !slices.Contains(contained(r.types, recorded.Elem), index)
 	r.done[pairing{c, index}] = restricted
 	restricted.opaque = recorded.Opaque
@@ -260,16 +295,4 @@ func (r *restriction) restrict(c *Codec, index int, path string) *Codec {
 		}
 	}
 	return restricted
-}
-
-// Added returns the fields of v that Restrict has left out, also in nested structs, but not behind a pointer or in a
-// collection.
-func (c *Codec) Added(v reflect.Value) (added []reflect.Value) {
-	for _, f := range c.added {
-		added = append(added, f.of(v))
-	}
-	for _, f := range c.fields {
-		added = append(added, f.codec.Added(f.of(v))...)
-	}
-	return added
 }

@@ -47,8 +47,9 @@ type Agreement struct {
 	readsSpeed sync.Map               // for each peer, whether it last presented speedKey
 
 	schema         string // the digest of the build's schemas, or "" if it has none
-	unchecked      bool   // the build has schemas, and has yet to be checked against the data
+	stage          Stage  // of this build, if it has schemas
 	warnedOfSchema bool
+	stages         sync.Map // for each peer, the Stage that it last presented
 	schemaless     sync.Map // for each peer, whether it last presented no digest
 }
 

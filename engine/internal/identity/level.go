@@ -103,7 +103,7 @@ func (a *Agreement) publishLevels() {
 // present returns the descriptor and the levels, as peers see them.
 func (a *Agreement) present() transport.Details {
 	return a.Own.details().With(levelKey, number(a.Stored.Level)).With(supportsKey, number(Level)).
-		With(versionKey, number(a.Stored.Version)).With(supportsVersionKey, number(a.Version)).With(holdsKey, yes(a.holds())).
+		With(versionKey, number(a.Stored.Version)).With(supportsVersionKey, number(a.Version)).With(holdsKey, a.holds()).
 		With(settledKey, yes(a.Stored.Settled)).With(speedKey, yes(true)).With(schemaKey, a.schema)
 }
 
@@ -120,7 +120,7 @@ func lowest(self wire.NodeID, own Levels, members []wire.NodeID, peers map[wire.
 
 // offered returns the highest levels to which all members let the cluster rise, or 0 if node self is not one of them.
 func (a *Agreement) offered(self wire.NodeID, members []wire.NodeID) Levels {
-	if a.holds() || !slices.Contains(members, self) {
+	if a.holds() != "" || !slices.Contains(members, self) {
 		return Levels{}
 	}
 	return lowest(self, a.Supported(), members, a.offers)

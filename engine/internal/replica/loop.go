@@ -477,7 +477,7 @@ func (l *Loop) Shutdown() {
 	}
 	l.lease.publish(paxos.Lease{})
 	l.core.Resign(stopReason)
-	if saving || l.applier.OnDisk() { // a store commits once more when it is closed
+	if saving || l.applier.OnDisk() || l.applier.Schema() != nil { // a store and a typed state are saved when they close
 		l.core.Saving(l.chosen)
 	}
 	out := l.core.Output()

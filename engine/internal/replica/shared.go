@@ -47,6 +47,8 @@ type shared struct {
 	status  paxos.Status // guarded by mu
 	catchUp catchUp      // guarded by mu
 	lags    []paxos.Lag  // guarded by mu
+
+	drained atomic.Bool // see Loop.Drained
 }
 
 // Members holds a group's known configurations. It is never modified once published.
@@ -182,6 +184,7 @@ func (l *Loop) publish(st paxos.Status) {
 	s.status, s.lags = st, l.core.AppendLags(s.lags[:0])
 	s.catchUp.update(&s.status, l.c.Mode, l.host.Now())
 	s.mu.Unlock()
+	l.shared.drained.Store(st.InFlight == 0 && l.applier.Closing())
 }
 
 // publishLeadership publishes a leader only together with its epoch, which the loop learns from the core's events.

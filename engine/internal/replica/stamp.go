@@ -10,7 +10,7 @@ import (
 // A migration that fails in the log stops every replica, after the previous build has been locked out. So a typed state
 // machine first tries it on exactly the state that it will meet, and commands wait meanwhile.
 func (l *Loop) mayStamp(s apply.Stamp) bool {
-	if l.applier.AwaitsVersion(s.Levels) {
+	if l.applier.AwaitsVersion(s.Levels) || l.applier.MustWait(s) {
 		return false
 	}
 	if !l.applier.NeedsTrial(s) {
@@ -26,3 +26,6 @@ func (l *Loop) mayStamp(s apply.Stamp) bool {
 	l.applier.ReportProgress()
 	return l.applier.Applied() >= status.Chosen && l.applier.Tried(s.Version, true)
 }
+
+// Drained reports whether all proposals have been applied, after Applier.HoldCommands has ended them.
+func (l *Loop) Drained() bool { return l.shared.drained.Load() && l.applier.Applied() >= l.Status().Chosen }

@@ -26,18 +26,40 @@ type Typed interface {
 	// CheckLog returns an error if this build seems to have dropped the data of a command. final says that the node has
 	// caught up.
 	CheckLog(final bool) error
-	// TryMigration migrates a copy of the state.
+	// Dropped reports whether a command has filled a new field. It is cheap unless search is set, but then misses what is
+	// in a collection or behind a pointer.
+	Dropped(search bool) Drop
+	// TryMigration migrates copies of the state, and compares them.
 	TryMigration(from, to int) error
 
 	// HashState encodes the whole state, so it is costly.
 	HashState() (StateHash, error)
-	// Outgrown reports whether the state was too large for routine calls of HashState when it was last encoded or loaded.
+	// HashLater returns a function that gives the present result of HashState, and may run beside the other methods. If
+	// Clones is true, that function does most of the work.
+	HashLater() (func() (StateHash, error), error)
+	// Partial returns StateHash.Partial. It is cheap.
+	Partial() bool
+	// Clones reports whether the state can be copied quickly.
+	Clones() bool
+	// Outgrown reports whether the state was too large to wait for its hash, when it was last encoded or loaded.
 	Outgrown() bool
 	// ResultChecksum returns a checksum of the last Apply's results, without the texts of errors.
 	ResultChecksum() uint32
 
 	// TryEmptyArguments returns an error if a command panics for a zero or an empty argument, on a copy of the state.
 	TryEmptyArguments() error
+	// TryClone returns an error if a clone differs from the state. Clones must be true. unchanged, which may be nil,
+	// returns an error if the clone has changed since.
+	TryClone() (unchanged func() error, _ error)
+}
+
+// Replaying is a Typed that is not saved when its node closes.
+type Replaying interface{ Replays() }
+
+// Drop describes a value that a command has put in a field which the version in force lacks.
+type Drop struct {
+	Field    string // "" if there is no such value
+	Migrates bool   // a migration is pending, so the value may be data that was meant to move
 }
 
 // SchemaSnapshot starts the snapshot of a Typed that has a schema.

@@ -41,6 +41,7 @@ type Report struct {
 	Dialer *Dialer `json:"dialer,omitempty"`
 	Start  Start   `json:"start,omitzero"`
 
+	Build  Build  `json:"build,omitzero"`
 	Store  Store  `json:"store,omitzero"`
 	Memory Memory `json:"memory,omitzero"`
 

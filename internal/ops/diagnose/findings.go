@@ -63,6 +63,7 @@ func (s *Status) findings(leaderAnswers bool) (all []Finding) {
 			all = append(all, Finding{m.Node, fmt.Sprintf("node %d does not answer: %s", m.Node, m.Error), s.downRemedy(&m)})
 		}
 	}
+	transient(s.buildFindings())
 	transient(s.joinerFindings())
 	transient(s.quorumFindings())
 	transient(s.readinessFindings(all))

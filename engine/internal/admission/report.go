@@ -1,0 +1,36 @@
+package admission
+
+import (
+	"fmt"
+
+	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/internal/adminapi/health"
+)
+
+// BuildReport describes the check of a typed state machine's build.
+func (a *Controller) BuildReport() (r health.Build) {
+	if a.build.digest == "" {
+		return r
+	}
+	noOldBuild := a.stage() != identity.OtherVersion
+	for _, g := range a.groups {
+		b := g.Build()
+		err := b.Objection()
+		if err == nil && b.Unconfirmed() {
+			err = apply.UnconfirmedError(b.Dropped())
+		}
+		if err != nil {
+			r.Objection = fmt.Sprintf("group %d: %v", g.id, err)
+		} else if noOldBuild && b.Dropped() != "" {
+			r.Dropped = b.Dropped()
+		}
+		r.Diverged = r.Diverged || g.hashes.diverged()
+	}
+	for _, id := range a.replicas() {
+		if a.upgrading() && a.c.Descriptor.StageOf(id) == identity.OtherSchema {
+			r.OtherSchema = append(r.OtherSchema, id)
+		}
+	}
+	return r
+}

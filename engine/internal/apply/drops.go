@@ -1,0 +1,83 @@
+package apply
+
+import (
+	"fmt"
+
+	"go.uber.org/atomic"
+
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// A value in a new field of a typed state is dropped. If a migration is pending, it may be data that the old build keeps
+// elsewhere. The state is then unconfirmed until it has matched a peer's: it is not saved, not upgraded, and not shown to
+// the peers, so every confirmation leads back to a replica that has dropped nothing.
+
+// drops is an applier's state for that rule.
+type drops struct {
+	first   atomic.Pointer[drop] // nil if nothing was dropped
+	matched atomic.Uint64        // the last slot at which a peer had the same hash
+	exempt  atomic.Bool          // the last batch with commands had the pendingMark
+	marked  wire.Slot            // the last slot that had it
+}
+
+type drop struct {
+	upkeep.Drop
+	slot wire.Slot // at which it was noticed
+}
+
+// pendingMark says that no old build is left to confirm a batch; see Upgrade.RunsWithoutOldBuild. It is logged as a further
+// schema of the version in force, which every build ignores.
+const pendingMark = "pending 1\n"
+
+// noteDrop publishes the result of upkeep.Typed.Dropped.
+func (a *Applier) noteDrop(search bool) {
+	if a.typed == nil {
+		return
+	}
+	first := &a.typed.drops.first
+	if d := a.typed.Dropped(search); d.Field == "" {
+		first.Store(nil)
+	} else if first.Load() == nil {
+		first.Store(&drop{d, a.applied})
+	}
+}
+
+// Dropped returns a new field whose value the replica has dropped, or "".
+func (a *Applier) Dropped() string {
+	if a.typed != nil {
+		if d := a.typed.drops.first.Load(); d != nil {
+			return d.Field
+		}
+	}
+	return ""
+}
+
+// Matched notes that a peer had the same hash at a slot. Calls must not overlap.
+func (a *Applier) Matched(slot wire.Slot) {
+	if a.typed != nil && uint64(slot) > a.typed.drops.matched.Load() {
+		a.typed.drops.matched.Store(uint64(slot))
+	}
+}
+
+// Unconfirmed reports whether the state must match a peer's before it can be trusted.
+func (a *Applier) Unconfirmed() bool {
+	if a.typed == nil {
+		return false
+	}
+	d := &a.typed.drops
+	first := d.first.Load()
+	if first == nil || !first.Migrates || d.exempt.Load() {
+		return false
+	}
+	lockedOut := a.c.Stored().Version > a.Version()
+	return d.matched.Load() < uint64(first.slot) && !lockedOut
+}
+
+// UnconfirmedError explains why a state that has dropped the field's value is Unconfirmed.
+func UnconfirmedError(field string) error {
+	return fmt.Errorf("engine: this build puts data from logged commands in the new field %s before its version is in force, "+
+		"so the migration would not find it, and no node with the previous build has confirmed that nothing is lost. The "+
+		"data is intact: start the previous build, stop the writes, let it take a snapshot (Group.Snapshot), and deploy "+
+		"again. Or leave new fields zero until env.Version has risen", field)
+}

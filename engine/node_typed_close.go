@@ -1,0 +1,44 @@
+package engine
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/paxbench/paxbench/engine/internal/apply"
+)
+
+// drainTyped lets each typed state machine execute the commands in flight, so that its last snapshot has them. It gives up
+// if there is no quorum.
+func (n *Node) drainTyped() {
+	groups := slices.DeleteFunc(slices.Clone(n.groups), func(g *Group) bool { return !g.applier.SavesAtClose() })
+	for _, g := range groups {
+		g.applier.HoldCommands()
+		g.loop.Nudge()
+	}
+	ctx, cancel := n.within(n.closeTimeout / 5)
+	defer cancel()
+	for _, g := range groups {
+		for g.ledHere() && !g.loop.Drained() {
+			if g.pause(ctx) != nil {
+				return
+			}
+		}
+		if g.follows() {
+			_ = g.ReadBarrier(ctx)
+		}
+	}
+}
+
+// closeTyped closes the typed state machines, and saves them if save is set. It must run before the log is closed, which
+// unlocks the directory.
+func (n *Node) closeTyped(save bool) {
+	typed := slices.DeleteFunc(slices.Clone(n.groups), func(g *Group) bool { return g.applier.Schema() == nil })
+	for groups := range slices.Chunk(typed, apply.SnapshotsAtOnce) {
+		var wait sync.WaitGroup
+		for _, g := range groups {
+			// If this build has replayed the log wrongly, the previous one must get to replay it again.
+			wait.Go(func() { g.applier.CloseTyped(save && !n.admission.AlwaysDiffered(g.id)) })
+		}
+		wait.Wait()
+	}
+}

@@ -1,0 +1,269 @@
+package typed
+
+import (
+	"bytes"
+	"maps"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/paxbench/paxbench/internal/test/testbin"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
+)
+
+var paxbench string
+
+func TestMain(m *testing.M) { testbin.Main(m, &paxbench) }
+
+// Both builds fill a new field too early. movedBank does so in place of the old field, and countingBank in addition.
+var (
+	movedBank = bank(1, 0, func(s *widerAccount, _ Env) { s.New = s.Sum }, func(s *widerAccount, _ Env, n int) int {
+		s.New += n
+		return s.New
+	})
+	countingBank = bank(1, 0, func(*widerAccount, Env) {}, addAndCount)
+)
+
+func addAndCount(s *widerAccount, _ Env, n int) int {
+	s.New++
+	s.Sum += n
+	return s.Sum
+}
+
+// withOldData runs a test on clusters of the given sizes, in which plainBank has a sum of 5.
+func withOldData(t *testing.T, test func(*testing.T, *cluster), sizes ...int) {
+	for _, size := range sizes {
+		synctest.Test(t, func(t *testing.T) {
+			c := newClusterOf(t, size, false, plainBank)
+			c.add(5, 5)
+			test(t, c)
+		})
+	}
+}
+
+// awaitStatus waits until 'paxbench status' has a finding or a note with the text.
+func (c *cluster) awaitStatus(text string) {
+	c.t.Helper()
+	targets := strings.Join(slices.Collect(maps.Values(c.Members)), ",")
+	testcluster.Eventually(c.t, "status says "+text, func() bool {
+		out, _ := exec.Command(paxbench, "status", "--cluster-id", "1", "--targets", targets).Output()
+		return strings.Contains(strings.Join(strings.Fields(string(out)), " "), text)
+	})
+}
+
+// A node that is closed under load must leave no command for the next build to execute.
+func TestCloseLeavesNothingToReplay(t *testing.T) {
+	var executed atomic.Int64
+	counted := bank(0, 0, nil, func(s *account, env Env, n int) int {
+		executed.Add(1)
+		return addToSum(s, env, n)
+	})
+	c := newClusterOf(t, 1, true, counted)
+	for range 5 {
+		var load sync.WaitGroup
+		g := c.group(1)
+		for range 16 {
+			load.Go(func() {
+				for errOf(addCall.Do(t.Context(), g, 1)) == nil {
+				}
+			})
+		}
+		enough := executed.Load() + 100
+		testcluster.Eventually(t, "the load runs", func() bool { return executed.Load() > enough })
+		c.Stop(1)
+		load.Wait()
+		before := executed.Load()
+		check(t, c.deploy(counted, 1))
+		check(t, c.group(1).ReadBarrier(t.Context()))
+		if replayed := executed.Load() - before; replayed != 0 {
+			t.Fatalf("%d commands were replayed", replayed)
+		}
+	}
+	c.add(0, int(executed.Load()))
+}
+
+// Close must not make a wrong replay final, if the peers have shown it to be wrong.
+func TestCloseAfterWrongReplay(t *testing.T) {
+	withOldData(t, func(t *testing.T, c *cluster) {
+		c.crash(1)
+		check(t, c.deploy(bank(0, 0, nil, func(*account, Env, int) int { return 0 }), 1))
+		check(t, errOf(addCall.Do(t.Context(), c.group(2), 0)))
+		time.Sleep(11 * time.Second) // the replicas compare their states
+		check(t, c.deploy(plainBank, 1))
+		time.Sleep(11 * time.Second)
+		check(t, c.restartAll(countingBank))
+		c.awaitVersion(1)
+	}, 3)
+}
+
+// The other nodes must serve while a leader writes its last snapshot.
+func TestPeersDoNotWaitForClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, false, bank(0, 0, nil, func(s *slowValue, _ Env, n int) int {
+			s.n = 1
+			return 0
+		}))
+		c.add(0, 0)
+		leader := c.group(1).Status().Leader
+		began := time.Now()
+		go c.Nodes[leader].Close()
+		for range 5 {
+			time.Sleep(100 * time.Millisecond)
+			check(t, errOf(addCall.Do(t.Context(), c.group(leader%3+1), 0)))
+		}
+		served := time.Since(began)
+		c.Stop(leader)
+		if closed := time.Since(began); served > time.Second || closed < 2*time.Second {
+			t.Errorf("the commands took %v, and Close %v", served, closed)
+		}
+	})
+}
+
+// A command that arrives while all nodes start with a new build must get the new version, even if one node is late.
+func TestVersionRisesFirst(t *testing.T) {
+	test := func(t *testing.T, c *cluster) {
+		ids := nodeIDs[:len(c.Members)]
+		quorum := len(ids)/2 + 1
+		c.Close()
+		check(t, c.openAll(movedBank, ids[:quorum]...))
+		g := c.group(1)
+		early := make(chan error)
+		go func() { early <- errOf(addCall.Do(t.Context(), g, 1)) }()
+		time.Sleep(time.Second)
+		check(t, c.openAll(movedBank, ids[quorum:]...))
+		check(t, <-early)
+		c.add(0, 6)
+	}
+	withOldData(t, test, 1, 3)
+	c := newCluster(t, true, plainBank)
+	c.add(5, 5)
+	test(t, c)
+}
+
+// A replay that drops values which no old build confirms must be refused, and the remedy must work.
+func TestUnconfirmedReplay(t *testing.T) {
+	withOldData(t, func(t *testing.T, c *cluster) {
+		c.crashAll()
+		for range 2 {
+			expectError(t, c.restartAll(movedBank), "widerAccount.New", "start the previous build")
+		}
+		check(t, c.restartAll(plainBank))
+		check(t, c.restartAll(movedBank))
+		c.add(1, 6)
+	}, 1, 3)
+}
+
+// The first write of a rolling upgrade may come while the last old node is down.
+func TestWriteWithoutOldBuild(t *testing.T) {
+	withOldData(t, func(t *testing.T, c *cluster) {
+		check(t, c.deploy(movedBank, 1, 2))
+		c.Stop(3)
+		check(t, errOf(addCall.Do(t.Context(), c.group(1), 1)))
+		expectError(t, c.deploy(movedBank, 3), "start the previous build")
+		check(t, c.restartAll(plainBank))
+		c.add(0, 6)
+	}, 3)
+}
+
+// A new counter must be accepted without a migration, after a confirmation, under HoldUpgrade and after a restore.
+func TestCounterKeepsWorking(t *testing.T) {
+	withOldData(t, func(t *testing.T, c *cluster) {
+		c.crashAll()
+		check(t, c.restartAll(bank(1, 0, nil, addAndCount)))
+		c.awaitVersion(1)
+	}, 1, 3)
+	withOldData(t, func(t *testing.T, c *cluster) {
+		for _, id := range nodeIDs {
+			c.crash(id)
+			check(t, c.deploy(countingBank, id))
+		}
+		c.awaitVersion(1)
+	}, 3)
+	withOldData(t, func(t *testing.T, c *cluster) {
+		c.hold = true
+		c.Close()
+		check(t, c.openAll(countingBank, nodeIDs[:len(c.Members)]...))
+		c.add(1, 6)
+		c.hold = false
+		check(t, c.restartAll(countingBank))
+		c.awaitVersion(1)
+	}, 1, 3)
+	withOldData(t, func(t *testing.T, c *cluster) {
+		c.restore()
+		check(t, c.openAll(countingBank, 1, 2))
+		c.add(1, 6)
+		check(t, c.restartAll(countingBank))
+		c.awaitVersion(1)
+	}, 3)
+}
+
+// A rollback must undo a trial under HoldUpgrade, and that trial must not excuse a replay of later commands.
+func TestRollbackAfterHold(t *testing.T) {
+	withOldData(t, func(t *testing.T, c *cluster) {
+		c.hold = true
+		check(t, c.restartAll(movedBank))
+		c.add(1, 1)
+		check(t, c.restartAll(plainBank))
+		c.add(1, 7)
+		c.crashAll()
+		expectError(t, c.restartAll(movedBank), "start the previous build")
+	}, 1, 3)
+}
+
+// The version must not rise over states that differ, even if they are large, and the last node matches one peer.
+func TestRiseNeedsEqualStates(t *testing.T) {
+	type state struct {
+		Bulk []byte
+		Sum  int
+	}
+	for _, size := range []int{1, recommendedBytes} {
+		build := func(version, factor int) program {
+			return bank(version, 0, nil, func(s *state, _ Env, n int) int {
+				*s = state{bytes.Repeat([]byte{1}, size), s.Sum + factor*n}
+				return 0
+			})
+		}
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, false, build(0, 1))
+			c.add(0, 0)
+			check(t, c.deploy(build(1, 2), 1))
+			c.add(1, 0)
+			check(t, c.deploy(build(1, 2), 2, 3))
+			c.log.await(t, "holds the upgrade back")
+			time.Sleep(2 * time.Second)
+			c.add(0, 0)
+			check(t, c.restartAll(build(0, 1)))
+		})
+	}
+}
+
+// A migration that depends on a map's order must be refused.
+func TestMigrationVaries(t *testing.T) {
+	m, _ := start(New[map[int]int]().Migrate(1, func(s *map[int]int, _ Env) {
+		for i, key := range slices.Collect(maps.Keys(*s)) {
+			(*s)[key] = i
+		}
+	}))
+	m.makeMaps()
+	for key := range 200 {
+		m.state[key] = 0
+	}
+	expectError(t, m.TryMigration(0, 1), "different results on two copies")
+}
+
+// The status command must show dropped values, and a node that takes no snapshots.
+func TestStatusShowsBuild(t *testing.T) {
+	c := newCluster(t, true, plainBank)
+	c.add(5, 5)
+	c.hold = true
+	check(t, c.restartAll(movedBank))
+	c.add(1, 1)
+	c.awaitStatus("commands fill the new field typed.widerAccount.New")
+	check(t, c.deploy(plainBank, 1))
+	c.awaitStatus("node 2 takes no snapshots")
+}

@@ -1,0 +1,50 @@
+package diagnose
+
+import (
+	"fmt"
+
+	"github.com/paxbench/paxbench/internal/ops/admin"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// buildFindings reports what the nodes have found out about the builds of a typed state machine.
+func (s *Status) buildFindings() (all []Finding) {
+	var diverged []wire.NodeID
+	for _, m := range s.all() {
+		if m.report == nil {
+			continue
+		}
+		b := m.report.Build
+		if b.Objection != "" {
+			all = append(all, Finding{m.Node, fmt.Sprintf("node %d takes no snapshots and holds the upgrade back, so its "+
+				"log keeps growing", m.Node), b.Objection})
+		}
+		if len(b.OtherSchema) > 0 {
+			all = append(all, Finding{m.Node, fmt.Sprintf("the upgrade waits: node %d has the same state machine version "+
+				"as %s, but other declarations", m.Node, admin.NodeList(b.OtherSchema)), "run the same build on all nodes"})
+		}
+		if b.Diverged {
+			diverged = append(diverged, m.Node)
+		}
+	}
+	// If a state is too large to wait for its hash, divergenceFindings has compared only the results.
+	if diverged != nil && s.divergenceFindings() == nil {
+		all = append(all, Finding{What: admin.NodeList(diverged) + " found a peer with another state at the last comparison",
+			Do: "their logs name the group and the peer. Run the same deterministic build on all nodes, and discard the " +
+				"state of the node that is wrong. After a repair, check again in a minute"})
+	}
+	return all
+}
+
+// dropNotes says if values are dropped from a new field. It is not a finding, because a new counter does that too, and a
+// rolling restart that waits for a healthy cluster could then never lift HoldUpgrade.
+func (s *Status) dropNotes() []string {
+	for _, m := range s.all() {
+		if m.report != nil && m.report.Build.Dropped != "" {
+			return []string{fmt.Sprintf("commands fill the new field %s, whose values are dropped until the version rises, "+
+				"and no node runs the previous build. Unless they also keep that data in the old fields, it is being lost: "+
+				"go back to the previous build now", m.report.Build.Dropped)}
+		}
+	}
+	return nil
+}
