@@ -21,13 +21,18 @@ var handoverScenarios = flag.Int("scenarios", 0, "number of scenarios that TestH
 // TestHandoverLeavesWritesNoSlower runs generated scenarios with and without KeepSlowLeader. A minute after the
 // disturbance, the rule may cost the mean write at most a tenth plus 5 ms, which is the gain that it ignores.
 func TestHandoverLeavesWritesNoSlower(t *testing.T) {
-	count := 6
-	if *handoverScenarios > 0 {
-		count = *handoverScenarios
-	} else if testlong.Enabled() {
-		count = 30
+	count := *handoverScenarios
+	if count == 0 && testlong.Enabled() {
+		count = 40
 	}
+	var seeds []uint64
 	for seed := range uint64(count) {
+		seeds = append(seeds, seed)
+	}
+	if count == 0 {
+		seeds = []uint64{0, 1, 2, 3, 23, 37} // v0.7.0 fails the last two
+	}
+	for _, seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := newHandoverScenario(seed)
 			on, off := s.run(t, false), s.run(t, true)
