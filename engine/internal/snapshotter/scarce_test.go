@@ -58,8 +58,8 @@ func TestSnapshotLeavesReserve(t *testing.T) {
 	if !k.LacksRoom() {
 		t.Error("a backup would write a file")
 	}
-	k.c.Free = func() int64 { return 3 << 30 }
-	if k.checkSpace(99<<30) == nil {
+	k.c.Free = func() int64 { return 4<<30 + spareStep }
+	if k.checkSpace(spareStep) == nil {
 		t.Error("the file may grow into the reserve")
 	}
 }

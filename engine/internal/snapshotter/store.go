@@ -256,19 +256,19 @@ func (k *Keeper) used() {
 	}
 }
 
-// A store stops its node if the disk is full, so a snapshot leaves as much space free as it has written, up to
-// the reserve. It checks that after every spareStep bytes.
+// A store stops its node if the disk is full, so a snapshot leaves as much space free as the state takes, up to
+// the reserve. It checks that after every spareStep bytes, and gives up before the store would refuse writes because of it.
 const spareStep = 8 << 20
 
 // spare returns the space that a snapshot of the given size must leave. The reserve is 0 unless the node measures it.
-func (k *Keeper) spare(size int64) int64 { return min(size, max(k.reserve.Load(), 2*spareStep)) }
+func (k *Keeper) spare(size int64) int64 { return min(size, k.reserve.Load()+2*spareStep) }
 
 // checkSpace returns an error if a snapshot that has written the given number of bytes must not grow further.
 func (k *Keeper) checkSpace(written int64) error {
 	if k.store == nil {
 		return nil
 	}
-	if free := k.free(); free != UnknownSpace && free < k.spare(written) {
+	if free := k.free(); free != UnknownSpace && free < k.spare(max(written, k.nextSize())) {
 		return fmt.Errorf("the disk needs space for a copy of the state: %w", syscall.ENOSPC)
 	}
 	return nil
