@@ -331,17 +331,25 @@ func TestBackupSkipsOddReplica(t *testing.T) {
 	}
 }
 
-// A backup does not record the store, so the command that restore prints would load the state of a disk store into
-// memory. restore must say so, and the printed command must work with the flag that it names.
+// The state of a store on disk may not fit into memory. The command that restore prints must therefore name the store, and a
+// node with --join-via must use it although no other node answers.
 func TestRestoreNamesStore(t *testing.T) {
 	c := startStores(t, "--store", "disk")
 	file, dir := filepath.Join(t.TempDir(), "backup"), filepath.Join(t.TempDir(), "new")
 	c.expect(exitOK, c.online("backup", "-o", file))
-	const advice = "add --store disk"
-	c.expect(exitOK, []string{"restore", file, "--to", t.TempDir(), "--node", "1", "--peers", "1=a:1,2=b:1,3=c:1"}, advice)
+	const advice = " --store disk\n"
+	member := t.TempDir()
+	addrs := freeAddrs(t, 2)
+	c.expect(exitOK, []string{"restore", file, "--to", member, "--node", "1", "--cluster-id", "9",
+		"--peers", "1=" + addrs[0] + ",2=" + addrs[1]}, advice)
+	startServer(t, "serve", "--node", "1", "--cluster-id", "9", "--data-dir", member, "--listen", addrs[0],
+		"--join-via", addrs[1], "--segment-bytes", "1MiB", "--ready", "json")
+	if _, err := os.Stat(filepath.Join(member, "state")); err != nil {
+		t.Errorf("the node with --join-via has no store on disk: %v", err)
+	}
 	_, command, _ := strings.Cut(c.expect(exitOK, []string{"restore", file, "--to", dir}, advice), "\n  paxbench ")
 	command, _, _ = strings.Cut(strings.Replace(command, "HOST:PORT", c.addrs[3], 1), "\n")
-	startServer(t, append(strings.Fields(command), "--store", "disk", "--segment-bytes", "1MiB", "--ready", "json")...)
+	startServer(t, append(strings.Fields(command), "--segment-bytes", "1MiB", "--ready", "json")...)
 	c.holdsAll(c.addrs[3])
 	if _, err := os.Stat(filepath.Join(dir, "state")); err != nil {
 		t.Errorf("the restored node has no store on disk: %v", err)

@@ -101,6 +101,7 @@ type Backup struct {
 	Quorums      string `json:"quorums,omitempty"`       // Config.Quorums, in the syntax of paxos.ParseQuorums
 	Auxiliary    string `json:"auxiliary,omitempty"`     // Config.Auxiliary, in the syntax of paxos.ParseAuxiliary
 	StateMachine string `json:"state_machine,omitempty"` // Config.StateMachineName
+	OnDisk       bool   `json:"on_disk,omitempty"`       // the node had a DiskStateMachine
 }
 
 // RefoundConfig configures the recovery of old data as a new cluster. See Restore and PlanRefounding.

@@ -40,7 +40,8 @@ func (s *Status) settingNotes() (notes []string) {
 
 // consequences explains the differences that affect more than one node's speed.
 var consequences = map[string]string{
-	"kv-quota":        ". The quota changes with the leader, and 0 means none",
-	"kv-auto-compact": ". The leader's setting applies",
-	"fsync":           ". A write is only as durable as the nodes that acknowledged it",
+	"kv-quota":         ". The quota changes with the leader, and 0 means none",
+	"kv-auto-compact":  ". The leader's setting applies",
+	"strict-torn-tail": ". A node without it discards a last write that its disk has partly erased",
+	"fsync":            ". A write is only as durable as the nodes that acknowledged it",
 }

@@ -16,12 +16,14 @@ import (
 
 // names lists the flags that a node inherits. The others describe its machine, or have only one value in a cluster that
 // nodes can join. The quota is part of the replicated state, so a node needs no copy that could become outdated.
-// --fsync is left out, because a command line without it promises full durability. So is --batch-bytes, which must fit
-// the node's own memory.
 var names = []string{
 	"groups", "sm", "quorum", "lease", "store", "kv-auto-compact", "prefer", "election-timeout", "window",
 	"batch-delay", "compress", "snapshot-bytes", "retain-bytes", "segment-bytes", "keep-slow-leader",
 }
+
+// onlyReported lists the flags that are not inherited, but whose differences the status command shows. A command line without
+// --fsync promises full durability, --strict-torn-tail depends on it, and --batch-bytes must fit the node's own memory.
+var onlyReported = []string{"fsync", "strict-torn-tail", "batch-bytes"}
 
 // Flags gives access to the flags of the serve command.
 type Flags interface {
@@ -100,6 +102,15 @@ func Carry(from []string, dir string) error {
 	return carried.save(dir)
 }
 
+// onDiskFile is an empty file in a directory that was restored from the backup of a store on disk.
+const onDiskFile = "restored-on-disk"
+
+// NoteStoreOnDisk records that dir was restored from a store on disk. Restored nodes cannot ask each other for that, because
+// none answers until it has loaded its state.
+func NoteStoreOnDisk(dir string) error {
+	return vfs.ReplaceSmall(vfs.OS(), filepath.Join(dir, onDiskFile), nil)
+}
+
 // dictated returns the values that the data in dir dictates.
 func dictated(r recorded.Settings, dir string) values {
 	v := values{}
@@ -110,7 +121,9 @@ func dictated(r recorded.Settings, dir string) values {
 	if r.Lease > 0 {
 		v["lease"] = r.Lease.String()
 	}
-	if hasStore(dir) {
+	_, err := os.Stat(filepath.Join(dir, onDiskFile))
+	awaitsStore := r.JustRestored && err == nil
+	if hasStore(dir) || awaitsStore {
 		v["store"] = "disk"
 	}
 	return v

@@ -108,3 +108,18 @@ func TestDroppedLeaseStaysOff(t *testing.T) {
 		}
 	}
 }
+
+// TestDurabilityIsReported checks that the status command can see each flag that affects durability, because a joining node
+// drops those.
+func TestDurabilityIsReported(t *testing.T) {
+	flags := storeGiven{"fsync": "always", "strict-torn-tail": "true"}
+	s, err := Begin(nodeconfig.NodeConfig{Dir: t.TempDir()}, false, flags, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range flags {
+		if got := s.settings()[name]; got != want {
+			t.Errorf("--%s is reported as %q, want %q", name, got, want)
+		}
+	}
+}

@@ -119,7 +119,10 @@ func (s *Start) adopt(v values, waiting error) error {
 	if v != nil {
 		s.inherited = values{}
 	}
-	reported := values{"fsync": s.flags.Get("fsync"), "batch-bytes": s.flags.Get("batch-bytes")}
+	reported := values{}
+	for _, name := range onlyReported {
+		reported[name] = s.flags.Get(name)
+	}
 	for _, name := range names {
 		standard, open := s.defaults[name]
 		value := cmp.Or(v[name], standard)

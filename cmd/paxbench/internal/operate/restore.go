@@ -10,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/ops/admin"
+	"github.com/paxbench/paxbench/internal/ops/inherit"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"github.com/spf13/cobra"
 )
@@ -118,16 +119,22 @@ func (a *app) restore(c *restoreConfig, name string) error {
 		return nil
 	}
 	old := r.Groups[0]
+	if old.OnDisk {
+		if err := inherit.NoteStoreOnDisk(c.Dir); err != nil {
+			a.Warnf("start the node with --store disk, because the directory cannot record that: %v", err)
+		}
+	}
 	p := &engine.Refounding{Cluster: r.Cluster, Node: r.Node, Quorums: r.Quorums, Auxiliary: r.Auxiliary,
 		Mode:             old.Mode,
+		OnDisk:           old.OnDisk,
 		StateMachineName: old.StateMachine}
 	if old.GroupsFixed {
 		p.Fixed = old.Groups
 	}
 	c.printNextSteps(a, p)
-	if old.StateMachine != "null" {
-		fmt.Fprintln(a.Stdout(), "The backup does not record --store: add --store disk if the old nodes used it, or "+
-			"the whole state is loaded into memory.")
+	if old.StateMachine != "null" && !old.OnDisk {
+		fmt.Fprintln(a.Stdout(), "A backup of v0.7.0 or older does not record --store: add --store disk if the "+
+			"old nodes used it, or the whole state is loaded into memory.")
 	}
 	return nil
 }
